@@ -203,8 +203,7 @@ describe("a semaphore of 4 permits", () => {
 })
 
 describe("a read-write lock", () => {
-  // One call lets in 64.
-  it("lets in a thousand readers behind a writer by at most 16 calls", () =>
+  it("G67, R22: A release lets in a thousand readers by 16 calls, 64 readers a call", () =>
     withServices(4, async (services) => {
       const readers = 1_000
       /** What was asked between the release of the writer and the entry of the last reader. */
@@ -236,7 +235,10 @@ describe("a read-write lock", () => {
       }
       // The first time tells the server the script.
       await letIn("readers, first use")
-      const { leave = 0, settle = 0, ...rest } = withoutHeartbeats(await letIn("readers"))
+      const asked = await letIn("readers")
+      const { leave = 0, settle = 0, ...rest } = withoutHeartbeats(asked)
+      // A heartbeat of a reader also grants.
+      assert.isAtLeast(leave + settle + (asked["refresh"] ?? 0), Math.ceil(readers / 64))
       assert.isAtMost(leave + settle, Math.ceil(readers / 64))
       assert.deepStrictEqual(Object.keys(rest), ["message"])
     }))

@@ -64,7 +64,7 @@ describe("a process that waits for confirmations by replicas", () => {
       ))
       const leaving = yield* Effect.forkChild(confirmed.leave(items))
       ;(yield* leave.next).reply([wasHeld, wasHeld, { _tag: "Left", was: "Unknown" }])
-      const { answer } = yield* Fiber.join(leaving)
+      const answer = yield* Fiber.join(leaving)
       assert.deepStrictEqual(answer, [wasHeld, unconfirmed, { _tag: "Left", was: "Unknown" }])
       assert.deepStrictEqual(asked, ["leave kept"])
     }))

@@ -76,15 +76,11 @@ const makeHands = Effect.gen(function*() {
   const refresh = verb<Refresh, ReadonlyArray<Answer>>()
   const leave = verb<ReadonlyArray<LeaveItem>, ReadonlyArray<Left | Failed>>()
   const lower = verb<{ readonly target: Target; readonly token: string; readonly permits: number }, Answer>()
-  /** The locks that the next answer reports as not settled yet. */
-  const unsettled: Array<Target> = []
-  const settled = <Out>(answer: Effect.Effect<Out, BackendError>) =>
-    Effect.map(answer, (answer) => ({ answer, unsettled: unsettled.splice(0), formerLimits: [] }))
   const store: Store = {
-    acquire: (request) => settled(acquire.call(request)),
-    refresh: (request) => settled(refresh.call(request)),
-    leave: (items) => settled(leave.call(items)),
-    lower: (target, token, permits) => settled(lower.call({ target, token, permits })),
+    acquire: (request) => Effect.map(acquire.call(request), (answer) => ({ answer, formerLimits: [] })),
+    refresh: refresh.call,
+    leave: leave.call,
+    lower: (target, token, permits) => lower.call({ target, token, permits }),
     raise: () => Effect.die("not used here"),
     revoke: () => Effect.die("not used here"),
     servers: Effect.die("not used here"),
@@ -94,7 +90,7 @@ const makeHands = Effect.gen(function*() {
   }
   /** Sends a message, and lets it arrive. */
   const send = (event: InboxEvent) => Effect.andThen(Effect.sync(() => inbox.offer(event)), settleFibers)
-  return { store, acquire, refresh, leave, lower, send, unsettled }
+  return { store, acquire, refresh, leave, lower, send }
 })
 
 /** A leave that found what it was to find. */

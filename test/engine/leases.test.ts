@@ -169,24 +169,6 @@ describe("a call that acquires", () => {
       yield* send({ _tag: "Subscribed" })
       assert.isTrue((yield* refresh.next).input.subscribed)
     }))
-
-  it.effect("R22: An engine settles a lock again and again until nothing is left to settle", () =>
-    Effect.gen(function*() {
-      const { acquire, refresh, start, unsettled } = yield* setup
-      const target = { kind: "lock", key: "k" } as const
-      yield* start()
-      unsettled.push(target)
-      ;(yield* acquire.next).reply(waiting())
-      const first = yield* refresh.next
-      assert.deepStrictEqual(first.input.also, [target])
-      unsettled.push(target)
-      first.reply([])
-      const second = yield* refresh.next
-      assert.deepStrictEqual(second.input.also, [target])
-      second.reply([])
-      yield* settleFibers
-      assert.strictEqual(refresh.calls.length, 0)
-    }))
 })
 
 describe("a leave", () => {

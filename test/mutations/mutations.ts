@@ -349,8 +349,8 @@ const model = [
       ") return"
     ]
   ]),
-  ...inFile("src/internal/lease/leaseEngine.ts", [
-    ["what is unsettled stays so", "R22", "if (targets.length > 0) fork(settleAll(store, targets))", ""]
+  ...inFile("src/internal/redis/redisLeaseStore.ts", [
+    ["what is unsettled stays so", "R22", "if (targets.length > 0) this.fork(", "if (targets.length < 0) this.fork("]
   ]),
   ...inFile("src/internal/memory/leaseModel.ts", [
     [
@@ -421,20 +421,20 @@ const model = [
     [
       "leave does not settle",
       "R9",
-      "return { answer, unsettled: server.settleAll(targets, call) }\n    })\n  },\n  lower",
-      "return { answer, unsettled: [] }\n    })\n  },\n  lower"
+      "server.settleAll(targets, call)\n",
+      "\n"
     ],
     [
       "a downgrade wakes nobody",
       "R9",
-      "const unsettled = server.settleAll([target], call)\n      return { answer: LeaseModel.statusOf",
-      "const unsettled: Array<Target> = []\n      return { answer: LeaseModel.statusOf"
+      "server.settleAll([target], call)\n      return LeaseModel.statusOf",
+      "return LeaseModel.statusOf"
     ],
     [
       "a forced release wakes nobody",
       "R9",
-      "return { answer, unsettled: server.settleAll([target], call) }",
-      "return { answer, unsettled: [] }"
+      "server.settleAll([target], call)\n      return answer",
+      "return answer"
     ],
     ["a heartbeat does not settle", "R9", "server.settleAll(targets, call, answered)", "([] as Array<Target>)"]
   ])

@@ -73,7 +73,10 @@ export const present = {
     Effect.orDie(
       current(envOf(engine), key)
     ),
-  leaseOf
+  leaseOf,
+  /** The store of the released version wraps its answers, and adds the locks that its engine must settle. */
+  answerIn: <A>(reply: A): A => reply,
+  afterRevoke: (_engine: Engine, _reply: unknown): void => {}
 }
 
 export type Library = typeof present & {
@@ -88,5 +91,7 @@ export const released: Library = {
   ...frozen,
   makeFlights: (options) => frozen.makeFlights({ ...options, told: options.toPublicError }),
   guard: (engine, lease, effect) => frozen.guard({ engine, realm: engine }, lease, effect),
-  leaseOf: (handle) => frozen.Handle.leaseOf(handle)
+  leaseOf: (handle) => frozen.Handle.leaseOf(handle),
+  answerIn: (reply) => Object(reply).answer,
+  afterRevoke: (engine, reply) => Object(engine.scheduler.options).settle(Object(reply).unsettled)
 }

@@ -96,6 +96,7 @@ const watched = <A>(answer: Effect.Effect<A, BackendError>, onAnswer: (answer: A
 const judgedLeases = (world: World, process: Process, store: Store): Store => {
   const { judge, prompt } = world
   const { direct } = store
+  const { answerIn } = process.library
   const watchAcquire = (request: AcquireRequest) => {
     judge.onAcquireSent(process, request)
     const sent = prompt.onSent(process, request.token)
@@ -113,7 +114,7 @@ const judgedLeases = (world: World, process: Process, store: Store): Store => {
       },
       leave: (items, resume) => {
         judge.onLeaveSent(process, items)
-        direct.leave(items, (answer) => resume(watched(answer, (reply) => judge.onLeft(items, reply.answer))))
+        direct.leave(items, (answer) => resume(watched(answer, (reply) => judge.onLeft(items, answerIn(reply)))))
       }
     },
     confirms: store.confirms === true,
@@ -123,7 +124,7 @@ const judgedLeases = (world: World, process: Process, store: Store): Store => {
       Effect.suspend(() => {
         const sent = prompt.onSent(process, token)
         return Effect.map(store.lower(target, token, permits), (reply) => {
-          onAnswered(process, sent, [reply.answer])
+          onAnswered(process, sent, [answerIn(reply)])
           return reply
         })
       }),
@@ -143,7 +144,7 @@ const judgedLeases = (world: World, process: Process, store: Store): Store => {
       Effect.suspend(() => {
         judge.onLeaveSent(process, items)
         return Effect.map(store.leave(items), (reply) => {
-          judge.onLeft(items, reply.answer)
+          judge.onLeft(items, answerIn(reply))
           return reply
         })
       }),
@@ -153,8 +154,8 @@ const judgedLeases = (world: World, process: Process, store: Store): Store => {
         const sent = prompt.onSent(process, ...options.items.map(({ token }) => token))
         const sentAt = process.now()
         return Effect.map(store.refresh(options), (reply) => {
-          onAnswered(process, sent, reply.answer)
-          judge.leases.onRefreshed(process, options.items, sentAt, reply.answer)
+          onAnswered(process, sent, answerIn(reply))
+          judge.leases.onRefreshed(process, options.items, sentAt, answerIn(reply))
           return reply
         })
       })

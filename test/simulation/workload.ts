@@ -306,10 +306,10 @@ export class Caller {
   /** Looks, then asks or forces, as src/internal/service.ts does. */
   private revoke(asks: boolean): Effect.Effect<void> {
     const target = Requests.anyTarget(this.habits, this.world)
-    const { scheduler, store } = this.engine
+    const { store } = this.engine
     return store.inspect(target).pipe(
       Effect.flatMap(({ holders }) => store.revoke(target, Math.max(0, ...holders.map(({ fence }) => fence)), asks)),
-      Effect.map(({ unsettled }) => scheduler.options.settle(unsettled)),
+      Effect.map((reply) => this.member.process.library.afterRevoke(this.engine, reply)),
       Effect.ignore
     )
   }

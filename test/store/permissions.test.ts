@@ -79,7 +79,7 @@ describe("a Redis user without a permission", () => {
         // A's end moves. B's stays where it is, so nothing is written.
         ttlMillis: token === "A" ? long : long / 2
       }))
-      const { answer: [a, b] } = yield* limited.store.refresh({ items, subscribed: true })
+      const [a, b] = yield* limited.store.refresh({ items, subscribed: true })
       assert(a?._tag === "Failed")
       assert.match(a.error.message, noPermission)
       held(b!)

@@ -30,7 +30,7 @@ const connect = (url: string, key: string = randomUUID(), options?: RedisOptions
 /** Of a single item it does not matter whether the item fails or the call. */
 const leaveError = (a: Client, token: string): Effect.Effect<BackendError | undefined> =>
   a.store.leave([{ target: target(a.key), token }]).pipe(
-    Effect.map(({ answer: [answer] }) => answer?._tag === "Failed" ? answer.error : undefined),
+    Effect.map(([answer]) => answer?._tag === "Failed" ? answer.error : undefined),
     Effect.catch(Effect.succeed)
   )
 
@@ -114,14 +114,14 @@ describe("a value of another program under a key of the lock", () => {
         const of = (token: string) =>
           keys.map((key) => ({ target: target(key), token, ttlMillis: long, livenessMillis: long }))
 
-        const { answer } = yield* a.store.refresh({ items: of(token!), subscribed: true })
+        const answer = yield* a.store.refresh({ items: of(token!), subscribed: true })
         assert.deepStrictEqual(answer.map(({ _tag }) => _tag), [tag, "Failed", tag])
         const failed = answer[1]!
         isRefusal(failed._tag === "Failed" ? failed.error : undefined, /WRONGTYPE/)
 
         const left = yield* a.store.leave(of("A"))
-        assert.deepStrictEqual(left.answer.map(({ _tag }) => _tag), ["Left", "Failed", "Left"])
-        const refused = left.answer[1]!
+        assert.deepStrictEqual(left.map(({ _tag }) => _tag), ["Left", "Failed", "Left"])
+        const refused = left[1]!
         isRefusal(refused._tag === "Failed" ? refused.error : undefined, /WRONGTYPE/)
         for (const key of [keys[0]!, keys[2]!]) held(yield* a.refresh("B", { key }))
         assert.deepStrictEqual(yield* dumpOf(a.redis, keys[1]!), before)

@@ -105,7 +105,7 @@ describe("a lock of a process with version 1 of the record", () => {
       assert.strictEqual(yield* dlock.forceRelease(a.key), 0)
       assert.deepStrictEqual(yield* a.refresh("A"), { _tag: "Gone" })
       yield* a.leave("A")
-      assert.strictEqual((yield* a.store.lower(target(a.key), "A", 1)).answer._tag, "Gone")
+      assert.strictEqual((yield* a.store.lower(target(a.key), "A", 1))._tag, "Gone")
       assert.strictEqual(yield* old.acquire("U"), "granted")
     }))
 

@@ -12,13 +12,13 @@ import type { BackendError } from "../../src/DlockError.js"
 import type { Stores } from "../../src/internal/port/flightStore.js"
 import type {
   AcquireAnswer,
+  Acquired,
   AcquireRequest,
   Answer,
   Claim,
   Held,
   InboxEvent,
   Inspection,
-  Settled,
   Target,
   Waiting
 } from "../../src/internal/port/leaseStore.js"
@@ -99,7 +99,7 @@ export class Client {
   refresh(token: string, terms: Terms = {}): Effect.Effect<Answer, BackendError> {
     const { key = this.key, liveness = long, subscribed = true, ttl = long } = terms
     const items = [{ target: target(key), token, ttlMillis: ttl, livenessMillis: liveness }]
-    return Effect.map(this.store.refresh({ items, subscribed }), ({ answer }) => {
+    return Effect.map(this.store.refresh({ items, subscribed }), (answer) => {
       assert.lengthOf(answer, 1)
       return answer[0]!
     })
@@ -108,12 +108,12 @@ export class Client {
   leave(...tokens: ReadonlyArray<string>): Effect.Effect<void, BackendError> {
     return Effect.map(
       this.store.leave(tokens.map((token) => ({ target: target(this.key), token }))),
-      ({ answer }) => assert.deepStrictEqual(answer.map(({ _tag }) => _tag), tokens.map(() => "Left"))
+      (answer) => assert.deepStrictEqual(answer.map(({ _tag }) => _tag), tokens.map(() => "Left"))
     )
   }
 
   revoke(fence: number, asks = false): Effect.Effect<number, BackendError> {
-    return answerOf(this.store.revoke(target(this.key), fence, asks))
+    return this.store.revoke(target(this.key), fence, asks)
   }
 
   inspect(key = this.key): Effect.Effect<Inspection, BackendError> {
@@ -130,8 +130,8 @@ export class Client {
   }
 }
 
-const answerOf = <A, E>(settled: Effect.Effect<Settled<A>, E>): Effect.Effect<A, E> =>
-  Effect.map(settled, ({ answer }) => answer)
+const answerOf = <E>(acquired: Effect.Effect<Acquired, E>): Effect.Effect<AcquireAnswer, E> =>
+  Effect.map(acquired, ({ answer }) => answer)
 
 export const world = (make: Backend["make"]) =>
   Effect.gen(function*() {

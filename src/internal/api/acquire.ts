@@ -402,7 +402,7 @@ class DirectCall<E, L> {
     // The scope has closed meanwhile, and has released the lease.
     if (lease.state._tag === "Ended" && !engine.closed) return this.continueWith(lease)
     const granted = answerOf(answer)
-    const isPlain = granted?.unsettled.length === 0 && granted.formerLimits.length === 0
+    const isPlain = granted?.formerLimits.length === 0
     if (!isPlain || granted.answer._tag !== "Granted" || engine.closed) return this.continueWith(lease, answer)
     const { fences, remainingMillis } = granted.answer
     // A grant out of the queue can be shorter. It is extended before the caller gets it.

@@ -123,7 +123,7 @@ const isInUse = (seen: Seen): boolean => {
 
 /** Never affects a lease that was granted after the inspection (R17). */
 export const revoke = (
-  { scheduler, store }: Engine,
+  store: Stores,
   key: string,
   kind: Key.LeaseKind,
   asks: boolean,
@@ -134,9 +134,6 @@ export const revoke = (
     (key) =>
       Effect.flatMap(store.inspect({ kind, key }), ({ holders }) => {
         const fence = fencingToken ?? Math.max(0, ...holders.map((holder) => holder.fence))
-        return Effect.map(store.revoke({ kind, key }, fence, asks, fencingToken), ({ answer, unsettled }) => {
-          scheduler.options.settle(unsettled)
-          return answer
-        })
+        return store.revoke({ kind, key }, fence, asks, fencingToken)
       })
   )

@@ -9,6 +9,7 @@ import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
 import type * as Scope from "effect/Scope"
 import type { BackendError } from "../../DlockError.js"
+import { makeFork } from "../helpers.js"
 import type { Failed, LeaveItem, Left, Store, Target } from "../port/leaseStore.js"
 import { maxBatch } from "../port/leaseStore.js"
 import { monotonic, sleep } from "./agenda.js"
@@ -110,12 +111,12 @@ export const makeDepartures = <Item extends { readonly until: number }>(
     const clock = yield* Effect.clockWith(Effect.succeed)
     const attempts = yield* FiberSet.make<void>()
     const send = yield* FiberSet.runtime(attempts)()
-    const pause = yield* FiberSet.makeRuntime<never>()
+    const pause = yield* makeFork
     const departures = new Departures<Item>(
       clock,
       recentMax,
       (attempt) => void send(Effect.interruptible(attempt)),
-      (effect) => void pause(Effect.interruptible(effect))
+      pause
     )
     yield* Effect.addFinalizer(() => {
       departures.close()
@@ -159,8 +160,6 @@ const recentLeasesMax = 4_000
 
 export interface LeaseOptions {
   readonly store: Store
-  /** Has the store grant what is free. */
-  readonly settle: (targets: ReadonlyArray<Target>) => void
   /** Refreshes the waiters of this process for these targets. */
   readonly refreshWaiters: (targets: ReadonlyArray<Target>) => void
   /** Runs in the background until it ends or the service closes. */
@@ -245,13 +244,12 @@ export class LeaseDepartures {
     onUnknown: (() => void) | undefined,
     first: ReturnType<Store["leave"]> | undefined
   ): Effect.Effect<ReadonlyArray<Left | Failed>, BackendError> {
-    const { refreshWaiters, settle, store } = this.options
+    const { refreshWaiters, store } = this.options
     const now = monotonic(this.clock)
     const answered = attempt === 1 ? first : undefined
     return Effect.map(
       answered ?? store.leave(tokens.map((token) => toLeaveItem(token, now))),
-      ({ answer, unsettled }) => {
-        settle(unsettled)
+      (answer) => {
         this.settleWhenFree(tokens, now)
         // A later attempt may find the work of an earlier one.
         if (attempt === 1 && answer.some((one) => one._tag === "Left" && one.was === "Unknown")) onUnknown?.()
@@ -282,8 +280,9 @@ export class LeaseDepartures {
     let millis = 0
     for (const { delayMillis, reservedUntil } of tokens) millis = Math.max(millis, delayMillis, reservedUntil - now)
     if (millis === 0) return
-    const { fork, settle } = this.options
-    fork(Effect.andThen(sleep(millis + 1), Effect.sync(() => settle(tokens.map(({ target }) => target)))))
+    const { fork, store } = this.options
+    const also = tokens.map(({ target }) => target)
+    fork(Effect.flatMap(sleep(millis + 1), () => Effect.ignore(store.refresh({ items: [], subscribed: true, also }))))
   }
 }
 

@@ -14,13 +14,13 @@ import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
-import * as FiberSet from "effect/FiberSet"
 import type * as Scope from "effect/Scope"
 import type { BackendError } from "../../DlockError.js"
 import type { Alarm, Waking } from "../engine/agenda.js"
 import { makeAlarm, makeHeap, monotonic, Prober } from "../engine/agenda.js"
 import type { Departures } from "../engine/departures.js"
 import { makeDepartures } from "../engine/departures.js"
+import { makeFork } from "../helpers.js"
 import * as Errors from "../port/errors.js"
 import type { Answer, FlightEvent, FlightStore, JoinAnswer } from "../port/flightStore.js"
 import { maxBatch } from "../port/leaseStore.js"
@@ -349,8 +349,7 @@ interface Due {
 export const make = (options: FlightOptions): Effect.Effect<Flights, never, Scope.Scope> =>
   Effect.gen(function*() {
     const clock = yield* Effect.clockWith(Effect.succeed)
-    const run = yield* Effect.flatMap(FiberSet.make<void>(), (set) => FiberSet.runtime(set)())
-    const fork = (effect: Effect.Effect<void>): void => void run(Effect.interruptible(effect))
+    const fork = yield* makeFork
     const flights = new Flights(options, clock, fork, yield* makeDepartures<LeavingPart>(recentPartsMax))
     flights.alarm = yield* makeAlarm(() => flights.ring())
     yield* options.store.inbox.readBy((message) => flights.onMessage(message))

@@ -13,7 +13,6 @@ import * as Cause from "effect/Cause"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
-import * as FiberSet from "effect/FiberSet"
 import type * as Scope from "effect/Scope"
 import type { BackendError, LockAcquisitionError, LockLostError } from "../../DlockError.js"
 import { makeAlarm } from "../engine/agenda.js"
@@ -21,9 +20,10 @@ import type { Late } from "../engine/deadline.js"
 import { isInVain, lateAfter, nextLate } from "../engine/deadline.js"
 import type { LeaseDepartures } from "../engine/departures.js"
 import { makeLeaseDepartures } from "../engine/departures.js"
+import { makeFork } from "../helpers.js"
 import * as Errors from "../port/errors.js"
 import { nameOf } from "../port/key.js"
-import type { AcquireAnswer, Acquired, AcquireRequest, Answer, Claim, Store, Target } from "../port/leaseStore.js"
+import type { AcquireAnswer, Acquired, AcquireRequest, Claim, Store } from "../port/leaseStore.js"
 import type { Tokens } from "../tokens.js"
 import type { HeldLease, LeaseTerms, WaitEnd } from "./leaseMachine.js"
 import * as State from "./leaseMachine.js"
@@ -102,8 +102,7 @@ export class Engine {
         this.leave(lease)
         return Effect.failCause(call.isRepeated ? Cause.map(cause, Errors.mayHaveRun) : cause)
       },
-      onSuccess: ({ answer, formerLimits, unsettled }) => {
-        this.scheduler.options.settle(unsettled)
+      onSuccess: ({ answer, formerLimits }) => {
         this.limits.warn(formerLimits)
         const late = lateAfter(call.late, sentAt, this.scheduler.now(), answer)
         return this.onAnswer(late === call.late ? call : { ...call, late }, lease, sentAt, answer)
@@ -283,9 +282,8 @@ export class Engine {
       const items = leases.flatMap((lease) => toRefreshItems(lease, ttlMillis))
       return Effect.flatMap(
         this.store.refresh({ items, subscribed: this.scheduler.subscribed }),
-        ({ answer, unsettled }): Effect.Effect<void, LockLostError | BackendError> => {
+        (answer): Effect.Effect<void, LockLostError | BackendError> => {
           this.scheduler.answerAll(leases, sentAt, leases.map(() => ttlMillis), answer)
-          this.scheduler.options.settle(unsettled)
           return Effect.andThen(Errors.failureOf(answer), remaining)
         }
       )
@@ -297,11 +295,9 @@ export class Engine {
     const lowered = Effect.flatMap(this.remaining(lease), () => {
       const sentAt = this.scheduler.now()
       const lowered = leaveItemsOf(lease).map(({ target, token }) => this.store.lower(target, token, permits))
-      return Effect.flatMap(Effect.all(lowered), (replies) => {
-        const answers: ReadonlyArray<Answer> = replies.map(({ answer }) => answer)
+      return Effect.flatMap(Effect.all(lowered), (answers) => {
         // This command does not extend the lease, so it requests 0 ms.
         this.scheduler.answerAll([lease], sentAt, [0], answers)
-        for (const { unsettled } of replies) this.scheduler.options.settle(unsettled)
         return Effect.andThen(Errors.failureOf(answers), Effect.asVoid(this.remaining(lease)))
       })
     })
@@ -415,10 +411,8 @@ export class Engine {
 }
 
 /** Whether the store has released a held lease, and has nothing more to say. */
-const wasReleased = (answer: ReturnType<Store["leave"]>): boolean => {
-  const left = answerOf(answer)
-  return left?.unsettled.length === 0 && left.answer.every((one) => one._tag === "Left" && one.was === "Holder")
-}
+const wasReleased = (answer: ReturnType<Store["leave"]>): boolean =>
+  answerOf(answer)?.every((one) => one._tag === "Left" && one.was === "Holder") === true
 
 /** The answer of a store. Undefined for a failure, and if there is more to do first. */
 export const answerOf = <A>(answer: Effect.Effect<A, BackendError>): A | undefined =>
@@ -433,16 +427,9 @@ export const make = (options: {
   Effect.gen(function*() {
     const { store, tokens } = options
     const commandTimeoutMillis = Duration.toMillis(options.commandTimeout)
-    const fork = yield* Effect.map(
-      Effect.flatMap(FiberSet.make<void>(), (set) => FiberSet.runtime(set)()),
-      (run) => (effect: Effect.Effect<void>): void => void run(Effect.interruptible(effect))
-    )
-    const settle = (targets: ReadonlyArray<Target>): void => {
-      if (targets.length > 0) fork(settleAll(store, targets))
-    }
+    const fork = yield* makeFork
     const departures = yield* makeLeaseDepartures({
       store,
-      settle,
       refreshWaiters: (targets) => scheduler.refreshWaiters(targets),
       fork
     })
@@ -453,7 +440,6 @@ export const make = (options: {
       commandTimeoutMillis,
       fork,
       departures,
-      settle,
       isOwnToken: tokens.isOwn
     })
     scheduler.alarm = yield* makeAlarm(() => scheduler.ring())
@@ -462,16 +448,6 @@ export const make = (options: {
     yield* Effect.addFinalizer(() => Effect.sync(() => engine.close()))
     return engine
   })
-
-/**
- * Asks the store to grant until the queues are settled. One call takes at most 64 steps, so no script is long (R22).
- */
-const settleAll = (store: Store, targets: ReadonlyArray<Target>): Effect.Effect<void> =>
-  Effect.flatMap(
-    Effect.option(store.refresh({ items: [], subscribed: true, also: targets })),
-    (reply) =>
-      reply._tag === "Some" && reply.value.unsettled.length > 0 ? settleAll(store, reply.value.unsettled) : Effect.void
-  )
 
 // --------------------------------------------------------------------------------------------- keys that stay reserved
 

@@ -52,7 +52,6 @@ export interface SchedulerOptions {
   /** Runs in the background until it ends or the service closes. */
   readonly fork: (effect: Effect.Effect<void>) => void
   readonly departures: LeaseDepartures
-  readonly settle: (targets: ReadonlyArray<Target>) => void
   readonly isOwnToken: Tokens["isOwn"]
 }
 
@@ -241,7 +240,7 @@ export class LeaseScheduler {
     const leases = due.filter(({ state }) => state._tag !== "Ended")
     if (leases.length === 0) return Effect.void
     const sentAt = this.now()
-    const { settle, store } = this.options
+    const { store } = this.options
     const requestedMillis = leases.map((lease) => Machine.requestedMillis(lease, lease.state))
     const items = leases.flatMap((lease, i) => toRefreshItems(lease, requestedMillis[i] ?? 0))
     return Effect.matchCause(store.refresh({ items, subscribed: this.subscribed }), {
@@ -251,10 +250,7 @@ export class LeaseScheduler {
           this.apply(lease, { _tag: "Answered", sentAt, requestedMillis: 0, answer: { _tag: "Failed", error } })
         }
       },
-      onSuccess: ({ answer, unsettled }) => {
-        this.answerAll(leases, sentAt, requestedMillis, answer)
-        settle(unsettled)
-      }
+      onSuccess: (answers) => this.answerAll(leases, sentAt, requestedMillis, answers)
     })
   }
 

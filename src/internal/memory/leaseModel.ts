@@ -75,8 +75,6 @@ export interface LeaseCall {
   readonly messages: Array<MemoryLeaseMessage>
 }
 
-const stepsMax = 64
-
 export const emptyLock = (): LockRecord => ({
   limit: 1,
   used: 0,
@@ -143,19 +141,12 @@ export const hold = (
   return holder
 }
 
-/**
- * Removes expired holders and waiters, then grants free permits to the queue (R9). Returns true if it stopped with work
- * left (R22).
- */
-export const settle = (lock: LockRecord, call: LeaseCall, answered: ReadonlySet<string>): boolean => {
-  let steps = 0
+/** Removes expired holders and waiters, then grants free permits to the queue (R9). */
+export const settle = (lock: LockRecord, call: LeaseCall, answered: ReadonlySet<string>): void => {
   for (const [token, holder] of lock.holders) {
-    if (holder.until > call.nowMillis) continue
-    if (++steps > stepsMax) return true
-    dropHolder(lock, token, holder)
+    if (holder.until <= call.nowMillis) dropHolder(lock, token, holder)
   }
   for (let head = firstQueued(lock); head && lock.used < lock.limit; head = firstQueued(lock)) {
-    if (++steps > stepsMax) return true
     const [token, waiter] = head
     const isTold = (waiter.subscribed || waiter.inbox === call.leaver) && !answered.has(token)
     if (waiter.until <= call.nowMillis) {
@@ -174,7 +165,6 @@ export const settle = (lock: LockRecord, call: LeaseCall, answered: ReadonlySet<
     }
   }
   bury(lock, call.nowMillis)
-  return false
 }
 
 const bury = (lock: LockRecord, nowMillis: number): void => {
@@ -235,7 +225,7 @@ export const statusOf = (
 
 /**
  * Grants or queues all claims, or none. The locks are in the order of the claims. `accepted` is false if the request
- * was refused. `unsettled` lists the locks with more steps to do.
+ * was refused.
  */
 export const acquire = (
   locks: ReadonlyArray<readonly [LockRecord, Claim]>,
@@ -245,7 +235,6 @@ export const acquire = (
 ): Omit<Acquired, "answer"> & { readonly accepted: boolean } => {
   const { metadata, subscribed, token } = request
   const known = locks.some(([lock]) => lock.holders.has(token) || lock.waiters.has(token) || lock.tombstones.has(token))
-  const unsettled: Array<Claim> = []
   const formerLimits: Array<Acquired["formerLimits"][number]> = []
   for (const [lock, claim] of locks) {
     if (known) {
@@ -256,12 +245,12 @@ export const acquire = (
       // The latest acquire sets the limit (R12).
       lock.limit = claim.limit
     }
-    if (settle(lock, call, new Set([token]))) unsettled.push(claim)
+    settle(lock, call, new Set([token]))
   }
   // A late copy of the command changes nothing.
-  if (known) return { accepted: true, unsettled, formerLimits }
+  if (known) return { accepted: true, formerLimits }
   const granted = locks.every(([lock, claim]) => fits(lock, claim, request.isProven))
-  if (!granted && !request.wait) return { accepted: false, unsettled, formerLimits }
+  if (!granted && !request.wait) return { accepted: false, formerLimits }
   for (const [lock, { limit, permits }] of locks) {
     const delayMillis = Math.ceil(request.delayMillis)
     const until = call.nowMillis + Math.ceil(granted ? request.ttlMillis : request.livenessMillis) +
@@ -274,7 +263,7 @@ export const acquire = (
       lock.nextDeath = Math.min(lock.nextDeath, until)
     }
   }
-  return { accepted: true, unsettled, formerLimits }
+  return { accepted: true, formerLimits }
 }
 
 /** The holder that blocks a refused claim. */

@@ -16,7 +16,6 @@ import type {
   AcquireAnswer,
   Acquired,
   AcquireRequest,
-  Answer,
   Claim,
   InboxEvent,
   Left,
@@ -100,9 +99,8 @@ class ServerImpl implements MemoryServer {
   }
 
   /** Settles each lock once, after the command has handled all of its items. */
-  settleAll(all: ReadonlyArray<Target>, call: LeaseModel.LeaseCall, answered = nobody): Array<Target> {
-    return Array.from(new Map(all.map((target) => [nameOf(target), target])).values())
-      .filter((target) => LeaseModel.settle(this.lockOf(target), call, answered))
+  settleAll(all: ReadonlyArray<Target>, call: LeaseModel.LeaseCall, answered = nobody): void {
+    for (const lock of new Set(all.map((target) => this.lockOf(target)))) LeaseModel.settle(lock, call, answered)
   }
 
   readonly names = Effect.sync((): Page => {
@@ -140,11 +138,8 @@ const verbs = (server: ServerImpl, inboxId: string): Omit<Store, "inbox" | "prob
       for (const { target, ...item } of items) {
         LeaseModel.renew(server.lockOf(target), call, item.token, item, subscribed)
       }
-      const unsettled = server.settleAll(targets, call, answered)
-      const answer: ReadonlyArray<Answer> = items.map(({ target, token }) =>
-        LeaseModel.statusOf(server.lockOf(target), call, token)
-      )
-      return { answer, unsettled }
+      server.settleAll(targets, call, answered)
+      return items.map(({ target, token }) => LeaseModel.statusOf(server.lockOf(target), call, token))
     })
   },
   leave: (items) => {
@@ -155,14 +150,15 @@ const verbs = (server: ServerImpl, inboxId: string): Omit<Store, "inbox" | "prob
         was: LeaseModel.leave(server.lockOf(target), call, item.token, item)
       }))
       if (answer.some(({ was }) => was !== "Unknown")) call.leaver = inboxId
-      return { answer, unsettled: server.settleAll(targets, call) }
+      server.settleAll(targets, call)
+      return answer
     })
   },
   lower: (target, token, permits) =>
     server.step([target], (call) => {
       LeaseModel.lower(server.lockOf(target), call, token, permits)
-      const unsettled = server.settleAll([target], call)
-      return { answer: LeaseModel.statusOf(server.lockOf(target), call, token), unsettled }
+      server.settleAll([target], call)
+      return LeaseModel.statusOf(server.lockOf(target), call, token)
     }),
   raise: (target, token, fence) =>
     server.step([target], (call) => {
@@ -172,7 +168,8 @@ const verbs = (server: ServerImpl, inboxId: string): Omit<Store, "inbox" | "prob
   revoke: (target, fence, asks, from) =>
     server.step([target], (call) => {
       const answer = LeaseModel.revoke(server.lockOf(target), call, fence, asks, from)
-      return { answer, unsettled: server.settleAll([target], call) }
+      server.settleAll([target], call)
+      return answer
     }),
   servers: Effect.succeed([{ address: "", version: "memory", isReplica: false, evictsBy: undefined }]),
   inspect: (target) => server.step([target], (call) => LeaseModel.inspect(server.lockOf(target), call))
@@ -204,7 +201,7 @@ const adopted = (
   const answer: AcquireAnswer = isAdopted || !Arr.isArrayNonEmpty(blockers)
     ? toAcquireAnswer(true, held, request.token, call)
     : { _tag: "Refused", blockers }
-  return { answer, unsettled: [], formerLimits: [] }
+  return { answer, formerLimits: [] }
 }
 
 const toAcquireAnswer = (

@@ -9,14 +9,13 @@
 import * as Edition from "#edition"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
-import * as FiberSet from "effect/FiberSet"
 import type * as Scope from "effect/Scope"
 import { BackendError } from "../../DlockError.js"
 import { makeAlarm } from "../engine/agenda.js"
 import type { Departure, Departures } from "../engine/departures.js"
 import { confirmEach, makeDepartures } from "../engine/departures.js"
 import { unsubscribedHeartbeatMillis } from "../engine/limits.js"
-import { currentFiber } from "../helpers.js"
+import { currentFiber, makeFork } from "../helpers.js"
 import * as Errors from "../port/errors.js"
 import { said } from "../port/errors.js"
 import type { FlightEvent, Stores } from "../port/flightStore.js"
@@ -34,9 +33,7 @@ import type {
   Left,
   Notice,
   RefreshItem,
-  Settled,
   Store,
-  Target,
   Waiting
 } from "../port/leaseStore.js"
 import type { Booth, Said, Verdict } from "./election.js"
@@ -56,8 +53,7 @@ export const make = (options: QuorumOptions): Effect.Effect<Stores, never, Scope
   Effect.gen(function*() {
     const fiber = yield* currentFiber
     const clock = yield* Effect.clockWith(Effect.succeed)
-    const run = yield* Effect.flatMap(FiberSet.make<void>(), (set) => FiberSet.runtime(set)())
-    const fork = (effect: Effect.Effect<void>) => void run(Effect.interruptible(effect))
+    const fork = yield* makeFork
     const members = new Members(options.members, clock, Duration.toMillis(options.commandTimeout), fork)
     members.begin(yield* makeAlarm(() => members.ring()))
     const ballots = new Map<string, Ballot>()
@@ -76,15 +72,9 @@ const manyPermits =
   "a quorum cannot limit a semaphore: with 3 servers and 2 permits, 3 holders could have a majority " +
   "each. Use a lock for each permit, or a semaphore on a single server"
 
-const nothing: ReadonlyArray<never> = []
+const acquiredAs = (answer: AcquireAnswer, { formerLimits }: Acquired): Acquired => ({ answer, formerLimits })
 
-const acquiredAs = (answer: AcquireAnswer, { formerLimits, unsettled }: Omit<Acquired, "answer">): Acquired => ({
-  answer,
-  formerLimits,
-  unsettled
-})
-
-const gone: Acquired = { answer: { _tag: "Gone" }, unsettled: nothing, formerLimits: nothing }
+const gone: Acquired = { answer: { _tag: "Gone" }, formerLimits: [] }
 
 class QuorumStore implements Stores {
   /** R49: a message reports only the grant of the anchor. */
@@ -253,16 +243,12 @@ class QuorumStore implements Stores {
         for (const [member, parts] of asked) {
           const error = failed.get(member)
           parts.forEach(({ index }, i) =>
-            said[index]?.set(member, error ? { _tag: "Failed", error } : got.get(member)?.answer[i])
+            said[index]?.set(member, error ? { _tag: "Failed", error } : got.get(member)?.[i])
           )
         }
-        const unsettled = [...got.values()].flatMap((settled) => settled.unsettled)
-        return Effect.map(
-          Effect.forEach(items, (item, index) => this.summary(item, ballots[index], said[index]!, sentAt), {
-            concurrency: "unbounded"
-          }),
-          (answer) => ({ answer, unsettled })
-        )
+        return Effect.forEach(items, (item, index) => this.summary(item, ballots[index], said[index]!, sentAt), {
+          concurrency: "unbounded"
+        })
       })
     })
 
@@ -310,7 +296,7 @@ class QuorumStore implements Stores {
     Effect.suspend((): ReturnType<Store["lower"]> => {
       const { members } = this
       const ballot = this.ballots.get(token)
-      if (ballot === undefined) return Effect.succeed({ answer: { _tag: "Gone" }, unsettled: nothing })
+      if (ballot === undefined) return Effect.succeed({ _tag: "Gone" })
       const sentAt = members.now()
       ballot.lower(target, permits)
       const lowered = members.ask({
@@ -318,8 +304,7 @@ class QuorumStore implements Stores {
         send: (store, member) => store.lower(target, ballot.enter(member), permits),
         withinMillis: members.patienceMillis(ballot.request.ttlMillis)
       })
-      return Effect.map(lowered, ({ got }) => {
-        const said = new Map([...got].map(([member, { answer }]) => [member, answer]))
+      return Effect.map(lowered, ({ got: said }) => {
         const answer = ballot.fences === undefined
           ? said.get(ballot.anchor) ?? { _tag: "Gone" }
           : count(this.booth, ballot, target, said, sentAt)
@@ -327,7 +312,7 @@ class QuorumStore implements Stores {
         for (const member of members.numbers) {
           if (answer._tag === "Held" && !said.has(member)) this.leaving.leaveMember(ballot, member)
         }
-        return { answer, unsettled: [...got.values()].flatMap((settled) => settled.unsettled) }
+        return answer
       })
     })
 
@@ -336,10 +321,7 @@ class QuorumStore implements Stores {
   readonly revoke: Store["revoke"] = (target, fence, asks, from) =>
     Effect.map(
       askMajority(this.members, target, (store) => store.revoke(target, fence, asks, from)),
-      (got) => ({
-        answer: Math.max(...[...got.values()].map(({ answer }) => answer)),
-        unsettled: [...got.values()].flatMap(({ unsettled }) => unsettled)
-      })
+      (got) => Math.max(...got.values())
     )
 
   readonly servers: Store["servers"] = Effect.suspend(() => reports(this.members))
@@ -372,7 +354,7 @@ export class Leaving {
     if (token === undefined) return
     ballot.exit(member)
     const parts = ballot.claims.map((target, index) => ({ index, item: { target, token } }))
-    this.departures.later(this.departureOf(member, parts, this.until(ballot), () => {}, []))
+    this.departures.later(this.departureOf(member, parts, this.until(ballot), () => {}))
   }
 
   /** The latest time at which a member can still know the token. */
@@ -387,10 +369,9 @@ export class Leaving {
   leave(
     items: ReadonlyArray<LeaveItem>,
     ballots: ReadonlyArray<Ballot | undefined>
-  ): Effect.Effect<Settled<ReadonlyArray<LeaveAnswer>>> {
+  ): Effect.Effect<ReadonlyArray<LeaveAnswer>> {
     const { members } = this
     const answers = items.map(() => new Map<number, LeaveAnswer>())
-    const unsettled: Array<Target> = []
     const departures = members.numbers.flatMap((member) => {
       const parts = items.flatMap((item, index) => {
         const ballot = ballots[index]
@@ -401,7 +382,7 @@ export class Leaving {
       const until = this.until(...ballots)
       return parts.length === 0
         ? []
-        : [{ member, departure: this.departureOf(member, parts, until, onAnswer, unsettled) }]
+        : [{ member, departure: this.departureOf(member, parts, until, onAnswer) }]
     })
     // A member without a connection gets the leave when it is connected again.
     for (const { member, departure } of departures) if (!members.isOpen(member)) this.departures.later(departure)
@@ -410,7 +391,7 @@ export class Leaving {
       members: [...told.keys()].filter((member) => members.isOpen(member)),
       send: (_, member) => this.departures.now(told.get(member)!),
       withinMillis: members.patienceMillis(Math.max(0, ...ballots.map((ballot) => ballot?.request.ttlMillis ?? 0))),
-      // A release does not wait for the slowest member. Only the anchor can have more to settle.
+      // A release does not wait for the slowest member. It waits for the anchor, where the next caller asks first.
       isEnough: () =>
         answers.every((said, index) =>
           said.has(ballots[index]?.anchor ?? -1) && countOf("Holder", said.values()) >= members.majority
@@ -418,15 +399,10 @@ export class Leaving {
     })
     return Effect.map(asked, ({ failed }) => {
       const [error] = failed.values()
-      return {
-        answer: items.map((_, index) => {
-          const asked = departures.filter(({ member }) =>
-            ballots[index]?.nameAt(member) !== undefined || !ballots[index]
-          )
-          return this.sum(asked.map(({ member }) => answers[index]?.get(member)), ballots[index], error)
-        }),
-        unsettled: [...unsettled]
-      }
+      return items.map((_, index) => {
+        const asked = departures.filter(({ member }) => ballots[index]?.nameAt(member) !== undefined || !ballots[index])
+        return this.sum(asked.map(({ member }) => answers[index]?.get(member)), ballots[index], error)
+      })
     })
   }
 
@@ -434,8 +410,7 @@ export class Leaving {
     member: number,
     parts: ReadonlyArray<LeavingItem>,
     until: number,
-    onAnswer: (index: number, answer: LeaveAnswer) => void,
-    unsettled: Array<Target>
+    onAnswer: (index: number, answer: LeaveAnswer) => void
   ): Departure {
     const { members } = this
     const store: Stores = members.all[member]!.store
@@ -444,10 +419,9 @@ export class Leaving {
       until,
       attempt: confirmEach(parts, (parts) => {
         const passed = members.now() - beganAt
-        return Effect.map(store.leave(parts.map(({ item }) => aged(item, passed))), (settled) => {
-          unsettled.push(...settled.unsettled)
-          settled.answer.forEach((answer, i) => onAnswer(parts[i]?.index ?? -1, answer))
-          return settled.answer
+        return Effect.map(store.leave(parts.map(({ item }) => aged(item, passed))), (answers) => {
+          answers.forEach((answer, i) => onAnswer(parts[i]?.index ?? -1, answer))
+          return answers
         })
       })
     }

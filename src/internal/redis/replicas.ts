@@ -212,36 +212,27 @@ export const make = (
       : Effect.succeed(answers)
 
   const refresh: Store["refresh"] = (options) =>
-    Effect.flatMap(stores.refresh(options), (settled) => {
+    Effect.flatMap(stores.refresh(options), (answers) => {
       const [item] = options.items
-      return item === undefined
-        ? Effect.succeed(settled)
-        : Effect.map(confirmed("refresh", item.target, settled.answer), (answer) => ({ ...settled, answer }))
+      return item === undefined ? Effect.succeed(answers) : confirmed("refresh", item.target, answers)
     })
 
   const leave: Store["leave"] = (items) =>
-    Effect.flatMap(stores.leave(items), (settled) => {
+    Effect.flatMap(stores.leave(items), (answers) => {
       const isKept = (item: LeaveItem | undefined, answer: Left | Failed | undefined): boolean =>
         (item?.keepMillis ?? 0) > 0 && answer?._tag === "Left" && answer.was !== "Unknown"
-      const kept = items.find((item, i) => isKept(item, settled.answer[i]))
-      if (kept === undefined) return Effect.succeed(settled)
+      const kept = items.find((item, i) => isKept(item, answers[i]))
+      if (kept === undefined) return Effect.succeed(answers)
       return Effect.match(confirmer.confirm("leave", keyOf(kept.target)), {
-        onSuccess: () => settled,
-        onFailure: (error) => ({
-          ...settled,
-          answer: settled.answer.map((one, i) => isKept(items[i], one) ? { _tag: "Failed" as const, error } : one)
-        })
+        onSuccess: () => answers,
+        onFailure: (error) => answers.map((one, i) => isKept(items[i], one) ? { _tag: "Failed" as const, error } : one)
       })
     })
 
   const lower: Store["lower"] = (target, token, permits) =>
     Effect.flatMap(
       stores.lower(target, token, permits),
-      (settled) =>
-        Effect.map(
-          confirmed("lower", target, [settled.answer]),
-          ([answer = settled.answer]) => ({ ...settled, answer })
-        )
+      (answer) => Effect.map(confirmed("lower", target, [answer]), ([verdict = answer]) => verdict)
     )
 
   return { ...stores, direct: undefined, confirms: true, acquire, refresh, leave, lower }

@@ -12,9 +12,7 @@ import type {
   Holder,
   Inspection,
   Left,
-  Settled,
   Store,
-  Target,
   Waiting
 } from "../port/leaseStore.js"
 import { heldMillis } from "../port/leaseStore.js"
@@ -66,11 +64,10 @@ const nothing: ReadonlyArray<never> = []
 
 export const acquired = (reply: AcquireReply | Lua.Noted, claims: ReadonlyArray<Claim>): Acquired => {
   if (reply._tag !== "Noted") {
-    return { answer: acquireAnswer(reply, claims), unsettled: nothing, formerLimits: nothing }
+    return { answer: acquireAnswer(reply, claims), formerLimits: nothing }
   }
   return {
     answer: acquireAnswer(reply.answer, claims),
-    unsettled: reply.unsettled.flatMap((index) => claims[index] ?? []),
     formerLimits: reply.formerLimits.flatMap(({ claim: index, limit }) => {
       const claim = claims[index]
       return claim ? [{ claim, limit }] : []
@@ -83,11 +80,9 @@ export const afterLeaving = (
   leave: ReturnType<Store["leave"]>,
   acquired: Acquired
 ): Effect.Effect<Acquired, BackendError> =>
-  Effect.flatMap(leave, ({ answer, unsettled }) => {
-    const failure = answer.find((one) => one._tag === "Failed")
-    return failure
-      ? Effect.fail(failure.error)
-      : Effect.succeed({ ...acquired, unsettled: [...acquired.unsettled, ...unsettled] })
+  Effect.flatMap(leave, (answers) => {
+    const failure = answers.find((one) => one._tag === "Failed")
+    return failure ? Effect.fail(failure.error) : Effect.succeed(acquired)
   })
 
 const waiting = (reply: Lua.Waiting): Waiting => ({
@@ -137,23 +132,8 @@ export const inspection = (parts: ReadonlyArray<readonly [serverMillis: number, 
   }
 }
 
-type Note = Lua.Unsettled | Lua.Told
+/** Follows the answers in the reply to a batch. */
+export type Note = Lua.Unsettled | Lua.Told
 
-const isNote = (reply: { readonly _tag: string }): reply is Note => reply._tag === "Unsettled" || reply._tag === "Told"
-
-/** Separates the answers, one for each item, from the notes behind them. Some notes name targets to settle again. */
-export const settled = <A extends { readonly _tag: string }, B>(
-  replies: ReadonlyArray<A | Note>,
-  targets: ReadonlyArray<Target>,
-  read: (reply: A) => B
-): Settled<ReadonlyArray<B>> => {
-  const end = replies.findIndex(isNote)
-  // SAFETY: the notes come last.
-  const answers = (end < 0 ? replies : replies.slice(0, end)) as ReadonlyArray<A>
-  const unsettled = end < 0 ?
-    nothing :
-    replies.slice(end).flatMap((note) =>
-      isNote(note) && note._tag === "Unsettled" ? targets.slice(note.lock, note.lock + 1) : []
-    )
-  return { answer: answers.map(read), unsettled }
-}
+export const isNote = (reply: { readonly _tag: string }): reply is Note =>
+  reply._tag === "Unsettled" || reply._tag === "Told"

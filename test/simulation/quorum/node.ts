@@ -97,7 +97,7 @@ export class Node {
   }
 
   acquire(store: Stores, { fence, ...asked }: AcquireRequest): Acquired {
-    if (this.buried.has(asked.token)) return { answer: { _tag: "Gone" }, unsettled: [], formerLimits: [] }
+    if (this.buried.has(asked.token)) return { answer: { _tag: "Gone" }, formerLimits: [] }
     // R24: it may have lost a higher one.
     const isOld = fence !== undefined && !asked.isProven && fence < this.shutUntil * 1_000
     const request: AcquireRequest = fence === undefined || isOld ? asked : { ...asked, fence }

@@ -5,7 +5,7 @@
 import * as Effect from "effect/Effect"
 import { BackendError } from "../../../src/DlockError.js"
 import type { Stores } from "../../../src/internal/port/flightStore.js"
-import type { Inbox, InboxEvent, Left, Settled } from "../../../src/internal/port/leaseStore.js"
+import type { Inbox, InboxEvent, Left } from "../../../src/internal/port/leaseStore.js"
 import type { Member } from "../../../src/internal/quorum/members.js"
 import type { Process } from "../process.js"
 import type { World } from "../world.js"
@@ -158,17 +158,15 @@ export class Wire implements Member {
         )
       },
       refresh: (options) =>
-        this.call(`refresh ${options.items.map(({ token }) => token).join()}`, () => {
-          const settled = run(raw.refresh(options))
-          return { ...settled, answer: settled.answer.map((answer) => node.shown(answer)) }
-        }),
+        this.call(
+          `refresh ${options.items.map(({ token }) => token).join()}`,
+          () => run(raw.refresh(options)).map((answer) => node.shown(answer))
+        ),
       leave: (items) =>
-        this.call(`leave ${items.map(({ token }) => token).join()}`, (isCopy): Settled<ReadonlyArray<Left>> => {
-          const settled = run(raw.leave(items))
+        this.call(`leave ${items.map(({ token }) => token).join()}`, (isCopy) => {
+          const answers = run(raw.leave(items))
           node.bury(items.flatMap(({ keepMillis = 0, token }) => keepMillis > 0 ? [] : [token]))
-          // SAFETY: the memory store leaves everything.
-          const answer = settled.answer as ReadonlyArray<Left>
-          return { ...settled, answer: isCopy ? answer.map(() => ({ _tag: "Left", was: "Unsure" })) : answer }
+          return isCopy ? answers.map((): Left => ({ _tag: "Left", was: "Unsure" })) : answers
         }),
       lower: (target, token, permits) => this.call(`lower ${token}`, () => run(raw.lower(target, token, permits))),
       raise: (target, token, fence) =>

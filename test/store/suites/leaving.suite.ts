@@ -75,7 +75,7 @@ export const leaving = ({ elapse, make, theorem }: Backend): void => {
       const leave = (...tokens: ReadonlyArray<string>) =>
         Effect.map(
           a.store.leave(tokens.map((token) => ({ target: target(key), token }))),
-          ({ answer }) => answer.map((one) => one._tag === "Left" ? one.was : one._tag)
+          (answer) => answer.map((one) => one._tag === "Left" ? one.was : one._tag)
         )
       yield* a.once("A")
       yield* b.lock("B")
@@ -93,7 +93,7 @@ export const leaving = ({ elapse, make, theorem }: Backend): void => {
   const keep = (client: Client, token: string, keepMillis: number) =>
     Effect.map(
       client.store.leave([{ target: target(client.key), token, keepMillis }]),
-      ({ answer }) => assert.deepStrictEqual(answer, [{ _tag: "Left", was: "Holder" }])
+      (answer) => assert.deepStrictEqual(answer, [{ _tag: "Left", was: "Holder" }])
     )
 
   theorem(
@@ -125,7 +125,7 @@ export const leaving = ({ elapse, make, theorem }: Backend): void => {
       yield* keep(a, "A", long)
       almost(held(yield* a.refresh("A", { ttl: 1 })).remainingMillis, 30_000)
       yield* b.lock("B")
-      const { answer } = yield* b.store.leave([{ target: target(b.key), token: "B", keepMillis: long }])
+      const answer = yield* b.store.leave([{ target: target(b.key), token: "B", keepMillis: long }])
       assert.deepStrictEqual(answer, [{ _tag: "Left", was: "Waiter" }])
       assert.strictEqual((yield* a.inspect()).waiting, 0)
     }))
@@ -151,7 +151,7 @@ export const leaving = ({ elapse, make, theorem }: Backend): void => {
   const lose = (client: Client, token: string) =>
     Effect.map(
       client.store.leave([{ target: target(client.key), token, wasLost: true }]),
-      ({ answer }) => answer.map((one) => one._tag === "Left" ? one.was : one._tag)
+      (answer) => answer.map((one) => one._tag === "Left" ? one.was : one._tag)
     )
 
   theorem(
@@ -238,7 +238,7 @@ export const leaving = ({ elapse, make, theorem }: Backend): void => {
       granted(yield* b.once("B1", terms))
       assert.strictEqual((yield* b.inspect()).used, 3)
       // Only a holder can lower its permits.
-      gone((yield* a.store.lower(target(a.key), "A2", 1)).answer)
+      gone(yield* a.store.lower(target(a.key), "A2", 1))
     }))
 
   theorem("Several holders and waiters leave in one step", () =>

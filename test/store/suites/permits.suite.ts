@@ -326,8 +326,7 @@ export const permits = ({ elapse, make, theorem }: Backend): void => {
       const fence = granted(yield* a.once("A", { limit, permits: 5 }))
       waiting(yield* b.lock("B", { limit, permits: 2 }))
       waiting(yield* c.lock("C", { limit, permits: 3 }))
-      const lower = (token: string, permits: number) =>
-        Effect.map(a.store.lower(target(a.key), token, permits), ({ answer }) => answer)
+      const lower = (token: string, permits: number) => a.store.lower(target(a.key), token, permits)
       assert.strictEqual(held(yield* lower("A", 1)).fence, fence)
       held(yield* b.refresh("B"))
       waiting(yield* c.refresh("C"))
@@ -337,7 +336,7 @@ export const permits = ({ elapse, make, theorem }: Backend): void => {
       held(yield* lower("A", 1))
       assert.deepInclude(yield* a.inspect(), { used: 3 })
       assert.strictEqual((yield* lower("nobody", 1))._tag, "Gone")
-      assert.strictEqual((yield* a.store.lower(target(a.key), "C", 1)).answer._tag, "Waiting")
+      assert.strictEqual((yield* a.store.lower(target(a.key), "C", 1))._tag, "Waiting")
       yield* a.leave("A")
       held(yield* c.refresh("C"))
       assert.deepInclude(yield* a.inspect(), { used: 5 })

@@ -126,7 +126,7 @@ export const refreshing = ({ elapse, make, theorem }: Backend): void => {
       const otherFence = granted(yield* a.once("A", { key: other, ttl: 30_000 }))
       yield* a.lock("B")
       const times = { ttlMillis: 1, livenessMillis: 1 }
-      const { answer, unsettled } = yield* a.store.refresh({
+      const answer = yield* a.store.refresh({
         subscribed: true,
         items: [
           { target: target(key), token: "B", ...times },
@@ -139,7 +139,6 @@ export const refreshing = ({ elapse, make, theorem }: Backend): void => {
       assert.strictEqual(held(answer[2]!).fence, otherFence)
       almost(held(answer[2]!).remainingMillis, 30_000)
       assert.strictEqual(held(answer[3]!).fence, fence)
-      assert.deepStrictEqual(unsettled, [])
     }))
 
   theorem("A full batch has an answer for every item", () =>
@@ -148,13 +147,10 @@ export const refreshing = ({ elapse, make, theorem }: Backend): void => {
       const keys = Array.from({ length: 256 }, (_, i) => `${key}-${i}`)
       yield* together(keys.map((key) => a.once("A", { key })))
       const items = keys.map((key) => ({ target: target(key), token: "A", ttlMillis: long, livenessMillis: long }))
-      const { answer } = yield* a.store.refresh({ items, subscribed: true })
+      const answer = yield* a.store.refresh({ items, subscribed: true })
       assert.deepStrictEqual(answer.map(({ _tag }) => _tag), keys.map(() => "Held"))
       const left = yield* a.store.leave(items)
-      assert.deepStrictEqual(left, {
-        answer: keys.map(() => ({ _tag: "Left" as const, was: "Holder" as const })),
-        unsettled: []
-      })
+      assert.deepStrictEqual(left, keys.map(() => ({ _tag: "Left" as const, was: "Holder" as const })))
       granted(yield* b.once("B", { key: keys.at(-1)! }))
     }))
 }

@@ -1,10 +1,7 @@
 import { assert } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import type { Target } from "../../../src/internal/port/leaseStore.js"
 import type { Backend, Client } from "../world.js"
-import { gone, granted, held, long, refused, target, together, waiting, within, world } from "../world.js"
-
-const stepsMax = 64
+import { gone, granted, held, refused, target, together, waiting, within, world } from "../world.js"
 
 /** Time enough to send some hundred commands together. */
 const brief = 250
@@ -16,23 +13,22 @@ const numbers = (count: number): Array<number> => Array.from({ length: count }, 
 const enqueue = (client: Client, name: string, count: number, terms: { limit: number; liveness?: number }) =>
   together(numbers(count).map((i) => client.lock(`${name} ${i}`, terms)))
 
+/** Only reads, so the store itself must serve the queue. Fails if that takes more than 1,000 round trips. */
+const untilServed = (client: Client, used: number) =>
+  Effect.gen(function*() {
+    for (let looks = 0; (yield* client.inspect()).waiting > 0; looks++) assert.isBelow(looks, 1_000)
+    assert.strictEqual((yield* client.inspect()).used, used)
+  })
+
 export const steps = ({ elapse, make, theorem }: Backend): void => {
-  theorem("G67: 1,000 readers behind a writer are granted in 16 calls, in order", () =>
+  theorem("R22: A release grants 1,000 readers behind a writer, in order", () =>
     Effect.gen(function*() {
-      const { a, b, key } = yield* world(make)
+      const { a, b } = yield* world(make)
       const limit = 1001
       yield* a.once("writer", { limit, permits: limit })
       yield* enqueue(b, "reader", 1000, { limit })
-      let { unsettled } = yield* a.store.leave([{ target: target(key), token: "writer" }])
-      let calls = 1
-      while (unsettled.length > 0) {
-        assert.deepStrictEqual(unsettled, [target(key)])
-        assert.strictEqual((yield* a.inspect()).used, calls * stepsMax)
-        unsettled = (yield* a.store.refresh({ items: [], subscribed: true, also: unsettled })).unsettled
-        calls++
-      }
-      assert.isAtMost(calls, 17)
-      assert.deepInclude(yield* a.inspect(), { used: 1000, waiting: 0 })
+      yield* a.leave("writer")
+      yield* untilServed(a, 1000)
       const events = yield* b.events
       assert.deepStrictEqual(
         events.map((event) => event._tag === "Granted" ? event.token : event._tag),
@@ -42,9 +38,9 @@ export const steps = ({ elapse, make, theorem }: Backend): void => {
       assert.deepStrictEqual(fences, Array.from(new Set(fences)).sort((x, y) => x - y))
     }))
 
-  theorem("A refresh that leaves work to do says so, and still answers for its items", () =>
+  theorem("A refresh answers for its items, and grants a long queue", () =>
     Effect.gen(function*() {
-      const { a, b, key } = yield* world(make)
+      const { a, b } = yield* world(make)
       const limit = 200
       yield* within(
         brief,
@@ -54,19 +50,13 @@ export const steps = ({ elapse, make, theorem }: Backend): void => {
         ])
       )
       yield* elapse(pastBrief)
-      const item = { target: target(key), ttlMillis: long, livenessMillis: long }
-      const { answer, unsettled } = yield* a.store.refresh({
-        items: [{ ...item, token: "reader 0" }, { ...item, token: "reader 99" }],
-        subscribed: true
-      })
-      held(answer[0]!)
-      waiting(answer[1]!)
-      assert.deepStrictEqual(unsettled, [target(key)])
+      held(yield* a.refresh("reader 0"))
+      yield* untilServed(a, 100)
     }))
 
-  theorem("An acquire that leaves work to do says so, and does not overtake the waiters", () =>
+  theorem("An acquire grants a long queue, and does not overtake it", () =>
     Effect.gen(function*() {
-      const { a, b, key } = yield* world(make)
+      const { a, b } = yield* world(make)
       const limit = 200
       yield* within(
         brief,
@@ -76,27 +66,33 @@ export const steps = ({ elapse, make, theorem }: Backend): void => {
         ])
       )
       yield* elapse(pastBrief)
-      const { answer, unsettled } = yield* a.store.acquire(a.request("A", false, { limit }))
-      refused(answer)
-      assert.deepStrictEqual(unsettled.map(({ key }) => key), [key])
-      yield* a.store.refresh({ items: [], subscribed: true, also: unsettled })
-      assert.deepInclude(yield* a.inspect(), { used: 100, waiting: 0 })
+      refused(yield* a.once("A", { limit, permits: 101 }))
+      yield* untilServed(a, 100)
       granted(yield* a.once("A2", { limit }))
     }))
 
-  theorem("A forced release that leaves work to do says so", () =>
+  theorem("A forced release grants a long queue", () =>
     Effect.gen(function*() {
-      const { a, b, key } = yield* world(make)
+      const { a, b } = yield* world(make)
       const limit = 200
       const fence = granted(yield* a.once("writer", { limit, permits: limit }))
       yield* enqueue(b, "reader", 100, { limit })
-      const { answer, unsettled } = yield* a.store.revoke(target(key), fence, false)
-      assert.strictEqual(answer, 1)
-      assert.deepStrictEqual(unsettled, [target(key)])
+      assert.strictEqual(yield* a.revoke(fence), 1)
+      yield* untilServed(a, 100)
+    }))
+
+  theorem("A holder that lowers its permits grants a long queue", () =>
+    Effect.gen(function*() {
+      const { a, b } = yield* world(make)
+      const limit = 200
+      yield* a.once("writer", { limit, permits: limit })
+      yield* enqueue(b, "reader", 100, { limit })
+      held(yield* a.store.lower(target(a.key), "writer", 1))
+      yield* untilServed(a, 101)
     }))
 
   theorem(
-    "300 expired holders are removed in several calls, and then the waiter gets the lock",
+    "A waiter gets the lock after 300 holders have expired",
     () =>
       Effect.gen(function*() {
         const { a, b, key } = yield* world(make)
@@ -109,11 +105,8 @@ export const steps = ({ elapse, make, theorem }: Backend): void => {
           ])
         )
         yield* elapse(pastBrief)
-        let unsettled: ReadonlyArray<Target> = [target(key)]
-        for (let calls = 0; unsettled.length > 0; calls++) {
-          assert.isBelow(calls, 8)
-          unsettled = (yield* a.store.refresh({ items: [], subscribed: true, also: unsettled })).unsettled
-        }
+        yield* a.store.refresh({ items: [], subscribed: true, also: [target(key)] })
+        yield* untilServed(a, limit)
         held(yield* b.refresh("waiter"))
       })
   )
@@ -136,10 +129,10 @@ export const steps = ({ elapse, make, theorem }: Backend): void => {
     }))
 
   theorem(
-    "A request that is refused because of many expired leases says that there is work to do",
+    "A request for the permits of many expired leases gets them",
     () =>
       Effect.gen(function*() {
-        const { a, key } = yield* world(make)
+        const { a } = yield* world(make)
         const limit = 101
         yield* within(
           brief,
@@ -149,31 +142,31 @@ export const steps = ({ elapse, make, theorem }: Backend): void => {
           ])
         )
         yield* elapse(pastBrief)
-        const { answer, unsettled } = yield* a.store.acquire(a.request("B", false, { limit, permits: 100 }))
-        refused(answer)
-        assert.deepStrictEqual(unsettled.map(({ key }) => key), [key])
-        yield* a.store.refresh({ items: [], subscribed: true, also: unsettled })
-        granted(yield* a.once("B2", { limit, permits: 100 }))
+        yield* a.lock("B", { limit, permits: 100 })
+        yield* untilServed(a, limit)
       })
   )
 
-  theorem("A waiter learns no end of a lease while only dead waiters are left", () =>
-    Effect.gen(function*() {
-      const { a, b, c, key } = yield* world(make)
-      yield* within(
-        brief,
-        together([
-          b.once("B", { ttl: brief, metadata: "dead" }),
-          ...numbers(150).map((i) => b.lock(`B${i}`, { liveness: brief })),
-          b.lock("last")
-        ])
-      )
-      yield* elapse(pastBrief)
-      assert.deepStrictEqual(refused(yield* c.once("C")), [{ key, holder: undefined }])
-      assert.isUndefined(waiting(yield* a.lock("A")).holder)
-      held(yield* b.refresh("last"))
-      waiting(yield* a.refresh("A"))
-    }))
+  theorem(
+    "A caller is never shown an expired holder, however many dead waiters follow it",
+    () =>
+      Effect.gen(function*() {
+        const { a, b, c } = yield* world(make)
+        yield* within(
+          brief,
+          together([
+            b.once("B", { ttl: brief, metadata: "dead" }),
+            ...numbers(150).map((i) => b.lock(`B${i}`, { liveness: brief })),
+            b.lock("last")
+          ])
+        )
+        yield* elapse(pastBrief)
+        assert.notStrictEqual(refused(yield* c.once("C"))[0].holder?.metadata, "dead")
+        assert.notStrictEqual(waiting(yield* a.lock("A")).holder?.metadata, "dead")
+        held(yield* b.refresh("last"))
+        waiting(yield* a.refresh("A"))
+      })
+  )
 
   theorem("A forced release of 1,000 holders of one process notifies each of them", () =>
     Effect.gen(function*() {

@@ -6,9 +6,10 @@ import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import type * as Scope from "effect/Scope"
 import type { BackendError } from "../../../DlockError.js"
+import { makeFork } from "../../helpers.js"
 import type { FlightStore, Stores } from "../../port/flightStore.js"
 import * as Key from "../../port/key.js"
-import type { Acquired, AcquireRequest, Failed, Left, Settled, Store, Target } from "../../port/leaseStore.js"
+import type { Acquired, AcquireRequest, Failed, Left, Store, Target } from "../../port/leaseStore.js"
 import * as Failures from "../connection/failure.js"
 import * as Link from "../connection/link.js"
 import * as Subscriber from "../connection/subscriber.js"
@@ -36,7 +37,8 @@ export const make = (options: RedisStore.Options): Effect.Effect<Stores, never, 
       purpose: redis.cluster === undefined ? "commands" : "slots"
     })
     const grace = yield* Grace.make(options)
-    const common: RedisStore.Common = { subscriber, prefix, inbox, commandTimeout, grace, replicas, metadata }
+    const fork = yield* makeFork
+    const common: RedisStore.Common = { subscriber, prefix, inbox, commandTimeout, grace, replicas, metadata, fork }
     const onGone = ({ host, port }: Address): void => {
       const { options } = pubSub.client
       // The server may still run, but it gets no more messages from the cluster.
@@ -151,7 +153,7 @@ class ClusterStore implements Stores {
     Effect.suspend(() => {
       const { claims, token } = request
       this.asking.add(token)
-      const groups = bySlot(claims, ({ key, kind }) => this.slotOf(kind, key))
+      const groups = this.slotsOf(claims)
       const acquired = groups.length === 1
         ? this.acquireIn(groups[0]?.slot ?? 0, request)
         : this.acquireAll(request, groups)
@@ -173,13 +175,11 @@ class ClusterStore implements Stores {
     const fences: Array<number> = []
     const step = (done: ReadonlyArray<Acquired>): Effect.Effect<Acquired, BackendError> => {
       const group = groups[done.length]
-      const unsettled = done.flatMap((acquired) => acquired.unsettled)
       const formerLimits = done.flatMap((acquired) => acquired.formerLimits)
       if (group === undefined) {
         const remaining = done.map(({ answer }) => answer._tag === "Granted" ? answer.remainingMillis : 0)
         return Effect.succeed({
           answer: { _tag: "Granted", remainingMillis: Math.min(...remaining), fences },
-          unsettled,
           formerLimits
         })
       }
@@ -195,7 +195,6 @@ class ClusterStore implements Stores {
         const taken = groups.slice(0, done.length).flatMap(({ indices }) => pick(claims, indices))
         return Replies.afterLeaving(this.leave(taken.map((target) => ({ target, token }))), {
           answer,
-          unsettled: [...unsettled, ...acquired.unsettled],
           formerLimits: [...formerLimits, ...acquired.formerLimits]
         })
       })
@@ -205,7 +204,7 @@ class ClusterStore implements Stores {
 
   readonly refresh: Store["refresh"] = ({ also = [], items, subscribed }) => {
     const targets = [...items.map(({ target }) => target), ...also]
-    return this.inGroups(targets, (store, indices) =>
+    return inGroups(this.nodes, this.slotsOf(targets), (store, indices) =>
       store.refresh({
         items: pick(items, indices),
         subscribed,
@@ -214,12 +213,13 @@ class ClusterStore implements Stores {
   }
 
   readonly leave: Store["leave"] = (items) => {
-    const leave = this.inGroups(
-      items.map(({ target }) => target),
+    const leave = inGroups(
+      this.nodes,
+      this.slotsOf(items.map(({ target }) => target)),
       (store, indices, isFirst) =>
         Effect.map(store.leave(pick(items, indices)), (left) =>
           // R45: the slot may have moved after its former server had carried out the leave.
-          isFirst ? left : { ...left, answer: left.answer.map((one) => one._tag === "Left" ? unsure : one) })
+          isFirst ? left : left.map((one) => one._tag === "Left" ? unsure : one))
     )
     return Effect.suspend(() => {
       for (const { token } of items) this.asking.delete(token)
@@ -227,31 +227,8 @@ class ClusterStore implements Stores {
     })
   }
 
-  /** Sends one command for each slot. The answers are in the order of the targets. */
-  private inGroups<A>(
-    targets: ReadonlyArray<Target>,
-    send: (
-      store: Stores,
-      indices: ReadonlyArray<number>,
-      isFirst: boolean
-    ) => Effect.Effect<Settled<ReadonlyArray<A>>, BackendError>
-  ): Effect.Effect<Settled<ReadonlyArray<A | Failed>>, BackendError> {
-    const groups = bySlot(targets, ({ key, kind }) => this.slotOf(kind, key))
-    const commands = groups.map(({ indices, slot }) =>
-      Effect.result(this.nodes.run(slot, (store, isFirst) => send(store, indices, isFirst)))
-    )
-    return Effect.map(Effect.all(commands, { concurrency: "unbounded" }), (results) => {
-      const answer: Array<A | Failed> = []
-      const unsettled: Array<Target> = []
-      results.forEach((result, group) =>
-        groups[group]?.indices.forEach((index, i) => {
-          if (Result.isFailure(result)) answer[index] = { _tag: "Failed", error: result.failure }
-          else if (i < result.success.answer.length) answer[index] = result.success.answer[i]!
-        })
-      )
-      for (const result of results) if (Result.isSuccess(result)) unsettled.push(...result.success.unsettled)
-      return { answer, unsettled }
-    })
+  private slotsOf(targets: ReadonlyArray<Target>): ReadonlyArray<Group> {
+    return bySlot(targets, ({ key, kind }) => this.slotOf(kind, key))
   }
 
   readonly revoke: Store["revoke"] = (target, fence, asks, from) =>
@@ -316,23 +293,12 @@ const flightsOn = (
         const join = on(request.id, (flights) => flights.join(request), () => joining.has(request.token))
         return Effect.ensuring(join, Effect.sync(() => joining.delete(request.token)))
       }),
-    refresh: (items, patient) => {
-      const groups = bySlot(items, ({ id }) => slotOf(id))
-      const commands = groups.map(({ indices, slot }) =>
-        Effect.result(nodes.run(slot, ({ flights }) => flights.refresh(pick(items, indices), patient)))
-      )
-      return Effect.map(Effect.all(commands, { concurrency: "unbounded" }), (results) => {
-        const answers: Array<Effect.Success<ReturnType<FlightStore["refresh"]>>[number]> = []
-        results.forEach((result, group) =>
-          groups[group]?.indices.forEach((index, i) => {
-            answers[index] = Result.isFailure(result)
-              ? { _tag: "Failed", error: result.failure }
-              : result.success[i] ?? { _tag: "Gone" }
-          })
-        )
-        return answers
-      })
-    },
+    refresh: (items, patient) =>
+      inGroups(
+        nodes,
+        bySlot(items, ({ id }) => slotOf(id)),
+        ({ flights }, indices) => flights.refresh(pick(items, indices), patient)
+      ),
     finish: (request) => on(request.id, (flights) => flights.finish(request)),
     refuse: (part) => on(part.id, (flights) => flights.refuse(part)),
     leave: (part) =>
@@ -365,6 +331,27 @@ const bySlot = <A>(all: ReadonlyArray<A>, slotOf: (one: A) => number): ReadonlyA
     else group.push(index)
   })
   return [...groups].map(([slot, indices]) => ({ slot, indices })).sort((a, b) => a.slot - b.slot)
+}
+
+/** Sends one command for each slot. The answers are in the order of the items. */
+const inGroups = <A>(
+  nodes: Servers,
+  groups: ReadonlyArray<Group>,
+  send: (store: Stores, indices: Group["indices"], isFirst: boolean) => Effect.Effect<ReadonlyArray<A>, BackendError>
+): Effect.Effect<ReadonlyArray<A | Failed>> => {
+  const commands = groups.map(({ indices, slot }) =>
+    Effect.result(nodes.run(slot, (store, isFirst) => send(store, indices, isFirst)))
+  )
+  return Effect.map(Effect.all(commands, { concurrency: "unbounded" }), (results) => {
+    const answers: Array<A | Failed> = []
+    results.forEach((result, group) =>
+      groups[group]?.indices.forEach((index, i) => {
+        if (Result.isFailure(result)) answers[index] = { _tag: "Failed", error: result.failure }
+        else if (i < result.success.length) answers[index] = result.success[i]!
+      })
+    )
+    return answers
+  })
 }
 
 const pick = <A>(all: ReadonlyArray<A>, indices: ReadonlyArray<number>): ReadonlyArray<A> =>

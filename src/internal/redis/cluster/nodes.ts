@@ -5,12 +5,12 @@
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
-import * as FiberSet from "effect/FiberSet"
 import * as Latch from "effect/Latch"
 import * as Scope from "effect/Scope"
 import { BackendError } from "../../../DlockError.js"
 import { monotonic } from "../../engine/agenda.js"
 import { askClusterMillis, askClusterMillisMax } from "../../engine/limits.js"
+import { makeFork } from "../../helpers.js"
 import type { Stores } from "../../port/flightStore.js"
 import * as Failures from "../connection/failure.js"
 import type { Link } from "../connection/link.js"
@@ -151,8 +151,7 @@ export const openNodes = (
 ): Effect.Effect<Route, never, Scope.Scope> =>
   Effect.gen(function*() {
     const clock = yield* Effect.clockWith(Effect.succeed)
-    const run = yield* Effect.flatMap(FiberSet.make<void>(), (set) => FiberSet.runtime(set)())
-    const fork = (effect: Effect.Effect<void>) => void run(Effect.interruptible(effect))
+    const fork = yield* makeFork
     const nodes = new OwnNodes(cluster, client, options, () => monotonic(clock), fork)
     yield* Effect.addFinalizer(() => nodes.close)
     nodes.doubt()
