@@ -72,8 +72,8 @@ export interface Contender {
   readonly name: string
   /** Its configuration, with the reasons. */
   readonly options: string
-  /** The major version of Effect in its process. Defaults to 4. */
-  readonly edition?: 3 | 4
+  /** The major version of Effect in its process, or the last release of the library on Effect 4. Defaults to 4. */
+  readonly edition?: 3 | 4 | "released"
   /** The number of replicas of its server. Defaults to none. */
   readonly replicas?: number
   /** The number of independent servers. `open` gets their urls in one text, with spaces between. Defaults to 1. */

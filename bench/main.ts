@@ -2,7 +2,7 @@
  * `npm run bench` compares the cost of the library with that of others. It starts its own Redis servers, and writes
  * RESULTS.md and charts.
  *
- * - `npm run bench -- [--quick] [--only free,atOnce,…] [--out FOLDER]`
+ * - `npm run bench -- [--quick] [--only free,atOnce,…] [--with raw,released,…] [--out FOLDER]`
  *
  * A quick run takes a minute, and plays longer parts only if `--only` names them.
  */
@@ -31,7 +31,7 @@ import { format, markdownSection, markdownTable, markdownVerdicts, sectionOf } f
 
 const parts: Record<string, (quick: boolean) => ReadonlyArray<Scenario>> = {
   free: (quick) => [oneAfterTheOther(quick)],
-  atOnce: (quick) => [atOnce(64, quick), ...quick ? [] : [atOnce(256, quick)]],
+  atOnce: (quick) => (quick ? [64] : [16, 64, 256]).map((count) => atOnce(count, quick)),
   confirmed: (quick) => [confirmed(1, quick), confirmed(64, quick)],
   contended: (quick) => [handoff(quick), cycling(32, quick), ...quick ? [] : [cycling(2_000, quick)]],
   zeroHold: (quick) => [zeroHold(quick), ...quick ? [] : [local(quick)]],
@@ -55,6 +55,7 @@ const { values: options } = parseArgs({
   options: {
     quick: { type: "boolean", default: false },
     only: { type: "string" },
+    with: { type: "string" },
     out: { type: "string", default: path.relative(process.cwd(), import.meta.dirname) || "." }
   }
 })
@@ -62,6 +63,13 @@ const chosen = options.only?.split(",") ?? (options.quick ? quickNames : names)
 const unknown = chosen.filter((name) => !names.includes(name))
 if (unknown.length > 0) {
   console.error(`No part ${unknown.join(", ")}. There are: ${names.join(", ")}`)
+  process.exit(1)
+}
+
+const players = options.with === undefined ? Object.keys(contenders) : ["ours", ...options.with.split(",")]
+const strangers = players.filter((id) => !(id in contenders))
+if (strangers.length > 0) {
+  console.error(`No contender ${strangers.join(", ")}. There are: ${Object.keys(contenders).join(", ")}`)
   process.exit(1)
 }
 
@@ -135,7 +143,8 @@ const run = async () => {
   await bundleWorkers()
   for (const scenario of chosen.flatMap((name) => parts[name]?.(options.quick) ?? [])) {
     say(scenario.title)
-    sections.push(sectionOf(await play(scenario)))
+    const playing = scenario.contenders.filter((id) => players.includes(id))
+    sections.push(sectionOf(await play({ ...scenario, contenders: playing })))
     await write(false)
   }
   if (chosen.includes("fresh")) {

@@ -10,7 +10,7 @@ import { Redis } from "ioredis"
 import { Dlock, PubSubLayer, RedisLayer } from "../../src/index.js"
 import type { Contender, Session } from "../contender.js"
 import { counted, countedClient } from "../support/counting.js"
-import { effectContentions, effectCycles, effectMultis, fiberEach } from "../support/loops.js"
+import { effectContentions, effectCycles, effectMultis, fiberEach, repeated } from "../support/loops.js"
 import { loadPeer } from "../support/peers.js"
 
 const service = async (url: string, options?: Dlock.Options, layer = Dlock.layerRedis({ url, ...options })) => {
@@ -75,6 +75,32 @@ export const ours: Contender = {
   options:
     "on Effect 4; `Dlock.layerRedis({ url })`, all defaults; `once` for free locks, `lock` to wait, inside one Effect program",
   open: openWith()
+}
+
+/** The same code. Its worker is built with the library in `test/released`. */
+export const released: Contender = {
+  ...ours,
+  name: "effect-dlock 4.0.0",
+  options: "the same with the last release",
+  edition: "released"
+}
+
+export const oursWithLock: Contender = {
+  name: "effect-dlock, withLock",
+  options: "the same with `withLock`",
+  open: async (url) => {
+    counted(Redis)
+    const runtime = await service(url)
+    return {
+      cycle: ({ body, keys, times }) =>
+        runtime.runPromise(
+          Effect.forEach(keys, (key) => repeated(Effect, times, Dlock.withLock(Effect.sync(body), key)), {
+            concurrency: "unbounded",
+            discard: true
+          })
+        )
+    }
+  }
 }
 
 type NodeRedisClient = Parameters<typeof RedisLayer.layerNodeRedis>[0]

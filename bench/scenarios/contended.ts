@@ -9,7 +9,7 @@ import type { ContendWork } from "../support/work.js"
 export const processes = 4
 const peers = ["redisSemaphore", "redlock", "redlockUniversal", "effectDistributedLock", "dlock12"] as const
 const floors = ["protocol", "protocolFibers", "tokenList", "luaQueue", "luaQueueFibers"] as const
-const queues: ReadonlyArray<ContenderId> = ["ours", "oursOnNodeRedis", ...floors, ...peers]
+const queues: ReadonlyArray<ContenderId> = ["ours", "released", "oursOnNodeRedis", ...floors, ...peers]
 
 let keys = 0
 
@@ -50,7 +50,7 @@ export const handoff = (quick: boolean): Scenario => ({
 
 export const cycling = (waiters: number, quick: boolean): Scenario => ({
   title: `${waiters.toLocaleString("en-US")} waiters in 4 processes, again and again, each holds for 1 ms`,
-  contenders: waiters > 32 ? ["ours", "tokenList", "luaQueue"] : playing(quick, queues),
+  contenders: waiters > 32 ? ["ours", "released", "tokenList", "luaQueue"] : playing(quick, queues),
   rounds: quick ? waiters > 32 ? 1 : 2 : 5,
   warmups: quick || waiters > 32 ? 0 : 1,
   play: (group) => contend(group, { waiters, holdMillis: 1, millis: quick ? 400 : waiters > 32 ? 4_000 : 1_500 }),
@@ -118,7 +118,7 @@ const takePermits = { kind: "semaphore", permits: 4, waiters: 32 } as const
 
 export const semaphore = (quick: boolean): Scenario => ({
   title: "A semaphore of 4, 32 contenders in 4 processes, each holds for 1 ms",
-  contenders: playing(quick, ["ours", ...floors, "redisSemaphore", "effectDistributedLock"]),
+  contenders: playing(quick, ["ours", "released", ...floors, "redisSemaphore", "effectDistributedLock"]),
   rounds: quick ? 2 : 5,
   warmUp: (group) => contend(group, { ...takePermits, holdMillis: 0, millis: quick ? 300 : 6_000 }),
   warmups: quick ? 0 : 1,

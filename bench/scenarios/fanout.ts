@@ -72,7 +72,7 @@ export const fanout = (options: FanoutOptions, quick: boolean): Scenario => ({
   } callers each`,
   contenders: quick
     ? ["ours", "luaQueue", "dlock12"]
-    : ["ours", "protocol", "protocolFibers", "luaQueue", "luaQueueFibers", "dlock12"],
+    : ["ours", "released", "protocol", "protocolFibers", "luaQueue", "luaQueueFibers", "dlock12"],
   rounds: quick ? 2 : 9,
   // After this the code is compiled. Without it, a thousand callers take every contender three times as long.
   warmUp: async (group) => {

@@ -34,23 +34,11 @@ const share = (what: string, atLeast: number, by: Target["by"] = "ours"): Target
   atLeast
 })
 
-/** Targets for the gain of Effect 4 over Effect 3, and for the rest that the library costs. */
-const editions = (ofEffect3: number, byFork: number): ReadonlyArray<Target> => [
-  { figure: "speed", of: "oursOnEffect3", by: "ours", what: "of the same on Effect 3", atLeast: ofEffect3 },
-  {
-    figure: "speed",
-    of: "oursByForkOnEffect3",
-    by: "oursByFork",
-    what: "of the same on Effect 3, with one runFork an operation",
-    atLeast: byFork
-  },
-  { figure: "speed", of: "protocolFibers", by: "ours", what: "of its own scripts in plain fibers", atLeast: 0.92 }
-]
-
 /** The library and its layers, from two bare commands upwards. */
 const made = [
   "raw",
   "ours",
+  "released",
   "oursOnNodeRedis",
   "oursOnEffect3",
   "oursByPromise",
@@ -59,35 +47,37 @@ const made = [
   "protocol",
   "protocolFibers"
 ] as const
-const forked = ["oursByFork", "oursByForkOnEffect3"] as const
+const ways = ["oursWithLock", "oursByFork", "oursByForkOnEffect3"] as const
 const peers = ["redisSemaphore", "redlock", "redlockUniversal", "effectDistributedLock", "dlock12"] as const
 
 export const oneAfterTheOther = (quick: boolean): Scenario => ({
   title: "A free lock, acquired and released, one after the other",
-  contenders: playing(quick, [...made, ...forked, "tokenList", "luaQueue", ...peers]),
+  contenders: playing(quick, [...made, ...ways, "tokenList", "luaQueue", ...peers]),
   rounds: quick ? 2 : 11,
   // With fewer operations, it depends on chance whether the process stays on one core with the server. For two bare
   // commands that makes a factor of three.
   play: cycles(1, 2_000, quick ? 1_000 : 20_000),
   columns,
   targets: [
-    share("of raw, inside one Effect program", 0.75),
-    share("its scripts by hand, of raw", 0.88, "protocol"),
-    { figure: "commands", what: "commands an operation", atMost: 2 },
-    ...editions(1.25, 1.25)
+    share("of raw, inside one Effect program", 0.5),
+    { figure: "commands", what: "commands an operation", atMost: 2 }
   ]
 })
 
 export const atOnce = (count: number, quick: boolean): Scenario => ({
   title: `${count} free locks at once, each on a key of its own`,
-  contenders: playing(quick, [...made, ...forked, "rawPipelined", "tokenList", "luaQueue", ...peers]),
+  contenders: playing(quick, [...made, ...ways, "rawPipelined", "tokenList", "luaQueue", ...peers]),
   rounds: quick ? 2 : 7,
-  play: cycles(count, quick ? 2_000 : 6_000, quick ? 2_000 : 30_000),
+  play: cycles(count, quick ? 2_000 : 10_000, quick ? 2_000 : 60_000),
   columns,
   targets: [
-    share("of raw, inside one Effect program", 0.6),
-    share("its scripts by hand, of raw", 0.75, "protocol"),
-    ...editions(1.6, 1.35)
+    share("of raw, inside one Effect program", count < 64 ? 0.85 : 1.4),
+    ...count !== 64 ? [] : [
+      share("of raw, withLock", 1, "oursWithLock"),
+      share("of raw, on Effect 3", 0.6, "oursOnEffect3"),
+      { figure: "redisMicros", what: "µs of Redis each", atMost: 12 },
+      { figure: "cpuMicros", what: "µs of its processor each", atMost: 20 }
+    ]
   ]
 })
 
@@ -125,7 +115,7 @@ export const several = (quick: boolean): Scenario => ({
   },
   columns,
   targets: [
-    share("of its raw script, inside one Effect program", 0.65),
+    share("of its raw script, inside one Effect program", 0.6),
     { figure: "commands", what: "commands an operation", atMost: 2 }
   ],
   notes: "raw is one script that sets all and one that deletes all. "

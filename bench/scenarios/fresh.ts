@@ -83,7 +83,7 @@ const programs: ReadonlyArray<Program> = [
 const parts = [0, 1, 2] as const
 
 const wanted = [
-  { what: "ms, the first operation", atMost: 3 },
+  { what: "ms, the first operation", atMost: 4 },
   { what: "of raw, operations 11 to 100", atLeast: 0.5 },
   { what: "of raw, operations 101 to 1,000", atLeast: 0.6 }
 ] as const

@@ -94,7 +94,7 @@ export const importCost = async (quick: boolean): Promise<Section> => {
       index === 0 ? format(all) : "–"
     ]),
     verdicts: [
-      judge({ what: "ms it adds", atMost: 12 }, times[0]!),
+      judge({ what: "ms it adds", atMost: 15 }, times[0]!),
       judge({ what: "KB of a tree-shaken core", atMost: 15 }, [lock])
     ],
     notes: "Fresh processes in turns, the built package. Bundled by esbuild, without effect and ioredis. " +

@@ -61,7 +61,7 @@ const whilst = <R>(E: Effects, again: () => boolean, effect: Effect<unknown, R>)
     })
   })
 
-const repeated = <R>(E: Effects, count: number, effect: Effect<unknown, R>): Effect<void, R> =>
+export const repeated = <R>(E: Effects, count: number, effect: Effect<unknown, R>): Effect<void, R> =>
   E.suspend(() => {
     let done = 0
     return whilst(E, () => ++done < count, effect)
