@@ -27,7 +27,7 @@ export const validate = (key: unknown): Result.Result<string, InvalidKeyError> =
   if (key.length === 0) return invalid(key, "Empty")
   // UTF-8 needs at most 3 bytes for a UTF-16 unit, so the bytes of a short key need not be counted.
   if (key.length * 3 > maxBytes && utf8.encode(key).length > maxBytes) return invalid(key, "TooLong")
-  if (/\p{Surrogate}/u.test(key)) return invalid(key, "NotWellFormed")
+  if (!key.isWellFormed()) return invalid(key, "NotWellFormed")
   return Result.succeed(key)
 }
 
@@ -82,14 +82,13 @@ export const hasHashTag = (key: string): boolean => {
  * for several keys cannot deadlock (R20).
  */
 export const inOrder = (keys: ReadonlyArray<string>): Array<string> =>
-  keys.map((key) => ({ key, bytes: utf8.encode(encodeKey(key)) }))
-    .sort((a, b) => compareBytes(a.bytes, b.bytes))
+  keys.map((key) => ({ key, encoded: encodeKey(key) }))
+    .sort((a, b) => compareCodePoints(a.encoded, b.encoded))
     .map(({ key }) => key)
 
-const compareBytes = (a: Uint8Array, b: Uint8Array): number => {
-  for (let at = 0; at < a.length && at < b.length; at++) {
-    const difference = (a[at] ?? 0) - (b[at] ?? 0)
-    if (difference !== 0) return difference
-  }
-  return a.length - b.length
+/** This is the order of the bytes in UTF-8. `<` compares UTF-16 units, which puts emoji before some letters. */
+const compareCodePoints = (a: string, b: string): number => {
+  let at = 0
+  while (at < a.length && a.charCodeAt(at) === b.charCodeAt(at)) at++
+  return (a.codePointAt(at) ?? -1) - (b.codePointAt(at) ?? -1)
 }

@@ -51,13 +51,13 @@ end
 -- records last long enough, or do not exist yet. This saves an eighth of the time of a free lock. Returns the fences;
 -- or nothing, and the replies that it has read.
 function holdAlone(claims, token, ends, about)
-  local found, states, fences = {}, {}, {}
+  local found, states, fences, endDigits = {}, {}, {}, text(ends)
   for i, claim in ipairs(claims) do
     local keys = claim.keys
     local read = redis.pcall("HMGET", keys.record, "#", "#1", token)
     found[i] = read
     if #claims == 1 and not read[1] and tonumber(claim.permits) <= tonumber(claim.limit) then
-      local entry = text(ends) .. " " .. microDigits .. " " .. claim.permits .. " " .. claim.limit .. about
+      local entry = endDigits .. " " .. microDigits .. " " .. claim.permits .. " " .. claim.limit .. about
       return holdNew(keys.record, keys.order, token, ends, claim.limit, entry) and { microDigits } or nil, found
     end
     local state, limit, till, last, place = string.match(read[1] or "", "^(2 0 0 (%d+) (%d+) )(%d+) (%d+ )")
@@ -68,7 +68,7 @@ function holdAlone(claims, token, ends, about)
   end
   for i, claim in ipairs(claims) do
     local keys = claim.keys
-    local entry = text(ends) .. " " .. fences[i] .. " " .. claim.permits .. " " .. claim.limit .. about
+    local entry = endDigits .. " " .. fences[i] .. " " .. claim.permits .. " " .. claim.limit .. about
     call("HSET", keys.record, "#", states[i], "#1", entry)
   end
   return fences

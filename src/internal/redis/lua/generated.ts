@@ -436,15 +436,15 @@ const readTold = (input: unknown, at = 0): Told | undefined => {
   return message === undefined ? undefined : { _tag: "Told", message }
 }
 
-const $acquireAgain: Binding.Part = ["acquire.lua", 34, `local function hi(u,c,t,bp,aa,bd)
+const $acquireAgain: Binding.Part = ["acquire.lua", 34, `local function hl(r,c,u,bp,aa,bd)
 local s={"Granted",math.huge,{} }
-for j,a in ipairs(u)do
-eb(a,c,t,bp,aa)
-cs(a,{[c]=true})
-if a.isUnsettled then bd[#bd+1]=j-1 end
-local bq=s[1]=="Granted"and ct(a,c)
+for h,a in ipairs(r)do
+eb(a,c,u,bp,aa)
+ct(a,{[c]=true})
+if a.isUnsettled then bd[#bd+1]=h-1 end
+local bq=s[1]=="Granted"and cu(a,c)
 if bq and bq[1]=="Held"then
-s[2],s[3][j]=math.min(s[2],bq[2]),bq[3]
+s[2],s[3][h]=math.min(s[2],bq[2]),bq[3]
 elseif bq then
 s=bq
 end
@@ -452,198 +452,198 @@ end
 return s
 end`]
 
-const $holdAlone: Binding.Part = ["acquire.lua", 53, `local function hj(at,c,d,h)
-local p,fm,ay={},{},{}
-for j,ad in ipairs(at)do
-local m=ad.keys
+const $holdAlone: Binding.Part = ["acquire.lua", 53, `local function hm(au,c,d,i)
+local p,fn,ay,fo={},{},{},t(d)
+for h,ae in ipairs(au)do
+local m=ae.keys
 local di=redis.pcall("HMGET",m.record,"#","#1",c)
-p[j]=di
-if#at==1 and not di[1]and tonumber(ad.permits)<=tonumber(ad.limit)then
-local ab=r(d).." "..bg.." "..ad.permits.." "..ad.limit..h
-return fn(m.record,m.order,c,d,ad.limit,ab)and{bg}or nil,p
+p[h]=di
+if#au==1 and not di[1]and tonumber(ae.permits)<=tonumber(ae.limit)then
+local ab=fo.." "..bg.." "..ae.permits.." "..ae.limit..i
+return fp(m.record,m.order,c,d,ae.limit,ab)and{bg}or nil,p
 end
-local au,v,x,af,cd=string.match(di[1]or"","^(2 0 0 (%d+) (%d+) )(%d+) (%d+ )")
-local hk=v==ad.limit and tonumber(ad.permits)<=tonumber(v)and not di[2]
-if not hk or d+86400000>tonumber(x)then return nil,p end
-ay[j]=tonumber(af)<dj and bg or r(af+1)
-fm[j]=au..ay[j].." "..cd..c
+local ao,v,w,ah,ce=string.match(di[1]or"","^(2 0 0 (%d+) (%d+) )(%d+) (%d+ )")
+local hn=v==ae.limit and tonumber(ae.permits)<=tonumber(v)and not di[2]
+if not hn or d+86400000>tonumber(w)then return nil,p end
+ay[h]=tonumber(ah)<dj and bg or t(ah+1)
+fn[h]=ao..ay[h].." "..ce..c
 end
-for j,ad in ipairs(at)do
-local m=ad.keys
-local ab=r(d).." "..ay[j].." "..ad.permits.." "..ad.limit..h
-e("HSET",m.record,"#",fm[j],"#1",ab)
+for h,ae in ipairs(au)do
+local m=ae.keys
+local ab=fo.." "..ay[h].." "..ae.permits.." "..ae.limit..i
+e("HSET",m.record,"#",fn[h],"#1",ab)
 end
 return ay
 end`]
 
-const $setLimit: Binding.Part = ["acquire.lua", 78, `local function hl(a,ad,v,ce)
+const $setLimit: Binding.Part = ["acquire.lua", 78, `local function ho(a,ae,v,cf)
 if a.limit==v then return end
-if a.sweepAt~="0"and tonumber(a.sweepAt)<=g then fo(a)end
-if a.others+a.held>0 then ce[#ce+1]={"FormerLimit",ad,a.limit}end
+if a.sweepAt~="0"and tonumber(a.sweepAt)<=g then fq(a)end
+if a.others+a.held>0 then cf[#cf+1]={"FormerLimit",ae,a.limit}end
 a.limit,a.isChanged=v,a.till~="0"
 end`]
 
 const $firstEnd: Binding.Part = ["answer.lua", 21, `local function dl(a)
-local d,z,h=a.held>0 and a.ends,a.fence,a.about
+local d,z,i=a.held>0 and a.ends,a.fence,a.about
 if tonumber(a.others)>0 then
 local c=e("ZRANGEBYSCORE",a.order,4000000000000000+g+1,6000000000000000,"LIMIT","0","1")[1]
 if c then
-local f,fz,hp,i,hq=cm(a,c)
-if f and not(d and d<=fz)then d,z,h=fz,hp,hq end
+local f,gb,hs,j,ht=cn(a,c)
+if f and not(d and d<=gb)then d,z,i=gb,hs,ht end
 end
 end
 if br>g and not(d and d>br)then return br-g,0,""end
 if not d then return-1,0,""end
-local i,i,i,w,ag=bv(h)
-return d-g,d-ag>g and z or"-"..z,w
+local j,j,j,x,ai=bv(i)
+return d-g,d-ai>g and z or"-"..z,x
 end`]
 
-const $countBefore: Binding.Part = ["answer.lua", 37, `local function fs(a,cd)return e("ZCOUNT",a.order,"0","("..cd)end`]
+const $countBefore: Binding.Part = ["answer.lua", 37, `local function fu(a,ce)return e("ZCOUNT",a.order,"0","("..ce)end`]
 
-const $answerToken: Binding.Part = ["answer.lua", 39, `local function ct(a,c)
-local f,d,y,i,h=cn(a,c)
-if f=="h"then d=ek(d,h)end
+const $answerToken: Binding.Part = ["answer.lua", 39, `local function cu(a,c)
+local f,d,y,j,i=co(a,c)
+if f=="h"then d=ek(d,i)end
 if not f or d<=g or f=="x"then return{"Gone"}end
 if f=="h"then return{"Held",d-g,y}end
-return{"Waiting",d-g,a.last,fs(a,y),dl(a)}
+return{"Waiting",d-g,a.last,fu(a,y),dl(a)}
 end`]
 
-const $renewToken: Binding.Part = ["answer.lua", 49, `local function eb(a,c,t,bp,aa)
-local f,d,y,l,h=cn(a,c)
+const $renewToken: Binding.Part = ["answer.lua", 49, `local function eb(a,c,u,bp,aa)
+local f,d,y,l,i=co(a,c)
 if not f or d<=g or f=="x"then return{"Gone"}end
 if f=="w"then
 d=math.max(d,g+bp)
 
 bs(a,c,y,d)
-h=string.gsub(h," %d",aa and" 1"or" 0",1)
-bt(a,c,f,d,y,l,h)
+i=string.gsub(i," %d",aa and" 1"or" 0",1)
+bt(a,c,f,d,y,l,i)
 return nil
 end
-local i,i,k,i,ag=bv(h)
-if d-ag<=g then return{"Gone"}end
-if k~="-"and g+t+ag>d then
-d=g+t+ag
+local j,j,k,j,ai=bv(i)
+if d-ai<=g then return{"Gone"}end
+if k~="-"and g+u+ai>d then
+d=g+u+ai
 if c~=a.holder then bs(a,c,4000000000000000+d,d)end
-bt(a,c,f,d,y,l,h)
+bt(a,c,f,d,y,l,i)
 end
-return{"Held",d-ag-g,y}
+return{"Held",d-ai-g,y}
 end`]
 
-const $openAll: Binding.Part = ["batch.lua", 7, `local function ga(m,ai,p)
-local aj,u={},{}
-for i,q in ipairs(ai)do aj[q.lock+1]=q.token end
-for j,bq in ipairs(m)do u[j]=dm(ch,bq,aj[j]or"",p)end
-return u
+const $openAll: Binding.Part = ["batch.lua", 7, `local function gc(m,ad,p)
+local ak,r={},{}
+for j,o in ipairs(ad)do ak[o.lock+1]=o.token end
+for h,bq in ipairs(m)do r[h]=dm(ci,bq,ak[h]or"",p)end
+return r
 end`]
 
-const $stepOn: Binding.Part = ["batch.lua", 16, `local function el(u,q,em,...)
-local a=u[q.lock+1]
+const $stepOn: Binding.Part = ["batch.lua", 16, `local function el(r,o,em,...)
+local a=r[o.lock+1]
 if not a.record then return a end
-local ak=dm(em,a,...)
-if ak and ak[1]=="Failed"then u[q.lock+1]=ak end
-return ak
+local al=dm(em,a,...)
+if al and al[1]=="Failed"then r[o.lock+1]=al end
+return al
 end`]
 
-const $areUnsettled: Binding.Part = ["batch.lua", 25, `local function hr(u)
-for i,a in ipairs(u)do
+const $areUnsettled: Binding.Part = ["batch.lua", 25, `local function hu(r)
+for j,a in ipairs(r)do
 if a.sweepAt and(a.sweepAt~="0"or ee(a))then return true end
 end
 return false
 end`]
 
-const $settleAll: Binding.Part = ["batch.lua", 34, `local function gb(u,ai,am,bw)
+const $settleAll: Binding.Part = ["batch.lua", 34, `local function gd(r,ad,af,bw)
 local bi={}
-for j,a in ipairs(u)do
+for h,a in ipairs(r)do
 if a.sweepAt then
-local cw,gc=#an,dm(cs,a,bw)
-if type(gc)=="table"then
-for o,q in ipairs(ai)do
-if q.lock==j-1 then am[o]=gc end
+local cx,ge=#an,dm(ct,a,bw)
+if type(ge)=="table"then
+for q,o in ipairs(ad)do
+if o.lock==h-1 then af[q]=ge end
 end
-for o=#an,cw+1,-1 do an[o]=nil end
+for q=#an,cx+1,-1 do an[q]=nil end
 elseif a.isUnsettled then
-bi[#bi+1]={"Unsettled",j-1}
+bi[#bi+1]={"Unsettled",h-1}
 end
 end
 end
-cu(bi)
+cv(bi)
 return bi
 end`]
 
-const $serveFollowers: Binding.Part = ["finish.lua", 5, `local function hs(b,bl,ar,dn,as,ae,cj)
-local av,d=aw.." "..ar,r(dn)
-for al=1,#bl,1000 do
-local cy={unpack(bl,al,math.min(#bl,al+1000-1))}
-for j,en in ipairs(e("HMGET",b.state,unpack(cy)))do
-local eo,n,k=cz(en)
+const $serveFollowers: Binding.Part = ["finish.lua", 5, `local function hv(b,bl,as,dn,at,ag,ck)
+local av,d=aw.." "..as,t(dn)
+for am=1,#bl,1000 do
+local cz={unpack(bl,am,math.min(#bl,am+1000-1))}
+for h,en in ipairs(e("HMGET",b.state,unpack(cz)))do
+local eo,n,k=da(en)
 if eo then
-ae[#ae+1],ae[#ae+2]=d,cy[j]
-cj[#cj+1],cj[#cj+2]=cy[j],"o "..n.." "..av
-ht(k,cy[j],as)
+ag[#ag+1],ag[#ag+2]=d,cz[h]
+ck[#ck+1],ck[#ck+2]=cz[h],"o "..n.." "..av
+hw(k,cz[h],at)
 end
 end
-e("ZREM",b.followers,unpack(cy))
+e("ZREM",b.followers,unpack(cz))
 end
 end`]
 
-const $tellOutcome: Binding.Part = ["finish.lua", 23, `local function ht(k,c,as)
-if#as>65536 then return ep(k,"stored",c,aw)end
-co[#co+1]={k,'{"v":1,"ended":["'..c..'","'..aw..'"]}\\n'..as}
+const $tellOutcome: Binding.Part = ["finish.lua", 23, `local function hw(k,c,at)
+if#at>65536 then return ep(k,"stored",c,aw)end
+cp[#cp+1]={k,'{"v":1,"ended":["'..c..'","'..aw..'"]}\\n'..at}
 end`]
 
-const $partOf: Binding.Part = ["flight.lua", 40, `local function cz(ab)
+const $partOf: Binding.Part = ["flight.lua", 40, `local function da(ab)
 if ab then return string.match(ab,"^(%a) (%d+) (.*)$")end
 end`]
 
-const $readPart: Binding.Part = ["flight.lua", 44, `local function da(b,c)return cz(e("HGET",b.state,c))end`]
+const $readPart: Binding.Part = ["flight.lua", 44, `local function db(b,c)return da(e("HGET",b.state,c))end`]
 
 const $openFlight: Binding.Part = ["flight.lua", 47, `local function bk(b,c,eu)
-local cq=e("HMGET",b.state,"#leader","#ends","#ttl","#kept",c)
-b.leader,b.ends,b.kept=cq[1],tonumber(cq[2])or 0,cq[4]
+local cr=e("HMGET",b.state,"#leader","#ends","#ttl","#kept",c)
+b.leader,b.ends,b.kept=cr[1],tonumber(cr[2])or 0,cr[4]
 
-b.till=b.ends+(tonumber(cq[3])or 0)
-if not eu and not b.leader and not b.kept and not cq[5]then gi(b)end
-return cz(cq[5])
+b.till=b.ends+(tonumber(cr[3])or 0)
+if not eu and not b.leader and not b.kept and not cr[5]then gk(b)end
+return da(cr[5])
 end`]
 
-const $refuseForeign: Binding.Part = ["flight.lua", 58, `local function gi(b)
+const $refuseForeign: Binding.Part = ["flight.lua", 58, `local function gk(b)
 if e("HLEN",b.state)==0 then return end
 local c=e("ZRANGE",b.marks,"-1","-1")[1]or e("ZRANGE",b.followers,"-1","-1")[1]
 if c and e("HGET",b.state,c)then return end
 local ev=redis.pcall("HSCAN",b.state,"0","COUNT","10")[2]or{}
-if ev[1]and string.sub(ev[1],1,1)~="#"and not cz(ev[2])then
+if ev[1]and string.sub(ev[1],1,1)~="#"and not da(ev[2])then
 error("WRONGTYPE another program keeps a hash in place of this flight",0)
 end
 end`]
 
 const $lastOf: Binding.Part = ["flight.lua", 69, `local function dr(ac)return tonumber(e("ZRANGE",ac,"-1","-1","WITHSCORES")[2])or 0 end`]
 
-const $addDeadlines: Binding.Part = ["flight.lua", 74, `local function dq(ac,x,...)
-local af=e("ZRANGE",ac,"-1","-1","WITHSCORES")[2]
-if af and tonumber(af)>tonumber(x)then x=af end
-if af then e("PEXPIREAT",ac,x)end
+const $addDeadlines: Binding.Part = ["flight.lua", 74, `local function dq(ac,w,...)
+local ah=e("ZRANGE",ac,"-1","-1","WITHSCORES")[2]
+if ah and tonumber(ah)>tonumber(w)then w=ah end
+if ah then e("PEXPIREAT",ac,w)end
 e("ZADD",ac,...)
-if not af then e("PEXPIREAT",ac,x)end
-return x
+if not ah then e("PEXPIREAT",ac,w)end
+return w
 end`]
 
-const $raise: Binding.Part = ["flight.lua", 85, `local function ck(b,gj)
-if gj<=b.till then return false end
+const $raise: Binding.Part = ["flight.lua", 85, `local function cl(b,gl)
+if gl<=b.till then return false end
 
 e("HLEN",b.outcomes)
-b.till=math.max(gj,dr(b.followers),dr(b.marks))
-local x=r(b.till)
-for i,ac in ipairs({b.followers,b.marks,b.outcomes})do e("PEXPIREAT",ac,x)end
-return e("PEXPIREAT",b.state,x)==0
+b.till=math.max(gl,dr(b.followers),dr(b.marks))
+local w=t(b.till)
+for j,ac in ipairs({b.followers,b.marks,b.outcomes})do e("PEXPIREAT",ac,w)end
+return e("PEXPIREAT",b.state,w)==0
 end`]
 
-const $buryPart: Binding.Part = ["flight.lua", 96, `local function hv(b,c,n)
+const $buryPart: Binding.Part = ["flight.lua", 96, `local function hy(b,c,n)
 if n>g then
-local bx=ck(b,n)
-local ds=r(n)
-dq(b.marks,r(b.till),ds,c)
+local bx=cl(b,n)
+local ds=t(n)
+dq(b.marks,t(b.till),ds,c)
 e("HSET",b.state,c,"x "..ds.." ")
-if bx then e("PEXPIREAT",b.state,r(b.till))end
+if bx then e("PEXPIREAT",b.state,t(b.till))end
 else
 e("HDEL",b.state,c)
 
@@ -657,7 +657,7 @@ e("HDEL",b.state,"#leader","#ends","#ttl","#about")
 b.leader,b.ends=false,0
 end
 e("ZREM",b.followers,c)
-hv(b,c,n)
+hy(b,c,n)
 end`]
 
 const $findOver: Binding.Part = ["flight.lua", 126, `local function er(b)
@@ -666,130 +666,130 @@ return e("ZRANGEBYSCORE",b.marks,"-inf",aw,"LIMIT","0","64"),
 e("ZRANGEBYSCORE",b.followers,"-inf",aw,"LIMIT","0","64"),eq
 end`]
 
-const $sweepFlight: Binding.Part = ["flight.lua", 132, `local function es(b,ae,ao)
-if#ae>0 then
-e("ZREM",b.marks,unpack(ae))
-e("HDEL",b.outcomes,unpack(ae))
-e("HDEL",b.state,unpack(ae))
+const $sweepFlight: Binding.Part = ["flight.lua", 132, `local function es(b,ag,ap)
+if#ag>0 then
+e("ZREM",b.marks,unpack(ag))
+e("HDEL",b.outcomes,unpack(ag))
+e("HDEL",b.state,unpack(ag))
 end
-for i,c in ipairs(ao)do
-local i,n=da(b,c)
+for j,c in ipairs(ap)do
+local j,n=db(b,c)
 dt(b,c,tonumber(n)or 0)
 end
 end`]
 
-const $forgetLeader: Binding.Part = ["flight.lua", 145, `local function gk(b)
-local i,n=da(b,b.leader)
+const $forgetLeader: Binding.Part = ["flight.lua", 145, `local function gm(b)
+local j,n=db(b,b.leader)
 dt(b,b.leader,tonumber(n)or 0)
 end`]
 
-const $leadFlight: Binding.Part = ["flight.lua", 152, `local function gl(b,bx,c,n,t,w)
-local d,db=r(g+t),r(t)
-e("HSET",b.state,"#leader",c,"#ends",d,"#ttl",db,"#about",c.." "..w,
+const $leadFlight: Binding.Part = ["flight.lua", 152, `local function gn(b,bx,c,n,u,x)
+local d,dc=t(g+u),t(u)
+e("HSET",b.state,"#leader",c,"#ends",d,"#ttl",dc,"#about",c.." "..x,
 c,"l "..n.." "..aw)
-if bx then e("PEXPIREAT",b.state,r(g+2*t))end
-return"Leads",t,bx and 0 or du(b)
+if bx then e("PEXPIREAT",b.state,t(g+2*u))end
+return"Leads",u,bx and 0 or du(b)
 end`]
 
-const $livingFollowers: Binding.Part = ["flight.lua", 160, `local function gf(b)return e("ZRANGEBYSCORE",b.followers,"("..aw,"+inf")end`]
+const $livingFollowers: Binding.Part = ["flight.lua", 160, `local function gh(b)return e("ZRANGEBYSCORE",b.followers,"("..aw,"+inf")end`]
 
 const $countFollowers: Binding.Part = ["flight.lua", 162, `local function du(b)return e("ZCOUNT",b.followers,"("..aw,"+inf")end`]
 
-const $readOutcome: Binding.Part = ["flight.lua", 168, `local function gd(b,av)
-local ew,ar=string.match(av,"^(%d+) (.*)$")
-local as=e("HGET",b.outcomes,ar)
-if as then return"Outcome",ew,as end
+const $readOutcome: Binding.Part = ["flight.lua", 168, `local function gf(b,av)
+local ew,as=string.match(av,"^(%d+) (.*)$")
+local at=e("HGET",b.outcomes,as)
+if at then return"Outcome",ew,at end
 return"Gone"
 end`]
 
-const $renewPart: Binding.Part = ["flight.lua", 177, `local function gm(b,c,t,w,f,n,av)
+const $renewPart: Binding.Part = ["flight.lua", 177, `local function go(b,c,u,x,f,n,av)
 if f=="l"and b.leader==c and b.ends>g then
-local d=math.max(b.ends,g+t)
-ck(b,d+t)
-e("HSET",b.state,"#ends",r(d),"#ttl",r(t))
+local d=math.max(b.ends,g+u)
+cl(b,d+u)
+e("HSET",b.state,"#ends",t(d),"#ttl",t(u))
 return"Leads",d-g,du(b)
 elseif f=="f"then
 local d=tonumber(e("ZSCORE",b.followers,c))or 0
 if d>g and b.ends>g then
-d=math.max(d,g+t)
-ck(b,d)
-dq(b.followers,r(b.till),r(d),c)
+d=math.max(d,g+u)
+cl(b,d)
+dq(b.followers,t(b.till),t(d),c)
 return"Follows",d-g,b.ends-g
 end
 if d>g then
-if b.leader then gk(b)end
+if b.leader then gm(b)end
 e("ZREM",b.followers,c)
-return gl(b,ck(b,g+2*t),c,n,t,w)
+return gn(b,cl(b,g+2*u),c,n,u,x)
 end
 elseif f=="o"then
-return gd(b,av)
+return gf(b,av)
 end
 return"Gone"
 end`]
 
-const $closeFlight: Binding.Part = ["flight.lua", 203, `local function hw(b)
-local x=math.max(b.leader and b.till or 0,dr(b.followers),dr(b.marks))
-for i,ac in ipairs({b.state,b.followers,b.marks,b.outcomes})do
-if x>g then e("PEXPIREAT",ac,r(x))else e("DEL",ac)end
+const $closeFlight: Binding.Part = ["flight.lua", 203, `local function hz(b)
+local w=math.max(b.leader and b.till or 0,dr(b.followers),dr(b.marks))
+for j,ac in ipairs({b.state,b.followers,b.marks,b.outcomes})do
+if w>g then e("PEXPIREAT",ac,t(w))else e("DEL",ac)end
 end
 end`]
 
-const $outbox: Binding.Part = ["flight.lua", 210, `local co={}`]
+const $outbox: Binding.Part = ["flight.lua", 210, `local cp={}`]
 
 const $tellPart: Binding.Part = ["flight.lua", 213, `local function ep(k,...)
-co[#co+1]={k,'{"v":1,"events":[["'..table.concat({...},'","')..'"]]}'}
+cp[#cp+1]={k,'{"v":1,"events":[["'..table.concat({...},'","')..'"]]}'}
 end`]
 
 const $publish: Binding.Part = ["flight.lua", 218, `local function et()
-for i,an in ipairs(co)do redis.pcall("PUBLISH",an[1],an[2])end
+for j,an in ipairs(cp)do redis.pcall("PUBLISH",an[1],an[2])end
 end`]
 
-const $isStill: Binding.Part = ["grace.lua", 10, `local function ei(ar,bh,ci)
-local cv=e("INFO","replication")
+const $isStill: Binding.Part = ["grace.lua", 10, `local function ei(as,bh,cj)
+local cw=e("INFO","replication")
 
-if string.match(cv,"master_replid:(%w+)")==ci then return true end
-if string.match(e("INFO","server"),"run_id:(%w+)")~=ar then return false end
-local gn=string.match(cv,"master_replid2:(%w+)")or"0"
+if string.match(cw,"master_replid:(%w+)")==cj then return true end
+if string.match(e("INFO","server"),"run_id:(%w+)")~=as then return false end
+local gp=string.match(cw,"master_replid2:(%w+)")or"0"
 
-return gn==bh or not string.find(gn,"[^0]")
+return gp==bh or not string.find(gp,"[^0]")
 end`]
 
-const $readNote: Binding.Part = ["grace.lua", 21, `local function fy(dc)return string.match(e("HGET",dc,"age")or"","^(%w+) (%w+) (%S+) (%d+)$")end`]
+const $readNote: Binding.Part = ["grace.lua", 21, `local function ga(dd)return string.match(e("HGET",dd,"age")or"","^(%w+) (%w+) (%S+) (%d+)$")end`]
 
 const $shutUntil: Binding.Part = ["grace.lua", 24, `local br=#KEYS%2==1 and(function()
-local hx,hy,ar,bh,ci,bu=
+local ia,ib,as,bh,cj,bu=
 string.match(ARGV[#ARGV],"^(%d+) (%d+) (%w*) (%w*) (%w*) (%S*)$")
-local cf=ei(ar,bh,ci)
+local cg=ei(as,bh,cj)
 
-if cf and bu~=""then cf=select(3,fy(KEYS[#KEYS]))==bu end
-return g+hx-(cf and hy or 0)
+if cg and bu~=""then cg=select(3,ga(KEYS[#KEYS]))==bu end
+return g+ia-(cg and ib or 0)
 end)()or 0`]
 
-const $readKept: Binding.Part = ["join.lua", 9, `local function hz(b,az)
-local ab,ia=unpack(e("HMGET",b.state,b.kept,"#keep"))
-local f,i,ew=cz(ab)
+const $readKept: Binding.Part = ["join.lua", 9, `local function ic(b,az)
+local ab,id=unpack(e("HMGET",b.state,b.kept,"#keep"))
+local f,j,ew=da(ab)
 
 local ex=f=="d"and g-tonumber(ew)or-1
-local ib=ex>=0 and ex<=az and ex<(tonumber(ia)or math.huge)
-return ib and e("HGET",b.outcomes,b.kept)
+local ie=ex>=0 and ex<=az and ex<(tonumber(id)or math.huge)
+return ie and e("HGET",b.outcomes,b.kept)
 end`]
 
-const $leaveLock: Binding.Part = ["leave.lua", 16, `local function ic(a,c,bm)
+const $leaveLock: Binding.Part = ["leave.lua", 16, `local function ig(a,c,bm)
 if a.isVersion1 then return{"Unknown"}end
-local f,d,y,l,h=cn(a,c)
+local f,d,y,l,i=co(a,c)
 
-a.isQueued=a.sweepAt~="0"and fp(a)
+a.isQueued=a.sweepAt~="0"and fr(a)
 local ez=f and d>g
 if f=="h"and ez then
-local v,i,i,w,ag=bv(h)
+local v,j,j,x,ai=bv(i)
 
-if d-ag<=g then return{"Unknown"}end
-if bm<0 or bm==1 and ag>0 then
+if d-ai<=g then return{"Unknown"}end
+if bm<0 or bm==1 and ai>0 then
 
-d=bm<0 and math.min(d-ag,g-bm)or math.min(d,g+ag)
-if bm<0 then h=v.." 0 - "..w end
+d=bm<0 and math.min(d-ai,g-bm)or math.min(d,g+ai)
+if bm<0 then i=v.." 0 - "..x end
 if c~=a.holder then bs(a,c,4000000000000000+d,d)end
-bt(a,c,f,d,y,l,h)
+bt(a,c,f,d,y,l,i)
 return{"Holder"}
 end
 end
@@ -803,81 +803,98 @@ end
 return{ez and(f=="h"and"Holder"or f=="w"and"Waiter")or"Unknown"}
 end`]
 
-const $leaveAlone: Binding.Part = ["leave.lua", 47, `local function go(ah,c,p)
-local au,x,bz=string.match(p[2]and p[1]or"","^(2 0 0 %d+ (%d+) %d+ %d+ )(.*)$")
-if bz~=c then return false end
+const $heldAlone: Binding.Part = ["leave.lua", 47, `local function gq(c,p)
+local ao,w,bz=string.match(p[2]and p[1]or"","^(2 0 0 %d+ (%d+) %d+ %d+ )(.*)$")
 
-local d=string.match(p[2],"^(%d+) %d+ %d+ %d+ %d ")
-if not d or tonumber(d)<=g then return false end
+local d=bz==c and string.match(p[2],"^(%d+) %d+ %d+ %d+ %d ")
+if d and tonumber(d)>g then return ao,w end
+end`]
 
-e("DEL",ah)
-e("HSET",ah,"#",au)
+const $leaveSeveral: Binding.Part = ["leave.lua", 55, `local function ih(r,ad)
+local af={}
+for h,o in ipairs(ad)do
+local fa=o.time==0 and o.lock==h-1
+if not(fa and gq(o.token,redis.pcall("HMGET",r[h].record,"#","#1")))then return nil end
+end
+for h,o in ipairs(ad)do
+local ca=redis.pcall("HDEL",r[h].record,"#1",o.token)
+af[h]=type(ca)=="table"and{"Failed",ca.err}or{"Holder"}
+end
+return af
+end`]
 
-if redis.pcall("PEXPIREAT",ah,x)~=1 then e("DEL",ah)end
+const $leaveAlone: Binding.Part = ["leave.lua", 70, `local function gr(aj,c,p)
+local ao,w=gq(c,p)
+if not ao then return false end
+
+e("DEL",aj)
+e("HSET",aj,"#",ao)
+
+if redis.pcall("PEXPIREAT",aj,w)~=1 then e("DEL",aj)end
 return true
 end`]
 
-const $version1Key: Binding.Part = ["lock.lua", 49, `local function dv(m,aq)return string.sub(m.record,1,-6)..aq end`]
+const $version1Key: Binding.Part = ["lock.lua", 49, `local function dv(m,ar)return string.sub(m.record,1,-6)..ar end`]
 
-const $version1Holders: Binding.Part = ["lock.lua", 52, `local function gq(m,dw)
-local ie,cb="("..aw,{}
-local p=e("ZRANGEBYSCORE",dv(m,"held"),ie,"+inf","WITHSCORES","LIMIT","0",dw)
-for o=1,#p,2 do
-local ab=e("HGET",dv(m,"state"),p[o])or""
-local l,v,z,h=string.match(ab,"^h (%d+) (%d+) (%d+) (.*)$")
+const $version1Holders: Binding.Part = ["lock.lua", 52, `local function gt(m,dw)
+local ij,cc="("..aw,{}
+local p=e("ZRANGEBYSCORE",dv(m,"held"),ij,"+inf","WITHSCORES","LIMIT","0",dw)
+for q=1,#p,2 do
+local ab=e("HGET",dv(m,"state"),p[q])or""
+local l,v,z,i=string.match(ab,"^h (%d+) (%d+) (%d+) (.*)$")
 if z then
-cb[#cb+1]=p[o+1].." "..z.." "..l.." "..v.." "..h
+cc[#cc+1]=p[q+1].." "..z.." "..l.." "..v.." "..i
 end
 end
-return cb
+return cc
 end`]
 
-const $readVersion1: Binding.Part = ["lock.lua", 67, `local function ig(m)
-local af=redis.pcall("GET",m.record)
-if type(af)~="string"or not string.match(af,"^%d+$")then return nil end
-local v,bz=e("HGET",dv(m,"state"),"#limit"),gq(m,"1")[1]
-local fa=(v or bz)and"1000000000000"or"0"
-return{"2 0 "..fa.." "..(v or"1").." 0 "..af.." 0 -",bz}
+const $readVersion1: Binding.Part = ["lock.lua", 67, `local function ik(m)
+local ah=redis.pcall("GET",m.record)
+if type(ah)~="string"or not string.match(ah,"^%d+$")then return nil end
+local v,bz=e("HGET",dv(m,"state"),"#limit"),gt(m,"1")[1]
+local fb=(v or bz)and"1000000000000"or"0"
+return{"2 0 "..fb.." "..(v or"1").." 0 "..ah.." 0 -",bz}
 end`]
 
-const $openLock: Binding.Part = ["lock.lua", 78, `local function ch(m,c,p,eu)
+const $openLock: Binding.Part = ["lock.lua", 78, `local function ci(m,c,p,eu)
 p=p or redis.pcall("HMGET",m.record,"#","#1",c)
-local gr=false
+local gu=false
 if p.err then
-p=ig(m)
-gr=p~=nil
+p=ik(m)
+gu=p~=nil
 
 if not p then p=e("HMGET",m.record,"#","#1",c)end
 elseif not p[1]and not eu and e("EXISTS",m.record)==1 then
 error("WRONGTYPE another program keeps a hash in place of this lock",0)
 end
-local au=p[1]or e("ZCARD",m.order)>0 and"2 1 1000000000000 1 0 0 0 "or"2 0 0 1 0 0 0 "
-local gs,fa,v,x,af,cd,bz=
-string.match(au,"^2 (%d+) (%d+) (%d+) (%d+) (%d+) (%d+) (.*)$")
-if not gs then error("WRONGTYPE another version of effect-dlock keeps this lock",0)end
+local ao=p[1]or e("ZCARD",m.order)>0 and"2 1 1000000000000 1 0 0 0 "or"2 0 0 1 0 0 0 "
+local gv,fb,v,w,ah,ce,bz=
+string.match(ao,"^2 (%d+) (%d+) (%d+) (%d+) (%d+) (%d+) (.*)$")
+if not gv then error("WRONGTYPE another version of effect-dlock keeps this lock",0)end
 local a={
-record=m.record,order=m.order,isVersion1=gr,
-sweepAt=gs,others=fa,limit=v,till=x,last=af,place=cd,
+record=m.record,order=m.order,isVersion1=gu,
+sweepAt=gv,others=fb,limit=v,till=w,last=ah,place=ce,
 
 known=c,entry=p[3],
 
 holder="",held=0,ends=0,fence="0",about=""
 }
 if p[2]then
-local d,z,l,h=string.match(p[2],"^(%d+) (%d+) (%d+) (.*)$")
-a.holder,a.ends,a.fence,a.about=bz,tonumber(d),z,h
+local d,z,l,i=string.match(p[2],"^(%d+) (%d+) (%d+) (.*)$")
+a.holder,a.ends,a.fence,a.about=bz,tonumber(d),z,i
 if a.ends>g then a.held=tonumber(l)end
 end
 return a
 end`]
 
-const $firstInOrder: Binding.Part = ["lock.lua", 110, `local function gt(a)
+const $firstInOrder: Binding.Part = ["lock.lua", 110, `local function gw(a)
 a.first=a.first or e("ZRANGE",a.order,"0","0","WITHSCORES")
 return a.first[1],a.first[2]
 end`]
 
-const $isQueued: Binding.Part = ["lock.lua", 116, `local function fp(a)
-local c,ba=gt(a)
+const $isQueued: Binding.Part = ["lock.lua", 116, `local function fr(a)
+local c,ba=gw(a)
 return c and tonumber(ba)<4000000000000000
 end`]
 
@@ -887,41 +904,41 @@ end`]
 
 const $freePermits: Binding.Part = ["lock.lua", 127, `local function ed(a)return br>g and 0 or a.limit-a.others-a.held end`]
 
-const $readToken: Binding.Part = ["lock.lua", 130, `local function cm(a,c)
+const $readToken: Binding.Part = ["lock.lua", 130, `local function cn(a,c)
 if c==a.holder then return"h",a.ends,a.fence,a.held,a.about end
 local ab=c==a.known and a.entry or c~=a.known and e("HGET",a.record,c)
 if not ab then return nil end
-local f,d,y,l,h=string.match(ab,"^(%a) (%d+) (%d+) (%d+) (.*)$")
-return f,tonumber(d),y,l,h
+local f,d,y,l,i=string.match(ab,"^(%a) (%d+) (%d+) (%d+) (.*)$")
+return f,tonumber(d),y,l,i
 end`]
 
-const $findToken: Binding.Part = ["lock.lua", 140, `local function cn(a,c)
-local f,d,y,l,h=cm(a,c)
+const $findToken: Binding.Part = ["lock.lua", 140, `local function co(a,c)
+local f,d,y,l,i=cn(a,c)
 if f=="h"and c~=a.holder and not e("ZSCORE",a.order,c)then
 a.sweepAt="1"
 return nil
 end
-return f,d,y,l,h
+return f,d,y,l,i
 end`]
 
-const $parseAbout: Binding.Part = ["lock.lua", 150, `local function bv(h)
-local v,aa,ag,k,w=string.match(h,"^(%d+) (%d)%+?(%d*) (%S+) (.*)$")
-return v,aa,k,w,tonumber(ag)or 0
+const $parseAbout: Binding.Part = ["lock.lua", 150, `local function bv(i)
+local v,aa,ai,k,x=string.match(i,"^(%d+) (%d)%+?(%d*) (%S+) (.*)$")
+return v,aa,k,x,tonumber(ai)or 0
 end`]
 
-const $leaseEnd: Binding.Part = ["lock.lua", 156, `local function ek(d,h)
-local i,i,i,i,ag=bv(h)
-return d-ag
+const $leaseEnd: Binding.Part = ["lock.lua", 156, `local function ek(d,i)
+local j,j,j,j,ai=bv(i)
+return d-ai
 end`]
 
-const $writeLock: Binding.Part = ["lock.lua", 162, `local function be(a,fb,en)
-if fb==a.known then a.known=nil end
-local au="2 "..a.sweepAt.." "..a.others.." "..a.limit.." "..a.till.." "..a.last
+const $writeLock: Binding.Part = ["lock.lua", 162, `local function be(a,fc,en)
+if fc==a.known then a.known=nil end
+local ao="2 "..a.sweepAt.." "..a.others.." "..a.limit.." "..a.till.." "..a.last
 .." "..a.place.." "..a.holder
-if fb then e("HSET",a.record,"#",au,fb,en)else e("HSET",a.record,"#",au)end
+if fc then e("HSET",a.record,"#",ao,fc,en)else e("HSET",a.record,"#",ao)end
 end`]
 
-const $outlive: Binding.Part = ["lock.lua", 170, `local function fc(a,d)
+const $outlive: Binding.Part = ["lock.lua", 170, `local function fd(a,d)
 if d+86400000<=tonumber(a.till)then return end
 if a.isVersion1 then
 e("DEL",a.record)
@@ -929,55 +946,55 @@ a.isVersion1=false
 end
 
 be(a)
-a.till=r(d+86400000+3600000)
+a.till=t(d+86400000+3600000)
 e("PEXPIREAT",a.record,a.till)
 e("PEXPIREAT",a.order,a.till)
 end`]
 
-const $writeToken: Binding.Part = ["lock.lua", 184, `local function bt(a,c,f,d,y,l,h)
-fc(a,d)
-local ab=r(d).." "..y.." "..l.." "..h
+const $writeToken: Binding.Part = ["lock.lua", 184, `local function bt(a,c,f,d,y,l,i)
+fd(a,d)
+local ab=t(d).." "..y.." "..l.." "..i
 if c==a.holder then
-a.held,a.ends,a.fence,a.about=tonumber(l),d,y,h
+a.held,a.ends,a.fence,a.about=tonumber(l),d,y,i
 be(a,"#1",ab)
 else
 be(a,c,f.." "..ab)
 end
 end`]
 
-const $holdNew: Binding.Part = ["lock.lua", 197, `local function fn(ah,fd,c,d,v,ab)
-if e("EXISTS",ah,fd)~=0 then return false end
-local x=r(d+86400000+3600000)
-e("HSET",ah,"#","2 0 0 1 0 0 0 ")
-e("PEXPIREAT",ah,x)
-e("HSET",ah,"#","2 0 0 "..v.." "..x.." "..bg.." 0 "..c,"#1",ab)
+const $holdNew: Binding.Part = ["lock.lua", 197, `local function fp(aj,fe,c,d,v,ab)
+if e("EXISTS",aj,fe)~=0 then return false end
+local w=t(d+86400000+3600000)
+e("HSET",aj,"#","2 0 0 1 0 0 0 ")
+e("PEXPIREAT",aj,w)
+e("HSET",aj,"#","2 0 0 "..v.." "..w.." "..bg.." 0 "..c,"#1",ab)
 return true
 end`]
 
-const $placeToken: Binding.Part = ["lock.lua", 207, `local function bs(a,c,ba,fe,ih)
-fc(a,fe)
+const $placeToken: Binding.Part = ["lock.lua", 207, `local function bs(a,c,ba,ff,il)
+fd(a,ff)
 a.first=nil
 
-if e("ZADD",a.order,ba,c)==1 and not ih then
-local de=redis.pcall("PEXPIREAT",a.order,a.till)
-if type(de)=="table"then
+if e("ZADD",a.order,ba,c)==1 and not il then
+local ca=redis.pcall("PEXPIREAT",a.order,a.till)
+if type(ca)=="table"then
 
 e("ZREM",a.order,c)
-error(de,0)
+error(ca,0)
 end
 end
-if a.sweepAt=="0"or fe<tonumber(a.sweepAt)then a.sweepAt=r(fe)end
+if a.sweepAt=="0"or ff<tonumber(a.sweepAt)then a.sweepAt=t(ff)end
 end`]
 
-const $holdLock: Binding.Part = ["lock.lua", 224, `local function eg(a,c,d,l,h,z)
-a.last=r(math.max(a.last+1,z or dj))
+const $holdLock: Binding.Part = ["lock.lua", 224, `local function eg(a,c,d,l,i,z)
+a.last=t(math.max(a.last+1,z or dj))
 if a.held==0 then
 a.holder=c
 else
 bs(a,c,4000000000000000+d,d)
 a.others=a.others+l
 end
-bt(a,c,"h",d,a.last,l,h)
+bt(a,c,"h",d,a.last,l,i)
 end`]
 
 const $forgetToken: Binding.Part = ["lock.lua", 236, `local function by(a,c,f,l)
@@ -1001,39 +1018,39 @@ e("HDEL",a.record,c)
 if e("ZREM",a.order,c)==1 and not f then a.sweepAt="1"end
 end`]
 
-const $refreshToken: Binding.Part = ["refresh.lua", 7, `local function il(a,q,aa)
+const $refreshToken: Binding.Part = ["refresh.lua", 7, `local function iq(a,o,aa)
 if a.isVersion1 then return{"Gone"}end
 
 e("HDEL",a.record,"")
-return eb(a,q.token,q.ttlMillis,q.livenessMillis,aa)
+return eb(a,o.token,o.ttlMillis,o.livenessMillis,aa)
 end`]
 
-const $refreshPart: Binding.Part = ["refreshFlights.lua", 10, `local function im(q,w)
-local b=q.flight
-local f,n,av=bk(b,q.token)
+const $refreshPart: Binding.Part = ["refreshFlights.lua", 10, `local function ir(o,x)
+local b=o.flight
+local f,n,av=bk(b,o.token)
 
 e("HDEL",b.state,"#")
-local ae,ao=er(b)
-if#ae+#ao>0 then
-es(b,ae,ao)
-f,n,av=bk(b,q.token)
+local ag,ap=er(b)
+if#ag+#ap>0 then
+es(b,ag,ap)
+f,n,av=bk(b,o.token)
 end
-local s={gm(b,q.token,q.ttlMillis,w,f,n,av)}
+local s={go(b,o.token,o.ttlMillis,x,f,n,av)}
 if s[1]=="Outcome"and#s[3]>65536 then return{"Stored",s[2]}end
 return s
 end`]
 
-const $allHolders: Binding.Part = ["revoke.lua", 6, `local function io(a)
-local aj=e("ZRANGEBYSCORE",a.order,4000000000000000+g+1,6000000000000000)
+const $allHolders: Binding.Part = ["revoke.lua", 6, `local function is(a)
+local ak=e("ZRANGEBYSCORE",a.order,4000000000000000+g+1,6000000000000000)
 if a.held>0 then
-table.insert(aj,e("ZCOUNT",a.order,4000000000000000+g+1,"("..r(4000000000000000+a.ends))+1,a.holder)
+table.insert(ak,e("ZCOUNT",a.order,4000000000000000+g+1,"("..t(4000000000000000+a.ends))+1,a.holder)
 end
-return aj
+return ak
 end`]
 
-const $isRedisFull: Binding.Part = ["run.lua", 21, `local function gw(fd)
-local gx=redis.pcall("ZADD",fd,"XX","0","")
-return type(gx)=="table"and string.sub(gx.err,1,3)=="OOM"
+const $isRedisFull: Binding.Part = ["run.lua", 21, `local function gz(fe)
+local ha=redis.pcall("ZADD",fe,"XX","0","")
+return type(ha)=="table"and string.sub(ha.err,1,3)=="OOM"
 end`]
 
 const $call: Binding.Part = ["server.lua", 4, `local e=redis.call`]
@@ -1044,7 +1061,7 @@ const $nowMicros: Binding.Part = ["server.lua", 8, `local dj=dz[1]*1000000+dz[2]
 
 const $now: Binding.Part = ["server.lua", 9, `local g=math.floor(dj/1000)`]
 
-const $text: Binding.Part = ["server.lua", 12, `local function r(y)return string.format("%.0f",y)end`]
+const $text: Binding.Part = ["server.lua", 12, `local function t(y)return string.format("%.0f",y)end`]
 
 const $microDigits: Binding.Part = ["server.lua", 15, `local bg=dz[1]..string.sub("00000"..dz[2],-6)`]
 
@@ -1053,60 +1070,60 @@ const $nowDigits: Binding.Part = ["server.lua", 16, `local aw=string.sub(bg,1,-4
 const $wordsOf: Binding.Part = ["server.lua", 23, `local function dg(error)return type(error)=="table"and error.err or tostring(error)end`]
 
 const $attempt: Binding.Part = ["server.lua", 26, `local function dm(em,...)
-local bo,ap=pcall(em,...)
-if bo then return ap end
-return{"Failed",dg(ap)}
+local bo,aq=pcall(em,...)
+if bo then return aq end
+return{"Failed",dg(aq)}
 end`]
 
-const $reached: Binding.Part = ["settle.lua", 9, `local fk={}`]
+const $reached: Binding.Part = ["settle.lua", 9, `local fl={}`]
 
-const $isReachable: Binding.Part = ["settle.lua", 10, `local function it(k)
-if fk[k]==nil then
-local ak=string.sub(k,-1)=="~"or redis.pcall("PUBSUB","NUMSUB",k)
-fk[k]=type(ak)~="table"or ak.err~=nil or ak[2]>0
+const $isReachable: Binding.Part = ["settle.lua", 10, `local function iw(k)
+if fl[k]==nil then
+local al=string.sub(k,-1)=="~"or redis.pcall("PUBSUB","NUMSUB",k)
+fl[k]=type(al)~="table"or al.err~=nil or al[2]>0
 end
-return fk[k]
+return fl[k]
 end`]
 
-const $leaver: Binding.Part = ["settle.lua", 19, `local dd=""`]
+const $leaver: Binding.Part = ["settle.lua", 19, `local de=""`]
 
 const $told: Binding.Part = ["settle.lua", 26, `local an={}`]
 
-const $tellToken: Binding.Part = ["settle.lua", 27, `local function fi(k,iu,c,ds)
+const $tellToken: Binding.Part = ["settle.lua", 27, `local function fj(k,ix,c,ds)
 an[#an+1]=k
-an[#an+1]='["'..iu..'","'..c..'","'..ds..'"]'
+an[#an+1]='["'..ix..'","'..c..'","'..ds..'"]'
 end`]
 
-const $publishTold: Binding.Part = ["settle.lua", 35, `local function cu(bi)
+const $publishTold: Binding.Part = ["settle.lua", 35, `local function cv(bi)
 if#an==0 then return end
-local hc,fl={},{}
-for o=1,#an,2 do
-local k,bc=an[o],hc[an[o]]
+local hf,fm={},{}
+for q=1,#an,2 do
+local k,bc=an[q],hf[an[q]]
 if not bc or#bc==64 then
 bc={inbox=k}
-hc[k],fl[#fl+1]=bc,bc
+hf[k],fm[#fm+1]=bc,bc
 end
-bc[#bc+1]=an[o+1]
+bc[#bc+1]=an[q+1]
 end
-for i,bc in ipairs(fl)do
-local hd='{"v":1,"events":['..table.concat(bc,",").."]}"
-if bc.inbox==dd then
-bi[#bi+1]={"Told",hd}
+for j,bc in ipairs(fm)do
+local hg='{"v":1,"events":['..table.concat(bc,",").."]}"
+if bc.inbox==de then
+bi[#bi+1]={"Told",hg}
 else
-redis.pcall("PUBLISH",bc.inbox,hd)
+redis.pcall("PUBLISH",bc.inbox,hg)
 end
 end
 end`]
 
-const $sweepOrder: Binding.Part = ["settle.lua", 58, `local function fo(a)
+const $sweepOrder: Binding.Part = ["settle.lua", 58, `local function fq(a)
 
 
-local function he(aq)
-local p=e("ZRANGEBYSCORE",a.order,aq,aq+1000000000000000,"WITHSCORES","LIMIT",0,64+1)
-for o=1,#p,2 do
-local c,d=p[o],p[o+1]-aq
-if d>g or o>2*64 then return(o-1)/2,d end
-local f,i,i,l=cm(a,c)
+local function hh(ar)
+local p=e("ZRANGEBYSCORE",a.order,ar,ar+1000000000000000,"WITHSCORES","LIMIT",0,64+1)
+for q=1,#p,2 do
+local c,d=p[q],p[q+1]-ar
+if d>g or q>2*64 then return(q-1)/2,d end
+local f,j,j,l=cn(a,c)
 by(a,c,f,l)
 end
 return#p/2,nil
@@ -1114,34 +1131,34 @@ end
 
 
 
-local function iv(dw)
-local ax,cc=0,nil
-for i,c in ipairs(e("ZRANGEBYSCORE",a.order,0,4000000000000000,"LIMIT",0,dw))do
-local f,d=cm(a,c)
+local function iy(dw)
+local ax,cd=0,nil
+for j,c in ipairs(e("ZRANGEBYSCORE",a.order,0,4000000000000000,"LIMIT",0,dw))do
+local f,d=cn(a,c)
 if d and d>g then
-cc=math.min(cc or d,d)
+cd=math.min(cd or d,d)
 else
 by(a,c,f)
 ax=ax+1
 end
 end
-return ax,ax==dw and g or cc
+return ax,ax==dw and g or cd
 end
 
-local ax,ea=he(4000000000000000)
-local i,iw=he(6000000000000000)
-local dp,ix=iv(64-ax)
+local ax,ea=hh(4000000000000000)
+local j,iz=hh(6000000000000000)
+local dp,ja=iy(64-ax)
 
 if not ea then a.others=0 end
-local cc=math.min(ea or math.huge,iw or math.huge,ix or math.huge)
-a.sweepAt=cc<math.huge and r(cc)or"0"
-fc(a,g)
+local cd=math.min(ea or math.huge,iz or math.huge,ja or math.huge)
+a.sweepAt=cd<math.huge and t(cd)or"0"
+fd(a,g)
 be(a)
 return ax+dp,ea and ea<=g
 end`]
 
-const $seeToFirst: Binding.Part = ["settle.lua", 101, `local function iy(a,c,bb,bw)
-local f,d,i,l,h=cm(a,c)
+const $seeToFirst: Binding.Part = ["settle.lua", 101, `local function jb(a,c,bb,bw)
+local f,d,j,l,i=cn(a,c)
 if f~="w"then
 
 a.first=nil
@@ -1151,39 +1168,39 @@ elseif d<=g then
 by(a,c,f)
 return 0
 end
-local i,aa,k,i,ag=bv(h)
-local hf=(aa=="1"or k==dd)and not bw[c]
+local j,aa,k,j,ai=bv(i)
+local hi=(aa=="1"or k==de)and not bw[c]
 if tonumber(l)>tonumber(a.limit)then
 
 by(a,c,f)
-fi(k,"overlimit",c,a.limit)
+fj(k,"overlimit",c,a.limit)
 return 0
 elseif tonumber(l)>bb then
 return nil
-elseif hf and k~=dd and not it(k)then
+elseif hi and k~=de and not iw(k)then
 
 bs(a,c,6000000000000000+d,d)
 be(a)
 return 0
 end
 
-eg(a,c,d+ag,l,h)
+eg(a,c,d+ai,l,i)
 if a.holder==c then
 a.first=nil
 e("ZREM",a.order,c)
 end
-if hf then fi(k,"granted",c,a.last)end
+if hi then fj(k,"granted",c,a.last)end
 return l
 end`]
 
-const $settleLock: Binding.Part = ["settle.lua", 139, `local function cs(a,bw)
+const $settleLock: Binding.Part = ["settle.lua", 139, `local function ct(a,bw)
 local ax=0
 if a.holder~=""and a.held==0 then by(a,a.holder)end
-if a.sweepAt~="0"and tonumber(a.sweepAt)<=g then ax,a.isUnsettled=fo(a)end
+if a.sweepAt~="0"and tonumber(a.sweepAt)<=g then ax,a.isUnsettled=fq(a)end
 local bb=ed(a)
 while bb>0 and a.sweepAt~="0"do
-local hg,ba=gt(a)
-if not hg then
+local hj,ba=gw(a)
+if not hj then
 
 a.sweepAt,a.others="0",0
 be(a)
@@ -1195,171 +1212,174 @@ a.isUnsettled=true
 return 0
 else
 ax=ax+1
-local hh=iy(a,hg,bb,bw)
-if not hh then return 0 end
-bb=bb-hh
+local hk=jb(a,hj,bb,bw)
+if not hk then return 0 end
+bb=bb-hk
 end
 end
 return bb
 end`]
 
-const $acquire: Binding.Part = ["acquire.lua", 99, `local function jc(at,c,n,t,bp,dk,aa,k,w,z)
+const $acquire: Binding.Part = ["acquire.lua", 99, `local function jf(au,c,n,u,bp,dk,aa,k,x,z)
 if g>=n then return"Late"end
-local h=" "..aa.." "..k.." "..w
-local d,p=g+t,{}
+local i=" "..aa.." "..k.." "..x
+local d,p=g+u,{}
 if#aa>1 then d=d+string.sub(aa,3)end
 
 if br>z/1000 and string.sub(z,1,1)~="-"then z="0"end
 if z=="0"and br<=g then
 local ay
-ay,p=hj(at,c,d,h)
-if ay then return"Granted",t,ay end
+ay,p=hm(au,c,d,i)
+if ay then return"Granted",u,ay end
 end
 
-local u,ce,bd,cf,ec,cg={},{},{},false,false,true
-for j,ad in ipairs(at)do
-local a=ch(ad.keys,c,p[j])
-u[j]=a
-cf=cf or a.entry or a.holder==c
-ec=ec or a.limit~=ad.limit
+local r,cf,bd,cg,ec,ch={},{},{},false,false,true
+for h,ae in ipairs(au)do
+local a=ci(ae.keys,c,p[h])
+r[h]=a
+cg=cg or a.entry or a.holder==c
+ec=ec or a.limit~=ae.limit
 end
 
-if cf then
-local hm=string.sub(aa,1,1)=="1"
-local s=hi(u,c,t,bp,hm,bd)
-cu()
-if#bd>0 then return"Noted",bd,ce,s end
+if cg then
+local hp=string.sub(aa,1,1)=="1"
+local s=hl(r,c,u,bp,hp,bd)
+cv()
+if#bd>0 then return"Noted",bd,cf,s end
 return unpack(s)
 end
 
 if ec then
-for j,a in ipairs(u)do hl(a,j-1,at[j].limit,ce)end
+for h,a in ipairs(r)do ho(a,h-1,au[h].limit,cf)end
 end
-for i,a in ipairs(u)do
+for j,a in ipairs(r)do
 a.free=ed(a)
-cg=cg and not ee(a)and(a.sweepAt=="0"or a.free<=0 or not fp(a))
+ch=ch and not ee(a)and(a.sweepAt=="0"or a.free<=0 or not fr(a))
 end
-if not cg then
-for j,a in ipairs(u)do
-a.free=cs(a,{})
-if a.isUnsettled then bd[#bd+1]=j-1 end
+if not ch then
+for h,a in ipairs(r)do
+a.free=ct(a,{})
+if a.isUnsettled then bd[#bd+1]=h-1 end
 end
-cu()
+cv()
 end
 if string.sub(z,1,1)=="-"then
 
-for i,a in ipairs(u)do a.free=a.limit-a.others-a.held end
+for j,a in ipairs(r)do a.free=a.limit-a.others-a.held end
 end
 local ef,s=true
-for j,a in ipairs(u)do ef=ef and a.free>=tonumber(at[j].permits)end
+for h,a in ipairs(r)do ef=ef and a.free>=tonumber(au[h].permits)end
 
 if ef then
 local ay={}
-for j,a in ipairs(u)do
-eg(a,c,d,at[j].permits,at[j].limit..h,z~="0"and math.abs(z))
-ay[j]=a.last
+for h,a in ipairs(r)do
+eg(a,c,d,au[h].permits,au[h].limit..i,z~="0"and math.abs(z))
+ay[h]=a.last
 end
-s={"Granted",t,ay}
-elseif dk and u[1].isVersion1 then
+s={"Granted",u,ay}
+elseif dk and r[1].isVersion1 then
 
-s={"Waiting",math.min(bp,3000),u[1].last,0,dl(u[1])}
+s={"Waiting",math.min(bp,3000),r[1].last,0,dl(r[1])}
 elseif dk then
-local a,ad,fq=u[1],at[1],g+bp
-a.place=r(a.place+1)
-local fr=fs(a,a.place)
-bs(a,c,a.place,fq,fr>0)
-bt(a,c,"w",fq,a.place,ad.permits,ad.limit..h)
-s={"Waiting",bp,a.last,fr,dl(a)}
+local a,ae,fs=r[1],au[1],g+bp
+a.place=t(a.place+1)
+local ft=fu(a,a.place)
+bs(a,c,a.place,fs,ft>0)
+bt(a,c,"w",fs,a.place,ae.permits,ae.limit..i)
+s={"Waiting",bp,a.last,ft,dl(a)}
 else
 local eh={}
-for j,a in ipairs(u)do
-if a.free<tonumber(at[j].permits)then eh[#eh+1]={"Blocker",j-1,dl(a)}end
+for h,a in ipairs(r)do
+if a.free<tonumber(au[h].permits)then eh[#eh+1]={"Blocker",h-1,dl(a)}end
 if a.isChanged then be(a)end
 end
 s={"Refused",eh}
 end
-if#bd+#ce>0 then return"Noted",bd,ce,s end
+if#bd+#cf>0 then return"Noted",bd,cf,s end
 return unpack(s)
 end`]
 
-const $finish: Binding.Part = ["finish.lua", 43, `local function jd(b,c,n,hu,az,as)
-local f,cp=bk(b,c)
+const $finish: Binding.Part = ["finish.lua", 43, `local function jg(b,c,n,hx,az,at)
+local f,cq=bk(b,c)
 if f=="d"then return"Accepted"end
 if f~="l"or b.leader~=c then return"Superseded"end
 if az>0 and e("HGET",b.state,"#unkept")==c then az=0 end
-local ge,dp,eq=er(b)
-if#ge+#dp>0 then es(b,ge,dp)end
-local bl=gf(b)
+local gg,dp,eq=er(b)
+if#gg+#dp>0 then es(b,gg,dp)end
+local bl=gh(b)
 
 e("HDEL",b.state,"#leader","#ends","#ttl","#about")
 
-local dn=#bl>0 and g+hu or 0
-local d=math.max(tonumber(cp),n,g+az,dn)
-if d>b.till then ck(b,d)end
-local gg=#bl>0 or az>0
-if gg then e("HSET",b.outcomes,c,as)end
-local x=r(d)
-local ae,cj={x,c},{c,"d "..cp.." "..aw}
-if#bl>0 then hs(b,bl,c,dn,as,ae,cj)end
-if az>0 then e("HSET",b.state,"#kept",c,"#keep",r(az))end
-for al=1,#ae,1000 do
-local gh=math.min(#ae,al+1000-1)
-x=dq(b.marks,x,unpack(ae,al,gh))
-e("HSET",b.state,unpack(cj,al,gh))
+local dn=#bl>0 and g+hx or 0
+local d=math.max(tonumber(cq),n,g+az,dn)
+if d>b.till then cl(b,d)end
+local gi=#bl>0 or az>0
+if gi then e("HSET",b.outcomes,c,at)end
+local w=t(d)
+local ag,ck={w,c},{c,"d "..cq.." "..aw}
+if#bl>0 then hv(b,bl,c,dn,at,ag,ck)end
+if az>0 then e("HSET",b.state,"#kept",c,"#keep",t(az))end
+for am=1,#ag,1000 do
+local gj=math.min(#ag,am+1000-1)
+w=dq(b.marks,w,unpack(ag,am,gj))
+e("HSET",b.state,unpack(ck,am,gj))
 end
 
-e("PEXPIREAT",b.state,x)
-if gg or eq>0 then e("PEXPIREAT",b.outcomes,x)end
+e("PEXPIREAT",b.state,w)
+if gi or eq>0 then e("PEXPIREAT",b.outcomes,w)end
 if#bl>0 then et()end
 return"Accepted"
 end`]
 
-const $join: Binding.Part = ["join.lua", 29, `local function je(b,c,t,n,k,ey,az,w)
+const $join: Binding.Part = ["join.lua", 29, `local function jh(b,c,u,n,k,ey,az,x)
 if g>=tonumber(n)then return"Late"end
 if ey~=""then
 
-local f,cp=bk(b,ey)
-if f=="l"or f=="f"then dt(b,ey,tonumber(cp))end
+local f,cq=bk(b,ey)
+if f=="l"or f=="f"then dt(b,ey,tonumber(cq))end
 end
-local f,cp,av=bk(b,c)
-if f then return gm(b,c,t,w,f,cp,av)end
+local f,cq,av=bk(b,c)
+if f then return go(b,c,u,x,f,cq,av)end
 if b.kept and az>0 then
-local as=hz(b,az)
-if as then return"Kept",as end
+local at=ic(b,az)
+if at then return"Kept",at end
 end
 if b.ends>g then
-local d=g+t
-if d>b.till then ck(b,d)end
-dq(b.followers,r(b.till),r(d),c)
+local d=g+u
+if d>b.till then cl(b,d)end
+dq(b.followers,t(b.till),t(d),c)
 e("HSET",b.state,c,"f "..n.." "..k)
-return"Follows",t,b.ends-g
+return"Follows",u,b.ends-g
 end
-if b.leader then gk(b)end
+if b.leader then gm(b)end
 
 local bx=e("EXISTS",b.state,b.followers,b.marks,b.outcomes)==0
-if not bx then bx=ck(b,g+2*t)end
-return gl(b,bx,c,n,t,w)
+if not bx then bx=cl(b,g+2*u)end
+return gn(b,bx,c,n,u,x)
 end`]
 
-const $leave: Binding.Part = ["leave.lua", 68, `local function jb(u,k,ai)
+const $leave: Binding.Part = ["leave.lua", 88, `local function je(r,k,ad)
 local p
-if#ai==1 and ai[1].time==0 then
-local ah,c=u[1].record,ai[1].token
-p=redis.pcall("HMGET",ah,"#","#1",c)
-if go(ah,c,p)then return{ {"Holder"} }end
+if#ad==1 and ad[1].time==0 then
+local aj,c=r[1].record,ad[1].token
+p=redis.pcall("HMGET",aj,"#","#1",c)
+if gr(aj,c,p)then return{ {"Holder"} }end
+elseif#ad>1 then
+local af=ih(r,ad)
+if af then return af end
 end
-local ca,am,cg=ga(u,ai,p),{},true
-for j,q in ipairs(ai)do
-am[j]=el(ca,q,ic,q.token,q.time)
+local cb,af,ch=gc(r,ad,p),{},true
+for h,o in ipairs(ad)do
+af[h]=el(cb,o,ig,o.token,o.time)
 
-if am[j][1]=="Holder"or am[j][1]=="Waiter"then dd=k end
-local a=ca[q.lock+1]
-if a.record then cg=cg and not a.isQueued and not ee(a)end
+if af[h][1]=="Holder"or af[h][1]=="Waiter"then de=k end
+local a=cb[o.lock+1]
+if a.record then ch=ch and not a.isQueued and not ee(a)end
 end
-if not cg then
-for i,dc in ipairs(gb(ca,ai,am,{}))do am[#am+1]=dc end
+if not ch then
+for j,dd in ipairs(gd(cb,ad,af,{}))do af[#af+1]=dd end
 end
-return am
+return af
 end`]
 
 export interface AcquireInput {
@@ -1380,20 +1400,20 @@ export interface AcquireInput {
 /** Grants all claims or none. With `wait`, which needs a single claim, it queues a token that cannot be granted. A known token is answered like a renewal, so a copy of the command changes nothing. From `notAfter` on it refuses (R3). */
 export const acquire = Binding.script({
   name: "acquire",
-  sha: "5498a3bd833bf720d0eba4656c9b58b39d408c88",
+  sha: "6123e93a31a269aa97b38eca97f4cbc2039bc248",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["acquire.lua", 99, `local c,n,t,bp,dk,aa,k,w,z=ARGV[1],tonumber(ARGV[2]),tonumber(ARGV[3]),tonumber(ARGV[4]),ARGV[5] == "1",ARGV[6],ARGV[7],ARGV[8],ARGV[9]
-local at={}
-for j,q in ipairs(cjson.decode(ARGV[10])) do at[j]={keys={record=KEYS[j*2-1],order=KEYS[j*2]},permits=q[1],limit=q[2]} end`],
+    ["acquire.lua", 99, `local c,n,u,bp,dk,aa,k,x,z=ARGV[1],tonumber(ARGV[2]),tonumber(ARGV[3]),tonumber(ARGV[4]),ARGV[5] == "1",ARGV[6],ARGV[7],ARGV[8],ARGV[9]
+local au={}
+for h,o in ipairs(cjson.decode(ARGV[10])) do au[h]={keys={record=KEYS[h*2-1],order=KEYS[h*2]},permits=o[1],limit=o[2]} end`],
     $nowMicros,
     $now,
     ["acquire.lua", 100, `if g>=n then return cjson.encode({aw,"Late"})end
-local h=" "..aa.." "..k.." "..w
-local d,p=g+t,{}
+local i=" "..aa.." "..k.." "..x
+local d,p=g+u,{}
 if#aa>1 then d=d+string.sub(aa,3)end
 
 `],
@@ -1407,29 +1427,29 @@ local ay
     $text,
     $holdNew,
     $holdAlone,
-    ["acquire.lua", 108, `ay,p=hj(at,c,d,h)
-if ay then return cjson.encode({aw,"Granted",t,ay})end
+    ["acquire.lua", 108, `ay,p=hm(au,c,d,i)
+if ay then return cjson.encode({aw,"Granted",u,ay})end
 end
 
-local u,ce,bd,cf,ec,cg={},{},{},false,false,true
+local r,cf,bd,cg,ec,ch={},{},{},false,false,true
 `],
     $version1Key,
     $version1Holders,
     $readVersion1,
     $openLock,
-    ["acquire.lua", 113, `for j,ad in ipairs(at)do
-local a=ch(ad.keys,c,p[j])
-u[j]=a
-cf=cf or a.entry or a.holder==c
-ec=ec or a.limit~=ad.limit
+    ["acquire.lua", 113, `for h,ae in ipairs(au)do
+local a=ci(ae.keys,c,p[h])
+r[h]=a
+cg=cg or a.entry or a.holder==c
+ec=ec or a.limit~=ae.limit
 end
 
 `],
     $leaver,
     $told,
     $reached,
-    ["acquire.lua", 120, `if cf then
-local hm=string.sub(aa,1,1)=="1"
+    ["acquire.lua", 120, `if cg then
+local hp=string.sub(aa,1,1)=="1"
 `],
     $readToken,
     $findToken,
@@ -1454,11 +1474,11 @@ local hm=string.sub(aa,1,1)=="1"
     $firstEnd,
     $answerToken,
     $acquireAgain,
-    ["acquire.lua", 122, `local s=hi(u,c,t,bp,hm,bd)
+    ["acquire.lua", 122, `local s=hl(r,c,u,bp,hp,bd)
 `],
     $publishTold,
-    ["acquire.lua", 123, `cu()
-if#bd>0 then return cjson.encode({aw,"Noted",bd,ce,s})end
+    ["acquire.lua", 123, `cv()
+if#bd>0 then return cjson.encode({aw,"Noted",bd,cf,s})end
 return cjson.encode({aw,unpack(s)})
 end
 
@@ -1471,18 +1491,18 @@ if ec then
     $outlive,
     $sweepOrder,
     $setLimit,
-    ["acquire.lua", 129, `for j,a in ipairs(u)do hl(a,j-1,at[j].limit,ce)end
+    ["acquire.lua", 129, `for h,a in ipairs(r)do ho(a,h-1,au[h].limit,cf)end
 end
 `],
     $freePermits,
     $isOver,
     $firstInOrder,
     $isQueued,
-    ["acquire.lua", 131, `for i,a in ipairs(u)do
+    ["acquire.lua", 131, `for j,a in ipairs(r)do
 a.free=ed(a)
-cg=cg and not ee(a)and(a.sweepAt=="0"or a.free<=0 or not fp(a))
+ch=ch and not ee(a)and(a.sweepAt=="0"or a.free<=0 or not fr(a))
 end
-if not cg then
+if not ch then
 `],
     $writeLock,
     $forgetToken,
@@ -1498,20 +1518,20 @@ if not cg then
     $holdLock,
     $seeToFirst,
     $settleLock,
-    ["acquire.lua", 136, `for j,a in ipairs(u)do
-a.free=cs(a,{})
-if a.isUnsettled then bd[#bd+1]=j-1 end
+    ["acquire.lua", 136, `for h,a in ipairs(r)do
+a.free=ct(a,{})
+if a.isUnsettled then bd[#bd+1]=h-1 end
 end
 `],
     $publishTold,
-    ["acquire.lua", 140, `cu()
+    ["acquire.lua", 140, `cv()
 end
 if string.sub(z,1,1)=="-"then
 
-for i,a in ipairs(u)do a.free=a.limit-a.others-a.held end
+for j,a in ipairs(r)do a.free=a.limit-a.others-a.held end
 end
 local ef,s=true
-for j,a in ipairs(u)do ef=ef and a.free>=tonumber(at[j].permits)end
+for h,a in ipairs(r)do ef=ef and a.free>=tonumber(au[h].permits)end
 
 if ef then
 local ay={}
@@ -1522,39 +1542,39 @@ local ay={}
     $placeToken,
     $writeToken,
     $holdLock,
-    ["acquire.lua", 151, `for j,a in ipairs(u)do
-eg(a,c,d,at[j].permits,at[j].limit..h,z~="0"and math.abs(z))
-ay[j]=a.last
+    ["acquire.lua", 151, `for h,a in ipairs(r)do
+eg(a,c,d,au[h].permits,au[h].limit..i,z~="0"and math.abs(z))
+ay[h]=a.last
 end
-s={"Granted",t,ay}
-elseif dk and u[1].isVersion1 then
+s={"Granted",u,ay}
+elseif dk and r[1].isVersion1 then
 
 `],
     $readToken,
     $parseAbout,
     $firstEnd,
-    ["acquire.lua", 158, `s={"Waiting",math.min(bp,3000),u[1].last,0,dl(u[1])}
+    ["acquire.lua", 158, `s={"Waiting",math.min(bp,3000),r[1].last,0,dl(r[1])}
 elseif dk then
-local a,ad,fq=u[1],at[1],g+bp
+local a,ae,fs=r[1],au[1],g+bp
 `],
     $text,
-    ["acquire.lua", 161, `a.place=r(a.place+1)
+    ["acquire.lua", 161, `a.place=t(a.place+1)
 `],
     $countBefore,
-    ["acquire.lua", 162, `local fr=fs(a,a.place)
+    ["acquire.lua", 162, `local ft=fu(a,a.place)
 `],
     $writeLock,
     $outlive,
     $placeToken,
-    ["acquire.lua", 163, `bs(a,c,a.place,fq,fr>0)
+    ["acquire.lua", 163, `bs(a,c,a.place,fs,ft>0)
 `],
     $writeToken,
-    ["acquire.lua", 164, `bt(a,c,"w",fq,a.place,ad.permits,ad.limit..h)
+    ["acquire.lua", 164, `bt(a,c,"w",fs,a.place,ae.permits,ae.limit..i)
 `],
     $readToken,
     $parseAbout,
     $firstEnd,
-    ["acquire.lua", 165, `s={"Waiting",bp,a.last,fr,dl(a)}
+    ["acquire.lua", 165, `s={"Waiting",bp,a.last,ft,dl(a)}
 else
 local eh={}
 `],
@@ -1562,13 +1582,13 @@ local eh={}
     $parseAbout,
     $firstEnd,
     $writeLock,
-    ["acquire.lua", 168, `for j,a in ipairs(u)do
-if a.free<tonumber(at[j].permits)then eh[#eh+1]={"Blocker",j-1,dl(a)}end
+    ["acquire.lua", 168, `for h,a in ipairs(r)do
+if a.free<tonumber(au[h].permits)then eh[#eh+1]={"Blocker",h-1,dl(a)}end
 if a.isChanged then be(a)end
 end
 s={"Refused",eh}
 end
-if#bd+#ce>0 then return cjson.encode({aw,"Noted",bd,ce,s})end
+if#bd+#cf>0 then return cjson.encode({aw,"Noted",bd,cf,s})end
 return cjson.encode({aw,unpack(s)})`]
   ],
   keys: (input: AcquireInput) => {
@@ -1595,35 +1615,35 @@ export interface AgeInput {
 /** Notes how long a process has watched this server, unless another process has watched it for longer. Returns the note. */
 export const age = Binding.script({
   name: "age",
-  sha: "efe8436929ad0be6f4c7fc98cd4be7551c999044",
+  sha: "aaabc8d75640e0f3d06515cf4c6f29bee9f86c3d",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["age.lua", 24, `local m,ar,bh,ci,bu,cl,ft={note=KEYS[1]},ARGV[1],ARGV[2],ARGV[3],ARGV[4],tonumber(ARGV[5]),ARGV[6] == "1"`],
+    ["age.lua", 24, `local m,as,bh,cj,bu,cm,fv={note=KEYS[1]},ARGV[1],ARGV[2],ARGV[3],ARGV[4],tonumber(ARGV[5]),ARGV[6] == "1"`],
     $isStill,
-    ["age.lua", 25, `local fu=ei(ar,bh,ci)
-local cv,fv=e("INFO","server"),e("INFO","replication")
+    ["age.lua", 25, `local fw=ei(as,bh,cj)
+local cw,fx=e("INFO","server"),e("INFO","replication")
 `],
     $readNote,
-    ["age.lua", 27, `local ej,fw,fx,hn=fy(m.note)
-if ej and ei(ej,fw,"")then
-if not fu or ft and bu~=fx then cl=0 end
-ar,bh,bu,cl=ej,fw,fx,math.max(hn,cl)
+    ["age.lua", 27, `local ej,fy,fz,hq=ga(m.note)
+if ej and ei(ej,fy,"")then
+if not fw or fv and bu~=fz then cm=0 end
+as,bh,bu,cm=ej,fy,fz,math.max(hq,cm)
 else
-if not fu or ft then cl=0 end
-ar=string.match(cv,"run_id:(%w+)")
-bh=string.match(fv,"master_replid2:(%w+)")or"0"
+if not fw or fv then cm=0 end
+as=string.match(cw,"run_id:(%w+)")
+bh=string.match(fx,"master_replid2:(%w+)")or"0"
 bu=bg
 end
 
 `],
     $text,
-    ["age.lua", 38, `redis.pcall("HSET",m.note,"age",ar.." "..bh.." "..bu.." "..r(cl))
-local ho=string.match(cv,"uptime_in_seconds:(%-?%d+)")or 0
-ci=string.match(fv,"master_replid:(%w+)")or""
-return cjson.encode({aw,"Age",ar,bh,ci,bu,cl,math.max(0,1000*ho)})`]
+    ["age.lua", 38, `redis.pcall("HSET",m.note,"age",as.." "..bh.." "..bu.." "..t(cm))
+local hr=string.match(cw,"uptime_in_seconds:(%-?%d+)")or 0
+cj=string.match(fx,"master_replid:(%w+)")or""
+return cjson.encode({aw,"Age",as,bh,cj,bu,cm,math.max(0,1000*hr)})`]
   ],
   keys: (input: AgeInput) => [...input.keys],
   args: (input) => [input.run, input.former, input.history, input.mark, Math.ceil(input.watchedMillis), input.losesWithData ? 1 : 0],
@@ -1637,19 +1657,19 @@ export interface DropKeptInput {
 /** Deletes the cached outcome, and prevents the present run from caching one, because it may have begun before the data changed. The followers of that run still get its outcome. */
 export const dropKept = Binding.script({
   name: "dropKept",
-  sha: "b82e7a40f05093bd546dae164512afee6dd3abf6",
+  sha: "23cdda004af3a672aa1ef808d5dfdedca66c8b3c",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
     ["dropKept.lua", 4, `local b={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]}`],
-    ["dropKept.lua", 5, `local cx,bj=unpack(e("HMGET",b.state,"#leader","#kept"))
+    ["dropKept.lua", 5, `local cy,bj=unpack(e("HMGET",b.state,"#leader","#kept"))
 
 e("HLEN",b.outcomes)
 e("HDEL",b.state,"#kept","#keep")
 if bj then e("HDEL",b.outcomes,bj)end
-if cx then e("HSET",b.state,"#unkept",cx)end`],
+if cy then e("HSET",b.state,"#unkept",cy)end`],
     ["dropKept.lua", 5, `return cjson.encode({aw})`]
   ],
   keys: (input: DropKeptInput) => [...input.flight],
@@ -1665,7 +1685,7 @@ export interface FetchInput {
 /** Reads the outcome for a token that has followed, of any size. Changes nothing. */
 export const fetch = Binding.script({
   name: "fetch",
-  sha: "4427080fc52f3a41ec3aa06e0aab43d374f4b404",
+  sha: "2f333fa40ea9bc39b8402c729a66a4dd28847ddd",
   parts: [
     $call,
     $stamp,
@@ -1675,10 +1695,10 @@ export const fetch = Binding.script({
     $partOf,
     $refuseForeign,
     $openFlight,
-    ["fetch.lua", 6, `local f,i,av=bk(b,c)
+    ["fetch.lua", 6, `local f,j,av=bk(b,c)
 if f=="o"then`],
     $readOutcome,
-    ["fetch.lua", 7, `return{aw,gd(b,av)}end
+    ["fetch.lua", 7, `return{aw,gf(b,av)}end
 return{aw,"Gone"}`]
   ],
   keys: (input: FetchInput) => [...input.flight],
@@ -1699,27 +1719,27 @@ export interface FinishInput {
 /** Ends the flight, and notifies the followers, which can read the payload for a while. A copy finds the mark of the first command, and has the same answer (R33). */
 export const finish = Binding.script({
   name: "finish",
-  sha: "197d11eceb7146d785793bc933102e6371ff73a8",
+  sha: "c844c864244d1cd2c3d1c2d1530859d0024e7953",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["finish.lua", 43, `local b,c,n,hu,az,as={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1],tonumber(ARGV[2]),tonumber(ARGV[3]),tonumber(ARGV[4]),ARGV[5]`],
+    ["finish.lua", 43, `local b,c,n,hx,az,at={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1],tonumber(ARGV[2]),tonumber(ARGV[3]),tonumber(ARGV[4]),ARGV[5]`],
     $partOf,
     $refuseForeign,
     $openFlight,
-    ["finish.lua", 44, `local f,cp=bk(b,c)
+    ["finish.lua", 44, `local f,cq=bk(b,c)
 if f=="d"then return cjson.encode({aw,"Accepted"})end
 if f~="l"or b.leader~=c then return cjson.encode({aw,"Superseded"})end
 if az>0 and e("HGET",b.state,"#unkept")==c then az=0 end
 `],
     $findOver,
-    ["finish.lua", 48, `local ge,dp,eq=er(b)
+    ["finish.lua", 48, `local gg,dp,eq=er(b)
 `],
     $nowMicros,
     $now,
-    ["finish.lua", 49, `if#ge+#dp>0 then`],
+    ["finish.lua", 49, `if#gg+#dp>0 then`],
     $readPart,
     $lastOf,
     $text,
@@ -1728,44 +1748,44 @@ if az>0 and e("HGET",b.state,"#unkept")==c then az=0 end
     $buryPart,
     $removePart,
     $sweepFlight,
-    ["finish.lua", 49, `es(b,ge,dp)end
+    ["finish.lua", 49, `es(b,gg,dp)end
 `],
     $livingFollowers,
-    ["finish.lua", 50, `local bl=gf(b)
+    ["finish.lua", 50, `local bl=gh(b)
 
 e("HDEL",b.state,"#leader","#ends","#ttl","#about")
 
-local dn=#bl>0 and g+hu or 0
-local d=math.max(tonumber(cp),n,g+az,dn)
+local dn=#bl>0 and g+hx or 0
+local d=math.max(tonumber(cq),n,g+az,dn)
 if d>b.till then`],
     $lastOf,
     $text,
     $raise,
-    ["finish.lua", 56, `ck(b,d)end
-local gg=#bl>0 or az>0
-if gg then e("HSET",b.outcomes,c,as)end
+    ["finish.lua", 56, `cl(b,d)end
+local gi=#bl>0 or az>0
+if gi then e("HSET",b.outcomes,c,at)end
 `],
     $text,
-    ["finish.lua", 59, `local x=r(d)
-local ae,cj={x,c},{c,"d "..cp.." "..aw}
+    ["finish.lua", 59, `local w=t(d)
+local ag,ck={w,c},{c,"d "..cq.." "..aw}
 `],
     $outbox,
     ["finish.lua", 61, `if#bl>0 then`],
     $tellPart,
     $tellOutcome,
     $serveFollowers,
-    ["finish.lua", 61, `hs(b,bl,c,dn,as,ae,cj)end
-if az>0 then e("HSET",b.state,"#kept",c,"#keep",r(az))end
+    ["finish.lua", 61, `hv(b,bl,c,dn,at,ag,ck)end
+if az>0 then e("HSET",b.state,"#kept",c,"#keep",t(az))end
 `],
     $addDeadlines,
-    ["finish.lua", 63, `for al=1,#ae,1000 do
-local gh=math.min(#ae,al+1000-1)
-x=dq(b.marks,x,unpack(ae,al,gh))
-e("HSET",b.state,unpack(cj,al,gh))
+    ["finish.lua", 63, `for am=1,#ag,1000 do
+local gj=math.min(#ag,am+1000-1)
+w=dq(b.marks,w,unpack(ag,am,gj))
+e("HSET",b.state,unpack(ck,am,gj))
 end
 
-e("PEXPIREAT",b.state,x)
-if gg or eq>0 then e("PEXPIREAT",b.outcomes,x)end
+e("PEXPIREAT",b.state,w)
+if gi or eq>0 then e("PEXPIREAT",b.outcomes,w)end
 if#bl>0 then`],
     $publish,
     ["finish.lua", 71, `et()end
@@ -1793,13 +1813,13 @@ export interface JoinInput {
 /** Makes the token the leader if there is none, and a follower otherwise. A known token is answered like a renewal, so a copy of the command changes nothing. From `notAfter` on it refuses (R3). */
 export const join = Binding.script({
   name: "join",
-  sha: "01218f27da890a84a5635c216876cbc86018394c",
+  sha: "544f6b63762472f7f0d23fc0a1bdf43e80677821",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["join.lua", 29, `local b,c,t,n,k,ey,az,w={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1],tonumber(ARGV[2]),ARGV[3],ARGV[4],ARGV[5],tonumber(ARGV[6]),ARGV[7]`],
+    ["join.lua", 29, `local b,c,u,n,k,ey,az,x={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1],tonumber(ARGV[2]),ARGV[3],ARGV[4],ARGV[5],tonumber(ARGV[6]),ARGV[7]`],
     $nowMicros,
     $now,
     ["join.lua", 30, `if g>=tonumber(n)then return{aw,"Late"}end
@@ -1809,7 +1829,7 @@ if ey~=""then
     $partOf,
     $refuseForeign,
     $openFlight,
-    ["join.lua", 33, `local f,cp=bk(b,ey)
+    ["join.lua", 33, `local f,cq=bk(b,ey)
 if f=="l"or f=="f"then`],
     $lastOf,
     $text,
@@ -1817,13 +1837,13 @@ if f=="l"or f=="f"then`],
     $addDeadlines,
     $buryPart,
     $removePart,
-    ["join.lua", 34, `dt(b,ey,tonumber(cp))end
+    ["join.lua", 34, `dt(b,ey,tonumber(cq))end
 end
 `],
     $partOf,
     $refuseForeign,
     $openFlight,
-    ["join.lua", 36, `local f,cp,av=bk(b,c)
+    ["join.lua", 36, `local f,cq,av=bk(b,c)
 if f then`],
     $lastOf,
     $text,
@@ -1837,26 +1857,26 @@ if f then`],
     $leadFlight,
     $readOutcome,
     $renewPart,
-    ["join.lua", 37, `return{aw,gm(b,c,t,w,f,cp,av)}end
+    ["join.lua", 37, `return{aw,go(b,c,u,x,f,cq,av)}end
 if b.kept and az>0 then
 `],
     $readKept,
-    ["join.lua", 39, `local as=hz(b,az)
-if as then return{aw,"Kept",as}end
+    ["join.lua", 39, `local at=ic(b,az)
+if at then return{aw,"Kept",at}end
 end
 if b.ends>g then
-local d=g+t
+local d=g+u
 if d>b.till then`],
     $lastOf,
     $text,
     $raise,
-    ["join.lua", 44, `ck(b,d)end
+    ["join.lua", 44, `cl(b,d)end
 `],
     $addDeadlines,
     $text,
-    ["join.lua", 45, `dq(b.followers,r(b.till),r(d),c)
+    ["join.lua", 45, `dq(b.followers,t(b.till),t(d),c)
 e("HSET",b.state,c,"f "..n.." "..k)
-return{aw,"Follows",t,b.ends-g}
+return{aw,"Follows",u,b.ends-g}
 end
 if b.leader then`],
     $readPart,
@@ -1867,19 +1887,19 @@ if b.leader then`],
     $buryPart,
     $removePart,
     $forgetLeader,
-    ["join.lua", 49, `gk(b)end
+    ["join.lua", 49, `gm(b)end
 
 local bx=e("EXISTS",b.state,b.followers,b.marks,b.outcomes)==0
 if not bx then`],
     $lastOf,
     $text,
     $raise,
-    ["join.lua", 52, `bx=ck(b,g+2*t)end
+    ["join.lua", 52, `bx=cl(b,g+2*u)end
 `],
     $text,
     $countFollowers,
     $leadFlight,
-    ["join.lua", 53, `return{aw,gl(b,bx,c,n,t,w)}`]
+    ["join.lua", 53, `return{aw,gn(b,bx,c,n,u,x)}`]
   ],
   keys: (input: JoinInput) => [...input.flight],
   args: (input) => [input.token, Math.ceil(input.ttlMillis), Math.ceil(input.notAfter), input.inbox, input.gaveUp, Math.ceil(input.keepMillis), input.metadata],
@@ -1896,27 +1916,34 @@ export interface LeaveInput {
 /** Releases holders and cancels waiters: removes each token, then grants the permits that this frees. A tombstone prevents a late copy of an acquire from creating the token again (R15). A reservation keeps others out, although no process works under it. */
 export const leave = Binding.script({
   name: "leave",
-  sha: "511f1139d3cc4db1b1274932267fe7dcc9e38075",
+  sha: "fda0744ee8c1281ac485d705e61585b31b78e5b2",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["leave.lua", 68, `local k=ARGV[1]
-local u={}
-for j=1,#KEYS/2 do u[j]={record=KEYS[j*2-1],order=KEYS[j*2]} end
-local ai={}
-for j,q in ipairs(cjson.decode(ARGV[2])) do ai[j]={lock=q[1],token=q[2],time=q[3]} end`],
-    ["leave.lua", 69, `local p
+    ["leave.lua", 88, `local k=ARGV[1]
+local r={}
+for h=1,#KEYS/2 do r[h]={record=KEYS[h*2-1],order=KEYS[h*2]} end
+local ad={}
+for h,o in ipairs(cjson.decode(ARGV[2])) do ad[h]={lock=o[1],token=o[2],time=o[3]} end`],
+    ["leave.lua", 89, `local p
 `],
     $nowMicros,
     $now,
-    ["leave.lua", 70, `if#ai==1 and ai[1].time==0 then
-local ah,c=u[1].record,ai[1].token
-p=redis.pcall("HMGET",ah,"#","#1",c)
+    ["leave.lua", 90, `if#ad==1 and ad[1].time==0 then
+local aj,c=r[1].record,ad[1].token
+p=redis.pcall("HMGET",aj,"#","#1",c)
 `],
+    $heldAlone,
     $leaveAlone,
-    ["leave.lua", 73, `if go(ah,c,p)then return cjson.encode({aw,{ {"Holder"} }})end
+    ["leave.lua", 93, `if gr(aj,c,p)then return cjson.encode({aw,{ {"Holder"} }})end
+elseif#ad>1 then
+`],
+    $heldAlone,
+    $leaveSeveral,
+    ["leave.lua", 95, `local af=ih(r,ad)
+if af then return cjson.encode({aw,af})end
 end
 `],
     $wordsOf,
@@ -1926,7 +1953,7 @@ end
     $readVersion1,
     $openLock,
     $openAll,
-    ["leave.lua", 75, `local ca,am,cg=ga(u,ai,p),{},true
+    ["leave.lua", 98, `local cb,af,ch=gc(r,ad,p),{},true
 `],
     $leaver,
     $stepOn,
@@ -1943,12 +1970,12 @@ end
     $forgetToken,
     $leaveLock,
     $isOver,
-    ["leave.lua", 76, `for j,q in ipairs(ai)do
-am[j]=el(ca,q,ic,q.token,q.time)
+    ["leave.lua", 99, `for h,o in ipairs(ad)do
+af[h]=el(cb,o,ig,o.token,o.time)
 
-if am[j][1]=="Holder"or am[j][1]=="Waiter"then dd=k end
-local a=ca[q.lock+1]
-if a.record then cg=cg and not a.isQueued and not ee(a)end
+if af[h][1]=="Holder"or af[h][1]=="Waiter"then de=k end
+local a=cb[o.lock+1]
+if a.record then ch=ch and not a.isQueued and not ee(a)end
 end
 `],
     $told,
@@ -1956,7 +1983,7 @@ end
     $readNote,
     $shutUntil,
     $reached,
-    ["leave.lua", 83, `if not cg then
+    ["leave.lua", 106, `if not ch then
 `],
     $sweepOrder,
     $freePermits,
@@ -1967,9 +1994,9 @@ end
     $settleLock,
     $publishTold,
     $settleAll,
-    ["leave.lua", 84, `for i,dc in ipairs(gb(ca,ai,am,{}))do am[#am+1]=dc end
+    ["leave.lua", 107, `for j,dd in ipairs(gd(cb,ad,af,{}))do af[#af+1]=dd end
 end
-return cjson.encode({aw,am})`]
+return cjson.encode({aw,af})`]
   ],
   keys: (input: LeaveInput) => {
     const keys: Array<string> = []
@@ -1990,13 +2017,13 @@ export interface LeaveFlightInput {
 /** Removes a token, and prevents a late copy of its join from restoring it until `buriedUntil`. If the token led, the followers are notified, and the first one that asks becomes the leader (R34). */
 export const leaveFlight = Binding.script({
   name: "leaveFlight",
-  sha: "70af001a7d1d31736a46024b6ab21a8c5f005558",
+  sha: "14f4e186e7fe94a48001ac4bdba3f511913ec5de",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["leaveFlight.lua", 6, `local b,c,id={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1],tonumber(ARGV[2])`],
+    ["leaveFlight.lua", 6, `local b,c,ii={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1],tonumber(ARGV[2])`],
     $partOf,
     $refuseForeign,
     $openFlight,
@@ -2005,11 +2032,11 @@ export const leaveFlight = Binding.script({
 e("HDEL",b.state,"#")
 `],
     $findOver,
-    ["leaveFlight.lua", 10, `local ae,ao=er(b)
+    ["leaveFlight.lua", 10, `local ag,ap=er(b)
 `],
     $nowMicros,
     $now,
-    ["leaveFlight.lua", 11, `if#ae+#ao>0 then
+    ["leaveFlight.lua", 11, `if#ag+#ap>0 then
 `],
     $readPart,
     $lastOf,
@@ -2019,7 +2046,7 @@ e("HDEL",b.state,"#")
     $buryPart,
     $removePart,
     $sweepFlight,
-    ["leaveFlight.lua", 12, `es(b,ae,ao)
+    ["leaveFlight.lua", 12, `es(b,ag,ap)
 f,n=bk(b,c)
 end
 if f and f~="l"and f~="f"then return cjson.encode({aw})end
@@ -2030,9 +2057,9 @@ if f and f~="l"and f~="f"then return cjson.encode({aw})end
     $livingFollowers,
     $readPart,
     $tellPart,
-    ["leaveFlight.lua", 17, `for i,gp in ipairs(gf(b))do
-local eo,i,k=da(b,gp)
-if eo then ep(k,"moved",gp)end
+    ["leaveFlight.lua", 17, `for j,gs in ipairs(gh(b))do
+local eo,j,k=db(b,gs)
+if eo then ep(k,"moved",gs)end
 end
 end
 `],
@@ -2042,10 +2069,10 @@ end
     $addDeadlines,
     $buryPart,
     $removePart,
-    ["leaveFlight.lua", 22, `dt(b,c,tonumber(n or id))
+    ["leaveFlight.lua", 22, `dt(b,c,tonumber(n or ii))
 `],
     $closeFlight,
-    ["leaveFlight.lua", 23, `hw(b)
+    ["leaveFlight.lua", 23, `hz(b)
 `],
     $publish,
     ["leaveFlight.lua", 24, `et()`],
@@ -2065,57 +2092,57 @@ export interface LookInput {
 /** Reads the holders and the waiters, one part after the other. Tokens are secrets, so the reply has none (R19). */
 export const look = Binding.script({
   name: "look",
-  sha: "12f4143496c07f61bfa1ef49e41aa564fa8e952a",
+  sha: "dd87afb791a08259f8b6e07d6b1424e8f679559c",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["look.lua", 25, `local m,al={record=KEYS[1],order=KEYS[2]},ARGV[1]`],
+    ["look.lua", 25, `local m,am={record=KEYS[1],order=KEYS[2]},ARGV[1]`],
     $nowMicros,
     $now,
     $version1Key,
     $version1Holders,
     $readVersion1,
     $openLock,
-    ["look.lua", 26, `local a,cb,ff=ch(m,"",nil,true),{},0
-local function fg(d,y,l,h)
+    ["look.lua", 26, `local a,cc,fg=ci(m,"",nil,true),{},0
+local function fh(d,y,l,i)
 `],
     $parseAbout,
-    ["look.lua", 28, `local v,i,k,w,ag=bv(h)
-local gu=math.max(0,d-ag-g)
-local ii=d-g-gu
+    ["look.lua", 28, `local v,j,k,x,ai=bv(i)
+local gx=math.max(0,d-ai-g)
+local im=d-g-gx
 local bj=k=="-"and 1 or 0
-cb[#cb+1]={"SeenHolder",y,tonumber(l),v,gu,ii,bj,w}
+cc[#cc+1]={"SeenHolder",y,tonumber(l),v,gx,im,bj,x}
 end
 if a.isVersion1 then
-for i,bz in ipairs(gq(m,"50"))do
-fg(string.match(bz,"^(%d+) (%d+) (%d+) (.*)$"))
+for j,bz in ipairs(gt(m,"50"))do
+fh(string.match(bz,"^(%d+) (%d+) (%d+) (.*)$"))
 end
-return cjson.encode({aw,"Seen",a.limit,e("ZCARD",dv(m,"queue")),a.last,cb,""})
+return cjson.encode({aw,"Seen",a.limit,e("ZCARD",dv(m,"queue")),a.last,cc,""})
 end
 
 
-local ba,dx=string.match(al,"^(%d+) (%d+)$")
-if not ba and a.held>0 then fg(a.ends,a.fence,a.held,a.about)end
+local ba,dx=string.match(am,"^(%d+) (%d+)$")
+if not ba and a.held>0 then fh(a.ends,a.fence,a.held,a.about)end
 ba,dx=ba or"0",dx or"0"
 `],
     $text,
-    ["look.lua", 45, `local aq=e("ZRANGEBYSCORE",a.order,ba,"("..r(6000000000000000),"WITHSCORES","LIMIT",dx,"50")
-local af,cw,aj=aq[#aq],ba==aq[#aq]and tonumber(dx)or 0,{}
-for o=1,#aq,2 do
-aj[#aj+1]=aq[o]
-if aq[o+1]==af then cw=cw+1 end
+    ["look.lua", 45, `local ar=e("ZRANGEBYSCORE",a.order,ba,"("..t(6000000000000000),"WITHSCORES","LIMIT",dx,"50")
+local ah,cx,ak=ar[#ar],ba==ar[#ar]and tonumber(dx)or 0,{}
+for q=1,#ar,2 do
+ak[#ak+1]=ar[q]
+if ar[q+1]==ah then cx=cx+1 end
 end
-for i,ab in ipairs(#aj>0 and e("HMGET",a.record,unpack(aj))or{})do
+for j,ab in ipairs(#ak>0 and e("HMGET",a.record,unpack(ak))or{})do
 
-local f,d,y,l,h=string.match(ab or"","^([hw]) (%d+) (%d+) (%d+) (.*)$")
+local f,d,y,l,i=string.match(ab or"","^([hw]) (%d+) (%d+) (%d+) (.*)$")
 if f and tonumber(d)>g then
-if f=="h"then fg(d,y,l,h)else ff=ff+1 end
+if f=="h"then fh(d,y,l,i)else fg=fg+1 end
 end
 end
-local cc=#aq==2*"50"and af.." "..cw or""
-return cjson.encode({aw,"Seen",a.limit,ff,a.last,cb,cc})`]
+local cd=#ar==2*"50"and ah.." "..cx or""
+return cjson.encode({aw,"Seen",a.limit,fg,a.last,cc,cd})`]
   ],
   keys: (input: LookInput) => [...input.keys],
   args: (input) => [input.from],
@@ -2129,7 +2156,7 @@ export interface LookFlightInput {
 /** Reads the flight, and changes nothing. Tokens are secrets, so the reply has none (R19). */
 export const lookFlight = Binding.script({
   name: "lookFlight",
-  sha: "2ecac90bab21ee9de268043da6c50adf15272b07",
+  sha: "8385ef0a535221fd14110a0575874d9459c18b55",
   parts: [
     $call,
     $stamp,
@@ -2148,13 +2175,13 @@ export const lookFlight = Binding.script({
     ["lookFlight.lua", 13, `return cjson.encode({aw,"SeenFlight",-1,0,du(b),""})end
 `],
     $readPart,
-    ["lookFlight.lua", 14, `local i,i,ij=da(b,b.leader)
-local ik=math.max(0,g-(tonumber(ij)or g))
+    ["lookFlight.lua", 14, `local j,j,io=db(b,b.leader)
+local ip=math.max(0,g-(tonumber(io)or g))
 
-local c,w=string.match(e("HGET",b.state,"#about")or"","^(%S+) (.*)$")
+local c,x=string.match(e("HGET",b.state,"#about")or"","^(%S+) (.*)$")
 `],
     $countFollowers,
-    ["lookFlight.lua", 18, `return cjson.encode({aw,"SeenFlight",ik,b.ends-g,du(b),c==b.leader and w or""})`]
+    ["lookFlight.lua", 18, `return cjson.encode({aw,"SeenFlight",ip,b.ends-g,du(b),c==b.leader and x or""})`]
   ],
   keys: (input: LookFlightInput) => [...input.flight],
   args: () => [],
@@ -2170,7 +2197,7 @@ export interface LowerInput {
 /** Lowers the permits of a holder, and grants the others to waiters. A copy changes nothing. */
 export const lower = Binding.script({
   name: "lower",
-  sha: "0d65988f3694b448a191355796504d865ea26fcf",
+  sha: "288b358561bccb71f5fbd0766c89d9c3ee694930",
   parts: [
     $call,
     $stamp,
@@ -2183,25 +2210,25 @@ export const lower = Binding.script({
     $version1Holders,
     $readVersion1,
     $openLock,
-    ["lower.lua", 11, `local a=ch(m,c)
+    ["lower.lua", 11, `local a=ci(m,c)
 if a.isVersion1 then return cjson.encode({aw,"Lowered",{"Gone"},0})end
 
 e("HDEL",a.record,"")
 `],
     $readToken,
     $findToken,
-    ["lower.lua", 15, `local f,d,y,gv,h=cn(a,c)
+    ["lower.lua", 15, `local f,d,y,gy,i=co(a,c)
 `],
     $parseAbout,
     $leaseEnd,
-    ["lower.lua", 16, `if f=="h"and tonumber(gv)>l and ek(d,h)>g then
-if c~=a.holder then a.others=a.others-gv+l end
+    ["lower.lua", 16, `if f=="h"and tonumber(gy)>l and ek(d,i)>g then
+if c~=a.holder then a.others=a.others-gy+l end
 `],
     $writeLock,
     $text,
     $outlive,
     $writeToken,
-    ["lower.lua", 18, `bt(a,c,f,d,y,l,h)
+    ["lower.lua", 18, `bt(a,c,f,d,y,l,i)
 end
 `],
     $isStill,
@@ -2224,15 +2251,15 @@ end
     $holdLock,
     $seeToFirst,
     $settleLock,
-    ["lower.lua", 20, `cs(a,{})
+    ["lower.lua", 20, `ct(a,{})
 `],
     $publishTold,
-    ["lower.lua", 21, `cu()
+    ["lower.lua", 21, `cv()
 `],
     $countBefore,
     $firstEnd,
     $answerToken,
-    ["lower.lua", 22, `return cjson.encode({aw,"Lowered",ct(a,c),a.isUnsettled and 1 or 0})`]
+    ["lower.lua", 22, `return cjson.encode({aw,"Lowered",cu(a,c),a.isUnsettled and 1 or 0})`]
   ],
   keys: (input: LowerInput) => [...input.keys],
   args: (input) => [input.token, Math.ceil(input.permits)],
@@ -2248,7 +2275,7 @@ export interface RaiseInput {
 /** R24: replaces the fence of a holder. Later grants get higher fences. A copy changes nothing. */
 export const raise = Binding.script({
   name: "raise",
-  sha: "4ddf2b74764a39f9d9bd6f535a75ac1e91c3ecd1",
+  sha: "d7a4cb6fe20795ade0710ec07589370809b28175",
   parts: [
     $call,
     $stamp,
@@ -2261,23 +2288,23 @@ export const raise = Binding.script({
     $version1Holders,
     $readVersion1,
     $openLock,
-    ["raise.lua", 7, `local a=ch(m,c)
+    ["raise.lua", 7, `local a=ci(m,c)
 `],
     $readToken,
     $findToken,
-    ["raise.lua", 8, `local f,d,i,l,h=cn(a,c)
+    ["raise.lua", 8, `local f,d,j,l,i=co(a,c)
 `],
     $parseAbout,
     $leaseEnd,
-    ["raise.lua", 9, `if f=="h"and ek(d,h)>g then
+    ["raise.lua", 9, `if f=="h"and ek(d,i)>g then
 `],
     $text,
-    ["raise.lua", 10, `a.last=r(math.max(a.last,z))
+    ["raise.lua", 10, `a.last=t(math.max(a.last,z))
 `],
     $writeLock,
     $outlive,
     $writeToken,
-    ["raise.lua", 11, `bt(a,c,f,d,z,l,h)
+    ["raise.lua", 11, `bt(a,c,f,d,z,l,i)
 end
 `],
     $isStill,
@@ -2286,7 +2313,7 @@ end
     $countBefore,
     $firstEnd,
     $answerToken,
-    ["raise.lua", 13, `return cjson.encode({aw,unpack(ct(a,c))})`]
+    ["raise.lua", 13, `return cjson.encode({aw,unpack(cu(a,c))})`]
   ],
   keys: (input: RaiseInput) => [...input.keys],
   args: (input) => [input.token, Math.ceil(input.fence)],
@@ -2302,17 +2329,17 @@ export interface RefreshInput {
 /** Renewal, heartbeat and poke: renews leases, keeps waiters alive, and settles each lock once. Never creates anything (R2). */
 export const refresh = Binding.script({
   name: "refresh",
-  sha: "8ac5ce393c5c0e439f8e067c35882fa217ac0ea6",
+  sha: "b74e17000994e115adda5891f9ba678e1c753f42",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
     ["refresh.lua", 20, `local aa=ARGV[1] == "1"
-local u={}
-for j=1,#KEYS/2 do u[j]={record=KEYS[j*2-1],order=KEYS[j*2]} end
-local ai={}
-for j,q in ipairs(cjson.decode(ARGV[2])) do ai[j]={lock=q[1],token=q[2],ttlMillis=q[3],livenessMillis=q[4]} end`],
+local r={}
+for h=1,#KEYS/2 do r[h]={record=KEYS[h*2-1],order=KEYS[h*2]} end
+local ad={}
+for h,o in ipairs(cjson.decode(ARGV[2])) do ad[h]={lock=o[1],token=o[2],ttlMillis=o[3],livenessMillis=o[4]} end`],
     $nowMicros,
     $now,
     $wordsOf,
@@ -2322,7 +2349,7 @@ for j,q in ipairs(cjson.decode(ARGV[2])) do ai[j]={lock=q[1],token=q[2],ttlMilli
     $readVersion1,
     $openLock,
     $openAll,
-    ["refresh.lua", 21, `local ca,am,bw=ga(u,ai),{},{}
+    ["refresh.lua", 21, `local cb,af,bw=gc(r,ad),{},{}
 `],
     $stepOn,
     $readToken,
@@ -2335,9 +2362,9 @@ for j,q in ipairs(cjson.decode(ARGV[2])) do ai[j]={lock=q[1],token=q[2],ttlMilli
     $parseAbout,
     $renewToken,
     $refreshToken,
-    ["refresh.lua", 22, `for j,q in ipairs(ai)do
-bw[q.token]=true
-am[j]=el(ca,q,il,q,aa)
+    ["refresh.lua", 22, `for h,o in ipairs(ad)do
+bw[o.token]=true
+af[h]=el(cb,o,iq,o,aa)
 end
 `],
     $told,
@@ -2359,15 +2386,15 @@ end
     $settleLock,
     $publishTold,
     $settleAll,
-    ["refresh.lua", 26, `local bi=hr(ca)and gb(ca,ai,am,bw)or{}
+    ["refresh.lua", 26, `local bi=hu(cb)and gd(cb,ad,af,bw)or{}
 `],
     $leaseEnd,
     $countBefore,
     $firstEnd,
     $answerToken,
-    ["refresh.lua", 27, `for j,q in ipairs(ai)do am[j]=am[j]or el(ca,q,ct,q.token)end
-for j,dc in ipairs(bi)do am[#ai+j]=dc end
-return cjson.encode({aw,am})`]
+    ["refresh.lua", 27, `for h,o in ipairs(ad)do af[h]=af[h]or el(cb,o,cu,o.token)end
+for h,dd in ipairs(bi)do af[#ad+h]=dd end
+return cjson.encode({aw,af})`]
   ],
   keys: (input: RefreshInput) => {
     const keys: Array<string> = []
@@ -2387,15 +2414,15 @@ export interface RefreshFlightsInput {
 /** Renews leaders and keeps followers alive. If a flight has no leader, one of its followers becomes the leader. */
 export const refreshFlights = Binding.script({
   name: "refreshFlights",
-  sha: "9095618f83a38908c815f12b0b00ff6a62e79067",
+  sha: "bbafd4786b12705b87192740fe06ada779887c43",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["refreshFlights.lua", 29, `local w=ARGV[1]
-local ai={}
-for j,q in ipairs(cjson.decode(ARGV[2])) do ai[j]={flight={state=KEYS[j*4-3],followers=KEYS[j*4-2],marks=KEYS[j*4-1],outcomes=KEYS[j*4]},token=q[1],ttlMillis=q[2]} end`],
+    ["refreshFlights.lua", 29, `local x=ARGV[1]
+local ad={}
+for h,o in ipairs(cjson.decode(ARGV[2])) do ad[h]={flight={state=KEYS[h*4-3],followers=KEYS[h*4-2],marks=KEYS[h*4-1],outcomes=KEYS[h*4]},token=o[1],ttlMillis=o[2]} end`],
     ["refreshFlights.lua", 30, `local bf={}
 `],
     $nowMicros,
@@ -2420,7 +2447,7 @@ for j,q in ipairs(cjson.decode(ARGV[2])) do ai[j]={flight={state=KEYS[j*4-3],fol
     $readOutcome,
     $renewPart,
     $refreshPart,
-    ["refreshFlights.lua", 31, `for j,q in ipairs(ai)do bf[j]=dm(im,q,w)end
+    ["refreshFlights.lua", 31, `for h,o in ipairs(ad)do bf[h]=dm(ir,o,x)end
 return{aw,bf}`]
   ],
   keys: (input: RefreshFlightsInput) => {
@@ -2440,22 +2467,22 @@ export interface RefuseInput {
 /** Ends the flight without an outcome, after Redis has refused to store one. Redis may still accept deletes, so the script only deletes, and reads no other keys (R38). */
 export const refuse = Binding.script({
   name: "refuse",
-  sha: "7a12a41b236a9f9c578da55d97a2d10cf113f5e4",
+  sha: "03656d247f236d60d19f5bb2c0c1109952a45c85",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
     ["refuse.lua", 5, `local b,c={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1]`],
-    ["refuse.lua", 6, `local cx=e("HGET",b.state,"#leader")
-if not cx then`],
+    ["refuse.lua", 6, `local cy=e("HGET",b.state,"#leader")
+if not cy then`],
     $partOf,
     $refuseForeign,
-    ["refuse.lua", 7, `gi(b)end
-if cx~=c then return cjson.encode({aw})end
+    ["refuse.lua", 7, `gk(b)end
+if cy~=c then return cjson.encode({aw})end
 e("HDEL",b.state,"#leader","#ends","#ttl","#about",c)
 
-local ao=e("ZRANGE",b.followers,0,-1,"WITHSCORES")
+local ap=e("ZRANGE",b.followers,0,-1,"WITHSCORES")
 `],
     $nowMicros,
     $now,
@@ -2463,10 +2490,10 @@ local ao=e("ZRANGE",b.followers,0,-1,"WITHSCORES")
     $partOf,
     $readPart,
     $tellPart,
-    ["refuse.lua", 12, `for o=1,#ao,2 do
-local f,i,k=da(b,ao[o])
-if f and tonumber(ao[o+1])>g then ep(k,"refused",ao[o])end
-e("HDEL",b.state,ao[o])
+    ["refuse.lua", 12, `for q=1,#ap,2 do
+local f,j,k=db(b,ap[q])
+if f and tonumber(ap[q+1])>g then ep(k,"refused",ap[q])end
+e("HDEL",b.state,ap[q])
 end
 e("DEL",b.followers)
 `],
@@ -2490,20 +2517,20 @@ export interface RevokeInput {
 /** Revokes the leases whose fences are in the given range, and notifies their holders; or only requests their release. It never affects a later grant, so a copy of the command is harmless (R17). */
 export const revoke = Binding.script({
   name: "revoke",
-  sha: "3221a3ee9cd663a6fe92f901d1dedfad1d79c765",
+  sha: "fa14b9c2603dab0c612345801f5ded8d35d92c17",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["revoke.lua", 21, `local m,z,fh,al={record=KEYS[1],order=KEYS[2]},tonumber(ARGV[1]),ARGV[2] == "1",tonumber(ARGV[3])`],
+    ["revoke.lua", 21, `local m,z,fi,am={record=KEYS[1],order=KEYS[2]},tonumber(ARGV[1]),ARGV[2] == "1",tonumber(ARGV[3])`],
     $nowMicros,
     $now,
     $version1Key,
     $version1Holders,
     $readVersion1,
     $openLock,
-    ["revoke.lua", 22, `local a,df=ch(m,""),0
+    ["revoke.lua", 22, `local a,df=ci(m,""),0
 if a.isVersion1 and a.others~="0"then
 error("WRONGTYPE an earlier version of effect-dlock holds this lock. Only its own processes can release it",0)
 end
@@ -2516,14 +2543,14 @@ end
     $writeLock,
     $forgetToken,
     $tellToken,
-    ["revoke.lua", 26, `for i,c in ipairs(io(a))do
-local f,i,y,l,h=cm(a,c)
-if f and tonumber(y)>=al and tonumber(y)<=z then
-local i,i,k=bv(h)
-if not fh or k=="-"then by(a,c,f,l)end
-if k~="-"then fi(k,fh and"asked"or"revoked",c,y)end
+    ["revoke.lua", 26, `for j,c in ipairs(is(a))do
+local f,j,y,l,i=cn(a,c)
+if f and tonumber(y)>=am and tonumber(y)<=z then
+local j,j,k=bv(i)
+if not fi or k=="-"then by(a,c,f,l)end
+if k~="-"then fj(k,fi and"asked"or"revoked",c,y)end
 df=df+1
-elseif not f and not fh and al==0 then
+elseif not f and not fi and am==0 then
 
 by(a,c)
 df=df+1
@@ -2545,10 +2572,10 @@ end
     $holdLock,
     $seeToFirst,
     $settleLock,
-    ["revoke.lua", 39, `cs(a,{})
+    ["revoke.lua", 39, `ct(a,{})
 `],
     $publishTold,
-    ["revoke.lua", 40, `cu()
+    ["revoke.lua", 40, `cv()
 return cjson.encode({aw,"Revoked",df,a.isUnsettled and 1 or 0})`]
   ],
   keys: (input: RevokeInput) => [...input.keys],
@@ -2562,7 +2589,7 @@ export interface RunInput {
 
 export const run = Binding.script({
   name: "run",
-  sha: "c4ac0566c3c0103fbd058ffee8ac3950868305ea",
+  sha: "37d080f3e1e25e75bc4a9aa238ce582f1d290a89",
   parts: [
     $call,
     $stamp,
@@ -2570,10 +2597,10 @@ export const run = Binding.script({
     $nowDigits,
     ["run.lua", 27, `local k=ARGV[1]`],
     $isRedisFull,
-    ["run.lua", 28, `local dy=gw(KEYS[2])
+    ["run.lua", 28, `local dy=gz(KEYS[2])
 
 
-local fj
+local fk
 `],
     $nowMicros,
     $now,
@@ -2583,9 +2610,11 @@ local fj
     $readNote,
     $shutUntil,
     $reached,
-    ["run.lua", 32, `local function ip()
+    ["run.lua", 32, `local function it()
 `],
+    $heldAlone,
     $leaveAlone,
+    $leaveSeveral,
     $wordsOf,
     $attempt,
     $version1Key,
@@ -2627,67 +2656,68 @@ local fj
     $acquireAgain,
     $setLimit,
     $acquire,
-    ["run.lua", 33, `return function(m,c,cr,bn)
-local ap
-if cr then
-local q={lock=0,token=c,time=tonumber(ARGV[bn])}
-ap={pcall(jb,{m},k,{q})}
+    ["run.lua", 33, `return function(m,c,cs,bn)
+local aq
+if cs then
+local o={lock=0,token=c,time=tonumber(ARGV[bn])}
+aq={pcall(je,{m},k,{o})}
 elseif dy then
 return 0
 else
-local n,db,iq,dk,aa,w,z,l,v=
+local n,dc,iu,dk,aa,x,z,l,v=
 unpack(ARGV,bn,bn+8)
-local ad={keys=m,permits=l,limit=v}
-ap={pcall(jc,{ad},c,tonumber(n),tonumber(db),tonumber(iq),dk=="1",
-aa,k,w,z)}
+local ae={keys=m,permits=l,limit=v}
+aq={pcall(jf,{ae},c,tonumber(n),tonumber(dc),tonumber(iu),dk=="1",
+aa,k,x,z)}
 end
-an,dd={},""
-if not ap[1]then return dg(ap[2])end
-ap[1]=aw
-return ap
+an,de={},""
+if not aq[1]then return dg(aq[2])end
+aq[1]=aw
+return aq
 end
 end
 
-local bf,o,ac={},2,1
+local bf,q,ac={},2,1
 `],
     $text,
     $holdNew,
     $wordsOf,
+    $heldAlone,
     $leaveAlone,
-    ["run.lua", 55, `while o<#ARGV do
-local cr,aj,bn=ARGV[o]=="leave",ARGV[o+2],o+3
-local dh,d,ab,v,bb=#aj/ARGV[o+1],nil,nil,nil,nil
-o=o+(cr and 4 or 12)
-if not cr then
-local n,db,i,i,aa,w,z,l=unpack(ARGV,bn,bn+7)
+    ["run.lua", 55, `while q<#ARGV do
+local cs,ak,bn=ARGV[q]=="leave",ARGV[q+2],q+3
+local dh,d,ab,v,bb=#ak/ARGV[q+1],nil,nil,nil,nil
+q=q+(cs and 4 or 12)
+if not cs then
+local n,dc,j,j,aa,x,z,l=unpack(ARGV,bn,bn+7)
 v=ARGV[bn+8]
-local ir=#aa==1 and z=="0"and tonumber(l)<=tonumber(v)
-if ir and g<tonumber(n)and br<=g and not dy then
-d=g+db
-ab=r(d).." "..bg.." "..l.." "..v.." "..aa.." "..k
-.." "..w
+local fa=#aa==1 and z=="0"and tonumber(l)<=tonumber(v)
+if fa and g<tonumber(n)and br<=g and not dy then
+d=g+dc
+ab=t(d).." "..bg.." "..l.." "..v.." "..aa.." "..k
+.." "..x
 bb="^(2 0 0 "..v.." (%d+) )(%d+)( %d+ )$"
 end
 end
-for al=1,#aj,dh do
-local c,ah,s=string.sub(aj,al,al+dh-1),KEYS[ac],nil
+for am=1,#ak,dh do
+local c,aj,s=string.sub(ak,am,am+dh-1),KEYS[ac],nil
 if ab then
-local au=redis.pcall("HGET",ah,"#")
-local gy,x,af,cd=string.match(type(au)=="string"and au or"",bb)
-if not au then
-local bo,ap=pcall(fn,ah,KEYS[ac+1],c,d,v,ab)
-s=bo and ap and 1 or not bo and dg(ap)
-elseif gy and tonumber(x)>=d+86400000 and tonumber(af)<dj then
-local de=redis.pcall("HSET",ah,"#",gy..bg..cd..c,"#1",ab)
-s=type(de)=="table"and de.err or 1
+local ao=redis.pcall("HGET",aj,"#")
+local hb,w,ah,ce=string.match(type(ao)=="string"and ao or"",bb)
+if not ao then
+local bo,aq=pcall(fp,aj,KEYS[ac+1],c,d,v,ab)
+s=bo and aq and 1 or not bo and dg(aq)
+elseif hb and tonumber(w)>=d+86400000 and tonumber(ah)<dj then
+local ca=redis.pcall("HSET",aj,"#",hb..bg..ce..c,"#1",ab)
+s=type(ca)=="table"and ca.err or 1
 end
-elseif cr and ARGV[bn]=="0"then
-local bo,ap=pcall(go,ah,c,redis.pcall("HMGET",ah,"#","#1"))
-s=bo and ap and 1 or not bo and dg(ap)
+elseif cs and ARGV[bn]=="0"then
+local bo,aq=pcall(gr,aj,c,redis.pcall("HMGET",aj,"#","#1"))
+s=bo and aq and 1 or not bo and dg(aq)
 end
 if not s then
-fj=fj or ip()
-s=fj({record=ah,order=KEYS[ac+1]},c,cr,bn)
+fk=fk or it()
+s=fk({record=aj,order=KEYS[ac+1]},c,cs,bn)
 end
 bf[#bf+1]=s
 ac=ac+2
@@ -2708,15 +2738,15 @@ export interface RunFlightsInput {
 /** Carries out several requests of one process for flights in order, as run.lua does it for locks.  The arguments are the inbox and the metadata of the process, and then groups of requests with the same terms. The keys are those of all flights, in the same order.  - `join count tokens notAfter ttlMillis gaveUp keepMillis` - `finish count tokens notAfter retentionMillis keepMillis payload`  The answer to a request is one of these:  - 1: the token leads a flight that has no followers, or the flight has ended with this outcome. - 0: the process must send the request again, in a call of its own. - The reply of the request's own script, or the text of an error. */
 export const runFlights = Binding.script({
   name: "runFlights",
-  sha: "69cca7d74a52ebe3c347eafe93a6ac63cb7e18b6",
+  sha: "c52dc756e4c765210299ff44bc1a9190cf2f8dc7",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["runFlights.lua", 17, `local k,w=ARGV[1],ARGV[2]`],
+    ["runFlights.lua", 17, `local k,x=ARGV[1],ARGV[2]`],
     $isRedisFull,
-    ["runFlights.lua", 18, `local dy,bf,o,ac=gw(KEYS[2]),{},3,1
+    ["runFlights.lua", 18, `local dy,bf,q,ac=gz(KEYS[2]),{},3,1
 `],
     $nowMicros,
     $now,
@@ -2747,32 +2777,32 @@ export const runFlights = Binding.script({
     $readKept,
     $join,
     $wordsOf,
-    ["runFlights.lua", 19, `while o<#ARGV do
-local is,aj,n,gz,ha,hb=ARGV[o]=="join",unpack(ARGV,o+2,o+6)
-local dh=#aj/ARGV[o+1]
-for al=1,#aj,dh do
+    ["runFlights.lua", 19, `while q<#ARGV do
+local iv,ak,n,hc,hd,he=ARGV[q]=="join",unpack(ARGV,q+2,q+6)
+local dh=#ak/ARGV[q+1]
+for am=1,#ak,dh do
 local b={state=KEYS[ac],followers=KEYS[ac+1],marks=KEYS[ac+2],outcomes=KEYS[ac+3]}
-local c,ak=string.sub(aj,al,al+dh-1),nil
-if not is then
-ak={pcall(jd,b,c,tonumber(n),tonumber(gz),tonumber(ha),hb)}
+local c,al=string.sub(ak,am,am+dh-1),nil
+if not iv then
+al={pcall(jg,b,c,tonumber(n),tonumber(hc),tonumber(hd),he)}
 elseif not dy then
-ak={pcall(je,b,c,tonumber(gz),n,k,ha,tonumber(hb),w)}
+al={pcall(jh,b,c,tonumber(hc),n,k,hd,tonumber(he),x)}
 end
-co={}
-local bo,f,i,ao=unpack(ak or{})
-if not ak then
-ak=0
+cp={}
+local bo,f,j,ap=unpack(al or{})
+if not al then
+al=0
 elseif not bo then
-ak=dg(f)
-elseif f=="Accepted"or f=="Leads"and ao==0 then
-ak=1
+al=dg(f)
+elseif f=="Accepted"or f=="Leads"and ap==0 then
+al=1
 else
-ak[1]=aw
+al[1]=aw
 end
-bf[#bf+1]=ak
+bf[#bf+1]=al
 ac=ac+4
 end
-o=o+7
+q=q+7
 end
 return{aw,bf}`]
   ],
@@ -2797,13 +2827,13 @@ export interface TakeOverInput {
 /** Gives a reserved lock to another token, with the same permits and a new fence, before all waiters (R50). A known token is answered like a renewal. */
 export const takeOver = Binding.script({
   name: "takeOver",
-  sha: "de92dea59ec66d833f340cb3ad27076f509dc10d",
+  sha: "38c5b353306c1175ea9a66226eebad842d177614",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["takeOver.lua", 12, `local m,bj,c,n,t,aa,k,w={record=KEYS[1],order=KEYS[2]},ARGV[1],ARGV[2],tonumber(ARGV[3]),tonumber(ARGV[4]),ARGV[5],ARGV[6],ARGV[7]`],
+    ["takeOver.lua", 12, `local m,bj,c,n,u,aa,k,x={record=KEYS[1],order=KEYS[2]},ARGV[1],ARGV[2],tonumber(ARGV[3]),tonumber(ARGV[4]),ARGV[5],ARGV[6],ARGV[7]`],
     $nowMicros,
     $now,
     ["takeOver.lua", 13, `if g>=n then return cjson.encode({aw,"Late"})end
@@ -2812,7 +2842,7 @@ export const takeOver = Binding.script({
     $version1Holders,
     $readVersion1,
     $openLock,
-    ["takeOver.lua", 14, `local a=ch(m,c)
+    ["takeOver.lua", 14, `local a=ci(m,c)
 if a.isVersion1 then return cjson.encode({aw,"Refused",{ {"Blocker",0,-1,0,""} }})end
 `],
     $isStill,
@@ -2829,25 +2859,25 @@ if a.isVersion1 then return cjson.encode({aw,"Refused",{ {"Blocker",0,-1,0,""} }
     $writeToken,
     $parseAbout,
     $renewToken,
-    ["takeOver.lua", 17, `eb(a,c,t,0,false)
+    ["takeOver.lua", 17, `eb(a,c,u,0,false)
 `],
     $leaseEnd,
     $countBefore,
     $firstEnd,
     $answerToken,
-    ["takeOver.lua", 18, `local s=ct(a,c)
+    ["takeOver.lua", 18, `local s=cu(a,c)
 if s[1]~="Held"then return cjson.encode({aw,"Gone"})end
 return cjson.encode({aw,"Granted",s[2],{s[3]}})
 end
 `],
     $readToken,
     $findToken,
-    ["takeOver.lua", 22, `local f,d,i,l,h=cn(a,bj)
+    ["takeOver.lua", 22, `local f,d,j,l,i=co(a,bj)
 `],
     $parseAbout,
-    ["takeOver.lua", 23, `local v,i,iz=bv(h or"0 0 - ")
-local ja=f=="h"and iz=="-"and d>g
-if not ja or br>g then return cjson.encode({aw,"Refused",{ {"Blocker",0,-1,0,""} }})end
+    ["takeOver.lua", 23, `local v,j,jc=bv(i or"0 0 - ")
+local jd=f=="h"and jc=="-"and d>g
+if not jd or br>g then return cjson.encode({aw,"Refused",{ {"Blocker",0,-1,0,""} }})end
 
 `],
     $writeLock,
@@ -2855,15 +2885,15 @@ if not ja or br>g then return cjson.encode({aw,"Refused",{ {"Blocker",0,-1,0,""}
     $outlive,
     $placeToken,
     ["takeOver.lua", 27, `bs(a,bj,6000000000000000+n,n)
-be(a,bj,"x "..r(n).." 0 0 0 0 - ")
+be(a,bj,"x "..t(n).." 0 0 0 0 - ")
 if bj==a.holder then a.held=0 else a.others=a.others-l end
-d=g+t
+d=g+u
 if#aa>1 then d=d+string.sub(aa,3)end
 `],
     $writeToken,
     $holdLock,
-    ["takeOver.lua", 32, `eg(a,c,d,l,v.." "..aa.." "..k.." "..w)
-return cjson.encode({aw,"Granted",t,{a.last}})`]
+    ["takeOver.lua", 32, `eg(a,c,d,l,v.." "..aa.." "..k.." "..x)
+return cjson.encode({aw,"Granted",u,{a.last}})`]
   ],
   keys: (input: TakeOverInput) => [...input.keys],
   args: (input) => [input.kept, input.token, Math.ceil(input.notAfter), Math.ceil(input.ttlMillis), input.subscribed, input.inbox, input.metadata],

@@ -42,14 +42,34 @@ function leaveLock(lock, token, time)
   return { isInForce and (kind == "h" and "Holder" or kind == "w" and "Waiter") or "Unknown" }
 end
 
--- A shortcut for the most frequent release: the lock has one holder, no waiters and no tombstone. This saves a sixth of
--- the time of a free lock. Returns whether it has released the lock.
-function leaveAlone(record, token, found)
+-- Checks that the token holds the lock, with no other holder, waiter or tombstone. `found` has the fields # and #1.
+-- Returns the description of the lock without its holder, and the expiry of the record; or nothing.
+function heldAlone(token, found)
   local state, till, holder = string.match(found[2] and found[1] or "", "^(2 0 0 %d+ (%d+) %d+ %d+ )(.*)$")
-  if holder ~= token then return false end
   -- R48: a lease with a delay does not match.
-  local ends = string.match(found[2], "^(%d+) %d+ %d+ %d+ %d ")
-  if not ends or tonumber(ends) <= now then return false end
+  local ends = holder == token and string.match(found[2], "^(%d+) %d+ %d+ %d+ %d ")
+  if ends and tonumber(ends) > now then return state, till end
+end
+
+-- A shortcut for the release of several keys that are all held alone. Returns the replies, or nothing.
+function leaveSeveral(locks, items)
+  local replies = {}
+  for i, item in ipairs(items) do
+    local isPlain = item.time == 0 and item.lock == i - 1
+    if not (isPlain and heldAlone(item.token, redis.pcall("HMGET", locks[i].record, "#", "#1"))) then return nil end
+  end
+  for i, item in ipairs(items) do
+    local done = redis.pcall("HDEL", locks[i].record, "#1", item.token)
+    replies[i] = type(done) == "table" and { "Failed", done.err } or { "Holder" }
+  end
+  return replies
+end
+
+-- A shortcut for the most frequent release. This saves a sixth of the time of a free lock. Returns whether it has
+-- released the lock.
+function leaveAlone(record, token, found)
+  local state, till = heldAlone(token, found)
+  if not state then return false end
   -- A new hash takes half the memory of one that had longer fields, and this one stays for a day.
   call("DEL", record)
   call("HSET", record, "#", state)
@@ -71,6 +91,9 @@ return function(locks, inbox, items)
     local record, token = locks[1].record, items[1].token
     found = redis.pcall("HMGET", record, "#", "#1", token)
     if leaveAlone(record, token, found) then return { { "Holder" } } end
+  elseif #items > 1 then
+    local replies = leaveSeveral(locks, items)
+    if replies then return replies end
   end
   local opened, replies, isSettled = openAll(locks, items, found), {}, true
   for i, item in ipairs(items) do
