@@ -14,6 +14,7 @@ import * as Layer from "effect3/Layer"
 import type * as Mailbox from "effect3/Mailbox"
 import * as Metric from "effect3/Metric"
 import * as MetricBoundaries from "effect3/MetricBoundaries"
+import * as MetricLabel from "effect3/MetricLabel"
 import * as ParseResult from "effect3/ParseResult"
 import type * as Redacted from "effect3/Redacted"
 import * as Runtime from "effect3/Runtime"
@@ -136,9 +137,10 @@ export const adderOf = <Type, State>(
   metric: Metric.Metric<Type, number, State>,
   tags: Readonly<Record<string, string>>
 ): (amount: number) => void => {
-  const series = Object.entries(tags).reduce((one, [name, value]) => Metric.tagged(one, name, value), metric)
-  series.unsafeValue([])
-  return (amount) => series.unsafeModify(amount, [])
+  // Effect finds a series by the identity of this list. `Metric.tagged` would create a list for each amount.
+  const labels = Object.entries(tags).map(([name, value]) => MetricLabel.make(name, value))
+  metric.unsafeValue(labels)
+  return (amount) => metric.unsafeModify(amount, labels)
 }
 
 export const randomOf = (fiber: AnyFiber): () => number => {
