@@ -1,4 +1,4 @@
-/** A store that grants a free lock for less than its ttl, as Redis does out of the queue, answers at once. */
+/** A store that grants a free lock for less than its ttl, as Redis does out of the queue. */
 import { assert, it } from "@effect/vitest"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
@@ -11,11 +11,7 @@ it.live("R14: A lock without renewal lasts for its whole ttl, even if the store 
     const store = yield* server.connect("inbox")
     const dlock = yield* Assembly.make({
       ...store,
-      direct: {
-        isReady: () => true,
-        acquire: (request, resume) => resume(Effect.runSyncExit(store.acquire({ ...request, ttlMillis: 2_000 }))),
-        leave: (items, resume) => resume(store.leave(items))
-      }
+      acquire: (request) => store.acquire({ ...request, ttlMillis: 2_000 })
     }, { ttl: "20 seconds" })
     const lock = yield* dlock.once("k", { renew: false })
     assert.isAbove(Duration.toMillis(yield* lock.remaining), 15_000)

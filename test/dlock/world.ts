@@ -56,9 +56,8 @@ const mortal = (store: Stores) => {
         ? new BackendError({ operation: "any", reason: "Unreachable", outcome: "Unknown", cause: new Error("crashed") })
         : call
     )
-  const { direct, flights } = store
+  const { flights } = store
   const mortalStore: Stores = {
-    direct: direct && { ...direct, isReady: () => !dead && direct.isReady() },
     inbox: store.inbox,
     probe: store.probe,
     acquire: (request) => unlessDead(store.acquire(request)),

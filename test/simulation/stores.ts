@@ -1,11 +1,10 @@
 /** The Redis store as it is shipped, on the connections of a simulated process, with the judge looking on. */
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
-import * as Exit from "effect/Exit"
 import type * as Scope from "effect/Scope"
 import type { BackendError } from "../../src/DlockError.js"
 import type { FlightStore, Stores } from "../../src/internal/port/flightStore.js"
-import type { Acquired, AcquireRequest, Store } from "../../src/internal/port/leaseStore.js"
+import type { Store } from "../../src/internal/port/leaseStore.js"
 import type { Confirmer } from "../../src/internal/redis/replicas.js"
 import { nameOf } from "./asked.js"
 import type { Connection } from "./connection.js"
@@ -82,41 +81,10 @@ const onAnswered = (
     if (answers[i]?._tag !== "Failed") one.answeredAt = process.now() - process.pausedMillis
   })
 
-/** What is an answer already stays one. */
-const watched = <A>(answer: Effect.Effect<A, BackendError>, onAnswer: (answer: A) => void) => {
-  const told = (value: A): A => {
-    onAnswer(value)
-    return value
-  }
-  return Exit.isExit(answer) && Exit.isSuccess(answer)
-    ? Exit.succeed(told(answer.value as A))
-    : Effect.map(answer, told)
-}
-
 const judgedLeases = (world: World, process: Process, store: Store): Store => {
   const { judge, prompt } = world
-  const { direct } = store
   const { answerIn } = process.library
-  const watchAcquire = (request: AcquireRequest) => {
-    judge.onAcquireSent(process, request)
-    const sent = prompt.onSent(process, request.token)
-    return (reply: Acquired): void => {
-      onAnswered(process, sent, [reply.answer])
-      judge.leases.onAnswered(request, reply.answer)
-    }
-  }
   return {
-    direct: direct && {
-      isReady: direct.isReady,
-      acquire: (request, resume) => {
-        const onAnswer = watchAcquire(request)
-        direct.acquire(request, (answer) => resume(watched(answer, onAnswer)))
-      },
-      leave: (items, resume) => {
-        judge.onLeaveSent(process, items)
-        direct.leave(items, (answer) => resume(watched(answer, (reply) => judge.onLeft(items, answerIn(reply)))))
-      }
-    },
     confirms: store.confirms === true,
     inbox: store.inbox,
     probe: store.probe,
@@ -134,9 +102,11 @@ const judgedLeases = (world: World, process: Process, store: Store): Store => {
     inspect: store.inspect,
     acquire: (request) =>
       Effect.suspend(() => {
-        const onAnswer = watchAcquire(request)
+        judge.onAcquireSent(process, request)
+        const sent = prompt.onSent(process, request.token)
         return Effect.map(store.acquire(request), (reply) => {
-          onAnswer(reply)
+          onAnswered(process, sent, [reply.answer])
+          judge.leases.onAnswered(request, reply.answer)
           return reply
         })
       }),

@@ -19,17 +19,16 @@ import * as Scope from "effect/Scope"
 import type { InvalidKeyError, LockAcquisitionError, LockLostError } from "../../DlockError.js"
 import { BackendError, MultiLockError } from "../../DlockError.js"
 import type * as Lock from "../../Lock.js"
-import type { Begun, Engine, LeaseRequest, Restore } from "../lease/leaseEngine.js"
-import { answerOf } from "../lease/leaseEngine.js"
+import type { Engine, LeaseRequest, Restore } from "../lease/leaseEngine.js"
 import type { LiveLease } from "../lease/leaseScheduler.js"
 import * as Multi from "../lease/multi.js"
 import * as Errors from "../port/errors.js"
 import * as Key from "../port/key.js"
-import type { Claim, Direct } from "../port/leaseStore.js"
+import type { Claim } from "../port/leaseStore.js"
 import { maxBatch } from "../port/leaseStore.js"
 import { metrics } from "../telemetry.js"
 import * as Options from "./options.js"
-import { inSpanOf, notAvailable, refillCallSites, refusalOf, rename } from "./publicCall.js"
+import { notAvailable, refillCallSites, refusalOf, rename, withSpan } from "./publicCall.js"
 import type { OwnedLease, Realm } from "./reentrancy.js"
 import * as Reentrancy from "./reentrancy.js"
 
@@ -83,7 +82,7 @@ export const multiRequestOf = (
   env: Env,
   given: ReadonlyArray<Keys>,
   options: Lock.Options | undefined,
-  waits: boolean
+  mayWait: boolean
 ): Effect.Effect<CallRequest<MultiLockError>, InvalidKeyError> =>
   Effect.suspend(() => {
     const different = new Set<string>()
@@ -96,8 +95,12 @@ export const multiRequestOf = (
       throw new TypeError(`effect-dlock: \`keys\` must be 1 to ${maxBatch} different keys, not ${different.size}`)
     }
     const keys = Array.from(different)
+    const { failsReentrant, terms, waitMillis, waits } = decode(env, mayWait, options)
     return Effect.succeed({
-      ...decode(env, waits, options),
+      terms,
+      failsReentrant,
+      waits,
+      waitMillis,
       claims: Key.inOrder(keys).map((key) => ({ kind: "lock", key, permits: 1, limit: 1 })),
       refuse: (failed) => new MultiLockError({ keys, failed })
     })
@@ -115,12 +118,14 @@ const acquire = <E, A, F, R>(
     const { scheduler } = env.engine
     refillCallSites(scheduler)
     const acquired = Effect.uninterruptibleMask((restore) => {
-      const startedAt = request.begun?.lease.requestedAt ?? scheduler.now()
+      const startedAt = scheduler.now()
       const outcomes = metrics().acquired[request.claims[0]?.kind ?? "lock"]
       const secondsSince = () => (scheduler.now() - startedAt) / 1000
-      const attributesOf = (lease: LiveLease) => ({ "dlock.waited": secondsSince(), ...fenceOf(lease) })
       const lease = Multi.acquire(env.engine, request, restore, startedAt)
-      return Effect.matchCauseEffect(inSpanOf(fiber, "Dlock.wait", undefined, attributesOf)(lease), {
+      const traced = Edition.isTraced(fiber)
+        ? withSpan(lease, "Dlock.wait", {}, (lease) => ({ "dlock.waited": secondsSince(), ...fenceOf(lease) }))
+        : lease
+      return Effect.matchCauseEffect(traced, {
         onFailure: (cause) => {
           outcomes[outcomeOf(cause)](1)
           return Effect.failCause(cause)
@@ -132,8 +137,7 @@ const acquire = <E, A, F, R>(
         }
       })
     })
-    const isNew = request.waits && request.begun === undefined
-    return isNew ? reentrancyOf(fiber, env, request, acquired) ?? acquired : acquired
+    return request.waits ? reentrancyOf(fiber, env, request, acquired) ?? acquired : acquired
   })
 
 /** Fails before it sends anything, if the call would wait for a lock that its own code holds. */
@@ -201,7 +205,7 @@ export const guarded = <L, A, E, R, F>(
 ): Effect.Effect<A, E | F | BackendError | LockLostError, R> =>
   acquire(env, request, (owned, restore, fiber) => {
     const guarded = restore(guard(owned, effectOf(body, () => new Handle(owned))))
-    const held = inSpanOf(fiber, "Dlock.hold", () => fenceOf(owned.lease))(guarded)
+    const held = Edition.isTraced(fiber) ? withSpan(guarded, "Dlock.hold", fenceOf(owned.lease)) : guarded
     return Effect.flatMap(Effect.exit(held), (exit) => releaseAfter(owned, exit))
   })
 
@@ -327,117 +331,3 @@ export const releaseOrLog = ({ env: { engine }, lease }: OwnedLease): Effect.Eff
 
 const logWarning = (what: string, error: BackendError | LockLostError): Effect.Effect<void> =>
   Effect.annotateLogs(Effect.logWarning(what, error), { package: "effect-dlock" })
-
-// --------------------------------------------------------------------------------------------------------- a free lock
-
-/**
- * Acquires a free lock for a scope, and releases it, in a few steps of the runtime. Most locks are free, and thousands
- * can be requested at once. If the lock is not free, `otherwise` continues with the answer of the store. It also runs,
- * without an answer, if the call needs the general way from the start.
- *
- * I2: the finalizer is in the scope before the request is sent.
- */
-export const scopedDirectly = <E, L>(
-  env: Env,
-  request: CallRequest<E>,
-  Handle: HandleClass<L>,
-  otherwise: (begun?: Begun) => Effect.Effect<L, E | BackendError, Scope.Scope>
-): Effect.Effect<L, E | BackendError, Scope.Scope> =>
-  Effect.withFiber((fiber) => {
-    const { engine } = env
-    const { direct, ready } = engine.store
-    const isPossible = direct?.isReady() === true && ready === undefined &&
-      (request.claims.length === 1 || !request.waits) &&
-      !engine.closed && !Edition.isTraced(fiber) &&
-      !(request.waits && Reentrancy.find(fiber, env.realm, request.claims) !== undefined)
-    if (!isPossible) return otherwise()
-    refillCallSites(engine.scheduler)
-    const scope = Context.getUnsafe(Edition.contextOf(fiber), Scope.Scope)
-    const call = new DirectCall(env, direct, fiber, scope, request, Handle, otherwise)
-    const [addFinalizer, removeFinalizer] = Edition.finalizerOf(scope, () => call.release)
-    call.removeFinalizer = removeFinalizer
-    // A closed scope runs the finalizer at once.
-    return Effect.flatMap(addFinalizer, () => call.isReleased ? otherwise() : Edition.callback(call.acquire))
-  })
-
-class DirectCall<E, L> {
-  removeFinalizer = (): void => {}
-  isReleased = false
-  private lease: LiveLease | undefined
-
-  constructor(
-    readonly env: Env,
-    readonly direct: Direct,
-    readonly fiber: Edition.AnyFiber,
-    readonly scope: Scope.Scope,
-    readonly request: CallRequest<E>,
-    readonly Handle: HandleClass<L>,
-    readonly otherwise: (begun?: Begun) => Effect.Effect<L, E | BackendError, Scope.Scope>
-  ) {}
-
-  /** The returned effect runs if the caller is interrupted. */
-  readonly acquire = (resume: (taken: Effect.Effect<L, E | BackendError>) => void): Effect.Effect<void> => {
-    const { direct, env: { engine }, request } = this
-    const lease = this.lease = engine.begin(request)
-    direct.acquire(engine.toAcquire(request, lease), (answer) => resume(this.onAnswer(lease, answer)))
-    return Effect.sync(() => {
-      if (lease.state._tag === "Acquiring") this.outcomes.Interrupted(1)
-      this.leave(lease)
-    })
-  }
-
-  get outcomes() {
-    return metrics().acquired[this.request.claims[0]?.kind ?? "lock"]
-  }
-
-  /** Ends an attempt that gave the caller no lock. */
-  private leave(lease: LiveLease): void {
-    this.env.engine.leave(lease)
-    this.removeFinalizer()
-  }
-
-  private onAnswer(lease: LiveLease, answer: Begun["answer"]): Effect.Effect<L, E | BackendError> {
-    const { env, fiber, request: { terms }, scope } = this
-    const { engine } = env
-    // The scope has closed meanwhile, and has released the lease.
-    if (lease.state._tag === "Ended" && !engine.closed) return this.continueWith(lease)
-    const granted = answerOf(answer)
-    const isPlain = granted?.formerLimits.length === 0
-    if (!isPlain || granted.answer._tag !== "Granted" || engine.closed) return this.continueWith(lease, answer)
-    const { fences, remainingMillis } = granted.answer
-    // A grant out of the queue can be shorter. It is extended before the caller gets it.
-    if (!terms.renew && remainingMillis < terms.ttlMillis) return this.continueWith(lease, answer)
-    const sentAt = lease.requestedAt
-    const now = engine.scheduler.now()
-    engine.scheduler.apply(lease, { _tag: "Granted", sentAt, remainingMillis, fences }, now)
-    if (engine.handOver(lease, now) === undefined) return this.continueWith(lease)
-    this.outcomes.Acquired(1)
-    metrics().waited((now - sentAt) / 1000)
-    const owned = { env, lease }
-    Reentrancy.recordForScope(scope, fiber, owned)
-    Reentrancy.markFiber(fiber, owned)
-    return Effect.succeed(new this.Handle(owned, this.removeFinalizer))
-  }
-
-  /** Continues in the general way, with the answer if there is one. */
-  private continueWith(lease: LiveLease, answer?: Begun["answer"]): Effect.Effect<L, E | BackendError> {
-    const acquired = Effect.provideService(this.otherwise(answer && { lease, answer }), Scope.Scope, this.scope)
-    return Effect.ensuring(
-      acquired,
-      Effect.sync(() => {
-        // The caller was interrupted before the next step, which would have taken over the lease.
-        if (lease.state._tag === "Acquiring") this.leave(lease)
-        else this.removeFinalizer()
-      })
-    )
-  }
-
-  readonly release: Effect.Effect<void> = Effect.suspend(() => {
-    const { env, lease } = this
-    this.isReleased = true
-    if (lease === undefined) return Effect.void
-    if (lease.state._tag !== "Acquiring") return releaseOrLog({ env, lease })
-    env.engine.leave(lease)
-    return Effect.void
-  })
-}

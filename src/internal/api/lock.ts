@@ -26,8 +26,7 @@ import {
   multiRequestOf,
   requestOf,
   retrying,
-  scoped,
-  scopedDirectly
+  scoped
 } from "./acquire.js"
 import { finiteMillis } from "./options.js"
 import { span } from "./publicCall.js"
@@ -63,8 +62,7 @@ export const make = (
     retry === undefined
       ? scopedCall(env, operation, key, request, Handle)
       : Effect.flatMap(request, (request) => retrying(env, request, scoped(env, request, Handle), retry, first)).pipe(
-        span(operation, key),
-        markingFiber
+        span(operation, key)
       )
 
   const tryLock = (operation: string) => (key: string, options: Lock.Options | undefined) =>
@@ -91,7 +89,7 @@ export const make = (
         .pipe(
           span("withMulti", keys)
         ),
-    adopt: (ticket, options) => adopt(env, ticket, options).pipe(span("adopt", ticket.key), markingFiber),
+    adopt: (ticket, options) => adopt(env, ticket, options).pipe(span("adopt", ticket.key)),
     current: (key) => current(env, key),
     assertHeld: (key) => assertHeld(env, key)
   }
@@ -271,24 +269,4 @@ export const scopedCall = <E, F, L extends Handle>(
   request: Effect.Effect<CallRequest<E>, F>,
   Handle: HandleClass<L>
 ): Effect.Effect<L, E | F | BackendError, Scope.Scope> =>
-  Effect.matchCauseEffect(request, {
-    onFailure: (cause) => span(operation, key)(Effect.failCause(cause)),
-    onSuccess: (request) =>
-      scopedDirectly(env, request, Handle, (begun) =>
-        scoped(env, begun === undefined ? request : { ...request, begun }, Handle).pipe(
-          span(operation, key),
-          markingFiber
-        ))
-  })
-
-/**
- * Marks the rest of the fiber as code that runs under the lock. Apply it outside the span, because the end of a span
- * restores the earlier context.
- */
-export const markingFiber = <A extends Handle, E, R>(taken: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
-  Effect.withFiber((fiber) =>
-    Effect.map(taken, (handle) => {
-      Reentrancy.markFiber(fiber, Handle.ownedBy(handle))
-      return handle
-    })
-  )
+  span(operation, key)(Effect.flatMap(request, (request) => scoped(env, request, Handle)))

@@ -76,29 +76,23 @@ export const named = (operation: string) => <A, E, R>(effect: Effect.Effect<A, E
 
 type Attributes = Readonly<Record<string, unknown>>
 
-/** Runs the effect in its own span if a tracer collects spans. */
-export const inSpan =
-  (name: string, attributes: Attributes) => <A, E, R>(effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
-    Effect.withFiber((fiber) => inSpanOf(fiber, name, () => attributes)(effect))
+/** Runs a public operation in its own span if a tracer collects spans. */
+export const inSpan = <A, E, R>(
+  operation: string,
+  key: unknown,
+  effect: Effect.Effect<A, E, R>
+): Effect.Effect<A, E, R> =>
+  Effect.withFiber((fiber) =>
+    Edition.isTraced(fiber) ? withSpan(effect, `Dlock.${operation}`, { "dlock.key": key }) : effect
+  )
 
-/** Does the same in a fiber that is known already. `told` adds attributes after a success. */
-export const inSpanOf = <B = unknown>(
-  fiber: Edition.AnyFiber,
-  name: string,
-  attributes: () => Attributes = nothing,
-  told: (value: B) => Attributes = nothing
-) =>
-<A extends B, E, R>(effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
-  Edition.isTraced(fiber) ? withSpan(effect, name, attributes(), told) : effect
-
-const nothing = (): Attributes => ({})
-
-const withSpan = <A, E, R>(
+/** `afterSuccess` returns further attributes. */
+export const withSpan = <A, E, R>(
   effect: Effect.Effect<A, E, R>,
   name: string,
   attributes: Attributes,
-  told: (value: A) => Attributes
-) => {
+  afterSuccess?: (value: A) => Attributes
+): Effect.Effect<A, E, R> => {
   const ended = Effect.matchCauseEffect(effect, {
     onFailure: (cause) =>
       Effect.andThen(
@@ -107,7 +101,7 @@ const withSpan = <A, E, R>(
       ),
     onSuccess: (value) =>
       Effect.as(
-        Effect.annotateCurrentSpan({ "dlock.outcome": "Success", ...told(value) }),
+        Effect.annotateCurrentSpan({ "dlock.outcome": "Success", ...afterSuccess?.(value) }),
         Exit.succeed(value)
       )
   })
@@ -140,7 +134,7 @@ const isHeld = (cause: Cause.Cause<unknown>): boolean =>
 /** Runs a public operation in its own span, with errors that have its name. */
 export const span =
   (operation: string, key: unknown) => <A, E, R>(called: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
-    inSpan(`Dlock.${operation}`, { "dlock.key": key })(named(operation)(called))
+    inSpan(operation, key, named(operation)(called))
 
 /**
  * The line of the program that called a public function. An error shows it instead of the frames inside this library.

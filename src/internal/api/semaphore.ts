@@ -9,7 +9,7 @@ import * as Key from "../port/key.js"
 import type { Claim } from "../port/leaseStore.js"
 import type { CallRequest, Env } from "./acquire.js"
 import { guarded, guardedIfAvailable, requestOf, scoped } from "./acquire.js"
-import { LockImpl, markingFiber, scopedCall } from "./lock.js"
+import { LockImpl, scopedCall } from "./lock.js"
 import { permits as decodePermits } from "./options.js"
 import { atCallSite, callSite, span } from "./publicCall.js"
 
@@ -59,7 +59,6 @@ class SemaphoreImpl extends Inspectable.Class implements Semaphore.Semaphore {
   get tryTake(): Semaphore.Semaphore["tryTake"] {
     return (permits = 1) =>
       Effect.flatMap(this.#request(permits, false), (request) => scoped(this.#env, request, LockImpl)).pipe(
-        markingFiber,
         Effect.asSome,
         // A call that only tries expects that the permits may be taken.
         Effect.catchIf(

@@ -12,18 +12,17 @@ import * as Arr from "effect/Array"
 import * as Cause from "effect/Cause"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
-import * as Exit from "effect/Exit"
 import type * as Scope from "effect/Scope"
 import type { BackendError, LockAcquisitionError, LockLostError } from "../../DlockError.js"
 import { makeAlarm } from "../engine/agenda.js"
 import type { Late } from "../engine/deadline.js"
 import { isInVain, lateAfter, nextLate } from "../engine/deadline.js"
-import type { LeaseDepartures } from "../engine/departures.js"
+import type { LeaseDepartures, LeavingToken } from "../engine/departures.js"
 import { makeLeaseDepartures } from "../engine/departures.js"
 import { makeFork } from "../helpers.js"
 import * as Errors from "../port/errors.js"
 import { nameOf } from "../port/key.js"
-import type { AcquireAnswer, Acquired, AcquireRequest, Claim, Store } from "../port/leaseStore.js"
+import type { AcquireAnswer, Acquired, AcquireRequest, Claim, Failed, Left, Store } from "../port/leaseStore.js"
 import type { Tokens } from "../tokens.js"
 import type { HeldLease, LeaseTerms, WaitEnd } from "./leaseMachine.js"
 import * as State from "./leaseMachine.js"
@@ -41,16 +40,9 @@ export interface LeaseRequest<E> {
   readonly refuse: (failed: Arr.NonEmptyReadonlyArray<LockAcquisitionError>) => E
   /** The token of a ticket, for which the store reserves the key (R50). */
   readonly adopts?: string | undefined
-  readonly begun?: Begun | undefined
 }
 
 export type Restore = <A, E, R>(effect: Effect.Effect<A, E, R>) => Effect.Effect<A, E, R>
-
-/** The first attempt of a call, if its request was sent before. */
-export interface Begun {
-  readonly lease: LiveLease
-  readonly answer: Effect.Effect<Acquired, BackendError>
-}
 
 /** A call that acquires a lease. It can take several attempts, each with its own token. */
 export interface AcquireCall<E> {
@@ -93,19 +85,19 @@ export class Engine {
 
   private attempt<E>(call: AcquireCall<E>): Effect.Effect<LiveLease, E | BackendError> {
     const { request, restore, startedAt } = call
-    const begun = call.isRepeated ? undefined : request.begun
-    if (this.closed && begun === undefined) return Effect.fail(Errors.closed())
-    const lease = begun?.lease ?? this.begin(request, startedAt)
+    if (this.closed) return Effect.fail(Errors.closed())
+    const lease = this.begin(request, startedAt)
     const sentAt = lease.requestedAt
-    return Effect.matchCauseEffect(restore(begun?.answer ?? this.store.acquire(this.toAcquire(request, lease))), {
+    return Effect.matchCauseEffect(restore(this.store.acquire(this.toAcquire(request, lease))), {
       onFailure: (cause) => {
         this.leave(lease)
         return Effect.failCause(call.isRepeated ? Cause.map(cause, Errors.mayHaveRun) : cause)
       },
       onSuccess: ({ answer, formerLimits }) => {
         this.limits.warn(formerLimits)
-        const late = lateAfter(call.late, sentAt, this.scheduler.now(), answer)
-        return this.onAnswer(late === call.late ? call : { ...call, late }, lease, sentAt, answer)
+        const now = this.scheduler.now()
+        const late = lateAfter(call.late, sentAt, now, answer)
+        return this.onAnswer(late === call.late ? call : { ...call, late }, lease, answer, now)
       }
     })
   }
@@ -120,18 +112,18 @@ export class Engine {
    * Registers an attempt. A message about the token can arrive before the answer to its request, so this comes before
    * that is sent (R30).
    */
-  begin<E>({ claims, terms, waitMillis }: LeaseRequest<E>, startedAt?: number): LiveLease {
+  private begin<E>({ claims, terms, waitMillis }: LeaseRequest<E>, startedAt: number): LiveLease {
     const requestedAt = this.scheduler.now()
     return this.scheduler.begin({
       token: this.makeToken(),
       claims,
       terms,
-      waitUntil: (startedAt ?? requestedAt) + waitMillis,
+      waitUntil: startedAt + waitMillis,
       requestedAt
     })
   }
 
-  toAcquire<E>({ adopts, claims, terms, waits }: LeaseRequest<E>, { token }: LiveLease): AcquireRequest {
+  private toAcquire<E>({ adopts, claims, terms, waits }: LeaseRequest<E>, { token }: LiveLease): AcquireRequest {
     return {
       token,
       claims,
@@ -148,10 +140,11 @@ export class Engine {
   private onAnswer<E>(
     call: AcquireCall<E>,
     lease: LiveLease,
-    sentAt: number,
-    answer: AcquireAnswer
+    answer: AcquireAnswer,
+    now: number
   ): Effect.Effect<LiveLease, E | BackendError> {
     const { request, startedAt } = call
+    const sentAt = lease.requestedAt
     if (lease.state._tag === "Ended") {
       // R15: the service was closed meanwhile. Redis may have run the leave before the acquire, so the token leaves
       // again.
@@ -161,19 +154,19 @@ export class Engine {
     switch (answer._tag) {
       case "Granted": {
         const { fences, remainingMillis } = answer
-        this.scheduler.apply(lease, { _tag: "Granted", sentAt, remainingMillis, fences })
+        this.scheduler.apply(lease, { _tag: "Granted", sentAt, remainingMillis, fences }, now)
         return request.terms.renew || remainingMillis >= request.terms.ttlMillis
-          ? this.handOverOrRepeat(call, lease)
+          ? this.handOverOrRepeat(call, lease, now)
           : this.extendFirst(call, lease)
       }
       case "Waiting":
-        this.scheduler.apply(lease, { _tag: "Queued", sentAt, answer })
+        this.scheduler.apply(lease, { _tag: "Queued", sentAt, answer }, now)
         return this.wait(call, lease)
       case "Refused":
         this.scheduler.apply(lease, { _tag: "Forgotten" })
         return Effect.fail(
           request.refuse(Arr.map(answer.blockers, ({ holder, key }) => {
-            const reason = this.scheduler.now() < lease.waitUntil ? "Held" : "Timeout"
+            const reason = now < lease.waitUntil ? "Held" : "Timeout"
             return Errors.notAcquired(key, reason, this.since(startedAt), holder)
           }))
         )
@@ -235,8 +228,8 @@ export class Engine {
     return lease
   }
 
-  private handOverOrRepeat<E>(call: AcquireCall<E>, lease: LiveLease): Effect.Effect<LiveLease, E | BackendError> {
-    return this.handOver(lease) ? Effect.succeed(lease) : this.again(call)
+  private handOverOrRepeat<E>(call: AcquireCall<E>, lease: LiveLease, now?: number): Effect.Effect<LiveLease, E | BackendError> {
+    return this.handOver(lease, now) ? Effect.succeed(lease) : this.again(call)
   }
 
   /**
@@ -365,17 +358,17 @@ export class Engine {
           : Effect.void
       }
       this.scheduler.apply(lease, { _tag: "Released" }, now)
-      const { direct } = this.store
-      if (direct?.isReady() !== true || state.reservedUntil > -Infinity) {
-        return this.confirmRelease(lease, state)
-      }
-      return Edition.callback((resume) =>
-        direct.leave(leaveItemsOf(lease), (answer) => {
-          const isDone = wasReleased(answer)
-          if (isDone) this.departures.confirm(this.scheduler.leavingTokensOf(lease))
-          resume(isDone ? Effect.void : this.confirmRelease(lease, state, answer))
-        })
-      )
+      const tokens = this.scheduler.leavingTokensOf(lease, now)
+      if (state.reservedUntil > -Infinity) return this.confirmRelease(lease, state, tokens)
+      // Nearly all releases succeed at once, so only the others prepare a repetition.
+      return Effect.matchCauseEffect(this.store.leave(leaveItemsOf(lease)), {
+        onFailure: (cause) => this.confirmRelease(lease, state, tokens, Effect.failCause(cause)),
+        onSuccess: (answers) => {
+          if (!answers.every(wasHolder)) return this.confirmRelease(lease, state, tokens, Effect.succeed(answers))
+          this.departures.confirm(tokens)
+          return Effect.void
+        }
+      })
     })
   }
 
@@ -383,10 +376,11 @@ export class Engine {
   private confirmRelease(
     lease: LiveLease,
     { deadline, fences }: HeldLease,
+    tokens: ReadonlyArray<LeavingToken>,
     answer?: ReturnType<Store["leave"]>
   ): Effect.Effect<void, LockLostError | BackendError> {
     // The request is repeated in the background, so the lock is released even if this attempt was never sent.
-    return Effect.matchEffect(this.departures.leaveNow(this.scheduler.leavingTokensOf(lease), answer), {
+    return Effect.matchEffect(this.departures.leaveNow(tokens, answer), {
       onFailure: (error) => Effect.fail(Errors.mayHaveRun(error)),
       onSuccess: (isKnown) => {
         if (isKnown || this.scheduler.now() >= deadline.at) return Effect.void
@@ -410,13 +404,7 @@ export class Engine {
   }
 }
 
-/** Whether the store has released a held lease, and has nothing more to say. */
-const wasReleased = (answer: ReturnType<Store["leave"]>): boolean =>
-  answerOf(answer)?.every((one) => one._tag === "Left" && one.was === "Holder") === true
-
-/** The answer of a store. Undefined for a failure, and if there is more to do first. */
-export const answerOf = <A>(answer: Effect.Effect<A, BackendError>): A | undefined =>
-  Exit.isExit(answer) && Exit.isSuccess(answer) ? answer.value as A : undefined
+const wasHolder = (answer: Left | Failed): boolean => answer._tag === "Left" && answer.was === "Holder"
 
 /** Builds an engine on a store. Its background work ends with the scope. */
 export const make = (options: {

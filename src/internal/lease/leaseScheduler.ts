@@ -255,14 +255,14 @@ export class LeaseScheduler {
   }
 
   /** The tokens of an ended lease, with what the store must know about its end. */
-  leavingTokensOf(lease: LiveLease): ReadonlyArray<LeavingToken> {
+  leavingTokensOf(lease: LiveLease, now = this.now()): ReadonlyArray<LeavingToken> {
     const { state, terms } = lease
     const isEnded = state._tag === "Ended"
     const longestMillis = isEnded ? Math.max(terms.ttlMillis, state.longestMillis) : terms.ttlMillis
     const delayMillis = Machine.isLost(state) ? terms.delayMillis : 0
     const reservedUntil = isEnded ? state.reservedUntil : -Infinity
     // Redis can still run the last request of the lease until `commandTimeout` has passed.
-    const until = this.now() + this.options.commandTimeoutMillis + longestMillis
+    const until = now + this.options.commandTimeoutMillis + longestMillis
     return leaveItemsOf(lease).map(({ target, token }): LeavingToken => ({
       target,
       token,

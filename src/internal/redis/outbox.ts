@@ -192,7 +192,10 @@ export interface Soon {
   readonly afterTurn: (run: () => void) => void
 }
 
-export const soon: Soon = { next: queueMicrotask, afterTurn: setImmediate }
+const resolved = Promise.resolve()
+
+// `queueMicrotask` would create an async resource for each call.
+export const soon: Soon = { next: (run) => void resolved.then(run), afterTurn: setImmediate }
 
 /** Sends a request, together with others if there is an outbox and the request has a `form`. */
 export const send = <In, Reply extends ScriptReply, A>(
@@ -225,7 +228,6 @@ export class Outbox {
     options.link.beforeSend.push(this.flush)
   }
 
-  /** The same as `send`, without an effect. */
   start<In, Reply extends ScriptReply, A>(
     script: Script<In, Reply>,
     form: Form<In, Reply> | undefined,
@@ -237,10 +239,6 @@ export class Outbox {
     // Earlier requests must arrive first.
     this.flush()
     request.sendAlone()
-  }
-
-  isReady(): boolean {
-    return this.options.link.isOpen()
   }
 
   private add(item: Item): void {

@@ -235,5 +235,5 @@ export const make = (
       (answer) => Effect.map(confirmed("lower", target, [answer]), ([verdict = answer]) => verdict)
     )
 
-  return { ...stores, direct: undefined, confirms: true, acquire, refresh, leave, lower }
+  return { ...stores, confirms: true, acquire, refresh, leave, lower }
 }

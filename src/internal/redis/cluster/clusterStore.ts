@@ -68,38 +68,24 @@ export const makeSingle = (options: RedisStore.Options): Effect.Effect<Stores, n
       stores: () => new Map([["", store]]),
       storeOf: () => store
     }
-    const { direct, flights, inbox, probe } = store
+    const { flights, inbox, probe } = store
     const split = new ClusterStore(server, { inbox, probe, flightInbox: flights.inbox }, slotsFor(options), false)
-    const orApart = <A>(together: Effect.Effect<A, BackendError>, apart: () => Effect.Effect<A, BackendError>) =>
-      Effect.catchIf(together, Failures.needsOneSlot, () => {
-        isSplit = true
-        return apart()
-      })
     const either = <Args extends ReadonlyArray<unknown>, A>(
       together: (...args: Args) => Effect.Effect<A, BackendError>,
       apart: (...args: Args) => Effect.Effect<A, BackendError>
     ) =>
-    (...args: Args) => Effect.suspend(() => isSplit ? apart(...args) : orApart(together(...args), () => apart(...args)))
+    (...args: Args) =>
+      isSplit ? apart(...args) : Effect.catchIf(together(...args), Failures.needsOneSlot, () => {
+        isSplit = true
+        return apart(...args)
+      })
+    const [acquire, leave] = [either(store.acquire, split.acquire), either(store.leave, split.leave)]
     return {
       ...store,
-      direct: direct && {
-        isReady: () => !isSplit && direct.isReady(),
-        acquire: (request, resume) =>
-          direct.acquire(
-            request,
-            request.claims.length === 1
-              ? resume
-              : (answer) => resume(orApart(answer, () => split.acquire(request)))
-          ),
-        leave: (items, resume) =>
-          direct.leave(
-            items,
-            items.length === 1 ? resume : (answer) => resume(orApart(answer, () => split.leave(items)))
-          )
-      },
-      acquire: either(store.acquire, split.acquire),
+      // One key is always in one slot.
+      acquire: (request) => request.claims.length === 1 ? store.acquire(request) : acquire(request),
       refresh: either(store.refresh, split.refresh),
-      leave: either(store.leave, split.leave),
+      leave: (items) => items.length === 1 && !isSplit ? store.leave(items) : leave(items),
       flights: { ...flights, refresh: either(flights.refresh, split.flights.refresh) }
     }
   })
