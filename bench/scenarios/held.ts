@@ -20,7 +20,16 @@ export const hold = (group: Group, count: number, atLeastMillis: number) => {
 const holders = (quick: boolean): ReadonlyArray<ContenderId> =>
   quick
     ? ["ours"]
-    : ["ours", "released", "protocol", "luaQueue", "redisSemaphore", "redlock", "redlockUniversal", "effectDistributedLock"]
+    : [
+      "ours",
+      "released",
+      "protocol",
+      "luaQueue",
+      "redisSemaphore",
+      "redlock",
+      "redlockUniversal",
+      "effectDistributedLock"
+    ]
 
 export const held = (quick: boolean): Scenario => ({
   title: "10,000 held leases, renewed",

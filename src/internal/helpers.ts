@@ -12,17 +12,20 @@ export const lazy = <A extends object | string>(make: () => A): () => A => {
 }
 
 /**
- * Attaches a value to objects of Effect, under a symbol of its own. A `WeakMap` would do the same, but each new entry
- * costs half a microsecond, and more in each garbage collection.
+ * Attaches a value to objects of Effect, under a symbol of its own. A `WeakMap` would do the same, but its entries took a
+ * twentieth of the time of a free lock.
  */
-export const makeField = <Owner extends object, A>() => {
+export const makeField = <Owner extends object, A>(): {
+  readonly get: (owner: Owner) => A | undefined
+  readonly set: (owner: Owner, value: A) => void
+} => {
   const name: unique symbol = Symbol("effect-dlock")
   return {
     get: (owner: Owner & { [name]?: A }): A | undefined => owner[name],
     set: (owner: Owner & { [name]?: A }, value: A): void => {
       owner[name] = value
     }
-  } as { readonly get: (owner: Owner) => A | undefined; readonly set: (owner: Owner, value: A) => void }
+  }
 }
 
 /** The fiber that runs the effect. */

@@ -4,6 +4,7 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import * as FastCheck from "fast-check"
+import { Dlock } from "../../src/index.js"
 import * as Reentrancy from "../../src/internal/api/reentrancy.js"
 import type { OwnedLease } from "../../src/internal/api/reentrancy.js"
 import type { LiveLease } from "../../src/internal/lease/leaseScheduler.js"
@@ -131,3 +132,12 @@ describe("the locks of a scope", () => {
       assert.isBelow(fibers.filter((fiber) => fiber.deref() !== undefined).length, 80)
     }).pipe(Effect.scoped))
 })
+
+it.live("A fiber does not keep the result of a scope in which it held a lock", () =>
+  Effect.gen(function*() {
+    const work = Effect.scoped(Effect.map(Dlock.lock("k"), () => ({})))
+    const result = yield* Effect.map(work, (value) => new WeakRef(value))
+    yield* Effect.sleep(1)
+    collectGarbage()
+    assert.isUndefined(result.deref())
+  }).pipe(Effect.provide(Dlock.layerMemory)))

@@ -60,7 +60,7 @@ const engine = [
     [
       "a grant is not looked at again where it is handed over",
       "R23",
-      "return this.handOver(lease) ? Effect.succeed(lease) : this.again(call)",
+      "return this.handOver(lease, now) ? Effect.succeed(lease) : this.again(call)",
       "return Effect.succeed(lease)"
     ],
     [
@@ -175,8 +175,8 @@ const engine = [
     [
       "what a function takes in a context of its own is forgotten",
       "R20",
-      "return newest === before ? next : Context.add(next, Around, newest)",
-      "return next"
+      "(next) => first.addTo(next)",
+      "(next) => next"
     ],
     [
       "a job may wait for all of its callers",
@@ -391,7 +391,7 @@ const model = [
       "lastFence: lock.lastFence,\n    rank,",
       "lastFence: 0,\n    rank,"
     ],
-    ["expired holders stay", "R9", "if (holder.until > call.nowMillis) continue", "if (holder.until > 0) continue"],
+    ["expired holders stay", "R9", "if (holder.until <= call.nowMillis) dropHolder", "if (false) dropHolder"],
     ["who cannot be reached is removed", "R7", "waiter.queued = false", "lock.waiters.delete(token)"],
     [
       "who is not subscribed is passed over",
@@ -414,7 +414,6 @@ const model = [
     ],
     ["a tombstone is not seen", "R15", " || lock.tombstones.has(token)", ""],
     ["a forced release takes later grants as well", "R17", " && holder.fence <= fence", ""],
-    ["one call settles all there is", "R22", "const stepsMax = 64", "const stepsMax = 1e9"],
     ["nothing is remembered of fences", "R21", "entry.until + call.rememberMillis", "0"]
   ]),
   ...inFile("src/internal/memory/memoryStore.ts", [

@@ -177,3 +177,14 @@ describe("the name of a lock", () => {
       { numRuns: 500 }
     ))
 })
+
+it("R20: Keys are ordered by their bytes in UTF-8, as the released version orders them", () => {
+  const unit = FastCheck.constantFrom("a", "~", "{", "}", "é", "\uFF21", "🎈", "🎉", "😀")
+  const bytesOf = (key: string) => Buffer.from(Key.encodeKey(key))
+  FastCheck.assert(
+    FastCheck.property(FastCheck.uniqueArray(FastCheck.string({ unit, minLength: 1, maxLength: 4 })), (keys) => {
+      assert.deepStrictEqual(Key.inOrder(keys), keys.toSorted((a, b) => Buffer.compare(bytesOf(a), bytesOf(b))))
+    }),
+    { seed: 1, numRuns: 500 }
+  )
+})

@@ -192,6 +192,7 @@ export const scoped = <E, L>(
   acquire(env, request, (owned, _restore, fiber) => {
     const scope = Context.getUnsafe(Edition.contextOf(fiber), Scope.Scope)
     Reentrancy.recordForScope(scope, fiber, owned)
+    Reentrancy.markFiber(scope, fiber, owned)
     const [addFinalizer, removeFinalizer] = Edition.finalizerOf(scope, () => releaseOrLog(owned))
     return Effect.map(addFinalizer, () => new Handle(owned, removeFinalizer))
   })

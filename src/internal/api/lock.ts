@@ -19,15 +19,7 @@ import * as Errors from "../port/errors.js"
 import * as Key from "../port/key.js"
 import type { Claim } from "../port/leaseStore.js"
 import type { CallRequest, Env, HandleClass } from "./acquire.js"
-import {
-  guard,
-  guarded,
-  guardedIfAvailable,
-  multiRequestOf,
-  requestOf,
-  retrying,
-  scoped
-} from "./acquire.js"
+import { guard, guarded, guardedIfAvailable, multiRequestOf, requestOf, retrying, scoped } from "./acquire.js"
 import { finiteMillis } from "./options.js"
 import { span } from "./publicCall.js"
 import type { CallSite } from "./publicCall.js"

@@ -228,7 +228,11 @@ export class Engine {
     return lease
   }
 
-  private handOverOrRepeat<E>(call: AcquireCall<E>, lease: LiveLease, now?: number): Effect.Effect<LiveLease, E | BackendError> {
+  private handOverOrRepeat<E>(
+    call: AcquireCall<E>,
+    lease: LiveLease,
+    now?: number
+  ): Effect.Effect<LiveLease, E | BackendError> {
     return this.handOver(lease, now) ? Effect.succeed(lease) : this.again(call)
   }
 

@@ -1,7 +1,7 @@
 import { assert } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import type { Backend, Client } from "../world.js"
-import { gone, granted, held, refused, target, together, waiting, within, world } from "../world.js"
+import { gone, granted, held, long, refused, target, together, waiting, within, world } from "../world.js"
 
 /** Time enough to send some hundred commands together. */
 const brief = 250
@@ -50,7 +50,10 @@ export const steps = ({ elapse, make, theorem }: Backend): void => {
         ])
       )
       yield* elapse(pastBrief)
-      held(yield* a.refresh("reader 0"))
+      const item = { target: target(a.key), ttlMillis: long, livenessMillis: long }
+      const items = ["reader 0", "unknown"].map((token) => ({ ...item, token }))
+      const answers = yield* a.store.refresh({ items, subscribed: true })
+      assert.deepStrictEqual(answers.map(({ _tag }) => _tag), ["Held", "Gone"])
       yield* untilServed(a, 100)
     }))
 
@@ -157,12 +160,13 @@ export const steps = ({ elapse, make, theorem }: Backend): void => {
           together([
             b.once("B", { ttl: brief, metadata: "dead" }),
             ...numbers(150).map((i) => b.lock(`B${i}`, { liveness: brief })),
-            b.lock("last")
+            b.lock("last", { metadata: "alive" })
           ])
         )
         yield* elapse(pastBrief)
-        assert.notStrictEqual(refused(yield* c.once("C"))[0].holder?.metadata, "dead")
-        assert.notStrictEqual(waiting(yield* a.lock("A")).holder?.metadata, "dead")
+        // There is no holder until the store has reached the last waiter.
+        assert.oneOf(refused(yield* c.once("C"))[0].holder?.metadata, [undefined, "alive"])
+        assert.oneOf(waiting(yield* a.lock("A")).holder?.metadata, [undefined, "alive"])
         held(yield* b.refresh("last"))
         waiting(yield* a.refresh("A"))
       })

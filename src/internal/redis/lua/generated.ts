@@ -436,7 +436,7 @@ const readTold = (input: unknown, at = 0): Told | undefined => {
   return message === undefined ? undefined : { _tag: "Told", message }
 }
 
-const $acquireAgain: Binding.Part = ["acquire.lua", 34, `local function hl(r,c,u,bp,aa,bd)
+const $acquireAgain: Binding.Part = ["acquire.lua", 34, `local function hk(r,c,u,bp,aa,bd)
 local s={"Granted",math.huge,{} }
 for h,a in ipairs(r)do
 eb(a,c,u,bp,aa)
@@ -452,33 +452,33 @@ end
 return s
 end`]
 
-const $holdAlone: Binding.Part = ["acquire.lua", 53, `local function hm(au,c,d,i)
-local p,fn,ay,fo={},{},{},t(d)
+const $holdAlone: Binding.Part = ["acquire.lua", 53, `local function hl(au,c,d,i)
+local o,fm,ay,fn={},{},{},t(d)
 for h,ae in ipairs(au)do
 local m=ae.keys
 local di=redis.pcall("HMGET",m.record,"#","#1",c)
-p[h]=di
+o[h]=di
 if#au==1 and not di[1]and tonumber(ae.permits)<=tonumber(ae.limit)then
-local ab=fo.." "..bg.." "..ae.permits.." "..ae.limit..i
-return fp(m.record,m.order,c,d,ae.limit,ab)and{bg}or nil,p
+local ab=fn.." "..bg.." "..ae.permits.." "..ae.limit..i
+return fo(m.record,m.order,c,d,ae.limit,ab)and{bg}or nil,o
 end
-local ao,v,w,ah,ce=string.match(di[1]or"","^(2 0 0 (%d+) (%d+) )(%d+) (%d+ )")
-local hn=v==ae.limit and tonumber(ae.permits)<=tonumber(v)and not di[2]
-if not hn or d+86400000>tonumber(w)then return nil,p end
-ay[h]=tonumber(ah)<dj and bg or t(ah+1)
-fn[h]=ao..ay[h].." "..ce..c
+local ao,v,w,ai,ce=string.match(di[1]or"","^(2 0 0 (%d+) (%d+) )(%d+) (%d+ )")
+local hm=v==ae.limit and tonumber(ae.permits)<=tonumber(v)and not di[2]
+if not hm or d+86400000>tonumber(w)then return nil,o end
+ay[h]=tonumber(ai)<dj and bg or t(ai+1)
+fm[h]=ao..ay[h].." "..ce..c
 end
 for h,ae in ipairs(au)do
 local m=ae.keys
-local ab=fo.." "..ay[h].." "..ae.permits.." "..ae.limit..i
-e("HSET",m.record,"#",fn[h],"#1",ab)
+local ab=fn.." "..ay[h].." "..ae.permits.." "..ae.limit..i
+e("HSET",m.record,"#",fm[h],"#1",ab)
 end
 return ay
 end`]
 
-const $setLimit: Binding.Part = ["acquire.lua", 78, `local function ho(a,ae,v,cf)
+const $setLimit: Binding.Part = ["acquire.lua", 78, `local function hn(a,ae,v,cf)
 if a.limit==v then return end
-if a.sweepAt~="0"and tonumber(a.sweepAt)<=g then fq(a)end
+if a.sweepAt~="0"and tonumber(a.sweepAt)<=g then fp(a)end
 if a.others+a.held>0 then cf[#cf+1]={"FormerLimit",ae,a.limit}end
 a.limit,a.isChanged=v,a.till~="0"
 end`]
@@ -488,24 +488,24 @@ local d,z,i=a.held>0 and a.ends,a.fence,a.about
 if tonumber(a.others)>0 then
 local c=e("ZRANGEBYSCORE",a.order,4000000000000000+g+1,6000000000000000,"LIMIT","0","1")[1]
 if c then
-local f,gb,hs,j,ht=cn(a,c)
-if f and not(d and d<=gb)then d,z,i=gb,hs,ht end
+local f,ga,hr,j,hs=cn(a,c)
+if f and not(d and d<=ga)then d,z,i=ga,hr,hs end
 end
 end
 if br>g and not(d and d>br)then return br-g,0,""end
 if not d then return-1,0,""end
-local j,j,j,x,ai=bv(i)
-return d-g,d-ai>g and z or"-"..z,x
+local j,j,j,x,aj=bv(i)
+return d-g,d-aj>g and z or"-"..z,x
 end`]
 
-const $countBefore: Binding.Part = ["answer.lua", 37, `local function fu(a,ce)return e("ZCOUNT",a.order,"0","("..ce)end`]
+const $countBefore: Binding.Part = ["answer.lua", 37, `local function ft(a,ce)return e("ZCOUNT",a.order,"0","("..ce)end`]
 
 const $answerToken: Binding.Part = ["answer.lua", 39, `local function cu(a,c)
 local f,d,y,j,i=co(a,c)
 if f=="h"then d=ek(d,i)end
 if not f or d<=g or f=="x"then return{"Gone"}end
 if f=="h"then return{"Held",d-g,y}end
-return{"Waiting",d-g,a.last,fu(a,y),dl(a)}
+return{"Waiting",d-g,a.last,ft(a,y),dl(a)}
 end`]
 
 const $renewToken: Binding.Part = ["answer.lua", 49, `local function eb(a,c,u,bp,aa)
@@ -519,48 +519,48 @@ i=string.gsub(i," %d",aa and" 1"or" 0",1)
 bt(a,c,f,d,y,l,i)
 return nil
 end
-local j,j,k,j,ai=bv(i)
-if d-ai<=g then return{"Gone"}end
-if k~="-"and g+u+ai>d then
-d=g+u+ai
+local j,j,k,j,aj=bv(i)
+if d-aj<=g then return{"Gone"}end
+if k~="-"and g+u+aj>d then
+d=g+u+aj
 if c~=a.holder then bs(a,c,4000000000000000+d,d)end
 bt(a,c,f,d,y,l,i)
 end
-return{"Held",d-ai-g,y}
+return{"Held",d-aj-g,y}
 end`]
 
-const $openAll: Binding.Part = ["batch.lua", 7, `local function gc(m,ad,p)
+const $openAll: Binding.Part = ["batch.lua", 7, `local function gb(m,ac,o)
 local ak,r={},{}
-for j,o in ipairs(ad)do ak[o.lock+1]=o.token end
-for h,bq in ipairs(m)do r[h]=dm(ci,bq,ak[h]or"",p)end
+for j,q in ipairs(ac)do ak[q.lock+1]=q.token end
+for h,bq in ipairs(m)do r[h]=dm(ci,bq,ak[h]or"",o)end
 return r
 end`]
 
-const $stepOn: Binding.Part = ["batch.lua", 16, `local function el(r,o,em,...)
-local a=r[o.lock+1]
+const $stepOn: Binding.Part = ["batch.lua", 16, `local function el(r,q,em,...)
+local a=r[q.lock+1]
 if not a.record then return a end
 local al=dm(em,a,...)
-if al and al[1]=="Failed"then r[o.lock+1]=al end
+if al and al[1]=="Failed"then r[q.lock+1]=al end
 return al
 end`]
 
-const $areUnsettled: Binding.Part = ["batch.lua", 25, `local function hu(r)
+const $areUnsettled: Binding.Part = ["batch.lua", 25, `local function ht(r)
 for j,a in ipairs(r)do
 if a.sweepAt and(a.sweepAt~="0"or ee(a))then return true end
 end
 return false
 end`]
 
-const $settleAll: Binding.Part = ["batch.lua", 34, `local function gd(r,ad,af,bw)
+const $settleAll: Binding.Part = ["batch.lua", 34, `local function gc(r,ac,af,bw)
 local bi={}
 for h,a in ipairs(r)do
 if a.sweepAt then
-local cx,ge=#an,dm(ct,a,bw)
-if type(ge)=="table"then
-for q,o in ipairs(ad)do
-if o.lock==h-1 then af[q]=ge end
+local cx,gd=#an,dm(ct,a,bw)
+if type(gd)=="table"then
+for p,q in ipairs(ac)do
+if q.lock==h-1 then af[p]=gd end
 end
-for q=#an,cx+1,-1 do an[q]=nil end
+for p=#an,cx+1,-1 do an[p]=nil end
 elseif a.isUnsettled then
 bi[#bi+1]={"Unsettled",h-1}
 end
@@ -570,23 +570,23 @@ cv(bi)
 return bi
 end`]
 
-const $serveFollowers: Binding.Part = ["finish.lua", 5, `local function hv(b,bl,as,dn,at,ag,ck)
+const $serveFollowers: Binding.Part = ["finish.lua", 5, `local function hu(b,bl,as,dn,at,ah,ck)
 local av,d=aw.." "..as,t(dn)
 for am=1,#bl,1000 do
 local cz={unpack(bl,am,math.min(#bl,am+1000-1))}
 for h,en in ipairs(e("HMGET",b.state,unpack(cz)))do
 local eo,n,k=da(en)
 if eo then
-ag[#ag+1],ag[#ag+2]=d,cz[h]
+ah[#ah+1],ah[#ah+2]=d,cz[h]
 ck[#ck+1],ck[#ck+2]=cz[h],"o "..n.." "..av
-hw(k,cz[h],at)
+hv(k,cz[h],at)
 end
 end
 e("ZREM",b.followers,unpack(cz))
 end
 end`]
 
-const $tellOutcome: Binding.Part = ["finish.lua", 23, `local function hw(k,c,at)
+const $tellOutcome: Binding.Part = ["finish.lua", 23, `local function hv(k,c,at)
 if#at>65536 then return ep(k,"stored",c,aw)end
 cp[#cp+1]={k,'{"v":1,"ended":["'..c..'","'..aw..'"]}\\n'..at}
 end`]
@@ -602,11 +602,11 @@ local cr=e("HMGET",b.state,"#leader","#ends","#ttl","#kept",c)
 b.leader,b.ends,b.kept=cr[1],tonumber(cr[2])or 0,cr[4]
 
 b.till=b.ends+(tonumber(cr[3])or 0)
-if not eu and not b.leader and not b.kept and not cr[5]then gk(b)end
+if not eu and not b.leader and not b.kept and not cr[5]then gj(b)end
 return da(cr[5])
 end`]
 
-const $refuseForeign: Binding.Part = ["flight.lua", 58, `local function gk(b)
+const $refuseForeign: Binding.Part = ["flight.lua", 58, `local function gj(b)
 if e("HLEN",b.state)==0 then return end
 local c=e("ZRANGE",b.marks,"-1","-1")[1]or e("ZRANGE",b.followers,"-1","-1")[1]
 if c and e("HGET",b.state,c)then return end
@@ -616,28 +616,28 @@ error("WRONGTYPE another program keeps a hash in place of this flight",0)
 end
 end`]
 
-const $lastOf: Binding.Part = ["flight.lua", 69, `local function dr(ac)return tonumber(e("ZRANGE",ac,"-1","-1","WITHSCORES")[2])or 0 end`]
+const $lastOf: Binding.Part = ["flight.lua", 69, `local function dr(ad)return tonumber(e("ZRANGE",ad,"-1","-1","WITHSCORES")[2])or 0 end`]
 
-const $addDeadlines: Binding.Part = ["flight.lua", 74, `local function dq(ac,w,...)
-local ah=e("ZRANGE",ac,"-1","-1","WITHSCORES")[2]
-if ah and tonumber(ah)>tonumber(w)then w=ah end
-if ah then e("PEXPIREAT",ac,w)end
-e("ZADD",ac,...)
-if not ah then e("PEXPIREAT",ac,w)end
+const $addDeadlines: Binding.Part = ["flight.lua", 74, `local function dq(ad,w,...)
+local ai=e("ZRANGE",ad,"-1","-1","WITHSCORES")[2]
+if ai and tonumber(ai)>tonumber(w)then w=ai end
+if ai then e("PEXPIREAT",ad,w)end
+e("ZADD",ad,...)
+if not ai then e("PEXPIREAT",ad,w)end
 return w
 end`]
 
-const $raise: Binding.Part = ["flight.lua", 85, `local function cl(b,gl)
-if gl<=b.till then return false end
+const $raise: Binding.Part = ["flight.lua", 85, `local function cl(b,gk)
+if gk<=b.till then return false end
 
 e("HLEN",b.outcomes)
-b.till=math.max(gl,dr(b.followers),dr(b.marks))
+b.till=math.max(gk,dr(b.followers),dr(b.marks))
 local w=t(b.till)
-for j,ac in ipairs({b.followers,b.marks,b.outcomes})do e("PEXPIREAT",ac,w)end
+for j,ad in ipairs({b.followers,b.marks,b.outcomes})do e("PEXPIREAT",ad,w)end
 return e("PEXPIREAT",b.state,w)==0
 end`]
 
-const $buryPart: Binding.Part = ["flight.lua", 96, `local function hy(b,c,n)
+const $buryPart: Binding.Part = ["flight.lua", 96, `local function hx(b,c,n)
 if n>g then
 local bx=cl(b,n)
 local ds=t(n)
@@ -657,7 +657,7 @@ e("HDEL",b.state,"#leader","#ends","#ttl","#about")
 b.leader,b.ends=false,0
 end
 e("ZREM",b.followers,c)
-hy(b,c,n)
+hx(b,c,n)
 end`]
 
 const $findOver: Binding.Part = ["flight.lua", 126, `local function er(b)
@@ -666,11 +666,11 @@ return e("ZRANGEBYSCORE",b.marks,"-inf",aw,"LIMIT","0","64"),
 e("ZRANGEBYSCORE",b.followers,"-inf",aw,"LIMIT","0","64"),eq
 end`]
 
-const $sweepFlight: Binding.Part = ["flight.lua", 132, `local function es(b,ag,ap)
-if#ag>0 then
-e("ZREM",b.marks,unpack(ag))
-e("HDEL",b.outcomes,unpack(ag))
-e("HDEL",b.state,unpack(ag))
+const $sweepFlight: Binding.Part = ["flight.lua", 132, `local function es(b,ah,ap)
+if#ah>0 then
+e("ZREM",b.marks,unpack(ah))
+e("HDEL",b.outcomes,unpack(ah))
+e("HDEL",b.state,unpack(ah))
 end
 for j,c in ipairs(ap)do
 local j,n=db(b,c)
@@ -678,12 +678,12 @@ dt(b,c,tonumber(n)or 0)
 end
 end`]
 
-const $forgetLeader: Binding.Part = ["flight.lua", 145, `local function gm(b)
+const $forgetLeader: Binding.Part = ["flight.lua", 145, `local function gl(b)
 local j,n=db(b,b.leader)
 dt(b,b.leader,tonumber(n)or 0)
 end`]
 
-const $leadFlight: Binding.Part = ["flight.lua", 152, `local function gn(b,bx,c,n,u,x)
+const $leadFlight: Binding.Part = ["flight.lua", 152, `local function gm(b,bx,c,n,u,x)
 local d,dc=t(g+u),t(u)
 e("HSET",b.state,"#leader",c,"#ends",d,"#ttl",dc,"#about",c.." "..x,
 c,"l "..n.." "..aw)
@@ -691,18 +691,18 @@ if bx then e("PEXPIREAT",b.state,t(g+2*u))end
 return"Leads",u,bx and 0 or du(b)
 end`]
 
-const $livingFollowers: Binding.Part = ["flight.lua", 160, `local function gh(b)return e("ZRANGEBYSCORE",b.followers,"("..aw,"+inf")end`]
+const $livingFollowers: Binding.Part = ["flight.lua", 160, `local function gg(b)return e("ZRANGEBYSCORE",b.followers,"("..aw,"+inf")end`]
 
 const $countFollowers: Binding.Part = ["flight.lua", 162, `local function du(b)return e("ZCOUNT",b.followers,"("..aw,"+inf")end`]
 
-const $readOutcome: Binding.Part = ["flight.lua", 168, `local function gf(b,av)
+const $readOutcome: Binding.Part = ["flight.lua", 168, `local function ge(b,av)
 local ew,as=string.match(av,"^(%d+) (.*)$")
 local at=e("HGET",b.outcomes,as)
 if at then return"Outcome",ew,at end
 return"Gone"
 end`]
 
-const $renewPart: Binding.Part = ["flight.lua", 177, `local function go(b,c,u,x,f,n,av)
+const $renewPart: Binding.Part = ["flight.lua", 177, `local function gn(b,c,u,x,f,n,av)
 if f=="l"and b.leader==c and b.ends>g then
 local d=math.max(b.ends,g+u)
 cl(b,d+u)
@@ -717,20 +717,20 @@ dq(b.followers,t(b.till),t(d),c)
 return"Follows",d-g,b.ends-g
 end
 if d>g then
-if b.leader then gm(b)end
+if b.leader then gl(b)end
 e("ZREM",b.followers,c)
-return gn(b,cl(b,g+2*u),c,n,u,x)
+return gm(b,cl(b,g+2*u),c,n,u,x)
 end
 elseif f=="o"then
-return gf(b,av)
+return ge(b,av)
 end
 return"Gone"
 end`]
 
-const $closeFlight: Binding.Part = ["flight.lua", 203, `local function hz(b)
+const $closeFlight: Binding.Part = ["flight.lua", 203, `local function hy(b)
 local w=math.max(b.leader and b.till or 0,dr(b.followers),dr(b.marks))
-for j,ac in ipairs({b.state,b.followers,b.marks,b.outcomes})do
-if w>g then e("PEXPIREAT",ac,t(w))else e("DEL",ac)end
+for j,ad in ipairs({b.state,b.followers,b.marks,b.outcomes})do
+if w>g then e("PEXPIREAT",ad,t(w))else e("DEL",ad)end
 end
 end`]
 
@@ -749,44 +749,44 @@ local cw=e("INFO","replication")
 
 if string.match(cw,"master_replid:(%w+)")==cj then return true end
 if string.match(e("INFO","server"),"run_id:(%w+)")~=as then return false end
-local gp=string.match(cw,"master_replid2:(%w+)")or"0"
+local go=string.match(cw,"master_replid2:(%w+)")or"0"
 
-return gp==bh or not string.find(gp,"[^0]")
+return go==bh or not string.find(go,"[^0]")
 end`]
 
-const $readNote: Binding.Part = ["grace.lua", 21, `local function ga(dd)return string.match(e("HGET",dd,"age")or"","^(%w+) (%w+) (%S+) (%d+)$")end`]
+const $readNote: Binding.Part = ["grace.lua", 21, `local function fz(dd)return string.match(e("HGET",dd,"age")or"","^(%w+) (%w+) (%S+) (%d+)$")end`]
 
 const $shutUntil: Binding.Part = ["grace.lua", 24, `local br=#KEYS%2==1 and(function()
-local ia,ib,as,bh,cj,bu=
+local hz,ia,as,bh,cj,bu=
 string.match(ARGV[#ARGV],"^(%d+) (%d+) (%w*) (%w*) (%w*) (%S*)$")
 local cg=ei(as,bh,cj)
 
-if cg and bu~=""then cg=select(3,ga(KEYS[#KEYS]))==bu end
-return g+ia-(cg and ib or 0)
+if cg and bu~=""then cg=select(3,fz(KEYS[#KEYS]))==bu end
+return g+hz-(cg and ia or 0)
 end)()or 0`]
 
-const $readKept: Binding.Part = ["join.lua", 9, `local function ic(b,az)
-local ab,id=unpack(e("HMGET",b.state,b.kept,"#keep"))
+const $readKept: Binding.Part = ["join.lua", 9, `local function ib(b,az)
+local ab,ic=unpack(e("HMGET",b.state,b.kept,"#keep"))
 local f,j,ew=da(ab)
 
 local ex=f=="d"and g-tonumber(ew)or-1
-local ie=ex>=0 and ex<=az and ex<(tonumber(id)or math.huge)
-return ie and e("HGET",b.outcomes,b.kept)
+local id=ex>=0 and ex<=az and ex<(tonumber(ic)or math.huge)
+return id and e("HGET",b.outcomes,b.kept)
 end`]
 
-const $leaveLock: Binding.Part = ["leave.lua", 16, `local function ig(a,c,bm)
+const $leaveLock: Binding.Part = ["leave.lua", 16, `local function ie(a,c,bm)
 if a.isVersion1 then return{"Unknown"}end
 local f,d,y,l,i=co(a,c)
 
-a.isQueued=a.sweepAt~="0"and fr(a)
+a.isQueued=a.sweepAt~="0"and fq(a)
 local ez=f and d>g
 if f=="h"and ez then
-local v,j,j,x,ai=bv(i)
+local v,j,j,x,aj=bv(i)
 
-if d-ai<=g then return{"Unknown"}end
-if bm<0 or bm==1 and ai>0 then
+if d-aj<=g then return{"Unknown"}end
+if bm<0 or bm==1 and aj>0 then
 
-d=bm<0 and math.min(d-ai,g-bm)or math.min(d,g+ai)
+d=bm<0 and math.min(d-aj,g-bm)or math.min(d,g+aj)
 if bm<0 then i=v.." 0 - "..x end
 if c~=a.holder then bs(a,c,4000000000000000+d,d)end
 bt(a,c,f,d,y,l,i)
@@ -803,98 +803,99 @@ end
 return{ez and(f=="h"and"Holder"or f=="w"and"Waiter")or"Unknown"}
 end`]
 
-const $heldAlone: Binding.Part = ["leave.lua", 47, `local function gq(c,p)
-local ao,w,bz=string.match(p[2]and p[1]or"","^(2 0 0 %d+ (%d+) %d+ %d+ )(.*)$")
+const $heldAlone: Binding.Part = ["leave.lua", 47, `local function gp(c,o)
+local ao,w,bz=string.match(o[2]and o[1]or"","^(2 0 0 %d+ (%d+) %d+ %d+ )(.*)$")
 
-local d=bz==c and string.match(p[2],"^(%d+) %d+ %d+ %d+ %d ")
+local d=bz==c and string.match(o[2],"^(%d+) %d+ %d+ %d+ %d ")
 if d and tonumber(d)>g then return ao,w end
 end`]
 
-const $leaveSeveral: Binding.Part = ["leave.lua", 55, `local function ih(r,ad)
+const $leaveSeveral: Binding.Part = ["leave.lua", 55, `local function ig(r,ac)
 local af={}
-for h,o in ipairs(ad)do
-local fa=o.time==0 and o.lock==h-1
-if not(fa and gq(o.token,redis.pcall("HMGET",r[h].record,"#","#1")))then return nil end
+for h,q in ipairs(ac)do
+if q.time~=0 or q.lock~=h-1 then return nil end
+local ag=r[h].record
+if not gp(q.token,redis.pcall("HMGET",ag,"#","#1"))then return nil end
 end
-for h,o in ipairs(ad)do
-local ca=redis.pcall("HDEL",r[h].record,"#1",o.token)
+for h,m in ipairs(r)do
+local ca=redis.pcall("HDEL",m.record,"#1",ac[h].token)
 af[h]=type(ca)=="table"and{"Failed",ca.err}or{"Holder"}
 end
 return af
 end`]
 
-const $leaveAlone: Binding.Part = ["leave.lua", 70, `local function gr(aj,c,p)
-local ao,w=gq(c,p)
+const $leaveAlone: Binding.Part = ["leave.lua", 71, `local function gq(ag,c,o)
+local ao,w=gp(c,o)
 if not ao then return false end
 
-e("DEL",aj)
-e("HSET",aj,"#",ao)
+e("DEL",ag)
+e("HSET",ag,"#",ao)
 
-if redis.pcall("PEXPIREAT",aj,w)~=1 then e("DEL",aj)end
+if redis.pcall("PEXPIREAT",ag,w)~=1 then e("DEL",ag)end
 return true
 end`]
 
 const $version1Key: Binding.Part = ["lock.lua", 49, `local function dv(m,ar)return string.sub(m.record,1,-6)..ar end`]
 
-const $version1Holders: Binding.Part = ["lock.lua", 52, `local function gt(m,dw)
-local ij,cc="("..aw,{}
-local p=e("ZRANGEBYSCORE",dv(m,"held"),ij,"+inf","WITHSCORES","LIMIT","0",dw)
-for q=1,#p,2 do
-local ab=e("HGET",dv(m,"state"),p[q])or""
+const $version1Holders: Binding.Part = ["lock.lua", 52, `local function gs(m,dw)
+local ii,cc="("..aw,{}
+local o=e("ZRANGEBYSCORE",dv(m,"held"),ii,"+inf","WITHSCORES","LIMIT","0",dw)
+for p=1,#o,2 do
+local ab=e("HGET",dv(m,"state"),o[p])or""
 local l,v,z,i=string.match(ab,"^h (%d+) (%d+) (%d+) (.*)$")
 if z then
-cc[#cc+1]=p[q+1].." "..z.." "..l.." "..v.." "..i
+cc[#cc+1]=o[p+1].." "..z.." "..l.." "..v.." "..i
 end
 end
 return cc
 end`]
 
-const $readVersion1: Binding.Part = ["lock.lua", 67, `local function ik(m)
-local ah=redis.pcall("GET",m.record)
-if type(ah)~="string"or not string.match(ah,"^%d+$")then return nil end
-local v,bz=e("HGET",dv(m,"state"),"#limit"),gt(m,"1")[1]
-local fb=(v or bz)and"1000000000000"or"0"
-return{"2 0 "..fb.." "..(v or"1").." 0 "..ah.." 0 -",bz}
+const $readVersion1: Binding.Part = ["lock.lua", 67, `local function ij(m)
+local ai=redis.pcall("GET",m.record)
+if type(ai)~="string"or not string.match(ai,"^%d+$")then return nil end
+local v,bz=e("HGET",dv(m,"state"),"#limit"),gs(m,"1")[1]
+local fa=(v or bz)and"1000000000000"or"0"
+return{"2 0 "..fa.." "..(v or"1").." 0 "..ai.." 0 -",bz}
 end`]
 
-const $openLock: Binding.Part = ["lock.lua", 78, `local function ci(m,c,p,eu)
-p=p or redis.pcall("HMGET",m.record,"#","#1",c)
-local gu=false
-if p.err then
-p=ik(m)
-gu=p~=nil
+const $openLock: Binding.Part = ["lock.lua", 78, `local function ci(m,c,o,eu)
+o=o or redis.pcall("HMGET",m.record,"#","#1",c)
+local gt=false
+if o.err then
+o=ij(m)
+gt=o~=nil
 
-if not p then p=e("HMGET",m.record,"#","#1",c)end
-elseif not p[1]and not eu and e("EXISTS",m.record)==1 then
+if not o then o=e("HMGET",m.record,"#","#1",c)end
+elseif not o[1]and not eu and e("EXISTS",m.record)==1 then
 error("WRONGTYPE another program keeps a hash in place of this lock",0)
 end
-local ao=p[1]or e("ZCARD",m.order)>0 and"2 1 1000000000000 1 0 0 0 "or"2 0 0 1 0 0 0 "
-local gv,fb,v,w,ah,ce,bz=
+local ao=o[1]or e("ZCARD",m.order)>0 and"2 1 1000000000000 1 0 0 0 "or"2 0 0 1 0 0 0 "
+local gu,fa,v,w,ai,ce,bz=
 string.match(ao,"^2 (%d+) (%d+) (%d+) (%d+) (%d+) (%d+) (.*)$")
-if not gv then error("WRONGTYPE another version of effect-dlock keeps this lock",0)end
+if not gu then error("WRONGTYPE another version of effect-dlock keeps this lock",0)end
 local a={
-record=m.record,order=m.order,isVersion1=gu,
-sweepAt=gv,others=fb,limit=v,till=w,last=ah,place=ce,
+record=m.record,order=m.order,isVersion1=gt,
+sweepAt=gu,others=fa,limit=v,till=w,last=ai,place=ce,
 
-known=c,entry=p[3],
+known=c,entry=o[3],
 
 holder="",held=0,ends=0,fence="0",about=""
 }
-if p[2]then
-local d,z,l,i=string.match(p[2],"^(%d+) (%d+) (%d+) (.*)$")
+if o[2]then
+local d,z,l,i=string.match(o[2],"^(%d+) (%d+) (%d+) (.*)$")
 a.holder,a.ends,a.fence,a.about=bz,tonumber(d),z,i
 if a.ends>g then a.held=tonumber(l)end
 end
 return a
 end`]
 
-const $firstInOrder: Binding.Part = ["lock.lua", 110, `local function gw(a)
+const $firstInOrder: Binding.Part = ["lock.lua", 110, `local function gv(a)
 a.first=a.first or e("ZRANGE",a.order,"0","0","WITHSCORES")
 return a.first[1],a.first[2]
 end`]
 
-const $isQueued: Binding.Part = ["lock.lua", 116, `local function fr(a)
-local c,ba=gw(a)
+const $isQueued: Binding.Part = ["lock.lua", 116, `local function fq(a)
+local c,ba=gv(a)
 return c and tonumber(ba)<4000000000000000
 end`]
 
@@ -922,23 +923,23 @@ return f,d,y,l,i
 end`]
 
 const $parseAbout: Binding.Part = ["lock.lua", 150, `local function bv(i)
-local v,aa,ai,k,x=string.match(i,"^(%d+) (%d)%+?(%d*) (%S+) (.*)$")
-return v,aa,k,x,tonumber(ai)or 0
+local v,aa,aj,k,x=string.match(i,"^(%d+) (%d)%+?(%d*) (%S+) (.*)$")
+return v,aa,k,x,tonumber(aj)or 0
 end`]
 
 const $leaseEnd: Binding.Part = ["lock.lua", 156, `local function ek(d,i)
-local j,j,j,j,ai=bv(i)
-return d-ai
+local j,j,j,j,aj=bv(i)
+return d-aj
 end`]
 
-const $writeLock: Binding.Part = ["lock.lua", 162, `local function be(a,fc,en)
-if fc==a.known then a.known=nil end
+const $writeLock: Binding.Part = ["lock.lua", 162, `local function be(a,fb,en)
+if fb==a.known then a.known=nil end
 local ao="2 "..a.sweepAt.." "..a.others.." "..a.limit.." "..a.till.." "..a.last
 .." "..a.place.." "..a.holder
-if fc then e("HSET",a.record,"#",ao,fc,en)else e("HSET",a.record,"#",ao)end
+if fb then e("HSET",a.record,"#",ao,fb,en)else e("HSET",a.record,"#",ao)end
 end`]
 
-const $outlive: Binding.Part = ["lock.lua", 170, `local function fd(a,d)
+const $outlive: Binding.Part = ["lock.lua", 170, `local function fc(a,d)
 if d+86400000<=tonumber(a.till)then return end
 if a.isVersion1 then
 e("DEL",a.record)
@@ -952,7 +953,7 @@ e("PEXPIREAT",a.order,a.till)
 end`]
 
 const $writeToken: Binding.Part = ["lock.lua", 184, `local function bt(a,c,f,d,y,l,i)
-fd(a,d)
+fc(a,d)
 local ab=t(d).." "..y.." "..l.." "..i
 if c==a.holder then
 a.held,a.ends,a.fence,a.about=tonumber(l),d,y,i
@@ -962,20 +963,20 @@ be(a,c,f.." "..ab)
 end
 end`]
 
-const $holdNew: Binding.Part = ["lock.lua", 197, `local function fp(aj,fe,c,d,v,ab)
-if e("EXISTS",aj,fe)~=0 then return false end
+const $holdNew: Binding.Part = ["lock.lua", 197, `local function fo(ag,fd,c,d,v,ab)
+if e("EXISTS",ag,fd)~=0 then return false end
 local w=t(d+86400000+3600000)
-e("HSET",aj,"#","2 0 0 1 0 0 0 ")
-e("PEXPIREAT",aj,w)
-e("HSET",aj,"#","2 0 0 "..v.." "..w.." "..bg.." 0 "..c,"#1",ab)
+e("HSET",ag,"#","2 0 0 1 0 0 0 ")
+e("PEXPIREAT",ag,w)
+e("HSET",ag,"#","2 0 0 "..v.." "..w.." "..bg.." 0 "..c,"#1",ab)
 return true
 end`]
 
-const $placeToken: Binding.Part = ["lock.lua", 207, `local function bs(a,c,ba,ff,il)
-fd(a,ff)
+const $placeToken: Binding.Part = ["lock.lua", 207, `local function bs(a,c,ba,fe,ik)
+fc(a,fe)
 a.first=nil
 
-if e("ZADD",a.order,ba,c)==1 and not il then
+if e("ZADD",a.order,ba,c)==1 and not ik then
 local ca=redis.pcall("PEXPIREAT",a.order,a.till)
 if type(ca)=="table"then
 
@@ -983,7 +984,7 @@ e("ZREM",a.order,c)
 error(ca,0)
 end
 end
-if a.sweepAt=="0"or ff<tonumber(a.sweepAt)then a.sweepAt=t(ff)end
+if a.sweepAt=="0"or fe<tonumber(a.sweepAt)then a.sweepAt=t(fe)end
 end`]
 
 const $holdLock: Binding.Part = ["lock.lua", 224, `local function eg(a,c,d,l,i,z)
@@ -1018,29 +1019,29 @@ e("HDEL",a.record,c)
 if e("ZREM",a.order,c)==1 and not f then a.sweepAt="1"end
 end`]
 
-const $refreshToken: Binding.Part = ["refresh.lua", 7, `local function iq(a,o,aa)
+const $refreshToken: Binding.Part = ["refresh.lua", 7, `local function ip(a,q,aa)
 if a.isVersion1 then return{"Gone"}end
 
 e("HDEL",a.record,"")
-return eb(a,o.token,o.ttlMillis,o.livenessMillis,aa)
+return eb(a,q.token,q.ttlMillis,q.livenessMillis,aa)
 end`]
 
-const $refreshPart: Binding.Part = ["refreshFlights.lua", 10, `local function ir(o,x)
-local b=o.flight
-local f,n,av=bk(b,o.token)
+const $refreshPart: Binding.Part = ["refreshFlights.lua", 10, `local function iq(q,x)
+local b=q.flight
+local f,n,av=bk(b,q.token)
 
 e("HDEL",b.state,"#")
-local ag,ap=er(b)
-if#ag+#ap>0 then
-es(b,ag,ap)
-f,n,av=bk(b,o.token)
+local ah,ap=er(b)
+if#ah+#ap>0 then
+es(b,ah,ap)
+f,n,av=bk(b,q.token)
 end
-local s={go(b,o.token,o.ttlMillis,x,f,n,av)}
+local s={gn(b,q.token,q.ttlMillis,x,f,n,av)}
 if s[1]=="Outcome"and#s[3]>65536 then return{"Stored",s[2]}end
 return s
 end`]
 
-const $allHolders: Binding.Part = ["revoke.lua", 6, `local function is(a)
+const $allHolders: Binding.Part = ["revoke.lua", 6, `local function ir(a)
 local ak=e("ZRANGEBYSCORE",a.order,4000000000000000+g+1,6000000000000000)
 if a.held>0 then
 table.insert(ak,e("ZCOUNT",a.order,4000000000000000+g+1,"("..t(4000000000000000+a.ends))+1,a.holder)
@@ -1048,9 +1049,9 @@ end
 return ak
 end`]
 
-const $isRedisFull: Binding.Part = ["run.lua", 21, `local function gz(fe)
-local ha=redis.pcall("ZADD",fe,"XX","0","")
-return type(ha)=="table"and string.sub(ha.err,1,3)=="OOM"
+const $isRedisFull: Binding.Part = ["run.lua", 21, `local function gy(fd)
+local gz=redis.pcall("ZADD",fd,"XX","0","")
+return type(gz)=="table"and string.sub(gz.err,1,3)=="OOM"
 end`]
 
 const $call: Binding.Part = ["server.lua", 4, `local e=redis.call`]
@@ -1075,58 +1076,58 @@ if bo then return aq end
 return{"Failed",dg(aq)}
 end`]
 
-const $reached: Binding.Part = ["settle.lua", 9, `local fl={}`]
+const $reached: Binding.Part = ["settle.lua", 9, `local fk={}`]
 
 const $isReachable: Binding.Part = ["settle.lua", 10, `local function iw(k)
-if fl[k]==nil then
+if fk[k]==nil then
 local al=string.sub(k,-1)=="~"or redis.pcall("PUBSUB","NUMSUB",k)
-fl[k]=type(al)~="table"or al.err~=nil or al[2]>0
+fk[k]=type(al)~="table"or al.err~=nil or al[2]>0
 end
-return fl[k]
+return fk[k]
 end`]
 
 const $leaver: Binding.Part = ["settle.lua", 19, `local de=""`]
 
 const $told: Binding.Part = ["settle.lua", 26, `local an={}`]
 
-const $tellToken: Binding.Part = ["settle.lua", 27, `local function fj(k,ix,c,ds)
+const $tellToken: Binding.Part = ["settle.lua", 27, `local function fi(k,ix,c,ds)
 an[#an+1]=k
 an[#an+1]='["'..ix..'","'..c..'","'..ds..'"]'
 end`]
 
 const $publishTold: Binding.Part = ["settle.lua", 35, `local function cv(bi)
 if#an==0 then return end
-local hf,fm={},{}
-for q=1,#an,2 do
-local k,bc=an[q],hf[an[q]]
+local he,fl={},{}
+for p=1,#an,2 do
+local k,bc=an[p],he[an[p]]
 if not bc or#bc==64 then
 bc={inbox=k}
-hf[k],fm[#fm+1]=bc,bc
+he[k],fl[#fl+1]=bc,bc
 end
-bc[#bc+1]=an[q+1]
+bc[#bc+1]=an[p+1]
 end
-for j,bc in ipairs(fm)do
-local hg='{"v":1,"events":['..table.concat(bc,",").."]}"
+for j,bc in ipairs(fl)do
+local hf='{"v":1,"events":['..table.concat(bc,",").."]}"
 if bc.inbox==de then
-bi[#bi+1]={"Told",hg}
+bi[#bi+1]={"Told",hf}
 else
-redis.pcall("PUBLISH",bc.inbox,hg)
+redis.pcall("PUBLISH",bc.inbox,hf)
 end
 end
 end`]
 
-const $sweepOrder: Binding.Part = ["settle.lua", 58, `local function fq(a)
+const $sweepOrder: Binding.Part = ["settle.lua", 58, `local function fp(a)
 
 
-local function hh(ar)
-local p=e("ZRANGEBYSCORE",a.order,ar,ar+1000000000000000,"WITHSCORES","LIMIT",0,64+1)
-for q=1,#p,2 do
-local c,d=p[q],p[q+1]-ar
-if d>g or q>2*64 then return(q-1)/2,d end
+local function hg(ar)
+local o=e("ZRANGEBYSCORE",a.order,ar,ar+1000000000000000,"WITHSCORES","LIMIT",0,64+1)
+for p=1,#o,2 do
+local c,d=o[p],o[p+1]-ar
+if d>g or p>2*64 then return(p-1)/2,d end
 local f,j,j,l=cn(a,c)
 by(a,c,f,l)
 end
-return#p/2,nil
+return#o/2,nil
 end
 
 
@@ -1145,14 +1146,14 @@ end
 return ax,ax==dw and g or cd
 end
 
-local ax,ea=hh(4000000000000000)
-local j,iz=hh(6000000000000000)
+local ax,ea=hg(4000000000000000)
+local j,iz=hg(6000000000000000)
 local dp,ja=iy(64-ax)
 
 if not ea then a.others=0 end
 local cd=math.min(ea or math.huge,iz or math.huge,ja or math.huge)
 a.sweepAt=cd<math.huge and t(cd)or"0"
-fd(a,g)
+fc(a,g)
 be(a)
 return ax+dp,ea and ea<=g
 end`]
@@ -1168,39 +1169,39 @@ elseif d<=g then
 by(a,c,f)
 return 0
 end
-local j,aa,k,j,ai=bv(i)
-local hi=(aa=="1"or k==de)and not bw[c]
+local j,aa,k,j,aj=bv(i)
+local hh=(aa=="1"or k==de)and not bw[c]
 if tonumber(l)>tonumber(a.limit)then
 
 by(a,c,f)
-fj(k,"overlimit",c,a.limit)
+fi(k,"overlimit",c,a.limit)
 return 0
 elseif tonumber(l)>bb then
 return nil
-elseif hi and k~=de and not iw(k)then
+elseif hh and k~=de and not iw(k)then
 
 bs(a,c,6000000000000000+d,d)
 be(a)
 return 0
 end
 
-eg(a,c,d+ai,l,i)
+eg(a,c,d+aj,l,i)
 if a.holder==c then
 a.first=nil
 e("ZREM",a.order,c)
 end
-if hi then fj(k,"granted",c,a.last)end
+if hh then fi(k,"granted",c,a.last)end
 return l
 end`]
 
 const $settleLock: Binding.Part = ["settle.lua", 139, `local function ct(a,bw)
 local ax=0
 if a.holder~=""and a.held==0 then by(a,a.holder)end
-if a.sweepAt~="0"and tonumber(a.sweepAt)<=g then ax,a.isUnsettled=fq(a)end
+if a.sweepAt~="0"and tonumber(a.sweepAt)<=g then ax,a.isUnsettled=fp(a)end
 local bb=ed(a)
 while bb>0 and a.sweepAt~="0"do
-local hj,ba=gw(a)
-if not hj then
+local hi,ba=gv(a)
+if not hi then
 
 a.sweepAt,a.others="0",0
 be(a)
@@ -1212,9 +1213,9 @@ a.isUnsettled=true
 return 0
 else
 ax=ax+1
-local hk=jb(a,hj,bb,bw)
-if not hk then return 0 end
-bb=bb-hk
+local hj=jb(a,hi,bb,bw)
+if not hj then return 0 end
+bb=bb-hj
 end
 end
 return bb
@@ -1223,38 +1224,38 @@ end`]
 const $acquire: Binding.Part = ["acquire.lua", 99, `local function jf(au,c,n,u,bp,dk,aa,k,x,z)
 if g>=n then return"Late"end
 local i=" "..aa.." "..k.." "..x
-local d,p=g+u,{}
+local d,o=g+u,{}
 if#aa>1 then d=d+string.sub(aa,3)end
 
 if br>z/1000 and string.sub(z,1,1)~="-"then z="0"end
 if z=="0"and br<=g then
 local ay
-ay,p=hm(au,c,d,i)
+ay,o=hl(au,c,d,i)
 if ay then return"Granted",u,ay end
 end
 
 local r,cf,bd,cg,ec,ch={},{},{},false,false,true
 for h,ae in ipairs(au)do
-local a=ci(ae.keys,c,p[h])
+local a=ci(ae.keys,c,o[h])
 r[h]=a
 cg=cg or a.entry or a.holder==c
 ec=ec or a.limit~=ae.limit
 end
 
 if cg then
-local hp=string.sub(aa,1,1)=="1"
-local s=hl(r,c,u,bp,hp,bd)
+local ho=string.sub(aa,1,1)=="1"
+local s=hk(r,c,u,bp,ho,bd)
 cv()
 if#bd>0 then return"Noted",bd,cf,s end
 return unpack(s)
 end
 
 if ec then
-for h,a in ipairs(r)do ho(a,h-1,au[h].limit,cf)end
+for h,a in ipairs(r)do hn(a,h-1,au[h].limit,cf)end
 end
 for j,a in ipairs(r)do
 a.free=ed(a)
-ch=ch and not ee(a)and(a.sweepAt=="0"or a.free<=0 or not fr(a))
+ch=ch and not ee(a)and(a.sweepAt=="0"or a.free<=0 or not fq(a))
 end
 if not ch then
 for h,a in ipairs(r)do
@@ -1281,12 +1282,12 @@ elseif dk and r[1].isVersion1 then
 
 s={"Waiting",math.min(bp,3000),r[1].last,0,dl(r[1])}
 elseif dk then
-local a,ae,fs=r[1],au[1],g+bp
+local a,ae,fr=r[1],au[1],g+bp
 a.place=t(a.place+1)
-local ft=fu(a,a.place)
-bs(a,c,a.place,fs,ft>0)
-bt(a,c,"w",fs,a.place,ae.permits,ae.limit..i)
-s={"Waiting",bp,a.last,ft,dl(a)}
+local fs=ft(a,a.place)
+bs(a,c,a.place,fr,fs>0)
+bt(a,c,"w",fr,a.place,ae.permits,ae.limit..i)
+s={"Waiting",bp,a.last,fs,dl(a)}
 else
 local eh={}
 for h,a in ipairs(r)do
@@ -1299,34 +1300,34 @@ if#bd+#cf>0 then return"Noted",bd,cf,s end
 return unpack(s)
 end`]
 
-const $finish: Binding.Part = ["finish.lua", 43, `local function jg(b,c,n,hx,az,at)
+const $finish: Binding.Part = ["finish.lua", 43, `local function jg(b,c,n,hw,az,at)
 local f,cq=bk(b,c)
 if f=="d"then return"Accepted"end
 if f~="l"or b.leader~=c then return"Superseded"end
 if az>0 and e("HGET",b.state,"#unkept")==c then az=0 end
-local gg,dp,eq=er(b)
-if#gg+#dp>0 then es(b,gg,dp)end
-local bl=gh(b)
+local gf,dp,eq=er(b)
+if#gf+#dp>0 then es(b,gf,dp)end
+local bl=gg(b)
 
 e("HDEL",b.state,"#leader","#ends","#ttl","#about")
 
-local dn=#bl>0 and g+hx or 0
+local dn=#bl>0 and g+hw or 0
 local d=math.max(tonumber(cq),n,g+az,dn)
 if d>b.till then cl(b,d)end
-local gi=#bl>0 or az>0
-if gi then e("HSET",b.outcomes,c,at)end
+local gh=#bl>0 or az>0
+if gh then e("HSET",b.outcomes,c,at)end
 local w=t(d)
-local ag,ck={w,c},{c,"d "..cq.." "..aw}
-if#bl>0 then hv(b,bl,c,dn,at,ag,ck)end
+local ah,ck={w,c},{c,"d "..cq.." "..aw}
+if#bl>0 then hu(b,bl,c,dn,at,ah,ck)end
 if az>0 then e("HSET",b.state,"#kept",c,"#keep",t(az))end
-for am=1,#ag,1000 do
-local gj=math.min(#ag,am+1000-1)
-w=dq(b.marks,w,unpack(ag,am,gj))
-e("HSET",b.state,unpack(ck,am,gj))
+for am=1,#ah,1000 do
+local gi=math.min(#ah,am+1000-1)
+w=dq(b.marks,w,unpack(ah,am,gi))
+e("HSET",b.state,unpack(ck,am,gi))
 end
 
 e("PEXPIREAT",b.state,w)
-if gi or eq>0 then e("PEXPIREAT",b.outcomes,w)end
+if gh or eq>0 then e("PEXPIREAT",b.outcomes,w)end
 if#bl>0 then et()end
 return"Accepted"
 end`]
@@ -1339,9 +1340,9 @@ local f,cq=bk(b,ey)
 if f=="l"or f=="f"then dt(b,ey,tonumber(cq))end
 end
 local f,cq,av=bk(b,c)
-if f then return go(b,c,u,x,f,cq,av)end
+if f then return gn(b,c,u,x,f,cq,av)end
 if b.kept and az>0 then
-local at=ic(b,az)
+local at=ib(b,az)
 if at then return"Kept",at end
 end
 if b.ends>g then
@@ -1351,33 +1352,33 @@ dq(b.followers,t(b.till),t(d),c)
 e("HSET",b.state,c,"f "..n.." "..k)
 return"Follows",u,b.ends-g
 end
-if b.leader then gm(b)end
+if b.leader then gl(b)end
 
 local bx=e("EXISTS",b.state,b.followers,b.marks,b.outcomes)==0
 if not bx then bx=cl(b,g+2*u)end
-return gn(b,bx,c,n,u,x)
+return gm(b,bx,c,n,u,x)
 end`]
 
-const $leave: Binding.Part = ["leave.lua", 88, `local function je(r,k,ad)
-local p
-if#ad==1 and ad[1].time==0 then
-local aj,c=r[1].record,ad[1].token
-p=redis.pcall("HMGET",aj,"#","#1",c)
-if gr(aj,c,p)then return{ {"Holder"} }end
-elseif#ad>1 then
-local af=ih(r,ad)
+const $leave: Binding.Part = ["leave.lua", 89, `local function je(r,k,ac)
+local o
+if#ac==1 and ac[1].time==0 then
+local ag,c=r[1].record,ac[1].token
+o=redis.pcall("HMGET",ag,"#","#1",c)
+if gq(ag,c,o)then return{ {"Holder"} }end
+elseif#ac>1 and#ac==#r then
+local af=ig(r,ac)
 if af then return af end
 end
-local cb,af,ch=gc(r,ad,p),{},true
-for h,o in ipairs(ad)do
-af[h]=el(cb,o,ig,o.token,o.time)
+local cb,af,ch=gb(r,ac,o),{},true
+for h,q in ipairs(ac)do
+af[h]=el(cb,q,ie,q.token,q.time)
 
 if af[h][1]=="Holder"or af[h][1]=="Waiter"then de=k end
-local a=cb[o.lock+1]
+local a=cb[q.lock+1]
 if a.record then ch=ch and not a.isQueued and not ee(a)end
 end
 if not ch then
-for j,dd in ipairs(gd(cb,ad,af,{}))do af[#af+1]=dd end
+for j,dd in ipairs(gc(cb,ac,af,{}))do af[#af+1]=dd end
 end
 return af
 end`]
@@ -1400,7 +1401,7 @@ export interface AcquireInput {
 /** Grants all claims or none. With `wait`, which needs a single claim, it queues a token that cannot be granted. A known token is answered like a renewal, so a copy of the command changes nothing. From `notAfter` on it refuses (R3). */
 export const acquire = Binding.script({
   name: "acquire",
-  sha: "6123e93a31a269aa97b38eca97f4cbc2039bc248",
+  sha: "cbe186663095e67f96266a8798f20f78b04dffcc",
   parts: [
     $call,
     $stamp,
@@ -1408,12 +1409,12 @@ export const acquire = Binding.script({
     $nowDigits,
     ["acquire.lua", 99, `local c,n,u,bp,dk,aa,k,x,z=ARGV[1],tonumber(ARGV[2]),tonumber(ARGV[3]),tonumber(ARGV[4]),ARGV[5] == "1",ARGV[6],ARGV[7],ARGV[8],ARGV[9]
 local au={}
-for h,o in ipairs(cjson.decode(ARGV[10])) do au[h]={keys={record=KEYS[h*2-1],order=KEYS[h*2]},permits=o[1],limit=o[2]} end`],
+for h,q in ipairs(cjson.decode(ARGV[10])) do au[h]={keys={record=KEYS[h*2-1],order=KEYS[h*2]},permits=q[1],limit=q[2]} end`],
     $nowMicros,
     $now,
     ["acquire.lua", 100, `if g>=n then return cjson.encode({aw,"Late"})end
 local i=" "..aa.." "..k.." "..x
-local d,p=g+u,{}
+local d,o=g+u,{}
 if#aa>1 then d=d+string.sub(aa,3)end
 
 `],
@@ -1427,7 +1428,7 @@ local ay
     $text,
     $holdNew,
     $holdAlone,
-    ["acquire.lua", 108, `ay,p=hm(au,c,d,i)
+    ["acquire.lua", 108, `ay,o=hl(au,c,d,i)
 if ay then return cjson.encode({aw,"Granted",u,ay})end
 end
 
@@ -1438,7 +1439,7 @@ local r,cf,bd,cg,ec,ch={},{},{},false,false,true
     $readVersion1,
     $openLock,
     ["acquire.lua", 113, `for h,ae in ipairs(au)do
-local a=ci(ae.keys,c,p[h])
+local a=ci(ae.keys,c,o[h])
 r[h]=a
 cg=cg or a.entry or a.holder==c
 ec=ec or a.limit~=ae.limit
@@ -1449,7 +1450,7 @@ end
     $told,
     $reached,
     ["acquire.lua", 120, `if cg then
-local hp=string.sub(aa,1,1)=="1"
+local ho=string.sub(aa,1,1)=="1"
 `],
     $readToken,
     $findToken,
@@ -1474,7 +1475,7 @@ local hp=string.sub(aa,1,1)=="1"
     $firstEnd,
     $answerToken,
     $acquireAgain,
-    ["acquire.lua", 122, `local s=hl(r,c,u,bp,hp,bd)
+    ["acquire.lua", 122, `local s=hk(r,c,u,bp,ho,bd)
 `],
     $publishTold,
     ["acquire.lua", 123, `cv()
@@ -1491,7 +1492,7 @@ if ec then
     $outlive,
     $sweepOrder,
     $setLimit,
-    ["acquire.lua", 129, `for h,a in ipairs(r)do ho(a,h-1,au[h].limit,cf)end
+    ["acquire.lua", 129, `for h,a in ipairs(r)do hn(a,h-1,au[h].limit,cf)end
 end
 `],
     $freePermits,
@@ -1500,7 +1501,7 @@ end
     $isQueued,
     ["acquire.lua", 131, `for j,a in ipairs(r)do
 a.free=ed(a)
-ch=ch and not ee(a)and(a.sweepAt=="0"or a.free<=0 or not fr(a))
+ch=ch and not ee(a)and(a.sweepAt=="0"or a.free<=0 or not fq(a))
 end
 if not ch then
 `],
@@ -1555,26 +1556,26 @@ elseif dk and r[1].isVersion1 then
     $firstEnd,
     ["acquire.lua", 158, `s={"Waiting",math.min(bp,3000),r[1].last,0,dl(r[1])}
 elseif dk then
-local a,ae,fs=r[1],au[1],g+bp
+local a,ae,fr=r[1],au[1],g+bp
 `],
     $text,
     ["acquire.lua", 161, `a.place=t(a.place+1)
 `],
     $countBefore,
-    ["acquire.lua", 162, `local ft=fu(a,a.place)
+    ["acquire.lua", 162, `local fs=ft(a,a.place)
 `],
     $writeLock,
     $outlive,
     $placeToken,
-    ["acquire.lua", 163, `bs(a,c,a.place,fs,ft>0)
+    ["acquire.lua", 163, `bs(a,c,a.place,fr,fs>0)
 `],
     $writeToken,
-    ["acquire.lua", 164, `bt(a,c,"w",fs,a.place,ae.permits,ae.limit..i)
+    ["acquire.lua", 164, `bt(a,c,"w",fr,a.place,ae.permits,ae.limit..i)
 `],
     $readToken,
     $parseAbout,
     $firstEnd,
-    ["acquire.lua", 165, `s={"Waiting",bp,a.last,ft,dl(a)}
+    ["acquire.lua", 165, `s={"Waiting",bp,a.last,fs,dl(a)}
 else
 local eh={}
 `],
@@ -1615,35 +1616,35 @@ export interface AgeInput {
 /** Notes how long a process has watched this server, unless another process has watched it for longer. Returns the note. */
 export const age = Binding.script({
   name: "age",
-  sha: "aaabc8d75640e0f3d06515cf4c6f29bee9f86c3d",
+  sha: "d3372eff3a19acc710754d908f3eeaf706f45a63",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["age.lua", 24, `local m,as,bh,cj,bu,cm,fv={note=KEYS[1]},ARGV[1],ARGV[2],ARGV[3],ARGV[4],tonumber(ARGV[5]),ARGV[6] == "1"`],
+    ["age.lua", 24, `local m,as,bh,cj,bu,cm,fu={note=KEYS[1]},ARGV[1],ARGV[2],ARGV[3],ARGV[4],tonumber(ARGV[5]),ARGV[6] == "1"`],
     $isStill,
-    ["age.lua", 25, `local fw=ei(as,bh,cj)
-local cw,fx=e("INFO","server"),e("INFO","replication")
+    ["age.lua", 25, `local fv=ei(as,bh,cj)
+local cw,fw=e("INFO","server"),e("INFO","replication")
 `],
     $readNote,
-    ["age.lua", 27, `local ej,fy,fz,hq=ga(m.note)
-if ej and ei(ej,fy,"")then
-if not fw or fv and bu~=fz then cm=0 end
-as,bh,bu,cm=ej,fy,fz,math.max(hq,cm)
+    ["age.lua", 27, `local ej,fx,fy,hp=fz(m.note)
+if ej and ei(ej,fx,"")then
+if not fv or fu and bu~=fy then cm=0 end
+as,bh,bu,cm=ej,fx,fy,math.max(hp,cm)
 else
-if not fw or fv then cm=0 end
+if not fv or fu then cm=0 end
 as=string.match(cw,"run_id:(%w+)")
-bh=string.match(fx,"master_replid2:(%w+)")or"0"
+bh=string.match(fw,"master_replid2:(%w+)")or"0"
 bu=bg
 end
 
 `],
     $text,
     ["age.lua", 38, `redis.pcall("HSET",m.note,"age",as.." "..bh.." "..bu.." "..t(cm))
-local hr=string.match(cw,"uptime_in_seconds:(%-?%d+)")or 0
-cj=string.match(fx,"master_replid:(%w+)")or""
-return cjson.encode({aw,"Age",as,bh,cj,bu,cm,math.max(0,1000*hr)})`]
+local hq=string.match(cw,"uptime_in_seconds:(%-?%d+)")or 0
+cj=string.match(fw,"master_replid:(%w+)")or""
+return cjson.encode({aw,"Age",as,bh,cj,bu,cm,math.max(0,1000*hq)})`]
   ],
   keys: (input: AgeInput) => [...input.keys],
   args: (input) => [input.run, input.former, input.history, input.mark, Math.ceil(input.watchedMillis), input.losesWithData ? 1 : 0],
@@ -1685,7 +1686,7 @@ export interface FetchInput {
 /** Reads the outcome for a token that has followed, of any size. Changes nothing. */
 export const fetch = Binding.script({
   name: "fetch",
-  sha: "2f333fa40ea9bc39b8402c729a66a4dd28847ddd",
+  sha: "9f7b66f4709c306a22cc6f0a3525fe56a35232ae",
   parts: [
     $call,
     $stamp,
@@ -1698,7 +1699,7 @@ export const fetch = Binding.script({
     ["fetch.lua", 6, `local f,j,av=bk(b,c)
 if f=="o"then`],
     $readOutcome,
-    ["fetch.lua", 7, `return{aw,gf(b,av)}end
+    ["fetch.lua", 7, `return{aw,ge(b,av)}end
 return{aw,"Gone"}`]
   ],
   keys: (input: FetchInput) => [...input.flight],
@@ -1719,13 +1720,13 @@ export interface FinishInput {
 /** Ends the flight, and notifies the followers, which can read the payload for a while. A copy finds the mark of the first command, and has the same answer (R33). */
 export const finish = Binding.script({
   name: "finish",
-  sha: "c844c864244d1cd2c3d1c2d1530859d0024e7953",
+  sha: "71d2fdcd1ee608dbe903b070e31e7da848ea561e",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["finish.lua", 43, `local b,c,n,hx,az,at={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1],tonumber(ARGV[2]),tonumber(ARGV[3]),tonumber(ARGV[4]),ARGV[5]`],
+    ["finish.lua", 43, `local b,c,n,hw,az,at={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1],tonumber(ARGV[2]),tonumber(ARGV[3]),tonumber(ARGV[4]),ARGV[5]`],
     $partOf,
     $refuseForeign,
     $openFlight,
@@ -1735,11 +1736,11 @@ if f~="l"or b.leader~=c then return cjson.encode({aw,"Superseded"})end
 if az>0 and e("HGET",b.state,"#unkept")==c then az=0 end
 `],
     $findOver,
-    ["finish.lua", 48, `local gg,dp,eq=er(b)
+    ["finish.lua", 48, `local gf,dp,eq=er(b)
 `],
     $nowMicros,
     $now,
-    ["finish.lua", 49, `if#gg+#dp>0 then`],
+    ["finish.lua", 49, `if#gf+#dp>0 then`],
     $readPart,
     $lastOf,
     $text,
@@ -1748,44 +1749,44 @@ if az>0 and e("HGET",b.state,"#unkept")==c then az=0 end
     $buryPart,
     $removePart,
     $sweepFlight,
-    ["finish.lua", 49, `es(b,gg,dp)end
+    ["finish.lua", 49, `es(b,gf,dp)end
 `],
     $livingFollowers,
-    ["finish.lua", 50, `local bl=gh(b)
+    ["finish.lua", 50, `local bl=gg(b)
 
 e("HDEL",b.state,"#leader","#ends","#ttl","#about")
 
-local dn=#bl>0 and g+hx or 0
+local dn=#bl>0 and g+hw or 0
 local d=math.max(tonumber(cq),n,g+az,dn)
 if d>b.till then`],
     $lastOf,
     $text,
     $raise,
     ["finish.lua", 56, `cl(b,d)end
-local gi=#bl>0 or az>0
-if gi then e("HSET",b.outcomes,c,at)end
+local gh=#bl>0 or az>0
+if gh then e("HSET",b.outcomes,c,at)end
 `],
     $text,
     ["finish.lua", 59, `local w=t(d)
-local ag,ck={w,c},{c,"d "..cq.." "..aw}
+local ah,ck={w,c},{c,"d "..cq.." "..aw}
 `],
     $outbox,
     ["finish.lua", 61, `if#bl>0 then`],
     $tellPart,
     $tellOutcome,
     $serveFollowers,
-    ["finish.lua", 61, `hv(b,bl,c,dn,at,ag,ck)end
+    ["finish.lua", 61, `hu(b,bl,c,dn,at,ah,ck)end
 if az>0 then e("HSET",b.state,"#kept",c,"#keep",t(az))end
 `],
     $addDeadlines,
-    ["finish.lua", 63, `for am=1,#ag,1000 do
-local gj=math.min(#ag,am+1000-1)
-w=dq(b.marks,w,unpack(ag,am,gj))
-e("HSET",b.state,unpack(ck,am,gj))
+    ["finish.lua", 63, `for am=1,#ah,1000 do
+local gi=math.min(#ah,am+1000-1)
+w=dq(b.marks,w,unpack(ah,am,gi))
+e("HSET",b.state,unpack(ck,am,gi))
 end
 
 e("PEXPIREAT",b.state,w)
-if gi or eq>0 then e("PEXPIREAT",b.outcomes,w)end
+if gh or eq>0 then e("PEXPIREAT",b.outcomes,w)end
 if#bl>0 then`],
     $publish,
     ["finish.lua", 71, `et()end
@@ -1813,7 +1814,7 @@ export interface JoinInput {
 /** Makes the token the leader if there is none, and a follower otherwise. A known token is answered like a renewal, so a copy of the command changes nothing. From `notAfter` on it refuses (R3). */
 export const join = Binding.script({
   name: "join",
-  sha: "544f6b63762472f7f0d23fc0a1bdf43e80677821",
+  sha: "6de12dc5fa5938d56b9d38fc0f69d5be5e5193fd",
   parts: [
     $call,
     $stamp,
@@ -1857,11 +1858,11 @@ if f then`],
     $leadFlight,
     $readOutcome,
     $renewPart,
-    ["join.lua", 37, `return{aw,go(b,c,u,x,f,cq,av)}end
+    ["join.lua", 37, `return{aw,gn(b,c,u,x,f,cq,av)}end
 if b.kept and az>0 then
 `],
     $readKept,
-    ["join.lua", 39, `local at=ic(b,az)
+    ["join.lua", 39, `local at=ib(b,az)
 if at then return{aw,"Kept",at}end
 end
 if b.ends>g then
@@ -1887,7 +1888,7 @@ if b.leader then`],
     $buryPart,
     $removePart,
     $forgetLeader,
-    ["join.lua", 49, `gm(b)end
+    ["join.lua", 49, `gl(b)end
 
 local bx=e("EXISTS",b.state,b.followers,b.marks,b.outcomes)==0
 if not bx then`],
@@ -1899,7 +1900,7 @@ if not bx then`],
     $text,
     $countFollowers,
     $leadFlight,
-    ["join.lua", 53, `return{aw,gn(b,bx,c,n,u,x)}`]
+    ["join.lua", 53, `return{aw,gm(b,bx,c,n,u,x)}`]
   ],
   keys: (input: JoinInput) => [...input.flight],
   args: (input) => [input.token, Math.ceil(input.ttlMillis), Math.ceil(input.notAfter), input.inbox, input.gaveUp, Math.ceil(input.keepMillis), input.metadata],
@@ -1916,33 +1917,33 @@ export interface LeaveInput {
 /** Releases holders and cancels waiters: removes each token, then grants the permits that this frees. A tombstone prevents a late copy of an acquire from creating the token again (R15). A reservation keeps others out, although no process works under it. */
 export const leave = Binding.script({
   name: "leave",
-  sha: "fda0744ee8c1281ac485d705e61585b31b78e5b2",
+  sha: "d263df0427e07f5fdad0ca05233ab2b5ddf0fdbe",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["leave.lua", 88, `local k=ARGV[1]
+    ["leave.lua", 89, `local k=ARGV[1]
 local r={}
 for h=1,#KEYS/2 do r[h]={record=KEYS[h*2-1],order=KEYS[h*2]} end
-local ad={}
-for h,o in ipairs(cjson.decode(ARGV[2])) do ad[h]={lock=o[1],token=o[2],time=o[3]} end`],
-    ["leave.lua", 89, `local p
+local ac={}
+for h,q in ipairs(cjson.decode(ARGV[2])) do ac[h]={lock=q[1],token=q[2],time=q[3]} end`],
+    ["leave.lua", 90, `local o
 `],
     $nowMicros,
     $now,
-    ["leave.lua", 90, `if#ad==1 and ad[1].time==0 then
-local aj,c=r[1].record,ad[1].token
-p=redis.pcall("HMGET",aj,"#","#1",c)
+    ["leave.lua", 91, `if#ac==1 and ac[1].time==0 then
+local ag,c=r[1].record,ac[1].token
+o=redis.pcall("HMGET",ag,"#","#1",c)
 `],
     $heldAlone,
     $leaveAlone,
-    ["leave.lua", 93, `if gr(aj,c,p)then return cjson.encode({aw,{ {"Holder"} }})end
-elseif#ad>1 then
+    ["leave.lua", 94, `if gq(ag,c,o)then return cjson.encode({aw,{ {"Holder"} }})end
+elseif#ac>1 and#ac==#r then
 `],
     $heldAlone,
     $leaveSeveral,
-    ["leave.lua", 95, `local af=ih(r,ad)
+    ["leave.lua", 96, `local af=ig(r,ac)
 if af then return cjson.encode({aw,af})end
 end
 `],
@@ -1953,7 +1954,7 @@ end
     $readVersion1,
     $openLock,
     $openAll,
-    ["leave.lua", 98, `local cb,af,ch=gc(r,ad,p),{},true
+    ["leave.lua", 99, `local cb,af,ch=gb(r,ac,o),{},true
 `],
     $leaver,
     $stepOn,
@@ -1970,11 +1971,11 @@ end
     $forgetToken,
     $leaveLock,
     $isOver,
-    ["leave.lua", 99, `for h,o in ipairs(ad)do
-af[h]=el(cb,o,ig,o.token,o.time)
+    ["leave.lua", 100, `for h,q in ipairs(ac)do
+af[h]=el(cb,q,ie,q.token,q.time)
 
 if af[h][1]=="Holder"or af[h][1]=="Waiter"then de=k end
-local a=cb[o.lock+1]
+local a=cb[q.lock+1]
 if a.record then ch=ch and not a.isQueued and not ee(a)end
 end
 `],
@@ -1983,7 +1984,7 @@ end
     $readNote,
     $shutUntil,
     $reached,
-    ["leave.lua", 106, `if not ch then
+    ["leave.lua", 107, `if not ch then
 `],
     $sweepOrder,
     $freePermits,
@@ -1994,7 +1995,7 @@ end
     $settleLock,
     $publishTold,
     $settleAll,
-    ["leave.lua", 107, `for j,dd in ipairs(gd(cb,ad,af,{}))do af[#af+1]=dd end
+    ["leave.lua", 108, `for j,dd in ipairs(gc(cb,ac,af,{}))do af[#af+1]=dd end
 end
 return cjson.encode({aw,af})`]
   ],
@@ -2017,13 +2018,13 @@ export interface LeaveFlightInput {
 /** Removes a token, and prevents a late copy of its join from restoring it until `buriedUntil`. If the token led, the followers are notified, and the first one that asks becomes the leader (R34). */
 export const leaveFlight = Binding.script({
   name: "leaveFlight",
-  sha: "14f4e186e7fe94a48001ac4bdba3f511913ec5de",
+  sha: "96601af5156310f9a4ab7e466590a3ba23f40ab6",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["leaveFlight.lua", 6, `local b,c,ii={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1],tonumber(ARGV[2])`],
+    ["leaveFlight.lua", 6, `local b,c,ih={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1],tonumber(ARGV[2])`],
     $partOf,
     $refuseForeign,
     $openFlight,
@@ -2032,11 +2033,11 @@ export const leaveFlight = Binding.script({
 e("HDEL",b.state,"#")
 `],
     $findOver,
-    ["leaveFlight.lua", 10, `local ag,ap=er(b)
+    ["leaveFlight.lua", 10, `local ah,ap=er(b)
 `],
     $nowMicros,
     $now,
-    ["leaveFlight.lua", 11, `if#ag+#ap>0 then
+    ["leaveFlight.lua", 11, `if#ah+#ap>0 then
 `],
     $readPart,
     $lastOf,
@@ -2046,7 +2047,7 @@ e("HDEL",b.state,"#")
     $buryPart,
     $removePart,
     $sweepFlight,
-    ["leaveFlight.lua", 12, `es(b,ag,ap)
+    ["leaveFlight.lua", 12, `es(b,ah,ap)
 f,n=bk(b,c)
 end
 if f and f~="l"and f~="f"then return cjson.encode({aw})end
@@ -2057,9 +2058,9 @@ if f and f~="l"and f~="f"then return cjson.encode({aw})end
     $livingFollowers,
     $readPart,
     $tellPart,
-    ["leaveFlight.lua", 17, `for j,gs in ipairs(gh(b))do
-local eo,j,k=db(b,gs)
-if eo then ep(k,"moved",gs)end
+    ["leaveFlight.lua", 17, `for j,gr in ipairs(gg(b))do
+local eo,j,k=db(b,gr)
+if eo then ep(k,"moved",gr)end
 end
 end
 `],
@@ -2069,10 +2070,10 @@ end
     $addDeadlines,
     $buryPart,
     $removePart,
-    ["leaveFlight.lua", 22, `dt(b,c,tonumber(n or ii))
+    ["leaveFlight.lua", 22, `dt(b,c,tonumber(n or ih))
 `],
     $closeFlight,
-    ["leaveFlight.lua", 23, `hz(b)
+    ["leaveFlight.lua", 23, `hy(b)
 `],
     $publish,
     ["leaveFlight.lua", 24, `et()`],
@@ -2092,7 +2093,7 @@ export interface LookInput {
 /** Reads the holders and the waiters, one part after the other. Tokens are secrets, so the reply has none (R19). */
 export const look = Binding.script({
   name: "look",
-  sha: "dd87afb791a08259f8b6e07d6b1424e8f679559c",
+  sha: "2ec588dfbf42fcd1a15770e2769a4a82f5a55ea2",
   parts: [
     $call,
     $stamp,
@@ -2105,44 +2106,44 @@ export const look = Binding.script({
     $version1Holders,
     $readVersion1,
     $openLock,
-    ["look.lua", 26, `local a,cc,fg=ci(m,"",nil,true),{},0
-local function fh(d,y,l,i)
+    ["look.lua", 26, `local a,cc,ff=ci(m,"",nil,true),{},0
+local function fg(d,y,l,i)
 `],
     $parseAbout,
-    ["look.lua", 28, `local v,j,k,x,ai=bv(i)
-local gx=math.max(0,d-ai-g)
-local im=d-g-gx
+    ["look.lua", 28, `local v,j,k,x,aj=bv(i)
+local gw=math.max(0,d-aj-g)
+local il=d-g-gw
 local bj=k=="-"and 1 or 0
-cc[#cc+1]={"SeenHolder",y,tonumber(l),v,gx,im,bj,x}
+cc[#cc+1]={"SeenHolder",y,tonumber(l),v,gw,il,bj,x}
 end
 if a.isVersion1 then
-for j,bz in ipairs(gt(m,"50"))do
-fh(string.match(bz,"^(%d+) (%d+) (%d+) (.*)$"))
+for j,bz in ipairs(gs(m,"50"))do
+fg(string.match(bz,"^(%d+) (%d+) (%d+) (.*)$"))
 end
 return cjson.encode({aw,"Seen",a.limit,e("ZCARD",dv(m,"queue")),a.last,cc,""})
 end
 
 
 local ba,dx=string.match(am,"^(%d+) (%d+)$")
-if not ba and a.held>0 then fh(a.ends,a.fence,a.held,a.about)end
+if not ba and a.held>0 then fg(a.ends,a.fence,a.held,a.about)end
 ba,dx=ba or"0",dx or"0"
 `],
     $text,
     ["look.lua", 45, `local ar=e("ZRANGEBYSCORE",a.order,ba,"("..t(6000000000000000),"WITHSCORES","LIMIT",dx,"50")
-local ah,cx,ak=ar[#ar],ba==ar[#ar]and tonumber(dx)or 0,{}
-for q=1,#ar,2 do
-ak[#ak+1]=ar[q]
-if ar[q+1]==ah then cx=cx+1 end
+local ai,cx,ak=ar[#ar],ba==ar[#ar]and tonumber(dx)or 0,{}
+for p=1,#ar,2 do
+ak[#ak+1]=ar[p]
+if ar[p+1]==ai then cx=cx+1 end
 end
 for j,ab in ipairs(#ak>0 and e("HMGET",a.record,unpack(ak))or{})do
 
 local f,d,y,l,i=string.match(ab or"","^([hw]) (%d+) (%d+) (%d+) (.*)$")
 if f and tonumber(d)>g then
-if f=="h"then fh(d,y,l,i)else fg=fg+1 end
+if f=="h"then fg(d,y,l,i)else ff=ff+1 end
 end
 end
-local cd=#ar==2*"50"and ah.." "..cx or""
-return cjson.encode({aw,"Seen",a.limit,fg,a.last,cc,cd})`]
+local cd=#ar==2*"50"and ai.." "..cx or""
+return cjson.encode({aw,"Seen",a.limit,ff,a.last,cc,cd})`]
   ],
   keys: (input: LookInput) => [...input.keys],
   args: (input) => [input.from],
@@ -2156,7 +2157,7 @@ export interface LookFlightInput {
 /** Reads the flight, and changes nothing. Tokens are secrets, so the reply has none (R19). */
 export const lookFlight = Binding.script({
   name: "lookFlight",
-  sha: "8385ef0a535221fd14110a0575874d9459c18b55",
+  sha: "3d3e8adcbc47f1da28811fe26e90e4f57c62e730",
   parts: [
     $call,
     $stamp,
@@ -2175,13 +2176,13 @@ export const lookFlight = Binding.script({
     ["lookFlight.lua", 13, `return cjson.encode({aw,"SeenFlight",-1,0,du(b),""})end
 `],
     $readPart,
-    ["lookFlight.lua", 14, `local j,j,io=db(b,b.leader)
-local ip=math.max(0,g-(tonumber(io)or g))
+    ["lookFlight.lua", 14, `local j,j,im=db(b,b.leader)
+local io=math.max(0,g-(tonumber(im)or g))
 
 local c,x=string.match(e("HGET",b.state,"#about")or"","^(%S+) (.*)$")
 `],
     $countFollowers,
-    ["lookFlight.lua", 18, `return cjson.encode({aw,"SeenFlight",ip,b.ends-g,du(b),c==b.leader and x or""})`]
+    ["lookFlight.lua", 18, `return cjson.encode({aw,"SeenFlight",io,b.ends-g,du(b),c==b.leader and x or""})`]
   ],
   keys: (input: LookFlightInput) => [...input.flight],
   args: () => [],
@@ -2197,7 +2198,7 @@ export interface LowerInput {
 /** Lowers the permits of a holder, and grants the others to waiters. A copy changes nothing. */
 export const lower = Binding.script({
   name: "lower",
-  sha: "288b358561bccb71f5fbd0766c89d9c3ee694930",
+  sha: "7b72a487bef84fda38504556f70ff9625d1e293e",
   parts: [
     $call,
     $stamp,
@@ -2217,12 +2218,12 @@ e("HDEL",a.record,"")
 `],
     $readToken,
     $findToken,
-    ["lower.lua", 15, `local f,d,y,gy,i=co(a,c)
+    ["lower.lua", 15, `local f,d,y,gx,i=co(a,c)
 `],
     $parseAbout,
     $leaseEnd,
-    ["lower.lua", 16, `if f=="h"and tonumber(gy)>l and ek(d,i)>g then
-if c~=a.holder then a.others=a.others-gy+l end
+    ["lower.lua", 16, `if f=="h"and tonumber(gx)>l and ek(d,i)>g then
+if c~=a.holder then a.others=a.others-gx+l end
 `],
     $writeLock,
     $text,
@@ -2275,7 +2276,7 @@ export interface RaiseInput {
 /** R24: replaces the fence of a holder. Later grants get higher fences. A copy changes nothing. */
 export const raise = Binding.script({
   name: "raise",
-  sha: "d7a4cb6fe20795ade0710ec07589370809b28175",
+  sha: "230d9c8b800b02c45621c6a2fb3e0ae5b201b943",
   parts: [
     $call,
     $stamp,
@@ -2329,7 +2330,7 @@ export interface RefreshInput {
 /** Renewal, heartbeat and poke: renews leases, keeps waiters alive, and settles each lock once. Never creates anything (R2). */
 export const refresh = Binding.script({
   name: "refresh",
-  sha: "b74e17000994e115adda5891f9ba678e1c753f42",
+  sha: "6cb6395b5bc0f8e10f709f5e6f3dd7ba6699da8e",
   parts: [
     $call,
     $stamp,
@@ -2338,8 +2339,8 @@ export const refresh = Binding.script({
     ["refresh.lua", 20, `local aa=ARGV[1] == "1"
 local r={}
 for h=1,#KEYS/2 do r[h]={record=KEYS[h*2-1],order=KEYS[h*2]} end
-local ad={}
-for h,o in ipairs(cjson.decode(ARGV[2])) do ad[h]={lock=o[1],token=o[2],ttlMillis=o[3],livenessMillis=o[4]} end`],
+local ac={}
+for h,q in ipairs(cjson.decode(ARGV[2])) do ac[h]={lock=q[1],token=q[2],ttlMillis=q[3],livenessMillis=q[4]} end`],
     $nowMicros,
     $now,
     $wordsOf,
@@ -2349,7 +2350,7 @@ for h,o in ipairs(cjson.decode(ARGV[2])) do ad[h]={lock=o[1],token=o[2],ttlMilli
     $readVersion1,
     $openLock,
     $openAll,
-    ["refresh.lua", 21, `local cb,af,bw=gc(r,ad),{},{}
+    ["refresh.lua", 21, `local cb,af,bw=gb(r,ac),{},{}
 `],
     $stepOn,
     $readToken,
@@ -2362,9 +2363,9 @@ for h,o in ipairs(cjson.decode(ARGV[2])) do ad[h]={lock=o[1],token=o[2],ttlMilli
     $parseAbout,
     $renewToken,
     $refreshToken,
-    ["refresh.lua", 22, `for h,o in ipairs(ad)do
-bw[o.token]=true
-af[h]=el(cb,o,iq,o,aa)
+    ["refresh.lua", 22, `for h,q in ipairs(ac)do
+bw[q.token]=true
+af[h]=el(cb,q,ip,q,aa)
 end
 `],
     $told,
@@ -2386,14 +2387,14 @@ end
     $settleLock,
     $publishTold,
     $settleAll,
-    ["refresh.lua", 26, `local bi=hu(cb)and gd(cb,ad,af,bw)or{}
+    ["refresh.lua", 26, `local bi=ht(cb)and gc(cb,ac,af,bw)or{}
 `],
     $leaseEnd,
     $countBefore,
     $firstEnd,
     $answerToken,
-    ["refresh.lua", 27, `for h,o in ipairs(ad)do af[h]=af[h]or el(cb,o,cu,o.token)end
-for h,dd in ipairs(bi)do af[#ad+h]=dd end
+    ["refresh.lua", 27, `for h,q in ipairs(ac)do af[h]=af[h]or el(cb,q,cu,q.token)end
+for h,dd in ipairs(bi)do af[#ac+h]=dd end
 return cjson.encode({aw,af})`]
   ],
   keys: (input: RefreshInput) => {
@@ -2414,15 +2415,15 @@ export interface RefreshFlightsInput {
 /** Renews leaders and keeps followers alive. If a flight has no leader, one of its followers becomes the leader. */
 export const refreshFlights = Binding.script({
   name: "refreshFlights",
-  sha: "bbafd4786b12705b87192740fe06ada779887c43",
+  sha: "c7f8ceaa42cbfdb357838b2d3eb3e3d80a22afd6",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
     ["refreshFlights.lua", 29, `local x=ARGV[1]
-local ad={}
-for h,o in ipairs(cjson.decode(ARGV[2])) do ad[h]={flight={state=KEYS[h*4-3],followers=KEYS[h*4-2],marks=KEYS[h*4-1],outcomes=KEYS[h*4]},token=o[1],ttlMillis=o[2]} end`],
+local ac={}
+for h,q in ipairs(cjson.decode(ARGV[2])) do ac[h]={flight={state=KEYS[h*4-3],followers=KEYS[h*4-2],marks=KEYS[h*4-1],outcomes=KEYS[h*4]},token=q[1],ttlMillis=q[2]} end`],
     ["refreshFlights.lua", 30, `local bf={}
 `],
     $nowMicros,
@@ -2447,7 +2448,7 @@ for h,o in ipairs(cjson.decode(ARGV[2])) do ad[h]={flight={state=KEYS[h*4-3],fol
     $readOutcome,
     $renewPart,
     $refreshPart,
-    ["refreshFlights.lua", 31, `for h,o in ipairs(ad)do bf[h]=dm(ir,o,x)end
+    ["refreshFlights.lua", 31, `for h,q in ipairs(ac)do bf[h]=dm(iq,q,x)end
 return{aw,bf}`]
   ],
   keys: (input: RefreshFlightsInput) => {
@@ -2467,7 +2468,7 @@ export interface RefuseInput {
 /** Ends the flight without an outcome, after Redis has refused to store one. Redis may still accept deletes, so the script only deletes, and reads no other keys (R38). */
 export const refuse = Binding.script({
   name: "refuse",
-  sha: "03656d247f236d60d19f5bb2c0c1109952a45c85",
+  sha: "b8d1fa202ca85224919282740b623dc8e33d7fe7",
   parts: [
     $call,
     $stamp,
@@ -2478,7 +2479,7 @@ export const refuse = Binding.script({
 if not cy then`],
     $partOf,
     $refuseForeign,
-    ["refuse.lua", 7, `gk(b)end
+    ["refuse.lua", 7, `gj(b)end
 if cy~=c then return cjson.encode({aw})end
 e("HDEL",b.state,"#leader","#ends","#ttl","#about",c)
 
@@ -2490,10 +2491,10 @@ local ap=e("ZRANGE",b.followers,0,-1,"WITHSCORES")
     $partOf,
     $readPart,
     $tellPart,
-    ["refuse.lua", 12, `for q=1,#ap,2 do
-local f,j,k=db(b,ap[q])
-if f and tonumber(ap[q+1])>g then ep(k,"refused",ap[q])end
-e("HDEL",b.state,ap[q])
+    ["refuse.lua", 12, `for p=1,#ap,2 do
+local f,j,k=db(b,ap[p])
+if f and tonumber(ap[p+1])>g then ep(k,"refused",ap[p])end
+e("HDEL",b.state,ap[p])
 end
 e("DEL",b.followers)
 `],
@@ -2517,13 +2518,13 @@ export interface RevokeInput {
 /** Revokes the leases whose fences are in the given range, and notifies their holders; or only requests their release. It never affects a later grant, so a copy of the command is harmless (R17). */
 export const revoke = Binding.script({
   name: "revoke",
-  sha: "fa14b9c2603dab0c612345801f5ded8d35d92c17",
+  sha: "29ca4155a7a40830171b884edc2bcfc24502a238",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["revoke.lua", 21, `local m,z,fi,am={record=KEYS[1],order=KEYS[2]},tonumber(ARGV[1]),ARGV[2] == "1",tonumber(ARGV[3])`],
+    ["revoke.lua", 21, `local m,z,fh,am={record=KEYS[1],order=KEYS[2]},tonumber(ARGV[1]),ARGV[2] == "1",tonumber(ARGV[3])`],
     $nowMicros,
     $now,
     $version1Key,
@@ -2543,14 +2544,14 @@ end
     $writeLock,
     $forgetToken,
     $tellToken,
-    ["revoke.lua", 26, `for j,c in ipairs(is(a))do
+    ["revoke.lua", 26, `for j,c in ipairs(ir(a))do
 local f,j,y,l,i=cn(a,c)
 if f and tonumber(y)>=am and tonumber(y)<=z then
 local j,j,k=bv(i)
-if not fi or k=="-"then by(a,c,f,l)end
-if k~="-"then fj(k,fi and"asked"or"revoked",c,y)end
+if not fh or k=="-"then by(a,c,f,l)end
+if k~="-"then fi(k,fh and"asked"or"revoked",c,y)end
 df=df+1
-elseif not f and not fi and am==0 then
+elseif not f and not fh and am==0 then
 
 by(a,c)
 df=df+1
@@ -2589,7 +2590,7 @@ export interface RunInput {
 
 export const run = Binding.script({
   name: "run",
-  sha: "37d080f3e1e25e75bc4a9aa238ce582f1d290a89",
+  sha: "ab6302d2bae3d9795ad8393413b2db93b8bb983c",
   parts: [
     $call,
     $stamp,
@@ -2597,10 +2598,10 @@ export const run = Binding.script({
     $nowDigits,
     ["run.lua", 27, `local k=ARGV[1]`],
     $isRedisFull,
-    ["run.lua", 28, `local dy=gz(KEYS[2])
+    ["run.lua", 28, `local dy=gy(KEYS[2])
 
 
-local fk
+local fj
 `],
     $nowMicros,
     $now,
@@ -2610,7 +2611,7 @@ local fk
     $readNote,
     $shutUntil,
     $reached,
-    ["run.lua", 32, `local function it()
+    ["run.lua", 32, `local function is()
 `],
     $heldAlone,
     $leaveAlone,
@@ -2659,15 +2660,15 @@ local fk
     ["run.lua", 33, `return function(m,c,cs,bn)
 local aq
 if cs then
-local o={lock=0,token=c,time=tonumber(ARGV[bn])}
-aq={pcall(je,{m},k,{o})}
+local q={lock=0,token=c,time=tonumber(ARGV[bn])}
+aq={pcall(je,{m},k,{q})}
 elseif dy then
 return 0
 else
-local n,dc,iu,dk,aa,x,z,l,v=
+local n,dc,it,dk,aa,x,z,l,v=
 unpack(ARGV,bn,bn+8)
 local ae={keys=m,permits=l,limit=v}
-aq={pcall(jf,{ae},c,tonumber(n),tonumber(dc),tonumber(iu),dk=="1",
+aq={pcall(jf,{ae},c,tonumber(n),tonumber(dc),tonumber(it),dk=="1",
 aa,k,x,z)}
 end
 an,de={},""
@@ -2677,22 +2678,22 @@ return aq
 end
 end
 
-local bf,q,ac={},2,1
+local bf,p,ad={},2,1
 `],
     $text,
     $holdNew,
     $wordsOf,
     $heldAlone,
     $leaveAlone,
-    ["run.lua", 55, `while q<#ARGV do
-local cs,ak,bn=ARGV[q]=="leave",ARGV[q+2],q+3
-local dh,d,ab,v,bb=#ak/ARGV[q+1],nil,nil,nil,nil
-q=q+(cs and 4 or 12)
+    ["run.lua", 55, `while p<#ARGV do
+local cs,ak,bn=ARGV[p]=="leave",ARGV[p+2],p+3
+local dh,d,ab,v,bb=#ak/ARGV[p+1],nil,nil,nil,nil
+p=p+(cs and 4 or 12)
 if not cs then
 local n,dc,j,j,aa,x,z,l=unpack(ARGV,bn,bn+7)
 v=ARGV[bn+8]
-local fa=#aa==1 and z=="0"and tonumber(l)<=tonumber(v)
-if fa and g<tonumber(n)and br<=g and not dy then
+local iu=#aa==1 and z=="0"and tonumber(l)<=tonumber(v)
+if iu and g<tonumber(n)and br<=g and not dy then
 d=g+dc
 ab=t(d).." "..bg.." "..l.." "..v.." "..aa.." "..k
 .." "..x
@@ -2700,27 +2701,27 @@ bb="^(2 0 0 "..v.." (%d+) )(%d+)( %d+ )$"
 end
 end
 for am=1,#ak,dh do
-local c,aj,s=string.sub(ak,am,am+dh-1),KEYS[ac],nil
+local c,ag,s=string.sub(ak,am,am+dh-1),KEYS[ad],nil
 if ab then
-local ao=redis.pcall("HGET",aj,"#")
-local hb,w,ah,ce=string.match(type(ao)=="string"and ao or"",bb)
+local ao=redis.pcall("HGET",ag,"#")
+local ha,w,ai,ce=string.match(type(ao)=="string"and ao or"",bb)
 if not ao then
-local bo,aq=pcall(fp,aj,KEYS[ac+1],c,d,v,ab)
+local bo,aq=pcall(fo,ag,KEYS[ad+1],c,d,v,ab)
 s=bo and aq and 1 or not bo and dg(aq)
-elseif hb and tonumber(w)>=d+86400000 and tonumber(ah)<dj then
-local ca=redis.pcall("HSET",aj,"#",hb..bg..ce..c,"#1",ab)
+elseif ha and tonumber(w)>=d+86400000 and tonumber(ai)<dj then
+local ca=redis.pcall("HSET",ag,"#",ha..bg..ce..c,"#1",ab)
 s=type(ca)=="table"and ca.err or 1
 end
 elseif cs and ARGV[bn]=="0"then
-local bo,aq=pcall(gr,aj,c,redis.pcall("HMGET",aj,"#","#1"))
+local bo,aq=pcall(gq,ag,c,redis.pcall("HMGET",ag,"#","#1"))
 s=bo and aq and 1 or not bo and dg(aq)
 end
 if not s then
-fk=fk or it()
-s=fk({record=aj,order=KEYS[ac+1]},c,cs,bn)
+fj=fj or is()
+s=fj({record=ag,order=KEYS[ad+1]},c,cs,bn)
 end
 bf[#bf+1]=s
-ac=ac+2
+ad=ad+2
 end
 end
 return cjson.encode({aw,bg,bf})`]
@@ -2738,7 +2739,7 @@ export interface RunFlightsInput {
 /** Carries out several requests of one process for flights in order, as run.lua does it for locks.  The arguments are the inbox and the metadata of the process, and then groups of requests with the same terms. The keys are those of all flights, in the same order.  - `join count tokens notAfter ttlMillis gaveUp keepMillis` - `finish count tokens notAfter retentionMillis keepMillis payload`  The answer to a request is one of these:  - 1: the token leads a flight that has no followers, or the flight has ended with this outcome. - 0: the process must send the request again, in a call of its own. - The reply of the request's own script, or the text of an error. */
 export const runFlights = Binding.script({
   name: "runFlights",
-  sha: "c52dc756e4c765210299ff44bc1a9190cf2f8dc7",
+  sha: "b6f12dc0035a4249f14df8c1af3b139e2655a38f",
   parts: [
     $call,
     $stamp,
@@ -2746,7 +2747,7 @@ export const runFlights = Binding.script({
     $nowDigits,
     ["runFlights.lua", 17, `local k,x=ARGV[1],ARGV[2]`],
     $isRedisFull,
-    ["runFlights.lua", 18, `local dy,bf,q,ac=gz(KEYS[2]),{},3,1
+    ["runFlights.lua", 18, `local dy,bf,p,ad=gy(KEYS[2]),{},3,1
 `],
     $nowMicros,
     $now,
@@ -2777,16 +2778,16 @@ export const runFlights = Binding.script({
     $readKept,
     $join,
     $wordsOf,
-    ["runFlights.lua", 19, `while q<#ARGV do
-local iv,ak,n,hc,hd,he=ARGV[q]=="join",unpack(ARGV,q+2,q+6)
-local dh=#ak/ARGV[q+1]
+    ["runFlights.lua", 19, `while p<#ARGV do
+local iv,ak,n,hb,hc,hd=ARGV[p]=="join",unpack(ARGV,p+2,p+6)
+local dh=#ak/ARGV[p+1]
 for am=1,#ak,dh do
-local b={state=KEYS[ac],followers=KEYS[ac+1],marks=KEYS[ac+2],outcomes=KEYS[ac+3]}
+local b={state=KEYS[ad],followers=KEYS[ad+1],marks=KEYS[ad+2],outcomes=KEYS[ad+3]}
 local c,al=string.sub(ak,am,am+dh-1),nil
 if not iv then
-al={pcall(jg,b,c,tonumber(n),tonumber(hc),tonumber(hd),he)}
+al={pcall(jg,b,c,tonumber(n),tonumber(hb),tonumber(hc),hd)}
 elseif not dy then
-al={pcall(jh,b,c,tonumber(hc),n,k,hd,tonumber(he),x)}
+al={pcall(jh,b,c,tonumber(hb),n,k,hc,tonumber(hd),x)}
 end
 cp={}
 local bo,f,j,ap=unpack(al or{})
@@ -2800,9 +2801,9 @@ else
 al[1]=aw
 end
 bf[#bf+1]=al
-ac=ac+4
+ad=ad+4
 end
-q=q+7
+p=p+7
 end
 return{aw,bf}`]
   ],
@@ -2827,7 +2828,7 @@ export interface TakeOverInput {
 /** Gives a reserved lock to another token, with the same permits and a new fence, before all waiters (R50). A known token is answered like a renewal. */
 export const takeOver = Binding.script({
   name: "takeOver",
-  sha: "38c5b353306c1175ea9a66226eebad842d177614",
+  sha: "89f69df6b622d8a5ea6be0e80e34942fd3f12b1d",
   parts: [
     $call,
     $stamp,

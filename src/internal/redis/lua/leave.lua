@@ -55,11 +55,12 @@ end
 function leaveSeveral(locks, items)
   local replies = {}
   for i, item in ipairs(items) do
-    local isPlain = item.time == 0 and item.lock == i - 1
-    if not (isPlain and heldAlone(item.token, redis.pcall("HMGET", locks[i].record, "#", "#1"))) then return nil end
+    if item.time ~= 0 or item.lock ~= i - 1 then return nil end
+    local record = locks[i].record
+    if not heldAlone(item.token, redis.pcall("HMGET", record, "#", "#1")) then return nil end
   end
-  for i, item in ipairs(items) do
-    local done = redis.pcall("HDEL", locks[i].record, "#1", item.token)
+  for i, keys in ipairs(locks) do
+    local done = redis.pcall("HDEL", keys.record, "#1", items[i].token)
     replies[i] = type(done) == "table" and { "Failed", done.err } or { "Holder" }
   end
   return replies
@@ -91,7 +92,7 @@ return function(locks, inbox, items)
     local record, token = locks[1].record, items[1].token
     found = redis.pcall("HMGET", record, "#", "#1", token)
     if leaveAlone(record, token, found) then return { { "Holder" } } end
-  elseif #items > 1 then
+  elseif #items > 1 and #items == #locks then
     local replies = leaveSeveral(locks, items)
     if replies then return replies end
   end
