@@ -114,6 +114,14 @@ const shortened = async (code, options = {}) => {
   }`
 }
 
+/** V8 parses the arrow functions at the top of a module in full, but only skims other functions until they are called. */
+const asFunction = ({ initializer: { body, modifiers, parameters }, name }, file) => {
+  const head = `function ${name.text}(${parameters.map((parameter) => parameter.getText(file)).join(", ")})`
+  return `\n${modifiers ? "async " : ""}${head} ${
+    ts.isBlock(body) ? body.getText(file) : `{ return ${body.getText(file)} }`
+  }`
+}
+
 /** Gives each variable at the top a statement of its own again: some bundlers only leave out whole statements. */
 const separated = (code) => {
   const file = ts.createSourceFile("chunk.js", code, ts.ScriptTarget.Latest, false, ts.ScriptKind.JS)
@@ -121,7 +129,11 @@ const separated = (code) => {
     if (!ts.isVariableStatement(node)) return code.slice(node.pos, node.end)
     const { declarations } = node.declarationList
     const keyword = code.slice(node.pos, declarations[0].pos)
-    return declarations.map(({ end, pos }) => `${keyword}${code.slice(pos, end)};`).join("")
+    return declarations.map((one) =>
+      one.initializer !== undefined && ts.isArrowFunction(one.initializer)
+        ? asFunction(one, file)
+        : `${keyword}${code.slice(one.pos, one.end)};`
+    ).join("")
   }).join("")
 }
 
