@@ -119,7 +119,8 @@ export default defineConfig({
           globalSetup: [
             "./test/support/globalSetup.ts",
             "./test/faults/globalSetup.ts",
-            "./test/cli/globalSetup.ts"
+            "./test/cli/globalSetup.ts",
+            "./test/package/globalSetup.ts"
           ],
           sequence: { groupOrder: 1 }
         }

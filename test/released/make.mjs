@@ -1,6 +1,7 @@
 /**
  * `node test/released/make.mjs` writes `effect4.js` and `effect3.js`: the library as it was released, for tests in which
  * processes of that version work beside present ones. They need nothing of `src`, so the sources can change freely.
+ * It also writes `package.tgz`: the JavaScript of the package for Effect 4, from the build of that commit.
  */
 import { build } from "esbuild"
 import { execFileSync } from "node:child_process"
@@ -49,10 +50,7 @@ const headerOf = (edition) =>
  */`
 
 const folder = fs.mkdtempSync(path.join(os.tmpdir(), "released-"))
-const archive = execFileSync("git", ["archive", commit, "package.json", "src", "effect3"], {
-  cwd: root,
-  maxBuffer: 2 ** 28
-})
+const archive = execFileSync("git", ["archive", commit], { cwd: root, maxBuffer: 2 ** 28 })
 execFileSync("tar", ["-x", "-C", folder], { input: archive })
 const { shimmed } = await import(path.join(folder, "effect3/resolve.mjs"))
 const { imports } = JSON.parse(fs.readFileSync(path.join(folder, "package.json"), "utf8"))
@@ -86,4 +84,12 @@ for (const edition of [4, 3]) {
     }]
   })
 }
+
+for (const modules of ["node_modules", "effect3/node_modules"]) {
+  fs.symlinkSync(path.join(root, modules), path.join(folder, modules))
+}
+execFileSync(process.execPath, ["scripts/build.mjs"], { cwd: folder })
+const built = path.join(folder, "dist/effect4")
+const code = fs.readdirSync(built, { recursive: true }).filter((file) => file.endsWith(".js"))
+execFileSync("tar", ["-czf", path.join(here, "package.tgz"), "-C", built, "package.json", ...code])
 fs.rmSync(folder, { recursive: true })

@@ -7,14 +7,11 @@ import { esbuildPlugin } from "../../effect3/resolve.mjs"
 /** The edition that is tested. */
 const tested = process.env["EFFECT"] === "3" ? "3" : "4"
 
-/** The released library takes the place of the present one. */
-export const released: Plugin = {
-  name: "released",
-  setup: ({ onResolve }) =>
-    onResolve({ filter: /\/src\/index\.js$/ }, () => ({
-      path: fileURLToPath(new URL("../released/effect4.js", import.meta.url))
-    }))
-}
+/** Another build of the library takes the place of the sources. It is loaded as it is. */
+export const libraryAt = (file: URL): Plugin => ({
+  name: "library",
+  setup: ({ onResolve }) => onResolve({ filter: /\/src\/index\.js$/ }, () => ({ path: file.href, external: true }))
+})
 
 /**
  * `folder` is to lie beside the sources, so that the project's packages are found. `IOREDIS=5` and `EFFECT=3` are

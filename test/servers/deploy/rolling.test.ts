@@ -1,9 +1,11 @@
 /** Processes of the released version and of this one on one Redis, while one replaces the other and back. */
-import { assert } from "@effect/vitest"
+import { assert, beforeAll } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import { execFileSync } from "node:child_process"
+import * as fs from "node:fs"
 import { fileURLToPath } from "node:url"
 import { is, note, patience, redis, test, until, untilEnough, untilOnlyFences, workerOf } from "../../faults/support.js"
-import { bundle, released } from "../../support/bundle.js"
+import { bundle, libraryAt } from "../../support/bundle.js"
 import type { LockEvent } from "../../support/history.js"
 import { checkFencing, checkMutualExclusion } from "../../support/history.js"
 import type { Worker } from "../../support/workers.js"
@@ -26,14 +28,22 @@ const locks = ["lock", "one", "two", "single", "order"]
 const flights = ["flight", "kept", "push"]
 const keys = [...locks, ...flights, ...Object.keys(limits)]
 
-const build = (version: Version) => {
-  const folder = new URL(`../../faults/.build/${version}/`, import.meta.url)
-  const plugins = version === "released" ? [released] : []
-  return Effect.as(
-    Effect.promise(() => bundle(new URL("worker.ts", import.meta.url), folder, "4", ...plugins)),
-    fileURLToPath(new URL("worker.js", folder))
-  )
-}
+const folderOf = (name: string) => new URL(`../../faults/.build/${name}/`, import.meta.url)
+
+/** Both versions run as they are packed. */
+const packages = { released: folderOf("package"), present: new URL("../../../dist/effect4/", import.meta.url) }
+
+beforeAll(async () => {
+  const packed = new URL("../../released/package.tgz", import.meta.url)
+  fs.mkdirSync(packages.released, { recursive: true })
+  execFileSync("tar", ["-xzf", fileURLToPath(packed)], { cwd: packages.released })
+  for (const version of both) {
+    const library = libraryAt(new URL("needs-effect-4/index.js", packages[version]))
+    await bundle(new URL("worker.ts", import.meta.url), folderOf(version), "4", library)
+  }
+})
+
+const workerFile = (version: Version) => fileURLToPath(new URL("worker.js", folderOf(version)))
 
 const eventsOf = ({ worker }: Deployed): ReadonlyArray<LockEvent> =>
   worker.messages.filter(is("enter")).concat(
@@ -48,10 +58,9 @@ test(
   () =>
     Effect.gen(function*() {
       const { url } = yield* redis
-      const files = { released: yield* build("released"), present: yield* build("present") }
       const all: Array<Deployed> = []
       const start = (version: Version) =>
-        Effect.map(workerOf("", { url, version, other: otherOf[version] }, files[version]), (worker) => {
+        Effect.map(workerOf("", { url, version, other: otherOf[version] }, workerFile(version)), (worker) => {
           const deployed = { version, worker }
           all.push(deployed)
           return deployed
