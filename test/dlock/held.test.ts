@@ -3,12 +3,12 @@ import type * as Edition from "#edition"
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
-import * as FastCheck from "fast-check"
 import { Dlock } from "../../src/index.js"
 import * as Reentrancy from "../../src/internal/api/reentrancy.js"
 import type { OwnedLease } from "../../src/internal/api/reentrancy.js"
 import type { LiveLease } from "../../src/internal/lease/leaseScheduler.js"
 import type { Claim } from "../../src/internal/port/leaseStore.js"
+import * as FastCheck from "../support/fastCheck.js"
 import { collectGarbage } from "../support/garbage.js"
 
 const claimOf = (key: number): Claim => ({ kind: "lock", key: `${key}`, permits: 1, limit: 1 })

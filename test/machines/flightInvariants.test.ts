@@ -1,7 +1,7 @@
 import { assert, describe, it } from "@effect/vitest"
-import * as FastCheck from "fast-check"
 import type { FlightAction } from "../../src/internal/flight/flightMachine.js"
 import { wakeAt } from "../../src/internal/flight/flightMachine.js"
+import * as FastCheck from "../support/fastCheck.js"
 import type { FlightWalk } from "./flightWalks.js"
 import { follow, states, walk } from "./flightWalks.js"
 

@@ -1,6 +1,6 @@
 import { assert, describe, it } from "@effect/vitest"
-import * as FastCheck from "fast-check"
 import { wakeAt } from "../../src/internal/lease/leaseMachine.js"
+import * as FastCheck from "../support/fastCheck.js"
 import type { LeaseMove } from "./leaseWalks.js"
 import { follow, states, walk } from "./leaseWalks.js"
 

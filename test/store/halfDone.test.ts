@@ -4,12 +4,12 @@
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import * as FastCheck from "fast-check"
 import type { Redis } from "ioredis"
 import { randomUUID } from "node:crypto"
 import { inject } from "vitest"
 import * as Lua from "../../src/internal/redis/lua/generated.js"
 import { enoughAfter } from "../support/enough.js"
+import * as FastCheck from "../support/fastCheck.js"
 import { openClient } from "./backends.js"
 import type { Look } from "./stopping.js"
 import { expiryOf, millis, pairs, refusedAt, Stage, token, verb } from "./stopping.js"

@@ -1,11 +1,11 @@
 /** What is true of the Redis keys of a lock after every step, whatever the steps are. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import * as FastCheck from "fast-check"
 import type { Redis } from "ioredis"
 import { randomUUID } from "node:crypto"
 import { inject } from "vitest"
 import * as Lua from "../../src/internal/redis/lua/generated.js"
+import * as FastCheck from "../support/fastCheck.js"
 import type { RedisProcess } from "./backends.js"
 import { connectRedis, keysOf, send } from "./backends.js"
 import { Client, long, target } from "./world.js"

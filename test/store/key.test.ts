@@ -1,7 +1,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Result from "effect/Result"
-import * as FastCheck from "fast-check"
 import * as Key from "../../src/internal/port/key.js"
+import * as FastCheck from "../support/fastCheck.js"
 import { keysOf } from "./backends.js"
 import { target } from "./world.js"
 
@@ -185,6 +185,6 @@ it("R20: Keys are ordered by their bytes in UTF-8, as the released version order
     FastCheck.property(FastCheck.uniqueArray(FastCheck.string({ unit, minLength: 1, maxLength: 4 })), (keys) => {
       assert.deepStrictEqual(Key.inOrder(keys), keys.toSorted((a, b) => Buffer.compare(bytesOf(a), bytesOf(b))))
     }),
-    { seed: 1, numRuns: 500 }
+    { numRuns: 500 }
   )
 })

@@ -1,7 +1,7 @@
 /** The upper bound of the server's time that R3 and R32 stand on. */
 import { assert, describe, it } from "@effect/vitest"
-import * as FastCheck from "fast-check"
 import { makeServerClock } from "../../src/internal/redis/script.js"
+import * as FastCheck from "../support/fastCheck.js"
 
 describe("the server's clock as a process knows it", () => {
   it("The estimate is never behind the server's clock, and as exact as the best reply", () => {

@@ -1,9 +1,9 @@
 /** Random walks on both stores side by side: every answer and every message of the one must be that of the other. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import * as FastCheck from "fast-check"
 import { randomUUID } from "node:crypto"
 import { inject } from "vitest"
+import * as FastCheck from "../../support/fastCheck.js"
 import { memory, redis } from "../backends.js"
 import type { Backend } from "../world.js"
 import { Client } from "./world.js"

@@ -3,7 +3,7 @@
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import * as FastCheck from "fast-check"
+import * as FastCheck from "../fastCheck.js"
 import { redisWith } from "../redisServer.js"
 import { commands } from "./commands.js"
 import { openClient, own, roughly, same, shown, toText } from "./real.js"

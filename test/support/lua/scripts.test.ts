@@ -4,12 +4,12 @@
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import * as FastCheck from "fast-check"
 import type { Redis as Client } from "ioredis"
 import * as Lua from "../../../src/internal/redis/lua/generated.js"
 import type { Script } from "../../../src/internal/redis/script.js"
 import { onKeys } from "../../store/onKeys.js"
 import { enoughAfter } from "../enough.js"
+import * as FastCheck from "../fastCheck.js"
 import { redisWith } from "../redisServer.js"
 import { openClient, own, same, shown, toText } from "./real.js"
 import { Redis, toBytes } from "./redis.js"
