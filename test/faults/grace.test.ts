@@ -4,6 +4,7 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as path from "node:path"
 import { beforeAll, inject } from "vitest"
+import { Dlock, RedisLayer } from "../../src/index.js"
 import { buildSteppedClock, steppedClock } from "../support/steppedClock.js"
 import type { ServiceOptions } from "./support.js"
 import { atMost, note, nothingUnhandled, proxyTo, redis, redisWith, serve, slack, test, timed } from "./support.js"
@@ -97,6 +98,20 @@ describe.concurrent("a server whose wall clock steps, with graceAfterRestart", (
       yield* dlock.lock("k")
       assert.isAtLeast(performance.now() - startedAt, grace)
     }))
+
+  for (const [way, ahead] of [["forward", -hour], ["back", hour]] as const) {
+    test(`R42: A quorum grants a lock after its whole grace, though its clocks went ${way} by an hour`, () =>
+      Effect.gen(function*() {
+        const clock = yield* steppedClock(library)
+        clock.setAhead(ahead)
+        const startedAt = performance.now()
+        const servers = yield* Effect.replicateEffect(redisWith({ env: clock.env }), 3, { concurrency: 3 })
+        clock.setAhead(0)
+        const layer = Dlock.layerQuorum(servers.map(({ url }) => RedisLayer.layer({ url })), { ttl })
+        yield* Effect.provide(Dlock.withLock(Effect.void, "k", { wait: 5 * ttl }), layer)
+        assert.isAtLeast(performance.now() - startedAt, ttl)
+      }))
+  }
 
   test("grants locks after its grace though the clock went back by an hour", () =>
     Effect.gen(function*() {

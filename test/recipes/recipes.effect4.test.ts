@@ -1,13 +1,15 @@
 /** The recipes of docs/recipes.md do what the page says: on two hosts, in memory and on Redis. */
 import * as TestEdition from "#test-edition"
-import { assert, describe } from "@effect/vitest"
+import { assert, describe, it } from "@effect/vitest"
 import { Dlock } from "effect-dlock"
 import * as Clock from "effect/Clock"
+import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
 import * as Scope from "effect/Scope"
+import * as TestClock from "effect/testing/TestClock"
 import { Catalog, product } from "../../examples/cacheStampede.js"
 import { cronJob } from "../../examples/cron.js"
 import { accept, complete } from "../../examples/handOver.js"
@@ -182,3 +184,16 @@ const recipes = (world: World) => {
 }
 
 for (const world of [memory, redis]) recipes(world)
+
+it.effect("The cron recipe runs a monthly job on a clock that has no timer for a month, like that of Effect 3", () =>
+  gen(function*() {
+    const clock = yield* Effect.clockWith(Effect.succeed)
+    const sleep = (time: Duration.Duration) => Duration.toMillis(time) < 2 ** 31 ? clock.sleep(time) : Effect.never
+    let runs = 0
+    const monthly = cronJob("report", "0 0 1 * *", sync(() => void runs++))
+    yield* forkChild(provideService(monthly, Clock.Clock, { ...clock, sleep }))
+    yield* TestClock.adjust("30 days")
+    assert.strictEqual(runs, 0)
+    yield* TestClock.adjust("2 days")
+    assert.strictEqual(runs, 1)
+  }).pipe(Effect.provide(Dlock.layerMemory)))

@@ -32,6 +32,8 @@ export class Server {
   private runs = 1
   /** When the present one began, by the world's clock. The first one long before. */
   private startedAt = -dayMillis
+  /** What its own clock showed then. */
+  private startedAtMillis = this.offsetMillis - dayMillis
   private busyUntil = 0
   /** What has arrived meanwhile. */
   private readonly backlog: Array<() => void> = []
@@ -70,8 +72,8 @@ export class Server {
   }
 
   info(): string {
-    // As Redis does: the seconds that have begun.
-    const seconds = Math.floor(this.world.now / 1_000) - Math.floor(this.startedAt / 1_000)
+    // As Redis does: the seconds that have begun, by a clock that can step.
+    const seconds = Math.floor(this.nowMillis() / 1_000) - Math.floor(this.startedAtMillis / 1_000)
     return `run_id:${this.run}\r\nuptime_in_seconds:${seconds}\r\nserver_time_usec:${this.nowMicros()}\r\n` +
       `role:master\r\nmaster_replid:${this.run}\r\nmaster_replid2:0\r\n`
   }
@@ -257,6 +259,7 @@ export class Server {
   start(): void {
     this.isUp = true
     this.startedAt = this.world.now
+    this.startedAtMillis = this.nowMillis()
   }
 
   /** Whether replicas have all that it has. */
@@ -286,8 +289,9 @@ export class Server {
       judge.onStepBack()
     }
     this.runs = before.runs + 1
-    this.startedAt = this.world.now
     this.offsetMillis = before.offsetMillis + aheadMillis
+    this.startedAt = this.world.now
+    this.startedAtMillis = this.nowMillis()
     this.backMillis = before.backMillis + Math.max(0, -aheadMillis)
     this.world.server = this
     judge.onDataLost(true, aheadMillis <= 0)
