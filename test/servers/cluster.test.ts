@@ -54,6 +54,25 @@ const untilHeard = ({ primaries, replicas }: Clustered, processes: number) =>
     return inboxes.flat().length === processes
   })
 
+test("R42: After a failover in a cluster, the first lock of a slot waits for the whole grace", () =>
+  Effect.gen(function*() {
+    const grace = 3_000
+    const world = yield* clustered()
+    const { dlock } = yield* serveCold("", { cluster: clusterOf(world), graceAfterRestart: grace })
+    // The first primary has the first third of the slots.
+    const [used, unused] = Array.from({ length: 60 }, (_, i) => `k${i}`).filter((key) => slotOf(key) < 5_461)
+    const lock = (key: string) =>
+      Effect.retry(dlock.withLock(Effect.void, key), { while: ({ _tag }) => _tag === "BackendError", times: 1_000 })
+    // After this, the replica has run for longer than the grace, too.
+    yield* lock(used!)
+    const [, took] = yield* timed(Effect.gen(function*() {
+      yield* ask(world.replicas[0]!, (client) => client.cluster("FAILOVER", "TAKEOVER"))
+      yield* replaceFirst(world)
+      yield* lock(unused!)
+    }))
+    assert.isAtLeast(took, grace)
+  }))
+
 const ways = [
   { way: "connections of its own", isLent: false },
   { way: "a client of the caller's", isLent: true }
@@ -103,7 +122,7 @@ describe.each(ways)("a cluster, by $way,", ({ isLent, way }) => {
     Effect.gen(function*() {
       yield* nothingUnhandled
       const world = yield* clustered()
-      const { dlock } = yield* serveCold("", { cluster: clusterOf(world), graceAfterRestart: "1 minute" })
+      const { dlock } = yield* serveCold("", { cluster: clusterOf(world), isLent, graceAfterRestart: "1 minute" })
       const keys = Array.from({ length: 5 }, (_, i) => `k${i}`)
       // These servers have just begun.
       const refusal = yield* Effect.flip(dlock.withMulti(Effect.void, keys, { wait: 0 }))
@@ -121,8 +140,24 @@ describe.each(ways)("a cluster, by $way,", ({ isLent, way }) => {
           const [run, former, mark] = (await client.hget(key, "age"))!.split(" ")
           await client.hset(key, "age", `${run} ${former} ${mark} 99999999`)
         }))
-      const later = yield* serveCold("", { cluster: clusterOf(world), graceAfterRestart: "1 minute" })
+      const later = yield* serveCold("", { cluster: clusterOf(world), isLent, graceAfterRestart: "1 minute" })
       yield* later.dlock.withMulti(Effect.void, keys, { wait: 0 })
+    }))
+
+  test("R42: The grace of each primary begins when the layer connects, and not with its first lock", () =>
+    Effect.gen(function*() {
+      const grace = 2_000
+      const world = yield* clustered()
+      const { dlock } = yield* serveCold("", { cluster: clusterOf(world), isLent, graceAfterRestart: grace })
+      const isWatched = async (client: Redis) => {
+        const [key] = await client.keys("dlock:server:*")
+        return key !== undefined && Number((await client.hget(key, "age"))?.split(" ")[3]) >= 1.01 * grace
+      }
+      yield* Effect.forEach(
+        world.primaries,
+        (server) => ask(server, (client) => waitFor(() => isWatched(client), 20_000))
+      )
+      yield* dlock.multi(Array.from({ length: 30 }, (_, i) => `k${i}`))
     }))
 
   test("loses a primary, and all are back at work within two seconds of its replacement", () =>

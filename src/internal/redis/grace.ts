@@ -14,7 +14,6 @@ import * as Latch from "effect/Latch"
 import type * as Scope from "effect/Scope"
 import type { Alarm } from "../engine/agenda.js"
 import { makeAlarm, monotonic } from "../engine/agenda.js"
-import { askClusterMillis } from "../engine/limits.js"
 import * as Lua from "./lua/generated.js"
 import * as Outbox from "./outbox.js"
 import type { Runner, Script } from "./script.js"
@@ -73,8 +72,7 @@ export class Grace {
       if (watch.isGone()) watches.delete(watch)
       else this.fork(watch.ask)
       const left = watch.graceLeft()
-      if (watch.noteKey() === undefined) next = Math.min(next, askClusterMillis)
-      else if (left > 0) next = Math.min(next, left, Math.max(100, millis / 10))
+      if (left > 0 && watch.noteKey() !== undefined) next = Math.min(next, left, Math.max(100, millis / 10))
     }
     return this.now() + next
   }
@@ -155,13 +153,20 @@ export class Watch {
     )
   })
 
+  /** Waits for the first answer of the server. A server of a cluster cannot be asked while it has no slots. */
+  private readonly firstAnswer: Effect.Effect<void> = Effect.suspend(() => {
+    if (this.server !== unknown || this.noteKey() === undefined) return Effect.void
+    this.grace.fork(this.ask)
+    return this.asked.await
+  })
+
   /**
    * Waits until a refusal because of the grace would be justified. The server may have run for long although no process
    * has watched it for that long, and a call that does not wait would be refused without need. If the server itself
    * reports that it started recently, the refusal is justified at once.
    */
   readonly ready: Effect.Effect<void> = Effect.andThen(
-    this.asked.await,
+    this.firstAnswer,
     Effect.suspend(() => {
       const { grace, learnedAt, server: { run, uptimeMillis } } = this
       const left = this.graceLeft()

@@ -53,7 +53,11 @@ export const make = (options: RedisStore.Options): Effect.Effect<Stores, never, 
         storeOn: (connection, tag) => Effect.map(RedisStore.makeOn(connection, common, tag), ({ store }) => store)
       })
     yield* subscriber.keepSubscribed(Effect.void, pubSub.locate)
-    return new ClusterStore(nodes, subscriber, slotsFor(options), replicas !== undefined)
+    const store = new ClusterStore(nodes, subscriber, slotsFor(options), replicas !== undefined)
+    if (grace === undefined || redis.cluster !== undefined) return store
+    // The caller's client knows the server of a slot, and so its grace, only when it is connected.
+    const connected = Effect.ignore(link.run("cluster", () => Promise.resolve()))
+    return { ...store, ready: (targets) => Effect.andThen(connected, store.ready(targets)) } satisfies Stores
   })
 
 /**
@@ -127,7 +131,7 @@ class ClusterStore implements Stores {
     return this.nodes.run(this.slotOf(kind, key), command)
   }
 
-  readonly ready: Store["ready"] = (targets) =>
+  readonly ready: NonNullable<Store["ready"]> = (targets) =>
     Effect.forEach(
       targets,
       // If the slots are not known, the call itself fails with the reason.

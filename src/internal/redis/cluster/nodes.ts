@@ -320,7 +320,7 @@ class ClientNodes extends Route {
     this.epoch = epochOf(cluster)
     // The slowest clock is the last one to reach the time limit of an acquire.
     const serverMillis = () => {
-      const shown = [...this.nodes.values()].map(({ runner }) => runner.serverMillis())
+      const shown = [...this.nodes.values()].flatMap(({ runner }) => runner.synchronized() ? runner.serverMillis() : [])
       return shown.length === 0 ? 0 : Math.min(...shown)
     }
     this.unanswered = makeUnanswered(this.epoch, serverMillis, Duration.toMillis(options.commandTimeout), false)
@@ -328,7 +328,10 @@ class ClientNodes extends Route {
 
   /** Always returns a store. Until the client knows the servers, it finds the right one by itself. */
   storeOf(slot: number): Stores {
-    const name = this.cluster.slots[slot]?.[0] ?? ""
+    return this.storeAt(this.cluster.slots[slot]?.[0] ?? "")
+  }
+
+  private storeAt(name: string): Stores {
     const node = this.nodes.get(name) ?? this.open(name)
     this.nodes.set(name, node)
     return node.store
@@ -364,6 +367,8 @@ class ClientNodes extends Route {
     const primaries = new Set(owners)
     for (const name of this.nodes.keys()) if (!primaries.has(name)) this.nodes.delete(name)
     this.learn(owners)
+    // R42: the grace of a server begins when it has a store, which must be before its first lock.
+    for (const name of primaries) if (name !== undefined) this.storeAt(name)
   }
 
   close(): void {
