@@ -26,8 +26,6 @@ export interface Member {
   readonly store: Stores
   /** Whether a command would be sent at once. */
   readonly isOpen: () => boolean
-  /** Called when the member reports its grace period (R42), which this process may not know yet. */
-  readonly onGrace?: () => void
 }
 
 /** The answers that arrived until there were enough. */
@@ -86,6 +84,7 @@ export class Members {
   private alarm: Alarm = { notLaterThan: () => {} }
   private readonly waits = new Set<Wait>()
   private readonly begun = Latch.makeUnsafe(false)
+  private isClosed = false
 
   constructor(
     readonly all: ReadonlyArray<Member>,
@@ -105,6 +104,13 @@ export class Members {
     this.alarm = alarm
     const connected = this.connect(this.numbers, this.all.length, Limits.firstContactMillis)
     this.fork(Effect.map(connected, () => void Latch.openUnsafe(this.begun)))
+  }
+
+  /** Ends all waits. Later, no answer and no alarm would end them. */
+  close(): void {
+    this.isClosed = true
+    Latch.openUnsafe(this.begun)
+    for (const wait of this.waits) wait.end()
   }
 
   now(): number {
@@ -168,7 +174,6 @@ export class Members {
   /** Records that a member grants nothing new for a while. Returns whether another member does. */
   noteGrace(member: number, millis: number): boolean {
     this.shutUntil.set(member, this.now() + millis)
-    this.all[member]?.onGrace?.()
     return this.numbers.some((other) => this.isReady(other) && !this.isInGrace(other))
   }
 
@@ -210,7 +215,9 @@ export class Members {
       for (const member of members) {
         const one = this.all[member]
         if (one === undefined) continue
-        if (isPatient || one.isOpen()) {
+        if (this.isClosed) {
+          failed.set(member, Errors.closed())
+        } else if (isPatient || one.isOpen()) {
           this.fork(this.record(member, send(one.store, member), question, askedAt, { got, failed }, onAnswer))
         } else {
           failed.set(member, failure("Unreachable", `there is no connection to ${one.name}`))
@@ -322,11 +329,17 @@ export class Members {
   }
 
   /** Waits until a majority of stores has finished. A slow one does not count as silent, because this can take long. */
-  untilMajority(wait: (store: Stores) => Effect.Effect<void>): Effect.Effect<void> {
+  untilMajority(run: (store: Stores) => Effect.Effect<void>): Effect.Effect<void> {
     return Edition.callback<void>((resume) => {
+      if (this.isClosed) return resume(Effect.void)
+      const end = (): void => {
+        if (this.waits.delete(wait)) resume(Effect.void)
+      }
+      const wait: Wait = { until: Infinity, isLate: false, end }
+      this.waits.add(wait)
       let missing = this.majority
-      const done = Effect.sync(() => --missing === 0 ? resume(Effect.void) : undefined)
-      for (const { store } of this.all) this.fork(Effect.andThen(wait(store), done))
+      const done = Effect.sync(() => --missing === 0 ? end() : undefined)
+      for (const { store } of this.all) this.fork(Effect.andThen(run(store), done))
     })
   }
 

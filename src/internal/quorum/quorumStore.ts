@@ -56,6 +56,7 @@ export const make = (options: QuorumOptions): Effect.Effect<Stores, never, Scope
     const fork = yield* makeFork
     const members = new Members(options.members, clock, Duration.toMillis(options.commandTimeout), fork)
     members.begin(yield* makeAlarm(() => members.ring()))
+    yield* Effect.addFinalizer(() => Effect.sync(() => members.close()))
     const ballots = new Map<string, Ballot>()
     const departures = yield* makeDepartures<never>(0)
     const flights = new QuorumFlights(members, departures)

@@ -14,6 +14,7 @@ import * as Latch from "effect/Latch"
 import type * as Scope from "effect/Scope"
 import type { Alarm } from "../engine/agenda.js"
 import { makeAlarm, monotonic } from "../engine/agenda.js"
+import type { AcquireAnswer } from "../port/leaseStore.js"
 import * as Lua from "./lua/generated.js"
 import * as Outbox from "./outbox.js"
 import type { Runner, Script } from "./script.js"
@@ -36,6 +37,7 @@ const drift = 0.01
 export class Grace {
   private readonly watches = new Set<Watch>()
   alarm: Alarm | undefined
+  readonly closed = Latch.makeUnsafe(false)
 
   constructor(
     readonly millis: number,
@@ -54,6 +56,11 @@ export class Grace {
     this.watches.add(watch)
     this.askSoon()
     return watch
+  }
+
+  /** Ends a wait early if the layer closes. */
+  untilClosed(wait: Effect.Effect<void>): Effect.Effect<void> {
+    return Effect.raceFirst(Effect.interruptible(wait), Effect.interruptible(this.closed.await))
   }
 
   /** Asks all servers now, because a connection may lead to another one. */
@@ -88,6 +95,7 @@ export const make = (
     const fork = yield* FiberSet.makeRuntime<never, void>()
     const grace = new Grace(Math.ceil((1 + drift) * graceMillis), losesWithData, clock, fork)
     grace.alarm = yield* makeAlarm(() => grace.askAll())
+    yield* Effect.addFinalizer(() => grace.closed.open)
     return grace
   })
 
@@ -153,27 +161,32 @@ export class Watch {
     )
   })
 
-  /** Waits for the first answer of the server. A server of a cluster cannot be asked while it has no slots. */
-  private readonly firstAnswer: Effect.Effect<void> = Effect.suspend(() => {
-    if (this.server !== unknown || this.noteKey() === undefined) return Effect.void
-    this.grace.fork(this.ask)
-    return this.asked.await
-  })
+  /** Asks again after a grace that this process did not expect. The server has restarted or lost its data unnoticed. */
+  onAnswer(answer: AcquireAnswer): void {
+    if (answer._tag === "Granted" || answer._tag === "Gone") return
+    const { holder } = answer._tag === "Waiting" ? answer : answer.blockers[0]
+    if (holder?.shutBy === "graceAfterRestart" && this.graceLeft() <= 0) this.grace.askSoon()
+  }
 
   /**
    * Waits until a refusal because of the grace would be justified. The server may have run for long although no process
    * has watched it for that long, and a call that does not wait would be refused without need. If the server itself
    * reports that it started recently, the refusal is justified at once.
    */
-  readonly ready: Effect.Effect<void> = Effect.andThen(
-    this.firstAnswer,
-    Effect.suspend(() => {
-      const { grace, learnedAt, server: { run, uptimeMillis } } = this
-      const left = this.graceLeft()
-      const isYoung = uptimeMillis + grace.now() - learnedAt < grace.millis
-      return run === "" || left <= 0 || isYoung ? Effect.void : Effect.delay(this.ready, Duration.millis(left))
-    })
-  )
+  readonly ready: Effect.Effect<void> = Effect.suspend(() => {
+    const { grace, learnedAt, server } = this
+    if (server === unknown) {
+      // A server of a cluster cannot be asked while it has no slots.
+      if (this.noteKey() === undefined) return Effect.void
+      grace.fork(this.ask)
+      return grace.untilClosed(
+        Effect.flatMap(this.asked.await, () => this.server === unknown ? Effect.void : this.ready)
+      )
+    }
+    const left = this.graceLeft()
+    const isYoung = server.uptimeMillis + grace.now() - learnedAt < grace.millis
+    return left <= 0 || isYoung ? Effect.void : grace.untilClosed(Effect.delay(this.ready, Duration.millis(left)))
+  })
 
   /** The scripts that can grant a lease. Each also carries how long the server was watched. */
   readonly scripts: Scripts = {

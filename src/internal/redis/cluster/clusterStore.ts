@@ -44,7 +44,10 @@ export const make = (options: RedisStore.Options): Effect.Effect<Stores, never, 
       // The server may still run, but it gets no more messages from the cluster.
       if (options.host === host && options.port === port) subscriber.link.leaveServer(Failures.unserved.cause)
     }
-    const onMoved = (): void => subscriber.notice({ _tag: "ServerChanged" })
+    const onMoved = (): void => {
+      grace?.askSoon()
+      subscriber.notice({ _tag: "ServerChanged" })
+    }
     const changes = { link, commandTimeout, onGone, onMoved }
     const nodes = redis.cluster === undefined
       ? yield* nodesOfClient(client, { ...changes, storeWith: (way) => RedisStore.makeWith(common, way) })
@@ -135,7 +138,10 @@ class ClusterStore implements Stores {
     Effect.forEach(
       targets,
       // If the slots are not known, the call itself fails with the reason.
-      (target) => Effect.ignore(this.on(target, (store) => store.ready?.([target]) ?? Effect.void)),
+      (target) =>
+        Effect.ignore(
+          Effect.flatMap(this.on(target, Effect.succeed), (store) => store.ready?.([target]) ?? Effect.void)
+        ),
       { discard: true }
     )
 

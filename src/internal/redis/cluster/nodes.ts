@@ -240,7 +240,9 @@ class OwnNodes extends Route {
     return Effect.flatMap(Scope.make(), (scope) => {
       const connect = Effect.flatMap(Effect.orDie(this.cluster.open(name, address)), (connection) => {
         connection.client.on("close", () => this.doubt())
-        return Effect.map(this.options.storeOn(connection, () => this.tagIn(name)), (store) => {
+        // A server that gets slots again has another connection and store.
+        const tag = () => this.nodes.get(name)?.connection === connection ? this.tagIn(name) : undefined
+        return Effect.map(this.options.storeOn(connection, tag), (store) => {
           this.nodes.set(name, { connection, store, close: Scope.close(scope, Exit.void) })
         })
       })
