@@ -12,8 +12,8 @@ export const lazy = <A extends object | string>(make: () => A): () => A => {
 }
 
 /**
- * Attaches a value to objects of Effect, under a symbol of its own. A `WeakMap` would do the same, but its entries took a
- * twentieth of the time of a free lock.
+ * Attaches a value to objects of Effect, under a symbol of its own. A `WeakMap` would do the same, but its entries
+ * took a twentieth of the time of a free lock.
  */
 export const makeField = <Owner extends object, A>(): {
   readonly get: (owner: Owner) => A | undefined
