@@ -394,7 +394,8 @@ export class Judge {
       }
       const arrived = this.watch(nameOf(item.target)).arrivals.find((one) => one.token === item.token)
       const inbox = this.tokens.get(item.token)?.process.inbox
-      if (arrived && inbox !== undefined && !isFailed(reply, i)) {
+      // A refresh does not put an expired waiter back into the queue, even if the clock steps back afterwards.
+      if (arrived && end !== undefined && inbox !== undefined && !isFailed(reply, i)) {
         arrived.reachable = !subscribed || this.world.server.isHeardBy(inbox)
       }
     })

@@ -108,7 +108,8 @@ class Simulation {
     this.world.latencyMillisMax = way
     Object.assign(this.habits, { ttls: random.pick([[100], [100, 3_000], [3_000]]) })
     Object.assign(this.flightHabits, { ttls: this.habits.ttls })
-    this.commandTimeoutMillis = 1_000
+    // A first command can take three round trips: the handshake, the hash of its script, and the text.
+    this.commandTimeoutMillis = 1_100
   }
 
   start(): void {
