@@ -298,9 +298,10 @@ export class Gate {
   }
 
   /** Replaces a connection that has left a call or its handshake unanswered for too long. */
-  destroyIfDead(openedBefore: number): void {
+  destroyIfDead(now: number, timeoutMillis: number): void {
     const { client, options } = this
-    if (!options.connection.owned || this.openedAt > openedBefore) return
+    // The alarm of the link rings at this sum. A difference could be rounded otherwise, and the alarm would ring again.
+    if (!options.connection.owned || now < this.openedAt + timeoutMillis) return
     this.destroy(Failures.notReady(client, options.commandTimeout))
   }
 

@@ -866,7 +866,8 @@ o=ij(m)
 gt=o~=nil
 
 if not o then o=e("HMGET",m.record,"#","#1",c)end
-elseif not o[1]and not eu and e("EXISTS",m.record)==1 then
+end
+if not o[1]and not eu and e("EXISTS",m.record)==1 then
 error("WRONGTYPE another program keeps a hash in place of this lock",0)
 end
 local ao=o[1]or e("ZCARD",m.order)>0 and"2 1 1000000000000 1 0 0 0 "or"2 0 0 1 0 0 0 "
@@ -889,23 +890,23 @@ end
 return a
 end`]
 
-const $firstInOrder: Binding.Part = ["lock.lua", 110, `local function gv(a)
+const $firstInOrder: Binding.Part = ["lock.lua", 111, `local function gv(a)
 a.first=a.first or e("ZRANGE",a.order,"0","0","WITHSCORES")
 return a.first[1],a.first[2]
 end`]
 
-const $isQueued: Binding.Part = ["lock.lua", 116, `local function fq(a)
+const $isQueued: Binding.Part = ["lock.lua", 117, `local function fq(a)
 local c,ba=gv(a)
 return c and tonumber(ba)<4000000000000000
 end`]
 
-const $isOver: Binding.Part = ["lock.lua", 122, `local function ee(a)
+const $isOver: Binding.Part = ["lock.lua", 123, `local function ee(a)
 return a.holder~=""and a.held==0 or a.sweepAt~="0"and tonumber(a.sweepAt)<=g
 end`]
 
-const $freePermits: Binding.Part = ["lock.lua", 127, `local function ed(a)return br>g and 0 or a.limit-a.others-a.held end`]
+const $freePermits: Binding.Part = ["lock.lua", 128, `local function ed(a)return br>g and 0 or a.limit-a.others-a.held end`]
 
-const $readToken: Binding.Part = ["lock.lua", 130, `local function cn(a,c)
+const $readToken: Binding.Part = ["lock.lua", 131, `local function cn(a,c)
 if c==a.holder then return"h",a.ends,a.fence,a.held,a.about end
 local ab=c==a.known and a.entry or c~=a.known and e("HGET",a.record,c)
 if not ab then return nil end
@@ -913,7 +914,7 @@ local f,d,y,l,i=string.match(ab,"^(%a) (%d+) (%d+) (%d+) (.*)$")
 return f,tonumber(d),y,l,i
 end`]
 
-const $findToken: Binding.Part = ["lock.lua", 140, `local function co(a,c)
+const $findToken: Binding.Part = ["lock.lua", 141, `local function co(a,c)
 local f,d,y,l,i=cn(a,c)
 if f=="h"and c~=a.holder and not e("ZSCORE",a.order,c)then
 a.sweepAt="1"
@@ -922,24 +923,24 @@ end
 return f,d,y,l,i
 end`]
 
-const $parseAbout: Binding.Part = ["lock.lua", 150, `local function bv(i)
+const $parseAbout: Binding.Part = ["lock.lua", 151, `local function bv(i)
 local v,aa,aj,k,x=string.match(i,"^(%d+) (%d)%+?(%d*) (%S+) (.*)$")
 return v,aa,k,x,tonumber(aj)or 0
 end`]
 
-const $leaseEnd: Binding.Part = ["lock.lua", 156, `local function ek(d,i)
+const $leaseEnd: Binding.Part = ["lock.lua", 157, `local function ek(d,i)
 local j,j,j,j,aj=bv(i)
 return d-aj
 end`]
 
-const $writeLock: Binding.Part = ["lock.lua", 162, `local function be(a,fb,en)
+const $writeLock: Binding.Part = ["lock.lua", 163, `local function be(a,fb,en)
 if fb==a.known then a.known=nil end
 local ao="2 "..a.sweepAt.." "..a.others.." "..a.limit.." "..a.till.." "..a.last
 .." "..a.place.." "..a.holder
 if fb then e("HSET",a.record,"#",ao,fb,en)else e("HSET",a.record,"#",ao)end
 end`]
 
-const $outlive: Binding.Part = ["lock.lua", 170, `local function fc(a,d)
+const $outlive: Binding.Part = ["lock.lua", 171, `local function fc(a,d)
 if d+86400000<=tonumber(a.till)then return end
 if a.isVersion1 then
 e("DEL",a.record)
@@ -952,7 +953,7 @@ e("PEXPIREAT",a.record,a.till)
 e("PEXPIREAT",a.order,a.till)
 end`]
 
-const $writeToken: Binding.Part = ["lock.lua", 184, `local function bt(a,c,f,d,y,l,i)
+const $writeToken: Binding.Part = ["lock.lua", 185, `local function bt(a,c,f,d,y,l,i)
 fc(a,d)
 local ab=t(d).." "..y.." "..l.." "..i
 if c==a.holder then
@@ -963,7 +964,7 @@ be(a,c,f.." "..ab)
 end
 end`]
 
-const $holdNew: Binding.Part = ["lock.lua", 197, `local function fo(ag,fd,c,d,v,ab)
+const $holdNew: Binding.Part = ["lock.lua", 198, `local function fo(ag,fd,c,d,v,ab)
 if e("EXISTS",ag,fd)~=0 then return false end
 local w=t(d+86400000+3600000)
 e("HSET",ag,"#","2 0 0 1 0 0 0 ")
@@ -972,7 +973,7 @@ e("HSET",ag,"#","2 0 0 "..v.." "..w.." "..bg.." 0 "..c,"#1",ab)
 return true
 end`]
 
-const $placeToken: Binding.Part = ["lock.lua", 207, `local function bs(a,c,ba,fe,ik)
+const $placeToken: Binding.Part = ["lock.lua", 208, `local function bs(a,c,ba,fe,ik)
 fc(a,fe)
 a.first=nil
 
@@ -987,7 +988,7 @@ end
 if a.sweepAt=="0"or fe<tonumber(a.sweepAt)then a.sweepAt=t(fe)end
 end`]
 
-const $holdLock: Binding.Part = ["lock.lua", 224, `local function eg(a,c,d,l,i,z)
+const $holdLock: Binding.Part = ["lock.lua", 225, `local function eg(a,c,d,l,i,z)
 a.last=t(math.max(a.last+1,z or dj))
 if a.held==0 then
 a.holder=c
@@ -998,7 +999,7 @@ end
 bt(a,c,"h",d,a.last,l,i)
 end`]
 
-const $forgetToken: Binding.Part = ["lock.lua", 236, `local function by(a,c,f,l)
+const $forgetToken: Binding.Part = ["lock.lua", 237, `local function by(a,c,f,l)
 if c==a.known then a.known=nil end
 if a.first and c==a.first[1]then a.first=nil end
 if c==a.holder then
@@ -1401,7 +1402,7 @@ export interface AcquireInput {
 /** Grants all claims or none. With `wait`, which needs a single claim, it queues a token that cannot be granted. A known token is answered like a renewal, so a copy of the command changes nothing. From `notAfter` on it refuses (R3). */
 export const acquire = Binding.script({
   name: "acquire",
-  sha: "cbe186663095e67f96266a8798f20f78b04dffcc",
+  sha: "4c0a36f95a8d8ae7ca0ae9208564954e294d62f1",
   parts: [
     $call,
     $stamp,
@@ -1917,7 +1918,7 @@ export interface LeaveInput {
 /** Releases holders and cancels waiters: removes each token, then grants the permits that this frees. A tombstone prevents a late copy of an acquire from creating the token again (R15). A reservation keeps others out, although no process works under it. */
 export const leave = Binding.script({
   name: "leave",
-  sha: "d263df0427e07f5fdad0ca05233ab2b5ddf0fdbe",
+  sha: "c92fc43917d6da1965351431930ff54db5544841",
   parts: [
     $call,
     $stamp,
@@ -2093,7 +2094,7 @@ export interface LookInput {
 /** Reads the holders and the waiters, one part after the other. Tokens are secrets, so the reply has none (R19). */
 export const look = Binding.script({
   name: "look",
-  sha: "2ec588dfbf42fcd1a15770e2769a4a82f5a55ea2",
+  sha: "10cf69705cae4b88a959e513a24df3c65ac488f8",
   parts: [
     $call,
     $stamp,
@@ -2198,7 +2199,7 @@ export interface LowerInput {
 /** Lowers the permits of a holder, and grants the others to waiters. A copy changes nothing. */
 export const lower = Binding.script({
   name: "lower",
-  sha: "7b72a487bef84fda38504556f70ff9625d1e293e",
+  sha: "80ff6702c896ffb1029c51924e4a05d36c03971b",
   parts: [
     $call,
     $stamp,
@@ -2276,7 +2277,7 @@ export interface RaiseInput {
 /** R24: replaces the fence of a holder. Later grants get higher fences. A copy changes nothing. */
 export const raise = Binding.script({
   name: "raise",
-  sha: "230d9c8b800b02c45621c6a2fb3e0ae5b201b943",
+  sha: "e938e70c01f5e0ef3fd137c94d046a3b7024bafa",
   parts: [
     $call,
     $stamp,
@@ -2330,7 +2331,7 @@ export interface RefreshInput {
 /** Renewal, heartbeat and poke: renews leases, keeps waiters alive, and settles each lock once. Never creates anything (R2). */
 export const refresh = Binding.script({
   name: "refresh",
-  sha: "6cb6395b5bc0f8e10f709f5e6f3dd7ba6699da8e",
+  sha: "b82b20a46a29623982179c3f87c4aabea0ac2b5d",
   parts: [
     $call,
     $stamp,
@@ -2518,7 +2519,7 @@ export interface RevokeInput {
 /** Revokes the leases whose fences are in the given range, and notifies their holders; or only requests their release. It never affects a later grant, so a copy of the command is harmless (R17). */
 export const revoke = Binding.script({
   name: "revoke",
-  sha: "29ca4155a7a40830171b884edc2bcfc24502a238",
+  sha: "77d29d2983ed94ca0aa5f3defeb06040926407d1",
   parts: [
     $call,
     $stamp,
@@ -2590,7 +2591,7 @@ export interface RunInput {
 
 export const run = Binding.script({
   name: "run",
-  sha: "ab6302d2bae3d9795ad8393413b2db93b8bb983c",
+  sha: "0a157a900978e3cc590f99731fd90b1e661bd00e",
   parts: [
     $call,
     $stamp,
@@ -2828,7 +2829,7 @@ export interface TakeOverInput {
 /** Gives a reserved lock to another token, with the same permits and a new fence, before all waiters (R50). A known token is answered like a renewal. */
 export const takeOver = Binding.script({
   name: "takeOver",
-  sha: "89f69df6b622d8a5ea6be0e80e34942fd3f12b1d",
+  sha: "e25afac086908a576a449e6727a4c04b97791d4d",
   parts: [
     $call,
     $stamp,
@@ -2886,8 +2887,8 @@ if not jd or br>g then return cjson.encode({aw,"Refused",{ {"Blocker",0,-1,0,""}
     $outlive,
     $placeToken,
     ["takeOver.lua", 27, `bs(a,bj,6000000000000000+n,n)
-be(a,bj,"x "..t(n).." 0 0 0 0 - ")
 if bj==a.holder then a.held=0 else a.others=a.others-l end
+be(a,bj,"x "..t(n).." 0 0 0 0 - ")
 d=g+u
 if#aa>1 then d=d+string.sub(aa,3)end
 `],

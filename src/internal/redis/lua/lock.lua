@@ -83,7 +83,8 @@ function openLock(keys, token, found, looks)
     isVersion1 = found ~= nil
     -- Fails with the error of Redis, unless the key has changed in between.
     if not found then found = call("HMGET", keys.record, "#", "#1", token) end
-  elseif not found[1] and not looks and call("EXISTS", keys.record) == 1 then
+  end
+  if not found[1] and not looks and call("EXISTS", keys.record) == 1 then
     error("WRONGTYPE another program keeps a hash in place of this lock", 0)
   end
   local state = found[1] or call("ZCARD", keys.order) > 0 and LOST or NEW

@@ -25,8 +25,8 @@ return function(keys, kept, token, notAfter, ttlMillis, subscribed, inbox, metad
   if not isKept or shutUntil > now then return "Refused", { { "Blocker", 0, -1, 0, "" } } end
   -- R15: no copy of its acquire can restore the reservation.
   placeToken(lock, kept, ASIDE + notAfter, notAfter)
-  writeLock(lock, kept, "x " .. text(notAfter) .. " 0 0 0 0 - ")
   if kept == lock.holder then lock.held = 0 else lock.others = lock.others - permits end
+  writeLock(lock, kept, "x " .. text(notAfter) .. " 0 0 0 0 - ")
   ends = now + ttlMillis
   if #subscribed > 1 then ends = ends + string.sub(subscribed, 3) end
   holdLock(lock, token, ends, permits, limit .. " " .. subscribed .. " " .. inbox .. " " .. metadata)
