@@ -7,7 +7,7 @@ import { Dlock } from "../../src/index.js"
 import * as Reentrancy from "../../src/internal/api/reentrancy.js"
 import type { OwnedLease } from "../../src/internal/api/reentrancy.js"
 import type { LiveLease } from "../../src/internal/lease/leaseScheduler.js"
-import type { Claim } from "../../src/internal/port/leaseStore.js"
+import type { Claim } from "../../src/internal/port/store.js"
 import * as FastCheck from "../support/fastCheck.js"
 import { collectGarbage } from "../support/garbage.js"
 

@@ -5,7 +5,7 @@ import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as TestClock from "effect/testing/TestClock"
 import { BackendError } from "../../src/DlockError.js"
-import type { Stores } from "../../src/internal/port/flightStore.js"
+import type { Stores } from "../../src/internal/port/store.js"
 import * as ConfirmedStore from "../../src/internal/redis/replicas.js"
 import { holding, left, setup, ttlMillis, waiting, wasHeld } from "./handStore.js"
 

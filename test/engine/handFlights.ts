@@ -10,17 +10,17 @@ import type { CallerTerms, OutcomeReader } from "../../src/internal/flight/fligh
 import { awaitOutcome } from "../../src/internal/flight/flightEngine.js"
 import type { JobResult, SharedOutcome } from "../../src/internal/flight/flightMachine.js"
 import type {
-  Answer,
   FinishRequest,
+  FlightAnswer,
   FlightEvent,
+  FlightItem,
   FlightStore,
   Gone,
   JoinAnswer,
   JoinRequest,
-  Outcome,
-  RefreshItem
-} from "../../src/internal/port/flightStore.js"
-import { Inbox } from "../../src/internal/port/leaseStore.js"
+  Outcome
+} from "../../src/internal/port/store.js"
+import { Inbox } from "../../src/internal/port/store.js"
 import { commandTimeoutMillis, settleFibers, ttlMillis, verb } from "./handStore.js"
 
 interface Part {
@@ -32,7 +32,7 @@ interface Part {
 export const setup = Effect.gen(function*() {
   const inbox = new Inbox<FlightEvent>()
   const join = verb<JoinRequest, JoinAnswer>()
-  const refresh = verb<ReadonlyArray<RefreshItem>, ReadonlyArray<Answer>>()
+  const refresh = verb<ReadonlyArray<FlightItem>, ReadonlyArray<FlightAnswer>>()
   const finish = verb<FinishRequest, boolean>()
   const refuse = verb<Part, void>()
   const leave = verb<Part, void>()

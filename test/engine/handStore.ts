@@ -11,7 +11,7 @@ import * as EngineModule from "../../src/internal/lease/leaseEngine.js"
 import type { Engine, LeaseRequest } from "../../src/internal/lease/leaseEngine.js"
 import type { LeaseTerms } from "../../src/internal/lease/leaseMachine.js"
 import type { LiveLease } from "../../src/internal/lease/leaseScheduler.js"
-import { Inbox } from "../../src/internal/port/leaseStore.js"
+import { Inbox } from "../../src/internal/port/store.js"
 import type {
   AcquireAnswer,
   AcquireRequest,
@@ -23,7 +23,7 @@ import type {
   RefreshItem,
   Store,
   Target
-} from "../../src/internal/port/leaseStore.js"
+} from "../../src/internal/port/store.js"
 
 /** A call that waits for its answer. */
 export interface Asked<In, Out> {

@@ -7,7 +7,7 @@ import * as Fiber from "effect/Fiber"
 import * as Scope from "effect/Scope"
 import * as TestClock from "effect/testing/TestClock"
 import { BackendError } from "../../src/DlockError.js"
-import type { Left } from "../../src/internal/port/leaseStore.js"
+import type { Left } from "../../src/internal/port/store.js"
 import {
   commandTimeoutMillis,
   granted,

@@ -8,7 +8,7 @@ import * as TestClock from "effect/testing/TestClock"
 import type { LockAcquisitionError } from "../../src/DlockError.js"
 import type { LeaseRequest } from "../../src/internal/lease/leaseEngine.js"
 import * as Multi from "../../src/internal/lease/multi.js"
-import type { Claim, Target } from "../../src/internal/port/leaseStore.js"
+import type { Claim, Target } from "../../src/internal/port/store.js"
 import { commandTimeoutMillis, granted, heldFor, settleFibers, setup, ttlMillis, waiting } from "./handStore.js"
 
 const claim = (key: string): Claim => ({ kind: "lock", key, permits: 1, limit: 1 })

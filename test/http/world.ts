@@ -17,8 +17,8 @@ import { inject } from "vitest"
 import type { Dlock } from "../../src/index.js"
 import { PubSubLayer, RedisLayer } from "../../src/index.js"
 import * as Memory from "../../src/internal/memory/memoryStore.js"
-import type { Stores } from "../../src/internal/port/flightStore.js"
-import * as RedisStore from "../../src/internal/redis/redisLeaseStore.js"
+import type { Stores } from "../../src/internal/port/store.js"
+import * as RedisStore from "../../src/internal/redis/redisStore.js"
 import * as Assembly from "../../src/internal/service.js"
 
 /** What was seen of fanout, in all processes of one server. */

@@ -22,7 +22,7 @@ import type {
 } from "../../src/internal/flight/flightMachine.js"
 import * as Machine from "../../src/internal/flight/flightMachine.js"
 import * as Errors from "../../src/internal/port/errors.js"
-import type { Answer, JoinAnswer } from "../../src/internal/port/flightStore.js"
+import type { FlightAnswer, JoinAnswer } from "../../src/internal/port/store.js"
 
 const ttl = 9_000
 const commandTimeout = 5_000
@@ -86,7 +86,7 @@ const outcome = { _tag: "Outcome", payload: "x", finishedAt: 50 } as const
 const cut = new BackendError({ operation: "join", reason: "Unreachable", outcome: "Unknown", cause: "cut" })
 const failed = { _tag: "Failed", error: cut } as const
 
-const heard = (sentAt: number, answer: JoinAnswer | Answer, token = "t"): FlightInput => ({
+const heard = (sentAt: number, answer: JoinAnswer | FlightAnswer, token = "t"): FlightInput => ({
   ...{ _tag: "Answered", token, sentAt, answer }
 })
 const produced = { payload: "x", keepMillis: 0 }

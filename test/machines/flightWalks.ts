@@ -9,7 +9,7 @@ import type {
   FlightTerms
 } from "../../src/internal/flight/flightMachine.js"
 import * as Errors from "../../src/internal/port/errors.js"
-import type { Answer, JoinAnswer } from "../../src/internal/port/flightStore.js"
+import type { FlightAnswer, JoinAnswer } from "../../src/internal/port/store.js"
 
 export const states: ReadonlyArray<FlightState["_tag"]> = [
   "Joining",
@@ -25,12 +25,12 @@ export const states: ReadonlyArray<FlightState["_tag"]> = [
 const terms: FlightTerms = { ttlMillis: 3_000, keepMillis: 0, commandTimeoutMillis: 1_000 }
 
 const remainingMillis = FastCheck.constantFrom(1, terms.ttlMillis)
-const answer: FastCheck.Arbitrary<JoinAnswer | Answer> = FastCheck.oneof(
+const answer: FastCheck.Arbitrary<JoinAnswer | FlightAnswer> = FastCheck.oneof(
   FastCheck.tuple(remainingMillis, FastCheck.constantFrom(0, 1)).map(([remainingMillis, followers]) => (
     { _tag: "Leads", remainingMillis, followers } as const
   )),
   remainingMillis.map((remainingMillis) => ({ _tag: "Follows", remainingMillis, leaderEndsMillis: 500 } as const)),
-  FastCheck.constantFrom<JoinAnswer | Answer>(
+  FastCheck.constantFrom<JoinAnswer | FlightAnswer>(
     { _tag: "Stored", finishedAt: 0 },
     { _tag: "Gone" },
     { _tag: "Outcome", payload: "", finishedAt: 0 },

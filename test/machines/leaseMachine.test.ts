@@ -20,7 +20,7 @@ import type {
   WaitingLease
 } from "../../src/internal/lease/leaseMachine.js"
 import * as Errors from "../../src/internal/port/errors.js"
-import type { Answer, Holder } from "../../src/internal/port/leaseStore.js"
+import type { Answer, Holder } from "../../src/internal/port/store.js"
 
 const ttl = 9_000
 const fence = 101

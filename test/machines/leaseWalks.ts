@@ -3,7 +3,7 @@ import * as FastCheck from "fast-check"
 import * as Machine from "../../src/internal/lease/leaseMachine.js"
 import type { Attempt, LeaseAction, LeaseInput, LeaseState } from "../../src/internal/lease/leaseMachine.js"
 import * as Errors from "../../src/internal/port/errors.js"
-import type { Answer } from "../../src/internal/port/leaseStore.js"
+import type { Answer } from "../../src/internal/port/store.js"
 
 export const states: ReadonlyArray<LeaseState["_tag"]> = ["Acquiring", "Waiting", "Held", "Ended"]
 

@@ -278,7 +278,7 @@ const model = [
       "if gaveUp == \"none\" then"
     ]
   ]),
-  ...inFile("src/internal/redis/redisFlightStore.ts", [
+  ...inFile("src/internal/redis/redisStore.ts", [
     ["a late join is sent again after its leave", "R15", "this.joining.has(request.token) ?", "true ?"],
     ["a copy of a join that found what was kept may lead", "R36", "&& this.epoch() !== epoch", "&& epoch === undefined"]
   ]),
@@ -349,7 +349,7 @@ const model = [
       ") return"
     ]
   ]),
-  ...inFile("src/internal/redis/redisLeaseStore.ts", [
+  ...inFile("src/internal/redis/redisStore.ts", [
     ["what is unsettled stays so", "R22", "if (targets.length > 0) this.fork(", "if (targets.length < 0) this.fork("]
   ]),
   ...inFile("src/internal/memory/leaseModel.ts", [
@@ -440,7 +440,7 @@ const model = [
 ]
 
 const client = [
-  ...inFile("src/internal/redis/redisLeaseStore.ts", [
+  ...inFile("src/internal/redis/redisStore.ts", [
     [
       "no tombstone is asked for",
       "R15",
@@ -481,7 +481,7 @@ const client = [
   ...inFile("src/internal/redis/connection/gate.ts", [
     ["a replica is used", "R40", "!connection.isNode && server?.isReplica", "!connection.isNode && false"]
   ]),
-  ...inFile("src/internal/redis/redisLeaseStore.ts", [
+  ...inFile("src/internal/redis/redisStore.ts", [
     ["an acquire is sent after its leave", "R15", "for (const { token } of items) this.asking.delete(token)", ""],
     [
       "a copy of an acquire that was refused may hold",

@@ -1,10 +1,17 @@
 /**
  * The request in the keys and arguments of a script, for the judge and the trace.
  */
-import type { FinishRequest, JoinRequest, RefreshItem as FlightItem } from "../../src/internal/port/flightStore.js"
 import type { LeaseKind } from "../../src/internal/port/key.js"
 import * as Key from "../../src/internal/port/key.js"
-import type { AcquireRequest, LeaveItem, RefreshItem, Target } from "../../src/internal/port/leaseStore.js"
+import type {
+  AcquireRequest,
+  FinishRequest,
+  FlightItem,
+  JoinRequest,
+  LeaveItem,
+  RefreshItem,
+  Target
+} from "../../src/internal/port/store.js"
 import type { Script } from "../../src/internal/redis/script.js"
 import type { Reply } from "../support/lua/interpreter.js"
 import type { RedisKey } from "./backend.js"

@@ -9,14 +9,7 @@ import * as Option from "effect/Option"
 import type { LeaseState } from "../../src/internal/lease/leaseMachine.js"
 import { leaveItemsOf } from "../../src/internal/lease/leaseScheduler.js"
 import type { LiveLease } from "../../src/internal/lease/leaseScheduler.js"
-import type {
-  AcquireRequest,
-  Failed,
-  LeaveItem,
-  Left,
-  RefreshItem,
-  Target
-} from "../../src/internal/port/leaseStore.js"
+import type { AcquireRequest, Failed, LeaveItem, Left, RefreshItem, Target } from "../../src/internal/port/store.js"
 import type { FlightMessage, LeaseMessage } from "../../src/internal/redis/connection/subscriber.js"
 import { decode } from "../../src/internal/redis/connection/subscriber.js"
 import type { Reply } from "../support/lua/interpreter.js"

@@ -5,7 +5,7 @@
 import type { LeaseRequest } from "../../src/internal/lease/leaseEngine.js"
 import { leaveItemsOf } from "../../src/internal/lease/leaseScheduler.js"
 import type { LiveLease } from "../../src/internal/lease/leaseScheduler.js"
-import type { AcquireAnswer, AcquireRequest, Answer, LeaveItem, Target } from "../../src/internal/port/leaseStore.js"
+import type { AcquireAnswer, AcquireRequest, Answer, LeaveItem, Target } from "../../src/internal/port/store.js"
 import type { FlightMessage, LeaseMessage } from "../../src/internal/redis/connection/subscriber.js"
 import type { Reply } from "../support/lua/interpreter.js"
 import { isError } from "../support/lua/interpreter.js"

@@ -20,7 +20,7 @@ import type { LiveLease } from "../../src/internal/lease/leaseScheduler.js"
 import { acquire } from "../../src/internal/lease/multi.js"
 import { publish } from "../../src/internal/redis/connection/subscriber.js"
 import * as Lua from "../../src/internal/redis/lua/generated.js"
-import { make as makeStores } from "../../src/internal/redis/redisLeaseStore.js"
+import { make as makeStores } from "../../src/internal/redis/redisStore.js"
 import { make as makeConfirmedStore } from "../../src/internal/redis/replicas.js"
 import type * as Lock from "../../src/Lock.js"
 

@@ -1,7 +1,7 @@
 /** What a simulated world has in common: its time, its luck, its server, its processes and its trace. */
 import type { Flights } from "../../src/internal/flight/flightEngine.js"
 import type { Engine } from "../../src/internal/lease/leaseEngine.js"
-import type { Claim } from "../../src/internal/port/leaseStore.js"
+import type { Claim } from "../../src/internal/port/store.js"
 import type { Connection } from "./connection.js"
 import { FlightJudge } from "./flights/judge.js"
 import { Judge } from "./judge.js"

@@ -1,5 +1,5 @@
 /**
- * The contract of the store port (src/internal/port/leaseStore.ts) as theorems. A backend that passes them can carry
+ * The contract of the store port (src/internal/port/store.ts) as theorems. A backend that passes them can carry
  * the engine.
  *
  *     suite("memory", memory, { theorem: (name, body) => it.effect(name, body), elapse: (millis) =>

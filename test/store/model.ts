@@ -8,7 +8,7 @@ import type * as Scope from "effect/Scope"
 import * as FastCheck from "fast-check"
 import { randomUUID } from "node:crypto"
 import type { BackendError } from "../../src/DlockError.js"
-import type { InboxEvent, Inspection, Store, Target } from "../../src/internal/port/leaseStore.js"
+import type { InboxEvent, Inspection, Store, Target } from "../../src/internal/port/store.js"
 import type { Backend } from "./world.js"
 import { Client, target } from "./world.js"
 

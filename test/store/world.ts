@@ -9,7 +9,6 @@ import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import { randomUUID } from "node:crypto"
 import type { BackendError } from "../../src/DlockError.js"
-import type { Stores } from "../../src/internal/port/flightStore.js"
 import type {
   AcquireAnswer,
   Acquired,
@@ -19,9 +18,10 @@ import type {
   Held,
   InboxEvent,
   Inspection,
+  Stores,
   Target,
   Waiting
-} from "../../src/internal/port/leaseStore.js"
+} from "../../src/internal/port/store.js"
 import { allTold } from "../support/told.js"
 
 /** One client of a server. */

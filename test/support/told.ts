@@ -2,7 +2,7 @@
 import * as Effect from "effect/Effect"
 import * as Queue from "effect/Queue"
 import type * as Scope from "effect/Scope"
-import type { Inbox } from "../../src/internal/port/leaseStore.js"
+import type { Inbox } from "../../src/internal/port/store.js"
 
 /** All that comes to the inbox while the scope is open. */
 export const told = <Event>(inbox: Inbox<Event>): Effect.Effect<Queue.Dequeue<Event>, never, Scope.Scope> =>

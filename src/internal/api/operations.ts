@@ -6,9 +6,8 @@ import * as Stream from "effect/Stream"
 import type { BackendError, InvalidKeyError } from "../../DlockError.js"
 import type * as Operations from "../../Operations.js"
 import type { Engine } from "../lease/leaseEngine.js"
-import type { FlightInspection, Name, Stores } from "../port/flightStore.js"
 import * as Key from "../port/key.js"
-import type { Inspection, Target } from "../port/leaseStore.js"
+import type { FlightInspection, Inspection, Name, Stores, Target } from "../port/store.js"
 import { named } from "./publicCall.js"
 
 /** An invalid id has no cached outcome, so it is a programming error. */

@@ -22,8 +22,8 @@ import type { Departures } from "../engine/departures.js"
 import { makeDepartures } from "../engine/departures.js"
 import { makeFork } from "../helpers.js"
 import * as Errors from "../port/errors.js"
-import type { Answer, FlightEvent, FlightStore, JoinAnswer } from "../port/flightStore.js"
-import { maxBatch } from "../port/leaseStore.js"
+import type { FlightAnswer, FlightEvent, FlightStore, JoinAnswer } from "../port/store.js"
+import { maxBatch } from "../port/store.js"
 import { metrics, unexpectedMessage } from "../telemetry.js"
 import type { Tokens } from "../tokens.js"
 import * as Machine from "./flightMachine.js"
@@ -188,9 +188,10 @@ export class Flights {
   }
 
   /** Sends a command for the token, and applies the answer to the flight. */
-  private send(flight: Flight, token: string, command: Effect.Effect<JoinAnswer | Answer, BackendError>): void {
+  private send(flight: Flight, token: string, command: Effect.Effect<JoinAnswer | FlightAnswer, BackendError>): void {
     const sentAt = this.now()
-    const onAnswer = (answer: JoinAnswer | Answer) => this.apply(flight, { _tag: "Answered", token, sentAt, answer })
+    const onAnswer = (answer: JoinAnswer | FlightAnswer) =>
+      this.apply(flight, { _tag: "Answered", token, sentAt, answer })
     this.fork(Effect.matchCause(command, {
       onFailure: (cause) => onAnswer({ _tag: "Failed", error: Errors.ofCause(cause) }),
       onSuccess: onAnswer
@@ -292,7 +293,7 @@ export class Flights {
     const batch = due.filter(({ flight, token }) => Machine.tokenOf(flight.state) === token)
     if (batch.length === 0) return
     const sentAt = this.now()
-    const applyAll = (answerOf: (index: number) => Answer): void =>
+    const applyAll = (answerOf: (index: number) => FlightAnswer): void =>
       batch.forEach(({ flight, token }, i) =>
         this.apply(flight, { _tag: "Answered", token, sentAt, answer: answerOf(i) })
       )

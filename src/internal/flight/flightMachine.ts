@@ -20,7 +20,7 @@ import type { Late } from "../engine/deadline.js"
 import { askAgainAt, Deadline, isInVain, lateAfter, nextLate } from "../engine/deadline.js"
 import * as Limits from "../engine/limits.js"
 import * as Errors from "../port/errors.js"
-import type { Answer, Failed, Follows, Gone, JoinAnswer, Leads, Stored } from "../port/flightStore.js"
+import type { Failed, FlightAnswer, Follows, Gone, JoinAnswer, Leads, Stored } from "../port/store.js"
 
 /** The constant part of a flight. */
 export interface FlightTerms {
@@ -171,7 +171,7 @@ export type FlightInput =
     readonly _tag: "Answered"
     readonly token: string
     readonly sentAt: number
-    readonly answer: JoinAnswer | Answer
+    readonly answer: JoinAnswer | FlightAnswer
   }
   /** The state may be outdated, because a message may have been lost. */
   | { readonly _tag: "RecheckNeeded" }

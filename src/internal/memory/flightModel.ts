@@ -3,14 +3,14 @@
  * easier to read. The time is an argument. A test compares both on random walks.
  */
 import type {
-  Answer,
   FinishRequest,
+  FlightAnswer,
   FlightInspection,
+  FlightItem,
   JoinAnswer,
   JoinRequest,
-  Outcome,
-  RefreshItem
-} from "../port/flightStore.js"
+  Outcome
+} from "../port/store.js"
 
 interface LeaderRecord {
   readonly token: string
@@ -194,7 +194,7 @@ export const join = (flight: FlightRecord, call: FlightCall, request: JoinReques
   return statusOf(flight, call, token)
 }
 
-export const refresh = (flight: FlightRecord, call: FlightCall, { token, ttlMillis }: RefreshItem): Answer => {
+export const refresh = (flight: FlightRecord, call: FlightCall, { token, ttlMillis }: FlightItem): FlightAnswer => {
   sweep(flight, call.nowMillis)
   renew(flight, call, token, ttlMillis)
   const answer = statusOf(flight, call, token)

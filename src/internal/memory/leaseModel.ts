@@ -15,8 +15,8 @@ import type {
   LeaveItem,
   Left,
   RefreshItem
-} from "../port/leaseStore.js"
-import { heldMillis } from "../port/leaseStore.js"
+} from "../port/store.js"
+import { heldMillis } from "../port/store.js"
 
 interface Entry {
   permits: number

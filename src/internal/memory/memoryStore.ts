@@ -9,19 +9,23 @@ import type * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import { monotonic } from "../engine/agenda.js"
-import type { FlightEvent, FlightStore, Name, Page, Stores } from "../port/flightStore.js"
 import { nameOf } from "../port/key.js"
-import { Inbox } from "../port/leaseStore.js"
 import type {
   AcquireAnswer,
   Acquired,
   AcquireRequest,
   Claim,
+  FlightEvent,
+  FlightStore,
   InboxEvent,
   Left,
+  Name,
+  Page,
   Store,
+  Stores,
   Target
-} from "../port/leaseStore.js"
+} from "../port/store.js"
+import { Inbox } from "../port/store.js"
 import * as FlightModel from "./flightModel.js"
 import * as LeaseModel from "./leaseModel.js"
 import { adopt, raise } from "./leaseModel.js"

@@ -4,7 +4,7 @@ import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { BackendError, LockAcquisitionError } from "../../DlockError.js"
-import type { Answer, Holder } from "./leaseStore.js"
+import type { Answer, Holder } from "./store.js"
 
 /** The message of anything that was thrown. Some objects cannot be converted to text. */
 export const messageOf = (thrown: unknown): string => {

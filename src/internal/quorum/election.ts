@@ -22,7 +22,7 @@ import * as Effect from "effect/Effect"
 import type { BackendError } from "../../DlockError.js"
 import * as Limits from "../engine/limits.js"
 import { mayHaveRun } from "../port/errors.js"
-import type { Acquired, AcquireRequest, Answer, Blocker, Claim, InboxEvent, Store, Target } from "../port/leaseStore.js"
+import type { Acquired, AcquireRequest, Answer, Blocker, Claim, InboxEvent, Store, Target } from "../port/store.js"
 import type { Answers, Members } from "./members.js"
 import { silent } from "./members.js"
 

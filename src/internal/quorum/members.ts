@@ -15,8 +15,7 @@ import { firstContactMillis, refusalMillis } from "../engine/limits.js"
 import { lazy } from "../helpers.js"
 import * as Errors from "../port/errors.js"
 import { messageOf, said } from "../port/errors.js"
-import type { FlightInspection, Page, Stores } from "../port/flightStore.js"
-import type { Inspection, ServerReport, Target } from "../port/leaseStore.js"
+import type { FlightInspection, Inspection, Page, ServerReport, Stores, Target } from "../port/store.js"
 
 export interface Member {
   /** The name for people. */

@@ -6,8 +6,15 @@ import * as Effect from "effect/Effect"
 import type { BackendError } from "../../DlockError.js"
 import type { Departures } from "../engine/departures.js"
 import { forgetAgainMillis } from "../engine/limits.js"
-import type { Answer, FlightEvent, FlightStore, JoinAnswer, JoinRequest, RefreshItem } from "../port/flightStore.js"
-import type { Notice } from "../port/leaseStore.js"
+import type {
+  FlightAnswer,
+  FlightEvent,
+  FlightItem,
+  FlightStore,
+  JoinAnswer,
+  JoinRequest,
+  Notice
+} from "../port/store.js"
 import type { Members } from "./members.js"
 import { askMajority, mergeFlights, silent } from "./members.js"
 
@@ -33,7 +40,7 @@ export class QuorumFlights implements Omit<FlightStore, "inbox"> {
     localMillis + 0.01 * Math.abs(this.members.now() - localMillis)
 
   /** R32: converts the end of a flight from a member's clock. */
-  private local<A extends Answer | JoinAnswer | FlightEvent>(member: number, id: string, answer: A): A {
+  private local<A extends FlightAnswer | JoinAnswer | FlightEvent>(member: number, id: string, answer: A): A {
     if (!("finishedAt" in answer)) return answer
     const now = this.members.now()
     const ahead = this.members.all[member]!.store.flights.serverMillisAtMost(id, now) - now
@@ -83,7 +90,7 @@ export class QuorumFlights implements Omit<FlightStore, "inbox"> {
   }
 
   /** Takes the part out of a silent member, which may still run the earlier request. */
-  private abandon(member: number, { id, token, ttlMillis }: RefreshItem): void {
+  private abandon(member: number, { id, token, ttlMillis }: FlightItem): void {
     const { members, parts } = this
     if (parts.get(token)?.member === member) parts.delete(token)
     const until = members.now() + members.commandTimeoutMillis + ttlMillis
@@ -91,9 +98,9 @@ export class QuorumFlights implements Omit<FlightStore, "inbox"> {
   }
 
   /** Records where the token has its part, and whether it leads. */
-  private learn<A extends Answer | JoinAnswer>(
+  private learn<A extends FlightAnswer | JoinAnswer>(
     member: number,
-    { id, token }: Pick<RefreshItem, "id" | "token">,
+    { id, token }: Pick<FlightItem, "id" | "token">,
     answer: A
   ): A {
     const part = this.parts.get(token)
@@ -121,7 +128,7 @@ export class QuorumFlights implements Omit<FlightStore, "inbox"> {
       })
       return Effect.map(asked, ({ failed, got }) => {
         const answers = new Map([...got].map(([member, all]) => [member, all.values()]))
-        return items.map((item, i): Answer => {
+        return items.map((item, i): FlightAnswer => {
           const member = places[i] ?? 0
           const answer = answers.get(member)?.next().value
           if (answer !== undefined) return this.learn(member, item, answer)

@@ -18,14 +18,13 @@ import { unsubscribedHeartbeatMillis } from "../engine/limits.js"
 import { currentFiber, makeFork } from "../helpers.js"
 import * as Errors from "../port/errors.js"
 import { said } from "../port/errors.js"
-import type { FlightEvent, Stores } from "../port/flightStore.js"
-import { Inbox } from "../port/leaseStore.js"
 import type {
   AcquireAnswer,
   Acquired,
   AcquireRequest,
   Answer,
   Failed,
+  FlightEvent,
   Gone,
   Holder,
   InboxEvent,
@@ -34,8 +33,10 @@ import type {
   Notice,
   RefreshItem,
   Store,
+  Stores,
   Waiting
-} from "../port/leaseStore.js"
+} from "../port/store.js"
+import { Inbox } from "../port/store.js"
 import type { Booth, Said, Verdict } from "./election.js"
 import { answerOf, Ballot, count, elect, electNow, keyOf, tokenOf, voteOf } from "./election.js"
 import type { Member } from "./members.js"

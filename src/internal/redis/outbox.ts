@@ -15,8 +15,7 @@ import type { Failure } from "./connection/failure.js"
 import * as Failures from "./connection/failure.js"
 import type { Link } from "./connection/link.js"
 import * as Lua from "./lua/generated.js"
-import { refusal } from "./replies.js"
-import { evaluate } from "./script.js"
+import { evaluate, refusal } from "./script.js"
 import type { Runner, RunOptions, Script, ScriptCall, ScriptReply } from "./script.js"
 
 /**

@@ -12,7 +12,8 @@ import * as Schema from "effect/Schema"
 import { BackendError } from "../../DlockError.js"
 import { monotonic } from "../engine/agenda.js"
 import { lazy, parseJson } from "../helpers.js"
-import type { ServerReport } from "../port/leaseStore.js"
+import { said } from "../port/errors.js"
+import type { ServerReport } from "../port/store.js"
 import { answered } from "../telemetry.js"
 import * as Failures from "./connection/failure.js"
 import type { CallOptions, Exchange, Link } from "./connection/link.js"
@@ -222,6 +223,16 @@ export const scanOn = (link: Link, serverOf: (client: Client) => Client): Runner
 /** Redis does not answer this command in that way, so it is unknown whether the command has run. */
 const unreadable = (operation: string, command: string, reply: unknown): Effect.Effect<never, BackendError> =>
   Effect.fail(new BackendError({ operation, ...Failures.unreadable(command, reply) }))
+
+/** The error for one refused item of a batch. It is the same as for a single command. */
+export const refusal = (
+  { locate, name }: Pick<Script<never, unknown>, "locate" | "name">,
+  words: string
+): BackendError =>
+  new BackendError({
+    operation: name,
+    ...Failures.classify(Object.assign(said(words), { name: "ReplyError" }), locate)
+  })
 
 /** Runs scripts on the link, and learns the server's time from each reply. */
 export const make = (link: Link, serverClock: ServerClock, clock: Clock.Clock): Runner => {

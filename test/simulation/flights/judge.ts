@@ -4,12 +4,12 @@
  */
 import type { LeaderLease, Leading, Stopping } from "../../../src/internal/flight/flightMachine.js"
 import type {
-  Answer,
   FinishRequest,
+  FlightAnswer,
+  FlightItem,
   JoinAnswer,
-  JoinRequest,
-  RefreshItem
-} from "../../../src/internal/port/flightStore.js"
+  JoinRequest
+} from "../../../src/internal/port/store.js"
 import type { Reply } from "../../support/lua/interpreter.js"
 import type { Backend } from "../backend.js"
 import type { Host } from "../host.js"
@@ -138,7 +138,7 @@ export class FlightJudge {
     })
   }
 
-  onRefreshSent(process: Process, items: ReadonlyArray<RefreshItem>): void {
+  onRefreshSent(process: Process, items: ReadonlyArray<FlightItem>): void {
     for (const { token } of items) {
       const known = this.tokens.get(token)
       if (known) known.askedAt = process.now()
@@ -223,7 +223,7 @@ export class FlightJudge {
     process: Process,
     { id, token }: { readonly id: string; readonly token: string },
     sentAt: number,
-    answer: JoinAnswer | Answer
+    answer: JoinAnswer | FlightAnswer
   ): void {
     const known = this.tokens.get(token)
     if (known === undefined) return this.world.violate("R30: a token is known before it is answered", token)

@@ -2,7 +2,7 @@
  * What a quorum promises, judged by what its holders believe. Nothing is asked of the servers before the end.
  */
 import type { LiveLease } from "../../../src/internal/lease/leaseScheduler.js"
-import type { Claim } from "../../../src/internal/port/leaseStore.js"
+import type { Claim } from "../../../src/internal/port/store.js"
 import { tokenOf } from "../../../src/internal/quorum/election.js"
 import type { Process } from "../process.js"
 import type { World } from "../world.js"

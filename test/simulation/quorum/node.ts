@@ -8,15 +8,15 @@ import * as Scope from "effect/Scope"
 import type { LockRecord } from "../../../src/internal/memory/leaseModel.js"
 import { emptyLock } from "../../../src/internal/memory/leaseModel.js"
 import * as Memory from "../../../src/internal/memory/memoryStore.js"
-import type { Stores } from "../../../src/internal/port/flightStore.js"
 import type {
   AcquireAnswer,
   Acquired,
   AcquireRequest,
   Answer,
   Holder,
-  InboxEvent
-} from "../../../src/internal/port/leaseStore.js"
+  InboxEvent,
+  Stores
+} from "../../../src/internal/port/store.js"
 import { allTold } from "../../support/told.js"
 import type { World } from "../world.js"
 

@@ -4,8 +4,7 @@
  */
 import * as Effect from "effect/Effect"
 import { BackendError } from "../../../src/DlockError.js"
-import type { Stores } from "../../../src/internal/port/flightStore.js"
-import type { Inbox, InboxEvent, Left } from "../../../src/internal/port/leaseStore.js"
+import type { Inbox, InboxEvent, Left, Stores } from "../../../src/internal/port/store.js"
 import type { Member } from "../../../src/internal/quorum/members.js"
 import type { Process } from "../process.js"
 import type { World } from "../world.js"

@@ -1,5 +1,5 @@
 /**
- * The contract of the flight port (src/internal/port/flightStore.ts) as theorems. A backend that passes them can carry
+ * The contract of the flight port (src/internal/port/store.ts) as theorems. A backend that passes them can carry
  * it.
  */
 import * as Edition from "#edition"

@@ -4,7 +4,7 @@
 import { assert } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { randomUUID } from "node:crypto"
-import type { Answer, FlightEvent, FlightStore, JoinAnswer } from "../../../src/internal/port/flightStore.js"
+import type { FlightAnswer, FlightEvent, FlightStore, JoinAnswer } from "../../../src/internal/port/store.js"
 import { allTold } from "../../support/told.js"
 import type { Backend, Process } from "../world.js"
 import { long } from "../world.js"
@@ -69,22 +69,22 @@ export const world = (make: Backend["make"]) =>
     return { server, id, ...yield* Effect.all({ a: client, b: client, c: client }, { concurrency: 3 }) }
   })
 
-export const leads = (answer: JoinAnswer | Answer) => {
+export const leads = (answer: JoinAnswer | FlightAnswer) => {
   assert.strictEqual(answer._tag, "Leads")
   assert(answer._tag === "Leads")
   return answer
 }
 
-export const follows = (answer: JoinAnswer | Answer) => {
+export const follows = (answer: JoinAnswer | FlightAnswer) => {
   assert.strictEqual(answer._tag, "Follows")
   assert(answer._tag === "Follows")
   return answer
 }
 
-export const outcome = (answer: JoinAnswer | Answer | FlightEvent) => {
+export const outcome = (answer: JoinAnswer | FlightAnswer | FlightEvent) => {
   assert.strictEqual(answer._tag, "Outcome")
   assert(answer._tag === "Outcome")
   return answer.payload
 }
 
-export const gone = (answer: JoinAnswer | Answer): void => assert.strictEqual(answer._tag, "Gone")
+export const gone = (answer: JoinAnswer | FlightAnswer): void => assert.strictEqual(answer._tag, "Gone")

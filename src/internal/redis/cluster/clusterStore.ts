@@ -7,16 +7,14 @@ import * as Result from "effect/Result"
 import type * as Scope from "effect/Scope"
 import type { BackendError } from "../../../DlockError.js"
 import { makeFork } from "../../helpers.js"
-import type { FlightStore, Stores } from "../../port/flightStore.js"
 import * as Key from "../../port/key.js"
-import type { Acquired, AcquireRequest, Failed, Left, Store, Target } from "../../port/leaseStore.js"
+import type { Acquired, AcquireRequest, Failed, FlightStore, Left, Store, Stores, Target } from "../../port/store.js"
 import * as Failures from "../connection/failure.js"
 import * as Link from "../connection/link.js"
 import * as Subscriber from "../connection/subscriber.js"
 import type { Address, Connection } from "../driver/driver.js"
 import * as Grace from "../grace.js"
-import * as RedisStore from "../redisLeaseStore.js"
-import * as Replies from "../replies.js"
+import * as RedisStore from "../redisStore.js"
 import type { Route } from "./nodes.js"
 import { nodesOfClient, openNodes } from "./nodes.js"
 import { slotOf } from "./slots.js"
@@ -161,7 +159,7 @@ class ClusterStore implements Stores {
     return Effect.suspend(() =>
       isWanted()
         ? this.nodes.run(slot, (store) => store.acquire(request), isWanted)
-        : Effect.fail(Replies.tooLate("acquire"))
+        : Effect.fail(RedisStore.tooLate("acquire"))
     )
   }
 
@@ -189,7 +187,7 @@ class ClusterStore implements Stores {
           return step([...done, acquired])
         }
         const taken = groups.slice(0, done.length).flatMap(({ indices }) => pick(claims, indices))
-        return Replies.afterLeaving(this.leave(taken.map((target) => ({ target, token }))), {
+        return RedisStore.afterLeaving(this.leave(taken.map((target) => ({ target, token }))), {
           answer,
           formerLimits: [...formerLimits, ...acquired.formerLimits]
         })

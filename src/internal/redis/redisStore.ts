@@ -1,17 +1,37 @@
 /**
- * Implements the store port on Redis. This file knows keys, scripts and connections. The engine decides what a reply
- * means for a lease.
+ * Implements the store port on Redis: turns requests into script calls, and replies into answers. The engines decide
+ * what an answer means.
  */
 import * as Edition from "#edition"
+import * as Arr from "effect/Array"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
-import type { BackendError } from "../../DlockError.js"
+import { BackendError } from "../../DlockError.js"
 import type { Fork } from "../helpers.js"
 import { makeFork } from "../helpers.js"
-import type { FlightStore, Stores } from "../port/flightStore.js"
+import { said } from "../port/errors.js"
 import * as Key from "../port/key.js"
-import type { Acquired, AcquireRequest, Failed, LeaveItem, Left, Store, Target } from "../port/leaseStore.js"
+import type {
+  AcquireAnswer,
+  Acquired,
+  AcquireRequest,
+  Answer,
+  Claim,
+  Failed,
+  FlightStore,
+  Holder,
+  Inspection,
+  JoinAnswer,
+  JoinRequest,
+  LeaveItem,
+  Left,
+  Store,
+  Stores,
+  Target,
+  Waiting
+} from "../port/store.js"
+import { heldMillis } from "../port/store.js"
 import * as Link from "./connection/link.js"
 import * as Servers from "./connection/server.js"
 import * as Subscriber from "./connection/subscriber.js"
@@ -20,11 +40,9 @@ import * as Driver from "./driver/driver.js"
 import * as Grace from "./grace.js"
 import * as Lua from "./lua/generated.js"
 import * as Outbox from "./outbox.js"
-import { RedisFlightStore } from "./redisFlightStore.js"
 import * as ConfirmedStore from "./replicas.js"
 import type { Replicas } from "./replicas.js"
 import { Confirmer } from "./replicas.js"
-import * as Replies from "./replies.js"
 import * as Runner from "./script.js"
 import type { Script } from "./script.js"
 
@@ -252,7 +270,7 @@ type LeaveReply = Outbox.ReplyOf<typeof Lua.leave>
 const formOf = <Form>(items: ReadonlyArray<unknown>, form: Form): Form | undefined =>
   items.length === 1 ? form : undefined
 
-type AcquireReply = readonly [number, Replies.AcquireReply | Lua.Noted | Lua.Late]
+type AcquireReply = readonly [number, Answered | Lua.Noted | Lua.Late]
 
 /** A request to acquire. One object serves all its sendings. */
 class Acquiring implements Outbox.Call<Lua.AcquireInput, AcquireReply, Acquired> {
@@ -288,17 +306,17 @@ class Acquiring implements Outbox.Call<Lua.AcquireInput, AcquireReply, Acquired>
     if (reply._tag !== "Late") {
       store.asking.delete(token)
       if (reply._tag === "Noted") store.settle(reply.unsettled.flatMap((index) => claims[index] ?? []))
-      const acquired = Replies.acquired(reply, claims)
+      const acquired = acquiredOf(reply, claims)
       store.watch?.onAnswer(acquired.answer)
       // R15: the caller does not leave after a refusal, but an earlier copy of this acquire may still arrive. This
       // leave writes the tombstone.
       return acquired.answer._tag === "Refused" && store.unanswered.buriedUntil(token) > 0
-        ? Replies.afterLeaving(store.leave(claims.map((target) => ({ target, token }))), acquired)
+        ? afterLeaving(store.leave(claims.map((target) => ({ target, token }))), acquired)
         : Effect.succeed(acquired)
     }
     // The server's clock was ahead, so the acquire arrived too late. It created nothing, and its reply corrected the
     // clock.
-    return mayRepeat ? store.acquireUnlessLeft(request, false) : Effect.fail(Replies.tooLate("acquire"))
+    return mayRepeat ? store.acquireUnlessLeft(request, false) : Effect.fail(tooLate("acquire"))
   }
 }
 
@@ -354,11 +372,11 @@ class Leaving implements Outbox.Call<Lua.LeaveInput, LeaveReply, ReadonlyArray<L
     }
     // R45: an answer on a later connection may belong to a repeated leave, so it does not prove a loss.
     const isSure = store.epoch() === this.epoch
-    return Effect.succeed(answers.map((reply) => Replies.leftOf(reply, isSure)))
+    return Effect.succeed(answers.map((reply) => leftOf(reply, isSure)))
   }
 
   failuresIn([, replies]: LeaveReply): ReadonlyArray<string> {
-    return Replies.failures(replies)
+    return failuresOf(replies)
   }
 }
 
@@ -412,7 +430,7 @@ class RedisStore implements Stores {
     return Effect.suspend(() =>
       this.asking.has(request.token)
         ? this.acquireOnce(request, mayRepeat)
-        : Effect.fail(Replies.tooLate("acquire"))
+        : Effect.fail(tooLate("acquire"))
     )
   }
 
@@ -444,8 +462,8 @@ class RedisStore implements Stores {
           livenessMillis: item.livenessMillis
         }))
       }),
-      ([, replies]) => Effect.succeed(this.answersIn(replies, targets).map(Replies.answerOf)),
-      { failuresIn: ([, replies]) => Replies.failures(replies) }
+      ([, replies]) => Effect.succeed(this.answersIn(replies, targets).map(answerOf)),
+      { failuresIn: ([, replies]) => failuresOf(replies) }
     )
   }
 
@@ -459,16 +477,16 @@ class RedisStore implements Stores {
 
   /** Returns the answers to a batch, and acts on the notes that follow them. */
   answersIn<A extends { readonly _tag: string }>(
-    replies: ReadonlyArray<A | Replies.Note>,
+    replies: ReadonlyArray<A | Note>,
     targets: ReadonlyArray<Target>
   ): ReadonlyArray<A> {
     // SAFETY: none of the replies is a note.
-    if (!replies.some(Replies.isNote)) return replies as ReadonlyArray<A>
-    const notes = replies.filter(Replies.isNote)
+    if (!replies.some(isNote)) return replies as ReadonlyArray<A>
+    const notes = replies.filter(isNote)
     // R7: the reply contains the grants to waiters of this process.
     for (const note of notes) if (note._tag === "Told") this.subscriber.onMessage(this.inboxName, note.message)
     this.settle(notes.flatMap((note) => note._tag === "Unsettled" ? targets[note.lock] ?? [] : []))
-    return replies.filter((reply): reply is A => !Replies.isNote(reply))
+    return replies.filter((reply): reply is A => !isNote(reply))
   }
 
   readonly leave: Store["leave"] = (items) => this.leaveSince(new Leaving(this, items))
@@ -506,7 +524,7 @@ class RedisStore implements Stores {
       () => ({ keys: this.keysOf(target), token, permits }),
       ([, { answer, isUnsettled }]) => {
         if (isUnsettled === 1) this.settle([target])
-        return Effect.succeed(Replies.answerOf(answer))
+        return Effect.succeed(answerOf(answer))
       }
     )
 
@@ -514,12 +532,12 @@ class RedisStore implements Stores {
     this.runner.run(
       Lua.raise,
       () => ({ keys: this.keysOf(target), token, fence }),
-      ([, reply]) => Effect.succeed(Replies.answerOf(reply))
+      ([, reply]) => Effect.succeed(answerOf(reply))
     )
 
   readonly servers: Store["servers"] = Effect.suspend(() => Effect.map(this.runner.server, (server) => [server]))
 
-  readonly inspect: Store["inspect"] = (target) => Effect.map(this.look(target, ""), Replies.inspection)
+  readonly inspect: Store["inspect"] = (target) => Effect.map(this.look(target, ""), inspectionOf)
 
   /** Reads all parts of a lock's state, from `from` on. */
   look(target: Target, from: string): Effect.Effect<ReadonlyArray<readonly [number, Lua.Seen]>, BackendError> {
@@ -562,3 +580,272 @@ const groupByTarget = (all: ReadonlyArray<Target>) => {
   })
   return { targets, indices }
 }
+
+// ------------------------------------------------------------------------------------------------------------- flights
+
+/** The flight port. It shares the connections, the inbox and the server's time with the store of leases. */
+export class RedisFlightStore implements FlightStore {
+  readonly inbox: FlightStore["inbox"]
+  readonly probe: FlightStore["probe"]
+  /** Tokens whose join is unanswered, and that have not left. */
+  readonly joining = new Set<string>()
+
+  constructor(
+    subscriber: Pick<Subscriber.Subscriber, "flightInbox" | "probe">,
+    readonly runner: Omit<Runner.Runner, "exchange" | "learn">,
+    /** Changes with each connection. A command that is sent and answered in the same epoch was sent once. */
+    readonly epoch: () => number,
+    readonly prefix: string,
+    readonly inboxName: string,
+    readonly commandTimeoutMillis: number,
+    readonly metadata = "",
+    readonly outbox?: Outbox.Outbox | undefined
+  ) {
+    this.inbox = subscriber.flightInbox
+    this.probe = subscriber.probe
+  }
+
+  /** All keys of one flight have its hash tag (see internal/port/key.ts). Lua never builds them. */
+  keysOf(id: string): Lua.FlightKeys {
+    const name = Key.redisName(this.prefix, "flight", id)
+    return [`${name}:state`, `${name}:followers`, `${name}:marks`, `${name}:outcomes`]
+  }
+
+  /** The time limit for a command that is sent now, and for its copies (R3). */
+  notAfter(): number {
+    return this.runner.serverMillis() + this.commandTimeoutMillis
+  }
+
+  readonly serverMillisAtMost: FlightStore["serverMillisAtMost"] = (_id, localMillis) =>
+    this.runner.synchronized() ? this.runner.serverMillisAt(localMillis) : Infinity
+
+  readonly join: FlightStore["join"] = (request) =>
+    Effect.suspend(() => {
+      this.joining.add(request.token)
+      return this.runner.synchronized()
+        ? this.joinOnce(request, true)
+        : Effect.andThen(
+          this.runner.synchronize("join", { patient: request.patient }),
+          this.joinUnlessLeft(request, true)
+        )
+    }).pipe(Effect.tapCause(() => Effect.sync(() => this.joining.delete(request.token))))
+
+  /** For a second step (R47). A token that has left meanwhile must not join again. */
+  joinUnlessLeft(request: JoinRequest, mayRepeat: boolean): Effect.Effect<JoinAnswer, BackendError> {
+    return Effect.suspend(() =>
+      this.joining.has(request.token) ? this.joinOnce(request, mayRepeat) : Effect.fail(tooLate("join"))
+    )
+  }
+
+  joinOnce(request: JoinRequest, mayRepeat: boolean): Effect.Effect<JoinAnswer, BackendError> {
+    let epoch: number | undefined
+    const call: Outbox.Call<Lua.JoinInput, Outbox.ReplyOf<typeof Lua.join>, JoinAnswer> = {
+      patient: request.patient,
+      isWanted: () => this.joining.has(request.token),
+      input: () => {
+        epoch ??= this.epoch()
+        return {
+          flight: this.keysOf(request.id),
+          token: request.token,
+          ttlMillis: request.ttlMillis,
+          notAfter: this.notAfter(),
+          inbox: this.inboxName,
+          gaveUp: request.gaveUp ?? "",
+          keepMillis: request.keepMillis,
+          metadata: this.metadata
+        }
+      },
+      read: ([, answer]): Effect.Effect<JoinAnswer, BackendError> => {
+        // The server's clock has moved ahead. Nothing was created, and this reply contains the new time.
+        if (answer._tag === "Late" && mayRepeat) return this.joinUnlessLeft(request, false)
+        this.joining.delete(request.token)
+        if (answer._tag === "Late") return Effect.fail(tooLate("join"))
+        // R36: a caller with a cached outcome does not leave the flight, but a copy of this join may be under way.
+        return answer._tag === "Kept" && this.epoch() !== epoch
+          ? Effect.as(this.leaveOnce(request), answer)
+          : Effect.succeed(answer)
+      }
+    }
+    return Outbox.send(this, Lua.join, call, Outbox.join)
+  }
+
+  readonly refresh: FlightStore["refresh"] = (items, patient) =>
+    this.runner.run(
+      Lua.refreshFlights,
+      () => ({
+        metadata: this.metadata,
+        items: items.map(({ id, token, ttlMillis }) => ({ flight: this.keysOf(id), token, ttlMillis }))
+      }),
+      ([, answers]) =>
+        Effect.succeed(answers.map((answer) =>
+          answer._tag === "Failed"
+            ? { _tag: answer._tag, error: Runner.refusal(Lua.refreshFlights, answer.words) }
+            : answer
+        )),
+      { patient, failuresIn: ([, answers]) => failuresOf(answers) }
+    )
+
+  readonly finish: FlightStore["finish"] = ({ id, keepMillis, patient, payload, retentionMillis, token }) =>
+    Outbox.send(this, Lua.finish, {
+      patient,
+      input: () => ({
+        flight: this.keysOf(id),
+        token,
+        payload,
+        notAfter: this.notAfter(),
+        retentionMillis,
+        keepMillis
+      }),
+      read: ([, { _tag }]) => Effect.succeed(_tag === "Accepted")
+    }, Outbox.finish)
+
+  readonly refuse: FlightStore["refuse"] = ({ id, token }) =>
+    this.runner.run(Lua.refuse, () => ({ flight: this.keysOf(id), token }), () => Effect.void)
+
+  // The tombstone has an end by the server's clock, so that clock must be known first.
+  readonly leave: FlightStore["leave"] = (request) =>
+    Effect.suspend(() => {
+      this.joining.delete(request.token)
+      return this.runner.synchronized()
+        ? this.leaveOnce(request)
+        : Effect.andThen(this.runner.synchronize("leaveFlight"), this.leaveOnce(request))
+    })
+
+  leaveOnce({ id, token }: Parameters<FlightStore["leave"]>[0]): Effect.Effect<void, BackendError> {
+    return this.runner.run(
+      Lua.leaveFlight,
+      () => ({ flight: this.keysOf(id), token, buriedUntil: this.notAfter() }),
+      () => Effect.void
+    )
+  }
+
+  readonly forget: FlightStore["forget"] = (id) =>
+    this.runner.run(Lua.dropKept, () => ({ flight: this.keysOf(id) }), () => Effect.void)
+
+  readonly inspect: FlightStore["inspect"] = (id) =>
+    this.runner.run(
+      Lua.lookFlight,
+      () => ({ flight: this.keysOf(id) }),
+      ([, { followers, ledMillis, metadata, remainingMillis }]) =>
+        Effect.succeed({ leader: ledMillis < 0 ? undefined : { ledMillis, remainingMillis, metadata }, followers })
+    )
+
+  readonly fetch: FlightStore["fetch"] = ({ id, token }) =>
+    this.runner.run(
+      Lua.fetch,
+      () => ({ flight: this.keysOf(id), token }),
+      ([, answer]) => Effect.succeed(answer)
+    )
+}
+
+// ------------------------------------------------------------------------------------------------------------- replies
+
+/** The lease that ends first, if there is one. */
+const holderOf = ({ endsMillis, fence, metadata }: Lua.Blocker | Lua.Waiting): Holder | undefined =>
+  endsMillis < 0
+    ? undefined
+    : fence > 0
+    ? { endsMillis, fence, metadata }
+    : { endsMillis, fence: Math.abs(fence), metadata, shutBy: fence < 0 ? "lockDelay" : "graceAfterRestart" }
+
+/** The errors of the items of a batch that have failed. */
+const failuresOf = (replies: ReadonlyArray<{ readonly _tag: string } | Lua.Failed>): ReadonlyArray<string> =>
+  replies.flatMap((reply) => "words" in reply ? [reply.words] : [])
+
+/** The error of a command that was late twice, although the process had learned the server's time in between (R3). */
+export const tooLate = (operation: string): BackendError =>
+  new BackendError({
+    operation,
+    reason: "Timeout",
+    outcome: "NotApplied",
+    cause: said("the server's clock is ahead of what it showed before")
+  })
+
+type Answered = Lua.Granted | Lua.Waiting | Lua.Refused | Lua.Gone
+
+const acquireAnswer = (reply: Answered, claims: ReadonlyArray<Claim>): AcquireAnswer => {
+  if (reply._tag === "Waiting") return waitingOf(reply)
+  if (reply._tag !== "Refused") return reply
+  const blockers = reply.blockers.map((blocker) => ({
+    key: claims[blocker.claim]?.key ?? "",
+    holder: holderOf(blocker)
+  }))
+  return Arr.isArrayNonEmpty(blockers) ? { _tag: "Refused", blockers } : { _tag: "Gone" }
+}
+
+const nothing: ReadonlyArray<never> = []
+
+const acquiredOf = (reply: Answered | Lua.Noted, claims: ReadonlyArray<Claim>): Acquired => {
+  if (reply._tag !== "Noted") {
+    return { answer: acquireAnswer(reply, claims), formerLimits: nothing }
+  }
+  return {
+    answer: acquireAnswer(reply.answer, claims),
+    formerLimits: reply.formerLimits.flatMap(({ claim: index, limit }) => {
+      const claim = claims[index]
+      return claim ? [{ claim, limit }] : []
+    })
+  }
+}
+
+/** Returns a refusal after its token has left. If the leave fails, this fails too, and the engine repeats the leave. */
+export const afterLeaving = (
+  leave: ReturnType<Store["leave"]>,
+  acquired: Acquired
+): Effect.Effect<Acquired, BackendError> =>
+  Effect.flatMap(leave, (answers) => {
+    const failure = answers.find((one) => one._tag === "Failed")
+    return failure ? Effect.fail(failure.error) : Effect.succeed(acquired)
+  })
+
+const waitingOf = (reply: Lua.Waiting): Waiting => ({
+  _tag: "Waiting",
+  remainingMillis: reply.remainingMillis,
+  lastFence: reply.lastFence,
+  rank: reply.rank,
+  holder: holderOf(reply)
+})
+
+const answerOf = (reply: Lua.Held | Lua.Waiting | Lua.Gone | Lua.Failed): Answer => {
+  if (reply._tag === "Waiting") return waitingOf(reply)
+  return reply._tag === "Failed" ? { _tag: "Failed", error: Runner.refusal(Lua.refresh, reply.words) } : reply
+}
+
+/** `isSure` is false if the command may have run twice. */
+const leftOf = (reply: Lua.Holder | Lua.Waiter | Lua.Unknown | Lua.Failed, isSure: boolean): Left | Failed =>
+  reply._tag === "Failed"
+    ? { _tag: "Failed", error: Runner.refusal(Lua.leave, reply.words) }
+    : { _tag: "Left", was: isSure ? reply._tag : "Unsure" }
+
+/** Joins the parts of an inspection. A holder that was renewed between two parts is in both. */
+const inspectionOf = (parts: ReadonlyArray<readonly [serverMillis: number, Lua.Seen]>): Inspection => {
+  const holders = new Map(
+    parts.flatMap(([serverMillis, seen]) =>
+      seen.holders.map(({ delayMillis, fence, kept, limit, metadata, permits, remainingMillis }) =>
+        [fence, {
+          fence,
+          permits,
+          limit,
+          heldMillis: heldMillis(fence, serverMillis),
+          remainingMillis,
+          delayMillis,
+          isKept: kept === 1,
+          metadata
+        }] as const
+      )
+    )
+  )
+  const [, last] = parts[parts.length - 1] ?? []
+  return {
+    limit: last?.limit ?? 1,
+    used: [...holders.values()].reduce((used, { permits }) => used + permits, 0),
+    waiting: parts.reduce((waiting, [, seen]) => waiting + seen.waiting, 0),
+    lastFence: last?.lastFence ?? 0,
+    holders: [...holders.values()]
+  }
+}
+
+/** Follows the answers in the reply to a batch. */
+type Note = Lua.Unsettled | Lua.Told
+
+const isNote = (reply: { readonly _tag: string }): reply is Note => reply._tag === "Unsettled" || reply._tag === "Told"
