@@ -46,7 +46,9 @@ const readContract = (file, lines, main) => {
   const [told, taken] = [params, main.parameters].map((all) => all.map(({ name }) => name).join(", "))
   if (told !== taken) fail(file, `the contract has the parameters ${told}, and the function ${taken}`)
   const result = contract.find((line) => line.startsWith("---@return"))
-  return { doc: docAbove(lines, start), params, result: result && typeOf(result.slice("---@return ".length)) }
+  const doc = docAbove(lines, start)
+  if (result === "---@return string") return { doc, params, isRaw: true }
+  return { doc, params, result: result && typeOf(result.slice("---@return ".length)) }
 }
 
 const fail = (file, words) => {
@@ -184,7 +186,7 @@ const readFile = ({ body, comments, file, source }, constants, classes, short) =
     const edits = [...comments.map(({ range }) => ({ range, text: "" })), ...names, ...more]
     return { edits: edits.sort((a, b) => a.range[0] - b.range[0]), file, source }
   }
-  const text = textWith(replies(main?.body ?? [], reply))
+  const text = textWith(contract?.isRaw ? [] : replies(main?.body ?? [], reply))
   return {
     shared: body.filter((one) => !isConstant(one) && (one !== last || main === undefined)).map((statement) => ({
       ...partAt(text, ...statement.range),

@@ -10,7 +10,8 @@ const scalars = {
     ts: "number",
     read: "Binding.toWhole",
     pack: (value) => `Math.ceil(${value})`,
-    unpack: (arg) => `tonumber(${arg})`,
+    // Faster than `tonumber`, which reads the digits twice.
+    unpack: (arg) => `${arg}+0`,
     inJson: (value) => `Math.ceil(${value})`
   },
   // An integer that Lua writes as it came: to make the digits of a number takes as long as a command of Redis.

@@ -66,7 +66,7 @@ const inText = (reply: Reply): Reply =>
 
 /** A reply is JSON, or a list if it may have a payload. Lua has only tables, and writes an empty one as an object. */
 const listed = (reply: Reply): Reply =>
-  typeof reply === "string"
+  typeof reply === "string" && reply.startsWith("[")
     ? JSON.parse(reply, (_, value) => typeof value === "object" && Object.keys(value).length === 0 ? [] : value)
     : reply
 

@@ -223,7 +223,7 @@ export class Server {
   private runPart(part: Batches.Part): Reply {
     let reply: Reply = null
     const own = this.runOne(part.own, () => {
-      reply = this.backend.run(part.call)
+      reply = Batches.inFull(this.backend.run(part.call), 1)
       return Batches.ownReply(part, reply)
     })
     // The server has refused it without a run.

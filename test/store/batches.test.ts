@@ -1,7 +1,7 @@
 /** run.lua and runFlights.lua beside the scripts that they stand for, on two Redis in memory. */
 import { assert, it } from "@effect/vitest"
 import * as Lua from "../../src/internal/redis/lua/generated.js"
-import { ownReply, partsOf } from "../simulation/batches.js"
+import { inFull, ownReply, partsOf } from "../simulation/batches.js"
 import * as Random from "../simulation/random.js"
 import type { Reply } from "../support/lua/interpreter.js"
 import { Redis } from "../support/lua/redis.js"
@@ -31,7 +31,7 @@ const makeServer = (micros: () => number) => {
 type Server = ReturnType<typeof makeServer>
 
 /** The reply as values of JavaScript. The scripts reply as JSON, unless a payload can be long. */
-const valueOf = (reply: Reply): unknown => typeof reply === "string" ? JSON.parse(reply) : reply
+const valueOf = (reply: Reply): Reply => typeof reply === "string" && reply.startsWith("[") ? JSON.parse(reply) : reply
 
 /**
  * Runs the requests together on one server, and one after the other on the other. Returns how many have the answer 1, and
@@ -45,11 +45,14 @@ const compare = (
   apart: Server
 ): { readonly usual: number; readonly alone: number } => {
   const command = [String(keys.length), ...keys, ...args]
+  const parts = partsOf(["EVALSHA", script.sha, ...command])
   // SAFETY: that is what both scripts reply.
-  const reply = valueOf(together.redis.call("EVAL", script.lua, ...command)) as Array<Array<Reply>>
+  const reply = inFull(valueOf(together.redis.call("EVAL", script.lua, ...command)), parts.length) as Array<
+    Array<Reply>
+  >
   const answers = reply.at(-1)!
   const alone: Array<ReadonlyArray<string>> = []
-  partsOf(["EVALSHA", script.sha, ...command]).forEach((part, i) => {
+  parts.forEach((part, i) => {
     const own = ["EVAL", ownScripts.find(({ sha }) => sha === part.own[1])!.lua, ...part.own.slice(2)]
     if (answers[i] === 0) return alone.push(own)
     const expected = JSON.parse(JSON.stringify(valueOf(apart.redis.call(...own))))
@@ -93,7 +96,7 @@ it("R8, R51: requests that are sent together have the same answers and effects a
       const [keys, args] = [groups.flatMap(([keys]) => keys), groups.flatMap(([, args]) => args)]
       const { alone, usual } = compare(Lua.run, [keys, [inbox, ...args]], `seed ${seed}, step ${step}`, together, apart)
       plain += usual
-      assert.strictEqual(alone > 0, isFull && args.includes("acquire"))
+      assert.strictEqual(alone > 0, isFull && groups.length > 1 && args.includes("acquire"))
     }
   }
   assert.isAbove(plain, 100)

@@ -53,13 +53,15 @@ const makeOutbox = (script: Script<Outbox.Batch, unknown>) => {
     input()
     return { send: () => Promise.resolve(), receive: () => undefined }
   }
-  const used: Pick<Runner, "exchange" | "learn"> = { learn: () => {}, exchange }
+  const used: Pick<Runner, "exchange" | "learn" | "serverMillis"> = { serverMillis: () => 0, learn: () => {}, exchange }
   // SAFETY: the outbox uses no other members here.
   const [runner, ownLink] = [used as Runner, link as Link]
   const soon = { next: setImmediate, afterTurn: setImmediate }
   const outbox = new Outbox.Outbox({ link: ownLink, runner, head: ["inbox"], script, soon })
   return { calls, failures, names, runner, outbox }
 }
+
+const formOf = <A>(usual: A): Outbox.Form<A> => ({ write: () => {}, readUsual: () => Effect.succeed(usual) })
 
 const nextTurn = Effect.promise(() => new Promise(setImmediate))
 
@@ -70,7 +72,7 @@ const releaseTwo = Effect.gen(function*() {
     Effect.exit(Outbox.send({ outbox, runner }, Lua.leave, {
       input: () => leaveOf(token),
       read: ([, replies]) => Effect.succeed(replies)
-    }, Outbox.leave))
+    }, formOf([holder])))
   const fiber = yield* Effect.forkChild(Effect.all([leave("a"), leave("b")], { concurrency: 2 }))
   while (calls.length === 0) yield* nextTurn
   return { calls, exits: Fiber.join(fiber) }
@@ -108,11 +110,11 @@ it.effect("R37, R51: The end of a flight is sent before the joins that follow it
     const [finished, joined] = [{ ...terms, retentionMillis: 1, payload: "" }, { ...terms, ttlMillis: 1, inbox: "" }]
     const ignore = { read: () => Effect.void }
     const join = (token: string) =>
-      outbox.start(Lua.join, Outbox.join, {
+      outbox.start(Lua.join, formOf(undefined), {
         ...ignore,
         input: () => ({ ...joined, token, gaveUp: "old", metadata: "" })
       }, () => {})
-    outbox.start(Lua.finish, Outbox.finish, {
+    outbox.start(Lua.finish, formOf(undefined), {
       ...ignore,
       patient: false,
       input: () => ({ ...finished, token: "old" })
@@ -128,7 +130,7 @@ it.effect("R47, R51: Requests stay in order when the server refuses a call with 
     const { failures, names, outbox } = makeOutbox(Outbox.run)
     const sent: Array<string> = []
     const leave = (token: string) =>
-      outbox.start(Lua.leave, Outbox.leave, {
+      outbox.start(Lua.leave, formOf(undefined), {
         input: () => {
           sent.push(token)
           return leaveOf(token)

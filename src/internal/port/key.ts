@@ -45,10 +45,20 @@ export const encodePrefix = (prefix: string): string => prefix.replace(/[%:{}\s]
  * of its own becomes `=key` and is not encoded. The first character distinguishes the two.
  */
 export const encodeKey = (key: string): string =>
-  hasHashTag(key) ? `=${key}` : `{${/[%{}]/.test(key) ? key.replace(/[%{}]/g, encodeURIComponent) : key}}`
+  !special.test(key) ? `{${key}}` : hasHashTag(key) ? `=${key}` : `{${key.replace(/[%{}]/g, encodeURIComponent)}}`
+
+const special = /[%{}]/
 
 /** The common beginning of all Redis keys of one lock or flight. The prefix is encoded already. */
 export const redisName = (prefix: string, kind: Kind, key: string): string => `${prefix}:${kind}:${encodeKey(key)}`
+
+export type Beginnings = Readonly<Record<LeaseKind, string>>
+
+/** What `redisName` puts before the encoded key. Joining it once saves time for each request. */
+export const beginningsOf = (prefix: string): Beginnings => {
+  const of = (kind: LeaseKind) => [prefix, kind, ""].join(":")
+  return { lock: of("lock"), semaphore: of("semaphore"), readWriteLock: of("readWriteLock") }
+}
 
 /** The reverse of `encodeKey`. */
 export const decodeKey = (encoded: string): string =>

@@ -1,7 +1,7 @@
 /**
  * Collects the requests of one turn of the event loop, and sends them as one call (R51): those for locks to run.lua,
  * and those for flights to runFlights.lua. Each request has its own answer and its own failure. The first request of a
- * turn does not wait for the end of the turn. A request that is alone uses the script of its own operation.
+ * turn does not wait for the end of the turn. A request that is alone may use the script of its own operation.
  *
  * An answer resumes its caller at once. The caller's next request goes into the next call.
  */
@@ -15,7 +15,7 @@ import type { Failure } from "./connection/failure.js"
 import * as Failures from "./connection/failure.js"
 import type { Link } from "./connection/link.js"
 import * as Lua from "./lua/generated.js"
-import { evaluate, refusal } from "./script.js"
+import { evaluate, refusal, toWhole } from "./script.js"
 import type { Runner, RunOptions, Script, ScriptCall, ScriptReply } from "./script.js"
 
 /**
@@ -23,37 +23,51 @@ import type { Runner, RunOptions, Script, ScriptCall, ScriptReply } from "./scri
  * as long as others.
  */
 const freeMax = 32
-const contendedMax = 8
+export const contendedMax = 8
 
 /** After a call with fewer requests than this, the next requests are not split into two calls. */
 const splitMin = 4
+
+/**
+ * run.lua is a tenth faster than a request's own script if the lock is free, and slower otherwise. So a single request
+ * tries it when this many have been sent since a shared call last found contention.
+ */
+const singlesBeforeTrying = 32
 
 /** The keys and arguments of one call, in the format that run.lua and runFlights.lua read. */
 export class Batch {
   readonly keys: Array<string> = []
   readonly args: Array<string | number>
-  /** For the last group of requests: the terms that they share, and the index of their number in `args`. */
+  /** The last group of requests: what they share, their tokens, and the index of their number in `args`. */
+  private name = ""
   private terms: ReadonlyArray<string | number> = []
+  private tokens = ""
+  private count = 0
   private at = 0
 
-  /** `head` has the first arguments, which describe the process. */
-  constructor(head: ReadonlyArray<string>) {
+  /** `head` has the first arguments, which describe the process. The server's clock shows `serverMillis` at most. */
+  constructor(head: ReadonlyArray<string>, readonly serverMillis: number) {
     this.args = [...head]
   }
 
   add(name: string, keys: ReadonlyArray<string>, token: string, terms: ReadonlyArray<string | number>): void {
-    const { args, at } = this
+    const { args } = this
     for (const key of keys) this.keys.push(key)
-    const tokens = args[at + 1]
-    const isSame = args[at - 1] === name && typeof tokens === "string" &&
-      tokens.length === token.length * Number(args[at]) && terms.every((term, i) => term === this.terms[i])
-    if (isSame) {
-      args[at] = Number(args[at]) + 1
-      args[at + 1] = tokens + token
-    } else {
+    if (!this.isLike(name, token, terms)) {
+      this.name = name
       this.terms = terms
-      this.at = args.push(name, 1, token, ...terms) - terms.length - 2
+      this.tokens = ""
+      this.count = 0
+      this.at = args.length + 1
+      args.push(name, 0, "", ...terms)
     }
+    args[this.at] = ++this.count
+    args[this.at + 1] = this.tokens += token
+  }
+
+  private isLike(name: string, token: string, terms: ReadonlyArray<string | number>): boolean {
+    for (let i = 0; i < terms.length; i++) if (terms[i] !== this.terms[i]) return false
+    return name === this.name && this.tokens.length === token.length * this.count
   }
 }
 
@@ -83,6 +97,8 @@ export interface Call<In, Reply, A> {
   readonly patient?: boolean
   /** Checked before each sending except the first (R47). Defaults to true. */
   isWanted?(): boolean
+  /** Called once, when the effect of `send` starts. */
+  onStart?(): void
   /** Called for each sending. */
   input(): In
   read(reply: Reply): Effect.Effect<A, BackendError>
@@ -97,60 +113,13 @@ const runOptionsOf = <In, Reply>(call: Call<In, Reply, unknown>): RunOptions<Rep
 })
 
 /** How a request becomes a part of a batch. */
-export interface Form<In, Reply> {
-  readonly write: (batch: Batch, input: In) => void
-  /** The reply that the answer 1 stands for. */
-  readonly usual: (input: In, serverMillis: number, micros: string) => Reply
+export interface Form<A> {
+  /** Called for each sending. */
+  write(batch: Batch): void
+  /** Reads the answer 1. For locks, `micros` is the server's time. */
+  readUsual(micros: number): Effect.Effect<A, BackendError>
   /** R22: the largest number of such requests in one call, if that is always small. */
   readonly max?: number
-}
-
-export const acquire: Form<Lua.AcquireInput, readonly [number, Lua.Granted]> = {
-  write: (batch, input) => {
-    const { claims: [claim], fence, livenessMillis, metadata, notAfter, subscribed, token, ttlMillis, wait } = input
-    if (claim === undefined) return
-    batch.add("acquire", claim.keys, token, [
-      notAfter,
-      Math.ceil(ttlMillis),
-      Math.ceil(livenessMillis),
-      wait ? 1 : 0,
-      subscribed,
-      metadata,
-      Math.ceil(fence),
-      Math.ceil(claim.permits),
-      Math.ceil(claim.limit)
-    ])
-  },
-  usual: ({ ttlMillis }, serverMillis, micros) => [
-    serverMillis,
-    { _tag: "Granted", remainingMillis: Math.ceil(ttlMillis), fences: [Number(micros)] }
-  ]
-}
-
-const holder: ReadonlyArray<Lua.Holder> = [{ _tag: "Holder" }]
-
-export const leave: Form<Lua.LeaveInput, readonly [number, ReadonlyArray<Lua.Holder>]> = {
-  write: (batch, { items: [item], locks: [keys] }) => {
-    if (item !== undefined && keys !== undefined) batch.add("leave", keys, item.token, [Math.ceil(item.time)])
-  },
-  usual: (_, serverMillis) => [serverMillis, holder]
-}
-
-export const join: Form<Lua.JoinInput, ReplyOf<typeof Lua.join>> = {
-  write: (batch, { flight, gaveUp, keepMillis, notAfter, token, ttlMillis }) =>
-    batch.add("join", flight, token, [notAfter, Math.ceil(ttlMillis), gaveUp, Math.ceil(keepMillis)]),
-  usual: ({ ttlMillis }, serverMillis) => [
-    serverMillis,
-    { _tag: "Leads", remainingMillis: Math.ceil(ttlMillis), followers: 0 }
-  ]
-}
-
-export const finish: Form<Lua.FinishInput, ReplyOf<typeof Lua.finish>> = {
-  write: (batch, { flight, keepMillis, notAfter, payload, retentionMillis, token }) =>
-    batch.add("finish", flight, token, [notAfter, Math.ceil(retentionMillis), Math.ceil(keepMillis), payload]),
-  usual: (_, serverMillis) => [serverMillis, { _tag: "Accepted" }],
-  // Each message to a follower takes time.
-  max: contendedMax
 }
 
 /** A request, whatever its script is. */
@@ -167,10 +136,11 @@ interface Item {
   readonly sendUnlessGivenUp: () => void
   readonly write: (batch: Batch) => void
   /**
-   * Decodes the answer, and returns a function that delivers it to the caller. Returns `undefined` if the server is not
-   * a primary (R40). The batch is then sent again on the next connection.
+   * Decodes an answer other than 1, and returns a function that delivers it to the caller. Returns `undefined` if the
+   * server is not a primary (R40). The batch is then sent again on the next connection.
    */
-  readonly read: (answer: unknown, serverMillis: number, micros: string) => (() => void) | undefined
+  readonly read: (answer: unknown) => (() => void) | undefined
+  readonly deliverUsual: (micros: number) => void
   readonly fail: (failure: Failure) => void
 }
 
@@ -201,11 +171,17 @@ export const send = <In, Reply extends ScriptReply, A>(
   { outbox, runner }: { readonly outbox?: Outbox | undefined; readonly runner: Pick<Runner, "run"> },
   script: Script<In, Reply>,
   call: Call<In, Reply, A>,
-  form?: Form<In, Reply>
+  form?: Form<A>
 ): Effect.Effect<A, BackendError> =>
   outbox === undefined
-    ? runner.run(script, () => call.input(), (reply) => call.read(reply), runOptionsOf(call))
-    : Edition.callback((resume) => outbox.start(script, form, call, resume))
+    ? Effect.suspend(() => {
+      call.onStart?.()
+      return runner.run(script, () => call.input(), (reply) => call.read(reply), runOptionsOf(call))
+    })
+    : Edition.callback((resume) => {
+      call.onStart?.()
+      outbox.start(script, form, call, resume)
+    })
 
 export class Outbox {
   private items: Array<Item> = []
@@ -215,6 +191,10 @@ export class Outbox {
    * requests may follow.
    */
   private hasSent = false
+  /** Whether the last shared call found a lock that was held or had a queue. */
+  private isContended = false
+  /** The requests that were alone since then. */
+  private singles = 0
   /** The largest number of requests in each of the next calls. */
   private max = contendedMax
   /** The next call is sent as soon as it has this many requests, or at the end of the turn. */
@@ -229,7 +209,7 @@ export class Outbox {
 
   start<In, Reply extends ScriptReply, A>(
     script: Script<In, Reply>,
-    form: Form<In, Reply> | undefined,
+    form: Form<A> | undefined,
     call: Call<In, Reply, A>,
     resume: (answer: Effect.Effect<A, BackendError>) => void
   ): void {
@@ -263,9 +243,14 @@ export class Outbox {
     this.send(items)
   }
 
-  private send(all: ReadonlyArray<Item>): void {
-    const [first] = all
-    if (first !== undefined && all.length === 1) return first.sendAlone()
+  private isWorthSharing(count: number): boolean {
+    if (count === 1) return this.options.script.name === run.name && this.singles++ >= singlesBeforeTrying
+    // The next holder of a contended lock would wait until Redis has run the whole call.
+    return count >= splitMin || !this.isContended
+  }
+
+  private send(all: Array<Item>): void {
+    if (!this.isWorthSharing(all.length)) return all.forEach((item) => item.sendAlone())
     const { head, link, runner, script } = this.options
     let items = all
     let isSent = false
@@ -275,33 +260,24 @@ export class Outbox {
       isSent = true
       if (givenUp.length > 0) items = items.filter((item) => !givenUp.includes(item))
       for (const item of givenUp) item.fail(Failures.givenUp)
-      const batch = new Batch(head)
+      const batch = new Batch(head, runner.serverMillis())
       for (const item of items) item.write(batch)
       return [script.keys(batch), script.args(batch)]
     }
-    const receive = (raw: unknown, sentAt: number): ReadonlyArray<() => void> | undefined => {
-      const [serverMillis, micros, answers] = readReply(raw)
-      const deliveries: Array<() => void> = []
-      for (const item of items) {
-        const deliver = item.read(answers[deliveries.length], serverMillis, micros)
-        if (deliver === undefined) return undefined
-        deliveries.push(deliver)
-      }
-      this.max = answers.every((answer) => answer === 1) ? freeMax : contendedMax
-      if (answers.length > 0) runner.learn(serverMillis, sentAt, items)
-      return deliveries
-    }
+    const receive = (raw: unknown, sentAt: number) => this.read(items, raw, sentAt)
     this.callsUnderWay++
     link.start(() => evaluate(script, encode, receive), {
-      patient: first?.patient,
+      patient: all[0]?.patient,
       isWanted: () => items.some((item) => item.isWanted()),
-      onAnswer: (deliveries) => {
+      onAnswer: (deliver) => {
         this.callsUnderWay--
         // Redis can then run the first half of the next requests while this process resumes the other callers.
-        if (this.callsUnderWay === 0 && deliveries.length >= splitMin) {
-          this.enough = Math.min(this.max, Math.ceil(deliveries.length / 2))
+        if (this.callsUnderWay === 0 && items.length >= splitMin) {
+          this.enough = Math.min(this.max, Math.ceil(items.length / 2))
         }
-        for (const deliver of deliveries) deliver()
+        deliver()
+        // V8 may create this list among its old objects. The requests would then stay until its next full collection.
+        all.length = 0
       },
       onFailure: (failure) => {
         this.callsUnderWay--
@@ -311,21 +287,41 @@ export class Outbox {
       }
     })
   }
+
+  /** Returns a function that delivers the answers, or `undefined` if the server is not a primary (R40). */
+  private read(items: ReadonlyArray<Item>, raw: unknown, sentAt: number): (() => void) | undefined {
+    const [serverMillis, micros, answers] = readReply(raw)
+    const others: Array<(() => void) | undefined> = []
+    for (let i = 0; answers !== undefined && i < items.length; i++) {
+      if (answers[i] === 1) continue
+      others[i] = items[i]?.read(answers[i])
+      if (others[i] === undefined) return undefined
+    }
+    this.isContended = others.length > 0
+    if (this.isContended) this.singles = 0
+    this.max = this.isContended ? contendedMax : freeMax
+    if (answers?.length !== 0) this.options.runner.learn(serverMillis, sentAt, items)
+    return () => items.forEach((item, i) => others[i] === undefined ? item.deliverUsual(micros) : others[i]())
+  }
 }
 
-const readReply = (raw: unknown): readonly [number, string, ReadonlyArray<unknown>] => {
+/** The answers are absent if all are 1, and empty if the reply is unreadable. */
+const readReply = (raw: unknown): readonly [millis: number, micros: number, answers?: ReadonlyArray<unknown>] => {
+  // A short number is no time, and must not count as a grant.
+  const micros = typeof raw === "string" && raw.length > 6 && raw.length <= 16 ? toWhole(raw) : undefined
+  if (micros !== undefined) return [Math.floor(micros / 1000), micros]
   const reply = typeof raw === "string" ? Option.getOrUndefined(parseJson(raw)) : raw
   const answers = Array.isArray(reply) ? reply.at(-1) : undefined
-  return Array.isArray(reply) && Array.isArray(answers) ? [Number(reply[0]), String(reply[1]), answers] : [0, "", []]
+  if (!Array.isArray(reply) || !Array.isArray(answers)) return [0, 0, []]
+  // Only the reply for locks has the time in microseconds.
+  return [Number(reply[0]), reply.length > 2 ? Number(reply[1]) : 0, answers]
 }
 
 class Request<In, Reply extends ScriptReply, A> implements Item {
-  private given: In | undefined
-
   constructor(
     readonly options: Options,
     readonly script: Script<In, Reply>,
-    readonly form: Form<In, Reply> | undefined,
+    readonly form: Form<A> | undefined,
     readonly call: Call<In, Reply, A>,
     readonly resume: (answer: Effect.Effect<A, BackendError>) => void
   ) {}
@@ -363,15 +359,15 @@ class Request<In, Reply extends ScriptReply, A> implements Item {
   }
 
   write(batch: Batch): void {
-    this.given = this.call.input()
-    this.form?.write(batch, this.given)
+    this.form?.write(batch)
   }
 
-  read(answer: unknown, serverMillis: number, micros: string): (() => void) | undefined {
-    const { call, form, given, options: { link, script: run }, resume, script } = this
-    if (answer === 1 && given !== undefined && form !== undefined) {
-      return () => resume(call.read(form.usual(given, serverMillis, micros)))
-    }
+  deliverUsual(micros: number): void {
+    if (this.form !== undefined) this.resume(this.form.readUsual(micros))
+  }
+
+  read(answer: unknown): (() => void) | undefined {
+    const { call, options: { link, script: run }, resume, script } = this
     if (answer === 0) return () => this.sendUnlessGivenUp()
     if (typeof answer === "string") {
       const refused = refusal({ name: script.name, locate: run.locate }, answer)

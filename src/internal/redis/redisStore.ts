@@ -266,14 +266,15 @@ export const makeUnanswered = (
 
 type LeaveReply = Outbox.ReplyOf<typeof Lua.leave>
 
-/** Only a request for a single key can share a call with others. */
-const formOf = <Form>(items: ReadonlyArray<unknown>, form: Form): Form | undefined =>
-  items.length === 1 ? form : undefined
-
 type AcquireReply = readonly [number, Answered | Lua.Noted | Lua.Late]
 
+const subscribedOf = ({ delayMillis, subscribed }: AcquireRequest): string =>
+  (subscribed ? "1" : "0") + (delayMillis > 0 ? `+${Math.ceil(delayMillis)}` : "")
+
+const fenceOf = ({ fence = 0, isProven }: AcquireRequest): number => isProven ? -fence : fence
+
 /** A request to acquire. One object serves all its sendings. */
-class Acquiring implements Outbox.Call<Lua.AcquireInput, AcquireReply, Acquired> {
+class Acquiring implements Outbox.Call<Lua.AcquireInput, AcquireReply, Acquired>, Outbox.Form<Acquired> {
   constructor(readonly store: RedisStore, readonly request: AcquireRequest, readonly mayRepeat: boolean) {}
 
   isWanted(): boolean {
@@ -282,7 +283,7 @@ class Acquiring implements Outbox.Call<Lua.AcquireInput, AcquireReply, Acquired>
 
   input(): Lua.AcquireInput {
     const { request, store } = this
-    const { claims, delayMillis, token } = request
+    const { claims, token } = request
     const notAfter = store.runner.serverMillis() + store.commandTimeoutMillis
     store.unanswered.sent(token, notAfter)
     return {
@@ -292,11 +293,34 @@ class Acquiring implements Outbox.Call<Lua.AcquireInput, AcquireReply, Acquired>
       ttlMillis: request.ttlMillis,
       livenessMillis: request.livenessMillis,
       wait: request.wait,
-      subscribed: (request.subscribed ? "1" : "0") + (delayMillis > 0 ? `+${Math.ceil(delayMillis)}` : ""),
+      subscribed: subscribedOf(request),
       inbox: store.inboxName,
       metadata: request.metadata,
-      fence: (request.fence ?? 0) * (request.isProven ? -1 : 1)
+      fence: fenceOf(request)
     }
+  }
+
+  write(batch: Outbox.Batch): void {
+    const { request, store } = this
+    const notAfter = batch.serverMillis + store.commandTimeoutMillis
+    store.unanswered.sent(request.token, notAfter)
+    for (const claim of request.claims) {
+      batch.add("acquire", store.keysOf(claim), request.token, [
+        notAfter,
+        Math.ceil(request.ttlMillis),
+        Math.ceil(request.livenessMillis),
+        request.wait ? 1 : 0,
+        subscribedOf(request),
+        request.metadata,
+        fenceOf(request),
+        claim.permits,
+        claim.limit
+      ])
+    }
+  }
+
+  readUsual(micros: number): Effect.Effect<Acquired, BackendError> {
+    return this.read([0, { _tag: "Granted", remainingMillis: Math.ceil(this.request.ttlMillis), fences: [micros] }])
   }
 
   read([, reply]: AcquireReply): Effect.Effect<Acquired, BackendError> {
@@ -336,35 +360,68 @@ class Adopting extends Acquiring {
   }
 }
 
+type LeftAll = ReadonlyArray<Left | Failed>
+
+/** See `LeavingToken` in leave.lua. */
+const timeOf = ({ keepMillis = 0, wasLost }: LeaveItem, buriedUntil = 0): number =>
+  keepMillis > 0 ? -Math.ceil(keepMillis) : wasLost ? 1 : Math.ceil(buriedUntil)
+
+const holder: ReadonlyArray<Lua.Holder> = [{ _tag: "Holder" }]
+
 /** A request to leave. One object serves all its sendings. */
-class Leaving implements Outbox.Call<Lua.LeaveInput, LeaveReply, ReadonlyArray<Left | Failed>> {
+class Leaving implements Outbox.Call<Lua.LeaveInput, LeaveReply, LeftAll>, Outbox.Form<LeftAll> {
   /** The epoch in which the request was first sent. */
   private epoch: number | undefined
-  private buriedUntil: ReadonlyArray<number> = []
-  private readonly grouped: ReturnType<typeof groupByTarget>
+  private buriedUntil: ReadonlyArray<number> = nothing
 
-  constructor(readonly store: RedisStore, readonly items: ReadonlyArray<LeaveItem>) {
-    this.grouped = groupByTarget(items.map((item) => item.target))
+  constructor(readonly store: RedisStore, readonly items: ReadonlyArray<LeaveItem>) {}
+
+  /**
+   * R47: removes the tokens before the leave is sent. The leave may wait for a connection, and so may the acquire,
+   * which is then never sent.
+   */
+  onStart(): void {
+    for (const { token } of this.items) this.store.asking.delete(token)
+  }
+
+  private onSend(): void {
+    const { items, store } = this
+    this.epoch ??= store.epoch()
+    this.buriedUntil = items.map(({ token }) => store.unanswered.buriedUntil(token))
+  }
+
+  private grouped(): ReturnType<typeof groupByTarget> {
+    return groupByTarget(this.items.map((item) => item.target))
   }
 
   input(): Lua.LeaveInput {
-    const { grouped: { indices, targets }, items, store } = this
-    this.epoch ??= store.epoch()
-    const buriedUntil = this.buriedUntil = items.map(({ token }) => store.unanswered.buriedUntil(token))
+    this.onSend()
+    const { buriedUntil, items, store } = this
+    const { indices, targets } = this.grouped()
     return {
       locks: targets.map(store.keysOf),
       inbox: store.inboxName,
-      items: items.map(({ keepMillis = 0, token, wasLost }, i) => ({
-        lock: indices[i] ?? 0,
-        token,
-        time: keepMillis > 0 ? -Math.ceil(keepMillis) : wasLost ? 1 : buriedUntil[i] ?? 0
-      }))
+      items: items.map((item, i) => ({ lock: indices[i] ?? 0, token: item.token, time: timeOf(item, buriedUntil[i]) }))
     }
   }
 
+  write(batch: Outbox.Batch): void {
+    this.onSend()
+    for (const item of this.items) {
+      batch.add("leave", this.store.keysOf(item.target), item.token, [timeOf(item, this.buriedUntil[0])])
+    }
+  }
+
+  readUsual(): ReturnType<Store["leave"]> {
+    return this.leftBy(holder)
+  }
+
   read([, replies]: LeaveReply): ReturnType<Store["leave"]> {
-    const { buriedUntil, grouped: { targets }, items, store } = this
-    const answers = store.answersIn(replies, targets)
+    return this.leftBy(this.store.answersIn(replies, (lock) => this.grouped().targets[lock]))
+  }
+
+  private leftBy(answers: ReadonlyArray<Parameters<typeof leftOf>[0]>): ReturnType<Store["leave"]> {
+    const { buriedUntil, items, store } = this
     // The connection was lost after the leave was sent, and the driver has sent the leave again. Now it needs a
     // tombstone.
     if (items.some(({ token }, i) => store.unanswered.buriedUntil(token) !== buriedUntil[i])) {
@@ -386,6 +443,7 @@ class RedisStore implements Stores {
   readonly ready: Store["ready"]
   /** Tokens whose acquire has no answer yet, and that were not left. */
   readonly asking = new Set<string>()
+  private readonly beginnings: Key.Beginnings
 
   constructor(
     readonly subscriber: Pick<Subscriber.Subscriber, "inbox" | "probe" | "onMessage">,
@@ -404,6 +462,7 @@ class RedisStore implements Stores {
   ) {
     this.inbox = subscriber.inbox
     this.probe = subscriber.probe
+    this.beginnings = Key.beginningsOf(prefix)
     this.ready = watch && (() => watch.ready)
   }
 
@@ -420,7 +479,7 @@ class RedisStore implements Stores {
         }))
     })
 
-  readonly keysOf = (target: Target): Lua.LockKeys => keysFor(this.prefix, target)
+  readonly keysOf = (target: Target): Lua.LockKeys => keysFor(this.beginnings, target)
 
   /**
    * Sends the second step of an acquire, unless its token has left (R47). A layer that closes sends its leaves without
@@ -440,12 +499,9 @@ class RedisStore implements Stores {
       const reservation = { keys: this.keysOf(claim), kept: adopts }
       return Outbox.send(this, this.scripts.takeOver, new Adopting(this, request, mayRepeat, reservation))
     }
-    return Outbox.send(
-      this,
-      this.scripts.acquire,
-      new Acquiring(this, request, mayRepeat),
-      formOf(request.claims, Outbox.acquire)
-    )
+    const call = new Acquiring(this, request, mayRepeat)
+    // Only a request for a single key can share a call with others.
+    return Outbox.send(this, this.scripts.acquire, call, request.claims.length === 1 ? call : undefined)
   }
 
   readonly refresh: Store["refresh"] = ({ also = [], items, subscribed }) => {
@@ -462,7 +518,7 @@ class RedisStore implements Stores {
           livenessMillis: item.livenessMillis
         }))
       }),
-      ([, replies]) => Effect.succeed(this.answersIn(replies, targets).map(answerOf)),
+      ([, replies]) => Effect.succeed(this.answersIn(replies, (lock) => targets[lock]).map(answerOf)),
       { failuresIn: ([, replies]) => failuresOf(replies) }
     )
   }
@@ -478,34 +534,21 @@ class RedisStore implements Stores {
   /** Returns the answers to a batch, and acts on the notes that follow them. */
   answersIn<A extends { readonly _tag: string }>(
     replies: ReadonlyArray<A | Note>,
-    targets: ReadonlyArray<Target>
+    targetOf: (lock: number) => Target | undefined
   ): ReadonlyArray<A> {
     // SAFETY: none of the replies is a note.
     if (!replies.some(isNote)) return replies as ReadonlyArray<A>
     const notes = replies.filter(isNote)
     // R7: the reply contains the grants to waiters of this process.
     for (const note of notes) if (note._tag === "Told") this.subscriber.onMessage(this.inboxName, note.message)
-    this.settle(notes.flatMap((note) => note._tag === "Unsettled" ? targets[note.lock] ?? [] : []))
+    this.settle(notes.flatMap((note) => note._tag === "Unsettled" ? targetOf(note.lock) ?? [] : []))
     return replies.filter((reply): reply is A => !isNote(reply))
   }
 
   readonly leave: Store["leave"] = (items) => this.leaveSince(new Leaving(this, items))
 
   leaveSince(call: Leaving): ReturnType<Store["leave"]> {
-    const { items } = call
-    const leave = Outbox.send(this, this.scripts.leave, call, formOf(items, Outbox.leave))
-    return Effect.suspend(() => {
-      this.stopAsking(items)
-      return leave
-    })
-  }
-
-  /**
-   * R47: removes the tokens before the leave is sent. The leave may wait for a connection, and so may the acquire,
-   * which is then never sent.
-   */
-  stopAsking(items: ReadonlyArray<LeaveItem>): void {
-    for (const { token } of items) this.asking.delete(token)
+    return Outbox.send(this, this.scripts.leave, call, call.items.length === 1 ? call : undefined)
   }
 
   readonly revoke: Store["revoke"] = (target, fence, asks, from = 0) =>
@@ -559,8 +602,8 @@ class RedisStore implements Stores {
 const mainParts: ReadonlySet<string> = new Set(["fence", "state"])
 
 /** All keys of one lock share its hash tag (see internal/port/key.ts). Scripts never build the name of a key. */
-const keysFor = (prefix: string, { key, kind }: Target): Lua.LockKeys => {
-  const name = Key.redisName(prefix, kind, key)
+const keysFor = (beginnings: Key.Beginnings, { key, kind }: Target): Lua.LockKeys => {
+  const name = beginnings[kind] + Key.encodeKey(key)
   return [`${name}:fence`, `${name}:order`]
 }
 
@@ -568,14 +611,11 @@ const keysFor = (prefix: string, { key, kind }: Target): Lua.LockKeys => {
 const groupByTarget = (all: ReadonlyArray<Target>) => {
   if (all.length === 1) return { targets: all, indices: [0] }
   const targets: Array<Target> = []
-  const seen: Record<Key.LeaseKind, Map<string, number>> = {
-    lock: new Map(),
-    semaphore: new Map(),
-    readWriteLock: new Map()
-  }
+  const seen: Partial<Record<Key.LeaseKind, Map<string, number>>> = {}
   const indices = all.map((target) => {
-    const index = seen[target.kind].get(target.key) ?? targets.push(target) - 1
-    seen[target.kind].set(target.key, index)
+    const known = seen[target.kind] ??= new Map<string, number>()
+    const index = known.get(target.key) ?? targets.push(target) - 1
+    known.set(target.key, index)
     return index
   })
   return { targets, indices }
@@ -666,7 +706,13 @@ export class RedisFlightStore implements FlightStore {
           : Effect.succeed(answer)
       }
     }
-    return Outbox.send(this, Lua.join, call, Outbox.join)
+    return Outbox.send(this, Lua.join, call, {
+      write: (batch) => {
+        const { flight, gaveUp, keepMillis, notAfter, token, ttlMillis } = call.input()
+        batch.add("join", flight, token, [notAfter, Math.ceil(ttlMillis), gaveUp, Math.ceil(keepMillis)])
+      },
+      readUsual: () => call.read([0, { _tag: "Leads", remainingMillis: Math.ceil(request.ttlMillis), followers: 0 }])
+    })
   }
 
   readonly refresh: FlightStore["refresh"] = (items, patient) =>
@@ -697,7 +743,18 @@ export class RedisFlightStore implements FlightStore {
         keepMillis
       }),
       read: ([, { _tag }]) => Effect.succeed(_tag === "Accepted")
-    }, Outbox.finish)
+    }, {
+      write: (batch) =>
+        batch.add("finish", this.keysOf(id), token, [
+          this.notAfter(),
+          Math.ceil(retentionMillis),
+          Math.ceil(keepMillis),
+          payload
+        ]),
+      readUsual: () => Effect.succeed(true),
+      // Each message to a follower takes time.
+      max: Outbox.contendedMax
+    })
 
   readonly refuse: FlightStore["refuse"] = ({ id, token }) =>
     this.runner.run(Lua.refuse, () => ({ flight: this.keysOf(id), token }), () => Effect.void)
@@ -750,7 +807,7 @@ const holderOf = ({ endsMillis, fence, metadata }: Lua.Blocker | Lua.Waiting): H
 
 /** The errors of the items of a batch that have failed. */
 const failuresOf = (replies: ReadonlyArray<{ readonly _tag: string } | Lua.Failed>): ReadonlyArray<string> =>
-  replies.flatMap((reply) => "words" in reply ? [reply.words] : [])
+  replies.filter((reply): reply is Lua.Failed => reply._tag === "Failed").map(({ words }) => words)
 
 /** The error of a command that was late twice, although the process had learned the server's time in between (R3). */
 export const tooLate = (operation: string): BackendError =>

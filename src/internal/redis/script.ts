@@ -27,8 +27,19 @@ import { addressOf, scan as scanKeys } from "./driver/driver.js"
  * @internal
  */
 export const toWhole = (input: unknown): number | undefined => {
-  const number = typeof input === "string" && /^-?\d+$/.test(input) ? Number(input) : input
+  const number = typeof input === "string" ? fromDigits(input) : input
   return typeof number === "number" && Number.isSafeInteger(number) ? number : undefined
+}
+
+/** `NaN` for any other text. This takes a fraction of the time of a pattern and `Number`. */
+const fromDigits = (text: string): number => {
+  const from = text.startsWith("-") ? 1 : 0
+  let number = text.length > from ? 0 : NaN
+  for (let at = from; at < text.length; at++) {
+    const digit = text.charCodeAt(at) - 48
+    number = digit >= 0 && digit <= 9 ? 10 * number + digit : NaN
+  }
+  return from === 0 ? number : -number
 }
 
 /**

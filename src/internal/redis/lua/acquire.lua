@@ -47,29 +47,28 @@ function acquireAgain(locks, token, ttlMillis, livenessMillis, subscribed, unset
   return answer
 end
 
--- A shortcut for free locks, which are the most frequent ones. They have no holder, waiter or tombstone, and their
--- records last long enough, or do not exist yet. This saves an eighth of the time of a free lock. Returns the fences;
--- or nothing, and the replies that it has read.
+-- A shortcut for locks that are all free. Returns the fences; or nothing, and the replies that it has read.
 function holdAlone(claims, token, ends, about)
   local found, states, fences, endDigits = {}, {}, {}, text(ends)
-  for i, claim in ipairs(claims) do
-    local keys = claim.keys
+  for i = 1, #claims do
+    local claim = claims[i]
+    local keys, limit = claim.keys, claim.limit
     local read = redis.pcall("HMGET", keys.record, "#", "#1", token)
     found[i] = read
-    if #claims == 1 and not read[1] and tonumber(claim.permits) <= tonumber(claim.limit) then
-      local entry = endDigits .. " " .. microDigits .. " " .. claim.permits .. " " .. claim.limit .. about
-      return holdNew(keys.record, keys.order, token, ends, claim.limit, entry) and { microDigits } or nil, found
+    if claim.permits ~= limit and claim.permits - limit > 0 then return nil, found end
+    if #claims == 1 and not read[1] then
+      local entry = endDigits .. " " .. microDigits .. " " .. claim.permits .. " " .. limit .. about
+      return holdNew(keys.record, keys.order, token, ends, limit, entry) and { microDigits } or nil, found
     end
-    local state, limit, till, last, place = string.match(read[1] or "", "^(2 0 0 (%d+) (%d+) )(%d+) (%d+ )")
-    local isFree = limit == claim.limit and tonumber(claim.permits) <= tonumber(limit) and not read[2]
-    if not isFree or ends + DAY > tonumber(till) then return nil, found end
-    fences[i] = tonumber(last) < nowMicros and microDigits or text(last + 1)
-    states[i] = state .. fences[i] .. " " .. place .. token
+    local last, before, after = readFree(read, limit, ends)
+    if not last then return nil, found end
+    fences[i] = last < nowMicros and microDigits or text(last + 1)
+    states[i] = before .. fences[i] .. after .. token
   end
-  for i, claim in ipairs(claims) do
-    local keys = claim.keys
+  for i = 1, #claims do
+    local claim = claims[i]
     local entry = endDigits .. " " .. fences[i] .. " " .. claim.permits .. " " .. claim.limit .. about
-    call("HSET", keys.record, "#", states[i], "#1", entry)
+    call("HSET", claim.keys.record, "#", states[i], "#1", entry)
   end
   return fences
 end
@@ -102,7 +101,7 @@ return function(claims, token, notAfter, ttlMillis, livenessMillis, wait, subscr
   local ends, found = now + ttlMillis, {}
   if #subscribed > 1 then ends = ends + string.sub(subscribed, 3) end
   -- R24: before it restarted, this server may have agreed to a higher fence, and lost it.
-  if shutUntil > fence / 1000 and string.sub(fence, 1, 1) ~= "-" then fence = "0" end
+  if fence ~= "0" and shutUntil > fence / 1000 and string.sub(fence, 1, 1) ~= "-" then fence = "0" end
   if fence == "0" and shutUntil <= now then
     local fences
     fences, found = holdAlone(claims, token, ends, about)

@@ -436,214 +436,215 @@ const readTold = (input: unknown, at = 0): Told | undefined => {
   return message === undefined ? undefined : { _tag: "Told", message }
 }
 
-const $acquireAgain: Binding.Part = ["acquire.lua", 34, `local function hk(r,c,u,bp,aa,bd)
-local s={"Granted",math.huge,{} }
-for h,a in ipairs(r)do
-eb(a,c,u,bp,aa)
-ct(a,{[c]=true})
-if a.isUnsettled then bd[#bd+1]=h-1 end
-local bq=s[1]=="Granted"and cu(a,c)
-if bq and bq[1]=="Held"then
-s[2],s[3][h]=math.min(s[2],bq[2]),bq[3]
-elseif bq then
-s=bq
+const $acquireAgain: Binding.Part = ["acquire.lua", 34, `local function hs(q,c,x,bq,ab,bc)
+local u={"Granted",math.huge,{} }
+for h,a in ipairs(q)do
+ed(a,c,x,bq,ab)
+cx(a,{[c]=true})
+if a.isUnsettled then bc[#bc+1]=h-1 end
+local br=u[1]=="Granted"and cy(a,c)
+if br and br[1]=="Held"then
+u[2],u[3][h]=math.min(u[2],br[2]),br[3]
+elseif br then
+u=br
 end
 end
-return s
+return u
 end`]
 
-const $holdAlone: Binding.Part = ["acquire.lua", 53, `local function hl(au,c,d,i)
-local o,fm,ay,fn={},{},{},t(d)
-for h,ae in ipairs(au)do
-local m=ae.keys
-local di=redis.pcall("HMGET",m.record,"#","#1",c)
-o[h]=di
-if#au==1 and not di[1]and tonumber(ae.permits)<=tonumber(ae.limit)then
-local ab=fn.." "..bg.." "..ae.permits.." "..ae.limit..i
-return fo(m.record,m.order,c,d,ae.limit,ab)and{bg}or nil,o
+const $holdAlone: Binding.Part = ["acquire.lua", 51, `local function ht(ar,c,d,i)
+local j,fs,ax,ft={},{},{},v(d)
+for h=1,#ar do
+local ai=ar[h]
+local o,s=ai.keys,ai.limit
+local ee=redis.pcall("HMGET",o.record,"#","#1",c)
+j[h]=ee
+if ai.permits~=s and ai.permits-s>0 then return nil,j end
+if#ar==1 and not ee[1]then
+local ac=ft.." "..bd.." "..ai.permits.." "..s..i
+return fu(o.record,o.order,c,d,s,ac)and{bd}or nil,j
 end
-local ao,v,w,ai,ce=string.match(di[1]or"","^(2 0 0 (%d+) (%d+) )(%d+) (%d+ )")
-local hm=v==ae.limit and tonumber(ae.permits)<=tonumber(v)and not di[2]
-if not hm or d+86400000>tonumber(w)then return nil,o end
-ay[h]=tonumber(ai)<dj and bg or t(ai+1)
-fm[h]=ao..ay[h].." "..ce..c
+local ag,ay,cg=fv(ee,s,d)
+if not ag then return nil,j end
+ax[h]=ag<co and bd or v(ag+1)
+fs[h]=ay..ax[h]..cg..c
 end
-for h,ae in ipairs(au)do
-local m=ae.keys
-local ab=fn.." "..ay[h].." "..ae.permits.." "..ae.limit..i
-e("HSET",m.record,"#",fm[h],"#1",ab)
+for h=1,#ar do
+local ai=ar[h]
+local ac=ft.." "..ax[h].." "..ai.permits.." "..ai.limit..i
+e("HSET",ai.keys.record,"#",fs[h],"#1",ac)
 end
-return ay
+return ax
 end`]
 
-const $setLimit: Binding.Part = ["acquire.lua", 78, `local function hn(a,ae,v,cf)
-if a.limit==v then return end
-if a.sweepAt~="0"and tonumber(a.sweepAt)<=g then fp(a)end
-if a.others+a.held>0 then cf[#cf+1]={"FormerLimit",ae,a.limit}end
-a.limit,a.isChanged=v,a.till~="0"
+const $setLimit: Binding.Part = ["acquire.lua", 77, `local function hu(a,ai,s,ch)
+if a.limit==s then return end
+if a.sweepAt~="0"and tonumber(a.sweepAt)<=g then fw(a)end
+if a.others+a.held>0 then ch[#ch+1]={"FormerLimit",ai,a.limit}end
+a.limit,a.isChanged=s,a.till~="0"
 end`]
 
-const $firstEnd: Binding.Part = ["answer.lua", 21, `local function dl(a)
-local d,z,i=a.held>0 and a.ends,a.fence,a.about
+const $firstEnd: Binding.Part = ["answer.lua", 21, `local function dn(a)
+local d,t,i=a.held>0 and a.ends,a.fence,a.about
 if tonumber(a.others)>0 then
 local c=e("ZRANGEBYSCORE",a.order,4000000000000000+g+1,6000000000000000,"LIMIT","0","1")[1]
 if c then
-local f,ga,hr,j,hs=cn(a,c)
-if f and not(d and d<=ga)then d,z,i=ga,hr,hs end
+local f,gh,hy,k,hz=cq(a,c)
+if f and not(d and d<=gh)then d,t,i=gh,hy,hz end
 end
 end
-if br>g and not(d and d>br)then return br-g,0,""end
+if bs>g and not(d and d>bs)then return bs-g,0,""end
 if not d then return-1,0,""end
-local j,j,j,x,aj=bv(i)
-return d-g,d-aj>g and z or"-"..z,x
+local k,k,k,y,aj=bw(i)
+return d-g,d-aj>g and t or"-"..t,y
 end`]
 
-const $countBefore: Binding.Part = ["answer.lua", 37, `local function ft(a,ce)return e("ZCOUNT",a.order,"0","("..ce)end`]
+const $countBefore: Binding.Part = ["answer.lua", 37, `local function ga(a,en)return e("ZCOUNT",a.order,"0","("..en)end`]
 
-const $answerToken: Binding.Part = ["answer.lua", 39, `local function cu(a,c)
-local f,d,y,j,i=co(a,c)
-if f=="h"then d=ek(d,i)end
+const $answerToken: Binding.Part = ["answer.lua", 39, `local function cy(a,c)
+local f,d,aa,k,i=cr(a,c)
+if f=="h"then d=eo(d,i)end
 if not f or d<=g or f=="x"then return{"Gone"}end
-if f=="h"then return{"Held",d-g,y}end
-return{"Waiting",d-g,a.last,ft(a,y),dl(a)}
+if f=="h"then return{"Held",d-g,aa}end
+return{"Waiting",d-g,a.last,ga(a,aa),dn(a)}
 end`]
 
-const $renewToken: Binding.Part = ["answer.lua", 49, `local function eb(a,c,u,bp,aa)
-local f,d,y,l,i=co(a,c)
+const $renewToken: Binding.Part = ["answer.lua", 49, `local function ed(a,c,x,bq,ab)
+local f,d,aa,m,i=cr(a,c)
 if not f or d<=g or f=="x"then return{"Gone"}end
 if f=="w"then
-d=math.max(d,g+bp)
+d=math.max(d,g+bq)
 
-bs(a,c,y,d)
-i=string.gsub(i," %d",aa and" 1"or" 0",1)
-bt(a,c,f,d,y,l,i)
+bt(a,c,aa,d)
+i=string.gsub(i," %d",ab and" 1"or" 0",1)
+bu(a,c,f,d,aa,m,i)
 return nil
 end
-local j,j,k,j,aj=bv(i)
+local k,k,l,k,aj=bw(i)
 if d-aj<=g then return{"Gone"}end
-if k~="-"and g+u+aj>d then
-d=g+u+aj
-if c~=a.holder then bs(a,c,4000000000000000+d,d)end
-bt(a,c,f,d,y,l,i)
+if l~="-"and g+x+aj>d then
+d=g+x+aj
+if c~=a.holder then bt(a,c,4000000000000000+d,d)end
+bu(a,c,f,d,aa,m,i)
 end
-return{"Held",d-aj-g,y}
+return{"Held",d-aj-g,aa}
 end`]
 
-const $openAll: Binding.Part = ["batch.lua", 7, `local function gb(m,ac,o)
-local ak,r={},{}
-for j,q in ipairs(ac)do ak[q.lock+1]=q.token end
-for h,bq in ipairs(m)do r[h]=dm(ci,bq,ak[h]or"",o)end
-return r
+const $openAll: Binding.Part = ["batch.lua", 7, `local function gi(o,z,j)
+local ak,q={},{}
+for k,n in ipairs(z)do ak[n.lock+1]=n.token end
+for h,br in ipairs(o)do q[h]=dp(ck,br,ak[h]or"",j)end
+return q
 end`]
 
-const $stepOn: Binding.Part = ["batch.lua", 16, `local function el(r,q,em,...)
-local a=r[q.lock+1]
+const $stepOn: Binding.Part = ["batch.lua", 16, `local function ep(q,n,eq,...)
+local a=q[n.lock+1]
 if not a.record then return a end
-local al=dm(em,a,...)
-if al and al[1]=="Failed"then r[q.lock+1]=al end
+local al=dp(eq,a,...)
+if al and al[1]=="Failed"then q[n.lock+1]=al end
 return al
 end`]
 
-const $areUnsettled: Binding.Part = ["batch.lua", 25, `local function ht(r)
-for j,a in ipairs(r)do
-if a.sweepAt and(a.sweepAt~="0"or ee(a))then return true end
+const $areUnsettled: Binding.Part = ["batch.lua", 25, `local function ia(q)
+for k,a in ipairs(q)do
+if a.sweepAt and(a.sweepAt~="0"or eh(a))then return true end
 end
 return false
 end`]
 
-const $settleAll: Binding.Part = ["batch.lua", 34, `local function gc(r,ac,af,bw)
-local bi={}
-for h,a in ipairs(r)do
+const $settleAll: Binding.Part = ["batch.lua", 34, `local function gj(q,z,ad,bx)
+local bg={}
+for h,a in ipairs(q)do
 if a.sweepAt then
-local cx,gd=#an,dm(ct,a,bw)
-if type(gd)=="table"then
-for p,q in ipairs(ac)do
-if q.lock==h-1 then af[p]=gd end
+local ay,gk=#an,dp(cx,a,bx)
+if type(gk)=="table"then
+for r,n in ipairs(z)do
+if n.lock==h-1 then ad[r]=gk end
 end
-for p=#an,cx+1,-1 do an[p]=nil end
+for r=#an,ay+1,-1 do an[r]=nil end
 elseif a.isUnsettled then
-bi[#bi+1]={"Unsettled",h-1}
+bg[#bg+1]={"Unsettled",h-1}
 end
 end
 end
-cv(bi)
-return bi
+cz(bg)
+return bg
 end`]
 
-const $serveFollowers: Binding.Part = ["finish.lua", 5, `local function hu(b,bl,as,dn,at,ah,ck)
-local av,d=aw.." "..as,t(dn)
-for am=1,#bl,1000 do
-local cz={unpack(bl,am,math.min(#bl,am+1000-1))}
-for h,en in ipairs(e("HMGET",b.state,unpack(cz)))do
-local eo,n,k=da(en)
-if eo then
-ah[#ah+1],ah[#ah+2]=d,cz[h]
-ck[#ck+1],ck[#ck+2]=cz[h],"o "..n.." "..av
-hv(k,cz[h],at)
+const $serveFollowers: Binding.Part = ["finish.lua", 5, `local function ib(b,bj,at,dq,au,ah,cm)
+local ao,d=av.." "..at,v(dq)
+for am=1,#bj,1000 do
+local dc={unpack(bj,am,math.min(#bj,am+1000-1))}
+for h,er in ipairs(e("HMGET",b.state,unpack(dc)))do
+local es,p,l=dd(er)
+if es then
+ah[#ah+1],ah[#ah+2]=d,dc[h]
+cm[#cm+1],cm[#cm+2]=dc[h],"o "..p.." "..ao
+ic(l,dc[h],au)
 end
 end
-e("ZREM",b.followers,unpack(cz))
+e("ZREM",b.followers,unpack(dc))
 end
 end`]
 
-const $tellOutcome: Binding.Part = ["finish.lua", 23, `local function hv(k,c,at)
-if#at>65536 then return ep(k,"stored",c,aw)end
-cp[#cp+1]={k,'{"v":1,"ended":["'..c..'","'..aw..'"]}\\n'..at}
+const $tellOutcome: Binding.Part = ["finish.lua", 23, `local function ic(l,c,au)
+if#au>65536 then return et(l,"stored",c,av)end
+cs[#cs+1]={l,'{"v":1,"ended":["'..c..'","'..av..'"]}\\n'..au}
 end`]
 
-const $partOf: Binding.Part = ["flight.lua", 40, `local function da(ab)
-if ab then return string.match(ab,"^(%a) (%d+) (.*)$")end
+const $partOf: Binding.Part = ["flight.lua", 40, `local function dd(ac)
+if ac then return string.match(ac,"^(%a) (%d+) (.*)$")end
 end`]
 
-const $readPart: Binding.Part = ["flight.lua", 44, `local function db(b,c)return da(e("HGET",b.state,c))end`]
+const $readPart: Binding.Part = ["flight.lua", 44, `local function de(b,c)return dd(e("HGET",b.state,c))end`]
 
-const $openFlight: Binding.Part = ["flight.lua", 47, `local function bk(b,c,eu)
-local cr=e("HMGET",b.state,"#leader","#ends","#ttl","#kept",c)
-b.leader,b.ends,b.kept=cr[1],tonumber(cr[2])or 0,cr[4]
+const $openFlight: Binding.Part = ["flight.lua", 47, `local function bi(b,c,ey)
+local cu=e("HMGET",b.state,"#leader","#ends","#ttl","#kept",c)
+b.leader,b.ends,b.kept=cu[1],tonumber(cu[2])or 0,cu[4]
 
-b.till=b.ends+(tonumber(cr[3])or 0)
-if not eu and not b.leader and not b.kept and not cr[5]then gj(b)end
-return da(cr[5])
+b.till=b.ends+(tonumber(cu[3])or 0)
+if not ey and not b.leader and not b.kept and not cu[5]then gq(b)end
+return dd(cu[5])
 end`]
 
-const $refuseForeign: Binding.Part = ["flight.lua", 58, `local function gj(b)
+const $refuseForeign: Binding.Part = ["flight.lua", 58, `local function gq(b)
 if e("HLEN",b.state)==0 then return end
 local c=e("ZRANGE",b.marks,"-1","-1")[1]or e("ZRANGE",b.followers,"-1","-1")[1]
 if c and e("HGET",b.state,c)then return end
-local ev=redis.pcall("HSCAN",b.state,"0","COUNT","10")[2]or{}
-if ev[1]and string.sub(ev[1],1,1)~="#"and not da(ev[2])then
+local ez=redis.pcall("HSCAN",b.state,"0","COUNT","10")[2]or{}
+if ez[1]and string.sub(ez[1],1,1)~="#"and not dd(ez[2])then
 error("WRONGTYPE another program keeps a hash in place of this flight",0)
 end
 end`]
 
-const $lastOf: Binding.Part = ["flight.lua", 69, `local function dr(ad)return tonumber(e("ZRANGE",ad,"-1","-1","WITHSCORES")[2])or 0 end`]
+const $lastOf: Binding.Part = ["flight.lua", 69, `local function dt(af)return tonumber(e("ZRANGE",af,"-1","-1","WITHSCORES")[2])or 0 end`]
 
-const $addDeadlines: Binding.Part = ["flight.lua", 74, `local function dq(ad,w,...)
-local ai=e("ZRANGE",ad,"-1","-1","WITHSCORES")[2]
-if ai and tonumber(ai)>tonumber(w)then w=ai end
-if ai then e("PEXPIREAT",ad,w)end
-e("ZADD",ad,...)
-if not ai then e("PEXPIREAT",ad,w)end
+const $addDeadlines: Binding.Part = ["flight.lua", 74, `local function ds(af,w,...)
+local ag=e("ZRANGE",af,"-1","-1","WITHSCORES")[2]
+if ag and tonumber(ag)>tonumber(w)then w=ag end
+if ag then e("PEXPIREAT",af,w)end
+e("ZADD",af,...)
+if not ag then e("PEXPIREAT",af,w)end
 return w
 end`]
 
-const $raise: Binding.Part = ["flight.lua", 85, `local function cl(b,gk)
-if gk<=b.till then return false end
+const $raise: Binding.Part = ["flight.lua", 85, `local function cn(b,gr)
+if gr<=b.till then return false end
 
 e("HLEN",b.outcomes)
-b.till=math.max(gk,dr(b.followers),dr(b.marks))
-local w=t(b.till)
-for j,ad in ipairs({b.followers,b.marks,b.outcomes})do e("PEXPIREAT",ad,w)end
+b.till=math.max(gr,dt(b.followers),dt(b.marks))
+local w=v(b.till)
+for k,af in ipairs({b.followers,b.marks,b.outcomes})do e("PEXPIREAT",af,w)end
 return e("PEXPIREAT",b.state,w)==0
 end`]
 
-const $buryPart: Binding.Part = ["flight.lua", 96, `local function hx(b,c,n)
-if n>g then
-local bx=cl(b,n)
-local ds=t(n)
-dq(b.marks,t(b.till),ds,c)
-e("HSET",b.state,c,"x "..ds.." ")
-if bx then e("PEXPIREAT",b.state,t(b.till))end
+const $buryPart: Binding.Part = ["flight.lua", 96, `local function ie(b,c,p)
+if p>g then
+local by=cn(b,p)
+local du=v(p)
+ds(b.marks,v(b.till),du,c)
+e("HSET",b.state,c,"x "..du.." ")
+if by then e("PEXPIREAT",b.state,v(b.till))end
 else
 e("HDEL",b.state,c)
 
@@ -651,296 +652,323 @@ if not b.leader then b.till=0 end
 end
 end`]
 
-const $removePart: Binding.Part = ["flight.lua", 111, `local function dt(b,c,n)
+const $removePart: Binding.Part = ["flight.lua", 111, `local function dv(b,c,p)
 if b.leader==c then
 e("HDEL",b.state,"#leader","#ends","#ttl","#about")
 b.leader,b.ends=false,0
 end
 e("ZREM",b.followers,c)
-hx(b,c,n)
+ie(b,c,p)
 end`]
 
-const $findOver: Binding.Part = ["flight.lua", 126, `local function er(b)
-local eq=e("HLEN",b.outcomes)
-return e("ZRANGEBYSCORE",b.marks,"-inf",aw,"LIMIT","0","64"),
-e("ZRANGEBYSCORE",b.followers,"-inf",aw,"LIMIT","0","64"),eq
+const $findOver: Binding.Part = ["flight.lua", 126, `local function ev(b)
+local eu=e("HLEN",b.outcomes)
+return e("ZRANGEBYSCORE",b.marks,"-inf",av,"LIMIT","0","64"),
+e("ZRANGEBYSCORE",b.followers,"-inf",av,"LIMIT","0","64"),eu
 end`]
 
-const $sweepFlight: Binding.Part = ["flight.lua", 132, `local function es(b,ah,ap)
+const $sweepFlight: Binding.Part = ["flight.lua", 132, `local function ew(b,ah,ap)
 if#ah>0 then
 e("ZREM",b.marks,unpack(ah))
 e("HDEL",b.outcomes,unpack(ah))
 e("HDEL",b.state,unpack(ah))
 end
-for j,c in ipairs(ap)do
-local j,n=db(b,c)
-dt(b,c,tonumber(n)or 0)
+for k,c in ipairs(ap)do
+local k,p=de(b,c)
+dv(b,c,tonumber(p)or 0)
 end
 end`]
 
-const $forgetLeader: Binding.Part = ["flight.lua", 145, `local function gl(b)
-local j,n=db(b,b.leader)
-dt(b,b.leader,tonumber(n)or 0)
+const $forgetLeader: Binding.Part = ["flight.lua", 145, `local function gs(b)
+local k,p=de(b,b.leader)
+dv(b,b.leader,tonumber(p)or 0)
 end`]
 
-const $leadFlight: Binding.Part = ["flight.lua", 152, `local function gm(b,bx,c,n,u,x)
-local d,dc=t(g+u),t(u)
-e("HSET",b.state,"#leader",c,"#ends",d,"#ttl",dc,"#about",c.." "..x,
-c,"l "..n.." "..aw)
-if bx then e("PEXPIREAT",b.state,t(g+2*u))end
-return"Leads",u,bx and 0 or du(b)
+const $leadFlight: Binding.Part = ["flight.lua", 152, `local function gt(b,by,c,p,x,y)
+local d,df=v(g+x),v(x)
+e("HSET",b.state,"#leader",c,"#ends",d,"#ttl",df,"#about",c.." "..y,
+c,"l "..p.." "..av)
+if by then e("PEXPIREAT",b.state,v(g+2*x))end
+return"Leads",x,by and 0 or dw(b)
 end`]
 
-const $livingFollowers: Binding.Part = ["flight.lua", 160, `local function gg(b)return e("ZRANGEBYSCORE",b.followers,"("..aw,"+inf")end`]
+const $livingFollowers: Binding.Part = ["flight.lua", 160, `local function gn(b)return e("ZRANGEBYSCORE",b.followers,"("..av,"+inf")end`]
 
-const $countFollowers: Binding.Part = ["flight.lua", 162, `local function du(b)return e("ZCOUNT",b.followers,"("..aw,"+inf")end`]
+const $countFollowers: Binding.Part = ["flight.lua", 162, `local function dw(b)return e("ZCOUNT",b.followers,"("..av,"+inf")end`]
 
-const $readOutcome: Binding.Part = ["flight.lua", 168, `local function ge(b,av)
-local ew,as=string.match(av,"^(%d+) (.*)$")
-local at=e("HGET",b.outcomes,as)
-if at then return"Outcome",ew,at end
+const $readOutcome: Binding.Part = ["flight.lua", 168, `local function gl(b,ao)
+local fa,at=string.match(ao,"^(%d+) (.*)$")
+local au=e("HGET",b.outcomes,at)
+if au then return"Outcome",fa,au end
 return"Gone"
 end`]
 
-const $renewPart: Binding.Part = ["flight.lua", 177, `local function gn(b,c,u,x,f,n,av)
+const $renewPart: Binding.Part = ["flight.lua", 177, `local function gu(b,c,x,y,f,p,ao)
 if f=="l"and b.leader==c and b.ends>g then
-local d=math.max(b.ends,g+u)
-cl(b,d+u)
-e("HSET",b.state,"#ends",t(d),"#ttl",t(u))
-return"Leads",d-g,du(b)
+local d=math.max(b.ends,g+x)
+cn(b,d+x)
+e("HSET",b.state,"#ends",v(d),"#ttl",v(x))
+return"Leads",d-g,dw(b)
 elseif f=="f"then
 local d=tonumber(e("ZSCORE",b.followers,c))or 0
 if d>g and b.ends>g then
-d=math.max(d,g+u)
-cl(b,d)
-dq(b.followers,t(b.till),t(d),c)
+d=math.max(d,g+x)
+cn(b,d)
+ds(b.followers,v(b.till),v(d),c)
 return"Follows",d-g,b.ends-g
 end
 if d>g then
-if b.leader then gl(b)end
+if b.leader then gs(b)end
 e("ZREM",b.followers,c)
-return gm(b,cl(b,g+2*u),c,n,u,x)
+return gt(b,cn(b,g+2*x),c,p,x,y)
 end
 elseif f=="o"then
-return ge(b,av)
+return gl(b,ao)
 end
 return"Gone"
 end`]
 
-const $closeFlight: Binding.Part = ["flight.lua", 203, `local function hy(b)
-local w=math.max(b.leader and b.till or 0,dr(b.followers),dr(b.marks))
-for j,ad in ipairs({b.state,b.followers,b.marks,b.outcomes})do
-if w>g then e("PEXPIREAT",ad,t(w))else e("DEL",ad)end
+const $closeFlight: Binding.Part = ["flight.lua", 203, `local function ig(b)
+local w=math.max(b.leader and b.till or 0,dt(b.followers),dt(b.marks))
+for k,af in ipairs({b.state,b.followers,b.marks,b.outcomes})do
+if w>g then e("PEXPIREAT",af,v(w))else e("DEL",af)end
 end
 end`]
 
-const $outbox: Binding.Part = ["flight.lua", 210, `local cp={}`]
+const $outbox: Binding.Part = ["flight.lua", 210, `local cs={}`]
 
-const $tellPart: Binding.Part = ["flight.lua", 213, `local function ep(k,...)
-cp[#cp+1]={k,'{"v":1,"events":[["'..table.concat({...},'","')..'"]]}'}
+const $tellPart: Binding.Part = ["flight.lua", 213, `local function et(l,...)
+cs[#cs+1]={l,'{"v":1,"events":[["'..table.concat({...},'","')..'"]]}'}
 end`]
 
-const $publish: Binding.Part = ["flight.lua", 218, `local function et()
-for j,an in ipairs(cp)do redis.pcall("PUBLISH",an[1],an[2])end
+const $publish: Binding.Part = ["flight.lua", 218, `local function ex()
+for k,an in ipairs(cs)do redis.pcall("PUBLISH",an[1],an[2])end
 end`]
 
-const $isStill: Binding.Part = ["grace.lua", 10, `local function ei(as,bh,cj)
-local cw=e("INFO","replication")
-
-if string.match(cw,"master_replid:(%w+)")==cj then return true end
-if string.match(e("INFO","server"),"run_id:(%w+)")~=as then return false end
-local go=string.match(cw,"master_replid2:(%w+)")or"0"
-
-return go==bh or not string.find(go,"[^0]")
+const $readFree: Binding.Part = ["free.lua", 8, `local function fv(j,s,d)
+if j[2]or not j[1]then return nil end
+local ay,ih,w,ag,cg=string.match(j[1],"^(2 0 0 (%d+) (%d+) )(%d+)( %d+ )")
+if ih==s and d<=w-86400000 then return ag+0,ay,cg end
 end`]
 
-const $readNote: Binding.Part = ["grace.lua", 21, `local function fz(dd)return string.match(e("HGET",dd,"age")or"","^(%w+) (%w+) (%S+) (%d+)$")end`]
-
-const $shutUntil: Binding.Part = ["grace.lua", 24, `local br=#KEYS%2==1 and(function()
-local hz,ia,as,bh,cj,bu=
-string.match(ARGV[#ARGV],"^(%d+) (%d+) (%w*) (%w*) (%w*) (%S*)$")
-local cg=ei(as,bh,cj)
-
-if cg and bu~=""then cg=select(3,fz(KEYS[#KEYS]))==bu end
-return g+hz-(cg and ia or 0)
-end)()or 0`]
-
-const $readKept: Binding.Part = ["join.lua", 9, `local function ib(b,az)
-local ab,ic=unpack(e("HMGET",b.state,b.kept,"#keep"))
-local f,j,ew=da(ab)
-
-local ex=f=="d"and g-tonumber(ew)or-1
-local id=ex>=0 and ex<=az and ex<(tonumber(ic)or math.huge)
-return id and e("HGET",b.outcomes,b.kept)
-end`]
-
-const $leaveLock: Binding.Part = ["leave.lua", 16, `local function ie(a,c,bm)
-if a.isVersion1 then return{"Unknown"}end
-local f,d,y,l,i=co(a,c)
-
-a.isQueued=a.sweepAt~="0"and fq(a)
-local ez=f and d>g
-if f=="h"and ez then
-local v,j,j,x,aj=bv(i)
-
-if d-aj<=g then return{"Unknown"}end
-if bm<0 or bm==1 and aj>0 then
-
-d=bm<0 and math.min(d-aj,g-bm)or math.min(d,g+aj)
-if bm<0 then i=v.." 0 - "..x end
-if c~=a.holder then bs(a,c,4000000000000000+d,d)end
-bt(a,c,f,d,y,l,i)
-return{"Holder"}
-end
-end
-if f~="x"or not ez then
-by(a,c,f,l)
-if bm>g then
-bs(a,c,6000000000000000+bm,bm)
-bt(a,c,"x",bm,0,0,"0 0 - ")
-end
-end
-return{ez and(f=="h"and"Holder"or f=="w"and"Waiter")or"Unknown"}
-end`]
-
-const $heldAlone: Binding.Part = ["leave.lua", 47, `local function gp(c,o)
-local ao,w,bz=string.match(o[2]and o[1]or"","^(2 0 0 %d+ (%d+) %d+ %d+ )(.*)$")
-
-local d=bz==c and string.match(o[2],"^(%d+) %d+ %d+ %d+ %d ")
-if d and tonumber(d)>g then return ao,w end
-end`]
-
-const $leaveSeveral: Binding.Part = ["leave.lua", 55, `local function ig(r,ac)
-local af={}
-for h,q in ipairs(ac)do
-if q.time~=0 or q.lock~=h-1 then return nil end
-local ag=r[h].record
-if not gp(q.token,redis.pcall("HMGET",ag,"#","#1"))then return nil end
-end
-for h,m in ipairs(r)do
-local ca=redis.pcall("HDEL",m.record,"#1",ac[h].token)
-af[h]=type(ca)=="table"and{"Failed",ca.err}or{"Holder"}
-end
-return af
-end`]
-
-const $leaveAlone: Binding.Part = ["leave.lua", 71, `local function gq(ag,c,o)
-local ao,w=gp(c,o)
-if not ao then return false end
-
-e("DEL",ag)
-e("HSET",ag,"#",ao)
-
-if redis.pcall("PEXPIREAT",ag,w)~=1 then e("DEL",ag)end
+const $holdNew: Binding.Part = ["free.lua", 16, `local function fu(ae,fb,c,d,s,ac)
+if e("EXISTS",ae,fb)~=0 then return false end
+local w=v(d+86400000+3600000)
+e("HSET",ae,"#","2 0 0 1 0 0 0 ")
+e("PEXPIREAT",ae,w)
+e("HSET",ae,"#","2 0 0 "..s.." "..w.." "..bd.." 0 "..c,"#1",ac)
 return true
 end`]
 
-const $version1Key: Binding.Part = ["lock.lua", 49, `local function dv(m,ar)return string.sub(m.record,1,-6)..ar end`]
+const $parsed: Binding.Part = ["free.lua", 26, `local gv,fc,gw="",0,0`]
 
-const $version1Holders: Binding.Part = ["lock.lua", 52, `local function gs(m,dw)
-local ii,cc="("..aw,{}
-local o=e("ZRANGEBYSCORE",dv(m,"held"),ii,"+inf","WITHSCORES","LIMIT","0",dw)
-for p=1,#o,2 do
-local ab=e("HGET",dv(m,"state"),o[p])or""
-local l,v,z,i=string.match(ab,"^h (%d+) (%d+) (%d+) (.*)$")
-if z then
-cc[#cc+1]=o[p+1].." "..z.." "..l.." "..v.." "..i
+const $heldAlone: Binding.Part = ["free.lua", 30, `local function fd(c,j)
+local w,bz=string.match(j[2]and j[1]or"","^2 0 0 %d+ (%d+) %d+ %d+ (.*)$")
+if bz~=c then return nil end
+if j[2]~=gv then
+
+local d,t=string.match(j[2],"^(%d+) (%d+) %d+ %d+ %d ")
+if not d then return nil end
+gv,fc,gw=j[2],d+0,t+0
 end
-end
-return cc
+if fc>g then return w,fc,gw end
 end`]
 
-const $readVersion1: Binding.Part = ["lock.lua", 67, `local function ij(m)
-local ai=redis.pcall("GET",m.record)
-if type(ai)~="string"or not string.match(ai,"^%d+$")then return nil end
-local v,bz=e("HGET",dv(m,"state"),"#limit"),gs(m,"1")[1]
-local fa=(v or bz)and"1000000000000"or"0"
-return{"2 0 "..fa.." "..(v or"1").." 0 "..ai.." 0 -",bz}
+const $leaveAlone: Binding.Part = ["free.lua", 43, `local function gx(ae,c,j)
+local w,d,t=fd(c,j)
+if not w then return false end
+
+if d~=w-86400000-3600000 and co-t<1000000 then
+e("HDEL",ae,"#1",c)
+return true
+end
+
+e("DEL",ae)
+e("HSET",ae,"#",string.sub(j[1],1,-#c-1))
+
+if redis.pcall("PEXPIREAT",ae,w)~=1 then e("DEL",ae)end
+return true
 end`]
 
-const $openLock: Binding.Part = ["lock.lua", 78, `local function ci(m,c,o,eu)
-o=o or redis.pcall("HMGET",m.record,"#","#1",c)
-local gt=false
-if o.err then
-o=ij(m)
-gt=o~=nil
+const $isStill: Binding.Part = ["grace.lua", 10, `local function el(at,bf,cl)
+local da=e("INFO","replication")
 
-if not o then o=e("HMGET",m.record,"#","#1",c)end
+if string.match(da,"master_replid:(%w+)")==cl then return true end
+if string.match(e("INFO","server"),"run_id:(%w+)")~=at then return false end
+local gy=string.match(da,"master_replid2:(%w+)")or"0"
+
+return gy==bf or not string.find(gy,"[^0]")
+end`]
+
+const $readNote: Binding.Part = ["grace.lua", 21, `local function gg(dg)return string.match(e("HGET",dg,"age")or"","^(%w+) (%w+) (%S+) (%d+)$")end`]
+
+const $shutUntil: Binding.Part = ["grace.lua", 24, `local bs=#KEYS%2==1 and(function()
+local ii,ij,at,bf,cl,bv=
+string.match(ARGV[#ARGV],"^(%d+) (%d+) (%w*) (%w*) (%w*) (%S*)$")
+local ci=el(at,bf,cl)
+
+if ci and bv~=""then ci=select(3,gg(KEYS[#KEYS]))==bv end
+return g+ii-(ci and ij or 0)
+end)()or 0`]
+
+const $readKept: Binding.Part = ["join.lua", 9, `local function ik(b,az)
+local ac,il=unpack(e("HMGET",b.state,b.kept,"#keep"))
+local f,k,fa=dd(ac)
+
+local fe=f=="d"and g-tonumber(fa)or-1
+local im=fe>=0 and fe<=az and fe<(tonumber(il)or math.huge)
+return im and e("HGET",b.outcomes,b.kept)
+end`]
+
+const $leaveLock: Binding.Part = ["leave.lua", 16, `local function io(a,c,bk)
+if a.isVersion1 then return{"Unknown"}end
+local f,d,aa,m,i=cr(a,c)
+
+a.isQueued=a.sweepAt~="0"and fx(a)
+local fg=f and d>g
+if f=="h"and fg then
+local s,k,k,y,aj=bw(i)
+
+if d-aj<=g then return{"Unknown"}end
+if bk<0 or bk==1 and aj>0 then
+
+d=bk<0 and math.min(d-aj,g-bk)or math.min(d,g+aj)
+if bk<0 then i=s.." 0 - "..y end
+if c~=a.holder then bt(a,c,4000000000000000+d,d)end
+bu(a,c,f,d,aa,m,i)
+return{"Holder"}
 end
-if not o[1]and not eu and e("EXISTS",m.record)==1 then
+end
+if f~="x"or not fg then
+ca(a,c,f,m)
+if bk>g then
+bt(a,c,6000000000000000+bk,bk)
+bu(a,c,"x",bk,0,0,"0 0 - ")
+end
+end
+return{fg and(f=="h"and"Holder"or f=="w"and"Waiter")or"Unknown"}
+end`]
+
+const $leaveSeveral: Binding.Part = ["leave.lua", 46, `local function ip(q,z)
+local ad,iq={},{"Holder"}
+for h,n in ipairs(z)do
+if n.time~=0 or n.lock~=h-1 then return nil end
+local ae=q[h].record
+if not fd(n.token,redis.pcall("HMGET",ae,"#","#1"))then return nil end
+end
+for h,o in ipairs(q)do
+local cb=redis.pcall("HDEL",o.record,"#1",z[h].token)
+ad[h]=type(cb)=="table"and{"Failed",cb.err}or iq
+end
+return ad
+end`]
+
+const $version1Key: Binding.Part = ["lock.lua", 49, `local function dx(o,as)return string.sub(o.record,1,-6)..as end`]
+
+const $version1Holders: Binding.Part = ["lock.lua", 52, `local function ha(o,bl)
+local cg,cd="("..av,{}
+local j=e("ZRANGEBYSCORE",dx(o,"held"),cg,"+inf","WITHSCORES","LIMIT","0",bl)
+for r=1,#j,2 do
+local ac=e("HGET",dx(o,"state"),j[r])or""
+local m,s,t,i=string.match(ac,"^h (%d+) (%d+) (%d+) (.*)$")
+if t then
+cd[#cd+1]=j[r+1].." "..t.." "..m.." "..s.." "..i
+end
+end
+return cd
+end`]
+
+const $readVersion1: Binding.Part = ["lock.lua", 67, `local function is(o)
+local ag=redis.pcall("GET",o.record)
+if type(ag)~="string"or not string.match(ag,"^%d+$")then return nil end
+local s,bz=e("HGET",dx(o,"state"),"#limit"),ha(o,"1")[1]
+local bm=(s or bz)and"1000000000000"or"0"
+return{"2 0 "..bm.." "..(s or"1").." 0 "..ag.." 0 -",bz}
+end`]
+
+const $openLock: Binding.Part = ["lock.lua", 78, `local function ck(o,c,j,ey)
+j=j or redis.pcall("HMGET",o.record,"#","#1",c)
+local hb=false
+if j.err then
+j=is(o)
+hb=j~=nil
+
+if not j then j=e("HMGET",o.record,"#","#1",c)end
+end
+if not j[1]and not ey and e("EXISTS",o.record)==1 then
 error("WRONGTYPE another program keeps a hash in place of this lock",0)
 end
-local ao=o[1]or e("ZCARD",m.order)>0 and"2 1 1000000000000 1 0 0 0 "or"2 0 0 1 0 0 0 "
-local gu,fa,v,w,ai,ce,bz=
-string.match(ao,"^2 (%d+) (%d+) (%d+) (%d+) (%d+) (%d+) (.*)$")
-if not gu then error("WRONGTYPE another version of effect-dlock keeps this lock",0)end
+local dy=j[1]or e("ZCARD",o.order)>0 and"2 1 1000000000000 1 0 0 0 "or"2 0 0 1 0 0 0 "
+local hc,bm,s,w,ag,en,bz=
+string.match(dy,"^2 (%d+) (%d+) (%d+) (%d+) (%d+) (%d+) (.*)$")
+if not hc then error("WRONGTYPE another version of effect-dlock keeps this lock",0)end
 local a={
-record=m.record,order=m.order,isVersion1=gt,
-sweepAt=gu,others=fa,limit=v,till=w,last=ai,place=ce,
+record=o.record,order=o.order,isVersion1=hb,
+sweepAt=hc,others=bm,limit=s,till=w,last=ag,place=en,
 
-known=c,entry=o[3],
+known=c,entry=j[3],
 
 holder="",held=0,ends=0,fence="0",about=""
 }
-if o[2]then
-local d,z,l,i=string.match(o[2],"^(%d+) (%d+) (%d+) (.*)$")
-a.holder,a.ends,a.fence,a.about=bz,tonumber(d),z,i
-if a.ends>g then a.held=tonumber(l)end
+if j[2]then
+local d,t,m,i=string.match(j[2],"^(%d+) (%d+) (%d+) (.*)$")
+a.holder,a.ends,a.fence,a.about=bz,tonumber(d),t,i
+if a.ends>g then a.held=tonumber(m)end
 end
 return a
 end`]
 
-const $firstInOrder: Binding.Part = ["lock.lua", 111, `local function gv(a)
+const $firstInOrder: Binding.Part = ["lock.lua", 111, `local function hd(a)
 a.first=a.first or e("ZRANGE",a.order,"0","0","WITHSCORES")
 return a.first[1],a.first[2]
 end`]
 
-const $isQueued: Binding.Part = ["lock.lua", 117, `local function fq(a)
-local c,ba=gv(a)
+const $isQueued: Binding.Part = ["lock.lua", 117, `local function fx(a)
+local c,ba=hd(a)
 return c and tonumber(ba)<4000000000000000
 end`]
 
-const $isOver: Binding.Part = ["lock.lua", 123, `local function ee(a)
+const $isOver: Binding.Part = ["lock.lua", 123, `local function eh(a)
 return a.holder~=""and a.held==0 or a.sweepAt~="0"and tonumber(a.sweepAt)<=g
 end`]
 
-const $freePermits: Binding.Part = ["lock.lua", 128, `local function ed(a)return br>g and 0 or a.limit-a.others-a.held end`]
+const $freePermits: Binding.Part = ["lock.lua", 128, `local function eg(a)return bs>g and 0 or a.limit-a.others-a.held end`]
 
-const $readToken: Binding.Part = ["lock.lua", 131, `local function cn(a,c)
+const $readToken: Binding.Part = ["lock.lua", 131, `local function cq(a,c)
 if c==a.holder then return"h",a.ends,a.fence,a.held,a.about end
-local ab=c==a.known and a.entry or c~=a.known and e("HGET",a.record,c)
-if not ab then return nil end
-local f,d,y,l,i=string.match(ab,"^(%a) (%d+) (%d+) (%d+) (.*)$")
-return f,tonumber(d),y,l,i
+local ac=c==a.known and a.entry or c~=a.known and e("HGET",a.record,c)
+if not ac then return nil end
+local f,d,aa,m,i=string.match(ac,"^(%a) (%d+) (%d+) (%d+) (.*)$")
+return f,tonumber(d),aa,m,i
 end`]
 
-const $findToken: Binding.Part = ["lock.lua", 141, `local function co(a,c)
-local f,d,y,l,i=cn(a,c)
+const $findToken: Binding.Part = ["lock.lua", 141, `local function cr(a,c)
+local f,d,aa,m,i=cq(a,c)
 if f=="h"and c~=a.holder and not e("ZSCORE",a.order,c)then
 a.sweepAt="1"
 return nil
 end
-return f,d,y,l,i
+return f,d,aa,m,i
 end`]
 
-const $parseAbout: Binding.Part = ["lock.lua", 151, `local function bv(i)
-local v,aa,aj,k,x=string.match(i,"^(%d+) (%d)%+?(%d*) (%S+) (.*)$")
-return v,aa,k,x,tonumber(aj)or 0
+const $parseAbout: Binding.Part = ["lock.lua", 151, `local function bw(i)
+local s,ab,aj,l,y=string.match(i,"^(%d+) (%d)%+?(%d*) (%S+) (.*)$")
+return s,ab,l,y,tonumber(aj)or 0
 end`]
 
-const $leaseEnd: Binding.Part = ["lock.lua", 157, `local function ek(d,i)
-local j,j,j,j,aj=bv(i)
+const $leaseEnd: Binding.Part = ["lock.lua", 157, `local function eo(d,i)
+local k,k,k,k,aj=bw(i)
 return d-aj
 end`]
 
-const $writeLock: Binding.Part = ["lock.lua", 163, `local function be(a,fb,en)
-if fb==a.known then a.known=nil end
-local ao="2 "..a.sweepAt.." "..a.others.." "..a.limit.." "..a.till.." "..a.last
+const $writeLock: Binding.Part = ["lock.lua", 163, `local function be(a,fh,er)
+if fh==a.known then a.known=nil end
+local dy="2 "..a.sweepAt.." "..a.others.." "..a.limit.." "..a.till.." "..a.last
 .." "..a.place.." "..a.holder
-if fb then e("HSET",a.record,"#",ao,fb,en)else e("HSET",a.record,"#",ao)end
+if fh then e("HSET",a.record,"#",dy,fh,er)else e("HSET",a.record,"#",dy)end
 end`]
 
-const $outlive: Binding.Part = ["lock.lua", 171, `local function fc(a,d)
+const $outlive: Binding.Part = ["lock.lua", 171, `local function fi(a,d)
 if d+86400000<=tonumber(a.till)then return end
 if a.isVersion1 then
 e("DEL",a.record)
@@ -948,58 +976,49 @@ a.isVersion1=false
 end
 
 be(a)
-a.till=t(d+86400000+3600000)
+a.till=v(d+86400000+3600000)
 e("PEXPIREAT",a.record,a.till)
 e("PEXPIREAT",a.order,a.till)
 end`]
 
-const $writeToken: Binding.Part = ["lock.lua", 185, `local function bt(a,c,f,d,y,l,i)
-fc(a,d)
-local ab=t(d).." "..y.." "..l.." "..i
+const $writeToken: Binding.Part = ["lock.lua", 185, `local function bu(a,c,f,d,aa,m,i)
+fi(a,d)
+local ac=v(d).." "..aa.." "..m.." "..i
 if c==a.holder then
-a.held,a.ends,a.fence,a.about=tonumber(l),d,y,i
-be(a,"#1",ab)
+a.held,a.ends,a.fence,a.about=tonumber(m),d,aa,i
+be(a,"#1",ac)
 else
-be(a,c,f.." "..ab)
+be(a,c,f.." "..ac)
 end
 end`]
 
-const $holdNew: Binding.Part = ["lock.lua", 198, `local function fo(ag,fd,c,d,v,ab)
-if e("EXISTS",ag,fd)~=0 then return false end
-local w=t(d+86400000+3600000)
-e("HSET",ag,"#","2 0 0 1 0 0 0 ")
-e("PEXPIREAT",ag,w)
-e("HSET",ag,"#","2 0 0 "..v.." "..w.." "..bg.." 0 "..c,"#1",ab)
-return true
-end`]
-
-const $placeToken: Binding.Part = ["lock.lua", 208, `local function bs(a,c,ba,fe,ik)
-fc(a,fe)
+const $placeToken: Binding.Part = ["lock.lua", 197, `local function bt(a,c,ba,fj,it)
+fi(a,fj)
 a.first=nil
 
-if e("ZADD",a.order,ba,c)==1 and not ik then
-local ca=redis.pcall("PEXPIREAT",a.order,a.till)
-if type(ca)=="table"then
+if e("ZADD",a.order,ba,c)==1 and not it then
+local cb=redis.pcall("PEXPIREAT",a.order,a.till)
+if type(cb)=="table"then
 
 e("ZREM",a.order,c)
-error(ca,0)
+error(cb,0)
 end
 end
-if a.sweepAt=="0"or fe<tonumber(a.sweepAt)then a.sweepAt=t(fe)end
+if a.sweepAt=="0"or fj<tonumber(a.sweepAt)then a.sweepAt=v(fj)end
 end`]
 
-const $holdLock: Binding.Part = ["lock.lua", 225, `local function eg(a,c,d,l,i,z)
-a.last=t(math.max(a.last+1,z or dj))
+const $holdLock: Binding.Part = ["lock.lua", 214, `local function ej(a,c,d,m,i,t)
+a.last=v(math.max(a.last+1,t or co))
 if a.held==0 then
 a.holder=c
 else
-bs(a,c,4000000000000000+d,d)
-a.others=a.others+l
+bt(a,c,4000000000000000+d,d)
+a.others=a.others+m
 end
-bt(a,c,"h",d,a.last,l,i)
+bu(a,c,"h",d,a.last,m,i)
 end`]
 
-const $forgetToken: Binding.Part = ["lock.lua", 237, `local function by(a,c,f,l)
+const $forgetToken: Binding.Part = ["lock.lua", 226, `local function ca(a,c,f,m)
 if c==a.known then a.known=nil end
 if a.first and c==a.first[1]then a.first=nil end
 if c==a.holder then
@@ -1008,7 +1027,7 @@ e("HDEL",a.record,"#1",c)
 a.holder,a.held="",0
 return
 elseif f=="h"then
-a.others=a.others-l
+a.others=a.others-m
 
 if not pcall(be,a,c,"")then
 e("HDEL",a.record,"")
@@ -1020,368 +1039,387 @@ e("HDEL",a.record,c)
 if e("ZREM",a.order,c)==1 and not f then a.sweepAt="1"end
 end`]
 
-const $refreshToken: Binding.Part = ["refresh.lua", 7, `local function ip(a,q,aa)
+const $refreshToken: Binding.Part = ["refresh.lua", 7, `local function ix(a,n,ab)
 if a.isVersion1 then return{"Gone"}end
 
 e("HDEL",a.record,"")
-return eb(a,q.token,q.ttlMillis,q.livenessMillis,aa)
+return ed(a,n.token,n.ttlMillis,n.livenessMillis,ab)
 end`]
 
-const $refreshPart: Binding.Part = ["refreshFlights.lua", 10, `local function iq(q,x)
-local b=q.flight
-local f,n,av=bk(b,q.token)
+const $renewAlone: Binding.Part = ["refresh.lua", 16, `local function iy(q,z)
+local ad,di,hg={},0,""
+for h,n in ipairs(z)do
+if n.lock~=h-1 then return nil end
+local ae,cv=q[h].record,g+n.ttlMillis
+local j=redis.pcall("HMGET",ae,"#","#1")
+local w,d=fd(n.token,j)
+
+local ao,t=string.match(w and j[2]or"","^%d+( (%d+) %d+ %d+ %d [^-].*)$")
+if not ao or cv>w-86400000 then return nil end
+if cv>d then
+if cv~=di then di,hg=cv,v(cv)end
+if redis.pcall("HSET",ae,"#1",hg..ao)~=0 then return nil end
+end
+ad[h]={"Held",math.max(cv,d)-g,t}
+end
+return ad
+end`]
+
+const $refreshPart: Binding.Part = ["refreshFlights.lua", 10, `local function iz(n,y)
+local b=n.flight
+local f,p,ao=bi(b,n.token)
 
 e("HDEL",b.state,"#")
-local ah,ap=er(b)
+local ah,ap=ev(b)
 if#ah+#ap>0 then
-es(b,ah,ap)
-f,n,av=bk(b,q.token)
+ew(b,ah,ap)
+f,p,ao=bi(b,n.token)
 end
-local s={gn(b,q.token,q.ttlMillis,x,f,n,av)}
-if s[1]=="Outcome"and#s[3]>65536 then return{"Stored",s[2]}end
-return s
+local u={gu(b,n.token,n.ttlMillis,y,f,p,ao)}
+if u[1]=="Outcome"and#u[3]>65536 then return{"Stored",u[2]}end
+return u
 end`]
 
-const $allHolders: Binding.Part = ["revoke.lua", 6, `local function ir(a)
+const $allHolders: Binding.Part = ["revoke.lua", 6, `local function ja(a)
 local ak=e("ZRANGEBYSCORE",a.order,4000000000000000+g+1,6000000000000000)
 if a.held>0 then
-table.insert(ak,e("ZCOUNT",a.order,4000000000000000+g+1,"("..t(4000000000000000+a.ends))+1,a.holder)
+table.insert(ak,e("ZCOUNT",a.order,4000000000000000+g+1,"("..v(4000000000000000+a.ends))+1,a.holder)
 end
 return ak
 end`]
 
-const $isRedisFull: Binding.Part = ["run.lua", 21, `local function gy(fd)
-local gz=redis.pcall("ZADD",fd,"XX","0","")
-return type(gz)=="table"and string.sub(gz.err,1,3)=="OOM"
+const $isRedisFull: Binding.Part = ["run.lua", 22, `local function hi(fb)
+local hj=redis.pcall("ZADD",fb,"XX","0","")
+return type(hj)=="table"and string.sub(hj.err,1,3)=="OOM"
 end`]
 
 const $call: Binding.Part = ["server.lua", 4, `local e=redis.call`]
 
-const $stamp: Binding.Part = ["server.lua", 7, `local dz=e("TIME")`]
+const $stamp: Binding.Part = ["server.lua", 7, `local eb=e("TIME")`]
 
-const $nowMicros: Binding.Part = ["server.lua", 8, `local dj=dz[1]*1000000+dz[2]`]
+const $nowMicros: Binding.Part = ["server.lua", 8, `local co=eb[1]*1000000+eb[2]`]
 
-const $now: Binding.Part = ["server.lua", 9, `local g=math.floor(dj/1000)`]
+const $now: Binding.Part = ["server.lua", 9, `local g=(co-co%1000)/1000`]
 
-const $text: Binding.Part = ["server.lua", 12, `local function t(y)return string.format("%.0f",y)end`]
+const $text: Binding.Part = ["server.lua", 12, `local function v(aa)return string.format("%.0f",aa)end`]
 
-const $microDigits: Binding.Part = ["server.lua", 15, `local bg=dz[1]..string.sub("00000"..dz[2],-6)`]
+const $microDigits: Binding.Part = ["server.lua", 15, `local bd=eb[1]..string.sub("00000"..eb[2],-6)`]
 
-const $nowDigits: Binding.Part = ["server.lua", 16, `local aw=string.sub(bg,1,-4)`]
+const $nowDigits: Binding.Part = ["server.lua", 16, `local av=string.sub(bd,1,-4)`]
 
-const $wordsOf: Binding.Part = ["server.lua", 23, `local function dg(error)return type(error)=="table"and error.err or tostring(error)end`]
+const $wordsOf: Binding.Part = ["server.lua", 23, `local function dk(error)return type(error)=="table"and error.err or tostring(error)end`]
 
-const $attempt: Binding.Part = ["server.lua", 26, `local function dm(em,...)
-local bo,aq=pcall(em,...)
-if bo then return aq end
-return{"Failed",dg(aq)}
+const $attempt: Binding.Part = ["server.lua", 26, `local function dp(eq,...)
+local bp,aq=pcall(eq,...)
+if bp then return aq end
+return{"Failed",dk(aq)}
 end`]
 
-const $reached: Binding.Part = ["settle.lua", 9, `local fk={}`]
+const $reached: Binding.Part = ["settle.lua", 9, `local fq={}`]
 
-const $isReachable: Binding.Part = ["settle.lua", 10, `local function iw(k)
-if fk[k]==nil then
-local al=string.sub(k,-1)=="~"or redis.pcall("PUBSUB","NUMSUB",k)
-fk[k]=type(al)~="table"or al.err~=nil or al[2]>0
+const $isReachable: Binding.Part = ["settle.lua", 10, `local function jh(l)
+if fq[l]==nil then
+local al=string.sub(l,-1)=="~"or redis.pcall("PUBSUB","NUMSUB",l)
+fq[l]=type(al)~="table"or al.err~=nil or al[2]>0
 end
-return fk[k]
+return fq[l]
 end`]
 
-const $leaver: Binding.Part = ["settle.lua", 19, `local de=""`]
+const $leaver: Binding.Part = ["settle.lua", 19, `local dh=""`]
 
 const $told: Binding.Part = ["settle.lua", 26, `local an={}`]
 
-const $tellToken: Binding.Part = ["settle.lua", 27, `local function fi(k,ix,c,ds)
-an[#an+1]=k
-an[#an+1]='["'..ix..'","'..c..'","'..ds..'"]'
+const $tellToken: Binding.Part = ["settle.lua", 27, `local function fn(l,ji,c,du)
+an[#an+1]=l
+an[#an+1]='["'..ji..'","'..c..'","'..du..'"]'
 end`]
 
-const $publishTold: Binding.Part = ["settle.lua", 35, `local function cv(bi)
+const $publishTold: Binding.Part = ["settle.lua", 35, `local function cz(bg)
 if#an==0 then return end
-local he,fl={},{}
-for p=1,#an,2 do
-local k,bc=an[p],he[an[p]]
-if not bc or#bc==64 then
-bc={inbox=k}
-he[k],fl[#fl+1]=bc,bc
+local di,fr={},{}
+for r=1,#an,2 do
+local l,bb=an[r],di[an[r]]
+if not bb or#bb==64 then
+bb={inbox=l}
+di[l],fr[#fr+1]=bb,bb
 end
-bc[#bc+1]=an[p+1]
+bb[#bb+1]=an[r+1]
 end
-for j,bc in ipairs(fl)do
-local hf='{"v":1,"events":['..table.concat(bc,",").."]}"
-if bc.inbox==de then
-bi[#bi+1]={"Told",hf}
+for k,bb in ipairs(fr)do
+local hn='{"v":1,"events":['..table.concat(bb,",").."]}"
+if bb.inbox==dh then
+bg[#bg+1]={"Told",hn}
 else
-redis.pcall("PUBLISH",bc.inbox,hf)
+redis.pcall("PUBLISH",bb.inbox,hn)
 end
 end
 end`]
 
-const $sweepOrder: Binding.Part = ["settle.lua", 58, `local function fp(a)
+const $sweepOrder: Binding.Part = ["settle.lua", 58, `local function fw(a)
 
 
-local function hg(ar)
-local o=e("ZRANGEBYSCORE",a.order,ar,ar+1000000000000000,"WITHSCORES","LIMIT",0,64+1)
-for p=1,#o,2 do
-local c,d=o[p],o[p+1]-ar
-if d>g or p>2*64 then return(p-1)/2,d end
-local f,j,j,l=cn(a,c)
-by(a,c,f,l)
+local function ho(as)
+local j=e("ZRANGEBYSCORE",a.order,as,as+1000000000000000,"WITHSCORES","LIMIT",0,64+1)
+for r=1,#j,2 do
+local c,d=j[r],j[r+1]-as
+if d>g or r>2*64 then return(r-1)/2,d end
+local f,k,k,m=cq(a,c)
+ca(a,c,f,m)
 end
-return#o/2,nil
+return#j/2,nil
 end
 
 
 
-local function iy(dw)
-local ax,cd=0,nil
-for j,c in ipairs(e("ZRANGEBYSCORE",a.order,0,4000000000000000,"LIMIT",0,dw))do
-local f,d=cn(a,c)
+local function jj(bl)
+local aw,ce=0,nil
+for k,c in ipairs(e("ZRANGEBYSCORE",a.order,0,4000000000000000,"LIMIT",0,bl))do
+local f,d=cq(a,c)
 if d and d>g then
-cd=math.min(cd or d,d)
+ce=math.min(ce or d,d)
 else
-by(a,c,f)
-ax=ax+1
+ca(a,c,f)
+aw=aw+1
 end
 end
-return ax,ax==dw and g or cd
+return aw,aw==bl and g or ce
 end
 
-local ax,ea=hg(4000000000000000)
-local j,iz=hg(6000000000000000)
-local dp,ja=iy(64-ax)
+local aw,ec=ho(4000000000000000)
+local k,jk=ho(6000000000000000)
+local dr,jl=jj(64-aw)
 
-if not ea then a.others=0 end
-local cd=math.min(ea or math.huge,iz or math.huge,ja or math.huge)
-a.sweepAt=cd<math.huge and t(cd)or"0"
-fc(a,g)
+if not ec then a.others=0 end
+local ce=math.min(ec or math.huge,jk or math.huge,jl or math.huge)
+a.sweepAt=ce<math.huge and v(ce)or"0"
+fi(a,g)
 be(a)
-return ax+dp,ea and ea<=g
+return aw+dr,ec and ec<=g
 end`]
 
-const $seeToFirst: Binding.Part = ["settle.lua", 101, `local function jb(a,c,bb,bw)
-local f,d,j,l,i=cn(a,c)
+const $seeToFirst: Binding.Part = ["settle.lua", 101, `local function jm(a,c,cf,bx)
+local f,d,k,m,i=cq(a,c)
 if f~="w"then
 
 a.first=nil
 e("ZREM",a.order,c)
 return 0
 elseif d<=g then
-by(a,c,f)
+ca(a,c,f)
 return 0
 end
-local j,aa,k,j,aj=bv(i)
-local hh=(aa=="1"or k==de)and not bw[c]
-if tonumber(l)>tonumber(a.limit)then
+local k,ab,l,k,aj=bw(i)
+local hp=(ab=="1"or l==dh)and not bx[c]
+if tonumber(m)>tonumber(a.limit)then
 
-by(a,c,f)
-fi(k,"overlimit",c,a.limit)
+ca(a,c,f)
+fn(l,"overlimit",c,a.limit)
 return 0
-elseif tonumber(l)>bb then
+elseif tonumber(m)>cf then
 return nil
-elseif hh and k~=de and not iw(k)then
+elseif hp and l~=dh and not jh(l)then
 
-bs(a,c,6000000000000000+d,d)
+bt(a,c,6000000000000000+d,d)
 be(a)
 return 0
 end
 
-eg(a,c,d+aj,l,i)
+ej(a,c,d+aj,m,i)
 if a.holder==c then
 a.first=nil
 e("ZREM",a.order,c)
 end
-if hh then fi(k,"granted",c,a.last)end
-return l
+if hp then fn(l,"granted",c,a.last)end
+return m
 end`]
 
-const $settleLock: Binding.Part = ["settle.lua", 139, `local function ct(a,bw)
-local ax=0
-if a.holder~=""and a.held==0 then by(a,a.holder)end
-if a.sweepAt~="0"and tonumber(a.sweepAt)<=g then ax,a.isUnsettled=fp(a)end
-local bb=ed(a)
-while bb>0 and a.sweepAt~="0"do
-local hi,ba=gv(a)
-if not hi then
+const $settleLock: Binding.Part = ["settle.lua", 139, `local function cx(a,bx)
+local aw=0
+if a.holder~=""and a.held==0 then ca(a,a.holder)end
+if a.sweepAt~="0"and tonumber(a.sweepAt)<=g then aw,a.isUnsettled=fw(a)end
+local cf=eg(a)
+while cf>0 and a.sweepAt~="0"do
+local hq,ba=hd(a)
+if not hq then
 
 a.sweepAt,a.others="0",0
 be(a)
-return ed(a)
+return eg(a)
 elseif tonumber(ba)>=4000000000000000 then
-return bb
-elseif ax==64 then
+return cf
+elseif aw==64 then
 a.isUnsettled=true
 return 0
 else
-ax=ax+1
-local hj=jb(a,hi,bb,bw)
-if not hj then return 0 end
-bb=bb-hj
+aw=aw+1
+local hr=jm(a,hq,cf,bx)
+if not hr then return 0 end
+cf=cf-hr
 end
 end
-return bb
+return cf
 end`]
 
-const $acquire: Binding.Part = ["acquire.lua", 99, `local function jf(au,c,n,u,bp,dk,aa,k,x,z)
-if g>=n then return"Late"end
-local i=" "..aa.." "..k.." "..x
-local d,o=g+u,{}
-if#aa>1 then d=d+string.sub(aa,3)end
+const $acquire: Binding.Part = ["acquire.lua", 98, `local function jq(ar,c,p,x,bq,dm,ab,l,y,t)
+if g>=p then return"Late"end
+local i=" "..ab.." "..l.." "..y
+local d,j=g+x,{}
+if#ab>1 then d=d+string.sub(ab,3)end
 
-if br>z/1000 and string.sub(z,1,1)~="-"then z="0"end
-if z=="0"and br<=g then
-local ay
-ay,o=hl(au,c,d,i)
-if ay then return"Granted",u,ay end
-end
-
-local r,cf,bd,cg,ec,ch={},{},{},false,false,true
-for h,ae in ipairs(au)do
-local a=ci(ae.keys,c,o[h])
-r[h]=a
-cg=cg or a.entry or a.holder==c
-ec=ec or a.limit~=ae.limit
+if t~="0"and bs>t/1000 and string.sub(t,1,1)~="-"then t="0"end
+if t=="0"and bs<=g then
+local ax
+ax,j=ht(ar,c,d,i)
+if ax then return"Granted",x,ax end
 end
 
-if cg then
-local ho=string.sub(aa,1,1)=="1"
-local s=hk(r,c,u,bp,ho,bd)
-cv()
-if#bd>0 then return"Noted",bd,cf,s end
-return unpack(s)
+local q,ch,bc,ci,ef,cj={},{},{},false,false,true
+for h,ai in ipairs(ar)do
+local a=ck(ai.keys,c,j[h])
+q[h]=a
+ci=ci or a.entry or a.holder==c
+ef=ef or a.limit~=ai.limit
 end
 
-if ec then
-for h,a in ipairs(r)do hn(a,h-1,au[h].limit,cf)end
+if ci then
+local hv=string.sub(ab,1,1)=="1"
+local u=hs(q,c,x,bq,hv,bc)
+cz()
+if#bc>0 then return"Noted",bc,ch,u end
+return unpack(u)
 end
-for j,a in ipairs(r)do
-a.free=ed(a)
-ch=ch and not ee(a)and(a.sweepAt=="0"or a.free<=0 or not fq(a))
-end
-if not ch then
-for h,a in ipairs(r)do
-a.free=ct(a,{})
-if a.isUnsettled then bd[#bd+1]=h-1 end
-end
-cv()
-end
-if string.sub(z,1,1)=="-"then
-
-for j,a in ipairs(r)do a.free=a.limit-a.others-a.held end
-end
-local ef,s=true
-for h,a in ipairs(r)do ef=ef and a.free>=tonumber(au[h].permits)end
 
 if ef then
-local ay={}
-for h,a in ipairs(r)do
-eg(a,c,d,au[h].permits,au[h].limit..i,z~="0"and math.abs(z))
-ay[h]=a.last
+for h,a in ipairs(q)do hu(a,h-1,ar[h].limit,ch)end
 end
-s={"Granted",u,ay}
-elseif dk and r[1].isVersion1 then
+for k,a in ipairs(q)do
+a.free=eg(a)
+cj=cj and not eh(a)and(a.sweepAt=="0"or a.free<=0 or not fx(a))
+end
+if not cj then
+for h,a in ipairs(q)do
+a.free=cx(a,{})
+if a.isUnsettled then bc[#bc+1]=h-1 end
+end
+cz()
+end
+if string.sub(t,1,1)=="-"then
 
-s={"Waiting",math.min(bp,3000),r[1].last,0,dl(r[1])}
-elseif dk then
-local a,ae,fr=r[1],au[1],g+bp
-a.place=t(a.place+1)
-local fs=ft(a,a.place)
-bs(a,c,a.place,fr,fs>0)
-bt(a,c,"w",fr,a.place,ae.permits,ae.limit..i)
-s={"Waiting",bp,a.last,fs,dl(a)}
+for k,a in ipairs(q)do a.free=a.limit-a.others-a.held end
+end
+local ei,u=true
+for h,a in ipairs(q)do ei=ei and a.free>=tonumber(ar[h].permits)end
+
+if ei then
+local ax={}
+for h,a in ipairs(q)do
+ej(a,c,d,ar[h].permits,ar[h].limit..i,t~="0"and math.abs(t))
+ax[h]=a.last
+end
+u={"Granted",x,ax}
+elseif dm and q[1].isVersion1 then
+
+u={"Waiting",math.min(bq,3000),q[1].last,0,dn(q[1])}
+elseif dm then
+local a,ai,fy=q[1],ar[1],g+bq
+a.place=v(a.place+1)
+local fz=ga(a,a.place)
+bt(a,c,a.place,fy,fz>0)
+bu(a,c,"w",fy,a.place,ai.permits,ai.limit..i)
+u={"Waiting",bq,a.last,fz,dn(a)}
 else
-local eh={}
-for h,a in ipairs(r)do
-if a.free<tonumber(au[h].permits)then eh[#eh+1]={"Blocker",h-1,dl(a)}end
+local ek={}
+for h,a in ipairs(q)do
+if a.free<tonumber(ar[h].permits)then ek[#ek+1]={"Blocker",h-1,dn(a)}end
 if a.isChanged then be(a)end
 end
-s={"Refused",eh}
+u={"Refused",ek}
 end
-if#bd+#cf>0 then return"Noted",bd,cf,s end
-return unpack(s)
+if#bc+#ch>0 then return"Noted",bc,ch,u end
+return unpack(u)
 end`]
 
-const $finish: Binding.Part = ["finish.lua", 43, `local function jg(b,c,n,hw,az,at)
-local f,cq=bk(b,c)
+const $finish: Binding.Part = ["finish.lua", 43, `local function jr(b,c,p,id,az,au)
+local f,ct=bi(b,c)
 if f=="d"then return"Accepted"end
 if f~="l"or b.leader~=c then return"Superseded"end
 if az>0 and e("HGET",b.state,"#unkept")==c then az=0 end
-local gf,dp,eq=er(b)
-if#gf+#dp>0 then es(b,gf,dp)end
-local bl=gg(b)
+local gm,dr,eu=ev(b)
+if#gm+#dr>0 then ew(b,gm,dr)end
+local bj=gn(b)
 
 e("HDEL",b.state,"#leader","#ends","#ttl","#about")
 
-local dn=#bl>0 and g+hw or 0
-local d=math.max(tonumber(cq),n,g+az,dn)
-if d>b.till then cl(b,d)end
-local gh=#bl>0 or az>0
-if gh then e("HSET",b.outcomes,c,at)end
-local w=t(d)
-local ah,ck={w,c},{c,"d "..cq.." "..aw}
-if#bl>0 then hu(b,bl,c,dn,at,ah,ck)end
-if az>0 then e("HSET",b.state,"#kept",c,"#keep",t(az))end
+local dq=#bj>0 and g+id or 0
+local d=math.max(tonumber(ct),p,g+az,dq)
+if d>b.till then cn(b,d)end
+local go=#bj>0 or az>0
+if go then e("HSET",b.outcomes,c,au)end
+local w=v(d)
+local ah,cm={w,c},{c,"d "..ct.." "..av}
+if#bj>0 then ib(b,bj,c,dq,au,ah,cm)end
+if az>0 then e("HSET",b.state,"#kept",c,"#keep",v(az))end
 for am=1,#ah,1000 do
-local gi=math.min(#ah,am+1000-1)
-w=dq(b.marks,w,unpack(ah,am,gi))
-e("HSET",b.state,unpack(ck,am,gi))
+local gp=math.min(#ah,am+1000-1)
+w=ds(b.marks,w,unpack(ah,am,gp))
+e("HSET",b.state,unpack(cm,am,gp))
 end
 
 e("PEXPIREAT",b.state,w)
-if gh or eq>0 then e("PEXPIREAT",b.outcomes,w)end
-if#bl>0 then et()end
+if go or eu>0 then e("PEXPIREAT",b.outcomes,w)end
+if#bj>0 then ex()end
 return"Accepted"
 end`]
 
-const $join: Binding.Part = ["join.lua", 29, `local function jh(b,c,u,n,k,ey,az,x)
-if g>=tonumber(n)then return"Late"end
-if ey~=""then
+const $join: Binding.Part = ["join.lua", 29, `local function js(b,c,x,p,l,ff,az,y)
+if g>=tonumber(p)then return"Late"end
+if ff~=""then
 
-local f,cq=bk(b,ey)
-if f=="l"or f=="f"then dt(b,ey,tonumber(cq))end
+local f,ct=bi(b,ff)
+if f=="l"or f=="f"then dv(b,ff,tonumber(ct))end
 end
-local f,cq,av=bk(b,c)
-if f then return gn(b,c,u,x,f,cq,av)end
+local f,ct,ao=bi(b,c)
+if f then return gu(b,c,x,y,f,ct,ao)end
 if b.kept and az>0 then
-local at=ib(b,az)
-if at then return"Kept",at end
+local au=ik(b,az)
+if au then return"Kept",au end
 end
 if b.ends>g then
-local d=g+u
-if d>b.till then cl(b,d)end
-dq(b.followers,t(b.till),t(d),c)
-e("HSET",b.state,c,"f "..n.." "..k)
-return"Follows",u,b.ends-g
+local d=g+x
+if d>b.till then cn(b,d)end
+ds(b.followers,v(b.till),v(d),c)
+e("HSET",b.state,c,"f "..p.." "..l)
+return"Follows",x,b.ends-g
 end
-if b.leader then gl(b)end
+if b.leader then gs(b)end
 
-local bx=e("EXISTS",b.state,b.followers,b.marks,b.outcomes)==0
-if not bx then bx=cl(b,g+2*u)end
-return gm(b,bx,c,n,u,x)
+local by=e("EXISTS",b.state,b.followers,b.marks,b.outcomes)==0
+if not by then by=cn(b,g+2*x)end
+return gt(b,by,c,p,x,y)
 end`]
 
-const $leave: Binding.Part = ["leave.lua", 89, `local function je(r,k,ac)
-local o
-if#ac==1 and ac[1].time==0 then
-local ag,c=r[1].record,ac[1].token
-o=redis.pcall("HMGET",ag,"#","#1",c)
-if gq(ag,c,o)then return{ {"Holder"} }end
-elseif#ac>1 and#ac==#r then
-local af=ig(r,ac)
-if af then return af end
+const $leave: Binding.Part = ["leave.lua", 67, `local function jp(q,l,z)
+local j
+if#z==1 and z[1].time==0 then
+local ae,c=q[1].record,z[1].token
+j=redis.pcall("HMGET",ae,"#","#1",c)
+if gx(ae,c,j)then return{ {"Holder"} }end
+elseif#z>1 and#z==#q then
+local ad=ip(q,z)
+if ad then return ad end
 end
-local cb,af,ch=gb(r,ac,o),{},true
-for h,q in ipairs(ac)do
-af[h]=el(cb,q,ie,q.token,q.time)
+local cc,ad,cj=gi(q,z,j),{},true
+for h,n in ipairs(z)do
+ad[h]=ep(cc,n,io,n.token,n.time)
 
-if af[h][1]=="Holder"or af[h][1]=="Waiter"then de=k end
-local a=cb[q.lock+1]
-if a.record then ch=ch and not a.isQueued and not ee(a)end
+if ad[h][1]=="Holder"or ad[h][1]=="Waiter"then dh=l end
+local a=cc[n.lock+1]
+if a.record then cj=cj and not a.isQueued and not eh(a)end
 end
-if not ch then
-for j,dd in ipairs(gc(cb,ac,af,{}))do af[#af+1]=dd end
+if not cj then
+for k,dg in ipairs(gj(cc,z,ad,{}))do ad[#ad+1]=dg end
 end
-return af
+return ad
 end`]
 
 export interface AcquireInput {
@@ -1402,56 +1440,57 @@ export interface AcquireInput {
 /** Grants all claims or none. With `wait`, which needs a single claim, it queues a token that cannot be granted. A known token is answered like a renewal, so a copy of the command changes nothing. From `notAfter` on it refuses (R3). */
 export const acquire = Binding.script({
   name: "acquire",
-  sha: "4c0a36f95a8d8ae7ca0ae9208564954e294d62f1",
+  sha: "a6cb147b5d1ae62088d45d9e41351510f4708a4b",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["acquire.lua", 99, `local c,n,u,bp,dk,aa,k,x,z=ARGV[1],tonumber(ARGV[2]),tonumber(ARGV[3]),tonumber(ARGV[4]),ARGV[5] == "1",ARGV[6],ARGV[7],ARGV[8],ARGV[9]
-local au={}
-for h,q in ipairs(cjson.decode(ARGV[10])) do au[h]={keys={record=KEYS[h*2-1],order=KEYS[h*2]},permits=q[1],limit=q[2]} end`],
+    ["acquire.lua", 98, `local c,p,x,bq,dm,ab,l,y,t=ARGV[1],ARGV[2]+0,ARGV[3]+0,ARGV[4]+0,ARGV[5] == "1",ARGV[6],ARGV[7],ARGV[8],ARGV[9]
+local ar={}
+for h,n in ipairs(cjson.decode(ARGV[10])) do ar[h]={keys={record=KEYS[h*2-1],order=KEYS[h*2]},permits=n[1],limit=n[2]} end`],
     $nowMicros,
     $now,
-    ["acquire.lua", 100, `if g>=n then return cjson.encode({aw,"Late"})end
-local i=" "..aa.." "..k.." "..x
-local d,o=g+u,{}
-if#aa>1 then d=d+string.sub(aa,3)end
+    ["acquire.lua", 99, `if g>=p then return cjson.encode({av,"Late"})end
+local i=" "..ab.." "..l.." "..y
+local d,j=g+x,{}
+if#ab>1 then d=d+string.sub(ab,3)end
 
 `],
     $isStill,
     $readNote,
     $shutUntil,
-    ["acquire.lua", 105, `if br>z/1000 and string.sub(z,1,1)~="-"then z="0"end
-if z=="0"and br<=g then
-local ay
+    ["acquire.lua", 104, `if t~="0"and bs>t/1000 and string.sub(t,1,1)~="-"then t="0"end
+if t=="0"and bs<=g then
+local ax
 `],
     $text,
     $holdNew,
+    $readFree,
     $holdAlone,
-    ["acquire.lua", 108, `ay,o=hl(au,c,d,i)
-if ay then return cjson.encode({aw,"Granted",u,ay})end
+    ["acquire.lua", 107, `ax,j=ht(ar,c,d,i)
+if ax then return cjson.encode({av,"Granted",x,ax})end
 end
 
-local r,cf,bd,cg,ec,ch={},{},{},false,false,true
+local q,ch,bc,ci,ef,cj={},{},{},false,false,true
 `],
     $version1Key,
     $version1Holders,
     $readVersion1,
     $openLock,
-    ["acquire.lua", 113, `for h,ae in ipairs(au)do
-local a=ci(ae.keys,c,o[h])
-r[h]=a
-cg=cg or a.entry or a.holder==c
-ec=ec or a.limit~=ae.limit
+    ["acquire.lua", 112, `for h,ai in ipairs(ar)do
+local a=ck(ai.keys,c,j[h])
+q[h]=a
+ci=ci or a.entry or a.holder==c
+ef=ef or a.limit~=ai.limit
 end
 
 `],
     $leaver,
     $told,
     $reached,
-    ["acquire.lua", 120, `if cg then
-local ho=string.sub(aa,1,1)=="1"
+    ["acquire.lua", 119, `if ci then
+local hv=string.sub(ab,1,1)=="1"
 `],
     $readToken,
     $findToken,
@@ -1476,15 +1515,15 @@ local ho=string.sub(aa,1,1)=="1"
     $firstEnd,
     $answerToken,
     $acquireAgain,
-    ["acquire.lua", 122, `local s=hk(r,c,u,bp,ho,bd)
+    ["acquire.lua", 121, `local u=hs(q,c,x,bq,hv,bc)
 `],
     $publishTold,
-    ["acquire.lua", 123, `cv()
-if#bd>0 then return cjson.encode({aw,"Noted",bd,cf,s})end
-return cjson.encode({aw,unpack(s)})
+    ["acquire.lua", 122, `cz()
+if#bc>0 then return cjson.encode({av,"Noted",bc,ch,u})end
+return cjson.encode({av,unpack(u)})
 end
 
-if ec then
+if ef then
 `],
     $readToken,
     $writeLock,
@@ -1493,18 +1532,18 @@ if ec then
     $outlive,
     $sweepOrder,
     $setLimit,
-    ["acquire.lua", 129, `for h,a in ipairs(r)do hn(a,h-1,au[h].limit,cf)end
+    ["acquire.lua", 128, `for h,a in ipairs(q)do hu(a,h-1,ar[h].limit,ch)end
 end
 `],
     $freePermits,
     $isOver,
     $firstInOrder,
     $isQueued,
-    ["acquire.lua", 131, `for j,a in ipairs(r)do
-a.free=ed(a)
-ch=ch and not ee(a)and(a.sweepAt=="0"or a.free<=0 or not fq(a))
+    ["acquire.lua", 130, `for k,a in ipairs(q)do
+a.free=eg(a)
+cj=cj and not eh(a)and(a.sweepAt=="0"or a.free<=0 or not fx(a))
 end
-if not ch then
+if not cj then
 `],
     $writeLock,
     $forgetToken,
@@ -1520,23 +1559,23 @@ if not ch then
     $holdLock,
     $seeToFirst,
     $settleLock,
-    ["acquire.lua", 136, `for h,a in ipairs(r)do
-a.free=ct(a,{})
-if a.isUnsettled then bd[#bd+1]=h-1 end
+    ["acquire.lua", 135, `for h,a in ipairs(q)do
+a.free=cx(a,{})
+if a.isUnsettled then bc[#bc+1]=h-1 end
 end
 `],
     $publishTold,
-    ["acquire.lua", 140, `cv()
+    ["acquire.lua", 139, `cz()
 end
-if string.sub(z,1,1)=="-"then
+if string.sub(t,1,1)=="-"then
 
-for j,a in ipairs(r)do a.free=a.limit-a.others-a.held end
+for k,a in ipairs(q)do a.free=a.limit-a.others-a.held end
 end
-local ef,s=true
-for h,a in ipairs(r)do ef=ef and a.free>=tonumber(au[h].permits)end
+local ei,u=true
+for h,a in ipairs(q)do ei=ei and a.free>=tonumber(ar[h].permits)end
 
-if ef then
-local ay={}
+if ei then
+local ax={}
 `],
     $text,
     $writeLock,
@@ -1544,54 +1583,54 @@ local ay={}
     $placeToken,
     $writeToken,
     $holdLock,
-    ["acquire.lua", 151, `for h,a in ipairs(r)do
-eg(a,c,d,au[h].permits,au[h].limit..i,z~="0"and math.abs(z))
-ay[h]=a.last
+    ["acquire.lua", 150, `for h,a in ipairs(q)do
+ej(a,c,d,ar[h].permits,ar[h].limit..i,t~="0"and math.abs(t))
+ax[h]=a.last
 end
-s={"Granted",u,ay}
-elseif dk and r[1].isVersion1 then
+u={"Granted",x,ax}
+elseif dm and q[1].isVersion1 then
 
 `],
     $readToken,
     $parseAbout,
     $firstEnd,
-    ["acquire.lua", 158, `s={"Waiting",math.min(bp,3000),r[1].last,0,dl(r[1])}
-elseif dk then
-local a,ae,fr=r[1],au[1],g+bp
+    ["acquire.lua", 157, `u={"Waiting",math.min(bq,3000),q[1].last,0,dn(q[1])}
+elseif dm then
+local a,ai,fy=q[1],ar[1],g+bq
 `],
     $text,
-    ["acquire.lua", 161, `a.place=t(a.place+1)
+    ["acquire.lua", 160, `a.place=v(a.place+1)
 `],
     $countBefore,
-    ["acquire.lua", 162, `local fs=ft(a,a.place)
+    ["acquire.lua", 161, `local fz=ga(a,a.place)
 `],
     $writeLock,
     $outlive,
     $placeToken,
-    ["acquire.lua", 163, `bs(a,c,a.place,fr,fs>0)
+    ["acquire.lua", 162, `bt(a,c,a.place,fy,fz>0)
 `],
     $writeToken,
-    ["acquire.lua", 164, `bt(a,c,"w",fr,a.place,ae.permits,ae.limit..i)
+    ["acquire.lua", 163, `bu(a,c,"w",fy,a.place,ai.permits,ai.limit..i)
 `],
     $readToken,
     $parseAbout,
     $firstEnd,
-    ["acquire.lua", 165, `s={"Waiting",bp,a.last,fs,dl(a)}
+    ["acquire.lua", 164, `u={"Waiting",bq,a.last,fz,dn(a)}
 else
-local eh={}
+local ek={}
 `],
     $readToken,
     $parseAbout,
     $firstEnd,
     $writeLock,
-    ["acquire.lua", 168, `for h,a in ipairs(r)do
-if a.free<tonumber(au[h].permits)then eh[#eh+1]={"Blocker",h-1,dl(a)}end
+    ["acquire.lua", 167, `for h,a in ipairs(q)do
+if a.free<tonumber(ar[h].permits)then ek[#ek+1]={"Blocker",h-1,dn(a)}end
 if a.isChanged then be(a)end
 end
-s={"Refused",eh}
+u={"Refused",ek}
 end
-if#bd+#cf>0 then return cjson.encode({aw,"Noted",bd,cf,s})end
-return cjson.encode({aw,unpack(s)})`]
+if#bc+#ch>0 then return cjson.encode({av,"Noted",bc,ch,u})end
+return cjson.encode({av,unpack(u)})`]
   ],
   keys: (input: AcquireInput) => {
     const keys: Array<string> = []
@@ -1617,35 +1656,35 @@ export interface AgeInput {
 /** Notes how long a process has watched this server, unless another process has watched it for longer. Returns the note. */
 export const age = Binding.script({
   name: "age",
-  sha: "d3372eff3a19acc710754d908f3eeaf706f45a63",
+  sha: "09ba464d96888354e7ec303ab4ce10198d7ba8a7",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["age.lua", 24, `local m,as,bh,cj,bu,cm,fu={note=KEYS[1]},ARGV[1],ARGV[2],ARGV[3],ARGV[4],tonumber(ARGV[5]),ARGV[6] == "1"`],
+    ["age.lua", 24, `local o,at,bf,cl,bv,cp,gb={note=KEYS[1]},ARGV[1],ARGV[2],ARGV[3],ARGV[4],ARGV[5]+0,ARGV[6] == "1"`],
     $isStill,
-    ["age.lua", 25, `local fv=ei(as,bh,cj)
-local cw,fw=e("INFO","server"),e("INFO","replication")
+    ["age.lua", 25, `local gc=el(at,bf,cl)
+local da,gd=e("INFO","server"),e("INFO","replication")
 `],
     $readNote,
-    ["age.lua", 27, `local ej,fx,fy,hp=fz(m.note)
-if ej and ei(ej,fx,"")then
-if not fv or fu and bu~=fy then cm=0 end
-as,bh,bu,cm=ej,fx,fy,math.max(hp,cm)
+    ["age.lua", 27, `local em,ge,gf,hw=gg(o.note)
+if em and el(em,ge,"")then
+if not gc or gb and bv~=gf then cp=0 end
+at,bf,bv,cp=em,ge,gf,math.max(hw,cp)
 else
-if not fv or fu then cm=0 end
-as=string.match(cw,"run_id:(%w+)")
-bh=string.match(fw,"master_replid2:(%w+)")or"0"
-bu=bg
+if not gc or gb then cp=0 end
+at=string.match(da,"run_id:(%w+)")
+bf=string.match(gd,"master_replid2:(%w+)")or"0"
+bv=bd
 end
 
 `],
     $text,
-    ["age.lua", 38, `redis.pcall("HSET",m.note,"age",as.." "..bh.." "..bu.." "..t(cm))
-local hq=string.match(cw,"uptime_in_seconds:(%-?%d+)")or 0
-cj=string.match(fw,"master_replid:(%w+)")or""
-return cjson.encode({aw,"Age",as,bh,cj,bu,cm,math.max(0,1000*hq)})`]
+    ["age.lua", 38, `redis.pcall("HSET",o.note,"age",at.." "..bf.." "..bv.." "..v(cp))
+local hx=string.match(da,"uptime_in_seconds:(%-?%d+)")or 0
+cl=string.match(gd,"master_replid:(%w+)")or""
+return cjson.encode({av,"Age",at,bf,cl,bv,cp,math.max(0,1000*hx)})`]
   ],
   keys: (input: AgeInput) => [...input.keys],
   args: (input) => [input.run, input.former, input.history, input.mark, Math.ceil(input.watchedMillis), input.losesWithData ? 1 : 0],
@@ -1659,20 +1698,20 @@ export interface DropKeptInput {
 /** Deletes the cached outcome, and prevents the present run from caching one, because it may have begun before the data changed. The followers of that run still get its outcome. */
 export const dropKept = Binding.script({
   name: "dropKept",
-  sha: "23cdda004af3a672aa1ef808d5dfdedca66c8b3c",
+  sha: "db6ac8f35bdc9d8b96f35e3a9c8ed84be313329d",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
     ["dropKept.lua", 4, `local b={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]}`],
-    ["dropKept.lua", 5, `local cy,bj=unpack(e("HMGET",b.state,"#leader","#kept"))
+    ["dropKept.lua", 5, `local db,bh=unpack(e("HMGET",b.state,"#leader","#kept"))
 
 e("HLEN",b.outcomes)
 e("HDEL",b.state,"#kept","#keep")
-if bj then e("HDEL",b.outcomes,bj)end
-if cy then e("HSET",b.state,"#unkept",cy)end`],
-    ["dropKept.lua", 5, `return cjson.encode({aw})`]
+if bh then e("HDEL",b.outcomes,bh)end
+if db then e("HSET",b.state,"#unkept",db)end`],
+    ["dropKept.lua", 5, `return cjson.encode({av})`]
   ],
   keys: (input: DropKeptInput) => [...input.flight],
   args: () => [],
@@ -1687,7 +1726,7 @@ export interface FetchInput {
 /** Reads the outcome for a token that has followed, of any size. Changes nothing. */
 export const fetch = Binding.script({
   name: "fetch",
-  sha: "9f7b66f4709c306a22cc6f0a3525fe56a35232ae",
+  sha: "36283e0a870b88409519138bc35e4b26c1f5b360",
   parts: [
     $call,
     $stamp,
@@ -1697,11 +1736,11 @@ export const fetch = Binding.script({
     $partOf,
     $refuseForeign,
     $openFlight,
-    ["fetch.lua", 6, `local f,j,av=bk(b,c)
+    ["fetch.lua", 6, `local f,k,ao=bi(b,c)
 if f=="o"then`],
     $readOutcome,
-    ["fetch.lua", 7, `return{aw,ge(b,av)}end
-return{aw,"Gone"}`]
+    ["fetch.lua", 7, `return{av,gl(b,ao)}end
+return{av,"Gone"}`]
   ],
   keys: (input: FetchInput) => [...input.flight],
   args: (input) => [input.token],
@@ -1721,27 +1760,27 @@ export interface FinishInput {
 /** Ends the flight, and notifies the followers, which can read the payload for a while. A copy finds the mark of the first command, and has the same answer (R33). */
 export const finish = Binding.script({
   name: "finish",
-  sha: "71d2fdcd1ee608dbe903b070e31e7da848ea561e",
+  sha: "de531d6d7d53b39507ec12f2b99ed0674b4929bd",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["finish.lua", 43, `local b,c,n,hw,az,at={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1],tonumber(ARGV[2]),tonumber(ARGV[3]),tonumber(ARGV[4]),ARGV[5]`],
+    ["finish.lua", 43, `local b,c,p,id,az,au={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1],ARGV[2]+0,ARGV[3]+0,ARGV[4]+0,ARGV[5]`],
     $partOf,
     $refuseForeign,
     $openFlight,
-    ["finish.lua", 44, `local f,cq=bk(b,c)
-if f=="d"then return cjson.encode({aw,"Accepted"})end
-if f~="l"or b.leader~=c then return cjson.encode({aw,"Superseded"})end
+    ["finish.lua", 44, `local f,ct=bi(b,c)
+if f=="d"then return cjson.encode({av,"Accepted"})end
+if f~="l"or b.leader~=c then return cjson.encode({av,"Superseded"})end
 if az>0 and e("HGET",b.state,"#unkept")==c then az=0 end
 `],
     $findOver,
-    ["finish.lua", 48, `local gf,dp,eq=er(b)
+    ["finish.lua", 48, `local gm,dr,eu=ev(b)
 `],
     $nowMicros,
     $now,
-    ["finish.lua", 49, `if#gf+#dp>0 then`],
+    ["finish.lua", 49, `if#gm+#dr>0 then`],
     $readPart,
     $lastOf,
     $text,
@@ -1750,48 +1789,48 @@ if az>0 and e("HGET",b.state,"#unkept")==c then az=0 end
     $buryPart,
     $removePart,
     $sweepFlight,
-    ["finish.lua", 49, `es(b,gf,dp)end
+    ["finish.lua", 49, `ew(b,gm,dr)end
 `],
     $livingFollowers,
-    ["finish.lua", 50, `local bl=gg(b)
+    ["finish.lua", 50, `local bj=gn(b)
 
 e("HDEL",b.state,"#leader","#ends","#ttl","#about")
 
-local dn=#bl>0 and g+hw or 0
-local d=math.max(tonumber(cq),n,g+az,dn)
+local dq=#bj>0 and g+id or 0
+local d=math.max(tonumber(ct),p,g+az,dq)
 if d>b.till then`],
     $lastOf,
     $text,
     $raise,
-    ["finish.lua", 56, `cl(b,d)end
-local gh=#bl>0 or az>0
-if gh then e("HSET",b.outcomes,c,at)end
+    ["finish.lua", 56, `cn(b,d)end
+local go=#bj>0 or az>0
+if go then e("HSET",b.outcomes,c,au)end
 `],
     $text,
-    ["finish.lua", 59, `local w=t(d)
-local ah,ck={w,c},{c,"d "..cq.." "..aw}
+    ["finish.lua", 59, `local w=v(d)
+local ah,cm={w,c},{c,"d "..ct.." "..av}
 `],
     $outbox,
-    ["finish.lua", 61, `if#bl>0 then`],
+    ["finish.lua", 61, `if#bj>0 then`],
     $tellPart,
     $tellOutcome,
     $serveFollowers,
-    ["finish.lua", 61, `hu(b,bl,c,dn,at,ah,ck)end
-if az>0 then e("HSET",b.state,"#kept",c,"#keep",t(az))end
+    ["finish.lua", 61, `ib(b,bj,c,dq,au,ah,cm)end
+if az>0 then e("HSET",b.state,"#kept",c,"#keep",v(az))end
 `],
     $addDeadlines,
     ["finish.lua", 63, `for am=1,#ah,1000 do
-local gi=math.min(#ah,am+1000-1)
-w=dq(b.marks,w,unpack(ah,am,gi))
-e("HSET",b.state,unpack(ck,am,gi))
+local gp=math.min(#ah,am+1000-1)
+w=ds(b.marks,w,unpack(ah,am,gp))
+e("HSET",b.state,unpack(cm,am,gp))
 end
 
 e("PEXPIREAT",b.state,w)
-if gh or eq>0 then e("PEXPIREAT",b.outcomes,w)end
-if#bl>0 then`],
+if go or eu>0 then e("PEXPIREAT",b.outcomes,w)end
+if#bj>0 then`],
     $publish,
-    ["finish.lua", 71, `et()end
-return cjson.encode({aw,"Accepted"})`]
+    ["finish.lua", 71, `ex()end
+return cjson.encode({av,"Accepted"})`]
   ],
   keys: (input: FinishInput) => [...input.flight],
   args: (input) => [input.token, Math.ceil(input.notAfter), Math.ceil(input.retentionMillis), Math.ceil(input.keepMillis), input.payload],
@@ -1815,23 +1854,23 @@ export interface JoinInput {
 /** Makes the token the leader if there is none, and a follower otherwise. A known token is answered like a renewal, so a copy of the command changes nothing. From `notAfter` on it refuses (R3). */
 export const join = Binding.script({
   name: "join",
-  sha: "6de12dc5fa5938d56b9d38fc0f69d5be5e5193fd",
+  sha: "bca2b9161334e47c6a54e7ac0ece574d5e678025",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["join.lua", 29, `local b,c,u,n,k,ey,az,x={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1],tonumber(ARGV[2]),ARGV[3],ARGV[4],ARGV[5],tonumber(ARGV[6]),ARGV[7]`],
+    ["join.lua", 29, `local b,c,x,p,l,ff,az,y={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1],ARGV[2]+0,ARGV[3],ARGV[4],ARGV[5],ARGV[6]+0,ARGV[7]`],
     $nowMicros,
     $now,
-    ["join.lua", 30, `if g>=tonumber(n)then return{aw,"Late"}end
-if ey~=""then
+    ["join.lua", 30, `if g>=tonumber(p)then return{av,"Late"}end
+if ff~=""then
 
 `],
     $partOf,
     $refuseForeign,
     $openFlight,
-    ["join.lua", 33, `local f,cq=bk(b,ey)
+    ["join.lua", 33, `local f,ct=bi(b,ff)
 if f=="l"or f=="f"then`],
     $lastOf,
     $text,
@@ -1839,13 +1878,13 @@ if f=="l"or f=="f"then`],
     $addDeadlines,
     $buryPart,
     $removePart,
-    ["join.lua", 34, `dt(b,ey,tonumber(cq))end
+    ["join.lua", 34, `dv(b,ff,tonumber(ct))end
 end
 `],
     $partOf,
     $refuseForeign,
     $openFlight,
-    ["join.lua", 36, `local f,cq,av=bk(b,c)
+    ["join.lua", 36, `local f,ct,ao=bi(b,c)
 if f then`],
     $lastOf,
     $text,
@@ -1859,26 +1898,26 @@ if f then`],
     $leadFlight,
     $readOutcome,
     $renewPart,
-    ["join.lua", 37, `return{aw,gn(b,c,u,x,f,cq,av)}end
+    ["join.lua", 37, `return{av,gu(b,c,x,y,f,ct,ao)}end
 if b.kept and az>0 then
 `],
     $readKept,
-    ["join.lua", 39, `local at=ib(b,az)
-if at then return{aw,"Kept",at}end
+    ["join.lua", 39, `local au=ik(b,az)
+if au then return{av,"Kept",au}end
 end
 if b.ends>g then
-local d=g+u
+local d=g+x
 if d>b.till then`],
     $lastOf,
     $text,
     $raise,
-    ["join.lua", 44, `cl(b,d)end
+    ["join.lua", 44, `cn(b,d)end
 `],
     $addDeadlines,
     $text,
-    ["join.lua", 45, `dq(b.followers,t(b.till),t(d),c)
-e("HSET",b.state,c,"f "..n.." "..k)
-return{aw,"Follows",u,b.ends-g}
+    ["join.lua", 45, `ds(b.followers,v(b.till),v(d),c)
+e("HSET",b.state,c,"f "..p.." "..l)
+return{av,"Follows",x,b.ends-g}
 end
 if b.leader then`],
     $readPart,
@@ -1889,19 +1928,19 @@ if b.leader then`],
     $buryPart,
     $removePart,
     $forgetLeader,
-    ["join.lua", 49, `gl(b)end
+    ["join.lua", 49, `gs(b)end
 
-local bx=e("EXISTS",b.state,b.followers,b.marks,b.outcomes)==0
-if not bx then`],
+local by=e("EXISTS",b.state,b.followers,b.marks,b.outcomes)==0
+if not by then`],
     $lastOf,
     $text,
     $raise,
-    ["join.lua", 52, `bx=cl(b,g+2*u)end
+    ["join.lua", 52, `by=cn(b,g+2*x)end
 `],
     $text,
     $countFollowers,
     $leadFlight,
-    ["join.lua", 53, `return{aw,gm(b,bx,c,n,u,x)}`]
+    ["join.lua", 53, `return{av,gt(b,by,c,p,x,y)}`]
   ],
   keys: (input: JoinInput) => [...input.flight],
   args: (input) => [input.token, Math.ceil(input.ttlMillis), Math.ceil(input.notAfter), input.inbox, input.gaveUp, Math.ceil(input.keepMillis), input.metadata],
@@ -1918,34 +1957,35 @@ export interface LeaveInput {
 /** Releases holders and cancels waiters: removes each token, then grants the permits that this frees. A tombstone prevents a late copy of an acquire from creating the token again (R15). A reservation keeps others out, although no process works under it. */
 export const leave = Binding.script({
   name: "leave",
-  sha: "c92fc43917d6da1965351431930ff54db5544841",
+  sha: "1d5b7912bd1e5a3f8c6c6e375d1142f71e1f3542",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["leave.lua", 89, `local k=ARGV[1]
-local r={}
-for h=1,#KEYS/2 do r[h]={record=KEYS[h*2-1],order=KEYS[h*2]} end
-local ac={}
-for h,q in ipairs(cjson.decode(ARGV[2])) do ac[h]={lock=q[1],token=q[2],time=q[3]} end`],
-    ["leave.lua", 90, `local o
+    ["leave.lua", 67, `local l=ARGV[1]
+local q={}
+for h=1,#KEYS/2 do q[h]={record=KEYS[h*2-1],order=KEYS[h*2]} end
+local z={}
+for h,n in ipairs(cjson.decode(ARGV[2])) do z[h]={lock=n[1],token=n[2],time=n[3]} end`],
+    ["leave.lua", 68, `local j
 `],
+    $parsed,
     $nowMicros,
     $now,
-    ["leave.lua", 91, `if#ac==1 and ac[1].time==0 then
-local ag,c=r[1].record,ac[1].token
-o=redis.pcall("HMGET",ag,"#","#1",c)
+    ["leave.lua", 69, `if#z==1 and z[1].time==0 then
+local ae,c=q[1].record,z[1].token
+j=redis.pcall("HMGET",ae,"#","#1",c)
 `],
     $heldAlone,
     $leaveAlone,
-    ["leave.lua", 94, `if gq(ag,c,o)then return cjson.encode({aw,{ {"Holder"} }})end
-elseif#ac>1 and#ac==#r then
+    ["leave.lua", 72, `if gx(ae,c,j)then return cjson.encode({av,{ {"Holder"} }})end
+elseif#z>1 and#z==#q then
 `],
     $heldAlone,
     $leaveSeveral,
-    ["leave.lua", 96, `local af=ig(r,ac)
-if af then return cjson.encode({aw,af})end
+    ["leave.lua", 74, `local ad=ip(q,z)
+if ad then return cjson.encode({av,ad})end
 end
 `],
     $wordsOf,
@@ -1955,7 +1995,7 @@ end
     $readVersion1,
     $openLock,
     $openAll,
-    ["leave.lua", 99, `local cb,af,ch=gb(r,ac,o),{},true
+    ["leave.lua", 77, `local cc,ad,cj=gi(q,z,j),{},true
 `],
     $leaver,
     $stepOn,
@@ -1972,12 +2012,12 @@ end
     $forgetToken,
     $leaveLock,
     $isOver,
-    ["leave.lua", 100, `for h,q in ipairs(ac)do
-af[h]=el(cb,q,ie,q.token,q.time)
+    ["leave.lua", 78, `for h,n in ipairs(z)do
+ad[h]=ep(cc,n,io,n.token,n.time)
 
-if af[h][1]=="Holder"or af[h][1]=="Waiter"then de=k end
-local a=cb[q.lock+1]
-if a.record then ch=ch and not a.isQueued and not ee(a)end
+if ad[h][1]=="Holder"or ad[h][1]=="Waiter"then dh=l end
+local a=cc[n.lock+1]
+if a.record then cj=cj and not a.isQueued and not eh(a)end
 end
 `],
     $told,
@@ -1985,7 +2025,7 @@ end
     $readNote,
     $shutUntil,
     $reached,
-    ["leave.lua", 107, `if not ch then
+    ["leave.lua", 85, `if not cj then
 `],
     $sweepOrder,
     $freePermits,
@@ -1996,9 +2036,9 @@ end
     $settleLock,
     $publishTold,
     $settleAll,
-    ["leave.lua", 108, `for j,dd in ipairs(gc(cb,ac,af,{}))do af[#af+1]=dd end
+    ["leave.lua", 86, `for k,dg in ipairs(gj(cc,z,ad,{}))do ad[#ad+1]=dg end
 end
-return cjson.encode({aw,af})`]
+return cjson.encode({av,ad})`]
   ],
   keys: (input: LeaveInput) => {
     const keys: Array<string> = []
@@ -2019,22 +2059,22 @@ export interface LeaveFlightInput {
 /** Removes a token, and prevents a late copy of its join from restoring it until `buriedUntil`. If the token led, the followers are notified, and the first one that asks becomes the leader (R34). */
 export const leaveFlight = Binding.script({
   name: "leaveFlight",
-  sha: "96601af5156310f9a4ab7e466590a3ba23f40ab6",
+  sha: "1a9e7647f286d85925062c0af0867deb17bbfb26",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["leaveFlight.lua", 6, `local b,c,ih={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1],tonumber(ARGV[2])`],
+    ["leaveFlight.lua", 6, `local b,c,ir={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1],ARGV[2]+0`],
     $partOf,
     $refuseForeign,
     $openFlight,
-    ["leaveFlight.lua", 7, `local f,n=bk(b,c)
+    ["leaveFlight.lua", 7, `local f,p=bi(b,c)
 
 e("HDEL",b.state,"#")
 `],
     $findOver,
-    ["leaveFlight.lua", 10, `local ah,ap=er(b)
+    ["leaveFlight.lua", 10, `local ah,ap=ev(b)
 `],
     $nowMicros,
     $now,
@@ -2048,10 +2088,10 @@ e("HDEL",b.state,"#")
     $buryPart,
     $removePart,
     $sweepFlight,
-    ["leaveFlight.lua", 12, `es(b,ah,ap)
-f,n=bk(b,c)
+    ["leaveFlight.lua", 12, `ew(b,ah,ap)
+f,p=bi(b,c)
 end
-if f and f~="l"and f~="f"then return cjson.encode({aw})end
+if f and f~="l"and f~="f"then return cjson.encode({av})end
 `],
     $outbox,
     ["leaveFlight.lua", 16, `if b.leader==c then
@@ -2059,9 +2099,9 @@ if f and f~="l"and f~="f"then return cjson.encode({aw})end
     $livingFollowers,
     $readPart,
     $tellPart,
-    ["leaveFlight.lua", 17, `for j,gr in ipairs(gg(b))do
-local eo,j,k=db(b,gr)
-if eo then ep(k,"moved",gr)end
+    ["leaveFlight.lua", 17, `for k,gz in ipairs(gn(b))do
+local es,k,l=de(b,gz)
+if es then et(l,"moved",gz)end
 end
 end
 `],
@@ -2071,14 +2111,14 @@ end
     $addDeadlines,
     $buryPart,
     $removePart,
-    ["leaveFlight.lua", 22, `dt(b,c,tonumber(n or ih))
+    ["leaveFlight.lua", 22, `dv(b,c,tonumber(p or ir))
 `],
     $closeFlight,
-    ["leaveFlight.lua", 23, `hy(b)
+    ["leaveFlight.lua", 23, `ig(b)
 `],
     $publish,
-    ["leaveFlight.lua", 24, `et()`],
-    ["leaveFlight.lua", 24, `return cjson.encode({aw})`]
+    ["leaveFlight.lua", 24, `ex()`],
+    ["leaveFlight.lua", 24, `return cjson.encode({av})`]
   ],
   keys: (input: LeaveFlightInput) => [...input.flight],
   args: (input) => [input.token, Math.ceil(input.buriedUntil)],
@@ -2094,57 +2134,57 @@ export interface LookInput {
 /** Reads the holders and the waiters, one part after the other. Tokens are secrets, so the reply has none (R19). */
 export const look = Binding.script({
   name: "look",
-  sha: "10cf69705cae4b88a959e513a24df3c65ac488f8",
+  sha: "a2f6f647887921d799c9056b6a88afadb89f70d6",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["look.lua", 25, `local m,am={record=KEYS[1],order=KEYS[2]},ARGV[1]`],
+    ["look.lua", 25, `local o,am={record=KEYS[1],order=KEYS[2]},ARGV[1]`],
     $nowMicros,
     $now,
     $version1Key,
     $version1Holders,
     $readVersion1,
     $openLock,
-    ["look.lua", 26, `local a,cc,ff=ci(m,"",nil,true),{},0
-local function fg(d,y,l,i)
+    ["look.lua", 26, `local a,cd,fk=ck(o,"",nil,true),{},0
+local function fl(d,aa,m,i)
 `],
     $parseAbout,
-    ["look.lua", 28, `local v,j,k,x,aj=bv(i)
-local gw=math.max(0,d-aj-g)
-local il=d-g-gw
-local bj=k=="-"and 1 or 0
-cc[#cc+1]={"SeenHolder",y,tonumber(l),v,gw,il,bj,x}
+    ["look.lua", 28, `local s,k,l,y,aj=bw(i)
+local he=math.max(0,d-aj-g)
+local iu=d-g-he
+local bh=l=="-"and 1 or 0
+cd[#cd+1]={"SeenHolder",aa,tonumber(m),s,he,iu,bh,y}
 end
 if a.isVersion1 then
-for j,bz in ipairs(gs(m,"50"))do
-fg(string.match(bz,"^(%d+) (%d+) (%d+) (.*)$"))
+for k,bz in ipairs(ha(o,"50"))do
+fl(string.match(bz,"^(%d+) (%d+) (%d+) (.*)$"))
 end
-return cjson.encode({aw,"Seen",a.limit,e("ZCARD",dv(m,"queue")),a.last,cc,""})
+return cjson.encode({av,"Seen",a.limit,e("ZCARD",dx(o,"queue")),a.last,cd,""})
 end
 
 
-local ba,dx=string.match(am,"^(%d+) (%d+)$")
-if not ba and a.held>0 then fg(a.ends,a.fence,a.held,a.about)end
-ba,dx=ba or"0",dx or"0"
+local ba,dz=string.match(am,"^(%d+) (%d+)$")
+if not ba and a.held>0 then fl(a.ends,a.fence,a.held,a.about)end
+ba,dz=ba or"0",dz or"0"
 `],
     $text,
-    ["look.lua", 45, `local ar=e("ZRANGEBYSCORE",a.order,ba,"("..t(6000000000000000),"WITHSCORES","LIMIT",dx,"50")
-local ai,cx,ak=ar[#ar],ba==ar[#ar]and tonumber(dx)or 0,{}
-for p=1,#ar,2 do
-ak[#ak+1]=ar[p]
-if ar[p+1]==ai then cx=cx+1 end
+    ["look.lua", 45, `local as=e("ZRANGEBYSCORE",a.order,ba,"("..v(6000000000000000),"WITHSCORES","LIMIT",dz,"50")
+local ag,ay,ak=as[#as],ba==as[#as]and tonumber(dz)or 0,{}
+for r=1,#as,2 do
+ak[#ak+1]=as[r]
+if as[r+1]==ag then ay=ay+1 end
 end
-for j,ab in ipairs(#ak>0 and e("HMGET",a.record,unpack(ak))or{})do
+for k,ac in ipairs(#ak>0 and e("HMGET",a.record,unpack(ak))or{})do
 
-local f,d,y,l,i=string.match(ab or"","^([hw]) (%d+) (%d+) (%d+) (.*)$")
+local f,d,aa,m,i=string.match(ac or"","^([hw]) (%d+) (%d+) (%d+) (.*)$")
 if f and tonumber(d)>g then
-if f=="h"then fg(d,y,l,i)else ff=ff+1 end
+if f=="h"then fl(d,aa,m,i)else fk=fk+1 end
 end
 end
-local cd=#ar==2*"50"and ai.." "..cx or""
-return cjson.encode({aw,"Seen",a.limit,ff,a.last,cc,cd})`]
+local ce=#as==2*"50"and ag.." "..ay or""
+return cjson.encode({av,"Seen",a.limit,fk,a.last,cd,ce})`]
   ],
   keys: (input: LookInput) => [...input.keys],
   args: (input) => [input.from],
@@ -2158,7 +2198,7 @@ export interface LookFlightInput {
 /** Reads the flight, and changes nothing. Tokens are secrets, so the reply has none (R19). */
 export const lookFlight = Binding.script({
   name: "lookFlight",
-  sha: "3d3e8adcbc47f1da28811fe26e90e4f57c62e730",
+  sha: "67761f58f21c719fd98f571fd09cba491f04b9db",
   parts: [
     $call,
     $stamp,
@@ -2168,22 +2208,22 @@ export const lookFlight = Binding.script({
     $partOf,
     $refuseForeign,
     $openFlight,
-    ["lookFlight.lua", 12, `bk(b,"",true)
+    ["lookFlight.lua", 12, `bi(b,"",true)
 `],
     $nowMicros,
     $now,
     ["lookFlight.lua", 13, `if b.ends<=g then`],
     $countFollowers,
-    ["lookFlight.lua", 13, `return cjson.encode({aw,"SeenFlight",-1,0,du(b),""})end
+    ["lookFlight.lua", 13, `return cjson.encode({av,"SeenFlight",-1,0,dw(b),""})end
 `],
     $readPart,
-    ["lookFlight.lua", 14, `local j,j,im=db(b,b.leader)
-local io=math.max(0,g-(tonumber(im)or g))
+    ["lookFlight.lua", 14, `local k,k,iv=de(b,b.leader)
+local iw=math.max(0,g-(tonumber(iv)or g))
 
-local c,x=string.match(e("HGET",b.state,"#about")or"","^(%S+) (.*)$")
+local c,y=string.match(e("HGET",b.state,"#about")or"","^(%S+) (.*)$")
 `],
     $countFollowers,
-    ["lookFlight.lua", 18, `return cjson.encode({aw,"SeenFlight",io,b.ends-g,du(b),c==b.leader and x or""})`]
+    ["lookFlight.lua", 18, `return cjson.encode({av,"SeenFlight",iw,b.ends-g,dw(b),c==b.leader and y or""})`]
   ],
   keys: (input: LookFlightInput) => [...input.flight],
   args: () => [],
@@ -2199,38 +2239,38 @@ export interface LowerInput {
 /** Lowers the permits of a holder, and grants the others to waiters. A copy changes nothing. */
 export const lower = Binding.script({
   name: "lower",
-  sha: "80ff6702c896ffb1029c51924e4a05d36c03971b",
+  sha: "645b6bd52cce03715a6c98c011f4985f37493832",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["lower.lua", 10, `local m,c,l={record=KEYS[1],order=KEYS[2]},ARGV[1],tonumber(ARGV[2])`],
+    ["lower.lua", 10, `local o,c,m={record=KEYS[1],order=KEYS[2]},ARGV[1],ARGV[2]+0`],
     $nowMicros,
     $now,
     $version1Key,
     $version1Holders,
     $readVersion1,
     $openLock,
-    ["lower.lua", 11, `local a=ci(m,c)
-if a.isVersion1 then return cjson.encode({aw,"Lowered",{"Gone"},0})end
+    ["lower.lua", 11, `local a=ck(o,c)
+if a.isVersion1 then return cjson.encode({av,"Lowered",{"Gone"},0})end
 
 e("HDEL",a.record,"")
 `],
     $readToken,
     $findToken,
-    ["lower.lua", 15, `local f,d,y,gx,i=co(a,c)
+    ["lower.lua", 15, `local f,d,aa,hf,i=cr(a,c)
 `],
     $parseAbout,
     $leaseEnd,
-    ["lower.lua", 16, `if f=="h"and tonumber(gx)>l and ek(d,i)>g then
-if c~=a.holder then a.others=a.others-gx+l end
+    ["lower.lua", 16, `if f=="h"and tonumber(hf)>m and eo(d,i)>g then
+if c~=a.holder then a.others=a.others-hf+m end
 `],
     $writeLock,
     $text,
     $outlive,
     $writeToken,
-    ["lower.lua", 18, `bt(a,c,f,d,y,l,i)
+    ["lower.lua", 18, `bu(a,c,f,d,aa,m,i)
 end
 `],
     $isStill,
@@ -2253,15 +2293,15 @@ end
     $holdLock,
     $seeToFirst,
     $settleLock,
-    ["lower.lua", 20, `ct(a,{})
+    ["lower.lua", 20, `cx(a,{})
 `],
     $publishTold,
-    ["lower.lua", 21, `cv()
+    ["lower.lua", 21, `cz()
 `],
     $countBefore,
     $firstEnd,
     $answerToken,
-    ["lower.lua", 22, `return cjson.encode({aw,"Lowered",cu(a,c),a.isUnsettled and 1 or 0})`]
+    ["lower.lua", 22, `return cjson.encode({av,"Lowered",cy(a,c),a.isUnsettled and 1 or 0})`]
   ],
   keys: (input: LowerInput) => [...input.keys],
   args: (input) => [input.token, Math.ceil(input.permits)],
@@ -2277,36 +2317,36 @@ export interface RaiseInput {
 /** R24: replaces the fence of a holder. Later grants get higher fences. A copy changes nothing. */
 export const raise = Binding.script({
   name: "raise",
-  sha: "e938e70c01f5e0ef3fd137c94d046a3b7024bafa",
+  sha: "db4d1a361c915758c020580695ce16d4afdadb39",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["raise.lua", 6, `local m,c,z={record=KEYS[1],order=KEYS[2]},ARGV[1],ARGV[2]`],
+    ["raise.lua", 6, `local o,c,t={record=KEYS[1],order=KEYS[2]},ARGV[1],ARGV[2]`],
     $nowMicros,
     $now,
     $version1Key,
     $version1Holders,
     $readVersion1,
     $openLock,
-    ["raise.lua", 7, `local a=ci(m,c)
+    ["raise.lua", 7, `local a=ck(o,c)
 `],
     $readToken,
     $findToken,
-    ["raise.lua", 8, `local f,d,j,l,i=co(a,c)
+    ["raise.lua", 8, `local f,d,k,m,i=cr(a,c)
 `],
     $parseAbout,
     $leaseEnd,
-    ["raise.lua", 9, `if f=="h"and ek(d,i)>g then
+    ["raise.lua", 9, `if f=="h"and eo(d,i)>g then
 `],
     $text,
-    ["raise.lua", 10, `a.last=t(math.max(a.last,z))
+    ["raise.lua", 10, `a.last=v(math.max(a.last,t))
 `],
     $writeLock,
     $outlive,
     $writeToken,
-    ["raise.lua", 11, `bt(a,c,f,d,z,l,i)
+    ["raise.lua", 11, `bu(a,c,f,d,t,m,i)
 end
 `],
     $isStill,
@@ -2315,7 +2355,7 @@ end
     $countBefore,
     $firstEnd,
     $answerToken,
-    ["raise.lua", 13, `return cjson.encode({aw,unpack(cu(a,c))})`]
+    ["raise.lua", 13, `return cjson.encode({av,unpack(cy(a,c))})`]
   ],
   keys: (input: RaiseInput) => [...input.keys],
   args: (input) => [input.token, Math.ceil(input.fence)],
@@ -2331,19 +2371,29 @@ export interface RefreshInput {
 /** Renewal, heartbeat and poke: renews leases, keeps waiters alive, and settles each lock once. Never creates anything (R2). */
 export const refresh = Binding.script({
   name: "refresh",
-  sha: "b82b20a46a29623982179c3f87c4aabea0ac2b5d",
+  sha: "055229e69df0dac4263d535c0d2034b85047d811",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["refresh.lua", 20, `local aa=ARGV[1] == "1"
-local r={}
-for h=1,#KEYS/2 do r[h]={record=KEYS[h*2-1],order=KEYS[h*2]} end
-local ac={}
-for h,q in ipairs(cjson.decode(ARGV[2])) do ac[h]={lock=q[1],token=q[2],ttlMillis=q[3],livenessMillis=q[4]} end`],
+    ["refresh.lua", 41, `local ab=ARGV[1] == "1"
+local q={}
+for h=1,#KEYS/2 do q[h]={record=KEYS[h*2-1],order=KEYS[h*2]} end
+local z={}
+for h,n in ipairs(cjson.decode(ARGV[2])) do z[h]={lock=n[1],token=n[2],ttlMillis=n[3],livenessMillis=n[4]} end`],
     $nowMicros,
     $now,
+    $parsed,
+    ["refresh.lua", 42, `if#z>1 and#z==#q then
+`],
+    $heldAlone,
+    $text,
+    $renewAlone,
+    ["refresh.lua", 43, `local hh=iy(q,z)
+if hh then return cjson.encode({av,hh})end
+end
+`],
     $wordsOf,
     $attempt,
     $version1Key,
@@ -2351,7 +2401,7 @@ for h,q in ipairs(cjson.decode(ARGV[2])) do ac[h]={lock=q[1],token=q[2],ttlMilli
     $readVersion1,
     $openLock,
     $openAll,
-    ["refresh.lua", 21, `local cb,af,bw=gb(r,ac),{},{}
+    ["refresh.lua", 46, `local cc,ad,bx=gi(q,z),{},{}
 `],
     $stepOn,
     $readToken,
@@ -2364,9 +2414,9 @@ for h,q in ipairs(cjson.decode(ARGV[2])) do ac[h]={lock=q[1],token=q[2],ttlMilli
     $parseAbout,
     $renewToken,
     $refreshToken,
-    ["refresh.lua", 22, `for h,q in ipairs(ac)do
-bw[q.token]=true
-af[h]=el(cb,q,ip,q,aa)
+    ["refresh.lua", 47, `for h,n in ipairs(z)do
+bx[n.token]=true
+ad[h]=ep(cc,n,ix,n,ab)
 end
 `],
     $told,
@@ -2388,15 +2438,15 @@ end
     $settleLock,
     $publishTold,
     $settleAll,
-    ["refresh.lua", 26, `local bi=ht(cb)and gc(cb,ac,af,bw)or{}
+    ["refresh.lua", 51, `local bg=ia(cc)and gj(cc,z,ad,bx)or{}
 `],
     $leaseEnd,
     $countBefore,
     $firstEnd,
     $answerToken,
-    ["refresh.lua", 27, `for h,q in ipairs(ac)do af[h]=af[h]or el(cb,q,cu,q.token)end
-for h,dd in ipairs(bi)do af[#ac+h]=dd end
-return cjson.encode({aw,af})`]
+    ["refresh.lua", 52, `for h,n in ipairs(z)do ad[h]=ad[h]or ep(cc,n,cy,n.token)end
+for h,dg in ipairs(bg)do ad[#z+h]=dg end
+return cjson.encode({av,ad})`]
   ],
   keys: (input: RefreshInput) => {
     const keys: Array<string> = []
@@ -2416,16 +2466,16 @@ export interface RefreshFlightsInput {
 /** Renews leaders and keeps followers alive. If a flight has no leader, one of its followers becomes the leader. */
 export const refreshFlights = Binding.script({
   name: "refreshFlights",
-  sha: "c7f8ceaa42cbfdb357838b2d3eb3e3d80a22afd6",
+  sha: "291952c10d63d61c25c2b548f32def0ebd40a9d3",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["refreshFlights.lua", 29, `local x=ARGV[1]
-local ac={}
-for h,q in ipairs(cjson.decode(ARGV[2])) do ac[h]={flight={state=KEYS[h*4-3],followers=KEYS[h*4-2],marks=KEYS[h*4-1],outcomes=KEYS[h*4]},token=q[1],ttlMillis=q[2]} end`],
-    ["refreshFlights.lua", 30, `local bf={}
+    ["refreshFlights.lua", 29, `local y=ARGV[1]
+local z={}
+for h,n in ipairs(cjson.decode(ARGV[2])) do z[h]={flight={state=KEYS[h*4-3],followers=KEYS[h*4-2],marks=KEYS[h*4-1],outcomes=KEYS[h*4]},token=n[1],ttlMillis=n[2]} end`],
+    ["refreshFlights.lua", 30, `local bn={}
 `],
     $nowMicros,
     $now,
@@ -2449,8 +2499,8 @@ for h,q in ipairs(cjson.decode(ARGV[2])) do ac[h]={flight={state=KEYS[h*4-3],fol
     $readOutcome,
     $renewPart,
     $refreshPart,
-    ["refreshFlights.lua", 31, `for h,q in ipairs(ac)do bf[h]=dm(iq,q,x)end
-return{aw,bf}`]
+    ["refreshFlights.lua", 31, `for h,n in ipairs(z)do bn[h]=dp(iz,n,y)end
+return{av,bn}`]
   ],
   keys: (input: RefreshFlightsInput) => {
     const keys: Array<string> = []
@@ -2469,19 +2519,19 @@ export interface RefuseInput {
 /** Ends the flight without an outcome, after Redis has refused to store one. Redis may still accept deletes, so the script only deletes, and reads no other keys (R38). */
 export const refuse = Binding.script({
   name: "refuse",
-  sha: "b8d1fa202ca85224919282740b623dc8e33d7fe7",
+  sha: "e02ddf5750dc626c918c4b6e47f879c62bb78105",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
     ["refuse.lua", 5, `local b,c={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1]`],
-    ["refuse.lua", 6, `local cy=e("HGET",b.state,"#leader")
-if not cy then`],
+    ["refuse.lua", 6, `local db=e("HGET",b.state,"#leader")
+if not db then`],
     $partOf,
     $refuseForeign,
-    ["refuse.lua", 7, `gj(b)end
-if cy~=c then return cjson.encode({aw})end
+    ["refuse.lua", 7, `gq(b)end
+if db~=c then return cjson.encode({av})end
 e("HDEL",b.state,"#leader","#ends","#ttl","#about",c)
 
 local ap=e("ZRANGE",b.followers,0,-1,"WITHSCORES")
@@ -2492,16 +2542,16 @@ local ap=e("ZRANGE",b.followers,0,-1,"WITHSCORES")
     $partOf,
     $readPart,
     $tellPart,
-    ["refuse.lua", 12, `for p=1,#ap,2 do
-local f,j,k=db(b,ap[p])
-if f and tonumber(ap[p+1])>g then ep(k,"refused",ap[p])end
-e("HDEL",b.state,ap[p])
+    ["refuse.lua", 12, `for r=1,#ap,2 do
+local f,k,l=de(b,ap[r])
+if f and tonumber(ap[r+1])>g then et(l,"refused",ap[r])end
+e("HDEL",b.state,ap[r])
 end
 e("DEL",b.followers)
 `],
     $publish,
-    ["refuse.lua", 18, `et()`],
-    ["refuse.lua", 18, `return cjson.encode({aw})`]
+    ["refuse.lua", 18, `ex()`],
+    ["refuse.lua", 18, `return cjson.encode({av})`]
   ],
   keys: (input: RefuseInput) => [...input.flight],
   args: (input) => [input.token],
@@ -2519,20 +2569,20 @@ export interface RevokeInput {
 /** Revokes the leases whose fences are in the given range, and notifies their holders; or only requests their release. It never affects a later grant, so a copy of the command is harmless (R17). */
 export const revoke = Binding.script({
   name: "revoke",
-  sha: "77d29d2983ed94ca0aa5f3defeb06040926407d1",
+  sha: "a500fb2ce06ebfff2564105078049f073cd09475",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["revoke.lua", 21, `local m,z,fh,am={record=KEYS[1],order=KEYS[2]},tonumber(ARGV[1]),ARGV[2] == "1",tonumber(ARGV[3])`],
+    ["revoke.lua", 21, `local o,t,fm,am={record=KEYS[1],order=KEYS[2]},ARGV[1]+0,ARGV[2] == "1",ARGV[3]+0`],
     $nowMicros,
     $now,
     $version1Key,
     $version1Holders,
     $readVersion1,
     $openLock,
-    ["revoke.lua", 22, `local a,df=ci(m,""),0
+    ["revoke.lua", 22, `local a,dj=ck(o,""),0
 if a.isVersion1 and a.others~="0"then
 error("WRONGTYPE an earlier version of effect-dlock holds this lock. Only its own processes can release it",0)
 end
@@ -2545,17 +2595,17 @@ end
     $writeLock,
     $forgetToken,
     $tellToken,
-    ["revoke.lua", 26, `for j,c in ipairs(ir(a))do
-local f,j,y,l,i=cn(a,c)
-if f and tonumber(y)>=am and tonumber(y)<=z then
-local j,j,k=bv(i)
-if not fh or k=="-"then by(a,c,f,l)end
-if k~="-"then fi(k,fh and"asked"or"revoked",c,y)end
-df=df+1
-elseif not f and not fh and am==0 then
+    ["revoke.lua", 26, `for k,c in ipairs(ja(a))do
+local f,k,aa,m,i=cq(a,c)
+if f and tonumber(aa)>=am and tonumber(aa)<=t then
+local k,k,l=bw(i)
+if not fm or l=="-"then ca(a,c,f,m)end
+if l~="-"then fn(l,fm and"asked"or"revoked",c,aa)end
+dj=dj+1
+elseif not f and not fm and am==0 then
 
-by(a,c)
-df=df+1
+ca(a,c)
+dj=dj+1
 end
 end
 `],
@@ -2574,11 +2624,11 @@ end
     $holdLock,
     $seeToFirst,
     $settleLock,
-    ["revoke.lua", 39, `ct(a,{})
+    ["revoke.lua", 39, `cx(a,{})
 `],
     $publishTold,
-    ["revoke.lua", 40, `cv()
-return cjson.encode({aw,"Revoked",df,a.isUnsettled and 1 or 0})`]
+    ["revoke.lua", 40, `cz()
+return cjson.encode({av,"Revoked",dj,a.isUnsettled and 1 or 0})`]
   ],
   keys: (input: RevokeInput) => [...input.keys],
   args: (input) => [Math.ceil(input.fence), input.asks ? 1 : 0, Math.ceil(input.from)],
@@ -2591,19 +2641,21 @@ export interface RunInput {
 
 export const run = Binding.script({
   name: "run",
-  sha: "0a157a900978e3cc590f99731fd90b1e661bd00e",
+  sha: "b2fd74fbc7d24de02f1731b14b22b23b1eb4b789",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["run.lua", 27, `local k=ARGV[1]`],
+    ["run.lua", 29, `local l=ARGV[1]`],
     $isRedisFull,
-    ["run.lua", 28, `local dy=gy(KEYS[2])
+    ["run.lua", 31, `local ea=#KEYS>3 and hi(KEYS[2])
+local jb,fo=string.sub,redis.pcall
 
 
-local fj
+local fp
 `],
+    $parsed,
     $nowMicros,
     $now,
     $leaver,
@@ -2612,7 +2664,7 @@ local fj
     $readNote,
     $shutUntil,
     $reached,
-    ["run.lua", 32, `local function is()
+    ["run.lua", 36, `local function jc()
 `],
     $heldAlone,
     $leaveAlone,
@@ -2649,6 +2701,7 @@ local fj
     $settleAll,
     $leave,
     $holdNew,
+    $readFree,
     $holdAlone,
     $renewToken,
     $leaseEnd,
@@ -2658,74 +2711,81 @@ local fj
     $acquireAgain,
     $setLimit,
     $acquire,
-    ["run.lua", 33, `return function(m,c,cs,bn)
+    ["run.lua", 37, `return function(o,c,cw,bo)
 local aq
-if cs then
-local q={lock=0,token=c,time=tonumber(ARGV[bn])}
-aq={pcall(je,{m},k,{q})}
-elseif dy then
+if cw then
+local n={lock=0,token=c,time=tonumber(ARGV[bo])}
+aq={pcall(jp,{o},l,{n})}
+elseif ea then
 return 0
 else
-local n,dc,it,dk,aa,x,z,l,v=
-unpack(ARGV,bn,bn+8)
-local ae={keys=m,permits=l,limit=v}
-aq={pcall(jf,{ae},c,tonumber(n),tonumber(dc),tonumber(it),dk=="1",
-aa,k,x,z)}
+local p,df,jd,dm,ab,y,t,m,s=
+unpack(ARGV,bo,bo+8)
+local ai={keys=o,permits=m,limit=s}
+aq={pcall(jq,{ai},c,tonumber(p),tonumber(df),tonumber(jd),dm=="1",
+ab,l,y,t)}
 end
-an,de={},""
-if not aq[1]then return dg(aq[2])end
-aq[1]=aw
+an,dh={},""
+if not aq[1]then return dk(aq[2])end
+aq[1]=av
 return aq
 end
 end
 
-local bf,p,ad={},2,1
+local bm,bl,r,af=nil,0,2,1
 `],
     $text,
+    $readFree,
     $holdNew,
     $wordsOf,
     $heldAlone,
     $leaveAlone,
-    ["run.lua", 55, `while p<#ARGV do
-local cs,ak,bn=ARGV[p]=="leave",ARGV[p+2],p+3
-local dh,d,ab,v,bb=#ak/ARGV[p+1],nil,nil,nil,nil
-p=p+(cs and 4 or 12)
-if not cs then
-local n,dc,j,j,aa,x,z,l=unpack(ARGV,bn,bn+7)
-v=ARGV[bn+8]
-local iu=#aa==1 and z=="0"and tonumber(l)<=tonumber(v)
-if iu and g<tonumber(n)and br<=g and not dy then
-d=g+dc
-ab=t(d).." "..bg.." "..l.." "..v.." "..aa.." "..k
-.." "..x
-bb="^(2 0 0 "..v.." (%d+) )(%d+)( %d+ )$"
+    ["run.lua", 59, `while r<#ARGV do
+local cw,ak,bo=ARGV[r]=="leave",ARGV[r+2],r+3
+local dl,d,ac,s=#ak/ARGV[r+1],nil,nil,nil
+local je=cw and ARGV[bo]=="0"
+r=r+(cw and 4 or 12)
+if not cw then
+local p,df,k,k,ab,y,t,m=unpack(ARGV,bo,bo+7)
+s=ARGV[bo+8]
+local jf=#ab==1 and t=="0"and(m==s or s-m>0)
+if jf and p-g>0 and bs<=g and not ea then
+d=g+df
+ac=v(d).." "..bd.." "..m.." "..s.." "..ab.." "..l
+.." "..y
 end
 end
-for am=1,#ak,dh do
-local c,ag,s=string.sub(ak,am,am+dh-1),KEYS[ad],nil
-if ab then
-local ao=redis.pcall("HGET",ag,"#")
-local ha,w,ai,ce=string.match(type(ao)=="string"and ao or"",bb)
-if not ao then
-local bo,aq=pcall(fo,ag,KEYS[ad+1],c,d,v,ab)
-s=bo and aq and 1 or not bo and dg(aq)
-elseif ha and tonumber(w)>=d+86400000 and tonumber(ai)<dj then
-local ca=redis.pcall("HSET",ag,"#",ha..bg..ce..c,"#1",ab)
-s=type(ca)=="table"and ca.err or 1
+for am=1,#ak,dl do
+local c,ae,u=jb(ak,am,am+dl-1),KEYS[af],nil
+if ac then
+local j=fo("HMGET",ae,"#","#1")
+local ag,ay,cg=fv(j,s,d)
+if j[1]==false then
+local bp,aq=pcall(fu,ae,KEYS[af+1],c,d,s,ac)
+u=bp and aq and 1 or not bp and dk(aq)
+elseif ag and ag<co then
+local cb=fo("HSET",ae,"#",ay..bd..cg..c,"#1",ac)
+u=type(cb)=="table"and cb.err or 1
 end
-elseif cs and ARGV[bn]=="0"then
-local bo,aq=pcall(gq,ag,c,redis.pcall("HMGET",ag,"#","#1"))
-s=bo and aq and 1 or not bo and dg(aq)
+elseif je then
+local bp,aq=pcall(gx,ae,c,fo("HMGET",ae,"#","#1"))
+u=bp and aq and 1 or not bp and dk(aq)
 end
-if not s then
-fj=fj or is()
-s=fj({record=ag,order=KEYS[ad+1]},c,cs,bn)
+if not u then
+fp=fp or jc()
+u=fp({record=ae,order=KEYS[af+1]},c,cw,bo)
 end
-bf[#bf+1]=s
-ad=ad+2
+bl,af=bl+1,af+2
+if u~=1 then
+bm=bm or{}
+bm[bl]=u
 end
 end
-return cjson.encode({aw,bg,bf})`]
+end
+if not bm then return bd end
+local bn={}
+for h=1,bl do bn[h]=bm[h]or 1 end
+return cjson.encode({av,bd,bn})`]
   ],
   keys: () => [],
   args: (input: RunInput) => [input.inbox],
@@ -2740,15 +2800,15 @@ export interface RunFlightsInput {
 /** Carries out several requests of one process for flights in order, as run.lua does it for locks.  The arguments are the inbox and the metadata of the process, and then groups of requests with the same terms. The keys are those of all flights, in the same order.  - `join count tokens notAfter ttlMillis gaveUp keepMillis` - `finish count tokens notAfter retentionMillis keepMillis payload`  The answer to a request is one of these:  - 1: the token leads a flight that has no followers, or the flight has ended with this outcome. - 0: the process must send the request again, in a call of its own. - The reply of the request's own script, or the text of an error. */
 export const runFlights = Binding.script({
   name: "runFlights",
-  sha: "b6f12dc0035a4249f14df8c1af3b139e2655a38f",
+  sha: "7f096d8818a1127a783fda9b17d5dfdc3a07846b",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["runFlights.lua", 17, `local k,x=ARGV[1],ARGV[2]`],
+    ["runFlights.lua", 17, `local l,y=ARGV[1],ARGV[2]`],
     $isRedisFull,
-    ["runFlights.lua", 18, `local dy,bf,p,ad=gy(KEYS[2]),{},3,1
+    ["runFlights.lua", 18, `local ea,bn,r,af=hi(KEYS[2]),{},3,1
 `],
     $nowMicros,
     $now,
@@ -2779,34 +2839,34 @@ export const runFlights = Binding.script({
     $readKept,
     $join,
     $wordsOf,
-    ["runFlights.lua", 19, `while p<#ARGV do
-local iv,ak,n,hb,hc,hd=ARGV[p]=="join",unpack(ARGV,p+2,p+6)
-local dh=#ak/ARGV[p+1]
-for am=1,#ak,dh do
-local b={state=KEYS[ad],followers=KEYS[ad+1],marks=KEYS[ad+2],outcomes=KEYS[ad+3]}
-local c,al=string.sub(ak,am,am+dh-1),nil
-if not iv then
-al={pcall(jg,b,c,tonumber(n),tonumber(hb),tonumber(hc),hd)}
-elseif not dy then
-al={pcall(jh,b,c,tonumber(hb),n,k,hc,tonumber(hd),x)}
+    ["runFlights.lua", 19, `while r<#ARGV do
+local jg,ak,p,hk,hl,hm=ARGV[r]=="join",unpack(ARGV,r+2,r+6)
+local dl=#ak/ARGV[r+1]
+for am=1,#ak,dl do
+local b={state=KEYS[af],followers=KEYS[af+1],marks=KEYS[af+2],outcomes=KEYS[af+3]}
+local c,al=string.sub(ak,am,am+dl-1),nil
+if not jg then
+al={pcall(jr,b,c,tonumber(p),tonumber(hk),tonumber(hl),hm)}
+elseif not ea then
+al={pcall(js,b,c,tonumber(hk),p,l,hl,tonumber(hm),y)}
 end
-cp={}
-local bo,f,j,ap=unpack(al or{})
+cs={}
+local bp,f,k,ap=unpack(al or{})
 if not al then
 al=0
-elseif not bo then
-al=dg(f)
+elseif not bp then
+al=dk(f)
 elseif f=="Accepted"or f=="Leads"and ap==0 then
 al=1
 else
-al[1]=aw
+al[1]=av
 end
-bf[#bf+1]=al
-ad=ad+4
+bn[#bn+1]=al
+af=af+4
 end
-p=p+7
+r=r+7
 end
-return{aw,bf}`]
+return{av,bn}`]
   ],
   keys: () => [],
   args: (input: RunFlightsInput) => [input.inbox, input.metadata],
@@ -2829,23 +2889,23 @@ export interface TakeOverInput {
 /** Gives a reserved lock to another token, with the same permits and a new fence, before all waiters (R50). A known token is answered like a renewal. */
 export const takeOver = Binding.script({
   name: "takeOver",
-  sha: "e25afac086908a576a449e6727a4c04b97791d4d",
+  sha: "9f846848a2e81610a9f3719783b9781f2d796a25",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["takeOver.lua", 12, `local m,bj,c,n,u,aa,k,x={record=KEYS[1],order=KEYS[2]},ARGV[1],ARGV[2],tonumber(ARGV[3]),tonumber(ARGV[4]),ARGV[5],ARGV[6],ARGV[7]`],
+    ["takeOver.lua", 12, `local o,bh,c,p,x,ab,l,y={record=KEYS[1],order=KEYS[2]},ARGV[1],ARGV[2],ARGV[3]+0,ARGV[4]+0,ARGV[5],ARGV[6],ARGV[7]`],
     $nowMicros,
     $now,
-    ["takeOver.lua", 13, `if g>=n then return cjson.encode({aw,"Late"})end
+    ["takeOver.lua", 13, `if g>=p then return cjson.encode({av,"Late"})end
 `],
     $version1Key,
     $version1Holders,
     $readVersion1,
     $openLock,
-    ["takeOver.lua", 14, `local a=ci(m,c)
-if a.isVersion1 then return cjson.encode({aw,"Refused",{ {"Blocker",0,-1,0,""} }})end
+    ["takeOver.lua", 14, `local a=ck(o,c)
+if a.isVersion1 then return cjson.encode({av,"Refused",{ {"Blocker",0,-1,0,""} }})end
 `],
     $isStill,
     $readNote,
@@ -2861,41 +2921,41 @@ if a.isVersion1 then return cjson.encode({aw,"Refused",{ {"Blocker",0,-1,0,""} }
     $writeToken,
     $parseAbout,
     $renewToken,
-    ["takeOver.lua", 17, `eb(a,c,u,0,false)
+    ["takeOver.lua", 17, `ed(a,c,x,0,false)
 `],
     $leaseEnd,
     $countBefore,
     $firstEnd,
     $answerToken,
-    ["takeOver.lua", 18, `local s=cu(a,c)
-if s[1]~="Held"then return cjson.encode({aw,"Gone"})end
-return cjson.encode({aw,"Granted",s[2],{s[3]}})
+    ["takeOver.lua", 18, `local u=cy(a,c)
+if u[1]~="Held"then return cjson.encode({av,"Gone"})end
+return cjson.encode({av,"Granted",u[2],{u[3]}})
 end
 `],
     $readToken,
     $findToken,
-    ["takeOver.lua", 22, `local f,d,j,l,i=co(a,bj)
+    ["takeOver.lua", 22, `local f,d,k,m,i=cr(a,bh)
 `],
     $parseAbout,
-    ["takeOver.lua", 23, `local v,j,jc=bv(i or"0 0 - ")
-local jd=f=="h"and jc=="-"and d>g
-if not jd or br>g then return cjson.encode({aw,"Refused",{ {"Blocker",0,-1,0,""} }})end
+    ["takeOver.lua", 23, `local s,k,jn=bw(i or"0 0 - ")
+local jo=f=="h"and jn=="-"and d>g
+if not jo or bs>g then return cjson.encode({av,"Refused",{ {"Blocker",0,-1,0,""} }})end
 
 `],
     $writeLock,
     $text,
     $outlive,
     $placeToken,
-    ["takeOver.lua", 27, `bs(a,bj,6000000000000000+n,n)
-if bj==a.holder then a.held=0 else a.others=a.others-l end
-be(a,bj,"x "..t(n).." 0 0 0 0 - ")
-d=g+u
-if#aa>1 then d=d+string.sub(aa,3)end
+    ["takeOver.lua", 27, `bt(a,bh,6000000000000000+p,p)
+if bh==a.holder then a.held=0 else a.others=a.others-m end
+be(a,bh,"x "..v(p).." 0 0 0 0 - ")
+d=g+x
+if#ab>1 then d=d+string.sub(ab,3)end
 `],
     $writeToken,
     $holdLock,
-    ["takeOver.lua", 32, `eg(a,c,d,l,v.." "..aa.." "..k.." "..x)
-return cjson.encode({aw,"Granted",u,{a.last}})`]
+    ["takeOver.lua", 32, `ej(a,c,d,m,s.." "..ab.." "..l.." "..y)
+return cjson.encode({av,"Granted",x,{a.last}})`]
   ],
   keys: (input: TakeOverInput) => [...input.keys],
   args: (input) => [input.kept, input.token, Math.ceil(input.notAfter), Math.ceil(input.ttlMillis), input.subscribed, input.inbox, input.metadata],

@@ -42,18 +42,9 @@ function leaveLock(lock, token, time)
   return { isInForce and (kind == "h" and "Holder" or kind == "w" and "Waiter") or "Unknown" }
 end
 
--- Checks that the token holds the lock, with no other holder, waiter or tombstone. `found` has the fields # and #1.
--- Returns the description of the lock without its holder, and the expiry of the record; or nothing.
-function heldAlone(token, found)
-  local state, till, holder = string.match(found[2] and found[1] or "", "^(2 0 0 %d+ (%d+) %d+ %d+ )(.*)$")
-  -- R48: a lease with a delay does not match.
-  local ends = holder == token and string.match(found[2], "^(%d+) %d+ %d+ %d+ %d ")
-  if ends and tonumber(ends) > now then return state, till end
-end
-
 -- A shortcut for the release of several keys that are all held alone. Returns the replies, or nothing.
 function leaveSeveral(locks, items)
-  local replies = {}
+  local replies, released = {}, { "Holder" }
   for i, item in ipairs(items) do
     if item.time ~= 0 or item.lock ~= i - 1 then return nil end
     local record = locks[i].record
@@ -61,22 +52,9 @@ function leaveSeveral(locks, items)
   end
   for i, keys in ipairs(locks) do
     local done = redis.pcall("HDEL", keys.record, "#1", items[i].token)
-    replies[i] = type(done) == "table" and { "Failed", done.err } or { "Holder" }
+    replies[i] = type(done) == "table" and { "Failed", done.err } or released
   end
   return replies
-end
-
--- A shortcut for the most frequent release. This saves a sixth of the time of a free lock. Returns whether it has
--- released the lock.
-function leaveAlone(record, token, found)
-  local state, till = heldAlone(token, found)
-  if not state then return false end
-  -- A new hash takes half the memory of one that had longer fields, and this one stays for a day.
-  call("DEL", record)
-  call("HSET", record, "#", state)
-  -- R21: the record must not stay forever, even if Redis refuses the expiry.
-  if redis.pcall("PEXPIREAT", record, till) ~= 1 then call("DEL", record) end
-  return true
 end
 
 --- Releases holders and cancels waiters: removes each token, then grants the permits that this frees. A tombstone

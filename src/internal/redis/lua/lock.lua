@@ -193,17 +193,6 @@ function writeToken(lock, token, kind, ends, number, permits, about)
   end
 end
 
--- Grants a lock if it has no data, because it is new or was not used for a day. Returns whether it did. The result is
--- that of `holdLock`, in a third of the time. The record has its expiry before it has a holder (R44).
-function holdNew(record, order, token, ends, limit, entry)
-  if call("EXISTS", record, order) ~= 0 then return false end
-  local till = text(ends + DAY + HOUR)
-  call("HSET", record, "#", NEW)
-  call("PEXPIREAT", record, till)
-  call("HSET", record, "#", "2 0 0 " .. limit .. " " .. till .. " " .. microDigits .. " 0 " .. token, "#1", entry)
-  return true
-end
-
 -- Puts a token into the order. `lookAt` is when its entry can expire. `hasOrder` says that the order is not empty.
 function placeToken(lock, token, score, lookAt, hasOrder)
   outlive(lock, lookAt)

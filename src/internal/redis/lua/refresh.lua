@@ -11,6 +11,27 @@ function refreshToken(lock, item, subscribed)
   return renewToken(lock, item.token, item.ttlMillis, item.livenessMillis, subscribed)
 end
 
+-- A shortcut for several leases that are all held alone, in half the time. Returns the replies, or nothing. The script
+-- then renews them again, which changes nothing for those that were renewed here.
+function renewAlone(locks, items)
+  local replies, latest, latestDigits = {}, 0, ""
+  for i, item in ipairs(items) do
+    if item.lock ~= i - 1 then return nil end
+    local record, wanted = locks[i].record, now + item.ttlMillis
+    local found = redis.pcall("HMGET", record, "#", "#1")
+    local till, ends = heldAlone(item.token, found)
+    -- A reservation does not match.
+    local rest, fence = string.match(till and found[2] or "", "^%d+( (%d+) %d+ %d+ %d [^-].*)$")
+    if not rest or wanted > till - DAY then return nil end
+    if wanted > ends then
+      if wanted ~= latest then latest, latestDigits = wanted, text(wanted) end
+      if redis.pcall("HSET", record, "#1", latestDigits .. rest) ~= 0 then return nil end
+    end
+    replies[i] = { "Held", math.max(wanted, ends) - now, fence }
+  end
+  return replies
+end
+
 --- Renewal, heartbeat and poke: renews leases, keeps waiters alive, and settles each lock once. Never creates anything
 --- (R2).
 ---@param locks LockKeys[]
@@ -18,6 +39,10 @@ end
 ---@param items RefreshedToken[]
 ---@return (Held | Waiting | Gone | Failed | Unsettled)[]
 return function(locks, subscribed, items)
+  if #items > 1 and #items == #locks then
+    local renewed = renewAlone(locks, items)
+    if renewed then return renewed end
+  end
   local opened, replies, answered = openAll(locks, items), {}, {}
   for i, item in ipairs(items) do
     answered[item.token] = true

@@ -9,7 +9,8 @@
 ---
 --- The tokens of a group are one string, because each argument takes time.
 ---
---- The answer to a request is one of these:
+--- The reply is JSON: the time in milliseconds, the time in microseconds, and the answers. If all answers are 1, it is
+--- only the time in microseconds. The answer to a request is one of these:
 ---
 --- - 1: a free lock was granted, with the present time as its fence; or the only holder has left, and there was no
 ---   waiter.
@@ -24,8 +25,11 @@ function isRedisFull(order)
 end
 
 ---@param inbox string
+---@return string
 return function(inbox)
-  local isFull = isRedisFull(KEYS[2])
+  -- A single request follows no write, so Redis itself refuses it.
+  local isFull = #KEYS > 3 and isRedisFull(KEYS[2])
+  local sub, try = string.sub, redis.pcall
 
   -- Creating the functions of a lock takes long, so they are created when a request needs them.
   local carryOut
@@ -51,45 +55,51 @@ return function(inbox)
     end
   end
 
-  local answers, at, key = {}, 2, 1
+  local others, count, at, key = nil, 0, 2, 1
   while at < #ARGV do
     local isLeave, tokens, terms = ARGV[at] == "leave", ARGV[at + 2], at + 3
-    local width, ends, entry, limit, free = #tokens / ARGV[at + 1], nil, nil, nil, nil
+    local width, ends, entry, limit = #tokens / ARGV[at + 1], nil, nil, nil
+    local isRelease = isLeave and ARGV[terms] == "0"
     at = at + (isLeave and 4 or 12)
     if not isLeave then
       local notAfter, ttl, _, _, subscribed, metadata, fence, permits = unpack(ARGV, terms, terms + 7)
       limit = ARGV[terms + 8]
-      local isPlain = #subscribed == 1 and fence == "0" and tonumber(permits) <= tonumber(limit)
-      if isPlain and now < tonumber(notAfter) and shutUntil <= now and not isFull then
+      local isPlain = #subscribed == 1 and fence == "0" and (permits == limit or limit - permits > 0)
+      if isPlain and notAfter - now > 0 and shutUntil <= now and not isFull then
         ends = now + ttl
         entry = text(ends) .. " " .. microDigits .. " " .. permits .. " " .. limit .. " " .. subscribed .. " " .. inbox
           .. " " .. metadata
-        free = "^(2 0 0 " .. limit .. " (%d+) )(%d+)( %d+ )$"
       end
     end
     for from = 1, #tokens, width do
-      local token, record, answer = string.sub(tokens, from, from + width - 1), KEYS[key], nil
+      local token, record, answer = sub(tokens, from, from + width - 1), KEYS[key], nil
       if entry then
-        local state = redis.pcall("HGET", record, "#")
-        local head, till, last, place = string.match(type(state) == "string" and state or "", free)
-        if not state then
+        local found = try("HMGET", record, "#", "#1")
+        local last, before, after = readFree(found, limit, ends)
+        if found[1] == false then
           local ok, result = pcall(holdNew, record, KEYS[key + 1], token, ends, limit, entry)
           answer = ok and result and 1 or not ok and wordsOf(result)
-        elseif head and tonumber(till) >= ends + DAY and tonumber(last) < nowMicros then
-          local done = redis.pcall("HSET", record, "#", head .. microDigits .. place .. token, "#1", entry)
+        elseif last and last < nowMicros then
+          local done = try("HSET", record, "#", before .. microDigits .. after .. token, "#1", entry)
           answer = type(done) == "table" and done.err or 1
         end
-      elseif isLeave and ARGV[terms] == "0" then
-        local ok, result = pcall(leaveAlone, record, token, redis.pcall("HMGET", record, "#", "#1"))
+      elseif isRelease then
+        local ok, result = pcall(leaveAlone, record, token, try("HMGET", record, "#", "#1"))
         answer = ok and result and 1 or not ok and wordsOf(result)
       end
       if not answer then
         carryOut = carryOut or prepare()
         answer = carryOut({ record = record, order = KEYS[key + 1] }, token, isLeave, terms)
       end
-      answers[#answers + 1] = answer
-      key = key + 2
+      count, key = count + 1, key + 2
+      if answer ~= 1 then
+        others = others or {}
+        others[count] = answer
+      end
     end
   end
-  return microDigits, answers
+  if not others then return microDigits end
+  local answers = {}
+  for i = 1, count do answers[i] = others[i] or 1 end
+  return cjson.encode({ nowDigits, microDigits, answers })
 end

@@ -6,7 +6,7 @@ call = redis.call
 -- R23: a script reads the time once, and compares all deadlines with it.
 stamp = call("TIME")
 nowMicros = stamp[1] * 1000000 + stamp[2]
-now = math.floor(nowMicros / 1000)
+now = (nowMicros - nowMicros % 1000) / 1000
 
 -- R1: converts a number to text with all of its digits. `..` and `tostring` lose some.
 function text(number) return string.format("%.0f", number) end
