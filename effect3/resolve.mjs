@@ -3,7 +3,7 @@
  * Effect is the one in `shim` where there is one, or else Effect 3's own. The compiler has the same in tsconfig.json,
  * as `paths`.
  */
-import { existsSync } from "node:fs"
+import { existsSync, readFileSync } from "node:fs"
 import { createRequire } from "node:module"
 import { fileURLToPath, pathToFileURL } from "node:url"
 
@@ -50,10 +50,26 @@ export const plugin = {
   }
 }
 
+/**
+ * A shim with the names that its `export *` stands for. esbuild would call a getter for each use of such a name, which
+ * the published package does not.
+ */
+const withNames = (source) => {
+  const [line, specifier] = /^export \* from "(effect3\/.*)"$/m.exec(source) ?? []
+  if (line === undefined) return source
+  const isOwn = (name) => new RegExp(`(export (const|class|function\\*?)| as) ${name}\\b(?! from)`).test(source)
+  const names = Object.keys(require(ofEffect3(specifier))).filter((name) => !isOwn(name))
+  return source.replace(line, `export { ${names.join(", ")} } from "${specifier}"`)
+}
+
 /** For esbuild: what it bundles is run by itself. */
 export const esbuildPlugin = {
   name: "effect3",
-  setup: ({ onResolve }) => {
+  setup: ({ onLoad, onResolve }) => {
+    onLoad({ filter: /effect3.shim.(Effect|Context|Scope)\.ts$/ }, ({ path }) => ({
+      contents: withNames(readFileSync(path, "utf8")),
+      loader: "ts"
+    }))
     onResolve({ filter: /^(#|effect|@effect|vitest)/ }, ({ path: specifier }) => {
       const url = resolve(specifier)
       if (url === undefined) return undefined

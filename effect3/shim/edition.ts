@@ -106,7 +106,7 @@ export const finalizerOf = (
   finalizer: Finalizer
 ): readonly [add: Effect.Effect<void>, remove: () => void] => {
   // Effect 3 interrupts the finalizers of a scope whose closing is interrupted.
-  const last = () => Effect.uninterruptible(finalizer())
+  const last = () => Effect.uninterruptibleMask(finalizer)
   const finalizers = finalizersOf(scope)
   // The scope is closed, or was not created by Effect.
   if (finalizers === undefined) return [Scope.addFinalizerExit(scope, last), () => {}]

@@ -125,15 +125,30 @@ const adopt = (parent: AnyFiber & Parent, child: AnyFiber & Parent): void => {
 
 /**
  * Adds a finalizer to the scope when the effect runs. The function removes it, so that a long-lived scope does not
- * collect the finalizers of released locks. It creates the effect of the finalizer, and does not run it.
+ * collect the finalizers of released locks. The finalizer is called and runs uninterruptibly.
  */
 export const finalizerOf = (
   scope: Scope.Scope,
   finalizer: () => Effect.Effect<void>
 ): readonly [add: Effect.Effect<void>, remove: () => void] => {
+  const { state } = scope
+  const last = () => Effect.uninterruptibleMask(finalizer)
+  // Most scopes have only this finalizer. The first one is easy to find again, so it needs no scope of its own.
+  if (state._tag === "Empty") return [Scope.addFinalizerExit(scope, last), () => remove(scope, last, state)]
   const own = Scope.forkUnsafe(scope)
   // Closing the inner scope by hand returns the finalizer instead of running it.
-  return [Scope.addFinalizerExit(own, finalizer), () => void Scope.closeUnsafe(own, Exit.void)]
+  return [Scope.addFinalizerExit(own, last), () => void Scope.closeUnsafe(own, Exit.void)]
+}
+
+const remove = (scope: Scope.Scope, finalizer: unknown, empty: Scope.State.Empty): void => {
+  const { state } = scope
+  if (state._tag !== "Open") return
+  for (const [key, one] of state.finalizers ?? []) {
+    if (one !== finalizer) continue
+    state.finalizers?.delete(key)
+    break
+  }
+  if (state.finalizer === finalizer || state.finalizers?.size === 0) scope.state = empty
 }
 
 /** Whether the scope has anything to close. */
@@ -167,8 +182,17 @@ export const adderOf = (
 ): (amount: number) => void => {
   // Created once, because `Metric.withAttributes` would create a context for each amount.
   const context = Context.make(Metric.CurrentMetricAttributes, tags)
+  const registry = Context.get(context, Metric.MetricRegistry)
+  // A registry of its own shows the name of the series. Effect would find both again for each amount.
+  const alone: typeof registry = new Map()
+  metric.valueUnsafe(Context.add(context, Metric.MetricRegistry, alone))
+  const [name = ""] = alone.keys()
   metric.valueUnsafe(context)
-  return (amount) => metric.modifyUnsafe(amount, context)
+  return (amount) => {
+    const series = registry.get(name)
+    if (series === undefined) metric.modifyUnsafe(amount, context)
+    else series.hooks.modify(amount, context)
+  }
 }
 
 /** Returns a generator of numbers from 0 to 1 that uses the fiber's `Random` service. */

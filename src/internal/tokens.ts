@@ -12,8 +12,26 @@ export interface Tokens {
   readonly isOwn: (token: string) => boolean
 }
 
-/** All tokens of a service start with the same 32 random bits. Each has 90 more. */
-export const make = (secret: () => string): Tokens => {
-  const mark = secret().slice(0, 8)
-  return { make: () => mark + secret().slice(8), isOwn: (token) => token.startsWith(mark) }
+/**
+ * Creates tokens in the form of UUIDs. Those of a service start with the same 32 random bits, and each has 88 more.
+ * `randomUUID` joins twenty strings, which would take a twentieth of the time of a lock.
+ */
+export const make = (dash: "-" | ""): Tokens => {
+  const mark = makeSecret().slice(0, 8)
+  const form = Array.from([mark, "xxxx", "4xxx", "8xxx", "xxxxxxxxxxxx"].join(dash))
+  const codes = form.map((character) => character.charCodeAt(0))
+  const places = form.flatMap((character, place) => character === "x" ? [place] : [])
+  const random = new Uint8Array(256 * places.length)
+  let used = random.length
+  return {
+    make: () => {
+      if (used === random.length) {
+        globalThis.crypto.getRandomValues(random)
+        used = 0
+      }
+      for (const place of places) codes[place] = "0123456789abcdef".charCodeAt(random[used++]! % 16)
+      return String.fromCharCode(...codes)
+    },
+    isOwn: (token) => token.startsWith(mark)
+  }
 }

@@ -44,7 +44,7 @@ const acquireFor = (
   engine: Engine,
   request: LeaseRequest<LockAcquisitionError>
 ): Effect.Effect<LiveLease, LockAcquisitionError | BackendError> => {
-  const call = Effect.succeed({ ...request, failsReentrant: false })
+  const call = () => Result.succeed({ ...request, failsReentrant: false })
   const acquired = scopedCall(envOf(engine), "lock", request.claims[0]?.key ?? "", call, LockImpl)
   return Effect.provideService(Effect.map(acquired, leaseOf), Scope.Scope, scope)
 }

@@ -49,6 +49,15 @@ export interface CallRequest<E> extends LeaseRequest<E> {
   readonly failsReentrant: boolean
 }
 
+/**
+ * Checks the arguments of a call when the call runs, and throws for an invalid option. An effect would take three more
+ * steps of the runtime.
+ */
+export type MakeRequest<E, F = never> = () => Result.Result<CallRequest<E>, F>
+
+export const requested = <E, F>(make: MakeRequest<E, F>): Effect.Effect<CallRequest<E>, F> =>
+  Effect.suspend(() => Effect.fromResult(make()))
+
 const decode = (env: Env, waits: boolean, options: Lock.Options | undefined) => {
   const { failsReentrant, terms, waitMillis } = options === undefined
     ? env.defaults
@@ -60,20 +69,29 @@ const decode = (env: Env, waits: boolean, options: Lock.Options | undefined) => 
 
 const firstOf = (failed: Arr.NonEmptyReadonlyArray<LockAcquisitionError>): LockAcquisitionError => failed[0]
 
-/** The request for one key. `mayWait` is false for operations that never wait. */
+/** The request for a claim with a valid key. `mayWait` is false for operations that never wait. */
+export const requestFor = (
+  env: Env,
+  claim: Claim,
+  options: Lock.Options | undefined,
+  mayWait: boolean
+): ReturnType<MakeRequest<LockAcquisitionError>> => {
+  const { failsReentrant, terms, waitMillis, waits } = decode(env, mayWait, options)
+  // A spread would be slower: V8 takes a microsecond for each field that it adds.
+  return Result.succeed({ claims: [claim], terms, failsReentrant, waits, waitMillis, refuse: firstOf })
+}
+
+/** The request for one key. */
 export const requestOf = (
   env: Env,
   claim: Claim,
   options: Lock.Options | undefined,
   mayWait: boolean
-): Effect.Effect<CallRequest<LockAcquisitionError>, InvalidKeyError> =>
-  Effect.suspend(() => {
-    const key = Key.validate(claim.key)
-    if (Result.isFailure(key)) return Effect.fail(key.failure)
-    const { failsReentrant, terms, waitMillis, waits } = decode(env, mayWait, options)
-    // A spread would be slower: V8 takes a microsecond for each field that it adds.
-    return Effect.succeed({ claims: [claim], terms, failsReentrant, waits, waitMillis, refuse: firstOf })
-  })
+): MakeRequest<LockAcquisitionError, InvalidKeyError> =>
+() => {
+  const key = Key.validate(claim.key)
+  return Result.isFailure(key) ? Result.fail(key.failure) : requestFor(env, claim, options, mayWait)
+}
 
 export type Keys = string | ReadonlyArray<string>
 
@@ -83,47 +101,54 @@ export const multiRequestOf = (
   given: ReadonlyArray<Keys>,
   options: Lock.Options | undefined,
   mayWait: boolean
-): Effect.Effect<CallRequest<MultiLockError>, InvalidKeyError> =>
-  Effect.suspend(() => {
-    const different = new Set<string>()
-    for (const one of given.flat()) {
-      const key = Key.validate(one)
-      if (Result.isFailure(key)) return Effect.fail(key.failure)
-      different.add(key.success)
-    }
-    if (different.size === 0 || different.size > maxBatch) {
-      throw new TypeError(`effect-dlock: \`keys\` must be 1 to ${maxBatch} different keys, not ${different.size}`)
-    }
-    const keys = Array.from(different)
-    const { failsReentrant, terms, waitMillis, waits } = decode(env, mayWait, options)
-    return Effect.succeed({
-      terms,
-      failsReentrant,
-      waits,
-      waitMillis,
-      claims: Key.inOrder(keys).map((key) => ({ kind: "lock", key, permits: 1, limit: 1 })),
-      refuse: (failed) => new MultiLockError({ keys, failed })
-    })
+): MakeRequest<MultiLockError, InvalidKeyError> =>
+() => {
+  const different = new Set<string>()
+  for (const one of given.flat()) {
+    const key = Key.validate(one)
+    if (Result.isFailure(key)) return Result.fail(key.failure)
+    different.add(key.success)
+  }
+  if (different.size === 0 || different.size > maxBatch) {
+    throw new TypeError(`effect-dlock: \`keys\` must be 1 to ${maxBatch} different keys, not ${different.size}`)
+  }
+  const keys = Array.from(different)
+  const { failsReentrant, terms, waitMillis, waits } = decode(env, mayWait, options)
+  return Result.succeed({
+    terms,
+    failsReentrant,
+    waits,
+    waitMillis,
+    claims: Key.inOrder(keys).map((key) => ({ kind: "lock", key, permits: 1, limit: 1 })),
+    refuse: (failed) => new MultiLockError({ keys, failed })
   })
+}
 
 // ----------------------------------------------------------------------------------------------------------- acquiring
 
 /** Acquires a lease, then runs `use` uninterruptibly. A call that may wait is checked for re-entrancy first. */
-const acquire = <E, A, F, R>(
+const acquire = <E, G, A, F, R>(
   env: Env,
-  request: CallRequest<E>,
+  makeRequest: MakeRequest<E, G>,
   use: (owned: OwnedLease, restore: Restore, fiber: Edition.AnyFiber) => Effect.Effect<A, F, R>
-): Effect.Effect<A, E | F | BackendError, R> =>
-  Effect.withFiber((fiber) => {
+): Effect.Effect<A, E | F | G | BackendError, R> =>
+  Effect.withFiber((fiber): Effect.Effect<A, E | F | G | BackendError, R> => {
+    const made = makeRequest()
+    if (Result.isFailure(made)) return Effect.fail(made.failure)
+    const request = made.success
     const { scheduler } = env.engine
     refillCallSites(scheduler)
     const acquired = Effect.uninterruptibleMask((restore) => {
       const startedAt = scheduler.now()
       const outcomes = metrics().acquired[request.claims[0]?.kind ?? "lock"]
-      const secondsSince = () => (scheduler.now() - startedAt) / 1000
       const lease = Multi.acquire(env.engine, request, restore, startedAt)
       const traced = Edition.isTraced(fiber)
-        ? withSpan(lease, "Dlock.wait", {}, (lease) => ({ "dlock.waited": secondsSince(), ...fenceOf(lease) }))
+        ? withSpan(
+          lease,
+          "Dlock.wait",
+          {},
+          (lease) => ({ "dlock.waited": secondsWaited(lease, startedAt), ...fenceOf(lease) })
+        )
         : lease
       return Effect.matchCauseEffect(traced, {
         onFailure: (cause) => {
@@ -132,7 +157,7 @@ const acquire = <E, A, F, R>(
         },
         onSuccess: (lease) => {
           outcomes.Acquired(1)
-          metrics().waited(secondsSince())
+          metrics().waited(secondsWaited(lease, startedAt))
           return use({ env, lease }, restore, fiber)
         }
       })
@@ -176,6 +201,9 @@ export const outcomeOf = (
   return error === undefined ? "Interrupted" : refusalOf(error) ?? "BackendError"
 }
 
+const secondsWaited = ({ requestedAt, state }: LiveLease, startedAt: number): number =>
+  ((state._tag === "Held" ? state.grantedAt : requestedAt) - startedAt) / 1000
+
 const fenceOf = ({ state }: LiveLease) => ({
   "dlock.fencing_token": state._tag === "Held" ? state.fences[0] : undefined
 })
@@ -184,26 +212,27 @@ const fenceOf = ({ state }: LiveLease) => ({
 export type HandleClass<L> = new(owned: OwnedLease, removeFinalizer?: () => void) => L
 
 /** Acquires, and releases when the scope closes. */
-export const scoped = <E, L>(
+export const scoped = <E, F, L>(
   env: Env,
-  request: CallRequest<E>,
+  request: MakeRequest<E, F>,
   Handle: HandleClass<L>
-): Effect.Effect<L, E | BackendError, Scope.Scope> =>
+): Effect.Effect<L, E | F | BackendError, Scope.Scope> =>
   acquire(env, request, (owned, _restore, fiber) => {
     const scope = Context.getUnsafe(Edition.contextOf(fiber), Scope.Scope)
     Reentrancy.recordForScope(scope, fiber, owned)
     Reentrancy.markFiber(scope, fiber, owned)
     const [addFinalizer, removeFinalizer] = Edition.finalizerOf(scope, () => releaseOrLog(owned))
-    return Effect.map(addFinalizer, () => new Handle(owned, removeFinalizer))
+    const handle = new Handle(owned, removeFinalizer)
+    return addFinalizer === Effect.void ? Effect.succeed(handle) : Effect.as(addFinalizer, handle)
   })
 
 /** Acquires, runs the body under the lease, and releases. */
-export const guarded = <L, A, E, R, F>(
+export const guarded = <L, A, E, R, F, G>(
   env: Env,
-  request: CallRequest<F>,
+  request: MakeRequest<F, G>,
   body: Lock.Body<L, A, E, R>,
   Handle: HandleClass<L>
-): Effect.Effect<A, E | F | BackendError | LockLostError, R> =>
+): Effect.Effect<A, E | F | G | BackendError | LockLostError, R> =>
   acquire(env, request, (owned, restore, fiber) => {
     const guarded = restore(guard(owned, effectOf(body, () => new Handle(owned))))
     const held = Edition.isTraced(fiber) ? withSpan(guarded, "Dlock.hold", fenceOf(owned.lease)) : guarded
@@ -211,16 +240,18 @@ export const guarded = <L, A, E, R, F>(
   })
 
 /** Like `guarded`, for a request that does not wait. Returns `None` if the lock is held. */
-export const guardedIfAvailable = <L, A, E, R, F>(
+export const guardedIfAvailable = <L, A, E, R, F, G>(
   env: Env,
-  request: CallRequest<F>,
+  request: MakeRequest<F, G>,
   body: Lock.Body<L, A, E, R>,
   Handle: HandleClass<L>
-): Effect.Effect<Option.Option<A>, E | BackendError | LockLostError, R> =>
-  Effect.asSome(guarded(env, { ...request, refuse: (): typeof notAvailable => notAvailable }, body, Handle)).pipe(
+): Effect.Effect<Option.Option<A>, E | G | BackendError | LockLostError, R> => {
+  const trying = () => Result.map(request(), (made) => ({ ...made, refuse: (): typeof notAvailable => notAvailable }))
+  return Effect.asSome(guarded(env, trying, body, Handle)).pipe(
     // SAFETY: no other code can fail with this value.
     Effect.catchIf((error): error is typeof notAvailable => error === notAvailable, () => Effect.succeedNone)
   )
+}
 
 /**
  * Repeats a call that found the key held, on the schedule of the layer. Other errors need other remedies. The schedule
@@ -230,10 +261,10 @@ export const retrying = <A, E, R>(
   env: Env,
   request: CallRequest<E>,
   acquire: Effect.Effect<A, E | BackendError, R>,
-  schedule: Schedule.Schedule<unknown, LockAcquisitionError> | undefined,
+  schedule: Schedule.Schedule<unknown, LockAcquisitionError>,
   first: (error: E) => LockAcquisitionError
 ): Effect.Effect<A, E | BackendError, R> =>
-  schedule === undefined ? acquire : unlessReentrant(
+  unlessReentrant(
     env,
     request,
     Effect.suspend(() => {
@@ -311,11 +342,13 @@ const releaseAfter = <A, E>(
   exit: Exit.Exit<A, E>
 ): Effect.Effect<A, E | LockLostError> =>
   // `guard` has failed with a loss that was known before.
-  lease.state._tag !== "Held" ? exit : Effect.matchEffect(engine.release(lease), {
-    onSuccess: (): Effect.Effect<A, E> => exit,
-    onFailure: (error) =>
-      error._tag === "BackendError" ? Effect.andThen(logUnconfirmed(error), exit) : failWithLoss(exit, error)
-  })
+  lease.state._tag !== "Held" ?
+    exit :
+    engine.releaseNow<A, E | LockLostError>(
+      lease,
+      exit,
+      (error) => error._tag === "BackendError" ? Effect.andThen(logUnconfirmed(error), exit) : failWithLoss(exit, error)
+    )
 
 /** Logs a release that Redis has not confirmed. The engine repeats it, and the lease expires anyway. */
 const logUnconfirmed = (error: BackendError): Effect.Effect<void> => {
@@ -323,9 +356,9 @@ const logUnconfirmed = (error: BackendError): Effect.Effect<void> => {
   return logWarning("A lock was not released at once; trying again in the background", rename(error, "release"))
 }
 
-/** Releases at the end of a scope, which cannot fail. */
+/** Releases at the end of a scope, which cannot fail. Run the result at once. */
 export const releaseOrLog = ({ env: { engine }, lease }: OwnedLease): Effect.Effect<void> =>
-  Effect.catch(engine.release(lease), (error) =>
+  engine.releaseNow(lease, Effect.void, (error) =>
     error._tag === "BackendError"
       ? logUnconfirmed(error)
       : logWarning("A lock was lost before its scope closed", error))

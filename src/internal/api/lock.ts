@@ -5,6 +5,7 @@ import { identity } from "effect/Function"
 import * as Inspectable from "effect/Inspectable"
 import * as Option from "effect/Option"
 import * as Redacted from "effect/Redacted"
+import * as Result from "effect/Result"
 import type * as Schedule from "effect/Schedule"
 import type * as Scope from "effect/Scope"
 import type * as Dlock from "../../Dlock.js"
@@ -18,8 +19,17 @@ import type { LiveLease } from "../lease/leaseScheduler.js"
 import * as Errors from "../port/errors.js"
 import * as Key from "../port/key.js"
 import type { Claim } from "../port/store.js"
-import type { CallRequest, Env, HandleClass } from "./acquire.js"
-import { guard, guarded, guardedIfAvailable, multiRequestOf, requestOf, retrying, scoped } from "./acquire.js"
+import type { Env, HandleClass, MakeRequest } from "./acquire.js"
+import {
+  guard,
+  guarded,
+  guardedIfAvailable,
+  multiRequestOf,
+  requested,
+  requestOf,
+  retrying,
+  scoped
+} from "./acquire.js"
 import { finiteMillis } from "./options.js"
 import { atCallSite, callSite, named, span } from "./publicCall.js"
 import type { CallSite } from "./publicCall.js"
@@ -46,15 +56,16 @@ export const make = (
   const attempt = <E, L extends Handle>(
     operation: string,
     key: unknown,
-    request: Effect.Effect<CallRequest<E>, InvalidKeyError>,
+    request: MakeRequest<E, InvalidKeyError>,
     Handle: HandleClass<L>,
     first: (error: E) => LockAcquisitionError
   ) =>
     retry === undefined
       ? scopedCall(env, operation, key, request, Handle)
-      : Effect.flatMap(request, (request) => retrying(env, request, scoped(env, request, Handle), retry, first)).pipe(
-        span(operation, key)
-      )
+      : Effect.flatMap(requested(request), (made) =>
+        retrying(env, made, scoped(env, () => Result.succeed(made), Handle), retry, first)).pipe(
+          span(operation, key)
+        )
 
   const tryLock = (operation: string) => (key: string, options: Lock.Options | undefined) =>
     attempt(operation, key, requestOf(env, claimOf(key), options, false), LockImpl, identity)
@@ -64,22 +75,14 @@ export const make = (
     once: tryLock("once"),
     lock: (key, options) => scopedCall(env, "lock", key, requestOf(env, claimOf(key), options, true), LockImpl),
     withLock: (body, key, options) =>
-      Effect.flatMap(requestOf(env, claimOf(key), options, true), (request) => guarded(env, request, body, LockImpl))
-        .pipe(span("withLock", key)),
+      span("withLock", key)(guarded(env, requestOf(env, claimOf(key), options, true), body, LockImpl)),
     withLockIfAvailable: (body, key, options) =>
-      Effect.flatMap(
-        requestOf(env, claimOf(key), options, false),
-        (request) => guardedIfAvailable(env, request, body, LockImpl)
-      ).pipe(span("withLockIfAvailable", key)),
+      guardedIfAvailable(env, requestOf(env, claimOf(key), options, false), body, LockImpl).pipe(
+        span("withLockIfAvailable", key)
+      ),
     multi: (keys) => attempt("multi", keys, multiRequestOf(env, keys, undefined, false), MultiLockImpl, firstOf),
     withMulti: (body, keys, options) =>
-      Effect.flatMap(
-        multiRequestOf(env, [keys], options, true),
-        (request) => guarded(env, request, body, MultiLockImpl)
-      )
-        .pipe(
-          span("withMulti", keys)
-        ),
+      span("withMulti", keys)(guarded(env, multiRequestOf(env, [keys], options, true), body, MultiLockImpl)),
     adopt: (ticket, options) => adopt(env, ticket, options).pipe(span("adopt", ticket.key)),
     current: (key) => current(env, key),
     assertHeld: (key) => assertHeld(env, key)
@@ -92,9 +95,9 @@ const claimOf = (key: string): Claim => ({ kind: "lock", key, permits: 1, limit:
 
 /** Acquires a lock that another process has handed over (R50). */
 export const adopt = (env: Env, { key, kind, token }: Ticket, options: Lock.Options | undefined) =>
-  Effect.flatMap(requestOf(env, { kind, key, permits: 1, limit: 1 }, options, false), (request) => {
+  Effect.flatMap(requested(requestOf(env, { kind, key, permits: 1, limit: 1 }, options, false)), (request) => {
     const refuse = () => Errors.notAcquired(key, "TicketOver", Duration.zero)
-    const adopted = scoped(env, { ...request, adopts: Redacted.value(token), refuse }, LockImpl)
+    const adopted = scoped(env, () => Result.succeed({ ...request, adopts: Redacted.value(token), refuse }), LockImpl)
     return Effect.mapError(adopted, Errors.unsure("the ticket may be used up"))
   })
 
@@ -257,7 +260,6 @@ export const scopedCall = <E, F, L extends Handle>(
   env: Env,
   operation: string,
   key: unknown,
-  request: Effect.Effect<CallRequest<E>, F>,
+  request: MakeRequest<E, F>,
   Handle: HandleClass<L>
-): Effect.Effect<L, E | F | BackendError, Scope.Scope> =>
-  span(operation, key)(Effect.flatMap(request, (request) => scoped(env, request, Handle)))
+): Effect.Effect<L, E | F | BackendError, Scope.Scope> => span(operation, key)(scoped(env, request, Handle))

@@ -5,8 +5,8 @@ import type { BackendError, InvalidKeyError, LockAcquisitionError, LockLostError
 import type * as Lock from "../../Lock.js"
 import type * as ReadWriteLock from "../../ReadWriteLock.js"
 import * as Key from "../port/key.js"
-import type { CallRequest, Env } from "./acquire.js"
-import { guarded, requestOf } from "./acquire.js"
+import type { Env, MakeRequest } from "./acquire.js"
+import { guarded, requestFor } from "./acquire.js"
 import { LockImpl, operationOf, scopedCall } from "./lock.js"
 import { permitsMax } from "./options.js"
 import { atCallSite, callSite, span } from "./publicCall.js"
@@ -23,14 +23,13 @@ export const make = (
 class ReadWriteLockImpl extends Inspectable.Class implements ReadWriteLock.ReadWriteLock {
   // Private at run time too, because a printed lock must not show the tokens of other locks (R19).
   readonly #env: Env
-  readonly #toRead: Effect.Effect<CallRequest<LockAcquisitionError>>
-  readonly #toWrite: Effect.Effect<CallRequest<LockAcquisitionError>>
+  readonly #toRead: MakeRequest<LockAcquisitionError>
+  readonly #toWrite: MakeRequest<LockAcquisitionError>
 
   constructor(env: Env, readonly key: string, options: Lock.Options | undefined) {
     super()
-    const request = (permits: number) =>
-      // The key was validated above.
-      Effect.orDie(requestOf(env, { kind: "readWriteLock", key, permits, limit: permitsMax }, options, true))
+    const request = (permits: number) => () =>
+      requestFor(env, { kind: "readWriteLock", key, permits, limit: permitsMax }, options, true)
     this.#env = env
     this.#toRead = request(1)
     this.#toWrite = request(permitsMax)
@@ -55,7 +54,7 @@ class ReadWriteLockImpl extends Inspectable.Class implements ReadWriteLock.ReadW
   get withRead(): ReadWriteLock.ReadWriteLock["withRead"] {
     const site = callSite()
     return (body) =>
-      Effect.flatMap(this.#toRead, (request) => guarded(this.#env, request, body, LockImpl)).pipe(
+      guarded(this.#env, this.#toRead, body, LockImpl).pipe(
         span("readWriteLock.withRead", this.key),
         atCallSite("readWriteLock.withRead", site)
       )
@@ -64,7 +63,7 @@ class ReadWriteLockImpl extends Inspectable.Class implements ReadWriteLock.ReadW
   get withWrite(): ReadWriteLock.ReadWriteLock["withWrite"] {
     const site = callSite()
     return (body) =>
-      Effect.flatMap(this.#toWrite, (request) => guarded(this.#env, request, body, WriteLockImpl)).pipe(
+      guarded(this.#env, this.#toWrite, body, WriteLockImpl).pipe(
         span("readWriteLock.withWrite", this.key),
         atCallSite("readWriteLock.withWrite", site)
       )

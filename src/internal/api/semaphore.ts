@@ -2,13 +2,14 @@
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Inspectable from "effect/Inspectable"
+import * as Result from "effect/Result"
 import type { InvalidKeyError, LockAcquisitionError } from "../../DlockError.js"
 import type * as Semaphore from "../../Semaphore.js"
 import * as Errors from "../port/errors.js"
 import * as Key from "../port/key.js"
 import type { Claim } from "../port/store.js"
-import type { CallRequest, Env } from "./acquire.js"
-import { guarded, guardedIfAvailable, requestOf, scoped } from "./acquire.js"
+import type { Env, MakeRequest } from "./acquire.js"
+import { guarded, guardedIfAvailable, requestFor, scoped } from "./acquire.js"
 import { LockImpl, scopedCall } from "./lock.js"
 import { permits as decodePermits } from "./options.js"
 import { atCallSite, callSite, span } from "./publicCall.js"
@@ -38,15 +39,14 @@ class SemaphoreImpl extends Inspectable.Class implements Semaphore.Semaphore {
     return { _id: "effect-dlock/Semaphore", key: this.key, permits: this.permits }
   }
 
-  #request(permits: number, waits: boolean): Effect.Effect<CallRequest<LockAcquisitionError>, LockAcquisitionError> {
-    return Effect.suspend(() => {
+  #request(permits: number, waits: boolean): MakeRequest<LockAcquisitionError, LockAcquisitionError> {
+    return () => {
       if (decodePermits(permits) > this.permits) {
-        return Effect.fail(Errors.overLimit(this.key, this.permits, permits, Duration.zero))
+        return Result.fail(Errors.overLimit(this.key, this.permits, permits, Duration.zero))
       }
       const claim: Claim = { kind: "semaphore", key: this.key, permits, limit: this.permits }
-      // The key was validated when the semaphore was created.
-      return Effect.catchTag(requestOf(this.#env, claim, this.#options, waits), "InvalidKeyError", Effect.die)
-    })
+      return requestFor(this.#env, claim, this.#options, waits)
+    }
   }
 
   get take(): Semaphore.Semaphore["take"] {
@@ -58,7 +58,7 @@ class SemaphoreImpl extends Inspectable.Class implements Semaphore.Semaphore {
 
   get tryTake(): Semaphore.Semaphore["tryTake"] {
     return (permits = 1) =>
-      Effect.flatMap(this.#request(permits, false), (request) => scoped(this.#env, request, LockImpl)).pipe(
+      scoped(this.#env, this.#request(permits, false), LockImpl).pipe(
         Effect.asSome,
         // A call that only tries expects that the permits may be taken.
         Effect.catchIf(
@@ -74,7 +74,7 @@ class SemaphoreImpl extends Inspectable.Class implements Semaphore.Semaphore {
     return (permits) => {
       const site = callSite()
       return (body) =>
-        Effect.flatMap(this.#request(permits, true), (request) => guarded(this.#env, request, body, LockImpl)).pipe(
+        guarded(this.#env, this.#request(permits, true), body, LockImpl).pipe(
           span("semaphore.withPermits", this.key),
           atCallSite("semaphore.withPermits", site)
         )
@@ -85,10 +85,7 @@ class SemaphoreImpl extends Inspectable.Class implements Semaphore.Semaphore {
     return (permits) => {
       const site = callSite()
       return (body) =>
-        Effect.flatMap(
-          this.#request(permits, false),
-          (request) => guardedIfAvailable(this.#env, request, body, LockImpl)
-        ).pipe(
+        guardedIfAvailable(this.#env, this.#request(permits, false), body, LockImpl).pipe(
           span("semaphore.withPermitsIfAvailable", this.key),
           atCallSite("semaphore.withPermitsIfAvailable", site)
         )

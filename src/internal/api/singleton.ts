@@ -24,7 +24,7 @@ import type { LiveLease } from "../lease/leaseScheduler.js"
 import type { Holder } from "../port/store.js"
 import { metrics, succeeded } from "../telemetry.js"
 import type { Env } from "./acquire.js"
-import { effectOf, guard, outcomeOf, releaseOrLog, requestOf, unlessReentrant } from "./acquire.js"
+import { effectOf, guard, outcomeOf, releaseOrLog, requested, requestOf, unlessReentrant } from "./acquire.js"
 import { LockImpl } from "./lock.js"
 import { holdMillis } from "./options.js"
 
@@ -37,7 +37,7 @@ export const run = <A, E, R>(
   Effect.gen(function*() {
     const hold = holdMillis(options?.hold)
     const leader = yield* follow(options?.leader)
-    const request = yield* requestOf(env, { kind: "lock", key, permits: 1, limit: 1 }, options, true)
+    const request = yield* requested(requestOf(env, { kind: "lock", key, permits: 1, limit: 1 }, options, true))
     const standing = { ...request, terms: { ...request.terms, onHolder: leader.onHolder } }
     const stand: Effect.Effect<A, E | LockAcquisitionError | BackendError, R> = Effect.suspend(() => {
       const turn = makeTurn(env.engine, key)

@@ -74,20 +74,27 @@ export class Engine {
     restore: Restore,
     startedAt?: number
   ): Effect.Effect<LiveLease, E | BackendError> {
-    const attempt = Effect.suspend(() =>
-      this.attempt({ request, restore, startedAt: startedAt ?? this.scheduler.now(), late: undefined })
-    )
-    const { ready } = this.store
-    return ready === undefined || request.waits || request.waitMillis < Infinity
-      ? attempt
-      : Effect.andThen(restore(ready(request.claims)), attempt)
+    return Effect.suspend(() => this.acquireNow(request, restore, this.scheduler.now(), startedAt))
   }
 
-  private attempt<E>(call: AcquireCall<E>): Effect.Effect<LiveLease, E | BackendError> {
+  /** Like `acquire`, but begins before it returns, which saves a step of the runtime. Run the result at once. */
+  acquireNow<E>(
+    request: LeaseRequest<E>,
+    restore: Restore,
+    now: number,
+    startedAt = now
+  ): Effect.Effect<LiveLease, E | BackendError> {
+    const call = { request, restore, startedAt, late: undefined }
+    const { ready } = this.store
+    return ready === undefined || request.waits || request.waitMillis < Infinity
+      ? this.attempt(call, now)
+      : Effect.flatMap(restore(ready(request.claims)), () => this.attempt(call))
+  }
+
+  private attempt<E>(call: AcquireCall<E>, sentAt = this.scheduler.now()): Effect.Effect<LiveLease, E | BackendError> {
     const { request, restore, startedAt } = call
     if (this.closed) return Effect.fail(Errors.closed())
-    const lease = this.begin(request, startedAt)
-    const sentAt = lease.requestedAt
+    const lease = this.begin(request, startedAt, sentAt)
     return Effect.matchCauseEffect(restore(this.store.acquire(this.toAcquire(request, lease))), {
       onFailure: (cause) => {
         this.leave(lease)
@@ -112,8 +119,7 @@ export class Engine {
    * Registers an attempt. A message about the token can arrive before the answer to its request, so this comes before
    * that is sent (R30).
    */
-  private begin<E>({ claims, terms, waitMillis }: LeaseRequest<E>, startedAt: number): LiveLease {
-    const requestedAt = this.scheduler.now()
+  private begin<E>({ claims, terms, waitMillis }: LeaseRequest<E>, startedAt: number, requestedAt: number): LiveLease {
     return this.scheduler.begin({
       token: this.makeToken(),
       claims,
@@ -241,7 +247,12 @@ export class Engine {
    */
   private extendFirst<E>(call: AcquireCall<E>, lease: LiveLease): Effect.Effect<LiveLease, E | BackendError> {
     const extended = Effect.map(this.extend(lease, call.request.terms.ttlMillis), () => this.handOver(lease))
-    return this.beforeHandOver(call, lease, extended, (late) => this.attempt({ ...call, late, isRepeated: true }))
+    return this.beforeHandOver(
+      call,
+      lease,
+      extended,
+      (late) => Effect.suspend(() => this.attempt({ ...call, late, isRepeated: true }))
+    )
   }
 
   /**
@@ -351,28 +362,36 @@ export class Engine {
 
   /** Run it uninterruptibly. Idempotent. Fails for a lost lease, which left the store when it was lost. */
   release(lease: LiveLease): Effect.Effect<void, LockLostError | BackendError> {
-    return Effect.suspend((): Effect.Effect<void, LockLostError | BackendError> => {
-      const now = this.scheduler.now()
-      // R23: the lease may have expired although no timer has fired yet.
-      this.scheduler.isHeld(lease, now)
-      const { state } = lease
-      if (state._tag !== "Held") {
-        return State.isLost(state)
-          ? Effect.fail(State.lostError(lease, state))
-          : Effect.void
+    return Effect.suspend(() => this.releaseNow(lease, Effect.void, Effect.fail))
+  }
+
+  /**
+   * Like `release`, but begins before it returns, and continues with `released` or `onFailure`. That saves steps of the
+   * runtime. Run the result at once.
+   */
+  releaseNow<A, E>(
+    lease: LiveLease,
+    released: Effect.Effect<A, E>,
+    onFailure: (error: LockLostError | BackendError) => Effect.Effect<A, E>
+  ): Effect.Effect<A, E> {
+    const now = this.scheduler.now()
+    // R23: the lease may have expired although no timer has fired yet.
+    this.scheduler.isHeld(lease, now)
+    const { state } = lease
+    if (state._tag !== "Held") return State.isLost(state) ? onFailure(State.lostError(lease, state)) : released
+    this.scheduler.apply(lease, { _tag: "Released" }, now)
+    const tokens = this.scheduler.leavingTokensOf(lease, now)
+    const confirm = (answer?: ReturnType<Store["leave"]>) =>
+      Effect.matchEffect(this.confirmRelease(lease, state, tokens, answer), { onFailure, onSuccess: () => released })
+    if (state.reservedUntil > -Infinity) return confirm()
+    // Nearly all releases succeed at once, so only the others prepare a repetition.
+    return Effect.matchCauseEffect(this.store.leave(leaveItemsOf(lease)), {
+      onFailure: (cause) => confirm(Effect.failCause(cause)),
+      onSuccess: (answers) => {
+        if (!answers.every(wasHolder)) return confirm(Effect.succeed(answers))
+        this.departures.confirm(tokens)
+        return released
       }
-      this.scheduler.apply(lease, { _tag: "Released" }, now)
-      const tokens = this.scheduler.leavingTokensOf(lease, now)
-      if (state.reservedUntil > -Infinity) return this.confirmRelease(lease, state, tokens)
-      // Nearly all releases succeed at once, so only the others prepare a repetition.
-      return Effect.matchCauseEffect(this.store.leave(leaveItemsOf(lease)), {
-        onFailure: (cause) => this.confirmRelease(lease, state, tokens, Effect.failCause(cause)),
-        onSuccess: (answers) => {
-          if (!answers.every(wasHolder)) return this.confirmRelease(lease, state, tokens, Effect.succeed(answers))
-          this.departures.confirm(tokens)
-          return Effect.void
-        }
-      })
     })
   }
 

@@ -242,7 +242,9 @@ export class LeaseScheduler {
     const sentAt = this.now()
     const { store } = this.options
     const requestedMillis = leases.map((lease) => Machine.requestedMillis(lease, lease.state))
-    const items = leases.flatMap((lease, i) => toRefreshItems(lease, requestedMillis[i] ?? 0))
+    // `flatMap` would take several times as long.
+    const items: Array<RefreshItem> = []
+    leases.forEach((lease, i) => items.push(...toRefreshItems(lease, requestedMillis[i] ?? 0)))
     return Effect.matchCause(store.refresh({ items, subscribed: this.subscribed }), {
       onFailure: (cause) => {
         const error = Option.getOrElse(Cause.findErrorOption(cause), Errors.silent)

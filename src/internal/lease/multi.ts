@@ -28,7 +28,7 @@ interface Refused {
   readonly failed: NonEmptyReadonlyArray<LockAcquisitionError>
 }
 
-/** Run it like `Engine.acquire`. The engine alone handles a single claim. */
+/** Run it like `Engine.acquireNow`. The engine alone handles a single claim. */
 export const acquire = <E>(
   engine: Engine,
   request: LeaseRequest<E>,
@@ -36,8 +36,8 @@ export const acquire = <E>(
   startedAt = engine.scheduler.now()
 ): Effect.Effect<LiveLease, E | BackendError> =>
   request.claims.length === 1 || !request.waits
-    ? engine.acquire(request, restore, startedAt)
-    : Effect.suspend(() => atOnce(engine, { request, restore, startedAt, late: undefined }))
+    ? engine.acquireNow(request, restore, startedAt)
+    : atOnce(engine, { request, restore, startedAt, late: undefined })
 
 const atOnce = <E>(engine: Engine, call: AcquireCall<E>): Effect.Effect<LiveLease, E | BackendError> => {
   const { request, restore, startedAt } = call
