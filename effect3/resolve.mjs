@@ -66,7 +66,7 @@ const withNames = (source) => {
 export const esbuildPlugin = {
   name: "effect3",
   setup: ({ onLoad, onResolve }) => {
-    onLoad({ filter: /effect3.shim.(Effect|Context|Scope)\.ts$/ }, ({ path }) => ({
+    onLoad({ filter: /effect3.shim.(Effect|Context|Option|Scope)\.ts$/ }, ({ path }) => ({
       contents: withNames(readFileSync(path, "utf8")),
       loader: "ts"
     }))
