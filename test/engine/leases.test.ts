@@ -146,6 +146,21 @@ describe("a call that acquires", () => {
       assert.strictEqual(refresh.calls.length, 0)
     }))
 
+  it.effect("A call whose leases always expire while it extends them fails, and leaves no attempt behind", () =>
+    Effect.gen(function*() {
+      const { acquire, engine, refresh, start } = yield* setup
+      const fiber = yield* start({ ttlMillis: 60_000, renew: false })
+      for (let attempt = 0; attempt < 2; attempt++) {
+        ;(yield* acquire.next).reply(granted(7, 100))
+        const extension = yield* refresh.next
+        yield* TestClock.adjust(commandTimeoutMillis)
+        yield* refresh.next // The renewal gets no answer either.
+        extension.reply([{ _tag: "Gone" }])
+      }
+      assert.include(String(yield* Effect.flip(Fiber.join(fiber))), "taking and extending it")
+      assert.strictEqual(engine.scheduler.leases.size, 0)
+    }))
+
   it.effect("A lease without renewal is released if it cannot be extended first", () =>
     Effect.gen(function*() {
       const { acquire, leave, refresh, start } = yield* setup

@@ -72,8 +72,8 @@ const engine = [
     [
       "release trusts the timer",
       "R23",
-      "this.scheduler.isHeld(lease, now)\n      const { state } = lease\n      if (state._tag !==",
-      "const { state } = lease\n      if (state._tag !=="
+      "this.scheduler.isHeld(lease, now)\n    const { state } = lease\n    if (state._tag !==",
+      "const { state } = lease\n    if (state._tag !=="
     ],
     [
       "a loss that only the leave finds is not told",
@@ -289,14 +289,7 @@ const model = [
       "lock.place, dies, rank > 0)",
       "lock.place, dies, true)"
     ],
-    ["a server that has begun anew takes over an old fence", "R24", "if shutUntil > fence / 1000 and", "if false and"],
-    ["a lock counts as free that somebody holds", "order", "and not read[2]", ""],
-    [
-      "a free lock is forgotten while it is held",
-      "R44",
-      "if not isFree or ends + DAY > tonumber(till) then",
-      "if not isFree then"
-    ],
+    ["a server that has begun anew takes over an old fence", "R24", "shutUntil > fence / 1000 and", "false and"],
     ["notAfter is not looked at", "R3", "if now >= notAfter then", "if notAfter < 0 then"],
     [
       "the first acquire sets the limit for ever",
@@ -315,8 +308,8 @@ const model = [
     [
       "what tries again by a schedule may wait for itself",
       "R20",
-      "schedule === undefined ? acquire : unlessReentrant(\n    env,\n    request,",
-      "schedule === undefined ? acquire : unlessReentrant(\n    env,\n    { ...asked, failsReentrant: false },"
+      "unlessReentrant(\n    env,\n    request,",
+      "unlessReentrant(\n    env,\n    { ...request, failsReentrant: false },"
     ]
   ]),
   ...inFile("src/internal/api/acquire.ts", [
@@ -482,7 +475,12 @@ const client = [
     ["a replica is used", "R40", "!connection.isNode && server?.isReplica", "!connection.isNode && false"]
   ]),
   ...inFile("src/internal/redis/redisStore.ts", [
-    ["an acquire is sent after its leave", "R15", "for (const { token } of items) this.asking.delete(token)", ""],
+    [
+      "an acquire is sent after its leave",
+      "R15",
+      "for (const { token } of this.items) this.store.asking.delete(token)",
+      ""
+    ],
     [
       "a copy of an acquire that was refused may hold",
       "R15",
@@ -528,8 +526,6 @@ const lua = [
   ...inFile("src/internal/redis/lua/lock.lua", [
     ["a server that has begun anew grants at once", "R42", "shutUntil > now and 0 or ", ""],
     ["fences only count", "fencing", "math.max(lock.last + 1, fence or nowMicros)", "lock.last + 1"],
-    ["a lock whose record was evicted is new", "R46", `if call("EXISTS", record, order) ~= 0`, `if record == ""`],
-    ["a new lock stays for ever", "R21", `  call("PEXPIREAT", record, till)`, ""],
     [
       "fences only tell the time, on Redis",
       "fencing",
@@ -653,10 +649,19 @@ const lua = [
       "math.min(ends - delay, now - time)",
       "now - time"
     ],
-    ["a late release ends a delay", "R48", "    if ends - delay <= now then return { \"Unknown\" } end\n", ""],
-    ["a late release ends a delay where nobody waits", "R48", "%d+ %d+ %d+ %d \")", "\")"]
+    ["a late release ends a delay", "R48", "    if ends - delay <= now then return { \"Unknown\" } end\n", ""]
+  ]),
+  ...inFile("src/internal/redis/lua/free.lua", [
+    ["a lock counts as free that somebody holds", "order", "found[2] or not found[1]", "not found[1]"],
+    ["a free lock is forgotten while it is held", "R44", " and ends <= till - DAY", ""],
+    ["a lock whose record was evicted is new", "R46", `if call("EXISTS", record, order) ~= 0`, `if record == ""`],
+    ["a new lock stays for ever", "R21", `  call("PEXPIREAT", record, till)`, ""],
+    ["a late release ends a delay where nobody waits", "R48", `%d+ %d+ %d ")`, `")`]
   ]),
   ...inFile("src/internal/redis/lua/refresh.lua", [
+    ["a reservation is renewed together with leases", "R50", "[^-].*", ".*"],
+    ["leases that are renewed together get shorter", "R6", "if wanted > ends then", "if ends then"],
+    ["leases that are renewed together outlive their records", "R44", " or wanted > till - DAY", ""],
     ["a full Redis refuses a renewal", "R8", "  call(\"HDEL\", lock.record, \"\")\n", ""],
     [
       "a heartbeat does not say who learns by its answer",

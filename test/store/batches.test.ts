@@ -1,6 +1,8 @@
-/** run.lua and runFlights.lua beside the scripts that they stand for, on two Redis in memory. */
+/** Batches and shortcuts, compared with the single requests that they stand for, on Redis in memory. */
 import { assert, it } from "@effect/vitest"
+import * as Result from "effect/Result"
 import * as Lua from "../../src/internal/redis/lua/generated.js"
+import type { Script } from "../../src/internal/redis/script.js"
 import { inFull, ownReply, partsOf } from "../simulation/batches.js"
 import * as Random from "../simulation/random.js"
 import type { Reply } from "../support/lua/interpreter.js"
@@ -8,7 +10,7 @@ import { Redis } from "../support/lua/redis.js"
 
 const inboxes = ["inbox:A", "inbox:B"] as const
 const ownScripts = [Lua.acquire, Lua.leave, Lua.join, Lua.finish]
-const keysOf = (key: string) => [`dlock:lock:{${key}}:fence`, `dlock:lock:{${key}}:order`]
+const keysOf = (key: string): Lua.LockKeys => [`dlock:lock:{${key}}:fence`, `dlock:lock:{${key}}:order`]
 
 /** A Redis, and all that it has published. */
 const makeServer = (micros: () => number) => {
@@ -142,4 +144,65 @@ it("R8, R51: joins and ends of flights have the same answers and effects togethe
   }
   assert.isAbove(counts.usual, 100)
   assert.isAbove(counts.alone, 100)
+})
+
+/** Runs a script with typed arguments, and returns its answer. */
+const runOn = <In, A>({ redis }: Server, script: Script<In, readonly [number, A]>, input: In): A => {
+  const keys = script.keys(input)
+  const reply = redis.call("EVAL", script.lua, String(keys.length), ...keys, ...script.args(input).map(String))
+  return Result.getOrThrow(script.decode(reply))[1]
+}
+
+const acquireOn = (server: Server, key: string, token: string, subscribed = "1") =>
+  runOn(server, Lua.acquire, {
+    ...{ token, subscribed, notAfter: 2e12, ttlMillis: 3_000, livenessMillis: 3_000, wait: true },
+    ...{ claims: [{ keys: keysOf(key), permits: 1, limit: 1 }], inbox: inboxes[0], metadata: "who", fence: 0 }
+  })
+
+const leaveOn = (server: Server, key: string, token: string, time = 0) =>
+  runOn(server, Lua.leave, { locks: [keysOf(key)], inbox: inboxes[0], items: [{ lock: 0, token, time }] })
+
+it("R6, R44: Leases that are renewed together have the same answers and effects as one after the other", () => {
+  let allHeld = 0
+  for (let seed = 1; seed <= 150; seed++) {
+    const random = Random.make(seed)
+    let micros = 1.7e15
+    const servers = [makeServer(() => micros), makeServer(() => micros)] as const
+    const [together, apart] = servers
+    const items = ["a", "b", "c"].map((token, lock) => {
+      const kind = random.chance(0.7) ? "plain" : random.pick(["delay", "waiter", "reserved", "released"])
+      micros += random.pick([0, 500_000])
+      for (const server of servers) {
+        acquireOn(server, token, token, kind === "delay" ? "1+50" : "1")
+        if (kind === "waiter") acquireOn(server, token, "other")
+        if (kind === "reserved" || kind === "released") leaveOn(server, token, token, kind === "reserved" ? -2_000 : 0)
+      }
+      return { lock, token, ttlMillis: random.pick([0, 3_000, 3_000, 4_000, 7_200_000]), livenessMillis: 3_000 }
+    })
+    micros += random.pick([1_000, 1_000, 2_600_000])
+    together.redis.isFull = apart.redis.isFull = random.chance(0.1)
+    const renew = (server: Server, some: typeof items) =>
+      runOn(server, Lua.refresh, { locks: some.map(({ token }) => keysOf(token)), subscribed: true, items: some })
+    const answers = renew(together, items)
+    assert.deepStrictEqual(answers, items.flatMap((item) => renew(apart, [{ ...item, lock: 0 }])), `seed ${seed}`)
+    assert.deepStrictEqual(together.stateOf(), apart.stateOf(), `seed ${seed}`)
+    if (answers.every(({ _tag }) => _tag === "Held")) allHeld++
+  }
+  assert.isAbove(allHeld, 50)
+})
+
+it("A release writes the record anew to save memory, unless the key is busy", () => {
+  let micros = 1.7e15
+  const server = makeServer(() => micros)
+  const isWrittenAnew = (token: string, idleMillis: number, heldMillis: number): boolean => {
+    micros += 1_000 * idleMillis
+    assert.strictEqual(acquireOn(server, "k", token)._tag, "Granted")
+    micros += 1_000 * heldMillis
+    assert.deepStrictEqual(leaveOn(server, "k", token), [{ _tag: "Holder" }])
+    return !String(server.redis.call("HGET", keysOf("k")[0], "#")).endsWith(token)
+  }
+  assert.isTrue(isWrittenAnew("first", 0, 1))
+  assert.isFalse(isWrittenAnew("soon", 1, 1))
+  assert.isTrue(isWrittenAnew("long", 1, 2_000))
+  assert.isTrue(isWrittenAnew("late", 7_200_000, 1))
 })

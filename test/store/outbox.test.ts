@@ -23,7 +23,7 @@ const leaveOf = (token: string): Lua.LeaveInput => ({
  */
 const makeOutbox = (script: Script<Outbox.Batch, unknown>) => {
   const names: Array<string> = []
-  const calls: Array<(answers: ReadonlyArray<unknown>) => boolean> = []
+  const calls: Array<(answers: ReadonlyArray<unknown> | string) => boolean> = []
   const failures: Array<Callbacks<never>["onFailure"]> = []
   // SAFETY: the outbox sends only scripts.
   const client = { evalsha: () => Promise.resolve() } as unknown as Client
@@ -37,8 +37,9 @@ const makeOutbox = (script: Script<Outbox.Batch, unknown>) => {
     if (names.length === before) names.push(script.name)
     calls.push((answers) => {
       void exchange.send(client)
+      const reply = typeof answers === "string" ? answers : JSON.stringify([1_700_000_000_000, now, answers])
       // SAFETY: the outbox reads any reply.
-      const answer = exchange.receive(JSON.stringify([1_700_000_000_000, now, answers]) as Reply, 0)
+      const answer = exchange.receive(reply as Reply, 0)
       if (answer !== undefined) onAnswer(answer)
       return answer !== undefined
     })
@@ -146,3 +147,34 @@ it.effect("R47, R51: Requests stay in order when the server refuses a call with 
     leave("d")
     assert.deepStrictEqual(sent, ["a", "b", "c", "d"])
   }))
+
+it.effect("R51: The time alone answers all requests of a call, and any other text fails them", () =>
+  Effect.gen(function*() {
+    for (const reply of [now, "", "1", "OK", "QUEUED", `-${now.slice(1)}`, `${now.slice(1)}x`]) {
+      const { calls, exits } = yield* releaseTwo
+      calls[0]?.(reply)
+      const expected = reply === now ? "Success" : "Failure"
+      assert.deepStrictEqual((yield* exits).map(({ _tag }) => _tag), [expected, expected], reply)
+    }
+  }))
+
+it("R51: A few requests use their own scripts after contention, until a single one finds its lock free", () => {
+  const { calls, names, outbox } = makeOutbox(Outbox.run)
+  const send = (count: number): ReadonlyArray<string> => {
+    for (let i = 0; i < count; i++) {
+      outbox.start(Lua.leave, formOf(undefined), { input: () => leaveOf("a"), read: () => Effect.void }, () => {})
+    }
+    outbox.flush()
+    return names.splice(0)
+  }
+  for (let round = 0; round < 2; round++) {
+    assert.deepStrictEqual(send(2), ["run"])
+    calls.at(-1)?.([1, ["1700000000000", [["Waiter"]]]])
+    assert.deepStrictEqual(send(3), ["leave", "leave", "leave"])
+    assert.deepStrictEqual(send(4), ["run"])
+    for (let i = 0; i < 32; i++) assert.deepStrictEqual(send(1), ["leave"])
+    assert.deepStrictEqual(send(1), ["run"])
+    calls.at(-1)?.(now)
+    assert.deepStrictEqual(send(1), ["run"])
+  }
+})

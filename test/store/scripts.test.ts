@@ -270,7 +270,7 @@ describe("the keys of a script", () => {
       const lua = fs.readFileSync(new URL(`../../src/internal/redis/lua/${file}`, import.meta.url), "utf8")
         .replaceAll(/--.*/g, "")
       assert.notMatch(lua, /(\.(record|order)|KEYS\[[^\]]*\])\s*\.\.|\.\.\s*(\S+\.(record|order)|KEYS)\b/, file)
-      for (const [, command = "", key = ""] of lua.matchAll(/call\("([A-Z]+)"(?:, ([^,)]+))?/g)) {
+      for (const [, command = "", key = ""] of lua.matchAll(/(?:call|try)\("([A-Z]+)"(?:, ([^,)]+))?/g)) {
         if (["TIME", "INFO", "PUBSUB", "PUBLISH"].includes(command)) continue
         assert.match(key, /^((lock|keys)\.(record|order)|record|order|note|version1Key\(keys)$/, `${file}: ${command}`)
       }

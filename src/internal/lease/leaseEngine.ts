@@ -103,7 +103,8 @@ export class Engine {
       onSuccess: ({ answer, formerLimits }) => {
         this.limits.warn(formerLimits)
         const now = this.scheduler.now()
-        const late = lateAfter(call.late, sentAt, now, answer)
+        // A grant that must be extended first can still expire too early, so it does not end the series.
+        const late = lateAfter(call.late, sentAt, now, answer) ?? (isTooShort(request, answer) ? call.late : undefined)
         return this.onAnswer(late === call.late ? call : { ...call, late }, lease, answer, now)
       }
     })
@@ -161,9 +162,7 @@ export class Engine {
       case "Granted": {
         const { fences, remainingMillis } = answer
         this.scheduler.apply(lease, { _tag: "Granted", sentAt, remainingMillis, fences }, now)
-        return request.terms.renew || remainingMillis >= request.terms.ttlMillis
-          ? this.handOverOrRepeat(call, lease, now)
-          : this.extendFirst(call, lease)
+        return isTooShort(request, answer) ? this.extendFirst(call, lease) : this.handOverOrRepeat(call, lease, now)
       }
       case "Waiting":
         this.scheduler.apply(lease, { _tag: "Queued", sentAt, answer }, now)
@@ -426,6 +425,10 @@ export class Engine {
     this.scheduler.setSubscribed(false)
   }
 }
+
+/** Whether a lease that will not be renewed was granted for less than its ttl. */
+const isTooShort = ({ terms }: LeaseRequest<unknown>, answer: AcquireAnswer): boolean =>
+  !terms.renew && answer._tag === "Granted" && answer.remainingMillis < terms.ttlMillis
 
 const wasHolder = (answer: Left | Failed): boolean => answer._tag === "Left" && answer.was === "Holder"
 

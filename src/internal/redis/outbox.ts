@@ -307,9 +307,9 @@ export class Outbox {
 
 /** The answers are absent if all are 1, and empty if the reply is unreadable. */
 const readReply = (raw: unknown): readonly [millis: number, micros: number, answers?: ReadonlyArray<unknown>] => {
-  // A short number is no time, and must not count as a grant.
-  const micros = typeof raw === "string" && raw.length > 6 && raw.length <= 16 ? toWhole(raw) : undefined
-  if (micros !== undefined) return [Math.floor(micros / 1000), micros]
+  const micros = typeof raw === "string" && !raw.startsWith("[") ? toWhole(raw) ?? 0 : 0
+  // A small number is no time, and must not count as a grant.
+  if (micros >= 1e6) return [Math.floor(micros / 1000), micros]
   const reply = typeof raw === "string" ? Option.getOrUndefined(parseJson(raw)) : raw
   const answers = Array.isArray(reply) ? reply.at(-1) : undefined
   if (!Array.isArray(reply) || !Array.isArray(answers)) return [0, 0, []]

@@ -66,9 +66,9 @@ function holdAlone(claims, token, ends, about)
     states[i] = before .. fences[i] .. after .. token
   end
   for i = 1, #claims do
-    local claim = claims[i]
+    local claim, record = claims[i], claims[i].keys.record
     local entry = endDigits .. " " .. fences[i] .. " " .. claim.permits .. " " .. claim.limit .. about
-    call("HSET", claim.keys.record, "#", states[i], "#1", entry)
+    call("HSET", record, "#", states[i], "#1", entry)
   end
   return fences
 end

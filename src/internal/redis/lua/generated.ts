@@ -436,10 +436,10 @@ const readTold = (input: unknown, at = 0): Told | undefined => {
   return message === undefined ? undefined : { _tag: "Told", message }
 }
 
-const $acquireAgain: Binding.Part = ["acquire.lua", 34, `local function hs(q,c,x,bq,ab,bc)
+const $acquireAgain: Binding.Part = ["acquire.lua", 34, `local function hs(q,c,x,bq,ac,bc)
 local u={"Granted",math.huge,{} }
 for h,a in ipairs(q)do
-ed(a,c,x,bq,ab)
+ed(a,c,x,bq,ac)
 cx(a,{[c]=true})
 if a.isUnsettled then bc[#bc+1]=h-1 end
 local br=u[1]=="Granted"and cy(a,c)
@@ -452,35 +452,35 @@ end
 return u
 end`]
 
-const $holdAlone: Binding.Part = ["acquire.lua", 51, `local function ht(ar,c,d,i)
+const $holdAlone: Binding.Part = ["acquire.lua", 51, `local function ht(ao,c,d,i)
 local j,fs,ax,ft={},{},{},v(d)
-for h=1,#ar do
-local ai=ar[h]
-local o,s=ai.keys,ai.limit
+for h=1,#ao do
+local aj=ao[h]
+local o,s=aj.keys,aj.limit
 local ee=redis.pcall("HMGET",o.record,"#","#1",c)
 j[h]=ee
-if ai.permits~=s and ai.permits-s>0 then return nil,j end
-if#ar==1 and not ee[1]then
-local ac=ft.." "..bd.." "..ai.permits.." "..s..i
-return fu(o.record,o.order,c,d,s,ac)and{bd}or nil,j
+if aj.permits~=s and aj.permits-s>0 then return nil,j end
+if#ao==1 and not ee[1]then
+local ad=ft.." "..bd.." "..aj.permits.." "..s..i
+return fu(o.record,o.order,c,d,s,ad)and{bd}or nil,j
 end
 local ag,ay,cg=fv(ee,s,d)
 if not ag then return nil,j end
 ax[h]=ag<co and bd or v(ag+1)
 fs[h]=ay..ax[h]..cg..c
 end
-for h=1,#ar do
-local ai=ar[h]
-local ac=ft.." "..ax[h].." "..ai.permits.." "..ai.limit..i
-e("HSET",ai.keys.record,"#",fs[h],"#1",ac)
+for h=1,#ao do
+local aj,ab=ao[h],ao[h].keys.record
+local ad=ft.." "..ax[h].." "..aj.permits.." "..aj.limit..i
+e("HSET",ab,"#",fs[h],"#1",ad)
 end
 return ax
 end`]
 
-const $setLimit: Binding.Part = ["acquire.lua", 77, `local function hu(a,ai,s,ch)
+const $setLimit: Binding.Part = ["acquire.lua", 77, `local function hu(a,aj,s,ch)
 if a.limit==s then return end
 if a.sweepAt~="0"and tonumber(a.sweepAt)<=g then fw(a)end
-if a.others+a.held>0 then ch[#ch+1]={"FormerLimit",ai,a.limit}end
+if a.others+a.held>0 then ch[#ch+1]={"FormerLimit",aj,a.limit}end
 a.limit,a.isChanged=s,a.till~="0"
 end`]
 
@@ -495,8 +495,8 @@ end
 end
 if bs>g and not(d and d>bs)then return bs-g,0,""end
 if not d then return-1,0,""end
-local k,k,k,y,aj=bw(i)
-return d-g,d-aj>g and t or"-"..t,y
+local k,k,k,y,ai=bw(i)
+return d-g,d-ai>g and t or"-"..t,y
 end`]
 
 const $countBefore: Binding.Part = ["answer.lua", 37, `local function ga(a,en)return e("ZCOUNT",a.order,"0","("..en)end`]
@@ -509,25 +509,25 @@ if f=="h"then return{"Held",d-g,aa}end
 return{"Waiting",d-g,a.last,ga(a,aa),dn(a)}
 end`]
 
-const $renewToken: Binding.Part = ["answer.lua", 49, `local function ed(a,c,x,bq,ab)
+const $renewToken: Binding.Part = ["answer.lua", 49, `local function ed(a,c,x,bq,ac)
 local f,d,aa,m,i=cr(a,c)
 if not f or d<=g or f=="x"then return{"Gone"}end
 if f=="w"then
 d=math.max(d,g+bq)
 
 bt(a,c,aa,d)
-i=string.gsub(i," %d",ab and" 1"or" 0",1)
+i=string.gsub(i," %d",ac and" 1"or" 0",1)
 bu(a,c,f,d,aa,m,i)
 return nil
 end
-local k,k,l,k,aj=bw(i)
-if d-aj<=g then return{"Gone"}end
-if l~="-"and g+x+aj>d then
-d=g+x+aj
+local k,k,l,k,ai=bw(i)
+if d-ai<=g then return{"Gone"}end
+if l~="-"and g+x+ai>d then
+d=g+x+ai
 if c~=a.holder then bt(a,c,4000000000000000+d,d)end
 bu(a,c,f,d,aa,m,i)
 end
-return{"Held",d-aj-g,aa}
+return{"Held",d-ai-g,aa}
 end`]
 
 const $openAll: Binding.Part = ["batch.lua", 7, `local function gi(o,z,j)
@@ -552,14 +552,14 @@ end
 return false
 end`]
 
-const $settleAll: Binding.Part = ["batch.lua", 34, `local function gj(q,z,ad,bx)
+const $settleAll: Binding.Part = ["batch.lua", 34, `local function gj(q,z,ae,bx)
 local bg={}
 for h,a in ipairs(q)do
 if a.sweepAt then
 local ay,gk=#an,dp(cx,a,bx)
 if type(gk)=="table"then
 for r,n in ipairs(z)do
-if n.lock==h-1 then ad[r]=gk end
+if n.lock==h-1 then ae[r]=gk end
 end
 for r=#an,ay+1,-1 do an[r]=nil end
 elseif a.isUnsettled then
@@ -572,14 +572,14 @@ return bg
 end`]
 
 const $serveFollowers: Binding.Part = ["finish.lua", 5, `local function ib(b,bj,at,dq,au,ah,cm)
-local ao,d=av.." "..at,v(dq)
+local ap,d=av.." "..at,v(dq)
 for am=1,#bj,1000 do
 local dc={unpack(bj,am,math.min(#bj,am+1000-1))}
 for h,er in ipairs(e("HMGET",b.state,unpack(dc)))do
 local es,p,l=dd(er)
 if es then
 ah[#ah+1],ah[#ah+2]=d,dc[h]
-cm[#cm+1],cm[#cm+2]=dc[h],"o "..p.." "..ao
+cm[#cm+1],cm[#cm+2]=dc[h],"o "..p.." "..ap
 ic(l,dc[h],au)
 end
 end
@@ -592,8 +592,8 @@ if#au>65536 then return et(l,"stored",c,av)end
 cs[#cs+1]={l,'{"v":1,"ended":["'..c..'","'..av..'"]}\\n'..au}
 end`]
 
-const $partOf: Binding.Part = ["flight.lua", 40, `local function dd(ac)
-if ac then return string.match(ac,"^(%a) (%d+) (.*)$")end
+const $partOf: Binding.Part = ["flight.lua", 40, `local function dd(ad)
+if ad then return string.match(ad,"^(%a) (%d+) (.*)$")end
 end`]
 
 const $readPart: Binding.Part = ["flight.lua", 44, `local function de(b,c)return dd(e("HGET",b.state,c))end`]
@@ -667,13 +667,13 @@ return e("ZRANGEBYSCORE",b.marks,"-inf",av,"LIMIT","0","64"),
 e("ZRANGEBYSCORE",b.followers,"-inf",av,"LIMIT","0","64"),eu
 end`]
 
-const $sweepFlight: Binding.Part = ["flight.lua", 132, `local function ew(b,ah,ap)
+const $sweepFlight: Binding.Part = ["flight.lua", 132, `local function ew(b,ah,aq)
 if#ah>0 then
 e("ZREM",b.marks,unpack(ah))
 e("HDEL",b.outcomes,unpack(ah))
 e("HDEL",b.state,unpack(ah))
 end
-for k,c in ipairs(ap)do
+for k,c in ipairs(aq)do
 local k,p=de(b,c)
 dv(b,c,tonumber(p)or 0)
 end
@@ -696,14 +696,14 @@ const $livingFollowers: Binding.Part = ["flight.lua", 160, `local function gn(b)
 
 const $countFollowers: Binding.Part = ["flight.lua", 162, `local function dw(b)return e("ZCOUNT",b.followers,"("..av,"+inf")end`]
 
-const $readOutcome: Binding.Part = ["flight.lua", 168, `local function gl(b,ao)
-local fa,at=string.match(ao,"^(%d+) (.*)$")
+const $readOutcome: Binding.Part = ["flight.lua", 168, `local function gl(b,ap)
+local fa,at=string.match(ap,"^(%d+) (.*)$")
 local au=e("HGET",b.outcomes,at)
 if au then return"Outcome",fa,au end
 return"Gone"
 end`]
 
-const $renewPart: Binding.Part = ["flight.lua", 177, `local function gu(b,c,x,y,f,p,ao)
+const $renewPart: Binding.Part = ["flight.lua", 177, `local function gu(b,c,x,y,f,p,ap)
 if f=="l"and b.leader==c and b.ends>g then
 local d=math.max(b.ends,g+x)
 cn(b,d+x)
@@ -723,7 +723,7 @@ e("ZREM",b.followers,c)
 return gt(b,cn(b,g+2*x),c,p,x,y)
 end
 elseif f=="o"then
-return gl(b,ao)
+return gl(b,ap)
 end
 return"Gone"
 end`]
@@ -751,12 +751,12 @@ local ay,ih,w,ag,cg=string.match(j[1],"^(2 0 0 (%d+) (%d+) )(%d+)( %d+ )")
 if ih==s and d<=w-86400000 then return ag+0,ay,cg end
 end`]
 
-const $holdNew: Binding.Part = ["free.lua", 16, `local function fu(ae,fb,c,d,s,ac)
-if e("EXISTS",ae,fb)~=0 then return false end
+const $holdNew: Binding.Part = ["free.lua", 16, `local function fu(ab,fb,c,d,s,ad)
+if e("EXISTS",ab,fb)~=0 then return false end
 local w=v(d+86400000+3600000)
-e("HSET",ae,"#","2 0 0 1 0 0 0 ")
-e("PEXPIREAT",ae,w)
-e("HSET",ae,"#","2 0 0 "..s.." "..w.." "..bd.." 0 "..c,"#1",ac)
+e("HSET",ab,"#","2 0 0 1 0 0 0 ")
+e("PEXPIREAT",ab,w)
+e("HSET",ab,"#","2 0 0 "..s.." "..w.." "..bd.." 0 "..c,"#1",ad)
 return true
 end`]
 
@@ -774,19 +774,19 @@ end
 if fc>g then return w,fc,gw end
 end`]
 
-const $leaveAlone: Binding.Part = ["free.lua", 43, `local function gx(ae,c,j)
+const $leaveAlone: Binding.Part = ["free.lua", 43, `local function gx(ab,c,j)
 local w,d,t=fd(c,j)
 if not w then return false end
 
 if d~=w-86400000-3600000 and co-t<1000000 then
-e("HDEL",ae,"#1",c)
+e("HDEL",ab,"#1",c)
 return true
 end
 
-e("DEL",ae)
-e("HSET",ae,"#",string.sub(j[1],1,-#c-1))
+e("DEL",ab)
+e("HSET",ab,"#",string.sub(j[1],1,-#c-1))
 
-if redis.pcall("PEXPIREAT",ae,w)~=1 then e("DEL",ae)end
+if redis.pcall("PEXPIREAT",ab,w)~=1 then e("DEL",ab)end
 return true
 end`]
 
@@ -812,8 +812,8 @@ return g+ii-(ci and ij or 0)
 end)()or 0`]
 
 const $readKept: Binding.Part = ["join.lua", 9, `local function ik(b,az)
-local ac,il=unpack(e("HMGET",b.state,b.kept,"#keep"))
-local f,k,fa=dd(ac)
+local ad,il=unpack(e("HMGET",b.state,b.kept,"#keep"))
+local f,k,fa=dd(ad)
 
 local fe=f=="d"and g-tonumber(fa)or-1
 local im=fe>=0 and fe<=az and fe<(tonumber(il)or math.huge)
@@ -827,12 +827,12 @@ local f,d,aa,m,i=cr(a,c)
 a.isQueued=a.sweepAt~="0"and fx(a)
 local fg=f and d>g
 if f=="h"and fg then
-local s,k,k,y,aj=bw(i)
+local s,k,k,y,ai=bw(i)
 
-if d-aj<=g then return{"Unknown"}end
-if bk<0 or bk==1 and aj>0 then
+if d-ai<=g then return{"Unknown"}end
+if bk<0 or bk==1 and ai>0 then
 
-d=bk<0 and math.min(d-aj,g-bk)or math.min(d,g+aj)
+d=bk<0 and math.min(d-ai,g-bk)or math.min(d,g+ai)
 if bk<0 then i=s.." 0 - "..y end
 if c~=a.holder then bt(a,c,4000000000000000+d,d)end
 bu(a,c,f,d,aa,m,i)
@@ -850,17 +850,17 @@ return{fg and(f=="h"and"Holder"or f=="w"and"Waiter")or"Unknown"}
 end`]
 
 const $leaveSeveral: Binding.Part = ["leave.lua", 46, `local function ip(q,z)
-local ad,iq={},{"Holder"}
+local ae,iq={},{"Holder"}
 for h,n in ipairs(z)do
 if n.time~=0 or n.lock~=h-1 then return nil end
-local ae=q[h].record
-if not fd(n.token,redis.pcall("HMGET",ae,"#","#1"))then return nil end
+local ab=q[h].record
+if not fd(n.token,redis.pcall("HMGET",ab,"#","#1"))then return nil end
 end
 for h,o in ipairs(q)do
 local cb=redis.pcall("HDEL",o.record,"#1",z[h].token)
-ad[h]=type(cb)=="table"and{"Failed",cb.err}or iq
+ae[h]=type(cb)=="table"and{"Failed",cb.err}or iq
 end
-return ad
+return ae
 end`]
 
 const $version1Key: Binding.Part = ["lock.lua", 49, `local function dx(o,as)return string.sub(o.record,1,-6)..as end`]
@@ -869,8 +869,8 @@ const $version1Holders: Binding.Part = ["lock.lua", 52, `local function ha(o,bl)
 local cg,cd="("..av,{}
 local j=e("ZRANGEBYSCORE",dx(o,"held"),cg,"+inf","WITHSCORES","LIMIT","0",bl)
 for r=1,#j,2 do
-local ac=e("HGET",dx(o,"state"),j[r])or""
-local m,s,t,i=string.match(ac,"^h (%d+) (%d+) (%d+) (.*)$")
+local ad=e("HGET",dx(o,"state"),j[r])or""
+local m,s,t,i=string.match(ad,"^h (%d+) (%d+) (%d+) (.*)$")
 if t then
 cd[#cd+1]=j[r+1].." "..t.." "..m.." "..s.." "..i
 end
@@ -936,9 +936,9 @@ const $freePermits: Binding.Part = ["lock.lua", 128, `local function eg(a)return
 
 const $readToken: Binding.Part = ["lock.lua", 131, `local function cq(a,c)
 if c==a.holder then return"h",a.ends,a.fence,a.held,a.about end
-local ac=c==a.known and a.entry or c~=a.known and e("HGET",a.record,c)
-if not ac then return nil end
-local f,d,aa,m,i=string.match(ac,"^(%a) (%d+) (%d+) (%d+) (.*)$")
+local ad=c==a.known and a.entry or c~=a.known and e("HGET",a.record,c)
+if not ad then return nil end
+local f,d,aa,m,i=string.match(ad,"^(%a) (%d+) (%d+) (%d+) (.*)$")
 return f,tonumber(d),aa,m,i
 end`]
 
@@ -952,13 +952,13 @@ return f,d,aa,m,i
 end`]
 
 const $parseAbout: Binding.Part = ["lock.lua", 151, `local function bw(i)
-local s,ab,aj,l,y=string.match(i,"^(%d+) (%d)%+?(%d*) (%S+) (.*)$")
-return s,ab,l,y,tonumber(aj)or 0
+local s,ac,ai,l,y=string.match(i,"^(%d+) (%d)%+?(%d*) (%S+) (.*)$")
+return s,ac,l,y,tonumber(ai)or 0
 end`]
 
 const $leaseEnd: Binding.Part = ["lock.lua", 157, `local function eo(d,i)
-local k,k,k,k,aj=bw(i)
-return d-aj
+local k,k,k,k,ai=bw(i)
+return d-ai
 end`]
 
 const $writeLock: Binding.Part = ["lock.lua", 163, `local function be(a,fh,er)
@@ -983,12 +983,12 @@ end`]
 
 const $writeToken: Binding.Part = ["lock.lua", 185, `local function bu(a,c,f,d,aa,m,i)
 fi(a,d)
-local ac=v(d).." "..aa.." "..m.." "..i
+local ad=v(d).." "..aa.." "..m.." "..i
 if c==a.holder then
 a.held,a.ends,a.fence,a.about=tonumber(m),d,aa,i
-be(a,"#1",ac)
+be(a,"#1",ad)
 else
-be(a,c,f.." "..ac)
+be(a,c,f.." "..ad)
 end
 end`]
 
@@ -1039,43 +1039,43 @@ e("HDEL",a.record,c)
 if e("ZREM",a.order,c)==1 and not f then a.sweepAt="1"end
 end`]
 
-const $refreshToken: Binding.Part = ["refresh.lua", 7, `local function ix(a,n,ab)
+const $refreshToken: Binding.Part = ["refresh.lua", 7, `local function ix(a,n,ac)
 if a.isVersion1 then return{"Gone"}end
 
 e("HDEL",a.record,"")
-return ed(a,n.token,n.ttlMillis,n.livenessMillis,ab)
+return ed(a,n.token,n.ttlMillis,n.livenessMillis,ac)
 end`]
 
 const $renewAlone: Binding.Part = ["refresh.lua", 16, `local function iy(q,z)
-local ad,di,hg={},0,""
+local ae,di,hg={},0,""
 for h,n in ipairs(z)do
 if n.lock~=h-1 then return nil end
-local ae,cv=q[h].record,g+n.ttlMillis
-local j=redis.pcall("HMGET",ae,"#","#1")
+local ab,cv=q[h].record,g+n.ttlMillis
+local j=redis.pcall("HMGET",ab,"#","#1")
 local w,d=fd(n.token,j)
 
-local ao,t=string.match(w and j[2]or"","^%d+( (%d+) %d+ %d+ %d [^-].*)$")
-if not ao or cv>w-86400000 then return nil end
+local ap,t=string.match(w and j[2]or"","^%d+( (%d+) %d+ %d+ %d [^-].*)$")
+if not ap or cv>w-86400000 then return nil end
 if cv>d then
 if cv~=di then di,hg=cv,v(cv)end
-if redis.pcall("HSET",ae,"#1",hg..ao)~=0 then return nil end
+if redis.pcall("HSET",ab,"#1",hg..ap)~=0 then return nil end
 end
-ad[h]={"Held",math.max(cv,d)-g,t}
+ae[h]={"Held",math.max(cv,d)-g,t}
 end
-return ad
+return ae
 end`]
 
 const $refreshPart: Binding.Part = ["refreshFlights.lua", 10, `local function iz(n,y)
 local b=n.flight
-local f,p,ao=bi(b,n.token)
+local f,p,ap=bi(b,n.token)
 
 e("HDEL",b.state,"#")
-local ah,ap=ev(b)
-if#ah+#ap>0 then
-ew(b,ah,ap)
-f,p,ao=bi(b,n.token)
+local ah,aq=ev(b)
+if#ah+#aq>0 then
+ew(b,ah,aq)
+f,p,ap=bi(b,n.token)
 end
-local u={gu(b,n.token,n.ttlMillis,y,f,p,ao)}
+local u={gu(b,n.token,n.ttlMillis,y,f,p,ap)}
 if u[1]=="Outcome"and#u[3]>65536 then return{"Stored",u[2]}end
 return u
 end`]
@@ -1110,9 +1110,9 @@ const $nowDigits: Binding.Part = ["server.lua", 16, `local av=string.sub(bd,1,-4
 const $wordsOf: Binding.Part = ["server.lua", 23, `local function dk(error)return type(error)=="table"and error.err or tostring(error)end`]
 
 const $attempt: Binding.Part = ["server.lua", 26, `local function dp(eq,...)
-local bp,aq=pcall(eq,...)
-if bp then return aq end
-return{"Failed",dk(aq)}
+local bp,ar=pcall(eq,...)
+if bp then return ar end
+return{"Failed",dk(ar)}
 end`]
 
 const $reached: Binding.Part = ["settle.lua", 9, `local fq={}`]
@@ -1208,8 +1208,8 @@ elseif d<=g then
 ca(a,c,f)
 return 0
 end
-local k,ab,l,k,aj=bw(i)
-local hp=(ab=="1"or l==dh)and not bx[c]
+local k,ac,l,k,ai=bw(i)
+local hp=(ac=="1"or l==dh)and not bx[c]
 if tonumber(m)>tonumber(a.limit)then
 
 ca(a,c,f)
@@ -1224,7 +1224,7 @@ be(a)
 return 0
 end
 
-ej(a,c,d+aj,m,i)
+ej(a,c,d+ai,m,i)
 if a.holder==c then
 a.first=nil
 e("ZREM",a.order,c)
@@ -1260,29 +1260,29 @@ end
 return cf
 end`]
 
-const $acquire: Binding.Part = ["acquire.lua", 98, `local function jq(ar,c,p,x,bq,dm,ab,l,y,t)
+const $acquire: Binding.Part = ["acquire.lua", 98, `local function jq(ao,c,p,x,bq,dm,ac,l,y,t)
 if g>=p then return"Late"end
-local i=" "..ab.." "..l.." "..y
+local i=" "..ac.." "..l.." "..y
 local d,j=g+x,{}
-if#ab>1 then d=d+string.sub(ab,3)end
+if#ac>1 then d=d+string.sub(ac,3)end
 
 if t~="0"and bs>t/1000 and string.sub(t,1,1)~="-"then t="0"end
 if t=="0"and bs<=g then
 local ax
-ax,j=ht(ar,c,d,i)
+ax,j=ht(ao,c,d,i)
 if ax then return"Granted",x,ax end
 end
 
 local q,ch,bc,ci,ef,cj={},{},{},false,false,true
-for h,ai in ipairs(ar)do
-local a=ck(ai.keys,c,j[h])
+for h,aj in ipairs(ao)do
+local a=ck(aj.keys,c,j[h])
 q[h]=a
 ci=ci or a.entry or a.holder==c
-ef=ef or a.limit~=ai.limit
+ef=ef or a.limit~=aj.limit
 end
 
 if ci then
-local hv=string.sub(ab,1,1)=="1"
+local hv=string.sub(ac,1,1)=="1"
 local u=hs(q,c,x,bq,hv,bc)
 cz()
 if#bc>0 then return"Noted",bc,ch,u end
@@ -1290,7 +1290,7 @@ return unpack(u)
 end
 
 if ef then
-for h,a in ipairs(q)do hu(a,h-1,ar[h].limit,ch)end
+for h,a in ipairs(q)do hu(a,h-1,ao[h].limit,ch)end
 end
 for k,a in ipairs(q)do
 a.free=eg(a)
@@ -1308,12 +1308,12 @@ if string.sub(t,1,1)=="-"then
 for k,a in ipairs(q)do a.free=a.limit-a.others-a.held end
 end
 local ei,u=true
-for h,a in ipairs(q)do ei=ei and a.free>=tonumber(ar[h].permits)end
+for h,a in ipairs(q)do ei=ei and a.free>=tonumber(ao[h].permits)end
 
 if ei then
 local ax={}
 for h,a in ipairs(q)do
-ej(a,c,d,ar[h].permits,ar[h].limit..i,t~="0"and math.abs(t))
+ej(a,c,d,ao[h].permits,ao[h].limit..i,t~="0"and math.abs(t))
 ax[h]=a.last
 end
 u={"Granted",x,ax}
@@ -1321,16 +1321,16 @@ elseif dm and q[1].isVersion1 then
 
 u={"Waiting",math.min(bq,3000),q[1].last,0,dn(q[1])}
 elseif dm then
-local a,ai,fy=q[1],ar[1],g+bq
+local a,aj,fy=q[1],ao[1],g+bq
 a.place=v(a.place+1)
 local fz=ga(a,a.place)
 bt(a,c,a.place,fy,fz>0)
-bu(a,c,"w",fy,a.place,ai.permits,ai.limit..i)
+bu(a,c,"w",fy,a.place,aj.permits,aj.limit..i)
 u={"Waiting",bq,a.last,fz,dn(a)}
 else
 local ek={}
 for h,a in ipairs(q)do
-if a.free<tonumber(ar[h].permits)then ek[#ek+1]={"Blocker",h-1,dn(a)}end
+if a.free<tonumber(ao[h].permits)then ek[#ek+1]={"Blocker",h-1,dn(a)}end
 if a.isChanged then be(a)end
 end
 u={"Refused",ek}
@@ -1378,8 +1378,8 @@ if ff~=""then
 local f,ct=bi(b,ff)
 if f=="l"or f=="f"then dv(b,ff,tonumber(ct))end
 end
-local f,ct,ao=bi(b,c)
-if f then return gu(b,c,x,y,f,ct,ao)end
+local f,ct,ap=bi(b,c)
+if f then return gu(b,c,x,y,f,ct,ap)end
 if b.kept and az>0 then
 local au=ik(b,az)
 if au then return"Kept",au end
@@ -1401,25 +1401,25 @@ end`]
 const $leave: Binding.Part = ["leave.lua", 67, `local function jp(q,l,z)
 local j
 if#z==1 and z[1].time==0 then
-local ae,c=q[1].record,z[1].token
-j=redis.pcall("HMGET",ae,"#","#1",c)
-if gx(ae,c,j)then return{ {"Holder"} }end
+local ab,c=q[1].record,z[1].token
+j=redis.pcall("HMGET",ab,"#","#1",c)
+if gx(ab,c,j)then return{ {"Holder"} }end
 elseif#z>1 and#z==#q then
-local ad=ip(q,z)
-if ad then return ad end
+local ae=ip(q,z)
+if ae then return ae end
 end
-local cc,ad,cj=gi(q,z,j),{},true
+local cc,ae,cj=gi(q,z,j),{},true
 for h,n in ipairs(z)do
-ad[h]=ep(cc,n,io,n.token,n.time)
+ae[h]=ep(cc,n,io,n.token,n.time)
 
-if ad[h][1]=="Holder"or ad[h][1]=="Waiter"then dh=l end
+if ae[h][1]=="Holder"or ae[h][1]=="Waiter"then dh=l end
 local a=cc[n.lock+1]
 if a.record then cj=cj and not a.isQueued and not eh(a)end
 end
 if not cj then
-for k,dg in ipairs(gj(cc,z,ad,{}))do ad[#ad+1]=dg end
+for k,dg in ipairs(gj(cc,z,ae,{}))do ae[#ae+1]=dg end
 end
-return ad
+return ae
 end`]
 
 export interface AcquireInput {
@@ -1440,21 +1440,21 @@ export interface AcquireInput {
 /** Grants all claims or none. With `wait`, which needs a single claim, it queues a token that cannot be granted. A known token is answered like a renewal, so a copy of the command changes nothing. From `notAfter` on it refuses (R3). */
 export const acquire = Binding.script({
   name: "acquire",
-  sha: "a6cb147b5d1ae62088d45d9e41351510f4708a4b",
+  sha: "a803cb8135462b00e3dc064cf9e0ff6208d24cc5",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["acquire.lua", 98, `local c,p,x,bq,dm,ab,l,y,t=ARGV[1],ARGV[2]+0,ARGV[3]+0,ARGV[4]+0,ARGV[5] == "1",ARGV[6],ARGV[7],ARGV[8],ARGV[9]
-local ar={}
-for h,n in ipairs(cjson.decode(ARGV[10])) do ar[h]={keys={record=KEYS[h*2-1],order=KEYS[h*2]},permits=n[1],limit=n[2]} end`],
+    ["acquire.lua", 98, `local c,p,x,bq,dm,ac,l,y,t=ARGV[1],ARGV[2]+0,ARGV[3]+0,ARGV[4]+0,ARGV[5] == "1",ARGV[6],ARGV[7],ARGV[8],ARGV[9]
+local ao={}
+for h,n in ipairs(cjson.decode(ARGV[10])) do ao[h]={keys={record=KEYS[h*2-1],order=KEYS[h*2]},permits=n[1],limit=n[2]} end`],
     $nowMicros,
     $now,
     ["acquire.lua", 99, `if g>=p then return cjson.encode({av,"Late"})end
-local i=" "..ab.." "..l.." "..y
+local i=" "..ac.." "..l.." "..y
 local d,j=g+x,{}
-if#ab>1 then d=d+string.sub(ab,3)end
+if#ac>1 then d=d+string.sub(ac,3)end
 
 `],
     $isStill,
@@ -1468,7 +1468,7 @@ local ax
     $holdNew,
     $readFree,
     $holdAlone,
-    ["acquire.lua", 107, `ax,j=ht(ar,c,d,i)
+    ["acquire.lua", 107, `ax,j=ht(ao,c,d,i)
 if ax then return cjson.encode({av,"Granted",x,ax})end
 end
 
@@ -1478,11 +1478,11 @@ local q,ch,bc,ci,ef,cj={},{},{},false,false,true
     $version1Holders,
     $readVersion1,
     $openLock,
-    ["acquire.lua", 112, `for h,ai in ipairs(ar)do
-local a=ck(ai.keys,c,j[h])
+    ["acquire.lua", 112, `for h,aj in ipairs(ao)do
+local a=ck(aj.keys,c,j[h])
 q[h]=a
 ci=ci or a.entry or a.holder==c
-ef=ef or a.limit~=ai.limit
+ef=ef or a.limit~=aj.limit
 end
 
 `],
@@ -1490,7 +1490,7 @@ end
     $told,
     $reached,
     ["acquire.lua", 119, `if ci then
-local hv=string.sub(ab,1,1)=="1"
+local hv=string.sub(ac,1,1)=="1"
 `],
     $readToken,
     $findToken,
@@ -1532,7 +1532,7 @@ if ef then
     $outlive,
     $sweepOrder,
     $setLimit,
-    ["acquire.lua", 128, `for h,a in ipairs(q)do hu(a,h-1,ar[h].limit,ch)end
+    ["acquire.lua", 128, `for h,a in ipairs(q)do hu(a,h-1,ao[h].limit,ch)end
 end
 `],
     $freePermits,
@@ -1572,7 +1572,7 @@ if string.sub(t,1,1)=="-"then
 for k,a in ipairs(q)do a.free=a.limit-a.others-a.held end
 end
 local ei,u=true
-for h,a in ipairs(q)do ei=ei and a.free>=tonumber(ar[h].permits)end
+for h,a in ipairs(q)do ei=ei and a.free>=tonumber(ao[h].permits)end
 
 if ei then
 local ax={}
@@ -1584,7 +1584,7 @@ local ax={}
     $writeToken,
     $holdLock,
     ["acquire.lua", 150, `for h,a in ipairs(q)do
-ej(a,c,d,ar[h].permits,ar[h].limit..i,t~="0"and math.abs(t))
+ej(a,c,d,ao[h].permits,ao[h].limit..i,t~="0"and math.abs(t))
 ax[h]=a.last
 end
 u={"Granted",x,ax}
@@ -1596,7 +1596,7 @@ elseif dm and q[1].isVersion1 then
     $firstEnd,
     ["acquire.lua", 157, `u={"Waiting",math.min(bq,3000),q[1].last,0,dn(q[1])}
 elseif dm then
-local a,ai,fy=q[1],ar[1],g+bq
+local a,aj,fy=q[1],ao[1],g+bq
 `],
     $text,
     ["acquire.lua", 160, `a.place=v(a.place+1)
@@ -1610,7 +1610,7 @@ local a,ai,fy=q[1],ar[1],g+bq
     ["acquire.lua", 162, `bt(a,c,a.place,fy,fz>0)
 `],
     $writeToken,
-    ["acquire.lua", 163, `bu(a,c,"w",fy,a.place,ai.permits,ai.limit..i)
+    ["acquire.lua", 163, `bu(a,c,"w",fy,a.place,aj.permits,aj.limit..i)
 `],
     $readToken,
     $parseAbout,
@@ -1624,7 +1624,7 @@ local ek={}
     $firstEnd,
     $writeLock,
     ["acquire.lua", 167, `for h,a in ipairs(q)do
-if a.free<tonumber(ar[h].permits)then ek[#ek+1]={"Blocker",h-1,dn(a)}end
+if a.free<tonumber(ao[h].permits)then ek[#ek+1]={"Blocker",h-1,dn(a)}end
 if a.isChanged then be(a)end
 end
 u={"Refused",ek}
@@ -1726,7 +1726,7 @@ export interface FetchInput {
 /** Reads the outcome for a token that has followed, of any size. Changes nothing. */
 export const fetch = Binding.script({
   name: "fetch",
-  sha: "36283e0a870b88409519138bc35e4b26c1f5b360",
+  sha: "2c7b5f553734cb2c8b86293eaa0bad294d7b7792",
   parts: [
     $call,
     $stamp,
@@ -1736,10 +1736,10 @@ export const fetch = Binding.script({
     $partOf,
     $refuseForeign,
     $openFlight,
-    ["fetch.lua", 6, `local f,k,ao=bi(b,c)
+    ["fetch.lua", 6, `local f,k,ap=bi(b,c)
 if f=="o"then`],
     $readOutcome,
-    ["fetch.lua", 7, `return{av,gl(b,ao)}end
+    ["fetch.lua", 7, `return{av,gl(b,ap)}end
 return{av,"Gone"}`]
   ],
   keys: (input: FetchInput) => [...input.flight],
@@ -1760,7 +1760,7 @@ export interface FinishInput {
 /** Ends the flight, and notifies the followers, which can read the payload for a while. A copy finds the mark of the first command, and has the same answer (R33). */
 export const finish = Binding.script({
   name: "finish",
-  sha: "de531d6d7d53b39507ec12f2b99ed0674b4929bd",
+  sha: "709b64faaf13f12c713d101b7a005c3b32a279dd",
   parts: [
     $call,
     $stamp,
@@ -1854,7 +1854,7 @@ export interface JoinInput {
 /** Makes the token the leader if there is none, and a follower otherwise. A known token is answered like a renewal, so a copy of the command changes nothing. From `notAfter` on it refuses (R3). */
 export const join = Binding.script({
   name: "join",
-  sha: "bca2b9161334e47c6a54e7ac0ece574d5e678025",
+  sha: "ebc711f4576db8a48a8029fd0baef42b8478261c",
   parts: [
     $call,
     $stamp,
@@ -1884,7 +1884,7 @@ end
     $partOf,
     $refuseForeign,
     $openFlight,
-    ["join.lua", 36, `local f,ct,ao=bi(b,c)
+    ["join.lua", 36, `local f,ct,ap=bi(b,c)
 if f then`],
     $lastOf,
     $text,
@@ -1898,7 +1898,7 @@ if f then`],
     $leadFlight,
     $readOutcome,
     $renewPart,
-    ["join.lua", 37, `return{av,gu(b,c,x,y,f,ct,ao)}end
+    ["join.lua", 37, `return{av,gu(b,c,x,y,f,ct,ap)}end
 if b.kept and az>0 then
 `],
     $readKept,
@@ -1957,7 +1957,7 @@ export interface LeaveInput {
 /** Releases holders and cancels waiters: removes each token, then grants the permits that this frees. A tombstone prevents a late copy of an acquire from creating the token again (R15). A reservation keeps others out, although no process works under it. */
 export const leave = Binding.script({
   name: "leave",
-  sha: "1d5b7912bd1e5a3f8c6c6e375d1142f71e1f3542",
+  sha: "0ac84b16533e98aa671c1ba02f3dbb9bb286767c",
   parts: [
     $call,
     $stamp,
@@ -1974,18 +1974,18 @@ for h,n in ipairs(cjson.decode(ARGV[2])) do z[h]={lock=n[1],token=n[2],time=n[3]
     $nowMicros,
     $now,
     ["leave.lua", 69, `if#z==1 and z[1].time==0 then
-local ae,c=q[1].record,z[1].token
-j=redis.pcall("HMGET",ae,"#","#1",c)
+local ab,c=q[1].record,z[1].token
+j=redis.pcall("HMGET",ab,"#","#1",c)
 `],
     $heldAlone,
     $leaveAlone,
-    ["leave.lua", 72, `if gx(ae,c,j)then return cjson.encode({av,{ {"Holder"} }})end
+    ["leave.lua", 72, `if gx(ab,c,j)then return cjson.encode({av,{ {"Holder"} }})end
 elseif#z>1 and#z==#q then
 `],
     $heldAlone,
     $leaveSeveral,
-    ["leave.lua", 74, `local ad=ip(q,z)
-if ad then return cjson.encode({av,ad})end
+    ["leave.lua", 74, `local ae=ip(q,z)
+if ae then return cjson.encode({av,ae})end
 end
 `],
     $wordsOf,
@@ -1995,7 +1995,7 @@ end
     $readVersion1,
     $openLock,
     $openAll,
-    ["leave.lua", 77, `local cc,ad,cj=gi(q,z,j),{},true
+    ["leave.lua", 77, `local cc,ae,cj=gi(q,z,j),{},true
 `],
     $leaver,
     $stepOn,
@@ -2013,9 +2013,9 @@ end
     $leaveLock,
     $isOver,
     ["leave.lua", 78, `for h,n in ipairs(z)do
-ad[h]=ep(cc,n,io,n.token,n.time)
+ae[h]=ep(cc,n,io,n.token,n.time)
 
-if ad[h][1]=="Holder"or ad[h][1]=="Waiter"then dh=l end
+if ae[h][1]=="Holder"or ae[h][1]=="Waiter"then dh=l end
 local a=cc[n.lock+1]
 if a.record then cj=cj and not a.isQueued and not eh(a)end
 end
@@ -2036,9 +2036,9 @@ end
     $settleLock,
     $publishTold,
     $settleAll,
-    ["leave.lua", 86, `for k,dg in ipairs(gj(cc,z,ad,{}))do ad[#ad+1]=dg end
+    ["leave.lua", 86, `for k,dg in ipairs(gj(cc,z,ae,{}))do ae[#ae+1]=dg end
 end
-return cjson.encode({av,ad})`]
+return cjson.encode({av,ae})`]
   ],
   keys: (input: LeaveInput) => {
     const keys: Array<string> = []
@@ -2059,7 +2059,7 @@ export interface LeaveFlightInput {
 /** Removes a token, and prevents a late copy of its join from restoring it until `buriedUntil`. If the token led, the followers are notified, and the first one that asks becomes the leader (R34). */
 export const leaveFlight = Binding.script({
   name: "leaveFlight",
-  sha: "1a9e7647f286d85925062c0af0867deb17bbfb26",
+  sha: "fef877282441bcdadd0098dba26d30a7f59ae69f",
   parts: [
     $call,
     $stamp,
@@ -2074,11 +2074,11 @@ export const leaveFlight = Binding.script({
 e("HDEL",b.state,"#")
 `],
     $findOver,
-    ["leaveFlight.lua", 10, `local ah,ap=ev(b)
+    ["leaveFlight.lua", 10, `local ah,aq=ev(b)
 `],
     $nowMicros,
     $now,
-    ["leaveFlight.lua", 11, `if#ah+#ap>0 then
+    ["leaveFlight.lua", 11, `if#ah+#aq>0 then
 `],
     $readPart,
     $lastOf,
@@ -2088,7 +2088,7 @@ e("HDEL",b.state,"#")
     $buryPart,
     $removePart,
     $sweepFlight,
-    ["leaveFlight.lua", 12, `ew(b,ah,ap)
+    ["leaveFlight.lua", 12, `ew(b,ah,aq)
 f,p=bi(b,c)
 end
 if f and f~="l"and f~="f"then return cjson.encode({av})end
@@ -2134,7 +2134,7 @@ export interface LookInput {
 /** Reads the holders and the waiters, one part after the other. Tokens are secrets, so the reply has none (R19). */
 export const look = Binding.script({
   name: "look",
-  sha: "a2f6f647887921d799c9056b6a88afadb89f70d6",
+  sha: "25465ca2f4f43495f3b6fb62a8922b8b82366358",
   parts: [
     $call,
     $stamp,
@@ -2151,8 +2151,8 @@ export const look = Binding.script({
 local function fl(d,aa,m,i)
 `],
     $parseAbout,
-    ["look.lua", 28, `local s,k,l,y,aj=bw(i)
-local he=math.max(0,d-aj-g)
+    ["look.lua", 28, `local s,k,l,y,ai=bw(i)
+local he=math.max(0,d-ai-g)
 local iu=d-g-he
 local bh=l=="-"and 1 or 0
 cd[#cd+1]={"SeenHolder",aa,tonumber(m),s,he,iu,bh,y}
@@ -2176,9 +2176,9 @@ for r=1,#as,2 do
 ak[#ak+1]=as[r]
 if as[r+1]==ag then ay=ay+1 end
 end
-for k,ac in ipairs(#ak>0 and e("HMGET",a.record,unpack(ak))or{})do
+for k,ad in ipairs(#ak>0 and e("HMGET",a.record,unpack(ak))or{})do
 
-local f,d,aa,m,i=string.match(ac or"","^([hw]) (%d+) (%d+) (%d+) (.*)$")
+local f,d,aa,m,i=string.match(ad or"","^([hw]) (%d+) (%d+) (%d+) (.*)$")
 if f and tonumber(d)>g then
 if f=="h"then fl(d,aa,m,i)else fk=fk+1 end
 end
@@ -2198,7 +2198,7 @@ export interface LookFlightInput {
 /** Reads the flight, and changes nothing. Tokens are secrets, so the reply has none (R19). */
 export const lookFlight = Binding.script({
   name: "lookFlight",
-  sha: "67761f58f21c719fd98f571fd09cba491f04b9db",
+  sha: "6fcf92d9f1384c2e1cc87a56d5092821b9ccb219",
   parts: [
     $call,
     $stamp,
@@ -2239,7 +2239,7 @@ export interface LowerInput {
 /** Lowers the permits of a holder, and grants the others to waiters. A copy changes nothing. */
 export const lower = Binding.script({
   name: "lower",
-  sha: "645b6bd52cce03715a6c98c011f4985f37493832",
+  sha: "c6eafc5edba86f15e5c0c41309a6a98dcdfdf1cc",
   parts: [
     $call,
     $stamp,
@@ -2317,7 +2317,7 @@ export interface RaiseInput {
 /** R24: replaces the fence of a holder. Later grants get higher fences. A copy changes nothing. */
 export const raise = Binding.script({
   name: "raise",
-  sha: "db4d1a361c915758c020580695ce16d4afdadb39",
+  sha: "aefc5d55ddd73df05a52ddcb97bffd7598cdfe09",
   parts: [
     $call,
     $stamp,
@@ -2371,13 +2371,13 @@ export interface RefreshInput {
 /** Renewal, heartbeat and poke: renews leases, keeps waiters alive, and settles each lock once. Never creates anything (R2). */
 export const refresh = Binding.script({
   name: "refresh",
-  sha: "055229e69df0dac4263d535c0d2034b85047d811",
+  sha: "9dc8e920dcce028c7dce2c69103216857087a238",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["refresh.lua", 41, `local ab=ARGV[1] == "1"
+    ["refresh.lua", 41, `local ac=ARGV[1] == "1"
 local q={}
 for h=1,#KEYS/2 do q[h]={record=KEYS[h*2-1],order=KEYS[h*2]} end
 local z={}
@@ -2401,7 +2401,7 @@ end
     $readVersion1,
     $openLock,
     $openAll,
-    ["refresh.lua", 46, `local cc,ad,bx=gi(q,z),{},{}
+    ["refresh.lua", 46, `local cc,ae,bx=gi(q,z),{},{}
 `],
     $stepOn,
     $readToken,
@@ -2416,7 +2416,7 @@ end
     $refreshToken,
     ["refresh.lua", 47, `for h,n in ipairs(z)do
 bx[n.token]=true
-ad[h]=ep(cc,n,ix,n,ab)
+ae[h]=ep(cc,n,ix,n,ac)
 end
 `],
     $told,
@@ -2438,15 +2438,15 @@ end
     $settleLock,
     $publishTold,
     $settleAll,
-    ["refresh.lua", 51, `local bg=ia(cc)and gj(cc,z,ad,bx)or{}
+    ["refresh.lua", 51, `local bg=ia(cc)and gj(cc,z,ae,bx)or{}
 `],
     $leaseEnd,
     $countBefore,
     $firstEnd,
     $answerToken,
-    ["refresh.lua", 52, `for h,n in ipairs(z)do ad[h]=ad[h]or ep(cc,n,cy,n.token)end
-for h,dg in ipairs(bg)do ad[#z+h]=dg end
-return cjson.encode({av,ad})`]
+    ["refresh.lua", 52, `for h,n in ipairs(z)do ae[h]=ae[h]or ep(cc,n,cy,n.token)end
+for h,dg in ipairs(bg)do ae[#z+h]=dg end
+return cjson.encode({av,ae})`]
   ],
   keys: (input: RefreshInput) => {
     const keys: Array<string> = []
@@ -2466,7 +2466,7 @@ export interface RefreshFlightsInput {
 /** Renews leaders and keeps followers alive. If a flight has no leader, one of its followers becomes the leader. */
 export const refreshFlights = Binding.script({
   name: "refreshFlights",
-  sha: "291952c10d63d61c25c2b548f32def0ebd40a9d3",
+  sha: "4173b9b5332b2f561d88cf15c36e9bf979534a83",
   parts: [
     $call,
     $stamp,
@@ -2519,7 +2519,7 @@ export interface RefuseInput {
 /** Ends the flight without an outcome, after Redis has refused to store one. Redis may still accept deletes, so the script only deletes, and reads no other keys (R38). */
 export const refuse = Binding.script({
   name: "refuse",
-  sha: "e02ddf5750dc626c918c4b6e47f879c62bb78105",
+  sha: "1cf672a345bd1c1c57d2b63acccb7b5fc8118f13",
   parts: [
     $call,
     $stamp,
@@ -2534,7 +2534,7 @@ if not db then`],
 if db~=c then return cjson.encode({av})end
 e("HDEL",b.state,"#leader","#ends","#ttl","#about",c)
 
-local ap=e("ZRANGE",b.followers,0,-1,"WITHSCORES")
+local aq=e("ZRANGE",b.followers,0,-1,"WITHSCORES")
 `],
     $nowMicros,
     $now,
@@ -2542,10 +2542,10 @@ local ap=e("ZRANGE",b.followers,0,-1,"WITHSCORES")
     $partOf,
     $readPart,
     $tellPart,
-    ["refuse.lua", 12, `for r=1,#ap,2 do
-local f,k,l=de(b,ap[r])
-if f and tonumber(ap[r+1])>g then et(l,"refused",ap[r])end
-e("HDEL",b.state,ap[r])
+    ["refuse.lua", 12, `for r=1,#aq,2 do
+local f,k,l=de(b,aq[r])
+if f and tonumber(aq[r+1])>g then et(l,"refused",aq[r])end
+e("HDEL",b.state,aq[r])
 end
 e("DEL",b.followers)
 `],
@@ -2569,7 +2569,7 @@ export interface RevokeInput {
 /** Revokes the leases whose fences are in the given range, and notifies their holders; or only requests their release. It never affects a later grant, so a copy of the command is harmless (R17). */
 export const revoke = Binding.script({
   name: "revoke",
-  sha: "a500fb2ce06ebfff2564105078049f073cd09475",
+  sha: "a5b3846bc03d31e2c2dd612bad9b32622dfed9af",
   parts: [
     $call,
     $stamp,
@@ -2641,7 +2641,7 @@ export interface RunInput {
 
 export const run = Binding.script({
   name: "run",
-  sha: "b2fd74fbc7d24de02f1731b14b22b23b1eb4b789",
+  sha: "ee4bf09900c81bed73cefd1dd7508f47ecd0fa1f",
   parts: [
     $call,
     $stamp,
@@ -2712,23 +2712,23 @@ local fp
     $setLimit,
     $acquire,
     ["run.lua", 37, `return function(o,c,cw,bo)
-local aq
+local ar
 if cw then
 local n={lock=0,token=c,time=tonumber(ARGV[bo])}
-aq={pcall(jp,{o},l,{n})}
+ar={pcall(jp,{o},l,{n})}
 elseif ea then
 return 0
 else
-local p,df,jd,dm,ab,y,t,m,s=
+local p,df,jd,dm,ac,y,t,m,s=
 unpack(ARGV,bo,bo+8)
-local ai={keys=o,permits=m,limit=s}
-aq={pcall(jq,{ai},c,tonumber(p),tonumber(df),tonumber(jd),dm=="1",
-ab,l,y,t)}
+local aj={keys=o,permits=m,limit=s}
+ar={pcall(jq,{aj},c,tonumber(p),tonumber(df),tonumber(jd),dm=="1",
+ac,l,y,t)}
 end
 an,dh={},""
-if not aq[1]then return dk(aq[2])end
-aq[1]=av
-return aq
+if not ar[1]then return dk(ar[2])end
+ar[1]=av
+return ar
 end
 end
 
@@ -2742,38 +2742,38 @@ local bm,bl,r,af=nil,0,2,1
     $leaveAlone,
     ["run.lua", 59, `while r<#ARGV do
 local cw,ak,bo=ARGV[r]=="leave",ARGV[r+2],r+3
-local dl,d,ac,s=#ak/ARGV[r+1],nil,nil,nil
+local dl,d,ad,s=#ak/ARGV[r+1],nil,nil,nil
 local je=cw and ARGV[bo]=="0"
 r=r+(cw and 4 or 12)
 if not cw then
-local p,df,k,k,ab,y,t,m=unpack(ARGV,bo,bo+7)
+local p,df,k,k,ac,y,t,m=unpack(ARGV,bo,bo+7)
 s=ARGV[bo+8]
-local jf=#ab==1 and t=="0"and(m==s or s-m>0)
+local jf=#ac==1 and t=="0"and(m==s or s-m>0)
 if jf and p-g>0 and bs<=g and not ea then
 d=g+df
-ac=v(d).." "..bd.." "..m.." "..s.." "..ab.." "..l
+ad=v(d).." "..bd.." "..m.." "..s.." "..ac.." "..l
 .." "..y
 end
 end
 for am=1,#ak,dl do
-local c,ae,u=jb(ak,am,am+dl-1),KEYS[af],nil
-if ac then
-local j=fo("HMGET",ae,"#","#1")
+local c,ab,u=jb(ak,am,am+dl-1),KEYS[af],nil
+if ad then
+local j=fo("HMGET",ab,"#","#1")
 local ag,ay,cg=fv(j,s,d)
 if j[1]==false then
-local bp,aq=pcall(fu,ae,KEYS[af+1],c,d,s,ac)
-u=bp and aq and 1 or not bp and dk(aq)
+local bp,ar=pcall(fu,ab,KEYS[af+1],c,d,s,ad)
+u=bp and ar and 1 or not bp and dk(ar)
 elseif ag and ag<co then
-local cb=fo("HSET",ae,"#",ay..bd..cg..c,"#1",ac)
+local cb=fo("HSET",ab,"#",ay..bd..cg..c,"#1",ad)
 u=type(cb)=="table"and cb.err or 1
 end
 elseif je then
-local bp,aq=pcall(gx,ae,c,fo("HMGET",ae,"#","#1"))
-u=bp and aq and 1 or not bp and dk(aq)
+local bp,ar=pcall(gx,ab,c,fo("HMGET",ab,"#","#1"))
+u=bp and ar and 1 or not bp and dk(ar)
 end
 if not u then
 fp=fp or jc()
-u=fp({record=ae,order=KEYS[af+1]},c,cw,bo)
+u=fp({record=ab,order=KEYS[af+1]},c,cw,bo)
 end
 bl,af=bl+1,af+2
 if u~=1 then
@@ -2800,7 +2800,7 @@ export interface RunFlightsInput {
 /** Carries out several requests of one process for flights in order, as run.lua does it for locks.  The arguments are the inbox and the metadata of the process, and then groups of requests with the same terms. The keys are those of all flights, in the same order.  - `join count tokens notAfter ttlMillis gaveUp keepMillis` - `finish count tokens notAfter retentionMillis keepMillis payload`  The answer to a request is one of these:  - 1: the token leads a flight that has no followers, or the flight has ended with this outcome. - 0: the process must send the request again, in a call of its own. - The reply of the request's own script, or the text of an error. */
 export const runFlights = Binding.script({
   name: "runFlights",
-  sha: "7f096d8818a1127a783fda9b17d5dfdc3a07846b",
+  sha: "eccffea6a37a8ee3c6d7ee1566b0fcc280040aea",
   parts: [
     $call,
     $stamp,
@@ -2851,12 +2851,12 @@ elseif not ea then
 al={pcall(js,b,c,tonumber(hk),p,l,hl,tonumber(hm),y)}
 end
 cs={}
-local bp,f,k,ap=unpack(al or{})
+local bp,f,k,aq=unpack(al or{})
 if not al then
 al=0
 elseif not bp then
 al=dk(f)
-elseif f=="Accepted"or f=="Leads"and ap==0 then
+elseif f=="Accepted"or f=="Leads"and aq==0 then
 al=1
 else
 al[1]=av
@@ -2889,13 +2889,13 @@ export interface TakeOverInput {
 /** Gives a reserved lock to another token, with the same permits and a new fence, before all waiters (R50). A known token is answered like a renewal. */
 export const takeOver = Binding.script({
   name: "takeOver",
-  sha: "9f846848a2e81610a9f3719783b9781f2d796a25",
+  sha: "ec63d98a5974dfb76af51d5a90cd170fce54af20",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["takeOver.lua", 12, `local o,bh,c,p,x,ab,l,y={record=KEYS[1],order=KEYS[2]},ARGV[1],ARGV[2],ARGV[3]+0,ARGV[4]+0,ARGV[5],ARGV[6],ARGV[7]`],
+    ["takeOver.lua", 12, `local o,bh,c,p,x,ac,l,y={record=KEYS[1],order=KEYS[2]},ARGV[1],ARGV[2],ARGV[3]+0,ARGV[4]+0,ARGV[5],ARGV[6],ARGV[7]`],
     $nowMicros,
     $now,
     ["takeOver.lua", 13, `if g>=p then return cjson.encode({av,"Late"})end
@@ -2950,11 +2950,11 @@ if not jo or bs>g then return cjson.encode({av,"Refused",{ {"Blocker",0,-1,0,""}
 if bh==a.holder then a.held=0 else a.others=a.others-m end
 be(a,bh,"x "..v(p).." 0 0 0 0 - ")
 d=g+x
-if#ab>1 then d=d+string.sub(ab,3)end
+if#ac>1 then d=d+string.sub(ac,3)end
 `],
     $writeToken,
     $holdLock,
-    ["takeOver.lua", 32, `ej(a,c,d,m,s.." "..ab.." "..l.." "..y)
+    ["takeOver.lua", 32, `ej(a,c,d,m,s.." "..ac.." "..l.." "..y)
 return cjson.encode({av,"Granted",x,{a.last}})`]
   ],
   keys: (input: TakeOverInput) => [...input.keys],
