@@ -1,7 +1,7 @@
 -- What Redis gives a script.
 std = {
   read_globals = {
-    "ARGV", "KEYS", "redis",
+    "ARGV", "cjson", "KEYS", "redis",
     "error", "ipairs", "math", "next", "pairs", "pcall", "select", "string", "table", "tonumber", "tostring", "type", "unpack"
   }
 }
