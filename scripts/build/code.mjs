@@ -71,17 +71,22 @@ const compacted = (code) => {
   const file = ts.createSourceFile("chunk.js", code, ts.ScriptTarget.Latest, false, ts.ScriptKind.JS)
   const tokens = []
   let last = "\n"
+  let endsStatement = false
   const visit = (node) => {
     if (ts.isJSDoc(node) || node.pos === node.end) return
     const parts = node.getChildren(file)
     if (parts.length > 0) return parts.forEach(visit)
     const start = node.getStart(file)
     const between = code.slice(node.pos, start)
-    if (between.includes("\n")) tokens.push("\n")
+    // No stack trace points at a closing brace, so it needs no line, and no semicolon before it.
+    if (node.kind === ts.SyntaxKind.CloseBraceToken) {
+      if (endsStatement) tokens.pop()
+    } else if (between.includes("\n")) tokens.push("\n")
     else if (between !== "" && needSpace(last, code[start])) tokens.push(" ")
     if (between.includes("__PURE__")) tokens.push(pure)
     tokens.push(code.slice(start, node.end))
     last = code[node.end - 1]
+    endsStatement = node.kind === ts.SyntaxKind.SemicolonToken && !ts.isEmptyStatement(node.parent)
   }
   visit(file)
   return `${tokens.join("").trim()}\n`

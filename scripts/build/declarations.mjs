@@ -14,7 +14,8 @@ const reached = (edition, made) => {
   const files = new Map()
   const visit = (source, target) => {
     if (files.has(source)) return
-    const text = fs.readFileSync(source, "utf8")
+    // Tabs save some kilobytes.
+    const text = fs.readFileSync(source, "utf8").replace(/^( {4})+/gm, (spaces) => "\t".repeat(spaces.length / 4))
     files.set(source, { target, text })
     for (const [, , specifier] of text.matchAll(specifiers)) {
       const file = specifier.replace(/js$/, "d.ts")
