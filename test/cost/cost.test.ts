@@ -23,7 +23,8 @@ let admin: Redis
 beforeAll(async () => {
   server = await startRedis()
   admin = new Redis(server.url)
-  await admin.ping()
+  // The first use of a service does not send this script.
+  await admin.script("LOAD", Lua.run.lua)
 })
 
 afterAll(async () => {

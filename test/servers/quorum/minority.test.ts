@@ -5,7 +5,7 @@ import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import type { Redis as Client } from "ioredis"
 import type { Dlock } from "../../../src/index.js"
-import { nothingUnhandled, redis, serveLogged, test, untilWaiting } from "../../faults/support.js"
+import { nothingUnhandled, redis, serveLogged, test, until } from "../../faults/support.js"
 import type { RedisServer } from "../../support/redisServer.js"
 import { ask } from "../topologies.js"
 
@@ -102,7 +102,13 @@ describe.concurrent("a quorum with one server that refuses", () => {
       const turns = yield* Effect.forEach([...keys, ...keys, ...keys], turn, { concurrency: "unbounded" }).pipe(
         Effect.forkChild
       )
-      yield* Effect.forEach(keys, (key) => untilWaiting(dlock, key, 2))
+      // If a server is slow, a waiter asks another one first. It then shows as a holder on that server alone.
+      for (const key of keys) {
+        yield* until(
+          () => Effect.runPromise(dlock.inspect(key)),
+          ({ holders, waiting }) => holders.length + waiting >= 3
+        )
+      }
       yield* ask(servers[1], (client) => refusals["scripts"]!(client, keys))
       yield* Deferred.succeed(refused, void 0)
       yield* Fiber.join(turns)
