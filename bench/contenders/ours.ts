@@ -134,6 +134,13 @@ export const oursConfirmed: Contender = {
   open: openWith({ replicas: { count: 1, timeout: "3 seconds" } })
 }
 
+export const releasedConfirmed: Contender = {
+  ...oursConfirmed,
+  name: "effect-dlock 4.0.0, confirmed",
+  options: "the same with the last release",
+  edition: "released"
+}
+
 /** The same code. Its worker is built with the edition for Effect 3. */
 export const oursOnEffect3: Contender = {
   ...ours,

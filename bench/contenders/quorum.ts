@@ -34,6 +34,13 @@ export const oursOnThree: Contender = {
   open: openOurs([])
 }
 
+export const releasedOnThree: Contender = {
+  ...oursOnThree,
+  name: "effect-dlock 4.0.0 on three",
+  options: "the same with the last release",
+  edition: "released"
+}
+
 export const oursOnTwoOfThree: Contender = {
   name: "effect-dlock, a quorum with a dead server",
   options: "the same, where nobody listens at the third address",

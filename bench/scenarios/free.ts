@@ -84,7 +84,7 @@ export const atOnce = (count: number, quick: boolean): Scenario => ({
 /** The cost of grants that a replica confirms. */
 export const confirmed = (count: number, quick: boolean): Scenario => ({
   title: `${count} free ${count === 1 ? "lock" : "locks at once"}, confirmed by a replica`,
-  contenders: ["oursBesideReplica", "oursConfirmed"],
+  contenders: ["oursBesideReplica", "oursConfirmed", "releasedConfirmed"],
   rounds: quick ? 3 : 11,
   play: cycles(count, 2_000 + 60 * count, quick ? 2_000 : 8_000),
   columns: [

@@ -6,6 +6,7 @@ import { contend } from "./contended.js"
 
 const contenders: ReadonlyArray<ContenderId> = [
   "oursOnThree",
+  "releasedOnThree",
   "oursOnTwoOfThree",
   "redlockOnThree",
   "redlockUniversalOnThree"
