@@ -172,7 +172,7 @@ it("R51: A few requests use their own scripts after contention, until a single o
     calls.at(-1)?.([1, ["1700000000000", [["Waiter"]]]])
     assert.deepStrictEqual(send(3), ["leave", "leave", "leave"])
     assert.deepStrictEqual(send(4), ["run"])
-    for (let i = 0; i < 32; i++) assert.deepStrictEqual(send(1), ["leave"])
+    for (let i = 0; i < 31; i++) assert.deepStrictEqual(send(1), ["leave"])
     assert.deepStrictEqual(send(1), ["run"])
     calls.at(-1)?.(now)
     assert.deepStrictEqual(send(1), ["run"])

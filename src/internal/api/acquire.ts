@@ -141,15 +141,14 @@ const acquire = <E, G, A, F, R>(
     const acquired = Effect.uninterruptibleMask((restore) => {
       const startedAt = scheduler.now()
       const outcomes = metrics().acquired[request.claims[0]?.kind ?? "lock"]
-      const lease = Multi.acquire(env.engine, request, restore, startedAt)
       const traced = Edition.isTraced(fiber)
         ? withSpan(
-          lease,
+          Effect.suspend(() => Multi.acquire(env.engine, request, restore, startedAt)),
           "Dlock.wait",
           {},
           (lease) => ({ "dlock.waited": secondsWaited(lease, startedAt), ...fenceOf(lease) })
         )
-        : lease
+        : Multi.acquire(env.engine, request, restore, startedAt)
       return Effect.matchCauseEffect(traced, {
         onFailure: (cause) => {
           outcomes[outcomeOf(cause)](1)
@@ -202,7 +201,7 @@ export const outcomeOf = (
 }
 
 const secondsWaited = ({ requestedAt, state }: LiveLease, startedAt: number): number =>
-  ((state._tag === "Held" ? state.grantedAt : requestedAt) - startedAt) / 1000
+  ((state._tag === "Held" ? state.handedOverAt : requestedAt) - startedAt) / 1000
 
 const fenceOf = ({ state }: LiveLease) => ({
   "dlock.fencing_token": state._tag === "Held" ? state.fences[0] : undefined
@@ -223,6 +222,7 @@ export const scoped = <E, F, L>(
     Reentrancy.markFiber(scope, fiber, owned)
     const [addFinalizer, removeFinalizer] = Edition.finalizerOf(scope, () => releaseOrLog(owned))
     const handle = new Handle(owned, removeFinalizer)
+    // Effect 3 has added the finalizer already, and each of its steps takes long.
     return addFinalizer === Effect.void ? Effect.succeed(handle) : Effect.as(addFinalizer, handle)
   })
 

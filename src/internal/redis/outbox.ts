@@ -29,10 +29,10 @@ export const contendedMax = 8
 const splitMin = 4
 
 /**
- * run.lua is a tenth faster than a request's own script if the lock is free, and slower otherwise. So a single request
- * tries it when this many have been sent since a shared call last found contention.
+ * run.lua is a tenth faster than a request's own script if the lock is free, and slower otherwise. So a few requests
+ * try it when their own scripts were used this often since a shared call last found contention.
  */
-const singlesBeforeTrying = 32
+const unsharedMax = 32
 
 /** The keys and arguments of one call, in the format that run.lua and runFlights.lua read. */
 export class Batch {
@@ -193,8 +193,8 @@ export class Outbox {
   private hasSent = false
   /** Whether the last shared call found a lock that was held or had a queue. */
   private isContended = false
-  /** The requests that were alone since then. */
-  private singles = 0
+  /** How often there were too few requests for a shared call since the last contention. */
+  private unshared = 0
   /** The largest number of requests in each of the next calls. */
   private max = contendedMax
   /** The next call is sent as soon as it has this many requests, or at the end of the turn. */
@@ -244,9 +244,9 @@ export class Outbox {
   }
 
   private isWorthSharing(count: number): boolean {
-    if (count === 1) return this.options.script.name === run.name && this.singles++ >= singlesBeforeTrying
+    if (this.options.script.name !== run.name) return count > 1
     // The next holder of a contended lock would wait until Redis has run the whole call.
-    return count >= splitMin || !this.isContended
+    return count >= (this.isContended ? splitMin : 2) || this.unshared++ >= unsharedMax
   }
 
   private send(all: Array<Item>): void {
@@ -298,7 +298,7 @@ export class Outbox {
       if (others[i] === undefined) return undefined
     }
     this.isContended = others.length > 0
-    if (this.isContended) this.singles = 0
+    if (this.isContended) this.unshared = 0
     this.max = this.isContended ? contendedMax : freeMax
     if (answers?.length !== 0) this.options.runner.learn(serverMillis, sentAt, items)
     return () => items.forEach((item, i) => others[i] === undefined ? item.deliverUsual(micros) : others[i]())
