@@ -12,9 +12,9 @@ import * as Option from "effect/Option"
 import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import * as Body from "./body.js"
-import { notShared, type ProducedOutcome } from "./handover.js"
 import type { RequestFacts, SharedName } from "./request.js"
 import * as Outcome from "./storedResponse.js"
+import { notShared, type ProducedOutcome } from "./storedResponse.js"
 
 type ClientRequest = HttpClientRequest.HttpClientRequest
 type ClientResponse = HttpClientResponse.HttpClientResponse

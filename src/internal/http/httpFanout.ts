@@ -21,10 +21,10 @@ import { lazy } from "../helpers.js"
 import type { Limits } from "./body.js"
 import * as Cache from "./cache.js"
 import * as Client from "./client.js"
-import { Handover, type ProducedOutcome } from "./handover.js"
 import * as Request from "./request.js"
 import * as Server from "./server.js"
 import * as Outcome from "./storedResponse.js"
+import { Handover, type ProducedOutcome } from "./storedResponse.js"
 
 interface HttpSettings<Asking> extends Cache.CacheSettings {
   readonly ignored: Request.Ignored

@@ -13,9 +13,9 @@ import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import * as Option from "effect/Option"
 import type * as Scope from "effect/Scope"
 import * as Body from "./body.js"
-import { notShared, type ProducedOutcome } from "./handover.js"
 import type { RequestFacts, SharedName } from "./request.js"
 import * as Outcome from "./storedResponse.js"
+import { notShared, type ProducedOutcome } from "./storedResponse.js"
 
 type ServerRequest = HttpServerRequest.HttpServerRequest
 type ServerResponse = HttpServerResponse.HttpServerResponse
