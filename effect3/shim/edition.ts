@@ -15,7 +15,6 @@ import type * as Mailbox from "effect3/Mailbox"
 import * as Metric from "effect3/Metric"
 import * as MetricBoundaries from "effect3/MetricBoundaries"
 import * as MetricLabel from "effect3/MetricLabel"
-import * as ParseResult from "effect3/ParseResult"
 import type * as Redacted from "effect3/Redacted"
 import * as Runtime from "effect3/Runtime"
 import * as Schema from "effect3/Schema"
@@ -166,17 +165,3 @@ export const optionalElement = Schema.optionalElement
 
 /** The encoding of a schema must already be JSON. */
 export const jsonCodec = (schema: AnyCodec): AnyCodec => schema
-
-export const readBy = <A extends {}>(
-  expected: string,
-  read: (input: unknown) => A | undefined
-): Schema.Schema<A, unknown> =>
-  Schema.declare([], {
-    decode: () => (input, _, ast) => {
-      const value = read(input)
-      return value === undefined
-        ? ParseResult.fail(new ParseResult.Type(ast, input, expected))
-        : ParseResult.succeed(value)
-    },
-    encode: () => (input) => ParseResult.succeed(input)
-  })

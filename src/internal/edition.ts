@@ -16,7 +16,6 @@ import type * as Queue from "effect/Queue"
 import * as Random from "effect/Random"
 import type * as Redacted from "effect/Redacted"
 import * as Schema from "effect/Schema"
-import * as SchemaIssue from "effect/SchemaIssue"
 import * as Scope from "effect/Scope"
 
 export type DurationInput = Duration.Input
@@ -218,15 +217,3 @@ export const optionalElement = <S extends Schema.Top>(schema: S): Schema.optiona
 
 /** The JSON encoding of a schema. */
 export const jsonCodec = (schema: AnyCodec): AnyCodec => Schema.toCodecJson(schema)
-
-/** A schema that decodes in one step, or fails because the input is not `expected`. */
-export const readBy = <A extends {}>(
-  expected: string,
-  read: (input: unknown) => A | undefined
-): Schema.Codec<A, unknown> =>
-  Schema.declareConstructor<A, unknown>()([], () => (input, ast, options) => {
-    const value = read(input)
-    return value === undefined
-      ? Effect.fail(new SchemaIssue.InvalidType(ast, input, options))
-      : Effect.succeed(value)
-  }, { expected })

@@ -1,7 +1,6 @@
 /** Locks on one key and on several: the functions of the service, and the handles that they return. */
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
-import { identity } from "effect/Function"
 import * as Inspectable from "effect/Inspectable"
 import * as Option from "effect/Option"
 import * as Redacted from "effect/Redacted"
@@ -68,7 +67,7 @@ export const make = (
         )
 
   const tryLock = (operation: string) => (key: string, options: Lock.Options | undefined) =>
-    attempt(operation, key, requestOf(env, claimOf(key), options, false), LockImpl, identity)
+    attempt(operation, key, requestOf(env, claimOf(key), options, false), LockImpl, (error) => error)
 
   return {
     tryLock: tryLock("tryLock"),

@@ -7,7 +7,6 @@
  */
 import * as Edition from "#edition"
 import type * as Cause from "effect/Cause"
-import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Option from "effect/Option"
@@ -81,7 +80,7 @@ const makeTurn = ({ scheduler }: Engine, key: string): Turn => {
       metrics().waited((scheduler.now() - startedAt) / 1000)
     },
     onFailure: (cause) => Effect.sync(() => hasLed ? undefined : metrics().acquired.lock[outcomeOf(cause)](1)),
-    onSuccess: Effect.map(Clock.currentTimeMillis, (now) => succeeded(key, now))
+    onSuccess: Effect.clockWith((clock) => Effect.sync(() => succeeded(key, Edition.wallMillis(clock))))
   }
 }
 

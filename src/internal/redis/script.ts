@@ -2,10 +2,8 @@
  * A Lua script: its keys and arguments, the decoder of its reply, and how a connection runs it. Each reply contains the
  * server's time.
  */
-import * as Edition from "#edition"
 import type * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
-import { identity } from "effect/Function"
 import * as Option from "effect/Option"
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
@@ -22,7 +20,8 @@ import type { Client } from "./driver/driver.js"
 import { addressOf, scan as scanKeys } from "./driver/driver.js"
 
 /**
- * Decodes the same values as `Whole`, without a schema. Returns `undefined` for all others.
+ * Reads a whole number, sent as an integer or as text, and returns `undefined` for anything else. Fences are sent as
+ * text (R1), and a client with `stringNumbers` returns all numbers as text.
  *
  * @internal
  */
@@ -41,14 +40,6 @@ const fromDigits = (text: string): number => {
   }
   return from === 0 ? number : -number
 }
-
-/**
- * A whole number, sent as an integer or as text. Fences are sent as text (R1), and a client with `stringNumbers`
- * returns all numbers as text. The schema has a single step, because each reply contains several numbers.
- *
- * @internal
- */
-export const Whole = Edition.readBy("a whole number", toWhole)
 
 /** @internal */
 export interface Script<in In, out Reply> {
@@ -217,8 +208,6 @@ export const evaluate = <Answer>(
   receive
 })
 
-const decodeTime = lazy(() => Schema.decodeUnknownResult(Schema.Tuple([Whole, Whole])))
-
 const decodeScanned = lazy(() => Schema.decodeUnknownResult(Schema.Tuple([Schema.String, Schema.Array(Schema.String)])))
 
 /** Scans the keys of the server that `serverOf` selects, because a link can lead to several. */
@@ -269,9 +258,8 @@ export const make = (link: Link, serverClock: ServerClock, clock: Clock.Clock): 
     link.exchange(operation, () => ({
       send: (client) => client.time(),
       receive: (raw: unknown, sentAt) => {
-        const time = decodeTime()(raw)
-        if (Result.isFailure(time)) return unreadable(operation, "TIME", raw)
-        const [seconds, micros] = time.success
+        const [seconds, micros] = listOf(toWhole)(raw) ?? []
+        if (seconds === undefined || micros === undefined) return unreadable(operation, "TIME", raw)
         serverClock.learn(seconds * 1000 + Math.floor(micros / 1000), sentAt, monotonic(clock))
         return Effect.void
       }
@@ -290,7 +278,7 @@ export const make = (link: Link, serverClock: ServerClock, clock: Clock.Clock): 
       link.exchange(script.name, () => exchange(script, input, read, options), options),
     exchange,
     learn,
-    scan: scanOn(link, identity),
+    scan: scanOn(link, (client) => client),
     synchronize,
     synchronized: serverClock.synchronized,
     serverMillis: () => serverClock.atMost(monotonic(clock)),
