@@ -291,10 +291,10 @@ describe("ten thousand held locks", () => {
   const locks = 10_000
   const ttlMillis = 9_000
   const periods = 3
-  const batches = Math.ceil(locks / 256)
+  const batches = Math.ceil(locks / 64)
 
   it(
-    "G24: cost a command for 256 of them every third of the ttl, and no fiber and no timer each",
+    "G24: cost a command for 64 of them every third of the ttl, and no fiber and no timer each",
     async () => {
       const options: HolderOptions = { url: server.url, locks, ttlMillis }
       const holder = spawnWorker(new URL("./holder.ts", import.meta.url), { args: [JSON.stringify(options)] })

@@ -309,7 +309,7 @@ describe("a lease that is held", () => {
   it.effect("R16: Leases that are due together are renewed in batches, one after the other, without those that end meanwhile", () =>
     Effect.gen(function*() {
       const { acquire, engine, refresh, start } = yield* setup
-      const leases = yield* Effect.forEach(Array.from({ length: 600 }), () =>
+      const leases = yield* Effect.forEach(Array.from({ length: 150 }), () =>
         Effect.gen(function*() {
           const fiber = yield* start()
           ;(yield* acquire.next).reply(granted(7))
@@ -320,7 +320,7 @@ describe("a lease that is held", () => {
       for (let batch = 1; batch <= 3; batch++) {
         assert.strictEqual(refresh.calls.length, 1)
         const { input, reply } = yield* refresh.next
-        assert.isAtMost(input.items.length, 256)
+        assert.isAtMost(input.items.length, 64)
         tokens.push(...tokensOf(input.items))
         reply(input.items.map(() => heldFor()))
         const others = leases.filter(({ token }) => !tokens.includes(token))
@@ -332,14 +332,27 @@ describe("a lease that is held", () => {
       assert.sameMembers(tokens, tokensOf(leases.filter(({ state }) => state._tag === "Held")))
     }))
 
-  it.effect("G24: Leases of different ages come to share their renewals: 1,280 need 5 commands in each period", () =>
+  it.effect("G24: The pauses between batches delay no renewal by more than a sixth of its ttl", () =>
     Effect.gen(function*() {
       const { acquire, refresh, start } = yield* setup
-      for (let i = 0; i < 1_280; i++) {
+      const [shortMillis, batches] = [60, 12]
+      for (let i = 0; i < batches * 64; i++) {
+        const fiber = yield* start({ ttlMillis: shortMillis })
+        ;(yield* acquire.next).reply({ _tag: "Granted", remainingMillis: shortMillis, fences: [7] })
+        yield* Fiber.await(fiber)
+      }
+      yield* Effect.andThen(TestClock.adjust(shortMillis / 3 + shortMillis / 6 + 1), settleFibers)
+      assert.lengthOf(refresh.calls, batches)
+    }))
+
+  it.effect("G24: Leases of different ages come to share their renewals: 320 need 5 commands in each period", () =>
+    Effect.gen(function*() {
+      const { acquire, refresh, start } = yield* setup
+      for (let i = 0; i < 320; i++) {
         const fiber = yield* start()
         ;(yield* acquire.next).reply(granted(7))
         yield* Fiber.await(fiber)
-        yield* TestClock.adjust(1)
+        yield* TestClock.adjust(4)
       }
       let commands = 0
       const renewed = new Set<string>()
@@ -356,7 +369,7 @@ describe("a lease that is held", () => {
         }
       })
       yield* Effect.andThen(period, period)
-      assert.strictEqual(renewed.size, 1_280)
+      assert.strictEqual(renewed.size, 320)
       assert.isAtMost(commands, 6)
     }))
 })

@@ -1,4 +1,4 @@
-/** The times that no option sets. */
+/** The times and sizes that no option sets. */
 import * as Schedule from "effect/Schedule"
 
 /** How often to check that messages arrive while a waiter depends on them. */
@@ -18,8 +18,14 @@ export const unsubscribedHeartbeatMillis = 1_000
  */
 export const pokeStaggerMillis = 20
 
-/** The pause between two batches. The event loop runs in between. */
+/** The number of keys that one command renews. Redis and this process each need about half a millisecond for them. */
+export const renewalsMax = 64
+
+/** The pause between two batches of renewals. The event loop runs in between. */
 export const batchPauseMillis = 2
+
+/** How long the pauses can delay a renewal in all. Two thirds of the ttl are left when it is due. */
+export const pausesMillisMax = (ttlMillis: number): number => ttlMillis / 6
 
 /** The longest time for which a waiter counts as alive without a heartbeat (R14). */
 export const livenessMillisMax = 10_000

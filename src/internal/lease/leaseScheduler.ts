@@ -19,7 +19,6 @@ import type { LeaseDepartures, LeavingToken } from "../engine/departures.js"
 import * as Limits from "../engine/limits.js"
 import * as Errors from "../port/errors.js"
 import type { Answer, InboxEvent, LeaveItem, Notice, RefreshItem, Store, Target } from "../port/store.js"
-import { maxBatch } from "../port/store.js"
 import { metrics, unexpectedMessage } from "../telemetry.js"
 import type { Tokens } from "../tokens.js"
 import * as Machine from "./leaseMachine.js"
@@ -210,29 +209,35 @@ export class LeaseScheduler {
       this.apply(lease, { _tag: "Due" }, now)
     }
     // Leases that are due soon fill the last batch, so that all of them are due together next time.
-    const last = this.due.reduce((sum, lease) => sum + lease.claims.length, 0) % maxBatch
-    let room = last > 0 ? maxBatch - last : 0
+    const last = this.due.reduce((sum, lease) => sum + lease.claims.length, 0) % Limits.renewalsMax
+    let room = last > 0 ? Limits.renewalsMax - last : 0
     for (let next = this.schedule.peek(); next; next = this.schedule.peek()) {
       if (next.claims.length > room || !Machine.worthRefreshing(next, next.state, now)) break
       room -= next.claims.length
       this.apply(next, { _tag: "Refreshable" }, now)
     }
-    const batches = inBatches(this.due, ({ claims }) => claims.length)
+    const batches = inBatches(this.due)
     this.due = []
     // Each full batch gets a turn of the event loop. A smaller one is sent at once.
     const small = room > 0 ? batches.pop() : undefined
     if (small) fork(this.refresh(small))
-    if (batches.length > 0) fork(this.refreshInTurn(batches))
+    if (batches.length > 0) fork(this.refreshInTurn(batches, now))
     return Math.min(this.schedule.peek()?.wakeAt ?? Infinity, this.prober.ring(now))
   }
 
-  /** Sends one batch after the other, so that thousands of leases block neither this process nor Redis. */
-  private refreshInTurn(batches: ReadonlyArray<ReadonlyArray<LiveLease>>): Effect.Effect<void> {
-    return Effect.forEach(batches, (batch) =>
-      Effect.map(
-        Effect.sleep(Duration.millis(Limits.batchPauseMillis)),
-        () => this.options.fork(this.refresh(batch))
-      ), { discard: true })
+  /**
+   * Sends one batch after the other, so that thousands of leases block neither this process nor Redis. If the event
+   * loop is slow or the batches are many, it skips pauses, or the last leases would expire.
+   */
+  private refreshInTurn(batches: ReadonlyArray<ReadonlyArray<LiveLease>>, dueAt: number): Effect.Effect<void> {
+    let ttlMillis = Infinity
+    for (const batch of batches) for (const { terms } of batch) ttlMillis = Math.min(ttlMillis, terms.ttlMillis)
+    const shareMillis = Limits.pausesMillisMax(Machine.livenessMillis(ttlMillis)) / batches.length
+    return Effect.forEach(batches, (batch, i) => {
+      const pauseMillis = Math.min(Limits.batchPauseMillis, dueAt + (i + 1) * shareMillis - this.now())
+      const pause = pauseMillis > 0 ? Effect.sleep(Duration.millis(pauseMillis)) : Effect.void
+      return Effect.map(pause, () => this.options.fork(this.refresh(batch)))
+    }, { discard: true })
   }
 
   private refresh(due: ReadonlyArray<LiveLease>): Effect.Effect<void> {
@@ -339,17 +344,17 @@ export const toRefreshItems = (
     : parts.flatMap((part) => toRefreshItems(part, ttlMillis))
 }
 
-/** Splits a list into batches of at most `maxBatch`. No item is larger than that. */
-export const inBatches = <A>(all: ReadonlyArray<A>, sizeOf: (one: A) => number): Array<Array<A>> => {
-  const batches: Array<Array<A>> = []
+/** Splits leases into batches of at most `renewalsMax` keys. A lease with more keys has a batch of its own. */
+const inBatches = (leases: ReadonlyArray<LiveLease>): Array<Array<LiveLease>> => {
+  const batches: Array<Array<LiveLease>> = []
   let room = 0
-  for (const one of all) {
-    room -= sizeOf(one)
+  for (const lease of leases) {
+    room -= lease.claims.length
     if (room < 0) {
       batches.push([])
-      room = maxBatch - sizeOf(one)
+      room = Limits.renewalsMax - lease.claims.length
     }
-    batches[batches.length - 1]?.push(one)
+    batches[batches.length - 1]?.push(lease)
   }
   return batches
 }
