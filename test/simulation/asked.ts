@@ -1,5 +1,5 @@
 /**
- * The request in the keys and arguments of a script, for the judge and the trace.
+ * Parses the keys and arguments of a script call into a request, for the judge and the trace.
  */
 import type { LeaseKind } from "../../src/internal/port/key.js"
 import * as Key from "../../src/internal/port/key.js"
@@ -68,7 +68,7 @@ const targetOf = (redisKey: string): Target => {
 const every = (count: number, all: ReadonlyArray<string>): ReadonlyArray<ReadonlyArray<string>> =>
   Array.from({ length: all.length / count }, (_, i) => all.slice(i * count, (i + 1) * count))
 
-/** A list is one argument. */
+/** Parses a list, which is sent as a single JSON argument. */
 const listOf = (json = "[]"): ReadonlyArray<ReadonlyArray<string | number>> => JSON.parse(json)
 
 const acquire = (keys: ReadonlyArray<string>, args: ReadonlyArray<string>): Asked => {
@@ -164,7 +164,7 @@ const finish = (keys: ReadonlyArray<string>, args: ReadonlyArray<string>): Asked
 
 type Parser = (keys: ReadonlyArray<string>, args: ReadonlyArray<string>) => Asked
 
-/** By the name of the script. Where the released one has other arguments, it needs a parser of its own. */
+/** Parsers by script name. A released script that takes different arguments needs its own parser. */
 const parsers = {
   acquire,
   refresh,
@@ -210,7 +210,7 @@ const parsers = {
 
 interface Known {
   readonly script: Script<any, unknown>
-  /** Absent for what is about no lock and no flight. */
+  /** Absent for a script that does not operate on a single request for locks or flights. */
   readonly parse?: Parser
 }
 
@@ -237,7 +237,7 @@ export const scriptOf = (command: ReadonlyArray<string>): Script<any, unknown> |
 
 const parsed = new WeakMap<ReadonlyArray<string>, Asked>()
 
-/** What an EVALSHA or an EVAL asks for, if it is about a lock or a flight. */
+/** Parses an EVALSHA or EVAL command. Returns `undefined` unless its script has a parser. */
 export const parse = (command: ReadonlyArray<string>): Asked | undefined => {
   const before = parsed.get(command)
   const known = before === undefined ? knownOf(command) : undefined
@@ -250,7 +250,7 @@ export const parse = (command: ReadonlyArray<string>): Asked | undefined => {
 
 export const nameOf = ({ key, kind }: { readonly key: string; readonly kind: Key.Kind }): string => `${kind}:${key}`
 
-/** The locks that a command is about. */
+/** The locks that a command operates on. */
 export const targetsOf = (asked: Asked): ReadonlyArray<Target> =>
   asked.verb === "acquire"
     ? asked.request.claims
@@ -260,20 +260,20 @@ export const targetsOf = (asked: Asked): ReadonlyArray<Target> =>
     ? [asked.target]
     : []
 
-/** What a script has replied for each of its items, and then what it has to say of locks. */
+/** The answers in a script's reply: one for each item, followed by notes about locks. */
 const answersOf = (reply: Reply): ReadonlyArray<ReadonlyArray<Reply>> =>
-  // SAFETY: that is what the scripts for several reply.
+  // SAFETY: scripts that take several items reply with a list of lists.
   Array.isArray(reply) && Array.isArray(reply[1]) ? reply[1] as ReadonlyArray<ReadonlyArray<Reply>> : []
 
-/** Whether a script failed for an item of several. */
+/** Whether the script failed for the item at index `i`. */
 export const isFailed = (reply: Reply, i: number): boolean => answersOf(reply)[i]?.[0] === "Failed"
 
-/** What an acquire replied without its notes. */
+/** The answer in an acquire's reply, without the notes. */
 export const acquireAnswer = (reply: ReadonlyArray<Reply>): ReadonlyArray<Reply> =>
   // SAFETY: an answer is a list.
   reply[1] === "Noted" ? reply[4] as ReadonlyArray<Reply> : reply.slice(1)
 
-/** The targets that a script wants to be settled again (R22). */
+/** The targets that the script asks the process to settle again (R22). */
 export const unsettledOf = (asked: Asked, reply: ReadonlyArray<Reply>): ReadonlyArray<Target> => {
   switch (asked.verb) {
     case "acquire":
@@ -293,7 +293,7 @@ export const unsettledOf = (asked: Asked, reply: ReadonlyArray<Reply>): Readonly
 
 const tokens = (items: ReadonlyArray<{ readonly token: string }>): string => items.map(({ token }) => token).join()
 
-/** For the trace. */
+/** Formats a request for the trace. */
 export const describe = (asked: Asked): string => {
   switch (asked.verb) {
     case "acquire": {

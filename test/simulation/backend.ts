@@ -1,4 +1,4 @@
-/** The server of a world: the scripts as they are shipped, on a Redis in memory. The judge looks into its keys. */
+/** The data of a simulated server: runs the shipped scripts on an in-memory Redis. The judge inspects its keys. */
 import * as Key from "../../src/internal/port/key.js"
 import type { Entry } from "../support/lua/database.js"
 import type { Reply } from "../support/lua/interpreter.js"
@@ -6,7 +6,7 @@ import { Redis, toBytes, toText } from "../support/lua/redis.js"
 import { parseKey, scriptOf } from "./asked.js"
 import type { Server } from "./server.js"
 
-/** What a Redis key is about, and which of the keys of that it is. */
+/** A parsed Redis key: the lock or flight that it belongs to, and the part that it stores. */
 export interface RedisKey {
   readonly kind: Key.Kind
   readonly key: string
@@ -15,15 +15,15 @@ export interface RedisKey {
 
 export interface HolderView {
   readonly permits: number
-  /** By the server's clock: the end of the lease with its delay, or of what Redis keeps of it when that is earlier. */
+  /** The end of the lease including its delay, or the key's expiry if that is earlier. In server time. */
   readonly until: number
-  /** How much of that is the delay (R48). */
+  /** The part of `until` that is the delay (R48). */
   readonly delayMillis: number
   readonly fence: number
   readonly inbox: string
-  /** Nobody works under it any more. */
+  /** The lease is only a reservation: no process works under it any more. */
   readonly isKept: boolean
-  /** Which of the keys of a lock has its permits, where there are keys. */
+  /** The part of the lock (one of its Redis keys) that records this holder's permits. */
   readonly part?: string
 }
 
@@ -38,12 +38,12 @@ export interface WaiterView {
 
 export interface LockView {
   readonly limit: number
-  /** Unknown while what says so is gone. */
+  /** Undefined while an eviction has made the count unreliable. */
   readonly used: number | undefined
   readonly holders: ReadonlyMap<string, HolderView>
-  /** Holders of which nothing is known but when they end: their entries were evicted. */
+  /** Holders whose entries were evicted. Only their expiry times are known. */
   readonly bare?: ReadonlyMap<string, number>
-  /** In the order of their arrival. */
+  /** In order of arrival. */
   readonly waiters: ReadonlyMap<string, WaiterView>
   readonly tombstones: ReadonlyMap<string, number>
 }
@@ -64,37 +64,41 @@ const inText = (reply: Reply): Reply =>
     ? { err: toText(reply.err) }
     : reply
 
-/** A reply is JSON, or a list if it may have a payload. Lua has only tables, and writes an empty one as an object. */
+/**
+ * Decodes a JSON reply. A reply that can carry a payload is already a list. Lua has only tables and encodes an empty
+ * one as an object.
+ */
 const listed = (reply: Reply): Reply =>
   typeof reply === "string" && reply.startsWith("[")
     ? JSON.parse(reply, (_, value) => typeof value === "object" && Object.keys(value).length === 0 ? [] : value)
     : reply
 
-/** Where the parts of the order begin: the leases, and those who stand aside. */
+/** The scores at which two ranges of the `order` key begin: `LEASES` and `ASIDE` in lock.lua. */
 const [leases, aside] = [4e15, 6e15]
 
-/** Where processes note for how long they have watched a server. */
+/** The key in which processes record how long they have observed a server. */
 const serverKey = "dlock:server"
 
 const partsOfFlights = ["state", "followers", "marks", "outcomes"] as const
 
 export class Backend {
   readonly redis: Redis
-  /** What the keys of one thing have in common, and its name; and the other way round. */
+  /** Maps the key prefix of a lock or flight to its name. `locks` and `flights` map back to the prefix. */
   private readonly names = new Map<string, string>()
   private readonly locks = new Map<string, string>()
   private readonly flights = new Map<string, string>()
-  /** What was read of a lock, until one of its keys changes or expires. */
+  /** Caches the view of each lock until one of its keys changes or expires. */
   private readonly views = new Map<string, { readonly view: LockView; readonly until: number }>()
 
   private wasShut = false
-  /** How many the present script has made. */
+  /** The number of Redis calls that the current script has made. */
   private calls = 0
   /**
-   * Keys that a script has made and, stopped there, given no expiry: the next command for the same thing does (R44).
+   * Keys without an expiry, created by a script that stopped halfway. The next command for the same lock or flight sets
+   * the expiry (R44).
    */
   private readonly unbounded = new Set<string>()
-  /** What the keys of locks have in common whose order was evicted. */
+  /** The key prefixes of locks whose `order` key was evicted. */
   private readonly orderless = new Set<string>()
   private spoiled: { readonly key: string; readonly entry: Entry | undefined } | undefined
 
@@ -113,11 +117,11 @@ export class Backend {
     }
   }
 
-  /** Puts another program's key where the state of something should be. What was there comes back afterwards. */
+  /** Replaces the state of a lock or flight with another program's key. `unspoil` restores the original. */
   spoil(thing: { readonly kind: Key.Kind; readonly key: string }): void {
     const key = `${Key.redisName("dlock", thing.kind, thing.key)}:${thing.kind === "flight" ? "state" : "fence"}`
     this.spoiled = { key, entry: this.redis.database.get(key) }
-    // The released version takes a hash for its own.
+    // The released version would mistake a hash for its own data.
     const value = this.server.world.isMixed ? "foreign" : new Map([["name", "foreign"]])
     this.redis.database.set(key, value, Infinity)
   }
@@ -130,7 +134,7 @@ export class Backend {
     if (entry !== undefined) this.redis.database.set(key, entry.value, entry.expiresAt)
   }
 
-  /** What lies there is out of the way meanwhile. */
+  /** Calls `run` with the foreign key temporarily removed. */
   private unspoiled<A>(run: () => A): A {
     const key = this.spoiled?.key
     this.unspoil()
@@ -158,7 +162,7 @@ export class Backend {
     return name
   }
 
-  /** Which scripts a server knows is not this one's business. */
+  /** Runs a script command. The caller checks whether the server has the script cached. */
   run(command: ReadonlyArray<string>): Reply {
     const [, grace, watched, run] = /^(\d+) (\d+) (\w*) \w* \w* \S*$/.exec(command.at(-1)!) ?? []
     if (grace !== undefined) this.wasShut = run !== this.server.run || Number(watched) < Number(grace)
@@ -187,7 +191,7 @@ export class Backend {
     return read.view
   }
 
-  /** What the library has there. */
+  /** The library's entry at a key, even while a foreign key replaces it. */
   private entryAt(key: string): Entry | undefined {
     if (key !== this.spoiled?.key) return this.redis.database.get(key)
     const { entry } = this.spoiled
@@ -206,7 +210,7 @@ export class Backend {
     const tombstones = new Map<string, number>()
     for (const [token, entry] of fields) {
       const match = /^(\w) (\d+) (\d+) (\d+) \d+ \d\+?(\d*) (\S+) /.exec(token === "#1" ? `h ${entry}` : entry)
-      // What the first holder was before, as it waited, does not count.
+      // Skip the entry that the first holder had as a waiter.
       if (token === first || match === null) continue
       const [, kind, ends, number, permits, delay, inbox] = match
       const score = scores.get(token) ?? 0

@@ -1,8 +1,7 @@
 /**
- * One connection of a process, as the driver gives it: a client with the commands and events of ioredis that the
- * library uses. Commands of one connection arrive in the order they were sent. When it is cut, what was under way is
- * lost, or kept by the network and delivered at any later time; whatever has no answer yet is sent again on the next
- * connection.
+ * One connection of a process, as the driver sees it: a client with the ioredis commands and events that the library
+ * uses. Commands on one connection arrive in the order they were sent. When the connection is cut, a command in transit
+ * is either lost or delivered at some later time. Every unanswered command is sent again on the next connection.
  */
 import type { Client } from "../../src/internal/redis/driver/clients.js"
 import type { Reply } from "../support/lua/interpreter.js"
@@ -15,21 +14,21 @@ import { Stream } from "./stream.js"
 import type { Item } from "./timeline.js"
 import type { World } from "./world.js"
 
-/** The name that the driver gives what a server says. */
+/** An error reply from the server, under the name that ioredis gives it. */
 class ReplyError extends Error {
   override readonly name = "ReplyError"
 }
 
 interface Call {
   readonly args: ReadonlyArray<string>
-  /** In which it was made. It may be sent again in a later one. */
+  /** The epoch in which the call was made. It can be sent again in a later epoch. */
   readonly epoch: number
   readonly reply: Pending<unknown>
 }
 
 type Handler = (...args: ReadonlyArray<any>) => void
 
-/** As a client that asks for text has it. */
+/** Converts a reply to the value that a client in text mode returns. */
 const toValue = (reply: Reply): unknown =>
   Array.isArray(reply)
     ? reply.map(toValue)
@@ -39,11 +38,11 @@ const toValue = (reply: Reply): unknown =>
 
 export class Connection {
   status: "ready" | "connect" | "reconnecting" = "ready"
-  /** Grows each time that it closes. */
+  /** Increases each time the connection closes. */
   epoch = 0
   readonly toServer: Stream
   readonly toClient: Stream
-  /** Where it leads to, or led to last. */
+  /** The current server, or the last one while disconnected. */
   server: Server
   /** The connection is dead, and neither end has noticed. */
   isSilent = false
@@ -57,16 +56,16 @@ export class Connection {
     this.server = world.server
   }
 
-  /** It leads to a server that is no primary any more. */
+  /** Whether the client is connected to a server that is no longer the primary. */
   get isAstray(): boolean {
     return this.status !== "reconnecting" && !this.server.isPrimary
   }
 
-  // SAFETY: what the library uses of it is here, and a test fails where it is not.
+  // SAFETY: this class has every member that the library uses. A missing member fails a test.
   readonly client = this as unknown as Client
 
   readonly options = { host: "server", port: 6379, db: 0 }
-  /** Another one for each connection. */
+  /** Replaced on each reconnect. */
   stream = this.makeStream()
 
   private makeStream() {
@@ -129,7 +128,7 @@ export class Connection {
     })
   }
 
-  /** The server has something to say to this connection, which it believes to be that of the epoch. */
+  /** Delivers a message from the server. `epoch` identifies the connection that the server believes is open. */
   hear(channel: string, message: string, epoch: number): void {
     const { random, rates } = this.world
     if (this.isSilent || random.chance(rates.messageLost)) return this.world.count("messages lost")
@@ -153,7 +152,7 @@ export class Connection {
     }
   }
 
-  /** It is gone. The server may notice a good while later, and believes so long that somebody listens. */
+  /** Closes the connection. The server can notice much later, and counts the subscriber as listening until then. */
   cut(serverNoticesAfter = this.world.latency()): void {
     const { epoch, process, server, world } = this
     if (this.status === "reconnecting") return
@@ -193,7 +192,7 @@ export class Connection {
       }))
   }
 
-  /** As long as it takes to ask the server how it is. */
+  /** Becomes ready after one round trip, the time that the client's ready check takes. */
   private shakeHands(epoch: number): void {
     this.world.after(this.world.latency() + this.world.latency(), () =>
       this.process.arrive(() => {

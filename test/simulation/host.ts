@@ -1,6 +1,6 @@
 /**
- * What all layers of a process share: a clock, a scheduler and a crowd of fibers of its own. It runs when something arrives (a timer, a reply,
- * a message), until no fiber has anything left to do. Nothing of it uses a promise or a timer of the host.
+ * The state that all layers of a process share: a clock, a scheduler and a set of fibers. The process runs when a
+ * timer, a reply or a message arrives, until every fiber is idle. It uses no real promises or timers.
  */
 import * as TestEdition from "#test-edition"
 import * as Cause from "effect/Cause"
@@ -10,7 +10,7 @@ import type * as Fiber from "effect/Fiber"
 import * as RandomModule from "./random.js"
 import type { World } from "./world.js"
 
-/** More tasks than this in one go are an endless loop. */
+/** More tasks than this in one flush count as an endless loop. */
 const tasksMax = 20_000
 
 interface Arrival {
@@ -23,9 +23,9 @@ export class Host {
   readonly timers = new Set<() => void>()
   readonly crowd: TestEdition.Crowd
   private readonly start: ReturnType<typeof TestEdition.runOn>
-  /** Milliseconds that it did not run, by the world's clock. */
+  /** The total time spent paused, by the world's clock. */
   pausedMillis = 0
-  /** Since when it runs, by the world's clock. */
+  /** When the process last resumed, by the world's clock. */
   runsSince = 0
   private readonly tasks: Array<() => void> = []
   private readonly backlog: Array<Arrival> = []
@@ -35,12 +35,12 @@ export class Host {
   constructor(
     readonly world: World,
     readonly name: string,
-    /** How fast its clock goes. Less than 1 % off, or nothing is promised. */
+    /** The speed of its clock. The guarantees require a drift of less than 1%. */
     readonly rate: number,
     readonly startMillis: number
   ) {
     this.crowd = TestEdition.crowd((exit) => {
-      // What a job dies of, its callers die of.
+      // A job's defect is expected: it propagates to the job's callers.
       if (
         Exit.isFailure(exit) && Cause.hasDies(exit.cause) && !/^Error: run \d/.test(String(Cause.squash(exit.cause)))
       ) {
@@ -50,7 +50,7 @@ export class Host {
     const random = RandomModule.make(world.seed + Number(name.slice(1)) * 7_919)
     this.start = TestEdition.runOn({
       now: () => this.now(),
-      // The wall clock is a trap (R23): it jumps about.
+      // The wall clock jumps at random, to catch code that relies on it (R23).
       wallMillis: () => this.world.random.between(0, 1e12),
       random: random.next,
       schedule: (task) => void this.tasks.push(task),
@@ -63,14 +63,14 @@ export class Host {
     return this.startMillis + (this.world.now - this.frozenMillis) * this.rate
   }
 
-  /** Calls back when its own clock has gone on by so much, or a little later. Returns what cancels it. */
+  /** Calls `run` after `millis` on this host's clock, or slightly later. Returns a function that cancels the timer. */
   timer(millis: number, run: () => void): () => void {
     if (millis === Infinity) return () => {}
     const due = this.now() + millis
     let item = this.world.after(millis / this.rate + this.world.timerLateness(), () => this.arrive(ring, true))
     const ring = (): void => {
       if (!this.timers.has(cancel)) return
-      // A pause has stopped the clock meanwhile.
+      // The clock stood still during a pause, so the timer is not due yet.
       if (this.now() < due - 0.01) {
         item = this.world.after((due - this.now()) / this.rate, () => this.arrive(ring, true))
         return
@@ -86,7 +86,7 @@ export class Host {
     return cancel
   }
 
-  /** Something reaches the process, now or when it runs again. */
+  /** Delivers an event to the process, now or when it resumes. */
   arrive(run: () => void, isTimer = false): void {
     if (this.state === "dead") return
     if (this.state === "paused") {
@@ -97,14 +97,14 @@ export class Host {
     this.flush()
   }
 
-  /** Everything in it runs with its clock, on its scheduler. */
+  /** Runs an effect on this host's clock and scheduler. */
   run<A, E>(effect: Effect.Effect<A, E>): Fiber.Fiber<A, E> {
     const fiber = this.start(effect)
     this.flush()
     return fiber
   }
 
-  /** Runs it when what runs now is done. */
+  /** Queues `run` behind the current tasks. */
   defer(run: () => void): void {
     this.tasks.push(run)
   }
@@ -126,7 +126,7 @@ export class Host {
     this.pausedAt = this.world.now
   }
 
-  /** `frozen`: its clock has stood still, as in the suspend of a virtual machine. */
+  /** `frozen`: the clock stood still during the pause, as when a virtual machine is suspended. */
   resume(frozen: boolean): void {
     if (this.state !== "paused") return
     this.state = "running"
@@ -134,7 +134,7 @@ export class Host {
     const millis = this.world.now - this.pausedAt
     this.pausedMillis += millis
     if (frozen) this.frozenMillis += millis
-    // What has come meanwhile is there at once: timers first or what the sockets have, as the host likes.
+    // Everything that arrived during the pause is ready at once. Either timers or socket events come first.
     const timersFirst = this.world.random.chance(0.5)
     const [first, then] = [true, false].map((isFirst) =>
       this.backlog.filter((one) => one.isTimer === timersFirst === isFirst)
@@ -143,7 +143,7 @@ export class Host {
     for (const { isTimer, run } of [...first!, ...then!]) this.world.after(0, () => this.arrive(run, isTimer))
   }
 
-  /** Ends as by SIGKILL: nothing of it runs again. What it has sent is on its way. */
+  /** Kills the process like SIGKILL. None of its code runs again, but requests already sent stay in transit. */
   kill(): void {
     this.state = "dead"
     this.tasks.length = 0

@@ -1,9 +1,9 @@
 /**
- * What must be true, whatever happens. Everything is watched from outside: what the server has, what each engine
- * believes to hold, what callers are given.
+ * Checks the invariants of locks under any fault. The judge observes from outside: the server's data, the leases that
+ * each engine believes it holds, and the results that callers receive.
  *
- * A fault that no lease can withstand (lost data, a stepped clock, a suspended machine: docs/guarantees.md) taints the
- * tokens that existed then: their holds may overlap with others. Their fences must still be in order.
+ * No lease can withstand lost data, a stepped clock or a suspended machine (docs/guarantees.md). Such a fault taints
+ * the tokens that exist at the time: their holds can overlap others. Their fences must still be in order.
  */
 import * as Option from "effect/Option"
 import type { LeaseState } from "../../src/internal/lease/leaseMachine.js"
@@ -28,66 +28,66 @@ const emptyLock: LockView = { limit: 1, used: 0, holders: new Map(), waiters: ne
 
 interface Token {
   readonly process: Process
-  /** It was handed over, and waits for nobody. */
+  /** The token adopts a lease that was handed over, so it bypasses the queue. */
   readonly isAdopting: boolean
   tainted: boolean
-  /** But nobody else may hold the same: the server has begun anew, and grants nothing while this may be held (R42). */
+  /** Exclusive even if tainted: the restarted server grants nothing while this lease can still be held (R42). */
   isGraced: boolean
-  /** What was taken from it by force, or evicted. */
+  /** The locks that the token lost to a revoke or an eviction. */
   readonly taken: Set<string>
-  /** Its lease may have a delay (R48). */
+  /** Its lease can have a delay (R48). */
   readonly isDelayed: boolean
   /** Its leave was sent. */
   left: boolean
-  /** Of what was asked for, or what told of it was evicted: what it keeps need not be kept. */
+  /** The locks whose reservation can end early: a stop was requested, or the record of it was evicted. */
   readonly asked: Set<string>
-  /** How often. */
+  /** The number of leaves sent. */
   leaves: number
   /** The last leave has no answer yet, or has failed, so the process sends it again by itself. */
   isLeaving: boolean
-  /** The answer to the first was that there was nothing to leave. */
+  /** The first leave was answered with `Unknown`: the server had nothing to remove. */
   wasLost: boolean
-  /** When it was left first, by the clock of its process. */
+  /** When the first leave was sent, by the process's clock. */
   leftAt: number
   readonly ttlMillis: number
-  /** The targets of which it was told that its leave was carried out. */
+  /** The targets for which the server confirmed the leave. */
   readonly gone: Set<string>
-  /** From then on, by the server's clock, the copy of its acquire that came last is refused (R3). */
+  /** The server time from which the last received copy of its acquire is refused (R3). */
   notAfter: number
-  /** The latest time that the server's clock had shown before it went back. */
+  /** The latest time that the server's clock showed before it stepped back. */
   shownMillis: number
 }
 
-/** A waiter as it arrived at the server. */
+/** A waiter's arrival at the server. */
 interface Arrival {
   readonly token: string
-  /** Since its last heartbeat the server could always tell it of a grant. */
+  /** The server could notify it of a grant at any time since its last heartbeat. */
   reachable: boolean
 }
 
 interface Watched {
-  /** The most that was ever asked for. Lowering the limit takes nothing from those who hold (R12). */
+  /** The highest limit ever requested. Lowering the limit does not affect current holders (R12). */
   limit: number
   lastFence: number
-  /** The server may have forgotten it. Then the next goes on from its clock. */
+  /** The server can have lost the last fence. It then derives the next fence from its clock. */
   isForgotten: boolean
-  /** And that was behind: what was granted before has higher fences than what came later. */
+  /** The clock was behind the lost fence, so earlier grants have higher fences than later ones. */
   isBehind: boolean
-  /** Those that a token was granted with: a stale replica may grant again. */
+  /** The fences granted to each token. A stale replica can grant the same token again. */
   readonly fences: Map<string, ReadonlyArray<number>>
-  /** Those of an old primary: they are in no order with those of the new one. */
+  /** The fences granted by an old primary. They are not ordered relative to those of the new primary. */
   readonly astray: Map<number, string>
   readonly grantedAt: Map<string, number>
   arrivals: Array<Arrival>
-  /** The highest fence of a hold of so many permits that a caller was given. */
+  /** The highest fence that a caller has received, by the number of permits held. */
   readonly given: Map<number, number>
   /** The fence of the last write to the resource behind the lock. */
   written: number
-  /** Since when the head of the queue could be granted, and is not. */
+  /** Since when the head of the queue has been grantable without being granted. */
   idleSince: number | undefined
 }
 
-/** In a world without faults, a free permit finds the first who waits for it within that time. */
+/** Without faults, a free permit reaches the first waiter within this time. */
 const idleMillisMax = 2_000
 
 const eventsOf = (message: string): ReadonlyArray<LeaseMessage | FlightMessage> =>
@@ -97,7 +97,7 @@ export class Judge {
   readonly tokens = new Map<string, Token>()
   readonly leases: LeaseJudge
   private readonly watched = new Map<string, Watched>()
-  /** What an old primary grants is over before the new one grants anything (R42). */
+  /** The grants of an old primary expire before the new primary grants anything (R42). */
   private isAstrayGraced = false
 
   constructor(readonly world: World) {
@@ -124,7 +124,7 @@ export class Judge {
     return made
   }
 
-  /** The tokens of that process, or of all, are not promised anything from now on but the order of their fences. */
+  /** Taints the tokens of one process, or of all. From now on, only the order of their fences is guaranteed. */
   taint(process?: Process): void {
     this.world.flights.taint(process)
     for (const token of this.tokens.values()) {
@@ -140,17 +140,17 @@ export class Judge {
     return known !== undefined && (known.tainted || known.taken.has(name))
   }
 
-  /** Nothing is promised any more of what it has, nor of what it keeps. */
+  /** Whether the guarantees have ended for both the token's lease and its reservation. */
   isEnded(token: string, name: string): boolean {
     return this.isTainted(token, name) || this.tokens.get(token)?.asked.has(name) === true
   }
 
-  /** When the server was first seen to have granted it. */
+  /** When the judge first saw the grant on the server. */
   grantedAt(name: string, token: string): number | undefined {
     return this.watch(name).grantedAt.get(token)
   }
 
-  // ------------------------------------------------------------------------------------------------- what is sent
+  // ----------------------------------------------------------------------------------------------------- requests
 
   onAcquireSent(process: Process, request: AcquireRequest): void {
     const { claims, token } = request
@@ -160,7 +160,7 @@ export class Judge {
     this.tokens.set(token, {
       process,
       isAdopting: request.adopts !== undefined,
-      // What an old primary grants may be granted by the new one, too.
+      // The new primary can grant the same lock as the old primary.
       tainted: isAstray,
       isGraced: isAstray && this.isAstrayGraced,
       taken: new Set(),
@@ -196,7 +196,7 @@ export class Judge {
       const known = this.tokens.get(token)
       if (!known) continue
       known.left = true
-      // The new primary does not hear of it yet.
+      // The leave does not reach the new primary yet.
       if (this.world.isAstray(process)) known.tainted = true
       known.leftAt = Math.min(known.leftAt, process.now())
       known.leaves++
@@ -205,13 +205,13 @@ export class Judge {
     this.leases.onLeaveSent(items)
   }
 
-  // ----------------------------------------------------------------------------------------- what the server does
+  // ---------------------------------------------------------------------------------------------- server commands
 
   lock(target: Target): LockView {
     return this.world.server.backend.lock(nameOf(target)) ?? emptyLock
   }
 
-  /** Watches a script. */
+  /** Runs a script and checks its effects. */
   onCommand(asked: Asked, run: () => Reply): Reply {
     const reply = this.keepsShut(asked, () => this.watchCommand(asked, run))
     if (this.world.server.isHalfDone) this.onHalfDone(asked)
@@ -219,13 +219,13 @@ export class Judge {
   }
 
   /**
-   * Of those who wait it may have taken some out of the queue. Their next heartbeats put them back in their places
-   * (R7). Who asked may have its place all the same.
+   * A script that stopped halfway can have removed waiters from the queue. Their next heartbeats restore their places
+   * (R7). An acquire that stopped halfway can still have queued its token.
    */
   private onHalfDone(asked: Asked): void {
     for (const target of targetsOf(asked)) {
       this.onPassedOver(nameOf(target))
-      // A release makes the record anew, and may have stopped in between.
+      // A release recreates the record, and can have stopped between deleting and writing it.
       if (asked.verb === "leave") this.watch(nameOf(target)).isForgotten = true
       if (asked.verb !== "acquire" || !this.lock(target).waiters.has(asked.request.token)) continue
       const { arrivals } = this.watch(nameOf(target))
@@ -234,7 +234,7 @@ export class Judge {
     }
   }
 
-  /** What was not released in time keeps its permits for its delay, unless it is taken by force. */
+  /** Checks that a lease that was not released in time keeps its permits for its delay, unless it is revoked. */
   private keepsShut(asked: Asked, run: () => Reply): Reply {
     const { server } = this.world
     const now = server.nowMillis()
@@ -261,13 +261,13 @@ export class Judge {
   }
 
   /**
-   * A server that is no primary any more knows nothing of the new one. What it grants may be granted there as well, and
-   * has a fence all the same: those that follow are higher, as far as the clocks agree.
+   * Observes a command on a former primary, which is unaware of the new one. Both servers can grant the same lock. The
+   * old primary's grant still has a fence, and later fences are higher as long as the clocks agree.
    */
   onOldServer(server: Server, asked: Asked, run: () => Reply): Reply {
     const { backend } = server
     const targets = targetsOf(asked).map(nameOf)
-    // Whoever does not hear of it holds on, or holds less than it did.
+    // A holder that misses the notification keeps holding, or holds fewer permits than before.
     if (asked.verb === "revoke" || asked.verb === "lower") {
       for (const name of targets) this.excuse(name, backend.lock(name)?.holders.keys() ?? [])
     }
@@ -289,8 +289,8 @@ export class Judge {
   }
 
   /**
-   * The holders that renew their leases at the new primary. At the old one these leases end, so it can grant the lock to
-   * somebody else, and no grace of the new one prevents that.
+   * The holders that renew their leases on the new primary. These leases expire on the old primary, which can then
+   * grant the lock to another caller. The new primary's grace period cannot prevent that.
    */
   private movedOn(server: Server, name: string): ReadonlyArray<string> {
     const holders = server.backend.lock(name)?.holders
@@ -355,7 +355,7 @@ export class Judge {
     return reply
   }
 
-  /** R50: only what no process works under, and only once. */
+  /** R50: only a reserved lease can be adopted, and only once. */
   private adopt({ kept, notAfter, target, token }: AskedTo<"adopt">, run: () => Reply): Reply {
     const sent = this.tokens.get(token)
     if (sent) sent.notAfter = notAfter
@@ -395,7 +395,7 @@ export class Judge {
     return reply
   }
 
-  /** A script that grants what it frees. */
+  /** Observes a script that grants the permits it frees. */
   private settles(asked: Asked, touched: ReadonlyArray<Target>, run: () => Reply): Reply {
     const reply = run()
     if (Array.isArray(reply)) {
@@ -411,7 +411,7 @@ export class Judge {
     return end === undefined || end <= this.world.server.nowMillis() ? undefined : end
   }
 
-  /** How often that process has left what it has left for certain, and what could have lasted until now (R41). */
+  /** Counts the leaves of each token that the process has certainly left and that could still be unexpired (R41). */
   leftLately(process: Process): ReadonlyMap<string, number> {
     const isMeant = ({ gone, isLeaving, leftAt, process: owner, ttlMillis }: Token) =>
       owner === process && gone.size > 0 && !isLeaving && process.now() < leftAt + ttlMillis
@@ -424,14 +424,14 @@ export class Judge {
       if (answer?._tag !== "Left" || known === undefined) return
       known.isLeaving = false
       const isKept = (items[i]?.keepMillis ?? 0) > 0 || items[i]?.wasLost === true
-      // R48: a lease that was over by then may still keep others out.
+      // R48: a lease that had already expired can still block other callers.
       const isShut = known.isDelayed && (answer.was === "Unknown" || answer.was === "Unsure")
       if (!isKept && !isShut) known.gone.add(nameOf(target))
       if (answer.was === "Unknown" && known.leaves === 1) known.wasLost = true
     })
   }
 
-  /** What was released in time, and the server had not known any more. */
+  /** Checks that a timely release does not succeed silently if the server had already lost the lease. */
   onReleased(process: Process, { token }: LiveLease, before: LeaseState, items: ReadonlyArray<LeaveItem>): void {
     if (before._tag !== "Held" || process.now() >= before.deadline.at) return
     if (items.some((item) => this.tokens.get(item.token)?.wasLost)) {
@@ -443,11 +443,11 @@ export class Judge {
     const { asks, fence, target } = asked
     const { server } = this.world
     const before = [...this.lock(target).holders]
-    // R46: what was evicted has no fence that could be compared.
+    // R46: an evicted holder has no fence to compare.
     const bare = [...this.lock(target).bare?.keys() ?? []]
     const check = this.leases.revoke(target, fence, asks)
     const reply = this.settles(asked, [target], run)
-    // One that has stopped half-way may have taken it from some of them. These hear so with their next renewal.
+    // A revoke that stopped halfway can have removed some holders. They find out at their next renewal.
     if (!asks && (!isError(reply) || server.isHalfDone)) this.excuse(nameOf(target), bare)
     for (const [token, holder] of before) {
       if (holder.fence <= fence) this.tokens.get(token)?.asked.add(nameOf(target))
@@ -467,7 +467,7 @@ export class Judge {
     return reply
   }
 
-  // --------------------------------------------------------------------------------------------- what is said
+  // -------------------------------------------------------------------------------------------- notifications
 
   onSaid(message: string): void {
     for (const event of eventsOf(message)) this.leases.onSaid(event)
@@ -488,15 +488,15 @@ export class Judge {
     }
   }
 
-  /** What its process holds and replicas have (R49). */
+  /** Whether the process holds the lease and replicas have confirmed it (R49). */
   private isConfirmed({ process, tainted }: Token, token: string): boolean {
     const engine = this.world.engineOf(process)
     return !tainted && engine?.store.confirms === true && engine.scheduler.leases.get(token)?.state._tag === "Held"
   }
 
   /**
-   * The server has other data now: who waits in it waits in the order it has. `isReplica`: it has what replicas have
-   * confirmed, for as long as they have.
+   * The server's data was replaced, so its stored queues now define the order of waiters. `isReplica`: the new data
+   * includes every lease that replicas confirmed, with the confirmed expiry.
    */
   onDataLost(isRestart: boolean, isReplica = false): void {
     const confirmed = [...this.tokens].filter(([token, known]) => isReplica && this.isConfirmed(known, token))
@@ -515,14 +515,15 @@ export class Judge {
     }
   }
 
-  /** One key of something is going. What is left of it counts on: docs/guarantees.md, G74. */
+  /** One key of a lock or flight is about to be evicted. The other keys still count: docs/guarantees.md, G74. */
   onEvicted({ key, kind, part }: RedisKey): void {
     if (kind === "flight") return this.world.flights.onEvicted(key, part)
     const name = nameOf({ kind, key })
     const { bare, holders, tombstones } = this.world.server.backend.lock(name) ?? emptyLock
     for (const [token, holder] of holders) if (holder.part === part) this.excuse(name, [token])
     if (part === "fence") {
-      // What keeps late copies away. And what says which of the others are kept, and may be asked for.
+      // This key has the tombstones that reject late copies. It also records which of the other holders are
+      // reservations, which a stop request can end.
       this.excuse(name, tombstones.keys())
       for (const token of holders.keys()) this.tokens.get(token)?.asked.add(name)
       this.watch(name).isForgotten = true
@@ -532,7 +533,7 @@ export class Judge {
     }
   }
 
-  /** Before its clock goes back, or one takes over that is behind. */
+  /** Called before the server's clock steps back, or before a server with a slower clock takes over. */
   onStepBack(): void {
     const { flights, server } = this.world
     flights.onStep()
@@ -565,7 +566,7 @@ export class Judge {
       permits += holder.permits
       if (holder.until > now) used += holder.permits
       this.checkWanted(name, token)
-      // The new primary has granted the same: its replicas have it.
+      // The new primary has made the same grant, so its replicas have it.
       if (watched.astray.get(holder.fence) === token) watched.astray.set(holder.fence, "")
       if (watched.fences.get(token)?.includes(holder.fence)) continue
       if (watched.isForgotten && server.nowMicros() <= watched.lastFence) this.startAnew(name, watched)
@@ -598,7 +599,7 @@ export class Judge {
     watched.arrivals = watched.arrivals.filter((one) => lock.waiters.has(one.token))
   }
 
-  /** The clock is behind the last fence, which the server has forgotten: docs/guarantees.md, "Clocks". */
+  /** The server has lost the last fence, and its clock is behind that fence: docs/guarantees.md, "Clocks". */
   private startAnew(name: string, watched: Watched): void {
     this.world.count("fences that began anew")
     this.excuse(name, watched.fences.keys())
@@ -609,8 +610,8 @@ export class Judge {
   private checkWanted(name: string, token: string): void {
     const known = this.tokens.get(token)
     if (!known?.gone.has(name) || this.isTainted(token, name)) return
-    // R3 and R15 count in the server's time. What was late is not while that is repeated, and its tombstone is gone. So
-    // a copy is held by nobody for a lease: the others wait for it.
+    // R3 and R15 use server time. While the clock repeats an interval, a late copy is accepted again and its tombstone
+    // is gone. The copy then occupies the lock for one lease without a holder, and other callers wait.
     if (known.notAfter <= known.shownMillis) {
       this.world.count("copies that came back with the server's clock")
       known.taken.add(name)
@@ -619,7 +620,7 @@ export class Judge {
     }
   }
 
-  // ------------------------------------------------------------------------------------------ what callers are given
+  // --------------------------------------------------------------------------------------------- results for callers
 
   onGiven(process: Process, lease: LiveLease): void {
     const { claims, state } = lease
@@ -647,7 +648,7 @@ export class Judge {
     })
   }
 
-  /** `checked`: the holder has asked in the same breath whether it still holds. */
+  /** Records a write to the protected resource. `checked`: the holder checked its lease in the same step. */
   onWrite(process: Process, lease: LiveLease, fences: ReadonlyArray<number>, checked: boolean): void {
     const { claims, state, terms, token } = lease
     const now = process.now()
@@ -689,10 +690,10 @@ export class Judge {
       const now = process.now()
       for (const [first, lease] of engine.scheduler.leases) {
         const { state } = lease
-        // One of several parts is there once for each.
+        // A lease with several parts is listed once for each part.
         if (state._tag !== "Held" || state.deadline.at <= now || first !== lease.token) continue
         this.leases.onHeld(lease)
-        // In the world's time, as far as this clock can be trusted to go on as it does.
+        // In world time, assuming that the process's clock keeps its rate.
         const endsAt = this.world.now + (state.deadline.at - now) / process.rate
         leaveItemsOf(lease).forEach((item, i) => {
           const { target, token } = item
@@ -727,7 +728,7 @@ export class Judge {
     }
   }
 
-  /** Only while there are no faults: capacity and somebody who waits for it do not stay side by side. */
+  /** Checks that no waiter stays queued while permits are free for it. Valid only while there are no faults. */
   checkIdle(): void {
     const { now, server } = this.world
     for (const [name, watched] of this.watched) {
@@ -748,7 +749,7 @@ export class Judge {
     }
   }
 
-  /** Everybody has left: the server has nothing of them. */
+  /** Checks that the server has no holders or waiters after all callers have left. */
   checkEmpty(): void {
     const millis = this.world.server.nowMillis()
     const { backend } = this.world.server

@@ -1,6 +1,5 @@
 /**
- * What must be true of a lease on several things, of permits that are lowered, and of holders that are asked to let go
- * or are revoked. Part of the judge.
+ * Checks the invariants of multi-key leases, lowered permits, stop requests and revokes. Part of the judge.
  */
 import type { LeaseRequest } from "../../src/internal/lease/leaseEngine.js"
 import { leaveItemsOf } from "../../src/internal/lease/leaseScheduler.js"
@@ -14,16 +13,16 @@ import type { Judge } from "./judge.js"
 import type { Process } from "./process.js"
 import type { World } from "./world.js"
 
-/** One call of a caller: all that it ever asked for. */
+/** One acquire call, with every token that it has used. */
 interface Call {
-  /** The server has said that others hold it, or wait for it. */
+  /** The server answered that other callers hold the lock or wait for it. */
   isTaken: boolean
   readonly tokens: Set<string>
-  /** It has had to wait for one after the other. */
+  /** The call had to wait for its keys one at a time. */
   inTurn: boolean
 }
 
-/** What was given as one. */
+/** The parts that a caller received as a single lease. */
 interface Group {
   readonly items: ReadonlyArray<LeaveItem>
   isLeft: boolean
@@ -32,27 +31,27 @@ interface Group {
 const idOf = ({ target, token }: LeaveItem): string => `${token} ${nameOf(target)}`
 
 export class LeaseJudge {
-  /** By their metadata, which goes with each request of a call. */
+  /** Calls by their metadata, which every request of a call carries. */
   private readonly calls = new Map<string, Call>()
-  /** Tokens that the server refused: there is nothing to give back, and no copy of their acquire may come any more. */
+  /** Tokens that the server refused. They need no leave, and no later copy of their acquire is allowed to succeed. */
   private readonly refused = new Set<string>()
   private readonly groups = new Map<string, Group>()
-  /** How many permits a holder has had so far, by its token and fence. */
+  /** The last seen number of permits of each holder, by lock, token and fence. */
   private readonly permits = new Map<string, number>()
-  /** The tokens of which a lower was carried out. */
+  /** The tokens for which the server executed a lower. */
   private readonly lowered = new Set<string>()
-  /** The fences of which a process has heard that they are asked for, or revoked. */
+  /** The fences for which a process has received a stop request or a revoke, by token. */
   private readonly heard = { Asked: new Map<string, Set<number>>(), Revoked: new Map<string, Set<number>>() }
   private toBeSaid: Array<string> = []
   private readonly said = new Set<string>()
-  /** Leases of which their process was told that something of it is gone. */
+  /** Leases that must end in this step, because their process learned that a part is lost. */
   private toBeOver: Array<LiveLease> = []
-  /** Those that were held when somebody asked for them just now. */
+  /** Leases that were held when a stop request arrived in this step. */
   private askedNow: Array<LiveLease> = []
 
   constructor(readonly world: World, readonly judge: Judge) {}
 
-  // -------------------------------------------------------------------------------------------------- what is sent
+  // ------------------------------------------------------------------------------------------------------ requests
 
   onAcquireSent({ claims, metadata, token }: AcquireRequest): void {
     const call = this.calls.get(metadata) ?? { isTaken: false, tokens: new Set(), inTurn: false }
@@ -71,7 +70,7 @@ export class LeaseJudge {
     if (call && (_tag === "Refused" || _tag === "Waiting")) call.isTaken = true
   }
 
-  /** Before the call is over. */
+  /** Called before a call fails because the lock is taken. */
   onNotAcquired({ terms }: LeaseRequest<unknown>, told: string): void {
     if (this.calls.get(terms.metadata)?.isTaken === false) {
       this.world.violate("an outage is not taken for somebody who holds it", `${terms.metadata} is told ${told}`)
@@ -90,7 +89,7 @@ export class LeaseJudge {
     }
   }
 
-  // ----------------------------------------------------------------------------------------- what the server does
+  // ---------------------------------------------------------------------------------------------- server commands
 
   acquire({ claims, token }: AcquireRequest, known: boolean, what: string): void {
     if (known) return
@@ -121,7 +120,7 @@ export class LeaseJudge {
     return reply
   }
 
-  /** It has the permits of the one before. */
+  /** The new token inherits the permits of the adopted one. */
   onAdopted(kept: string, token: string): void {
     if (this.lowered.has(kept)) this.lowered.add(token)
   }
@@ -130,7 +129,7 @@ export class LeaseJudge {
     return this.judge.lock(target).waiters.size
   }
 
-  /** Before a revoke is carried out. Returns what is to be called after it, if it is. */
+  /** Called before a revoke. Returns the check to run if the revoke succeeds. */
   revoke(target: Target, fence: number, asks: boolean): () => void {
     const { server } = this.world
     const what = asks ? "Asked" : "Revoked"
@@ -156,7 +155,7 @@ export class LeaseJudge {
     }
   }
 
-  /** R9: no command leaves room beside somebody who waits for it, unless it says that there is more to do. */
+  /** R9: no command leaves permits free for the first waiter, unless it reports the lock as unsettled. */
   onSettled(targets: ReadonlyArray<Target>, unsettled: ReadonlyArray<Target>): void {
     if (this.world.server.isHalfDone || this.world.server.isShut) return
     const names = new Set(unsettled.map(nameOf))
@@ -170,14 +169,14 @@ export class LeaseJudge {
     }
   }
 
-  /** What was lowered may be as before. */
+  /** A data loss can undo a lower. */
   onDataLost(): void {
     this.permits.clear()
   }
 
   afterCommand(): void {
     for (const one of this.toBeSaid) {
-      // Or PUBLISH may have been refused.
+      // In a script that stopped halfway, the refused call can be the PUBLISH.
       if (!this.said.has(one) && !this.world.server.isHalfDone) this.world.violate("R17: holders are told", one)
     }
     this.toBeSaid = []
@@ -199,9 +198,9 @@ export class LeaseJudge {
     }
   }
 
-  // ------------------------------------------------------------------------------------ what processes are told of
+  // ------------------------------------------------------------------------------------- notifications and replies
 
-  /** Before the message is seen to. */
+  /** Called before the process handles the message. */
   onHeard(process: Process, message: LeaseMessage | FlightMessage): void {
     if (message._tag !== "Asked" && message._tag !== "Revoked") return
     const { fence, token } = message
@@ -212,13 +211,13 @@ export class LeaseJudge {
     heard.set(token, (heard.get(token) ?? new Set()).add(fence))
   }
 
-  /** The answer to a refresh that was sent at that time by the clock of the process, before it is seen to. */
+  /** Called before the process handles the answer to a refresh. `sentAt` is by the process's clock. */
   onRefreshed(process: Process, items: ReadonlyArray<LeaveItem>, sentAt: number, answers: ReadonlyArray<Answer>): void {
     const leases = this.world.engineOf(process)?.scheduler.leases
     items.forEach(({ token }, i) => {
       const lease = leases?.get(token)
       const isLost = answers[i]!._tag === "Gone" || answers[i]!._tag === "Waiting"
-      // A grant in the very moment in which it was sent may be the later one.
+      // A grant at the same instant as the refresh can be the later of the two.
       if (isLost && lease?.state._tag === "Held" && sentAt > lease.state.grantedAt + 0.001) this.toBeOver.push(lease)
     })
   }
@@ -232,9 +231,9 @@ export class LeaseJudge {
     }
   }
 
-  // ------------------------------------------------------------------------------------------ what callers are given
+  // --------------------------------------------------------------------------------------------- results for callers
 
-  /** A call is over, with a lease or without: everything else that it asked for is given back. */
+  /** Checks that a finished call has left every token that is not part of the lease it returns. */
   onCallOver(process: Process, request: LeaseRequest<unknown>, lease: LiveLease | undefined): void {
     const leases = this.world.engineOf(process)?.scheduler.leases
     const items = lease === undefined ? [] : leaveItemsOf(lease)
@@ -283,9 +282,9 @@ export class LeaseJudge {
     this.askedNow = []
   }
 
-  /** A lease that its process believes to hold. */
+  /** Checks a lease that its process believes it holds. */
   onHeld({ state, terms, token }: LiveLease): void {
-    // What has failed is tried again within a second.
+    // A failed renewal is retried within a second.
     if (
       state._tag === "Held" && terms.renew && state.refreshingSince === undefined &&
       state.refreshAt > state.deadline.at + 1_000
@@ -301,7 +300,7 @@ export class LeaseJudge {
     return this.lowered.has(token)
   }
 
-  /** One thing of it. Returns how many permits that is. */
+  /** Checks one part of a lease and returns its number of permits. */
   permitsOf({ claims, state }: LiveLease, i: number, item: LeaveItem): number {
     const claim = claims[i]!
     const fence = state._tag === "Held" ? state.fences[i]! : 0

@@ -1,6 +1,6 @@
 /**
- * What a simulated process runs: the present sources, or the released version, which is frozen in `test/released`. The
- * rest of the simulation calls both by the names and types below, so a refactoring of the sources changes `present` only.
+ * The library that a simulated process runs: the current sources, or the released version frozen in `test/released`.
+ * The rest of the simulation uses both through the names and types below, so a refactoring changes only `present`.
  */
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
@@ -68,7 +68,7 @@ export const present = {
   makeStores,
   guard: <A, E>(engine: Engine, lease: LiveLease, effect: Effect.Effect<A, E>): Effect.Effect<A, unknown> =>
     guard({ env: { engine, realm }, lease }, effect),
-  /** What code finds that asks a service with that engine: the lock may be of another one. */
+  /** Finds the current lock through a service with this engine. The lock can belong to another engine. */
   current: (engine: Engine, key: string) =>
     Effect.orDie(
       current(envOf(engine), key)
@@ -86,7 +86,7 @@ export type Library = typeof present & {
 
 const frozen = await import(`../released/effect${process.env["EFFECT"] === "3" ? 3 : 4}.js`)
 
-/** SAFETY: what it exports was of these types, but for what is adapted here. */
+/** SAFETY: the released exports have these types, except for those adapted here. */
 export const released: Library = {
   ...frozen,
   makeFlights: (options) => frozen.makeFlights({ ...options, told: options.toPublicError }),

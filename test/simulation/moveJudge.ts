@@ -1,6 +1,6 @@
 /**
- * What a process does when it hears that its connection leads to another server (R41). Part of the judge. Whatever the
- * new one has not heard of, the process tells or learns at once.
+ * Checks how a process reacts when it learns that it is connected to a different server (R41). The process must
+ * immediately resend or recheck everything that the new server can have missed. Part of the judge.
  */
 import { leaveItemsOf } from "../../src/internal/lease/leaseScheduler.js"
 import type { Process } from "./process.js"
@@ -9,19 +9,19 @@ import type { Member, World } from "./world.js"
 
 interface Move {
   readonly run: string
-  /** What was answered before: that says nothing about this server. */
+  /** The commands answered before the move. Those answers do not apply to this server. */
   readonly answered: ReadonlySet<Sent>
-  /** How often each token had been left that was left lately. */
+  /** The number of leaves sent for each recently left token. */
   readonly left: ReadonlyMap<string, number>
 }
 
 export class MoveJudge {
-  /** The last one of each process. */
+  /** The last move of each process. */
   private readonly moves = new Map<Process, Move>()
 
   constructor(readonly world: World) {}
 
-  /** A process hears what the server of its commands says of itself. */
+  /** Called when a process receives an INFO reply on its command connection. */
   onInfo(process: Process, reply: unknown): void {
     const run = /run_id:(\S+)/.exec(String(reply))?.[1]
     const before = this.moves.get(process)
@@ -33,10 +33,10 @@ export class MoveJudge {
     if (before !== undefined) this.checkLater(process, move)
   }
 
-  /** When there has been no trouble for long. */
+  /** Checks that no subscriber is still on an old primary. Valid only after a long time without faults. */
   checkMessages(): void {
     for (const { commandTimeoutMillis, engine, process, pubSub } of this.world.members) {
-      // A connection whose handshake takes longer than a command may is given up, again and again.
+      // If the handshake takes longer than the command timeout, the process abandons every new connection.
       if (engine?.closed !== false || commandTimeoutMillis < 5 * this.world.latencyMillisMax) continue
       if (process.state !== "dead" && pubSub.isAstray) {
         this.world.violate("R41: messages come from the server that answers", process.name)
@@ -45,13 +45,13 @@ export class MoveJudge {
   }
 
   private checkLater(process: Process, move: Move): void {
-    // One timer, and what waits behind that.
+    // Allows for one timer and the work queued behind it.
     const slackMillis = this.world.hadLateTimers ? 200 : 10
     this.world.after(slackMillis, () => {
       const { members, now } = this.world
       const member = members.find((one) => one.process === process)
       if (process.state === "dead" || member === undefined || this.moves.get(process) !== move) return
-      // What came while it was paused is seen to one after the other.
+      // After a pause, the process handles its backlog one event at a time.
       if (process.state === "paused" || now < process.runsSince + slackMillis) return this.checkLater(process, move)
       this.world.count("moves to another server")
       this.checkAsked(member, move)
@@ -70,11 +70,11 @@ export class MoveJudge {
     }
   }
 
-  /** The new one may have it still, if it lacks the leave. */
+  /** Checks that recent leaves are sent again. A new server that missed a leave still has the token. */
   private checkLeft({ engine, flights, redis }: Member, { left, run }: Move): void {
     const { judge, server } = this.world
     if (engine?.closed !== false || flights?.closed || redis.isAstray || server.run !== run) return
-    // What would have ended long ago, had its clock not been set back, the process has forgotten.
+    // The process has forgotten tokens that survive only because the server's clock was set back.
     const aliveAfter = server.nowMillis() + server.backMillis
     for (const [token, { id, leaves }] of this.world.flights.tokens) {
       const leader = left.get(token) === leaves ? server.backend.flight(id)?.leader : undefined

@@ -1,5 +1,5 @@
 /**
- * What goes wrong, and when. Each seed has a few kinds of trouble of its own: some only show where others are absent.
+ * Injects faults. Each seed uses only a few kinds, because some bugs appear only when other faults are absent.
  */
 import { parseKey } from "./asked.js"
 import * as Refusals from "./refusals.js"
@@ -7,9 +7,9 @@ import type { Server } from "./server.js"
 import type { Member, World } from "./world.js"
 
 export interface Hands {
-  /** Kills the process, and lets another one begin. */
+  /** Kills the process and starts a new one. */
   readonly kill: (member: Member) => void
-  /** Closes the service in the process, and lets another one begin. */
+  /** Closes the service in the process and starts a new one. */
   readonly close: (member: Member) => void
 }
 
@@ -38,7 +38,7 @@ const pause = (millisMax: number, frozen: boolean): Trouble =>
     })
   })
 
-/** The server is away for a while, and comes back with other data, or is another one then. */
+/** Stops the server for a while. Before it restarts, `change` can alter its data or replace it. */
 const outage = (change: (world: World) => void): Trouble => (world) => {
   const { server } = world
   if (!server.isUp) return
@@ -61,17 +61,17 @@ const loseData = (world: World, isRestart = true): void => {
   world.log("server", () => "has lost its data")
 }
 
-/** What was granted or renewed before ends sooner than it should. */
+/** Steps the server's clock forward, so existing leases expire early. */
 const stepForward = (world: World, millis: number): void => {
   world.server.offsetMillis += millis
   world.judge.taint()
   world.log("server", () => `sees its clock step by ${millis} ms`)
 }
 
-/** Two hosts have two clocks. */
+/** A random offset between the clocks of two servers. */
 const aheadMillis = ({ random }: World): number => random.chance(0.5) ? 0 : Math.round(random.between(-2_000, 2_000))
 
-/** What it grants is over before a grace is. */
+/** How long an old primary keeps serving. Short enough that its grants expire within a grace period. */
 const oldPrimaryMillis = 2_000
 
 export const troubles: Readonly<Record<string, Trouble>> = {
@@ -114,8 +114,8 @@ export const troubles: Readonly<Record<string, Trouble>> = {
     server.fallBehind(random.between(1, random.pick([50, 1_000])), follow)
   },
   "old primary": (world) => {
-    // It serves each connection until that moves on: renews, grants, and tells of it. Nobody ends one for messages:
-    // who has heard of the new one does so itself (R41).
+    // The old primary keeps renewing, granting and notifying until each command connection moves. Subscriber
+    // connections are not cut here: a process must move its own when it learns of the new primary (R41).
     const { members, random, server } = world
     server.fallBehind(random.between(1, random.pick([50, 1_000])), (replica) => {
       replica.takeOver(server, aheadMillis(world))
@@ -125,7 +125,7 @@ export const troubles: Readonly<Record<string, Trouble>> = {
     })
   },
   "slot moved": (world) => {
-    // As a store sees it: another server has all that the last one had, and a clock of its own.
+    // To a store, a slot move looks like a new server with the same data and a different clock.
     const { members, server } = world
     server.fallBehind(0, (next) => {
       next.takeOver(server, aheadMillis(world))
@@ -134,7 +134,7 @@ export const troubles: Readonly<Record<string, Trouble>> = {
   },
   "flush": (world) => {
     loseData(world, false)
-    // Not in the very microsecond of the last grant.
+    // The next grant must not fall in the same microsecond as the last one.
     world.server.stall(1)
   },
   "server clock step": (world) => {
@@ -145,7 +145,7 @@ export const troubles: Readonly<Record<string, Trouble>> = {
     const { random, server } = world
     const millis = random.between(1, random.pick([20, 3_000, 30_000]))
     server.stepBack(millis)
-    // Somebody sets it right again, or nobody does.
+    // Half of the time, the clock is corrected later.
     if (random.chance(0.5)) world.after(random.between(50, 6_000), () => stepForward(world, millis))
   },
   "refusals": (world) => {
@@ -178,7 +178,7 @@ export const troubles: Readonly<Record<string, Trouble>> = {
     backend.evict(key)
   },
   "scripts forgotten": ({ random, server }) => {
-    // All, or all but what others have asked for again.
+    // Forgets all scripts, or only one, as if other clients had reloaded the rest.
     const shas = [...server.scripts]
     if (random.chance(0.5) || shas.length === 0) server.scripts.clear()
     else server.scripts.delete(random.pick(shas))
@@ -198,10 +198,10 @@ export const troubles: Readonly<Record<string, Trouble>> = {
   }
 }
 
-/** Faults inside of scripts. Half of the worlds have none, so that others show. */
+/** Faults inside scripts. Half of the worlds omit them, so that they do not mask other bugs. */
 const ofScripts = new Set(["calls refused", "memory full", "key evicted"])
 
-/** Begins to make trouble, until the world closes. */
+/** Injects faults until the world closes. */
 export const unleash = (world: World, hands: Hands): void => {
   const { random } = world
   const all = Object.keys(troubles).filter((kind) => world.seed % 2 === 0 || !ofScripts.has(kind))
@@ -226,7 +226,7 @@ export const unleash = (world: World, hands: Hands): void => {
   next()
 }
 
-/** Ends all trouble that does not end by itself. */
+/** Ends all faults that do not end by themselves. */
 export const heal = (world: World): void => {
   const { server } = world
   world.rates = { messageLost: 0, messageDoubled: 0, messageLate: 0 }

@@ -1,5 +1,6 @@
 /**
- * A promise that calls back at once when it is settled, and not in a microtask of the host: so nothing runs by itself.
+ * A promise that runs its callbacks synchronously when it settles. It uses no microtasks, so the simulation controls
+ * all execution.
  */
 type Settled<A> = { readonly ok: true; readonly value: A } | { readonly ok: false; readonly error: unknown }
 

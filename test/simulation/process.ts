@@ -1,6 +1,6 @@
 /**
- * A process, as one of its layers is known to servers and judges. Most processes have one layer. A second one shares the
- * clock and the fate of the first, and has a name, connections, an inbox, tokens and an engine of its own.
+ * One layer of a process, as servers and judges see it. Most processes have one layer. A second layer shares the clock,
+ * pauses and death of the first. It has its own name, connections, inbox, tokens and engine.
  */
 import type * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
@@ -16,7 +16,7 @@ export class Process {
     return new Process(this.host, this.library, `${this.name}b`)
   }
 
-  /** Where its messages go. */
+  /** The channel for its notifications. */
   get inbox(): string {
     return `dlock:inbox:${this.name}`
   }
@@ -49,7 +49,7 @@ export class Process {
     return this.host.run(effect)
   }
 
-  /** Runs it when what runs now is done. */
+  /** Queues `run` behind the current tasks. */
   defer(run: () => void): void {
     this.host.defer(run)
   }

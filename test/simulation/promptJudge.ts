@@ -1,6 +1,6 @@
 /**
- * How soon something is noticed, by the clock of the process: what is held, waits, leads or follows is asked about in
- * time (R43), and is over by its own deadline at the latest, whatever the server says or does not. Part of the judge.
+ * Checks timing by each process's clock. Every holder, waiter, leader and follower must refresh in time (R43). A lease
+ * must end by its own deadline, whether or not the server answers. Part of the judge.
  */
 import { retryRefreshMillis } from "../../src/internal/engine/limits.js"
 import type { Flights } from "../../src/internal/flight/flightEngine.js"
@@ -10,13 +10,13 @@ import type { LeaseScheduler } from "../../src/internal/lease/leaseScheduler.js"
 import type { Process } from "./process.js"
 import type { World } from "./world.js"
 
-/** Timers that are late, and what waits behind them. */
+/** Allows for late timers and the work queued behind them. */
 const slackMillis = 200
 const lookEveryMillis = 20
 
 /**
- * A command: when it was sent and when it was answered, by the time that its process ran, as a pause is nobody's fault.
- * What has no answer, or has failed, was answered at `Infinity`.
+ * When a command was sent and answered, in the running time of its process, which excludes pauses. `answeredAt` is
+ * `Infinity` for a command that is unanswered or has failed.
  */
 export interface Sent {
   readonly at: number
@@ -24,7 +24,7 @@ export interface Sent {
 }
 
 export class PromptJudge {
-  /** The last command about a token. */
+  /** The last command for each token. */
   private readonly sent = new Map<string, Sent>()
   private readonly subscribed = new Set<Process>()
   private lookAt = 0
@@ -39,12 +39,11 @@ export class PromptJudge {
     })
   }
 
-  /** The last command about each token of which the last was answered. */
+  /** The last command for each token, if that command was answered. */
   answered(): ReadonlySet<Sent> {
     return new Set([...this.sent.values()].filter(({ answeredAt }) => answeredAt < Infinity))
   }
 
-  /** The last command about it. */
   lastSent(token: string): Sent | undefined {
     return this.sent.get(token)
   }
@@ -54,7 +53,7 @@ export class PromptJudge {
     if (now < this.lookAt) return
     this.lookAt = now + lookEveryMillis
     for (const { commandTimeoutMillis, engine, flights, process } of members) {
-      // What has been due while it was paused is seen to one after the other.
+      // After a pause, the process handles its backlog one event at a time.
       if (process.state !== "running" || now < process.runsSince + slackMillis) continue
       if (this.world.isCalm && engine?.closed === false) this.checkSubscribed(process, engine.scheduler)
       if (engine) this.checkLeases(process, engine.scheduler, commandTimeoutMillis)
@@ -117,10 +116,10 @@ export class PromptJudge {
     const now = process.now() - process.pausedMillis
     const sentAt = Math.min(...sent.map(({ at }) => at))
     const answeredAt = Math.max(...sent.map((one) => one.answeredAt))
-    // Not as the lease itself says: one that is to ask again at once, or is merged from others (R20), has not asked
-    // yet.
+    // The lease's own state is not reliable here. A lease that must refresh immediately, or that was merged from others
+    // (R20), has not sent its refresh yet.
     const isSlow = isRefused || answeredAt === Infinity
-    // Until it counts as unanswered, by a timer that may be late as well, and is repeated.
+    // The time until the command times out and is retried. The timeout's timer can be late too.
     const repeatMillis = 1.02 * commandTimeoutMillis + slackMillis + retryRefreshMillis(ttlMillis)
     const dueAt = Math.max(sentAt + ttlMillis / 3, isSlow ? sentAt + repeatMillis : answeredAt)
     if (now > dueAt + slackMillis) {

@@ -1,4 +1,4 @@
-/** Random numbers that are the same for the same seed, everywhere and always. */
+/** Random numbers that depend only on the seed, on every platform. */
 export interface Random {
   /** At least 0, less than 1. */
   readonly next: () => number

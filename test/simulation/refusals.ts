@@ -1,11 +1,11 @@
 /**
- * What a server refuses, in the words of Redis: whole commands, or calls of a script, which then stops there and leaves
- * what it has written.
+ * Refusals with the error messages of Redis. A server refuses either a whole command or a call inside a script. A
+ * script stops at the refused call, and its earlier writes remain.
  */
 import type { Command } from "../support/lua/commands.js"
 import type { Random } from "./random.js"
 
-/** They pass by themselves, or somebody has to see to it. */
+/** Some of these errors are transient, and others need an operator. */
 const words = [
   "READONLY You can't write against a read only replica.",
   "LOADING Redis is loading the dataset in memory",
@@ -23,7 +23,7 @@ export interface CallRefusal {
   readonly isRefused: (name: string, command: Command, nth: number) => boolean
 }
 
-/** The calls that scripts make most, and last. */
+/** The commands that scripts call most often, or call last. */
 const names = ["HSET", "ZADD", "SET", "HDEL", "ZREM", "DEL", "PEXPIREAT", "ZRANGE", "HMGET", "PUBLISH", "PUBSUB"]
 
 export const anyWords = (random: Random): string => random.pick(words)

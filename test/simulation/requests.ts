@@ -1,4 +1,4 @@
-/** What callers ask for: locks, permits, reading and writing, and several of these at once. */
+/** Generates random requests: locks, permits, read and write locks, and several of these at once. */
 import type { LockAcquisitionError } from "../../src/DlockError.js"
 import { permitsMax } from "../../src/internal/api/options.js"
 import type { LeaseRequest } from "../../src/internal/lease/leaseEngine.js"
@@ -15,7 +15,7 @@ const semaphore = ({ limits }: Habits, { random }: World): Claim => {
   return { kind: "semaphore", key: "permits", permits: random.chance(0.3) ? limit : 1 + random.index(limit), limit }
 }
 
-/** As src/internal/api/readWriteLock.ts has it. */
+/** Matches the claims in src/internal/api/readWriteLock.ts. */
 const readWrite = ({ random }: World): Claim => ({
   kind: "readWriteLock",
   key: "rw",
@@ -23,7 +23,7 @@ const readWrite = ({ random }: World): Claim => ({
   limit: permitsMax
 })
 
-/** Two or three, in the one order of all. */
+/** Two or three claims, in the global key order. */
 const several = (habits: Habits, world: World): ReadonlyArray<Claim> => {
   const { random } = world
   const pool = [
@@ -53,7 +53,7 @@ export const make = (habits: Habits, world: World, processName: string): LeaseRe
   return {
     claims,
     terms: {
-      // Nobody can hold one thing for as long as it takes to ask for two more, if that is longer than a lease.
+      // The lease on the first key must outlast the round trips that acquire two more.
       ttlMillis: Math.max(random.pick(habits.ttls), claims.length > 1 ? 5 * world.latencyMillisMax : 0),
       delayMillis: random.chance(0.2) ? random.between(20, 1_500) : 0,
       renew: !random.chance(0.15),
@@ -67,7 +67,7 @@ export const make = (habits: Habits, world: World, processName: string): LeaseRe
   }
 }
 
-/** Of what somebody may be asked to let go. */
+/** A random target for a stop request or a revoke. */
 export const anyTarget = ({ keys }: Habits, { random }: World): Target =>
   random.pick<Target>([
     lock(`k${random.index(keys)}`),

@@ -1,6 +1,6 @@
 /**
- * A server of a world, and what can happen to it. New connections lead to the world's own server. A former one serves the
- * processes that have not noticed the change.
+ * A simulated server and its faults. New connections go to the world's current primary. A former primary keeps serving
+ * the processes that have not noticed the change.
  */
 import type { Reply } from "../support/lua/interpreter.js"
 import { isError } from "../support/lua/interpreter.js"
@@ -12,7 +12,7 @@ import { present, released } from "./library.js"
 import type { CallRefusal } from "./refusals.js"
 import type { World } from "./world.js"
 
-/** Where a connection listens, while the server believes that it is that of the epoch. */
+/** A subscription, with the epoch in which the connection made it. */
 interface Ear {
   readonly connection: Connection
   readonly epoch: number
@@ -23,33 +23,33 @@ const dayMillis = 86_400_000
 const refusal = (words: string): Reply => ({ err: words })
 
 export class Server {
-  /** Its clock, before the world's. */
+  /** How far its clock is ahead of the world's. */
   offsetMillis = 20_000 * dayMillis
-  /** By how much that was set back so far. */
+  /** The sum of all backward steps of its clock. */
   backMillis = 0
   isUp = true
-  /** How many processes it has been. */
+  /** The number of the current server process, used as its run id. */
   private runs = 1
-  /** When the present one began, by the world's clock. The first one long before. */
+  /** When the current server process started, by the world's clock. The first one started a day before the world. */
   private startedAt = -dayMillis
-  /** What its own clock showed then. */
+  /** The same moment by the server's own clock. */
   private startedAtMillis = this.offsetMillis - dayMillis
   private busyUntil = 0
-  /** What has arrived meanwhile. */
+  /** Commands that arrived while the server was busy. */
   private readonly backlog: Array<() => void> = []
-  /** It refuses everything, in these words. */
+  /** Until this time, the server refuses every command with the error `refusesWith`. */
   refusesUntil = 0
   refusesWith = ""
-  /** It refuses some calls of scripts, or has no memory left. */
+  /** Refuses some calls inside scripts. Until `fullUntil`, the server is out of memory. */
   callRefusal: CallRefusal | undefined
   fullUntil = 0
-  /** A call of the present command was refused. */
+  /** A call inside the current command was refused. */
   isHalfDone = false
-  /** It has no memory for what jobs produce, but for all else. */
+  /** Until this time, the server refuses outcomes for lack of memory, but accepts all other commands. */
   refusesOutcomesUntil = 0
   /** How many replicas lack its last writes. */
   private behind = 0
-  /** The scripts that it knows, by their hash. */
+  /** The hashes of the cached scripts. */
   readonly scripts = new Set<string>()
   readonly backend: Backend
   private readonly ears = new Map<string, Ear>()
@@ -58,7 +58,7 @@ export class Server {
     this.backend = before?.copyFor(this) ?? new Backend(this)
   }
 
-  /** Whether it is the one that clients are to use. */
+  /** Whether this is the server that clients should use. */
   get isPrimary(): boolean {
     return this.world.server === this
   }
@@ -72,18 +72,18 @@ export class Server {
   }
 
   info(): string {
-    // As Redis does: the seconds that have begun, by a clock that can step.
+    // Like Redis, subtract whole seconds of a clock that can step.
     const seconds = Math.floor(this.nowMillis() / 1_000) - Math.floor(this.startedAtMillis / 1_000)
     return `run_id:${this.run}\r\nuptime_in_seconds:${seconds}\r\nserver_time_usec:${this.nowMicros()}\r\n` +
       `role:master\r\nmaster_replid:${this.run}\r\nmaster_replid2:0\r\n`
   }
 
-  /** Whether the last command was told to grant nothing new, as this server may have begun anew (R42). */
+  /** Whether the last command ran in a grace period, which allows no new grants after a possible restart (R42). */
   get isShut(): boolean {
     return this.world.graceMillis !== undefined && this.backend.isShut()
   }
 
-  /** R42: whatever clocks do. */
+  /** R42: the grace period lasts its full length, even if clocks step. */
   private checkGrace(): void {
     const { graceMillis = 0, now } = this.world
     if (!this.isShut && now - this.startedAt < graceMillis) {
@@ -99,7 +99,7 @@ export class Server {
     return Math.floor(this.nowMicros() / 1_000)
   }
 
-  /** What has expired by now is gone, whatever the clock says afterwards. */
+  /** Sets the clock back. Keys that have already expired stay expired. */
   stepBack(millis: number): void {
     this.backend.expire()
     this.world.judge.onStepBack()
@@ -108,7 +108,7 @@ export class Server {
     this.log(() => `sees its clock step back by ${millis} ms`)
   }
 
-  /** It is paused, or busy with something else. */
+  /** Stops executing commands for `millis`, like a paused or busy server. */
   stall(millis: number): void {
     this.busyUntil = Math.max(this.busyUntil, this.world.now + millis)
     this.world.at(this.busyUntil, () => this.catchUp())
@@ -122,14 +122,14 @@ export class Server {
     }
   }
 
-  /** A command reaches the server, which carries out what came before first. */
+  /** Queues a command. The server executes commands in order of arrival. */
   arrive(run: () => void): void {
     if (!this.isUp) return
     this.backlog.push(run)
     this.catchUp()
   }
 
-  // --------------------------------------------------------------------------------------------- who is subscribed
+  // ------------------------------------------------------------------------------------------------- subscriptions
 
   isHeardBy(channel: string): boolean {
     return this.ears.has(channel)
@@ -139,7 +139,7 @@ export class Server {
     return this.ears.keys()
   }
 
-  /** Says it to whoever is subscribed. Returns how many that are. */
+  /** Publishes a message and returns the number of receivers. */
   publish(channel: string, text: string): number {
     const ear = this.ears.get(channel)
     if (ear === undefined) return 0
@@ -158,16 +158,16 @@ export class Server {
     if (this.ears.delete(channel)) this.world.judge.onDeaf(channel)
   }
 
-  /** It hears that the connection of that epoch is closed. */
+  /** Called when the server notices that the connection of this epoch has closed. */
   onClosed(connection: Connection, epoch: number): void {
     for (const [channel, ear] of this.ears) {
       if (ear.connection === connection && ear.epoch <= epoch) this.unsubscribe(channel)
     }
   }
 
-  // -------------------------------------------------------------------------------------------------- what it does
+  // ------------------------------------------------------------------------------------------------------ commands
 
-  /** One command, at once and whole. */
+  /** Executes one command atomically. */
   carryOut(command: ReadonlyArray<string>, connection: Connection, epoch: number): Reply {
     this.isHalfDone = false
     const reply = this.reply(command, connection, epoch)
@@ -219,14 +219,14 @@ export class Server {
       : this.runOne(command, (command) => this.backend.run(command))
   }
 
-  /** The judge sees it as the command that it would be if it were alone. */
+  /** Runs one part of a batch. The judge sees it as a standalone command. */
   private runPart(part: Batches.Part): Reply {
     let reply: Reply = null
     const own = this.runOne(part.own, () => {
       reply = Batches.inFull(this.backend.run(part.call), 1)
       return Batches.ownReply(part, reply)
     })
-    // The server has refused it without a run.
+    // The server refused the part without running the script.
     if (reply === null && isError(own)) reply = [String(Math.floor(this.nowMicros() / 1000)), [own.err]]
     this.world.count("requests sent together")
     if (this.isPrimary) this.world.judge.afterCommand()
@@ -253,21 +253,21 @@ export class Server {
     return asked === undefined ? command.join(" ") : `${Asked.describe(asked)}${command[0] === "EVAL" ? ", whole" : ""}`
   }
 
-  // ------------------------------------------------------------------------------------------- what happens to it
+  // ------------------------------------------------------------------------------------------------------- faults
 
-  /** Another process serves from now on. */
+  /** Starts a new server process. */
   start(): void {
     this.isUp = true
     this.startedAt = this.world.now
     this.startedAtMillis = this.nowMillis()
   }
 
-  /** Whether replicas have all that it has. */
+  /** Whether the replicas have all of this server's writes. */
   get isFollowed(): boolean {
     return this.isPrimary && this.isUp && this.behind === 0
   }
 
-  /** A replica that hears of nothing for so long. What is to happen then may be that it takes over. */
+  /** Creates a replica that receives no writes for `millis`, and then passes it to `then`, which can promote it. */
   fallBehind(millis: number, then: (replica: Server) => void): void {
     const replica = this.replica()
     this.behind++
@@ -281,7 +281,7 @@ export class Server {
     return new Server(this.world, this.backend)
   }
 
-  /** Takes over from another one, which may live on. Its clock is ahead by so much, or behind. */
+  /** Takes over from `before`, which can keep running. `aheadMillis` is the clock offset and can be negative. */
   takeOver(before: Server, aheadMillis: number): void {
     const { judge } = this.world
     if (aheadMillis < 0) {
@@ -298,7 +298,7 @@ export class Server {
     this.log(() => `is a replica that lacks the last writes, ${aheadMillis} ms ahead`)
   }
 
-  /** Every connection is gone with the process. */
+  /** Stops the server process, which drops every connection. */
   stop(): void {
     this.isUp = false
     this.runs++
@@ -308,10 +308,10 @@ export class Server {
   }
 }
 
-/** The verbs of scripts that may grant something. */
+/** The verbs of the scripts that can grant a lease. */
 const mayGrant: ReadonlySet<string> = new Set(["acquire", "refresh", "leave", "lower", "revoke"])
 
-/** A reply in the trace. */
+/** Formats a reply for the trace. */
 export const show = (reply: Reply): string =>
   isError(reply) ? ` => ${reply.err.split(" ")[0]}` : ` => ${JSON.stringify(reply, shortened)}`
 

@@ -1,4 +1,4 @@
-/** `npm run simulate` runs more of them, and docs/testing.md says how to read a trace. */
+/** `npm run simulate` runs more seeds. docs/testing.md explains how to read a trace. */
 import { assert, describe, it } from "@effect/vitest"
 import { setImmediate } from "node:timers/promises"
 import { troubles } from "./nemesis.js"
@@ -33,10 +33,10 @@ describe("a simulated world", () => {
         const outcome = run(seed)
         if (outcome.violation) assert.fail(report(outcome))
         for (const [what, count] of outcome.counts) counts.set(what, (counts.get(what) ?? 0) + count)
-        // A seed is one piece of work without a pause. The test runner has to be heard from time to time.
+        // A seed runs synchronously. Yield between seeds, so that the test runner can exchange messages.
         await setImmediate()
       }
-      // Or it shows nothing.
+      // Each of these events must occur, or the run proves nothing about it.
       const events = [
         "calls of scripts refused",
         "holds",

@@ -1,6 +1,6 @@
 /**
- * One run: some processes, each a real engine, on one server, with trouble. Then a time without any in which everybody
- * must be served, and an end after which nothing is left. All of it follows from the seed.
+ * Simulates several processes, each with a real engine, on one server with faults. A phase without faults follows, in
+ * which every caller must settle. At the end, nothing must remain. The seed determines the whole run.
  */
 import * as Edition from "#edition"
 import * as Duration from "effect/Duration"
@@ -32,30 +32,30 @@ export interface Outcome {
   readonly counts: ReadonlyMap<string, number>
 }
 
-/** Trouble lasts that long. */
+/** The duration of the phase with faults. */
 const troubleMillis = 12_000
-/** And then everybody must be through by that time. */
+/** Every caller must finish within this time after the faults end. */
 const closingMillis = 60_000
-/** So long may what has gone wrong before have consequences. */
+/** How long a fault can still have effects after the faults end. */
 const afterMillis = 5_000
-/** Messages and copies that come late, leaves that are repeated, leases of the dead. */
+/** Allows for late messages and copies, repeated leaves, and the leases of dead processes. */
 const echoMillis = 18_000
 const membersMax = 8
 const stepsMax = 300_000
 
-/** Longer than anything lasts that callers ask for: two ttls of a singleton, and a delay. */
+/** Longer than the longest lease that callers request: two ttls of a singleton, plus a delay. */
 const graceMillis = 8_000
 
 /** Whether the server has a grace after a restart. */
 const isGraced = (seed: number): boolean => seed % 8 === 2
 
 /**
- * In every third world, every other process is of the released version. Not with a grace: that version counts it by the
- * clock of the server, which steps here.
+ * In every third world, every other process runs the released version. Worlds with a grace period are excluded: that
+ * version measures the period by the server's clock, which steps here.
  */
 const isMixed = (seed: number): boolean => seed % 3 === 0 && !isGraced(seed)
 
-/** With and without the released version, whose processes have one layer each. */
+/** Covers worlds with and without the released version, whose processes have only one layer. */
 const hasSecondLayers = (seed: number): boolean => seed % 6 === 3 || seed % 6 === 4
 
 interface Running {
@@ -99,7 +99,7 @@ class Simulation {
     if (seed % 16 === 5 || seed % 16 === 11) this.beCalm()
   }
 
-  /** Nothing goes wrong. But the way is long, and a ttl may be shorter than that. */
+  /** Configures a world without faults but with high latency. A ttl can be shorter than a round trip. */
   private beCalm(): void {
     const { random } = this.world
     this.world.isCalm = true
@@ -117,7 +117,7 @@ class Simulation {
     const number = this.world.members.length + 1
     const isReleased = this.world.isMixed && (number + Math.floor(this.seed / 3)) % 2 === 0
     if (isReleased) this.world.count("processes of the released version")
-    // Less than a hundredth fast or slow, as promised.
+    // The guarantees assume a clock drift of less than 1%.
     const [rate, startMillis] = [random.between(0.992, 1.008), random.between(1, 1e6)]
     const host = new Host(this.world, `P${number}`, rate, startMillis)
     const process = new Process(host, isReleased ? released : present)
@@ -205,7 +205,7 @@ class Simulation {
     kill: ({ process: { host } }) => {
       this.world.log(host.name, () => "is killed")
       host.kill()
-      // Its sockets are closed by the kernel, or nobody hears of it for a while.
+      // Either the kernel closes the sockets, or the server does not notice for a while.
       const { random } = this.world
       for (const { process, pubSub, redis } of this.world.members) {
         if (process.host !== host) continue
@@ -219,7 +219,7 @@ class Simulation {
     }
   }
 
-  /** Whether it was open. */
+  /** Closes the member's service. Returns whether it was open. */
   private closeEarly(member: Member): boolean {
     const one = this.running.find((running) => running.member === member)
     if (one === undefined || one.closing) return false
@@ -243,11 +243,11 @@ class Simulation {
     return this.world.violation !== undefined
   }
 
-  /** Lets things happen until then, or until it is enough. */
+  /** Runs the simulation until the given time, or until `isEnough` returns true. */
   go(until: number, isEnough: () => boolean = () => false): void {
     while (this.world.now < until && !this.failed && !isEnough()) {
       if (!this.world.step()) {
-        // Time goes on all the same: leases run out.
+        // No event is pending, but time still passes and leases expire.
         this.world.now = until
         return
       }
@@ -278,7 +278,7 @@ class Simulation {
     world.log("", () => "no more trouble")
     Nemesis.heal(world)
     const isIdle = () => this.living.every(({ fibers }) => fibers.every((fiber) => Edition.hasEnded(fiber)))
-    // What the dead have lasts longer by what the clock was set back.
+    // Backward clock steps extend the leases of dead processes by the size of the steps.
     const { backMillis } = world.server
     this.go(world.now + closingMillis + backMillis, isIdle)
     for (const { fibers, member } of this.living) {
@@ -318,7 +318,7 @@ const play = (seed: number, isTraced: boolean): Outcome => {
   return outcome
 }
 
-/** One world. One that fails is played once more for its trace. */
+/** Runs one world. A failing world runs again to record its trace. */
 export const run = (seed: number, isTraced = false): Outcome => {
   const outcome = play(seed, isTraced)
   return outcome.violation !== undefined && !isTraced ? play(seed, true) : outcome

@@ -1,4 +1,4 @@
-/** Singletons, some of which keep their key for a while (`hold`), and what must be true of them. */
+/** The workload and invariants for singletons. Some of them reserve their key for a while (`hold`). */
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
@@ -21,7 +21,7 @@ interface Run {
   isOver: boolean
 }
 
-/** Clocks that differ in speed, and whole milliseconds. */
+/** Allows for clock drift and for rounding to whole milliseconds. */
 const drift = (millis: number): number => millis * 0.01 + 3
 
 export class SingletonJudge {
@@ -61,7 +61,7 @@ export class SingletonJudge {
 const isInForce = ({ lease: { state }, process }: Run): boolean =>
   state._tag === "Held" && state.deadline.at > process.now()
 
-/** For a while: it would stand for as long as it is not served. */
+/** Competes for the singleton with a timeout. Without one, the candidate would wait until its turn comes. */
 export const stand = (world: World, process: Process, engine: Engine, habits: Habits): Effect.Effect<void> => {
   const { random, singletons } = world
   const { decodeOptions, leaseOf, runSingleton } = process.library

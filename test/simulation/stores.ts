@@ -1,4 +1,4 @@
-/** The Redis store as it is shipped, on the connections of a simulated process, with the judge looking on. */
+/** The shipped Redis store on the connections of a simulated process, observed by the judge. */
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
@@ -40,12 +40,12 @@ export const make = (
     }
   )
 
-/** How long replicas may take to confirm. */
+/** The timeout for confirmation by replicas. */
 const replicasMillis = 50
 
 /**
- * Whether replicas have all that the server has answered by now (R49). How the library asks them is too close to promises
- * for this place: test/servers/confirming.test.ts.
+ * Simulates the check that replicas have every write that the server has answered (R49). The library's own check
+ * depends on real promises, so test/servers/confirming.test.ts covers it instead.
  */
 const replicas = (world: World, process: Process, redis: Connection): Pick<Confirmer, "confirm"> => ({
   confirm: (operation) =>
@@ -70,7 +70,7 @@ const replicas = (world: World, process: Process, redis: Connection): Pick<Confi
     })
 })
 
-/** What has failed is repeated, as what is not answered. */
+/** Records the time of the answers. A failed item counts as unanswered, because both are retried. */
 const onAnswered = (
   process: Process,
   sent: ReadonlyArray<Sent>,

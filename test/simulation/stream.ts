@@ -1,14 +1,14 @@
-/** One direction of a connection: what is sent later arrives later. */
+/** One direction of a connection. Data arrives in the order it was sent. */
 import type { World } from "./world.js"
 
 export class Stream {
-  /** Nothing gets through before. */
+  /** Nothing arrives before this time. */
   heldUntil = 0
   private last = 0
 
   constructor(readonly world: World) {}
 
-  /** When what is sent now arrives: after everything that was sent before. */
+  /** The arrival time of data sent now, which is never before that of earlier data. */
   arrival(): number {
     this.last = Math.max(this.world.now + this.world.latency(), this.last, this.heldUntil)
     return this.last

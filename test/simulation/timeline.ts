@@ -1,6 +1,6 @@
 /**
- * Virtual time. What is to happen lies in one heap; the soonest is next, and of two at the same moment the one that was
- * put in first. No real time passes and nothing else decides an order, so a run is the same each time.
+ * Virtual time. Events wait in one heap and run in order of time, with ties in order of insertion. No real time passes
+ * and nothing else affects the order, so runs are deterministic.
  */
 export interface Item {
   /** In milliseconds. */
@@ -34,7 +34,7 @@ export class Timeline {
     return this.at(this.now + millis, run)
   }
 
-  /** Lets the next thing happen. False when nothing is left. */
+  /** Runs the next event. Returns false if there is none. */
   step(): boolean {
     const item = this.pop()
     if (item === undefined) return false
@@ -44,7 +44,7 @@ export class Timeline {
     return true
   }
 
-  /** What was to happen will not. */
+  /** Discards all pending events. */
   protected clear(): void {
     this.heap.length = 0
   }

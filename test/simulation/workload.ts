@@ -1,4 +1,4 @@
-/** What the callers in a process do: at random, over a few keys, until the world closes. */
+/** The workload for locks: random calls on a few keys until the world closes. */
 import * as Cause from "effect/Cause"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
@@ -15,18 +15,18 @@ import * as Requests from "./requests.js"
 import * as Singletons from "./singletons.js"
 import type { Member, World } from "./world.js"
 
-/** What differs from one seed to the next. */
+/** The parameters that vary by seed. */
 export interface Habits {
   readonly keys: number
   readonly ttls: ReadonlyArray<number>
-  /** The longest pause between two things that a caller does. */
+  /** The longest pause between two actions of a caller. */
   readonly idleMillis: number
   readonly holdMillis: number
   /** Deployments disagree on the limit of the semaphore. */
   readonly limits: ReadonlyArray<number>
 }
 
-/** How much later than promised a caller may hear: late timers, and what waits behind them. */
+/** How late a caller can receive its result. Allows for late timers and the work queued behind them. */
 const slackMillis = 400
 
 export class Caller {
@@ -50,7 +50,7 @@ export class Caller {
     return Effect.suspend(() => Effect.sleep(Duration.millis(this.world.random.between(0, millisMax))))
   }
 
-  /** One thing that a caller does. */
+  /** One random action of a caller. */
   get once(): Effect.Effect<void> {
     const { random } = this.world
     if (random.chance(0.1)) return this.revoke(random.chance(0.5))
@@ -79,7 +79,7 @@ export class Caller {
       })
     const use = Effect.flatMap(Scope.make(), useIn)
     if (!random.chance(0.25)) return use
-    // Interrupted anywhere.
+    // Interrupt the caller at a random point.
     return Effect.flatMap(
       Effect.forkChild(use),
       (fiber) =>
@@ -91,19 +91,19 @@ export class Caller {
   }
 
   /**
-   * The only thing that may be wrong is that a ttl is shorter than the way to the server and back. A waiter goes it
-   * after a third of its ttl, and once more if the server does not know the script yet.
+   * Without faults, a call can fail only because its ttl is too short for the latency. A waiter makes a round trip
+   * after a third of its ttl, and a second one if the server has not cached the script.
    */
   private checkCalm({ terms }: LeaseRequest<unknown>, told: string): void {
     const { isCalm, latencyMillisMax } = this.world
-    // Replicas are asked once the server has answered.
+    // Confirmation by replicas adds a round trip after the server's answer.
     const ways = this.engine.store.confirms ? 8 : 6
     if (isCalm && (terms.ttlMillis > ways * latencyMillisMax || !told.endsWith(" Timeout"))) {
       this.world.violate("where nothing goes wrong nothing fails", `${this.member.process.name} is told ${told}`)
     }
   }
 
-  /** One of several keys that were taken one after the other: a `ttl` is always long enough for those. */
+  /** Without faults, a lease on keys acquired one at a time must not expire: its `ttl` is always long enough. */
   private checkKept({ parts, state, terms, token }: LiveLease): void {
     const isOver = state._tag === "Ended" && (state.reason === "Expired" || state.reason === "Unreachable")
     if (this.world.isCalm && isOver && terms.renew && parts !== undefined) {
@@ -131,17 +131,17 @@ export class Caller {
     return this.timely("acquire", this.boundOf(request), acquired)
   }
 
-  /** How long an acquire may take at most; a release or an interruption without a request. */
+  /** The time limit for an acquire. Without a request, the limit for a release or an interruption. */
   private boundOf(request: LeaseRequest<unknown> | undefined): number {
     if (request === undefined) return 2 * this.commandTimeoutMillis
-    // Asking for the time, being late, asking again; and all that once more when every answer came too late.
+    // Three commands: a query for the time, a late acquire and its retry. All three repeat if every answer is late.
     const askingMillis = 6 * this.commandTimeoutMillis
     if (!request.waits) return askingMillis
-    // A wait that is over does not end the question whether it is held: of each key, when there are several.
+    // The end of the wait does not cancel the request that finds out whether a key is held. Each key needs one.
     return request.waitMillis + askingMillis + (request.claims.length - 1) * this.commandTimeoutMillis
   }
 
-  /** Everything settles in its time, whatever the server does. What the process itself slept does not count. */
+  /** Checks that a call settles in time, whatever the server does. Pauses of the process do not count. */
   private timely<A, E>(what: string, boundMillis: number, effect: Effect.Effect<A, E>): Effect.Effect<A, E> {
     return Effect.suspend(() => {
       const { process } = this.member
@@ -183,7 +183,7 @@ export class Caller {
     return this.world.isMixed && claims.length === 1
   }
 
-  /** Another process may take it over, until a ttl has passed. */
+  /** Hands the lease over. Another process can adopt it within a ttl. */
   private handOver(
     lease: LiveLease,
     passOn: Effect.Effect<unknown, unknown> = this.member.process.library.passOn(this.engine, lease)
@@ -194,12 +194,12 @@ export class Caller {
         this.world.count("locks handed over")
         this.world.log(process.name, () => `hands over ${lease.token}`)
         const [claim] = lease.claims
-        // It may have been lowered.
+        // The permits can have been lowered.
         const permits = this.world.judge.lock(claim!).holders.get(lease.token)?.permits ?? claim!.permits
         this.world.tickets.push({ claim: { ...claim!, permits }, token: lease.token })
       }))
     const handedOver = this.timely("handOver", this.commandTimeoutMillis * 4, passedOn)
-    // It may be held still.
+    // After a failed handover, the lease can still be held.
     return Effect.catch(Effect.uninterruptible(handedOver), () => this.release(lease))
   }
 
@@ -227,7 +227,7 @@ export class Caller {
     return Effect.ignore(Effect.uninterruptible(this.timely("release", this.commandTimeoutMillis * 2, release)))
   }
 
-  /** Writes to the resource behind the lock now and then. Unguarded, it asks before each time. */
+  /** Writes to the protected resource at random times. An unguarded body checks its lease before each write. */
   private body(lease: LiveLease, fences: ReadonlyArray<number>, guarded: boolean): Effect.Effect<void, unknown> {
     const { judge, random } = this.world
     const write = (checked: boolean) => Effect.sync(() => judge.onWrite(this.member.process, lease, fences, checked))
@@ -242,7 +242,7 @@ export class Caller {
     if (random.chance(0.2)) steps.splice(random.index(steps.length + 1), 0, Effect.asVoid(extend))
     const [permits, ...others] = lease.claims.map((claim) => claim.permits)
     if (permits! > 1 && others.length === 0) {
-      // The second of two may ask for more, and gets none.
+      // The second lower can request more permits than the first, and must not gain any.
       for (let i = random.pick([0, 0, 1, 1, 2]); i > 0; i--) {
         steps.splice(random.index(steps.length + 1), 0, this.lower(lease, 1 + random.index(Math.min(permits!, 3) - 1)))
       }
@@ -250,12 +250,12 @@ export class Caller {
     if (guarded && this.world.besides(this.member) !== undefined && random.chance(0.6)) {
       steps.push(this.findElsewhere(lease, fences))
     }
-    // A release before the end; the second one does nothing.
+    // Release early. The second release must do nothing.
     if (random.chance(0.1)) steps.push(this.release(lease))
     return Effect.all(steps, { discard: true })
   }
 
-  /** Code that asks another layer of its process finds the lock around it, and uses it as its own. */
+  /** Finds the enclosing lock through another layer of the same process, and uses it. */
   private findElsewhere(lease: LiveLease, fences: ReadonlyArray<number>): Effect.Effect<void, unknown> {
     const { member, world } = this
     const { judge, random } = world
@@ -303,7 +303,7 @@ export class Caller {
     )
   }
 
-  /** Looks, then asks or forces, as src/internal/service.ts does. */
+  /** Inspects a lock, then requests a stop or forces a release, as src/internal/service.ts does. */
   private revoke(asks: boolean): Effect.Effect<void> {
     const target = Requests.anyTarget(this.habits, this.world)
     const { store } = this.engine

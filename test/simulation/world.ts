@@ -1,4 +1,4 @@
-/** What a simulated world has in common: its time, its luck, its server, its processes and its trace. */
+/** The shared state of a simulated world: its time, random numbers, server, processes and trace. */
 import type { Flights } from "../../src/internal/flight/flightEngine.js"
 import type { Engine } from "../../src/internal/lease/leaseEngine.js"
 import type { Claim } from "../../src/internal/port/store.js"
@@ -16,7 +16,7 @@ import { Timeline } from "./timeline.js"
 
 export interface Member {
   readonly process: Process
-  /** For commands, and for messages. */
+  /** The connection for commands. `pubSub` is the one for messages. */
   readonly redis: Connection
   readonly pubSub: Connection
   readonly commandTimeoutMillis: number
@@ -47,28 +47,28 @@ export class World extends Timeline {
   readonly trace: Array<string> = []
   readonly counts = new Map<string, number>()
   violation: Violation | undefined
-  /** No new work begins, and nothing goes wrong any more. */
+  /** No new work starts and no new faults occur. */
   isClosing = false
-  /** For how long a server that has begun anew grants nothing new (R42). */
+  /** How long a restarted server grants nothing new (R42). */
   graceMillis: number | undefined
-  /** All processes ask for replicas (R49), and not only one. */
+  /** All processes wait for replicas (R49). Otherwise only one does. */
   hasReplicas = false
-  /** Some processes are of the released version. */
+  /** Some processes run the released version. */
   isMixed = false
   /** Some processes have a second layer. */
   hasSecondLayers = false
   /** Locks that were handed over, and that no process has adopted yet. */
   readonly tickets: Array<Ticket> = []
-  /** Nothing goes wrong at any time. */
+  /** The world has no faults at all. */
   isCalm = false
-  /** How often something happens to a message. */
+  /** The probability of each fault per message. */
   rates = { messageLost: 0, messageDoubled: 0, messageLate: 0 }
   /** One way. */
   latencyMillisMin = 0.05
   latencyMillisMax = 2
-  /** How often a timer comes very late. */
+  /** The probability that a timer fires very late. */
   lateTimers = 0
-  /** Those that were set before trouble ended may come late after that. */
+  /** Timers that were set during the faults can still fire late afterwards. */
   hadLateTimers = false
   private numbers = 0
 
@@ -95,7 +95,7 @@ export class World extends Timeline {
     return ++this.numbers
   }
 
-  /** The first one counts: what comes after it may be its consequence. */
+  /** Records a violation. Only the first counts, because later ones can be its consequences. */
   violate(invariant: string, what: string): void {
     this.violation ??= { invariant, what }
     this.log("JUDGE", () => `${invariant}: ${what}`)
@@ -109,7 +109,7 @@ export class World extends Timeline {
     return this.random.chance(this.lateTimers) ? this.random.between(0, 120) : this.random.between(0, 1.5)
   }
 
-  /** How late what comes late is: about a short lease, or more than any. */
+  /** The delay of a late message or copy: up to about a short ttl, or up to more than the longest. */
   lateMillis(): number {
     return this.random.between(0, this.random.chance(0.5) ? 500 : 4_000)
   }
@@ -118,7 +118,7 @@ export class World extends Timeline {
     return this.random.chance(0.8) ? this.random.between(5, 100) : this.random.between(100, 2_000)
   }
 
-  /** Whether it still talks to a server that is no primary any more. */
+  /** Whether the process is still connected to a server that is no longer the primary. */
   isAstray(process: Process): boolean {
     return this.members.some((member) => member.process === process && member.redis.isAstray)
   }
@@ -133,7 +133,8 @@ export class World extends Timeline {
   }
 
   /**
-   * The fibers of a process that was killed never end, and Effect keeps all fibers that have not: let it keep little.
+   * Drops the world's data to save memory. The fibers of a killed process never end, and Effect retains every
+   * unfinished fiber.
    */
   forget(): void {
     this.clear()

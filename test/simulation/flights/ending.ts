@@ -1,4 +1,4 @@
-/** What is left of flights when everybody is through and all marks have had their time: nothing. */
+/** Checks that flights leave nothing behind once all callers have finished and all marks have expired. */
 import type { World } from "../world.js"
 
 export const checkNothingLeft = (world: World): void => {
@@ -12,7 +12,7 @@ export const checkNothingLeft = (world: World): void => {
   for (const { flights, process } of world.members) {
     if (process.state === "dead" || flights === undefined) continue
     const { byToken, finishing, live, open, prober, schedule } = flights
-    // A service that has closed waits a second for what it has sent, and hears of nothing afterwards.
+    // A closed service waits one second for its pending requests and ignores later replies.
     const left = [byToken, flights.closed ? live : finishing, live, open].map(({ size }) => size)
     if (left.some((size) => size > 0) || prober.waiting > 0 || schedule.peek() !== undefined) {
       world.violate("nothing is left", `${left.join()}, ${prober.waiting} in ${process.name}`)

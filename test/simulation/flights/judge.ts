@@ -1,6 +1,6 @@
 /**
- * What must be true of flights, whatever happens. Jobs say when they begin and end, callers when they ask and what they
- * are told, and the store sees every command. Each run of a job produces something that no other does.
+ * Checks the invariants of flights under any fault. Jobs report when they begin and end. Callers report their calls and
+ * their outcomes. The store reports every command. Each run of a job produces a unique value.
  */
 import type { LeaderLease, Leading, Stopping } from "../../../src/internal/flight/flightMachine.js"
 import type {
@@ -16,35 +16,35 @@ import type { Host } from "../host.js"
 import type { Process } from "../process.js"
 import type { World } from "../world.js"
 
-/** A part in a flight. */
+/** One participation in a flight, as leader or follower. */
 interface Token {
   readonly id: string
   readonly process: Process
-  /** Existed when data was lost, a clock was stepped or its process suspended: its flight may run beside another. */
+  /** The token existed during a data loss, a clock step or a suspend of its process. Its flight can overlap another. */
   tainted: boolean
   run: Run | undefined
   followed: boolean
   ledAt: number
-  /** How many follow it, as it was last told. */
+  /** The number of followers in the last answer. */
   followers: number
-  /** When the refresh was sent that was sent last, and the command that was answered last with a lease. */
+  /** When the last refresh was sent. `renewedAt` is when the last command that returned a lease was sent. */
   askedAt: number
   renewedAt: number
-  /** How long its process had been paused by then. */
+  /** The total pause time of the process at the last renewal. */
   pausedMillis: number
-  /** The end of its lease, by its engine. */
+  /** The end of the lease, according to the engine. */
   deadline: number
-  /** It was told that it does not lead. */
+  /** The server answered that the token no longer leads. */
   lost: boolean
   readonly ttlMillis: number
-  /** When its process first said that its part is over, by its clock, how often, and whether it was heard. */
+  /** When the process first sent a leave, by its own clock. `leaves` counts them; `isLeft` means that one arrived. */
   leftAt: number
   leaves: number
   isLeft: boolean
   stopping: boolean
-  /** What those who followed it, or it as a follower, may be told. */
+  /** The outcomes that this token can receive as a follower. */
   readonly outcomes: Set<string>
-  /** What it may be told as well, by a finish that has stopped half-way. */
+  /** Further outcomes that it can receive, from a finish that stopped halfway. */
   readonly halfDone: Set<string>
 }
 
@@ -53,10 +53,10 @@ export interface Run {
   readonly id: string
   readonly process: Process
   readonly token: Token | undefined
-  /** Produced outside of the flight. */
+  /** The outcome was produced outside the flight and pushed. */
   readonly isPushed: boolean
   endedAt: number | undefined
-  /** When the server carried out its finish. It may do so twice when it has lost the first. */
+  /** When the server accepted the run's finish. A server that lost the first finish can accept it again. */
   acceptedAt: number | undefined
   unwantedSince: number | undefined
 }
@@ -68,12 +68,12 @@ export interface Asker {
   readonly keepMillis: number
 }
 
-/** The run that a payload is of. */
+/** The number of the run that produced a payload. */
 const runOf = (payload: string): number => Number(/run\D{1,3}(\d+)/.exec(payload)?.[1] ?? NaN)
 
-/** Leaves that are late, followers that are dead, and a job that is slow to stop. */
+/** Allows for late leaves, dead followers and a job that is slow to stop. */
 const unwantedMillisMax = 16_000
-/** A lease of the dead, a job under way that is slow to stop, and one of its own. */
+/** Allows for a dead leader's lease, a running job that is slow to stop, and the caller's own job. */
 const settleMillisMax = 25_000
 const lookEveryMillis = 100
 
@@ -82,7 +82,7 @@ export class FlightJudge {
   readonly runs: Array<Run> = []
   readonly running = new Set<Run>()
   readonly askers = new Set<Asker>()
-  /** Whom a process was told last that it leads the id, by both. */
+  /** The token that last became the leader, by process name and flight id. */
   private readonly leads = new Map<string, Token>()
   private readonly suspended = new Set<Host>()
   private isSteppedAt = Infinity
@@ -90,7 +90,7 @@ export class FlightJudge {
 
   constructor(readonly world: World) {}
 
-  /** Of that process, or of all. */
+  /** Taints the tokens of one process, or of all processes. */
   taint(process?: Process): void {
     for (const token of this.tokens.values()) {
       if (process === undefined || token.process.host === process.host) token.tainted = true
@@ -99,18 +99,18 @@ export class FlightJudge {
     else this.onStep()
   }
 
-  /** The server's clock does. */
+  /** Records a step of the server's clock. */
   onStep(): void {
     this.isSteppedAt = Math.min(this.isSteppedAt, this.world.now)
   }
 
-  /** Who leads a flight is in its state. */
+  /** Only the `state` key records the leader, so only its eviction taints tokens. */
   onEvicted(id: string, part: string): void {
     if (part !== "state") return
     for (const token of this.tokens.values()) if (token.id === id) token.tainted = true
   }
 
-  // ------------------------------------------------------------------------------------------------- what is sent
+  // ----------------------------------------------------------------------------------------------------- requests
 
   onJoinSent(process: Process, { gaveUp, id, token, ttlMillis }: JoinRequest): void {
     if (this.tokens.has(token)) this.world.violate("R11: a token serves one attempt", token)
@@ -153,13 +153,13 @@ export class FlightJudge {
     known.leftAt = Math.min(known.leftAt, known.process.now())
   }
 
-  /** The server has heard that it is over. */
+  /** Records that the server has removed the token. */
   onLeft(token: string | undefined): void {
     const known = token === undefined ? undefined : this.tokens.get(token)
     if (known) known.isLeft = true
   }
 
-  /** How often that process has left what it has left for certain, and what could have lasted until now (R41). */
+  /** Counts the leaves of each token that the process has certainly left and that could still be unexpired (R41). */
   leftLately(process: Process): ReadonlyMap<string, number> {
     const isMeant = ({ isLeft, leftAt, process: owner, ttlMillis }: Token) =>
       owner === process && isLeft && process.now() < leftAt + ttlMillis
@@ -176,11 +176,11 @@ export class FlightJudge {
 
   onFinishSent({ payload, token }: FinishRequest): void {
     this.onLeaveSent(token)
-    // Who pushes may close its scope without an outcome.
+    // A push leader can close its scope without an outcome.
     if (payload.includes("Abandoned")) return
     const pushed = this.runs[runOf(payload)]
     const known = this.tokens.get(token)
-    // It may be what its process has produced when it led before. The flight was open until now.
+    // The process can have produced this outcome during an earlier turn as leader. The flight was open until now.
     if (known && pushed?.isPushed && pushed.process === known.process) {
       known.run = pushed
       pushed.endedAt = this.world.now
@@ -196,7 +196,7 @@ export class FlightJudge {
     return reply
   }
 
-  /** A server carries it out. */
+  /** Observes a finish as a server executes it. */
   finish({ id, payload, token }: FinishRequest, backend: Backend, run: () => Reply): Reply {
     const flight = backend.flight(id)
     const followers = [...flight?.followers.keys() ?? []]
@@ -216,7 +216,7 @@ export class FlightJudge {
     return reply
   }
 
-  // ------------------------------------------------------------------------------------------------- what is heard
+  // ------------------------------------------------------------------------------------------------------- replies
 
   /** The answer to a join or a refresh reaches the process. */
   onAnswer(
@@ -232,7 +232,7 @@ export class FlightJudge {
         if (known.ledAt === Infinity) this.world.count(known.followed ? "flights taken over" : "flights led")
         known.ledAt = Math.min(known.ledAt, process.now())
         known.followers = answer.followers
-        // Its engine has given up a lease that is over.
+        // The engine has already dropped the expired lease.
         if (known.run && process.now() >= known.deadline) return
         known.renewedAt = Math.max(known.renewedAt, sentAt)
         known.pausedMillis = process.pausedMillis
@@ -263,7 +263,7 @@ export class FlightJudge {
 
   // ----------------------------------------------------------------------------------------------- jobs and callers
 
-  /** `alone`: for this process only, which may be beside others. */
+  /** Records the start of a job. `alone`: it runs for this process only and can overlap other runs. */
   onBegin(process: Process, id: string, alone: boolean): Run {
     const token = alone ? undefined : this.leads.get(`${process.name} ${id}`)
     const run: Run = {
@@ -299,7 +299,7 @@ export class FlightJudge {
     return run
   }
 
-  /** What was produced outside. Nothing stops that when the lease is lost, so it may be beside another. */
+  /** Records an outcome produced outside the flight. Losing the lease does not stop that work, so runs can overlap. */
   onPushed(process: Process, id: string): Run {
     const token = this.leads.get(`${process.name} ${id}`)
     const run: Run = {
@@ -342,12 +342,12 @@ export class FlightJudge {
     world.count(isOwn ? "outcomes of the same process" : "outcomes of another process")
     if (run.endedAt === undefined) return world.violate("R32: an outcome is one of a job that has ended", told)
     if (asker.keepMillis > 0) {
-      // It is taken for younger than it is by what the clock was set back.
+      // A backward clock step makes the outcome look younger by the size of the step.
       const age = asker.arrivedAt - (run.acceptedAt ?? Infinity) - world.server.backMillis
       if (age > asker.keepMillis + slackMillis) world.violate("an outcome is not kept too long", `${age}: ${told}`)
       return
     }
-    // An upper bound of the server's time is no bound when a clock stood still or was stepped.
+    // The upper bound on the server's time does not hold after a clock has stood still or was stepped.
     if (!isOwn && (this.suspended.has(asker.process.host) || this.isSteppedAt < world.now)) return
     const openUntil = isOwn ? run.endedAt : run.acceptedAt ?? Infinity
     if (asker.arrivedAt > openUntil + 0.001) {
@@ -402,7 +402,7 @@ export class FlightJudge {
     }
   }
 
-  /** A lease that is over was not given up: it could not be renewed. */
+  /** Checks that a lease expires only because it could not be renewed, never because the leader stopped trying. */
   private checkRenewed({ name, process, token }: Run): void {
     if (process.state !== "running" || token === undefined || token.lost || process.now() < token.deadline) return
     if (token.askedAt > token.renewedAt || token.pausedMillis !== process.pausedMillis) return
@@ -412,7 +412,7 @@ export class FlightJudge {
   }
 
   private checkWanted(): void {
-    // The dead are followers for longer by what the clock was set back.
+    // A backward clock step keeps dead followers registered longer, by the size of the step.
     const { now, server: { backMillis } } = this.world
     const wanted = new Set([...this.askers].filter(({ process }) => process.state !== "dead").map(({ id }) => id))
     for (const run of this.running) {
@@ -424,7 +424,7 @@ export class FlightJudge {
     }
   }
 
-  /** Only while there are no faults. */
+  /** Checks that every caller settles in time. Valid only while there are no faults. */
   checkIdle(healedAt: number): void {
     const { now, server: { backMillis } } = this.world
     for (const { arrivedAt, id, process } of this.askers) {

@@ -1,4 +1,4 @@
-/** What those who push do: one of them produces the outcome outside, the others have their callbacks called with it. */
+/** The workload for `push`: one caller produces the outcome outside the flight, and the callbacks receive it. */
 import * as Cause from "effect/Cause"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
@@ -13,7 +13,7 @@ type Said = { readonly run: string }
 
 const id = "p0"
 
-/** Asks, and waits until its own part is over: the callback may come later. */
+/** Calls `push` and waits until this caller's part has ended. The callback can run later. */
 export const push = (
   world: World,
   process: Process,

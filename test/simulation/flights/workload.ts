@@ -1,4 +1,4 @@
-/** What those who fan out do: at random, over one or two ids, until the world closes. */
+/** The workload for `fanout`: random calls on one or two ids until the world closes. */
 import * as Cause from "effect/Cause"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
@@ -10,18 +10,18 @@ import type { Random } from "../random.js"
 import type { Member, World } from "../world.js"
 import { push } from "./pushes.js"
 
-/** What differs from one seed to the next. */
+/** The parameters that vary by seed. */
 export interface FlightHabits {
   readonly ids: number
   readonly ttls: ReadonlyArray<number>
   /** The longest pause between two calls. */
   readonly idleMillis: number
-  /** Some jobs never end, so nobody waits for ever. */
+  /** Some jobs never end, so every caller sets a timeout. */
   readonly endless: boolean
-  /** How often a job is at the mercy of something slow. */
+  /** The probability that a job is slow to stop when it is interrupted. */
   readonly slow: number
   readonly keeps: boolean
-  /** Jobs run also where the server is away. */
+  /** Jobs also run when the server is unavailable. */
   readonly runsAlone: boolean
 }
 
@@ -35,11 +35,11 @@ export const habitsOf = (random: Random): FlightHabits => ({
   runsAlone: random.chance(0.4)
 })
 
-/** How much later than promised a caller may hear: late timers, and what waits behind them. */
+/** How late a caller can receive its result. Allows for late timers and the work queued behind them. */
 const slackMillis = 400
-/** As Effect.never, without its timer of the host. */
+/** Like `Effect.never`, but without a real timer. */
 const endless = Effect.callback<never>(() => {})
-/** More than what is sent unasked. */
+/** Too large to be sent in a notification, so followers must fetch it. */
 const large = "x".repeat(66_000)
 
 type Said = { readonly run: string; readonly pad?: string }
@@ -96,7 +96,7 @@ export class FlightCaller {
       }))
   }
 
-  /** What names the run, if a job has produced it. */
+  /** The text that names the run, if a job produced the result. */
   private toldOf(exit: Exit.Exit<Option.Option<Said>, unknown>, runsAlone: boolean): string | undefined {
     const { member: { process }, world } = this
     if (Exit.isSuccess(exit)) return Option.getOrUndefined(exit.value)?.run

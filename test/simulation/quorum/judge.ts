@@ -1,5 +1,6 @@
 /**
- * What a quorum promises, judged by what its holders believe. Nothing is asked of the servers before the end.
+ * Checks the guarantees of a quorum against the leases that holders believe they hold. The servers are not queried
+ * until the end.
  */
 import type { LiveLease } from "../../../src/internal/lease/leaseScheduler.js"
 import type { Claim } from "../../../src/internal/port/store.js"
@@ -10,7 +11,7 @@ import type { World } from "../world.js"
 export interface Hold {
   readonly process: Process
   readonly lease: LiveLease
-  /** Who has asked for less counts on no more. */
+  /** The holder has requested a lower, so it relies only on the lower number of permits. */
   isLowered: boolean
 }
 
@@ -18,12 +19,12 @@ const nameOf = ({ key, kind }: Claim): string => `${kind} ${key}`
 
 export class QuorumJudge {
   private readonly holds = new Set<Hold>()
-  /** Of each target, the highest that was handed over to somebody who excludes all others. */
+  /** The highest fence handed to an exclusive holder, by target. */
   private readonly fences = new Map<string, number>()
 
   constructor(readonly world: World) {}
 
-  /** The lock is handed over. */
+  /** Called when a caller receives the lock. */
   onHeld(process: Process, lease: LiveLease): Hold {
     const hold = { process, lease, isLowered: false }
     this.checkFences(hold)
@@ -45,12 +46,12 @@ export class QuorumJudge {
       if (fence <= last) {
         this.world.violate("fences grow", `${process.name} has ${fence} of ${nameOf(claim)} after ${last}`)
       }
-      // R18: of those side by side it says nothing.
+      // R18: the fences of shared holders are not ordered.
       if (claim.permits === claim.limit) this.fences.set(nameOf(claim), fence)
     })
   }
 
-  /** By its own clock, whether it runs or not. */
+  /** Whether the lease is valid by the holder's own clock, even while the holder is paused. */
   private isInForce({ lease: { state }, process }: Hold): boolean {
     return process.state !== "dead" && state._tag === "Held" && state.deadline.at > process.now()
   }
@@ -74,13 +75,13 @@ export class QuorumJudge {
   }
 }
 
-/** More than it takes to count a silent server as one that says no. */
+/** Longer than a process needs to count a silent server as a refusal. */
 const patienceMillis = 200
 
-/** Of a world in which one server is away from some moment on. */
+/** Judges a world in which one server becomes unavailable and stays so. */
 export class PromptJudge {
   private isOneAway = false
-  /** When a process has waited for that server. It may do so once. */
+  /** When each process waited for that server. A process is allowed to wait only once. */
   private readonly learnedAt = new Map<Process, number>()
 
   constructor(readonly world: World) {}
@@ -93,7 +94,7 @@ export class PromptJudge {
     if (this.isOneAway) this.world.violate("one server away is no failure", failure)
   }
 
-  /** To a call that does not wait for others. */
+  /** Checks the response time of a call that does not wait for other holders. */
   onAnswer(process: Process, beganAt: number): void {
     const { isClosing, latencyMillisMax, now } = this.world
     const lateMillis = now - beganAt - 12 * latencyMillisMax - 10
@@ -106,7 +107,7 @@ export class PromptJudge {
   }
 }
 
-/** Of a world that has lost a majority of its servers from some moment on. */
+/** Judges a world that permanently loses a majority of its servers. */
 export class HeldJudge {
   private lostAt = Infinity
 
@@ -116,7 +117,7 @@ export class HeldJudge {
     this.lostAt = this.world.now
   }
 
-  /** A call that began then was answered that another process has the lock. */
+  /** A call that began at `beganAt` was answered that another process holds the lock. */
   onHeld(beganAt: number): void {
     const { isClosing, now } = this.world
     if (beganAt >= this.lostAt && !isClosing) {
@@ -128,7 +129,7 @@ export class HeldJudge {
 /** Less than a ttl. */
 const ghostMillis = 1_500
 
-/** Of a world in which nobody dies, and one server is slow. */
+/** Judges a world in which no process dies and one server is slow. */
 export class GhostJudge {
   private readonly since = new Map<string, number>()
 

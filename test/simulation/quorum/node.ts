@@ -1,6 +1,6 @@
 /**
- * One server of a quorum: the memory store, by a clock of its own. It can be frozen, dead, emptied and begun anew. After
- * the last two it grants nothing new for a while (R42).
+ * One server of a quorum: the memory store with its own clock. It can be frozen, killed, emptied or restarted. After it
+ * is emptied or restarted, it grants nothing new for a grace period (R42).
  */
 import * as TestEdition from "#test-edition"
 import * as Effect from "effect/Effect"
@@ -22,7 +22,7 @@ import type { World } from "../world.js"
 
 const dayMillis = 86_400_000
 
-/** More than anything has. */
+/** More permits than any lock has. */
 const allPermits = 1e12
 
 interface Ear {
@@ -32,7 +32,7 @@ interface Ear {
 
 export class Node {
   state: "up" | "frozen" | "dead" = "up"
-  /** Each way, beyond what all have. */
+  /** Extra latency in each direction. */
   slowMillis = 0
   /** Answers each script with an error. */
   isRefusing = false
@@ -47,7 +47,7 @@ export class Node {
   constructor(
     readonly world: World,
     readonly name: string,
-    /** How fast its clock goes, and how far it is ahead. */
+    /** The speed of its clock. `aheadMillis` is the clock's offset. */
     readonly rate: number,
     readonly aheadMillis: number,
     readonly graceMillis: number
@@ -55,7 +55,7 @@ export class Node {
     this.server = Effect.runSync(TestEdition.byClock(() => this.now())(Memory.makeServer(dayMillis)))
   }
 
-  /** Another one with each start. */
+  /** Changes with each restart. */
   get id(): string {
     return `${this.name}.${this.lives}`
   }
@@ -70,7 +70,7 @@ export class Node {
     return store
   }
 
-  /** Does it now, or when it runs again. */
+  /** Calls `run` now, or when the server thaws. */
   do(run: () => void): void {
     if (this.state === "frozen") this.backlog.push(run)
     else if (this.state === "up") {
@@ -82,7 +82,7 @@ export class Node {
     }
   }
 
-  /** All that it knew is gone. */
+  /** Deletes all data and starts the grace period. */
   empty(): void {
     this.world.count("servers emptied")
     this.server.locks.clear()
@@ -98,7 +98,7 @@ export class Node {
 
   acquire(store: Stores, { fence, ...asked }: AcquireRequest): Acquired {
     if (this.buried.has(asked.token)) return { answer: { _tag: "Gone" }, formerLimits: [] }
-    // R24: it may have lost a higher one.
+    // R24: the server can have lost a higher fence.
     const isOld = fence !== undefined && !asked.isProven && fence < this.shutUntil * 1_000
     const request: AcquireRequest = fence === undefined || isOld ? asked : { ...asked, fence }
     const run = () => {
@@ -115,7 +115,7 @@ export class Node {
     return request.isProven ? this.restore(locks, run) : run()
   }
 
-  /** What a majority has is known again, whoever waits for it. */
+  /** Restores a lease that a majority holds, ahead of any waiters. */
   private restore(locks: ReadonlyArray<LockRecord>, run: () => Acquired): Acquired {
     const waiters = locks.map((lock) => [...lock.waiters])
     for (const lock of locks) {
@@ -134,14 +134,14 @@ export class Node {
     return Math.max(0, this.shutUntil - this.now())
   }
 
-  /** R42: nothing is free while it runs. */
+  /** R42: no permits are free during the grace period. */
   private runInGrace(run: () => void): void {
     for (const lock of this.server.locks.values()) lock.used += allPermits
     run()
     for (const lock of this.server.locks.values()) lock.used -= allPermits
   }
 
-  /** With what a server says of its grace. */
+  /** Adds the grace period to an answer, as a real server reports it. */
   shown<A extends AcquireAnswer | Answer>(answer: A): A {
     const left = this.graceLeft()
     const holderOf = (holder: Holder | undefined): Holder | undefined =>
@@ -157,14 +157,14 @@ export class Node {
     for (const token of tokens) this.buried.add(token)
   }
 
-  /** Of whoever holds or waits. */
+  /** The tokens of all unexpired holders and waiters. */
   tokens(): ReadonlyArray<string> {
     return [...this.server.locks.values()].flatMap(({ holders, waiters }) =>
       [...holders, ...waiters].flatMap(([token, { until }]) => until > this.now() ? [token] : [])
     )
   }
 
-  /** Whoever holds or waits, in words. */
+  /** Describes each unexpired holder and waiter. */
   left(): ReadonlyArray<string> {
     return [...this.server.locks].flatMap(([name, { holders, waiters }]) =>
       [...holders, ...waiters].flatMap(([token, { until }]) =>

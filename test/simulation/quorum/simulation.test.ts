@@ -1,4 +1,4 @@
-/** Apart from ../simulation.test.ts, so that both cores compute. */
+/** Separate from ../simulation.test.ts, so that the two files run in parallel. */
 import { assert, describe, it } from "@effect/vitest"
 import { setImmediate } from "node:timers/promises"
 import { report } from "../simulation.js"

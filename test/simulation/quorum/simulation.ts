@@ -1,6 +1,7 @@
 /**
- * One run: some processes, each a real engine on a real quorum, and servers that come and go. Then a time without
- * trouble in which everybody must be served, and an end after which nothing is left. All of it follows from the seed.
+ * Simulates a quorum: several processes, each with a real engine and quorum store, and servers that fail and recover. A
+ * phase without faults follows, in which every caller must settle. At the end, nothing must remain on the servers. The
+ * seed determines the whole run.
  */
 import * as Edition from "#edition"
 import * as Cause from "effect/Cause"
@@ -72,7 +73,8 @@ class Simulation {
     this.world.latencyMillisMax = isStorm ? random.pick([1, 5, 30]) : 5
     this.world.rates.messageLost = isStorm ? random.pick([0, 0.1]) : 0
     const count = seed % 4 === 2 ? 5 : 3
-    // A fence is made of a clock: when those who knew the last one have lost it, the next comes after the grace.
+    // Fences derive from clocks. The skew stays below the grace period, so a fence granted after a data loss is still
+    // higher than the lost one.
     const skewMillis = random.pick([0, 50, 0.8 * graceMillis])
     this.nodes = Array.from(
       { length: count },
@@ -85,7 +87,7 @@ class Simulation {
           graceMillis
         )
     )
-    // The grace of the first, and renewals after it.
+    // Allows for the grace period after the previous loss, and for renewals after that.
     const betweenLossesMillis = graceMillis + (this.weather === "restarts" ? 4 * ttls[0]! : 2 * Math.max(...ttls))
     const start = () => this.start()
     this.trouble = new Trouble(this.world, this.weather, this.nodes, this.running, betweenLossesMillis, start)
@@ -168,7 +170,7 @@ class Simulation {
     })
   }
 
-  /** Takes something and gives it back, interrupted anywhere now and then. */
+  /** Acquires and releases a lock. Some calls are interrupted at a random point. */
   private use({ engine, process }: Running): Effect.Effect<void> {
     const { world } = this
     const request = this.request(process)
@@ -180,7 +182,7 @@ class Simulation {
           world.count(`told ${error === undefined ? "of the interruption" : `${error._tag} ${error.reason}`}`)
           if (error?._tag === "BackendError") this.prompt.onFailure(error.message)
           else if (error?.reason === "Held") this.heldJudge.onHeld(beganAt)
-          // Who was interrupted has learned nothing.
+          // An interrupted call has received no answer.
           if (!request.waits && error !== undefined) this.prompt.onAnswer(process, beganAt)
           return Cause.hasDies(cause) ? Effect.die(Cause.squash(cause)) : Effect.void
         },
@@ -229,7 +231,7 @@ class Simulation {
 
   // --------------------------------------------------------------------------------------------------------- a run
 
-  /** What nobody wants any more does not stay at a server until it ends. */
+  /** Checks that abandoned tokens are removed from the servers instead of staying until they expire. */
   private lookForGhosts(): void {
     const wanted = new Set(this.running.flatMap(({ engine }) => [...engine.scheduler.leases.keys()]))
     this.ghosts.look(this.nodes.flatMap((node) => node.tokens()), wanted)

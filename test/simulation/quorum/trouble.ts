@@ -1,4 +1,4 @@
-/** What goes wrong with the servers of a simulated quorum, its connections and its processes. */
+/** Injects faults into the servers, connections and processes of a simulated quorum. */
 import type { Process } from "../process.js"
 import type { World } from "../world.js"
 import type { Node } from "./node.js"
@@ -19,7 +19,7 @@ export class Trouble {
     readonly weather: Weather,
     readonly nodes: ReadonlyArray<Node>,
     readonly running: ReadonlyArray<Running>,
-    /** Within that time a second server must not lose its data. */
+    /** The minimum time between two data losses. */
     readonly betweenLossesMillis: number,
     readonly start: () => void
   ) {}
@@ -84,7 +84,7 @@ export class Trouble {
     if (state === "dead") { for (const wire of this.wires()) if (wire.node === node) wire.cut() }
   }
 
-  /** No more servers lose their data at a time than a quorum can stand: one of three, as they all come back. */
+  /** Makes a server lose its data. Only one does at a time, which is what a quorum of three tolerates. */
   private lose(how: (node: Node) => void): void {
     const { random } = this.world
     const node = random.pick(this.nodes)

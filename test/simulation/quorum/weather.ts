@@ -1,11 +1,12 @@
 /**
- * What goes wrong in a world of its seed. Mostly anything does. Where it is one thing, more is promised:
+ * The faults of a world, chosen by its seed. A `storm` has all kinds. A world with a single kind has a stronger
+ * guarantee:
  *
- * - `one away`, from the first moment to the last: nobody waits for it.
- * - `one refuses` all scripts, from some moment to the last: nobody notices.
- * - `majority lost`, from some moment to the last: nobody hears that a lock is held, as no majority says so.
- * - `one slow`, and connections are cut: what it was asked for in vain is given back, and does not stay until it ends.
- * - `restarts`, one server after the other and without its data: who is alone loses no lock by that.
+ * - `one away`: one server becomes unavailable and stays so. No process waits for it more than once.
+ * - `one refuses`: one server starts to refuse all scripts. No caller notices.
+ * - `majority lost`: a majority becomes unavailable. No call fails with `Held`, because no majority confirms that.
+ * - `one slow`: one server is slow and connections are cut. Abandoned tokens are removed before they expire.
+ * - `restarts`: the servers restart without data, one at a time. A sole holder does not lose its lock.
  */
 export type Weather = "storm" | "one away" | "one refuses" | "majority lost" | "one slow" | "restarts"
 
@@ -26,7 +27,7 @@ export const weatherOf = (seed: number): Weather => {
   }
 }
 
-/** By the names of the troubles. */
+/** Matches the names of the faults that each weather allows. */
 export const mayHappen: Readonly<Record<Weather, RegExp>> = {
   storm: /./,
   "one away": /^$/,

@@ -1,6 +1,7 @@
 /**
- * The connection of a process to one server of a quorum, as a store: what the Redis store promises of a connection that
- * is slow, cut, or leads nowhere. Commands arrive in order. After a cut those without an answer are sent once more.
+ * A store that models the connection from a process to one server of a quorum. It behaves like the Redis store on a
+ * connection that is slow, cut or unreachable. Commands arrive in order. After a cut, unanswered commands are sent
+ * again.
  */
 import * as Effect from "effect/Effect"
 import { BackendError } from "../../../src/DlockError.js"
@@ -26,11 +27,11 @@ export class Wire implements Member {
   readonly store: Stores
   private isUp = false
   private server = ""
-  /** Nothing gets through between these two. */
+  /** A partition blocks all traffic between this process and this server. */
   isParted = false
   private epoch = 0
   private readonly calls = new Set<Call>()
-  /** When the last of each direction arrives. */
+  /** The arrival time of the last message in each direction. */
   private lastAt = { there: 0, back: 0 }
 
   constructor(
@@ -70,7 +71,7 @@ export class Wire implements Member {
     world.after(late, () => this.arrive(epoch, () => void this.inbox.offer(event)))
   }
 
-  /** Connects when there is somebody, and says which server it is. */
+  /** Connects as soon as the server is reachable, and records the server's id. */
   private open(): void {
     const { epoch, world } = this
     world.after(2 * world.latency(), () => {
@@ -102,7 +103,7 @@ export class Wire implements Member {
     const { epoch, node, world } = this
     const isCopy = call.sent++ > 0
     world.after(this.latency("there"), () => {
-      // What was cut may have come through all the same.
+      // A command can still arrive after its connection was cut.
       if (this.isParted || epoch !== this.epoch && world.random.chance(0.5)) return
       node.do(() => {
         if (node.isRefusing && call.what !== "info") {
@@ -123,7 +124,7 @@ export class Wire implements Member {
         cancel()
         resume(result)
       }
-      // SAFETY: what `run` returns.
+      // SAFETY: the answer is the value that `run` returned.
       const call: Call = {
         ...{ what, run, sent: 0 },
         settle: (answer) => settle(Effect.succeed(answer as A)),
@@ -132,7 +133,7 @@ export class Wire implements Member {
       this.calls.add(call)
       const cancel = this.process.host.timer(this.commandTimeoutMillis, () => {
         settle(Effect.fail(call.sent > 0 ? error("Timeout", "Unknown") : error("Unreachable", "NotApplied")))
-        // It is half-open.
+        // Treat the connection as half-open.
         if (this.isUp && call.sent > 0) this.cut()
       })
       if (this.isUp) this.send(call)
