@@ -1,4 +1,4 @@
-/** The soak's judge: a round that was good, and the same with one thing wrong each. */
+/** Tests the soak's judge with a valid round, and with variants that each contain one violation. */
 import { assert, describe, it } from "@effect/vitest"
 import { judge } from "./judge.js"
 import type { Heard, Record } from "./record.js"
@@ -52,7 +52,7 @@ const answered = (name: string, askedAt: number, at: number) => ({
   name
 })
 
-/** Has everything again after the last fault, which is over at 10,000. */
+/** A process that succeeds at every kind of call after the last fault, which ends at 10,000 ms. */
 const recovered = (name: string, at: number) => [
   ...leased(at, at + 1, at),
   ...leased(at, at + 1, at, { what: "permit" }),
@@ -93,7 +93,7 @@ const only = (violations: ReadonlyArray<string>, words: RegExp) => {
   for (const violation of violations) assert.match(violation, words)
 }
 
-/** From 100 to 200; the server's clock is the others', in the same milliseconds. */
+/** A data loss from 100 to 200 ms. The server's clock matches that of the processes, and fences are in milliseconds. */
 const loss = { losses: [{ from: ms(100), to: ms(200), fence: 200 }] }
 
 describe("a round of the soak", () => {
@@ -124,12 +124,12 @@ describe("a round of the soak", () => {
   })
 
   it("with a loss of data is bad for what came after it only", () => {
-    // Granted before, and held on; granted before, and told late.
+    // Granted before the loss and still held after it; then granted before the loss and notified after it.
     assert.deepStrictEqual(judged(leased(90, 300, 90), leased(210, 400, 210), loss), [])
     assert.deepStrictEqual(judged(leased(205, 300, 90), leased(210, 400, 210), loss), [])
     only(judged(leased(210, 300, 205), leased(220, 400, 210), loss), /overlap: lock k/)
     only(judged(leased(80, 99, 80), leased(90, 99, 90), loss), /overlap: lock k/)
-    // Fences grow all the same, and no grant is as late as that.
+    // Fences must grow despite the loss, and no grant can arrive this late.
     only(judged(leased(10, 90, 90), leased(1_300, 1_400, 50), loss), /(fence|stale): lock k/)
     only(judged(leased(10, 90, 300), leased(210, 220, 250), loss), /(fence|stale): lock k/)
   })
@@ -175,7 +175,7 @@ describe("a round of the soak", () => {
 
   it("lets other processes join a run for a lease when Redis has left its finish unanswered", () => {
     const run = [...ran("a/1", 0, 100), answered("a/1", 0, 500)]
-    // The callers of the other process got an error after `commandTimeout`, and asked again.
+    // The callers in the other process got an error after `commandTimeout` and called again.
     assert.deepStrictEqual(judged(run, [answered("a/1", 555, 700)]), [])
     only(judged(run, [answered("a/1", 1_351, 1_400)]), /b asked at/)
     only(judged([...run, answered("a/1", 400, 500)], []), /a asked at/)

@@ -1,4 +1,4 @@
-/** Judges what was written down of a round: what must hold whatever goes wrong. */
+/** Checks the record of a round against the invariants that must hold under any fault. */
 import type { LockEvent } from "../support/history.js"
 import { checkFencing, checkMutualExclusion, untilDeath } from "../support/history.js"
 import type { Answer, Call, Heard, Loss, Record, Run, Span, Turn } from "./record.js"
@@ -6,16 +6,15 @@ import { answersOf, callsOf, runsOf, turnsOf } from "./record.js"
 
 export interface Verdict {
   readonly violations: ReadonlyArray<string>
-  /** Counts. */
   readonly counts: { readonly [what: string]: number }
   /** Longest times, in milliseconds. */
   readonly longest: { readonly [what: string]: number }
 }
 
-/** What a machine with two busy cores may be late by. */
+/** Allows for delays on a machine with two busy cores. */
 const slackMicros = 250_000
 
-/** Longer than any queue of a round takes on a busy machine. Only who was forgotten waits for so long. */
+/** Longer than any queue in a round takes on a busy machine. Only a forgotten waiter waits this long. */
 const longestWaitMicros = 60_000_000
 
 const errors = ["BackendError", "LockLostError", "MultiLockError", "FanoutError"]
@@ -29,7 +28,7 @@ interface Held {
   readonly process: string
   readonly token: string
   readonly from: number
-  /** Infinity when nothing was heard of it: its process has died, or it was forgotten. */
+  /** Infinity if a living process never reported the end of the hold. */
   readonly to: number
   readonly fence: number
   readonly writes: ReadonlyArray<number>
@@ -48,7 +47,7 @@ const heldIn = ({ asked, entered, leaving, left, process, renewed }: Turn): Read
   }))
 }
 
-/** Without fencing tokens. Only a success says that the keys were held to the end. */
+/** The holds of a call, which have no fencing tokens. Only a success proves that the keys were held to the end. */
 const heldBy = ({ enteredAt, keys, leftAt, process, told }: Call, index: number): ReadonlyArray<Held> =>
   told !== "success" || enteredAt === undefined || leftAt === undefined ? [] : keys.map((key) => ({
     key: `lock ${key}`,
@@ -61,9 +60,9 @@ const heldBy = ({ enteredAt, keys, leftAt, process, told }: Call, index: number)
   }))
 
 /**
- * What Redis forgot, it may have given to somebody else: such a hold counts until then. One that was entered later, by
- * a message that was late, does not count at all; a grant can be used for a ttl. A fencing token says when it was
- * granted, by the server's clock.
+ * Trims a hold to the time in which Redis remembered it. After a data loss Redis can grant the lock again, so the hold
+ * counts only until the loss. A hold entered after the loss, through a late message, does not count at all; a grant
+ * stays usable for a ttl. The fencing token gives the time of the grant by the server's clock.
  */
 const remembered = (losses: ReadonlyArray<Loss>, ttl: number) => (held: Held): ReadonlyArray<Held> => {
   let to = held.to
@@ -107,8 +106,8 @@ const judgeHolds = (record: Record, turns: ReadonlyArray<Turn>, calls: ReadonlyA
 // ---------------------------------------------------------------------------------------------------------- flights
 
 /**
- * By run, when the first caller of its own process got the outcome. Redis has carried out the finish by then, or has left
- * it unanswered for `commandTimeout`.
+ * For each run, when the first caller in its own process got the outcome. By then Redis has either executed the finish
+ * or left it unanswered for `commandTimeout`.
  */
 const firstAnswers = (runs: ReadonlyMap<string, Run>, answers: ReadonlyArray<Answer>): ReadonlyMap<string, number> => {
   const times = new Map<string, number>()
@@ -129,7 +128,7 @@ const judgeFlights = (
   const lease = 1_000 * ttl
   const violations: Array<string> = []
   const sorted = [...runs].sort((a, b) => a.from - b.from)
-  // A pause is not known to the job, and a loss not to its process, for a while.
+  // A job cannot detect a pause, and a process takes a while to detect a data loss.
   const isExcused = (run: Run) =>
     run.process.stops.some((stop) => overlap(stop, run)) ||
     losses.some((loss) => overlap(run, { from: loss.from - lease, to: loss.to + lease }))
@@ -147,8 +146,8 @@ const judgeFlights = (
       violations.push(`${process.name} was given ${name}, which no job has made`)
       continue
     }
-    // Other processes can join until Redis has carried out the finish: for a lease at most. On a busy machine that can
-    // take long without a fault, above all while processes start.
+    // Other processes can join until Redis has executed the finish, for at most one lease. On a busy machine that can
+    // take long even without a fault, especially while processes start.
     const reportedAt = reported.get(name) ?? run.to
     const isDelayed = reportedAt - run.to >= 1_000 * commandTimeout ||
       faults.some((fault) => overlap(fault, { from: run.to - slackMicros, to: from }))
@@ -183,7 +182,7 @@ const judgeEnds = (
   ...left.map((key) => `left in Redis, more than ${2 * ttl + commandTimeout} ms after the end: ${key}`)
 ]
 
-/** After the last fault everybody has everything again. In milliseconds, by what it is. */
+/** For each kind of call, the milliseconds from the last fault until every living process has succeeded again. */
 const recoveries = (
   { healedAt, processes }: Record,
   successes: ReadonlyArray<{ readonly process: Heard; readonly what: string; readonly at: number }>
@@ -199,7 +198,7 @@ const recoveries = (
   return times
 }
 
-/** The time that a process was let run in. */
+/** The time between `from` and `to`, excluding the periods in which the process was stopped. */
 const waited = (process: Heard, from: number, to: number): number =>
   process.stops.filter((stop) => overlap(stop, { from, to })).reduce(
     (wait, stop) => wait - (Math.min(to, stop.to) - Math.max(from, stop.from)),
@@ -208,7 +207,6 @@ const waited = (process: Heard, from: number, to: number): number =>
 
 const most = (values: ReadonlyArray<number>): number => values.reduce((a, b) => Math.max(a, b), 0)
 
-/** Judges a round. */
 export const judge = (record: Record): Verdict => {
   const turns = record.processes.flatMap(turnsOf)
   const calls = record.processes.flatMap(callsOf)

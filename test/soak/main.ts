@@ -1,6 +1,6 @@
 /**
- * `npm run soak -- --minutes 30 [--seed 1] [--processes 4] [--report FILE]`: rounds of a minute, each with servers of
- * its own.
+ * `npm run soak -- --minutes 30 [--seed 1] [--processes 4] [--report FILE]`: runs one-minute rounds, each with its own
+ * servers.
  */
 import * as Effect from "effect/Effect"
 import { writeFileSync } from "node:fs"

@@ -1,5 +1,5 @@
 /**
- * Deals faults from two decks, in an order that follows from the seed: one for Redis, one for processes and networks.
+ * Deals faults from two decks, one for Redis and one for processes and networks. The seed determines the order.
  */
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
@@ -13,10 +13,10 @@ import { during, ttl } from "./world.js"
 
 export const kinds = [...Object.keys(serverFaults), ...Object.keys(processFaults)]
 
-/** For how much longer a slow machine may take to show enough, in milliseconds. */
+/** The extra time that a slow machine gets to reach the required counts, in milliseconds. */
 const patience = 60_000
 
-/** Each card once, then all of them again. */
+/** Deals every card once in random order, then starts again. */
 const deck = (cards: ReadonlyArray<string>, seed: number): () => string => {
   const random = Random.make(seed)
   let left: Array<string> = []
@@ -26,7 +26,7 @@ const deck = (cards: ReadonlyArray<string>, seed: number): () => string => {
   }
 }
 
-/** Until the time is over and it is enough. Ends when all is well again. */
+/** Injects faults until `millis` have passed and `isEnough` holds. Completes when the last fault has ended. */
 export const injectFaults = (
   world: World,
   millis: number,
@@ -49,7 +49,7 @@ export const injectFaults = (
     })
     const onProcess = Effect.gen(function*() {
       const well = world.processes.filter(({ hasExited, isWell }) => isWell && !hasExited)
-      // Somebody is to get something done.
+      // Keep one process healthy, so that the round makes progress.
       if (well.length >= 2) {
         const kind = nextProcess()
         const process = random.pick(well)

@@ -1,4 +1,4 @@
-/** What befalls one process, or the network between it and Redis. Over when its effect is. */
+/** Faults of one process, or of the network between it and Redis. A fault ends when its effect completes. */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import type { Faults } from "../support/proxy.js"
@@ -45,7 +45,7 @@ const delayed = (of: (process: Process) => Faults, most: number): Faulty => (wor
 
 const cut = (when: "request-forwarded" | "mid-reply"): Faulty => (_, { proxy }) =>
   Effect.promise(async () => {
-    // A cut that found nothing to cut is not to come later.
+    // A cut that matched no request in time must not fire later.
     let isOn = true
     const done = proxy.cutAfter((chunk) => isOn && chunk.includes("evalsha"), when).catch(() => {})
     await Promise.race([done, new Promise((resolve) => setTimeout(resolve, ttl))])

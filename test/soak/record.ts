@@ -1,4 +1,4 @@
-/** What is written down of a round: all that its judge needs. Stamps are microseconds of the machine's one clock. */
+/** The record of a round, with all the data for its judge. Timestamps are microseconds of the machine's clock. */
 import type { CallMessage, TurnMessage } from "../faults/contending.js"
 
 export interface Span {
@@ -8,23 +8,23 @@ export interface Span {
 
 export interface Fault extends Span {
   readonly kind: string
-  /** Whom it befell, when not all. */
+  /** The affected process. Absent if the fault affected all processes. */
   readonly process?: string | undefined
 }
 
-/** Redis forgot what it had been told since `from`, or more. */
+/** Redis lost the writes since `from`, and possibly earlier ones. */
 export interface Loss extends Span {
-  /** The same moment as `to`, by the clock that fencing tokens are made from. */
+  /** The same moment as `to`, by the clock that fencing tokens derive from. */
   readonly fence: number
 }
 
 export interface Heard {
   readonly name: string
   readonly messages: ReadonlyArray<any>
-  /** When it was stopped and when it went on. */
+  /** The periods in which the process was stopped. */
   readonly stops: ReadonlyArray<Span>
   readonly diedAt: number | undefined
-  /** How it ended when nobody killed it: "success", or what was wrong. */
+  /** How the process ended, unless it was killed: "success" or a description of the failure. */
   readonly closed: string | undefined
 }
 
@@ -32,16 +32,16 @@ export interface Record {
   readonly processes: ReadonlyArray<Heard>
   readonly faults: ReadonlyArray<Fault>
   readonly losses: ReadonlyArray<Loss>
-  /** When the last fault was over. */
+  /** When the last fault ended. */
   readonly healedAt: number
   readonly permits: number
   readonly ttl: number
   readonly commandTimeout: number
-  /** What is in Redis some time after all have closed. */
+  /** The keys that remain in Redis some time after all processes have closed. */
   readonly left: ReadonlyArray<string>
 }
 
-/** What is known of one turn: what its process said of it before it died. */
+/** The messages that a process sent about one turn. Later ones are missing if the process died. */
 export interface Turn {
   readonly process: Heard
   readonly asked: Extract<TurnMessage, { readonly type: "asked" }>
@@ -65,14 +65,14 @@ export interface Call extends CallMessage {
   readonly process: Heard
 }
 
-/** One call for what a job gives. */
+/** One `fanout` call and its result. */
 export interface Answer extends Span {
   readonly process: Heard
   readonly told: string
   readonly name: string | undefined
 }
 
-/** One run of a job, to its end or the end of its process. */
+/** One run of a job, until the job ends or its process dies. */
 export interface Run extends Span {
   readonly process: Heard
   readonly name: string
@@ -100,7 +100,7 @@ export const runsOf = (process: Heard): ReadonlyArray<Run> => {
   }))
 }
 
-/** Whether the process has had everything that it contends for once more since then. */
+/** Whether the process has succeeded at every kind of call since the given time. */
 export const hasAll = (process: Heard, since: number): boolean =>
   ["lock", "permit"].every((what) =>
     turnsOf(process).some(({ asked, entered }) => asked.what === what && entered !== undefined && entered.at > since)

@@ -1,4 +1,4 @@
-/** What came of all rounds, in Markdown. */
+/** Summarizes all rounds in Markdown. */
 import { kinds } from "./nemesis.js"
 import type { Round } from "./round.js"
 

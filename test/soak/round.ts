@@ -1,4 +1,4 @@
-/** One round: processes contend, the nemesis does what it can, then all is well again, all end, and all is judged. */
+/** Runs one round: processes contend under faults, recover and exit. The judge then checks the record. */
 import * as Effect from "effect/Effect"
 import * as Random from "../simulation/random.js"
 import { allKeys, keysInUse, waitFor } from "../support/redisSpy.js"
@@ -15,7 +15,7 @@ export interface RoundOptions {
   readonly seed: number
   readonly millis: number
   readonly processes: number
-  /** How much a round must show: it goes on for longer on a machine that is slow. Defaults to nothing. */
+  /** The minimum counts for a round. A slow machine runs longer to reach them. By default there is no minimum. */
   readonly enough?: Enough
 }
 
@@ -27,21 +27,21 @@ export interface Enough {
 
 export interface Round extends RoundOptions, Verdict {
   readonly faults: ReadonlyArray<Fault>
-  /** Keys in Redis in the end, and those among them that are not fences. */
+  /** The number of keys in Redis at the end, and the keys that are not fences. */
   readonly keys: { readonly all: number; readonly left: ReadonlyArray<string> }
 }
 
-/** How long it may take until everybody has had everything again. */
+/** The time limit for every process to succeed at every kind of call again. */
 const recoveryMillis = 10_000
 
 const untilAllHaveAll = ({ processes }: World, since: number) =>
   Effect.promise(() => {
     const living = processes.filter(({ diedAt }) => diedAt === undefined)
-    // What is missing then is for the judge to say.
+    // A timeout is ignored here, because the judge reports what is missing.
     return waitFor(() => living.every((process) => hasAll(heard(process), since)), recoveryMillis).catch(() => false)
   })
 
-/** What is left when the outcomes of flights have gone, too; and for how long it stays. */
+/** The keys that remain after the outcomes of flights have expired, with their remaining ttls. */
 const keysInTheEnd = ({ primary }: World) =>
   Effect.gen(function*() {
     const keys = yield* Effect.promise(async () => {

@@ -1,4 +1,4 @@
-/** What befalls Redis, and with it everybody. One at a time: each is over when its effect is. */
+/** Faults of Redis, which affect all processes. They run one at a time, and each ends when its effect completes. */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import type { Redis as Client } from "ioredis"
@@ -7,7 +7,7 @@ import { asAdmin, follows, forgetting, rights, ttl } from "./world.js"
 
 type Faulty = (world: World) => Effect.Effect<void, never, Scope.Scope>
 
-/** For so long that some leases end, or only some calls. */
+/** Sleeps long enough either for some leases to expire, or only for some calls to fail. */
 const aWhile = ({ random }: World) =>
   Effect.sleep(random.chance(0.5) ? random.between(50, 400) : random.between(400, 2 * ttl))
 
@@ -25,12 +25,12 @@ const denied = (...rules: ReadonlyArray<string>) => aWhileOf((client) => client.
 
 const lockKey = (part: string) => `dlock:lock:{k:lock}:${part}`
 
-/** The data of a lock is gone, and a list is in its place. */
+/** Replaces the data of a lock with a list. */
 const foreign = (client: Client) =>
   client.multi().del(...["fence", "state", "held", "queue", "alive"].map(lockKey)).lpush(lockKey("state"), "foreign")
     .exec()
 
-/** The replica is promoted, and lacks what the primary was told in the last moments. */
+/** Promotes the replica, which lacks the primary's last writes. */
 const failover: Faulty = (world) =>
   Effect.gen(function*() {
     yield* forgetting(
@@ -50,7 +50,7 @@ const failover: Faulty = (world) =>
     yield* follows(world)
   })
 
-/** As a primary that was demoted, and is back. */
+/** Demotes the primary to a replica for a while, then promotes it again. */
 const demoted: Faulty = aWhileOf(
   (client) => client.replicaof("127.0.0.1", 1),
   (client) => client.replicaof("NO", "ONE")

@@ -1,4 +1,4 @@
-/** Two servers, of which one is the primary, and processes that reach it through proxies of their own. */
+/** A primary, a replica, and processes that each reach the primary through their own proxy. */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import { Redis as Client } from "ioredis"
@@ -17,7 +17,7 @@ export const commandTimeout = 400
 export const permits = 3
 const key = "k"
 
-/** What docs/operations.md says that an application needs. */
+/** The ACL rules that docs/operations.md lists for an application. */
 export const rights = [
   ...["on", ">pass", "resetkeys", "~dlock:*", "resetchannels", "&dlock:inbox:*", "-@all"],
   ..."+eval +evalsha +time +info +ping +subscribe +unsubscribe +publish +pubsub|numsub".split(" "),
@@ -30,7 +30,7 @@ export interface Process {
   readonly worker: Worker
   readonly proxy: Proxy
   readonly stops: Array<Span>
-  /** Neither starting, nor stopped, nor dead, nor behind a network that fails. */
+  /** The process is running and ready, and its network has no fault. */
   isWell: boolean
   hasExited: boolean
   diedAt: number | undefined
@@ -46,7 +46,7 @@ export interface World {
   readonly random: Random
 }
 
-/** Asks the primary, as somebody who may do anything. */
+/** Runs commands on a server as a user with full rights. */
 export const asAdmin = <A>(server: RedisServer, use: (client: Client) => Promise<A>): Effect.Effect<A> =>
   Effect.promise(async () => {
     const client = new Client(server.url, { lazyConnect: true, retryStrategy: () => null })
@@ -64,7 +64,7 @@ const server = redisWith({
     .flat()
 })
 
-/** Until the replica has all that the primary has. */
+/** Makes the replica follow the primary, and waits for the initial sync. */
 export const follows = ({ primary, replica }: World): Effect.Effect<void> =>
   asAdmin(replica, async (client) => {
     await client.replicaof("127.0.0.1", primary.port)
@@ -115,7 +115,7 @@ export const make = (random: Random, processes: number): Effect.Effect<World, ne
     return world
   })
 
-/** Writes down that the fault was there while the effect ran. */
+/** Runs the effect and records its duration as a fault. */
 export const during = <A>(
   world: World,
   kind: string,
@@ -130,7 +130,7 @@ export const during = <A>(
     )
   })
 
-/** Writes down that what Redis was told while the effect ran, and before, may be forgotten. */
+/** Runs the effect and records a data loss: Redis can have lost any write made before the effect ended. */
 export const forgetting = <A>(world: World, effect: Effect.Effect<A, never, Scope.Scope>) =>
   Effect.suspend(() => {
     const from = monotonicMicros()
@@ -140,7 +140,7 @@ export const forgetting = <A>(world: World, effect: Effect.Effect<A, never, Scop
     )
   })
 
-/** How long a process may take to exit once its layer has closed. */
+/** The time limit for a process to exit once its layer has closed. */
 const exitMillis = 3_000
 
 const end = async ({ hasExited, worker }: Process): Promise<string> => {
@@ -155,7 +155,7 @@ const end = async ({ hasExited, worker }: Process): Promise<string> => {
   }
 }
 
-/** Each process that lives ends by itself when it has given back what it holds. */
+/** Asks each living process to stop. It must release its leases and exit by itself. */
 export const stop = ({ processes }: World): Effect.Effect<void> =>
   Effect.forEach(processes.filter(({ diedAt }) => diedAt === undefined), (process) =>
     Effect.promise(async () => {
