@@ -1,21 +1,20 @@
-/** A program that many processes run, as plain JavaScript: by tsx each start takes a second of processor time more. */
+/** Bundles a program that many processes run. With tsx, each start would take an extra second of CPU time. */
 import type { Plugin } from "esbuild"
 import { build } from "esbuild"
 import { fileURLToPath } from "node:url"
 import { esbuildPlugin } from "../../effect3/resolve.mjs"
 
-/** The edition that is tested. */
+/** The edition under test. */
 const tested = process.env["EFFECT"] === "3" ? "3" : "4"
 
-/** Another build of the library takes the place of the sources. It is loaded as it is. */
+/** Replaces the sources with another build of the library, which is loaded unchanged. */
 export const libraryAt = (file: URL): Plugin => ({
   name: "library",
   setup: ({ onResolve }) => onResolve({ filter: /\/src\/index\.js$/ }, () => ({ path: file.href, external: true }))
 })
 
 /**
- * `folder` is to lie beside the sources, so that the project's packages are found. `IOREDIS=5` and `EFFECT=3` are
- * heeded.
+ * `folder` must be next to the sources, so that the project's packages resolve. Respects `IOREDIS=5` and `EFFECT=3`.
  */
 export const bundle = (source: URL, folder: URL, edition: "3" | "4" = tested, ...plugins: ReadonlyArray<Plugin>) =>
   build({

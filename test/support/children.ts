@@ -1,6 +1,6 @@
 /**
- * Child processes of tests, demo and bench: none outlives the process that started it (unless that one is itself
- * killed with SIGKILL), and a pause is a pause by the time the call returns.
+ * Manages the child processes of tests, the demo and benchmarks. No child outlives its parent, unless the parent is
+ * killed with SIGKILL. A frozen child has stopped by the time the call returns.
  */
 import type { ChildProcess } from "node:child_process"
 import * as fs from "node:fs"
@@ -13,12 +13,12 @@ const cleanUp = () => {
     try {
       cleanup()
     } catch {
-      // the others still have to run, and nobody is left to tell
+      // The other cleanups must still run, and the process is too close to its exit to report the error.
     }
   }
 }
 
-// Without a listener of ours, a signal ends the process with no "exit" event. With somebody else's, they decide.
+// Without a listener, a signal ends the process with no "exit" event. If another listener exists, that one decides.
 const onSignal = (signal: NodeJS.Signals) => {
   if (process.listenerCount(signal) > 1) return
   cleanUp()
@@ -26,11 +26,11 @@ const onSignal = (signal: NodeJS.Signals) => {
   process.kill(process.pid, signal)
 }
 
-/** Runs the synchronous cleanup when this process ends, the latest first. Returns what takes it back. */
+/** Runs a synchronous cleanup when this process ends, newest first. Returns a function that unregisters it. */
 export const onProcessEnd = (cleanup: () => void): () => void => {
   if (cleanups.size === 0) {
-    process.prependListener("exit", cleanUp) // first, as vitest's listener ends the process there and then
-    process.on("disconnect", cleanUp) // a worker of vitest whose parent has died
+    process.prependListener("exit", cleanUp) // first, because the listener of vitest exits immediately
+    process.on("disconnect", cleanUp) // fires in a vitest worker whose parent has died
     for (const signal of signals) process.on(signal, onSignal)
   }
   cleanups.add(cleanup)
@@ -72,7 +72,7 @@ export const freezeProcess = (pid: number): void => {
   }
 }
 
-/** Lets a stopped process go on. One that has ended by itself is for somebody else to find. */
+/** Resumes a stopped process. Ignores a process that has already ended. */
 export const thawProcess = (pid: number): void => {
   if (stateOf(pid) !== undefined) process.kill(pid, "SIGCONT")
 }

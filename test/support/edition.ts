@@ -1,6 +1,6 @@
 /**
- * What tests ask of Effect that its majors name differently: logs, metrics, and fibers seen from outside. The edition
- * for Effect 3 is tested with effect3/shim/testing/edition.ts in its place.
+ * Test helpers for the APIs that differ between Effect's major versions: logs, metrics and fiber inspection. Tests of
+ * the Effect 3 edition use effect3/shim/testing/edition.ts instead.
  */
 import * as Cause from "effect/Cause"
 import * as Clock from "effect/Clock"
@@ -25,7 +25,7 @@ export type { Host, Logged }
 export const silent = <A, E, R>(effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
   Effect.provideService(effect, References.MinimumLogLevel, "None")
 
-/** Its log goes there, and nowhere else. */
+/** Sends the effect's logs only to `log`. */
 export const loggedTo =
   (log: (line: Logged) => void) => <A, E, R>(effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
     effect.pipe(
@@ -45,7 +45,7 @@ export const loggedTo =
       Effect.provideService(References.MinimumLogLevel, "Info")
     )
 
-/** Its log goes there as JSON, as Effect's own logger writes it. */
+/** Sends the effect's logs to `log`, in the format of Effect's JSON logger. */
 export const loggedAsJson =
   (log: (line: string) => void) => <A, E, R>(effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
     Effect.provideService(effect, References.CurrentLoggers, new Set([Logger.map(Logger.formatJson, log)]))
@@ -54,7 +54,7 @@ export const logAnnotations: Effect.Effect<Readonly<Record<string, unknown>>> = 
   Effect.succeed(fiber.getRef(References.CurrentLogAnnotations))
 )
 
-/** What an exporter of metrics sees: of each series its count, or the value of a gauge, by name and tags. */
+/** The metrics as an exporter sees them: the count or gauge value of each series, by name and tags. */
 export const metrics: Effect.Effect<ReadonlyMap<string, number>> = Effect.map(
   Metric.snapshot,
   (all) =>
@@ -64,19 +64,19 @@ export const metrics: Effect.Effect<ReadonlyMap<string, number>> = Effect.map(
     ]))
 )
 
-/** How a fiber has ended, if it has. */
+/** The fiber's exit, if it has ended. */
 export const poll = <A, E>(fiber: Fiber.Fiber<A, E>): Effect.Effect<Option.Option<Exit.Exit<A, E>>> =>
   Effect.sync(() => Option.fromNullishOr(fiber.pollUnsafe()))
 
-/** Interrupts it, and waits for nothing. */
+/** Interrupts the fiber without waiting for it. */
 export const interruptFork = (fiber: Fiber.Fiber<unknown, unknown>): Effect.Effect<void> =>
   Effect.sync(() => fiber.interruptUnsafe())
 
-/** Interrupts it. Says how it has ended. */
+/** Interrupts the fiber and returns its exit. */
 export const interrupted = <A, E>(fiber: Fiber.Fiber<A, E>): Effect.Effect<Exit.Exit<A, E>> =>
   Effect.andThen(Fiber.interrupt(fiber), Fiber.await(fiber))
 
-/** By a clock that shows that. */
+/** Runs an effect with a clock that reads its time from `millis`. */
 export const byClock = (millis: () => number) => <A, E, R>(effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
   Effect.clockWith((clock) => {
     const nanos = () => BigInt(Math.round(millis() * 1e6))
@@ -91,11 +91,11 @@ export const byClock = (millis: () => number) => <A, E, R>(effect: Effect.Effect
     })
   })
 
-/** What Config reads. */
+/** Provides the entries that `Config` reads. */
 export const configured = (entries: Record<string, string>): Layer.Layer<never> =>
   ConfigProvider.layer(ConfigProvider.fromUnknown(entries))
 
-/** Somebody collects the spans: told of each that has ended. */
+/** Runs an effect with a tracer that calls `onEnd` for each finished span. */
 export const traced = (
   onEnd: (
     span: {
@@ -103,7 +103,7 @@ export const traced = (
       readonly attributes: ReadonlyMap<string, unknown>
       readonly exit: Exit.Exit<unknown, unknown>
       readonly spanId: string
-      /** The spans that it is linked to. */
+      /** The ids of the linked spans. */
       readonly links: ReadonlyArray<string>
     }
   ) => void
@@ -128,7 +128,7 @@ export const traced = (
 /** Counts the fibers that are alive. */
 export interface Crowd {
   readonly size: () => number
-  /** Counts what is forked in it from here on. */
+  /** Counts the fibers that the effect forks. */
   readonly watch: <A, E, R>(effect: Effect.Effect<A, E, R>) => Effect.Effect<A, E, R>
 }
 

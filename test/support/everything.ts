@@ -1,4 +1,4 @@
-/** All that a process may ask Redis for, and the rights that docs/operations.md says it needs for that. */
+/** A workload that makes every kind of request to Redis, and the ACL rules that docs/operations.md lists for it. */
 import { assert } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
@@ -10,7 +10,7 @@ import { Dlock } from "../../src/index.js"
 
 const operations = new URL("../../docs/operations.md", import.meta.url)
 
-/** What a topology needs as well: a line of the text block that begins with its name. */
+/** The extra rules for a topology, from the line of the text block that begins with its name. */
 export const furtherRules = (topology: string): Effect.Effect<ReadonlyArray<string>> =>
   Effect.sync(() => {
     const lines = fs.readFileSync(operations, "utf8").split("\n")
@@ -27,7 +27,7 @@ export const documentedRules: Effect.Effect<ReadonlyArray<string>> = Effect.sync
   return rules.map((rule) => rule.startsWith(">") ? ">secret" : rule)
 })
 
-/** Everything that asks Redis for something. */
+/** Uses every operation that sends a request to Redis. */
 export const useEverything = Effect.gen(function*() {
   yield* Effect.scoped(Dlock.once("free"))
   const isHeld = yield* Latch.make()
@@ -45,7 +45,7 @@ export const useEverything = Effect.gen(function*() {
   yield* Effect.scoped(Effect.flatMap(prices.write, (lock) => lock.downgrade))
   const permits = yield* Dlock.semaphore("permits", { permits: 3 })
   yield* permits.withPermits(2)(permits.available)
-  // Keys that lie on different servers of a cluster.
+  // These keys are on different servers of a cluster.
   const keys = ["1", "2", "3", "4", "5", "6"].map((key) => `listed/${key}`)
   const listed = Dlock.withMulti(Stream.runCollect(Dlock.list({ startsWith: "listed/" })), keys)
   assert.deepStrictEqual([...yield* listed].map(({ key }) => key).sort(), keys)
@@ -68,7 +68,7 @@ export const useEverything = Effect.gen(function*() {
   yield* Fiber.join(next)
 })
 
-/** What a server has refused to its users. What clients tell about themselves may be. */
+/** The refusals in a server's ACL log. Refused `CLIENT` commands are acceptable and left out. */
 export const refusedBy = async (admin: Redis): Promise<ReadonlyArray<string>> => {
   const log = await admin.call("ACL", "LOG")
   assert(Array.isArray(log))

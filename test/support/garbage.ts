@@ -1,7 +1,7 @@
 import { setFlagsFromString } from "node:v8"
 import { runInNewContext } from "node:vm"
 
-// The same as the flag --expose-gc, which a parent would have to know of.
+// Equivalent to --expose-gc, without requiring the parent process to pass the flag.
 setFlagsFromString("--expose-gc")
 
 export const collectGarbage: () => void = runInNewContext("gc")

@@ -1,19 +1,19 @@
 /**
- * Documents that `npm run generate` writes parts of: what stands between `<!-- name, written by npm run generate -->`
- * and `<!-- end -->`.
+ * Documents with generated parts. `npm run generate` writes the text between `<!-- name, written by npm run generate
+ * -->` and `<!-- end -->`.
  */
 import * as fs from "node:fs"
 import { fileURLToPath } from "node:url"
 
 export interface Generated {
   readonly file: string
-  /** What is in the file, and what should be. */
+  /** Returns the file's actual and expected contents. */
   readonly read: () => { readonly present: string; readonly right: string }
 }
 
 const part = /(<!-- ([\w./]+), written by npm run generate -->\n).*?(\n<!-- end -->)/gs
 
-/** `path` is from the root of the project; `write` gives the part of that name. */
+/** `path` is relative to the project root. `write` returns the text of the named part. */
 export const generated = (path: string, write: (name: string) => string): Generated => {
   const file = fileURLToPath(new URL(`../../${path}`, import.meta.url))
   return {

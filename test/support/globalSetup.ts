@@ -8,12 +8,12 @@ import { ensureRedisServer, startRedis } from "./redisServer.js"
 
 declare module "vitest" {
   interface ProvidedContext {
-    /** The url of the plain Redis server shared by all test files: use keys of your own, flush nothing. */
+    /** The url of the plain Redis server that all test files share. Use unique keys and never flush it. */
     readonly redisUrl: string
   }
 }
 
-/** Starts the shared server, and returns what stops it. */
+/** Starts the shared server and returns a function that stops it. */
 export default async function setup(project: TestProject): Promise<() => Promise<void>> {
   ensureRedisServer()
   const server = await startRedis()

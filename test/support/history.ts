@@ -1,7 +1,9 @@
 /**
- * Checks histories of holds against what a lock promises. Pure functions over events that the processes recorded. They
- * prove a history wrong, never a lock right. Both ends of a hold must be stamped inside it: "enter" after the grant was
- * returned, "leave" before release is called, at the moment a loss is told, or (by the harness) when a process died.
+ * Checks histories of holds against the guarantees of a lock. These are pure functions over events that the processes
+ * recorded. They can prove a history wrong, but never a lock correct.
+ *
+ * Both ends of a hold must be stamped inside it. Stamp "enter" after the grant is returned. Stamp "leave" before
+ * release is called, when a loss is reported, or (in the harness) when the process dies.
  */
 
 /** What a process did to a key. Stamps are microseconds of one monotonic clock, see `monotonicMicros`. */
@@ -9,7 +11,7 @@ export interface LockEvent {
   /** "write" is a write the guarded resource accepted, stamped when it did. */
   readonly type: "enter" | "leave" | "write"
   readonly key: string
-  /** Tells the holds of one process on one key apart, together with the fence. */
+  /** Together with the fence, distinguishes the holds of one process on one key. */
   readonly token?: string | undefined
   readonly fence: number
   readonly at: bigint | number
@@ -32,9 +34,9 @@ export interface Hold {
 /** A proof that the history is wrong. */
 export interface Violation {
   /**
-   * "overlap": more is held than the limit allows. "outside": a write by one who does not hold. "fence": a later hold
-   * with no higher fence. "stale": a write accepted after one with a higher fence. "malformed": the events of a hold
-   * do not pair up, so the history itself is broken.
+   * "overlap": more is held than the limit allows. "outside": a write by a process that is not a holder. "fence": a
+   * later hold without a higher fence. "stale": a write accepted after one with a higher fence. "malformed": the events
+   * of a hold do not pair up, so the history itself is broken.
    */
   readonly rule: "overlap" | "outside" | "fence" | "stale" | "malformed"
   readonly key: string
@@ -58,7 +60,7 @@ const byKey = <A extends { readonly key: string }>(items: ReadonlyArray<A>): Map
   return groups
 }
 
-/** Pairs the events up. Events of equal stamp count in the order given. */
+/** Pairs the events into holds. Events with equal stamps keep their given order. */
 const pairUp = (events: ReadonlyArray<LockEvent>) => {
   const holds: Array<Hold> = []
   const malformed: Array<Violation> = []
@@ -90,13 +92,13 @@ const pairUp = (events: ReadonlyArray<LockEvent>) => {
   return { holds, malformed, outside }
 }
 
-/** The holds of a history, by start. */
+/** The holds of a history, sorted by start. */
 export const holdsOf = (events: ReadonlyArray<LockEvent>): ReadonlyArray<Hold> =>
   pairUp(events).holds.sort((a, b) => compare(a.start, b.start))
 
 /**
- * No instant has more held than `limit`, by weight, for any one key (tolerance 0: a hold may start when another ends,
- * not before), and nobody writes outside a hold of their own.
+ * Checks that the total weight held on a key never exceeds `limit`, and that processes write only during their own
+ * holds. There is no tolerance: a hold can start when another ends, but not before.
  */
 export const checkMutualExclusion = (events: ReadonlyArray<LockEvent>, limit = 1): ReadonlyArray<Violation> => {
   const { holds, malformed, outside } = pairUp(events)
@@ -124,8 +126,8 @@ export const checkMutualExclusion = (events: ReadonlyArray<LockEvent>, limit = 1
 }
 
 /**
- * Of two holds of a key that do not overlap the later has the higher fence, and no write is accepted after one with a
- * higher fence.
+ * Checks that the later of two non-overlapping holds of a key has the higher fence, and that no write is accepted after
+ * one with a higher fence.
  */
 export const checkFencing = (events: ReadonlyArray<LockEvent>): ReadonlyArray<Violation> => {
   const { holds, malformed } = pairUp(events)
@@ -164,8 +166,8 @@ export const checkFencing = (events: ReadonlyArray<LockEvent>): ReadonlyArray<Vi
 }
 
 /**
- * The most waiters that arrived after one and entered before it: 0 is FIFO. Both lists are in order of time and name
- * each waiter once. Waiters that never entered (gave up, died) do not count.
+ * The largest number of later arrivals that overtook any one waiter. 0 means FIFO. Both lists are in time order and
+ * name each waiter once. Waiters that never entered (they left or died) do not count.
  */
 export const maxOvertakes = (arrivals: ReadonlyArray<string>, entries: ReadonlyArray<string>): number => {
   const entered = new Map(entries.map((waiter, position) => [waiter, position]))
@@ -179,7 +181,7 @@ export const maxOvertakes = (arrivals: ReadonlyArray<string>, entries: ReadonlyA
   }, 0)
 }
 
-/** What the processes did until they died: what they may have done later is not known, and what was held ended then. */
+/** Cuts each process's history off at its death: drops later events and ends its open holds at that time. */
 export const untilDeath = (
   events: ReadonlyArray<LockEvent>,
   deaths: ReadonlyMap<string, Stamp>
@@ -192,7 +194,7 @@ export const untilDeath = (
   return [...lived, ...cutOff.map((event): LockEvent => ({ ...event, type: "leave", at: diedAt(event) }))]
 }
 
-/** One place in a queue that led to something: stamps in microseconds. */
+/** A wait in a queue that ended in a hold. Stamps are in microseconds. */
 export interface Turn {
   readonly process: string
   readonly askedAt: number
@@ -201,9 +203,9 @@ export interface Turn {
 }
 
 /**
- * By how much each entered later than first in, first out has it: had all come when they did and stayed inside as long
- * as they did, with `capacity` inside at a time and the next one entering in the very instant that there is room. In
- * the order of arrival; negative for one that was let in before its turn.
+ * How much later each turn entered than it would in an ideal FIFO queue. The ideal queue has the same arrival times and
+ * hold durations, admits `capacity` holders at a time, and hands over instantly. Results are in order of arrival. A
+ * negative value means that the turn entered early.
  */
 export const latenessOverFifo = (
   turns: ReadonlyArray<Turn>,

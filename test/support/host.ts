@@ -1,4 +1,4 @@
-/** What both halves of `#test-edition` speak of, in words of neither Effect. */
+/** Types shared by both implementations of `#test-edition`. They depend on neither version of Effect. */
 
 /** One line of a log. */
 export interface Logged {
@@ -8,14 +8,14 @@ export interface Logged {
   readonly annotations: Readonly<Record<string, unknown>>
 }
 
-/** What fibers run on instead of the machine: no promise and no timer of it is used. */
+/** A simulated machine for fibers to run on, so that they use no real promises or timers. */
 export interface Host {
-  /** Milliseconds of a clock that never steps. */
+  /** A monotonic clock, in milliseconds. */
   readonly now: () => number
   readonly wallMillis: () => number
   /** From 0 to 1. */
   readonly random: () => number
   readonly schedule: (task: () => void) => void
-  /** Returns what cancels it. */
+  /** Returns a function that cancels the timer. */
   readonly timer: (millis: number, run: () => void) => () => void
 }

@@ -6,7 +6,7 @@
 import * as path from "node:path"
 import ts from "typescript"
 
-/** Texts by their path below `src`, with forward slashes. */
+/** File contents by path relative to `src`, with forward slashes. */
 export type Sources = Readonly<Record<string, string>>
 
 type Files = ReadonlyMap<string, ts.SourceFile>
@@ -263,7 +263,7 @@ const rules = {
   "every public export has @since and @category": exportsHaveDocTags
 } satisfies Record<string, Rule>
 
-/** A rule has the name of what it ensures. */
+/** Each rule is named after the property that it ensures. */
 export type RuleName = keyof typeof rules
 
 export const ruleNames = Object.keys(rules) as Array<RuleName>

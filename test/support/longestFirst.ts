@@ -1,4 +1,4 @@
-/** Begins with the test files that take longest, so that none of them runs alone at the end. */
+/** The slowest test files. They start first, so that none of them runs alone at the end. */
 const longest = [
   "test/package/install",
   "test/servers/cluster",
@@ -43,6 +43,6 @@ const rank = (moduleId: string): number => {
   return found === -1 ? longest.length : found
 }
 
-/** For the sequencer of vitest, of which each edition has its own version. */
+/** Sorts files for vitest's sequencer. Generic, because each edition has its own version of vitest. */
 export const longestFirst = <File extends { readonly moduleId: string }>(files: ReadonlyArray<File>): Array<File> =>
   [...files].sort((a, b) => rank(a.moduleId) - rank(b.moduleId))

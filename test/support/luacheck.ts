@@ -1,4 +1,4 @@
-/** `npm run lint`: luacheck on the Lua scripts. Where nobody can install it, CI has to find what it would. */
+/** `npm run lint`: runs luacheck on the Lua scripts. If luacheck cannot be installed, the check is left to CI. */
 import { spawnSync } from "node:child_process"
 import { installOnDebian } from "./redisServer.js"
 

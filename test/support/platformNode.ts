@@ -1,6 +1,6 @@
 /**
- * What the examples use of `@effect/platform-node`, with its types. The package itself would install a second Redis
- * client. test/package/install.test.ts runs the examples with it.
+ * A stand-in for the parts of `@effect/platform-node` that the examples use, with the same types. The real package
+ * would install a second Redis client. test/package/install.test.ts runs the examples with the real package.
  */
 import * as Config from "effect/Config"
 import * as Effect from "effect/Effect"

@@ -1,4 +1,4 @@
-/** What stands for one process of an application, in tests that have several of them in one. */
+/** Stands in for one process of an application, so that a test can run several in one real process. */
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -19,6 +19,6 @@ export const makeStores = (options: Dlock.Options) =>
     })
   })
 
-/** `Dlock.layerOptions` in a realm of its own: what one process holds is not around the calls of another. */
+/** `Dlock.layerOptions` in its own realm, so that calls of one simulated process do not see the locks of another. */
 export const layer = (options: Dlock.Options) =>
   Layer.effect(Dlock.Dlock, Effect.flatMap(makeStores(options), (stores) => Assembly.make(stores, options)))

@@ -1,6 +1,6 @@
 /**
- * `npm run lint`: words, long sentences and long table cells in README, CONTRIBUTING, docs, and the doc comments of public
- * modules. Code, quotations and generated text are left out.
+ * `npm run lint`: checks for awkward words, long sentences and long table cells in README, CONTRIBUTING, docs, and the
+ * doc comments of public modules. Code, quotations and generated text are skipped.
  */
 import * as fs from "node:fs"
 import { fileURLToPath } from "node:url"
@@ -8,7 +8,7 @@ import { fileURLToPath } from "node:url"
 const maxWords = 28
 const maxCellChars = 300
 
-/** Words that make readers stumble, each with what to write. */
+/** Words that make readers stumble, each with a suggested replacement. */
 const words: ReadonlyArray<readonly [RegExp, string]> = [
   [/\b(anybody|everybody|nobody|somebody|whoever)\b/i, "name the process, caller, holder or waiter"],
   [/^(Who|Whose|What) [^?]*$/, "start with a noun"],
@@ -33,14 +33,14 @@ const words: ReadonlyArray<readonly [RegExp, string]> = [
 
 const blank = (text: string): string => text.replaceAll(/[^\n]/g, "")
 
-/** The prose alone, each line where it was. */
+/** Extracts the prose and preserves line numbers. */
 const proseOf = (text: string): string =>
   text
     .replaceAll(/<!-- [^\n]*written by npm run generate -->.*?<!-- end -->|^```.*?^```$/gms, blank)
     .replaceAll(/`[^`\n]+`|"[^"\n]+"/g, "code")
     .replaceAll(/!?\[([^\]]*)\]\([^)\s]*\)/g, "$1")
 
-/** The doc comments alone, each line where it was. Their tags stand alone. */
+/** Extracts the doc comments and preserves line numbers. Tag lines become blank. */
 export const docCommentsOf = (source: string): string =>
   source.split(/(^ *\/\*\*.*?\*\/)/gms).map((part, i) =>
     i % 2 === 0 ? blank(part) : part.replaceAll(/^ *(\/\*\*|\*\/|\*) ?|\*\/$/gm, "").replaceAll(/^@.*$/gm, "")
@@ -49,7 +49,7 @@ export const docCommentsOf = (source: string): string =>
 /** Sentences, list items, headings and cells. A colon and a semicolon end a sentence, too. */
 const boundary = /(\n(?:[ \t]*\n)+|\n(?=[ \t]*(?:[-*#|]|\d+\.) ?)|(?<=[.!?:;][)*]*)\s+| ?\| ?)/
 
-/** What is wrong with a text, one line each. */
+/** Describes each problem in a text in one line. */
 export const problems = (file: string, text: string): ReadonlyArray<string> => {
   const found: Array<string> = []
   let line = 1

@@ -1,48 +1,48 @@
 /**
- * A TCP proxy on 127.0.0.1 that puts network faults between clients and one Redis: half-open and one-way connections,
- * cuts around a reply, latency, resets, refusal. A fault acts on all connections, or on those a filter has picked. The
- * proxy knows bytes, not the protocol: to it a request is a chunk as the socket delivered it.
+ * A TCP proxy on 127.0.0.1 that injects network faults between clients and one Redis: half-open and one-way
+ * connections, cuts around a reply, latency, resets and refusals. A fault applies to all connections, or to those that
+ * match a filter. The proxy does not parse the protocol: it treats each chunk from a socket as one request.
  */
 import { once } from "node:events"
 import * as net from "node:net"
 import type { Rule } from "./proxyConnection.js"
 import { Connection } from "./proxyConnection.js"
 
-/** Text (ASCII, in any case), exact bytes, or a function: what a chunk sent by a client must contain. */
+/** Matches a chunk from a client: by contained text (ASCII, case-insensitive), contained bytes, or a predicate. */
 export type Pattern = string | Buffer | ((chunk: Buffer) => boolean)
 
-/** What becomes of the connections that were stalled. By default both sides are reset, and the bytes held are lost. */
+/** How stalled connections recover. By default both sides are reset, and the held bytes are lost. */
 export interface HealOptions {
-  /** Deliver the bytes held, late, and go on. Also those of clients that have died since. */
+  /** Delivers the held bytes late and continues. This includes bytes from clients that have died since. */
   readonly deliver?: boolean | undefined
-  /** Leave them dead for ever: no FIN, no RST. Only new connections work. */
+  /** Leaves the connections dead forever, with no FIN or RST. Only new connections work. */
   readonly leaveDead?: boolean | undefined
 }
 
-/** The faults, on all connections or on some. Those that last are in force on present and on later connections. */
+/** Faults for all connections or for a subset. A lasting fault applies to current and future connections. */
 export interface Faults {
-  /** Live connections: accepted, and neither ended nor closed by the client or by us. */
+  /** The number of live connections: accepted, and not ended or closed by the client or the proxy. */
   readonly connections: () => number
-  /** Half-open: goes on accepting and reading, forwards nothing in either direction, tells nobody. */
+  /** Half-open: keeps accepting and reading, but silently forwards nothing in either direction. */
   readonly stall: () => void
-  /** Holds only what clients send. */
+  /** Stalls only the direction from client to server. */
   readonly stallUp: () => void
-  /** Holds only what the server sends. */
+  /** Stalls only the direction from server to client. */
   readonly stallDown: () => void
   /** Ends a stall. */
   readonly heal: (options?: HealOptions) => void
-  /** Latency each way, in order, on bytes that arrive from now on. Zero ends it. */
+  /** Adds latency in each direction to bytes that arrive from now on, and preserves their order. Zero turns it off. */
   readonly delay: (millis: number) => void
   /** Closes new connections at once. On a filter: each connection when it first matches, before that chunk is sent. */
   readonly refuse: () => void
   /** Ends a refusal. */
   readonly accept: () => void
-  /** Resets the present connections (RST), or ends them in good order (FIN). */
+  /** Resets the current connections (RST), or closes them gracefully (FIN). */
   readonly killAll: (options?: { readonly fin?: boolean | undefined }) => void
   /**
-   * Cuts one connection at the next chunk from a client that matches. The server gets the chunk and has acted on it
-   * (or is gone) when the promise resolves. "request-forwarded": the client gets no further byte, and is cut once the
-   * server has acted. "mid-reply": the client gets the first byte that the server sends after the chunk, then the end.
+   * Cuts one connection at the next matching chunk from a client. When the promise resolves, the server has received
+   * and executed the chunk, or is gone. "request-forwarded": the client receives no more bytes, and is cut once the
+   * server has executed the chunk. "mid-reply": the client receives the next byte from the server, and is then cut.
    */
   readonly cutAfter: (pattern: Pattern, when: "request-forwarded" | "mid-reply") => Promise<void>
 }
@@ -51,15 +51,15 @@ export interface Faults {
 export interface Proxy extends Faults {
   readonly port: number
   readonly url: string
-  /** New connections go to another port of 127.0.0.1 from now on. */
+  /** Sends new connections to another port of 127.0.0.1. */
   readonly retarget: (port: number) => void
-  /** All connections accepted so far, refused ones too. */
+  /** The number of connections accepted so far, including refused ones. */
   readonly totalConnections: () => number
-  /** Faults for the connections that have sent a chunk which matches, from that chunk on, counted from now on. */
+  /** Faults for each connection that sends a matching chunk after this call. They apply from that chunk on. */
   readonly filter: (pattern: Pattern) => Faults
   /** Faults for the connections that have ever sent a SUBSCRIBE, PSUBSCRIBE or SSUBSCRIBE. */
   readonly onlySubscribers: () => Faults
-  /** Destroys all connections and stops listening. A cut that is still waited for rejects. */
+  /** Destroys all connections and stops listening. A pending `cutAfter` rejects. */
   readonly close: () => Promise<void>
 }
 
@@ -118,7 +118,7 @@ const makeFaults = (rule: Rule, live: Set<Connection>): Faults => {
       const cut = new Promise<void>((done, failed) => {
         rule.cuts.push({ matches: matcher(pattern), when, done, failed })
       })
-      cut.catch(() => {}) // nobody has to wait for it
+      cut.catch(() => {}) // the caller need not await the cut
       return cut
     }
   }

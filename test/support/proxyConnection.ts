@@ -1,9 +1,9 @@
-/** One proxied connection: two flows of bytes, held, delayed or cut as the rules of the proxy say. See `proxy.ts`. */
+/** One proxied connection: two byte flows that the proxy's rules can hold, delay or cut. See `proxy.ts`. */
 import type * as net from "node:net"
 
-/** What the connections picked by one filter suffer. Every rule that applies to a connection counts. */
+/** The faults for the connections that one filter selects. A connection is subject to every rule that selects it. */
 export interface Rule {
-  /** Picks a connection, by a chunk that its client sent. */
+  /** Selects a connection by a chunk that its client sent. */
   readonly matches: (chunk: Buffer) => boolean
   readonly members: Set<Connection> | "all"
   readonly cuts: Array<Cut>
@@ -69,7 +69,7 @@ class Flow {
     else this.source.resume()
   }
 
-  /** Drops what is held and what is still to come, but goes on reading, so that the end is seen. */
+  /** Drops held and future bytes, but keeps reading in order to detect the end of the stream. */
   discard(): void {
     this.isDiscarding = true
     this.queue.length = 0
@@ -91,9 +91,9 @@ class Flow {
 
 /** A client's socket and its counterpart to the server. */
 export class Connection {
-  /** Neither the client nor we have ended or closed the client's socket. */
+  /** Neither the client nor the proxy has ended or closed the client's socket. */
   isLive = true
-  /** Held for ever. */
+  /** Stalled forever. */
   isDead = false
   private readonly up: Flow
   private readonly down: Flow
@@ -126,18 +126,18 @@ export class Connection {
     }
   }
 
-  /** The rules this connection is under. */
+  /** The rules that apply to this connection. */
   mine(): ReadonlyArray<Rule> {
     return this.rules.filter((rule) => rule.members === "all" || rule.members.has(this))
   }
 
-  /** Tries again to deliver what was held. */
+  /** Retries the delivery of held bytes. */
   pump(): void {
     this.up.pump()
     this.down.pump()
   }
 
-  /** Closes both sides: by FIN, or by RST. What is held is lost. */
+  /** Closes both sides with FIN or RST. Held bytes are lost. */
   close(how: "fin" | "reset"): void {
     for (const socket of [this.client, this.server]) {
       if (how === "fin") socket.destroySoon()
@@ -173,7 +173,7 @@ export class Connection {
     this.up.push("end")
   }
 
-  // FIN follows the request: the server closes once it has read, and so has executed, all that came before.
+  // FIN follows the request, so the server closes only after it has read and executed everything before it.
   private cut(chunk: Buffer, cut: Cut): void {
     this.cutting = cut
     this.up.push(chunk)

@@ -1,7 +1,7 @@
 /**
- * Real Redis servers on free ports of 127.0.0.1: started, frozen, killed and restarted by whoever needs a fault.
- * Used by the tests, the demo and the bench, so it knows nothing of vitest. It starts single servers only;
- * test/servers/topologies.ts makes replicas, sentinels and clusters of them.
+ * Starts, freezes, kills and restarts real Redis servers on free ports of 127.0.0.1. The tests, the demo and the
+ * benchmarks all use this module, so it does not depend on vitest. It starts only single servers;
+ * test/servers/topologies.ts combines them into replicas, sentinels and clusters.
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -25,7 +25,7 @@ const howToGetRedis = process.env["REDIS_SERVER"] === undefined
     + "or set REDIS_SERVER to the path of a redis-server or valkey-server binary."
   : `REDIS_SERVER is ${process.env["REDIS_SERVER"]}, which is not an executable file.`
 
-/** The first of these programs that is on the PATH. One with a path is looked for there. */
+/** Finds the first of these programs on the PATH. A name that contains a path is looked up at that path. */
 export const findProgram = (...names: ReadonlyArray<string>): string | undefined => {
   const folders = (process.env["PATH"] ?? "").split(path.delimiter)
   const candidates = names.flatMap((name) =>
@@ -47,7 +47,7 @@ export const findRedisServer = (): string | undefined => {
   return chosen === undefined ? findProgram("redis-server", "valkey-server") : findProgram(chosen)
 }
 
-/** Installs packages by apt on Debian as root. Does nothing elsewhere. */
+/** Installs packages with apt when running as root on Debian. Does nothing elsewhere. */
 export const installOnDebian = (...packages: ReadonlyArray<string>): void => {
   if (!fs.existsSync("/etc/debian_version") || process.getuid?.() !== 0) return
   console.log(`Installing with apt-get update && apt-get install -y ${packages.join(" ")}`)
@@ -56,7 +56,7 @@ export const installOnDebian = (...packages: ReadonlyArray<string>): void => {
   execFileSync("apt-get", ["install", "-y", "-q", ...packages], { env, stdio: "inherit" })
 }
 
-/** The server binary, installed by apt when missing on Debian as root. Otherwise throws and says how to get one. */
+/** Finds the server binary, and installs a missing one as root on Debian. Otherwise throws with instructions. */
 export const ensureRedisServer = (): string => {
   if (findRedisServer() === undefined && process.env["REDIS_SERVER"] === undefined) installOnDebian("redis-server")
   const found = findRedisServer()
@@ -72,8 +72,9 @@ const canListen = (port: number): Promise<boolean> =>
   })
 
 /**
- * A port the OS says is free. Not from the ephemeral range (what listening on 0 gives): there a client that reconnects
- * to a dead server can be given the server's own port, connects to itself, and the server cannot come back.
+ * Finds a free port outside the ephemeral range, which listening on port 0 would use. In that range, a client that
+ * reconnects to a dead server can be assigned the server's own port. It then connects to itself, and the server cannot
+ * restart.
  */
 export const freePort = async (): Promise<number> => {
   for (let attempt = 0; attempt < 1000; attempt++) {
@@ -83,7 +84,7 @@ export const freePort = async (): Promise<number> => {
   throw new Error("No free port between 20000 and 32000")
 }
 
-/** Sends inline commands and resolves with what came back, once it matches or the server closed or a second passed. */
+/** Sends inline commands. Resolves with the reply when it matches `until`, the server closes or a second passes. */
 const ask = (port: number, certificate: Certificate | undefined, commands: string, until: RegExp): Promise<string> =>
   new Promise((resolve) => {
     let reply = ""
@@ -101,13 +102,13 @@ const ask = (port: number, certificate: Certificate | undefined, commands: strin
     socket.on("close", () => resolve(reply))
   })
 
-/** Whether the server on the port has loaded its data and is the process with this pid, as far as it lets us ask. */
+/** Whether the server on the port has loaded its data and has this pid. An authentication error counts as ready. */
 const isReady = async (port: number, certificate: Certificate | undefined, pid: number): Promise<boolean> => {
   const reply = await ask(port, certificate, "PING\r\nINFO server\r\n", /process_id:\d+\r\n|-(NOAUTH|NOPERM)[^]*\r\n/)
   return /^-(NOAUTH|NOPERM)/.test(reply) || (reply.startsWith("+PONG") && reply.includes(`process_id:${pid}\r\n`))
 }
 
-/** Lets this process end, and so kill the server, when nothing but a forgotten server is left. */
+/** Lets this process exit, and so kill the server, when only a forgotten server keeps it alive. */
 const unref = (child: ChildProcess): void => {
   child.unref()
   for (const stream of [child.stdout, child.stderr]) if (stream instanceof net.Socket) stream.unref()
@@ -151,7 +152,7 @@ const portIsTaken = (error: unknown): boolean => error instanceof Error && /addr
 
 /** How to start a server. */
 export interface RedisServerOptions {
-  /** More arguments for redis-server, after ours, so they win. A first one without a dash is the config file. */
+  /** Extra arguments for redis-server, which override the defaults. A first one without a dash is the config file. */
   readonly args?: ReadonlyArray<string> | undefined
   /** Defaults to a free port. */
   readonly port?: number | undefined
@@ -163,7 +164,7 @@ export interface RedisServerOptions {
   readonly tls?: Certificate | undefined
 }
 
-/** For 127.0.0.1. It has signed itself. */
+/** A self-signed certificate for 127.0.0.1. */
 export interface Certificate {
   readonly ca: string
   readonly file: string
@@ -184,13 +185,13 @@ export interface RedisServer {
   readonly stop: () => Promise<void>
   /** SIGKILL, and waits for the exit. Files stay. Idempotent. */
   readonly kill: () => Promise<void>
-  /** SIGSTOP: connections stay open and the kernel goes on accepting, nothing is answered. */
+  /** SIGSTOP: connections stay open and the kernel keeps accepting new ones, but the server does not answer. */
   readonly freeze: () => void
   /** SIGCONT. */
   readonly thaw: () => void
   /**
-   * SIGKILL and a start on the same port, frozen or dead as it may be. Empty, unless `keepData`: what an append-only
-   * file holds, or else all of it, by a SAVE before the kill.
+   * Sends SIGKILL and starts the server on the same port, even if it is frozen or dead. It restarts empty unless
+   * `keepData` is set. Then it loads its append-only file or, without one, a SAVE made before the kill.
    */
   readonly restart: (options?: { readonly keepData?: boolean | undefined }) => Promise<void>
 }
@@ -294,17 +295,17 @@ export const startRedis = async (options: RedisServerOptions = {}): Promise<Redi
   }
 }
 
-/** A server of its own for one scope. Failing to start is a defect. */
+/** A dedicated server for one scope. A failure to start is a defect. */
 export const redisWith = (options?: RedisServerOptions): Effect.Effect<RedisServer, never, Scope.Scope> =>
   Effect.acquireRelease(
     Effect.promise(() => startRedis(options)),
     (server) => Effect.promise(() => server.stop())
   )
 
-/** A plain server of its own for one scope. */
+/** A dedicated server with default options for one scope. */
 export const redis: Effect.Effect<RedisServer, never, Scope.Scope> = redisWith()
 
-/** A layer made from the url of a server that lives as long as it: `layerUrl((url) => RedisLayer.layer({ url }))`. */
+/** Builds a layer on a server that lives as long as the layer: `layerUrl((url) => RedisLayer.layer({ url }))`. */
 export const layerUrl = <A, E, R>(
   make: (url: string, server: RedisServer) => Layer.Layer<A, E, R>,
   options?: RedisServerOptions

@@ -1,6 +1,6 @@
 /**
- * What a Redis server saw: commands by who issued them, messages published, keys that exist. Counts are of the whole
- * server, so give a test that counts a server of its own.
+ * Observes a Redis server: its commands by source, its published messages and its keys. Counts cover the whole server,
+ * so a test that counts needs a dedicated server.
  */
 import * as Effect from "effect/Effect"
 import { Redis } from "ioredis"
@@ -37,8 +37,9 @@ export const commandCounts = (url: string): Promise<Counts> =>
   withClient(url, async (client) => parseCommandStats(await client.info("commandstats")))
 
 /**
- * Calls while the body ran, from INFO commandstats, subcommands as `config|get`. Exact, and includes admin commands and
- * the calls that scripts make inside: `watchCommands` tells those apart. Resets the server's statistics.
+ * Counts the calls made while the body runs, from INFO commandstats. Subcommands appear as `config|get`. The counts are
+ * exact and include admin commands and calls inside scripts; `watchCommands` separates the latter. Resets the server's
+ * statistics.
  */
 export const countCommands = async <A>(
   admin: Redis,
@@ -61,13 +62,13 @@ export interface SeenCommand {
 /** What MONITOR showed while a body ran. */
 export interface Watched<A> {
   readonly value: A
-  /** Commands that clients issued: an EVALSHA is one. */
+  /** Commands that clients issued. An EVALSHA counts as one. */
   readonly issued: Counts
   /** Commands that scripts called inside. */
   readonly inScripts: Counts
   /** PUBLISH and SPUBLISH, by clients and by scripts. The message is escaped as MONITOR prints it. */
   readonly published: ReadonlyArray<{ readonly channel: string; readonly message: string }>
-  /** All of them, in the order of execution. */
+  /** All commands, in order of execution. */
   readonly seen: ReadonlyArray<SeenCommand>
 }
 
@@ -78,9 +79,9 @@ const countBy = (seen: ReadonlyArray<SeenCommand>): Counts => {
 }
 
 /**
- * Watches the server by MONITOR while the body runs. Exact: what the server executed before the body ended is in, what
- * came before it is not. MONITOR shows neither admin commands (CONFIG, CLIENT KILL, ACL) nor AUTH and HELLO. It does
- * show what clients say when they connect (INFO, CLIENT SETINFO), so connect before.
+ * Watches the server with MONITOR while the body runs. The result has exactly the commands executed between the start
+ * and the end of the body. MONITOR shows neither admin commands (CONFIG, CLIENT KILL, ACL) nor AUTH and HELLO. It does
+ * show the handshake of a client (INFO, CLIENT SETINFO), so connect first.
  */
 export const watchCommands = <A>(url: string, body: Body<A>): Promise<Watched<A>> =>
   withClient(url, async (client) => {
@@ -93,7 +94,7 @@ export const watchCommands = <A>(url: string, body: Body<A>): Promise<Watched<A>
         if (mark === undefined) seen.push({ command: command.toLowerCase(), args, source })
         else mark()
       })
-      // MONITOR shows commands in order, so all before the mark have been seen when the mark is.
+      // MONITOR preserves order, so all earlier commands have arrived when the mark arrives.
       const settled = async () => {
         const mark = randomUUID()
         const shown = new Promise<void>((resolve) => marks.set(mark, resolve))
@@ -127,13 +128,13 @@ export const allKeys = (url: string, pattern = "*"): Promise<ReadonlyArray<strin
     return [...keys].sort()
   })
 
-/** Whether somebody holds, waits or is kept out by what the record of a lock says (redis/lua/lock.lua). */
+/** Whether a lock's record has an unexpired holder, waiter or tombstone (redis/lua/lock.lua). */
 const isInUse = (record: Record<string, string>, now: number): boolean =>
   Object.entries(record).some(([field, value]) =>
     field !== "#" && Number(value.split(" ")[field === "#1" ? 0 : 1]) > now
   )
 
-/** Every key but the records of locks that are free, and their orders: these last for a day. */
+/** All keys except the `fence` and `order` keys of free locks, which last for a day. */
 export const keysInUse = async (url: string): Promise<ReadonlyArray<string>> => {
   const keys = await allKeys(url)
   return withClient(url, async (client) => {
@@ -148,12 +149,12 @@ export const keysInUse = async (url: string): Promise<ReadonlyArray<string>> => 
   })
 }
 
-/** For how long to wait for what must happen. Only a mistake takes longer, however busy the machine is. */
+/** The timeout for an event that must happen. Only a bug takes longer, however busy the machine is. */
 export const patienceMillis = 25_000
 
 /**
- * Asks again and again, every few milliseconds, until the answer is accepted (truthy unless told), and returns it.
- * Rejects with the last answer, or the last error, after the timeout, even if the question hangs.
+ * Polls `question` every few milliseconds and returns the first accepted answer, by default the first truthy one. After
+ * the timeout, rejects with the last answer or error, even if `question` hangs.
  */
 export const waitFor = async <A>(
   question: () => A | PromiseLike<A>,

@@ -1,6 +1,6 @@
 /*
- * Preloaded into a server: its wall clock is the machine's plus what the file in STEPPED_CLOCK says, 8 bytes of
- * microseconds, at the moment of asking. Its monotonic clock is the machine's.
+ * Preloaded into a server to shift its wall clock. The file named by STEPPED_CLOCK holds the offset as 8 bytes of
+ * microseconds, and every clock call reads the current value. The monotonic clock is unchanged.
  */
 #define _GNU_SOURCE
 #include <fcntl.h>

@@ -1,6 +1,6 @@
 /**
- * A wall clock of a server's own, which a test steps while the server runs: a small library in C that is preloaded into
- * it. Linux only.
+ * Gives a server its own wall clock, which a test can step while the server runs. It works by preloading a small C
+ * library. Linux only.
  */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
@@ -22,7 +22,7 @@ const hasCompiler = (): boolean => {
   }
 }
 
-/** Compiles the library into the folder, and says where it is. Installs the compiler where that can be done. */
+/** Compiles the library into the folder and returns its path. Installs a missing compiler where possible. */
 export const buildSteppedClock = (folder: string): string => {
   if (!hasCompiler()) installOnDebian("gcc", "libc6-dev")
   if (!hasCompiler()) {
@@ -37,11 +37,11 @@ export const buildSteppedClock = (folder: string): string => {
 }
 
 export interface SteppedClock {
-  /** The environment of the server whose clock it is. */
+  /** The environment variables that make a server use this clock. */
   readonly env: Readonly<Record<string, string>>
-  /** By how many milliseconds it is ahead of the machine's. */
+  /** How many milliseconds the clock is ahead of the machine's. */
   readonly ahead: () => number
-  /** At once, and for all that reads it from then on. */
+  /** Takes effect immediately, for every process that uses the clock. */
   readonly setAhead: (millis: number) => void
 }
 
@@ -54,7 +54,7 @@ export const steppedClock = (library: string): Effect.Effect<SteppedClock, never
       let ahead = 0
       const setAhead = (millis: number) => {
         ahead = millis
-        // Written in place, and in one go: the server has this very file in its memory.
+        // Write in place and in one call, because the server has mapped this file into memory.
         const offset = Buffer.alloc(8)
         offset.writeBigInt64LE(BigInt(Math.round(1_000 * millis)))
         const descriptor = fs.openSync(file, fs.existsSync(file) ? "r+" : "w")

@@ -4,7 +4,6 @@
  */
 import type { Reporter, SerializedError, TestModule } from "vitest/node"
 
-/** See the head of the file. */
 export default class Summary implements Reporter {
   private line: string | undefined
 

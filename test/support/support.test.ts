@@ -18,7 +18,7 @@ const isRunning = (pid: number): boolean => {
   }
 }
 
-/** A client that tries once and gives up, so that a dead connection shows. */
+/** A client that never retries, so that a dead connection causes an error. */
 const connect = (url: string): Redis => {
   const client = new Redis(url, { retryStrategy: () => null, maxRetriesPerRequest: 0 })
   client.on("error", () => {})

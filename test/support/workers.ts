@@ -1,6 +1,6 @@
 /**
- * Real processes for tests, demo and bench: each worker is one Node process that talks to its parent by IPC messages,
- * and can be killed or frozen at any moment. A worker's side is plain `process.send` and `process.on("message")`.
+ * Real processes for tests, the demo and benchmarks. Each worker is a Node process that talks to its parent over IPC,
+ * and can be killed or frozen at any moment. The worker itself uses plain `process.send` and `process.on("message")`.
  */
 import type { Serializable } from "node:child_process"
 import { spawn } from "node:child_process"
@@ -33,8 +33,8 @@ export interface Worker {
   /** All messages so far, in order. */
   readonly messages: ReadonlyArray<unknown>
   /**
-   * The first message, sent before or after this call, that fits and that no `next` has returned yet. Rejects, with
-   * what the worker did say, after the timeout (25 s unless told), or when the worker is gone without such a message.
+   * The first matching message that `next` has not returned yet, whether it was sent before or after this call. Rejects
+   * with the unread messages after the timeout (25 s by default), or when the worker exits without a match.
    */
   readonly next: {
     <A>(fits: (message: any) => message is A, timeoutMillis?: number): Promise<A>
@@ -42,7 +42,7 @@ export interface Worker {
   }
   /** The last lines printed to standard output and error. */
   readonly output: () => string
-  /** Sends a signal, SIGKILL unless told, and resolves with the exit. */
+  /** Sends a signal, SIGKILL by default, and resolves with the exit. */
   readonly kill: (signal?: NodeJS.Signals) => Promise<Exit>
   /** SIGSTOP: the process has stopped when this returns. */
   readonly freeze: () => void
@@ -52,8 +52,8 @@ export interface Worker {
 }
 
 /**
- * Microseconds, with fractions, on CLOCK_MONOTONIC. The clock is one for all processes of a machine, so stamps of
- * different workers compare.
+ * Fractional microseconds on CLOCK_MONOTONIC. All processes of a machine share this clock, so stamps from different
+ * workers are comparable.
  */
 export const monotonicMicros = (): number => Number(process.hrtime.bigint()) / 1000
 

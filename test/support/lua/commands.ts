@@ -1,10 +1,10 @@
-/** The commands that the scripts use, and those that a test needs to look at what they leave. As Redis has them. */
+/** The Redis commands that the scripts use, and those that tests need to inspect the data. They behave as in Redis. */
 import type { Database } from "./database.js"
 import { Refusal, SortedSet } from "./database.js"
 import type { Reply } from "./interpreter.js"
 import { toArgument } from "./interpreter.js"
 
-/** What a command works on. */
+/** The environment of a command. */
 export interface Context {
   readonly database: Database
   /** The server's clock, in microseconds. */
@@ -15,7 +15,7 @@ export interface Context {
 }
 
 export interface Command {
-  /** How many arguments, the name among them: exactly so many, or at least as many when negative. */
+  /** The number of arguments, including the name. A negative arity `-n` means at least `n`. */
   readonly arity: number
   readonly writes: boolean
   /** Refused when the memory is full. */
@@ -40,7 +40,7 @@ const toScore = (text: string, words = "ERR value is not a valid float"): number
   return number
 }
 
-/** Whether a score is past the lower end, or short of the upper one. `(` leaves the end itself out. */
+/** Parses one bound of a score range. A leading `(` makes it exclusive. */
 const toBound = (text: string): { readonly score: number; readonly isOpen: boolean } => {
   const isOpen = text.startsWith("(")
   return { isOpen, score: toScore(isOpen ? text.slice(1) : text, "ERR min or max is not a float") }

@@ -1,8 +1,8 @@
-/** What a Redis in memory keeps: strings, hashes and sorted sets, each until its time is over. Strings are bytes. */
+/** The data of the in-memory Redis: strings, hashes and sorted sets with expiry times. Strings are bytes. */
 
 export type Hash = Map<string, string>
 
-/** Members in the order of their scores, and of their bytes where these are equal. */
+/** Members sorted by score, with ties sorted by bytes. */
 export class SortedSet {
   readonly scores = new Map<string, number>()
   readonly members: Array<string> = []
@@ -11,7 +11,7 @@ export class SortedSet {
     return this.members.length
   }
 
-  /** How many members come before that one would. */
+  /** The index at which the member belongs. */
   private place(score: number, member: string): number {
     let [from, to] = [0, this.members.length]
     while (from < to) {
@@ -54,11 +54,11 @@ export type Value = string | Hash | SortedSet
 
 export interface Entry {
   value: Value
-  /** In milliseconds of the server's clock; `Infinity` for a key that stays. */
+  /** In milliseconds of the server's clock. `Infinity` for a key without an expiry. */
   expiresAt: number
 }
 
-/** What a command says instead of an answer. */
+/** An error reply of a command. */
 export class Refusal extends Error {}
 
 export const wrongType = "WRONGTYPE Operation against a key holding the wrong kind of value"
@@ -66,7 +66,7 @@ export const wrongType = "WRONGTYPE Operation against a key holding the wrong ki
 export class Database {
   readonly entries = new Map<string, Entry>()
 
-  /** `millis` is the server's clock. `onChange` hears of every key that was written, deleted or has expired. */
+  /** `millis` is the server's clock. `onChange` is called for every key that is written, is deleted or expires. */
   constructor(
     readonly millis: () => number,
     readonly keysExpire = true,
@@ -113,7 +113,7 @@ export class Database {
     throw new Refusal(wrongType)
   }
 
-  /** Nothing empty stays. */
+  /** Reports a change to a collection, and deletes the key if the collection is now empty. */
   changed(key: string, { size }: Hash | SortedSet): void {
     if (size === 0) this.delete(key)
     else this.onChange(key)
@@ -123,7 +123,7 @@ export class Database {
     for (const key of [...this.entries.keys()]) this.delete(key)
   }
 
-  /** As a replica gets it. */
+  /** Copies all keys to a replica. */
   copyTo(replica: Database): void {
     for (const [key, { expiresAt, value }] of this.entries) replica.set(key, copyOf(value), expiresAt)
   }

@@ -1,12 +1,10 @@
 /**
- * Lua 5.1, as Redis embeds it, in WebAssembly: numbers are doubles, and a script sees KEYS, ARGV and `redis.call`, and
- * no files, clocks or globals of its own. One interpreter serves the whole process.
+ * Lua 5.1 in WebAssembly, set up as Redis embeds it. Numbers are doubles. A script can use KEYS, ARGV and `redis.call`,
+ * but has no files or clocks and cannot create globals. One interpreter serves the whole process.
  */
 import { LuaApi } from "wasmoon-lua5.1"
 
-/**
- * What a command or a script replies. Strings are bytes: each character is one. `null` is the reply that is not there.
- */
+/** The reply of a command or script. Strings hold one byte per character. `null` is the nil reply. */
 export type Reply = string | number | null | { readonly ok: string } | { readonly err: string } | ReadonlyArray<Reply>
 
 export type Call = (args: ReadonlyArray<string>) => Reply
@@ -49,10 +47,10 @@ const type = { boolean: 1, number: 3, string: 4, table: 5 }
 const globals = -10_002
 const registry = -10_000
 
-/** A script may be long, and a payload longer. */
+/** The size of the reusable string buffer. Longer scripts and payloads get their own allocation. */
 const smallBytes = 65_536
 
-/** What Redis does before it lets a script run, as far as a script can tell. */
+/** Reproduces the parts of the Redis sandbox that a script can observe. */
 const sandbox = `
 local forbidden = { "dofile", "loadfile", "load", "loadstring", "print", "newproxy", "getfenv", "setfenv", "module", "require" }
 for _, name in ipairs(forbidden) do _G[name] = nil end
@@ -94,7 +92,7 @@ setmetatable(_G, {
   __index = function(_, name) error("Script attempted to access nonexistent global variable '" .. tostring(name) .. "'", 2) end
 })`
 
-/** As C's "%.17g" writes it: so Redis makes an argument of a number. */
+/** Formats a number like C's "%.17g", as Redis does when a script passes a number as an argument. */
 export const toArgument = (value: number): string => {
   if (Number.isInteger(value) && Math.abs(value) < 1e17) return Object.is(value, -0) ? "-0" : String(value)
   if (!Number.isFinite(value)) return Number.isNaN(value) ? "nan" : value > 0 ? "inf" : "-inf"
@@ -130,7 +128,7 @@ class Interpreter {
     api._lua_call(state, 0, 0)
   }
 
-  /** A function of Lua's that calls back with its arguments, and has the reply on the stack then. */
+  /** Defines a Lua function that passes its arguments to `answer` and pushes the reply onto the stack. */
   private define(name: string, answer: Call, end: (reply: Reply) => number): void {
     const run = (state: number): number => {
       const args: Array<string> = []
@@ -152,7 +150,7 @@ class Interpreter {
     return end(reply)
   }
 
-  /** Runs a script. What it raises is an error reply, which ends with `raisedIn`. */
+  /** Runs a script. A raised error becomes an error reply that ends with `raisedIn`. */
   run(
     lua: string,
     keys: ReadonlyArray<string>,
@@ -194,7 +192,7 @@ class Interpreter {
     if (failed !== 0) throw new Error(`Error compiling script: ${this.text(-1)}`)
   }
 
-  /** A string of C's that stays. */
+  /** Interns a C string. It is never freed. */
   private name(text: string): number {
     const known = this.names.get(text)
     if (known !== undefined) return known
@@ -212,7 +210,7 @@ class Interpreter {
   } {
     const { buffer } = this.api.HEAPU8
     if (this.bytes.buffer !== buffer) this.bytes = Buffer.from(buffer)
-    // SAFETY: every Buffer of Node's has both, and the types leave them out. They are twice as fast as `write`.
+    // SAFETY: every Node Buffer has both methods, although the types omit them. They are twice as fast as `write`.
     return this.bytes as any
   }
 
@@ -256,10 +254,7 @@ class Interpreter {
     }
   }
 
-  /**
-   * As Redis makes a reply of what a script returns: numbers lose their fraction, and an array ends before the first
-   * nil.
-   */
+  /** Converts a Lua value to a reply as Redis does: numbers are truncated, and an array ends at the first nil. */
   private read(index: number): Reply {
     const { api, state } = this
     switch (api._lua_type(state, index)) {
@@ -299,5 +294,5 @@ class Interpreter {
 export const isError = (reply: Reply): reply is { readonly err: string } =>
   typeof reply === "object" && reply !== null && "err" in reply
 
-// SAFETY: the module has these, and the package's declaration of it is a file that the package does not contain.
+// SAFETY: the module has these functions. The package refers to a declaration file that it does not ship.
 export const interpreter = new Interpreter((await LuaApi.initialize()).module as unknown as Api)

@@ -1,4 +1,4 @@
-/** A real server beside the one in memory: what each answers and keeps, in a form that can be compared. */
+/** Compares a real server with the in-memory one, by converting their replies and data to a common form. */
 import { assert } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { Redis as Client } from "ioredis"
@@ -12,7 +12,7 @@ export const openClient = (url: string, options = {}) =>
     (client) => Effect.sync(() => client.disconnect())
   )
 
-/** As the driver gives it: an error by its words, a status as a string. */
+/** Converts an error from the driver to an error reply with its message. A status is already a string. */
 export const shown = (reply: unknown): unknown => reply instanceof Error ? { err: reply.message } : reply
 
 export const own = (reply: Reply): unknown =>
@@ -22,11 +22,11 @@ export const own = (reply: Reply): unknown =>
     ? reply.ok
     : reply
 
-/** What the words of an error begin with: the rest differs between versions. */
+/** Reduces an error to its first word, because the rest differs between Redis versions. */
 export const roughly = (reply: unknown): unknown =>
   typeof reply === "object" && reply !== null && "err" in reply ? String(reply.err).split(" ")[0] : reply
 
-/** A key: its type, what is in it, and when it expires by the server's clock. */
+/** A key's type, its content, and its expiry time by the server's clock. */
 type Look = readonly [kind: string, content: unknown, expiresAt: number]
 
 const look = `
@@ -45,7 +45,7 @@ for i, key in ipairs(KEYS) do
 end
 return all`
 
-/** Fields in order, as a hash has none. */
+/** Sorts the fields of a hash, which has no defined order. */
 const inOrder = (kind: string, content: unknown): unknown =>
   kind === "hash" && Array.isArray(content)
     ? content.flatMap((name, i) => i % 2 === 0 ? [`${name} ${content[i + 1]}`] : []).sort()
@@ -65,18 +65,18 @@ const lookFake = ({ database }: Redis, key: string): Look => {
     : ["zset", value.members.flatMap((member) => [member, toArgument(value.scores.get(member)!)]), at]
 }
 
-/** Both have the same under all the keys. */
+/** Asserts that both servers have the same data at these keys. */
 export const same = async (keys: ReadonlyArray<string>, client: Client, fake: Redis): Promise<void> => {
   const real = await lookReal(client, keys)
   keys.forEach((key, i) => {
     const [kind, content, expiresAt] = real[i]!
     const own = lookFake(fake, key)
     assert.deepStrictEqual([own[0], inOrder(own[0], own[1])], [kind, inOrder(kind, content)], key)
-    // A time that counts from a command is as late as the command, on a busy machine.
+    // A relative expiry depends on when the command ran, which can be late on a busy machine.
     assert.approximately(own[2], expiresAt, 500, key)
   })
 }
 
-/** The replies of a client that gives bytes, with a character for each. */
+/** Converts the buffers in a reply to strings with one character per byte. */
 export const toText = (reply: unknown): unknown =>
   Buffer.isBuffer(reply) ? reply.toString("latin1") : Array.isArray(reply) ? reply.map(toText) : reply

@@ -1,5 +1,5 @@
 /**
- * The Redis in memory answers, and leaves behind, what a real one does: commands, and the scripts as they are shipped.
+ * Checks that the in-memory Redis gives the same replies and stores the same data as a real one.
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"

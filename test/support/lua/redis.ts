@@ -1,9 +1,8 @@
 /**
- * A Redis in memory that plays the scripts as they are shipped, in a real Lua 5.1, on a clock that it is given. One
- * call runs at one moment and whole, but for what is refused half-way: that leaves what was written before, as on
- * Redis.
+ * An in-memory Redis that runs the shipped scripts in a real Lua 5.1, on an injected clock. Each call runs atomically
+ * at a single instant. As in Redis, a script that is refused halfway keeps its earlier writes.
  *
- * It knows the commands of commands.ts. redis.test.ts holds it to a real server.
+ * It supports the commands in commands.ts. redis.test.ts compares it with a real server.
  */
 import { createHash } from "node:crypto"
 import type { Command, Context } from "./commands.js"
@@ -15,18 +14,18 @@ import { interpreter } from "./interpreter.js"
 export interface RedisOptions {
   /** The server's clock. */
   readonly micros: () => number
-  /** False for a Redis that forgets nothing by itself. */
+  /** If false, keys never expire. */
   readonly keysExpire?: boolean
-  /** What it says of itself. */
+  /** The reply to INFO. */
   readonly info?: () => string
   readonly receivers?: (channel: string) => number
   readonly publish?: (channel: string, message: string) => number
   readonly onChange?: (key: string) => void
-  /** Hears of each command that is refused by the guard, or for want of memory. */
+  /** Called for each command that is refused by the guard or for lack of memory. */
   readonly onRefused?: (name: string) => void
 }
 
-/** Says why a command is refused, if it is. The words are Redis's own. */
+/** Returns the Redis error message if the command should be refused. */
 export type Guard = (name: string, command: Command, args: ReadonlyArray<string>) => string | undefined
 
 const shaOf = (lua: string): string => createHash("sha1").update(lua).digest("hex")
@@ -35,9 +34,9 @@ export class Redis {
   readonly database: Database
   private readonly scripts = new Map<string, string>()
   private readonly shas = new Map<string, string>()
-  /** Asked before each command, also of those inside a script. */
+  /** Called before each command, including those inside a script. */
   guard: Guard = () => undefined
-  /** The memory is full: what grows is refused, but in a script that has written something. */
+  /** Memory is full: commands that add data are refused, except in a script that has already written. */
   isFull = false
 
   constructor(readonly options: RedisOptions) {
@@ -56,7 +55,7 @@ export class Redis {
     }
   }
 
-  /** One command of a client. */
+  /** Executes one command from a client. */
   call(...[name = "", ...args]: ReadonlyArray<string>): Reply {
     switch (name.toUpperCase()) {
       case "EVAL":
@@ -128,13 +127,13 @@ export class Redis {
   }
 }
 
-/** Nearly all that is sent is plain, and is the same in both. */
+/** Whether the text is ASCII and needs no conversion. Nearly all data is. */
 const isPlain = (text: string): boolean => !/[^\x00-\x7f]/.test(text)
 
-/** A text as its bytes in UTF-8, with a character for each. */
+/** Encodes a text as UTF-8, with one character per byte. */
 export const toBytes = (text: string): string => isPlain(text) ? text : Buffer.from(text).toString("latin1")
 
-/** What a client makes of bytes. */
+/** Decodes UTF-8 bytes, as a client does. */
 export const toText = (bytes: string): string => isPlain(bytes) ? bytes : Buffer.from(bytes, "latin1").toString()
 
 const outOfMemory = "OOM command not allowed when used memory > 'maxmemory'."

@@ -1,6 +1,6 @@
 /**
- * The scripts as they are shipped, on the Redis in memory and on a real one, side by side: random traces over locks and
- * flights, in which Redis loses a key, is full, or refuses one command in the middle of a script.
+ * Runs the shipped scripts on the in-memory Redis and on a real one, and compares the results. The traces are random
+ * operations on locks and flights, in which Redis loses a key, is full, or refuses a command in the middle of a script.
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -42,7 +42,7 @@ const subscribed = FastCheck.boolean()
 const inbox = FastCheck.constantFrom("ear", "ear", "deaf")
 const ahead = FastCheck.constantFrom(1_000, 1_000, 1_000, 1_000, 60, -1)
 const payload = FastCheck.constantFrom("{}", "{\"a\":\"é\"}", `"${"x".repeat(70_000)}"`)
-/** What goes wrong while a script runs: Redis is full, or refuses one command. */
+/** The fault during a script: none, full memory, or one refused command. */
 const trouble = FastCheck.oneof(
   { weight: 10, arbitrary: FastCheck.constant("") },
   { weight: 1, arbitrary: FastCheck.constant("full") },
@@ -210,13 +210,13 @@ type Step = typeof step extends FastCheck.Arbitrary<infer A> ? A : never
 
 const denied = "ERR The user executing the script can't run this command or subcommand"
 
-/** As TIME replies it. */
+/** Formats a time like the reply to TIME. */
 const stampOf = (millis: number): [string, string] => [
   String(Math.floor(millis / 1_000)),
   String((millis % 1_000) * 1_000)
 ]
 
-/** One trace, on both. */
+/** Runs one trace on both servers. */
 class Trace {
   now = start
   private readonly told: Array<string> = []
@@ -275,12 +275,12 @@ class Trace {
     if (isDenied) await admin.acl("SETUSER", "app", `+${trouble}`)
 
     const plain = (reply: unknown) =>
-      // The sha of the script, and the line.
+      // Drop the script's sha and the line number.
       typeof reply === "object" && reply !== null && "err" in reply
         ? String(reply.err).replace(/ script: .*/, "")
         : reply
     assert.deepStrictEqual(plain(fake), plain(real), `${name} ${args.join(" ").slice(0, 200)}`)
-    // A full server takes no log of what is told.
+    // A full server cannot write the log of published messages.
     if (!isFull) assert.deepStrictEqual(this.told, toText(await admin.lrangeBuffer(log, 0, -1)))
     await same(allKeys, admin, this.fake)
     const outcome = typeof fake === "string" || Array.isArray(fake)
@@ -321,7 +321,7 @@ describe("the shipped scripts on the Redis in memory", () => {
           for (const step of steps) await trace.take(step)
         })
         yield* Effect.promise(() => FastCheck.assert(property, { numRuns: 400 }))
-        // Or it shows nothing.
+        // Each of these outcomes must occur, or the test proves nothing about it.
         assert.deepStrictEqual(missing(), [])
       }),
     180_000
