@@ -1,7 +1,7 @@
 /**
- * Writes `dist`: a package for Effect 4, one for Effect 3 and one of the command line alone, each in a folder that is
- * ready for `npm pack`. With the name of an edition, such as `effect4`, it writes that and the command line.
- * Lists what is missing for a release, and fails then with `--release`.
+ * Writes `dist`: a package for Effect 4, one for Effect 3 and one with only the command line, each in a folder that is
+ * ready for `npm pack`. Given the name of an edition, such as `effect4`, it writes only that edition and the command
+ * line. It lists anything that is missing for a release. With `--release`, a missing item fails the build.
  */
 import * as fs from "node:fs"
 import * as path from "node:path"

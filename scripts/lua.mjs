@@ -1,6 +1,6 @@
-// Writes src/internal/redis/lua/generated.ts: the scripts of the .lua files beside it, with typed arguments and
-// replies. With --check it writes nothing, and fails when the file is not what it would write. scripts/README.md has
-// the contract.
+// Writes src/internal/redis/lua/generated.ts: the scripts from the .lua files in that folder, with typed arguments and
+// replies. With --check it writes nothing, and fails if the file is out of date. scripts/README.md describes the
+// contract.
 import * as fs from "node:fs"
 import * as path from "node:path"
 import { fileURLToPath } from "node:url"

@@ -1,6 +1,7 @@
 /**
- * npm runs this after an installation. To install the package from git, npm clones the repository, and packs the clone
- * after this script: so it builds there. A developer's own `npm ci` needs no build, and starts in this very folder.
+ * npm runs this script after an installation. To install the package from git, npm clones the repository, runs this
+ * script and packs the clone, so the script must build there. A developer's own `npm ci` starts in this folder and
+ * needs no build.
  */
 if (process.env["INIT_CWD"] !== process.cwd()) {
   process.argv.push("effect4")

@@ -1,6 +1,6 @@
-// Makes folders ready to run: installs what their package-lock.json says unless that is what is installed already.
-// The folders are its arguments; without any it is the clone itself.
-// Plain Node without packages, because it runs before there are any.
+// Installs the packages in each folder's package-lock.json, unless they are already installed.
+// The arguments are the folders. The default is the repository root.
+// Uses only Node's built-in modules, because it runs before any package is installed.
 import { spawn } from "node:child_process"
 import { readFileSync } from "node:fs"
 import { join } from "node:path"

@@ -1,5 +1,5 @@
-// Runs npm scripts side by side: `node scripts/together.mjs check lint`.
-// One line for each that passes, and all that the others say, one after the other.
+// Runs npm scripts in parallel: `node scripts/together.mjs check lint`.
+// Prints one line for each script that passes, and the full output of each script that fails.
 import { spawn } from "node:child_process"
 
 const run = (script) =>

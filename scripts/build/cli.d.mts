@@ -1,7 +1,7 @@
 export declare const cliFile: string
 export declare const writeCli: (folder: string) => Promise<void>
 
-/** What `@ioredis/commands` says of a command. */
+/** The description of a command in `@ioredis/commands`. */
 export interface Command {
   readonly flags: ReadonlyArray<string>
   readonly keyStart: number

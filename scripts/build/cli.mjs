@@ -1,4 +1,4 @@
-/** The command line: one file with all that it needs, the same in both packages. */
+/** Bundles the command line and its dependencies into one file, which is the same in both packages. */
 import { build } from "esbuild"
 import * as fs from "node:fs"
 import { createRequire } from "node:module"
@@ -7,7 +7,7 @@ import { rollup } from "rollup"
 import { typescript } from "./code.mjs"
 import { editions, root } from "./editions.mjs"
 
-/** Where a package has it. */
+/** The bundle's path inside a package. */
 export const cliFile = "bin/dlock.cjs"
 
 const packageOf = (input) => /^(?:.*\/)?node_modules\/(@[^/]+\/[^/]+|[^/]+)/.exec(input)
@@ -18,7 +18,7 @@ const licenceOf = (name, folder) => {
   return fs.readFileSync(path.join(root, folder, licence), "utf8").trim()
 }
 
-/** The licences of what is inside, which go where the code goes. Packages with the same terms are above one copy. */
+/** The licences of the bundled packages, which must ship with the code. Packages with equal terms share one copy. */
 const notices = (inputs) => {
   const folders = new Map(inputs.map(packageOf).filter(Boolean).map(([folder, name]) => [name, folder]))
   const all = new Map()
@@ -49,7 +49,7 @@ const pageScript = async () => {
 const entry = path.join(root, "cli/main.ts")
 const { resolve } = createRequire(entry)
 
-/** Effect asks for missing flags with these, if a program has its flag `--wizard`. This one has not. */
+/** Effect uses these modules to prompt for missing flags under `--wizard`. This program does not have that flag. */
 const isUnused = (id) => /[/\\]effect[/\\]dist[/\\]cli[/\\](Prompt|internal[/\\]wizard)\.js$/.test(id)
 
 const sources = {
@@ -69,13 +69,13 @@ const sources = {
   },
   // The entry stays as it is: its calls must not be marked as pure, and it contains no types.
   transform: (code, id) => id !== entry && id.endsWith(".ts") ? typescript.transform(code, id) : null,
-  // ioredis is inside. Without an address the library does not look for another one.
+  // ioredis is bundled. Without `import.meta.url`, the library does not look for another copy.
   resolveImportMeta: () => "undefined"
 }
 
 /**
- * Writes the sources and what they use of Effect into a folder, and returns the files that are in it. Rollup leaves out
- * more than esbuild does, but takes no CommonJS.
+ * Writes the sources and the parts of Effect that they use into a folder, and returns the included files. Rollup
+ * removes more unused code than esbuild, but cannot read CommonJS.
  */
 const writeUsed = async (dir) => {
   const bundle = await rollup({ input: entry, plugins: [sources], treeshake: { moduleSideEffects: false } })
@@ -84,10 +84,10 @@ const writeUsed = async (dir) => {
   return output.flatMap(({ modules }) => Object.keys(modules)).map((file) => path.relative(root, file))
 }
 
-/** All that ioredis asks for. */
+/** The only command flags that ioredis checks. */
 const usedFlags = ["loading", "readonly"]
 
-/** Writes what ioredis knows of commands as JavaScript, and equal values once: as elements of `v`. */
+/** Writes the command table of ioredis as JavaScript. Equal values are written once, as elements of `v`. */
 const tableOf = (commands, values) => {
   const rows = Object.entries(commands).map(([name, { flags, keyStart, keyStop, step, subcommands }]) => {
     const value = JSON.stringify({ flags: flags.filter((flag) => usedFlags.includes(flag)), keyStart, keyStop, step })
@@ -99,14 +99,14 @@ const tableOf = (commands, values) => {
   return `{${rows.join()}}`
 }
 
-/** A module with all that ioredis asks about commands. */
+/** A module with only the command data that ioredis reads. */
 export const commandsModule = (commands) => {
   const values = []
   const table = tableOf(commands, values)
   return `const v = [${values.join()}]\nmodule.exports = ${table}`
 }
 
-/** Replaces files of ioredis that are large, and of which little or nothing is used. */
+/** Replaces large ioredis files that are mostly or entirely unused. */
 const smallIoredis = {
   name: "small ioredis",
   setup: ({ onLoad }) => {
@@ -135,7 +135,7 @@ export const writeCli = async (folder) => {
     format: "cjs",
     platform: "node",
     target: "node20",
-    // Its other half is for browsers.
+    // Leave out the browser half of `debug`.
     alias: { debug: "debug/src/node.js" },
     nodePaths: [path.join(root, "node_modules")],
     plugins: [smallIoredis],

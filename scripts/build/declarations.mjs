@@ -1,4 +1,4 @@
-/** The declarations, as the compiler makes them: those of the public modules, and of the others what these need. */
+/** Writes the compiler's declarations for the public modules, and for the internal modules that they import. */
 import { execFile } from "node:child_process"
 import * as fs from "node:fs"
 import * as path from "node:path"
@@ -9,7 +9,7 @@ const specifiers = /((?:from |import\()")([^"\n]+)"/g
 
 const isEdition = (specifier) => specifier.startsWith("#")
 
-/** The files, from those of the public modules on, and what they import of ours. */
+/** The declaration files of the public modules, and all project files that they import transitively. */
 const reached = (edition, made) => {
   const files = new Map()
   const visit = (source, target) => {
@@ -35,7 +35,7 @@ const reached = (edition, made) => {
   return files
 }
 
-/** Where the package has what an edition has a file of its own for. */
+/** The paths inside the package of the modules that differ by edition. */
 const editionFiles = { "#edition": "internal/edition.d.ts", "#http-edition": "internal/http/httpEdition.d.ts" }
 
 const relative = (from, to) => {
@@ -48,14 +48,14 @@ const nameOf = (edition, target, specifier) =>
     ? relative(target, editionFiles[specifier]).replace(/d\.ts$/, "js")
     : edition.named(specifier)
 
-/** Declares what the file beside it declares for CommonJS, which is the same. */
+/** An ES module declaration that re-exports the CommonJS declaration next to it. */
 const forward = (file) => `export * from "./${file}.cjs"\n`
 
 /**
- * Types are not checked here, which takes half of the time: `npm run check` does it.
+ * Skips type checking, which halves the time. `npm run check` checks the types.
  *
- * CommonJS needs declarations of its own, or TypeScript would take them for those of an ES module. ES modules can import
- * them, but not the other way round.
+ * CommonJS needs its own declarations, or TypeScript would treat them as those of an ES module. ES module declarations
+ * can import CommonJS ones, but not the other way round.
  */
 export const writeDeclarations = async (edition) => {
   const made = path.join(folderOf(edition), ".declarations")

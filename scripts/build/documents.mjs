@@ -1,4 +1,4 @@
-/** The documents of a package: those that users read. Pictures, and documents for contributors, stay in the repository. */
+/** Copies the user documentation into a package. Pictures and documents for contributors stay in the repository. */
 import * as fs from "node:fs"
 import * as path from "node:path"
 import { root } from "./editions.mjs"
@@ -10,7 +10,7 @@ const filesBelow = (folder) =>
   fs.readdirSync(path.join(root, folder), { recursive: true, encoding: "utf8" })
     .map((file) => path.posix.join(folder, file.replaceAll("\\", "/")))
 
-/** By their paths in the repository. */
+/** The packaged documents, by their paths in the repository. */
 const packed = [
   "README.md",
   ...filesBelow("docs").filter((file) => /\.(md|json|yml)$/.test(file) && !forContributors.includes(file))
@@ -19,8 +19,9 @@ const packed = [
 const link = /(!?)\[((?:[^\][]|\[[^\]]*\])*)\]\((?!\w+:|#)([^)#\s]+)(#[^)\s]*)?\)/g
 
 /**
- * The text of a document whose links all lead somewhere: `present` are the files beside it, by their paths in the
- * repository. Links to others go to the repository on the web, or become their text while that has no address.
+ * Rewrites the links of a document so that none is broken. `present` lists the files that ship with it, by their paths
+ * in the repository. A link to any other file points to the repository on the web, or becomes plain text if the
+ * repository has no address.
  */
 export const linked = (file, text, present, repository) =>
   text.replace(link, (whole, mark, words, to, anchor = "") => {
@@ -32,7 +33,7 @@ export const linked = (file, text, present, repository) =>
 
 const repository = addresses.repository?.url.replace(/^git\+|\.git$/g, "")
 
-/** docs/cli.md is all that a user of the command line needs. */
+/** Uses docs/cli.md as the README, because users of the command line need no other document. */
 export const writeCliReadme = (folder) => {
   const file = "docs/cli.md"
   const text = fs.readFileSync(path.join(root, file), "utf8")

@@ -1,4 +1,4 @@
-/** The two packages: what is told of each, and how what its sources import is found. */
+/** The two editions: their package metadata, and how their imports resolve. */
 import * as fs from "node:fs"
 import * as path from "node:path"
 import { fileURLToPath } from "node:url"
@@ -9,20 +9,20 @@ export const root = fileURLToPath(new URL("../..", import.meta.url))
 const { imports, version } = JSON.parse(fs.readFileSync(path.join(root, "package.json"), "utf8"))
 
 /**
- * `own` is the file that takes the place of an import, if one does, and `named` what the package calls any other.
- * `tag` is the dist-tag, where that is not `latest`.
+ * `own` returns the file that replaces an import, if any. `named` returns the package's specifier for any other import.
+ * `tag` is the dist-tag, if it is not `latest`.
  *
- * Beside another major of Effect an import fails before anything can run, and all that Node tells then is the path of
- * the file: so `out`, where the code is, says what is wrong.
+ * With the wrong major version of Effect, an import fails before any code can run, and Node reports only the file's
+ * path. The name of the code folder, `out`, therefore states the required version.
  */
 export const editions = [
   {
     name: "effect4",
-    // An installation from git is this edition, with the package.json of the root.
+    // Installing from git gives this edition, with the root package.json.
     version,
     peers: { effect: "^4.1.0" },
     optionalPeers: {},
-    // As Effect 4 is.
+    // ES modules only, like Effect 4.
     formats: ["es"],
     out: "needs-effect-4",
     tsconfig: "tsconfig.build.json",

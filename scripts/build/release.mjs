@@ -1,11 +1,11 @@
-/** What a release needs beside the code: addresses, and a changelog. */
+/** The parts of a release other than code: addresses and a changelog. */
 import * as fs from "node:fs"
 import * as path from "node:path"
 import { editions, root } from "./editions.mjs"
 
 const read = (name) => fs.readFileSync(path.join(root, name), "utf8")
 
-/** All of a package's addresses follow from `repository` in the package.json of the root: `github:owner/name`. */
+/** Derives all addresses of a package from `repository` in the root package.json: `github:owner/name`. */
 export const addressesOf = (repository) => {
   const [, owner, name] = /^github:([\w.-]+)\/([\w.-]+)$/.exec(repository) ?? []
   if (name === undefined) return {}
@@ -21,7 +21,7 @@ export const addresses = addressesOf(JSON.parse(read("package.json")).repository
 
 const majorOf = ({ version }) => version.split(".")[0]
 
-/** The changes of one edition: a release of the other alone is left out, and so is a change that names the other. */
+/** The changelog of one edition. Omits the releases and changes that apply only to the other edition. */
 export const changesOf = (edition, changelog) => {
   const major = majorOf(edition)
   const [intro, ...releases] = changelog.split(/^(?=## )/m)
@@ -40,7 +40,7 @@ export const changesOf = (edition, changelog) => {
 
 export const changelog = (edition) => changesOf(edition, read("CHANGELOG.md"))
 
-/** What is to be done before a release. */
+/** The tasks that remain before a release. */
 export const missing = () => {
   const unnamed = editions.filter((edition) => !changelog(edition).includes(`\n## ${edition.version} - `))
   const todo = []

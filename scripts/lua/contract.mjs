@@ -1,14 +1,14 @@
 /**
- * Reads .lua files. One that ends with `return function(…)` is a script, of the name of its file. The functions and
- * values at the top of any other are shared: a script gets those that it uses, and what these use.
+ * Reads .lua files. A file that ends with `return function(…)` is a script, named after the file. The top-level
+ * functions and values of all other files are shared: a script includes those that it uses, directly or indirectly.
  *
- * Types are in comments, as Lua editors know them: `---@class` with its `---@field`s, `---@param` and `---@return`.
+ * Types are annotations in the format of Lua editors: `---@class` with its `---@field`s, `---@param` and `---@return`.
  */
 import luaparse from "luaparse"
 import * as fs from "node:fs"
 import * as path from "node:path"
 
-/** `{ names: ["Leads", "Follows"], isList: false }` of `Leads | Follows`. `(A | B)[]` is a list. */
+/** Parses `Leads | Follows` into `{ names: ["Leads", "Follows"], isList: false }`. `(A | B)[]` is a list. */
 const typeOf = (text) => {
   const [, names, list] = /^\(?(.*?)\)?(\[\])?$/.exec(text)
   return { names: names.split("|").map((name) => name.trim()), isList: list !== undefined }
@@ -16,7 +16,7 @@ const typeOf = (text) => {
 
 const typed = /^---@\w+ (\w+) (\([\w |]+\)\[\]|\w+\[\]|\w+(?: \| \w+)*) ?(.*)$/
 
-/** A field or a parameter: its name, type and words. */
+/** Parses a field or a parameter into its name, type and description. */
 const readTyped = (file, line) => {
   const [, name, type, doc] = typed.exec(line) ?? fail(file, `cannot read ${line}`)
   return { name, type: typeOf(type), doc }
@@ -55,7 +55,7 @@ const fail = (file, words) => {
   throw new Error(`${file}: ${words}`)
 }
 
-/** All variables in a statement, where they stand. The names of fields are not among them. */
+/** All occurrences of variables in a statement, with their positions. Field names are excluded. */
 const variablesOf = (node) => {
   const found = []
   const visit = (value) => {
@@ -69,7 +69,7 @@ const variablesOf = (node) => {
   return found
 }
 
-/** All names in a statement that are not its own, where they stand. */
+/** All occurrences of non-local variables in a statement, with their positions. */
 const mentionsOf = (node) => variablesOf(node).filter(({ isLocal }) => !isLocal)
 
 const globalsOf = (node) => new Set(mentionsOf(node).map(({ name }) => name))
@@ -86,14 +86,14 @@ const isWord = (character) => /\w/.test(character)
 const needSpace = (before, after) =>
   isWord(before) && isWord(after) || before === after || /\d/.test(before) && after === "."
 
-/** Lua without indentation and needless spaces. Lines stay, so that an error tells the place. */
+/** Removes indentation and needless spaces. Line breaks stay, so that errors report the right line. */
 const compacted = (lua) =>
   lua.split("\n").map((line) => line.trim()).join("\n").replace(
     /("(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*')| +/g,
     (found, string, at, whole) => string ?? (needSpace(whole[at - 1], whole[at + found.length]) ? " " : "")
   )
 
-/** The text between two places with some edits. */
+/** The source between two offsets, with the edits applied. */
 const partAt = ({ edits, file, source }, from, to) => {
   const line = source.slice(0, from).split("\n").length
   let lua = ""
@@ -105,8 +105,9 @@ const partAt = ({ edits, file, source }, from, to) => {
 }
 
 /**
- * A script is no function for Lua. It replies the server's time, and what the function returns: as JSON, which costs a
- * driver a fourth of a list, unless a long payload would have to be quoted.
+ * The text around a returned value, because Lua runs a script as a chunk and not as a function. The reply has the
+ * server's time and the value. It is JSON, which a driver decodes in a quarter of the time of a list. A reply that can
+ * carry a long payload is a list, to avoid quoting the payload.
  */
 const replyOf = (mayBeLong, now) => mayBeLong ? [`{${now}`, "}"] : [`cjson.encode({${now}`, "})"]
 
@@ -118,7 +119,7 @@ const replies = (statements, [begin, end]) =>
     return [{ range: [at, at], text: ` ${begin}${values.length > 0 ? "," : ""}` }, { range: [to, to], text: end }]
   })
 
-/** Whether something of that type has a payload. */
+/** Whether a value of this type can contain a payload. */
 const hasPayload = (classes, { names }) =>
   names.includes("payload") ||
   classes.some(({ fields, name }) => names.includes(name) && fields.some(({ type }) => hasPayload(classes, type)))
@@ -130,18 +131,19 @@ const parseFile = (folder, file) => {
 
 const isConstant = ({ type, variables }) => type === "AssignmentStatement" && /^[A-Z_]+$/.test(variables[0].name)
 
-/** What shared names in capitals stand for, as it is written: a number or a text. */
+/** The shared upper-case constants, each with the source text of its number or string. */
 const constantsOf = ({ body }) =>
   body.filter(isConstant).map(({ init: [{ raw }], variables: [{ name }] }) => [name, raw])
 
 const reserved = ["and", "do", "end", "for", "if", "in", "nil", "not", "or"]
 
-/** "a" of 0, "z" of 25, "aa" of 26. */
+/** Maps 0 to "a", 25 to "z" and 26 to "aa". */
 const lettersOf = (n) => (n < 26 ? "" : lettersOf(Math.floor(n / 26) - 1)) + String.fromCharCode(97 + n % 26)
 
 /**
- * Returns a function that gives each variable a short name, the same in all scripts, and the shortest to the most
- * frequent: a package has the scripts several times. Fields keep their names, and so does what no file defines.
+ * Returns a function that gives each variable a short name, because a package contains the scripts several times. Names
+ * are the same in all scripts, and the most frequent variables get the shortest. Fields keep their names, and so do
+ * globals that no file defines.
  */
 const shortNames = (parsed, constants) => {
   const defined = new Set(parsed.flatMap(({ body, file }) => [
@@ -162,7 +164,7 @@ const shortNames = (parsed, constants) => {
   return (name) => short.get(name) ?? name
 }
 
-/** The function of a script under the name of its file, for a script that calls it. */
+/** A script's function, named after its file, so that another script can call it. */
 const functionOf = (name, main, text, short) => {
   const part = partAt(text, ...main.range)
   return {
@@ -180,7 +182,7 @@ const readFile = ({ body, comments, file, source }, constants, classes, short) =
   const main = last?.type === "ReturnStatement" ? last.arguments[0] : undefined
   const contract = main && readContract(file, lines, main)
   const reply = replyOf(contract?.result !== undefined && hasPayload(classes, contract.result), short("nowDigits"))
-  // As a variable it would cost Lua time in each function that uses it.
+  // Constants are inlined. As variables, they would cost Lua time in each function that uses them.
   const names = variablesOf(body).map(({ name, range }) => ({ range, text: constants.get(name) ?? short(name) }))
   const textWith = (more) => {
     const edits = [...comments.map(({ range }) => ({ range, text: "" })), ...names, ...more]
@@ -207,7 +209,7 @@ const readFile = ({ body, comments, file, source }, constants, classes, short) =
   }
 }
 
-/** The shared parts that some names stand for, each after what it uses itself. */
+/** The shared parts that the names refer to, each listed after its own dependencies. */
 const linked = (shared, names, trail = []) => {
   const found = new Set()
   for (const name of names) {
@@ -221,9 +223,9 @@ const linked = (shared, names, trail = []) => {
 }
 
 /**
- * Where shared parts are made. Functions are made in the branch or the local function that needs them: to make ten takes
- * Lua as long as a command of Redis, and a script that returns early has not made those of the rest. Values are made
- * once.
+ * Decides where each shared part is defined. A function is defined in the branch or local function that needs it, so a
+ * script that returns early skips the rest. Creating ten functions takes Lua as long as one Redis command. Values are
+ * defined once.
  */
 const placesOf = (shared, body, made, places = new Map()) => {
   for (const statement of body) {
@@ -240,7 +242,7 @@ const placesOf = (shared, body, made, places = new Map()) => {
   return places
 }
 
-/** The parts of a script in the order in which Lua reads them: its own text, with what it uses in between. */
+/** The parts of a script in source order: its own text, interleaved with the shared parts that it uses. */
 const partsOf = (shared, { body, reply, text }) => {
   const first = linked(shared, ["nowDigits"])
   const places = [...placesOf(shared, body, first)].filter(([, parts]) => parts.length > 0)

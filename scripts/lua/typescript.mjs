@@ -1,11 +1,11 @@
-/** Writes the TypeScript of what contract.mjs has read: types, decoders, the shared parts, and the scripts. */
+/** Generates TypeScript from the output of contract.mjs: types, decoders, the shared parts and the scripts. */
 import { createHash } from "node:crypto"
 
 const same = (value) => value
 
-/** `pack` and `unpack` are for an argument of its own, `inJson` is for one in a list. */
+/** `pack` and `unpack` convert a standalone argument. `inJson` converts a value inside a list. */
 const scalars = {
-  // Rounded up: a lease is never shorter than was asked for.
+  // Rounded up, so that a lease is never shorter than requested.
   integer: {
     ts: "number",
     read: "Binding.toWhole",
@@ -14,7 +14,7 @@ const scalars = {
     unpack: (arg) => `${arg}+0`,
     inJson: (value) => `Math.ceil(${value})`
   },
-  // An integer that Lua writes as it came: to make the digits of a number takes as long as a command of Redis.
+  // An integer that Lua keeps as a string. Formatting a number takes Lua as long as one Redis command.
   digits: {
     ts: "number",
     pack: (value) => `Math.ceil(${value})`,
@@ -31,12 +31,12 @@ const docOf = (words, indent = "") => words === "" ? "" : `${indent}/** ${words}
 
 const capitalized = (name) => name.charAt(0).toUpperCase() + name.slice(1)
 
-/** Lua as it stands, in a template string. */
+/** Quotes Lua source as a template string. */
 const quoted = (lua) => `\`${lua.replace(/[\\`]|\$\{/g, "\\$&")}\``
 
 const partOf = ({ file, line, lua }) => `["${file}", ${line}, ${quoted(lua)}]`
 
-/** As it stands in a script: shared parts are local to it. */
+/** A part as it appears in a script, where shared parts are local. */
 const luaOf = ({ lua, names }) => names === undefined ? lua : `local ${lua}`
 
 export const typescriptOf = ({ classes, scripts, shared, short }) => {
@@ -58,7 +58,7 @@ export const typescriptOf = ({ classes, scripts, shared, short }) => {
 
   // -------------------------------------------------------------------------------------------------------- replies
 
-  /** What replies are made of: lists that begin with the name of their class. */
+  /** The classes that occur in replies. Each is encoded as a list that begins with the class name. */
   const answers = new Set()
   const addAnswers = ({ names }) => {
     for (const one of classes.filter(({ name }) => names.includes(name) && !answers.has(name))) {
@@ -100,8 +100,8 @@ ${fields.map(({ name, type }, i) => `  const ${name} = ${readerOf(type)}(input[a
   // ------------------------------------------------------------------------------------------------------ arguments
 
   /**
-   * A parameter, or a field of one, as Lua reads it and as TypeScript sends it. `nextKey` gives the place of the next
-   * key. `scalar` makes both of an argument.
+   * The code with which Lua reads, and TypeScript sends, a parameter or one of its fields. `nextKey` returns the Lua
+   * expression for the next key. `scalar` returns the code of both sides for one argument.
    */
   const valueOf = (type, path, nextKey, scalar) => {
     const one = classOf(type)
@@ -126,8 +126,8 @@ ${fields.map(({ name, type }, i) => `  const ${name} = ${readerOf(type)}(input[a
   }
 
   /**
-   * A list has all the keys that the single values leave, and one argument: a driver needs as long for each argument of
-   * a command, however short it is.
+   * A list takes all keys that the single values do not use, and only one argument. A driver spends about the same time
+   * on every argument of a command, however short it is.
    */
   const listOf = ({ name, type }, taken) => {
     let keys = 0

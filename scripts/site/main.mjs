@@ -1,4 +1,4 @@
-// Draws the pictures of the documents, and writes `site`: the documents and the API of both editions, with a search.
+// Draws the pictures and writes `site`: the documents and the API of both editions, with a search.
 import * as fs from "node:fs"
 import * as path from "node:path"
 import { Application } from "typedoc"
@@ -9,7 +9,7 @@ import { drawPictures } from "./pictures.mjs"
 
 const made = path.join(root, "scripts/site/.build")
 
-/** Runs typedoc. A link in a comment that leads nowhere is an error. */
+/** Runs typedoc. A broken link in a comment is an error. */
 const run = async (options, write) => {
   const app = await Application.bootstrap({ logLevel: "Warn", ...options })
   const project = await app.convert()
@@ -23,12 +23,12 @@ const run = async (options, write) => {
 
 const modules = fs.readdirSync(path.join(root, "src")).filter((file) => /^[A-Z]/.test(file))
 
-/** What most programs begin with. */
+/** The members that most programs use first. */
 const first = ["withLock", "fanout", "semaphore", "singleton", "layerRedis", "layerMemory"]
 
 /**
- * `Dlock` re-exports what other modules declare, and typedoc lists that as "Other". Here it is in the categories of
- * those modules.
+ * Moves the re-exports of `Dlock` into the categories that they have in their own modules. typedoc would list them
+ * under "Other".
  */
 const arrange = (project) => {
   const categories = new Map(
@@ -50,20 +50,20 @@ const arrange = (project) => {
   })).filter(({ children }) => children.length > 0)
 }
 
-/** The API of an edition as data. Two of them make one site. */
+/** Writes the API of one edition as JSON. The site merges both editions. */
 const readApi = async (edition) => {
   const file = path.join(made, `${edition.name}.json`)
   await run({
     name: `Effect ${edition.version.charAt(0)}`,
     entryPoints: modules.map((file) => path.join(root, "src", file)),
     tsconfig: path.join(root, edition.tsconfig),
-    // `npm run check` has done that.
+    // `npm run check` already checks the types.
     skipErrorChecking: true,
     excludeExternals: true,
     disableSources: true,
-    // What a public type is made of has no page of its own.
+    // The internal parts of a public type have no pages of their own.
     validation: { notExported: false },
-    // Comments that come from packages link to what is only there.
+    // Comments from dependencies link to symbols that this site does not have.
     externalSymbolLinkMappings: { "*": { "*": "#" } }
   }, (app, project) => app.generateJson(project, file))
   const project = JSON.parse(fs.readFileSync(file, "utf8"))

@@ -1,4 +1,4 @@
-/** The documents as the site shows them. */
+/** Adapts the documents for the site. */
 import * as fs from "node:fs"
 import * as path from "node:path"
 import { root } from "../build/editions.mjs"
@@ -6,7 +6,7 @@ import { addresses } from "../build/release.mjs"
 
 const read = (page) => fs.readFileSync(path.join(root, page), "utf8")
 
-/** The titles of pages. The end of README is the table of contents: its links name them, in order. The others are last. */
+/** The page titles, in the order of the links in README's table of contents. Unlisted pages come last. */
 const titles = () => {
   const linked = [
     ...read("README.md").split("## Documentation")[1].matchAll(/\[([^\]]+)\]\((docs\/[\w-]+\.md|[A-Z]+\.md)\)/g)
@@ -22,18 +22,18 @@ const titles = () => {
 
 const source = addresses.repository?.url.replace(/^git\+(.*)\.git$/, "$1/blob/main/")
 
-/** Words in brackets may have brackets of their own. */
+/** The text of a link can contain brackets. */
 const links = /(!?\[((?:[^\][]|\[[^\]]*\])*)\])\((?!\w+:|#)([^)#\s]+)(#[^)]*)?\)/g
 
 /**
- * Writes each page into the folder, and returns the files. A link leads to another page, or to the repository; while
- * that has no address, only its words are left.
+ * Writes each page into the folder and returns the files. A link points to another page or to the repository. If the
+ * repository has no address, a link to it becomes plain text.
  */
 export const writePages = (folder) => {
   const all = titles()
   return [...all].map(([page, title]) => {
     const file = path.join(folder, page)
-    // On the first page the site writes the title itself.
+    // The site adds the title of the first page itself.
     const text = page === "README.md" ? read(page).replace(/^# .*\n/, "") : read(page)
     const adapted = text.replace(links, (link, label, words, target, hash = "") => {
       const linked = path.posix.join(path.posix.dirname(page), target)
