@@ -1,6 +1,6 @@
 import { resolve as resolved } from "./resolve.mjs"
 
-/** Packages find what they import themselves. */
+/** Imports inside packages resolve normally. */
 const isPackage = (url) => url?.includes("/node_modules/") ?? false
 
 export const resolve = (specifier, context, next) =>

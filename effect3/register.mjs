@@ -1,4 +1,4 @@
-/** Preloaded (`--import`), it lets a process that runs the sources run the edition for Effect 3. */
+/** Preload this file with `--import` to run the sources as the Effect 3 edition. */
 import { register } from "node:module"
 
 register("./hooks.mjs", import.meta.url)

@@ -1,7 +1,7 @@
 /**
- * How the sources and tests, which speak Effect 4, find what they import in the edition for Effect 3: a module of
- * Effect is the one in `shim` where there is one, or else Effect 3's own. The compiler has the same in tsconfig.json,
- * as `paths`.
+ * Resolves imports for the Effect 3 edition. The sources and tests are written for Effect 4. An Effect module resolves
+ * to its file in `shim` if there is one, and otherwise to Effect 3's own module. `paths` in tsconfig.json gives the
+ * compiler the same mapping.
  */
 import { existsSync, readFileSync } from "node:fs"
 import { createRequire } from "node:module"
@@ -16,7 +16,7 @@ const inShim = {
   "@effect/vitest": "testing/vitest"
 }
 
-/** The url of a module that another name means, or undefined. */
+/** The url of the shim that replaces a specifier, or undefined. */
 export const shimmed = (specifier) => {
   const name = inShim[specifier] ?? /^effect\/(.*)/.exec(specifier)?.[1]
   if (name === undefined) return undefined
@@ -24,20 +24,20 @@ export const shimmed = (specifier) => {
   return existsSync(fileURLToPath(url)) ? url : undefined
 }
 
-/** In the shim the first two mean Effect 3's own. Its HTTP is a package of its own. */
+/** Maps the shim's aliases `effect3` and `effect3-vitest` to the real packages, and HTTP to `@effect/platform`. */
 export const ofEffect3 = (specifier) =>
   specifier.replace(/^effect3\//, "effect/").replace(/^effect3-vitest$/, "@effect/vitest")
     .replace(/^effect\/http\//, "@effect/platform/")
 
 const isOurs = (specifier) => /^(effect|effect3|@effect\/.*|effect3-vitest|vitest)(\/|$)/.test(specifier)
 
-/** As `import` finds it. Not by `import.meta.resolve`, which vitest does not have. */
+/** Resolves a specifier as `import` does. vitest does not support `import.meta.resolve`. */
 const find = (specifier) =>
   specifier === "vitest"
     ? new URL("./node_modules/vitest/dist/index.js", import.meta.url).href
     : pathToFileURL(require.resolve(specifier).replace("/dist/cjs/", "/dist/esm/")).href
 
-/** The url of what an import means, or undefined when that is as everywhere. */
+/** The url that an import resolves to, or undefined if normal resolution applies. */
 export const resolve = (specifier) => shimmed(specifier) ?? (isOurs(specifier) ? find(ofEffect3(specifier)) : undefined)
 
 /** For Rollup, Vite and vitest. */
@@ -51,8 +51,8 @@ export const plugin = {
 }
 
 /**
- * A shim with the names that its `export *` stands for. esbuild would call a getter for each use of such a name, which
- * the published package does not.
+ * Expands a shim's `export *` into named exports. Otherwise esbuild would call a getter on each use of such a name,
+ * which the published package does not.
  */
 const withNames = (source) => {
   const [line, specifier] = /^export \* from "(effect3\/.*)"$/m.exec(source) ?? []
@@ -62,7 +62,7 @@ const withNames = (source) => {
   return source.replace(line, `export { ${names.join(", ")} } from "${specifier}"`)
 }
 
-/** For esbuild: what it bundles is run by itself. */
+/** For esbuild, whose bundles run without the resolve hooks. */
 export const esbuildPlugin = {
   name: "effect3",
   setup: ({ onLoad, onResolve }) => {

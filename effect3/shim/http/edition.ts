@@ -21,7 +21,7 @@ type Response = HttpClientResponse.HttpClientResponse
 
 // ----------------------------------------------------------------------------------------------------------- client
 
-/** A part of every client of the platform that its type does not declare. */
+/** A member that every `@effect/platform` client has, but that its type does not declare. */
 interface Made<E, R> {
   readonly postprocess: HttpClient.HttpClient.Postprocess<E, R>
 }
