@@ -1,4 +1,4 @@
-/** A server whose wall clock steps while locks are held, waited for and flights are under way. */
+/** The server's wall clock steps while callers hold locks, wait for them and run flights. */
 import { assert, describe } from "@effect/vitest"
 import * as Deferred from "effect/Deferred"
 import * as Duration from "effect/Duration"
@@ -36,22 +36,22 @@ import {
   workerOf
 } from "./support.js"
 
-/** Long enough for a busy machine, and less than the steps: a command is refused as too late after one. */
+/** Long enough for a busy machine, but shorter than a clock step, so Redis refuses a command as late after a step. */
 const commandTimeout = ttl
 
-/** A holder or a leader whose lease has ended in Redis is told by its next renewal. */
+/** The next renewal notifies a holder or a leader that its lease has expired in Redis. */
 const toldMillis = ttl / 3 + slack
 
-/** Acquisitions, and answers of flights, in each scenario. */
+/** The minimum number of acquisitions, and of flight outcomes, in each scenario. */
 const enough = 100
 
 let library = ""
 
-/** What a step has ended, and its holder counted on for longer than until its next renewal. */
+/** Whether a holder still relied on its lease after a clock step had ended it and the next renewal was due. */
 const believesTooLong = (losses: ReadonlyArray<Loss>) => ({ entered, left }: Turn): boolean =>
   losses.some(({ from }) => entered && left && entered.at < from && left.at > from + 1_000 * toldMillis)
 
-/** A server with a clock that steps, and processes that contend on it for all there is. */
+/** Starts a server whose clock can step, and processes that contend on it for every kind of lock and flight. */
 const setup = Effect.gen(function*() {
   yield* nothingUnhandled
   const clock = yield* steppedClock(library)
@@ -65,7 +65,7 @@ const setup = Effect.gen(function*() {
   ], { concurrency: 2 })
   const losses: Array<Loss> = []
 
-  /** All that was granted before a step ahead may have ended by it. A step back ends nothing. */
+  /** Steps the clock. A step forward can end any lease that was granted before it. A step back ends none. */
   const setAhead = (millis: number, endsLeases = millis > clock.ahead()) =>
     Effect.promise(async () => {
       const fence = 1_000 * (Date.now() + millis)
@@ -76,7 +76,7 @@ const setup = Effect.gen(function*() {
       assert.approximately(Number(seconds), (Date.now() + millis) / 1_000, 2, "the server has another clock")
     })
 
-  /** Ends the contenders when they have done enough, and each has had everything once more. Judges what they did. */
+  /** Stops the contenders once they have done enough and each has acquired everything again. Judges the history. */
   const verdict = Effect.gen(function*() {
     const contention = { workers, nameOf: (i: number) => `worker ${i}`, url: server.url, commandTimeout, losses }
     yield* untilEnough(0, () => {
@@ -100,13 +100,13 @@ const notes = (scenario: string, { counts, longest }: Verdict) => {
   assert.isAbove(counts["fanout answers"]!, enough)
 }
 
-/** Nobody waits for ever. */
+/** Fails if the effect takes longer than ten ttls. */
 const soon = <A, E, R>(what: string, effect: Effect.Effect<A, E, R>) =>
   Effect.timeoutOrElse(effect, { duration: 10 * ttl, orElse: () => Effect.fail(new Error(`waits too long ${what}`)) })
 
 const ended = (exit: Exit.Exit<unknown, { readonly _tag: string }>): never => assert.fail(`ended with ${tagOf(exit)}`)
 
-/** Stands in line, and then holds until it is let go or told that it has lost the lock. */
+/** Waits for the lock, then holds it until the test releases it or the lock is lost. */
 const standInLine = ({ dlock }: Pick<Service, "dlock">, key: string) =>
   Effect.gen(function*() {
     const inside = yield* Deferred.make<{ readonly lock: Lock.Lock; readonly at: number }>()
@@ -127,7 +127,7 @@ const standInLine = ({ dlock }: Pick<Service, "dlock">, key: string) =>
         Deferred.succeed(end, void 0),
         soon(`to leave ${key}`, Effect.map(Fiber.join(fiber), tagOf))
       ),
-      /** When it was interrupted, and with what that ended. */
+      /** The time at which the holder was interrupted, and the tag of its error. */
       lost: soon(
         `for the loss of ${key}`,
         Effect.map(Fiber.join(fiber), (exit) => ({ at: interruptedAt, told: tagOf(exit) }))
@@ -164,10 +164,10 @@ const flightOf = ({ admin, services }: World, id: string) =>
     const callers = yield* Effect.forEach(services, ({ dlock }, by) =>
       Effect.tap(
         Effect.forkScoped(Effect.exit(dlock.fanout(id, job(by)))),
-        // One after the other: the first leads.
+        // The callers start one after the other, so the first one leads.
         by === 0 ? until(() => runs.length) : Effect.void
       ))
-    /** What they all have, when the job has ended. */
+    /** Ends the job, and returns the value that each caller received. */
     const values = Effect.andThen(
       Deferred.succeed(end, void 0),
       soon(
@@ -183,7 +183,7 @@ const flightOf = ({ admin, services }: World, id: string) =>
     return { runs, haveAllJoined, values }
   })
 
-/** All that is held and waited for is over by this step: who held is told, and the next is in. */
+/** Asserts that the step ends the lease: the holder is notified, and the waiter acquires the lock. */
 const isOverBy = (
   scenario: string,
   step: Effect.Effect<void>,
@@ -201,7 +201,7 @@ const isOverBy = (
     assert.isAbove(next.lock.fencingToken, lock.fencingToken)
   })
 
-/** Their flight is over by this step as well: its job is stopped, one other runs, and all have its value. */
+/** Asserts that the step also ends the flight: its job stops, one new job runs, and all callers get its value. */
 const isFlownAgain = (
   scenario: string,
   steppedAt: number,
@@ -220,14 +220,14 @@ const isFlownAgain = (
     assert.lengthOf(runs, 2)
   })
 
-/** Linux preloads the clock. */
+/** The stepped clock is a preloaded library, which requires Linux. */
 describe.skipIf(process.platform !== "linux")("the server's clock", () => {
   beforeAll(() => {
     library = buildSteppedClock(path.dirname(inject("faultWorker")))
   })
 
   test(
-    "G81: goes ahead by more than a ttl: holders and leaders are told by their next renewal, and all goes on",
+    "G81: Holders and leaders learn of their loss at the next renewal when the server's clock jumps past the ttl",
     () =>
       Effect.gen(function*() {
         const world = yield* setup
@@ -238,7 +238,7 @@ describe.skipIf(process.platform !== "linux")("the server's clock", () => {
         yield* holder.entered
         let waiter = yield* standInLine(services[1], "k")
         let ahead = 0
-        // After the second one Redis has the ended leases still.
+        // After the second step, Redis still stores the expired leases.
         for (const [round, step] of [2, 1.2, 2].entries()) {
           yield* untilWaiting(idle.dlock, "k", 1)
           const flight = yield* flightOf(world, `flight ${round}`)
@@ -247,7 +247,7 @@ describe.skipIf(process.platform !== "linux")("the server's clock", () => {
           const steppedAt = now()
           yield* isOverBy("ahead", setAhead(ahead += step * ttl), holder, waiter)
           yield* isFlownAgain("ahead", steppedAt, flight)
-          // By what it knows of the clock this is too late, and would be refused as a copy of a command.
+          // The idle process has an outdated estimate of the clock, so its command could be refused as a late copy.
           const [[, value], took] = yield* timed(Effect.all([
             Effect.scoped(idle.dlock.once("late")),
             idle.dlock.fanout(`late ${round}`, Effect.succeed("value"))
@@ -265,7 +265,7 @@ describe.skipIf(process.platform !== "linux")("the server's clock", () => {
   )
 
   test(
-    "G82: goes back by 30 s, and is set right: nothing ends by the one, all of it by the other",
+    "G82: No lease expires when the server's clock steps back 30 s, and all expire when it is corrected",
     () =>
       Effect.gen(function*() {
         const world = yield* setup
@@ -281,7 +281,7 @@ describe.skipIf(process.platform !== "linux")("the server's clock", () => {
         yield* setAhead(-30_000)
         yield* Effect.promise(() => victim.kill())
         const heir = yield* standInLine(first, "dead")
-        // All that was there before is renewed several times.
+        // Every lease from before the step is renewed several times.
         yield* Effect.sleep(1.5 * ttl)
         yield* lock.check
         atMost("clock, back: remaining", Duration.toMillis(yield* lock.remaining), ttl)
@@ -294,7 +294,7 @@ describe.skipIf(process.platform !== "linux")("the server's clock", () => {
         const [next, took] = yield* timed(waiter.entered)
         atMost("clock, back: the next is in", took, slack)
         assert.isAbove(next.lock.fencingToken, lock.fencingToken)
-        // What begins only now, and is still there when the clock is set right.
+        // This waiter and this flight start after the step, and still exist when the clock is corrected.
         const last = yield* standInLine(first, "k")
         const other = yield* flightOf(world, "flight")
         yield* untilWaiting(first.dlock, "k", 1)
@@ -313,7 +313,7 @@ describe.skipIf(process.platform !== "linux")("the server's clock", () => {
   )
 
   test(
-    "G82: steps a little, ahead and back, all the time: nobody loses anything, nobody meets, fences grow",
+    "G82: Frequent small steps of the server's clock cause no loss and no overlap, and fences still grow",
     () =>
       Effect.gen(function*() {
         const world = yield* setup
@@ -324,7 +324,7 @@ describe.skipIf(process.platform !== "linux")("the server's clock", () => {
         const flight = yield* flightOf(world, "flight")
         const endsAt = performance.now() + soakMillis(2.5)
         while (performance.now() < endsAt) {
-          // So little that no lease, which is renewed every third of its ttl, ends by it.
+          // The steps are too small to end a lease, which is renewed every third of its ttl.
           yield* setAhead((Math.random() - 0.5) * ttl / 5, false)
           yield* Effect.sleep(20 + 60 * Math.random())
         }
@@ -344,7 +344,7 @@ describe.skipIf(process.platform !== "linux")("the server's clock", () => {
     60_000
   )
 
-  test("a machine that was suspended, with its own clock, learns from Redis that its leases have ended", () =>
+  test("A process whose machine and clock were suspended learns from Redis that its leases have expired", () =>
     Effect.gen(function*() {
       yield* nothingUnhandled
       const clock = yield* steppedClock(library)

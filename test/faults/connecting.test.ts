@@ -1,4 +1,4 @@
-/** How a connection comes about, or does not: where it leads, what a person is told, and what others do to a client. */
+/** Opening connections: the database they use, the errors they report, and clients that other code interferes with. */
 import * as TestEdition from "#test-edition"
 import { assert, describe } from "@effect/vitest"
 import * as Cause from "effect/Cause"
@@ -41,7 +41,7 @@ type Build = (
   options?: RedisOptions
 ) => Effect.Effect<{ readonly dlock: Dlock.Service; readonly client: Redis6 }, never, Scope.Scope>
 
-/** Connections of the library's own. */
+/** Connections that the library opens. */
 const own: Build = (url, options) =>
   Dlock.layerOptions({ ttl, commandTimeout: patience }).pipe(
     Layer.provide(PubSubLayer.layer),
@@ -55,7 +55,7 @@ const own: Build = (url, options) =>
     TestEdition.silent
   )
 
-/** Clients of the caller's. */
+/** Clients that the caller provides. */
 const theirs = (connect: (url: string, options: RedisOptions) => Redis6): Build => (url, options) =>
   Effect.gen(function*() {
     const open = Effect.acquireRelease(
@@ -70,7 +70,7 @@ const theirs = (connect: (url: string, options: RedisOptions) => Redis6): Build 
 
 const ways: ReadonlyArray<readonly [string, Build]> = [
   ["connections of the library's own", own],
-  // SAFETY: of 5 and 6 this library uses what is the same in both.
+  // SAFETY: the library uses only the API that ioredis 5 and 6 have in common.
   [
     "clients of the caller's, ioredis 5",
     theirs((url, options) => new Redis5(url, options as object) as unknown as Redis6)
@@ -78,7 +78,7 @@ const ways: ReadonlyArray<readonly [string, Build]> = [
   ["clients of the caller's, ioredis 6", theirs((url, options) => new Redis6(url, options as object))]
 ]
 
-/** What a call fails with, which must be a BackendError. */
+/** Returns the error of a call, which must be a BackendError. */
 const failureOf = (dlock: Dlock.Service): Effect.Effect<BackendError> =>
   Effect.flatMap(Effect.exit(Effect.scoped(dlock.once("k"))), (exit) => {
     const failure = Exit.isFailure(exit) ? Cause.findErrorOption(exit.cause) : undefined
@@ -87,8 +87,8 @@ const failureOf = (dlock: Dlock.Service): Effect.Effect<BackendError> =>
       : Effect.die(new Error(String(exit)))
   })
 
-describe.concurrent.each(ways)("%s,", (_, build) => {
-  test("G56: whose user may not SELECT are never used in database 0, and work in the right one when it may", () =>
+describe.concurrent.each(ways)("%s", (_, build) => {
+  test("G56: Calls never fall back to database 0 when SELECT is forbidden, and succeed once it is allowed", () =>
     Effect.gen(function*() {
       yield* nothingUnhandled
       const { port } = yield* redis
@@ -112,7 +112,7 @@ describe.concurrent.each(ways)("%s,", (_, build) => {
       }
     }))
 
-  test("G56: whose user has just been allowed to SELECT do not fail a call because of an older refusal", () =>
+  test("G56: A call does not fail on an earlier refusal of SELECT after the user was given the permission", () =>
     Effect.gen(function*() {
       yield* nothingUnhandled
       const { port } = yield* redis
@@ -144,7 +144,7 @@ describe.concurrent.each(ways)("%s,", (_, build) => {
       yield* Fiber.join(first)
     }))
 
-  test("without an offline queue work from the first call on, and through a restart of Redis", () =>
+  test("A client without an offline queue works from the first call on, and after a restart of Redis", () =>
     Effect.gen(function*() {
       yield* nothingUnhandled
       const server = yield* redis
@@ -154,7 +154,7 @@ describe.concurrent.each(ways)("%s,", (_, build) => {
       yield* Effect.retry(Effect.scoped(dlock.once("k")), { times: 10 })
     }))
 
-  test("G57: with a transaction of somebody else open fail, and leave nothing when it is over", () =>
+  test("G57: A call fails while other code has a transaction open on the client, and leaves nothing behind", () =>
     Effect.gen(function*() {
       yield* nothingUnhandled
       const { url } = yield* redis
@@ -172,7 +172,7 @@ describe.concurrent.each(ways)("%s,", (_, build) => {
       }
     }))
 
-  test("G57: whose replies are not what Redis answers fail, without repeating them", () =>
+  test("G57: A call fails on a reply that Redis would never send, and its error does not quote the reply", () =>
     Effect.gen(function*() {
       yield* nothingUnhandled
       const { url } = yield* redis
@@ -189,8 +189,8 @@ describe.concurrent.each(ways)("%s,", (_, build) => {
     }))
 })
 
-describe("a client of the caller's", () => {
-  test("may serve a dozen layers without a warning of its listeners", () =>
+describe("a client that the caller provides", () => {
+  test("One client can serve a dozen layers without a warning about too many listeners", () =>
     Effect.gen(function*() {
       const warnings: Array<string> = []
       const listen = ({ message }: Error) => void warnings.push(message)
@@ -202,12 +202,12 @@ describe("a client of the caller's", () => {
       const [commands, messages] = [yield* clientOf(url), yield* clientOf(url)]
       const services = yield* Effect.forEach(Array.from({ length: 12 }), () => serveClients(commands, messages))
       yield* Effect.forEach(services, ({ dlock }) => dlock.withLock(Effect.void, "k"))
-      // A warning is given in the next turn.
+      // Node.js emits a warning in the next turn of the event loop.
       yield* Effect.promise(() => new Promise((resolve) => setImmediate(resolve)))
       assert.deepStrictEqual(warnings, [])
     }))
 
-  test("cannot be both connections at once", () =>
+  test("Passing the same client for commands and for messages is a defect", () =>
     Effect.gen(function*() {
       const client = yield* clientOf((yield* redis).url)
       const layer = Dlock.layer.pipe(
@@ -224,7 +224,7 @@ class One extends Context.Service<One, Dlock.Service>()("One") {}
 class Two extends Context.Service<Two, Dlock.Service>()("Two") {}
 
 describe("two services in one graph of layers", () => {
-  /** Each has the waiters of a second process. */
+  /** Asserts that each of the two services promptly acquires a lock that another process releases. */
   const handsOver = (layerAt: (url: string) => Layer.Layer<Dlock.Dlock, BackendError>) =>
     Effect.gen(function*() {
       yield* nothingUnhandled
@@ -247,17 +247,19 @@ describe("two services in one graph of layers", () => {
       }
     })
 
-  test("have a subscriber each: layerRedis", () => handsOver((url) => Dlock.layerRedis({ url })))
+  test("Two `layerRedis` layers in one graph each have their own subscriber", () =>
+    handsOver((url) => Dlock.layerRedis({ url })))
 
   const connected = (layer: Layer.Layer<Dlock.Dlock, never, RedisLayer.Redis | PubSubLayer.PubSub>) => (url: string) =>
     layer.pipe(Layer.provide(PubSubLayer.layer), Layer.provide(RedisLayer.layer({ url })))
 
-  test("have a server each: layer", () => handsOver(connected(Dlock.layer)))
+  test("Two uses of `layer` in one graph each connect to their own server", () => handsOver(connected(Dlock.layer)))
 
-  test("have a server each: one layerOptions", () => handsOver(connected(Dlock.layerOptions({ ttl: 10_000 }))))
+  test("Two uses of the same `layerOptions` layer in one graph each connect to their own server", () =>
+    handsOver(connected(Dlock.layerOptions({ ttl: 10_000 }))))
 })
 
-test("a layer that is used twice in one graph makes one service and one connection of each kind, which go with the last", () =>
+test("A layer that is used twice in one graph builds one service and two connections, which close with it", () =>
   Effect.gen(function*() {
     const { url } = yield* redis
     const admin = yield* clientOf(url)
@@ -283,8 +285,8 @@ test("a layer that is used twice in one graph makes one service and one connecti
     yield* Effect.scoped(Layer.build(both))
   }))
 
-describe("a Redis that is known to be away", () => {
-  test("G55: is not waited for by a job that may run alone, and is used again when it is back", () =>
+describe("a Redis that is known to be down", () => {
+  test("G55: A job that may run alone does not wait while Redis is down, and uses Redis again once it is back", () =>
     Effect.gen(function*() {
       yield* nothingUnhandled
       const port = yield* Effect.promise(freePort)
@@ -296,7 +298,7 @@ describe("a Redis that is known to be away", () => {
         assert.strictEqual(value, id)
         atMost(`away: fanout that may run alone (${id})`, took, id === "a" ? 100 : 50)
       }
-      // Who has no alternative waits.
+      // A call that may not run its job alone waits for Redis.
       const from = performance.now()
       yield* Effect.flip(dlock.fanout("d", Effect.void))
       assert.isAtLeast(performance.now() - from, patience - 50)

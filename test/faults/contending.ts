@@ -1,7 +1,7 @@
 /**
- * What a worker does that contends for something until it is told to stop. It sends all that a judge needs, stamped by
- * the clock that all processes share. A stamp that claims a lease is taken before the lease is asked whether it is in
- * force: so a process that is stopped between the two claims nothing.
+ * Worker roles that contend for locks and flights until the parent stops them. They send the judge every event, stamped
+ * by the clock that all processes share. A worker reads the clock before it checks its lease, so a process that is
+ * frozen between the two steps makes no false claim.
  */
 import * as TestEdition from "#test-edition"
 import * as Duration from "effect/Duration"
@@ -15,12 +15,12 @@ import { tagOf } from "./services.js"
 
 export interface ContenderOptions {
   readonly key: string
-  /** How many contend in this process. */
+  /** The number of contenders in this process. */
   readonly count: number
   readonly ttl: number
 }
 
-/** One turn of one contender, in some messages: its process may not live to send the next. `turn` is unique in it. */
+/** An event in one turn of a contender, sent at once because the process may die. `turn` is unique per process. */
 export type TurnMessage =
   & { readonly turn: number; readonly at: number }
   & (
@@ -31,13 +31,13 @@ export type TurnMessage =
       readonly fences: ReadonlyArray<readonly [key: string, fence: number]>
       readonly until: number
     }
-    /** The lease lasts for longer than was said so far. */
+    /** The lease now ends later than the last message reported. */
     | { readonly type: "renewed"; readonly until: number }
-    /** Sent before the lease is given back: a process that is killed then has still said so. */
+    /** Sent before the release, so the judge receives it even if the process is killed during the release. */
     | { readonly type: "leaving" }
     /**
-     * `told` is how the turn ended. What was lost was left when its lease ended, or when that was told if it was
-     * sooner.
+     * `told` is how the turn ended. A lost lease counts as left when it expired, or when the holder was notified if
+     * that was earlier.
      */
     | {
       readonly type: "left"
@@ -47,7 +47,7 @@ export type TurnMessage =
     }
   )
 
-/** One call on several keys, in one message. Not entered when it was interrupted before. */
+/** One call on several keys. `enteredAt` is undefined if the call was interrupted before it acquired them. */
 export interface CallMessage {
   readonly type: "settled"
   readonly keys: ReadonlyArray<string>
@@ -55,14 +55,14 @@ export interface CallMessage {
   readonly enteredAt: number | undefined
   readonly leftAt: number | undefined
   readonly at: number
-  /** When it was told to end, if it was. */
+  /** The time of the interruption, if there was one. */
   readonly interruptedAt: number | undefined
   readonly told: string
 }
 
 const send = (message: object) => void process.send!(message)
 
-/** Runs the effect again and again, `count` times at once, until the parent says "stop"; not in the middle. */
+/** Repeats the effect in `count` fibers until the parent sends "stop". Runs in progress finish first. */
 const contend = <E, R>(count: number, effect: Effect.Effect<unknown, E, R>) =>
   Effect.suspend(() => {
     let stopped = false
@@ -81,12 +81,12 @@ const writeEveryMillis = 3
 /** Mostly short; now and then so long that the lease has to be renewed. */
 const holdMillis = (ttl: number): number => Math.random() < 0.02 ? 1.5 * ttl : 15 * Math.random()
 
-/** After a failure: a Redis that refuses at once is not asked all the time. */
+/** The pause after a failure, so that workers do not flood a Redis that refuses at once. */
 const restMillis = 20
 
 let turns = 0
 
-/** Takes a lease, and writes while it lets it. */
+/** Acquires a lease, and writes while the lease is valid. */
 const turnOf = <L extends Lock.Lease, E extends { readonly _tag: string }, R>(
   what: string,
   ttl: number,
@@ -101,7 +101,7 @@ const turnOf = <L extends Lock.Lease, E extends { readonly _tag: string }, R>(
     let lastAt = 0
     send({ type: "asked", what, turn, at: monotonicMicros() })
     return Effect.scoped(Effect.flatMap(take, (lease) => {
-      /** Says when it was, if the lease was in force then. */
+      /** Returns the current time, or fails if the lease is no longer valid. */
       const mark = Effect.suspend(() => {
         const at = monotonicMicros()
         return Effect.andThen(
@@ -136,24 +136,24 @@ const turnOf = <L extends Lock.Lease, E extends { readonly _tag: string }, R>(
     )
   })
 
-/** Takes the lock. */
+/** Contends for the lock. */
 export const takeLock = ({ count, key, ttl }: ContenderOptions) =>
   contend(count, turnOf("lock", ttl, Dlock.lock(key), (lock) => [[key, lock.fencingToken]]))
 
-/** Takes a permit. */
+/** Contends for a permit. */
 export const takePermits = ({ count, key, permits, ttl }: ContenderOptions & { readonly permits: number }) =>
   Effect.flatMap(
     Dlock.semaphore(key, { permits }),
     (semaphore) => contend(count, turnOf("permit", ttl, semaphore.take(), (lock) => [[key, lock.fencingToken]]))
   )
 
-/** That many of the items, in random order. */
+/** Picks `count` of the items, in random order. */
 const sample = <A>(items: ReadonlyArray<A>, count: number): ReadonlyArray<A> =>
   items.map((item) => [Math.random(), item] as const).sort(([a], [b]) => a - b).slice(0, count).map(([, item]) => item)
 
 const sixKeys = (key: string) => Array.from({ length: 6 }, (_, i) => `${key}:${i}`)
 
-/** Takes 2 of 6 keys if both are free. */
+/** Acquires 2 of 6 keys if both are free. */
 export const tryKeys = ({ count, key, ttl }: ContenderOptions) =>
   contend(
     count,
@@ -164,7 +164,7 @@ export const tryKeys = ({ count, key, ttl }: ContenderOptions) =>
 
 const interruptedShare = 0.3
 
-/** Takes 2 to 4 of 6 keys, and is interrupted now and then, wherever that may be. */
+/** Acquires 2 to 4 of 6 keys. Some calls are interrupted at a random point. */
 export const takeKeys = ({ count, key }: ContenderOptions) =>
   Effect.flatMap(Dlock.Dlock, (dlock) => {
     const all = sixKeys(key)
@@ -182,7 +182,7 @@ export const takeKeys = ({ count, key }: ContenderOptions) =>
       const askedAt = monotonicMicros()
       const fiber = yield* Effect.forkChild(dlock.withMulti(work, keys))
       if (Math.random() < interruptedShare) {
-        // Most of them soon, some after so long that they hold a few of their keys, or all.
+        // Most calls are interrupted early. Some already hold a few of their keys, or all of them.
         yield* Effect.sleep(200 * Math.random() ** 4)
         interruptedAt = monotonicMicros()
         yield* TestEdition.interruptFork(fiber)
@@ -204,7 +204,7 @@ export const takeKeys = ({ count, key }: ContenderOptions) =>
     return contend(count, call)
   })
 
-/** Asks again and again for what a job gives. A job says when it began and when it ended, and gives its name. */
+/** Calls `fanout` repeatedly. Each job reports its start and its end, and returns its name. */
 export const askOn = (
   { count, jobMillis, key }: Pick<ContenderOptions, "count" | "key"> & { readonly jobMillis: number }
 ) => {
@@ -229,7 +229,7 @@ export const askOn = (
   return contend(count, ask)
 }
 
-/** What a quorum offers. */
+/** Contends for everything that a quorum supports. */
 export const contendOnQuorum = ({ count, key, ttl, ...rest }: ContenderOptions & { readonly jobMillis: number }) =>
   Effect.all([
     takeLock({ key: `${key}:0`, count: count - 3, ttl }),
@@ -238,7 +238,7 @@ export const contendOnQuorum = ({ count, key, ttl, ...rest }: ContenderOptions &
     askOn({ key, count: 1, jobMillis: rest.jobMillis })
   ], { concurrency: "unbounded", discard: true })
 
-/** All of it at once. */
+/** Contends for locks, permits, multi-locks and flights at once. */
 export const contendForAll = ({ key, ttl, ...rest }: ContenderOptions & { readonly jobMillis: number }) =>
   Effect.all([
     takeLock({ key: `${key}:0`, count: 2, ttl }),

@@ -1,4 +1,4 @@
-/** Commands that reach Redis twice, or after what was sent later: one lock each time, and no ghost. */
+/** Commands that reach Redis twice or out of order. Each call acquires at most one lock, and leaves no orphan. */
 import { assert, describe } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -24,7 +24,7 @@ import {
   until
 } from "./support.js"
 
-/** Longer than any test: what is left behind does not go away by itself. */
+/** Longer than any test, so an orphaned lease does not expire by itself. */
 const ttl = 30_000
 
 /** A process behind a proxy, and one that reaches the server directly. The server knows all scripts. */
@@ -39,7 +39,7 @@ const setup = Effect.gen(function*() {
 
 const subscribed = (client: Client) => until(async () => (await client.pubsub("CHANNELS", "*")).length === 2)
 
-/** A service whose driver fails a command when its connection closes. Ours sends it again. */
+/** A service whose driver fails a command when the connection closes. The library's own driver resends it. */
 const serveGivingUp = (url: string) =>
   Effect.gen(function*() {
     const open = (maxRetriesPerRequest: number) =>
@@ -57,7 +57,7 @@ const drivers = [
 const moments = ["request-forwarded", "mid-reply"] as const
 const cases = drivers.flatMap(([driver, connect]) => moments.map((moment) => ({ driver, connect, moment })))
 
-describe.each(cases)("on a connection cut at $moment, with $driver,", ({ connect, driver, moment }) => {
+describe.each(cases)("a connection that is cut at $moment, with $driver", ({ connect, driver, moment }) => {
   const name = `cut ${moment}, ${driver}`
   const cutSetup = Effect.gen(function*() {
     const base = yield* setup
@@ -69,7 +69,7 @@ describe.each(cases)("on a connection cut at $moment, with $driver,", ({ connect
       ...base,
       dlock,
       succeedsSoon: settles(`next once after ${name}`, slack, Effect.retry(once, { times: 50 })),
-      // A tombstone stands for commandTimeout, and goes with the first use after that.
+      // A tombstone lasts for `commandTimeout`. The first use of the lock after that removes it.
       isSwept: Effect.map(
         timed(once.pipe(Effect.andThen(onlyFences(base.server.url)), Effect.repeat({ until: (only) => only }))),
         ([, took]) => atMost(`swept after ${name}`, took, commandTimeout + slack)
@@ -77,7 +77,7 @@ describe.each(cases)("on a connection cut at $moment, with $driver,", ({ connect
     }
   })
 
-  test("once gives one lock or a BackendError, and is had again at once", () =>
+  test("`once` acquires the lock or fails with BackendError on a cut connection, and the lock is free afterwards", () =>
     Effect.gen(function*() {
       const { direct, dlock, isSwept, proxy, succeedsSoon } = yield* cutSetup
       proxy.cutAfter(Lua.acquire.sha, moment)
@@ -88,7 +88,7 @@ describe.each(cases)("on a connection cut at $moment, with $driver,", ({ connect
       yield* isSwept
     }))
 
-  test("lock waits in one place or fails with BackendError, and nobody waits behind a ghost", () =>
+  test("`lock` queues at most once or fails with BackendError on a cut connection, and leaves no orphaned waiter", () =>
     Effect.gen(function*() {
       const { direct, dlock, isSwept, proxy, succeedsSoon } = yield* cutSetup
       const scope = yield* Scope.make()
@@ -96,7 +96,7 @@ describe.each(cases)("on a connection cut at $moment, with $driver,", ({ connect
       const cut = proxy.cutAfter(Lua.acquire.sha, moment)
       const waiter = yield* Effect.forkChild(Effect.scoped(dlock.lock("k")))
       yield* Effect.promise(() => cut)
-      // It has its answer, from whichever connection, or its error.
+      // After this call, the waiter has received its reply, on either connection, or its error.
       yield* Effect.retry(dlock.inspect("k"), { times: 50 })
       assert.isAtMost((yield* direct.inspect("k")).waiting, 1)
       yield* Scope.close(scope, Exit.void)
@@ -106,7 +106,7 @@ describe.each(cases)("on a connection cut at $moment, with $driver,", ({ connect
       yield* isSwept
     }))
 
-  test("release frees the lock, whether it says so or not", () =>
+  test("A release on a cut connection frees the lock, whether it succeeds or fails with BackendError", () =>
     Effect.gen(function*() {
       const { dlock, isSwept, proxy, succeedsSoon } = yield* cutSetup
       const lock = yield* dlock.once("k")
@@ -118,7 +118,7 @@ describe.each(cases)("on a connection cut at $moment, with $driver,", ({ connect
     }))
 })
 
-/** Picks the connection that carries the first such command, and holds what it sends from then on. */
+/** Picks the first connection that sends this script, and holds back everything that it sends from then on. */
 const holdFirst = (proxy: Effect.Success<ReturnType<typeof proxyTo>>, sha: string) => {
   let seen = 0
   const first = proxy.filter((chunk) => chunk.includes(sha) && seen++ === 0)
@@ -151,7 +151,7 @@ test("G1, R15: a copy of an acquire that timed out does nothing after its leave"
     const { admin, direct, proxy } = yield* setup
     const { dlock } = yield* serve(proxy.url, { ttl, commandTimeout: 1_000 })
     yield* dlock.inspect("k")
-    // The server's clock is known as well as a round trip allows: after a slow one the copy stays good for longer.
+    // A slow round trip makes the estimate of the server's clock less exact, so the copy stays valid for longer.
     proxy.stallUp()
     const asked = yield* Effect.forkChild(dlock.inspect("k"))
     yield* Effect.sleep(600)
@@ -172,7 +172,7 @@ test("an acquire that was interrupted before Redis had its script is not sent on
     const { admin, direct, proxy } = yield* setup
     const { dlock } = yield* serve(proxy.url, { ttl, commandTimeout: 3_000 })
     yield* dlock.inspect("k")
-    // As after a restart: the first command is the release of somebody else.
+    // As after a restart, Redis has no scripts, and the first command is another caller's release.
     const other = yield* direct.once("other")
     yield* Effect.promise(() => admin.script("FLUSH"))
     yield* other.release
@@ -184,7 +184,7 @@ test("an acquire that was interrupted before Redis had its script is not sent on
     yield* Fiber.interrupt(use)
     yield* until(async () => await evalshas(admin) === before + 2)
     replies.heal({ deliver: true })
-    // Answers come in order: when this one is here, so is what the others led to.
+    // Replies arrive in order, so after these calls every command that the earlier replies triggered has run.
     yield* dlock.inspect("k")
     yield* dlock.inspect("k")
     assert.deepStrictEqual((yield* direct.inspect("k")).holders, [])

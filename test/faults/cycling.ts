@@ -1,7 +1,7 @@
 /**
- * A process that does everything this library can do, over and over, on two services, and says what that has left in
- * it. Its argument is JSON: the `url` of Redis. Each message is a number of cycles to run. It answers "done", and
- * when it is at rest, or not after a while, "left" with a `Left`. It ends by itself after 0.
+ * A process that runs every operation of the library repeatedly on two services, and reports what remains in memory.
+ * Its argument is JSON with the `url` of Redis. Each message from the parent is a number of cycles to run. The process
+ * replies "done", and then "left" with a `Left` once it is idle or a time limit has passed. It exits on the message 0.
  */
 import * as TestEdition from "#test-edition"
 import * as Cause from "effect/Cause"
@@ -15,7 +15,7 @@ import { collectGarbage } from "../support/garbage.js"
 import type { Service } from "./services.js"
 import { commandTimeout, serve, tagOf, ttl } from "./services.js"
 
-/** What there is in the process when nothing is under way. */
+/** The resources of the process while it is idle. */
 export interface Left {
   /** Fibers; sockets, timers and the like, by kind; listeners on all clients. As JSON. */
   readonly alive: string
@@ -61,7 +61,7 @@ const cycles: ReadonlyArray<Cycle> = [
       Effect.forkChild(lateJoiner(other, key)),
       one.fanout(key, Effect.andThen(pause, Effect.fail({ _tag: "Failed" })))
     ),
-  // Longer than its caller waits, but not for ever: others may follow it.
+  // The job outlasts its caller's timeout. It still ends, because other callers may follow it.
   (one, _, key) => Effect.timeout(one.fanout(key, Effect.sleep(200)), Math.random() * 10),
   (one, _, key) =>
     Effect.scoped(
@@ -110,10 +110,10 @@ const alive = async (services: ReadonlyArray<Service>) => ({
   listeners: services.reduce((sum, service) => sum + countListeners(service), 0)
 })
 
-/** Alarms sleep until the last call would have timed out, and what was interrupted gives back for a ttl at most. */
+/** Alarms sleep until the last call would have timed out, and interrupted calls retry their leave for up to a ttl. */
 const restMillis = 2 * (ttl + commandTimeout)
 
-/** What is alive when it is that much, or after a while. */
+/** Returns the live resources as soon as they equal `expected`, or after a time limit. */
 const untilAlive = async (services: ReadonlyArray<Service>, expected: string): Promise<string> => {
   const giveUpAt = performance.now() + 2 * restMillis
   for (;;) {

@@ -1,4 +1,4 @@
-/** Processes that die by SIGKILL: for how long that holds up the others. */
+/** How long a process that dies by SIGKILL blocks the others. */
 import { assert, describe } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -23,7 +23,7 @@ import {
 } from "./support.js"
 
 describe.concurrent("SIGKILL", () => {
-  test("G10: when a holder is killed, the next waiter has the lock within its ttl", () =>
+  test("G10: The next waiter acquires the lock within a ttl after the holder is killed", () =>
     Effect.gen(function*() {
       const { url } = yield* redis
       const { dlock } = yield* serve(url)
@@ -45,7 +45,7 @@ describe.concurrent("SIGKILL", () => {
       }
     }))
 
-  test("G11: when a singleton is killed in the first third of its ttl, its key stays shut until hold is over, and no longer", () =>
+  test("G11: The key of a singleton that is killed early in its ttl stays reserved for `hold`, and no longer", () =>
     Effect.gen(function*() {
       const { url } = yield* redis
       const { dlock } = yield* serve(url)
@@ -58,7 +58,7 @@ describe.concurrent("SIGKILL", () => {
       atMost("SIGKILL of a singleton with hold", took, hold + slack)
     }))
 
-  test("G10: killed waiters do not delay those behind them, however many they are", () =>
+  test("G10: Killed waiters do not delay the waiters behind them, however many were killed", () =>
     Effect.gen(function*() {
       const { url } = yield* redis
       const options = { url, key: "k", count: 50, ttl: 3_000 }
@@ -69,7 +69,7 @@ describe.concurrent("SIGKILL", () => {
       yield* untilWaiting(dlock, "k", 2 * options.count)
       const behind = yield* Effect.forkChild(dlock.lock("k"))
       const admin = yield* clientOf(url)
-      // All of them can be reached by messages: this is not about processes that have just started.
+      // Waits until messages can reach every waiter. This test is not about processes that have just started.
       const reachable = async () =>
         (await admin.hvals("dlock:lock:{k}:fence")).filter((entry) => /^w \d+ \d+ \d+ \d+ 1/.test(entry))
       yield* until(reachable, (entries) => entries.length === 2 * options.count + 1)
@@ -80,7 +80,7 @@ describe.concurrent("SIGKILL", () => {
       atMost(`hand-over past ${2 * options.count} killed waiters`, took, 100)
     }))
 
-  test("a process that is killed keeps nothing for longer than its ttl", () =>
+  test("The entries of a killed process expire within its ttl", () =>
     Effect.gen(function*() {
       const { url } = yield* redis
       const worker = yield* workerOf("queue", { url, key: "k", count: 5 })
@@ -88,7 +88,7 @@ describe.concurrent("SIGKILL", () => {
       yield* untilWaiting(dlock, "k", 4)
       yield* close
       yield* Effect.promise(() => worker.kill())
-      // Nobody runs a script any more: its time is over by itself.
+      // No process runs a script any more, so the keys must expire by themselves.
       atMost("all free after the last process was killed", yield* untilOnlyFences(url), ttl + slack)
     }))
 })

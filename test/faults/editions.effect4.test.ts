@@ -13,7 +13,7 @@ const files = () => ({ "Effect 4": inject("faultWorker"), "Effect 3": inject("fa
 
 const editionOf = ({ name }: Heard) => name.split(",")[0]
 
-/** The locks that one edition had after the other, by their fencing tokens, and the outcomes that one got from the other. */
+/** Counts the locks that passed from one edition to the other, and the outcomes that one received from the other. */
 const between = (processes: ReadonlyArray<Heard>) => {
   const turns = processes.flatMap((process) =>
     turnsOf(process).flatMap(({ asked, entered }) =>
@@ -35,7 +35,7 @@ const between = (processes: ReadonlyArray<Heard>) => {
 
 const millis = soakMillis(4)
 
-test("contend for everything, pass it on to each other and share flights", () =>
+test("Processes on Effect 3 and Effect 4 contend for the same locks, hand them over and share flights", () =>
   Effect.gen(function*() {
     const { url } = yield* redis
     const options = { url, key: "all", count: 3, jobMillis: 30 }
@@ -63,7 +63,7 @@ test("contend for everything, pass it on to each other and share flights", () =>
   }), millis + patience + 30_000)
 
 for (const leader of ["Effect 4", "Effect 3"] as const) {
-  test(`share the response to an HTTP request of ${leader}`, () =>
+  test(`The other edition shares the response to an HTTP request that ${leader} sends`, () =>
     Effect.gen(function*() {
       const { url } = yield* redis
       const { answer, asked, url: key } = yield* upstream
@@ -82,7 +82,7 @@ for (const leader of ["Effect 4", "Effect 3"] as const) {
       assert.strictEqual(asked(), 1)
     }))
 
-  test(`share every kind of outcome, with ${leader} in the lead`, () =>
+  test(`The other edition receives every kind of outcome from a leader on ${leader}`, () =>
     Effect.gen(function*() {
       const { url } = yield* redis
       const follower = leader === "Effect 4" ? "Effect 3" : "Effect 4"

@@ -1,4 +1,4 @@
-/** What is left of a process once its layer has closed: nothing that keeps it from ending. */
+/** A closed layer leaves nothing behind that keeps its process alive. */
 import { assert, describe } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { freePort } from "../support/redisServer.js"
@@ -6,7 +6,7 @@ import type { Worker } from "../support/workers.js"
 import { monotonicMicros } from "../support/workers.js"
 import { atMost, is, onlyFences, proxyTo, redis, test, workerOf } from "./support.js"
 
-/** Ends by itself, without an error, within a second of the end of its main effect. Says how that one ended. */
+/** Asserts that the worker exits cleanly within a second after its main effect. Returns how that effect ended. */
 const ends = (what: string, worker: Worker) =>
   Effect.promise(async () => {
     const closed = await worker.next(is("closed"))
@@ -18,14 +18,14 @@ const ends = (what: string, worker: Worker) =>
   })
 
 describe.concurrent("a process ends by itself once its layer has closed", () => {
-  test("G26: when all is well, and it leaves no key", () =>
+  test("G26: A process exits by itself after its layer closes, and leaves only fence keys", () =>
     Effect.gen(function*() {
       const { url } = yield* redis
       assert.strictEqual(yield* ends("well", yield* workerOf("use", { url, key: "k" })), "success")
       assert.isTrue(yield* onlyFences(url))
     }))
 
-  test("when its connections fall silent while it holds and waits", () =>
+  test("A process exits by itself if its connections fall silent while it holds a lock and waits for it", () =>
     Effect.gen(function*() {
       const server = yield* redis
       const proxy = yield* proxyTo(server)
@@ -35,7 +35,7 @@ describe.concurrent("a process ends by itself once its layer has closed", () => 
       assert.strictEqual(yield* ends("silent", worker), "success")
     }))
 
-  test("when its connections were silent from the start", () =>
+  test("A process exits by itself if its connections were silent from the start", () =>
     Effect.gen(function*() {
       const server = yield* redis
       const proxy = yield* proxyTo(server)
@@ -46,7 +46,7 @@ describe.concurrent("a process ends by itself once its layer has closed", () => 
       )
     }))
 
-  test("G22: when there never was a Redis", () =>
+  test("G22: A process exits by itself if Redis was never reachable", () =>
     Effect.gen(function*() {
       const url = `redis://127.0.0.1:${yield* Effect.promise(freePort)}`
       assert.strictEqual(yield* ends("no Redis", yield* workerOf("use", { url, key: "k", cold: true })), "BackendError")

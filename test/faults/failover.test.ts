@@ -1,4 +1,4 @@
-/** A primary that is replaced by its replica, which lacks what the primary was told last. */
+/** A replica replaces its primary, and may lack the latest writes. */
 import { assert, describe } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
@@ -45,14 +45,14 @@ const setup = Effect.gen(function*() {
 })
 
 describe.concurrent("a failover", () => {
-  test("G3, G73: to a replica that does not know of a grant: the next token is higher, and the first holder is told", () =>
+  test("G3, G73: After a failover loses a grant, the next token is higher and the first holder is notified", () =>
     Effect.gen(function*() {
       const { follow, goOver, promote, services: [a, b] } = yield* setup
       yield* Effect.scoped(a.dlock.once("k"))
       yield* follow
       yield* promote
       const held = yield* a.dlock.once("k")
-      // Tokens are told apart also when many were given out that the new primary does not know.
+      // Tokens also grow for another key whose latest token the new primary does not know.
       const last = yield* Effect.scoped(b.dlock.once("other"))
       yield* goOver
       const [next, took] = yield* timed(Effect.retry(b.dlock.once("k"), { times: 1_000 }))
@@ -65,7 +65,7 @@ describe.concurrent("a failover", () => {
       assert.isAbove((yield* Effect.scoped(a.dlock.once("other"))).fencingToken, last.fencingToken)
     }))
 
-  test("to a replica that knows all keeps holders and waiters in their places", () =>
+  test("Holders and waiters keep their places after a failover to an up-to-date replica", () =>
     Effect.gen(function*() {
       const { atReplica, follow, goOver, promote, services: [a, b] } = yield* setup
       yield* follow
@@ -78,29 +78,29 @@ describe.concurrent("a failover", () => {
       yield* Effect.retry(held.extend(), { times: 100, while: ({ _tag }) => _tag === "BackendError" })
       assert.strictEqual((yield* b.dlock.inspect("k")).waiting, 1)
       const [next, took] = yield* timed(Effect.andThen(held.release, Fiber.join(waiter)))
-      // Unless its subscriber is back it learns of it by asking.
+      // If its subscriber has not reconnected yet, the waiter learns of the grant by polling.
       atMost("failover: hand-over", took, reconnect)
       assert.isAbove(next.fencingToken, held.fencingToken)
     }))
 
-  test("G17, G53: that the address does not follow yet: the replica there refuses, leases end in time, and all works after", () =>
+  test("G17, G53: Calls fail and leases expire while the address points to a demoted primary, then recover", () =>
     Effect.gen(function*() {
       const { atPrimary, atReplica, follow, primary, promote, proxy, replica, services: [a, b] } = yield* setup
       yield* follow
       const held = yield* a.dlock.once("k")
-      // Replication is asynchronous: promoted any earlier, it would not know of the grant.
+      // Replication is asynchronous. If the replica were promoted earlier, it would not know of the grant.
       yield* until(() => atReplica.exists("dlock:lock:{k}:fence"))
       yield* promote
       yield* Effect.promise(() => atPrimary.replicaof("127.0.0.1", replica.port))
       const [error, took] = yield* timed(Effect.flip(b.dlock.withLock(Effect.void, "k")))
-      // R40: until then it looks for another server.
+      // R40: the call looks for another server until `commandTimeout` has passed.
       atMost("READONLY: refused", took, commandTimeout + slack)
       assert.strictEqual(error._tag, "BackendError")
       assert.include(error.message, "READONLY")
       const [lost, told] = yield* timed(Effect.flip(held.lost))
       atMost("READONLY: the holder is told", told, ttl)
       assert.strictEqual(lost.reason, "Unreachable")
-      // It is a copy of the new one by now.
+      // The old primary now replicates the new one.
       yield* until(async () => /master_link_status:up/.test(await atPrimary.info("replication")))
       assert.deepStrictEqual(yield* Effect.promise(() => allKeys(primary.url, "*:fence")), ["dlock:lock:{k}:fence"])
       proxy.retarget(replica.port)

@@ -31,7 +31,7 @@ import {
 
 const flightKey = (id: string, part: string) => `dlock:flight:{${id}}:${part}`
 
-/** A job that a test holds in its hands. */
+/** A job that ends when the test completes it. */
 const makeJob = <A>() => {
   const outcome = Effect.runSync(Deferred.make<A>())
   let runs = 0
@@ -49,7 +49,7 @@ const makeJob = <A>() => {
 
 describe.concurrent("flights", () => {
   test(
-    "G27: when the leader is killed, a follower's job starts within its ttl, and all get that one's value",
+    "G27: A follower starts its job within a ttl after the leader is killed, and all callers get its value",
     () =>
       Effect.gen(function*() {
         const { url } = yield* redis
@@ -84,7 +84,7 @@ describe.concurrent("flights", () => {
   )
 
   test(
-    "G18: of 4 processes with 50 callers each, one runs the job each round, and all get that round's value",
+    "G18: One of 4 processes with 50 callers each runs the job in each round, and all get that round's value",
     () =>
       Effect.gen(function*() {
         const { url } = yield* redis
@@ -107,7 +107,7 @@ describe.concurrent("flights", () => {
     30_000
   )
 
-  test("G35: a follower whose subscriber is killed while the result is published has it when that is back", () =>
+  test("G35: A follower whose subscriber is killed as the outcome is published gets it after reconnecting", () =>
     Effect.gen(function*() {
       const server = yield* redis
       const admin = yield* clientOf(server.url)
@@ -142,7 +142,7 @@ describe.concurrent("flights", () => {
       yield* until(() => job.runs() === 1)
       proxy.stallUp()
       yield* Deferred.succeed(job.outcome, 1)
-      // Its own callers wait for `commandTimeout`, and no longer.
+      // The leader's own callers wait for `commandTimeout` at most.
       assert.strictEqual(yield* Fiber.join(first), 1)
       const second = yield* Effect.forkChild(other.dlock.fanout("k", Effect.succeed(2)))
       yield* until(() => admin.zcard(flightKey("k", "followers")), (count) => count === 1)
@@ -159,7 +159,7 @@ describe.concurrent("flights", () => {
       const follower = yield* serve(url, { ttl })
       const job = makeJob<string>()
       const again = Effect.delay(Effect.succeed("again"), "50 millis")
-      // Who is the first to notice leads next; the other one follows.
+      // The first process to notice leads the next flight. The other one follows.
       const first = yield* Effect.forkChild(
         leader.dlock.fanout("k", Effect.suspend(() => job.runs() === 0 ? job.effect : again))
       )
@@ -173,7 +173,7 @@ describe.concurrent("flights", () => {
       assert.strictEqual(job.interrupted(), 1)
     }))
 
-  test("G36: when Redis is down, callers fail with BackendError; with onBackendError run, the job runs once for all of them", () =>
+  test("G36: While Redis is down, callers fail with BackendError, or share one local run with onBackendError run", () =>
     Effect.gen(function*() {
       yield* nothingUnhandled
       const server = yield* redis
@@ -217,7 +217,7 @@ describe.concurrent("flights", () => {
       proxy.refuse()
       proxy.killAll()
       yield* atOnce(dlock, "run alone, down later")
-      // Of a job that ended meanwhile Redis cannot be told.
+      // The leader cannot report the end of this job to Redis.
       const [value, took] = yield* timed(Effect.andThen(Deferred.succeed(job.outcome, "led"), Fiber.join(led)))
       assert.strictEqual(value, "led")
       atMost("the outcome of a leader that lost its connection", took, slack)
@@ -241,7 +241,7 @@ describe.concurrent("flights", () => {
       assert.strictEqual(yield* Fiber.join(following), "alone")
     }))
 
-  test("G37, R31: with onBackendError run, no second job of an id runs beside the one that runs alone when Redis is back", () =>
+  test("G37, R31: A job that runs alone under onBackendError run is not started again when Redis comes back", () =>
     Effect.gen(function*() {
       const server = yield* redis
       const admin = yield* clientOf(server.url)
@@ -264,7 +264,7 @@ describe.concurrent("flights", () => {
       yield* Deferred.succeed(job.outcome, "alone")
       assert.deepStrictEqual(yield* Effect.forEach([first, ...later], Fiber.join), ["alone", "alone", "alone"])
       assert.strictEqual(job.runs(), 1)
-      // And the next one is led for all processes.
+      // The next flight goes through Redis again, so all processes can share it.
       const next = makeJob<string>()
       const caller = yield* Effect.forkChild(dlock.fanout("k", next.effect, { onBackendError: "run" }))
       yield* until(() => admin.hget(flightKey("k", "state"), "#leader"), (leader) => leader !== null)
@@ -325,13 +325,13 @@ test("G21: messages about flights that the library cannot have sent are counted 
       `{"__proto__":{"v":1,"events":[["moved","${stale}"]]}}`,
       event("outcome", stale, "1", "x".repeat(200_000))
     ]
-    // Of the leader's own token: all that it can know is that it follows nobody any more.
+    // These name the leader's own token. The leader can only conclude that they arrived late.
     const late = [event("moved", leading), `{"v":1,"ended":["${leading}","1"]}\n["success","forged"]`]
     const before = yield* unexpected
     for (const message of [...forged, ...late, ...malformed]) {
       assert.strictEqual(yield* Effect.promise(() => admin.publish(inbox, message)), 1)
     }
-    // The leader hears the same, of its own token too.
+    // The leader receives the same messages, including those with its own token.
     for (const message of [...forged, ...late]) yield* Effect.promise(() => admin.publish(leaderInbox, message))
     const counted = {
       late: before.late + late.length,

@@ -18,9 +18,9 @@ interface Process {
 interface Run {
   readonly name: string
   readonly begun: number
-  /** When it ended, or its process died. */
+  /** The time at which the job ended or its process died. */
   readonly ended: number
-  /** When a caller of its process had its outcome. Redis knows of the end by then. */
+  /** The time at which a caller in the same process received the outcome. Redis knows of the end by then. */
   readonly reported: number | undefined
 }
 
@@ -39,11 +39,11 @@ const runsOf = ({ diedAt = Infinity, worker }: Process): ReadonlyArray<Run> => {
 
 const millis = soakMillis(6)
 
-/** Answers. */
+/** The minimum number of answers. */
 const enough = millis / 10
 
 test(
-  "G18, G19: every caller gets what a run produced after it asked, in time, and no two runs meet",
+  "G18, G19: Callers get a fresh outcome in time and no two runs overlap while leaders are killed",
   () =>
     Effect.gen(function*() {
       const { url } = yield* redis
@@ -60,7 +60,7 @@ test(
       const isEnough = () => all.flatMap(answersOf).length > enough
       while (performance.now() < endsAt || (!isEnough() && performance.now() < endsAt + patience)) {
         yield* Effect.sleep(1_000)
-        // Whoever led last: it most likely leads again, or is in the middle of it.
+        // Kills the latest leader, which most likely still leads or is about to lead again.
         const living = all.filter(({ diedAt }) => diedAt === undefined)
         const latest = (process: Process) => Math.max(0, ...runsOf(process).map(({ begun }) => begun))
         const leader = living.reduce((a, b) => latest(a) >= latest(b) ? a : b)
@@ -70,7 +70,7 @@ test(
         all.push(yield* start)
         cuts += Number(yield* Effect.promise(() => admin.client("KILL", "TYPE", "PUBSUB") as Promise<unknown>))
       }
-      // Those who asked by then have time to get their answer.
+      // Gives the callers that are already waiting time to get their answer.
       const asked = monotonicMicros()
       const bound = ttl + 1_000 + jobMillis
       yield* Effect.sleep(bound + slack)
@@ -82,14 +82,14 @@ test(
       const answers: ReadonlyArray<any> = all.flatMap(answersOf)
       const failed = answers.filter(({ told }) => told !== "success")
       assert.deepStrictEqual(failed.filter(({ told }) => told !== "BackendError" && told !== "FanoutError"), [])
-      // A flight is open to other processes until Redis has carried out its finish, usually a moment after the job's end.
+      // Other processes can join a flight until Redis has run its finish, usually just after the job ends.
       const closed = (name: string) => {
         const { ended, reported = ended } = byName.get(name)!
         return Math.max(ended + 1_000 * slack, reported)
       }
       const stale = answers.filter(({ askedAt, name, told }) => told === "success" && closed(name) < askedAt)
       assert.deepStrictEqual(stale, [])
-      // Nobody of a process that lives waits still who asked in time.
+      // Every caller in a living process has received an answer since then.
       for (const process of all.filter(({ diedAt }) => diedAt === undefined)) {
         const last = answersOf(process).filter(({ at }: any) => at >= asked)
         assert.isAtLeast(last.length, options.count)

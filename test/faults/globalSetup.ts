@@ -1,4 +1,4 @@
-/** The worker as plain JavaScript: there are a hundred of them. */
+/** Bundles the worker as plain JavaScript, because the tests start about a hundred workers. */
 import * as fs from "node:fs"
 import { fileURLToPath } from "node:url"
 import type {} from "vitest"
@@ -7,9 +7,9 @@ import { bundle } from "../support/bundle.js"
 
 declare module "vitest" {
   interface ProvidedContext {
-    /** The file of worker.ts. */
+    /** The path of the bundled worker.ts. */
     readonly faultWorker: string
-    /** The same, of the edition for Effect 3. */
+    /** The path of the same bundle for Effect 3. */
     readonly faultWorker3: string
   }
 }

@@ -1,4 +1,4 @@
-/** What `graceAfterRestart` is for: a server that begins anew, and does not know who holds what. */
+/** `graceAfterRestart` protects holders from a server that restarts and forgets their locks. */
 import { assert, describe } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
@@ -15,10 +15,10 @@ const grace = 3_500
 /** This is not about a server that answers late. */
 const commandTimeout = 2_000
 
-/** Of a server that is not there yet. */
+/** Retries a call while the server is not up yet. */
 const retry = { times: 1_000, while: ({ _tag }: { readonly _tag: string }) => _tag === "BackendError" }
 
-/** One process holds `k`. The other one has a way to the server of its own. */
+/** One process holds `k` through a proxy. The other one connects to the server directly. */
 const setup = (options: ServiceOptions = {}) =>
   Effect.gen(function*() {
     yield* nothingUnhandled
@@ -26,12 +26,12 @@ const setup = (options: ServiceOptions = {}) =>
     const proxy = yield* proxyTo(server)
     const settings = { commandTimeout, ...options }
     const [a, b] = [yield* serve(proxy.url, settings), yield* serve(server.url, settings)]
-    // A server that is as young as this one counts as restarted, too.
+    // A server that has just started also counts as restarted.
     return { server, proxy, a, b, held: yield* a.dlock.lock("k", { ttl }) }
   })
 
-describe.concurrent("a server that restarts empty, while a holder works on and hears nothing of it", () => {
-  test("G73, R42: lets the next one in only when the lease is over, with graceAfterRestart", () =>
+describe.concurrent("a server that restarts empty while a holder keeps working unaware", () => {
+  test("G73, R42: With graceAfterRestart, an emptied server grants the lock only after the old lease expires", () =>
     Effect.gen(function*() {
       const { b, held, proxy, server } = yield* setup({ graceAfterRestart: grace })
       yield* held.extend()
@@ -46,7 +46,7 @@ describe.concurrent("a server that restarts empty, while a holder works on and h
       assert.isAbove(next.fencingToken, held.fencingToken)
     }))
 
-  test("G73: lets it in at once without that, beside the first", () =>
+  test("G73: Without graceAfterRestart, an emptied server grants the lock while the first holder still holds it", () =>
     Effect.gen(function*() {
       const { b, held, proxy, server } = yield* setup()
       yield* held.extend()
@@ -59,7 +59,7 @@ describe.concurrent("a server that restarts empty, while a holder works on and h
 })
 
 describe.concurrent("a server that restarts with its data, with graceAfterRestart", () => {
-  test("goes on renewing what it knows, and grants nothing new before that is over", () =>
+  test("A server that restarts with its data renews known leases, and grants no new ones during the grace", () =>
     Effect.gen(function*() {
       const { b, held, server } = yield* setup({ graceAfterRestart: grace })
       yield* Effect.promise(() => server.restart({ keepData: true }))
@@ -87,7 +87,7 @@ describe.concurrent("a server whose wall clock steps, with graceAfterRestart", (
     return { clock, server: yield* redisWith({ env: clock.env }) }
   })
 
-  test("R42: has its whole grace when the clock is put right after a start an hour behind", () =>
+  test("R42: The grace lasts in full when a server starts an hour behind and its clock is then corrected", () =>
     Effect.gen(function*() {
       const { clock, server } = yield* setup
       clock.setAhead(-hour)
@@ -113,7 +113,7 @@ describe.concurrent("a server whose wall clock steps, with graceAfterRestart", (
       }))
   }
 
-  test("grants locks after its grace though the clock went back by an hour", () =>
+  test("A server grants locks after its grace even if its clock went back by an hour", () =>
     Effect.gen(function*() {
       const { clock, server } = yield* setup
       clock.setAhead(hour)
@@ -139,7 +139,7 @@ describe.concurrent("the job of a singleton that does not wait, with graceAfterR
       assert.strictEqual(ran.filter(Option.isSome).length, 1)
     })
 
-  test("runs on one host right after a restart", () =>
+  test("A singleton that does not wait runs on exactly one host right after a restart of Redis", () =>
     Effect.gen(function*() {
       yield* nothingUnhandled
       const server = yield* redis
@@ -147,7 +147,7 @@ describe.concurrent("the job of a singleton that does not wait, with graceAfterR
       yield* jobs(server.url)
     }))
 
-  test("R42: runs on one host long after a restart that no process has seen", () =>
+  test("R42: A singleton that does not wait runs on exactly one host long after a restart that no process saw", () =>
     Effect.gen(function*() {
       yield* nothingUnhandled
       const server = yield* redis
@@ -156,7 +156,7 @@ describe.concurrent("the job of a singleton that does not wait, with graceAfterR
     }))
 })
 
-test("a call that does not wait gets a free lock on an old server, though no process has watched that before", () =>
+test("A call that does not wait gets a free lock on a long-running server that no process has watched", () =>
   Effect.gen(function*() {
     yield* nothingUnhandled
     const server = yield* redis

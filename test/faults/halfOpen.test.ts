@@ -1,4 +1,4 @@
-/** Connections that swallow everything and say nothing: every call settles, and the library heals by itself. */
+/** Half-open connections drop everything without an error. Every call settles, and the library recovers by itself. */
 import { assert, describe } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -39,7 +39,7 @@ const setup = (options: Dlock.Options = { ttl }) =>
     return { commands, messages, dlock, other: other.dlock, close }
   })
 
-/** How long after the release the other process's waiter has it. */
+/** Measures the time from a release until the waiter in the other process acquires the lock. */
 const handOver = (from: Dlock.Service, to: Dlock.Service, key: string) =>
   Effect.scoped(Effect.gen(function*() {
     const scope = yield* Scope.make()
@@ -56,7 +56,7 @@ const untilQuick = (from: Dlock.Service, to: Dlock.Service) =>
     ([, took]) => took
   )
 
-/** Any call that asks Redis, on a key that is free. */
+/** Makes every kind of call that needs Redis, each on a free key. */
 const callsOn = (dlock: Dlock.Service, round: string) =>
   Effect.all([
     settles(`${round}: once`, commandTimeout + slack, Effect.scoped(dlock.once("once"))),
@@ -70,7 +70,7 @@ const callsOn = (dlock: Dlock.Service, round: string) =>
 
 const allFail = Array(7).fill("BackendError")
 
-/** All that was under way when the silence began. */
+/** Starts the holders and waiters that are active when the silence begins. */
 const begin = (dlock: Dlock.Service, blocker: Dlock.Service) =>
   Effect.gen(function*() {
     yield* blocker.once("queue", { ttl: "1 minute" })
@@ -80,7 +80,7 @@ const begin = (dlock: Dlock.Service, blocker: Dlock.Service) =>
     const released = yield* dlock.once("release")
     const guarded = yield* dlock.once("guard")
     const waiter = yield* Effect.forkChild(Effect.exit(Effect.scoped(dlock.lock("queue"))))
-    // Asked on the same connection: so it has heard that it waits, too.
+    // This query uses the waiter's connection, so the waiter has received its own reply too.
     yield* untilWaiting(dlock, "queue", 1)
     const bounded = yield* Effect.forkChild(Effect.exit(Effect.scoped(dlock.lock("queue", { wait: 500 }))))
     yield* untilWaiting(dlock, "queue", 2)
@@ -107,8 +107,8 @@ const heals: ReadonlyArray<readonly [how: string, HealOptions]> = [
 ]
 
 describe.concurrent("half-open connections", () => {
-  describe.each(heals)("commands that are silent, and then %s:", (how, options) => {
-    test("G8: every call settles within its own limit, and works again without a new layer", () =>
+  describe.each(heals)("commands that are silent, and then %s", (how, options) => {
+    test("G8: Every call settles in time while commands are silent, and the same layer works again afterwards", () =>
       Effect.gen(function*() {
         const { commands, dlock, other } = yield* setup()
         const began = yield* begin(dlock, other)
@@ -129,7 +129,7 @@ describe.concurrent("half-open connections", () => {
         commands.heal(options)
         const [, took] = yield* timed(Effect.retry(dlock.inspect("any"), { times: 100 }))
         atMost(`commands ${how}: first success after the heal`, took, ttl + slack)
-        // Nobody stands in the way for longer than a lease lasts.
+        // No orphaned entry blocks a lock for longer than a lease lasts.
         const from = now()
         for (const key of ["once", "lock", "wait", "with", "scope", "extend", "release", "guard"]) {
           yield* Effect.scoped(other.lock(key))
@@ -139,8 +139,8 @@ describe.concurrent("half-open connections", () => {
       }))
   })
 
-  describe.each(heals)("messages that are silent, and then %s:", (how, options) => {
-    test("nothing fails, a waiter hears within a second, and in milliseconds when it is over", () =>
+  describe.each(heals)("messages that are silent, and then %s", (how, options) => {
+    test("Silent messages fail no call and delay a hand-over by up to a second, until the connection recovers", () =>
       Effect.gen(function*() {
         const { dlock, messages, other } = yield* setup({ ttl: 3_000 })
         messages.stall()
@@ -162,7 +162,7 @@ describe.concurrent("half-open connections", () => {
       atMost("silent messages, long ttl: hand-over", yield* handOver(other, dlock, "k"), 800 + slack)
     }))
 
-  test("G50: a holder whom the message of a forced release does not reach is told with its next renewal", () =>
+  test("G50: A holder that misses the message of a forced release learns of it at its next renewal", () =>
     Effect.gen(function*() {
       const { dlock, messages, other } = yield* setup()
       const lock = yield* dlock.once("k")
@@ -173,7 +173,7 @@ describe.concurrent("half-open connections", () => {
       atMost("forced release without messages: the holder is told", took, ttl / 3 + slack)
     }))
 
-  test("G54: a call that Redis does not answer says so: BackendError Timeout", () =>
+  test("G54: A call that Redis does not answer fails with BackendError Timeout", () =>
     Effect.gen(function*() {
       const { commands, dlock } = yield* setup()
       commands.stall()
@@ -182,7 +182,7 @@ describe.concurrent("half-open connections", () => {
       atMost("silent commands: inspect", took, commandTimeout + slack)
     }))
 
-  test("a subscriber that is dead for ever is noticed also when no waiter waits for long", () =>
+  test("A permanently dead subscriber is detected even if no waiter waits for long", () =>
     Effect.gen(function*() {
       // The heartbeats of such a short ttl bring each grant before the messages are due to be probed.
       const { dlock, messages, other } = yield* setup({ ttl: 900 })
@@ -192,7 +192,7 @@ describe.concurrent("half-open connections", () => {
       atMost("messages dead for ever, short ttl: hand-overs are quick again", yield* untilQuick(other, dlock), 2_000)
     }))
 
-  test("G17: silent commands and messages: every call settles, and all works again without a new layer", () =>
+  test("G17: Every call settles while both connections are silent, and the same layer works again afterwards", () =>
     Effect.gen(function*() {
       const { commands, dlock, messages, other } = yield* setup()
       const began = yield* begin(dlock, other)
@@ -213,7 +213,7 @@ describe.concurrent("half-open connections", () => {
     (...sides) => {
       test("G8: closing the layer takes 1.5 seconds at most", () =>
         Effect.gen(function*() {
-          // The default: closing must not take that long.
+          // `commandTimeout` has its default value. Closing must not take that long.
           const { close, dlock, other, ...proxies } = yield* setup({ ttl, commandTimeout: 5_000 })
           const began = yield* begin(dlock, other)
           for (const side of sides) proxies[side!].stall()
@@ -224,7 +224,7 @@ describe.concurrent("half-open connections", () => {
     }
   )
 
-  test("G8: closing the layer takes a second more when it leads a flight, and waits for the job's finalizers", () =>
+  test("G8: Closing a layer that leads a flight takes one more second, and waits for the job's finalizers", () =>
     Effect.gen(function*() {
       const { close, commands, dlock, messages } = yield* setup({ ttl, commandTimeout: 5_000 })
       yield* dlock.once("held")

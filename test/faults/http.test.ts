@@ -5,7 +5,7 @@ import { is, redis, test, ttl, until, workerOf } from "./support.js"
 import { followersOf, upstream } from "./upstream.js"
 
 describe("HTTP requests of several processes", () => {
-  test("reach the upstream once, however many ask in each", () =>
+  test("Identical HTTP requests from many callers in several processes reach the upstream once", () =>
     Effect.gen(function*() {
       const { url } = yield* redis
       const { answer, asked, url: key } = yield* upstream
@@ -22,7 +22,7 @@ describe("HTTP requests of several processes", () => {
       assert.strictEqual(asked(), 1)
     }))
 
-  test("are made again when the process that made them is killed", () =>
+  test("A follower sends the HTTP request again when the process that sent it is killed", () =>
     Effect.gen(function*() {
       const { url } = yield* redis
       const { answer, asked, url: key } = yield* upstream

@@ -1,4 +1,4 @@
-/** Waiters that are interrupted at any moment, by the thousand. */
+/** Thousands of waiters that are interrupted at random moments. */
 import * as TestEdition from "#test-edition"
 import { assert } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -11,18 +11,19 @@ import { atMost, now, redis, serve, slack, test, timed, until, untilOnlyFences }
 
 const count = 10_000
 
-/** Longer than what is waited for: nothing goes away by itself. */
+/** Longer than the test waits for cleanup, so nothing expires by itself. */
 const options = { ttl: 3_000, commandTimeout: 3_000 }
 
 test(
-  "G16, G25: 10,000 waiters interrupted at any moment leave the fence key, no fiber, and a lock that is free",
+  "G16, G25: 10,000 waiters interrupted at random moments leave a free lock, its fence key and no fiber",
   () =>
     Effect.gen(function*() {
       const { url } = yield* redis
       const crowd = TestEdition.crowd()
       const fibers = Effect.sync(crowd.size)
       const serveCounted = (options: ServiceOptions) => crowd.watch(serve(url, options))
-      // Its alarms sleep until its last call would have timed out, so the one that is at rest soon is counted.
+      // Alarms sleep until the last call would have timed out. A service with short timeouts is idle soon, so it
+      // provides the baseline.
       const model = yield* serveCounted({ ttl: 100, commandTimeout: 100 })
       yield* Effect.sleep(200)
       const atRest = yield* fibers
@@ -41,7 +42,7 @@ test(
       const waiter = (i: number) =>
         Effect.gen(function*() {
           const fiber = yield* Effect.forkChild(services[i % 2 as 0 | 1].dlock.withLock(body, "k"))
-          // Most of them at once, some after so long that they are first in the queue, or inside.
+          // Most waiters are interrupted at once. Some are first in the queue by then, or hold the lock.
           yield* Effect.sleep(Math.random() ** 12 * 1_000)
           const exit = yield* TestEdition.interrupted(fiber)
           if (Exit.hasInterrupts(exit)) outcomes.interrupted++
@@ -53,7 +54,7 @@ test(
       const [, took] = yield* timed(waiters(count))
       atMost("10,000 waiters, all interrupted or done", took, 15_000)
       let asked = count
-      // How many get in before they are interrupted depends on the machine.
+      // The number of waiters that acquire the lock before their interruption depends on the machine.
       while ((outcomes.interrupted <= count / 4 || entered <= 10) && asked < 4 * count) {
         yield* waiters(1_000)
         asked += 1_000
@@ -68,7 +69,7 @@ test(
         const [, took] = yield* timed(Effect.scoped(dlock.once("k")))
         atMost("once after that", took, slack)
       }
-      // Whoever still counted as a holder or a waiter would get a heartbeat or a probe by now.
+      // Any remaining holder or waiter would cause a heartbeat or a probe within this time.
       const quiet = yield* Effect.promise(() => watchCommands(url, Effect.sleep(options.ttl / 3 + 100)))
       assert.deepStrictEqual(quiet.issued, {})
       yield* until(() => Effect.runPromise(fibers), (now) => now === 2 * atRest, options.commandTimeout + 1_000)
@@ -78,7 +79,7 @@ test(
   90_000
 )
 
-test("G16: a waiter interrupted in the very step of its grant passes the lock on", () =>
+test("G16: A waiter that is interrupted at the moment of its grant passes the lock on", () =>
   Effect.gen(function*() {
     const { url } = yield* redis
     const { dlock } = yield* serve(url, options)
@@ -91,7 +92,7 @@ test("G16: a waiter interrupted in the very step of its grant passes the lock on
     const last = yield* Effect.forkChild(dlock.lock("k"))
     yield* Scope.close(scope, Exit.void)
     const from = now()
-    // Each is interrupted while the grant that the one before it passed on is under way.
+    // Each waiter is interrupted while the grant from its predecessor is on its way.
     for (const waiter of waiters) yield* Fiber.interrupt(waiter)
     yield* Fiber.join(last)
     atMost("lock had after 500 interrupted before it", now() - from, 2_000)

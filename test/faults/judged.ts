@@ -1,4 +1,4 @@
-/** Workers that contend for everything, ended and judged. */
+/** Stops workers that contend for everything, and judges their history. */
 import { assert } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import type { Verdict } from "../soak/judge.js"
@@ -17,11 +17,11 @@ export interface Contention {
   readonly losses: ReadonlyArray<Loss>
 }
 
-/** What the contenders have said so far. Later messages appear in it, too. */
+/** The messages of the contenders so far. Later messages are added to the same arrays. */
 export const heardOf = ({ nameOf, workers }: Pick<Contention, "nameOf" | "workers">): ReadonlyArray<Heard> =>
   workers.map(({ messages }, i) => ({ name: nameOf(i), messages, stops: [], diedAt: undefined, closed: "success" }))
 
-/** Ends the contenders when each has had everything once more, and judges what they did: nothing was violated. */
+/** Stops the contenders once each has acquired everything again, and asserts that no guarantee was violated. */
 export const judged = (
   contention: Contention
 ): Effect.Effect<{ readonly found: Verdict; readonly processes: ReadonlyArray<Heard> }> =>

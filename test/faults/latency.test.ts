@@ -25,7 +25,7 @@ const ways = [40, 120] as const
 /** The default of these tests is less than two round trips. */
 const options = { commandTimeout: 1_000 }
 
-/** Two services, each with a delay of its own, and a look at the server that has none. */
+/** Two services with different delays, and a third one without a delay. */
 const setup = Effect.gen(function*() {
   yield* nothingUnhandled
   const server = yield* redis
@@ -33,23 +33,23 @@ const setup = Effect.gen(function*() {
     Effect.gen(function*() {
       const proxy = yield* proxyTo(server)
       const service = yield* serve(proxy.url, options)
-      // Or what the driver asks when it connects may be delayed, and all else with it.
+      // Connects first. Otherwise the driver's handshake may be delayed, and every command behind it.
       yield* service.dlock.health
       proxy.delay(millis)
       return { ...service, proxy }
     })
   const direct = yield* serve(server.url)
-  // Redis has the scripts: one that it does not have costs another round trip, which is much of this ttl.
+  // Loads the scripts. A missing script costs another round trip, which is a large part of this ttl.
   yield* direct.dlock.withLock(Effect.sleep(ttl / 2), "warm")
   return { server, near: yield* far(ways[0]), far: yield* far(ways[1]), direct }
 })
 
 describe.concurrent("latency", () => {
-  test("locks are renewed in time, and handed over in a message and a command", () =>
+  test("Locks on a distant Redis are renewed in time, and a hand-over takes one command and one message", () =>
     Effect.gen(function*() {
       const { direct, far, near, server } = yield* setup
       const [held, took] = yield* timed(far.dlock.once("k"))
-      // The server's time is asked first.
+      // The first call queries the server's time before it acquires.
       atMost("latency: once", took, 4 * ways[1] + slack)
       const waiter = yield* Effect.forkChild(near.dlock.lock("k"))
       yield* untilWaiting(direct.dlock, "k", 1)
@@ -65,7 +65,7 @@ describe.concurrent("latency", () => {
       yield* untilOnlyFences(server.url, 2 * ways[1] + slack)
     }))
 
-  test("a ttl that is shorter than the round trip is no lock: BackendError after commandTimeout, and not for ever", () =>
+  test("A call whose ttl is shorter than the round trip fails with BackendError after commandTimeout", () =>
     Effect.gen(function*() {
       const { near, server } = yield* setup
       const took = yield* Effect.forEach([
@@ -81,7 +81,7 @@ describe.concurrent("latency", () => {
       yield* untilOnlyFences(server.url, 2 * ways[1] + slack)
     }))
 
-  test("contenders with different ways neither meet nor fail", () =>
+  test("Contenders with different latencies neither overlap nor fail", () =>
     Effect.gen(function*() {
       const { direct, far, near } = yield* setup
       let inside = 0
@@ -97,11 +97,11 @@ describe.concurrent("latency", () => {
           i % 2 ? dlock.withLock(body, "k") : dlock.withMulti(body, ["k", "l"], { wait: 20_000 }),
         { concurrency: "unbounded" }
       ))
-      // A call on two keys takes one after the other when it has to wait.
+      // A call on two keys acquires them one after the other when it has to wait.
       atMost("latency: 12 in turn", took, rounds * 8 * ways[1])
     }))
 
-  test("G64: a waiter whose round trip is longer than a silence that is suspicious elsewhere sends no more commands for that", () =>
+  test("G64: A waiter on a slow connection does not mistake latency for silence, and sends no extra commands", () =>
     Effect.gen(function*() {
       const { direct, server } = yield* setup
       yield* direct.dlock.once("k", { ttl: "1 minute" })
@@ -110,7 +110,7 @@ describe.concurrent("latency", () => {
       const { dlock } = yield* serve(proxy.url, { ttl: 10_000, commandTimeout: 5_000 })
       const admin = yield* clientOf(server.url)
       yield* until(() => admin.pubsub("CHANNELS"), (channels) => channels.length === 4)
-      // By now it has heard that it is subscribed, too.
+      // After these calls, the process has also received the confirmation of its subscription.
       yield* Effect.andThen(dlock.inspect("k"), dlock.inspect("k"))
       const { asked, value } = yield* Effect.promise(() =>
         watchAsked(server.url, Effect.flip(Effect.scoped(dlock.lock("k", { wait: "5 seconds" }))))
@@ -119,7 +119,7 @@ describe.concurrent("latency", () => {
       assert.deepInclude(asked, { acquire: 1, refresh: 1 })
     }))
 
-  test("followers have the outcome one way after it is there", () =>
+  test("A follower gets the outcome in the time of one command and one message after the job ends", () =>
     Effect.gen(function*() {
       const { far, near } = yield* setup
       let runs = 0
@@ -131,7 +131,7 @@ describe.concurrent("latency", () => {
       const leader = yield* Effect.forkChild(near.dlock.fanout("k", job))
       yield* until(() => runs)
       const follower = yield* Effect.forkChild(far.dlock.fanout("k", Effect.succeed("its own")))
-      // It has asked, and been told to wait.
+      // Gives the follower time to join and to receive the reply.
       yield* Effect.sleep(6 * ways[1])
       ends()
       const [value, took] = yield* timed(Fiber.join(follower))
@@ -139,7 +139,7 @@ describe.concurrent("latency", () => {
       assert.deepStrictEqual([value, yield* Fiber.join(leader), runs], ["value", "value", 1])
     }))
 
-  test("messages that are later than a heartbeat still grant nobody twice", () =>
+  test("Messages that arrive later than a heartbeat never grant a lock twice", () =>
     Effect.gen(function*() {
       yield* nothingUnhandled
       const server = yield* redis

@@ -1,4 +1,4 @@
-/** What ten thousand of everything leave behind, on a network and a server that fail now and then. */
+/** Looks for leaks after ten thousand operations of every kind, on a network and a server that fail now and then. */
 import { assert } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { Redis as Client } from "ioredis"
@@ -10,13 +10,13 @@ import { is, note, patience, proxyTo, redis, test, ttl, until, untilOnlyFences }
 const count = 10_000
 
 /**
- * Compiled code and caches go on growing a little, less each time: by 2 MB in the first ten thousand cycles, by 0.2 to
- * 0.7 in later ones. 150 bytes a cycle would be more, and a lease that is forgotten somewhere has 400.
+ * Compiled code and caches keep growing, by 2 MB in the first ten thousand cycles and by 0.2 to 0.7 MB in later rounds.
+ * This limit allows 150 bytes per cycle. A leaked lease takes 400.
  */
 const heapNoise = 1_500_000
 
 test(
-  "G22, G25, G26: 10,000 cycles of everything, with faults, leave heap, fibers, timers, sockets, listeners and keys as they were",
+  "G22, G25, G26: 10,000 mixed cycles with faults leak no heap, fibers, timers, sockets, listeners or keys",
   () =>
     Effect.gen(function*() {
       const server = yield* redis
@@ -41,7 +41,7 @@ test(
         () => {},
         () => proxy.heal(),
         () => admin.call("CLIENT", "KILL", "TYPE", "pubsub"),
-        // Those that it cuts come back to a closed door.
+        // The proxy cuts the connections, and refuses their attempts to reconnect.
         () => [proxy.refuse(), proxy.killAll()],
         () => proxy.accept(),
         () => proxy.killAll({ fin: true }),
@@ -71,7 +71,7 @@ test(
       })
       let before = yield* round
       let after = yield* round
-      // A fast machine is through before all the faults have had their turn.
+      // A fast machine finishes before every fault has been injected.
       const usual = ["success", "interrupted", "LockAcquisitionError", "BackendError", "Failed"]
       const isEnough = () => injected > 16 && usual.every((kind) => (told[kind] ?? 0) > 100)
       for (let rounds = 2; rounds < 6 && !isEnough(); rounds++) [before, after] = [after, yield* round]
@@ -82,7 +82,7 @@ test(
       assert.strictEqual(after.alive, atRest)
       note("heap growth in 10,000 cycles of everything, bytes", after.heap - before.heap, heapNoise)
       assert.isBelow(after.heap - before.heap, heapNoise)
-      // The first nine cycles, one of each kind of lock, when all is well: the last fault may have taken all keys.
+      // Runs the first nine cycles, one per kind of lock, without faults. The last fault may have deleted all keys.
       assert.strictEqual((yield* run(9, Effect.never)).alive, atRest)
       assert.strictEqual(connectedAtRest, 4, "two for each of two services")
       yield* until(connections, (now) => now === connectedAtRest)
@@ -90,7 +90,7 @@ test(
       worker.send(0)
       assert.deepStrictEqual(yield* Effect.promise(() => worker.exited), { code: 0, signal: null }, worker.output())
       yield* until(connections, (now) => now === 0)
-      // As docs/operations.md has it: one key for each lock, and no other once those are deleted.
+      // As docs/operations.md says, one key remains for each lock. No key returns after those are deleted.
       const left = yield* Effect.promise(() => allKeys(server.url))
       assert.isAbove(left.length, 0)
       for (const key of left) assert.match(key, /^dlock:(lock|semaphore|readWriteLock):\{[^}]+\}:(fence|order)$/)

@@ -1,4 +1,4 @@
-/** A Redis that stops, or forgets everything, while a lock is held: when its holder is told, and what comes after. */
+/** Redis freezes or loses its data while a lock is held: when the holder is notified, and what happens next. */
 import { assert, describe } from "@effect/vitest"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
@@ -20,7 +20,7 @@ import {
   untilWaiting
 } from "./support.js"
 
-/** Runs a body that never ends under the lock. Says when it was interrupted, and by what. */
+/** Runs an endless body under the lock. Reports when the body was interrupted, and with which error. */
 const holdUntilLost = ({ dlock }: Pick<Service, "dlock">, key: string) =>
   Effect.gen(function*() {
     const inside = yield* Deferred.make<void>()
@@ -42,7 +42,7 @@ const holdUntilLost = ({ dlock }: Pick<Service, "dlock">, key: string) =>
     return { lost, enteredAt }
   })
 
-/** Tries at once and again until it is had. */
+/** Retries `once` without a pause until it succeeds. */
 const onceSoon = ({ dlock }: Pick<Service, "dlock">, key: string) =>
   Effect.retry(Effect.scoped(dlock.once(key)), { times: 1_000 })
 
@@ -73,7 +73,7 @@ describe.concurrent("loss", () => {
       }
     }))
 
-  test("G79: a waiter of a Redis that freezes for long gets a BackendError, for a short time it waits on", () =>
+  test("G79: A waiter fails with BackendError if Redis freezes for long, and outlasts a short freeze", () =>
     Effect.gen(function*() {
       yield* nothingUnhandled
       const server = yield* redis
@@ -96,7 +96,7 @@ describe.concurrent("loss", () => {
       atMost("freeze: the other waiter has it after the thaw", handOver, ttl + slack)
     }))
 
-  test("G3, G47: after FLUSHALL the holder is told within a renewal period, and the next fencing token is higher", () =>
+  test("G3, G47: After FLUSHALL, the holder is notified within a renewal period, and the next token is higher", () =>
     Effect.gen(function*() {
       const { url } = yield* redis
       const admin = yield* clientOf(url)
@@ -115,7 +115,7 @@ describe.concurrent("loss", () => {
       }
     }))
 
-  test("G73: a holder that was granted anew after FLUSHALL, while the older runs on, has the higher token", () =>
+  test("G73: A holder that acquires the lock after FLUSHALL has a higher token than the one that still runs", () =>
     Effect.gen(function*() {
       const { url } = yield* redis
       const admin = yield* clientOf(url)

@@ -1,4 +1,4 @@
-/** Messages that do not come, come late, or come from somebody else: they only ever make things slower. */
+/** Messages that are lost, late or forged can only cause delays. */
 import * as TestEdition from "#test-edition"
 import { assert, describe } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -26,12 +26,12 @@ import {
   untilWaiting
 } from "./support.js"
 
-/** Longer than any test: nobody is served because a lease ended, or because a heartbeat was due anyway. */
+/** Longer than any test, so no waiter is served because a lease expired or a heartbeat was due. */
 const ttl = 60_000
 
 const settled = <A>(promise: Promise<A>) => Effect.promise(() => promise)
 
-/** Hand-overs to the waiters of one process, and how long the longest took. */
+/** Hands the lock to `count` waiters of one process, and returns the duration of the longest hand-over. */
 const handOvers = (from: Dlock.Service, to: Dlock.Service, count: number) =>
   Effect.gen(function*() {
     const enteredAt: Array<number> = []
@@ -51,12 +51,12 @@ const handOvers = (from: Dlock.Service, to: Dlock.Service, count: number) =>
 const refusals = [["SUBSCRIBE", ["-subscribe"]], ["any channel", ["resetchannels"]]] as const
 
 describe.concurrent("messages", () => {
-  test("G9: 20 waiters of two processes all get in, within a second each, though their subscribers are killed at every hand-over", () =>
+  test("G9: 20 waiters each acquire the lock within a second, though subscribers are killed at every hand-over", () =>
     Effect.gen(function*() {
       yield* nothingUnhandled
       const { url } = yield* redis
       const admin = yield* clientOf(url)
-      // In turns of two services: what one grants to itself comes with a reply.
+      // The waiters alternate between two services, because a grant within one service arrives with a reply.
       const services = [(yield* serve(url, { ttl })).dlock, (yield* serve(url, { ttl })).dlock] as const
       const [, dlock] = services
       const kill = Effect.promise(() => admin.client("KILL", "TYPE", "PUBSUB") as Promise<unknown>)
@@ -68,7 +68,7 @@ describe.concurrent("messages", () => {
           Effect.gen(function*() {
             order.push(i)
             enteredAt.push(now())
-            // It is there again, or not yet: it is killed as often as it can be.
+            // Kills the subscribers as often as possible, whether or not they have reconnected.
             killed += Number(yield* kill)
           })
         const scope = yield* Scope.make()
@@ -82,7 +82,7 @@ describe.concurrent("messages", () => {
         const from = now()
         yield* Scope.close(scope, Exit.void)
         yield* Effect.forEach(waiters, Fiber.join)
-        // Who cannot be told is passed over (R7).
+        // A waiter that cannot be notified is passed over (R7), so the order can differ.
         assert.deepStrictEqual(order.sort((a, b) => a - b), Array.from({ length: 20 }, (_, i) => i))
         const handOvers = enteredAt.map((at, i) => at - (enteredAt[i - 1] ?? from))
         atMost("subscriber killed at every hand-over: longest hand-over", Math.max(...handOvers), 1_000 + slack)
@@ -91,7 +91,7 @@ describe.concurrent("messages", () => {
       yield* Effect.repeat(round, { until: () => killed > 3 })
     }))
 
-  test("a waiter that asked before its process was subscribed is told of its grant as soon as any other", () =>
+  test("A waiter that queued before its process subscribed is notified of its grant as fast as any other", () =>
     Effect.gen(function*() {
       const server = yield* redis
       const holder = yield* serve(server.url, { ttl })
@@ -113,7 +113,7 @@ describe.concurrent("messages", () => {
     }))
 
   describe.each(refusals)("an ACL that refuses %s", (name, rules) => {
-    test("G9: makes waiters wait up to a second for each hand-over, and is logged once", () =>
+    test("G9: A refused subscription delays each hand-over by up to a second, and is logged once", () =>
       Effect.gen(function*() {
         yield* nothingUnhandled
         const { port, url } = yield* redis
@@ -125,7 +125,7 @@ describe.concurrent("messages", () => {
         atMost(`${name} refused: longest hand-over`, yield* handOvers(other.dlock, dlock, 4), 1_000 + slack)
         assert.deepStrictEqual(lines.map(({ level }) => level), ["WARN"])
         assert.include(lines[0]?.text, "NOPERM")
-        // Once it is allowed, nothing needs to be started anew.
+        // The service recovers without a restart once the subscription is allowed.
         yield* settled(admin.acl("SETUSER", "app", "+subscribe", "&*"))
         yield* until(() => admin.pubsub("CHANNELS", "*"), (inboxes) => inboxes.length === 2)
         atMost(`${name} allowed again: hand-over`, yield* handOvers(other.dlock, dlock, 4), slack)
@@ -133,7 +133,7 @@ describe.concurrent("messages", () => {
       }))
   })
 
-  test("that scripts may not send make waiters wait up to a second for each hand-over, and are logged once", () =>
+  test("An ACL that forbids PUBLISH delays each hand-over by up to a second, and is logged once", () =>
     Effect.gen(function*() {
       yield* nothingUnhandled
       const { port, url } = yield* redis
@@ -148,7 +148,7 @@ describe.concurrent("messages", () => {
       assert.deepStrictEqual(lines.map(({ level }) => level), ["WARN"])
       assert.include(lines[0]?.text, "publish failed: Redis refused")
       yield* settled(admin.acl("SETUSER", "app", "+publish"))
-      // It is tried again every few seconds.
+      // The library retries PUBLISH every few seconds.
       yield* until(() => Effect.runPromise(handOvers(other.dlock, dlock, 1)), (took) => took < slack)
       assert.lengthOf(lines, 1)
     }))
@@ -233,7 +233,7 @@ test("messages that the library cannot have sent are counted and change nothing"
     assert.deepStrictEqual(yield* unexpected, { malformed: counted, late: before[2].late })
   }))
 
-test("a message for a call that has left, or that comes again, is late and not malformed", () =>
+test("A repeated message, or one for a call that has left, counts as late and not as malformed", () =>
   Effect.gen(function*() {
     const { url } = yield* redis
     const admin = yield* clientOf(url)
@@ -256,7 +256,7 @@ test("a message for a call that has left, or that comes again, is late and not m
     for (const inbox of others) {
       for (const token of tokens) yield* settled(admin.publish(inbox, event("granted", token, "1")))
     }
-    // To the other process the tokens are none that it ever had.
+    // The other process never issued these tokens, so it counts the messages as malformed.
     const after = yield* until(
       () => Effect.runPromise(unexpected),
       ({ late, malformed }) => late >= before.late + tokens.length && malformed === before.malformed + tokens.length

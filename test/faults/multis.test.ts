@@ -1,4 +1,4 @@
-/** Calls on several keys that overlap, from several processes, some of them interrupted wherever they are. */
+/** Several processes acquire overlapping sets of keys. Some calls are interrupted at a random point. */
 import { assert } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import type { LockEvent } from "../support/history.js"
@@ -21,11 +21,11 @@ import {
 
 const processes = ["a", "b", "c", "d"]
 
-/** Nobody dies here, so no lease ends by itself. */
+/** No process dies here, so no lease expires. */
 const ttl = 3_000
 const options = { key: "k", count: 4, ttl, commandTimeout: ttl }
 
-/** A circle of waiters would last for ever, as all of them renew what they hold. */
+/** A deadlock would last forever, because every waiter renews the keys that it holds. */
 const longestWait = 5_000
 
 type Call = CallMessage & { readonly id: string; readonly process: string }
@@ -43,13 +43,13 @@ const millis = soakMillis(6)
 const enough = { done: millis / 50, interrupted: millis / 200 }
 
 test(
-  "G5, G15: calls on 2 to 4 of 6 keys, from 4 processes, neither meet on a key nor wait for each other for ever",
+  "G5, G15: Calls on 2 to 4 of 6 keys from 4 processes never overlap on a key, and never deadlock",
   () =>
     Effect.gen(function*() {
       yield* nothingUnhandled
       const { url } = yield* redis
       const workers = yield* Effect.forEach(processes, () => workerOf("keys", { url, ...options }), { concurrency: 4 })
-      // They began when they were ready.
+      // Each worker started as soon as it was ready.
       yield* untilEnough(millis, () => {
         const settled = workers.flatMap(({ messages }) => messages.filter(is("settled")) as ReadonlyArray<CallMessage>)
         const isEnough = (outcome: string, count: number) =>

@@ -1,4 +1,4 @@
-/** A Redis that is not there: at the start, for a while, or with its data gone when it comes back. */
+/** Redis is down at the start or for a while, and comes back with or without its data. */
 import * as TestEdition from "#test-edition"
 import { assert, describe } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -30,12 +30,12 @@ import {
 /** The longest pause between two attempts to reconnect, 1.25 seconds, and the attempt. */
 const reconnect = 1_250 + slack
 
-/** The lines about one connection: its losses and its returns. */
+/** The levels of the log lines about one connection, which report its losses and recoveries. */
 const about = (lines: ReadonlyArray<Logged>, connection: string) =>
   lines.filter(({ text }) => text.includes(`"connection":"${connection}"`)).map(({ level }) => level)
 
 describe.concurrent("a Redis that is down", () => {
-  test("G8, G17: when the layer is built fails calls in time, and is used as soon as it is there", () =>
+  test("G8, G17: Calls fail in time if Redis is down when the layer is built, and succeed once it is up", () =>
     Effect.gen(function*() {
       yield* nothingUnhandled
       const port = yield* Effect.promise(freePort)
@@ -55,8 +55,8 @@ describe.concurrent("a Redis that is down", () => {
       assert.deepStrictEqual(about(lines, "messages"), ["WARN", "INFO"])
     }))
 
-  describe.each(["is not there", "is frozen"])("and that %s", (how) => {
-    test("G54: is never mistaken for somebody who holds the lock, however short the wait is", () =>
+  describe.each(["is not there", "is frozen"])("a Redis that %s", (how) => {
+    test("G54: An unreachable Redis is never reported as a held lock, however short the wait is", () =>
       Effect.gen(function*() {
         yield* nothingUnhandled
         const port = yield* Effect.promise(freePort)
@@ -88,7 +88,7 @@ describe.concurrent("a Redis that is down", () => {
       }))
   })
 
-  test("G22: for a while is logged once when it goes and once when it is back, for each connection", () =>
+  test("G22: Each connection logs an outage once when it begins and once when it ends", () =>
     Effect.gen(function*() {
       yield* nothingUnhandled
       const server = yield* redis
@@ -113,7 +113,7 @@ describe.concurrent("a Redis that is down", () => {
       assert.isAtMost(lines.length, 8 + 2)
     }))
 
-  test("and comes back empty while nobody asks is used at once, without its scripts", () =>
+  test("An idle service works at once after Redis restarts without its data and scripts", () =>
     Effect.gen(function*() {
       yield* nothingUnhandled
       const server = yield* redis
@@ -126,11 +126,11 @@ describe.concurrent("a Redis that is down", () => {
       assert.isAbove(after.fencingToken, before.fencingToken)
     }))
 
-  test("G17: and comes back empty while locks are held and waited for serves the waiters", () =>
+  test("G17: A waiter acquires the lock after Redis restarts empty, and the former holder loses it", () =>
     Effect.gen(function*() {
       yield* nothingUnhandled
       const server = yield* redis
-      // A process gives up a place in the queue only after as long as a waiter counts as alive.
+      // A waiter keeps retrying only for as long as it counts as alive.
       const options = { ttl: 3_000 }
       const [a, b] = [yield* serve(server.url, options), yield* serve(server.url, options)]
       const held = yield* a.dlock.once("k")
@@ -144,7 +144,7 @@ describe.concurrent("a Redis that is down", () => {
       assert.strictEqual(lost.reason, "Superseded")
     }))
 
-  test("and comes back with its data keeps holders and waiters in their places", () =>
+  test("Holders and waiters keep their places when Redis restarts with its data", () =>
     Effect.gen(function*() {
       yield* nothingUnhandled
       const server = yield* redis
@@ -163,7 +163,7 @@ describe.concurrent("a Redis that is down", () => {
       assert.isAbove(next.fencingToken, held.fencingToken)
     }))
 
-  test("and comes back with its append-only file knows of every lock that it has granted", () =>
+  test("Redis remembers every granted lock when it restarts from its append-only file", () =>
     Effect.gen(function*() {
       yield* nothingUnhandled
       const server = yield* redisWith({ args: ["--appendonly", "yes", "--appendfsync", "always"] })
@@ -173,7 +173,7 @@ describe.concurrent("a Redis that is down", () => {
       for (const round of [1, 2, 3]) {
         const key = `k${round}`
         const held = yield* Effect.retry(a.dlock.once(key), { times: 1_000 })
-        // Between the answer and the end of the server there is nothing.
+        // The server stops immediately after its reply.
         yield* Effect.promise(() => server.restart({ keepData: true }))
         const found = yield* Effect.retry(b.dlock.inspect(key), { times: 1_000 })
         assert.deepStrictEqual(found.holders.map(({ fencingToken }) => fencingToken), [held.fencingToken])
@@ -183,7 +183,7 @@ describe.concurrent("a Redis that is down", () => {
       }
     }))
 
-  test("for each connection again and again, by CLIENT KILL: waiters get in one by one, and nothing is left", () =>
+  test("Waiters acquire the lock one by one and leave nothing behind, though CLIENT KILL hits every hand-over", () =>
     Effect.gen(function*() {
       yield* nothingUnhandled
       const server = yield* redis
@@ -201,12 +201,12 @@ describe.concurrent("a Redis that is down", () => {
         Effect.forEach(all, ({ dlock }) => dlock.withLock(body, "k"), { concurrency: "unbounded" })
       )
       atMost("CLIENT KILL at every hand-over: 10 hand-overs", took, all.length * 1_000)
-      // What could not be given back over a connection that was killed is repeated.
+      // A release that failed on a killed connection is retried.
       yield* untilOnlyFences(server.url, ttl + slack)
     }))
 })
 
-test("100 locks that are held through an outage shorter than their lease are all still held, by few commands", () =>
+test("100 locks survive an outage that is shorter than their lease, without a storm of reconnects", () =>
   Effect.gen(function*() {
     yield* nothingUnhandled
     const server = yield* redis

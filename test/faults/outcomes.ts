@@ -1,4 +1,4 @@
-/** What a worker does that asks for one outcome of every kind, and says what it has got. */
+/** A worker role that requests one outcome of every kind, and reports what it received. */
 import * as Cause from "effect/Cause"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
@@ -40,7 +40,7 @@ const ticket = {
   note: null
 }
 
-/** What is left of it in a message to the test. */
+/** The form that these fields take in a message to the test. */
 export const encodedAlike = {
   lasts: "Duration 90",
   price: "BigInt 10",
@@ -51,7 +51,7 @@ export const encodedAlike = {
   note: null
 }
 
-/** Each shared under its name, by a job that says `ran`. */
+/** Each outcome is shared under its name. Its job runs `ran` first. */
 const kinds = {
   nothing: (id: string, ran: Effect.Effect<void>) => Dlock.fanout(id, ran),
   value: (id: string, ran: Effect.Effect<void>) => Dlock.fanout(id, Effect.as(ran, { list: [1, "two", null] })),
@@ -83,7 +83,7 @@ const show = (value: unknown): unknown =>
     : Redacted.isRedacted(value)
     ? `Redacted ${Redacted.value(value)}`
     : value instanceof Error
-    // Effect 3 makes up a message of an error that has none.
+    // Effect 3 invents a message for an error that has none.
     ? { class: value.constructor.name, ...("_tag" in value ? {} : { message: value.message }), ...shown(value) }
     : Array.isArray(value) || typeof value !== "object" || value === null
     ? value
@@ -92,7 +92,7 @@ const show = (value: unknown): unknown =>
 const shown = (fields: object): object =>
   Object.fromEntries(Object.entries(fields).map(([name, value]) => [name, show(value)]))
 
-/** All at once. `ran` is told which job runs, and takes its time. */
+/** Requests all outcomes at once. Each job calls `ran` with its kind, and waits for it. */
 export const askForAll = (key: string, ran: (kind: string) => Effect.Effect<void>) =>
   Effect.forEach(
     Object.entries(kinds),

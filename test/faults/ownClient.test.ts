@@ -1,4 +1,4 @@
-/** Clients that belong to the caller: used, but never closed, never reconfigured, and given back as they were. */
+/** The library uses the caller's clients, but never closes or reconfigures them. */
 import { assert, describe } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -27,13 +27,13 @@ import {
 type Connect = (url: string, options?: { readonly retryStrategy?: () => number }) => Redis6
 
 const versions: ReadonlyArray<readonly [string, Connect]> = [
-  // SAFETY: of 5 and 6 this library uses what is the same in both.
+  // SAFETY: the library uses only the API that ioredis 5 and 6 have in common.
   ["ioredis 5", (url, options = {}) => new Redis5(url, options) as unknown as Redis6],
   ["ioredis 6", (url, options = {}) => new Redis6(url, options)],
   ["ioredis 6 with RESP2", (url, options = {}) => new Redis6(url, { ...options, protocol: 2 })]
 ]
 
-/** All that a caller could notice of a client: its options, its own properties and methods, its listeners. */
+/** The observable state of a client: its options, its own properties and methods, and its listeners. */
 const shape = (client: Redis6) => ({
   status: client.status,
   options: { ...client.options },
@@ -54,8 +54,8 @@ const open = (connect: Connect, url: string, options?: { readonly retryStrategy?
     (client) => Effect.sync(() => client.disconnect())
   )
 
-describe.concurrent.each(versions)("clients of the caller's own, %s,", (name, connect) => {
-  test("work, hear of their grants at once, and are as they were when the layer has closed", () =>
+describe.concurrent.each(versions)("clients that the caller provides: %s", (name, connect) => {
+  test("The caller's clients receive grants at once, and are unchanged after the layer has closed", () =>
     Effect.gen(function*() {
       yield* nothingUnhandled
       const { url } = yield* redis
@@ -89,7 +89,7 @@ describe.concurrent.each(versions)("clients of the caller's own, %s,", (name, co
       yield* until(() => heard.includes("mine still here"))
     }))
 
-  test("G8: that are silent are not touched: calls and the close of the layer settle all the same", () =>
+  test("G8: The caller's clients are left alone when they fall silent, yet calls settle and the layer closes", () =>
     Effect.gen(function*() {
       yield* nothingUnhandled
       const { port } = yield* redis
@@ -114,13 +114,13 @@ describe.concurrent.each(versions)("clients of the caller's own, %s,", (name, co
       for (const [, took] of closed) atMost(`${name} silent: layer closed`, took, 2_000 + slack)
       assert.deepStrictEqual([commands.status, messages.status], ["ready", "ready"])
       assert.isTrue(commands.stream === streams[0] && messages.stream === streams[1])
-      // What it did not hear in time it hears late: nothing of it harms the caller.
+      // The delayed traffic arrives now, and does not harm the caller's clients.
       proxy.heal({ deliver: true })
       assert.strictEqual(yield* Effect.promise(() => commands.ping()), "PONG")
       yield* until(() => commands.pubsub("CHANNELS", "*"), (inboxes) => inboxes.length === 0)
     }))
 
-  test("that reconnect go on working, and are subscribed again", () =>
+  test("The caller's clients keep working after a reconnect, and are subscribed again", () =>
     Effect.gen(function*() {
       yield* nothingUnhandled
       const server = yield* redis

@@ -1,4 +1,4 @@
-/** A holder that is cut off from Redis for longer than its lease, while everybody else is not. */
+/** A holder is cut off from Redis for longer than its lease, while the other processes stay connected. */
 import { assert } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import type { LockEvent } from "../support/history.js"
@@ -29,7 +29,7 @@ const writer = (server: { readonly port: number }, process: string) =>
 
 type Writer = Effect.Success<ReturnType<typeof writer>>
 
-/** What the workers said, as a history. Each hold has the fence that its own writes carry. */
+/** Turns the workers' messages into a history. Each hold gets the fence of its own writes. */
 const historyOf = (writers: ReadonlyArray<Writer>): ReadonlyArray<LockEvent> =>
   writers.flatMap(({ process, worker }) => {
     const said = worker.messages as ReadonlyArray<any>
@@ -56,7 +56,7 @@ test(
       let entered = yield* next(holder, "enter")
       waiter.worker.send("go")
       yield* untilWaiting(direct.dlock, "k", 1)
-      // Nothing gets through; nothing reaches Redis; Redis hears all, and is not heard.
+      // The three cuts drop both directions, only requests, and only replies.
       for (const [round, cut] of (["stall", "stallUp", "stallDown"] as const).entries()) {
         yield* next(holder, "write")
         // At different times since its last renewal.
@@ -72,14 +72,14 @@ test(
         atMost(
           "partition: time from one holder's end to the next one's start, negated",
           (left.at - entered.at) / 1_000,
-          // The event is stamped by a process that a busy machine may not let run at that moment. The writes are judged.
+          // A busy machine may delay the process that stamps this event. The writes are what the test judges.
           slack
         )
-        // Longer than another ttl in all: what it sent meanwhile comes late.
+        // The cut lasts longer than another ttl in total. The commands that were sent meanwhile arrive late.
         yield* Effect.sleep(ttl / 2)
         holder.proxy.heal({ deliver: true })
         ;[holder, waiter] = [waiter, holder]
-        // What was delivered late harms nobody: the holder goes on for as long as it is not cut off itself.
+        // The late commands do no harm: the new holder continues until it is cut off itself.
         yield* Effect.sleep(ttl / 2)
         assert.isFalse(
           holder.worker.messages.some((message: any) => message.type === "leave" && message.at > entered.at)

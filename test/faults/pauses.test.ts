@@ -1,4 +1,4 @@
-/** A holder that does not run for longer than its lease: nobody can tell it in time, so it must notice by itself. */
+/** A holder is paused for longer than its lease. No message can reach it in time, so it must notice by itself. */
 import { assert, describe } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -23,7 +23,7 @@ test("G51, G75: a body that blocked the event loop past its lease fails with Loc
     const lost = yield* Effect.flip(dlock.withLock(block(ttl + 50), "k"))
     assert.strictEqual(lost._tag, "LockLostError")
     if (lost._tag === "LockLostError") assert.include(["Expired", "Unreachable"], lost.reason)
-    // Not much shorter, and it is fine.
+    // A block of half the ttl does no harm.
     assert.strictEqual(yield* dlock.withLock(block(ttl / 2), "k"), "done")
     assert.strictEqual(
       yield* dlock.withLock(Effect.andThen(block(ttl / 2), Effect.sleep(ttl / 2)), "k"),
@@ -52,7 +52,7 @@ test("G2: nothing of the body runs after a block that outlasted the lease", () =
     assert.isTrue(Exit.isFailure(yield* Effect.exit(lock.check)))
   }))
 
-test("a waiter whose process blocked for longer than it counts as alive gets in all the same", () =>
+test("A waiter still acquires the lock after its process was blocked for longer than its liveness", () =>
   Effect.gen(function*() {
     yield* nothingUnhandled
     const { url } = yield* redis
@@ -67,7 +67,7 @@ test("a waiter whose process blocked for longer than it counts as alive gets in 
   }))
 
 describe.concurrent("a worker that was stopped for longer than its ttl", () => {
-  test("G51: finds its lock lost at the first check after it goes on", () =>
+  test("G51: A worker that was frozen past its ttl finds its lock lost at the first check after it resumes", () =>
     Effect.gen(function*() {
       const { url } = yield* redis
       const { dlock } = yield* serve(url, { ttl })
@@ -89,7 +89,7 @@ describe.concurrent("a worker that was stopped for longer than its ttl", () => {
       yield* next.check
     }))
 
-  test("G75: writes at most what it had begun, then stops, and stands behind the others", () =>
+  test("G75: A worker that was frozen past its ttl finishes at most one write, then stops and queues again", () =>
     Effect.gen(function*() {
       const { url } = yield* redis
       const { dlock } = yield* serve(url, { ttl })

@@ -38,7 +38,7 @@ const enough = { faults: millis / ttl / 4, acquisitions: millis / 50 }
 interface Process {
   readonly name: string
   readonly worker: Worker
-  /** When it was stopped and when it went on. */
+  /** The times at which the process was frozen and resumed. */
   readonly stops: Array<{ readonly from: number; readonly to: number }>
   isRunning: boolean
   diedAt: number | undefined
@@ -52,7 +52,7 @@ const start = (url: string, name: string) =>
 
 const pick = <A>(items: ReadonlyArray<A>): A => items[Math.floor(Math.random() * items.length)]!
 
-/** One random fault after the other until the time is over and it is enough. Ends when all that it stopped run again. */
+/** Injects random faults until the time is up and there were enough. Ends when all frozen processes have resumed. */
 const injectFaults = (url: string, all: Array<Process>, millis: number) =>
   Effect.gen(function*() {
     const endsAt = performance.now() + millis
@@ -77,7 +77,7 @@ const injectFaults = (url: string, all: Array<Process>, millis: number) =>
         victim.worker.thaw()
         victim.isRunning = true
       })
-    // One fault may hold up the others for a ttl. The next comes later than that.
+    // One fault can block the other processes for a ttl, so the next fault comes later than that.
     const one = Effect.suspend(() => {
       const running = all.filter(({ isRunning }) => isRunning)
       return running.length > 2 ? Effect.forkScoped(pick([kill, stop])(pick(running))) : Effect.forkChild(Effect.void)
@@ -87,7 +87,7 @@ const injectFaults = (url: string, all: Array<Process>, millis: number) =>
     yield* Fiber.joinAll(fibers)
   })
 
-/** What is known of one turn: what its process said of it before it died. */
+/** The events of one turn that its process reported before it died. */
 interface Told {
   readonly process: Process
   readonly asked: Extract<TurnMessage, { readonly type: "asked" }>
@@ -111,7 +111,7 @@ const turnsOf = (process: Process): ReadonlyArray<Told> => {
 const historyOf = ({ asked, entered, leaving, left, process }: Told): ReadonlyArray<LockEvent> => {
   if (entered === undefined) return []
   const hold = { key, process: process.name, token: String(asked.turn), fence: entered.fences[0]![1] }
-  // Killed so soon after it went on that it could not tell: what it held when it was stopped had ended with its lease.
+  // A process may be killed right after it resumes, before it can report. Its permit then ended with its lease.
   const stop = process.stops.find(({ from }) => entered.at < from)
   const leftAt = left?.at ?? leaving?.at ?? (stop && stop.from + 1000 * ttl)
   return [
@@ -123,7 +123,7 @@ const historyOf = ({ asked, entered, leaving, left, process }: Told): ReadonlyAr
   ]
 }
 
-/** A waiter whose process was stopped for so long has lost its place, and stands in line again when that goes on. */
+/** A waiter loses its place while its process is frozen, and queues again when the process resumes. */
 const turnOf = ({ asked, entered, left, process }: Told): ReadonlyArray<Turn> => {
   if (entered === undefined || entered.at > (process.diedAt ?? Infinity)) return []
   const woken = process.stops.filter(({ from, to }) => asked.at < to && from < entered.at).map(({ to }) => to)
@@ -135,17 +135,17 @@ const turnOf = ({ asked, entered, left, process }: Told): ReadonlyArray<Turn> =>
   }]
 }
 
-/** Whether it was in the middle of something when its process was stopped. */
+/** Whether the turn was in progress when its process was frozen. */
 const wasStoppedIn = ({ asked, left, process }: Told): boolean =>
   process.stops.some(({ from, to }) => asked.at < to && from < (left?.toldAt ?? Infinity))
 
-/** Whether it did anything by the permit that its process held when it was stopped, after that went on. */
+/** Whether the turn used a permit from before a freeze after its process resumed. */
 const outlivedItsLease = ({ entered, left, process }: Told): boolean =>
   entered !== undefined && left !== undefined &&
   process.stops.some(({ from, to }) => entered.at < from && (left.at >= to || left.writes.some((at) => at >= to)))
 
 test(
-  "G4: 32 contenders in 4 processes never hold more than 4 permits, while these are killed and stopped",
+  "G4: 32 contenders never hold more than 4 permits while their 4 processes are killed and frozen",
   () =>
     Effect.gen(function*() {
       yield* nothingUnhandled
@@ -161,7 +161,7 @@ test(
       const deaths = new Map(all.flatMap(({ diedAt, name }) => diedAt === undefined ? [] : [[name, diedAt] as const]))
       assert.deepStrictEqual(checkMutualExclusion(untilDeath(told.flatMap(historyOf), deaths), permits), [])
       assert.deepStrictEqual(told.filter(outlivedItsLease), [], "told of the loss before anything else is done")
-      // Nobody was forgotten, and nothing failed but by a stop.
+      // Every turn of a living process ended, and only a freeze caused failures.
       const unsettled = told.filter(({ left, process }) => left === undefined && process.diedAt === undefined)
       assert.deepStrictEqual(unsettled, [])
       const failed = told.filter((turn) => turn.left !== undefined && turn.left.told !== "success")
@@ -180,7 +180,7 @@ test(
   millis + patience + 60_000
 )
 
-test("services that disagree about the number of permits say so once each, with both numbers", () =>
+test("Services that disagree about the number of permits each log one warning with both numbers", () =>
   Effect.gen(function*() {
     const { url } = yield* redis
     const two = yield* serveLogged(url)

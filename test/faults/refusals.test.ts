@@ -1,4 +1,4 @@
-/** A Redis that answers with an error: the caller gets its words, and nothing is left behind. */
+/** Redis replies with an error. The caller gets the message of Redis, and nothing is left behind. */
 import * as TestEdition from "#test-edition"
 import { assert, describe } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -31,12 +31,12 @@ interface Refusal {
   readonly name: string
   readonly words: string
   readonly reason: BackendError["reason"]
-  /** On a server that has all scripts and has been used. */
+  /** Causes the refusal, on a server that has been used and has all scripts. */
   readonly make: (admin: Client) => Promise<unknown>
   readonly end: (admin: Client) => Promise<unknown>
 }
 
-/** R40: a call looks for a primary until its time is over, and connects again with pauses of up to so much. */
+/** R40: after these refusals, a call reconnects and looks for a primary until its time is up. */
 const looksElsewhere = ({ words }: Refusal): boolean => words === "READONLY" || words === "MASTERDOWN"
 const patienceUnder = (refusal: Refusal): number => slack + (looksElsewhere(refusal) ? commandTimeout : 0)
 const pauseAfter = (refusal: Refusal): number => looksElsewhere(refusal) ? 1_250 + slack : 0
@@ -81,7 +81,7 @@ const refusals: ReadonlyArray<Refusal> = [
   }
 ]
 
-/** Fails as it should, by every way in. */
+/** Asserts that `once`, `lock` and `lock` with `wait` all fail with the refusal. */
 const isRefused = ({ dlock }: Service, refusal: Refusal) =>
   Effect.gen(function*() {
     const { reason, words } = refusal
@@ -91,7 +91,7 @@ const isRefused = ({ dlock }: Service, refusal: Refusal) =>
       assert.strictEqual(error._tag, "BackendError")
       if (error._tag !== "BackendError") return
       assert.strictEqual(error.reason, reason)
-      // The next connection says that it leads to a replica.
+      // The next connection reports that its server is a replica.
       assert.match(error.message, looksElsewhere(refusal) ? /READONLY|MASTERDOWN/ : new RegExp(words))
     }
   })
@@ -99,7 +99,7 @@ const isRefused = ({ dlock }: Service, refusal: Refusal) =>
 describe.concurrent.each(refusals)("$name", (refusal) => {
   const { end, make, words } = refusal
 
-  test("G22, G53: is a BackendError with the words of Redis, and changes no key", () =>
+  test("G22, G53: A refused call fails with a BackendError that quotes Redis, and changes no key", () =>
     Effect.gen(function*() {
       yield* nothingUnhandled
       const { url } = yield* redis
@@ -117,7 +117,7 @@ describe.concurrent.each(refusals)("$name", (refusal) => {
       assert.strictEqual(how, "success")
     }))
 
-  test("does not keep a lock that is held from being lost or given back in time", () =>
+  test("A release settles in time while Redis refuses commands, and the lock is free afterwards", () =>
     Effect.gen(function*() {
       yield* nothingUnhandled
       const { url } = yield* redis
@@ -130,14 +130,14 @@ describe.concurrent.each(refusals)("$name", (refusal) => {
       yield* Effect.exit(lock.extend())
       yield* settles(`release under ${words}`, patienceUnder(refusal), lock.release)
       yield* Effect.promise(() => end(admin))
-      // What could not be given back is repeated until it can.
+      // A release that failed is retried until it succeeds.
       const free = Effect.retry(Effect.scoped(dlock.lock("other")), { while: () => looksElsewhere(refusal) })
       const limit = pauseAfter(refusal) + 500
       assert.strictEqual(yield* settles(`lock after a release under ${words}`, limit, free), "success")
     }))
 })
 
-/** One holds, another waits, and then Redis refuses. */
+/** One process holds the lock and another waits for it. Then Redis starts to refuse. */
 const heldUnder = ({ make }: Refusal) =>
   Effect.gen(function*() {
     yield* nothingUnhandled
@@ -154,10 +154,10 @@ const heldUnder = ({ make }: Refusal) =>
 
 const lasting = refusals.filter(({ words }) => words === "READONLY" || words === "NOPERM")
 
-describe.concurrent.each(lasting)("$name, while a lock is held,", (refusal) => {
+describe.concurrent.each(lasting)("$name, while a lock is held", (refusal) => {
   const { end, words } = refusal
 
-  test("G2: for longer than its lease: it is lost before that ends, and the next has it soon after the refusal", () =>
+  test("G2: A holder loses its lock in time during a long refusal, and the waiter acquires it soon afterwards", () =>
     Effect.gen(function*() {
       const { admin, from, lock, waiter } = yield* heldUnder(refusal)
       const error = yield* Effect.flip(lock.lost)
@@ -170,7 +170,7 @@ describe.concurrent.each(lasting)("$name, while a lock is held,", (refusal) => {
       assert.isAbove(next.fencingToken, lock.fencingToken)
     }))
 
-  test("for a shorter time: it is still held, and handed over at once", () =>
+  test("A holder keeps its lock through a refusal that is shorter than its lease, and hands it over at once", () =>
     Effect.gen(function*() {
       const { admin, from, lock, waiter } = yield* heldUnder(refusal)
       yield* Effect.sleep(ttl / 2)
@@ -182,7 +182,7 @@ describe.concurrent.each(lasting)("$name, while a lock is held,", (refusal) => {
     }))
 })
 
-test("a full memory does not end a lease: it is renewed, given back, and handed over to one that waits already", () =>
+test("A Redis that is out of memory still renews a lease, releases it, and grants it to an existing waiter", () =>
   Effect.gen(function*() {
     const { lock, waiter } = yield* heldUnder(refusals.find(({ words }) => words === "OOM")!)
     yield* Effect.sleep(2 * ttl)
@@ -193,7 +193,7 @@ test("a full memory does not end a lease: it is renewed, given back, and handed 
     yield* next.check
   }))
 
-test("an ACL that forbids a command in the middle of a script leaves the outcome unknown, and no lock for ever", () =>
+test("A command that an ACL forbids in mid-script leaves the outcome unknown, and the lock is freed in time", () =>
   Effect.gen(function*() {
     yield* nothingUnhandled
     const { url } = yield* redis
@@ -212,7 +212,7 @@ test("an ACL that forbids a command in the middle of a script leaves the outcome
     yield* untilOnlyFences(url, ttl + slack)
   }))
 
-/** States of a server that pass by themselves: it refuses everything meanwhile, also to be looked at. */
+/** Temporary states in which a server refuses calls. They end by themselves. */
 const passing: ReadonlyArray<Refusal> = [
   ...refusals.filter(({ reason }) => reason === "RefusedForNow"),
   {
@@ -247,7 +247,7 @@ const passing: ReadonlyArray<Refusal> = [
 ]
 
 describe.concurrent.each(passing)("$name", (refusal) => {
-  test("G53: is RefusedForNow, and a singleton stands until it has passed", () =>
+  test("G53: A temporary refusal is RefusedForNow, and a singleton keeps trying until it has passed", () =>
     Effect.gen(function*() {
       yield* nothingUnhandled
       const { url } = yield* redis
@@ -257,7 +257,7 @@ describe.concurrent.each(passing)("$name", (refusal) => {
       yield* Effect.promise(() => refusal.make(admin))
       yield* isRefused(service, refusal)
       const ran: Array<string> = []
-      // As docs/operations.md has it.
+      // The retry policy from docs/operations.md.
       const retrying = yield* Effect.forkChild(
         service.dlock.withLock(Effect.void, "other").pipe(
           Effect.retry({
@@ -283,7 +283,7 @@ describe.concurrent.each(passing)("$name", (refusal) => {
     }))
 })
 
-test("a singleton without the rights that it needs ends at once, with the words of Redis", () =>
+test("A singleton without the required permissions fails at once, with the message of Redis", () =>
   Effect.gen(function*() {
     const { url } = yield* redis
     const admin = yield* clientOf(url)

@@ -1,4 +1,4 @@
-/** One process of an application, as far as this library is concerned. Knows nothing of vitest: workers use it too. */
+/** Builds the service of one application process. Does not import vitest, because workers use it too. */
 import * as TestEdition from "#test-edition"
 import * as Cause from "effect/Cause"
 import * as Context from "effect/Context"
@@ -13,19 +13,19 @@ import { Dlock, PubSubLayer, RedisLayer } from "../../src/index.js"
 import * as Separate from "../support/process.js"
 import { waitFor } from "../support/redisSpy.js"
 
-/** How long a crashed holder blocks others in these tests, unless one says otherwise. */
+/** How long a crashed holder blocks others in these tests, unless a test overrides it. */
 export const ttl = 1_500
 export const commandTimeout = 800
 
 export interface ServiceOptions extends Dlock.Options {
-  /** Where the subscriber connects, when not where the commands go. */
+  /** The url for the subscriber, if it differs from the url for commands. */
   readonly messagesUrl?: string | undefined
-  /** Who says where to connect, in the place of the url. */
+  /** Finds the server through sentinels or a cluster, instead of the url. */
   readonly sentinel?: RedisLayer.SentinelOptions | undefined
   readonly cluster?: RedisLayer.ClusterOptions | undefined
-  /** The urls of a quorum, beside the `url`. */
+  /** The urls of a quorum, in addition to `url`. */
   readonly quorum?: ReadonlyArray<string> | undefined
-  /** Reaches the cluster by a client of its own, and not by those of the library. */
+  /** Connects to the cluster with the caller's own client, instead of the library's connections. */
   readonly isLent?: boolean | undefined
 }
 
@@ -42,7 +42,7 @@ export interface Service {
 const { CLIENT } = process.env
 const connect = CLIENT === undefined ? RedisLayer.layer : (await import("../clients/clients.js")).clients[CLIENT]!
 
-/** As an application has a client of a cluster for all that it does. */
+/** Uses a cluster client that the application owns. */
 const layerLent = ({ nodes }: RedisLayer.ClusterOptions) =>
   Layer.unwrap(Effect.map(
     Effect.acquireRelease(
@@ -108,7 +108,7 @@ export const serveClients = (commands: Client, messages: Client, options?: Dlock
     )
   ))
 
-/** One line of a log, and all that was said with it. */
+/** One log line, with its cause and annotations. */
 export interface Logged {
   readonly level: string
   readonly text: string
@@ -128,7 +128,7 @@ export const serveLogged = (url: string, options?: ServiceOptions) =>
     return { ...service, lines }
   })
 
-/** Says which error an exit failed with, or "success", or that it was something else. */
+/** Returns "success", the tag of the exit's error, or the printed cause if there is no typed error. */
 export const tagOf = (exit: Exit.Exit<unknown, { readonly _tag: string }>): string =>
   Exit.match(exit, {
     onSuccess: () => "success",

@@ -1,4 +1,4 @@
-/** Connections that fall silent without an end, while new ones work: a firewall has forgotten them, or a machine moved. */
+/** Open connections fall silent while new ones work, as when a firewall drops their state or a machine moves. */
 import * as TestEdition from "#test-edition"
 import { assert, describe } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -33,8 +33,8 @@ const setup = Effect.gen(function*() {
   return { first: first.dlock, second: second.dlock, forget }
 })
 
-describe.concurrent("when all open connections fall silent, and new ones work,", () => {
-  test("a free lock is acquired within 1.5 seconds", () =>
+describe.concurrent("open connections that fall silent while new ones work", () => {
+  test("A free lock is acquired within 1.5 seconds after all open connections fall silent", () =>
     Effect.gen(function*() {
       const { first, forget } = yield* setup
       forget()
@@ -42,7 +42,7 @@ describe.concurrent("when all open connections fall silent, and new ones work,",
       atMost("forgotten connections: a free lock", took, 1_500)
     }))
 
-  test("a released lock passes to a waiter of another process within 2.5 seconds", () =>
+  test("A released lock reaches a waiter in another process within 2.5 seconds after connections fall silent", () =>
     Effect.gen(function*() {
       const { first, forget, second } = yield* setup
       const lock = yield* first.once("k")
@@ -53,7 +53,7 @@ describe.concurrent("when all open connections fall silent, and new ones work,",
       atMost("forgotten connections: hand-over", took, 2_500)
     }))
 
-  test("the outcome of a shared job reaches a caller in another process within 2.5 seconds", () =>
+  test("A job's outcome reaches a caller in another process within 2.5 seconds after connections fall silent", () =>
     Effect.gen(function*() {
       const { first, forget, second } = yield* setup
       const [leads, ends] = yield* Effect.all([Latch.make(), Latch.make()])
@@ -69,7 +69,7 @@ describe.concurrent("when all open connections fall silent, and new ones work,",
     }))
 })
 
-test("R15: what a firewall held back of a dead connection takes no lock when it arrives late", () =>
+test("R15: An acquire that a firewall held back on a dead connection takes no lock when it arrives late", () =>
   Effect.gen(function*() {
     yield* nothingUnhandled
     const server = yield* redis
@@ -107,7 +107,7 @@ const busy: ReadonlyArray<readonly [how: string, begin: (server: RedisServer) =>
 ]
 
 describe.concurrent.each(busy)("a server that is %s for 2.5 seconds", (_, begin) => {
-  test("keeps its connections, and the calls succeed when it answers again", () =>
+  test("A service keeps its connections to a busy server, and its calls succeed when the server answers again", () =>
     Effect.gen(function*() {
       yield* nothingUnhandled
       const server = yield* redis

@@ -9,7 +9,7 @@ const seed = Number(process.env["SOAK_SEED"] ?? 1)
 const enough = { faults: 10, acquisitions: 100, answers: 100 }
 
 test(
-  "G1: processes contend for everything while all kinds of faults come over them, and all that is promised holds",
+  "G1: Every guarantee holds while processes contend for everything under all kinds of faults",
   () =>
     Effect.gen(function*() {
       const options = { seed, millis: 7_000, processes: 3, enough }

@@ -1,6 +1,6 @@
 /**
- * What the fault tests share: servers, proxies, services and worker processes that live as long as a test's scope, and
- * ways to measure. Nothing here sleeps to let something happen: what must have happened is asked for.
+ * Helpers for the fault tests: servers, proxies, services and workers that live as long as a test's scope, and ways to
+ * measure time. They poll for a condition instead of sleeping for a fixed time.
  */
 import * as TestEdition from "#test-edition"
 import { assert, it } from "@effect/vitest"
@@ -25,16 +25,16 @@ export * from "./services.js"
 export const test = (name: string, body: () => Effect.Effect<void, unknown, Scope.Scope>, timeout?: number) =>
   it.live(name, () => TestEdition.silent(body()), timeout)
 
-/** What a machine with two busy cores may be late by. */
+/** The delay to allow for on a machine with two busy cores. */
 export const slack = 500
 
-/** For how long a soak test runs: `SOAK_SECONDS` when set, else a few seconds. */
+/** How long a soak test runs: `SOAK_SECONDS` if it is set, otherwise a few seconds. */
 export const soakMillis = (seconds: number): number => 1_000 * Number(process.env["SOAK_SECONDS"] ?? seconds)
 
-/** For how much longer a slow machine may take to show as much as a test has to see. */
+/** The extra time that a slow machine gets to do the work that a test requires. */
 export const patience = 60_000
 
-/** Goes on for at least so long, and until enough has been seen. Counts work, never time: what is missing is judged later. */
+/** Waits for `millis`, and then until `isEnough` or `patience` runs out. The test judges any shortfall later. */
 export const untilEnough = (millis: number, isEnough: () => boolean): Effect.Effect<void> =>
   Effect.gen(function*() {
     const from = performance.now()
@@ -42,14 +42,14 @@ export const untilEnough = (millis: number, isEnough: () => boolean): Effect.Eff
     while (!isEnough() && performance.now() - from < millis + patience) yield* Effect.sleep(100)
   })
 
-/** A proxy in front of a server, or of what may become one. */
+/** A proxy in front of a port. The server may start later. */
 export const proxyTo = ({ port }: Pick<RedisServer, "port">): Effect.Effect<Proxy, never, Scope.Scope> =>
   Effect.acquireRelease(
     Effect.promise(() => startProxy(port)),
     (proxy) => Effect.promise(() => proxy.close())
   )
 
-/** A client that looks at a server past the library. It gives up at once when there is none. */
+/** A client that queries a server directly, without the library. It fails at once if the server is down. */
 export const clientOf = (url: string): Effect.Effect<Client, never, Scope.Scope> =>
   Effect.acquireRelease(
     Effect.promise(async () => {
@@ -78,17 +78,17 @@ export const workerOf = (
     (worker) => Effect.promise(() => worker.kill())
   )
 
-/** Fits the messages of a worker that are of this type. */
+/** Matches the worker messages of this type. */
 export const is = (type: string) => (message: any): boolean => message.type === type
 
-/** Until the answer is accepted, truthy unless told. The time is for what must not take longer. */
+/** Polls until the answer is accepted, by default until it is truthy. `millis` is the time limit. */
 export const until = <A>(
   question: () => A | PromiseLike<A>,
   accepts?: (answer: A) => boolean,
   millis: number = patience
 ) => Effect.promise(() => waitFor(question, millis, accepts))
 
-/** Until that many wait for the key. */
+/** Waits until the key has that many waiters. */
 export const untilWaiting = (dlock: Dlock.Service, key: string, waiting: number) =>
   until(() => Effect.runPromise(dlock.inspect(key)), (found) => found.waiting === waiting)
 
@@ -97,16 +97,16 @@ const isEmpty = (keys: ReadonlyArray<string>): boolean => keys.length === 0
 /** Whether nothing is left on the server but fencing tokens. */
 export const onlyFences = (url: string) => Effect.map(Effect.promise(() => keysInUse(url)), isEmpty)
 
-/** Until nothing is left on the server but fencing tokens. Says after how many milliseconds. */
+/** Waits until only fencing tokens are left on the server. Returns the milliseconds that it took. */
 export const untilOnlyFences = (url: string, millis?: number) =>
   Effect.map(timed(until(() => keysInUse(url), isEmpty, millis)), ([, took]) => took)
 
-/** For how many milliseconds this process was not let run so far, give or take a few. */
+/** The approximate number of milliseconds for which this process was starved of CPU so far. */
 let starved = 0
 let lastTick = performance.now()
 let lastUsage = process.cpuUsage()
 
-/** Since the last tick: what has passed and was not used by this process, on its own work, either. */
+/** The time since the last tick in which this process neither ticked nor used the CPU. */
 const starving = (): number => {
   const gap = performance.now() - lastTick
   if (gap < 10) return 0
@@ -121,8 +121,8 @@ setInterval(() => {
 }, 5).unref()
 
 /**
- * Milliseconds of a clock that never steps, and stands still while the machine does not let this process run: in that
- * time no library can do what is asked of it.
+ * A monotonic clock in milliseconds. It stands still while this process is starved of CPU, because no library can make
+ * progress in that time.
  */
 export const now = (): number => performance.now() - starved - starving()
 
@@ -148,19 +148,19 @@ export const unexpected = Effect.map(TestEdition.metrics, (metrics) => ({
   malformed: metrics.get("dlock_messages_malformed_total") ?? 0
 }))
 
-/** A figure worth knowing. `FAULT_FIGURES=file` collects them all. */
+/** Records a measurement. `FAULT_FIGURES=file` collects them all. */
 export const note = (what: string, value: number, limit: number | "" = ""): void => {
   const file = process.env["FAULT_FIGURES"]
   if (file !== undefined) appendFileSync(file, `${what}\t${value.toFixed(1)}\t${limit}\n`)
 }
 
-/** One that must not be above the limit. */
+/** Records a measurement, and asserts that it does not exceed the limit. */
 export const atMost = (what: string, millis: number, limit: number): void => {
   note(what, millis, limit)
   assert.isAtMost(millis, limit, what)
 }
 
-/** Settles within the limit, however that may be. Says how. */
+/** Asserts that the effect succeeds or fails within the limit. Returns the tag of its exit. */
 export const settles = <A, E extends { readonly _tag: string }, R>(
   what: string,
   limit: number,
@@ -172,7 +172,7 @@ export const settles = <A, E extends { readonly _tag: string }, R>(
     return tag
   })
 
-/** Fails the test when a promise of the scope's time was rejected with nobody to hear it. */
+/** Fails the test on an unhandled rejection or an uncaught exception while the scope is open. */
 export const nothingUnhandled: Effect.Effect<void, never, Scope.Scope> = Effect.asVoid(
   Effect.acquireRelease(
     Effect.sync(() => {

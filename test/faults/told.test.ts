@@ -1,4 +1,4 @@
-/** What a person is told when Redis cannot be used: which call, where, why, what became of it, and no secret. */
+/** Errors and logs for an unusable Redis name the call, the address, the reason and the outcome, but no secret. */
 import { assert, describe } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
@@ -11,7 +11,7 @@ import { clientOf, nothingUnhandled, redis, redisWith, serveLogged, test, until 
 
 const secret = "s3cret-pass"
 
-/** What the first call of a service fails with, and all that the connections have logged by then. */
+/** Returns the error of a service's first call, and everything that its connections have logged by then. */
 const firstFailure = (url: string, call = (dlock: Dlock.Service) => Effect.scoped(dlock.once("k"))) =>
   Effect.gen(function*() {
     yield* nothingUnhandled
@@ -35,8 +35,8 @@ const told = (error: BackendError, reason: BackendError["reason"], ...words: Rea
 
 const addressOf = ({ port }: Pick<RedisServer, "port">) => `127.0.0.1:${port}`
 
-describe.concurrent("of the first use of a Redis", () => {
-  test("that is not there", () =>
+describe.concurrent("the error of the first call", () => {
+  test("The error and the log name the address and ECONNREFUSED when Redis is not running", () =>
     Effect.gen(function*() {
       const port = yield* Effect.promise(freePort)
       const { error, log } = yield* firstFailure(`redis://:${secret}@127.0.0.1:${port}`)
@@ -44,14 +44,14 @@ describe.concurrent("of the first use of a Redis", () => {
       assert.include(log, `Cannot connect to Redis at ${addressOf({ port })}: connect ECONNREFUSED`)
     }))
 
-  test("by TLS, at a port that does not speak it", () =>
+  test("The error mentions TLS when a rediss: url points to a port without TLS", () =>
     Effect.gen(function*() {
       const server = yield* redis
       const { error } = yield* firstFailure(`rediss://:${secret}@${addressOf(server)}`)
       told(error, "Unreachable", `cannot connect to Redis at ${addressOf(server)}`, /TLS \(rediss:/)
     }))
 
-  test("G55: without the password that it asks for, or with a wrong one", () =>
+  test("G55: The error says whether the password is missing or wrong", () =>
     Effect.gen(function*() {
       const server = yield* redisWith({ args: ["--requirepass", "right"] })
       const none = yield* firstFailure(`redis://${addressOf(server)}`)
@@ -61,7 +61,7 @@ describe.concurrent("of the first use of a Redis", () => {
       assert.include(wrong.log, "Cannot connect to Redis at")
     }))
 
-  test("that has no room for another client", () =>
+  test("The error says that Redis has reached its maximum number of clients", () =>
     Effect.gen(function*() {
       const server = yield* redisWith({ args: ["--maxclients", "1"] })
       const other = yield* Effect.acquireRelease(
@@ -75,7 +75,7 @@ describe.concurrent("of the first use of a Redis", () => {
       told(error, error.reason, addressOf(server), /maxclients|max number of clients/)
     }))
 
-  test("that is frozen, or loading its data", () =>
+  test("The error says that Redis is not ready when it is frozen or loading its data", () =>
     Effect.gen(function*() {
       const server = yield* redis
       server.freeze()
@@ -103,7 +103,7 @@ describe.concurrent("of the first use of a Redis", () => {
       yield* Fiber.join(restarted)
     }))
 
-  test("G55: is the call, whichever it was", () =>
+  test("G55: The error names the operation that failed, for every kind of call", () =>
     Effect.gen(function*() {
       const port = yield* Effect.promise(freePort)
       const calls: Record<string, (dlock: Dlock.Service) => Effect.Effect<unknown, any>> = {
@@ -133,7 +133,7 @@ describe.concurrent("of the first use of a Redis", () => {
     }))
 })
 
-test("of a Redis that went away: the call, also on a handle, and of a body the call that failed in it", () =>
+test("The error names the failed operation after Redis dies, also on a handle and inside `withLock`", () =>
   Effect.gen(function*() {
     yield* nothingUnhandled
     const server = yield* redis
@@ -149,7 +149,7 @@ test("of a Redis that went away: the call, also on a handle, and of a body the c
     assert.match(failed.map((error) => error.message).join("\n"), /cannot connect to Redis at 127.0.0.1/)
   }))
 
-test("nothing of a Redis that closes idle connections, until one cannot be opened again", () =>
+test("Nothing is logged when Redis closes idle connections, until a reconnect fails", () =>
   Effect.gen(function*() {
     yield* nothingUnhandled
     const server = yield* redisWith({ args: ["--timeout", "1"] })

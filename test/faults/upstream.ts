@@ -1,4 +1,4 @@
-/** An upstream that counts what it is asked, and its followers on Redis. */
+/** An upstream server that counts its requests, and a way to count the followers of a request in Redis. */
 import * as Effect from "effect/Effect"
 import * as http from "node:http"
 import type { AddressInfo } from "node:net"
@@ -7,12 +7,12 @@ import { clientOf } from "./support.js"
 export interface Upstream {
   readonly url: string
   readonly asked: () => number
-  /** Those that wait. */
+  /** Answers the pending requests. */
   readonly answer: () => void
   readonly close: (closed: () => void) => void
 }
 
-/** Answers with the number of the request, when it is told to. */
+/** Responds with the number of the request when the test calls `answer`. */
 export const upstream = Effect.acquireRelease(
   Effect.callback<Upstream>((done) => {
     const waiting: Array<() => void> = []
@@ -35,7 +35,7 @@ export const upstream = Effect.acquireRelease(
   ({ close }) => Effect.callback<void>((done) => close(() => done(Effect.void)))
 )
 
-/** How many processes wait for the request of another. */
+/** Counts the processes that wait for another process's request. */
 export const followersOf = (url: string) =>
   Effect.map(clientOf(url), (admin) => async () => {
     const [key] = await admin.keys("dlock:flight:*:followers")

@@ -1,6 +1,6 @@
 /**
- * One process of an application, as the fault tests start, freeze and kill them. `argv` says its role and how to reach
- * Redis; it reports by messages, stamped by the clock that all processes of a machine share.
+ * An application process that the fault tests start, freeze and kill. `argv` gives its role and how to reach Redis. It
+ * reports by messages, stamped by the clock that all processes of a machine share.
  */
 import * as TestEdition from "#test-edition"
 import * as Effect from "effect/Effect"
@@ -29,13 +29,13 @@ const hold = Effect.gen(function*() {
   return yield* Effect.never
 })
 
-/** A singleton whose job never ends. Its `hold` is that of the options. */
+/** A singleton whose job never ends. It takes `hold` from the options. */
 const single = Dlock.singleton(key, Effect.andThen(send("runs"), Effect.never), { hold: options.hold })
 
-/** Stands in the queue, `count` times. */
+/** Queues `count` waiters for the lock. */
 const queue = Effect.forEach(Array.from({ length: count }), () => Dlock.lock(key), { concurrency: "unbounded" })
 
-/** When told to: writes to a resource for as long as `withLock` lets it, then stands in line again. */
+/** After the first message, writes to a resource until `withLock` interrupts it, and then queues again. */
 const write = Effect.gen(function*() {
   const dlock = yield* Dlock.Dlock
   const body = Effect.gen(function*() {
@@ -48,7 +48,7 @@ const write = Effect.gen(function*() {
   return yield* Effect.forever(Effect.ignore(dlock.withLock(Effect.ensuring(body, send("leave")), key)))
 })
 
-/** Asks all the time whether it still holds. */
+/** Checks continuously whether it still holds the lock. */
 const check = Effect.gen(function*() {
   const lock = yield* Dlock.once(key)
   yield* send("held", { fence: lock.fencingToken })
@@ -59,10 +59,10 @@ const check = Effect.gen(function*() {
   }).pipe(Effect.andThen(Effect.sleep(1)), Effect.forever)
 })
 
-/** Uses a lock once. What is left of the process must end by itself. */
+/** Uses a lock once. The process must then exit by itself. */
 const use = Effect.scoped(Effect.andThen(Dlock.once(key), send("used")))
 
-/** Uses a lock until Redis does not answer any more, with one waiter beside it. */
+/** Holds a lock, with one waiter behind it, until Redis stops answering. */
 const useUntilSilent = Effect.gen(function*() {
   yield* Dlock.once(key)
   yield* Effect.forkChild(Dlock.lock(key))
@@ -83,7 +83,7 @@ const told = (what: string) =>
     process.on("message", listen)
   })
 
-/** Each time it is told to: asks `count` times at once. The job ends when it is told so. */
+/** Makes `count` concurrent calls on each "ask" message. The job ends on the "end" message. */
 const askAll = Effect.gen(function*() {
   let round = 0
   return yield* Effect.gen(function*() {
@@ -98,7 +98,7 @@ const askAll = Effect.gen(function*() {
       return Dlock.fanout(key, job)
     })
     const all = yield* Effect.forkChild(Effect.replicateEffect(ask, count, { concurrency: "unbounded" }))
-    // The last has called by then: whoever waits here goes on after what that one does in one go.
+    // The last caller has called `fanout` by then, because this fiber resumes only after that caller yields.
     yield* allHaveAsked.await
     yield* send("asked")
     yield* send("got", { values: yield* Fiber.join(all) })
@@ -106,7 +106,7 @@ const askAll = Effect.gen(function*() {
   }).pipe(Effect.forever)
 })
 
-/** When told to: asks an upstream `count` times at once, and says which different bodies came. */
+/** Sends `count` concurrent requests to an upstream on the "ask" message, and reports the distinct bodies. */
 const request = Effect.gen(function*() {
   const client = yield* Effect.flatMap(HttpClient.HttpClient, HttpFanout.client())
   const ask = Effect.flatMap(client.get(key), (response) => response.text)
@@ -116,7 +116,7 @@ const request = Effect.gen(function*() {
   return yield* Effect.never
 }).pipe(Effect.provide(FetchHttpClient.layer))
 
-/** When told to: one outcome of every kind. */
+/** Requests one outcome of every kind on the "ask" message. */
 const outcomes = Effect.gen(function*() {
   yield* told("ask")
   yield* send("got", { all: yield* askForAll(key, (kind) => Effect.andThen(send("ran", { kind }), Effect.sleep(500))) })
