@@ -1,4 +1,4 @@
-/** What `keep` stores, when it sends that, and what makes all processes forget it. `freshness.test.ts` has the table. */
+/** What `keep` stores, when it is served, and what invalidates it. `freshness.test.ts` has the table. */
 import * as TestEdition from "#test-edition"
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -17,7 +17,7 @@ import { bare, listen, processes, until, worlds } from "./world.js"
 
 type Headers = Readonly<Record<string, string>>
 
-/** A request to one of two processes. Its path is that of the test unless it says another. */
+/** A request to one of two processes. The path defaults to "/". */
 interface Asked {
   readonly process?: 0 | 1
   readonly method?: "GET" | "OPTIONS" | "PUT" | "POST" | "DELETE" | "PATCH"
@@ -28,7 +28,7 @@ interface Asked {
 interface Answer {
   readonly status: number
   readonly headers: Headers
-  /** Which run of the handler made it, or which request to the upstream. */
+  /** The number of the handler run, or of the upstream request, that produced the response. */
   readonly run: number
 }
 
@@ -39,11 +39,11 @@ interface Site {
 
 type Options = Pick<HttpFanout.Options<never>, "ignore" | "vary" | "keep"> & { readonly key?: (url: string) => string }
 
-/** What the site responds to a method. */
+/** The response of the site to each method. */
 type Says = (method: string) => {
   readonly status?: number
   readonly headers?: Headers
-  /** The response is made at once, and sent after that. */
+  /** The response is created at once, and sent after this effect ends. */
   readonly sent?: Effect.Effect<void>
 }
 
@@ -130,7 +130,7 @@ const sides: Readonly<Record<string, Start>> = { "the middleware": servers, "the
 
 const control = (value: string): Headers => ({ "cache-control": value })
 
-/** What a site responds, what is asked, and whether the second of two requests gets the first response. */
+/** The response headers, the request headers, and whether the second of two requests gets the first response. */
 const rows: ReadonlyArray<readonly [name: string, response: Headers, request: Headers, isStored: boolean]> = [
   ["that does not say how long it is fresh", {}, {}, true],
   ["that is fresh", control("max-age=60"), {}, true],
@@ -148,7 +148,7 @@ for (const world of worlds) {
   for (const [side, start] of Object.entries(sides)) {
     describe.concurrent(`the cache of ${side}: ${world.name}`, () => {
       for (const [name, response, headers, isStored] of rows) {
-        it.live(`${isStored ? "stores" : "does not store"} a response ${name}`, () =>
+        it.live(`The cache ${isStored ? "stores" : "does not store"} a response ${name}`, () =>
           Effect.gen(function*() {
             const { ask } = yield* start(world, () => ({ headers: response }))
             assert.strictEqual((yield* ask({ headers })).run, 1)
@@ -156,7 +156,7 @@ for (const world of worlds) {
           }))
       }
 
-      it.live("sends a stored response with its age and the date at which it was made", () =>
+      it.live("The cache serves a stored response with its age and its original date", () =>
         Effect.gen(function*() {
           const date = new Date(Date.now() - 100_000).toUTCString()
           const old = yield* start(world, () => ({ headers: { ...control("max-age=3600"), date, age: "50" } }))
@@ -176,7 +176,7 @@ for (const world of worlds) {
           assert.isAtLeast(Date.now() - Date.parse(headers["date"] ?? ""), 1_000)
         }))
 
-      it.live("sends a response only while it is fresh", () =>
+      it.live("The cache serves a response only while it is fresh", () =>
         Effect.gen(function*() {
           const { ask, runs } = yield* start(world, () => ({ headers: { ...control("max-age=102"), age: "100" } }))
           const startedAt = Date.now()
@@ -189,7 +189,7 @@ for (const world of worlds) {
           assert.isAtLeast(Date.now(), startedAt + 1_000)
         }))
 
-      it.live("accepts only what the request accepts, and then stores the new response", () =>
+      it.live("The cache skips a stored response that the request does not accept, and stores the new one", () =>
         Effect.gen(function*() {
           const { ask } = yield* start(world, () => ({ headers: { age: "100" } }))
           yield* ask()
@@ -201,7 +201,7 @@ for (const world of worlds) {
         }))
 
       for (const method of ["PUT", "POST", "DELETE", "PATCH"] as const) {
-        it.live(`forgets all responses for a url after a ${method} by another process`, () =>
+        it.live(`The cache drops all responses for a url after a ${method} by another process`, () =>
           Effect.gen(function*() {
             const { ask } = yield* start(world, () => ({}))
             const variants = [{ accept: "a" }, { accept: "b", "accept-language": "no" }]
@@ -216,7 +216,7 @@ for (const world of worlds) {
           }))
       }
 
-      it.live("keeps a response after a request that is safe, or was refused", () =>
+      it.live("The cache keeps a response after a safe request, and after an unsafe one that failed", () =>
         Effect.gen(function*() {
           let status = 200
           const { ask } = yield* start(world, (method) => method === "GET" ? {} : { status })
@@ -229,7 +229,7 @@ for (const world of worlds) {
           assert.strictEqual((yield* ask()).run, 7)
         }))
 
-      it.live("does not send a response that was made before a change, and arrived after it", () =>
+      it.live("The cache does not serve a response that was created before a change and arrived after it", () =>
         Effect.gen(function*() {
           const gate = yield* Latch.make()
           const { ask, runs } = yield* start(world, (method) => method === "GET" ? { sent: gate.await } : {})
@@ -243,7 +243,7 @@ for (const world of worlds) {
           assert.strictEqual((yield* ask()).run, 3)
         }))
 
-      it.live("forgets what requests with one `key` share, whatever their queries", () =>
+      it.live("The cache drops the response for all requests with the same `key`, whatever their queries", () =>
         Effect.gen(function*() {
           const { ask } = yield* start(world, () => ({}), { key: (url) => url.replace(/\?.*/, "") })
           yield* ask({ path: "/a?from=mail" })

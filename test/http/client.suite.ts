@@ -1,4 +1,4 @@
-/** Which requests of a client share a response, and what it looks like to each. */
+/** Which client requests share a response, and what each caller receives. */
 import { hasFinalizers } from "#edition"
 import * as Edition from "#http-edition"
 import { assert, describe, it } from "@effect/vitest"
@@ -31,13 +31,13 @@ interface Clients {
   readonly seen: Seen
 }
 
-/** What a request failed with, when a response was the reason. */
+/** Returns the ResponseError that a request failed with. */
 const refusal = (error: HttpClientError.HttpClientError) => {
   const told = Edition.told(error)
   return told._tag === "ResponseError" ? told : assert.fail(told._tag)
 }
 
-/** Two processes, and how to ask from them. */
+/** Creates a guarded client in each of two processes. */
 const twoClients = (
   world: World,
   options?: Options,
@@ -54,7 +54,7 @@ const twoClients = (
     return { a, b, seen }
   })
 
-/** The first request is at the upstream; then the others take part in its flight; then it is answered. */
+/** Sends the first request to the upstream, lets the others join its flight, and then opens the upstream. */
 const together = (
   clients: Clients,
   upstream: Upstream,
@@ -73,7 +73,7 @@ const together = (
     return [first, ...here, ...there]
   })
 
-/** Two requests, one after the other is at the upstream: how often it is asked. */
+/** Sends a second request while the first is at the upstream. Returns how many requests the upstream received. */
 const asksOf = (world: World, one: (url: string) => Request, other: (url: string) => Request, options?: Options) =>
   Effect.gen(function*() {
     const clients = yield* twoClients(world, options)
@@ -82,7 +82,7 @@ const asksOf = (world: World, one: (url: string) => Request, other: (url: string
     yield* until("the first asks", () => upstream.requests.length === 1)
     const second = yield* Effect.forkChild(clients.b.execute(other(upstream.url)))
     yield* until("the second asks, or takes part", () => upstream.requests.length === 2 || clients.seen.joins === 2)
-    // A join that was answered leads, and asks, or follows, and does not.
+    // Once its join is answered, the second request either leads and goes to the upstream, or follows.
     yield* upstream.open
     const responses = yield* Effect.forEach([first, second], Fiber.join)
     for (const response of responses) yield* response.text
@@ -92,7 +92,7 @@ const asksOf = (world: World, one: (url: string) => Request, other: (url: string
 const { get, head } = HttpClientRequest
 const { setHeader } = HttpClientRequest
 
-/** Of what says who asks, or what for, some. */
+/** A sample of the headers that identify the caller or select the response. */
 const tellingApart = [
   "Authorization",
   "Cookie",
@@ -233,15 +233,15 @@ export const clientSuite = (world: World) => {
       }))
 
     for (const [name, one, other, options] of same) {
-      test(`${name} makes no difference`, () =>
+      test(`Two requests with ${name} share a response`, () =>
         Effect.map(asksOf(world, one, other, options), (asks) => assert.strictEqual(asks, 1)))
     }
     for (const [name, one, other, options] of differ) {
-      test(`${name} shares nothing`, () =>
+      test(`Two requests with ${name} do not share a response`, () =>
         Effect.map(asksOf(world, one, other, options), (asks) => assert.strictEqual(asks, 2)))
     }
 
-    test("no secret is part of an id", () =>
+    test("The id of a flight contains no secret from the headers", () =>
       Effect.gen(function*() {
         const clients = yield* twoClients(world)
         const upstream = yield* listen((_, response) => void response.end(), true)
@@ -266,7 +266,7 @@ export const clientSuite = (world: World) => {
         assert.strictEqual(upstream.requests.length, 3)
       }))
 
-    test("a path that was put before the url by the client is part of it", () =>
+    test("The id of a flight contains the full url, including the parts that the client adds", () =>
       Effect.gen(function*() {
         const { services, seen } = yield* processes(world, 1)
         const upstream = yield* listen((_, response) => void response.end(), true)
@@ -293,7 +293,7 @@ export const clientSuite = (world: World) => {
         assert.strictEqual(upstream.requests.length, 1)
       }))
 
-    test("what is kept answers later requests, but neither a 500 nor one that wants it fresh", () =>
+    test("A cached response serves later requests, except for a 500 and for a request with no-cache", () =>
       Effect.gen(function*() {
         const { a, b } = yield* twoClients(world, { keep: "1 minute" })
         const upstream = yield* listen((request, response) => {
@@ -310,10 +310,10 @@ export const clientSuite = (world: World) => {
       }))
   })
 
-  describe(`a response is the same for all: ${world.name}`, () => {
+  describe(`all callers get the same response: ${world.name}`, () => {
     const binary = Buffer.from(Array.from({ length: 70_000 }, (_, i) => (i * 7 + (i >> 8)) % 256))
 
-    test("binary bytes are equal, and nobody can change another's", () =>
+    test("Each caller gets its own copy of a binary body", () =>
       Effect.gen(function*() {
         const clients = yield* twoClients(world)
         const upstream = yield* listen((_, response) => void response.end(binary))
@@ -325,7 +325,7 @@ export const clientSuite = (world: World) => {
         assert.strictEqual(upstream.requests.length, 1)
       }))
 
-    test("a body that fetch has decoded says nothing of its encoding any more", () =>
+    test("A body that fetch has decoded loses its Content-Encoding and Content-Length headers", () =>
       Effect.gen(function*() {
         const packed = zlib.gzipSync(binary)
         for (const length of [{ "content-length": String(packed.length) }, {}]) {
@@ -347,7 +347,7 @@ export const clientSuite = (world: World) => {
       Effect.gen(function*() {
         const packed = zlib.gzipSync(binary)
         const clients = yield* twoClients(world)
-        // fetch decodes nothing of an encoding that it does not know.
+        // fetch does not decode an unknown encoding.
         const upstream = yield* listen((_, response) => {
           response.writeHead(200, { "content-encoding": "own", "content-length": String(packed.length) })
           response.end(packed)
@@ -359,7 +359,7 @@ export const clientSuite = (world: World) => {
         }
       }))
 
-    test("HEAD has the headers of a large body and no body", () =>
+    test("A shared response to HEAD keeps the headers of a large body, and has no body", () =>
       Effect.gen(function*() {
         const clients = yield* twoClients(world)
         const upstream = yield* listen((_, response) => {
@@ -376,7 +376,7 @@ export const clientSuite = (world: World) => {
       }))
 
     for (const status of [204, 304, 404, 500, 503]) {
-      test(`a ${status} is a value`, () =>
+      test(`A response with status ${status} is shared as a success`, () =>
         Effect.gen(function*() {
           const clients = yield* twoClients(world)
           const upstream = yield* listen((_, response) => {
@@ -393,8 +393,8 @@ export const clientSuite = (world: World) => {
     }
   })
 
-  describe(`an error is everybody's: ${world.name}`, () => {
-    test("a broken connection is a RequestError with everybody's own request", () =>
+  describe(`all callers get the same error: ${world.name}`, () => {
+    test("A broken connection fails each caller with a RequestError that has the caller's own request", () =>
       Effect.gen(function*() {
         const clients = yield* twoClients(world)
         const upstream = yield* listen((request) => void request.socket.destroy())
@@ -458,7 +458,7 @@ export const clientSuite = (world: World) => {
       }))
   })
 
-  describe(`a response is for one: ${world.name}`, () => {
+  describe(`responses that are not shared: ${world.name}`, () => {
     const everybodyAsks = (answer: Parameters<typeof listen>[0], options?: Options) =>
       Effect.gen(function*() {
         const clients = yield* twoClients(world, options)
@@ -469,7 +469,7 @@ export const clientSuite = (world: World) => {
         return responses
       })
 
-    test("with Set-Cookie everybody asks, and gets a cookie of their own", () =>
+    test("A response with Set-Cookie is not shared, so each caller gets its own cookie", () =>
       Effect.gen(function*() {
         let n = 0
         const responses = yield* everybodyAsks((_, response) => {
@@ -481,14 +481,14 @@ export const clientSuite = (world: World) => {
       }))
 
     for (const control of ["private, max-age=9", "no-store"]) {
-      test(`with Cache-Control: ${control} everybody asks`, () =>
+      test(`A response with Cache-Control: ${control} is not shared`, () =>
         everybodyAsks((_, response) => {
           response.setHeader("cache-control", control)
           response.end("x")
         }))
     }
 
-    test("also as an error: the one whose request it was has it already", () =>
+    test("An error response with no-store is not shared, and the leader does not repeat its request", () =>
       Effect.gen(function*() {
         const clients = yield* twoClients(world, {}, Effect.map(bare, HttpClient.filterStatusOk))
         const upstream = yield* listen((_, response) => {
@@ -504,7 +504,7 @@ export const clientSuite = (world: World) => {
         assert.strictEqual(upstream.requests.length, fibers.length)
       }))
 
-    test("with Set-Cookie also when the client cannot read it: nobody gets another's cookie", () =>
+    test("A response with Set-Cookie is not shared even if the client fails to decode it", () =>
       Effect.gen(function*() {
         const decoding = HttpClient.transformResponse(Effect.tap((response) => response.json))
         const clients = yield* twoClients(world, {}, Effect.map(bare, decoding))
@@ -526,7 +526,7 @@ export const clientSuite = (world: World) => {
       }))
 
     for (const name of ["user-agent", "cookie"]) {
-      test(`by Vary: ${name}, which is ignored, who would have got another one asks; who would not does not`, () =>
+      test(`A response that varies by the ignored header ${name} is shared only by requests with the same value`, () =>
         Effect.gen(function*() {
           const clients = yield* twoClients(world, { ignore: ["Cookie"] })
           const upstream = yield* listen((request, response) => {
@@ -541,7 +541,7 @@ export const clientSuite = (world: World) => {
         }))
     }
 
-    test("by its encoding: who cannot read it asks", () =>
+    test("A caller that does not accept the encoding of a response sends its own request", () =>
       Effect.gen(function*() {
         const clients = yield* twoClients(world)
         const upstream = yield* listen((request, response) => {
@@ -557,7 +557,7 @@ export const clientSuite = (world: World) => {
       }))
 
     for (const length of ["that says so", "that does not say so"]) {
-      test(`a body over the cap ${length} is passed through, whole and once each`, () =>
+      test(`A body over the cap ${length} is passed through in full, with one request per caller`, () =>
         Effect.gen(function*() {
           const body = Buffer.alloc(300_000, "0123456789")
           const responses = yield* everybodyAsks((_, response) => {
@@ -581,7 +581,7 @@ export const clientSuite = (world: World) => {
         assert.isTrue(Exit.isFailure(yield* Fiber.join(reading)))
       }))
 
-    test("what is passed through leaves nothing in the scope of its caller once it was read", () =>
+    test("A passed-through response leaves nothing in its caller's scope once it has been read", () =>
       Effect.gen(function*() {
         const upstream = yield* listen((request, response) => {
           if (request.url === "/private") response.setHeader("cache-control", "private")
@@ -597,7 +597,7 @@ export const clientSuite = (world: World) => {
         }
       }))
 
-    test("an event stream is passed through while it goes on", () =>
+    test("An event stream is passed through while it is still open", () =>
       Effect.gen(function*() {
         const responses = yield* everybodyAsks((_, response) => {
           response.setHeader("content-type", "text/event-stream; charset=utf-8")
@@ -609,7 +609,7 @@ export const clientSuite = (world: World) => {
         }
       }))
 
-    test("a body that does not end in time is passed through, with all that was read before", () =>
+    test("A body that does not end in time is passed through, including the part that was already read", () =>
       Effect.gen(function*() {
         const rest: Array<() => void> = []
         const responses = yield* everybodyAsks((_, response) => {
@@ -621,8 +621,8 @@ export const clientSuite = (world: World) => {
       }))
   })
 
-  describe(`a caller leaves alone: ${world.name}`, () => {
-    test("credentials that the program gives to fetch itself are credentials", () =>
+  describe(`callers are independent: ${world.name}`, () => {
+    test("Requests with different credentials in the options of fetch do not share a response", () =>
       Effect.gen(function*() {
         const { a, b, seen } = yield* twoClients(world)
         const upstream = yield* listen((request, response) => void response.end(request.headers.authorization), true)
@@ -636,7 +636,7 @@ export const clientSuite = (world: World) => {
         for (const id of seen.ids) assert.notInclude(id, "one")
       }))
 
-    test("what else the program gives to fetch itself counts, and an object in it is for one", () =>
+    test("Other options of fetch are part of the id, and a request with a signal or credentials is not shared", () =>
       Effect.gen(function*() {
         const { a, seen } = yield* twoClients(world)
         const upstream = yield* listen((_, response) => void response.end("x"), true)
@@ -653,7 +653,7 @@ export const clientSuite = (world: World) => {
         assert.strictEqual(upstream.requests.length, 6)
       }))
 
-    test("a header that the program gives to fetch itself is one that a response may vary by", () =>
+    test("A response can vary by a header that is set in the options of fetch", () =>
       Effect.gen(function*() {
         const { a, b, seen } = yield* twoClients(world)
         const upstream = yield* listen((request, response) => {
@@ -674,7 +674,7 @@ export const clientSuite = (world: World) => {
         assert.deepStrictEqual([yield* Fiber.join(one), yield* Fiber.join(other)], ["de", "fr"])
       }))
 
-    test("a finalizer of a fiber that is interrupted may ask", () =>
+    test("A finalizer of an interrupted fiber can send a request", () =>
       Effect.gen(function*() {
         const { a } = yield* twoClients(world)
         const upstream = yield* listen((_, response) => void response.end("x"), true)
@@ -686,7 +686,7 @@ export const clientSuite = (world: World) => {
         assert.strictEqual(upstream.requests.length, 1)
       }))
 
-    test("one caller's timeout ends nobody else's request, its scope neither", () =>
+    test("A shared request continues for the others when its first caller is interrupted and its scope closes", () =>
       Effect.gen(function*() {
         const { a, b, seen } = yield* twoClients(world)
         const upstream = yield* listen((_, response) => void response.end("x"))
@@ -703,7 +703,7 @@ export const clientSuite = (world: World) => {
         assert.strictEqual(upstream.requests.length, 1)
       }))
 
-    test("when the last one leaves, the request is interrupted", () =>
+    test("A shared request is aborted when its last caller leaves", () =>
       Effect.gen(function*() {
         const { a } = yield* twoClients(world)
         const upstream = yield* listen(() => {})
@@ -713,7 +713,7 @@ export const clientSuite = (world: World) => {
         yield* until("it is cut off", () => upstream.aborted() === 1)
       }))
 
-    test("a stream whose caller has left is cut off", () =>
+    test("A streamed response is aborted when its caller has left", () =>
       Effect.gen(function*() {
         const { a, seen } = yield* twoClients(world, { maxBodyBytes: 1000 })
         const upstream = yield* listen((_, response) => {

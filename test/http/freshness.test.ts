@@ -17,7 +17,7 @@ interface Given {
   readonly took?: number
 }
 
-/** What the response says, for how many seconds it is stored, and what is special about the request. */
+/** The response headers, the seconds for which the response is stored, and any special conditions. */
 type Row = readonly [response: Readonly<Record<string, string>>, seconds: number, given?: Given]
 
 const control = (value: string) => ({ "cache-control": value })
@@ -116,7 +116,7 @@ describe("how long a shared cache stores a response", () => {
   })
 
   it("5.2.1: a request accepts a stored response that suits its directives", () => {
-    // Of a response that is 30 seconds old, and fresh for another 30.
+    // The stored response is 30 seconds old, and stays fresh for another 30.
     const rows: ReadonlyArray<readonly [control: string, wantsFresh: boolean, accepts: boolean]> = [
       ["", false, true],
       ["no-cache", true, true],

@@ -1,4 +1,4 @@
-/** What a server does to the responses of a guarded app: around the app, and as the middleware of the server itself. */
+/** Responses of a guarded app, with the guard around the app and with the guard as the server's middleware. */
 import * as TestEdition from "#test-edition"
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -35,7 +35,7 @@ const adding = (name: string, valueOf: (request: HttpServerRequest.HttpServerReq
     Effect.succeed(HttpServerResponse.setHeader(response, name, valueOf(request) ?? ""))
   )
 
-/** Each client gets back the id of its own request, whoever's request the handler runs for. */
+/** Returns each client the id of its own request, even if the handler ran for another client's request. */
 const echoing = <E, R>(app: App<E, R>): App<E, R> =>
   Effect.andThen(adding("x-echo", ({ headers }) => headers["x-request-id"]), app)
 
@@ -44,7 +44,7 @@ const modes = {
     HttpEffect.toWebHandler(echoing(guard(app))),
   "as the server's middleware": (app: Handler, guard: <E>(app: App<E, Scope.Scope>) => App<E, Scope.Scope>) =>
     HttpEffect.toWebHandler(app, <E, R>(responding: App<E, R>) =>
-      // SAFETY: what responds to a request needs nothing else here.
+      // SAFETY: the effect that responds to a request needs no other service here.
       echoing(guard(responding as App<E, Scope.Scope>)))
 }
 
@@ -87,7 +87,7 @@ const suite = (world: World, mode: keyof typeof modes) => {
     Effect.forEach(responses, (response) => Effect.promise(() => response.text()))
 
   describe(`a guard ${mode}: ${world.name}`, () => {
-    it.live("what the handler adds to its response is everybody's, and what is added around it each one's own", () =>
+    it.live("Headers that the handler adds are shared, and headers that are added outside the guard are not", () =>
       Effect.gen(function*() {
         const servers = yield* twoServers((run) =>
           adding("x-added", ({ headers }) => `${run} for ${headers["x-request-id"]}`).pipe(
@@ -101,7 +101,7 @@ const suite = (world: World, mode: keyof typeof modes) => {
         assert.strictEqual(servers.counts.runs, 1)
       }))
 
-    it.live("the response that a handler fails with is everybody's", () =>
+    it.live("Every client gets the 500 of a handler that fails", () =>
       Effect.gen(function*() {
         const servers = yield* twoServers(() => Effect.fail("no"))
         const responses = yield* together(servers)
@@ -110,7 +110,7 @@ const suite = (world: World, mode: keyof typeof modes) => {
         assert.strictEqual(servers.counts.runs, 1)
       }))
 
-    it.live("a client that goes away takes nothing from the others, and nothing of its own stays", () =>
+    it.live("A client that disconnects does not affect the others, and none of its headers reach them", () =>
       Effect.gen(function*() {
         const servers = yield* twoServers(() => Effect.as(adding("x-added", () => "yes"), HttpServerResponse.text("x")))
         const { ask, counts, gate, seen } = servers
@@ -131,7 +131,7 @@ const suite = (world: World, mode: keyof typeof modes) => {
       }))
 
     for (const [name, options] of Object.entries({ "over the cap": { maxBodyBytes: 10 }, "in parts": {} })) {
-      it.live(`a stream ${name} comes whole, from what is open as long as it is read`, () =>
+      it.live(`A stream ${name} arrives in full, and its resources stay open while it is read`, () =>
         Effect.gen(function*() {
           const chunks = Array.from({ length: 20 }, (_, i) => `part ${i} `)
           let opened = 0

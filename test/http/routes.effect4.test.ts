@@ -1,5 +1,5 @@
 /**
- * What only Effect 4 has: a guard in its router, of all routes, of some, and of a single one; and reports of errors.
+ * Features that only Effect 4 has: guards in its router for all, some or one of the routes, and error reporters.
  */
 import * as TestEdition from "#test-edition"
 import { assert, it } from "@effect/vitest"
@@ -60,7 +60,7 @@ for (const world of worlds) {
   }
 
   for (const where of ["around the app", "as the server's middleware"]) {
-    it.live(`reporters of errors hear of a failure once, however many ask: ${world.name}, ${where}`, () =>
+    it.live(`Error reporters get a shared failure only once: ${world.name}, ${where}`, () =>
       Effect.gen(function*() {
         const { seen, services: [dlock] } = yield* processes(world, 1)
         assert(dlock !== undefined)

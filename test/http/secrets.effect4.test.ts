@@ -1,6 +1,6 @@
 /**
- * Of a url that Effect knows to hold a secret nothing is written down: its request goes its own way. Effect 3 knows of
- * none.
+ * A request is not shared if Effect knows that its url holds a secret, so the url is never stored. Effect 3 cannot mark
+ * secrets in a url.
  */
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -41,7 +41,7 @@ for (const world of worlds) {
   const names = Effect.provideService(UrlParams.CurrentRedactedNames, ["X-Amz-Signature", "signature", "sig", /^pass/])
 
   for (const [name, request] of Object.entries(secret)) {
-    it.live(`${name} in a url is sent, and not written down: ${world.name}`, () =>
+    it.live(`A secret in a url is sent upstream but never stored (${name}): ${world.name}`, () =>
       Effect.gen(function*() {
         const { client, seen } = yield* guarded()
         const upstream = yield* listen((_, response) => void response.end("x"), true)
@@ -51,7 +51,7 @@ for (const world of worlds) {
         assert.deepStrictEqual(seen.ids, [])
       }).pipe(names))
 
-    it.live(`${name} in a url does not matter where a key is given: ${world.name}`, () =>
+    it.live(`A request with a secret in its url is shared if it has a \`key\` (${name}): ${world.name}`, () =>
       Effect.gen(function*() {
         const key = randomUUID()
         const { client, seen } = yield* guarded({ key: () => key })
@@ -63,7 +63,7 @@ for (const world of worlds) {
       }).pipe(names))
   }
 
-  it.live(`other parameters are no secret: ${world.name}`, () =>
+  it.live(`Parameters whose names only resemble a secret stay in the id: ${world.name}`, () =>
     Effect.gen(function*() {
       const { client, seen } = yield* guarded()
       const upstream = yield* listen((_, response) => void response.end("x"), true)
@@ -72,7 +72,7 @@ for (const world of worlds) {
     }))
 }
 
-it.effect("a signed url that a server is asked for is not written down either", () =>
+it.effect("A server does not share a request with a signed url, so the url is never stored", () =>
   Effect.gen(function*() {
     const idOf = (path: string) => {
       const request = HttpServerRequest.fromWeb(new globalThis.Request(`http://shop.example${path}`))

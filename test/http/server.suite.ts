@@ -36,7 +36,7 @@ const twoServers = (world: World, answer: Handler, options?: Options) =>
 const text = (body: string) => Effect.succeed(HttpServerResponse.text(body, { headers: { "x-custom": "yes" } }))
 const get = (path = "/", init?: RequestInit) => new Request(`http://shop.example${path}`, init)
 
-/** Of what says who asks, or what for, some. */
+/** A sample of the headers that identify the caller or select the response. */
 const tellingApart = [
   "Authorization",
   "Cookie",
@@ -55,7 +55,7 @@ export const serverSuite = (world: World): void => {
   const test = it.live
 
   describe(`requests share a handler: ${world.name}`, () => {
-    test("100 identical requests to two processes run it once, and all get its status, headers and bytes", () =>
+    test("100 identical requests to two processes run the handler once, and all get the same response", () =>
       Effect.gen(function*() {
         const bytes = Uint8Array.from({ length: 1_000 }, (_, i) => i % 256)
         const answer = HttpServerResponse.uint8Array(bytes, {
@@ -105,7 +105,7 @@ export const serverSuite = (world: World): void => {
       "a method that changes something": [get("/", { method: "POST" }), get("/", { method: "POST" })]
     }
     for (const [name, [one, other, options]] of Object.entries(alone)) {
-      test(`${name} shares nothing`, () =>
+      test(`Two requests with ${name} do not share a run of the handler`, () =>
         Effect.gen(function*() {
           const { a, b, counts, gate } = yield* twoServers(world, text("x"), options)
           const fiber = yield* Effect.forkChild(Effect.all([a(one), b(other)], { concurrency: 2 }))
@@ -115,7 +115,7 @@ export const serverSuite = (world: World): void => {
         }))
     }
 
-    test("requests with the same headers share, whatever their trace, their browser, and what is in `ignore`", () =>
+    test("Requests share a run if they differ only in their trace, their browser and the headers in `ignore`", () =>
       Effect.gen(function*() {
         const { a, b, counts, gate, seen } = yield* twoServers(world, text("x"), { ignore: [/^x-forwarded-/] })
         const from = (who: string) =>
@@ -138,7 +138,7 @@ export const serverSuite = (world: World): void => {
         assert.strictEqual(counts.runs, 1)
       }))
 
-    test("requests share if they have the same headers in `vary`, whatever a proxy adds", () =>
+    test("Requests share a run if the headers in `vary` are equal, whatever a proxy adds", () =>
       Effect.gen(function*() {
         const { a, b, counts, gate, seen } = yield* twoServers(world, text("x"), { vary: ["Accept"] })
         const from = (client: string) => get("/", { headers: { accept: "a", "x-forwarded-for": client } })
@@ -157,7 +157,7 @@ export const serverSuite = (world: World): void => {
     ]
     for (const options of unlike) {
       const names = Object.keys(options[0] ?? {}).join()
-      test(`processes with another \`${names}\` share nothing`, () =>
+      test(`Processes with different \`${names}\` options do not share a run`, () =>
         Effect.gen(function*() {
           const { services, seen } = yield* processes(world, 2)
           for (const [i, dlock] of services.entries()) {
@@ -178,7 +178,7 @@ export const serverSuite = (world: World): void => {
       ]
     ] as const
     for (const [name, answer] of failing) {
-      test(`a handler that ${name} answers all with its 500, and runs once`, () =>
+      test(`A handler that ${name} runs once, and all clients get its 500`, () =>
         Effect.gen(function*() {
           const { a, b, counts, gate, seen } = yield* twoServers(world, answer)
           const fiber = yield* Effect.forkChild(Effect.all([a(get()), a(get()), b(get())], { concurrency: 3 }))
@@ -189,7 +189,7 @@ export const serverSuite = (world: World): void => {
         }))
     }
 
-    test("a response with a cookie is for one: everybody's handler runs", () =>
+    test("A response with a cookie is not shared, so the handler runs for each client", () =>
       Effect.gen(function*() {
         const answer = Effect.flatMap(text("x"), HttpServerResponse.setCookie("session", "secret"))
         const { a, b, counts, gate, seen } = yield* twoServers(world, answer)
@@ -202,7 +202,7 @@ export const serverSuite = (world: World): void => {
         assert.strictEqual(counts.runs, 2)
       }))
 
-    test("a client that goes away leaves alone, and the last one ends the handler", () =>
+    test("A handler continues when one client disconnects, and is interrupted when the last one does", () =>
       Effect.gen(function*() {
         const { a, counts, gate, seen } = yield* twoServers(world, text("x"))
         const leaves = new AbortController()
@@ -224,7 +224,7 @@ export const serverSuite = (world: World): void => {
   })
 }
 
-/** A Redis that nobody answers for. */
+/** Tests with a Redis address on which no server listens. */
 export const withoutRedis = (): void => {
   describe("without Redis", () => {
     it.live("a handler runs once for the callers of its process, and is not delayed by a Redis that refuses connections", () =>

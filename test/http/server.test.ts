@@ -13,7 +13,7 @@ import { serverSuite, withoutRedis } from "./server.suite.js"
 import { worlds } from "./world.js"
 
 const idOf = (host: string, originalUrl: string) => {
-  // SAFETY: all that is read of a request.
+  // SAFETY: the code under test reads only these fields of a request.
   const request = { method: "GET", originalUrl, headers: { host } } as unknown as HttpServerRequest.HttpServerRequest
   const shared = Effect.flatMap(
     Server.factsOf(request, undefined),
@@ -25,7 +25,7 @@ const idOf = (host: string, originalUrl: string) => {
 for (const world of worlds) serverSuite(world)
 withoutRedis()
 
-it.effect("a host is no way to pass for another url: with a slash in it nothing is shared", () =>
+it.effect("A request whose host has a slash or another separator is not shared, so it cannot pose as another url", () =>
   Effect.gen(function*() {
     assert.isString(yield* idOf("a.example:8080", "/api/users"))
     assert.notStrictEqual(yield* idOf("a", "/b"), yield* idOf("b", "/b"))
@@ -34,13 +34,13 @@ it.effect("a host is no way to pass for another url: with a slash in it nothing 
     }
   }))
 
-it.effect("a url is no way to pass for one with other headers: with a space in it nothing is shared", () =>
+it.effect("A request whose url has white space is not shared, so it cannot pose as one with other headers", () =>
   Effect.gen(function*() {
     assert.isString(yield* idOf("a", "/b%20c"))
     for (const url of ["/b c", "/b sha256:0123", "/b\u00a0c", "/b\nc"]) assert.isUndefined(yield* idOf("a", url), url)
   }))
 
-it.effect("headers that are not named in a list are a defect that names the option", () =>
+it.effect("An `ignore` or `vary` that is not a list of header names is a defect that names the option", () =>
   Effect.gen(function*() {
     for (const option of ["ignore", "vary"]) {
       for (const names of ["cookie", [1], null]) {
@@ -53,7 +53,7 @@ it.effect("headers that are not named in a list are a defect that names the opti
     }
   }))
 
-it.effect("of a header that is ignored, and that a response depends on all the same, only a hash is sent to Redis", () =>
+it.effect("Redis gets only a hash of an ignored header that the response varies by", () =>
   Effect.gen(function*() {
     const { has } = Request.ignoring(["Cookie"])
     const headers = { cookie: "hush", "user-agent": "x", accept: "y" }

@@ -1,7 +1,7 @@
 /**
- * Processes that share one lock server, and an upstream on a real socket. All time is real. Nothing sleeps: the stores
- * say when a process has joined a flight, the services when a caller has, and the upstream holds its responses until
- * told.
+ * Processes that share one lock server, and an upstream on a real socket, all in real time. Tests wait for events: the
+ * stores report when a process has joined a flight, the services report each call, and the upstream holds its responses
+ * until the test opens it.
  */
 import * as Context from "effect/Context"
 import * as Duration from "effect/Duration"
@@ -21,7 +21,7 @@ import type { Stores } from "../../src/internal/port/store.js"
 import * as RedisStore from "../../src/internal/redis/redisStore.js"
 import * as Assembly from "../../src/internal/service.js"
 
-/** What was seen of fanout, in all processes of one server. */
+/** The calls of `fanout` that were observed in all processes of one server. */
 export interface Seen {
   readonly ids: Array<string>
   /** Answers to joins. */
@@ -85,7 +85,7 @@ const redis: World = {
 
 export const worlds: ReadonlyArray<World> = [memory, redis]
 
-/** A condition that real I/O makes true. */
+/** Waits for a condition that real I/O makes true. */
 export const until = (what: string, holds: () => boolean): Effect.Effect<void> =>
   Effect.sleep(1).pipe(
     Effect.repeat({ until: holds, times: 10_000 }),
@@ -93,8 +93,8 @@ export const until = (what: string, holds: () => boolean): Effect.Effect<void> =
   )
 
 /**
- * Waits until that many calls take part, and that many processes have joined. Then the clock must move on: a caller that
- * came in the same millisecond in which the job ends may come after it, and runs the job again (R32).
+ * Waits until that many calls have started and that many processes have joined. Then lets the clock advance: a caller
+ * that arrives in the millisecond in which the job ends may count as later, and run the job again (R32).
  */
 export const takePart = (seen: Seen, calls: number, joins: number): Effect.Effect<void> =>
   Effect.andThen(until("all take part", () => seen.ids.length === calls && seen.joins >= joins), Effect.sleep(5))
@@ -107,7 +107,7 @@ export interface Upstream {
   readonly requests: Array<string>
   /** How many of them were cut off before they were answered. */
   readonly aborted: () => number
-  /** From now on requests are answered at once, and those that wait are. */
+  /** Answers the pending requests, and answers later ones at once. */
   readonly open: Effect.Effect<void>
 }
 
