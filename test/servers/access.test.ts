@@ -1,4 +1,4 @@
-/** Servers that speak TLS only, and let a user do no more than docs/operations.md says. */
+/** Servers that accept only TLS, and give a user only the permissions in docs/operations.md. */
 import * as TestEdition from "#test-edition"
 import { assert, describe } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -13,7 +13,7 @@ import { documentedRules, furtherRules, refusedBy, useEverything } from "../supp
 import type { RedisServer, RedisServerOptions } from "../support/redisServer.js"
 import { ask, certificate, clustered, watched } from "./topologies.js"
 
-/** How to reach the servers, and all of them. */
+/** The layer that connects to a topology, and all its servers. */
 interface World {
   readonly layer: Layer.Layer<RedisLayer.Redis, BackendError>
   readonly servers: ReadonlyArray<RedisServer>
@@ -77,7 +77,7 @@ const topologies: ReadonlyArray<{ readonly name: string; readonly make: Make; re
 ]
 
 describe.each(topologies)("$name", ({ make, rules }) => {
-  test("can be used by TLS with a password, and with the documented rights only", () =>
+  test("The library works over TLS with a password and only the documented permissions", () =>
     Effect.gen(function*() {
       yield* nothingUnhandled
       const tls = yield* certificate

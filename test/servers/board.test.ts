@@ -14,7 +14,7 @@ import type { RedisServer } from "../support/redisServer.js"
 import { startRedis } from "../support/redisServer.js"
 import { startBrowser } from "./chromium.js"
 
-/** Of the page, in functions that run there. */
+/** The page's global, for functions that run in the browser. */
 declare const document: { readonly querySelector: (selector: string) => { readonly textContent: string } | null }
 
 let browser: Browser
@@ -33,7 +33,7 @@ afterAll(async () => {
   await server.stop()
 })
 
-/** Takes the lock, and returns what gives it back. */
+/** Acquires the lock, and returns a function that releases it. */
 const hold = async (key: string, metadata: string): Promise<() => Promise<void>> => {
   const scope = Effect.runSync(Scope.make())
   await locks.runPromise(Scope.provide(Dlock.lock(key, { metadata, reentrant: "wait" }), scope))
@@ -56,7 +56,7 @@ const open = async (url: string): Promise<Page> => {
   return page
 }
 
-/** What a program gets that says it asks for that host. */
+/** Sends a raw HTTP request, which can set any Host header. */
 const ask = (url: string, options: http.RequestOptions, body = "") =>
   new Promise<{ readonly status: number | undefined; readonly headers: http.IncomingHttpHeaders }>(
     (resolve, reject) => {
@@ -70,13 +70,13 @@ const ask = (url: string, options: http.RequestOptions, body = "") =>
   )
 
 describe("dlock board", () => {
-  it("shows a thousand locks, and a hand-over within a second", async () => {
+  it("The board shows a thousand locks, and shows a hand-over within a second", async () => {
     const releases = await Promise.all(Array.from({ length: 999 }, (_, i) => hold(`many/${i}`, "")))
     const releaseFirst = await hold("a/key", "first")
     const second = hold("a/key", "second")
     const { url } = await startBoard()
     const page = await open(url)
-    // With each frame of the page: a locator looks every half second.
+    // Checks on every frame, because a locator polls only every half second.
     const firstRowHas = (words: string) =>
       page.waitForFunction((words) => document.querySelector("tbody tr")?.textContent.includes(words), words)
     await firstRowHas("first")
@@ -92,7 +92,7 @@ describe("dlock board", () => {
     await Promise.all([...releases, await second].map((release) => release()))
   })
 
-  it("goes on after a restart of Redis", async () => {
+  it("The board keeps working after a restart of Redis", async () => {
     await hold("before", "")
     const { url } = await startBoard()
     const page = await open(url)
@@ -106,7 +106,7 @@ describe("dlock board", () => {
     await page.close()
   })
 
-  it("releases a lock when that is confirmed, if its address has the token", async () => {
+  it("The board asks a holder to stop after a confirmation, if its url has the token", async () => {
     const holder = locks.runPromise(Effect.flip(Dlock.withLock(Effect.never, "released")))
     await locks.runPromise(Effect.repeat(Dlock.inspect("released"), { until: ({ used }) => used === 1 }))
     const { url } = await startBoard("--release")
@@ -118,7 +118,7 @@ describe("dlock board", () => {
     await page.close()
   })
 
-  it("lets nobody release a lock without the token, and no other site look", async () => {
+  it("The board refuses a release without the token, and other sites cannot read it", async () => {
     const release = await hold("kept", "")
     const [looking, releasing] = [await startBoard(), await startBoard("--release")]
     const page = await open(looking.url)
@@ -139,12 +139,12 @@ describe("dlock board", () => {
     await page.close()
   })
 
-  it("never tells the token of a lock", async () => {
+  it("The board never sends the token of a lock", async () => {
     const release = await hold("secret", "told")
     const admin = new Redis(server.url)
     const stored = JSON.stringify(await admin.hgetall("dlock:lock:{secret}:fence"))
     admin.disconnect()
-    // That of the lease, and the name of the inbox of its process.
+    // The token of the lease, and the name of its process's inbox.
     const tokens = stored.match(/[0-9a-f]{8}-[0-9a-f-]{27}/g)!
     assert.isNotEmpty(tokens)
     const { url } = await startBoard()

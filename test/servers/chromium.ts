@@ -5,7 +5,7 @@ import { findProgram, installOnDebian } from "../support/redisServer.js"
 
 const find = (): string | undefined => findProgram("chromium", "google-chrome")
 
-/** Installed by apt when missing on Debian as root. Otherwise throws and says how to get one. */
+/** Starts Chromium. If it is missing, installs it with apt as root on Debian, or else throws with instructions. */
 export const startBrowser = (): Promise<Browser> => {
   if (find() === undefined) installOnDebian("chromium")
   const executablePath = find()

@@ -11,7 +11,7 @@ const user = `app:${encodeURIComponent("p@ss/%")}`
 
 const addressesOf = (servers: ReadonlyArray<RedisServer>) => servers.map(({ port }) => `127.0.0.1:${port}`).join(",")
 
-/** Takes a lock there, and lists it meanwhile. */
+/** Acquires a lock at the url, and lists it while it is held. */
 const lockAt = (url: string, ca: string) =>
   Effect.promise(async () => {
     const listing = ["--", process.execPath, inject("cli"), "ls", "--json"]
@@ -23,7 +23,7 @@ const lockAt = (url: string, ca: string) =>
   })
 
 describe("dlock", () => {
-  it.live("finds the primary by its sentinels", () =>
+  it.live("`dlock` finds the primary through its sentinels", () =>
     Effect.gen(function*() {
       const tls = yield* certificate
       const sentinelArgs = ["--user", "watcher", "on", ">a+b", "~*", "&*", "+@all"]
@@ -32,7 +32,7 @@ describe("dlock", () => {
       yield* lockAt(`rediss+sentinel://${user}@${addressesOf(sentinels)}/${name}/1?${watcher}`, tls.file)
     }))
 
-  it.live("finds the servers of a cluster", () =>
+  it.live("`dlock` finds the servers of a cluster", () =>
     Effect.gen(function*() {
       const tls = yield* certificate
       const { primaries } = yield* clustered({ tls, args })

@@ -1,4 +1,4 @@
-/** A cluster: slots on several primaries, which fail and pass slots on. */
+/** A cluster whose primaries fail and move slots between them. */
 import { assert, describe } from "@effect/vitest"
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
@@ -41,11 +41,11 @@ const untilPrimary = (server: RedisServer) =>
 const messageOf = (exit: Exit.Exit<unknown, unknown>): string =>
   Exit.isSuccess(exit) ? "" : String(Cause.squash(exit.cause))
 
-/** Kills a primary, until its replica has taken over. */
+/** Kills the first primary, and waits until its replica has taken over. */
 const replaceFirst = ({ primaries, replicas }: Clustered) =>
   Effect.andThen(Effect.promise(() => primaries[0]!.kill()), untilPrimary(replicas[0]!))
 
-/** Until so many processes have their messages from one of the servers. */
+/** Waits until that many processes are subscribed on any of the servers. */
 const untilHeard = ({ primaries, replicas }: Clustered, processes: number) =>
   until(async () => {
     const inboxes = await Promise.all([...primaries, ...replicas].map((server) =>
@@ -78,8 +78,8 @@ const ways = [
   { way: "a client of the caller's", isLent: true }
 ]
 
-describe.each(ways)("a cluster, by $way,", ({ isLent, way }) => {
-  test("has connections that the metric dlock_connected counts by their purpose", () =>
+describe.each(ways)("a cluster, through $way", ({ isLent, way }) => {
+  test("The metric dlock_connected counts the connections to a cluster by their purpose", () =>
     Effect.gen(function*() {
       const world = yield* clustered()
       const { dlock } = yield* serveCold("", { cluster: clusterOf(world), isLent })
@@ -91,7 +91,7 @@ describe.each(ways)("a cluster, by $way,", ({ isLent, way }) => {
       )
     }))
 
-  test("has locks on each of its primaries, which are handed over at once", () =>
+  test("Locks on every primary of a cluster are handed over at once", () =>
     Effect.gen(function*() {
       yield* nothingUnhandled
       const world = yield* clustered()
@@ -118,13 +118,13 @@ describe.each(ways)("a cluster, by $way,", ({ isLent, way }) => {
       assert.isTrue(servers.every(({ isReplica }) => !isReplica))
     }))
 
-  test("grants nothing new in any slot until graceAfterRestart is over, and then as ever", () =>
+  test("A cluster grants no new lock in any slot until graceAfterRestart has passed", () =>
     Effect.gen(function*() {
       yield* nothingUnhandled
       const world = yield* clustered()
       const { dlock } = yield* serveCold("", { cluster: clusterOf(world), isLent, graceAfterRestart: "1 minute" })
       const keys = Array.from({ length: 5 }, (_, i) => `k${i}`)
-      // These servers have just begun.
+      // These servers have just started.
       const refusal = yield* Effect.flip(dlock.withMulti(Effect.void, keys, { wait: 0 }))
       assert(refusal._tag === "MultiLockError")
       assert.strictEqual(refusal.failed[0].shutBy, "graceAfterRestart")
@@ -160,7 +160,7 @@ describe.each(ways)("a cluster, by $way,", ({ isLent, way }) => {
       yield* dlock.multi(Array.from({ length: 30 }, (_, i) => `k${i}`))
     }))
 
-  test("loses a primary, and all are back at work within two seconds of its replacement", () =>
+  test("All processes resume within two seconds after a cluster replaces a killed primary", () =>
     Effect.gen(function*() {
       yield* nothingUnhandled
       const world = yield* clustered()
@@ -173,7 +173,7 @@ describe.each(ways)("a cluster, by $way,", ({ isLent, way }) => {
       })
     }))
 
-  test("passes on a thousand slots without an error to those who use them", () =>
+  test("Callers see no error while a cluster moves a thousand slots", () =>
     Effect.gen(function*() {
       yield* nothingUnhandled
       const world = yield* clustered()
@@ -206,7 +206,7 @@ describe.each(ways)("a cluster, by $way,", ({ isLent, way }) => {
       atMost(`cluster by ${way}, slots moved: slowest lock`, longest, 1_000)
     }))
 
-  test("has messages again when the server dies that a process has them from, and grants within a second meanwhile", () =>
+  test("A process resubscribes when its subscriber's server dies, and gets grants within a second meanwhile", () =>
     Effect.gen(function*() {
       yield* nothingUnhandled
       const world = yield* clustered()
@@ -218,7 +218,7 @@ describe.each(ways)("a cluster, by $way,", ({ isLent, way }) => {
       yield* untilHeard(world, 2)
       const server = world.primaries.find(({ port }) => port === b.messages.options.port)!
       const first = world.primaries.indexOf(server)
-      // Of another server's slots.
+      // A key in the slots of another server.
       const key = Array.from({ length: 20 }, (_, i) => `k${i}`).find((key) =>
         Math.floor(slotOf(key) / 5_462) !== first
       )!
@@ -241,9 +241,9 @@ describe.each(ways)("a cluster, by $way,", ({ isLent, way }) => {
     }))
 })
 
-// Half a minute of waiting each.
-describe.concurrent.each(ways)("a cluster, by $way,", ({ isLent }) => {
-  test("keeps a hundred leases in as many slots while a primary is replaced, and for five ttls after", () =>
+// Each of these tests waits for half a minute.
+describe.concurrent.each(ways)("a cluster, through $way", ({ isLent }) => {
+  test("A hundred leases in different slots survive the replacement of a primary, and five more ttls", () =>
     Effect.gen(function*() {
       yield* nothingUnhandled
       const world = yield* clustered()
@@ -252,7 +252,7 @@ describe.concurrent.each(ways)("a cluster, by $way,", ({ isLent }) => {
       const held = yield* Effect.forEach(Array.from({ length: 100 }, (_, i) => `held ${i}`), (key) => dlock.once(key))
       const sizeOf = (server: RedisServer) => Effect.runPromise(ask(server, (client) => client.dbsize()))
       const [primary, replica] = [world.primaries[0]!, world.replicas[0]!]
-      // What the replica had not heard of would be lost.
+      // Any write that has not reached the replica would be lost.
       yield* until(async () => await sizeOf(replica) === await sizeOf(primary))
       yield* replaceFirst(world)
       yield* Effect.sleep(5 * ttl)
@@ -260,7 +260,7 @@ describe.concurrent.each(ways)("a cluster, by $way,", ({ isLent }) => {
     }))
 })
 
-/** All that a caller could notice of a client. */
+/** The observable state of a client. */
 const shape = (client: Cluster) => ({
   status: client.status,
   options: { ...client.options },
@@ -269,13 +269,13 @@ const shape = (client: Cluster) => ({
 })
 
 const versions: ReadonlyArray<readonly [string, typeof Cluster]> = [
-  // SAFETY: of 5 and 6 this library uses what is the same in both.
+  // SAFETY: the library uses only the API that ioredis 5 and 6 have in common.
   ["ioredis 5", Cluster5 as unknown as typeof Cluster],
   ["ioredis 6", Cluster]
 ]
 
-describe.each(versions)("a client of a cluster that is the caller's, %s,", (_, Cluster) => {
-  test("is as it was when the layer has closed, and puts its prefix before all keys", () =>
+describe.each(versions)("a cluster client that the caller provides: %s", (_, Cluster) => {
+  test("The caller's cluster client adds its prefix to all keys, and is unchanged after the layer has closed", () =>
     Effect.gen(function*() {
       yield* nothingUnhandled
       const { nodes } = clusterOf(yield* clustered())
@@ -298,7 +298,7 @@ describe.each(versions)("a client of a cluster that is the caller's, %s,", (_, C
 })
 
 describe("a cluster", () => {
-  test("is told from a single server", () =>
+  test("An error names the right layer when a cluster is mistaken for a single server, or the reverse", () =>
     Effect.gen(function*() {
       const { primaries: [node] } = yield* clustered()
       const alone = yield* redis
@@ -316,12 +316,12 @@ describe("a cluster", () => {
       const away = yield* serveCold("", { cluster: nobody, isLent: true })
       assert.include((yield* Effect.flip(away.dlock.inspect("k"))).message, "cannot connect to Redis at the cluster: ")
       const client = new Cluster([{ host: "127.0.0.1", port: node!.port }], { lazyConnect: true })
-      // SAFETY: that is the mistake.
+      // SAFETY: the wrong type is the mistake under test.
       const mistake = Layer.build(PubSubLayer.layerClient(client as unknown as Redis))
       assert.include(messageOf(yield* Effect.exit(mistake)), "Use `PubSubLayer.layer`")
     }))
 
-  test("takes keys of several slots, or none of them", () =>
+  test("A multi-lock on a cluster acquires the keys of all its slots, or none", () =>
     Effect.gen(function*() {
       yield* nothingUnhandled
       const cluster = clusterOf(yield* clustered())

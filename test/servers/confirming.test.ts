@@ -1,4 +1,4 @@
-/** Locks that replicas have to confirm, and what becomes of a lock where they have not. */
+/** Locks that replicas must confirm, and what happens when they do not. */
 import { assert, describe } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
@@ -32,7 +32,7 @@ const ttl = 3_000
 const timeout = 600
 const confirmed = { ttl, replicas: { count: 1, timeout } }
 
-/** Until so many replicas confirm a write. A primary may send them nothing for a second after they have its data. */
+/** Waits until that many replicas confirm a write. A primary may send them nothing for a second after the sync. */
 const untilConfirmed = (primary: RedisServer, count: number, key = "any") =>
   ask(primary, (client) =>
     waitFor(
@@ -44,7 +44,7 @@ const untilConfirmed = (primary: RedisServer, count: number, key = "any") =>
       (confirmed) => confirmed === count
     ))
 
-/** Until they have acknowledged all there is: a question without a write of its own would be answered by that. */
+/** Waits until the replicas have acknowledged every write. A WAIT without its own write would then succeed. */
 const untilAcknowledged = (primary: RedisServer) =>
   ask(primary, (client) =>
     waitFor(async () => {
@@ -53,8 +53,8 @@ const untilAcknowledged = (primary: RedisServer) =>
       return info.match(/\boffset=\d+/g)?.every((offset) => offset === `offset=${all}`)
     }, 10_000))
 
-// The metric is of the whole process, so this test is the first, and alone.
-test("a lock that replicas have to confirm uses a connection that the metric dlock_connected counts as `replicas`", () =>
+// The metric covers the whole process, so this test runs first and alone.
+test("The metric dlock_connected counts the connection that waits for replicas as `replicas`", () =>
   Effect.gen(function*() {
     const { primary } = yield* replicated({ replicas: 1 })
     yield* untilConfirmed(primary, 1)
@@ -77,7 +77,7 @@ describe.concurrent("a lock that replicas have to confirm", () => {
     }
   })
 
-  test("R49: is not had while they are frozen, nothing of it is left, and the next has it at once", () =>
+  test("R49: An acquire fails while the replicas are frozen, and leaves the lock free for the next caller", () =>
     Effect.gen(function*() {
       const { careful, careless, freeze, primary, thaw } = yield* setup
       yield* untilAcknowledged(primary)
@@ -92,7 +92,7 @@ describe.concurrent("a lock that replicas have to confirm", () => {
       yield* Effect.scoped(careful.dlock.once("k"))
     }))
 
-  test("R49: is not had by a waiter that was granted it while they are frozen, either", () =>
+  test("R49: A waiter fails if it is granted the lock while the replicas are frozen", () =>
     Effect.gen(function*() {
       const { careful, careless, freeze } = yield* setup
       const held = yield* careless.dlock.once("k")
@@ -106,7 +106,7 @@ describe.concurrent("a lock that replicas have to confirm", () => {
       atMost("replicas frozen: the next in line has it", free, slack)
     }))
 
-  test("R49: is lost in time when they do not confirm its renewals, before the next has it", () =>
+  test("R49: A holder loses its lock before the next one acquires it if replicas do not confirm its renewals", () =>
     Effect.scoped(Effect.gen(function*() {
       const { careful, careless, freeze } = yield* setup
       const held = yield* careful.dlock.once("k")
@@ -123,10 +123,10 @@ describe.concurrent("a lock that replicas have to confirm", () => {
       atMost("replicas frozen: overlap", lostAt - (yield* Fiber.join(next)), 0)
     })))
 
-  test("is handed over by a message and a question, and many are asked about at once", () =>
+  test("A confirmed lock is handed over at once, and concurrent acquires share their WAIT commands", () =>
     Effect.gen(function*() {
       const { careful, primary } = yield* setup
-      // Of a client of the caller's another one is made.
+      // The library duplicates the caller's client to send WAIT.
       const other = yield* serveClients(yield* clientOf(primary.url), yield* clientOf(primary.url), confirmed)
       const held = yield* careful.dlock.once("k")
       const waiter = yield* Effect.forkChild(other.dlock.lock("k"))
@@ -141,7 +141,7 @@ describe.concurrent("a lock that replicas have to confirm", () => {
       assert.isAtMost(after - before, 8)
     }))
 
-  test("is not had when the connection that asks is closed, or the primary becomes a replica meanwhile", () =>
+  test("An acquire fails if the connection for WAIT closes, or if the primary becomes a replica meanwhile", () =>
     Effect.gen(function*() {
       const { careful, careless, freeze, primary, thaw } = yield* setup
       const asks = (client: Client) =>
@@ -167,7 +167,7 @@ describe.concurrent("a lock that replicas have to confirm", () => {
       yield* Effect.retry(Effect.scoped(careful.dlock.once("k")), { times: 100 })
     }))
 
-  test("is renewed by a primary that is full", () =>
+  test("A confirmed lock is still renewed when the primary is out of memory", () =>
     Effect.gen(function*() {
       const { careful, primary } = yield* setup
       const held = yield* careful.dlock.once("k")
@@ -177,7 +177,7 @@ describe.concurrent("a lock that replicas have to confirm", () => {
       yield* ask(primary, (client) => client.config("SET", "maxmemory", "0"))
     }))
 
-  test("needs one right more than the minimal ACL has", () =>
+  test("The option `replicas` needs only one permission beyond the minimal ACL", () =>
     Effect.gen(function*() {
       yield* nothingUnhandled
       const { primary } = yield* replicated()
@@ -191,7 +191,7 @@ describe.concurrent("a lock that replicas have to confirm", () => {
       assert.deepStrictEqual(yield* ask(primary, refusedBy), [])
     }))
 
-  test("is confirmed by the replicas of the very server of a cluster that has it", () =>
+  test("In a cluster, a lock is confirmed by the replicas of the primary that stores it", () =>
     Effect.gen(function*() {
       yield* nothingUnhandled
       const { primaries, replicas } = yield* clustered()
@@ -210,7 +210,7 @@ describe.concurrent("a lock that replicas have to confirm", () => {
       yield* Effect.scoped(dlock.multi([first, last]))
     }))
 
-  test("is confirmed by the old primary, when that follows the new one and keeps its connections", () =>
+  test("A former primary that keeps its connections confirms locks as a replica of the new one", () =>
     Effect.gen(function*() {
       yield* nothingUnhandled
       const { primary, replicas: [replica] } = yield* replicated()
@@ -226,7 +226,7 @@ describe.concurrent("a lock that replicas have to confirm", () => {
       yield* held.extend()
     }))
 
-  test("is confirmed by those of the next primary after a failover, and the lease that was held goes on", () =>
+  test("The replicas of the new primary confirm locks after a failover, and a held lease continues", () =>
     Effect.gen(function*() {
       yield* nothingUnhandled
       const { name, primary, sentinels } = yield* watched({ replicas: 2 })
@@ -241,7 +241,7 @@ describe.concurrent("a lock that replicas have to confirm", () => {
 })
 
 describe.concurrent("a client that is cut off with the old primary, while a replica is promoted", () => {
-  /** How many milliseconds it holds its lock beside the next holder. It may never hear of it. */
+  /** The milliseconds for which the cut-off holder overlaps with the next one. Infinity if it is never notified. */
   const overlap = (options: ServiceOptions, args: ReadonlyArray<string> = []) =>
     Effect.gen(function*() {
       yield* nothingUnhandled
@@ -265,19 +265,19 @@ describe.concurrent("a client that is cut off with the old primary, while a repl
         to._tag === "None" ? Infinity : to.value - from)
     }).pipe(Effect.scoped)
 
-  test("G80, R49: has lost it before, where replicas confirm it", () =>
+  test("G80, R49: With `replicas`, a holder on a cut-off primary loses its lock before the next one acquires it", () =>
     Effect.gen(function*() {
       atMost("cut off, `replicas`: overlap", yield* overlap(confirmed), 0)
     }))
 
-  test("loses it after a third of its ttl, the largest lag and two seconds, where the server wants a replica", () =>
+  test("With min-replicas-to-write, a cut-off holder overlaps for at most ttl / 3, the allowed lag and 2 seconds", () =>
     Effect.gen(function*() {
-      // The lag is told in whole seconds, and looked at once a second.
+      // Redis measures the lag in whole seconds, and checks it once a second.
       const args = ["--min-replicas-to-write", "1", "--min-replicas-max-lag", "1"]
       atMost("cut off, `min-replicas-max-lag 1`: overlap", yield* overlap({}, args), ttl / 3 + 3_000 + slack)
     }))
 
-  test("has it for as long as it is cut off, where nobody wants a replica", () =>
+  test("A holder on a cut-off primary keeps its lock indefinitely if no replica is required", () =>
     Effect.gen(function*() {
       assert.strictEqual(yield* overlap({}), Infinity)
     }))

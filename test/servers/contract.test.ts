@@ -1,4 +1,4 @@
-/** The contracts of the store ports, on a cluster: by connections of the library's own, and by a client of the caller's. */
+/** The contracts of the store ports on a cluster, through the library's connections and through a caller's client. */
 import * as TestEdition from "#test-edition"
 import { afterAll, assert, beforeAll, describe, it } from "@effect/vitest"
 import * as Duration from "effect/Duration"
@@ -63,9 +63,9 @@ const processOn = (open: Connect, listen: (redis: Connection) => Connect): Serve
       inboxId: randomUUID()
     })
     assert.deepStrictEqual(yield* nextTold(store.inbox), { _tag: "Subscribed" })
-    // One of each server's, so that it has told the time.
+    // One key on each server, so that the store learns every server's time.
     for (const key of ["a", "b", "c"]) yield* store.inspect({ kind: "lock", key })
-    // A message takes its way from server to server, and may come after the answer to a PING.
+    // A message travels between servers, so it may arrive after the reply to a PING.
     const probe = Effect.andThen(Effect.sleep(messageMillis), store.probe)
     return { store: { ...store, flights: { ...store.flights, probe }, probe }, deafen: Scope.close(ear, Exit.void) }
   }).pipe(Effect.orDie, TestEdition.silent)
@@ -94,7 +94,7 @@ for (const [name, connect] of Object.entries(clients)) {
     elapse: (millis) => Effect.sleep(millis)
   }
 
-  // Not `reach`: no server of a cluster can tell who is subscribed, so waiters are never passed over.
+  // `reach` is left out. A server of a cluster cannot see all subscribers, so waiters are never passed over.
   for (const [theme, theorems] of Object.entries({ granting, refreshing, leaving, queue, permits, steps })) {
     describe(`the store on ${name}: ${theme}`, () => theorems(backend))
   }

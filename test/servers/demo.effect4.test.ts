@@ -8,7 +8,7 @@ import { promisify } from "node:util"
 
 const titleOf = (file: string): string => /<title[^>]*>(.*?)<\/title>/.exec(fs.readFileSync(file, "utf8"))?.[1] ?? ""
 
-it("the demo keeps its promises, and goes as its picture in the README shows", async () => {
+it("The demo passes its own checks, and matches its picture in the README", async () => {
   const folder = fs.mkdtempSync(path.join(os.tmpdir(), "demo-"))
   const drawn = path.join(folder, "demo.svg")
   const options = ["--import", "tsx", "examples/demo/main.ts", "--picture", drawn]

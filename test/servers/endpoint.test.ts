@@ -1,4 +1,4 @@
-/** One address behind which the primary changes, as that of a managed Redis. The old one lives on as a replica. */
+/** The primary changes behind one address, as with a managed Redis. The old primary continues as a replica. */
 import { beforeAll, describe } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
@@ -20,13 +20,13 @@ beforeAll(() => {
 
 const promote = (server: RedisServer) => ask(server, (client) => client.replicaof("NO", "ONE"))
 
-/** Where connections stay open, a process hears of a failover by the first command that the old primary refuses. */
+/** If connections stay open, a process learns of a failover from the first command that the old primary refuses. */
 const usedAgain = ({ dlock }: Pick<Service, "dlock">) => Effect.scoped(dlock.once("another"))
 
 /** A pause before the driver connects again, the handshake, and a round trip. */
 const reconnect = 100 + slack
 
-/** Longer than a test: whoever is told before was not told by a renewal. */
+/** Longer than a test, so no renewal can be what notifies a holder. */
 const longTtl = 30_000
 
 const setup = (replicaOptions = {}) =>
@@ -34,7 +34,7 @@ const setup = (replicaOptions = {}) =>
     yield* nothingUnhandled
     const { primary, replicas: [replica] } = yield* replicated({ replicaOptions })
     const endpoint = yield* proxyTo(primary)
-    /** The replica takes over with what it has, and the old primary follows it. Connections to that one stay open. */
+    /** Promotes the replica with its current data. The old primary follows it, and keeps its connections open. */
     const failOver = Effect.gen(function*() {
       yield* promote(replica!)
       endpoint.retarget(replica!.port)
@@ -44,7 +44,7 @@ const setup = (replicaOptions = {}) =>
   })
 
 describe("an endpoint that moves to another primary", () => {
-  test("R40: is followed by callers that hear of it within two seconds, and see no error but BackendError", () =>
+  test("R40: Callers follow an endpoint to its new primary within two seconds, and see only BackendError", () =>
     Effect.gen(function*() {
       const { endpoint, failOver, replica } = yield* setup()
       yield* underLoad({
@@ -56,7 +56,7 @@ describe("an endpoint that moves to another primary", () => {
       })
     }))
 
-  test("has messages again: a waiter is granted at once", () =>
+  test("Messages work again after an endpoint moves, so a waiter gets its grant at once", () =>
     Effect.gen(function*() {
       const { endpoint, failOver } = yield* setup()
       const [a, b] = [yield* serve(endpoint.url), yield* serve(endpoint.url)]
@@ -70,7 +70,7 @@ describe("an endpoint that moves to another primary", () => {
       atMost("endpoint moved: hand-over", took, slack)
     }))
 
-  test("R41: has the lock free that was released before, though the new primary had not heard of it", () =>
+  test("R41: A released lock is free after an endpoint moves, though the new primary missed the release", () =>
     Effect.gen(function*() {
       const { endpoint, failOver, replica } = yield* setup()
       const [a, b] = [yield* serve(endpoint.url), yield* serve(endpoint.url)]
@@ -84,7 +84,7 @@ describe("an endpoint that moves to another primary", () => {
       atMost("endpoint moved: a released lock is free", took, 2 * reconnect)
     }))
 
-  test("G73, R42: lets nobody in beside a holder that it has not heard of, with graceAfterRestart", () =>
+  test("G73, R42: With graceAfterRestart, a new primary grants no lock while a holder unknown to it is active", () =>
     Effect.gen(function*() {
       const { endpoint, failOver, replica } = yield* setup()
       const [ttl, graceAfterRestart] = [2_000, 2_500]
@@ -92,7 +92,7 @@ describe("an endpoint that moves to another primary", () => {
       // The replica knows nothing of this prefix.
       yield* promote(replica)
       const held = yield* a.dlock.lock("k", { ttl })
-      // It hears nothing of what happens.
+      // The holder learns nothing of the failover.
       endpoint.stall()
       yield* failOver
       const b = yield* serve(replica.url, { graceAfterRestart })
@@ -103,7 +103,7 @@ describe("an endpoint that moves to another primary", () => {
       yield* next.check
     }))
 
-  test("R41: has told a holder within a round trip that its lease has ended by the clock of the new primary", () =>
+  test("R41: A holder learns within a round trip that its lease has expired by the new primary's clock", () =>
     Effect.gen(function*() {
       const clock = yield* steppedClock(clockLibrary)
       clock.setAhead(5_000)

@@ -24,7 +24,7 @@ const onlyServer = Effect.gen(function*() {
 })
 
 describe("a server that requires all keys of a script in one slot", () => {
-  test("R51: several locks and flights at once get there, and are renewed", () =>
+  test("R51: Concurrent locks and flights in different slots are acquired and renewed", () =>
     Effect.gen(function*() {
       const url = yield* onlyServer
       const { dlock } = yield* serve(url)

@@ -1,4 +1,4 @@
-/** What is promised of every public module, on a cluster: keys lie on three primaries, and messages come from one. */
+/** The guarantees of every public module on a cluster. Keys are on three primaries, and messages come from one. */
 import { afterAll, beforeAll, describe } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"

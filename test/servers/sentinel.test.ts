@@ -14,14 +14,14 @@ const sentinelOf = ({ name, sentinels }: Watched) => ({
   sentinels: sentinels.map(({ port }) => ({ host: "127.0.0.1", port }))
 })
 
-/** Until the last of the sentinels, which is not disturbed, tells clients of the replica. */
+/** Waits until the last sentinel, which no test disturbs, reports the replica as the primary. */
 const untilReplaced = ({ name, replicas: [replica], sentinels }: Watched) =>
   ask(sentinels.at(-1)!, (client) => {
     const address = () => client.call("SENTINEL", "GET-MASTER-ADDR-BY-NAME", name)
     return waitFor(address, 30_000, (found) => Array.isArray(found) && Number(found[1]) === replica!.port)
   })
 
-/** Until so many processes have their messages from the server. */
+/** Waits until that many processes are subscribed on the server. */
 const untilHeardBy = (server: RedisServer, processes: number) =>
   ask(server, (client) => {
     const inboxes = () => client.pubsub("CHANNELS", "dlock:inbox:*")
@@ -43,20 +43,20 @@ const replaced = (what: string, replace: (world: Watched) => Effect.Effect<unkno
   })
 
 describe("a primary that sentinels watch", () => {
-  test("is left by all within two seconds when it fails over as planned", () =>
+  test("All processes move to the new primary within two seconds of a planned failover", () =>
     replaced(
       "planned failover",
       ({ name, sentinels: [sentinel] }) => ask(sentinel!, (client) => client.call("SENTINEL", "FAILOVER", name))
     ))
 
-  test("is left by all within two seconds when it was killed, though a sentinel is frozen", () =>
+  test("All processes move within two seconds after a killed primary is replaced, though a sentinel is frozen", () =>
     replaced("primary killed", ({ primary, sentinels: [sentinel] }) =>
       Effect.promise(() => {
         sentinel!.freeze()
         return primary.kill()
       })))
 
-  test("may ask for passwords, and so may the sentinels", () =>
+  test("A primary and its sentinels can require passwords, and errors name the option that is wrong", () =>
     Effect.gen(function*() {
       const user = (name: string) => ["--user", name, "on", ">secret", "~*", "&*", "+@all"]
       const world = yield* watched({ args: user("app"), sentinelArgs: user("watcher") })
@@ -76,7 +76,7 @@ describe("a primary that sentinels watch", () => {
       yield* Effect.forEach(world.sentinels, (sentinel) => Effect.promise(() => sentinel.kill()))
       const alone = yield* serveCold("", { sentinel: sentinelOf(world) })
       assert.include((yield* Effect.flip(alone.dlock.inspect("k"))).message, "Check the option `sentinels`")
-      // Whoever is connected goes on without them.
+      // A connected service keeps working without the sentinels.
       yield* Effect.scoped(right.dlock.once("k"))
     }))
 })

@@ -10,11 +10,11 @@ import { ask, clustered, watched } from "./topologies.js"
 
 interface World {
   readonly options: ServiceOptions
-  /** In front of each server that clients connect to. */
+  /** One proxy in front of each server that clients connect to. */
   readonly proxies: ReadonlyArray<Proxy>
 }
 
-/** A sentinel that says where the proxy is. */
+/** A sentinel that reports the address of the proxy. */
 const sentinel = Effect.gen(function*() {
   const { primary, sentinels } = yield* watched({ sentinels: 1 })
   const proxy = yield* proxyTo(primary)
@@ -26,7 +26,7 @@ const sentinel = Effect.gen(function*() {
   return { options: { sentinel: { name: "proxied", sentinels: addresses } }, proxies: [proxy] }
 })
 
-/** A cluster whose primaries say that they are where their proxies are. */
+/** A cluster whose primaries announce the addresses of their proxies. */
 const cluster = Effect.gen(function*() {
   const { primaries } = yield* clustered()
   const proxies = yield* Effect.forEach(primaries, (primary) =>
@@ -46,8 +46,8 @@ const worlds: ReadonlyArray<readonly [string, Effect.Effect<World, never, Scope.
   ["Cluster", cluster]
 ]
 
-describe.each(worlds)("when all open connections fall silent, and new ones work, with %s", (name, world) => {
-  test("a released lock passes to a waiter of another process within 2.5 seconds", () =>
+describe.each(worlds)("open connections that fall silent while new ones work, with %s", (name, world) => {
+  test("A released lock reaches a waiter in another process within 2.5 seconds after connections fall silent", () =>
     Effect.gen(function*() {
       yield* nothingUnhandled
       const { options, proxies } = yield* world

@@ -1,4 +1,4 @@
-/** What `npm run docs` writes: pictures that are up to date, links that lead somewhere, and a site in a real browser. */
+/** Checks the output of `npm run docs`: its pictures, its links, and the site in a real browser. */
 import { afterAll, assert, beforeAll, describe, it } from "@effect/vitest"
 import { execFile } from "node:child_process"
 import * as fs from "node:fs"
@@ -8,7 +8,7 @@ import { promisify } from "node:util"
 import type { Browser, BrowserContextOptions, Page } from "playwright-core"
 import { startBrowser } from "./chromium.js"
 
-/** Of the page, in functions that run there. */
+/** The page's globals, for functions that run in the browser. */
 declare const document: { readonly documentElement: { readonly scrollWidth: number }; readonly body: object }
 declare const getComputedStyle: (element: object) => { readonly backgroundColor: string }
 
@@ -47,7 +47,7 @@ const htmlFiles = (): ReadonlyArray<string> =>
 const targetsIn = (html: string): ReadonlyArray<string> =>
   [...html.matchAll(/<(?:a|img|script|link)\b[^>]*? (?:href|src)="([^"]*)"/g)].map(([, target]) => target!)
 
-/** The links of the site to itself that lead nowhere. */
+/** The broken internal links of the site. */
 const brokenLinks = (): ReadonlyArray<string> => {
   const texts = new Map(
     htmlFiles().map((file) => [path.join(site, file), fs.readFileSync(path.join(site, file), "utf8")])
@@ -67,18 +67,18 @@ const brokenLinks = (): ReadonlyArray<string> => {
 }
 
 describe("the site", () => {
-  it("has the pictures that are committed; if not, commit what npm run docs has drawn", () => {
+  it("The committed pictures are up to date; if not, commit what npm run docs has drawn", () => {
     assert.isAtLeast(Object.keys(committed).length, 6)
     const drawn = readPictures()
     assert.deepStrictEqual(Object.keys(drawn).filter((file) => drawn[file] !== committed[file]), [])
   })
 
-  it("has links that lead somewhere", () => {
+  it("The site has no broken internal links", () => {
     assert.isAbove(htmlFiles().length, 100)
     assert.deepStrictEqual(brokenLinks(), [])
   })
 
-  it("finds words of a page, and a function of both editions", async () => {
+  it("The search of the site finds words in a page, and a function in both editions", async () => {
     const page = await open("index.html")
     const search = async (words: string) => {
       await page.getByRole("button", { name: "Search" }).click()
@@ -96,14 +96,14 @@ describe("the site", () => {
     await page.close()
   })
 
-  it("introduces a module, and lists what most programs need first", async () => {
+  it("The page of a module starts with an introduction, and lists the most common functions first", async () => {
     const page = await open("modules/Effect_4.Dlock.html")
     const text = await page.locator(".col-content").innerText()
     assert.match(text, /^[^]*A lock is a lease[^]*Combinators\s+withLock[^]*?fanout/)
     await page.close()
   })
 
-  it("shows the charts of the benchmark", async () => {
+  it("The site shows the charts of the benchmark", async () => {
     const page = await open("documents/Performance.html")
     const charts = page.locator("img[src$='.svg']")
     assert.isAbove(await charts.count(), 1)
@@ -112,7 +112,7 @@ describe("the site", () => {
     await page.close()
   })
 
-  it("is as wide as a phone", async () => {
+  it("The site fits the width of a phone", async () => {
     const documents = htmlFiles().filter((file) => file.startsWith("documents"))
     const page = await open("index.html", { viewport: { width: 390, height: 800 } })
     for (const file of ["index.html", "modules/Effect_3.Lock.html", "modules/Effect_4.Dlock.html", ...documents]) {
@@ -122,7 +122,7 @@ describe("the site", () => {
     await page.close()
   })
 
-  it("is as dark as the reader's system", async () => {
+  it("The site follows the light or dark mode of the reader's system", async () => {
     const brightness = async (colorScheme: "light" | "dark") => {
       const page = await open("index.html", { colorScheme })
       const color = await page.evaluate(() => getComputedStyle(document.body).backgroundColor)

@@ -1,12 +1,12 @@
-/** The servers that the other tests of this folder need come up, know each other, and take over from each other. */
+/** The topologies that the other tests in this folder need start up, replicate and fail over. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { Cluster } from "ioredis"
 import { waitFor } from "../support/redisSpy.js"
 import { ask, clustered, replicated, watched } from "./topologies.js"
 
-describe("servers that know each other", () => {
-  it.live("a replica has what its primary has", () =>
+describe("the test topologies", () => {
+  it.live("A replica receives the writes of its primary", () =>
     Effect.gen(function*() {
       const { primary, replicas } = yield* replicated({ replicas: 2 })
       yield* ask(primary, (client) => client.set("k", "v"))
@@ -23,7 +23,7 @@ describe("servers that know each other", () => {
       for (const sentinel of sentinels) {
         yield* ask(sentinel, (client) =>
           waitFor(
-            // SAFETY: the address of the primary.
+            // SAFETY: the reply is the address of the primary.
             () => client.call("SENTINEL", "GET-MASTER-ADDR-BY-NAME", name) as Promise<Array<string>>,
             20_000,
             isReplaced

@@ -1,7 +1,6 @@
 /**
- * Servers that know each other: a primary with replicas, the same watched by sentinels, and a cluster. Each lives as
- * long as a scope, on free ports of 127.0.0.1, and is what `startRedis` starts: frozen, killed and restarted one by
- * one.
+ * Test topologies: a primary with replicas, the same with sentinels, and a cluster. Each lives as long as a scope, on
+ * free ports of 127.0.0.1. `startRedis` starts every server, so a test can freeze, kill and restart each one.
  */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
@@ -16,7 +15,7 @@ import type { Certificate, RedisServer, RedisServerOptions } from "../support/re
 import { redisWith } from "../support/redisServer.js"
 import { waitFor } from "../support/redisSpy.js"
 
-/** Asks one server, whatever its role, and throws what it answers instead. */
+/** Queries one server, whatever its role. An error reply becomes a defect. */
 export const ask = <A>(
   { tls, url }: Pick<RedisServer, "url" | "tls">,
   question: (client: Client) => Promise<A>
@@ -36,10 +35,10 @@ export const ask = <A>(
 const times = <A, R>(count: number, effect: Effect.Effect<A, never, R>): Effect.Effect<ReadonlyArray<A>, never, R> =>
   Effect.all(Array.from({ length: count }, () => effect), { concurrency: 3 })
 
-/** Without a pause before a replica gets its data. */
+/** Removes the delay before a replica gets its data. */
 const quickSync = ["--repl-diskless-sync-delay", "0"]
 
-/** Until the replica has all that the primary has. */
+/** Makes the server a replica of the primary, and waits until it is in sync. */
 export const follow = (replica: RedisServer, primary: RedisServer): Effect.Effect<void> =>
   ask(replica, async (client) => {
     await client.replicaof("127.0.0.1", primary.port)
@@ -58,7 +57,7 @@ export interface ReplicatedOptions extends RedisServerOptions {
   readonly replicaOptions?: RedisServerOptions
 }
 
-/** A primary and replicas that have what it has. */
+/** A primary with replicas that are in sync. */
 export const replicated = (
   { replicaOptions = {}, replicas: count = 1, ...options }: ReplicatedOptions = {}
 ): Effect.Effect<Replicated, never, Scope.Scope> =>
@@ -82,7 +81,7 @@ export const certificate: Effect.Effect<Certificate, never, Scope.Scope> = Effec
   })
 )
 
-/** Removed with the scope, or when this process ends. */
+/** A temporary folder. It is removed when the scope closes or this process exits. */
 const folder: Effect.Effect<string, never, Scope.Scope> = Effect.map(
   Effect.acquireRelease(
     Effect.sync(() => {
@@ -101,7 +100,7 @@ const folder: Effect.Effect<string, never, Scope.Scope> = Effect.map(
 )
 
 export interface Watched extends Replicated {
-  /** By which the sentinels know the primary. */
+  /** The name under which the sentinels know the primary. */
   readonly name: string
   readonly sentinels: ReadonlyArray<RedisServer>
 }
@@ -109,7 +108,7 @@ export interface Watched extends Replicated {
 export interface WatchedOptions extends ReplicatedOptions {
   /** Defaults to 3, of which a majority decides. */
   readonly sentinels?: number
-  /** After how much silence the primary counts as down. Defaults to 500. */
+  /** How long the primary must be silent to count as down. Defaults to 500. */
   readonly downAfterMillis?: number
   /** More arguments for each sentinel. */
   readonly sentinelArgs?: ReadonlyArray<string>
@@ -129,7 +128,7 @@ export const watched = (
       const settings = [
         `monitor ${name} 127.0.0.1 ${primary.port} ${Math.floor(count / 2) + 1}`,
         `down-after-milliseconds ${name} ${downAfterMillis}`,
-        // Two that stand for election at once try again after twice that time.
+        // If two sentinels start an election at once, they retry after twice this time.
         `failover-timeout ${name} 2000`
       ]
       fs.writeFileSync(file, settings.map((setting) => `sentinel ${setting}\n`).join(""))
@@ -146,10 +145,10 @@ export const watched = (
     return { name, primary, replicas, sentinels }
   })
 
-/** What a sentinel says of the primary. */
+/** What a sentinel reports about the primary. */
 const primaryBy = async (sentinel: Client): Promise<Record<string, string>> => {
   const reply = await sentinel.call("SENTINEL", "MASTER", name)
-  // SAFETY: names and values by turns.
+  // SAFETY: the reply alternates between names and values.
   const words = Array.isArray(reply) ? reply as ReadonlyArray<string> : Object.entries(reply as object).flat()
   return Object.fromEntries(words.flatMap((word, i) => i % 2 === 0 ? [[word, words[i + 1]!]] : []))
 }
@@ -172,7 +171,7 @@ export const clustered = (options: RedisServerOptions = {}): Effect.Effect<Clust
     const firstSlot = (index: number): number => Math.ceil(index * slotsCount / primaries.length)
     yield* Effect.forEach(nodes, (node, index) =>
       ask(node, async (client) => {
-        // Else two of them may claim the same epoch, and take a while to agree.
+        // Otherwise two nodes may claim the same epoch, and take a while to agree.
         await client.call("CLUSTER", "SET-CONFIG-EPOCH", index + 1)
         if (index >= primaries.length) return
         const [from, to] = [firstSlot(index), firstSlot(index + 1)]

@@ -1,4 +1,4 @@
-/** What a call that replicas did not confirm has done, and what its error says of that. */
+/** The effects of a call that replicas did not confirm, and what its error says about them. */
 import { assert, describe } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { Dlock } from "../../src/index.js"
@@ -31,7 +31,7 @@ describe("a call that replicas do not confirm", () => {
     return { dlock, unconfirmed }
   })
 
-  test("`once` and `extend` do not say that nothing was changed", () =>
+  test("The error of an unconfirmed `once` or `extend` does not claim that nothing changed", () =>
     Effect.gen(function*() {
       const { dlock, unconfirmed } = yield* setup
       yield* unconfirmed(Effect.scoped(dlock.once("k")), "released in the background")
@@ -40,7 +40,7 @@ describe("a call that replicas do not confirm", () => {
       yield* lock.check
     }))
 
-  test("`downgrade` says that others may have entered, and can be repeated", () =>
+  test("An unconfirmed `downgrade` warns that others may have entered, and can be repeated", () =>
     Effect.gen(function*() {
       const { dlock, unconfirmed } = yield* setup
       const ledger = yield* dlock.readWriteLock("ledger")
@@ -50,7 +50,7 @@ describe("a call that replicas do not confirm", () => {
       yield* writer.downgrade
     }))
 
-  test("`handOver` leaves the lock held, and can be repeated", () =>
+  test("An unconfirmed `handOver` leaves the lock held, and can be repeated", () =>
     Effect.gen(function*() {
       const { dlock, unconfirmed } = yield* setup
       const fence = yield* Effect.scoped(Effect.gen(function*() {
@@ -59,14 +59,14 @@ describe("a call that replicas do not confirm", () => {
         yield* lock.check
         return lock.fencingToken
       }))
-      // Its scope has released it.
+      // The scope has released the lock.
       const next = yield* dlock.once("k")
       assert.isAbove(next.fencingToken, fence)
       const adopted = yield* dlock.adopt(yield* next.handOver)
       yield* adopted.check
     }))
 
-  test("`adopt` says that the ticket may be used up, and leaves the lock free", () =>
+  test("An unconfirmed `adopt` warns that the ticket may be used up, and leaves the lock free", () =>
     Effect.gen(function*() {
       const { dlock, unconfirmed } = yield* setup
       const ticket = yield* Effect.flatMap(dlock.lock("k"), (lock) => lock.handOver)

@@ -7,7 +7,7 @@ import { monotonicMicros } from "../support/workers.js"
 
 export const commandTimeout = 2_000
 
-/** How long a client may take to be at work again once there is a new primary. */
+/** How long a client may take to resume once there is a new primary. */
 const movesWithin = 2_000
 
 const processes = 3
@@ -16,15 +16,15 @@ export interface Replacement {
   readonly what: string
   /** How the processes connect. */
   readonly options: { readonly url: string; readonly [option: string]: string | boolean | object }
-  /** Until clients can know the new primary. */
+  /** Replaces the primary, and waits until clients can discover the new one. */
   readonly replace: Effect.Effect<unknown>
-  /** Until so many processes have left the old one. It has granted until then what the new one does not know. */
+  /** Waits until that many processes have left the old primary. The new one does not know its grants until then. */
   readonly untilLeft: (processes: number) => Effect.Effect<unknown>
   /** The new primary. */
   readonly url: string
 }
 
-/** All are at work again in time, and nobody overlaps but by what was lost with the old primary. */
+/** Asserts that all processes resume in time, and that only grants lost with the old primary cause overlaps. */
 export const underLoad = ({ options, replace, untilLeft, url, what }: Replacement) =>
   Effect.gen(function*() {
     const settings = { key: "all", ttl, commandTimeout, count: 3, jobMillis: 30, ...options }

@@ -1,4 +1,4 @@
-/** The released version counts the grace after a restart in another way. Both still share the locks of such servers. */
+/** The released version counts the grace after a restart differently. Both versions still share locks. */
 import { assert, describe } from "@effect/vitest"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"

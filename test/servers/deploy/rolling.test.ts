@@ -1,4 +1,4 @@
-/** Processes of the released version and of this one on one Redis, while one replaces the other and back. */
+/** Processes of the released version and of this one share a Redis during an upgrade and a rollback. */
 import { assert, beforeAll } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { execFileSync } from "node:child_process"
@@ -30,7 +30,7 @@ const keys = [...locks, ...flights, ...Object.keys(limits)]
 
 const folderOf = (name: string) => new URL(`../../faults/.build/${name}/`, import.meta.url)
 
-/** Both versions run as they are packed. */
+/** Both versions run from their packages. */
 const packages = { released: folderOf("package"), present: new URL("../../../dist/effect4/", import.meta.url) }
 
 beforeAll(async () => {
@@ -50,7 +50,7 @@ const eventsOf = ({ worker }: Deployed): ReadonlyArray<LockEvent> =>
     worker.messages.filter(is("leave"))
   ) as ReadonlyArray<LockEvent>
 
-/** The keys of which a process has had its turn. */
+/** The keys that a process has held at least once. */
 const hadBy = (deployed: Deployed) => new Set(eventsOf(deployed).map(({ key }) => key))
 
 test(
@@ -73,7 +73,7 @@ test(
 
       const deploy = (version: Version) =>
         Effect.replicateEffect(start(version), processes, { concurrency: "unbounded" })
-      /** For each key and version: how often it had its turn, or its outcome, from the other version. */
+      /** Counts, for each key and version, how often it received a lock or an outcome from the other version. */
       const fromTheOther = () => {
         const versions = new Map(all.map(({ version, worker }) => [`${worker.pid}`, version]))
         const entered = all.flatMap(eventsOf).filter(({ type }) => type === "enter").sort((a, b) => a.fence - b.fence)

@@ -23,7 +23,7 @@ const ttl = 3_000
 
 let holds = 0
 
-/** Holds so much of the key for some milliseconds. */
+/** Holds `weight` units of the key for a few milliseconds. */
 const use = (key: string, fence: number, weight = 1): Effect.Effect<void> =>
   Effect.suspend(() => {
     const hold = { key, fence, weight, token: `${++holds}`, process: `${process.pid}` }
@@ -32,7 +32,7 @@ const use = (key: string, fence: number, weight = 1): Effect.Effect<void> =>
     return Effect.acquireUseRelease(stamp("enter"), () => Effect.sleep(10 * Math.random()), () => stamp("leave"))
   })
 
-/** Before it asks again for what another process has. */
+/** The pause before retrying a key that another process holds. */
 const pause = () => Effect.sleep(20)
 
 const useLock = ({ fencingToken, key }: Lock.Lock) => use(key, fencingToken)
@@ -123,7 +123,7 @@ const main = Effect.gen(function*() {
 )
 
 void Effect.runPromise(main).then((exit) => {
-  // Or it was interrupted, as it was told to stop.
+  // An exit without errors means that the parent's "stop" interrupted the process.
   send({ type: "closed", errors: Exit.isFailure(exit) ? Edition.errorsIn(exit.cause).map(String) : [] })
   process.disconnect()
 })

@@ -1,4 +1,4 @@
-/** The contracts of the ports on three independent servers: what one store does, a quorum does. */
+/** The contracts of the ports on three independent servers. A quorum behaves like a single store. */
 import * as TestEdition from "#test-edition"
 import { afterAll, beforeAll, describe, it } from "@effect/vitest"
 import * as Duration from "effect/Duration"
@@ -36,8 +36,8 @@ beforeAll(async () => {
 afterAll(() => Effect.runPromise(Scope.close(scope, Exit.void)))
 
 /**
- * A majority answers a command first. When every server has answered, all have published what they had to. What has
- * arrived then comes through to the inbox of the quorum.
+ * A command returns once a majority has answered. This waits for every server, so that all have published their
+ * messages, and then lets those messages reach the inbox of the quorum.
  */
 const probing = (store: Stores, probe: Stores["probe"]) =>
   Effect.orDie(store.servers).pipe(
@@ -47,7 +47,7 @@ const probing = (store: Stores, probe: Stores["probe"]) =>
 
 type Item = { readonly target: Target; readonly token: string }
 
-/** Of the processes of one test: by which name a token is known, and who has it. */
+/** The name and the owner of each token, across the processes of one test. */
 class Tokens {
   private readonly names = new Map<string, string>()
   private readonly owners = new Map<string, Stores>()
@@ -64,7 +64,7 @@ class Tokens {
     return name
   }
 
-  /** Nobody keeps alive what another process has. */
+  /** Only the process that owns a token renews it. */
   ownerOf(items: ReadonlyArray<Item>): Stores | undefined {
     return items[0] && this.owners.get(this.nameOf(items[0]))
   }
@@ -109,10 +109,10 @@ const connect = (tokens: Tokens): Server["connect"] =>
       commandTimeout: Duration.seconds(5),
       graceMillis: 1
     })
-    // One notice of each server.
+    // Each server sends one notice.
     yield* Effect.scoped(Effect.flatMap(told(store.inbox), (events) =>
       Effect.forEach(servers, () => Queue.take(events))))
-    // From here on a server that is new has been so for long enough to vote.
+    // After this, a new server has been watched for long enough to vote.
     yield* store.refresh({ items: [], subscribed: true, also: [{ kind: "lock", key: "any" }] })
     yield* Effect.sleep(2)
     const inbox = new Inbox<InboxEvent>()

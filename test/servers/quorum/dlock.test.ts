@@ -1,4 +1,4 @@
-/** What users see of a lock on three independent servers: the same as on one. */
+/** A lock on three independent servers behaves for users as it does on one. */
 import { afterAll, assert, beforeAll, describe, it } from "@effect/vitest"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
@@ -41,7 +41,7 @@ const connect = Effect.gen(function*() {
 
 beforeAll(async () => {
   servers = await Effect.runPromise(Scope.provide(Effect.all([redis, redis, redis]), scope))
-  // Their first use, after which they have a vote.
+  // The servers can vote only after their first use.
   await Effect.runPromise(Effect.scoped(connect))
 })
 

@@ -16,12 +16,12 @@ const setup = Effect.gen(function*() {
   yield* nothingUnhandled
   const servers = yield* Effect.all([redis, redis, redis])
   const { dlock, lines } = yield* serveLogged(servers[0].url, { quorum: servers.map(({ url }) => url), ttl })
-  // Their first use takes a grace.
+  // The first use of the servers waits for the grace.
   yield* dlock.withLock(Effect.void, "first")
   return { dlock, lines, servers }
 })
 
-/** Enough for each server to be the first of some. */
+/** Enough keys that each server is the first choice for some of them. */
 const keysOf = (name: string, count = 9) => Array.from({ length: count }, (_, i) => `${name} ${i}`)
 
 describe.concurrent("a quorum that has just lost its majority", () => {
@@ -34,7 +34,7 @@ describe.concurrent("a quorum that has just lost its majority", () => {
       Effect.scoped(Effect.flatMap(dlock.semaphore(key, { permits: 1 }), (semaphore) => semaphore.tryTake()))
   }
 
-  test("fails with BackendError, and does not say that a lock is held that nobody holds", () =>
+  test("A quorum without a majority fails calls with BackendError, and does not report a free lock as held", () =>
     Effect.gen(function*() {
       const { dlock, servers } = yield* setup
       servers[0].freeze()
@@ -48,7 +48,7 @@ describe.concurrent("a quorum that has just lost its majority", () => {
       assert.deepStrictEqual([...new Set(results)], Object.keys(calls).map((name) => `${name}: BackendError`))
     }))
 
-  test("does not say that a lock is held, either, where the one that is left has it", () =>
+  test("A quorum without a majority fails calls with BackendError even if the remaining server has the lock", () =>
     Effect.gen(function*() {
       const { dlock, servers } = yield* setup
       const keys = keysOf("k")
@@ -74,7 +74,7 @@ describe.concurrent("a quorum with one server that refuses", () => {
   }
 
   for (const [what, refuse] of Object.entries(refusals)) {
-    test(`grants all locks and runs all flights, and says once which server refuses ${what}`, () =>
+    test(`A quorum grants all locks, runs all flights and logs one warning when one server refuses ${what}`, () =>
       Effect.gen(function*() {
         const { dlock, lines, servers } = yield* setup
         const [, server] = servers
@@ -93,7 +93,7 @@ describe.concurrent("a quorum with one server that refuses", () => {
       }))
   }
 
-  test("does not lose its waiters, who queue elsewhere", () =>
+  test("Waiters queue on another server of a quorum when theirs starts to refuse", () =>
     Effect.gen(function*() {
       const { dlock, servers } = yield* setup
       const keys = keysOf("k")
@@ -128,12 +128,12 @@ describe.concurrent("a quorum with one server that refuses", () => {
       }
     })
 
-  test("fails with what they refuse when two do", () => refusedBy(2))
-  test("fails with what they refuse when all do", () => refusedBy(3))
+  test("A call fails with the servers' error when two of three refuse", () => refusedBy(2))
+  test("A call fails with the servers' error when all three refuse", () => refusedBy(3))
 })
 
 describe("the health of a quorum", () => {
-  test("shows a server that does not answer", () =>
+  test("`health` shows which server of a quorum does not answer", () =>
     Effect.gen(function*() {
       const { dlock, servers } = yield* setup
       const failures = Effect.map(dlock.health, ({ servers }) => servers.map(({ failure }) => failure))

@@ -1,4 +1,4 @@
-/** What a quorum does not offer, and which servers are none. */
+/** The features that a quorum does not offer, and the sets of servers that it rejects. */
 import { assert, describe } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -23,7 +23,7 @@ const refusalOf = <A, E>(servers: ReadonlyArray<Pick<RedisServer, "url">>, call:
 const once = Effect.scoped(Dlock.once("k"))
 
 describe("a quorum", () => {
-  test("has an odd number of servers, at least 3", () =>
+  test("A quorum requires an odd number of servers, at least 3", () =>
     Effect.gen(function*() {
       const url = "redis://127.0.0.1:1"
       for (const count of [0, 1, 2, 4]) {
@@ -35,7 +35,7 @@ describe("a quorum", () => {
       }
     }))
 
-  test("refuses what it cannot promise: semaphores, and to hand over a lock", () =>
+  test("A quorum refuses semaphores and `handOver`, because it cannot guarantee them", () =>
     Effect.gen(function*() {
       const servers = yield* Effect.all([redis, redis, redis])
       const permit = Effect.scoped(
@@ -46,11 +46,11 @@ describe("a quorum", () => {
         Effect.flatMap(Dlock.lock("k"), (lock) => Effect.tapError(lock.handOver, () => Effect.orDie(lock.check)))
       )
       assert.include(yield* refusalOf(servers, handedOver), "a quorum cannot hand over a lock")
-      // Its scope has released it.
+      // The scope has released the lock.
       yield* Effect.provide(once, layerOn(servers))
     }))
 
-  test("refuses the same server under two names, a replica, and a server of a cluster", () =>
+  test("A quorum refuses the same server under two names, a replica, and a server of a cluster", () =>
     Effect.gen(function*() {
       const [one, two] = yield* Effect.all([redis, redis])
       const alias = { url: one.url.replace("127.0.0.1", "localhost") }

@@ -11,11 +11,11 @@ const key = "k"
 
 const has = (name: string) => (server: RedisServer) => ask(server, (client) => client.exists(name))
 
-/** Whether somebody waits there. */
+/** Whether a waiter is queued on the server. */
 const isAnchor = has(`dlock:lock:{${key}}:order`)
 
 describe("two contenders that saw different servers", () => {
-  test("have one vote each when the third is gone, and end that by themselves", () =>
+  test("Two contenders with one vote each resolve the tie by themselves when the third server is down", () =>
     Effect.gen(function*() {
       const servers = yield* Effect.all([redis, redis, redis])
       const proxies = yield* Effect.forEach(servers, proxyTo)

@@ -14,7 +14,7 @@ import { ask } from "../topologies.js"
 const processes = 4
 const contenders = 8
 
-/** Until each has had everything once more. */
+/** Waits until each process has acquired a lock and a multi-lock, and received an outcome, once more. */
 const untilServed = (heard: ReadonlyArray<Heard>) => {
   const since = monotonicMicros()
   return until(() =>
@@ -44,7 +44,7 @@ const trial = (what: string, trouble: (server: RedisServer) => Effect.Effect<unk
     const troubled = yield* Effect.forkChild(trouble(servers[0]))
     yield* Effect.sleep(soakMillis(2))
     const took = (monotonicMicros() - from) / 1e6
-    // Also with that server as it is by now.
+    // Every process must also be served with the server in its current state.
     yield* untilServed(heard)
     yield* Fiber.interrupt(troubled)
     const healedAt = monotonicMicros()
@@ -54,7 +54,7 @@ const trial = (what: string, trouble: (server: RedisServer) => Effect.Effect<unk
       worker.send("stop")
       return Effect.promise(async () => ({ ...heard[i]!, closed: (await worker.next(is("closed"))).exit }))
     }, { concurrency: "unbounded" })
-    // R42: who the server is stays.
+    // R42: the key that identifies the server stays.
     const isEmpty = (keys: ReadonlyArray<string>) => keys.every((key) => key === "dlock:server")
     for (const { url } of servers.slice(1)) {
       yield* until(() => keysInUse(url), isEmpty, 2 * ttl + commandTimeout + slack)
@@ -71,7 +71,7 @@ const trial = (what: string, trouble: (server: RedisServer) => Effect.Effect<unk
 const again = (millis: number, effect: Effect.Effect<unknown>) =>
   Effect.forever(Effect.andThen(effect, Effect.sleep(millis)))
 
-describe("one of three servers, while 32 contend in 4 processes", () => {
+describe("a quorum serves 32 contenders in 4 processes while one of its three servers", () => {
   const timeout = 180_000 + soakMillis(2)
 
   const troubles: Readonly<Record<string, (server: RedisServer) => Effect.Effect<unknown>>> = {
