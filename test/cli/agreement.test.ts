@@ -16,7 +16,7 @@ const tryRun = (key: string, flags: ReadonlyArray<string>, env: Readonly<Record<
   runCli(server.url, ["run", key, "--wait", "0", ...flags, "--", "echo", "ran"], { env })
 
 describe("dlock run", () => {
-  it("grants nothing after a restart of Redis while a program can still hold the lock", async () => {
+  it("`dlock run` does not acquire a lock during the grace after a restart of Redis", async () => {
     await server.restart()
     const byVariable = await tryRun("restart", [], { DLOCK_GRACE_AFTER_RESTART: "1h" })
     assert.deepStrictEqual([byVariable.code, byVariable.stdout], [75, ""])
@@ -25,7 +25,7 @@ describe("dlock run", () => {
     assert.deepStrictEqual(flagWins, { code: 0, stdout: "ran\n", stderr: "" })
   })
 
-  it("uses a lease no longer than a short grace, unless --ttl says otherwise", async () => {
+  it("`dlock run` shortens its default ttl to a short grace, and refuses a longer --ttl", async () => {
     const env = { DLOCK_GRACE_AFTER_RESTART: "3s" }
     const waits = ["run", "short", "--", "echo", "ran"]
     assert.deepInclude(await runCli(server.url, waits, { env }), { code: 0, stdout: "ran\n" })
@@ -34,13 +34,13 @@ describe("dlock run", () => {
     assert.match(stderr, /DLOCK_GRACE_AFTER_RESTART/)
   })
 
-  it("requires the confirmation of replicas", async () => {
+  it("`dlock run` fails without the confirmation of replicas when DLOCK_REPLICAS is set", async () => {
     const { code, stderr, stdout } = await tryRun("replicas", [], { DLOCK_REPLICAS: "1" })
     assert.deepStrictEqual([code, stdout], [69, ""])
     assert.match(stderr, /0 of 1/)
   })
 
-  it("sets the delay after a loss", async () => {
+  it("`dlock run` takes its lock delay from DLOCK_LOCK_DELAY", async () => {
     const env = { DLOCK_LOCK_DELAY: "2 min" }
     const holder = startCli(server.url, ["run", "delay", "--", "sh", "-c", "echo held; exec sleep 60"], { env })
     await holder.printed
@@ -50,7 +50,7 @@ describe("dlock run", () => {
     await holder.ended
   })
 
-  it("takes the prefix from a flag before its variable", async () => {
+  it("`dlock run` prefers --prefix to DLOCK_PREFIX", async () => {
     const env = { DLOCK_PREFIX: "shop" }
     const holder = startCli(server.url, ["run", "prefix", "--", "sh", "-c", "echo held; exec sleep 60"], { env })
     await holder.printed
@@ -60,7 +60,7 @@ describe("dlock run", () => {
     await holder.ended
   })
 
-  it("names the variable of an invalid value", async () => {
+  it("`dlock run` names the environment variable that has an invalid value", async () => {
     const { code, stderr } = await tryRun("invalid", [], { DLOCK_LOCK_DELAY: "90" })
     assert.strictEqual(code, 2)
     assert.match(stderr, /DLOCK_LOCK_DELAY: "90".*"90s" or "90ms"/)
@@ -68,12 +68,12 @@ describe("dlock run", () => {
 })
 
 describe("dlock run --hold", () => {
-  it("keeps the key after a short command, so that a host with a late clock does not run it again", async () => {
+  it("--hold reserves the key after a short command, so a host with a late clock does not run it again", async () => {
     assert.strictEqual((await tryRun("nightly", ["--hold", "5m"])).stdout, "ran\n")
     assert.strictEqual((await tryRun("nightly", ["--hold", "5m"])).code, 75)
   })
 
-  it("keeps the key although `dlock` has died", async () => {
+  it("--hold keeps the key reserved after `dlock` is killed", async () => {
     const args = ["run", "died", "--ttl", "1s", "--hold", "5m", "--", "sh", "-c", "echo held; exec sleep 60"]
     const holder = startCli(server.url, args)
     await holder.printed
@@ -82,7 +82,7 @@ describe("dlock run --hold", () => {
     assert.strictEqual((await tryRun("died", [])).code, 75)
   })
 
-  it("stops the command and does not run it again when the lock is lost", async () => {
+  it("`dlock run --hold` stops the command when the lock is lost, and does not run it again", async () => {
     const holder = startCli(server.url, ["run", "lost", "--hold", "1s", "--", "sh", "-c", "echo held; exec sleep 60"])
     await holder.printed
     await runCli(server.url, ["release", "lost", "--force"])

@@ -11,7 +11,7 @@ const url = inject("redisUrl")
 const sh = (script: string, ...args: ReadonlyArray<string>) => ["--", "sh", "-c", script, ...args]
 
 describe("dlock run", () => {
-  it("passes on every variable, whatever its name", async () => {
+  it("`dlock run` passes on every environment variable, whatever its name", async () => {
     const env = { "spring.datasource.url": "it's\n\"two\" lines $HOME", "x-y": "", "--chdir": "/", go: "on" }
     const script = `console.log(JSON.stringify(process.env))`
     const { stdout } = await runCli(url, ["run", "cli/variables", "--", process.execPath, "-e", script], { env })
@@ -20,7 +20,7 @@ describe("dlock run", () => {
     assert.doesNotHaveAnyKeys(given, ["dlock_do", "dlock_line"])
   })
 
-  it("passes on open descriptors, and arguments and variables that are not UTF-8", () => {
+  it("`dlock run` passes on open descriptors, and arguments and variables that are not UTF-8", () => {
     const { file } = makeJournal()
     fs.writeFileSync(`${file}.in`, "input ")
     const script = `exec 5<"$1.in" 9>"$1"
@@ -32,13 +32,13 @@ describe("dlock run", () => {
     assert.strictEqual(fs.readFileSync(file, "latin1"), "input café vé")
   })
 
-  it("takes a key that begins with a dash after a `--` of its own", async () => {
+  it("`dlock` accepts a key that begins with a dash after a separate `--`", async () => {
     const { code, stdout } = await runCli(url, ["run", "--", "-key", "--", "sh", "-c", "echo $DLOCK_KEY"])
     assert.deepStrictEqual([code, stdout], [0, "-key\n"])
     assert.match((await runCli(url, ["inspect", "--", "-key"])).stdout, /^lock "-key"/)
   })
 
-  it("gives the command the key, a fencing token, what it is sent, and its exit code to the caller", async () => {
+  it("`dlock run` gives the command the key, a fencing token and stdin, and returns its exit code", async () => {
     const script = "read -r line; echo \"$DLOCK_KEY $DLOCK_FENCING_TOKEN $line $1\"; echo oops >&2; exit 7"
     const first = await runCli(url, ["run", "cli/env", ...sh(script, "", "a b")], { input: "sent\n" })
     const token = /^cli\/env (\d+) sent a b\n$/.exec(first.stdout)?.[1]
@@ -48,13 +48,13 @@ describe("dlock run", () => {
     assert.isAbove(Number(second.stdout), Number(token))
   })
 
-  it("ends like a shell when a signal has ended the command, or there is none", async () => {
+  it("`dlock run` exits like a shell when the command is killed by a signal or does not exist", async () => {
     const killed = await runCli(url, ["run", "cli/killed", ...sh("kill -KILL $$")])
     assert.deepStrictEqual(killed, { code: 137, stdout: "", stderr: "" })
     assert.strictEqual((await runCli(url, ["run", "cli/none", "--", "no-such-command"])).code, 127)
   })
 
-  it("passes signals on, and ends when the command has", async () => {
+  it("`dlock run` forwards signals, and exits when the command does", async () => {
     const journal = makeJournal()
     const script =
       `trap 'echo hup >> "$0"' HUP; trap 'echo term >> "$0"; exit 5' TERM; echo go >> "$0"; while :; do sleep 0.01; done`
@@ -67,7 +67,7 @@ describe("dlock run", () => {
     assert.deepStrictEqual(journal.lines(), ["go", "hup", "term"])
   })
 
-  it("ends at Ctrl-C in a terminal so that the script around it ends, too", async () => {
+  it("Ctrl-C in a terminal ends `dlock run` and the script that called it", async () => {
     const script = `"${process.execPath}" "${
       inject("cli")
     }" run cli/ctrl-c -- sh -c "echo go; exec sleep 60"; echo next`
@@ -86,7 +86,7 @@ describe("dlock run", () => {
     assert.notInclude(printed, "next")
   })
 
-  it("takes what the command has left behind with it, before the next one runs", async () => {
+  it("`dlock run` kills the processes that its command left behind before the next command runs", async () => {
     const journal = makeJournal()
     const leaveBehind = `(trap "" TERM; while :; do echo left >> "$0"; sleep 0.01; done) & sleep 0.1`
     const first = await runCli(url, ["run", "cli/left", "--ttl", "2s", ...sh(leaveBehind, journal.file)])
@@ -97,7 +97,7 @@ describe("dlock run", () => {
     assert.strictEqual(journal.lines().length, length)
   })
 
-  it("gives up its place in the queue when it is told to end, and exits as a shell would", async () => {
+  it("`dlock run` leaves the queue on a signal, and exits as a shell would", async () => {
     const holder = startCli(url, ["run", "cli/queue", "--", "sleep", "60"])
     const waiting = async () => JSON.parse((await runCli(url, ["inspect", "cli/queue", "--json"])).stdout).waiting
     await until(
@@ -113,7 +113,7 @@ describe("dlock run", () => {
     assert.strictEqual((await holder.ended).code, 143)
   })
 
-  it("runs as many as there are permits, and readers beside each other but no writer", async () => {
+  it("`dlock run` admits as many commands as there are permits, and concurrent readers but no writer", async () => {
     const journal = makeJournal()
     const stay = sh(`echo in >> "$0"; sleep 60`, journal.file)
     const tryNow = async (...flags: ReadonlyArray<string>) =>
@@ -128,7 +128,7 @@ describe("dlock run", () => {
   })
 })
 
-describe("a mistake is told in one line that says what to do", () => {
+describe("an error is one line that says what to do", () => {
   const secret = "do-not-tell"
   const noServer = `redis://:${secret}@127.0.0.1:1`
 
@@ -153,7 +153,7 @@ describe("a mistake is told in one line that says what to do", () => {
     [/empty/, "run", "", "--", "true"],
     [/key.*dlock inspect/, "inspect"],
     [/another --port/, "board", "--port", new URL(url).port]
-  ])("%s: exit code 2", (words, ...args) => told(2, words, args))
+  ])("A usage error exits with code 2 and a message that matches %s", (words, ...args) => told(2, words, args))
 
   it.each<[string, RegExp]>([
     [`http://:${secret}@localhost`, /redis:\/\//],
@@ -161,16 +161,16 @@ describe("a mistake is told in one line that says what to do", () => {
     [`redis+sentinel://:${secret}@localhost`, /name the primary/],
     [`redis+cluster://:${secret}@localhost,,`, /address/],
     [`redis+cluster://:${secret}%@localhost`, /%25/]
-  ])("a bad url, %s: exit code 2", (bad, words) => told(2, words, ["inspect", "k"], bad))
+  ])("The invalid url %s exits with code 2", (bad, words) => told(2, words, ["inspect", "k"], bad))
 
-  it("no server, a wrong password, another kind of server, a right that is missing: exit code 69", async () => {
+  it("`dlock` exits with code 69 for an unreachable server, a wrong password or the wrong kind of server", async () => {
     await told(69, /127\.0\.0\.1:1: .*--url or REDIS_URL/, ["inspect", "k"], noServer)
     await told(69, /127\.0\.0\.1:1: .*--url or REDIS_URL/, ["run", "k", "--", "true"], noServer)
     await told(69, /password.*REDIS_URL/, ["inspect", "k"], url.replace("//", `//u:${secret}@`))
     await told(69, /redis:\/\/host/, ["inspect", "k"], url.replace("redis:", "redis+cluster:"))
   })
 
-  it("is JSON with --json", async () => {
+  it("`dlock` prints an error as JSON with --json", async () => {
     const { stderr } = await runCli(noServer, ["inspect", "k", "--json"])
     const { _tag, message, reason } = JSON.parse(stderr)
     assert.deepStrictEqual([_tag, reason], ["BackendError", "Unreachable"])

@@ -6,7 +6,7 @@ import { parseDuration } from "../../cli/flags.js"
 
 const millisOf = (text: string) => Option.getOrUndefined(Option.map(parseDuration(text), Duration.toMillis))
 
-describe("a duration of the command line", () => {
+describe("a duration on the command line", () => {
   it.each<[string, number]>([
     ["0", 0],
     ["0s", 0],
@@ -26,10 +26,10 @@ describe("a duration of the command line", () => {
     ["P1DT12H", 129_600_000],
     ["500 micros", 0.5],
     ["Infinity", Infinity]
-  ])("can be %s", (text, millis) => assert.strictEqual(millisOf(text), millis))
+  ])("`dlock` accepts the duration %s", (text, millis) => assert.strictEqual(millisOf(text), millis))
 
   it.each(["", "90", "s", "soon", "30x", "1m30", "P", "PT", "P1M", "30s!", "1..5s"])(
-    "cannot be \"%s\"",
+    "`dlock` rejects the duration \"%s\"",
     (text) => assert.isUndefined(millisOf(text))
   )
 })

@@ -1,4 +1,4 @@
-/** The command line as it is packed, for tests that run it. */
+/** Builds the command line as it is packaged, for the tests that run it. */
 import * as fs from "node:fs"
 import * as os from "node:os"
 import * as path from "node:path"

@@ -1,4 +1,4 @@
-/** `dlock ls`, `inspect`, `top` and `release`: what people and programs are shown. */
+/** The output of `dlock ls`, `inspect`, `top` and `release`, for people and for programs. */
 import { afterAll, assert, beforeAll, describe, it } from "@effect/vitest"
 import { Dlock } from "effect-dlock"
 import * as Deferred from "effect/Deferred"
@@ -23,7 +23,7 @@ let admin: Redis
 let locks: ManagedRuntime.ManagedRuntime<Dlock.Dlock, Dlock.BackendError>
 const held = Effect.runSync(Scope.make())
 
-/** Acts on a terminal, unless it is shown as text. */
+/** A key with an escape sequence, which a terminal would execute unless it is escaped. */
 const hostile = "orders/\x1b]0;mine\x07"
 
 beforeAll(async () => {
@@ -58,7 +58,7 @@ afterAll(async () => {
 const lines = (text: string): ReadonlyArray<string> => text.trimEnd().split("\n")
 
 describe("dlock ls", () => {
-  it("lists what is held or waited for, of every kind, and harms no terminal", async () => {
+  it("`dlock ls` lists locks of every kind that are held or waited for, and escapes control characters", async () => {
     const { code, stderr, stdout } = await runCli(server.url, ["ls"])
     assert.deepStrictEqual([code, stderr], [0, ""])
     const [header, ...rows] = lines(stdout)
@@ -74,7 +74,7 @@ describe("dlock ls", () => {
     )
   })
 
-  it("takes the beginning of a key, a kind and a prefix", async () => {
+  it("`dlock ls` filters by the start of a key, by kind and by prefix", async () => {
     const count = async (...args: ReadonlyArray<string>) =>
       lines((await runCli(server.url, ["ls", ...args])).stdout).length - 1
     assert.deepStrictEqual(
@@ -83,7 +83,7 @@ describe("dlock ls", () => {
     )
   })
 
-  it("names the prefixes that have locks when there is nothing under the given one", async () => {
+  it("`dlock ls` names the prefixes that have locks when the given one has none", async () => {
     const { code, stderr } = await runCli(server.url, ["ls", "--prefix", "another"])
     assert.deepStrictEqual([code, stderr], [
       0,
@@ -91,7 +91,7 @@ describe("dlock ls", () => {
     ])
   })
 
-  it("prints JSON with durations in milliseconds, and no token of a lock", async () => {
+  it("`dlock ls --json` prints durations in milliseconds, and no owner tokens", async () => {
     const { stdout } = await runCli(server.url, ["ls", "orders/1", "--json"])
     const { holders: [{ fencingToken, heldForMillis, remainingMillis, ...holder }], lastFencingToken, ...lock } = JSON
       .parse(
@@ -104,7 +104,7 @@ describe("dlock ls", () => {
     assert.isAbove(remainingMillis, 30_000)
   })
 
-  it("needs at most 60 MB more for 100,000 locks than for none", async () => {
+  it("`dlock ls` needs at most 60 MB more for 100,000 locks than for none", async () => {
     const journal = makeJournal()
     const hook = `${journal.file}.cjs`
     fs.writeFileSync(
@@ -130,7 +130,7 @@ describe("dlock ls", () => {
 })
 
 describe("dlock inspect", () => {
-  it("shows a key in every kind that it is used as, and one that is free", async () => {
+  it("`dlock inspect` shows a key as whichever kind it is used as, and reports an unused key as free", async () => {
     const { stdout } = await runCli(server.url, ["inspect", "orders/1"])
     assert.match(
       stdout,
@@ -142,7 +142,7 @@ describe("dlock inspect", () => {
 })
 
 describe("dlock release", () => {
-  it("asks the holder, or takes the lock from it", async () => {
+  it("`dlock release` asks the holder to stop, or revokes its lock with --force", async () => {
     for (const flags of [[], ["--force"]]) {
       const holder = locks.runPromise(Effect.flip(Dlock.withLock(Effect.never, "released")))
       await until("it is held", async () => (await locks.runPromise(Dlock.inspect("released"))).used === 1)
@@ -156,7 +156,7 @@ describe("dlock release", () => {
 })
 
 describe("dlock release --up-to", () => {
-  it("stops one holder of a semaphore, and no other", async () => {
+  it("`dlock release --token` stops one holder of a semaphore, and no other", async () => {
     const key = "videos"
     const encode = Effect.flatMap(
       Dlock.semaphore(key, { permits: 2 }),
@@ -175,7 +175,7 @@ describe("dlock release --up-to", () => {
 })
 
 describe("dlock top", () => {
-  it("prints it once, the longest held first, when the output is no terminal", async () => {
+  it("`dlock top` prints one table, longest held first, when the output is not a terminal", async () => {
     const { code, stdout } = await runCli(server.url, ["top"])
     assert.strictEqual(code, 0)
     assert.deepStrictEqual(lines(stdout).map((line) => line.split(/\s+/)[0]), [
@@ -187,7 +187,7 @@ describe("dlock top", () => {
     ])
   })
 
-  it("follows what happens in a terminal, through a restart of Redis, until q", async () => {
+  it("`dlock top` updates live in a terminal, survives a restart of Redis, and quits on q", async () => {
     const own = await startRedis()
     onTestFinished(() => own.stop())
     const command = `stty cols 90 rows 12; exec "${process.execPath}" "${inject("cli")}" top`
@@ -197,7 +197,7 @@ describe("dlock top", () => {
     terminal.stdout.on("data", (text: Buffer) => {
       printed += text.toString()
     })
-    /** What is on the screen: each begins at its upper left corner. */
+    /** Waits until the latest frame shows the words. Each frame begins in the upper left corner. */
     const shows = (what: string, words: RegExp) =>
       until(what, () => words.test(printed.split("\x1b[H").at(-1) ?? "") && printed.endsWith("\x1b[?2026l"))
     await shows("nothing is held", /0 held, 0 waiting/)
@@ -221,7 +221,7 @@ describe("dlock top", () => {
   }, 60_000)
 })
 
-/** A server with the same keys, that nobody else asks. */
+/** Starts a server with a copy of the keys, which no other client uses. */
 const startCopy = async (): Promise<RedisServer> => {
   const copy = await startRedis()
   onTestFinished(() => copy.stop())
@@ -234,8 +234,8 @@ const startCopy = async (): Promise<RedisServer> => {
   return copy
 }
 
-describe("the user of docs/cli.md that may only look", () => {
-  it("can look at all there is, needs each of its rights, and can change nothing", async () => {
+describe("the read-only user of docs/cli.md", () => {
+  it("The read-only user can inspect everything, needs each of its permissions, and can change nothing", async () => {
     const document = fs.readFileSync(new URL("../../docs/cli.md", import.meta.url), "utf8")
     const [, , , ...rules] = /^ACL SETUSER viewer .*?(?=^```)/ms.exec(document)![0].trim().split(/\s+/)
     const { url } = await startCopy()
@@ -251,7 +251,7 @@ describe("the user of docs/cli.md that may only look", () => {
       }
       assert.match(await startCli(viewer, ["board"]).printed, /http:/)
     })
-    // Who only looks needs no messages.
+    // A read-only user does not need to subscribe.
     assert.deepStrictEqual((await refusedBy(owner)).filter((entry) => !entry.includes(`"subscribe"`)), [])
     const unasked = ["auth", "hello", "client", "client|setinfo", "subscribe"]
     const allowed = rules.flatMap((rule) => /^\+(.+)/.exec(rule)?.[1] ?? [])

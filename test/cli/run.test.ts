@@ -1,4 +1,4 @@
-/** `dlock run` when all goes wrong: the command of one holder has ended before that of the next begins. */
+/** `dlock run` under faults: one holder's command ends before the next holder's command begins. */
 import { afterAll, assert, beforeAll, describe, it } from "@effect/vitest"
 import { Dlock } from "effect-dlock"
 import * as Duration from "effect/Duration"
@@ -29,7 +29,7 @@ afterAll(async () => {
   await server.stop()
 })
 
-/** Writes from the very moment of its grant: a command would take a while to start. */
+/** Writes from the moment of its grant. A command would take a while to start. */
 const writeWhenGranted = (key: string, { file }: Journal) =>
   Effect.gen(function*() {
     const { fencingToken } = yield* Dlock.lock(key)
@@ -37,7 +37,7 @@ const writeWhenGranted = (key: string, { file }: Journal) =>
     yield* Effect.repeat(Effect.andThen(write, Effect.sleep("5 millis")), { times: 100 })
   }).pipe(Effect.scoped)
 
-/** The first holder writes, and the second waits. What follows must let the second in. */
+/** The first holder writes while the second waits. The fault that follows must let the second one in. */
 const twoHolders = async (key: string, urlOfFirst = server.url) => {
   const journal = makeJournal()
   const first = startCli(urlOfFirst, ["run", key, ...ttl, "--", ...stubbornWriter(journal)])
@@ -47,7 +47,7 @@ const twoHolders = async (key: string, urlOfFirst = server.url) => {
   return { journal, first, firstToken, secondHasWritten }
 }
 
-/** The first has not written since the second began. */
+/** Asserts that the first holder has not written since the second one began. */
 const judge = async ({ firstToken, journal, secondHasWritten }: Awaited<ReturnType<typeof twoHolders>>) => {
   await secondHasWritten
   const tokens = journal.lines()
@@ -57,8 +57,8 @@ const judge = async ({ firstToken, journal, secondHasWritten }: Awaited<ReturnTy
   assert.isAbove(Number(tokens[change]), Number(firstToken))
 }
 
-describe("the command never runs beside that of the next holder, though it ignores SIGTERM", () => {
-  it("G7: when `dlock run` is frozen past the ttl", async () => {
+describe("a command that ignores SIGTERM never overlaps with the next holder", () => {
+  it("G7: A command stops before the next holder starts when `dlock run` is frozen past the ttl", async () => {
     const holders = await twoHolders("frozen")
     freezeProcess(holders.first.pid)
     await judge(holders)
@@ -66,7 +66,7 @@ describe("the command never runs beside that of the next holder, though it ignor
     assert.strictEqual((await holders.first.ended).code, 76)
   })
 
-  it("G7: when its connection is silent", async () => {
+  it("G7: A command stops before the next holder starts when the connection is silent", async () => {
     const proxy = await startProxy(server.port)
     const holders = await twoHolders("silent", proxy.url)
     proxy.stall()
@@ -77,7 +77,7 @@ describe("the command never runs beside that of the next holder, though it ignor
     await proxy.close()
   })
 
-  it("G7: when Redis is frozen, and awakes when the lease has just ended", async () => {
+  it("G7: A command stops before the next holder starts when Redis freezes until the lease expires", async () => {
     const holders = await twoHolders("redis")
     const { holders: [holder] } = await locks.runPromise(Dlock.inspect("redis"))
     server.freeze()
@@ -87,7 +87,7 @@ describe("the command never runs beside that of the next holder, though it ignor
     assert.strictEqual((await holders.first.ended).code, 76)
   })
 
-  it("G7: when its connection is silent, and its watchdog is frozen", async () => {
+  it("G7: A command stops before the next holder starts when Redis is silent and the watchdog frozen", async () => {
     const proxy = await startProxy(server.port)
     const holders = await twoHolders("both", proxy.url)
     const watchdog = watchdogOf(holders.first)
@@ -100,13 +100,13 @@ describe("the command never runs beside that of the next holder, though it ignor
     await proxy.close()
   })
 
-  it("G7: when `dlock run` is killed", async () => {
+  it("G7: A command stops before the next holder starts when `dlock run` is killed", async () => {
     const holders = await twoHolders("killed")
     holders.first.kill("SIGKILL")
     await judge(holders)
   })
 
-  it("G7: when its watchdog is killed first", async () => {
+  it("G7: A command stops before the next holder starts when the watchdog is killed first", async () => {
     const holders = await twoHolders("unwatched")
     process.kill(watchdogOf(holders.first), "SIGKILL")
     await judge(holders)

@@ -1,4 +1,4 @@
-/** `dlock run` from its place in the queue to the first moment of its command, and after the last one. */
+/** How `dlock run` starts its command after waiting in the queue, and how it cleans up afterwards. */
 import { assert, describe, it } from "@effect/vitest"
 import * as fs from "node:fs"
 import * as path from "node:path"
@@ -29,7 +29,7 @@ const copyProgram = (): string => {
 }
 
 describe("a command that waited in the queue", () => {
-  it("runs although the files of `dlock` were deleted meanwhile", async () => {
+  it("A queued command runs even if the files of `dlock` were deleted while it waited", async () => {
     const holder = await startHolder("start/deleted")
     const file = copyProgram()
     const waiter = startCli(url, ["run", "start/deleted", "--", "echo", "ran"], { file })
@@ -39,7 +39,7 @@ describe("a command that waited in the queue", () => {
     assert.deepStrictEqual(await waiter.ended, { code: 0, stdout: "ran\n", stderr: "" })
   })
 
-  it("does not start without its watchdog, and the exit code is 126", async () => {
+  it("A queued command does not start if its watchdog has died, and the exit code is 126", async () => {
     const holder = await startHolder("start/unwatched")
     const waiter = startCli(url, ["run", "start/unwatched", "--", "echo", "ran"])
     await until("it waits", async () => await waitingFor("start/unwatched") === 1)
@@ -54,7 +54,7 @@ describe("a command that waited in the queue", () => {
 })
 
 describe("a command that has ended", () => {
-  it("releases its lock at once, although a dead process of its group was never reaped", async () => {
+  it("`dlock run` releases its lock at once, even if a zombie remains in the command's process group", async () => {
     const { file, lines } = makeJournal()
     onTestFinished(() => lines().forEach((pid) => process.kill(Number(pid), "SIGKILL")))
     // `true` stays in the group. Its parent leaves the group, and never asks for its exit code.

@@ -1,4 +1,4 @@
-/** `dlock` as a process, and commands that say when they run. */
+/** Runs `dlock` as a process, with commands that record when they run. */
 import { assert } from "@effect/vitest"
 import { spawn } from "node:child_process"
 import * as fs from "node:fs"
@@ -16,7 +16,7 @@ export interface Ended {
 export interface Cli {
   readonly pid: number
   readonly kill: (signal: NodeJS.Signals) => void
-  /** What it prints first. */
+  /** The first chunk of its stdout. */
   readonly printed: Promise<string>
   readonly ended: Promise<Ended>
 }
@@ -28,7 +28,7 @@ interface CliOptions {
   readonly file?: string
 }
 
-/** With that Redis in its environment, and nothing else of it than `PATH`. */
+/** Starts `dlock` with the url in `REDIS_URL`. It inherits only `PATH` from this process. */
 export const startCli = (
   url: string | undefined,
   args: ReadonlyArray<string>,
@@ -55,7 +55,7 @@ export const startCli = (
 
 export const runCli = (...args: Parameters<typeof startCli>): Promise<Ended> => startCli(...args).ended
 
-/** Looks again and again. Fails after 20 seconds. */
+/** Polls until `look` returns a value. Fails after 20 seconds. */
 export const until = async <A>(
   what: string,
   look: () => A | undefined | false | Promise<A | undefined | false>
@@ -69,7 +69,7 @@ export const until = async <A>(
   }
 }
 
-/** The children of a process, by /proc. */
+/** Reads the children of a process from /proc. */
 const childrenOf = (pid: number): ReadonlyArray<number> =>
   fs.readFileSync(`/proc/${pid}/task/${pid}/children`, "utf8").split(" ").filter(Boolean).map(Number)
 
@@ -94,7 +94,7 @@ export const makeJournal = (): Journal => {
   return { file, lines: () => fs.readFileSync(file, "utf8").split("\n").slice(0, -1) }
 }
 
-/** Writes its fencing token all the time, and does not care for SIGTERM. */
+/** A command that writes its fencing token continuously, and ignores SIGTERM. */
 export const stubbornWriter = ({ file }: Journal): ReadonlyArray<string> => [
   "sh",
   "-c",

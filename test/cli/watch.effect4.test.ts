@@ -1,4 +1,4 @@
-/** What `dlock board` makes of looking again and again. */
+/** What `dlock board` derives from polling. */
 import { assert, describe, it } from "@effect/vitest"
 import type { Lock } from "effect-dlock"
 import { Dlock } from "effect-dlock"
@@ -8,7 +8,7 @@ import * as Scope from "effect/Scope"
 import * as TestClock from "effect/testing/TestClock"
 import { Watch } from "../../cli/board/watch.js"
 
-/** Looks each 300 ms for as long as that. */
+/** Polls every 300 ms for the given time. */
 const lookFor = (watch: Watch, millis: number) =>
   Effect.gen(function*() {
     for (let passed = 0; passed < millis; passed += 300) {
@@ -27,7 +27,7 @@ const hold = (options: Lock.Options) =>
   })
 
 describe("a board", () => {
-  it.effect("tells who had a key, for how long, and how long it had waited", () =>
+  it.effect("The board shows who held a key, for how long, and how long they waited", () =>
     Effect.gen(function*() {
       const watch = new Watch({})
       const releaseFirst = yield* hold({ metadata: "first" })
@@ -50,7 +50,7 @@ describe("a board", () => {
       assert.deepStrictEqual(watch.everything().states, [])
     }).pipe(Effect.provide(Dlock.layerMemory)))
 
-  it.effect("tells a lease that ran out from one that was released, unless it has not looked for a while", () =>
+  it.effect("The board distinguishes an expired lease from a released one, unless it has not polled for a while", () =>
     Effect.gen(function*() {
       for (const gap of [0, 2000, 20_000]) {
         const watch = new Watch({})
@@ -62,7 +62,7 @@ describe("a board", () => {
       }
     }).pipe(Effect.provide(Dlock.layerMemory)))
 
-  it.effect("takes no key for lost that is only kept for its time", () =>
+  it.effect("The board does not report a key as lost when it was only reserved by `hold`", () =>
     Effect.gen(function*() {
       const watch = new Watch({})
       yield* Effect.forkChild(Dlock.singleton("k", Effect.sleep("1 second"), { hold: "20 seconds" }))
@@ -72,7 +72,7 @@ describe("a board", () => {
       ])
     }).pipe(Effect.provide(Dlock.layerMemory)))
 
-  it.effect("sees each of several flights in a row", () =>
+  it.effect("The board records each of several consecutive flights", () =>
     Effect.gen(function*() {
       const watch = new Watch({})
       for (let i = 0; i < 3; i++) {
@@ -82,7 +82,7 @@ describe("a board", () => {
       assert.strictEqual(holdingsOf(watch).length, 3)
     }).pipe(Effect.provide(Dlock.layerMemory)))
 
-  it.effect("tells only what is new", () =>
+  it.effect("The board reports only what has changed since the last poll", () =>
     Effect.gen(function*() {
       const watch = new Watch({})
       const release = yield* hold({})
