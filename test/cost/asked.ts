@@ -1,4 +1,4 @@
-/** What the library asked of a server, told apart by what it was for. */
+/** Counts the requests that the library sent to a server, by purpose. */
 import * as Lua from "../../src/internal/redis/lua/generated.js"
 import type { Body } from "../support/redisSpy.js"
 import { watchCommands } from "../support/redisSpy.js"
@@ -10,7 +10,7 @@ const names = new Map([
     .map(({ name, sha }) => [sha, name] as const)
 ])
 
-/** A refresh of nobody in particular only goes on with what another call could not finish. */
+/** A refresh without items only continues the work that another call could not finish, so it counts as "settle". */
 const nameOf = (command: string, [sha = "", keys = "0", ...args]: ReadonlyArray<string>): string => {
   const name = command === "evalsha" ? names.get(sha) ?? command : command
   return name === "refresh" && args[Number(keys) + 1] === "[]" ? "settle" : name
@@ -25,10 +25,10 @@ const requestsOf = (
   return args.flatMap((arg, i) => arg === "acquire" || arg === "leave" ? [[arg, Number(args[i + 1])] as const] : [])
 }
 
-/** Requests that clients issued, scripts by their names; and "message" for each that a script published. */
+/** The number of requests by command or script name. "message" counts the messages that scripts published. */
 export type Asked = Partial<Record<string, number>>
 
-/** Watches by MONITOR while the body runs: exact, and nothing that scripts call inside counts but messages. */
+/** Counts requests exactly with MONITOR while the body runs. Of the calls inside scripts, only PUBLISH counts. */
 export const watchAsked = async <A>(
   url: string,
   body: Body<A>
@@ -43,5 +43,5 @@ export const watchAsked = async <A>(
   return { value, asked }
 }
 
-/** Without what keeps leases, waiters and messages alive. Their number depends on time, not on the number of locks. */
+/** Drops pings and refreshes. Their number depends on time, not on the number of locks. */
 export const withoutHeartbeats = ({ ping: _ping, refresh: _refresh, ...rest }: Asked): Asked => rest

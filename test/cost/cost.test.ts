@@ -1,4 +1,4 @@
-/** What the library asks of Redis and of its process, counted. No time is measured here: `npm run bench` does that. */
+/** Counts what the library needs from Redis and from its process. `npm run bench` measures time. */
 import { afterAll, assert, beforeAll, describe, it } from "@effect/vitest"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
@@ -65,7 +65,7 @@ describe("a free lock", () => {
     withLock: Dlock.withLock(Effect.void, "free")
   }
   for (const [name, way] of Object.entries(ways)) {
-    it(`costs one command to acquire and one to release: ${name}`, () =>
+    it(`A free lock costs one command to acquire and one to release: ${name}`, () =>
       withServices(1, async ([service]) => {
         const { asked } = await watchAsked(server.url, () => service!.runPromise(Effect.repeat(way, { times: 99 })))
         assert.deepStrictEqual(asked, { acquire: 100, leave: 100 })
@@ -73,8 +73,8 @@ describe("a free lock", () => {
   }
 })
 
-describe("64 fibers that take free locks at once, each again and again", () => {
-  it("send many commands in a write", () =>
+describe("64 fibers that repeatedly acquire free locks", () => {
+  it("Concurrent fibers send many commands in one socket write", () =>
     withServices(1, async ([service]) => {
       const cycles = Effect.forEach(times(64), (_, i) =>
         Effect.repeat(Effect.scoped(Dlock.once(`free ${i}`)), { times: 49 }), {
@@ -82,7 +82,7 @@ describe("64 fibers that take free locks at once, each again and again", () => {
         discard: true
       })
       await service!.runPromise(cycles)
-      // A write of one piece, and one of several, which is how what was held back goes out.
+      // `_write` sends one chunk. `_writev` sends several, which is how buffered commands go out.
       const writes = [vi.spyOn(Socket.prototype, "_write"), vi.spyOn(Socket.prototype, "_writev")]
       await service!.runPromise(cycles)
       const count = writes.reduce((sum, { mock }) =>
@@ -100,7 +100,7 @@ describe("a singleton with hold", () => {
     ["longer than its ttl", { ttl: 150, hold: 300 }, { acquire: 1, refresh: 1, leave: 1, settle: 1 }]
   ] as const
   for (const [name, options, expected] of ways) {
-    it(`costs a command when its time is over, and one before its job when it is longer than its lease: ${name}`, () =>
+    it(`\`hold\` costs one command when it ends, and one more if it outlasts the lease: a hold ${name}`, () =>
       withServices(1, async ([service]) => {
         const runAndHold = async (key: string, holding: Singleton.Options) => {
           await service!.runPromise(Dlock.singleton(key, Effect.void, holding))
@@ -121,7 +121,7 @@ describe("a singleton with hold", () => {
 describe("a contended lock", () => {
   for (const [waiters, rounds] of [[32, 10], [1_000, 2]] as const) {
     it(
-      `costs two commands and at most one message an acquisition with ${waiters} waiters in 4 services`,
+      `An acquisition costs two commands and at most one message with ${waiters} waiters in 4 services`,
       () =>
         withServices(4, async (services) => {
           const key = `contended by ${waiters}`
@@ -129,7 +129,7 @@ describe("a contended lock", () => {
           const each = times(waiters / services.length)
           const wait = Effect.repeat(Dlock.withLock(Effect.void, key), { times: rounds - 1 })
           const waitAll = Effect.forEach(each, () => wait, { concurrency: "unbounded", discard: true })
-          // All of them queue behind one holder. From then on the lock is never free until all have had all their turns.
+          // All waiters queue behind one holder. The lock is then never free until every waiter has had all its turns.
           const { asked } = await watchAsked(server.url, () =>
             holder.runPromise(Effect.scoped(Effect.gen(function*() {
               const lock = yield* Dlock.lock(key)
@@ -147,7 +147,7 @@ describe("a contended lock", () => {
     )
   }
 
-  it("costs two commands and no message an acquisition where all waiters are of one service", () =>
+  it("An acquisition costs two commands and no message when all waiters belong to one service", () =>
     withServices(1, async ([service]) => {
       const turns = Effect.repeat(Dlock.withLock(Effect.yieldNow, "among ourselves"), { times: 9 })
       const { asked } = await watchAsked(
@@ -157,7 +157,7 @@ describe("a contended lock", () => {
       assert.deepStrictEqual(withoutHeartbeats(asked), { acquire: 320, leave: 320 })
     }))
 
-  it("G23: takes two connections, however many wait", () =>
+  it("G23: A service uses two connections, however many callers wait", () =>
     withServices(1, async ([service]) => {
       const connections = async () => String(await admin.client("LIST")).trim().split("\n").length - 1
       assert.strictEqual(await connections(), 2)
@@ -175,7 +175,7 @@ describe("a contended lock", () => {
 })
 
 describe("a semaphore of 4 permits", () => {
-  it("costs two commands and at most one message an acquisition with 32 contenders in 4 services", () =>
+  it("A permit costs two commands and at most one message with 32 contenders in 4 services", () =>
     withServices(4, async (services) => {
       const [key, contenders, rounds] = ["permits", 32, 10]
       const semaphore = Dlock.semaphore(key, { permits: 4 })
@@ -204,10 +204,10 @@ describe("a semaphore of 4 permits", () => {
 })
 
 describe("a read-write lock", () => {
-  it("G67, R22: A release lets in a thousand readers by 16 calls, 64 readers a call", () =>
+  it("G67, R22: A release admits a thousand readers in 16 calls, 64 readers per call", () =>
     withServices(4, async (services) => {
       const readers = 1_000
-      /** What was asked between the release of the writer and the entry of the last reader. */
+      /** The requests between the release of the writer and the entry of the last reader. */
       const letIn = async (key: string) => {
         const lock = Dlock.readWriteLock(key)
         let inside = 0
@@ -234,7 +234,7 @@ describe("a read-write lock", () => {
           return asked
         })))
       }
-      // The first time tells the server the script.
+      // The first run loads the script into the server.
       await letIn("readers, first use")
       const asked = await letIn("readers")
       const { leave = 0, settle = 0, ...rest } = withoutHeartbeats(asked)
@@ -248,7 +248,7 @@ describe("a read-write lock", () => {
 describe("a multi-lock of 8 keys", () => {
   const keys = Array.from({ length: 8 }, (_, i) => `multi:${i}`)
 
-  it("costs one command to acquire and one to release when all are free", () =>
+  it("A multi-lock costs one command to acquire and one to release when all keys are free", () =>
     withServices(1, async ([service]) => {
       const way = Effect.scoped(Dlock.multi(keys))
       const { asked } = await watchAsked(server.url, () => service!.runPromise(Effect.repeat(way, { times: 99 })))
@@ -261,7 +261,7 @@ describe("a multi-lock of 8 keys", () => {
     "all are": keys
   }
   for (const [which, some] of Object.entries(held)) {
-    it(`costs a command for each key and one more to acquire, and one to release, when ${which} held`, () =>
+    it(`A multi-lock costs one command per key plus one to acquire, and one to release, when ${which} held`, () =>
       withServices(2, async ([holder, waiter]) => {
         const { asked } = await watchAsked(server.url, () =>
           holder!.runPromise(Effect.scoped(Effect.gen(function*() {
@@ -280,7 +280,7 @@ describe("a multi-lock of 8 keys", () => {
 })
 
 describe("an idle service", () => {
-  it("sends no command at all", () =>
+  it("An idle service sends no commands", () =>
     withServices(1, async () => {
       const { counts } = await countCommands(admin, () => sleep(2_000))
       assert.deepStrictEqual(counts, {})
@@ -294,7 +294,7 @@ describe("ten thousand held locks", () => {
   const batches = Math.ceil(locks / 64)
 
   it(
-    "G24: cost a command for 64 of them every third of the ttl, and no fiber and no timer each",
+    "G24: Held locks cost one command per 64 every third of the ttl, and no fiber or timer per lock",
     async () => {
       const options: HolderOptions = { url: server.url, locks, ttlMillis }
       const holder = spawnWorker(new URL("./holder.ts", import.meta.url), { args: [JSON.stringify(options)] })
@@ -302,7 +302,7 @@ describe("ten thousand held locks", () => {
         await holder.next(({ type }) => type === "holding", 60_000)
         // Otherwise the first renewal sends the text of the script, which a busy machine can delay until it counts.
         await admin.script("LOAD", Lua.refresh.lua)
-        // They were acquired one after the other, and come to be due together within a period.
+        // The locks were acquired one after the other. Their renewals align within one period.
         await sleep(ttlMillis / 3)
         const isRenewed = async () => ((await commandCounts(server.url))["evalsha"] ?? 0) >= (periods - 1) * batches
         const { counts, value: millis } = await countCommands(admin, async () => {
@@ -316,7 +316,7 @@ describe("ten thousand held locks", () => {
 
         holder.send("report")
         const { report }: { report: HolderReport } = await holder.next(({ type }) => type === "report", 60_000)
-        // The heap each is a figure of the benchmark: amid renewals it is not the same twice.
+        // The benchmark measures the heap per lock, because it varies too much during renewals.
         assert.isAtMost(report.fibers, 2)
         assert.isAtMost(report.timers, 1)
       } finally {

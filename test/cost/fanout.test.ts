@@ -1,4 +1,4 @@
-/** What a flight asks of Redis: one command a process and one more, however many callers. */
+/** A flight costs one command per process plus one, however many callers it has. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as ManagedRuntime from "effect/ManagedRuntime"
@@ -11,7 +11,7 @@ import { watchAsked } from "./asked.js"
 
 type Service = ManagedRuntime.ManagedRuntime<Dlock.Dlock, unknown>
 
-/** Services with connections of their own, as several processes would have them, all of them used before. */
+/** Warmed-up services with their own connections, as several processes would have. */
 const withServices = async (
   count: number,
   use: (admin: Redis, url: string, services: ReadonlyArray<Service>) => Promise<void>
@@ -35,7 +35,7 @@ const withServices = async (
 
 const callers = Array.from({ length: 1_000 })
 
-/** All callers of all services at once. The job ends when every process takes part, and certainly after every call. */
+/** Starts all callers of all services at once. The job ends after every call was made and every process has joined. */
 const flight = (admin: Redis, services: ReadonlyArray<Service>, id: string, result: string) => {
   let asked = 0
   const followers = `dlock:flight:{${id}}:followers`
@@ -57,7 +57,7 @@ const others = ({ ping: _ping, zcard: _zcard, info: _info, ...asked }: Partial<R
 
 describe("a flight", () => {
   for (const processes of [1, 4]) {
-    it(`of ${processes} processes with 1,000 callers each costs P + 1 commands and P - 1 messages`, () =>
+    it(`A flight of ${processes} processes with 1,000 callers each costs P + 1 commands and P - 1 messages`, () =>
       withServices(processes, async (admin, url, services) => {
         // The scripts are known by now.
         const startedAt = performance.now()
@@ -71,7 +71,7 @@ describe("a flight", () => {
       }))
   }
 
-  it("G38: with a result over 64 KB costs one more for each follower, and sends it to none unasked", () =>
+  it("G38: An outcome over 64 KB is not pushed to followers, and costs each of them one more command", () =>
     withServices(4, async (admin, url, services) => {
       const large = () => flight(admin, services, "large", "x".repeat(100_000))
       // The script that fetches is known from then on.
@@ -83,7 +83,7 @@ describe("a flight", () => {
       assert.strictEqual(message, 3)
     }))
 
-  it("back to back costs two commands a run of one process, and leaves nothing that stays", () =>
+  it("Consecutive flights of one process cost two commands each", () =>
     withServices(1, async (_, url, [service]) => {
       const { asked } = await watchAsked(
         url,

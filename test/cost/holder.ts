@@ -1,6 +1,6 @@
 /**
- * A process that holds many locks, and knows what that costs it. Its argument is JSON, see `HolderOptions`. It says
- * `{ type: "holding" }`, is told to "report", and says `{ type: "report" }` with a `HolderReport`.
+ * A process that holds many locks and measures their cost. Its argument is `HolderOptions` as JSON. It sends `{ type:
+ * "holding" }`, waits for the message "report", and replies `{ type: "report" }` with a `HolderReport`.
  */
 import * as TestEdition from "#test-edition"
 import * as Context from "effect/Context"
@@ -20,7 +20,7 @@ export interface HolderOptions {
   readonly ttlMillis: number
 }
 
-/** Differences to what there was before, when the service was warm and held nothing. */
+/** The increase over the baseline, when the service was warm and held nothing. */
 export interface HolderReport {
   readonly fibers: number
   readonly timers: number
@@ -30,7 +30,7 @@ const { locks, ttlMillis, url }: HolderOptions = JSON.parse(process.argv[2]!)
 
 const crowd = TestEdition.crowd()
 
-/** After a moment, so that what has just ended is garbage already. */
+/** Counts after a short pause, so that work that has just ended can be collected. */
 const resources = async () => {
   await sleep(50)
   for (let i = 0; i < 3; i++) collectGarbage()
@@ -60,7 +60,7 @@ const held = makeScope()
 await runtime.runPromise(crowd.watch(hold("held", locks, held)))
 process.send!({ type: "holding" })
 await once(process, "message")
-// Amid a renewal each command of it has a fiber. Ten thousand locks with one each would have them in every look.
+// During a renewal each command has a fiber, so the lowest sample counts. A fiber per lock would show in every sample.
 const looks = [await resources()]
 while (looks.length < 8) looks.push(await resources())
 const report: HolderReport = {
