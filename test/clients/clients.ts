@@ -1,4 +1,4 @@
-/** The clients of Redis that a program may have beside ioredis, as layers of the library. */
+/** Layers for the Redis clients other than ioredis that a program may use. */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Layer from "effect/Layer"
@@ -8,7 +8,7 @@ import { RedisLayer } from "../../src/index.js"
 import type * as Packages from "./packages/load.js"
 import type { Options } from "./packages/load.js"
 
-/** Found by its place in the project, because child processes run a bundle, which lies in another folder. */
+/** Imports by the path in the project, because child processes run a bundle from another folder. */
 export const load: typeof Packages.load = async (name) => {
   const packages: typeof Packages = await import(pathToFileURL("test/clients/packages/load.js").href)
   return packages.load(name)
@@ -20,7 +20,7 @@ const optionsOf = (url: string): Options => ({
   socket: { reconnectStrategy: () => 50 + 100 * Math.random() }
 })
 
-/** Connects a client of the caller's, and closes it with the scope. Does not wait for the connection. */
+/** Connects a caller's client, and closes it with the scope. Does not wait for the connection. */
 const nodeRedis = (name: "redis" | "redis5") => ({ url }: Pick<Options, "url">) =>
   Layer.unwrap(Effect.map(
     Effect.acquireRelease(
@@ -36,7 +36,7 @@ const nodeRedis = (name: "redis" | "redis5") => ({ url }: Pick<Options, "url">) 
     (client) => RedisLayer.layerNodeRedis(client)
   ))
 
-/** When node-redis closes, it waits for the answers of a dead connection, and without end. So the layer does not. */
+/** node-redis waits forever for the replies of a dead connection when it closes, so this layer does not wait for it. */
 const closingAlone = <A, E>(layer: Layer.Layer<A, E>): Layer.Layer<A, E> =>
   Layer.effectContext(Effect.flatMap(
     Effect.acquireRelease(

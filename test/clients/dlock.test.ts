@@ -1,4 +1,4 @@
-/** All that the public modules promise, on each client. */
+/** The guarantees of the public modules, on each client. */
 import { Redis } from "ioredis"
 import { inject } from "vitest"
 import { locks } from "../dlock/suites.js"

@@ -36,11 +36,11 @@ const commandTimeout = 1_000
 /** Longer than a client takes to find a dead connection and to connect again. */
 const ttl = 3_000
 
-/** How long a waiter can need without messages: a heartbeat, and its answer. */
+/** How long a waiter can take without messages: one heartbeat and its reply. */
 const withoutMessages = 1_000 + slack
 
 for (const [name, layer] of Object.entries(clients)) {
-  /** One process of an application. Its messages can take another way than its commands. */
+  /** One process of an application. Its messages can use a different url than its commands. */
   const connect = (url: string, messagesUrl = url) =>
     Effect.gen(function*() {
       const commands = layer({ url })
@@ -51,7 +51,7 @@ for (const [name, layer] of Object.entries(clients)) {
       return dlock
     })
 
-  /** How long a waiter of the one process takes to get a lock that the other releases. */
+  /** How long a waiter in one process takes to acquire a lock that the other process releases. */
   const handOver = (from: Dlock.Service, to: Dlock.Service) =>
     Effect.gen(function*() {
       const scope = yield* Scope.make()
@@ -70,7 +70,7 @@ for (const [name, layer] of Object.entries(clients)) {
     return { server, proxy, admin: yield* clientOf(server.url), other: other.dlock }
   })
 
-  // By itself, because a call that begins too late fails.
+  // This test runs alone, because a call that begins too late fails.
   test(`G17: ${name}: calls that begin shortly before a dead connection is replaced succeed`, () =>
     Effect.gen(function*() {
       const { proxy } = yield* setup
@@ -78,7 +78,7 @@ for (const [name, layer] of Object.entries(clients)) {
       yield* Effect.scoped(dlock.once("k"))
       proxy.stall()
       proxy.heal({ leaveDead: true })
-      // The oldest call runs out of time, if the client does not find the dead connection before.
+      // The oldest call times out unless the client detects the dead connection first.
       const oldest = yield* Effect.forkChild(Effect.exit(Effect.scoped(dlock.once("k"))))
       yield* Effect.sleep(commandTimeout * 0.7)
       yield* Effect.forEach(["a", "b"], (key) => Effect.scoped(dlock.once(key)), { concurrency: 2 })
@@ -140,7 +140,7 @@ for (const [name, layer] of Object.entries(clients)) {
         atMost(`${name}: a call after a half-open connection`, again, 3_000)
       }))
 
-    test("G53: a replica refuses a call, which names the reason, and the next call works on a primary", () =>
+    test("G53: a call to a replica fails with READONLY, and the next call succeeds once the server is a primary", () =>
       Effect.gen(function*() {
         const { admin, server } = yield* setup
         const dlock = yield* connect(server.url)
@@ -152,7 +152,7 @@ for (const [name, layer] of Object.entries(clients)) {
         yield* Effect.scoped(dlock.once("k"))
       }))
 
-    test("a server without the scripts gets them, also while a lock is held", () =>
+    test("scripts are loaded again after SCRIPT FLUSH, even while a lock is held", () =>
       Effect.gen(function*() {
         const { admin, other, server } = yield* setup
         const dlock = yield* connect(server.url)
@@ -182,7 +182,7 @@ for (const [name, layer] of Object.entries(clients)) {
         acquires.stallUp()
         const exit = yield* Effect.exit(Effect.timeout(Effect.scoped(dlock.once("k")), 200))
         assert.isTrue(Exit.isFailure(exit))
-        // The connection is dead for the client, and its leave goes by the next one.
+        // The client considers the connection dead, and sends the leave on the next one.
         yield* Effect.retry(dlock.inspect("k"), { times: 100 })
         acquires.heal({ deliver: true })
         yield* Effect.sleep(100)
@@ -191,7 +191,7 @@ for (const [name, layer] of Object.entries(clients)) {
   })
 }
 
-/** A service of its own options on a client of node-redis. */
+/** A service with custom options on a node-redis client. */
 const onNodeRedis = (url: string, options: Dlock.Options) => {
   const layer = clients["node-redis 6"]!({ url })
   return Dlock.layerOptions(options).pipe(Layer.provide(PubSubLayer.layer), Layer.provide(layer))
@@ -248,7 +248,7 @@ test("a client that is not connected fails calls at once, and says what to do", 
     assert.include(error.message, "is not connected. Call its method `connect` first")
   }))
 
-test("a client of a cluster is a defect that names the layer for it", () =>
+test("a node-redis cluster client is a defect that names the right layer", () =>
   Effect.gen(function*() {
     const { createCluster } = yield* Effect.promise(() => load("redis"))
     // SAFETY: a mistake that only a program without types can make.

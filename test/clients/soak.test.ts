@@ -10,7 +10,7 @@ import { runRound } from "../soak/round.js"
 const enough = { faults: 10, acquisitions: 100, answers: 100 }
 
 for (const name of ["node-redis 6", "Effect's service"]) {
-  test(`G1: all that is promised holds on ${name}`, () =>
+  test(`G1: every guarantee holds under faults on ${name}`, () =>
     Effect.gen(function*() {
       // For the processes that this one starts.
       yield* Effect.acquireRelease(

@@ -1,4 +1,4 @@
-/** The clients and the service that programs have are accepted as they are. Compiled, and never run. */
+/** Checks that the library accepts the real clients and service without a cast. It is compiled and never run. */
 import * as NodeRedis from "@effect/platform-node/NodeRedis"
 import * as Layer from "effect/Layer"
 import { Redis } from "effect/persistence/Redis"
