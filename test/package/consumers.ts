@@ -1,4 +1,4 @@
-/** Projects that use a package as others do, outside of the repository: nothing is found in its node_modules by accident. */
+/** Consumer projects outside the repository, so that nothing resolves from its node_modules by accident. */
 import { execFile } from "node:child_process"
 import * as fs from "node:fs"
 import * as os from "node:os"

@@ -1,4 +1,4 @@
-/** What a package declares, what it weighs, and what a registry hears when it is published. */
+/** What a package declares, how large it is, and what a registry receives when it is published. */
 import { build } from "esbuild"
 import * as fs from "node:fs"
 import * as http from "node:http"
@@ -9,8 +9,8 @@ import ts from "typescript"
 import { declarationsIn, run } from "./consumers.js"
 
 /**
- * What users may name, and what that is made of, without comments; public modules first. Of Redis these are the clients
- * that users pass: connections are opened by layers, and nobody else looks into them.
+ * The public declarations and the types that they use, without comments, public modules first. For Redis this covers
+ * only the clients that users pass, because connections are internal to the layers.
  */
 export const apiOf = (folder: string): string => {
   const printer = ts.createPrinter({ removeComments: true })
@@ -45,7 +45,7 @@ export const sizeOf = async (consumer: string): Promise<number> => {
   return gzipSync(file!.contents).length
 }
 
-/** Publishes the folder to a registry of the test that knows no package, and returns the dist-tags it was sent. */
+/** Publishes the folder to an empty test registry, and returns the dist-tags that the registry received. */
 export const publish = async (folder: string): Promise<Readonly<Record<string, string>>> => {
   let tags: Readonly<Record<string, string>> = {}
   const registry = http.createServer((request, response) => {

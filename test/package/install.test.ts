@@ -34,7 +34,7 @@ const key: Effect.Effect<string, DlockError.LockAcquisitionError | DlockError.Ba
 Effect.runPromise(key).then((key) => console.log(key, Dlock.once === Subpath.once, typeof DlockError.LockLostError))
 `
 
-// Nearly every script, as the build has shortened them.
+// Uses nearly every script, in the shortened form that the build produces.
 const onRedis = `
 const inTurn = Effect.all([Dlock.withLock(Effect.sleep(50), "k"), Dlock.withLock(Effect.void, "k")], { concurrency: 2 })
 
@@ -60,7 +60,7 @@ const readme = (url: string): string => {
   return block.replace("redis://localhost:6379", url)
 }
 
-/** What the program logs, up to what it puts in. */
+/** The texts that the program logs, each up to its first interpolation. */
 const logged = (block: string): ReadonlyArray<string> =>
   [...block.matchAll(/Effect\.log\(["`]([^"`$]+)/g)].map(([, words]) => words!)
 
@@ -119,13 +119,13 @@ const suite = (edition: Edition): void => {
     consumer = made.npm
   })
 
-  it("has types that resolve as its code does, in every public module", async () => {
+  it("The types of every public module resolve the same way as its code", async () => {
     // attw does not expand "./*" by itself.
     const entries = modules.map((name) => `./${name}`)
     await run(consumer, bin("attw"), made.tarball, "--profile", attw, "--include-entrypoints", ...entries)
   })
 
-  it("compiles, every declaration by itself, and takes a lock, as ES module and as CommonJS", async () => {
+  it("Every declaration compiles, and the package acquires a lock as an ES module and as CommonJS", async () => {
     assert.strictEqual(made.compileErrors, "")
     assert.include(fs.readFileSync(path.join(consumer, "consumer.cjs"), "utf8"), `require("effect-dlock")`)
     assert.strictEqual(await run(consumer, process.execPath, "consumer.js"), "k true function\n")
@@ -133,7 +133,7 @@ const suite = (edition: Edition): void => {
   })
 
   for (const manager of ["npm", "pnpm"] as const) {
-    it(`runs README's first program, installed by ${manager} beside the newest Effect ${major}`, async () => {
+    it(`README's first program runs when ${manager} installs the package with the newest Effect ${major}`, async () => {
       const folder = made[manager]
       const effect = JSON.parse(fs.readFileSync(path.join(folder, "node_modules/effect/package.json"), "utf8"))
       assert.match(effect.version, new RegExp(`^${major}\\.`))
@@ -141,7 +141,7 @@ const suite = (edition: Edition): void => {
     })
   }
 
-  it("says what is wrong beside another Effect: to npm, to pnpm, and when it is imported all the same", async () => {
+  it("npm, pnpm and the import each explain the problem when the wrong major of Effect is installed", async () => {
     const peer = `^${major}.`
     assert.include(made.refusal, "ERESOLVE")
     assert.include(made.refusal, `peer effect@"${peer}`)
@@ -171,7 +171,7 @@ const suite = (edition: Edition): void => {
     }
   })
 
-  it("runs its scripts on Redis", async () => {
+  it("The package runs its scripts on Redis", async () => {
     const imports = {
       module: `import { Dlock } from "effect-dlock"; import * as Effect from "effect/Effect"`,
       commonjs: `const { Dlock } = require("effect-dlock"); const { Effect } = require("effect")`
@@ -182,7 +182,7 @@ const suite = (edition: Edition): void => {
     }
   })
 
-  it("does all that is public, and all that a program of the released version asks of it", async () => {
+  it("Every public function of the package works, and so does a program written for the released version", async () => {
     for (const file of ["released.mjs", "smoke.mjs"]) {
       fs.copyFileSync(path.join(root, "test/package", file), path.join(consumer, file))
     }
@@ -190,13 +190,13 @@ const suite = (edition: Edition): void => {
     assert.match(printed, /\d\d public names\n$/)
   })
 
-  it("is published with its own dist-tag", async () => {
+  it("The package is published with its own dist-tag", async () => {
     const folder = path.join(consumer, "node_modules", "effect-dlock")
     const { version } = JSON.parse(fs.readFileSync(path.join(folder, "package.json"), "utf8"))
     assert.deepStrictEqual(await publish(folder), { [tag]: version })
   })
 
-  it("has the command line", async () => {
+  it("The package includes the command line", async () => {
     for (const name of ["dlock", "effect-dlock"]) {
       assert.match(await run(consumer, path.join("node_modules/.bin", name), "--version"), new RegExp(`v${major}\\.`))
     }
@@ -233,7 +233,7 @@ it("the command line is installed alone, without any other package", async () =>
 })
 
 // npm packs the clone after its build, with the package.json of the root.
-it("what an installation from git packs runs README's first program", async () => {
+it("A package that is installed from git runs README's first program", async () => {
   const folder = project("git")
   await pnpm(folder, await pack("."), "effect@4", "ioredis")
   await runReadme(folder)

@@ -59,7 +59,7 @@ export interface Installed {
   readonly npm: string
   readonly pnpm: string
   readonly compileErrors: string
-  /** Beside the other major: by pnpm, and by npm with `--legacy-peer-deps`. */
+  /** The projects with the other major of Effect, installed by pnpm and by npm with `--legacy-peer-deps`. */
   readonly wrong: ReadonlyArray<string>
   /** The error of npm without that option. */
   readonly refusal: string

@@ -1,4 +1,4 @@
-/** What a package tells of itself besides its code. */
+/** The metadata of a package: its changelog and its urls. */
 import { assert, it } from "@effect/vitest"
 import { addressesOf, changesOf } from "../../scripts/build/release.mjs"
 
@@ -48,7 +48,7 @@ it("an edition's changelog has its own releases and changes", () => {
   assert.notInclude(ofEffect3, "another")
 })
 
-it("the addresses of a package follow from one", () => {
+it("the homepage, repository and bugs urls of a package derive from one address", () => {
   assert.deepStrictEqual(addressesOf("github:owner/name"), {
     homepage: "https://owner.github.io/name/",
     repository: { type: "git", url: "git+https://github.com/owner/name.git" },
