@@ -12,10 +12,10 @@ import { afterAll, beforeAll, inject, vi } from "vitest"
 const root = new URL("../../", import.meta.url)
 const redisUrl = inject("redisUrl")
 
-// With a dot, the compiler leaves it out.
+// The compiler ignores a folder whose name starts with a dot.
 const folder = new URL(`test/recipes/.blocks-${process.pid}/`, root)
 
-/** Code that needs a sentinel, a quorum or Effect's own service: such a layer is made and not built. */
+/** Matches code that needs a sentinel, a quorum or Effect's own service. Such a layer is created but not built. */
 const needsMore = /(sentinel|redis)-\d|effect\/persistence\/Redis/
 
 /** The pages. */
@@ -52,7 +52,7 @@ for (const page of pages) {
       const module: Record<string, unknown> = await import(file.pathname)
       for (const [name, value] of Object.entries(module)) {
         if (name === "DlockLive" && !needsMore.test(code)) {
-          // SAFETY: by its name it is a layer of the service, and examples show these whole.
+          // SAFETY: its name marks it as a layer of the service, and the examples provide all its dependencies.
           await Effect.runPromise(Effect.scoped(Layer.build(value as Layer.Layer<unknown, unknown>)))
         } else if (Effect.isEffect(value)) {
           // SAFETY: the compiler has checked in test/docs.test.ts that nothing else is needed.
@@ -64,4 +64,4 @@ for (const page of pages) {
   }
 }
 
-it("finds the examples", () => assert.isAbove(pages.flatMap(blocksOf).length, 15))
+it("The pages contain more than 15 examples", () => assert.isAbove(pages.flatMap(blocksOf).length, 15))

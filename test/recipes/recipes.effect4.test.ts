@@ -22,7 +22,7 @@ import { memory, newKey, redis, untilWaiting } from "../dlock/world.js"
 
 const { forkChild, gen, provideService, sync } = Effect
 
-/** So that others can come in between. */
+/** Yields, so that other fibers can interleave. */
 const pause = Effect.repeat(Effect.yieldNow, { times: 10 })
 
 const recipes = (world: World) => {
@@ -34,7 +34,7 @@ const recipes = (world: World) => {
     return [(yield* start).dlock, (yield* start).dlock] as const
   })
 
-  /** Runs it so many times on each of the hosts, all at once. */
+  /** Runs the effect that many times on each host, all at once. */
   const onAll = <A, E, R>(hosts: ReadonlyArray<Dlock.Service>, times: number, effect: Effect.Effect<A, E, R>) =>
     Effect.all(
       hosts.flatMap((host) => Array.from({ length: times }, () => provideService(effect, Dlock.Dlock, host))),
@@ -46,14 +46,14 @@ const recipes = (world: World) => {
       gen(function*() {
         let runs = 0
         const job = Effect.andThen(sync(() => ++runs), Effect.fail("the job's own failure"))
-        // On Redis several ticks come while the first one's key is kept.
+        // On Redis, several ticks pass while the key of the first one is reserved.
         const cron = isMemory ? "* * * * *" : "* * * * * *"
         yield* forkChild(onAll(yield* twoHosts, 1, cronJob(yield* newKey, cron, job)))
         yield* elapse(isMemory ? 3 * 60_000 / ttlMillis : 2.5)
         assert.strictEqual(runs, isMemory ? 3 : 1)
       }))
 
-    test("cron: a lock that the job waits for in vain is told, and not taken for a key that another host holds", () =>
+    test("cron: a lock error inside the job is logged, and not mistaken for a tick that another host runs", () =>
       gen(function*() {
         const [host] = yield* twoHosts
         const taken = yield* newKey
@@ -131,7 +131,7 @@ const recipes = (world: World) => {
         }
       }))
 
-    test("webhook: an event is handled once when it is delivered again, at once or later, and again when that failed", () =>
+    test("webhook: a redelivered event is handled only once, unless the first attempt failed", () =>
       gen(function*() {
         const hosts = yield* twoHosts
         const event = { id: yield* newKey, order: "7" }
@@ -165,7 +165,7 @@ const recipes = (world: World) => {
         starts.forEach((at, turn) => assert.isAtLeast(at, turn * 100))
       }))
 
-    test("handing over: the worker has the order before any other host", () =>
+    test("handing over: the worker gets the lock on the order before any other host", () =>
       gen(function*() {
         const [api, worker] = yield* twoHosts
         const order = yield* newKey

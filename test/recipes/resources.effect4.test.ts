@@ -20,10 +20,10 @@ afterAll(() => runtime.dispose())
 /** The token of a former holder. */
 const staleToken = (key: string) => Effect.scoped(Effect.map(Dlock.once(key), ({ fencingToken }) => fencingToken))
 
-// Postgres starts in some seconds of processor time.
+// Postgres needs a few seconds of CPU time to start.
 layer(PgliteClient.layer(), { excludeTestServices: true, timeout: "2 minutes" })("Postgres", (it) => {
   for (const [name, DlockLive] of stores) {
-    it.effect(`refuses what a former holder of the lock writes, locks in ${name}`, () =>
+    it.effect(`Postgres refuses a write by a former holder of the lock, with locks in ${name}`, () =>
       Effect.gen(function*() {
         const sql = yield* SqlClient.SqlClient
         yield* sql`create table if not exists reports (day text primary key, body text not null, fence bigint not null)`
@@ -60,12 +60,12 @@ describe("locks for code that is written with promises", () => {
       assert.deepStrictEqual(yield* charge, { charged: 42 })
     }).pipe(Effect.provide(DlockLive)))
 
-  it("passes on what the job throws", async () => {
+  it("`withLock` for promises rejects with the error of the job", async () => {
     const error = new Error("no money")
     assert.strictEqual(await withLock("customer:43", () => Promise.reject(error)).catch((error) => error), error)
   })
 
-  it("opens no second connection when a hot reload runs the module again", async () => {
+  it("a hot reload of the module opens no second connection", async () => {
     vi.resetModules()
     const again = await import("../../examples/promises.js")
     assert.notStrictEqual(again.withLock, withLock)

@@ -35,7 +35,7 @@ const request = (port: number, path: string, method = "GET") =>
   })
 
 describe("a process that gets SIGTERM", () => {
-  it.live("has released its lock when it ends: examples/shutdownBySignal.ts", () =>
+  it.live("examples/shutdownBySignal.ts releases its lock before it exits on SIGTERM", () =>
     Effect.gen(function*() {
       const { exited, kill, output } = yield* start("shutdownBySignal")
       const isWorking = Effect.sync(() => output().includes("working"))
@@ -49,7 +49,7 @@ describe("a process that gets SIGTERM", () => {
 
 describe("the service of docs/guide.md, in two processes", () => {
   it.live(
-    "charges one after the other, shares reports, limits calls, and releases its locks on SIGTERM",
+    "The service serializes charges, shares reports, limits calls, and releases its locks on SIGTERM",
     () =>
       Effect.gen(function*() {
         const ports = [yield* freePort, yield* freePort] as const
