@@ -40,7 +40,7 @@ export interface RedisOptions {
   readonly prefix?: string
   readonly commandTimeout?: Duration.Input
   readonly graceMillis?: number
-  /** Where its subscriber connects, when not where its commands go. */
+  /** The url for the subscriber, if it differs from the url for commands. */
   readonly pubSubUrl?: string
   /** Sends nothing to the server before that. */
   readonly silent?: boolean
@@ -56,7 +56,7 @@ export const open = (url: string) =>
     TestEdition.silent
   )
 
-/** A client as tests need it to look at the server themselves. */
+/** A client with which tests query the server directly. */
 export const openClient = (url: string): Effect.Effect<Redis, never, Scope.Scope> =>
   Effect.map(open(url), ({ client }) => client)
 
@@ -99,7 +99,7 @@ export const flightKeysOf = (id: string, prefix = "test"): Lua.FlightKeys => {
   return [`${name}:state`, `${name}:followers`, `${name}:marks`, `${name}:outcomes`]
 }
 
-/** With them loaded, commands that are sent together are carried out in that order. */
+/** Loads the scripts, so that commands that are sent together run in that order. */
 export const loadScripts = (client: Redis): Effect.Effect<void> => {
   const scripts = [
     ...[Lua.acquire, Lua.takeOver, Lua.refresh, Lua.leave, Lua.lower, Lua.raise, Lua.revoke, Lua.look],

@@ -1,6 +1,5 @@
 /**
- * What a refusal in Redis's own words means to the caller. The words are those of Redis 7.0, and of 6.2 where they
- * differ.
+ * What an error reply of Redis means to the caller. The messages are those of Redis 7.0, and of 6.2 where they differ.
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as fs from "node:fs"
@@ -12,7 +11,7 @@ const refusal = (words: string) => {
   return { reason, outcome }
 }
 
-/** As Redis 7 says it of a script, and as 6.2 does. */
+/** The error of a script in the formats of Redis 7 and of 6.2. */
 const inScript = (words: string) => [
   `${words} script: f79e1836a657c40f51b57e85d7f2c096d8904fba, on @user_script:1.`,
   `ERR Error running script (call to f_f79e1836a657c40f51b57e85d7f2c096d8904fba): @user_script:7: ` +
@@ -28,7 +27,7 @@ const refusesWrites = [
 ]
 
 describe("a refusal by Redis", () => {
-  it("A refusal that passes by itself is RefusedForNow, and has changed nothing", () => {
+  it("A temporary refusal is RefusedForNow, and has changed nothing", () => {
     for (
       const words of [
         ...refusesWrites,
@@ -40,7 +39,7 @@ describe("a refusal by Redis", () => {
         "CLUSTERDOWN The cluster is down",
         "UNBLOCKED client unblocked via CLIENT UNBLOCK",
         "ERR max number of clients reached",
-        // What Redis kills has not written.
+        // Redis only kills a script that has not written yet.
         "ERR Script killed by user with SCRIPT KILL... script: 0642303b64897d34, on @user_script:1.",
         "ERR Error running script (call to f_0642303b64897d34): @user_script:1: Script killed by user with SCRIPT KILL..."
       ]
@@ -80,7 +79,7 @@ describe("a refusal by Redis", () => {
   })
 })
 
-it("An error that is not a reply of the server is one of the connection, and leaves the outcome unknown", () => {
+it("An error that is not a reply of the server is a connection error, and leaves the outcome unknown", () => {
   assert.deepInclude(classify(new Error("Connection is closed.")), { reason: "Unreachable", outcome: "Unknown" })
   assert.deepInclude(classify(new Error("Command timed out")), { reason: "Timeout", outcome: "Unknown" })
   assert.deepInclude(classify("a string"), { reason: "Unreachable", outcome: "Unknown" })

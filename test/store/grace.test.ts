@@ -98,7 +98,7 @@ describe("the note about how long a server was watched", () => {
       `run_id:${about.run}\r\nuptime_in_seconds:-5\r\nmaster_replid:${about.history}\r\nmaster_replid2:${about.former}\r\n`
     const redis = new Redis({ micros: () => 1e15 + ++micros, info, receivers: () => 0, publish: () => 0 })
     let micros = 0
-    /** A process that has watched what an earlier answer has named says for how long. */
+    /** A process reports how long it has watched the server that an earlier answer named. */
     const ask = (
       watchedMillis: number,
       seen: Omit<Age, "_tag"> = unknown,

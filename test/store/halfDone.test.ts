@@ -99,7 +99,7 @@ class Walk extends Stage {
     super(client, world, lock)
   }
 
-  /** One of those that were made before. */
+  /** Picks one of the tokens that were created earlier. */
   tokenOf(n: number): string {
     return this.made === 0 ? "nobody" : `t${n % this.made}`
   }
@@ -185,7 +185,7 @@ class Walk extends Stage {
         const token = this.tokenOf(one.token)
         const reply = await this.run(Lua.lower, { keys: lock, token, permits: 1 }, one.refusedAt)
         const belief = this.beliefs.get(token)
-        // A holder that lowers its permits and gets no answer can have lowered them.
+        // A holder that gets no answer may still have lowered its permits.
         if (belief) belief.permits = 1
         if (reply) this.onAnswer(token, reply[1].answer)
         return
@@ -193,7 +193,7 @@ class Walk extends Stage {
       case "revoke": {
         const fence = Number.MAX_SAFE_INTEGER
         await this.run(Lua.revoke, { keys: lock, fence, asks: one.asks, from: 0 }, one.refusedAt)
-        // By force, and the message may not have been sent.
+        // The release was forced, and its message may not have been sent.
         if (!one.asks) { for (const token of this.beliefs.keys()) this.excuse(token) }
       }
     }
@@ -227,7 +227,7 @@ class Walk extends Stage {
   async judge(): Promise<void> {
     const [record, order] = await this.see()
     const fields = pairs(record!)
-    /** Until when a token has its permits. */
+    /** The time until which each token holds its permits. */
     const holders = new Map<string, number>()
     const [, , , , till = 0] = (fields.get("#") ?? "").split(" ")
     assert.isAtMost(Number(till), expiryOf(record!), "the record counts on more than it has")

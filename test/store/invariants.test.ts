@@ -97,7 +97,7 @@ const checkInvariants = async (client: Redis, key: string): Promise<void> => {
 
   let inOrder = 0
   for (const [token, entry] of fields) {
-    // What the first holder was before, as it waited, does not count.
+    // The first holder's earlier entry as a waiter does not count.
     if (token === "#" || token === holder) continue
     const [kind, ends, number, permits] = (token === "#1" ? `h ${entry}` : entry).split(" ")
     assert.isAtLeast(recordTtl, Number(ends) + day - now)
@@ -109,7 +109,7 @@ const checkInvariants = async (client: Redis, key: string): Promise<void> => {
       assert.strictEqual(score, leases + Number(ends))
       inOrder += Number(permits)
     } else if (kind === "w") {
-      // One that was passed over stands aside.
+      // A waiter that was passed over stands aside.
       assert.include([Number(number), aside + Number(ends)], score)
       assert.isAtMost(Number(number), Number(place))
     } else {

@@ -65,7 +65,7 @@ const play = (status: string, { db = 0, owned = true } = {}) => {
     detours: () => detours,
     destroyed: () => destroyed,
     commands: () => sent.map(({ command }) => command),
-    /** To the last one that was sent. */
+    /** Replies to the last command that was sent. */
     reply: (reply: unknown) => Effect.andThen(Effect.sync(() => sent.at(-1)?.resolve(reply)), Effect.yieldNow),
     refuse: (words: string) =>
       Effect.andThen(
@@ -82,7 +82,7 @@ const play = (status: string, { db = 0, owned = true } = {}) => {
       Effect.sync(() => client.emit("error", new Error("connect ECONNREFUSED"))),
       become("close")
     ),
-    /** Other code that uses the client does that. */
+    /** Other code that shares the client selects a database. */
     selectElsewhere: (db: number) =>
       Effect.sync(() => {
         client.condition.select = db
@@ -427,7 +427,7 @@ describe("a server without a command", () => {
     }))
 })
 
-/** What a server says of itself. */
+/** A server's reply to INFO. */
 const info = (role: "master" | "slave", run = "run") => `run_id:${run}\r\nrole:${role}\r\nmaster_replid:${run}\r\n`
 
 describe("a server that is not a primary", () => {
@@ -518,8 +518,8 @@ describe("a server that is not a primary", () => {
     }))
 })
 
-describe("a server that must say which one it is", () => {
-  it.effect("A server that refuses to say which one it is can still be used", () =>
+describe("a server that must identify itself", () => {
+  it.effect("A server that refuses to identify itself can still be used", () =>
     Effect.gen(function*() {
       for (const answer of ["QUEUED", undefined, "NOPERM"]) {
         const { ask, commands, connection, refuse, reply } = play("ready")
@@ -532,7 +532,7 @@ describe("a server that must say which one it is", () => {
       }
     }))
 
-  it.effect("A server that does not say which one it is loses the connection after `commandTimeout`, though no call waits", () =>
+  it.effect("An idle connection is dropped after `commandTimeout` if the server does not identify itself", () =>
     Effect.gen(function*() {
       const { commands, connection, destroyed } = play("ready")
       yield* Link.make(connection, commandTimeout, { onServer: () => {} })

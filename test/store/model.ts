@@ -1,6 +1,6 @@
 /**
- * Random walks on two stores side by side. Every answer and every message of the one must be that of the other, up to
- * what cannot be equal: the digits of fences, of which only the order counts, and some time between the two calls.
+ * Random walks on two stores side by side. Their answers and messages must be equal, with two exceptions: only the
+ * order of fences counts, and times may differ by the delay between the two calls.
  */
 import { assert } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -16,7 +16,7 @@ const clientCount = 3
 
 /** No message can reach the last client, though it says that it is subscribed. */
 const client = FastCheck.integer({ min: 0, max: clientCount })
-/** So many slots are of tokens that acquire, and so many of those that adopt: none does both. */
+/** The number of slots for tokens that acquire, and for tokens that adopt. No token does both. */
 const [acquirers, adopters] = [8, 2]
 /** `age` 0: a token of this part of the walk; 1: one from before the last sleep. */
 const token = FastCheck.record({
@@ -131,7 +131,7 @@ export const makeSide = (make: Backend["make"]): Effect.Effect<Side, never, Scop
     return processes.map((process) => new Client(process, ""))
   })
 
-/** A fence of the one side and the one of the other that stands for the same grant. */
+/** Pairs the fences that stand for the same grant on the two sides. */
 type Pair = readonly [left: number, right: number]
 
 /** The allowed difference of two remaining times. Any two times that a walk requests differ by much more. */
@@ -154,7 +154,7 @@ const compare = (left: any, right: any, path: string, onFences: (path: string, p
   }
 }
 
-/** The fences of the one side are in the order of those of the other. */
+/** Asserts that the fences of both sides are in the same order. */
 const checkOrder = (pairs: ReadonlyArray<Pair>): void => {
   const sorted = [...pairs].sort(([a], [b]) => a - b)
   sorted.forEach(([left, right], i) => {
@@ -259,7 +259,7 @@ export class Walker {
       }
       case "refresh": {
         const also = command.also.map((key) => this.target(key))
-        // No process sends the same twice in one command.
+        // No process sends the same item twice in one command.
         const items = new Map(this.items(command.items).map((item) => [`${item.target.key} ${item.token}`, item]))
         return (store) => store.refresh({ items: [...items.values()], subscribed: command.subscribed, also })
       }

@@ -54,7 +54,7 @@ describe("a Redis user without a permission", () => {
       }))
   }
 
-  // A script that is stopped half-way has changed something: then it must not be said that nothing was changed.
+  // A script that stops half-way has changed something, so the error must not claim that nothing changed.
   for (const command of ["set", "zadd", "hset", "pexpireat", "hdel", "zrem", "del"]) {
     it.live(`A user without ${command} learns the true outcome, and nothing is left after the leave`, () =>
       Effect.gen(function*() {

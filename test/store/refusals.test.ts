@@ -13,7 +13,9 @@ import type { RedisOptions } from "./backends.js"
 import { connectRedis, keysOf, send } from "./backends.js"
 import { almost, Client, gone, granted, held, long, target, waiting } from "./world.js"
 
-/** The error is Redis's own refusal, in its own words. All but a foreign key passes by itself. */
+/**
+ * Asserts that the error is a refusal with the message of Redis. Every refusal is temporary, except for a foreign key.
+ */
 const isRefusal = (error: BackendError | undefined, words: RegExp, outcome: BackendError["outcome"] = "NotApplied") => {
   assert.strictEqual(error?._tag, "BackendError")
   const reason = words.test("WRONGTYPE") ? "Refused" : "RefusedForNow"
@@ -27,7 +29,7 @@ const connect = (url: string, key: string = randomUUID(), options?: RedisOptions
     (process) => Object.assign(new Client(process, key), { redis: process.client })
   )
 
-/** Of a single item it does not matter whether the item fails or the call. */
+/** With a single item, it does not matter whether the item or the whole call fails. */
 const leaveError = (a: Client, token: string): Effect.Effect<BackendError | undefined> =>
   a.store.leave([{ target: target(a.key), token }]).pipe(
     Effect.map(([answer]) => answer?._tag === "Failed" ? answer.error : undefined),
@@ -47,8 +49,8 @@ const put = (client: Redis, key: string, name: Foreign) =>
   Effect.promise<unknown>(() => foreign[name](client, keysOf(target(key))))
 
 /**
- * What is under a key, and whether it expires. The fields of a hash are sorted: Redis moves them about while it resizes one that nobody
- * changes.
+ * The content of a key, and whether it expires. The fields of a hash are sorted, because Redis reorders them while it
+ * resizes the hash, even without a write.
  */
 const contentOf = async (client: Redis, name: string): Promise<unknown> =>
   await client.type(name) === "hash"
@@ -142,7 +144,7 @@ describe("a value of another program under a key of the lock", () => {
     }))
 })
 
-/** Everything in the database, but what changes by itself. */
+/** Everything in the database, except what changes by itself. */
 const everything = (client: Redis, url: string) =>
   Effect.promise(async () => {
     const keys = await allKeys(url)

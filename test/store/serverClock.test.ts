@@ -1,4 +1,4 @@
-/** The upper bound of the server's time that R3 and R32 stand on. */
+/** The upper bound of the server's time that R3 and R32 rely on. */
 import { assert, describe, it } from "@effect/vitest"
 import { makeServerClock } from "../../src/internal/redis/script.js"
 import * as FastCheck from "../support/fastCheck.js"
@@ -25,7 +25,7 @@ describe("the server's clock as a process knows it", () => {
             const shown = Math.floor(server(now += there))
             clock.learn(shown, sentAt, now += back)
             assert.isAtLeast(clock.atMost(now), server(now))
-            // R32: also of a time before, though what was learned since is nearer to now.
+            // R32: the bound also holds for an earlier time, although later replies are closer to the present.
             for (const other of [now + 700, now - 700, 1_000_000]) {
               assert.isAtLeast(clock.atMost(other), server(other))
             }

@@ -1,6 +1,5 @@
 /**
- * What walks of scripts that stop half-way share: a server on which any call of a script is refused, and any key
- * evicted.
+ * Shared by the walks of scripts that stop half-way: a server that can refuse any call of a script, and evict any key.
  */
 import { assert } from "@effect/vitest"
 import * as Result from "effect/Result"
@@ -58,7 +57,7 @@ export type Look = readonly [what: string | ReadonlyArray<string>, expiresAt: nu
 
 export const expiryOf = ([, expiresAt]: Look): number => expiresAt < 0 ? Infinity : expiresAt
 
-/** Of a hash, or a sorted set. */
+/** The entries of a hash or a sorted set. */
 export const pairs = ([what]: Look): Map<string, string> => {
   const all = new Map<string, string>()
   if (Array.isArray(what)) { for (let i = 0; i < what.length; i += 2) all.set(what[i], what[i + 1]) }

@@ -1,4 +1,4 @@
-/** What a store says of its subscription, and when. */
+/** What a store reports about its subscription, and when. */
 import { assert, it } from "@effect/vitest"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"

@@ -29,14 +29,14 @@ const worldOf = (kind: Dlock.Kind) =>
     const run = (script: string, ...args: ReadonlyArray<string | number>) =>
       Effect.promise((): Promise<any> => process.client.eval(script, 5, ...keys, ...args).catch(String))
     const old = {
-      /** Answers what became of it, or the error. */
+      /** Returns the result of the acquire, or the error. */
       acquire: (token: string, { ttl = long, wait = false } = {}) =>
         Effect.map(
           run(acquire, token, ttl, ttl, 1e15, Number(wait), 0, "inbox", `job ${token}`, 1, 1),
           (reply) => Array.isArray(reply) ? reply[1] as string : String(reply)
         ),
       leave: (token: string) => run(leave, 1, token, 0),
-      /** All that Redis has of the lock. */
+      /** Everything that Redis stores for the lock. */
       dump: Effect.promise(() => Promise.all(keys.map((key) => process.client.dump(key))))
     }
     return {

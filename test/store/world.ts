@@ -57,7 +57,7 @@ export const short = 60
 /** More than `short`. */
 export const pastShort = 100
 
-/** What a request differs in from one lock of `long`. */
+/** How a request differs from the default, which is one lock with the ttl `long`. */
 export interface Terms {
   readonly key?: string
   readonly permits?: number
@@ -141,7 +141,7 @@ export const world = (make: Backend["make"]) =>
     return { server, key, ...yield* Effect.all({ a: client, b: client, c: client }, { concurrency: 3 }) }
   })
 
-/** The machine was too busy to set the stage of a test before a deadline that was part of it. */
+/** The machine was too busy to finish the setup of a test before one of its deadlines. */
 class TooSlow extends Data.TaggedError("TooSlow") {}
 
 /** Sends all at once and in this order. They must be of one client, because two clients have no common order. */
@@ -159,7 +159,7 @@ export const within = <A, E, R>(deadlineMillis: number, stage: Effect.Effect<A, 
     ([took, answers]) => Duration.toMillis(took) < deadlineMillis - 1 ? Effect.succeed(answers) : new TooSlow()
   )
 
-/** Begins anew when the stage could not be set in time. Nothing that was asserted is tried again. */
+/** Restarts the test if its setup was too slow. A failed assertion is never retried. */
 export const patiently = (body: Effect.Effect<void, unknown, Scope.Scope>): Effect.Effect<void, unknown> =>
   Effect.retry(Effect.scoped(body), { while: (error) => error instanceof TooSlow, times: 100 })
 

@@ -56,7 +56,7 @@ class Walk extends Stage {
   made = 0
   /** The end of the lease of each token, by its last answer. */
   readonly leads = new Map<string, number>()
-  /** Whose job has ended or was given up: no process counts on one of these any more. */
+  /** The tokens whose job has ended or was abandoned. No process relies on them any more. */
   readonly over = new Set<string>()
 
   constructor(client: Redis, readonly flight: Flights.FlightKeys) {

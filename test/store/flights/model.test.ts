@@ -1,4 +1,4 @@
-/** Random walks on both stores side by side: every answer and every message of the one must be that of the other. */
+/** Random walks on both stores side by side. Their answers and messages must be equal. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { randomUUID } from "node:crypto"

@@ -18,7 +18,7 @@ import {
   world
 } from "../world.js"
 
-/** One permit of one of each key. */
+/** Claims the only permit of each key. */
 const multi = (client: Client, token: string, keys: ReadonlyArray<string>, ttl = long) =>
   Effect.map(
     client.store.acquire({
@@ -331,7 +331,7 @@ export const permits = ({ elapse, make, theorem }: Backend): void => {
       held(yield* b.refresh("B"))
       waiting(yield* c.refresh("C"))
       assert.deepInclude(yield* a.inspect(), { used: 3 })
-      // Never up again, and twice is once.
+      // Permits cannot be raised again, and a repeated request changes nothing.
       held(yield* lower("A", 4))
       held(yield* lower("A", 1))
       assert.deepInclude(yield* a.inspect(), { used: 3 })
