@@ -122,7 +122,7 @@ const closed = fail(Errors.closed("join"))
 
 // ----------------------------------------------------------------------------------------------------------- table
 
-/** What both may differ in only if it matters: a deadline is its time, and an error what it says. */
+/** Reduces a value to what a comparison needs: a deadline to its time, and an error to its content. */
 const view = (value: unknown): unknown =>
   value instanceof Deadline
     ? value.at

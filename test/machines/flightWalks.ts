@@ -1,4 +1,4 @@
-/** Walks through `flightMachine.ts`: anything may happen at any moment, but for a job, which ends once it has begun. */
+/** Walks through `flightMachine.ts`. Any event may occur at any moment, but a job ends only after it has begun. */
 import * as FastCheck from "fast-check"
 import * as Machine from "../../src/internal/flight/flightMachine.js"
 import type {
@@ -40,7 +40,7 @@ const answer: FastCheck.Arbitrary<JoinAnswer | FlightAnswer> = FastCheck.oneof(
 )
 
 interface Happening {
-  /** How long after the one before. */
+  /** The time since the previous step. */
   readonly after: number
   readonly subscribed: boolean
   readonly isPatient: boolean

@@ -68,7 +68,7 @@ const held = (more: Partial<HeldLease> = {}): HeldLease => ({
 
 const ended = (more: Partial<EndedLease> = {}): EndedLease => ({ ...Machine.ended, ...more })
 
-/** Of a lease that was held. */
+/** The end state of a lease that was held. */
 const over = (reason: EndReason, more: Partial<EndedLease> = {}): EndedLease =>
   ended({ reason, fences: [fence], longestMillis: ttl, ...more })
 
@@ -144,7 +144,7 @@ const extended = until(0, 4 * ttl, 4 * ttl)
 
 // ----------------------------------------------------------------------------------------------------------- table
 
-/** What both states may differ in only if it matters: a deadline is its time, and an error what it says. */
+/** Reduces a state to what a comparison needs: a deadline to its time, and an error to its content. */
 const view = (state: LeaseState) => ({
   ...state,
   ...("deadline" in state ? { deadline: state.deadline.at } : {}),

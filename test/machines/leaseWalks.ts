@@ -38,7 +38,7 @@ const answer: FastCheck.Arbitrary<Answer> = FastCheck.oneof(
 )
 
 interface Happening {
-  /** How long after the one before. */
+  /** The time since the previous step. */
   readonly after: number
   readonly subscribed: boolean
   readonly eventAt: (now: number) => LeaseInput

@@ -11,7 +11,7 @@ export interface Move {
   readonly to: string
 }
 
-/** The same each time. */
+/** The sample is the same on every run. */
 export const sample = <A>(walks: FastCheck.Arbitrary<A>): ReadonlyArray<A> =>
   FastCheck.sample(walks, { numRuns: 20_000, seed: 1 })
 
