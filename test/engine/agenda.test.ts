@@ -111,7 +111,7 @@ describe("the checks of the subscription", () => {
     const prober = new Agenda.Prober(() => probes.push(now))
     return {
       probes,
-      /** So many more calls wait, from then on. The alarm rings whenever a check is due. */
+      /** Adds `more` waiting calls at `from`. The alarm rings whenever a check is due. */
       wait: (more: number, from: number, until: number) => {
         let next = prober.moved(more, from)
         for (now = from; now < until; now++) if (now >= next) next = prober.ring(now)

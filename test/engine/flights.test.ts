@@ -115,7 +115,7 @@ describe("a process that leads a flight", () => {
       const { push } = Fanout.make(flights, retention)
       const fiber = yield* Effect.forkChild(Effect.scoped(push("id", () => Effect.void)))
       ;(yield* join.next).reply(leads())
-      // The answer starts the job, and the caller does not learn it any more.
+      // The answer starts the job, but the caller no longer receives that answer.
       yield* TestEdition.interruptFork(fiber)
       yield* settleFibers
       assert.include((yield* finish.next).input.payload, "Abandoned")
@@ -200,7 +200,7 @@ describe("a process that follows a flight", () => {
       yield* TestClock.adjust(1_000)
       ;(yield* refresh.next).reply([follows()])
       yield* settleFibers
-      // By a server's clock that looks far behind.
+      // The message has a server time that looks far in the past.
       yield* send({ ...outcome("x", -1_000), token })
       assert.strictEqual(yield* payloadOf(b.fiber), "x")
     }))
@@ -250,7 +250,7 @@ describe("a process that follows a flight", () => {
       assert.strictEqual(yield* payloadOf(a.fiber), "refused")
     }))
 
-  it.effect("R16: The last caller that leaves takes the flight along, and nothing of it stays in memory", () =>
+  it.effect("R16: A flight ends when its last caller leaves, and nothing of it stays in memory", () =>
     Effect.gen(function*() {
       const { a, flights, leave, refresh, token } = yield* joined(follows())
       yield* Fiber.interrupt(a.fiber)

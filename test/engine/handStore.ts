@@ -1,6 +1,6 @@
 /**
- * A lease engine on a store whose answers and messages the test gives by hand. It is for what only the engine does: see
- * test/machines for what follows from an answer or a message.
+ * A lease engine on a store whose answers and messages the test supplies. It tests only the engine's own work. See
+ * test/machines for the effects of an answer or a message.
  */
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
@@ -93,7 +93,7 @@ const makeHands = Effect.gen(function*() {
   return { store, acquire, refresh, leave, lower, send }
 })
 
-/** A leave that found what it was to find. */
+/** The answer to a leave that found its token holding the lock. */
 export const wasHeld: Left = { _tag: "Left", was: "Holder" }
 
 /** Lets every fiber run until it waits for something. */
@@ -110,7 +110,7 @@ const request: LeaseRequest<LockAcquisitionError> = {
   refuse: ([first]) => first
 }
 
-/** An engine on a hand-driven store, subscribed; and how to make another one on it. */
+/** A subscribed engine on a hand-driven store, and a function that creates another engine on that store. */
 export const setup = Effect.gen(function*() {
   const hands = yield* makeHands
   let tokens = 0

@@ -72,7 +72,7 @@ describe("an observer that throws", () => {
       assert.deepStrictEqual(errors, [failure])
     }))
 
-  it.effect("An observer that throws at an outcome does not keep that from other callers", () =>
+  it.effect("An observer that throws at an outcome does not keep the outcome from other callers", () =>
     Effect.gen(function*() {
       const { errors } = yield* thrown
       const call = Effect.forkChild(Dlock.fanout("id", Effect.as(Effect.sleep(1_000), "done")))
