@@ -1,5 +1,6 @@
 /**
- * What the job of a flight runs with: a scope of its own, and all of its first caller's but what only that one may use.
+ * The job of a flight runs in its own scope. It inherits its first caller's context, except what only that caller may
+ * use.
  */
 import * as TestEdition from "#test-edition"
 import { assert, describe } from "@effect/vitest"

@@ -240,7 +240,7 @@ export const leading = (world: World) => {
         yield* next.started
         yield* Deferred.succeed(next.outcome, "after")
         assert.strictEqual(yield* Fiber.join(second), "after")
-        // Its own process cannot reach the store any more, and says so.
+        // The first leader's process cannot reach the store any more, so its caller gets a BackendError.
         yield* world.elapse(world.settleMillis > 0 ? 5 : 0.1)
         assert.strictEqual((yield* Effect.flip(Fiber.join(first)))._tag, "BackendError")
       }))

@@ -14,7 +14,7 @@ import { Dlock } from "../../src/index.js"
 import type { Process, World } from "../dlock/world.js"
 import { newKey } from "../dlock/world.js"
 
-/** A job that a test holds in its hands. */
+/** A job that ends when the test completes it. */
 export const makeJob = <A, E = never>() => {
   const started = Effect.runSync(Deferred.make<void>())
   const outcome = Effect.runSync(Deferred.make<A, E>())
@@ -35,7 +35,7 @@ export const makeJob = <A, E = never>() => {
     outcome,
     started: Deferred.await(started),
     runs: () => runs,
-    /** How many ran at one time at most. */
+    /** The highest number of concurrent runs. */
     most: () => most,
     interrupted: () => interrupted
   }
@@ -68,7 +68,7 @@ class Square extends Point {
   }
 }
 
-/** As database drivers give them. */
+/** Rows in the form that database drivers return. */
 class Rows extends Array<{ readonly id: number }> {
   declare readonly command: string
   constructor(...rows: ReadonlyArray<{ readonly id: number }>) {
@@ -488,7 +488,7 @@ export const sharing = (world: World) => {
         const failing = Effect.suspend(() => ++tries === 1 ? Effect.fail("no") : Effect.succeed(tries))
         assert.strictEqual(yield* Effect.flip(a.dlock.fanout(other, failing, keep)), "no")
         assert.strictEqual(yield* a.dlock.fanout(other, failing, keep), 2)
-        // What cannot be shared neither.
+        // An outcome that cannot be shared is not cached either.
         const third = yield* newKey
         assert.strictEqual((yield* Effect.flip(a.dlock.fanout(third, Effect.succeed(1n), keep)))._tag, "FanoutError")
         assert.strictEqual(yield* b.dlock.fanout(third, Effect.succeed(1), keep), 1)

@@ -1,4 +1,4 @@
-/** All that is promised of shared jobs, in any world. */
+/** The guarantees of shared jobs, in any world. */
 import type { World } from "../dlock/world.js"
 import { jobs } from "./jobs.suite.js"
 import { leading } from "./leading.suite.js"
