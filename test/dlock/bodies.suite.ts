@@ -142,7 +142,7 @@ export const bodies = ({ elapse, makeServer, name, test }: World): void => {
             Effect.andThen(own),
             Effect.uninterruptible
           )
-          // The loss of its lock is a singleton's own business.
+          // A singleton handles the loss of its lock by itself.
           for (const form of forms(body).slice(0, -1)) {
             const cause = yield* Effect.flip(Effect.sandbox(form))
             const [lost, ...others] = Edition.errorsIn(cause)

@@ -6,7 +6,7 @@ import { readFileSync } from "node:fs"
 import { inject } from "vitest"
 import { Dlock } from "../../src/index.js"
 
-/** Of the text format of Prometheus: by name the labels, each with its values. */
+/** Parses the text format of Prometheus into the labels of each metric, and the values of each label. */
 const read = (text: string) => {
   const series = new Map<string, Map<string, Set<string>>>()
   for (const line of text.split("\n")) {

@@ -1,4 +1,4 @@
-/** What is held around a call, of which a process may have thousands. */
+/** The locks that are held around a call. A process may have thousands. */
 import type * as Edition from "#edition"
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"

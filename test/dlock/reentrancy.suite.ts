@@ -1,4 +1,4 @@
-/** Waiting for what one holds is caught: it would wait for itself. */
+/** A call that waits for a lock that it already holds would wait for itself, so it fails at once. */
 import * as Edition from "#edition"
 import * as TestEdition from "#test-edition"
 import { assert, describe } from "@effect/vitest"

@@ -1,4 +1,4 @@
-/** All that is promised of the modules of locks, in any world. */
+/** The guarantees of the lock modules, in any world. */
 import { describe } from "@effect/vitest"
 import { acquiring } from "./acquiring.suite.js"
 import { bodies } from "./bodies.suite.js"
@@ -12,7 +12,7 @@ import { semaphore } from "./semaphore.suite.js"
 import { singleton } from "./singleton.suite.js"
 import type { World } from "./world.js"
 
-/** They wait most of the time, and each test has keys of its own. To list many locks takes the process for itself. */
+/** Most suites run concurrently: they mostly wait, and each test has its own keys. Listing many locks runs alone. */
 export const locks = (world: World): void => {
   describe.concurrent("side by side", () => {
     acquiring(world)
