@@ -63,7 +63,10 @@ export class MoveJudge {
     const leases = [...engine?.scheduler.leases.values() ?? []].filter(({ state }) =>
       state._tag === "Held" || state._tag === "Waiting"
     )
-    const tokens = [...leases.flatMap(leaveItemsOf).map(({ token }) => token), ...flights?.byToken.keys() ?? []]
+    const tokens = [
+      ...leases.flatMap(leaveItemsOf).map(({ token }) => token),
+      ...Array.from(flights?.byToken ?? [], ([token]) => token)
+    ]
     for (const token of tokens) {
       const sent = this.world.prompt.lastSent(token)
       if (sent && answered.has(sent)) this.world.violate("R41: another server is asked about everything at once", token)

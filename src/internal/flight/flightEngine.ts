@@ -20,7 +20,7 @@ import type { Alarm, Waking } from "../engine/agenda.js"
 import { makeAlarm, makeHeap, monotonic, Prober } from "../engine/agenda.js"
 import type { Departures } from "../engine/departures.js"
 import { makeDepartures } from "../engine/departures.js"
-import { makeFork } from "../helpers.js"
+import { BusyMap, makeFork } from "../helpers.js"
 import * as Errors from "../port/errors.js"
 import type { FlightAnswer, FlightEvent, FlightStore, JoinAnswer } from "../port/store.js"
 import { maxBatch } from "../port/store.js"
@@ -55,9 +55,9 @@ export class Flights {
   /**
    * By id, the flight that new callers join. It belongs to all processes, or to this one alone if the store was away.
    */
-  readonly open = new Map<string, Flight>()
+  readonly open = new BusyMap<string, Flight>()
   /** By the token that the store knows. */
-  readonly byToken = new Map<string, Flight>()
+  readonly byToken = new BusyMap<string, Flight>()
   readonly live = new Set<Flight>()
   /** By id, the token of a finish that the store has not answered yet. A join of the id must not overtake it (R37). */
   readonly finishing = new Map<string, string>()

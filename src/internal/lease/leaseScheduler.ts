@@ -17,6 +17,7 @@ import type { Alarm, Waking } from "../engine/agenda.js"
 import { makeHeap, monotonic, Prober } from "../engine/agenda.js"
 import type { LeaseDepartures, LeavingToken } from "../engine/departures.js"
 import * as Limits from "../engine/limits.js"
+import { BusyMap } from "../helpers.js"
 import * as Errors from "../port/errors.js"
 import type { Answer, InboxEvent, LeaveItem, Notice, RefreshItem, Store, Target } from "../port/store.js"
 import { metrics, unexpectedMessage } from "../telemetry.js"
@@ -55,7 +56,7 @@ export interface SchedulerOptions {
 }
 
 export class LeaseScheduler {
-  readonly leases = new Map<string, LiveLease>()
+  readonly leases = new BusyMap<string, LiveLease>()
   readonly schedule = makeHeap<LiveLease>()
   readonly metrics = metrics()
   /** Checks that messages arrive while a waiter depends on them. */
@@ -133,7 +134,8 @@ export class LeaseScheduler {
 
   /** Whether the lease is still held now, by the clock. */
   isHeld(lease: LiveLease, now = this.now()): boolean {
-    this.apply(lease, { _tag: "Checked" }, now)
+    // Nothing ends before the time for which it is scheduled.
+    if (now >= lease.wakeAt) this.apply(lease, { _tag: "Checked" }, now)
     return lease.state._tag === "Held"
   }
 

@@ -9,7 +9,7 @@ import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import { BackendError } from "../../DlockError.js"
 import type { Fork } from "../helpers.js"
-import { makeFork } from "../helpers.js"
+import { BusyMap, makeFork } from "../helpers.js"
 import { said } from "../port/errors.js"
 import * as Key from "../port/key.js"
 import type {
@@ -235,7 +235,7 @@ export const makeUnanswered = (
   slackMillis: number,
   isInOrder = true
 ): Unanswered => {
-  const acquires = new Map<string, { readonly epoch: number; readonly notAfter: number }>()
+  const acquires = new BusyMap<string, { readonly epoch: number; readonly notAfter: number }>()
   let latest = 0
   /** The acquires are in the order of `notAfter`, so this ends at the first one that may still arrive. */
   const forgetOld = (): void => {
@@ -368,6 +368,8 @@ const timeOf = ({ keepMillis = 0, wasLost }: LeaveItem, buriedUntil = 0): number
 
 const holder: ReadonlyArray<Lua.Holder> = [{ _tag: "Holder" }]
 
+const released: ReturnType<Store["leave"]> = Effect.succeed([{ _tag: "Left", was: "Holder" }])
+
 /** A request to leave. One object serves all its sendings. */
 class Leaving implements Outbox.Call<Lua.LeaveInput, LeaveReply, LeftAll>, Outbox.Form<LeftAll> {
   /** The epoch in which the request was first sent. */
@@ -413,7 +415,8 @@ class Leaving implements Outbox.Call<Lua.LeaveInput, LeaveReply, LeftAll>, Outbo
   }
 
   readUsual(): ReturnType<Store["leave"]> {
-    return this.leftBy(holder)
+    const { store } = this
+    return store.unanswered.isInOrder && store.epoch() === this.epoch ? released : this.leftBy(holder)
   }
 
   read([, replies]: LeaveReply): ReturnType<Store["leave"]> {
@@ -442,7 +445,7 @@ class RedisStore implements Stores {
   readonly probe: Store["probe"]
   readonly ready: Store["ready"]
   /** Tokens whose acquire has no answer yet, and that were not left. */
-  readonly asking = new Set<string>()
+  readonly asking = new BusyMap<string, true>()
   private readonly beginnings: Key.Beginnings
 
   constructor(
@@ -468,7 +471,7 @@ class RedisStore implements Stores {
 
   readonly acquire: Store["acquire"] = (request) =>
     Effect.suspend(() => {
-      this.asking.add(request.token)
+      this.asking.set(request.token, true)
       const acquired = this.runner.synchronized()
         ? this.acquireOnce(request, true)
         : Effect.andThen(this.runner.synchronize("acquire"), this.acquireUnlessLeft(request, true))

@@ -233,7 +233,9 @@ class Simulation {
 
   /** Checks that abandoned tokens are removed from the servers instead of staying until they expire. */
   private lookForGhosts(): void {
-    const wanted = new Set(this.running.flatMap(({ engine }) => [...engine.scheduler.leases.keys()]))
+    const wanted = new Set(
+      this.running.flatMap(({ engine }) => Array.from(engine.scheduler.leases, ([token]) => token))
+    )
     this.ghosts.look(this.nodes.flatMap((node) => node.tokens()), wanted)
     if (!this.world.isClosing) this.world.after(100, () => this.lookForGhosts())
   }
