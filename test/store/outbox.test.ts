@@ -178,3 +178,39 @@ it("R51: A few requests use their own scripts after contention, until a single o
     assert.deepStrictEqual(send(1), ["run"])
   }
 })
+
+/** Starts releases, and returns how many calls they have caused. Nothing is left to the end of the turn. */
+const callsFor = ({ names, outbox }: ReturnType<typeof makeOutbox>, count: number): number => {
+  for (let i = 0; i < count; i++) {
+    outbox.start(Lua.leave, formOf(undefined), { input: () => leaveOf("a"), read: () => Effect.void }, () => {})
+  }
+  return names.splice(0).length
+}
+
+it("R51: After an answer, the next call is sent as soon as it has half as many requests as were under way", () => {
+  const made = makeOutbox(Outbox.run)
+  assert.strictEqual(callsFor(made, 16), 2)
+  for (let answered = 0; answered < 4; answered++) {
+    made.calls[answered]?.(now)
+    assert.strictEqual(callsFor(made, 7), 0)
+    assert.strictEqual(callsFor(made, 1), 1)
+  }
+})
+
+it("R22, R51: A call has up to 32 joins after a call that found only leaders of other processes", () => {
+  const { calls, names, outbox } = makeOutbox(Outbox.runFlights)
+  const terms = { notAfter: 1, keepMillis: 0, ttlMillis: 1, inbox: "", token: "a", gaveUp: "", metadata: "" }
+  const input = (): Lua.JoinInput => ({ flight: ["state", "followers", "marks", "outcomes"], ...terms })
+  const join = (count: number): number => {
+    for (let i = 0; i < count; i++) {
+      outbox.start(Lua.join, formOf(undefined), { input, read: () => Effect.void }, () => {})
+    }
+    outbox.flush()
+    return names.splice(0).length
+  }
+  const follows = ["1700000000000", "Follows", 1, 1]
+  assert.strictEqual(join(2), 1)
+  calls[0]?.([follows, follows])
+  // The first call has the size from before the answer.
+  assert.strictEqual(join(Outbox.contendedMax + 64), 3)
+})

@@ -25,7 +25,7 @@ import type { Runner, RunOptions, Script, ScriptCall, ScriptReply } from "./scri
 const freeMax = 32
 export const contendedMax = 8
 
-/** After a call with fewer requests than this, the next requests are not split into two calls. */
+/** Fewer requests than this are not split into two calls. */
 const splitMin = 4
 
 /**
@@ -185,13 +185,14 @@ export const send = <In, Reply extends ScriptReply, A>(
 
 export class Outbox {
   private items: Array<Item> = []
-  private callsUnderWay = 0
+  /** The number of requests in the shared calls that have no answer yet. */
+  private underWay = 0
   /**
    * Whether a call was sent in this turn of the event loop. Effect runs fibers one after the other in a turn, so more
    * requests may follow.
    */
   private hasSent = false
-  /** Whether the last shared call found a lock that was held or had a queue. */
+  /** Whether the last shared call found a lock that was held or had a queue, or returned a payload. */
   private isContended = false
   /** How often there were too few requests for a shared call since the last contention. */
   private unshared = 0
@@ -202,8 +203,10 @@ export class Outbox {
 
   /** Whether a call can have keys of several slots. */
   private mayShare = true
+  private readonly isForLocks: boolean
 
   constructor(readonly options: Options) {
+    this.isForLocks = options.script.name === run.name
     options.link.beforeSend.push(this.flush)
   }
 
@@ -244,7 +247,7 @@ export class Outbox {
   }
 
   private isWorthSharing(count: number): boolean {
-    if (this.options.script.name !== run.name) return count > 1
+    if (!this.isForLocks) return count > 1
     // The next holder of a contended lock would wait until Redis has run the whole call.
     return count >= (this.isContended ? splitMin : 2) || this.unshared++ >= unsharedMax
   }
@@ -265,22 +268,21 @@ export class Outbox {
       return [script.keys(batch), script.args(batch)]
     }
     const receive = (raw: unknown, sentAt: number) => this.read(items, raw, sentAt)
-    this.callsUnderWay++
+    const count = all.length
+    this.underWay += count
     link.start(() => evaluate(script, encode, receive), {
       patient: all[0]?.patient,
       isWanted: () => items.some((item) => item.isWanted()),
       onAnswer: (deliver) => {
-        this.callsUnderWay--
-        // Redis can then run the first half of the next requests while this process resumes the other callers.
-        if (this.callsUnderWay === 0 && items.length >= splitMin) {
-          this.enough = Math.min(this.max, Math.ceil(items.length / 2))
-        }
+        // Redis can then run one half of the next requests while this process resumes the callers of the other.
+        if (this.underWay >= splitMin) this.enough = Math.min(this.max, Math.ceil(this.underWay / 2))
+        this.underWay -= count
         deliver()
         // V8 may create this list among its old objects. The requests would then stay until its next full collection.
         all.length = 0
       },
       onFailure: (failure) => {
-        this.callsUnderWay--
+        this.underWay -= count
         if (!Failures.needsOneSlot(failure)) return items.forEach((item) => item.fail(failure))
         this.mayShare = false
         for (const item of items) item.sendUnlessGivenUp()
@@ -297,7 +299,8 @@ export class Outbox {
       others[i] = items[i]?.read(answers[i])
       if (others[i] === undefined) return undefined
     }
-    this.isContended = others.length > 0
+    // Following a flight takes no longer than leading it. Only payloads do, and a reply with one is a list.
+    this.isContended = this.isForLocks ? others.length > 0 : typeof raw !== "string"
     if (this.isContended) this.unshared = 0
     this.max = this.isContended ? contendedMax : freeMax
     if (answers?.length !== 0) this.options.runner.learn(serverMillis, sentAt, items)

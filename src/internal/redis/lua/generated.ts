@@ -436,7 +436,7 @@ const readTold = (input: unknown, at = 0): Told | undefined => {
   return message === undefined ? undefined : { _tag: "Told", message }
 }
 
-const $acquireAgain: Binding.Part = ["acquire.lua", 34, `local function hs(q,c,x,bq,ac,bc)
+const $acquireAgain: Binding.Part = ["acquire.lua", 34, `local function ht(q,c,x,bq,ac,bc)
 local u={"Granted",math.huge,{} }
 for h,a in ipairs(q)do
 ed(a,c,x,bq,ac)
@@ -452,8 +452,8 @@ end
 return u
 end`]
 
-const $holdAlone: Binding.Part = ["acquire.lua", 51, `local function ht(ao,c,d,i)
-local j,fs,ax,ft={},{},{},v(d)
+const $holdAlone: Binding.Part = ["acquire.lua", 51, `local function hu(ao,c,d,i)
+local j,ft,ax,fu={},{},{},v(d)
 for h=1,#ao do
 local aj=ao[h]
 local o,s=aj.keys,aj.limit
@@ -461,25 +461,25 @@ local ee=redis.pcall("HMGET",o.record,"#","#1",c)
 j[h]=ee
 if aj.permits~=s and aj.permits-s>0 then return nil,j end
 if#ao==1 and not ee[1]then
-local ad=ft.." "..bd.." "..aj.permits.." "..s..i
-return fu(o.record,o.order,c,d,s,ad)and{bd}or nil,j
+local ad=fu.." "..bd.." "..aj.permits.." "..s..i
+return fv(o.record,o.order,c,d,s,ad)and{bd}or nil,j
 end
-local ag,ay,cg=fv(ee,s,d)
+local ag,ay,cg=fw(ee,s,d)
 if not ag then return nil,j end
 ax[h]=ag<co and bd or v(ag+1)
-fs[h]=ay..ax[h]..cg..c
+ft[h]=ay..ax[h]..cg..c
 end
 for h=1,#ao do
 local aj,ab=ao[h],ao[h].keys.record
-local ad=ft.." "..ax[h].." "..aj.permits.." "..aj.limit..i
-e("HSET",ab,"#",fs[h],"#1",ad)
+local ad=fu.." "..ax[h].." "..aj.permits.." "..aj.limit..i
+e("HSET",ab,"#",ft[h],"#1",ad)
 end
 return ax
 end`]
 
-const $setLimit: Binding.Part = ["acquire.lua", 77, `local function hu(a,aj,s,ch)
+const $setLimit: Binding.Part = ["acquire.lua", 77, `local function hv(a,aj,s,ch)
 if a.limit==s then return end
-if a.sweepAt~="0"and tonumber(a.sweepAt)<=g then fw(a)end
+if a.sweepAt~="0"and tonumber(a.sweepAt)<=g then fx(a)end
 if a.others+a.held>0 then ch[#ch+1]={"FormerLimit",aj,a.limit}end
 a.limit,a.isChanged=s,a.till~="0"
 end`]
@@ -489,8 +489,8 @@ local d,t,i=a.held>0 and a.ends,a.fence,a.about
 if tonumber(a.others)>0 then
 local c=e("ZRANGEBYSCORE",a.order,4000000000000000+g+1,6000000000000000,"LIMIT","0","1")[1]
 if c then
-local f,gh,hy,k,hz=cq(a,c)
-if f and not(d and d<=gh)then d,t,i=gh,hy,hz end
+local f,gi,hz,k,ia=cq(a,c)
+if f and not(d and d<=gi)then d,t,i=gi,hz,ia end
 end
 end
 if bs>g and not(d and d>bs)then return bs-g,0,""end
@@ -499,14 +499,14 @@ local k,k,k,y,ai=bw(i)
 return d-g,d-ai>g and t or"-"..t,y
 end`]
 
-const $countBefore: Binding.Part = ["answer.lua", 37, `local function ga(a,en)return e("ZCOUNT",a.order,"0","("..en)end`]
+const $countBefore: Binding.Part = ["answer.lua", 37, `local function gb(a,en)return e("ZCOUNT",a.order,"0","("..en)end`]
 
 const $answerToken: Binding.Part = ["answer.lua", 39, `local function cy(a,c)
 local f,d,aa,k,i=cr(a,c)
 if f=="h"then d=eo(d,i)end
 if not f or d<=g or f=="x"then return{"Gone"}end
 if f=="h"then return{"Held",d-g,aa}end
-return{"Waiting",d-g,a.last,ga(a,aa),dn(a)}
+return{"Waiting",d-g,a.last,gb(a,aa),dn(a)}
 end`]
 
 const $renewToken: Binding.Part = ["answer.lua", 49, `local function ed(a,c,x,bq,ac)
@@ -530,7 +530,7 @@ end
 return{"Held",d-ai-g,aa}
 end`]
 
-const $openAll: Binding.Part = ["batch.lua", 7, `local function gi(o,z,j)
+const $openAll: Binding.Part = ["batch.lua", 7, `local function gj(o,z,j)
 local ak,q={},{}
 for k,n in ipairs(z)do ak[n.lock+1]=n.token end
 for h,br in ipairs(o)do q[h]=dp(ck,br,ak[h]or"",j)end
@@ -545,51 +545,51 @@ if al and al[1]=="Failed"then q[n.lock+1]=al end
 return al
 end`]
 
-const $areUnsettled: Binding.Part = ["batch.lua", 25, `local function ia(q)
+const $areUnsettled: Binding.Part = ["batch.lua", 25, `local function ib(q)
 for k,a in ipairs(q)do
 if a.sweepAt and(a.sweepAt~="0"or eh(a))then return true end
 end
 return false
 end`]
 
-const $settleAll: Binding.Part = ["batch.lua", 34, `local function gj(q,z,ae,bx)
-local bg={}
+const $settleAll: Binding.Part = ["batch.lua", 34, `local function gk(q,z,ae,bx)
+local bh={}
 for h,a in ipairs(q)do
 if a.sweepAt then
-local ay,gk=#an,dp(cx,a,bx)
-if type(gk)=="table"then
+local ay,gl=#an,dp(cx,a,bx)
+if type(gl)=="table"then
 for r,n in ipairs(z)do
-if n.lock==h-1 then ae[r]=gk end
+if n.lock==h-1 then ae[r]=gl end
 end
 for r=#an,ay+1,-1 do an[r]=nil end
 elseif a.isUnsettled then
-bg[#bg+1]={"Unsettled",h-1}
+bh[#bh+1]={"Unsettled",h-1}
 end
 end
 end
-cz(bg)
-return bg
+cz(bh)
+return bh
 end`]
 
-const $serveFollowers: Binding.Part = ["finish.lua", 5, `local function ib(b,bj,at,dq,au,ah,cm)
-local ap,d=av.." "..at,v(dq)
-for am=1,#bj,1000 do
-local dc={unpack(bj,am,math.min(#bj,am+1000-1))}
+const $serveFollowers: Binding.Part = ["finish.lua", 5, `local function ic(b,bk,au,dq,av,ah,cm)
+local ap,d=aq.." "..au,v(dq)
+for am=1,#bk,1000 do
+local dc={unpack(bk,am,math.min(#bk,am+1000-1))}
 for h,er in ipairs(e("HMGET",b.state,unpack(dc)))do
 local es,p,l=dd(er)
 if es then
 ah[#ah+1],ah[#ah+2]=d,dc[h]
 cm[#cm+1],cm[#cm+2]=dc[h],"o "..p.." "..ap
-ic(l,dc[h],au)
+id(l,dc[h],av)
 end
 end
 e("ZREM",b.followers,unpack(dc))
 end
 end`]
 
-const $tellOutcome: Binding.Part = ["finish.lua", 23, `local function ic(l,c,au)
-if#au>65536 then return et(l,"stored",c,av)end
-cs[#cs+1]={l,'{"v":1,"ended":["'..c..'","'..av..'"]}\\n'..au}
+const $tellOutcome: Binding.Part = ["finish.lua", 23, `local function id(l,c,av)
+if#av>65536 then return et(l,"stored",c,aq)end
+cs[#cs+1]={l,'{"v":1,"ended":["'..c..'","'..aq..'"]}\\n'..av}
 end`]
 
 const $partOf: Binding.Part = ["flight.lua", 40, `local function dd(ad)
@@ -598,16 +598,16 @@ end`]
 
 const $readPart: Binding.Part = ["flight.lua", 44, `local function de(b,c)return dd(e("HGET",b.state,c))end`]
 
-const $openFlight: Binding.Part = ["flight.lua", 47, `local function bi(b,c,ey)
+const $openFlight: Binding.Part = ["flight.lua", 47, `local function bj(b,c,ey)
 local cu=e("HMGET",b.state,"#leader","#ends","#ttl","#kept",c)
 b.leader,b.ends,b.kept=cu[1],tonumber(cu[2])or 0,cu[4]
 
 b.till=b.ends+(tonumber(cu[3])or 0)
-if not ey and not b.leader and not b.kept and not cu[5]then gq(b)end
+if not ey and not b.leader and not b.kept and not cu[5]then gr(b)end
 return dd(cu[5])
 end`]
 
-const $refuseForeign: Binding.Part = ["flight.lua", 58, `local function gq(b)
+const $refuseForeign: Binding.Part = ["flight.lua", 58, `local function gr(b)
 if e("HLEN",b.state)==0 then return end
 local c=e("ZRANGE",b.marks,"-1","-1")[1]or e("ZRANGE",b.followers,"-1","-1")[1]
 if c and e("HGET",b.state,c)then return end
@@ -628,17 +628,17 @@ if not ag then e("PEXPIREAT",af,w)end
 return w
 end`]
 
-const $raise: Binding.Part = ["flight.lua", 85, `local function cn(b,gr)
-if gr<=b.till then return false end
+const $raise: Binding.Part = ["flight.lua", 85, `local function cn(b,gs)
+if gs<=b.till then return false end
 
 e("HLEN",b.outcomes)
-b.till=math.max(gr,dt(b.followers),dt(b.marks))
+b.till=math.max(gs,dt(b.followers),dt(b.marks))
 local w=v(b.till)
 for k,af in ipairs({b.followers,b.marks,b.outcomes})do e("PEXPIREAT",af,w)end
 return e("PEXPIREAT",b.state,w)==0
 end`]
 
-const $buryPart: Binding.Part = ["flight.lua", 96, `local function ie(b,c,p)
+const $buryPart: Binding.Part = ["flight.lua", 96, `local function ig(b,c,p)
 if p>g then
 local by=cn(b,p)
 local du=v(p)
@@ -658,52 +658,52 @@ e("HDEL",b.state,"#leader","#ends","#ttl","#about")
 b.leader,b.ends=false,0
 end
 e("ZREM",b.followers,c)
-ie(b,c,p)
+ig(b,c,p)
 end`]
 
 const $findOver: Binding.Part = ["flight.lua", 126, `local function ev(b)
 local eu=e("HLEN",b.outcomes)
-return e("ZRANGEBYSCORE",b.marks,"-inf",av,"LIMIT","0","64"),
-e("ZRANGEBYSCORE",b.followers,"-inf",av,"LIMIT","0","64"),eu
+return e("ZRANGEBYSCORE",b.marks,"-inf",aq,"LIMIT","0","64"),
+e("ZRANGEBYSCORE",b.followers,"-inf",aq,"LIMIT","0","64"),eu
 end`]
 
-const $sweepFlight: Binding.Part = ["flight.lua", 132, `local function ew(b,ah,aq)
+const $sweepFlight: Binding.Part = ["flight.lua", 132, `local function ew(b,ah,ar)
 if#ah>0 then
 e("ZREM",b.marks,unpack(ah))
 e("HDEL",b.outcomes,unpack(ah))
 e("HDEL",b.state,unpack(ah))
 end
-for k,c in ipairs(aq)do
+for k,c in ipairs(ar)do
 local k,p=de(b,c)
 dv(b,c,tonumber(p)or 0)
 end
 end`]
 
-const $forgetLeader: Binding.Part = ["flight.lua", 145, `local function gs(b)
+const $forgetLeader: Binding.Part = ["flight.lua", 145, `local function gt(b)
 local k,p=de(b,b.leader)
 dv(b,b.leader,tonumber(p)or 0)
 end`]
 
-const $leadFlight: Binding.Part = ["flight.lua", 152, `local function gt(b,by,c,p,x,y)
+const $leadFlight: Binding.Part = ["flight.lua", 152, `local function gu(b,by,c,p,x,y)
 local d,df=v(g+x),v(x)
 e("HSET",b.state,"#leader",c,"#ends",d,"#ttl",df,"#about",c.." "..y,
-c,"l "..p.." "..av)
+c,"l "..p.." "..aq)
 if by then e("PEXPIREAT",b.state,v(g+2*x))end
 return"Leads",x,by and 0 or dw(b)
 end`]
 
-const $livingFollowers: Binding.Part = ["flight.lua", 160, `local function gn(b)return e("ZRANGEBYSCORE",b.followers,"("..av,"+inf")end`]
+const $livingFollowers: Binding.Part = ["flight.lua", 160, `local function go(b)return e("ZRANGEBYSCORE",b.followers,"("..aq,"+inf")end`]
 
-const $countFollowers: Binding.Part = ["flight.lua", 162, `local function dw(b)return e("ZCOUNT",b.followers,"("..av,"+inf")end`]
+const $countFollowers: Binding.Part = ["flight.lua", 162, `local function dw(b)return e("ZCOUNT",b.followers,"("..aq,"+inf")end`]
 
-const $readOutcome: Binding.Part = ["flight.lua", 168, `local function gl(b,ap)
-local fa,at=string.match(ap,"^(%d+) (.*)$")
-local au=e("HGET",b.outcomes,at)
-if au then return"Outcome",fa,au end
+const $readOutcome: Binding.Part = ["flight.lua", 168, `local function gm(b,ap)
+local fa,au=string.match(ap,"^(%d+) (.*)$")
+local av=e("HGET",b.outcomes,au)
+if av then return"Outcome",fa,av end
 return"Gone"
 end`]
 
-const $renewPart: Binding.Part = ["flight.lua", 177, `local function gu(b,c,x,y,f,p,ap)
+const $renewPart: Binding.Part = ["flight.lua", 177, `local function gv(b,c,x,y,f,p,ap)
 if f=="l"and b.leader==c and b.ends>g then
 local d=math.max(b.ends,g+x)
 cn(b,d+x)
@@ -718,17 +718,17 @@ ds(b.followers,v(b.till),v(d),c)
 return"Follows",d-g,b.ends-g
 end
 if d>g then
-if b.leader then gs(b)end
+if b.leader then gt(b)end
 e("ZREM",b.followers,c)
-return gt(b,cn(b,g+2*x),c,p,x,y)
+return gu(b,cn(b,g+2*x),c,p,x,y)
 end
 elseif f=="o"then
-return gl(b,ap)
+return gm(b,ap)
 end
 return"Gone"
 end`]
 
-const $closeFlight: Binding.Part = ["flight.lua", 203, `local function ig(b)
+const $closeFlight: Binding.Part = ["flight.lua", 203, `local function ih(b)
 local w=math.max(b.leader and b.till or 0,dt(b.followers),dt(b.marks))
 for k,af in ipairs({b.state,b.followers,b.marks,b.outcomes})do
 if w>g then e("PEXPIREAT",af,v(w))else e("DEL",af)end
@@ -745,13 +745,13 @@ const $publish: Binding.Part = ["flight.lua", 218, `local function ex()
 for k,an in ipairs(cs)do redis.pcall("PUBLISH",an[1],an[2])end
 end`]
 
-const $readFree: Binding.Part = ["free.lua", 8, `local function fv(j,s,d)
+const $readFree: Binding.Part = ["free.lua", 8, `local function fw(j,s,d)
 if j[2]or not j[1]then return nil end
-local ay,ih,w,ag,cg=string.match(j[1],"^(2 0 0 (%d+) (%d+) )(%d+)( %d+ )")
-if ih==s and d<=w-86400000 then return ag+0,ay,cg end
+local ay,ii,w,ag,cg=string.match(j[1],"^(2 0 0 (%d+) (%d+) )(%d+)( %d+ )")
+if ii==s and d<=w-86400000 then return ag+0,ay,cg end
 end`]
 
-const $holdNew: Binding.Part = ["free.lua", 16, `local function fu(ab,fb,c,d,s,ad)
+const $holdNew: Binding.Part = ["free.lua", 16, `local function fv(ab,fb,c,d,s,ad)
 if e("EXISTS",ab,fb)~=0 then return false end
 local w=v(d+86400000+3600000)
 e("HSET",ab,"#","2 0 0 1 0 0 0 ")
@@ -760,21 +760,21 @@ e("HSET",ab,"#","2 0 0 "..s.." "..w.." "..bd.." 0 "..c,"#1",ad)
 return true
 end`]
 
-const $parsed: Binding.Part = ["free.lua", 26, `local gv,fc,gw="",0,0`]
+const $parsed: Binding.Part = ["free.lua", 26, `local gw,fc,gx="",0,0`]
 
 const $heldAlone: Binding.Part = ["free.lua", 30, `local function fd(c,j)
 local w,bz=string.match(j[2]and j[1]or"","^2 0 0 %d+ (%d+) %d+ %d+ (.*)$")
 if bz~=c then return nil end
-if j[2]~=gv then
+if j[2]~=gw then
 
 local d,t=string.match(j[2],"^(%d+) (%d+) %d+ %d+ %d ")
 if not d then return nil end
-gv,fc,gw=j[2],d+0,t+0
+gw,fc,gx=j[2],d+0,t+0
 end
-if fc>g then return w,fc,gw end
+if fc>g then return w,fc,gx end
 end`]
 
-const $leaveAlone: Binding.Part = ["free.lua", 43, `local function gx(ab,c,j)
+const $leaveAlone: Binding.Part = ["free.lua", 43, `local function gy(ab,c,j)
 local w,d,t=fd(c,j)
 if not w then return false end
 
@@ -790,50 +790,50 @@ if redis.pcall("PEXPIREAT",ab,w)~=1 then e("DEL",ab)end
 return true
 end`]
 
-const $isStill: Binding.Part = ["grace.lua", 10, `local function el(at,bf,cl)
+const $isStill: Binding.Part = ["grace.lua", 10, `local function el(au,bg,cl)
 local da=e("INFO","replication")
 
 if string.match(da,"master_replid:(%w+)")==cl then return true end
-if string.match(e("INFO","server"),"run_id:(%w+)")~=at then return false end
-local gy=string.match(da,"master_replid2:(%w+)")or"0"
+if string.match(e("INFO","server"),"run_id:(%w+)")~=au then return false end
+local gz=string.match(da,"master_replid2:(%w+)")or"0"
 
-return gy==bf or not string.find(gy,"[^0]")
+return gz==bg or not string.find(gz,"[^0]")
 end`]
 
-const $readNote: Binding.Part = ["grace.lua", 21, `local function gg(dg)return string.match(e("HGET",dg,"age")or"","^(%w+) (%w+) (%S+) (%d+)$")end`]
+const $readNote: Binding.Part = ["grace.lua", 21, `local function gh(dg)return string.match(e("HGET",dg,"age")or"","^(%w+) (%w+) (%S+) (%d+)$")end`]
 
 const $shutUntil: Binding.Part = ["grace.lua", 24, `local bs=#KEYS%2==1 and(function()
-local ii,ij,at,bf,cl,bv=
+local ij,ik,au,bg,cl,bv=
 string.match(ARGV[#ARGV],"^(%d+) (%d+) (%w*) (%w*) (%w*) (%S*)$")
-local ci=el(at,bf,cl)
+local ci=el(au,bg,cl)
 
-if ci and bv~=""then ci=select(3,gg(KEYS[#KEYS]))==bv end
-return g+ii-(ci and ij or 0)
+if ci and bv~=""then ci=select(3,gh(KEYS[#KEYS]))==bv end
+return g+ij-(ci and ik or 0)
 end)()or 0`]
 
-const $readKept: Binding.Part = ["join.lua", 9, `local function ik(b,az)
-local ad,il=unpack(e("HMGET",b.state,b.kept,"#keep"))
+const $readKept: Binding.Part = ["join.lua", 9, `local function il(b,az)
+local ad,im=unpack(e("HMGET",b.state,b.kept,"#keep"))
 local f,k,fa=dd(ad)
 
 local fe=f=="d"and g-tonumber(fa)or-1
-local im=fe>=0 and fe<=az and fe<(tonumber(il)or math.huge)
-return im and e("HGET",b.outcomes,b.kept)
+local io=fe>=0 and fe<=az and fe<(tonumber(im)or math.huge)
+return io and e("HGET",b.outcomes,b.kept)
 end`]
 
-const $leaveLock: Binding.Part = ["leave.lua", 16, `local function io(a,c,bk)
+const $leaveLock: Binding.Part = ["leave.lua", 16, `local function ip(a,c,bl)
 if a.isVersion1 then return{"Unknown"}end
 local f,d,aa,m,i=cr(a,c)
 
-a.isQueued=a.sweepAt~="0"and fx(a)
+a.isQueued=a.sweepAt~="0"and fy(a)
 local fg=f and d>g
 if f=="h"and fg then
 local s,k,k,y,ai=bw(i)
 
 if d-ai<=g then return{"Unknown"}end
-if bk<0 or bk==1 and ai>0 then
+if bl<0 or bl==1 and ai>0 then
 
-d=bk<0 and math.min(d-ai,g-bk)or math.min(d,g+ai)
-if bk<0 then i=s.." 0 - "..y end
+d=bl<0 and math.min(d-ai,g-bl)or math.min(d,g+ai)
+if bl<0 then i=s.." 0 - "..y end
 if c~=a.holder then bt(a,c,4000000000000000+d,d)end
 bu(a,c,f,d,aa,m,i)
 return{"Holder"}
@@ -841,16 +841,16 @@ end
 end
 if f~="x"or not fg then
 ca(a,c,f,m)
-if bk>g then
-bt(a,c,6000000000000000+bk,bk)
-bu(a,c,"x",bk,0,0,"0 0 - ")
+if bl>g then
+bt(a,c,6000000000000000+bl,bl)
+bu(a,c,"x",bl,0,0,"0 0 - ")
 end
 end
 return{fg and(f=="h"and"Holder"or f=="w"and"Waiter")or"Unknown"}
 end`]
 
-const $leaveSeveral: Binding.Part = ["leave.lua", 46, `local function ip(q,z)
-local ae,iq={},{"Holder"}
+const $leaveSeveral: Binding.Part = ["leave.lua", 46, `local function iq(q,z)
+local ae,ir={},{"Holder"}
 for h,n in ipairs(z)do
 if n.time~=0 or n.lock~=h-1 then return nil end
 local ab=q[h].record
@@ -858,16 +858,16 @@ if not fd(n.token,redis.pcall("HMGET",ab,"#","#1"))then return nil end
 end
 for h,o in ipairs(q)do
 local cb=redis.pcall("HDEL",o.record,"#1",z[h].token)
-ae[h]=type(cb)=="table"and{"Failed",cb.err}or iq
+ae[h]=type(cb)=="table"and{"Failed",cb.err}or ir
 end
 return ae
 end`]
 
-const $version1Key: Binding.Part = ["lock.lua", 49, `local function dx(o,as)return string.sub(o.record,1,-6)..as end`]
+const $version1Key: Binding.Part = ["lock.lua", 49, `local function dx(o,at)return string.sub(o.record,1,-6)..at end`]
 
-const $version1Holders: Binding.Part = ["lock.lua", 52, `local function ha(o,bl)
-local cg,cd="("..av,{}
-local j=e("ZRANGEBYSCORE",dx(o,"held"),cg,"+inf","WITHSCORES","LIMIT","0",bl)
+const $version1Holders: Binding.Part = ["lock.lua", 52, `local function hb(o,bm)
+local cg,cd="("..aq,{}
+local j=e("ZRANGEBYSCORE",dx(o,"held"),cg,"+inf","WITHSCORES","LIMIT","0",bm)
 for r=1,#j,2 do
 local ad=e("HGET",dx(o,"state"),j[r])or""
 local m,s,t,i=string.match(ad,"^h (%d+) (%d+) (%d+) (.*)$")
@@ -878,20 +878,20 @@ end
 return cd
 end`]
 
-const $readVersion1: Binding.Part = ["lock.lua", 67, `local function is(o)
+const $readVersion1: Binding.Part = ["lock.lua", 67, `local function it(o)
 local ag=redis.pcall("GET",o.record)
 if type(ag)~="string"or not string.match(ag,"^%d+$")then return nil end
-local s,bz=e("HGET",dx(o,"state"),"#limit"),ha(o,"1")[1]
-local bm=(s or bz)and"1000000000000"or"0"
-return{"2 0 "..bm.." "..(s or"1").." 0 "..ag.." 0 -",bz}
+local s,bz=e("HGET",dx(o,"state"),"#limit"),hb(o,"1")[1]
+local bn=(s or bz)and"1000000000000"or"0"
+return{"2 0 "..bn.." "..(s or"1").." 0 "..ag.." 0 -",bz}
 end`]
 
 const $openLock: Binding.Part = ["lock.lua", 78, `local function ck(o,c,j,ey)
 j=j or redis.pcall("HMGET",o.record,"#","#1",c)
-local hb=false
+local hc=false
 if j.err then
-j=is(o)
-hb=j~=nil
+j=it(o)
+hc=j~=nil
 
 if not j then j=e("HMGET",o.record,"#","#1",c)end
 end
@@ -899,12 +899,12 @@ if not j[1]and not ey and e("EXISTS",o.record)==1 then
 error("WRONGTYPE another program keeps a hash in place of this lock",0)
 end
 local dy=j[1]or e("ZCARD",o.order)>0 and"2 1 1000000000000 1 0 0 0 "or"2 0 0 1 0 0 0 "
-local hc,bm,s,w,ag,en,bz=
+local hd,bn,s,w,ag,en,bz=
 string.match(dy,"^2 (%d+) (%d+) (%d+) (%d+) (%d+) (%d+) (.*)$")
-if not hc then error("WRONGTYPE another version of effect-dlock keeps this lock",0)end
+if not hd then error("WRONGTYPE another version of effect-dlock keeps this lock",0)end
 local a={
-record=o.record,order=o.order,isVersion1=hb,
-sweepAt=hc,others=bm,limit=s,till=w,last=ag,place=en,
+record=o.record,order=o.order,isVersion1=hc,
+sweepAt=hd,others=bn,limit=s,till=w,last=ag,place=en,
 
 known=c,entry=j[3],
 
@@ -918,13 +918,13 @@ end
 return a
 end`]
 
-const $firstInOrder: Binding.Part = ["lock.lua", 111, `local function hd(a)
+const $firstInOrder: Binding.Part = ["lock.lua", 111, `local function he(a)
 a.first=a.first or e("ZRANGE",a.order,"0","0","WITHSCORES")
 return a.first[1],a.first[2]
 end`]
 
-const $isQueued: Binding.Part = ["lock.lua", 117, `local function fx(a)
-local c,ba=hd(a)
+const $isQueued: Binding.Part = ["lock.lua", 117, `local function fy(a)
+local c,ba=he(a)
 return c and tonumber(ba)<4000000000000000
 end`]
 
@@ -992,11 +992,11 @@ be(a,c,f.." "..ad)
 end
 end`]
 
-const $placeToken: Binding.Part = ["lock.lua", 197, `local function bt(a,c,ba,fj,it)
+const $placeToken: Binding.Part = ["lock.lua", 197, `local function bt(a,c,ba,fj,iu)
 fi(a,fj)
 a.first=nil
 
-if e("ZADD",a.order,ba,c)==1 and not it then
+if e("ZADD",a.order,ba,c)==1 and not iu then
 local cb=redis.pcall("PEXPIREAT",a.order,a.till)
 if type(cb)=="table"then
 
@@ -1039,15 +1039,15 @@ e("HDEL",a.record,c)
 if e("ZREM",a.order,c)==1 and not f then a.sweepAt="1"end
 end`]
 
-const $refreshToken: Binding.Part = ["refresh.lua", 7, `local function ix(a,n,ac)
+const $refreshToken: Binding.Part = ["refresh.lua", 7, `local function iy(a,n,ac)
 if a.isVersion1 then return{"Gone"}end
 
 e("HDEL",a.record,"")
 return ed(a,n.token,n.ttlMillis,n.livenessMillis,ac)
 end`]
 
-const $renewAlone: Binding.Part = ["refresh.lua", 16, `local function iy(q,z)
-local ae,di,hg={},0,""
+const $renewAlone: Binding.Part = ["refresh.lua", 16, `local function iz(q,z)
+local ae,di,hh={},0,""
 for h,n in ipairs(z)do
 if n.lock~=h-1 then return nil end
 local ab,cv=q[h].record,g+n.ttlMillis
@@ -1057,30 +1057,30 @@ local w,d=fd(n.token,j)
 local ap,t=string.match(w and j[2]or"","^%d+( (%d+) %d+ %d+ %d [^-].*)$")
 if not ap or cv>w-86400000 then return nil end
 if cv>d then
-if cv~=di then di,hg=cv,v(cv)end
-if redis.pcall("HSET",ab,"#1",hg..ap)~=0 then return nil end
+if cv~=di then di,hh=cv,v(cv)end
+if redis.pcall("HSET",ab,"#1",hh..ap)~=0 then return nil end
 end
 ae[h]={"Held",math.max(cv,d)-g,t}
 end
 return ae
 end`]
 
-const $refreshPart: Binding.Part = ["refreshFlights.lua", 10, `local function iz(n,y)
+const $refreshPart: Binding.Part = ["refreshFlights.lua", 10, `local function ja(n,y)
 local b=n.flight
-local f,p,ap=bi(b,n.token)
+local f,p,ap=bj(b,n.token)
 
 e("HDEL",b.state,"#")
-local ah,aq=ev(b)
-if#ah+#aq>0 then
-ew(b,ah,aq)
-f,p,ap=bi(b,n.token)
+local ah,ar=ev(b)
+if#ah+#ar>0 then
+ew(b,ah,ar)
+f,p,ap=bj(b,n.token)
 end
-local u={gu(b,n.token,n.ttlMillis,y,f,p,ap)}
+local u={gv(b,n.token,n.ttlMillis,y,f,p,ap)}
 if u[1]=="Outcome"and#u[3]>65536 then return{"Stored",u[2]}end
 return u
 end`]
 
-const $allHolders: Binding.Part = ["revoke.lua", 6, `local function ja(a)
+const $allHolders: Binding.Part = ["revoke.lua", 6, `local function jb(a)
 local ak=e("ZRANGEBYSCORE",a.order,4000000000000000+g+1,6000000000000000)
 if a.held>0 then
 table.insert(ak,e("ZCOUNT",a.order,4000000000000000+g+1,"("..v(4000000000000000+a.ends))+1,a.holder)
@@ -1088,9 +1088,9 @@ end
 return ak
 end`]
 
-const $isRedisFull: Binding.Part = ["run.lua", 22, `local function hi(fb)
-local hj=redis.pcall("ZADD",fb,"XX","0","")
-return type(hj)=="table"and string.sub(hj.err,1,3)=="OOM"
+const $isRedisFull: Binding.Part = ["run.lua", 22, `local function hj(fb)
+local hk=redis.pcall("ZADD",fb,"XX","0","")
+return type(hk)=="table"and string.sub(hk.err,1,3)=="OOM"
 end`]
 
 const $call: Binding.Part = ["server.lua", 4, `local e=redis.call`]
@@ -1105,63 +1105,63 @@ const $text: Binding.Part = ["server.lua", 12, `local function v(aa)return strin
 
 const $microDigits: Binding.Part = ["server.lua", 15, `local bd=eb[1]..string.sub("00000"..eb[2],-6)`]
 
-const $nowDigits: Binding.Part = ["server.lua", 16, `local av=string.sub(bd,1,-4)`]
+const $nowDigits: Binding.Part = ["server.lua", 16, `local aq=string.sub(bd,1,-4)`]
 
 const $wordsOf: Binding.Part = ["server.lua", 23, `local function dk(error)return type(error)=="table"and error.err or tostring(error)end`]
 
 const $attempt: Binding.Part = ["server.lua", 26, `local function dp(eq,...)
-local bp,ar=pcall(eq,...)
-if bp then return ar end
-return{"Failed",dk(ar)}
+local bp,as=pcall(eq,...)
+if bp then return as end
+return{"Failed",dk(as)}
 end`]
 
-const $reached: Binding.Part = ["settle.lua", 9, `local fq={}`]
+const $reached: Binding.Part = ["settle.lua", 9, `local fr={}`]
 
-const $isReachable: Binding.Part = ["settle.lua", 10, `local function jh(l)
-if fq[l]==nil then
+const $isReachable: Binding.Part = ["settle.lua", 10, `local function ji(l)
+if fr[l]==nil then
 local al=string.sub(l,-1)=="~"or redis.pcall("PUBSUB","NUMSUB",l)
-fq[l]=type(al)~="table"or al.err~=nil or al[2]>0
+fr[l]=type(al)~="table"or al.err~=nil or al[2]>0
 end
-return fq[l]
+return fr[l]
 end`]
 
 const $leaver: Binding.Part = ["settle.lua", 19, `local dh=""`]
 
 const $told: Binding.Part = ["settle.lua", 26, `local an={}`]
 
-const $tellToken: Binding.Part = ["settle.lua", 27, `local function fn(l,ji,c,du)
+const $tellToken: Binding.Part = ["settle.lua", 27, `local function fn(l,jj,c,du)
 an[#an+1]=l
-an[#an+1]='["'..ji..'","'..c..'","'..du..'"]'
+an[#an+1]='["'..jj..'","'..c..'","'..du..'"]'
 end`]
 
-const $publishTold: Binding.Part = ["settle.lua", 35, `local function cz(bg)
+const $publishTold: Binding.Part = ["settle.lua", 35, `local function cz(bh)
 if#an==0 then return end
-local di,fr={},{}
+local di,fs={},{}
 for r=1,#an,2 do
 local l,bb=an[r],di[an[r]]
 if not bb or#bb==64 then
 bb={inbox=l}
-di[l],fr[#fr+1]=bb,bb
+di[l],fs[#fs+1]=bb,bb
 end
 bb[#bb+1]=an[r+1]
 end
-for k,bb in ipairs(fr)do
-local hn='{"v":1,"events":['..table.concat(bb,",").."]}"
+for k,bb in ipairs(fs)do
+local ho='{"v":1,"events":['..table.concat(bb,",").."]}"
 if bb.inbox==dh then
-bg[#bg+1]={"Told",hn}
+bh[#bh+1]={"Told",ho}
 else
-redis.pcall("PUBLISH",bb.inbox,hn)
+redis.pcall("PUBLISH",bb.inbox,ho)
 end
 end
 end`]
 
-const $sweepOrder: Binding.Part = ["settle.lua", 58, `local function fw(a)
+const $sweepOrder: Binding.Part = ["settle.lua", 58, `local function fx(a)
 
 
-local function ho(as)
-local j=e("ZRANGEBYSCORE",a.order,as,as+1000000000000000,"WITHSCORES","LIMIT",0,64+1)
+local function hp(at)
+local j=e("ZRANGEBYSCORE",a.order,at,at+1000000000000000,"WITHSCORES","LIMIT",0,64+1)
 for r=1,#j,2 do
-local c,d=j[r],j[r+1]-as
+local c,d=j[r],j[r+1]-at
 if d>g or r>2*64 then return(r-1)/2,d end
 local f,k,k,m=cq(a,c)
 ca(a,c,f,m)
@@ -1171,9 +1171,9 @@ end
 
 
 
-local function jj(bl)
+local function jk(bm)
 local aw,ce=0,nil
-for k,c in ipairs(e("ZRANGEBYSCORE",a.order,0,4000000000000000,"LIMIT",0,bl))do
+for k,c in ipairs(e("ZRANGEBYSCORE",a.order,0,4000000000000000,"LIMIT",0,bm))do
 local f,d=cq(a,c)
 if d and d>g then
 ce=math.min(ce or d,d)
@@ -1182,22 +1182,22 @@ ca(a,c,f)
 aw=aw+1
 end
 end
-return aw,aw==bl and g or ce
+return aw,aw==bm and g or ce
 end
 
-local aw,ec=ho(4000000000000000)
-local k,jk=ho(6000000000000000)
-local dr,jl=jj(64-aw)
+local aw,ec=hp(4000000000000000)
+local k,jl=hp(6000000000000000)
+local dr,jm=jk(64-aw)
 
 if not ec then a.others=0 end
-local ce=math.min(ec or math.huge,jk or math.huge,jl or math.huge)
+local ce=math.min(ec or math.huge,jl or math.huge,jm or math.huge)
 a.sweepAt=ce<math.huge and v(ce)or"0"
 fi(a,g)
 be(a)
 return aw+dr,ec and ec<=g
 end`]
 
-const $seeToFirst: Binding.Part = ["settle.lua", 101, `local function jm(a,c,cf,bx)
+const $seeToFirst: Binding.Part = ["settle.lua", 101, `local function jn(a,c,cf,bx)
 local f,d,k,m,i=cq(a,c)
 if f~="w"then
 
@@ -1209,7 +1209,7 @@ ca(a,c,f)
 return 0
 end
 local k,ac,l,k,ai=bw(i)
-local hp=(ac=="1"or l==dh)and not bx[c]
+local hq=(ac=="1"or l==dh)and not bx[c]
 if tonumber(m)>tonumber(a.limit)then
 
 ca(a,c,f)
@@ -1217,7 +1217,7 @@ fn(l,"overlimit",c,a.limit)
 return 0
 elseif tonumber(m)>cf then
 return nil
-elseif hp and l~=dh and not jh(l)then
+elseif hq and l~=dh and not ji(l)then
 
 bt(a,c,6000000000000000+d,d)
 be(a)
@@ -1229,18 +1229,18 @@ if a.holder==c then
 a.first=nil
 e("ZREM",a.order,c)
 end
-if hp then fn(l,"granted",c,a.last)end
+if hq then fn(l,"granted",c,a.last)end
 return m
 end`]
 
 const $settleLock: Binding.Part = ["settle.lua", 139, `local function cx(a,bx)
 local aw=0
 if a.holder~=""and a.held==0 then ca(a,a.holder)end
-if a.sweepAt~="0"and tonumber(a.sweepAt)<=g then aw,a.isUnsettled=fw(a)end
+if a.sweepAt~="0"and tonumber(a.sweepAt)<=g then aw,a.isUnsettled=fx(a)end
 local cf=eg(a)
 while cf>0 and a.sweepAt~="0"do
-local hq,ba=hd(a)
-if not hq then
+local hr,ba=he(a)
+if not hr then
 
 a.sweepAt,a.others="0",0
 be(a)
@@ -1252,15 +1252,15 @@ a.isUnsettled=true
 return 0
 else
 aw=aw+1
-local hr=jm(a,hq,cf,bx)
-if not hr then return 0 end
-cf=cf-hr
+local hs=jn(a,hr,cf,bx)
+if not hs then return 0 end
+cf=cf-hs
 end
 end
 return cf
 end`]
 
-const $acquire: Binding.Part = ["acquire.lua", 98, `local function jq(ao,c,p,x,bq,dm,ac,l,y,t)
+const $acquire: Binding.Part = ["acquire.lua", 98, `local function jr(ao,c,p,x,bq,dm,ac,l,y,t)
 if g>=p then return"Late"end
 local i=" "..ac.." "..l.." "..y
 local d,j=g+x,{}
@@ -1269,7 +1269,7 @@ if#ac>1 then d=d+string.sub(ac,3)end
 if t~="0"and bs>t/1000 and string.sub(t,1,1)~="-"then t="0"end
 if t=="0"and bs<=g then
 local ax
-ax,j=ht(ao,c,d,i)
+ax,j=hu(ao,c,d,i)
 if ax then return"Granted",x,ax end
 end
 
@@ -1282,19 +1282,19 @@ ef=ef or a.limit~=aj.limit
 end
 
 if ci then
-local hv=string.sub(ac,1,1)=="1"
-local u=hs(q,c,x,bq,hv,bc)
+local hw=string.sub(ac,1,1)=="1"
+local u=ht(q,c,x,bq,hw,bc)
 cz()
 if#bc>0 then return"Noted",bc,ch,u end
 return unpack(u)
 end
 
 if ef then
-for h,a in ipairs(q)do hu(a,h-1,ao[h].limit,ch)end
+for h,a in ipairs(q)do hv(a,h-1,ao[h].limit,ch)end
 end
 for k,a in ipairs(q)do
 a.free=eg(a)
-cj=cj and not eh(a)and(a.sweepAt=="0"or a.free<=0 or not fx(a))
+cj=cj and not eh(a)and(a.sweepAt=="0"or a.free<=0 or not fy(a))
 end
 if not cj then
 for h,a in ipairs(q)do
@@ -1321,12 +1321,12 @@ elseif dm and q[1].isVersion1 then
 
 u={"Waiting",math.min(bq,3000),q[1].last,0,dn(q[1])}
 elseif dm then
-local a,aj,fy=q[1],ao[1],g+bq
+local a,aj,fz=q[1],ao[1],g+bq
 a.place=v(a.place+1)
-local fz=ga(a,a.place)
-bt(a,c,a.place,fy,fz>0)
-bu(a,c,"w",fy,a.place,aj.permits,aj.limit..i)
-u={"Waiting",bq,a.last,fz,dn(a)}
+local ga=gb(a,a.place)
+bt(a,c,a.place,fz,ga>0)
+bu(a,c,"w",fz,a.place,aj.permits,aj.limit..i)
+u={"Waiting",bq,a.last,ga,dn(a)}
 else
 local ek={}
 for h,a in ipairs(q)do
@@ -1339,50 +1339,50 @@ if#bc+#ch>0 then return"Noted",bc,ch,u end
 return unpack(u)
 end`]
 
-const $finish: Binding.Part = ["finish.lua", 43, `local function jr(b,c,p,id,az,au)
-local f,ct=bi(b,c)
+const $finish: Binding.Part = ["finish.lua", 43, `local function js(b,c,p,ie,az,av)
+local f,ct=bj(b,c)
 if f=="d"then return"Accepted"end
 if f~="l"or b.leader~=c then return"Superseded"end
 if az>0 and e("HGET",b.state,"#unkept")==c then az=0 end
-local gm,dr,eu=ev(b)
-if#gm+#dr>0 then ew(b,gm,dr)end
-local bj=gn(b)
+local gn,dr,eu=ev(b)
+if#gn+#dr>0 then ew(b,gn,dr)end
+local bk=go(b)
 
 e("HDEL",b.state,"#leader","#ends","#ttl","#about")
 
-local dq=#bj>0 and g+id or 0
+local dq=#bk>0 and g+ie or 0
 local d=math.max(tonumber(ct),p,g+az,dq)
 if d>b.till then cn(b,d)end
-local go=#bj>0 or az>0
-if go then e("HSET",b.outcomes,c,au)end
+local gp=#bk>0 or az>0
+if gp then e("HSET",b.outcomes,c,av)end
 local w=v(d)
-local ah,cm={w,c},{c,"d "..ct.." "..av}
-if#bj>0 then ib(b,bj,c,dq,au,ah,cm)end
+local ah,cm={w,c},{c,"d "..ct.." "..aq}
+if#bk>0 then ic(b,bk,c,dq,av,ah,cm)end
 if az>0 then e("HSET",b.state,"#kept",c,"#keep",v(az))end
 for am=1,#ah,1000 do
-local gp=math.min(#ah,am+1000-1)
-w=ds(b.marks,w,unpack(ah,am,gp))
-e("HSET",b.state,unpack(cm,am,gp))
+local gq=math.min(#ah,am+1000-1)
+w=ds(b.marks,w,unpack(ah,am,gq))
+e("HSET",b.state,unpack(cm,am,gq))
 end
 
 e("PEXPIREAT",b.state,w)
-if go or eu>0 then e("PEXPIREAT",b.outcomes,w)end
-if#bj>0 then ex()end
+if gp or eu>0 then e("PEXPIREAT",b.outcomes,w)end
+if#bk>0 then ex()end
 return"Accepted"
 end`]
 
-const $join: Binding.Part = ["join.lua", 29, `local function js(b,c,x,p,l,ff,az,y)
+const $join: Binding.Part = ["join.lua", 29, `local function jt(b,c,x,p,l,ff,az,y)
 if g>=tonumber(p)then return"Late"end
 if ff~=""then
 
-local f,ct=bi(b,ff)
+local f,ct=bj(b,ff)
 if f=="l"or f=="f"then dv(b,ff,tonumber(ct))end
 end
-local f,ct,ap=bi(b,c)
-if f then return gu(b,c,x,y,f,ct,ap)end
+local f,ct,ap=bj(b,c)
+if f then return gv(b,c,x,y,f,ct,ap)end
 if b.kept and az>0 then
-local au=ik(b,az)
-if au then return"Kept",au end
+local av=il(b,az)
+if av then return"Kept",av end
 end
 if b.ends>g then
 local d=g+x
@@ -1391,33 +1391,33 @@ ds(b.followers,v(b.till),v(d),c)
 e("HSET",b.state,c,"f "..p.." "..l)
 return"Follows",x,b.ends-g
 end
-if b.leader then gs(b)end
+if b.leader then gt(b)end
 
 local by=e("EXISTS",b.state,b.followers,b.marks,b.outcomes)==0
 if not by then by=cn(b,g+2*x)end
-return gt(b,by,c,p,x,y)
+return gu(b,by,c,p,x,y)
 end`]
 
-const $leave: Binding.Part = ["leave.lua", 67, `local function jp(q,l,z)
+const $leave: Binding.Part = ["leave.lua", 67, `local function jq(q,l,z)
 local j
 if#z==1 and z[1].time==0 then
 local ab,c=q[1].record,z[1].token
 j=redis.pcall("HMGET",ab,"#","#1",c)
-if gx(ab,c,j)then return{ {"Holder"} }end
+if gy(ab,c,j)then return{ {"Holder"} }end
 elseif#z>1 and#z==#q then
-local ae=ip(q,z)
+local ae=iq(q,z)
 if ae then return ae end
 end
-local cc,ae,cj=gi(q,z,j),{},true
+local cc,ae,cj=gj(q,z,j),{},true
 for h,n in ipairs(z)do
-ae[h]=ep(cc,n,io,n.token,n.time)
+ae[h]=ep(cc,n,ip,n.token,n.time)
 
 if ae[h][1]=="Holder"or ae[h][1]=="Waiter"then dh=l end
 local a=cc[n.lock+1]
 if a.record then cj=cj and not a.isQueued and not eh(a)end
 end
 if not cj then
-for k,dg in ipairs(gj(cc,z,ae,{}))do ae[#ae+1]=dg end
+for k,dg in ipairs(gk(cc,z,ae,{}))do ae[#ae+1]=dg end
 end
 return ae
 end`]
@@ -1440,7 +1440,7 @@ export interface AcquireInput {
 /** Grants all claims or none. With `wait`, which needs a single claim, it queues a token that cannot be granted. A known token is answered like a renewal, so a copy of the command changes nothing. From `notAfter` on it refuses (R3). */
 export const acquire = Binding.script({
   name: "acquire",
-  sha: "a803cb8135462b00e3dc064cf9e0ff6208d24cc5",
+  sha: "258b0ab84a043663b1ad2ea19f7ce87b01671e42",
   parts: [
     $call,
     $stamp,
@@ -1451,7 +1451,7 @@ local ao={}
 for h,n in ipairs(cjson.decode(ARGV[10])) do ao[h]={keys={record=KEYS[h*2-1],order=KEYS[h*2]},permits=n[1],limit=n[2]} end`],
     $nowMicros,
     $now,
-    ["acquire.lua", 99, `if g>=p then return cjson.encode({av,"Late"})end
+    ["acquire.lua", 99, `if g>=p then return cjson.encode({aq,"Late"})end
 local i=" "..ac.." "..l.." "..y
 local d,j=g+x,{}
 if#ac>1 then d=d+string.sub(ac,3)end
@@ -1468,8 +1468,8 @@ local ax
     $holdNew,
     $readFree,
     $holdAlone,
-    ["acquire.lua", 107, `ax,j=ht(ao,c,d,i)
-if ax then return cjson.encode({av,"Granted",x,ax})end
+    ["acquire.lua", 107, `ax,j=hu(ao,c,d,i)
+if ax then return cjson.encode({aq,"Granted",x,ax})end
 end
 
 local q,ch,bc,ci,ef,cj={},{},{},false,false,true
@@ -1490,7 +1490,7 @@ end
     $told,
     $reached,
     ["acquire.lua", 119, `if ci then
-local hv=string.sub(ac,1,1)=="1"
+local hw=string.sub(ac,1,1)=="1"
 `],
     $readToken,
     $findToken,
@@ -1515,12 +1515,12 @@ local hv=string.sub(ac,1,1)=="1"
     $firstEnd,
     $answerToken,
     $acquireAgain,
-    ["acquire.lua", 121, `local u=hs(q,c,x,bq,hv,bc)
+    ["acquire.lua", 121, `local u=ht(q,c,x,bq,hw,bc)
 `],
     $publishTold,
     ["acquire.lua", 122, `cz()
-if#bc>0 then return cjson.encode({av,"Noted",bc,ch,u})end
-return cjson.encode({av,unpack(u)})
+if#bc>0 then return cjson.encode({aq,"Noted",bc,ch,u})end
+return cjson.encode({aq,unpack(u)})
 end
 
 if ef then
@@ -1532,7 +1532,7 @@ if ef then
     $outlive,
     $sweepOrder,
     $setLimit,
-    ["acquire.lua", 128, `for h,a in ipairs(q)do hu(a,h-1,ao[h].limit,ch)end
+    ["acquire.lua", 128, `for h,a in ipairs(q)do hv(a,h-1,ao[h].limit,ch)end
 end
 `],
     $freePermits,
@@ -1541,7 +1541,7 @@ end
     $isQueued,
     ["acquire.lua", 130, `for k,a in ipairs(q)do
 a.free=eg(a)
-cj=cj and not eh(a)and(a.sweepAt=="0"or a.free<=0 or not fx(a))
+cj=cj and not eh(a)and(a.sweepAt=="0"or a.free<=0 or not fy(a))
 end
 if not cj then
 `],
@@ -1596,26 +1596,26 @@ elseif dm and q[1].isVersion1 then
     $firstEnd,
     ["acquire.lua", 157, `u={"Waiting",math.min(bq,3000),q[1].last,0,dn(q[1])}
 elseif dm then
-local a,aj,fy=q[1],ao[1],g+bq
+local a,aj,fz=q[1],ao[1],g+bq
 `],
     $text,
     ["acquire.lua", 160, `a.place=v(a.place+1)
 `],
     $countBefore,
-    ["acquire.lua", 161, `local fz=ga(a,a.place)
+    ["acquire.lua", 161, `local ga=gb(a,a.place)
 `],
     $writeLock,
     $outlive,
     $placeToken,
-    ["acquire.lua", 162, `bt(a,c,a.place,fy,fz>0)
+    ["acquire.lua", 162, `bt(a,c,a.place,fz,ga>0)
 `],
     $writeToken,
-    ["acquire.lua", 163, `bu(a,c,"w",fy,a.place,aj.permits,aj.limit..i)
+    ["acquire.lua", 163, `bu(a,c,"w",fz,a.place,aj.permits,aj.limit..i)
 `],
     $readToken,
     $parseAbout,
     $firstEnd,
-    ["acquire.lua", 164, `u={"Waiting",bq,a.last,fz,dn(a)}
+    ["acquire.lua", 164, `u={"Waiting",bq,a.last,ga,dn(a)}
 else
 local ek={}
 `],
@@ -1629,8 +1629,8 @@ if a.isChanged then be(a)end
 end
 u={"Refused",ek}
 end
-if#bc+#ch>0 then return cjson.encode({av,"Noted",bc,ch,u})end
-return cjson.encode({av,unpack(u)})`]
+if#bc+#ch>0 then return cjson.encode({aq,"Noted",bc,ch,u})end
+return cjson.encode({aq,unpack(u)})`]
   ],
   keys: (input: AcquireInput) => {
     const keys: Array<string> = []
@@ -1656,35 +1656,35 @@ export interface AgeInput {
 /** Notes how long a process has watched this server, unless another process has watched it for longer. Returns the note. */
 export const age = Binding.script({
   name: "age",
-  sha: "09ba464d96888354e7ec303ab4ce10198d7ba8a7",
+  sha: "bbbf73e9d4f8377ffe4b22ffe9000b665fa108ee",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["age.lua", 24, `local o,at,bf,cl,bv,cp,gb={note=KEYS[1]},ARGV[1],ARGV[2],ARGV[3],ARGV[4],ARGV[5]+0,ARGV[6] == "1"`],
+    ["age.lua", 24, `local o,au,bg,cl,bv,cp,gc={note=KEYS[1]},ARGV[1],ARGV[2],ARGV[3],ARGV[4],ARGV[5]+0,ARGV[6] == "1"`],
     $isStill,
-    ["age.lua", 25, `local gc=el(at,bf,cl)
-local da,gd=e("INFO","server"),e("INFO","replication")
+    ["age.lua", 25, `local gd=el(au,bg,cl)
+local da,ge=e("INFO","server"),e("INFO","replication")
 `],
     $readNote,
-    ["age.lua", 27, `local em,ge,gf,hw=gg(o.note)
-if em and el(em,ge,"")then
-if not gc or gb and bv~=gf then cp=0 end
-at,bf,bv,cp=em,ge,gf,math.max(hw,cp)
+    ["age.lua", 27, `local em,gf,gg,hx=gh(o.note)
+if em and el(em,gf,"")then
+if not gd or gc and bv~=gg then cp=0 end
+au,bg,bv,cp=em,gf,gg,math.max(hx,cp)
 else
-if not gc or gb then cp=0 end
-at=string.match(da,"run_id:(%w+)")
-bf=string.match(gd,"master_replid2:(%w+)")or"0"
+if not gd or gc then cp=0 end
+au=string.match(da,"run_id:(%w+)")
+bg=string.match(ge,"master_replid2:(%w+)")or"0"
 bv=bd
 end
 
 `],
     $text,
-    ["age.lua", 38, `redis.pcall("HSET",o.note,"age",at.." "..bf.." "..bv.." "..v(cp))
-local hx=string.match(da,"uptime_in_seconds:(%-?%d+)")or 0
-cl=string.match(gd,"master_replid:(%w+)")or""
-return cjson.encode({av,"Age",at,bf,cl,bv,cp,math.max(0,1000*hx)})`]
+    ["age.lua", 38, `redis.pcall("HSET",o.note,"age",au.." "..bg.." "..bv.." "..v(cp))
+local hy=string.match(da,"uptime_in_seconds:(%-?%d+)")or 0
+cl=string.match(ge,"master_replid:(%w+)")or""
+return cjson.encode({aq,"Age",au,bg,cl,bv,cp,math.max(0,1000*hy)})`]
   ],
   keys: (input: AgeInput) => [...input.keys],
   args: (input) => [input.run, input.former, input.history, input.mark, Math.ceil(input.watchedMillis), input.losesWithData ? 1 : 0],
@@ -1698,20 +1698,20 @@ export interface DropKeptInput {
 /** Deletes the cached outcome, and prevents the present run from caching one, because it may have begun before the data changed. The followers of that run still get its outcome. */
 export const dropKept = Binding.script({
   name: "dropKept",
-  sha: "db6ac8f35bdc9d8b96f35e3a9c8ed84be313329d",
+  sha: "6747760125be890543bb2ff414b12dc55da51acc",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
     ["dropKept.lua", 4, `local b={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]}`],
-    ["dropKept.lua", 5, `local db,bh=unpack(e("HMGET",b.state,"#leader","#kept"))
+    ["dropKept.lua", 5, `local db,bi=unpack(e("HMGET",b.state,"#leader","#kept"))
 
 e("HLEN",b.outcomes)
 e("HDEL",b.state,"#kept","#keep")
-if bh then e("HDEL",b.outcomes,bh)end
+if bi then e("HDEL",b.outcomes,bi)end
 if db then e("HSET",b.state,"#unkept",db)end`],
-    ["dropKept.lua", 5, `return cjson.encode({av})`]
+    ["dropKept.lua", 5, `return cjson.encode({aq})`]
   ],
   keys: (input: DropKeptInput) => [...input.flight],
   args: () => [],
@@ -1726,7 +1726,7 @@ export interface FetchInput {
 /** Reads the outcome for a token that has followed, of any size. Changes nothing. */
 export const fetch = Binding.script({
   name: "fetch",
-  sha: "2c7b5f553734cb2c8b86293eaa0bad294d7b7792",
+  sha: "9f29b7854249d75c820d5edcc0e6a001712f3c84",
   parts: [
     $call,
     $stamp,
@@ -1736,11 +1736,11 @@ export const fetch = Binding.script({
     $partOf,
     $refuseForeign,
     $openFlight,
-    ["fetch.lua", 6, `local f,k,ap=bi(b,c)
+    ["fetch.lua", 6, `local f,k,ap=bj(b,c)
 if f=="o"then`],
     $readOutcome,
-    ["fetch.lua", 7, `return{av,gl(b,ap)}end
-return{av,"Gone"}`]
+    ["fetch.lua", 7, `return{aq,gm(b,ap)}end
+return{aq,"Gone"}`]
   ],
   keys: (input: FetchInput) => [...input.flight],
   args: (input) => [input.token],
@@ -1760,27 +1760,27 @@ export interface FinishInput {
 /** Ends the flight, and notifies the followers, which can read the payload for a while. A copy finds the mark of the first command, and has the same answer (R33). */
 export const finish = Binding.script({
   name: "finish",
-  sha: "709b64faaf13f12c713d101b7a005c3b32a279dd",
+  sha: "51830c0c66992b48c2eba030d0de568d4a04038b",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["finish.lua", 43, `local b,c,p,id,az,au={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1],ARGV[2]+0,ARGV[3]+0,ARGV[4]+0,ARGV[5]`],
+    ["finish.lua", 43, `local b,c,p,ie,az,av={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1],ARGV[2]+0,ARGV[3]+0,ARGV[4]+0,ARGV[5]`],
     $partOf,
     $refuseForeign,
     $openFlight,
-    ["finish.lua", 44, `local f,ct=bi(b,c)
-if f=="d"then return cjson.encode({av,"Accepted"})end
-if f~="l"or b.leader~=c then return cjson.encode({av,"Superseded"})end
+    ["finish.lua", 44, `local f,ct=bj(b,c)
+if f=="d"then return cjson.encode({aq,"Accepted"})end
+if f~="l"or b.leader~=c then return cjson.encode({aq,"Superseded"})end
 if az>0 and e("HGET",b.state,"#unkept")==c then az=0 end
 `],
     $findOver,
-    ["finish.lua", 48, `local gm,dr,eu=ev(b)
+    ["finish.lua", 48, `local gn,dr,eu=ev(b)
 `],
     $nowMicros,
     $now,
-    ["finish.lua", 49, `if#gm+#dr>0 then`],
+    ["finish.lua", 49, `if#gn+#dr>0 then`],
     $readPart,
     $lastOf,
     $text,
@@ -1789,48 +1789,48 @@ if az>0 and e("HGET",b.state,"#unkept")==c then az=0 end
     $buryPart,
     $removePart,
     $sweepFlight,
-    ["finish.lua", 49, `ew(b,gm,dr)end
+    ["finish.lua", 49, `ew(b,gn,dr)end
 `],
     $livingFollowers,
-    ["finish.lua", 50, `local bj=gn(b)
+    ["finish.lua", 50, `local bk=go(b)
 
 e("HDEL",b.state,"#leader","#ends","#ttl","#about")
 
-local dq=#bj>0 and g+id or 0
+local dq=#bk>0 and g+ie or 0
 local d=math.max(tonumber(ct),p,g+az,dq)
 if d>b.till then`],
     $lastOf,
     $text,
     $raise,
     ["finish.lua", 56, `cn(b,d)end
-local go=#bj>0 or az>0
-if go then e("HSET",b.outcomes,c,au)end
+local gp=#bk>0 or az>0
+if gp then e("HSET",b.outcomes,c,av)end
 `],
     $text,
     ["finish.lua", 59, `local w=v(d)
-local ah,cm={w,c},{c,"d "..ct.." "..av}
+local ah,cm={w,c},{c,"d "..ct.." "..aq}
 `],
     $outbox,
-    ["finish.lua", 61, `if#bj>0 then`],
+    ["finish.lua", 61, `if#bk>0 then`],
     $tellPart,
     $tellOutcome,
     $serveFollowers,
-    ["finish.lua", 61, `ib(b,bj,c,dq,au,ah,cm)end
+    ["finish.lua", 61, `ic(b,bk,c,dq,av,ah,cm)end
 if az>0 then e("HSET",b.state,"#kept",c,"#keep",v(az))end
 `],
     $addDeadlines,
     ["finish.lua", 63, `for am=1,#ah,1000 do
-local gp=math.min(#ah,am+1000-1)
-w=ds(b.marks,w,unpack(ah,am,gp))
-e("HSET",b.state,unpack(cm,am,gp))
+local gq=math.min(#ah,am+1000-1)
+w=ds(b.marks,w,unpack(ah,am,gq))
+e("HSET",b.state,unpack(cm,am,gq))
 end
 
 e("PEXPIREAT",b.state,w)
-if go or eu>0 then e("PEXPIREAT",b.outcomes,w)end
-if#bj>0 then`],
+if gp or eu>0 then e("PEXPIREAT",b.outcomes,w)end
+if#bk>0 then`],
     $publish,
     ["finish.lua", 71, `ex()end
-return cjson.encode({av,"Accepted"})`]
+return cjson.encode({aq,"Accepted"})`]
   ],
   keys: (input: FinishInput) => [...input.flight],
   args: (input) => [input.token, Math.ceil(input.notAfter), Math.ceil(input.retentionMillis), Math.ceil(input.keepMillis), input.payload],
@@ -1854,7 +1854,7 @@ export interface JoinInput {
 /** Makes the token the leader if there is none, and a follower otherwise. A known token is answered like a renewal, so a copy of the command changes nothing. From `notAfter` on it refuses (R3). */
 export const join = Binding.script({
   name: "join",
-  sha: "ebc711f4576db8a48a8029fd0baef42b8478261c",
+  sha: "64605748ba84a0d61ef63cf97bbb1adf510b1e54",
   parts: [
     $call,
     $stamp,
@@ -1863,14 +1863,14 @@ export const join = Binding.script({
     ["join.lua", 29, `local b,c,x,p,l,ff,az,y={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1],ARGV[2]+0,ARGV[3],ARGV[4],ARGV[5],ARGV[6]+0,ARGV[7]`],
     $nowMicros,
     $now,
-    ["join.lua", 30, `if g>=tonumber(p)then return{av,"Late"}end
+    ["join.lua", 30, `if g>=tonumber(p)then return{aq,"Late"}end
 if ff~=""then
 
 `],
     $partOf,
     $refuseForeign,
     $openFlight,
-    ["join.lua", 33, `local f,ct=bi(b,ff)
+    ["join.lua", 33, `local f,ct=bj(b,ff)
 if f=="l"or f=="f"then`],
     $lastOf,
     $text,
@@ -1884,7 +1884,7 @@ end
     $partOf,
     $refuseForeign,
     $openFlight,
-    ["join.lua", 36, `local f,ct,ap=bi(b,c)
+    ["join.lua", 36, `local f,ct,ap=bj(b,c)
 if f then`],
     $lastOf,
     $text,
@@ -1898,12 +1898,12 @@ if f then`],
     $leadFlight,
     $readOutcome,
     $renewPart,
-    ["join.lua", 37, `return{av,gu(b,c,x,y,f,ct,ap)}end
+    ["join.lua", 37, `return{aq,gv(b,c,x,y,f,ct,ap)}end
 if b.kept and az>0 then
 `],
     $readKept,
-    ["join.lua", 39, `local au=ik(b,az)
-if au then return{av,"Kept",au}end
+    ["join.lua", 39, `local av=il(b,az)
+if av then return{aq,"Kept",av}end
 end
 if b.ends>g then
 local d=g+x
@@ -1917,7 +1917,7 @@ if d>b.till then`],
     $text,
     ["join.lua", 45, `ds(b.followers,v(b.till),v(d),c)
 e("HSET",b.state,c,"f "..p.." "..l)
-return{av,"Follows",x,b.ends-g}
+return{aq,"Follows",x,b.ends-g}
 end
 if b.leader then`],
     $readPart,
@@ -1928,7 +1928,7 @@ if b.leader then`],
     $buryPart,
     $removePart,
     $forgetLeader,
-    ["join.lua", 49, `gs(b)end
+    ["join.lua", 49, `gt(b)end
 
 local by=e("EXISTS",b.state,b.followers,b.marks,b.outcomes)==0
 if not by then`],
@@ -1940,7 +1940,7 @@ if not by then`],
     $text,
     $countFollowers,
     $leadFlight,
-    ["join.lua", 53, `return{av,gt(b,by,c,p,x,y)}`]
+    ["join.lua", 53, `return{aq,gu(b,by,c,p,x,y)}`]
   ],
   keys: (input: JoinInput) => [...input.flight],
   args: (input) => [input.token, Math.ceil(input.ttlMillis), Math.ceil(input.notAfter), input.inbox, input.gaveUp, Math.ceil(input.keepMillis), input.metadata],
@@ -1957,7 +1957,7 @@ export interface LeaveInput {
 /** Releases holders and cancels waiters: removes each token, then grants the permits that this frees. A tombstone prevents a late copy of an acquire from creating the token again (R15). A reservation keeps others out, although no process works under it. */
 export const leave = Binding.script({
   name: "leave",
-  sha: "0ac84b16533e98aa671c1ba02f3dbb9bb286767c",
+  sha: "6a4da041b02f5eaa14aab5470a4b7892fae3a09f",
   parts: [
     $call,
     $stamp,
@@ -1979,13 +1979,13 @@ j=redis.pcall("HMGET",ab,"#","#1",c)
 `],
     $heldAlone,
     $leaveAlone,
-    ["leave.lua", 72, `if gx(ab,c,j)then return cjson.encode({av,{ {"Holder"} }})end
+    ["leave.lua", 72, `if gy(ab,c,j)then return cjson.encode({aq,{ {"Holder"} }})end
 elseif#z>1 and#z==#q then
 `],
     $heldAlone,
     $leaveSeveral,
-    ["leave.lua", 74, `local ae=ip(q,z)
-if ae then return cjson.encode({av,ae})end
+    ["leave.lua", 74, `local ae=iq(q,z)
+if ae then return cjson.encode({aq,ae})end
 end
 `],
     $wordsOf,
@@ -1995,7 +1995,7 @@ end
     $readVersion1,
     $openLock,
     $openAll,
-    ["leave.lua", 77, `local cc,ae,cj=gi(q,z,j),{},true
+    ["leave.lua", 77, `local cc,ae,cj=gj(q,z,j),{},true
 `],
     $leaver,
     $stepOn,
@@ -2013,7 +2013,7 @@ end
     $leaveLock,
     $isOver,
     ["leave.lua", 78, `for h,n in ipairs(z)do
-ae[h]=ep(cc,n,io,n.token,n.time)
+ae[h]=ep(cc,n,ip,n.token,n.time)
 
 if ae[h][1]=="Holder"or ae[h][1]=="Waiter"then dh=l end
 local a=cc[n.lock+1]
@@ -2036,9 +2036,9 @@ end
     $settleLock,
     $publishTold,
     $settleAll,
-    ["leave.lua", 86, `for k,dg in ipairs(gj(cc,z,ae,{}))do ae[#ae+1]=dg end
+    ["leave.lua", 86, `for k,dg in ipairs(gk(cc,z,ae,{}))do ae[#ae+1]=dg end
 end
-return cjson.encode({av,ae})`]
+return cjson.encode({aq,ae})`]
   ],
   keys: (input: LeaveInput) => {
     const keys: Array<string> = []
@@ -2059,26 +2059,26 @@ export interface LeaveFlightInput {
 /** Removes a token, and prevents a late copy of its join from restoring it until `buriedUntil`. If the token led, the followers are notified, and the first one that asks becomes the leader (R34). */
 export const leaveFlight = Binding.script({
   name: "leaveFlight",
-  sha: "fef877282441bcdadd0098dba26d30a7f59ae69f",
+  sha: "dcd62058a7097eb4e2d7184f891f72716a380ae1",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["leaveFlight.lua", 6, `local b,c,ir={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1],ARGV[2]+0`],
+    ["leaveFlight.lua", 6, `local b,c,is={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1],ARGV[2]+0`],
     $partOf,
     $refuseForeign,
     $openFlight,
-    ["leaveFlight.lua", 7, `local f,p=bi(b,c)
+    ["leaveFlight.lua", 7, `local f,p=bj(b,c)
 
 e("HDEL",b.state,"#")
 `],
     $findOver,
-    ["leaveFlight.lua", 10, `local ah,aq=ev(b)
+    ["leaveFlight.lua", 10, `local ah,ar=ev(b)
 `],
     $nowMicros,
     $now,
-    ["leaveFlight.lua", 11, `if#ah+#aq>0 then
+    ["leaveFlight.lua", 11, `if#ah+#ar>0 then
 `],
     $readPart,
     $lastOf,
@@ -2088,10 +2088,10 @@ e("HDEL",b.state,"#")
     $buryPart,
     $removePart,
     $sweepFlight,
-    ["leaveFlight.lua", 12, `ew(b,ah,aq)
-f,p=bi(b,c)
+    ["leaveFlight.lua", 12, `ew(b,ah,ar)
+f,p=bj(b,c)
 end
-if f and f~="l"and f~="f"then return cjson.encode({av})end
+if f and f~="l"and f~="f"then return cjson.encode({aq})end
 `],
     $outbox,
     ["leaveFlight.lua", 16, `if b.leader==c then
@@ -2099,9 +2099,9 @@ if f and f~="l"and f~="f"then return cjson.encode({av})end
     $livingFollowers,
     $readPart,
     $tellPart,
-    ["leaveFlight.lua", 17, `for k,gz in ipairs(gn(b))do
-local es,k,l=de(b,gz)
-if es then et(l,"moved",gz)end
+    ["leaveFlight.lua", 17, `for k,ha in ipairs(go(b))do
+local es,k,l=de(b,ha)
+if es then et(l,"moved",ha)end
 end
 end
 `],
@@ -2111,14 +2111,14 @@ end
     $addDeadlines,
     $buryPart,
     $removePart,
-    ["leaveFlight.lua", 22, `dv(b,c,tonumber(p or ir))
+    ["leaveFlight.lua", 22, `dv(b,c,tonumber(p or is))
 `],
     $closeFlight,
-    ["leaveFlight.lua", 23, `ig(b)
+    ["leaveFlight.lua", 23, `ih(b)
 `],
     $publish,
     ["leaveFlight.lua", 24, `ex()`],
-    ["leaveFlight.lua", 24, `return cjson.encode({av})`]
+    ["leaveFlight.lua", 24, `return cjson.encode({aq})`]
   ],
   keys: (input: LeaveFlightInput) => [...input.flight],
   args: (input) => [input.token, Math.ceil(input.buriedUntil)],
@@ -2134,7 +2134,7 @@ export interface LookInput {
 /** Reads the holders and the waiters, one part after the other. Tokens are secrets, so the reply has none (R19). */
 export const look = Binding.script({
   name: "look",
-  sha: "25465ca2f4f43495f3b6fb62a8922b8b82366358",
+  sha: "996ad7ceb51cfb1c36e444923ed08d7672e5ca3f",
   parts: [
     $call,
     $stamp,
@@ -2152,16 +2152,16 @@ local function fl(d,aa,m,i)
 `],
     $parseAbout,
     ["look.lua", 28, `local s,k,l,y,ai=bw(i)
-local he=math.max(0,d-ai-g)
-local iu=d-g-he
-local bh=l=="-"and 1 or 0
-cd[#cd+1]={"SeenHolder",aa,tonumber(m),s,he,iu,bh,y}
+local hf=math.max(0,d-ai-g)
+local iv=d-g-hf
+local bi=l=="-"and 1 or 0
+cd[#cd+1]={"SeenHolder",aa,tonumber(m),s,hf,iv,bi,y}
 end
 if a.isVersion1 then
-for k,bz in ipairs(ha(o,"50"))do
+for k,bz in ipairs(hb(o,"50"))do
 fl(string.match(bz,"^(%d+) (%d+) (%d+) (.*)$"))
 end
-return cjson.encode({av,"Seen",a.limit,e("ZCARD",dx(o,"queue")),a.last,cd,""})
+return cjson.encode({aq,"Seen",a.limit,e("ZCARD",dx(o,"queue")),a.last,cd,""})
 end
 
 
@@ -2170,11 +2170,11 @@ if not ba and a.held>0 then fl(a.ends,a.fence,a.held,a.about)end
 ba,dz=ba or"0",dz or"0"
 `],
     $text,
-    ["look.lua", 45, `local as=e("ZRANGEBYSCORE",a.order,ba,"("..v(6000000000000000),"WITHSCORES","LIMIT",dz,"50")
-local ag,ay,ak=as[#as],ba==as[#as]and tonumber(dz)or 0,{}
-for r=1,#as,2 do
-ak[#ak+1]=as[r]
-if as[r+1]==ag then ay=ay+1 end
+    ["look.lua", 45, `local at=e("ZRANGEBYSCORE",a.order,ba,"("..v(6000000000000000),"WITHSCORES","LIMIT",dz,"50")
+local ag,ay,ak=at[#at],ba==at[#at]and tonumber(dz)or 0,{}
+for r=1,#at,2 do
+ak[#ak+1]=at[r]
+if at[r+1]==ag then ay=ay+1 end
 end
 for k,ad in ipairs(#ak>0 and e("HMGET",a.record,unpack(ak))or{})do
 
@@ -2183,8 +2183,8 @@ if f and tonumber(d)>g then
 if f=="h"then fl(d,aa,m,i)else fk=fk+1 end
 end
 end
-local ce=#as==2*"50"and ag.." "..ay or""
-return cjson.encode({av,"Seen",a.limit,fk,a.last,cd,ce})`]
+local ce=#at==2*"50"and ag.." "..ay or""
+return cjson.encode({aq,"Seen",a.limit,fk,a.last,cd,ce})`]
   ],
   keys: (input: LookInput) => [...input.keys],
   args: (input) => [input.from],
@@ -2198,7 +2198,7 @@ export interface LookFlightInput {
 /** Reads the flight, and changes nothing. Tokens are secrets, so the reply has none (R19). */
 export const lookFlight = Binding.script({
   name: "lookFlight",
-  sha: "6fcf92d9f1384c2e1cc87a56d5092821b9ccb219",
+  sha: "fe6f3fd6e3cc8f75f3d062b25b9099e04c6f38b8",
   parts: [
     $call,
     $stamp,
@@ -2208,22 +2208,22 @@ export const lookFlight = Binding.script({
     $partOf,
     $refuseForeign,
     $openFlight,
-    ["lookFlight.lua", 12, `bi(b,"",true)
+    ["lookFlight.lua", 12, `bj(b,"",true)
 `],
     $nowMicros,
     $now,
     ["lookFlight.lua", 13, `if b.ends<=g then`],
     $countFollowers,
-    ["lookFlight.lua", 13, `return cjson.encode({av,"SeenFlight",-1,0,dw(b),""})end
+    ["lookFlight.lua", 13, `return cjson.encode({aq,"SeenFlight",-1,0,dw(b),""})end
 `],
     $readPart,
-    ["lookFlight.lua", 14, `local k,k,iv=de(b,b.leader)
-local iw=math.max(0,g-(tonumber(iv)or g))
+    ["lookFlight.lua", 14, `local k,k,iw=de(b,b.leader)
+local ix=math.max(0,g-(tonumber(iw)or g))
 
 local c,y=string.match(e("HGET",b.state,"#about")or"","^(%S+) (.*)$")
 `],
     $countFollowers,
-    ["lookFlight.lua", 18, `return cjson.encode({av,"SeenFlight",iw,b.ends-g,dw(b),c==b.leader and y or""})`]
+    ["lookFlight.lua", 18, `return cjson.encode({aq,"SeenFlight",ix,b.ends-g,dw(b),c==b.leader and y or""})`]
   ],
   keys: (input: LookFlightInput) => [...input.flight],
   args: () => [],
@@ -2239,7 +2239,7 @@ export interface LowerInput {
 /** Lowers the permits of a holder, and grants the others to waiters. A copy changes nothing. */
 export const lower = Binding.script({
   name: "lower",
-  sha: "c6eafc5edba86f15e5c0c41309a6a98dcdfdf1cc",
+  sha: "020b8bb02603118fe4ade60bf721e686bcaedae4",
   parts: [
     $call,
     $stamp,
@@ -2253,18 +2253,18 @@ export const lower = Binding.script({
     $readVersion1,
     $openLock,
     ["lower.lua", 11, `local a=ck(o,c)
-if a.isVersion1 then return cjson.encode({av,"Lowered",{"Gone"},0})end
+if a.isVersion1 then return cjson.encode({aq,"Lowered",{"Gone"},0})end
 
 e("HDEL",a.record,"")
 `],
     $readToken,
     $findToken,
-    ["lower.lua", 15, `local f,d,aa,hf,i=cr(a,c)
+    ["lower.lua", 15, `local f,d,aa,hg,i=cr(a,c)
 `],
     $parseAbout,
     $leaseEnd,
-    ["lower.lua", 16, `if f=="h"and tonumber(hf)>m and eo(d,i)>g then
-if c~=a.holder then a.others=a.others-hf+m end
+    ["lower.lua", 16, `if f=="h"and tonumber(hg)>m and eo(d,i)>g then
+if c~=a.holder then a.others=a.others-hg+m end
 `],
     $writeLock,
     $text,
@@ -2301,7 +2301,7 @@ end
     $countBefore,
     $firstEnd,
     $answerToken,
-    ["lower.lua", 22, `return cjson.encode({av,"Lowered",cy(a,c),a.isUnsettled and 1 or 0})`]
+    ["lower.lua", 22, `return cjson.encode({aq,"Lowered",cy(a,c),a.isUnsettled and 1 or 0})`]
   ],
   keys: (input: LowerInput) => [...input.keys],
   args: (input) => [input.token, Math.ceil(input.permits)],
@@ -2317,7 +2317,7 @@ export interface RaiseInput {
 /** R24: replaces the fence of a holder. Later grants get higher fences. A copy changes nothing. */
 export const raise = Binding.script({
   name: "raise",
-  sha: "aefc5d55ddd73df05a52ddcb97bffd7598cdfe09",
+  sha: "59d36aa5816efca189e23820f42284e464b3cb4a",
   parts: [
     $call,
     $stamp,
@@ -2355,7 +2355,7 @@ end
     $countBefore,
     $firstEnd,
     $answerToken,
-    ["raise.lua", 13, `return cjson.encode({av,unpack(cy(a,c))})`]
+    ["raise.lua", 13, `return cjson.encode({aq,unpack(cy(a,c))})`]
   ],
   keys: (input: RaiseInput) => [...input.keys],
   args: (input) => [input.token, Math.ceil(input.fence)],
@@ -2371,7 +2371,7 @@ export interface RefreshInput {
 /** Renewal, heartbeat and poke: renews leases, keeps waiters alive, and settles each lock once. Never creates anything (R2). */
 export const refresh = Binding.script({
   name: "refresh",
-  sha: "9dc8e920dcce028c7dce2c69103216857087a238",
+  sha: "6d4afb515dcc5f6e4cb28e4b5705dbfddc2c5789",
   parts: [
     $call,
     $stamp,
@@ -2390,8 +2390,8 @@ for h,n in ipairs(cjson.decode(ARGV[2])) do z[h]={lock=n[1],token=n[2],ttlMillis
     $heldAlone,
     $text,
     $renewAlone,
-    ["refresh.lua", 43, `local hh=iy(q,z)
-if hh then return cjson.encode({av,hh})end
+    ["refresh.lua", 43, `local hi=iz(q,z)
+if hi then return cjson.encode({aq,hi})end
 end
 `],
     $wordsOf,
@@ -2401,7 +2401,7 @@ end
     $readVersion1,
     $openLock,
     $openAll,
-    ["refresh.lua", 46, `local cc,ae,bx=gi(q,z),{},{}
+    ["refresh.lua", 46, `local cc,ae,bx=gj(q,z),{},{}
 `],
     $stepOn,
     $readToken,
@@ -2416,7 +2416,7 @@ end
     $refreshToken,
     ["refresh.lua", 47, `for h,n in ipairs(z)do
 bx[n.token]=true
-ae[h]=ep(cc,n,ix,n,ac)
+ae[h]=ep(cc,n,iy,n,ac)
 end
 `],
     $told,
@@ -2438,15 +2438,15 @@ end
     $settleLock,
     $publishTold,
     $settleAll,
-    ["refresh.lua", 51, `local bg=ia(cc)and gj(cc,z,ae,bx)or{}
+    ["refresh.lua", 51, `local bh=ib(cc)and gk(cc,z,ae,bx)or{}
 `],
     $leaseEnd,
     $countBefore,
     $firstEnd,
     $answerToken,
     ["refresh.lua", 52, `for h,n in ipairs(z)do ae[h]=ae[h]or ep(cc,n,cy,n.token)end
-for h,dg in ipairs(bg)do ae[#z+h]=dg end
-return cjson.encode({av,ae})`]
+for h,dg in ipairs(bh)do ae[#z+h]=dg end
+return cjson.encode({aq,ae})`]
   ],
   keys: (input: RefreshInput) => {
     const keys: Array<string> = []
@@ -2466,7 +2466,7 @@ export interface RefreshFlightsInput {
 /** Renews leaders and keeps followers alive. If a flight has no leader, one of its followers becomes the leader. */
 export const refreshFlights = Binding.script({
   name: "refreshFlights",
-  sha: "4173b9b5332b2f561d88cf15c36e9bf979534a83",
+  sha: "adfeaa8cf14f78397b45c1f8b1ffc0b6bcfab312",
   parts: [
     $call,
     $stamp,
@@ -2475,7 +2475,7 @@ export const refreshFlights = Binding.script({
     ["refreshFlights.lua", 29, `local y=ARGV[1]
 local z={}
 for h,n in ipairs(cjson.decode(ARGV[2])) do z[h]={flight={state=KEYS[h*4-3],followers=KEYS[h*4-2],marks=KEYS[h*4-1],outcomes=KEYS[h*4]},token=n[1],ttlMillis=n[2]} end`],
-    ["refreshFlights.lua", 30, `local bn={}
+    ["refreshFlights.lua", 30, `local bf={}
 `],
     $nowMicros,
     $now,
@@ -2499,8 +2499,8 @@ for h,n in ipairs(cjson.decode(ARGV[2])) do z[h]={flight={state=KEYS[h*4-3],foll
     $readOutcome,
     $renewPart,
     $refreshPart,
-    ["refreshFlights.lua", 31, `for h,n in ipairs(z)do bn[h]=dp(iz,n,y)end
-return{av,bn}`]
+    ["refreshFlights.lua", 31, `for h,n in ipairs(z)do bf[h]=dp(ja,n,y)end
+return{aq,bf}`]
   ],
   keys: (input: RefreshFlightsInput) => {
     const keys: Array<string> = []
@@ -2519,7 +2519,7 @@ export interface RefuseInput {
 /** Ends the flight without an outcome, after Redis has refused to store one. Redis may still accept deletes, so the script only deletes, and reads no other keys (R38). */
 export const refuse = Binding.script({
   name: "refuse",
-  sha: "1cf672a345bd1c1c57d2b63acccb7b5fc8118f13",
+  sha: "043c4c5f884881c0f29bbebcc4e3b564e306d6bf",
   parts: [
     $call,
     $stamp,
@@ -2530,11 +2530,11 @@ export const refuse = Binding.script({
 if not db then`],
     $partOf,
     $refuseForeign,
-    ["refuse.lua", 7, `gq(b)end
-if db~=c then return cjson.encode({av})end
+    ["refuse.lua", 7, `gr(b)end
+if db~=c then return cjson.encode({aq})end
 e("HDEL",b.state,"#leader","#ends","#ttl","#about",c)
 
-local aq=e("ZRANGE",b.followers,0,-1,"WITHSCORES")
+local ar=e("ZRANGE",b.followers,0,-1,"WITHSCORES")
 `],
     $nowMicros,
     $now,
@@ -2542,16 +2542,16 @@ local aq=e("ZRANGE",b.followers,0,-1,"WITHSCORES")
     $partOf,
     $readPart,
     $tellPart,
-    ["refuse.lua", 12, `for r=1,#aq,2 do
-local f,k,l=de(b,aq[r])
-if f and tonumber(aq[r+1])>g then et(l,"refused",aq[r])end
-e("HDEL",b.state,aq[r])
+    ["refuse.lua", 12, `for r=1,#ar,2 do
+local f,k,l=de(b,ar[r])
+if f and tonumber(ar[r+1])>g then et(l,"refused",ar[r])end
+e("HDEL",b.state,ar[r])
 end
 e("DEL",b.followers)
 `],
     $publish,
     ["refuse.lua", 18, `ex()`],
-    ["refuse.lua", 18, `return cjson.encode({av})`]
+    ["refuse.lua", 18, `return cjson.encode({aq})`]
   ],
   keys: (input: RefuseInput) => [...input.flight],
   args: (input) => [input.token],
@@ -2569,7 +2569,7 @@ export interface RevokeInput {
 /** Revokes the leases whose fences are in the given range, and notifies their holders; or only requests their release. It never affects a later grant, so a copy of the command is harmless (R17). */
 export const revoke = Binding.script({
   name: "revoke",
-  sha: "a5b3846bc03d31e2c2dd612bad9b32622dfed9af",
+  sha: "b20225afb234efc150e407e4459e8c64a1cc5f24",
   parts: [
     $call,
     $stamp,
@@ -2595,7 +2595,7 @@ end
     $writeLock,
     $forgetToken,
     $tellToken,
-    ["revoke.lua", 26, `for k,c in ipairs(ja(a))do
+    ["revoke.lua", 26, `for k,c in ipairs(jb(a))do
 local f,k,aa,m,i=cq(a,c)
 if f and tonumber(aa)>=am and tonumber(aa)<=t then
 local k,k,l=bw(i)
@@ -2628,7 +2628,7 @@ end
 `],
     $publishTold,
     ["revoke.lua", 40, `cz()
-return cjson.encode({av,"Revoked",dj,a.isUnsettled and 1 or 0})`]
+return cjson.encode({aq,"Revoked",dj,a.isUnsettled and 1 or 0})`]
   ],
   keys: (input: RevokeInput) => [...input.keys],
   args: (input) => [Math.ceil(input.fence), input.asks ? 1 : 0, Math.ceil(input.from)],
@@ -2641,7 +2641,7 @@ export interface RunInput {
 
 export const run = Binding.script({
   name: "run",
-  sha: "ee4bf09900c81bed73cefd1dd7508f47ecd0fa1f",
+  sha: "34da41134571f4a45f5f7b4f62651ee1626f3170",
   parts: [
     $call,
     $stamp,
@@ -2649,8 +2649,8 @@ export const run = Binding.script({
     $nowDigits,
     ["run.lua", 29, `local l=ARGV[1]`],
     $isRedisFull,
-    ["run.lua", 31, `local ea=#KEYS>3 and hi(KEYS[2])
-local jb,fo=string.sub,redis.pcall
+    ["run.lua", 31, `local ea=#KEYS>3 and hj(KEYS[2])
+local jc,fo=string.sub,redis.pcall
 
 
 local fp
@@ -2664,7 +2664,7 @@ local fp
     $readNote,
     $shutUntil,
     $reached,
-    ["run.lua", 36, `local function jc()
+    ["run.lua", 36, `local function jd()
 `],
     $heldAlone,
     $leaveAlone,
@@ -2712,27 +2712,27 @@ local fp
     $setLimit,
     $acquire,
     ["run.lua", 37, `return function(o,c,cw,bo)
-local ar
+local as
 if cw then
 local n={lock=0,token=c,time=tonumber(ARGV[bo])}
-ar={pcall(jp,{o},l,{n})}
+as={pcall(jq,{o},l,{n})}
 elseif ea then
 return 0
 else
-local p,df,jd,dm,ac,y,t,m,s=
+local p,df,je,dm,ac,y,t,m,s=
 unpack(ARGV,bo,bo+8)
 local aj={keys=o,permits=m,limit=s}
-ar={pcall(jq,{aj},c,tonumber(p),tonumber(df),tonumber(jd),dm=="1",
+as={pcall(jr,{aj},c,tonumber(p),tonumber(df),tonumber(je),dm=="1",
 ac,l,y,t)}
 end
 an,dh={},""
-if not ar[1]then return dk(ar[2])end
-ar[1]=av
-return ar
+if not as[1]then return dk(as[2])end
+as[1]=aq
+return as
 end
 end
 
-local bm,bl,r,af=nil,0,2,1
+local bn,bm,r,af=nil,0,2,1
 `],
     $text,
     $readFree,
@@ -2743,49 +2743,49 @@ local bm,bl,r,af=nil,0,2,1
     ["run.lua", 59, `while r<#ARGV do
 local cw,ak,bo=ARGV[r]=="leave",ARGV[r+2],r+3
 local dl,d,ad,s=#ak/ARGV[r+1],nil,nil,nil
-local je=cw and ARGV[bo]=="0"
+local jf=cw and ARGV[bo]=="0"
 r=r+(cw and 4 or 12)
 if not cw then
 local p,df,k,k,ac,y,t,m=unpack(ARGV,bo,bo+7)
 s=ARGV[bo+8]
-local jf=#ac==1 and t=="0"and(m==s or s-m>0)
-if jf and p-g>0 and bs<=g and not ea then
+local jg=#ac==1 and t=="0"and(m==s or s-m>0)
+if jg and p-g>0 and bs<=g and not ea then
 d=g+df
 ad=v(d).." "..bd.." "..m.." "..s.." "..ac.." "..l
 .." "..y
 end
 end
 for am=1,#ak,dl do
-local c,ab,u=jb(ak,am,am+dl-1),KEYS[af],nil
+local c,ab,u=jc(ak,am,am+dl-1),KEYS[af],nil
 if ad then
 local j=fo("HMGET",ab,"#","#1")
-local ag,ay,cg=fv(j,s,d)
+local ag,ay,cg=fw(j,s,d)
 if j[1]==false then
-local bp,ar=pcall(fu,ab,KEYS[af+1],c,d,s,ad)
-u=bp and ar and 1 or not bp and dk(ar)
+local bp,as=pcall(fv,ab,KEYS[af+1],c,d,s,ad)
+u=bp and as and 1 or not bp and dk(as)
 elseif ag and ag<co then
 local cb=fo("HSET",ab,"#",ay..bd..cg..c,"#1",ad)
 u=type(cb)=="table"and cb.err or 1
 end
-elseif je then
-local bp,ar=pcall(gx,ab,c,fo("HMGET",ab,"#","#1"))
-u=bp and ar and 1 or not bp and dk(ar)
+elseif jf then
+local bp,as=pcall(gy,ab,c,fo("HMGET",ab,"#","#1"))
+u=bp and as and 1 or not bp and dk(as)
 end
 if not u then
-fp=fp or jc()
+fp=fp or jd()
 u=fp({record=ab,order=KEYS[af+1]},c,cw,bo)
 end
-bl,af=bl+1,af+2
+bm,af=bm+1,af+2
 if u~=1 then
-bm=bm or{}
-bm[bl]=u
+bn=bn or{}
+bn[bm]=u
 end
 end
 end
-if not bm then return bd end
-local bn={}
-for h=1,bl do bn[h]=bm[h]or 1 end
-return cjson.encode({av,bd,bn})`]
+if not bn then return bd end
+local bf={}
+for h=1,bm do bf[h]=bn[h]or 1 end
+return cjson.encode({aq,bd,bf})`]
   ],
   keys: () => [],
   args: (input: RunInput) => [input.inbox],
@@ -2797,18 +2797,18 @@ export interface RunFlightsInput {
   readonly metadata: string
 }
 
-/** Carries out several requests of one process for flights in order, as run.lua does it for locks.  The arguments are the inbox and the metadata of the process, and then groups of requests with the same terms. The keys are those of all flights, in the same order.  - `join count tokens notAfter ttlMillis gaveUp keepMillis` - `finish count tokens notAfter retentionMillis keepMillis payload`  The answer to a request is one of these:  - 1: the token leads a flight that has no followers, or the flight has ended with this outcome. - 0: the process must send the request again, in a call of its own. - The reply of the request's own script, or the text of an error. */
+/** Carries out several requests of one process for flights in order, as run.lua does it for locks.  The arguments are the inbox and the metadata of the process, and then groups of requests with the same terms. The keys are those of all flights, in the same order.  - `join count tokens notAfter ttlMillis gaveUp keepMillis` - `finish count tokens notAfter retentionMillis keepMillis payload`  The reply is the time in milliseconds, and the answers. It is JSON, unless an answer has a payload. The answer to a request is one of these:  - 1: the token leads a flight that has no followers, or the flight has ended with this outcome. - 0: the process must send the request again, in a call of its own. - The reply of the request's own script, or the text of an error. */
 export const runFlights = Binding.script({
   name: "runFlights",
-  sha: "eccffea6a37a8ee3c6d7ee1566b0fcc280040aea",
+  sha: "fa0cd882540d71e6e86102dbc27dec21ffab5f62",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["runFlights.lua", 17, `local l,y=ARGV[1],ARGV[2]`],
+    ["runFlights.lua", 18, `local l,y=ARGV[1],ARGV[2]`],
     $isRedisFull,
-    ["runFlights.lua", 18, `local ea,bn,r,af=hi(KEYS[2]),{},3,1
+    ["runFlights.lua", 19, `local ea,bf,fq,r,af=hj(KEYS[2]),{},false,3,1
 `],
     $nowMicros,
     $now,
@@ -2839,38 +2839,38 @@ export const runFlights = Binding.script({
     $readKept,
     $join,
     $wordsOf,
-    ["runFlights.lua", 19, `while r<#ARGV do
-local jg,ak,p,hk,hl,hm=ARGV[r]=="join",unpack(ARGV,r+2,r+6)
+    ["runFlights.lua", 20, `while r<#ARGV do
+local jh,ak,p,hl,hm,hn=ARGV[r]=="join",unpack(ARGV,r+2,r+6)
 local dl=#ak/ARGV[r+1]
 for am=1,#ak,dl do
 local b={state=KEYS[af],followers=KEYS[af+1],marks=KEYS[af+2],outcomes=KEYS[af+3]}
 local c,al=string.sub(ak,am,am+dl-1),nil
-if not jg then
-al={pcall(jr,b,c,tonumber(p),tonumber(hk),tonumber(hl),hm)}
+if not jh then
+al={pcall(js,b,c,tonumber(p),tonumber(hl),tonumber(hm),hn)}
 elseif not ea then
-al={pcall(js,b,c,tonumber(hk),p,l,hl,tonumber(hm),y)}
+al={pcall(jt,b,c,tonumber(hl),p,l,hm,tonumber(hn),y)}
 end
 cs={}
-local bp,f,k,aq=unpack(al or{})
+local bp,f,k,ar=unpack(al or{})
 if not al then
 al=0
 elseif not bp then
 al=dk(f)
-elseif f=="Accepted"or f=="Leads"and aq==0 then
+elseif f=="Accepted"or f=="Leads"and ar==0 then
 al=1
 else
-al[1]=av
+al[1],fq=aq,fq or f=="Outcome"or f=="Kept"
 end
-bn[#bn+1]=al
+bf[#bf+1]=al
 af=af+4
 end
 r=r+7
 end
-return{av,bn}`]
+return fq and{aq,bf}or cjson.encode({aq,bf})`]
   ],
   keys: () => [],
   args: (input: RunFlightsInput) => [input.inbox, input.metadata],
-  read: Binding.only(Binding.listOf(Binding.toText))
+  read: Binding.readNothing
 })
 
 export interface TakeOverInput {
@@ -2889,23 +2889,23 @@ export interface TakeOverInput {
 /** Gives a reserved lock to another token, with the same permits and a new fence, before all waiters (R50). A known token is answered like a renewal. */
 export const takeOver = Binding.script({
   name: "takeOver",
-  sha: "ec63d98a5974dfb76af51d5a90cd170fce54af20",
+  sha: "60d87064c9757384122d23541d498f791f7bd985",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["takeOver.lua", 12, `local o,bh,c,p,x,ac,l,y={record=KEYS[1],order=KEYS[2]},ARGV[1],ARGV[2],ARGV[3]+0,ARGV[4]+0,ARGV[5],ARGV[6],ARGV[7]`],
+    ["takeOver.lua", 12, `local o,bi,c,p,x,ac,l,y={record=KEYS[1],order=KEYS[2]},ARGV[1],ARGV[2],ARGV[3]+0,ARGV[4]+0,ARGV[5],ARGV[6],ARGV[7]`],
     $nowMicros,
     $now,
-    ["takeOver.lua", 13, `if g>=p then return cjson.encode({av,"Late"})end
+    ["takeOver.lua", 13, `if g>=p then return cjson.encode({aq,"Late"})end
 `],
     $version1Key,
     $version1Holders,
     $readVersion1,
     $openLock,
     ["takeOver.lua", 14, `local a=ck(o,c)
-if a.isVersion1 then return cjson.encode({av,"Refused",{ {"Blocker",0,-1,0,""} }})end
+if a.isVersion1 then return cjson.encode({aq,"Refused",{ {"Blocker",0,-1,0,""} }})end
 `],
     $isStill,
     $readNote,
@@ -2928,34 +2928,34 @@ if a.isVersion1 then return cjson.encode({av,"Refused",{ {"Blocker",0,-1,0,""} }
     $firstEnd,
     $answerToken,
     ["takeOver.lua", 18, `local u=cy(a,c)
-if u[1]~="Held"then return cjson.encode({av,"Gone"})end
-return cjson.encode({av,"Granted",u[2],{u[3]}})
+if u[1]~="Held"then return cjson.encode({aq,"Gone"})end
+return cjson.encode({aq,"Granted",u[2],{u[3]}})
 end
 `],
     $readToken,
     $findToken,
-    ["takeOver.lua", 22, `local f,d,k,m,i=cr(a,bh)
+    ["takeOver.lua", 22, `local f,d,k,m,i=cr(a,bi)
 `],
     $parseAbout,
-    ["takeOver.lua", 23, `local s,k,jn=bw(i or"0 0 - ")
-local jo=f=="h"and jn=="-"and d>g
-if not jo or bs>g then return cjson.encode({av,"Refused",{ {"Blocker",0,-1,0,""} }})end
+    ["takeOver.lua", 23, `local s,k,jo=bw(i or"0 0 - ")
+local jp=f=="h"and jo=="-"and d>g
+if not jp or bs>g then return cjson.encode({aq,"Refused",{ {"Blocker",0,-1,0,""} }})end
 
 `],
     $writeLock,
     $text,
     $outlive,
     $placeToken,
-    ["takeOver.lua", 27, `bt(a,bh,6000000000000000+p,p)
-if bh==a.holder then a.held=0 else a.others=a.others-m end
-be(a,bh,"x "..v(p).." 0 0 0 0 - ")
+    ["takeOver.lua", 27, `bt(a,bi,6000000000000000+p,p)
+if bi==a.holder then a.held=0 else a.others=a.others-m end
+be(a,bi,"x "..v(p).." 0 0 0 0 - ")
 d=g+x
 if#ac>1 then d=d+string.sub(ac,3)end
 `],
     $writeToken,
     $holdLock,
     ["takeOver.lua", 32, `ej(a,c,d,m,s.." "..ac.." "..l.." "..y)
-return cjson.encode({av,"Granted",x,{a.last}})`]
+return cjson.encode({aq,"Granted",x,{a.last}})`]
   ],
   keys: (input: TakeOverInput) => [...input.keys],
   args: (input) => [input.kept, input.token, Math.ceil(input.notAfter), Math.ceil(input.ttlMillis), input.subscribed, input.inbox, input.metadata],

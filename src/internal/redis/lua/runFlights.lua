@@ -6,16 +6,17 @@
 --- - `join count tokens notAfter ttlMillis gaveUp keepMillis`
 --- - `finish count tokens notAfter retentionMillis keepMillis payload`
 ---
---- The answer to a request is one of these:
+--- The reply is the time in milliseconds, and the answers. It is JSON, unless an answer has a payload. The answer to a
+--- request is one of these:
 ---
 --- - 1: the token leads a flight that has no followers, or the flight has ended with this outcome.
 --- - 0: the process must send the request again, in a call of its own.
 --- - The reply of the request's own script, or the text of an error.
 ---@param inbox string
 ---@param metadata string
----@return payload[]
+---@return string
 return function(inbox, metadata)
-  local isFull, answers, at, key = isRedisFull(KEYS[2]), {}, 3, 1
+  local isFull, answers, hasPayload, at, key = isRedisFull(KEYS[2]), {}, false, 3, 1
   while at < #ARGV do
     local isJoin, tokens, notAfter, millis, third, fourth = ARGV[at] == "join", unpack(ARGV, at + 2, at + 6)
     local width = #tokens / ARGV[at + 1]
@@ -36,12 +37,12 @@ return function(inbox, metadata)
       elseif kind == "Accepted" or kind == "Leads" and followers == 0 then
         reply = 1
       else
-        reply[1] = nowDigits
+        reply[1], hasPayload = nowDigits, hasPayload or kind == "Outcome" or kind == "Kept"
       end
       answers[#answers + 1] = reply
       key = key + 4
     end
     at = at + 7
   end
-  return answers
+  return hasPayload and { nowDigits, answers } or cjson.encode({ nowDigits, answers })
 end
