@@ -6,7 +6,7 @@ import { longestFirst } from "./test/support/longestFirst.js"
 
 const file = (path: string) => fileURLToPath(new URL(path, import.meta.url))
 
-// IOREDIS=5 runs everything on the oldest supported major. Child processes are told by the tsconfig that tsx reads.
+// IOREDIS=5 runs everything on the oldest supported major. Child processes get it from the tsconfig that tsx reads.
 const ioredis5 = process.env["IOREDIS"] === "5"
 /** What `npm test` runs: most mistakes show here first. `npm run test:all` runs the rest. */
 const coreTests = [
@@ -16,17 +16,26 @@ const coreTests = [
   "test/store/flights/flights.test.ts",
   "test/layering.test.ts"
 ]
+/** These depend on what a whole process has done before, such as its metrics, memory or uncaught errors. */
+const coreAloneTests = [
+  "test/dlock/{errors,exporting.effect4,held,kept,telemetry}.test.ts",
+  "test/engine/{agenda,throwing.effect4}.test.ts",
+  "test/fanout/released.effect4.test.ts"
+]
+const storeTests = ["test/store/**/*.test.ts", "test/support/lua/**/*.test.ts"]
+/** Several files run in one process, because loading Effect takes longer than most of them. */
+const sharing = { isolate: false }
 const packageTests = ["test/package.test.ts"]
-/** They measure what the machine must not disturb: one file at a time, after all others. */
+/** These measure times, so they run one file at a time, after all others. */
 const timedTests = ["test/cost/**/*.test.ts", "test/faults/latency.test.ts"]
 const faultsTests = ["test/faults/**/*.test.ts"]
 /** Several servers or processes each: `npm run test:servers`. */
 const serversTests = ["test/servers/**/*.test.ts", "test/cli/**/*.test.ts"]
 /** They install the packages, and make the site: two minutes of a core each. */
 const heavyTests = ["test/package/install.test.ts", "test/servers/site.test.ts"]
-/** What only computes may take long on a busy machine. */
+/** Tests that only compute can take long on a busy machine. */
 const patient = { testTimeout: 600_000, hookTimeout: 600_000 }
-/** The clients of Redis beside ioredis. Their packages are in that folder. */
+/** Clients other than ioredis. Their packages are in that folder. */
 const clientsTests = ["test/clients/**/*.test.ts"]
 
 class LongestFirst extends BaseSequencer {
@@ -64,14 +73,34 @@ export default defineConfig({
         }
       }
       : {}),
-    // What computes comes first, then what keeps time, and then what measures it.
+    // Tests that compute come first, then those that depend on timers, and then those that measure times.
     projects: [
       {
         extends: true,
         test: {
           name: "core",
           include: coreTests,
+          exclude: coreAloneTests,
+          globalSetup: ["./test/support/globalSetup.ts"],
+          ...sharing
+        }
+      },
+      {
+        extends: true,
+        test: {
+          name: "core-alone",
+          include: coreAloneTests,
           globalSetup: ["./test/support/globalSetup.ts"]
+        }
+      },
+      {
+        extends: true,
+        test: {
+          name: "store",
+          include: storeTests,
+          exclude: coreTests,
+          globalSetup: ["./test/support/globalSetup.ts"],
+          ...sharing
         }
       },
       {
@@ -88,7 +117,16 @@ export default defineConfig({
         test: {
           name: "rest",
           include: ["test/**/*.test.ts", "examples/*.test.ts"],
-          exclude: [coreTests, packageTests, timedTests, faultsTests, serversTests, heavyTests, clientsTests].flat(),
+          exclude: [
+            coreTests,
+            storeTests,
+            packageTests,
+            timedTests,
+            faultsTests,
+            serversTests,
+            heavyTests,
+            clientsTests
+          ].flat(),
           globalSetup: ["./test/support/globalSetup.ts"]
         }
       },

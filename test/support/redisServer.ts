@@ -50,10 +50,11 @@ export const findRedisServer = (): string | undefined => {
 /** Installs packages with apt when running as root on Debian. Does nothing elsewhere. */
 export const installOnDebian = (...packages: ReadonlyArray<string>): void => {
   if (!fs.existsSync("/etc/debian_version") || process.getuid?.() !== 0) return
-  console.log(`Installing with apt-get update && apt-get install -y ${packages.join(" ")}`)
-  const env = { ...process.env, DEBIAN_FRONTEND: "noninteractive" }
-  execFileSync("apt-get", ["update", "-q"], { env, stdio: "inherit" })
-  execFileSync("apt-get", ["install", "-y", "-q", ...packages], { env, stdio: "inherit" })
+  console.log(`Installing ${packages.join(" ")} with apt-get`)
+  // If apt-get fails, the error contains its output.
+  const options = { env: { ...process.env, DEBIAN_FRONTEND: "noninteractive" }, stdio: "pipe" } as const
+  execFileSync("apt-get", ["update", "-qq"], options)
+  execFileSync("apt-get", ["install", "-y", "-qq", "--no-install-recommends", ...packages], options)
 }
 
 /** Finds the server binary, and installs a missing one as root on Debian. Otherwise throws with instructions. */
