@@ -35,32 +35,36 @@ const between = (processes: ReadonlyArray<Heard>) => {
 
 const millis = soakMillis(4)
 
-test("Processes on Effect 3 and Effect 4 contend for the same locks, hand them over and share flights", () =>
-  Effect.gen(function*() {
-    const { url } = yield* redis
-    const options = { url, key: "all", count: 3, jobMillis: 30 }
-    const each = Object.entries(files()).flatMap(([edition, file]) => [[edition, file], [edition, file]] as const)
-    const workers = yield* Effect.forEach(each, ([, file]) => workerOf("all", options, file), {
-      concurrency: "unbounded"
-    })
-    const contention = {
-      workers,
-      nameOf: (i: number) => `${each[i]![0]}, worker ${i}`,
-      url,
-      commandTimeout,
-      losses: []
-    }
-    yield* untilEnough(millis, () => {
-      const { passedOn, shared } = between(heardOf(contention))
-      return passedOn > 10 && shared > 10
-    })
-    const { processes } = yield* judged(contention)
-    const { passedOn, shared } = between(processes)
-    note("editions: locks passed on from one to the other", passedOn)
-    note("editions: outcomes shared with the other", shared)
-    assert.isAbove(passedOn, 10)
-    assert.isAbove(shared, 10)
-  }), millis + patience + 30_000)
+test(
+  "Processes on Effect 3 and Effect 4 contend for the same locks, hand them over and share flights",
+  () =>
+    Effect.gen(function*() {
+      const { url } = yield* redis
+      const options = { url, key: "all", count: 3, jobMillis: 30 }
+      const each = Object.entries(files()).flatMap(([edition, file]) => [[edition, file], [edition, file]] as const)
+      const workers = yield* Effect.forEach(each, ([, file]) => workerOf("all", options, file), {
+        concurrency: "unbounded"
+      })
+      const contention = {
+        workers,
+        nameOf: (i: number) => `${each[i]![0]}, worker ${i}`,
+        url,
+        commandTimeout,
+        losses: []
+      }
+      yield* untilEnough(millis, () => {
+        const { passedOn, shared } = between(heardOf(contention))
+        return passedOn > 10 && shared > 10
+      })
+      const { processes } = yield* judged(contention)
+      const { passedOn, shared } = between(processes)
+      note("editions: locks passed on from one to the other", passedOn)
+      note("editions: outcomes shared with the other", shared)
+      assert.isAbove(passedOn, 10)
+      assert.isAbove(shared, 10)
+    }),
+  millis + patience + 30_000
+)
 
 for (const leader of ["Effect 4", "Effect 3"] as const) {
   test(`The other edition shares the response to an HTTP request that ${leader} sends`, () =>
