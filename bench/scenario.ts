@@ -27,6 +27,21 @@ export interface Target {
   readonly atMost?: number | undefined
 }
 
+/** A pace must be within 3 % of that of the last release. */
+export const noSlower = (figure: string, by: ContenderId = "ours", of: ContenderId = "released"): Target => ({
+  ...{ figure, by, of },
+  what: "of the pace of the last release",
+  atLeast: 0.97
+})
+
+/** A time must be within 3 % of that of the last release. */
+export const noLonger = (figure: string): Target => ({
+  figure,
+  of: "released",
+  what: "of the time of the last release",
+  atMost: 1.03
+})
+
 export interface Scenario {
   readonly title: string
   readonly contenders: ReadonlyArray<ContenderId>

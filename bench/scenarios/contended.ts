@@ -1,7 +1,7 @@
 /** Many waiters in four processes contend for one lock or a few permits. Measures speed, fairness and cost. */
 import type { ContenderId } from "../contenders/index.js"
 import type { Scenario } from "../scenario.js"
-import { playing } from "../scenario.js"
+import { noLonger, noSlower, playing } from "../scenario.js"
 import type { Group } from "../support/group.js"
 import { ofContention } from "../support/samples.js"
 import type { ContendWork } from "../support/work.js"
@@ -43,6 +43,7 @@ export const handoff = (quick: boolean): Scenario => ({
     { figure: "commands", title: "commands each" }
   ],
   targets: [
+    noLonger("idle"),
     { figure: "idle", what: "ms idle a handover", atMost: 0.45 },
     { figure: "idle", of: "luaQueue", what: "of the Lua floor", atMost: 2 }
   ]
@@ -64,6 +65,7 @@ export const cycling = (waiters: number, quick: boolean): Scenario => ({
     { figure: "handovers", title: "handovers to another, a second" }
   ],
   targets: [
+    noSlower("handovers"),
     ...waiters > 32
       ? []
       : [{ figure: "waitP99", what: "ms, wait p99", atMost: 55 }],
@@ -89,6 +91,7 @@ export const zeroHold = (quick: boolean): Scenario => ({
     { figure: "redisMicros", title: "µs of Redis each" }
   ],
   targets: [
+    noSlower("handovers"),
     { figure: "handovers", what: "handovers a second", atLeast: 5_500 },
     { figure: "redisMicros", of: "luaQueue", what: "of the Lua floor's time of Redis", atMost: 1.8 }
   ],
@@ -109,6 +112,7 @@ export const local = (quick: boolean): Scenario => ({
     { figure: "redisMicros", title: "µs of Redis each" }
   ],
   targets: [
+    noSlower("speed"),
     { figure: "speed", what: "turns a second", atLeast: 9_000 },
     { figure: "cpuMicros", what: "µs of its processor each", atMost: 100 }
   ]
@@ -133,6 +137,7 @@ export const semaphore = (quick: boolean): Scenario => ({
     { figure: "redisMicros", title: "µs of Redis each" }
   ],
   targets: [
+    noSlower("speed"),
     { figure: "speed", of: "luaQueue", what: "of the Lua floor", atLeast: 0.9 },
     { figure: "waitMax", what: "ms, longest wait", atMost: 25 },
     { figure: "commands", what: "commands an acquisition", atMost: 2.1 }

@@ -1,5 +1,6 @@
 /** One job for many callers in four processes. Measures how long they wait after its end, and the cost. */
 import type { Sample, Scenario } from "../scenario.js"
+import { noLonger } from "../scenario.js"
 import type { Group } from "../support/group.js"
 import type { Run } from "../support/work.js"
 import { processes } from "./contended.js"
@@ -89,6 +90,7 @@ export const fanout = (options: FanoutOptions, quick: boolean): Scenario => ({
     { figure: "cpuMicros", title: "µs of processor a caller" }
   ],
   targets: [
+    noLonger("over"),
     { figure: "over", of: "dlock12", what: "of the time of dlock 12 over the job", atMost: 1 },
     { figure: "commands", what: "commands an id, without PINGs", atMost: 5 },
     { figure: "copies", what: "times the payload went out", atMost: 3.3 }

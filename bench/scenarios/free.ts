@@ -1,6 +1,6 @@
 /** Free locks, acquired and released. Compares the library and Effect with two bare commands. */
 import type { Scenario, Target } from "../scenario.js"
-import { playing } from "../scenario.js"
+import { noSlower, playing } from "../scenario.js"
 import { ofCycles } from "../support/samples.js"
 
 const columns: Scenario["columns"] = [
@@ -47,18 +47,18 @@ const made = [
   "protocol",
   "protocolFibers"
 ] as const
-const ways = ["oursWithLock", "oursByFork", "oursByForkOnEffect3"] as const
 const peers = ["redisSemaphore", "redlock", "redlockUniversal", "effectDistributedLock", "dlock12"] as const
 
 export const oneAfterTheOther = (quick: boolean): Scenario => ({
   title: "A free lock, acquired and released, one after the other",
-  contenders: playing(quick, [...made, ...ways, "tokenList", "luaQueue", ...peers]),
+  contenders: playing(quick, [...made, "oursWithLock", "tokenList", "luaQueue", ...peers]),
   rounds: quick ? 2 : 11,
   // With fewer operations, it depends on chance whether the process stays on one core with the server. For two bare
   // commands that makes a factor of three.
   play: cycles(1, 2_000, quick ? 1_000 : 20_000),
   columns,
   targets: [
+    noSlower("speed"),
     share("of raw, inside one Effect program", 0.5),
     { figure: "commands", what: "commands an operation", atMost: 2 }
   ]
@@ -66,11 +66,12 @@ export const oneAfterTheOther = (quick: boolean): Scenario => ({
 
 export const atOnce = (count: number, quick: boolean): Scenario => ({
   title: `${count} free locks at once, each on a key of its own`,
-  contenders: playing(quick, [...made, ...ways, "rawPipelined", "tokenList", "luaQueue", ...peers]),
+  contenders: playing(quick, [...made, "oursWithLock", "rawPipelined", "tokenList", "luaQueue", ...peers]),
   rounds: quick ? 2 : 7,
   play: cycles(count, quick ? 2_000 : 10_000, quick ? 2_000 : 60_000),
   columns,
   targets: [
+    noSlower("speed"),
     share("of raw, inside one Effect program", count < 64 ? 0.85 : 1.4),
     ...count !== 64 ? [] : [
       share("of raw, withLock", 1, "oursWithLock"),
@@ -91,13 +92,12 @@ export const confirmed = (count: number, quick: boolean): Scenario => ({
     { figure: "speed", title: "of those that are not", of: "oursBesideReplica" },
     ...columns.filter(({ of }) => of === undefined)
   ],
-  targets: count === 1 ? [] : [{
-    figure: "speed",
-    of: "oursBesideReplica",
-    by: "oursConfirmed",
-    what: "of those that are not confirmed",
-    atLeast: 0.45
-  }]
+  targets: [
+    noSlower("speed", "oursConfirmed", "releasedConfirmed"),
+    ...count === 1
+      ? []
+      : [{ ...share("of those that are not confirmed", 0.45, "oursConfirmed"), of: "oursBesideReplica" as const }]
+  ]
 })
 
 export const several = (quick: boolean): Scenario => ({
@@ -115,6 +115,7 @@ export const several = (quick: boolean): Scenario => ({
   },
   columns,
   targets: [
+    noSlower("speed"),
     share("of its raw script, inside one Effect program", 0.6),
     { figure: "commands", what: "commands an operation", atMost: 2 }
   ],

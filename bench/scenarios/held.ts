@@ -1,6 +1,7 @@
 /** Locks that one process holds and renews. Measures the cost for the process and for Redis. */
 import type { ContenderId } from "../contenders/index.js"
 import type { Scenario } from "../scenario.js"
+import { noLonger } from "../scenario.js"
 import type { Group } from "../support/group.js"
 
 const ttlMillis = 6_000
@@ -51,6 +52,7 @@ export const held = (quick: boolean): Scenario => ({
     { figure: "delayP99", title: "event loop late p99, ms" }
   ],
   targets: [
+    noLonger("delayP99"),
     { figure: "rss", what: "KB of RSS each", atMost: 1.2 },
     { figure: "commands", what: "commands a second", atMost: 80 },
     { figure: "delayP99", what: "ms, event loop late p99", atMost: 2 }

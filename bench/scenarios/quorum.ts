@@ -1,6 +1,7 @@
 /** Three independent servers. Compares the cost of a majority with that of other libraries that use one. */
 import type { ContenderId } from "../contenders/index.js"
 import type { Scenario } from "../scenario.js"
+import { noSlower } from "../scenario.js"
 import { ofCycles } from "../support/samples.js"
 import { contend } from "./contended.js"
 
@@ -26,7 +27,7 @@ export const quorum = (quick: boolean): ReadonlyArray<Scenario> => [{
     { figure: "micros", title: "µs each" },
     { figure: "commands", title: "commands each" }
   ],
-  targets: []
+  targets: [noSlower("speed", "oursOnThree", "releasedOnThree")]
 }, {
   title: "32 waiters in 4 processes on three servers, again and again, each holds for 1 ms",
   contenders,
@@ -42,6 +43,7 @@ export const quorum = (quick: boolean): ReadonlyArray<Scenario> => [{
     { figure: "commands", title: "commands an acquisition" }
   ],
   targets: [
+    noSlower("speed", "oursOnThree", "releasedOnThree"),
     { figure: "waitP99", by: "oursOnThree", what: "ms, wait p99 in a quorum", atMost: 350 },
     { figure: "fairness", by: "oursOnThree", what: "Jain index in a quorum", atLeast: 0.99 },
     { figure: "commands", by: "oursOnThree", what: "commands a hold in a quorum", atMost: 12.5 },
