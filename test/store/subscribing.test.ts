@@ -56,6 +56,9 @@ it.live("R41: A subscriber connection that leads to another server is replaced b
       Effect.promise(() => startProxy(former.port)),
       (proxy) => Effect.promise(() => proxy.close())
     )
+    // The process replaces the connection only once, so the address must have moved by then.
+    const subscribers = proxy.onlySubscribers()
+    subscribers.stallUp()
     const store = yield* RedisStore.make({
       redis: yield* open(url),
       pubSub: yield* open(proxy.url),
@@ -63,8 +66,9 @@ it.live("R41: A subscriber connection that leads to another server is replaced b
       commandTimeout: Duration.seconds(30),
       inboxId: randomUUID()
     })
-    const formerly = yield* open(former.url)
-    yield* Effect.promise(() => waitFor(async () => (await formerly.client.pubsub("CHANNELS", "test:*")).length === 1))
+    yield* Effect.promise(() => waitFor(() => subscribers.connections() === 1))
     proxy.retarget(Number(new URL(url).port))
+    subscribers.heal({ deliver: true })
     assert.deepStrictEqual(yield* nextTold(store.inbox), { _tag: "Subscribed" })
+    assert.isAbove(proxy.totalConnections(), 1)
   }))
