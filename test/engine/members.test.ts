@@ -6,10 +6,11 @@ import * as Fiber from "effect/Fiber"
 import * as FiberSet from "effect/FiberSet"
 import * as Latch from "effect/Latch"
 import * as TestClock from "effect/testing/TestClock"
+import { BackendError } from "../../src/DlockError.js"
 import { makeAlarm } from "../../src/internal/engine/agenda.js"
 import { makeDepartures } from "../../src/internal/engine/departures.js"
 import type { FlightEvent, FlightStore, JoinAnswer, Stores } from "../../src/internal/port/store.js"
-import { Members } from "../../src/internal/quorum/members.js"
+import { Members, Refusals } from "../../src/internal/quorum/members.js"
 import { QuorumFlights } from "../../src/internal/quorum/quorumFlights.js"
 import { settleFibers } from "./handStore.js"
 
@@ -114,4 +115,15 @@ describe("a call that does not wait for a lock in a quorum", () => {
       yield* latches[2]!.open
       yield* Fiber.join(ready)
     }))
+})
+
+it("R47: A server that only lacks the script of a vote that is no longer needed causes no warning", () => {
+  let warnings = 0
+  const refusals = new Refusals(() => 0, () => void warnings++)
+  const refusal = (words: string) =>
+    new BackendError({ operation: "acquire", reason: "Refused", outcome: "Unknown", cause: new Error(words) })
+  refusals.warn("server", refusal("NOSCRIPT No matching script. Please use EVAL"))
+  assert.strictEqual(warnings, 0)
+  refusals.warn("server", refusal("NOPERM this user has no permissions to run the 'evalsha' command"))
+  assert.strictEqual(warnings, 1)
 })

@@ -398,8 +398,10 @@ export class Refusals {
   /** Logs once for each server and kind of refusal. The message may contain the line of a script. */
   warn(server: string, { cause }: BackendError): void {
     const words = messageOf(cause)
-    const name = `${server} ${words.split(" ", 1)[0]}`
-    if (this.warnedOf.has(name)) return
+    const [code] = words.split(" ", 1)
+    const name = `${server} ${code}`
+    // R47: a new server gets no script for a vote that is no longer needed. It gets it with the next request.
+    if (code === "NOSCRIPT" || this.warnedOf.has(name)) return
     this.warnedOf.add(name)
     const what = `The quorum has no vote of the server ${server}, which refuses: ${words}`
     this.fork(Effect.annotateLogs(Effect.logWarning(what), { package: "effect-dlock" }))
