@@ -47,8 +47,9 @@ function acquireAgain(locks, token, ttlMillis, livenessMillis, subscribed, unset
   return answer
 end
 
--- A shortcut for locks that are all free. Returns the fences; or nothing, and the replies that it has read.
-function holdAlone(claims, token, ends, about)
+-- A shortcut for locks that are all free. Each gets the fence `least`, or the one after its last if that is higher.
+-- Returns the fences; or nothing, and the replies that it has read.
+function holdAlone(claims, token, ends, about, least)
   local found, states, fences, endDigits = {}, {}, {}, text(ends)
   for i = 1, #claims do
     local claim = claims[i]
@@ -56,13 +57,13 @@ function holdAlone(claims, token, ends, about)
     local read = redis.pcall("HMGET", keys.record, "#", "#1", token)
     found[i] = read
     if claim.permits ~= limit and claim.permits - limit > 0 then return nil, found end
-    if #claims == 1 and not read[1] then
+    if #claims == 1 and not read[1] and least == microDigits then
       local entry = endDigits .. " " .. microDigits .. " " .. claim.permits .. " " .. limit .. about
       return holdNew(keys.record, keys.order, token, ends, limit, entry) and { microDigits } or nil, found
     end
     local last, before, after = readFree(read, limit, ends)
     if not last then return nil, found end
-    fences[i] = last < nowMicros and microDigits or text(last + 1)
+    fences[i] = last < least + 0 and least or text(last + 1)
     states[i] = before .. fences[i] .. after .. token
   end
   for i = 1, #claims do
@@ -102,9 +103,9 @@ return function(claims, token, notAfter, ttlMillis, livenessMillis, wait, subscr
   if #subscribed > 1 then ends = ends + string.sub(subscribed, 3) end
   -- R24: before it restarted, this server may have agreed to a higher fence, and lost it.
   if fence ~= "0" and shutUntil > fence / 1000 and string.sub(fence, 1, 1) ~= "-" then fence = "0" end
-  if fence == "0" and shutUntil <= now then
+  if fence + 0 >= 0 and shutUntil <= now then
     local fences
-    fences, found = holdAlone(claims, token, ends, about)
+    fences, found = holdAlone(claims, token, ends, about, fence == "0" and microDigits or fence)
     if fences then return "Granted", ttlMillis, fences end
   end
 

@@ -436,13 +436,13 @@ const readTold = (input: unknown, at = 0): Told | undefined => {
   return message === undefined ? undefined : { _tag: "Told", message }
 }
 
-const $acquireAgain: Binding.Part = ["acquire.lua", 34, `local function ht(q,c,x,bq,ac,bc)
+const $acquireAgain: Binding.Part = ["acquire.lua", 34, `local function hu(q,c,x,bq,ac,bd)
 local u={"Granted",math.huge,{} }
 for h,a in ipairs(q)do
 ed(a,c,x,bq,ac)
-cx(a,{[c]=true})
-if a.isUnsettled then bc[#bc+1]=h-1 end
-local br=u[1]=="Granted"and cy(a,c)
+cw(a,{[c]=true})
+if a.isUnsettled then bd[#bd+1]=h-1 end
+local br=u[1]=="Granted"and cx(a,c)
 if br and br[1]=="Held"then
 u[2],u[3][h]=math.min(u[2],br[2]),br[3]
 elseif br then
@@ -452,34 +452,34 @@ end
 return u
 end`]
 
-const $holdAlone: Binding.Part = ["acquire.lua", 51, `local function hu(ao,c,d,i)
-local j,ft,ax,fu={},{},{},v(d)
+const $holdAlone: Binding.Part = ["acquire.lua", 52, `local function hv(ao,c,d,i,ee)
+local j,fu,ax,fv={},{},{},v(d)
 for h=1,#ao do
 local aj=ao[h]
 local o,s=aj.keys,aj.limit
-local ee=redis.pcall("HMGET",o.record,"#","#1",c)
-j[h]=ee
+local ef=redis.pcall("HMGET",o.record,"#","#1",c)
+j[h]=ef
 if aj.permits~=s and aj.permits-s>0 then return nil,j end
-if#ao==1 and not ee[1]then
-local ad=fu.." "..bd.." "..aj.permits.." "..s..i
-return fv(o.record,o.order,c,d,s,ad)and{bd}or nil,j
+if#ao==1 and not ef[1]and ee==ay then
+local ad=fv.." "..ay.." "..aj.permits.." "..s..i
+return fw(o.record,o.order,c,d,s,ad)and{ay}or nil,j
 end
-local ag,ay,cg=fw(ee,s,d)
+local ag,az,cg=fx(ef,s,d)
 if not ag then return nil,j end
-ax[h]=ag<co and bd or v(ag+1)
-ft[h]=ay..ax[h]..cg..c
+ax[h]=ag<ee+0 and ee or v(ag+1)
+fu[h]=az..ax[h]..cg..c
 end
 for h=1,#ao do
 local aj,ab=ao[h],ao[h].keys.record
-local ad=fu.." "..ax[h].." "..aj.permits.." "..aj.limit..i
-e("HSET",ab,"#",ft[h],"#1",ad)
+local ad=fv.." "..ax[h].." "..aj.permits.." "..aj.limit..i
+e("HSET",ab,"#",fu[h],"#1",ad)
 end
 return ax
 end`]
 
-const $setLimit: Binding.Part = ["acquire.lua", 77, `local function hv(a,aj,s,ch)
+const $setLimit: Binding.Part = ["acquire.lua", 78, `local function hw(a,aj,s,ch)
 if a.limit==s then return end
-if a.sweepAt~="0"and tonumber(a.sweepAt)<=g then fx(a)end
+if a.sweepAt~="0"and tonumber(a.sweepAt)<=g then fy(a)end
 if a.others+a.held>0 then ch[#ch+1]={"FormerLimit",aj,a.limit}end
 a.limit,a.isChanged=s,a.till~="0"
 end`]
@@ -489,8 +489,8 @@ local d,t,i=a.held>0 and a.ends,a.fence,a.about
 if tonumber(a.others)>0 then
 local c=e("ZRANGEBYSCORE",a.order,4000000000000000+g+1,6000000000000000,"LIMIT","0","1")[1]
 if c then
-local f,gi,hz,k,ia=cq(a,c)
-if f and not(d and d<=gi)then d,t,i=gi,hz,ia end
+local f,gj,ia,k,ib=cp(a,c)
+if f and not(d and d<=gj)then d,t,i=gj,ia,ib end
 end
 end
 if bs>g and not(d and d>bs)then return bs-g,0,""end
@@ -499,18 +499,18 @@ local k,k,k,y,ai=bw(i)
 return d-g,d-ai>g and t or"-"..t,y
 end`]
 
-const $countBefore: Binding.Part = ["answer.lua", 37, `local function gb(a,en)return e("ZCOUNT",a.order,"0","("..en)end`]
+const $countBefore: Binding.Part = ["answer.lua", 37, `local function gc(a,eo)return e("ZCOUNT",a.order,"0","("..eo)end`]
 
-const $answerToken: Binding.Part = ["answer.lua", 39, `local function cy(a,c)
-local f,d,aa,k,i=cr(a,c)
-if f=="h"then d=eo(d,i)end
+const $answerToken: Binding.Part = ["answer.lua", 39, `local function cx(a,c)
+local f,d,aa,k,i=cq(a,c)
+if f=="h"then d=ep(d,i)end
 if not f or d<=g or f=="x"then return{"Gone"}end
 if f=="h"then return{"Held",d-g,aa}end
-return{"Waiting",d-g,a.last,gb(a,aa),dn(a)}
+return{"Waiting",d-g,a.last,gc(a,aa),dn(a)}
 end`]
 
 const $renewToken: Binding.Part = ["answer.lua", 49, `local function ed(a,c,x,bq,ac)
-local f,d,aa,m,i=cr(a,c)
+local f,d,aa,m,i=cq(a,c)
 if not f or d<=g or f=="x"then return{"Gone"}end
 if f=="w"then
 d=math.max(d,g+bq)
@@ -530,89 +530,89 @@ end
 return{"Held",d-ai-g,aa}
 end`]
 
-const $openAll: Binding.Part = ["batch.lua", 7, `local function gj(o,z,j)
+const $openAll: Binding.Part = ["batch.lua", 7, `local function gk(o,z,j)
 local ak,q={},{}
 for k,n in ipairs(z)do ak[n.lock+1]=n.token end
 for h,br in ipairs(o)do q[h]=dp(ck,br,ak[h]or"",j)end
 return q
 end`]
 
-const $stepOn: Binding.Part = ["batch.lua", 16, `local function ep(q,n,eq,...)
+const $stepOn: Binding.Part = ["batch.lua", 16, `local function eq(q,n,er,...)
 local a=q[n.lock+1]
 if not a.record then return a end
-local al=dp(eq,a,...)
+local al=dp(er,a,...)
 if al and al[1]=="Failed"then q[n.lock+1]=al end
 return al
 end`]
 
-const $areUnsettled: Binding.Part = ["batch.lua", 25, `local function ib(q)
+const $areUnsettled: Binding.Part = ["batch.lua", 25, `local function ic(q)
 for k,a in ipairs(q)do
-if a.sweepAt and(a.sweepAt~="0"or eh(a))then return true end
+if a.sweepAt and(a.sweepAt~="0"or ei(a))then return true end
 end
 return false
 end`]
 
-const $settleAll: Binding.Part = ["batch.lua", 34, `local function gk(q,z,ae,bx)
+const $settleAll: Binding.Part = ["batch.lua", 34, `local function gl(q,z,ae,bx)
 local bh={}
 for h,a in ipairs(q)do
 if a.sweepAt then
-local ay,gl=#an,dp(cx,a,bx)
-if type(gl)=="table"then
+local az,gm=#an,dp(cw,a,bx)
+if type(gm)=="table"then
 for r,n in ipairs(z)do
-if n.lock==h-1 then ae[r]=gl end
+if n.lock==h-1 then ae[r]=gm end
 end
-for r=#an,ay+1,-1 do an[r]=nil end
+for r=#an,az+1,-1 do an[r]=nil end
 elseif a.isUnsettled then
 bh[#bh+1]={"Unsettled",h-1}
 end
 end
 end
-cz(bh)
+cy(bh)
 return bh
 end`]
 
-const $serveFollowers: Binding.Part = ["finish.lua", 5, `local function ic(b,bk,au,dq,av,ah,cm)
+const $serveFollowers: Binding.Part = ["finish.lua", 5, `local function id(b,bk,au,dq,av,ah,cm)
 local ap,d=aq.." "..au,v(dq)
 for am=1,#bk,1000 do
-local dc={unpack(bk,am,math.min(#bk,am+1000-1))}
-for h,er in ipairs(e("HMGET",b.state,unpack(dc)))do
-local es,p,l=dd(er)
-if es then
-ah[#ah+1],ah[#ah+2]=d,dc[h]
-cm[#cm+1],cm[#cm+2]=dc[h],"o "..p.." "..ap
-id(l,dc[h],av)
+local db={unpack(bk,am,math.min(#bk,am+1000-1))}
+for h,es in ipairs(e("HMGET",b.state,unpack(db)))do
+local et,p,l=dc(es)
+if et then
+ah[#ah+1],ah[#ah+2]=d,db[h]
+cm[#cm+1],cm[#cm+2]=db[h],"o "..p.." "..ap
+ie(l,db[h],av)
 end
 end
-e("ZREM",b.followers,unpack(dc))
+e("ZREM",b.followers,unpack(db))
 end
 end`]
 
-const $tellOutcome: Binding.Part = ["finish.lua", 23, `local function id(l,c,av)
-if#av>65536 then return et(l,"stored",c,aq)end
-cs[#cs+1]={l,'{"v":1,"ended":["'..c..'","'..aq..'"]}\\n'..av}
+const $tellOutcome: Binding.Part = ["finish.lua", 23, `local function ie(l,c,av)
+if#av>65536 then return eu(l,"stored",c,aq)end
+cr[#cr+1]={l,'{"v":1,"ended":["'..c..'","'..aq..'"]}\\n'..av}
 end`]
 
-const $partOf: Binding.Part = ["flight.lua", 40, `local function dd(ad)
+const $partOf: Binding.Part = ["flight.lua", 40, `local function dc(ad)
 if ad then return string.match(ad,"^(%a) (%d+) (.*)$")end
 end`]
 
-const $readPart: Binding.Part = ["flight.lua", 44, `local function de(b,c)return dd(e("HGET",b.state,c))end`]
+const $readPart: Binding.Part = ["flight.lua", 44, `local function dd(b,c)return dc(e("HGET",b.state,c))end`]
 
-const $openFlight: Binding.Part = ["flight.lua", 47, `local function bj(b,c,ey)
-local cu=e("HMGET",b.state,"#leader","#ends","#ttl","#kept",c)
-b.leader,b.ends,b.kept=cu[1],tonumber(cu[2])or 0,cu[4]
+const $openFlight: Binding.Part = ["flight.lua", 47, `local function bj(b,c,ez)
+local ct=e("HMGET",b.state,"#leader","#ends","#ttl","#kept",c)
+b.leader,b.ends,b.kept=ct[1],tonumber(ct[2])or 0,ct[4]
 
-b.till=b.ends+(tonumber(cu[3])or 0)
-if not ey and not b.leader and not b.kept and not cu[5]then gr(b)end
-return dd(cu[5])
+b.till=b.ends+(tonumber(ct[3])or 0)
+if not ez and not b.leader and not b.kept and not ct[5]then gs(b)end
+return dc(ct[5])
 end`]
 
-const $refuseForeign: Binding.Part = ["flight.lua", 58, `local function gr(b)
+const $refuseForeign: Binding.Part = ["flight.lua", 58, `local function gs(b)
 if e("HLEN",b.state)==0 then return end
 local c=e("ZRANGE",b.marks,"-1","-1")[1]or e("ZRANGE",b.followers,"-1","-1")[1]
 if c and e("HGET",b.state,c)then return end
-local ez=redis.pcall("HSCAN",b.state,"0","COUNT","10")[2]or{}
-if ez[1]and string.sub(ez[1],1,1)~="#"and not dd(ez[2])then
+local fa=redis.pcall("HSCAN",b.state,"0","COUNT","10")[2]or{}
+if fa[1]and string.sub(fa[1],1,1)~="#"and not dc(fa[2])then
 error("WRONGTYPE another program keeps a hash in place of this flight",0)
 end
 end`]
@@ -628,17 +628,17 @@ if not ag then e("PEXPIREAT",af,w)end
 return w
 end`]
 
-const $raise: Binding.Part = ["flight.lua", 85, `local function cn(b,gs)
-if gs<=b.till then return false end
+const $raise: Binding.Part = ["flight.lua", 85, `local function cn(b,gt)
+if gt<=b.till then return false end
 
 e("HLEN",b.outcomes)
-b.till=math.max(gs,dt(b.followers),dt(b.marks))
+b.till=math.max(gt,dt(b.followers),dt(b.marks))
 local w=v(b.till)
 for k,af in ipairs({b.followers,b.marks,b.outcomes})do e("PEXPIREAT",af,w)end
 return e("PEXPIREAT",b.state,w)==0
 end`]
 
-const $buryPart: Binding.Part = ["flight.lua", 96, `local function ig(b,c,p)
+const $buryPart: Binding.Part = ["flight.lua", 96, `local function ih(b,c,p)
 if p>g then
 local by=cn(b,p)
 local du=v(p)
@@ -658,52 +658,52 @@ e("HDEL",b.state,"#leader","#ends","#ttl","#about")
 b.leader,b.ends=false,0
 end
 e("ZREM",b.followers,c)
-ig(b,c,p)
+ih(b,c,p)
 end`]
 
-const $findOver: Binding.Part = ["flight.lua", 126, `local function ev(b)
-local eu=e("HLEN",b.outcomes)
+const $findOver: Binding.Part = ["flight.lua", 126, `local function ew(b)
+local ev=e("HLEN",b.outcomes)
 return e("ZRANGEBYSCORE",b.marks,"-inf",aq,"LIMIT","0","64"),
-e("ZRANGEBYSCORE",b.followers,"-inf",aq,"LIMIT","0","64"),eu
+e("ZRANGEBYSCORE",b.followers,"-inf",aq,"LIMIT","0","64"),ev
 end`]
 
-const $sweepFlight: Binding.Part = ["flight.lua", 132, `local function ew(b,ah,ar)
+const $sweepFlight: Binding.Part = ["flight.lua", 132, `local function ex(b,ah,ar)
 if#ah>0 then
 e("ZREM",b.marks,unpack(ah))
 e("HDEL",b.outcomes,unpack(ah))
 e("HDEL",b.state,unpack(ah))
 end
 for k,c in ipairs(ar)do
-local k,p=de(b,c)
+local k,p=dd(b,c)
 dv(b,c,tonumber(p)or 0)
 end
 end`]
 
-const $forgetLeader: Binding.Part = ["flight.lua", 145, `local function gt(b)
-local k,p=de(b,b.leader)
+const $forgetLeader: Binding.Part = ["flight.lua", 145, `local function gu(b)
+local k,p=dd(b,b.leader)
 dv(b,b.leader,tonumber(p)or 0)
 end`]
 
-const $leadFlight: Binding.Part = ["flight.lua", 152, `local function gu(b,by,c,p,x,y)
-local d,df=v(g+x),v(x)
-e("HSET",b.state,"#leader",c,"#ends",d,"#ttl",df,"#about",c.." "..y,
+const $leadFlight: Binding.Part = ["flight.lua", 152, `local function gv(b,by,c,p,x,y)
+local d,de=v(g+x),v(x)
+e("HSET",b.state,"#leader",c,"#ends",d,"#ttl",de,"#about",c.." "..y,
 c,"l "..p.." "..aq)
 if by then e("PEXPIREAT",b.state,v(g+2*x))end
 return"Leads",x,by and 0 or dw(b)
 end`]
 
-const $livingFollowers: Binding.Part = ["flight.lua", 160, `local function go(b)return e("ZRANGEBYSCORE",b.followers,"("..aq,"+inf")end`]
+const $livingFollowers: Binding.Part = ["flight.lua", 160, `local function gp(b)return e("ZRANGEBYSCORE",b.followers,"("..aq,"+inf")end`]
 
 const $countFollowers: Binding.Part = ["flight.lua", 162, `local function dw(b)return e("ZCOUNT",b.followers,"("..aq,"+inf")end`]
 
-const $readOutcome: Binding.Part = ["flight.lua", 168, `local function gm(b,ap)
-local fa,au=string.match(ap,"^(%d+) (.*)$")
+const $readOutcome: Binding.Part = ["flight.lua", 168, `local function gn(b,ap)
+local fb,au=string.match(ap,"^(%d+) (.*)$")
 local av=e("HGET",b.outcomes,au)
-if av then return"Outcome",fa,av end
+if av then return"Outcome",fb,av end
 return"Gone"
 end`]
 
-const $renewPart: Binding.Part = ["flight.lua", 177, `local function gv(b,c,x,y,f,p,ap)
+const $renewPart: Binding.Part = ["flight.lua", 177, `local function gw(b,c,x,y,f,p,ap)
 if f=="l"and b.leader==c and b.ends>g then
 local d=math.max(b.ends,g+x)
 cn(b,d+x)
@@ -718,67 +718,67 @@ ds(b.followers,v(b.till),v(d),c)
 return"Follows",d-g,b.ends-g
 end
 if d>g then
-if b.leader then gt(b)end
+if b.leader then gu(b)end
 e("ZREM",b.followers,c)
-return gu(b,cn(b,g+2*x),c,p,x,y)
+return gv(b,cn(b,g+2*x),c,p,x,y)
 end
 elseif f=="o"then
-return gm(b,ap)
+return gn(b,ap)
 end
 return"Gone"
 end`]
 
-const $closeFlight: Binding.Part = ["flight.lua", 203, `local function ih(b)
+const $closeFlight: Binding.Part = ["flight.lua", 203, `local function ii(b)
 local w=math.max(b.leader and b.till or 0,dt(b.followers),dt(b.marks))
 for k,af in ipairs({b.state,b.followers,b.marks,b.outcomes})do
 if w>g then e("PEXPIREAT",af,v(w))else e("DEL",af)end
 end
 end`]
 
-const $outbox: Binding.Part = ["flight.lua", 210, `local cs={}`]
+const $outbox: Binding.Part = ["flight.lua", 210, `local cr={}`]
 
-const $tellPart: Binding.Part = ["flight.lua", 213, `local function et(l,...)
-cs[#cs+1]={l,'{"v":1,"events":[["'..table.concat({...},'","')..'"]]}'}
+const $tellPart: Binding.Part = ["flight.lua", 213, `local function eu(l,...)
+cr[#cr+1]={l,'{"v":1,"events":[["'..table.concat({...},'","')..'"]]}'}
 end`]
 
-const $publish: Binding.Part = ["flight.lua", 218, `local function ex()
-for k,an in ipairs(cs)do redis.pcall("PUBLISH",an[1],an[2])end
+const $publish: Binding.Part = ["flight.lua", 218, `local function ey()
+for k,an in ipairs(cr)do redis.pcall("PUBLISH",an[1],an[2])end
 end`]
 
-const $readFree: Binding.Part = ["free.lua", 8, `local function fw(j,s,d)
+const $readFree: Binding.Part = ["free.lua", 8, `local function fx(j,s,d)
 if j[2]or not j[1]then return nil end
-local ay,ii,w,ag,cg=string.match(j[1],"^(2 0 0 (%d+) (%d+) )(%d+)( %d+ )")
-if ii==s and d<=w-86400000 then return ag+0,ay,cg end
+local az,ij,w,ag,cg=string.match(j[1],"^(2 0 0 (%d+) (%d+) )(%d+)( %d+ )")
+if ij==s and d<=w-86400000 then return ag+0,az,cg end
 end`]
 
-const $holdNew: Binding.Part = ["free.lua", 16, `local function fv(ab,fb,c,d,s,ad)
-if e("EXISTS",ab,fb)~=0 then return false end
+const $holdNew: Binding.Part = ["free.lua", 16, `local function fw(ab,fc,c,d,s,ad)
+if e("EXISTS",ab,fc)~=0 then return false end
 local w=v(d+86400000+3600000)
 e("HSET",ab,"#","2 0 0 1 0 0 0 ")
 e("PEXPIREAT",ab,w)
-e("HSET",ab,"#","2 0 0 "..s.." "..w.." "..bd.." 0 "..c,"#1",ad)
+e("HSET",ab,"#","2 0 0 "..s.." "..w.." "..ay.." 0 "..c,"#1",ad)
 return true
 end`]
 
-const $parsed: Binding.Part = ["free.lua", 26, `local gw,fc,gx="",0,0`]
+const $parsed: Binding.Part = ["free.lua", 26, `local gx,fd,gy="",0,0`]
 
-const $heldAlone: Binding.Part = ["free.lua", 30, `local function fd(c,j)
+const $heldAlone: Binding.Part = ["free.lua", 30, `local function fe(c,j)
 local w,bz=string.match(j[2]and j[1]or"","^2 0 0 %d+ (%d+) %d+ %d+ (.*)$")
 if bz~=c then return nil end
-if j[2]~=gw then
+if j[2]~=gx then
 
 local d,t=string.match(j[2],"^(%d+) (%d+) %d+ %d+ %d ")
 if not d then return nil end
-gw,fc,gx=j[2],d+0,t+0
+gx,fd,gy=j[2],d+0,t+0
 end
-if fc>g then return w,fc,gx end
+if fd>g then return w,fd,gy end
 end`]
 
-const $leaveAlone: Binding.Part = ["free.lua", 43, `local function gy(ab,c,j)
-local w,d,t=fd(c,j)
+const $leaveAlone: Binding.Part = ["free.lua", 43, `local function gz(ab,c,j)
+local w,d,t=fe(c,j)
 if not w then return false end
 
-if d~=w-86400000-3600000 and co-t<1000000 then
+if d~=w-86400000-3600000 and df-t<1000000 then
 e("HDEL",ab,"#1",c)
 return true
 end
@@ -790,43 +790,43 @@ if redis.pcall("PEXPIREAT",ab,w)~=1 then e("DEL",ab)end
 return true
 end`]
 
-const $isStill: Binding.Part = ["grace.lua", 10, `local function el(au,bg,cl)
-local da=e("INFO","replication")
+const $isStill: Binding.Part = ["grace.lua", 10, `local function em(au,bg,cl)
+local cz=e("INFO","replication")
 
-if string.match(da,"master_replid:(%w+)")==cl then return true end
+if string.match(cz,"master_replid:(%w+)")==cl then return true end
 if string.match(e("INFO","server"),"run_id:(%w+)")~=au then return false end
-local gz=string.match(da,"master_replid2:(%w+)")or"0"
+local ha=string.match(cz,"master_replid2:(%w+)")or"0"
 
-return gz==bg or not string.find(gz,"[^0]")
+return ha==bg or not string.find(ha,"[^0]")
 end`]
 
-const $readNote: Binding.Part = ["grace.lua", 21, `local function gh(dg)return string.match(e("HGET",dg,"age")or"","^(%w+) (%w+) (%S+) (%d+)$")end`]
+const $readNote: Binding.Part = ["grace.lua", 21, `local function gi(dg)return string.match(e("HGET",dg,"age")or"","^(%w+) (%w+) (%S+) (%d+)$")end`]
 
 const $shutUntil: Binding.Part = ["grace.lua", 24, `local bs=#KEYS%2==1 and(function()
-local ij,ik,au,bg,cl,bv=
+local ik,il,au,bg,cl,bv=
 string.match(ARGV[#ARGV],"^(%d+) (%d+) (%w*) (%w*) (%w*) (%S*)$")
-local ci=el(au,bg,cl)
+local ci=em(au,bg,cl)
 
-if ci and bv~=""then ci=select(3,gh(KEYS[#KEYS]))==bv end
-return g+ij-(ci and ik or 0)
+if ci and bv~=""then ci=select(3,gi(KEYS[#KEYS]))==bv end
+return g+ik-(ci and il or 0)
 end)()or 0`]
 
-const $readKept: Binding.Part = ["join.lua", 9, `local function il(b,az)
-local ad,im=unpack(e("HMGET",b.state,b.kept,"#keep"))
-local f,k,fa=dd(ad)
+const $readKept: Binding.Part = ["join.lua", 9, `local function im(b,ba)
+local ad,io=unpack(e("HMGET",b.state,b.kept,"#keep"))
+local f,k,fb=dc(ad)
 
-local fe=f=="d"and g-tonumber(fa)or-1
-local io=fe>=0 and fe<=az and fe<(tonumber(im)or math.huge)
-return io and e("HGET",b.outcomes,b.kept)
+local ff=f=="d"and g-tonumber(fb)or-1
+local ip=ff>=0 and ff<=ba and ff<(tonumber(io)or math.huge)
+return ip and e("HGET",b.outcomes,b.kept)
 end`]
 
-const $leaveLock: Binding.Part = ["leave.lua", 16, `local function ip(a,c,bl)
+const $leaveLock: Binding.Part = ["leave.lua", 16, `local function iq(a,c,bl)
 if a.isVersion1 then return{"Unknown"}end
-local f,d,aa,m,i=cr(a,c)
+local f,d,aa,m,i=cq(a,c)
 
-a.isQueued=a.sweepAt~="0"and fy(a)
-local fg=f and d>g
-if f=="h"and fg then
+a.isQueued=a.sweepAt~="0"and fz(a)
+local fh=f and d>g
+if f=="h"and fh then
 local s,k,k,y,ai=bw(i)
 
 if d-ai<=g then return{"Unknown"}end
@@ -839,33 +839,33 @@ bu(a,c,f,d,aa,m,i)
 return{"Holder"}
 end
 end
-if f~="x"or not fg then
+if f~="x"or not fh then
 ca(a,c,f,m)
 if bl>g then
 bt(a,c,6000000000000000+bl,bl)
 bu(a,c,"x",bl,0,0,"0 0 - ")
 end
 end
-return{fg and(f=="h"and"Holder"or f=="w"and"Waiter")or"Unknown"}
+return{fh and(f=="h"and"Holder"or f=="w"and"Waiter")or"Unknown"}
 end`]
 
-const $leaveSeveral: Binding.Part = ["leave.lua", 46, `local function iq(q,z)
-local ae,ir={},{"Holder"}
+const $leaveSeveral: Binding.Part = ["leave.lua", 46, `local function ir(q,z)
+local ae,is={},{"Holder"}
 for h,n in ipairs(z)do
 if n.time~=0 or n.lock~=h-1 then return nil end
 local ab=q[h].record
-if not fd(n.token,redis.pcall("HMGET",ab,"#","#1"))then return nil end
+if not fe(n.token,redis.pcall("HMGET",ab,"#","#1"))then return nil end
 end
 for h,o in ipairs(q)do
 local cb=redis.pcall("HDEL",o.record,"#1",z[h].token)
-ae[h]=type(cb)=="table"and{"Failed",cb.err}or ir
+ae[h]=type(cb)=="table"and{"Failed",cb.err}or is
 end
 return ae
 end`]
 
 const $version1Key: Binding.Part = ["lock.lua", 49, `local function dx(o,at)return string.sub(o.record,1,-6)..at end`]
 
-const $version1Holders: Binding.Part = ["lock.lua", 52, `local function hb(o,bm)
+const $version1Holders: Binding.Part = ["lock.lua", 52, `local function hc(o,bm)
 local cg,cd="("..aq,{}
 local j=e("ZRANGEBYSCORE",dx(o,"held"),cg,"+inf","WITHSCORES","LIMIT","0",bm)
 for r=1,#j,2 do
@@ -878,33 +878,33 @@ end
 return cd
 end`]
 
-const $readVersion1: Binding.Part = ["lock.lua", 67, `local function it(o)
+const $readVersion1: Binding.Part = ["lock.lua", 67, `local function iu(o)
 local ag=redis.pcall("GET",o.record)
 if type(ag)~="string"or not string.match(ag,"^%d+$")then return nil end
-local s,bz=e("HGET",dx(o,"state"),"#limit"),hb(o,"1")[1]
+local s,bz=e("HGET",dx(o,"state"),"#limit"),hc(o,"1")[1]
 local bn=(s or bz)and"1000000000000"or"0"
 return{"2 0 "..bn.." "..(s or"1").." 0 "..ag.." 0 -",bz}
 end`]
 
-const $openLock: Binding.Part = ["lock.lua", 78, `local function ck(o,c,j,ey)
+const $openLock: Binding.Part = ["lock.lua", 78, `local function ck(o,c,j,ez)
 j=j or redis.pcall("HMGET",o.record,"#","#1",c)
-local hc=false
+local hd=false
 if j.err then
-j=it(o)
-hc=j~=nil
+j=iu(o)
+hd=j~=nil
 
 if not j then j=e("HMGET",o.record,"#","#1",c)end
 end
-if not j[1]and not ey and e("EXISTS",o.record)==1 then
+if not j[1]and not ez and e("EXISTS",o.record)==1 then
 error("WRONGTYPE another program keeps a hash in place of this lock",0)
 end
 local dy=j[1]or e("ZCARD",o.order)>0 and"2 1 1000000000000 1 0 0 0 "or"2 0 0 1 0 0 0 "
-local hd,bn,s,w,ag,en,bz=
+local he,bn,s,w,ag,eo,bz=
 string.match(dy,"^2 (%d+) (%d+) (%d+) (%d+) (%d+) (%d+) (.*)$")
-if not hd then error("WRONGTYPE another version of effect-dlock keeps this lock",0)end
+if not he then error("WRONGTYPE another version of effect-dlock keeps this lock",0)end
 local a={
-record=o.record,order=o.order,isVersion1=hc,
-sweepAt=hd,others=bn,limit=s,till=w,last=ag,place=en,
+record=o.record,order=o.order,isVersion1=hd,
+sweepAt=he,others=bn,limit=s,till=w,last=ag,place=eo,
 
 known=c,entry=j[3],
 
@@ -918,23 +918,23 @@ end
 return a
 end`]
 
-const $firstInOrder: Binding.Part = ["lock.lua", 111, `local function he(a)
+const $firstInOrder: Binding.Part = ["lock.lua", 111, `local function hf(a)
 a.first=a.first or e("ZRANGE",a.order,"0","0","WITHSCORES")
 return a.first[1],a.first[2]
 end`]
 
-const $isQueued: Binding.Part = ["lock.lua", 117, `local function fy(a)
-local c,ba=he(a)
-return c and tonumber(ba)<4000000000000000
+const $isQueued: Binding.Part = ["lock.lua", 117, `local function fz(a)
+local c,bb=hf(a)
+return c and tonumber(bb)<4000000000000000
 end`]
 
-const $isOver: Binding.Part = ["lock.lua", 123, `local function eh(a)
+const $isOver: Binding.Part = ["lock.lua", 123, `local function ei(a)
 return a.holder~=""and a.held==0 or a.sweepAt~="0"and tonumber(a.sweepAt)<=g
 end`]
 
-const $freePermits: Binding.Part = ["lock.lua", 128, `local function eg(a)return bs>g and 0 or a.limit-a.others-a.held end`]
+const $freePermits: Binding.Part = ["lock.lua", 128, `local function eh(a)return bs>g and 0 or a.limit-a.others-a.held end`]
 
-const $readToken: Binding.Part = ["lock.lua", 131, `local function cq(a,c)
+const $readToken: Binding.Part = ["lock.lua", 131, `local function cp(a,c)
 if c==a.holder then return"h",a.ends,a.fence,a.held,a.about end
 local ad=c==a.known and a.entry or c~=a.known and e("HGET",a.record,c)
 if not ad then return nil end
@@ -942,8 +942,8 @@ local f,d,aa,m,i=string.match(ad,"^(%a) (%d+) (%d+) (%d+) (.*)$")
 return f,tonumber(d),aa,m,i
 end`]
 
-const $findToken: Binding.Part = ["lock.lua", 141, `local function cr(a,c)
-local f,d,aa,m,i=cq(a,c)
+const $findToken: Binding.Part = ["lock.lua", 141, `local function cq(a,c)
+local f,d,aa,m,i=cp(a,c)
 if f=="h"and c~=a.holder and not e("ZSCORE",a.order,c)then
 a.sweepAt="1"
 return nil
@@ -956,19 +956,19 @@ local s,ac,ai,l,y=string.match(i,"^(%d+) (%d)%+?(%d*) (%S+) (.*)$")
 return s,ac,l,y,tonumber(ai)or 0
 end`]
 
-const $leaseEnd: Binding.Part = ["lock.lua", 157, `local function eo(d,i)
+const $leaseEnd: Binding.Part = ["lock.lua", 157, `local function ep(d,i)
 local k,k,k,k,ai=bw(i)
 return d-ai
 end`]
 
-const $writeLock: Binding.Part = ["lock.lua", 163, `local function be(a,fh,er)
-if fh==a.known then a.known=nil end
+const $writeLock: Binding.Part = ["lock.lua", 163, `local function be(a,fi,es)
+if fi==a.known then a.known=nil end
 local dy="2 "..a.sweepAt.." "..a.others.." "..a.limit.." "..a.till.." "..a.last
 .." "..a.place.." "..a.holder
-if fh then e("HSET",a.record,"#",dy,fh,er)else e("HSET",a.record,"#",dy)end
+if fi then e("HSET",a.record,"#",dy,fi,es)else e("HSET",a.record,"#",dy)end
 end`]
 
-const $outlive: Binding.Part = ["lock.lua", 171, `local function fi(a,d)
+const $outlive: Binding.Part = ["lock.lua", 171, `local function fj(a,d)
 if d+86400000<=tonumber(a.till)then return end
 if a.isVersion1 then
 e("DEL",a.record)
@@ -982,7 +982,7 @@ e("PEXPIREAT",a.order,a.till)
 end`]
 
 const $writeToken: Binding.Part = ["lock.lua", 185, `local function bu(a,c,f,d,aa,m,i)
-fi(a,d)
+fj(a,d)
 local ad=v(d).." "..aa.." "..m.." "..i
 if c==a.holder then
 a.held,a.ends,a.fence,a.about=tonumber(m),d,aa,i
@@ -992,11 +992,11 @@ be(a,c,f.." "..ad)
 end
 end`]
 
-const $placeToken: Binding.Part = ["lock.lua", 197, `local function bt(a,c,ba,fj,iu)
-fi(a,fj)
+const $placeToken: Binding.Part = ["lock.lua", 197, `local function bt(a,c,bb,fk,iv)
+fj(a,fk)
 a.first=nil
 
-if e("ZADD",a.order,ba,c)==1 and not iu then
+if e("ZADD",a.order,bb,c)==1 and not iv then
 local cb=redis.pcall("PEXPIREAT",a.order,a.till)
 if type(cb)=="table"then
 
@@ -1004,11 +1004,11 @@ e("ZREM",a.order,c)
 error(cb,0)
 end
 end
-if a.sweepAt=="0"or fj<tonumber(a.sweepAt)then a.sweepAt=v(fj)end
+if a.sweepAt=="0"or fk<tonumber(a.sweepAt)then a.sweepAt=v(fk)end
 end`]
 
-const $holdLock: Binding.Part = ["lock.lua", 214, `local function ej(a,c,d,m,i,t)
-a.last=v(math.max(a.last+1,t or co))
+const $holdLock: Binding.Part = ["lock.lua", 214, `local function ek(a,c,d,m,i,t)
+a.last=v(math.max(a.last+1,t or df))
 if a.held==0 then
 a.holder=c
 else
@@ -1039,48 +1039,48 @@ e("HDEL",a.record,c)
 if e("ZREM",a.order,c)==1 and not f then a.sweepAt="1"end
 end`]
 
-const $refreshToken: Binding.Part = ["refresh.lua", 7, `local function iy(a,n,ac)
+const $refreshToken: Binding.Part = ["refresh.lua", 7, `local function iz(a,n,ac)
 if a.isVersion1 then return{"Gone"}end
 
 e("HDEL",a.record,"")
 return ed(a,n.token,n.ttlMillis,n.livenessMillis,ac)
 end`]
 
-const $renewAlone: Binding.Part = ["refresh.lua", 16, `local function iz(q,z)
-local ae,di,hh={},0,""
+const $renewAlone: Binding.Part = ["refresh.lua", 16, `local function ja(q,z)
+local ae,di,hi={},0,""
 for h,n in ipairs(z)do
 if n.lock~=h-1 then return nil end
-local ab,cv=q[h].record,g+n.ttlMillis
+local ab,cu=q[h].record,g+n.ttlMillis
 local j=redis.pcall("HMGET",ab,"#","#1")
-local w,d=fd(n.token,j)
+local w,d=fe(n.token,j)
 
 local ap,t=string.match(w and j[2]or"","^%d+( (%d+) %d+ %d+ %d [^-].*)$")
-if not ap or cv>w-86400000 then return nil end
-if cv>d then
-if cv~=di then di,hh=cv,v(cv)end
-if redis.pcall("HSET",ab,"#1",hh..ap)~=0 then return nil end
+if not ap or cu>w-86400000 then return nil end
+if cu>d then
+if cu~=di then di,hi=cu,v(cu)end
+if redis.pcall("HSET",ab,"#1",hi..ap)~=0 then return nil end
 end
-ae[h]={"Held",math.max(cv,d)-g,t}
+ae[h]={"Held",math.max(cu,d)-g,t}
 end
 return ae
 end`]
 
-const $refreshPart: Binding.Part = ["refreshFlights.lua", 10, `local function ja(n,y)
+const $refreshPart: Binding.Part = ["refreshFlights.lua", 10, `local function jb(n,y)
 local b=n.flight
 local f,p,ap=bj(b,n.token)
 
 e("HDEL",b.state,"#")
-local ah,ar=ev(b)
+local ah,ar=ew(b)
 if#ah+#ar>0 then
-ew(b,ah,ar)
+ex(b,ah,ar)
 f,p,ap=bj(b,n.token)
 end
-local u={gv(b,n.token,n.ttlMillis,y,f,p,ap)}
+local u={gw(b,n.token,n.ttlMillis,y,f,p,ap)}
 if u[1]=="Outcome"and#u[3]>65536 then return{"Stored",u[2]}end
 return u
 end`]
 
-const $allHolders: Binding.Part = ["revoke.lua", 6, `local function jb(a)
+const $allHolders: Binding.Part = ["revoke.lua", 6, `local function jc(a)
 local ak=e("ZRANGEBYSCORE",a.order,4000000000000000+g+1,6000000000000000)
 if a.held>0 then
 table.insert(ak,e("ZCOUNT",a.order,4000000000000000+g+1,"("..v(4000000000000000+a.ends))+1,a.holder)
@@ -1088,82 +1088,82 @@ end
 return ak
 end`]
 
-const $isRedisFull: Binding.Part = ["run.lua", 22, `local function hj(fb)
-local hk=redis.pcall("ZADD",fb,"XX","0","")
-return type(hk)=="table"and string.sub(hk.err,1,3)=="OOM"
+const $isRedisFull: Binding.Part = ["run.lua", 22, `local function hk(fc)
+local hl=redis.pcall("ZADD",fc,"XX","0","")
+return type(hl)=="table"and string.sub(hl.err,1,3)=="OOM"
 end`]
 
 const $call: Binding.Part = ["server.lua", 4, `local e=redis.call`]
 
 const $stamp: Binding.Part = ["server.lua", 7, `local eb=e("TIME")`]
 
-const $nowMicros: Binding.Part = ["server.lua", 8, `local co=eb[1]*1000000+eb[2]`]
+const $nowMicros: Binding.Part = ["server.lua", 8, `local df=eb[1]*1000000+eb[2]`]
 
-const $now: Binding.Part = ["server.lua", 9, `local g=(co-co%1000)/1000`]
+const $now: Binding.Part = ["server.lua", 9, `local g=(df-df%1000)/1000`]
 
 const $text: Binding.Part = ["server.lua", 12, `local function v(aa)return string.format("%.0f",aa)end`]
 
-const $microDigits: Binding.Part = ["server.lua", 15, `local bd=eb[1]..string.sub("00000"..eb[2],-6)`]
+const $microDigits: Binding.Part = ["server.lua", 15, `local ay=eb[1]..string.sub("00000"..eb[2],-6)`]
 
-const $nowDigits: Binding.Part = ["server.lua", 16, `local aq=string.sub(bd,1,-4)`]
+const $nowDigits: Binding.Part = ["server.lua", 16, `local aq=string.sub(ay,1,-4)`]
 
 const $wordsOf: Binding.Part = ["server.lua", 23, `local function dk(error)return type(error)=="table"and error.err or tostring(error)end`]
 
-const $attempt: Binding.Part = ["server.lua", 26, `local function dp(eq,...)
-local bp,as=pcall(eq,...)
+const $attempt: Binding.Part = ["server.lua", 26, `local function dp(er,...)
+local bp,as=pcall(er,...)
 if bp then return as end
 return{"Failed",dk(as)}
 end`]
 
-const $reached: Binding.Part = ["settle.lua", 9, `local fr={}`]
+const $reached: Binding.Part = ["settle.lua", 9, `local fs={}`]
 
-const $isReachable: Binding.Part = ["settle.lua", 10, `local function ji(l)
-if fr[l]==nil then
+const $isReachable: Binding.Part = ["settle.lua", 10, `local function jj(l)
+if fs[l]==nil then
 local al=string.sub(l,-1)=="~"or redis.pcall("PUBSUB","NUMSUB",l)
-fr[l]=type(al)~="table"or al.err~=nil or al[2]>0
+fs[l]=type(al)~="table"or al.err~=nil or al[2]>0
 end
-return fr[l]
+return fs[l]
 end`]
 
 const $leaver: Binding.Part = ["settle.lua", 19, `local dh=""`]
 
 const $told: Binding.Part = ["settle.lua", 26, `local an={}`]
 
-const $tellToken: Binding.Part = ["settle.lua", 27, `local function fn(l,jj,c,du)
+const $tellToken: Binding.Part = ["settle.lua", 27, `local function fo(l,jk,c,du)
 an[#an+1]=l
-an[#an+1]='["'..jj..'","'..c..'","'..du..'"]'
+an[#an+1]='["'..jk..'","'..c..'","'..du..'"]'
 end`]
 
-const $publishTold: Binding.Part = ["settle.lua", 35, `local function cz(bh)
+const $publishTold: Binding.Part = ["settle.lua", 35, `local function cy(bh)
 if#an==0 then return end
-local di,fs={},{}
+local di,ft={},{}
 for r=1,#an,2 do
-local l,bb=an[r],di[an[r]]
-if not bb or#bb==64 then
-bb={inbox=l}
-di[l],fs[#fs+1]=bb,bb
+local l,bc=an[r],di[an[r]]
+if not bc or#bc==64 then
+bc={inbox=l}
+di[l],ft[#ft+1]=bc,bc
 end
-bb[#bb+1]=an[r+1]
+bc[#bc+1]=an[r+1]
 end
-for k,bb in ipairs(fs)do
-local ho='{"v":1,"events":['..table.concat(bb,",").."]}"
-if bb.inbox==dh then
-bh[#bh+1]={"Told",ho}
+for k,bc in ipairs(ft)do
+local hp='{"v":1,"events":['..table.concat(bc,",").."]}"
+if bc.inbox==dh then
+bh[#bh+1]={"Told",hp}
 else
-redis.pcall("PUBLISH",bb.inbox,ho)
+redis.pcall("PUBLISH",bc.inbox,hp)
 end
 end
 end`]
 
-const $sweepOrder: Binding.Part = ["settle.lua", 58, `local function fx(a)
+const $sweepOrder: Binding.Part = ["settle.lua", 58, `local function fy(a)
 
 
-local function hp(at)
+local function hq(at)
 local j=e("ZRANGEBYSCORE",a.order,at,at+1000000000000000,"WITHSCORES","LIMIT",0,64+1)
 for r=1,#j,2 do
 local c,d=j[r],j[r+1]-at
 if d>g or r>2*64 then return(r-1)/2,d end
-local f,k,k,m=cq(a,c)
+local f,k,k,m=cp(a,c)
 ca(a,c,f,m)
 end
 return#j/2,nil
@@ -1171,10 +1171,10 @@ end
 
 
 
-local function jk(bm)
+local function jl(bm)
 local aw,ce=0,nil
 for k,c in ipairs(e("ZRANGEBYSCORE",a.order,0,4000000000000000,"LIMIT",0,bm))do
-local f,d=cq(a,c)
+local f,d=cp(a,c)
 if d and d>g then
 ce=math.min(ce or d,d)
 else
@@ -1185,20 +1185,20 @@ end
 return aw,aw==bm and g or ce
 end
 
-local aw,ec=hp(4000000000000000)
-local k,jl=hp(6000000000000000)
-local dr,jm=jk(64-aw)
+local aw,ec=hq(4000000000000000)
+local k,jm=hq(6000000000000000)
+local dr,jn=jl(64-aw)
 
 if not ec then a.others=0 end
-local ce=math.min(ec or math.huge,jl or math.huge,jm or math.huge)
+local ce=math.min(ec or math.huge,jm or math.huge,jn or math.huge)
 a.sweepAt=ce<math.huge and v(ce)or"0"
-fi(a,g)
+fj(a,g)
 be(a)
 return aw+dr,ec and ec<=g
 end`]
 
-const $seeToFirst: Binding.Part = ["settle.lua", 101, `local function jn(a,c,cf,bx)
-local f,d,k,m,i=cq(a,c)
+const $seeToFirst: Binding.Part = ["settle.lua", 101, `local function jo(a,c,cf,bx)
+local f,d,k,m,i=cp(a,c)
 if f~="w"then
 
 a.first=nil
@@ -1209,111 +1209,111 @@ ca(a,c,f)
 return 0
 end
 local k,ac,l,k,ai=bw(i)
-local hq=(ac=="1"or l==dh)and not bx[c]
+local hr=(ac=="1"or l==dh)and not bx[c]
 if tonumber(m)>tonumber(a.limit)then
 
 ca(a,c,f)
-fn(l,"overlimit",c,a.limit)
+fo(l,"overlimit",c,a.limit)
 return 0
 elseif tonumber(m)>cf then
 return nil
-elseif hq and l~=dh and not ji(l)then
+elseif hr and l~=dh and not jj(l)then
 
 bt(a,c,6000000000000000+d,d)
 be(a)
 return 0
 end
 
-ej(a,c,d+ai,m,i)
+ek(a,c,d+ai,m,i)
 if a.holder==c then
 a.first=nil
 e("ZREM",a.order,c)
 end
-if hq then fn(l,"granted",c,a.last)end
+if hr then fo(l,"granted",c,a.last)end
 return m
 end`]
 
-const $settleLock: Binding.Part = ["settle.lua", 139, `local function cx(a,bx)
+const $settleLock: Binding.Part = ["settle.lua", 139, `local function cw(a,bx)
 local aw=0
 if a.holder~=""and a.held==0 then ca(a,a.holder)end
-if a.sweepAt~="0"and tonumber(a.sweepAt)<=g then aw,a.isUnsettled=fx(a)end
-local cf=eg(a)
+if a.sweepAt~="0"and tonumber(a.sweepAt)<=g then aw,a.isUnsettled=fy(a)end
+local cf=eh(a)
 while cf>0 and a.sweepAt~="0"do
-local hr,ba=he(a)
-if not hr then
+local hs,bb=hf(a)
+if not hs then
 
 a.sweepAt,a.others="0",0
 be(a)
-return eg(a)
-elseif tonumber(ba)>=4000000000000000 then
+return eh(a)
+elseif tonumber(bb)>=4000000000000000 then
 return cf
 elseif aw==64 then
 a.isUnsettled=true
 return 0
 else
 aw=aw+1
-local hs=jn(a,hr,cf,bx)
-if not hs then return 0 end
-cf=cf-hs
+local ht=jo(a,hs,cf,bx)
+if not ht then return 0 end
+cf=cf-ht
 end
 end
 return cf
 end`]
 
-const $acquire: Binding.Part = ["acquire.lua", 98, `local function jr(ao,c,p,x,bq,dm,ac,l,y,t)
+const $acquire: Binding.Part = ["acquire.lua", 99, `local function js(ao,c,p,x,bq,dm,ac,l,y,t)
 if g>=p then return"Late"end
 local i=" "..ac.." "..l.." "..y
 local d,j=g+x,{}
 if#ac>1 then d=d+string.sub(ac,3)end
 
 if t~="0"and bs>t/1000 and string.sub(t,1,1)~="-"then t="0"end
-if t=="0"and bs<=g then
+if t+0>=0 and bs<=g then
 local ax
-ax,j=hu(ao,c,d,i)
+ax,j=hv(ao,c,d,i,t=="0"and ay or t)
 if ax then return"Granted",x,ax end
 end
 
-local q,ch,bc,ci,ef,cj={},{},{},false,false,true
+local q,ch,bd,ci,eg,cj={},{},{},false,false,true
 for h,aj in ipairs(ao)do
 local a=ck(aj.keys,c,j[h])
 q[h]=a
 ci=ci or a.entry or a.holder==c
-ef=ef or a.limit~=aj.limit
+eg=eg or a.limit~=aj.limit
 end
 
 if ci then
-local hw=string.sub(ac,1,1)=="1"
-local u=ht(q,c,x,bq,hw,bc)
-cz()
-if#bc>0 then return"Noted",bc,ch,u end
+local hx=string.sub(ac,1,1)=="1"
+local u=hu(q,c,x,bq,hx,bd)
+cy()
+if#bd>0 then return"Noted",bd,ch,u end
 return unpack(u)
 end
 
-if ef then
-for h,a in ipairs(q)do hv(a,h-1,ao[h].limit,ch)end
+if eg then
+for h,a in ipairs(q)do hw(a,h-1,ao[h].limit,ch)end
 end
 for k,a in ipairs(q)do
-a.free=eg(a)
-cj=cj and not eh(a)and(a.sweepAt=="0"or a.free<=0 or not fy(a))
+a.free=eh(a)
+cj=cj and not ei(a)and(a.sweepAt=="0"or a.free<=0 or not fz(a))
 end
 if not cj then
 for h,a in ipairs(q)do
-a.free=cx(a,{})
-if a.isUnsettled then bc[#bc+1]=h-1 end
+a.free=cw(a,{})
+if a.isUnsettled then bd[#bd+1]=h-1 end
 end
-cz()
+cy()
 end
 if string.sub(t,1,1)=="-"then
 
 for k,a in ipairs(q)do a.free=a.limit-a.others-a.held end
 end
-local ei,u=true
-for h,a in ipairs(q)do ei=ei and a.free>=tonumber(ao[h].permits)end
+local ej,u=true
+for h,a in ipairs(q)do ej=ej and a.free>=tonumber(ao[h].permits)end
 
-if ei then
+if ej then
 local ax={}
 for h,a in ipairs(q)do
-ej(a,c,d,ao[h].permits,ao[h].limit..i,t~="0"and math.abs(t))
+ek(a,c,d,ao[h].permits,ao[h].limit..i,t~="0"and math.abs(t))
 ax[h]=a.last
 end
 u={"Granted",x,ax}
@@ -1321,67 +1321,67 @@ elseif dm and q[1].isVersion1 then
 
 u={"Waiting",math.min(bq,3000),q[1].last,0,dn(q[1])}
 elseif dm then
-local a,aj,fz=q[1],ao[1],g+bq
+local a,aj,ga=q[1],ao[1],g+bq
 a.place=v(a.place+1)
-local ga=gb(a,a.place)
-bt(a,c,a.place,fz,ga>0)
-bu(a,c,"w",fz,a.place,aj.permits,aj.limit..i)
-u={"Waiting",bq,a.last,ga,dn(a)}
+local gb=gc(a,a.place)
+bt(a,c,a.place,ga,gb>0)
+bu(a,c,"w",ga,a.place,aj.permits,aj.limit..i)
+u={"Waiting",bq,a.last,gb,dn(a)}
 else
-local ek={}
+local el={}
 for h,a in ipairs(q)do
-if a.free<tonumber(ao[h].permits)then ek[#ek+1]={"Blocker",h-1,dn(a)}end
+if a.free<tonumber(ao[h].permits)then el[#el+1]={"Blocker",h-1,dn(a)}end
 if a.isChanged then be(a)end
 end
-u={"Refused",ek}
+u={"Refused",el}
 end
-if#bc+#ch>0 then return"Noted",bc,ch,u end
+if#bd+#ch>0 then return"Noted",bd,ch,u end
 return unpack(u)
 end`]
 
-const $finish: Binding.Part = ["finish.lua", 43, `local function js(b,c,p,ie,az,av)
-local f,ct=bj(b,c)
+const $finish: Binding.Part = ["finish.lua", 43, `local function jt(b,c,p,ig,ba,av)
+local f,cs=bj(b,c)
 if f=="d"then return"Accepted"end
 if f~="l"or b.leader~=c then return"Superseded"end
-if az>0 and e("HGET",b.state,"#unkept")==c then az=0 end
-local gn,dr,eu=ev(b)
-if#gn+#dr>0 then ew(b,gn,dr)end
-local bk=go(b)
+if ba>0 and e("HGET",b.state,"#unkept")==c then ba=0 end
+local go,dr,ev=ew(b)
+if#go+#dr>0 then ex(b,go,dr)end
+local bk=gp(b)
 
 e("HDEL",b.state,"#leader","#ends","#ttl","#about")
 
-local dq=#bk>0 and g+ie or 0
-local d=math.max(tonumber(ct),p,g+az,dq)
+local dq=#bk>0 and g+ig or 0
+local d=math.max(tonumber(cs),p,g+ba,dq)
 if d>b.till then cn(b,d)end
-local gp=#bk>0 or az>0
-if gp then e("HSET",b.outcomes,c,av)end
+local gq=#bk>0 or ba>0
+if gq then e("HSET",b.outcomes,c,av)end
 local w=v(d)
-local ah,cm={w,c},{c,"d "..ct.." "..aq}
-if#bk>0 then ic(b,bk,c,dq,av,ah,cm)end
-if az>0 then e("HSET",b.state,"#kept",c,"#keep",v(az))end
+local ah,cm={w,c},{c,"d "..cs.." "..aq}
+if#bk>0 then id(b,bk,c,dq,av,ah,cm)end
+if ba>0 then e("HSET",b.state,"#kept",c,"#keep",v(ba))end
 for am=1,#ah,1000 do
-local gq=math.min(#ah,am+1000-1)
-w=ds(b.marks,w,unpack(ah,am,gq))
-e("HSET",b.state,unpack(cm,am,gq))
+local gr=math.min(#ah,am+1000-1)
+w=ds(b.marks,w,unpack(ah,am,gr))
+e("HSET",b.state,unpack(cm,am,gr))
 end
 
 e("PEXPIREAT",b.state,w)
-if gp or eu>0 then e("PEXPIREAT",b.outcomes,w)end
-if#bk>0 then ex()end
+if gq or ev>0 then e("PEXPIREAT",b.outcomes,w)end
+if#bk>0 then ey()end
 return"Accepted"
 end`]
 
-const $join: Binding.Part = ["join.lua", 29, `local function jt(b,c,x,p,l,ff,az,y)
+const $join: Binding.Part = ["join.lua", 29, `local function ju(b,c,x,p,l,fg,ba,y)
 if g>=tonumber(p)then return"Late"end
-if ff~=""then
+if fg~=""then
 
-local f,ct=bj(b,ff)
-if f=="l"or f=="f"then dv(b,ff,tonumber(ct))end
+local f,cs=bj(b,fg)
+if f=="l"or f=="f"then dv(b,fg,tonumber(cs))end
 end
-local f,ct,ap=bj(b,c)
-if f then return gv(b,c,x,y,f,ct,ap)end
-if b.kept and az>0 then
-local av=il(b,az)
+local f,cs,ap=bj(b,c)
+if f then return gw(b,c,x,y,f,cs,ap)end
+if b.kept and ba>0 then
+local av=im(b,ba)
 if av then return"Kept",av end
 end
 if b.ends>g then
@@ -1391,33 +1391,33 @@ ds(b.followers,v(b.till),v(d),c)
 e("HSET",b.state,c,"f "..p.." "..l)
 return"Follows",x,b.ends-g
 end
-if b.leader then gt(b)end
+if b.leader then gu(b)end
 
 local by=e("EXISTS",b.state,b.followers,b.marks,b.outcomes)==0
 if not by then by=cn(b,g+2*x)end
-return gu(b,by,c,p,x,y)
+return gv(b,by,c,p,x,y)
 end`]
 
-const $leave: Binding.Part = ["leave.lua", 67, `local function jq(q,l,z)
+const $leave: Binding.Part = ["leave.lua", 67, `local function jr(q,l,z)
 local j
 if#z==1 and z[1].time==0 then
 local ab,c=q[1].record,z[1].token
 j=redis.pcall("HMGET",ab,"#","#1",c)
-if gy(ab,c,j)then return{ {"Holder"} }end
+if gz(ab,c,j)then return{ {"Holder"} }end
 elseif#z>1 and#z==#q then
-local ae=iq(q,z)
+local ae=ir(q,z)
 if ae then return ae end
 end
-local cc,ae,cj=gj(q,z,j),{},true
+local cc,ae,cj=gk(q,z,j),{},true
 for h,n in ipairs(z)do
-ae[h]=ep(cc,n,ip,n.token,n.time)
+ae[h]=eq(cc,n,iq,n.token,n.time)
 
 if ae[h][1]=="Holder"or ae[h][1]=="Waiter"then dh=l end
 local a=cc[n.lock+1]
-if a.record then cj=cj and not a.isQueued and not eh(a)end
+if a.record then cj=cj and not a.isQueued and not ei(a)end
 end
 if not cj then
-for k,dg in ipairs(gk(cc,z,ae,{}))do ae[#ae+1]=dg end
+for k,dg in ipairs(gl(cc,z,ae,{}))do ae[#ae+1]=dg end
 end
 return ae
 end`]
@@ -1440,18 +1440,18 @@ export interface AcquireInput {
 /** Grants all claims or none. With `wait`, which needs a single claim, it queues a token that cannot be granted. A known token is answered like a renewal, so a copy of the command changes nothing. From `notAfter` on it refuses (R3). */
 export const acquire = Binding.script({
   name: "acquire",
-  sha: "258b0ab84a043663b1ad2ea19f7ce87b01671e42",
+  sha: "a99c67c7dc3c0e2a38de896cbac846444f882823",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["acquire.lua", 98, `local c,p,x,bq,dm,ac,l,y,t=ARGV[1],ARGV[2]+0,ARGV[3]+0,ARGV[4]+0,ARGV[5] == "1",ARGV[6],ARGV[7],ARGV[8],ARGV[9]
+    ["acquire.lua", 99, `local c,p,x,bq,dm,ac,l,y,t=ARGV[1],ARGV[2]+0,ARGV[3]+0,ARGV[4]+0,ARGV[5] == "1",ARGV[6],ARGV[7],ARGV[8],ARGV[9]
 local ao={}
 for h,n in ipairs(cjson.decode(ARGV[10])) do ao[h]={keys={record=KEYS[h*2-1],order=KEYS[h*2]},permits=n[1],limit=n[2]} end`],
     $nowMicros,
     $now,
-    ["acquire.lua", 99, `if g>=p then return cjson.encode({aq,"Late"})end
+    ["acquire.lua", 100, `if g>=p then return cjson.encode({aq,"Late"})end
 local i=" "..ac.." "..l.." "..y
 local d,j=g+x,{}
 if#ac>1 then d=d+string.sub(ac,3)end
@@ -1460,37 +1460,37 @@ if#ac>1 then d=d+string.sub(ac,3)end
     $isStill,
     $readNote,
     $shutUntil,
-    ["acquire.lua", 104, `if t~="0"and bs>t/1000 and string.sub(t,1,1)~="-"then t="0"end
-if t=="0"and bs<=g then
+    ["acquire.lua", 105, `if t~="0"and bs>t/1000 and string.sub(t,1,1)~="-"then t="0"end
+if t+0>=0 and bs<=g then
 local ax
 `],
     $text,
     $holdNew,
     $readFree,
     $holdAlone,
-    ["acquire.lua", 107, `ax,j=hu(ao,c,d,i)
+    ["acquire.lua", 108, `ax,j=hv(ao,c,d,i,t=="0"and ay or t)
 if ax then return cjson.encode({aq,"Granted",x,ax})end
 end
 
-local q,ch,bc,ci,ef,cj={},{},{},false,false,true
+local q,ch,bd,ci,eg,cj={},{},{},false,false,true
 `],
     $version1Key,
     $version1Holders,
     $readVersion1,
     $openLock,
-    ["acquire.lua", 112, `for h,aj in ipairs(ao)do
+    ["acquire.lua", 113, `for h,aj in ipairs(ao)do
 local a=ck(aj.keys,c,j[h])
 q[h]=a
 ci=ci or a.entry or a.holder==c
-ef=ef or a.limit~=aj.limit
+eg=eg or a.limit~=aj.limit
 end
 
 `],
     $leaver,
     $told,
     $reached,
-    ["acquire.lua", 119, `if ci then
-local hw=string.sub(ac,1,1)=="1"
+    ["acquire.lua", 120, `if ci then
+local hx=string.sub(ac,1,1)=="1"
 `],
     $readToken,
     $findToken,
@@ -1515,15 +1515,15 @@ local hw=string.sub(ac,1,1)=="1"
     $firstEnd,
     $answerToken,
     $acquireAgain,
-    ["acquire.lua", 121, `local u=ht(q,c,x,bq,hw,bc)
+    ["acquire.lua", 122, `local u=hu(q,c,x,bq,hx,bd)
 `],
     $publishTold,
-    ["acquire.lua", 122, `cz()
-if#bc>0 then return cjson.encode({aq,"Noted",bc,ch,u})end
+    ["acquire.lua", 123, `cy()
+if#bd>0 then return cjson.encode({aq,"Noted",bd,ch,u})end
 return cjson.encode({aq,unpack(u)})
 end
 
-if ef then
+if eg then
 `],
     $readToken,
     $writeLock,
@@ -1532,16 +1532,16 @@ if ef then
     $outlive,
     $sweepOrder,
     $setLimit,
-    ["acquire.lua", 128, `for h,a in ipairs(q)do hv(a,h-1,ao[h].limit,ch)end
+    ["acquire.lua", 129, `for h,a in ipairs(q)do hw(a,h-1,ao[h].limit,ch)end
 end
 `],
     $freePermits,
     $isOver,
     $firstInOrder,
     $isQueued,
-    ["acquire.lua", 130, `for k,a in ipairs(q)do
-a.free=eg(a)
-cj=cj and not eh(a)and(a.sweepAt=="0"or a.free<=0 or not fy(a))
+    ["acquire.lua", 131, `for k,a in ipairs(q)do
+a.free=eh(a)
+cj=cj and not ei(a)and(a.sweepAt=="0"or a.free<=0 or not fz(a))
 end
 if not cj then
 `],
@@ -1559,22 +1559,22 @@ if not cj then
     $holdLock,
     $seeToFirst,
     $settleLock,
-    ["acquire.lua", 135, `for h,a in ipairs(q)do
-a.free=cx(a,{})
-if a.isUnsettled then bc[#bc+1]=h-1 end
+    ["acquire.lua", 136, `for h,a in ipairs(q)do
+a.free=cw(a,{})
+if a.isUnsettled then bd[#bd+1]=h-1 end
 end
 `],
     $publishTold,
-    ["acquire.lua", 139, `cz()
+    ["acquire.lua", 140, `cy()
 end
 if string.sub(t,1,1)=="-"then
 
 for k,a in ipairs(q)do a.free=a.limit-a.others-a.held end
 end
-local ei,u=true
-for h,a in ipairs(q)do ei=ei and a.free>=tonumber(ao[h].permits)end
+local ej,u=true
+for h,a in ipairs(q)do ej=ej and a.free>=tonumber(ao[h].permits)end
 
-if ei then
+if ej then
 local ax={}
 `],
     $text,
@@ -1583,8 +1583,8 @@ local ax={}
     $placeToken,
     $writeToken,
     $holdLock,
-    ["acquire.lua", 150, `for h,a in ipairs(q)do
-ej(a,c,d,ao[h].permits,ao[h].limit..i,t~="0"and math.abs(t))
+    ["acquire.lua", 151, `for h,a in ipairs(q)do
+ek(a,c,d,ao[h].permits,ao[h].limit..i,t~="0"and math.abs(t))
 ax[h]=a.last
 end
 u={"Granted",x,ax}
@@ -1594,42 +1594,42 @@ elseif dm and q[1].isVersion1 then
     $readToken,
     $parseAbout,
     $firstEnd,
-    ["acquire.lua", 157, `u={"Waiting",math.min(bq,3000),q[1].last,0,dn(q[1])}
+    ["acquire.lua", 158, `u={"Waiting",math.min(bq,3000),q[1].last,0,dn(q[1])}
 elseif dm then
-local a,aj,fz=q[1],ao[1],g+bq
+local a,aj,ga=q[1],ao[1],g+bq
 `],
     $text,
-    ["acquire.lua", 160, `a.place=v(a.place+1)
+    ["acquire.lua", 161, `a.place=v(a.place+1)
 `],
     $countBefore,
-    ["acquire.lua", 161, `local ga=gb(a,a.place)
+    ["acquire.lua", 162, `local gb=gc(a,a.place)
 `],
     $writeLock,
     $outlive,
     $placeToken,
-    ["acquire.lua", 162, `bt(a,c,a.place,fz,ga>0)
+    ["acquire.lua", 163, `bt(a,c,a.place,ga,gb>0)
 `],
     $writeToken,
-    ["acquire.lua", 163, `bu(a,c,"w",fz,a.place,aj.permits,aj.limit..i)
+    ["acquire.lua", 164, `bu(a,c,"w",ga,a.place,aj.permits,aj.limit..i)
 `],
     $readToken,
     $parseAbout,
     $firstEnd,
-    ["acquire.lua", 164, `u={"Waiting",bq,a.last,ga,dn(a)}
+    ["acquire.lua", 165, `u={"Waiting",bq,a.last,gb,dn(a)}
 else
-local ek={}
+local el={}
 `],
     $readToken,
     $parseAbout,
     $firstEnd,
     $writeLock,
-    ["acquire.lua", 167, `for h,a in ipairs(q)do
-if a.free<tonumber(ao[h].permits)then ek[#ek+1]={"Blocker",h-1,dn(a)}end
+    ["acquire.lua", 168, `for h,a in ipairs(q)do
+if a.free<tonumber(ao[h].permits)then el[#el+1]={"Blocker",h-1,dn(a)}end
 if a.isChanged then be(a)end
 end
-u={"Refused",ek}
+u={"Refused",el}
 end
-if#bc+#ch>0 then return cjson.encode({aq,"Noted",bc,ch,u})end
+if#bd+#ch>0 then return cjson.encode({aq,"Noted",bd,ch,u})end
 return cjson.encode({aq,unpack(u)})`]
   ],
   keys: (input: AcquireInput) => {
@@ -1656,35 +1656,35 @@ export interface AgeInput {
 /** Notes how long a process has watched this server, unless another process has watched it for longer. Returns the note. */
 export const age = Binding.script({
   name: "age",
-  sha: "bbbf73e9d4f8377ffe4b22ffe9000b665fa108ee",
+  sha: "32cb034a286d4dac475cde16fc7467e37b596fa9",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["age.lua", 24, `local o,au,bg,cl,bv,cp,gc={note=KEYS[1]},ARGV[1],ARGV[2],ARGV[3],ARGV[4],ARGV[5]+0,ARGV[6] == "1"`],
+    ["age.lua", 24, `local o,au,bg,cl,bv,co,gd={note=KEYS[1]},ARGV[1],ARGV[2],ARGV[3],ARGV[4],ARGV[5]+0,ARGV[6] == "1"`],
     $isStill,
-    ["age.lua", 25, `local gd=el(au,bg,cl)
-local da,ge=e("INFO","server"),e("INFO","replication")
+    ["age.lua", 25, `local ge=em(au,bg,cl)
+local cz,gf=e("INFO","server"),e("INFO","replication")
 `],
     $readNote,
-    ["age.lua", 27, `local em,gf,gg,hx=gh(o.note)
-if em and el(em,gf,"")then
-if not gd or gc and bv~=gg then cp=0 end
-au,bg,bv,cp=em,gf,gg,math.max(hx,cp)
+    ["age.lua", 27, `local en,gg,gh,hy=gi(o.note)
+if en and em(en,gg,"")then
+if not ge or gd and bv~=gh then co=0 end
+au,bg,bv,co=en,gg,gh,math.max(hy,co)
 else
-if not gd or gc then cp=0 end
-au=string.match(da,"run_id:(%w+)")
-bg=string.match(ge,"master_replid2:(%w+)")or"0"
-bv=bd
+if not ge or gd then co=0 end
+au=string.match(cz,"run_id:(%w+)")
+bg=string.match(gf,"master_replid2:(%w+)")or"0"
+bv=ay
 end
 
 `],
     $text,
-    ["age.lua", 38, `redis.pcall("HSET",o.note,"age",au.." "..bg.." "..bv.." "..v(cp))
-local hy=string.match(da,"uptime_in_seconds:(%-?%d+)")or 0
-cl=string.match(ge,"master_replid:(%w+)")or""
-return cjson.encode({aq,"Age",au,bg,cl,bv,cp,math.max(0,1000*hy)})`]
+    ["age.lua", 38, `redis.pcall("HSET",o.note,"age",au.." "..bg.." "..bv.." "..v(co))
+local hz=string.match(cz,"uptime_in_seconds:(%-?%d+)")or 0
+cl=string.match(gf,"master_replid:(%w+)")or""
+return cjson.encode({aq,"Age",au,bg,cl,bv,co,math.max(0,1000*hz)})`]
   ],
   keys: (input: AgeInput) => [...input.keys],
   args: (input) => [input.run, input.former, input.history, input.mark, Math.ceil(input.watchedMillis), input.losesWithData ? 1 : 0],
@@ -1698,19 +1698,19 @@ export interface DropKeptInput {
 /** Deletes the cached outcome, and prevents the present run from caching one, because it may have begun before the data changed. The followers of that run still get its outcome. */
 export const dropKept = Binding.script({
   name: "dropKept",
-  sha: "6747760125be890543bb2ff414b12dc55da51acc",
+  sha: "26610d26427ae45b95073fc9b3b8d133d37f2bc3",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
     ["dropKept.lua", 4, `local b={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]}`],
-    ["dropKept.lua", 5, `local db,bi=unpack(e("HMGET",b.state,"#leader","#kept"))
+    ["dropKept.lua", 5, `local da,bi=unpack(e("HMGET",b.state,"#leader","#kept"))
 
 e("HLEN",b.outcomes)
 e("HDEL",b.state,"#kept","#keep")
 if bi then e("HDEL",b.outcomes,bi)end
-if db then e("HSET",b.state,"#unkept",db)end`],
+if da then e("HSET",b.state,"#unkept",da)end`],
     ["dropKept.lua", 5, `return cjson.encode({aq})`]
   ],
   keys: (input: DropKeptInput) => [...input.flight],
@@ -1726,7 +1726,7 @@ export interface FetchInput {
 /** Reads the outcome for a token that has followed, of any size. Changes nothing. */
 export const fetch = Binding.script({
   name: "fetch",
-  sha: "9f29b7854249d75c820d5edcc0e6a001712f3c84",
+  sha: "648bbd7765398e5827b208280aa6035bc384c4d4",
   parts: [
     $call,
     $stamp,
@@ -1739,7 +1739,7 @@ export const fetch = Binding.script({
     ["fetch.lua", 6, `local f,k,ap=bj(b,c)
 if f=="o"then`],
     $readOutcome,
-    ["fetch.lua", 7, `return{aq,gm(b,ap)}end
+    ["fetch.lua", 7, `return{aq,gn(b,ap)}end
 return{aq,"Gone"}`]
   ],
   keys: (input: FetchInput) => [...input.flight],
@@ -1760,27 +1760,27 @@ export interface FinishInput {
 /** Ends the flight, and notifies the followers, which can read the payload for a while. A copy finds the mark of the first command, and has the same answer (R33). */
 export const finish = Binding.script({
   name: "finish",
-  sha: "51830c0c66992b48c2eba030d0de568d4a04038b",
+  sha: "844e794ff08ac1043611c813aa1c6983b5f936d5",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["finish.lua", 43, `local b,c,p,ie,az,av={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1],ARGV[2]+0,ARGV[3]+0,ARGV[4]+0,ARGV[5]`],
+    ["finish.lua", 43, `local b,c,p,ig,ba,av={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1],ARGV[2]+0,ARGV[3]+0,ARGV[4]+0,ARGV[5]`],
     $partOf,
     $refuseForeign,
     $openFlight,
-    ["finish.lua", 44, `local f,ct=bj(b,c)
+    ["finish.lua", 44, `local f,cs=bj(b,c)
 if f=="d"then return cjson.encode({aq,"Accepted"})end
 if f~="l"or b.leader~=c then return cjson.encode({aq,"Superseded"})end
-if az>0 and e("HGET",b.state,"#unkept")==c then az=0 end
+if ba>0 and e("HGET",b.state,"#unkept")==c then ba=0 end
 `],
     $findOver,
-    ["finish.lua", 48, `local gn,dr,eu=ev(b)
+    ["finish.lua", 48, `local go,dr,ev=ew(b)
 `],
     $nowMicros,
     $now,
-    ["finish.lua", 49, `if#gn+#dr>0 then`],
+    ["finish.lua", 49, `if#go+#dr>0 then`],
     $readPart,
     $lastOf,
     $text,
@@ -1789,47 +1789,47 @@ if az>0 and e("HGET",b.state,"#unkept")==c then az=0 end
     $buryPart,
     $removePart,
     $sweepFlight,
-    ["finish.lua", 49, `ew(b,gn,dr)end
+    ["finish.lua", 49, `ex(b,go,dr)end
 `],
     $livingFollowers,
-    ["finish.lua", 50, `local bk=go(b)
+    ["finish.lua", 50, `local bk=gp(b)
 
 e("HDEL",b.state,"#leader","#ends","#ttl","#about")
 
-local dq=#bk>0 and g+ie or 0
-local d=math.max(tonumber(ct),p,g+az,dq)
+local dq=#bk>0 and g+ig or 0
+local d=math.max(tonumber(cs),p,g+ba,dq)
 if d>b.till then`],
     $lastOf,
     $text,
     $raise,
     ["finish.lua", 56, `cn(b,d)end
-local gp=#bk>0 or az>0
-if gp then e("HSET",b.outcomes,c,av)end
+local gq=#bk>0 or ba>0
+if gq then e("HSET",b.outcomes,c,av)end
 `],
     $text,
     ["finish.lua", 59, `local w=v(d)
-local ah,cm={w,c},{c,"d "..ct.." "..aq}
+local ah,cm={w,c},{c,"d "..cs.." "..aq}
 `],
     $outbox,
     ["finish.lua", 61, `if#bk>0 then`],
     $tellPart,
     $tellOutcome,
     $serveFollowers,
-    ["finish.lua", 61, `ic(b,bk,c,dq,av,ah,cm)end
-if az>0 then e("HSET",b.state,"#kept",c,"#keep",v(az))end
+    ["finish.lua", 61, `id(b,bk,c,dq,av,ah,cm)end
+if ba>0 then e("HSET",b.state,"#kept",c,"#keep",v(ba))end
 `],
     $addDeadlines,
     ["finish.lua", 63, `for am=1,#ah,1000 do
-local gq=math.min(#ah,am+1000-1)
-w=ds(b.marks,w,unpack(ah,am,gq))
-e("HSET",b.state,unpack(cm,am,gq))
+local gr=math.min(#ah,am+1000-1)
+w=ds(b.marks,w,unpack(ah,am,gr))
+e("HSET",b.state,unpack(cm,am,gr))
 end
 
 e("PEXPIREAT",b.state,w)
-if gp or eu>0 then e("PEXPIREAT",b.outcomes,w)end
+if gq or ev>0 then e("PEXPIREAT",b.outcomes,w)end
 if#bk>0 then`],
     $publish,
-    ["finish.lua", 71, `ex()end
+    ["finish.lua", 71, `ey()end
 return cjson.encode({aq,"Accepted"})`]
   ],
   keys: (input: FinishInput) => [...input.flight],
@@ -1854,23 +1854,23 @@ export interface JoinInput {
 /** Makes the token the leader if there is none, and a follower otherwise. A known token is answered like a renewal, so a copy of the command changes nothing. From `notAfter` on it refuses (R3). */
 export const join = Binding.script({
   name: "join",
-  sha: "64605748ba84a0d61ef63cf97bbb1adf510b1e54",
+  sha: "33b0f9544d52de901a60cbecb78b46f38ab0a5af",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["join.lua", 29, `local b,c,x,p,l,ff,az,y={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1],ARGV[2]+0,ARGV[3],ARGV[4],ARGV[5],ARGV[6]+0,ARGV[7]`],
+    ["join.lua", 29, `local b,c,x,p,l,fg,ba,y={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1],ARGV[2]+0,ARGV[3],ARGV[4],ARGV[5],ARGV[6]+0,ARGV[7]`],
     $nowMicros,
     $now,
     ["join.lua", 30, `if g>=tonumber(p)then return{aq,"Late"}end
-if ff~=""then
+if fg~=""then
 
 `],
     $partOf,
     $refuseForeign,
     $openFlight,
-    ["join.lua", 33, `local f,ct=bj(b,ff)
+    ["join.lua", 33, `local f,cs=bj(b,fg)
 if f=="l"or f=="f"then`],
     $lastOf,
     $text,
@@ -1878,13 +1878,13 @@ if f=="l"or f=="f"then`],
     $addDeadlines,
     $buryPart,
     $removePart,
-    ["join.lua", 34, `dv(b,ff,tonumber(ct))end
+    ["join.lua", 34, `dv(b,fg,tonumber(cs))end
 end
 `],
     $partOf,
     $refuseForeign,
     $openFlight,
-    ["join.lua", 36, `local f,ct,ap=bj(b,c)
+    ["join.lua", 36, `local f,cs,ap=bj(b,c)
 if f then`],
     $lastOf,
     $text,
@@ -1898,11 +1898,11 @@ if f then`],
     $leadFlight,
     $readOutcome,
     $renewPart,
-    ["join.lua", 37, `return{aq,gv(b,c,x,y,f,ct,ap)}end
-if b.kept and az>0 then
+    ["join.lua", 37, `return{aq,gw(b,c,x,y,f,cs,ap)}end
+if b.kept and ba>0 then
 `],
     $readKept,
-    ["join.lua", 39, `local av=il(b,az)
+    ["join.lua", 39, `local av=im(b,ba)
 if av then return{aq,"Kept",av}end
 end
 if b.ends>g then
@@ -1928,7 +1928,7 @@ if b.leader then`],
     $buryPart,
     $removePart,
     $forgetLeader,
-    ["join.lua", 49, `gt(b)end
+    ["join.lua", 49, `gu(b)end
 
 local by=e("EXISTS",b.state,b.followers,b.marks,b.outcomes)==0
 if not by then`],
@@ -1940,7 +1940,7 @@ if not by then`],
     $text,
     $countFollowers,
     $leadFlight,
-    ["join.lua", 53, `return{aq,gu(b,by,c,p,x,y)}`]
+    ["join.lua", 53, `return{aq,gv(b,by,c,p,x,y)}`]
   ],
   keys: (input: JoinInput) => [...input.flight],
   args: (input) => [input.token, Math.ceil(input.ttlMillis), Math.ceil(input.notAfter), input.inbox, input.gaveUp, Math.ceil(input.keepMillis), input.metadata],
@@ -1957,7 +1957,7 @@ export interface LeaveInput {
 /** Releases holders and cancels waiters: removes each token, then grants the permits that this frees. A tombstone prevents a late copy of an acquire from creating the token again (R15). A reservation keeps others out, although no process works under it. */
 export const leave = Binding.script({
   name: "leave",
-  sha: "6a4da041b02f5eaa14aab5470a4b7892fae3a09f",
+  sha: "483b0a437bae1f7dbfcdd9662bb4e429460e6c7e",
   parts: [
     $call,
     $stamp,
@@ -1979,12 +1979,12 @@ j=redis.pcall("HMGET",ab,"#","#1",c)
 `],
     $heldAlone,
     $leaveAlone,
-    ["leave.lua", 72, `if gy(ab,c,j)then return cjson.encode({aq,{ {"Holder"} }})end
+    ["leave.lua", 72, `if gz(ab,c,j)then return cjson.encode({aq,{ {"Holder"} }})end
 elseif#z>1 and#z==#q then
 `],
     $heldAlone,
     $leaveSeveral,
-    ["leave.lua", 74, `local ae=iq(q,z)
+    ["leave.lua", 74, `local ae=ir(q,z)
 if ae then return cjson.encode({aq,ae})end
 end
 `],
@@ -1995,7 +1995,7 @@ end
     $readVersion1,
     $openLock,
     $openAll,
-    ["leave.lua", 77, `local cc,ae,cj=gj(q,z,j),{},true
+    ["leave.lua", 77, `local cc,ae,cj=gk(q,z,j),{},true
 `],
     $leaver,
     $stepOn,
@@ -2013,11 +2013,11 @@ end
     $leaveLock,
     $isOver,
     ["leave.lua", 78, `for h,n in ipairs(z)do
-ae[h]=ep(cc,n,ip,n.token,n.time)
+ae[h]=eq(cc,n,iq,n.token,n.time)
 
 if ae[h][1]=="Holder"or ae[h][1]=="Waiter"then dh=l end
 local a=cc[n.lock+1]
-if a.record then cj=cj and not a.isQueued and not eh(a)end
+if a.record then cj=cj and not a.isQueued and not ei(a)end
 end
 `],
     $told,
@@ -2036,7 +2036,7 @@ end
     $settleLock,
     $publishTold,
     $settleAll,
-    ["leave.lua", 86, `for k,dg in ipairs(gk(cc,z,ae,{}))do ae[#ae+1]=dg end
+    ["leave.lua", 86, `for k,dg in ipairs(gl(cc,z,ae,{}))do ae[#ae+1]=dg end
 end
 return cjson.encode({aq,ae})`]
   ],
@@ -2059,13 +2059,13 @@ export interface LeaveFlightInput {
 /** Removes a token, and prevents a late copy of its join from restoring it until `buriedUntil`. If the token led, the followers are notified, and the first one that asks becomes the leader (R34). */
 export const leaveFlight = Binding.script({
   name: "leaveFlight",
-  sha: "dcd62058a7097eb4e2d7184f891f72716a380ae1",
+  sha: "49a8bc96ad87647bbd792f100101230111d48abe",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["leaveFlight.lua", 6, `local b,c,is={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1],ARGV[2]+0`],
+    ["leaveFlight.lua", 6, `local b,c,it={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1],ARGV[2]+0`],
     $partOf,
     $refuseForeign,
     $openFlight,
@@ -2074,7 +2074,7 @@ export const leaveFlight = Binding.script({
 e("HDEL",b.state,"#")
 `],
     $findOver,
-    ["leaveFlight.lua", 10, `local ah,ar=ev(b)
+    ["leaveFlight.lua", 10, `local ah,ar=ew(b)
 `],
     $nowMicros,
     $now,
@@ -2088,7 +2088,7 @@ e("HDEL",b.state,"#")
     $buryPart,
     $removePart,
     $sweepFlight,
-    ["leaveFlight.lua", 12, `ew(b,ah,ar)
+    ["leaveFlight.lua", 12, `ex(b,ah,ar)
 f,p=bj(b,c)
 end
 if f and f~="l"and f~="f"then return cjson.encode({aq})end
@@ -2099,9 +2099,9 @@ if f and f~="l"and f~="f"then return cjson.encode({aq})end
     $livingFollowers,
     $readPart,
     $tellPart,
-    ["leaveFlight.lua", 17, `for k,ha in ipairs(go(b))do
-local es,k,l=de(b,ha)
-if es then et(l,"moved",ha)end
+    ["leaveFlight.lua", 17, `for k,hb in ipairs(gp(b))do
+local et,k,l=dd(b,hb)
+if et then eu(l,"moved",hb)end
 end
 end
 `],
@@ -2111,13 +2111,13 @@ end
     $addDeadlines,
     $buryPart,
     $removePart,
-    ["leaveFlight.lua", 22, `dv(b,c,tonumber(p or is))
+    ["leaveFlight.lua", 22, `dv(b,c,tonumber(p or it))
 `],
     $closeFlight,
-    ["leaveFlight.lua", 23, `ih(b)
+    ["leaveFlight.lua", 23, `ii(b)
 `],
     $publish,
-    ["leaveFlight.lua", 24, `ex()`],
+    ["leaveFlight.lua", 24, `ey()`],
     ["leaveFlight.lua", 24, `return cjson.encode({aq})`]
   ],
   keys: (input: LeaveFlightInput) => [...input.flight],
@@ -2134,7 +2134,7 @@ export interface LookInput {
 /** Reads the holders and the waiters, one part after the other. Tokens are secrets, so the reply has none (R19). */
 export const look = Binding.script({
   name: "look",
-  sha: "996ad7ceb51cfb1c36e444923ed08d7672e5ca3f",
+  sha: "9d8a33edfcf821478a0d43f7617b5bcf21463ea0",
   parts: [
     $call,
     $stamp,
@@ -2147,44 +2147,44 @@ export const look = Binding.script({
     $version1Holders,
     $readVersion1,
     $openLock,
-    ["look.lua", 26, `local a,cd,fk=ck(o,"",nil,true),{},0
-local function fl(d,aa,m,i)
+    ["look.lua", 26, `local a,cd,fl=ck(o,"",nil,true),{},0
+local function fm(d,aa,m,i)
 `],
     $parseAbout,
     ["look.lua", 28, `local s,k,l,y,ai=bw(i)
-local hf=math.max(0,d-ai-g)
-local iv=d-g-hf
+local hg=math.max(0,d-ai-g)
+local iw=d-g-hg
 local bi=l=="-"and 1 or 0
-cd[#cd+1]={"SeenHolder",aa,tonumber(m),s,hf,iv,bi,y}
+cd[#cd+1]={"SeenHolder",aa,tonumber(m),s,hg,iw,bi,y}
 end
 if a.isVersion1 then
-for k,bz in ipairs(hb(o,"50"))do
-fl(string.match(bz,"^(%d+) (%d+) (%d+) (.*)$"))
+for k,bz in ipairs(hc(o,"50"))do
+fm(string.match(bz,"^(%d+) (%d+) (%d+) (.*)$"))
 end
 return cjson.encode({aq,"Seen",a.limit,e("ZCARD",dx(o,"queue")),a.last,cd,""})
 end
 
 
-local ba,dz=string.match(am,"^(%d+) (%d+)$")
-if not ba and a.held>0 then fl(a.ends,a.fence,a.held,a.about)end
-ba,dz=ba or"0",dz or"0"
+local bb,dz=string.match(am,"^(%d+) (%d+)$")
+if not bb and a.held>0 then fm(a.ends,a.fence,a.held,a.about)end
+bb,dz=bb or"0",dz or"0"
 `],
     $text,
-    ["look.lua", 45, `local at=e("ZRANGEBYSCORE",a.order,ba,"("..v(6000000000000000),"WITHSCORES","LIMIT",dz,"50")
-local ag,ay,ak=at[#at],ba==at[#at]and tonumber(dz)or 0,{}
+    ["look.lua", 45, `local at=e("ZRANGEBYSCORE",a.order,bb,"("..v(6000000000000000),"WITHSCORES","LIMIT",dz,"50")
+local ag,az,ak=at[#at],bb==at[#at]and tonumber(dz)or 0,{}
 for r=1,#at,2 do
 ak[#ak+1]=at[r]
-if at[r+1]==ag then ay=ay+1 end
+if at[r+1]==ag then az=az+1 end
 end
 for k,ad in ipairs(#ak>0 and e("HMGET",a.record,unpack(ak))or{})do
 
 local f,d,aa,m,i=string.match(ad or"","^([hw]) (%d+) (%d+) (%d+) (.*)$")
 if f and tonumber(d)>g then
-if f=="h"then fl(d,aa,m,i)else fk=fk+1 end
+if f=="h"then fm(d,aa,m,i)else fl=fl+1 end
 end
 end
-local ce=#at==2*"50"and ag.." "..ay or""
-return cjson.encode({aq,"Seen",a.limit,fk,a.last,cd,ce})`]
+local ce=#at==2*"50"and ag.." "..az or""
+return cjson.encode({aq,"Seen",a.limit,fl,a.last,cd,ce})`]
   ],
   keys: (input: LookInput) => [...input.keys],
   args: (input) => [input.from],
@@ -2198,7 +2198,7 @@ export interface LookFlightInput {
 /** Reads the flight, and changes nothing. Tokens are secrets, so the reply has none (R19). */
 export const lookFlight = Binding.script({
   name: "lookFlight",
-  sha: "fe6f3fd6e3cc8f75f3d062b25b9099e04c6f38b8",
+  sha: "7ba5851f7991f9c3476a9556362a0baa5141e3c3",
   parts: [
     $call,
     $stamp,
@@ -2217,13 +2217,13 @@ export const lookFlight = Binding.script({
     ["lookFlight.lua", 13, `return cjson.encode({aq,"SeenFlight",-1,0,dw(b),""})end
 `],
     $readPart,
-    ["lookFlight.lua", 14, `local k,k,iw=de(b,b.leader)
-local ix=math.max(0,g-(tonumber(iw)or g))
+    ["lookFlight.lua", 14, `local k,k,ix=dd(b,b.leader)
+local iy=math.max(0,g-(tonumber(ix)or g))
 
 local c,y=string.match(e("HGET",b.state,"#about")or"","^(%S+) (.*)$")
 `],
     $countFollowers,
-    ["lookFlight.lua", 18, `return cjson.encode({aq,"SeenFlight",ix,b.ends-g,dw(b),c==b.leader and y or""})`]
+    ["lookFlight.lua", 18, `return cjson.encode({aq,"SeenFlight",iy,b.ends-g,dw(b),c==b.leader and y or""})`]
   ],
   keys: (input: LookFlightInput) => [...input.flight],
   args: () => [],
@@ -2239,7 +2239,7 @@ export interface LowerInput {
 /** Lowers the permits of a holder, and grants the others to waiters. A copy changes nothing. */
 export const lower = Binding.script({
   name: "lower",
-  sha: "020b8bb02603118fe4ade60bf721e686bcaedae4",
+  sha: "79bdcf3ded6f283f8e2838adfe7d34986a8af40e",
   parts: [
     $call,
     $stamp,
@@ -2259,12 +2259,12 @@ e("HDEL",a.record,"")
 `],
     $readToken,
     $findToken,
-    ["lower.lua", 15, `local f,d,aa,hg,i=cr(a,c)
+    ["lower.lua", 15, `local f,d,aa,hh,i=cq(a,c)
 `],
     $parseAbout,
     $leaseEnd,
-    ["lower.lua", 16, `if f=="h"and tonumber(hg)>m and eo(d,i)>g then
-if c~=a.holder then a.others=a.others-hg+m end
+    ["lower.lua", 16, `if f=="h"and tonumber(hh)>m and ep(d,i)>g then
+if c~=a.holder then a.others=a.others-hh+m end
 `],
     $writeLock,
     $text,
@@ -2293,15 +2293,15 @@ end
     $holdLock,
     $seeToFirst,
     $settleLock,
-    ["lower.lua", 20, `cx(a,{})
+    ["lower.lua", 20, `cw(a,{})
 `],
     $publishTold,
-    ["lower.lua", 21, `cz()
+    ["lower.lua", 21, `cy()
 `],
     $countBefore,
     $firstEnd,
     $answerToken,
-    ["lower.lua", 22, `return cjson.encode({aq,"Lowered",cy(a,c),a.isUnsettled and 1 or 0})`]
+    ["lower.lua", 22, `return cjson.encode({aq,"Lowered",cx(a,c),a.isUnsettled and 1 or 0})`]
   ],
   keys: (input: LowerInput) => [...input.keys],
   args: (input) => [input.token, Math.ceil(input.permits)],
@@ -2317,7 +2317,7 @@ export interface RaiseInput {
 /** R24: replaces the fence of a holder. Later grants get higher fences. A copy changes nothing. */
 export const raise = Binding.script({
   name: "raise",
-  sha: "59d36aa5816efca189e23820f42284e464b3cb4a",
+  sha: "4deef6faf2b00d0a776bf69688514d861b543815",
   parts: [
     $call,
     $stamp,
@@ -2334,11 +2334,11 @@ export const raise = Binding.script({
 `],
     $readToken,
     $findToken,
-    ["raise.lua", 8, `local f,d,k,m,i=cr(a,c)
+    ["raise.lua", 8, `local f,d,k,m,i=cq(a,c)
 `],
     $parseAbout,
     $leaseEnd,
-    ["raise.lua", 9, `if f=="h"and eo(d,i)>g then
+    ["raise.lua", 9, `if f=="h"and ep(d,i)>g then
 `],
     $text,
     ["raise.lua", 10, `a.last=v(math.max(a.last,t))
@@ -2355,7 +2355,7 @@ end
     $countBefore,
     $firstEnd,
     $answerToken,
-    ["raise.lua", 13, `return cjson.encode({aq,unpack(cy(a,c))})`]
+    ["raise.lua", 13, `return cjson.encode({aq,unpack(cx(a,c))})`]
   ],
   keys: (input: RaiseInput) => [...input.keys],
   args: (input) => [input.token, Math.ceil(input.fence)],
@@ -2371,7 +2371,7 @@ export interface RefreshInput {
 /** Renewal, heartbeat and poke: renews leases, keeps waiters alive, and settles each lock once. Never creates anything (R2). */
 export const refresh = Binding.script({
   name: "refresh",
-  sha: "6d4afb515dcc5f6e4cb28e4b5705dbfddc2c5789",
+  sha: "cdda03857960ea4589e8024efb3f14ce76f0b141",
   parts: [
     $call,
     $stamp,
@@ -2390,8 +2390,8 @@ for h,n in ipairs(cjson.decode(ARGV[2])) do z[h]={lock=n[1],token=n[2],ttlMillis
     $heldAlone,
     $text,
     $renewAlone,
-    ["refresh.lua", 43, `local hi=iz(q,z)
-if hi then return cjson.encode({aq,hi})end
+    ["refresh.lua", 43, `local hj=ja(q,z)
+if hj then return cjson.encode({aq,hj})end
 end
 `],
     $wordsOf,
@@ -2401,7 +2401,7 @@ end
     $readVersion1,
     $openLock,
     $openAll,
-    ["refresh.lua", 46, `local cc,ae,bx=gj(q,z),{},{}
+    ["refresh.lua", 46, `local cc,ae,bx=gk(q,z),{},{}
 `],
     $stepOn,
     $readToken,
@@ -2416,7 +2416,7 @@ end
     $refreshToken,
     ["refresh.lua", 47, `for h,n in ipairs(z)do
 bx[n.token]=true
-ae[h]=ep(cc,n,iy,n,ac)
+ae[h]=eq(cc,n,iz,n,ac)
 end
 `],
     $told,
@@ -2438,13 +2438,13 @@ end
     $settleLock,
     $publishTold,
     $settleAll,
-    ["refresh.lua", 51, `local bh=ib(cc)and gk(cc,z,ae,bx)or{}
+    ["refresh.lua", 51, `local bh=ic(cc)and gl(cc,z,ae,bx)or{}
 `],
     $leaseEnd,
     $countBefore,
     $firstEnd,
     $answerToken,
-    ["refresh.lua", 52, `for h,n in ipairs(z)do ae[h]=ae[h]or ep(cc,n,cy,n.token)end
+    ["refresh.lua", 52, `for h,n in ipairs(z)do ae[h]=ae[h]or eq(cc,n,cx,n.token)end
 for h,dg in ipairs(bh)do ae[#z+h]=dg end
 return cjson.encode({aq,ae})`]
   ],
@@ -2466,7 +2466,7 @@ export interface RefreshFlightsInput {
 /** Renews leaders and keeps followers alive. If a flight has no leader, one of its followers becomes the leader. */
 export const refreshFlights = Binding.script({
   name: "refreshFlights",
-  sha: "adfeaa8cf14f78397b45c1f8b1ffc0b6bcfab312",
+  sha: "0f3f088d88f5d6e05551cd2667951fa447e883d0",
   parts: [
     $call,
     $stamp,
@@ -2499,7 +2499,7 @@ for h,n in ipairs(cjson.decode(ARGV[2])) do z[h]={flight={state=KEYS[h*4-3],foll
     $readOutcome,
     $renewPart,
     $refreshPart,
-    ["refreshFlights.lua", 31, `for h,n in ipairs(z)do bf[h]=dp(ja,n,y)end
+    ["refreshFlights.lua", 31, `for h,n in ipairs(z)do bf[h]=dp(jb,n,y)end
 return{aq,bf}`]
   ],
   keys: (input: RefreshFlightsInput) => {
@@ -2519,19 +2519,19 @@ export interface RefuseInput {
 /** Ends the flight without an outcome, after Redis has refused to store one. Redis may still accept deletes, so the script only deletes, and reads no other keys (R38). */
 export const refuse = Binding.script({
   name: "refuse",
-  sha: "043c4c5f884881c0f29bbebcc4e3b564e306d6bf",
+  sha: "98cdbec8fd4ce15b4ea791aeb73b081febe2fa85",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
     ["refuse.lua", 5, `local b,c={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1]`],
-    ["refuse.lua", 6, `local db=e("HGET",b.state,"#leader")
-if not db then`],
+    ["refuse.lua", 6, `local da=e("HGET",b.state,"#leader")
+if not da then`],
     $partOf,
     $refuseForeign,
-    ["refuse.lua", 7, `gr(b)end
-if db~=c then return cjson.encode({aq})end
+    ["refuse.lua", 7, `gs(b)end
+if da~=c then return cjson.encode({aq})end
 e("HDEL",b.state,"#leader","#ends","#ttl","#about",c)
 
 local ar=e("ZRANGE",b.followers,0,-1,"WITHSCORES")
@@ -2543,14 +2543,14 @@ local ar=e("ZRANGE",b.followers,0,-1,"WITHSCORES")
     $readPart,
     $tellPart,
     ["refuse.lua", 12, `for r=1,#ar,2 do
-local f,k,l=de(b,ar[r])
-if f and tonumber(ar[r+1])>g then et(l,"refused",ar[r])end
+local f,k,l=dd(b,ar[r])
+if f and tonumber(ar[r+1])>g then eu(l,"refused",ar[r])end
 e("HDEL",b.state,ar[r])
 end
 e("DEL",b.followers)
 `],
     $publish,
-    ["refuse.lua", 18, `ex()`],
+    ["refuse.lua", 18, `ey()`],
     ["refuse.lua", 18, `return cjson.encode({aq})`]
   ],
   keys: (input: RefuseInput) => [...input.flight],
@@ -2569,13 +2569,13 @@ export interface RevokeInput {
 /** Revokes the leases whose fences are in the given range, and notifies their holders; or only requests their release. It never affects a later grant, so a copy of the command is harmless (R17). */
 export const revoke = Binding.script({
   name: "revoke",
-  sha: "b20225afb234efc150e407e4459e8c64a1cc5f24",
+  sha: "c997b46b965c95c38cded933bf79773d0a6335fb",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["revoke.lua", 21, `local o,t,fm,am={record=KEYS[1],order=KEYS[2]},ARGV[1]+0,ARGV[2] == "1",ARGV[3]+0`],
+    ["revoke.lua", 21, `local o,t,fn,am={record=KEYS[1],order=KEYS[2]},ARGV[1]+0,ARGV[2] == "1",ARGV[3]+0`],
     $nowMicros,
     $now,
     $version1Key,
@@ -2595,14 +2595,14 @@ end
     $writeLock,
     $forgetToken,
     $tellToken,
-    ["revoke.lua", 26, `for k,c in ipairs(jb(a))do
-local f,k,aa,m,i=cq(a,c)
+    ["revoke.lua", 26, `for k,c in ipairs(jc(a))do
+local f,k,aa,m,i=cp(a,c)
 if f and tonumber(aa)>=am and tonumber(aa)<=t then
 local k,k,l=bw(i)
-if not fm or l=="-"then ca(a,c,f,m)end
-if l~="-"then fn(l,fm and"asked"or"revoked",c,aa)end
+if not fn or l=="-"then ca(a,c,f,m)end
+if l~="-"then fo(l,fn and"asked"or"revoked",c,aa)end
 dj=dj+1
-elseif not f and not fm and am==0 then
+elseif not f and not fn and am==0 then
 
 ca(a,c)
 dj=dj+1
@@ -2624,10 +2624,10 @@ end
     $holdLock,
     $seeToFirst,
     $settleLock,
-    ["revoke.lua", 39, `cx(a,{})
+    ["revoke.lua", 39, `cw(a,{})
 `],
     $publishTold,
-    ["revoke.lua", 40, `cz()
+    ["revoke.lua", 40, `cy()
 return cjson.encode({aq,"Revoked",dj,a.isUnsettled and 1 or 0})`]
   ],
   keys: (input: RevokeInput) => [...input.keys],
@@ -2641,7 +2641,7 @@ export interface RunInput {
 
 export const run = Binding.script({
   name: "run",
-  sha: "34da41134571f4a45f5f7b4f62651ee1626f3170",
+  sha: "53839f6fa488f2e725b44b7e30376633f449cea3",
   parts: [
     $call,
     $stamp,
@@ -2649,11 +2649,11 @@ export const run = Binding.script({
     $nowDigits,
     ["run.lua", 29, `local l=ARGV[1]`],
     $isRedisFull,
-    ["run.lua", 31, `local ea=#KEYS>3 and hj(KEYS[2])
-local jc,fo=string.sub,redis.pcall
+    ["run.lua", 31, `local ea=#KEYS>3 and hk(KEYS[2])
+local jd,fp=string.sub,redis.pcall
 
 
-local fp
+local fq
 `],
     $parsed,
     $nowMicros,
@@ -2664,7 +2664,7 @@ local fp
     $readNote,
     $shutUntil,
     $reached,
-    ["run.lua", 36, `local function jd()
+    ["run.lua", 36, `local function je()
 `],
     $heldAlone,
     $leaveAlone,
@@ -2711,18 +2711,18 @@ local fp
     $acquireAgain,
     $setLimit,
     $acquire,
-    ["run.lua", 37, `return function(o,c,cw,bo)
+    ["run.lua", 37, `return function(o,c,cv,bo)
 local as
-if cw then
+if cv then
 local n={lock=0,token=c,time=tonumber(ARGV[bo])}
-as={pcall(jq,{o},l,{n})}
+as={pcall(jr,{o},l,{n})}
 elseif ea then
 return 0
 else
-local p,df,je,dm,ac,y,t,m,s=
+local p,de,jf,dm,ac,y,t,m,s=
 unpack(ARGV,bo,bo+8)
 local aj={keys=o,permits=m,limit=s}
-as={pcall(jr,{aj},c,tonumber(p),tonumber(df),tonumber(je),dm=="1",
+as={pcall(js,{aj},c,tonumber(p),tonumber(de),tonumber(jf),dm=="1",
 ac,l,y,t)}
 end
 an,dh={},""
@@ -2741,39 +2741,39 @@ local bn,bm,r,af=nil,0,2,1
     $heldAlone,
     $leaveAlone,
     ["run.lua", 59, `while r<#ARGV do
-local cw,ak,bo=ARGV[r]=="leave",ARGV[r+2],r+3
+local cv,ak,bo=ARGV[r]=="leave",ARGV[r+2],r+3
 local dl,d,ad,s=#ak/ARGV[r+1],nil,nil,nil
-local jf=cw and ARGV[bo]=="0"
-r=r+(cw and 4 or 12)
-if not cw then
-local p,df,k,k,ac,y,t,m=unpack(ARGV,bo,bo+7)
+local jg=cv and ARGV[bo]=="0"
+r=r+(cv and 4 or 12)
+if not cv then
+local p,de,k,k,ac,y,t,m=unpack(ARGV,bo,bo+7)
 s=ARGV[bo+8]
-local jg=#ac==1 and t=="0"and(m==s or s-m>0)
-if jg and p-g>0 and bs<=g and not ea then
-d=g+df
-ad=v(d).." "..bd.." "..m.." "..s.." "..ac.." "..l
+local jh=#ac==1 and t=="0"and(m==s or s-m>0)
+if jh and p-g>0 and bs<=g and not ea then
+d=g+de
+ad=v(d).." "..ay.." "..m.." "..s.." "..ac.." "..l
 .." "..y
 end
 end
 for am=1,#ak,dl do
-local c,ab,u=jc(ak,am,am+dl-1),KEYS[af],nil
+local c,ab,u=jd(ak,am,am+dl-1),KEYS[af],nil
 if ad then
-local j=fo("HMGET",ab,"#","#1")
-local ag,ay,cg=fw(j,s,d)
+local j=fp("HMGET",ab,"#","#1")
+local ag,az,cg=fx(j,s,d)
 if j[1]==false then
-local bp,as=pcall(fv,ab,KEYS[af+1],c,d,s,ad)
+local bp,as=pcall(fw,ab,KEYS[af+1],c,d,s,ad)
 u=bp and as and 1 or not bp and dk(as)
-elseif ag and ag<co then
-local cb=fo("HSET",ab,"#",ay..bd..cg..c,"#1",ad)
+elseif ag and ag<df then
+local cb=fp("HSET",ab,"#",az..ay..cg..c,"#1",ad)
 u=type(cb)=="table"and cb.err or 1
 end
-elseif jf then
-local bp,as=pcall(gy,ab,c,fo("HMGET",ab,"#","#1"))
+elseif jg then
+local bp,as=pcall(gz,ab,c,fp("HMGET",ab,"#","#1"))
 u=bp and as and 1 or not bp and dk(as)
 end
 if not u then
-fp=fp or jd()
-u=fp({record=ab,order=KEYS[af+1]},c,cw,bo)
+fq=fq or je()
+u=fq({record=ab,order=KEYS[af+1]},c,cv,bo)
 end
 bm,af=bm+1,af+2
 if u~=1 then
@@ -2782,10 +2782,10 @@ bn[bm]=u
 end
 end
 end
-if not bn then return bd end
+if not bn then return ay end
 local bf={}
 for h=1,bm do bf[h]=bn[h]or 1 end
-return cjson.encode({aq,bd,bf})`]
+return cjson.encode({aq,ay,bf})`]
   ],
   keys: () => [],
   args: (input: RunInput) => [input.inbox],
@@ -2800,7 +2800,7 @@ export interface RunFlightsInput {
 /** Carries out several requests of one process for flights in order, as run.lua does it for locks.  The arguments are the inbox and the metadata of the process, and then groups of requests with the same terms. The keys are those of all flights, in the same order.  - `join count tokens notAfter ttlMillis gaveUp keepMillis` - `finish count tokens notAfter retentionMillis keepMillis payload`  The reply is the time in milliseconds, and the answers. It is JSON, unless an answer has a payload. The answer to a request is one of these:  - 1: the token leads a flight that has no followers, or the flight has ended with this outcome. - 0: the process must send the request again, in a call of its own. - The reply of the request's own script, or the text of an error. */
 export const runFlights = Binding.script({
   name: "runFlights",
-  sha: "fa0cd882540d71e6e86102dbc27dec21ffab5f62",
+  sha: "49559cd6eb01aec3f090277ecc6841c4cf043f7a",
   parts: [
     $call,
     $stamp,
@@ -2808,7 +2808,7 @@ export const runFlights = Binding.script({
     $nowDigits,
     ["runFlights.lua", 18, `local l,y=ARGV[1],ARGV[2]`],
     $isRedisFull,
-    ["runFlights.lua", 19, `local ea,bf,fq,r,af=hj(KEYS[2]),{},false,3,1
+    ["runFlights.lua", 19, `local ea,bf,fr,r,af=hk(KEYS[2]),{},false,3,1
 `],
     $nowMicros,
     $now,
@@ -2840,17 +2840,17 @@ export const runFlights = Binding.script({
     $join,
     $wordsOf,
     ["runFlights.lua", 20, `while r<#ARGV do
-local jh,ak,p,hl,hm,hn=ARGV[r]=="join",unpack(ARGV,r+2,r+6)
+local ji,ak,p,hm,hn,ho=ARGV[r]=="join",unpack(ARGV,r+2,r+6)
 local dl=#ak/ARGV[r+1]
 for am=1,#ak,dl do
 local b={state=KEYS[af],followers=KEYS[af+1],marks=KEYS[af+2],outcomes=KEYS[af+3]}
 local c,al=string.sub(ak,am,am+dl-1),nil
-if not jh then
-al={pcall(js,b,c,tonumber(p),tonumber(hl),tonumber(hm),hn)}
+if not ji then
+al={pcall(jt,b,c,tonumber(p),tonumber(hm),tonumber(hn),ho)}
 elseif not ea then
-al={pcall(jt,b,c,tonumber(hl),p,l,hm,tonumber(hn),y)}
+al={pcall(ju,b,c,tonumber(hm),p,l,hn,tonumber(ho),y)}
 end
-cs={}
+cr={}
 local bp,f,k,ar=unpack(al or{})
 if not al then
 al=0
@@ -2859,14 +2859,14 @@ al=dk(f)
 elseif f=="Accepted"or f=="Leads"and ar==0 then
 al=1
 else
-al[1],fq=aq,fq or f=="Outcome"or f=="Kept"
+al[1],fr=aq,fr or f=="Outcome"or f=="Kept"
 end
 bf[#bf+1]=al
 af=af+4
 end
 r=r+7
 end
-return fq and{aq,bf}or cjson.encode({aq,bf})`]
+return fr and{aq,bf}or cjson.encode({aq,bf})`]
   ],
   keys: () => [],
   args: (input: RunFlightsInput) => [input.inbox, input.metadata],
@@ -2889,7 +2889,7 @@ export interface TakeOverInput {
 /** Gives a reserved lock to another token, with the same permits and a new fence, before all waiters (R50). A known token is answered like a renewal. */
 export const takeOver = Binding.script({
   name: "takeOver",
-  sha: "60d87064c9757384122d23541d498f791f7bd985",
+  sha: "e7639c5313739c5e50c77d6aa46b94551dea7417",
   parts: [
     $call,
     $stamp,
@@ -2927,19 +2927,19 @@ if a.isVersion1 then return cjson.encode({aq,"Refused",{ {"Blocker",0,-1,0,""} }
     $countBefore,
     $firstEnd,
     $answerToken,
-    ["takeOver.lua", 18, `local u=cy(a,c)
+    ["takeOver.lua", 18, `local u=cx(a,c)
 if u[1]~="Held"then return cjson.encode({aq,"Gone"})end
 return cjson.encode({aq,"Granted",u[2],{u[3]}})
 end
 `],
     $readToken,
     $findToken,
-    ["takeOver.lua", 22, `local f,d,k,m,i=cr(a,bi)
+    ["takeOver.lua", 22, `local f,d,k,m,i=cq(a,bi)
 `],
     $parseAbout,
-    ["takeOver.lua", 23, `local s,k,jo=bw(i or"0 0 - ")
-local jp=f=="h"and jo=="-"and d>g
-if not jp or bs>g then return cjson.encode({aq,"Refused",{ {"Blocker",0,-1,0,""} }})end
+    ["takeOver.lua", 23, `local s,k,jp=bw(i or"0 0 - ")
+local jq=f=="h"and jp=="-"and d>g
+if not jq or bs>g then return cjson.encode({aq,"Refused",{ {"Blocker",0,-1,0,""} }})end
 
 `],
     $writeLock,
@@ -2954,7 +2954,7 @@ if#ac>1 then d=d+string.sub(ac,3)end
 `],
     $writeToken,
     $holdLock,
-    ["takeOver.lua", 32, `ej(a,c,d,m,s.." "..ac.." "..l.." "..y)
+    ["takeOver.lua", 32, `ek(a,c,d,m,s.." "..ac.." "..l.." "..y)
 return cjson.encode({aq,"Granted",x,{a.last}})`]
   ],
   keys: (input: TakeOverInput) => [...input.keys],
