@@ -209,8 +209,21 @@ it("R22, R51: A call has up to 32 joins after a call that found only leaders of 
     return names.splice(0).length
   }
   const follows = ["1700000000000", "Follows", 1, 1]
-  assert.strictEqual(join(2), 1)
-  calls[0]?.([follows, follows])
+  // The first join of a turn does not wait for others.
+  assert.strictEqual(join(3), 2)
+  calls[1]?.([follows, follows])
   // The first call has the size from before the answer.
   assert.strictEqual(join(Outbox.contendedMax + 64), 3)
 })
+
+it.effect("R51: Under contention, the first request of a turn is sent before the current code has ended", () =>
+  Effect.gen(function*() {
+    const made = makeOutbox(Outbox.run)
+    assert.strictEqual(callsFor(made, 2), 0)
+    made.outbox.flush()
+    made.names.length = 0
+    made.calls[0]?.([1, ["1700000000000", [["Waiter"]]]])
+    yield* nextTurn
+    assert.strictEqual(callsFor(made, 1), 1)
+    assert.strictEqual(callsFor(made, 1), 0)
+  }))

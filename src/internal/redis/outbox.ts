@@ -227,8 +227,11 @@ export class Outbox {
     // One call either waits for a connection, or does not.
     if (this.items[0]?.patient !== item.patient) this.flush()
     const count = this.items.push(item)
-    if (count >= Math.min(this.enough, item.max)) this.flush()
-    else if (count === 1 && !this.hasSent) this.options.soon.next(this.flush)
+    const isFirst = count === 1 && !this.hasSent
+    // The next holder of a contended lock, or the callers of a flight, would wait for the rest of the current code.
+    const isUrgent = isFirst && (this.isContended || !this.isForLocks)
+    if (isUrgent || count >= Math.min(this.enough, item.max)) this.flush()
+    else if (isFirst) this.options.soon.next(this.flush)
   }
 
   readonly flush = (): void => {
