@@ -290,6 +290,7 @@ const model = [
       "lock.place, dies, true)"
     ],
     ["a server that has begun anew takes over an old fence", "R24", "shutUntil > fence / 1000 and", "false and"],
+    ["the shortcut queues a copy of an acquire again", "copies", "not ends or found[3] or", "not ends or"],
     ["notAfter is not looked at", "R3", "if now >= notAfter then", "if notAfter < 0 then"],
     [
       "the first acquire sets the limit for ever",
@@ -634,6 +635,8 @@ const lua = [
     ["one bad key spoils the batch", "R8", "local ok, result = pcall(step, ...)", "local ok, result = true, step(...)"]
   ]),
   ...inFile("src/internal/redis/lua/leave.lua", [
+    ["the shortcut hands a lock to a dead waiter", "R14", "not dies or dies - now <= 0 or", "not dies or"],
+    ["the shortcut hands a lock to a waiter that is unreachable", "R7", " or its ~= inbox and not isReachable(its)", ""],
     ["leave does not settle", "R9", "if not isSettled then", "if isSettled == 0 then"],
     ["no tombstone is written", "R15", "if time > now then", "if time > now * 2 then"],
     [

@@ -4,6 +4,7 @@ import * as Result from "effect/Result"
 import * as Lua from "../../src/internal/redis/lua/generated.js"
 import type { Script } from "../../src/internal/redis/script.js"
 import { inFull, ownReply, partsOf } from "../simulation/batches.js"
+import { released } from "../simulation/library.js"
 import * as Random from "../simulation/random.js"
 import type { Reply } from "../support/lua/interpreter.js"
 import { Redis } from "../support/lua/redis.js"
@@ -13,7 +14,7 @@ const ownScripts = [Lua.acquire, Lua.leave, Lua.join, Lua.finish]
 const keysOf = (key: string): Lua.LockKeys => [`dlock:lock:{${key}}:fence`, `dlock:lock:{${key}}:order`]
 
 /** A Redis, and all that it has published. */
-const makeServer = (micros: () => number) => {
+const makeServer = (micros: () => number, scripts: Pick<typeof Lua, "acquire" | "leave"> = Lua) => {
   const published: Array<string> = []
   const redis = new Redis({
     micros,
@@ -27,7 +28,7 @@ const makeServer = (micros: () => number) => {
         ? []
         : [[key, expiresAt, value instanceof Map ? [...value].sort() : value]]
     ).sort()
-  return { redis, published, stateOf }
+  return { redis, published, scripts, stateOf }
 }
 
 type Server = ReturnType<typeof makeServer>
@@ -153,14 +154,14 @@ const runOn = <In, A>({ redis }: Server, script: Script<In, readonly [number, A]
   return Result.getOrThrow(script.decode(reply))[1]
 }
 
-const acquireOn = (server: Server, key: string, token: string, subscribed = "1") =>
-  runOn(server, Lua.acquire, {
+const acquireOn = (server: Server, key: string, token: string, subscribed = "1", inbox: string = inboxes[0]) =>
+  runOn(server, server.scripts.acquire, {
     ...{ token, subscribed, notAfter: 2e12, ttlMillis: 3_000, livenessMillis: 3_000, wait: true },
-    ...{ claims: [{ keys: keysOf(key), permits: 1, limit: 1 }], inbox: inboxes[0], metadata: "who", fence: 0 }
+    ...{ claims: [{ keys: keysOf(key), permits: 1, limit: 1 }], inbox, metadata: "who", fence: 0 }
   })
 
-const leaveOn = (server: Server, key: string, token: string, time = 0) =>
-  runOn(server, Lua.leave, { locks: [keysOf(key)], inbox: inboxes[0], items: [{ lock: 0, token, time }] })
+const leaveOn = (server: Server, key: string, token: string, time = 0, inbox: string = inboxes[0]) =>
+  runOn(server, server.scripts.leave, { locks: [keysOf(key)], inbox, items: [{ lock: 0, token, time }] })
 
 it("R6, R44: Leases that are renewed together have the same answers and effects as one after the other", () => {
   let allHeld = 0
@@ -189,6 +190,43 @@ it("R6, R44: Leases that are renewed together have the same answers and effects 
     if (answers.every(({ _tag }) => _tag === "Held")) allHeld++
   }
   assert.isAbove(allHeld, 50)
+})
+
+it("R7, R9: The shortcuts for waiters have the same answers and effects as the released scripts, which lack them", () => {
+  let handedOff = 0
+  for (let seed = 1; seed <= 300; seed++) {
+    const random = Random.make(seed)
+    let micros = 1.7e15
+    const [short, general] = [makeServer(() => micros), makeServer(() => micros, released.Lua)]
+    const both = <A>(send: (server: Server) => A): A => {
+      const answer = send(short)
+      assert.deepStrictEqual(answer, send(general), `seed ${seed}`)
+      assert.deepStrictEqual(short.published, general.published, `seed ${seed}`)
+      return answer
+    }
+    const tokens: Array<string> = []
+    for (let step = 0; step < 12; step++) {
+      micros += random.pick([0, 0, 1, 1_000, 1_000, 900_000])
+      const inbox = random.pick([inboxes[0], inboxes[0], inboxes[1]])
+      if (tokens.length < 3 || random.chance(0.5)) {
+        const token = tokens.length > 0 && random.chance(0.1) ? random.pick(tokens) : `token${step}`
+        const subscribed = random.pick(["1", "1", "1", "1", "1", "1", "0", "1+50"])
+        both((server) => acquireOn(server, "k", token, subscribed, inbox))
+        if (!tokens.includes(token)) tokens.push(token)
+      } else {
+        const [token = ""] = tokens.splice(random.chance(0.8) ? 0 : random.index(tokens.length), 1)
+        const before = short.published.length
+        short.redis.isFull = general.redis.isFull = random.chance(0.1)
+        const answers = both((server) => leaveOn(server, "k", token, 0, inbox))
+        short.redis.isFull = general.redis.isFull = false
+        if (answers.length > 1 || short.published.length > before) handedOff++
+        // The two versions leave different records of a free lock.
+        else if (short.redis.call("HGET", keysOf("k")[0], "#1") === null) break
+      }
+      assert.deepStrictEqual(short.stateOf(), general.stateOf(), `seed ${seed}`)
+    }
+  }
+  assert.isAbove(handedOff, 400)
 })
 
 it("A release writes the record anew to save memory, unless the key is busy", () => {

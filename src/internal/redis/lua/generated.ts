@@ -436,990 +436,1033 @@ const readTold = (input: unknown, at = 0): Told | undefined => {
   return message === undefined ? undefined : { _tag: "Told", message }
 }
 
-const $acquireAgain: Binding.Part = ["acquire.lua", 34, `local function hu(q,c,x,bq,ac,bd)
-local u={"Granted",math.huge,{} }
-for h,a in ipairs(q)do
-ed(a,c,x,bq,ac)
-cw(a,{[c]=true})
-if a.isUnsettled then bd[#bd+1]=h-1 end
-local br=u[1]=="Granted"and cx(a,c)
-if br and br[1]=="Held"then
-u[2],u[3][h]=math.min(u[2],br[2]),br[3]
-elseif br then
-u=br
+const $acquireAgain: Binding.Part = ["acquire.lua", 34, `local function hy(r,b,y,az,af,bj)
+local w={"Granted",math.huge,{} }
+for h,a in ipairs(r)do
+ej(a,b,y,az,af)
+dd(a,{[b]=true})
+if a.isUnsettled then bj[#bj+1]=h-1 end
+local bx=w[1]=="Granted"and de(a,b)
+if bx and bx[1]=="Held"then
+w[2],w[3][h]=math.min(w[2],bx[2]),bx[3]
+elseif bx then
+w=bx
 end
 end
-return u
+return w
 end`]
 
-const $holdAlone: Binding.Part = ["acquire.lua", 52, `local function hv(ao,c,d,i,ee)
-local j,fu,ax,fv={},{},{},v(d)
-for h=1,#ao do
-local aj=ao[h]
-local o,s=aj.keys,aj.limit
-local ef=redis.pcall("HMGET",o.record,"#","#1",c)
-j[h]=ef
-if aj.permits~=s and aj.permits-s>0 then return nil,j end
-if#ao==1 and not ef[1]and ee==ay then
-local ad=fv.." "..ay.." "..aj.permits.." "..s..i
-return fw(o.record,o.order,c,d,s,ad)and{ay}or nil,j
+const $holdAlone: Binding.Part = ["acquire.lua", 52, `local function hz(an,b,d,j,ek)
+local i,fy,bd,fz={},{},{},u(d)
+for h=1,#an do
+local ah=an[h]
+local l,v=ah.keys,ah.limit
+local el=redis.pcall("HMGET",l.record,"#","#1",b)
+i[h]=el
+if ah.permits~=v and ah.permits-v>0 then return nil,i end
+if#an==1 and not el[1]and ek==ba then
+local ac=fz.." "..ba.." "..ah.permits.." "..v..j
+return ga(l.record,l.order,b,d,v,ac)and{ba}or nil,i
 end
-local ag,az,cg=fx(ef,s,d)
-if not ag then return nil,j end
-ax[h]=ag<ee+0 and ee or v(ag+1)
-fu[h]=az..ax[h]..cg..c
+local aa,be,cj=gb(el,v,d)
+if not aa then return nil,i end
+bd[h]=aa<ek+0 and ek or u(aa+1)
+fy[h]=be..bd[h]..cj..b
 end
-for h=1,#ao do
-local aj,ab=ao[h],ao[h].keys.record
-local ad=fv.." "..ax[h].." "..aj.permits.." "..aj.limit..i
-e("HSET",ab,"#",fu[h],"#1",ad)
+for h=1,#an do
+local ah,ae=an[h],an[h].keys.record
+local ac=fz.." "..bd[h].." "..ah.permits.." "..ah.limit..j
+e("HSET",ae,"#",fy[h],"#1",ac)
 end
-return ax
+return bd
 end`]
 
-const $setLimit: Binding.Part = ["acquire.lua", 78, `local function hw(a,aj,s,ch)
-if a.limit==s then return end
-if a.sweepAt~="0"and tonumber(a.sweepAt)<=g then fy(a)end
-if a.others+a.held>0 then ch[#ch+1]={"FormerLimit",aj,a.limit}end
-a.limit,a.isChanged=s,a.till~="0"
+const $queueBehind: Binding.Part = ["acquire.lua", 79, `local function ia(ah,b,az,j,i)
+local bf,s,aa,bb,av=string.match(i[1]or"","^2 (%d+) 0 1 (%d+) (%d+) (%d+) (.*)$")
+
+local d,p,x=string.match(bf and i[2]or"","^(%d+) (%d+) 1 %d+ %d %S+ (.*)$")
+local bg,l=f+az,ah.keys
+if not d or i[3]or av==b or ah.limit~="1"then return nil end
+if d-f<=0 or bf-f<=0 or bg+86400000>s+0 then return nil end
+bb=u(bb+1)
+local df=e("ZCOUNT",l.order,"0","("..bb)
+if df==0 then return nil end
+local gc=u(bg)
+if bg<bf+0 then bf=gc end
+e("ZADD",l.order,bb,b)
+e("HSET",l.record,"#","2 "..bf.." 0 1 "..s.." "..aa.." "..bb.." "..av,
+b,"w "..gc.." "..bb.." "..ah.permits.." 1"..j)
+return{"Waiting",az,aa,df,d-f,p,x}
 end`]
 
-const $firstEnd: Binding.Part = ["answer.lua", 21, `local function dn(a)
-local d,t,i=a.held>0 and a.ends,a.fence,a.about
+const $setLimit: Binding.Part = ["acquire.lua", 98, `local function ib(a,ah,v,ck)
+if a.limit==v then return end
+if a.sweepAt~="0"and tonumber(a.sweepAt)<=f then gd(a)end
+if a.others+a.held>0 then ck[#ck+1]={"FormerLimit",ah,a.limit}end
+a.limit,a.isChanged=v,a.till~="0"
+end`]
+
+const $firstEnd: Binding.Part = ["answer.lua", 21, `local function du(a)
+local d,p,j=a.held>0 and a.ends,a.fence,a.about
 if tonumber(a.others)>0 then
-local c=e("ZRANGEBYSCORE",a.order,4000000000000000+g+1,6000000000000000,"LIMIT","0","1")[1]
-if c then
-local f,gj,ia,k,ib=cp(a,c)
-if f and not(d and d<=gj)then d,t,i=gj,ia,ib end
+local b=e("ZRANGEBYSCORE",a.order,4000000000000000+f+1,6000000000000000,"LIMIT","0","1")[1]
+if b then
+local g,gn,ig,m,ih=ct(a,b)
+if g and not(d and d<=gn)then d,p,j=gn,ig,ih end
 end
 end
-if bs>g and not(d and d>bs)then return bs-g,0,""end
+if bm>f and not(d and d>bm)then return bm-f,0,""end
 if not d then return-1,0,""end
-local k,k,k,y,ai=bw(i)
-return d-g,d-ai>g and t or"-"..t,y
+local m,m,m,x,aj=cb(j)
+return d-f,d-aj>f and p or"-"..p,x
 end`]
 
-const $countBefore: Binding.Part = ["answer.lua", 37, `local function gc(a,eo)return e("ZCOUNT",a.order,"0","("..eo)end`]
+const $countBefore: Binding.Part = ["answer.lua", 37, `local function gg(a,bb)return e("ZCOUNT",a.order,"0","("..bb)end`]
 
-const $answerToken: Binding.Part = ["answer.lua", 39, `local function cx(a,c)
-local f,d,aa,k,i=cq(a,c)
-if f=="h"then d=ep(d,i)end
-if not f or d<=g or f=="x"then return{"Gone"}end
-if f=="h"then return{"Held",d-g,aa}end
-return{"Waiting",d-g,a.last,gc(a,aa),dn(a)}
+const $answerToken: Binding.Part = ["answer.lua", 39, `local function de(a,b)
+local g,d,ad,m,j=cu(a,b)
+if g=="h"then d=eu(d,j)end
+if not g or d<=f or g=="x"then return{"Gone"}end
+if g=="h"then return{"Held",d-f,ad}end
+return{"Waiting",d-f,a.last,gg(a,ad),du(a)}
 end`]
 
-const $renewToken: Binding.Part = ["answer.lua", 49, `local function ed(a,c,x,bq,ac)
-local f,d,aa,m,i=cq(a,c)
-if not f or d<=g or f=="x"then return{"Gone"}end
-if f=="w"then
-d=math.max(d,g+bq)
+const $renewToken: Binding.Part = ["answer.lua", 49, `local function ej(a,b,y,az,af)
+local g,d,ad,n,j=cu(a,b)
+if not g or d<=f or g=="x"then return{"Gone"}end
+if g=="w"then
+d=math.max(d,f+az)
 
-bt(a,c,aa,d)
-i=string.gsub(i," %d",ac and" 1"or" 0",1)
-bu(a,c,f,d,aa,m,i)
+by(a,b,ad,d)
+j=string.gsub(j," %d",af and" 1"or" 0",1)
+bz(a,b,g,d,ad,n,j)
 return nil
 end
-local k,k,l,k,ai=bw(i)
-if d-ai<=g then return{"Gone"}end
-if l~="-"and g+x+ai>d then
-d=g+x+ai
-if c~=a.holder then bt(a,c,4000000000000000+d,d)end
-bu(a,c,f,d,aa,m,i)
+local m,m,k,m,aj=cb(j)
+if d-aj<=f then return{"Gone"}end
+if k~="-"and f+y+aj>d then
+d=f+y+aj
+if b~=a.holder then by(a,b,4000000000000000+d,d)end
+bz(a,b,g,d,ad,n,j)
 end
-return{"Held",d-ai-g,aa}
+return{"Held",d-aj-f,ad}
 end`]
 
-const $openAll: Binding.Part = ["batch.lua", 7, `local function gk(o,z,j)
-local ak,q={},{}
-for k,n in ipairs(z)do ak[n.lock+1]=n.token end
-for h,br in ipairs(o)do q[h]=dp(ck,br,ak[h]or"",j)end
-return q
+const $openAll: Binding.Part = ["batch.lua", 7, `local function go(l,ab,i)
+local ak,r={},{}
+for m,o in ipairs(ab)do ak[o.lock+1]=o.token end
+for h,bx in ipairs(l)do r[h]=dv(cn,bx,ak[h]or"",i)end
+return r
 end`]
 
-const $stepOn: Binding.Part = ["batch.lua", 16, `local function eq(q,n,er,...)
-local a=q[n.lock+1]
+const $stepOn: Binding.Part = ["batch.lua", 16, `local function ev(r,o,ew,...)
+local a=r[o.lock+1]
 if not a.record then return a end
-local al=dp(er,a,...)
-if al and al[1]=="Failed"then q[n.lock+1]=al end
+local al=dv(ew,a,...)
+if al and al[1]=="Failed"then r[o.lock+1]=al end
 return al
 end`]
 
-const $areUnsettled: Binding.Part = ["batch.lua", 25, `local function ic(q)
-for k,a in ipairs(q)do
-if a.sweepAt and(a.sweepAt~="0"or ei(a))then return true end
+const $areUnsettled: Binding.Part = ["batch.lua", 25, `local function ii(r)
+for m,a in ipairs(r)do
+if a.sweepAt and(a.sweepAt~="0"or eo(a))then return true end
 end
 return false
 end`]
 
-const $settleAll: Binding.Part = ["batch.lua", 34, `local function gl(q,z,ae,bx)
-local bh={}
-for h,a in ipairs(q)do
+const $settleAll: Binding.Part = ["batch.lua", 34, `local function gp(r,ab,z,cc)
+local bo={}
+for h,a in ipairs(r)do
 if a.sweepAt then
-local az,gm=#an,dp(cw,a,bx)
-if type(gm)=="table"then
-for r,n in ipairs(z)do
-if n.lock==h-1 then ae[r]=gm end
+local be,gq=#ao,dv(dd,a,cc)
+if type(gq)=="table"then
+for t,o in ipairs(ab)do
+if o.lock==h-1 then z[t]=gq end
 end
-for r=#an,az+1,-1 do an[r]=nil end
+for t=#ao,be+1,-1 do ao[t]=nil end
 elseif a.isUnsettled then
-bh[#bh+1]={"Unsettled",h-1}
+bo[#bo+1]={"Unsettled",h-1}
 end
 end
 end
-cy(bh)
-return bh
+cr(bo)
+return bo
 end`]
 
-const $serveFollowers: Binding.Part = ["finish.lua", 5, `local function id(b,bk,au,dq,av,ah,cm)
-local ap,d=aq.." "..au,v(dq)
-for am=1,#bk,1000 do
-local db={unpack(bk,am,math.min(#bk,am+1000-1))}
-for h,es in ipairs(e("HMGET",b.state,unpack(db)))do
-local et,p,l=dc(es)
-if et then
-ah[#ah+1],ah[#ah+2]=d,db[h]
-cm[#cm+1],cm[#cm+2]=db[h],"o "..p.." "..ap
-ie(l,db[h],av)
+const $serveFollowers: Binding.Part = ["finish.lua", 5, `local function ij(c,br,aw,dw,ax,ai,cp)
+local ap,d=aq.." "..aw,u(dw)
+for am=1,#br,1000 do
+local dj={unpack(br,am,math.min(#br,am+1000-1))}
+for h,ex in ipairs(e("HMGET",c.state,unpack(dj)))do
+local ey,q,k=dk(ex)
+if ey then
+ai[#ai+1],ai[#ai+2]=d,dj[h]
+cp[#cp+1],cp[#cp+2]=dj[h],"o "..q.." "..ap
+ik(k,dj[h],ax)
 end
 end
-e("ZREM",b.followers,unpack(db))
+e("ZREM",c.followers,unpack(dj))
 end
 end`]
 
-const $tellOutcome: Binding.Part = ["finish.lua", 23, `local function ie(l,c,av)
-if#av>65536 then return eu(l,"stored",c,aq)end
-cr[#cr+1]={l,'{"v":1,"ended":["'..c..'","'..aq..'"]}\\n'..av}
+const $tellOutcome: Binding.Part = ["finish.lua", 23, `local function ik(k,b,ax)
+if#ax>65536 then return ez(k,"stored",b,aq)end
+cv[#cv+1]={k,'{"v":1,"ended":["'..b..'","'..aq..'"]}\\n'..ax}
 end`]
 
-const $partOf: Binding.Part = ["flight.lua", 40, `local function dc(ad)
-if ad then return string.match(ad,"^(%a) (%d+) (.*)$")end
+const $partOf: Binding.Part = ["flight.lua", 40, `local function dk(ac)
+if ac then return string.match(ac,"^(%a) (%d+) (.*)$")end
 end`]
 
-const $readPart: Binding.Part = ["flight.lua", 44, `local function dd(b,c)return dc(e("HGET",b.state,c))end`]
+const $readPart: Binding.Part = ["flight.lua", 44, `local function dl(c,b)return dk(e("HGET",c.state,b))end`]
 
-const $openFlight: Binding.Part = ["flight.lua", 47, `local function bj(b,c,ez)
-local ct=e("HMGET",b.state,"#leader","#ends","#ttl","#kept",c)
-b.leader,b.ends,b.kept=ct[1],tonumber(ct[2])or 0,ct[4]
+const $openFlight: Binding.Part = ["flight.lua", 47, `local function bq(c,b,fe)
+local cx=e("HMGET",c.state,"#leader","#ends","#ttl","#kept",b)
+c.leader,c.ends,c.kept=cx[1],tonumber(cx[2])or 0,cx[4]
 
-b.till=b.ends+(tonumber(ct[3])or 0)
-if not ez and not b.leader and not b.kept and not ct[5]then gs(b)end
-return dc(ct[5])
+c.till=c.ends+(tonumber(cx[3])or 0)
+if not fe and not c.leader and not c.kept and not cx[5]then gw(c)end
+return dk(cx[5])
 end`]
 
-const $refuseForeign: Binding.Part = ["flight.lua", 58, `local function gs(b)
-if e("HLEN",b.state)==0 then return end
-local c=e("ZRANGE",b.marks,"-1","-1")[1]or e("ZRANGE",b.followers,"-1","-1")[1]
-if c and e("HGET",b.state,c)then return end
-local fa=redis.pcall("HSCAN",b.state,"0","COUNT","10")[2]or{}
-if fa[1]and string.sub(fa[1],1,1)~="#"and not dc(fa[2])then
+const $refuseForeign: Binding.Part = ["flight.lua", 58, `local function gw(c)
+if e("HLEN",c.state)==0 then return end
+local b=e("ZRANGE",c.marks,"-1","-1")[1]or e("ZRANGE",c.followers,"-1","-1")[1]
+if b and e("HGET",c.state,b)then return end
+local ff=redis.pcall("HSCAN",c.state,"0","COUNT","10")[2]or{}
+if ff[1]and string.sub(ff[1],1,1)~="#"and not dk(ff[2])then
 error("WRONGTYPE another program keeps a hash in place of this flight",0)
 end
 end`]
 
-const $lastOf: Binding.Part = ["flight.lua", 69, `local function dt(af)return tonumber(e("ZRANGE",af,"-1","-1","WITHSCORES")[2])or 0 end`]
+const $lastOf: Binding.Part = ["flight.lua", 69, `local function dz(ag)return tonumber(e("ZRANGE",ag,"-1","-1","WITHSCORES")[2])or 0 end`]
 
-const $addDeadlines: Binding.Part = ["flight.lua", 74, `local function ds(af,w,...)
-local ag=e("ZRANGE",af,"-1","-1","WITHSCORES")[2]
-if ag and tonumber(ag)>tonumber(w)then w=ag end
-if ag then e("PEXPIREAT",af,w)end
-e("ZADD",af,...)
-if not ag then e("PEXPIREAT",af,w)end
-return w
+const $addDeadlines: Binding.Part = ["flight.lua", 74, `local function dy(ag,s,...)
+local aa=e("ZRANGE",ag,"-1","-1","WITHSCORES")[2]
+if aa and tonumber(aa)>tonumber(s)then s=aa end
+if aa then e("PEXPIREAT",ag,s)end
+e("ZADD",ag,...)
+if not aa then e("PEXPIREAT",ag,s)end
+return s
 end`]
 
-const $raise: Binding.Part = ["flight.lua", 85, `local function cn(b,gt)
-if gt<=b.till then return false end
+const $raise: Binding.Part = ["flight.lua", 85, `local function cq(c,gx)
+if gx<=c.till then return false end
 
-e("HLEN",b.outcomes)
-b.till=math.max(gt,dt(b.followers),dt(b.marks))
-local w=v(b.till)
-for k,af in ipairs({b.followers,b.marks,b.outcomes})do e("PEXPIREAT",af,w)end
-return e("PEXPIREAT",b.state,w)==0
+e("HLEN",c.outcomes)
+c.till=math.max(gx,dz(c.followers),dz(c.marks))
+local s=u(c.till)
+for m,ag in ipairs({c.followers,c.marks,c.outcomes})do e("PEXPIREAT",ag,s)end
+return e("PEXPIREAT",c.state,s)==0
 end`]
 
-const $buryPart: Binding.Part = ["flight.lua", 96, `local function ih(b,c,p)
-if p>g then
-local by=cn(b,p)
-local du=v(p)
-ds(b.marks,v(b.till),du,c)
-e("HSET",b.state,c,"x "..du.." ")
-if by then e("PEXPIREAT",b.state,v(b.till))end
+const $buryPart: Binding.Part = ["flight.lua", 96, `local function im(c,b,q)
+if q>f then
+local cd=cq(c,q)
+local ea=u(q)
+dy(c.marks,u(c.till),ea,b)
+e("HSET",c.state,b,"x "..ea.." ")
+if cd then e("PEXPIREAT",c.state,u(c.till))end
 else
-e("HDEL",b.state,c)
+e("HDEL",c.state,b)
 
-if not b.leader then b.till=0 end
+if not c.leader then c.till=0 end
 end
 end`]
 
-const $removePart: Binding.Part = ["flight.lua", 111, `local function dv(b,c,p)
-if b.leader==c then
-e("HDEL",b.state,"#leader","#ends","#ttl","#about")
-b.leader,b.ends=false,0
+const $removePart: Binding.Part = ["flight.lua", 111, `local function eb(c,b,q)
+if c.leader==b then
+e("HDEL",c.state,"#leader","#ends","#ttl","#about")
+c.leader,c.ends=false,0
 end
-e("ZREM",b.followers,c)
-ih(b,c,p)
+e("ZREM",c.followers,b)
+im(c,b,q)
 end`]
 
-const $findOver: Binding.Part = ["flight.lua", 126, `local function ew(b)
-local ev=e("HLEN",b.outcomes)
-return e("ZRANGEBYSCORE",b.marks,"-inf",aq,"LIMIT","0","64"),
-e("ZRANGEBYSCORE",b.followers,"-inf",aq,"LIMIT","0","64"),ev
+const $findOver: Binding.Part = ["flight.lua", 126, `local function fb(c)
+local fa=e("HLEN",c.outcomes)
+return e("ZRANGEBYSCORE",c.marks,"-inf",aq,"LIMIT","0","64"),
+e("ZRANGEBYSCORE",c.followers,"-inf",aq,"LIMIT","0","64"),fa
 end`]
 
-const $sweepFlight: Binding.Part = ["flight.lua", 132, `local function ex(b,ah,ar)
-if#ah>0 then
-e("ZREM",b.marks,unpack(ah))
-e("HDEL",b.outcomes,unpack(ah))
-e("HDEL",b.state,unpack(ah))
+const $sweepFlight: Binding.Part = ["flight.lua", 132, `local function fc(c,ai,ar)
+if#ai>0 then
+e("ZREM",c.marks,unpack(ai))
+e("HDEL",c.outcomes,unpack(ai))
+e("HDEL",c.state,unpack(ai))
 end
-for k,c in ipairs(ar)do
-local k,p=dd(b,c)
-dv(b,c,tonumber(p)or 0)
+for m,b in ipairs(ar)do
+local m,q=dl(c,b)
+eb(c,b,tonumber(q)or 0)
 end
 end`]
 
-const $forgetLeader: Binding.Part = ["flight.lua", 145, `local function gu(b)
-local k,p=dd(b,b.leader)
-dv(b,b.leader,tonumber(p)or 0)
+const $forgetLeader: Binding.Part = ["flight.lua", 145, `local function gy(c)
+local m,q=dl(c,c.leader)
+eb(c,c.leader,tonumber(q)or 0)
 end`]
 
-const $leadFlight: Binding.Part = ["flight.lua", 152, `local function gv(b,by,c,p,x,y)
-local d,de=v(g+x),v(x)
-e("HSET",b.state,"#leader",c,"#ends",d,"#ttl",de,"#about",c.." "..y,
-c,"l "..p.." "..aq)
-if by then e("PEXPIREAT",b.state,v(g+2*x))end
-return"Leads",x,by and 0 or dw(b)
+const $leadFlight: Binding.Part = ["flight.lua", 152, `local function gz(c,cd,b,q,y,x)
+local d,dm=u(f+y),u(y)
+e("HSET",c.state,"#leader",b,"#ends",d,"#ttl",dm,"#about",b.." "..x,
+b,"l "..q.." "..aq)
+if cd then e("PEXPIREAT",c.state,u(f+2*y))end
+return"Leads",y,cd and 0 or ec(c)
 end`]
 
-const $livingFollowers: Binding.Part = ["flight.lua", 160, `local function gp(b)return e("ZRANGEBYSCORE",b.followers,"("..aq,"+inf")end`]
+const $livingFollowers: Binding.Part = ["flight.lua", 160, `local function gt(c)return e("ZRANGEBYSCORE",c.followers,"("..aq,"+inf")end`]
 
-const $countFollowers: Binding.Part = ["flight.lua", 162, `local function dw(b)return e("ZCOUNT",b.followers,"("..aq,"+inf")end`]
+const $countFollowers: Binding.Part = ["flight.lua", 162, `local function ec(c)return e("ZCOUNT",c.followers,"("..aq,"+inf")end`]
 
-const $readOutcome: Binding.Part = ["flight.lua", 168, `local function gn(b,ap)
-local fb,au=string.match(ap,"^(%d+) (.*)$")
-local av=e("HGET",b.outcomes,au)
-if av then return"Outcome",fb,av end
+const $readOutcome: Binding.Part = ["flight.lua", 168, `local function gr(c,ap)
+local fg,aw=string.match(ap,"^(%d+) (.*)$")
+local ax=e("HGET",c.outcomes,aw)
+if ax then return"Outcome",fg,ax end
 return"Gone"
 end`]
 
-const $renewPart: Binding.Part = ["flight.lua", 177, `local function gw(b,c,x,y,f,p,ap)
-if f=="l"and b.leader==c and b.ends>g then
-local d=math.max(b.ends,g+x)
-cn(b,d+x)
-e("HSET",b.state,"#ends",v(d),"#ttl",v(x))
-return"Leads",d-g,dw(b)
-elseif f=="f"then
-local d=tonumber(e("ZSCORE",b.followers,c))or 0
-if d>g and b.ends>g then
-d=math.max(d,g+x)
-cn(b,d)
-ds(b.followers,v(b.till),v(d),c)
-return"Follows",d-g,b.ends-g
+const $renewPart: Binding.Part = ["flight.lua", 177, `local function ha(c,b,y,x,g,q,ap)
+if g=="l"and c.leader==b and c.ends>f then
+local d=math.max(c.ends,f+y)
+cq(c,d+y)
+e("HSET",c.state,"#ends",u(d),"#ttl",u(y))
+return"Leads",d-f,ec(c)
+elseif g=="f"then
+local d=tonumber(e("ZSCORE",c.followers,b))or 0
+if d>f and c.ends>f then
+d=math.max(d,f+y)
+cq(c,d)
+dy(c.followers,u(c.till),u(d),b)
+return"Follows",d-f,c.ends-f
 end
-if d>g then
-if b.leader then gu(b)end
-e("ZREM",b.followers,c)
-return gv(b,cn(b,g+2*x),c,p,x,y)
+if d>f then
+if c.leader then gy(c)end
+e("ZREM",c.followers,b)
+return gz(c,cq(c,f+2*y),b,q,y,x)
 end
-elseif f=="o"then
-return gn(b,ap)
+elseif g=="o"then
+return gr(c,ap)
 end
 return"Gone"
 end`]
 
-const $closeFlight: Binding.Part = ["flight.lua", 203, `local function ii(b)
-local w=math.max(b.leader and b.till or 0,dt(b.followers),dt(b.marks))
-for k,af in ipairs({b.state,b.followers,b.marks,b.outcomes})do
-if w>g then e("PEXPIREAT",af,v(w))else e("DEL",af)end
+const $closeFlight: Binding.Part = ["flight.lua", 203, `local function io(c)
+local s=math.max(c.leader and c.till or 0,dz(c.followers),dz(c.marks))
+for m,ag in ipairs({c.state,c.followers,c.marks,c.outcomes})do
+if s>f then e("PEXPIREAT",ag,u(s))else e("DEL",ag)end
 end
 end`]
 
-const $outbox: Binding.Part = ["flight.lua", 210, `local cr={}`]
+const $outbox: Binding.Part = ["flight.lua", 210, `local cv={}`]
 
-const $tellPart: Binding.Part = ["flight.lua", 213, `local function eu(l,...)
-cr[#cr+1]={l,'{"v":1,"events":[["'..table.concat({...},'","')..'"]]}'}
+const $tellPart: Binding.Part = ["flight.lua", 213, `local function ez(k,...)
+cv[#cv+1]={k,'{"v":1,"events":[["'..table.concat({...},'","')..'"]]}'}
 end`]
 
-const $publish: Binding.Part = ["flight.lua", 218, `local function ey()
-for k,an in ipairs(cr)do redis.pcall("PUBLISH",an[1],an[2])end
+const $publish: Binding.Part = ["flight.lua", 218, `local function fd()
+for m,ao in ipairs(cv)do redis.pcall("PUBLISH",ao[1],ao[2])end
 end`]
 
-const $readFree: Binding.Part = ["free.lua", 8, `local function fx(j,s,d)
-if j[2]or not j[1]then return nil end
-local az,ij,w,ag,cg=string.match(j[1],"^(2 0 0 (%d+) (%d+) )(%d+)( %d+ )")
-if ij==s and d<=w-86400000 then return ag+0,az,cg end
+const $readFree: Binding.Part = ["free.lua", 8, `local function gb(i,v,d)
+if i[2]or not i[1]then return nil end
+local be,dn,s,aa,cj=string.match(i[1],"^(2 0 0 (%d+) (%d+) )(%d+)( %d+ )")
+if dn==v and d<=s-86400000 then return aa+0,be,cj end
 end`]
 
-const $holdNew: Binding.Part = ["free.lua", 16, `local function fw(ab,fc,c,d,s,ad)
-if e("EXISTS",ab,fc)~=0 then return false end
-local w=v(d+86400000+3600000)
-e("HSET",ab,"#","2 0 0 1 0 0 0 ")
-e("PEXPIREAT",ab,w)
-e("HSET",ab,"#","2 0 0 "..s.." "..w.." "..ay.." 0 "..c,"#1",ad)
+const $holdNew: Binding.Part = ["free.lua", 16, `local function ga(ae,fh,b,d,v,ac)
+if e("EXISTS",ae,fh)~=0 then return false end
+local s=u(d+86400000+3600000)
+e("HSET",ae,"#","2 0 0 1 0 0 0 ")
+e("PEXPIREAT",ae,s)
+e("HSET",ae,"#","2 0 0 "..v.." "..s.." "..ba.." 0 "..b,"#1",ac)
 return true
 end`]
 
-const $parsed: Binding.Part = ["free.lua", 26, `local gx,fd,gy="",0,0`]
+const $parsed: Binding.Part = ["free.lua", 26, `local hb,fi,hc="",0,0`]
 
-const $heldAlone: Binding.Part = ["free.lua", 30, `local function fe(c,j)
-local w,bz=string.match(j[2]and j[1]or"","^2 0 0 %d+ (%d+) %d+ %d+ (.*)$")
-if bz~=c then return nil end
-if j[2]~=gx then
+const $heldAlone: Binding.Part = ["free.lua", 30, `local function fj(b,i)
+local s,av=string.match(i[2]and i[1]or"","^2 0 0 %d+ (%d+) %d+ %d+ (.*)$")
+if av~=b then return nil end
+if i[2]~=hb then
 
-local d,t=string.match(j[2],"^(%d+) (%d+) %d+ %d+ %d ")
+local d,p=string.match(i[2],"^(%d+) (%d+) %d+ %d+ %d ")
 if not d then return nil end
-gx,fd,gy=j[2],d+0,t+0
+hb,fi,hc=i[2],d+0,p+0
 end
-if fd>g then return w,fd,gy end
+if fi>f then return s,fi,hc end
 end`]
 
-const $leaveAlone: Binding.Part = ["free.lua", 43, `local function gz(ab,c,j)
-local w,d,t=fe(c,j)
-if not w then return false end
+const $leaveAlone: Binding.Part = ["free.lua", 43, `local function hd(ae,b,i)
+local s,d,p=fj(b,i)
+if not s then return false end
 
-if d~=w-86400000-3600000 and df-t<1000000 then
-e("HDEL",ab,"#1",c)
+if d~=s-86400000-3600000 and cy-p<1000000 then
+e("HDEL",ae,"#1",b)
 return true
 end
 
-e("DEL",ab)
-e("HSET",ab,"#",string.sub(j[1],1,-#c-1))
+e("DEL",ae)
+e("HSET",ae,"#",string.sub(i[1],1,-#b-1))
 
-if redis.pcall("PEXPIREAT",ab,w)~=1 then e("DEL",ab)end
+if redis.pcall("PEXPIREAT",ae,s)~=1 then e("DEL",ae)end
 return true
 end`]
 
-const $isStill: Binding.Part = ["grace.lua", 10, `local function em(au,bg,cl)
-local cz=e("INFO","replication")
+const $isStill: Binding.Part = ["grace.lua", 10, `local function es(aw,bn,co)
+local dh=e("INFO","replication")
 
-if string.match(cz,"master_replid:(%w+)")==cl then return true end
-if string.match(e("INFO","server"),"run_id:(%w+)")~=au then return false end
-local ha=string.match(cz,"master_replid2:(%w+)")or"0"
+if string.match(dh,"master_replid:(%w+)")==co then return true end
+if string.match(e("INFO","server"),"run_id:(%w+)")~=aw then return false end
+local he=string.match(dh,"master_replid2:(%w+)")or"0"
 
-return ha==bg or not string.find(ha,"[^0]")
+return he==bn or not string.find(he,"[^0]")
 end`]
 
-const $readNote: Binding.Part = ["grace.lua", 21, `local function gi(dg)return string.match(e("HGET",dg,"age")or"","^(%w+) (%w+) (%S+) (%d+)$")end`]
+const $readNote: Binding.Part = ["grace.lua", 21, `local function gm(dp)return string.match(e("HGET",dp,"age")or"","^(%w+) (%w+) (%S+) (%d+)$")end`]
 
-const $shutUntil: Binding.Part = ["grace.lua", 24, `local bs=#KEYS%2==1 and(function()
-local ik,il,au,bg,cl,bv=
+const $shutUntil: Binding.Part = ["grace.lua", 24, `local bm=#KEYS%2==1 and(function()
+local ip,iq,aw,bn,co,ca=
 string.match(ARGV[#ARGV],"^(%d+) (%d+) (%w*) (%w*) (%w*) (%S*)$")
-local ci=em(au,bg,cl)
+local cl=es(aw,bn,co)
 
-if ci and bv~=""then ci=select(3,gi(KEYS[#KEYS]))==bv end
-return g+ik-(ci and il or 0)
+if cl and ca~=""then cl=select(3,gm(KEYS[#KEYS]))==ca end
+return f+ip-(cl and iq or 0)
 end)()or 0`]
 
-const $readKept: Binding.Part = ["join.lua", 9, `local function im(b,ba)
-local ad,io=unpack(e("HMGET",b.state,b.kept,"#keep"))
-local f,k,fb=dc(ad)
+const $readKept: Binding.Part = ["join.lua", 9, `local function ir(c,bh)
+local ac,is=unpack(e("HMGET",c.state,c.kept,"#keep"))
+local g,m,fg=dk(ac)
 
-local ff=f=="d"and g-tonumber(fb)or-1
-local ip=ff>=0 and ff<=ba and ff<(tonumber(io)or math.huge)
-return ip and e("HGET",b.outcomes,b.kept)
+local fk=g=="d"and f-tonumber(fg)or-1
+local it=fk>=0 and fk<=bh and fk<(tonumber(is)or math.huge)
+return it and e("HGET",c.outcomes,c.kept)
 end`]
 
-const $leaveLock: Binding.Part = ["leave.lua", 16, `local function iq(a,c,bl)
+const $leaveLock: Binding.Part = ["leave.lua", 16, `local function iu(a,b,bs)
 if a.isVersion1 then return{"Unknown"}end
-local f,d,aa,m,i=cq(a,c)
+local g,d,ad,n,j=cu(a,b)
 
-a.isQueued=a.sweepAt~="0"and fz(a)
-local fh=f and d>g
-if f=="h"and fh then
-local s,k,k,y,ai=bw(i)
+a.isQueued=a.sweepAt~="0"and gf(a)
+local fm=g and d>f
+if g=="h"and fm then
+local v,m,m,x,aj=cb(j)
 
-if d-ai<=g then return{"Unknown"}end
-if bl<0 or bl==1 and ai>0 then
+if d-aj<=f then return{"Unknown"}end
+if bs<0 or bs==1 and aj>0 then
 
-d=bl<0 and math.min(d-ai,g-bl)or math.min(d,g+ai)
-if bl<0 then i=s.." 0 - "..y end
-if c~=a.holder then bt(a,c,4000000000000000+d,d)end
-bu(a,c,f,d,aa,m,i)
+d=bs<0 and math.min(d-aj,f-bs)or math.min(d,f+aj)
+if bs<0 then j=v.." 0 - "..x end
+if b~=a.holder then by(a,b,4000000000000000+d,d)end
+bz(a,b,g,d,ad,n,j)
 return{"Holder"}
 end
 end
-if f~="x"or not fh then
-ca(a,c,f,m)
-if bl>g then
-bt(a,c,6000000000000000+bl,bl)
-bu(a,c,"x",bl,0,0,"0 0 - ")
+if g~="x"or not fm then
+ce(a,b,g,n)
+if bs>f then
+by(a,b,6000000000000000+bs,bs)
+bz(a,b,"x",bs,0,0,"0 0 - ")
 end
 end
-return{fh and(f=="h"and"Holder"or f=="w"and"Waiter")or"Unknown"}
+return{fm and(g=="h"and"Holder"or g=="w"and"Waiter")or"Unknown"}
 end`]
 
-const $leaveSeveral: Binding.Part = ["leave.lua", 46, `local function ir(q,z)
-local ae,is={},{"Holder"}
-for h,n in ipairs(z)do
-if n.time~=0 or n.lock~=h-1 then return nil end
-local ab=q[h].record
-if not fe(n.token,redis.pcall("HMGET",ab,"#","#1"))then return nil end
+const $leaveSeveral: Binding.Part = ["leave.lua", 46, `local function iv(r,ab)
+local z,iw={},{"Holder"}
+for h,o in ipairs(ab)do
+if o.time~=0 or o.lock~=h-1 then return nil end
+local ae=r[h].record
+if not fj(o.token,redis.pcall("HMGET",ae,"#","#1"))then return nil end
 end
-for h,o in ipairs(q)do
-local cb=redis.pcall("HDEL",o.record,"#1",z[h].token)
-ae[h]=type(cb)=="table"and{"Failed",cb.err}or is
+for h,l in ipairs(r)do
+local cf=redis.pcall("HDEL",l.record,"#1",ab[h].token)
+z[h]=type(cf)=="table"and{"Failed",cf.err}or iw
 end
-return ae
+return z
 end`]
 
-const $version1Key: Binding.Part = ["lock.lua", 49, `local function dx(o,at)return string.sub(o.record,1,-6)..at end`]
+const $handOff: Binding.Part = ["leave.lua", 62, `local function ix(l,k,b,i)
+local bf,s,aa,bb,av=string.match(i[1]or"","^2 (%d+) 0 1 (%d+) (%d+) (%d+) (.*)$")
 
-const $version1Holders: Binding.Part = ["lock.lua", 52, `local function hc(o,bm)
-local cg,cd="("..aq,{}
-local j=e("ZRANGEBYSCORE",dx(o,"held"),cg,"+inf","WITHSCORES","LIMIT","0",bm)
-for r=1,#j,2 do
-local ad=e("HGET",dx(o,"state"),j[r])or""
-local m,s,t,i=string.match(ad,"^h (%d+) (%d+) (%d+) (.*)$")
-if t then
-cd[#cd+1]=j[r+1].." "..t.." "..m.." "..s.." "..i
-end
-end
-return cd
+local d=av==b and string.match(i[2]or"","^(%d+) %d+ 1 %d+ %d ")
+if not d or d-f<=0 or bf-f<=0 or bm>f then return nil end
+local at,ay=unpack(redis.pcall("ZRANGE",l.order,"0","0","WITHSCORES"))
+local ac=at and ay-4000000000000000<0 and redis.pcall("HGET",l.record,at)
+local bg,j,dn=string.match(type(ac)=="string"and ac or"","^w (%d+) %d+( 1 %d+ 1 (%S+) .*)$")
+if not bg or bg-f<=0 or bg+86400000>s+0 or dn~=k and not hf(dn)then return nil end
+local p=aa-cy<0 and ba or u(aa+1)
+e("HDEL",l.record,"#1",b)
+local cz="2 "..bf.." 0 1 "..s.." "..p.." "..bb.." "..at
+e("HSET",l.record,"#",cz,"#1",bg.." "..p..j)
+e("ZREM",l.order,at)
+local z={ {"Holder"} }
+da=k
+ed(dn,"granted",at,p)
+cr(z)
+return z
 end`]
 
-const $readVersion1: Binding.Part = ["lock.lua", 67, `local function iu(o)
-local ag=redis.pcall("GET",o.record)
-if type(ag)~="string"or not string.match(ag,"^%d+$")then return nil end
-local s,bz=e("HGET",dx(o,"state"),"#limit"),hc(o,"1")[1]
-local bn=(s or bz)and"1000000000000"or"0"
-return{"2 0 "..bn.." "..(s or"1").." 0 "..ag.." 0 -",bz}
+const $version1Key: Binding.Part = ["lock.lua", 49, `local function ee(l,au)return string.sub(l.record,1,-6)..au end`]
+
+const $version1Holders: Binding.Part = ["lock.lua", 52, `local function hh(l,bt)
+local cj,ch="("..aq,{}
+local i=e("ZRANGEBYSCORE",ee(l,"held"),cj,"+inf","WITHSCORES","LIMIT","0",bt)
+for t=1,#i,2 do
+local ac=e("HGET",ee(l,"state"),i[t])or""
+local n,v,p,j=string.match(ac,"^h (%d+) (%d+) (%d+) (.*)$")
+if p then
+ch[#ch+1]=i[t+1].." "..p.." "..n.." "..v.." "..j
+end
+end
+return ch
 end`]
 
-const $openLock: Binding.Part = ["lock.lua", 78, `local function ck(o,c,j,ez)
-j=j or redis.pcall("HMGET",o.record,"#","#1",c)
-local hd=false
-if j.err then
-j=iu(o)
-hd=j~=nil
+const $readVersion1: Binding.Part = ["lock.lua", 67, `local function iz(l)
+local aa=redis.pcall("GET",l.record)
+if type(aa)~="string"or not string.match(aa,"^%d+$")then return nil end
+local v,av=e("HGET",ee(l,"state"),"#limit"),hh(l,"1")[1]
+local bu=(v or av)and"1000000000000"or"0"
+return{"2 0 "..bu.." "..(v or"1").." 0 "..aa.." 0 -",av}
+end`]
 
-if not j then j=e("HMGET",o.record,"#","#1",c)end
+const $openLock: Binding.Part = ["lock.lua", 78, `local function cn(l,b,i,fe)
+i=i or redis.pcall("HMGET",l.record,"#","#1",b)
+local hi=false
+if i.err then
+i=iz(l)
+hi=i~=nil
+
+if not i then i=e("HMGET",l.record,"#","#1",b)end
 end
-if not j[1]and not ez and e("EXISTS",o.record)==1 then
+if not i[1]and not fe and e("EXISTS",l.record)==1 then
 error("WRONGTYPE another program keeps a hash in place of this lock",0)
 end
-local dy=j[1]or e("ZCARD",o.order)>0 and"2 1 1000000000000 1 0 0 0 "or"2 0 0 1 0 0 0 "
-local he,bn,s,w,ag,eo,bz=
-string.match(dy,"^2 (%d+) (%d+) (%d+) (%d+) (%d+) (%d+) (.*)$")
-if not he then error("WRONGTYPE another version of effect-dlock keeps this lock",0)end
+local cz=i[1]or e("ZCARD",l.order)>0 and"2 1 1000000000000 1 0 0 0 "or"2 0 0 1 0 0 0 "
+local bf,bu,v,s,aa,bb,av=
+string.match(cz,"^2 (%d+) (%d+) (%d+) (%d+) (%d+) (%d+) (.*)$")
+if not bf then error("WRONGTYPE another version of effect-dlock keeps this lock",0)end
 local a={
-record=o.record,order=o.order,isVersion1=hd,
-sweepAt=he,others=bn,limit=s,till=w,last=ag,place=eo,
+record=l.record,order=l.order,isVersion1=hi,
+sweepAt=bf,others=bu,limit=v,till=s,last=aa,place=bb,
 
-known=c,entry=j[3],
+known=b,entry=i[3],
 
 holder="",held=0,ends=0,fence="0",about=""
 }
-if j[2]then
-local d,t,m,i=string.match(j[2],"^(%d+) (%d+) (%d+) (.*)$")
-a.holder,a.ends,a.fence,a.about=bz,tonumber(d),t,i
-if a.ends>g then a.held=tonumber(m)end
+if i[2]then
+local d,p,n,j=string.match(i[2],"^(%d+) (%d+) (%d+) (.*)$")
+a.holder,a.ends,a.fence,a.about=av,tonumber(d),p,j
+if a.ends>f then a.held=tonumber(n)end
 end
 return a
 end`]
 
-const $firstInOrder: Binding.Part = ["lock.lua", 111, `local function hf(a)
+const $firstInOrder: Binding.Part = ["lock.lua", 111, `local function hj(a)
 a.first=a.first or e("ZRANGE",a.order,"0","0","WITHSCORES")
 return a.first[1],a.first[2]
 end`]
 
-const $isQueued: Binding.Part = ["lock.lua", 117, `local function fz(a)
-local c,bb=hf(a)
-return c and tonumber(bb)<4000000000000000
+const $isQueued: Binding.Part = ["lock.lua", 117, `local function gf(a)
+local b,ay=hj(a)
+return b and tonumber(ay)<4000000000000000
 end`]
 
-const $isOver: Binding.Part = ["lock.lua", 123, `local function ei(a)
-return a.holder~=""and a.held==0 or a.sweepAt~="0"and tonumber(a.sweepAt)<=g
+const $isOver: Binding.Part = ["lock.lua", 123, `local function eo(a)
+return a.holder~=""and a.held==0 or a.sweepAt~="0"and tonumber(a.sweepAt)<=f
 end`]
 
-const $freePermits: Binding.Part = ["lock.lua", 128, `local function eh(a)return bs>g and 0 or a.limit-a.others-a.held end`]
+const $freePermits: Binding.Part = ["lock.lua", 128, `local function en(a)return bm>f and 0 or a.limit-a.others-a.held end`]
 
-const $readToken: Binding.Part = ["lock.lua", 131, `local function cp(a,c)
-if c==a.holder then return"h",a.ends,a.fence,a.held,a.about end
-local ad=c==a.known and a.entry or c~=a.known and e("HGET",a.record,c)
-if not ad then return nil end
-local f,d,aa,m,i=string.match(ad,"^(%a) (%d+) (%d+) (%d+) (.*)$")
-return f,tonumber(d),aa,m,i
+const $readToken: Binding.Part = ["lock.lua", 131, `local function ct(a,b)
+if b==a.holder then return"h",a.ends,a.fence,a.held,a.about end
+local ac=b==a.known and a.entry or b~=a.known and e("HGET",a.record,b)
+if not ac then return nil end
+local g,d,ad,n,j=string.match(ac,"^(%a) (%d+) (%d+) (%d+) (.*)$")
+return g,tonumber(d),ad,n,j
 end`]
 
-const $findToken: Binding.Part = ["lock.lua", 141, `local function cq(a,c)
-local f,d,aa,m,i=cp(a,c)
-if f=="h"and c~=a.holder and not e("ZSCORE",a.order,c)then
+const $findToken: Binding.Part = ["lock.lua", 141, `local function cu(a,b)
+local g,d,ad,n,j=ct(a,b)
+if g=="h"and b~=a.holder and not e("ZSCORE",a.order,b)then
 a.sweepAt="1"
 return nil
 end
-return f,d,aa,m,i
+return g,d,ad,n,j
 end`]
 
-const $parseAbout: Binding.Part = ["lock.lua", 151, `local function bw(i)
-local s,ac,ai,l,y=string.match(i,"^(%d+) (%d)%+?(%d*) (%S+) (.*)$")
-return s,ac,l,y,tonumber(ai)or 0
+const $parseAbout: Binding.Part = ["lock.lua", 151, `local function cb(j)
+local v,af,aj,k,x=string.match(j,"^(%d+) (%d)%+?(%d*) (%S+) (.*)$")
+return v,af,k,x,tonumber(aj)or 0
 end`]
 
-const $leaseEnd: Binding.Part = ["lock.lua", 157, `local function ep(d,i)
-local k,k,k,k,ai=bw(i)
-return d-ai
+const $leaseEnd: Binding.Part = ["lock.lua", 157, `local function eu(d,j)
+local m,m,m,m,aj=cb(j)
+return d-aj
 end`]
 
-const $writeLock: Binding.Part = ["lock.lua", 163, `local function be(a,fi,es)
-if fi==a.known then a.known=nil end
-local dy="2 "..a.sweepAt.." "..a.others.." "..a.limit.." "..a.till.." "..a.last
+const $writeLock: Binding.Part = ["lock.lua", 163, `local function bk(a,fn,ex)
+if fn==a.known then a.known=nil end
+local cz="2 "..a.sweepAt.." "..a.others.." "..a.limit.." "..a.till.." "..a.last
 .." "..a.place.." "..a.holder
-if fi then e("HSET",a.record,"#",dy,fi,es)else e("HSET",a.record,"#",dy)end
+if fn then e("HSET",a.record,"#",cz,fn,ex)else e("HSET",a.record,"#",cz)end
 end`]
 
-const $outlive: Binding.Part = ["lock.lua", 171, `local function fj(a,d)
+const $outlive: Binding.Part = ["lock.lua", 171, `local function fo(a,d)
 if d+86400000<=tonumber(a.till)then return end
 if a.isVersion1 then
 e("DEL",a.record)
 a.isVersion1=false
 end
 
-be(a)
-a.till=v(d+86400000+3600000)
+bk(a)
+a.till=u(d+86400000+3600000)
 e("PEXPIREAT",a.record,a.till)
 e("PEXPIREAT",a.order,a.till)
 end`]
 
-const $writeToken: Binding.Part = ["lock.lua", 185, `local function bu(a,c,f,d,aa,m,i)
-fj(a,d)
-local ad=v(d).." "..aa.." "..m.." "..i
-if c==a.holder then
-a.held,a.ends,a.fence,a.about=tonumber(m),d,aa,i
-be(a,"#1",ad)
+const $writeToken: Binding.Part = ["lock.lua", 185, `local function bz(a,b,g,d,ad,n,j)
+fo(a,d)
+local ac=u(d).." "..ad.." "..n.." "..j
+if b==a.holder then
+a.held,a.ends,a.fence,a.about=tonumber(n),d,ad,j
+bk(a,"#1",ac)
 else
-be(a,c,f.." "..ad)
+bk(a,b,g.." "..ac)
 end
 end`]
 
-const $placeToken: Binding.Part = ["lock.lua", 197, `local function bt(a,c,bb,fk,iv)
-fj(a,fk)
+const $placeToken: Binding.Part = ["lock.lua", 197, `local function by(a,b,ay,fp,ja)
+fo(a,fp)
 a.first=nil
 
-if e("ZADD",a.order,bb,c)==1 and not iv then
-local cb=redis.pcall("PEXPIREAT",a.order,a.till)
-if type(cb)=="table"then
+if e("ZADD",a.order,ay,b)==1 and not ja then
+local cf=redis.pcall("PEXPIREAT",a.order,a.till)
+if type(cf)=="table"then
 
-e("ZREM",a.order,c)
-error(cb,0)
+e("ZREM",a.order,b)
+error(cf,0)
 end
 end
-if a.sweepAt=="0"or fk<tonumber(a.sweepAt)then a.sweepAt=v(fk)end
+if a.sweepAt=="0"or fp<tonumber(a.sweepAt)then a.sweepAt=u(fp)end
 end`]
 
-const $holdLock: Binding.Part = ["lock.lua", 214, `local function ek(a,c,d,m,i,t)
-a.last=v(math.max(a.last+1,t or df))
+const $holdLock: Binding.Part = ["lock.lua", 214, `local function eq(a,b,d,n,j,p)
+a.last=u(math.max(a.last+1,p or cy))
 if a.held==0 then
-a.holder=c
+a.holder=b
 else
-bt(a,c,4000000000000000+d,d)
-a.others=a.others+m
+by(a,b,4000000000000000+d,d)
+a.others=a.others+n
 end
-bu(a,c,"h",d,a.last,m,i)
+bz(a,b,"h",d,a.last,n,j)
 end`]
 
-const $forgetToken: Binding.Part = ["lock.lua", 226, `local function ca(a,c,f,m)
-if c==a.known then a.known=nil end
-if a.first and c==a.first[1]then a.first=nil end
-if c==a.holder then
+const $forgetToken: Binding.Part = ["lock.lua", 226, `local function ce(a,b,g,n)
+if b==a.known then a.known=nil end
+if a.first and b==a.first[1]then a.first=nil end
+if b==a.holder then
 
-e("HDEL",a.record,"#1",c)
+e("HDEL",a.record,"#1",b)
 a.holder,a.held="",0
 return
-elseif f=="h"then
-a.others=a.others-m
+elseif g=="h"then
+a.others=a.others-n
 
-if not pcall(be,a,c,"")then
+if not pcall(bk,a,b,"")then
 e("HDEL",a.record,"")
-be(a,c,"")
+bk(a,b,"")
 end
 end
-e("HDEL",a.record,c)
+e("HDEL",a.record,b)
 
-if e("ZREM",a.order,c)==1 and not f then a.sweepAt="1"end
+if e("ZREM",a.order,b)==1 and not g then a.sweepAt="1"end
 end`]
 
-const $refreshToken: Binding.Part = ["refresh.lua", 7, `local function iz(a,n,ac)
+const $refreshToken: Binding.Part = ["refresh.lua", 7, `local function je(a,o,af)
 if a.isVersion1 then return{"Gone"}end
 
 e("HDEL",a.record,"")
-return ed(a,n.token,n.ttlMillis,n.livenessMillis,ac)
+return ej(a,o.token,o.ttlMillis,o.livenessMillis,af)
 end`]
 
-const $renewAlone: Binding.Part = ["refresh.lua", 16, `local function ja(q,z)
-local ae,di,hi={},0,""
-for h,n in ipairs(z)do
-if n.lock~=h-1 then return nil end
-local ab,cu=q[h].record,g+n.ttlMillis
-local j=redis.pcall("HMGET",ab,"#","#1")
-local w,d=fe(n.token,j)
+const $renewAlone: Binding.Part = ["refresh.lua", 16, `local function jf(r,ab)
+local z,dq,hm={},0,""
+for h,o in ipairs(ab)do
+if o.lock~=h-1 then return nil end
+local ae,db=r[h].record,f+o.ttlMillis
+local i=redis.pcall("HMGET",ae,"#","#1")
+local s,d=fj(o.token,i)
 
-local ap,t=string.match(w and j[2]or"","^%d+( (%d+) %d+ %d+ %d [^-].*)$")
-if not ap or cu>w-86400000 then return nil end
-if cu>d then
-if cu~=di then di,hi=cu,v(cu)end
-if redis.pcall("HSET",ab,"#1",hi..ap)~=0 then return nil end
+local ap,p=string.match(s and i[2]or"","^%d+( (%d+) %d+ %d+ %d [^-].*)$")
+if not ap or db>s-86400000 then return nil end
+if db>d then
+if db~=dq then dq,hm=db,u(db)end
+if redis.pcall("HSET",ae,"#1",hm..ap)~=0 then return nil end
 end
-ae[h]={"Held",math.max(cu,d)-g,t}
+z[h]={"Held",math.max(db,d)-f,p}
 end
-return ae
+return z
 end`]
 
-const $refreshPart: Binding.Part = ["refreshFlights.lua", 10, `local function jb(n,y)
-local b=n.flight
-local f,p,ap=bj(b,n.token)
+const $refreshPart: Binding.Part = ["refreshFlights.lua", 10, `local function jg(o,x)
+local c=o.flight
+local g,q,ap=bq(c,o.token)
 
-e("HDEL",b.state,"#")
-local ah,ar=ew(b)
-if#ah+#ar>0 then
-ex(b,ah,ar)
-f,p,ap=bj(b,n.token)
+e("HDEL",c.state,"#")
+local ai,ar=fb(c)
+if#ai+#ar>0 then
+fc(c,ai,ar)
+g,q,ap=bq(c,o.token)
 end
-local u={gw(b,n.token,n.ttlMillis,y,f,p,ap)}
-if u[1]=="Outcome"and#u[3]>65536 then return{"Stored",u[2]}end
-return u
+local w={ha(c,o.token,o.ttlMillis,x,g,q,ap)}
+if w[1]=="Outcome"and#w[3]>65536 then return{"Stored",w[2]}end
+return w
 end`]
 
-const $allHolders: Binding.Part = ["revoke.lua", 6, `local function jc(a)
-local ak=e("ZRANGEBYSCORE",a.order,4000000000000000+g+1,6000000000000000)
+const $allHolders: Binding.Part = ["revoke.lua", 6, `local function jh(a)
+local ak=e("ZRANGEBYSCORE",a.order,4000000000000000+f+1,6000000000000000)
 if a.held>0 then
-table.insert(ak,e("ZCOUNT",a.order,4000000000000000+g+1,"("..v(4000000000000000+a.ends))+1,a.holder)
+table.insert(ak,e("ZCOUNT",a.order,4000000000000000+f+1,"("..u(4000000000000000+a.ends))+1,a.holder)
 end
 return ak
 end`]
 
-const $isRedisFull: Binding.Part = ["run.lua", 22, `local function hk(fc)
-local hl=redis.pcall("ZADD",fc,"XX","0","")
-return type(hl)=="table"and string.sub(hl.err,1,3)=="OOM"
+const $isRedisFull: Binding.Part = ["run.lua", 22, `local function ho(fh)
+local hp=redis.pcall("ZADD",fh,"XX","0","")
+return type(hp)=="table"and string.sub(hp.err,1,3)=="OOM"
 end`]
 
 const $call: Binding.Part = ["server.lua", 4, `local e=redis.call`]
 
-const $stamp: Binding.Part = ["server.lua", 7, `local eb=e("TIME")`]
+const $stamp: Binding.Part = ["server.lua", 7, `local eh=e("TIME")`]
 
-const $nowMicros: Binding.Part = ["server.lua", 8, `local df=eb[1]*1000000+eb[2]`]
+const $nowMicros: Binding.Part = ["server.lua", 8, `local cy=eh[1]*1000000+eh[2]`]
 
-const $now: Binding.Part = ["server.lua", 9, `local g=(df-df%1000)/1000`]
+const $now: Binding.Part = ["server.lua", 9, `local f=(cy-cy%1000)/1000`]
 
-const $text: Binding.Part = ["server.lua", 12, `local function v(aa)return string.format("%.0f",aa)end`]
+const $text: Binding.Part = ["server.lua", 12, `local function u(ad)return string.format("%.0f",ad)end`]
 
-const $microDigits: Binding.Part = ["server.lua", 15, `local ay=eb[1]..string.sub("00000"..eb[2],-6)`]
+const $microDigits: Binding.Part = ["server.lua", 15, `local ba=eh[1]..string.sub("00000"..eh[2],-6)`]
 
-const $nowDigits: Binding.Part = ["server.lua", 16, `local aq=string.sub(ay,1,-4)`]
+const $nowDigits: Binding.Part = ["server.lua", 16, `local aq=string.sub(ba,1,-4)`]
 
-const $wordsOf: Binding.Part = ["server.lua", 23, `local function dk(error)return type(error)=="table"and error.err or tostring(error)end`]
+const $wordsOf: Binding.Part = ["server.lua", 23, `local function ds(error)return type(error)=="table"and error.err or tostring(error)end`]
 
-const $attempt: Binding.Part = ["server.lua", 26, `local function dp(er,...)
-local bp,as=pcall(er,...)
-if bp then return as end
-return{"Failed",dk(as)}
+const $attempt: Binding.Part = ["server.lua", 26, `local function dv(ew,...)
+local bw,as=pcall(ew,...)
+if bw then return as end
+return{"Failed",ds(as)}
 end`]
 
-const $reached: Binding.Part = ["settle.lua", 9, `local fs={}`]
+const $reached: Binding.Part = ["settle.lua", 9, `local fw={}`]
 
-const $isReachable: Binding.Part = ["settle.lua", 10, `local function jj(l)
-if fs[l]==nil then
-local al=string.sub(l,-1)=="~"or redis.pcall("PUBSUB","NUMSUB",l)
-fs[l]=type(al)~="table"or al.err~=nil or al[2]>0
+const $isReachable: Binding.Part = ["settle.lua", 10, `local function hf(k)
+if fw[k]==nil then
+local al=string.sub(k,-1)=="~"or redis.pcall("PUBSUB","NUMSUB",k)
+fw[k]=type(al)~="table"or al.err~=nil or al[2]>0
 end
-return fs[l]
+return fw[k]
 end`]
 
-const $leaver: Binding.Part = ["settle.lua", 19, `local dh=""`]
+const $leaver: Binding.Part = ["settle.lua", 19, `local da=""`]
 
-const $told: Binding.Part = ["settle.lua", 26, `local an={}`]
+const $told: Binding.Part = ["settle.lua", 26, `local ao={}`]
 
-const $tellToken: Binding.Part = ["settle.lua", 27, `local function fo(l,jk,c,du)
-an[#an+1]=l
-an[#an+1]='["'..jk..'","'..c..'","'..du..'"]'
+const $tellToken: Binding.Part = ["settle.lua", 27, `local function ed(k,jo,b,ea)
+ao[#ao+1]=k
+ao[#ao+1]='["'..jo..'","'..b..'","'..ea..'"]'
 end`]
 
-const $publishTold: Binding.Part = ["settle.lua", 35, `local function cy(bh)
-if#an==0 then return end
-local di,ft={},{}
-for r=1,#an,2 do
-local l,bc=an[r],di[an[r]]
-if not bc or#bc==64 then
-bc={inbox=l}
-di[l],ft[#ft+1]=bc,bc
+const $publishTold: Binding.Part = ["settle.lua", 35, `local function cr(bo)
+if#ao==0 then return end
+local dq,fx={},{}
+for t=1,#ao,2 do
+local k,bi=ao[t],dq[ao[t]]
+if not bi or#bi==64 then
+bi={inbox=k}
+dq[k],fx[#fx+1]=bi,bi
 end
-bc[#bc+1]=an[r+1]
+bi[#bi+1]=ao[t+1]
 end
-for k,bc in ipairs(ft)do
-local hp='{"v":1,"events":['..table.concat(bc,",").."]}"
-if bc.inbox==dh then
-bh[#bh+1]={"Told",hp}
+for m,bi in ipairs(fx)do
+local ht='{"v":1,"events":['..table.concat(bi,",").."]}"
+if bi.inbox==da then
+bo[#bo+1]={"Told",ht}
 else
-redis.pcall("PUBLISH",bc.inbox,hp)
+redis.pcall("PUBLISH",bi.inbox,ht)
 end
 end
 end`]
 
-const $sweepOrder: Binding.Part = ["settle.lua", 58, `local function fy(a)
+const $sweepOrder: Binding.Part = ["settle.lua", 58, `local function gd(a)
 
 
-local function hq(at)
-local j=e("ZRANGEBYSCORE",a.order,at,at+1000000000000000,"WITHSCORES","LIMIT",0,64+1)
-for r=1,#j,2 do
-local c,d=j[r],j[r+1]-at
-if d>g or r>2*64 then return(r-1)/2,d end
-local f,k,k,m=cp(a,c)
-ca(a,c,f,m)
+local function hu(au)
+local i=e("ZRANGEBYSCORE",a.order,au,au+1000000000000000,"WITHSCORES","LIMIT",0,64+1)
+for t=1,#i,2 do
+local b,d=i[t],i[t+1]-au
+if d>f or t>2*64 then return(t-1)/2,d end
+local g,m,m,n=ct(a,b)
+ce(a,b,g,n)
 end
-return#j/2,nil
+return#i/2,nil
 end
 
 
 
-local function jl(bm)
-local aw,ce=0,nil
-for k,c in ipairs(e("ZRANGEBYSCORE",a.order,0,4000000000000000,"LIMIT",0,bm))do
-local f,d=cp(a,c)
-if d and d>g then
-ce=math.min(ce or d,d)
+local function jp(bt)
+local bc,at=0,nil
+for m,b in ipairs(e("ZRANGEBYSCORE",a.order,0,4000000000000000,"LIMIT",0,bt))do
+local g,d=ct(a,b)
+if d and d>f then
+at=math.min(at or d,d)
 else
-ca(a,c,f)
-aw=aw+1
+ce(a,b,g)
+bc=bc+1
 end
 end
-return aw,aw==bm and g or ce
+return bc,bc==bt and f or at
 end
 
-local aw,ec=hq(4000000000000000)
-local k,jm=hq(6000000000000000)
-local dr,jn=jl(64-aw)
+local bc,ei=hu(4000000000000000)
+local m,jq=hu(6000000000000000)
+local dx,jr=jp(64-bc)
 
-if not ec then a.others=0 end
-local ce=math.min(ec or math.huge,jm or math.huge,jn or math.huge)
-a.sweepAt=ce<math.huge and v(ce)or"0"
-fj(a,g)
-be(a)
-return aw+dr,ec and ec<=g
+if not ei then a.others=0 end
+local at=math.min(ei or math.huge,jq or math.huge,jr or math.huge)
+a.sweepAt=at<math.huge and u(at)or"0"
+fo(a,f)
+bk(a)
+return bc+dx,ei and ei<=f
 end`]
 
-const $seeToFirst: Binding.Part = ["settle.lua", 101, `local function jo(a,c,cf,bx)
-local f,d,k,m,i=cp(a,c)
-if f~="w"then
+const $seeToFirst: Binding.Part = ["settle.lua", 101, `local function js(a,b,ci,cc)
+local g,d,m,n,j=ct(a,b)
+if g~="w"then
 
 a.first=nil
-e("ZREM",a.order,c)
+e("ZREM",a.order,b)
 return 0
-elseif d<=g then
-ca(a,c,f)
+elseif d<=f then
+ce(a,b,g)
 return 0
 end
-local k,ac,l,k,ai=bw(i)
-local hr=(ac=="1"or l==dh)and not bx[c]
-if tonumber(m)>tonumber(a.limit)then
+local m,af,k,m,aj=cb(j)
+local hv=(af=="1"or k==da)and not cc[b]
+if tonumber(n)>tonumber(a.limit)then
 
-ca(a,c,f)
-fo(l,"overlimit",c,a.limit)
+ce(a,b,g)
+ed(k,"overlimit",b,a.limit)
 return 0
-elseif tonumber(m)>cf then
+elseif tonumber(n)>ci then
 return nil
-elseif hr and l~=dh and not jj(l)then
+elseif hv and k~=da and not hf(k)then
 
-bt(a,c,6000000000000000+d,d)
-be(a)
+by(a,b,6000000000000000+d,d)
+bk(a)
 return 0
 end
 
-ek(a,c,d+ai,m,i)
-if a.holder==c then
+eq(a,b,d+aj,n,j)
+if a.holder==b then
 a.first=nil
-e("ZREM",a.order,c)
+e("ZREM",a.order,b)
 end
-if hr then fo(l,"granted",c,a.last)end
-return m
+if hv then ed(k,"granted",b,a.last)end
+return n
 end`]
 
-const $settleLock: Binding.Part = ["settle.lua", 139, `local function cw(a,bx)
-local aw=0
-if a.holder~=""and a.held==0 then ca(a,a.holder)end
-if a.sweepAt~="0"and tonumber(a.sweepAt)<=g then aw,a.isUnsettled=fy(a)end
-local cf=eh(a)
-while cf>0 and a.sweepAt~="0"do
-local hs,bb=hf(a)
-if not hs then
+const $settleLock: Binding.Part = ["settle.lua", 139, `local function dd(a,cc)
+local bc=0
+if a.holder~=""and a.held==0 then ce(a,a.holder)end
+if a.sweepAt~="0"and tonumber(a.sweepAt)<=f then bc,a.isUnsettled=gd(a)end
+local ci=en(a)
+while ci>0 and a.sweepAt~="0"do
+local hw,ay=hj(a)
+if not hw then
 
 a.sweepAt,a.others="0",0
-be(a)
-return eh(a)
-elseif tonumber(bb)>=4000000000000000 then
-return cf
-elseif aw==64 then
+bk(a)
+return en(a)
+elseif tonumber(ay)>=4000000000000000 then
+return ci
+elseif bc==64 then
 a.isUnsettled=true
 return 0
 else
-aw=aw+1
-local ht=jo(a,hs,cf,bx)
-if not ht then return 0 end
-cf=cf-ht
+bc=bc+1
+local hx=js(a,hw,ci,cc)
+if not hx then return 0 end
+ci=ci-hx
 end
 end
-return cf
+return ci
 end`]
 
-const $acquire: Binding.Part = ["acquire.lua", 99, `local function js(ao,c,p,x,bq,dm,ac,l,y,t)
-if g>=p then return"Late"end
-local i=" "..ac.." "..l.." "..y
-local d,j=g+x,{}
-if#ac>1 then d=d+string.sub(ac,3)end
+const $acquire: Binding.Part = ["acquire.lua", 119, `local function jw(an,b,q,y,az,dg,af,k,x,p)
+if f>=q then return"Late"end
+local j=" "..af.." "..k.." "..x
+local d,i=f+y,{}
+if#af>1 then d=d+string.sub(af,3)end
 
-if t~="0"and bs>t/1000 and string.sub(t,1,1)~="-"then t="0"end
-if t+0>=0 and bs<=g then
-local ax
-ax,j=hv(ao,c,d,i,t=="0"and ay or t)
-if ax then return"Granted",x,ax end
-end
-
-local q,ch,bd,ci,eg,cj={},{},{},false,false,true
-for h,aj in ipairs(ao)do
-local a=ck(aj.keys,c,j[h])
-q[h]=a
-ci=ci or a.entry or a.holder==c
-eg=eg or a.limit~=aj.limit
+if p~="0"and bm>p/1000 and string.sub(p,1,1)~="-"then p="0"end
+if p+0>=0 and bm<=f then
+local bd
+bd,i=hz(an,b,d,j,p=="0"and ba or p)
+if bd then return"Granted",y,bd end
+local ge=dg and ia(an[1],b,az,j,i[1])
+if ge then return unpack(ge)end
 end
 
-if ci then
-local hx=string.sub(ac,1,1)=="1"
-local u=hu(q,c,x,bq,hx,bd)
-cy()
-if#bd>0 then return"Noted",bd,ch,u end
-return unpack(u)
+local r,ck,bj,cl,em,cm={},{},{},false,false,true
+for h,ah in ipairs(an)do
+local a=cn(ah.keys,b,i[h])
+r[h]=a
+cl=cl or a.entry or a.holder==b
+em=em or a.limit~=ah.limit
 end
 
-if eg then
-for h,a in ipairs(q)do hw(a,h-1,ao[h].limit,ch)end
+if cl then
+local ic=string.sub(af,1,1)=="1"
+local w=hy(r,b,y,az,ic,bj)
+cr()
+if#bj>0 then return"Noted",bj,ck,w end
+return unpack(w)
 end
-for k,a in ipairs(q)do
-a.free=eh(a)
-cj=cj and not ei(a)and(a.sweepAt=="0"or a.free<=0 or not fz(a))
-end
-if not cj then
-for h,a in ipairs(q)do
-a.free=cw(a,{})
-if a.isUnsettled then bd[#bd+1]=h-1 end
-end
-cy()
-end
-if string.sub(t,1,1)=="-"then
 
-for k,a in ipairs(q)do a.free=a.limit-a.others-a.held end
+if em then
+for h,a in ipairs(r)do ib(a,h-1,an[h].limit,ck)end
 end
-local ej,u=true
-for h,a in ipairs(q)do ej=ej and a.free>=tonumber(ao[h].permits)end
-
-if ej then
-local ax={}
-for h,a in ipairs(q)do
-ek(a,c,d,ao[h].permits,ao[h].limit..i,t~="0"and math.abs(t))
-ax[h]=a.last
+for m,a in ipairs(r)do
+a.free=en(a)
+cm=cm and not eo(a)and(a.sweepAt=="0"or a.free<=0 or not gf(a))
 end
-u={"Granted",x,ax}
-elseif dm and q[1].isVersion1 then
+if not cm then
+for h,a in ipairs(r)do
+a.free=dd(a,{})
+if a.isUnsettled then bj[#bj+1]=h-1 end
+end
+cr()
+end
+if string.sub(p,1,1)=="-"then
 
-u={"Waiting",math.min(bq,3000),q[1].last,0,dn(q[1])}
-elseif dm then
-local a,aj,ga=q[1],ao[1],g+bq
-a.place=v(a.place+1)
-local gb=gc(a,a.place)
-bt(a,c,a.place,ga,gb>0)
-bu(a,c,"w",ga,a.place,aj.permits,aj.limit..i)
-u={"Waiting",bq,a.last,gb,dn(a)}
+for m,a in ipairs(r)do a.free=a.limit-a.others-a.held end
+end
+local ep,w=true
+for h,a in ipairs(r)do ep=ep and a.free>=tonumber(an[h].permits)end
+
+if ep then
+local bd={}
+for h,a in ipairs(r)do
+eq(a,b,d,an[h].permits,an[h].limit..j,p~="0"and math.abs(p))
+bd[h]=a.last
+end
+w={"Granted",y,bd}
+elseif dg and r[1].isVersion1 then
+
+w={"Waiting",math.min(az,3000),r[1].last,0,du(r[1])}
+elseif dg then
+local a,ah,bg=r[1],an[1],f+az
+a.place=u(a.place+1)
+local df=gg(a,a.place)
+by(a,b,a.place,bg,df>0)
+bz(a,b,"w",bg,a.place,ah.permits,ah.limit..j)
+w={"Waiting",az,a.last,df,du(a)}
 else
-local el={}
-for h,a in ipairs(q)do
-if a.free<tonumber(ao[h].permits)then el[#el+1]={"Blocker",h-1,dn(a)}end
-if a.isChanged then be(a)end
+local er={}
+for h,a in ipairs(r)do
+if a.free<tonumber(an[h].permits)then er[#er+1]={"Blocker",h-1,du(a)}end
+if a.isChanged then bk(a)end
 end
-u={"Refused",el}
+w={"Refused",er}
 end
-if#bd+#ch>0 then return"Noted",bd,ch,u end
-return unpack(u)
+if#bj+#ck>0 then return"Noted",bj,ck,w end
+return unpack(w)
 end`]
 
-const $finish: Binding.Part = ["finish.lua", 43, `local function jt(b,c,p,ig,ba,av)
-local f,cs=bj(b,c)
-if f=="d"then return"Accepted"end
-if f~="l"or b.leader~=c then return"Superseded"end
-if ba>0 and e("HGET",b.state,"#unkept")==c then ba=0 end
-local go,dr,ev=ew(b)
-if#go+#dr>0 then ex(b,go,dr)end
-local bk=gp(b)
+const $finish: Binding.Part = ["finish.lua", 43, `local function jx(c,b,q,il,bh,ax)
+local g,cw=bq(c,b)
+if g=="d"then return"Accepted"end
+if g~="l"or c.leader~=b then return"Superseded"end
+if bh>0 and e("HGET",c.state,"#unkept")==b then bh=0 end
+local gs,dx,fa=fb(c)
+if#gs+#dx>0 then fc(c,gs,dx)end
+local br=gt(c)
 
-e("HDEL",b.state,"#leader","#ends","#ttl","#about")
+e("HDEL",c.state,"#leader","#ends","#ttl","#about")
 
-local dq=#bk>0 and g+ig or 0
-local d=math.max(tonumber(cs),p,g+ba,dq)
-if d>b.till then cn(b,d)end
-local gq=#bk>0 or ba>0
-if gq then e("HSET",b.outcomes,c,av)end
-local w=v(d)
-local ah,cm={w,c},{c,"d "..cs.." "..aq}
-if#bk>0 then id(b,bk,c,dq,av,ah,cm)end
-if ba>0 then e("HSET",b.state,"#kept",c,"#keep",v(ba))end
-for am=1,#ah,1000 do
-local gr=math.min(#ah,am+1000-1)
-w=ds(b.marks,w,unpack(ah,am,gr))
-e("HSET",b.state,unpack(cm,am,gr))
+local dw=#br>0 and f+il or 0
+local d=math.max(tonumber(cw),q,f+bh,dw)
+if d>c.till then cq(c,d)end
+local gu=#br>0 or bh>0
+if gu then e("HSET",c.outcomes,b,ax)end
+local s=u(d)
+local ai,cp={s,b},{b,"d "..cw.." "..aq}
+if#br>0 then ij(c,br,b,dw,ax,ai,cp)end
+if bh>0 then e("HSET",c.state,"#kept",b,"#keep",u(bh))end
+for am=1,#ai,1000 do
+local gv=math.min(#ai,am+1000-1)
+s=dy(c.marks,s,unpack(ai,am,gv))
+e("HSET",c.state,unpack(cp,am,gv))
 end
 
-e("PEXPIREAT",b.state,w)
-if gq or ev>0 then e("PEXPIREAT",b.outcomes,w)end
-if#bk>0 then ey()end
+e("PEXPIREAT",c.state,s)
+if gu or fa>0 then e("PEXPIREAT",c.outcomes,s)end
+if#br>0 then fd()end
 return"Accepted"
 end`]
 
-const $join: Binding.Part = ["join.lua", 29, `local function ju(b,c,x,p,l,fg,ba,y)
-if g>=tonumber(p)then return"Late"end
-if fg~=""then
+const $join: Binding.Part = ["join.lua", 29, `local function jy(c,b,y,q,k,fl,bh,x)
+if f>=tonumber(q)then return"Late"end
+if fl~=""then
 
-local f,cs=bj(b,fg)
-if f=="l"or f=="f"then dv(b,fg,tonumber(cs))end
+local g,cw=bq(c,fl)
+if g=="l"or g=="f"then eb(c,fl,tonumber(cw))end
 end
-local f,cs,ap=bj(b,c)
-if f then return gw(b,c,x,y,f,cs,ap)end
-if b.kept and ba>0 then
-local av=im(b,ba)
-if av then return"Kept",av end
+local g,cw,ap=bq(c,b)
+if g then return ha(c,b,y,x,g,cw,ap)end
+if c.kept and bh>0 then
+local ax=ir(c,bh)
+if ax then return"Kept",ax end
 end
-if b.ends>g then
-local d=g+x
-if d>b.till then cn(b,d)end
-ds(b.followers,v(b.till),v(d),c)
-e("HSET",b.state,c,"f "..p.." "..l)
-return"Follows",x,b.ends-g
+if c.ends>f then
+local d=f+y
+if d>c.till then cq(c,d)end
+dy(c.followers,u(c.till),u(d),b)
+e("HSET",c.state,b,"f "..q.." "..k)
+return"Follows",y,c.ends-f
 end
-if b.leader then gu(b)end
+if c.leader then gy(c)end
 
-local by=e("EXISTS",b.state,b.followers,b.marks,b.outcomes)==0
-if not by then by=cn(b,g+2*x)end
-return gv(b,by,c,p,x,y)
+local cd=e("EXISTS",c.state,c.followers,c.marks,c.outcomes)==0
+if not cd then cd=cq(c,f+2*y)end
+return gz(c,cd,b,q,y,x)
 end`]
 
-const $leave: Binding.Part = ["leave.lua", 67, `local function jr(q,l,z)
-local j
-if#z==1 and z[1].time==0 then
-local ab,c=q[1].record,z[1].token
-j=redis.pcall("HMGET",ab,"#","#1",c)
-if gz(ab,c,j)then return{ {"Holder"} }end
-elseif#z>1 and#z==#q then
-local ae=ir(q,z)
-if ae then return ae end
+const $leave: Binding.Part = ["leave.lua", 90, `local function jv(r,k,ab)
+local i
+if#ab==1 and ab[1].time==0 then
+local ae,b=r[1].record,ab[1].token
+i=redis.pcall("HMGET",ae,"#","#1",b)
+if hd(ae,b,i)then return{ {"Holder"} }end
+local z=ix(r[1],k,b,i)
+if z then return z end
+elseif#ab>1 and#ab==#r then
+local z=iv(r,ab)
+if z then return z end
 end
-local cc,ae,cj=gk(q,z,j),{},true
-for h,n in ipairs(z)do
-ae[h]=eq(cc,n,iq,n.token,n.time)
+local cg,z,cm=go(r,ab,i),{},true
+for h,o in ipairs(ab)do
+z[h]=ev(cg,o,iu,o.token,o.time)
 
-if ae[h][1]=="Holder"or ae[h][1]=="Waiter"then dh=l end
-local a=cc[n.lock+1]
-if a.record then cj=cj and not a.isQueued and not ei(a)end
+if z[h][1]=="Holder"or z[h][1]=="Waiter"then da=k end
+local a=cg[o.lock+1]
+if a.record then cm=cm and not a.isQueued and not eo(a)end
 end
-if not cj then
-for k,dg in ipairs(gl(cc,z,ae,{}))do ae[#ae+1]=dg end
+if not cm then
+for m,dp in ipairs(gp(cg,ab,z,{}))do z[#z+1]=dp end
 end
-return ae
+return z
 end`]
 
 export interface AcquireInput {
@@ -1440,57 +1483,61 @@ export interface AcquireInput {
 /** Grants all claims or none. With `wait`, which needs a single claim, it queues a token that cannot be granted. A known token is answered like a renewal, so a copy of the command changes nothing. From `notAfter` on it refuses (R3). */
 export const acquire = Binding.script({
   name: "acquire",
-  sha: "a99c67c7dc3c0e2a38de896cbac846444f882823",
+  sha: "727cbe7e88f5a23d7f4f38b2a065dba612f12f4f",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["acquire.lua", 99, `local c,p,x,bq,dm,ac,l,y,t=ARGV[1],ARGV[2]+0,ARGV[3]+0,ARGV[4]+0,ARGV[5] == "1",ARGV[6],ARGV[7],ARGV[8],ARGV[9]
-local ao={}
-for h,n in ipairs(cjson.decode(ARGV[10])) do ao[h]={keys={record=KEYS[h*2-1],order=KEYS[h*2]},permits=n[1],limit=n[2]} end`],
+    ["acquire.lua", 119, `local b,q,y,az,dg,af,k,x,p=ARGV[1],ARGV[2]+0,ARGV[3]+0,ARGV[4]+0,ARGV[5] == "1",ARGV[6],ARGV[7],ARGV[8],ARGV[9]
+local an={}
+for h,o in ipairs(cjson.decode(ARGV[10])) do an[h]={keys={record=KEYS[h*2-1],order=KEYS[h*2]},permits=o[1],limit=o[2]} end`],
     $nowMicros,
     $now,
-    ["acquire.lua", 100, `if g>=p then return cjson.encode({aq,"Late"})end
-local i=" "..ac.." "..l.." "..y
-local d,j=g+x,{}
-if#ac>1 then d=d+string.sub(ac,3)end
+    ["acquire.lua", 120, `if f>=q then return cjson.encode({aq,"Late"})end
+local j=" "..af.." "..k.." "..x
+local d,i=f+y,{}
+if#af>1 then d=d+string.sub(af,3)end
 
 `],
     $isStill,
     $readNote,
     $shutUntil,
-    ["acquire.lua", 105, `if t~="0"and bs>t/1000 and string.sub(t,1,1)~="-"then t="0"end
-if t+0>=0 and bs<=g then
-local ax
+    ["acquire.lua", 125, `if p~="0"and bm>p/1000 and string.sub(p,1,1)~="-"then p="0"end
+if p+0>=0 and bm<=f then
+local bd
 `],
     $text,
     $holdNew,
     $readFree,
     $holdAlone,
-    ["acquire.lua", 108, `ax,j=hv(ao,c,d,i,t=="0"and ay or t)
-if ax then return cjson.encode({aq,"Granted",x,ax})end
+    ["acquire.lua", 128, `bd,i=hz(an,b,d,j,p=="0"and ba or p)
+if bd then return cjson.encode({aq,"Granted",y,bd})end
+`],
+    $queueBehind,
+    ["acquire.lua", 130, `local ge=dg and ia(an[1],b,az,j,i[1])
+if ge then return cjson.encode({aq,unpack(ge)})end
 end
 
-local q,ch,bd,ci,eg,cj={},{},{},false,false,true
+local r,ck,bj,cl,em,cm={},{},{},false,false,true
 `],
     $version1Key,
     $version1Holders,
     $readVersion1,
     $openLock,
-    ["acquire.lua", 113, `for h,aj in ipairs(ao)do
-local a=ck(aj.keys,c,j[h])
-q[h]=a
-ci=ci or a.entry or a.holder==c
-eg=eg or a.limit~=aj.limit
+    ["acquire.lua", 135, `for h,ah in ipairs(an)do
+local a=cn(ah.keys,b,i[h])
+r[h]=a
+cl=cl or a.entry or a.holder==b
+em=em or a.limit~=ah.limit
 end
 
 `],
     $leaver,
     $told,
     $reached,
-    ["acquire.lua", 120, `if ci then
-local hx=string.sub(ac,1,1)=="1"
+    ["acquire.lua", 142, `if cl then
+local ic=string.sub(af,1,1)=="1"
 `],
     $readToken,
     $findToken,
@@ -1515,15 +1562,15 @@ local hx=string.sub(ac,1,1)=="1"
     $firstEnd,
     $answerToken,
     $acquireAgain,
-    ["acquire.lua", 122, `local u=hu(q,c,x,bq,hx,bd)
+    ["acquire.lua", 144, `local w=hy(r,b,y,az,ic,bj)
 `],
     $publishTold,
-    ["acquire.lua", 123, `cy()
-if#bd>0 then return cjson.encode({aq,"Noted",bd,ch,u})end
-return cjson.encode({aq,unpack(u)})
+    ["acquire.lua", 145, `cr()
+if#bj>0 then return cjson.encode({aq,"Noted",bj,ck,w})end
+return cjson.encode({aq,unpack(w)})
 end
 
-if eg then
+if em then
 `],
     $readToken,
     $writeLock,
@@ -1532,18 +1579,18 @@ if eg then
     $outlive,
     $sweepOrder,
     $setLimit,
-    ["acquire.lua", 129, `for h,a in ipairs(q)do hw(a,h-1,ao[h].limit,ch)end
+    ["acquire.lua", 151, `for h,a in ipairs(r)do ib(a,h-1,an[h].limit,ck)end
 end
 `],
     $freePermits,
     $isOver,
     $firstInOrder,
     $isQueued,
-    ["acquire.lua", 131, `for k,a in ipairs(q)do
-a.free=eh(a)
-cj=cj and not ei(a)and(a.sweepAt=="0"or a.free<=0 or not fz(a))
+    ["acquire.lua", 153, `for m,a in ipairs(r)do
+a.free=en(a)
+cm=cm and not eo(a)and(a.sweepAt=="0"or a.free<=0 or not gf(a))
 end
-if not cj then
+if not cm then
 `],
     $writeLock,
     $forgetToken,
@@ -1559,23 +1606,23 @@ if not cj then
     $holdLock,
     $seeToFirst,
     $settleLock,
-    ["acquire.lua", 136, `for h,a in ipairs(q)do
-a.free=cw(a,{})
-if a.isUnsettled then bd[#bd+1]=h-1 end
+    ["acquire.lua", 158, `for h,a in ipairs(r)do
+a.free=dd(a,{})
+if a.isUnsettled then bj[#bj+1]=h-1 end
 end
 `],
     $publishTold,
-    ["acquire.lua", 140, `cy()
+    ["acquire.lua", 162, `cr()
 end
-if string.sub(t,1,1)=="-"then
+if string.sub(p,1,1)=="-"then
 
-for k,a in ipairs(q)do a.free=a.limit-a.others-a.held end
+for m,a in ipairs(r)do a.free=a.limit-a.others-a.held end
 end
-local ej,u=true
-for h,a in ipairs(q)do ej=ej and a.free>=tonumber(ao[h].permits)end
+local ep,w=true
+for h,a in ipairs(r)do ep=ep and a.free>=tonumber(an[h].permits)end
 
-if ej then
-local ax={}
+if ep then
+local bd={}
 `],
     $text,
     $writeLock,
@@ -1583,54 +1630,54 @@ local ax={}
     $placeToken,
     $writeToken,
     $holdLock,
-    ["acquire.lua", 151, `for h,a in ipairs(q)do
-ek(a,c,d,ao[h].permits,ao[h].limit..i,t~="0"and math.abs(t))
-ax[h]=a.last
+    ["acquire.lua", 173, `for h,a in ipairs(r)do
+eq(a,b,d,an[h].permits,an[h].limit..j,p~="0"and math.abs(p))
+bd[h]=a.last
 end
-u={"Granted",x,ax}
-elseif dm and q[1].isVersion1 then
+w={"Granted",y,bd}
+elseif dg and r[1].isVersion1 then
 
 `],
     $readToken,
     $parseAbout,
     $firstEnd,
-    ["acquire.lua", 158, `u={"Waiting",math.min(bq,3000),q[1].last,0,dn(q[1])}
-elseif dm then
-local a,aj,ga=q[1],ao[1],g+bq
+    ["acquire.lua", 180, `w={"Waiting",math.min(az,3000),r[1].last,0,du(r[1])}
+elseif dg then
+local a,ah,bg=r[1],an[1],f+az
 `],
     $text,
-    ["acquire.lua", 161, `a.place=v(a.place+1)
+    ["acquire.lua", 183, `a.place=u(a.place+1)
 `],
     $countBefore,
-    ["acquire.lua", 162, `local gb=gc(a,a.place)
+    ["acquire.lua", 184, `local df=gg(a,a.place)
 `],
     $writeLock,
     $outlive,
     $placeToken,
-    ["acquire.lua", 163, `bt(a,c,a.place,ga,gb>0)
+    ["acquire.lua", 185, `by(a,b,a.place,bg,df>0)
 `],
     $writeToken,
-    ["acquire.lua", 164, `bu(a,c,"w",ga,a.place,aj.permits,aj.limit..i)
+    ["acquire.lua", 186, `bz(a,b,"w",bg,a.place,ah.permits,ah.limit..j)
 `],
     $readToken,
     $parseAbout,
     $firstEnd,
-    ["acquire.lua", 165, `u={"Waiting",bq,a.last,gb,dn(a)}
+    ["acquire.lua", 187, `w={"Waiting",az,a.last,df,du(a)}
 else
-local el={}
+local er={}
 `],
     $readToken,
     $parseAbout,
     $firstEnd,
     $writeLock,
-    ["acquire.lua", 168, `for h,a in ipairs(q)do
-if a.free<tonumber(ao[h].permits)then el[#el+1]={"Blocker",h-1,dn(a)}end
-if a.isChanged then be(a)end
+    ["acquire.lua", 190, `for h,a in ipairs(r)do
+if a.free<tonumber(an[h].permits)then er[#er+1]={"Blocker",h-1,du(a)}end
+if a.isChanged then bk(a)end
 end
-u={"Refused",el}
+w={"Refused",er}
 end
-if#bd+#ch>0 then return cjson.encode({aq,"Noted",bd,ch,u})end
-return cjson.encode({aq,unpack(u)})`]
+if#bj+#ck>0 then return cjson.encode({aq,"Noted",bj,ck,w})end
+return cjson.encode({aq,unpack(w)})`]
   ],
   keys: (input: AcquireInput) => {
     const keys: Array<string> = []
@@ -1656,35 +1703,35 @@ export interface AgeInput {
 /** Notes how long a process has watched this server, unless another process has watched it for longer. Returns the note. */
 export const age = Binding.script({
   name: "age",
-  sha: "32cb034a286d4dac475cde16fc7467e37b596fa9",
+  sha: "911967e8193822d1d8e913505b0c46851178676c",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["age.lua", 24, `local o,au,bg,cl,bv,co,gd={note=KEYS[1]},ARGV[1],ARGV[2],ARGV[3],ARGV[4],ARGV[5]+0,ARGV[6] == "1"`],
+    ["age.lua", 24, `local l,aw,bn,co,ca,cs,gh={note=KEYS[1]},ARGV[1],ARGV[2],ARGV[3],ARGV[4],ARGV[5]+0,ARGV[6] == "1"`],
     $isStill,
-    ["age.lua", 25, `local ge=em(au,bg,cl)
-local cz,gf=e("INFO","server"),e("INFO","replication")
+    ["age.lua", 25, `local gi=es(aw,bn,co)
+local dh,gj=e("INFO","server"),e("INFO","replication")
 `],
     $readNote,
-    ["age.lua", 27, `local en,gg,gh,hy=gi(o.note)
-if en and em(en,gg,"")then
-if not ge or gd and bv~=gh then co=0 end
-au,bg,bv,co=en,gg,gh,math.max(hy,co)
+    ["age.lua", 27, `local et,gk,gl,id=gm(l.note)
+if et and es(et,gk,"")then
+if not gi or gh and ca~=gl then cs=0 end
+aw,bn,ca,cs=et,gk,gl,math.max(id,cs)
 else
-if not ge or gd then co=0 end
-au=string.match(cz,"run_id:(%w+)")
-bg=string.match(gf,"master_replid2:(%w+)")or"0"
-bv=ay
+if not gi or gh then cs=0 end
+aw=string.match(dh,"run_id:(%w+)")
+bn=string.match(gj,"master_replid2:(%w+)")or"0"
+ca=ba
 end
 
 `],
     $text,
-    ["age.lua", 38, `redis.pcall("HSET",o.note,"age",au.." "..bg.." "..bv.." "..v(co))
-local hz=string.match(cz,"uptime_in_seconds:(%-?%d+)")or 0
-cl=string.match(gf,"master_replid:(%w+)")or""
-return cjson.encode({aq,"Age",au,bg,cl,bv,co,math.max(0,1000*hz)})`]
+    ["age.lua", 38, `redis.pcall("HSET",l.note,"age",aw.." "..bn.." "..ca.." "..u(cs))
+local ie=string.match(dh,"uptime_in_seconds:(%-?%d+)")or 0
+co=string.match(gj,"master_replid:(%w+)")or""
+return cjson.encode({aq,"Age",aw,bn,co,ca,cs,math.max(0,1000*ie)})`]
   ],
   keys: (input: AgeInput) => [...input.keys],
   args: (input) => [input.run, input.former, input.history, input.mark, Math.ceil(input.watchedMillis), input.losesWithData ? 1 : 0],
@@ -1698,19 +1745,19 @@ export interface DropKeptInput {
 /** Deletes the cached outcome, and prevents the present run from caching one, because it may have begun before the data changed. The followers of that run still get its outcome. */
 export const dropKept = Binding.script({
   name: "dropKept",
-  sha: "26610d26427ae45b95073fc9b3b8d133d37f2bc3",
+  sha: "422e7f8c24a47fff17fdee2fba797bf0b92a37b5",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["dropKept.lua", 4, `local b={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]}`],
-    ["dropKept.lua", 5, `local da,bi=unpack(e("HMGET",b.state,"#leader","#kept"))
+    ["dropKept.lua", 4, `local c={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]}`],
+    ["dropKept.lua", 5, `local di,bp=unpack(e("HMGET",c.state,"#leader","#kept"))
 
-e("HLEN",b.outcomes)
-e("HDEL",b.state,"#kept","#keep")
-if bi then e("HDEL",b.outcomes,bi)end
-if da then e("HSET",b.state,"#unkept",da)end`],
+e("HLEN",c.outcomes)
+e("HDEL",c.state,"#kept","#keep")
+if bp then e("HDEL",c.outcomes,bp)end
+if di then e("HSET",c.state,"#unkept",di)end`],
     ["dropKept.lua", 5, `return cjson.encode({aq})`]
   ],
   keys: (input: DropKeptInput) => [...input.flight],
@@ -1726,20 +1773,20 @@ export interface FetchInput {
 /** Reads the outcome for a token that has followed, of any size. Changes nothing. */
 export const fetch = Binding.script({
   name: "fetch",
-  sha: "648bbd7765398e5827b208280aa6035bc384c4d4",
+  sha: "de12dd7b4d39914c92527c3aae14b96d12bbe597",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["fetch.lua", 5, `local b,c={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1]`],
+    ["fetch.lua", 5, `local c,b={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1]`],
     $partOf,
     $refuseForeign,
     $openFlight,
-    ["fetch.lua", 6, `local f,k,ap=bj(b,c)
-if f=="o"then`],
+    ["fetch.lua", 6, `local g,m,ap=bq(c,b)
+if g=="o"then`],
     $readOutcome,
-    ["fetch.lua", 7, `return{aq,gn(b,ap)}end
+    ["fetch.lua", 7, `return{aq,gr(c,ap)}end
 return{aq,"Gone"}`]
   ],
   keys: (input: FetchInput) => [...input.flight],
@@ -1760,27 +1807,27 @@ export interface FinishInput {
 /** Ends the flight, and notifies the followers, which can read the payload for a while. A copy finds the mark of the first command, and has the same answer (R33). */
 export const finish = Binding.script({
   name: "finish",
-  sha: "844e794ff08ac1043611c813aa1c6983b5f936d5",
+  sha: "2293979c4a1d75bf84ca1169b63abe665e3c8021",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["finish.lua", 43, `local b,c,p,ig,ba,av={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1],ARGV[2]+0,ARGV[3]+0,ARGV[4]+0,ARGV[5]`],
+    ["finish.lua", 43, `local c,b,q,il,bh,ax={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1],ARGV[2]+0,ARGV[3]+0,ARGV[4]+0,ARGV[5]`],
     $partOf,
     $refuseForeign,
     $openFlight,
-    ["finish.lua", 44, `local f,cs=bj(b,c)
-if f=="d"then return cjson.encode({aq,"Accepted"})end
-if f~="l"or b.leader~=c then return cjson.encode({aq,"Superseded"})end
-if ba>0 and e("HGET",b.state,"#unkept")==c then ba=0 end
+    ["finish.lua", 44, `local g,cw=bq(c,b)
+if g=="d"then return cjson.encode({aq,"Accepted"})end
+if g~="l"or c.leader~=b then return cjson.encode({aq,"Superseded"})end
+if bh>0 and e("HGET",c.state,"#unkept")==b then bh=0 end
 `],
     $findOver,
-    ["finish.lua", 48, `local go,dr,ev=ew(b)
+    ["finish.lua", 48, `local gs,dx,fa=fb(c)
 `],
     $nowMicros,
     $now,
-    ["finish.lua", 49, `if#go+#dr>0 then`],
+    ["finish.lua", 49, `if#gs+#dx>0 then`],
     $readPart,
     $lastOf,
     $text,
@@ -1789,47 +1836,47 @@ if ba>0 and e("HGET",b.state,"#unkept")==c then ba=0 end
     $buryPart,
     $removePart,
     $sweepFlight,
-    ["finish.lua", 49, `ex(b,go,dr)end
+    ["finish.lua", 49, `fc(c,gs,dx)end
 `],
     $livingFollowers,
-    ["finish.lua", 50, `local bk=gp(b)
+    ["finish.lua", 50, `local br=gt(c)
 
-e("HDEL",b.state,"#leader","#ends","#ttl","#about")
+e("HDEL",c.state,"#leader","#ends","#ttl","#about")
 
-local dq=#bk>0 and g+ig or 0
-local d=math.max(tonumber(cs),p,g+ba,dq)
-if d>b.till then`],
+local dw=#br>0 and f+il or 0
+local d=math.max(tonumber(cw),q,f+bh,dw)
+if d>c.till then`],
     $lastOf,
     $text,
     $raise,
-    ["finish.lua", 56, `cn(b,d)end
-local gq=#bk>0 or ba>0
-if gq then e("HSET",b.outcomes,c,av)end
+    ["finish.lua", 56, `cq(c,d)end
+local gu=#br>0 or bh>0
+if gu then e("HSET",c.outcomes,b,ax)end
 `],
     $text,
-    ["finish.lua", 59, `local w=v(d)
-local ah,cm={w,c},{c,"d "..cs.." "..aq}
+    ["finish.lua", 59, `local s=u(d)
+local ai,cp={s,b},{b,"d "..cw.." "..aq}
 `],
     $outbox,
-    ["finish.lua", 61, `if#bk>0 then`],
+    ["finish.lua", 61, `if#br>0 then`],
     $tellPart,
     $tellOutcome,
     $serveFollowers,
-    ["finish.lua", 61, `id(b,bk,c,dq,av,ah,cm)end
-if ba>0 then e("HSET",b.state,"#kept",c,"#keep",v(ba))end
+    ["finish.lua", 61, `ij(c,br,b,dw,ax,ai,cp)end
+if bh>0 then e("HSET",c.state,"#kept",b,"#keep",u(bh))end
 `],
     $addDeadlines,
-    ["finish.lua", 63, `for am=1,#ah,1000 do
-local gr=math.min(#ah,am+1000-1)
-w=ds(b.marks,w,unpack(ah,am,gr))
-e("HSET",b.state,unpack(cm,am,gr))
+    ["finish.lua", 63, `for am=1,#ai,1000 do
+local gv=math.min(#ai,am+1000-1)
+s=dy(c.marks,s,unpack(ai,am,gv))
+e("HSET",c.state,unpack(cp,am,gv))
 end
 
-e("PEXPIREAT",b.state,w)
-if gq or ev>0 then e("PEXPIREAT",b.outcomes,w)end
-if#bk>0 then`],
+e("PEXPIREAT",c.state,s)
+if gu or fa>0 then e("PEXPIREAT",c.outcomes,s)end
+if#br>0 then`],
     $publish,
-    ["finish.lua", 71, `ey()end
+    ["finish.lua", 71, `fd()end
 return cjson.encode({aq,"Accepted"})`]
   ],
   keys: (input: FinishInput) => [...input.flight],
@@ -1854,38 +1901,38 @@ export interface JoinInput {
 /** Makes the token the leader if there is none, and a follower otherwise. A known token is answered like a renewal, so a copy of the command changes nothing. From `notAfter` on it refuses (R3). */
 export const join = Binding.script({
   name: "join",
-  sha: "33b0f9544d52de901a60cbecb78b46f38ab0a5af",
+  sha: "98131b94cf16d2165ab08771ec8a8ac85679f684",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["join.lua", 29, `local b,c,x,p,l,fg,ba,y={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1],ARGV[2]+0,ARGV[3],ARGV[4],ARGV[5],ARGV[6]+0,ARGV[7]`],
+    ["join.lua", 29, `local c,b,y,q,k,fl,bh,x={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1],ARGV[2]+0,ARGV[3],ARGV[4],ARGV[5],ARGV[6]+0,ARGV[7]`],
     $nowMicros,
     $now,
-    ["join.lua", 30, `if g>=tonumber(p)then return{aq,"Late"}end
-if fg~=""then
+    ["join.lua", 30, `if f>=tonumber(q)then return{aq,"Late"}end
+if fl~=""then
 
 `],
     $partOf,
     $refuseForeign,
     $openFlight,
-    ["join.lua", 33, `local f,cs=bj(b,fg)
-if f=="l"or f=="f"then`],
+    ["join.lua", 33, `local g,cw=bq(c,fl)
+if g=="l"or g=="f"then`],
     $lastOf,
     $text,
     $raise,
     $addDeadlines,
     $buryPart,
     $removePart,
-    ["join.lua", 34, `dv(b,fg,tonumber(cs))end
+    ["join.lua", 34, `eb(c,fl,tonumber(cw))end
 end
 `],
     $partOf,
     $refuseForeign,
     $openFlight,
-    ["join.lua", 36, `local f,cs,ap=bj(b,c)
-if f then`],
+    ["join.lua", 36, `local g,cw,ap=bq(c,b)
+if g then`],
     $lastOf,
     $text,
     $raise,
@@ -1898,28 +1945,28 @@ if f then`],
     $leadFlight,
     $readOutcome,
     $renewPart,
-    ["join.lua", 37, `return{aq,gw(b,c,x,y,f,cs,ap)}end
-if b.kept and ba>0 then
+    ["join.lua", 37, `return{aq,ha(c,b,y,x,g,cw,ap)}end
+if c.kept and bh>0 then
 `],
     $readKept,
-    ["join.lua", 39, `local av=im(b,ba)
-if av then return{aq,"Kept",av}end
+    ["join.lua", 39, `local ax=ir(c,bh)
+if ax then return{aq,"Kept",ax}end
 end
-if b.ends>g then
-local d=g+x
-if d>b.till then`],
+if c.ends>f then
+local d=f+y
+if d>c.till then`],
     $lastOf,
     $text,
     $raise,
-    ["join.lua", 44, `cn(b,d)end
+    ["join.lua", 44, `cq(c,d)end
 `],
     $addDeadlines,
     $text,
-    ["join.lua", 45, `ds(b.followers,v(b.till),v(d),c)
-e("HSET",b.state,c,"f "..p.." "..l)
-return{aq,"Follows",x,b.ends-g}
+    ["join.lua", 45, `dy(c.followers,u(c.till),u(d),b)
+e("HSET",c.state,b,"f "..q.." "..k)
+return{aq,"Follows",y,c.ends-f}
 end
-if b.leader then`],
+if c.leader then`],
     $readPart,
     $lastOf,
     $text,
@@ -1928,19 +1975,19 @@ if b.leader then`],
     $buryPart,
     $removePart,
     $forgetLeader,
-    ["join.lua", 49, `gu(b)end
+    ["join.lua", 49, `gy(c)end
 
-local by=e("EXISTS",b.state,b.followers,b.marks,b.outcomes)==0
-if not by then`],
+local cd=e("EXISTS",c.state,c.followers,c.marks,c.outcomes)==0
+if not cd then`],
     $lastOf,
     $text,
     $raise,
-    ["join.lua", 52, `by=cn(b,g+2*x)end
+    ["join.lua", 52, `cd=cq(c,f+2*y)end
 `],
     $text,
     $countFollowers,
     $leadFlight,
-    ["join.lua", 53, `return{aq,gv(b,by,c,p,x,y)}`]
+    ["join.lua", 53, `return{aq,gz(c,cd,b,q,y,x)}`]
   ],
   keys: (input: JoinInput) => [...input.flight],
   args: (input) => [input.token, Math.ceil(input.ttlMillis), Math.ceil(input.notAfter), input.inbox, input.gaveUp, Math.ceil(input.keepMillis), input.metadata],
@@ -1957,35 +2004,49 @@ export interface LeaveInput {
 /** Releases holders and cancels waiters: removes each token, then grants the permits that this frees. A tombstone prevents a late copy of an acquire from creating the token again (R15). A reservation keeps others out, although no process works under it. */
 export const leave = Binding.script({
   name: "leave",
-  sha: "483b0a437bae1f7dbfcdd9662bb4e429460e6c7e",
+  sha: "fc2eedc5034e7f637d14ce37215a680bbc5bdbd5",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["leave.lua", 67, `local l=ARGV[1]
-local q={}
-for h=1,#KEYS/2 do q[h]={record=KEYS[h*2-1],order=KEYS[h*2]} end
-local z={}
-for h,n in ipairs(cjson.decode(ARGV[2])) do z[h]={lock=n[1],token=n[2],time=n[3]} end`],
-    ["leave.lua", 68, `local j
+    ["leave.lua", 90, `local k=ARGV[1]
+local r={}
+for h=1,#KEYS/2 do r[h]={record=KEYS[h*2-1],order=KEYS[h*2]} end
+local ab={}
+for h,o in ipairs(cjson.decode(ARGV[2])) do ab[h]={lock=o[1],token=o[2],time=o[3]} end`],
+    ["leave.lua", 91, `local i
 `],
     $parsed,
     $nowMicros,
     $now,
-    ["leave.lua", 69, `if#z==1 and z[1].time==0 then
-local ab,c=q[1].record,z[1].token
-j=redis.pcall("HMGET",ab,"#","#1",c)
+    $isStill,
+    $readNote,
+    $shutUntil,
+    $reached,
+    $leaver,
+    $told,
+    ["leave.lua", 92, `if#ab==1 and ab[1].time==0 then
+local ae,b=r[1].record,ab[1].token
+i=redis.pcall("HMGET",ae,"#","#1",b)
 `],
     $heldAlone,
     $leaveAlone,
-    ["leave.lua", 72, `if gz(ab,c,j)then return cjson.encode({aq,{ {"Holder"} }})end
-elseif#z>1 and#z==#q then
+    ["leave.lua", 95, `if hd(ae,b,i)then return cjson.encode({aq,{ {"Holder"} }})end
+`],
+    $isReachable,
+    $text,
+    $tellToken,
+    $publishTold,
+    $handOff,
+    ["leave.lua", 96, `local z=ix(r[1],k,b,i)
+if z then return cjson.encode({aq,z})end
+elseif#ab>1 and#ab==#r then
 `],
     $heldAlone,
     $leaveSeveral,
-    ["leave.lua", 74, `local ae=ir(q,z)
-if ae then return cjson.encode({aq,ae})end
+    ["leave.lua", 99, `local z=iv(r,ab)
+if z then return cjson.encode({aq,z})end
 end
 `],
     $wordsOf,
@@ -1995,9 +2056,8 @@ end
     $readVersion1,
     $openLock,
     $openAll,
-    ["leave.lua", 77, `local cc,ae,cj=gk(q,z,j),{},true
+    ["leave.lua", 102, `local cg,z,cm=go(r,ab,i),{},true
 `],
-    $leaver,
     $stepOn,
     $readToken,
     $findToken,
@@ -2012,20 +2072,14 @@ end
     $forgetToken,
     $leaveLock,
     $isOver,
-    ["leave.lua", 78, `for h,n in ipairs(z)do
-ae[h]=eq(cc,n,iq,n.token,n.time)
+    ["leave.lua", 103, `for h,o in ipairs(ab)do
+z[h]=ev(cg,o,iu,o.token,o.time)
 
-if ae[h][1]=="Holder"or ae[h][1]=="Waiter"then dh=l end
-local a=cc[n.lock+1]
-if a.record then cj=cj and not a.isQueued and not ei(a)end
+if z[h][1]=="Holder"or z[h][1]=="Waiter"then da=k end
+local a=cg[o.lock+1]
+if a.record then cm=cm and not a.isQueued and not eo(a)end
 end
-`],
-    $told,
-    $isStill,
-    $readNote,
-    $shutUntil,
-    $reached,
-    ["leave.lua", 85, `if not cj then
+if not cm then
 `],
     $sweepOrder,
     $freePermits,
@@ -2036,9 +2090,9 @@ end
     $settleLock,
     $publishTold,
     $settleAll,
-    ["leave.lua", 86, `for k,dg in ipairs(gl(cc,z,ae,{}))do ae[#ae+1]=dg end
+    ["leave.lua", 111, `for m,dp in ipairs(gp(cg,ab,z,{}))do z[#z+1]=dp end
 end
-return cjson.encode({aq,ae})`]
+return cjson.encode({aq,z})`]
   ],
   keys: (input: LeaveInput) => {
     const keys: Array<string> = []
@@ -2059,26 +2113,26 @@ export interface LeaveFlightInput {
 /** Removes a token, and prevents a late copy of its join from restoring it until `buriedUntil`. If the token led, the followers are notified, and the first one that asks becomes the leader (R34). */
 export const leaveFlight = Binding.script({
   name: "leaveFlight",
-  sha: "49a8bc96ad87647bbd792f100101230111d48abe",
+  sha: "d6271ef336eb8bb93fde3d79e7157831010e9ead",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["leaveFlight.lua", 6, `local b,c,it={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1],ARGV[2]+0`],
+    ["leaveFlight.lua", 6, `local c,b,iy={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1],ARGV[2]+0`],
     $partOf,
     $refuseForeign,
     $openFlight,
-    ["leaveFlight.lua", 7, `local f,p=bj(b,c)
+    ["leaveFlight.lua", 7, `local g,q=bq(c,b)
 
-e("HDEL",b.state,"#")
+e("HDEL",c.state,"#")
 `],
     $findOver,
-    ["leaveFlight.lua", 10, `local ah,ar=ew(b)
+    ["leaveFlight.lua", 10, `local ai,ar=fb(c)
 `],
     $nowMicros,
     $now,
-    ["leaveFlight.lua", 11, `if#ah+#ar>0 then
+    ["leaveFlight.lua", 11, `if#ai+#ar>0 then
 `],
     $readPart,
     $lastOf,
@@ -2088,20 +2142,20 @@ e("HDEL",b.state,"#")
     $buryPart,
     $removePart,
     $sweepFlight,
-    ["leaveFlight.lua", 12, `ex(b,ah,ar)
-f,p=bj(b,c)
+    ["leaveFlight.lua", 12, `fc(c,ai,ar)
+g,q=bq(c,b)
 end
-if f and f~="l"and f~="f"then return cjson.encode({aq})end
+if g and g~="l"and g~="f"then return cjson.encode({aq})end
 `],
     $outbox,
-    ["leaveFlight.lua", 16, `if b.leader==c then
+    ["leaveFlight.lua", 16, `if c.leader==b then
 `],
     $livingFollowers,
     $readPart,
     $tellPart,
-    ["leaveFlight.lua", 17, `for k,hb in ipairs(gp(b))do
-local et,k,l=dd(b,hb)
-if et then eu(l,"moved",hb)end
+    ["leaveFlight.lua", 17, `for m,hg in ipairs(gt(c))do
+local ey,m,k=dl(c,hg)
+if ey then ez(k,"moved",hg)end
 end
 end
 `],
@@ -2111,13 +2165,13 @@ end
     $addDeadlines,
     $buryPart,
     $removePart,
-    ["leaveFlight.lua", 22, `dv(b,c,tonumber(p or it))
+    ["leaveFlight.lua", 22, `eb(c,b,tonumber(q or iy))
 `],
     $closeFlight,
-    ["leaveFlight.lua", 23, `ii(b)
+    ["leaveFlight.lua", 23, `io(c)
 `],
     $publish,
-    ["leaveFlight.lua", 24, `ey()`],
+    ["leaveFlight.lua", 24, `fd()`],
     ["leaveFlight.lua", 24, `return cjson.encode({aq})`]
   ],
   keys: (input: LeaveFlightInput) => [...input.flight],
@@ -2134,57 +2188,57 @@ export interface LookInput {
 /** Reads the holders and the waiters, one part after the other. Tokens are secrets, so the reply has none (R19). */
 export const look = Binding.script({
   name: "look",
-  sha: "9d8a33edfcf821478a0d43f7617b5bcf21463ea0",
+  sha: "59fde7e64e4862a84888073561df9fa54ba555ee",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["look.lua", 25, `local o,am={record=KEYS[1],order=KEYS[2]},ARGV[1]`],
+    ["look.lua", 25, `local l,am={record=KEYS[1],order=KEYS[2]},ARGV[1]`],
     $nowMicros,
     $now,
     $version1Key,
     $version1Holders,
     $readVersion1,
     $openLock,
-    ["look.lua", 26, `local a,cd,fl=ck(o,"",nil,true),{},0
-local function fm(d,aa,m,i)
+    ["look.lua", 26, `local a,ch,fq=cn(l,"",nil,true),{},0
+local function fr(d,ad,n,j)
 `],
     $parseAbout,
-    ["look.lua", 28, `local s,k,l,y,ai=bw(i)
-local hg=math.max(0,d-ai-g)
-local iw=d-g-hg
-local bi=l=="-"and 1 or 0
-cd[#cd+1]={"SeenHolder",aa,tonumber(m),s,hg,iw,bi,y}
+    ["look.lua", 28, `local v,m,k,x,aj=cb(j)
+local hk=math.max(0,d-aj-f)
+local jb=d-f-hk
+local bp=k=="-"and 1 or 0
+ch[#ch+1]={"SeenHolder",ad,tonumber(n),v,hk,jb,bp,x}
 end
 if a.isVersion1 then
-for k,bz in ipairs(hc(o,"50"))do
-fm(string.match(bz,"^(%d+) (%d+) (%d+) (.*)$"))
+for m,av in ipairs(hh(l,"50"))do
+fr(string.match(av,"^(%d+) (%d+) (%d+) (.*)$"))
 end
-return cjson.encode({aq,"Seen",a.limit,e("ZCARD",dx(o,"queue")),a.last,cd,""})
+return cjson.encode({aq,"Seen",a.limit,e("ZCARD",ee(l,"queue")),a.last,ch,""})
 end
 
 
-local bb,dz=string.match(am,"^(%d+) (%d+)$")
-if not bb and a.held>0 then fm(a.ends,a.fence,a.held,a.about)end
-bb,dz=bb or"0",dz or"0"
+local ay,ef=string.match(am,"^(%d+) (%d+)$")
+if not ay and a.held>0 then fr(a.ends,a.fence,a.held,a.about)end
+ay,ef=ay or"0",ef or"0"
 `],
     $text,
-    ["look.lua", 45, `local at=e("ZRANGEBYSCORE",a.order,bb,"("..v(6000000000000000),"WITHSCORES","LIMIT",dz,"50")
-local ag,az,ak=at[#at],bb==at[#at]and tonumber(dz)or 0,{}
-for r=1,#at,2 do
-ak[#ak+1]=at[r]
-if at[r+1]==ag then az=az+1 end
+    ["look.lua", 45, `local au=e("ZRANGEBYSCORE",a.order,ay,"("..u(6000000000000000),"WITHSCORES","LIMIT",ef,"50")
+local aa,be,ak=au[#au],ay==au[#au]and tonumber(ef)or 0,{}
+for t=1,#au,2 do
+ak[#ak+1]=au[t]
+if au[t+1]==aa then be=be+1 end
 end
-for k,ad in ipairs(#ak>0 and e("HMGET",a.record,unpack(ak))or{})do
+for m,ac in ipairs(#ak>0 and e("HMGET",a.record,unpack(ak))or{})do
 
-local f,d,aa,m,i=string.match(ad or"","^([hw]) (%d+) (%d+) (%d+) (.*)$")
-if f and tonumber(d)>g then
-if f=="h"then fm(d,aa,m,i)else fl=fl+1 end
+local g,d,ad,n,j=string.match(ac or"","^([hw]) (%d+) (%d+) (%d+) (.*)$")
+if g and tonumber(d)>f then
+if g=="h"then fr(d,ad,n,j)else fq=fq+1 end
 end
 end
-local ce=#at==2*"50"and ag.." "..az or""
-return cjson.encode({aq,"Seen",a.limit,fl,a.last,cd,ce})`]
+local at=#au==2*"50"and aa.." "..be or""
+return cjson.encode({aq,"Seen",a.limit,fq,a.last,ch,at})`]
   ],
   keys: (input: LookInput) => [...input.keys],
   args: (input) => [input.from],
@@ -2198,32 +2252,32 @@ export interface LookFlightInput {
 /** Reads the flight, and changes nothing. Tokens are secrets, so the reply has none (R19). */
 export const lookFlight = Binding.script({
   name: "lookFlight",
-  sha: "7ba5851f7991f9c3476a9556362a0baa5141e3c3",
+  sha: "097a9d4dd6b32813230912bdf002ab281fca3ae7",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["lookFlight.lua", 11, `local b={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]}`],
+    ["lookFlight.lua", 11, `local c={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]}`],
     $partOf,
     $refuseForeign,
     $openFlight,
-    ["lookFlight.lua", 12, `bj(b,"",true)
+    ["lookFlight.lua", 12, `bq(c,"",true)
 `],
     $nowMicros,
     $now,
-    ["lookFlight.lua", 13, `if b.ends<=g then`],
+    ["lookFlight.lua", 13, `if c.ends<=f then`],
     $countFollowers,
-    ["lookFlight.lua", 13, `return cjson.encode({aq,"SeenFlight",-1,0,dw(b),""})end
+    ["lookFlight.lua", 13, `return cjson.encode({aq,"SeenFlight",-1,0,ec(c),""})end
 `],
     $readPart,
-    ["lookFlight.lua", 14, `local k,k,ix=dd(b,b.leader)
-local iy=math.max(0,g-(tonumber(ix)or g))
+    ["lookFlight.lua", 14, `local m,m,jc=dl(c,c.leader)
+local jd=math.max(0,f-(tonumber(jc)or f))
 
-local c,y=string.match(e("HGET",b.state,"#about")or"","^(%S+) (.*)$")
+local b,x=string.match(e("HGET",c.state,"#about")or"","^(%S+) (.*)$")
 `],
     $countFollowers,
-    ["lookFlight.lua", 18, `return cjson.encode({aq,"SeenFlight",iy,b.ends-g,dw(b),c==b.leader and y or""})`]
+    ["lookFlight.lua", 18, `return cjson.encode({aq,"SeenFlight",jd,c.ends-f,ec(c),b==c.leader and x or""})`]
   ],
   keys: (input: LookFlightInput) => [...input.flight],
   args: () => [],
@@ -2239,38 +2293,38 @@ export interface LowerInput {
 /** Lowers the permits of a holder, and grants the others to waiters. A copy changes nothing. */
 export const lower = Binding.script({
   name: "lower",
-  sha: "79bdcf3ded6f283f8e2838adfe7d34986a8af40e",
+  sha: "5b6dd3aecfb1446c948db6db6dd005e4b970e558",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["lower.lua", 10, `local o,c,m={record=KEYS[1],order=KEYS[2]},ARGV[1],ARGV[2]+0`],
+    ["lower.lua", 10, `local l,b,n={record=KEYS[1],order=KEYS[2]},ARGV[1],ARGV[2]+0`],
     $nowMicros,
     $now,
     $version1Key,
     $version1Holders,
     $readVersion1,
     $openLock,
-    ["lower.lua", 11, `local a=ck(o,c)
+    ["lower.lua", 11, `local a=cn(l,b)
 if a.isVersion1 then return cjson.encode({aq,"Lowered",{"Gone"},0})end
 
 e("HDEL",a.record,"")
 `],
     $readToken,
     $findToken,
-    ["lower.lua", 15, `local f,d,aa,hh,i=cq(a,c)
+    ["lower.lua", 15, `local g,d,ad,hl,j=cu(a,b)
 `],
     $parseAbout,
     $leaseEnd,
-    ["lower.lua", 16, `if f=="h"and tonumber(hh)>m and ep(d,i)>g then
-if c~=a.holder then a.others=a.others-hh+m end
+    ["lower.lua", 16, `if g=="h"and tonumber(hl)>n and eu(d,j)>f then
+if b~=a.holder then a.others=a.others-hl+n end
 `],
     $writeLock,
     $text,
     $outlive,
     $writeToken,
-    ["lower.lua", 18, `bu(a,c,f,d,aa,m,i)
+    ["lower.lua", 18, `bz(a,b,g,d,ad,n,j)
 end
 `],
     $isStill,
@@ -2293,15 +2347,15 @@ end
     $holdLock,
     $seeToFirst,
     $settleLock,
-    ["lower.lua", 20, `cw(a,{})
+    ["lower.lua", 20, `dd(a,{})
 `],
     $publishTold,
-    ["lower.lua", 21, `cy()
+    ["lower.lua", 21, `cr()
 `],
     $countBefore,
     $firstEnd,
     $answerToken,
-    ["lower.lua", 22, `return cjson.encode({aq,"Lowered",cx(a,c),a.isUnsettled and 1 or 0})`]
+    ["lower.lua", 22, `return cjson.encode({aq,"Lowered",de(a,b),a.isUnsettled and 1 or 0})`]
   ],
   keys: (input: LowerInput) => [...input.keys],
   args: (input) => [input.token, Math.ceil(input.permits)],
@@ -2317,36 +2371,36 @@ export interface RaiseInput {
 /** R24: replaces the fence of a holder. Later grants get higher fences. A copy changes nothing. */
 export const raise = Binding.script({
   name: "raise",
-  sha: "4deef6faf2b00d0a776bf69688514d861b543815",
+  sha: "6af4cd568eee5eda4a41d4e3b63c86e7d7ed140e",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["raise.lua", 6, `local o,c,t={record=KEYS[1],order=KEYS[2]},ARGV[1],ARGV[2]`],
+    ["raise.lua", 6, `local l,b,p={record=KEYS[1],order=KEYS[2]},ARGV[1],ARGV[2]`],
     $nowMicros,
     $now,
     $version1Key,
     $version1Holders,
     $readVersion1,
     $openLock,
-    ["raise.lua", 7, `local a=ck(o,c)
+    ["raise.lua", 7, `local a=cn(l,b)
 `],
     $readToken,
     $findToken,
-    ["raise.lua", 8, `local f,d,k,m,i=cq(a,c)
+    ["raise.lua", 8, `local g,d,m,n,j=cu(a,b)
 `],
     $parseAbout,
     $leaseEnd,
-    ["raise.lua", 9, `if f=="h"and ep(d,i)>g then
+    ["raise.lua", 9, `if g=="h"and eu(d,j)>f then
 `],
     $text,
-    ["raise.lua", 10, `a.last=v(math.max(a.last,t))
+    ["raise.lua", 10, `a.last=u(math.max(a.last,p))
 `],
     $writeLock,
     $outlive,
     $writeToken,
-    ["raise.lua", 11, `bu(a,c,f,d,t,m,i)
+    ["raise.lua", 11, `bz(a,b,g,d,p,n,j)
 end
 `],
     $isStill,
@@ -2355,7 +2409,7 @@ end
     $countBefore,
     $firstEnd,
     $answerToken,
-    ["raise.lua", 13, `return cjson.encode({aq,unpack(cx(a,c))})`]
+    ["raise.lua", 13, `return cjson.encode({aq,unpack(de(a,b))})`]
   ],
   keys: (input: RaiseInput) => [...input.keys],
   args: (input) => [input.token, Math.ceil(input.fence)],
@@ -2371,27 +2425,27 @@ export interface RefreshInput {
 /** Renewal, heartbeat and poke: renews leases, keeps waiters alive, and settles each lock once. Never creates anything (R2). */
 export const refresh = Binding.script({
   name: "refresh",
-  sha: "cdda03857960ea4589e8024efb3f14ce76f0b141",
+  sha: "802b1b7ba73d10057cc6bebc8f4f554b6e15b882",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["refresh.lua", 41, `local ac=ARGV[1] == "1"
-local q={}
-for h=1,#KEYS/2 do q[h]={record=KEYS[h*2-1],order=KEYS[h*2]} end
-local z={}
-for h,n in ipairs(cjson.decode(ARGV[2])) do z[h]={lock=n[1],token=n[2],ttlMillis=n[3],livenessMillis=n[4]} end`],
+    ["refresh.lua", 41, `local af=ARGV[1] == "1"
+local r={}
+for h=1,#KEYS/2 do r[h]={record=KEYS[h*2-1],order=KEYS[h*2]} end
+local ab={}
+for h,o in ipairs(cjson.decode(ARGV[2])) do ab[h]={lock=o[1],token=o[2],ttlMillis=o[3],livenessMillis=o[4]} end`],
     $nowMicros,
     $now,
     $parsed,
-    ["refresh.lua", 42, `if#z>1 and#z==#q then
+    ["refresh.lua", 42, `if#ab>1 and#ab==#r then
 `],
     $heldAlone,
     $text,
     $renewAlone,
-    ["refresh.lua", 43, `local hj=ja(q,z)
-if hj then return cjson.encode({aq,hj})end
+    ["refresh.lua", 43, `local hn=jf(r,ab)
+if hn then return cjson.encode({aq,hn})end
 end
 `],
     $wordsOf,
@@ -2401,7 +2455,7 @@ end
     $readVersion1,
     $openLock,
     $openAll,
-    ["refresh.lua", 46, `local cc,ae,bx=gk(q,z),{},{}
+    ["refresh.lua", 46, `local cg,z,cc=go(r,ab),{},{}
 `],
     $stepOn,
     $readToken,
@@ -2414,9 +2468,9 @@ end
     $parseAbout,
     $renewToken,
     $refreshToken,
-    ["refresh.lua", 47, `for h,n in ipairs(z)do
-bx[n.token]=true
-ae[h]=eq(cc,n,iz,n,ac)
+    ["refresh.lua", 47, `for h,o in ipairs(ab)do
+cc[o.token]=true
+z[h]=ev(cg,o,je,o,af)
 end
 `],
     $told,
@@ -2438,15 +2492,15 @@ end
     $settleLock,
     $publishTold,
     $settleAll,
-    ["refresh.lua", 51, `local bh=ic(cc)and gl(cc,z,ae,bx)or{}
+    ["refresh.lua", 51, `local bo=ii(cg)and gp(cg,ab,z,cc)or{}
 `],
     $leaseEnd,
     $countBefore,
     $firstEnd,
     $answerToken,
-    ["refresh.lua", 52, `for h,n in ipairs(z)do ae[h]=ae[h]or eq(cc,n,cx,n.token)end
-for h,dg in ipairs(bh)do ae[#z+h]=dg end
-return cjson.encode({aq,ae})`]
+    ["refresh.lua", 52, `for h,o in ipairs(ab)do z[h]=z[h]or ev(cg,o,de,o.token)end
+for h,dp in ipairs(bo)do z[#ab+h]=dp end
+return cjson.encode({aq,z})`]
   ],
   keys: (input: RefreshInput) => {
     const keys: Array<string> = []
@@ -2466,16 +2520,16 @@ export interface RefreshFlightsInput {
 /** Renews leaders and keeps followers alive. If a flight has no leader, one of its followers becomes the leader. */
 export const refreshFlights = Binding.script({
   name: "refreshFlights",
-  sha: "0f3f088d88f5d6e05551cd2667951fa447e883d0",
+  sha: "327ce20b1f19db4735267398b5c157edb0a2f8e4",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["refreshFlights.lua", 29, `local y=ARGV[1]
-local z={}
-for h,n in ipairs(cjson.decode(ARGV[2])) do z[h]={flight={state=KEYS[h*4-3],followers=KEYS[h*4-2],marks=KEYS[h*4-1],outcomes=KEYS[h*4]},token=n[1],ttlMillis=n[2]} end`],
-    ["refreshFlights.lua", 30, `local bf={}
+    ["refreshFlights.lua", 29, `local x=ARGV[1]
+local ab={}
+for h,o in ipairs(cjson.decode(ARGV[2])) do ab[h]={flight={state=KEYS[h*4-3],followers=KEYS[h*4-2],marks=KEYS[h*4-1],outcomes=KEYS[h*4]},token=o[1],ttlMillis=o[2]} end`],
+    ["refreshFlights.lua", 30, `local bl={}
 `],
     $nowMicros,
     $now,
@@ -2499,8 +2553,8 @@ for h,n in ipairs(cjson.decode(ARGV[2])) do z[h]={flight={state=KEYS[h*4-3],foll
     $readOutcome,
     $renewPart,
     $refreshPart,
-    ["refreshFlights.lua", 31, `for h,n in ipairs(z)do bf[h]=dp(jb,n,y)end
-return{aq,bf}`]
+    ["refreshFlights.lua", 31, `for h,o in ipairs(ab)do bl[h]=dv(jg,o,x)end
+return{aq,bl}`]
   ],
   keys: (input: RefreshFlightsInput) => {
     const keys: Array<string> = []
@@ -2519,22 +2573,22 @@ export interface RefuseInput {
 /** Ends the flight without an outcome, after Redis has refused to store one. Redis may still accept deletes, so the script only deletes, and reads no other keys (R38). */
 export const refuse = Binding.script({
   name: "refuse",
-  sha: "98cdbec8fd4ce15b4ea791aeb73b081febe2fa85",
+  sha: "9ac77089e69bdee7e4a8f706d74fd1b003248c61",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["refuse.lua", 5, `local b,c={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1]`],
-    ["refuse.lua", 6, `local da=e("HGET",b.state,"#leader")
-if not da then`],
+    ["refuse.lua", 5, `local c,b={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1]`],
+    ["refuse.lua", 6, `local di=e("HGET",c.state,"#leader")
+if not di then`],
     $partOf,
     $refuseForeign,
-    ["refuse.lua", 7, `gs(b)end
-if da~=c then return cjson.encode({aq})end
-e("HDEL",b.state,"#leader","#ends","#ttl","#about",c)
+    ["refuse.lua", 7, `gw(c)end
+if di~=b then return cjson.encode({aq})end
+e("HDEL",c.state,"#leader","#ends","#ttl","#about",b)
 
-local ar=e("ZRANGE",b.followers,0,-1,"WITHSCORES")
+local ar=e("ZRANGE",c.followers,0,-1,"WITHSCORES")
 `],
     $nowMicros,
     $now,
@@ -2542,15 +2596,15 @@ local ar=e("ZRANGE",b.followers,0,-1,"WITHSCORES")
     $partOf,
     $readPart,
     $tellPart,
-    ["refuse.lua", 12, `for r=1,#ar,2 do
-local f,k,l=dd(b,ar[r])
-if f and tonumber(ar[r+1])>g then eu(l,"refused",ar[r])end
-e("HDEL",b.state,ar[r])
+    ["refuse.lua", 12, `for t=1,#ar,2 do
+local g,m,k=dl(c,ar[t])
+if g and tonumber(ar[t+1])>f then ez(k,"refused",ar[t])end
+e("HDEL",c.state,ar[t])
 end
-e("DEL",b.followers)
+e("DEL",c.followers)
 `],
     $publish,
-    ["refuse.lua", 18, `ey()`],
+    ["refuse.lua", 18, `fd()`],
     ["refuse.lua", 18, `return cjson.encode({aq})`]
   ],
   keys: (input: RefuseInput) => [...input.flight],
@@ -2569,20 +2623,20 @@ export interface RevokeInput {
 /** Revokes the leases whose fences are in the given range, and notifies their holders; or only requests their release. It never affects a later grant, so a copy of the command is harmless (R17). */
 export const revoke = Binding.script({
   name: "revoke",
-  sha: "c997b46b965c95c38cded933bf79773d0a6335fb",
+  sha: "ba6e4dc96522ec345819b21d43ad78e530507204",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["revoke.lua", 21, `local o,t,fn,am={record=KEYS[1],order=KEYS[2]},ARGV[1]+0,ARGV[2] == "1",ARGV[3]+0`],
+    ["revoke.lua", 21, `local l,p,fs,am={record=KEYS[1],order=KEYS[2]},ARGV[1]+0,ARGV[2] == "1",ARGV[3]+0`],
     $nowMicros,
     $now,
     $version1Key,
     $version1Holders,
     $readVersion1,
     $openLock,
-    ["revoke.lua", 22, `local a,dj=ck(o,""),0
+    ["revoke.lua", 22, `local a,dr=cn(l,""),0
 if a.isVersion1 and a.others~="0"then
 error("WRONGTYPE an earlier version of effect-dlock holds this lock. Only its own processes can release it",0)
 end
@@ -2595,17 +2649,17 @@ end
     $writeLock,
     $forgetToken,
     $tellToken,
-    ["revoke.lua", 26, `for k,c in ipairs(jc(a))do
-local f,k,aa,m,i=cp(a,c)
-if f and tonumber(aa)>=am and tonumber(aa)<=t then
-local k,k,l=bw(i)
-if not fn or l=="-"then ca(a,c,f,m)end
-if l~="-"then fo(l,fn and"asked"or"revoked",c,aa)end
-dj=dj+1
-elseif not f and not fn and am==0 then
+    ["revoke.lua", 26, `for m,b in ipairs(jh(a))do
+local g,m,ad,n,j=ct(a,b)
+if g and tonumber(ad)>=am and tonumber(ad)<=p then
+local m,m,k=cb(j)
+if not fs or k=="-"then ce(a,b,g,n)end
+if k~="-"then ed(k,fs and"asked"or"revoked",b,ad)end
+dr=dr+1
+elseif not g and not fs and am==0 then
 
-ca(a,c)
-dj=dj+1
+ce(a,b)
+dr=dr+1
 end
 end
 `],
@@ -2624,11 +2678,11 @@ end
     $holdLock,
     $seeToFirst,
     $settleLock,
-    ["revoke.lua", 39, `cw(a,{})
+    ["revoke.lua", 39, `dd(a,{})
 `],
     $publishTold,
-    ["revoke.lua", 40, `cy()
-return cjson.encode({aq,"Revoked",dj,a.isUnsettled and 1 or 0})`]
+    ["revoke.lua", 40, `cr()
+return cjson.encode({aq,"Revoked",dr,a.isUnsettled and 1 or 0})`]
   ],
   keys: (input: RevokeInput) => [...input.keys],
   args: (input) => [Math.ceil(input.fence), input.asks ? 1 : 0, Math.ceil(input.from)],
@@ -2641,33 +2695,38 @@ export interface RunInput {
 
 export const run = Binding.script({
   name: "run",
-  sha: "53839f6fa488f2e725b44b7e30376633f449cea3",
+  sha: "82b8d1e639b59dc1a6cf1d358bd2009f045f1360",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["run.lua", 29, `local l=ARGV[1]`],
+    ["run.lua", 29, `local k=ARGV[1]`],
     $isRedisFull,
-    ["run.lua", 31, `local ea=#KEYS>3 and hk(KEYS[2])
-local jd,fp=string.sub,redis.pcall
+    ["run.lua", 31, `local eg=#KEYS>3 and ho(KEYS[2])
+local ji,ft=string.sub,redis.pcall
 
 
-local fq
+local fu
 `],
     $parsed,
     $nowMicros,
     $now,
-    $leaver,
-    $told,
     $isStill,
     $readNote,
     $shutUntil,
     $reached,
-    ["run.lua", 36, `local function je()
+    $leaver,
+    $told,
+    ["run.lua", 36, `local function jj()
 `],
     $heldAlone,
     $leaveAlone,
+    $isReachable,
+    $text,
+    $tellToken,
+    $publishTold,
+    $handOff,
     $leaveSeveral,
     $wordsOf,
     $attempt,
@@ -2683,7 +2742,6 @@ local fq
     $isQueued,
     $parseAbout,
     $writeLock,
-    $text,
     $outlive,
     $placeToken,
     $writeToken,
@@ -2692,17 +2750,15 @@ local fq
     $isOver,
     $sweepOrder,
     $freePermits,
-    $tellToken,
-    $isReachable,
     $holdLock,
     $seeToFirst,
     $settleLock,
-    $publishTold,
     $settleAll,
     $leave,
     $holdNew,
     $readFree,
     $holdAlone,
+    $queueBehind,
     $renewToken,
     $leaseEnd,
     $countBefore,
@@ -2711,28 +2767,28 @@ local fq
     $acquireAgain,
     $setLimit,
     $acquire,
-    ["run.lua", 37, `return function(o,c,cv,bo)
+    ["run.lua", 37, `return function(l,b,dc,bv)
 local as
-if cv then
-local n={lock=0,token=c,time=tonumber(ARGV[bo])}
-as={pcall(jr,{o},l,{n})}
-elseif ea then
+if dc then
+local o={lock=0,token=b,time=tonumber(ARGV[bv])}
+as={pcall(jv,{l},k,{o})}
+elseif eg then
 return 0
 else
-local p,de,jf,dm,ac,y,t,m,s=
-unpack(ARGV,bo,bo+8)
-local aj={keys=o,permits=m,limit=s}
-as={pcall(js,{aj},c,tonumber(p),tonumber(de),tonumber(jf),dm=="1",
-ac,l,y,t)}
+local q,dm,jk,dg,af,x,p,n,v=
+unpack(ARGV,bv,bv+8)
+local ah={keys=l,permits=n,limit=v}
+as={pcall(jw,{ah},b,tonumber(q),tonumber(dm),tonumber(jk),dg=="1",
+af,k,x,p)}
 end
-an,dh={},""
-if not as[1]then return dk(as[2])end
+ao,da={},""
+if not as[1]then return ds(as[2])end
 as[1]=aq
 return as
 end
 end
 
-local bn,bm,r,af=nil,0,2,1
+local bu,bt,t,ag=nil,0,2,1
 `],
     $text,
     $readFree,
@@ -2740,52 +2796,52 @@ local bn,bm,r,af=nil,0,2,1
     $wordsOf,
     $heldAlone,
     $leaveAlone,
-    ["run.lua", 59, `while r<#ARGV do
-local cv,ak,bo=ARGV[r]=="leave",ARGV[r+2],r+3
-local dl,d,ad,s=#ak/ARGV[r+1],nil,nil,nil
-local jg=cv and ARGV[bo]=="0"
-r=r+(cv and 4 or 12)
-if not cv then
-local p,de,k,k,ac,y,t,m=unpack(ARGV,bo,bo+7)
-s=ARGV[bo+8]
-local jh=#ac==1 and t=="0"and(m==s or s-m>0)
-if jh and p-g>0 and bs<=g and not ea then
-d=g+de
-ad=v(d).." "..ay.." "..m.." "..s.." "..ac.." "..l
-.." "..y
+    ["run.lua", 59, `while t<#ARGV do
+local dc,ak,bv=ARGV[t]=="leave",ARGV[t+2],t+3
+local dt,d,ac,v=#ak/ARGV[t+1],nil,nil,nil
+local jl=dc and ARGV[bv]=="0"
+t=t+(dc and 4 or 12)
+if not dc then
+local q,dm,m,m,af,x,p,n=unpack(ARGV,bv,bv+7)
+v=ARGV[bv+8]
+local jm=#af==1 and p=="0"and(n==v or v-n>0)
+if jm and q-f>0 and bm<=f and not eg then
+d=f+dm
+ac=u(d).." "..ba.." "..n.." "..v.." "..af.." "..k
+.." "..x
 end
 end
-for am=1,#ak,dl do
-local c,ab,u=jd(ak,am,am+dl-1),KEYS[af],nil
-if ad then
-local j=fp("HMGET",ab,"#","#1")
-local ag,az,cg=fx(j,s,d)
-if j[1]==false then
-local bp,as=pcall(fw,ab,KEYS[af+1],c,d,s,ad)
-u=bp and as and 1 or not bp and dk(as)
-elseif ag and ag<df then
-local cb=fp("HSET",ab,"#",az..ay..cg..c,"#1",ad)
-u=type(cb)=="table"and cb.err or 1
+for am=1,#ak,dt do
+local b,ae,w=ji(ak,am,am+dt-1),KEYS[ag],nil
+if ac then
+local i=ft("HMGET",ae,"#","#1")
+local aa,be,cj=gb(i,v,d)
+if i[1]==false then
+local bw,as=pcall(ga,ae,KEYS[ag+1],b,d,v,ac)
+w=bw and as and 1 or not bw and ds(as)
+elseif aa and aa<cy then
+local cf=ft("HSET",ae,"#",be..ba..cj..b,"#1",ac)
+w=type(cf)=="table"and cf.err or 1
 end
-elseif jg then
-local bp,as=pcall(gz,ab,c,fp("HMGET",ab,"#","#1"))
-u=bp and as and 1 or not bp and dk(as)
+elseif jl then
+local bw,as=pcall(hd,ae,b,ft("HMGET",ae,"#","#1"))
+w=bw and as and 1 or not bw and ds(as)
 end
-if not u then
-fq=fq or je()
-u=fq({record=ab,order=KEYS[af+1]},c,cv,bo)
+if not w then
+fu=fu or jj()
+w=fu({record=ae,order=KEYS[ag+1]},b,dc,bv)
 end
-bm,af=bm+1,af+2
-if u~=1 then
-bn=bn or{}
-bn[bm]=u
+bt,ag=bt+1,ag+2
+if w~=1 then
+bu=bu or{}
+bu[bt]=w
 end
 end
 end
-if not bn then return ay end
-local bf={}
-for h=1,bm do bf[h]=bn[h]or 1 end
-return cjson.encode({aq,ay,bf})`]
+if not bu then return ba end
+local bl={}
+for h=1,bt do bl[h]=bu[h]or 1 end
+return cjson.encode({aq,ba,bl})`]
   ],
   keys: () => [],
   args: (input: RunInput) => [input.inbox],
@@ -2800,15 +2856,15 @@ export interface RunFlightsInput {
 /** Carries out several requests of one process for flights in order, as run.lua does it for locks.  The arguments are the inbox and the metadata of the process, and then groups of requests with the same terms. The keys are those of all flights, in the same order.  - `join count tokens notAfter ttlMillis gaveUp keepMillis` - `finish count tokens notAfter retentionMillis keepMillis payload`  The reply is the time in milliseconds, and the answers. It is JSON, unless an answer has a payload. The answer to a request is one of these:  - 1: the token leads a flight that has no followers, or the flight has ended with this outcome. - 0: the process must send the request again, in a call of its own. - The reply of the request's own script, or the text of an error. */
 export const runFlights = Binding.script({
   name: "runFlights",
-  sha: "49559cd6eb01aec3f090277ecc6841c4cf043f7a",
+  sha: "4d6517d862db8c348ab33528205919ae9a98db81",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["runFlights.lua", 18, `local l,y=ARGV[1],ARGV[2]`],
+    ["runFlights.lua", 18, `local k,x=ARGV[1],ARGV[2]`],
     $isRedisFull,
-    ["runFlights.lua", 19, `local ea,bf,fr,r,af=hk(KEYS[2]),{},false,3,1
+    ["runFlights.lua", 19, `local eg,bl,fv,t,ag=ho(KEYS[2]),{},false,3,1
 `],
     $nowMicros,
     $now,
@@ -2839,34 +2895,34 @@ export const runFlights = Binding.script({
     $readKept,
     $join,
     $wordsOf,
-    ["runFlights.lua", 20, `while r<#ARGV do
-local ji,ak,p,hm,hn,ho=ARGV[r]=="join",unpack(ARGV,r+2,r+6)
-local dl=#ak/ARGV[r+1]
-for am=1,#ak,dl do
-local b={state=KEYS[af],followers=KEYS[af+1],marks=KEYS[af+2],outcomes=KEYS[af+3]}
-local c,al=string.sub(ak,am,am+dl-1),nil
-if not ji then
-al={pcall(jt,b,c,tonumber(p),tonumber(hm),tonumber(hn),ho)}
-elseif not ea then
-al={pcall(ju,b,c,tonumber(hm),p,l,hn,tonumber(ho),y)}
+    ["runFlights.lua", 20, `while t<#ARGV do
+local jn,ak,q,hq,hr,hs=ARGV[t]=="join",unpack(ARGV,t+2,t+6)
+local dt=#ak/ARGV[t+1]
+for am=1,#ak,dt do
+local c={state=KEYS[ag],followers=KEYS[ag+1],marks=KEYS[ag+2],outcomes=KEYS[ag+3]}
+local b,al=string.sub(ak,am,am+dt-1),nil
+if not jn then
+al={pcall(jx,c,b,tonumber(q),tonumber(hq),tonumber(hr),hs)}
+elseif not eg then
+al={pcall(jy,c,b,tonumber(hq),q,k,hr,tonumber(hs),x)}
 end
-cr={}
-local bp,f,k,ar=unpack(al or{})
+cv={}
+local bw,g,m,ar=unpack(al or{})
 if not al then
 al=0
-elseif not bp then
-al=dk(f)
-elseif f=="Accepted"or f=="Leads"and ar==0 then
+elseif not bw then
+al=ds(g)
+elseif g=="Accepted"or g=="Leads"and ar==0 then
 al=1
 else
-al[1],fr=aq,fr or f=="Outcome"or f=="Kept"
+al[1],fv=aq,fv or g=="Outcome"or g=="Kept"
 end
-bf[#bf+1]=al
-af=af+4
+bl[#bl+1]=al
+ag=ag+4
 end
-r=r+7
+t=t+7
 end
-return fr and{aq,bf}or cjson.encode({aq,bf})`]
+return fv and{aq,bl}or cjson.encode({aq,bl})`]
   ],
   keys: () => [],
   args: (input: RunFlightsInput) => [input.inbox, input.metadata],
@@ -2889,28 +2945,28 @@ export interface TakeOverInput {
 /** Gives a reserved lock to another token, with the same permits and a new fence, before all waiters (R50). A known token is answered like a renewal. */
 export const takeOver = Binding.script({
   name: "takeOver",
-  sha: "e7639c5313739c5e50c77d6aa46b94551dea7417",
+  sha: "a94d9fd42734b3d6c145eee040d08970b6c91d48",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["takeOver.lua", 12, `local o,bi,c,p,x,ac,l,y={record=KEYS[1],order=KEYS[2]},ARGV[1],ARGV[2],ARGV[3]+0,ARGV[4]+0,ARGV[5],ARGV[6],ARGV[7]`],
+    ["takeOver.lua", 12, `local l,bp,b,q,y,af,k,x={record=KEYS[1],order=KEYS[2]},ARGV[1],ARGV[2],ARGV[3]+0,ARGV[4]+0,ARGV[5],ARGV[6],ARGV[7]`],
     $nowMicros,
     $now,
-    ["takeOver.lua", 13, `if g>=p then return cjson.encode({aq,"Late"})end
+    ["takeOver.lua", 13, `if f>=q then return cjson.encode({aq,"Late"})end
 `],
     $version1Key,
     $version1Holders,
     $readVersion1,
     $openLock,
-    ["takeOver.lua", 14, `local a=ck(o,c)
+    ["takeOver.lua", 14, `local a=cn(l,b)
 if a.isVersion1 then return cjson.encode({aq,"Refused",{ {"Blocker",0,-1,0,""} }})end
 `],
     $isStill,
     $readNote,
     $shutUntil,
-    ["takeOver.lua", 16, `if a.entry or a.holder==c then
+    ["takeOver.lua", 16, `if a.entry or a.holder==b then
 `],
     $readToken,
     $findToken,
@@ -2921,41 +2977,41 @@ if a.isVersion1 then return cjson.encode({aq,"Refused",{ {"Blocker",0,-1,0,""} }
     $writeToken,
     $parseAbout,
     $renewToken,
-    ["takeOver.lua", 17, `ed(a,c,x,0,false)
+    ["takeOver.lua", 17, `ej(a,b,y,0,false)
 `],
     $leaseEnd,
     $countBefore,
     $firstEnd,
     $answerToken,
-    ["takeOver.lua", 18, `local u=cx(a,c)
-if u[1]~="Held"then return cjson.encode({aq,"Gone"})end
-return cjson.encode({aq,"Granted",u[2],{u[3]}})
+    ["takeOver.lua", 18, `local w=de(a,b)
+if w[1]~="Held"then return cjson.encode({aq,"Gone"})end
+return cjson.encode({aq,"Granted",w[2],{w[3]}})
 end
 `],
     $readToken,
     $findToken,
-    ["takeOver.lua", 22, `local f,d,k,m,i=cq(a,bi)
+    ["takeOver.lua", 22, `local g,d,m,n,j=cu(a,bp)
 `],
     $parseAbout,
-    ["takeOver.lua", 23, `local s,k,jp=bw(i or"0 0 - ")
-local jq=f=="h"and jp=="-"and d>g
-if not jq or bs>g then return cjson.encode({aq,"Refused",{ {"Blocker",0,-1,0,""} }})end
+    ["takeOver.lua", 23, `local v,m,jt=cb(j or"0 0 - ")
+local ju=g=="h"and jt=="-"and d>f
+if not ju or bm>f then return cjson.encode({aq,"Refused",{ {"Blocker",0,-1,0,""} }})end
 
 `],
     $writeLock,
     $text,
     $outlive,
     $placeToken,
-    ["takeOver.lua", 27, `bt(a,bi,6000000000000000+p,p)
-if bi==a.holder then a.held=0 else a.others=a.others-m end
-be(a,bi,"x "..v(p).." 0 0 0 0 - ")
-d=g+x
-if#ac>1 then d=d+string.sub(ac,3)end
+    ["takeOver.lua", 27, `by(a,bp,6000000000000000+q,q)
+if bp==a.holder then a.held=0 else a.others=a.others-n end
+bk(a,bp,"x "..u(q).." 0 0 0 0 - ")
+d=f+y
+if#af>1 then d=d+string.sub(af,3)end
 `],
     $writeToken,
     $holdLock,
-    ["takeOver.lua", 32, `ek(a,c,d,m,s.." "..ac.." "..l.." "..y)
-return cjson.encode({aq,"Granted",x,{a.last}})`]
+    ["takeOver.lua", 32, `eq(a,b,d,n,v.." "..af.." "..k.." "..x)
+return cjson.encode({aq,"Granted",y,{a.last}})`]
   ],
   keys: (input: TakeOverInput) => [...input.keys],
   args: (input) => [input.kept, input.token, Math.ceil(input.notAfter), Math.ceil(input.ttlMillis), input.subscribed, input.inbox, input.metadata],
