@@ -195,6 +195,10 @@ it("R51: After an answer, the next call is sent as soon as it has half as many r
     assert.strictEqual(callsFor(made, 7), 0)
     assert.strictEqual(callsFor(made, 1), 1)
   }
+  // Both answers arrive before the first caller continues.
+  for (const answer of made.calls.slice(4)) answer(now)
+  assert.strictEqual(callsFor(made, 7), 0)
+  assert.strictEqual(callsFor(made, 1), 1)
 })
 
 it("R22, R51: A call has up to 32 joins after a call that found only leaders of other processes", () => {

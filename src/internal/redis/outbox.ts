@@ -187,6 +187,8 @@ export class Outbox {
   private items: Array<Item> = []
   /** The number of requests in the shared calls that have no answer yet. */
   private underWay = 0
+  /** That number when the last call was sent. Effect 3 resumes callers only after it has read several answers. */
+  private busy = 0
   /**
    * Whether a call was sent in this turn of the event loop. Effect runs fibers one after the other in a turn, so more
    * requests may follow.
@@ -272,13 +274,13 @@ export class Outbox {
     }
     const receive = (raw: unknown, sentAt: number) => this.read(items, raw, sentAt)
     const count = all.length
-    this.underWay += count
+    this.busy = this.underWay += count
     link.start(() => evaluate(script, encode, receive), {
       patient: all[0]?.patient,
       isWanted: () => items.some((item) => item.isWanted()),
       onAnswer: (deliver) => {
         // Redis can then run one half of the next requests while this process resumes the callers of the other.
-        if (this.underWay >= splitMin) this.enough = Math.min(this.max, Math.ceil(this.underWay / 2))
+        if (this.busy >= splitMin) this.enough = Math.min(this.max, Math.ceil(this.busy / 2))
         this.underWay -= count
         deliver()
         // V8 may create this list among its old objects. The requests would then stay until its next full collection.
