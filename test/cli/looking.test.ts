@@ -155,7 +155,7 @@ describe("dlock release", () => {
   })
 })
 
-describe("dlock release --up-to", () => {
+describe("dlock release --token", () => {
   it("`dlock release --token` stops one holder of a semaphore, and no other", async () => {
     const key = "videos"
     const encode = Effect.flatMap(
