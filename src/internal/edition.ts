@@ -76,10 +76,10 @@ export const callback = <A, E = never>(
 /** Does not wait for the fiber to end. */
 export const interrupt = (fiber: AnyFiber): void => apart(() => fiber.interruptUnsafe())
 
-/** Whether a tracer collects spans. Effect's own tracer keeps spans that nobody reads. */
+/** Whether a tracer collects spans. Effect's own tracer keeps spans, but exports none. */
 export const isTraced = (fiber: AnyFiber): boolean => fiber.cache.tracer !== undefined
 
-/** Starts an effect at once in a fiber that nobody waits for. */
+/** Starts an effect at once in a fiber without a parent. */
 export type Start<R> = <A, E>(effect: Effect.Effect<A, E, R>) => Fiber.Fiber<A, E>
 
 /** Starts effects with the services of the fiber. */

@@ -223,7 +223,7 @@ class Fanouts {
           return Effect.uninterruptibleMask((restore) => {
             const waiting = forkJob(start, completed)
             return restore(Deferred.await(role.assigned)).pipe(
-              // The push may lead already, with followers that came meanwhile. Nobody else could complete their
+              // The push may lead already, with followers that came meanwhile. No other call could complete their
               // outcome.
               Effect.onInterrupt(() => Effect.andThen(Fiber.interrupt(waiting), Deferred.succeed(produced, abandoned))),
               Effect.flatMap((is) =>
@@ -284,7 +284,7 @@ const abandoned: JobResult = {
 const taken = (id: string, waitedMillis: number): LockAcquisitionError =>
   new LockAcquisitionError({ key: id, reason: "Held", waited: Duration.millis(Math.round(waitedMillis)) })
 
-/** Nobody waits for a callback, so its failure is logged. */
+/** No caller waits for a callback, so its failure is logged. */
 const logFailure = <R>(callback: Effect.Effect<void, never, R>): Effect.Effect<void, never, R> =>
   Effect.catchCause(callback, (cause) =>
     Effect.logError("The callback of Dlock.push failed", cause).pipe(

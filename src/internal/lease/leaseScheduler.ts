@@ -6,7 +6,7 @@
  * - Only `enter` assigns a state. The state is set, indexed and scheduled before the first of its actions runs, because
  *   a caller that an action resumes can call the engine at once.
  * - A lease is registered from before its request is sent until its caller leaves it (R16). So a message for an unknown
- *   token is for nobody, and a leave for that token is on its way (R15).
+ *   token has no receiver, and a leave for that token is on its way (R15).
  */
 import * as Cause from "effect/Cause"
 import type * as Clock from "effect/Clock"

@@ -17,7 +17,7 @@ import type * as Scope from "effect/Scope"
 import type { BackendError } from "../../DlockError.js"
 import type { Kind, LeaseKind } from "./key.js"
 
-/** The largest number of items in one `refresh` or `leave`. */
+/** The largest number of keys in one lease, and so of items in one `refresh` or `leave`. */
 export const maxBatch = 256
 
 /** A lock, semaphore or read-write lock. */

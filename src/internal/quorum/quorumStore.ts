@@ -62,7 +62,7 @@ export const make = (options: QuorumOptions): Effect.Effect<Stores, never, Scope
     const departures = yield* makeDepartures<never>(0)
     const flights = new QuorumFlights(members, departures)
     const messages = yield* readMessages(members, ballots, flights)
-    const leaving = new Leaving(members, departures)
+    const leaving = new MemberDepartures(members, departures)
     const flightStore = Object.assign(flights, { inbox: messages.flightInbox })
     return new QuorumStore(members, ballots, messages, leaving, flightStore, Edition.randomOf(fiber), options.mistake)
   })
@@ -90,8 +90,8 @@ class QuorumStore implements Stores {
     readonly members: Members,
     /** By the engine's token, from its acquire until it leaves. */
     readonly ballots: Map<string, Ballot>,
-    readonly messages: Messages,
-    readonly leaving: Leaving,
+    readonly messages: MemberMessages,
+    readonly leaving: MemberDepartures,
     readonly flights: Stores["flights"],
     random: () => number,
     readonly mistake: () => string | undefined
@@ -347,7 +347,7 @@ interface LeavingItem {
 }
 
 /** Takes tokens out of all members, and repeats that until each member has confirmed it. */
-export class Leaving {
+export class MemberDepartures {
   constructor(readonly members: Members, readonly departures: Departures<never>) {}
 
   /** Takes a token out of one member, in the background. The member may get it again by another name. */
@@ -458,7 +458,7 @@ const aged = (item: LeaveItem, passedMillis: number): LeaveItem =>
   item.keepMillis === undefined ? item : { ...item, keepMillis: Math.max(0, item.keepMillis - passedMillis) }
 
 /** Merges the messages of all members. */
-export interface Messages {
+export interface MemberMessages {
   readonly inbox: Inbox<InboxEvent>
   readonly flightInbox: Inbox<FlightEvent>
   /** Whether the messages of a member arrive. */
@@ -488,7 +488,7 @@ export const readMessages = (
   members: Members,
   ballots: ReadonlyMap<string, Ballot>,
   flights: Pick<QuorumFlights, "translate">
-): Effect.Effect<Messages, never, Scope.Scope> =>
+): Effect.Effect<MemberMessages, never, Scope.Scope> =>
   Effect.gen(function*() {
     const inbox = new Inbox<InboxEvent>()
     const flightInbox = new Inbox<FlightEvent>()

@@ -23,7 +23,7 @@ export interface Replicas {
 const write = `redis.call("DEL", KEYS[1]) redis.call("HSET", KEYS[1], "", "") return redis.call("DEL", KEYS[1])`
 
 /** A caller that waits until replicas have confirmed an answer. */
-interface Waiting {
+interface Unconfirmed {
   readonly operation: string
   readonly key: string
   /** Identifies the server that sent the answer. */
@@ -45,7 +45,7 @@ const cannotAsk = "effect-dlock: option `replicas` needs a connection by ioredis
  * answers.
  */
 export class Confirmer {
-  private waiting: Array<Waiting> = []
+  private waiting: Array<Unconfirmed> = []
   private isAsking = false
   /** The epochs of both connections when the last question was asked. */
   private epochs: { readonly commands: number; readonly own: number }
@@ -142,7 +142,7 @@ export class Confirmer {
   }
 
   private verdictOn(
-    { operation, run }: Waiting,
+    { operation, run }: Unconfirmed,
     answer: Result.Result<number, BackendError>
   ): Effect.Effect<void, BackendError> {
     const { count, timeoutMillis } = this.replicas

@@ -260,7 +260,7 @@ class OwnNodes extends Route {
 
 // ------------------------------------------------------------------------------------------------- the caller's client
 
-interface ClientOptions extends Options {
+interface LentOptions extends Options {
   readonly storeWith: (way: Way) => Stores
 }
 
@@ -269,7 +269,7 @@ interface ClientOptions extends Options {
  * that then has the slot, and does not report that. So the order of sending proves nothing, and the leave of every
  * unanswered acquire writes a tombstone (R15). Each server has its own clock.
  */
-export const nodesOfClient = (client: Client, options: ClientOptions): Effect.Effect<Route, never, Scope.Scope> =>
+export const nodesOfClient = (client: Client, options: LentOptions): Effect.Effect<Route, never, Scope.Scope> =>
   Effect.gen(function*() {
     const clock = yield* Effect.clockWith(Effect.succeed)
     const nodes = new ClientNodes(
@@ -314,7 +314,7 @@ class ClientNodes extends Route {
 
   constructor(
     readonly cluster: ClusterClient,
-    readonly options: ClientOptions,
+    readonly options: LentOptions,
     now: () => number,
     readonly runnerWith: (serverClock: ServerClock) => Runner
   ) {

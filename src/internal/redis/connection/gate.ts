@@ -56,7 +56,7 @@ export interface Options {
 }
 
 /** Reads a held reply if it counts. Otherwise discards the reply and sends the command again. */
-export type Held = (counts: boolean) => void
+export type HeldReply = (counts: boolean) => void
 
 export class Gate {
   state: State = { _tag: "Opening", lost: undefined }
@@ -79,7 +79,7 @@ export class Gate {
   /** The socket that the gate destroyed, until the driver reports that it has closed. */
   dead: Client["stream"] | undefined
   /** Replies that wait until it is certain on which server, and in which database, their commands ran. */
-  held: Array<Held> | undefined
+  held: Array<HeldReply> | undefined
   /** What the current server reported about itself. While there is no connection, this is the previous server. */
   server: Server | undefined
   readonly client: Client
@@ -165,7 +165,7 @@ export class Gate {
    * Holds replies back until the returned function is called. That function does nothing if the connection has closed.
    */
   hold(): (decide: () => boolean) => void {
-    const held: Array<Held> = []
+    const held: Array<HeldReply> = []
     this.held = held
     return (decide) => {
       if (this.held !== held) return

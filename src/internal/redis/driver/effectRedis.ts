@@ -161,7 +161,7 @@ interface Subscription {
   fiber: Edition.AnyFiber | undefined
 }
 
-class Messages extends Adapter {
+class MessageClient extends Adapter {
   readonly options = {}
   status = "ready"
   stream = this.newSocket()
@@ -281,7 +281,7 @@ const listen = (service: EffectRedis): Effect.Effect<Connection, never, Scope.Sc
   Effect.flatMap(currentFiber, (fiber) =>
     Effect.map(
       Effect.acquireRelease(
-        Effect.sync(() => new Messages(service, Edition.starter<never>(fiber))),
+        Effect.sync(() => new MessageClient(service, Edition.starter<never>(fiber))),
         (messages) => Effect.sync(() => messages.close())
       ),
       (client) => ({ client, owned: true })
