@@ -637,6 +637,7 @@ const lua = [
   ...inFile("src/internal/redis/lua/leave.lua", [
     ["the shortcut hands a lock to a dead waiter", "R14", "not dies or dies - now <= 0 or", "not dies or"],
     ["the shortcut hands a lock to an unreachable waiter", "R7", " or its ~= inbox and not isReachable(its)", ""],
+    ["the shortcut hands a lock back to its holder", "R44", " and next ~= token", ""],
     ["leave does not settle", "R9", "if not isSettled then", "if isSettled == 0 then"],
     ["no tombstone is written", "R15", "if time > now then", "if time > now * 2 then"],
     [

@@ -229,6 +229,16 @@ it("R7, R9: The shortcuts for waiters have the same answers and effects as the r
   assert.isAbove(handedOff, 400)
 })
 
+it("R15, R44: A holder that a stopped script has left in the queue does not get the lock from its own release", () => {
+  const server = makeServer(() => 1.7e15)
+  for (const token of ["a", "b", "c"]) acquireOn(server, "k", token)
+  leaveOn(server, "k", "a")
+  // The last write of that handoff did not happen.
+  server.redis.call("ZADD", keysOf("k")[1], "1", "b")
+  leaveOn(server, "k", "b")
+  assert.match(String(server.redis.call("HGET", keysOf("k")[0], "#")), / c$/)
+})
+
 it("A release writes the record anew to save memory, unless the key is busy", () => {
   let micros = 1.7e15
   const server = makeServer(() => micros)

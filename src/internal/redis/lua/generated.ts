@@ -886,18 +886,19 @@ local bf,s,aa,bb,av=string.match(i[1]or"","^2 (%d+) 0 1 (%d+) (%d+) (%d+) (.*)$"
 
 local d=av==b and string.match(i[2]or"","^(%d+) %d+ 1 %d+ %d ")
 if not d or d-f<=0 or bf-f<=0 or bm>f then return nil end
-local at,ay=unpack(redis.pcall("ZRANGE",l.order,"0","0","WITHSCORES"))
-local ac=at and ay-4000000000000000<0 and redis.pcall("HGET",l.record,at)
+local as,ay=unpack(redis.pcall("ZRANGE",l.order,"0","0","WITHSCORES"))
+
+local ac=as and as~=b and ay-4000000000000000<0 and redis.pcall("HGET",l.record,as)
 local bg,j,dn=string.match(type(ac)=="string"and ac or"","^w (%d+) %d+( 1 %d+ 1 (%S+) .*)$")
 if not bg or bg-f<=0 or bg+86400000>s+0 or dn~=k and not hf(dn)then return nil end
 local p=aa-cy<0 and ba or u(aa+1)
 e("HDEL",l.record,"#1",b)
-local cz="2 "..bf.." 0 1 "..s.." "..p.." "..bb.." "..at
+local cz="2 "..bf.." 0 1 "..s.." "..p.." "..bb.." "..as
 e("HSET",l.record,"#",cz,"#1",bg.." "..p..j)
-e("ZREM",l.order,at)
+e("ZREM",l.order,as)
 local z={ {"Holder"} }
 da=k
-ed(dn,"granted",at,p)
+ed(dn,"granted",as,p)
 cr(z)
 return z
 end`]
@@ -1149,9 +1150,9 @@ const $nowDigits: Binding.Part = ["server.lua", 16, `local aq=string.sub(ba,1,-4
 const $wordsOf: Binding.Part = ["server.lua", 23, `local function ds(error)return type(error)=="table"and error.err or tostring(error)end`]
 
 const $attempt: Binding.Part = ["server.lua", 26, `local function dv(ew,...)
-local bw,as=pcall(ew,...)
-if bw then return as end
-return{"Failed",ds(as)}
+local bw,at=pcall(ew,...)
+if bw then return at end
+return{"Failed",ds(at)}
 end`]
 
 const $reached: Binding.Part = ["settle.lua", 9, `local fw={}`]
@@ -1211,17 +1212,17 @@ end
 
 
 local function jp(bt)
-local bc,at=0,nil
+local bc,as=0,nil
 for m,b in ipairs(e("ZRANGEBYSCORE",a.order,0,4000000000000000,"LIMIT",0,bt))do
 local g,d=ct(a,b)
 if d and d>f then
-at=math.min(at or d,d)
+as=math.min(as or d,d)
 else
 ce(a,b,g)
 bc=bc+1
 end
 end
-return bc,bc==bt and f or at
+return bc,bc==bt and f or as
 end
 
 local bc,ei=hu(4000000000000000)
@@ -1229,8 +1230,8 @@ local m,jq=hu(6000000000000000)
 local dx,jr=jp(64-bc)
 
 if not ei then a.others=0 end
-local at=math.min(ei or math.huge,jq or math.huge,jr or math.huge)
-a.sweepAt=at<math.huge and u(at)or"0"
+local as=math.min(ei or math.huge,jq or math.huge,jr or math.huge)
+a.sweepAt=as<math.huge and u(as)or"0"
 fo(a,f)
 bk(a)
 return bc+dx,ei and ei<=f
@@ -1439,7 +1440,7 @@ if not cd then cd=cq(c,f+2*y)end
 return gz(c,cd,b,q,y,x)
 end`]
 
-const $leave: Binding.Part = ["leave.lua", 90, `local function jv(r,k,ab)
+const $leave: Binding.Part = ["leave.lua", 91, `local function jv(r,k,ab)
 local i
 if#ab==1 and ab[1].time==0 then
 local ae,b=r[1].record,ab[1].token
@@ -1483,7 +1484,7 @@ export interface AcquireInput {
 /** Grants all claims or none. With `wait`, which needs a single claim, it queues a token that cannot be granted. A known token is answered like a renewal, so a copy of the command changes nothing. From `notAfter` on it refuses (R3). */
 export const acquire = Binding.script({
   name: "acquire",
-  sha: "727cbe7e88f5a23d7f4f38b2a065dba612f12f4f",
+  sha: "ec45ab26563b430ec98061ec99e475f5f72b06b6",
   parts: [
     $call,
     $stamp,
@@ -2004,18 +2005,18 @@ export interface LeaveInput {
 /** Releases holders and cancels waiters: removes each token, then grants the permits that this frees. A tombstone prevents a late copy of an acquire from creating the token again (R15). A reservation keeps others out, although no process works under it. */
 export const leave = Binding.script({
   name: "leave",
-  sha: "fc2eedc5034e7f637d14ce37215a680bbc5bdbd5",
+  sha: "79e1d0f7240c12560a114698cbc0a64488ce33e5",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["leave.lua", 90, `local k=ARGV[1]
+    ["leave.lua", 91, `local k=ARGV[1]
 local r={}
 for h=1,#KEYS/2 do r[h]={record=KEYS[h*2-1],order=KEYS[h*2]} end
 local ab={}
 for h,o in ipairs(cjson.decode(ARGV[2])) do ab[h]={lock=o[1],token=o[2],time=o[3]} end`],
-    ["leave.lua", 91, `local i
+    ["leave.lua", 92, `local i
 `],
     $parsed,
     $nowMicros,
@@ -2026,26 +2027,26 @@ for h,o in ipairs(cjson.decode(ARGV[2])) do ab[h]={lock=o[1],token=o[2],time=o[3
     $reached,
     $leaver,
     $told,
-    ["leave.lua", 92, `if#ab==1 and ab[1].time==0 then
+    ["leave.lua", 93, `if#ab==1 and ab[1].time==0 then
 local ae,b=r[1].record,ab[1].token
 i=redis.pcall("HMGET",ae,"#","#1",b)
 `],
     $heldAlone,
     $leaveAlone,
-    ["leave.lua", 95, `if hd(ae,b,i)then return cjson.encode({aq,{ {"Holder"} }})end
+    ["leave.lua", 96, `if hd(ae,b,i)then return cjson.encode({aq,{ {"Holder"} }})end
 `],
     $isReachable,
     $text,
     $tellToken,
     $publishTold,
     $handOff,
-    ["leave.lua", 96, `local z=ix(r[1],k,b,i)
+    ["leave.lua", 97, `local z=ix(r[1],k,b,i)
 if z then return cjson.encode({aq,z})end
 elseif#ab>1 and#ab==#r then
 `],
     $heldAlone,
     $leaveSeveral,
-    ["leave.lua", 99, `local z=iv(r,ab)
+    ["leave.lua", 100, `local z=iv(r,ab)
 if z then return cjson.encode({aq,z})end
 end
 `],
@@ -2056,7 +2057,7 @@ end
     $readVersion1,
     $openLock,
     $openAll,
-    ["leave.lua", 102, `local cg,z,cm=go(r,ab,i),{},true
+    ["leave.lua", 103, `local cg,z,cm=go(r,ab,i),{},true
 `],
     $stepOn,
     $readToken,
@@ -2072,7 +2073,7 @@ end
     $forgetToken,
     $leaveLock,
     $isOver,
-    ["leave.lua", 103, `for h,o in ipairs(ab)do
+    ["leave.lua", 104, `for h,o in ipairs(ab)do
 z[h]=ev(cg,o,iu,o.token,o.time)
 
 if z[h][1]=="Holder"or z[h][1]=="Waiter"then da=k end
@@ -2090,7 +2091,7 @@ if not cm then
     $settleLock,
     $publishTold,
     $settleAll,
-    ["leave.lua", 111, `for m,dp in ipairs(gp(cg,ab,z,{}))do z[#z+1]=dp end
+    ["leave.lua", 112, `for m,dp in ipairs(gp(cg,ab,z,{}))do z[#z+1]=dp end
 end
 return cjson.encode({aq,z})`]
   ],
@@ -2188,7 +2189,7 @@ export interface LookInput {
 /** Reads the holders and the waiters, one part after the other. Tokens are secrets, so the reply has none (R19). */
 export const look = Binding.script({
   name: "look",
-  sha: "59fde7e64e4862a84888073561df9fa54ba555ee",
+  sha: "61e95d269a97925b9c893c537ae10f2f010f9037",
   parts: [
     $call,
     $stamp,
@@ -2237,8 +2238,8 @@ if g and tonumber(d)>f then
 if g=="h"then fr(d,ad,n,j)else fq=fq+1 end
 end
 end
-local at=#au==2*"50"and aa.." "..be or""
-return cjson.encode({aq,"Seen",a.limit,fq,a.last,ch,at})`]
+local as=#au==2*"50"and aa.." "..be or""
+return cjson.encode({aq,"Seen",a.limit,fq,a.last,ch,as})`]
   ],
   keys: (input: LookInput) => [...input.keys],
   args: (input) => [input.from],
@@ -2293,7 +2294,7 @@ export interface LowerInput {
 /** Lowers the permits of a holder, and grants the others to waiters. A copy changes nothing. */
 export const lower = Binding.script({
   name: "lower",
-  sha: "5b6dd3aecfb1446c948db6db6dd005e4b970e558",
+  sha: "bb2cdbaf673397945101d54179ae7f0d1797e449",
   parts: [
     $call,
     $stamp,
@@ -2425,7 +2426,7 @@ export interface RefreshInput {
 /** Renewal, heartbeat and poke: renews leases, keeps waiters alive, and settles each lock once. Never creates anything (R2). */
 export const refresh = Binding.script({
   name: "refresh",
-  sha: "802b1b7ba73d10057cc6bebc8f4f554b6e15b882",
+  sha: "94310ef0b630060fb5e4357afc8582a8e9980202",
   parts: [
     $call,
     $stamp,
@@ -2520,7 +2521,7 @@ export interface RefreshFlightsInput {
 /** Renews leaders and keeps followers alive. If a flight has no leader, one of its followers becomes the leader. */
 export const refreshFlights = Binding.script({
   name: "refreshFlights",
-  sha: "327ce20b1f19db4735267398b5c157edb0a2f8e4",
+  sha: "3f4d1bbcc424b075d4c85a0059b338ba8f4c4d7a",
   parts: [
     $call,
     $stamp,
@@ -2623,7 +2624,7 @@ export interface RevokeInput {
 /** Revokes the leases whose fences are in the given range, and notifies their holders; or only requests their release. It never affects a later grant, so a copy of the command is harmless (R17). */
 export const revoke = Binding.script({
   name: "revoke",
-  sha: "ba6e4dc96522ec345819b21d43ad78e530507204",
+  sha: "5ecdb17c51aeebab8b8f45db46cee2806dc6ed16",
   parts: [
     $call,
     $stamp,
@@ -2695,7 +2696,7 @@ export interface RunInput {
 
 export const run = Binding.script({
   name: "run",
-  sha: "82b8d1e639b59dc1a6cf1d358bd2009f045f1360",
+  sha: "1211bbb04981c4e5939057697fabf18effcd9211",
   parts: [
     $call,
     $stamp,
@@ -2768,23 +2769,23 @@ local fu
     $setLimit,
     $acquire,
     ["run.lua", 37, `return function(l,b,dc,bv)
-local as
+local at
 if dc then
 local o={lock=0,token=b,time=tonumber(ARGV[bv])}
-as={pcall(jv,{l},k,{o})}
+at={pcall(jv,{l},k,{o})}
 elseif eg then
 return 0
 else
 local q,dm,jk,dg,af,x,p,n,v=
 unpack(ARGV,bv,bv+8)
 local ah={keys=l,permits=n,limit=v}
-as={pcall(jw,{ah},b,tonumber(q),tonumber(dm),tonumber(jk),dg=="1",
+at={pcall(jw,{ah},b,tonumber(q),tonumber(dm),tonumber(jk),dg=="1",
 af,k,x,p)}
 end
 ao,da={},""
-if not as[1]then return ds(as[2])end
-as[1]=aq
-return as
+if not at[1]then return ds(at[2])end
+at[1]=aq
+return at
 end
 end
 
@@ -2817,15 +2818,15 @@ if ac then
 local i=ft("HMGET",ae,"#","#1")
 local aa,be,cj=gb(i,v,d)
 if i[1]==false then
-local bw,as=pcall(ga,ae,KEYS[ag+1],b,d,v,ac)
-w=bw and as and 1 or not bw and ds(as)
+local bw,at=pcall(ga,ae,KEYS[ag+1],b,d,v,ac)
+w=bw and at and 1 or not bw and ds(at)
 elseif aa and aa<cy then
 local cf=ft("HSET",ae,"#",be..ba..cj..b,"#1",ac)
 w=type(cf)=="table"and cf.err or 1
 end
 elseif jl then
-local bw,as=pcall(hd,ae,b,ft("HMGET",ae,"#","#1"))
-w=bw and as and 1 or not bw and ds(as)
+local bw,at=pcall(hd,ae,b,ft("HMGET",ae,"#","#1"))
+w=bw and at and 1 or not bw and ds(at)
 end
 if not w then
 fu=fu or jj()

@@ -65,7 +65,8 @@ function handOff(keys, inbox, token, found)
   local ends = holder == token and string.match(found[2] or "", "^(%d+) %d+ 1 %d+ %d ")
   if not ends or ends - now <= 0 or sweepAt - now <= 0 or shutUntil > now then return nil end
   local next, score = unpack(redis.pcall("ZRANGE", keys.order, "0", "0", "WITHSCORES"))
-  local entry = next and score - LEASES < 0 and redis.pcall("HGET", keys.record, next)
+  -- R44: a script that stopped halfway can have left the holder itself in the queue, with its entry as a waiter.
+  local entry = next and next ~= token and score - LEASES < 0 and redis.pcall("HGET", keys.record, next)
   local dies, about, its = string.match(type(entry) == "string" and entry or "", "^w (%d+) %d+( 1 %d+ 1 (%S+) .*)$")
   if not dies or dies - now <= 0 or dies + DAY > till + 0 or its ~= inbox and not isReachable(its) then return nil end
   local fence = last - nowMicros < 0 and microDigits or text(last + 1)
