@@ -740,7 +740,9 @@ export class Judge {
         0
       )
       const owner = head && this.tokens.get(head[0])
-      const isIdle = head !== undefined && !server.isShut && owner?.process.state === "running" && !owner.left &&
+      // R46: after its record was evicted, a lock grants nothing until the leases in its order have ended.
+      const isShut = server.isShut || [...lock?.bare?.values() ?? []].some((until) => until > millis)
+      const isIdle = head !== undefined && !isShut && owner?.process.state === "running" && !owner.left &&
         used + head[1].permits <= lock!.limit
       watched.idleSince = isIdle ? watched.idleSince ?? now : undefined
       if (now - (watched.idleSince ?? now) > idleMillisMax) {
