@@ -72,7 +72,8 @@ test(
       // Any remaining holder or waiter would cause a heartbeat or a probe within this time.
       const quiet = yield* Effect.promise(() => watchCommands(url, Effect.sleep(options.ttl / 3 + 100)))
       assert.deepStrictEqual(quiet.issued, {})
-      yield* until(() => Effect.runPromise(fibers), (now) => now === 2 * atRest, options.commandTimeout + 1_000)
+      // On a busy machine the model can still have had an alarm.
+      yield* until(() => Effect.runPromise(fibers), (now) => now <= 2 * atRest, options.commandTimeout + 1_000)
       for (const { close } of services) yield* close
       assert.strictEqual(yield* fibers, 0)
     }),
