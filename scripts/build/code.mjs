@@ -114,7 +114,10 @@ const shortened = async (code, options = {}) => {
     charset: "utf8",
     ...options
   })
-  return `${text((node) => ts.isImportDeclaration(node))}\n${body}${
+  // With the wrong Effect, an import of Effect must fail first. Node cannot require a file again that it has half loaded.
+  const imports = (isOwn) =>
+    text((node) => ts.isImportDeclaration(node) && node.moduleSpecifier.text.startsWith(".") === isOwn)
+  return `${imports(false)}\n${imports(true)}\n${body}${
     text((node) => isImportOrExport(node) && !ts.isImportDeclaration(node))
   }`
 }
