@@ -11,6 +11,9 @@ import { atMost, now, redis, serve, slack, test, timed, until, untilOnlyFences }
 
 const count = 10_000
 
+/** An idle service has one fiber, which keeps it subscribed. */
+const fibersAtRest = 1
+
 /** Longer than the test waits for cleanup, so nothing expires by itself. */
 const options = { ttl: 3_000, commandTimeout: 3_000 }
 
@@ -22,13 +25,6 @@ test(
       const crowd = TestEdition.crowd()
       const fibers = Effect.sync(crowd.size)
       const serveCounted = (options: ServiceOptions) => crowd.watch(serve(url, options))
-      // Alarms sleep until the last call would have timed out. A service with short timeouts is idle soon, so it
-      // provides the baseline.
-      const model = yield* serveCounted({ ttl: 100, commandTimeout: 100 })
-      yield* Effect.sleep(200)
-      const atRest = yield* fibers
-      yield* model.close
-      assert.strictEqual(yield* fibers, 0)
       const services = [yield* serveCounted(options), yield* serveCounted(options)] as const
 
       let inside = 0
@@ -72,8 +68,8 @@ test(
       // Any remaining holder or waiter would cause a heartbeat or a probe within this time.
       const quiet = yield* Effect.promise(() => watchCommands(url, Effect.sleep(options.ttl / 3 + 100)))
       assert.deepStrictEqual(quiet.issued, {})
-      // On a busy machine the model can still have had an alarm.
-      yield* until(() => Effect.runPromise(fibers), (now) => now <= 2 * atRest, options.commandTimeout + 1_000)
+      // Alarms sleep until the last call would have timed out.
+      yield* until(() => Effect.runPromise(fibers), (now) => now === 2 * fibersAtRest, options.commandTimeout + 1_000)
       for (const { close } of services) yield* close
       assert.strictEqual(yield* fibers, 0)
     }),
