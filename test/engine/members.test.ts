@@ -9,8 +9,9 @@ import * as TestClock from "effect/testing/TestClock"
 import { BackendError } from "../../src/DlockError.js"
 import { makeAlarm } from "../../src/internal/engine/agenda.js"
 import { makeDepartures } from "../../src/internal/engine/departures.js"
+import { givenUp } from "../../src/internal/port/errors.js"
 import type { FlightEvent, FlightStore, JoinAnswer, Stores } from "../../src/internal/port/store.js"
-import { Members, Refusals } from "../../src/internal/quorum/members.js"
+import { Members } from "../../src/internal/quorum/members.js"
 import { QuorumFlights } from "../../src/internal/quorum/quorumFlights.js"
 import { settleFibers } from "./handStore.js"
 
@@ -117,13 +118,15 @@ describe("a call that does not wait for a lock in a quorum", () => {
     }))
 })
 
-it("R47: A server that only lacks the script of a vote that is no longer needed causes no warning", () => {
-  let warnings = 0
-  const refusals = new Refusals(() => 0, () => void warnings++)
-  const refusal = (words: string) =>
-    new BackendError({ operation: "acquire", reason: "Refused", outcome: "Unknown", cause: new Error(words) })
-  refusals.warn("server", refusal("NOSCRIPT No matching script. Please use EVAL"))
-  assert.strictEqual(warnings, 0)
-  refusals.warn("server", refusal("NOPERM this user has no permissions to run the 'evalsha' command"))
-  assert.strictEqual(warnings, 1)
-})
+it.effect("R47: A vote that was given up does not count against its server, and a lost connection does", () =>
+  Effect.gen(function*() {
+    const { members } = yield* setup
+    const failWith = (cause: Error) => {
+      const error = new BackendError({ operation: "acquire", reason: "Unreachable", outcome: "Unknown", cause })
+      return members.ask({ members: [0], send: () => Effect.fail(error), withinMillis: 100 })
+    }
+    yield* failWith(givenUp)
+    assert.isTrue(members.isReady(0))
+    yield* failWith(new Error("lost the connection"))
+    assert.isFalse(members.isReady(0))
+  }))

@@ -16,6 +16,7 @@ import { EventEmitter } from "node:events"
 import { inject } from "vitest"
 import type { BackendError } from "../../src/DlockError.js"
 import { Dlock, PubSubLayer, RedisLayer } from "../../src/index.js"
+import { givenUp, messageOf } from "../../src/internal/port/errors.js"
 import * as Link from "../../src/internal/redis/connection/link.js"
 import type { Client } from "../../src/internal/redis/driver/clients.js"
 
@@ -93,7 +94,11 @@ const play = (status: string, { db = 0, owned = true } = {}) => {
       Effect.forkChild(Effect.result(
         link.exchange(
           command,
-          () => ({ send: () => send(command), receive: (reply) => Effect.succeed(reply) }),
+          () => ({
+            send: () => send(command),
+            instead: (error) => messageOf(error) === "NOSCRIPT" ? () => send("eval") : undefined,
+            receive: (reply) => Effect.succeed(reply)
+          }),
           options
         )
       )).pipe(Effect.tap(Effect.yieldNow))
@@ -274,6 +279,18 @@ describe("a command without a connection", () => {
       yield* become("ready")
       assert.deepStrictEqual(commands(), ["leave"])
       assert.strictEqual((yield* failureOf(call)).outcome, "NotApplied")
+    }))
+
+  it.effect("R47: A command that needs a second step fails as given up if its caller has left, and not as refused", () =>
+    Effect.gen(function*() {
+      const { ask, commands, connection, refuse } = play("ready")
+      const link = yield* Link.make(connection, commandTimeout)
+      let isWanted = true
+      const call = yield* ask(link, "evalsha", { isWanted: () => isWanted })
+      isWanted = false
+      yield* refuse("NOSCRIPT")
+      assert.strictEqual((yield* failureOf(call)).cause, givenUp)
+      assert.deepStrictEqual(commands(), ["evalsha"])
     }))
 
   it.effect("A command opens the connection of a lazy client", () =>

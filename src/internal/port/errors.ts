@@ -23,6 +23,9 @@ export const said = (words: string, cause?: Error): Error => {
   return error
 }
 
+/** The cause for a call that the store dropped because its token had left (R47). It says nothing about the server. */
+export const givenUp: Error = said("the call was given up before Redis could run it")
+
 export const notAcquired = (
   key: string,
   reason: LockAcquisitionError["reason"],

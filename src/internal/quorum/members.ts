@@ -271,7 +271,7 @@ export class Members {
         const error = Errors.ofCause(cause)
         // A final refusal concerns the key or the rights of the user, not the member.
         if (error.reason === "Refused") this.refusals.warn(this.all[member]?.name ?? "", error)
-        else this.fail(member, error, withinMillis)
+        else if (error.cause !== Errors.givenUp) this.fail(member, error, withinMillis)
         failed.set(member, error)
         onAnswer()
       }
@@ -398,10 +398,8 @@ export class Refusals {
   /** Logs once for each server and kind of refusal. The message may contain the line of a script. */
   warn(server: string, { cause }: BackendError): void {
     const words = messageOf(cause)
-    const [code] = words.split(" ", 1)
-    const name = `${server} ${code}`
-    // R47: a new server gets no script for a vote that is no longer needed. It gets it with the next request.
-    if (code === "NOSCRIPT" || this.warnedOf.has(name)) return
+    const name = `${server} ${words.split(" ", 1)[0]}`
+    if (this.warnedOf.has(name)) return
     this.warnedOf.add(name)
     const what = `The quorum has no vote of the server ${server}, which refuses: ${words}`
     this.fork(Effect.annotateLogs(Effect.logWarning(what), { package: "effect-dlock" }))

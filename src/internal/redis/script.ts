@@ -199,10 +199,12 @@ export const evaluate = <Answer>(
     const [keys, args] = encode()
     return client.evalsha(script.sha, keys.length, ...keys, ...args)
   },
-  instead: (client, error) => {
+  instead: (error) => {
     if (!(error instanceof Error && error.message.startsWith("NOSCRIPT"))) return undefined
-    const [keys, args] = encode()
-    return client.eval(script.lua, keys.length, ...keys, ...args)
+    return (client) => {
+      const [keys, args] = encode()
+      return client.eval(script.lua, keys.length, ...keys, ...args)
+    }
   },
   locate: script.locate,
   receive

@@ -1,7 +1,7 @@
 /** Classifies the errors of connections, commands and replies, and explains them without revealing secrets. */
 import * as Duration from "effect/Duration"
 import { BackendError } from "../../../DlockError.js"
-import { said } from "../../port/errors.js"
+import { givenUp as givenUpCause, said } from "../../port/errors.js"
 import type { Client } from "../driver/driver.js"
 import { addressOf } from "../driver/driver.js"
 
@@ -178,7 +178,7 @@ export const ended = (client: Client): Failure =>
       : `the client of Redis at ${addressOf(client)} is not connected. ${client.hint}`
   )
 
-export const givenUp: Failure = unreachable("the call was given up before there was a connection")
+export const givenUp: Failure = { reason: "Unreachable", outcome: "NotApplied", cause: givenUpCause }
 
 export const layerClosed: Failure = unreachable("the Dlock layer is closed")
 
