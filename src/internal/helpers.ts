@@ -12,23 +12,6 @@ export const lazy = <A extends object | string>(make: () => A): () => A => {
 }
 
 /**
- * Attaches a value to objects of Effect, under a symbol of its own. A `WeakMap` would do the same, but its entries
- * took a twentieth of the time of a free lock.
- */
-export const makeField = <Owner extends object, A>(): {
-  readonly get: (owner: Owner) => A | undefined
-  readonly set: (owner: Owner, value: A) => void
-} => {
-  const name: unique symbol = Symbol("effect-dlock")
-  return {
-    get: (owner: Owner & { [name]?: A }): A | undefined => owner[name],
-    set: (owner: Owner & { [name]?: A }, value: A): void => {
-      owner[name] = value
-    }
-  }
-}
-
-/**
  * A map for entries that come and go by the thousand. V8 replaces the table of a `Map` as it changes, and the former
  * table refers to the next one. Once a table has grown old, it keeps all later ones alive, and their entries with them,
  * until the next full collection. So this starts a new `Map` now and then. A loop that is under way continues on the

@@ -5,7 +5,7 @@
  * ensures that. An attempt that ends before the grant is released by the engine (I1).
  */
 import * as Edition from "#edition"
-import type * as Arr from "effect/Array"
+import * as Arr from "effect/Array"
 import * as Cause from "effect/Cause"
 import * as Context from "effect/Context"
 import * as Duration from "effect/Duration"
@@ -104,10 +104,13 @@ export const multiRequestOf = (
 ): MakeRequest<MultiLockError, InvalidKeyError> =>
 () => {
   const different = new Set<string>()
-  for (const one of given.flat()) {
-    const key = Key.validate(one)
-    if (Result.isFailure(key)) return Result.fail(key.failure)
-    different.add(key.success)
+  // `flat` would take longer than all other checks.
+  for (const some of given) {
+    for (const one of Arr.ensure(some)) {
+      const key = Key.validate(one)
+      if (Result.isFailure(key)) return Result.fail(key.failure)
+      different.add(key.success)
+    }
   }
   if (different.size === 0 || different.size > maxBatch) {
     throw new TypeError(`effect-dlock: \`keys\` must be 1 to ${maxBatch} different keys, not ${different.size}`)
@@ -187,7 +190,7 @@ const reentrancyOf = <A, E, R, F>(
   })
   // A shared job continues for callers in other processes after those in this one have left.
   return jobs.length === 0 ? refused : Effect.flatMap(
-    Effect.forEach(jobs, ({ hasFollowers }) => hasFollowers),
+    Effect.forEach(jobs, ({ hasFollowers }) => hasFollowers()),
     (hasFollowers): Effect.Effect<A, E | F, R> => hasFollowers.includes(true) ? waiting : refused
   )
 }

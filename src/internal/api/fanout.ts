@@ -73,10 +73,11 @@ class FanoutCaller<A, E, R> implements OutcomeReader<A, E>, FanoutRequest {
             (caller) => caller instanceof FanoutCaller ? caller.fiber : undefined
           ),
         // If the store does not answer, the job is assumed to have followers, so the call waits.
-        hasFollowers: Effect.match(flights.store.inspect(this.id), {
-          onFailure: () => true,
-          onSuccess: ({ followers }) => followers > 0
-        })
+        hasFollowers: () =>
+          Effect.match(flights.store.inspect(this.id), {
+            onFailure: () => true,
+            onSuccess: ({ followers }) => followers > 0
+          })
       }
     )
   }
@@ -87,10 +88,9 @@ class FanoutCaller<A, E, R> implements OutcomeReader<A, E>, FanoutRequest {
   }
 }
 
-/** A decoded outcome. All callers with the same schemas share the value. */
-interface Reading {
-  readonly schemas: Outcome.Schemas | undefined
-  readonly exit: Exit.Exit<unknown, unknown>
+/** An outcome keeps its decoded value, which all callers with the same schemas share. */
+interface ReadOutcome extends SharedOutcome {
+  reading?: { readonly schemas: Outcome.Schemas | undefined; readonly exit: Exit.Exit<unknown, unknown> }
 }
 
 export const make = (flights: Flights, defaults: Defaults): Pick<Dlock.Service, "fanout" | "push"> => {
@@ -99,7 +99,6 @@ export const make = (flights: Flights, defaults: Defaults): Pick<Dlock.Service, 
 }
 
 class Fanouts {
-  readonly readings = new WeakMap<SharedOutcome, Reading>()
   /** The terms of a call without options. */
   readonly usual: FanoutTerms
 
@@ -141,13 +140,13 @@ class Fanouts {
     return this.decode(request, outcome) as Effect.Effect<A, E>
   }
 
-  private decode({ id, schemas }: FanoutRequest, outcome: SharedOutcome): Effect.Effect<unknown, unknown> {
-    const known = this.readings.get(outcome)
+  private decode({ id, schemas }: FanoutRequest, outcome: ReadOutcome): Effect.Effect<unknown, unknown> {
+    const known = outcome.reading
     if (known && known.schemas?.success === schemas?.success && known.schemas?.error === schemas?.error) {
       return known.exit
     }
     const keep = (exit: Exit.Exit<unknown, unknown>) => {
-      this.readings.set(outcome, { schemas, exit })
+      outcome.reading = { schemas, exit }
       if (Exit.isFailure(exit)) showFrames(exit.cause, "", true)
       return exit
     }

@@ -215,12 +215,14 @@ export class Flights {
     const { id, terms: { keepMillis, ttlMillis } } = flight
     const patient = isPatient(flight)
     const gaveUp = formerToken ?? finishing.get(id)
-    const joined = Effect.map(store.join({ id, token, gaveUp, ttlMillis, keepMillis, patient }), (answer) => {
+    const joined = store.join({ id, token, gaveUp, ttlMillis, keepMillis, patient })
+    if (gaveUp === undefined) return this.send(flight, token, joined)
+    const replaced = Effect.map(joined, (answer) => {
       if (finishing.get(id) === gaveUp) finishing.delete(id)
-      if (gaveUp !== undefined) this.departures.remember({ id, token: gaveUp, until: this.forgottenAt(flight) })
+      this.departures.remember({ id, token: gaveUp, until: this.forgottenAt(flight) })
       return answer
     })
-    this.send(flight, token, joined)
+    this.send(flight, token, replaced)
   }
 
   private startJob(flight: Flight): void {
@@ -435,7 +437,7 @@ export interface Caller {
 export const assign = (role: Role | undefined, is: "leads" | "listens"): void => {
   if (role === undefined || role.is !== undefined) return
   role.is = is
-  Edition.apart(() => Deferred.doneUnsafe(role.assigned, Exit.succeed(is)))
+  Edition.apart((exit) => Deferred.doneUnsafe(role.assigned, exit), Exit.succeed(is))
 }
 
 export interface Flight extends Waking {

@@ -384,7 +384,7 @@ export class Engine {
       Effect.matchEffect(this.confirmRelease(lease, state, tokens, answer), { onFailure, onSuccess: () => released })
     if (state.reservedUntil > -Infinity) return confirm()
     // Nearly all releases succeed at once, so only the others prepare a repetition.
-    return Effect.matchCauseEffect(this.store.leave(leaveItemsOf(lease)), {
+    return Effect.matchCauseEffect(this.store.leave(tokens), {
       onFailure: (cause) => confirm(Effect.failCause(cause)),
       onSuccess: (answers) => {
         if (!answers.every(wasHolder)) return confirm(Effect.succeed(answers))
