@@ -325,12 +325,38 @@ describe("a lease that is held", () => {
         reply(input.items.map(() => heldFor()))
         const others = leases.filter(({ token }) => !tokens.includes(token))
         if (batch === 1) { for (const lease of others.slice(0, 50)) engine.leave(lease) }
-        yield* TestClock.adjust(1)
+        yield* TestClock.adjust(3)
         assert.strictEqual(refresh.calls.length, 0)
         yield* Effect.andThen(TestClock.adjust(1), settleFibers)
       }
       assert.sameMembers(tokens, tokensOf(leases.filter(({ state }) => state._tag === "Held")))
     }))
+
+  /** When six batches are sent, of which two become due in each of three milliseconds. */
+  const sendingTimes = (isLastWaiting: boolean) =>
+    Effect.gen(function*() {
+      const { acquire, refresh, start } = yield* setup
+        const count = 6 * 64
+        for (let i = 1; i <= count; i++) {
+          yield* start({ waits: true })
+          ;(yield* acquire.next).reply(i === count && isLastWaiting ? waiting() : granted(7))
+          yield* settleFibers
+          if (i % 128 === 0) yield* TestClock.adjust(1)
+        }
+        yield* TestClock.adjust(ttlMillis / 3 - 4)
+        const sentAt: Array<number> = []
+        for (let millis = 0; millis < 30; millis++) {
+          yield* Effect.andThen(TestClock.adjust(1), settleFibers)
+          while (sentAt.length < refresh.calls.length) sentAt.push(millis)
+        }
+        return sentAt
+    })
+
+  it.effect("G24: Batches of renewals wait for those that were due before", () =>
+    Effect.map(sendingTimes(false), (times) => assert.deepStrictEqual(times, [4, 8, 12, 16, 20, 24])))
+
+  it.effect("R10: Batches with a waiter do not wait for those that were due before", () =>
+    Effect.map(sendingTimes(true), (times) => assert.deepStrictEqual(times, [4, 6, 8, 10, 12, 16])))
 
   it.effect("G24: The pauses between batches delay no renewal by more than a sixth of its ttl", () =>
     Effect.gen(function*() {

@@ -78,7 +78,7 @@ describe("a lease on several keys that are free", () => {
         const { input, reply } = yield* refresh.next
         sizes.push(input.items.length)
         reply(input.items.map(() => heldFor()))
-        yield* TestClock.adjust(2)
+        yield* TestClock.adjust(4)
       }
       // A lease of seven keys is never divided.
       assert.sameMembers(sizes, [63, 63, 49])

@@ -22,7 +22,7 @@ export const pokeStaggerMillis = 20
 export const renewalsMax = 64
 
 /** The pause between two batches of renewals. The event loop runs in between. */
-export const batchPauseMillis = 2
+export const batchPauseMillis = 4
 
 /** How long the pauses can delay a renewal in all. Two thirds of the ttl are left when it is due. */
 export const pausesMillisMax = (ttlMillis: number): number => ttlMillis / 6

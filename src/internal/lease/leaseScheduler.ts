@@ -65,6 +65,8 @@ export class LeaseScheduler {
   subscribed = false
   /** What the current call of `ring` will refresh. */
   private due: Array<LiveLease> = []
+  /** When all batches that wait for their turn will have been sent. */
+  private sentBy = -Infinity
 
   constructor(readonly options: SchedulerOptions) {
     this.prober = new Prober(() => options.fork(options.store.probe))
@@ -233,10 +235,20 @@ export class LeaseScheduler {
    */
   private refreshInTurn(batches: ReadonlyArray<ReadonlyArray<LiveLease>>, dueAt: number): Effect.Effect<void> {
     let ttlMillis = Infinity
-    for (const batch of batches) for (const { terms } of batch) ttlMillis = Math.min(ttlMillis, terms.ttlMillis)
-    const shareMillis = Limits.pausesMillisMax(Machine.livenessMillis(ttlMillis)) / batches.length
+    let aheadMillis = Math.max(0, this.sentBy - dueAt)
+    for (const batch of batches) {
+      for (const { state, terms } of batch) {
+        ttlMillis = Math.min(ttlMillis, terms.ttlMillis)
+        // Only routine renewals wait for earlier batches. A waiter may be about to get its lock (R10).
+        if (state._tag !== "Held" || state.failure !== undefined) aheadMillis = 0
+      }
+    }
+    const pausesMillis = Limits.pausesMillisMax(Machine.livenessMillis(ttlMillis))
+    const lastAt = dueAt + Math.min(pausesMillis, aheadMillis + batches.length * Limits.batchPauseMillis)
+    this.sentBy = Math.max(this.sentBy, lastAt)
     return Effect.forEach(batches, (batch, i) => {
-      const pauseMillis = Math.min(Limits.batchPauseMillis, dueAt + (i + 1) * shareMillis - this.now())
+      const leftMillis = dueAt + (i + 1) * pausesMillis / batches.length - this.now()
+      const pauseMillis = Math.min(Limits.batchPauseMillis + (i === 0 ? aheadMillis : 0), leftMillis)
       const pause = pauseMillis > 0 ? Effect.sleep(Duration.millis(pauseMillis)) : Effect.void
       return Effect.map(pause, () => this.options.fork(this.refresh(batch)))
     }, { discard: true })
@@ -272,13 +284,9 @@ export class LeaseScheduler {
     const reservedUntil = isEnded ? state.reservedUntil : -Infinity
     // Redis can still run the last request of the lease until `commandTimeout` has passed.
     const until = now + this.options.commandTimeoutMillis + longestMillis
-    return leaveItemsOf(lease).map(({ target, token }): LeavingToken => ({
-      target,
-      token,
-      delayMillis,
-      reservedUntil,
-      until
-    }))
+    const leaving = ({ claims, token }: LiveLease) =>
+      claims.map((target): LeavingToken => ({ target, token, delayMillis, reservedUntil, until }))
+    return lease.parts?.flatMap(leaving) ?? leaving(lease)
   }
 
   /** Applies the answers to a command about several leases. The command asked for `requestedMillis` for each lease. */
