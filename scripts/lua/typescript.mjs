@@ -34,7 +34,7 @@ const capitalized = (name) => name.charAt(0).toUpperCase() + name.slice(1)
 /** Quotes Lua source as a template string. */
 const quoted = (lua) => `\`${lua.replace(/[\\`]|\$\{/g, "\\$&")}\``
 
-const partOf = ({ file, line, lua }) => `["${file}", ${line}, ${quoted(lua)}]`
+const partOf = ({ file, line, lua }) => `["${file.replace(".lua", "")}", ${line}, ${quoted(lua)}]`
 
 /** A part as it appears in a script, where shared parts are local. */
 const luaOf = ({ lua, names }) => names === undefined ? lua : `local ${lua}`
@@ -81,7 +81,7 @@ export const typescriptOf = ({ classes, scripts, shared, short }) => {
     const names = fields.map((field) => field.name)
     return `${docOf(doc)}${interfaceOf(name, [tag, ...fields])}
 const read${name} = (input: unknown, at = 0): ${name} | undefined => {
-  if (!Array.isArray(input) || input[at] !== "${name}" || input.length !== at + ${fields.length + 1}) return undefined
+  if (!Binding.isTagged(input, at, "${name}", ${fields.length})) return undefined
 ${fields.map(({ name, type }, i) => `  const ${name} = ${readerOf(type)}(input[at + ${i + 1}])\n`).join("")}  return ${
       names.length === 0 ? "" : `${names.map((name) => `${name} === undefined`).join(" || ")} ? undefined : `
     }{ ${[`_tag: "${name}"`, ...names].join(", ")} }

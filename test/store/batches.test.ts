@@ -229,6 +229,39 @@ it("R7, R9: The shortcuts for waiters have the same answers and effects as the r
   assert.isAbove(handedOff, 400)
 })
 
+it("R21, R44: A join has the same answer and effect as the released script, and no key expires earlier", () => {
+  const flight: Lua.FlightKeys = ["{f}:state", "{f}:followers", "{f}:marks", "{f}:outcomes"]
+  const counts = new Map<string, number>()
+  for (let seed = 1; seed <= 200; seed++) {
+    const random = Random.make(seed)
+    let micros = 1.7e15
+    const [present, former] = [makeServer(() => micros), makeServer(() => micros)]
+    for (let step = 0; step < 10; step++) {
+      micros += random.pick([0, 1_000, 100_000, 400_000])
+      const [notAfter, token] = [micros / 1000 + 200, `token${random.index(step + 1)}`]
+      if (random.chance(0.2)) {
+        const end = { flight, token, notAfter, retentionMillis: 500, keepMillis: random.pick([0, 500]), payload: "1" }
+        for (const server of [present, former]) runOn(server, Lua.finish, end)
+      }
+      const join = {
+        ...{ flight, notAfter, token: `token${step}`, gaveUp: random.chance(0.1) ? token : "" },
+        ...{ ttlMillis: random.pick([300, 300, 2_000]), keepMillis: random.pick([0, 500]), inbox: "A", metadata: "who" }
+      }
+      const answer = runOn(present, Lua.join, join)
+      assert.deepStrictEqual(answer, runOn(former, released.Lua.join, join), `seed ${seed}`)
+      counts.set(answer._tag, (counts.get(answer._tag) ?? 0) + 1)
+      // The released version does not record who leads.
+      present.redis.call("HDEL", flight[0], "#about")
+      for (const [key, expiresAt, value] of former.stateOf()) {
+        const [, itsExpiry, itsValue] = present.stateOf().find(([its]) => its === key) ?? []
+        assert.deepStrictEqual(itsValue, value, `seed ${seed}`)
+        assert.isAtLeast(Number(itsExpiry), Number(expiresAt), `seed ${seed}`)
+      }
+    }
+  }
+  for (const answer of ["Leads", "Follows", "Kept"]) assert.isAbove(counts.get(answer) ?? 0, 5, answer)
+})
+
 it("R15, R44: A holder that a stopped script has left in the queue does not get the lock from its own release", () => {
   const server = makeServer(() => 1.7e15)
   for (const token of ["a", "b", "c"]) acquireOn(server, "k", token)

@@ -56,7 +56,7 @@ export interface Script<in In, out Reply> {
 
 // ----------------------------------------------------------------------------- the building blocks of lua/generated.ts
 
-/** Some lines of a script, and before them the .lua file and the line there from which they come. */
+/** Some lines of a script, and before them the name of the .lua file and the line from which they come. */
 export type Part = readonly [file: string, line: number, lua: string]
 
 /**
@@ -66,6 +66,10 @@ export type Part = readonly [file: string, line: number, lua: string]
 export type Reader<A> = (input: unknown, at?: number) => A | undefined
 
 export const toText: Reader<string> = (input) => typeof input === "string" ? input : undefined
+
+/** Whether the list has this tag at the index `at`, and then exactly that many fields. */
+export const isTagged = (input: unknown, at: number, tag: string, fields: number): input is ReadonlyArray<unknown> =>
+  Array.isArray(input) && input[at] === tag && input.length === at + 1 + fields
 
 /** Lua has only tables, and writes an empty one as an object. */
 const isEmptyTable = (input: unknown): boolean =>
@@ -94,7 +98,7 @@ const placeOf = (parts: ReadonlyArray<Part>, line: number): string => {
   let before = 0
   for (const [file, first, lua] of parts) {
     const count = lua.split("\n").length
-    if (line <= before + count) return `${file}:${first + line - before - 1}`
+    if (line <= before + count) return `${file}.lua:${first + line - before - 1}`
     before += count
   }
   return `line ${line}`
@@ -234,6 +238,20 @@ export const refusal = (
   new BackendError({
     operation: name,
     ...Failures.classify(Object.assign(said(words), { name: "ReplyError" }), locate)
+  })
+
+/** The errors of the items of a batch that have failed. */
+export const failuresOf = (
+  replies: ReadonlyArray<{ readonly _tag: string; readonly words?: string }>
+): ReadonlyArray<string> => replies.filter(({ _tag }) => _tag === "Failed").map(({ words = "" }) => words)
+
+/** The error of a command that was late twice, although the process had learned the server's time in between (R3). */
+export const tooLate = (operation: string): BackendError =>
+  new BackendError({
+    operation,
+    reason: "Timeout",
+    outcome: "NotApplied",
+    cause: said("the server's clock is ahead of what it showed before")
   })
 
 /** Runs scripts on the link, and learns the server's time from each reply. */

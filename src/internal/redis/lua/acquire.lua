@@ -74,26 +74,6 @@ function holdAlone(claims, token, ends, about, least)
   return fences
 end
 
--- A shortcut for a new waiter behind other waiters, while the lock has its only holder and nothing has expired. `found`
--- is what `holdAlone` has read. Returns the answer, or nothing.
-function queueBehind(claim, token, livenessMillis, about, found)
-  local sweepAt, till, last, place, holder = string.match(found[1] or "", "^2 (%d+) 0 1 (%d+) (%d+) (%d+) (.*)$")
-  -- R48: a lease with a delay does not match.
-  local ends, fence, metadata = string.match(sweepAt and found[2] or "", "^(%d+) (%d+) 1 %d+ %d %S+ (.*)$")
-  local dies, keys = now + livenessMillis, claim.keys
-  if not ends or found[3] or holder == token or claim.limit ~= "1" then return nil end
-  if ends - now <= 0 or sweepAt - now <= 0 or dies + DAY > till + 0 then return nil end
-  place = text(place + 1)
-  local rank = call("ZCOUNT", keys.order, "0", "(" .. place)
-  if rank == 0 then return nil end
-  local diesDigits = text(dies)
-  if dies < sweepAt + 0 then sweepAt = diesDigits end
-  call("ZADD", keys.order, place, token)
-  call("HSET", keys.record, "#", "2 " .. sweepAt .. " 0 1 " .. till .. " " .. last .. " " .. place .. " " .. holder,
-    token, "w " .. diesDigits .. " " .. place .. " " .. claim.permits .. " 1" .. about)
-  return { "Waiting", livenessMillis, last, rank, ends - now, fence, metadata }
-end
-
 -- R12: the latest acquire sets the limit. The reply reports a former limit that holders still use.
 function setLimit(lock, claim, limit, formers)
   if lock.limit == limit then return end

@@ -43,20 +43,26 @@ end
 
 function readPart(flight, token) return partOf(call("HGET", flight.state, token)) end
 
--- Reads the leader, the run of the cached outcome, and the entry of a token. `looks` is as in openLock.
-function openFlight(flight, token, looks)
+-- Reads the leader, the run of the cached outcome, and the entry of a token.
+function readFlight(flight, token)
   local meta = call("HMGET", flight.state, "#leader", "#ends", "#ttl", "#kept", token)
   flight.leader, flight.ends, flight.kept = meta[1], tonumber(meta[2]) or 0, meta[4]
   -- All keys last at least until then. That is a ttl after the lease, because a late finish still counts (R33).
   flight.till = flight.ends + (tonumber(meta[3]) or 0)
-  if not looks and not flight.leader and not flight.kept and not meta[5] then refuseForeign(flight) end
   return partOf(meta[5])
+end
+
+-- Does the same for a script that may write.
+function openFlight(flight, token)
+  local kind, notAfter, rest = readFlight(flight, token)
+  if not kind then refuseForeign(flight) end
+  return kind, notAfter, rest
 end
 
 -- R8: fails for a hash of another program, before the first write. In a flight without a leader, each mark and each
 -- follower has an entry in the hash. If Redis has evicted the sets, the format of one field shows whose hash it is.
 function refuseForeign(flight)
-  if call("HLEN", flight.state) == 0 then return end
+  if flight.leader or flight.kept or call("HLEN", flight.state) == 0 then return end
   local token = call("ZRANGE", flight.marks, "-1", "-1")[1] or call("ZRANGE", flight.followers, "-1", "-1")[1]
   if token and call("HGET", flight.state, token) then return end
   local fields = redis.pcall("HSCAN", flight.state, "0", "COUNT", "10")[2] or {}

@@ -14,7 +14,7 @@ export interface Granted {
 }
 
 const readGranted = (input: unknown, at = 0): Granted | undefined => {
-  if (!Array.isArray(input) || input[at] !== "Granted" || input.length !== at + 3) return undefined
+  if (!Binding.isTagged(input, at, "Granted", 2)) return undefined
   const remainingMillis = Binding.toWhole(input[at + 1])
   const fences = Binding.listOf(Binding.toWhole)(input[at + 2])
   return remainingMillis === undefined || fences === undefined ? undefined : { _tag: "Granted", remainingMillis, fences }
@@ -31,7 +31,7 @@ export interface Blocker {
 }
 
 const readBlocker = (input: unknown, at = 0): Blocker | undefined => {
-  if (!Array.isArray(input) || input[at] !== "Blocker" || input.length !== at + 5) return undefined
+  if (!Binding.isTagged(input, at, "Blocker", 4)) return undefined
   const claim = Binding.toWhole(input[at + 1])
   const endsMillis = Binding.toWhole(input[at + 2])
   const fence = Binding.toWhole(input[at + 3])
@@ -45,7 +45,7 @@ export interface Refused {
 }
 
 const readRefused = (input: unknown, at = 0): Refused | undefined => {
-  if (!Array.isArray(input) || input[at] !== "Refused" || input.length !== at + 2) return undefined
+  if (!Binding.isTagged(input, at, "Refused", 1)) return undefined
   const blockers = Binding.listOf(readBlocker)(input[at + 1])
   return blockers === undefined ? undefined : { _tag: "Refused", blockers }
 }
@@ -59,7 +59,7 @@ export interface FormerLimit {
 }
 
 const readFormerLimit = (input: unknown, at = 0): FormerLimit | undefined => {
-  if (!Array.isArray(input) || input[at] !== "FormerLimit" || input.length !== at + 3) return undefined
+  if (!Binding.isTagged(input, at, "FormerLimit", 2)) return undefined
   const claim = Binding.toWhole(input[at + 1])
   const limit = Binding.toWhole(input[at + 2])
   return claim === undefined || limit === undefined ? undefined : { _tag: "FormerLimit", claim, limit }
@@ -74,7 +74,7 @@ export interface Noted {
 }
 
 const readNoted = (input: unknown, at = 0): Noted | undefined => {
-  if (!Array.isArray(input) || input[at] !== "Noted" || input.length !== at + 4) return undefined
+  if (!Binding.isTagged(input, at, "Noted", 3)) return undefined
   const unsettled = Binding.listOf(Binding.toWhole)(input[at + 1])
   const formerLimits = Binding.listOf(readFormerLimit)(input[at + 2])
   const answer = ((input: unknown, at?: number) => readGranted(input, at) ?? readWaiting(input, at) ?? readRefused(input, at) ?? readGone(input, at))(input[at + 3])
@@ -101,7 +101,7 @@ export interface Age {
 }
 
 const readAge = (input: unknown, at = 0): Age | undefined => {
-  if (!Array.isArray(input) || input[at] !== "Age" || input.length !== at + 7) return undefined
+  if (!Binding.isTagged(input, at, "Age", 6)) return undefined
   const run = Binding.toText(input[at + 1])
   const former = Binding.toText(input[at + 2])
   const history = Binding.toText(input[at + 3])
@@ -119,7 +119,7 @@ export interface Held {
 }
 
 const readHeld = (input: unknown, at = 0): Held | undefined => {
-  if (!Array.isArray(input) || input[at] !== "Held" || input.length !== at + 3) return undefined
+  if (!Binding.isTagged(input, at, "Held", 2)) return undefined
   const remainingMillis = Binding.toWhole(input[at + 1])
   const fence = Binding.toWhole(input[at + 2])
   return remainingMillis === undefined || fence === undefined ? undefined : { _tag: "Held", remainingMillis, fence }
@@ -137,7 +137,7 @@ export interface Waiting {
 }
 
 const readWaiting = (input: unknown, at = 0): Waiting | undefined => {
-  if (!Array.isArray(input) || input[at] !== "Waiting" || input.length !== at + 7) return undefined
+  if (!Binding.isTagged(input, at, "Waiting", 6)) return undefined
   const remainingMillis = Binding.toWhole(input[at + 1])
   const lastFence = Binding.toWhole(input[at + 2])
   const rank = Binding.toWhole(input[at + 3])
@@ -155,7 +155,7 @@ export interface Unsettled {
 }
 
 const readUnsettled = (input: unknown, at = 0): Unsettled | undefined => {
-  if (!Array.isArray(input) || input[at] !== "Unsettled" || input.length !== at + 2) return undefined
+  if (!Binding.isTagged(input, at, "Unsettled", 1)) return undefined
   const lock = Binding.toWhole(input[at + 1])
   return lock === undefined ? undefined : { _tag: "Unsettled", lock }
 }
@@ -166,7 +166,7 @@ export interface Accepted {
 }
 
 const readAccepted = (input: unknown, at = 0): Accepted | undefined => {
-  if (!Array.isArray(input) || input[at] !== "Accepted" || input.length !== at + 1) return undefined
+  if (!Binding.isTagged(input, at, "Accepted", 0)) return undefined
   return { _tag: "Accepted" }
 }
 
@@ -176,7 +176,7 @@ export interface Superseded {
 }
 
 const readSuperseded = (input: unknown, at = 0): Superseded | undefined => {
-  if (!Array.isArray(input) || input[at] !== "Superseded" || input.length !== at + 1) return undefined
+  if (!Binding.isTagged(input, at, "Superseded", 0)) return undefined
   return { _tag: "Superseded" }
 }
 
@@ -190,7 +190,7 @@ export interface Leads {
 }
 
 const readLeads = (input: unknown, at = 0): Leads | undefined => {
-  if (!Array.isArray(input) || input[at] !== "Leads" || input.length !== at + 3) return undefined
+  if (!Binding.isTagged(input, at, "Leads", 2)) return undefined
   const remainingMillis = Binding.toWhole(input[at + 1])
   const followers = Binding.toWhole(input[at + 2])
   return remainingMillis === undefined || followers === undefined ? undefined : { _tag: "Leads", remainingMillis, followers }
@@ -203,7 +203,7 @@ export interface Follows {
 }
 
 const readFollows = (input: unknown, at = 0): Follows | undefined => {
-  if (!Array.isArray(input) || input[at] !== "Follows" || input.length !== at + 3) return undefined
+  if (!Binding.isTagged(input, at, "Follows", 2)) return undefined
   const remainingMillis = Binding.toWhole(input[at + 1])
   const leaderEndsMillis = Binding.toWhole(input[at + 2])
   return remainingMillis === undefined || leaderEndsMillis === undefined ? undefined : { _tag: "Follows", remainingMillis, leaderEndsMillis }
@@ -216,7 +216,7 @@ export interface Outcome {
 }
 
 const readOutcome = (input: unknown, at = 0): Outcome | undefined => {
-  if (!Array.isArray(input) || input[at] !== "Outcome" || input.length !== at + 3) return undefined
+  if (!Binding.isTagged(input, at, "Outcome", 2)) return undefined
   const finishedAt = Binding.toWhole(input[at + 1])
   const payload = Binding.toText(input[at + 2])
   return finishedAt === undefined || payload === undefined ? undefined : { _tag: "Outcome", finishedAt, payload }
@@ -228,7 +228,7 @@ export interface Gone {
 }
 
 const readGone = (input: unknown, at = 0): Gone | undefined => {
-  if (!Array.isArray(input) || input[at] !== "Gone" || input.length !== at + 1) return undefined
+  if (!Binding.isTagged(input, at, "Gone", 0)) return undefined
   return { _tag: "Gone" }
 }
 
@@ -239,7 +239,7 @@ export interface Kept {
 }
 
 const readKept = (input: unknown, at = 0): Kept | undefined => {
-  if (!Array.isArray(input) || input[at] !== "Kept" || input.length !== at + 2) return undefined
+  if (!Binding.isTagged(input, at, "Kept", 1)) return undefined
   const payload = Binding.toText(input[at + 1])
   return payload === undefined ? undefined : { _tag: "Kept", payload }
 }
@@ -250,7 +250,7 @@ export interface Late {
 }
 
 const readLate = (input: unknown, at = 0): Late | undefined => {
-  if (!Array.isArray(input) || input[at] !== "Late" || input.length !== at + 1) return undefined
+  if (!Binding.isTagged(input, at, "Late", 0)) return undefined
   return { _tag: "Late" }
 }
 
@@ -260,7 +260,7 @@ export interface Holder {
 }
 
 const readHolder = (input: unknown, at = 0): Holder | undefined => {
-  if (!Array.isArray(input) || input[at] !== "Holder" || input.length !== at + 1) return undefined
+  if (!Binding.isTagged(input, at, "Holder", 0)) return undefined
   return { _tag: "Holder" }
 }
 
@@ -269,7 +269,7 @@ export interface Waiter {
 }
 
 const readWaiter = (input: unknown, at = 0): Waiter | undefined => {
-  if (!Array.isArray(input) || input[at] !== "Waiter" || input.length !== at + 1) return undefined
+  if (!Binding.isTagged(input, at, "Waiter", 0)) return undefined
   return { _tag: "Waiter" }
 }
 
@@ -278,7 +278,7 @@ export interface Unknown {
 }
 
 const readUnknown = (input: unknown, at = 0): Unknown | undefined => {
-  if (!Array.isArray(input) || input[at] !== "Unknown" || input.length !== at + 1) return undefined
+  if (!Binding.isTagged(input, at, "Unknown", 0)) return undefined
   return { _tag: "Unknown" }
 }
 
@@ -306,7 +306,7 @@ export interface SeenHolder {
 }
 
 const readSeenHolder = (input: unknown, at = 0): SeenHolder | undefined => {
-  if (!Array.isArray(input) || input[at] !== "SeenHolder" || input.length !== at + 8) return undefined
+  if (!Binding.isTagged(input, at, "SeenHolder", 7)) return undefined
   const fence = Binding.toWhole(input[at + 1])
   const permits = Binding.toWhole(input[at + 2])
   const limit = Binding.toWhole(input[at + 3])
@@ -330,7 +330,7 @@ export interface Seen {
 }
 
 const readSeen = (input: unknown, at = 0): Seen | undefined => {
-  if (!Array.isArray(input) || input[at] !== "Seen" || input.length !== at + 6) return undefined
+  if (!Binding.isTagged(input, at, "Seen", 5)) return undefined
   const limit = Binding.toWhole(input[at + 1])
   const waiting = Binding.toWhole(input[at + 2])
   const lastFence = Binding.toWhole(input[at + 3])
@@ -350,7 +350,7 @@ export interface SeenFlight {
 }
 
 const readSeenFlight = (input: unknown, at = 0): SeenFlight | undefined => {
-  if (!Array.isArray(input) || input[at] !== "SeenFlight" || input.length !== at + 5) return undefined
+  if (!Binding.isTagged(input, at, "SeenFlight", 4)) return undefined
   const ledMillis = Binding.toWhole(input[at + 1])
   const remainingMillis = Binding.toWhole(input[at + 2])
   const followers = Binding.toWhole(input[at + 3])
@@ -366,7 +366,7 @@ export interface Lowered {
 }
 
 const readLowered = (input: unknown, at = 0): Lowered | undefined => {
-  if (!Array.isArray(input) || input[at] !== "Lowered" || input.length !== at + 3) return undefined
+  if (!Binding.isTagged(input, at, "Lowered", 2)) return undefined
   const answer = ((input: unknown, at?: number) => readHeld(input, at) ?? readWaiting(input, at) ?? readGone(input, at))(input[at + 1])
   const isUnsettled = Binding.toWhole(input[at + 2])
   return answer === undefined || isUnsettled === undefined ? undefined : { _tag: "Lowered", answer, isUnsettled }
@@ -386,7 +386,7 @@ export interface Stored {
 }
 
 const readStored = (input: unknown, at = 0): Stored | undefined => {
-  if (!Array.isArray(input) || input[at] !== "Stored" || input.length !== at + 2) return undefined
+  if (!Binding.isTagged(input, at, "Stored", 1)) return undefined
   const finishedAt = Binding.toWhole(input[at + 1])
   return finishedAt === undefined ? undefined : { _tag: "Stored", finishedAt }
 }
@@ -406,7 +406,7 @@ export interface Revoked {
 }
 
 const readRevoked = (input: unknown, at = 0): Revoked | undefined => {
-  if (!Array.isArray(input) || input[at] !== "Revoked" || input.length !== at + 3) return undefined
+  if (!Binding.isTagged(input, at, "Revoked", 2)) return undefined
   const holders = Binding.toWhole(input[at + 1])
   const isUnsettled = Binding.toWhole(input[at + 2])
   return holders === undefined || isUnsettled === undefined ? undefined : { _tag: "Revoked", holders, isUnsettled }
@@ -419,7 +419,7 @@ export interface Failed {
 }
 
 const readFailed = (input: unknown, at = 0): Failed | undefined => {
-  if (!Array.isArray(input) || input[at] !== "Failed" || input.length !== at + 2) return undefined
+  if (!Binding.isTagged(input, at, "Failed", 1)) return undefined
   const words = Binding.toText(input[at + 1])
   return words === undefined ? undefined : { _tag: "Failed", words }
 }
@@ -431,155 +431,137 @@ export interface Told {
 }
 
 const readTold = (input: unknown, at = 0): Told | undefined => {
-  if (!Array.isArray(input) || input[at] !== "Told" || input.length !== at + 2) return undefined
+  if (!Binding.isTagged(input, at, "Told", 1)) return undefined
   const message = Binding.toText(input[at + 1])
   return message === undefined ? undefined : { _tag: "Told", message }
 }
 
-const $acquireAgain: Binding.Part = ["acquire.lua", 34, `local function hy(r,b,y,az,af,bj)
-local w={"Granted",math.huge,{} }
-for h,a in ipairs(r)do
-ej(a,b,y,az,af)
-dd(a,{[b]=true})
+const $acquireAgain: Binding.Part = ["acquire", 34, `local function hz(s,b,y,ba,af,bj)
+local x={"Granted",math.huge,{} }
+for h,a in ipairs(s)do
+ei(a,b,y,ba,af)
+dc(a,{[b]=true})
 if a.isUnsettled then bj[#bj+1]=h-1 end
-local bx=w[1]=="Granted"and de(a,b)
-if bx and bx[1]=="Held"then
-w[2],w[3][h]=math.min(w[2],bx[2]),bx[3]
-elseif bx then
-w=bx
+local bw=x[1]=="Granted"and dd(a,b)
+if bw and bw[1]=="Held"then
+x[2],x[3][h]=math.min(x[2],bw[2]),bw[3]
+elseif bw then
+x=bw
 end
 end
-return w
+return x
 end`]
 
-const $holdAlone: Binding.Part = ["acquire.lua", 52, `local function hz(an,b,d,j,ek)
-local i,fy,bd,fz={},{},{},u(d)
-for h=1,#an do
-local ah=an[h]
+const $holdAlone: Binding.Part = ["acquire", 52, `local function ia(ao,b,d,j,ej)
+local i,fz,be,ga={},{},{},u(d)
+for h=1,#ao do
+local ah=ao[h]
 local l,v=ah.keys,ah.limit
-local el=redis.pcall("HMGET",l.record,"#","#1",b)
-i[h]=el
+local ek=redis.pcall("HMGET",l.record,"#","#1",b)
+i[h]=ek
 if ah.permits~=v and ah.permits-v>0 then return nil,i end
-if#an==1 and not el[1]and ek==ba then
-local ac=fz.." "..ba.." "..ah.permits.." "..v..j
-return ga(l.record,l.order,b,d,v,ac)and{ba}or nil,i
+if#ao==1 and not ek[1]and ej==bb then
+local ac=ga.." "..bb.." "..ah.permits.." "..v..j
+return gb(l.record,l.order,b,d,v,ac)and{bb}or nil,i
 end
-local aa,be,cj=gb(el,v,d)
-if not aa then return nil,i end
-bd[h]=aa<ek+0 and ek or u(aa+1)
-fy[h]=be..bd[h]..cj..b
+local z,bf,ci=gc(ek,v,d)
+if not z then return nil,i end
+be[h]=z<ej+0 and ej or u(z+1)
+fz[h]=bf..be[h]..ci..b
 end
-for h=1,#an do
-local ah,ae=an[h],an[h].keys.record
-local ac=fz.." "..bd[h].." "..ah.permits.." "..ah.limit..j
-e("HSET",ae,"#",fy[h],"#1",ac)
+for h=1,#ao do
+local ah,ae=ao[h],ao[h].keys.record
+local ac=ga.." "..be[h].." "..ah.permits.." "..ah.limit..j
+e("HSET",ae,"#",fz[h],"#1",ac)
 end
-return bd
+return be
 end`]
 
-const $queueBehind: Binding.Part = ["acquire.lua", 79, `local function ia(ah,b,az,j,i)
-local bf,s,aa,bb,av=string.match(i[1]or"","^2 (%d+) 0 1 (%d+) (%d+) (%d+) (.*)$")
-
-local d,p,x=string.match(bf and i[2]or"","^(%d+) (%d+) 1 %d+ %d %S+ (.*)$")
-local bg,l=f+az,ah.keys
-if not d or i[3]or av==b or ah.limit~="1"then return nil end
-if d-f<=0 or bf-f<=0 or bg+86400000>s+0 then return nil end
-bb=u(bb+1)
-local df=e("ZCOUNT",l.order,"0","("..bb)
-if df==0 then return nil end
-local gc=u(bg)
-if bg<bf+0 then bf=gc end
-e("ZADD",l.order,bb,b)
-e("HSET",l.record,"#","2 "..bf.." 0 1 "..s.." "..aa.." "..bb.." "..av,
-b,"w "..gc.." "..bb.." "..ah.permits.." 1"..j)
-return{"Waiting",az,aa,df,d-f,p,x}
-end`]
-
-const $setLimit: Binding.Part = ["acquire.lua", 98, `local function ib(a,ah,v,ck)
+const $setLimit: Binding.Part = ["acquire", 78, `local function ib(a,ah,v,cj)
 if a.limit==v then return end
-if a.sweepAt~="0"and tonumber(a.sweepAt)<=f then gd(a)end
-if a.others+a.held>0 then ck[#ck+1]={"FormerLimit",ah,a.limit}end
+if a.sweepAt~="0"and tonumber(a.sweepAt)<=g then gd(a)end
+if a.others+a.held>0 then cj[#cj+1]={"FormerLimit",ah,a.limit}end
 a.limit,a.isChanged=v,a.till~="0"
 end`]
 
-const $firstEnd: Binding.Part = ["answer.lua", 21, `local function du(a)
-local d,p,j=a.held>0 and a.ends,a.fence,a.about
+const $firstEnd: Binding.Part = ["answer", 21, `local function du(a)
+local d,o,j=a.held>0 and a.ends,a.fence,a.about
 if tonumber(a.others)>0 then
-local b=e("ZRANGEBYSCORE",a.order,4000000000000000+f+1,6000000000000000,"LIMIT","0","1")[1]
+local b=e("ZRANGEBYSCORE",a.order,4000000000000000+g+1,6000000000000000,"LIMIT","0","1")[1]
 if b then
-local g,gn,ig,m,ih=ct(a,b)
-if g and not(d and d<=gn)then d,p,j=gn,ig,ih end
+local f,gn,ih,m,ii=ct(a,b)
+if f and not(d and d<=gn)then d,o,j=gn,ih,ii end
 end
 end
-if bm>f and not(d and d>bm)then return bm-f,0,""end
+if bm>g and not(d and d>bm)then return bm-g,0,""end
 if not d then return-1,0,""end
-local m,m,m,x,aj=cb(j)
-return d-f,d-aj>f and p or"-"..p,x
+local m,m,m,w,aj=ca(j)
+return d-g,d-aj>g and o or"-"..o,w
 end`]
 
-const $countBefore: Binding.Part = ["answer.lua", 37, `local function gg(a,bb)return e("ZCOUNT",a.order,"0","("..bb)end`]
+const $countBefore: Binding.Part = ["answer", 37, `local function gg(a,av)return e("ZCOUNT",a.order,"0","("..av)end`]
 
-const $answerToken: Binding.Part = ["answer.lua", 39, `local function de(a,b)
-local g,d,ad,m,j=cu(a,b)
-if g=="h"then d=eu(d,j)end
-if not g or d<=f or g=="x"then return{"Gone"}end
-if g=="h"then return{"Held",d-f,ad}end
-return{"Waiting",d-f,a.last,gg(a,ad),du(a)}
+const $answerToken: Binding.Part = ["answer", 39, `local function dd(a,b)
+local f,d,ad,m,j=cu(a,b)
+if f=="h"then d=et(d,j)end
+if not f or d<=g or f=="x"then return{"Gone"}end
+if f=="h"then return{"Held",d-g,ad}end
+return{"Waiting",d-g,a.last,gg(a,ad),du(a)}
 end`]
 
-const $renewToken: Binding.Part = ["answer.lua", 49, `local function ej(a,b,y,az,af)
-local g,d,ad,n,j=cu(a,b)
-if not g or d<=f or g=="x"then return{"Gone"}end
-if g=="w"then
-d=math.max(d,f+az)
+const $renewToken: Binding.Part = ["answer", 49, `local function ei(a,b,y,ba,af)
+local f,d,ad,n,j=cu(a,b)
+if not f or d<=g or f=="x"then return{"Gone"}end
+if f=="w"then
+d=math.max(d,g+ba)
 
-by(a,b,ad,d)
+bx(a,b,ad,d)
 j=string.gsub(j," %d",af and" 1"or" 0",1)
-bz(a,b,g,d,ad,n,j)
+by(a,b,f,d,ad,n,j)
 return nil
 end
-local m,m,k,m,aj=cb(j)
-if d-aj<=f then return{"Gone"}end
-if k~="-"and f+y+aj>d then
-d=f+y+aj
-if b~=a.holder then by(a,b,4000000000000000+d,d)end
-bz(a,b,g,d,ad,n,j)
+local m,m,k,m,aj=ca(j)
+if d-aj<=g then return{"Gone"}end
+if k~="-"and g+y+aj>d then
+d=g+y+aj
+if b~=a.holder then bx(a,b,4000000000000000+d,d)end
+by(a,b,f,d,ad,n,j)
 end
-return{"Held",d-aj-f,ad}
+return{"Held",d-aj-g,ad}
 end`]
 
-const $openAll: Binding.Part = ["batch.lua", 7, `local function go(l,ab,i)
-local ak,r={},{}
-for m,o in ipairs(ab)do ak[o.lock+1]=o.token end
-for h,bx in ipairs(l)do r[h]=dv(cn,bx,ak[h]or"",i)end
-return r
+const $openAll: Binding.Part = ["batch", 7, `local function go(l,ab,i)
+local ak,s={},{}
+for m,q in ipairs(ab)do ak[q.lock+1]=q.token end
+for h,bw in ipairs(l)do s[h]=dv(cm,bw,ak[h]or"",i)end
+return s
 end`]
 
-const $stepOn: Binding.Part = ["batch.lua", 16, `local function ev(r,o,ew,...)
-local a=r[o.lock+1]
+const $stepOn: Binding.Part = ["batch", 16, `local function eu(s,q,ev,...)
+local a=s[q.lock+1]
 if not a.record then return a end
-local al=dv(ew,a,...)
-if al and al[1]=="Failed"then r[o.lock+1]=al end
+local al=dv(ev,a,...)
+if al and al[1]=="Failed"then s[q.lock+1]=al end
 return al
 end`]
 
-const $areUnsettled: Binding.Part = ["batch.lua", 25, `local function ii(r)
-for m,a in ipairs(r)do
-if a.sweepAt and(a.sweepAt~="0"or eo(a))then return true end
+const $areUnsettled: Binding.Part = ["batch", 25, `local function ij(s)
+for m,a in ipairs(s)do
+if a.sweepAt and(a.sweepAt~="0"or en(a))then return true end
 end
 return false
 end`]
 
-const $settleAll: Binding.Part = ["batch.lua", 34, `local function gp(r,ab,z,cc)
+const $settleAll: Binding.Part = ["batch", 34, `local function gp(s,ab,aa,cb)
 local bo={}
-for h,a in ipairs(r)do
+for h,a in ipairs(s)do
 if a.sweepAt then
-local be,gq=#ao,dv(dd,a,cc)
+local bf,gq=#ap,dv(dc,a,cb)
 if type(gq)=="table"then
-for t,o in ipairs(ab)do
-if o.lock==h-1 then z[t]=gq end
+for t,q in ipairs(ab)do
+if q.lock==h-1 then aa[t]=gq end
 end
-for t=#ao,be+1,-1 do ao[t]=nil end
+for t=#ap,bf+1,-1 do ap[t]=nil end
 elseif a.isUnsettled then
 bo[#bo+1]={"Unsettled",h-1}
 end
@@ -589,80 +571,85 @@ cr(bo)
 return bo
 end`]
 
-const $serveFollowers: Binding.Part = ["finish.lua", 5, `local function ij(c,br,aw,dw,ax,ai,cp)
-local ap,d=aq.." "..aw,u(dw)
-for am=1,#br,1000 do
-local dj={unpack(br,am,math.min(#br,am+1000-1))}
-for h,ex in ipairs(e("HMGET",c.state,unpack(dj)))do
-local ey,q,k=dk(ex)
-if ey then
-ai[#ai+1],ai[#ai+2]=d,dj[h]
-cp[#cp+1],cp[#cp+2]=dj[h],"o "..q.." "..ap
-ik(k,dj[h],ax)
+const $serveFollowers: Binding.Part = ["finish", 5, `local function ik(c,bq,ax,dw,ay,ai,cp)
+local am,d=aq.." "..ax,u(dw)
+for an=1,#bq,1000 do
+local di={unpack(bq,an,math.min(#bq,an+1000-1))}
+for h,ew in ipairs(e("HMGET",c.state,unpack(di)))do
+local ex,p,k=dj(ew)
+if ex then
+ai[#ai+1],ai[#ai+2]=d,di[h]
+cp[#cp+1],cp[#cp+2]=di[h],"o "..p.." "..am
+il(k,di[h],ay)
 end
 end
-e("ZREM",c.followers,unpack(dj))
+e("ZREM",c.followers,unpack(di))
 end
 end`]
 
-const $tellOutcome: Binding.Part = ["finish.lua", 23, `local function ik(k,b,ax)
-if#ax>65536 then return ez(k,"stored",b,aq)end
-cv[#cv+1]={k,'{"v":1,"ended":["'..b..'","'..aq..'"]}\\n'..ax}
+const $tellOutcome: Binding.Part = ["finish", 23, `local function il(k,b,ay)
+if#ay>65536 then return ey(k,"stored",b,aq)end
+cv[#cv+1]={k,'{"v":1,"ended":["'..b..'","'..aq..'"]}\\n'..ay}
 end`]
 
-const $partOf: Binding.Part = ["flight.lua", 40, `local function dk(ac)
+const $partOf: Binding.Part = ["flight", 40, `local function dj(ac)
 if ac then return string.match(ac,"^(%a) (%d+) (.*)$")end
 end`]
 
-const $readPart: Binding.Part = ["flight.lua", 44, `local function dl(c,b)return dk(e("HGET",c.state,b))end`]
+const $readPart: Binding.Part = ["flight", 44, `local function dk(c,b)return dj(e("HGET",c.state,b))end`]
 
-const $openFlight: Binding.Part = ["flight.lua", 47, `local function bq(c,b,fe)
-local cx=e("HMGET",c.state,"#leader","#ends","#ttl","#kept",b)
-c.leader,c.ends,c.kept=cx[1],tonumber(cx[2])or 0,cx[4]
+const $readFlight: Binding.Part = ["flight", 47, `local function fe(c,b)
+local dl=e("HMGET",c.state,"#leader","#ends","#ttl","#kept",b)
+c.leader,c.ends,c.kept=dl[1],tonumber(dl[2])or 0,dl[4]
 
-c.till=c.ends+(tonumber(cx[3])or 0)
-if not fe and not c.leader and not c.kept and not cx[5]then gw(c)end
-return dk(cx[5])
+c.till=c.ends+(tonumber(dl[3])or 0)
+return dj(dl[5])
 end`]
 
-const $refuseForeign: Binding.Part = ["flight.lua", 58, `local function gw(c)
-if e("HLEN",c.state)==0 then return end
+const $openFlight: Binding.Part = ["flight", 56, `local function co(c,b)
+local f,p,am=fe(c,b)
+if not f then ff(c)end
+return f,p,am
+end`]
+
+const $refuseForeign: Binding.Part = ["flight", 64, `local function ff(c)
+if c.leader or c.kept or e("HLEN",c.state)==0 then return end
 local b=e("ZRANGE",c.marks,"-1","-1")[1]or e("ZRANGE",c.followers,"-1","-1")[1]
 if b and e("HGET",c.state,b)then return end
-local ff=redis.pcall("HSCAN",c.state,"0","COUNT","10")[2]or{}
-if ff[1]and string.sub(ff[1],1,1)~="#"and not dk(ff[2])then
+local fg=redis.pcall("HSCAN",c.state,"0","COUNT","10")[2]or{}
+if fg[1]and string.sub(fg[1],1,1)~="#"and not dj(fg[2])then
 error("WRONGTYPE another program keeps a hash in place of this flight",0)
 end
 end`]
 
-const $lastOf: Binding.Part = ["flight.lua", 69, `local function dz(ag)return tonumber(e("ZRANGE",ag,"-1","-1","WITHSCORES")[2])or 0 end`]
+const $lastOf: Binding.Part = ["flight", 75, `local function dy(ag)return tonumber(e("ZRANGE",ag,"-1","-1","WITHSCORES")[2])or 0 end`]
 
-const $addDeadlines: Binding.Part = ["flight.lua", 74, `local function dy(ag,s,...)
-local aa=e("ZRANGE",ag,"-1","-1","WITHSCORES")[2]
-if aa and tonumber(aa)>tonumber(s)then s=aa end
-if aa then e("PEXPIREAT",ag,s)end
+const $addDeadlines: Binding.Part = ["flight", 80, `local function fc(ag,r,...)
+local z=e("ZRANGE",ag,"-1","-1","WITHSCORES")[2]
+if z and tonumber(z)>tonumber(r)then r=z end
+if z then e("PEXPIREAT",ag,r)end
 e("ZADD",ag,...)
-if not aa then e("PEXPIREAT",ag,s)end
-return s
+if not z then e("PEXPIREAT",ag,r)end
+return r
 end`]
 
-const $raise: Binding.Part = ["flight.lua", 85, `local function cq(c,gx)
-if gx<=c.till then return false end
+const $raise: Binding.Part = ["flight", 91, `local function cq(c,gw)
+if gw<=c.till then return false end
 
 e("HLEN",c.outcomes)
-c.till=math.max(gx,dz(c.followers),dz(c.marks))
-local s=u(c.till)
-for m,ag in ipairs({c.followers,c.marks,c.outcomes})do e("PEXPIREAT",ag,s)end
-return e("PEXPIREAT",c.state,s)==0
+c.till=math.max(gw,dy(c.followers),dy(c.marks))
+local r=u(c.till)
+for m,ag in ipairs({c.followers,c.marks,c.outcomes})do e("PEXPIREAT",ag,r)end
+return e("PEXPIREAT",c.state,r)==0
 end`]
 
-const $buryPart: Binding.Part = ["flight.lua", 96, `local function im(c,b,q)
-if q>f then
-local cd=cq(c,q)
-local ea=u(q)
-dy(c.marks,u(c.till),ea,b)
-e("HSET",c.state,b,"x "..ea.." ")
-if cd then e("PEXPIREAT",c.state,u(c.till))end
+const $buryPart: Binding.Part = ["flight", 102, `local function io(c,b,p)
+if p>g then
+local cc=cq(c,p)
+local dz=u(p)
+fc(c.marks,u(c.till),dz,b)
+e("HSET",c.state,b,"x "..dz.." ")
+if cc then e("PEXPIREAT",c.state,u(c.till))end
 else
 e("HDEL",c.state,b)
 
@@ -670,133 +657,133 @@ if not c.leader then c.till=0 end
 end
 end`]
 
-const $removePart: Binding.Part = ["flight.lua", 111, `local function eb(c,b,q)
+const $removePart: Binding.Part = ["flight", 117, `local function ea(c,b,p)
 if c.leader==b then
 e("HDEL",c.state,"#leader","#ends","#ttl","#about")
 c.leader,c.ends=false,0
 end
 e("ZREM",c.followers,b)
-im(c,b,q)
+io(c,b,p)
 end`]
 
-const $findOver: Binding.Part = ["flight.lua", 126, `local function fb(c)
-local fa=e("HLEN",c.outcomes)
+const $findOver: Binding.Part = ["flight", 132, `local function fa(c)
+local ez=e("HLEN",c.outcomes)
 return e("ZRANGEBYSCORE",c.marks,"-inf",aq,"LIMIT","0","64"),
-e("ZRANGEBYSCORE",c.followers,"-inf",aq,"LIMIT","0","64"),fa
+e("ZRANGEBYSCORE",c.followers,"-inf",aq,"LIMIT","0","64"),ez
 end`]
 
-const $sweepFlight: Binding.Part = ["flight.lua", 132, `local function fc(c,ai,ar)
+const $sweepFlight: Binding.Part = ["flight", 138, `local function fb(c,ai,ar)
 if#ai>0 then
 e("ZREM",c.marks,unpack(ai))
 e("HDEL",c.outcomes,unpack(ai))
 e("HDEL",c.state,unpack(ai))
 end
 for m,b in ipairs(ar)do
-local m,q=dl(c,b)
-eb(c,b,tonumber(q)or 0)
+local m,p=dk(c,b)
+ea(c,b,tonumber(p)or 0)
 end
 end`]
 
-const $forgetLeader: Binding.Part = ["flight.lua", 145, `local function gy(c)
-local m,q=dl(c,c.leader)
-eb(c,c.leader,tonumber(q)or 0)
+const $forgetLeader: Binding.Part = ["flight", 151, `local function gx(c)
+local m,p=dk(c,c.leader)
+ea(c,c.leader,tonumber(p)or 0)
 end`]
 
-const $leadFlight: Binding.Part = ["flight.lua", 152, `local function gz(c,cd,b,q,y,x)
-local d,dm=u(f+y),u(y)
-e("HSET",c.state,"#leader",b,"#ends",d,"#ttl",dm,"#about",b.." "..x,
-b,"l "..q.." "..aq)
-if cd then e("PEXPIREAT",c.state,u(f+2*y))end
-return"Leads",y,cd and 0 or ec(c)
+const $leadFlight: Binding.Part = ["flight", 158, `local function gy(c,cc,b,p,y,w)
+local d,dm=u(g+y),u(y)
+e("HSET",c.state,"#leader",b,"#ends",d,"#ttl",dm,"#about",b.." "..w,
+b,"l "..p.." "..aq)
+if cc then e("PEXPIREAT",c.state,u(g+2*y))end
+return"Leads",y,cc and 0 or eb(c)
 end`]
 
-const $livingFollowers: Binding.Part = ["flight.lua", 160, `local function gt(c)return e("ZRANGEBYSCORE",c.followers,"("..aq,"+inf")end`]
+const $livingFollowers: Binding.Part = ["flight", 166, `local function gt(c)return e("ZRANGEBYSCORE",c.followers,"("..aq,"+inf")end`]
 
-const $countFollowers: Binding.Part = ["flight.lua", 162, `local function ec(c)return e("ZCOUNT",c.followers,"("..aq,"+inf")end`]
+const $countFollowers: Binding.Part = ["flight", 168, `local function eb(c)return e("ZCOUNT",c.followers,"("..aq,"+inf")end`]
 
-const $readOutcome: Binding.Part = ["flight.lua", 168, `local function gr(c,ap)
-local fg,aw=string.match(ap,"^(%d+) (.*)$")
-local ax=e("HGET",c.outcomes,aw)
-if ax then return"Outcome",fg,ax end
+const $readOutcome: Binding.Part = ["flight", 174, `local function gr(c,am)
+local fh,ax=string.match(am,"^(%d+) (.*)$")
+local ay=e("HGET",c.outcomes,ax)
+if ay then return"Outcome",fh,ay end
 return"Gone"
 end`]
 
-const $renewPart: Binding.Part = ["flight.lua", 177, `local function ha(c,b,y,x,g,q,ap)
-if g=="l"and c.leader==b and c.ends>f then
-local d=math.max(c.ends,f+y)
+const $renewPart: Binding.Part = ["flight", 183, `local function gz(c,b,y,w,f,p,am)
+if f=="l"and c.leader==b and c.ends>g then
+local d=math.max(c.ends,g+y)
 cq(c,d+y)
 e("HSET",c.state,"#ends",u(d),"#ttl",u(y))
-return"Leads",d-f,ec(c)
-elseif g=="f"then
+return"Leads",d-g,eb(c)
+elseif f=="f"then
 local d=tonumber(e("ZSCORE",c.followers,b))or 0
-if d>f and c.ends>f then
-d=math.max(d,f+y)
+if d>g and c.ends>g then
+d=math.max(d,g+y)
 cq(c,d)
-dy(c.followers,u(c.till),u(d),b)
-return"Follows",d-f,c.ends-f
+fc(c.followers,u(c.till),u(d),b)
+return"Follows",d-g,c.ends-g
 end
-if d>f then
-if c.leader then gy(c)end
+if d>g then
+if c.leader then gx(c)end
 e("ZREM",c.followers,b)
-return gz(c,cq(c,f+2*y),b,q,y,x)
+return gy(c,cq(c,g+2*y),b,p,y,w)
 end
-elseif g=="o"then
-return gr(c,ap)
+elseif f=="o"then
+return gr(c,am)
 end
 return"Gone"
 end`]
 
-const $closeFlight: Binding.Part = ["flight.lua", 203, `local function io(c)
-local s=math.max(c.leader and c.till or 0,dz(c.followers),dz(c.marks))
+const $closeFlight: Binding.Part = ["flight", 209, `local function ip(c)
+local r=math.max(c.leader and c.till or 0,dy(c.followers),dy(c.marks))
 for m,ag in ipairs({c.state,c.followers,c.marks,c.outcomes})do
-if s>f then e("PEXPIREAT",ag,u(s))else e("DEL",ag)end
+if r>g then e("PEXPIREAT",ag,u(r))else e("DEL",ag)end
 end
 end`]
 
-const $outbox: Binding.Part = ["flight.lua", 210, `local cv={}`]
+const $outbox: Binding.Part = ["flight", 216, `local cv={}`]
 
-const $tellPart: Binding.Part = ["flight.lua", 213, `local function ez(k,...)
+const $tellPart: Binding.Part = ["flight", 219, `local function ey(k,...)
 cv[#cv+1]={k,'{"v":1,"events":[["'..table.concat({...},'","')..'"]]}'}
 end`]
 
-const $publish: Binding.Part = ["flight.lua", 218, `local function fd()
-for m,ao in ipairs(cv)do redis.pcall("PUBLISH",ao[1],ao[2])end
+const $publish: Binding.Part = ["flight", 224, `local function fd()
+for m,ap in ipairs(cv)do redis.pcall("PUBLISH",ap[1],ap[2])end
 end`]
 
-const $readFree: Binding.Part = ["free.lua", 8, `local function gb(i,v,d)
+const $readFree: Binding.Part = ["free", 8, `local function gc(i,v,d)
 if i[2]or not i[1]then return nil end
-local be,dn,s,aa,cj=string.match(i[1],"^(2 0 0 (%d+) (%d+) )(%d+)( %d+ )")
-if dn==v and d<=s-86400000 then return aa+0,be,cj end
+local bf,dn,r,z,ci=string.match(i[1],"^(2 0 0 (%d+) (%d+) )(%d+)( %d+ )")
+if dn==v and d<=r-86400000 then return z+0,bf,ci end
 end`]
 
-const $holdNew: Binding.Part = ["free.lua", 16, `local function ga(ae,fh,b,d,v,ac)
-if e("EXISTS",ae,fh)~=0 then return false end
-local s=u(d+86400000+3600000)
+const $holdNew: Binding.Part = ["free", 16, `local function gb(ae,fi,b,d,v,ac)
+if e("EXISTS",ae,fi)~=0 then return false end
+local r=u(d+86400000+3600000)
 e("HSET",ae,"#","2 0 0 1 0 0 0 ")
-e("PEXPIREAT",ae,s)
-e("HSET",ae,"#","2 0 0 "..v.." "..s.." "..ba.." 0 "..b,"#1",ac)
+e("PEXPIREAT",ae,r)
+e("HSET",ae,"#","2 0 0 "..v.." "..r.." "..bb.." 0 "..b,"#1",ac)
 return true
 end`]
 
-const $parsed: Binding.Part = ["free.lua", 26, `local hb,fi,hc="",0,0`]
+const $parsed: Binding.Part = ["free", 26, `local ha,fj,hb="",0,0`]
 
-const $heldAlone: Binding.Part = ["free.lua", 30, `local function fj(b,i)
-local s,av=string.match(i[2]and i[1]or"","^2 0 0 %d+ (%d+) %d+ %d+ (.*)$")
-if av~=b then return nil end
-if i[2]~=hb then
+const $heldAlone: Binding.Part = ["free", 30, `local function fk(b,i)
+local r,as=string.match(i[2]and i[1]or"","^2 0 0 %d+ (%d+) %d+ %d+ (.*)$")
+if as~=b then return nil end
+if i[2]~=ha then
 
-local d,p=string.match(i[2],"^(%d+) (%d+) %d+ %d+ %d ")
+local d,o=string.match(i[2],"^(%d+) (%d+) %d+ %d+ %d ")
 if not d then return nil end
-hb,fi,hc=i[2],d+0,p+0
+ha,fj,hb=i[2],d+0,o+0
 end
-if fi>f then return s,fi,hc end
+if fj>g then return r,fj,hb end
 end`]
 
-const $leaveAlone: Binding.Part = ["free.lua", 43, `local function hd(ae,b,i)
-local s,d,p=fj(b,i)
-if not s then return false end
+const $leaveAlone: Binding.Part = ["free", 43, `local function hc(ae,b,i)
+local r,d,o=fk(b,i)
+if not r then return false end
 
-if d~=s-86400000-3600000 and cy-p<1000000 then
+if d~=r-86400000-3600000 and cx-o<1000000 then
 e("HDEL",ae,"#1",b)
 return true
 end
@@ -804,211 +791,189 @@ end
 e("DEL",ae)
 e("HSET",ae,"#",string.sub(i[1],1,-#b-1))
 
-if redis.pcall("PEXPIREAT",ae,s)~=1 then e("DEL",ae)end
+if redis.pcall("PEXPIREAT",ae,r)~=1 then e("DEL",ae)end
 return true
 end`]
 
-const $isStill: Binding.Part = ["grace.lua", 10, `local function es(aw,bn,co)
-local dh=e("INFO","replication")
+const $isStill: Binding.Part = ["grace", 10, `local function er(ax,bn,cn)
+local dg=e("INFO","replication")
 
-if string.match(dh,"master_replid:(%w+)")==co then return true end
-if string.match(e("INFO","server"),"run_id:(%w+)")~=aw then return false end
-local he=string.match(dh,"master_replid2:(%w+)")or"0"
+if string.match(dg,"master_replid:(%w+)")==cn then return true end
+if string.match(e("INFO","server"),"run_id:(%w+)")~=ax then return false end
+local hd=string.match(dg,"master_replid2:(%w+)")or"0"
 
-return he==bn or not string.find(he,"[^0]")
+return hd==bn or not string.find(hd,"[^0]")
 end`]
 
-const $readNote: Binding.Part = ["grace.lua", 21, `local function gm(dp)return string.match(e("HGET",dp,"age")or"","^(%w+) (%w+) (%S+) (%d+)$")end`]
+const $readNote: Binding.Part = ["grace", 21, `local function gm(dp)return string.match(e("HGET",dp,"age")or"","^(%w+) (%w+) (%S+) (%d+)$")end`]
 
-const $shutUntil: Binding.Part = ["grace.lua", 24, `local bm=#KEYS%2==1 and(function()
-local ip,iq,aw,bn,co,ca=
+const $shutUntil: Binding.Part = ["grace", 24, `local bm=#KEYS%2==1 and(function()
+local iq,ir,ax,bn,cn,bz=
 string.match(ARGV[#ARGV],"^(%d+) (%d+) (%w*) (%w*) (%w*) (%S*)$")
-local cl=es(aw,bn,co)
+local ck=er(ax,bn,cn)
 
-if cl and ca~=""then cl=select(3,gm(KEYS[#KEYS]))==ca end
-return f+ip-(cl and iq or 0)
+if ck and bz~=""then ck=select(3,gm(KEYS[#KEYS]))==bz end
+return g+iq-(ck and ir or 0)
 end)()or 0`]
 
-const $readKept: Binding.Part = ["join.lua", 9, `local function ir(c,bh)
-local ac,is=unpack(e("HMGET",c.state,c.kept,"#keep"))
-local g,m,fg=dk(ac)
+const $readKept: Binding.Part = ["join", 9, `local function is(c,bh)
+local ac,it=unpack(e("HMGET",c.state,c.kept,"#keep"))
+local f,m,fh=dj(ac)
 
-local fk=g=="d"and f-tonumber(fg)or-1
-local it=fk>=0 and fk<=bh and fk<(tonumber(is)or math.huge)
-return it and e("HGET",c.outcomes,c.kept)
+local fl=f=="d"and g-tonumber(fh)or-1
+local iu=fl>=0 and fl<=bh and fl<(tonumber(it)or math.huge)
+return iu and e("HGET",c.outcomes,c.kept)
 end`]
 
-const $leaveLock: Binding.Part = ["leave.lua", 16, `local function iu(a,b,bs)
+const $leaveLock: Binding.Part = ["leave", 16, `local function iw(a,b,br)
 if a.isVersion1 then return{"Unknown"}end
-local g,d,ad,n,j=cu(a,b)
+local f,d,ad,n,j=cu(a,b)
 
 a.isQueued=a.sweepAt~="0"and gf(a)
-local fm=g and d>f
-if g=="h"and fm then
-local v,m,m,x,aj=cb(j)
+local fn=f and d>g
+if f=="h"and fn then
+local v,m,m,w,aj=ca(j)
 
-if d-aj<=f then return{"Unknown"}end
-if bs<0 or bs==1 and aj>0 then
+if d-aj<=g then return{"Unknown"}end
+if br<0 or br==1 and aj>0 then
 
-d=bs<0 and math.min(d-aj,f-bs)or math.min(d,f+aj)
-if bs<0 then j=v.." 0 - "..x end
-if b~=a.holder then by(a,b,4000000000000000+d,d)end
-bz(a,b,g,d,ad,n,j)
+d=br<0 and math.min(d-aj,g-br)or math.min(d,g+aj)
+if br<0 then j=v.." 0 - "..w end
+if b~=a.holder then bx(a,b,4000000000000000+d,d)end
+by(a,b,f,d,ad,n,j)
 return{"Holder"}
 end
 end
-if g~="x"or not fm then
-ce(a,b,g,n)
-if bs>f then
-by(a,b,6000000000000000+bs,bs)
-bz(a,b,"x",bs,0,0,"0 0 - ")
+if f~="x"or not fn then
+cd(a,b,f,n)
+if br>g then
+bx(a,b,6000000000000000+br,br)
+by(a,b,"x",br,0,0,"0 0 - ")
 end
 end
-return{fm and(g=="h"and"Holder"or g=="w"and"Waiter")or"Unknown"}
+return{fn and(f=="h"and"Holder"or f=="w"and"Waiter")or"Unknown"}
 end`]
 
-const $leaveSeveral: Binding.Part = ["leave.lua", 46, `local function iv(r,ab)
-local z,iw={},{"Holder"}
-for h,o in ipairs(ab)do
-if o.time~=0 or o.lock~=h-1 then return nil end
-local ae=r[h].record
-if not fj(o.token,redis.pcall("HMGET",ae,"#","#1"))then return nil end
+const $leaveSeveral: Binding.Part = ["leave", 46, `local function ix(s,ab)
+local aa,iy={},{"Holder"}
+for h,q in ipairs(ab)do
+if q.time~=0 or q.lock~=h-1 then return nil end
+local ae=s[h].record
+if not fk(q.token,redis.pcall("HMGET",ae,"#","#1"))then return nil end
 end
-for h,l in ipairs(r)do
-local cf=redis.pcall("HDEL",l.record,"#1",ab[h].token)
-z[h]=type(cf)=="table"and{"Failed",cf.err}or iw
+for h,l in ipairs(s)do
+local ce=redis.pcall("HDEL",l.record,"#1",ab[h].token)
+aa[h]=type(ce)=="table"and{"Failed",ce.err}or iy
 end
-return z
+return aa
 end`]
 
-const $handOff: Binding.Part = ["leave.lua", 62, `local function ix(l,k,b,i)
-local bf,s,aa,bb,av=string.match(i[1]or"","^2 (%d+) 0 1 (%d+) (%d+) (%d+) (.*)$")
+const $version1Key: Binding.Part = ["lock", 49, `local function ec(l,aw)return string.sub(l.record,1,-6)..aw end`]
 
-local d=av==b and string.match(i[2]or"","^(%d+) %d+ 1 %d+ %d ")
-if not d or d-f<=0 or bf-f<=0 or bm>f then return nil end
-local as,ay=unpack(redis.pcall("ZRANGE",l.order,"0","0","WITHSCORES"))
-
-local ac=as and as~=b and ay-4000000000000000<0 and redis.pcall("HGET",l.record,as)
-local bg,j,dn=string.match(type(ac)=="string"and ac or"","^w (%d+) %d+( 1 %d+ 1 (%S+) .*)$")
-if not bg or bg-f<=0 or bg+86400000>s+0 or dn~=k and not hf(dn)then return nil end
-local p=aa-cy<0 and ba or u(aa+1)
-e("HDEL",l.record,"#1",b)
-local cz="2 "..bf.." 0 1 "..s.." "..p.." "..bb.." "..as
-e("HSET",l.record,"#",cz,"#1",bg.." "..p..j)
-e("ZREM",l.order,as)
-local z={ {"Holder"} }
-da=k
-ed(dn,"granted",as,p)
-cr(z)
-return z
-end`]
-
-const $version1Key: Binding.Part = ["lock.lua", 49, `local function ee(l,au)return string.sub(l.record,1,-6)..au end`]
-
-const $version1Holders: Binding.Part = ["lock.lua", 52, `local function hh(l,bt)
-local cj,ch="("..aq,{}
-local i=e("ZRANGEBYSCORE",ee(l,"held"),cj,"+inf","WITHSCORES","LIMIT","0",bt)
+const $version1Holders: Binding.Part = ["lock", 52, `local function hf(l,bs)
+local ci,cg="("..aq,{}
+local i=e("ZRANGEBYSCORE",ec(l,"held"),ci,"+inf","WITHSCORES","LIMIT","0",bs)
 for t=1,#i,2 do
-local ac=e("HGET",ee(l,"state"),i[t])or""
-local n,v,p,j=string.match(ac,"^h (%d+) (%d+) (%d+) (.*)$")
-if p then
-ch[#ch+1]=i[t+1].." "..p.." "..n.." "..v.." "..j
+local ac=e("HGET",ec(l,"state"),i[t])or""
+local n,v,o,j=string.match(ac,"^h (%d+) (%d+) (%d+) (.*)$")
+if o then
+cg[#cg+1]=i[t+1].." "..o.." "..n.." "..v.." "..j
 end
 end
-return ch
+return cg
 end`]
 
-const $readVersion1: Binding.Part = ["lock.lua", 67, `local function iz(l)
-local aa=redis.pcall("GET",l.record)
-if type(aa)~="string"or not string.match(aa,"^%d+$")then return nil end
-local v,av=e("HGET",ee(l,"state"),"#limit"),hh(l,"1")[1]
-local bu=(v or av)and"1000000000000"or"0"
-return{"2 0 "..bu.." "..(v or"1").." 0 "..aa.." 0 -",av}
+const $readVersion1: Binding.Part = ["lock", 67, `local function jb(l)
+local z=redis.pcall("GET",l.record)
+if type(z)~="string"or not string.match(z,"^%d+$")then return nil end
+local v,as=e("HGET",ec(l,"state"),"#limit"),hf(l,"1")[1]
+local bt=(v or as)and"1000000000000"or"0"
+return{"2 0 "..bt.." "..(v or"1").." 0 "..z.." 0 -",as}
 end`]
 
-const $openLock: Binding.Part = ["lock.lua", 78, `local function cn(l,b,i,fe)
+const $openLock: Binding.Part = ["lock", 78, `local function cm(l,b,i,jc)
 i=i or redis.pcall("HMGET",l.record,"#","#1",b)
-local hi=false
+local hg=false
 if i.err then
-i=iz(l)
-hi=i~=nil
+i=jb(l)
+hg=i~=nil
 
 if not i then i=e("HMGET",l.record,"#","#1",b)end
 end
-if not i[1]and not fe and e("EXISTS",l.record)==1 then
+if not i[1]and not jc and e("EXISTS",l.record)==1 then
 error("WRONGTYPE another program keeps a hash in place of this lock",0)
 end
 local cz=i[1]or e("ZCARD",l.order)>0 and"2 1 1000000000000 1 0 0 0 "or"2 0 0 1 0 0 0 "
-local bf,bu,v,s,aa,bb,av=
+local bc,bt,v,r,z,av,as=
 string.match(cz,"^2 (%d+) (%d+) (%d+) (%d+) (%d+) (%d+) (.*)$")
-if not bf then error("WRONGTYPE another version of effect-dlock keeps this lock",0)end
+if not bc then error("WRONGTYPE another version of effect-dlock keeps this lock",0)end
 local a={
-record=l.record,order=l.order,isVersion1=hi,
-sweepAt=bf,others=bu,limit=v,till=s,last=aa,place=bb,
+record=l.record,order=l.order,isVersion1=hg,
+sweepAt=bc,others=bt,limit=v,till=r,last=z,place=av,
 
 known=b,entry=i[3],
 
 holder="",held=0,ends=0,fence="0",about=""
 }
 if i[2]then
-local d,p,n,j=string.match(i[2],"^(%d+) (%d+) (%d+) (.*)$")
-a.holder,a.ends,a.fence,a.about=av,tonumber(d),p,j
-if a.ends>f then a.held=tonumber(n)end
+local d,o,n,j=string.match(i[2],"^(%d+) (%d+) (%d+) (.*)$")
+a.holder,a.ends,a.fence,a.about=as,tonumber(d),o,j
+if a.ends>g then a.held=tonumber(n)end
 end
 return a
 end`]
 
-const $firstInOrder: Binding.Part = ["lock.lua", 111, `local function hj(a)
+const $firstInOrder: Binding.Part = ["lock", 111, `local function hh(a)
 a.first=a.first or e("ZRANGE",a.order,"0","0","WITHSCORES")
 return a.first[1],a.first[2]
 end`]
 
-const $isQueued: Binding.Part = ["lock.lua", 117, `local function gf(a)
-local b,ay=hj(a)
-return b and tonumber(ay)<4000000000000000
+const $isQueued: Binding.Part = ["lock", 117, `local function gf(a)
+local b,az=hh(a)
+return b and tonumber(az)<4000000000000000
 end`]
 
-const $isOver: Binding.Part = ["lock.lua", 123, `local function eo(a)
-return a.holder~=""and a.held==0 or a.sweepAt~="0"and tonumber(a.sweepAt)<=f
+const $isOver: Binding.Part = ["lock", 123, `local function en(a)
+return a.holder~=""and a.held==0 or a.sweepAt~="0"and tonumber(a.sweepAt)<=g
 end`]
 
-const $freePermits: Binding.Part = ["lock.lua", 128, `local function en(a)return bm>f and 0 or a.limit-a.others-a.held end`]
+const $freePermits: Binding.Part = ["lock", 128, `local function em(a)return bm>g and 0 or a.limit-a.others-a.held end`]
 
-const $readToken: Binding.Part = ["lock.lua", 131, `local function ct(a,b)
+const $readToken: Binding.Part = ["lock", 131, `local function ct(a,b)
 if b==a.holder then return"h",a.ends,a.fence,a.held,a.about end
 local ac=b==a.known and a.entry or b~=a.known and e("HGET",a.record,b)
 if not ac then return nil end
-local g,d,ad,n,j=string.match(ac,"^(%a) (%d+) (%d+) (%d+) (.*)$")
-return g,tonumber(d),ad,n,j
+local f,d,ad,n,j=string.match(ac,"^(%a) (%d+) (%d+) (%d+) (.*)$")
+return f,tonumber(d),ad,n,j
 end`]
 
-const $findToken: Binding.Part = ["lock.lua", 141, `local function cu(a,b)
-local g,d,ad,n,j=ct(a,b)
-if g=="h"and b~=a.holder and not e("ZSCORE",a.order,b)then
+const $findToken: Binding.Part = ["lock", 141, `local function cu(a,b)
+local f,d,ad,n,j=ct(a,b)
+if f=="h"and b~=a.holder and not e("ZSCORE",a.order,b)then
 a.sweepAt="1"
 return nil
 end
-return g,d,ad,n,j
+return f,d,ad,n,j
 end`]
 
-const $parseAbout: Binding.Part = ["lock.lua", 151, `local function cb(j)
-local v,af,aj,k,x=string.match(j,"^(%d+) (%d)%+?(%d*) (%S+) (.*)$")
-return v,af,k,x,tonumber(aj)or 0
+const $parseAbout: Binding.Part = ["lock", 151, `local function ca(j)
+local v,af,aj,k,w=string.match(j,"^(%d+) (%d)%+?(%d*) (%S+) (.*)$")
+return v,af,k,w,tonumber(aj)or 0
 end`]
 
-const $leaseEnd: Binding.Part = ["lock.lua", 157, `local function eu(d,j)
-local m,m,m,m,aj=cb(j)
+const $leaseEnd: Binding.Part = ["lock", 157, `local function et(d,j)
+local m,m,m,m,aj=ca(j)
 return d-aj
 end`]
 
-const $writeLock: Binding.Part = ["lock.lua", 163, `local function bk(a,fn,ex)
-if fn==a.known then a.known=nil end
+const $writeLock: Binding.Part = ["lock", 163, `local function bk(a,fo,ew)
+if fo==a.known then a.known=nil end
 local cz="2 "..a.sweepAt.." "..a.others.." "..a.limit.." "..a.till.." "..a.last
 .." "..a.place.." "..a.holder
-if fn then e("HSET",a.record,"#",cz,fn,ex)else e("HSET",a.record,"#",cz)end
+if fo then e("HSET",a.record,"#",cz,fo,ew)else e("HSET",a.record,"#",cz)end
 end`]
 
-const $outlive: Binding.Part = ["lock.lua", 171, `local function fo(a,d)
+const $outlive: Binding.Part = ["lock", 171, `local function fp(a,d)
 if d+86400000<=tonumber(a.till)then return end
 if a.isVersion1 then
 e("DEL",a.record)
@@ -1021,44 +986,44 @@ e("PEXPIREAT",a.record,a.till)
 e("PEXPIREAT",a.order,a.till)
 end`]
 
-const $writeToken: Binding.Part = ["lock.lua", 185, `local function bz(a,b,g,d,ad,n,j)
-fo(a,d)
+const $writeToken: Binding.Part = ["lock", 185, `local function by(a,b,f,d,ad,n,j)
+fp(a,d)
 local ac=u(d).." "..ad.." "..n.." "..j
 if b==a.holder then
 a.held,a.ends,a.fence,a.about=tonumber(n),d,ad,j
 bk(a,"#1",ac)
 else
-bk(a,b,g.." "..ac)
+bk(a,b,f.." "..ac)
 end
 end`]
 
-const $placeToken: Binding.Part = ["lock.lua", 197, `local function by(a,b,ay,fp,ja)
-fo(a,fp)
+const $placeToken: Binding.Part = ["lock", 197, `local function bx(a,b,az,fq,jd)
+fp(a,fq)
 a.first=nil
 
-if e("ZADD",a.order,ay,b)==1 and not ja then
-local cf=redis.pcall("PEXPIREAT",a.order,a.till)
-if type(cf)=="table"then
+if e("ZADD",a.order,az,b)==1 and not jd then
+local ce=redis.pcall("PEXPIREAT",a.order,a.till)
+if type(ce)=="table"then
 
 e("ZREM",a.order,b)
-error(cf,0)
+error(ce,0)
 end
 end
-if a.sweepAt=="0"or fp<tonumber(a.sweepAt)then a.sweepAt=u(fp)end
+if a.sweepAt=="0"or fq<tonumber(a.sweepAt)then a.sweepAt=u(fq)end
 end`]
 
-const $holdLock: Binding.Part = ["lock.lua", 214, `local function eq(a,b,d,n,j,p)
-a.last=u(math.max(a.last+1,p or cy))
+const $holdLock: Binding.Part = ["lock", 214, `local function ep(a,b,d,n,j,o)
+a.last=u(math.max(a.last+1,o or cx))
 if a.held==0 then
 a.holder=b
 else
-by(a,b,4000000000000000+d,d)
+bx(a,b,4000000000000000+d,d)
 a.others=a.others+n
 end
-bz(a,b,"h",d,a.last,n,j)
+by(a,b,"h",d,a.last,n,j)
 end`]
 
-const $forgetToken: Binding.Part = ["lock.lua", 226, `local function ce(a,b,g,n)
+const $forgetToken: Binding.Part = ["lock", 226, `local function cd(a,b,f,n)
 if b==a.known then a.known=nil end
 if a.first and b==a.first[1]then a.first=nil end
 if b==a.holder then
@@ -1066,7 +1031,7 @@ if b==a.holder then
 e("HDEL",a.record,"#1",b)
 a.holder,a.held="",0
 return
-elseif g=="h"then
+elseif f=="h"then
 a.others=a.others-n
 
 if not pcall(bk,a,b,"")then
@@ -1076,394 +1041,443 @@ end
 end
 e("HDEL",a.record,b)
 
-if e("ZREM",a.order,b)==1 and not g then a.sweepAt="1"end
+if e("ZREM",a.order,b)==1 and not f then a.sweepAt="1"end
 end`]
 
-const $refreshToken: Binding.Part = ["refresh.lua", 7, `local function je(a,o,af)
+const $readHeld: Binding.Part = ["queue", 6, `local function hk(i)
+local bc,r,z,av,as=string.match(i[1]or"","^2 (%d+) 0 1 (%d+) (%d+) (%d+) (.*)$")
+
+local d,o,w=string.match(bc and i[2]or"","^(%d+) (%d+) 1 %d+ %d %S+ (.*)$")
+if not d or d-g<=0 or bc-g<=0 then return nil end
+return bc,r,z,av,as,d,o,w
+end`]
+
+const $queueBehind: Binding.Part = ["queue", 15, `local function ic(ah,b,ba,j,i)
+local bc,r,z,av,as,d,o,w=hk(i)
+local bg,l=g+ba,ah.keys
+if not d or i[3]or as==b or ah.limit~="1"or bg+86400000>r+0 then return nil end
+av=u(av+1)
+local df=e("ZCOUNT",l.order,"0","("..av)
+if df==0 then return nil end
+local hl=u(bg)
+if bg<bc+0 then bc=hl end
+e("ZADD",l.order,av,b)
+e("HSET",l.record,"#","2 "..bc.." 0 1 "..r.." "..z.." "..av.." "..as,
+b,"w "..hl.." "..av.." "..ah.permits.." 1"..j)
+return{"Waiting",ba,z,df,d-g,o,w}
+end`]
+
+const $handOff: Binding.Part = ["queue", 32, `local function iz(l,k,b,i)
+local bc,r,z,av,as=hk(i)
+if as~=b or bm>g then return nil end
+local at,az=unpack(redis.pcall("ZRANGE",l.order,"0","0","WITHSCORES"))
+
+local ac=at and at~=b and az-4000000000000000<0 and redis.pcall("HGET",l.record,at)
+local bg,j,dn=string.match(type(ac)=="string"and ac or"","^w (%d+) %d+( 1 %d+ 1 (%S+) .*)$")
+if not bg or bg-g<=0 or bg+86400000>r+0 or dn~=k and not hm(dn)then return nil end
+local o=z-cx<0 and bb or u(z+1)
+e("HDEL",l.record,"#1",b)
+local cz="2 "..bc.." 0 1 "..r.." "..o.." "..av.." "..at
+e("HSET",l.record,"#",cz,"#1",bg.." "..o..j)
+e("ZREM",l.order,at)
+local aa={ {"Holder"} }
+cy=k
+ee(dn,"granted",at,o)
+cr(aa)
+return aa
+end`]
+
+const $refreshToken: Binding.Part = ["refresh", 7, `local function jh(a,q,af)
 if a.isVersion1 then return{"Gone"}end
 
 e("HDEL",a.record,"")
-return ej(a,o.token,o.ttlMillis,o.livenessMillis,af)
+return ei(a,q.token,q.ttlMillis,q.livenessMillis,af)
 end`]
 
-const $renewAlone: Binding.Part = ["refresh.lua", 16, `local function jf(r,ab)
-local z,dq,hm={},0,""
-for h,o in ipairs(ab)do
-if o.lock~=h-1 then return nil end
-local ae,db=r[h].record,f+o.ttlMillis
+const $renewAlone: Binding.Part = ["refresh", 16, `local function ji(s,ab)
+local aa,dq,hn={},0,""
+for h,q in ipairs(ab)do
+if q.lock~=h-1 then return nil end
+local ae,da=s[h].record,g+q.ttlMillis
 local i=redis.pcall("HMGET",ae,"#","#1")
-local s,d=fj(o.token,i)
+local r,d=fk(q.token,i)
 
-local ap,p=string.match(s and i[2]or"","^%d+( (%d+) %d+ %d+ %d [^-].*)$")
-if not ap or db>s-86400000 then return nil end
-if db>d then
-if db~=dq then dq,hm=db,u(db)end
-if redis.pcall("HSET",ae,"#1",hm..ap)~=0 then return nil end
+local am,o=string.match(r and i[2]or"","^%d+( (%d+) %d+ %d+ %d [^-].*)$")
+if not am or da>r-86400000 then return nil end
+if da>d then
+if da~=dq then dq,hn=da,u(da)end
+if redis.pcall("HSET",ae,"#1",hn..am)~=0 then return nil end
 end
-z[h]={"Held",math.max(db,d)-f,p}
+aa[h]={"Held",math.max(da,d)-g,o}
 end
-return z
+return aa
 end`]
 
-const $refreshPart: Binding.Part = ["refreshFlights.lua", 10, `local function jg(o,x)
-local c=o.flight
-local g,q,ap=bq(c,o.token)
+const $refreshPart: Binding.Part = ["refreshFlights", 10, `local function jj(q,w)
+local c=q.flight
+local f,p,am=co(c,q.token)
 
 e("HDEL",c.state,"#")
-local ai,ar=fb(c)
+local ai,ar=fa(c)
 if#ai+#ar>0 then
-fc(c,ai,ar)
-g,q,ap=bq(c,o.token)
+fb(c,ai,ar)
+f,p,am=co(c,q.token)
 end
-local w={ha(c,o.token,o.ttlMillis,x,g,q,ap)}
-if w[1]=="Outcome"and#w[3]>65536 then return{"Stored",w[2]}end
-return w
+local x={gz(c,q.token,q.ttlMillis,w,f,p,am)}
+if x[1]=="Outcome"and#x[3]>65536 then return{"Stored",x[2]}end
+return x
 end`]
 
-const $allHolders: Binding.Part = ["revoke.lua", 6, `local function jh(a)
-local ak=e("ZRANGEBYSCORE",a.order,4000000000000000+f+1,6000000000000000)
+const $allHolders: Binding.Part = ["revoke", 6, `local function jk(a)
+local ak=e("ZRANGEBYSCORE",a.order,4000000000000000+g+1,6000000000000000)
 if a.held>0 then
-table.insert(ak,e("ZCOUNT",a.order,4000000000000000+f+1,"("..u(4000000000000000+a.ends))+1,a.holder)
+table.insert(ak,e("ZCOUNT",a.order,4000000000000000+g+1,"("..u(4000000000000000+a.ends))+1,a.holder)
 end
 return ak
 end`]
 
-const $isRedisFull: Binding.Part = ["run.lua", 22, `local function ho(fh)
-local hp=redis.pcall("ZADD",fh,"XX","0","")
-return type(hp)=="table"and string.sub(hp.err,1,3)=="OOM"
+const $isRedisFull: Binding.Part = ["run", 22, `local function hp(fi)
+local hq=redis.pcall("ZADD",fi,"XX","0","")
+return type(hq)=="table"and string.sub(hq.err,1,3)=="OOM"
 end`]
 
-const $call: Binding.Part = ["server.lua", 4, `local e=redis.call`]
+const $call: Binding.Part = ["server", 4, `local e=redis.call`]
 
-const $stamp: Binding.Part = ["server.lua", 7, `local eh=e("TIME")`]
+const $stamp: Binding.Part = ["server", 7, `local eg=e("TIME")`]
 
-const $nowMicros: Binding.Part = ["server.lua", 8, `local cy=eh[1]*1000000+eh[2]`]
+const $nowMicros: Binding.Part = ["server", 8, `local cx=eg[1]*1000000+eg[2]`]
 
-const $now: Binding.Part = ["server.lua", 9, `local f=(cy-cy%1000)/1000`]
+const $now: Binding.Part = ["server", 9, `local g=(cx-cx%1000)/1000`]
 
-const $text: Binding.Part = ["server.lua", 12, `local function u(ad)return string.format("%.0f",ad)end`]
+const $text: Binding.Part = ["server", 12, `local function u(ad)return string.format("%.0f",ad)end`]
 
-const $microDigits: Binding.Part = ["server.lua", 15, `local ba=eh[1]..string.sub("00000"..eh[2],-6)`]
+const $microDigits: Binding.Part = ["server", 15, `local bb=eg[1]..string.sub("00000"..eg[2],-6)`]
 
-const $nowDigits: Binding.Part = ["server.lua", 16, `local aq=string.sub(ba,1,-4)`]
+const $nowDigits: Binding.Part = ["server", 16, `local aq=string.sub(bb,1,-4)`]
 
-const $wordsOf: Binding.Part = ["server.lua", 23, `local function ds(error)return type(error)=="table"and error.err or tostring(error)end`]
+const $wordsOf: Binding.Part = ["server", 23, `local function ds(error)return type(error)=="table"and error.err or tostring(error)end`]
 
-const $attempt: Binding.Part = ["server.lua", 26, `local function dv(ew,...)
-local bw,at=pcall(ew,...)
-if bw then return at end
-return{"Failed",ds(at)}
+const $attempt: Binding.Part = ["server", 26, `local function dv(ev,...)
+local bv,au=pcall(ev,...)
+if bv then return au end
+return{"Failed",ds(au)}
 end`]
 
-const $reached: Binding.Part = ["settle.lua", 9, `local fw={}`]
+const $reached: Binding.Part = ["settle", 9, `local fx={}`]
 
-const $isReachable: Binding.Part = ["settle.lua", 10, `local function hf(k)
-if fw[k]==nil then
+const $isReachable: Binding.Part = ["settle", 10, `local function hm(k)
+if fx[k]==nil then
 local al=string.sub(k,-1)=="~"or redis.pcall("PUBSUB","NUMSUB",k)
-fw[k]=type(al)~="table"or al.err~=nil or al[2]>0
+fx[k]=type(al)~="table"or al.err~=nil or al[2]>0
 end
-return fw[k]
+return fx[k]
 end`]
 
-const $leaver: Binding.Part = ["settle.lua", 19, `local da=""`]
+const $leaver: Binding.Part = ["settle", 19, `local cy=""`]
 
-const $told: Binding.Part = ["settle.lua", 26, `local ao={}`]
+const $told: Binding.Part = ["settle", 26, `local ap={}`]
 
-const $tellToken: Binding.Part = ["settle.lua", 27, `local function ed(k,jo,b,ea)
-ao[#ao+1]=k
-ao[#ao+1]='["'..jo..'","'..b..'","'..ea..'"]'
+const $tellToken: Binding.Part = ["settle", 27, `local function ee(k,jr,b,dz)
+ap[#ap+1]=k
+ap[#ap+1]='["'..jr..'","'..b..'","'..dz..'"]'
 end`]
 
-const $publishTold: Binding.Part = ["settle.lua", 35, `local function cr(bo)
-if#ao==0 then return end
-local dq,fx={},{}
-for t=1,#ao,2 do
-local k,bi=ao[t],dq[ao[t]]
+const $publishTold: Binding.Part = ["settle", 35, `local function cr(bo)
+if#ap==0 then return end
+local dq,fy={},{}
+for t=1,#ap,2 do
+local k,bi=ap[t],dq[ap[t]]
 if not bi or#bi==64 then
 bi={inbox=k}
-dq[k],fx[#fx+1]=bi,bi
+dq[k],fy[#fy+1]=bi,bi
 end
-bi[#bi+1]=ao[t+1]
+bi[#bi+1]=ap[t+1]
 end
-for m,bi in ipairs(fx)do
-local ht='{"v":1,"events":['..table.concat(bi,",").."]}"
-if bi.inbox==da then
-bo[#bo+1]={"Told",ht}
+for m,bi in ipairs(fy)do
+local hu='{"v":1,"events":['..table.concat(bi,",").."]}"
+if bi.inbox==cy then
+bo[#bo+1]={"Told",hu}
 else
-redis.pcall("PUBLISH",bi.inbox,ht)
+redis.pcall("PUBLISH",bi.inbox,hu)
 end
 end
 end`]
 
-const $sweepOrder: Binding.Part = ["settle.lua", 58, `local function gd(a)
+const $sweepOrder: Binding.Part = ["settle", 58, `local function gd(a)
 
 
-local function hu(au)
-local i=e("ZRANGEBYSCORE",a.order,au,au+1000000000000000,"WITHSCORES","LIMIT",0,64+1)
+local function hv(aw)
+local i=e("ZRANGEBYSCORE",a.order,aw,aw+1000000000000000,"WITHSCORES","LIMIT",0,64+1)
 for t=1,#i,2 do
-local b,d=i[t],i[t+1]-au
-if d>f or t>2*64 then return(t-1)/2,d end
-local g,m,m,n=ct(a,b)
-ce(a,b,g,n)
+local b,d=i[t],i[t+1]-aw
+if d>g or t>2*64 then return(t-1)/2,d end
+local f,m,m,n=ct(a,b)
+cd(a,b,f,n)
 end
 return#i/2,nil
 end
 
 
 
-local function jp(bt)
-local bc,as=0,nil
-for m,b in ipairs(e("ZRANGEBYSCORE",a.order,0,4000000000000000,"LIMIT",0,bt))do
-local g,d=ct(a,b)
-if d and d>f then
-as=math.min(as or d,d)
+local function js(bs)
+local bd,at=0,nil
+for m,b in ipairs(e("ZRANGEBYSCORE",a.order,0,4000000000000000,"LIMIT",0,bs))do
+local f,d=ct(a,b)
+if d and d>g then
+at=math.min(at or d,d)
 else
-ce(a,b,g)
-bc=bc+1
+cd(a,b,f)
+bd=bd+1
 end
 end
-return bc,bc==bt and f or as
+return bd,bd==bs and g or at
 end
 
-local bc,ei=hu(4000000000000000)
-local m,jq=hu(6000000000000000)
-local dx,jr=jp(64-bc)
+local bd,eh=hv(4000000000000000)
+local m,jt=hv(6000000000000000)
+local dx,ju=js(64-bd)
 
-if not ei then a.others=0 end
-local as=math.min(ei or math.huge,jq or math.huge,jr or math.huge)
-a.sweepAt=as<math.huge and u(as)or"0"
-fo(a,f)
+if not eh then a.others=0 end
+local at=math.min(eh or math.huge,jt or math.huge,ju or math.huge)
+a.sweepAt=at<math.huge and u(at)or"0"
+fp(a,g)
 bk(a)
-return bc+dx,ei and ei<=f
+return bd+dx,eh and eh<=g
 end`]
 
-const $seeToFirst: Binding.Part = ["settle.lua", 101, `local function js(a,b,ci,cc)
-local g,d,m,n,j=ct(a,b)
-if g~="w"then
+const $seeToFirst: Binding.Part = ["settle", 101, `local function jv(a,b,ch,cb)
+local f,d,m,n,j=ct(a,b)
+if f~="w"then
 
 a.first=nil
 e("ZREM",a.order,b)
 return 0
-elseif d<=f then
-ce(a,b,g)
+elseif d<=g then
+cd(a,b,f)
 return 0
 end
-local m,af,k,m,aj=cb(j)
-local hv=(af=="1"or k==da)and not cc[b]
+local m,af,k,m,aj=ca(j)
+local hw=(af=="1"or k==cy)and not cb[b]
 if tonumber(n)>tonumber(a.limit)then
 
-ce(a,b,g)
-ed(k,"overlimit",b,a.limit)
+cd(a,b,f)
+ee(k,"overlimit",b,a.limit)
 return 0
-elseif tonumber(n)>ci then
+elseif tonumber(n)>ch then
 return nil
-elseif hv and k~=da and not hf(k)then
+elseif hw and k~=cy and not hm(k)then
 
-by(a,b,6000000000000000+d,d)
+bx(a,b,6000000000000000+d,d)
 bk(a)
 return 0
 end
 
-eq(a,b,d+aj,n,j)
+ep(a,b,d+aj,n,j)
 if a.holder==b then
 a.first=nil
 e("ZREM",a.order,b)
 end
-if hv then ed(k,"granted",b,a.last)end
+if hw then ee(k,"granted",b,a.last)end
 return n
 end`]
 
-const $settleLock: Binding.Part = ["settle.lua", 139, `local function dd(a,cc)
-local bc=0
-if a.holder~=""and a.held==0 then ce(a,a.holder)end
-if a.sweepAt~="0"and tonumber(a.sweepAt)<=f then bc,a.isUnsettled=gd(a)end
-local ci=en(a)
-while ci>0 and a.sweepAt~="0"do
-local hw,ay=hj(a)
-if not hw then
+const $settleLock: Binding.Part = ["settle", 139, `local function dc(a,cb)
+local bd=0
+if a.holder~=""and a.held==0 then cd(a,a.holder)end
+if a.sweepAt~="0"and tonumber(a.sweepAt)<=g then bd,a.isUnsettled=gd(a)end
+local ch=em(a)
+while ch>0 and a.sweepAt~="0"do
+local hx,az=hh(a)
+if not hx then
 
 a.sweepAt,a.others="0",0
 bk(a)
-return en(a)
-elseif tonumber(ay)>=4000000000000000 then
-return ci
-elseif bc==64 then
+return em(a)
+elseif tonumber(az)>=4000000000000000 then
+return ch
+elseif bd==64 then
 a.isUnsettled=true
 return 0
 else
-bc=bc+1
-local hx=js(a,hw,ci,cc)
-if not hx then return 0 end
-ci=ci-hx
+bd=bd+1
+local hy=jv(a,hx,ch,cb)
+if not hy then return 0 end
+ch=ch-hy
 end
 end
-return ci
+return ch
 end`]
 
-const $acquire: Binding.Part = ["acquire.lua", 119, `local function jw(an,b,q,y,az,dg,af,k,x,p)
-if f>=q then return"Late"end
-local j=" "..af.." "..k.." "..x
-local d,i=f+y,{}
+const $acquire: Binding.Part = ["acquire", 99, `local function jz(ao,b,p,y,ba,de,af,k,w,o)
+if g>=p then return"Late"end
+local j=" "..af.." "..k.." "..w
+local d,i=g+y,{}
 if#af>1 then d=d+string.sub(af,3)end
 
-if p~="0"and bm>p/1000 and string.sub(p,1,1)~="-"then p="0"end
-if p+0>=0 and bm<=f then
-local bd
-bd,i=hz(an,b,d,j,p=="0"and ba or p)
-if bd then return"Granted",y,bd end
-local ge=dg and ia(an[1],b,az,j,i[1])
+if o~="0"and bm>o/1000 and string.sub(o,1,1)~="-"then o="0"end
+if o+0>=0 and bm<=g then
+local be
+be,i=ia(ao,b,d,j,o=="0"and bb or o)
+if be then return"Granted",y,be end
+local ge=de and ic(ao[1],b,ba,j,i[1])
 if ge then return unpack(ge)end
 end
 
-local r,ck,bj,cl,em,cm={},{},{},false,false,true
-for h,ah in ipairs(an)do
-local a=cn(ah.keys,b,i[h])
-r[h]=a
-cl=cl or a.entry or a.holder==b
-em=em or a.limit~=ah.limit
+local s,cj,bj,ck,el,cl={},{},{},false,false,true
+for h,ah in ipairs(ao)do
+local a=cm(ah.keys,b,i[h])
+s[h]=a
+ck=ck or a.entry or a.holder==b
+el=el or a.limit~=ah.limit
 end
 
-if cl then
-local ic=string.sub(af,1,1)=="1"
-local w=hy(r,b,y,az,ic,bj)
+if ck then
+local id=string.sub(af,1,1)=="1"
+local x=hz(s,b,y,ba,id,bj)
 cr()
-if#bj>0 then return"Noted",bj,ck,w end
-return unpack(w)
+if#bj>0 then return"Noted",bj,cj,x end
+return unpack(x)
 end
 
-if em then
-for h,a in ipairs(r)do ib(a,h-1,an[h].limit,ck)end
+if el then
+for h,a in ipairs(s)do ib(a,h-1,ao[h].limit,cj)end
 end
-for m,a in ipairs(r)do
-a.free=en(a)
-cm=cm and not eo(a)and(a.sweepAt=="0"or a.free<=0 or not gf(a))
+for m,a in ipairs(s)do
+a.free=em(a)
+cl=cl and not en(a)and(a.sweepAt=="0"or a.free<=0 or not gf(a))
 end
-if not cm then
-for h,a in ipairs(r)do
-a.free=dd(a,{})
+if not cl then
+for h,a in ipairs(s)do
+a.free=dc(a,{})
 if a.isUnsettled then bj[#bj+1]=h-1 end
 end
 cr()
 end
-if string.sub(p,1,1)=="-"then
+if string.sub(o,1,1)=="-"then
 
-for m,a in ipairs(r)do a.free=a.limit-a.others-a.held end
+for m,a in ipairs(s)do a.free=a.limit-a.others-a.held end
 end
-local ep,w=true
-for h,a in ipairs(r)do ep=ep and a.free>=tonumber(an[h].permits)end
+local eo,x=true
+for h,a in ipairs(s)do eo=eo and a.free>=tonumber(ao[h].permits)end
 
-if ep then
-local bd={}
-for h,a in ipairs(r)do
-eq(a,b,d,an[h].permits,an[h].limit..j,p~="0"and math.abs(p))
-bd[h]=a.last
+if eo then
+local be={}
+for h,a in ipairs(s)do
+ep(a,b,d,ao[h].permits,ao[h].limit..j,o~="0"and math.abs(o))
+be[h]=a.last
 end
-w={"Granted",y,bd}
-elseif dg and r[1].isVersion1 then
+x={"Granted",y,be}
+elseif de and s[1].isVersion1 then
 
-w={"Waiting",math.min(az,3000),r[1].last,0,du(r[1])}
-elseif dg then
-local a,ah,bg=r[1],an[1],f+az
+x={"Waiting",math.min(ba,3000),s[1].last,0,du(s[1])}
+elseif de then
+local a,ah,bg=s[1],ao[1],g+ba
 a.place=u(a.place+1)
 local df=gg(a,a.place)
-by(a,b,a.place,bg,df>0)
-bz(a,b,"w",bg,a.place,ah.permits,ah.limit..j)
-w={"Waiting",az,a.last,df,du(a)}
+bx(a,b,a.place,bg,df>0)
+by(a,b,"w",bg,a.place,ah.permits,ah.limit..j)
+x={"Waiting",ba,a.last,df,du(a)}
 else
-local er={}
-for h,a in ipairs(r)do
-if a.free<tonumber(an[h].permits)then er[#er+1]={"Blocker",h-1,du(a)}end
+local eq={}
+for h,a in ipairs(s)do
+if a.free<tonumber(ao[h].permits)then eq[#eq+1]={"Blocker",h-1,du(a)}end
 if a.isChanged then bk(a)end
 end
-w={"Refused",er}
+x={"Refused",eq}
 end
-if#bj+#ck>0 then return"Noted",bj,ck,w end
-return unpack(w)
+if#bj+#cj>0 then return"Noted",bj,cj,x end
+return unpack(x)
 end`]
 
-const $finish: Binding.Part = ["finish.lua", 43, `local function jx(c,b,q,il,bh,ax)
-local g,cw=bq(c,b)
-if g=="d"then return"Accepted"end
-if g~="l"or c.leader~=b then return"Superseded"end
+const $finish: Binding.Part = ["finish", 43, `local function ka(c,b,p,im,bh,ay)
+local f,cw=co(c,b)
+if f=="d"then return"Accepted"end
+if f~="l"or c.leader~=b then return"Superseded"end
 if bh>0 and e("HGET",c.state,"#unkept")==b then bh=0 end
-local gs,dx,fa=fb(c)
-if#gs+#dx>0 then fc(c,gs,dx)end
-local br=gt(c)
+local gs,dx,ez=fa(c)
+if#gs+#dx>0 then fb(c,gs,dx)end
+local bq=gt(c)
 
 e("HDEL",c.state,"#leader","#ends","#ttl","#about")
 
-local dw=#br>0 and f+il or 0
-local d=math.max(tonumber(cw),q,f+bh,dw)
+local dw=#bq>0 and g+im or 0
+local d=math.max(tonumber(cw),p,g+bh,dw)
 if d>c.till then cq(c,d)end
-local gu=#br>0 or bh>0
-if gu then e("HSET",c.outcomes,b,ax)end
-local s=u(d)
-local ai,cp={s,b},{b,"d "..cw.." "..aq}
-if#br>0 then ij(c,br,b,dw,ax,ai,cp)end
+local gu=#bq>0 or bh>0
+if gu then e("HSET",c.outcomes,b,ay)end
+local r=u(d)
+local ai,cp={r,b},{b,"d "..cw.." "..aq}
+if#bq>0 then ik(c,bq,b,dw,ay,ai,cp)end
 if bh>0 then e("HSET",c.state,"#kept",b,"#keep",u(bh))end
-for am=1,#ai,1000 do
-local gv=math.min(#ai,am+1000-1)
-s=dy(c.marks,s,unpack(ai,am,gv))
-e("HSET",c.state,unpack(cp,am,gv))
+for an=1,#ai,1000 do
+local gv=math.min(#ai,an+1000-1)
+r=fc(c.marks,r,unpack(ai,an,gv))
+e("HSET",c.state,unpack(cp,an,gv))
 end
 
-e("PEXPIREAT",c.state,s)
-if gu or fa>0 then e("PEXPIREAT",c.outcomes,s)end
-if#br>0 then fd()end
+e("PEXPIREAT",c.state,r)
+if gu or ez>0 then e("PEXPIREAT",c.outcomes,r)end
+if#bq>0 then fd()end
 return"Accepted"
 end`]
 
-const $join: Binding.Part = ["join.lua", 29, `local function jy(c,b,y,q,k,fl,bh,x)
-if f>=tonumber(q)then return"Late"end
-if fl~=""then
+const $join: Binding.Part = ["join", 29, `local function kb(c,b,y,p,k,fm,bh,w)
+if g>=tonumber(p)then return"Late"end
+if fm~=""then
 
-local g,cw=bq(c,fl)
-if g=="l"or g=="f"then eb(c,fl,tonumber(cw))end
+local f,cw=co(c,fm)
+if f=="l"or f=="f"then ea(c,fm,tonumber(cw))end
 end
-local g,cw,ap=bq(c,b)
-if g then return ha(c,b,y,x,g,cw,ap)end
+local f,cw,am=fe(c,b)
+if f then return gz(c,b,y,w,f,cw,am)end
 if c.kept and bh>0 then
-local ax=ir(c,bh)
-if ax then return"Kept",ax end
+local ay=is(c,bh)
+if ay then return"Kept",ay end
 end
-if c.ends>f then
-local d=f+y
+if c.ends>g then
+local d=g+y
 if d>c.till then cq(c,d)end
-dy(c.followers,u(c.till),u(d),b)
-e("HSET",c.state,b,"f "..q.." "..k)
-return"Follows",y,c.ends-f
-end
-if c.leader then gy(c)end
 
-local cd=e("EXISTS",c.state,c.followers,c.marks,c.outcomes)==0
-if not cd then cd=cq(c,f+2*y)end
-return gz(c,cd,b,q,y,x)
+local iv=e("EXISTS",c.followers)==1
+e("ZADD",c.followers,u(d),b)
+if not iv then e("PEXPIREAT",c.followers,u(c.till))end
+e("HSET",c.state,b,"f "..p.." "..k)
+return"Follows",y,c.ends-g
+end
+
+local cc=e("EXISTS",c.state,c.followers,c.marks,c.outcomes)==0
+if not cc then
+ff(c)
+if c.leader then gx(c)end
+cc=cq(c,g+2*y)
+end
+return gy(c,cc,b,p,y,w)
 end`]
 
-const $leave: Binding.Part = ["leave.lua", 91, `local function jv(r,k,ab)
+const $leave: Binding.Part = ["leave", 67, `local function jy(s,k,ab)
 local i
 if#ab==1 and ab[1].time==0 then
-local ae,b=r[1].record,ab[1].token
+local ae,b=s[1].record,ab[1].token
 i=redis.pcall("HMGET",ae,"#","#1",b)
-if hd(ae,b,i)then return{ {"Holder"} }end
-local z=ix(r[1],k,b,i)
-if z then return z end
-elseif#ab>1 and#ab==#r then
-local z=iv(r,ab)
-if z then return z end
+if hc(ae,b,i)then return{ {"Holder"} }end
+local aa=iz(s[1],k,b,i)
+if aa then return aa end
+elseif#ab>1 and#ab==#s then
+local aa=ix(s,ab)
+if aa then return aa end
 end
-local cg,z,cm=go(r,ab,i),{},true
-for h,o in ipairs(ab)do
-z[h]=ev(cg,o,iu,o.token,o.time)
+local cf,aa,cl=go(s,ab,i),{},true
+for h,q in ipairs(ab)do
+aa[h]=eu(cf,q,iw,q.token,q.time)
 
-if z[h][1]=="Holder"or z[h][1]=="Waiter"then da=k end
-local a=cg[o.lock+1]
-if a.record then cm=cm and not a.isQueued and not eo(a)end
+if aa[h][1]=="Holder"or aa[h][1]=="Waiter"then cy=k end
+local a=cf[q.lock+1]
+if a.record then cl=cl and not a.isQueued and not en(a)end
 end
-if not cm then
-for m,dp in ipairs(gp(cg,ab,z,{}))do z[#z+1]=dp end
+if not cl then
+for m,dp in ipairs(gp(cf,ab,aa,{}))do aa[#aa+1]=dp end
 end
-return z
+return aa
 end`]
 
 export interface AcquireInput {
@@ -1484,61 +1498,62 @@ export interface AcquireInput {
 /** Grants all claims or none. With `wait`, which needs a single claim, it queues a token that cannot be granted. A known token is answered like a renewal, so a copy of the command changes nothing. From `notAfter` on it refuses (R3). */
 export const acquire = Binding.script({
   name: "acquire",
-  sha: "ec45ab26563b430ec98061ec99e475f5f72b06b6",
+  sha: "cd7d3962b234f4be3ad96a11c951323f56060e23",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["acquire.lua", 119, `local b,q,y,az,dg,af,k,x,p=ARGV[1],ARGV[2]+0,ARGV[3]+0,ARGV[4]+0,ARGV[5] == "1",ARGV[6],ARGV[7],ARGV[8],ARGV[9]
-local an={}
-for h,o in ipairs(cjson.decode(ARGV[10])) do an[h]={keys={record=KEYS[h*2-1],order=KEYS[h*2]},permits=o[1],limit=o[2]} end`],
+    ["acquire", 99, `local b,p,y,ba,de,af,k,w,o=ARGV[1],ARGV[2]+0,ARGV[3]+0,ARGV[4]+0,ARGV[5] == "1",ARGV[6],ARGV[7],ARGV[8],ARGV[9]
+local ao={}
+for h,q in ipairs(cjson.decode(ARGV[10])) do ao[h]={keys={record=KEYS[h*2-1],order=KEYS[h*2]},permits=q[1],limit=q[2]} end`],
     $nowMicros,
     $now,
-    ["acquire.lua", 120, `if f>=q then return cjson.encode({aq,"Late"})end
-local j=" "..af.." "..k.." "..x
-local d,i=f+y,{}
+    ["acquire", 100, `if g>=p then return cjson.encode({aq,"Late"})end
+local j=" "..af.." "..k.." "..w
+local d,i=g+y,{}
 if#af>1 then d=d+string.sub(af,3)end
 
 `],
     $isStill,
     $readNote,
     $shutUntil,
-    ["acquire.lua", 125, `if p~="0"and bm>p/1000 and string.sub(p,1,1)~="-"then p="0"end
-if p+0>=0 and bm<=f then
-local bd
+    ["acquire", 105, `if o~="0"and bm>o/1000 and string.sub(o,1,1)~="-"then o="0"end
+if o+0>=0 and bm<=g then
+local be
 `],
     $text,
     $holdNew,
     $readFree,
     $holdAlone,
-    ["acquire.lua", 128, `bd,i=hz(an,b,d,j,p=="0"and ba or p)
-if bd then return cjson.encode({aq,"Granted",y,bd})end
+    ["acquire", 108, `be,i=ia(ao,b,d,j,o=="0"and bb or o)
+if be then return cjson.encode({aq,"Granted",y,be})end
 `],
+    $readHeld,
     $queueBehind,
-    ["acquire.lua", 130, `local ge=dg and ia(an[1],b,az,j,i[1])
+    ["acquire", 110, `local ge=de and ic(ao[1],b,ba,j,i[1])
 if ge then return cjson.encode({aq,unpack(ge)})end
 end
 
-local r,ck,bj,cl,em,cm={},{},{},false,false,true
+local s,cj,bj,ck,el,cl={},{},{},false,false,true
 `],
     $version1Key,
     $version1Holders,
     $readVersion1,
     $openLock,
-    ["acquire.lua", 135, `for h,ah in ipairs(an)do
-local a=cn(ah.keys,b,i[h])
-r[h]=a
-cl=cl or a.entry or a.holder==b
-em=em or a.limit~=ah.limit
+    ["acquire", 115, `for h,ah in ipairs(ao)do
+local a=cm(ah.keys,b,i[h])
+s[h]=a
+ck=ck or a.entry or a.holder==b
+el=el or a.limit~=ah.limit
 end
 
 `],
     $leaver,
     $told,
     $reached,
-    ["acquire.lua", 142, `if cl then
-local ic=string.sub(af,1,1)=="1"
+    ["acquire", 122, `if ck then
+local id=string.sub(af,1,1)=="1"
 `],
     $readToken,
     $findToken,
@@ -1563,15 +1578,15 @@ local ic=string.sub(af,1,1)=="1"
     $firstEnd,
     $answerToken,
     $acquireAgain,
-    ["acquire.lua", 144, `local w=hy(r,b,y,az,ic,bj)
+    ["acquire", 124, `local x=hz(s,b,y,ba,id,bj)
 `],
     $publishTold,
-    ["acquire.lua", 145, `cr()
-if#bj>0 then return cjson.encode({aq,"Noted",bj,ck,w})end
-return cjson.encode({aq,unpack(w)})
+    ["acquire", 125, `cr()
+if#bj>0 then return cjson.encode({aq,"Noted",bj,cj,x})end
+return cjson.encode({aq,unpack(x)})
 end
 
-if em then
+if el then
 `],
     $readToken,
     $writeLock,
@@ -1580,18 +1595,18 @@ if em then
     $outlive,
     $sweepOrder,
     $setLimit,
-    ["acquire.lua", 151, `for h,a in ipairs(r)do ib(a,h-1,an[h].limit,ck)end
+    ["acquire", 131, `for h,a in ipairs(s)do ib(a,h-1,ao[h].limit,cj)end
 end
 `],
     $freePermits,
     $isOver,
     $firstInOrder,
     $isQueued,
-    ["acquire.lua", 153, `for m,a in ipairs(r)do
-a.free=en(a)
-cm=cm and not eo(a)and(a.sweepAt=="0"or a.free<=0 or not gf(a))
+    ["acquire", 133, `for m,a in ipairs(s)do
+a.free=em(a)
+cl=cl and not en(a)and(a.sweepAt=="0"or a.free<=0 or not gf(a))
 end
-if not cm then
+if not cl then
 `],
     $writeLock,
     $forgetToken,
@@ -1607,23 +1622,23 @@ if not cm then
     $holdLock,
     $seeToFirst,
     $settleLock,
-    ["acquire.lua", 158, `for h,a in ipairs(r)do
-a.free=dd(a,{})
+    ["acquire", 138, `for h,a in ipairs(s)do
+a.free=dc(a,{})
 if a.isUnsettled then bj[#bj+1]=h-1 end
 end
 `],
     $publishTold,
-    ["acquire.lua", 162, `cr()
+    ["acquire", 142, `cr()
 end
-if string.sub(p,1,1)=="-"then
+if string.sub(o,1,1)=="-"then
 
-for m,a in ipairs(r)do a.free=a.limit-a.others-a.held end
+for m,a in ipairs(s)do a.free=a.limit-a.others-a.held end
 end
-local ep,w=true
-for h,a in ipairs(r)do ep=ep and a.free>=tonumber(an[h].permits)end
+local eo,x=true
+for h,a in ipairs(s)do eo=eo and a.free>=tonumber(ao[h].permits)end
 
-if ep then
-local bd={}
+if eo then
+local be={}
 `],
     $text,
     $writeLock,
@@ -1631,54 +1646,54 @@ local bd={}
     $placeToken,
     $writeToken,
     $holdLock,
-    ["acquire.lua", 173, `for h,a in ipairs(r)do
-eq(a,b,d,an[h].permits,an[h].limit..j,p~="0"and math.abs(p))
-bd[h]=a.last
+    ["acquire", 153, `for h,a in ipairs(s)do
+ep(a,b,d,ao[h].permits,ao[h].limit..j,o~="0"and math.abs(o))
+be[h]=a.last
 end
-w={"Granted",y,bd}
-elseif dg and r[1].isVersion1 then
+x={"Granted",y,be}
+elseif de and s[1].isVersion1 then
 
 `],
     $readToken,
     $parseAbout,
     $firstEnd,
-    ["acquire.lua", 180, `w={"Waiting",math.min(az,3000),r[1].last,0,du(r[1])}
-elseif dg then
-local a,ah,bg=r[1],an[1],f+az
+    ["acquire", 160, `x={"Waiting",math.min(ba,3000),s[1].last,0,du(s[1])}
+elseif de then
+local a,ah,bg=s[1],ao[1],g+ba
 `],
     $text,
-    ["acquire.lua", 183, `a.place=u(a.place+1)
+    ["acquire", 163, `a.place=u(a.place+1)
 `],
     $countBefore,
-    ["acquire.lua", 184, `local df=gg(a,a.place)
+    ["acquire", 164, `local df=gg(a,a.place)
 `],
     $writeLock,
     $outlive,
     $placeToken,
-    ["acquire.lua", 185, `by(a,b,a.place,bg,df>0)
+    ["acquire", 165, `bx(a,b,a.place,bg,df>0)
 `],
     $writeToken,
-    ["acquire.lua", 186, `bz(a,b,"w",bg,a.place,ah.permits,ah.limit..j)
+    ["acquire", 166, `by(a,b,"w",bg,a.place,ah.permits,ah.limit..j)
 `],
     $readToken,
     $parseAbout,
     $firstEnd,
-    ["acquire.lua", 187, `w={"Waiting",az,a.last,df,du(a)}
+    ["acquire", 167, `x={"Waiting",ba,a.last,df,du(a)}
 else
-local er={}
+local eq={}
 `],
     $readToken,
     $parseAbout,
     $firstEnd,
     $writeLock,
-    ["acquire.lua", 190, `for h,a in ipairs(r)do
-if a.free<tonumber(an[h].permits)then er[#er+1]={"Blocker",h-1,du(a)}end
+    ["acquire", 170, `for h,a in ipairs(s)do
+if a.free<tonumber(ao[h].permits)then eq[#eq+1]={"Blocker",h-1,du(a)}end
 if a.isChanged then bk(a)end
 end
-w={"Refused",er}
+x={"Refused",eq}
 end
-if#bj+#ck>0 then return cjson.encode({aq,"Noted",bj,ck,w})end
-return cjson.encode({aq,unpack(w)})`]
+if#bj+#cj>0 then return cjson.encode({aq,"Noted",bj,cj,x})end
+return cjson.encode({aq,unpack(x)})`]
   ],
   keys: (input: AcquireInput) => {
     const keys: Array<string> = []
@@ -1704,35 +1719,35 @@ export interface AgeInput {
 /** Notes how long a process has watched this server, unless another process has watched it for longer. Returns the note. */
 export const age = Binding.script({
   name: "age",
-  sha: "911967e8193822d1d8e913505b0c46851178676c",
+  sha: "6cc3672eefc6d2477577c00945b5d5d53b5c34ff",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["age.lua", 24, `local l,aw,bn,co,ca,cs,gh={note=KEYS[1]},ARGV[1],ARGV[2],ARGV[3],ARGV[4],ARGV[5]+0,ARGV[6] == "1"`],
+    ["age", 24, `local l,ax,bn,cn,bz,cs,gh={note=KEYS[1]},ARGV[1],ARGV[2],ARGV[3],ARGV[4],ARGV[5]+0,ARGV[6] == "1"`],
     $isStill,
-    ["age.lua", 25, `local gi=es(aw,bn,co)
-local dh,gj=e("INFO","server"),e("INFO","replication")
+    ["age", 25, `local gi=er(ax,bn,cn)
+local dg,gj=e("INFO","server"),e("INFO","replication")
 `],
     $readNote,
-    ["age.lua", 27, `local et,gk,gl,id=gm(l.note)
-if et and es(et,gk,"")then
-if not gi or gh and ca~=gl then cs=0 end
-aw,bn,ca,cs=et,gk,gl,math.max(id,cs)
+    ["age", 27, `local es,gk,gl,ie=gm(l.note)
+if es and er(es,gk,"")then
+if not gi or gh and bz~=gl then cs=0 end
+ax,bn,bz,cs=es,gk,gl,math.max(ie,cs)
 else
 if not gi or gh then cs=0 end
-aw=string.match(dh,"run_id:(%w+)")
+ax=string.match(dg,"run_id:(%w+)")
 bn=string.match(gj,"master_replid2:(%w+)")or"0"
-ca=ba
+bz=bb
 end
 
 `],
     $text,
-    ["age.lua", 38, `redis.pcall("HSET",l.note,"age",aw.." "..bn.." "..ca.." "..u(cs))
-local ie=string.match(dh,"uptime_in_seconds:(%-?%d+)")or 0
-co=string.match(gj,"master_replid:(%w+)")or""
-return cjson.encode({aq,"Age",aw,bn,co,ca,cs,math.max(0,1000*ie)})`]
+    ["age", 38, `redis.pcall("HSET",l.note,"age",ax.." "..bn.." "..bz.." "..u(cs))
+local ig=string.match(dg,"uptime_in_seconds:(%-?%d+)")or 0
+cn=string.match(gj,"master_replid:(%w+)")or""
+return cjson.encode({aq,"Age",ax,bn,cn,bz,cs,math.max(0,1000*ig)})`]
   ],
   keys: (input: AgeInput) => [...input.keys],
   args: (input) => [input.run, input.former, input.history, input.mark, Math.ceil(input.watchedMillis), input.losesWithData ? 1 : 0],
@@ -1746,20 +1761,20 @@ export interface DropKeptInput {
 /** Deletes the cached outcome, and prevents the present run from caching one, because it may have begun before the data changed. The followers of that run still get its outcome. */
 export const dropKept = Binding.script({
   name: "dropKept",
-  sha: "422e7f8c24a47fff17fdee2fba797bf0b92a37b5",
+  sha: "44ef53d963b2dcc629e88db364b2668f0a6019ff",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["dropKept.lua", 4, `local c={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]}`],
-    ["dropKept.lua", 5, `local di,bp=unpack(e("HMGET",c.state,"#leader","#kept"))
+    ["dropKept", 4, `local c={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]}`],
+    ["dropKept", 5, `local dh,bp=unpack(e("HMGET",c.state,"#leader","#kept"))
 
 e("HLEN",c.outcomes)
 e("HDEL",c.state,"#kept","#keep")
 if bp then e("HDEL",c.outcomes,bp)end
-if di then e("HSET",c.state,"#unkept",di)end`],
-    ["dropKept.lua", 5, `return cjson.encode({aq})`]
+if dh then e("HSET",c.state,"#unkept",dh)end`],
+    ["dropKept", 5, `return cjson.encode({aq})`]
   ],
   keys: (input: DropKeptInput) => [...input.flight],
   args: () => [],
@@ -1774,20 +1789,21 @@ export interface FetchInput {
 /** Reads the outcome for a token that has followed, of any size. Changes nothing. */
 export const fetch = Binding.script({
   name: "fetch",
-  sha: "de12dd7b4d39914c92527c3aae14b96d12bbe597",
+  sha: "7effa1002e711efed5d2ad42d3bfa4ba301da892",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["fetch.lua", 5, `local c,b={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1]`],
+    ["fetch", 5, `local c,b={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1]`],
     $partOf,
+    $readFlight,
     $refuseForeign,
     $openFlight,
-    ["fetch.lua", 6, `local g,m,ap=bq(c,b)
-if g=="o"then`],
+    ["fetch", 6, `local f,m,am=co(c,b)
+if f=="o"then`],
     $readOutcome,
-    ["fetch.lua", 7, `return{aq,gr(c,ap)}end
+    ["fetch", 7, `return{aq,gr(c,am)}end
 return{aq,"Gone"}`]
   ],
   keys: (input: FetchInput) => [...input.flight],
@@ -1808,27 +1824,28 @@ export interface FinishInput {
 /** Ends the flight, and notifies the followers, which can read the payload for a while. A copy finds the mark of the first command, and has the same answer (R33). */
 export const finish = Binding.script({
   name: "finish",
-  sha: "2293979c4a1d75bf84ca1169b63abe665e3c8021",
+  sha: "8d2cd813df03c212d2bfe1eba81fe108eb7ebc08",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["finish.lua", 43, `local c,b,q,il,bh,ax={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1],ARGV[2]+0,ARGV[3]+0,ARGV[4]+0,ARGV[5]`],
+    ["finish", 43, `local c,b,p,im,bh,ay={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1],ARGV[2]+0,ARGV[3]+0,ARGV[4]+0,ARGV[5]`],
     $partOf,
+    $readFlight,
     $refuseForeign,
     $openFlight,
-    ["finish.lua", 44, `local g,cw=bq(c,b)
-if g=="d"then return cjson.encode({aq,"Accepted"})end
-if g~="l"or c.leader~=b then return cjson.encode({aq,"Superseded"})end
+    ["finish", 44, `local f,cw=co(c,b)
+if f=="d"then return cjson.encode({aq,"Accepted"})end
+if f~="l"or c.leader~=b then return cjson.encode({aq,"Superseded"})end
 if bh>0 and e("HGET",c.state,"#unkept")==b then bh=0 end
 `],
     $findOver,
-    ["finish.lua", 48, `local gs,dx,fa=fb(c)
+    ["finish", 48, `local gs,dx,ez=fa(c)
 `],
     $nowMicros,
     $now,
-    ["finish.lua", 49, `if#gs+#dx>0 then`],
+    ["finish", 49, `if#gs+#dx>0 then`],
     $readPart,
     $lastOf,
     $text,
@@ -1837,47 +1854,47 @@ if bh>0 and e("HGET",c.state,"#unkept")==b then bh=0 end
     $buryPart,
     $removePart,
     $sweepFlight,
-    ["finish.lua", 49, `fc(c,gs,dx)end
+    ["finish", 49, `fb(c,gs,dx)end
 `],
     $livingFollowers,
-    ["finish.lua", 50, `local br=gt(c)
+    ["finish", 50, `local bq=gt(c)
 
 e("HDEL",c.state,"#leader","#ends","#ttl","#about")
 
-local dw=#br>0 and f+il or 0
-local d=math.max(tonumber(cw),q,f+bh,dw)
+local dw=#bq>0 and g+im or 0
+local d=math.max(tonumber(cw),p,g+bh,dw)
 if d>c.till then`],
     $lastOf,
     $text,
     $raise,
-    ["finish.lua", 56, `cq(c,d)end
-local gu=#br>0 or bh>0
-if gu then e("HSET",c.outcomes,b,ax)end
+    ["finish", 56, `cq(c,d)end
+local gu=#bq>0 or bh>0
+if gu then e("HSET",c.outcomes,b,ay)end
 `],
     $text,
-    ["finish.lua", 59, `local s=u(d)
-local ai,cp={s,b},{b,"d "..cw.." "..aq}
+    ["finish", 59, `local r=u(d)
+local ai,cp={r,b},{b,"d "..cw.." "..aq}
 `],
     $outbox,
-    ["finish.lua", 61, `if#br>0 then`],
+    ["finish", 61, `if#bq>0 then`],
     $tellPart,
     $tellOutcome,
     $serveFollowers,
-    ["finish.lua", 61, `ij(c,br,b,dw,ax,ai,cp)end
+    ["finish", 61, `ik(c,bq,b,dw,ay,ai,cp)end
 if bh>0 then e("HSET",c.state,"#kept",b,"#keep",u(bh))end
 `],
     $addDeadlines,
-    ["finish.lua", 63, `for am=1,#ai,1000 do
-local gv=math.min(#ai,am+1000-1)
-s=dy(c.marks,s,unpack(ai,am,gv))
-e("HSET",c.state,unpack(cp,am,gv))
+    ["finish", 63, `for an=1,#ai,1000 do
+local gv=math.min(#ai,an+1000-1)
+r=fc(c.marks,r,unpack(ai,an,gv))
+e("HSET",c.state,unpack(cp,an,gv))
 end
 
-e("PEXPIREAT",c.state,s)
-if gu or fa>0 then e("PEXPIREAT",c.outcomes,s)end
-if#br>0 then`],
+e("PEXPIREAT",c.state,r)
+if gu or ez>0 then e("PEXPIREAT",c.outcomes,r)end
+if#bq>0 then`],
     $publish,
-    ["finish.lua", 71, `fd()end
+    ["finish", 71, `fd()end
 return cjson.encode({aq,"Accepted"})`]
   ],
   keys: (input: FinishInput) => [...input.flight],
@@ -1902,38 +1919,38 @@ export interface JoinInput {
 /** Makes the token the leader if there is none, and a follower otherwise. A known token is answered like a renewal, so a copy of the command changes nothing. From `notAfter` on it refuses (R3). */
 export const join = Binding.script({
   name: "join",
-  sha: "98131b94cf16d2165ab08771ec8a8ac85679f684",
+  sha: "36d46bec8f7f5e2c689f3230888702309b1f9f34",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["join.lua", 29, `local c,b,y,q,k,fl,bh,x={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1],ARGV[2]+0,ARGV[3],ARGV[4],ARGV[5],ARGV[6]+0,ARGV[7]`],
+    ["join", 29, `local c,b,y,p,k,fm,bh,w={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1],ARGV[2]+0,ARGV[3],ARGV[4],ARGV[5],ARGV[6]+0,ARGV[7]`],
     $nowMicros,
     $now,
-    ["join.lua", 30, `if f>=tonumber(q)then return{aq,"Late"}end
-if fl~=""then
+    ["join", 30, `if g>=tonumber(p)then return{aq,"Late"}end
+if fm~=""then
 
 `],
     $partOf,
+    $readFlight,
     $refuseForeign,
     $openFlight,
-    ["join.lua", 33, `local g,cw=bq(c,fl)
-if g=="l"or g=="f"then`],
+    ["join", 33, `local f,cw=co(c,fm)
+if f=="l"or f=="f"then`],
     $lastOf,
     $text,
     $raise,
     $addDeadlines,
     $buryPart,
     $removePart,
-    ["join.lua", 34, `eb(c,fl,tonumber(cw))end
+    ["join", 34, `ea(c,fm,tonumber(cw))end
 end
 `],
     $partOf,
-    $refuseForeign,
-    $openFlight,
-    ["join.lua", 36, `local g,cw,ap=bq(c,b)
-if g then`],
+    $readFlight,
+    ["join", 36, `local f,cw,am=fe(c,b)
+if f then`],
     $lastOf,
     $text,
     $raise,
@@ -1946,27 +1963,35 @@ if g then`],
     $leadFlight,
     $readOutcome,
     $renewPart,
-    ["join.lua", 37, `return{aq,ha(c,b,y,x,g,cw,ap)}end
+    ["join", 37, `return{aq,gz(c,b,y,w,f,cw,am)}end
 if c.kept and bh>0 then
 `],
     $readKept,
-    ["join.lua", 39, `local ax=ir(c,bh)
-if ax then return{aq,"Kept",ax}end
+    ["join", 39, `local ay=is(c,bh)
+if ay then return{aq,"Kept",ay}end
 end
-if c.ends>f then
-local d=f+y
+if c.ends>g then
+local d=g+y
 if d>c.till then`],
     $lastOf,
     $text,
     $raise,
-    ["join.lua", 44, `cq(c,d)end
+    ["join", 44, `cq(c,d)end
+
+local iv=e("EXISTS",c.followers)==1
 `],
-    $addDeadlines,
     $text,
-    ["join.lua", 45, `dy(c.followers,u(c.till),u(d),b)
-e("HSET",c.state,b,"f "..q.." "..k)
-return{aq,"Follows",y,c.ends-f}
+    ["join", 47, `e("ZADD",c.followers,u(d),b)
+if not iv then e("PEXPIREAT",c.followers,u(c.till))end
+e("HSET",c.state,b,"f "..p.." "..k)
+return{aq,"Follows",y,c.ends-g}
 end
+
+local cc=e("EXISTS",c.state,c.followers,c.marks,c.outcomes)==0
+if not cc then
+`],
+    $refuseForeign,
+    ["join", 55, `ff(c)
 if c.leader then`],
     $readPart,
     $lastOf,
@@ -1976,19 +2001,18 @@ if c.leader then`],
     $buryPart,
     $removePart,
     $forgetLeader,
-    ["join.lua", 49, `gy(c)end
-
-local cd=e("EXISTS",c.state,c.followers,c.marks,c.outcomes)==0
-if not cd then`],
+    ["join", 56, `gx(c)end
+`],
     $lastOf,
     $text,
     $raise,
-    ["join.lua", 52, `cd=cq(c,f+2*y)end
+    ["join", 57, `cc=cq(c,g+2*y)
+end
 `],
     $text,
     $countFollowers,
     $leadFlight,
-    ["join.lua", 53, `return{aq,gz(c,cd,b,q,y,x)}`]
+    ["join", 59, `return{aq,gy(c,cc,b,p,y,w)}`]
   ],
   keys: (input: JoinInput) => [...input.flight],
   args: (input) => [input.token, Math.ceil(input.ttlMillis), Math.ceil(input.notAfter), input.inbox, input.gaveUp, Math.ceil(input.keepMillis), input.metadata],
@@ -2005,18 +2029,18 @@ export interface LeaveInput {
 /** Releases holders and cancels waiters: removes each token, then grants the permits that this frees. A tombstone prevents a late copy of an acquire from creating the token again (R15). A reservation keeps others out, although no process works under it. */
 export const leave = Binding.script({
   name: "leave",
-  sha: "79e1d0f7240c12560a114698cbc0a64488ce33e5",
+  sha: "a4c588a2d2b2edbfc2a81b0aa9c96e44351fa831",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["leave.lua", 91, `local k=ARGV[1]
-local r={}
-for h=1,#KEYS/2 do r[h]={record=KEYS[h*2-1],order=KEYS[h*2]} end
+    ["leave", 67, `local k=ARGV[1]
+local s={}
+for h=1,#KEYS/2 do s[h]={record=KEYS[h*2-1],order=KEYS[h*2]} end
 local ab={}
-for h,o in ipairs(cjson.decode(ARGV[2])) do ab[h]={lock=o[1],token=o[2],time=o[3]} end`],
-    ["leave.lua", 92, `local i
+for h,q in ipairs(cjson.decode(ARGV[2])) do ab[h]={lock=q[1],token=q[2],time=q[3]} end`],
+    ["leave", 68, `local i
 `],
     $parsed,
     $nowMicros,
@@ -2027,27 +2051,28 @@ for h,o in ipairs(cjson.decode(ARGV[2])) do ab[h]={lock=o[1],token=o[2],time=o[3
     $reached,
     $leaver,
     $told,
-    ["leave.lua", 93, `if#ab==1 and ab[1].time==0 then
-local ae,b=r[1].record,ab[1].token
+    ["leave", 69, `if#ab==1 and ab[1].time==0 then
+local ae,b=s[1].record,ab[1].token
 i=redis.pcall("HMGET",ae,"#","#1",b)
 `],
     $heldAlone,
     $leaveAlone,
-    ["leave.lua", 96, `if hd(ae,b,i)then return cjson.encode({aq,{ {"Holder"} }})end
+    ["leave", 72, `if hc(ae,b,i)then return cjson.encode({aq,{ {"Holder"} }})end
 `],
+    $readHeld,
     $isReachable,
     $text,
     $tellToken,
     $publishTold,
     $handOff,
-    ["leave.lua", 97, `local z=ix(r[1],k,b,i)
-if z then return cjson.encode({aq,z})end
-elseif#ab>1 and#ab==#r then
+    ["leave", 73, `local aa=iz(s[1],k,b,i)
+if aa then return cjson.encode({aq,aa})end
+elseif#ab>1 and#ab==#s then
 `],
     $heldAlone,
     $leaveSeveral,
-    ["leave.lua", 100, `local z=iv(r,ab)
-if z then return cjson.encode({aq,z})end
+    ["leave", 76, `local aa=ix(s,ab)
+if aa then return cjson.encode({aq,aa})end
 end
 `],
     $wordsOf,
@@ -2057,7 +2082,7 @@ end
     $readVersion1,
     $openLock,
     $openAll,
-    ["leave.lua", 103, `local cg,z,cm=go(r,ab,i),{},true
+    ["leave", 79, `local cf,aa,cl=go(s,ab,i),{},true
 `],
     $stepOn,
     $readToken,
@@ -2073,14 +2098,14 @@ end
     $forgetToken,
     $leaveLock,
     $isOver,
-    ["leave.lua", 104, `for h,o in ipairs(ab)do
-z[h]=ev(cg,o,iu,o.token,o.time)
+    ["leave", 80, `for h,q in ipairs(ab)do
+aa[h]=eu(cf,q,iw,q.token,q.time)
 
-if z[h][1]=="Holder"or z[h][1]=="Waiter"then da=k end
-local a=cg[o.lock+1]
-if a.record then cm=cm and not a.isQueued and not eo(a)end
+if aa[h][1]=="Holder"or aa[h][1]=="Waiter"then cy=k end
+local a=cf[q.lock+1]
+if a.record then cl=cl and not a.isQueued and not en(a)end
 end
-if not cm then
+if not cl then
 `],
     $sweepOrder,
     $freePermits,
@@ -2091,9 +2116,9 @@ if not cm then
     $settleLock,
     $publishTold,
     $settleAll,
-    ["leave.lua", 112, `for m,dp in ipairs(gp(cg,ab,z,{}))do z[#z+1]=dp end
+    ["leave", 88, `for m,dp in ipairs(gp(cf,ab,aa,{}))do aa[#aa+1]=dp end
 end
-return cjson.encode({aq,z})`]
+return cjson.encode({aq,aa})`]
   ],
   keys: (input: LeaveInput) => {
     const keys: Array<string> = []
@@ -2114,26 +2139,27 @@ export interface LeaveFlightInput {
 /** Removes a token, and prevents a late copy of its join from restoring it until `buriedUntil`. If the token led, the followers are notified, and the first one that asks becomes the leader (R34). */
 export const leaveFlight = Binding.script({
   name: "leaveFlight",
-  sha: "d6271ef336eb8bb93fde3d79e7157831010e9ead",
+  sha: "47e8a677d7c9080d2297a05a1cd211283239d230",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["leaveFlight.lua", 6, `local c,b,iy={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1],ARGV[2]+0`],
+    ["leaveFlight", 6, `local c,b,ja={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1],ARGV[2]+0`],
     $partOf,
+    $readFlight,
     $refuseForeign,
     $openFlight,
-    ["leaveFlight.lua", 7, `local g,q=bq(c,b)
+    ["leaveFlight", 7, `local f,p=co(c,b)
 
 e("HDEL",c.state,"#")
 `],
     $findOver,
-    ["leaveFlight.lua", 10, `local ai,ar=fb(c)
+    ["leaveFlight", 10, `local ai,ar=fa(c)
 `],
     $nowMicros,
     $now,
-    ["leaveFlight.lua", 11, `if#ai+#ar>0 then
+    ["leaveFlight", 11, `if#ai+#ar>0 then
 `],
     $readPart,
     $lastOf,
@@ -2143,20 +2169,20 @@ e("HDEL",c.state,"#")
     $buryPart,
     $removePart,
     $sweepFlight,
-    ["leaveFlight.lua", 12, `fc(c,ai,ar)
-g,q=bq(c,b)
+    ["leaveFlight", 12, `fb(c,ai,ar)
+f,p=co(c,b)
 end
-if g and g~="l"and g~="f"then return cjson.encode({aq})end
+if f and f~="l"and f~="f"then return cjson.encode({aq})end
 `],
     $outbox,
-    ["leaveFlight.lua", 16, `if c.leader==b then
+    ["leaveFlight", 16, `if c.leader==b then
 `],
     $livingFollowers,
     $readPart,
     $tellPart,
-    ["leaveFlight.lua", 17, `for m,hg in ipairs(gt(c))do
-local ey,m,k=dl(c,hg)
-if ey then ez(k,"moved",hg)end
+    ["leaveFlight", 17, `for m,he in ipairs(gt(c))do
+local ex,m,k=dk(c,he)
+if ex then ey(k,"moved",he)end
 end
 end
 `],
@@ -2166,14 +2192,14 @@ end
     $addDeadlines,
     $buryPart,
     $removePart,
-    ["leaveFlight.lua", 22, `eb(c,b,tonumber(q or iy))
+    ["leaveFlight", 22, `ea(c,b,tonumber(p or ja))
 `],
     $closeFlight,
-    ["leaveFlight.lua", 23, `io(c)
+    ["leaveFlight", 23, `ip(c)
 `],
     $publish,
-    ["leaveFlight.lua", 24, `fd()`],
-    ["leaveFlight.lua", 24, `return cjson.encode({aq})`]
+    ["leaveFlight", 24, `fd()`],
+    ["leaveFlight", 24, `return cjson.encode({aq})`]
   ],
   keys: (input: LeaveFlightInput) => [...input.flight],
   args: (input) => [input.token, Math.ceil(input.buriedUntil)],
@@ -2189,57 +2215,57 @@ export interface LookInput {
 /** Reads the holders and the waiters, one part after the other. Tokens are secrets, so the reply has none (R19). */
 export const look = Binding.script({
   name: "look",
-  sha: "61e95d269a97925b9c893c537ae10f2f010f9037",
+  sha: "279690377bae249834d39d80ba83e88a1c4c84b4",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["look.lua", 25, `local l,am={record=KEYS[1],order=KEYS[2]},ARGV[1]`],
+    ["look", 25, `local l,an={record=KEYS[1],order=KEYS[2]},ARGV[1]`],
     $nowMicros,
     $now,
     $version1Key,
     $version1Holders,
     $readVersion1,
     $openLock,
-    ["look.lua", 26, `local a,ch,fq=cn(l,"",nil,true),{},0
-local function fr(d,ad,n,j)
+    ["look", 26, `local a,cg,fr=cm(l,"",nil,true),{},0
+local function fs(d,ad,n,j)
 `],
     $parseAbout,
-    ["look.lua", 28, `local v,m,k,x,aj=cb(j)
-local hk=math.max(0,d-aj-f)
-local jb=d-f-hk
+    ["look", 28, `local v,m,k,w,aj=ca(j)
+local hi=math.max(0,d-aj-g)
+local je=d-g-hi
 local bp=k=="-"and 1 or 0
-ch[#ch+1]={"SeenHolder",ad,tonumber(n),v,hk,jb,bp,x}
+cg[#cg+1]={"SeenHolder",ad,tonumber(n),v,hi,je,bp,w}
 end
 if a.isVersion1 then
-for m,av in ipairs(hh(l,"50"))do
-fr(string.match(av,"^(%d+) (%d+) (%d+) (.*)$"))
+for m,as in ipairs(hf(l,"50"))do
+fs(string.match(as,"^(%d+) (%d+) (%d+) (.*)$"))
 end
-return cjson.encode({aq,"Seen",a.limit,e("ZCARD",ee(l,"queue")),a.last,ch,""})
+return cjson.encode({aq,"Seen",a.limit,e("ZCARD",ec(l,"queue")),a.last,cg,""})
 end
 
 
-local ay,ef=string.match(am,"^(%d+) (%d+)$")
-if not ay and a.held>0 then fr(a.ends,a.fence,a.held,a.about)end
-ay,ef=ay or"0",ef or"0"
+local az,ed=string.match(an,"^(%d+) (%d+)$")
+if not az and a.held>0 then fs(a.ends,a.fence,a.held,a.about)end
+az,ed=az or"0",ed or"0"
 `],
     $text,
-    ["look.lua", 45, `local au=e("ZRANGEBYSCORE",a.order,ay,"("..u(6000000000000000),"WITHSCORES","LIMIT",ef,"50")
-local aa,be,ak=au[#au],ay==au[#au]and tonumber(ef)or 0,{}
-for t=1,#au,2 do
-ak[#ak+1]=au[t]
-if au[t+1]==aa then be=be+1 end
+    ["look", 45, `local aw=e("ZRANGEBYSCORE",a.order,az,"("..u(6000000000000000),"WITHSCORES","LIMIT",ed,"50")
+local z,bf,ak=aw[#aw],az==aw[#aw]and tonumber(ed)or 0,{}
+for t=1,#aw,2 do
+ak[#ak+1]=aw[t]
+if aw[t+1]==z then bf=bf+1 end
 end
 for m,ac in ipairs(#ak>0 and e("HMGET",a.record,unpack(ak))or{})do
 
-local g,d,ad,n,j=string.match(ac or"","^([hw]) (%d+) (%d+) (%d+) (.*)$")
-if g and tonumber(d)>f then
-if g=="h"then fr(d,ad,n,j)else fq=fq+1 end
+local f,d,ad,n,j=string.match(ac or"","^([hw]) (%d+) (%d+) (%d+) (.*)$")
+if f and tonumber(d)>g then
+if f=="h"then fs(d,ad,n,j)else fr=fr+1 end
 end
 end
-local as=#au==2*"50"and aa.." "..be or""
-return cjson.encode({aq,"Seen",a.limit,fq,a.last,ch,as})`]
+local at=#aw==2*"50"and z.." "..bf or""
+return cjson.encode({aq,"Seen",a.limit,fr,a.last,cg,at})`]
   ],
   keys: (input: LookInput) => [...input.keys],
   args: (input) => [input.from],
@@ -2253,32 +2279,31 @@ export interface LookFlightInput {
 /** Reads the flight, and changes nothing. Tokens are secrets, so the reply has none (R19). */
 export const lookFlight = Binding.script({
   name: "lookFlight",
-  sha: "097a9d4dd6b32813230912bdf002ab281fca3ae7",
+  sha: "474adf5d52944dcead7ce62716dc014e495ab319",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["lookFlight.lua", 11, `local c={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]}`],
+    ["lookFlight", 11, `local c={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]}`],
     $partOf,
-    $refuseForeign,
-    $openFlight,
-    ["lookFlight.lua", 12, `bq(c,"",true)
+    $readFlight,
+    ["lookFlight", 12, `fe(c,"")
 `],
     $nowMicros,
     $now,
-    ["lookFlight.lua", 13, `if c.ends<=f then`],
+    ["lookFlight", 13, `if c.ends<=g then`],
     $countFollowers,
-    ["lookFlight.lua", 13, `return cjson.encode({aq,"SeenFlight",-1,0,ec(c),""})end
+    ["lookFlight", 13, `return cjson.encode({aq,"SeenFlight",-1,0,eb(c),""})end
 `],
     $readPart,
-    ["lookFlight.lua", 14, `local m,m,jc=dl(c,c.leader)
-local jd=math.max(0,f-(tonumber(jc)or f))
+    ["lookFlight", 14, `local m,m,jf=dk(c,c.leader)
+local jg=math.max(0,g-(tonumber(jf)or g))
 
-local b,x=string.match(e("HGET",c.state,"#about")or"","^(%S+) (.*)$")
+local b,w=string.match(e("HGET",c.state,"#about")or"","^(%S+) (.*)$")
 `],
     $countFollowers,
-    ["lookFlight.lua", 18, `return cjson.encode({aq,"SeenFlight",jd,c.ends-f,ec(c),b==c.leader and x or""})`]
+    ["lookFlight", 18, `return cjson.encode({aq,"SeenFlight",jg,c.ends-g,eb(c),b==c.leader and w or""})`]
   ],
   keys: (input: LookFlightInput) => [...input.flight],
   args: () => [],
@@ -2294,38 +2319,38 @@ export interface LowerInput {
 /** Lowers the permits of a holder, and grants the others to waiters. A copy changes nothing. */
 export const lower = Binding.script({
   name: "lower",
-  sha: "bb2cdbaf673397945101d54179ae7f0d1797e449",
+  sha: "031502af8c74062b2d2f72904133b5d97ca19f40",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["lower.lua", 10, `local l,b,n={record=KEYS[1],order=KEYS[2]},ARGV[1],ARGV[2]+0`],
+    ["lower", 10, `local l,b,n={record=KEYS[1],order=KEYS[2]},ARGV[1],ARGV[2]+0`],
     $nowMicros,
     $now,
     $version1Key,
     $version1Holders,
     $readVersion1,
     $openLock,
-    ["lower.lua", 11, `local a=cn(l,b)
+    ["lower", 11, `local a=cm(l,b)
 if a.isVersion1 then return cjson.encode({aq,"Lowered",{"Gone"},0})end
 
 e("HDEL",a.record,"")
 `],
     $readToken,
     $findToken,
-    ["lower.lua", 15, `local g,d,ad,hl,j=cu(a,b)
+    ["lower", 15, `local f,d,ad,hj,j=cu(a,b)
 `],
     $parseAbout,
     $leaseEnd,
-    ["lower.lua", 16, `if g=="h"and tonumber(hl)>n and eu(d,j)>f then
-if b~=a.holder then a.others=a.others-hl+n end
+    ["lower", 16, `if f=="h"and tonumber(hj)>n and et(d,j)>g then
+if b~=a.holder then a.others=a.others-hj+n end
 `],
     $writeLock,
     $text,
     $outlive,
     $writeToken,
-    ["lower.lua", 18, `bz(a,b,g,d,ad,n,j)
+    ["lower", 18, `by(a,b,f,d,ad,n,j)
 end
 `],
     $isStill,
@@ -2348,15 +2373,15 @@ end
     $holdLock,
     $seeToFirst,
     $settleLock,
-    ["lower.lua", 20, `dd(a,{})
+    ["lower", 20, `dc(a,{})
 `],
     $publishTold,
-    ["lower.lua", 21, `cr()
+    ["lower", 21, `cr()
 `],
     $countBefore,
     $firstEnd,
     $answerToken,
-    ["lower.lua", 22, `return cjson.encode({aq,"Lowered",de(a,b),a.isUnsettled and 1 or 0})`]
+    ["lower", 22, `return cjson.encode({aq,"Lowered",dd(a,b),a.isUnsettled and 1 or 0})`]
   ],
   keys: (input: LowerInput) => [...input.keys],
   args: (input) => [input.token, Math.ceil(input.permits)],
@@ -2372,36 +2397,36 @@ export interface RaiseInput {
 /** R24: replaces the fence of a holder. Later grants get higher fences. A copy changes nothing. */
 export const raise = Binding.script({
   name: "raise",
-  sha: "6af4cd568eee5eda4a41d4e3b63c86e7d7ed140e",
+  sha: "c46594debd9cb766257489341e624f862e1497a2",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["raise.lua", 6, `local l,b,p={record=KEYS[1],order=KEYS[2]},ARGV[1],ARGV[2]`],
+    ["raise", 6, `local l,b,o={record=KEYS[1],order=KEYS[2]},ARGV[1],ARGV[2]`],
     $nowMicros,
     $now,
     $version1Key,
     $version1Holders,
     $readVersion1,
     $openLock,
-    ["raise.lua", 7, `local a=cn(l,b)
+    ["raise", 7, `local a=cm(l,b)
 `],
     $readToken,
     $findToken,
-    ["raise.lua", 8, `local g,d,m,n,j=cu(a,b)
+    ["raise", 8, `local f,d,m,n,j=cu(a,b)
 `],
     $parseAbout,
     $leaseEnd,
-    ["raise.lua", 9, `if g=="h"and eu(d,j)>f then
+    ["raise", 9, `if f=="h"and et(d,j)>g then
 `],
     $text,
-    ["raise.lua", 10, `a.last=u(math.max(a.last,p))
+    ["raise", 10, `a.last=u(math.max(a.last,o))
 `],
     $writeLock,
     $outlive,
     $writeToken,
-    ["raise.lua", 11, `bz(a,b,g,d,p,n,j)
+    ["raise", 11, `by(a,b,f,d,o,n,j)
 end
 `],
     $isStill,
@@ -2410,7 +2435,7 @@ end
     $countBefore,
     $firstEnd,
     $answerToken,
-    ["raise.lua", 13, `return cjson.encode({aq,unpack(de(a,b))})`]
+    ["raise", 13, `return cjson.encode({aq,unpack(dd(a,b))})`]
   ],
   keys: (input: RaiseInput) => [...input.keys],
   args: (input) => [input.token, Math.ceil(input.fence)],
@@ -2426,27 +2451,27 @@ export interface RefreshInput {
 /** Renewal, heartbeat and poke: renews leases, keeps waiters alive, and settles each lock once. Never creates anything (R2). */
 export const refresh = Binding.script({
   name: "refresh",
-  sha: "94310ef0b630060fb5e4357afc8582a8e9980202",
+  sha: "6f5d8b610365d7e7a0197cd36d0a639893a46fbd",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["refresh.lua", 41, `local af=ARGV[1] == "1"
-local r={}
-for h=1,#KEYS/2 do r[h]={record=KEYS[h*2-1],order=KEYS[h*2]} end
+    ["refresh", 41, `local af=ARGV[1] == "1"
+local s={}
+for h=1,#KEYS/2 do s[h]={record=KEYS[h*2-1],order=KEYS[h*2]} end
 local ab={}
-for h,o in ipairs(cjson.decode(ARGV[2])) do ab[h]={lock=o[1],token=o[2],ttlMillis=o[3],livenessMillis=o[4]} end`],
+for h,q in ipairs(cjson.decode(ARGV[2])) do ab[h]={lock=q[1],token=q[2],ttlMillis=q[3],livenessMillis=q[4]} end`],
     $nowMicros,
     $now,
     $parsed,
-    ["refresh.lua", 42, `if#ab>1 and#ab==#r then
+    ["refresh", 42, `if#ab>1 and#ab==#s then
 `],
     $heldAlone,
     $text,
     $renewAlone,
-    ["refresh.lua", 43, `local hn=jf(r,ab)
-if hn then return cjson.encode({aq,hn})end
+    ["refresh", 43, `local ho=ji(s,ab)
+if ho then return cjson.encode({aq,ho})end
 end
 `],
     $wordsOf,
@@ -2456,7 +2481,7 @@ end
     $readVersion1,
     $openLock,
     $openAll,
-    ["refresh.lua", 46, `local cg,z,cc=go(r,ab),{},{}
+    ["refresh", 46, `local cf,aa,cb=go(s,ab),{},{}
 `],
     $stepOn,
     $readToken,
@@ -2469,9 +2494,9 @@ end
     $parseAbout,
     $renewToken,
     $refreshToken,
-    ["refresh.lua", 47, `for h,o in ipairs(ab)do
-cc[o.token]=true
-z[h]=ev(cg,o,je,o,af)
+    ["refresh", 47, `for h,q in ipairs(ab)do
+cb[q.token]=true
+aa[h]=eu(cf,q,jh,q,af)
 end
 `],
     $told,
@@ -2493,15 +2518,15 @@ end
     $settleLock,
     $publishTold,
     $settleAll,
-    ["refresh.lua", 51, `local bo=ii(cg)and gp(cg,ab,z,cc)or{}
+    ["refresh", 51, `local bo=ij(cf)and gp(cf,ab,aa,cb)or{}
 `],
     $leaseEnd,
     $countBefore,
     $firstEnd,
     $answerToken,
-    ["refresh.lua", 52, `for h,o in ipairs(ab)do z[h]=z[h]or ev(cg,o,de,o.token)end
-for h,dp in ipairs(bo)do z[#ab+h]=dp end
-return cjson.encode({aq,z})`]
+    ["refresh", 52, `for h,q in ipairs(ab)do aa[h]=aa[h]or eu(cf,q,dd,q.token)end
+for h,dp in ipairs(bo)do aa[#ab+h]=dp end
+return cjson.encode({aq,aa})`]
   ],
   keys: (input: RefreshInput) => {
     const keys: Array<string> = []
@@ -2521,22 +2546,23 @@ export interface RefreshFlightsInput {
 /** Renews leaders and keeps followers alive. If a flight has no leader, one of its followers becomes the leader. */
 export const refreshFlights = Binding.script({
   name: "refreshFlights",
-  sha: "3f4d1bbcc424b075d4c85a0059b338ba8f4c4d7a",
+  sha: "08f49b21f0c986852d4ddbac46549a8c82485bf0",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["refreshFlights.lua", 29, `local x=ARGV[1]
+    ["refreshFlights", 29, `local w=ARGV[1]
 local ab={}
-for h,o in ipairs(cjson.decode(ARGV[2])) do ab[h]={flight={state=KEYS[h*4-3],followers=KEYS[h*4-2],marks=KEYS[h*4-1],outcomes=KEYS[h*4]},token=o[1],ttlMillis=o[2]} end`],
-    ["refreshFlights.lua", 30, `local bl={}
+for h,q in ipairs(cjson.decode(ARGV[2])) do ab[h]={flight={state=KEYS[h*4-3],followers=KEYS[h*4-2],marks=KEYS[h*4-1],outcomes=KEYS[h*4]},token=q[1],ttlMillis=q[2]} end`],
+    ["refreshFlights", 30, `local bl={}
 `],
     $nowMicros,
     $now,
     $wordsOf,
     $attempt,
     $partOf,
+    $readFlight,
     $refuseForeign,
     $openFlight,
     $findOver,
@@ -2554,7 +2580,7 @@ for h,o in ipairs(cjson.decode(ARGV[2])) do ab[h]={flight={state=KEYS[h*4-3],fol
     $readOutcome,
     $renewPart,
     $refreshPart,
-    ["refreshFlights.lua", 31, `for h,o in ipairs(ab)do bl[h]=dv(jg,o,x)end
+    ["refreshFlights", 31, `for h,q in ipairs(ab)do bl[h]=dv(jj,q,w)end
 return{aq,bl}`]
   ],
   keys: (input: RefreshFlightsInput) => {
@@ -2574,19 +2600,19 @@ export interface RefuseInput {
 /** Ends the flight without an outcome, after Redis has refused to store one. Redis may still accept deletes, so the script only deletes, and reads no other keys (R38). */
 export const refuse = Binding.script({
   name: "refuse",
-  sha: "9ac77089e69bdee7e4a8f706d74fd1b003248c61",
+  sha: "1aa34b8bc8397737a22f5d64d65d6e23a07cd04e",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["refuse.lua", 5, `local c,b={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1]`],
-    ["refuse.lua", 6, `local di=e("HGET",c.state,"#leader")
-if not di then`],
+    ["refuse", 5, `local c,b={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1]`],
+    ["refuse", 6, `local dh=e("HGET",c.state,"#leader")
+if not dh then`],
     $partOf,
     $refuseForeign,
-    ["refuse.lua", 7, `gw(c)end
-if di~=b then return cjson.encode({aq})end
+    ["refuse", 7, `ff(c)end
+if dh~=b then return cjson.encode({aq})end
 e("HDEL",c.state,"#leader","#ends","#ttl","#about",b)
 
 local ar=e("ZRANGE",c.followers,0,-1,"WITHSCORES")
@@ -2597,16 +2623,16 @@ local ar=e("ZRANGE",c.followers,0,-1,"WITHSCORES")
     $partOf,
     $readPart,
     $tellPart,
-    ["refuse.lua", 12, `for t=1,#ar,2 do
-local g,m,k=dl(c,ar[t])
-if g and tonumber(ar[t+1])>f then ez(k,"refused",ar[t])end
+    ["refuse", 12, `for t=1,#ar,2 do
+local f,m,k=dk(c,ar[t])
+if f and tonumber(ar[t+1])>g then ey(k,"refused",ar[t])end
 e("HDEL",c.state,ar[t])
 end
 e("DEL",c.followers)
 `],
     $publish,
-    ["refuse.lua", 18, `fd()`],
-    ["refuse.lua", 18, `return cjson.encode({aq})`]
+    ["refuse", 18, `fd()`],
+    ["refuse", 18, `return cjson.encode({aq})`]
   ],
   keys: (input: RefuseInput) => [...input.flight],
   args: (input) => [input.token],
@@ -2624,20 +2650,20 @@ export interface RevokeInput {
 /** Revokes the leases whose fences are in the given range, and notifies their holders; or only requests their release. It never affects a later grant, so a copy of the command is harmless (R17). */
 export const revoke = Binding.script({
   name: "revoke",
-  sha: "5ecdb17c51aeebab8b8f45db46cee2806dc6ed16",
+  sha: "ded2be65a006bc356865f488e56081700a9ecaf7",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["revoke.lua", 21, `local l,p,fs,am={record=KEYS[1],order=KEYS[2]},ARGV[1]+0,ARGV[2] == "1",ARGV[3]+0`],
+    ["revoke", 21, `local l,o,ft,an={record=KEYS[1],order=KEYS[2]},ARGV[1]+0,ARGV[2] == "1",ARGV[3]+0`],
     $nowMicros,
     $now,
     $version1Key,
     $version1Holders,
     $readVersion1,
     $openLock,
-    ["revoke.lua", 22, `local a,dr=cn(l,""),0
+    ["revoke", 22, `local a,dr=cm(l,""),0
 if a.isVersion1 and a.others~="0"then
 error("WRONGTYPE an earlier version of effect-dlock holds this lock. Only its own processes can release it",0)
 end
@@ -2650,16 +2676,16 @@ end
     $writeLock,
     $forgetToken,
     $tellToken,
-    ["revoke.lua", 26, `for m,b in ipairs(jh(a))do
-local g,m,ad,n,j=ct(a,b)
-if g and tonumber(ad)>=am and tonumber(ad)<=p then
-local m,m,k=cb(j)
-if not fs or k=="-"then ce(a,b,g,n)end
-if k~="-"then ed(k,fs and"asked"or"revoked",b,ad)end
+    ["revoke", 26, `for m,b in ipairs(jk(a))do
+local f,m,ad,n,j=ct(a,b)
+if f and tonumber(ad)>=an and tonumber(ad)<=o then
+local m,m,k=ca(j)
+if not ft or k=="-"then cd(a,b,f,n)end
+if k~="-"then ee(k,ft and"asked"or"revoked",b,ad)end
 dr=dr+1
-elseif not g and not fs and am==0 then
+elseif not f and not ft and an==0 then
 
-ce(a,b)
+cd(a,b)
 dr=dr+1
 end
 end
@@ -2679,10 +2705,10 @@ end
     $holdLock,
     $seeToFirst,
     $settleLock,
-    ["revoke.lua", 39, `dd(a,{})
+    ["revoke", 39, `dc(a,{})
 `],
     $publishTold,
-    ["revoke.lua", 40, `cr()
+    ["revoke", 40, `cr()
 return cjson.encode({aq,"Revoked",dr,a.isUnsettled and 1 or 0})`]
   ],
   keys: (input: RevokeInput) => [...input.keys],
@@ -2696,19 +2722,19 @@ export interface RunInput {
 
 export const run = Binding.script({
   name: "run",
-  sha: "1211bbb04981c4e5939057697fabf18effcd9211",
+  sha: "064f45f594f94a04728b4b2841a7532263d0fb37",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["run.lua", 29, `local k=ARGV[1]`],
+    ["run", 29, `local k=ARGV[1]`],
     $isRedisFull,
-    ["run.lua", 31, `local eg=#KEYS>3 and ho(KEYS[2])
-local ji,ft=string.sub,redis.pcall
+    ["run", 31, `local ef=#KEYS>3 and hp(KEYS[2])
+local jl,fu=string.sub,redis.pcall
 
 
-local fu
+local fv
 `],
     $parsed,
     $nowMicros,
@@ -2719,10 +2745,11 @@ local fu
     $reached,
     $leaver,
     $told,
-    ["run.lua", 36, `local function jj()
+    ["run", 36, `local function jm()
 `],
     $heldAlone,
     $leaveAlone,
+    $readHeld,
     $isReachable,
     $text,
     $tellToken,
@@ -2768,28 +2795,28 @@ local fu
     $acquireAgain,
     $setLimit,
     $acquire,
-    ["run.lua", 37, `return function(l,b,dc,bv)
-local at
-if dc then
-local o={lock=0,token=b,time=tonumber(ARGV[bv])}
-at={pcall(jv,{l},k,{o})}
-elseif eg then
+    ["run", 37, `return function(l,b,db,bu)
+local au
+if db then
+local q={lock=0,token=b,time=tonumber(ARGV[bu])}
+au={pcall(jy,{l},k,{q})}
+elseif ef then
 return 0
 else
-local q,dm,jk,dg,af,x,p,n,v=
-unpack(ARGV,bv,bv+8)
+local p,dm,jn,de,af,w,o,n,v=
+unpack(ARGV,bu,bu+8)
 local ah={keys=l,permits=n,limit=v}
-at={pcall(jw,{ah},b,tonumber(q),tonumber(dm),tonumber(jk),dg=="1",
-af,k,x,p)}
+au={pcall(jz,{ah},b,tonumber(p),tonumber(dm),tonumber(jn),de=="1",
+af,k,w,o)}
 end
-ao,da={},""
-if not at[1]then return ds(at[2])end
-at[1]=aq
-return at
+ap,cy={},""
+if not au[1]then return ds(au[2])end
+au[1]=aq
+return au
 end
 end
 
-local bu,bt,t,ag=nil,0,2,1
+local bt,bs,t,ag=nil,0,2,1
 `],
     $text,
     $readFree,
@@ -2797,52 +2824,52 @@ local bu,bt,t,ag=nil,0,2,1
     $wordsOf,
     $heldAlone,
     $leaveAlone,
-    ["run.lua", 59, `while t<#ARGV do
-local dc,ak,bv=ARGV[t]=="leave",ARGV[t+2],t+3
+    ["run", 59, `while t<#ARGV do
+local db,ak,bu=ARGV[t]=="leave",ARGV[t+2],t+3
 local dt,d,ac,v=#ak/ARGV[t+1],nil,nil,nil
-local jl=dc and ARGV[bv]=="0"
-t=t+(dc and 4 or 12)
-if not dc then
-local q,dm,m,m,af,x,p,n=unpack(ARGV,bv,bv+7)
-v=ARGV[bv+8]
-local jm=#af==1 and p=="0"and(n==v or v-n>0)
-if jm and q-f>0 and bm<=f and not eg then
-d=f+dm
-ac=u(d).." "..ba.." "..n.." "..v.." "..af.." "..k
-.." "..x
+local jo=db and ARGV[bu]=="0"
+t=t+(db and 4 or 12)
+if not db then
+local p,dm,m,m,af,w,o,n=unpack(ARGV,bu,bu+7)
+v=ARGV[bu+8]
+local jp=#af==1 and o=="0"and(n==v or v-n>0)
+if jp and p-g>0 and bm<=g and not ef then
+d=g+dm
+ac=u(d).." "..bb.." "..n.." "..v.." "..af.." "..k
+.." "..w
 end
 end
-for am=1,#ak,dt do
-local b,ae,w=ji(ak,am,am+dt-1),KEYS[ag],nil
+for an=1,#ak,dt do
+local b,ae,x=jl(ak,an,an+dt-1),KEYS[ag],nil
 if ac then
-local i=ft("HMGET",ae,"#","#1")
-local aa,be,cj=gb(i,v,d)
+local i=fu("HMGET",ae,"#","#1")
+local z,bf,ci=gc(i,v,d)
 if i[1]==false then
-local bw,at=pcall(ga,ae,KEYS[ag+1],b,d,v,ac)
-w=bw and at and 1 or not bw and ds(at)
-elseif aa and aa<cy then
-local cf=ft("HSET",ae,"#",be..ba..cj..b,"#1",ac)
-w=type(cf)=="table"and cf.err or 1
+local bv,au=pcall(gb,ae,KEYS[ag+1],b,d,v,ac)
+x=bv and au and 1 or not bv and ds(au)
+elseif z and z<cx then
+local ce=fu("HSET",ae,"#",bf..bb..ci..b,"#1",ac)
+x=type(ce)=="table"and ce.err or 1
 end
-elseif jl then
-local bw,at=pcall(hd,ae,b,ft("HMGET",ae,"#","#1"))
-w=bw and at and 1 or not bw and ds(at)
+elseif jo then
+local bv,au=pcall(hc,ae,b,fu("HMGET",ae,"#","#1"))
+x=bv and au and 1 or not bv and ds(au)
 end
-if not w then
-fu=fu or jj()
-w=fu({record=ae,order=KEYS[ag+1]},b,dc,bv)
+if not x then
+fv=fv or jm()
+x=fv({record=ae,order=KEYS[ag+1]},b,db,bu)
 end
-bt,ag=bt+1,ag+2
-if w~=1 then
-bu=bu or{}
-bu[bt]=w
+bs,ag=bs+1,ag+2
+if x~=1 then
+bt=bt or{}
+bt[bs]=x
 end
 end
 end
-if not bu then return ba end
+if not bt then return bb end
 local bl={}
-for h=1,bt do bl[h]=bu[h]or 1 end
-return cjson.encode({aq,ba,bl})`]
+for h=1,bs do bl[h]=bt[h]or 1 end
+return cjson.encode({aq,bb,bl})`]
   ],
   keys: () => [],
   args: (input: RunInput) => [input.inbox],
@@ -2857,20 +2884,21 @@ export interface RunFlightsInput {
 /** Carries out several requests of one process for flights in order, as run.lua does it for locks.  The arguments are the inbox and the metadata of the process, and then groups of requests with the same terms. The keys are those of all flights, in the same order.  - `join count tokens notAfter ttlMillis gaveUp keepMillis` - `finish count tokens notAfter retentionMillis keepMillis payload`  The reply is the time in milliseconds, and the answers. It is JSON, unless an answer has a payload. The answer to a request is one of these:  - 1: the token leads a flight that has no followers, or the flight has ended with this outcome. - 0: the process must send the request again, in a call of its own. - The reply of the request's own script, or the text of an error. */
 export const runFlights = Binding.script({
   name: "runFlights",
-  sha: "4d6517d862db8c348ab33528205919ae9a98db81",
+  sha: "a6c4530698aa179d5fb706f8033db3450825b306",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["runFlights.lua", 18, `local k,x=ARGV[1],ARGV[2]`],
+    ["runFlights", 18, `local k,w=ARGV[1],ARGV[2]`],
     $isRedisFull,
-    ["runFlights.lua", 19, `local eg,bl,fv,t,ag=ho(KEYS[2]),{},false,3,1
+    ["runFlights", 19, `local ef,bl,fw,t,ag=hp(KEYS[2]),{},false,3,1
 `],
     $nowMicros,
     $now,
     $outbox,
     $partOf,
+    $readFlight,
     $refuseForeign,
     $openFlight,
     $findOver,
@@ -2896,34 +2924,34 @@ export const runFlights = Binding.script({
     $readKept,
     $join,
     $wordsOf,
-    ["runFlights.lua", 20, `while t<#ARGV do
-local jn,ak,q,hq,hr,hs=ARGV[t]=="join",unpack(ARGV,t+2,t+6)
+    ["runFlights", 20, `while t<#ARGV do
+local jq,ak,p,hr,hs,ht=ARGV[t]=="join",unpack(ARGV,t+2,t+6)
 local dt=#ak/ARGV[t+1]
-for am=1,#ak,dt do
+for an=1,#ak,dt do
 local c={state=KEYS[ag],followers=KEYS[ag+1],marks=KEYS[ag+2],outcomes=KEYS[ag+3]}
-local b,al=string.sub(ak,am,am+dt-1),nil
-if not jn then
-al={pcall(jx,c,b,tonumber(q),tonumber(hq),tonumber(hr),hs)}
-elseif not eg then
-al={pcall(jy,c,b,tonumber(hq),q,k,hr,tonumber(hs),x)}
+local b,al=string.sub(ak,an,an+dt-1),nil
+if not jq then
+al={pcall(ka,c,b,tonumber(p),tonumber(hr),tonumber(hs),ht)}
+elseif not ef then
+al={pcall(kb,c,b,tonumber(hr),p,k,hs,tonumber(ht),w)}
 end
 cv={}
-local bw,g,m,ar=unpack(al or{})
+local bv,f,m,ar=unpack(al or{})
 if not al then
 al=0
-elseif not bw then
-al=ds(g)
-elseif g=="Accepted"or g=="Leads"and ar==0 then
+elseif not bv then
+al=ds(f)
+elseif f=="Accepted"or f=="Leads"and ar==0 then
 al=1
 else
-al[1],fv=aq,fv or g=="Outcome"or g=="Kept"
+al[1],fw=aq,fw or f=="Outcome"or f=="Kept"
 end
 bl[#bl+1]=al
 ag=ag+4
 end
 t=t+7
 end
-return fv and{aq,bl}or cjson.encode({aq,bl})`]
+return fw and{aq,bl}or cjson.encode({aq,bl})`]
   ],
   keys: () => [],
   args: (input: RunFlightsInput) => [input.inbox, input.metadata],
@@ -2946,28 +2974,28 @@ export interface TakeOverInput {
 /** Gives a reserved lock to another token, with the same permits and a new fence, before all waiters (R50). A known token is answered like a renewal. */
 export const takeOver = Binding.script({
   name: "takeOver",
-  sha: "a94d9fd42734b3d6c145eee040d08970b6c91d48",
+  sha: "35e7ff058839fd6a0ec85f140599059e163e0bda",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["takeOver.lua", 12, `local l,bp,b,q,y,af,k,x={record=KEYS[1],order=KEYS[2]},ARGV[1],ARGV[2],ARGV[3]+0,ARGV[4]+0,ARGV[5],ARGV[6],ARGV[7]`],
+    ["takeOver", 12, `local l,bp,b,p,y,af,k,w={record=KEYS[1],order=KEYS[2]},ARGV[1],ARGV[2],ARGV[3]+0,ARGV[4]+0,ARGV[5],ARGV[6],ARGV[7]`],
     $nowMicros,
     $now,
-    ["takeOver.lua", 13, `if f>=q then return cjson.encode({aq,"Late"})end
+    ["takeOver", 13, `if g>=p then return cjson.encode({aq,"Late"})end
 `],
     $version1Key,
     $version1Holders,
     $readVersion1,
     $openLock,
-    ["takeOver.lua", 14, `local a=cn(l,b)
+    ["takeOver", 14, `local a=cm(l,b)
 if a.isVersion1 then return cjson.encode({aq,"Refused",{ {"Blocker",0,-1,0,""} }})end
 `],
     $isStill,
     $readNote,
     $shutUntil,
-    ["takeOver.lua", 16, `if a.entry or a.holder==b then
+    ["takeOver", 16, `if a.entry or a.holder==b then
 `],
     $readToken,
     $findToken,
@@ -2978,40 +3006,40 @@ if a.isVersion1 then return cjson.encode({aq,"Refused",{ {"Blocker",0,-1,0,""} }
     $writeToken,
     $parseAbout,
     $renewToken,
-    ["takeOver.lua", 17, `ej(a,b,y,0,false)
+    ["takeOver", 17, `ei(a,b,y,0,false)
 `],
     $leaseEnd,
     $countBefore,
     $firstEnd,
     $answerToken,
-    ["takeOver.lua", 18, `local w=de(a,b)
-if w[1]~="Held"then return cjson.encode({aq,"Gone"})end
-return cjson.encode({aq,"Granted",w[2],{w[3]}})
+    ["takeOver", 18, `local x=dd(a,b)
+if x[1]~="Held"then return cjson.encode({aq,"Gone"})end
+return cjson.encode({aq,"Granted",x[2],{x[3]}})
 end
 `],
     $readToken,
     $findToken,
-    ["takeOver.lua", 22, `local g,d,m,n,j=cu(a,bp)
+    ["takeOver", 22, `local f,d,m,n,j=cu(a,bp)
 `],
     $parseAbout,
-    ["takeOver.lua", 23, `local v,m,jt=cb(j or"0 0 - ")
-local ju=g=="h"and jt=="-"and d>f
-if not ju or bm>f then return cjson.encode({aq,"Refused",{ {"Blocker",0,-1,0,""} }})end
+    ["takeOver", 23, `local v,m,jw=ca(j or"0 0 - ")
+local jx=f=="h"and jw=="-"and d>g
+if not jx or bm>g then return cjson.encode({aq,"Refused",{ {"Blocker",0,-1,0,""} }})end
 
 `],
     $writeLock,
     $text,
     $outlive,
     $placeToken,
-    ["takeOver.lua", 27, `by(a,bp,6000000000000000+q,q)
+    ["takeOver", 27, `bx(a,bp,6000000000000000+p,p)
 if bp==a.holder then a.held=0 else a.others=a.others-n end
-bk(a,bp,"x "..u(q).." 0 0 0 0 - ")
-d=f+y
+bk(a,bp,"x "..u(p).." 0 0 0 0 - ")
+d=g+y
 if#af>1 then d=d+string.sub(af,3)end
 `],
     $writeToken,
     $holdLock,
-    ["takeOver.lua", 32, `eq(a,b,d,n,v.." "..af.." "..k.." "..x)
+    ["takeOver", 32, `ep(a,b,d,n,v.." "..af.." "..k.." "..w)
 return cjson.encode({aq,"Granted",y,{a.last}})`]
   ],
   keys: (input: TakeOverInput) => [...input.keys],

@@ -33,7 +33,7 @@ return function(flight, token, ttlMillis, notAfter, inbox, gaveUp, keepMillis, m
     local kind, joinedUntil = openFlight(flight, gaveUp)
     if kind == "l" or kind == "f" then removePart(flight, gaveUp, tonumber(joinedUntil)) end
   end
-  local kind, joinedUntil, rest = openFlight(flight, token)
+  local kind, joinedUntil, rest = readFlight(flight, token)
   if kind then return renewPart(flight, token, ttlMillis, metadata, kind, joinedUntil, rest) end
   if flight.kept and keepMillis > 0 then
     local payload = readKept(flight, keepMillis)
@@ -42,13 +42,19 @@ return function(flight, token, ttlMillis, notAfter, inbox, gaveUp, keepMillis, m
   if flight.ends > now then
     local ends = now + ttlMillis
     if ends > flight.till then raise(flight, ends) end
-    addDeadlines(flight.followers, text(flight.till), text(ends), token)
+    -- R44: a set that exists lasts long enough already.
+    local hasSet = call("EXISTS", flight.followers) == 1
+    call("ZADD", flight.followers, text(ends), token)
+    if not hasSet then call("PEXPIREAT", flight.followers, text(flight.till)) end
     call("HSET", flight.state, token, "f " .. notAfter .. " " .. inbox)
     return "Follows", ttlMillis, flight.ends - now
   end
-  if flight.leader then forgetLeader(flight) end
   -- Usually there is no key yet.
   local isNew = call("EXISTS", flight.state, flight.followers, flight.marks, flight.outcomes) == 0
-  if not isNew then isNew = raise(flight, now + 2 * ttlMillis) end
+  if not isNew then
+    refuseForeign(flight)
+    if flight.leader then forgetLeader(flight) end
+    isNew = raise(flight, now + 2 * ttlMillis)
+  end
   return leadFlight(flight, isNew, token, notAfter, ttlMillis, metadata)
 end

@@ -57,30 +57,6 @@ function leaveSeveral(locks, items)
   return replies
 end
 
--- A shortcut for the usual handoff: the only holder releases a lock, nothing has expired, and the first waiter is alive
--- and subscribed. It writes what `leaveLock` and `settleLock` would. Returns the replies, or nothing.
-function handOff(keys, inbox, token, found)
-  local sweepAt, till, last, place, holder = string.match(found[1] or "", "^2 (%d+) 0 1 (%d+) (%d+) (%d+) (.*)$")
-  -- R48: a lease with a delay does not match, and neither does a waiter with one.
-  local ends = holder == token and string.match(found[2] or "", "^(%d+) %d+ 1 %d+ %d ")
-  if not ends or ends - now <= 0 or sweepAt - now <= 0 or shutUntil > now then return nil end
-  local next, score = unpack(redis.pcall("ZRANGE", keys.order, "0", "0", "WITHSCORES"))
-  -- R44: a script that stopped halfway can have left the holder itself in the queue, with its entry as a waiter.
-  local entry = next and next ~= token and score - LEASES < 0 and redis.pcall("HGET", keys.record, next)
-  local dies, about, its = string.match(type(entry) == "string" and entry or "", "^w (%d+) %d+( 1 %d+ 1 (%S+) .*)$")
-  if not dies or dies - now <= 0 or dies + DAY > till + 0 or its ~= inbox and not isReachable(its) then return nil end
-  local fence = last - nowMicros < 0 and microDigits or text(last + 1)
-  call("HDEL", keys.record, "#1", token)
-  local state = "2 " .. sweepAt .. " 0 1 " .. till .. " " .. fence .. " " .. place .. " " .. next
-  call("HSET", keys.record, "#", state, "#1", dies .. " " .. fence .. about)
-  call("ZREM", keys.order, next)
-  local replies = { { "Holder" } }
-  leaver = inbox
-  tellToken(its, "granted", next, fence)
-  publishTold(replies)
-  return replies
-end
-
 --- Releases holders and cancels waiters: removes each token, then grants the permits that this frees. A tombstone
 --- prevents a late copy of an acquire from creating the token again (R15). A reservation keeps others out, although no
 --- process works under it.

@@ -9,7 +9,7 @@
 ---@param flight FlightKeys
 ---@return SeenFlight
 return function(flight)
-  openFlight(flight, "", true)
+  readFlight(flight, "")
   if flight.ends <= now then return "SeenFlight", -1, 0, countFollowers(flight), "" end
   local _, _, since = readPart(flight, flight.leader)
   local led = math.max(0, now - (tonumber(since) or now))
