@@ -146,7 +146,7 @@ const engine = [
       "for (const part of this.departures.takeUnforgotten()) this.leave(part)",
       ""
     ],
-    ["a new server does not hear of what a join gave up", "R41", "if (gaveUp !== undefined)", "if (false)"],
+    ["a new server does not hear of what a join gave up", "R41", "if (gaveUp === undefined)", "if (id)"],
     ["a refused finish is left at that", "R38", "Effect.map(store.refuse({ id, token }),", "Effect.map(Effect.void,"],
     [
       "callers wait until a store that is away can be told of the end",
@@ -276,11 +276,13 @@ const model = [
       "R37",
       "if gaveUp ~= \"\" then",
       "if gaveUp == \"none\" then"
-    ]
+    ],
+    ["the first follower leaves a set without expiry", "R21", "if not hasSet then", "if hasSet then"],
+    ["a join leads in the hash of another program", "R8", "    refuseForeign(flight)\n", ""]
   ]),
-  ...inFile("src/internal/redis/redisStore.ts", [
+  ...inFile("src/internal/redis/redisFlights.ts", [
     ["a late join is sent again after its leave", "R15", "this.joining.has(request.token) ?", "true ?"],
-    ["a copy of a join that found what was kept may lead", "R36", "&& this.epoch() !== epoch", "&& epoch === undefined"]
+    ["a copy of a join that found what was kept may lead", "R36", "&& store.epoch() !== this.epoch", "&& !store"]
   ]),
   ...inFile("src/internal/redis/lua/acquire.lua", [
     [
@@ -290,7 +292,6 @@ const model = [
       "lock.place, dies, true)"
     ],
     ["a server that has begun anew takes over an old fence", "R24", "shutUntil > fence / 1000 and", "false and"],
-    ["the shortcut queues a copy of an acquire again", "copies", "not ends or found[3] or", "not ends or"],
     ["notAfter is not looked at", "R3", "if now >= notAfter then", "if notAfter < 0 then"],
     [
       "the first acquire sets the limit for ever",
@@ -462,8 +463,8 @@ const client = [
     [
       "what the server did not know the script of is sent again when it was given up",
       "R47",
-      "this.calls.has(call) && isWanted() ?",
-      "this.calls.has(call) ?"
+      "if (isWanted()) instead(client)",
+      "if (client) instead(client)"
     ],
     [
       "what was given up is sent once there is a connection",
@@ -634,10 +635,13 @@ const lua = [
     ["fences lose digits", "R1", "return string.format(\"%.0f\", number)", "return tostring(number)"],
     ["one bad key spoils the batch", "R8", "local ok, result = pcall(step, ...)", "local ok, result = true, step(...)"]
   ]),
-  ...inFile("src/internal/redis/lua/leave.lua", [
+  ...inFile("src/internal/redis/lua/queue.lua", [
+    ["the shortcut queues a copy of an acquire again", "copies", "not ends or found[3] or", "not ends or"],
     ["the shortcut hands a lock to a dead waiter", "R14", "not dies or dies - now <= 0 or", "not dies or"],
     ["the shortcut hands a lock to an unreachable waiter", "R7", " or its ~= inbox and not isReachable(its)", ""],
-    ["the shortcut hands a lock back to its holder", "R44", " and next ~= token", ""],
+    ["the shortcut hands a lock back to its holder", "R44", " and next ~= token", ""]
+  ]),
+  ...inFile("src/internal/redis/lua/leave.lua", [
     ["leave does not settle", "R9", "if not isSettled then", "if isSettled == 0 then"],
     ["no tombstone is written", "R15", "if time > now then", "if time > now * 2 then"],
     [

@@ -26,7 +26,7 @@ import {
 import { useEverything } from "../support/everything.js"
 import type { RedisServer } from "../support/redisServer.js"
 import { freePort } from "../support/redisServer.js"
-import { waitFor } from "../support/redisSpy.js"
+import { commandCounts, waitFor } from "../support/redisSpy.js"
 import type { Clustered } from "./topologies.js"
 import { ask, clustered, moveSlots } from "./topologies.js"
 import { underLoad } from "./underLoad.js"
@@ -77,6 +77,35 @@ const ways = [
   { way: "connections of its own", isLent: false },
   { way: "a client of the caller's", isLent: true }
 ]
+
+test("R51: On a cluster, locks and flights with one hash tag share their commands, also while their slots move", () =>
+  Effect.gen(function*() {
+    yield* nothingUnhandled
+    const world = yield* clustered()
+    const { dlock } = yield* serveCold("", { cluster: clusterOf(world), ttl: 10_000, commandTimeout: 5_000 })
+    // The first primary has both slots.
+    const tags = ["b", "f"]
+    const keys = Array.from({ length: 64 }, (_, i) => `{${tags[i % 2]}}${i}`)
+    const useAll = Effect.forEach(keys, (key) =>
+      Effect.map(
+        Effect.andThen(Effect.scoped(dlock.once(key)), dlock.fanout(key, Effect.succeed(key))),
+        (outcome) => assert.strictEqual(outcome, key)
+      ), { concurrency: "unbounded", discard: true })
+    const [from, to] = world.primaries
+    const scripts = Effect.map(Effect.promise(() => commandCounts(from!.url)), ({ evalsha = 0 }) => evalsha)
+    yield* useAll
+    const before = yield* scripts
+    yield* useAll
+    // Each key makes four requests.
+    assert.isAtMost((yield* scripts) - before, 2 * keys.length)
+
+    let isMoved = false
+    const using = yield* Effect.forkChild(Effect.repeat(useAll, { until: () => isMoved }))
+    yield* moveSlots(from!, to!, tags.map(slotOf))
+    isMoved = true
+    yield* Fiber.join(using)
+    yield* useAll
+  }))
 
 describe.each(ways)("a cluster, through $way", ({ isLent, way }) => {
   test("The metric dlock_connected counts the connections to a cluster by their purpose", () =>

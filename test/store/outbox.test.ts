@@ -21,7 +21,7 @@ const leaveOf = (token: string): Lua.LeaveInput => ({
  * An outbox, and what it sends: the names of the scripts, and a function for each call. The function plays the server. It
  * returns whether the answers counted.
  */
-const makeOutbox = (script: Script<Outbox.Batch, unknown>) => {
+const makeOutbox = (script: Script<Outbox.Batch, unknown>, needsOneSlot = false) => {
   const names: Array<string> = []
   const calls: Array<(answers: ReadonlyArray<unknown> | string) => boolean> = []
   const failures: Array<Callbacks<never>["onFailure"]> = []
@@ -58,11 +58,15 @@ const makeOutbox = (script: Script<Outbox.Batch, unknown>) => {
   // SAFETY: the outbox uses no other members here.
   const [runner, ownLink] = [used as Runner, link as Link]
   const soon = { next: setImmediate, afterTurn: setImmediate }
-  const outbox = new Outbox.Outbox({ link: ownLink, runner, head: ["inbox"], script, soon })
+  const outbox = new Outbox.Outbox({ link: ownLink, runner, head: ["inbox"], script, soon, needsOneSlot })
   return { calls, failures, names, runner, outbox }
 }
 
-const formOf = <A>(usual: A): Outbox.Form<A> => ({ write: () => {}, readUsual: () => Effect.succeed(usual) })
+const formOf = <A>(usual: A, key = "key"): Outbox.Form<A> => ({
+  keys: () => [key],
+  write: () => {},
+  readUsual: () => Effect.succeed(usual)
+})
 
 const nextTurn = Effect.promise(() => new Promise(setImmediate))
 
@@ -131,7 +135,7 @@ it.effect("R47, R51: Requests stay in order when the server refuses a call with 
     const { failures, names, outbox } = makeOutbox(Outbox.run)
     const sent: Array<string> = []
     const leave = (token: string) =>
-      outbox.start(Lua.leave, formOf(undefined), {
+      outbox.start(Lua.leave, formOf(undefined, token), {
         input: () => {
           sent.push(token)
           return leaveOf(token)
@@ -145,8 +149,23 @@ it.effect("R47, R51: Requests stay in order when the server refuses a call with 
     const cause = new Error("CROSSSLOT Keys in request don't hash to the same slot")
     failures[0]?.({ reason: "Refused", outcome: "NotApplied", cause })
     leave("d")
+    outbox.flush()
     assert.deepStrictEqual(sent, ["a", "b", "c", "d"])
   }))
+
+it("R51: On a cluster, the requests with one hash tag share a call, in their order", () => {
+  const { calls, names, outbox } = makeOutbox(Outbox.run, true)
+  const answered: Array<string> = []
+  for (const key of ["{a}1", "{b}1", "{c}1", "{a}2", "{c}2", "{a}3"]) {
+    const call = { input: () => leaveOf(key), read: () => Effect.void }
+    outbox.start(Lua.leave, formOf(undefined, key), call, () => answered.push(key))
+  }
+  outbox.flush()
+  assert.deepStrictEqual(names, ["run", "leave", "run"])
+  calls[0]?.(now)
+  calls[2]?.(now)
+  assert.deepStrictEqual(answered, ["{a}1", "{a}2", "{a}3", "{c}1", "{c}2"])
+})
 
 it.effect("R51: The time alone answers all requests of a call, and any other text fails them", () =>
   Effect.gen(function*() {

@@ -11,6 +11,7 @@ import * as Option from "effect/Option"
 import * as Result from "effect/Result"
 import { BackendError } from "../../DlockError.js"
 import { parseJson } from "../helpers.js"
+import { hashTagOf } from "./cluster/slots.js"
 import type { Failure } from "./connection/failure.js"
 import * as Failures from "./connection/failure.js"
 import type { Link } from "./connection/link.js"
@@ -114,6 +115,8 @@ const runOptionsOf = <In, Reply>(call: Call<In, Reply, unknown>): RunOptions<Rep
 
 /** How a request becomes a part of a batch. */
 export interface Form<A> {
+  /** Its Redis keys, which are in one slot. */
+  keys(): readonly [string, ...ReadonlyArray<string>]
   /** Called for each sending. */
   write(batch: Batch): void
   /** Reads the answer 1. For locks, `micros` is the server's time. */
@@ -130,6 +133,7 @@ interface Item {
   readonly max: number
   /** Whether to wait for a connection that is known to be away. */
   readonly patient: boolean
+  readonly hashTag: string
   readonly isWanted: () => boolean
   readonly sendAlone: () => void
   /** R47: sends it again, in a call of its own. */
@@ -151,6 +155,8 @@ export interface Options {
   readonly head: ReadonlyArray<string>
   readonly script: Script<Batch, unknown>
   readonly soon: Soon
+  /** Whether the server is known to require that all keys of a call are in one slot. */
+  readonly needsOneSlot: boolean
 }
 
 /** Schedules a function. */
@@ -203,11 +209,11 @@ export class Outbox {
   /** The next call is sent as soon as it has this many requests, or at the end of the turn. */
   private enough = contendedMax
 
-  /** Whether a call can have keys of several slots. */
-  private mayShare = true
+  private needsOneSlot: boolean
   private readonly isForLocks: boolean
 
   constructor(readonly options: Options) {
+    this.needsOneSlot = options.needsOneSlot
     this.isForLocks = options.script.name === run.name
     options.link.beforeSend.push(this.flush)
   }
@@ -219,7 +225,7 @@ export class Outbox {
     resume: (answer: Effect.Effect<A, BackendError>) => void
   ): void {
     const request = new Request(this.options, script, form, call, resume)
-    if (form !== undefined && this.mayShare) return this.add(request)
+    if (form !== undefined) return this.add(request)
     // Earlier requests must arrive first.
     this.flush()
     request.sendAlone()
@@ -248,7 +254,9 @@ export class Outbox {
         this.flush()
       })
     }
-    this.send(items)
+    if (!this.needsOneSlot) return this.send(items)
+    // The requests for one lock or flight have the same hash tag, so they stay in order.
+    for (const some of byHashTag(items)) this.send(some)
   }
 
   private isWorthSharing(count: number): boolean {
@@ -289,7 +297,7 @@ export class Outbox {
       onFailure: (failure) => {
         this.underWay -= count
         if (!Failures.needsOneSlot(failure)) return items.forEach((item) => item.fail(failure))
-        this.mayShare = false
+        this.needsOneSlot = true
         for (const item of items) item.sendUnlessGivenUp()
       }
     })
@@ -311,6 +319,17 @@ export class Outbox {
     if (answers?.length !== 0) this.options.runner.learn(serverMillis, sentAt, items)
     return () => items.forEach((item, i) => others[i] === undefined ? item.deliverUsual(micros) : others[i]())
   }
+}
+
+const byHashTag = (items: ReadonlyArray<Item>): Iterable<Array<Item>> => {
+  const groups = new Map<string, Array<Item>>()
+  for (const item of items) {
+    const { hashTag } = item
+    const group = groups.get(hashTag)
+    if (group === undefined) groups.set(hashTag, [item])
+    else group.push(item)
+  }
+  return groups.values()
 }
 
 /** The answers are absent if all are 1, and empty if the reply is unreadable. */
@@ -344,6 +363,10 @@ class Request<In, Reply extends ScriptReply, A> implements Item {
 
   get patient(): boolean {
     return this.call.patient ?? true
+  }
+
+  get hashTag(): string {
+    return hashTagOf(this.form?.keys()[0] ?? "")
   }
 
   isWanted(): boolean {

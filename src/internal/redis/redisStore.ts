@@ -7,10 +7,9 @@ import * as Arr from "effect/Array"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
-import { BackendError } from "../../DlockError.js"
+import type { BackendError } from "../../DlockError.js"
 import type { Fork } from "../helpers.js"
 import { BusyMap, makeFork } from "../helpers.js"
-import { said } from "../port/errors.js"
 import * as Key from "../port/key.js"
 import type {
   AcquireAnswer,
@@ -22,8 +21,6 @@ import type {
   FlightStore,
   Holder,
   Inspection,
-  JoinAnswer,
-  JoinRequest,
   LeaveItem,
   Left,
   Store,
@@ -40,10 +37,12 @@ import * as Driver from "./driver/driver.js"
 import * as Grace from "./grace.js"
 import * as Lua from "./lua/generated.js"
 import * as Outbox from "./outbox.js"
+import { RedisFlightStore } from "./redisFlights.js"
 import * as ConfirmedStore from "./replicas.js"
 import type { Replicas } from "./replicas.js"
 import { Confirmer } from "./replicas.js"
 import * as Runner from "./script.js"
+import { failuresOf, tooLate } from "./script.js"
 import type { Script } from "./script.js"
 
 export interface Options {
@@ -166,10 +165,7 @@ export interface Way {
   readonly epoch: () => number
   readonly unanswered: Unanswered
   readonly tag?: (() => string | undefined) | undefined
-  /**
-   * Sends all requests of one turn of the event loop as one call. Not used for a cluster, where a script can touch only
-   * one slot.
-   */
+  /** Carries the requests that are sent together (R51). Absent for a caller's cluster client. */
   readonly link?: Link.Link | undefined
 }
 
@@ -181,9 +177,7 @@ export const makeWith = (
   const commandTimeoutMillis = Duration.toMillis(commandTimeout)
   const scripts = watch?.scripts ?? { ...Lua, run: Outbox.run }
   const makeOutbox = (script: Script<Outbox.Batch, unknown>, head: ReadonlyArray<string>) =>
-    link === undefined || tag !== undefined
-      ? undefined
-      : new Outbox.Outbox({ link, runner, head, script, soon: soon ?? Outbox.soon })
+    link && new Outbox.Outbox({ link, runner, head, script, soon: soon ?? Outbox.soon, needsOneSlot: !!tag })
   const flightOutbox = makeOutbox(Outbox.runFlights, [inbox, metadata ?? ""])
   return new RedisStore(
     subscriber,
@@ -273,9 +267,13 @@ const subscribedOf = ({ delayMillis, subscribed }: AcquireRequest): string =>
 
 const fenceOf = ({ fence = 0, isProven }: AcquireRequest): number => isProven ? -fence : fence
 
-/** A request to acquire. One object serves all its sendings. */
+/** A request to acquire. One object serves all its sendings. It serves as a `Form` only if it has one claim. */
 class Acquiring implements Outbox.Call<Lua.AcquireInput, AcquireReply, Acquired>, Outbox.Form<Acquired> {
   constructor(readonly store: RedisStore, readonly request: AcquireRequest, readonly mayRepeat: boolean) {}
+
+  onStart(): void {
+    this.store.asking.set(this.request.token, true)
+  }
 
   isWanted(): boolean {
     return this.store.asking.has(this.request.token)
@@ -300,23 +298,26 @@ class Acquiring implements Outbox.Call<Lua.AcquireInput, AcquireReply, Acquired>
     }
   }
 
+  keys(): Lua.LockKeys {
+    return this.store.keysOf(this.request.claims[0]!)
+  }
+
   write(batch: Outbox.Batch): void {
     const { request, store } = this
+    const { limit, permits } = request.claims[0]!
     const notAfter = batch.serverMillis + store.commandTimeoutMillis
     store.unanswered.sent(request.token, notAfter)
-    for (const claim of request.claims) {
-      batch.add("acquire", store.keysOf(claim), request.token, [
-        notAfter,
-        Math.ceil(request.ttlMillis),
-        Math.ceil(request.livenessMillis),
-        request.wait ? 1 : 0,
-        subscribedOf(request),
-        request.metadata,
-        fenceOf(request),
-        claim.permits,
-        claim.limit
-      ])
-    }
+    batch.add("acquire", this.keys(), request.token, [
+      notAfter,
+      Math.ceil(request.ttlMillis),
+      Math.ceil(request.livenessMillis),
+      request.wait ? 1 : 0,
+      subscribedOf(request),
+      request.metadata,
+      fenceOf(request),
+      permits,
+      limit
+    ])
   }
 
   readUsual(micros: number): Effect.Effect<Acquired, BackendError> {
@@ -370,7 +371,7 @@ const holder: ReadonlyArray<Lua.Holder> = [{ _tag: "Holder" }]
 
 const released: ReturnType<Store["leave"]> = Effect.succeed([{ _tag: "Left", was: "Holder" }])
 
-/** A request to leave. One object serves all its sendings. */
+/** A request to leave. One object serves all its sendings. It serves as a `Form` only if it has one item. */
 class Leaving implements Outbox.Call<Lua.LeaveInput, LeaveReply, LeftAll>, Outbox.Form<LeftAll> {
   /** The epoch in which the request was first sent. */
   private epoch: number | undefined
@@ -407,11 +408,14 @@ class Leaving implements Outbox.Call<Lua.LeaveInput, LeaveReply, LeftAll>, Outbo
     }
   }
 
+  keys(): Lua.LockKeys {
+    return this.store.keysOf(this.items[0]!.target)
+  }
+
   write(batch: Outbox.Batch): void {
+    const item = this.items[0]!
     this.onSend()
-    for (const item of this.items) {
-      batch.add("leave", this.store.keysOf(item.target), item.token, [timeOf(item, this.buriedUntil[0])])
-    }
+    batch.add("leave", this.keys(), item.token, [timeOf(item, this.buriedUntil[0])])
   }
 
   readUsual(): ReturnType<Store["leave"]> {
@@ -469,18 +473,17 @@ class RedisStore implements Stores {
     this.ready = watch && (() => watch.ready)
   }
 
-  readonly acquire: Store["acquire"] = (request) =>
-    Effect.suspend(() => {
+  readonly acquire: Store["acquire"] = (request) => {
+    const acquired = this.runner.synchronized() ? this.acquireOnce(request, true) : Effect.suspend(() => {
       this.asking.set(request.token, true)
-      const acquired = this.runner.synchronized()
-        ? this.acquireOnce(request, true)
-        : Effect.andThen(this.runner.synchronize("acquire"), this.acquireUnlessLeft(request, true))
-      return this.unanswered.isInOrder ? acquired : Effect.tapError(acquired, ({ outcome }) =>
-        Effect.sync(() => {
-          // The acquire was not applied, so its token needs no tombstone.
-          if (outcome === "NotApplied") this.unanswered.answered(request.token)
-        }))
+      return Effect.andThen(this.runner.synchronize("acquire"), this.acquireUnlessLeft(request, true))
     })
+    return this.unanswered.isInOrder ? acquired : Effect.tapError(acquired, ({ outcome }) =>
+      Effect.sync(() => {
+        // The acquire was not applied, so its token needs no tombstone.
+        if (outcome === "NotApplied") this.unanswered.answered(request.token)
+      }))
+  }
 
   readonly keysOf = (target: Target): Lua.LockKeys => keysFor(this.beginnings, target)
 
@@ -624,180 +627,6 @@ const groupByTarget = (all: ReadonlyArray<Target>) => {
   return { targets, indices }
 }
 
-// ------------------------------------------------------------------------------------------------------------- flights
-
-/** The flight port. It shares the connections, the inbox and the server's time with the store of leases. */
-export class RedisFlightStore implements FlightStore {
-  readonly inbox: FlightStore["inbox"]
-  readonly probe: FlightStore["probe"]
-  /** Tokens whose join is unanswered, and that have not left. */
-  readonly joining = new Set<string>()
-
-  constructor(
-    subscriber: Pick<Subscriber.Subscriber, "flightInbox" | "probe">,
-    readonly runner: Omit<Runner.Runner, "exchange" | "learn">,
-    /** Changes with each connection. A command that is sent and answered in the same epoch was sent once. */
-    readonly epoch: () => number,
-    readonly prefix: string,
-    readonly inboxName: string,
-    readonly commandTimeoutMillis: number,
-    readonly metadata = "",
-    readonly outbox?: Outbox.Outbox | undefined
-  ) {
-    this.inbox = subscriber.flightInbox
-    this.probe = subscriber.probe
-  }
-
-  /** All keys of one flight have its hash tag (see internal/port/key.ts). Lua never builds them. */
-  keysOf(id: string): Lua.FlightKeys {
-    const name = Key.redisName(this.prefix, "flight", id)
-    return [`${name}:state`, `${name}:followers`, `${name}:marks`, `${name}:outcomes`]
-  }
-
-  /** The time limit for a command that is sent now, and for its copies (R3). */
-  notAfter(): number {
-    return this.runner.serverMillis() + this.commandTimeoutMillis
-  }
-
-  readonly serverMillisAtMost: FlightStore["serverMillisAtMost"] = (_id, localMillis) =>
-    this.runner.synchronized() ? this.runner.serverMillisAt(localMillis) : Infinity
-
-  readonly join: FlightStore["join"] = (request) =>
-    Effect.suspend(() => {
-      this.joining.add(request.token)
-      return this.runner.synchronized()
-        ? this.joinOnce(request, true)
-        : Effect.andThen(
-          this.runner.synchronize("join", { patient: request.patient }),
-          this.joinUnlessLeft(request, true)
-        )
-    }).pipe(Effect.tapCause(() => Effect.sync(() => this.joining.delete(request.token))))
-
-  /** For a second step (R47). A token that has left meanwhile must not join again. */
-  joinUnlessLeft(request: JoinRequest, mayRepeat: boolean): Effect.Effect<JoinAnswer, BackendError> {
-    return Effect.suspend(() =>
-      this.joining.has(request.token) ? this.joinOnce(request, mayRepeat) : Effect.fail(tooLate("join"))
-    )
-  }
-
-  joinOnce(request: JoinRequest, mayRepeat: boolean): Effect.Effect<JoinAnswer, BackendError> {
-    let epoch: number | undefined
-    const call: Outbox.Call<Lua.JoinInput, Outbox.ReplyOf<typeof Lua.join>, JoinAnswer> = {
-      patient: request.patient,
-      isWanted: () => this.joining.has(request.token),
-      input: () => {
-        epoch ??= this.epoch()
-        return {
-          flight: this.keysOf(request.id),
-          token: request.token,
-          ttlMillis: request.ttlMillis,
-          notAfter: this.notAfter(),
-          inbox: this.inboxName,
-          gaveUp: request.gaveUp ?? "",
-          keepMillis: request.keepMillis,
-          metadata: this.metadata
-        }
-      },
-      read: ([, answer]): Effect.Effect<JoinAnswer, BackendError> => {
-        // The server's clock has moved ahead. Nothing was created, and this reply contains the new time.
-        if (answer._tag === "Late" && mayRepeat) return this.joinUnlessLeft(request, false)
-        this.joining.delete(request.token)
-        if (answer._tag === "Late") return Effect.fail(tooLate("join"))
-        // R36: a caller with a cached outcome does not leave the flight, but a copy of this join may be under way.
-        return answer._tag === "Kept" && this.epoch() !== epoch
-          ? Effect.as(this.leaveOnce(request), answer)
-          : Effect.succeed(answer)
-      }
-    }
-    return Outbox.send(this, Lua.join, call, {
-      write: (batch) => {
-        const { flight, gaveUp, keepMillis, notAfter, token, ttlMillis } = call.input()
-        batch.add("join", flight, token, [notAfter, Math.ceil(ttlMillis), gaveUp, Math.ceil(keepMillis)])
-      },
-      readUsual: () => call.read([0, { _tag: "Leads", remainingMillis: Math.ceil(request.ttlMillis), followers: 0 }])
-    })
-  }
-
-  readonly refresh: FlightStore["refresh"] = (items, patient) =>
-    this.runner.run(
-      Lua.refreshFlights,
-      () => ({
-        metadata: this.metadata,
-        items: items.map(({ id, token, ttlMillis }) => ({ flight: this.keysOf(id), token, ttlMillis }))
-      }),
-      ([, answers]) =>
-        Effect.succeed(answers.map((answer) =>
-          answer._tag === "Failed"
-            ? { _tag: answer._tag, error: Runner.refusal(Lua.refreshFlights, answer.words) }
-            : answer
-        )),
-      { patient, failuresIn: ([, answers]) => failuresOf(answers) }
-    )
-
-  readonly finish: FlightStore["finish"] = ({ id, keepMillis, patient, payload, retentionMillis, token }) =>
-    Outbox.send(this, Lua.finish, {
-      patient,
-      input: () => ({
-        flight: this.keysOf(id),
-        token,
-        payload,
-        notAfter: this.notAfter(),
-        retentionMillis,
-        keepMillis
-      }),
-      read: ([, { _tag }]) => Effect.succeed(_tag === "Accepted")
-    }, {
-      write: (batch) =>
-        batch.add("finish", this.keysOf(id), token, [
-          this.notAfter(),
-          Math.ceil(retentionMillis),
-          Math.ceil(keepMillis),
-          payload
-        ]),
-      readUsual: () => Effect.succeed(true),
-      // Each message to a follower takes time.
-      max: Outbox.contendedMax
-    })
-
-  readonly refuse: FlightStore["refuse"] = ({ id, token }) =>
-    this.runner.run(Lua.refuse, () => ({ flight: this.keysOf(id), token }), () => Effect.void)
-
-  // The tombstone has an end by the server's clock, so that clock must be known first.
-  readonly leave: FlightStore["leave"] = (request) =>
-    Effect.suspend(() => {
-      this.joining.delete(request.token)
-      return this.runner.synchronized()
-        ? this.leaveOnce(request)
-        : Effect.andThen(this.runner.synchronize("leaveFlight"), this.leaveOnce(request))
-    })
-
-  leaveOnce({ id, token }: Parameters<FlightStore["leave"]>[0]): Effect.Effect<void, BackendError> {
-    return this.runner.run(
-      Lua.leaveFlight,
-      () => ({ flight: this.keysOf(id), token, buriedUntil: this.notAfter() }),
-      () => Effect.void
-    )
-  }
-
-  readonly forget: FlightStore["forget"] = (id) =>
-    this.runner.run(Lua.dropKept, () => ({ flight: this.keysOf(id) }), () => Effect.void)
-
-  readonly inspect: FlightStore["inspect"] = (id) =>
-    this.runner.run(
-      Lua.lookFlight,
-      () => ({ flight: this.keysOf(id) }),
-      ([, { followers, ledMillis, metadata, remainingMillis }]) =>
-        Effect.succeed({ leader: ledMillis < 0 ? undefined : { ledMillis, remainingMillis, metadata }, followers })
-    )
-
-  readonly fetch: FlightStore["fetch"] = ({ id, token }) =>
-    this.runner.run(
-      Lua.fetch,
-      () => ({ flight: this.keysOf(id), token }),
-      ([, answer]) => Effect.succeed(answer)
-    )
-}
-
 // ------------------------------------------------------------------------------------------------------------- replies
 
 /** The lease that ends first, if there is one. */
@@ -807,19 +636,6 @@ const holderOf = ({ endsMillis, fence, metadata }: Lua.Blocker | Lua.Waiting): H
     : fence > 0
     ? { endsMillis, fence, metadata }
     : { endsMillis, fence: Math.abs(fence), metadata, shutBy: fence < 0 ? "lockDelay" : "graceAfterRestart" }
-
-/** The errors of the items of a batch that have failed. */
-const failuresOf = (replies: ReadonlyArray<{ readonly _tag: string } | Lua.Failed>): ReadonlyArray<string> =>
-  replies.filter((reply): reply is Lua.Failed => reply._tag === "Failed").map(({ words }) => words)
-
-/** The error of a command that was late twice, although the process had learned the server's time in between (R3). */
-export const tooLate = (operation: string): BackendError =>
-  new BackendError({
-    operation,
-    reason: "Timeout",
-    outcome: "NotApplied",
-    cause: said("the server's clock is ahead of what it showed before")
-  })
 
 type Answered = Lua.Granted | Lua.Waiting | Lua.Refused | Lua.Gone
 

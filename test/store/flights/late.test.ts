@@ -4,7 +4,7 @@ import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Result from "effect/Result"
 import type { Subscriber } from "../../../src/internal/redis/connection/subscriber.js"
-import { RedisFlightStore } from "../../../src/internal/redis/redisStore.js"
+import { RedisFlightStore } from "../../../src/internal/redis/redisFlights.js"
 import type { Runner } from "../../../src/internal/redis/script.js"
 
 interface Sent {

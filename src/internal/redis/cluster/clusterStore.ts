@@ -15,6 +15,7 @@ import * as Subscriber from "../connection/subscriber.js"
 import type { Address, Connection } from "../driver/driver.js"
 import * as Grace from "../grace.js"
 import * as RedisStore from "../redisStore.js"
+import { tooLate } from "../script.js"
 import type { Route } from "./nodes.js"
 import { nodesOfClient, openNodes } from "./nodes.js"
 import { slotOf } from "./slots.js"
@@ -159,7 +160,7 @@ class ClusterStore implements Stores {
     return Effect.suspend(() =>
       isWanted()
         ? this.nodes.run(slot, (store) => store.acquire(request), isWanted)
-        : Effect.fail(RedisStore.tooLate("acquire"))
+        : Effect.fail(tooLate("acquire"))
     )
   }
 

@@ -16,12 +16,14 @@ const checksum = (bytes: Uint8Array): number => {
 
 const encoder = new TextEncoder()
 
-/** The slot of a whole Redis key. If the first braces contain any text, only that text counts. */
-export const slotOf = (key: string): number => {
+/** The part of a whole Redis key that decides its slot: the text in its first braces, if there is any. */
+export const hashTagOf = (key: string): string => {
   const open = key.indexOf("{")
   const close = open < 0 ? -1 : key.indexOf("}", open + 1)
-  return checksum(encoder.encode(close > open + 1 ? key.slice(open + 1, close) : key)) % slotsCount
+  return close > open + 1 ? key.slice(open + 1, close) : key
 }
+
+export const slotOf = (key: string): number => checksum(encoder.encode(hashTagOf(key))) % slotsCount
 
 const tags: Array<string | undefined> = []
 let tried = 0

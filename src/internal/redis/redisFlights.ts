@@ -1,0 +1,215 @@
+/** Implements the flight port on Redis. It shares the connections, the inbox and the server's time with the leases. */
+import * as Effect from "effect/Effect"
+import type { BackendError } from "../../DlockError.js"
+import { BusyMap } from "../helpers.js"
+import * as Key from "../port/key.js"
+import type { FlightStore, JoinAnswer, JoinRequest } from "../port/store.js"
+import type * as Subscriber from "./connection/subscriber.js"
+import * as Lua from "./lua/generated.js"
+import * as Outbox from "./outbox.js"
+import * as Runner from "./script.js"
+import { failuresOf, tooLate } from "./script.js"
+
+type JoinReply = Outbox.ReplyOf<typeof Lua.join>
+
+/** A request to join. One object serves all its sendings. */
+class Joining implements Outbox.Call<Lua.JoinInput, JoinReply, JoinAnswer>, Outbox.Form<JoinAnswer> {
+  /** The epoch in which the request was first sent. */
+  private epoch: number | undefined
+
+  constructor(readonly store: RedisFlightStore, readonly request: JoinRequest, readonly mayRepeat: boolean) {}
+
+  get patient(): boolean {
+    return this.request.patient
+  }
+
+  onStart(): void {
+    this.store.joining.set(this.request.token, true)
+  }
+
+  isWanted(): boolean {
+    return this.store.joining.has(this.request.token)
+  }
+
+  keys(): Lua.FlightKeys {
+    return this.store.keysOf(this.request.id)
+  }
+
+  input(serverMillis = this.store.runner.serverMillis()): Lua.JoinInput {
+    const { request, store } = this
+    this.epoch ??= store.epoch()
+    return {
+      flight: this.keys(),
+      token: request.token,
+      ttlMillis: request.ttlMillis,
+      notAfter: serverMillis + store.commandTimeoutMillis,
+      inbox: store.inboxName,
+      gaveUp: request.gaveUp ?? "",
+      keepMillis: request.keepMillis,
+      metadata: store.metadata
+    }
+  }
+
+  write(batch: Outbox.Batch): void {
+    const { flight, gaveUp, keepMillis, notAfter, token, ttlMillis } = this.input(batch.serverMillis)
+    batch.add("join", flight, token, [notAfter, Math.ceil(ttlMillis), gaveUp, Math.ceil(keepMillis)])
+  }
+
+  readUsual(): Effect.Effect<JoinAnswer, BackendError> {
+    return this.read([0, { _tag: "Leads", remainingMillis: Math.ceil(this.request.ttlMillis), followers: 0 }])
+  }
+
+  read([, answer]: JoinReply): Effect.Effect<JoinAnswer, BackendError> {
+    const { request, store } = this
+    // The server's clock has moved ahead. Nothing was created, and this reply contains the new time.
+    if (answer._tag === "Late" && this.mayRepeat) return store.joinUnlessLeft(request, false)
+    store.joining.delete(request.token)
+    if (answer._tag === "Late") return Effect.fail(tooLate("join"))
+    // R36: a caller with a cached outcome does not leave the flight, but a copy of this join may be under way.
+    return answer._tag === "Kept" && store.epoch() !== this.epoch
+      ? Effect.as(store.leaveOnce(request), answer)
+      : Effect.succeed(answer)
+  }
+}
+
+export class RedisFlightStore implements FlightStore {
+  readonly inbox: FlightStore["inbox"]
+  readonly probe: FlightStore["probe"]
+  /** Tokens whose join is unanswered, and that have not left. */
+  readonly joining = new BusyMap<string, true>()
+  private readonly beginning: string
+
+  constructor(
+    subscriber: Pick<Subscriber.Subscriber, "flightInbox" | "probe">,
+    readonly runner: Omit<Runner.Runner, "exchange" | "learn">,
+    /** Changes with each connection. A command that is sent and answered in the same epoch was sent once. */
+    readonly epoch: () => number,
+    prefix: string,
+    readonly inboxName: string,
+    readonly commandTimeoutMillis: number,
+    readonly metadata = "",
+    readonly outbox?: Outbox.Outbox | undefined
+  ) {
+    this.inbox = subscriber.flightInbox
+    this.probe = subscriber.probe
+    this.beginning = Key.beginningsOf(prefix).flight
+  }
+
+  /** All keys of one flight have its hash tag (see internal/port/key.ts). Lua never builds them. */
+  keysOf(id: string): Lua.FlightKeys {
+    const name = this.beginning + Key.encodeKey(id)
+    return [`${name}:state`, `${name}:followers`, `${name}:marks`, `${name}:outcomes`]
+  }
+
+  /** The time limit for a command that is sent now, and for its copies (R3). */
+  notAfter(): number {
+    return this.runner.serverMillis() + this.commandTimeoutMillis
+  }
+
+  readonly serverMillisAtMost: FlightStore["serverMillisAtMost"] = (_id, localMillis) =>
+    this.runner.synchronized() ? this.runner.serverMillisAt(localMillis) : Infinity
+
+  readonly join: FlightStore["join"] = (request) => {
+    const joined = this.runner.synchronized() ? this.joinOnce(request, true) : Effect.suspend(() => {
+      this.joining.set(request.token, true)
+      const synchronized = this.runner.synchronize("join", { patient: request.patient })
+      return Effect.andThen(synchronized, this.joinUnlessLeft(request, true))
+    })
+    return Effect.catchCause(joined, (cause) => {
+      this.joining.delete(request.token)
+      return Effect.failCause(cause)
+    })
+  }
+
+  /** For a second step (R47). A token that has left meanwhile must not join again. */
+  joinUnlessLeft(request: JoinRequest, mayRepeat: boolean): Effect.Effect<JoinAnswer, BackendError> {
+    return Effect.suspend(() =>
+      this.joining.has(request.token) ? this.joinOnce(request, mayRepeat) : Effect.fail(tooLate("join"))
+    )
+  }
+
+  joinOnce(request: JoinRequest, mayRepeat: boolean): Effect.Effect<JoinAnswer, BackendError> {
+    const call = new Joining(this, request, mayRepeat)
+    return Outbox.send(this, Lua.join, call, call)
+  }
+
+  readonly refresh: FlightStore["refresh"] = (items, patient) =>
+    this.runner.run(
+      Lua.refreshFlights,
+      () => ({
+        metadata: this.metadata,
+        items: items.map(({ id, token, ttlMillis }) => ({ flight: this.keysOf(id), token, ttlMillis }))
+      }),
+      ([, answers]) =>
+        Effect.succeed(answers.map((answer) =>
+          answer._tag === "Failed"
+            ? { _tag: answer._tag, error: Runner.refusal(Lua.refreshFlights, answer.words) }
+            : answer
+        )),
+      { patient, failuresIn: ([, answers]) => failuresOf(answers) }
+    )
+
+  readonly finish: FlightStore["finish"] = ({ id, keepMillis, patient, payload, retentionMillis, token }) =>
+    Outbox.send(this, Lua.finish, {
+      patient,
+      input: () => ({
+        flight: this.keysOf(id),
+        token,
+        payload,
+        notAfter: this.notAfter(),
+        retentionMillis,
+        keepMillis
+      }),
+      read: ([, { _tag }]) => Effect.succeed(_tag === "Accepted")
+    }, {
+      keys: () => this.keysOf(id),
+      write: (batch) =>
+        batch.add("finish", this.keysOf(id), token, [
+          batch.serverMillis + this.commandTimeoutMillis,
+          Math.ceil(retentionMillis),
+          Math.ceil(keepMillis),
+          payload
+        ]),
+      readUsual: () => Effect.succeed(true),
+      // Each message to a follower takes time.
+      max: Outbox.contendedMax
+    })
+
+  readonly refuse: FlightStore["refuse"] = ({ id, token }) =>
+    this.runner.run(Lua.refuse, () => ({ flight: this.keysOf(id), token }), () => Effect.void)
+
+  // The tombstone has an end by the server's clock, so that clock must be known first.
+  readonly leave: FlightStore["leave"] = (request) =>
+    Effect.suspend(() => {
+      this.joining.delete(request.token)
+      return this.runner.synchronized()
+        ? this.leaveOnce(request)
+        : Effect.andThen(this.runner.synchronize("leaveFlight"), this.leaveOnce(request))
+    })
+
+  leaveOnce({ id, token }: Parameters<FlightStore["leave"]>[0]): Effect.Effect<void, BackendError> {
+    return this.runner.run(
+      Lua.leaveFlight,
+      () => ({ flight: this.keysOf(id), token, buriedUntil: this.notAfter() }),
+      () => Effect.void
+    )
+  }
+
+  readonly forget: FlightStore["forget"] = (id) =>
+    this.runner.run(Lua.dropKept, () => ({ flight: this.keysOf(id) }), () => Effect.void)
+
+  readonly inspect: FlightStore["inspect"] = (id) =>
+    this.runner.run(
+      Lua.lookFlight,
+      () => ({ flight: this.keysOf(id) }),
+      ([, { followers, ledMillis, metadata, remainingMillis }]) =>
+        Effect.succeed({ leader: ledMillis < 0 ? undefined : { ledMillis, remainingMillis, metadata }, followers })
+    )
+
+  readonly fetch: FlightStore["fetch"] = ({ id, token }) =>
+    this.runner.run(
+      Lua.fetch,
+      () => ({ flight: this.keysOf(id), token }),
+      ([, answer]) => Effect.succeed(answer)
+    )
+}
