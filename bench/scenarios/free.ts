@@ -21,7 +21,7 @@ const keysOf = (count: number) => Array.from({ length: count }, (_, i) => `free:
 const cycles = (count: number, measured: number, warming: number): Scenario["play"] => async (group, round) => {
   const all = round === 0 ? warming : measured
   // This contender opens a connection for each lock, and would take longer than all others together.
-  const times = Math.ceil(all / count / (group.id === "effectDistributedLock" ? 10 : 1))
+  const times = Math.ceil((group.id === "effectDistributedLock" ? Math.min(all / 10, 1_000) : all) / count)
   const outcome = await group.run(1, { kind: "cycle", keys: keysOf(count), times })
   return ofCycles(outcome, count * times)
 }
@@ -64,11 +64,14 @@ export const oneAfterTheOther = (quick: boolean): Scenario => ({
   ]
 })
 
+const floors = ["protocolBatches", "rawBatches", "rawPipelined", "tokenList", "luaQueue"] as const
+
 export const atOnce = (count: number, quick: boolean): Scenario => ({
   title: `${count} free locks at once, each on a key of its own`,
-  contenders: playing(quick, [...made, "oursWithLock", "rawPipelined", "tokenList", "luaQueue", ...peers]),
-  rounds: quick ? 2 : 7,
-  play: cycles(count, quick ? 2_000 : 10_000, quick ? 2_000 : 60_000),
+  contenders: playing(quick, [...made, "oursWithLock", ...floors, ...peers]),
+  rounds: quick ? 2 : 9,
+  // After the turns of the others a process starts slowly, so a round must last much longer than a tenth of a second.
+  play: cycles(count, quick ? 2_000 : 32_000, quick ? 2_000 : 60_000),
   columns,
   targets: [
     noSlower("speed"),

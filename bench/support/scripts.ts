@@ -26,6 +26,20 @@ for _, key in ipairs(KEYS) do
 end
 return deleted`
 
+/** The argument has a step for each key: a plus to acquire or a minus to release, and then a token. */
+export const setOrDeleteEach = `
+local width, done = #ARGV[1] / #KEYS, 0
+for i, key in ipairs(KEYS) do
+  local from = (i - 1) * width + 1
+  local token = string.sub(ARGV[1], from + 1, i * width)
+  if string.sub(ARGV[1], from, from) == "+" then
+    if redis.call("SET", key, token, "NX", "PX", "10000") then done = done + 1 end
+  elseif redis.call("GET", key) == token then
+    done = done + redis.call("DEL", key)
+  end
+end
+return done`
+
 /** Renews the locks that the token still holds. */
 export const renewAll = `
 local renewed = 0
