@@ -43,15 +43,15 @@ const made = [
   "oursOnEffect3",
   "oursByPromise",
   "rawEffect",
-  "rawEffect3",
-  "protocol",
-  "protocolFibers"
+  "rawEffect3"
 ] as const
+const byHand = ["protocol", "protocolFibers"] as const
+const inBatches = ["protocolBatches", "rawBatches", "rawPipelined"] as const
 const peers = ["redisSemaphore", "redlock", "redlockUniversal", "effectDistributedLock", "dlock12"] as const
 
 export const oneAfterTheOther = (quick: boolean): Scenario => ({
   title: "A free lock, acquired and released, one after the other",
-  contenders: playing(quick, [...made, "oursWithLock", "tokenList", "luaQueue", ...peers]),
+  contenders: playing(quick, [...made, ...byHand, "oursWithLock", "tokenList", "luaQueue", ...peers]),
   rounds: quick ? 2 : 11,
   // With fewer operations, it depends on chance whether the process stays on one core with the server. For two bare
   // commands that makes a factor of three.
@@ -64,11 +64,9 @@ export const oneAfterTheOther = (quick: boolean): Scenario => ({
   ]
 })
 
-const floors = ["protocolBatches", "rawBatches", "rawPipelined", "tokenList", "luaQueue"] as const
-
 export const atOnce = (count: number, quick: boolean): Scenario => ({
   title: `${count} free locks at once, each on a key of its own`,
-  contenders: playing(quick, [...made, "oursWithLock", ...floors, ...peers]),
+  contenders: playing(quick, [...made, "oursWithLock", ...inBatches, ...peers]),
   rounds: quick ? 2 : 9,
   // After the turns of the others a process starts slowly, so a round must last much longer than a tenth of a second.
   play: cycles(count, quick ? 2_000 : 32_000, quick ? 2_000 : 60_000),
@@ -107,6 +105,7 @@ export const several = (quick: boolean): Scenario => ({
   title: "8 free keys at once, all or none, one after the other",
   contenders: playing(quick, [
     ...made,
+    ...byHand,
     "redlock",
     "redlockUniversal",
     "dlock12"

@@ -1,6 +1,6 @@
 /**
  * Implements the store port on Redis: turns requests into script calls, and replies into answers. The engines decide
- * what an answer means.
+ * what an answer means. `redisFlights.ts` does the same for flights.
  */
 import * as Edition from "#edition"
 import * as Arr from "effect/Array"
