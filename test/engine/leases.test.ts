@@ -336,20 +336,20 @@ describe("a lease that is held", () => {
   const sendingTimes = (isLastWaiting: boolean) =>
     Effect.gen(function*() {
       const { acquire, refresh, start } = yield* setup
-        const count = 6 * 64
-        for (let i = 1; i <= count; i++) {
-          yield* start({ waits: true })
-          ;(yield* acquire.next).reply(i === count && isLastWaiting ? waiting() : granted(7))
-          yield* settleFibers
-          if (i % 128 === 0) yield* TestClock.adjust(1)
-        }
-        yield* TestClock.adjust(ttlMillis / 3 - 4)
-        const sentAt: Array<number> = []
-        for (let millis = 0; millis < 30; millis++) {
-          yield* Effect.andThen(TestClock.adjust(1), settleFibers)
-          while (sentAt.length < refresh.calls.length) sentAt.push(millis)
-        }
-        return sentAt
+      const count = 6 * 64
+      for (let i = 1; i <= count; i++) {
+        yield* start({ waits: true })
+        ;(yield* acquire.next).reply(i === count && isLastWaiting ? waiting() : granted(7))
+        yield* settleFibers
+        if (i % 128 === 0) yield* TestClock.adjust(1)
+      }
+      yield* TestClock.adjust(ttlMillis / 3 - 4)
+      const sentAt: Array<number> = []
+      for (let millis = 0; millis < 30; millis++) {
+        yield* Effect.andThen(TestClock.adjust(1), settleFibers)
+        while (sentAt.length < refresh.calls.length) sentAt.push(millis)
+      }
+      return sentAt
     })
 
   it.effect("G24: Batches of renewals wait for those that were due before", () =>
