@@ -103,7 +103,8 @@ export const flightKeysOf = (id: string, prefix = "test"): Lua.FlightKeys => {
 export const loadScripts = (client: Redis): Effect.Effect<void> => {
   const scripts = [
     ...[Lua.acquire, Lua.takeOver, Lua.refresh, Lua.leave, Lua.lower, Lua.raise, Lua.revoke, Lua.look],
-    ...[Lua.join, Lua.refreshFlights, Lua.finish, Lua.refuse, Lua.leaveFlight, Lua.fetch, Lua.dropKept]
+    ...[Lua.join, Lua.refreshFlights, Lua.finish, Lua.refuse, Lua.leaveFlight, Lua.fetch, Lua.dropKept],
+    ...[Lua.run, Lua.runFlights]
   ]
   return Effect.promise(async () => {
     for (const { lua } of scripts) await client.script("LOAD", lua)

@@ -145,8 +145,8 @@ export const refreshing = ({ elapse, make, theorem }: Backend): void => {
     Effect.gen(function*() {
       const { a, b, key } = yield* world(make)
       const keys = Array.from({ length: 256 }, (_, i) => `${key}-${i}`)
-      yield* together(keys.map((key) => a.once("A", { key })))
-      const items = keys.map((key) => ({ target: target(key), token: "A", ttlMillis: long, livenessMillis: long }))
+      yield* together(keys.map((key) => a.once(key, { key })))
+      const items = keys.map((key) => ({ target: target(key), token: key, ttlMillis: long, livenessMillis: long }))
       const answer = yield* a.store.refresh({ items, subscribed: true })
       assert.deepStrictEqual(answer.map(({ _tag }) => _tag), keys.map(() => "Held"))
       const left = yield* a.store.leave(items)
