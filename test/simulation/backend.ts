@@ -113,7 +113,9 @@ export class Backend {
     })
     this.redis.guard = (name, command) => {
       const { callRefusal } = server
-      return callRefusal?.isRefused(name, command, ++this.calls) ? callRefusal.words : undefined
+      if (!callRefusal?.isRefused(name, command, ++this.calls)) return undefined
+      // R8 promises nothing about another program's hash in place of a flight, if the script may not read its fields.
+      return name === "HSCAN" && this.spoiled !== undefined ? undefined : callRefusal.words
     }
   }
 

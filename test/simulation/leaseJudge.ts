@@ -38,8 +38,8 @@ export class LeaseJudge {
   private readonly groups = new Map<string, Group>()
   /** The last seen number of permits of each holder, by lock, token and fence. */
   private readonly permits = new Map<string, number>()
-  /** The tokens for which the server executed a lower. */
-  private readonly lowered = new Set<string>()
+  /** The tokens for which a server executed a lower, with the fewest permits that it left them. */
+  private readonly lowered = new Map<string, number>()
   /** The fences for which a process has received a stop request or a revoke, by token. */
   private readonly heard = { Asked: new Map<string, Set<number>>(), Revoked: new Map<string, Set<number>>() }
   private toBeSaid: Array<string> = []
@@ -104,7 +104,8 @@ export class LeaseJudge {
 
   lower(item: LeaveItem, permits: number, run: () => Reply): Reply {
     const { target, token } = item
-    this.lowered.add(token)
+    const fewest = this.lowered.get(token) ?? Infinity
+    this.lowered.set(token, fewest)
     const before = this.judge.lock(target).holders.get(token)
     const [had, until] = [before?.permits ?? 0, before ? before.until - before.delayMillis : 0]
     const reply = run()
@@ -115,6 +116,7 @@ export class LeaseJudge {
       if (has !== isToHave) {
         this.world.violate("who lowers has the lower permits", `${token} has ${has}, not ${isToHave}`)
       }
+      this.lowered.set(token, Math.min(fewest, isToHave))
       if (isToHave < had) this.world.count(this.queueOf(target) > 0 ? "lowers while others wait" : "lowers")
     }
     return reply
@@ -122,7 +124,7 @@ export class LeaseJudge {
 
   /** The new token inherits the permits of the adopted one. */
   onAdopted(kept: string, token: string): void {
-    if (this.lowered.has(kept)) this.lowered.add(token)
+    if (this.lowered.has(kept)) this.lowered.set(token, Infinity)
   }
 
   private queueOf(target: Target): number {
@@ -310,7 +312,9 @@ export class LeaseJudge {
     if (this.heard.Asked.get(item.token)?.has(fence) && state._tag === "Held" && !state.isStopRequested) {
       this.world.violate("R17, R30: who is asked knows", idOf(item))
     }
-    if (!this.lowered.has(item.token)) return claim.permits
-    return this.judge.lock(claim).holders.get(item.token)?.permits ?? claim.permits
+    const fewest = this.lowered.get(item.token)
+    if (fewest === undefined) return claim.permits
+    // A replica that takes over can lack the lower. The holder has given up those permits all the same.
+    return Math.min(fewest, this.judge.lock(claim).holders.get(item.token)?.permits ?? claim.permits)
   }
 }
