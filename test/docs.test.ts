@@ -339,6 +339,12 @@ describe("the ACL of docs/operations.md", () => {
       const admin = yield* client(url)
       yield* Effect.promise(() => admin.call("ACL", "SETUSER", "app", ...rules))
 
+      yield* Effect.promise(() => admin.hset("dlock:flight:{taken}:state", "name", "foreign"))
+      const leavesForeignHash = Effect.map(
+        Effect.flip(Dlock.fanout("taken", Effect.void)),
+        ({ message }) => assert.include(message, "another program")
+      )
+
       const limited = `redis://app:secret@127.0.0.1:${port}`
       const { counts } = yield* Effect.promise(() =>
         countCommands(
@@ -348,7 +354,10 @@ describe("the ACL of docs/operations.md", () => {
               RedisLayer.layerClient(yield* client(limited)),
               PubSubLayer.layerClient(yield* client(limited))
             )
-            yield* useEverything.pipe(Effect.provide(Dlock.layer), Effect.provide(clients))
+            yield* Effect.andThen(useEverything, leavesForeignHash).pipe(
+              Effect.provide(Dlock.layer),
+              Effect.provide(clients)
+            )
           }))
         )
       )
