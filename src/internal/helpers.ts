@@ -11,6 +11,18 @@ export const lazy = <A extends object | string>(make: () => A): () => A => {
   return () => made ??= make()
 }
 
+/** Groups items in their order. Node 20 lacks `Map.groupBy`. */
+export const groupBy = <A, K>(items: Iterable<A>, keyOf: (item: A) => K): Map<K, Array<A>> => {
+  const groups = new Map<K, Array<A>>()
+  for (const item of items) {
+    const key = keyOf(item)
+    const group = groups.get(key)
+    if (group === undefined) groups.set(key, [item])
+    else group.push(item)
+  }
+  return groups
+}
+
 /**
  * A map for entries that come and go by the thousand. V8 replaces the table of a `Map` as it changes, and the former
  * table refers to the next one. Once a table has grown old, it keeps all later ones alive, and their entries with them,

@@ -284,9 +284,7 @@ export class LeaseScheduler {
     const reservedUntil = isEnded ? state.reservedUntil : -Infinity
     // Redis can still run the last request of the lease until `commandTimeout` has passed.
     const until = now + this.options.commandTimeoutMillis + longestMillis
-    const leaving = ({ claims, token }: LiveLease) =>
-      claims.map((target): LeavingToken => ({ target, token, delayMillis, reservedUntil, until }))
-    return lease.parts?.flatMap(leaving) ?? leaving(lease)
+    return leaveItemsOf(lease).map(({ target, token }) => ({ target, token, delayMillis, reservedUntil, until }))
   }
 
   /** Applies the answers to a command about several leases. The command asked for `requestedMillis` for each lease. */

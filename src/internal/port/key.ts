@@ -81,11 +81,15 @@ const kinds: ReadonlySet<unknown> = new Set<Kind>(["lock", "semaphore", "readWri
 
 const isKind = (kind: unknown): kind is Kind => kinds.has(kind)
 
-/** Whether the user's key has a hash tag of its own, which decides its slot in a cluster. */
-export const hasHashTag = (key: string): boolean => {
+/** The text that decides the slot of a key in a cluster: that in its first braces, or else the whole key. */
+export const hashTagOf = (key: string): string => {
   const open = key.indexOf("{")
-  return open >= 0 && key.indexOf("}", open + 1) > open + 1
+  const close = open < 0 ? -1 : key.indexOf("}", open + 1)
+  return close > open + 1 ? key.slice(open + 1, close) : key
 }
+
+/** Whether the user's key has a hash tag of its own. */
+export const hasHashTag = (key: string): boolean => hashTagOf(key) !== key
 
 /**
  * Sorts keys by the bytes of their Redis keys. The order is the same in every process, so two callers that each wait

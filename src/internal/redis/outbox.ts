@@ -10,8 +10,8 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Result from "effect/Result"
 import { BackendError } from "../../DlockError.js"
-import { parseJson } from "../helpers.js"
-import { hashTagOf } from "./cluster/slots.js"
+import { groupBy, parseJson } from "../helpers.js"
+import { hashTagOf } from "../port/key.js"
 import type { Failure } from "./connection/failure.js"
 import * as Failures from "./connection/failure.js"
 import type { Link } from "./connection/link.js"
@@ -256,7 +256,7 @@ export class Outbox {
     }
     if (!this.needsOneSlot) return this.send(items)
     // The requests for one lock or flight have the same hash tag, so they stay in order.
-    for (const some of byHashTag(items)) this.send(some)
+    for (const some of groupBy(items, ({ hashTag }) => hashTag).values()) this.send(some)
   }
 
   private isWorthSharing(count: number): boolean {
@@ -319,17 +319,6 @@ export class Outbox {
     if (answers?.length !== 0) this.options.runner.learn(serverMillis, sentAt, items)
     return () => items.forEach((item, i) => others[i] === undefined ? item.deliverUsual(micros) : others[i]())
   }
-}
-
-const byHashTag = (items: ReadonlyArray<Item>): Iterable<Array<Item>> => {
-  const groups = new Map<string, Array<Item>>()
-  for (const item of items) {
-    const { hashTag } = item
-    const group = groups.get(hashTag)
-    if (group === undefined) groups.set(hashTag, [item])
-    else group.push(item)
-  }
-  return groups.values()
 }
 
 /** The answers are absent if all are 1, and empty if the reply is unreadable. */

@@ -35,14 +35,14 @@ class Joining implements Outbox.Call<Lua.JoinInput, JoinReply, JoinAnswer>, Outb
     return this.store.keysOf(this.request.id)
   }
 
-  input(serverMillis = this.store.runner.serverMillis()): Lua.JoinInput {
+  input(serverMillis?: number): Lua.JoinInput {
     const { request, store } = this
     this.epoch ??= store.epoch()
     return {
       flight: this.keys(),
       token: request.token,
       ttlMillis: request.ttlMillis,
-      notAfter: serverMillis + store.commandTimeoutMillis,
+      notAfter: store.notAfter(serverMillis),
       inbox: store.inboxName,
       gaveUp: request.gaveUp ?? "",
       keepMillis: request.keepMillis,
@@ -102,8 +102,8 @@ export class RedisFlightStore implements FlightStore {
   }
 
   /** The time limit for a command that is sent now, and for its copies (R3). */
-  notAfter(): number {
-    return this.runner.serverMillis() + this.commandTimeoutMillis
+  notAfter(serverMillis = this.runner.serverMillis()): number {
+    return serverMillis + this.commandTimeoutMillis
   }
 
   readonly serverMillisAtMost: FlightStore["serverMillisAtMost"] = (_id, localMillis) =>
@@ -115,10 +115,7 @@ export class RedisFlightStore implements FlightStore {
       const synchronized = this.runner.synchronize("join", { patient: request.patient })
       return Effect.andThen(synchronized, this.joinUnlessLeft(request, true))
     })
-    return Effect.catchCause(joined, (cause) => {
-      this.joining.delete(request.token)
-      return Effect.failCause(cause)
-    })
+    return Effect.tapCause(joined, () => Effect.sync(() => this.joining.delete(request.token)))
   }
 
   /** For a second step (R47). A token that has left meanwhile must not join again. */
@@ -165,7 +162,7 @@ export class RedisFlightStore implements FlightStore {
       keys: () => this.keysOf(id),
       write: (batch) =>
         batch.add("finish", this.keysOf(id), token, [
-          batch.serverMillis + this.commandTimeoutMillis,
+          this.notAfter(batch.serverMillis),
           Math.ceil(retentionMillis),
           Math.ceil(keepMillis),
           payload

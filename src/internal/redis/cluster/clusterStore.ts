@@ -6,7 +6,7 @@ import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import type * as Scope from "effect/Scope"
 import type { BackendError } from "../../../DlockError.js"
-import { makeFork } from "../../helpers.js"
+import { groupBy, makeFork } from "../../helpers.js"
 import * as Key from "../../port/key.js"
 import type { Acquired, AcquireRequest, Failed, FlightStore, Left, Store, Stores, Target } from "../../port/store.js"
 import * as Failures from "../connection/failure.js"
@@ -318,13 +318,7 @@ interface Group {
 
 /** Groups items by their slots. The order of the slots is the same in all processes. */
 const bySlot = <A>(all: ReadonlyArray<A>, slotOf: (one: A) => number): ReadonlyArray<Group> => {
-  const groups = new Map<number, Array<number>>()
-  all.forEach((one, index) => {
-    const slot = slotOf(one)
-    const group = groups.get(slot)
-    if (group === undefined) groups.set(slot, [index])
-    else group.push(index)
-  })
+  const groups = groupBy(all.keys(), (index) => slotOf(all[index]!))
   return [...groups].map(([slot, indices]) => ({ slot, indices })).sort((a, b) => a.slot - b.slot)
 }
 

@@ -1,4 +1,5 @@
 /** Finds the slot of a key, one of 16,384, and reads which server has each slot. */
+import { hashTagOf } from "../../port/key.js"
 import type { Address } from "../driver/driver.js"
 
 export const slotsCount = 16_384
@@ -16,13 +17,7 @@ const checksum = (bytes: Uint8Array): number => {
 
 const encoder = new TextEncoder()
 
-/** The part of a whole Redis key that decides its slot: the text in its first braces, if there is any. */
-export const hashTagOf = (key: string): string => {
-  const open = key.indexOf("{")
-  const close = open < 0 ? -1 : key.indexOf("}", open + 1)
-  return close > open + 1 ? key.slice(open + 1, close) : key
-}
-
+/** The slot of a whole Redis key. */
 export const slotOf = (key: string): number => checksum(encoder.encode(hashTagOf(key))) % slotsCount
 
 const tags: Array<string | undefined> = []
