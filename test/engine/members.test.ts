@@ -11,7 +11,7 @@ import { makeAlarm } from "../../src/internal/engine/agenda.js"
 import { makeDepartures } from "../../src/internal/engine/departures.js"
 import { givenUp } from "../../src/internal/port/errors.js"
 import type { FlightEvent, FlightStore, JoinAnswer, Stores } from "../../src/internal/port/store.js"
-import { Members } from "../../src/internal/quorum/members.js"
+import { Members, Refusals } from "../../src/internal/quorum/members.js"
 import { QuorumFlights } from "../../src/internal/quorum/quorumFlights.js"
 import { settleFibers } from "./handStore.js"
 
@@ -130,3 +130,11 @@ it.effect("R47: A vote that was given up does not count against its server, and 
     yield* failWith(new Error("lost the connection"))
     assert.isFalse(members.isReady(0))
   }))
+
+it("A server that refuses a vote causes one warning", () => {
+  let warnings = 0
+  const refusals = new Refusals(() => 0, () => void warnings++)
+  const cause = new Error("NOPERM this user has no permissions to run the 'evalsha' command")
+  refusals.warn("server", new BackendError({ operation: "acquire", reason: "Refused", outcome: "Unknown", cause }))
+  assert.strictEqual(warnings, 1)
+})

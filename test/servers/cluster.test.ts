@@ -97,7 +97,9 @@ test("R51: On a cluster, locks and flights with one hash tag share their command
     const before = yield* scripts
     yield* useAll
     // Each key makes four requests.
-    assert.isAtMost((yield* scripts) - before, 2 * keys.length)
+    const sent = (yield* scripts) - before
+    assert.isAbove(sent, 0)
+    assert.isAtMost(sent, 2 * keys.length)
 
     let isMoved = false
     const using = yield* Effect.forkChild(Effect.repeat(useAll, { until: () => isMoved }))

@@ -111,11 +111,11 @@ export class Backend {
       onChange: (key) => this.onChange(key),
       onRefused: (name) => server.onCallRefused(name)
     })
-    this.redis.guard = (name, command) => {
+    this.redis.guard = (name, command, [, key]) => {
       const { callRefusal } = server
       if (!callRefusal?.isRefused(name, command, ++this.calls)) return undefined
-      // R8 promises nothing about another program's hash in place of a flight, if the script may not read its fields.
-      return name === "HSCAN" && this.spoiled !== undefined ? undefined : callRefusal.words
+      // Without HSCAN a script cannot recognize another program's hash, so R8 does not cover that case.
+      return name === "HSCAN" && key === this.spoiled?.key ? undefined : callRefusal.words
     }
   }
 
