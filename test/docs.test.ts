@@ -340,7 +340,7 @@ describe("the ACL of docs/operations.md", () => {
       yield* Effect.promise(() => admin.call("ACL", "SETUSER", "app", ...rules))
 
       yield* Effect.promise(() => admin.hset("dlock:flight:{taken}:state", "name", "foreign"))
-      const leavesForeignHash = Effect.map(
+      const refusesForeignHash = Effect.map(
         Effect.flip(Dlock.fanout("taken", Effect.void)),
         ({ message }) => assert.include(message, "another program")
       )
@@ -354,7 +354,7 @@ describe("the ACL of docs/operations.md", () => {
               RedisLayer.layerClient(yield* client(limited)),
               PubSubLayer.layerClient(yield* client(limited))
             )
-            yield* Effect.andThen(useEverything, leavesForeignHash).pipe(
+            yield* Effect.andThen(useEverything, refusesForeignHash).pipe(
               Effect.provide(Dlock.layer),
               Effect.provide(clients)
             )

@@ -68,7 +68,7 @@ export const atOnce = (count: number, quick: boolean): Scenario => ({
   title: `${count} free locks at once, each on a key of its own`,
   contenders: playing(quick, [...made, "oursWithLock", ...inBatches, ...peers]),
   rounds: quick ? 2 : 9,
-  // After the turns of the others a process starts slowly, so a round must last much longer than a tenth of a second.
+  // A process is slow at first after it has been idle, so a round must last well over a tenth of a second.
   play: cycles(count, quick ? 2_000 : 32_000, quick ? 2_000 : 60_000),
   columns,
   targets: [

@@ -332,7 +332,7 @@ describe("a lease that is held", () => {
       assert.sameMembers(tokens, tokensOf(leases.filter(({ state }) => state._tag === "Held")))
     }))
 
-  /** When six batches are sent, of which two become due in each of three milliseconds. */
+  /** The times at which six batches are sent. They become due in pairs, a millisecond apart. */
   const sendingTimes = (isLastWaiting: boolean) =>
     Effect.gen(function*() {
       const { acquire, refresh, start } = yield* setup
@@ -352,10 +352,10 @@ describe("a lease that is held", () => {
       return sentAt
     })
 
-  it.effect("G24: Batches of renewals wait for those that were due before", () =>
+  it.effect("G24: Batches of renewals wait for earlier batches", () =>
     Effect.map(sendingTimes(false), (times) => assert.deepStrictEqual(times, [4, 8, 12, 16, 20, 24])))
 
-  it.effect("R10: Batches with a waiter do not wait for those that were due before", () =>
+  it.effect("R10: Batches with a waiter do not wait for earlier batches", () =>
     Effect.map(sendingTimes(true), (times) => assert.deepStrictEqual(times, [4, 6, 8, 10, 12, 16])))
 
   it.effect("G24: The pauses between batches delay no renewal by more than a sixth of its ttl", () =>

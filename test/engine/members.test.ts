@@ -118,7 +118,7 @@ describe("a call that does not wait for a lock in a quorum", () => {
     }))
 })
 
-it.effect("R47: A vote that was given up does not count against its server, and a lost connection does", () =>
+it.effect("R47: A vote that was given up does not count against its server, but a lost connection does", () =>
   Effect.gen(function*() {
     const { members } = yield* setup
     const failWith = (cause: Error) => {

@@ -78,7 +78,7 @@ const ways = [
   { way: "a client of the caller's", isLent: true }
 ]
 
-test("R51: On a cluster, locks and flights with one hash tag share their commands, also while their slots move", () =>
+test("R51: On a cluster, locks and flights with one hash tag share commands, even while their slots move", () =>
   Effect.gen(function*() {
     yield* nothingUnhandled
     const world = yield* clustered()

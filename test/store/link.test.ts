@@ -281,7 +281,7 @@ describe("a command without a connection", () => {
       assert.strictEqual((yield* failureOf(call)).outcome, "NotApplied")
     }))
 
-  it.effect("R47: A command that needs a second step fails as given up if its caller has left, and not as refused", () =>
+  it.effect("R47: A command whose caller has left fails as given up, not as refused, if the server lacks its script", () =>
     Effect.gen(function*() {
       const { ask, commands, connection, refuse } = play("ready")
       const link = yield* Link.make(connection, commandTimeout)

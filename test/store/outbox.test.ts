@@ -153,7 +153,7 @@ it.effect("R47, R51: Requests stay in order when the server refuses a call with 
     assert.deepStrictEqual(sent, ["a", "b", "c", "d"])
   }))
 
-it("R51: On a cluster, the requests with one hash tag share a call, in their order", () => {
+it("R51: On a cluster, requests with the same hash tag share a call and stay in order", () => {
   const { calls, names, outbox } = makeOutbox(Outbox.run, true)
   const answered: Array<string> = []
   for (const key of ["{a}1", "{b}1", "{c}1", "{a}2", "{c}2", "{a}3"]) {

@@ -88,7 +88,7 @@ class FanoutCaller<A, E, R> implements OutcomeReader<A, E>, FanoutRequest {
   }
 }
 
-/** An outcome keeps its decoded value, which all callers with the same schemas share. */
+/** An outcome with its decoded value. All callers with the same schemas share that value. */
 interface ReadOutcome extends SharedOutcome {
   reading?: { readonly schemas: Outcome.Schemas | undefined; readonly exit: Exit.Exit<unknown, unknown> }
 }

@@ -23,7 +23,7 @@ export const said = (words: string, cause?: Error): Error => {
   return error
 }
 
-/** The cause for a call that the store dropped because its token had left (R47). It says nothing about the server. */
+/** The cause of a call that was not sent because its token had left (R47). The server is not at fault. */
 export const givenUp: Error = said("the call was given up before Redis could run it")
 
 export const notAcquired = (

@@ -267,7 +267,7 @@ const subscribedOf = ({ delayMillis, subscribed }: AcquireRequest): string =>
 
 const fenceOf = ({ fence = 0, isProven }: AcquireRequest): number => isProven ? -fence : fence
 
-/** A request to acquire. One object serves all its sendings. It serves as a `Form` only if it has one claim. */
+/** A request to acquire. One object serves all its sendings. Only a request with one claim joins a batch. */
 class Acquiring implements Outbox.Call<Lua.AcquireInput, AcquireReply, Acquired>, Outbox.Form<Acquired> {
   constructor(readonly store: RedisStore, readonly request: AcquireRequest, readonly mayRepeat: boolean) {}
 
@@ -371,7 +371,7 @@ const holder: ReadonlyArray<Lua.Holder> = [{ _tag: "Holder" }]
 
 const released: ReturnType<Store["leave"]> = Effect.succeed([{ _tag: "Left", was: "Holder" }])
 
-/** A request to leave. One object serves all its sendings. It serves as a `Form` only if it has one item. */
+/** A request to leave. One object serves all its sendings. Only a request with one item joins a batch. */
 class Leaving implements Outbox.Call<Lua.LeaveInput, LeaveReply, LeftAll>, Outbox.Form<LeftAll> {
   /** The epoch in which the request was first sent. */
   private epoch: number | undefined

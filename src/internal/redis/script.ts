@@ -56,7 +56,7 @@ export interface Script<in In, out Reply> {
 
 // ----------------------------------------------------------------------------- the building blocks of lua/generated.ts
 
-/** Some lines of a script, and before them the name of the .lua file and the line from which they come. */
+/** Some lines of a script, with the name of their .lua file and the number of their first line. */
 export type Part = readonly [file: string, line: number, lua: string]
 
 /**

@@ -52,7 +52,7 @@ function readFlight(flight, token)
   return partOf(meta[5])
 end
 
--- Does the same for a script that may write.
+-- Reads the flight before a write, and fails if the hash belongs to another program.
 function openFlight(flight, token)
   local kind, notAfter, rest = readFlight(flight, token)
   if not kind then refuseForeign(flight) end

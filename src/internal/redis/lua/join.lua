@@ -42,7 +42,7 @@ return function(flight, token, ttlMillis, notAfter, inbox, gaveUp, keepMillis, m
   if flight.ends > now then
     local ends = now + ttlMillis
     if ends > flight.till then raise(flight, ends) end
-    -- R44: a set that exists lasts long enough already.
+    -- R44: an existing set already lasts long enough.
     local hasSet = call("EXISTS", flight.followers) == 1
     call("ZADD", flight.followers, text(ends), token)
     if not hasSet then call("PEXPIREAT", flight.followers, text(flight.till)) end

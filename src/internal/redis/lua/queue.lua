@@ -27,7 +27,7 @@ function queueBehind(claim, token, livenessMillis, about, found)
   return { "Waiting", livenessMillis, last, rank, ends - now, fence, metadata }
 end
 
--- Releases the lock and grants it to the first waiter, if that is alive and subscribed, and has no delay (R48). It
+-- Releases the lock and grants it to the first waiter, who must be alive and subscribed, with no delay (R48). It
 -- writes what `leaveLock` and `settleLock` would. Returns the replies, or nothing.
 function handOff(keys, inbox, token, found)
   local sweepAt, till, last, place, holder = readHeld(found)
