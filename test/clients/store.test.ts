@@ -16,6 +16,7 @@ import * as FlightSuite from "../store/flights/flights.suite.js"
 import { suite } from "../store/leases.suite.js"
 import type { Server } from "../store/world.js"
 import { patiently } from "../store/world.js"
+import { elapse } from "../support/elapse.js"
 import { waitFor } from "../support/redisSpy.js"
 import { nextTold } from "../support/told.js"
 import { clients } from "./clients.js"
@@ -55,7 +56,7 @@ const serverOn = (layer: Layer.Layer<RedisLayer.Redis>): Effect.Effect<Server, n
 const options = {
   theorem: (name: string, body: () => Effect.Effect<void, unknown, Scope.Scope>) =>
     it.live(name, () => patiently(body())),
-  elapse: (millis: number) => Effect.sleep(millis)
+  elapse
 }
 
 describe.concurrent("side by side", () => {

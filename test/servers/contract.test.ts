@@ -21,6 +21,7 @@ import { refreshing } from "../store/suites/refreshing.suite.js"
 import { steps } from "../store/suites/steps.suite.js"
 import type { Backend, Server } from "../store/world.js"
 import { patiently } from "../store/world.js"
+import { elapse } from "../support/elapse.js"
 import { nextTold } from "../support/told.js"
 import type { Clustered } from "./topologies.js"
 import { ask, clustered, forget } from "./topologies.js"
@@ -91,7 +92,7 @@ for (const [name, connect] of Object.entries(clients)) {
     theorem: (name, body, exceptOn) => {
       if (exceptOn !== "a cluster") it.live(name, () => patiently(body()))
     },
-    elapse: (millis) => Effect.sleep(millis)
+    elapse
   }
 
   // `reach` is left out. A server of a cluster cannot see all subscribers, so waiters are never passed over.

@@ -1,6 +1,6 @@
 import { describe, it } from "@effect/vitest"
-import * as Effect from "effect/Effect"
 import { inject } from "vitest"
+import { elapse } from "../support/elapse.js"
 import { redis } from "./backends.js"
 import { suite } from "./leases.suite.js"
 import { patiently } from "./world.js"
@@ -8,5 +8,5 @@ import { patiently } from "./world.js"
 describe.concurrent("side by side", () =>
   suite("Redis", redis(inject("redisUrl")), {
     theorem: (name, body) => it.live(name, () => patiently(body())),
-    elapse: (millis) => Effect.sleep(millis)
+    elapse
   }))

@@ -20,6 +20,7 @@ import { refreshing } from "../../store/suites/refreshing.suite.js"
 import { steps } from "../../store/suites/steps.suite.js"
 import type { Backend, Server } from "../../store/world.js"
 import { patiently } from "../../store/world.js"
+import { elapse } from "../../support/elapse.js"
 import type { RedisServer } from "../../support/redisServer.js"
 import { redis } from "../../support/redisServer.js"
 import { told } from "../../support/told.js"
@@ -134,7 +135,7 @@ const backend: Backend = {
   theorem: (name, body, exceptOn) => {
     if (exceptOn !== "a quorum") it.live(name, () => patiently(body()))
   },
-  elapse: (millis) => Effect.sleep(millis)
+  elapse
 }
 
 for (const [theme, theorems] of Object.entries({ granting, refreshing, leaving, queue, reach, permits, steps })) {

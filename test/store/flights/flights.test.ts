@@ -1,7 +1,7 @@
 import { describe, it } from "@effect/vitest"
-import * as Effect from "effect/Effect"
 import * as TestClock from "effect/testing/TestClock"
 import { inject } from "vitest"
+import { elapse } from "../../support/elapse.js"
 import { memory, redis } from "../backends.js"
 import { patiently } from "../world.js"
 import { suite } from "./flights.suite.js"
@@ -14,5 +14,5 @@ suite("memory", memory, {
 describe.concurrent("side by side", () =>
   suite("Redis", redis(inject("redisUrl")), {
     theorem: (name, body) => it.live(name, () => patiently(body())),
-    elapse: (millis) => Effect.sleep(millis)
+    elapse
   }))
