@@ -58,10 +58,10 @@ export const protocolBatches: Contender = {
     const script = await load(client, run.lua)
     return async (requests) => {
       const batch = new Batch(["inbox"], Date.now())
-      const terms = [batch.serverMillis + 5_000, 10_000, 10_000, 0, "1", "", 0, 1, 1]
+      const terms = [1, batch.serverMillis + 5_000, 10_000, 10_000, 0, "1", "", 0, 1, 1]
       for (const { isAcquire, key, token } of requests) {
         const keys = [`dlock:lock:{${key}}:fence`, `dlock:lock:{${key}}:order`]
-        batch.add(isAcquire ? "acquire" : "leave", keys, token, isAcquire ? terms : [0])
+        batch.add(isAcquire ? "acquire" : "leave", keys, token, isAcquire ? terms : [1, 0])
       }
       return !String(await script(batch.keys, ...batch.args)).startsWith("[")
     }

@@ -668,7 +668,7 @@ const lua = [
   ]),
   ...inFile("src/internal/redis/lua/refresh.lua", [
     ["a reservation is renewed together with leases", "R50", "[^-].*", ".*"],
-    ["leases that are renewed together get shorter", "R6", "if wanted > ends then", "if ends then"],
+    ["leases that are renewed together get shorter", "R6", "if wanted > ends and", "if ends and"],
     ["leases that are renewed together outlive their records", "R44", " or wanted > till - DAY", ""],
     ["a full Redis refuses a renewal", "R8", "  call(\"HDEL\", lock.record, \"\")\n", ""],
     [

@@ -19,7 +19,8 @@ export interface Part {
 
 interface Kind {
   readonly script: { readonly sha: string }
-  readonly keys: number
+  /** The number of keys of a request. */
+  readonly keys: (terms: ReadonlyArray<string>) => number
   readonly terms: number
   /** The arguments of the request's own script, from the token, the first arguments of the call, and the terms. */
   readonly own: (
@@ -34,24 +35,28 @@ interface Kind {
 const kinds: Readonly<Record<string, Kind>> = {
   acquire: {
     script: Lua.acquire,
-    keys: 2,
-    terms: 9,
-    own: (token, [inbox], terms) => [
+    keys: ([size]) => 2 * Number(size),
+    terms: 10,
+    own: (token, [inbox], [size, ...terms]) => [
       ...[token, ...terms.slice(0, 5), inbox],
-      ...[...terms.slice(5, 7), JSON.stringify([terms.slice(7)])]
+      ...[...terms.slice(5, 7), JSON.stringify(Array(Number(size)).fill(terms.slice(7)))]
     ],
-    usual: (asked, micros) => ["Granted", asked?.verb === "acquire" ? asked.request.ttlMillis : null, [micros]]
+    usual: (asked, micros) =>
+      asked?.verb === "acquire" ? ["Granted", asked.request.ttlMillis, asked.request.claims.map(() => micros)] : []
   },
   leave: {
     script: Lua.leave,
-    keys: 2,
-    terms: 1,
-    own: (token, [inbox], [time]) => [inbox, JSON.stringify([[0, token, Number(time)]])],
-    usual: () => [[["Holder"]]]
+    keys: ([size]) => 2 * Number(size),
+    terms: 2,
+    own: (token, [inbox], [size, time]) => [
+      inbox,
+      JSON.stringify(Array.from({ length: Number(size) }, (_, lock) => [lock, token, Number(time)]))
+    ],
+    usual: (asked) => [asked?.verb === "leave" ? asked.items.map(() => ["Holder"]) : []]
   },
   join: {
     script: Lua.join,
-    keys: 4,
+    keys: () => 4,
     terms: 4,
     own: (
       token,
@@ -62,7 +67,7 @@ const kinds: Readonly<Record<string, Kind>> = {
   },
   finish: {
     script: Lua.finish,
-    keys: 4,
+    keys: () => 4,
     terms: 4,
     own: (token, _, terms) => [token, ...terms],
     usual: () => ["Accepted"]
@@ -88,7 +93,7 @@ export const partsOf = (command: ReadonlyArray<string>): ReadonlyArray<Part> => 
     const width = tokens.length / Number(args[at + 1])
     for (let from = 0; from < tokens.length; from += width) {
       const token = tokens.slice(from, from + width)
-      const its = keys.splice(0, kind.keys)
+      const its = keys.splice(0, kind.keys(terms))
       const commandOf = (sha: string, args: ReadonlyArray<string | undefined>) => [
         ...["EVALSHA", sha, String(its.length + grace.length / 2)],
         ...[...its, ...grace.slice(0, 1), ...args.map((arg) => arg ?? ""), ...grace.slice(1)]

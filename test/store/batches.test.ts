@@ -1,5 +1,5 @@
 /** Batches and shortcuts, compared with the single requests that they stand for, on Redis in memory. */
-import { assert, it } from "@effect/vitest"
+import { assert, describe, it } from "@effect/vitest"
 import * as Result from "effect/Result"
 import * as Lua from "../../src/internal/redis/lua/generated.js"
 import type { Script } from "../../src/internal/redis/script.js"
@@ -70,26 +70,28 @@ const compare = (
 }
 
 it("R8, R51: requests that are sent together have the same answers and effects as one after the other", () => {
-  let plain = 0
-  for (let seed = 1; seed <= 60; seed++) {
+  let [plain, plainSeveral] = [0, 0]
+  for (let seed = 1; seed <= 100; seed++) {
     const random = Random.make(seed)
     let micros = 1.7e15
     const [together, apart] = [makeServer(() => micros), makeServer(() => micros)]
-    const tokens: Array<readonly [token: string, key: string]> = []
+    const tokens: Array<readonly [token: string, locks: string]> = []
     const group = (inbox: string, isFull: boolean): readonly [ReadonlyArray<string>, ReadonlyArray<string>] => {
       const known = random.chance(0.5) && tokens.length > 0 ? random.pick(tokens) : undefined
-      const [token, key] = known ??
-        [`${inbox.slice(-1)}${100 + tokens.length}`, random.pick(["a", "b", "c", "d", "e", "f", "g", "h"])]
-      if (known === undefined) tokens.push([token, key])
+      const [token, locks] = known ??
+        [`${inbox.slice(-1)}${100 + tokens.length}`, random.pick([..."abcdefgh", "ab", "hij", "ij", "kl", "kl"])]
+      if (known === undefined) tokens.push([token, locks])
+      const [keys, size] = [[...locks].flatMap(keysOf), String(locks.length)]
       if (known !== undefined && random.chance(0.8)) {
         // A full Redis refuses to keep what is left, unless the script has written before.
         const time = isFull ? 0 : random.pick([0, 0, 0, 1, -500, Math.floor(micros / 1000) + 300])
-        return [keysOf(key), ["leave", "1", token, String(time)]]
+        return [keys, ["leave", "1", token, size, String(time)]]
       }
       const limit = random.pick([1, 1, 1, 3])
       const notAfter = Math.floor(micros / 1000) + random.pick([1_000, 1_000, 1_000, -1])
-      const terms = [notAfter, 300, 200, random.pick([0, 1]), random.pick(["1", "0", "1+50"]), "who", 0, 1, limit]
-      return [keysOf(key), ["acquire", "1", token, ...terms.map(String)]]
+      const wait = size === "1" ? random.pick([0, 1]) : 0
+      const terms = [notAfter, 300, 200, wait, random.pick(["1", "0", "1+50"]), "who", 0, 1, limit]
+      return [keys, ["acquire", "1", token, size, ...terms.map(String)]]
     }
     for (let step = 0; step < 30; step++) {
       micros += random.pick([1, 900, 40_000, 400_000])
@@ -99,10 +101,12 @@ it("R8, R51: requests that are sent together have the same answers and effects a
       const [keys, args] = [groups.flatMap(([keys]) => keys), groups.flatMap(([, args]) => args)]
       const { alone, usual } = compare(Lua.run, [keys, [inbox, ...args]], `seed ${seed}, step ${step}`, together, apart)
       plain += usual
+      if (groups.every(([keys]) => keys.length > 2)) plainSeveral += usual
       assert.strictEqual(alone > 0, isFull && groups.length > 1 && args.includes("acquire"))
     }
   }
   assert.isAbove(plain, 100)
+  assert.isAbove(plainSeveral, 10)
 })
 
 it("R8, R51: joins and ends of flights have the same answers and effects together as one after the other", () => {
@@ -162,6 +166,52 @@ const acquireOn = (server: Server, key: string, token: string, subscribed = "1",
 
 const leaveOn = (server: Server, key: string, token: string, time = 0, inbox: string = inboxes[0]) =>
   runOn(server, server.scripts.leave, { locks: [keysOf(key)], inbox, items: [{ lock: 0, token, time }] })
+
+describe("a request in a batch for two locks that were last held together", () => {
+  /** The token "first" holds the locks "a" and "b". */
+  const setup = () => {
+    const clock = { micros: 1.7e15 }
+    const server = makeServer(() => clock.micros)
+    const run = (...args: ReadonlyArray<string | number>): string => {
+      const keys = ["a", "b"].flatMap(keysOf)
+      return String(server.redis.call("EVAL", Lua.run.lua, "4", ...keys, inboxes[0], ...args.map(String)))
+    }
+    const acquire = (token: string) => run("acquire", 1, token, 2, 2e12, 3_000, 3_000, 0, 1, "who", 0, 1, 1)
+    const leave = (token: string) => run("leave", 1, token, 2, 0)
+    acquire("earlier")
+    leave("earlier")
+    clock.micros += 1_000
+    assert.strictEqual(acquire("first"), String(clock.micros))
+    return { clock, server, acquire, leave }
+  }
+
+  it("G5, R51: It is refused if one lock is still held", () => {
+    const { acquire, clock, server } = setup()
+    leaveOn(server, "a", "first")
+    clock.micros++
+    assert.include(acquire("second"), "Refused")
+    assert.isNull(server.redis.call("HGET", keysOf("a")[0], "#1"))
+  })
+
+  it("R1, R51: It gets higher fences within the same microsecond", () => {
+    const { acquire, clock, leave } = setup()
+    assert.strictEqual(leave("first"), String(clock.micros))
+    assert.include(acquire("second"), JSON.stringify([`${clock.micros + 1}`, `${clock.micros + 1}`]))
+  })
+
+  it("R9, R51: Its release grants one lock to its waiter", () => {
+    const { leave, server } = setup()
+    acquireOn(server, "b", "waiter")
+    leave("first")
+    assert.match(String(server.redis.call("HGET", keysOf("b")[0], "#")), / waiter$/)
+  })
+
+  it("R45, R51: Its release reports that one lock was gone", () => {
+    const { leave, server } = setup()
+    leaveOn(server, "b", "first")
+    assert.include(leave("first"), JSON.stringify([["Holder"], ["Unknown"]]))
+  })
+})
 
 it("R6, R44: Leases that are renewed together have the same answers and effects as one after the other", () => {
   let allHeld = 0

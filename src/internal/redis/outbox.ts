@@ -21,7 +21,7 @@ import type { Runner, RunOptions, Script, ScriptCall, ScriptReply } from "./scri
 
 /**
  * R22: the largest number of requests in one call. Requests for locks that are held or have a queue take several times
- * as long as others.
+ * as long as others. Here and below, a request for several locks counts once for each.
  */
 const freeMax = 32
 export const contendedMax = 8
@@ -115,8 +115,10 @@ const runOptionsOf = <In, Reply>(call: Call<In, Reply, unknown>): RunOptions<Rep
 
 /** How a request becomes a part of a batch. */
 export interface Form<A> {
-  /** Its Redis keys, which are in one slot. */
-  keys(): readonly [string, ...ReadonlyArray<string>]
+  /** Its Redis keys. Those of one lock or flight are in one slot. */
+  keys(): ReadonlyArray<string>
+  /** The number of its locks. Defaults to 1. */
+  readonly size?: number
   /** Called for each sending. */
   write(batch: Batch): void
   /** Reads the answer 1. For locks, `micros` is the server's time. */
@@ -131,6 +133,7 @@ interface Item {
   readonly name: string
   /** The largest number of requests in a call with this one. */
   readonly max: number
+  readonly size: number
   /** Whether to wait for a connection that is known to be away. */
   readonly patient: boolean
   readonly hashTag: string
@@ -191,6 +194,7 @@ export const send = <In, Reply extends ScriptReply, A>(
 
 export class Outbox {
   private items: Array<Item> = []
+  private size = 0
   /** The number of requests in the shared calls that have no answer yet. */
   private underWay = 0
   /** That number when the last call was sent. Effect 3 resumes callers only after it has read several answers. */
@@ -225,7 +229,8 @@ export class Outbox {
     resume: (answer: Effect.Effect<A, BackendError>) => void
   ): void {
     const request = new Request(this.options, script, form, call, resume)
-    if (form !== undefined) return this.add(request)
+    // Several locks can have different hash tags, so the request would not stay in order with those for each lock.
+    if (form !== undefined && (request.size === 1 || !this.needsOneSlot)) return this.add(request)
     // Earlier requests must arrive first.
     this.flush()
     request.sendAlone()
@@ -233,12 +238,12 @@ export class Outbox {
 
   private add(item: Item): void {
     // One call either waits for a connection, or does not.
-    if (this.items[0]?.patient !== item.patient) this.flush()
-    const count = this.items.push(item)
-    const isFirst = count === 1 && !this.hasSent
+    if (this.items[0]?.patient !== item.patient || this.size + item.size > this.max) this.flush()
+    const isFirst = this.items.push(item) === 1 && !this.hasSent
+    this.size += item.size
     // The next holder of a contended lock, or the callers of a flight, would wait for the rest of the current code.
     const isUrgent = isFirst && (this.isContended || !this.isForLocks)
-    if (isUrgent || count >= Math.min(this.enough, item.max)) this.flush()
+    if (isUrgent || this.size >= Math.min(this.enough, item.max)) this.flush()
     else if (isFirst) this.options.soon.next(this.flush)
   }
 
@@ -246,6 +251,7 @@ export class Outbox {
     const { items } = this
     if (items.length === 0) return
     this.items = []
+    this.size = 0
     this.enough = this.max
     if (!this.hasSent) {
       this.hasSent = true
@@ -281,21 +287,22 @@ export class Outbox {
       return [script.keys(batch), script.args(batch)]
     }
     const receive = (raw: unknown, sentAt: number) => this.read(items, raw, sentAt)
-    const count = all.length
-    this.busy = this.underWay += count
+    let size = 0
+    for (const item of all) size += item.size
+    this.busy = this.underWay += size
     link.start(() => evaluate(script, encode, receive), {
       patient: all[0]?.patient,
       isWanted: () => items.some((item) => item.isWanted()),
       onAnswer: (deliver) => {
         // Redis can then run one half of the next requests while this process resumes the callers of the other.
         if (this.busy >= splitMin) this.enough = Math.min(this.max, Math.ceil(this.busy / 2))
-        this.underWay -= count
+        this.underWay -= size
         deliver()
         // V8 may create this list among its old objects. The requests would then stay until its next full collection.
         all.length = 0
       },
       onFailure: (failure) => {
-        this.underWay -= count
+        this.underWay -= size
         if (!Failures.needsOneSlot(failure)) return items.forEach((item) => item.fail(failure))
         this.needsOneSlot = true
         for (const item of items) item.sendUnlessGivenUp()
@@ -348,6 +355,10 @@ class Request<In, Reply extends ScriptReply, A> implements Item {
 
   get max(): number {
     return this.form?.max ?? freeMax
+  }
+
+  get size(): number {
+    return this.form?.size ?? 1
   }
 
   get patient(): boolean {

@@ -267,7 +267,7 @@ const subscribedOf = ({ delayMillis, subscribed }: AcquireRequest): string =>
 
 const fenceOf = ({ fence = 0, isProven }: AcquireRequest): number => isProven ? -fence : fence
 
-/** A request to acquire. One object serves all its sendings. Only a request with one claim joins a batch. */
+/** A request to acquire. One object serves all its sendings. */
 class Acquiring implements Outbox.Call<Lua.AcquireInput, AcquireReply, Acquired>, Outbox.Form<Acquired> {
   constructor(readonly store: RedisStore, readonly request: AcquireRequest, readonly mayRepeat: boolean) {}
 
@@ -298,8 +298,18 @@ class Acquiring implements Outbox.Call<Lua.AcquireInput, AcquireReply, Acquired>
     }
   }
 
-  keys(): Lua.LockKeys {
-    return this.store.keysOf(this.request.claims[0]!)
+  /** In a batch, all locks of a request have the same terms. */
+  get fitsBatch(): boolean {
+    const { claims } = this.request
+    return claims.every(({ limit, permits }) => limit === claims[0]?.limit && permits === claims[0].permits)
+  }
+
+  get size(): number {
+    return this.request.claims.length
+  }
+
+  keys(): ReadonlyArray<string> {
+    return this.store.keysOfAll(this.request.claims)
   }
 
   write(batch: Outbox.Batch): void {
@@ -308,6 +318,7 @@ class Acquiring implements Outbox.Call<Lua.AcquireInput, AcquireReply, Acquired>
     const notAfter = batch.serverMillis + store.commandTimeoutMillis
     store.unanswered.sent(request.token, notAfter)
     batch.add("acquire", this.keys(), request.token, [
+      this.size,
       notAfter,
       Math.ceil(request.ttlMillis),
       Math.ceil(request.livenessMillis),
@@ -321,7 +332,8 @@ class Acquiring implements Outbox.Call<Lua.AcquireInput, AcquireReply, Acquired>
   }
 
   readUsual(micros: number): Effect.Effect<Acquired, BackendError> {
-    return this.read([0, { _tag: "Granted", remainingMillis: Math.ceil(this.request.ttlMillis), fences: [micros] }])
+    const { claims, ttlMillis } = this.request
+    return this.read([0, { _tag: "Granted", remainingMillis: Math.ceil(ttlMillis), fences: claims.map(() => micros) }])
   }
 
   read([, reply]: AcquireReply): Effect.Effect<Acquired, BackendError> {
@@ -367,11 +379,11 @@ type LeftAll = ReadonlyArray<Left | Failed>
 const timeOf = ({ keepMillis = 0, wasLost }: LeaveItem, buriedUntil = 0): number =>
   keepMillis > 0 ? -Math.ceil(keepMillis) : wasLost ? 1 : Math.ceil(buriedUntil)
 
-const holder: ReadonlyArray<Lua.Holder> = [{ _tag: "Holder" }]
+const holder: Lua.Holder = { _tag: "Holder" }
 
 const released: ReturnType<Store["leave"]> = Effect.succeed([{ _tag: "Left", was: "Holder" }])
 
-/** A request to leave. One object serves all its sendings. Only a request with one item joins a batch. */
+/** A request to leave. One object serves all its sendings. */
 class Leaving implements Outbox.Call<Lua.LeaveInput, LeaveReply, LeftAll>, Outbox.Form<LeftAll> {
   /** The epoch in which the request was first sent. */
   private epoch: number | undefined
@@ -408,19 +420,32 @@ class Leaving implements Outbox.Call<Lua.LeaveInput, LeaveReply, LeftAll>, Outbo
     }
   }
 
-  keys(): Lua.LockKeys {
-    return this.store.keysOf(this.items[0]!.target)
+  /** In a batch, a request takes one token out of different locks, in the same way. */
+  get fitsBatch(): boolean {
+    const { items } = this
+    if (items.length < 2) return items.length === 1
+    const isLikeFirst = (item: LeaveItem) => item.token === items[0]?.token && timeOf(item) === timeOf(items[0])
+    return items.every(isLikeFirst) && this.grouped().targets.length === items.length
+  }
+
+  get size(): number {
+    return this.items.length
+  }
+
+  keys(): ReadonlyArray<string> {
+    return this.store.keysOfAll(this.items.map((item) => item.target))
   }
 
   write(batch: Outbox.Batch): void {
     const item = this.items[0]!
     this.onSend()
-    batch.add("leave", this.keys(), item.token, [timeOf(item, this.buriedUntil[0])])
+    batch.add("leave", this.keys(), item.token, [this.size, timeOf(item, this.buriedUntil[0])])
   }
 
   readUsual(): ReturnType<Store["leave"]> {
-    const { store } = this
-    return store.unanswered.isInOrder && store.epoch() === this.epoch ? released : this.leftBy(holder)
+    const { items, store } = this
+    const isUsual = items.length === 1 && store.unanswered.isInOrder && store.epoch() === this.epoch
+    return isUsual ? released : this.leftBy(items.map(() => holder))
   }
 
   read([, replies]: LeaveReply): ReturnType<Store["leave"]> {
@@ -487,6 +512,14 @@ class RedisStore implements Stores {
 
   readonly keysOf = (target: Target): Lua.LockKeys => keysFor(this.beginnings, target)
 
+  keysOfAll(targets: ReadonlyArray<Target>): ReadonlyArray<string> {
+    if (targets.length === 1) return this.keysOf(targets[0]!)
+    // `flatMap` would take several times as long.
+    const keys: Array<string> = []
+    for (const target of targets) keys.push(...this.keysOf(target))
+    return keys
+  }
+
   /**
    * Sends the second step of an acquire, unless its token has left (R47). A layer that closes sends its leaves without
    * waiting for its acquires.
@@ -506,8 +539,7 @@ class RedisStore implements Stores {
       return Outbox.send(this, this.scripts.takeOver, new Adopting(this, request, mayRepeat, reservation))
     }
     const call = new Acquiring(this, request, mayRepeat)
-    // Only a request for a single key can share a call with others.
-    return Outbox.send(this, this.scripts.acquire, call, request.claims.length === 1 ? call : undefined)
+    return Outbox.send(this, this.scripts.acquire, call, call.fitsBatch ? call : undefined)
   }
 
   readonly refresh: Store["refresh"] = ({ also = [], items, subscribed }) => {
@@ -554,7 +586,7 @@ class RedisStore implements Stores {
   readonly leave: Store["leave"] = (items) => this.leaveSince(new Leaving(this, items))
 
   leaveSince(call: Leaving): ReturnType<Store["leave"]> {
-    return Outbox.send(this, this.scripts.leave, call, call.items.length === 1 ? call : undefined)
+    return Outbox.send(this, this.scripts.leave, call, call.fitsBatch ? call : undefined)
   }
 
   readonly revoke: Store["revoke"] = (target, fence, asks, from = 0) =>

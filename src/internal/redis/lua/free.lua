@@ -55,3 +55,37 @@ function leaveAlone(record, token, found)
   if redis.pcall("PEXPIREAT", record, till) ~= 1 then call("DEL", record) end
   return true
 end
+
+-- Grants several locks if all are free, with the present time as their fence. Returns whether it did. Locks that were
+-- last held together have the same record, which is parsed once.
+function holdSeveral(locks, token, ends, limit, entry)
+  local states, seen, state = {}, nil, nil
+  for i = 1, #locks do
+    local found = redis.pcall("HMGET", locks[i].record, "#", "#1")
+    if i == 1 or found[1] ~= seen or found[2] then
+      local last, before, after = readFree(found, limit, ends)
+      if not last or last >= nowMicros then return false end
+      seen, state = found[1], before .. microDigits .. after .. token
+    end
+    states[i] = state
+  end
+  for i = 1, #locks do call("HSET", locks[i].record, "#", states[i], "#1", entry) end
+  return true
+end
+
+-- Releases several locks if the token holds each alone. Returns the replies and whether none has failed, or nothing.
+function leaveSeveral(locks, token)
+  local state, entry
+  for i = 1, #locks do
+    local found = redis.pcall("HMGET", locks[i].record, "#", "#1")
+    if (i == 1 or found[1] ~= state or found[2] ~= entry) and not heldAlone(token, found) then return nil end
+    state, entry = found[1], found[2]
+  end
+  local replies, released, isDone = {}, { "Holder" }, true
+  for i = 1, #locks do
+    local done = redis.pcall("HDEL", locks[i].record, "#1", token)
+    replies[i] = released
+    if type(done) == "table" then replies[i], isDone = { "Failed", done.err }, false end
+  end
+  return replies, isDone
+end

@@ -436,220 +436,220 @@ const readTold = (input: unknown, at = 0): Told | undefined => {
   return message === undefined ? undefined : { _tag: "Told", message }
 }
 
-const $acquireAgain: Binding.Part = ["acquire", 34, `local function hz(s,b,y,ba,af,bj)
-local x={"Granted",math.huge,{} }
-for h,a in ipairs(s)do
-ei(a,b,y,ba,af)
-dc(a,{[b]=true})
-if a.isUnsettled then bj[#bj+1]=h-1 end
-local bw=x[1]=="Granted"and dd(a,b)
-if bw and bw[1]=="Held"then
-x[2],x[3][h]=math.min(x[2],bw[2]),bw[3]
-elseif bw then
-x=bw
+const $acquireAgain: Binding.Part = ["acquire", 34, `local function ij(l,b,ac,bc,af,bk)
+local u={"Granted",math.huge,{} }
+for g,a in ipairs(l)do
+em(a,b,ac,bc,af)
+de(a,{[b]=true})
+if a.isUnsettled then bk[#bk+1]=g-1 end
+local bx=u[1]=="Granted"and df(a,b)
+if bx and bx[1]=="Held"then
+u[2],u[3][g]=math.min(u[2],bx[2]),bx[3]
+elseif bx then
+u=bx
 end
 end
-return x
+return u
 end`]
 
-const $holdAlone: Binding.Part = ["acquire", 52, `local function ia(ao,b,d,j,ej)
-local i,fz,be,ga={},{},{},u(d)
-for h=1,#ao do
-local ah=ao[h]
-local l,v=ah.keys,ah.limit
-local ek=redis.pcall("HMGET",l.record,"#","#1",b)
-i[h]=ek
+const $holdAlone: Binding.Part = ["acquire", 52, `local function ik(ao,b,d,j,en)
+local i,dg,bh,gf={},{},{},w(d)
+for g=1,#ao do
+local ah=ao[g]
+local o,v=ah.keys,ah.limit
+local eo=redis.pcall("HMGET",o.record,"#","#1",b)
+i[g]=eo
 if ah.permits~=v and ah.permits-v>0 then return nil,i end
-if#ao==1 and not ek[1]and ej==bb then
-local ac=ga.." "..bb.." "..ah.permits.." "..v..j
-return gb(l.record,l.order,b,d,v,ac)and{bb}or nil,i
+if#ao==1 and not eo[1]and en==aw then
+local x=gf.." "..aw.." "..ah.permits.." "..v..j
+return gg(o.record,o.order,b,d,v,x)and{aw}or nil,i
 end
-local z,bf,ci=gc(ek,v,d)
+local z,ax,bn=ep(eo,v,d)
 if not z then return nil,i end
-be[h]=z<ej+0 and ej or u(z+1)
-fz[h]=bf..be[h]..ci..b
+bh[g]=z<en+0 and en or w(z+1)
+dg[g]=ax..bh[g]..bn..b
 end
-for h=1,#ao do
-local ah,ae=ao[h],ao[h].keys.record
-local ac=ga.." "..be[h].." "..ah.permits.." "..ah.limit..j
-e("HSET",ae,"#",fz[h],"#1",ac)
+for g=1,#ao do
+local ah,ag=ao[g],ao[g].keys.record
+local x=gf.." "..bh[g].." "..ah.permits.." "..ah.limit..j
+e("HSET",ag,"#",dg[g],"#1",x)
 end
-return be
+return bh
 end`]
 
-const $setLimit: Binding.Part = ["acquire", 78, `local function ib(a,ah,v,cj)
+const $setLimit: Binding.Part = ["acquire", 78, `local function il(a,ah,v,ck)
 if a.limit==v then return end
-if a.sweepAt~="0"and tonumber(a.sweepAt)<=g then gd(a)end
-if a.others+a.held>0 then cj[#cj+1]={"FormerLimit",ah,a.limit}end
+if a.sweepAt~="0"and tonumber(a.sweepAt)<=h then gh(a)end
+if a.others+a.held>0 then ck[#ck+1]={"FormerLimit",ah,a.limit}end
 a.limit,a.isChanged=v,a.till~="0"
 end`]
 
-const $firstEnd: Binding.Part = ["answer", 21, `local function du(a)
-local d,o,j=a.held>0 and a.ends,a.fence,a.about
+const $firstEnd: Binding.Part = ["answer", 21, `local function dv(a)
+local d,p,j=a.held>0 and a.ends,a.fence,a.about
 if tonumber(a.others)>0 then
-local b=e("ZRANGEBYSCORE",a.order,4000000000000000+g+1,6000000000000000,"LIMIT","0","1")[1]
+local b=e("ZRANGEBYSCORE",a.order,4000000000000000+h+1,6000000000000000,"LIMIT","0","1")[1]
 if b then
-local f,gn,ih,m,ii=ct(a,b)
-if f and not(d and d<=gn)then d,o,j=gn,ih,ii end
+local f,gr,ir,m,is=cx(a,b)
+if f and not(d and d<=gr)then d,p,j=gr,ir,is end
 end
 end
-if bm>g and not(d and d>bm)then return bm-g,0,""end
+if bo>h and not(d and d>bo)then return bo-h,0,""end
 if not d then return-1,0,""end
-local m,m,m,w,aj=ca(j)
-return d-g,d-aj>g and o or"-"..o,w
+local m,m,m,aa,aj=cb(j)
+return d-h,d-aj>h and p or"-"..p,aa
 end`]
 
-const $countBefore: Binding.Part = ["answer", 37, `local function gg(a,av)return e("ZCOUNT",a.order,"0","("..av)end`]
+const $countBefore: Binding.Part = ["answer", 37, `local function gk(a,at)return e("ZCOUNT",a.order,"0","("..at)end`]
 
-const $answerToken: Binding.Part = ["answer", 39, `local function dd(a,b)
-local f,d,ad,m,j=cu(a,b)
-if f=="h"then d=et(d,j)end
-if not f or d<=g or f=="x"then return{"Gone"}end
-if f=="h"then return{"Held",d-g,ad}end
-return{"Waiting",d-g,a.last,gg(a,ad),du(a)}
+const $answerToken: Binding.Part = ["answer", 39, `local function df(a,b)
+local f,d,ad,m,j=cy(a,b)
+if f=="h"then d=ey(d,j)end
+if not f or d<=h or f=="x"then return{"Gone"}end
+if f=="h"then return{"Held",d-h,ad}end
+return{"Waiting",d-h,a.last,gk(a,ad),dv(a)}
 end`]
 
-const $renewToken: Binding.Part = ["answer", 49, `local function ei(a,b,y,ba,af)
-local f,d,ad,n,j=cu(a,b)
-if not f or d<=g or f=="x"then return{"Gone"}end
+const $renewToken: Binding.Part = ["answer", 49, `local function em(a,b,ac,bc,af)
+local f,d,ad,n,j=cy(a,b)
+if not f or d<=h or f=="x"then return{"Gone"}end
 if f=="w"then
-d=math.max(d,g+ba)
+d=math.max(d,h+bc)
 
-bx(a,b,ad,d)
+by(a,b,ad,d)
 j=string.gsub(j," %d",af and" 1"or" 0",1)
-by(a,b,f,d,ad,n,j)
+bz(a,b,f,d,ad,n,j)
 return nil
 end
-local m,m,k,m,aj=ca(j)
-if d-aj<=g then return{"Gone"}end
-if k~="-"and g+y+aj>d then
-d=g+y+aj
-if b~=a.holder then bx(a,b,4000000000000000+d,d)end
-by(a,b,f,d,ad,n,j)
+local m,m,k,m,aj=cb(j)
+if d-aj<=h then return{"Gone"}end
+if k~="-"and h+ac+aj>d then
+d=h+ac+aj
+if b~=a.holder then by(a,b,4000000000000000+d,d)end
+bz(a,b,f,d,ad,n,j)
 end
-return{"Held",d-aj-g,ad}
+return{"Held",d-aj-h,ad}
 end`]
 
-const $openAll: Binding.Part = ["batch", 7, `local function go(l,ab,i)
-local ak,s={},{}
-for m,q in ipairs(ab)do ak[q.lock+1]=q.token end
-for h,bw in ipairs(l)do s[h]=dv(cm,bw,ak[h]or"",i)end
-return s
+const $openAll: Binding.Part = ["batch", 7, `local function gs(o,ab,i)
+local ak,l={},{}
+for m,s in ipairs(ab)do ak[s.lock+1]=s.token end
+for g,bx in ipairs(o)do l[g]=dw(cn,bx,ak[g]or"",i)end
+return l
 end`]
 
-const $stepOn: Binding.Part = ["batch", 16, `local function eu(s,q,ev,...)
-local a=s[q.lock+1]
+const $stepOn: Binding.Part = ["batch", 16, `local function ez(l,s,fa,...)
+local a=l[s.lock+1]
 if not a.record then return a end
-local al=dv(ev,a,...)
-if al and al[1]=="Failed"then s[q.lock+1]=al end
-return al
+local cc=dw(fa,a,...)
+if cc and cc[1]=="Failed"then l[s.lock+1]=cc end
+return cc
 end`]
 
-const $areUnsettled: Binding.Part = ["batch", 25, `local function ij(s)
-for m,a in ipairs(s)do
-if a.sweepAt and(a.sweepAt~="0"or en(a))then return true end
+const $areUnsettled: Binding.Part = ["batch", 25, `local function it(l)
+for m,a in ipairs(l)do
+if a.sweepAt and(a.sweepAt~="0"or es(a))then return true end
 end
 return false
 end`]
 
-const $settleAll: Binding.Part = ["batch", 34, `local function gp(s,ab,aa,cb)
-local bo={}
-for h,a in ipairs(s)do
+const $settleAll: Binding.Part = ["batch", 34, `local function gt(l,ab,y,cd)
+local bq={}
+for g,a in ipairs(l)do
 if a.sweepAt then
-local bf,gq=#ap,dv(dc,a,cb)
-if type(gq)=="table"then
-for t,q in ipairs(ab)do
-if q.lock==h-1 then aa[t]=gq end
+local ax,gu=#ap,dw(de,a,cd)
+if type(gu)=="table"then
+for t,s in ipairs(ab)do
+if s.lock==g-1 then y[t]=gu end
 end
-for t=#ap,bf+1,-1 do ap[t]=nil end
+for t=#ap,ax+1,-1 do ap[t]=nil end
 elseif a.isUnsettled then
-bo[#bo+1]={"Unsettled",h-1}
+bq[#bq+1]={"Unsettled",g-1}
 end
 end
 end
-cr(bo)
-return bo
+cv(bq)
+return bq
 end`]
 
-const $serveFollowers: Binding.Part = ["finish", 5, `local function ik(c,bq,ax,dw,ay,ai,cp)
-local am,d=aq.." "..ax,u(dw)
-for an=1,#bq,1000 do
-local di={unpack(bq,an,math.min(#bq,an+1000-1))}
-for h,ew in ipairs(e("HMGET",c.state,unpack(di)))do
-local ex,p,k=dj(ew)
-if ex then
-ai[#ai+1],ai[#ai+2]=d,di[h]
-cp[#cp+1],cp[#cp+2]=di[h],"o "..p.." "..am
-il(k,di[h],ay)
+const $serveFollowers: Binding.Part = ["finish", 5, `local function iu(c,bs,ay,dx,az,ai,cq)
+local am,d=aq.." "..ay,w(dx)
+for an=1,#bs,1000 do
+local dl={unpack(bs,an,math.min(#bs,an+1000-1))}
+for g,fb in ipairs(e("HMGET",c.state,unpack(dl)))do
+local fc,q,k=dm(fb)
+if fc then
+ai[#ai+1],ai[#ai+2]=d,dl[g]
+cq[#cq+1],cq[#cq+2]=dl[g],"o "..q.." "..am
+iv(k,dl[g],az)
 end
 end
-e("ZREM",c.followers,unpack(di))
+e("ZREM",c.followers,unpack(dl))
 end
 end`]
 
-const $tellOutcome: Binding.Part = ["finish", 23, `local function il(k,b,ay)
-if#ay>65536 then return ey(k,"stored",b,aq)end
-cv[#cv+1]={k,'{"v":1,"ended":["'..b..'","'..aq..'"]}\\n'..ay}
+const $tellOutcome: Binding.Part = ["finish", 23, `local function iv(k,b,az)
+if#az>65536 then return fd(k,"stored",b,aq)end
+cz[#cz+1]={k,'{"v":1,"ended":["'..b..'","'..aq..'"]}\\n'..az}
 end`]
 
-const $partOf: Binding.Part = ["flight", 40, `local function dj(ac)
-if ac then return string.match(ac,"^(%a) (%d+) (.*)$")end
+const $partOf: Binding.Part = ["flight", 40, `local function dm(x)
+if x then return string.match(x,"^(%a) (%d+) (.*)$")end
 end`]
 
-const $readPart: Binding.Part = ["flight", 44, `local function dk(c,b)return dj(e("HGET",c.state,b))end`]
+const $readPart: Binding.Part = ["flight", 44, `local function dn(c,b)return dm(e("HGET",c.state,b))end`]
 
-const $readFlight: Binding.Part = ["flight", 47, `local function fe(c,b)
-local dl=e("HMGET",c.state,"#leader","#ends","#ttl","#kept",b)
-c.leader,c.ends,c.kept=dl[1],tonumber(dl[2])or 0,dl[4]
+const $readFlight: Binding.Part = ["flight", 47, `local function fj(c,b)
+local dp=e("HMGET",c.state,"#leader","#ends","#ttl","#kept",b)
+c.leader,c.ends,c.kept=dp[1],tonumber(dp[2])or 0,dp[4]
 
-c.till=c.ends+(tonumber(dl[3])or 0)
-return dj(dl[5])
+c.till=c.ends+(tonumber(dp[3])or 0)
+return dm(dp[5])
 end`]
 
-const $openFlight: Binding.Part = ["flight", 56, `local function co(c,b)
-local f,p,am=fe(c,b)
-if not f then ff(c)end
-return f,p,am
+const $openFlight: Binding.Part = ["flight", 56, `local function cp(c,b)
+local f,q,am=fj(c,b)
+if not f then fk(c)end
+return f,q,am
 end`]
 
-const $refuseForeign: Binding.Part = ["flight", 64, `local function ff(c)
+const $refuseForeign: Binding.Part = ["flight", 64, `local function fk(c)
 if c.leader or c.kept or e("HLEN",c.state)==0 then return end
 local b=e("ZRANGE",c.marks,"-1","-1")[1]or e("ZRANGE",c.followers,"-1","-1")[1]
 if b and e("HGET",c.state,b)then return end
-local fg=redis.pcall("HSCAN",c.state,"0","COUNT","10")[2]or{}
-if fg[1]and string.sub(fg[1],1,1)~="#"and not dj(fg[2])then
+local fl=redis.pcall("HSCAN",c.state,"0","COUNT","10")[2]or{}
+if fl[1]and string.sub(fl[1],1,1)~="#"and not dm(fl[2])then
 error("WRONGTYPE another program keeps a hash in place of this flight",0)
 end
 end`]
 
-const $lastOf: Binding.Part = ["flight", 75, `local function dy(ag)return tonumber(e("ZRANGE",ag,"-1","-1","WITHSCORES")[2])or 0 end`]
+const $lastOf: Binding.Part = ["flight", 75, `local function dz(ae)return tonumber(e("ZRANGE",ae,"-1","-1","WITHSCORES")[2])or 0 end`]
 
-const $addDeadlines: Binding.Part = ["flight", 80, `local function fc(ag,r,...)
-local z=e("ZRANGE",ag,"-1","-1","WITHSCORES")[2]
+const $addDeadlines: Binding.Part = ["flight", 80, `local function fh(ae,r,...)
+local z=e("ZRANGE",ae,"-1","-1","WITHSCORES")[2]
 if z and tonumber(z)>tonumber(r)then r=z end
-if z then e("PEXPIREAT",ag,r)end
-e("ZADD",ag,...)
-if not z then e("PEXPIREAT",ag,r)end
+if z then e("PEXPIREAT",ae,r)end
+e("ZADD",ae,...)
+if not z then e("PEXPIREAT",ae,r)end
 return r
 end`]
 
-const $raise: Binding.Part = ["flight", 91, `local function cq(c,gw)
-if gw<=c.till then return false end
+const $raise: Binding.Part = ["flight", 91, `local function cr(c,ha)
+if ha<=c.till then return false end
 
 e("HLEN",c.outcomes)
-c.till=math.max(gw,dy(c.followers),dy(c.marks))
-local r=u(c.till)
-for m,ag in ipairs({c.followers,c.marks,c.outcomes})do e("PEXPIREAT",ag,r)end
+c.till=math.max(ha,dz(c.followers),dz(c.marks))
+local r=w(c.till)
+for m,ae in ipairs({c.followers,c.marks,c.outcomes})do e("PEXPIREAT",ae,r)end
 return e("PEXPIREAT",c.state,r)==0
 end`]
 
-const $buryPart: Binding.Part = ["flight", 102, `local function io(c,b,p)
-if p>g then
-local cc=cq(c,p)
-local dz=u(p)
-fc(c.marks,u(c.till),dz,b)
-e("HSET",c.state,b,"x "..dz.." ")
-if cc then e("PEXPIREAT",c.state,u(c.till))end
+const $buryPart: Binding.Part = ["flight", 102, `local function ix(c,b,q)
+if q>h then
+local ce=cr(c,q)
+local cs=w(q)
+fh(c.marks,w(c.till),cs,b)
+e("HSET",c.state,b,"x "..cs.." ")
+if ce then e("PEXPIREAT",c.state,w(c.till))end
 else
 e("HDEL",c.state,b)
 
@@ -657,298 +657,322 @@ if not c.leader then c.till=0 end
 end
 end`]
 
-const $removePart: Binding.Part = ["flight", 117, `local function ea(c,b,p)
+const $removePart: Binding.Part = ["flight", 117, `local function ea(c,b,q)
 if c.leader==b then
 e("HDEL",c.state,"#leader","#ends","#ttl","#about")
 c.leader,c.ends=false,0
 end
 e("ZREM",c.followers,b)
-io(c,b,p)
+ix(c,b,q)
 end`]
 
-const $findOver: Binding.Part = ["flight", 132, `local function fa(c)
-local ez=e("HLEN",c.outcomes)
+const $findOver: Binding.Part = ["flight", 132, `local function ff(c)
+local fe=e("HLEN",c.outcomes)
 return e("ZRANGEBYSCORE",c.marks,"-inf",aq,"LIMIT","0","64"),
-e("ZRANGEBYSCORE",c.followers,"-inf",aq,"LIMIT","0","64"),ez
+e("ZRANGEBYSCORE",c.followers,"-inf",aq,"LIMIT","0","64"),fe
 end`]
 
-const $sweepFlight: Binding.Part = ["flight", 138, `local function fb(c,ai,ar)
+const $sweepFlight: Binding.Part = ["flight", 138, `local function fg(c,ai,ba)
 if#ai>0 then
 e("ZREM",c.marks,unpack(ai))
 e("HDEL",c.outcomes,unpack(ai))
 e("HDEL",c.state,unpack(ai))
 end
-for m,b in ipairs(ar)do
-local m,p=dk(c,b)
-ea(c,b,tonumber(p)or 0)
+for m,b in ipairs(ba)do
+local m,q=dn(c,b)
+ea(c,b,tonumber(q)or 0)
 end
 end`]
 
-const $forgetLeader: Binding.Part = ["flight", 151, `local function gx(c)
-local m,p=dk(c,c.leader)
-ea(c,c.leader,tonumber(p)or 0)
+const $forgetLeader: Binding.Part = ["flight", 151, `local function hb(c)
+local m,q=dn(c,c.leader)
+ea(c,c.leader,tonumber(q)or 0)
 end`]
 
-const $leadFlight: Binding.Part = ["flight", 158, `local function gy(c,cc,b,p,y,w)
-local d,dm=u(g+y),u(y)
-e("HSET",c.state,"#leader",b,"#ends",d,"#ttl",dm,"#about",b.." "..w,
-b,"l "..p.." "..aq)
-if cc then e("PEXPIREAT",c.state,u(g+2*y))end
-return"Leads",y,cc and 0 or eb(c)
+const $leadFlight: Binding.Part = ["flight", 158, `local function hc(c,ce,b,q,ac,aa)
+local d,dq=w(h+ac),w(ac)
+e("HSET",c.state,"#leader",b,"#ends",d,"#ttl",dq,"#about",b.." "..aa,
+b,"l "..q.." "..aq)
+if ce then e("PEXPIREAT",c.state,w(h+2*ac))end
+return"Leads",ac,ce and 0 or eb(c)
 end`]
 
-const $livingFollowers: Binding.Part = ["flight", 166, `local function gt(c)return e("ZRANGEBYSCORE",c.followers,"("..aq,"+inf")end`]
+const $livingFollowers: Binding.Part = ["flight", 166, `local function gx(c)return e("ZRANGEBYSCORE",c.followers,"("..aq,"+inf")end`]
 
 const $countFollowers: Binding.Part = ["flight", 168, `local function eb(c)return e("ZCOUNT",c.followers,"("..aq,"+inf")end`]
 
-const $readOutcome: Binding.Part = ["flight", 174, `local function gr(c,am)
-local fh,ax=string.match(am,"^(%d+) (.*)$")
-local ay=e("HGET",c.outcomes,ax)
-if ay then return"Outcome",fh,ay end
+const $readOutcome: Binding.Part = ["flight", 174, `local function gv(c,am)
+local fm,ay=string.match(am,"^(%d+) (.*)$")
+local az=e("HGET",c.outcomes,ay)
+if az then return"Outcome",fm,az end
 return"Gone"
 end`]
 
-const $renewPart: Binding.Part = ["flight", 183, `local function gz(c,b,y,w,f,p,am)
-if f=="l"and c.leader==b and c.ends>g then
-local d=math.max(c.ends,g+y)
-cq(c,d+y)
-e("HSET",c.state,"#ends",u(d),"#ttl",u(y))
-return"Leads",d-g,eb(c)
+const $renewPart: Binding.Part = ["flight", 183, `local function hd(c,b,ac,aa,f,q,am)
+if f=="l"and c.leader==b and c.ends>h then
+local d=math.max(c.ends,h+ac)
+cr(c,d+ac)
+e("HSET",c.state,"#ends",w(d),"#ttl",w(ac))
+return"Leads",d-h,eb(c)
 elseif f=="f"then
 local d=tonumber(e("ZSCORE",c.followers,b))or 0
-if d>g and c.ends>g then
-d=math.max(d,g+y)
-cq(c,d)
-fc(c.followers,u(c.till),u(d),b)
-return"Follows",d-g,c.ends-g
+if d>h and c.ends>h then
+d=math.max(d,h+ac)
+cr(c,d)
+fh(c.followers,w(c.till),w(d),b)
+return"Follows",d-h,c.ends-h
 end
-if d>g then
-if c.leader then gx(c)end
+if d>h then
+if c.leader then hb(c)end
 e("ZREM",c.followers,b)
-return gy(c,cq(c,g+2*y),b,p,y,w)
+return hc(c,cr(c,h+2*ac),b,q,ac,aa)
 end
 elseif f=="o"then
-return gr(c,am)
+return gv(c,am)
 end
 return"Gone"
 end`]
 
-const $closeFlight: Binding.Part = ["flight", 209, `local function ip(c)
-local r=math.max(c.leader and c.till or 0,dy(c.followers),dy(c.marks))
-for m,ag in ipairs({c.state,c.followers,c.marks,c.outcomes})do
-if r>g then e("PEXPIREAT",ag,u(r))else e("DEL",ag)end
+const $closeFlight: Binding.Part = ["flight", 209, `local function iy(c)
+local r=math.max(c.leader and c.till or 0,dz(c.followers),dz(c.marks))
+for m,ae in ipairs({c.state,c.followers,c.marks,c.outcomes})do
+if r>h then e("PEXPIREAT",ae,w(r))else e("DEL",ae)end
 end
 end`]
 
-const $outbox: Binding.Part = ["flight", 216, `local cv={}`]
+const $outbox: Binding.Part = ["flight", 216, `local cz={}`]
 
-const $tellPart: Binding.Part = ["flight", 219, `local function ey(k,...)
-cv[#cv+1]={k,'{"v":1,"events":[["'..table.concat({...},'","')..'"]]}'}
+const $tellPart: Binding.Part = ["flight", 219, `local function fd(k,...)
+cz[#cz+1]={k,'{"v":1,"events":[["'..table.concat({...},'","')..'"]]}'}
 end`]
 
-const $publish: Binding.Part = ["flight", 224, `local function fd()
-for m,ap in ipairs(cv)do redis.pcall("PUBLISH",ap[1],ap[2])end
+const $publish: Binding.Part = ["flight", 224, `local function fi()
+for m,ap in ipairs(cz)do redis.pcall("PUBLISH",ap[1],ap[2])end
 end`]
 
-const $readFree: Binding.Part = ["free", 8, `local function gc(i,v,d)
+const $readFree: Binding.Part = ["free", 8, `local function ep(i,v,d)
 if i[2]or not i[1]then return nil end
-local bf,dn,r,z,ci=string.match(i[1],"^(2 0 0 (%d+) (%d+) )(%d+)( %d+ )")
-if dn==v and d<=r-86400000 then return z+0,bf,ci end
+local ax,dr,r,z,bn=string.match(i[1],"^(2 0 0 (%d+) (%d+) )(%d+)( %d+ )")
+if dr==v and d<=r-86400000 then return z+0,ax,bn end
 end`]
 
-const $holdNew: Binding.Part = ["free", 16, `local function gb(ae,fi,b,d,v,ac)
-if e("EXISTS",ae,fi)~=0 then return false end
-local r=u(d+86400000+3600000)
-e("HSET",ae,"#","2 0 0 1 0 0 0 ")
-e("PEXPIREAT",ae,r)
-e("HSET",ae,"#","2 0 0 "..v.." "..r.." "..bb.." 0 "..b,"#1",ac)
+const $holdNew: Binding.Part = ["free", 16, `local function gg(ag,fn,b,d,v,x)
+if e("EXISTS",ag,fn)~=0 then return false end
+local r=w(d+86400000+3600000)
+e("HSET",ag,"#","2 0 0 1 0 0 0 ")
+e("PEXPIREAT",ag,r)
+e("HSET",ag,"#","2 0 0 "..v.." "..r.." "..aw.." 0 "..b,"#1",x)
 return true
 end`]
 
-const $parsed: Binding.Part = ["free", 26, `local ha,fj,hb="",0,0`]
+const $parsed: Binding.Part = ["free", 26, `local he,fo,hf="",0,0`]
 
-const $heldAlone: Binding.Part = ["free", 30, `local function fk(b,i)
-local r,as=string.match(i[2]and i[1]or"","^2 0 0 %d+ (%d+) %d+ %d+ (.*)$")
-if as~=b then return nil end
-if i[2]~=ha then
+const $heldAlone: Binding.Part = ["free", 30, `local function fp(b,i)
+local r,ar=string.match(i[2]and i[1]or"","^2 0 0 %d+ (%d+) %d+ %d+ (.*)$")
+if ar~=b then return nil end
+if i[2]~=he then
 
-local d,o=string.match(i[2],"^(%d+) (%d+) %d+ %d+ %d ")
+local d,p=string.match(i[2],"^(%d+) (%d+) %d+ %d+ %d ")
 if not d then return nil end
-ha,fj,hb=i[2],d+0,o+0
+he,fo,hf=i[2],d+0,p+0
 end
-if fj>g then return r,fj,hb end
+if fo>h then return r,fo,hf end
 end`]
 
-const $leaveAlone: Binding.Part = ["free", 43, `local function hc(ae,b,i)
-local r,d,o=fk(b,i)
+const $leaveAlone: Binding.Part = ["free", 43, `local function hg(ag,b,i)
+local r,d,p=fp(b,i)
 if not r then return false end
 
-if d~=r-86400000-3600000 and cx-o<1000000 then
-e("HDEL",ae,"#1",b)
+if d~=r-86400000-3600000 and ct-p<1000000 then
+e("HDEL",ag,"#1",b)
 return true
 end
 
-e("DEL",ae)
-e("HSET",ae,"#",string.sub(i[1],1,-#b-1))
+e("DEL",ag)
+e("HSET",ag,"#",string.sub(i[1],1,-#b-1))
 
-if redis.pcall("PEXPIREAT",ae,r)~=1 then e("DEL",ae)end
+if redis.pcall("PEXPIREAT",ag,r)~=1 then e("DEL",ag)end
 return true
 end`]
 
-const $isStill: Binding.Part = ["grace", 10, `local function er(ax,bn,cn)
-local dg=e("INFO","replication")
-
-if string.match(dg,"master_replid:(%w+)")==cn then return true end
-if string.match(e("INFO","server"),"run_id:(%w+)")~=ax then return false end
-local hd=string.match(dg,"master_replid2:(%w+)")or"0"
-
-return hd==bn or not string.find(hd,"[^0]")
+const $holdSeveral: Binding.Part = ["free", 61, `local function iz(l,b,d,v,x)
+local dg,hh,bd={},nil,nil
+for g=1,#l do
+local i=redis.pcall("HMGET",l[g].record,"#","#1")
+if g==1 or i[1]~=hh or i[2]then
+local z,ax,bn=ep(i,v,d)
+if not z or z>=ct then return false end
+hh,bd=i[1],ax..aw..bn..b
+end
+dg[g]=bd
+end
+for g=1,#l do e("HSET",l[g].record,"#",dg[g],"#1",x)end
+return true
 end`]
 
-const $readNote: Binding.Part = ["grace", 21, `local function gm(dp)return string.match(e("HGET",dp,"age")or"","^(%w+) (%w+) (%S+) (%d+)$")end`]
+const $leaveSeveral: Binding.Part = ["free", 77, `local function hi(l,b)
+local bd,x
+for g=1,#l do
+local i=redis.pcall("HMGET",l[g].record,"#","#1")
+if(g==1 or i[1]~=bd or i[2]~=x)and not fp(b,i)then return nil end
+bd,x=i[1],i[2]
+end
+local y,ja,ec={},{"Holder"},true
+for g=1,#l do
+local cf=redis.pcall("HDEL",l[g].record,"#1",b)
+y[g]=ja
+if type(cf)=="table"then y[g],ec={"Failed",cf.err},false end
+end
+return y,ec
+end`]
 
-const $shutUntil: Binding.Part = ["grace", 24, `local bm=#KEYS%2==1 and(function()
-local iq,ir,ax,bn,cn,bz=
+const $isStill: Binding.Part = ["grace", 10, `local function ew(ay,bp,co)
+local dj=e("INFO","replication")
+
+if string.match(dj,"master_replid:(%w+)")==co then return true end
+if string.match(e("INFO","server"),"run_id:(%w+)")~=ay then return false end
+local hj=string.match(dj,"master_replid2:(%w+)")or"0"
+
+return hj==bp or not string.find(hj,"[^0]")
+end`]
+
+const $readNote: Binding.Part = ["grace", 21, `local function gq(ds)return string.match(e("HGET",ds,"age")or"","^(%w+) (%w+) (%S+) (%d+)$")end`]
+
+const $shutUntil: Binding.Part = ["grace", 24, `local bo=#KEYS%2==1 and(function()
+local jb,jc,ay,bp,co,ca=
 string.match(ARGV[#ARGV],"^(%d+) (%d+) (%w*) (%w*) (%w*) (%S*)$")
-local ck=er(ax,bn,cn)
+local cl=ew(ay,bp,co)
 
-if ck and bz~=""then ck=select(3,gm(KEYS[#KEYS]))==bz end
-return g+iq-(ck and ir or 0)
+if cl and ca~=""then cl=select(3,gq(KEYS[#KEYS]))==ca end
+return h+jb-(cl and jc or 0)
 end)()or 0`]
 
-const $readKept: Binding.Part = ["join", 9, `local function is(c,bh)
-local ac,it=unpack(e("HMGET",c.state,c.kept,"#keep"))
-local f,m,fh=dj(ac)
+const $readKept: Binding.Part = ["join", 9, `local function jd(c,au)
+local x,je=unpack(e("HMGET",c.state,c.kept,"#keep"))
+local f,m,fm=dm(x)
 
-local fl=f=="d"and g-tonumber(fh)or-1
-local iu=fl>=0 and fl<=bh and fl<(tonumber(it)or math.huge)
-return iu and e("HGET",c.outcomes,c.kept)
+local fq=f=="d"and h-tonumber(fm)or-1
+local jf=fq>=0 and fq<=au and fq<(tonumber(je)or math.huge)
+return jf and e("HGET",c.outcomes,c.kept)
 end`]
 
-const $leaveLock: Binding.Part = ["leave", 16, `local function iw(a,b,br)
+const $leaveLock: Binding.Part = ["leave", 16, `local function jh(a,b,bt)
 if a.isVersion1 then return{"Unknown"}end
-local f,d,ad,n,j=cu(a,b)
+local f,d,ad,n,j=cy(a,b)
 
-a.isQueued=a.sweepAt~="0"and gf(a)
-local fn=f and d>g
-if f=="h"and fn then
-local v,m,m,w,aj=ca(j)
+a.isQueued=a.sweepAt~="0"and gj(a)
+local fs=f and d>h
+if f=="h"and fs then
+local v,m,m,aa,aj=cb(j)
 
-if d-aj<=g then return{"Unknown"}end
-if br<0 or br==1 and aj>0 then
+if d-aj<=h then return{"Unknown"}end
+if bt<0 or bt==1 and aj>0 then
 
-d=br<0 and math.min(d-aj,g-br)or math.min(d,g+aj)
-if br<0 then j=v.." 0 - "..w end
-if b~=a.holder then bx(a,b,4000000000000000+d,d)end
-by(a,b,f,d,ad,n,j)
+d=bt<0 and math.min(d-aj,h-bt)or math.min(d,h+aj)
+if bt<0 then j=v.." 0 - "..aa end
+if b~=a.holder then by(a,b,4000000000000000+d,d)end
+bz(a,b,f,d,ad,n,j)
 return{"Holder"}
 end
 end
-if f~="x"or not fn then
-cd(a,b,f,n)
-if br>g then
-bx(a,b,6000000000000000+br,br)
-by(a,b,"x",br,0,0,"0 0 - ")
+if f~="x"or not fs then
+cg(a,b,f,n)
+if bt>h then
+by(a,b,6000000000000000+bt,bt)
+bz(a,b,"x",bt,0,0,"0 0 - ")
 end
 end
-return{fn and(f=="h"and"Holder"or f=="w"and"Waiter")or"Unknown"}
+return{fs and(f=="h"and"Holder"or f=="w"and"Waiter")or"Unknown"}
 end`]
 
-const $leaveSeveral: Binding.Part = ["leave", 46, `local function ix(s,ab)
-local aa,iy={},{"Holder"}
-for h,q in ipairs(ab)do
-if q.time~=0 or q.lock~=h-1 then return nil end
-local ae=s[h].record
-if not fk(q.token,redis.pcall("HMGET",ae,"#","#1"))then return nil end
+const $isOneRelease: Binding.Part = ["leave", 46, `local function ji(ab)
+for g,s in ipairs(ab)do
+if s.time~=0 or s.lock~=g-1 or s.token~=ab[1].token then return false end
 end
-for h,l in ipairs(s)do
-local ce=redis.pcall("HDEL",l.record,"#1",ab[h].token)
-aa[h]=type(ce)=="table"and{"Failed",ce.err}or iy
-end
-return aa
+return true
 end`]
 
-const $version1Key: Binding.Part = ["lock", 49, `local function ec(l,aw)return string.sub(l.record,1,-6)..aw end`]
+const $version1Key: Binding.Part = ["lock", 49, `local function ed(o,av)return string.sub(o.record,1,-6)..av end`]
 
-const $version1Holders: Binding.Part = ["lock", 52, `local function hf(l,bs)
-local ci,cg="("..aq,{}
-local i=e("ZRANGEBYSCORE",ec(l,"held"),ci,"+inf","WITHSCORES","LIMIT","0",bs)
+const $version1Holders: Binding.Part = ["lock", 52, `local function hl(o,bu)
+local bn,ci="("..aq,{}
+local i=e("ZRANGEBYSCORE",ed(o,"held"),bn,"+inf","WITHSCORES","LIMIT","0",bu)
 for t=1,#i,2 do
-local ac=e("HGET",ec(l,"state"),i[t])or""
-local n,v,o,j=string.match(ac,"^h (%d+) (%d+) (%d+) (.*)$")
-if o then
-cg[#cg+1]=i[t+1].." "..o.." "..n.." "..v.." "..j
+local x=e("HGET",ed(o,"state"),i[t])or""
+local n,v,p,j=string.match(x,"^h (%d+) (%d+) (%d+) (.*)$")
+if p then
+ci[#ci+1]=i[t+1].." "..p.." "..n.." "..v.." "..j
 end
 end
-return cg
+return ci
 end`]
 
-const $readVersion1: Binding.Part = ["lock", 67, `local function jb(l)
-local z=redis.pcall("GET",l.record)
+const $readVersion1: Binding.Part = ["lock", 67, `local function jl(o)
+local z=redis.pcall("GET",o.record)
 if type(z)~="string"or not string.match(z,"^%d+$")then return nil end
-local v,as=e("HGET",ec(l,"state"),"#limit"),hf(l,"1")[1]
-local bt=(v or as)and"1000000000000"or"0"
-return{"2 0 "..bt.." "..(v or"1").." 0 "..z.." 0 -",as}
+local v,ar=e("HGET",ed(o,"state"),"#limit"),hl(o,"1")[1]
+local bv=(v or ar)and"1000000000000"or"0"
+return{"2 0 "..bv.." "..(v or"1").." 0 "..z.." 0 -",ar}
 end`]
 
-const $openLock: Binding.Part = ["lock", 78, `local function cm(l,b,i,jc)
-i=i or redis.pcall("HMGET",l.record,"#","#1",b)
-local hg=false
+const $openLock: Binding.Part = ["lock", 78, `local function cn(o,b,i,jm)
+i=i or redis.pcall("HMGET",o.record,"#","#1",b)
+local hm=false
 if i.err then
-i=jb(l)
-hg=i~=nil
+i=jl(o)
+hm=i~=nil
 
-if not i then i=e("HMGET",l.record,"#","#1",b)end
+if not i then i=e("HMGET",o.record,"#","#1",b)end
 end
-if not i[1]and not jc and e("EXISTS",l.record)==1 then
+if not i[1]and not jm and e("EXISTS",o.record)==1 then
 error("WRONGTYPE another program keeps a hash in place of this lock",0)
 end
-local cz=i[1]or e("ZCARD",l.order)>0 and"2 1 1000000000000 1 0 0 0 "or"2 0 0 1 0 0 0 "
-local bc,bt,v,r,z,av,as=
-string.match(cz,"^2 (%d+) (%d+) (%d+) (%d+) (%d+) (%d+) (.*)$")
-if not bc then error("WRONGTYPE another version of effect-dlock keeps this lock",0)end
+local bd=i[1]or e("ZCARD",o.order)>0 and"2 1 1000000000000 1 0 0 0 "or"2 0 0 1 0 0 0 "
+local be,bv,v,r,z,at,ar=
+string.match(bd,"^2 (%d+) (%d+) (%d+) (%d+) (%d+) (%d+) (.*)$")
+if not be then error("WRONGTYPE another version of effect-dlock keeps this lock",0)end
 local a={
-record=l.record,order=l.order,isVersion1=hg,
-sweepAt=bc,others=bt,limit=v,till=r,last=z,place=av,
+record=o.record,order=o.order,isVersion1=hm,
+sweepAt=be,others=bv,limit=v,till=r,last=z,place=at,
 
 known=b,entry=i[3],
 
 holder="",held=0,ends=0,fence="0",about=""
 }
 if i[2]then
-local d,o,n,j=string.match(i[2],"^(%d+) (%d+) (%d+) (.*)$")
-a.holder,a.ends,a.fence,a.about=as,tonumber(d),o,j
-if a.ends>g then a.held=tonumber(n)end
+local d,p,n,j=string.match(i[2],"^(%d+) (%d+) (%d+) (.*)$")
+a.holder,a.ends,a.fence,a.about=ar,tonumber(d),p,j
+if a.ends>h then a.held=tonumber(n)end
 end
 return a
 end`]
 
-const $firstInOrder: Binding.Part = ["lock", 111, `local function hh(a)
+const $firstInOrder: Binding.Part = ["lock", 111, `local function hn(a)
 a.first=a.first or e("ZRANGE",a.order,"0","0","WITHSCORES")
 return a.first[1],a.first[2]
 end`]
 
-const $isQueued: Binding.Part = ["lock", 117, `local function gf(a)
-local b,az=hh(a)
-return b and tonumber(az)<4000000000000000
+const $isQueued: Binding.Part = ["lock", 117, `local function gj(a)
+local b,bb=hn(a)
+return b and tonumber(bb)<4000000000000000
 end`]
 
-const $isOver: Binding.Part = ["lock", 123, `local function en(a)
-return a.holder~=""and a.held==0 or a.sweepAt~="0"and tonumber(a.sweepAt)<=g
+const $isOver: Binding.Part = ["lock", 123, `local function es(a)
+return a.holder~=""and a.held==0 or a.sweepAt~="0"and tonumber(a.sweepAt)<=h
 end`]
 
-const $freePermits: Binding.Part = ["lock", 128, `local function em(a)return bm>g and 0 or a.limit-a.others-a.held end`]
+const $freePermits: Binding.Part = ["lock", 128, `local function er(a)return bo>h and 0 or a.limit-a.others-a.held end`]
 
-const $readToken: Binding.Part = ["lock", 131, `local function ct(a,b)
+const $readToken: Binding.Part = ["lock", 131, `local function cx(a,b)
 if b==a.holder then return"h",a.ends,a.fence,a.held,a.about end
-local ac=b==a.known and a.entry or b~=a.known and e("HGET",a.record,b)
-if not ac then return nil end
-local f,d,ad,n,j=string.match(ac,"^(%a) (%d+) (%d+) (%d+) (.*)$")
+local x=b==a.known and a.entry or b~=a.known and e("HGET",a.record,b)
+if not x then return nil end
+local f,d,ad,n,j=string.match(x,"^(%a) (%d+) (%d+) (%d+) (.*)$")
 return f,tonumber(d),ad,n,j
 end`]
 
-const $findToken: Binding.Part = ["lock", 141, `local function cu(a,b)
-local f,d,ad,n,j=ct(a,b)
+const $findToken: Binding.Part = ["lock", 141, `local function cy(a,b)
+local f,d,ad,n,j=cx(a,b)
 if f=="h"and b~=a.holder and not e("ZSCORE",a.order,b)then
 a.sweepAt="1"
 return nil
@@ -956,74 +980,74 @@ end
 return f,d,ad,n,j
 end`]
 
-const $parseAbout: Binding.Part = ["lock", 151, `local function ca(j)
-local v,af,aj,k,w=string.match(j,"^(%d+) (%d)%+?(%d*) (%S+) (.*)$")
-return v,af,k,w,tonumber(aj)or 0
+const $parseAbout: Binding.Part = ["lock", 151, `local function cb(j)
+local v,af,aj,k,aa=string.match(j,"^(%d+) (%d)%+?(%d*) (%S+) (.*)$")
+return v,af,k,aa,tonumber(aj)or 0
 end`]
 
-const $leaseEnd: Binding.Part = ["lock", 157, `local function et(d,j)
-local m,m,m,m,aj=ca(j)
+const $leaseEnd: Binding.Part = ["lock", 157, `local function ey(d,j)
+local m,m,m,m,aj=cb(j)
 return d-aj
 end`]
 
-const $writeLock: Binding.Part = ["lock", 163, `local function bk(a,fo,ew)
-if fo==a.known then a.known=nil end
-local cz="2 "..a.sweepAt.." "..a.others.." "..a.limit.." "..a.till.." "..a.last
+const $writeLock: Binding.Part = ["lock", 163, `local function bl(a,ft,fb)
+if ft==a.known then a.known=nil end
+local bd="2 "..a.sweepAt.." "..a.others.." "..a.limit.." "..a.till.." "..a.last
 .." "..a.place.." "..a.holder
-if fo then e("HSET",a.record,"#",cz,fo,ew)else e("HSET",a.record,"#",cz)end
+if ft then e("HSET",a.record,"#",bd,ft,fb)else e("HSET",a.record,"#",bd)end
 end`]
 
-const $outlive: Binding.Part = ["lock", 171, `local function fp(a,d)
+const $outlive: Binding.Part = ["lock", 171, `local function fu(a,d)
 if d+86400000<=tonumber(a.till)then return end
 if a.isVersion1 then
 e("DEL",a.record)
 a.isVersion1=false
 end
 
-bk(a)
-a.till=u(d+86400000+3600000)
+bl(a)
+a.till=w(d+86400000+3600000)
 e("PEXPIREAT",a.record,a.till)
 e("PEXPIREAT",a.order,a.till)
 end`]
 
-const $writeToken: Binding.Part = ["lock", 185, `local function by(a,b,f,d,ad,n,j)
-fp(a,d)
-local ac=u(d).." "..ad.." "..n.." "..j
+const $writeToken: Binding.Part = ["lock", 185, `local function bz(a,b,f,d,ad,n,j)
+fu(a,d)
+local x=w(d).." "..ad.." "..n.." "..j
 if b==a.holder then
 a.held,a.ends,a.fence,a.about=tonumber(n),d,ad,j
-bk(a,"#1",ac)
+bl(a,"#1",x)
 else
-bk(a,b,f.." "..ac)
+bl(a,b,f.." "..x)
 end
 end`]
 
-const $placeToken: Binding.Part = ["lock", 197, `local function bx(a,b,az,fq,jd)
-fp(a,fq)
+const $placeToken: Binding.Part = ["lock", 197, `local function by(a,b,bb,fv,jn)
+fu(a,fv)
 a.first=nil
 
-if e("ZADD",a.order,az,b)==1 and not jd then
-local ce=redis.pcall("PEXPIREAT",a.order,a.till)
-if type(ce)=="table"then
+if e("ZADD",a.order,bb,b)==1 and not jn then
+local cf=redis.pcall("PEXPIREAT",a.order,a.till)
+if type(cf)=="table"then
 
 e("ZREM",a.order,b)
-error(ce,0)
+error(cf,0)
 end
 end
-if a.sweepAt=="0"or fq<tonumber(a.sweepAt)then a.sweepAt=u(fq)end
+if a.sweepAt=="0"or fv<tonumber(a.sweepAt)then a.sweepAt=w(fv)end
 end`]
 
-const $holdLock: Binding.Part = ["lock", 214, `local function ep(a,b,d,n,j,o)
-a.last=u(math.max(a.last+1,o or cx))
+const $holdLock: Binding.Part = ["lock", 214, `local function eu(a,b,d,n,j,p)
+a.last=w(math.max(a.last+1,p or ct))
 if a.held==0 then
 a.holder=b
 else
-bx(a,b,4000000000000000+d,d)
+by(a,b,4000000000000000+d,d)
 a.others=a.others+n
 end
-by(a,b,"h",d,a.last,n,j)
+bz(a,b,"h",d,a.last,n,j)
 end`]
 
-const $forgetToken: Binding.Part = ["lock", 226, `local function cd(a,b,f,n)
+const $forgetToken: Binding.Part = ["lock", 226, `local function cg(a,b,f,n)
 if b==a.known then a.known=nil end
 if a.first and b==a.first[1]then a.first=nil end
 if b==a.holder then
@@ -1034,9 +1058,9 @@ return
 elseif f=="h"then
 a.others=a.others-n
 
-if not pcall(bk,a,b,"")then
+if not pcall(bl,a,b,"")then
 e("HDEL",a.record,"")
-bk(a,b,"")
+bl(a,b,"")
 end
 end
 e("HDEL",a.record,b)
@@ -1044,440 +1068,449 @@ e("HDEL",a.record,b)
 if e("ZREM",a.order,b)==1 and not f then a.sweepAt="1"end
 end`]
 
-const $readHeld: Binding.Part = ["queue", 6, `local function hk(i)
-local bc,r,z,av,as=string.match(i[1]or"","^2 (%d+) 0 1 (%d+) (%d+) (%d+) (.*)$")
+const $readHeld: Binding.Part = ["queue", 6, `local function hq(i)
+local be,r,z,at,ar=string.match(i[1]or"","^2 (%d+) 0 1 (%d+) (%d+) (%d+) (.*)$")
 
-local d,o,w=string.match(bc and i[2]or"","^(%d+) (%d+) 1 %d+ %d %S+ (.*)$")
-if not d or d-g<=0 or bc-g<=0 then return nil end
-return bc,r,z,av,as,d,o,w
+local d,p,aa=string.match(be and i[2]or"","^(%d+) (%d+) 1 %d+ %d %S+ (.*)$")
+if not d or d-h<=0 or be-h<=0 then return nil end
+return be,r,z,at,ar,d,p,aa
 end`]
 
-const $queueBehind: Binding.Part = ["queue", 15, `local function ic(ah,b,ba,j,i)
-local bc,r,z,av,as,d,o,w=hk(i)
-local bg,l=g+ba,ah.keys
-if not d or i[3]or as==b or ah.limit~="1"or bg+86400000>r+0 then return nil end
-av=u(av+1)
-local df=e("ZCOUNT",l.order,"0","("..av)
-if df==0 then return nil end
-local hl=u(bg)
-if bg<bc+0 then bc=hl end
-e("ZADD",l.order,av,b)
-e("HSET",l.record,"#","2 "..bc.." 0 1 "..r.." "..z.." "..av.." "..as,
-b,"w "..hl.." "..av.." "..ah.permits.." 1"..j)
-return{"Waiting",ba,z,df,d-g,o,w}
+const $queueBehind: Binding.Part = ["queue", 15, `local function im(ah,b,bc,j,i)
+local be,r,z,at,ar,d,p,aa=hq(i)
+local bi,o=h+bc,ah.keys
+if not d or i[3]or ar==b or ah.limit~="1"or bi+86400000>r+0 then return nil end
+at=w(at+1)
+local di=e("ZCOUNT",o.order,"0","("..at)
+if di==0 then return nil end
+local hr=w(bi)
+if bi<be+0 then be=hr end
+e("ZADD",o.order,at,b)
+e("HSET",o.record,"#","2 "..be.." 0 1 "..r.." "..z.." "..at.." "..ar,
+b,"w "..hr.." "..at.." "..ah.permits.." 1"..j)
+return{"Waiting",bc,z,di,d-h,p,aa}
 end`]
 
-const $handOff: Binding.Part = ["queue", 32, `local function iz(l,k,b,i)
-local bc,r,z,av,as=hk(i)
-if as~=b or bm>g then return nil end
-local at,az=unpack(redis.pcall("ZRANGE",l.order,"0","0","WITHSCORES"))
+const $handOff: Binding.Part = ["queue", 32, `local function jj(o,k,b,i)
+local be,r,z,at,ar=hq(i)
+if ar~=b or bo>h then return nil end
+local as,bb=unpack(redis.pcall("ZRANGE",o.order,"0","0","WITHSCORES"))
 
-local ac=at and at~=b and az-4000000000000000<0 and redis.pcall("HGET",l.record,at)
-local bg,j,dn=string.match(type(ac)=="string"and ac or"","^w (%d+) %d+( 1 %d+ 1 (%S+) .*)$")
-if not bg or bg-g<=0 or bg+86400000>r+0 or dn~=k and not hm(dn)then return nil end
-local o=z-cx<0 and bb or u(z+1)
-e("HDEL",l.record,"#1",b)
-local cz="2 "..bc.." 0 1 "..r.." "..o.." "..av.." "..at
-e("HSET",l.record,"#",cz,"#1",bg.." "..o..j)
-e("ZREM",l.order,at)
-local aa={ {"Holder"} }
-cy=k
-ee(dn,"granted",at,o)
-cr(aa)
-return aa
+local x=as and as~=b and bb-4000000000000000<0 and redis.pcall("HGET",o.record,as)
+local bi,j,dr=string.match(type(x)=="string"and x or"","^w (%d+) %d+( 1 %d+ 1 (%S+) .*)$")
+if not bi or bi-h<=0 or bi+86400000>r+0 or dr~=k and not hs(dr)then return nil end
+local p=z-ct<0 and aw or w(z+1)
+e("HDEL",o.record,"#1",b)
+local bd="2 "..be.." 0 1 "..r.." "..p.." "..at.." "..as
+e("HSET",o.record,"#",bd,"#1",bi.." "..p..j)
+e("ZREM",o.order,as)
+local y={ {"Holder"} }
+db=k
+ef(dr,"granted",as,p)
+cv(y)
+return y
 end`]
 
-const $refreshToken: Binding.Part = ["refresh", 7, `local function jh(a,q,af)
+const $refreshToken: Binding.Part = ["refresh", 7, `local function jr(a,s,af)
 if a.isVersion1 then return{"Gone"}end
 
 e("HDEL",a.record,"")
-return ei(a,q.token,q.ttlMillis,q.livenessMillis,af)
+return em(a,s.token,s.ttlMillis,s.livenessMillis,af)
 end`]
 
-const $renewAlone: Binding.Part = ["refresh", 16, `local function ji(s,ab)
-local aa,dq,hn={},0,""
-for h,q in ipairs(ab)do
-if q.lock~=h-1 then return nil end
-local ae,da=s[h].record,g+q.ttlMillis
-local i=redis.pcall("HMGET",ae,"#","#1")
-local r,d=fk(q.token,i)
+const $renewAlone: Binding.Part = ["refresh", 16, `local function js(l,ab)
+local y={}
+for g,s in ipairs(ab)do
+if s.lock~=g-1 then return nil end
+local ag,eg=l[g].record,h+s.ttlMillis
+local i=redis.pcall("HMGET",ag,"#","#1")
+local r,d=fp(s.token,i)
 
-local am,o=string.match(r and i[2]or"","^%d+( (%d+) %d+ %d+ %d [^-].*)$")
-if not am or da>r-86400000 then return nil end
-if da>d then
-if da~=dq then dq,hn=da,u(da)end
-if redis.pcall("HSET",ae,"#1",hn..am)~=0 then return nil end
+local am,p=string.match(r and i[2]or"","^%d+( (%d+) %d+ %d+ %d [^-].*)$")
+if not am or eg>r-86400000 then return nil end
+if eg>d and redis.pcall("HSET",ag,"#1",w(eg)..am)~=0 then return nil end
+y[g]={"Held",math.max(eg,d)-h,p}
 end
-aa[h]={"Held",math.max(da,d)-g,o}
-end
-return aa
+return y
 end`]
 
-const $refreshPart: Binding.Part = ["refreshFlights", 10, `local function jj(q,w)
-local c=q.flight
-local f,p,am=co(c,q.token)
+const $refreshPart: Binding.Part = ["refreshFlights", 10, `local function jt(s,aa)
+local c=s.flight
+local f,q,am=cp(c,s.token)
 
 e("HDEL",c.state,"#")
-local ai,ar=fa(c)
-if#ai+#ar>0 then
-fb(c,ai,ar)
-f,p,am=co(c,q.token)
+local ai,ba=ff(c)
+if#ai+#ba>0 then
+fg(c,ai,ba)
+f,q,am=cp(c,s.token)
 end
-local x={gz(c,q.token,q.ttlMillis,w,f,p,am)}
-if x[1]=="Outcome"and#x[3]>65536 then return{"Stored",x[2]}end
-return x
+local u={hd(c,s.token,s.ttlMillis,aa,f,q,am)}
+if u[1]=="Outcome"and#u[3]>65536 then return{"Stored",u[2]}end
+return u
 end`]
 
-const $allHolders: Binding.Part = ["revoke", 6, `local function jk(a)
-local ak=e("ZRANGEBYSCORE",a.order,4000000000000000+g+1,6000000000000000)
+const $allHolders: Binding.Part = ["revoke", 6, `local function ju(a)
+local ak=e("ZRANGEBYSCORE",a.order,4000000000000000+h+1,6000000000000000)
 if a.held>0 then
-table.insert(ak,e("ZCOUNT",a.order,4000000000000000+g+1,"("..u(4000000000000000+a.ends))+1,a.holder)
+table.insert(ak,e("ZCOUNT",a.order,4000000000000000+h+1,"("..w(4000000000000000+a.ends))+1,a.holder)
 end
 return ak
 end`]
 
-const $isRedisFull: Binding.Part = ["run", 22, `local function hp(fi)
-local hq=redis.pcall("ZADD",fi,"XX","0","")
-return type(hq)=="table"and string.sub(hq.err,1,3)=="OOM"
+const $isRedisFull: Binding.Part = ["run", 22, `local function hu(fn)
+local hv=redis.pcall("ZADD",fn,"XX","0","")
+return type(hv)=="table"and string.sub(hv.err,1,3)=="OOM"
+end`]
+
+const $locksAt: Binding.Part = ["run", 28, `local function fz(ae,cu)
+local l={}
+for g=1,cu do l[g]={record=KEYS[ae+2*g-2],order=KEYS[ae+2*g-1]}end
+return l
 end`]
 
 const $call: Binding.Part = ["server", 4, `local e=redis.call`]
 
-const $stamp: Binding.Part = ["server", 7, `local eg=e("TIME")`]
+const $stamp: Binding.Part = ["server", 7, `local ek=e("TIME")`]
 
-const $nowMicros: Binding.Part = ["server", 8, `local cx=eg[1]*1000000+eg[2]`]
+const $nowMicros: Binding.Part = ["server", 8, `local ct=ek[1]*1000000+ek[2]`]
 
-const $now: Binding.Part = ["server", 9, `local g=(cx-cx%1000)/1000`]
+const $now: Binding.Part = ["server", 9, `local h=(ct-ct%1000)/1000`]
 
-const $text: Binding.Part = ["server", 12, `local function u(ad)return string.format("%.0f",ad)end`]
+const $texts: Binding.Part = ["server", 12, `local ic={}`]
 
-const $microDigits: Binding.Part = ["server", 15, `local bb=eg[1]..string.sub("00000"..eg[2],-6)`]
-
-const $nowDigits: Binding.Part = ["server", 16, `local aq=string.sub(bb,1,-4)`]
-
-const $wordsOf: Binding.Part = ["server", 23, `local function ds(error)return type(error)=="table"and error.err or tostring(error)end`]
-
-const $attempt: Binding.Part = ["server", 26, `local function dv(ev,...)
-local bv,au=pcall(ev,...)
-if bv then return au end
-return{"Failed",ds(au)}
+const $text: Binding.Part = ["server", 15, `local function w(ad)
+local cs=ic[ad]or string.format("%.0f",ad)
+ic[ad]=cs
+return cs
 end`]
 
-const $reached: Binding.Part = ["settle", 9, `local fx={}`]
+const $microDigits: Binding.Part = ["server", 22, `local aw=ek[1]..string.sub("00000"..ek[2],-6)`]
 
-const $isReachable: Binding.Part = ["settle", 10, `local function hm(k)
-if fx[k]==nil then
-local al=string.sub(k,-1)=="~"or redis.pcall("PUBSUB","NUMSUB",k)
-fx[k]=type(al)~="table"or al.err~=nil or al[2]>0
+const $nowDigits: Binding.Part = ["server", 23, `local aq=string.sub(aw,1,-4)`]
+
+const $wordsOf: Binding.Part = ["server", 30, `local function dd(error)return type(error)=="table"and error.err or tostring(error)end`]
+
+const $attempt: Binding.Part = ["server", 33, `local function dw(fa,...)
+local bf,al=pcall(fa,...)
+if bf then return al end
+return{"Failed",dd(al)}
+end`]
+
+const $reached: Binding.Part = ["settle", 9, `local gd={}`]
+
+const $isReachable: Binding.Part = ["settle", 10, `local function hs(k)
+if gd[k]==nil then
+local cc=string.sub(k,-1)=="~"or redis.pcall("PUBSUB","NUMSUB",k)
+gd[k]=type(cc)~="table"or cc.err~=nil or cc[2]>0
 end
-return fx[k]
+return gd[k]
 end`]
 
-const $leaver: Binding.Part = ["settle", 19, `local cy=""`]
+const $leaver: Binding.Part = ["settle", 19, `local db=""`]
 
 const $told: Binding.Part = ["settle", 26, `local ap={}`]
 
-const $tellToken: Binding.Part = ["settle", 27, `local function ee(k,jr,b,dz)
+const $tellToken: Binding.Part = ["settle", 27, `local function ef(k,jz,b,cs)
 ap[#ap+1]=k
-ap[#ap+1]='["'..jr..'","'..b..'","'..dz..'"]'
+ap[#ap+1]='["'..jz..'","'..b..'","'..cs..'"]'
 end`]
 
-const $publishTold: Binding.Part = ["settle", 35, `local function cr(bo)
+const $publishTold: Binding.Part = ["settle", 35, `local function cv(bq)
 if#ap==0 then return end
-local dq,fy={},{}
+local id,ge={},{}
 for t=1,#ap,2 do
-local k,bi=ap[t],dq[ap[t]]
-if not bi or#bi==64 then
-bi={inbox=k}
-dq[k],fy[#fy+1]=bi,bi
+local k,bj=ap[t],id[ap[t]]
+if not bj or#bj==64 then
+bj={inbox=k}
+id[k],ge[#ge+1]=bj,bj
 end
-bi[#bi+1]=ap[t+1]
+bj[#bj+1]=ap[t+1]
 end
-for m,bi in ipairs(fy)do
-local hu='{"v":1,"events":['..table.concat(bi,",").."]}"
-if bi.inbox==cy then
-bo[#bo+1]={"Told",hu}
+for m,bj in ipairs(ge)do
+local ie='{"v":1,"events":['..table.concat(bj,",").."]}"
+if bj.inbox==db then
+bq[#bq+1]={"Told",ie}
 else
-redis.pcall("PUBLISH",bi.inbox,hu)
+redis.pcall("PUBLISH",bj.inbox,ie)
 end
 end
 end`]
 
-const $sweepOrder: Binding.Part = ["settle", 58, `local function gd(a)
+const $sweepOrder: Binding.Part = ["settle", 58, `local function gh(a)
 
 
-local function hv(aw)
-local i=e("ZRANGEBYSCORE",a.order,aw,aw+1000000000000000,"WITHSCORES","LIMIT",0,64+1)
+local function ig(av)
+local i=e("ZRANGEBYSCORE",a.order,av,av+1000000000000000,"WITHSCORES","LIMIT",0,64+1)
 for t=1,#i,2 do
-local b,d=i[t],i[t+1]-aw
-if d>g or t>2*64 then return(t-1)/2,d end
-local f,m,m,n=ct(a,b)
-cd(a,b,f,n)
+local b,d=i[t],i[t+1]-av
+if d>h or t>2*64 then return(t-1)/2,d end
+local f,m,m,n=cx(a,b)
+cg(a,b,f,n)
 end
 return#i/2,nil
 end
 
 
 
-local function js(bs)
-local bd,at=0,nil
-for m,b in ipairs(e("ZRANGEBYSCORE",a.order,0,4000000000000000,"LIMIT",0,bs))do
-local f,d=ct(a,b)
-if d and d>g then
-at=math.min(at or d,d)
+local function ka(bu)
+local bg,as=0,nil
+for m,b in ipairs(e("ZRANGEBYSCORE",a.order,0,4000000000000000,"LIMIT",0,bu))do
+local f,d=cx(a,b)
+if d and d>h then
+as=math.min(as or d,d)
 else
-cd(a,b,f)
-bd=bd+1
+cg(a,b,f)
+bg=bg+1
 end
 end
-return bd,bd==bs and g or at
+return bg,bg==bu and h or as
 end
 
-local bd,eh=hv(4000000000000000)
-local m,jt=hv(6000000000000000)
-local dx,ju=js(64-bd)
+local bg,el=ig(4000000000000000)
+local m,kb=ig(6000000000000000)
+local dy,kc=ka(64-bg)
 
-if not eh then a.others=0 end
-local at=math.min(eh or math.huge,jt or math.huge,ju or math.huge)
-a.sweepAt=at<math.huge and u(at)or"0"
-fp(a,g)
-bk(a)
-return bd+dx,eh and eh<=g
+if not el then a.others=0 end
+local as=math.min(el or math.huge,kb or math.huge,kc or math.huge)
+a.sweepAt=as<math.huge and w(as)or"0"
+fu(a,h)
+bl(a)
+return bg+dy,el and el<=h
 end`]
 
-const $seeToFirst: Binding.Part = ["settle", 101, `local function jv(a,b,ch,cb)
-local f,d,m,n,j=ct(a,b)
+const $seeToFirst: Binding.Part = ["settle", 101, `local function kd(a,b,cj,cd)
+local f,d,m,n,j=cx(a,b)
 if f~="w"then
 
 a.first=nil
 e("ZREM",a.order,b)
 return 0
-elseif d<=g then
-cd(a,b,f)
+elseif d<=h then
+cg(a,b,f)
 return 0
 end
-local m,af,k,m,aj=ca(j)
-local hw=(af=="1"or k==cy)and not cb[b]
+local m,af,k,m,aj=cb(j)
+local ih=(af=="1"or k==db)and not cd[b]
 if tonumber(n)>tonumber(a.limit)then
 
-cd(a,b,f)
-ee(k,"overlimit",b,a.limit)
+cg(a,b,f)
+ef(k,"overlimit",b,a.limit)
 return 0
-elseif tonumber(n)>ch then
+elseif tonumber(n)>cj then
 return nil
-elseif hw and k~=cy and not hm(k)then
+elseif ih and k~=db and not hs(k)then
 
-bx(a,b,6000000000000000+d,d)
-bk(a)
+by(a,b,6000000000000000+d,d)
+bl(a)
 return 0
 end
 
-ep(a,b,d+aj,n,j)
+eu(a,b,d+aj,n,j)
 if a.holder==b then
 a.first=nil
 e("ZREM",a.order,b)
 end
-if hw then ee(k,"granted",b,a.last)end
+if ih then ef(k,"granted",b,a.last)end
 return n
 end`]
 
-const $settleLock: Binding.Part = ["settle", 139, `local function dc(a,cb)
-local bd=0
-if a.holder~=""and a.held==0 then cd(a,a.holder)end
-if a.sweepAt~="0"and tonumber(a.sweepAt)<=g then bd,a.isUnsettled=gd(a)end
-local ch=em(a)
-while ch>0 and a.sweepAt~="0"do
-local hx,az=hh(a)
-if not hx then
+const $settleLock: Binding.Part = ["settle", 139, `local function de(a,cd)
+local bg=0
+if a.holder~=""and a.held==0 then cg(a,a.holder)end
+if a.sweepAt~="0"and tonumber(a.sweepAt)<=h then bg,a.isUnsettled=gh(a)end
+local cj=er(a)
+while cj>0 and a.sweepAt~="0"do
+local ei,bb=hn(a)
+if not ei then
 
 a.sweepAt,a.others="0",0
-bk(a)
-return em(a)
-elseif tonumber(az)>=4000000000000000 then
-return ch
-elseif bd==64 then
+bl(a)
+return er(a)
+elseif tonumber(bb)>=4000000000000000 then
+return cj
+elseif bg==64 then
 a.isUnsettled=true
 return 0
 else
-bd=bd+1
-local hy=jv(a,hx,ch,cb)
-if not hy then return 0 end
-ch=ch-hy
+bg=bg+1
+local ii=kd(a,ei,cj,cd)
+if not ii then return 0 end
+cj=cj-ii
 end
 end
-return ch
+return cj
 end`]
 
-const $acquire: Binding.Part = ["acquire", 99, `local function jz(ao,b,p,y,ba,de,af,k,w,o)
-if g>=p then return"Late"end
-local j=" "..af.." "..k.." "..w
-local d,i=g+y,{}
+const $acquire: Binding.Part = ["acquire", 99, `local function kh(ao,b,q,ac,bc,dh,af,k,aa,p)
+if h>=q then return"Late"end
+local j=" "..af.." "..k.." "..aa
+local d,i=h+ac,{}
 if#af>1 then d=d+string.sub(af,3)end
 
-if o~="0"and bm>o/1000 and string.sub(o,1,1)~="-"then o="0"end
-if o+0>=0 and bm<=g then
-local be
-be,i=ia(ao,b,d,j,o=="0"and bb or o)
-if be then return"Granted",y,be end
-local ge=de and ic(ao[1],b,ba,j,i[1])
-if ge then return unpack(ge)end
+if p~="0"and bo>p/1000 and string.sub(p,1,1)~="-"then p="0"end
+if p+0>=0 and bo<=h then
+local bh
+bh,i=ik(ao,b,d,j,p=="0"and aw or p)
+if bh then return"Granted",ac,bh end
+local gi=dh and im(ao[1],b,bc,j,i[1])
+if gi then return unpack(gi)end
 end
 
-local s,cj,bj,ck,el,cl={},{},{},false,false,true
-for h,ah in ipairs(ao)do
-local a=cm(ah.keys,b,i[h])
-s[h]=a
-ck=ck or a.entry or a.holder==b
-el=el or a.limit~=ah.limit
+local l,ck,bk,cl,eq,cm={},{},{},false,false,true
+for g,ah in ipairs(ao)do
+local a=cn(ah.keys,b,i[g])
+l[g]=a
+cl=cl or a.entry or a.holder==b
+eq=eq or a.limit~=ah.limit
 end
 
-if ck then
-local id=string.sub(af,1,1)=="1"
-local x=hz(s,b,y,ba,id,bj)
-cr()
-if#bj>0 then return"Noted",bj,cj,x end
-return unpack(x)
+if cl then
+local io=string.sub(af,1,1)=="1"
+local u=ij(l,b,ac,bc,io,bk)
+cv()
+if#bk>0 then return"Noted",bk,ck,u end
+return unpack(u)
 end
 
-if el then
-for h,a in ipairs(s)do ib(a,h-1,ao[h].limit,cj)end
+if eq then
+for g,a in ipairs(l)do il(a,g-1,ao[g].limit,ck)end
 end
-for m,a in ipairs(s)do
-a.free=em(a)
-cl=cl and not en(a)and(a.sweepAt=="0"or a.free<=0 or not gf(a))
+for m,a in ipairs(l)do
+a.free=er(a)
+cm=cm and not es(a)and(a.sweepAt=="0"or a.free<=0 or not gj(a))
 end
-if not cl then
-for h,a in ipairs(s)do
-a.free=dc(a,{})
-if a.isUnsettled then bj[#bj+1]=h-1 end
+if not cm then
+for g,a in ipairs(l)do
+a.free=de(a,{})
+if a.isUnsettled then bk[#bk+1]=g-1 end
 end
-cr()
+cv()
 end
-if string.sub(o,1,1)=="-"then
+if string.sub(p,1,1)=="-"then
 
-for m,a in ipairs(s)do a.free=a.limit-a.others-a.held end
+for m,a in ipairs(l)do a.free=a.limit-a.others-a.held end
 end
-local eo,x=true
-for h,a in ipairs(s)do eo=eo and a.free>=tonumber(ao[h].permits)end
+local et,u=true
+for g,a in ipairs(l)do et=et and a.free>=tonumber(ao[g].permits)end
 
-if eo then
-local be={}
-for h,a in ipairs(s)do
-ep(a,b,d,ao[h].permits,ao[h].limit..j,o~="0"and math.abs(o))
-be[h]=a.last
+if et then
+local bh={}
+for g,a in ipairs(l)do
+eu(a,b,d,ao[g].permits,ao[g].limit..j,p~="0"and math.abs(p))
+bh[g]=a.last
 end
-x={"Granted",y,be}
-elseif de and s[1].isVersion1 then
+u={"Granted",ac,bh}
+elseif dh and l[1].isVersion1 then
 
-x={"Waiting",math.min(ba,3000),s[1].last,0,du(s[1])}
-elseif de then
-local a,ah,bg=s[1],ao[1],g+ba
-a.place=u(a.place+1)
-local df=gg(a,a.place)
-bx(a,b,a.place,bg,df>0)
-by(a,b,"w",bg,a.place,ah.permits,ah.limit..j)
-x={"Waiting",ba,a.last,df,du(a)}
+u={"Waiting",math.min(bc,3000),l[1].last,0,dv(l[1])}
+elseif dh then
+local a,ah,bi=l[1],ao[1],h+bc
+a.place=w(a.place+1)
+local di=gk(a,a.place)
+by(a,b,a.place,bi,di>0)
+bz(a,b,"w",bi,a.place,ah.permits,ah.limit..j)
+u={"Waiting",bc,a.last,di,dv(a)}
 else
-local eq={}
-for h,a in ipairs(s)do
-if a.free<tonumber(ao[h].permits)then eq[#eq+1]={"Blocker",h-1,du(a)}end
-if a.isChanged then bk(a)end
+local ev={}
+for g,a in ipairs(l)do
+if a.free<tonumber(ao[g].permits)then ev[#ev+1]={"Blocker",g-1,dv(a)}end
+if a.isChanged then bl(a)end
 end
-x={"Refused",eq}
+u={"Refused",ev}
 end
-if#bj+#cj>0 then return"Noted",bj,cj,x end
-return unpack(x)
+if#bk+#ck>0 then return"Noted",bk,ck,u end
+return unpack(u)
 end`]
 
-const $finish: Binding.Part = ["finish", 43, `local function ka(c,b,p,im,bh,ay)
-local f,cw=co(c,b)
+const $finish: Binding.Part = ["finish", 43, `local function ki(c,b,q,iw,au,az)
+local f,da=cp(c,b)
 if f=="d"then return"Accepted"end
 if f~="l"or c.leader~=b then return"Superseded"end
-if bh>0 and e("HGET",c.state,"#unkept")==b then bh=0 end
-local gs,dx,ez=fa(c)
-if#gs+#dx>0 then fb(c,gs,dx)end
-local bq=gt(c)
+if au>0 and e("HGET",c.state,"#unkept")==b then au=0 end
+local gw,dy,fe=ff(c)
+if#gw+#dy>0 then fg(c,gw,dy)end
+local bs=gx(c)
 
 e("HDEL",c.state,"#leader","#ends","#ttl","#about")
 
-local dw=#bq>0 and g+im or 0
-local d=math.max(tonumber(cw),p,g+bh,dw)
-if d>c.till then cq(c,d)end
-local gu=#bq>0 or bh>0
-if gu then e("HSET",c.outcomes,b,ay)end
-local r=u(d)
-local ai,cp={r,b},{b,"d "..cw.." "..aq}
-if#bq>0 then ik(c,bq,b,dw,ay,ai,cp)end
-if bh>0 then e("HSET",c.state,"#kept",b,"#keep",u(bh))end
+local dx=#bs>0 and h+iw or 0
+local d=math.max(tonumber(da),q,h+au,dx)
+if d>c.till then cr(c,d)end
+local gy=#bs>0 or au>0
+if gy then e("HSET",c.outcomes,b,az)end
+local r=w(d)
+local ai,cq={r,b},{b,"d "..da.." "..aq}
+if#bs>0 then iu(c,bs,b,dx,az,ai,cq)end
+if au>0 then e("HSET",c.state,"#kept",b,"#keep",w(au))end
 for an=1,#ai,1000 do
-local gv=math.min(#ai,an+1000-1)
-r=fc(c.marks,r,unpack(ai,an,gv))
-e("HSET",c.state,unpack(cp,an,gv))
+local gz=math.min(#ai,an+1000-1)
+r=fh(c.marks,r,unpack(ai,an,gz))
+e("HSET",c.state,unpack(cq,an,gz))
 end
 
 e("PEXPIREAT",c.state,r)
-if gu or ez>0 then e("PEXPIREAT",c.outcomes,r)end
-if#bq>0 then fd()end
+if gy or fe>0 then e("PEXPIREAT",c.outcomes,r)end
+if#bs>0 then fi()end
 return"Accepted"
 end`]
 
-const $join: Binding.Part = ["join", 29, `local function kb(c,b,y,p,k,fm,bh,w)
-if g>=tonumber(p)then return"Late"end
-if fm~=""then
+const $join: Binding.Part = ["join", 29, `local function kj(c,b,ac,q,k,fr,au,aa)
+if h>=tonumber(q)then return"Late"end
+if fr~=""then
 
-local f,cw=co(c,fm)
-if f=="l"or f=="f"then ea(c,fm,tonumber(cw))end
+local f,da=cp(c,fr)
+if f=="l"or f=="f"then ea(c,fr,tonumber(da))end
 end
-local f,cw,am=fe(c,b)
-if f then return gz(c,b,y,w,f,cw,am)end
-if c.kept and bh>0 then
-local ay=is(c,bh)
-if ay then return"Kept",ay end
+local f,da,am=fj(c,b)
+if f then return hd(c,b,ac,aa,f,da,am)end
+if c.kept and au>0 then
+local az=jd(c,au)
+if az then return"Kept",az end
 end
-if c.ends>g then
-local d=g+y
-if d>c.till then cq(c,d)end
+if c.ends>h then
+local d=h+ac
+if d>c.till then cr(c,d)end
 
-local iv=e("EXISTS",c.followers)==1
-e("ZADD",c.followers,u(d),b)
-if not iv then e("PEXPIREAT",c.followers,u(c.till))end
-e("HSET",c.state,b,"f "..p.." "..k)
-return"Follows",y,c.ends-g
+local jg=e("EXISTS",c.followers)==1
+e("ZADD",c.followers,w(d),b)
+if not jg then e("PEXPIREAT",c.followers,w(c.till))end
+e("HSET",c.state,b,"f "..q.." "..k)
+return"Follows",ac,c.ends-h
 end
 
-local cc=e("EXISTS",c.state,c.followers,c.marks,c.outcomes)==0
-if not cc then
-ff(c)
-if c.leader then gx(c)end
-cc=cq(c,g+2*y)
+local ce=e("EXISTS",c.state,c.followers,c.marks,c.outcomes)==0
+if not ce then
+fk(c)
+if c.leader then hb(c)end
+ce=cr(c,h+2*ac)
 end
-return gy(c,cc,b,p,y,w)
+return hc(c,ce,b,q,ac,aa)
 end`]
 
-const $leave: Binding.Part = ["leave", 67, `local function jy(s,k,ab)
+const $leave: Binding.Part = ["leave", 60, `local function kg(l,k,ab)
 local i
 if#ab==1 and ab[1].time==0 then
-local ae,b=s[1].record,ab[1].token
-i=redis.pcall("HMGET",ae,"#","#1",b)
-if hc(ae,b,i)then return{ {"Holder"} }end
-local aa=iz(s[1],k,b,i)
-if aa then return aa end
-elseif#ab>1 and#ab==#s then
-local aa=ix(s,ab)
-if aa then return aa end
+local ag,b=l[1].record,ab[1].token
+i=redis.pcall("HMGET",ag,"#","#1",b)
+if hg(ag,b,i)then return{ {"Holder"} }end
+local y=jj(l[1],k,b,i)
+if y then return y end
+elseif#ab>1 and ji(ab)then
+local y=hi(l,ab[1].token)
+if y then return y end
 end
-local cf,aa,cl=go(s,ab,i),{},true
-for h,q in ipairs(ab)do
-aa[h]=eu(cf,q,iw,q.token,q.time)
+local ch,y,cm=gs(l,ab,i),{},true
+for g,s in ipairs(ab)do
+y[g]=ez(ch,s,jh,s.token,s.time)
 
-if aa[h][1]=="Holder"or aa[h][1]=="Waiter"then cy=k end
-local a=cf[q.lock+1]
-if a.record then cl=cl and not a.isQueued and not en(a)end
+if y[g][1]=="Holder"or y[g][1]=="Waiter"then db=k end
+local a=ch[s.lock+1]
+if a.record then cm=cm and not a.isQueued and not es(a)end
 end
-if not cl then
-for m,dp in ipairs(gp(cf,ab,aa,{}))do aa[#aa+1]=dp end
+if not cm then
+for m,ds in ipairs(gt(ch,ab,y,{}))do y[#y+1]=ds end
 end
-return aa
+return y
 end`]
 
 export interface AcquireInput {
@@ -1498,62 +1531,64 @@ export interface AcquireInput {
 /** Grants all claims or none. With `wait`, which needs a single claim, it queues a token that cannot be granted. A known token is answered like a renewal, so a copy of the command changes nothing. From `notAfter` on it refuses (R3). */
 export const acquire = Binding.script({
   name: "acquire",
-  sha: "cd7d3962b234f4be3ad96a11c951323f56060e23",
+  sha: "5f91d2739ad4af2cbd4ae0e5ce4f86fe8920082d",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["acquire", 99, `local b,p,y,ba,de,af,k,w,o=ARGV[1],ARGV[2]+0,ARGV[3]+0,ARGV[4]+0,ARGV[5] == "1",ARGV[6],ARGV[7],ARGV[8],ARGV[9]
+    ["acquire", 99, `local b,q,ac,bc,dh,af,k,aa,p=ARGV[1],ARGV[2]+0,ARGV[3]+0,ARGV[4]+0,ARGV[5] == "1",ARGV[6],ARGV[7],ARGV[8],ARGV[9]
 local ao={}
-for h,q in ipairs(cjson.decode(ARGV[10])) do ao[h]={keys={record=KEYS[h*2-1],order=KEYS[h*2]},permits=q[1],limit=q[2]} end`],
+for g,s in ipairs(cjson.decode(ARGV[10])) do ao[g]={keys={record=KEYS[g*2-1],order=KEYS[g*2]},permits=s[1],limit=s[2]} end`],
     $nowMicros,
     $now,
-    ["acquire", 100, `if g>=p then return cjson.encode({aq,"Late"})end
-local j=" "..af.." "..k.." "..w
-local d,i=g+y,{}
+    ["acquire", 100, `if h>=q then return cjson.encode({aq,"Late"})end
+local j=" "..af.." "..k.." "..aa
+local d,i=h+ac,{}
 if#af>1 then d=d+string.sub(af,3)end
 
 `],
     $isStill,
     $readNote,
     $shutUntil,
-    ["acquire", 105, `if o~="0"and bm>o/1000 and string.sub(o,1,1)~="-"then o="0"end
-if o+0>=0 and bm<=g then
-local be
+    ["acquire", 105, `if p~="0"and bo>p/1000 and string.sub(p,1,1)~="-"then p="0"end
+`],
+    $texts,
+    ["acquire", 106, `if p+0>=0 and bo<=h then
+local bh
 `],
     $text,
     $holdNew,
     $readFree,
     $holdAlone,
-    ["acquire", 108, `be,i=ia(ao,b,d,j,o=="0"and bb or o)
-if be then return cjson.encode({aq,"Granted",y,be})end
+    ["acquire", 108, `bh,i=ik(ao,b,d,j,p=="0"and aw or p)
+if bh then return cjson.encode({aq,"Granted",ac,bh})end
 `],
     $readHeld,
     $queueBehind,
-    ["acquire", 110, `local ge=de and ic(ao[1],b,ba,j,i[1])
-if ge then return cjson.encode({aq,unpack(ge)})end
+    ["acquire", 110, `local gi=dh and im(ao[1],b,bc,j,i[1])
+if gi then return cjson.encode({aq,unpack(gi)})end
 end
 
-local s,cj,bj,ck,el,cl={},{},{},false,false,true
+local l,ck,bk,cl,eq,cm={},{},{},false,false,true
 `],
     $version1Key,
     $version1Holders,
     $readVersion1,
     $openLock,
-    ["acquire", 115, `for h,ah in ipairs(ao)do
-local a=cm(ah.keys,b,i[h])
-s[h]=a
-ck=ck or a.entry or a.holder==b
-el=el or a.limit~=ah.limit
+    ["acquire", 115, `for g,ah in ipairs(ao)do
+local a=cn(ah.keys,b,i[g])
+l[g]=a
+cl=cl or a.entry or a.holder==b
+eq=eq or a.limit~=ah.limit
 end
 
 `],
     $leaver,
     $told,
     $reached,
-    ["acquire", 122, `if ck then
-local id=string.sub(af,1,1)=="1"
+    ["acquire", 122, `if cl then
+local io=string.sub(af,1,1)=="1"
 `],
     $readToken,
     $findToken,
@@ -1578,15 +1613,15 @@ local id=string.sub(af,1,1)=="1"
     $firstEnd,
     $answerToken,
     $acquireAgain,
-    ["acquire", 124, `local x=hz(s,b,y,ba,id,bj)
+    ["acquire", 124, `local u=ij(l,b,ac,bc,io,bk)
 `],
     $publishTold,
-    ["acquire", 125, `cr()
-if#bj>0 then return cjson.encode({aq,"Noted",bj,cj,x})end
-return cjson.encode({aq,unpack(x)})
+    ["acquire", 125, `cv()
+if#bk>0 then return cjson.encode({aq,"Noted",bk,ck,u})end
+return cjson.encode({aq,unpack(u)})
 end
 
-if el then
+if eq then
 `],
     $readToken,
     $writeLock,
@@ -1595,18 +1630,18 @@ if el then
     $outlive,
     $sweepOrder,
     $setLimit,
-    ["acquire", 131, `for h,a in ipairs(s)do ib(a,h-1,ao[h].limit,cj)end
+    ["acquire", 131, `for g,a in ipairs(l)do il(a,g-1,ao[g].limit,ck)end
 end
 `],
     $freePermits,
     $isOver,
     $firstInOrder,
     $isQueued,
-    ["acquire", 133, `for m,a in ipairs(s)do
-a.free=em(a)
-cl=cl and not en(a)and(a.sweepAt=="0"or a.free<=0 or not gf(a))
+    ["acquire", 133, `for m,a in ipairs(l)do
+a.free=er(a)
+cm=cm and not es(a)and(a.sweepAt=="0"or a.free<=0 or not gj(a))
 end
-if not cl then
+if not cm then
 `],
     $writeLock,
     $forgetToken,
@@ -1622,23 +1657,23 @@ if not cl then
     $holdLock,
     $seeToFirst,
     $settleLock,
-    ["acquire", 138, `for h,a in ipairs(s)do
-a.free=dc(a,{})
-if a.isUnsettled then bj[#bj+1]=h-1 end
+    ["acquire", 138, `for g,a in ipairs(l)do
+a.free=de(a,{})
+if a.isUnsettled then bk[#bk+1]=g-1 end
 end
 `],
     $publishTold,
-    ["acquire", 142, `cr()
+    ["acquire", 142, `cv()
 end
-if string.sub(o,1,1)=="-"then
+if string.sub(p,1,1)=="-"then
 
-for m,a in ipairs(s)do a.free=a.limit-a.others-a.held end
+for m,a in ipairs(l)do a.free=a.limit-a.others-a.held end
 end
-local eo,x=true
-for h,a in ipairs(s)do eo=eo and a.free>=tonumber(ao[h].permits)end
+local et,u=true
+for g,a in ipairs(l)do et=et and a.free>=tonumber(ao[g].permits)end
 
-if eo then
-local be={}
+if et then
+local bh={}
 `],
     $text,
     $writeLock,
@@ -1646,54 +1681,54 @@ local be={}
     $placeToken,
     $writeToken,
     $holdLock,
-    ["acquire", 153, `for h,a in ipairs(s)do
-ep(a,b,d,ao[h].permits,ao[h].limit..j,o~="0"and math.abs(o))
-be[h]=a.last
+    ["acquire", 153, `for g,a in ipairs(l)do
+eu(a,b,d,ao[g].permits,ao[g].limit..j,p~="0"and math.abs(p))
+bh[g]=a.last
 end
-x={"Granted",y,be}
-elseif de and s[1].isVersion1 then
+u={"Granted",ac,bh}
+elseif dh and l[1].isVersion1 then
 
 `],
     $readToken,
     $parseAbout,
     $firstEnd,
-    ["acquire", 160, `x={"Waiting",math.min(ba,3000),s[1].last,0,du(s[1])}
-elseif de then
-local a,ah,bg=s[1],ao[1],g+ba
+    ["acquire", 160, `u={"Waiting",math.min(bc,3000),l[1].last,0,dv(l[1])}
+elseif dh then
+local a,ah,bi=l[1],ao[1],h+bc
 `],
     $text,
-    ["acquire", 163, `a.place=u(a.place+1)
+    ["acquire", 163, `a.place=w(a.place+1)
 `],
     $countBefore,
-    ["acquire", 164, `local df=gg(a,a.place)
+    ["acquire", 164, `local di=gk(a,a.place)
 `],
     $writeLock,
     $outlive,
     $placeToken,
-    ["acquire", 165, `bx(a,b,a.place,bg,df>0)
+    ["acquire", 165, `by(a,b,a.place,bi,di>0)
 `],
     $writeToken,
-    ["acquire", 166, `by(a,b,"w",bg,a.place,ah.permits,ah.limit..j)
+    ["acquire", 166, `bz(a,b,"w",bi,a.place,ah.permits,ah.limit..j)
 `],
     $readToken,
     $parseAbout,
     $firstEnd,
-    ["acquire", 167, `x={"Waiting",ba,a.last,df,du(a)}
+    ["acquire", 167, `u={"Waiting",bc,a.last,di,dv(a)}
 else
-local eq={}
+local ev={}
 `],
     $readToken,
     $parseAbout,
     $firstEnd,
     $writeLock,
-    ["acquire", 170, `for h,a in ipairs(s)do
-if a.free<tonumber(ao[h].permits)then eq[#eq+1]={"Blocker",h-1,du(a)}end
-if a.isChanged then bk(a)end
+    ["acquire", 170, `for g,a in ipairs(l)do
+if a.free<tonumber(ao[g].permits)then ev[#ev+1]={"Blocker",g-1,dv(a)}end
+if a.isChanged then bl(a)end
 end
-x={"Refused",eq}
+u={"Refused",ev}
 end
-if#bj+#cj>0 then return cjson.encode({aq,"Noted",bj,cj,x})end
-return cjson.encode({aq,unpack(x)})`]
+if#bk+#ck>0 then return cjson.encode({aq,"Noted",bk,ck,u})end
+return cjson.encode({aq,unpack(u)})`]
   ],
   keys: (input: AcquireInput) => {
     const keys: Array<string> = []
@@ -1719,35 +1754,36 @@ export interface AgeInput {
 /** Notes how long a process has watched this server, unless another process has watched it for longer. Returns the note. */
 export const age = Binding.script({
   name: "age",
-  sha: "6cc3672eefc6d2477577c00945b5d5d53b5c34ff",
+  sha: "e663f19e8fe866a9e1d4c09e0c50651459c3f284",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["age", 24, `local l,ax,bn,cn,bz,cs,gh={note=KEYS[1]},ARGV[1],ARGV[2],ARGV[3],ARGV[4],ARGV[5]+0,ARGV[6] == "1"`],
+    ["age", 24, `local o,ay,bp,co,ca,cw,gl={note=KEYS[1]},ARGV[1],ARGV[2],ARGV[3],ARGV[4],ARGV[5]+0,ARGV[6] == "1"`],
     $isStill,
-    ["age", 25, `local gi=er(ax,bn,cn)
-local dg,gj=e("INFO","server"),e("INFO","replication")
+    ["age", 25, `local gm=ew(ay,bp,co)
+local dj,gn=e("INFO","server"),e("INFO","replication")
 `],
     $readNote,
-    ["age", 27, `local es,gk,gl,ie=gm(l.note)
-if es and er(es,gk,"")then
-if not gi or gh and bz~=gl then cs=0 end
-ax,bn,bz,cs=es,gk,gl,math.max(ie,cs)
+    ["age", 27, `local ex,go,gp,ip=gq(o.note)
+if ex and ew(ex,go,"")then
+if not gm or gl and ca~=gp then cw=0 end
+ay,bp,ca,cw=ex,go,gp,math.max(ip,cw)
 else
-if not gi or gh then cs=0 end
-ax=string.match(dg,"run_id:(%w+)")
-bn=string.match(gj,"master_replid2:(%w+)")or"0"
-bz=bb
+if not gm or gl then cw=0 end
+ay=string.match(dj,"run_id:(%w+)")
+bp=string.match(gn,"master_replid2:(%w+)")or"0"
+ca=aw
 end
 
 `],
+    $texts,
     $text,
-    ["age", 38, `redis.pcall("HSET",l.note,"age",ax.." "..bn.." "..bz.." "..u(cs))
-local ig=string.match(dg,"uptime_in_seconds:(%-?%d+)")or 0
-cn=string.match(gj,"master_replid:(%w+)")or""
-return cjson.encode({aq,"Age",ax,bn,cn,bz,cs,math.max(0,1000*ig)})`]
+    ["age", 38, `redis.pcall("HSET",o.note,"age",ay.." "..bp.." "..ca.." "..w(cw))
+local iq=string.match(dj,"uptime_in_seconds:(%-?%d+)")or 0
+co=string.match(gn,"master_replid:(%w+)")or""
+return cjson.encode({aq,"Age",ay,bp,co,ca,cw,math.max(0,1000*iq)})`]
   ],
   keys: (input: AgeInput) => [...input.keys],
   args: (input) => [input.run, input.former, input.history, input.mark, Math.ceil(input.watchedMillis), input.losesWithData ? 1 : 0],
@@ -1761,19 +1797,19 @@ export interface DropKeptInput {
 /** Deletes the cached outcome, and prevents the present run from caching one, because it may have begun before the data changed. The followers of that run still get its outcome. */
 export const dropKept = Binding.script({
   name: "dropKept",
-  sha: "44ef53d963b2dcc629e88db364b2668f0a6019ff",
+  sha: "b17fdc1bd6d46f2f8a000ba924632e0a2db1a874",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
     ["dropKept", 4, `local c={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]}`],
-    ["dropKept", 5, `local dh,bp=unpack(e("HMGET",c.state,"#leader","#kept"))
+    ["dropKept", 5, `local dk,br=unpack(e("HMGET",c.state,"#leader","#kept"))
 
 e("HLEN",c.outcomes)
 e("HDEL",c.state,"#kept","#keep")
-if bp then e("HDEL",c.outcomes,bp)end
-if dh then e("HSET",c.state,"#unkept",dh)end`],
+if br then e("HDEL",c.outcomes,br)end
+if dk then e("HSET",c.state,"#unkept",dk)end`],
     ["dropKept", 5, `return cjson.encode({aq})`]
   ],
   keys: (input: DropKeptInput) => [...input.flight],
@@ -1789,7 +1825,7 @@ export interface FetchInput {
 /** Reads the outcome for a token that has followed, of any size. Changes nothing. */
 export const fetch = Binding.script({
   name: "fetch",
-  sha: "7effa1002e711efed5d2ad42d3bfa4ba301da892",
+  sha: "7097c9974b17e29aa77feec6c47296917f8d6544",
   parts: [
     $call,
     $stamp,
@@ -1800,10 +1836,10 @@ export const fetch = Binding.script({
     $readFlight,
     $refuseForeign,
     $openFlight,
-    ["fetch", 6, `local f,m,am=co(c,b)
+    ["fetch", 6, `local f,m,am=cp(c,b)
 if f=="o"then`],
     $readOutcome,
-    ["fetch", 7, `return{aq,gr(c,am)}end
+    ["fetch", 7, `return{aq,gv(c,am)}end
 return{aq,"Gone"}`]
   ],
   keys: (input: FetchInput) => [...input.flight],
@@ -1824,28 +1860,29 @@ export interface FinishInput {
 /** Ends the flight, and notifies the followers, which can read the payload for a while. A copy finds the mark of the first command, and has the same answer (R33). */
 export const finish = Binding.script({
   name: "finish",
-  sha: "8d2cd813df03c212d2bfe1eba81fe108eb7ebc08",
+  sha: "a944ac705f95b107c7d0a4cb4e6b63a6196111ff",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["finish", 43, `local c,b,p,im,bh,ay={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1],ARGV[2]+0,ARGV[3]+0,ARGV[4]+0,ARGV[5]`],
+    ["finish", 43, `local c,b,q,iw,au,az={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1],ARGV[2]+0,ARGV[3]+0,ARGV[4]+0,ARGV[5]`],
     $partOf,
     $readFlight,
     $refuseForeign,
     $openFlight,
-    ["finish", 44, `local f,cw=co(c,b)
+    ["finish", 44, `local f,da=cp(c,b)
 if f=="d"then return cjson.encode({aq,"Accepted"})end
 if f~="l"or c.leader~=b then return cjson.encode({aq,"Superseded"})end
-if bh>0 and e("HGET",c.state,"#unkept")==b then bh=0 end
+if au>0 and e("HGET",c.state,"#unkept")==b then au=0 end
 `],
     $findOver,
-    ["finish", 48, `local gs,dx,ez=fa(c)
+    ["finish", 48, `local gw,dy,fe=ff(c)
 `],
     $nowMicros,
     $now,
-    ["finish", 49, `if#gs+#dx>0 then`],
+    $texts,
+    ["finish", 49, `if#gw+#dy>0 then`],
     $readPart,
     $lastOf,
     $text,
@@ -1854,47 +1891,47 @@ if bh>0 and e("HGET",c.state,"#unkept")==b then bh=0 end
     $buryPart,
     $removePart,
     $sweepFlight,
-    ["finish", 49, `fb(c,gs,dx)end
+    ["finish", 49, `fg(c,gw,dy)end
 `],
     $livingFollowers,
-    ["finish", 50, `local bq=gt(c)
+    ["finish", 50, `local bs=gx(c)
 
 e("HDEL",c.state,"#leader","#ends","#ttl","#about")
 
-local dw=#bq>0 and g+im or 0
-local d=math.max(tonumber(cw),p,g+bh,dw)
+local dx=#bs>0 and h+iw or 0
+local d=math.max(tonumber(da),q,h+au,dx)
 if d>c.till then`],
     $lastOf,
     $text,
     $raise,
-    ["finish", 56, `cq(c,d)end
-local gu=#bq>0 or bh>0
-if gu then e("HSET",c.outcomes,b,ay)end
+    ["finish", 56, `cr(c,d)end
+local gy=#bs>0 or au>0
+if gy then e("HSET",c.outcomes,b,az)end
 `],
     $text,
-    ["finish", 59, `local r=u(d)
-local ai,cp={r,b},{b,"d "..cw.." "..aq}
+    ["finish", 59, `local r=w(d)
+local ai,cq={r,b},{b,"d "..da.." "..aq}
 `],
     $outbox,
-    ["finish", 61, `if#bq>0 then`],
+    ["finish", 61, `if#bs>0 then`],
     $tellPart,
     $tellOutcome,
     $serveFollowers,
-    ["finish", 61, `ik(c,bq,b,dw,ay,ai,cp)end
-if bh>0 then e("HSET",c.state,"#kept",b,"#keep",u(bh))end
+    ["finish", 61, `iu(c,bs,b,dx,az,ai,cq)end
+if au>0 then e("HSET",c.state,"#kept",b,"#keep",w(au))end
 `],
     $addDeadlines,
     ["finish", 63, `for an=1,#ai,1000 do
-local gv=math.min(#ai,an+1000-1)
-r=fc(c.marks,r,unpack(ai,an,gv))
-e("HSET",c.state,unpack(cp,an,gv))
+local gz=math.min(#ai,an+1000-1)
+r=fh(c.marks,r,unpack(ai,an,gz))
+e("HSET",c.state,unpack(cq,an,gz))
 end
 
 e("PEXPIREAT",c.state,r)
-if gu or ez>0 then e("PEXPIREAT",c.outcomes,r)end
-if#bq>0 then`],
+if gy or fe>0 then e("PEXPIREAT",c.outcomes,r)end
+if#bs>0 then`],
     $publish,
-    ["finish", 71, `fd()end
+    ["finish", 71, `fi()end
 return cjson.encode({aq,"Accepted"})`]
   ],
   keys: (input: FinishInput) => [...input.flight],
@@ -1919,24 +1956,26 @@ export interface JoinInput {
 /** Makes the token the leader if there is none, and a follower otherwise. A known token is answered like a renewal, so a copy of the command changes nothing. From `notAfter` on it refuses (R3). */
 export const join = Binding.script({
   name: "join",
-  sha: "36d46bec8f7f5e2c689f3230888702309b1f9f34",
+  sha: "de7946208e941af5d29e7522a359485790c29982",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["join", 29, `local c,b,y,p,k,fm,bh,w={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1],ARGV[2]+0,ARGV[3],ARGV[4],ARGV[5],ARGV[6]+0,ARGV[7]`],
+    ["join", 29, `local c,b,ac,q,k,fr,au,aa={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1],ARGV[2]+0,ARGV[3],ARGV[4],ARGV[5],ARGV[6]+0,ARGV[7]`],
     $nowMicros,
     $now,
-    ["join", 30, `if g>=tonumber(p)then return{aq,"Late"}end
-if fm~=""then
+    ["join", 30, `if h>=tonumber(q)then return{aq,"Late"}end
+`],
+    $texts,
+    ["join", 31, `if fr~=""then
 
 `],
     $partOf,
     $readFlight,
     $refuseForeign,
     $openFlight,
-    ["join", 33, `local f,cw=co(c,fm)
+    ["join", 33, `local f,da=cp(c,fr)
 if f=="l"or f=="f"then`],
     $lastOf,
     $text,
@@ -1944,12 +1983,12 @@ if f=="l"or f=="f"then`],
     $addDeadlines,
     $buryPart,
     $removePart,
-    ["join", 34, `ea(c,fm,tonumber(cw))end
+    ["join", 34, `ea(c,fr,tonumber(da))end
 end
 `],
     $partOf,
     $readFlight,
-    ["join", 36, `local f,cw,am=fe(c,b)
+    ["join", 36, `local f,da,am=fj(c,b)
 if f then`],
     $lastOf,
     $text,
@@ -1963,35 +2002,35 @@ if f then`],
     $leadFlight,
     $readOutcome,
     $renewPart,
-    ["join", 37, `return{aq,gz(c,b,y,w,f,cw,am)}end
-if c.kept and bh>0 then
+    ["join", 37, `return{aq,hd(c,b,ac,aa,f,da,am)}end
+if c.kept and au>0 then
 `],
     $readKept,
-    ["join", 39, `local ay=is(c,bh)
-if ay then return{aq,"Kept",ay}end
+    ["join", 39, `local az=jd(c,au)
+if az then return{aq,"Kept",az}end
 end
-if c.ends>g then
-local d=g+y
+if c.ends>h then
+local d=h+ac
 if d>c.till then`],
     $lastOf,
     $text,
     $raise,
-    ["join", 44, `cq(c,d)end
+    ["join", 44, `cr(c,d)end
 
-local iv=e("EXISTS",c.followers)==1
+local jg=e("EXISTS",c.followers)==1
 `],
     $text,
-    ["join", 47, `e("ZADD",c.followers,u(d),b)
-if not iv then e("PEXPIREAT",c.followers,u(c.till))end
-e("HSET",c.state,b,"f "..p.." "..k)
-return{aq,"Follows",y,c.ends-g}
+    ["join", 47, `e("ZADD",c.followers,w(d),b)
+if not jg then e("PEXPIREAT",c.followers,w(c.till))end
+e("HSET",c.state,b,"f "..q.." "..k)
+return{aq,"Follows",ac,c.ends-h}
 end
 
-local cc=e("EXISTS",c.state,c.followers,c.marks,c.outcomes)==0
-if not cc then
+local ce=e("EXISTS",c.state,c.followers,c.marks,c.outcomes)==0
+if not ce then
 `],
     $refuseForeign,
-    ["join", 55, `ff(c)
+    ["join", 55, `fk(c)
 if c.leader then`],
     $readPart,
     $lastOf,
@@ -2001,18 +2040,18 @@ if c.leader then`],
     $buryPart,
     $removePart,
     $forgetLeader,
-    ["join", 56, `gx(c)end
+    ["join", 56, `hb(c)end
 `],
     $lastOf,
     $text,
     $raise,
-    ["join", 57, `cc=cq(c,g+2*y)
+    ["join", 57, `ce=cr(c,h+2*ac)
 end
 `],
     $text,
     $countFollowers,
     $leadFlight,
-    ["join", 59, `return{aq,gy(c,cc,b,p,y,w)}`]
+    ["join", 59, `return{aq,hc(c,ce,b,q,ac,aa)}`]
   ],
   keys: (input: JoinInput) => [...input.flight],
   args: (input) => [input.token, Math.ceil(input.ttlMillis), Math.ceil(input.notAfter), input.inbox, input.gaveUp, Math.ceil(input.keepMillis), input.metadata],
@@ -2029,18 +2068,18 @@ export interface LeaveInput {
 /** Releases holders and cancels waiters: removes each token, then grants the permits that this frees. A tombstone prevents a late copy of an acquire from creating the token again (R15). A reservation keeps others out, although no process works under it. */
 export const leave = Binding.script({
   name: "leave",
-  sha: "a4c588a2d2b2edbfc2a81b0aa9c96e44351fa831",
+  sha: "815f7034ae9c327edf5a233a628128ec27f77471",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["leave", 67, `local k=ARGV[1]
-local s={}
-for h=1,#KEYS/2 do s[h]={record=KEYS[h*2-1],order=KEYS[h*2]} end
+    ["leave", 60, `local k=ARGV[1]
+local l={}
+for g=1,#KEYS/2 do l[g]={record=KEYS[g*2-1],order=KEYS[g*2]} end
 local ab={}
-for h,q in ipairs(cjson.decode(ARGV[2])) do ab[h]={lock=q[1],token=q[2],time=q[3]} end`],
-    ["leave", 68, `local i
+for g,s in ipairs(cjson.decode(ARGV[2])) do ab[g]={lock=s[1],token=s[2],time=s[3]} end`],
+    ["leave", 61, `local i
 `],
     $parsed,
     $nowMicros,
@@ -2049,15 +2088,17 @@ for h,q in ipairs(cjson.decode(ARGV[2])) do ab[h]={lock=q[1],token=q[2],time=q[3
     $readNote,
     $shutUntil,
     $reached,
+    $texts,
     $leaver,
     $told,
-    ["leave", 69, `if#ab==1 and ab[1].time==0 then
-local ae,b=s[1].record,ab[1].token
-i=redis.pcall("HMGET",ae,"#","#1",b)
+    $isOneRelease,
+    ["leave", 62, `if#ab==1 and ab[1].time==0 then
+local ag,b=l[1].record,ab[1].token
+i=redis.pcall("HMGET",ag,"#","#1",b)
 `],
     $heldAlone,
     $leaveAlone,
-    ["leave", 72, `if hc(ae,b,i)then return cjson.encode({aq,{ {"Holder"} }})end
+    ["leave", 65, `if hg(ag,b,i)then return cjson.encode({aq,{ {"Holder"} }})end
 `],
     $readHeld,
     $isReachable,
@@ -2065,14 +2106,14 @@ i=redis.pcall("HMGET",ae,"#","#1",b)
     $tellToken,
     $publishTold,
     $handOff,
-    ["leave", 73, `local aa=iz(s[1],k,b,i)
-if aa then return cjson.encode({aq,aa})end
-elseif#ab>1 and#ab==#s then
+    ["leave", 66, `local y=jj(l[1],k,b,i)
+if y then return cjson.encode({aq,y})end
+elseif#ab>1 and ji(ab)then
 `],
     $heldAlone,
     $leaveSeveral,
-    ["leave", 76, `local aa=ix(s,ab)
-if aa then return cjson.encode({aq,aa})end
+    ["leave", 69, `local y=hi(l,ab[1].token)
+if y then return cjson.encode({aq,y})end
 end
 `],
     $wordsOf,
@@ -2082,7 +2123,7 @@ end
     $readVersion1,
     $openLock,
     $openAll,
-    ["leave", 79, `local cf,aa,cl=go(s,ab,i),{},true
+    ["leave", 72, `local ch,y,cm=gs(l,ab,i),{},true
 `],
     $stepOn,
     $readToken,
@@ -2098,14 +2139,14 @@ end
     $forgetToken,
     $leaveLock,
     $isOver,
-    ["leave", 80, `for h,q in ipairs(ab)do
-aa[h]=eu(cf,q,iw,q.token,q.time)
+    ["leave", 73, `for g,s in ipairs(ab)do
+y[g]=ez(ch,s,jh,s.token,s.time)
 
-if aa[h][1]=="Holder"or aa[h][1]=="Waiter"then cy=k end
-local a=cf[q.lock+1]
-if a.record then cl=cl and not a.isQueued and not en(a)end
+if y[g][1]=="Holder"or y[g][1]=="Waiter"then db=k end
+local a=ch[s.lock+1]
+if a.record then cm=cm and not a.isQueued and not es(a)end
 end
-if not cl then
+if not cm then
 `],
     $sweepOrder,
     $freePermits,
@@ -2116,9 +2157,9 @@ if not cl then
     $settleLock,
     $publishTold,
     $settleAll,
-    ["leave", 88, `for m,dp in ipairs(gp(cf,ab,aa,{}))do aa[#aa+1]=dp end
+    ["leave", 81, `for m,ds in ipairs(gt(ch,ab,y,{}))do y[#y+1]=ds end
 end
-return cjson.encode({aq,aa})`]
+return cjson.encode({aq,y})`]
   ],
   keys: (input: LeaveInput) => {
     const keys: Array<string> = []
@@ -2139,27 +2180,28 @@ export interface LeaveFlightInput {
 /** Removes a token, and prevents a late copy of its join from restoring it until `buriedUntil`. If the token led, the followers are notified, and the first one that asks becomes the leader (R34). */
 export const leaveFlight = Binding.script({
   name: "leaveFlight",
-  sha: "47e8a677d7c9080d2297a05a1cd211283239d230",
+  sha: "9231dec0805fd004960100d67fea8a9b17c24ba2",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["leaveFlight", 6, `local c,b,ja={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1],ARGV[2]+0`],
+    ["leaveFlight", 6, `local c,b,jk={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1],ARGV[2]+0`],
     $partOf,
     $readFlight,
     $refuseForeign,
     $openFlight,
-    ["leaveFlight", 7, `local f,p=co(c,b)
+    ["leaveFlight", 7, `local f,q=cp(c,b)
 
 e("HDEL",c.state,"#")
 `],
     $findOver,
-    ["leaveFlight", 10, `local ai,ar=fa(c)
+    ["leaveFlight", 10, `local ai,ba=ff(c)
 `],
     $nowMicros,
     $now,
-    ["leaveFlight", 11, `if#ai+#ar>0 then
+    $texts,
+    ["leaveFlight", 11, `if#ai+#ba>0 then
 `],
     $readPart,
     $lastOf,
@@ -2169,8 +2211,8 @@ e("HDEL",c.state,"#")
     $buryPart,
     $removePart,
     $sweepFlight,
-    ["leaveFlight", 12, `fb(c,ai,ar)
-f,p=co(c,b)
+    ["leaveFlight", 12, `fg(c,ai,ba)
+f,q=cp(c,b)
 end
 if f and f~="l"and f~="f"then return cjson.encode({aq})end
 `],
@@ -2180,9 +2222,9 @@ if f and f~="l"and f~="f"then return cjson.encode({aq})end
     $livingFollowers,
     $readPart,
     $tellPart,
-    ["leaveFlight", 17, `for m,he in ipairs(gt(c))do
-local ex,m,k=dk(c,he)
-if ex then ey(k,"moved",he)end
+    ["leaveFlight", 17, `for m,hk in ipairs(gx(c))do
+local fc,m,k=dn(c,hk)
+if fc then fd(k,"moved",hk)end
 end
 end
 `],
@@ -2192,13 +2234,13 @@ end
     $addDeadlines,
     $buryPart,
     $removePart,
-    ["leaveFlight", 22, `ea(c,b,tonumber(p or ja))
+    ["leaveFlight", 22, `ea(c,b,tonumber(q or jk))
 `],
     $closeFlight,
-    ["leaveFlight", 23, `ip(c)
+    ["leaveFlight", 23, `iy(c)
 `],
     $publish,
-    ["leaveFlight", 24, `fd()`],
+    ["leaveFlight", 24, `fi()`],
     ["leaveFlight", 24, `return cjson.encode({aq})`]
   ],
   keys: (input: LeaveFlightInput) => [...input.flight],
@@ -2215,57 +2257,58 @@ export interface LookInput {
 /** Reads the holders and the waiters, one part after the other. Tokens are secrets, so the reply has none (R19). */
 export const look = Binding.script({
   name: "look",
-  sha: "279690377bae249834d39d80ba83e88a1c4c84b4",
+  sha: "a53955b7754d2713c12c7da6d0ece5700d7700ad",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["look", 25, `local l,an={record=KEYS[1],order=KEYS[2]},ARGV[1]`],
+    ["look", 25, `local o,an={record=KEYS[1],order=KEYS[2]},ARGV[1]`],
     $nowMicros,
     $now,
     $version1Key,
     $version1Holders,
     $readVersion1,
     $openLock,
-    ["look", 26, `local a,cg,fr=cm(l,"",nil,true),{},0
-local function fs(d,ad,n,j)
+    ["look", 26, `local a,ci,fw=cn(o,"",nil,true),{},0
+local function fx(d,ad,n,j)
 `],
     $parseAbout,
-    ["look", 28, `local v,m,k,w,aj=ca(j)
-local hi=math.max(0,d-aj-g)
-local je=d-g-hi
-local bp=k=="-"and 1 or 0
-cg[#cg+1]={"SeenHolder",ad,tonumber(n),v,hi,je,bp,w}
+    ["look", 28, `local v,m,k,aa,aj=cb(j)
+local ho=math.max(0,d-aj-h)
+local jo=d-h-ho
+local br=k=="-"and 1 or 0
+ci[#ci+1]={"SeenHolder",ad,tonumber(n),v,ho,jo,br,aa}
 end
 if a.isVersion1 then
-for m,as in ipairs(hf(l,"50"))do
-fs(string.match(as,"^(%d+) (%d+) (%d+) (.*)$"))
+for m,ar in ipairs(hl(o,"50"))do
+fx(string.match(ar,"^(%d+) (%d+) (%d+) (.*)$"))
 end
-return cjson.encode({aq,"Seen",a.limit,e("ZCARD",ec(l,"queue")),a.last,cg,""})
+return cjson.encode({aq,"Seen",a.limit,e("ZCARD",ed(o,"queue")),a.last,ci,""})
 end
 
 
-local az,ed=string.match(an,"^(%d+) (%d+)$")
-if not az and a.held>0 then fs(a.ends,a.fence,a.held,a.about)end
-az,ed=az or"0",ed or"0"
+local bb,ee=string.match(an,"^(%d+) (%d+)$")
+if not bb and a.held>0 then fx(a.ends,a.fence,a.held,a.about)end
+bb,ee=bb or"0",ee or"0"
 `],
+    $texts,
     $text,
-    ["look", 45, `local aw=e("ZRANGEBYSCORE",a.order,az,"("..u(6000000000000000),"WITHSCORES","LIMIT",ed,"50")
-local z,bf,ak=aw[#aw],az==aw[#aw]and tonumber(ed)or 0,{}
-for t=1,#aw,2 do
-ak[#ak+1]=aw[t]
-if aw[t+1]==z then bf=bf+1 end
+    ["look", 45, `local av=e("ZRANGEBYSCORE",a.order,bb,"("..w(6000000000000000),"WITHSCORES","LIMIT",ee,"50")
+local z,ax,ak=av[#av],bb==av[#av]and tonumber(ee)or 0,{}
+for t=1,#av,2 do
+ak[#ak+1]=av[t]
+if av[t+1]==z then ax=ax+1 end
 end
-for m,ac in ipairs(#ak>0 and e("HMGET",a.record,unpack(ak))or{})do
+for m,x in ipairs(#ak>0 and e("HMGET",a.record,unpack(ak))or{})do
 
-local f,d,ad,n,j=string.match(ac or"","^([hw]) (%d+) (%d+) (%d+) (.*)$")
-if f and tonumber(d)>g then
-if f=="h"then fs(d,ad,n,j)else fr=fr+1 end
+local f,d,ad,n,j=string.match(x or"","^([hw]) (%d+) (%d+) (%d+) (.*)$")
+if f and tonumber(d)>h then
+if f=="h"then fx(d,ad,n,j)else fw=fw+1 end
 end
 end
-local at=#aw==2*"50"and z.." "..bf or""
-return cjson.encode({aq,"Seen",a.limit,fr,a.last,cg,at})`]
+local as=#av==2*"50"and z.." "..ax or""
+return cjson.encode({aq,"Seen",a.limit,fw,a.last,ci,as})`]
   ],
   keys: (input: LookInput) => [...input.keys],
   args: (input) => [input.from],
@@ -2279,7 +2322,7 @@ export interface LookFlightInput {
 /** Reads the flight, and changes nothing. Tokens are secrets, so the reply has none (R19). */
 export const lookFlight = Binding.script({
   name: "lookFlight",
-  sha: "474adf5d52944dcead7ce62716dc014e495ab319",
+  sha: "aeed257d45369ab4c0c41d1449d24e6c3d08a1c1",
   parts: [
     $call,
     $stamp,
@@ -2288,22 +2331,22 @@ export const lookFlight = Binding.script({
     ["lookFlight", 11, `local c={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]}`],
     $partOf,
     $readFlight,
-    ["lookFlight", 12, `fe(c,"")
+    ["lookFlight", 12, `fj(c,"")
 `],
     $nowMicros,
     $now,
-    ["lookFlight", 13, `if c.ends<=g then`],
+    ["lookFlight", 13, `if c.ends<=h then`],
     $countFollowers,
     ["lookFlight", 13, `return cjson.encode({aq,"SeenFlight",-1,0,eb(c),""})end
 `],
     $readPart,
-    ["lookFlight", 14, `local m,m,jf=dk(c,c.leader)
-local jg=math.max(0,g-(tonumber(jf)or g))
+    ["lookFlight", 14, `local m,m,jp=dn(c,c.leader)
+local jq=math.max(0,h-(tonumber(jp)or h))
 
-local b,w=string.match(e("HGET",c.state,"#about")or"","^(%S+) (.*)$")
+local b,aa=string.match(e("HGET",c.state,"#about")or"","^(%S+) (.*)$")
 `],
     $countFollowers,
-    ["lookFlight", 18, `return cjson.encode({aq,"SeenFlight",jg,c.ends-g,eb(c),b==c.leader and w or""})`]
+    ["lookFlight", 18, `return cjson.encode({aq,"SeenFlight",jq,c.ends-h,eb(c),b==c.leader and aa or""})`]
   ],
   keys: (input: LookFlightInput) => [...input.flight],
   args: () => [],
@@ -2319,38 +2362,39 @@ export interface LowerInput {
 /** Lowers the permits of a holder, and grants the others to waiters. A copy changes nothing. */
 export const lower = Binding.script({
   name: "lower",
-  sha: "031502af8c74062b2d2f72904133b5d97ca19f40",
+  sha: "1096cbad46eb0346b5e28da00ec21700cc2880c8",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["lower", 10, `local l,b,n={record=KEYS[1],order=KEYS[2]},ARGV[1],ARGV[2]+0`],
+    ["lower", 10, `local o,b,n={record=KEYS[1],order=KEYS[2]},ARGV[1],ARGV[2]+0`],
     $nowMicros,
     $now,
     $version1Key,
     $version1Holders,
     $readVersion1,
     $openLock,
-    ["lower", 11, `local a=cm(l,b)
+    ["lower", 11, `local a=cn(o,b)
 if a.isVersion1 then return cjson.encode({aq,"Lowered",{"Gone"},0})end
 
 e("HDEL",a.record,"")
 `],
     $readToken,
     $findToken,
-    ["lower", 15, `local f,d,ad,hj,j=cu(a,b)
+    ["lower", 15, `local f,d,ad,hp,j=cy(a,b)
 `],
+    $texts,
     $parseAbout,
     $leaseEnd,
-    ["lower", 16, `if f=="h"and tonumber(hj)>n and et(d,j)>g then
-if b~=a.holder then a.others=a.others-hj+n end
+    ["lower", 16, `if f=="h"and tonumber(hp)>n and ey(d,j)>h then
+if b~=a.holder then a.others=a.others-hp+n end
 `],
     $writeLock,
     $text,
     $outlive,
     $writeToken,
-    ["lower", 18, `by(a,b,f,d,ad,n,j)
+    ["lower", 18, `bz(a,b,f,d,ad,n,j)
 end
 `],
     $isStill,
@@ -2373,15 +2417,15 @@ end
     $holdLock,
     $seeToFirst,
     $settleLock,
-    ["lower", 20, `dc(a,{})
+    ["lower", 20, `de(a,{})
 `],
     $publishTold,
-    ["lower", 21, `cr()
+    ["lower", 21, `cv()
 `],
     $countBefore,
     $firstEnd,
     $answerToken,
-    ["lower", 22, `return cjson.encode({aq,"Lowered",dd(a,b),a.isUnsettled and 1 or 0})`]
+    ["lower", 22, `return cjson.encode({aq,"Lowered",df(a,b),a.isUnsettled and 1 or 0})`]
   ],
   keys: (input: LowerInput) => [...input.keys],
   args: (input) => [input.token, Math.ceil(input.permits)],
@@ -2397,36 +2441,37 @@ export interface RaiseInput {
 /** R24: replaces the fence of a holder. Later grants get higher fences. A copy changes nothing. */
 export const raise = Binding.script({
   name: "raise",
-  sha: "c46594debd9cb766257489341e624f862e1497a2",
+  sha: "b5f7a00680e83d3ec545640259471505a18a9c68",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["raise", 6, `local l,b,o={record=KEYS[1],order=KEYS[2]},ARGV[1],ARGV[2]`],
+    ["raise", 6, `local o,b,p={record=KEYS[1],order=KEYS[2]},ARGV[1],ARGV[2]`],
     $nowMicros,
     $now,
     $version1Key,
     $version1Holders,
     $readVersion1,
     $openLock,
-    ["raise", 7, `local a=cm(l,b)
+    ["raise", 7, `local a=cn(o,b)
 `],
     $readToken,
     $findToken,
-    ["raise", 8, `local f,d,m,n,j=cu(a,b)
+    ["raise", 8, `local f,d,m,n,j=cy(a,b)
 `],
+    $texts,
     $parseAbout,
     $leaseEnd,
-    ["raise", 9, `if f=="h"and et(d,j)>g then
+    ["raise", 9, `if f=="h"and ey(d,j)>h then
 `],
     $text,
-    ["raise", 10, `a.last=u(math.max(a.last,o))
+    ["raise", 10, `a.last=w(math.max(a.last,p))
 `],
     $writeLock,
     $outlive,
     $writeToken,
-    ["raise", 11, `by(a,b,f,d,o,n,j)
+    ["raise", 11, `bz(a,b,f,d,p,n,j)
 end
 `],
     $isStill,
@@ -2435,7 +2480,7 @@ end
     $countBefore,
     $firstEnd,
     $answerToken,
-    ["raise", 13, `return cjson.encode({aq,unpack(dd(a,b))})`]
+    ["raise", 13, `return cjson.encode({aq,unpack(df(a,b))})`]
   ],
   keys: (input: RaiseInput) => [...input.keys],
   args: (input) => [input.token, Math.ceil(input.fence)],
@@ -2451,27 +2496,28 @@ export interface RefreshInput {
 /** Renewal, heartbeat and poke: renews leases, keeps waiters alive, and settles each lock once. Never creates anything (R2). */
 export const refresh = Binding.script({
   name: "refresh",
-  sha: "6f5d8b610365d7e7a0197cd36d0a639893a46fbd",
+  sha: "eabb1e8ce8e56ac6d06b6bc51930870d12f6580d",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["refresh", 41, `local af=ARGV[1] == "1"
-local s={}
-for h=1,#KEYS/2 do s[h]={record=KEYS[h*2-1],order=KEYS[h*2]} end
+    ["refresh", 38, `local af=ARGV[1] == "1"
+local l={}
+for g=1,#KEYS/2 do l[g]={record=KEYS[g*2-1],order=KEYS[g*2]} end
 local ab={}
-for h,q in ipairs(cjson.decode(ARGV[2])) do ab[h]={lock=q[1],token=q[2],ttlMillis=q[3],livenessMillis=q[4]} end`],
+for g,s in ipairs(cjson.decode(ARGV[2])) do ab[g]={lock=s[1],token=s[2],ttlMillis=s[3],livenessMillis=s[4]} end`],
     $nowMicros,
     $now,
     $parsed,
-    ["refresh", 42, `if#ab>1 and#ab==#s then
+    $texts,
+    ["refresh", 39, `if#ab>1 and#ab==#l then
 `],
     $heldAlone,
     $text,
     $renewAlone,
-    ["refresh", 43, `local ho=ji(s,ab)
-if ho then return cjson.encode({aq,ho})end
+    ["refresh", 40, `local ht=js(l,ab)
+if ht then return cjson.encode({aq,ht})end
 end
 `],
     $wordsOf,
@@ -2481,7 +2527,7 @@ end
     $readVersion1,
     $openLock,
     $openAll,
-    ["refresh", 46, `local cf,aa,cb=go(s,ab),{},{}
+    ["refresh", 43, `local ch,y,cd=gs(l,ab),{},{}
 `],
     $stepOn,
     $readToken,
@@ -2494,9 +2540,9 @@ end
     $parseAbout,
     $renewToken,
     $refreshToken,
-    ["refresh", 47, `for h,q in ipairs(ab)do
-cb[q.token]=true
-aa[h]=eu(cf,q,jh,q,af)
+    ["refresh", 44, `for g,s in ipairs(ab)do
+cd[s.token]=true
+y[g]=ez(ch,s,jr,s,af)
 end
 `],
     $told,
@@ -2518,15 +2564,15 @@ end
     $settleLock,
     $publishTold,
     $settleAll,
-    ["refresh", 51, `local bo=ij(cf)and gp(cf,ab,aa,cb)or{}
+    ["refresh", 48, `local bq=it(ch)and gt(ch,ab,y,cd)or{}
 `],
     $leaseEnd,
     $countBefore,
     $firstEnd,
     $answerToken,
-    ["refresh", 52, `for h,q in ipairs(ab)do aa[h]=aa[h]or eu(cf,q,dd,q.token)end
-for h,dp in ipairs(bo)do aa[#ab+h]=dp end
-return cjson.encode({aq,aa})`]
+    ["refresh", 49, `for g,s in ipairs(ab)do y[g]=y[g]or ez(ch,s,df,s.token)end
+for g,ds in ipairs(bq)do y[#ab+g]=ds end
+return cjson.encode({aq,y})`]
   ],
   keys: (input: RefreshInput) => {
     const keys: Array<string> = []
@@ -2546,19 +2592,20 @@ export interface RefreshFlightsInput {
 /** Renews leaders and keeps followers alive. If a flight has no leader, one of its followers becomes the leader. */
 export const refreshFlights = Binding.script({
   name: "refreshFlights",
-  sha: "08f49b21f0c986852d4ddbac46549a8c82485bf0",
+  sha: "36fe213095dc48d299b5610487b1f19597f055de",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["refreshFlights", 29, `local w=ARGV[1]
+    ["refreshFlights", 29, `local aa=ARGV[1]
 local ab={}
-for h,q in ipairs(cjson.decode(ARGV[2])) do ab[h]={flight={state=KEYS[h*4-3],followers=KEYS[h*4-2],marks=KEYS[h*4-1],outcomes=KEYS[h*4]},token=q[1],ttlMillis=q[2]} end`],
-    ["refreshFlights", 30, `local bl={}
+for g,s in ipairs(cjson.decode(ARGV[2])) do ab[g]={flight={state=KEYS[g*4-3],followers=KEYS[g*4-2],marks=KEYS[g*4-1],outcomes=KEYS[g*4]},token=s[1],ttlMillis=s[2]} end`],
+    ["refreshFlights", 30, `local bm={}
 `],
     $nowMicros,
     $now,
+    $texts,
     $wordsOf,
     $attempt,
     $partOf,
@@ -2580,8 +2627,8 @@ for h,q in ipairs(cjson.decode(ARGV[2])) do ab[h]={flight={state=KEYS[h*4-3],fol
     $readOutcome,
     $renewPart,
     $refreshPart,
-    ["refreshFlights", 31, `for h,q in ipairs(ab)do bl[h]=dv(jj,q,w)end
-return{aq,bl}`]
+    ["refreshFlights", 31, `for g,s in ipairs(ab)do bm[g]=dw(jt,s,aa)end
+return{aq,bm}`]
   ],
   keys: (input: RefreshFlightsInput) => {
     const keys: Array<string> = []
@@ -2600,22 +2647,22 @@ export interface RefuseInput {
 /** Ends the flight without an outcome, after Redis has refused to store one. Redis may still accept deletes, so the script only deletes, and reads no other keys (R38). */
 export const refuse = Binding.script({
   name: "refuse",
-  sha: "1aa34b8bc8397737a22f5d64d65d6e23a07cd04e",
+  sha: "d326fe9e6e49b3874233e7079107cab6c93ef26e",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
     ["refuse", 5, `local c,b={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1]`],
-    ["refuse", 6, `local dh=e("HGET",c.state,"#leader")
-if not dh then`],
+    ["refuse", 6, `local dk=e("HGET",c.state,"#leader")
+if not dk then`],
     $partOf,
     $refuseForeign,
-    ["refuse", 7, `ff(c)end
-if dh~=b then return cjson.encode({aq})end
+    ["refuse", 7, `fk(c)end
+if dk~=b then return cjson.encode({aq})end
 e("HDEL",c.state,"#leader","#ends","#ttl","#about",b)
 
-local ar=e("ZRANGE",c.followers,0,-1,"WITHSCORES")
+local ba=e("ZRANGE",c.followers,0,-1,"WITHSCORES")
 `],
     $nowMicros,
     $now,
@@ -2623,15 +2670,15 @@ local ar=e("ZRANGE",c.followers,0,-1,"WITHSCORES")
     $partOf,
     $readPart,
     $tellPart,
-    ["refuse", 12, `for t=1,#ar,2 do
-local f,m,k=dk(c,ar[t])
-if f and tonumber(ar[t+1])>g then ey(k,"refused",ar[t])end
-e("HDEL",c.state,ar[t])
+    ["refuse", 12, `for t=1,#ba,2 do
+local f,m,k=dn(c,ba[t])
+if f and tonumber(ba[t+1])>h then fd(k,"refused",ba[t])end
+e("HDEL",c.state,ba[t])
 end
 e("DEL",c.followers)
 `],
     $publish,
-    ["refuse", 18, `fd()`],
+    ["refuse", 18, `fi()`],
     ["refuse", 18, `return cjson.encode({aq})`]
   ],
   keys: (input: RefuseInput) => [...input.flight],
@@ -2650,24 +2697,25 @@ export interface RevokeInput {
 /** Revokes the leases whose fences are in the given range, and notifies their holders; or only requests their release. It never affects a later grant, so a copy of the command is harmless (R17). */
 export const revoke = Binding.script({
   name: "revoke",
-  sha: "ded2be65a006bc356865f488e56081700a9ecaf7",
+  sha: "97b6c222a693a27fc2128da56ebb296ef68dc2ca",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["revoke", 21, `local l,o,ft,an={record=KEYS[1],order=KEYS[2]},ARGV[1]+0,ARGV[2] == "1",ARGV[3]+0`],
+    ["revoke", 21, `local o,p,fy,an={record=KEYS[1],order=KEYS[2]},ARGV[1]+0,ARGV[2] == "1",ARGV[3]+0`],
     $nowMicros,
     $now,
     $version1Key,
     $version1Holders,
     $readVersion1,
     $openLock,
-    ["revoke", 22, `local a,dr=cm(l,""),0
+    ["revoke", 22, `local a,dt=cn(o,""),0
 if a.isVersion1 and a.others~="0"then
 error("WRONGTYPE an earlier version of effect-dlock holds this lock. Only its own processes can release it",0)
 end
 `],
+    $texts,
     $told,
     $text,
     $allHolders,
@@ -2676,17 +2724,17 @@ end
     $writeLock,
     $forgetToken,
     $tellToken,
-    ["revoke", 26, `for m,b in ipairs(jk(a))do
-local f,m,ad,n,j=ct(a,b)
-if f and tonumber(ad)>=an and tonumber(ad)<=o then
-local m,m,k=ca(j)
-if not ft or k=="-"then cd(a,b,f,n)end
-if k~="-"then ee(k,ft and"asked"or"revoked",b,ad)end
-dr=dr+1
-elseif not f and not ft and an==0 then
+    ["revoke", 26, `for m,b in ipairs(ju(a))do
+local f,m,ad,n,j=cx(a,b)
+if f and tonumber(ad)>=an and tonumber(ad)<=p then
+local m,m,k=cb(j)
+if not fy or k=="-"then cg(a,b,f,n)end
+if k~="-"then ef(k,fy and"asked"or"revoked",b,ad)end
+dt=dt+1
+elseif not f and not fy and an==0 then
 
-cd(a,b)
-dr=dr+1
+cg(a,b)
+dt=dt+1
 end
 end
 `],
@@ -2705,11 +2753,11 @@ end
     $holdLock,
     $seeToFirst,
     $settleLock,
-    ["revoke", 39, `dc(a,{})
+    ["revoke", 39, `de(a,{})
 `],
     $publishTold,
-    ["revoke", 40, `cr()
-return cjson.encode({aq,"Revoked",dr,a.isUnsettled and 1 or 0})`]
+    ["revoke", 40, `cv()
+return cjson.encode({aq,"Revoked",dt,a.isUnsettled and 1 or 0})`]
   ],
   keys: (input: RevokeInput) => [...input.keys],
   args: (input) => [Math.ceil(input.fence), input.asks ? 1 : 0, Math.ceil(input.from)],
@@ -2722,19 +2770,19 @@ export interface RunInput {
 
 export const run = Binding.script({
   name: "run",
-  sha: "064f45f594f94a04728b4b2841a7532263d0fb37",
+  sha: "cf98395adb4ea82424f51ccb27bc74f2cca58a5b",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["run", 29, `local k=ARGV[1]`],
+    ["run", 36, `local k=ARGV[1]`],
     $isRedisFull,
-    ["run", 31, `local ef=#KEYS>3 and hp(KEYS[2])
-local jl,fu=string.sub,redis.pcall
+    ["run", 38, `local eh=#KEYS>2*ARGV[5]+1 and hu(KEYS[2])
+local jv,ga=string.sub,redis.pcall
 
 
-local fv
+local gb
 `],
     $parsed,
     $nowMicros,
@@ -2743,9 +2791,10 @@ local fv
     $readNote,
     $shutUntil,
     $reached,
+    $texts,
     $leaver,
     $told,
-    ["run", 36, `local function jm()
+    ["run", 43, `local function jw()
 `],
     $heldAlone,
     $leaveAlone,
@@ -2755,6 +2804,7 @@ local fv
     $tellToken,
     $publishTold,
     $handOff,
+    $isOneRelease,
     $leaveSeveral,
     $wordsOf,
     $attempt,
@@ -2795,81 +2845,92 @@ local fv
     $acquireAgain,
     $setLimit,
     $acquire,
-    ["run", 37, `return function(l,b,db,bu)
-local au
-if db then
-local q={lock=0,token=b,time=tonumber(ARGV[bu])}
-au={pcall(jy,{l},k,{q})}
-elseif ef then
+    ["run", 44, `return function(l,b,dc,bw)
+local ab,al={},nil
+if dc then
+for g=1,#l do ab[g]={lock=g-1,token=b,time=tonumber(ARGV[bw])}end
+al={pcall(kg,l,k,ab)}
+elseif eh then
 return 0
 else
-local p,dm,jn,de,af,w,o,n,v=
-unpack(ARGV,bu,bu+8)
-local ah={keys=l,permits=n,limit=v}
-au={pcall(jz,{ah},b,tonumber(p),tonumber(dm),tonumber(jn),de=="1",
-af,k,w,o)}
+local q,dq,jx,dh,af,aa,p,n,v=
+unpack(ARGV,bw,bw+8)
+for g=1,#l do ab[g]={keys=l[g],permits=n,limit=v}end
+al={pcall(kh,ab,b,tonumber(q),tonumber(dq),tonumber(jx),dh=="1",
+af,k,aa,p)}
 end
-ap,cy={},""
-if not au[1]then return ds(au[2])end
-au[1]=aq
-return au
+ap,db={},""
+if not al[1]then return dd(al[2])end
+al[1]=aq
+return al
 end
 end
 
-local bt,bs,t,ag=nil,0,2,1
+local bv,bu,t,ae=nil,0,2,1
 `],
     $text,
     $readFree,
-    $holdNew,
+    $holdSeveral,
+    $locksAt,
     $wordsOf,
     $heldAlone,
+    $leaveSeveral,
+    $holdNew,
     $leaveAlone,
-    ["run", 59, `while t<#ARGV do
-local db,ak,bu=ARGV[t]=="leave",ARGV[t+2],t+3
-local dt,d,ac,v=#ak/ARGV[t+1],nil,nil,nil
-local jo=db and ARGV[bu]=="0"
-t=t+(db and 4 or 12)
-if not db then
-local p,dm,m,m,af,w,o,n=unpack(ARGV,bu,bu+7)
-v=ARGV[bu+8]
-local jp=#af==1 and o=="0"and(n==v or v-n>0)
-if jp and p-g>0 and bm<=g and not ef then
-d=g+dm
-ac=u(d).." "..bb.." "..n.." "..v.." "..af.." "..k
-.." "..w
+    ["run", 66, `while t<#ARGV do
+local dc,ak,cu,bw=ARGV[t]=="leave",ARGV[t+2],ARGV[t+3]+0,t+4
+local du,d,x,v=#ak/ARGV[t+1],nil,nil,nil
+local hw=dc and ARGV[bw]=="0"
+t=t+(dc and 5 or 13)
+if not dc then
+local q,dq,m,m,af,aa,p,n=unpack(ARGV,bw,bw+7)
+v=ARGV[bw+8]
+local jy=#af==1 and p=="0"and(n==v or v-n>0)
+if jy and q-h>0 and bo<=h and not eh then
+d=h+dq
+x=w(d).." "..aw.." "..n.." "..v.." "..af.." "..k
+.." "..aa
 end
 end
-for an=1,#ak,dt do
-local b,ae,x=jl(ak,an,an+dt-1),KEYS[ag],nil
-if ac then
-local i=fu("HMGET",ae,"#","#1")
-local z,bf,ci=gc(i,v,d)
+for an=1,#ak,du do
+local b,ag,u=jv(ak,an,an+du-1),KEYS[ae],nil
+if cu>1 then
+if x then
+local bf,al=pcall(iz,fz(ae,cu),b,d,v,x)
+u=bf and al and 1 or not bf and dd(al)
+elseif hw then
+local y,ec=hi(fz(ae,cu),b)
+u=ec and 1 or y and{aq,y}
+end
+elseif x then
+local i=ga("HMGET",ag,"#","#1")
+local z,ax,bn=ep(i,v,d)
 if i[1]==false then
-local bv,au=pcall(gb,ae,KEYS[ag+1],b,d,v,ac)
-x=bv and au and 1 or not bv and ds(au)
-elseif z and z<cx then
-local ce=fu("HSET",ae,"#",bf..bb..ci..b,"#1",ac)
-x=type(ce)=="table"and ce.err or 1
+local bf,al=pcall(gg,ag,KEYS[ae+1],b,d,v,x)
+u=bf and al and 1 or not bf and dd(al)
+elseif z and z<ct then
+local cf=ga("HSET",ag,"#",ax..aw..bn..b,"#1",x)
+u=type(cf)=="table"and cf.err or 1
 end
-elseif jo then
-local bv,au=pcall(hc,ae,b,fu("HMGET",ae,"#","#1"))
-x=bv and au and 1 or not bv and ds(au)
+elseif hw then
+local bf,al=pcall(hg,ag,b,ga("HMGET",ag,"#","#1"))
+u=bf and al and 1 or not bf and dd(al)
 end
-if not x then
-fv=fv or jm()
-x=fv({record=ae,order=KEYS[ag+1]},b,db,bu)
+if not u then
+gb=gb or jw()
+u=gb(fz(ae,cu),b,dc,bw)
 end
-bs,ag=bs+1,ag+2
-if x~=1 then
-bt=bt or{}
-bt[bs]=x
+bu,ae=bu+1,ae+2*cu
+if u~=1 then
+bv=bv or{}
+bv[bu]=u
 end
 end
 end
-if not bt then return bb end
-local bl={}
-for h=1,bs do bl[h]=bt[h]or 1 end
-return cjson.encode({aq,bb,bl})`]
+if not bv then return aw end
+local bm={}
+for g=1,bu do bm[g]=bv[g]or 1 end
+return cjson.encode({aq,aw,bm})`]
   ],
   keys: () => [],
   args: (input: RunInput) => [input.inbox],
@@ -2884,18 +2945,29 @@ export interface RunFlightsInput {
 /** Carries out several requests of one process for flights in order, as run.lua does it for locks.  The arguments are the inbox and the metadata of the process, and then groups of requests with the same terms. The keys are those of all flights, in the same order.  - `join count tokens notAfter ttlMillis gaveUp keepMillis` - `finish count tokens notAfter retentionMillis keepMillis payload`  The reply is the time in milliseconds, and the answers. It is JSON, unless an answer has a payload. The answer to a request is one of these:  - 1: the token leads a flight that has no followers, or the flight has ended with this outcome. - 0: the process must send the request again, in a call of its own. - The reply of the request's own script, or the text of an error. */
 export const runFlights = Binding.script({
   name: "runFlights",
-  sha: "a6c4530698aa179d5fb706f8033db3450825b306",
+  sha: "d3938b39d105f7471872c0562d03398b09ebf796",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["runFlights", 18, `local k,w=ARGV[1],ARGV[2]`],
+    ["runFlights", 18, `local k,aa=ARGV[1],ARGV[2]`],
     $isRedisFull,
-    ["runFlights", 19, `local ef,bl,fw,t,ag=hp(KEYS[2]),{},false,3,1
+    ["runFlights", 19, `local eh,bm,gc,t,ae=hu(KEYS[2]),{},false,3,1
+local function hx(bf,f,ei,hy)
+if not bf then`],
+    $wordsOf,
+    ["runFlights", 21, `return dd(f)end
+if f=="Accepted"or f=="Leads"and hy==0 then return 1 end
+gc=gc or f=="Outcome"or f=="Kept"
+return{aq,f,ei,hy}
+end
+
+local c={}
 `],
     $nowMicros,
     $now,
+    $texts,
     $outbox,
     $partOf,
     $readFlight,
@@ -2923,35 +2995,25 @@ export const runFlights = Binding.script({
     $renewPart,
     $readKept,
     $join,
-    $wordsOf,
-    ["runFlights", 20, `while t<#ARGV do
-local jq,ak,p,hr,hs,ht=ARGV[t]=="join",unpack(ARGV,t+2,t+6)
-local dt=#ak/ARGV[t+1]
-for an=1,#ak,dt do
-local c={state=KEYS[ag],followers=KEYS[ag+1],marks=KEYS[ag+2],outcomes=KEYS[ag+3]}
-local b,al=string.sub(ak,an,an+dt-1),nil
-if not jq then
-al={pcall(ka,c,b,tonumber(p),tonumber(hr),tonumber(hs),ht)}
-elseif not ef then
-al={pcall(kb,c,b,tonumber(hr),p,k,hs,tonumber(ht),w)}
+    ["runFlights", 28, `while t<#ARGV do
+local hz,ak,q,ej,ia,ib=ARGV[t]=="join",unpack(ARGV,t+2,t+6)
+local du,au=#ak/ARGV[t+1],tonumber(hz and ib or ia)
+ej=tonumber(ej)
+for an=1,#ak,du do
+c.state,c.followers,c.marks,c.outcomes=unpack(KEYS,ae,ae+3)
+local b,u=string.sub(ak,an,an+du-1),0
+if not hz then
+u=hx(pcall(ki,c,b,tonumber(q),ej,au,ib))
+cz={}
+elseif not eh then
+u=hx(pcall(kj,c,b,ej,q,k,ia,au,aa))
 end
-cv={}
-local bv,f,m,ar=unpack(al or{})
-if not al then
-al=0
-elseif not bv then
-al=ds(f)
-elseif f=="Accepted"or f=="Leads"and ar==0 then
-al=1
-else
-al[1],fw=aq,fw or f=="Outcome"or f=="Kept"
-end
-bl[#bl+1]=al
-ag=ag+4
+bm[#bm+1]=u
+ae=ae+4
 end
 t=t+7
 end
-return fw and{aq,bl}or cjson.encode({aq,bl})`]
+return gc and{aq,bm}or cjson.encode({aq,bm})`]
   ],
   keys: () => [],
   args: (input: RunFlightsInput) => [input.inbox, input.metadata],
@@ -2974,24 +3036,25 @@ export interface TakeOverInput {
 /** Gives a reserved lock to another token, with the same permits and a new fence, before all waiters (R50). A known token is answered like a renewal. */
 export const takeOver = Binding.script({
   name: "takeOver",
-  sha: "35e7ff058839fd6a0ec85f140599059e163e0bda",
+  sha: "a3a4301124e238838109947199dfbef00f539f56",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["takeOver", 12, `local l,bp,b,p,y,af,k,w={record=KEYS[1],order=KEYS[2]},ARGV[1],ARGV[2],ARGV[3]+0,ARGV[4]+0,ARGV[5],ARGV[6],ARGV[7]`],
+    ["takeOver", 12, `local o,br,b,q,ac,af,k,aa={record=KEYS[1],order=KEYS[2]},ARGV[1],ARGV[2],ARGV[3]+0,ARGV[4]+0,ARGV[5],ARGV[6],ARGV[7]`],
     $nowMicros,
     $now,
-    ["takeOver", 13, `if g>=p then return cjson.encode({aq,"Late"})end
+    ["takeOver", 13, `if h>=q then return cjson.encode({aq,"Late"})end
 `],
     $version1Key,
     $version1Holders,
     $readVersion1,
     $openLock,
-    ["takeOver", 14, `local a=cm(l,b)
+    ["takeOver", 14, `local a=cn(o,b)
 if a.isVersion1 then return cjson.encode({aq,"Refused",{ {"Blocker",0,-1,0,""} }})end
 `],
+    $texts,
     $isStill,
     $readNote,
     $shutUntil,
@@ -3006,41 +3069,41 @@ if a.isVersion1 then return cjson.encode({aq,"Refused",{ {"Blocker",0,-1,0,""} }
     $writeToken,
     $parseAbout,
     $renewToken,
-    ["takeOver", 17, `ei(a,b,y,0,false)
+    ["takeOver", 17, `em(a,b,ac,0,false)
 `],
     $leaseEnd,
     $countBefore,
     $firstEnd,
     $answerToken,
-    ["takeOver", 18, `local x=dd(a,b)
-if x[1]~="Held"then return cjson.encode({aq,"Gone"})end
-return cjson.encode({aq,"Granted",x[2],{x[3]}})
+    ["takeOver", 18, `local u=df(a,b)
+if u[1]~="Held"then return cjson.encode({aq,"Gone"})end
+return cjson.encode({aq,"Granted",u[2],{u[3]}})
 end
 `],
     $readToken,
     $findToken,
-    ["takeOver", 22, `local f,d,m,n,j=cu(a,bp)
+    ["takeOver", 22, `local f,d,m,n,j=cy(a,br)
 `],
     $parseAbout,
-    ["takeOver", 23, `local v,m,jw=ca(j or"0 0 - ")
-local jx=f=="h"and jw=="-"and d>g
-if not jx or bm>g then return cjson.encode({aq,"Refused",{ {"Blocker",0,-1,0,""} }})end
+    ["takeOver", 23, `local v,m,ke=cb(j or"0 0 - ")
+local kf=f=="h"and ke=="-"and d>h
+if not kf or bo>h then return cjson.encode({aq,"Refused",{ {"Blocker",0,-1,0,""} }})end
 
 `],
     $writeLock,
     $text,
     $outlive,
     $placeToken,
-    ["takeOver", 27, `bx(a,bp,6000000000000000+p,p)
-if bp==a.holder then a.held=0 else a.others=a.others-n end
-bk(a,bp,"x "..u(p).." 0 0 0 0 - ")
-d=g+y
+    ["takeOver", 27, `by(a,br,6000000000000000+q,q)
+if br==a.holder then a.held=0 else a.others=a.others-n end
+bl(a,br,"x "..w(q).." 0 0 0 0 - ")
+d=h+ac
 if#af>1 then d=d+string.sub(af,3)end
 `],
     $writeToken,
     $holdLock,
-    ["takeOver", 32, `ep(a,b,d,n,v.." "..af.." "..k.." "..w)
-return cjson.encode({aq,"Granted",y,{a.last}})`]
+    ["takeOver", 32, `eu(a,b,d,n,v.." "..af.." "..k.." "..aa)
+return cjson.encode({aq,"Granted",ac,{a.last}})`]
   ],
   keys: (input: TakeOverInput) => [...input.keys],
   args: (input) => [input.kept, input.token, Math.ceil(input.notAfter), Math.ceil(input.ttlMillis), input.subscribed, input.inbox, input.metadata],

@@ -42,19 +42,12 @@ function leaveLock(lock, token, time)
   return { isInForce and (kind == "h" and "Holder" or kind == "w" and "Waiter") or "Unknown" }
 end
 
--- A shortcut for the release of several keys that are all held alone. Returns the replies, or nothing.
-function leaveSeveral(locks, items)
-  local replies, released = {}, { "Holder" }
+-- Whether the items release one token from each of the locks.
+function isOneRelease(items)
   for i, item in ipairs(items) do
-    if item.time ~= 0 or item.lock ~= i - 1 then return nil end
-    local record = locks[i].record
-    if not heldAlone(item.token, redis.pcall("HMGET", record, "#", "#1")) then return nil end
+    if item.time ~= 0 or item.lock ~= i - 1 or item.token ~= items[1].token then return false end
   end
-  for i, keys in ipairs(locks) do
-    local done = redis.pcall("HDEL", keys.record, "#1", items[i].token)
-    replies[i] = type(done) == "table" and { "Failed", done.err } or released
-  end
-  return replies
+  return true
 end
 
 --- Releases holders and cancels waiters: removes each token, then grants the permits that this frees. A tombstone
@@ -72,8 +65,8 @@ return function(locks, inbox, items)
     if leaveAlone(record, token, found) then return { { "Holder" } } end
     local replies = handOff(locks[1], inbox, token, found)
     if replies then return replies end
-  elseif #items > 1 and #items == #locks then
-    local replies = leaveSeveral(locks, items)
+  elseif #items > 1 and isOneRelease(items) then
+    local replies = leaveSeveral(locks, items[1].token)
     if replies then return replies end
   end
   local opened, replies, isSettled = openAll(locks, items, found), {}, true

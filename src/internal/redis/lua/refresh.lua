@@ -14,7 +14,7 @@ end
 -- A shortcut for several leases that are all held alone, in half the time. Returns the replies, or nothing. The script
 -- then renews them again, which changes nothing for those that were renewed here.
 function renewAlone(locks, items)
-  local replies, latest, latestDigits = {}, 0, ""
+  local replies = {}
   for i, item in ipairs(items) do
     if item.lock ~= i - 1 then return nil end
     local record, wanted = locks[i].record, now + item.ttlMillis
@@ -23,10 +23,7 @@ function renewAlone(locks, items)
     -- A reservation does not match.
     local rest, fence = string.match(till and found[2] or "", "^%d+( (%d+) %d+ %d+ %d [^-].*)$")
     if not rest or wanted > till - DAY then return nil end
-    if wanted > ends then
-      if wanted ~= latest then latest, latestDigits = wanted, text(wanted) end
-      if redis.pcall("HSET", record, "#1", latestDigits .. rest) ~= 0 then return nil end
-    end
+    if wanted > ends and redis.pcall("HSET", record, "#1", text(wanted) .. rest) ~= 0 then return nil end
     replies[i] = { "Held", math.max(wanted, ends) - now, fence }
   end
   return replies

@@ -4,15 +4,15 @@
 --- The arguments are the inbox of the process, and then groups of requests with the same terms. The keys are those of
 --- all locks, in the same order.
 ---
---- - `acquire count tokens notAfter ttlMillis livenessMillis wait subscribed metadata fence permits limit`
---- - `leave count tokens time`
+--- - `acquire count tokens size notAfter ttlMillis livenessMillis wait subscribed metadata fence permits limit`
+--- - `leave count tokens size time`
 ---
---- The tokens of a group are one string, because each argument takes time.
+--- The tokens of a group are one string, because each argument takes time. Each request is for `size` different locks.
 ---
 --- The reply is JSON: the time in milliseconds, the time in microseconds, and the answers. If all answers are 1, it is
 --- only the time in microseconds. The answer to a request is one of these:
 ---
---- - 1: a free lock was granted, with the present time as its fence; or the only holder has left, and there was no
+--- - 1: free locks were granted, with the present time as their fence; or the only holder has left, and there was no
 ---   waiter.
 --- - 0: the process must send the request again, in a call of its own.
 --- - The reply of the request's own script, or the text of an error.
@@ -24,28 +24,35 @@ function isRedisFull(order)
   return type(asked) == "table" and string.sub(asked.err, 1, 3) == "OOM"
 end
 
+-- The keys of `size` locks, from the index `key` on.
+function locksAt(key, size)
+  local locks = {}
+  for i = 1, size do locks[i] = { record = KEYS[key + 2 * i - 2], order = KEYS[key + 2 * i - 1] } end
+  return locks
+end
+
 ---@param inbox string
 ---@return string
 return function(inbox)
   -- A single request follows no write, so Redis itself refuses it.
-  local isFull = #KEYS > 3 and isRedisFull(KEYS[2])
+  local isFull = #KEYS > 2 * ARGV[5] + 1 and isRedisFull(KEYS[2])
   local sub, try = string.sub, redis.pcall
 
   -- Creating the functions of a lock takes long, so they are created when a request needs them.
   local carryOut
   local function prepare()
-    return function(keys, token, isLeave, terms)
-      local result
+    return function(locks, token, isLeave, terms)
+      local items, result = {}, nil
       if isLeave then
-        local item = { lock = 0, token = token, time = tonumber(ARGV[terms]) }
-        result = { pcall(leave, { keys }, inbox, { item }) }
+        for i = 1, #locks do items[i] = { lock = i - 1, token = token, time = tonumber(ARGV[terms]) } end
+        result = { pcall(leave, locks, inbox, items) }
       elseif isFull then
         return 0
       else
         local notAfter, ttl, liveness, wait, subscribed, metadata, fence, permits, limit =
           unpack(ARGV, terms, terms + 8)
-        local claim = { keys = keys, permits = permits, limit = limit }
-        result = { pcall(acquire, { claim }, token, tonumber(notAfter), tonumber(ttl), tonumber(liveness), wait == "1",
+        for i = 1, #locks do items[i] = { keys = locks[i], permits = permits, limit = limit } end
+        result = { pcall(acquire, items, token, tonumber(notAfter), tonumber(ttl), tonumber(liveness), wait == "1",
           subscribed, inbox, metadata, fence) }
       end
       told, leaver = {}, ""
@@ -57,10 +64,10 @@ return function(inbox)
 
   local others, count, at, key = nil, 0, 2, 1
   while at < #ARGV do
-    local isLeave, tokens, terms = ARGV[at] == "leave", ARGV[at + 2], at + 3
+    local isLeave, tokens, size, terms = ARGV[at] == "leave", ARGV[at + 2], ARGV[at + 3] + 0, at + 4
     local width, ends, entry, limit = #tokens / ARGV[at + 1], nil, nil, nil
     local isRelease = isLeave and ARGV[terms] == "0"
-    at = at + (isLeave and 4 or 12)
+    at = at + (isLeave and 5 or 13)
     if not isLeave then
       local notAfter, ttl, _, _, subscribed, metadata, fence, permits = unpack(ARGV, terms, terms + 7)
       limit = ARGV[terms + 8]
@@ -73,7 +80,15 @@ return function(inbox)
     end
     for from = 1, #tokens, width do
       local token, record, answer = sub(tokens, from, from + width - 1), KEYS[key], nil
-      if entry then
+      if size > 1 then
+        if entry then
+          local ok, result = pcall(holdSeveral, locksAt(key, size), token, ends, limit, entry)
+          answer = ok and result and 1 or not ok and wordsOf(result)
+        elseif isRelease then
+          local replies, isDone = leaveSeveral(locksAt(key, size), token)
+          answer = isDone and 1 or replies and { nowDigits, replies }
+        end
+      elseif entry then
         local found = try("HMGET", record, "#", "#1")
         local last, before, after = readFree(found, limit, ends)
         if found[1] == false then
@@ -89,9 +104,9 @@ return function(inbox)
       end
       if not answer then
         carryOut = carryOut or prepare()
-        answer = carryOut({ record = record, order = KEYS[key + 1] }, token, isLeave, terms)
+        answer = carryOut(locksAt(key, size), token, isLeave, terms)
       end
-      count, key = count + 1, key + 2
+      count, key = count + 1, key + 2 * size
       if answer ~= 1 then
         others = others or {}
         others[count] = answer

@@ -17,29 +17,28 @@
 ---@return string
 return function(inbox, metadata)
   local isFull, answers, hasPayload, at, key = isRedisFull(KEYS[2]), {}, false, 3, 1
+  local function answerOf(ok, kind, first, second)
+    if not ok then return wordsOf(kind) end
+    if kind == "Accepted" or kind == "Leads" and second == 0 then return 1 end
+    hasPayload = hasPayload or kind == "Outcome" or kind == "Kept"
+    return { nowDigits, kind, first, second }
+  end
+  -- One table serves all flights, because each request reads its flight first.
+  local flight = {}
   while at < #ARGV do
     local isJoin, tokens, notAfter, millis, third, fourth = ARGV[at] == "join", unpack(ARGV, at + 2, at + 6)
-    local width = #tokens / ARGV[at + 1]
+    local width, keepMillis = #tokens / ARGV[at + 1], tonumber(isJoin and fourth or third)
+    millis = tonumber(millis)
     for from = 1, #tokens, width do
-      local flight = { state = KEYS[key], followers = KEYS[key + 1], marks = KEYS[key + 2], outcomes = KEYS[key + 3] }
-      local token, reply = string.sub(tokens, from, from + width - 1), nil
+      flight.state, flight.followers, flight.marks, flight.outcomes = unpack(KEYS, key, key + 3)
+      local token, answer = string.sub(tokens, from, from + width - 1), 0
       if not isJoin then
-        reply = { pcall(finish, flight, token, tonumber(notAfter), tonumber(millis), tonumber(third), fourth) }
+        answer = answerOf(pcall(finish, flight, token, tonumber(notAfter), millis, keepMillis, fourth))
+        outbox = {}
       elseif not isFull then
-        reply = { pcall(join, flight, token, tonumber(millis), notAfter, inbox, third, tonumber(fourth), metadata) }
+        answer = answerOf(pcall(join, flight, token, millis, notAfter, inbox, third, keepMillis, metadata))
       end
-      outbox = {}
-      local ok, kind, _, followers = unpack(reply or {})
-      if not reply then
-        reply = 0
-      elseif not ok then
-        reply = wordsOf(kind)
-      elseif kind == "Accepted" or kind == "Leads" and followers == 0 then
-        reply = 1
-      else
-        reply[1], hasPayload = nowDigits, hasPayload or kind == "Outcome" or kind == "Kept"
-      end
-      answers[#answers + 1] = reply
+      answers[#answers + 1] = answer
       key = key + 4
     end
     at = at + 7

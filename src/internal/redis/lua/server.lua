@@ -8,8 +8,15 @@ stamp = call("TIME")
 nowMicros = stamp[1] * 1000000 + stamp[2]
 now = (nowMicros - nowMicros % 1000) / 1000
 
+-- The requests of a batch have the same deadlines, so a script prints each number once.
+texts = {}
+
 -- R1: converts a number to text with all of its digits. `..` and `tostring` lose some.
-function text(number) return string.format("%.0f", number) end
+function text(number)
+  local digits = texts[number] or string.format("%.0f", number)
+  texts[number] = digits
+  return digits
+end
 
 -- The present time as text, from the digits of the reply. Converting the numbers would take longer.
 microDigits = stamp[1] .. string.sub("00000" .. stamp[2], -6)
