@@ -28,6 +28,7 @@ import {
 } from "../faults/support.js"
 import * as Separate from "../support/process.js"
 import { keysInUse } from "../support/redisSpy.js"
+import { callOf } from "../support/scripts.js"
 import { clients, load } from "./clients.js"
 import type { Client } from "./packages/load.js"
 
@@ -178,7 +179,7 @@ for (const [name, layer] of Object.entries(clients)) {
         const { other, proxy } = yield* setup
         const dlock = yield* connect(proxy.url)
         yield* Effect.scoped(dlock.once("k"))
-        const acquires = proxy.filter(Lua.acquire.sha)
+        const acquires = proxy.filter(callOf(Lua.acquire))
         acquires.stallUp()
         const exit = yield* Effect.exit(Effect.timeout(Effect.scoped(dlock.once("k")), 200))
         assert.isTrue(Exit.isFailure(exit))

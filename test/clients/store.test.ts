@@ -11,7 +11,7 @@ import { randomUUID } from "node:crypto"
 import { inject } from "vitest"
 import { PubSubLayer, RedisLayer } from "../../src/index.js"
 import { inboxOf, make } from "../../src/internal/redis/redisStore.js"
-import { keysOf, loadScripts, openClient } from "../store/backends.js"
+import { keysOf, openClient } from "../store/backends.js"
 import * as FlightSuite from "../store/flights/flights.suite.js"
 import { suite } from "../store/leases.suite.js"
 import type { Server } from "../store/world.js"
@@ -26,7 +26,6 @@ const url = inject("redisUrl")
 const serverOn = (layer: Layer.Layer<RedisLayer.Redis>): Effect.Effect<Server, never, Scope.Scope> =>
   Effect.gen(function*() {
     const admin = yield* openClient(url)
-    yield* loadScripts(admin)
     const connect = Effect.gen(function*() {
       const ear = yield* Scope.fork(yield* Effect.scope, "sequential")
       const commands = yield* Layer.build(layer)

@@ -3,25 +3,26 @@ import * as Lua from "../../src/internal/redis/lua/generated.js"
 import type { Body } from "../support/redisSpy.js"
 import { watchCommands } from "../support/redisSpy.js"
 
-const names = new Map([
-  [Lua.look.sha, "inspect"],
-  ...[Lua.acquire, Lua.leave, Lua.refresh, Lua.lower, Lua.raise].map(({ name, sha }) => [sha, name] as const),
-  ...[Lua.join, Lua.refreshFlights, Lua.finish, Lua.leaveFlight, Lua.fetch, Lua.refuse]
-    .map(({ name, sha }) => [sha, name] as const)
-])
+/** MONITOR escapes line breaks and backslashes. */
+const asShown = (lua: string): string => lua.replaceAll("\\", "\\\\").replaceAll("\n", "\\n")
 
-/** A refresh without items only continues the work that another call could not finish, so it counts as "settle". */
-const nameOf = (command: string, [sha = "", keys = "0", ...args]: ReadonlyArray<string>): string => {
-  const name = command === "evalsha" ? names.get(sha) ?? command : command
-  return name === "refresh" && args[Number(keys) + 1] === "[]" ? "settle" : name
-}
+const names = new Map(
+  [
+    ...[Lua.acquire, Lua.leave, Lua.refresh, Lua.lower, Lua.raise, Lua.look, Lua.run],
+    ...[Lua.join, Lua.refreshFlights, Lua.finish, Lua.leaveFlight, Lua.fetch, Lua.refuse]
+  ].flatMap(({ lua, name, sha }) => [[sha, name], [asShown(lua), name]] as const)
+)
 
 /** The requests of a command: a call of run.lua has several. */
 const requestsOf = (
   command: string,
-  args: ReadonlyArray<string>
+  [script = "", keys = "0", ...args]: ReadonlyArray<string>
 ): ReadonlyArray<readonly [name: string, count: number]> => {
-  if (command !== "evalsha" || args[0] !== Lua.run.sha) return [[nameOf(command, args), 1]]
+  const name = command.startsWith("eval") ? names.get(script) ?? command : command
+  if (name === "look") return [["inspect", 1]]
+  // A refresh without items only continues the work that another call could not finish.
+  if (name === "refresh" && args[Number(keys) + 1] === "[]") return [["settle", 1]]
+  if (name !== "run") return [[name, 1]]
   return args.flatMap((arg, i) => arg === "acquire" || arg === "leave" ? [[arg, Number(args[i + 1])] as const] : [])
 }
 

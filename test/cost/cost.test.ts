@@ -9,7 +9,6 @@ import { setTimeout as sleep } from "node:timers/promises"
 import { vi } from "vitest"
 import type { Singleton } from "../../src/index.js"
 import { Dlock } from "../../src/index.js"
-import * as Lua from "../../src/internal/redis/lua/generated.js"
 import type { RedisServer } from "../support/redisServer.js"
 import { startRedis } from "../support/redisServer.js"
 import { commandCounts, countCommands, waitFor } from "../support/redisSpy.js"
@@ -23,8 +22,6 @@ let admin: Redis
 beforeAll(async () => {
   server = await startRedis()
   admin = new Redis(server.url)
-  // The first use of a service does not send this script.
-  await admin.script("LOAD", Lua.run.lua)
 })
 
 afterAll(async () => {
@@ -46,7 +43,7 @@ const withServices = async (count: number, use: (services: ReadonlyArray<Service
     (): Service => ManagedRuntime.make(Dlock.layerRedis({ url: server.url }))
   )
   try {
-    // After the first use the connections are open, and the server's clock and the scripts are known.
+    // After the first use the connections are open, and the server's clock is known.
     for (const service of services) {
       await service.runPromise(Dlock.withLock(Effect.void, "first use"))
       await waitingFor(service, "first use")
@@ -300,8 +297,6 @@ describe("ten thousand held locks", () => {
       const holder = spawnWorker(new URL("./holder.ts", import.meta.url), { args: [JSON.stringify(options)] })
       try {
         await holder.next(({ type }) => type === "holding", 60_000)
-        // Otherwise the first renewal sends the text of the script, which a busy machine can delay until it counts.
-        await admin.script("LOAD", Lua.refresh.lua)
         // The locks were acquired one after the other. Their renewals align within one period.
         await sleep(ttlMillis / 3)
         const isRenewed = async () => ((await commandCounts(server.url))["evalsha"] ?? 0) >= (periods - 1) * batches
@@ -311,8 +306,11 @@ describe("ten thousand held locks", () => {
           await waitFor(isRenewed, 60_000)
           return performance.now() - from
         })
-        assert.isAtMost(counts["evalsha"] ?? 0, Math.ceil(millis / (ttlMillis / 3)) * (batches + 1))
-        assert.deepStrictEqual(Object.keys(counts).filter((name) => /eval|ping|publish/.test(name)), ["evalsha"])
+        assert.isAtMost(
+          (counts["evalsha"] ?? 0) + (counts["eval"] ?? 0),
+          Math.ceil(millis / (ttlMillis / 3)) * (batches + 1)
+        )
+        assert.doesNotHaveAnyKeys(counts, ["ping", "publish"])
 
         holder.send("report")
         const { report }: { report: HolderReport } = await holder.next(({ type }) => type === "report", 60_000)

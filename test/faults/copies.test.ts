@@ -6,6 +6,8 @@ import * as Fiber from "effect/Fiber"
 import * as Scope from "effect/Scope"
 import { Redis as Client } from "ioredis"
 import * as Lua from "../../src/internal/redis/lua/generated.js"
+import type { Script } from "../../src/internal/redis/script.js"
+import { callOf, scriptsRun } from "../support/scripts.js"
 import {
   atMost,
   clientOf,
@@ -80,7 +82,7 @@ describe.each(cases)("a connection that is cut at $moment, with $driver", ({ con
   test("`once` acquires the lock or fails with BackendError on a cut connection, and the lock is free afterwards", () =>
     Effect.gen(function*() {
       const { direct, dlock, isSwept, proxy, succeedsSoon } = yield* cutSetup
-      proxy.cutAfter(Lua.acquire.sha, moment)
+      proxy.cutAfter(callOf(Lua.acquire), moment)
       const held = Effect.scoped(Effect.andThen(dlock.once("k"), direct.inspect("k")))
       const exit = yield* Effect.exit(settles(`once ${name}`, commandTimeout + slack, held))
       assert.include(["success", "BackendError"], Exit.isSuccess(exit) ? exit.value : "")
@@ -93,7 +95,7 @@ describe.each(cases)("a connection that is cut at $moment, with $driver", ({ con
       const { direct, dlock, isSwept, proxy, succeedsSoon } = yield* cutSetup
       const scope = yield* Scope.make()
       yield* Scope.provide(direct.once("k"), scope)
-      const cut = proxy.cutAfter(Lua.acquire.sha, moment)
+      const cut = proxy.cutAfter(callOf(Lua.acquire), moment)
       const waiter = yield* Effect.forkChild(Effect.scoped(dlock.lock("k")))
       yield* Effect.promise(() => cut)
       // After this call, the waiter has received its reply, on either connection, or its error.
@@ -110,7 +112,7 @@ describe.each(cases)("a connection that is cut at $moment, with $driver", ({ con
     Effect.gen(function*() {
       const { dlock, isSwept, proxy, succeedsSoon } = yield* cutSetup
       const lock = yield* dlock.once("k")
-      proxy.cutAfter(Lua.leave.sha, moment)
+      proxy.cutAfter(callOf(Lua.leave), moment)
       const how = yield* settles(`release ${name}`, commandTimeout + slack, lock.release)
       assert.include(["success", "BackendError"], how)
       assert.strictEqual(yield* succeedsSoon, "success")
@@ -119,29 +121,26 @@ describe.each(cases)("a connection that is cut at $moment, with $driver", ({ con
 })
 
 /** Picks the first connection that sends this script, and holds back everything that it sends from then on. */
-const holdFirst = (proxy: Effect.Success<ReturnType<typeof proxyTo>>, sha: string) => {
+const holdFirst = (proxy: Effect.Success<ReturnType<typeof proxyTo>>, script: Script<never, unknown>) => {
   let seen = 0
-  const first = proxy.filter((chunk) => chunk.includes(sha) && seen++ === 0)
+  const first = proxy.filter((chunk) => callOf(script)(chunk) && seen++ === 0)
   first.stallUp()
   return first
 }
-
-const evalshas = (client: Client) =>
-  client.info("commandstats").then((info) => Number(/cmdstat_evalsha:calls=(\d+)/.exec(info)?.[1]))
 
 test("R15: a copy of an acquire that was answered on a later connection does nothing after the release", () =>
   Effect.gen(function*() {
     const { admin, direct, proxy } = yield* setup
     const { commands, dlock } = yield* serve(proxy.url, { ttl, commandTimeout: 3_000 })
     yield* dlock.inspect("k")
-    const first = holdFirst(proxy, Lua.acquire.sha)
+    const first = holdFirst(proxy, Lua.acquire)
     const use = yield* Effect.forkChild(Effect.scoped(dlock.once("k")))
     yield* until(() => first.connections() === 1)
     commands.stream.destroy()
     yield* Fiber.join(use)
-    const before = yield* Effect.promise(() => evalshas(admin))
+    const before = yield* Effect.promise(() => scriptsRun(admin))
     first.heal({ deliver: true })
-    yield* until(async () => await evalshas(admin) > before)
+    yield* until(async () => await scriptsRun(admin) > before)
     assert.deepStrictEqual((yield* direct.inspect("k")).holders, [])
     yield* Effect.scoped(direct.once("k"))
   }))
@@ -157,12 +156,12 @@ test("G1, R15: a copy of an acquire that timed out does nothing after its leave"
     yield* Effect.sleep(600)
     proxy.heal({ deliver: true })
     yield* Fiber.join(asked)
-    const before = yield* Effect.promise(() => evalshas(admin))
-    const first = holdFirst(proxy, Lua.acquire.sha)
+    const before = yield* Effect.promise(() => scriptsRun(admin))
+    const first = holdFirst(proxy, Lua.acquire)
     assert.strictEqual((yield* Effect.flip(Effect.scoped(dlock.once("k"))))._tag, "BackendError")
-    yield* until(async () => await evalshas(admin) > before)
+    yield* until(async () => await scriptsRun(admin) > before)
     first.heal({ deliver: true })
-    yield* until(async () => await evalshas(admin) > before + 1)
+    yield* until(async () => await scriptsRun(admin) > before + 1)
     assert.deepStrictEqual((yield* direct.inspect("k")).holders, [])
     yield* Effect.scoped(direct.once("k"))
   }))
@@ -171,18 +170,18 @@ test("an acquire that was interrupted before Redis had its script is not sent on
   Effect.gen(function*() {
     const { admin, direct, proxy } = yield* setup
     const { dlock } = yield* serve(proxy.url, { ttl, commandTimeout: 3_000 })
-    yield* dlock.inspect("k")
-    // As after a restart, Redis has no scripts, and the first command is another caller's release.
+    yield* Effect.scoped(dlock.once("k"))
+    // Redis forgets its scripts, and the first command is another caller's release.
     const other = yield* direct.once("other")
     yield* Effect.promise(() => admin.script("FLUSH"))
     yield* other.release
-    const before = yield* Effect.promise(() => evalshas(admin))
-    const replies = proxy.filter(Lua.acquire.sha)
+    const before = yield* Effect.promise(() => scriptsRun(admin))
+    const replies = proxy.filter(callOf(Lua.acquire))
     replies.stallDown()
     const use = yield* Effect.forkChild(Effect.scoped(dlock.once("k")))
-    yield* until(async () => await evalshas(admin) === before + 1)
+    yield* until(async () => await scriptsRun(admin) === before + 1)
     yield* Fiber.interrupt(use)
-    yield* until(async () => await evalshas(admin) === before + 2)
+    yield* until(async () => await scriptsRun(admin) === before + 2)
     replies.heal({ deliver: true })
     // Replies arrive in order, so after these calls every command that the earlier replies triggered has run.
     yield* dlock.inspect("k")
@@ -196,12 +195,12 @@ test("R3: an acquire that is delivered after it timed out is refused", () =>
     const { admin, direct, proxy } = yield* setup
     const { close, dlock } = yield* serve(proxy.url, { ttl })
     yield* dlock.inspect("k")
-    const before = yield* Effect.promise(() => evalshas(admin))
+    const before = yield* Effect.promise(() => scriptsRun(admin))
     proxy.stall()
     assert.strictEqual(tagOf(yield* Effect.exit(Effect.scoped(dlock.once("k")))), "BackendError")
     yield* close
     proxy.heal({ deliver: true })
-    yield* until(async () => await evalshas(admin) > before)
+    yield* until(async () => await scriptsRun(admin) > before)
     assert.deepStrictEqual((yield* direct.inspect("k")).holders, [])
     yield* Effect.scoped(direct.once("k"))
   }))

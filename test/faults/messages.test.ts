@@ -98,7 +98,7 @@ describe.concurrent("messages", () => {
       const admin = yield* clientOf(server.url)
       const proxy = yield* proxyTo(server)
       // The subscription is acknowledged while the acquire is under way, as it often is when a process starts.
-      const slow = proxy.filter("evalsha")
+      const slow = proxy.filter("eval")
       slow.delay(100)
       const scope = yield* Scope.make()
       yield* Scope.provide(holder.dlock.once("k"), scope)

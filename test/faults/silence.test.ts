@@ -5,6 +5,7 @@ import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Latch from "effect/Latch"
 import type { RedisServer } from "../support/redisServer.js"
+import { scriptsRun } from "../support/scripts.js"
 import {
   atMost,
   clientOf,
@@ -82,7 +83,7 @@ test("R15: An acquire that a firewall held back on a dead connection takes no lo
     first.stall()
     yield* dlock.withLock(Effect.void, "k")
     const client = yield* clientOf(server.url)
-    const scripts = async () => Number(/cmdstat_evalsha:calls=(\d+)/.exec(await client.info("commandstats"))?.[1])
+    const scripts = () => scriptsRun(client)
     const before = yield* Effect.promise(scripts)
     first.heal({ deliver: true })
     yield* until(scripts, (count) => count > before)

@@ -281,7 +281,7 @@ const model = [
     ["a join leads in the hash of another program", "R8", "    refuseForeign(flight)\n", ""]
   ]),
   ...inFile("src/internal/redis/redisFlights.ts", [
-    ["a late join is sent again after its leave", "R15", "this.joining.has(request.token) ?", "true ?"],
+    ["a late join is sent again after its leave", "R15", "if (this.step === \"First\") this", "this"],
     ["a copy of a join that found what was kept may lead", "R36", "&& store.epoch() !== this.epoch", "&& !store"]
   ]),
   ...inFile("src/internal/redis/lua/acquire.lua", [
@@ -345,6 +345,7 @@ const model = [
     ]
   ]),
   ...inFile("src/internal/redis/redisStore.ts", [
+    ["a late acquire is sent again after its leave", "R47", "if (this.step === \"First\") this", "this"],
     ["what is unsettled stays so", "R22", "if (targets.length > 0) this.fork(", "if (targets.length < 0) this.fork("]
   ]),
   ...inFile("src/internal/memory/leaseModel.ts", [
@@ -632,7 +633,7 @@ const lua = [
     ["what a step did not finish is told", "R44", "for at = #told, before + 1, -1 do told[at] = nil end", ""]
   ]),
   ...inFile("src/internal/redis/lua/server.lua", [
-    ["fences lose digits", "R1", "return string.format(\"%.0f\", number)", "return tostring(number)"],
+    ["fences lose digits", "R1", "string.format(\"%.0f\", number)", "tostring(number)"],
     ["one bad key spoils the batch", "R8", "local ok, result = pcall(step, ...)", "local ok, result = true, step(...)"]
   ]),
   ...inFile("src/internal/redis/lua/queue.lua", [
@@ -663,6 +664,15 @@ const lua = [
     ["a lock counts as free that somebody holds", "order", "found[2] or not found[1]", "not found[1]"],
     ["a free lock is forgotten while it is held", "R44", " and ends <= till - DAY", ""],
     ["a lock whose record was evicted is new", "R46", `if call("EXISTS", record, order) ~= 0`, `if record == ""`],
+    [
+      "one of several locks counts as free that somebody holds",
+      "R51",
+      "found[1] ~= seen or found[2]",
+      "found[1] ~= seen"
+    ],
+    ["several locks get a fence that one has had", "R51", " or last >= nowMicros", ""],
+    ["several locks are released although one has a waiter", "R51", "found[1] ~= state or ", ""],
+    ["a release of several locks misses that one is gone", "R51", " or found[2] ~= entry", ""],
     ["a new lock stays for ever", "R21", `  call("PEXPIREAT", record, till)`, ""],
     ["a late release ends a delay where nobody waits", "R48", `%d+ %d+ %d ")`, `")`]
   ]),

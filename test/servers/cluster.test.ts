@@ -92,7 +92,10 @@ test("R51: On a cluster, locks and flights with one hash tag share commands, eve
         (outcome) => assert.strictEqual(outcome, key)
       ), { concurrency: "unbounded", discard: true })
     const [from, to] = world.primaries
-    const scripts = Effect.map(Effect.promise(() => commandCounts(from!.url)), ({ evalsha = 0 }) => evalsha)
+    const scripts = Effect.map(
+      Effect.promise(() => commandCounts(from!.url)),
+      (counts) => (counts["eval"] ?? 0) + (counts["evalsha"] ?? 0)
+    )
     yield* useAll
     const before = yield* scripts
     yield* useAll

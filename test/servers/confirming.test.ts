@@ -235,9 +235,7 @@ describe.concurrent("a lock that replicas have to confirm", () => {
       const { dlock } = yield* serve("", { sentinel, ...confirmed, ttl: 30_000, commandTimeout: 2_000 })
       const held = yield* dlock.once("k")
       yield* Effect.promise(() => primary.kill())
-      // An unconfirmed grant is released in the background, and the next attempt can overtake that (R51).
-      const other = Effect.scoped(dlock.lock("other", { wait: 5_000 }))
-      yield* Effect.retry(other, { while: ({ _tag }) => _tag === "BackendError" })
+      yield* Effect.retry(Effect.scoped(dlock.once("other")), { while: ({ _tag }) => _tag === "BackendError" })
       yield* Effect.retry(held.extend(), { while: ({ _tag }) => _tag === "BackendError" })
     }))
 })

@@ -10,8 +10,9 @@ import { randomUUID } from "node:crypto"
 import type { BackendError } from "../../src/DlockError.js"
 import type { Connection } from "../../src/internal/redis/driver/driver.js"
 import * as Connections from "../../src/internal/redis/driver/ioredis.js"
+import * as Lua from "../../src/internal/redis/lua/generated.js"
 import { makeStores } from "../../src/internal/service.js"
-import { keysOf, loadScripts } from "../store/backends.js"
+import { keysOf } from "../store/backends.js"
 import * as FlightSuite from "../store/flights/flights.suite.js"
 import { granting } from "../store/suites/granting.suite.js"
 import { leaving } from "../store/suites/leaving.suite.js"
@@ -31,8 +32,10 @@ let cluster: Clustered
 
 beforeAll(async () => {
   cluster = await Effect.runPromise(Scope.provide(clustered(), scope))
+  // R51: a caller's client brings the text of a script to one server only. On the others, commands could overtake it.
+  const scripts = Object.values(Lua).filter((one) => "lua" in one)
   for (const node of cluster.primaries) {
-    await Effect.runPromise(ask(node, (client) => Effect.runPromise(loadScripts(client))))
+    await Effect.runPromise(ask(node, (client) => Promise.all(scripts.map(({ lua }) => client.script("LOAD", lua)))))
   }
 })
 

@@ -47,7 +47,7 @@ const cut = (when: "request-forwarded" | "mid-reply"): Faulty => (_, { proxy }) 
   Effect.promise(async () => {
     // A cut that matched no request in time must not fire later.
     let isOn = true
-    const done = proxy.cutAfter((chunk) => isOn && chunk.includes("evalsha"), when).catch(() => {})
+    const done = proxy.cutAfter((chunk) => isOn && chunk.includes("eval"), when).catch(() => {})
     await Promise.race([done, new Promise((resolve) => setTimeout(resolve, ttl))])
     isOn = false
   }).pipe(Effect.andThen(Effect.sleep(100)), Effect.repeat({ times: 3 }))

@@ -12,7 +12,7 @@ import * as Memory from "../../src/internal/memory/memoryStore.js"
 import * as Key from "../../src/internal/port/key.js"
 import type { Target } from "../../src/internal/port/store.js"
 import * as Connection from "../../src/internal/redis/driver/ioredis.js"
-import * as Lua from "../../src/internal/redis/lua/generated.js"
+import type * as Lua from "../../src/internal/redis/lua/generated.js"
 import * as RedisStore from "../../src/internal/redis/redisStore.js"
 import type { Script } from "../../src/internal/redis/script.js"
 import { waitFor } from "../support/redisSpy.js"
@@ -99,22 +99,9 @@ export const flightKeysOf = (id: string, prefix = "test"): Lua.FlightKeys => {
   return [`${name}:state`, `${name}:followers`, `${name}:marks`, `${name}:outcomes`]
 }
 
-/** Loads the scripts, so that commands that are sent together run in that order. */
-export const loadScripts = (client: Redis): Effect.Effect<void> => {
-  const scripts = [
-    ...[Lua.acquire, Lua.takeOver, Lua.refresh, Lua.leave, Lua.lower, Lua.raise, Lua.revoke, Lua.look],
-    ...[Lua.join, Lua.refreshFlights, Lua.finish, Lua.refuse, Lua.leaveFlight, Lua.fetch, Lua.dropKept],
-    ...[Lua.run, Lua.runFlights]
-  ]
-  return Effect.promise(async () => {
-    for (const { lua } of scripts) await client.script("LOAD", lua)
-  })
-}
-
 export const redis = (url: string): Effect.Effect<Server, never, Scope.Scope> =>
   Effect.gen(function*() {
     const client = yield* openClient(url)
-    yield* loadScripts(client)
     return {
       connect: connectRedis(url),
       lose: (target) => Effect.promise(() => client.del(...keysOf(target)))

@@ -5,14 +5,14 @@ import * as TestEdition from "#test-edition"
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
-import type { Redis } from "ioredis"
 import { randomUUID } from "node:crypto"
-import { inject, vi } from "vitest"
+import { inject } from "vitest"
 import type { AcquireInput } from "../../src/internal/redis/lua/generated.js"
 import * as Lua from "../../src/internal/redis/lua/generated.js"
 import { startProxy } from "../support/proxy.js"
 import { redis } from "../support/redisServer.js"
 import { waitFor } from "../support/redisSpy.js"
+import { recordScripts } from "../support/scripts.js"
 import { connectRedis, keysOf, openClient, send } from "./backends.js"
 import { Client, gone, granted, held, long, patiently, refused, target, together, waiting, within } from "./world.js"
 
@@ -54,17 +54,32 @@ const world = Effect.gen(function*() {
 })
 
 describe("a server that does not know a script", () => {
-  /** A server that knows the scripts that leave, and no other. */
+  const join = { id: "id", token: "T", gaveUp: undefined, ttlMillis: long, keepMillis: 0, patient: true }
+
+  /** A process that has sent its scripts. The server has forgotten all of them but those that leave. */
   const forgetful = Effect.gen(function*() {
     const { url } = yield* redis
     const a = new Client(yield* connectRedis(url), "key")
     const client = yield* openClient(url)
+    yield* a.once("first", { key: "other" })
+    yield* together([a.once("second", { key: "other" }), a.leave("second")])
+    yield* a.store.flights.join({ ...join, id: "other" })
     yield* Effect.promise(async () => {
       await client.script("FLUSH")
-      for (const { lua } of [Lua.leave, Lua.leaveFlight]) await client.script("LOAD", lua)
+      for (const { lua } of [Lua.leave, Lua.leaveFlight, Lua.look]) await client.script("LOAD", lua)
     })
     return a
   })
+
+  it.live("R51: An acquire does not overtake the first leave of a connection", () =>
+    Effect.gen(function*() {
+      const a = new Client(yield* connectRedis((yield* redis).url), "key")
+      granted(yield* a.once("A"))
+      // The acquire for two keys with different limits shares no call with the leave.
+      const claims = [{ ...target("key"), permits: 1, limit: 1 }, { ...target("other"), permits: 1, limit: 2 }]
+      const [, { answer }] = yield* together([a.leave("A"), a.store.acquire({ ...a.request("B", false), claims })])
+      assert.strictEqual(answer._tag, "Granted")
+    }))
 
   it.live("R47: An acquire is not sent again after its leave, to a server that did not know the script", () =>
     Effect.gen(function*() {
@@ -82,7 +97,6 @@ describe("a server that does not know a script", () => {
   it.live("R47: A join is not sent again after its leave, to a server that did not know the script", () =>
     Effect.gen(function*() {
       const { store: { flights } } = yield* forgetful
-      const join = { id: "id", token: "T", gaveUp: undefined, ttlMillis: long, keepMillis: 0, patient: true }
       const [exit] = yield* together([Effect.result(flights.join(join)), flights.leave({ id: "id", token: "T" })])
       assert.strictEqual(exit._tag, "Failure")
       assert.strictEqual((yield* flights.join({ ...join, token: "U" }))._tag, "Leads")
@@ -198,11 +212,11 @@ const breakable = (url: string) =>
     )
     const { client, ...process } = yield* connectRedis(proxy.url, { pubSubUrl: url })
     const a = new Client(process, randomUUID())
-    const sent = vi.spyOn(client, "evalsha")
+    const sent = recordScripts(client)
     const server = yield* openClient(url)
     const until = (condition: () => boolean) => Effect.promise(() => waitFor(condition))
     const stall = Effect.sync(proxy.stall)
-    const untilSent = (commands: number) => until(() => sent.mock.calls.length === commands)
+    const untilSent = (commands: number) => until(() => sent.length === commands)
     const lose = Effect.sync(() => {
       client.stream.destroy()
       proxy.heal({ leaveDead: true })
@@ -224,7 +238,7 @@ const breakable = (url: string) =>
         }),
       untilLost: until(() => client.status !== "ready"),
       /** The bytes of the first command, which the network delivers late. */
-      lateCopy: Effect.promise(() => server.evalsha(...sent.mock.calls[0] as unknown as Parameters<Redis["evalsha"]>))
+      lateCopy: Effect.promise(() => server.call(sent[0]!.command, ...sent[0]!.args))
     }
   })
 
@@ -321,14 +335,14 @@ describe("an acquire that the network delivers again", () => {
       const { url } = yield* redis
       const { a, deliver, stall, untilSent } = yield* breakable(url)
       const admin = yield* openClient(url)
+      yield* a.once("first", { key: "other" })
       yield* Effect.promise(() => admin.script("FLUSH"))
-      yield* Effect.promise(() => admin.script("LOAD", Lua.leave.lua))
       yield* stall
       const acquiring = yield* Effect.forkChild(a.once("A"))
-      yield* untilSent(1)
+      yield* untilSent(2)
       yield* Fiber.interrupt(acquiring)
       const leaving = yield* Effect.forkChild(a.leave("A"))
-      yield* untilSent(2)
+      yield* untilSent(3)
       yield* deliver
       yield* Fiber.join(leaving)
       assert.strictEqual((yield* a.inspect()).used, 0)
@@ -339,11 +353,12 @@ describe("an acquire that the network delivers again", () => {
       const { url } = yield* redis
       const { a, deliver, stall, untilSent } = yield* breakable(url)
       const admin = yield* openClient(url)
+      yield* a.leave("first")
       yield* a.once("A")
       yield* Effect.promise(() => admin.script("FLUSH"))
       yield* stall
       const leaving = yield* Effect.forkChild(Effect.uninterruptible(a.leave("A")))
-      yield* untilSent(2)
+      yield* untilSent(3)
       yield* TestEdition.interruptFork(leaving)
       yield* Effect.yieldNow
       yield* deliver

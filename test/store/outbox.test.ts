@@ -25,8 +25,8 @@ const makeOutbox = (script: Script<Outbox.Batch, unknown>, needsOneSlot = false)
   const names: Array<string> = []
   const calls: Array<(answers: ReadonlyArray<unknown> | string) => boolean> = []
   const failures: Array<Callbacks<never>["onFailure"]> = []
-  // SAFETY: the outbox sends only scripts.
-  const client = { evalsha: () => Promise.resolve() } as unknown as Client
+  // SAFETY: the exchanges of this test do not use it.
+  const client = {} as Client
   const start = <Reply, Answer>(
     make: () => Exchange<Reply, Answer>,
     { onAnswer, onFailure }: Callbacks<Answer>
@@ -54,7 +54,12 @@ const makeOutbox = (script: Script<Outbox.Batch, unknown>, needsOneSlot = false)
     input()
     return { send: () => Promise.resolve(), receive: () => undefined }
   }
-  const used: Pick<Runner, "exchange" | "learn" | "serverMillis"> = { serverMillis: () => 0, learn: () => {}, exchange }
+  const used: Pick<Runner, "evaluate" | "exchange" | "learn" | "serverMillis"> = {
+    evaluate: (_, encode, receive) => ({ send: () => Promise.resolve(encode()), receive }),
+    exchange,
+    learn: () => {},
+    serverMillis: () => 0
+  }
   // SAFETY: the outbox uses no other members here.
   const [runner, ownLink] = [used as Runner, link as Link]
   const soon = { next: setImmediate, afterTurn: setImmediate }
@@ -166,6 +171,36 @@ it("R51: On a cluster, requests with the same hash tag share a call and stay in 
   calls[2]?.(now)
   assert.deepStrictEqual(answered, ["{a}1", "{a}2", "{a}3", "{c}1", "{c}2"])
 })
+
+/** Starts requests for these numbers of locks. Returns the scripts that are sent for them. */
+const scriptsFor = ({ names, outbox }: ReturnType<typeof makeOutbox>, sizes: ReadonlyArray<number>) => {
+  for (const size of sizes) {
+    const call = { input: () => leaveOf("a"), read: () => Effect.void }
+    outbox.start(Lua.leave, { ...formOf(undefined), size }, call, () => {})
+  }
+  outbox.flush()
+  return names.splice(0)
+}
+
+it("R22, R51: A request counts once for each of its locks", () => {
+  assert.deepStrictEqual(scriptsFor(makeOutbox(Outbox.run), [4, 3, 1]), ["run"])
+  assert.deepStrictEqual(scriptsFor(makeOutbox(Outbox.run), [4, 3, 2, 2]), ["run", "run"])
+  assert.deepStrictEqual(scriptsFor(makeOutbox(Outbox.run), [1, 1, 64, 1, 1]), ["run", "leave", "run"])
+})
+
+it("R51: On a cluster, a request for several locks is a command of its own, in its place", () => {
+  assert.deepStrictEqual(scriptsFor(makeOutbox(Outbox.run, true), [1, 1, 2, 1, 1]), ["run", "leave", "run"])
+})
+
+it.effect("R47: A request that was given up before it starts is not sent", () =>
+  Effect.gen(function*() {
+    const { names, outbox, runner } = makeOutbox(Outbox.run)
+    const call = { isWanted: () => false, input: () => leaveOf("a"), read: () => Effect.void }
+    for (const way of [{ outbox, runner }, { runner }]) {
+      assert.strictEqual((yield* Effect.flip(Outbox.send(way, Lua.leave, call))).outcome, "NotApplied")
+    }
+    assert.isEmpty(names)
+  }))
 
 it.effect("R51: The time alone answers all requests of a call, and any other text fails them", () =>
   Effect.gen(function*() {

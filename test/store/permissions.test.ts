@@ -35,7 +35,7 @@ const world = (rules: string, isDeaf = false) =>
 describe("a Redis user without a permission", () => {
   for (
     const [what, rules] of [
-      ["evalsha", "-evalsha"],
+      ["eval", "-eval"],
       ["any script", "-@scripting"],
       ["any command that writes", "-@write"],
       ["these keys", "resetkeys ~other:*"]
@@ -43,7 +43,7 @@ describe("a Redis user without a permission", () => {
   ) {
     it.live(`A user without ${what} gets the refusal of Redis, and nothing is left behind`, () =>
       Effect.gen(function*() {
-        const { admin, keys, limited } = yield* world(rules!, rules === "-@scripting")
+        const { admin, keys, limited } = yield* world(rules!, ["-eval", "-@scripting"].includes(rules!))
         for (const acquire of [limited.once("A"), limited.lock("A")]) {
           const error = yield* Effect.flip(acquire)
           assert.strictEqual(error.reason, "Refused")

@@ -3,13 +3,14 @@ import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import { randomUUID } from "node:crypto"
 import * as fs from "node:fs"
-import { inject, vi } from "vitest"
+import { inject } from "vitest"
 import * as Lua from "../../src/internal/redis/lua/generated.js"
 import * as RedisStore from "../../src/internal/redis/redisStore.js"
 import { redis as ownServer } from "../support/redisServer.js"
-import { watchCommands } from "../support/redisSpy.js"
+import { commandCounts, watchCommands } from "../support/redisSpy.js"
+import { recordScripts, scriptsRun } from "../support/scripts.js"
 import type { RedisOptions } from "./backends.js"
-import { connectRedis, keysOf, loadScripts, openClient } from "./backends.js"
+import { connectRedis, keysOf, openClient } from "./backends.js"
 import { Client, granted, held, long, refused, target, together, waiting } from "./world.js"
 
 const url = inject("redisUrl")
@@ -51,15 +52,17 @@ describe("the scripts", () => {
       assert.strictEqual(yield* afterFlush(a.revoke(fence)), 1)
       yield* afterFlush(a.leave("A"))
       granted(yield* afterFlush(a.lock("A2")))
-      const { issued } = yield* Effect.promise(() => watchCommands(url, a.refresh("A2")))
-      assert.deepStrictEqual(issued, { evalsha: 1, eval: 1 })
-      assert.deepStrictEqual((yield* Effect.promise(() => watchCommands(url, a.refresh("A2")))).issued, { evalsha: 1 })
+      // After one refusal, the other scripts are sent with their text at once.
+      const calls = recordScripts(process.client)
+      yield* a.refresh("A2")
+      yield* a.refresh("A2")
+      yield* afterFlush(a.refresh("A2"))
+      assert.deepStrictEqual(calls.map(({ command }) => command), ["eval", "evalsha", "evalsha", "eval"])
     }))
 
   it.live("5,000 fences out of the queue grow, and answers, messages and keys agree on every digit", () =>
     Effect.gen(function*() {
       const a = yield* connect()
-      yield* loadScripts(a.redis)
       const fences: Array<number> = []
       for (let first = 0; first < 5000; first += 500) {
         if (first === 0) yield* a.once("0")
@@ -86,7 +89,6 @@ describe("the scripts", () => {
   it.live("1,000 fences of a free lock grow, and answers and keys agree on every digit", () =>
     Effect.gen(function*() {
       const a = yield* connect()
-      yield* loadScripts(a.redis)
       const fences: Array<number> = []
       for (let i = 0; i < 1_000; i++) {
         fences.push(granted(yield* a.once(`${i}`)))
@@ -119,7 +121,7 @@ describe("the scripts", () => {
       const client = yield* openClient(url)
       const pubSub = yield* openClient(url)
       Object.assign(client, { time: () => Promise.resolve(["1000000000", "0"]) })
-      const calls = vi.spyOn(client, "evalsha")
+      const calls = recordScripts(client)
       const store = yield* RedisStore.make({
         redis: { client, owned: false },
         pubSub: { client: pubSub, owned: false },
@@ -129,9 +131,9 @@ describe("the scripts", () => {
       })
       const a = new Client({ store, deafen: Effect.void }, randomUUID())
       granted(yield* a.once("A"))
-      assert.strictEqual(calls.mock.calls.length, 2)
+      assert.strictEqual(calls.length, 2)
       granted(yield* a.once("A"))
-      assert.strictEqual(calls.mock.calls.length, 3)
+      assert.strictEqual(calls.length, 3)
     }))
 })
 
@@ -140,13 +142,10 @@ describe("the clock of a script", () => {
     Effect.gen(function*() {
       const { url } = yield* ownServer
       const process = yield* connectRedis(url)
-      yield* loadScripts(process.client)
       const [a, b] = [new Client(process, randomUUID()), new Client(process, randomUUID())]
-      const calls = async (command: string) =>
-        Number(
-          new RegExp(`cmdstat_${command}:calls=(\\d+)`).exec(await process.client.info("commandstats"))?.[1] ?? 0
-        )
-      const before = yield* Effect.promise(() => Promise.all([calls("time"), calls("evalsha")]))
+      const timesRead = async () => (await commandCounts(url))["time"] ?? 0
+      const counts = Effect.promise(() => Promise.all([timesRead(), scriptsRun(process.client)]))
+      const before = yield* counts
       const two = { limit: 2 }
       // Free, refused, waiting behind permits and behind a lock, known, renewed, lowered, passed on, over, looked at.
       yield* a.once("A", two)
@@ -166,7 +165,7 @@ describe("the clock of a script", () => {
       yield* b.revoke(Number.MAX_SAFE_INTEGER)
       yield* b.store.lower(target(b.key), "H", 1)
       yield* b.inspect()
-      const after = yield* Effect.promise(() => Promise.all([calls("time"), calls("evalsha")]))
+      const after = yield* counts
       assert.isAtLeast(after[1] - before[1], 18)
       assert.strictEqual(after[0] - before[0], after[1] - before[1])
     }))
@@ -235,12 +234,11 @@ describe("the keys of a script", () => {
       ]
       for (const prefix of ["test", "", "{p}", "a{b}c", "{}"]) {
         const a = yield* connect({ prefix })
-        const calls = vi.spyOn(a.redis, "evalsha")
+        const calls = recordScripts(a.redis)
         for (const key of [...nasty, "\n", "\0", "🎈", " ", "x".repeat(1024)]) {
           const token = randomUUID()
           yield* a.once(token, { key })
-          const [, count, ...rest] = calls.mock.calls.at(-1)! as unknown as [string, number, ...Array<string>]
-          const keys = rest.slice(0, count)
+          const { keys } = calls.at(-1)!
           assert.deepStrictEqual(keys, [...keysOf(target(key), prefix)])
           assert.strictEqual(new Set(keys.map(slotOf)).size, 1, JSON.stringify({ prefix, key, keys }))
           yield* a.store.leave([{ target: target(key), token }])
@@ -251,10 +249,10 @@ describe("the keys of a script", () => {
   it.live("A hash tag in the caller's key decides the slot", () =>
     Effect.gen(function*() {
       const a = yield* connect()
-      const calls = vi.spyOn(a.redis, "evalsha")
+      const calls = recordScripts(a.redis)
       for (const key of ["{user}:1", "order:{user}", "{user}{x}", "}{user}"]) {
         yield* a.once(randomUUID(), { key: `${key}${randomUUID()}` })
-        assert.strictEqual(slotOf(String(calls.mock.calls.at(-1)![2])), slotOf("user"))
+        assert.strictEqual(slotOf(calls.at(-1)!.keys[0]!), slotOf("user"))
       }
     }))
 
@@ -272,7 +270,11 @@ describe("the keys of a script", () => {
       assert.notMatch(lua, /(\.(record|order)|KEYS\[[^\]]*\])\s*\.\.|\.\.\s*(\S+\.(record|order)|KEYS)\b/, file)
       for (const [, command = "", key = ""] of lua.matchAll(/(?:call|try)\("([A-Z]+)"(?:, ([^,)]+))?/g)) {
         if (["TIME", "INFO", "PUBSUB", "PUBLISH"].includes(command)) continue
-        assert.match(key, /^((lock|keys)\.(record|order)|record|order|note|version1Key\(keys)$/, `${file}: ${command}`)
+        assert.match(
+          key,
+          /^((lock|keys|locks\[i\])\.(record|order)|record|order|note|version1Key\(keys)$/,
+          `${file}: ${command}`
+        )
       }
     }
   })
@@ -281,8 +283,6 @@ describe("the keys of a script", () => {
     Effect.gen(function*() {
       const { url } = yield* ownServer
       const process = yield* connectRedis(url)
-      // Valkey 8.1 shows what `EVAL` was sent without escaping the quotes in it.
-      yield* loadScripts(process.client)
       const a = new Client(process, "a")
       const b = new Client(yield* connectRedis(url), "a")
       const claims = ["a", "b"].map((key) => ({ ...target(key), permits: 1, limit: 2 }))
@@ -305,7 +305,9 @@ describe("the keys of a script", () => {
       )
       let keys: ReadonlyArray<string> = []
       for (const { args, command, source } of seen) {
-        if (command.startsWith("eval")) keys = args.slice(2, 2 + Number(args[1]))
+        // Valkey 8.1 does not escape the quotes in the text of a script, which then looks like several arguments.
+        const first = args.findIndex((arg) => arg.startsWith("test:"))
+        if (command.startsWith("eval")) keys = args.slice(first, first + Number(args[first - 1]))
         else if (source === "lua" && !["time", "pubsub", "publish"].includes(command)) assert.include(keys, args[0])
       }
       for (const command of ["hset", "zadd", "publish", "pexpireat"]) assert.property(inScripts, command)

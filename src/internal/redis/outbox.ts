@@ -16,7 +16,7 @@ import type { Failure } from "./connection/failure.js"
 import * as Failures from "./connection/failure.js"
 import type { Link } from "./connection/link.js"
 import * as Lua from "./lua/generated.js"
-import { evaluate, refusal, toWhole } from "./script.js"
+import { refusal, toWhole } from "./script.js"
 import type { Runner, RunOptions, Script, ScriptCall, ScriptReply } from "./script.js"
 
 /**
@@ -96,7 +96,7 @@ export type ReplyOf<S> = S extends Script<never, infer Reply> ? Reply : never
 export interface Call<In, Reply, A> {
   /** Whether to wait for a connection that is known to be away. Defaults to true. */
   readonly patient?: boolean
-  /** Checked before each sending except the first (R47). Defaults to true. */
+  /** Checked after `onStart`, and before each later step (R47). Defaults to true. */
   isWanted?(): boolean
   /** Called once, when the effect of `send` starts. */
   onStart?(): void
@@ -185,12 +185,23 @@ export const send = <In, Reply extends ScriptReply, A>(
   outbox === undefined
     ? Effect.suspend(() => {
       call.onStart?.()
+      if (call.isWanted?.() === false) return givenUp(script)
       return runner.run(script, () => call.input(), (reply) => call.read(reply), runOptionsOf(call))
     })
     : Edition.callback((resume) => {
       call.onStart?.()
-      outbox.start(script, form, call, resume)
+      if (call.isWanted?.() === false) resume(givenUp(script))
+      else outbox.start(script, form, call, resume)
     })
+
+const givenUp = ({ name }: Script<never, unknown>): Effect.Effect<never, BackendError> =>
+  Effect.fail(new BackendError({ operation: name, ...Failures.givenUp }))
+
+/**
+ * Why a request that creates a token is sent: for the first time, after the process has asked for the server's time, or
+ * after the answer "late" (R3). The token can leave before a later step.
+ */
+export type Step = "First" | "AfterTime" | "AfterLate"
 
 export class Outbox {
   private items: Array<Item> = []
@@ -278,10 +289,10 @@ export class Outbox {
     let isSent = false
     const encode = (): ScriptCall => {
       // R47: a repeated call leaves out the requests that were given up.
-      const givenUp = isSent ? items.filter((item) => !item.isWanted()) : []
+      const unwanted = isSent ? items.filter((item) => !item.isWanted()) : []
       isSent = true
-      if (givenUp.length > 0) items = items.filter((item) => !givenUp.includes(item))
-      for (const item of givenUp) item.fail(Failures.givenUp)
+      if (unwanted.length > 0) items = items.filter((item) => !unwanted.includes(item))
+      for (const item of unwanted) item.fail(Failures.givenUp)
       const batch = new Batch(head, runner.serverMillis())
       for (const item of items) item.write(batch)
       return [script.keys(batch), script.args(batch)]
@@ -290,7 +301,7 @@ export class Outbox {
     let size = 0
     for (const item of all) size += item.size
     this.busy = this.underWay += size
-    link.start(() => evaluate(script, encode, receive), {
+    link.start(() => runner.evaluate(script, encode, receive), {
       patient: all[0]?.patient,
       isWanted: () => items.some((item) => item.isWanted()),
       onAnswer: (deliver) => {

@@ -17,14 +17,14 @@ class Joining implements Outbox.Call<Lua.JoinInput, JoinReply, JoinAnswer>, Outb
   /** The epoch in which the request was first sent. */
   private epoch: number | undefined
 
-  constructor(readonly store: RedisFlightStore, readonly request: JoinRequest, readonly mayRepeat: boolean) {}
+  constructor(readonly store: RedisFlightStore, readonly request: JoinRequest, readonly step: Outbox.Step) {}
 
   get patient(): boolean {
     return this.request.patient
   }
 
   onStart(): void {
-    this.store.joining.set(this.request.token, true)
+    if (this.step === "First") this.store.joining.set(this.request.token, true)
   }
 
   isWanted(): boolean {
@@ -62,7 +62,7 @@ class Joining implements Outbox.Call<Lua.JoinInput, JoinReply, JoinAnswer>, Outb
   read([, answer]: JoinReply): Effect.Effect<JoinAnswer, BackendError> {
     const { request, store } = this
     // The server's clock has moved ahead. Nothing was created, and this reply contains the new time.
-    if (answer._tag === "Late" && this.mayRepeat) return store.joinUnlessLeft(request, false)
+    if (answer._tag === "Late" && this.step !== "AfterLate") return store.joinOnce(request, "AfterLate")
     store.joining.delete(request.token)
     if (answer._tag === "Late") return Effect.fail(tooLate("join"))
     // R36: a caller with a cached outcome does not leave the flight, but a copy of this join may be under way.
@@ -75,13 +75,13 @@ class Joining implements Outbox.Call<Lua.JoinInput, JoinReply, JoinAnswer>, Outb
 export class RedisFlightStore implements FlightStore {
   readonly inbox: FlightStore["inbox"]
   readonly probe: FlightStore["probe"]
-  /** Tokens whose join is unanswered, and that have not left. */
+  /** Tokens whose join is unanswered, and that have not left (R47). */
   readonly joining = new BusyMap<string, true>()
   private readonly beginning: string
 
   constructor(
     subscriber: Pick<Subscriber.Subscriber, "flightInbox" | "probe">,
-    readonly runner: Omit<Runner.Runner, "exchange" | "learn">,
+    readonly runner: Omit<Runner.Runner, "evaluate" | "exchange" | "learn">,
     /** Changes with each connection. A command that is sent and answered in the same epoch was sent once. */
     readonly epoch: () => number,
     prefix: string,
@@ -110,23 +110,16 @@ export class RedisFlightStore implements FlightStore {
     this.runner.synchronized() ? this.runner.serverMillisAt(localMillis) : Infinity
 
   readonly join: FlightStore["join"] = (request) => {
-    const joined = this.runner.synchronized() ? this.joinOnce(request, true) : Effect.suspend(() => {
+    const joined = this.runner.synchronized() ? this.joinOnce(request, "First") : Effect.suspend(() => {
       this.joining.set(request.token, true)
       const synchronized = this.runner.synchronize("join", { patient: request.patient })
-      return Effect.andThen(synchronized, this.joinUnlessLeft(request, true))
+      return Effect.andThen(synchronized, this.joinOnce(request, "AfterTime"))
     })
     return Effect.tapCause(joined, () => Effect.sync(() => this.joining.delete(request.token)))
   }
 
-  /** For a second step (R47). A token that has left meanwhile must not join again. */
-  joinUnlessLeft(request: JoinRequest, mayRepeat: boolean): Effect.Effect<JoinAnswer, BackendError> {
-    return Effect.suspend(() =>
-      this.joining.has(request.token) ? this.joinOnce(request, mayRepeat) : Effect.fail(tooLate("join"))
-    )
-  }
-
-  joinOnce(request: JoinRequest, mayRepeat: boolean): Effect.Effect<JoinAnswer, BackendError> {
-    const call = new Joining(this, request, mayRepeat)
+  joinOnce(request: JoinRequest, step: Outbox.Step): Effect.Effect<JoinAnswer, BackendError> {
+    const call = new Joining(this, request, step)
     return Outbox.send(this, Lua.join, call, call)
   }
 

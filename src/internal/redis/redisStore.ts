@@ -269,10 +269,10 @@ const fenceOf = ({ fence = 0, isProven }: AcquireRequest): number => isProven ? 
 
 /** A request to acquire. One object serves all its sendings. */
 class Acquiring implements Outbox.Call<Lua.AcquireInput, AcquireReply, Acquired>, Outbox.Form<Acquired> {
-  constructor(readonly store: RedisStore, readonly request: AcquireRequest, readonly mayRepeat: boolean) {}
+  constructor(readonly store: RedisStore, readonly request: AcquireRequest, readonly step: Outbox.Step) {}
 
   onStart(): void {
-    this.store.asking.set(this.request.token, true)
+    if (this.step === "First") this.store.asking.set(this.request.token, true)
   }
 
   isWanted(): boolean {
@@ -337,7 +337,7 @@ class Acquiring implements Outbox.Call<Lua.AcquireInput, AcquireReply, Acquired>
   }
 
   read([, reply]: AcquireReply): Effect.Effect<Acquired, BackendError> {
-    const { mayRepeat, request, store } = this
+    const { request, step, store } = this
     const { claims, token } = request
     store.unanswered.answered(token)
     if (reply._tag !== "Late") {
@@ -353,7 +353,7 @@ class Acquiring implements Outbox.Call<Lua.AcquireInput, AcquireReply, Acquired>
     }
     // The server's clock was ahead, so the acquire arrived too late. It created nothing, and its reply corrected the
     // clock.
-    return mayRepeat ? store.acquireUnlessLeft(request, false) : Effect.fail(tooLate("acquire"))
+    return step === "AfterLate" ? Effect.fail(tooLate("acquire")) : store.acquireOnce(request, "AfterLate")
   }
 }
 
@@ -362,10 +362,10 @@ class Adopting extends Acquiring {
   constructor(
     store: RedisStore,
     request: AcquireRequest,
-    mayRepeat: boolean,
+    step: Outbox.Step,
     readonly reservation: Pick<Lua.TakeOverInput, "keys" | "kept">
   ) {
-    super(store, request, mayRepeat)
+    super(store, request, step)
   }
 
   override input(): Lua.AcquireInput & Lua.TakeOverInput {
@@ -473,7 +473,10 @@ class RedisStore implements Stores {
   readonly inbox: Store["inbox"]
   readonly probe: Store["probe"]
   readonly ready: Store["ready"]
-  /** Tokens whose acquire has no answer yet, and that were not left. */
+  /**
+   * Tokens whose acquire has no answer yet, and that have not left (R47). A layer that closes sends its leaves without
+   * waiting for its acquires.
+   */
   readonly asking = new BusyMap<string, true>()
   private readonly beginnings: Key.Beginnings
 
@@ -499,9 +502,9 @@ class RedisStore implements Stores {
   }
 
   readonly acquire: Store["acquire"] = (request) => {
-    const acquired = this.runner.synchronized() ? this.acquireOnce(request, true) : Effect.suspend(() => {
+    const acquired = this.runner.synchronized() ? this.acquireOnce(request, "First") : Effect.suspend(() => {
       this.asking.set(request.token, true)
-      return Effect.andThen(this.runner.synchronize("acquire"), this.acquireUnlessLeft(request, true))
+      return Effect.andThen(this.runner.synchronize("acquire"), this.acquireOnce(request, "AfterTime"))
     })
     return this.unanswered.isInOrder ? acquired : Effect.tapError(acquired, ({ outcome }) =>
       Effect.sync(() => {
@@ -520,25 +523,13 @@ class RedisStore implements Stores {
     return keys
   }
 
-  /**
-   * Sends the second step of an acquire, unless its token has left (R47). A layer that closes sends its leaves without
-   * waiting for its acquires.
-   */
-  acquireUnlessLeft(request: AcquireRequest, mayRepeat: boolean): Effect.Effect<Acquired, BackendError> {
-    return Effect.suspend(() =>
-      this.asking.has(request.token)
-        ? this.acquireOnce(request, mayRepeat)
-        : Effect.fail(tooLate("acquire"))
-    )
-  }
-
-  acquireOnce(request: AcquireRequest, mayRepeat: boolean): Effect.Effect<Acquired, BackendError> {
+  acquireOnce(request: AcquireRequest, step: Outbox.Step): Effect.Effect<Acquired, BackendError> {
     const { adopts, claims: [claim] } = request
     if (adopts !== undefined && claim !== undefined) {
       const reservation = { keys: this.keysOf(claim), kept: adopts }
-      return Outbox.send(this, this.scripts.takeOver, new Adopting(this, request, mayRepeat, reservation))
+      return Outbox.send(this, this.scripts.takeOver, new Adopting(this, request, step, reservation))
     }
-    const call = new Acquiring(this, request, mayRepeat)
+    const call = new Acquiring(this, request, step)
     return Outbox.send(this, this.scripts.acquire, call, call.fitsBatch ? call : undefined)
   }
 

@@ -170,6 +170,12 @@ export interface Runner {
     read: (reply: Reply) => Effect.Effect<A, BackendError>,
     options?: RunOptions<Reply>
   ) => Exchange<unknown, Effect.Effect<A, BackendError>>
+  /** An exchange for a script whose reply the caller reads itself. Calls `encode` before each sending. */
+  readonly evaluate: <Answer>(
+    script: Pick<Script<never, unknown>, "locate" | "lua" | "sha">,
+    encode: () => ScriptCall,
+    receive: Exchange<unknown, Answer>["receive"]
+  ) => Exchange<unknown, Answer>
   /** Learns the server's time from a reply to these scripts, and updates their metrics. */
   readonly learn: (serverMillis: number, sentAt: number, scripts: ReadonlyArray<{ readonly name: string }>) => void
   /** Scans some of the keys in the database. Returns the next cursor, and the keys that begin with `prefix`. */
@@ -190,29 +196,36 @@ export interface Runner {
 export type ScriptCall = readonly [keys: ReadonlyArray<string>, args: ReadonlyArray<string | number>]
 
 /**
- * Sends a script by its hash, and sends its text if the server does not know it. Does not use `defineCommand`, which
- * would add a method to a client that may belong to the caller.
+ * Sends the text of a script the first time on each connection, and its hash from then on. A hash that the server does
+ * not know costs a second round trip, in which later commands overtake this one (R51). Does not use `defineCommand`,
+ * which would add a method to a client that may belong to the caller.
  */
-export const evaluate = <Answer>(
-  script: Pick<Script<never, unknown>, "locate" | "lua" | "sha">,
-  /** Called before each sending. */
-  encode: () => ScriptCall,
-  receive: Exchange<unknown, Answer>["receive"]
-): Exchange<unknown, Answer> => ({
-  send: (client) => {
-    const [keys, args] = encode()
-    return client.evalsha(script.sha, keys.length, ...keys, ...args)
-  },
-  instead: (error) => {
-    if (!(error instanceof Error && error.message.startsWith("NOSCRIPT"))) return undefined
-    return (client) => {
+const evaluateOn = (link: Link): Runner["evaluate"] => {
+  /** By hash, the epoch in which the text was sent. */
+  const sentIn = new Map<string, number>()
+  return (script, encode, receive) => {
+    const sendText = (client: Client) => {
+      sentIn.set(script.sha, link.epoch())
       const [keys, args] = encode()
       return client.eval(script.lua, keys.length, ...keys, ...args)
     }
-  },
-  locate: script.locate,
-  receive
-})
+    return {
+      send: (client) => {
+        if (sentIn.get(script.sha) !== link.epoch()) return sendText(client)
+        const [keys, args] = encode()
+        return client.evalsha(script.sha, keys.length, ...keys, ...args)
+      },
+      instead: (error) => {
+        if (!(error instanceof Error && error.message.startsWith("NOSCRIPT"))) return undefined
+        // The server has probably forgotten the other scripts too.
+        sentIn.clear()
+        return sendText
+      },
+      locate: script.locate,
+      receive
+    }
+  }
+}
 
 const decodeScanned = lazy(() => Schema.decodeUnknownResult(Schema.Tuple([Schema.String, Schema.Array(Schema.String)])))
 
@@ -256,6 +269,8 @@ export const tooLate = (operation: string): BackendError =>
 
 /** Runs scripts on the link, and learns the server's time from each reply. */
 export const make = (link: Link, serverClock: ServerClock, clock: Clock.Clock): Runner => {
+  const evaluate = evaluateOn(link)
+
   const learn: Runner["learn"] = (serverMillis, sentAt, scripts) => {
     const now = monotonic(clock)
     for (const { name } of scripts) answered(name, now - sentAt)
@@ -297,6 +312,7 @@ export const make = (link: Link, serverClock: ServerClock, clock: Clock.Clock): 
     run: (script, input, read, options) =>
       link.exchange(script.name, () => exchange(script, input, read, options), options),
     exchange,
+    evaluate,
     learn,
     scan: scanOn(link, (client) => client),
     synchronize,

@@ -9,7 +9,7 @@ import * as Scope from "effect/Scope"
 import type { AcquireRequest, InboxEvent, Stores, Target } from "../../../src/internal/port/store.js"
 import { Inbox } from "../../../src/internal/port/store.js"
 import { makeQuorumStores } from "../../../src/internal/service.js"
-import { keysOf, loadScripts, open } from "../../store/backends.js"
+import { keysOf, open } from "../../store/backends.js"
 import * as FlightSuite from "../../store/flights/flights.suite.js"
 import { granting } from "../../store/suites/granting.suite.js"
 import { leaving } from "../../store/suites/leaving.suite.js"
@@ -31,7 +31,6 @@ let servers: ReadonlyArray<RedisServer>
 
 beforeAll(async () => {
   servers = await Effect.runPromise(Scope.provide(Effect.all([redis, redis, redis]), scope))
-  for (const server of servers) await Effect.runPromise(ask(server, (client) => Effect.runPromise(loadScripts(client))))
 })
 
 afterAll(() => Effect.runPromise(Scope.close(scope, Exit.void)))

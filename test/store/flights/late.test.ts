@@ -15,7 +15,7 @@ interface Sent {
 /** A store, and what it has sent. */
 const setup = () => {
   const sent: Array<Sent> = []
-  const runner: Omit<Runner, "exchange" | "learn"> = {
+  const runner: Omit<Runner, "evaluate" | "exchange" | "learn"> = {
     run: (script, _input, read) =>
       Effect.callback((resume) => {
         sent.push({ name: script.name, reply: (raw) => resume(read(Result.getOrThrow(script.decode(raw)))) })

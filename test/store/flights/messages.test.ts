@@ -4,16 +4,12 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { inject } from "vitest"
 import { decode } from "../../../src/internal/redis/connection/subscriber.js"
-import { loadScripts, openClient, redis } from "../backends.js"
+import { redis } from "../backends.js"
 import { outcome, world as worldOf } from "./world.js"
 
 const url = inject("redisUrl")
 
-const world = Effect.gen(function*() {
-  const client = yield* openClient(url)
-  yield* loadScripts(client)
-  return yield* worldOf(redis(url))
-})
+const world = worldOf(redis(url))
 
 it.live("A message has its outcome unchanged, or says that it is stored", () =>
   Effect.gen(function*() {

@@ -7,8 +7,7 @@ import { inject } from "vitest"
 import type { BackendError } from "../../../src/DlockError.js"
 import * as Scripts from "../../../src/internal/redis/lua/generated.js"
 import { redis as ownServer } from "../../support/redisServer.js"
-import { watchCommands } from "../../support/redisSpy.js"
-import { connectRedis, flightKeysOf, loadScripts, openClient, redis, send } from "../backends.js"
+import { connectRedis, flightKeysOf, openClient, redis, send } from "../backends.js"
 import { pastShort, short } from "../world.js"
 import { Client, follows, gone, leads, outcome, world as worldOf } from "./world.js"
 
@@ -157,8 +156,7 @@ describe("the keys of a flight", () => {
 
   it.live("The keys of a flight are gone with the last outcome", () =>
     Effect.gen(function*() {
-      const { a, b, client, left } = yield* world
-      yield* loadScripts(client)
+      const { a, b, left } = yield* world
       leads(yield* a.join("A"))
       follows(yield* b.join("B"))
       yield* a.finish("A", "x", { retention: short })
@@ -268,7 +266,6 @@ describe("a server that does not know the flight scripts", () => {
       yield* afterFlush(a.refuse("B"))
       leads(yield* a.join("C"))
       yield* afterFlush(a.leave("C"))
-      const { issued } = yield* Effect.promise(() => watchCommands(url, a.join("D")))
-      assert.deepStrictEqual(issued, { evalsha: 1, eval: 1 })
+      leads(yield* a.join("D"))
     }))
 })
