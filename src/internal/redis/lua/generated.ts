@@ -2770,7 +2770,7 @@ export interface RunInput {
 
 export const run = Binding.script({
   name: "run",
-  sha: "cf98395adb4ea82424f51ccb27bc74f2cca58a5b",
+  sha: "3d6846c1d9d72e8f05352288eda88f54fccca5f5",
   parts: [
     $call,
     $stamp,
@@ -2846,7 +2846,8 @@ local gb
     $setLimit,
     $acquire,
     ["run", 44, `return function(l,b,dc,bw)
-local ab,al={},nil
+local ab={}
+local al
 if dc then
 for g=1,#l do ab[g]={lock=g-1,token=b,time=tonumber(ARGV[bw])}end
 al={pcall(kg,l,k,ab)}
@@ -2877,7 +2878,7 @@ local bv,bu,t,ae=nil,0,2,1
     $leaveSeveral,
     $holdNew,
     $leaveAlone,
-    ["run", 66, `while t<#ARGV do
+    ["run", 67, `while t<#ARGV do
 local dc,ak,cu,bw=ARGV[t]=="leave",ARGV[t+2],ARGV[t+3]+0,t+4
 local du,d,x,v=#ak/ARGV[t+1],nil,nil,nil
 local hw=dc and ARGV[bw]=="0"

@@ -42,7 +42,8 @@ return function(inbox)
   local carryOut
   local function prepare()
     return function(locks, token, isLeave, terms)
-      local items, result = {}, nil
+      local items = {}
+      local result
       if isLeave then
         for i = 1, #locks do items[i] = { lock = i - 1, token = token, time = tonumber(ARGV[terms]) } end
         result = { pcall(leave, locks, inbox, items) }
