@@ -43,12 +43,13 @@ end
 
 function readPart(flight, token) return partOf(call("HGET", flight.state, token)) end
 
--- Reads the leader, the run of the cached outcome, and the entry of a token.
+-- Reads the leader, the run of the cached outcome, and the entry of a token. Calculating with digits is faster than
+-- `tonumber`.
 function readFlight(flight, token)
   local meta = call("HMGET", flight.state, "#leader", "#ends", "#ttl", "#kept", token)
-  flight.leader, flight.ends, flight.kept = meta[1], tonumber(meta[2]) or 0, meta[4]
+  flight.leader, flight.ends, flight.kept = meta[1], (meta[2] or 0) + 0, meta[4]
   -- All keys last at least until then. That is a ttl after the lease, because a late finish still counts (R33).
-  flight.till = flight.ends + (tonumber(meta[3]) or 0)
+  flight.till = flight.ends + (meta[3] or 0)
   return partOf(meta[5])
 end
 

@@ -598,21 +598,21 @@ end`]
 
 const $readPart: Binding.Part = ["flight", 44, `local function dn(c,b)return dm(e("HGET",c.state,b))end`]
 
-const $readFlight: Binding.Part = ["flight", 47, `local function fj(c,b)
+const $readFlight: Binding.Part = ["flight", 48, `local function fj(c,b)
 local dp=e("HMGET",c.state,"#leader","#ends","#ttl","#kept",b)
-c.leader,c.ends,c.kept=dp[1],tonumber(dp[2])or 0,dp[4]
+c.leader,c.ends,c.kept=dp[1],(dp[2]or 0)+0,dp[4]
 
-c.till=c.ends+(tonumber(dp[3])or 0)
+c.till=c.ends+(dp[3]or 0)
 return dm(dp[5])
 end`]
 
-const $openFlight: Binding.Part = ["flight", 56, `local function cp(c,b)
+const $openFlight: Binding.Part = ["flight", 57, `local function cp(c,b)
 local f,q,am=fj(c,b)
 if not f then fk(c)end
 return f,q,am
 end`]
 
-const $refuseForeign: Binding.Part = ["flight", 64, `local function fk(c)
+const $refuseForeign: Binding.Part = ["flight", 65, `local function fk(c)
 if c.leader or c.kept or e("HLEN",c.state)==0 then return end
 local b=e("ZRANGE",c.marks,"-1","-1")[1]or e("ZRANGE",c.followers,"-1","-1")[1]
 if b and e("HGET",c.state,b)then return end
@@ -622,9 +622,9 @@ error("WRONGTYPE another program keeps a hash in place of this flight",0)
 end
 end`]
 
-const $lastOf: Binding.Part = ["flight", 75, `local function dz(ae)return tonumber(e("ZRANGE",ae,"-1","-1","WITHSCORES")[2])or 0 end`]
+const $lastOf: Binding.Part = ["flight", 76, `local function dz(ae)return tonumber(e("ZRANGE",ae,"-1","-1","WITHSCORES")[2])or 0 end`]
 
-const $addDeadlines: Binding.Part = ["flight", 80, `local function fh(ae,r,...)
+const $addDeadlines: Binding.Part = ["flight", 81, `local function fh(ae,r,...)
 local z=e("ZRANGE",ae,"-1","-1","WITHSCORES")[2]
 if z and tonumber(z)>tonumber(r)then r=z end
 if z then e("PEXPIREAT",ae,r)end
@@ -633,7 +633,7 @@ if not z then e("PEXPIREAT",ae,r)end
 return r
 end`]
 
-const $raise: Binding.Part = ["flight", 91, `local function cr(c,ha)
+const $raise: Binding.Part = ["flight", 92, `local function cr(c,ha)
 if ha<=c.till then return false end
 
 e("HLEN",c.outcomes)
@@ -643,7 +643,7 @@ for m,ae in ipairs({c.followers,c.marks,c.outcomes})do e("PEXPIREAT",ae,r)end
 return e("PEXPIREAT",c.state,r)==0
 end`]
 
-const $buryPart: Binding.Part = ["flight", 102, `local function ix(c,b,q)
+const $buryPart: Binding.Part = ["flight", 103, `local function ix(c,b,q)
 if q>h then
 local ce=cr(c,q)
 local cs=w(q)
@@ -657,7 +657,7 @@ if not c.leader then c.till=0 end
 end
 end`]
 
-const $removePart: Binding.Part = ["flight", 117, `local function ea(c,b,q)
+const $removePart: Binding.Part = ["flight", 118, `local function ea(c,b,q)
 if c.leader==b then
 e("HDEL",c.state,"#leader","#ends","#ttl","#about")
 c.leader,c.ends=false,0
@@ -666,13 +666,13 @@ e("ZREM",c.followers,b)
 ix(c,b,q)
 end`]
 
-const $findOver: Binding.Part = ["flight", 132, `local function ff(c)
+const $findOver: Binding.Part = ["flight", 133, `local function ff(c)
 local fe=e("HLEN",c.outcomes)
 return e("ZRANGEBYSCORE",c.marks,"-inf",aq,"LIMIT","0","64"),
 e("ZRANGEBYSCORE",c.followers,"-inf",aq,"LIMIT","0","64"),fe
 end`]
 
-const $sweepFlight: Binding.Part = ["flight", 138, `local function fg(c,ai,ba)
+const $sweepFlight: Binding.Part = ["flight", 139, `local function fg(c,ai,ba)
 if#ai>0 then
 e("ZREM",c.marks,unpack(ai))
 e("HDEL",c.outcomes,unpack(ai))
@@ -684,12 +684,12 @@ ea(c,b,tonumber(q)or 0)
 end
 end`]
 
-const $forgetLeader: Binding.Part = ["flight", 151, `local function hb(c)
+const $forgetLeader: Binding.Part = ["flight", 152, `local function hb(c)
 local m,q=dn(c,c.leader)
 ea(c,c.leader,tonumber(q)or 0)
 end`]
 
-const $leadFlight: Binding.Part = ["flight", 158, `local function hc(c,ce,b,q,ac,aa)
+const $leadFlight: Binding.Part = ["flight", 159, `local function hc(c,ce,b,q,ac,aa)
 local d,dq=w(h+ac),w(ac)
 e("HSET",c.state,"#leader",b,"#ends",d,"#ttl",dq,"#about",b.." "..aa,
 b,"l "..q.." "..aq)
@@ -697,18 +697,18 @@ if ce then e("PEXPIREAT",c.state,w(h+2*ac))end
 return"Leads",ac,ce and 0 or eb(c)
 end`]
 
-const $livingFollowers: Binding.Part = ["flight", 166, `local function gx(c)return e("ZRANGEBYSCORE",c.followers,"("..aq,"+inf")end`]
+const $livingFollowers: Binding.Part = ["flight", 167, `local function gx(c)return e("ZRANGEBYSCORE",c.followers,"("..aq,"+inf")end`]
 
-const $countFollowers: Binding.Part = ["flight", 168, `local function eb(c)return e("ZCOUNT",c.followers,"("..aq,"+inf")end`]
+const $countFollowers: Binding.Part = ["flight", 169, `local function eb(c)return e("ZCOUNT",c.followers,"("..aq,"+inf")end`]
 
-const $readOutcome: Binding.Part = ["flight", 174, `local function gv(c,am)
+const $readOutcome: Binding.Part = ["flight", 175, `local function gv(c,am)
 local fm,ay=string.match(am,"^(%d+) (.*)$")
 local az=e("HGET",c.outcomes,ay)
 if az then return"Outcome",fm,az end
 return"Gone"
 end`]
 
-const $renewPart: Binding.Part = ["flight", 183, `local function hd(c,b,ac,aa,f,q,am)
+const $renewPart: Binding.Part = ["flight", 184, `local function hd(c,b,ac,aa,f,q,am)
 if f=="l"and c.leader==b and c.ends>h then
 local d=math.max(c.ends,h+ac)
 cr(c,d+ac)
@@ -733,20 +733,20 @@ end
 return"Gone"
 end`]
 
-const $closeFlight: Binding.Part = ["flight", 209, `local function iy(c)
+const $closeFlight: Binding.Part = ["flight", 210, `local function iy(c)
 local r=math.max(c.leader and c.till or 0,dz(c.followers),dz(c.marks))
 for m,ae in ipairs({c.state,c.followers,c.marks,c.outcomes})do
 if r>h then e("PEXPIREAT",ae,w(r))else e("DEL",ae)end
 end
 end`]
 
-const $outbox: Binding.Part = ["flight", 216, `local cz={}`]
+const $outbox: Binding.Part = ["flight", 217, `local cz={}`]
 
-const $tellPart: Binding.Part = ["flight", 219, `local function fd(k,...)
+const $tellPart: Binding.Part = ["flight", 220, `local function fd(k,...)
 cz[#cz+1]={k,'{"v":1,"events":[["'..table.concat({...},'","')..'"]]}'}
 end`]
 
-const $publish: Binding.Part = ["flight", 224, `local function fi()
+const $publish: Binding.Part = ["flight", 225, `local function fi()
 for m,ap in ipairs(cz)do redis.pcall("PUBLISH",ap[1],ap[2])end
 end`]
 
@@ -1455,7 +1455,7 @@ return"Accepted"
 end`]
 
 const $join: Binding.Part = ["join", 29, `local function kj(c,b,ac,q,k,fr,au,aa)
-if h>=tonumber(q)then return"Late"end
+if q-h<=0 then return"Late"end
 if fr~=""then
 
 local f,da=cp(c,fr)
@@ -1825,7 +1825,7 @@ export interface FetchInput {
 /** Reads the outcome for a token that has followed, of any size. Changes nothing. */
 export const fetch = Binding.script({
   name: "fetch",
-  sha: "7097c9974b17e29aa77feec6c47296917f8d6544",
+  sha: "b1d39b85fda703a73081bf5dce22168786947c49",
   parts: [
     $call,
     $stamp,
@@ -1860,7 +1860,7 @@ export interface FinishInput {
 /** Ends the flight, and notifies the followers, which can read the payload for a while. A copy finds the mark of the first command, and has the same answer (R33). */
 export const finish = Binding.script({
   name: "finish",
-  sha: "a944ac705f95b107c7d0a4cb4e6b63a6196111ff",
+  sha: "d1e6c7bd3ff005e89f03fd1e1a055699c8053fdf",
   parts: [
     $call,
     $stamp,
@@ -1956,7 +1956,7 @@ export interface JoinInput {
 /** Makes the token the leader if there is none, and a follower otherwise. A known token is answered like a renewal, so a copy of the command changes nothing. From `notAfter` on it refuses (R3). */
 export const join = Binding.script({
   name: "join",
-  sha: "de7946208e941af5d29e7522a359485790c29982",
+  sha: "ebc37c9e26388ee62bf2d3fc5d23e030c47e39c2",
   parts: [
     $call,
     $stamp,
@@ -1965,7 +1965,7 @@ export const join = Binding.script({
     ["join", 29, `local c,b,ac,q,k,fr,au,aa={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1],ARGV[2]+0,ARGV[3],ARGV[4],ARGV[5],ARGV[6]+0,ARGV[7]`],
     $nowMicros,
     $now,
-    ["join", 30, `if h>=tonumber(q)then return{aq,"Late"}end
+    ["join", 30, `if q-h<=0 then return{aq,"Late"}end
 `],
     $texts,
     ["join", 31, `if fr~=""then
@@ -2180,7 +2180,7 @@ export interface LeaveFlightInput {
 /** Removes a token, and prevents a late copy of its join from restoring it until `buriedUntil`. If the token led, the followers are notified, and the first one that asks becomes the leader (R34). */
 export const leaveFlight = Binding.script({
   name: "leaveFlight",
-  sha: "9231dec0805fd004960100d67fea8a9b17c24ba2",
+  sha: "615da339e698807c5b988d844f047e23b0d8f02a",
   parts: [
     $call,
     $stamp,
@@ -2322,7 +2322,7 @@ export interface LookFlightInput {
 /** Reads the flight, and changes nothing. Tokens are secrets, so the reply has none (R19). */
 export const lookFlight = Binding.script({
   name: "lookFlight",
-  sha: "aeed257d45369ab4c0c41d1449d24e6c3d08a1c1",
+  sha: "369907b183ff99b5fcf7744465689f44c23d7b9d",
   parts: [
     $call,
     $stamp,
@@ -2592,7 +2592,7 @@ export interface RefreshFlightsInput {
 /** Renews leaders and keeps followers alive. If a flight has no leader, one of its followers becomes the leader. */
 export const refreshFlights = Binding.script({
   name: "refreshFlights",
-  sha: "36fe213095dc48d299b5610487b1f19597f055de",
+  sha: "15c72306dd1d2e74a4f9efba09afc5f098a571c0",
   parts: [
     $call,
     $stamp,
@@ -2946,7 +2946,7 @@ export interface RunFlightsInput {
 /** Carries out several requests of one process for flights in order, as run.lua does it for locks.  The arguments are the inbox and the metadata of the process, and then groups of requests with the same terms. The keys are those of all flights, in the same order.  - `join count tokens notAfter ttlMillis gaveUp keepMillis` - `finish count tokens notAfter retentionMillis keepMillis payload`  The reply is the time in milliseconds, and the answers. It is JSON, unless an answer has a payload. The answer to a request is one of these:  - 1: the token leads a flight that has no followers, or the flight has ended with this outcome. - 0: the process must send the request again, in a call of its own. - The reply of the request's own script, or the text of an error. */
 export const runFlights = Binding.script({
   name: "runFlights",
-  sha: "d3938b39d105f7471872c0562d03398b09ebf796",
+  sha: "d1e8c97c879d3a88a358fa354e8dde9b8ecffbde",
   parts: [
     $call,
     $stamp,

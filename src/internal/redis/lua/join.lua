@@ -27,7 +27,7 @@ end
 ---@param metadata string of the process, for people
 ---@return Leads | Follows | Outcome | Kept | Gone | Late
 return function(flight, token, ttlMillis, notAfter, inbox, gaveUp, keepMillis, metadata)
-  if now >= tonumber(notAfter) then return "Late" end
+  if notAfter - now <= 0 then return "Late" end
   if gaveUp ~= "" then
     -- R37: no process should follow a token that its own process has given up.
     local kind, joinedUntil = openFlight(flight, gaveUp)
