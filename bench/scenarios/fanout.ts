@@ -74,7 +74,8 @@ export const fanout = (options: FanoutOptions, quick: boolean): Scenario => ({
   contenders: quick
     ? ["ours", "luaQueue", "dlock12"]
     : ["ours", "released", "protocol", "protocolFibers", "luaQueue", "luaQueueFibers", "dlock12"],
-  rounds: quick ? 2 : 9,
+  // Single rounds differ by a factor of two.
+  rounds: quick ? 2 : 25,
   // After this the code is compiled. Without it, a thousand callers take every contender three times as long.
   warmUp: async (group) => {
     for (let i = 0; i < (quick ? 1 : 60); i++) await fly(group, { ...options, jobMillis: 20 })
