@@ -110,9 +110,9 @@ export const commandsModule = (commands) => {
 const smallIoredis = {
   name: "small ioredis",
   setup: ({ onLoad }) => {
-    // The library connects to each server of a cluster by itself.
+    // The library computes slots, and connects to each server of a cluster, by itself. `debug` works without colours.
     onLoad(
-      { filter: /[/\\]ioredis[/\\]built[/\\]cluster[/\\]index\.js$/ },
+      { filter: /[/\\](ioredis[/\\]built[/\\]cluster|cluster-key-slot[/\\]lib|supports-color)[/\\]index\.js$/ },
       () => ({ contents: "exports.default = undefined" })
     )
     onLoad(
@@ -135,8 +135,8 @@ export const writeCli = async (folder) => {
     format: "cjs",
     platform: "node",
     target: "node20",
-    // Leave out the browser half of `debug`.
-    alias: { debug: "debug/src/node.js" },
+    // Leave out the halves for browsers and for Node 6.
+    alias: { "debug": "debug/src/node.js", "redis-errors": "redis-errors/lib/modern.js" },
     nodePaths: [path.join(root, "node_modules")],
     plugins: [smallIoredis],
     banner: { js: "#!/usr/bin/env node" },
