@@ -16,6 +16,7 @@ import { EventEmitter } from "node:events"
 import { inject } from "vitest"
 import type { BackendError } from "../../src/DlockError.js"
 import { Dlock, PubSubLayer, RedisLayer } from "../../src/index.js"
+import { readMillis } from "../../src/internal/engine/limits.js"
 import { givenUp, messageOf } from "../../src/internal/port/errors.js"
 import * as Link from "../../src/internal/redis/connection/link.js"
 import type { Client } from "../../src/internal/redis/driver/clients.js"
@@ -179,7 +180,7 @@ describe("a connection that dies", () => {
 })
 
 describe("a connection that is silent for a second", () => {
-  const silentFor = Duration.seconds(1)
+  const silentFor = Duration.millis(1_000 + readMillis)
 
   /** `reach` succeeds as soon as the test says that the server answers on a second connection. */
   const setup = Effect.gen(function*() {
@@ -220,6 +221,18 @@ describe("a connection that is silent for a second", () => {
       yield* answers.open
       yield* TestClock.adjust("1 minute")
       assert.deepStrictEqual([attempts(), destroyed()], [1, 0])
+    }))
+
+  it.effect("A silent connection is kept when its answer is read right after that on the second one", () =>
+    Effect.gen(function*() {
+      const { answers, ask, destroyed, link, reply } = yield* setup
+      yield* ask(link, "test")
+      yield* TestClock.adjust(silentFor)
+      yield* answers.open
+      yield* TestClock.adjust("1 millis")
+      yield* reply("ok")
+      yield* TestClock.adjust("1 minute")
+      assert.strictEqual(destroyed(), 0)
     }))
 
   it.effect("A connection that replaced a silent one is kept until it has answered once", () =>
