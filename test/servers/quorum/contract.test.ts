@@ -76,7 +76,9 @@ const withTokens = (store: Stores, inbox: Stores["inbox"], tokens: Tokens): Stor
   return {
     ...{ confirms: true, inbox, revoke: store.revoke, raise: store.raise, servers: store.servers, names: store.names },
     probe: probing(store, store.probe),
-    acquire: (request) => store.acquire({ ...request, token: tokens.add(store, request) }),
+    // A majority answers first. On a slower server, the command of another process could overtake this one.
+    acquire: (request) =>
+      Effect.tap(store.acquire({ ...request, token: tokens.add(store, request) }), () => store.servers),
     refresh: (options) =>
       (tokens.ownerOf(options.items) ?? store).refresh({ ...options, items: options.items.map(named) }),
     // A majority answers first, and an inspection shows what any server still has.
