@@ -310,7 +310,9 @@ describe("ten thousand held locks", () => {
           (counts["evalsha"] ?? 0) + (counts["eval"] ?? 0),
           Math.ceil(millis / (ttlMillis / 3)) * (batches + 1)
         )
-        assert.doesNotHaveAnyKeys(counts, ["ping", "publish"])
+        assert.isAtMost(counts["eval"] ?? 0, 1)
+        const others = Object.keys(counts).filter((name) => name !== "eval" && /eval|ping|publish/.test(name))
+        assert.deepStrictEqual(others, ["evalsha"])
 
         holder.send("report")
         const { report }: { report: HolderReport } = await holder.next(({ type }) => type === "report", 60_000)

@@ -54,6 +54,20 @@ describe("a Redis user without a permission", () => {
       }))
   }
 
+  it.live("A user without evalsha gets the refusal of Redis from the second acquire on, and holds nothing", () =>
+    Effect.gen(function*() {
+      const { admin, keys, limited } = yield* world("-evalsha")
+      granted(yield* limited.once("first"))
+      yield* limited.leave("first")
+      for (const acquire of [limited.once("A"), limited.lock("A")]) {
+        const error = yield* Effect.flip(acquire)
+        assert.strictEqual(error.reason, "Refused")
+        assert.match(error.message, noPermission)
+        assert.deepStrictEqual(yield* keys, [fenceKey])
+      }
+      granted(yield* admin.once("B"))
+    }))
+
   // A script that stops half-way has changed something, so the error must not claim that nothing changed.
   for (const command of ["set", "zadd", "hset", "pexpireat", "hdel", "zrem", "del"]) {
     it.live(`A user without ${command} learns the true outcome, and nothing is left after the leave`, () =>

@@ -7,6 +7,7 @@ import { inject } from "vitest"
 import type { BackendError } from "../../../src/DlockError.js"
 import * as Scripts from "../../../src/internal/redis/lua/generated.js"
 import { redis as ownServer } from "../../support/redisServer.js"
+import { watchCommands } from "../../support/redisSpy.js"
 import { connectRedis, flightKeysOf, openClient, redis, send } from "../backends.js"
 import { pastShort, short } from "../world.js"
 import { Client, follows, gone, leads, outcome, world as worldOf } from "./world.js"
@@ -267,5 +268,7 @@ describe("a server that does not know the flight scripts", () => {
       leads(yield* a.join("C"))
       yield* afterFlush(a.leave("C"))
       leads(yield* a.join("D"))
+      const { issued } = yield* Effect.promise(() => watchCommands(url, afterFlush(a.join("E"))))
+      assert.deepStrictEqual(issued, { script: 1, evalsha: 1, eval: 1 })
     }))
 })
