@@ -110,7 +110,7 @@ export const commandsModule = (commands) => {
 const smallIoredis = {
   name: "small ioredis",
   setup: ({ onLoad }) => {
-    // The library computes slots, and connects to each server of a cluster, by itself. `debug` works without colours.
+    // The library has its own code for clusters and slots, and `debug` does not need colours.
     onLoad(
       { filter: /[/\\](ioredis[/\\]built[/\\]cluster|cluster-key-slot[/\\]lib|supports-color)[/\\]index\.js$/ },
       () => ({ contents: "exports.default = undefined" })

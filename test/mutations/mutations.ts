@@ -665,12 +665,12 @@ const lua = [
     ["a free lock is forgotten while it is held", "R44", " and ends <= till - DAY", ""],
     ["a lock whose record was evicted is new", "R46", `if call("EXISTS", record, order) ~= 0`, `if record == ""`],
     [
-      "one of several locks counts as free that somebody holds",
+      "a held lock among several counts as free",
       "R51",
       "found[1] ~= seen or found[2]",
       "found[1] ~= seen"
     ],
-    ["several locks get a fence that one has had", "R51", " or last >= nowMicros", ""],
+    ["several locks reuse a fence", "R51", " or last >= nowMicros", ""],
     ["several locks are released although one has a waiter", "R51", "found[1] ~= state or ", ""],
     ["a release of several locks misses that one is gone", "R51", " or found[2] ~= entry", ""],
     ["a new lock stays for ever", "R21", `  call("PEXPIREAT", record, till)`, ""],

@@ -32,7 +32,7 @@ let cluster: Clustered
 
 beforeAll(async () => {
   cluster = await Effect.runPromise(Scope.provide(clustered(), scope))
-  // R51: a caller's client brings the text of a script to one server only. On the others, commands could overtake it.
+  // R51: a caller's client sends the text of a script to one server only. On the others, commands could overtake it.
   const scripts = Object.values(Lua).filter((one) => "lua" in one)
   for (const node of cluster.primaries) {
     await Effect.runPromise(ask(node, (client) => Promise.all(scripts.map(({ lua }) => client.script("LOAD", lua)))))

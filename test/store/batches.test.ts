@@ -185,7 +185,7 @@ describe("a request in a batch for two locks that were last held together", () =
     return { clock, server, acquire, leave }
   }
 
-  it("G5, R51: It is refused if one lock is still held", () => {
+  it("G5, R51: A request for two locks is refused if one is still held", () => {
     const { acquire, clock, server } = setup()
     leaveOn(server, "a", "first")
     clock.micros++
@@ -193,20 +193,20 @@ describe("a request in a batch for two locks that were last held together", () =
     assert.isNull(server.redis.call("HGET", keysOf("a")[0], "#1"))
   })
 
-  it("R1, R51: It gets higher fences within the same microsecond", () => {
+  it("R1, R51: Two locks get higher fences when they are acquired twice in one microsecond", () => {
     const { acquire, clock, leave } = setup()
     assert.strictEqual(leave("first"), String(clock.micros))
     assert.include(acquire("second"), JSON.stringify([`${clock.micros + 1}`, `${clock.micros + 1}`]))
   })
 
-  it("R9, R51: Its release grants one lock to its waiter", () => {
+  it("R9, R51: A release of two locks grants one of them to its waiter", () => {
     const { leave, server } = setup()
     acquireOn(server, "b", "waiter")
     leave("first")
     assert.match(String(server.redis.call("HGET", keysOf("b")[0], "#")), / waiter$/)
   })
 
-  it("R45, R51: Its release reports that one lock was gone", () => {
+  it("R45, R51: A release of two locks reports that one was already gone", () => {
     const { leave, server } = setup()
     leaveOn(server, "b", "first")
     assert.include(leave("first"), JSON.stringify([["Holder"], ["Unknown"]]))

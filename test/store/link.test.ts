@@ -223,7 +223,7 @@ describe("a connection that is silent for a second", () => {
       assert.deepStrictEqual([attempts(), destroyed()], [1, 0])
     }))
 
-  it.effect("A silent connection is kept when its answer is read right after that on the second one", () =>
+  it.effect("A silent connection is kept if its answer is read just after that of the second connection", () =>
     Effect.gen(function*() {
       const { answers, ask, destroyed, link, reply } = yield* setup
       yield* ask(link, "test")
