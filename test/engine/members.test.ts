@@ -49,7 +49,7 @@ const setup = Effect.gen(function*() {
   const members = new Members(all, clock, commandTimeoutMillis, (effect) => void run(Effect.interruptible(effect)))
   members.begin(yield* makeAlarm(() => members.ring()))
   yield* settleFibers
-  const flights = new QuorumFlights(members, yield* makeDepartures<never>(0))
+  const flights = new QuorumFlights(members, yield* makeDepartures)
   const join = (token: string) =>
     flights.join({ id: "id", token, gaveUp: undefined, ttlMillis, keepMillis: 0, patient: true })
   const first = members.anchorOf("id")!

@@ -84,6 +84,29 @@ describe("when the server has changed", () => {
       }
     }))
 
+  it.effect("R41: A process repeats its last 4,000 releases, and none has anything of the one that it replaced", () =>
+    Effect.gen(function*() {
+      const { engine, leave, send } = yield* setup
+      const plain = { delayMillis: 0, reservedUntil: -Infinity, until: 1_000 }
+      const oldest = {
+        target: { kind: "lock", key: "a" },
+        token: "a",
+        delayMillis: 5,
+        reservedUntil: 9,
+        until: 0
+      } as const
+      const latest = Array.from({ length: 4_000 }, (_, i) => ({
+        target: { kind: "semaphore" as const, key: `key-${i}` },
+        token: `token-${i}`
+      }))
+      engine.departures.confirm([oldest, { ...oldest, until: 1_000 }, ...latest.map((one) => ({ ...one, ...plain }))])
+      yield* send({ _tag: "ServerChanged" })
+      const repeated = leave.calls.flatMap(({ input }) => input)
+      assert.deepStrictEqual(repeated, [...latest.slice(-2), ...latest.slice(0, -2)])
+      assert.deepStrictEqual(oldest.target, { kind: "lock", key: "a" })
+      leave.calls.splice(0).forEach(({ input, reply }) => reply(input.map(() => wasHeld)))
+    }))
+
   it.effect("R41: A process repeats the release of one key of several at a new server while another one still fails", () =>
     Effect.gen(function*() {
       const { acquire, engine, leave, request, send } = yield* setup

@@ -130,8 +130,8 @@ const engine = [
     [
       "a renewal that was under way when a flight ended is forgotten",
       "R41",
-      "this.departures.remember({ id, token, until: this.forgottenAt(flight) })\n      if",
-      "this.departures.remember({ id, token, until })\n      if"
+      "this.recent.add({ id, token, until: this.forgottenAt(flight) })\n      if",
+      "this.recent.add({ id, token, until })\n      if"
     ],
     [
       "an outcome from the server's future is judged by its time",
@@ -143,7 +143,7 @@ const engine = [
     [
       "a new server does not hear which flights have ended",
       "R41",
-      "for (const part of this.departures.takeUnforgotten()) this.leave(part)",
+      "for (const part of this.recent.take()) this.leave(part)",
       ""
     ],
     ["a new server does not hear of what a join gave up", "R41", "if (gaveUp === undefined)", "if (id)"],

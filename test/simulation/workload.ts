@@ -208,7 +208,7 @@ export class Caller {
     return Effect.flatMap(
       Scope.close(scope, Exit.void),
       () => {
-        const left = new Set(this.engine.departures.departures.unforgotten.map(({ token }) => token))
+        const left = new Set(this.engine.departures.recent.unforgotten.map(({ token }) => token))
         const isConfirmed = leaveItemsOf(lease).every(({ token }) => left.has(token))
         return isConfirmed && !isLost(lease.state) ? Effect.void : Effect.fail("lost, or not confirmed")
       }

@@ -8,12 +8,14 @@ import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
 import type * as Scope from "effect/Scope"
+import type { DeepMutable } from "effect/Types"
 import type { BackendError } from "../../DlockError.js"
 import { makeFork } from "../helpers.js"
 import type { Failed, LeaveItem, Left, Store, Target } from "../port/store.js"
 import { maxBatch } from "../port/store.js"
 import { monotonic, sleep } from "./agenda.js"
 import { closeWithin, repeatAfterMillis, repeatAfterMillisMax } from "./limits.js"
+import { Recent } from "./recent.js"
 
 export interface Departure {
   /** Sends the request once. Fails if anything is left to do. */
@@ -24,21 +26,13 @@ export interface Departure {
   readonly onGivenUp?: (cause: Cause.Cause<BackendError>) => void
 }
 
-/**
- * Also remembers what has left recently. A server that takes over may lack the last writes of the one before, so the
- * engine sends these requests once more (R41).
- */
-export class Departures<Item extends { readonly until: number }> {
-  /** The last items. Their objects are reused, because V8 takes 2 µs to make one that lives for long. */
-  private readonly recent: Array<Item> = []
-  private remembered = 0
+export class Departures {
   /** Requests that wait for their next attempt. */
   private readonly paused = new Set<() => void>()
   private isClosed = false
 
   constructor(
     private readonly clock: Clock.Clock,
-    private readonly recentMax: number,
     /** Runs an attempt. Closing waits for it. */
     private readonly send: (attempt: Effect.Effect<void>) => void,
     /** Runs a pause. Closing ends it. */
@@ -53,27 +47,6 @@ export class Departures<Item extends { readonly until: number }> {
   /** Sends the request in the background. It is sent before this returns, so before any later request. */
   later(departure: Departure): void {
     this.inBackground(this.now(departure))
-  }
-
-  /** The store has confirmed that the item has left. */
-  remember(item: Item): void {
-    const oldest = this.recent[this.remembered++ % this.recentMax]
-    if (oldest === undefined) this.recent.push({ ...item })
-    else Object.assign(oldest, item)
-  }
-
-  /** The items that a store may still know. */
-  get unforgotten(): ReadonlyArray<Item> {
-    const now = monotonic(this.clock)
-    return this.recent.filter(({ until }) => until > now)
-  }
-
-  /** Returns these items and clears the list. An item is added again when the store confirms it again. */
-  takeUnforgotten(): ReadonlyArray<Item> {
-    const items = this.unforgotten
-    this.recent.length = 0
-    this.remembered = 0
-    return items
   }
 
   /** Sends everything that waits for its next attempt, because the store may be back. Repeats nothing afterwards. */
@@ -104,26 +77,17 @@ export class Departures<Item extends { readonly until: number }> {
   }
 }
 
-export const makeDepartures = <Item extends { readonly until: number }>(
-  recentMax: number
-): Effect.Effect<Departures<Item>, never, Scope.Scope> =>
-  Effect.gen(function*() {
-    const clock = yield* Effect.clockWith(Effect.succeed)
-    const attempts = yield* FiberSet.make<void>()
-    const send = yield* FiberSet.runtime(attempts)()
-    const pause = yield* makeFork
-    const departures = new Departures<Item>(
-      clock,
-      recentMax,
-      (attempt) => void send(Effect.interruptible(attempt)),
-      pause
-    )
-    yield* Effect.addFinalizer(() => {
-      departures.close()
-      return FiberSet.awaitEmpty(attempts).pipe(Effect.interruptible, Effect.timeout(closeWithin), Effect.ignore)
-    })
-    return departures
+export const makeDepartures: Effect.Effect<Departures, never, Scope.Scope> = Effect.gen(function*() {
+  const clock = yield* Effect.clockWith(Effect.succeed)
+  const attempts = yield* FiberSet.make<void>()
+  const send = yield* FiberSet.runtime(attempts)()
+  const departures = new Departures(clock, (attempt) => void send(Effect.interruptible(attempt)), yield* makeFork)
+  yield* Effect.addFinalizer(() => {
+    departures.close()
+    return FiberSet.awaitEmpty(attempts).pipe(Effect.interruptible, Effect.timeout(closeWithin), Effect.ignore)
   })
+  return departures
+})
 
 /** An attempt that sends several items. The next attempt sends only those that the store could not handle. */
 export const confirmEach = <Item, Answer extends { readonly _tag: string }>(
@@ -143,7 +107,7 @@ export const confirmEach = <Item, Answer extends { readonly _tag: string }>(
 
 // -------------------------------------------------------------------------------------------------------------- leases
 
-/** A token that leaves one target. Thousands are remembered after their locks have ended, so each is one object. */
+/** A token that leaves one target. */
 export interface LeavingToken {
   readonly target: Target
   readonly token: string
@@ -158,6 +122,18 @@ export interface LeavingToken {
 /** More than a process releases while a replica lags behind. */
 const recentLeasesMax = 4_000
 
+const copyOf = (leaving: LeavingToken, into: DeepMutable<LeavingToken> | undefined): LeavingToken => {
+  const { key, kind } = leaving.target
+  if (into === undefined) return { ...leaving, target: { kind, key } }
+  into.target.kind = kind
+  into.target.key = key
+  into.token = leaving.token
+  into.delayMillis = leaving.delayMillis
+  into.reservedUntil = leaving.reservedUntil
+  into.until = leaving.until
+  return into
+}
+
 export interface LeaseOptions {
   readonly store: Store
   /** Refreshes the waiters of this process for these targets. */
@@ -170,12 +146,11 @@ export interface LeaseOptions {
 export class LeaseDepartures {
   /** The released leases whose keys the store still reserves, by token. */
   private readonly reserved = new Map<string, ReadonlyArray<LeavingToken>>()
+  readonly recent: Recent<LeavingToken>
 
-  constructor(
-    readonly options: LeaseOptions,
-    readonly clock: Clock.Clock,
-    readonly departures: Departures<LeavingToken>
-  ) {}
+  constructor(readonly options: LeaseOptions, readonly clock: Clock.Clock, readonly departures: Departures) {
+    this.recent = new Recent(clock, recentLeasesMax, copyOf)
+  }
 
   /**
    * Waits for the answer. Run it uninterruptibly. A failure is repeated in the background. Returns `false` if the store
@@ -205,12 +180,12 @@ export class LeaseDepartures {
 
   /** The store has released the tokens, which were held. */
   confirm(tokens: ReadonlyArray<LeavingToken>): void {
-    for (const token of tokens) this.departures.remember(token)
+    for (const token of tokens) this.recent.add(token)
   }
 
   /** Repeats the recent requests, because another server may not know them (R41). */
   readonly leaveAgain = (): void => {
-    const tokens = this.departures.takeUnforgotten()
+    const tokens = this.recent.take()
     for (let i = 0; i < tokens.length; i += maxBatch) {
       this.departures.later(this.departureOf(tokens.slice(i, i + maxBatch)))
     }
@@ -258,7 +233,7 @@ export class LeaseDepartures {
           refreshWaiters(tokens.map(({ target }) => target))
         }
         tokens.forEach((token, i) => {
-          if (answer[i]?._tag !== "Failed") this.departures.remember(token)
+          if (answer[i]?._tag !== "Failed") this.recent.add(token)
         })
         return answer
       }
@@ -304,6 +279,6 @@ const toLeaveItem = (leaving: LeavingToken, now: number): LeaveItem => {
 export const makeLeaseDepartures = (options: LeaseOptions): Effect.Effect<LeaseDepartures, never, Scope.Scope> =>
   Effect.zipWith(
     Effect.clockWith(Effect.succeed),
-    makeDepartures<LeavingToken>(recentLeasesMax),
+    makeDepartures,
     (clock, departures) => new LeaseDepartures(options, clock, departures)
   )

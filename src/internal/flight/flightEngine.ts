@@ -20,6 +20,7 @@ import type { Alarm, Waking } from "../engine/agenda.js"
 import { makeAlarm, makeHeap, monotonic, Prober } from "../engine/agenda.js"
 import type { Departures } from "../engine/departures.js"
 import { makeDepartures } from "../engine/departures.js"
+import { Recent } from "../engine/recent.js"
 import { BusyMap, makeFork } from "../helpers.js"
 import * as Errors from "../port/errors.js"
 import type { FlightAnswer, FlightEvent, FlightStore, JoinAnswer } from "../port/store.js"
@@ -68,6 +69,7 @@ export class Flights {
   alarm: Alarm = { notLaterThan: () => {} }
   subscribed = false
   closed = false
+  private readonly recent: Recent<LeavingPart>
   private nextToken: string
   private readonly due: Array<Due> = []
 
@@ -76,8 +78,9 @@ export class Flights {
     readonly clock: Clock.Clock,
     /** Runs in the background until it ends or the service closes. */
     readonly fork: (effect: Effect.Effect<void>) => void,
-    readonly departures: Departures<LeavingPart>
+    readonly departures: Departures
   ) {
+    this.recent = new Recent(clock, recentPartsMax)
     this.store = options.store
     this.prober = new Prober(() => fork(options.store.probe))
     this.nextToken = options.tokens.make()
@@ -201,7 +204,7 @@ export class Flights {
   /** Takes a part out of the store, in the background. */
   private leave(part: LeavingPart): void {
     const { id, token, until } = part
-    this.departures.remember(part)
+    this.recent.add(part)
     this.departures.later({ attempt: this.store.leave({ id, token }), until })
   }
 
@@ -219,7 +222,7 @@ export class Flights {
     if (gaveUp === undefined) return this.send(flight, token, joined)
     const replaced = Effect.map(joined, (answer) => {
       if (finishing.get(id) === gaveUp) finishing.delete(id)
-      this.departures.remember({ id, token: gaveUp, until: this.forgottenAt(flight) })
+      this.recent.add({ id, token: gaveUp, until: this.forgottenAt(flight) })
       return answer
     })
     this.send(flight, token, replaced)
@@ -248,7 +251,7 @@ export class Flights {
     const { id, retentionMillis } = flight
     finishing.set(id, token)
     const settle = (event: FlightInput): void => {
-      this.departures.remember({ id, token, until: this.forgottenAt(flight) })
+      this.recent.add({ id, token, until: this.forgottenAt(flight) })
       if (finishing.get(id) === token) finishing.delete(id)
       this.apply(flight, event)
     }
@@ -312,7 +315,7 @@ export class Flights {
       return this.recheckAll()
     }
     if (message._tag === "ServerChanged") {
-      for (const part of this.departures.takeUnforgotten()) this.leave(part)
+      for (const part of this.recent.take()) this.leave(part)
       return this.recheckAll()
     }
     const { token } = message
@@ -353,7 +356,7 @@ export const make = (options: FlightOptions): Effect.Effect<Flights, never, Scop
   Effect.gen(function*() {
     const clock = yield* Effect.clockWith(Effect.succeed)
     const fork = yield* makeFork
-    const flights = new Flights(options, clock, fork, yield* makeDepartures<LeavingPart>(recentPartsMax))
+    const flights = new Flights(options, clock, fork, yield* makeDepartures)
     flights.alarm = yield* makeAlarm(() => flights.ring())
     yield* options.store.inbox.readBy((message) => flights.onMessage(message))
     // This finalizer was added last, so it runs first. The leases of jobs that stop are renewed until then (R31).

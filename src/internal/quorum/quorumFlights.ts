@@ -28,7 +28,7 @@ export class QuorumFlights implements Omit<FlightStore, "inbox"> {
   private readonly parts = new Map<string, FlightPlace>()
   readonly probe: FlightStore["probe"]
 
-  constructor(readonly members: Members, readonly departures: Departures<never>) {
+  constructor(readonly members: Members, readonly departures: Departures) {
     this.probe = Effect.forEach(members.all, ({ store }) => store.flights.probe, {
       concurrency: "unbounded",
       discard: true

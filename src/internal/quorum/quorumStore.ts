@@ -59,7 +59,7 @@ export const make = (options: QuorumOptions): Effect.Effect<Stores, never, Scope
     members.begin(yield* makeAlarm(() => members.ring()))
     yield* Effect.addFinalizer(() => Effect.sync(() => members.close()))
     const ballots = new Map<string, Ballot>()
-    const departures = yield* makeDepartures<never>(0)
+    const departures = yield* makeDepartures
     const flights = new QuorumFlights(members, departures)
     const messages = yield* readMessages(members, ballots, flights)
     const leaving = new MemberDepartures(members, departures)
@@ -348,7 +348,7 @@ interface LeavingItem {
 
 /** Takes tokens out of all members, and repeats that until each member has confirmed it. */
 export class MemberDepartures {
-  constructor(readonly members: Members, readonly departures: Departures<never>) {}
+  constructor(readonly members: Members, readonly departures: Departures) {}
 
   /** Takes a token out of one member, in the background. The member may get it again by another name. */
   leaveMember(ballot: Ballot, member: number): void {
