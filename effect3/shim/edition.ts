@@ -51,9 +51,10 @@ export const adaptContexts = (
 ): void => {
   const { setFiberRef } = fiber
   if (setFiberRef === undefined) return
-  fiber.setFiberRef = (ref, value) =>
+  const setAdapted: Refs["setFiberRef"] = (ref, value) =>
     // SAFETY: the value of that ref is a context.
     setFiberRef.call(fiber, ref, ref === FiberRef.currentContext ? adapt(value as Context.Context<never>) : value)
+  fiber.setFiberRef = setAdapted
 }
 
 export const hasEnded = (fiber: AnyFiber): boolean => fiber.unsafePoll() !== null

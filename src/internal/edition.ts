@@ -49,7 +49,9 @@ export const adaptContexts = (
   adapt: (context: Context.Context<never>) => Context.Context<never>
 ): void => {
   const { setContext } = fiber
-  fiber.setContext = (context) => setContext.call(fiber, adapt(context))
+  // V8 creates a function among its old objects if it is assigned to a field directly. The fiber would stay with it.
+  const setAdapted = (context: Context.Context<never>) => setContext.call(fiber, adapt(context))
+  fiber.setContext = setAdapted
 }
 
 export const hasEnded = (fiber: AnyFiber): boolean => fiber.pollUnsafe() !== undefined
@@ -123,8 +125,8 @@ const adopt = (parent: AnyFiber & Parent, child: AnyFiber & Parent): void => {
 }
 
 /**
- * Adds a finalizer to the scope when the effect runs. The function removes it, so that a long-lived scope does not
- * collect the finalizers of released locks. The finalizer is called and runs uninterruptibly.
+ * Adds a finalizer to the scope, at the latest when the effect runs. The function removes it, so that a long-lived
+ * scope does not collect the finalizers of released locks. The finalizer is called and runs uninterruptibly.
  */
 export const finalizerOf = (
   scope: Scope.Scope,
@@ -133,20 +135,20 @@ export const finalizerOf = (
   const { state } = scope
   const last = () => Effect.uninterruptibleMask(finalizer)
   // Most scopes have only this finalizer. The first one is easy to find again, so it needs no scope of its own.
-  if (state._tag === "Empty") return [Scope.addFinalizerExit(scope, last), () => remove(scope, last, state)]
+  if (state._tag === "Empty") {
+    scope.state = { _tag: "Open", finalizerKey: last, finalizer: last, finalizers: undefined }
+    return [Effect.void, () => remove(scope, last, state)]
+  }
   const own = Scope.forkUnsafe(scope)
   // Closing the inner scope by hand returns the finalizer instead of running it.
   return [Scope.addFinalizerExit(own, last), () => void Scope.closeUnsafe(own, Exit.void)]
 }
 
-const remove = (scope: Scope.Scope, finalizer: unknown, empty: Scope.State.Empty): void => {
+/** Removes a finalizer that is its own key. */
+const remove = (scope: Scope.Scope, finalizer: object, empty: Scope.State.Empty): void => {
   const { state } = scope
   if (state._tag !== "Open") return
-  for (const [key, one] of state.finalizers ?? []) {
-    if (one !== finalizer) continue
-    state.finalizers?.delete(key)
-    break
-  }
+  state.finalizers?.delete(finalizer)
   if (state.finalizer === finalizer || state.finalizers?.size === 0) scope.state = empty
 }
 
