@@ -81,6 +81,24 @@ describe("the line of the call in an error", () => {
   }
 })
 
+describe("a call that has not recorded its line", () => {
+  const failing: Record<string, (dlock: Dlock.Service) => Effect.Effect<unknown, unknown, Scope.Scope>> = {
+    "an invalid key": (dlock) => dlock.lock(""),
+    "an invalid option": (dlock) => dlock.lock("free", { ttl: 1 }),
+    "a held key": (dlock) => dlock.once("held"),
+    "a key of its own": (dlock) => Effect.andThen(dlock.lock("free"), dlock.lock("free"))
+  }
+  for (const [what, call] of Object.entries(failing)) {
+    it.live(`The error of a call of the service with ${what} shows no line of this library`, () =>
+      Effect.gen(function*() {
+        const error = Cause.squash(yield* causeOf(call(yield* Dlock.Dlock)))
+        assert.instanceOf(error, Error)
+        assert.deepStrictEqual(framesOf(inspect(error)), [])
+        assert.strictEqual(error.stack, `${error.name}: ${error.message}`)
+      }).pipe(run))
+  }
+})
+
 describe("the line of a call inside of another one", () => {
   it.live("An error shows the line of the call that failed, when that is inside of another one", () =>
     Effect.gen(function*() {

@@ -12,6 +12,7 @@ import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
+import { identity } from "effect/Function"
 import type * as Option from "effect/Option"
 import * as Result from "effect/Result"
 import type * as Schedule from "effect/Schedule"
@@ -28,7 +29,7 @@ import type { Claim } from "../port/store.js"
 import { maxBatch } from "../port/store.js"
 import { metrics } from "../telemetry.js"
 import * as Options from "./options.js"
-import { notAvailable, refillCallSites, refusalOf, rename, withSpan } from "./publicCall.js"
+import { named, notAvailable, refillCallSites, refusalOf, rename, span, withSpan } from "./publicCall.js"
 import type { OwnedLease, Realm } from "./reentrancy.js"
 import * as Reentrancy from "./reentrancy.js"
 
@@ -129,43 +130,48 @@ export const multiRequestOf = (
 
 // ----------------------------------------------------------------------------------------------------------- acquiring
 
-/** Acquires a lease, then runs `use` uninterruptibly. A call that may wait is checked for re-entrancy first. */
+/**
+ * Acquires a lease for the fiber, then runs `use` uninterruptibly. A call that may wait is checked for re-entrancy
+ * first. Its failures pass through `explain`, and it throws for an invalid option.
+ */
 const acquire = <E, G, A, F, R>(
+  fiber: Edition.AnyFiber,
   env: Env,
   makeRequest: MakeRequest<E, G>,
-  use: (owned: OwnedLease, restore: Restore, fiber: Edition.AnyFiber) => Effect.Effect<A, F, R>
-): Effect.Effect<A, E | F | G | BackendError, R> =>
-  Effect.withFiber((fiber): Effect.Effect<A, E | F | G | BackendError, R> => {
-    const made = makeRequest()
-    if (Result.isFailure(made)) return Effect.fail(made.failure)
-    const request = made.success
-    const { scheduler } = env.engine
-    refillCallSites(scheduler)
-    const acquired = Effect.uninterruptibleMask((restore) => {
-      const startedAt = scheduler.now()
-      const outcomes = metrics().acquired[request.claims[0]?.kind ?? "lock"]
-      const traced = Edition.isTraced(fiber)
-        ? withSpan(
-          Effect.suspend(() => Multi.acquire(env.engine, request, restore, startedAt)),
-          "Dlock.wait",
-          {},
-          (lease) => ({ "dlock.waited": secondsWaited(lease, startedAt), ...fenceOf(lease) })
-        )
-        : Multi.acquire(env.engine, request, restore, startedAt)
-      return Effect.matchCauseEffect(traced, {
-        onFailure: (cause) => {
-          outcomes[outcomeOf(cause)](1)
-          return Effect.failCause(cause)
-        },
-        onSuccess: (lease) => {
-          outcomes.Acquired(1)
-          metrics().waited(secondsWaited(lease, startedAt))
-          return use({ env, lease }, restore, fiber)
-        }
-      })
+  use: (owned: OwnedLease, restore: Restore) => Effect.Effect<A, F, R>,
+  explain: <A, E, R>(failure: Effect.Effect<A, E, R>) => Effect.Effect<A, E, R> = identity
+): Effect.Effect<A, E | F | G | BackendError, R> => {
+  const made = makeRequest()
+  if (Result.isFailure(made)) return explain(Effect.fail(made.failure))
+  const request = made.success
+  const { scheduler } = env.engine
+  refillCallSites(scheduler)
+  const acquired = Effect.uninterruptibleMask((restore) => {
+    const startedAt = scheduler.now()
+    const outcomes = metrics().acquired[request.claims[0]?.kind ?? "lock"]
+    const traced = Edition.isTraced(fiber)
+      ? withSpan(
+        Effect.suspend(() => Multi.acquire(env.engine, request, restore, startedAt)),
+        "Dlock.wait",
+        {},
+        (lease) => ({ "dlock.waited": secondsWaited(lease, startedAt), ...fenceOf(lease) })
+      )
+      : Multi.acquire(env.engine, request, restore, startedAt)
+    return Effect.matchCauseEffect(traced, {
+      onFailure: (cause) => {
+        outcomes[outcomeOf(cause)](1)
+        return explain(Effect.failCause(cause))
+      },
+      onSuccess: (lease) => {
+        outcomes.Acquired(1)
+        metrics().waited(secondsWaited(lease, startedAt))
+        return use({ env, lease }, restore)
+      }
     })
-    return request.waits ? reentrancyOf(fiber, env, request, acquired) ?? acquired : acquired
   })
+  const reentrant = request.waits ? reentrancyOf(fiber, env, request, acquired) : undefined
+  return reentrant === undefined ? acquired : explain(reentrant)
+}
 
 /** Fails before it sends anything, if the call would wait for a lock that its own code holds. */
 export const unlessReentrant = <A, E, R, F>(
@@ -219,15 +225,41 @@ export const scoped = <E, F, L>(
   request: MakeRequest<E, F>,
   Handle: HandleClass<L>
 ): Effect.Effect<L, E | F | BackendError, Scope.Scope> =>
-  acquire(env, request, (owned, _restore, fiber) => {
-    const scope = Context.getUnsafe(Edition.contextOf(fiber), Scope.Scope)
-    Reentrancy.recordForScope(scope, fiber, owned)
-    Reentrancy.markFiber(scope, fiber, owned)
-    const [addFinalizer, removeFinalizer] = Edition.finalizerOf(scope, () => releaseOrLog(owned))
-    const handle = new Handle(owned, removeFinalizer)
-    // Effect 3 has added the finalizer already, and each of its steps takes long.
-    return addFinalizer === Effect.void ? Effect.succeed(handle) : Effect.as(addFinalizer, handle)
+  Effect.withFiber((fiber) => acquire(fiber, env, request, (owned) => addToScope(fiber, owned, Handle)))
+
+/**
+ * A public operation that acquires something for the scope. Without a tracer it leaves out the steps of `span`, which
+ * take a twentieth of the time of a free lock.
+ */
+export const scopedCall = <E, F, L>(
+  env: Env,
+  operation: string,
+  key: unknown,
+  request: MakeRequest<E, F>,
+  Handle: HandleClass<L>
+): Effect.Effect<L, E | F | BackendError, Scope.Scope> =>
+  Effect.withFiber((fiber) => {
+    if (Edition.isTraced(fiber)) return span(operation, key)(scoped(env, request, Handle))
+    try {
+      return acquire(fiber, env, request, (owned) => addToScope(fiber, owned, Handle), named(operation))
+    } catch (defect) {
+      return named(operation)(Effect.die(defect))
+    }
   })
+
+const addToScope = <L>(
+  fiber: Edition.AnyFiber,
+  owned: OwnedLease,
+  Handle: HandleClass<L>
+): Effect.Effect<L, never, Scope.Scope> => {
+  const scope = Context.getUnsafe(Edition.contextOf(fiber), Scope.Scope)
+  Reentrancy.recordForScope(scope, fiber, owned)
+  Reentrancy.markFiber(scope, fiber, owned)
+  const [addFinalizer, removeFinalizer] = Edition.finalizerOf(scope, () => releaseOrLog(owned))
+  const handle = new Handle(owned, removeFinalizer)
+  // The finalizer is usually added already, which saves three steps of the runtime.
+  return addFinalizer === Effect.void ? Effect.succeed(handle) : Effect.as(addFinalizer, handle)
+}
 
 /** Acquires, runs the body under the lease, and releases. */
 export const guarded = <L, A, E, R, F, G>(
@@ -236,11 +268,13 @@ export const guarded = <L, A, E, R, F, G>(
   body: Lock.Body<L, A, E, R>,
   Handle: HandleClass<L>
 ): Effect.Effect<A, E | F | G | BackendError | LockLostError, R> =>
-  acquire(env, request, (owned, restore, fiber) => {
-    const guarded = restore(guard(owned, effectOf(body, () => new Handle(owned))))
-    const held = Edition.isTraced(fiber) ? withSpan(guarded, "Dlock.hold", fenceOf(owned.lease)) : guarded
-    return Effect.flatMap(Effect.exit(held), (exit) => releaseAfter(owned, exit))
-  })
+  Effect.withFiber((fiber) =>
+    acquire(fiber, env, request, (owned, restore) => {
+      const guarded = restore(guard(owned, effectOf(body, () => new Handle(owned))))
+      const held = Edition.isTraced(fiber) ? withSpan(guarded, "Dlock.hold", fenceOf(owned.lease)) : guarded
+      return Effect.flatMap(Effect.exit(held), (exit) => releaseAfter(owned, exit))
+    })
+  )
 
 /** Like `guarded`, for a request that does not wait. Returns `None` if the lock is held. */
 export const guardedIfAvailable = <L, A, E, R, F, G>(
@@ -361,10 +395,10 @@ const logUnconfirmed = (error: BackendError): Effect.Effect<void> => {
 
 /** Releases at the end of a scope, which cannot fail. Run the result at once. */
 export const releaseOrLog = ({ env: { engine }, lease }: OwnedLease): Effect.Effect<void> =>
-  engine.releaseNow(lease, Effect.void, (error) =>
-    error._tag === "BackendError"
-      ? logUnconfirmed(error)
-      : logWarning("A lock was lost before its scope closed", error))
+  engine.releaseNow(lease, Effect.void, logFailedRelease)
+
+const logFailedRelease = (error: BackendError | LockLostError): Effect.Effect<void> =>
+  error._tag === "BackendError" ? logUnconfirmed(error) : logWarning("A lock was lost before its scope closed", error)
 
 const logWarning = (what: string, error: BackendError | LockLostError): Effect.Effect<void> =>
   Effect.annotateLogs(Effect.logWarning(what, error), { package: "effect-dlock" })

@@ -1,12 +1,12 @@
 /** Locks on one key and on several: the functions of the service, and the handles that they return. */
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
+import { identity } from "effect/Function"
 import * as Inspectable from "effect/Inspectable"
 import * as Option from "effect/Option"
 import * as Redacted from "effect/Redacted"
 import * as Result from "effect/Result"
 import type * as Schedule from "effect/Schedule"
-import type * as Scope from "effect/Scope"
 import type * as Dlock from "../../Dlock.js"
 import type { BackendError, InvalidKeyError, LockAcquisitionError, MultiLockError } from "../../DlockError.js"
 import { LockLostError } from "../../DlockError.js"
@@ -27,7 +27,8 @@ import {
   requested,
   requestOf,
   retrying,
-  scoped
+  scoped,
+  scopedCall
 } from "./acquire.js"
 import { finiteMillis } from "./options.js"
 import { atCallSite, callSite, named, span } from "./publicCall.js"
@@ -67,7 +68,7 @@ export const make = (
         )
 
   const tryLock = (operation: string) => (key: string, options: Lock.Options | undefined) =>
-    attempt(operation, key, requestOf(env, claimOf(key), options, false), LockImpl, (error) => error)
+    attempt(operation, key, requestOf(env, claimOf(key), options, false), LockImpl, identity)
 
   return {
     tryLock: tryLock("tryLock"),
@@ -253,12 +254,3 @@ export class MultiLockImpl extends Handle implements Lock.MultiLock {
 }
 
 const fencesOf = ({ state }: LiveLease): ReadonlyArray<number> => state._tag === "Held" ? state.fences : []
-
-/** A public operation that acquires something for the scope. */
-export const scopedCall = <E, F, L extends Handle>(
-  env: Env,
-  operation: string,
-  key: unknown,
-  request: MakeRequest<E, F>,
-  Handle: HandleClass<L>
-): Effect.Effect<L, E | F | BackendError, Scope.Scope> => span(operation, key)(scoped(env, request, Handle))
