@@ -6,7 +6,8 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as TestClock from "effect/testing/TestClock"
-import { vi } from "vitest"
+import { randomUUID } from "node:crypto"
+import { inject, vi } from "vitest"
 import * as Dlock from "../../src/Dlock.js"
 import { granted, settleFibers, setup, ttlMillis, waiting } from "./handStore.js"
 
@@ -83,4 +84,15 @@ describe("an observer that throws", () => {
       assert.strictEqual(yield* Fiber.join(second), "done")
       assert.deepStrictEqual(errors, [failure])
     }).pipe(Effect.provide(Dlock.layerMemory)))
+
+  it.live("An observer that throws at an answer does not keep the rest of the batch from other callers", () =>
+    Effect.gen(function*() {
+      const { errors } = yield* thrown
+      yield* Effect.scoped(Dlock.once("first"))
+      const call = (key: string) => Effect.forkChild(Dlock.once(key), { startImmediately: true })
+      yield* throwAtEnd(yield* call("a"))
+      assert.strictEqual((yield* Fiber.join(yield* call("b"))).key, "b")
+      yield* Effect.yieldNow
+      assert.deepStrictEqual(errors, [failure])
+    }).pipe(Effect.scoped, Effect.provide(Dlock.layerRedis({ url: inject("redisUrl"), prefix: randomUUID() }))))
 })

@@ -38,8 +38,8 @@ const keeper = inFile("src/internal/lease/leaseScheduler.ts", [
   [
     "a multi-lock that is lost gives back one key",
     "R20",
-    "parts.flatMap(leaveItemsOf)",
-    "parts.slice(0, 1).flatMap(leaveItemsOf)"
+    "return mapTokens(lease, (target, token) => ({ target, token, delayMillis, reservedUntil, until }))",
+    "return mapTokens(lease, (target, token) => ({ target, token, delayMillis, reservedUntil, until })).slice(0, 1)"
   ]
 ])
 

@@ -31,10 +31,10 @@ export const withDlock = <A, E, R>(
   operation: string,
   site: CallSite | undefined,
   use: (dlock: Service) => Effect.Effect<A, E, R>
-): Effect.Effect<A, E, R | Dlock> =>
-  atCallSite(`Dlock.${operation}`, site)(
-    Effect.withFiber<A, E, R | Dlock>((fiber) => use(Context.getUnsafe(Edition.contextOf(fiber), Dlock)))
-  )
+): Effect.Effect<A, E, R | Dlock> => {
+  const called = Effect.withFiber<A, E, R | Dlock>((fiber) => use(Context.getUnsafe(Edition.contextOf(fiber), Dlock)))
+  return site === undefined ? called : atCallSite(`Dlock.${operation}`, site)(called)
+}
 
 /**
  * The commands of a store. An error that names one of these gets the name of the public function instead. Any other

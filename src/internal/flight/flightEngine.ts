@@ -379,22 +379,28 @@ export const awaitOutcome = <A, E>(
   flights: Flights,
   caller: OutcomeReader<A, E>,
   alone = false
-): Effect.Effect<A, E | BackendError> => {
-  const afterwards = (exit: OutcomeExit): Effect.Effect<A, E | BackendError> => {
-    if (Exit.isSuccess(exit)) {
-      const outcome = exit.value
-      return arrivedInTime(flights, caller, outcome) ? caller.read(outcome) : awaitOutcome(flights, caller, alone)
-    }
-    // Another caller may have opened a flight meanwhile. This caller then joins it.
-    return caller.terms.runsAlone && !flights.closed
-      ? awaitOutcome(flights, caller, true)
-      : Effect.failCause(exit.cause)
-  }
-  return Edition.callback((resume) => {
+): Effect.Effect<A, E | BackendError> =>
+  // eslint-disable-next-line no-restricted-syntax -- This calls `apart` itself, which saves two closures.
+  Effect.callback((resume) => {
     if (flights.closed) return resume(Effect.fail(flights.options.toPublicError(Errors.closed("join"))))
-    const flight = flights.attach(caller, alone, (exit) => resume(Effect.suspend(() => afterwards(exit))))
+    const flight = flights.attach(caller, alone, (exit) => {
+      Edition.apart(resume, Effect.suspend(() => afterFlight(flights, caller, alone, exit)))
+    })
     return Effect.sync(() => flights.detach(flight, caller))
   })
+
+const afterFlight = <A, E>(
+  flights: Flights,
+  caller: OutcomeReader<A, E>,
+  alone: boolean,
+  exit: OutcomeExit
+): Effect.Effect<A, E | BackendError> => {
+  if (Exit.isSuccess(exit)) {
+    const outcome = exit.value
+    return arrivedInTime(flights, caller, outcome) ? caller.read(outcome) : awaitOutcome(flights, caller, alone)
+  }
+  // Another caller may have opened a flight meanwhile. This caller then joins it.
+  return caller.terms.runsAlone && !flights.closed ? awaitOutcome(flights, caller, true) : Effect.failCause(exit.cause)
 }
 
 /** R32: the outcome from another process is only for callers that certainly came before its end. */

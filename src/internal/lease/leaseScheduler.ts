@@ -284,7 +284,7 @@ export class LeaseScheduler {
     const reservedUntil = isEnded ? state.reservedUntil : -Infinity
     // Redis can still run the last request of the lease until `commandTimeout` has passed.
     const until = now + this.options.commandTimeoutMillis + longestMillis
-    return leaveItemsOf(lease).map(({ target, token }) => ({ target, token, delayMillis, reservedUntil, until }))
+    return mapTokens(lease, (target, token) => ({ target, token, delayMillis, reservedUntil, until }))
   }
 
   /** Applies the answers to a command about several leases. The command asked for `requestedMillis` for each lease. */
@@ -338,18 +338,16 @@ const eventOf = (message: Exclude<InboxEvent, Notice>, confirms = false): LeaseI
   }
 }
 
-/** Each token with its target. */
-export const leaveItemsOf = ({ claims, parts, token }: LiveLease): ReadonlyArray<LeaveItem> =>
-  parts === undefined ? claims.map((target) => ({ target, token })) : parts.flatMap(leaveItemsOf)
+/** Maps each target of the lease, with its token. */
+const mapTokens = <A>({ claims, parts, token }: LiveLease, map: (target: Target, token: string) => A): Array<A> =>
+  claims.map((target, i) => map(target, parts?.[i]?.token ?? token))
 
-export const toRefreshItems = (
-  { claims, parts, terms, token }: LiveLease,
-  ttlMillis: number
-): ReadonlyArray<RefreshItem> => {
-  const livenessMillis = Machine.livenessMillis(terms.ttlMillis)
-  return parts === undefined
-    ? claims.map((target) => ({ target, token, ttlMillis, livenessMillis }))
-    : parts.flatMap((part) => toRefreshItems(part, ttlMillis))
+export const leaveItemsOf = (lease: LiveLease): ReadonlyArray<LeaveItem> =>
+  mapTokens(lease, (target, token) => ({ target, token }))
+
+export const toRefreshItems = (lease: LiveLease, ttlMillis: number): ReadonlyArray<RefreshItem> => {
+  const livenessMillis = Machine.livenessMillis(lease.terms.ttlMillis)
+  return mapTokens(lease, (target, token) => ({ target, token, ttlMillis, livenessMillis }))
 }
 
 /** Splits leases into batches of at most `renewalsMax` keys. A lease with more keys has a batch of its own. */

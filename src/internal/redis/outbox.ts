@@ -188,7 +188,8 @@ export const send = <In, Reply extends ScriptReply, A>(
       if (call.isWanted?.() === false) return givenUp(script)
       return runner.run(script, () => call.input(), (reply) => call.read(reply), runOptionsOf(call))
     })
-    : Edition.callback((resume) => {
+    // eslint-disable-next-line no-restricted-syntax -- The request calls `apart` itself, which saves two closures.
+    : Effect.callback((resume) => {
       call.onStart?.()
       if (call.isWanted?.() === false) resume(givenUp(script))
       else outbox.start(script, form, call, resume)
@@ -357,8 +358,12 @@ class Request<In, Reply extends ScriptReply, A> implements Item {
     readonly script: Script<In, Reply>,
     readonly form: Form<A> | undefined,
     readonly call: Call<In, Reply, A>,
-    readonly resume: (answer: Effect.Effect<A, BackendError>) => void
+    private readonly onAnswer: (answer: Effect.Effect<A, BackendError>) => void
   ) {}
+
+  private resume(answer: Effect.Effect<A, BackendError>): void {
+    Edition.apart(this.onAnswer, answer)
+  }
 
   get name(): string {
     return this.script.name
@@ -385,12 +390,12 @@ class Request<In, Reply extends ScriptReply, A> implements Item {
   }
 
   sendAlone(): void {
-    const { call, options: { link, runner }, resume, script } = this
+    const { call, options: { link, runner }, script } = this
     const runOptions = runOptionsOf(call)
     link.start(() => runner.exchange(script, () => call.input(), (reply) => call.read(reply), runOptions), {
       patient: runOptions.patient,
       isWanted: runOptions.isWanted,
-      onAnswer: resume,
+      onAnswer: (answer) => this.resume(answer),
       onFailure: (failure) => this.fail(failure)
     })
   }
@@ -409,17 +414,17 @@ class Request<In, Reply extends ScriptReply, A> implements Item {
   }
 
   read(answer: unknown): (() => void) | undefined {
-    const { call, options: { link, script: run }, resume, script } = this
+    const { call, options: { link, script: run }, script } = this
     if (answer === 0) return () => this.sendUnlessGivenUp()
     if (typeof answer === "string") {
       const refused = refusal({ name: script.name, locate: run.locate }, answer)
-      return link.isRefusedBy(answer) ? undefined : () => resume(Effect.fail(refused))
+      return link.isRefusedBy(answer) ? undefined : () => this.resume(Effect.fail(refused))
     }
     const reply = script.decode(answer)
     if (Result.isFailure(reply)) return () => this.fail(Failures.unreadable(script.name, answer))
     return call.failuresIn?.(reply.success).some(link.isRefusedBy)
       ? undefined
-      : () => resume(call.read(reply.success))
+      : () => this.resume(call.read(reply.success))
   }
 
   fail(failure: Failure): void {
