@@ -12,6 +12,8 @@ export interface Tokens {
   readonly isOwn: (token: string) => boolean
 }
 
+const digits = new TextEncoder().encode("0123456789abcdef")
+
 /**
  * Creates tokens in the form of UUIDs. Those of a service start with the same 32 random bits, and each has 88 more.
  * `randomUUID` joins twenty strings, which would take a twentieth of the time of a lock.
@@ -21,7 +23,7 @@ export const make = (dash: "-" | ""): Tokens => {
   const form = Array.from([mark, "xxxx", "4xxx", "8xxx", "xxxxxxxxxxxx"].join(dash))
   const codes = form.map((character) => character.charCodeAt(0))
   const places = form.flatMap((character, place) => character === "x" ? [place] : [])
-  const random = new Uint8Array(256 * places.length)
+  const random = new Uint8Array(256 * places.length / 2)
   let used = random.length
   return {
     make: () => {
@@ -29,7 +31,11 @@ export const make = (dash: "-" | ""): Tokens => {
         globalThis.crypto.getRandomValues(random)
         used = 0
       }
-      for (const place of places) codes[place] = "0123456789abcdef".charCodeAt(random[used++]! % 16)
+      for (let i = 0; i < places.length; i += 2) {
+        const byte = random[used++]!
+        codes[places[i]!] = digits[byte >> 4]!
+        codes[places[i + 1]!] = digits[byte & 15]!
+      }
       return String.fromCharCode(...codes)
     },
     isOwn: (token) => token.startsWith(mark)
