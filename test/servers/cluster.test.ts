@@ -26,7 +26,8 @@ import {
 import { useEverything } from "../support/everything.js"
 import type { RedisServer } from "../support/redisServer.js"
 import { freePort } from "../support/redisServer.js"
-import { commandCounts, waitFor } from "../support/redisSpy.js"
+import { waitFor, withClient } from "../support/redisSpy.js"
+import { scriptsRun } from "../support/scripts.js"
 import type { Clustered } from "./topologies.js"
 import { ask, clustered, moveSlots } from "./topologies.js"
 import { underLoad } from "./underLoad.js"
@@ -92,10 +93,7 @@ test("R51: On a cluster, locks and flights with one hash tag share commands, eve
         (outcome) => assert.strictEqual(outcome, key)
       ), { concurrency: "unbounded", discard: true })
     const [from, to] = world.primaries
-    const scripts = Effect.map(
-      Effect.promise(() => commandCounts(from!.url)),
-      (counts) => (counts["eval"] ?? 0) + (counts["evalsha"] ?? 0)
-    )
+    const scripts = Effect.promise(() => withClient(from!.url, scriptsRun))
     yield* useAll
     const before = yield* scripts
     yield* useAll

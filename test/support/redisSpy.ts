@@ -16,7 +16,7 @@ export type Counts = Record<string, number>
 
 const run = async <A>(body: Body<A>): Promise<A> => Effect.isEffect(body) ? Effect.runPromise(body) : body()
 
-const withClient = async <A>(url: string, use: (client: Redis) => Promise<A>): Promise<A> => {
+export const withClient = async <A>(url: string, use: (client: Redis) => Promise<A>): Promise<A> => {
   const client = new Redis(url, { lazyConnect: true, retryStrategy: () => null })
   client.on("error", () => {})
   try {
