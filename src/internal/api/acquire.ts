@@ -240,10 +240,11 @@ export const scopedCall = <E, F, L>(
 ): Effect.Effect<L, E | F | BackendError, Scope.Scope> =>
   Effect.withFiber((fiber) => {
     if (Edition.isTraced(fiber)) return span(operation, key)(scoped(env, request, Handle))
+    const explain = named(operation)
     try {
-      return acquire(fiber, env, request, (owned) => addToScope(fiber, owned, Handle), named(operation))
+      return acquire(fiber, env, request, (owned) => addToScope(fiber, owned, Handle), explain)
     } catch (defect) {
-      return named(operation)(Effect.die(defect))
+      return explain(Effect.die(defect))
     }
   })
 

@@ -33,8 +33,8 @@ export class Departures {
 
   constructor(
     private readonly clock: Clock.Clock,
-    /** Runs an attempt. Closing waits for it. */
-    private readonly send: (attempt: Effect.Effect<void>) => void,
+    /** Runs an attempt in the background. Closing waits for it. */
+    private readonly send: (attempt: Effect.Effect<void, BackendError>) => void,
     /** Runs a pause. Closing ends it. */
     private readonly pause: (pause: Effect.Effect<void>) => void
   ) {}
@@ -46,7 +46,7 @@ export class Departures {
 
   /** Sends the request in the background. It is sent before this returns, so before any later request. */
   later(departure: Departure): void {
-    this.inBackground(this.now(departure))
+    this.send(this.now(departure))
   }
 
   /** Sends everything that waits for its next attempt, because the store may be back. Repeats nothing afterwards. */
@@ -66,14 +66,10 @@ export class Departures {
     if (this.isClosed || monotonic(this.clock) >= departure.until) return departure.onGivenUp?.(cause)
     const nextPauseMillis = Math.min(2 * pauseMillis, repeatAfterMillisMax)
     const repeat = (): void => {
-      if (this.paused.delete(repeat)) this.inBackground(this.attempt(departure, nextPauseMillis))
+      if (this.paused.delete(repeat)) this.send(this.attempt(departure, nextPauseMillis))
     }
     this.paused.add(repeat)
     this.pause(Effect.delay(Effect.sync(repeat), Duration.millis(pauseMillis)))
-  }
-
-  private inBackground(attempt: Effect.Effect<void, BackendError>): void {
-    this.send(Effect.ignore(attempt))
   }
 }
 
@@ -81,7 +77,8 @@ export const makeDepartures: Effect.Effect<Departures, never, Scope.Scope> = Eff
   const clock = yield* Effect.clockWith(Effect.succeed)
   const attempts = yield* FiberSet.make<void>()
   const send = yield* FiberSet.runtime(attempts)()
-  const departures = new Departures(clock, (attempt) => void send(Effect.interruptible(attempt)), yield* makeFork)
+  const pause = yield* makeFork
+  const departures = new Departures(clock, (attempt) => void send(Effect.interruptible(Effect.ignore(attempt))), pause)
   yield* Effect.addFinalizer(() => {
     departures.close()
     return FiberSet.awaitEmpty(attempts).pipe(Effect.interruptible, Effect.timeout(closeWithin), Effect.ignore)
