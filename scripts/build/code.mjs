@@ -48,7 +48,13 @@ export const typescript = {
   transform: (code, fileName) => {
     const { outputText } = ts.transpileModule(code, {
       fileName,
-      compilerOptions: { target: ts.ScriptTarget.ES2022, module: ts.ModuleKind.ESNext, verbatimModuleSyntax: true },
+      // As in tsconfig.json, so that the tests run the same code.
+      compilerOptions: {
+        target: ts.ScriptTarget.ES2022,
+        module: ts.ModuleKind.ESNext,
+        verbatimModuleSyntax: true,
+        useDefineForClassFields: false
+      },
       transformers: { before: [shaken] }
     })
     return { code: outputText, map: null }
