@@ -66,12 +66,11 @@ test("R42: After a failover in a cluster, the first lock of a slot waits for the
       Effect.retry(dlock.withLock(Effect.void, key), { while: ({ _tag }) => _tag === "BackendError", times: 1_000 })
     // After this, the replica has run for longer than the grace, too.
     yield* lock(used!)
-    const [, took] = yield* timed(Effect.gen(function*() {
-      yield* ask(world.replicas[0]!, (client) => client.cluster("FAILOVER", "TAKEOVER"))
-      yield* replaceFirst(world)
-      yield* lock(unused!)
-    }))
-    assert.isAtLeast(took, grace)
+    const startedAt = performance.now()
+    yield* ask(world.replicas[0]!, (client) => client.cluster("FAILOVER", "TAKEOVER"))
+    yield* replaceFirst(world)
+    yield* lock(unused!)
+    assert.isAtLeast(performance.now() - startedAt, grace)
   }))
 
 const ways = [
