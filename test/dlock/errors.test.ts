@@ -86,10 +86,10 @@ describe("a call that has not recorded its line", () => {
     "an invalid key": (dlock) => dlock.lock(""),
     "an invalid option": (dlock) => dlock.lock("free", { ttl: 1 }),
     "a held key": (dlock) => dlock.once("held"),
-    "a key of its own": (dlock) => Effect.andThen(dlock.lock("free"), dlock.lock("free"))
+    "a key that it already holds": (dlock) => Effect.andThen(dlock.lock("free"), dlock.lock("free"))
   }
   for (const [what, call] of Object.entries(failing)) {
-    it.live(`The error of a call of the service with ${what} shows no line of this library`, () =>
+    it.live(`A service call with ${what} fails without any stack frames of this library`, () =>
       Effect.gen(function*() {
         const error = Cause.squash(yield* causeOf(call(yield* Dlock.Dlock)))
         assert.instanceOf(error, Error)

@@ -84,7 +84,7 @@ describe("when the server has changed", () => {
       }
     }))
 
-  it.effect("R41: A process repeats its last 4,000 releases, and none has anything of the one that it replaced", () =>
+  it.effect("R41: A process repeats exactly its last 4,000 releases, each with its own key and times", () =>
     Effect.gen(function*() {
       const { engine, leave, send } = yield* setup
       const plain = { delayMillis: 0, reservedUntil: -Infinity, until: 1_000 }

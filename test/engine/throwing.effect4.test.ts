@@ -85,7 +85,7 @@ describe("an observer that throws", () => {
       assert.deepStrictEqual(errors, [failure])
     }).pipe(Effect.provide(Dlock.layerMemory)))
 
-  it.live("An observer that throws at an answer does not keep the rest of the batch from other callers", () =>
+  it.live("An observer that throws does not stop the other callers of its batch from getting their answers", () =>
     Effect.gen(function*() {
       const { errors } = yield* thrown
       yield* Effect.scoped(Dlock.once("first"))

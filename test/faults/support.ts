@@ -126,7 +126,7 @@ setInterval(() => {
  */
 export const now = (): number => performance.now() - starved - starving()
 
-/** The result, and how many milliseconds it took by `now`. That can be too few, so it suits only upper limits. */
+/** The result, and how many milliseconds it took. `now` can stand still, so use this only for upper limits. */
 export const timed = <A, E, R>(effect: Effect.Effect<A, E, R>): Effect.Effect<readonly [A, number], E, R> =>
   Effect.suspend(() => {
     const from = now()
