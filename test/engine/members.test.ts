@@ -9,9 +9,10 @@ import * as TestClock from "effect/testing/TestClock"
 import { BackendError } from "../../src/DlockError.js"
 import { makeAlarm } from "../../src/internal/engine/agenda.js"
 import { makeDepartures } from "../../src/internal/engine/departures.js"
+import * as Limits from "../../src/internal/engine/limits.js"
 import { givenUp } from "../../src/internal/port/errors.js"
 import type { FlightEvent, FlightStore, JoinAnswer, Stores } from "../../src/internal/port/store.js"
-import { Members, Refusals } from "../../src/internal/quorum/members.js"
+import { askMajority, Members, Refusals } from "../../src/internal/quorum/members.js"
 import { QuorumFlights } from "../../src/internal/quorum/quorumFlights.js"
 import { settleFibers } from "./handStore.js"
 
@@ -115,6 +116,39 @@ describe("a call that does not wait for a lock in a quorum", () => {
       assert.strictEqual((yield* TestEdition.poll(ready))._tag, "None")
       yield* latches[2]!.open
       yield* Fiber.join(ready)
+    }))
+})
+
+describe("a request for a majority, such as `inspect`", () => {
+  /** Each member answers after its time. Returns which of them counted, or the reason of the failure, and when. */
+  const askWith = (...millis: ReadonlyArray<number>) =>
+    Effect.gen(function*() {
+      const { members } = yield* setup
+      const takes = new Map(members.all.map(({ store }, member) => [store, millis[member]!]))
+      const start = members.now()
+      const asking = yield* askMajority(members, { key: "key" }, (store) => Effect.sleep(takes.get(store)!)).pipe(
+        Effect.match({ onSuccess: (got) => [...got.keys()], onFailure: ({ reason }) => reason }),
+        Effect.map((answer) => ({ answer, after: members.now() - start })),
+        Effect.forkChild
+      )
+      yield* Effect.repeat(Effect.andThen(settleFibers, TestClock.adjust(100)), { times: 60 })
+      return yield* Fiber.join(asking)
+    })
+  const never = 1_000_000
+
+  it.effect("G54: A slow majority has all of `commandTimeout`", () =>
+    Effect.gen(function*() {
+      assert.deepStrictEqual(yield* askWith(4_000, 4_100, 4_200), { answer: [0, 1, 2], after: 4_200 })
+      const { after, answer } = yield* askWith(100, never, never)
+      assert.strictEqual(answer, "Timeout")
+      assert.closeTo(after, commandTimeoutMillis, Limits.readMillis)
+    }))
+
+  it.effect("A silent server delays the answer of a majority by half a second", () =>
+    Effect.gen(function*() {
+      const { after, answer } = yield* askWith(100, 1_000, never)
+      assert.deepStrictEqual(answer, [0, 1])
+      assert.closeTo(after, 1_500, Limits.readMillis)
     }))
 })
 

@@ -67,6 +67,9 @@ export const askClusterMillisMax = 500
 /** How long the first callers wait until all members are connected. */
 export const firstContactMillis = 500
 
+/** How long a request for all members, such as `inspect`, waits for the rest after a majority has answered. */
+export const minorityMillis = 500
+
 /** How long a member of a quorum can take before its silence counts as a no. The others take `usualMillis`. */
 export const silentMemberMillis = (ttlMillis: number, usualMillis: number): number =>
   Math.max(100, ttlMillis / 20, Math.min(ttlMillis / 4, 3 * usualMillis))

@@ -11,7 +11,7 @@ import { BackendError } from "../../DlockError.js"
 import type { Alarm } from "../engine/agenda.js"
 import { monotonic } from "../engine/agenda.js"
 import * as Limits from "../engine/limits.js"
-import { firstContactMillis, refusalMillis } from "../engine/limits.js"
+import { minorityMillis, refusalMillis } from "../engine/limits.js"
 import { lazy } from "../helpers.js"
 import * as Errors from "../port/errors.js"
 import { messageOf, said } from "../port/errors.js"
@@ -38,6 +38,8 @@ export interface Question<A> {
   readonly members: ReadonlyArray<number>
   readonly send: (store: Stores, member: number) => Effect.Effect<A, BackendError>
   readonly withinMillis: number
+  /** Whether `withinMillis` starts only when a majority has answered. That majority has `commandTimeout`. */
+  readonly needsMajority?: boolean
   /** Whether more answers would change nothing. Defaults to never. */
   readonly isEnough?: (got: ReadonlyMap<number, A>, pending: number) => boolean
   /** Whether to wait for a connection. Otherwise a member without one counts as failed. */
@@ -189,7 +191,7 @@ export class Members {
    * Asks several members. Waits until the answers are enough, all ready members have answered, or the time has passed.
    */
   ask<A>(question: Question<A>): Effect.Effect<Answers<A>> {
-    const { isEnough = () => false, isPatient = false, members, send, withinMillis } = question
+    const { isEnough = () => false, isPatient = false, members, needsMajority = false, send, withinMillis } = question
     return Edition.callback<Answers<A>>((resume) => {
       const [got, failed] = [new Map<number, A>(), new Map<number, BackendError>()]
       const askedAt = this.now()
@@ -198,11 +200,13 @@ export class Members {
         if (this.waits.delete(wait)) resume(Effect.succeed({ got: new Map(got), failed: new Map(failed) }))
       }
       const onAnswer = (): void => {
+        if (needsMajority && got.size >= this.majority) wait.until = Math.min(wait.until, this.now() + withinMillis)
         const pending = unanswered().filter((member) => isPatient || this.isReady(member)).length
         if (pending === 0 || isEnough(got, pending)) settle()
+        else if (this.waits.has(wait)) this.alarm.notLaterThan(wait.until)
       }
       const wait: Wait = {
-        until: askedAt + withinMillis,
+        until: askedAt + (needsMajority ? this.commandTimeoutMillis : withinMillis),
         isLate: false,
         end: () => {
           for (const member of unanswered()) {
@@ -224,7 +228,6 @@ export class Members {
       }
       // An answer can end the wait from now on.
       this.waits.add(wait)
-      this.alarm.notLaterThan(wait.until)
       onAnswer()
       return Effect.sync(() => void this.waits.delete(wait))
     })
@@ -412,7 +415,7 @@ const askAll = <A>(
   key: string,
   send: (store: Stores) => Effect.Effect<A, BackendError>
 ): Effect.Effect<Answers<A>, BackendError> => {
-  const asked = members.ask({ members: members.numbers, send, withinMillis: firstContactMillis })
+  const asked = members.ask({ members: members.numbers, send, withinMillis: minorityMillis, needsMajority: true })
   return Effect.andThen(
     members.ready(key),
     Effect.flatMap(
