@@ -121,7 +121,7 @@ describe("a call that does not wait for a lock in a quorum", () => {
 
 describe("a request for a majority, such as `inspect`", () => {
   /** Each member answers after its time. Returns which of them counted, or the reason of the failure, and when. */
-  const askWith = (...millis: ReadonlyArray<number>) =>
+  const askWith = (millis: ReadonlyArray<number>, meanwhile = (_: Members): Effect.Effect<unknown> => Effect.void) =>
     Effect.gen(function*() {
       const { members } = yield* setup
       const takes = new Map(members.all.map(({ store }, member) => [store, millis[member]!]))
@@ -131,6 +131,7 @@ describe("a request for a majority, such as `inspect`", () => {
         Effect.map((answer) => ({ answer, after: members.now() - start })),
         Effect.forkChild
       )
+      yield* Effect.andThen(settleFibers, Effect.forkChild(meanwhile(members)))
       yield* Effect.repeat(Effect.andThen(settleFibers, TestClock.adjust(100)), { times: 60 })
       return yield* Fiber.join(asking)
     })
@@ -138,15 +139,22 @@ describe("a request for a majority, such as `inspect`", () => {
 
   it.effect("G54: A slow majority has all of `commandTimeout`", () =>
     Effect.gen(function*() {
-      assert.deepStrictEqual(yield* askWith(4_000, 4_100, 4_200), { answer: [0, 1, 2], after: 4_200 })
-      const { after, answer } = yield* askWith(100, never, never)
+      assert.deepStrictEqual(yield* askWith([4_000, 4_100, 4_200]), { answer: [0, 1, 2], after: 4_200 })
+      const { after, answer } = yield* askWith([100, never, never])
       assert.strictEqual(answer, "Timeout")
       assert.closeTo(after, commandTimeoutMillis, Limits.readMillis)
     }))
 
+  it.effect("G54: It has that time even if it was too slow for a lock with a short ttl meanwhile", () =>
+    Effect.gen(function*() {
+      const vote = (members: Members) =>
+        members.ask({ members: [0, 1, 2], send: () => Effect.never, withinMillis: 100 })
+      assert.deepStrictEqual(yield* askWith([700, 800, never], vote), { answer: [0, 1], after: 800 })
+    }))
+
   it.effect("A silent server delays the answer of a majority by half a second", () =>
     Effect.gen(function*() {
-      const { after, answer } = yield* askWith(100, 1_000, never)
+      const { after, answer } = yield* askWith([100, 1_000, never])
       assert.deepStrictEqual(answer, [0, 1])
       assert.closeTo(after, 1_500, Limits.readMillis)
     }))

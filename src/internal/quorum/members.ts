@@ -38,7 +38,7 @@ export interface Question<A> {
   readonly members: ReadonlyArray<number>
   readonly send: (store: Stores, member: number) => Effect.Effect<A, BackendError>
   readonly withinMillis: number
-  /** Whether `withinMillis` starts only when a majority has answered. That majority has `commandTimeout`. */
+  /** Whether to wait `commandTimeout` for a majority, even of failing members. `withinMillis` starts after that. */
   readonly needsMajority?: boolean
   /** Whether more answers would change nothing. Defaults to never. */
   readonly isEnough?: (got: ReadonlyMap<number, A>, pending: number) => boolean
@@ -200,8 +200,9 @@ export class Members {
         if (this.waits.delete(wait)) resume(Effect.succeed({ got: new Map(got), failed: new Map(failed) }))
       }
       const onAnswer = (): void => {
-        if (needsMajority && got.size >= this.majority) wait.until = Math.min(wait.until, this.now() + withinMillis)
-        const pending = unanswered().filter((member) => isPatient || this.isReady(member)).length
+        const lacksMajority = needsMajority && got.size < this.majority
+        if (!lacksMajority) wait.until = Math.min(wait.until, this.now() + withinMillis)
+        const pending = unanswered().filter((member) => isPatient || lacksMajority || this.isReady(member)).length
         if (pending === 0 || isEnough(got, pending)) settle()
         else if (this.waits.has(wait)) this.alarm.notLaterThan(wait.until)
       }
