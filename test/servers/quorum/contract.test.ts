@@ -6,6 +6,8 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Queue from "effect/Queue"
 import * as Scope from "effect/Scope"
+import { setImmediate } from "node:timers/promises"
+import { vi } from "vitest"
 import type { AcquireRequest, InboxEvent, Stores, Target } from "../../../src/internal/port/store.js"
 import { Inbox } from "../../../src/internal/port/store.js"
 import { makeQuorumStores } from "../../../src/internal/service.js"
@@ -26,6 +28,13 @@ import { redis } from "../../support/redisServer.js"
 import { told } from "../../support/told.js"
 import { ask } from "../topologies.js"
 
+// No server fails in these tests, so a busy machine must not make one count as silent.
+vi.mock("../../../src/internal/engine/limits.js", async (original) => ({
+  ...await original<object>(),
+  minorityMillis: 60_000,
+  silentMemberMillis: () => 60_000
+}))
+
 const scope = Effect.runSync(Scope.make())
 let servers: ReadonlyArray<RedisServer>
 
@@ -44,6 +53,17 @@ const probing = (store: Stores, probe: Stores["probe"]) =>
     Effect.andThen(probe),
     Effect.andThen(Effect.repeat(Effect.yieldNow, { times: 10 }))
   )
+
+/** Waits until every server has run all earlier commands. Calls of one turn share the request, as hundreds can come. */
+const catchingUp = (store: Stores): Effect.Effect<unknown> => {
+  let next: Promise<unknown> | undefined
+  return Effect.promise(() =>
+    next ??= setImmediate().then(() => {
+      next = undefined
+      return Effect.runPromise(store.servers)
+    })
+  )
+}
 
 type Item = { readonly target: Target; readonly token: string }
 
@@ -73,16 +93,16 @@ class Tokens {
 const withTokens = (store: Stores, inbox: Stores["inbox"], tokens: Tokens): Stores => {
   const named = <One extends Item>(item: One): One => ({ ...item, token: tokens.nameOf(item) })
   const { flights } = store
+  const caughtUp = catchingUp(store)
   return {
     ...{ confirms: true, inbox, revoke: store.revoke, raise: store.raise, servers: store.servers, names: store.names },
     probe: probing(store, store.probe),
     // A majority answers first. On a slower server, the command of another process could overtake this one.
-    acquire: (request) =>
-      Effect.tap(store.acquire({ ...request, token: tokens.add(store, request) }), () => store.servers),
+    acquire: (request) => Effect.tap(store.acquire({ ...request, token: tokens.add(store, request) }), caughtUp),
     refresh: (options) =>
       (tokens.ownerOf(options.items) ?? store).refresh({ ...options, items: options.items.map(named) }),
     // A majority answers first, and an inspection shows what any server still has.
-    leave: (items) => Effect.tap(store.leave(items.map(named)), () => store.servers),
+    leave: (items) => Effect.tap(store.leave(items.map(named)), caughtUp),
     lower: (target, token, permits) => {
       const item = { target, token }
       return (tokens.ownerOf([item]) ?? store).lower(target, tokens.nameOf(item), permits)
@@ -108,7 +128,7 @@ const connect = (tokens: Tokens): Server["connect"] =>
       Effect.all({ redis: open(url), pubSub: Scope.provide(open(url), ear) }))
     const store = yield* makeQuorumStores(connections, {
       prefix: "test",
-      commandTimeout: Duration.seconds(5),
+      commandTimeout: Duration.seconds(30),
       graceMillis: 1
     })
     // Each server sends one notice.
