@@ -13,10 +13,12 @@ import type * as Edition from "#edition"
 import type * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import type * as Exit from "effect/Exit"
+import * as Result from "effect/Result"
 import type * as Scope from "effect/Scope"
 import type { BackendError, FanoutError, InvalidKeyError, LockAcquisitionError } from "./DlockError.js"
 import type { Dlock } from "./internal/api/publicCall.js"
 import { callSite, keyFirst, withDlock } from "./internal/api/publicCall.js"
+import * as Key from "./internal/port/key.js"
 
 export { FanoutError } from "./DlockError.js"
 
@@ -204,8 +206,11 @@ export const fanout: {
     job: Effect.Effect<A, E, R> & Sharable<A, E>,
     options?: Options
   ): Effect.Effect<A, E | BackendError | FanoutError | InvalidKeyError, Exclude<R, Scope.Scope> | Dlock>
-} = keyFirst((site, id, job, options: AnyOptions | undefined) =>
-  withDlock("fanout", site, (dlock) => dlock.fanout(id, job, options))
+} = keyFirst(
+  (site, id, job, options: AnyOptions | undefined) =>
+    withDlock("fanout", site, (dlock) => dlock.fanout(id, job, options)),
+  // Only an invalid argument fails one call alone. All callers share any other error, so it shows no line.
+  (id, options) => options !== undefined || Result.isFailure(Key.validate(id))
 )
 
 /**

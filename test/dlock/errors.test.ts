@@ -9,7 +9,6 @@ import * as Scope from "effect/Scope"
 import * as fs from "node:fs"
 import { inspect } from "node:util"
 import { Dlock, DlockError } from "../../src/index.js"
-import { refillCallSites } from "../../src/internal/api/publicCall.js"
 
 const thisFile = "errors.test.ts"
 const lines = fs.readFileSync(new URL(import.meta.url), "utf8").split("\n")
@@ -65,7 +64,6 @@ describe("the line of the call in an error", () => {
   for (const [name, call] of Object.entries(calls)) {
     it.live(`An error of ${name} shows the line of the call, and no line of this library`, () =>
       Effect.gen(function*() {
-        refillCallSites({ now: () => Infinity })
         const cause = yield* causeOf(call)
         const error = Cause.squash(cause)
         assert.instanceOf(error, Error)
@@ -113,6 +111,14 @@ describe("the line of a call inside of another one", () => {
         Cause.pretty(cause),
         /^TypeError: effect-dlock: option `ttl`.*\n {4}at Dlock\.withLock \(.*errors\.test\.ts/
       )
+    }).pipe(run))
+
+  it.live("An error shows the line of an invalid option of `fanout`, in both forms", () =>
+    Effect.gen(function*() {
+      const options = { ttl: 1 }
+      for (const call of [Dlock.fanout("a", Effect.void, options), Effect.void.pipe(Dlock.fanout("a", options))]) {
+        assert.match(Cause.pretty(yield* causeOf(call)), /option `ttl`.*\n {4}at Dlock\.fanout \(.*errors\.test\.ts/)
+      }
     }).pipe(run))
 
   it.live("An error shows the caller's own spans, whatever its kind", () =>
@@ -265,3 +271,13 @@ describe("a printed handle", () => {
       "k"
     ).pipe(run))
 })
+
+// This comes last, because it uses up the lines that calls may record.
+it.live("After thousands of calls at once, a later one records its line again, although none acquires a lock", () =>
+  Effect.gen(function*() {
+    const burst = Array.from({ length: 5_000 }, () => Dlock.inspect(""))
+    const printed = yield* Effect.forEach(burst, (call) => Effect.map(causeOf(call), Cause.pretty))
+    assert.isTrue(printed.some((text) => framesOf(text).length === 0))
+    yield* Effect.sleep(5)
+    assert.match(Cause.pretty(yield* causeOf(Dlock.inspect(""))), /at Dlock\.inspect \(.*errors\.test\.ts/)
+  }).pipe(Effect.provide(Dlock.layerMemory)))

@@ -29,7 +29,7 @@ import type { Claim } from "../port/store.js"
 import { maxBatch } from "../port/store.js"
 import { metrics } from "../telemetry.js"
 import * as Options from "./options.js"
-import { named, notAvailable, refillCallSites, refusalOf, rename, span, withSpan } from "./publicCall.js"
+import { named, notAvailable, refusalOf, rename, span, withSpan } from "./publicCall.js"
 import type { OwnedLease, Realm } from "./reentrancy.js"
 import * as Reentrancy from "./reentrancy.js"
 
@@ -145,7 +145,6 @@ const acquire = <E, G, A, F, R>(
   if (Result.isFailure(made)) return explain(Effect.fail(made.failure))
   const request = made.success
   const { scheduler } = env.engine
-  refillCallSites(scheduler)
   const acquired = Effect.uninterruptibleMask((restore) => {
     const startedAt = scheduler.now()
     const outcomes = metrics().acquired[request.claims[0]?.kind ?? "lock"]
@@ -228,8 +227,8 @@ export const scoped = <E, F, L>(
   Effect.withFiber((fiber) => acquire(fiber, env, request, (owned) => addToScope(fiber, owned, Handle)))
 
 /**
- * A public operation that acquires something for the scope. Without a tracer it leaves out the steps of `span`, which
- * take a twentieth of the time of a free lock.
+ * A public operation that acquires something for the scope. Without a tracer it does what `span` does, but only after
+ * a failure, so a free lock takes fewer steps of the runtime.
  */
 export const scopedCall = <E, F, L>(
   env: Env,

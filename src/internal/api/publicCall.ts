@@ -33,6 +33,7 @@ export const withDlock = <A, E, R>(
   use: (dlock: Service) => Effect.Effect<A, E, R>
 ): Effect.Effect<A, E, R | Dlock> => {
   const called = Effect.withFiber<A, E, R | Dlock>((fiber) => use(Context.getUnsafe(Edition.contextOf(fiber), Dlock)))
+  // Most calls of a busy program have no site, and need no name.
   return site === undefined ? called : atCallSite(`Dlock.${operation}`, site)(called)
 }
 
@@ -154,17 +155,17 @@ const burst = 100
 let left = burst
 let refilledAt = 0
 
-/** Call this often, with a clock in milliseconds. */
-export const refillCallSites = (clock: { readonly now: () => number }): void => {
-  if (left > 0) return
-  const at = clock.now()
-  left = Math.min(burst, Math.floor(Math.abs(at - refilledAt)))
-  if (left > 0) refilledAt = at
+/** Calls have no fiber yet when they are created, so this cannot use Effect's clock. */
+const refill = (): number => {
+  const at = Date.now()
+  left = Math.min(burst, Math.abs(at - refilledAt))
+  refilledAt = at
+  return left
 }
 
 /** The line that called the caller of this function. */
 export const callSite = (): CallSite | undefined => {
-  if (left === 0 || Error.captureStackTrace === undefined) return undefined
+  if (left === 0 && refill() === 0 || Error.captureStackTrace === undefined) return undefined
   left--
   const { stackTraceLimit } = Error
   const site: CallSite = {}
@@ -258,11 +259,13 @@ export const bodyFirst = <Overloads, Body, Key, Options>(
 
 /** For `f(key, body, options)` and `body.pipe(f(key, options))`. */
 export const keyFirst = <Overloads, Options, Body = Result>(
-  run: (site: CallSite | undefined, key: string, body: Body, options: Options | undefined) => Result
+  run: (site: CallSite | undefined, key: string, body: Body, options: Options | undefined) => Result,
+  needsSite: (key: string, options: Options | undefined) => boolean = () => true
 ): Overloads => {
   const either = (key: string, second: Body & Options, third?: Options) => {
-    const site = callSite()
-    return isBody(second) ? run(site, key, second, third) : (body: Body) => run(site, key, body, second)
+    const hasBody = isBody(second)
+    const site = needsSite(key, hasBody ? third : second) ? callSite() : undefined
+    return hasBody ? run(site, key, second, third) : (body: Body) => run(site, key, body, second)
   }
   // SAFETY: see above.
   return either as Overloads
