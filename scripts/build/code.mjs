@@ -43,17 +43,20 @@ const resolving = ({ named, own }) => ({
   }
 })
 
+/** The tests compile classes by this setting, and must run the same code as the package. */
+const { useDefineForClassFields } = ts.readConfigFile(path.join(root, "tsconfig.json"), ts.sys.readFile).config
+  .compilerOptions
+
 export const typescript = {
   name: "typescript",
   transform: (code, fileName) => {
     const { outputText } = ts.transpileModule(code, {
       fileName,
-      // As in tsconfig.json, so that the tests run the same code.
       compilerOptions: {
         target: ts.ScriptTarget.ES2022,
         module: ts.ModuleKind.ESNext,
         verbatimModuleSyntax: true,
-        useDefineForClassFields: false
+        useDefineForClassFields
       },
       transformers: { before: [shaken] }
     })
