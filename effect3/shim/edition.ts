@@ -51,6 +51,7 @@ export const adaptContexts = (
 ): void => {
   const { setFiberRef } = fiber
   if (setFiberRef === undefined) return
+  // V8 creates a function in the old generation if it is assigned to a field directly. The fiber would stay with it.
   const setAdapted: Refs["setFiberRef"] = (ref, value) =>
     // SAFETY: the value of that ref is a context.
     setFiberRef.call(fiber, ref, ref === FiberRef.currentContext ? adapt(value as Context.Context<never>) : value)

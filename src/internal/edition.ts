@@ -49,7 +49,7 @@ export const adaptContexts = (
   adapt: (context: Context.Context<never>) => Context.Context<never>
 ): void => {
   const { setContext } = fiber
-  // V8 creates a function among its old objects if it is assigned to a field directly. The fiber would stay with it.
+  // V8 creates a function in the old generation if it is assigned to a field directly. The fiber would stay with it.
   const setAdapted = (context: Context.Context<never>) => setContext.call(fiber, adapt(context))
   fiber.setContext = setAdapted
 }

@@ -184,7 +184,7 @@ export class Engine {
   private wait<E>(call: AcquireCall<E>, lease: LiveLease): Effect.Effect<LiveLease, E | BackendError> {
     // A Deferred or a finalizer would keep some KB of each wait in memory after its end.
     const waited = Edition.callback<void>((resume) => {
-      // V8 creates a function among its old objects if it is assigned to a field directly.
+      // V8 creates a function in the old generation if it is assigned to a field directly.
       const wake = () => resume(Effect.void)
       if (lease.state._tag === "Waiting") lease.wake = wake
       else wake()

@@ -310,7 +310,7 @@ export class Outbox {
         if (this.busy >= splitMin) this.enough = Math.min(this.max, Math.ceil(this.busy / 2))
         this.underWay -= size
         deliver()
-        // V8 may create this list among its old objects. The requests would then stay until its next full collection.
+        // V8 may create this list in the old generation. The requests would then stay until its next full collection.
         all.length = 0
       },
       onFailure: (failure) => {
