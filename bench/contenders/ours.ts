@@ -62,7 +62,7 @@ async (url: string): Promise<Session> => {
     contend: (work) => runtime.runPromise(contend(work)),
     semaphore: (work) => runtime.runPromise(contendFor(work.permits)(work)),
     fanout: ({ callers, ids, job, landed }) => {
-      const ask = (id: string) => Effect.orDie(Effect.map(Dlock.fanout(id, Effect.promise(() => job(id))), landed))
+      const ask = (id: string) => Effect.map(Dlock.fanout(id, Effect.promise(() => job(id))), landed)
       return fiberEach(fork, ids.flatMap((id) => Array.from({ length: callers }, () => ask(id))))
     },
     hold: (keys, ttlMillis) => hold(url, keys, ttlMillis)

@@ -105,11 +105,11 @@ export const effectContentions = <R>(
 /**
  * Each caller is a fiber of its own, as each request is that comes to a server. `Effect.forEach` would fork them as
  * children that it watches over, which costs more than ten times what a fiber costs, and all that a fanout does is lost
- * beside it.
+ * beside it. A caller that fails is missing from the count of outcomes.
  */
 export const fiberEach = <R>(
-  fork: (effect: EffectModule.Effect<void, never, R>) => { readonly addObserver: (onEnd: () => void) => void },
-  effects: ReadonlyArray<EffectModule.Effect<void, never, R>>
+  fork: (effect: Effect<void, R>) => { readonly addObserver: (onEnd: () => void) => void },
+  effects: ReadonlyArray<Effect<void, R>>
 ): Promise<void> =>
   new Promise((resolve) => {
     let running = effects.length
