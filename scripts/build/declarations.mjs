@@ -9,13 +9,17 @@ const specifiers = /((?:from |import\()")([^"\n]+)"/g
 
 const isEdition = (specifier) => specifier.startsWith("#")
 
+/** Users never see the comments of these files. They do see those on the types of their clients. */
+const isForContributors = (target) => target.startsWith("internal") && !target.endsWith("clients.d.ts")
+
 /** The declaration files of the public modules, and all project files that they import transitively. */
 const reached = (edition, made) => {
   const files = new Map()
   const visit = (source, target) => {
     if (files.has(source)) return
     // Tabs save some kilobytes.
-    const text = fs.readFileSync(source, "utf8").replace(/^( {4})+/gm, (spaces) => "\t".repeat(spaces.length / 4))
+    const whole = fs.readFileSync(source, "utf8").replace(/^( {4})+/gm, (spaces) => "\t".repeat(spaces.length / 4))
+    const text = isForContributors(target) ? whole.replace(/^\t*\/\*\*[^]*?\*\/\n/gm, "") : whole
     files.set(source, { target, text })
     for (const [, , specifier] of text.matchAll(specifiers)) {
       const file = specifier.replace(/js$/, "d.ts")
