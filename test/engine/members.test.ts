@@ -20,46 +20,69 @@ const commandTimeoutMillis = 5_000
 const ttlMillis = 3_000
 const leads = { _tag: "Leads", remainingMillis: ttlMillis, followers: 0 } as const
 
-/** Three members. Those that are not silent answer at once. */
-const setup = Effect.gen(function*() {
-  const silent = new Set<number>()
-  const asked: Array<string> = []
-  let joined: JoinAnswer = leads
-  const answer = <A>(member: number, what: string, value: A): Effect.Effect<A> =>
-    Effect.suspend(() => {
-      asked.push(`${what} at ${member}`)
-      return silent.has(member) ? Effect.never : Effect.succeed(value)
+const never = 1_000_000
+
+/** Three members. Those that are not silent answer after the time in `takes`, and are connected after the first. */
+const setupWith = (takes: Array<number>) =>
+  Effect.gen(function*() {
+    const silent = new Set<number>()
+    const connected = new Set<number>()
+    const asked: Array<string> = []
+    let joined: JoinAnswer = leads
+    const answer = <A>(member: number, what: string, value: A): Effect.Effect<A> =>
+      Effect.suspend(() => {
+        asked.push(`${what} at ${member}`)
+        const answered = Effect.as(Effect.sync(() => connected.add(member)), value)
+        return silent.has(member) ? Effect.never : takes[member] ? Effect.delay(answered, takes[member]) : answered
+      })
+    const flightsOf = (member: number): Partial<FlightStore> => ({
+      probe: Effect.void,
+      join: ({ token }) => answer(member, `join ${token}`, joined),
+      // A silent member can still receive it.
+      leave: ({ token }) => Effect.sync(() => void asked.push(`leave ${token} at ${member}`)),
+      refresh: (items) => answer(member, "refresh", items.map(() => leads)),
+      serverMillisAtMost: (_id, localMillis) => localMillis
     })
-  const flightsOf = (member: number): Partial<FlightStore> => ({
-    probe: Effect.void,
-    join: ({ token }) => answer(member, `join ${token}`, joined),
-    // A silent member can still receive it.
-    leave: ({ token }) => Effect.sync(() => void asked.push(`leave ${token} at ${member}`)),
-    refresh: (items) => answer(member, "refresh", items.map(() => leads)),
-    serverMillisAtMost: (_id, localMillis) => localMillis
+    const all = [0, 1, 2].map((member) => ({
+      name: `member ${member}`,
+      id: () => String(member),
+      // SAFETY: nothing else of it is used here.
+      store: {
+        servers: answer(member, "servers", []),
+        flights: flightsOf(member)
+      } as unknown as Stores,
+      isOpen: () => connected.has(member)
+    }))
+    const run = yield* Effect.flatMap(FiberSet.make<void>(), (set) => FiberSet.runtime(set)())
+    const clock = yield* Effect.clockWith(Effect.succeed)
+    const members = new Members(all, clock, commandTimeoutMillis, (effect) => void run(Effect.interruptible(effect)))
+    members.begin(yield* makeAlarm(() => members.ring()))
+    yield* settleFibers
+    const flights = new QuorumFlights(members, yield* makeDepartures)
+    const join = (token: string) =>
+      flights.join({ id: "id", token, gaveUp: undefined, ttlMillis, keepMillis: 0, patient: true })
+    const first = members.orderOf("id")[0]!
+    const follow = (token: string) => {
+      joined = { _tag: "Follows", remainingMillis: ttlMillis, leaderEndsMillis: ttlMillis }
+      return join(token)
+    }
+    return { asked, flights, follow, join, members, silent, first, takes }
   })
-  const all = [0, 1, 2].map((member) => ({
-    name: `member ${member}`,
-    id: () => String(member),
-    // SAFETY: nothing else of it is used here.
-    store: { servers: answer(member, "servers", []), flights: flightsOf(member) } as unknown as Stores,
-    isOpen: () => true
-  }))
-  const run = yield* Effect.flatMap(FiberSet.make<void>(), (set) => FiberSet.runtime(set)())
-  const clock = yield* Effect.clockWith(Effect.succeed)
-  const members = new Members(all, clock, commandTimeoutMillis, (effect) => void run(Effect.interruptible(effect)))
-  members.begin(yield* makeAlarm(() => members.ring()))
-  yield* settleFibers
-  const flights = new QuorumFlights(members, yield* makeDepartures)
-  const join = (token: string) =>
-    flights.join({ id: "id", token, gaveUp: undefined, ttlMillis, keepMillis: 0, patient: true })
-  const first = members.anchorOf("id")!
-  const follow = (token: string) => {
-    joined = { _tag: "Follows", remainingMillis: ttlMillis, leaderEndsMillis: ttlMillis }
-    return join(token)
-  }
-  return { asked, flights, follow, join, members, silent, first }
-})
+
+const setup = Effect.suspend(() => setupWith([0, 0, 0]))
+
+/** Runs the effect while the clock advances. Returns its value or the reason of its failure, and the time it took. */
+const timed = <A>(members: Members, effect: Effect.Effect<A, BackendError>) =>
+  Effect.gen(function*() {
+    const start = members.now()
+    const fiber = yield* Effect.forkChild(Effect.match(effect, { onSuccess: (a) => a, onFailure: (e) => e.reason }))
+    yield* settleFibers
+    while ((yield* TestEdition.poll(fiber))._tag === "None") {
+      assert.isBelow(members.now() - start, 3 * commandTimeoutMillis)
+      yield* Effect.andThen(TestClock.adjust(50), settleFibers)
+    }
+    return [yield* Fiber.join(fiber), members.now() - start] as const
+  })
 
 /** Longer than a process waits for a silent member. */
 const patience = Effect.repeat(Effect.andThen(TestClock.adjust(200), settleFibers), { times: 3 })
@@ -119,44 +142,85 @@ describe("a call that does not wait for a lock in a quorum", () => {
     }))
 })
 
-describe("a request for a majority, such as `inspect`", () => {
-  /** Each member answers after its time. Returns which of them counted, or the reason of the failure, and when. */
-  const askWith = (millis: ReadonlyArray<number>, meanwhile = (_: Members): Effect.Effect<unknown> => Effect.void) =>
-    Effect.gen(function*() {
-      const { members } = yield* setup
-      const takes = new Map(members.all.map(({ store }, member) => [store, millis[member]!]))
-      const start = members.now()
-      const asking = yield* askMajority(members, { key: "key" }, (store) => Effect.sleep(takes.get(store)!)).pipe(
-        Effect.match({ onSuccess: (got) => [...got.keys()], onFailure: ({ reason }) => reason }),
-        Effect.map((answer) => ({ answer, after: members.now() - start })),
-        Effect.forkChild
-      )
-      yield* Effect.andThen(settleFibers, Effect.forkChild(meanwhile(members)))
-      yield* Effect.repeat(Effect.andThen(settleFibers, TestClock.adjust(100)), { times: 60 })
-      return yield* Fiber.join(asking)
-    })
-  const never = 1_000_000
+describe("a quorum whose servers are slow", () => {
+  const joinsIn = (asked: ReadonlyArray<string>) => asked.filter((one) => one.startsWith("join"))
+  const inspect = (members: Members) =>
+    Effect.map(askMajority(members, { key: "key" }, ({ servers }) => servers), (got) => [...got.keys()].sort())
 
-  it.effect("G54: A slow majority has all of `commandTimeout`", () =>
+  it.effect("R24: A flight stays on its server when all servers become slow", () =>
     Effect.gen(function*() {
-      assert.deepStrictEqual(yield* askWith([4_000, 4_100, 4_200]), { answer: [0, 1, 2], after: 4_200 })
-      const { after, answer } = yield* askWith([100, never, never])
-      assert.strictEqual(answer, "Timeout")
-      assert.closeTo(after, commandTimeoutMillis, Limits.readMillis)
+      const { asked, first, flights, join, members, takes } = yield* setup
+      takes.fill(700)
+      assert.deepStrictEqual(yield* timed(members, join("A")), [leads, 700])
+      takes.fill(2_500)
+      const refresh = flights.refresh([{ id: "id", token: "A", ttlMillis }], true)
+      assert.deepStrictEqual(yield* timed(members, refresh), [[leads], 2_500])
+      assert.deepStrictEqual(joinsIn(asked), [`join A at ${first}`])
+      assert.strictEqual(members.anchorOf("id"), first)
     }))
 
-  it.effect("G54: It has that time even if it was too slow for a lock with a short ttl meanwhile", () =>
+  it.effect("R24: A silent server counts as a no after three times the time of a slow majority", () =>
     Effect.gen(function*() {
-      const vote = (members: Members) =>
-        members.ask({ members: [0, 1, 2], send: () => Effect.never, withinMillis: 100 })
-      assert.deepStrictEqual(yield* askWith([700, 800, never], vote), { answer: [0, 1], after: 800 })
+      const { first, join, members, takes } = yield* setup
+      takes.fill(400)[first] = never
+      assert.deepStrictEqual(yield* timed(members, join("A")), [{ _tag: "Gone" }, 1_250])
+      assert.isFalse(members.isReady(first))
     }))
 
-  it.effect("A silent server delays the answer of a majority by half a second", () =>
+  it.effect("A server that was silent is used again when it is as slow as the others", () =>
     Effect.gen(function*() {
-      const { after, answer } = yield* askWith([100, 1_000, never])
-      assert.deepStrictEqual(answer, [0, 1])
-      assert.closeTo(after, 1_500, Limits.readMillis)
+      const { first, join, members, takes } = yield* setup
+      takes[first] = never
+      yield* timed(members, join("A"))
+      takes.fill(400)
+      yield* timed(members, Effect.andThen(inspect(members), Effect.sleep(2_000)))
+      assert.isTrue(members.isReady(first))
+    }))
+
+  it.effect("The first flight waits for its own server, although another one connects earlier", () =>
+    Effect.gen(function*() {
+      const { first } = yield* setup
+      const { asked, join, members } = yield* setupWith([0, 1, 2].map((member) => member === first ? 900 : 600))
+      yield* timed(members, Effect.andThen(Effect.sleep(650), join("A")))
+      assert.deepStrictEqual(joinsIn(asked), [`join A at ${first}`])
+    }))
+
+  it.effect("R47: A token that leaves while it waits for connections does not join", () =>
+    Effect.gen(function*() {
+      const { asked, flights, join, members } = yield* setupWith([600, 600, 600])
+      const left = Effect.delay(flights.leave({ id: "id", token: "A" }), 100)
+      yield* timed(members, Effect.all([join("A"), left], { concurrency: 2 }))
+      assert.deepStrictEqual(joinsIn(asked), [])
+    }))
+
+  it.effect("A thousand late requests measure the servers once", () =>
+    Effect.gen(function*() {
+      const { asked, join, members, takes } = yield* setup
+      takes.fill(700)
+      asked.length = 0
+      const joins = Array.from({ length: 1_000 }, (_, i) => join(`token ${i}`))
+      yield* timed(members, Effect.all(joins, { concurrency: "unbounded" }))
+      assert.lengthOf(asked.filter((one) => one.startsWith("servers")), 3)
+    }))
+
+  it.effect("G54: `inspect` waits for a slow majority, and half a second more for a silent server", () =>
+    Effect.gen(function*() {
+      const { members, takes } = yield* setup
+      takes.splice(0, 3, 4_000, 4_100, 4_200)
+      assert.deepStrictEqual(yield* timed(members, inspect(members)), [[0, 1, 2], 4_200])
+      takes.splice(0, 3, 100, 1_000, never)
+      assert.deepStrictEqual(yield* timed(members, inspect(members)), [[0, 1], 1_550])
+    }))
+
+  it.effect("G54: A call fails after `commandTimeout` when a majority is silent, and not after twice that time", () =>
+    Effect.gen(function*() {
+      const { join, members, takes } = yield* setup
+      takes.fill(never)
+      assert.deepStrictEqual(yield* timed(members, join("A")), ["Timeout", commandTimeoutMillis + 50])
+      const cold = yield* setupWith([never, never, never])
+      const [reason, took] = yield* timed(cold.members, cold.join("A"))
+      assert.strictEqual(reason, "Unreachable")
+      assert.isAtMost(took, commandTimeoutMillis + Limits.firstContactMillis + 100)
     }))
 })
 

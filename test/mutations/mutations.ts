@@ -797,6 +797,7 @@ const quorum = [
       "this.isOpen(member) && !this.failing.has(member)",
       "this.isOpen(member)"
     ],
+    ["a slow majority counts as silent", "R24", "let isTimed = isPatient", "let isTimed = true"],
     ["a token queues at a server that refuses it", "R24", " && willing.includes(member)", ""]
   ]),
   ...inFile("src/internal/quorum/election.ts", [

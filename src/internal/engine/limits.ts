@@ -64,15 +64,18 @@ export const askClusterMillisMax = 500
 
 // ------------------------------------------------------------------------------------------------------------- quorums
 
-/** How long the first callers wait until all members are connected. */
+/** How long the first callers wait for the other members after one is connected. */
 export const firstContactMillis = 500
 
-/** How long a request for all members, such as `inspect`, waits for the rest after a majority has answered. */
+/** How long a request for all members, such as `inspect`, waits for a minority. */
 export const minorityMillis = 500
 
-/** How long a member of a quorum can take before its silence counts as a no. The others take `usualMillis`. */
+/** A member can take that many times as long as a majority. Some requests need two round trips. */
+export const slowerThanMajority = 3
+
+/** How long a member of a quorum can take before its silence may count as a no. The others take `usualMillis`. */
 export const silentMemberMillis = (ttlMillis: number, usualMillis: number): number =>
-  Math.max(100, ttlMillis / 20, Math.min(ttlMillis / 4, 3 * usualMillis))
+  Math.max(100, ttlMillis / 20, Math.min(ttlMillis / 4, slowerThanMajority * usualMillis))
 
 /** How often a member that was silent or refused is asked whether it answers again. */
 export const askMemberAgainMillis = 1_000

@@ -1,6 +1,7 @@
 /**
  * The members of a quorum: independent servers, each with its own store. Requests go to all members at once, and never
- * wait for one that is away. A member without a connection counts as a no at once, and a silent one after a moment.
+ * wait for one that is away. A member without a connection counts as a no at once. A silent one does after a moment,
+ * but only if a majority is quicker: when all are slow, the cause is the network or this process.
  */
 import * as Edition from "#edition"
 import type * as Clock from "effect/Clock"
@@ -11,7 +12,6 @@ import { BackendError } from "../../DlockError.js"
 import type { Alarm } from "../engine/agenda.js"
 import { monotonic } from "../engine/agenda.js"
 import * as Limits from "../engine/limits.js"
-import { minorityMillis, refusalMillis } from "../engine/limits.js"
 import { lazy } from "../helpers.js"
 import * as Errors from "../port/errors.js"
 import { messageOf, said } from "../port/errors.js"
@@ -37,9 +37,8 @@ export interface Question<A> {
   /** The numbers of the members. */
   readonly members: ReadonlyArray<number>
   readonly send: (store: Stores, member: number) => Effect.Effect<A, BackendError>
+  /** How long a member can be silent, unless a majority is as slow. */
   readonly withinMillis: number
-  /** Whether to wait `commandTimeout` for a majority, even of failing members. `withinMillis` starts after that. */
-  readonly needsMajority?: boolean
   /** Whether more answers would change nothing. Defaults to never. */
   readonly isEnough?: (got: ReadonlyMap<number, A>, pending: number) => boolean
   /** Whether to wait for a connection. Otherwise a member without one counts as failed. */
@@ -56,7 +55,8 @@ interface Failing {
 interface Wait {
   until: number
   isLate: boolean
-  readonly end: () => void
+  /** Ends the wait, or moves `until`. */
+  readonly onTime: () => void
 }
 
 const failure = (reason: BackendError["reason"], words: string): BackendError =>
@@ -84,7 +84,10 @@ export class Members {
   private readonly refusals: Refusals
   private alarm: Alarm = { notLaterThan: () => {} }
   private readonly waits = new Set<Wait>()
-  private readonly begun = Latch.makeUnsafe(false)
+  /** Open once all members have had the time to connect. */
+  readonly begun = Latch.makeUnsafe(false)
+  /** The callbacks that wait for the result of `timeMajority`. */
+  private readonly timing: Array<(millis: number) => void> = []
   private isClosed = false
 
   constructor(
@@ -100,28 +103,42 @@ export class Members {
     this.refusals = new Refusals(() => this.now(), fork)
   }
 
-  /** Waits a moment for all members. Otherwise the first callers would queue at another member than all later ones. */
+  /**
+   * Connects to all members. After the first has answered, callers wait a moment for the others. Otherwise the first
+   * callers would queue at another member than all later ones.
+   */
   begin(alarm: Alarm): void {
     this.alarm = alarm
-    const connected = this.connect(this.numbers, this.all.length, Limits.firstContactMillis)
-    this.fork(Effect.map(connected, () => void Latch.openUnsafe(this.begun)))
+    const open = Effect.sync(() => void Latch.openUnsafe(this.begun))
+    const openSoon = Effect.sync(() => this.fork(Effect.delay(open, Duration.millis(Limits.firstContactMillis))))
+    const connected = this.ask({
+      members: this.numbers,
+      send: ({ servers }) => Effect.ensuring(servers, openSoon),
+      withinMillis: this.commandTimeoutMillis,
+      isPatient: true
+    })
+    this.fork(Effect.andThen(connected, open))
   }
 
   /** Ends all waits. Later, no answer and no alarm would end them. */
   close(): void {
     this.isClosed = true
     Latch.openUnsafe(this.begun)
-    for (const wait of this.waits) wait.end()
+    for (const wait of this.waits) wait.onTime()
   }
 
   now(): number {
     return monotonic(this.clock)
   }
 
-  /** How long a member can be silent before that counts as a no. It is longer if a majority is slow. */
+  /** How long a member can be silent before that may count as a no. It is longer if a majority is slow. */
   patienceMillis(ttlMillis: number): number {
-    const usual = [...this.tookMillis].sort((a, b) => a - b)[this.majority - 1] ?? 0
-    return Math.min(this.commandTimeoutMillis, Limits.silentMemberMillis(ttlMillis, usual))
+    return Math.min(this.commandTimeoutMillis, Limits.silentMemberMillis(ttlMillis, this.usualMillis()))
+  }
+
+  /** How long a majority has taken recently. */
+  private usualMillis(): number {
+    return [...this.tookMillis].sort((a, b) => a - b)[this.majority - 1] ?? 0
   }
 
   isOpen(member: number): boolean {
@@ -191,7 +208,7 @@ export class Members {
    * Asks several members. Waits until the answers are enough, all ready members have answered, or the time has passed.
    */
   ask<A>(question: Question<A>): Effect.Effect<Answers<A>> {
-    const { isEnough = () => false, isPatient = false, members, needsMajority = false, send, withinMillis } = question
+    const { isEnough = () => false, isPatient = false, members, send, withinMillis } = question
     return Edition.callback<Answers<A>>((resume) => {
       const [got, failed] = [new Map<number, A>(), new Map<number, BackendError>()]
       const askedAt = this.now()
@@ -199,21 +216,30 @@ export class Members {
       const settle = (): void => {
         if (this.waits.delete(wait)) resume(Effect.succeed({ got: new Map(got), failed: new Map(failed) }))
       }
-      const onAnswer = (): void => {
-        const lacksMajority = needsMajority && got.size < this.majority
-        if (!lacksMajority) wait.until = Math.min(wait.until, this.now() + withinMillis)
-        const pending = unanswered().filter((member) => isPatient || lacksMajority || this.isReady(member)).length
-        if (pending === 0 || isEnough(got, pending)) settle()
-        else if (this.waits.has(wait)) this.alarm.notLaterThan(wait.until)
+      const shorten = (until: number): void => {
+        wait.until = Math.min(wait.until, until)
+        this.alarm.notLaterThan(wait.until)
       }
+      const onAnswer = (): void => {
+        const pending = unanswered().filter((member) => isPatient || this.isReady(member)).length
+        if (pending === 0 || isEnough(got, pending)) settle()
+        else if (got.size >= this.majority && this.waits.has(wait)) shorten(this.now() + withinMillis)
+      }
+      let isTimed = isPatient
       const wait: Wait = {
-        until: askedAt + (needsMajority ? this.commandTimeoutMillis : withinMillis),
+        until: askedAt + withinMillis,
         isLate: false,
-        end: () => {
-          for (const member of unanswered()) {
-            this.fail(member, failure("Timeout", `${this.all[member]?.name} gave no answer`), withinMillis)
+        onTime: () => {
+          if (isTimed || got.size >= this.majority || this.isClosed) {
+            for (const member of unanswered()) {
+              this.fail(member, failure("Timeout", `${this.all[member]?.name} gave no answer`), withinMillis)
+            }
+            return settle()
           }
-          settle()
+          isTimed = true
+          wait.isLate = false
+          wait.until = askedAt + this.commandTimeoutMillis
+          this.timeMajority((millis) => shorten(askedAt + Limits.slowerThanMajority * millis))
         }
       }
       for (const member of members) {
@@ -229,9 +255,19 @@ export class Members {
       }
       // An answer can end the wait from now on.
       this.waits.add(wait)
+      this.alarm.notLaterThan(wait.until)
       onAnswer()
       return Effect.sync(() => void this.waits.delete(wait))
     })
+  }
+
+  /** Measures how long a majority takes to answer now. Requests share a measurement, because thousands can be late. */
+  private timeMajority(onTimed: (millis: number) => void): void {
+    if (this.timing.push(onTimed) > 1) return
+    const sentAt = this.now()
+    this.fork(Effect.map(this.untilMajority(({ servers }) => Effect.ignore(servers)), () => {
+      for (const onTimed of this.timing.splice(0)) onTimed(this.now() - sentAt)
+    }))
   }
 
   /** Ends the waits whose time has passed. Returns when to run next. */
@@ -239,10 +275,8 @@ export class Members {
     const now = this.now()
     let next = Infinity
     for (const wait of this.waits) {
-      if (wait.until <= now && wait.isLate) {
-        wait.end()
-        continue
-      }
+      if (wait.until <= now && wait.isLate) wait.onTime()
+      if (!this.waits.has(wait)) continue
       if (wait.until <= now) {
         // This process may have been busy, so it reads pending answers first.
         wait.isLate = true
@@ -267,7 +301,7 @@ export class Members {
         // The time for a connection says nothing about response times.
         if (!isPatient) this.tookMillis[member] = Math.max(took, 0.9 * (this.tookMillis[member] ?? 0))
         // A member that is always late is asked, but never waited for.
-        if (took <= withinMillis) this.failing.delete(member)
+        if (took <= Math.max(withinMillis, Limits.slowerThanMajority * this.usualMillis())) this.failing.delete(member)
         got.set(member, value)
         onAnswer()
       },
@@ -301,33 +335,30 @@ export class Members {
       : Effect.void
   }).pipe(Effect.delay(Duration.millis(Limits.askMemberAgainMillis)))
 
-  /** Waits until that many members are connected. */
-  private connect(
-    members: ReadonlyArray<number>,
-    count: number,
-    withinMillis: number
-  ): Effect.Effect<Answers<unknown>> {
-    return this.ask({
-      members,
-      send: ({ servers }) => servers,
-      withinMillis,
-      isEnough: (got) => got.size >= count,
-      isPatient: true
-    })
-  }
-
   /**
    * Waits until a majority can be asked for the key. Fails if a majority refuses, or is not there within
    * `commandTimeout`.
    */
   ready(key = ""): Effect.Effect<void, BackendError> {
-    return Effect.andThen(
-      this.begun.await,
-      Effect.suspend(() => {
+    return Effect.suspend(() => {
+      const until = this.now() + this.commandTimeoutMillis
+      return Effect.flatMap(this.begun.await, () => {
         const willing = this.willing(key)
         const isMajority = willing.filter((member) => this.isReady(member)).length >= this.majority
-        return isMajority ? Effect.void : this.gather(willing)
+        return isMajority ? Effect.void : this.gather(willing, Math.max(until - this.now(), Limits.firstContactMillis))
       })
+    })
+  }
+
+  /**
+   * Runs an attempt that the engine repeats if it `isGone`. If it has used up `commandTimeout` by then, it fails
+   * instead, because the next one would wait as long for a majority (G54).
+   */
+  attempt<A>(attempt: Effect.Effect<A, BackendError>, isGone: (answer: A) => boolean): Effect.Effect<A, BackendError> {
+    const until = this.now() + this.commandTimeoutMillis
+    return Effect.flatMap(
+      attempt,
+      (answer) => isGone(answer) && this.now() >= until ? Effect.fail(silent()) : Effect.succeed(answer)
     )
   }
 
@@ -338,7 +369,7 @@ export class Members {
       const end = (): void => {
         if (this.waits.delete(wait)) resume(Effect.void)
       }
-      const wait: Wait = { until: Infinity, isLate: false, end }
+      const wait: Wait = { until: Infinity, isLate: false, onTime: end }
       this.waits.add(wait)
       let missing = this.majority
       const done = Effect.sync(() => --missing === 0 ? end() : undefined)
@@ -346,9 +377,16 @@ export class Members {
     })
   }
 
-  private gather(willing: ReadonlyArray<number>): Effect.Effect<void, BackendError> {
+  private gather(willing: ReadonlyArray<number>, withinMillis: number): Effect.Effect<void, BackendError> {
     const refusal = [...this.failing.values()].find(({ error }) => error.reason === "RefusedForNow")?.error
-    return Effect.flatMap(this.connect(willing, this.majority, this.commandTimeoutMillis), ({ got }) => {
+    const connected = this.ask({
+      members: willing,
+      send: ({ servers }) => servers,
+      withinMillis,
+      isEnough: (got) => got.size >= this.majority,
+      isPatient: true
+    })
+    return Effect.flatMap(connected, ({ got }) => {
       if (got.size >= this.majority) return refusal === undefined ? Effect.void : Effect.fail(refusal)
       const missing = this.all.filter((_, member) => !got.has(member)).map(({ name }) => name)
       return Effect.fail(
@@ -392,7 +430,7 @@ export class Refusals {
       this.until.delete(first)
     }
     this.until.delete(name)
-    this.until.set(name, now + refusalMillis)
+    this.until.set(name, now + Limits.refusalMillis)
   }
 
   has(member: number, key: string): boolean {
@@ -416,7 +454,7 @@ const askAll = <A>(
   key: string,
   send: (store: Stores) => Effect.Effect<A, BackendError>
 ): Effect.Effect<Answers<A>, BackendError> => {
-  const asked = members.ask({ members: members.numbers, send, withinMillis: minorityMillis, needsMajority: true })
+  const asked = members.ask({ members: members.numbers, send, withinMillis: Limits.minorityMillis })
   return Effect.andThen(
     members.ready(key),
     Effect.flatMap(
@@ -522,22 +560,23 @@ export const mergeFlights = (
   }
 }
 
-/** Lists names, one member after the other. A majority has each lock, so one member can be missing. */
+/** Lists names, one member after the other. A majority has each lock, so a minority can be missing. */
 export const namesOf = (members: Members, from: string): Effect.Effect<Page, BackendError> =>
   Effect.suspend(() => {
-    const [first = "", cursor = ""] = from.split(" ")
-    const member = Number(first)
+    const [first = "", second = "", cursor = ""] = from.split(" ")
+    const [member, missed] = [Number(first), Number(second)]
     const asked = members.ask({
       members: [member],
       send: (store) => store.names(cursor),
       withinMillis: members.commandTimeoutMillis
     })
-    const following = member + 1 < members.all.length ? `${member + 1} ` : undefined
-    return Effect.andThen(
-      members.ready(),
-      Effect.map(asked, ({ got }) => {
-        const page = got.get(member)
-        return { names: page?.names ?? [], next: page?.next === undefined ? following : `${member} ${page.next}` }
-      })
-    )
+    const page = Effect.flatMap(asked, ({ failed, got }) => {
+      const { names = [], next } = got.get(member) ?? {}
+      if (next !== undefined) return Effect.succeed({ names, next: `${member} ${missed} ${next}` })
+      const missing = got.has(member) ? missed : missed + 1
+      return members.all.length - missing < members.majority
+        ? Effect.fail(failed.get(member) ?? silent())
+        : Effect.succeed({ names, next: member + 1 < members.all.length ? `${member + 1} ${missing}` : undefined })
+    })
+    return Effect.andThen(members.ready(), page)
   })

@@ -24,8 +24,14 @@ interface FlightPlace {
   leads: boolean
 }
 
+const gone: JoinAnswer = { _tag: "Gone" }
+
+const isGone = ({ _tag }: JoinAnswer): boolean => _tag === "Gone"
+
 export class QuorumFlights implements Omit<FlightStore, "inbox"> {
   private readonly parts = new Map<string, FlightPlace>()
+  /** Tokens whose join waits for connections, and that have not left (R47). */
+  private readonly waiting = new Set<string>()
   readonly probe: FlightStore["probe"]
 
   constructor(readonly members: Members, readonly departures: Departures) {
@@ -56,15 +62,16 @@ export class QuorumFlights implements Omit<FlightStore, "inbox"> {
 
   readonly join: FlightStore["join"] = (request) =>
     Effect.suspend(() => {
-      const { members } = this
-      const member = members.anchorOf(request.id)
-      if (member !== undefined) return this.joinAt(member, request)
-      return request.patient
-        ? Effect.andThen(
-          members.ready(request.id),
-          Effect.suspend(() => this.joinAt(members.anchorOf(request.id) ?? 0, request))
-        )
-        : Effect.fail(silent())
+      const { members, waiting } = this
+      const { id, patient, token } = request
+      const hasAnchor = members.anchorOf(id) !== undefined
+      if (!hasAnchor && !patient) return Effect.fail(silent())
+      waiting.add(token)
+      return Effect.flatMap(Effect.exit(hasAnchor ? members.begun.await : members.ready(id)), (ready) => {
+        if (!waiting.delete(token)) return Effect.succeed(gone)
+        const joined = () => members.attempt(this.joinAt(members.anchorOf(id) ?? 0, request), isGone)
+        return Effect.flatMap(ready, joined)
+      })
     })
 
   private joinAt(member: number, request: JoinRequest): Effect.Effect<JoinAnswer, BackendError> {
@@ -85,7 +92,7 @@ export class QuorumFlights implements Omit<FlightStore, "inbox"> {
       for (const left of gaveUp === undefined ? [token] : [token, gaveUp]) {
         this.abandon(member, { id, token: left, ttlMillis })
       }
-      return Effect.succeed({ _tag: "Gone" })
+      return Effect.succeed(gone)
     })
   }
 
@@ -147,7 +154,10 @@ export class QuorumFlights implements Omit<FlightStore, "inbox"> {
     Effect.suspend(() => Effect.tap(this.flightsAt(part).refuse(part), () => this.end(part.token)))
 
   readonly leave: FlightStore["leave"] = (part) =>
-    Effect.suspend(() => Effect.tap(this.flightsAt(part).leave(part), () => this.end(part.token)))
+    Effect.suspend(() => {
+      this.waiting.delete(part.token)
+      return Effect.tap(this.flightsAt(part).leave(part), () => this.end(part.token))
+    })
 
   readonly fetch: FlightStore["fetch"] = (part) =>
     Effect.suspend(() => {

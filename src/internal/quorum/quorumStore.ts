@@ -119,7 +119,8 @@ class QuorumStore implements Stores {
         this.members.ready(keyOf(request)),
         Effect.suspend(() => {
           const mistake = this.mistake()
-          return mistake === undefined ? this.enter(request) : Effect.fail(refused(mistake))
+          if (mistake !== undefined) return Effect.fail(refused(mistake))
+          return this.members.attempt(this.enter(request), ({ answer }) => answer._tag === "Gone")
         })
       )
     })

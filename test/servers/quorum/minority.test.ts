@@ -3,9 +3,10 @@ import { assert, describe } from "@effect/vitest"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
+import * as Stream from "effect/Stream"
 import type { Redis as Client } from "ioredis"
 import type { Dlock } from "../../../src/index.js"
-import { nothingUnhandled, redis, serveLogged, test, until } from "../../faults/support.js"
+import { nothingUnhandled, proxyTo, redis, serve, serveLogged, test, until } from "../../faults/support.js"
 import type { RedisServer } from "../../support/redisServer.js"
 import { ask } from "../topologies.js"
 
@@ -130,6 +131,34 @@ describe.concurrent("a quorum with one server that refuses", () => {
 
   test("A call fails with the servers' error when two of three refuse", () => refusedBy(2))
   test("A call fails with the servers' error when all three refuse", () => refusedBy(3))
+})
+
+describe("the list of a quorum", () => {
+  test("`list` shows a lock although one server refuses to scan, and fails when two do", () =>
+    Effect.gen(function*() {
+      const { dlock, servers } = yield* setup
+      yield* dlock.lock("held")
+      const list = Effect.map(Stream.runCollect(dlock.list()), (all) => Array.from(all, ({ key }) => key))
+      const refuse = (server: RedisServer) => ask(server, (client) => client.call("ACL", "SETUSER", "default", "-scan"))
+      yield* refuse(servers[0])
+      assert.deepStrictEqual(yield* list, ["held"])
+      yield* refuse(servers[2])
+      assert.deepInclude({ ...yield* Effect.flip(list) }, { _tag: "BackendError", reason: "Refused" })
+    }))
+})
+
+describe("a quorum behind a network that becomes slow", () => {
+  test("R24: A lock is extended, acquired and released although each answer takes longer than `ttl / 20`", () =>
+    Effect.gen(function*() {
+      const proxies = yield* Effect.forEach(yield* Effect.all([redis, redis, redis]), proxyTo)
+      const quorum = proxies.map(({ url }) => url)
+      const { dlock } = yield* serve(quorum[0]!, { quorum, ttl, commandTimeout: 5_000 })
+      const lock = yield* dlock.lock("held")
+      for (const proxy of proxies) proxy.delay(ttl / 20)
+      yield* lock.extend()
+      yield* dlock.withLock(Effect.void, "other")
+      yield* lock.release
+    }))
 })
 
 describe("the health of a quorum", () => {
