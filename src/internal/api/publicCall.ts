@@ -18,6 +18,7 @@ import {
   LockLostError,
   MultiLockError
 } from "../../DlockError.js"
+import { lazy } from "../helpers.js"
 import { metrics } from "../telemetry.js"
 
 /** The tag of the service. It is not in `Dlock.ts`, because the modules that `Dlock.ts` uses need it too. */
@@ -155,9 +156,11 @@ const burst = 100
 let left = burst
 let refilledAt = 0
 
-/** Calls have no fiber yet when they are created, so this cannot use Effect's clock. */
+/** A call has no fiber yet when it is created, so it cannot use the clock of the program. */
+const defaultClock = lazy(() => Effect.runSync(Effect.clockWith(Effect.succeed)))
+
 const refill = (): number => {
-  const at = Date.now()
+  const at = Edition.wallMillis(defaultClock())
   left = Math.min(burst, Math.abs(at - refilledAt))
   refilledAt = at
   return left
