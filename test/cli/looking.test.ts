@@ -2,6 +2,7 @@
 import { afterAll, assert, beforeAll, describe, it } from "@effect/vitest"
 import { Dlock } from "effect-dlock"
 import * as Deferred from "effect/Deferred"
+import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
@@ -176,15 +177,19 @@ describe("dlock release --token", () => {
 
 describe("dlock top", () => {
   it("`dlock top` prints one table, longest held first, when the output is not a terminal", async () => {
-    const { code, stdout } = await runCli(server.url, ["top"])
+    // Each age is read by its own command, so only ages that differ by much have a certain order.
+    await until("the others are two seconds old", async () => {
+      const { leader } = await locks.runPromise(Dlock.inspect("visits", "flight"))
+      return Duration.toMillis(leader!.runningFor) > 2_000
+    })
+    const { code, stdout } = await locks.runPromise(
+      Dlock.withLock(Effect.promise(() => runCli(server.url, ["top"])), "a new one")
+    )
     assert.strictEqual(code, 0)
-    assert.deepStrictEqual(lines(stdout).map((line) => line.split(/\s+/)[0]), [
-      "KIND",
-      "lock",
-      "lock",
-      "semaphore",
-      "flight"
-    ])
+    const [header, ...rows] = lines(stdout)
+    assert.match(header!, /^KIND /)
+    assert.match(rows.pop()!, /^lock .* a new one$/)
+    assert.sameMembers(rows.map((row) => row.split(" ")[0]), ["lock", "lock", "semaphore", "flight"])
   })
 
   it("`dlock top` updates live in a terminal, survives a restart of Redis, and quits on q", async () => {
