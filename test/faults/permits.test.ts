@@ -77,11 +77,17 @@ const injectFaults = (url: string, all: Array<Process>, millis: number) =>
         victim.worker.thaw()
         victim.isRunning = true
       })
-    // One fault can block the other processes for a ttl, so the next fault comes later than that.
+    const untilServed = Effect.suspend(() => {
+      const now = monotonicMicros()
+      const isServed = ({ asked, entered, left }: Told) => asked.at > now || entered !== undefined || left !== undefined
+      return until(() => all.filter(({ isRunning }) => isRunning).flatMap(turnsOf).every(isServed))
+    })
+    // One fault can block the other processes for a ttl. The next one comes after their queue has been served, or a
+    // caller could wait for both.
     const one = Effect.suspend(() => {
       const running = all.filter(({ isRunning }) => isRunning)
       return running.length > 2 ? Effect.forkScoped(pick([kill, stop])(pick(running))) : Effect.forkChild(Effect.void)
-    }).pipe(Effect.tap(Effect.sleep(ttl * (1.2 + Math.random()))))
+    }).pipe(Effect.tap(Effect.sleep(ttl * (1.2 + Math.random()))), Effect.tap(untilServed))
     const fibers: Array<Fiber.Fiber<void>> = []
     while (performance.now() < endsAt || (!isEnough() && performance.now() < endsAt + patience)) fibers.push(yield* one)
     yield* Fiber.joinAll(fibers)
