@@ -46,7 +46,10 @@ describe("locks in memory and on Redis", () => {
       const seen = new Map<string, number>()
       const short = 300
       const all = walks({ keys: 5, times: [short, short, 60_000], sleeps: 2, steps: 50 })
+      let whole = 0
+      const isOver = enoughAfter(15_000, () => whole > 0)
       const property = FastCheck.asyncProperty(all, async (parts) => {
+        if (isOver()) return
         const walker = new Walker(seen)
         for (const commands of parts) {
           const startedAt = performance.now()
@@ -60,7 +63,8 @@ describe("locks in memory and on Redis", () => {
           // A lease and its delay end before the next part.
           await Effect.runPromise(Effect.sleep(2 * short + 50))
         }
+        whole++
       })
-      yield* Effect.promise(() => FastCheck.assert(property, { numRuns: 7, interruptAfterTimeLimit: 15_000 }))
+      yield* Effect.promise(() => FastCheck.assert(property, { numRuns: 7 }))
     }))
 })
