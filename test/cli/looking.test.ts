@@ -177,7 +177,7 @@ describe("dlock release --token", () => {
 
 describe("dlock top", () => {
   it("`dlock top` prints one table, longest held first, when the output is not a terminal", async () => {
-    // Each age is read by its own command, so only ages that differ by much have a certain order.
+    // Each age is read by its own command, so the order is reliable only if the ages are far apart.
     await until("the others are two seconds old", async () => {
       const { leader } = await locks.runPromise(Dlock.inspect("visits", "flight"))
       return Duration.toMillis(leader!.runningFor) > 2_000

@@ -273,7 +273,7 @@ describe("a printed handle", () => {
 })
 
 // This comes last, because it uses up the lines that calls may record.
-it.live("After thousands of calls at once, a later one records its line again, although none acquires a lock", () =>
+it.live("Calls record their lines again after a burst, even in a program that acquires no locks", () =>
   Effect.gen(function*() {
     const burst = Array.from({ length: 5_000 }, () => Dlock.inspect(""))
     const printed = yield* Effect.forEach(burst, (call) => Effect.map(causeOf(call), Cause.pretty))

@@ -22,7 +22,7 @@ const leads = { _tag: "Leads", remainingMillis: ttlMillis, followers: 0 } as con
 
 const never = 1_000_000
 
-/** Three members. Those that are not silent answer after the time in `takes`, and are connected after the first. */
+/** Three members. `takes` has their response times. A member counts as connected once it has answered. */
 const setupWith = (takes: Array<number>) =>
   Effect.gen(function*() {
     const silent = new Set<number>()
@@ -159,7 +159,7 @@ describe("a quorum whose servers are slow", () => {
       assert.strictEqual(members.anchorOf("id"), first)
     }))
 
-  it.effect("R24: A silent server counts as a no after three times the time of a slow majority", () =>
+  it.effect("R24: A silent server counts as a no when it takes three times as long as a slow majority", () =>
     Effect.gen(function*() {
       const { first, join, members, takes } = yield* setup
       takes.fill(400)[first] = never
@@ -193,7 +193,7 @@ describe("a quorum whose servers are slow", () => {
       assert.deepStrictEqual(joinsIn(asked), [])
     }))
 
-  it.effect("A thousand late requests measure the servers once", () =>
+  it.effect("A thousand late requests share one measurement of the servers", () =>
     Effect.gen(function*() {
       const { asked, join, members, takes } = yield* setup
       takes.fill(700)
