@@ -64,9 +64,8 @@ const trial = (what: string, trouble: (server: RedisServer) => Effect.Effect<unk
     })
     note(`quorum, a server ${what}: locks a second`, (counts["locks"] ?? 0) / took)
     for (const [of, millis] of Object.entries(longest)) note(`quorum, a server ${what}: longest ${of}`, millis)
-    // A quorum has no semaphores. Only one server keeps a flight, so a job may run twice while that is in trouble (R24).
-    const isPromised = (one: string) => one !== "no permit after the last fault" && !one.startsWith("runs meet")
-    assert.deepStrictEqual(violations.filter(isPromised), [])
+    // A quorum has no semaphores.
+    assert.deepStrictEqual(violations.filter((one) => one !== "no permit after the last fault"), [])
   })
 
 const again = (millis: number, effect: Effect.Effect<unknown>) =>
