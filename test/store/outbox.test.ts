@@ -62,9 +62,14 @@ const makeOutbox = (script: Script<Outbox.Batch, unknown>, needsOneSlot = false)
   }
   // SAFETY: the outbox uses no other members here.
   const [runner, ownLink] = [used as Runner, link as Link]
-  const soon = { next: setImmediate, afterTurn: setImmediate }
+  const waits: Array<keyof Outbox.Soon> = []
+  const waitFor = (name: keyof Outbox.Soon) => (run: () => void) => {
+    waits.push(name)
+    setImmediate(run)
+  }
+  const soon = { next: waitFor("next"), afterTurn: waitFor("afterTurn") }
   const outbox = new Outbox.Outbox({ link: ownLink, runner, head: ["inbox"], script, soon, needsOneSlot })
-  return { calls, failures, names, runner, outbox }
+  return { calls, failures, names, runner, outbox, waits }
 }
 
 const formOf = <A>(usual: A, key = "key"): Outbox.Form<A> => ({
@@ -226,7 +231,8 @@ it("R51: A few requests use their own scripts after contention, until a single o
     calls.at(-1)?.([1, ["1700000000000", [["Waiter"]]]])
     assert.deepStrictEqual(send(3), ["leave", "leave", "leave"])
     assert.deepStrictEqual(send(4), ["run"])
-    for (let i = 0; i < 31; i++) assert.deepStrictEqual(send(1), ["leave"])
+    // The three were two sendings, because the first did not wait.
+    for (let i = 0; i < 30; i++) assert.deepStrictEqual(send(1), ["leave"])
     assert.deepStrictEqual(send(1), ["run"])
     calls.at(-1)?.(now)
     assert.deepStrictEqual(send(1), ["run"])
@@ -267,14 +273,13 @@ it("R22, R51: A call has up to 32 joins after a call that found only leaders of 
     return names.splice(0).length
   }
   const follows = ["1700000000000", "Follows", 1, 1]
-  // The first join of a turn does not wait for others.
+  // The first join does not wait for others, and neither does the first one after an answer.
   assert.strictEqual(join(3), 2)
   calls[1]?.([follows, follows])
-  // The first call has the size from before the answer.
-  assert.strictEqual(join(Outbox.contendedMax + 64), 3)
+  assert.strictEqual(join(1 + 64), 3)
 })
 
-it.effect("R51: Under contention, the first request of a turn is sent before the current code has ended", () =>
+it.effect("R51: Under contention, the first request after an answer is sent before the current code has ended", () =>
   Effect.gen(function*() {
     const made = makeOutbox(Outbox.run)
     assert.strictEqual(callsFor(made, 2), 0)
@@ -284,4 +289,22 @@ it.effect("R51: Under contention, the first request of a turn is sent before the
     yield* nextTurn
     assert.strictEqual(callsFor(made, 1), 1)
     assert.strictEqual(callsFor(made, 1), 0)
+  }))
+
+it.effect("R51: Only a request that follows an unanswered call waits for the end of the turn", () =>
+  Effect.gen(function*() {
+    const made = makeOutbox(Outbox.run)
+    const { calls, names, waits } = made
+    const waitsOf = (count: number) =>
+      Effect.gen(function*() {
+        assert.strictEqual(callsFor(made, count), 0)
+        yield* nextTurn
+        assert.deepStrictEqual(names.splice(0), ["run"])
+        return waits.splice(0)
+      })
+    assert.deepStrictEqual(yield* waitsOf(2), ["next"])
+    assert.deepStrictEqual(yield* waitsOf(3), ["afterTurn"])
+    assert.deepStrictEqual(yield* waitsOf(2), ["afterTurn"])
+    calls[0]?.(now)
+    assert.deepStrictEqual(yield* waitsOf(2), ["next"])
   }))

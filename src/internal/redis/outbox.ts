@@ -1,7 +1,7 @@
 /**
  * Collects the requests of one turn of the event loop, and sends them as one call (R51): those for locks to run.lua,
- * and those for flights to runFlights.lua. Each request has its own answer and its own failure. The first request of a
- * turn does not wait for the end of the turn. A request that is alone may use the script of its own operation.
+ * and those for flights to runFlights.lua. Each request has its own answer and its own failure. The first request after
+ * an answer does not wait for the end of the turn. A request that is alone may use the script of its own operation.
  *
  * An answer resumes its caller at once. The caller's next request goes into the next call.
  */
@@ -212,10 +212,11 @@ export class Outbox {
   /** That number when the last call was sent. Effect 3 resumes callers only after it has read several answers. */
   private busy = 0
   /**
-   * Whether a call was sent in this turn of the event loop. Effect runs fibers one after the other in a turn, so more
-   * requests may follow.
+   * Whether a call was sent since the last answer. Effect runs fibers one after the other in a turn of the event loop,
+   * so more requests may follow.
    */
-  private hasSent = false
+  hasSent = false
+  private awaitsTurn = false
   /** Whether the last shared call found a lock that was held or had a queue, or returned a payload. */
   private isContended = false
   /** How often there were too few requests for a shared call since the last contention. */
@@ -240,7 +241,7 @@ export class Outbox {
     call: Call<In, Reply, A>,
     resume: (answer: Effect.Effect<A, BackendError>) => void
   ): void {
-    const request = new Request(this.options, script, form, call, resume)
+    const request = new Request(this, script, form, call, resume)
     // Several locks can have different hash tags, so the request would not stay in order with those for each lock.
     if (form !== undefined && (request.size === 1 || !this.needsOneSlot)) return this.add(request)
     // Earlier requests must arrive first.
@@ -257,6 +258,15 @@ export class Outbox {
     const isUrgent = isFirst && (this.isContended || !this.isForLocks)
     if (isUrgent || this.size >= Math.min(this.enough, item.max)) this.flush()
     else if (isFirst) this.options.soon.next(this.flush)
+    else if (this.hasSent && !this.awaitsTurn) {
+      this.awaitsTurn = true
+      this.options.soon.afterTurn(this.endTurn)
+    }
+  }
+
+  private readonly endTurn = (): void => {
+    this.awaitsTurn = false
+    this.flush()
   }
 
   readonly flush = (): void => {
@@ -265,13 +275,7 @@ export class Outbox {
     this.items = []
     this.size = 0
     this.enough = this.max
-    if (!this.hasSent) {
-      this.hasSent = true
-      this.options.soon.afterTurn(() => {
-        this.hasSent = false
-        this.flush()
-      })
-    }
+    this.hasSent = true
     if (!this.needsOneSlot) return this.send(items)
     // The requests for one lock or flight have the same hash tag, so they stay in order.
     for (const some of groupBy(items, ({ hashTag }) => hashTag).values()) this.send(some)
@@ -309,6 +313,7 @@ export class Outbox {
         // Redis can then run one half of the next requests while this process resumes the callers of the other.
         if (this.busy >= splitMin) this.enough = Math.min(this.max, Math.ceil(this.busy / 2))
         this.underWay -= size
+        this.hasSent = false
         deliver()
         // V8 may create this list in the old generation. The requests would then stay until its next full collection.
         all.length = 0
@@ -354,7 +359,7 @@ const readReply = (raw: unknown): readonly [millis: number, micros: number, answ
 
 class Request<In, Reply extends ScriptReply, A> implements Item {
   constructor(
-    readonly options: Options,
+    readonly outbox: Outbox,
     readonly script: Script<In, Reply>,
     readonly form: Form<A> | undefined,
     readonly call: Call<In, Reply, A>,
@@ -390,12 +395,16 @@ class Request<In, Reply extends ScriptReply, A> implements Item {
   }
 
   sendAlone(): void {
-    const { call, options: { link, runner }, script } = this
+    const { call, outbox, script } = this
+    const { link, runner } = outbox.options
     const runOptions = runOptionsOf(call)
     link.start(() => runner.exchange(script, () => call.input(), (reply) => call.read(reply), runOptions), {
       patient: runOptions.patient,
       isWanted: runOptions.isWanted,
-      onAnswer: (answer) => this.resume(answer),
+      onAnswer: (answer) => {
+        outbox.hasSent = false
+        this.resume(answer)
+      },
       onFailure: (failure) => this.fail(failure)
     })
   }
@@ -414,7 +423,7 @@ class Request<In, Reply extends ScriptReply, A> implements Item {
   }
 
   read(answer: unknown): (() => void) | undefined {
-    const { call, options: { link, script: run }, script } = this
+    const { call, outbox: { options: { link, script: run } }, script } = this
     if (answer === 0) return () => this.sendUnlessGivenUp()
     if (typeof answer === "string") {
       const refused = refusal({ name: script.name, locate: run.locate }, answer)
