@@ -308,3 +308,20 @@ describe("a Redis that is known to be down", () => {
       assert.isTrue((yield* Effect.promise(() => allKeys(url))).some((key) => key.includes(":flight:")))
     }))
 })
+
+test("A connection of the library passes each reply on at once, without a buffer", () =>
+  Effect.gen(function*() {
+    const { url } = yield* redis
+    const { client, dlock } = yield* own(url)
+    yield* Effect.scoped(dlock.once("k"))
+    const { stream } = client
+    const push = stream.push.bind(stream)
+    const buffered: Array<number> = []
+    stream.push = (chunk) => {
+      const wantsMore = push(chunk)
+      buffered.push(stream.readableLength)
+      return wantsMore
+    }
+    yield* Effect.scoped(dlock.once("k"))
+    assert.deepStrictEqual(buffered, [0, 0])
+  }))

@@ -203,6 +203,8 @@ export const open = (
     )
     // This listener must be the first. The others then see a client that connects again, not one that has ended.
     goOnAfterFailover(client, () => isClosing)
+    // Node does not count the listener that ioredis prepends. It would buffer each reply, and emit it a tick later.
+    client.on("ready", () => client.stream.on("data", () => {}))
     if (addresses) wander(client, anyAddress)
     return {
       client,
