@@ -223,17 +223,34 @@ const linked = (shared, names, trail = []) => {
 }
 
 /**
+ * Splits a statement into what it runs in any case, and the blocks that can define functions for themselves. A `while`
+ * loop leaves that to its branches. A `for` loop does not, because it runs once for each item.
+ */
+const branchesOf = (statement) => {
+  switch (statement.type) {
+    case "FunctionDeclaration":
+      return [[], [statement]]
+    case "IfStatement":
+      return [statement.clauses.map(({ condition }) => condition), statement.clauses]
+    case "WhileStatement":
+      return [[statement.condition, statement.body.map((one) => branchesOf(one)[0])], [statement]]
+    default:
+      return [statement, []]
+  }
+}
+
+/**
  * Decides where each shared part is defined. A function is defined in the branch or local function that needs it, so a
  * script that returns early skips the rest. Creating ten functions takes Lua as long as one Redis command. Values are
  * defined once.
  */
 const placesOf = (shared, body, made, places = new Map()) => {
   for (const statement of body) {
-    const { clauses = [], range: [place], type } = statement
-    const inner = type === "FunctionDeclaration" ? [statement] : clauses
+    const [place] = statement.range
+    const [always, inner] = branchesOf(statement)
     const isValue = ({ isFunction }) => !isFunction
     const values = [...linked(shared, globalsOf(statement))].filter(isValue).flatMap(({ names }) => names)
-    const own = globalsOf(inner.length > 0 ? clauses.map(({ condition }) => condition) : statement)
+    const own = globalsOf(always)
     const missing = [...linked(shared, [...values, ...own])].filter((part) => !made.has(part))
     places.set(place, missing)
     made = new Set([...made, ...missing])

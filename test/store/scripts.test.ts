@@ -272,7 +272,7 @@ describe("the keys of a script", () => {
         if (["TIME", "INFO", "PUBSUB", "PUBLISH"].includes(command)) continue
         assert.match(
           key,
-          /^((lock|keys|locks\[i\])\.(record|order)|record|order|note|version1Key\(keys)$/,
+          /^((lock|keys)\.(record|order)|KEYS\[[^\]]+\]|record|order|note|version1Key\(keys)$/,
           `${file}: ${command}`
         )
       }

@@ -56,12 +56,23 @@ function leaveAlone(record, token, found)
   return true
 end
 
--- Grants several locks if all are free, with the present time as their fence. Returns whether it did. Locks that were
--- last held together have the same record, which is parsed once.
-function holdSeveral(locks, token, ends, limit, entry)
-  local states, seen, state = {}, nil, nil
-  for i = 1, #locks do
-    local found = redis.pcall("HMGET", locks[i].record, "#", "#1")
+-- The next four functions are for a request whose `size` locks have their keys from `KEYS[key]` on. Each returns
+-- whether it has carried out the request. A grant has the present time as its fence.
+
+function holdOne(key, _, token, ends, limit, entry)
+  local found = redis.pcall("HMGET", KEYS[key], "#", "#1")
+  local last, before, after = readFree(found, limit, ends)
+  if not last then return found[1] == false and holdNew(KEYS[key], KEYS[key + 1], token, ends, limit, entry) end
+  return last < nowMicros and call("HSET", KEYS[key], "#", before .. microDigits .. after .. token, "#1", entry)
+end
+
+function leaveOne(key, _, token) return leaveAlone(KEYS[key], token, redis.pcall("HMGET", KEYS[key], "#", "#1")) end
+
+-- Locks that were last held together have the same record, which is parsed once.
+function holdSeveral(key, size, token, ends, limit, entry)
+  local try, states, seen, state = redis.pcall, {}, nil, nil
+  for i = 1, size do
+    local found = try("HMGET", KEYS[key + 2 * i - 2], "#", "#1")
     if i == 1 or found[1] ~= seen or found[2] then
       local last, before, after = readFree(found, limit, ends)
       if not last or last >= nowMicros then return false end
@@ -69,23 +80,23 @@ function holdSeveral(locks, token, ends, limit, entry)
     end
     states[i] = state
   end
-  for i = 1, #locks do call("HSET", locks[i].record, "#", states[i], "#1", entry) end
+  for i = 1, size do call("HSET", KEYS[key + 2 * i - 2], "#", states[i], "#1", entry) end
   return true
 end
 
--- Releases several locks if the token holds each alone. Returns the replies and whether none has failed, or nothing.
-function leaveSeveral(locks, token)
-  local state, entry
-  for i = 1, #locks do
-    local found = redis.pcall("HMGET", locks[i].record, "#", "#1")
-    if (i == 1 or found[1] ~= state or found[2] ~= entry) and not heldAlone(token, found) then return nil end
+-- Also returns the replies if the token held each lock alone. Some of them can be failures.
+function leaveSeveral(key, size, token)
+  local try, state, entry = redis.pcall, nil, nil
+  for i = 1, size do
+    local found = try("HMGET", KEYS[key + 2 * i - 2], "#", "#1")
+    if (i == 1 or found[1] ~= state or found[2] ~= entry) and not heldAlone(token, found) then return false end
     state, entry = found[1], found[2]
   end
   local replies, released, isDone = {}, { "Holder" }, true
-  for i = 1, #locks do
-    local done = redis.pcall("HDEL", locks[i].record, "#1", token)
+  for i = 1, size do
+    local done = try("HDEL", KEYS[key + 2 * i - 2], "#1", token)
     replies[i] = released
     if type(done) == "table" then replies[i], isDone = { "Failed", done.err }, false end
   end
-  return replies, isDone
+  return isDone, replies
 end

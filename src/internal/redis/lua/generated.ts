@@ -436,219 +436,219 @@ const readTold = (input: unknown, at = 0): Told | undefined => {
   return message === undefined ? undefined : { _tag: "Told", message }
 }
 
-const $acquireAgain: Binding.Part = ["acquire", 34, `local function ij(l,b,ac,bc,af,bk)
-local u={"Granted",math.huge,{} }
-for g,a in ipairs(l)do
-em(a,b,ac,bc,af)
-de(a,{[b]=true})
+const $acquireAgain: Binding.Part = ["acquire", 34, `local function ii(q,b,ad,bc,af,bk)
+local x={"Granted",math.huge,{} }
+for g,a in ipairs(q)do
+en(a,b,ad,bc,af)
+db(a,{[b]=true})
 if a.isUnsettled then bk[#bk+1]=g-1 end
-local bx=u[1]=="Granted"and df(a,b)
+local bx=x[1]=="Granted"and dc(a,b)
 if bx and bx[1]=="Held"then
-u[2],u[3][g]=math.min(u[2],bx[2]),bx[3]
+x[2],x[3][g]=math.min(x[2],bx[2]),bx[3]
 elseif bx then
-u=bx
+x=bx
 end
 end
-return u
+return x
 end`]
 
-const $holdAlone: Binding.Part = ["acquire", 52, `local function ik(ao,b,d,j,en)
-local i,dg,bh,gf={},{},{},w(d)
-for g=1,#ao do
-local ah=ao[g]
-local o,v=ah.keys,ah.limit
-local eo=redis.pcall("HMGET",o.record,"#","#1",b)
-i[g]=eo
-if ah.permits~=v and ah.permits-v>0 then return nil,i end
-if#ao==1 and not eo[1]and en==aw then
-local x=gf.." "..aw.." "..ah.permits.." "..v..j
-return gg(o.record,o.order,b,d,v,x)and{aw}or nil,i
+const $holdAlone: Binding.Part = ["acquire", 52, `local function ij(an,b,d,j,eo)
+local i,dd,bh,ge={},{},{},w(d)
+for g=1,#an do
+local ag=an[g]
+local n,t=ag.keys,ag.limit
+local ep=redis.pcall("HMGET",n.record,"#","#1",b)
+i[g]=ep
+if ag.permits~=t and ag.permits-t>0 then return nil,i end
+if#an==1 and not ep[1]and eo==av then
+local z=ge.." "..av.." "..ag.permits.." "..t..j
+return gf(n.record,n.order,b,d,t,z)and{av}or nil,i
 end
-local z,ax,bn=ep(eo,v,d)
-if not z then return nil,i end
-bh[g]=z<en+0 and en or w(z+1)
-dg[g]=ax..bh[g]..bn..b
+local aa,aw,bn=eq(ep,t,d)
+if not aa then return nil,i end
+bh[g]=aa<eo+0 and eo or w(aa+1)
+dd[g]=aw..bh[g]..bn..b
 end
-for g=1,#ao do
-local ah,ag=ao[g],ao[g].keys.record
-local x=gf.." "..bh[g].." "..ah.permits.." "..ah.limit..j
-e("HSET",ag,"#",dg[g],"#1",x)
+for g=1,#an do
+local ag,aj=an[g],an[g].keys.record
+local z=ge.." "..bh[g].." "..ag.permits.." "..ag.limit..j
+e("HSET",aj,"#",dd[g],"#1",z)
 end
 return bh
 end`]
 
-const $setLimit: Binding.Part = ["acquire", 78, `local function il(a,ah,v,ck)
-if a.limit==v then return end
-if a.sweepAt~="0"and tonumber(a.sweepAt)<=h then gh(a)end
-if a.others+a.held>0 then ck[#ck+1]={"FormerLimit",ah,a.limit}end
-a.limit,a.isChanged=v,a.till~="0"
+const $setLimit: Binding.Part = ["acquire", 78, `local function ik(a,ag,t,cj)
+if a.limit==t then return end
+if a.sweepAt~="0"and tonumber(a.sweepAt)<=h then gg(a)end
+if a.others+a.held>0 then cj[#cj+1]={"FormerLimit",ag,a.limit}end
+a.limit,a.isChanged=t,a.till~="0"
 end`]
 
-const $firstEnd: Binding.Part = ["answer", 21, `local function dv(a)
-local d,p,j=a.held>0 and a.ends,a.fence,a.about
+const $firstEnd: Binding.Part = ["answer", 21, `local function dw(a)
+local d,o,j=a.held>0 and a.ends,a.fence,a.about
 if tonumber(a.others)>0 then
 local b=e("ZRANGEBYSCORE",a.order,4000000000000000+h+1,6000000000000000,"LIMIT","0","1")[1]
 if b then
-local f,gr,ir,m,is=cx(a,b)
-if f and not(d and d<=gr)then d,p,j=gr,ir,is end
+local f,gq,iq,l,ir=cv(a,b)
+if f and not(d and d<=gq)then d,o,j=gq,iq,ir end
 end
 end
 if bo>h and not(d and d>bo)then return bo-h,0,""end
 if not d then return-1,0,""end
-local m,m,m,aa,aj=cb(j)
-return d-h,d-aj>h and p or"-"..p,aa
+local l,l,l,ab,ai=cb(j)
+return d-h,d-ai>h and o or"-"..o,ab
 end`]
 
-const $countBefore: Binding.Part = ["answer", 37, `local function gk(a,at)return e("ZCOUNT",a.order,"0","("..at)end`]
+const $countBefore: Binding.Part = ["answer", 37, `local function gj(a,as)return e("ZCOUNT",a.order,"0","("..as)end`]
 
-const $answerToken: Binding.Part = ["answer", 39, `local function df(a,b)
-local f,d,ad,m,j=cy(a,b)
-if f=="h"then d=ey(d,j)end
+const $answerToken: Binding.Part = ["answer", 39, `local function dc(a,b)
+local f,d,ae,l,j=cw(a,b)
+if f=="h"then d=ez(d,j)end
 if not f or d<=h or f=="x"then return{"Gone"}end
-if f=="h"then return{"Held",d-h,ad}end
-return{"Waiting",d-h,a.last,gk(a,ad),dv(a)}
+if f=="h"then return{"Held",d-h,ae}end
+return{"Waiting",d-h,a.last,gj(a,ae),dw(a)}
 end`]
 
-const $renewToken: Binding.Part = ["answer", 49, `local function em(a,b,ac,bc,af)
-local f,d,ad,n,j=cy(a,b)
+const $renewToken: Binding.Part = ["answer", 49, `local function en(a,b,ad,bc,af)
+local f,d,ae,m,j=cw(a,b)
 if not f or d<=h or f=="x"then return{"Gone"}end
 if f=="w"then
 d=math.max(d,h+bc)
 
-by(a,b,ad,d)
+by(a,b,ae,d)
 j=string.gsub(j," %d",af and" 1"or" 0",1)
-bz(a,b,f,d,ad,n,j)
+bz(a,b,f,d,ae,m,j)
 return nil
 end
-local m,m,k,m,aj=cb(j)
-if d-aj<=h then return{"Gone"}end
-if k~="-"and h+ac+aj>d then
-d=h+ac+aj
+local l,l,k,l,ai=cb(j)
+if d-ai<=h then return{"Gone"}end
+if k~="-"and h+ad+ai>d then
+d=h+ad+ai
 if b~=a.holder then by(a,b,4000000000000000+d,d)end
-bz(a,b,f,d,ad,n,j)
+bz(a,b,f,d,ae,m,j)
 end
-return{"Held",d-aj-h,ad}
+return{"Held",d-ai-h,ae}
 end`]
 
-const $openAll: Binding.Part = ["batch", 7, `local function gs(o,ab,i)
-local ak,l={},{}
-for m,s in ipairs(ab)do ak[s.lock+1]=s.token end
-for g,bx in ipairs(o)do l[g]=dw(cn,bx,ak[g]or"",i)end
-return l
+const $openAll: Binding.Part = ["batch", 7, `local function gr(n,ac,i)
+local ak,q={},{}
+for l,s in ipairs(ac)do ak[s.lock+1]=s.token end
+for g,bx in ipairs(n)do q[g]=dx(cm,bx,ak[g]or"",i)end
+return q
 end`]
 
-const $stepOn: Binding.Part = ["batch", 16, `local function ez(l,s,fa,...)
-local a=l[s.lock+1]
+const $stepOn: Binding.Part = ["batch", 16, `local function fa(q,s,fb,...)
+local a=q[s.lock+1]
 if not a.record then return a end
-local cc=dw(fa,a,...)
-if cc and cc[1]=="Failed"then l[s.lock+1]=cc end
+local cc=dx(fb,a,...)
+if cc and cc[1]=="Failed"then q[s.lock+1]=cc end
 return cc
 end`]
 
-const $areUnsettled: Binding.Part = ["batch", 25, `local function it(l)
-for m,a in ipairs(l)do
-if a.sweepAt and(a.sweepAt~="0"or es(a))then return true end
+const $areUnsettled: Binding.Part = ["batch", 25, `local function is(q)
+for l,a in ipairs(q)do
+if a.sweepAt and(a.sweepAt~="0"or et(a))then return true end
 end
 return false
 end`]
 
-const $settleAll: Binding.Part = ["batch", 34, `local function gt(l,ab,y,cd)
+const $settleAll: Binding.Part = ["batch", 34, `local function gs(q,ac,y,cd)
 local bq={}
-for g,a in ipairs(l)do
+for g,a in ipairs(q)do
 if a.sweepAt then
-local ax,gu=#ap,dw(de,a,cd)
-if type(gu)=="table"then
-for t,s in ipairs(ab)do
-if s.lock==g-1 then y[t]=gu end
+local aw,gt=#ao,dx(db,a,cd)
+if type(gt)=="table"then
+for u,s in ipairs(ac)do
+if s.lock==g-1 then y[u]=gt end
 end
-for t=#ap,ax+1,-1 do ap[t]=nil end
+for u=#ao,aw+1,-1 do ao[u]=nil end
 elseif a.isUnsettled then
 bq[#bq+1]={"Unsettled",g-1}
 end
 end
 end
-cv(bq)
+ct(bq)
 return bq
 end`]
 
-const $serveFollowers: Binding.Part = ["finish", 5, `local function iu(c,bs,ay,dx,az,ai,cq)
-local am,d=aq.." "..ay,w(dx)
-for an=1,#bs,1000 do
-local dl={unpack(bs,an,math.min(#bs,an+1000-1))}
-for g,fb in ipairs(e("HMGET",c.state,unpack(dl)))do
-local fc,q,k=dm(fb)
-if fc then
-ai[#ai+1],ai[#ai+2]=d,dl[g]
-cq[#cq+1],cq[#cq+2]=dl[g],"o "..q.." "..am
-iv(k,dl[g],az)
+const $serveFollowers: Binding.Part = ["finish", 5, `local function it(c,bs,ax,dy,ay,ah,cp)
+local al,d=ap.." "..ax,w(dy)
+for am=1,#bs,1000 do
+local di={unpack(bs,am,math.min(#bs,am+1000-1))}
+for g,fc in ipairs(e("HMGET",c.state,unpack(di)))do
+local fd,p,k=dj(fc)
+if fd then
+ah[#ah+1],ah[#ah+2]=d,di[g]
+cp[#cp+1],cp[#cp+2]=di[g],"o "..p.." "..al
+iu(k,di[g],ay)
 end
 end
-e("ZREM",c.followers,unpack(dl))
+e("ZREM",c.followers,unpack(di))
 end
 end`]
 
-const $tellOutcome: Binding.Part = ["finish", 23, `local function iv(k,b,az)
-if#az>65536 then return fd(k,"stored",b,aq)end
-cz[#cz+1]={k,'{"v":1,"ended":["'..b..'","'..aq..'"]}\\n'..az}
+const $tellOutcome: Binding.Part = ["finish", 23, `local function iu(k,b,ay)
+if#ay>65536 then return fe(k,"stored",b,ap)end
+cx[#cx+1]={k,'{"v":1,"ended":["'..b..'","'..ap..'"]}\\n'..ay}
 end`]
 
-const $partOf: Binding.Part = ["flight", 40, `local function dm(x)
-if x then return string.match(x,"^(%a) (%d+) (.*)$")end
+const $partOf: Binding.Part = ["flight", 40, `local function dj(z)
+if z then return string.match(z,"^(%a) (%d+) (.*)$")end
 end`]
 
-const $readPart: Binding.Part = ["flight", 44, `local function dn(c,b)return dm(e("HGET",c.state,b))end`]
+const $readPart: Binding.Part = ["flight", 44, `local function dk(c,b)return dj(e("HGET",c.state,b))end`]
 
-const $readFlight: Binding.Part = ["flight", 48, `local function fj(c,b)
-local dp=e("HMGET",c.state,"#leader","#ends","#ttl","#kept",b)
-c.leader,c.ends,c.kept=dp[1],(dp[2]or 0)+0,dp[4]
+const $readFlight: Binding.Part = ["flight", 48, `local function fk(c,b)
+local dl=e("HMGET",c.state,"#leader","#ends","#ttl","#kept",b)
+c.leader,c.ends,c.kept=dl[1],(dl[2]or 0)+0,dl[4]
 
-c.till=c.ends+(dp[3]or 0)
-return dm(dp[5])
+c.till=c.ends+(dl[3]or 0)
+return dj(dl[5])
 end`]
 
-const $openFlight: Binding.Part = ["flight", 57, `local function cp(c,b)
-local f,q,am=fj(c,b)
-if not f then fk(c)end
-return f,q,am
+const $openFlight: Binding.Part = ["flight", 57, `local function co(c,b)
+local f,p,al=fk(c,b)
+if not f then fl(c)end
+return f,p,al
 end`]
 
-const $refuseForeign: Binding.Part = ["flight", 65, `local function fk(c)
+const $refuseForeign: Binding.Part = ["flight", 65, `local function fl(c)
 if c.leader or c.kept or e("HLEN",c.state)==0 then return end
 local b=e("ZRANGE",c.marks,"-1","-1")[1]or e("ZRANGE",c.followers,"-1","-1")[1]
 if b and e("HGET",c.state,b)then return end
-local fl=redis.pcall("HSCAN",c.state,"0","COUNT","10")[2]or{}
-if fl[1]and string.sub(fl[1],1,1)~="#"and not dm(fl[2])then
+local fm=redis.pcall("HSCAN",c.state,"0","COUNT","10")[2]or{}
+if fm[1]and string.sub(fm[1],1,1)~="#"and not dj(fm[2])then
 error("WRONGTYPE another program keeps a hash in place of this flight",0)
 end
 end`]
 
-const $lastOf: Binding.Part = ["flight", 76, `local function dz(ae)return tonumber(e("ZRANGE",ae,"-1","-1","WITHSCORES")[2])or 0 end`]
+const $lastOf: Binding.Part = ["flight", 76, `local function ea(v)return tonumber(e("ZRANGE",v,"-1","-1","WITHSCORES")[2])or 0 end`]
 
-const $addDeadlines: Binding.Part = ["flight", 81, `local function fh(ae,r,...)
-local z=e("ZRANGE",ae,"-1","-1","WITHSCORES")[2]
-if z and tonumber(z)>tonumber(r)then r=z end
-if z then e("PEXPIREAT",ae,r)end
-e("ZADD",ae,...)
-if not z then e("PEXPIREAT",ae,r)end
+const $addDeadlines: Binding.Part = ["flight", 81, `local function fi(v,r,...)
+local aa=e("ZRANGE",v,"-1","-1","WITHSCORES")[2]
+if aa and tonumber(aa)>tonumber(r)then r=aa end
+if aa then e("PEXPIREAT",v,r)end
+e("ZADD",v,...)
+if not aa then e("PEXPIREAT",v,r)end
 return r
 end`]
 
-const $raise: Binding.Part = ["flight", 92, `local function cr(c,ha)
-if ha<=c.till then return false end
+const $raise: Binding.Part = ["flight", 92, `local function cq(c,gz)
+if gz<=c.till then return false end
 
 e("HLEN",c.outcomes)
-c.till=math.max(ha,dz(c.followers),dz(c.marks))
+c.till=math.max(gz,ea(c.followers),ea(c.marks))
 local r=w(c.till)
-for m,ae in ipairs({c.followers,c.marks,c.outcomes})do e("PEXPIREAT",ae,r)end
+for l,v in ipairs({c.followers,c.marks,c.outcomes})do e("PEXPIREAT",v,r)end
 return e("PEXPIREAT",c.state,r)==0
 end`]
 
-const $buryPart: Binding.Part = ["flight", 103, `local function ix(c,b,q)
-if q>h then
-local ce=cr(c,q)
-local cs=w(q)
-fh(c.marks,w(c.till),cs,b)
-e("HSET",c.state,b,"x "..cs.." ")
+const $buryPart: Binding.Part = ["flight", 103, `local function iw(c,b,p)
+if p>h then
+local ce=cq(c,p)
+local cr=w(p)
+fi(c.marks,w(c.till),cr,b)
+e("HSET",c.state,b,"x "..cr.." ")
 if ce then e("PEXPIREAT",c.state,w(c.till))end
 else
 e("HDEL",c.state,b)
@@ -657,292 +657,301 @@ if not c.leader then c.till=0 end
 end
 end`]
 
-const $removePart: Binding.Part = ["flight", 118, `local function ea(c,b,q)
+const $removePart: Binding.Part = ["flight", 118, `local function eb(c,b,p)
 if c.leader==b then
 e("HDEL",c.state,"#leader","#ends","#ttl","#about")
 c.leader,c.ends=false,0
 end
 e("ZREM",c.followers,b)
-ix(c,b,q)
+iw(c,b,p)
 end`]
 
-const $findOver: Binding.Part = ["flight", 133, `local function ff(c)
-local fe=e("HLEN",c.outcomes)
-return e("ZRANGEBYSCORE",c.marks,"-inf",aq,"LIMIT","0","64"),
-e("ZRANGEBYSCORE",c.followers,"-inf",aq,"LIMIT","0","64"),fe
+const $findOver: Binding.Part = ["flight", 133, `local function fg(c)
+local ff=e("HLEN",c.outcomes)
+return e("ZRANGEBYSCORE",c.marks,"-inf",ap,"LIMIT","0","64"),
+e("ZRANGEBYSCORE",c.followers,"-inf",ap,"LIMIT","0","64"),ff
 end`]
 
-const $sweepFlight: Binding.Part = ["flight", 139, `local function fg(c,ai,ba)
-if#ai>0 then
-e("ZREM",c.marks,unpack(ai))
-e("HDEL",c.outcomes,unpack(ai))
-e("HDEL",c.state,unpack(ai))
+const $sweepFlight: Binding.Part = ["flight", 139, `local function fh(c,ah,az)
+if#ah>0 then
+e("ZREM",c.marks,unpack(ah))
+e("HDEL",c.outcomes,unpack(ah))
+e("HDEL",c.state,unpack(ah))
 end
-for m,b in ipairs(ba)do
-local m,q=dn(c,b)
-ea(c,b,tonumber(q)or 0)
+for l,b in ipairs(az)do
+local l,p=dk(c,b)
+eb(c,b,tonumber(p)or 0)
 end
 end`]
 
-const $forgetLeader: Binding.Part = ["flight", 152, `local function hb(c)
-local m,q=dn(c,c.leader)
-ea(c,c.leader,tonumber(q)or 0)
+const $forgetLeader: Binding.Part = ["flight", 152, `local function ha(c)
+local l,p=dk(c,c.leader)
+eb(c,c.leader,tonumber(p)or 0)
 end`]
 
-const $leadFlight: Binding.Part = ["flight", 159, `local function hc(c,ce,b,q,ac,aa)
-local d,dq=w(h+ac),w(ac)
-e("HSET",c.state,"#leader",b,"#ends",d,"#ttl",dq,"#about",b.." "..aa,
-b,"l "..q.." "..aq)
-if ce then e("PEXPIREAT",c.state,w(h+2*ac))end
-return"Leads",ac,ce and 0 or eb(c)
+const $leadFlight: Binding.Part = ["flight", 159, `local function hb(c,ce,b,p,ad,ab)
+local d,dm=w(h+ad),w(ad)
+e("HSET",c.state,"#leader",b,"#ends",d,"#ttl",dm,"#about",b.." "..ab,
+b,"l "..p.." "..ap)
+if ce then e("PEXPIREAT",c.state,w(h+2*ad))end
+return"Leads",ad,ce and 0 or ec(c)
 end`]
 
-const $livingFollowers: Binding.Part = ["flight", 167, `local function gx(c)return e("ZRANGEBYSCORE",c.followers,"("..aq,"+inf")end`]
+const $livingFollowers: Binding.Part = ["flight", 167, `local function gw(c)return e("ZRANGEBYSCORE",c.followers,"("..ap,"+inf")end`]
 
-const $countFollowers: Binding.Part = ["flight", 169, `local function eb(c)return e("ZCOUNT",c.followers,"("..aq,"+inf")end`]
+const $countFollowers: Binding.Part = ["flight", 169, `local function ec(c)return e("ZCOUNT",c.followers,"("..ap,"+inf")end`]
 
-const $readOutcome: Binding.Part = ["flight", 175, `local function gv(c,am)
-local fm,ay=string.match(am,"^(%d+) (.*)$")
-local az=e("HGET",c.outcomes,ay)
-if az then return"Outcome",fm,az end
+const $readOutcome: Binding.Part = ["flight", 175, `local function gu(c,al)
+local fn,ax=string.match(al,"^(%d+) (.*)$")
+local ay=e("HGET",c.outcomes,ax)
+if ay then return"Outcome",fn,ay end
 return"Gone"
 end`]
 
-const $renewPart: Binding.Part = ["flight", 184, `local function hd(c,b,ac,aa,f,q,am)
+const $renewPart: Binding.Part = ["flight", 184, `local function hc(c,b,ad,ab,f,p,al)
 if f=="l"and c.leader==b and c.ends>h then
-local d=math.max(c.ends,h+ac)
-cr(c,d+ac)
-e("HSET",c.state,"#ends",w(d),"#ttl",w(ac))
-return"Leads",d-h,eb(c)
+local d=math.max(c.ends,h+ad)
+cq(c,d+ad)
+e("HSET",c.state,"#ends",w(d),"#ttl",w(ad))
+return"Leads",d-h,ec(c)
 elseif f=="f"then
 local d=tonumber(e("ZSCORE",c.followers,b))or 0
 if d>h and c.ends>h then
-d=math.max(d,h+ac)
-cr(c,d)
-fh(c.followers,w(c.till),w(d),b)
+d=math.max(d,h+ad)
+cq(c,d)
+fi(c.followers,w(c.till),w(d),b)
 return"Follows",d-h,c.ends-h
 end
 if d>h then
-if c.leader then hb(c)end
+if c.leader then ha(c)end
 e("ZREM",c.followers,b)
-return hc(c,cr(c,h+2*ac),b,q,ac,aa)
+return hb(c,cq(c,h+2*ad),b,p,ad,ab)
 end
 elseif f=="o"then
-return gv(c,am)
+return gu(c,al)
 end
 return"Gone"
 end`]
 
-const $closeFlight: Binding.Part = ["flight", 210, `local function iy(c)
-local r=math.max(c.leader and c.till or 0,dz(c.followers),dz(c.marks))
-for m,ae in ipairs({c.state,c.followers,c.marks,c.outcomes})do
-if r>h then e("PEXPIREAT",ae,w(r))else e("DEL",ae)end
+const $closeFlight: Binding.Part = ["flight", 210, `local function ix(c)
+local r=math.max(c.leader and c.till or 0,ea(c.followers),ea(c.marks))
+for l,v in ipairs({c.state,c.followers,c.marks,c.outcomes})do
+if r>h then e("PEXPIREAT",v,w(r))else e("DEL",v)end
 end
 end`]
 
-const $outbox: Binding.Part = ["flight", 217, `local cz={}`]
+const $outbox: Binding.Part = ["flight", 217, `local cx={}`]
 
-const $tellPart: Binding.Part = ["flight", 220, `local function fd(k,...)
-cz[#cz+1]={k,'{"v":1,"events":[["'..table.concat({...},'","')..'"]]}'}
+const $tellPart: Binding.Part = ["flight", 220, `local function fe(k,...)
+cx[#cx+1]={k,'{"v":1,"events":[["'..table.concat({...},'","')..'"]]}'}
 end`]
 
-const $publish: Binding.Part = ["flight", 225, `local function fi()
-for m,ap in ipairs(cz)do redis.pcall("PUBLISH",ap[1],ap[2])end
+const $publish: Binding.Part = ["flight", 225, `local function fj()
+for l,ao in ipairs(cx)do redis.pcall("PUBLISH",ao[1],ao[2])end
 end`]
 
-const $readFree: Binding.Part = ["free", 8, `local function ep(i,v,d)
+const $readFree: Binding.Part = ["free", 8, `local function eq(i,t,d)
 if i[2]or not i[1]then return nil end
-local ax,dr,r,z,bn=string.match(i[1],"^(2 0 0 (%d+) (%d+) )(%d+)( %d+ )")
-if dr==v and d<=r-86400000 then return z+0,ax,bn end
+local aw,dn,r,aa,bn=string.match(i[1],"^(2 0 0 (%d+) (%d+) )(%d+)( %d+ )")
+if dn==t and d<=r-86400000 then return aa+0,aw,bn end
 end`]
 
-const $holdNew: Binding.Part = ["free", 16, `local function gg(ag,fn,b,d,v,x)
-if e("EXISTS",ag,fn)~=0 then return false end
+const $holdNew: Binding.Part = ["free", 16, `local function gf(aj,fo,b,d,t,z)
+if e("EXISTS",aj,fo)~=0 then return false end
 local r=w(d+86400000+3600000)
-e("HSET",ag,"#","2 0 0 1 0 0 0 ")
-e("PEXPIREAT",ag,r)
-e("HSET",ag,"#","2 0 0 "..v.." "..r.." "..aw.." 0 "..b,"#1",x)
+e("HSET",aj,"#","2 0 0 1 0 0 0 ")
+e("PEXPIREAT",aj,r)
+e("HSET",aj,"#","2 0 0 "..t.." "..r.." "..av.." 0 "..b,"#1",z)
 return true
 end`]
 
-const $parsed: Binding.Part = ["free", 26, `local he,fo,hf="",0,0`]
+const $parsed: Binding.Part = ["free", 26, `local hd,fp,he="",0,0`]
 
-const $heldAlone: Binding.Part = ["free", 30, `local function fp(b,i)
-local r,ar=string.match(i[2]and i[1]or"","^2 0 0 %d+ (%d+) %d+ %d+ (.*)$")
-if ar~=b then return nil end
-if i[2]~=he then
+const $heldAlone: Binding.Part = ["free", 30, `local function fq(b,i)
+local r,aq=string.match(i[2]and i[1]or"","^2 0 0 %d+ (%d+) %d+ %d+ (.*)$")
+if aq~=b then return nil end
+if i[2]~=hd then
 
-local d,p=string.match(i[2],"^(%d+) (%d+) %d+ %d+ %d ")
+local d,o=string.match(i[2],"^(%d+) (%d+) %d+ %d+ %d ")
 if not d then return nil end
-he,fo,hf=i[2],d+0,p+0
+hd,fp,he=i[2],d+0,o+0
 end
-if fo>h then return r,fo,hf end
+if fp>h then return r,fp,he end
 end`]
 
-const $leaveAlone: Binding.Part = ["free", 43, `local function hg(ag,b,i)
-local r,d,p=fp(b,i)
+const $leaveAlone: Binding.Part = ["free", 43, `local function hf(aj,b,i)
+local r,d,o=fq(b,i)
 if not r then return false end
 
-if d~=r-86400000-3600000 and ct-p<1000000 then
-e("HDEL",ag,"#1",b)
+if d~=r-86400000-3600000 and cs-o<1000000 then
+e("HDEL",aj,"#1",b)
 return true
 end
 
-e("DEL",ag)
-e("HSET",ag,"#",string.sub(i[1],1,-#b-1))
+e("DEL",aj)
+e("HSET",aj,"#",string.sub(i[1],1,-#b-1))
 
-if redis.pcall("PEXPIREAT",ag,r)~=1 then e("DEL",ag)end
+if redis.pcall("PEXPIREAT",aj,r)~=1 then e("DEL",aj)end
 return true
 end`]
 
-const $holdSeveral: Binding.Part = ["free", 61, `local function iz(l,b,d,v,x)
-local dg,hh,bd={},nil,nil
-for g=1,#l do
-local i=redis.pcall("HMGET",l[g].record,"#","#1")
-if g==1 or i[1]~=hh or i[2]then
-local z,ax,bn=ep(i,v,d)
-if not z or z>=ct then return false end
-hh,bd=i[1],ax..aw..bn..b
+const $holdOne: Binding.Part = ["free", 62, `local function iy(v,l,b,d,t,z)
+local i=redis.pcall("HMGET",KEYS[v],"#","#1")
+local aa,aw,bn=eq(i,t,d)
+if not aa then return i[1]==false and gf(KEYS[v],KEYS[v+1],b,d,t,z)end
+return aa<cs and e("HSET",KEYS[v],"#",aw..av..bn..b,"#1",z)
+end`]
+
+const $leaveOne: Binding.Part = ["free", 69, `local function iz(v,l,b)return hf(KEYS[v],b,redis.pcall("HMGET",KEYS[v],"#","#1"))end`]
+
+const $holdSeveral: Binding.Part = ["free", 72, `local function ja(v,ba,b,d,t,z)
+local ed,dd,hg,bd=redis.pcall,{},nil,nil
+for g=1,ba do
+local i=ed("HMGET",KEYS[v+2*g-2],"#","#1")
+if g==1 or i[1]~=hg or i[2]then
+local aa,aw,bn=eq(i,t,d)
+if not aa or aa>=cs then return false end
+hg,bd=i[1],aw..av..bn..b
 end
-dg[g]=bd
+dd[g]=bd
 end
-for g=1,#l do e("HSET",l[g].record,"#",dg[g],"#1",x)end
+for g=1,ba do e("HSET",KEYS[v+2*g-2],"#",dd[g],"#1",z)end
 return true
 end`]
 
-const $leaveSeveral: Binding.Part = ["free", 77, `local function hi(l,b)
-local bd,x
-for g=1,#l do
-local i=redis.pcall("HMGET",l[g].record,"#","#1")
-if(g==1 or i[1]~=bd or i[2]~=x)and not fp(b,i)then return nil end
-bd,x=i[1],i[2]
+const $leaveSeveral: Binding.Part = ["free", 88, `local function hh(v,ba,b)
+local ed,bd,z=redis.pcall,nil,nil
+for g=1,ba do
+local i=ed("HMGET",KEYS[v+2*g-2],"#","#1")
+if(g==1 or i[1]~=bd or i[2]~=z)and not fq(b,i)then return false end
+bd,z=i[1],i[2]
 end
-local y,ja,ec={},{"Holder"},true
-for g=1,#l do
-local cf=redis.pcall("HDEL",l[g].record,"#1",b)
-y[g]=ja
-if type(cf)=="table"then y[g],ec={"Failed",cf.err},false end
+local y,jb,hi={},{"Holder"},true
+for g=1,ba do
+local dp=ed("HDEL",KEYS[v+2*g-2],"#1",b)
+y[g]=jb
+if type(dp)=="table"then y[g],hi={"Failed",dp.err},false end
 end
-return y,ec
+return hi,y
 end`]
 
-const $isStill: Binding.Part = ["grace", 10, `local function ew(ay,bp,co)
-local dj=e("INFO","replication")
+const $isStill: Binding.Part = ["grace", 10, `local function ex(ax,bp,cn)
+local dg=e("INFO","replication")
 
-if string.match(dj,"master_replid:(%w+)")==co then return true end
-if string.match(e("INFO","server"),"run_id:(%w+)")~=ay then return false end
-local hj=string.match(dj,"master_replid2:(%w+)")or"0"
+if string.match(dg,"master_replid:(%w+)")==cn then return true end
+if string.match(e("INFO","server"),"run_id:(%w+)")~=ax then return false end
+local hj=string.match(dg,"master_replid2:(%w+)")or"0"
 
 return hj==bp or not string.find(hj,"[^0]")
 end`]
 
-const $readNote: Binding.Part = ["grace", 21, `local function gq(ds)return string.match(e("HGET",ds,"age")or"","^(%w+) (%w+) (%S+) (%d+)$")end`]
+const $readNote: Binding.Part = ["grace", 21, `local function gp(dq)return string.match(e("HGET",dq,"age")or"","^(%w+) (%w+) (%S+) (%d+)$")end`]
 
 const $shutUntil: Binding.Part = ["grace", 24, `local bo=#KEYS%2==1 and(function()
-local jb,jc,ay,bp,co,ca=
+local jc,jd,ax,bp,cn,ca=
 string.match(ARGV[#ARGV],"^(%d+) (%d+) (%w*) (%w*) (%w*) (%S*)$")
-local cl=ew(ay,bp,co)
+local ck=ex(ax,bp,cn)
 
-if cl and ca~=""then cl=select(3,gq(KEYS[#KEYS]))==ca end
-return h+jb-(cl and jc or 0)
+if ck and ca~=""then ck=select(3,gp(KEYS[#KEYS]))==ca end
+return h+jc-(ck and jd or 0)
 end)()or 0`]
 
-const $readKept: Binding.Part = ["join", 9, `local function jd(c,au)
-local x,je=unpack(e("HMGET",c.state,c.kept,"#keep"))
-local f,m,fm=dm(x)
+const $readKept: Binding.Part = ["join", 9, `local function je(c,at)
+local z,jf=unpack(e("HMGET",c.state,c.kept,"#keep"))
+local f,l,fn=dj(z)
 
-local fq=f=="d"and h-tonumber(fm)or-1
-local jf=fq>=0 and fq<=au and fq<(tonumber(je)or math.huge)
-return jf and e("HGET",c.outcomes,c.kept)
+local fr=f=="d"and h-tonumber(fn)or-1
+local jg=fr>=0 and fr<=at and fr<(tonumber(jf)or math.huge)
+return jg and e("HGET",c.outcomes,c.kept)
 end`]
 
-const $leaveLock: Binding.Part = ["leave", 16, `local function jh(a,b,bt)
+const $leaveLock: Binding.Part = ["leave", 16, `local function ji(a,b,bt)
 if a.isVersion1 then return{"Unknown"}end
-local f,d,ad,n,j=cy(a,b)
+local f,d,ae,m,j=cw(a,b)
 
-a.isQueued=a.sweepAt~="0"and gj(a)
-local fs=f and d>h
-if f=="h"and fs then
-local v,m,m,aa,aj=cb(j)
+a.isQueued=a.sweepAt~="0"and gi(a)
+local ft=f and d>h
+if f=="h"and ft then
+local t,l,l,ab,ai=cb(j)
 
-if d-aj<=h then return{"Unknown"}end
-if bt<0 or bt==1 and aj>0 then
+if d-ai<=h then return{"Unknown"}end
+if bt<0 or bt==1 and ai>0 then
 
-d=bt<0 and math.min(d-aj,h-bt)or math.min(d,h+aj)
-if bt<0 then j=v.." 0 - "..aa end
+d=bt<0 and math.min(d-ai,h-bt)or math.min(d,h+ai)
+if bt<0 then j=t.." 0 - "..ab end
 if b~=a.holder then by(a,b,4000000000000000+d,d)end
-bz(a,b,f,d,ad,n,j)
+bz(a,b,f,d,ae,m,j)
 return{"Holder"}
 end
 end
-if f~="x"or not fs then
-cg(a,b,f,n)
+if f~="x"or not ft then
+cf(a,b,f,m)
 if bt>h then
 by(a,b,6000000000000000+bt,bt)
 bz(a,b,"x",bt,0,0,"0 0 - ")
 end
 end
-return{fs and(f=="h"and"Holder"or f=="w"and"Waiter")or"Unknown"}
+return{ft and(f=="h"and"Holder"or f=="w"and"Waiter")or"Unknown"}
 end`]
 
-const $isOneRelease: Binding.Part = ["leave", 46, `local function ji(ab)
-for g,s in ipairs(ab)do
-if s.time~=0 or s.lock~=g-1 or s.token~=ab[1].token then return false end
+const $isOneRelease: Binding.Part = ["leave", 46, `local function jj(ac)
+for g,s in ipairs(ac)do
+if s.time~=0 or s.lock~=g-1 or s.token~=ac[1].token then return false end
 end
 return true
 end`]
 
-const $version1Key: Binding.Part = ["lock", 49, `local function ed(o,av)return string.sub(o.record,1,-6)..av end`]
+const $version1Key: Binding.Part = ["lock", 49, `local function ee(n,au)return string.sub(n.record,1,-6)..au end`]
 
-const $version1Holders: Binding.Part = ["lock", 52, `local function hl(o,bu)
-local bn,ci="("..aq,{}
-local i=e("ZRANGEBYSCORE",ed(o,"held"),bn,"+inf","WITHSCORES","LIMIT","0",bu)
-for t=1,#i,2 do
-local x=e("HGET",ed(o,"state"),i[t])or""
-local n,v,p,j=string.match(x,"^h (%d+) (%d+) (%d+) (.*)$")
-if p then
-ci[#ci+1]=i[t+1].." "..p.." "..n.." "..v.." "..j
+const $version1Holders: Binding.Part = ["lock", 52, `local function hl(n,bu)
+local bn,ch="("..ap,{}
+local i=e("ZRANGEBYSCORE",ee(n,"held"),bn,"+inf","WITHSCORES","LIMIT","0",bu)
+for u=1,#i,2 do
+local z=e("HGET",ee(n,"state"),i[u])or""
+local m,t,o,j=string.match(z,"^h (%d+) (%d+) (%d+) (.*)$")
+if o then
+ch[#ch+1]=i[u+1].." "..o.." "..m.." "..t.." "..j
 end
 end
-return ci
+return ch
 end`]
 
-const $readVersion1: Binding.Part = ["lock", 67, `local function jl(o)
-local z=redis.pcall("GET",o.record)
-if type(z)~="string"or not string.match(z,"^%d+$")then return nil end
-local v,ar=e("HGET",ed(o,"state"),"#limit"),hl(o,"1")[1]
-local bv=(v or ar)and"1000000000000"or"0"
-return{"2 0 "..bv.." "..(v or"1").." 0 "..z.." 0 -",ar}
+const $readVersion1: Binding.Part = ["lock", 67, `local function jm(n)
+local aa=redis.pcall("GET",n.record)
+if type(aa)~="string"or not string.match(aa,"^%d+$")then return nil end
+local t,aq=e("HGET",ee(n,"state"),"#limit"),hl(n,"1")[1]
+local bv=(t or aq)and"1000000000000"or"0"
+return{"2 0 "..bv.." "..(t or"1").." 0 "..aa.." 0 -",aq}
 end`]
 
-const $openLock: Binding.Part = ["lock", 78, `local function cn(o,b,i,jm)
-i=i or redis.pcall("HMGET",o.record,"#","#1",b)
+const $openLock: Binding.Part = ["lock", 78, `local function cm(n,b,i,jn)
+i=i or redis.pcall("HMGET",n.record,"#","#1",b)
 local hm=false
 if i.err then
-i=jl(o)
+i=jm(n)
 hm=i~=nil
 
-if not i then i=e("HMGET",o.record,"#","#1",b)end
+if not i then i=e("HMGET",n.record,"#","#1",b)end
 end
-if not i[1]and not jm and e("EXISTS",o.record)==1 then
+if not i[1]and not jn and e("EXISTS",n.record)==1 then
 error("WRONGTYPE another program keeps a hash in place of this lock",0)
 end
-local bd=i[1]or e("ZCARD",o.order)>0 and"2 1 1000000000000 1 0 0 0 "or"2 0 0 1 0 0 0 "
-local be,bv,v,r,z,at,ar=
+local bd=i[1]or e("ZCARD",n.order)>0 and"2 1 1000000000000 1 0 0 0 "or"2 0 0 1 0 0 0 "
+local be,bv,t,r,aa,as,aq=
 string.match(bd,"^2 (%d+) (%d+) (%d+) (%d+) (%d+) (%d+) (.*)$")
 if not be then error("WRONGTYPE another version of effect-dlock keeps this lock",0)end
 local a={
-record=o.record,order=o.order,isVersion1=hm,
-sweepAt=be,others=bv,limit=v,till=r,last=z,place=at,
+record=n.record,order=n.order,isVersion1=hm,
+sweepAt=be,others=bv,limit=t,till=r,last=aa,place=as,
 
 known=b,entry=i[3],
 
 holder="",held=0,ends=0,fence="0",about=""
 }
 if i[2]then
-local d,p,n,j=string.match(i[2],"^(%d+) (%d+) (%d+) (.*)$")
-a.holder,a.ends,a.fence,a.about=ar,tonumber(d),p,j
-if a.ends>h then a.held=tonumber(n)end
+local d,o,m,j=string.match(i[2],"^(%d+) (%d+) (%d+) (.*)$")
+a.holder,a.ends,a.fence,a.about=aq,tonumber(d),o,j
+if a.ends>h then a.held=tonumber(m)end
 end
 return a
 end`]
@@ -952,52 +961,52 @@ a.first=a.first or e("ZRANGE",a.order,"0","0","WITHSCORES")
 return a.first[1],a.first[2]
 end`]
 
-const $isQueued: Binding.Part = ["lock", 117, `local function gj(a)
+const $isQueued: Binding.Part = ["lock", 117, `local function gi(a)
 local b,bb=hn(a)
 return b and tonumber(bb)<4000000000000000
 end`]
 
-const $isOver: Binding.Part = ["lock", 123, `local function es(a)
+const $isOver: Binding.Part = ["lock", 123, `local function et(a)
 return a.holder~=""and a.held==0 or a.sweepAt~="0"and tonumber(a.sweepAt)<=h
 end`]
 
-const $freePermits: Binding.Part = ["lock", 128, `local function er(a)return bo>h and 0 or a.limit-a.others-a.held end`]
+const $freePermits: Binding.Part = ["lock", 128, `local function es(a)return bo>h and 0 or a.limit-a.others-a.held end`]
 
-const $readToken: Binding.Part = ["lock", 131, `local function cx(a,b)
+const $readToken: Binding.Part = ["lock", 131, `local function cv(a,b)
 if b==a.holder then return"h",a.ends,a.fence,a.held,a.about end
-local x=b==a.known and a.entry or b~=a.known and e("HGET",a.record,b)
-if not x then return nil end
-local f,d,ad,n,j=string.match(x,"^(%a) (%d+) (%d+) (%d+) (.*)$")
-return f,tonumber(d),ad,n,j
+local z=b==a.known and a.entry or b~=a.known and e("HGET",a.record,b)
+if not z then return nil end
+local f,d,ae,m,j=string.match(z,"^(%a) (%d+) (%d+) (%d+) (.*)$")
+return f,tonumber(d),ae,m,j
 end`]
 
-const $findToken: Binding.Part = ["lock", 141, `local function cy(a,b)
-local f,d,ad,n,j=cx(a,b)
+const $findToken: Binding.Part = ["lock", 141, `local function cw(a,b)
+local f,d,ae,m,j=cv(a,b)
 if f=="h"and b~=a.holder and not e("ZSCORE",a.order,b)then
 a.sweepAt="1"
 return nil
 end
-return f,d,ad,n,j
+return f,d,ae,m,j
 end`]
 
 const $parseAbout: Binding.Part = ["lock", 151, `local function cb(j)
-local v,af,aj,k,aa=string.match(j,"^(%d+) (%d)%+?(%d*) (%S+) (.*)$")
-return v,af,k,aa,tonumber(aj)or 0
+local t,af,ai,k,ab=string.match(j,"^(%d+) (%d)%+?(%d*) (%S+) (.*)$")
+return t,af,k,ab,tonumber(ai)or 0
 end`]
 
-const $leaseEnd: Binding.Part = ["lock", 157, `local function ey(d,j)
-local m,m,m,m,aj=cb(j)
-return d-aj
+const $leaseEnd: Binding.Part = ["lock", 157, `local function ez(d,j)
+local l,l,l,l,ai=cb(j)
+return d-ai
 end`]
 
-const $writeLock: Binding.Part = ["lock", 163, `local function bl(a,ft,fb)
-if ft==a.known then a.known=nil end
+const $writeLock: Binding.Part = ["lock", 163, `local function bl(a,fu,fc)
+if fu==a.known then a.known=nil end
 local bd="2 "..a.sweepAt.." "..a.others.." "..a.limit.." "..a.till.." "..a.last
 .." "..a.place.." "..a.holder
-if ft then e("HSET",a.record,"#",bd,ft,fb)else e("HSET",a.record,"#",bd)end
+if fu then e("HSET",a.record,"#",bd,fu,fc)else e("HSET",a.record,"#",bd)end
 end`]
 
-const $outlive: Binding.Part = ["lock", 171, `local function fu(a,d)
+const $outlive: Binding.Part = ["lock", 171, `local function fv(a,d)
 if d+86400000<=tonumber(a.till)then return end
 if a.isVersion1 then
 e("DEL",a.record)
@@ -1010,44 +1019,44 @@ e("PEXPIREAT",a.record,a.till)
 e("PEXPIREAT",a.order,a.till)
 end`]
 
-const $writeToken: Binding.Part = ["lock", 185, `local function bz(a,b,f,d,ad,n,j)
-fu(a,d)
-local x=w(d).." "..ad.." "..n.." "..j
+const $writeToken: Binding.Part = ["lock", 185, `local function bz(a,b,f,d,ae,m,j)
+fv(a,d)
+local z=w(d).." "..ae.." "..m.." "..j
 if b==a.holder then
-a.held,a.ends,a.fence,a.about=tonumber(n),d,ad,j
-bl(a,"#1",x)
+a.held,a.ends,a.fence,a.about=tonumber(m),d,ae,j
+bl(a,"#1",z)
 else
-bl(a,b,f.." "..x)
+bl(a,b,f.." "..z)
 end
 end`]
 
-const $placeToken: Binding.Part = ["lock", 197, `local function by(a,b,bb,fv,jn)
-fu(a,fv)
+const $placeToken: Binding.Part = ["lock", 197, `local function by(a,b,bb,fw,jo)
+fv(a,fw)
 a.first=nil
 
-if e("ZADD",a.order,bb,b)==1 and not jn then
-local cf=redis.pcall("PEXPIREAT",a.order,a.till)
-if type(cf)=="table"then
+if e("ZADD",a.order,bb,b)==1 and not jo then
+local dp=redis.pcall("PEXPIREAT",a.order,a.till)
+if type(dp)=="table"then
 
 e("ZREM",a.order,b)
-error(cf,0)
+error(dp,0)
 end
 end
-if a.sweepAt=="0"or fv<tonumber(a.sweepAt)then a.sweepAt=w(fv)end
+if a.sweepAt=="0"or fw<tonumber(a.sweepAt)then a.sweepAt=w(fw)end
 end`]
 
-const $holdLock: Binding.Part = ["lock", 214, `local function eu(a,b,d,n,j,p)
-a.last=w(math.max(a.last+1,p or ct))
+const $holdLock: Binding.Part = ["lock", 214, `local function ev(a,b,d,m,j,o)
+a.last=w(math.max(a.last+1,o or cs))
 if a.held==0 then
 a.holder=b
 else
 by(a,b,4000000000000000+d,d)
-a.others=a.others+n
+a.others=a.others+m
 end
-bz(a,b,"h",d,a.last,n,j)
+bz(a,b,"h",d,a.last,m,j)
 end`]
 
-const $forgetToken: Binding.Part = ["lock", 226, `local function cg(a,b,f,n)
+const $forgetToken: Binding.Part = ["lock", 226, `local function cf(a,b,f,m)
 if b==a.known then a.known=nil end
 if a.first and b==a.first[1]then a.first=nil end
 if b==a.holder then
@@ -1056,7 +1065,7 @@ e("HDEL",a.record,"#1",b)
 a.holder,a.held="",0
 return
 elseif f=="h"then
-a.others=a.others-n
+a.others=a.others-m
 
 if not pcall(bl,a,b,"")then
 e("HDEL",a.record,"")
@@ -1069,87 +1078,87 @@ if e("ZREM",a.order,b)==1 and not f then a.sweepAt="1"end
 end`]
 
 const $readHeld: Binding.Part = ["queue", 6, `local function hq(i)
-local be,r,z,at,ar=string.match(i[1]or"","^2 (%d+) 0 1 (%d+) (%d+) (%d+) (.*)$")
+local be,r,aa,as,aq=string.match(i[1]or"","^2 (%d+) 0 1 (%d+) (%d+) (%d+) (.*)$")
 
-local d,p,aa=string.match(be and i[2]or"","^(%d+) (%d+) 1 %d+ %d %S+ (.*)$")
+local d,o,ab=string.match(be and i[2]or"","^(%d+) (%d+) 1 %d+ %d %S+ (.*)$")
 if not d or d-h<=0 or be-h<=0 then return nil end
-return be,r,z,at,ar,d,p,aa
+return be,r,aa,as,aq,d,o,ab
 end`]
 
-const $queueBehind: Binding.Part = ["queue", 15, `local function im(ah,b,bc,j,i)
-local be,r,z,at,ar,d,p,aa=hq(i)
-local bi,o=h+bc,ah.keys
-if not d or i[3]or ar==b or ah.limit~="1"or bi+86400000>r+0 then return nil end
-at=w(at+1)
-local di=e("ZCOUNT",o.order,"0","("..at)
-if di==0 then return nil end
+const $queueBehind: Binding.Part = ["queue", 15, `local function il(ag,b,bc,j,i)
+local be,r,aa,as,aq,d,o,ab=hq(i)
+local bi,n=h+bc,ag.keys
+if not d or i[3]or aq==b or ag.limit~="1"or bi+86400000>r+0 then return nil end
+as=w(as+1)
+local df=e("ZCOUNT",n.order,"0","("..as)
+if df==0 then return nil end
 local hr=w(bi)
 if bi<be+0 then be=hr end
-e("ZADD",o.order,at,b)
-e("HSET",o.record,"#","2 "..be.." 0 1 "..r.." "..z.." "..at.." "..ar,
-b,"w "..hr.." "..at.." "..ah.permits.." 1"..j)
-return{"Waiting",bc,z,di,d-h,p,aa}
+e("ZADD",n.order,as,b)
+e("HSET",n.record,"#","2 "..be.." 0 1 "..r.." "..aa.." "..as.." "..aq,
+b,"w "..hr.." "..as.." "..ag.permits.." 1"..j)
+return{"Waiting",bc,aa,df,d-h,o,ab}
 end`]
 
-const $handOff: Binding.Part = ["queue", 32, `local function jj(o,k,b,i)
-local be,r,z,at,ar=hq(i)
-if ar~=b or bo>h then return nil end
-local as,bb=unpack(redis.pcall("ZRANGE",o.order,"0","0","WITHSCORES"))
+const $handOff: Binding.Part = ["queue", 32, `local function jk(n,k,b,i)
+local be,r,aa,as,aq=hq(i)
+if aq~=b or bo>h then return nil end
+local ar,bb=unpack(redis.pcall("ZRANGE",n.order,"0","0","WITHSCORES"))
 
-local x=as and as~=b and bb-4000000000000000<0 and redis.pcall("HGET",o.record,as)
-local bi,j,dr=string.match(type(x)=="string"and x or"","^w (%d+) %d+( 1 %d+ 1 (%S+) .*)$")
-if not bi or bi-h<=0 or bi+86400000>r+0 or dr~=k and not hs(dr)then return nil end
-local p=z-ct<0 and aw or w(z+1)
-e("HDEL",o.record,"#1",b)
-local bd="2 "..be.." 0 1 "..r.." "..p.." "..at.." "..as
-e("HSET",o.record,"#",bd,"#1",bi.." "..p..j)
-e("ZREM",o.order,as)
+local z=ar and ar~=b and bb-4000000000000000<0 and redis.pcall("HGET",n.record,ar)
+local bi,j,dn=string.match(type(z)=="string"and z or"","^w (%d+) %d+( 1 %d+ 1 (%S+) .*)$")
+if not bi or bi-h<=0 or bi+86400000>r+0 or dn~=k and not hs(dn)then return nil end
+local o=aa-cs<0 and av or w(aa+1)
+e("HDEL",n.record,"#1",b)
+local bd="2 "..be.." 0 1 "..r.." "..o.." "..as.." "..ar
+e("HSET",n.record,"#",bd,"#1",bi.." "..o..j)
+e("ZREM",n.order,ar)
 local y={ {"Holder"} }
-db=k
-ef(dr,"granted",as,p)
-cv(y)
+cz=k
+eg(dn,"granted",ar,o)
+ct(y)
 return y
 end`]
 
-const $refreshToken: Binding.Part = ["refresh", 7, `local function jr(a,s,af)
+const $refreshToken: Binding.Part = ["refresh", 7, `local function js(a,s,af)
 if a.isVersion1 then return{"Gone"}end
 
 e("HDEL",a.record,"")
-return em(a,s.token,s.ttlMillis,s.livenessMillis,af)
+return en(a,s.token,s.ttlMillis,s.livenessMillis,af)
 end`]
 
-const $renewAlone: Binding.Part = ["refresh", 16, `local function js(l,ab)
+const $renewAlone: Binding.Part = ["refresh", 16, `local function jt(q,ac)
 local y={}
-for g,s in ipairs(ab)do
+for g,s in ipairs(ac)do
 if s.lock~=g-1 then return nil end
-local ag,eg=l[g].record,h+s.ttlMillis
-local i=redis.pcall("HMGET",ag,"#","#1")
-local r,d=fp(s.token,i)
+local aj,eh=q[g].record,h+s.ttlMillis
+local i=redis.pcall("HMGET",aj,"#","#1")
+local r,d=fq(s.token,i)
 
-local am,p=string.match(r and i[2]or"","^%d+( (%d+) %d+ %d+ %d [^-].*)$")
-if not am or eg>r-86400000 then return nil end
-if eg>d and redis.pcall("HSET",ag,"#1",w(eg)..am)~=0 then return nil end
-y[g]={"Held",math.max(eg,d)-h,p}
+local al,o=string.match(r and i[2]or"","^%d+( (%d+) %d+ %d+ %d [^-].*)$")
+if not al or eh>r-86400000 then return nil end
+if eh>d and redis.pcall("HSET",aj,"#1",w(eh)..al)~=0 then return nil end
+y[g]={"Held",math.max(eh,d)-h,o}
 end
 return y
 end`]
 
-const $refreshPart: Binding.Part = ["refreshFlights", 10, `local function jt(s,aa)
+const $refreshPart: Binding.Part = ["refreshFlights", 10, `local function ju(s,ab)
 local c=s.flight
-local f,q,am=cp(c,s.token)
+local f,p,al=co(c,s.token)
 
 e("HDEL",c.state,"#")
-local ai,ba=ff(c)
-if#ai+#ba>0 then
-fg(c,ai,ba)
-f,q,am=cp(c,s.token)
+local ah,az=fg(c)
+if#ah+#az>0 then
+fh(c,ah,az)
+f,p,al=co(c,s.token)
 end
-local u={hd(c,s.token,s.ttlMillis,aa,f,q,am)}
-if u[1]=="Outcome"and#u[3]>65536 then return{"Stored",u[2]}end
-return u
+local x={hc(c,s.token,s.ttlMillis,ab,f,p,al)}
+if x[1]=="Outcome"and#x[3]>65536 then return{"Stored",x[2]}end
+return x
 end`]
 
-const $allHolders: Binding.Part = ["revoke", 6, `local function ju(a)
+const $allHolders: Binding.Part = ["revoke", 6, `local function jv(a)
 local ak=e("ZRANGEBYSCORE",a.order,4000000000000000+h+1,6000000000000000)
 if a.held>0 then
 table.insert(ak,e("ZCOUNT",a.order,4000000000000000+h+1,"("..w(4000000000000000+a.ends))+1,a.holder)
@@ -1157,95 +1166,89 @@ end
 return ak
 end`]
 
-const $isRedisFull: Binding.Part = ["run", 22, `local function hu(fn)
-local hv=redis.pcall("ZADD",fn,"XX","0","")
+const $isRedisFull: Binding.Part = ["run", 22, `local function hu(fo)
+local hv=redis.pcall("ZADD",fo,"XX","0","")
 return type(hv)=="table"and string.sub(hv.err,1,3)=="OOM"
-end`]
-
-const $locksAt: Binding.Part = ["run", 28, `local function fz(ae,cu)
-local l={}
-for g=1,cu do l[g]={record=KEYS[ae+2*g-2],order=KEYS[ae+2*g-1]}end
-return l
 end`]
 
 const $call: Binding.Part = ["server", 4, `local e=redis.call`]
 
-const $stamp: Binding.Part = ["server", 7, `local ek=e("TIME")`]
+const $stamp: Binding.Part = ["server", 7, `local el=e("TIME")`]
 
-const $nowMicros: Binding.Part = ["server", 8, `local ct=ek[1]*1000000+ek[2]`]
+const $nowMicros: Binding.Part = ["server", 8, `local cs=el[1]*1000000+el[2]`]
 
-const $now: Binding.Part = ["server", 9, `local h=(ct-ct%1000)/1000`]
+const $now: Binding.Part = ["server", 9, `local h=(cs-cs%1000)/1000`]
 
-const $texts: Binding.Part = ["server", 12, `local ic={}`]
+const $texts: Binding.Part = ["server", 12, `local ib={}`]
 
-const $text: Binding.Part = ["server", 15, `local function w(ad)
-local cs=ic[ad]or string.format("%.0f",ad)
-ic[ad]=cs
-return cs
+const $text: Binding.Part = ["server", 15, `local function w(ae)
+local cr=ib[ae]or string.format("%.0f",ae)
+ib[ae]=cr
+return cr
 end`]
 
-const $microDigits: Binding.Part = ["server", 22, `local aw=ek[1]..string.sub("00000"..ek[2],-6)`]
+const $microDigits: Binding.Part = ["server", 22, `local av=el[1]..string.sub("00000"..el[2],-6)`]
 
-const $nowDigits: Binding.Part = ["server", 23, `local aq=string.sub(aw,1,-4)`]
+const $nowDigits: Binding.Part = ["server", 23, `local ap=string.sub(av,1,-4)`]
 
-const $wordsOf: Binding.Part = ["server", 30, `local function dd(error)return type(error)=="table"and error.err or tostring(error)end`]
+const $wordsOf: Binding.Part = ["server", 30, `local function ei(error)return type(error)=="table"and error.err or tostring(error)end`]
 
-const $attempt: Binding.Part = ["server", 33, `local function dw(fa,...)
-local bf,al=pcall(fa,...)
-if bf then return al end
-return{"Failed",dd(al)}
+const $attempt: Binding.Part = ["server", 33, `local function dx(fb,...)
+local dv,bf=pcall(fb,...)
+if dv then return bf end
+return{"Failed",ei(bf)}
 end`]
 
-const $reached: Binding.Part = ["settle", 9, `local gd={}`]
+const $reached: Binding.Part = ["settle", 9, `local gc={}`]
 
 const $isReachable: Binding.Part = ["settle", 10, `local function hs(k)
-if gd[k]==nil then
+if gc[k]==nil then
 local cc=string.sub(k,-1)=="~"or redis.pcall("PUBSUB","NUMSUB",k)
-gd[k]=type(cc)~="table"or cc.err~=nil or cc[2]>0
+gc[k]=type(cc)~="table"or cc.err~=nil or cc[2]>0
 end
-return gd[k]
+return gc[k]
 end`]
 
-const $leaver: Binding.Part = ["settle", 19, `local db=""`]
+const $leaver: Binding.Part = ["settle", 19, `local cz=""`]
 
-const $told: Binding.Part = ["settle", 26, `local ap={}`]
+const $told: Binding.Part = ["settle", 26, `local ao={}`]
 
-const $tellToken: Binding.Part = ["settle", 27, `local function ef(k,jz,b,cs)
-ap[#ap+1]=k
-ap[#ap+1]='["'..jz..'","'..b..'","'..cs..'"]'
+const $tellToken: Binding.Part = ["settle", 27, `local function eg(k,jz,b,cr)
+ao[#ao+1]=k
+ao[#ao+1]='["'..jz..'","'..b..'","'..cr..'"]'
 end`]
 
-const $publishTold: Binding.Part = ["settle", 35, `local function cv(bq)
-if#ap==0 then return end
-local id,ge={},{}
-for t=1,#ap,2 do
-local k,bj=ap[t],id[ap[t]]
+const $publishTold: Binding.Part = ["settle", 35, `local function ct(bq)
+if#ao==0 then return end
+local ic,gd={},{}
+for u=1,#ao,2 do
+local k,bj=ao[u],ic[ao[u]]
 if not bj or#bj==64 then
 bj={inbox=k}
-id[k],ge[#ge+1]=bj,bj
+ic[k],gd[#gd+1]=bj,bj
 end
-bj[#bj+1]=ap[t+1]
+bj[#bj+1]=ao[u+1]
 end
-for m,bj in ipairs(ge)do
-local ie='{"v":1,"events":['..table.concat(bj,",").."]}"
-if bj.inbox==db then
-bq[#bq+1]={"Told",ie}
+for l,bj in ipairs(gd)do
+local id='{"v":1,"events":['..table.concat(bj,",").."]}"
+if bj.inbox==cz then
+bq[#bq+1]={"Told",id}
 else
-redis.pcall("PUBLISH",bj.inbox,ie)
+redis.pcall("PUBLISH",bj.inbox,id)
 end
 end
 end`]
 
-const $sweepOrder: Binding.Part = ["settle", 58, `local function gh(a)
+const $sweepOrder: Binding.Part = ["settle", 58, `local function gg(a)
 
 
-local function ig(av)
-local i=e("ZRANGEBYSCORE",a.order,av,av+1000000000000000,"WITHSCORES","LIMIT",0,64+1)
-for t=1,#i,2 do
-local b,d=i[t],i[t+1]-av
-if d>h or t>2*64 then return(t-1)/2,d end
-local f,m,m,n=cx(a,b)
-cg(a,b,f,n)
+local function ie(au)
+local i=e("ZRANGEBYSCORE",a.order,au,au+1000000000000000,"WITHSCORES","LIMIT",0,64+1)
+for u=1,#i,2 do
+local b,d=i[u],i[u+1]-au
+if d>h or u>2*64 then return(u-1)/2,d end
+local f,l,l,m=cv(a,b)
+cf(a,b,f,m)
 end
 return#i/2,nil
 end
@@ -1253,262 +1256,262 @@ end
 
 
 local function ka(bu)
-local bg,as=0,nil
-for m,b in ipairs(e("ZRANGEBYSCORE",a.order,0,4000000000000000,"LIMIT",0,bu))do
-local f,d=cx(a,b)
+local bg,ar=0,nil
+for l,b in ipairs(e("ZRANGEBYSCORE",a.order,0,4000000000000000,"LIMIT",0,bu))do
+local f,d=cv(a,b)
 if d and d>h then
-as=math.min(as or d,d)
+ar=math.min(ar or d,d)
 else
-cg(a,b,f)
+cf(a,b,f)
 bg=bg+1
 end
 end
-return bg,bg==bu and h or as
+return bg,bg==bu and h or ar
 end
 
-local bg,el=ig(4000000000000000)
-local m,kb=ig(6000000000000000)
-local dy,kc=ka(64-bg)
+local bg,em=ie(4000000000000000)
+local l,kb=ie(6000000000000000)
+local dz,kc=ka(64-bg)
 
-if not el then a.others=0 end
-local as=math.min(el or math.huge,kb or math.huge,kc or math.huge)
-a.sweepAt=as<math.huge and w(as)or"0"
-fu(a,h)
+if not em then a.others=0 end
+local ar=math.min(em or math.huge,kb or math.huge,kc or math.huge)
+a.sweepAt=ar<math.huge and w(ar)or"0"
+fv(a,h)
 bl(a)
-return bg+dy,el and el<=h
+return bg+dz,em and em<=h
 end`]
 
-const $seeToFirst: Binding.Part = ["settle", 101, `local function kd(a,b,cj,cd)
-local f,d,m,n,j=cx(a,b)
+const $seeToFirst: Binding.Part = ["settle", 101, `local function kd(a,b,ci,cd)
+local f,d,l,m,j=cv(a,b)
 if f~="w"then
 
 a.first=nil
 e("ZREM",a.order,b)
 return 0
 elseif d<=h then
-cg(a,b,f)
+cf(a,b,f)
 return 0
 end
-local m,af,k,m,aj=cb(j)
-local ih=(af=="1"or k==db)and not cd[b]
-if tonumber(n)>tonumber(a.limit)then
+local l,af,k,l,ai=cb(j)
+local ig=(af=="1"or k==cz)and not cd[b]
+if tonumber(m)>tonumber(a.limit)then
 
-cg(a,b,f)
-ef(k,"overlimit",b,a.limit)
+cf(a,b,f)
+eg(k,"overlimit",b,a.limit)
 return 0
-elseif tonumber(n)>cj then
+elseif tonumber(m)>ci then
 return nil
-elseif ih and k~=db and not hs(k)then
+elseif ig and k~=cz and not hs(k)then
 
 by(a,b,6000000000000000+d,d)
 bl(a)
 return 0
 end
 
-eu(a,b,d+aj,n,j)
+ev(a,b,d+ai,m,j)
 if a.holder==b then
 a.first=nil
 e("ZREM",a.order,b)
 end
-if ih then ef(k,"granted",b,a.last)end
-return n
+if ig then eg(k,"granted",b,a.last)end
+return m
 end`]
 
-const $settleLock: Binding.Part = ["settle", 139, `local function de(a,cd)
+const $settleLock: Binding.Part = ["settle", 139, `local function db(a,cd)
 local bg=0
-if a.holder~=""and a.held==0 then cg(a,a.holder)end
-if a.sweepAt~="0"and tonumber(a.sweepAt)<=h then bg,a.isUnsettled=gh(a)end
-local cj=er(a)
-while cj>0 and a.sweepAt~="0"do
-local ei,bb=hn(a)
-if not ei then
+if a.holder~=""and a.held==0 then cf(a,a.holder)end
+if a.sweepAt~="0"and tonumber(a.sweepAt)<=h then bg,a.isUnsettled=gg(a)end
+local ci=es(a)
+while ci>0 and a.sweepAt~="0"do
+local ej,bb=hn(a)
+if not ej then
 
 a.sweepAt,a.others="0",0
 bl(a)
-return er(a)
+return es(a)
 elseif tonumber(bb)>=4000000000000000 then
-return cj
+return ci
 elseif bg==64 then
 a.isUnsettled=true
 return 0
 else
 bg=bg+1
-local ii=kd(a,ei,cj,cd)
-if not ii then return 0 end
-cj=cj-ii
+local ih=kd(a,ej,ci,cd)
+if not ih then return 0 end
+ci=ci-ih
 end
 end
-return cj
+return ci
 end`]
 
-const $acquire: Binding.Part = ["acquire", 99, `local function kh(ao,b,q,ac,bc,dh,af,k,aa,p)
-if h>=q then return"Late"end
-local j=" "..af.." "..k.." "..aa
-local d,i=h+ac,{}
+const $acquire: Binding.Part = ["acquire", 99, `local function kh(an,b,p,ad,bc,de,af,k,ab,o)
+if h>=p then return"Late"end
+local j=" "..af.." "..k.." "..ab
+local d,i=h+ad,{}
 if#af>1 then d=d+string.sub(af,3)end
 
-if p~="0"and bo>p/1000 and string.sub(p,1,1)~="-"then p="0"end
-if p+0>=0 and bo<=h then
+if o~="0"and bo>o/1000 and string.sub(o,1,1)~="-"then o="0"end
+if o+0>=0 and bo<=h then
 local bh
-bh,i=ik(ao,b,d,j,p=="0"and aw or p)
-if bh then return"Granted",ac,bh end
-local gi=dh and im(ao[1],b,bc,j,i[1])
-if gi then return unpack(gi)end
+bh,i=ij(an,b,d,j,o=="0"and av or o)
+if bh then return"Granted",ad,bh end
+local gh=de and il(an[1],b,bc,j,i[1])
+if gh then return unpack(gh)end
 end
 
-local l,ck,bk,cl,eq,cm={},{},{},false,false,true
-for g,ah in ipairs(ao)do
-local a=cn(ah.keys,b,i[g])
-l[g]=a
-cl=cl or a.entry or a.holder==b
-eq=eq or a.limit~=ah.limit
+local q,cj,bk,ck,er,cl={},{},{},false,false,true
+for g,ag in ipairs(an)do
+local a=cm(ag.keys,b,i[g])
+q[g]=a
+ck=ck or a.entry or a.holder==b
+er=er or a.limit~=ag.limit
 end
 
-if cl then
-local io=string.sub(af,1,1)=="1"
-local u=ij(l,b,ac,bc,io,bk)
-cv()
-if#bk>0 then return"Noted",bk,ck,u end
-return unpack(u)
+if ck then
+local im=string.sub(af,1,1)=="1"
+local x=ii(q,b,ad,bc,im,bk)
+ct()
+if#bk>0 then return"Noted",bk,cj,x end
+return unpack(x)
 end
 
-if eq then
-for g,a in ipairs(l)do il(a,g-1,ao[g].limit,ck)end
+if er then
+for g,a in ipairs(q)do ik(a,g-1,an[g].limit,cj)end
 end
-for m,a in ipairs(l)do
-a.free=er(a)
-cm=cm and not es(a)and(a.sweepAt=="0"or a.free<=0 or not gj(a))
+for l,a in ipairs(q)do
+a.free=es(a)
+cl=cl and not et(a)and(a.sweepAt=="0"or a.free<=0 or not gi(a))
 end
-if not cm then
-for g,a in ipairs(l)do
-a.free=de(a,{})
+if not cl then
+for g,a in ipairs(q)do
+a.free=db(a,{})
 if a.isUnsettled then bk[#bk+1]=g-1 end
 end
-cv()
+ct()
 end
-if string.sub(p,1,1)=="-"then
+if string.sub(o,1,1)=="-"then
 
-for m,a in ipairs(l)do a.free=a.limit-a.others-a.held end
+for l,a in ipairs(q)do a.free=a.limit-a.others-a.held end
 end
-local et,u=true
-for g,a in ipairs(l)do et=et and a.free>=tonumber(ao[g].permits)end
+local eu,x=true
+for g,a in ipairs(q)do eu=eu and a.free>=tonumber(an[g].permits)end
 
-if et then
+if eu then
 local bh={}
-for g,a in ipairs(l)do
-eu(a,b,d,ao[g].permits,ao[g].limit..j,p~="0"and math.abs(p))
+for g,a in ipairs(q)do
+ev(a,b,d,an[g].permits,an[g].limit..j,o~="0"and math.abs(o))
 bh[g]=a.last
 end
-u={"Granted",ac,bh}
-elseif dh and l[1].isVersion1 then
+x={"Granted",ad,bh}
+elseif de and q[1].isVersion1 then
 
-u={"Waiting",math.min(bc,3000),l[1].last,0,dv(l[1])}
-elseif dh then
-local a,ah,bi=l[1],ao[1],h+bc
+x={"Waiting",math.min(bc,3000),q[1].last,0,dw(q[1])}
+elseif de then
+local a,ag,bi=q[1],an[1],h+bc
 a.place=w(a.place+1)
-local di=gk(a,a.place)
-by(a,b,a.place,bi,di>0)
-bz(a,b,"w",bi,a.place,ah.permits,ah.limit..j)
-u={"Waiting",bc,a.last,di,dv(a)}
+local df=gj(a,a.place)
+by(a,b,a.place,bi,df>0)
+bz(a,b,"w",bi,a.place,ag.permits,ag.limit..j)
+x={"Waiting",bc,a.last,df,dw(a)}
 else
-local ev={}
-for g,a in ipairs(l)do
-if a.free<tonumber(ao[g].permits)then ev[#ev+1]={"Blocker",g-1,dv(a)}end
+local ew={}
+for g,a in ipairs(q)do
+if a.free<tonumber(an[g].permits)then ew[#ew+1]={"Blocker",g-1,dw(a)}end
 if a.isChanged then bl(a)end
 end
-u={"Refused",ev}
+x={"Refused",ew}
 end
-if#bk+#ck>0 then return"Noted",bk,ck,u end
-return unpack(u)
+if#bk+#cj>0 then return"Noted",bk,cj,x end
+return unpack(x)
 end`]
 
-const $finish: Binding.Part = ["finish", 43, `local function ki(c,b,q,iw,au,az)
-local f,da=cp(c,b)
+const $finish: Binding.Part = ["finish", 43, `local function ki(c,b,p,iv,at,ay)
+local f,cy=co(c,b)
 if f=="d"then return"Accepted"end
 if f~="l"or c.leader~=b then return"Superseded"end
-if au>0 and e("HGET",c.state,"#unkept")==b then au=0 end
-local gw,dy,fe=ff(c)
-if#gw+#dy>0 then fg(c,gw,dy)end
-local bs=gx(c)
+if at>0 and e("HGET",c.state,"#unkept")==b then at=0 end
+local gv,dz,ff=fg(c)
+if#gv+#dz>0 then fh(c,gv,dz)end
+local bs=gw(c)
 
 e("HDEL",c.state,"#leader","#ends","#ttl","#about")
 
-local dx=#bs>0 and h+iw or 0
-local d=math.max(tonumber(da),q,h+au,dx)
-if d>c.till then cr(c,d)end
-local gy=#bs>0 or au>0
-if gy then e("HSET",c.outcomes,b,az)end
+local dy=#bs>0 and h+iv or 0
+local d=math.max(tonumber(cy),p,h+at,dy)
+if d>c.till then cq(c,d)end
+local gx=#bs>0 or at>0
+if gx then e("HSET",c.outcomes,b,ay)end
 local r=w(d)
-local ai,cq={r,b},{b,"d "..da.." "..aq}
-if#bs>0 then iu(c,bs,b,dx,az,ai,cq)end
-if au>0 then e("HSET",c.state,"#kept",b,"#keep",w(au))end
-for an=1,#ai,1000 do
-local gz=math.min(#ai,an+1000-1)
-r=fh(c.marks,r,unpack(ai,an,gz))
-e("HSET",c.state,unpack(cq,an,gz))
+local ah,cp={r,b},{b,"d "..cy.." "..ap}
+if#bs>0 then it(c,bs,b,dy,ay,ah,cp)end
+if at>0 then e("HSET",c.state,"#kept",b,"#keep",w(at))end
+for am=1,#ah,1000 do
+local gy=math.min(#ah,am+1000-1)
+r=fi(c.marks,r,unpack(ah,am,gy))
+e("HSET",c.state,unpack(cp,am,gy))
 end
 
 e("PEXPIREAT",c.state,r)
-if gy or fe>0 then e("PEXPIREAT",c.outcomes,r)end
-if#bs>0 then fi()end
+if gx or ff>0 then e("PEXPIREAT",c.outcomes,r)end
+if#bs>0 then fj()end
 return"Accepted"
 end`]
 
-const $join: Binding.Part = ["join", 29, `local function kj(c,b,ac,q,k,fr,au,aa)
-if q-h<=0 then return"Late"end
-if fr~=""then
+const $join: Binding.Part = ["join", 29, `local function kj(c,b,ad,p,k,fs,at,ab)
+if p-h<=0 then return"Late"end
+if fs~=""then
 
-local f,da=cp(c,fr)
-if f=="l"or f=="f"then ea(c,fr,tonumber(da))end
+local f,cy=co(c,fs)
+if f=="l"or f=="f"then eb(c,fs,tonumber(cy))end
 end
-local f,da,am=fj(c,b)
-if f then return hd(c,b,ac,aa,f,da,am)end
-if c.kept and au>0 then
-local az=jd(c,au)
-if az then return"Kept",az end
+local f,cy,al=fk(c,b)
+if f then return hc(c,b,ad,ab,f,cy,al)end
+if c.kept and at>0 then
+local ay=je(c,at)
+if ay then return"Kept",ay end
 end
 if c.ends>h then
-local d=h+ac
-if d>c.till then cr(c,d)end
+local d=h+ad
+if d>c.till then cq(c,d)end
 
-local jg=e("EXISTS",c.followers)==1
+local jh=e("EXISTS",c.followers)==1
 e("ZADD",c.followers,w(d),b)
-if not jg then e("PEXPIREAT",c.followers,w(c.till))end
-e("HSET",c.state,b,"f "..q.." "..k)
-return"Follows",ac,c.ends-h
+if not jh then e("PEXPIREAT",c.followers,w(c.till))end
+e("HSET",c.state,b,"f "..p.." "..k)
+return"Follows",ad,c.ends-h
 end
 
 local ce=e("EXISTS",c.state,c.followers,c.marks,c.outcomes)==0
 if not ce then
-fk(c)
-if c.leader then hb(c)end
-ce=cr(c,h+2*ac)
+fl(c)
+if c.leader then ha(c)end
+ce=cq(c,h+2*ad)
 end
-return hc(c,ce,b,q,ac,aa)
+return hb(c,ce,b,p,ad,ab)
 end`]
 
-const $leave: Binding.Part = ["leave", 60, `local function kg(l,k,ab)
+const $leave: Binding.Part = ["leave", 60, `local function kg(q,k,ac)
 local i
-if#ab==1 and ab[1].time==0 then
-local ag,b=l[1].record,ab[1].token
-i=redis.pcall("HMGET",ag,"#","#1",b)
-if hg(ag,b,i)then return{ {"Holder"} }end
-local y=jj(l[1],k,b,i)
+if#ac==1 and ac[1].time==0 then
+local aj,b=q[1].record,ac[1].token
+i=redis.pcall("HMGET",aj,"#","#1",b)
+if hf(aj,b,i)then return{ {"Holder"} }end
+local y=jk(q[1],k,b,i)
 if y then return y end
-elseif#ab>1 and ji(ab)then
-local y=hi(l,ab[1].token)
+elseif#ac>1 and jj(ac)then
+local l,y=hh(1,#q,ac[1].token)
 if y then return y end
 end
-local ch,y,cm=gs(l,ab,i),{},true
-for g,s in ipairs(ab)do
-y[g]=ez(ch,s,jh,s.token,s.time)
+local cg,y,cl=gr(q,ac,i),{},true
+for g,s in ipairs(ac)do
+y[g]=fa(cg,s,ji,s.token,s.time)
 
-if y[g][1]=="Holder"or y[g][1]=="Waiter"then db=k end
-local a=ch[s.lock+1]
-if a.record then cm=cm and not a.isQueued and not es(a)end
+if y[g][1]=="Holder"or y[g][1]=="Waiter"then cz=k end
+local a=cg[s.lock+1]
+if a.record then cl=cl and not a.isQueued and not et(a)end
 end
-if not cm then
-for m,ds in ipairs(gt(ch,ab,y,{}))do y[#y+1]=ds end
+if not cl then
+for l,dq in ipairs(gs(cg,ac,y,{}))do y[#y+1]=dq end
 end
 return y
 end`]
@@ -1531,64 +1534,64 @@ export interface AcquireInput {
 /** Grants all claims or none. With `wait`, which needs a single claim, it queues a token that cannot be granted. A known token is answered like a renewal, so a copy of the command changes nothing. From `notAfter` on it refuses (R3). */
 export const acquire = Binding.script({
   name: "acquire",
-  sha: "5f91d2739ad4af2cbd4ae0e5ce4f86fe8920082d",
+  sha: "9f5207cc5544640755ae8f881754d08177f0fd26",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["acquire", 99, `local b,q,ac,bc,dh,af,k,aa,p=ARGV[1],ARGV[2]+0,ARGV[3]+0,ARGV[4]+0,ARGV[5] == "1",ARGV[6],ARGV[7],ARGV[8],ARGV[9]
-local ao={}
-for g,s in ipairs(cjson.decode(ARGV[10])) do ao[g]={keys={record=KEYS[g*2-1],order=KEYS[g*2]},permits=s[1],limit=s[2]} end`],
+    ["acquire", 99, `local b,p,ad,bc,de,af,k,ab,o=ARGV[1],ARGV[2]+0,ARGV[3]+0,ARGV[4]+0,ARGV[5] == "1",ARGV[6],ARGV[7],ARGV[8],ARGV[9]
+local an={}
+for g,s in ipairs(cjson.decode(ARGV[10])) do an[g]={keys={record=KEYS[g*2-1],order=KEYS[g*2]},permits=s[1],limit=s[2]} end`],
     $nowMicros,
     $now,
-    ["acquire", 100, `if h>=q then return cjson.encode({aq,"Late"})end
-local j=" "..af.." "..k.." "..aa
-local d,i=h+ac,{}
+    ["acquire", 100, `if h>=p then return cjson.encode({ap,"Late"})end
+local j=" "..af.." "..k.." "..ab
+local d,i=h+ad,{}
 if#af>1 then d=d+string.sub(af,3)end
 
 `],
     $isStill,
     $readNote,
     $shutUntil,
-    ["acquire", 105, `if p~="0"and bo>p/1000 and string.sub(p,1,1)~="-"then p="0"end
+    ["acquire", 105, `if o~="0"and bo>o/1000 and string.sub(o,1,1)~="-"then o="0"end
 `],
     $texts,
-    ["acquire", 106, `if p+0>=0 and bo<=h then
+    ["acquire", 106, `if o+0>=0 and bo<=h then
 local bh
 `],
     $text,
     $holdNew,
     $readFree,
     $holdAlone,
-    ["acquire", 108, `bh,i=ik(ao,b,d,j,p=="0"and aw or p)
-if bh then return cjson.encode({aq,"Granted",ac,bh})end
+    ["acquire", 108, `bh,i=ij(an,b,d,j,o=="0"and av or o)
+if bh then return cjson.encode({ap,"Granted",ad,bh})end
 `],
     $readHeld,
     $queueBehind,
-    ["acquire", 110, `local gi=dh and im(ao[1],b,bc,j,i[1])
-if gi then return cjson.encode({aq,unpack(gi)})end
+    ["acquire", 110, `local gh=de and il(an[1],b,bc,j,i[1])
+if gh then return cjson.encode({ap,unpack(gh)})end
 end
 
-local l,ck,bk,cl,eq,cm={},{},{},false,false,true
+local q,cj,bk,ck,er,cl={},{},{},false,false,true
 `],
     $version1Key,
     $version1Holders,
     $readVersion1,
     $openLock,
-    ["acquire", 115, `for g,ah in ipairs(ao)do
-local a=cn(ah.keys,b,i[g])
-l[g]=a
-cl=cl or a.entry or a.holder==b
-eq=eq or a.limit~=ah.limit
+    ["acquire", 115, `for g,ag in ipairs(an)do
+local a=cm(ag.keys,b,i[g])
+q[g]=a
+ck=ck or a.entry or a.holder==b
+er=er or a.limit~=ag.limit
 end
 
 `],
     $leaver,
     $told,
     $reached,
-    ["acquire", 122, `if cl then
-local io=string.sub(af,1,1)=="1"
+    ["acquire", 122, `if ck then
+local im=string.sub(af,1,1)=="1"
 `],
     $readToken,
     $findToken,
@@ -1613,15 +1616,15 @@ local io=string.sub(af,1,1)=="1"
     $firstEnd,
     $answerToken,
     $acquireAgain,
-    ["acquire", 124, `local u=ij(l,b,ac,bc,io,bk)
+    ["acquire", 124, `local x=ii(q,b,ad,bc,im,bk)
 `],
     $publishTold,
-    ["acquire", 125, `cv()
-if#bk>0 then return cjson.encode({aq,"Noted",bk,ck,u})end
-return cjson.encode({aq,unpack(u)})
+    ["acquire", 125, `ct()
+if#bk>0 then return cjson.encode({ap,"Noted",bk,cj,x})end
+return cjson.encode({ap,unpack(x)})
 end
 
-if eq then
+if er then
 `],
     $readToken,
     $writeLock,
@@ -1630,18 +1633,18 @@ if eq then
     $outlive,
     $sweepOrder,
     $setLimit,
-    ["acquire", 131, `for g,a in ipairs(l)do il(a,g-1,ao[g].limit,ck)end
+    ["acquire", 131, `for g,a in ipairs(q)do ik(a,g-1,an[g].limit,cj)end
 end
 `],
     $freePermits,
     $isOver,
     $firstInOrder,
     $isQueued,
-    ["acquire", 133, `for m,a in ipairs(l)do
-a.free=er(a)
-cm=cm and not es(a)and(a.sweepAt=="0"or a.free<=0 or not gj(a))
+    ["acquire", 133, `for l,a in ipairs(q)do
+a.free=es(a)
+cl=cl and not et(a)and(a.sweepAt=="0"or a.free<=0 or not gi(a))
 end
-if not cm then
+if not cl then
 `],
     $writeLock,
     $forgetToken,
@@ -1657,22 +1660,22 @@ if not cm then
     $holdLock,
     $seeToFirst,
     $settleLock,
-    ["acquire", 138, `for g,a in ipairs(l)do
-a.free=de(a,{})
+    ["acquire", 138, `for g,a in ipairs(q)do
+a.free=db(a,{})
 if a.isUnsettled then bk[#bk+1]=g-1 end
 end
 `],
     $publishTold,
-    ["acquire", 142, `cv()
+    ["acquire", 142, `ct()
 end
-if string.sub(p,1,1)=="-"then
+if string.sub(o,1,1)=="-"then
 
-for m,a in ipairs(l)do a.free=a.limit-a.others-a.held end
+for l,a in ipairs(q)do a.free=a.limit-a.others-a.held end
 end
-local et,u=true
-for g,a in ipairs(l)do et=et and a.free>=tonumber(ao[g].permits)end
+local eu,x=true
+for g,a in ipairs(q)do eu=eu and a.free>=tonumber(an[g].permits)end
 
-if et then
+if eu then
 local bh={}
 `],
     $text,
@@ -1681,54 +1684,54 @@ local bh={}
     $placeToken,
     $writeToken,
     $holdLock,
-    ["acquire", 153, `for g,a in ipairs(l)do
-eu(a,b,d,ao[g].permits,ao[g].limit..j,p~="0"and math.abs(p))
+    ["acquire", 153, `for g,a in ipairs(q)do
+ev(a,b,d,an[g].permits,an[g].limit..j,o~="0"and math.abs(o))
 bh[g]=a.last
 end
-u={"Granted",ac,bh}
-elseif dh and l[1].isVersion1 then
+x={"Granted",ad,bh}
+elseif de and q[1].isVersion1 then
 
 `],
     $readToken,
     $parseAbout,
     $firstEnd,
-    ["acquire", 160, `u={"Waiting",math.min(bc,3000),l[1].last,0,dv(l[1])}
-elseif dh then
-local a,ah,bi=l[1],ao[1],h+bc
+    ["acquire", 160, `x={"Waiting",math.min(bc,3000),q[1].last,0,dw(q[1])}
+elseif de then
+local a,ag,bi=q[1],an[1],h+bc
 `],
     $text,
     ["acquire", 163, `a.place=w(a.place+1)
 `],
     $countBefore,
-    ["acquire", 164, `local di=gk(a,a.place)
+    ["acquire", 164, `local df=gj(a,a.place)
 `],
     $writeLock,
     $outlive,
     $placeToken,
-    ["acquire", 165, `by(a,b,a.place,bi,di>0)
+    ["acquire", 165, `by(a,b,a.place,bi,df>0)
 `],
     $writeToken,
-    ["acquire", 166, `bz(a,b,"w",bi,a.place,ah.permits,ah.limit..j)
+    ["acquire", 166, `bz(a,b,"w",bi,a.place,ag.permits,ag.limit..j)
 `],
     $readToken,
     $parseAbout,
     $firstEnd,
-    ["acquire", 167, `u={"Waiting",bc,a.last,di,dv(a)}
+    ["acquire", 167, `x={"Waiting",bc,a.last,df,dw(a)}
 else
-local ev={}
+local ew={}
 `],
     $readToken,
     $parseAbout,
     $firstEnd,
     $writeLock,
-    ["acquire", 170, `for g,a in ipairs(l)do
-if a.free<tonumber(ao[g].permits)then ev[#ev+1]={"Blocker",g-1,dv(a)}end
+    ["acquire", 170, `for g,a in ipairs(q)do
+if a.free<tonumber(an[g].permits)then ew[#ew+1]={"Blocker",g-1,dw(a)}end
 if a.isChanged then bl(a)end
 end
-u={"Refused",ev}
+x={"Refused",ew}
 end
-if#bk+#ck>0 then return cjson.encode({aq,"Noted",bk,ck,u})end
-return cjson.encode({aq,unpack(u)})`]
+if#bk+#cj>0 then return cjson.encode({ap,"Noted",bk,cj,x})end
+return cjson.encode({ap,unpack(x)})`]
   ],
   keys: (input: AcquireInput) => {
     const keys: Array<string> = []
@@ -1754,36 +1757,36 @@ export interface AgeInput {
 /** Notes how long a process has watched this server, unless another process has watched it for longer. Returns the note. */
 export const age = Binding.script({
   name: "age",
-  sha: "e663f19e8fe866a9e1d4c09e0c50651459c3f284",
+  sha: "f39ce3313681f5a276ea7a9201e2df9193268590",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["age", 24, `local o,ay,bp,co,ca,cw,gl={note=KEYS[1]},ARGV[1],ARGV[2],ARGV[3],ARGV[4],ARGV[5]+0,ARGV[6] == "1"`],
+    ["age", 24, `local n,ax,bp,cn,ca,cu,gk={note=KEYS[1]},ARGV[1],ARGV[2],ARGV[3],ARGV[4],ARGV[5]+0,ARGV[6] == "1"`],
     $isStill,
-    ["age", 25, `local gm=ew(ay,bp,co)
-local dj,gn=e("INFO","server"),e("INFO","replication")
+    ["age", 25, `local gl=ex(ax,bp,cn)
+local dg,gm=e("INFO","server"),e("INFO","replication")
 `],
     $readNote,
-    ["age", 27, `local ex,go,gp,ip=gq(o.note)
-if ex and ew(ex,go,"")then
-if not gm or gl and ca~=gp then cw=0 end
-ay,bp,ca,cw=ex,go,gp,math.max(ip,cw)
+    ["age", 27, `local ey,gn,go,io=gp(n.note)
+if ey and ex(ey,gn,"")then
+if not gl or gk and ca~=go then cu=0 end
+ax,bp,ca,cu=ey,gn,go,math.max(io,cu)
 else
-if not gm or gl then cw=0 end
-ay=string.match(dj,"run_id:(%w+)")
-bp=string.match(gn,"master_replid2:(%w+)")or"0"
-ca=aw
+if not gl or gk then cu=0 end
+ax=string.match(dg,"run_id:(%w+)")
+bp=string.match(gm,"master_replid2:(%w+)")or"0"
+ca=av
 end
 
 `],
     $texts,
     $text,
-    ["age", 38, `redis.pcall("HSET",o.note,"age",ay.." "..bp.." "..ca.." "..w(cw))
-local iq=string.match(dj,"uptime_in_seconds:(%-?%d+)")or 0
-co=string.match(gn,"master_replid:(%w+)")or""
-return cjson.encode({aq,"Age",ay,bp,co,ca,cw,math.max(0,1000*iq)})`]
+    ["age", 38, `redis.pcall("HSET",n.note,"age",ax.." "..bp.." "..ca.." "..w(cu))
+local ip=string.match(dg,"uptime_in_seconds:(%-?%d+)")or 0
+cn=string.match(gm,"master_replid:(%w+)")or""
+return cjson.encode({ap,"Age",ax,bp,cn,ca,cu,math.max(0,1000*ip)})`]
   ],
   keys: (input: AgeInput) => [...input.keys],
   args: (input) => [input.run, input.former, input.history, input.mark, Math.ceil(input.watchedMillis), input.losesWithData ? 1 : 0],
@@ -1797,20 +1800,20 @@ export interface DropKeptInput {
 /** Deletes the cached outcome, and prevents the present run from caching one, because it may have begun before the data changed. The followers of that run still get its outcome. */
 export const dropKept = Binding.script({
   name: "dropKept",
-  sha: "b17fdc1bd6d46f2f8a000ba924632e0a2db1a874",
+  sha: "2c16657875e0ac56075f296290e89f11a86e1ff3",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
     ["dropKept", 4, `local c={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]}`],
-    ["dropKept", 5, `local dk,br=unpack(e("HMGET",c.state,"#leader","#kept"))
+    ["dropKept", 5, `local dh,br=unpack(e("HMGET",c.state,"#leader","#kept"))
 
 e("HLEN",c.outcomes)
 e("HDEL",c.state,"#kept","#keep")
 if br then e("HDEL",c.outcomes,br)end
-if dk then e("HSET",c.state,"#unkept",dk)end`],
-    ["dropKept", 5, `return cjson.encode({aq})`]
+if dh then e("HSET",c.state,"#unkept",dh)end`],
+    ["dropKept", 5, `return cjson.encode({ap})`]
   ],
   keys: (input: DropKeptInput) => [...input.flight],
   args: () => [],
@@ -1825,7 +1828,7 @@ export interface FetchInput {
 /** Reads the outcome for a token that has followed, of any size. Changes nothing. */
 export const fetch = Binding.script({
   name: "fetch",
-  sha: "b1d39b85fda703a73081bf5dce22168786947c49",
+  sha: "3e19b259daa516f0aa17d14fdcdda4c9cff7a74d",
   parts: [
     $call,
     $stamp,
@@ -1836,11 +1839,11 @@ export const fetch = Binding.script({
     $readFlight,
     $refuseForeign,
     $openFlight,
-    ["fetch", 6, `local f,m,am=cp(c,b)
+    ["fetch", 6, `local f,l,al=co(c,b)
 if f=="o"then`],
     $readOutcome,
-    ["fetch", 7, `return{aq,gv(c,am)}end
-return{aq,"Gone"}`]
+    ["fetch", 7, `return{ap,gu(c,al)}end
+return{ap,"Gone"}`]
   ],
   keys: (input: FetchInput) => [...input.flight],
   args: (input) => [input.token],
@@ -1860,29 +1863,29 @@ export interface FinishInput {
 /** Ends the flight, and notifies the followers, which can read the payload for a while. A copy finds the mark of the first command, and has the same answer (R33). */
 export const finish = Binding.script({
   name: "finish",
-  sha: "d1e6c7bd3ff005e89f03fd1e1a055699c8053fdf",
+  sha: "fc43a7b05d9a6f082319b296fd92324f6e35f3ca",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["finish", 43, `local c,b,q,iw,au,az={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1],ARGV[2]+0,ARGV[3]+0,ARGV[4]+0,ARGV[5]`],
+    ["finish", 43, `local c,b,p,iv,at,ay={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1],ARGV[2]+0,ARGV[3]+0,ARGV[4]+0,ARGV[5]`],
     $partOf,
     $readFlight,
     $refuseForeign,
     $openFlight,
-    ["finish", 44, `local f,da=cp(c,b)
-if f=="d"then return cjson.encode({aq,"Accepted"})end
-if f~="l"or c.leader~=b then return cjson.encode({aq,"Superseded"})end
-if au>0 and e("HGET",c.state,"#unkept")==b then au=0 end
+    ["finish", 44, `local f,cy=co(c,b)
+if f=="d"then return cjson.encode({ap,"Accepted"})end
+if f~="l"or c.leader~=b then return cjson.encode({ap,"Superseded"})end
+if at>0 and e("HGET",c.state,"#unkept")==b then at=0 end
 `],
     $findOver,
-    ["finish", 48, `local gw,dy,fe=ff(c)
+    ["finish", 48, `local gv,dz,ff=fg(c)
 `],
     $nowMicros,
     $now,
     $texts,
-    ["finish", 49, `if#gw+#dy>0 then`],
+    ["finish", 49, `if#gv+#dz>0 then`],
     $readPart,
     $lastOf,
     $text,
@@ -1891,48 +1894,48 @@ if au>0 and e("HGET",c.state,"#unkept")==b then au=0 end
     $buryPart,
     $removePart,
     $sweepFlight,
-    ["finish", 49, `fg(c,gw,dy)end
+    ["finish", 49, `fh(c,gv,dz)end
 `],
     $livingFollowers,
-    ["finish", 50, `local bs=gx(c)
+    ["finish", 50, `local bs=gw(c)
 
 e("HDEL",c.state,"#leader","#ends","#ttl","#about")
 
-local dx=#bs>0 and h+iw or 0
-local d=math.max(tonumber(da),q,h+au,dx)
+local dy=#bs>0 and h+iv or 0
+local d=math.max(tonumber(cy),p,h+at,dy)
 if d>c.till then`],
     $lastOf,
     $text,
     $raise,
-    ["finish", 56, `cr(c,d)end
-local gy=#bs>0 or au>0
-if gy then e("HSET",c.outcomes,b,az)end
+    ["finish", 56, `cq(c,d)end
+local gx=#bs>0 or at>0
+if gx then e("HSET",c.outcomes,b,ay)end
 `],
     $text,
     ["finish", 59, `local r=w(d)
-local ai,cq={r,b},{b,"d "..da.." "..aq}
+local ah,cp={r,b},{b,"d "..cy.." "..ap}
 `],
     $outbox,
     ["finish", 61, `if#bs>0 then`],
     $tellPart,
     $tellOutcome,
     $serveFollowers,
-    ["finish", 61, `iu(c,bs,b,dx,az,ai,cq)end
-if au>0 then e("HSET",c.state,"#kept",b,"#keep",w(au))end
+    ["finish", 61, `it(c,bs,b,dy,ay,ah,cp)end
+if at>0 then e("HSET",c.state,"#kept",b,"#keep",w(at))end
 `],
     $addDeadlines,
-    ["finish", 63, `for an=1,#ai,1000 do
-local gz=math.min(#ai,an+1000-1)
-r=fh(c.marks,r,unpack(ai,an,gz))
-e("HSET",c.state,unpack(cq,an,gz))
+    ["finish", 63, `for am=1,#ah,1000 do
+local gy=math.min(#ah,am+1000-1)
+r=fi(c.marks,r,unpack(ah,am,gy))
+e("HSET",c.state,unpack(cp,am,gy))
 end
 
 e("PEXPIREAT",c.state,r)
-if gy or fe>0 then e("PEXPIREAT",c.outcomes,r)end
+if gx or ff>0 then e("PEXPIREAT",c.outcomes,r)end
 if#bs>0 then`],
     $publish,
-    ["finish", 71, `fi()end
-return cjson.encode({aq,"Accepted"})`]
+    ["finish", 71, `fj()end
+return cjson.encode({ap,"Accepted"})`]
   ],
   keys: (input: FinishInput) => [...input.flight],
   args: (input) => [input.token, Math.ceil(input.notAfter), Math.ceil(input.retentionMillis), Math.ceil(input.keepMillis), input.payload],
@@ -1956,26 +1959,26 @@ export interface JoinInput {
 /** Makes the token the leader if there is none, and a follower otherwise. A known token is answered like a renewal, so a copy of the command changes nothing. From `notAfter` on it refuses (R3). */
 export const join = Binding.script({
   name: "join",
-  sha: "ebc37c9e26388ee62bf2d3fc5d23e030c47e39c2",
+  sha: "fbe1a50494582bd52890bd28b6374408b01358f1",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["join", 29, `local c,b,ac,q,k,fr,au,aa={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1],ARGV[2]+0,ARGV[3],ARGV[4],ARGV[5],ARGV[6]+0,ARGV[7]`],
+    ["join", 29, `local c,b,ad,p,k,fs,at,ab={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1],ARGV[2]+0,ARGV[3],ARGV[4],ARGV[5],ARGV[6]+0,ARGV[7]`],
     $nowMicros,
     $now,
-    ["join", 30, `if q-h<=0 then return{aq,"Late"}end
+    ["join", 30, `if p-h<=0 then return{ap,"Late"}end
 `],
     $texts,
-    ["join", 31, `if fr~=""then
+    ["join", 31, `if fs~=""then
 
 `],
     $partOf,
     $readFlight,
     $refuseForeign,
     $openFlight,
-    ["join", 33, `local f,da=cp(c,fr)
+    ["join", 33, `local f,cy=co(c,fs)
 if f=="l"or f=="f"then`],
     $lastOf,
     $text,
@@ -1983,12 +1986,12 @@ if f=="l"or f=="f"then`],
     $addDeadlines,
     $buryPart,
     $removePart,
-    ["join", 34, `ea(c,fr,tonumber(da))end
+    ["join", 34, `eb(c,fs,tonumber(cy))end
 end
 `],
     $partOf,
     $readFlight,
-    ["join", 36, `local f,da,am=fj(c,b)
+    ["join", 36, `local f,cy,al=fk(c,b)
 if f then`],
     $lastOf,
     $text,
@@ -2002,35 +2005,35 @@ if f then`],
     $leadFlight,
     $readOutcome,
     $renewPart,
-    ["join", 37, `return{aq,hd(c,b,ac,aa,f,da,am)}end
-if c.kept and au>0 then
+    ["join", 37, `return{ap,hc(c,b,ad,ab,f,cy,al)}end
+if c.kept and at>0 then
 `],
     $readKept,
-    ["join", 39, `local az=jd(c,au)
-if az then return{aq,"Kept",az}end
+    ["join", 39, `local ay=je(c,at)
+if ay then return{ap,"Kept",ay}end
 end
 if c.ends>h then
-local d=h+ac
+local d=h+ad
 if d>c.till then`],
     $lastOf,
     $text,
     $raise,
-    ["join", 44, `cr(c,d)end
+    ["join", 44, `cq(c,d)end
 
-local jg=e("EXISTS",c.followers)==1
+local jh=e("EXISTS",c.followers)==1
 `],
     $text,
     ["join", 47, `e("ZADD",c.followers,w(d),b)
-if not jg then e("PEXPIREAT",c.followers,w(c.till))end
-e("HSET",c.state,b,"f "..q.." "..k)
-return{aq,"Follows",ac,c.ends-h}
+if not jh then e("PEXPIREAT",c.followers,w(c.till))end
+e("HSET",c.state,b,"f "..p.." "..k)
+return{ap,"Follows",ad,c.ends-h}
 end
 
 local ce=e("EXISTS",c.state,c.followers,c.marks,c.outcomes)==0
 if not ce then
 `],
     $refuseForeign,
-    ["join", 55, `fk(c)
+    ["join", 55, `fl(c)
 if c.leader then`],
     $readPart,
     $lastOf,
@@ -2040,18 +2043,18 @@ if c.leader then`],
     $buryPart,
     $removePart,
     $forgetLeader,
-    ["join", 56, `hb(c)end
+    ["join", 56, `ha(c)end
 `],
     $lastOf,
     $text,
     $raise,
-    ["join", 57, `ce=cr(c,h+2*ac)
+    ["join", 57, `ce=cq(c,h+2*ad)
 end
 `],
     $text,
     $countFollowers,
     $leadFlight,
-    ["join", 59, `return{aq,hc(c,ce,b,q,ac,aa)}`]
+    ["join", 59, `return{ap,hb(c,ce,b,p,ad,ab)}`]
   ],
   keys: (input: JoinInput) => [...input.flight],
   args: (input) => [input.token, Math.ceil(input.ttlMillis), Math.ceil(input.notAfter), input.inbox, input.gaveUp, Math.ceil(input.keepMillis), input.metadata],
@@ -2068,17 +2071,17 @@ export interface LeaveInput {
 /** Releases holders and cancels waiters: removes each token, then grants the permits that this frees. A tombstone prevents a late copy of an acquire from creating the token again (R15). A reservation keeps others out, although no process works under it. */
 export const leave = Binding.script({
   name: "leave",
-  sha: "815f7034ae9c327edf5a233a628128ec27f77471",
+  sha: "35f76e9e20dc63893814d7c112139ee0c5ce1a39",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
     ["leave", 60, `local k=ARGV[1]
-local l={}
-for g=1,#KEYS/2 do l[g]={record=KEYS[g*2-1],order=KEYS[g*2]} end
-local ab={}
-for g,s in ipairs(cjson.decode(ARGV[2])) do ab[g]={lock=s[1],token=s[2],time=s[3]} end`],
+local q={}
+for g=1,#KEYS/2 do q[g]={record=KEYS[g*2-1],order=KEYS[g*2]} end
+local ac={}
+for g,s in ipairs(cjson.decode(ARGV[2])) do ac[g]={lock=s[1],token=s[2],time=s[3]} end`],
     ["leave", 61, `local i
 `],
     $parsed,
@@ -2092,13 +2095,13 @@ for g,s in ipairs(cjson.decode(ARGV[2])) do ab[g]={lock=s[1],token=s[2],time=s[3
     $leaver,
     $told,
     $isOneRelease,
-    ["leave", 62, `if#ab==1 and ab[1].time==0 then
-local ag,b=l[1].record,ab[1].token
-i=redis.pcall("HMGET",ag,"#","#1",b)
+    ["leave", 62, `if#ac==1 and ac[1].time==0 then
+local aj,b=q[1].record,ac[1].token
+i=redis.pcall("HMGET",aj,"#","#1",b)
 `],
     $heldAlone,
     $leaveAlone,
-    ["leave", 65, `if hg(ag,b,i)then return cjson.encode({aq,{ {"Holder"} }})end
+    ["leave", 65, `if hf(aj,b,i)then return cjson.encode({ap,{ {"Holder"} }})end
 `],
     $readHeld,
     $isReachable,
@@ -2106,14 +2109,14 @@ i=redis.pcall("HMGET",ag,"#","#1",b)
     $tellToken,
     $publishTold,
     $handOff,
-    ["leave", 66, `local y=jj(l[1],k,b,i)
-if y then return cjson.encode({aq,y})end
-elseif#ab>1 and ji(ab)then
+    ["leave", 66, `local y=jk(q[1],k,b,i)
+if y then return cjson.encode({ap,y})end
+elseif#ac>1 and jj(ac)then
 `],
     $heldAlone,
     $leaveSeveral,
-    ["leave", 69, `local y=hi(l,ab[1].token)
-if y then return cjson.encode({aq,y})end
+    ["leave", 69, `local l,y=hh(1,#q,ac[1].token)
+if y then return cjson.encode({ap,y})end
 end
 `],
     $wordsOf,
@@ -2123,7 +2126,7 @@ end
     $readVersion1,
     $openLock,
     $openAll,
-    ["leave", 72, `local ch,y,cm=gs(l,ab,i),{},true
+    ["leave", 72, `local cg,y,cl=gr(q,ac,i),{},true
 `],
     $stepOn,
     $readToken,
@@ -2139,14 +2142,14 @@ end
     $forgetToken,
     $leaveLock,
     $isOver,
-    ["leave", 73, `for g,s in ipairs(ab)do
-y[g]=ez(ch,s,jh,s.token,s.time)
+    ["leave", 73, `for g,s in ipairs(ac)do
+y[g]=fa(cg,s,ji,s.token,s.time)
 
-if y[g][1]=="Holder"or y[g][1]=="Waiter"then db=k end
-local a=ch[s.lock+1]
-if a.record then cm=cm and not a.isQueued and not es(a)end
+if y[g][1]=="Holder"or y[g][1]=="Waiter"then cz=k end
+local a=cg[s.lock+1]
+if a.record then cl=cl and not a.isQueued and not et(a)end
 end
-if not cm then
+if not cl then
 `],
     $sweepOrder,
     $freePermits,
@@ -2157,9 +2160,9 @@ if not cm then
     $settleLock,
     $publishTold,
     $settleAll,
-    ["leave", 81, `for m,ds in ipairs(gt(ch,ab,y,{}))do y[#y+1]=ds end
+    ["leave", 81, `for l,dq in ipairs(gs(cg,ac,y,{}))do y[#y+1]=dq end
 end
-return cjson.encode({aq,y})`]
+return cjson.encode({ap,y})`]
   ],
   keys: (input: LeaveInput) => {
     const keys: Array<string> = []
@@ -2180,28 +2183,28 @@ export interface LeaveFlightInput {
 /** Removes a token, and prevents a late copy of its join from restoring it until `buriedUntil`. If the token led, the followers are notified, and the first one that asks becomes the leader (R34). */
 export const leaveFlight = Binding.script({
   name: "leaveFlight",
-  sha: "615da339e698807c5b988d844f047e23b0d8f02a",
+  sha: "c1aefac21230854ef64cb218afedb14d822c5465",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["leaveFlight", 6, `local c,b,jk={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1],ARGV[2]+0`],
+    ["leaveFlight", 6, `local c,b,jl={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1],ARGV[2]+0`],
     $partOf,
     $readFlight,
     $refuseForeign,
     $openFlight,
-    ["leaveFlight", 7, `local f,q=cp(c,b)
+    ["leaveFlight", 7, `local f,p=co(c,b)
 
 e("HDEL",c.state,"#")
 `],
     $findOver,
-    ["leaveFlight", 10, `local ai,ba=ff(c)
+    ["leaveFlight", 10, `local ah,az=fg(c)
 `],
     $nowMicros,
     $now,
     $texts,
-    ["leaveFlight", 11, `if#ai+#ba>0 then
+    ["leaveFlight", 11, `if#ah+#az>0 then
 `],
     $readPart,
     $lastOf,
@@ -2211,10 +2214,10 @@ e("HDEL",c.state,"#")
     $buryPart,
     $removePart,
     $sweepFlight,
-    ["leaveFlight", 12, `fg(c,ai,ba)
-f,q=cp(c,b)
+    ["leaveFlight", 12, `fh(c,ah,az)
+f,p=co(c,b)
 end
-if f and f~="l"and f~="f"then return cjson.encode({aq})end
+if f and f~="l"and f~="f"then return cjson.encode({ap})end
 `],
     $outbox,
     ["leaveFlight", 16, `if c.leader==b then
@@ -2222,9 +2225,9 @@ if f and f~="l"and f~="f"then return cjson.encode({aq})end
     $livingFollowers,
     $readPart,
     $tellPart,
-    ["leaveFlight", 17, `for m,hk in ipairs(gx(c))do
-local fc,m,k=dn(c,hk)
-if fc then fd(k,"moved",hk)end
+    ["leaveFlight", 17, `for l,hk in ipairs(gw(c))do
+local fd,l,k=dk(c,hk)
+if fd then fe(k,"moved",hk)end
 end
 end
 `],
@@ -2234,14 +2237,14 @@ end
     $addDeadlines,
     $buryPart,
     $removePart,
-    ["leaveFlight", 22, `ea(c,b,tonumber(q or jk))
+    ["leaveFlight", 22, `eb(c,b,tonumber(p or jl))
 `],
     $closeFlight,
-    ["leaveFlight", 23, `iy(c)
+    ["leaveFlight", 23, `ix(c)
 `],
     $publish,
-    ["leaveFlight", 24, `fi()`],
-    ["leaveFlight", 24, `return cjson.encode({aq})`]
+    ["leaveFlight", 24, `fj()`],
+    ["leaveFlight", 24, `return cjson.encode({ap})`]
   ],
   keys: (input: LeaveFlightInput) => [...input.flight],
   args: (input) => [input.token, Math.ceil(input.buriedUntil)],
@@ -2257,58 +2260,58 @@ export interface LookInput {
 /** Reads the holders and the waiters, one part after the other. Tokens are secrets, so the reply has none (R19). */
 export const look = Binding.script({
   name: "look",
-  sha: "a53955b7754d2713c12c7da6d0ece5700d7700ad",
+  sha: "5fac668868deb16df556623936fc62d724ad24cd",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["look", 25, `local o,an={record=KEYS[1],order=KEYS[2]},ARGV[1]`],
+    ["look", 25, `local n,am={record=KEYS[1],order=KEYS[2]},ARGV[1]`],
     $nowMicros,
     $now,
     $version1Key,
     $version1Holders,
     $readVersion1,
     $openLock,
-    ["look", 26, `local a,ci,fw=cn(o,"",nil,true),{},0
-local function fx(d,ad,n,j)
+    ["look", 26, `local a,ch,fx=cm(n,"",nil,true),{},0
+local function fy(d,ae,m,j)
 `],
     $parseAbout,
-    ["look", 28, `local v,m,k,aa,aj=cb(j)
-local ho=math.max(0,d-aj-h)
-local jo=d-h-ho
+    ["look", 28, `local t,l,k,ab,ai=cb(j)
+local ho=math.max(0,d-ai-h)
+local jp=d-h-ho
 local br=k=="-"and 1 or 0
-ci[#ci+1]={"SeenHolder",ad,tonumber(n),v,ho,jo,br,aa}
+ch[#ch+1]={"SeenHolder",ae,tonumber(m),t,ho,jp,br,ab}
 end
 if a.isVersion1 then
-for m,ar in ipairs(hl(o,"50"))do
-fx(string.match(ar,"^(%d+) (%d+) (%d+) (.*)$"))
+for l,aq in ipairs(hl(n,"50"))do
+fy(string.match(aq,"^(%d+) (%d+) (%d+) (.*)$"))
 end
-return cjson.encode({aq,"Seen",a.limit,e("ZCARD",ed(o,"queue")),a.last,ci,""})
+return cjson.encode({ap,"Seen",a.limit,e("ZCARD",ee(n,"queue")),a.last,ch,""})
 end
 
 
-local bb,ee=string.match(an,"^(%d+) (%d+)$")
-if not bb and a.held>0 then fx(a.ends,a.fence,a.held,a.about)end
-bb,ee=bb or"0",ee or"0"
+local bb,ef=string.match(am,"^(%d+) (%d+)$")
+if not bb and a.held>0 then fy(a.ends,a.fence,a.held,a.about)end
+bb,ef=bb or"0",ef or"0"
 `],
     $texts,
     $text,
-    ["look", 45, `local av=e("ZRANGEBYSCORE",a.order,bb,"("..w(6000000000000000),"WITHSCORES","LIMIT",ee,"50")
-local z,ax,ak=av[#av],bb==av[#av]and tonumber(ee)or 0,{}
-for t=1,#av,2 do
-ak[#ak+1]=av[t]
-if av[t+1]==z then ax=ax+1 end
+    ["look", 45, `local au=e("ZRANGEBYSCORE",a.order,bb,"("..w(6000000000000000),"WITHSCORES","LIMIT",ef,"50")
+local aa,aw,ak=au[#au],bb==au[#au]and tonumber(ef)or 0,{}
+for u=1,#au,2 do
+ak[#ak+1]=au[u]
+if au[u+1]==aa then aw=aw+1 end
 end
-for m,x in ipairs(#ak>0 and e("HMGET",a.record,unpack(ak))or{})do
+for l,z in ipairs(#ak>0 and e("HMGET",a.record,unpack(ak))or{})do
 
-local f,d,ad,n,j=string.match(x or"","^([hw]) (%d+) (%d+) (%d+) (.*)$")
+local f,d,ae,m,j=string.match(z or"","^([hw]) (%d+) (%d+) (%d+) (.*)$")
 if f and tonumber(d)>h then
-if f=="h"then fx(d,ad,n,j)else fw=fw+1 end
+if f=="h"then fy(d,ae,m,j)else fx=fx+1 end
 end
 end
-local as=#av==2*"50"and z.." "..ax or""
-return cjson.encode({aq,"Seen",a.limit,fw,a.last,ci,as})`]
+local ar=#au==2*"50"and aa.." "..aw or""
+return cjson.encode({ap,"Seen",a.limit,fx,a.last,ch,ar})`]
   ],
   keys: (input: LookInput) => [...input.keys],
   args: (input) => [input.from],
@@ -2322,7 +2325,7 @@ export interface LookFlightInput {
 /** Reads the flight, and changes nothing. Tokens are secrets, so the reply has none (R19). */
 export const lookFlight = Binding.script({
   name: "lookFlight",
-  sha: "369907b183ff99b5fcf7744465689f44c23d7b9d",
+  sha: "928f59ef55b24e5f0623834abfaffe5dab8dcf2a",
   parts: [
     $call,
     $stamp,
@@ -2331,22 +2334,22 @@ export const lookFlight = Binding.script({
     ["lookFlight", 11, `local c={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]}`],
     $partOf,
     $readFlight,
-    ["lookFlight", 12, `fj(c,"")
+    ["lookFlight", 12, `fk(c,"")
 `],
     $nowMicros,
     $now,
     ["lookFlight", 13, `if c.ends<=h then`],
     $countFollowers,
-    ["lookFlight", 13, `return cjson.encode({aq,"SeenFlight",-1,0,eb(c),""})end
+    ["lookFlight", 13, `return cjson.encode({ap,"SeenFlight",-1,0,ec(c),""})end
 `],
     $readPart,
-    ["lookFlight", 14, `local m,m,jp=dn(c,c.leader)
-local jq=math.max(0,h-(tonumber(jp)or h))
+    ["lookFlight", 14, `local l,l,jq=dk(c,c.leader)
+local jr=math.max(0,h-(tonumber(jq)or h))
 
-local b,aa=string.match(e("HGET",c.state,"#about")or"","^(%S+) (.*)$")
+local b,ab=string.match(e("HGET",c.state,"#about")or"","^(%S+) (.*)$")
 `],
     $countFollowers,
-    ["lookFlight", 18, `return cjson.encode({aq,"SeenFlight",jq,c.ends-h,eb(c),b==c.leader and aa or""})`]
+    ["lookFlight", 18, `return cjson.encode({ap,"SeenFlight",jr,c.ends-h,ec(c),b==c.leader and ab or""})`]
   ],
   keys: (input: LookFlightInput) => [...input.flight],
   args: () => [],
@@ -2362,39 +2365,39 @@ export interface LowerInput {
 /** Lowers the permits of a holder, and grants the others to waiters. A copy changes nothing. */
 export const lower = Binding.script({
   name: "lower",
-  sha: "1096cbad46eb0346b5e28da00ec21700cc2880c8",
+  sha: "0cf9c68de24f0886e8db029b81a391f927e84c7b",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["lower", 10, `local o,b,n={record=KEYS[1],order=KEYS[2]},ARGV[1],ARGV[2]+0`],
+    ["lower", 10, `local n,b,m={record=KEYS[1],order=KEYS[2]},ARGV[1],ARGV[2]+0`],
     $nowMicros,
     $now,
     $version1Key,
     $version1Holders,
     $readVersion1,
     $openLock,
-    ["lower", 11, `local a=cn(o,b)
-if a.isVersion1 then return cjson.encode({aq,"Lowered",{"Gone"},0})end
+    ["lower", 11, `local a=cm(n,b)
+if a.isVersion1 then return cjson.encode({ap,"Lowered",{"Gone"},0})end
 
 e("HDEL",a.record,"")
 `],
     $readToken,
     $findToken,
-    ["lower", 15, `local f,d,ad,hp,j=cy(a,b)
+    ["lower", 15, `local f,d,ae,hp,j=cw(a,b)
 `],
     $texts,
     $parseAbout,
     $leaseEnd,
-    ["lower", 16, `if f=="h"and tonumber(hp)>n and ey(d,j)>h then
-if b~=a.holder then a.others=a.others-hp+n end
+    ["lower", 16, `if f=="h"and tonumber(hp)>m and ez(d,j)>h then
+if b~=a.holder then a.others=a.others-hp+m end
 `],
     $writeLock,
     $text,
     $outlive,
     $writeToken,
-    ["lower", 18, `bz(a,b,f,d,ad,n,j)
+    ["lower", 18, `bz(a,b,f,d,ae,m,j)
 end
 `],
     $isStill,
@@ -2417,15 +2420,15 @@ end
     $holdLock,
     $seeToFirst,
     $settleLock,
-    ["lower", 20, `de(a,{})
+    ["lower", 20, `db(a,{})
 `],
     $publishTold,
-    ["lower", 21, `cv()
+    ["lower", 21, `ct()
 `],
     $countBefore,
     $firstEnd,
     $answerToken,
-    ["lower", 22, `return cjson.encode({aq,"Lowered",df(a,b),a.isUnsettled and 1 or 0})`]
+    ["lower", 22, `return cjson.encode({ap,"Lowered",dc(a,b),a.isUnsettled and 1 or 0})`]
   ],
   keys: (input: LowerInput) => [...input.keys],
   args: (input) => [input.token, Math.ceil(input.permits)],
@@ -2441,37 +2444,37 @@ export interface RaiseInput {
 /** R24: replaces the fence of a holder. Later grants get higher fences. A copy changes nothing. */
 export const raise = Binding.script({
   name: "raise",
-  sha: "b5f7a00680e83d3ec545640259471505a18a9c68",
+  sha: "3881e3b638c437bedb3e33e34321d56abd88a390",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["raise", 6, `local o,b,p={record=KEYS[1],order=KEYS[2]},ARGV[1],ARGV[2]`],
+    ["raise", 6, `local n,b,o={record=KEYS[1],order=KEYS[2]},ARGV[1],ARGV[2]`],
     $nowMicros,
     $now,
     $version1Key,
     $version1Holders,
     $readVersion1,
     $openLock,
-    ["raise", 7, `local a=cn(o,b)
+    ["raise", 7, `local a=cm(n,b)
 `],
     $readToken,
     $findToken,
-    ["raise", 8, `local f,d,m,n,j=cy(a,b)
+    ["raise", 8, `local f,d,l,m,j=cw(a,b)
 `],
     $texts,
     $parseAbout,
     $leaseEnd,
-    ["raise", 9, `if f=="h"and ey(d,j)>h then
+    ["raise", 9, `if f=="h"and ez(d,j)>h then
 `],
     $text,
-    ["raise", 10, `a.last=w(math.max(a.last,p))
+    ["raise", 10, `a.last=w(math.max(a.last,o))
 `],
     $writeLock,
     $outlive,
     $writeToken,
-    ["raise", 11, `bz(a,b,f,d,p,n,j)
+    ["raise", 11, `bz(a,b,f,d,o,m,j)
 end
 `],
     $isStill,
@@ -2480,7 +2483,7 @@ end
     $countBefore,
     $firstEnd,
     $answerToken,
-    ["raise", 13, `return cjson.encode({aq,unpack(df(a,b))})`]
+    ["raise", 13, `return cjson.encode({ap,unpack(dc(a,b))})`]
   ],
   keys: (input: RaiseInput) => [...input.keys],
   args: (input) => [input.token, Math.ceil(input.fence)],
@@ -2496,28 +2499,28 @@ export interface RefreshInput {
 /** Renewal, heartbeat and poke: renews leases, keeps waiters alive, and settles each lock once. Never creates anything (R2). */
 export const refresh = Binding.script({
   name: "refresh",
-  sha: "eabb1e8ce8e56ac6d06b6bc51930870d12f6580d",
+  sha: "d6824323b0317eb70011b0502b91bc9f1c8b9b15",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
     ["refresh", 38, `local af=ARGV[1] == "1"
-local l={}
-for g=1,#KEYS/2 do l[g]={record=KEYS[g*2-1],order=KEYS[g*2]} end
-local ab={}
-for g,s in ipairs(cjson.decode(ARGV[2])) do ab[g]={lock=s[1],token=s[2],ttlMillis=s[3],livenessMillis=s[4]} end`],
+local q={}
+for g=1,#KEYS/2 do q[g]={record=KEYS[g*2-1],order=KEYS[g*2]} end
+local ac={}
+for g,s in ipairs(cjson.decode(ARGV[2])) do ac[g]={lock=s[1],token=s[2],ttlMillis=s[3],livenessMillis=s[4]} end`],
     $nowMicros,
     $now,
     $parsed,
     $texts,
-    ["refresh", 39, `if#ab>1 and#ab==#l then
+    ["refresh", 39, `if#ac>1 and#ac==#q then
 `],
     $heldAlone,
     $text,
     $renewAlone,
-    ["refresh", 40, `local ht=js(l,ab)
-if ht then return cjson.encode({aq,ht})end
+    ["refresh", 40, `local ht=jt(q,ac)
+if ht then return cjson.encode({ap,ht})end
 end
 `],
     $wordsOf,
@@ -2527,7 +2530,7 @@ end
     $readVersion1,
     $openLock,
     $openAll,
-    ["refresh", 43, `local ch,y,cd=gs(l,ab),{},{}
+    ["refresh", 43, `local cg,y,cd=gr(q,ac),{},{}
 `],
     $stepOn,
     $readToken,
@@ -2540,9 +2543,9 @@ end
     $parseAbout,
     $renewToken,
     $refreshToken,
-    ["refresh", 44, `for g,s in ipairs(ab)do
+    ["refresh", 44, `for g,s in ipairs(ac)do
 cd[s.token]=true
-y[g]=ez(ch,s,jr,s,af)
+y[g]=fa(cg,s,js,s,af)
 end
 `],
     $told,
@@ -2564,15 +2567,15 @@ end
     $settleLock,
     $publishTold,
     $settleAll,
-    ["refresh", 48, `local bq=it(ch)and gt(ch,ab,y,cd)or{}
+    ["refresh", 48, `local bq=is(cg)and gs(cg,ac,y,cd)or{}
 `],
     $leaseEnd,
     $countBefore,
     $firstEnd,
     $answerToken,
-    ["refresh", 49, `for g,s in ipairs(ab)do y[g]=y[g]or ez(ch,s,df,s.token)end
-for g,ds in ipairs(bq)do y[#ab+g]=ds end
-return cjson.encode({aq,y})`]
+    ["refresh", 49, `for g,s in ipairs(ac)do y[g]=y[g]or fa(cg,s,dc,s.token)end
+for g,dq in ipairs(bq)do y[#ac+g]=dq end
+return cjson.encode({ap,y})`]
   ],
   keys: (input: RefreshInput) => {
     const keys: Array<string> = []
@@ -2592,15 +2595,15 @@ export interface RefreshFlightsInput {
 /** Renews leaders and keeps followers alive. If a flight has no leader, one of its followers becomes the leader. */
 export const refreshFlights = Binding.script({
   name: "refreshFlights",
-  sha: "15c72306dd1d2e74a4f9efba09afc5f098a571c0",
+  sha: "2e77f7140fea8d80be20cd4e425df0fa1456b5c3",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["refreshFlights", 29, `local aa=ARGV[1]
-local ab={}
-for g,s in ipairs(cjson.decode(ARGV[2])) do ab[g]={flight={state=KEYS[g*4-3],followers=KEYS[g*4-2],marks=KEYS[g*4-1],outcomes=KEYS[g*4]},token=s[1],ttlMillis=s[2]} end`],
+    ["refreshFlights", 29, `local ab=ARGV[1]
+local ac={}
+for g,s in ipairs(cjson.decode(ARGV[2])) do ac[g]={flight={state=KEYS[g*4-3],followers=KEYS[g*4-2],marks=KEYS[g*4-1],outcomes=KEYS[g*4]},token=s[1],ttlMillis=s[2]} end`],
     ["refreshFlights", 30, `local bm={}
 `],
     $nowMicros,
@@ -2627,8 +2630,8 @@ for g,s in ipairs(cjson.decode(ARGV[2])) do ab[g]={flight={state=KEYS[g*4-3],fol
     $readOutcome,
     $renewPart,
     $refreshPart,
-    ["refreshFlights", 31, `for g,s in ipairs(ab)do bm[g]=dw(jt,s,aa)end
-return{aq,bm}`]
+    ["refreshFlights", 31, `for g,s in ipairs(ac)do bm[g]=dx(ju,s,ab)end
+return{ap,bm}`]
   ],
   keys: (input: RefreshFlightsInput) => {
     const keys: Array<string> = []
@@ -2647,22 +2650,22 @@ export interface RefuseInput {
 /** Ends the flight without an outcome, after Redis has refused to store one. Redis may still accept deletes, so the script only deletes, and reads no other keys (R38). */
 export const refuse = Binding.script({
   name: "refuse",
-  sha: "d326fe9e6e49b3874233e7079107cab6c93ef26e",
+  sha: "34410035b36f48a123e54df331ec2e90c1f3386d",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
     ["refuse", 5, `local c,b={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1]`],
-    ["refuse", 6, `local dk=e("HGET",c.state,"#leader")
-if not dk then`],
+    ["refuse", 6, `local dh=e("HGET",c.state,"#leader")
+if not dh then`],
     $partOf,
     $refuseForeign,
-    ["refuse", 7, `fk(c)end
-if dk~=b then return cjson.encode({aq})end
+    ["refuse", 7, `fl(c)end
+if dh~=b then return cjson.encode({ap})end
 e("HDEL",c.state,"#leader","#ends","#ttl","#about",b)
 
-local ba=e("ZRANGE",c.followers,0,-1,"WITHSCORES")
+local az=e("ZRANGE",c.followers,0,-1,"WITHSCORES")
 `],
     $nowMicros,
     $now,
@@ -2670,16 +2673,16 @@ local ba=e("ZRANGE",c.followers,0,-1,"WITHSCORES")
     $partOf,
     $readPart,
     $tellPart,
-    ["refuse", 12, `for t=1,#ba,2 do
-local f,m,k=dn(c,ba[t])
-if f and tonumber(ba[t+1])>h then fd(k,"refused",ba[t])end
-e("HDEL",c.state,ba[t])
+    ["refuse", 12, `for u=1,#az,2 do
+local f,l,k=dk(c,az[u])
+if f and tonumber(az[u+1])>h then fe(k,"refused",az[u])end
+e("HDEL",c.state,az[u])
 end
 e("DEL",c.followers)
 `],
     $publish,
-    ["refuse", 18, `fi()`],
-    ["refuse", 18, `return cjson.encode({aq})`]
+    ["refuse", 18, `fj()`],
+    ["refuse", 18, `return cjson.encode({ap})`]
   ],
   keys: (input: RefuseInput) => [...input.flight],
   args: (input) => [input.token],
@@ -2697,20 +2700,20 @@ export interface RevokeInput {
 /** Revokes the leases whose fences are in the given range, and notifies their holders; or only requests their release. It never affects a later grant, so a copy of the command is harmless (R17). */
 export const revoke = Binding.script({
   name: "revoke",
-  sha: "97b6c222a693a27fc2128da56ebb296ef68dc2ca",
+  sha: "f7fc5a2fb289579e403fe59c735911c2485da8f9",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["revoke", 21, `local o,p,fy,an={record=KEYS[1],order=KEYS[2]},ARGV[1]+0,ARGV[2] == "1",ARGV[3]+0`],
+    ["revoke", 21, `local n,o,fz,am={record=KEYS[1],order=KEYS[2]},ARGV[1]+0,ARGV[2] == "1",ARGV[3]+0`],
     $nowMicros,
     $now,
     $version1Key,
     $version1Holders,
     $readVersion1,
     $openLock,
-    ["revoke", 22, `local a,dt=cn(o,""),0
+    ["revoke", 22, `local a,dr=cm(n,""),0
 if a.isVersion1 and a.others~="0"then
 error("WRONGTYPE an earlier version of effect-dlock holds this lock. Only its own processes can release it",0)
 end
@@ -2724,17 +2727,17 @@ end
     $writeLock,
     $forgetToken,
     $tellToken,
-    ["revoke", 26, `for m,b in ipairs(ju(a))do
-local f,m,ad,n,j=cx(a,b)
-if f and tonumber(ad)>=an and tonumber(ad)<=p then
-local m,m,k=cb(j)
-if not fy or k=="-"then cg(a,b,f,n)end
-if k~="-"then ef(k,fy and"asked"or"revoked",b,ad)end
-dt=dt+1
-elseif not f and not fy and an==0 then
+    ["revoke", 26, `for l,b in ipairs(jv(a))do
+local f,l,ae,m,j=cv(a,b)
+if f and tonumber(ae)>=am and tonumber(ae)<=o then
+local l,l,k=cb(j)
+if not fz or k=="-"then cf(a,b,f,m)end
+if k~="-"then eg(k,fz and"asked"or"revoked",b,ae)end
+dr=dr+1
+elseif not f and not fz and am==0 then
 
-cg(a,b)
-dt=dt+1
+cf(a,b)
+dr=dr+1
 end
 end
 `],
@@ -2753,11 +2756,11 @@ end
     $holdLock,
     $seeToFirst,
     $settleLock,
-    ["revoke", 39, `de(a,{})
+    ["revoke", 39, `db(a,{})
 `],
     $publishTold,
-    ["revoke", 40, `cv()
-return cjson.encode({aq,"Revoked",dt,a.isUnsettled and 1 or 0})`]
+    ["revoke", 40, `ct()
+return cjson.encode({ap,"Revoked",dr,a.isUnsettled and 1 or 0})`]
   ],
   keys: (input: RevokeInput) => [...input.keys],
   args: (input) => [Math.ceil(input.fence), input.asks ? 1 : 0, Math.ceil(input.from)],
@@ -2770,19 +2773,20 @@ export interface RunInput {
 
 export const run = Binding.script({
   name: "run",
-  sha: "3d6846c1d9d72e8f05352288eda88f54fccca5f5",
+  sha: "f088b2846aea15b9e532d4cf60a631d08dfa2462",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["run", 36, `local k=ARGV[1]`],
+    ["run", 29, `local k=ARGV[1]`],
+    ["run", 31, `local ds=false
+if#KEYS>2*ARGV[5]+1 then`],
     $isRedisFull,
-    ["run", 38, `local eh=#KEYS>2*ARGV[5]+1 and hu(KEYS[2])
-local jv,ga=string.sub,redis.pcall
+    ["run", 32, `ds=hu(KEYS[2])end
 
 
-local gb
+local ga
 `],
     $parsed,
     $nowMicros,
@@ -2794,7 +2798,7 @@ local gb
     $texts,
     $leaver,
     $told,
-    ["run", 43, `local function jw()
+    ["run", 36, `local function jw()
 `],
     $heldAlone,
     $leaveAlone,
@@ -2845,93 +2849,86 @@ local gb
     $acquireAgain,
     $setLimit,
     $acquire,
-    ["run", 44, `return function(l,b,dc,bw)
-local ab={}
-local al
-if dc then
-for g=1,#l do ab[g]={lock=g-1,token=b,time=tonumber(ARGV[bw])}end
-al={pcall(kg,l,k,ab)}
-elseif eh then
+    ["run", 37, `return function(v,ba,b,dt,bw)
+local q,ac={},{}
+local bf
+for g=1,ba do q[g]={record=KEYS[v+2*g-2],order=KEYS[v+2*g-1]}end
+if dt then
+for g=1,#q do ac[g]={lock=g-1,token=b,time=tonumber(ARGV[bw])}end
+bf={pcall(kg,q,k,ac)}
+elseif ds then
 return 0
 else
-local q,dq,jx,dh,af,aa,p,n,v=
+local p,dm,jx,de,af,ab,o,m,t=
 unpack(ARGV,bw,bw+8)
-for g=1,#l do ab[g]={keys=l[g],permits=n,limit=v}end
-al={pcall(kh,ab,b,tonumber(q),tonumber(dq),tonumber(jx),dh=="1",
-af,k,aa,p)}
+for g=1,#q do ac[g]={keys=q[g],permits=m,limit=t}end
+bf={pcall(kh,ac,b,tonumber(p),tonumber(dm),tonumber(jx),de=="1",
+af,k,ab,o)}
 end
-ap,db={},""
-if not al[1]then return dd(al[2])end
-al[1]=aq
-return al
+ao,cz={},""
+if not bf[1]then return ei(bf[2])end
+bf[1]=ap
+return bf
 end
 end
 
-local bv,bu,t,ae=nil,0,2,1
+local bv,bu,u,v=nil,0,2,1
+`],
+    $wordsOf,
+    ["run", 61, `while u<#ARGV do
+local dt,ak,ba,bw=ARGV[u]=="leave",ARGV[u+2],ARGV[u+3]+0,u+4
+local du,da,d,t,z=#ak/ARGV[u+1],nil,nil,nil,nil
+u=u+(dt and 5 or 13)
+if not dt then
+local p,dm,l,l,af,ab,o,m=unpack(ARGV,bw,bw+7)
+t=ARGV[bw+8]
+local jy=#af==1 and o=="0"and(m==t or t-m>0)
+if jy and p-h>0 and bo<=h and not ds then
+d=h+dm
 `],
     $text,
+    ["run", 71, `z=w(d).." "..av.." "..m.." "..t.." "..af.." "..k
+.." "..ab
+if ba>1 then`],
     $readFree,
     $holdSeveral,
-    $locksAt,
-    $wordsOf,
+    ["run", 73, `da=ja else`],
+    $readFree,
+    $holdNew,
+    $holdOne,
+    ["run", 73, `da=iy end
+end
+elseif ARGV[bw]=="0"then
+if ba>1 then`],
     $heldAlone,
     $leaveSeveral,
-    $holdNew,
+    ["run", 76, `da=hh else`],
+    $heldAlone,
     $leaveAlone,
-    ["run", 67, `while t<#ARGV do
-local dc,ak,cu,bw=ARGV[t]=="leave",ARGV[t+2],ARGV[t+3]+0,t+4
-local du,d,x,v=#ak/ARGV[t+1],nil,nil,nil
-local hw=dc and ARGV[bw]=="0"
-t=t+(dc and 5 or 13)
-if not dc then
-local q,dq,m,m,af,aa,p,n=unpack(ARGV,bw,bw+7)
-v=ARGV[bw+8]
-local jy=#af==1 and p=="0"and(n==v or v-n>0)
-if jy and q-h>0 and bo<=h and not eh then
-d=h+dq
-x=w(d).." "..aw.." "..n.." "..v.." "..af.." "..k
-.." "..aa
+    $leaveOne,
+    ["run", 76, `da=iz end
 end
+for am=1,#ak,du do
+local b,x=string.sub(ak,am,am+du-1),nil
+if da then
+local dv,bf,y=pcall(da,v,ba,b,d,t,z)
+x=not dv and ei(bf)or bf and 1 or y and{ap,y}
 end
-for an=1,#ak,du do
-local b,ag,u=jv(ak,an,an+du-1),KEYS[ae],nil
-if cu>1 then
-if x then
-local bf,al=pcall(iz,fz(ae,cu),b,d,v,x)
-u=bf and al and 1 or not bf and dd(al)
-elseif hw then
-local y,ec=hi(fz(ae,cu),b)
-u=ec and 1 or y and{aq,y}
+if not x then
+ga=ga or jw()
+x=ga(v,ba,b,dt,bw)
 end
-elseif x then
-local i=ga("HMGET",ag,"#","#1")
-local z,ax,bn=ep(i,v,d)
-if i[1]==false then
-local bf,al=pcall(gg,ag,KEYS[ae+1],b,d,v,x)
-u=bf and al and 1 or not bf and dd(al)
-elseif z and z<ct then
-local cf=ga("HSET",ag,"#",ax..aw..bn..b,"#1",x)
-u=type(cf)=="table"and cf.err or 1
-end
-elseif hw then
-local bf,al=pcall(hg,ag,b,ga("HMGET",ag,"#","#1"))
-u=bf and al and 1 or not bf and dd(al)
-end
-if not u then
-gb=gb or jw()
-u=gb(fz(ae,cu),b,dc,bw)
-end
-bu,ae=bu+1,ae+2*cu
-if u~=1 then
+bu,v=bu+1,v+2*ba
+if x~=1 then
 bv=bv or{}
-bv[bu]=u
+bv[bu]=x
 end
 end
 end
-if not bv then return aw end
+if not bv then return av end
 local bm={}
 for g=1,bu do bm[g]=bv[g]or 1 end
-return cjson.encode({aq,aw,bm})`]
+return cjson.encode({ap,av,bm})`]
   ],
   keys: () => [],
   args: (input: RunInput) => [input.inbox],
@@ -2946,22 +2943,22 @@ export interface RunFlightsInput {
 /** Carries out several requests of one process for flights in order, as run.lua does it for locks.  The arguments are the inbox and the metadata of the process, and then groups of requests with the same terms. The keys are those of all flights, in the same order.  - `join count tokens notAfter ttlMillis gaveUp keepMillis` - `finish count tokens notAfter retentionMillis keepMillis payload`  The reply is the time in milliseconds, and the answers. It is JSON, unless an answer has a payload. The answer to a request is one of these:  - 1: the token leads a flight that has no followers, or the flight has ended with this outcome. - 0: the process must send the request again, in a call of its own. - The reply of the request's own script, or the text of an error. */
 export const runFlights = Binding.script({
   name: "runFlights",
-  sha: "d1e8c97c879d3a88a358fa354e8dde9b8ecffbde",
+  sha: "f6d823fcf808ed9bbf48c6c00b0d28b2a4047034",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["runFlights", 18, `local k,aa=ARGV[1],ARGV[2]`],
+    ["runFlights", 18, `local k,ab=ARGV[1],ARGV[2]`],
     $isRedisFull,
-    ["runFlights", 19, `local eh,bm,gc,t,ae=hu(KEYS[2]),{},false,3,1
-local function hx(bf,f,ei,hy)
-if not bf then`],
+    ["runFlights", 19, `local ds,bm,gb,u,v=hu(KEYS[2]),{},false,3,1
+local function hw(dv,f,ej,hx)
+if not dv then`],
     $wordsOf,
-    ["runFlights", 21, `return dd(f)end
-if f=="Accepted"or f=="Leads"and hy==0 then return 1 end
-gc=gc or f=="Outcome"or f=="Kept"
-return{aq,f,ei,hy}
+    ["runFlights", 21, `return ei(f)end
+if f=="Accepted"or f=="Leads"and hx==0 then return 1 end
+gb=gb or f=="Outcome"or f=="Kept"
+return{ap,f,ej,hx}
 end
 
 local c={}
@@ -2996,25 +2993,25 @@ local c={}
     $renewPart,
     $readKept,
     $join,
-    ["runFlights", 28, `while t<#ARGV do
-local hz,ak,q,ej,ia,ib=ARGV[t]=="join",unpack(ARGV,t+2,t+6)
-local du,au=#ak/ARGV[t+1],tonumber(hz and ib or ia)
-ej=tonumber(ej)
-for an=1,#ak,du do
-c.state,c.followers,c.marks,c.outcomes=unpack(KEYS,ae,ae+3)
-local b,u=string.sub(ak,an,an+du-1),0
-if not hz then
-u=hx(pcall(ki,c,b,tonumber(q),ej,au,ib))
-cz={}
-elseif not eh then
-u=hx(pcall(kj,c,b,ej,q,k,ia,au,aa))
+    ["runFlights", 28, `while u<#ARGV do
+local hy,ak,p,ek,hz,ia=ARGV[u]=="join",unpack(ARGV,u+2,u+6)
+local du,at=#ak/ARGV[u+1],tonumber(hy and ia or hz)
+ek=tonumber(ek)
+for am=1,#ak,du do
+c.state,c.followers,c.marks,c.outcomes=unpack(KEYS,v,v+3)
+local b,x=string.sub(ak,am,am+du-1),0
+if not hy then
+x=hw(pcall(ki,c,b,tonumber(p),ek,at,ia))
+cx={}
+elseif not ds then
+x=hw(pcall(kj,c,b,ek,p,k,hz,at,ab))
 end
-bm[#bm+1]=u
-ae=ae+4
+bm[#bm+1]=x
+v=v+4
 end
-t=t+7
+u=u+7
 end
-return gc and{aq,bm}or cjson.encode({aq,bm})`]
+return gb and{ap,bm}or cjson.encode({ap,bm})`]
   ],
   keys: () => [],
   args: (input: RunFlightsInput) => [input.inbox, input.metadata],
@@ -3037,23 +3034,23 @@ export interface TakeOverInput {
 /** Gives a reserved lock to another token, with the same permits and a new fence, before all waiters (R50). A known token is answered like a renewal. */
 export const takeOver = Binding.script({
   name: "takeOver",
-  sha: "a3a4301124e238838109947199dfbef00f539f56",
+  sha: "acf48b35cd7111060b30953ce339db73d8d03414",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["takeOver", 12, `local o,br,b,q,ac,af,k,aa={record=KEYS[1],order=KEYS[2]},ARGV[1],ARGV[2],ARGV[3]+0,ARGV[4]+0,ARGV[5],ARGV[6],ARGV[7]`],
+    ["takeOver", 12, `local n,br,b,p,ad,af,k,ab={record=KEYS[1],order=KEYS[2]},ARGV[1],ARGV[2],ARGV[3]+0,ARGV[4]+0,ARGV[5],ARGV[6],ARGV[7]`],
     $nowMicros,
     $now,
-    ["takeOver", 13, `if h>=q then return cjson.encode({aq,"Late"})end
+    ["takeOver", 13, `if h>=p then return cjson.encode({ap,"Late"})end
 `],
     $version1Key,
     $version1Holders,
     $readVersion1,
     $openLock,
-    ["takeOver", 14, `local a=cn(o,b)
-if a.isVersion1 then return cjson.encode({aq,"Refused",{ {"Blocker",0,-1,0,""} }})end
+    ["takeOver", 14, `local a=cm(n,b)
+if a.isVersion1 then return cjson.encode({ap,"Refused",{ {"Blocker",0,-1,0,""} }})end
 `],
     $texts,
     $isStill,
@@ -3070,41 +3067,41 @@ if a.isVersion1 then return cjson.encode({aq,"Refused",{ {"Blocker",0,-1,0,""} }
     $writeToken,
     $parseAbout,
     $renewToken,
-    ["takeOver", 17, `em(a,b,ac,0,false)
+    ["takeOver", 17, `en(a,b,ad,0,false)
 `],
     $leaseEnd,
     $countBefore,
     $firstEnd,
     $answerToken,
-    ["takeOver", 18, `local u=df(a,b)
-if u[1]~="Held"then return cjson.encode({aq,"Gone"})end
-return cjson.encode({aq,"Granted",u[2],{u[3]}})
+    ["takeOver", 18, `local x=dc(a,b)
+if x[1]~="Held"then return cjson.encode({ap,"Gone"})end
+return cjson.encode({ap,"Granted",x[2],{x[3]}})
 end
 `],
     $readToken,
     $findToken,
-    ["takeOver", 22, `local f,d,m,n,j=cy(a,br)
+    ["takeOver", 22, `local f,d,l,m,j=cw(a,br)
 `],
     $parseAbout,
-    ["takeOver", 23, `local v,m,ke=cb(j or"0 0 - ")
+    ["takeOver", 23, `local t,l,ke=cb(j or"0 0 - ")
 local kf=f=="h"and ke=="-"and d>h
-if not kf or bo>h then return cjson.encode({aq,"Refused",{ {"Blocker",0,-1,0,""} }})end
+if not kf or bo>h then return cjson.encode({ap,"Refused",{ {"Blocker",0,-1,0,""} }})end
 
 `],
     $writeLock,
     $text,
     $outlive,
     $placeToken,
-    ["takeOver", 27, `by(a,br,6000000000000000+q,q)
-if br==a.holder then a.held=0 else a.others=a.others-n end
-bl(a,br,"x "..w(q).." 0 0 0 0 - ")
-d=h+ac
+    ["takeOver", 27, `by(a,br,6000000000000000+p,p)
+if br==a.holder then a.held=0 else a.others=a.others-m end
+bl(a,br,"x "..w(p).." 0 0 0 0 - ")
+d=h+ad
 if#af>1 then d=d+string.sub(af,3)end
 `],
     $writeToken,
     $holdLock,
-    ["takeOver", 32, `eu(a,b,d,n,v.." "..af.." "..k.." "..aa)
-return cjson.encode({aq,"Granted",ac,{a.last}})`]
+    ["takeOver", 32, `ev(a,b,d,m,t.." "..af.." "..k.." "..ab)
+return cjson.encode({ap,"Granted",ad,{a.last}})`]
   ],
   keys: (input: TakeOverInput) => [...input.keys],
   args: (input) => [input.kept, input.token, Math.ceil(input.notAfter), Math.ceil(input.ttlMillis), input.subscribed, input.inbox, input.metadata],

@@ -66,7 +66,7 @@ return function(locks, inbox, items)
     local replies = handOff(locks[1], inbox, token, found)
     if replies then return replies end
   elseif #items > 1 and isOneRelease(items) then
-    local replies = leaveSeveral(locks, items[1].token)
+    local _, replies = leaveSeveral(1, #locks, items[1].token)
     if replies then return replies end
   end
   local opened, replies, isSettled = openAll(locks, items, found), {}, true

@@ -24,26 +24,20 @@ function isRedisFull(order)
   return type(asked) == "table" and string.sub(asked.err, 1, 3) == "OOM"
 end
 
--- The keys of `size` locks, from the index `key` on.
-function locksAt(key, size)
-  local locks = {}
-  for i = 1, size do locks[i] = { record = KEYS[key + 2 * i - 2], order = KEYS[key + 2 * i - 1] } end
-  return locks
-end
-
 ---@param inbox string
 ---@return string
 return function(inbox)
   -- A single request follows no write, so Redis itself refuses it.
-  local isFull = #KEYS > 2 * ARGV[5] + 1 and isRedisFull(KEYS[2])
-  local sub, try = string.sub, redis.pcall
+  local isFull = false
+  if #KEYS > 2 * ARGV[5] + 1 then isFull = isRedisFull(KEYS[2]) end
 
   -- Creating the functions of a lock takes long, so they are created when a request needs them.
   local carryOut
   local function prepare()
-    return function(locks, token, isLeave, terms)
-      local items = {}
+    return function(key, size, token, isLeave, terms)
+      local locks, items = {}, {}
       local result
+      for i = 1, size do locks[i] = { record = KEYS[key + 2 * i - 2], order = KEYS[key + 2 * i - 1] } end
       if isLeave then
         for i = 1, #locks do items[i] = { lock = i - 1, token = token, time = tonumber(ARGV[terms]) } end
         result = { pcall(leave, locks, inbox, items) }
@@ -66,8 +60,7 @@ return function(inbox)
   local others, count, at, key = nil, 0, 2, 1
   while at < #ARGV do
     local isLeave, tokens, size, terms = ARGV[at] == "leave", ARGV[at + 2], ARGV[at + 3] + 0, at + 4
-    local width, ends, entry, limit = #tokens / ARGV[at + 1], nil, nil, nil
-    local isRelease = isLeave and ARGV[terms] == "0"
+    local width, shortcut, ends, limit, entry = #tokens / ARGV[at + 1], nil, nil, nil, nil
     at = at + (isLeave and 5 or 13)
     if not isLeave then
       local notAfter, ttl, _, _, subscribed, metadata, fence, permits = unpack(ARGV, terms, terms + 7)
@@ -77,35 +70,20 @@ return function(inbox)
         ends = now + ttl
         entry = text(ends) .. " " .. microDigits .. " " .. permits .. " " .. limit .. " " .. subscribed .. " " .. inbox
           .. " " .. metadata
+        if size > 1 then shortcut = holdSeveral else shortcut = holdOne end
       end
+    elseif ARGV[terms] == "0" then
+      if size > 1 then shortcut = leaveSeveral else shortcut = leaveOne end
     end
     for from = 1, #tokens, width do
-      local token, record, answer = sub(tokens, from, from + width - 1), KEYS[key], nil
-      if size > 1 then
-        if entry then
-          local ok, result = pcall(holdSeveral, locksAt(key, size), token, ends, limit, entry)
-          answer = ok and result and 1 or not ok and wordsOf(result)
-        elseif isRelease then
-          local replies, isDone = leaveSeveral(locksAt(key, size), token)
-          answer = isDone and 1 or replies and { nowDigits, replies }
-        end
-      elseif entry then
-        local found = try("HMGET", record, "#", "#1")
-        local last, before, after = readFree(found, limit, ends)
-        if found[1] == false then
-          local ok, result = pcall(holdNew, record, KEYS[key + 1], token, ends, limit, entry)
-          answer = ok and result and 1 or not ok and wordsOf(result)
-        elseif last and last < nowMicros then
-          local done = try("HSET", record, "#", before .. microDigits .. after .. token, "#1", entry)
-          answer = type(done) == "table" and done.err or 1
-        end
-      elseif isRelease then
-        local ok, result = pcall(leaveAlone, record, token, try("HMGET", record, "#", "#1"))
-        answer = ok and result and 1 or not ok and wordsOf(result)
+      local token, answer = string.sub(tokens, from, from + width - 1), nil
+      if shortcut then
+        local ok, result, replies = pcall(shortcut, key, size, token, ends, limit, entry)
+        answer = not ok and wordsOf(result) or result and 1 or replies and { nowDigits, replies }
       end
       if not answer then
         carryOut = carryOut or prepare()
-        answer = carryOut(locksAt(key, size), token, isLeave, terms)
+        answer = carryOut(key, size, token, isLeave, terms)
       end
       count, key = count + 1, key + 2 * size
       if answer ~= 1 then
