@@ -159,16 +159,16 @@ let refilledAt = 0
 /** A call has no fiber yet when it is created, so it cannot use the clock of the program. */
 const defaultClock = lazy(() => Effect.runSync(Effect.clockWith(Effect.succeed)))
 
-const refill = (): number => {
+const refill = (): void => {
   const at = Edition.wallMillis(defaultClock())
   left = Math.min(burst, Math.abs(at - refilledAt))
   refilledAt = at
-  return left
 }
 
 /** The line that called the caller of this function. */
 export const callSite = (): CallSite | undefined => {
-  if (left === 0 && refill() === 0 || Error.captureStackTrace === undefined) return undefined
+  if (left === 0) refill()
+  if (left === 0 || Error.captureStackTrace === undefined) return undefined
   left--
   const { stackTraceLimit } = Error
   const site: CallSite = {}

@@ -56,7 +56,7 @@ interface Wait {
   until: number
   isLate: boolean
   /** Ends the wait, or moves `until`. */
-  readonly onTime: () => void
+  readonly onDue: () => void
 }
 
 const failure = (reason: BackendError["reason"], words: string): BackendError =>
@@ -86,8 +86,8 @@ export class Members {
   private readonly waits = new Set<Wait>()
   /** Open once all members have had the time to connect. */
   readonly begun = Latch.makeUnsafe(false)
-  /** The callbacks that wait for the result of `timeMajority`. */
-  private readonly timing: Array<(millis: number) => void> = []
+  /** The callbacks that wait for the result of `measureMajority`. */
+  private readonly measuring: Array<(millis: number) => void> = []
   private isClosed = false
 
   constructor(
@@ -124,7 +124,7 @@ export class Members {
   close(): void {
     this.isClosed = true
     Latch.openUnsafe(this.begun)
-    for (const wait of this.waits) wait.onTime()
+    for (const wait of this.waits) wait.onDue()
   }
 
   now(): number {
@@ -225,21 +225,21 @@ export class Members {
         if (pending === 0 || isEnough(got, pending)) settle()
         else if (got.size >= this.majority && this.waits.has(wait)) shorten(this.now() + withinMillis)
       }
-      let isTimed = isPatient
+      let hasMeasured = isPatient
       const wait: Wait = {
         until: askedAt + withinMillis,
         isLate: false,
-        onTime: () => {
-          if (isTimed || got.size >= this.majority || this.isClosed) {
+        onDue: () => {
+          if (hasMeasured || got.size >= this.majority || this.isClosed) {
             for (const member of unanswered()) {
               this.fail(member, failure("Timeout", `${this.all[member]?.name} gave no answer`), withinMillis)
             }
             return settle()
           }
-          isTimed = true
+          hasMeasured = true
           wait.isLate = false
           wait.until = askedAt + this.commandTimeoutMillis
-          this.timeMajority((millis) => shorten(askedAt + Limits.slowerThanMajority * millis))
+          this.measureMajority((millis) => shorten(askedAt + Limits.slowerThanMajority * millis))
         }
       }
       for (const member of members) {
@@ -262,11 +262,11 @@ export class Members {
   }
 
   /** Measures how long a majority takes to answer now. Requests share a measurement, because thousands can be late. */
-  private timeMajority(onTimed: (millis: number) => void): void {
-    if (this.timing.push(onTimed) > 1) return
+  private measureMajority(onMeasured: (millis: number) => void): void {
+    if (this.measuring.push(onMeasured) > 1) return
     const sentAt = this.now()
     this.fork(Effect.map(this.untilMajority(({ servers }) => Effect.ignore(servers)), () => {
-      for (const onTimed of this.timing.splice(0)) onTimed(this.now() - sentAt)
+      for (const onMeasured of this.measuring.splice(0)) onMeasured(this.now() - sentAt)
     }))
   }
 
@@ -275,7 +275,7 @@ export class Members {
     const now = this.now()
     let next = Infinity
     for (const wait of this.waits) {
-      if (wait.until <= now && wait.isLate) wait.onTime()
+      if (wait.until <= now && wait.isLate) wait.onDue()
       if (!this.waits.has(wait)) continue
       if (wait.until <= now) {
         // This process may have been busy, so it reads pending answers first.
@@ -301,7 +301,7 @@ export class Members {
         // The time for a connection says nothing about response times.
         if (!isPatient) this.tookMillis[member] = Math.max(took, 0.9 * (this.tookMillis[member] ?? 0))
         // A member that is always late is asked, but never waited for.
-        if (took <= Math.max(withinMillis, Limits.slowerThanMajority * this.usualMillis())) this.failing.delete(member)
+        if (took <= withinMillis || took <= Limits.slowerThanMajority * this.usualMillis()) this.failing.delete(member)
         got.set(member, value)
         onAnswer()
       },
@@ -369,7 +369,7 @@ export class Members {
       const end = (): void => {
         if (this.waits.delete(wait)) resume(Effect.void)
       }
-      const wait: Wait = { until: Infinity, isLate: false, onTime: end }
+      const wait: Wait = { until: Infinity, isLate: false, onDue: end }
       this.waits.add(wait)
       let missing = this.majority
       const done = Effect.sync(() => --missing === 0 ? end() : undefined)
@@ -564,7 +564,7 @@ export const mergeFlights = (
 export const namesOf = (members: Members, from: string): Effect.Effect<Page, BackendError> =>
   Effect.suspend(() => {
     const [first = "", second = "", cursor = ""] = from.split(" ")
-    const [member, missed] = [Number(first), Number(second)]
+    const [member, skippedBefore] = [Number(first), Number(second)]
     const asked = members.ask({
       members: [member],
       send: (store) => store.names(cursor),
@@ -572,11 +572,11 @@ export const namesOf = (members: Members, from: string): Effect.Effect<Page, Bac
     })
     const page = Effect.flatMap(asked, ({ failed, got }) => {
       const { names = [], next } = got.get(member) ?? {}
-      if (next !== undefined) return Effect.succeed({ names, next: `${member} ${missed} ${next}` })
-      const missing = got.has(member) ? missed : missed + 1
-      return members.all.length - missing < members.majority
+      if (next !== undefined) return Effect.succeed({ names, next: `${member} ${skippedBefore} ${next}` })
+      const skipped = got.has(member) ? skippedBefore : skippedBefore + 1
+      return members.all.length - skipped < members.majority
         ? Effect.fail(failed.get(member) ?? silent())
-        : Effect.succeed({ names, next: member + 1 < members.all.length ? `${member + 1} ${missing}` : undefined })
+        : Effect.succeed({ names, next: member + 1 < members.all.length ? `${member + 1} ${skipped}` : undefined })
     })
     return Effect.andThen(members.ready(), page)
   })
