@@ -75,10 +75,10 @@ export const isTraced = (fiber: AnyFiber): boolean => fiber.currentTracer !== na
 
 export type Start<R> = <A, E>(effect: Effect.Effect<A, E, R>) => Fiber.RuntimeFiber<A, E>
 
-export const starter = <R>(fiber: AnyFiber): Start<R> => {
+export const starter = <R>(fiber: AnyFiber, context = contextOf(fiber)): Start<R> => {
   const runtime = Runtime.make({
     // SAFETY: the fiber runs an effect that requires R.
-    context: fiber.currentContext as Context.Context<R>,
+    context: context as Context.Context<R>,
     runtimeFlags: Runtime.defaultRuntimeFlags,
     fiberRefs: fiber.getFiberRefs()
   })

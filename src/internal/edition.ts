@@ -84,10 +84,10 @@ export const isTraced = (fiber: AnyFiber): boolean => fiber.cache.tracer !== und
 /** Starts an effect at once in a fiber without a parent. */
 export type Start<R> = <A, E>(effect: Effect.Effect<A, E, R>) => Fiber.Fiber<A, E>
 
-/** Starts effects with the services of the fiber. */
-export const starter = <R>(fiber: AnyFiber): Start<R> =>
+/** Starts effects with the services of the fiber, or with a changed copy of them. */
+export const starter = <R>(fiber: AnyFiber, context = contextOf(fiber)): Start<R> =>
   // SAFETY: the fiber runs an effect that requires R.
-  Effect.runForkWith(fiber.context as Context.Context<R>)
+  Effect.runForkWith(context as Context.Context<R>)
 
 /**
  * Runs the effect in a new fiber, after `prepare`. The fibers that it forks are attached to the current fiber. They

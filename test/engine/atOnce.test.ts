@@ -49,6 +49,18 @@ describe("a callback for the end of a lease", () => {
 })
 
 describe("a caller of a flight", () => {
+  it.effect("R31: A job is stopped even if its fiber has yielded before its first step", () =>
+    Effect.gen(function*() {
+      const { call, join, refresh } = yield* Flights.setup
+      const caller = yield* call({ yieldsFirst: true })
+      ;(yield* join.next).reply(Flights.leads())
+      yield* settleFibers
+      yield* Fiber.interrupt(caller.fiber)
+      ;(yield* refresh.next).reply([Flights.leads()])
+      yield* settleFibers
+      assert.strictEqual(caller.interrupted(), 1)
+    }))
+
   it.effect("R31: A caller can leave in the first step of its job, and the flight ends only after that job", () =>
     Effect.gen(function*() {
       const { call, flights, join, leave, refresh } = yield* Flights.setup

@@ -76,9 +76,11 @@ export const setup = Effect.gen(function*() {
   const start = Edition.starter<never>(yield* Effect.withFiber<Edition.AnyFiber>((fiber) => Effect.succeed(fiber)))
   /** A caller whose job ends when the test says so. */
   const call = (
-    { alone, cleanup = Effect.void, ...terms }: Partial<CallerTerms> & {
+    { alone, cleanup = Effect.void, yieldsFirst = false, ...terms }: Partial<CallerTerms> & {
       readonly cleanup?: Effect.Effect<void>
       readonly alone?: boolean
+      /** Whether the fiber of the job yields before its first step. */
+      readonly yieldsFirst?: boolean
     } = {}
   ) =>
     Effect.gen(function*() {
@@ -93,9 +95,12 @@ export const setup = Effect.gen(function*() {
         id: "id",
         terms: { ttlMillis, retentionMillis: 15_000, keepMillis: 0, runsAlone: false, ...terms },
         arrivedAt: flights.now(),
-        prepare: () => {
+        startJob: (onStart) => {
           started++
-          return { job: start(job), go: () => onGo() }
+          const fiber = start(job)
+          if (!yieldsFirst) onStart(fiber)
+          onGo()
+          return fiber
         },
         read: Effect.succeed
       }

@@ -126,7 +126,8 @@ const engine = [
       "const found = this.open.get(caller.id)",
       "const found = [this.open.get(caller.id)].find((one) => (one?.state._tag === \"Alone\") === alone)"
     ],
-    ["a job begins before its flight knows it", "R31", "leader.prepare()\n", "leader.prepare()\n    go()\n"],
+    ["a job begins before its flight knows it", "R31", "leader.startJob(onStart)", "leader.startJob(() => {})"],
+    ["a job that yields at once stays unknown", "R31", "onStart(leader.startJob(onStart))", "leader.startJob(onStart)"],
     [
       "a renewal that was under way when a flight ended is forgotten",
       "R41",
@@ -162,7 +163,7 @@ const engine = [
     ]
   ]),
   ...inFile("src/internal/api/fanout.ts", [
-    ["a job begins when it is made", "R31", "Effect.andThen(begins, job)", "job"],
+    ["a job does not announce its fiber", "R31", "    onStart(fiber as Fiber.Fiber<JobResult>)\n", ""],
     ["what was completed before serves who came after", "R32", "{ ...what, completedAt }", "what"]
   ]),
   ...inFile("src/internal/api/reentrancy.ts", [
@@ -206,8 +207,8 @@ const engine = [
     [
       "a shared job is inside what its first caller holds",
       "R20",
-      "effect.pipe(Effect.provideService(Around, undefined), Effect.provideService(Job, job))",
-      "Effect.provideService(effect, Job, job)"
+      "Context.add(Edition.contextOf(caller), Around, undefined)",
+      "Edition.contextOf(caller)"
     ]
   ])
 ]
@@ -736,12 +737,6 @@ const sharing = [
   ...inFile("src/internal/api/fanout.ts", [
     ["a job is in the scope of its caller", "R31", "Effect.exit(Effect.scoped(this.job))", "Effect.exit(this.job)"],
     [
-      "a job holds what its caller holds",
-      "R31",
-      "Reentrancy.outsideLocks(Effect.interruptible(job), shared)",
-      "Effect.interruptible(job)"
-    ],
-    [
       "what cannot be shared is kept",
       "R36",
       "Exit.isSuccess(exit) && Outcome.isSuccess(payload)",
@@ -797,7 +792,7 @@ const quorum = [
       "this.isOpen(member) && !this.failing.has(member)",
       "this.isOpen(member)"
     ],
-    ["a slow majority counts as silent", "R24", "let isTimed = isPatient", "let isTimed = true"],
+    ["a slow majority counts as silent", "R24", "let hasMeasured = isPatient", "let hasMeasured = true"],
     ["a token queues at a server that refuses it", "R24", " && willing.includes(member)", ""]
   ]),
   ...inFile("src/internal/quorum/election.ts", [

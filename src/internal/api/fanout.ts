@@ -12,7 +12,7 @@ import type * as Dlock from "../../Dlock.js"
 import type { FanoutError, InvalidKeyError } from "../../DlockError.js"
 import { BackendError, LockAcquisitionError } from "../../DlockError.js"
 import type * as Fanout from "../../Fanout.js"
-import type { CallerTerms, Flights, OutcomeReader, Prepared, Role } from "../flight/flightEngine.js"
+import type { CallerTerms, Flights, OnStart, OutcomeReader, Role } from "../flight/flightEngine.js"
 import { assign, awaitOutcome } from "../flight/flightEngine.js"
 import type { JobResult, SharedOutcome } from "../flight/flightMachine.js"
 import * as Outcome from "../flight/payload.js"
@@ -59,27 +59,22 @@ class FanoutCaller<A, E, R> implements OutcomeReader<A, E>, FanoutRequest {
     this.terms = terms
   }
 
-  prepare(): Prepared {
+  startJob(onStart: OnStart): Fiber.Fiber<JobResult> {
     const { flights } = this.fanouts
     const flight = flights.open.get(this.id)
-    return prepareJob(
-      Edition.starter<Exclude<R, Scope.Scope>>(this.fiber),
-      Effect.flatMap(Effect.exit(Effect.scoped(this.job)), (exit) => produce(this, exit)),
-      {
-        fiber: () => flight?.job,
-        callers: () =>
-          Array.from(
-            flight?.callers.keys() ?? [],
-            (caller) => caller instanceof FanoutCaller ? caller.fiber : undefined
-          ),
-        // If the store does not answer, the job is assumed to have followers, so the call waits.
-        hasFollowers: () =>
-          Effect.match(flights.store.inspect(this.id), {
-            onFailure: () => true,
-            onSuccess: ({ followers }) => followers > 0
-          })
-      }
-    )
+    const start = Reentrancy.outsideLocks<Exclude<R, Scope.Scope>>(this.fiber, {
+      fiber: () => flight?.job,
+      callers: () =>
+        Array.from(flight?.callers.keys() ?? [], (caller) => caller instanceof FanoutCaller ? caller.fiber : undefined),
+      // If the store does not answer, the job is assumed to have followers, so the call waits.
+      hasFollowers: () =>
+        Effect.match(flights.store.inspect(this.id), {
+          onFailure: () => true,
+          onSuccess: ({ followers }) => followers > 0
+        })
+    })
+    const job = Effect.flatMap(Effect.exit(Effect.scoped(this.job)), (exit) => produce(this, exit))
+    return start(announced(onStart, job))
   }
 
   read(outcome: SharedOutcome): Effect.Effect<A, E> {
@@ -192,7 +187,7 @@ class Fanouts {
           LockAcquisitionError | BackendError,
           Exclude<R, Scope.Scope> | Scope.Scope
         >((fiber) => {
-          const start = Edition.starter<Exclude<R, Scope.Scope>>(fiber)
+          const start = Reentrancy.outsideLocks<Exclude<R, Scope.Scope>>(fiber)
           const produced = Deferred.makeUnsafe<JobResult>()
           const role: Role = { is: undefined, assigned: Deferred.makeUnsafe() }
           const job = Effect.suspend(() => role.is === "listens" ? Effect.succeed(abandoned) : Deferred.await(produced))
@@ -201,7 +196,7 @@ class Fanouts {
             // A push has nothing to run alone, so it always waits for the store.
             terms: { ...request.terms, runsAlone: false },
             arrivedAt: this.flights.now(),
-            prepare: () => prepareJob(start, job),
+            startJob: (onStart) => start(announced(onStart, job)),
             role,
             read: (outcome) => {
               assign(role, "listens")
@@ -220,7 +215,7 @@ class Fanouts {
           })
 
           return Effect.uninterruptibleMask((restore) => {
-            const waiting = forkJob(start, completed)
+            const waiting = start(completed)
             return restore(Deferred.await(role.assigned)).pipe(
               // The push may lead already, with followers that came meanwhile. No other call could complete their
               // outcome.
@@ -239,26 +234,13 @@ class Fanouts {
     )
 }
 
-/**
- * Starts a job without what belongs to its caller alone: a pending interruption, and the locks that the caller holds.
- */
-const forkJob = <A, R>(
-  start: Edition.Start<R>,
-  job: Effect.Effect<A, never, R>,
-  shared?: Reentrancy.SharedJob
-): Fiber.Fiber<A> => start(Reentrancy.outsideLocks(Effect.interruptible(job), shared))
-
-const prepareJob = <R>(
-  start: Edition.Start<R>,
-  job: Effect.Effect<JobResult, never, R>,
-  shared?: Reentrancy.SharedJob
-): Prepared => {
-  let go = (): void => {}
-  const begins = Edition.callback<void>((resume) => {
-    go = () => resume(Effect.void)
+/** Passes its fiber to `onStart`, and then runs the job. */
+const announced = <R>(onStart: OnStart, job: Effect.Effect<JobResult, never, R>): Effect.Effect<JobResult, never, R> =>
+  Effect.withFiber((fiber) => {
+    // SAFETY: the fiber runs nothing but the job.
+    onStart(fiber as Fiber.Fiber<JobResult>)
+    return job
   })
-  return { job: forkJob(start, Effect.andThen(begins, job), shared), go: () => go() }
-}
 
 const produce = (request: FanoutRequest, exit: Exit.Exit<unknown, unknown>): Effect.Effect<JobResult> =>
   Effect.map(

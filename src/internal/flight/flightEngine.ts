@@ -232,18 +232,21 @@ export class Flights {
     const callers = Array.from(flight.callers.keys())
     // A caller that already knows about another leader could only report that this leader is gone.
     const leader = callers.find(({ role }) => role?.is !== "listens") ?? callers[0]
-    // This cannot happen, because a flight without callers has ended.
-    if (leader === undefined) return
-    const { go, job } = leader.prepare()
-    flight.job = job
-    flight.hasLed = true
-    job.addObserver((exit) => {
-      flight.job = undefined
-      const produced = Exit.isSuccess(exit) ? exit.value : { payload: this.options.interrupted, keepMillis: 0 }
-      this.apply(flight, { _tag: "JobEnded", produced })
-    })
-    for (const caller of callers) assign(caller.role, caller === leader ? "leads" : "listens")
-    go()
+    let hasStarted = false
+    const onStart: OnStart = (job) => {
+      if (hasStarted) return
+      hasStarted = true
+      flight.job = job
+      flight.hasLed = true
+      job.addObserver((exit) => {
+        flight.job = undefined
+        const produced = Exit.isSuccess(exit) ? exit.value : { payload: this.options.interrupted, keepMillis: 0 }
+        this.apply(flight, { _tag: "JobEnded", produced })
+      })
+      for (const caller of callers) assign(caller.role, caller === leader ? "leads" : "listens")
+    }
+    // A scheduler can make the fiber yield before its first step. A flight without callers has ended.
+    if (leader !== undefined) onStart(leader.startJob(onStart))
   }
 
   private finish(flight: Flight, { produced, token, until }: Extract<FlightAction, { readonly _tag: "Finish" }>): void {
@@ -409,12 +412,8 @@ const arrivedInTime = ({ store }: Flights, { arrivedAt, id, terms }: Caller, out
     ? terms.keepMillis >= outcome.cachedFor
     : arrivedAt <= outcome.provenAt || store.serverMillisAtMost(id, arrivedAt) <= outcome.finishedAt
 
-/** A job that has not started. */
-export interface Prepared {
-  readonly job: Fiber.Fiber<JobResult>
-  /** Starts the job. Its first step can call the engine, which must know the job by then. */
-  readonly go: () => void
-}
+/** Gets the fiber of a job before its first step. That step can call the engine, which must know the job by then. */
+export type OnStart = (job: Fiber.Fiber<JobResult>) => void
 
 /** Whether a call of `push` leads, and so completes the outcome itself. */
 export interface Role {
@@ -438,7 +437,7 @@ export interface Caller {
   readonly terms: CallerTerms
   /** Local time. */
   readonly arrivedAt: number
-  readonly prepare: () => Prepared
+  readonly startJob: (onStart: OnStart) => Fiber.Fiber<JobResult>
   readonly role?: Role
 }
 

@@ -79,23 +79,23 @@ const isLonger = (payload: string, bytes: number): boolean =>
   // UTF-8 needs at most 3 bytes for a UTF-16 unit.
   payload.length * 3 > bytes && (payload.length > bytes || new TextEncoder().encode(payload).length > bytes)
 
+const encoded = (
+  kind: "success" | "failure",
+  value: unknown,
+  schemas: Schemas | undefined
+): Effect.Effect<string, unknown> => {
+  if (schemas === undefined) return Effect.succeed(toPayload(kind, value, schemas))
+  const encode = Schema.encodeUnknownEffect(Edition.jsonCodec(kind === "success" ? schemas.success : schemas.error))
+  return Effect.map(encode(value), (value) => toPayload(kind, value, schemas))
+}
+
 const written = (
   exit: Exit.Exit<unknown, unknown>,
   schemas: Schemas | undefined
 ): Effect.Effect<string, unknown> => {
-  if (Exit.isSuccess(exit)) {
-    const value = schemas
-      ? Schema.encodeUnknownEffect(Edition.jsonCodec(schemas.success))(exit.value)
-      : Effect.succeed(exit.value)
-    return Effect.map(value, (value) => toPayload("success", value, schemas))
-  }
+  if (Exit.isSuccess(exit)) return encoded("success", exit.value, schemas)
   const failure = Cause.findErrorOption(exit.cause)
-  if (Option.isSome(failure)) {
-    const error = schemas
-      ? Schema.encodeUnknownEffect(Edition.jsonCodec(schemas.error))(failure.value)
-      : Effect.succeed(plain(failure.value))
-    return Effect.map(error, (error) => toPayload("failure", error, schemas))
-  }
+  if (Option.isSome(failure)) return encoded("failure", schemas ? failure.value : plain(failure.value), schemas)
   const defects = Edition.errorsIn(exit.cause)
   return Effect.sync(() =>
     defects.length === 0 ? interrupted : toPayload("defect", Schema.encodeSync(Schema.Defect())(defects[0]), schemas)
@@ -108,14 +108,13 @@ export const write = (
   schemas: Schemas | undefined,
   maxPayloadBytes: number
 ): Effect.Effect<string> =>
-  Effect.suspend(() => written(exit, schemas)).pipe(
-    Effect.map((payload) =>
+  Effect.matchCause(Effect.suspend(() => written(exit, schemas)), {
+    onFailure: (cause) => fanoutError("Encode", messageOf(Cause.squash(cause))),
+    onSuccess: (payload) =>
       isLonger(payload, maxPayloadBytes)
         ? fanoutError("TooLarge", `it is longer than ${maxPayloadBytes} bytes`)
         : payload
-    ),
-    Effect.catchCause((cause) => Effect.succeed(fanoutError("Encode", messageOf(Cause.squash(cause)))))
-  )
+  })
 
 /** The length of the JSON array, without the span behind it. */
 export const lengthOf = (payload: string): number => payload.lastIndexOf("]") + 1
