@@ -127,6 +127,7 @@ const engine = [
       "const found = [this.open.get(caller.id)].find((one) => (one?.state._tag === \"Alone\") === alone)"
     ],
     ["a job begins before its flight knows it", "R31", "leader.startJob(onStart)", "leader.startJob(() => {})"],
+    ["a chain of flights stays on one stack", "R31", "depth > depthMax", "false"],
     ["a job that yields at once stays unknown", "R31", "onStart(leader.startJob(onStart))", "leader.startJob(onStart)"],
     [
       "a renewal that was under way when a flight ended is forgotten",

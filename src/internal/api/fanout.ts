@@ -13,7 +13,7 @@ import type { FanoutError, InvalidKeyError } from "../../DlockError.js"
 import { BackendError, LockAcquisitionError } from "../../DlockError.js"
 import type * as Fanout from "../../Fanout.js"
 import type { CallerTerms, Flights, OnStart, OutcomeReader, Role } from "../flight/flightEngine.js"
-import { assign, awaitOutcome } from "../flight/flightEngine.js"
+import { assign, awaitOutcome, onShallowStack } from "../flight/flightEngine.js"
 import type { JobResult, SharedOutcome } from "../flight/flightMachine.js"
 import * as Outcome from "../flight/payload.js"
 import { lengthOf } from "../flight/payload.js"
@@ -239,7 +239,7 @@ const announced = <R>(onStart: OnStart, job: Effect.Effect<JobResult, never, R>)
   Effect.withFiber((fiber) => {
     // SAFETY: the fiber runs nothing but the job.
     onStart(fiber as Fiber.Fiber<JobResult>)
-    return job
+    return onShallowStack(job)
   })
 
 const produce = (request: FanoutRequest, exit: Exit.Exit<unknown, unknown>): Effect.Effect<JobResult> =>

@@ -52,6 +52,17 @@ export interface FlightOptions {
   readonly toPublicError: (error: BackendError) => BackendError
 }
 
+/** How many steps of flights are on the stack. */
+let depth = 0
+const depthMax = 32
+
+/**
+ * For code that a step starts or resumes: yields first if the stack is deep. A store can answer at once, so a chain of
+ * jobs that call `fanout` would overflow it.
+ */
+export const onShallowStack = <A, E, R>(effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
+  depth > depthMax ? Effect.andThen(Effect.yieldNow, effect) : effect
+
 export class Flights {
   /**
    * By id, the flight that new callers join. It belongs to all processes, or to this one alone if the store was away.
@@ -153,7 +164,12 @@ export class Flights {
     if (followers !== 0) this.alarm.notLaterThan(this.prober.moved(followers, this.now()))
     this.schedule.set(flight, Machine.wakeAt(state))
     this.alarm.notLaterThan(flight.wakeAt)
-    for (const action of actions) this.run(flight, action)
+    depth++
+    try {
+      for (const action of actions) this.run(flight, action)
+    } finally {
+      depth--
+    }
   }
 
   private run(flight: Flight, action: FlightAction): void {
@@ -387,7 +403,7 @@ export const awaitOutcome = <A, E>(
   Effect.callback((resume) => {
     if (flights.closed) return resume(Effect.fail(flights.options.toPublicError(Errors.closed("join"))))
     const flight = flights.attach(caller, alone, (exit) => {
-      Edition.apart(resume, Effect.suspend(() => afterFlight(flights, caller, alone, exit)))
+      Edition.apart(resume, onShallowStack(Effect.suspend(() => afterFlight(flights, caller, alone, exit))))
     })
     return Effect.sync(() => flights.detach(flight, caller))
   })
