@@ -25,7 +25,6 @@ const never = 1_000_000
 /** Three members. `takes` has their response times. A member counts as connected once it has answered. */
 const setupWith = (takes: Array<number>) =>
   Effect.gen(function*() {
-    const silent = new Set<number>()
     const connected = new Set<number>()
     const asked: Array<string> = []
     let joined: JoinAnswer = leads
@@ -33,7 +32,7 @@ const setupWith = (takes: Array<number>) =>
       Effect.suspend(() => {
         asked.push(`${what} at ${member}`)
         const answered = Effect.as(Effect.sync(() => connected.add(member)), value)
-        return silent.has(member) ? Effect.never : takes[member] ? Effect.delay(answered, takes[member]) : answered
+        return takes[member] ? Effect.delay(answered, takes[member]) : answered
       })
     const flightsOf = (member: number): Partial<FlightStore> => ({
       probe: Effect.void,
@@ -66,7 +65,7 @@ const setupWith = (takes: Array<number>) =>
       joined = { _tag: "Follows", remainingMillis: ttlMillis, leaderEndsMillis: ttlMillis }
       return join(token)
     }
-    return { asked, flights, follow, join, members, silent, first, takes }
+    return { asked, flights, follow, join, members, first, takes }
   })
 
 const setup = Effect.suspend(() => setupWith([0, 0, 0]))
@@ -90,24 +89,24 @@ const patience = Effect.repeat(Effect.andThen(TestClock.adjust(200), settleFiber
 describe("a flight in a quorum", () => {
   it.effect("A flight moves to another server with a new token when its server is silent, and returns when that answers", () =>
     Effect.gen(function*() {
-      const { asked, first, join, members, silent } = yield* setup
-      silent.add(first)
+      const { asked, first, join, members, takes } = yield* setup
+      takes[first] = never
       const joining = yield* Effect.forkChild(join("A"))
       yield* patience
       assert.strictEqual((yield* Fiber.join(joining))._tag, "Gone")
       assert.notStrictEqual(members.anchorOf("id"), first)
       assert.strictEqual((yield* join("B"))._tag, "Leads")
       assert.include(asked, `leave A at ${first}`)
-      silent.clear()
+      takes[first] = 0
       yield* Effect.andThen(TestClock.adjust(2_000), settleFibers)
       assert.strictEqual(members.anchorOf("id"), first)
     }))
 
   it.effect("A process leaves a server that did not answer its refresh, because it could lead there later", () =>
     Effect.gen(function*() {
-      const { asked, first, flights, follow, silent } = yield* setup
+      const { asked, first, flights, follow, takes } = yield* setup
       yield* follow("A")
-      silent.add(first)
+      takes[first] = never
       const refreshing = yield* Effect.forkChild(flights.refresh([{ id: "id", token: "A", ttlMillis }], true))
       yield* patience
       assert.deepStrictEqual((yield* Fiber.join(refreshing)).map(({ _tag }) => _tag), ["Gone"])

@@ -6,7 +6,7 @@ import * as Fiber from "effect/Fiber"
 import * as Stream from "effect/Stream"
 import type { Redis as Client } from "ioredis"
 import type { Dlock } from "../../../src/index.js"
-import { nothingUnhandled, proxyTo, redis, serve, serveLogged, test, until } from "../../faults/support.js"
+import { nothingUnhandled, proxyTo, redis, serve, serveLogged, test, timed, until } from "../../faults/support.js"
 import type { RedisServer } from "../../support/redisServer.js"
 import { ask } from "../topologies.js"
 
@@ -47,6 +47,18 @@ describe.concurrent("a quorum that has just lost its majority", () => {
           onSuccess: (value) => `${name}: ${String(value)}`
         }), { concurrency: "unbounded" })
       assert.deepStrictEqual([...new Set(results)], Object.keys(calls).map((name) => `${name}: BackendError`))
+    }))
+
+  test("G54: A lock fails after `commandTimeout` when all servers are silent, and not after twice that time", () =>
+    Effect.gen(function*() {
+      const servers = yield* Effect.all([redis, redis, redis])
+      const commandTimeout = 4_000
+      const { dlock } = yield* serve(servers[0].url, { quorum: servers.map(({ url }) => url), ttl, commandTimeout })
+      yield* dlock.withLock(Effect.void, "first")
+      for (const server of servers) server.freeze()
+      const [error, millis] = yield* timed(Effect.flip(Effect.scoped(dlock.once("k"))))
+      assert.strictEqual(error._tag, "BackendError")
+      assert.isBelow(millis, 1.75 * commandTimeout)
     }))
 
   test("A quorum without a majority fails calls with BackendError even if the remaining server has the lock", () =>
