@@ -235,7 +235,9 @@ describe.concurrent("a lock that replicas have to confirm", () => {
       const { dlock } = yield* serve("", { sentinel, ...confirmed, ttl: 30_000, commandTimeout: 2_000 })
       const held = yield* dlock.once("k")
       yield* Effect.promise(() => primary.kill())
-      yield* Effect.retry(Effect.scoped(dlock.once("other")), { while: ({ _tag }) => _tag === "BackendError" })
+      // The release of an unconfirmed attempt can arrive after the next attempt. It must arrive long before the ttl ends.
+      const other = Effect.scoped(dlock.lock("other", { wait: 10_000 }))
+      yield* Effect.retry(other, { while: ({ _tag }) => _tag === "BackendError" })
       yield* Effect.retry(held.extend(), { while: ({ _tag }) => _tag === "BackendError" })
     }))
 })
