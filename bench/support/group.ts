@@ -93,6 +93,8 @@ const answer = async <A>(worker: Worker, type: string, timeoutMillis: number): P
 const spawn = async (id: ContenderId, url: string): Promise<Worker> => {
   const { edition = 4 } = await contenders[id]()
   const worker = spawnWorker(workerFiles[edition], {
+    // A contender is idle while the others play. V8 would then drop its compiled code, and undo its warming up.
+    flags: ["--no-memory-reducer"],
     args: [JSON.stringify({ contender: id, url })]
   })
   await answer(worker, "open", 60_000)

@@ -13,6 +13,8 @@ import { patienceMillis } from "./redisSpy.js"
 
 /** How to start a worker. */
 export interface WorkerOptions {
+  /** The options of Node itself. */
+  readonly flags?: ReadonlyArray<string>
   /** Added to the environment of this process. */
   readonly env?: Readonly<Record<string, string>> | undefined
   readonly args?: ReadonlyArray<string> | undefined
@@ -66,7 +68,7 @@ export const spawnWorker = (file: string | URL, options: WorkerOptions = {}): Wo
   const imported = options.import ?? preload(script)
   const child = spawn(
     process.execPath,
-    [...imported === undefined ? [] : ["--import", imported], script, ...options.args ?? []],
+    [...options.flags ?? [], ...imported === undefined ? [] : ["--import", imported], script, ...options.args ?? []],
     { env: { ...process.env, ...options.env }, serialization: "advanced", stdio: ["ignore", "pipe", "pipe", "ipc"] }
   )
   killOnExit(child)
