@@ -22,7 +22,7 @@ it.live("The callback of a push can complete the next push, in a chain of any le
     const next: Effect.Effect<void, never, Dlock.Dlock> = Effect.suspend(() =>
       pushed === length
         ? Effect.asVoid(Deferred.succeed(ended, pushed))
-        : Dlock.push(`id ${pushed++}`, () => next).pipe(
+        : Dlock.push<void, never, Dlock.Dlock>(`id ${pushed++}`, () => next).pipe(
           Effect.flatMap(({ complete }) => complete(Exit.void)),
           Effect.scoped,
           Effect.orDie

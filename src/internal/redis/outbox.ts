@@ -216,7 +216,6 @@ export class Outbox {
    * so more requests may follow.
    */
   hasSent = false
-  private awaitsTurn = false
   /** Whether the last shared call found a lock that was held or had a queue, or returned a payload. */
   private isContended = false
   /** How often there were too few requests for a shared call since the last contention. */
@@ -252,21 +251,12 @@ export class Outbox {
   private add(item: Item): void {
     // One call either waits for a connection, or does not.
     if (this.items[0]?.patient !== item.patient || this.size + item.size > this.max) this.flush()
-    const isFirst = this.items.push(item) === 1 && !this.hasSent
+    const isFirst = this.items.push(item) === 1
     this.size += item.size
     // The next holder of a contended lock, or the callers of a flight, would wait for the rest of the current code.
-    const isUrgent = isFirst && (this.isContended || !this.isForLocks)
+    const isUrgent = !this.hasSent && (this.isContended || !this.isForLocks)
     if (isUrgent || this.size >= Math.min(this.enough, item.max)) this.flush()
-    else if (isFirst) this.options.soon.next(this.flush)
-    else if (this.hasSent && !this.awaitsTurn) {
-      this.awaitsTurn = true
-      this.options.soon.afterTurn(this.endTurn)
-    }
-  }
-
-  private readonly endTurn = (): void => {
-    this.awaitsTurn = false
-    this.flush()
+    else if (isFirst) this.options.soon[this.hasSent ? "afterTurn" : "next"](this.flush)
   }
 
   readonly flush = (): void => {

@@ -381,7 +381,7 @@ const timeOf = ({ keepMillis = 0, wasLost }: LeaveItem, buriedUntil = 0): number
 
 const holder: Lua.Holder = { _tag: "Holder" }
 
-const released: ReturnType<Store["leave"]> = Effect.succeed([{ _tag: "Left", was: "Holder" }])
+const released: Left = { _tag: "Left", was: "Holder" }
 
 /** A request to leave. One object serves all its sendings. */
 class Leaving implements Outbox.Call<Lua.LeaveInput, LeaveReply, LeftAll>, Outbox.Form<LeftAll> {
@@ -405,14 +405,14 @@ class Leaving implements Outbox.Call<Lua.LeaveInput, LeaveReply, LeftAll>, Outbo
     this.buriedUntil = items.map(({ token }) => store.unanswered.buriedUntil(token))
   }
 
-  private grouped(): ReturnType<typeof groupByTarget> {
-    return groupByTarget(this.items.map((item) => item.target))
+  private get targets(): ReadonlyArray<Target> {
+    return this.items.map((item) => item.target)
   }
 
   input(): Lua.LeaveInput {
     this.onSend()
     const { buriedUntil, items, store } = this
-    const { indices, targets } = this.grouped()
+    const { indices, targets } = groupByTarget(this.targets)
     return {
       locks: targets.map(store.keysOf),
       inbox: store.inboxName,
@@ -425,7 +425,7 @@ class Leaving implements Outbox.Call<Lua.LeaveInput, LeaveReply, LeftAll>, Outbo
     const { items } = this
     if (items.length < 2) return items.length === 1
     const isLikeFirst = (item: LeaveItem) => item.token === items[0]?.token && timeOf(item) === timeOf(items[0])
-    return items.every(isLikeFirst) && this.grouped().targets.length === items.length
+    return items.every(isLikeFirst) && new Set(items.map(({ target }) => target.key)).size === items.length
   }
 
   get size(): number {
@@ -433,7 +433,7 @@ class Leaving implements Outbox.Call<Lua.LeaveInput, LeaveReply, LeftAll>, Outbo
   }
 
   keys(): ReadonlyArray<string> {
-    return this.store.keysOfAll(this.items.map((item) => item.target))
+    return this.store.keysOfAll(this.targets)
   }
 
   write(batch: Outbox.Batch): void {
@@ -444,12 +444,12 @@ class Leaving implements Outbox.Call<Lua.LeaveInput, LeaveReply, LeftAll>, Outbo
 
   readUsual(): ReturnType<Store["leave"]> {
     const { items, store } = this
-    const isUsual = items.length === 1 && store.unanswered.isInOrder && store.epoch() === this.epoch
-    return isUsual ? released : this.leftBy(items.map(() => holder))
+    const isUsual = store.unanswered.isInOrder && store.epoch() === this.epoch
+    return isUsual ? Effect.succeed(items.map(() => released)) : this.leftBy(items.map(() => holder))
   }
 
   read([, replies]: LeaveReply): ReturnType<Store["leave"]> {
-    return this.leftBy(this.store.answersIn(replies, (lock) => this.grouped().targets[lock]))
+    return this.leftBy(this.store.answersIn(replies, (lock) => groupByTarget(this.targets).targets[lock]))
   }
 
   private leftBy(answers: ReadonlyArray<Parameters<typeof leftOf>[0]>): ReturnType<Store["leave"]> {
