@@ -11,6 +11,7 @@ import { currentFiber } from "../../helpers.js"
 import * as Failures from "../connection/failure.js"
 import type { Client, ClientOptions, ClusterClient, Connection } from "./clients.js"
 import type { Address, ClusterAccess, Opener, Purpose } from "./driver.js"
+import { evalshaAsciiOf } from "./ioredisScripts.js"
 import { logStateChanges, pauseBefore, untilServed } from "./opening.js"
 
 const missing = "effect-dlock: this layer needs ioredis: npm install ioredis. On a client of node-redis use " +
@@ -97,9 +98,10 @@ const withoutHandoff = { maintNotifications: "disabled" } as const
 
 /** Returns a function that creates clients with these options. */
 const creator = (url: string | undefined, own: ClientOptions): Effect.Effect<(defaults: ClientOptions) => Client> =>
-  Effect.map(load, ({ Redis }) => (defaults) => {
+  Effect.map(load, ({ Command, Redis }) => (defaults) => {
     const options = { ...withoutHandoff, ...defaults, ...own, ...withoutTimeout }
-    return url === undefined ? new Redis(options) : new Redis(url, options)
+    const client = url === undefined ? new Redis(options) : new Redis(url, options)
+    return Object.assign(client, { evalshaAscii: evalshaAsciiOf(client, Command) })
   })
 
 /** Opens a connection to one server. */
