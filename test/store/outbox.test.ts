@@ -231,7 +231,7 @@ it("R51: A few requests use their own scripts after contention, until a single o
     calls.at(-1)?.([1, ["1700000000000", [["Waiter"]]]])
     assert.deepStrictEqual(send(3), ["leave", "leave", "leave"])
     assert.deepStrictEqual(send(4), ["run"])
-    // The three were two sendings, because the first did not wait.
+    // The three requests count twice, because the first one was sent at once.
     for (let i = 0; i < 30; i++) assert.deepStrictEqual(send(1), ["leave"])
     assert.deepStrictEqual(send(1), ["run"])
     calls.at(-1)?.(now)
