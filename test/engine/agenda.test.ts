@@ -1,5 +1,6 @@
 /** One timer for many deadlines, and the checks of the subscription. */
 import { assert, describe, it } from "@effect/vitest"
+import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Scope from "effect/Scope"
@@ -74,6 +75,21 @@ describe("an alarm", () => {
       yield* settleFibers
       assert.strictEqual(inside, 1)
       assert.deepStrictEqual(rang, [0, 0])
+    }))
+
+  it.effect("An alarm that is moved several times while it rings sets one timer", () =>
+    Effect.gen(function*() {
+      const { at, pass, rang } = yield* setup((rungBefore) => {
+        if (rungBefore === 0) [900, 700, 300].forEach(at)
+        return rungBefore === 0 ? 500 : Infinity
+      })
+      at(100)
+      yield* settleFibers
+      const sleep = vi.spyOn(yield* Effect.clockWith(Effect.succeed), "sleep")
+      yield* pass(1_000)
+      assert.deepStrictEqual(rang, [100, 300])
+      const timers = sleep.mock.calls.map(([duration]) => Duration.toMillis(duration)).filter((millis) => millis > 0)
+      assert.deepStrictEqual(timers, [200])
     }))
 
   it.effect("An alarm does not ring after its scope has closed", () =>

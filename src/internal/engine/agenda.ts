@@ -14,8 +14,8 @@ import * as Timing from "./limits.js"
  * `onRing` handles what is due and returns when it wants to run next. `notLaterThan` moves that time forward. It costs
  * little if the alarm rings early enough anyway, which is the usual case.
  *
- * Invariants: one fiber sleeps until `ringsAt`, or none if that is `Infinity`. `onRing` never runs inside itself or
- * inside `notLaterThan`, because its callers are in the middle of a step.
+ * Invariants: outside of `onRing`, one fiber sleeps until `ringsAt`, or none if that is `Infinity`. `onRing` never runs
+ * inside itself or inside `notLaterThan`, because its callers are in the middle of a step.
  */
 export interface Alarm {
   /** By the clock of `monotonic`, in milliseconds. */
@@ -40,10 +40,13 @@ export const makeAlarm = (onRing: () => number): Effect.Effect<Alarm, never, Sco
     const fork = yield* Effect.interruptible(FiberSet.makeRuntime())
     let ringsAt = Infinity
     let sleeper: Fiber.Fiber<void> | undefined
+    let isRinging = false
 
     const notLaterThan = (at: number): void => {
       if (at >= ringsAt) return
       ringsAt = at
+      // `onRing` can move the time for each of its steps, so the next fiber starts after the last one.
+      if (isRinging) return
       if (sleeper !== undefined) Edition.interrupt(sleeper)
       sleeper = fork(sleepThenRing)
     }
@@ -57,10 +60,14 @@ export const makeAlarm = (onRing: () => number): Effect.Effect<Alarm, never, Sco
     })
 
     const ring = Effect.sync(() => {
-      // This fiber ends now, so `notLaterThan` must not interrupt it.
-      sleeper = undefined
       ringsAt = Infinity
-      notLaterThan(onRing())
+      isRinging = true
+      try {
+        notLaterThan(onRing())
+      } finally {
+        isRinging = false
+        sleeper = ringsAt < Infinity ? fork(sleepThenRing) : undefined
+      }
     })
 
     return { notLaterThan }
