@@ -126,7 +126,6 @@ const engine = [
       "const found = this.open.get(caller.id)",
       "const found = [this.open.get(caller.id)].find((one) => (one?.state._tag === \"Alone\") === alone)"
     ],
-    ["a job begins before its flight knows it", "R31", "leader.startJob(onStart)", "leader.startJob(() => {})"],
     ["a chain of flights stays on one stack", "R31", "depth > depthMax", "false"],
     ["a job that yields at once stays unknown", "R31", "onStart(leader.startJob(onStart))", "leader.startJob(onStart)"],
     [
@@ -164,7 +163,7 @@ const engine = [
     ]
   ]),
   ...inFile("src/internal/api/fanout.ts", [
-    ["a job does not announce its fiber", "R31", "    onStart(fiber as Fiber.Fiber<JobResult>)\n", ""],
+    ["a job begins before its flight knows it", "R31", "    onStart(fiber as Fiber.Fiber<JobResult>)\n", ""],
     ["what was completed before serves who came after", "R32", "{ ...what, completedAt }", "what"]
   ]),
   ...inFile("src/internal/api/reentrancy.ts", [
