@@ -106,14 +106,19 @@ export const commandsModule = (commands) => {
   return `const v = [${values.join()}]\nmodule.exports = ${table}`
 }
 
-/** Replaces large ioredis files that are mostly or entirely unused. */
+/** Replaces files of ioredis that are mostly or entirely unused. */
 const smallIoredis = {
   name: "small ioredis",
   setup: ({ onLoad }) => {
-    // The library has its own code for clusters and slots, and `debug` does not need colours.
+    // The library has its own code for clusters and slots.
     onLoad(
-      { filter: /[/\\](ioredis[/\\]built[/\\]cluster|cluster-key-slot[/\\]lib|supports-color)[/\\]index\.js$/ },
+      { filter: /[/\\](ioredis[/\\]built[/\\]cluster|cluster-key-slot[/\\]lib)[/\\]index\.js$/ },
       () => ({ contents: "exports.default = undefined" })
+    )
+    // `DEBUG=*` is meant for the user's command. ioredis would print the password, and the tokens of locks.
+    onLoad(
+      { filter: /[/\\]ioredis[/\\]built[/\\]utils[/\\]debug\.js$/ },
+      () => ({ contents: "exports.default = () => () => {}" })
     )
     onLoad(
       { filter: /[/\\]@ioredis[/\\]commands[/\\]built[/\\]commands\.json$/ },
@@ -135,8 +140,8 @@ export const writeCli = async (folder) => {
     format: "cjs",
     platform: "node",
     target: "node20",
-    // Leave out the halves for browsers and for Node 6.
-    alias: { "debug": "debug/src/node.js", "redis-errors": "redis-errors/lib/modern.js" },
+    // Leave out the half for Node 6.
+    alias: { "redis-errors": "redis-errors/lib/modern.js" },
     nodePaths: [path.join(root, "node_modules")],
     plugins: [smallIoredis],
     banner: { js: "#!/usr/bin/env node" },

@@ -170,6 +170,15 @@ describe("an error is one line that says what to do", () => {
     await told(69, /redis:\/\/host/, ["inspect", "k"], url.replace("redis:", "redis+cluster:"))
   })
 
+  it("`DEBUG=*` reaches the command, and does not make `dlock` print the password", async () => {
+    const env = { DEBUG: "*" }
+    const ran = await runCli(url, ["run", "cli/debug", ...sh("echo \"$DEBUG\"")], { env })
+    assert.deepStrictEqual(ran, { code: 0, stdout: "*\n", stderr: "" })
+    const refused = await runCli(url.replace("//", `//u:${secret}@`), ["inspect", "k"], { env })
+    assert.strictEqual(refused.code, 69)
+    assert.notInclude(refused.stderr, secret)
+  })
+
   it("`dlock` prints an error as JSON with --json", async () => {
     const { stderr } = await runCli(noServer, ["inspect", "k", "--json"])
     const { _tag, message, reason } = JSON.parse(stderr)
