@@ -235,13 +235,13 @@ export class LockImpl extends Handle implements Lock.Lock {
 }
 
 export class MultiLockImpl extends Handle implements Lock.MultiLock {
-  readonly fencingTokens: ReadonlyMap<string, number>
+  readonly fencingTokens = new Map<string, number>()
 
   constructor(owned: OwnedLease, removeFinalizer?: () => void) {
     super(owned, removeFinalizer)
     const { lease } = owned
     const fences = fencesOf(lease)
-    this.fencingTokens = new Map(lease.claims.map(({ key }, i) => [key, fences[i] ?? 0]))
+    lease.claims.forEach(({ key }, i) => this.fencingTokens.set(key, fences[i] ?? 0))
   }
 
   get keys(): ReadonlyArray<string> {

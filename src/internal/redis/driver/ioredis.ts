@@ -11,6 +11,7 @@ import { currentFiber } from "../../helpers.js"
 import * as Failures from "../connection/failure.js"
 import type { Client, ClientOptions, ClusterClient, Connection } from "./clients.js"
 import type { Address, ClusterAccess, Opener, Purpose } from "./driver.js"
+import { connectorFor } from "./ioredisConnector.js"
 import { evalshaAsciiOf } from "./ioredisScripts.js"
 import { logStateChanges, pauseBefore, untilServed } from "./opening.js"
 
@@ -98,8 +99,9 @@ const withoutHandoff = { maintNotifications: "disabled" } as const
 
 /** Returns a function that creates clients with these options. */
 const creator = (url: string | undefined, own: ClientOptions): Effect.Effect<(defaults: ClientOptions) => Client> =>
-  Effect.map(load, ({ Command, Redis }) => (defaults) => {
-    const options = { ...withoutHandoff, ...defaults, ...own, ...withoutTimeout }
+  Effect.map(load, (ioredis) => (defaults) => {
+    const { Command, Redis } = ioredis
+    const options = { ...withoutHandoff, ...connectorFor(ioredis, own), ...defaults, ...own, ...withoutTimeout }
     const client = url === undefined ? new Redis(options) : new Redis(url, options)
     return Object.assign(client, { evalshaAscii: evalshaAsciiOf(client, Command) })
   })
