@@ -113,7 +113,7 @@ type Answered = readonly [millis: string, ...micros: ReadonlyArray<string>, answ
 
 /** Writes out the short reply of run.lua, which stands for `count` times the answer 1. */
 export const inFull = (reply: Reply, count: number): Reply =>
-  typeof reply === "string" ? [reply.slice(0, -3), reply, Array(count).fill(1)] : reply
+  typeof reply === "number" ? [String(reply).slice(0, -3), String(reply), Array(count).fill(1)] : reply
 
 /** The reply to one request, as its own script gives it. */
 export const ownReply = ({ own }: Part, reply: Reply): Reply => {
@@ -135,6 +135,6 @@ export const replyOf = (replies: ReadonlyArray<Reply>): Reply => {
   if (failed !== undefined) return failed
   // SAFETY: as above.
   const all = replies as unknown as ReadonlyArray<Answered>
-  if (all.every((reply) => reply.length === 3 && reply[2]?.[0] === 1)) return all[0]![1]
+  if (all.every((reply) => reply.length === 3 && reply[2]?.[0] === 1)) return Number(all[0]![1])
   return [...all[0]!.slice(0, -1) as ReadonlyArray<string>, all.flatMap((reply) => reply.at(-1) as Array<Reply>)]
 }

@@ -3,6 +3,7 @@ import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import type { BackendError } from "../../src/DlockError.js"
+import * as Failures from "../../src/internal/redis/connection/failure.js"
 import type { Callbacks, Exchange, Link } from "../../src/internal/redis/connection/link.js"
 import type { Client } from "../../src/internal/redis/driver/clients.js"
 import * as Lua from "../../src/internal/redis/lua/generated.js"
@@ -23,7 +24,7 @@ const leaveOf = (token: string): Lua.LeaveInput => ({
  */
 const makeOutbox = (script: Script<Outbox.Batch, unknown>, needsOneSlot = false) => {
   const names: Array<string> = []
-  const calls: Array<(answers: ReadonlyArray<unknown> | string) => boolean> = []
+  const calls: Array<(answers: ReadonlyArray<unknown> | string | number) => boolean> = []
   const failures: Array<Callbacks<never>["onFailure"]> = []
   // SAFETY: the exchanges of this test do not use it.
   const client = {} as Client
@@ -37,7 +38,7 @@ const makeOutbox = (script: Script<Outbox.Batch, unknown>, needsOneSlot = false)
     if (names.length === before) names.push(script.name)
     calls.push((answers) => {
       void exchange.send(client)
-      const reply = typeof answers === "string" ? answers : JSON.stringify([1_700_000_000_000, now, answers])
+      const reply = Array.isArray(answers) ? JSON.stringify([1_700_000_000_000, now, answers]) : answers
       // SAFETY: the outbox reads any reply.
       const answer = exchange.receive(reply as Reply, 0)
       if (answer !== undefined) onAnswer(answer)
@@ -207,13 +208,27 @@ it.effect("R47: A request that was given up before it starts is not sent", () =>
     assert.isEmpty(names)
   }))
 
-it.effect("R51: The time alone answers all requests of a call, and any other text fails them", () =>
+it.effect("R51: The time alone answers all requests of a call, and any other reply fails them", () =>
   Effect.gen(function*() {
-    for (const reply of [now, "", "1", "OK", "QUEUED", `-${now.slice(1)}`, `${now.slice(1)}x`]) {
+    for (
+      const reply of [
+        Number(now),
+        now,
+        1,
+        -Number(now),
+        2 ** 60,
+        "",
+        "1",
+        "OK",
+        "QUEUED",
+        `-${now.slice(1)}`,
+        `${now.slice(1)}x`
+      ]
+    ) {
       const { calls, exits } = yield* releaseTwo
       calls[0]?.(reply)
-      const expected = reply === now ? "Success" : "Failure"
-      assert.deepStrictEqual((yield* exits).map(({ _tag }) => _tag), [expected, expected], reply)
+      const expected = String(reply) === now ? "Success" : "Failure"
+      assert.deepStrictEqual((yield* exits).map(({ _tag }) => _tag), [expected, expected], String(reply))
     }
   }))
 
@@ -306,5 +321,7 @@ it.effect("R51: Only a request that follows an unanswered call waits for the end
     assert.deepStrictEqual(yield* waitsOf(3), ["afterTurn"])
     assert.deepStrictEqual(yield* waitsOf(2), ["afterTurn"])
     calls[0]?.(now)
+    assert.deepStrictEqual(yield* waitsOf(2), ["next"])
+    made.failures[1]?.(Failures.layerClosed)
     assert.deepStrictEqual(yield* waitsOf(2), ["next"])
   }))

@@ -212,10 +212,10 @@ export class Outbox {
   /** That number when the last call was sent. Effect 3 resumes callers only after it has read several answers. */
   private busy = 0
   /**
-   * Whether a call was sent since the last answer. Effect runs fibers one after the other in a turn of the event loop,
-   * so more requests may follow.
+   * Whether a call was sent since the last one ended. Effect runs fibers one after the other in a turn of the event
+   * loop, so more requests may follow.
    */
-  hasSent = false
+  private hasSent = false
   /** Whether the last shared call found a lock that was held or had a queue, or returned a payload. */
   private isContended = false
   /** How often there were too few requests for a shared call since the last contention. */
@@ -246,6 +246,12 @@ export class Outbox {
     // Earlier requests must arrive first.
     this.flush()
     request.sendAlone()
+  }
+
+  /** A call has its answer, or has failed. `size` is the number of its requests if it was shared. */
+  onEnd(size = 0): void {
+    this.underWay -= size
+    this.hasSent = false
   }
 
   private add(item: Item): void {
@@ -302,14 +308,13 @@ export class Outbox {
       onAnswer: (deliver) => {
         // Redis can then run one half of the next requests while this process resumes the callers of the other.
         if (this.busy >= splitMin) this.enough = Math.min(this.max, Math.ceil(this.busy / 2))
-        this.underWay -= size
-        this.hasSent = false
+        this.onEnd(size)
         deliver()
         // V8 may create this list in the old generation. The requests would then stay until its next full collection.
         all.length = 0
       },
       onFailure: (failure) => {
-        this.underWay -= size
+        this.onEnd(size)
         if (!Failures.needsOneSlot(failure)) return items.forEach((item) => item.fail(failure))
         this.needsOneSlot = true
         for (const item of items) item.sendUnlessGivenUp()
@@ -337,7 +342,7 @@ export class Outbox {
 
 /** The answers are absent if all are 1, and empty if the reply is unreadable. */
 const readReply = (raw: unknown): readonly [millis: number, micros: number, answers?: ReadonlyArray<unknown>] => {
-  const micros = typeof raw === "string" && !raw.startsWith("[") ? toWhole(raw) ?? 0 : 0
+  const micros = typeof raw === "string" && raw.startsWith("[") ? 0 : toWhole(raw) ?? 0
   // A small number is no time, and must not count as a grant.
   if (micros >= 1e6) return [Math.floor(micros / 1000), micros]
   const reply = typeof raw === "string" ? Option.getOrUndefined(parseJson(raw)) : raw
@@ -392,10 +397,13 @@ class Request<In, Reply extends ScriptReply, A> implements Item {
       patient: runOptions.patient,
       isWanted: runOptions.isWanted,
       onAnswer: (answer) => {
-        outbox.hasSent = false
+        outbox.onEnd()
         this.resume(answer)
       },
-      onFailure: (failure) => this.fail(failure)
+      onFailure: (failure) => {
+        outbox.onEnd()
+        this.fail(failure)
+      }
     })
   }
 

@@ -436,10 +436,10 @@ const readTold = (input: unknown, at = 0): Told | undefined => {
   return message === undefined ? undefined : { _tag: "Told", message }
 }
 
-const $acquireAgain: Binding.Part = ["acquire", 34, `local function ii(q,b,ad,bc,af,bk)
+const $acquireAgain: Binding.Part = ["acquire", 34, `local function ii(q,b,ad,bb,af,bk)
 local x={"Granted",math.huge,{} }
 for g,a in ipairs(q)do
-en(a,b,ad,bc,af)
+en(a,b,ad,bb,af)
 db(a,{[b]=true})
 if a.isUnsettled then bk[#bk+1]=g-1 end
 local bx=x[1]=="Granted"and dc(a,b)
@@ -460,14 +460,14 @@ local n,t=ag.keys,ag.limit
 local ep=redis.pcall("HMGET",n.record,"#","#1",b)
 i[g]=ep
 if ag.permits~=t and ag.permits-t>0 then return nil,i end
-if#an==1 and not ep[1]and eo==av then
-local z=ge.." "..av.." "..ag.permits.." "..t..j
-return gf(n.record,n.order,b,d,t,z)and{av}or nil,i
+if#an==1 and not ep[1]and eo==bc then
+local z=ge.." "..bc.." "..ag.permits.." "..t..j
+return gf(n.record,n.order,b,d,t,z)and{bc}or nil,i
 end
-local aa,aw,bn=eq(ep,t,d)
+local aa,av,bn=eq(ep,t,d)
 if not aa then return nil,i end
 bh[g]=aa<eo+0 and eo or w(aa+1)
-dd[g]=aw..bh[g]..bn..b
+dd[g]=av..bh[g]..bn..b
 end
 for g=1,#an do
 local ag,aj=an[g],an[g].keys.record
@@ -477,10 +477,10 @@ end
 return bh
 end`]
 
-const $setLimit: Binding.Part = ["acquire", 78, `local function ik(a,ag,t,cj)
+const $setLimit: Binding.Part = ["acquire", 78, `local function ik(a,ag,t,ck)
 if a.limit==t then return end
 if a.sweepAt~="0"and tonumber(a.sweepAt)<=h then gg(a)end
-if a.others+a.held>0 then cj[#cj+1]={"FormerLimit",ag,a.limit}end
+if a.others+a.held>0 then ck[#ck+1]={"FormerLimit",ag,a.limit}end
 a.limit,a.isChanged=t,a.till~="0"
 end`]
 
@@ -509,11 +509,11 @@ if f=="h"then return{"Held",d-h,ae}end
 return{"Waiting",d-h,a.last,gj(a,ae),dw(a)}
 end`]
 
-const $renewToken: Binding.Part = ["answer", 49, `local function en(a,b,ad,bc,af)
+const $renewToken: Binding.Part = ["answer", 49, `local function en(a,b,ad,bb,af)
 local f,d,ae,m,j=cw(a,b)
 if not f or d<=h or f=="x"then return{"Gone"}end
 if f=="w"then
-d=math.max(d,h+bc)
+d=math.max(d,h+bb)
 
 by(a,b,ae,d)
 j=string.gsub(j," %d",af and" 1"or" 0",1)
@@ -533,7 +533,7 @@ end`]
 const $openAll: Binding.Part = ["batch", 7, `local function gr(n,ac,i)
 local ak,q={},{}
 for l,s in ipairs(ac)do ak[s.lock+1]=s.token end
-for g,bx in ipairs(n)do q[g]=dx(cm,bx,ak[g]or"",i)end
+for g,bx in ipairs(n)do q[g]=dx(cn,bx,ak[g]or"",i)end
 return q
 end`]
 
@@ -556,12 +556,12 @@ const $settleAll: Binding.Part = ["batch", 34, `local function gs(q,ac,y,cd)
 local bq={}
 for g,a in ipairs(q)do
 if a.sweepAt then
-local aw,gt=#ao,dx(db,a,cd)
+local av,gt=#ao,dx(db,a,cd)
 if type(gt)=="table"then
 for u,s in ipairs(ac)do
 if s.lock==g-1 then y[u]=gt end
 end
-for u=#ao,aw+1,-1 do ao[u]=nil end
+for u=#ao,av+1,-1 do ao[u]=nil end
 elseif a.isUnsettled then
 bq[#bq+1]={"Unsettled",g-1}
 end
@@ -571,25 +571,25 @@ ct(bq)
 return bq
 end`]
 
-const $serveFollowers: Binding.Part = ["finish", 5, `local function it(c,bs,ax,dy,ay,ah,cp)
-local al,d=ap.." "..ax,w(dy)
+const $serveFollowers: Binding.Part = ["finish", 5, `local function it(c,bs,aw,dy,ax,ah,cq)
+local al,d=ap.." "..aw,w(dy)
 for am=1,#bs,1000 do
 local di={unpack(bs,am,math.min(#bs,am+1000-1))}
 for g,fc in ipairs(e("HMGET",c.state,unpack(di)))do
 local fd,p,k=dj(fc)
 if fd then
 ah[#ah+1],ah[#ah+2]=d,di[g]
-cp[#cp+1],cp[#cp+2]=di[g],"o "..p.." "..al
-iu(k,di[g],ay)
+cq[#cq+1],cq[#cq+2]=di[g],"o "..p.." "..al
+iu(k,di[g],ax)
 end
 end
 e("ZREM",c.followers,unpack(di))
 end
 end`]
 
-const $tellOutcome: Binding.Part = ["finish", 23, `local function iu(k,b,ay)
-if#ay>65536 then return fe(k,"stored",b,ap)end
-cx[#cx+1]={k,'{"v":1,"ended":["'..b..'","'..ap..'"]}\\n'..ay}
+const $tellOutcome: Binding.Part = ["finish", 23, `local function iu(k,b,ax)
+if#ax>65536 then return fe(k,"stored",b,ap)end
+cx[#cx+1]={k,'{"v":1,"ended":["'..b..'","'..ap..'"]}\\n'..ax}
 end`]
 
 const $partOf: Binding.Part = ["flight", 40, `local function dj(z)
@@ -606,7 +606,7 @@ c.till=c.ends+(dl[3]or 0)
 return dj(dl[5])
 end`]
 
-const $openFlight: Binding.Part = ["flight", 57, `local function co(c,b)
+const $openFlight: Binding.Part = ["flight", 57, `local function cp(c,b)
 local f,p,al=fk(c,b)
 if not f then fl(c)end
 return f,p,al
@@ -633,7 +633,7 @@ if not aa then e("PEXPIREAT",v,r)end
 return r
 end`]
 
-const $raise: Binding.Part = ["flight", 92, `local function cq(c,gz)
+const $raise: Binding.Part = ["flight", 92, `local function cr(c,gz)
 if gz<=c.till then return false end
 
 e("HLEN",c.outcomes)
@@ -645,10 +645,10 @@ end`]
 
 const $buryPart: Binding.Part = ["flight", 103, `local function iw(c,b,p)
 if p>h then
-local ce=cq(c,p)
-local cr=w(p)
-fi(c.marks,w(c.till),cr,b)
-e("HSET",c.state,b,"x "..cr.." ")
+local ce=cr(c,p)
+local cs=w(p)
+fi(c.marks,w(c.till),cs,b)
+e("HSET",c.state,b,"x "..cs.." ")
 if ce then e("PEXPIREAT",c.state,w(c.till))end
 else
 e("HDEL",c.state,b)
@@ -672,13 +672,13 @@ return e("ZRANGEBYSCORE",c.marks,"-inf",ap,"LIMIT","0","64"),
 e("ZRANGEBYSCORE",c.followers,"-inf",ap,"LIMIT","0","64"),ff
 end`]
 
-const $sweepFlight: Binding.Part = ["flight", 139, `local function fh(c,ah,az)
+const $sweepFlight: Binding.Part = ["flight", 139, `local function fh(c,ah,ay)
 if#ah>0 then
 e("ZREM",c.marks,unpack(ah))
 e("HDEL",c.outcomes,unpack(ah))
 e("HDEL",c.state,unpack(ah))
 end
-for l,b in ipairs(az)do
+for l,b in ipairs(ay)do
 local l,p=dk(c,b)
 eb(c,b,tonumber(p)or 0)
 end
@@ -702,30 +702,30 @@ const $livingFollowers: Binding.Part = ["flight", 167, `local function gw(c)retu
 const $countFollowers: Binding.Part = ["flight", 169, `local function ec(c)return e("ZCOUNT",c.followers,"("..ap,"+inf")end`]
 
 const $readOutcome: Binding.Part = ["flight", 175, `local function gu(c,al)
-local fn,ax=string.match(al,"^(%d+) (.*)$")
-local ay=e("HGET",c.outcomes,ax)
-if ay then return"Outcome",fn,ay end
+local fn,aw=string.match(al,"^(%d+) (.*)$")
+local ax=e("HGET",c.outcomes,aw)
+if ax then return"Outcome",fn,ax end
 return"Gone"
 end`]
 
 const $renewPart: Binding.Part = ["flight", 184, `local function hc(c,b,ad,ab,f,p,al)
 if f=="l"and c.leader==b and c.ends>h then
 local d=math.max(c.ends,h+ad)
-cq(c,d+ad)
+cr(c,d+ad)
 e("HSET",c.state,"#ends",w(d),"#ttl",w(ad))
 return"Leads",d-h,ec(c)
 elseif f=="f"then
 local d=tonumber(e("ZSCORE",c.followers,b))or 0
 if d>h and c.ends>h then
 d=math.max(d,h+ad)
-cq(c,d)
+cr(c,d)
 fi(c.followers,w(c.till),w(d),b)
 return"Follows",d-h,c.ends-h
 end
 if d>h then
 if c.leader then ha(c)end
 e("ZREM",c.followers,b)
-return hb(c,cq(c,h+2*ad),b,p,ad,ab)
+return hb(c,cr(c,h+2*ad),b,p,ad,ab)
 end
 elseif f=="o"then
 return gu(c,al)
@@ -752,8 +752,8 @@ end`]
 
 const $readFree: Binding.Part = ["free", 8, `local function eq(i,t,d)
 if i[2]or not i[1]then return nil end
-local aw,dn,r,aa,bn=string.match(i[1],"^(2 0 0 (%d+) (%d+) )(%d+)( %d+ )")
-if dn==t and d<=r-86400000 then return aa+0,aw,bn end
+local av,dn,r,aa,bn=string.match(i[1],"^(2 0 0 (%d+) (%d+) )(%d+)( %d+ )")
+if dn==t and d<=r-86400000 then return aa+0,av,bn end
 end`]
 
 const $holdNew: Binding.Part = ["free", 16, `local function gf(aj,fo,b,d,t,z)
@@ -761,7 +761,7 @@ if e("EXISTS",aj,fo)~=0 then return false end
 local r=w(d+86400000+3600000)
 e("HSET",aj,"#","2 0 0 1 0 0 0 ")
 e("PEXPIREAT",aj,r)
-e("HSET",aj,"#","2 0 0 "..t.." "..r.." "..av.." 0 "..b,"#1",z)
+e("HSET",aj,"#","2 0 0 "..t.." "..r.." "..bc.." 0 "..b,"#1",z)
 return true
 end`]
 
@@ -783,7 +783,7 @@ const $leaveAlone: Binding.Part = ["free", 43, `local function hf(aj,b,i)
 local r,d,o=fq(b,i)
 if not r then return false end
 
-if d~=r-86400000-3600000 and cs-o<1000000 then
+if d~=r-86400000-3600000 and cf-o<1000000 then
 e("HDEL",aj,"#1",b)
 return true
 end
@@ -797,37 +797,37 @@ end`]
 
 const $holdOne: Binding.Part = ["free", 62, `local function iy(v,l,b,d,t,z)
 local i=redis.pcall("HMGET",KEYS[v],"#","#1")
-local aa,aw,bn=eq(i,t,d)
+local aa,av,bn=eq(i,t,d)
 if not aa then return i[1]==false and gf(KEYS[v],KEYS[v+1],b,d,t,z)end
-return aa<cs and e("HSET",KEYS[v],"#",aw..av..bn..b,"#1",z)
+return aa<cf and e("HSET",KEYS[v],"#",av..bc..bn..b,"#1",z)
 end`]
 
 const $leaveOne: Binding.Part = ["free", 69, `local function iz(v,l,b)return hf(KEYS[v],b,redis.pcall("HMGET",KEYS[v],"#","#1"))end`]
 
-const $holdSeveral: Binding.Part = ["free", 72, `local function ja(v,ba,b,d,t,z)
+const $holdSeveral: Binding.Part = ["free", 72, `local function ja(v,az,b,d,t,z)
 local ed,dd,hg,bd=redis.pcall,{},nil,nil
-for g=1,ba do
+for g=1,az do
 local i=ed("HMGET",KEYS[v+2*g-2],"#","#1")
 if g==1 or i[1]~=hg or i[2]then
-local aa,aw,bn=eq(i,t,d)
-if not aa or aa>=cs then return false end
-hg,bd=i[1],aw..av..bn..b
+local aa,av,bn=eq(i,t,d)
+if not aa or aa>=cf then return false end
+hg,bd=i[1],av..bc..bn..b
 end
 dd[g]=bd
 end
-for g=1,ba do e("HSET",KEYS[v+2*g-2],"#",dd[g],"#1",z)end
+for g=1,az do e("HSET",KEYS[v+2*g-2],"#",dd[g],"#1",z)end
 return true
 end`]
 
-const $leaveSeveral: Binding.Part = ["free", 88, `local function hh(v,ba,b)
+const $leaveSeveral: Binding.Part = ["free", 88, `local function hh(v,az,b)
 local ed,bd,z=redis.pcall,nil,nil
-for g=1,ba do
+for g=1,az do
 local i=ed("HMGET",KEYS[v+2*g-2],"#","#1")
 if(g==1 or i[1]~=bd or i[2]~=z)and not fq(b,i)then return false end
 bd,z=i[1],i[2]
 end
 local y,jb,hi={},{"Holder"},true
-for g=1,ba do
+for g=1,az do
 local dp=ed("HDEL",KEYS[v+2*g-2],"#1",b)
 y[g]=jb
 if type(dp)=="table"then y[g],hi={"Failed",dp.err},false end
@@ -835,11 +835,11 @@ end
 return hi,y
 end`]
 
-const $isStill: Binding.Part = ["grace", 10, `local function ex(ax,bp,cn)
+const $isStill: Binding.Part = ["grace", 10, `local function ex(aw,bp,co)
 local dg=e("INFO","replication")
 
-if string.match(dg,"master_replid:(%w+)")==cn then return true end
-if string.match(e("INFO","server"),"run_id:(%w+)")~=ax then return false end
+if string.match(dg,"master_replid:(%w+)")==co then return true end
+if string.match(e("INFO","server"),"run_id:(%w+)")~=aw then return false end
 local hj=string.match(dg,"master_replid2:(%w+)")or"0"
 
 return hj==bp or not string.find(hj,"[^0]")
@@ -848,12 +848,12 @@ end`]
 const $readNote: Binding.Part = ["grace", 21, `local function gp(dq)return string.match(e("HGET",dq,"age")or"","^(%w+) (%w+) (%S+) (%d+)$")end`]
 
 const $shutUntil: Binding.Part = ["grace", 24, `local bo=#KEYS%2==1 and(function()
-local jc,jd,ax,bp,cn,ca=
+local jc,jd,aw,bp,co,ca=
 string.match(ARGV[#ARGV],"^(%d+) (%d+) (%w*) (%w*) (%w*) (%S*)$")
-local ck=ex(ax,bp,cn)
+local cl=ex(aw,bp,co)
 
-if ck and ca~=""then ck=select(3,gp(KEYS[#KEYS]))==ca end
-return h+jc-(ck and jd or 0)
+if cl and ca~=""then cl=select(3,gp(KEYS[#KEYS]))==ca end
+return h+jc-(cl and jd or 0)
 end)()or 0`]
 
 const $readKept: Binding.Part = ["join", 9, `local function je(c,at)
@@ -885,7 +885,7 @@ return{"Holder"}
 end
 end
 if f~="x"or not ft then
-cf(a,b,f,m)
+cg(a,b,f,m)
 if bt>h then
 by(a,b,6000000000000000+bt,bt)
 bz(a,b,"x",bt,0,0,"0 0 - ")
@@ -904,16 +904,16 @@ end`]
 const $version1Key: Binding.Part = ["lock", 49, `local function ee(n,au)return string.sub(n.record,1,-6)..au end`]
 
 const $version1Holders: Binding.Part = ["lock", 52, `local function hl(n,bu)
-local bn,ch="("..ap,{}
+local bn,ci="("..ap,{}
 local i=e("ZRANGEBYSCORE",ee(n,"held"),bn,"+inf","WITHSCORES","LIMIT","0",bu)
 for u=1,#i,2 do
 local z=e("HGET",ee(n,"state"),i[u])or""
 local m,t,o,j=string.match(z,"^h (%d+) (%d+) (%d+) (.*)$")
 if o then
-ch[#ch+1]=i[u+1].." "..o.." "..m.." "..t.." "..j
+ci[#ci+1]=i[u+1].." "..o.." "..m.." "..t.." "..j
 end
 end
-return ch
+return ci
 end`]
 
 const $readVersion1: Binding.Part = ["lock", 67, `local function jm(n)
@@ -924,7 +924,7 @@ local bv=(t or aq)and"1000000000000"or"0"
 return{"2 0 "..bv.." "..(t or"1").." 0 "..aa.." 0 -",aq}
 end`]
 
-const $openLock: Binding.Part = ["lock", 78, `local function cm(n,b,i,jn)
+const $openLock: Binding.Part = ["lock", 78, `local function cn(n,b,i,jn)
 i=i or redis.pcall("HMGET",n.record,"#","#1",b)
 local hm=false
 if i.err then
@@ -962,8 +962,8 @@ return a.first[1],a.first[2]
 end`]
 
 const $isQueued: Binding.Part = ["lock", 117, `local function gi(a)
-local b,bb=hn(a)
-return b and tonumber(bb)<4000000000000000
+local b,ba=hn(a)
+return b and tonumber(ba)<4000000000000000
 end`]
 
 const $isOver: Binding.Part = ["lock", 123, `local function et(a)
@@ -1030,11 +1030,11 @@ bl(a,b,f.." "..z)
 end
 end`]
 
-const $placeToken: Binding.Part = ["lock", 197, `local function by(a,b,bb,fw,jo)
+const $placeToken: Binding.Part = ["lock", 197, `local function by(a,b,ba,fw,jo)
 fv(a,fw)
 a.first=nil
 
-if e("ZADD",a.order,bb,b)==1 and not jo then
+if e("ZADD",a.order,ba,b)==1 and not jo then
 local dp=redis.pcall("PEXPIREAT",a.order,a.till)
 if type(dp)=="table"then
 
@@ -1046,7 +1046,7 @@ if a.sweepAt=="0"or fw<tonumber(a.sweepAt)then a.sweepAt=w(fw)end
 end`]
 
 const $holdLock: Binding.Part = ["lock", 214, `local function ev(a,b,d,m,j,o)
-a.last=w(math.max(a.last+1,o or cs))
+a.last=w(math.max(a.last+1,o or cf))
 if a.held==0 then
 a.holder=b
 else
@@ -1056,7 +1056,7 @@ end
 bz(a,b,"h",d,a.last,m,j)
 end`]
 
-const $forgetToken: Binding.Part = ["lock", 226, `local function cf(a,b,f,m)
+const $forgetToken: Binding.Part = ["lock", 226, `local function cg(a,b,f,m)
 if b==a.known then a.known=nil end
 if a.first and b==a.first[1]then a.first=nil end
 if b==a.holder then
@@ -1085,9 +1085,9 @@ if not d or d-h<=0 or be-h<=0 then return nil end
 return be,r,aa,as,aq,d,o,ab
 end`]
 
-const $queueBehind: Binding.Part = ["queue", 15, `local function il(ag,b,bc,j,i)
+const $queueBehind: Binding.Part = ["queue", 15, `local function il(ag,b,bb,j,i)
 local be,r,aa,as,aq,d,o,ab=hq(i)
-local bi,n=h+bc,ag.keys
+local bi,n=h+bb,ag.keys
 if not d or i[3]or aq==b or ag.limit~="1"or bi+86400000>r+0 then return nil end
 as=w(as+1)
 local df=e("ZCOUNT",n.order,"0","("..as)
@@ -1097,18 +1097,18 @@ if bi<be+0 then be=hr end
 e("ZADD",n.order,as,b)
 e("HSET",n.record,"#","2 "..be.." 0 1 "..r.." "..aa.." "..as.." "..aq,
 b,"w "..hr.." "..as.." "..ag.permits.." 1"..j)
-return{"Waiting",bc,aa,df,d-h,o,ab}
+return{"Waiting",bb,aa,df,d-h,o,ab}
 end`]
 
 const $handOff: Binding.Part = ["queue", 32, `local function jk(n,k,b,i)
 local be,r,aa,as,aq=hq(i)
 if aq~=b or bo>h then return nil end
-local ar,bb=unpack(redis.pcall("ZRANGE",n.order,"0","0","WITHSCORES"))
+local ar,ba=unpack(redis.pcall("ZRANGE",n.order,"0","0","WITHSCORES"))
 
-local z=ar and ar~=b and bb-4000000000000000<0 and redis.pcall("HGET",n.record,ar)
+local z=ar and ar~=b and ba-4000000000000000<0 and redis.pcall("HGET",n.record,ar)
 local bi,j,dn=string.match(type(z)=="string"and z or"","^w (%d+) %d+( 1 %d+ 1 (%S+) .*)$")
 if not bi or bi-h<=0 or bi+86400000>r+0 or dn~=k and not hs(dn)then return nil end
-local o=aa-cs<0 and av or w(aa+1)
+local o=aa-cf<0 and bc or w(aa+1)
 e("HDEL",n.record,"#1",b)
 local bd="2 "..be.." 0 1 "..r.." "..o.." "..as.." "..ar
 e("HSET",n.record,"#",bd,"#1",bi.." "..o..j)
@@ -1145,13 +1145,13 @@ end`]
 
 const $refreshPart: Binding.Part = ["refreshFlights", 10, `local function ju(s,ab)
 local c=s.flight
-local f,p,al=co(c,s.token)
+local f,p,al=cp(c,s.token)
 
 e("HDEL",c.state,"#")
-local ah,az=fg(c)
-if#ah+#az>0 then
-fh(c,ah,az)
-f,p,al=co(c,s.token)
+local ah,ay=fg(c)
+if#ah+#ay>0 then
+fh(c,ah,ay)
+f,p,al=cp(c,s.token)
 end
 local x={hc(c,s.token,s.ttlMillis,ab,f,p,al)}
 if x[1]=="Outcome"and#x[3]>65536 then return{"Stored",x[2]}end
@@ -1175,21 +1175,21 @@ const $call: Binding.Part = ["server", 4, `local e=redis.call`]
 
 const $stamp: Binding.Part = ["server", 7, `local el=e("TIME")`]
 
-const $nowMicros: Binding.Part = ["server", 8, `local cs=el[1]*1000000+el[2]`]
+const $nowMicros: Binding.Part = ["server", 8, `local cf=el[1]*1000000+el[2]`]
 
-const $now: Binding.Part = ["server", 9, `local h=(cs-cs%1000)/1000`]
+const $now: Binding.Part = ["server", 9, `local h=(cf-cf%1000)/1000`]
 
 const $texts: Binding.Part = ["server", 12, `local ib={}`]
 
 const $text: Binding.Part = ["server", 15, `local function w(ae)
-local cr=ib[ae]or string.format("%.0f",ae)
-ib[ae]=cr
-return cr
+local cs=ib[ae]or string.format("%.0f",ae)
+ib[ae]=cs
+return cs
 end`]
 
-const $microDigits: Binding.Part = ["server", 22, `local av=el[1]..string.sub("00000"..el[2],-6)`]
+const $microDigits: Binding.Part = ["server", 22, `local bc=el[1]..string.sub("00000"..el[2],-6)`]
 
-const $nowDigits: Binding.Part = ["server", 23, `local ap=string.sub(av,1,-4)`]
+const $nowDigits: Binding.Part = ["server", 23, `local ap=string.sub(bc,1,-4)`]
 
 const $wordsOf: Binding.Part = ["server", 30, `local function ei(error)return type(error)=="table"and error.err or tostring(error)end`]
 
@@ -1213,9 +1213,9 @@ const $leaver: Binding.Part = ["settle", 19, `local cz=""`]
 
 const $told: Binding.Part = ["settle", 26, `local ao={}`]
 
-const $tellToken: Binding.Part = ["settle", 27, `local function eg(k,jz,b,cr)
+const $tellToken: Binding.Part = ["settle", 27, `local function eg(k,jz,b,cs)
 ao[#ao+1]=k
-ao[#ao+1]='["'..jz..'","'..b..'","'..cr..'"]'
+ao[#ao+1]='["'..jz..'","'..b..'","'..cs..'"]'
 end`]
 
 const $publishTold: Binding.Part = ["settle", 35, `local function ct(bq)
@@ -1248,7 +1248,7 @@ for u=1,#i,2 do
 local b,d=i[u],i[u+1]-au
 if d>h or u>2*64 then return(u-1)/2,d end
 local f,l,l,m=cv(a,b)
-cf(a,b,f,m)
+cg(a,b,f,m)
 end
 return#i/2,nil
 end
@@ -1262,7 +1262,7 @@ local f,d=cv(a,b)
 if d and d>h then
 ar=math.min(ar or d,d)
 else
-cf(a,b,f)
+cg(a,b,f)
 bg=bg+1
 end
 end
@@ -1281,7 +1281,7 @@ bl(a)
 return bg+dz,em and em<=h
 end`]
 
-const $seeToFirst: Binding.Part = ["settle", 101, `local function kd(a,b,ci,cd)
+const $seeToFirst: Binding.Part = ["settle", 101, `local function kd(a,b,cj,cd)
 local f,d,l,m,j=cv(a,b)
 if f~="w"then
 
@@ -1289,17 +1289,17 @@ a.first=nil
 e("ZREM",a.order,b)
 return 0
 elseif d<=h then
-cf(a,b,f)
+cg(a,b,f)
 return 0
 end
 local l,af,k,l,ai=cb(j)
 local ig=(af=="1"or k==cz)and not cd[b]
 if tonumber(m)>tonumber(a.limit)then
 
-cf(a,b,f)
+cg(a,b,f)
 eg(k,"overlimit",b,a.limit)
 return 0
-elseif tonumber(m)>ci then
+elseif tonumber(m)>cj then
 return nil
 elseif ig and k~=cz and not hs(k)then
 
@@ -1319,32 +1319,32 @@ end`]
 
 const $settleLock: Binding.Part = ["settle", 139, `local function db(a,cd)
 local bg=0
-if a.holder~=""and a.held==0 then cf(a,a.holder)end
+if a.holder~=""and a.held==0 then cg(a,a.holder)end
 if a.sweepAt~="0"and tonumber(a.sweepAt)<=h then bg,a.isUnsettled=gg(a)end
-local ci=es(a)
-while ci>0 and a.sweepAt~="0"do
-local ej,bb=hn(a)
+local cj=es(a)
+while cj>0 and a.sweepAt~="0"do
+local ej,ba=hn(a)
 if not ej then
 
 a.sweepAt,a.others="0",0
 bl(a)
 return es(a)
-elseif tonumber(bb)>=4000000000000000 then
-return ci
+elseif tonumber(ba)>=4000000000000000 then
+return cj
 elseif bg==64 then
 a.isUnsettled=true
 return 0
 else
 bg=bg+1
-local ih=kd(a,ej,ci,cd)
+local ih=kd(a,ej,cj,cd)
 if not ih then return 0 end
-ci=ci-ih
+cj=cj-ih
 end
 end
-return ci
+return cj
 end`]
 
-const $acquire: Binding.Part = ["acquire", 99, `local function kh(an,b,p,ad,bc,de,af,k,ab,o)
+const $acquire: Binding.Part = ["acquire", 99, `local function kh(an,b,p,ad,bb,de,af,k,ab,o)
 if h>=p then return"Late"end
 local j=" "..af.." "..k.." "..ab
 local d,i=h+ad,{}
@@ -1353,36 +1353,36 @@ if#af>1 then d=d+string.sub(af,3)end
 if o~="0"and bo>o/1000 and string.sub(o,1,1)~="-"then o="0"end
 if o+0>=0 and bo<=h then
 local bh
-bh,i=ij(an,b,d,j,o=="0"and av or o)
+bh,i=ij(an,b,d,j,o=="0"and bc or o)
 if bh then return"Granted",ad,bh end
-local gh=de and il(an[1],b,bc,j,i[1])
+local gh=de and il(an[1],b,bb,j,i[1])
 if gh then return unpack(gh)end
 end
 
-local q,cj,bk,ck,er,cl={},{},{},false,false,true
+local q,ck,bk,cl,er,cm={},{},{},false,false,true
 for g,ag in ipairs(an)do
-local a=cm(ag.keys,b,i[g])
+local a=cn(ag.keys,b,i[g])
 q[g]=a
-ck=ck or a.entry or a.holder==b
+cl=cl or a.entry or a.holder==b
 er=er or a.limit~=ag.limit
 end
 
-if ck then
+if cl then
 local im=string.sub(af,1,1)=="1"
-local x=ii(q,b,ad,bc,im,bk)
+local x=ii(q,b,ad,bb,im,bk)
 ct()
-if#bk>0 then return"Noted",bk,cj,x end
+if#bk>0 then return"Noted",bk,ck,x end
 return unpack(x)
 end
 
 if er then
-for g,a in ipairs(q)do ik(a,g-1,an[g].limit,cj)end
+for g,a in ipairs(q)do ik(a,g-1,an[g].limit,ck)end
 end
 for l,a in ipairs(q)do
 a.free=es(a)
-cl=cl and not et(a)and(a.sweepAt=="0"or a.free<=0 or not gi(a))
+cm=cm and not et(a)and(a.sweepAt=="0"or a.free<=0 or not gi(a))
 end
-if not cl then
+if not cm then
 for g,a in ipairs(q)do
 a.free=db(a,{})
 if a.isUnsettled then bk[#bk+1]=g-1 end
@@ -1405,14 +1405,14 @@ end
 x={"Granted",ad,bh}
 elseif de and q[1].isVersion1 then
 
-x={"Waiting",math.min(bc,3000),q[1].last,0,dw(q[1])}
+x={"Waiting",math.min(bb,3000),q[1].last,0,dw(q[1])}
 elseif de then
-local a,ag,bi=q[1],an[1],h+bc
+local a,ag,bi=q[1],an[1],h+bb
 a.place=w(a.place+1)
 local df=gj(a,a.place)
 by(a,b,a.place,bi,df>0)
 bz(a,b,"w",bi,a.place,ag.permits,ag.limit..j)
-x={"Waiting",bc,a.last,df,dw(a)}
+x={"Waiting",bb,a.last,df,dw(a)}
 else
 local ew={}
 for g,a in ipairs(q)do
@@ -1421,12 +1421,12 @@ if a.isChanged then bl(a)end
 end
 x={"Refused",ew}
 end
-if#bk+#cj>0 then return"Noted",bk,cj,x end
+if#bk+#ck>0 then return"Noted",bk,ck,x end
 return unpack(x)
 end`]
 
-const $finish: Binding.Part = ["finish", 43, `local function ki(c,b,p,iv,at,ay)
-local f,cy=co(c,b)
+const $finish: Binding.Part = ["finish", 43, `local function ki(c,b,p,iv,at,ax)
+local f,cy=cp(c,b)
 if f=="d"then return"Accepted"end
 if f~="l"or c.leader~=b then return"Superseded"end
 if at>0 and e("HGET",c.state,"#unkept")==b then at=0 end
@@ -1438,17 +1438,17 @@ e("HDEL",c.state,"#leader","#ends","#ttl","#about")
 
 local dy=#bs>0 and h+iv or 0
 local d=math.max(tonumber(cy),p,h+at,dy)
-if d>c.till then cq(c,d)end
+if d>c.till then cr(c,d)end
 local gx=#bs>0 or at>0
-if gx then e("HSET",c.outcomes,b,ay)end
+if gx then e("HSET",c.outcomes,b,ax)end
 local r=w(d)
-local ah,cp={r,b},{b,"d "..cy.." "..ap}
-if#bs>0 then it(c,bs,b,dy,ay,ah,cp)end
+local ah,cq={r,b},{b,"d "..cy.." "..ap}
+if#bs>0 then it(c,bs,b,dy,ax,ah,cq)end
 if at>0 then e("HSET",c.state,"#kept",b,"#keep",w(at))end
 for am=1,#ah,1000 do
 local gy=math.min(#ah,am+1000-1)
 r=fi(c.marks,r,unpack(ah,am,gy))
-e("HSET",c.state,unpack(cp,am,gy))
+e("HSET",c.state,unpack(cq,am,gy))
 end
 
 e("PEXPIREAT",c.state,r)
@@ -1461,18 +1461,18 @@ const $join: Binding.Part = ["join", 29, `local function kj(c,b,ad,p,k,fs,at,ab)
 if p-h<=0 then return"Late"end
 if fs~=""then
 
-local f,cy=co(c,fs)
+local f,cy=cp(c,fs)
 if f=="l"or f=="f"then eb(c,fs,tonumber(cy))end
 end
 local f,cy,al=fk(c,b)
 if f then return hc(c,b,ad,ab,f,cy,al)end
 if c.kept and at>0 then
-local ay=je(c,at)
-if ay then return"Kept",ay end
+local ax=je(c,at)
+if ax then return"Kept",ax end
 end
 if c.ends>h then
 local d=h+ad
-if d>c.till then cq(c,d)end
+if d>c.till then cr(c,d)end
 
 local jh=e("EXISTS",c.followers)==1
 e("ZADD",c.followers,w(d),b)
@@ -1485,7 +1485,7 @@ local ce=e("EXISTS",c.state,c.followers,c.marks,c.outcomes)==0
 if not ce then
 fl(c)
 if c.leader then ha(c)end
-ce=cq(c,h+2*ad)
+ce=cr(c,h+2*ad)
 end
 return hb(c,ce,b,p,ad,ab)
 end`]
@@ -1499,19 +1499,20 @@ if hf(aj,b,i)then return{ {"Holder"} }end
 local y=jk(q[1],k,b,i)
 if y then return y end
 elseif#ac>1 and jj(ac)then
+
 local l,y=hh(1,#q,ac[1].token)
 if y then return y end
 end
-local cg,y,cl=gr(q,ac,i),{},true
+local ch,y,cm=gr(q,ac,i),{},true
 for g,s in ipairs(ac)do
-y[g]=fa(cg,s,ji,s.token,s.time)
+y[g]=fa(ch,s,ji,s.token,s.time)
 
 if y[g][1]=="Holder"or y[g][1]=="Waiter"then cz=k end
-local a=cg[s.lock+1]
-if a.record then cl=cl and not a.isQueued and not et(a)end
+local a=ch[s.lock+1]
+if a.record then cm=cm and not a.isQueued and not et(a)end
 end
-if not cl then
-for l,dq in ipairs(gs(cg,ac,y,{}))do y[#y+1]=dq end
+if not cm then
+for l,dq in ipairs(gs(ch,ac,y,{}))do y[#y+1]=dq end
 end
 return y
 end`]
@@ -1534,13 +1535,13 @@ export interface AcquireInput {
 /** Grants all claims or none. With `wait`, which needs a single claim, it queues a token that cannot be granted. A known token is answered like a renewal, so a copy of the command changes nothing. From `notAfter` on it refuses (R3). */
 export const acquire = Binding.script({
   name: "acquire",
-  sha: "9f5207cc5544640755ae8f881754d08177f0fd26",
+  sha: "0fd83d11f273addd2dd7074a4959dcc0539f799d",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["acquire", 99, `local b,p,ad,bc,de,af,k,ab,o=ARGV[1],ARGV[2]+0,ARGV[3]+0,ARGV[4]+0,ARGV[5] == "1",ARGV[6],ARGV[7],ARGV[8],ARGV[9]
+    ["acquire", 99, `local b,p,ad,bb,de,af,k,ab,o=ARGV[1],ARGV[2]+0,ARGV[3]+0,ARGV[4]+0,ARGV[5] == "1",ARGV[6],ARGV[7],ARGV[8],ARGV[9]
 local an={}
 for g,s in ipairs(cjson.decode(ARGV[10])) do an[g]={keys={record=KEYS[g*2-1],order=KEYS[g*2]},permits=s[1],limit=s[2]} end`],
     $nowMicros,
@@ -1564,25 +1565,25 @@ local bh
     $holdNew,
     $readFree,
     $holdAlone,
-    ["acquire", 108, `bh,i=ij(an,b,d,j,o=="0"and av or o)
+    ["acquire", 108, `bh,i=ij(an,b,d,j,o=="0"and bc or o)
 if bh then return cjson.encode({ap,"Granted",ad,bh})end
 `],
     $readHeld,
     $queueBehind,
-    ["acquire", 110, `local gh=de and il(an[1],b,bc,j,i[1])
+    ["acquire", 110, `local gh=de and il(an[1],b,bb,j,i[1])
 if gh then return cjson.encode({ap,unpack(gh)})end
 end
 
-local q,cj,bk,ck,er,cl={},{},{},false,false,true
+local q,ck,bk,cl,er,cm={},{},{},false,false,true
 `],
     $version1Key,
     $version1Holders,
     $readVersion1,
     $openLock,
     ["acquire", 115, `for g,ag in ipairs(an)do
-local a=cm(ag.keys,b,i[g])
+local a=cn(ag.keys,b,i[g])
 q[g]=a
-ck=ck or a.entry or a.holder==b
+cl=cl or a.entry or a.holder==b
 er=er or a.limit~=ag.limit
 end
 
@@ -1590,7 +1591,7 @@ end
     $leaver,
     $told,
     $reached,
-    ["acquire", 122, `if ck then
+    ["acquire", 122, `if cl then
 local im=string.sub(af,1,1)=="1"
 `],
     $readToken,
@@ -1616,11 +1617,11 @@ local im=string.sub(af,1,1)=="1"
     $firstEnd,
     $answerToken,
     $acquireAgain,
-    ["acquire", 124, `local x=ii(q,b,ad,bc,im,bk)
+    ["acquire", 124, `local x=ii(q,b,ad,bb,im,bk)
 `],
     $publishTold,
     ["acquire", 125, `ct()
-if#bk>0 then return cjson.encode({ap,"Noted",bk,cj,x})end
+if#bk>0 then return cjson.encode({ap,"Noted",bk,ck,x})end
 return cjson.encode({ap,unpack(x)})
 end
 
@@ -1633,7 +1634,7 @@ if er then
     $outlive,
     $sweepOrder,
     $setLimit,
-    ["acquire", 131, `for g,a in ipairs(q)do ik(a,g-1,an[g].limit,cj)end
+    ["acquire", 131, `for g,a in ipairs(q)do ik(a,g-1,an[g].limit,ck)end
 end
 `],
     $freePermits,
@@ -1642,9 +1643,9 @@ end
     $isQueued,
     ["acquire", 133, `for l,a in ipairs(q)do
 a.free=es(a)
-cl=cl and not et(a)and(a.sweepAt=="0"or a.free<=0 or not gi(a))
+cm=cm and not et(a)and(a.sweepAt=="0"or a.free<=0 or not gi(a))
 end
-if not cl then
+if not cm then
 `],
     $writeLock,
     $forgetToken,
@@ -1695,9 +1696,9 @@ elseif de and q[1].isVersion1 then
     $readToken,
     $parseAbout,
     $firstEnd,
-    ["acquire", 160, `x={"Waiting",math.min(bc,3000),q[1].last,0,dw(q[1])}
+    ["acquire", 160, `x={"Waiting",math.min(bb,3000),q[1].last,0,dw(q[1])}
 elseif de then
-local a,ag,bi=q[1],an[1],h+bc
+local a,ag,bi=q[1],an[1],h+bb
 `],
     $text,
     ["acquire", 163, `a.place=w(a.place+1)
@@ -1716,7 +1717,7 @@ local a,ag,bi=q[1],an[1],h+bc
     $readToken,
     $parseAbout,
     $firstEnd,
-    ["acquire", 167, `x={"Waiting",bc,a.last,df,dw(a)}
+    ["acquire", 167, `x={"Waiting",bb,a.last,df,dw(a)}
 else
 local ew={}
 `],
@@ -1730,7 +1731,7 @@ if a.isChanged then bl(a)end
 end
 x={"Refused",ew}
 end
-if#bk+#cj>0 then return cjson.encode({ap,"Noted",bk,cj,x})end
+if#bk+#ck>0 then return cjson.encode({ap,"Noted",bk,ck,x})end
 return cjson.encode({ap,unpack(x)})`]
   ],
   keys: (input: AcquireInput) => {
@@ -1757,36 +1758,36 @@ export interface AgeInput {
 /** Notes how long a process has watched this server, unless another process has watched it for longer. Returns the note. */
 export const age = Binding.script({
   name: "age",
-  sha: "f39ce3313681f5a276ea7a9201e2df9193268590",
+  sha: "0ef69bef82f93007caf7d027ccf78e22224e37af",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["age", 24, `local n,ax,bp,cn,ca,cu,gk={note=KEYS[1]},ARGV[1],ARGV[2],ARGV[3],ARGV[4],ARGV[5]+0,ARGV[6] == "1"`],
+    ["age", 24, `local n,aw,bp,co,ca,cu,gk={note=KEYS[1]},ARGV[1],ARGV[2],ARGV[3],ARGV[4],ARGV[5]+0,ARGV[6] == "1"`],
     $isStill,
-    ["age", 25, `local gl=ex(ax,bp,cn)
+    ["age", 25, `local gl=ex(aw,bp,co)
 local dg,gm=e("INFO","server"),e("INFO","replication")
 `],
     $readNote,
     ["age", 27, `local ey,gn,go,io=gp(n.note)
 if ey and ex(ey,gn,"")then
 if not gl or gk and ca~=go then cu=0 end
-ax,bp,ca,cu=ey,gn,go,math.max(io,cu)
+aw,bp,ca,cu=ey,gn,go,math.max(io,cu)
 else
 if not gl or gk then cu=0 end
-ax=string.match(dg,"run_id:(%w+)")
+aw=string.match(dg,"run_id:(%w+)")
 bp=string.match(gm,"master_replid2:(%w+)")or"0"
-ca=av
+ca=bc
 end
 
 `],
     $texts,
     $text,
-    ["age", 38, `redis.pcall("HSET",n.note,"age",ax.." "..bp.." "..ca.." "..w(cu))
+    ["age", 38, `redis.pcall("HSET",n.note,"age",aw.." "..bp.." "..ca.." "..w(cu))
 local ip=string.match(dg,"uptime_in_seconds:(%-?%d+)")or 0
-cn=string.match(gm,"master_replid:(%w+)")or""
-return cjson.encode({ap,"Age",ax,bp,cn,ca,cu,math.max(0,1000*ip)})`]
+co=string.match(gm,"master_replid:(%w+)")or""
+return cjson.encode({ap,"Age",aw,bp,co,ca,cu,math.max(0,1000*ip)})`]
   ],
   keys: (input: AgeInput) => [...input.keys],
   args: (input) => [input.run, input.former, input.history, input.mark, Math.ceil(input.watchedMillis), input.losesWithData ? 1 : 0],
@@ -1800,7 +1801,7 @@ export interface DropKeptInput {
 /** Deletes the cached outcome, and prevents the present run from caching one, because it may have begun before the data changed. The followers of that run still get its outcome. */
 export const dropKept = Binding.script({
   name: "dropKept",
-  sha: "2c16657875e0ac56075f296290e89f11a86e1ff3",
+  sha: "8efff63e4a4af2bb92d7fec4975e646f257e12ca",
   parts: [
     $call,
     $stamp,
@@ -1828,7 +1829,7 @@ export interface FetchInput {
 /** Reads the outcome for a token that has followed, of any size. Changes nothing. */
 export const fetch = Binding.script({
   name: "fetch",
-  sha: "3e19b259daa516f0aa17d14fdcdda4c9cff7a74d",
+  sha: "1d5384b90c71e557a955d447caa7182257eb2389",
   parts: [
     $call,
     $stamp,
@@ -1839,7 +1840,7 @@ export const fetch = Binding.script({
     $readFlight,
     $refuseForeign,
     $openFlight,
-    ["fetch", 6, `local f,l,al=co(c,b)
+    ["fetch", 6, `local f,l,al=cp(c,b)
 if f=="o"then`],
     $readOutcome,
     ["fetch", 7, `return{ap,gu(c,al)}end
@@ -1863,18 +1864,18 @@ export interface FinishInput {
 /** Ends the flight, and notifies the followers, which can read the payload for a while. A copy finds the mark of the first command, and has the same answer (R33). */
 export const finish = Binding.script({
   name: "finish",
-  sha: "fc43a7b05d9a6f082319b296fd92324f6e35f3ca",
+  sha: "0fb3d706c7882840557866a5b75b84e89760b54d",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["finish", 43, `local c,b,p,iv,at,ay={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1],ARGV[2]+0,ARGV[3]+0,ARGV[4]+0,ARGV[5]`],
+    ["finish", 43, `local c,b,p,iv,at,ax={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1],ARGV[2]+0,ARGV[3]+0,ARGV[4]+0,ARGV[5]`],
     $partOf,
     $readFlight,
     $refuseForeign,
     $openFlight,
-    ["finish", 44, `local f,cy=co(c,b)
+    ["finish", 44, `local f,cy=cp(c,b)
 if f=="d"then return cjson.encode({ap,"Accepted"})end
 if f~="l"or c.leader~=b then return cjson.encode({ap,"Superseded"})end
 if at>0 and e("HGET",c.state,"#unkept")==b then at=0 end
@@ -1907,27 +1908,27 @@ if d>c.till then`],
     $lastOf,
     $text,
     $raise,
-    ["finish", 56, `cq(c,d)end
+    ["finish", 56, `cr(c,d)end
 local gx=#bs>0 or at>0
-if gx then e("HSET",c.outcomes,b,ay)end
+if gx then e("HSET",c.outcomes,b,ax)end
 `],
     $text,
     ["finish", 59, `local r=w(d)
-local ah,cp={r,b},{b,"d "..cy.." "..ap}
+local ah,cq={r,b},{b,"d "..cy.." "..ap}
 `],
     $outbox,
     ["finish", 61, `if#bs>0 then`],
     $tellPart,
     $tellOutcome,
     $serveFollowers,
-    ["finish", 61, `it(c,bs,b,dy,ay,ah,cp)end
+    ["finish", 61, `it(c,bs,b,dy,ax,ah,cq)end
 if at>0 then e("HSET",c.state,"#kept",b,"#keep",w(at))end
 `],
     $addDeadlines,
     ["finish", 63, `for am=1,#ah,1000 do
 local gy=math.min(#ah,am+1000-1)
 r=fi(c.marks,r,unpack(ah,am,gy))
-e("HSET",c.state,unpack(cp,am,gy))
+e("HSET",c.state,unpack(cq,am,gy))
 end
 
 e("PEXPIREAT",c.state,r)
@@ -1959,7 +1960,7 @@ export interface JoinInput {
 /** Makes the token the leader if there is none, and a follower otherwise. A known token is answered like a renewal, so a copy of the command changes nothing. From `notAfter` on it refuses (R3). */
 export const join = Binding.script({
   name: "join",
-  sha: "fbe1a50494582bd52890bd28b6374408b01358f1",
+  sha: "33db2b3d2466de33bc85e0b97462ec2a5d13ff42",
   parts: [
     $call,
     $stamp,
@@ -1978,7 +1979,7 @@ export const join = Binding.script({
     $readFlight,
     $refuseForeign,
     $openFlight,
-    ["join", 33, `local f,cy=co(c,fs)
+    ["join", 33, `local f,cy=cp(c,fs)
 if f=="l"or f=="f"then`],
     $lastOf,
     $text,
@@ -2009,8 +2010,8 @@ if f then`],
 if c.kept and at>0 then
 `],
     $readKept,
-    ["join", 39, `local ay=je(c,at)
-if ay then return{ap,"Kept",ay}end
+    ["join", 39, `local ax=je(c,at)
+if ax then return{ap,"Kept",ax}end
 end
 if c.ends>h then
 local d=h+ad
@@ -2018,7 +2019,7 @@ if d>c.till then`],
     $lastOf,
     $text,
     $raise,
-    ["join", 44, `cq(c,d)end
+    ["join", 44, `cr(c,d)end
 
 local jh=e("EXISTS",c.followers)==1
 `],
@@ -2048,7 +2049,7 @@ if c.leader then`],
     $lastOf,
     $text,
     $raise,
-    ["join", 57, `ce=cq(c,h+2*ad)
+    ["join", 57, `ce=cr(c,h+2*ad)
 end
 `],
     $text,
@@ -2071,7 +2072,7 @@ export interface LeaveInput {
 /** Releases holders and cancels waiters: removes each token, then grants the permits that this frees. A tombstone prevents a late copy of an acquire from creating the token again (R15). A reservation keeps others out, although no process works under it. */
 export const leave = Binding.script({
   name: "leave",
-  sha: "35f76e9e20dc63893814d7c112139ee0c5ce1a39",
+  sha: "172fa3e04b4e0672cc4381a8411ba0a716cabcac",
   parts: [
     $call,
     $stamp,
@@ -2112,10 +2113,11 @@ i=redis.pcall("HMGET",aj,"#","#1",b)
     ["leave", 66, `local y=jk(q[1],k,b,i)
 if y then return cjson.encode({ap,y})end
 elseif#ac>1 and jj(ac)then
+
 `],
     $heldAlone,
     $leaveSeveral,
-    ["leave", 69, `local l,y=hh(1,#q,ac[1].token)
+    ["leave", 70, `local l,y=hh(1,#q,ac[1].token)
 if y then return cjson.encode({ap,y})end
 end
 `],
@@ -2126,7 +2128,7 @@ end
     $readVersion1,
     $openLock,
     $openAll,
-    ["leave", 72, `local cg,y,cl=gr(q,ac,i),{},true
+    ["leave", 73, `local ch,y,cm=gr(q,ac,i),{},true
 `],
     $stepOn,
     $readToken,
@@ -2142,14 +2144,14 @@ end
     $forgetToken,
     $leaveLock,
     $isOver,
-    ["leave", 73, `for g,s in ipairs(ac)do
-y[g]=fa(cg,s,ji,s.token,s.time)
+    ["leave", 74, `for g,s in ipairs(ac)do
+y[g]=fa(ch,s,ji,s.token,s.time)
 
 if y[g][1]=="Holder"or y[g][1]=="Waiter"then cz=k end
-local a=cg[s.lock+1]
-if a.record then cl=cl and not a.isQueued and not et(a)end
+local a=ch[s.lock+1]
+if a.record then cm=cm and not a.isQueued and not et(a)end
 end
-if not cl then
+if not cm then
 `],
     $sweepOrder,
     $freePermits,
@@ -2160,7 +2162,7 @@ if not cl then
     $settleLock,
     $publishTold,
     $settleAll,
-    ["leave", 81, `for l,dq in ipairs(gs(cg,ac,y,{}))do y[#y+1]=dq end
+    ["leave", 82, `for l,dq in ipairs(gs(ch,ac,y,{}))do y[#y+1]=dq end
 end
 return cjson.encode({ap,y})`]
   ],
@@ -2183,7 +2185,7 @@ export interface LeaveFlightInput {
 /** Removes a token, and prevents a late copy of its join from restoring it until `buriedUntil`. If the token led, the followers are notified, and the first one that asks becomes the leader (R34). */
 export const leaveFlight = Binding.script({
   name: "leaveFlight",
-  sha: "c1aefac21230854ef64cb218afedb14d822c5465",
+  sha: "240e20d7d53c488f3146a611c4c65006d1a30194",
   parts: [
     $call,
     $stamp,
@@ -2194,17 +2196,17 @@ export const leaveFlight = Binding.script({
     $readFlight,
     $refuseForeign,
     $openFlight,
-    ["leaveFlight", 7, `local f,p=co(c,b)
+    ["leaveFlight", 7, `local f,p=cp(c,b)
 
 e("HDEL",c.state,"#")
 `],
     $findOver,
-    ["leaveFlight", 10, `local ah,az=fg(c)
+    ["leaveFlight", 10, `local ah,ay=fg(c)
 `],
     $nowMicros,
     $now,
     $texts,
-    ["leaveFlight", 11, `if#ah+#az>0 then
+    ["leaveFlight", 11, `if#ah+#ay>0 then
 `],
     $readPart,
     $lastOf,
@@ -2214,8 +2216,8 @@ e("HDEL",c.state,"#")
     $buryPart,
     $removePart,
     $sweepFlight,
-    ["leaveFlight", 12, `fh(c,ah,az)
-f,p=co(c,b)
+    ["leaveFlight", 12, `fh(c,ah,ay)
+f,p=cp(c,b)
 end
 if f and f~="l"and f~="f"then return cjson.encode({ap})end
 `],
@@ -2260,7 +2262,7 @@ export interface LookInput {
 /** Reads the holders and the waiters, one part after the other. Tokens are secrets, so the reply has none (R19). */
 export const look = Binding.script({
   name: "look",
-  sha: "5fac668868deb16df556623936fc62d724ad24cd",
+  sha: "b4fda26bcd02dc00a058f1de48f17903ac44b603",
   parts: [
     $call,
     $stamp,
@@ -2273,7 +2275,7 @@ export const look = Binding.script({
     $version1Holders,
     $readVersion1,
     $openLock,
-    ["look", 26, `local a,ch,fx=cm(n,"",nil,true),{},0
+    ["look", 26, `local a,ci,fx=cn(n,"",nil,true),{},0
 local function fy(d,ae,m,j)
 `],
     $parseAbout,
@@ -2281,27 +2283,27 @@ local function fy(d,ae,m,j)
 local ho=math.max(0,d-ai-h)
 local jp=d-h-ho
 local br=k=="-"and 1 or 0
-ch[#ch+1]={"SeenHolder",ae,tonumber(m),t,ho,jp,br,ab}
+ci[#ci+1]={"SeenHolder",ae,tonumber(m),t,ho,jp,br,ab}
 end
 if a.isVersion1 then
 for l,aq in ipairs(hl(n,"50"))do
 fy(string.match(aq,"^(%d+) (%d+) (%d+) (.*)$"))
 end
-return cjson.encode({ap,"Seen",a.limit,e("ZCARD",ee(n,"queue")),a.last,ch,""})
+return cjson.encode({ap,"Seen",a.limit,e("ZCARD",ee(n,"queue")),a.last,ci,""})
 end
 
 
-local bb,ef=string.match(am,"^(%d+) (%d+)$")
-if not bb and a.held>0 then fy(a.ends,a.fence,a.held,a.about)end
-bb,ef=bb or"0",ef or"0"
+local ba,ef=string.match(am,"^(%d+) (%d+)$")
+if not ba and a.held>0 then fy(a.ends,a.fence,a.held,a.about)end
+ba,ef=ba or"0",ef or"0"
 `],
     $texts,
     $text,
-    ["look", 45, `local au=e("ZRANGEBYSCORE",a.order,bb,"("..w(6000000000000000),"WITHSCORES","LIMIT",ef,"50")
-local aa,aw,ak=au[#au],bb==au[#au]and tonumber(ef)or 0,{}
+    ["look", 45, `local au=e("ZRANGEBYSCORE",a.order,ba,"("..w(6000000000000000),"WITHSCORES","LIMIT",ef,"50")
+local aa,av,ak=au[#au],ba==au[#au]and tonumber(ef)or 0,{}
 for u=1,#au,2 do
 ak[#ak+1]=au[u]
-if au[u+1]==aa then aw=aw+1 end
+if au[u+1]==aa then av=av+1 end
 end
 for l,z in ipairs(#ak>0 and e("HMGET",a.record,unpack(ak))or{})do
 
@@ -2310,8 +2312,8 @@ if f and tonumber(d)>h then
 if f=="h"then fy(d,ae,m,j)else fx=fx+1 end
 end
 end
-local ar=#au==2*"50"and aa.." "..aw or""
-return cjson.encode({ap,"Seen",a.limit,fx,a.last,ch,ar})`]
+local ar=#au==2*"50"and aa.." "..av or""
+return cjson.encode({ap,"Seen",a.limit,fx,a.last,ci,ar})`]
   ],
   keys: (input: LookInput) => [...input.keys],
   args: (input) => [input.from],
@@ -2325,7 +2327,7 @@ export interface LookFlightInput {
 /** Reads the flight, and changes nothing. Tokens are secrets, so the reply has none (R19). */
 export const lookFlight = Binding.script({
   name: "lookFlight",
-  sha: "928f59ef55b24e5f0623834abfaffe5dab8dcf2a",
+  sha: "f2d9843acb67aae49f4b0cd2c1642574bd8179b5",
   parts: [
     $call,
     $stamp,
@@ -2365,7 +2367,7 @@ export interface LowerInput {
 /** Lowers the permits of a holder, and grants the others to waiters. A copy changes nothing. */
 export const lower = Binding.script({
   name: "lower",
-  sha: "0cf9c68de24f0886e8db029b81a391f927e84c7b",
+  sha: "18f88529d0173eff14b87e2fd6387cca3698090d",
   parts: [
     $call,
     $stamp,
@@ -2378,7 +2380,7 @@ export const lower = Binding.script({
     $version1Holders,
     $readVersion1,
     $openLock,
-    ["lower", 11, `local a=cm(n,b)
+    ["lower", 11, `local a=cn(n,b)
 if a.isVersion1 then return cjson.encode({ap,"Lowered",{"Gone"},0})end
 
 e("HDEL",a.record,"")
@@ -2444,7 +2446,7 @@ export interface RaiseInput {
 /** R24: replaces the fence of a holder. Later grants get higher fences. A copy changes nothing. */
 export const raise = Binding.script({
   name: "raise",
-  sha: "3881e3b638c437bedb3e33e34321d56abd88a390",
+  sha: "3f59525e3cb929bc96eddaa61313dea6a68428e6",
   parts: [
     $call,
     $stamp,
@@ -2457,7 +2459,7 @@ export const raise = Binding.script({
     $version1Holders,
     $readVersion1,
     $openLock,
-    ["raise", 7, `local a=cm(n,b)
+    ["raise", 7, `local a=cn(n,b)
 `],
     $readToken,
     $findToken,
@@ -2499,7 +2501,7 @@ export interface RefreshInput {
 /** Renewal, heartbeat and poke: renews leases, keeps waiters alive, and settles each lock once. Never creates anything (R2). */
 export const refresh = Binding.script({
   name: "refresh",
-  sha: "d6824323b0317eb70011b0502b91bc9f1c8b9b15",
+  sha: "f0076d51ce0feffacd1b0eb800dc7d2cbfbaeb47",
   parts: [
     $call,
     $stamp,
@@ -2530,7 +2532,7 @@ end
     $readVersion1,
     $openLock,
     $openAll,
-    ["refresh", 43, `local cg,y,cd=gr(q,ac),{},{}
+    ["refresh", 43, `local ch,y,cd=gr(q,ac),{},{}
 `],
     $stepOn,
     $readToken,
@@ -2545,7 +2547,7 @@ end
     $refreshToken,
     ["refresh", 44, `for g,s in ipairs(ac)do
 cd[s.token]=true
-y[g]=fa(cg,s,js,s,af)
+y[g]=fa(ch,s,js,s,af)
 end
 `],
     $told,
@@ -2567,13 +2569,13 @@ end
     $settleLock,
     $publishTold,
     $settleAll,
-    ["refresh", 48, `local bq=is(cg)and gs(cg,ac,y,cd)or{}
+    ["refresh", 48, `local bq=is(ch)and gs(ch,ac,y,cd)or{}
 `],
     $leaseEnd,
     $countBefore,
     $firstEnd,
     $answerToken,
-    ["refresh", 49, `for g,s in ipairs(ac)do y[g]=y[g]or fa(cg,s,dc,s.token)end
+    ["refresh", 49, `for g,s in ipairs(ac)do y[g]=y[g]or fa(ch,s,dc,s.token)end
 for g,dq in ipairs(bq)do y[#ac+g]=dq end
 return cjson.encode({ap,y})`]
   ],
@@ -2595,7 +2597,7 @@ export interface RefreshFlightsInput {
 /** Renews leaders and keeps followers alive. If a flight has no leader, one of its followers becomes the leader. */
 export const refreshFlights = Binding.script({
   name: "refreshFlights",
-  sha: "2e77f7140fea8d80be20cd4e425df0fa1456b5c3",
+  sha: "00070c7c56b971b23f2eb8201f6385c0a6283be1",
   parts: [
     $call,
     $stamp,
@@ -2650,7 +2652,7 @@ export interface RefuseInput {
 /** Ends the flight without an outcome, after Redis has refused to store one. Redis may still accept deletes, so the script only deletes, and reads no other keys (R38). */
 export const refuse = Binding.script({
   name: "refuse",
-  sha: "34410035b36f48a123e54df331ec2e90c1f3386d",
+  sha: "98c10a5ba17293fac00f5a7dd81bdbb6225ab096",
   parts: [
     $call,
     $stamp,
@@ -2665,7 +2667,7 @@ if not dh then`],
 if dh~=b then return cjson.encode({ap})end
 e("HDEL",c.state,"#leader","#ends","#ttl","#about",b)
 
-local az=e("ZRANGE",c.followers,0,-1,"WITHSCORES")
+local ay=e("ZRANGE",c.followers,0,-1,"WITHSCORES")
 `],
     $nowMicros,
     $now,
@@ -2673,10 +2675,10 @@ local az=e("ZRANGE",c.followers,0,-1,"WITHSCORES")
     $partOf,
     $readPart,
     $tellPart,
-    ["refuse", 12, `for u=1,#az,2 do
-local f,l,k=dk(c,az[u])
-if f and tonumber(az[u+1])>h then fe(k,"refused",az[u])end
-e("HDEL",c.state,az[u])
+    ["refuse", 12, `for u=1,#ay,2 do
+local f,l,k=dk(c,ay[u])
+if f and tonumber(ay[u+1])>h then fe(k,"refused",ay[u])end
+e("HDEL",c.state,ay[u])
 end
 e("DEL",c.followers)
 `],
@@ -2700,7 +2702,7 @@ export interface RevokeInput {
 /** Revokes the leases whose fences are in the given range, and notifies their holders; or only requests their release. It never affects a later grant, so a copy of the command is harmless (R17). */
 export const revoke = Binding.script({
   name: "revoke",
-  sha: "f7fc5a2fb289579e403fe59c735911c2485da8f9",
+  sha: "cb8111fb032a9be9c8a21987ac7df9df85870b58",
   parts: [
     $call,
     $stamp,
@@ -2713,7 +2715,7 @@ export const revoke = Binding.script({
     $version1Holders,
     $readVersion1,
     $openLock,
-    ["revoke", 22, `local a,dr=cm(n,""),0
+    ["revoke", 22, `local a,dr=cn(n,""),0
 if a.isVersion1 and a.others~="0"then
 error("WRONGTYPE an earlier version of effect-dlock holds this lock. Only its own processes can release it",0)
 end
@@ -2731,12 +2733,12 @@ end
 local f,l,ae,m,j=cv(a,b)
 if f and tonumber(ae)>=am and tonumber(ae)<=o then
 local l,l,k=cb(j)
-if not fz or k=="-"then cf(a,b,f,m)end
+if not fz or k=="-"then cg(a,b,f,m)end
 if k~="-"then eg(k,fz and"asked"or"revoked",b,ae)end
 dr=dr+1
 elseif not f and not fz and am==0 then
 
-cf(a,b)
+cg(a,b)
 dr=dr+1
 end
 end
@@ -2773,7 +2775,7 @@ export interface RunInput {
 
 export const run = Binding.script({
   name: "run",
-  sha: "f088b2846aea15b9e532d4cf60a631d08dfa2462",
+  sha: "664eb48486b6f1a81a9e704babcaf4e6a46e5b07",
   parts: [
     $call,
     $stamp,
@@ -2849,10 +2851,10 @@ local ga
     $acquireAgain,
     $setLimit,
     $acquire,
-    ["run", 37, `return function(v,ba,b,dt,bw)
+    ["run", 37, `return function(v,az,b,dt,bw)
 local q,ac={},{}
 local bf
-for g=1,ba do q[g]={record=KEYS[v+2*g-2],order=KEYS[v+2*g-1]}end
+for g=1,az do q[g]={record=KEYS[v+2*g-2],order=KEYS[v+2*g-1]}end
 if dt then
 for g=1,#q do ac[g]={lock=g-1,token=b,time=tonumber(ARGV[bw])}end
 bf={pcall(kg,q,k,ac)}
@@ -2876,7 +2878,7 @@ local bv,bu,u,v=nil,0,2,1
 `],
     $wordsOf,
     ["run", 61, `while u<#ARGV do
-local dt,ak,ba,bw=ARGV[u]=="leave",ARGV[u+2],ARGV[u+3]+0,u+4
+local dt,ak,az,bw=ARGV[u]=="leave",ARGV[u+2],ARGV[u+3]+0,u+4
 local du,da,d,t,z=#ak/ARGV[u+1],nil,nil,nil,nil
 u=u+(dt and 5 or 13)
 if not dt then
@@ -2887,9 +2889,9 @@ if jy and p-h>0 and bo<=h and not ds then
 d=h+dm
 `],
     $text,
-    ["run", 71, `z=w(d).." "..av.." "..m.." "..t.." "..af.." "..k
+    ["run", 71, `z=w(d).." "..bc.." "..m.." "..t.." "..af.." "..k
 .." "..ab
-if ba>1 then`],
+if az>1 then`],
     $readFree,
     $holdSeveral,
     ["run", 73, `da=ja else`],
@@ -2899,7 +2901,7 @@ if ba>1 then`],
     ["run", 73, `da=iy end
 end
 elseif ARGV[bw]=="0"then
-if ba>1 then`],
+if az>1 then`],
     $heldAlone,
     $leaveSeveral,
     ["run", 76, `da=hh else`],
@@ -2911,24 +2913,24 @@ end
 for am=1,#ak,du do
 local b,x=string.sub(ak,am,am+du-1),nil
 if da then
-local dv,bf,y=pcall(da,v,ba,b,d,t,z)
+local dv,bf,y=pcall(da,v,az,b,d,t,z)
 x=not dv and ei(bf)or bf and 1 or y and{ap,y}
 end
 if not x then
 ga=ga or jw()
-x=ga(v,ba,b,dt,bw)
+x=ga(v,az,b,dt,bw)
 end
-bu,v=bu+1,v+2*ba
+bu,v=bu+1,v+2*az
 if x~=1 then
 bv=bv or{}
 bv[bu]=x
 end
 end
 end
-if not bv then return av end
+if not bv then return cf end
 local bm={}
 for g=1,bu do bm[g]=bv[g]or 1 end
-return cjson.encode({ap,av,bm})`]
+return cjson.encode({ap,bc,bm})`]
   ],
   keys: () => [],
   args: (input: RunInput) => [input.inbox],
@@ -2943,7 +2945,7 @@ export interface RunFlightsInput {
 /** Carries out several requests of one process for flights in order, as run.lua does it for locks.  The arguments are the inbox and the metadata of the process, and then groups of requests with the same terms. The keys are those of all flights, in the same order.  - `join count tokens notAfter ttlMillis gaveUp keepMillis` - `finish count tokens notAfter retentionMillis keepMillis payload`  The reply is the time in milliseconds, and the answers. It is JSON, unless an answer has a payload. The answer to a request is one of these:  - 1: the token leads a flight that has no followers, or the flight has ended with this outcome. - 0: the process must send the request again, in a call of its own. - The reply of the request's own script, or the text of an error. */
 export const runFlights = Binding.script({
   name: "runFlights",
-  sha: "f6d823fcf808ed9bbf48c6c00b0d28b2a4047034",
+  sha: "3da31c06c39da4b98a45406dfe084e49ea9ce59f",
   parts: [
     $call,
     $stamp,
@@ -3034,7 +3036,7 @@ export interface TakeOverInput {
 /** Gives a reserved lock to another token, with the same permits and a new fence, before all waiters (R50). A known token is answered like a renewal. */
 export const takeOver = Binding.script({
   name: "takeOver",
-  sha: "acf48b35cd7111060b30953ce339db73d8d03414",
+  sha: "fdeff9b0c4b14d072ee2fdbcb9b8f3f9494259a3",
   parts: [
     $call,
     $stamp,
@@ -3049,7 +3051,7 @@ export const takeOver = Binding.script({
     $version1Holders,
     $readVersion1,
     $openLock,
-    ["takeOver", 14, `local a=cm(n,b)
+    ["takeOver", 14, `local a=cn(n,b)
 if a.isVersion1 then return cjson.encode({ap,"Refused",{ {"Blocker",0,-1,0,""} }})end
 `],
     $texts,

@@ -66,6 +66,7 @@ return function(locks, inbox, items)
     local replies = handOff(locks[1], inbox, token, found)
     if replies then return replies end
   elseif #items > 1 and isOneRelease(items) then
+    -- The keys of `locks` are the first of this call, in the same order.
     local _, replies = leaveSeveral(1, #locks, items[1].token)
     if replies then return replies end
   end

@@ -10,7 +10,7 @@
 --- The tokens of a group are one string, because each argument takes time. Each request is for `size` different locks.
 ---
 --- The reply is JSON: the time in milliseconds, the time in microseconds, and the answers. If all answers are 1, it is
---- only the time in microseconds. The answer to a request is one of these:
+--- only the time in microseconds, as an integer (R1). The answer to a request is one of these:
 ---
 --- - 1: free locks were granted, with the present time as their fence; or the only holder has left, and there was no
 ---   waiter.
@@ -92,7 +92,7 @@ return function(inbox)
       end
     end
   end
-  if not others then return microDigits end
+  if not others then return nowMicros end
   local answers = {}
   for i = 1, count do answers[i] = others[i] or 1 end
   return cjson.encode({ nowDigits, microDigits, answers })
