@@ -1,13 +1,18 @@
-/** The sockets that the library opens for ioredis must behave like those that ioredis opens. */
+/**
+ * The sockets that the library opens for ioredis must behave like those that ioredis opens. `servers/access.test.ts`
+ * uses them with TLS.
+ */
 import { assert, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
 import * as Ioredis from "ioredis"
 import { once } from "node:events"
 import * as fs from "node:fs"
-import * as net from "node:net"
+import net from "node:net"
 import * as os from "node:os"
 import * as path from "node:path"
-import { onTestFinished } from "vitest"
+import { onTestFinished, vi } from "vitest"
 import type { ClientOptions } from "../../src/internal/redis/driver/clients.js"
+import { openAt } from "../../src/internal/redis/driver/ioredis.js"
 import { connectorFor } from "../../src/internal/redis/driver/ioredisConnector.js"
 
 /** A server that sends each client what it gets, and counts its clients. */
@@ -46,6 +51,19 @@ it("The parts of a long reply do not overwrite each other", async () => {
   assert.isTrue((await echoed(socket, bytes)).equals(bytes))
 })
 
+it("A reply comes from the buffer that the runtime has filled, which on Bun is not the given one", async () => {
+  const connect = vi.spyOn(net, "connect")
+  onTestFinished(() => connect.mockRestore())
+  const socket = await connectorTo((await echo()).options).connect()
+  const parts: Array<string> = []
+  socket.on("data", (part) => parts.push(String(part)))
+  // SAFETY: the connector passes options.
+  const [{ onread }] = connect.mock.calls[0] as unknown as [net.NetConnectOpts]
+  onread?.callback(2, Buffer.from("abc"))
+  socket.destroy()
+  assert.deepStrictEqual(parts, ["ab"])
+})
+
 it("A path leads to a Unix socket, although ioredis adds its default port", async () => {
   const folder = fs.mkdtempSync(path.join(os.tmpdir(), "dlock-"))
   onTestFinished(() => fs.rmSync(folder, { recursive: true }))
@@ -66,9 +84,12 @@ it("Each attempt goes to the address that the client has then", async () => {
 
 it("A client that is closed at once opens no socket", async () => {
   const { connect, connector } = connectorTo((await echo()).options)
+  const opened = vi.spyOn(net, "connect")
+  onTestFinished(() => opened.mockRestore())
   const connected = connect()
   connector.disconnect()
   assert.strictEqual(await connected.catch(({ message }: Error) => message), "Connection is closed.")
+  assert.isEmpty(opened.mock.calls)
 })
 
 it("ioredis learns of an error that came before it listened", async () => {
@@ -80,8 +101,18 @@ it("ioredis learns of an error that came before it listened", async () => {
 
 it.each([
   { sentinels: [{ host: "127.0.0.1" }] },
-  { maintNotifications: "enabled" }
+  { maintNotifications: "enabled" },
+  { Connector: undefined }
 ])(
   "ioredis uses its own connector with %j",
   (options) => assert.isEmpty(connectorFor(Ioredis, options as ClientOptions))
 )
+
+it.live("The library's second connection has the connector, and a program's duplicate does not", () =>
+  Effect.scoped(Effect.gen(function*() {
+    const { client, openAnother } = yield* openAt(undefined, (yield* Effect.promise(() => echo())).options)
+    const second = yield* openAnother("messages")
+    assert.isDefined(client.options.Connector)
+    assert.strictEqual((second.client as Ioredis.Redis).options.Connector, client.options.Connector)
+    assert.isUndefined(client.duplicate({ lazyConnect: true }).options.Connector)
+  })))

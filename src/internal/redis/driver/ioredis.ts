@@ -101,8 +101,11 @@ const withoutHandoff = { maintNotifications: "disabled" } as const
 const creator = (url: string | undefined, own: ClientOptions): Effect.Effect<(defaults: ClientOptions) => Client> =>
   Effect.map(load, (ioredis) => (defaults) => {
     const { Command, Redis } = ioredis
-    const options = { ...withoutHandoff, ...connectorFor(ioredis, own), ...defaults, ...own, ...withoutTimeout }
+    const connector = connectorFor(ioredis, own)
+    const options = { ...withoutHandoff, ...connector, ...defaults, ...own, ...withoutTimeout }
     const client = url === undefined ? new Redis(options) : new Redis(url, options)
+    // Keeps it out of the duplicates that a program makes, because their options may need another connector.
+    if (connector.Connector) Object.defineProperty(client.options, "Connector", { enumerable: false })
     return Object.assign(client, { evalshaAscii: evalshaAsciiOf(client, Command) })
   })
 
@@ -115,7 +118,7 @@ export const openAt = (
 
 /** Creates a second client with the options of the first, except for the given ones. */
 const duplicate = (client: Client, options: ClientOptions): Client =>
-  client.duplicate({ ...options, ...withoutTimeout, ...withoutHandoff })
+  client.duplicate({ Connector: client.options.Connector, ...options, ...withoutTimeout, ...withoutHandoff })
 
 /** Resolves when the server has answered on a new connection. Tries to connect only once, and closes the connection. */
 const tryAnother = async (client: Client, signal: AbortSignal): Promise<void> => {

@@ -11,27 +11,26 @@ import type { ClientOptions } from "./clients.js"
 const bufferBytes = 65_536
 
 const openSocket = ({ family, host, path, port = 0, tls }: ClientOptions): Net.Socket => {
-  const buffer = Buffer.allocUnsafe(bufferBytes)
-  const callback = (length: number): boolean => {
+  // Bun passes a buffer of its own.
+  const callback = (length: number, filled: Uint8Array): boolean => {
     // A copy, because ioredis keeps the beginning of a reply until the rest arrives.
-    const data = Buffer.allocUnsafe(length)
-    buffer.copy(data, 0, 0, length)
-    socket.emit("data", data)
+    socket.emit("data", Buffer.from(filled.subarray(0, length)))
     return true
   }
+  const onread = { buffer: Buffer.allocUnsafe(bufferBytes), callback }
   // An import would load these modules for programs that use another client.
   const { connect }: typeof Net = createRequire("/")(tls ? "node:tls" : "node:net")
   const address: Net.NetConnectOpts = path ? { path } : { family, host, port }
-  const socket = connect(Object.assign(address, tls, { onread: { buffer, callback } }))
+  const socket = connect(Object.assign(address, tls, { onread }))
   return socket
 }
 
-/** Returns the option `Connector`, or nothing if ioredis needs its own connector to find or change the server. */
+/** Returns the option `Connector`, or nothing if the options need another connector. */
 export const connectorFor = (
   { AbstractConnector }: typeof Ioredis,
   own: ClientOptions
 ): Pick<ClientOptions, "Connector"> =>
-  own.sentinels || "maintNotifications" in own ? {} : {
+  own.sentinels || "Connector" in own || "maintNotifications" in own ? {} : {
     Connector: class extends AbstractConnector {
       /** The options of the client, whose address can change between attempts. */
       private readonly options: ClientOptions
