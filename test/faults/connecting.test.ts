@@ -309,10 +309,11 @@ describe("a Redis that is known to be down", () => {
     }))
 })
 
-test("A connection of the library passes each reply on at once, without a buffer", () =>
+/** For each reply that passes the stream of the socket during a lock: how many bytes then wait in the stream. */
+const buffering = (options: Parameters<Build>[1]) =>
   Effect.gen(function*() {
     const { url } = yield* redis
-    const { client, dlock } = yield* own(url)
+    const { client, dlock } = yield* own(url, options)
     yield* Effect.scoped(dlock.once("k"))
     const { stream } = client
     const push = stream.push.bind(stream)
@@ -323,5 +324,11 @@ test("A connection of the library passes each reply on at once, without a buffer
       return wantsMore
     }
     yield* Effect.scoped(dlock.once("k"))
-    assert.deepStrictEqual(buffered, [0, 0])
+    return buffered
+  })
+
+test("A connection of the library passes each reply on at once, also with the connector of ioredis", () =>
+  Effect.gen(function*() {
+    assert.deepStrictEqual(yield* buffering({}), [])
+    assert.deepStrictEqual(yield* buffering({ Connector: undefined }), [0, 0])
   }))
