@@ -71,6 +71,9 @@ export interface Asker {
 /** The number of the run that produced a payload. */
 const runOf = (payload: string): number => Number(/run\D{1,3}(\d+)/.exec(payload)?.[1] ?? NaN)
 
+/** R41: a process remembers 256 leaves of flights. A token takes two of them if a join gives it up during its finish. */
+const rememberedMin = 128
+
 /** Allows for late leaves, dead followers and a job that is slow to stop. */
 const unwantedMillisMax = 16_000
 /** Allows for a dead leader's lease, a running job that is slow to stop, and the caller's own job. */
@@ -161,9 +164,11 @@ export class FlightJudge {
 
   /** Counts the leaves of each token that the process has certainly left and that could still be unexpired (R41). */
   leftLately(process: Process): ReadonlyMap<string, number> {
-    const isMeant = ({ isLeft, leftAt, process: owner, ttlMillis }: Token) =>
-      owner === process && isLeft && process.now() < leftAt + ttlMillis
-    return new Map([...this.tokens].flatMap(([token, one]) => isMeant(one) ? [[token, one.leaves]] : []))
+    const latest = [...this.tokens].filter(([, one]) => one.process === process && one.leftAt < Infinity)
+      .sort(([, a], [, b]) => a.leftAt - b.leftAt)
+      .slice(-rememberedMin)
+    const isMeant = ({ isLeft, leftAt, ttlMillis }: Token) => isLeft && process.now() < leftAt + ttlMillis
+    return new Map(latest.flatMap(([token, one]) => isMeant(one) ? [[token, one.leaves]] : []))
   }
 
   onGivenUp(token: string): void {
