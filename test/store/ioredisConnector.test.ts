@@ -111,7 +111,7 @@ it.each([
 it.live("The library's second connection has the connector, and a program's duplicate does not", () =>
   Effect.scoped(Effect.gen(function*() {
     const { client, openAnother } = yield* openAt(undefined, (yield* Effect.promise(() => echo())).options)
-    const second = yield* openAnother("messages")
+    const second = yield* openAnother?.("messages") ?? assert.fail("The connection is one of ioredis")
     assert.isDefined(client.options.Connector)
     assert.strictEqual((second.client as Ioredis.Redis).options.Connector, client.options.Connector)
     assert.isUndefined(client.duplicate({ lazyConnect: true }).options.Connector)
