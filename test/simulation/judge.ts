@@ -18,6 +18,7 @@ import type { Asked } from "./asked.js"
 import { acquireAnswer, isFailed, nameOf, targetsOf, unsettledOf } from "./asked.js"
 import type { LockView, RedisKey } from "./backend.js"
 import { LeaseJudge } from "./leaseJudge.js"
+import { released } from "./library.js"
 import type { Process } from "./process.js"
 import type { Server } from "./server.js"
 import type { World } from "./world.js"
@@ -73,6 +74,8 @@ interface Watched {
   isForgotten: boolean
   /** The clock was behind the lost fence, so earlier grants have higher fences than later ones. */
   isBehind: boolean
+  /** An `adopt` of the released version has failed, which can leave the permits of the ticket in the count. */
+  countsTooMany: boolean
   /** The fences granted to each token. A stale replica can grant the same token again. */
   readonly fences: Map<string, ReadonlyArray<number>>
   /** The fences granted by an old primary. They are not ordered relative to those of the new primary. */
@@ -112,6 +115,7 @@ export class Judge {
       lastFence: 0,
       isForgotten: false,
       isBehind: false,
+      countsTooMany: false,
       fences: new Map(),
       astray: new Map(),
       grantedAt: new Map(),
@@ -363,6 +367,7 @@ export class Judge {
     const isKnown = holders.has(token)
     const isKept = holders.get(kept)?.isKept === true
     const reply = run()
+    if (isError(reply) && isKept && sent?.process.library === released) this.watch(nameOf(target)).countsTooMany = true
     if (Array.isArray(reply) && reply[1] === "Granted" && !isKnown) {
       this.world.count("locks adopted")
       this.leases.onAdopted(kept, token)
@@ -592,7 +597,7 @@ export class Judge {
         }
       }
     }
-    if (lock.used !== undefined && permits !== lock.used) {
+    if (lock.used !== undefined && (watched.countsTooMany ? permits > lock.used : permits !== lock.used)) {
       this.world.violate("used is the sum of permits", `${lock.used} of ${permits} on ${name}`)
     }
     if (used > watched.limit) this.world.violate("the server keeps the limit", `${used} of ${watched.limit} on ${name}`)
