@@ -54,7 +54,7 @@ export const held = (quick: boolean): Scenario => ({
   targets: [
     noLonger("delayP99"),
     { figure: "rss", what: "KB of RSS each", atMost: 1.2 },
-    { figure: "commands", what: "commands a second", atMost: 80 },
+    { figure: "commands", what: "commands a second", atMost: 160 },
     { figure: "delayP99", what: "ms, event loop late p99", atMost: 2 }
   ],
   notes: `A ttl of ${ttlMillis / 1000} s. dlock 12 does not renew.`

@@ -288,10 +288,10 @@ describe("ten thousand held locks", () => {
   const locks = 10_000
   const ttlMillis = 9_000
   const periods = 3
-  const batches = Math.ceil(locks / 64)
+  const batches = Math.ceil(locks / 32)
 
   it(
-    "G24: Held locks cost one command per 64 every third of the ttl, and no fiber or timer per lock",
+    "G24: Held locks cost one command per 32 every third of the ttl, and no fiber or timer per lock",
     async () => {
       const options: HolderOptions = { url: server.url, locks, ttlMillis }
       const holder = spawnWorker(new URL("./holder.ts", import.meta.url), { args: [JSON.stringify(options)] })

@@ -309,7 +309,7 @@ describe("a lease that is held", () => {
   it.effect("R16: Leases that are due together are renewed in batches, one after the other, without those that end meanwhile", () =>
     Effect.gen(function*() {
       const { acquire, engine, refresh, start } = yield* setup
-      const leases = yield* Effect.forEach(Array.from({ length: 150 }), () =>
+      const leases = yield* Effect.forEach(Array.from({ length: 75 }), () =>
         Effect.gen(function*() {
           const fiber = yield* start()
           ;(yield* acquire.next).reply(granted(7))
@@ -320,11 +320,11 @@ describe("a lease that is held", () => {
       for (let batch = 1; batch <= 3; batch++) {
         assert.strictEqual(refresh.calls.length, 1)
         const { input, reply } = yield* refresh.next
-        assert.isAtMost(input.items.length, 64)
+        assert.isAtMost(input.items.length, 32)
         tokens.push(...tokensOf(input.items))
         reply(input.items.map(() => heldFor()))
         const others = leases.filter(({ token }) => !tokens.includes(token))
-        if (batch === 1) { for (const lease of others.slice(0, 50)) engine.leave(lease) }
+        if (batch === 1) { for (const lease of others.slice(0, 25)) engine.leave(lease) }
         yield* TestClock.adjust(3)
         assert.strictEqual(refresh.calls.length, 0)
         yield* Effect.andThen(TestClock.adjust(1), settleFibers)
@@ -336,12 +336,12 @@ describe("a lease that is held", () => {
   const sendingTimes = (isLastWaiting: boolean) =>
     Effect.gen(function*() {
       const { acquire, refresh, start } = yield* setup
-      const count = 6 * 64
+      const count = 6 * 32
       for (let i = 1; i <= count; i++) {
         yield* start({ waits: true })
         ;(yield* acquire.next).reply(i === count && isLastWaiting ? waiting() : granted(7))
         yield* settleFibers
-        if (i % 128 === 0) yield* TestClock.adjust(1)
+        if (i % 64 === 0) yield* TestClock.adjust(1)
       }
       yield* TestClock.adjust(ttlMillis / 3 - 4)
       const sentAt: Array<number> = []
@@ -362,7 +362,7 @@ describe("a lease that is held", () => {
     Effect.gen(function*() {
       const { acquire, refresh, start } = yield* setup
       const [shortMillis, batches] = [60, 12]
-      for (let i = 0; i < batches * 64; i++) {
+      for (let i = 0; i < batches * 32; i++) {
         const fiber = yield* start({ ttlMillis: shortMillis })
         ;(yield* acquire.next).reply({ _tag: "Granted", remainingMillis: shortMillis, fences: [7] })
         yield* Fiber.await(fiber)
@@ -371,14 +371,14 @@ describe("a lease that is held", () => {
       assert.lengthOf(refresh.calls, batches)
     }))
 
-  it.effect("G24: Leases of different ages come to share their renewals: 320 need 5 commands in each period", () =>
+  it.effect("G24: Leases of different ages come to share their renewals: 160 need 5 commands in each period", () =>
     Effect.gen(function*() {
       const { acquire, refresh, start } = yield* setup
-      for (let i = 0; i < 320; i++) {
+      for (let i = 0; i < 160; i++) {
         const fiber = yield* start()
         ;(yield* acquire.next).reply(granted(7))
         yield* Fiber.await(fiber)
-        yield* TestClock.adjust(4)
+        yield* TestClock.adjust(8)
       }
       let commands = 0
       const renewed = new Set<string>()
@@ -395,7 +395,7 @@ describe("a lease that is held", () => {
         }
       })
       yield* Effect.andThen(period, period)
-      assert.strictEqual(renewed.size, 320)
+      assert.strictEqual(renewed.size, 160)
       assert.isAtMost(commands, 6)
     }))
 })

@@ -64,10 +64,10 @@ describe("a lease on several keys that are free", () => {
       assert.strictEqual((yield* Effect.flip(engine.remaining(lease))).reason, "Superseded")
     }))
 
-  it.effect("G68: Leases on several keys are renewed in commands of at most 64 keys", () =>
+  it.effect("G68: Leases on several keys are renewed in commands of at most 32 keys", () =>
     Effect.gen(function*() {
       const { acquire, ask, refresh } = yield* multi
-      for (let i = 0; i < 25; i++) {
+      for (let i = 0; i < 11; i++) {
         const fiber = yield* ask({ claims: Array.from({ length: 7 }, (_, n) => claim(`${i}.${n}`)) })
         ;(yield* acquire.next).reply(granted(7))
         yield* Effect.orDie(Fiber.join(fiber))
@@ -81,7 +81,7 @@ describe("a lease on several keys that are free", () => {
         yield* TestClock.adjust(4)
       }
       // A lease of seven keys is never divided.
-      assert.sameMembers(sizes, [63, 63, 49])
+      assert.sameMembers(sizes, [28, 28, 21])
     }))
 })
 

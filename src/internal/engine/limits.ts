@@ -18,8 +18,8 @@ export const unsubscribedHeartbeatMillis = 1_000
  */
 export const pokeStaggerMillis = 20
 
-/** The number of keys that one command renews. Redis and this process each need about half a millisecond for them. */
-export const renewalsMax = 64
+/** The number of keys that one command renews. Redis needs about half a millisecond for them. */
+export const renewalsMax = 32
 
 /** The pause between two batches of renewals. The event loop runs in between. */
 export const batchPauseMillis = 4
