@@ -5,19 +5,13 @@
 import type * as Ioredis from "ioredis"
 import type { Client } from "./driver.js"
 
-/** Ends an argument, and gives the length of the next one. */
-const gapBefore = (length: number): string => `\r\n$${length}\r\n`
-
-/** For the usual lengths. */
-const gaps = Array.from({ length: 128 }, (_, length) => gapBefore(length))
-
 /** Returns `undefined` for a client whose options change its commands, or their order. */
 export const evalshaAsciiOf = (client: Ioredis.Redis, Command: typeof Ioredis.Command): Client["evalshaAscii"] =>
   client.options.keyPrefix || client.options.enableAutoPipelining ? undefined : (sha, keys, args) => {
     const all = [sha, `${keys.length}`, ...keys]
     for (const arg of args) all.push(`${arg}`)
     let text = `*${all.length + 1}\r\n$7\r\nevalsha`
-    for (const arg of all) text += (gaps[arg.length] ?? gapBefore(arg.length)) + arg
+    for (const arg of all) text += `\r\n$${arg.length}\r\n${arg}`
     text += "\r\n"
     // The lengths above count characters, and Redis needs bytes.
     if (Buffer.byteLength(text) !== text.length) return undefined
