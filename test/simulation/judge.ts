@@ -74,7 +74,10 @@ interface Watched {
   isForgotten: boolean
   /** The clock was behind the lost fence, so earlier grants have higher fences than later ones. */
   isBehind: boolean
-  /** An `adopt` of the released version has failed, which can leave the permits of the ticket in the count. */
+  /**
+   * An `adopt` of the released version has failed, which can leave the permits of the ticket in the count. This stays
+   * set, because a stale replica can bring that count back.
+   */
   countsTooMany: boolean
   /** The fences granted to each token. A stale replica can grant the same token again. */
   readonly fences: Map<string, ReadonlyArray<number>>

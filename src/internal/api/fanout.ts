@@ -74,7 +74,7 @@ class FanoutCaller<A, E, R> implements OutcomeReader<A, E>, FanoutRequest {
         })
     })
     const job = Effect.flatMap(Effect.exit(Effect.scoped(this.job)), (exit) => produce(this, exit))
-    return start(asJob(job, onStart))
+    return start(reportingStart(job, onStart))
   }
 
   read(outcome: SharedOutcome): Effect.Effect<A, E> {
@@ -196,7 +196,7 @@ class Fanouts {
             // A push has nothing to run alone, so it always waits for the store.
             terms: { ...request.terms, runsAlone: false },
             arrivedAt: this.flights.now(),
-            startJob: (onStart) => start(asJob(job, onStart)),
+            startJob: (onStart) => start(reportingStart(job, onStart)),
             role,
             read: (outcome) => {
               assign(role, "listens")
@@ -234,8 +234,11 @@ class Fanouts {
     )
 }
 
-/** What the fiber of a job runs: it passes itself to `onStart` first. */
-const asJob = <R>(job: Effect.Effect<JobResult, never, R>, onStart: OnStart): Effect.Effect<JobResult, never, R> =>
+/** Passes its fiber to `onStart`, and then runs the job. */
+const reportingStart = <R>(
+  job: Effect.Effect<JobResult, never, R>,
+  onStart: OnStart
+): Effect.Effect<JobResult, never, R> =>
   Effect.withFiber((fiber) => {
     // SAFETY: the fiber runs nothing but the job.
     onStart(fiber as Fiber.Fiber<JobResult>)

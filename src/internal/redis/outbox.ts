@@ -1,7 +1,7 @@
 /**
  * Collects the requests of one turn of the event loop, and sends them as one call (R51): those for locks to run.lua,
  * and those for flights to runFlights.lua. Each request has its own answer and its own failure. The first request after
- * an answer does not wait for the end of the turn. A request that is alone may use the script of its own operation.
+ * the end of a call does not wait for the end of the turn. A request that is alone may use its operation's own script.
  *
  * An answer resumes its caller at once. The caller's next request goes into the next call.
  */

@@ -104,7 +104,7 @@ const creator = (url: string | undefined, own: ClientOptions): Effect.Effect<(de
     const connector = connectorFor(ioredis, own)
     const options = { ...withoutHandoff, ...connector, ...defaults, ...own, ...withoutTimeout }
     const client = url === undefined ? new Redis(options) : new Redis(url, options)
-    // Keeps it out of the duplicates that a program makes, because their options may need another connector.
+    // A duplicate that the program makes must not inherit the connector, because its options may need another one.
     if (connector.Connector) Object.defineProperty(client.options, "Connector", { enumerable: false })
     return Object.assign(client, { evalshaAscii: evalshaAsciiOf(client, Command) })
   })
