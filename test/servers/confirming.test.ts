@@ -141,6 +141,16 @@ describe.concurrent("a lock that replicas have to confirm", () => {
       assert.isAtMost(after - before, 8)
     }))
 
+  test("R49, R51: Locks that one command has granted are confirmed by one WAIT", () =>
+    Effect.gen(function*() {
+      const { careful, primary } = yield* setup
+      yield* Effect.scoped(careful.dlock.once("first"))
+      const { wait: before = 0 } = yield* Effect.promise(() => commandCounts(primary.url))
+      yield* Effect.forEach(["a", "b", "c"], (key) => careful.dlock.once(key, { ttl: "1 minute" }), { concurrency: 3 })
+      const { wait: after = 0 } = yield* Effect.promise(() => commandCounts(primary.url))
+      assert.strictEqual(after - before, 1)
+    }))
+
   test("An acquire fails if the connection for WAIT closes, or if the primary becomes a replica meanwhile", () =>
     Effect.gen(function*() {
       const { careful, careless, freeze, primary, thaw } = yield* setup

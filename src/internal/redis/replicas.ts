@@ -87,7 +87,10 @@ export class Confirmer {
   confirm(operation: string, key: string): Effect.Effect<void, BackendError> {
     return Edition.callback((settle) => {
       this.waiting.push({ operation, key, run: this.commands.server()?.run, settle })
-      if (!this.isAsking) this.askNext()
+      if (this.isAsking) return
+      this.isAsking = true
+      // One reply can answer many callers. The others are resumed first, so that they share the question.
+      this.start(Effect.map(Effect.yieldNow, () => this.askNext()))
     })
   }
 
