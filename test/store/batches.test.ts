@@ -2,6 +2,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Result from "effect/Result"
 import * as Lua from "../../src/internal/redis/lua/generated.js"
+import { Batch } from "../../src/internal/redis/outbox.js"
 import type { Script } from "../../src/internal/redis/script.js"
 import { inFull, ownReply, partsOf } from "../simulation/batches.js"
 import { released } from "../simulation/library.js"
@@ -18,6 +19,7 @@ const makeServer = (micros: () => number, scripts: Pick<typeof Lua, "acquire" | 
   const published: Array<string> = []
   const redis = new Redis({
     micros,
+    info: () => "run_id:other master_replid:other",
     receivers: (channel) => Number(channel === inboxes[0]),
     publish: (channel, message) => published.push(`${channel} ${message}`)
   })
@@ -70,43 +72,66 @@ const compare = (
 }
 
 it("R8, R51: requests that are sent together have the same answers and effects as one after the other", () => {
-  let [plain, plainSeveral] = [0, 0]
+  const counts = { usual: 0, usualForSeveral: 0, inGroups: 0 }
   for (let seed = 1; seed <= 100; seed++) {
     const random = Random.make(seed)
     let micros = 1.7e15
-    const [together, apart] = [makeServer(() => micros), makeServer(() => micros)]
+    const servers = [makeServer(() => micros), makeServer(() => micros)] as const
+    for (const { redis } of servers) redis.call("SET", keysOf("z")[0], "of another program")
     const tokens: Array<readonly [token: string, locks: string]> = []
-    const group = (inbox: string, isFull: boolean): readonly [ReadonlyArray<string>, ReadonlyArray<string>] => {
-      const known = random.chance(0.5) && tokens.length > 0 ? random.pick(tokens) : undefined
-      const [token, locks] = known ??
-        [`${inbox.slice(-1)}${100 + tokens.length}`, random.pick([..."abcdefgh", "ab", "hij", "ij", "kl", "kl"])]
-      if (known === undefined) tokens.push([token, locks])
-      const [keys, size] = [[...locks].flatMap(keysOf), String(locks.length)]
-      if (known !== undefined && random.chance(0.8)) {
-        // A full Redis refuses to keep what is left, unless the script has written before.
-        const time = isFull ? 0 : random.pick([0, 0, 0, 1, -500, Math.floor(micros / 1000) + 300])
-        return [keys, ["leave", "1", token, size, String(time)]]
-      }
-      const limit = random.pick([1, 1, 1, 3])
+    const pickLocks = () => random.pick([..."abcdefghz", "ab", "hij", "ij", "kl", "kl", "kz"])
+    const pickTerms = () => {
       const notAfter = Math.floor(micros / 1000) + random.pick([1_000, 1_000, 1_000, -1])
-      const wait = size === "1" ? random.pick([0, 1]) : 0
-      const terms = [notAfter, 300, 200, wait, random.pick(["1", "0", "1+50"]), "who", 0, 1, limit]
-      return [keys, ["acquire", "1", token, size, ...terms.map(String)]]
+      const fence = random.chance(0.1) ? micros + 7 : 0
+      const [permits, limit] = random.pick([[1, 1], [1, 1], [1, 1], [1, 1], [1, 3], [2, 3], [4, 3]] as const)
+      const rest = [random.pick(["1", "0", "1+50"]), "who", fence, permits, limit]
+      return { first: [notAfter, 300, 200], wait: random.pick([0, 1]), rest }
     }
     for (let step = 0; step < 30; step++) {
       micros += random.pick([1, 900, 40_000, 400_000])
       const inbox = random.pick(inboxes)
-      const isFull = together.redis.isFull = apart.redis.isFull = random.chance(0.1)
-      const groups = Array.from({ length: 1 + random.index(6) }, () => group(inbox, isFull))
-      const [keys, args] = [groups.flatMap(([keys]) => keys), groups.flatMap(([, args]) => args)]
-      const { alone, usual } = compare(Lua.run, [keys, [inbox, ...args]], `seed ${seed}, step ${step}`, together, apart)
-      plain += usual
-      if (groups.every(([keys]) => keys.length > 2)) plainSeveral += usual
-      assert.strictEqual(alone > 0, isFull && groups.length > 1 && args.includes("acquire"))
+      const [isFull, hasGrace, mayWrite] = [random.chance(0.1), random.chance(0.1), random.chance(0.95)]
+      for (const { redis } of servers) {
+        redis.isFull = isFull
+        redis.guard = (name) => name === "HSET" && !mayWrite ? "NOPERM" : undefined
+      }
+      const batch = new Batch([inbox], 0)
+      const sizes: Array<number> = []
+      let terms = pickTerms()
+      for (let left = 1 + random.index(6); left > 0; left--) {
+        const known = random.chance(0.5) && tokens.length > 0 ? random.pick(tokens) : undefined
+        const [token, locks] = known ?? [`${inbox.slice(-1)}${100 + tokens.length}`, pickLocks()]
+        if (known === undefined) tokens.push([token, locks])
+        const [keys, size] = [[...locks].flatMap(keysOf), locks.length]
+        sizes.push(size)
+        if (known !== undefined && random.chance(0.8)) {
+          // A full Redis refuses to keep what is left, unless the script has written before.
+          const time = isFull ? 0 : random.pick([0, 0, 0, 1, -500, Math.floor(micros / 1000) + 300])
+          batch.add("leave", keys, token, [size, time])
+          continue
+        }
+        if (random.chance(0.5)) terms = pickTerms()
+        batch.add("acquire", keys, token, [size, ...terms.first, size === 1 ? terms.wait : 0, ...terms.rest])
+      }
+      const keys = hasGrace ? [...batch.keys, "note"] : batch.keys
+      const args = [...batch.args.map(String), ...hasGrace ? ["100 0 run former history "] : []]
+      const { alone, usual } = compare(Lua.run, [keys, args], `seed ${seed}, step ${step}`, ...servers)
+      counts.usual += usual
+      if (!sizes.includes(1)) counts.usualForSeveral += usual
+      counts.inGroups += sizes.length - args.filter((arg) => arg === "acquire" || arg === "leave").length
+      assert.strictEqual(alone > 0, isFull && sizes.length > 1 && args.includes("acquire"))
     }
   }
-  assert.isAbove(plain, 100)
-  assert.isAbove(plainSeveral, 10)
+  assert.isAbove(counts.usual, 100)
+  assert.isAbove(counts.usualForSeveral, 10)
+  assert.isAbove(counts.inGroups, 100)
+})
+
+it("R51: A release of several locks does not touch those that an earlier request of its call names", () => {
+  const batch = new Batch([inboxes[0]], 0)
+  batch.add("acquire", ["a", "b"].flatMap(keysOf), "A", [2, 2e12, 300, 200, 0, "1", "who", 0, 1, 1])
+  batch.add("leave", ["c", "d"].flatMap(keysOf), "A", [2, 0])
+  compare(Lua.run, [batch.keys, batch.args.map(String)], "", makeServer(() => 1.7e15), makeServer(() => 1.7e15))
 })
 
 it("R8, R51: joins and ends of flights have the same answers and effects together as one after the other", () => {

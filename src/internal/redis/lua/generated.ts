@@ -436,9 +436,9 @@ const readTold = (input: unknown, at = 0): Told | undefined => {
   return message === undefined ? undefined : { _tag: "Told", message }
 }
 
-const $acquireAgain: Binding.Part = ["acquire", 34, `local function ii(q,b,ad,bb,af,bk)
+const $acquireAgain: Binding.Part = ["acquire", 34, `local function ii(p,b,ad,bb,af,bk)
 local x={"Granted",math.huge,{} }
-for g,a in ipairs(q)do
+for g,a in ipairs(p)do
 en(a,b,ad,bb,af)
 db(a,{[b]=true})
 if a.isUnsettled then bk[#bk+1]=g-1 end
@@ -531,30 +531,30 @@ return{"Held",d-ai-h,ae}
 end`]
 
 const $openAll: Binding.Part = ["batch", 7, `local function gr(n,ac,i)
-local ak,q={},{}
+local ak,p={},{}
 for l,s in ipairs(ac)do ak[s.lock+1]=s.token end
-for g,bx in ipairs(n)do q[g]=dx(cn,bx,ak[g]or"",i)end
-return q
+for g,bx in ipairs(n)do p[g]=dx(cn,bx,ak[g]or"",i)end
+return p
 end`]
 
-const $stepOn: Binding.Part = ["batch", 16, `local function fa(q,s,fb,...)
-local a=q[s.lock+1]
+const $stepOn: Binding.Part = ["batch", 16, `local function fa(p,s,fb,...)
+local a=p[s.lock+1]
 if not a.record then return a end
 local cc=dx(fb,a,...)
-if cc and cc[1]=="Failed"then q[s.lock+1]=cc end
+if cc and cc[1]=="Failed"then p[s.lock+1]=cc end
 return cc
 end`]
 
-const $areUnsettled: Binding.Part = ["batch", 25, `local function is(q)
-for l,a in ipairs(q)do
+const $areUnsettled: Binding.Part = ["batch", 25, `local function is(p)
+for l,a in ipairs(p)do
 if a.sweepAt and(a.sweepAt~="0"or et(a))then return true end
 end
 return false
 end`]
 
-const $settleAll: Binding.Part = ["batch", 34, `local function gs(q,ac,y,cd)
+const $settleAll: Binding.Part = ["batch", 34, `local function gs(p,ac,y,cd)
 local bq={}
-for g,a in ipairs(q)do
+for g,a in ipairs(p)do
 if a.sweepAt then
 local av,gt=#ao,dx(db,a,cd)
 if type(gt)=="table"then
@@ -576,10 +576,10 @@ local al,d=ap.." "..aw,w(dy)
 for am=1,#bs,1000 do
 local di={unpack(bs,am,math.min(#bs,am+1000-1))}
 for g,fc in ipairs(e("HMGET",c.state,unpack(di)))do
-local fd,p,k=dj(fc)
+local fd,q,k=dj(fc)
 if fd then
 ah[#ah+1],ah[#ah+2]=d,di[g]
-cq[#cq+1],cq[#cq+2]=di[g],"o "..p.." "..al
+cq[#cq+1],cq[#cq+2]=di[g],"o "..q.." "..al
 iu(k,di[g],ax)
 end
 end
@@ -607,9 +607,9 @@ return dj(dl[5])
 end`]
 
 const $openFlight: Binding.Part = ["flight", 57, `local function cp(c,b)
-local f,p,al=fk(c,b)
+local f,q,al=fk(c,b)
 if not f then fl(c)end
-return f,p,al
+return f,q,al
 end`]
 
 const $refuseForeign: Binding.Part = ["flight", 65, `local function fl(c)
@@ -643,10 +643,10 @@ for l,v in ipairs({c.followers,c.marks,c.outcomes})do e("PEXPIREAT",v,r)end
 return e("PEXPIREAT",c.state,r)==0
 end`]
 
-const $buryPart: Binding.Part = ["flight", 103, `local function iw(c,b,p)
-if p>h then
-local ce=cr(c,p)
-local cs=w(p)
+const $buryPart: Binding.Part = ["flight", 103, `local function iw(c,b,q)
+if q>h then
+local ce=cr(c,q)
+local cs=w(q)
 fi(c.marks,w(c.till),cs,b)
 e("HSET",c.state,b,"x "..cs.." ")
 if ce then e("PEXPIREAT",c.state,w(c.till))end
@@ -657,13 +657,13 @@ if not c.leader then c.till=0 end
 end
 end`]
 
-const $removePart: Binding.Part = ["flight", 118, `local function eb(c,b,p)
+const $removePart: Binding.Part = ["flight", 118, `local function eb(c,b,q)
 if c.leader==b then
 e("HDEL",c.state,"#leader","#ends","#ttl","#about")
 c.leader,c.ends=false,0
 end
 e("ZREM",c.followers,b)
-iw(c,b,p)
+iw(c,b,q)
 end`]
 
 const $findOver: Binding.Part = ["flight", 133, `local function fg(c)
@@ -679,20 +679,20 @@ e("HDEL",c.outcomes,unpack(ah))
 e("HDEL",c.state,unpack(ah))
 end
 for l,b in ipairs(ay)do
-local l,p=dk(c,b)
-eb(c,b,tonumber(p)or 0)
+local l,q=dk(c,b)
+eb(c,b,tonumber(q)or 0)
 end
 end`]
 
 const $forgetLeader: Binding.Part = ["flight", 152, `local function ha(c)
-local l,p=dk(c,c.leader)
-eb(c,c.leader,tonumber(p)or 0)
+local l,q=dk(c,c.leader)
+eb(c,c.leader,tonumber(q)or 0)
 end`]
 
-const $leadFlight: Binding.Part = ["flight", 159, `local function hb(c,ce,b,p,ad,ab)
+const $leadFlight: Binding.Part = ["flight", 159, `local function hb(c,ce,b,q,ad,ab)
 local d,dm=w(h+ad),w(ad)
 e("HSET",c.state,"#leader",b,"#ends",d,"#ttl",dm,"#about",b.." "..ab,
-b,"l "..p.." "..ap)
+b,"l "..q.." "..ap)
 if ce then e("PEXPIREAT",c.state,w(h+2*ad))end
 return"Leads",ad,ce and 0 or ec(c)
 end`]
@@ -708,7 +708,7 @@ if ax then return"Outcome",fn,ax end
 return"Gone"
 end`]
 
-const $renewPart: Binding.Part = ["flight", 184, `local function hc(c,b,ad,ab,f,p,al)
+const $renewPart: Binding.Part = ["flight", 184, `local function hc(c,b,ad,ab,f,q,al)
 if f=="l"and c.leader==b and c.ends>h then
 local d=math.max(c.ends,h+ad)
 cr(c,d+ad)
@@ -725,7 +725,7 @@ end
 if d>h then
 if c.leader then ha(c)end
 e("ZREM",c.followers,b)
-return hb(c,cr(c,h+2*ad),b,p,ad,ab)
+return hb(c,cr(c,h+2*ad),b,q,ad,ab)
 end
 elseif f=="o"then
 return gu(c,al)
@@ -1127,11 +1127,11 @@ e("HDEL",a.record,"")
 return en(a,s.token,s.ttlMillis,s.livenessMillis,af)
 end`]
 
-const $renewAlone: Binding.Part = ["refresh", 16, `local function jt(q,ac)
+const $renewAlone: Binding.Part = ["refresh", 16, `local function jt(p,ac)
 local y={}
 for g,s in ipairs(ac)do
 if s.lock~=g-1 then return nil end
-local aj,eh=q[g].record,h+s.ttlMillis
+local aj,eh=p[g].record,h+s.ttlMillis
 local i=redis.pcall("HMGET",aj,"#","#1")
 local r,d=fq(s.token,i)
 
@@ -1145,15 +1145,15 @@ end`]
 
 const $refreshPart: Binding.Part = ["refreshFlights", 10, `local function ju(s,ab)
 local c=s.flight
-local f,p,al=cp(c,s.token)
+local f,q,al=cp(c,s.token)
 
 e("HDEL",c.state,"#")
 local ah,ay=fg(c)
 if#ah+#ay>0 then
 fh(c,ah,ay)
-f,p,al=cp(c,s.token)
+f,q,al=cp(c,s.token)
 end
-local x={hc(c,s.token,s.ttlMillis,ab,f,p,al)}
+local x={hc(c,s.token,s.ttlMillis,ab,f,q,al)}
 if x[1]=="Outcome"and#x[3]>65536 then return{"Stored",x[2]}end
 return x
 end`]
@@ -1344,8 +1344,8 @@ end
 return cj
 end`]
 
-const $acquire: Binding.Part = ["acquire", 99, `local function kh(an,b,p,ad,bb,de,af,k,ab,o)
-if h>=p then return"Late"end
+const $acquire: Binding.Part = ["acquire", 99, `local function kh(an,b,q,ad,bb,de,af,k,ab,o)
+if h>=q then return"Late"end
 local j=" "..af.." "..k.." "..ab
 local d,i=h+ad,{}
 if#af>1 then d=d+string.sub(af,3)end
@@ -1359,31 +1359,31 @@ local gh=de and il(an[1],b,bb,j,i[1])
 if gh then return unpack(gh)end
 end
 
-local q,ck,bk,cl,er,cm={},{},{},false,false,true
+local p,ck,bk,cl,er,cm={},{},{},false,false,true
 for g,ag in ipairs(an)do
 local a=cn(ag.keys,b,i[g])
-q[g]=a
+p[g]=a
 cl=cl or a.entry or a.holder==b
 er=er or a.limit~=ag.limit
 end
 
 if cl then
 local im=string.sub(af,1,1)=="1"
-local x=ii(q,b,ad,bb,im,bk)
+local x=ii(p,b,ad,bb,im,bk)
 ct()
 if#bk>0 then return"Noted",bk,ck,x end
 return unpack(x)
 end
 
 if er then
-for g,a in ipairs(q)do ik(a,g-1,an[g].limit,ck)end
+for g,a in ipairs(p)do ik(a,g-1,an[g].limit,ck)end
 end
-for l,a in ipairs(q)do
+for l,a in ipairs(p)do
 a.free=es(a)
 cm=cm and not et(a)and(a.sweepAt=="0"or a.free<=0 or not gi(a))
 end
 if not cm then
-for g,a in ipairs(q)do
+for g,a in ipairs(p)do
 a.free=db(a,{})
 if a.isUnsettled then bk[#bk+1]=g-1 end
 end
@@ -1391,23 +1391,23 @@ ct()
 end
 if string.sub(o,1,1)=="-"then
 
-for l,a in ipairs(q)do a.free=a.limit-a.others-a.held end
+for l,a in ipairs(p)do a.free=a.limit-a.others-a.held end
 end
 local eu,x=true
-for g,a in ipairs(q)do eu=eu and a.free>=tonumber(an[g].permits)end
+for g,a in ipairs(p)do eu=eu and a.free>=tonumber(an[g].permits)end
 
 if eu then
 local bh={}
-for g,a in ipairs(q)do
+for g,a in ipairs(p)do
 ev(a,b,d,an[g].permits,an[g].limit..j,o~="0"and math.abs(o))
 bh[g]=a.last
 end
 x={"Granted",ad,bh}
-elseif de and q[1].isVersion1 then
+elseif de and p[1].isVersion1 then
 
-x={"Waiting",math.min(bb,3000),q[1].last,0,dw(q[1])}
+x={"Waiting",math.min(bb,3000),p[1].last,0,dw(p[1])}
 elseif de then
-local a,ag,bi=q[1],an[1],h+bb
+local a,ag,bi=p[1],an[1],h+bb
 a.place=w(a.place+1)
 local df=gj(a,a.place)
 by(a,b,a.place,bi,df>0)
@@ -1415,7 +1415,7 @@ bz(a,b,"w",bi,a.place,ag.permits,ag.limit..j)
 x={"Waiting",bb,a.last,df,dw(a)}
 else
 local ew={}
-for g,a in ipairs(q)do
+for g,a in ipairs(p)do
 if a.free<tonumber(an[g].permits)then ew[#ew+1]={"Blocker",g-1,dw(a)}end
 if a.isChanged then bl(a)end
 end
@@ -1425,7 +1425,7 @@ if#bk+#ck>0 then return"Noted",bk,ck,x end
 return unpack(x)
 end`]
 
-const $finish: Binding.Part = ["finish", 43, `local function ki(c,b,p,iv,at,ax)
+const $finish: Binding.Part = ["finish", 43, `local function ki(c,b,q,iv,at,ax)
 local f,cy=cp(c,b)
 if f=="d"then return"Accepted"end
 if f~="l"or c.leader~=b then return"Superseded"end
@@ -1437,7 +1437,7 @@ local bs=gw(c)
 e("HDEL",c.state,"#leader","#ends","#ttl","#about")
 
 local dy=#bs>0 and h+iv or 0
-local d=math.max(tonumber(cy),p,h+at,dy)
+local d=math.max(tonumber(cy),q,h+at,dy)
 if d>c.till then cr(c,d)end
 local gx=#bs>0 or at>0
 if gx then e("HSET",c.outcomes,b,ax)end
@@ -1457,8 +1457,8 @@ if#bs>0 then fj()end
 return"Accepted"
 end`]
 
-const $join: Binding.Part = ["join", 29, `local function kj(c,b,ad,p,k,fs,at,ab)
-if p-h<=0 then return"Late"end
+const $join: Binding.Part = ["join", 29, `local function kj(c,b,ad,q,k,fs,at,ab)
+if q-h<=0 then return"Late"end
 if fs~=""then
 
 local f,cy=cp(c,fs)
@@ -1477,7 +1477,7 @@ if d>c.till then cr(c,d)end
 local jh=e("EXISTS",c.followers)==1
 e("ZADD",c.followers,w(d),b)
 if not jh then e("PEXPIREAT",c.followers,w(c.till))end
-e("HSET",c.state,b,"f "..p.." "..k)
+e("HSET",c.state,b,"f "..q.." "..k)
 return"Follows",ad,c.ends-h
 end
 
@@ -1487,23 +1487,23 @@ fl(c)
 if c.leader then ha(c)end
 ce=cr(c,h+2*ad)
 end
-return hb(c,ce,b,p,ad,ab)
+return hb(c,ce,b,q,ad,ab)
 end`]
 
-const $leave: Binding.Part = ["leave", 60, `local function kg(q,k,ac)
+const $leave: Binding.Part = ["leave", 60, `local function kg(p,k,ac)
 local i
 if#ac==1 and ac[1].time==0 then
-local aj,b=q[1].record,ac[1].token
+local aj,b=p[1].record,ac[1].token
 i=redis.pcall("HMGET",aj,"#","#1",b)
 if hf(aj,b,i)then return{ {"Holder"} }end
-local y=jk(q[1],k,b,i)
+local y=jk(p[1],k,b,i)
 if y then return y end
 elseif#ac>1 and jj(ac)then
 
-local l,y=hh(1,#q,ac[1].token)
+local l,y=hh(p.firstKey or 1,#p,ac[1].token)
 if y then return y end
 end
-local ch,y,cm=gr(q,ac,i),{},true
+local ch,y,cm=gr(p,ac,i),{},true
 for g,s in ipairs(ac)do
 y[g]=fa(ch,s,ji,s.token,s.time)
 
@@ -1535,18 +1535,18 @@ export interface AcquireInput {
 /** Grants all claims or none. With `wait`, which needs a single claim, it queues a token that cannot be granted. A known token is answered like a renewal, so a copy of the command changes nothing. From `notAfter` on it refuses (R3). */
 export const acquire = Binding.script({
   name: "acquire",
-  sha: "0fd83d11f273addd2dd7074a4959dcc0539f799d",
+  sha: "48a3de492858b4c495ae4719a1ab4cd781c5fe5d",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["acquire", 99, `local b,p,ad,bb,de,af,k,ab,o=ARGV[1],ARGV[2]+0,ARGV[3]+0,ARGV[4]+0,ARGV[5] == "1",ARGV[6],ARGV[7],ARGV[8],ARGV[9]
+    ["acquire", 99, `local b,q,ad,bb,de,af,k,ab,o=ARGV[1],ARGV[2]+0,ARGV[3]+0,ARGV[4]+0,ARGV[5] == "1",ARGV[6],ARGV[7],ARGV[8],ARGV[9]
 local an={}
 for g,s in ipairs(cjson.decode(ARGV[10])) do an[g]={keys={record=KEYS[g*2-1],order=KEYS[g*2]},permits=s[1],limit=s[2]} end`],
     $nowMicros,
     $now,
-    ["acquire", 100, `if h>=p then return cjson.encode({ap,"Late"})end
+    ["acquire", 100, `if h>=q then return cjson.encode({ap,"Late"})end
 local j=" "..af.." "..k.." "..ab
 local d,i=h+ad,{}
 if#af>1 then d=d+string.sub(af,3)end
@@ -1574,7 +1574,7 @@ if bh then return cjson.encode({ap,"Granted",ad,bh})end
 if gh then return cjson.encode({ap,unpack(gh)})end
 end
 
-local q,ck,bk,cl,er,cm={},{},{},false,false,true
+local p,ck,bk,cl,er,cm={},{},{},false,false,true
 `],
     $version1Key,
     $version1Holders,
@@ -1582,7 +1582,7 @@ local q,ck,bk,cl,er,cm={},{},{},false,false,true
     $openLock,
     ["acquire", 115, `for g,ag in ipairs(an)do
 local a=cn(ag.keys,b,i[g])
-q[g]=a
+p[g]=a
 cl=cl or a.entry or a.holder==b
 er=er or a.limit~=ag.limit
 end
@@ -1617,7 +1617,7 @@ local im=string.sub(af,1,1)=="1"
     $firstEnd,
     $answerToken,
     $acquireAgain,
-    ["acquire", 124, `local x=ii(q,b,ad,bb,im,bk)
+    ["acquire", 124, `local x=ii(p,b,ad,bb,im,bk)
 `],
     $publishTold,
     ["acquire", 125, `ct()
@@ -1634,14 +1634,14 @@ if er then
     $outlive,
     $sweepOrder,
     $setLimit,
-    ["acquire", 131, `for g,a in ipairs(q)do ik(a,g-1,an[g].limit,ck)end
+    ["acquire", 131, `for g,a in ipairs(p)do ik(a,g-1,an[g].limit,ck)end
 end
 `],
     $freePermits,
     $isOver,
     $firstInOrder,
     $isQueued,
-    ["acquire", 133, `for l,a in ipairs(q)do
+    ["acquire", 133, `for l,a in ipairs(p)do
 a.free=es(a)
 cm=cm and not et(a)and(a.sweepAt=="0"or a.free<=0 or not gi(a))
 end
@@ -1661,7 +1661,7 @@ if not cm then
     $holdLock,
     $seeToFirst,
     $settleLock,
-    ["acquire", 138, `for g,a in ipairs(q)do
+    ["acquire", 138, `for g,a in ipairs(p)do
 a.free=db(a,{})
 if a.isUnsettled then bk[#bk+1]=g-1 end
 end
@@ -1671,10 +1671,10 @@ end
 end
 if string.sub(o,1,1)=="-"then
 
-for l,a in ipairs(q)do a.free=a.limit-a.others-a.held end
+for l,a in ipairs(p)do a.free=a.limit-a.others-a.held end
 end
 local eu,x=true
-for g,a in ipairs(q)do eu=eu and a.free>=tonumber(an[g].permits)end
+for g,a in ipairs(p)do eu=eu and a.free>=tonumber(an[g].permits)end
 
 if eu then
 local bh={}
@@ -1685,20 +1685,20 @@ local bh={}
     $placeToken,
     $writeToken,
     $holdLock,
-    ["acquire", 153, `for g,a in ipairs(q)do
+    ["acquire", 153, `for g,a in ipairs(p)do
 ev(a,b,d,an[g].permits,an[g].limit..j,o~="0"and math.abs(o))
 bh[g]=a.last
 end
 x={"Granted",ad,bh}
-elseif de and q[1].isVersion1 then
+elseif de and p[1].isVersion1 then
 
 `],
     $readToken,
     $parseAbout,
     $firstEnd,
-    ["acquire", 160, `x={"Waiting",math.min(bb,3000),q[1].last,0,dw(q[1])}
+    ["acquire", 160, `x={"Waiting",math.min(bb,3000),p[1].last,0,dw(p[1])}
 elseif de then
-local a,ag,bi=q[1],an[1],h+bb
+local a,ag,bi=p[1],an[1],h+bb
 `],
     $text,
     ["acquire", 163, `a.place=w(a.place+1)
@@ -1725,7 +1725,7 @@ local ew={}
     $parseAbout,
     $firstEnd,
     $writeLock,
-    ["acquire", 170, `for g,a in ipairs(q)do
+    ["acquire", 170, `for g,a in ipairs(p)do
 if a.free<tonumber(an[g].permits)then ew[#ew+1]={"Blocker",g-1,dw(a)}end
 if a.isChanged then bl(a)end
 end
@@ -1829,7 +1829,7 @@ export interface FetchInput {
 /** Reads the outcome for a token that has followed, of any size. Changes nothing. */
 export const fetch = Binding.script({
   name: "fetch",
-  sha: "1d5384b90c71e557a955d447caa7182257eb2389",
+  sha: "bc89513a054bf1bea3748c1376f512041db003dd",
   parts: [
     $call,
     $stamp,
@@ -1864,13 +1864,13 @@ export interface FinishInput {
 /** Ends the flight, and notifies the followers, which can read the payload for a while. A copy finds the mark of the first command, and has the same answer (R33). */
 export const finish = Binding.script({
   name: "finish",
-  sha: "0fb3d706c7882840557866a5b75b84e89760b54d",
+  sha: "1108dd8afa0657c6bba058376240c68ced656410",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["finish", 43, `local c,b,p,iv,at,ax={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1],ARGV[2]+0,ARGV[3]+0,ARGV[4]+0,ARGV[5]`],
+    ["finish", 43, `local c,b,q,iv,at,ax={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1],ARGV[2]+0,ARGV[3]+0,ARGV[4]+0,ARGV[5]`],
     $partOf,
     $readFlight,
     $refuseForeign,
@@ -1903,7 +1903,7 @@ if at>0 and e("HGET",c.state,"#unkept")==b then at=0 end
 e("HDEL",c.state,"#leader","#ends","#ttl","#about")
 
 local dy=#bs>0 and h+iv or 0
-local d=math.max(tonumber(cy),p,h+at,dy)
+local d=math.max(tonumber(cy),q,h+at,dy)
 if d>c.till then`],
     $lastOf,
     $text,
@@ -1960,16 +1960,16 @@ export interface JoinInput {
 /** Makes the token the leader if there is none, and a follower otherwise. A known token is answered like a renewal, so a copy of the command changes nothing. From `notAfter` on it refuses (R3). */
 export const join = Binding.script({
   name: "join",
-  sha: "33db2b3d2466de33bc85e0b97462ec2a5d13ff42",
+  sha: "faf1a50dc578cfbf879b6d2567ebf44ca2272c1f",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["join", 29, `local c,b,ad,p,k,fs,at,ab={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1],ARGV[2]+0,ARGV[3],ARGV[4],ARGV[5],ARGV[6]+0,ARGV[7]`],
+    ["join", 29, `local c,b,ad,q,k,fs,at,ab={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1],ARGV[2]+0,ARGV[3],ARGV[4],ARGV[5],ARGV[6]+0,ARGV[7]`],
     $nowMicros,
     $now,
-    ["join", 30, `if p-h<=0 then return{ap,"Late"}end
+    ["join", 30, `if q-h<=0 then return{ap,"Late"}end
 `],
     $texts,
     ["join", 31, `if fs~=""then
@@ -2026,7 +2026,7 @@ local jh=e("EXISTS",c.followers)==1
     $text,
     ["join", 47, `e("ZADD",c.followers,w(d),b)
 if not jh then e("PEXPIREAT",c.followers,w(c.till))end
-e("HSET",c.state,b,"f "..p.." "..k)
+e("HSET",c.state,b,"f "..q.." "..k)
 return{ap,"Follows",ad,c.ends-h}
 end
 
@@ -2055,7 +2055,7 @@ end
     $text,
     $countFollowers,
     $leadFlight,
-    ["join", 59, `return{ap,hb(c,ce,b,p,ad,ab)}`]
+    ["join", 59, `return{ap,hb(c,ce,b,q,ad,ab)}`]
   ],
   keys: (input: JoinInput) => [...input.flight],
   args: (input) => [input.token, Math.ceil(input.ttlMillis), Math.ceil(input.notAfter), input.inbox, input.gaveUp, Math.ceil(input.keepMillis), input.metadata],
@@ -2072,15 +2072,15 @@ export interface LeaveInput {
 /** Releases holders and cancels waiters: removes each token, then grants the permits that this frees. A tombstone prevents a late copy of an acquire from creating the token again (R15). A reservation keeps others out, although no process works under it. */
 export const leave = Binding.script({
   name: "leave",
-  sha: "172fa3e04b4e0672cc4381a8411ba0a716cabcac",
+  sha: "b8d2a84d35a7a37b55285b84347d882461c47cf7",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
     ["leave", 60, `local k=ARGV[1]
-local q={}
-for g=1,#KEYS/2 do q[g]={record=KEYS[g*2-1],order=KEYS[g*2]} end
+local p={}
+for g=1,#KEYS/2 do p[g]={record=KEYS[g*2-1],order=KEYS[g*2]} end
 local ac={}
 for g,s in ipairs(cjson.decode(ARGV[2])) do ac[g]={lock=s[1],token=s[2],time=s[3]} end`],
     ["leave", 61, `local i
@@ -2097,7 +2097,7 @@ for g,s in ipairs(cjson.decode(ARGV[2])) do ac[g]={lock=s[1],token=s[2],time=s[3
     $told,
     $isOneRelease,
     ["leave", 62, `if#ac==1 and ac[1].time==0 then
-local aj,b=q[1].record,ac[1].token
+local aj,b=p[1].record,ac[1].token
 i=redis.pcall("HMGET",aj,"#","#1",b)
 `],
     $heldAlone,
@@ -2110,14 +2110,14 @@ i=redis.pcall("HMGET",aj,"#","#1",b)
     $tellToken,
     $publishTold,
     $handOff,
-    ["leave", 66, `local y=jk(q[1],k,b,i)
+    ["leave", 66, `local y=jk(p[1],k,b,i)
 if y then return cjson.encode({ap,y})end
 elseif#ac>1 and jj(ac)then
 
 `],
     $heldAlone,
     $leaveSeveral,
-    ["leave", 70, `local l,y=hh(1,#q,ac[1].token)
+    ["leave", 70, `local l,y=hh(p.firstKey or 1,#p,ac[1].token)
 if y then return cjson.encode({ap,y})end
 end
 `],
@@ -2128,7 +2128,7 @@ end
     $readVersion1,
     $openLock,
     $openAll,
-    ["leave", 73, `local ch,y,cm=gr(q,ac,i),{},true
+    ["leave", 73, `local ch,y,cm=gr(p,ac,i),{},true
 `],
     $stepOn,
     $readToken,
@@ -2185,7 +2185,7 @@ export interface LeaveFlightInput {
 /** Removes a token, and prevents a late copy of its join from restoring it until `buriedUntil`. If the token led, the followers are notified, and the first one that asks becomes the leader (R34). */
 export const leaveFlight = Binding.script({
   name: "leaveFlight",
-  sha: "240e20d7d53c488f3146a611c4c65006d1a30194",
+  sha: "ccf5bce305bd796ae165d098846b62dbb202dde9",
   parts: [
     $call,
     $stamp,
@@ -2196,7 +2196,7 @@ export const leaveFlight = Binding.script({
     $readFlight,
     $refuseForeign,
     $openFlight,
-    ["leaveFlight", 7, `local f,p=cp(c,b)
+    ["leaveFlight", 7, `local f,q=cp(c,b)
 
 e("HDEL",c.state,"#")
 `],
@@ -2217,7 +2217,7 @@ e("HDEL",c.state,"#")
     $removePart,
     $sweepFlight,
     ["leaveFlight", 12, `fh(c,ah,ay)
-f,p=cp(c,b)
+f,q=cp(c,b)
 end
 if f and f~="l"and f~="f"then return cjson.encode({ap})end
 `],
@@ -2239,7 +2239,7 @@ end
     $addDeadlines,
     $buryPart,
     $removePart,
-    ["leaveFlight", 22, `eb(c,b,tonumber(p or jl))
+    ["leaveFlight", 22, `eb(c,b,tonumber(q or jl))
 `],
     $closeFlight,
     ["leaveFlight", 23, `ix(c)
@@ -2501,27 +2501,27 @@ export interface RefreshInput {
 /** Renewal, heartbeat and poke: renews leases, keeps waiters alive, and settles each lock once. Never creates anything (R2). */
 export const refresh = Binding.script({
   name: "refresh",
-  sha: "f0076d51ce0feffacd1b0eb800dc7d2cbfbaeb47",
+  sha: "acb542d9da11bce85cb88800f1514abdd2a20eaa",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
     ["refresh", 38, `local af=ARGV[1] == "1"
-local q={}
-for g=1,#KEYS/2 do q[g]={record=KEYS[g*2-1],order=KEYS[g*2]} end
+local p={}
+for g=1,#KEYS/2 do p[g]={record=KEYS[g*2-1],order=KEYS[g*2]} end
 local ac={}
 for g,s in ipairs(cjson.decode(ARGV[2])) do ac[g]={lock=s[1],token=s[2],ttlMillis=s[3],livenessMillis=s[4]} end`],
     $nowMicros,
     $now,
     $parsed,
     $texts,
-    ["refresh", 39, `if#ac>1 and#ac==#q then
+    ["refresh", 39, `if#ac>1 and#ac==#p then
 `],
     $heldAlone,
     $text,
     $renewAlone,
-    ["refresh", 40, `local ht=jt(q,ac)
+    ["refresh", 40, `local ht=jt(p,ac)
 if ht then return cjson.encode({ap,ht})end
 end
 `],
@@ -2532,7 +2532,7 @@ end
     $readVersion1,
     $openLock,
     $openAll,
-    ["refresh", 43, `local ch,y,cd=gr(q,ac),{},{}
+    ["refresh", 43, `local ch,y,cd=gr(p,ac),{},{}
 `],
     $stepOn,
     $readToken,
@@ -2597,7 +2597,7 @@ export interface RefreshFlightsInput {
 /** Renews leaders and keeps followers alive. If a flight has no leader, one of its followers becomes the leader. */
 export const refreshFlights = Binding.script({
   name: "refreshFlights",
-  sha: "00070c7c56b971b23f2eb8201f6385c0a6283be1",
+  sha: "6dc70dd85ffcd352f38e93ba3af70c128f8a339c",
   parts: [
     $call,
     $stamp,
@@ -2775,7 +2775,7 @@ export interface RunInput {
 
 export const run = Binding.script({
   name: "run",
-  sha: "664eb48486b6f1a81a9e704babcaf4e6a46e5b07",
+  sha: "bffa4ba58d3684856388b92bff354d17dd0b58e6",
   parts: [
     $call,
     $stamp,
@@ -2852,19 +2852,19 @@ local ga
     $setLimit,
     $acquire,
     ["run", 37, `return function(v,az,b,dt,bw)
-local q,ac={},{}
+local p,ac={firstKey=v},{}
 local bf
-for g=1,az do q[g]={record=KEYS[v+2*g-2],order=KEYS[v+2*g-1]}end
+for g=1,az do p[g]={record=KEYS[v+2*g-2],order=KEYS[v+2*g-1]}end
 if dt then
-for g=1,#q do ac[g]={lock=g-1,token=b,time=tonumber(ARGV[bw])}end
-bf={pcall(kg,q,k,ac)}
+for g=1,#p do ac[g]={lock=g-1,token=b,time=tonumber(ARGV[bw])}end
+bf={pcall(kg,p,k,ac)}
 elseif ds then
 return 0
 else
-local p,dm,jx,de,af,ab,o,m,t=
+local q,dm,jx,de,af,ab,o,m,t=
 unpack(ARGV,bw,bw+8)
-for g=1,#q do ac[g]={keys=q[g],permits=m,limit=t}end
-bf={pcall(kh,ac,b,tonumber(p),tonumber(dm),tonumber(jx),de=="1",
+for g=1,#p do ac[g]={keys=p[g],permits=m,limit=t}end
+bf={pcall(kh,ac,b,tonumber(q),tonumber(dm),tonumber(jx),de=="1",
 af,k,ab,o)}
 end
 ao,cz={},""
@@ -2882,10 +2882,10 @@ local dt,ak,az,bw=ARGV[u]=="leave",ARGV[u+2],ARGV[u+3]+0,u+4
 local du,da,d,t,z=#ak/ARGV[u+1],nil,nil,nil,nil
 u=u+(dt and 5 or 13)
 if not dt then
-local p,dm,l,l,af,ab,o,m=unpack(ARGV,bw,bw+7)
+local q,dm,l,l,af,ab,o,m=unpack(ARGV,bw,bw+7)
 t=ARGV[bw+8]
 local jy=#af==1 and o=="0"and(m==t or t-m>0)
-if jy and p-h>0 and bo<=h and not ds then
+if jy and q-h>0 and bo<=h and not ds then
 d=h+dm
 `],
     $text,
@@ -2945,7 +2945,7 @@ export interface RunFlightsInput {
 /** Carries out several requests of one process for flights in order, as run.lua does it for locks.  The arguments are the inbox and the metadata of the process, and then groups of requests with the same terms. The keys are those of all flights, in the same order.  - `join count tokens notAfter ttlMillis gaveUp keepMillis` - `finish count tokens notAfter retentionMillis keepMillis payload`  The reply is the time in milliseconds, and the answers. It is JSON, unless an answer has a payload. The answer to a request is one of these:  - 1: the token leads a flight that has no followers, or the flight has ended with this outcome. - 0: the process must send the request again, in a call of its own. - The reply of the request's own script, or the text of an error. */
 export const runFlights = Binding.script({
   name: "runFlights",
-  sha: "3da31c06c39da4b98a45406dfe084e49ea9ce59f",
+  sha: "beea145ff8d39b8969c901dd01ebe2785e16c26a",
   parts: [
     $call,
     $stamp,
@@ -2996,17 +2996,17 @@ local c={}
     $readKept,
     $join,
     ["runFlights", 28, `while u<#ARGV do
-local hy,ak,p,ek,hz,ia=ARGV[u]=="join",unpack(ARGV,u+2,u+6)
+local hy,ak,q,ek,hz,ia=ARGV[u]=="join",unpack(ARGV,u+2,u+6)
 local du,at=#ak/ARGV[u+1],tonumber(hy and ia or hz)
 ek=tonumber(ek)
 for am=1,#ak,du do
 c.state,c.followers,c.marks,c.outcomes=unpack(KEYS,v,v+3)
 local b,x=string.sub(ak,am,am+du-1),0
 if not hy then
-x=hw(pcall(ki,c,b,tonumber(p),ek,at,ia))
+x=hw(pcall(ki,c,b,tonumber(q),ek,at,ia))
 cx={}
 elseif not ds then
-x=hw(pcall(kj,c,b,ek,p,k,hz,at,ab))
+x=hw(pcall(kj,c,b,ek,q,k,hz,at,ab))
 end
 bm[#bm+1]=x
 v=v+4
@@ -3036,16 +3036,16 @@ export interface TakeOverInput {
 /** Gives a reserved lock to another token, with the same permits and a new fence, before all waiters (R50). A known token is answered like a renewal. */
 export const takeOver = Binding.script({
   name: "takeOver",
-  sha: "fdeff9b0c4b14d072ee2fdbcb9b8f3f9494259a3",
+  sha: "bcde2fb01e491d1a6011cb8e7957199244747447",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["takeOver", 12, `local n,br,b,p,ad,af,k,ab={record=KEYS[1],order=KEYS[2]},ARGV[1],ARGV[2],ARGV[3]+0,ARGV[4]+0,ARGV[5],ARGV[6],ARGV[7]`],
+    ["takeOver", 12, `local n,br,b,q,ad,af,k,ab={record=KEYS[1],order=KEYS[2]},ARGV[1],ARGV[2],ARGV[3]+0,ARGV[4]+0,ARGV[5],ARGV[6],ARGV[7]`],
     $nowMicros,
     $now,
-    ["takeOver", 13, `if h>=p then return cjson.encode({ap,"Late"})end
+    ["takeOver", 13, `if h>=q then return cjson.encode({ap,"Late"})end
 `],
     $version1Key,
     $version1Holders,
@@ -3094,9 +3094,9 @@ if not kf or bo>h then return cjson.encode({ap,"Refused",{ {"Blocker",0,-1,0,""}
     $text,
     $outlive,
     $placeToken,
-    ["takeOver", 27, `by(a,br,6000000000000000+p,p)
+    ["takeOver", 27, `by(a,br,6000000000000000+q,q)
 if br==a.holder then a.held=0 else a.others=a.others-m end
-bl(a,br,"x "..w(p).." 0 0 0 0 - ")
+bl(a,br,"x "..w(q).." 0 0 0 0 - ")
 d=h+ad
 if#af>1 then d=d+string.sub(af,3)end
 `],

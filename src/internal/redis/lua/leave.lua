@@ -66,8 +66,8 @@ return function(locks, inbox, items)
     local replies = handOff(locks[1], inbox, token, found)
     if replies then return replies end
   elseif #items > 1 and isOneRelease(items) then
-    -- The keys of `locks` are the first of this call, in the same order.
-    local _, replies = leaveSeveral(1, #locks, items[1].token)
+    -- In a call of run.lua, the keys of other requests can come first.
+    local _, replies = leaveSeveral(locks.firstKey or 1, #locks, items[1].token)
     if replies then return replies end
   end
   local opened, replies, isSettled = openAll(locks, items, found), {}, true

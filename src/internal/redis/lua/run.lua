@@ -35,7 +35,7 @@ return function(inbox)
   local carryOut
   local function prepare()
     return function(key, size, token, isLeave, terms)
-      local locks, items = {}, {}
+      local locks, items = { firstKey = key }, {}
       local result
       for i = 1, size do locks[i] = { record = KEYS[key + 2 * i - 2], order = KEYS[key + 2 * i - 1] } end
       if isLeave then
