@@ -124,7 +124,10 @@ export interface Options {
      * `commandTimeout`, which is also the default.
      */
     readonly retention?: Edition.DurationInput | undefined
-    /** The size limit of an outcome in bytes of JSON. Larger ones fail with `FanoutError`. Defaults to 1,048,576. */
+    /**
+     * The size limit of an outcome in bytes of JSON. Larger ones fail with `FanoutError`. Keep it below the server's
+     * `proto-max-bulk-len`, because Redis closes a connection that sends more. Defaults to 1,048,576.
+     */
     readonly maxPayloadBytes?: number | undefined
   } | undefined
 }

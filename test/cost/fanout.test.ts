@@ -1,5 +1,6 @@
 /** A flight costs one command per process plus one, however many callers it has. */
 import { assert, describe, it } from "@effect/vitest"
+import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as ManagedRuntime from "effect/ManagedRuntime"
 import { Redis } from "ioredis"
@@ -81,6 +82,23 @@ describe("a flight", () => {
       const { message = 0, ...commands } = others(asked)
       assert.deepStrictEqual(commands, { join: 4, finish: 1, fetch: 3 })
       assert.strictEqual(message, 3)
+    }))
+
+  it("R51: Small outcomes share commands, and each large one has its own", () =>
+    withServices(1, async (_, url, [service]) => {
+      const finishesAlone = async (length: number) => {
+        const end = Deferred.makeUnsafe<void>()
+        const ids = ["a", "b", "c", "d", "e"]
+        let started = 0
+        const job = Effect.suspend(() =>
+          ++started < ids.length ? Deferred.await(end) : Deferred.succeed(end, undefined)
+        )
+        const ask = (id: string) => Dlock.fanout(id, Effect.as(job, "x".repeat(length)))
+        const { asked } = await watchAsked(url, () => service!.runPromise(Effect.forEach(ids, ask, { concurrency: 5 })))
+        return asked["finish"] ?? 0
+      }
+      assert.isAtMost(await finishesAlone(16_000), 1)
+      assert.strictEqual(await finishesAlone(17_000), 5)
     }))
 
   it("Consecutive flights of one process cost two commands each", () =>

@@ -12,6 +12,9 @@ import { failuresOf, tooLate } from "./script.js"
 
 type JoinReply = Outbox.ReplyOf<typeof Lua.join>
 
+/** A longer payload has a call of its own, so that a shared call stays below any limit on the size of a command. */
+const sharedPayloadMax = 16_384
+
 /** A request to join. One object serves all its sendings. */
 class Joining implements Outbox.Call<Lua.JoinInput, JoinReply, JoinAnswer>, Outbox.Form<JoinAnswer> {
   /** The epoch in which the request was first sent. */
@@ -140,30 +143,35 @@ export class RedisFlightStore implements FlightStore {
     )
 
   readonly finish: FlightStore["finish"] = ({ id, keepMillis, patient, payload, retentionMillis, token }) =>
-    Outbox.send(this, Lua.finish, {
-      patient,
-      input: () => ({
-        flight: this.keysOf(id),
-        token,
-        payload,
-        notAfter: this.notAfter(),
-        retentionMillis,
-        keepMillis
-      }),
-      read: ([, { _tag }]) => Effect.succeed(_tag === "Accepted")
-    }, {
-      keys: () => this.keysOf(id),
-      write: (batch) =>
-        batch.add("finish", this.keysOf(id), token, [
-          this.notAfter(batch.serverMillis),
-          Math.ceil(retentionMillis),
-          Math.ceil(keepMillis),
-          payload
-        ]),
-      readUsual: () => Effect.succeed(true),
-      // Each message to a follower takes time.
-      max: Outbox.contendedMax
-    })
+    Outbox.send(
+      this,
+      Lua.finish,
+      {
+        patient,
+        input: () => ({
+          flight: this.keysOf(id),
+          token,
+          payload,
+          notAfter: this.notAfter(),
+          retentionMillis,
+          keepMillis
+        }),
+        read: ([, { _tag }]) => Effect.succeed(_tag === "Accepted")
+      },
+      payload.length > sharedPayloadMax ? undefined : {
+        keys: () => this.keysOf(id),
+        write: (batch) =>
+          batch.add("finish", this.keysOf(id), token, [
+            this.notAfter(batch.serverMillis),
+            Math.ceil(retentionMillis),
+            Math.ceil(keepMillis),
+            payload
+          ]),
+        readUsual: () => Effect.succeed(true),
+        // Each message to a follower takes time.
+        max: Outbox.contendedMax
+      }
+    )
 
   readonly refuse: FlightStore["refuse"] = ({ id, token }) =>
     this.runner.run(Lua.refuse, () => ({ flight: this.keysOf(id), token }), () => Effect.void)
