@@ -50,10 +50,13 @@ export const proxyTo = ({ port }: Pick<RedisServer, "port">): Effect.Effect<Prox
   )
 
 /** A client that queries a server directly, without the library. It fails at once if the server is down. */
-export const clientOf = (url: string): Effect.Effect<Client, never, Scope.Scope> =>
+export const clientOf = (
+  url: string,
+  options?: { readonly stringNumbers: boolean }
+): Effect.Effect<Client, never, Scope.Scope> =>
   Effect.acquireRelease(
     Effect.promise(async () => {
-      const client = new Client(url, { lazyConnect: true, retryStrategy: () => null })
+      const client = new Client(url, { ...options, lazyConnect: true, retryStrategy: () => null })
       client.on("error", () => {})
       await client.connect()
       return client

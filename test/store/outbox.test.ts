@@ -4,10 +4,11 @@ import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import type { BackendError } from "../../src/DlockError.js"
 import * as Failures from "../../src/internal/redis/connection/failure.js"
-import type { Callbacks, Exchange, Link } from "../../src/internal/redis/connection/link.js"
+import type { Callbacks, CallOptions, Exchange, Link } from "../../src/internal/redis/connection/link.js"
 import type { Client } from "../../src/internal/redis/driver/clients.js"
 import * as Lua from "../../src/internal/redis/lua/generated.js"
 import * as Outbox from "../../src/internal/redis/outbox.js"
+import { failuresOf } from "../../src/internal/redis/script.js"
 import type { Runner, Script } from "../../src/internal/redis/script.js"
 
 const now = "1700000000000000"
@@ -26,13 +27,17 @@ const makeOutbox = (script: Script<Outbox.Batch, unknown>, needsOneSlot = false)
   const names: Array<string> = []
   const calls: Array<(answers: ReadonlyArray<unknown> | string | number) => boolean> = []
   const failures: Array<Callbacks<never>["onFailure"]> = []
+  const options: Array<CallOptions> = []
+  /** The server's times that the outbox has reported. */
+  const learned: Array<number> = []
   // SAFETY: the exchanges of this test do not use it.
   const client = {} as Client
   const start = <Reply, Answer>(
     make: () => Exchange<Reply, Answer>,
-    { onAnswer, onFailure }: Callbacks<Answer>
+    { onAnswer, onFailure, ...rest }: CallOptions & Callbacks<Answer>
   ): void => {
     failures.push(onFailure)
+    options.push(rest)
     const before = names.length
     const exchange = make()
     if (names.length === before) names.push(script.name)
@@ -58,7 +63,7 @@ const makeOutbox = (script: Script<Outbox.Batch, unknown>, needsOneSlot = false)
   const used: Pick<Runner, "evaluate" | "exchange" | "learn" | "serverMillis"> = {
     evaluate: (_, encode, receive) => ({ send: () => Promise.resolve(encode()), receive }),
     exchange,
-    learn: () => {},
+    learn: (serverMillis) => void learned.push(serverMillis),
     serverMillis: () => 0
   }
   // SAFETY: the outbox uses no other members here.
@@ -70,7 +75,7 @@ const makeOutbox = (script: Script<Outbox.Batch, unknown>, needsOneSlot = false)
   }
   const soon = { next: waitFor("next"), afterTurn: waitFor("afterTurn") }
   const outbox = new Outbox.Outbox({ link: ownLink, runner, head: ["inbox"], script, soon, needsOneSlot })
-  return { calls, failures, names, runner, outbox, waits }
+  return { calls, failures, learned, link, names, options, runner, outbox, waits }
 }
 
 const formOf = <A>(usual: A, key = "key"): Outbox.Form<A> => ({
@@ -325,3 +330,124 @@ it.effect("R51: Only a request that follows an unanswered call waits for the end
     made.failures[1]?.(Failures.layerClosed)
     assert.deepStrictEqual(yield* waitsOf(2), ["next"])
   }))
+
+it("R51: Requests share a group if they have the same name and terms, and tokens of the same length", () => {
+  const batch = new Outbox.Batch(["inbox"], 0)
+  const requests = [["leave", "a", 0], ["leave", "b", 0], ["leave", "c", 1], ["leave", "dd", 1], [
+    "other",
+    "ee",
+    1
+  ]] as const
+  for (const [name, token, time] of requests) batch.add(name, [token], token, [time])
+  assert.strictEqual(batch.args.join(" "), "inbox leave 2 ab 0 leave 1 c 1 leave 1 dd 1 other 1 ee 1")
+  assert.deepStrictEqual(batch.keys, ["a", "b", "c", "dd", "ee"])
+})
+
+/** Sends a call with a release for each token. `sent` lists every sending of a token, shared or alone. */
+const releaseAll = (tokens: ReadonlyArray<string>) => {
+  const made = makeOutbox(Outbox.run)
+  const [givenUp, sent] = [new Set<string>(), new Array<string>()]
+  const outcomes: Record<string, string> = {}
+  for (const token of tokens) {
+    made.outbox.start(Lua.leave, { ...formOf("Left"), write: () => sent.push(token) }, {
+      isWanted: () => !givenUp.has(token),
+      input: () => {
+        sent.push(token)
+        return leaveOf(token)
+      },
+      read: () => Effect.succeed("Read"),
+      failuresIn: ([, replies]) => failuresOf(replies)
+    }, (answer) => {
+      outcomes[token] = Effect.runSync(Effect.catch(answer, ({ outcome }) => Effect.succeed(outcome)))
+    })
+  }
+  made.outbox.flush()
+  return { ...made, givenUp, outcomes, sent }
+}
+
+it("R47: A call that has waited for a connection leaves out the requests that were given up meanwhile", () => {
+  const { calls, givenUp, options, outcomes, sent } = releaseAll(["a", "b", "c"])
+  givenUp.add("a").add("c")
+  assert.isTrue(options[0]?.isWanted?.())
+  calls[0]?.(now)
+  assert.deepStrictEqual(sent, ["b"])
+  assert.deepStrictEqual(outcomes, { a: "NotApplied", b: "Left", c: "NotApplied" })
+})
+
+it("R8, R47: If Redis refuses a whole call, each request that is still wanted is sent alone", () => {
+  const { failures, givenUp, names, outcomes, sent } = releaseAll(["a", "b", "c"])
+  givenUp.add("b")
+  failures[0]?.({ reason: "Refused", outcome: "NotApplied", cause: new Error("NOPERM No permissions to access a key") })
+  assert.deepStrictEqual([names, sent, outcomes], [["run", "leave", "leave"], ["a", "c"], { b: "NotApplied" }])
+})
+
+it.each(
+  [
+    ["Refused", "NotApplied", "MOVED 1 127.0.0.1:7000"],
+    ["Refused", "Unknown", "ERR in the script"],
+    ["RefusedForNow", "NotApplied", "BUSY Redis is busy"],
+    ["Timeout", "Unknown", "no answer"]
+  ] as const
+)("R51: All requests of a call get the failure %s, %s, %s", (reason, outcome, words) => {
+  const { failures, names, outcomes } = releaseAll(["a", "b"])
+  failures[0]?.({ reason, outcome, cause: new Error(words) })
+  assert.deepStrictEqual([names, outcomes], [["run"], { a: outcome, b: outcome }])
+})
+
+it("R40: No answer of a call counts if a replica has refused one lock of a request", () => {
+  const { calls, outcomes } = releaseAll(["a", "b"])
+  assert.isFalse(calls[0]?.([1, ["1700000000000", [["Holder"], ["Failed", "READONLY It is a replica"]]]]))
+  assert.isEmpty(outcomes)
+})
+
+it("R51: The answers 0 and 1 can be text, as they are for a client with `stringNumbers`", () => {
+  const { calls, names, outcomes } = releaseAll(["a", "b"])
+  calls[0]?.(["1", "0"])
+  assert.deepStrictEqual([names, outcomes], [["run", "leave"], { a: "Left" }])
+})
+
+it("R3: A reply tells the process the server's time, unless it is unreadable", () => {
+  for (const [reply, times] of [[now, [1.7e12]], [[1, 1], [1.7e12]], ["OK", []]] as const) {
+    const { calls, learned } = releaseAll(["a", "b"])
+    calls[0]?.(reply)
+    assert.deepStrictEqual(learned, [...times])
+  }
+})
+
+it("R51: The collected requests are sent before any other command", () => {
+  const made = makeOutbox(Outbox.run)
+  assert.strictEqual(callsFor(made, 2), 0)
+  for (const flush of made.link.beforeSend) flush()
+  assert.deepStrictEqual(made.names, ["run"])
+})
+
+it("R51: Requests that wait for a connection do not share a call with those that do not", () => {
+  const { options, outbox } = makeOutbox(Outbox.run)
+  for (const patient of [true, true, false, false, true, true]) {
+    outbox.start(
+      Lua.leave,
+      formOf(undefined),
+      { patient, input: () => leaveOf("a"), read: () => Effect.void },
+      () => {}
+    )
+  }
+  outbox.flush()
+  assert.deepStrictEqual(options.map(({ patient }) => patient), [true, false, true])
+})
+
+it("R22: A call has up to 32 requests, but 8 after contention, or if the requests have that limit", () => {
+  const made = makeOutbox(Outbox.run)
+  const callsAfter = (answers: ReadonlyArray<unknown>, form = formOf(undefined)): number => {
+    scriptsFor(made, [1, 1, 1, 1])
+    made.calls.at(-1)?.(answers)
+    // The first call after an answer can be smaller.
+    scriptsFor(made, [1])
+    for (let i = 0; i < 64; i++) {
+      made.outbox.start(Lua.leave, form, { input: () => leaveOf("a"), read: () => Effect.void }, () => {})
+    }
+    return made.names.splice(0).length
+  }
+  assert.strictEqual(callsAfter([1, 1, 1, 1]), 2)
+  assert.strictEqual(callsAfter([1, 1, 1, 1], { ...formOf(undefined), max: 8 }), 8)
+  assert.strictEqual(callsAfter([1, 1, 1, ["1700000000000", [["Waiter"]]]]), 8)
+})

@@ -1,7 +1,7 @@
 /**
  * Collects the requests of one turn of the event loop, and sends them as one call (R51): those for locks to run.lua,
- * and those for flights to runFlights.lua. Each request has its own answer and its own failure. The first request after
- * the end of a call does not wait for the end of the turn. A request that is alone may use its operation's own script.
+ * and those for flights to runFlights.lua. Each request has its own answer and its own failure. A request that is alone
+ * is not held up, and may use its operation's own script.
  *
  * An answer resumes its caller at once. The caller's next request goes into the next call.
  */
@@ -287,11 +287,10 @@ export class Outbox {
     if (!this.isWorthSharing(all.length)) return all.forEach((item) => item.sendAlone())
     const { head, link, runner, script } = this.options
     let items = all
-    let isSent = false
+    let isLater = false
     const encode = (): ScriptCall => {
-      // R47: a repeated call leaves out the requests that were given up.
-      const unwanted = isSent ? items.filter((item) => !item.isWanted()) : []
-      isSent = true
+      // R47: a call that has waited for a connection, or is sent again, leaves out the requests that were given up.
+      const unwanted = isLater ? items.filter((item) => !item.isWanted()) : []
       if (unwanted.length > 0) items = items.filter((item) => !unwanted.includes(item))
       for (const item of unwanted) item.fail(Failures.givenUp)
       const batch = new Batch(head, runner.serverMillis())
@@ -315,11 +314,12 @@ export class Outbox {
       },
       onFailure: (failure) => {
         this.onEnd(size)
-        if (!Failures.needsOneSlot(failure)) return items.forEach((item) => item.fail(failure))
-        this.needsOneSlot = true
+        if (!Failures.mayBeCausedByOne(failure)) return items.forEach((item) => item.fail(failure))
+        this.needsOneSlot ||= Failures.needsOneSlot(failure)
         for (const item of items) item.sendUnlessGivenUp()
       }
     })
+    isLater = true
   }
 
   /** Returns a function that delivers the answers, or `undefined` if the server is not a primary (R40). */
@@ -327,8 +327,10 @@ export class Outbox {
     const [serverMillis, micros, answers] = readReply(raw)
     const others: Array<(() => void) | undefined> = []
     for (let i = 0; answers !== undefined && i < items.length; i++) {
-      if (answers[i] === 1) continue
-      others[i] = items[i]?.read(answers[i])
+      // A client with `stringNumbers` returns the numbers in a list as text.
+      const answer = toWhole(answers[i]) ?? answers[i]
+      if (answer === 1) continue
+      others[i] = items[i]?.read(answer)
       if (others[i] === undefined) return undefined
     }
     // Following a flight takes no longer than leading it. Only payloads do, and a reply with one is a list.

@@ -193,8 +193,15 @@ const movedWords =
   /^(?:on connecting to \S+, )?(?:MOVED|ASK|TRYAGAIN|CLUSTERDOWN|READONLY|LOADING|MASTERDOWN|Connection is closed)\b/
 
 /** Whether another server of the cluster may accept the command, or the same server soon. */
-export const isElsewhere = ({ cause }: BackendError): boolean =>
+export const isElsewhere = ({ cause }: Failure): boolean =>
   cause === unserved.cause || cause === layerClosed.cause || (cause instanceof Error && movedWords.test(cause.message))
+
+/**
+ * Whether Redis may have refused a shared call because of one request, such as one for a key that the ACL forbids. It
+ * checks all keys before it runs the script.
+ */
+export const mayBeCausedByOne = (failure: Failure): boolean =>
+  failure.reason === "Refused" && failure.outcome === "NotApplied" && !isElsewhere(failure)
 
 export const timedOut = (client: Client, commandTimeout: Duration.Duration): Failure => ({
   reason: "Timeout",

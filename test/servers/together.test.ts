@@ -1,0 +1,39 @@
+/** Calls that a process makes at the same time share commands (R51). Each must end as it would by itself. */
+import { assert, describe } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import { clientOf, serve, serveClients, test } from "../faults/support.js"
+import { redisWith } from "../support/redisServer.js"
+import { ask } from "./topologies.js"
+
+/** Makes a call for each key at once. Returns its value, or the reason of its error. */
+const outcomesOf = <A, E extends { readonly reason: string }, R>(
+  keys: ReadonlyArray<string>,
+  call: (key: string) => Effect.Effect<A, E, R>
+) =>
+  Effect.forEach(keys, (key) => Effect.catch(call(key), ({ reason }) => Effect.succeed(reason)), {
+    concurrency: "unbounded"
+  })
+
+describe.concurrent("calls at the same time", () => {
+  test("R8, R51: A key that the ACL forbids fails only its own call", () =>
+    Effect.gen(function*() {
+      const server = yield* redisWith({})
+      yield* ask(server, (client) => client.call("ACL", ..."SETUSER app on >pass +@all &* ~*{mine*".split(" ")))
+      const { dlock } = yield* serve(`redis://app:pass@127.0.0.1:${server.port}`)
+      const keys = ["mine1", "mine2", "other", "mine3"]
+      const expected = ["mine1", "mine2", "Refused", "mine3"]
+      assert.deepStrictEqual(yield* outcomesOf(keys, (key) => dlock.withLock(Effect.succeed(key), key)), expected)
+      assert.deepStrictEqual(yield* outcomesOf(keys, (id) => dlock.fanout(id, Effect.succeed(id))), expected)
+    }))
+
+  test("R51: On a client with `stringNumbers`, jobs run beside a call that gets a cached outcome", () =>
+    Effect.gen(function*() {
+      const { url } = yield* redisWith({})
+      const commands = yield* clientOf(url, { stringNumbers: true })
+      const { dlock } = yield* serveClients(commands, yield* clientOf(url))
+      const fanout = (id: string) => dlock.fanout(id, Effect.succeed(id), { keep: "1 minute" })
+      yield* fanout("cached")
+      const ids = ["a", "b", "cached", "c"]
+      assert.deepStrictEqual(yield* outcomesOf(ids, fanout), ids)
+    }))
+})
