@@ -74,7 +74,7 @@ class FanoutCaller<A, E, R> implements OutcomeReader<A, E>, FanoutRequest {
         })
     })
     const job = Effect.flatMap(Effect.exit(Effect.scoped(this.job)), (exit) => produce(this, exit))
-    return start(reportingStart(job, onStart))
+    return start(reportThenRun(job, onStart))
   }
 
   read(outcome: SharedOutcome): Effect.Effect<A, E> {
@@ -196,7 +196,7 @@ class Fanouts {
             // A push has nothing to run alone, so it always waits for the store.
             terms: { ...request.terms, runsAlone: false },
             arrivedAt: this.flights.now(),
-            startJob: (onStart) => start(reportingStart(job, onStart)),
+            startJob: (onStart) => start(reportThenRun(job, onStart)),
             role,
             read: (outcome) => {
               assign(role, "listens")
@@ -235,7 +235,7 @@ class Fanouts {
 }
 
 /** Passes its fiber to `onStart`, and then runs the job. */
-const reportingStart = <R>(
+const reportThenRun = <R>(
   job: Effect.Effect<JobResult, never, R>,
   onStart: OnStart
 ): Effect.Effect<JobResult, never, R> =>
