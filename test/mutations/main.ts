@@ -119,29 +119,29 @@ const bySuites = async (suites: ReadonlyArray<string>): Promise<string | undefin
 }
 
 /** The simulation runs the engine, singletons, flights, and the Redis store with its scripts. */
-const isSimulated = ({ file }: Mutation): boolean => !/internal\/(api|http|memory|tokens)\b|confirmer/.test(file)
+const isSimulated = ({ file }: Mutation): boolean => !/internal\/(api|http|memory|tokens)\b|driver/.test(file)
 
-const ofScripts = ["scripts", "refusals", "copies", "traces", "shortcuts", "serverClock", "subscribing"].map((name) =>
-  `test/store/${name}`
-)
+const inStore = (...names: ReadonlyArray<string>): ReadonlyArray<string> => names.map((name) => `test/store/${name}`)
 
-/** Quick and close ones come first. */
+const ofBatches = inStore("outbox", "batches", "ioredis")
+const ofScripts = inStore("batches", "scripts", "refusals", "copies", "traces", "serverClock", "subscribing")
+
+/** The first pattern that matches a file names its suites. Quick and close ones come first. */
+const suitesByFile: ReadonlyArray<readonly [RegExp, ReadonlyArray<ReadonlyArray<string>>]> = [
+  [/quorum/, [["test/servers/quorum"]]],
+  [/http/, [["test/http"]]],
+  [/replicas/, [["test/engine/confirmed"], ["test/servers/confirming"]]],
+  [/outbox|lua\/run|driver/, [ofBatches, ["test/store", "test/cost", "test/servers/oneSlot"]]],
+  [/light|fanout|lua\/(join|finish)/, [["test/engine/flights"], ["test/store/flights", "test/fanout"], [
+    "test/faults/fanout"
+  ]]],
+  [/redis/, [ofScripts, ["test/store"], ["test/dlock"], ["test/faults"]]],
+  [/memory/, [inStore("memory.test.ts"), inStore("model.test.ts"), ["test/dlock"]]],
+  [/reentrancy/, [["test/dlock", "test/fanout"], ["test/faults"]]]
+]
+
 const suitesOf = ({ file }: Mutation): ReadonlyArray<ReadonlyArray<string>> =>
-  /quorum/.test(file)
-    ? [["test/servers/quorum"]]
-    : /http/.test(file)
-    ? [["test/http"]]
-    : /confirme/.test(file)
-    ? [["test/servers/confirming"]]
-    : /light|callers|fanout|json|lua\/(join|finish)/.test(file)
-    ? [["test/engine/flights"], ["test/store/flights", "test/fanout"], ["test/faults/fanout"]]
-    : /redis|serverClock/.test(file)
-    ? [ofScripts, ["test/store"], ["test/dlock"], ["test/faults"]]
-    : /memory/.test(file)
-    ? [["test/store/memory.test.ts"], ["test/store/model.test.ts"], ["test/dlock"]]
-    : /callSite|graft|operation|reentrancy|lock\.ts/.test(file)
-    ? [["test/dlock", "test/fanout"], ["test/faults"]]
-    : [["test/engine"], ["test/dlock"], ["test/faults"]]
+  suitesByFile.find(([pattern]) => pattern.test(file))?.[1] ?? [["test/engine"], ["test/dlock"], ["test/faults"]]
 
 const finds = async (mutation: Mutation): Promise<string | undefined> => {
   const file = path.join(copy, mutation.file)

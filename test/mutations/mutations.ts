@@ -720,6 +720,7 @@ const lua = [
     ]
   ]),
   ...inFile("src/internal/redis/replicas.ts", [
+    ["replicas are asked twice for one call", "R49", "Effect.map(Effect.yieldNow,", "Effect.map(Effect.void,"],
     ["replicas are asked about nothing", "R49", "client.eval(write, 1, key)", "undefined"],
     ["no replica is as good as one", "R49", "answer.success >= count", "answer.success >= 0"],
     ["a full Redis ends leases", "R49", "redis.call(\"DEL\", KEYS[1]) redis.call(\"HSET\"", "redis.call(\"HSET\""],
@@ -733,6 +734,131 @@ const lua = [
 ]
 
 /** What is shared, and with whom. */
+const batches = [
+  ...inFile("src/internal/redis/outbox.ts", [
+    [
+      "requests with other terms share a group",
+      "R51",
+      "if (terms[i] !== this.terms[i]) return false",
+      "if (i < 0) return false"
+    ],
+    ["tokens of different lengths share a group", "R51", " && this.tokens.length === token.length * this.count", ""],
+    ["another command overtakes the collected requests", "R51", "options.link.beforeSend.push(this.flush)", ""],
+    [
+      "a request that cannot share a call overtakes the collected ones",
+      "R51",
+      "this.flush()\n    request.sendAlone()",
+      "request.sendAlone()"
+    ],
+    [
+      "a request waits for a connection because its neighbor does",
+      "R51",
+      "this.items[0]?.patient !== item.patient || ",
+      ""
+    ],
+    ["a call is as large as its requests make it", "R22", " || this.size + item.size > this.max", ""],
+    ["a call has 32 ends of flights", "R22", "Math.min(this.enough, item.max)", "this.enough"],
+    ["a call has 32 requests under contention", "R22", "this.isContended ? contendedMax : freeMax", "freeMax"],
+    [
+      "a call on a cluster has keys of several slots",
+      "R51",
+      "if (!this.needsOneSlot) return this.send(items)",
+      "if (items.length > 0) return this.send(items)"
+    ],
+    [
+      "a server that needs one slot is asked for several each time",
+      "R51",
+      "this.needsOneSlot ||= Failures.needsOneSlot(failure)",
+      ""
+    ],
+    [
+      "a repeated call has requests that were given up",
+      "R47",
+      "if (unwanted.length > 0) items =",
+      "if (unwanted.length < 0) items ="
+    ],
+    [
+      "a request that is left out of a repeated call gets no answer",
+      "R47",
+      "for (const item of unwanted) item.fail(Failures.givenUp)",
+      ""
+    ],
+    [
+      "a call is given up with one of its requests",
+      "R47",
+      "items.some((item) => item.isWanted())",
+      "items.every((item) => item.isWanted())"
+    ],
+    [
+      "a request that was given up is sent again alone",
+      "R47",
+      "if (this.isWanted()) this.sendAlone()",
+      "if (this.size > 0) this.sendAlone()"
+    ],
+    ["a replica's error counts as the answer to a request", "R40", "link.isRefusedBy(answer) ? undefined : ", ""],
+    [
+      "a replica's error for one lock counts as the answer",
+      "R40",
+      "call.failuresIn?.(reply.success).some(link.isRefusedBy)",
+      "link === undefined"
+    ],
+    [
+      "a shared call does not tell the server's time",
+      "R3",
+      "if (answers?.length !== 0) this.options.runner.learn(serverMillis, sentAt, items)",
+      ""
+    ],
+    [
+      "an unreadable reply sets the server's time to zero",
+      "R3",
+      "if (answers?.length !== 0) this.options",
+      "this.options"
+    ],
+    ["a call that has waited has requests that were given up", "R47", "    isLater = true\n", ""],
+    [
+      "a forbidden key fails the whole call",
+      "R8",
+      "!Failures.mayBeCausedByOne(failure)",
+      "!Failures.needsOneSlot(failure)"
+    ],
+    ["the answer 1 as text is an error", "R51", "toWhole(answers[i]) ?? answers[i]", "answers[i]"],
+    ["any number is a grant", "R1", "micros >= 1e6", "micros > 0"]
+  ]),
+  ...inFile("src/internal/redis/lua/run.lua", [
+    ["a release of several locks reads the keys of another request", "R51", "{ firstKey = key }", "{}"],
+    ["a full Redis grants a lock after a release", "R8", "isFull = isRedisFull(KEYS[2])", "isFull = false"],
+    ["a full Redis grants a free lock after a release", "R8", " and not isFull then", " then"],
+    ["a free lock is granted to a late request", "R3", " and notAfter - now > 0", ""],
+    ["a free lock is granted during the grace", "R42", " and shutUntil <= now", ""],
+    ["a free lock is granted without its delay", "R48", "#subscribed == 1 and ", ""],
+    ["a free lock is granted without the fence that was asked for", "quorum", " and fence == \"0\"", ""],
+    ["a free semaphore grants more permits than it has", "R12", " and (permits == limit or limit - permits > 0)", ""],
+    ["a release forgets its reservation or tombstone", "R15", "elseif ARGV[terms] == \"0\" then", "else"],
+    [
+      "an error of a shortcut fails the whole call",
+      "R8",
+      "pcall(shortcut, key, size, token, ends, limit, entry)",
+      "true, shortcut(key, size, token, ends, limit, entry)"
+    ],
+    ["a request sends the messages of the one before", "R25", "told, leaver = {}, \"\"", "leaver = \"\""],
+    ["a request counts as the leaver of the one before", "R7", "told, leaver = {}, \"\"", "told = {}"]
+  ]),
+  ...inFile("src/internal/redis/lua/runFlights.lua", [
+    ["a full Redis accepts a join after a finish", "R8", "elseif not isFull then", "else"],
+    ["a leader does not learn of its followers", "R34", " and second == 0", ""],
+    ["a finish sends the messages of the one before", "R25", "        outbox = {}\n", ""],
+    ["a payload travels inside JSON", "R51", "hasPayload and { nowDigits, answers } or ", ""]
+  ]),
+  ...inFile("src/internal/redis/driver/ioredisScripts.ts", [
+    [
+      "a call with a key that is not ASCII has wrong lengths",
+      "R51",
+      "if (Buffer.byteLength(text) !== text.length) return undefined",
+      ""
+    ]
+  ])
+]
+
 const sharing = [
   ...inFile("src/internal/api/fanout.ts", [
     ["a job is in the scope of its caller", "R31", "Effect.exit(Effect.scoped(this.job))", "Effect.exit(this.job)"],
@@ -821,6 +947,7 @@ export const mutations: ReadonlyArray<Mutation> = [
   ...model,
   ...client,
   ...lua,
+  ...batches,
   ...sharing,
   ...quorum
 ]
