@@ -634,6 +634,7 @@ const lua = [
     ["what a step did not finish is told", "R44", "for at = #told, before + 1, -1 do told[at] = nil end", ""]
   ]),
   ...inFile("src/internal/redis/lua/server.lua", [
+    ["a script hides that its server is a replica", "R40", "string.find(words, \"READONLY \")", "words == \"\""],
     ["fences lose digits", "R1", "string.format(\"%.0f\", number)", "tostring(number)"],
     ["one bad key spoils the batch", "R8", "local ok, result = pcall(step, ...)", "local ok, result = true, step(...)"]
   ]),
@@ -780,7 +781,7 @@ const batches = [
     [
       "a request that is left out of a repeated call gets no answer",
       "R47",
-      "for (const item of unwanted) item.fail(Failures.givenUp)",
+      "for (const item of unwanted) soon.next(() => item.fail(Failures.givenUp))",
       ""
     ],
     [
@@ -795,24 +796,11 @@ const batches = [
       "if (this.isWanted()) this.sendAlone()",
       "if (this.size > 0) this.sendAlone()"
     ],
-    ["a replica's error counts as the answer to a request", "R40", "link.isRefusedBy(answer) ? undefined : ", ""],
-    [
-      "a replica's error for one lock counts as the answer",
-      "R40",
-      "call.failuresIn?.(reply.success).some(link.isRefusedBy)",
-      "link === undefined"
-    ],
     [
       "a shared call does not tell the server's time",
       "R3",
-      "if (answers?.length !== 0) this.options.runner.learn(serverMillis, sentAt, items)",
+      "this.options.runner.learn(serverMillis, sentAt, items)",
       ""
-    ],
-    [
-      "an unreadable reply sets the server's time to zero",
-      "R3",
-      "if (answers?.length !== 0) this.options",
-      "this.options"
     ],
     ["a call that has waited has requests that were given up", "R47", "    isLater = true\n", ""],
     [
@@ -821,7 +809,7 @@ const batches = [
       "!Failures.mayBeCausedByOne(failure)",
       "!Failures.needsOneSlot(failure)"
     ],
-    ["the answer 1 as text is an error", "R51", "toWhole(answers[i]) ?? answers[i]", "answers[i]"],
+    ["the answer 1 as text is an error", "R51", "number = toWhole(answer)", "number = answer"],
     ["any number is a grant", "R1", "micros >= 1e6", "micros > 0"]
   ]),
   ...inFile("src/internal/redis/lua/run.lua", [

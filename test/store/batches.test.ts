@@ -2,12 +2,13 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Result from "effect/Result"
 import * as Lua from "../../src/internal/redis/lua/generated.js"
-import { Batch } from "../../src/internal/redis/outbox.js"
+import { Batch, run, runFlights } from "../../src/internal/redis/outbox.js"
 import type { Script } from "../../src/internal/redis/script.js"
 import { inFull, ownReply, partsOf } from "../simulation/batches.js"
 import { released } from "../simulation/library.js"
 import * as Random from "../simulation/random.js"
 import type { Reply } from "../support/lua/interpreter.js"
+import { isError } from "../support/lua/interpreter.js"
 import { Redis } from "../support/lua/redis.js"
 
 const inboxes = ["inbox:A", "inbox:B"] as const
@@ -361,4 +362,32 @@ it("A release writes the record anew to save memory, unless the key is busy", ()
   assert.isFalse(isWrittenAnew("soon", 1, 1))
   assert.isTrue(isWrittenAnew("long", 1, 2_000))
   assert.isTrue(isWrittenAnew("late", 7_200_000, 1))
+})
+
+it("R40: A replica fails a whole script, and not only the items of its batch", () => {
+  const server = makeServer(() => 1.7e15)
+  const locks = ["a", "b"].map(keysOf)
+  const flight = ["state", "followers", "marks", "outcomes"] as const
+  const batchOf = (head: ReadonlyArray<string>, ...request: Parameters<Batch["add"]>) => {
+    const batch = new Batch(head, 0)
+    batch.add(...request)
+    return batch
+  }
+  const call = <In>({ args, keys, lua }: Script<In, unknown>, input: In) =>
+    server.redis.call("EVAL", lua, String(keys(input).length), ...keys(input), ...args(input).map(String))
+  const join = batchOf(["inbox", "who"], "join", flight, "A", [2e12, 300, "", 0])
+  for (const key of ["a", "b"]) acquireOn(server, key, "A")
+  call(runFlights, join)
+  server.redis.guard = (_, { writes }) => writes ? "READONLY You can't write against a read only replica." : undefined
+  const items = [0, 1].map((lock) => ({ lock, token: "A", time: 0, ttlMillis: 9_000, livenessMillis: 1 }))
+  for (
+    const reply of [
+      call(run, batchOf(["inbox"], "acquire", keysOf("c"), "B", [1, 2e12, 300, 200, 0, "1", "who", 0, 1, 1])),
+      call(run, batchOf(["inbox"], "leave", locks.flat(), "A", [2, 0])),
+      call(runFlights, join),
+      call(Lua.leave, { locks, inbox: "inbox", items }),
+      call(Lua.refresh, { locks, subscribed: true, items }),
+      call(Lua.refreshFlights, { metadata: "", items: [{ flight, token: "A", ttlMillis: 9_000 }] })
+    ]
+  ) assert.match(isError(reply) ? reply.err : "", /READONLY/)
 })

@@ -8,7 +8,6 @@ import type { Callbacks, CallOptions, Exchange, Link } from "../../src/internal/
 import type { Client } from "../../src/internal/redis/driver/clients.js"
 import * as Lua from "../../src/internal/redis/lua/generated.js"
 import * as Outbox from "../../src/internal/redis/outbox.js"
-import { failuresOf } from "../../src/internal/redis/script.js"
 import type { Runner, Script } from "../../src/internal/redis/script.js"
 
 const now = "1700000000000000"
@@ -20,12 +19,11 @@ const leaveOf = (token: string): Lua.LeaveInput => ({
 })
 
 /**
- * An outbox, and what it sends: the names of the scripts, and a function for each call. The function plays the server. It
- * returns whether the answers counted.
+ * An outbox, and what it sends: the names of the scripts, and a function for each call. The function plays the server.
  */
 const makeOutbox = (script: Script<Outbox.Batch, unknown>, needsOneSlot = false) => {
   const names: Array<string> = []
-  const calls: Array<(answers: ReadonlyArray<unknown> | string | number) => boolean> = []
+  const calls: Array<(answers: ReadonlyArray<unknown> | string | number) => void> = []
   const failures: Array<Callbacks<never>["onFailure"]> = []
   const options: Array<CallOptions> = []
   /** The server's times that the outbox has reported. */
@@ -45,20 +43,14 @@ const makeOutbox = (script: Script<Outbox.Batch, unknown>, needsOneSlot = false)
       void exchange.send(client)
       const reply = Array.isArray(answers) ? JSON.stringify([1_700_000_000_000, now, answers]) : answers
       // SAFETY: the outbox reads any reply.
-      const answer = exchange.receive(reply as Reply, 0)
-      if (answer !== undefined) onAnswer(answer)
-      return answer !== undefined
+      onAnswer(exchange.receive(reply as Reply, 0))
     })
   }
-  const link: Pick<Link, "beforeSend" | "isRefusedBy" | "start"> = {
-    beforeSend: [],
-    isRefusedBy: (error) => String(error).startsWith("READONLY"),
-    start
-  }
+  const link: Pick<Link, "beforeSend" | "start"> = { beforeSend: [], start }
   const exchange: Runner["exchange"] = ({ name }, input) => {
     names.push(name)
     input()
-    return { send: () => Promise.resolve(), receive: () => undefined }
+    return { send: () => Promise.resolve(), receive: () => Effect.never }
   }
   const used: Pick<Runner, "evaluate" | "exchange" | "learn" | "serverMillis"> = {
     evaluate: (_, encode, receive) => ({ send: () => Promise.resolve(encode()), receive }),
@@ -101,22 +93,11 @@ const releaseTwo = Effect.gen(function*() {
 
 const holder: Lua.Holder = { _tag: "Holder" }
 
-it.effect("R40, R51: What a replica answered does not count once the requests went to the next server", () =>
-  Effect.gen(function*() {
-    const { calls, exits } = yield* releaseTwo
-    const [answer = assert.fail("Nothing was sent")] = calls
-    assert.isFalse(answer([0, "READONLY You can't write against a read only replica."]))
-    assert.isTrue(answer([1, 1]))
-    const [a, b] = yield* exits
-    assert.deepStrictEqual([a, b].map((exit) => exit._tag === "Success" && exit.value), [[holder], [holder]])
-    assert.lengthOf(calls, 1)
-  }))
-
 it.effect("R8: The error of one request of several names its line in a Lua file", () =>
   Effect.gen(function*() {
     const { calls, exits } = yield* releaseTwo
     const last = Lua.run.lua.split("\n").length
-    assert.isTrue(calls[0]?.([`ERR it broke script: abc, on @user_script:${last}.`, 1]))
+    calls[0]?.([`ERR it broke script: abc, on @user_script:${last}.`, 1])
     const [failed, left] = yield* exits
     const error: BackendError = yield* Effect.flip(failed)
     assert.match(String(error.cause), /it broke, at (run|answer)\.lua:\d+/)
@@ -355,8 +336,7 @@ const releaseAll = (tokens: ReadonlyArray<string>) => {
         sent.push(token)
         return leaveOf(token)
       },
-      read: () => Effect.succeed("Read"),
-      failuresIn: ([, replies]) => failuresOf(replies)
+      read: () => Effect.succeed("Read")
     }, (answer) => {
       outcomes[token] = Effect.runSync(Effect.catch(answer, ({ outcome }) => Effect.succeed(outcome)))
     })
@@ -365,12 +345,13 @@ const releaseAll = (tokens: ReadonlyArray<string>) => {
   return { ...made, givenUp, outcomes, sent }
 }
 
-it("R47: A call that has waited for a connection leaves out the requests that were given up meanwhile", () => {
+it("R47: A call that has waited for a connection leaves out the requests that were given up meanwhile", async () => {
   const { calls, givenUp, options, outcomes, sent } = releaseAll(["a", "b", "c"])
   givenUp.add("a").add("c")
   assert.isTrue(options[0]?.isWanted?.())
   calls[0]?.(now)
-  assert.deepStrictEqual(sent, ["b"])
+  assert.deepStrictEqual([sent, outcomes], [["b"], { b: "Left" }])
+  await Effect.runPromise(nextTurn)
   assert.deepStrictEqual(outcomes, { a: "NotApplied", b: "Left", c: "NotApplied" })
 })
 
@@ -394,11 +375,12 @@ it.each(
   assert.deepStrictEqual([names, outcomes], [["run"], { a: outcome, b: outcome }])
 })
 
-it("R40: No answer of a call counts if a replica has refused one lock of a request", () => {
-  const { calls, outcomes } = releaseAll(["a", "b"])
-  assert.isFalse(calls[0]?.([1, ["1700000000000", [["Holder"], ["Failed", "READONLY It is a replica"]]]]))
-  assert.isEmpty(outcomes)
-})
+it.effect("R51: An unreadable reply gives each request the error that it would have got alone", () =>
+  Effect.gen(function*() {
+    const { calls, exits } = yield* releaseTwo
+    calls[0]?.("QUEUED")
+    for (const exit of yield* exits) assert.strictEqual((yield* Effect.flip(exit)).reason, "RefusedForNow")
+  }))
 
 it("R51: The answers 0 and 1 can be text, as they are for a client with `stringNumbers`", () => {
   const { calls, names, outcomes } = releaseAll(["a", "b"])
@@ -437,9 +419,9 @@ it("R51: Requests that wait for a connection do not share a call with those that
 
 it("R22: A call has up to 32 requests, but 8 after contention, or if the requests have that limit", () => {
   const made = makeOutbox(Outbox.run)
-  const callsAfter = (answers: ReadonlyArray<unknown>, form = formOf(undefined)): number => {
+  const callsAfter = (reply: ReadonlyArray<unknown> | string, form = formOf(undefined)): number => {
     scriptsFor(made, [1, 1, 1, 1])
-    made.calls.at(-1)?.(answers)
+    made.calls.at(-1)?.(reply)
     // The first call after an answer can be smaller.
     scriptsFor(made, [1])
     for (let i = 0; i < 64; i++) {
@@ -447,7 +429,7 @@ it("R22: A call has up to 32 requests, but 8 after contention, or if the request
     }
     return made.names.splice(0).length
   }
-  assert.strictEqual(callsAfter([1, 1, 1, 1]), 2)
-  assert.strictEqual(callsAfter([1, 1, 1, 1], { ...formOf(undefined), max: 8 }), 8)
+  assert.strictEqual(callsAfter(now), 2)
+  assert.strictEqual(callsAfter(now, { ...formOf(undefined), max: 8 }), 8)
   assert.strictEqual(callsAfter([1, 1, 1, ["1700000000000", [["Waiter"]]]]), 8)
 })

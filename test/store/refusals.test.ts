@@ -248,8 +248,11 @@ describe("a Redis that accepts no writes", () => {
         isRefusal(yield* Effect.flip(b.lock("B2")), refusal)
         isRefusal(yield* Effect.flip(b.revoke(fence)), refusal)
         for (const token of ["A", "B"]) {
-          const answer = yield* a.refresh(token)
-          isRefusal(answer._tag === "Failed" ? answer.error : undefined, refusal)
+          const refreshed = Effect.map(
+            a.refresh(token),
+            (answer) => answer._tag === "Failed" ? answer.error : undefined
+          )
+          isRefusal(yield* Effect.catch(refreshed, Effect.succeed), refusal)
         }
         isRefusal(yield* leaveError(a, "A"), refusal)
         assert.deepInclude(yield* b.inspect(), { used: 1, waiting: 1 })

@@ -14,10 +14,10 @@ import { groupBy, parseJson } from "../helpers.js"
 import { hashTagOf } from "../port/key.js"
 import type { Failure } from "./connection/failure.js"
 import * as Failures from "./connection/failure.js"
-import type { Link } from "./connection/link.js"
+import type { CallOptions, Link } from "./connection/link.js"
 import * as Lua from "./lua/generated.js"
 import { refusal, toWhole } from "./script.js"
-import type { Runner, RunOptions, Script, ScriptCall, ScriptReply } from "./script.js"
+import type { Runner, Script, ScriptCall, ScriptReply } from "./script.js"
 
 /**
  * R22: the largest number of requests in one call. Requests for locks that are held or have a queue take several times
@@ -103,14 +103,11 @@ export interface Call<In, Reply, A> {
   /** Called for each sending. */
   input(): In
   read(reply: Reply): Effect.Effect<A, BackendError>
-  /** The errors of the parts that failed. Defaults to none. */
-  failuresIn?(reply: Reply): ReadonlyArray<string>
 }
 
-const runOptionsOf = <In, Reply>(call: Call<In, Reply, unknown>): RunOptions<Reply> => ({
+const optionsOf = (call: Call<unknown, never, unknown>): CallOptions => ({
   patient: call.patient,
-  isWanted: () => call.isWanted?.() ?? true,
-  failuresIn: (reply) => call.failuresIn?.(reply) ?? []
+  isWanted: () => call.isWanted?.() ?? true
 })
 
 /** How a request becomes a part of a batch. */
@@ -142,12 +139,8 @@ interface Item {
   /** R47: sends it again, in a call of its own. */
   readonly sendUnlessGivenUp: () => void
   readonly write: (batch: Batch) => void
-  /**
-   * Decodes an answer other than 1, and returns a function that delivers it to the caller. Returns `undefined` if the
-   * server is not a primary (R40). The batch is then sent again on the next connection.
-   */
-  readonly read: (answer: unknown) => (() => void) | undefined
-  readonly deliverUsual: (micros: number) => void
+  /** Resumes the caller with its answer in the reply to a shared call. `micros` is the server's time. */
+  readonly deliver: (answer: unknown, micros: number) => void
   readonly fail: (failure: Failure) => void
 }
 
@@ -186,7 +179,7 @@ export const send = <In, Reply extends ScriptReply, A>(
     ? Effect.suspend(() => {
       call.onStart?.()
       if (call.isWanted?.() === false) return givenUp(script)
-      return runner.run(script, () => call.input(), (reply) => call.read(reply), runOptionsOf(call))
+      return runner.run(script, () => call.input(), (reply) => call.read(reply), optionsOf(call))
     })
     // eslint-disable-next-line no-restricted-syntax -- The request calls `apart` itself, which saves two closures.
     : Effect.callback((resume) => {
@@ -285,14 +278,15 @@ export class Outbox {
 
   private send(all: Array<Item>): void {
     if (!this.isWorthSharing(all.length)) return all.forEach((item) => item.sendAlone())
-    const { head, link, runner, script } = this.options
+    const { head, link, runner, script, soon } = this.options
     let items = all
     let isLater = false
     const encode = (): ScriptCall => {
       // R47: a call that has waited for a connection, or is sent again, leaves out the requests that were given up.
       const unwanted = isLater ? items.filter((item) => !item.isWanted()) : []
       if (unwanted.length > 0) items = items.filter((item) => !unwanted.includes(item))
-      for (const item of unwanted) item.fail(Failures.givenUp)
+      // A caller that is resumed now could send a command ahead of this call.
+      for (const item of unwanted) soon.next(() => item.fail(Failures.givenUp))
       const batch = new Batch(head, runner.serverMillis())
       for (const item of items) item.write(batch)
       return [script.keys(batch), script.args(batch)]
@@ -322,34 +316,30 @@ export class Outbox {
     isLater = true
   }
 
-  /** Returns a function that delivers the answers, or `undefined` if the server is not a primary (R40). */
-  private read(items: ReadonlyArray<Item>, raw: unknown, sentAt: number): (() => void) | undefined {
-    const [serverMillis, micros, answers] = readReply(raw)
-    const others: Array<(() => void) | undefined> = []
-    for (let i = 0; answers !== undefined && i < items.length; i++) {
-      // A client with `stringNumbers` returns the numbers in a list as text.
-      const answer = toWhole(answers[i]) ?? answers[i]
-      if (answer === 1) continue
-      others[i] = items[i]?.read(answer)
-      if (others[i] === undefined) return undefined
-    }
+  /** Returns a function that delivers the answers. */
+  private read(items: ReadonlyArray<Item>, raw: unknown, sentAt: number): () => void {
+    const reply = readReply(raw)
+    if (reply === undefined) return () => items.forEach((item) => item.fail(Failures.unreadable(item.name, raw)))
+    const [serverMillis, micros, answers] = reply
     // Following a flight takes no longer than leading it. Only payloads do, and a reply with one is a list.
-    this.isContended = this.isForLocks ? others.length > 0 : typeof raw !== "string"
+    this.isContended = this.isForLocks ? answers !== undefined : typeof raw !== "string"
     if (this.isContended) this.unshared = 0
     this.max = this.isContended ? contendedMax : freeMax
-    if (answers?.length !== 0) this.options.runner.learn(serverMillis, sentAt, items)
-    return () => items.forEach((item, i) => others[i] === undefined ? item.deliverUsual(micros) : others[i]())
+    this.options.runner.learn(serverMillis, sentAt, items)
+    return () => items.forEach((item, i) => item.deliver(answers === undefined ? 1 : answers[i], micros))
   }
 }
 
-/** The answers are absent if all are 1, and empty if the reply is unreadable. */
-const readReply = (raw: unknown): readonly [millis: number, micros: number, answers?: ReadonlyArray<unknown>] => {
+/** The answers are absent if all are 1. Returns `undefined` if the reply is unreadable. */
+const readReply = (
+  raw: unknown
+): readonly [millis: number, micros: number, answers?: ReadonlyArray<unknown>] | undefined => {
   const micros = typeof raw === "string" && raw.startsWith("[") ? 0 : toWhole(raw) ?? 0
   // A small number is no time, and must not count as a grant.
   if (micros >= 1e6) return [Math.floor(micros / 1000), micros]
   const reply = typeof raw === "string" ? Option.getOrUndefined(parseJson(raw)) : raw
   const answers = Array.isArray(reply) ? reply.at(-1) : undefined
-  if (!Array.isArray(reply) || !Array.isArray(answers)) return [0, 0, []]
+  if (!Array.isArray(reply) || !Array.isArray(answers)) return undefined
   // Only the reply for locks has the time in microseconds.
   return [Number(reply[0]), reply.length > 2 ? Number(reply[1]) : 0, answers]
 }
@@ -394,10 +384,9 @@ class Request<In, Reply extends ScriptReply, A> implements Item {
   sendAlone(): void {
     const { call, outbox, script } = this
     const { link, runner } = outbox.options
-    const runOptions = runOptionsOf(call)
-    link.start(() => runner.exchange(script, () => call.input(), (reply) => call.read(reply), runOptions), {
-      patient: runOptions.patient,
-      isWanted: runOptions.isWanted,
+    link.start(() => runner.exchange(script, () => call.input(), (reply) => call.read(reply)), {
+      patient: this.patient,
+      isWanted: () => this.isWanted(),
       onAnswer: (answer) => {
         outbox.onEnd()
         this.resume(answer)
@@ -418,22 +407,18 @@ class Request<In, Reply extends ScriptReply, A> implements Item {
     this.form?.write(batch)
   }
 
-  deliverUsual(micros: number): void {
-    if (this.form !== undefined) this.resume(this.form.readUsual(micros))
-  }
-
-  read(answer: unknown): (() => void) | undefined {
-    const { call, outbox: { options: { link, script: run } }, script } = this
-    if (answer === 0) return () => this.sendUnlessGivenUp()
+  deliver(answer: unknown, micros: number): void {
+    const { call, form, outbox, script } = this
+    // A client with `stringNumbers` returns the numbers in a list as text.
+    const number = toWhole(answer)
+    if (number === 1 && form !== undefined) return this.resume(form.readUsual(micros))
+    if (number === 0) return this.sendUnlessGivenUp()
     if (typeof answer === "string") {
-      const refused = refusal({ name: script.name, locate: run.locate }, answer)
-      return link.isRefusedBy(answer) ? undefined : () => this.resume(Effect.fail(refused))
+      return this.resume(Effect.fail(refusal({ name: script.name, locate: outbox.options.script.locate }, answer)))
     }
     const reply = script.decode(answer)
-    if (Result.isFailure(reply)) return () => this.fail(Failures.unreadable(script.name, answer))
-    return call.failuresIn?.(reply.success).some(link.isRefusedBy)
-      ? undefined
-      : () => this.resume(call.read(reply.success))
+    if (Result.isFailure(reply)) this.fail(Failures.unreadable(script.name, answer))
+    else this.resume(call.read(reply.success))
   }
 
   fail(failure: Failure): void {

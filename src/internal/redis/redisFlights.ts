@@ -8,7 +8,7 @@ import type * as Subscriber from "./connection/subscriber.js"
 import * as Lua from "./lua/generated.js"
 import * as Outbox from "./outbox.js"
 import * as Runner from "./script.js"
-import { failuresOf, tooLate } from "./script.js"
+import { tooLate } from "./script.js"
 
 type JoinReply = Outbox.ReplyOf<typeof Lua.join>
 
@@ -139,7 +139,7 @@ export class RedisFlightStore implements FlightStore {
             ? { _tag: answer._tag, error: Runner.refusal(Lua.refreshFlights, answer.words) }
             : answer
         )),
-      { patient, failuresIn: ([, answers]) => failuresOf(answers) }
+      { patient }
     )
 
   readonly finish: FlightStore["finish"] = ({ id, keepMillis, patient, payload, retentionMillis, token }) =>

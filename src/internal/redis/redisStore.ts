@@ -42,7 +42,7 @@ import * as ConfirmedStore from "./replicas.js"
 import type { Replicas } from "./replicas.js"
 import { Confirmer } from "./replicas.js"
 import * as Runner from "./script.js"
-import { failuresOf, tooLate } from "./script.js"
+import { tooLate } from "./script.js"
 import type { Script } from "./script.js"
 
 export interface Options {
@@ -463,10 +463,6 @@ class Leaving implements Outbox.Call<Lua.LeaveInput, LeaveReply, LeftAll>, Outbo
     const isSure = store.epoch() === this.epoch
     return Effect.succeed(answers.map((reply) => leftOf(reply, isSure)))
   }
-
-  failuresIn([, replies]: LeaveReply): ReadonlyArray<string> {
-    return failuresOf(replies)
-  }
 }
 
 class RedisStore implements Stores {
@@ -547,8 +543,7 @@ class RedisStore implements Stores {
           livenessMillis: item.livenessMillis
         }))
       }),
-      ([, replies]) => Effect.succeed(this.answersIn(replies, (lock) => targets[lock]).map(answerOf)),
-      { failuresIn: ([, replies]) => failuresOf(replies) }
+      ([, replies]) => Effect.succeed(this.answersIn(replies, (lock) => targets[lock]).map(answerOf))
     )
   }
 

@@ -143,11 +143,6 @@ export const script = <In, Answer>({ args, keys, name, parts, read, sha }: {
 
 // ------------------------------------------------------------------------------------------ running a script on a link
 
-export interface RunOptions<Reply> extends CallOptions {
-  /** The errors of the parts of a batch that failed. */
-  readonly failuresIn?: (reply: Reply) => ReadonlyArray<string>
-}
-
 export type ScriptReply = readonly [serverMillis: number, ...rest: ReadonlyArray<unknown>]
 
 export interface Runner {
@@ -161,14 +156,13 @@ export interface Runner {
     script: Script<In, Reply>,
     input: () => In,
     read: (reply: Reply) => Effect.Effect<A, BackendError>,
-    options?: RunOptions<Reply>
+    options?: CallOptions
   ) => Effect.Effect<A, BackendError>
   /** The same as `run`, as an exchange that a link can send. */
   readonly exchange: <In, Reply extends ScriptReply, A>(
     script: Script<In, Reply>,
     input: () => In,
-    read: (reply: Reply) => Effect.Effect<A, BackendError>,
-    options?: RunOptions<Reply>
+    read: (reply: Reply) => Effect.Effect<A, BackendError>
   ) => Exchange<unknown, Effect.Effect<A, BackendError>>
   /** An exchange for a script whose reply the caller reads itself. Calls `encode` before each sending. */
   readonly evaluate: <Answer>(
@@ -254,11 +248,6 @@ export const refusal = (
     ...Failures.classify(Object.assign(said(words), { name: "ReplyError" }), locate)
   })
 
-/** The errors of the items of a batch that have failed. */
-export const failuresOf = (
-  replies: ReadonlyArray<{ readonly _tag: string; readonly words?: string }>
-): ReadonlyArray<string> => replies.filter(({ _tag }) => _tag === "Failed").map(({ words = "" }) => words)
-
 /** The error of a command that was late twice, although the process had learned the server's time in between (R3). */
 export const tooLate = (operation: string): BackendError =>
   new BackendError({
@@ -278,13 +267,12 @@ export const make = (link: Link, serverClock: ServerClock, clock: Clock.Clock): 
     serverClock.learn(serverMillis, sentAt, now)
   }
 
-  const exchange: Runner["exchange"] = (script, input, read, options = {}) => {
+  const exchange: Runner["exchange"] = (script, input, read) => {
     const given = input()
     const call: ScriptCall = [script.keys(given), script.args(given)]
     return evaluate(script, () => call, (raw, sentAt) => {
       const reply = script.decode(raw)
       if (Result.isFailure(reply)) return unreadable(script.name, script.name, raw)
-      if (options.failuresIn?.(reply.success).some(link.isRefusedBy)) return undefined
       learn(reply.success[0], sentAt, [script])
       return read(reply.success)
     })
@@ -310,8 +298,7 @@ export const make = (link: Link, serverClock: ServerClock, clock: Clock.Clock): 
         evictsBy: undefined,
         ...Servers.read(info)
       }))),
-    run: (script, input, read, options) =>
-      link.exchange(script.name, () => exchange(script, input, read, options), options),
+    run: (script, input, read, options) => link.exchange(script.name, () => exchange(script, input, read), options),
     exchange,
     evaluate,
     learn,

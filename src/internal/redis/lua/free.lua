@@ -96,7 +96,7 @@ function leaveSeveral(key, size, token)
   for i = 1, size do
     local done = try("HDEL", KEYS[key + 2 * i - 2], "#1", token)
     replies[i] = released
-    if type(done) == "table" then replies[i], isDone = { "Failed", done.err }, false end
+    if type(done) == "table" then replies[i], isDone = { "Failed", wordsOf(done) }, false end
   end
   return isDone, replies
 end

@@ -436,7 +436,7 @@ const readTold = (input: unknown, at = 0): Told | undefined => {
   return message === undefined ? undefined : { _tag: "Told", message }
 }
 
-const $acquireAgain: Binding.Part = ["acquire", 34, `local function ii(p,b,ad,bb,af,bk)
+const $acquireAgain: Binding.Part = ["acquire", 34, `local function ij(p,b,ad,bb,af,bk)
 local x={"Granted",math.huge,{} }
 for g,a in ipairs(p)do
 en(a,b,ad,bb,af)
@@ -452,7 +452,7 @@ end
 return x
 end`]
 
-const $holdAlone: Binding.Part = ["acquire", 52, `local function ij(an,b,d,j,eo)
+const $holdAlone: Binding.Part = ["acquire", 52, `local function ik(an,b,d,j,eo)
 local i,dd,bh,ge={},{},{},w(d)
 for g=1,#an do
 local ag=an[g]
@@ -477,20 +477,20 @@ end
 return bh
 end`]
 
-const $setLimit: Binding.Part = ["acquire", 78, `local function ik(a,ag,t,ck)
+const $setLimit: Binding.Part = ["acquire", 78, `local function il(a,ag,t,ck)
 if a.limit==t then return end
 if a.sweepAt~="0"and tonumber(a.sweepAt)<=h then gg(a)end
 if a.others+a.held>0 then ck[#ck+1]={"FormerLimit",ag,a.limit}end
 a.limit,a.isChanged=t,a.till~="0"
 end`]
 
-const $firstEnd: Binding.Part = ["answer", 21, `local function dw(a)
+const $firstEnd: Binding.Part = ["answer", 21, `local function dx(a)
 local d,o,j=a.held>0 and a.ends,a.fence,a.about
 if tonumber(a.others)>0 then
 local b=e("ZRANGEBYSCORE",a.order,4000000000000000+h+1,6000000000000000,"LIMIT","0","1")[1]
 if b then
-local f,gq,iq,l,ir=cv(a,b)
-if f and not(d and d<=gq)then d,o,j=gq,iq,ir end
+local f,gq,ir,l,is=cv(a,b)
+if f and not(d and d<=gq)then d,o,j=gq,ir,is end
 end
 end
 if bo>h and not(d and d>bo)then return bo-h,0,""end
@@ -506,7 +506,7 @@ local f,d,ae,l,j=cw(a,b)
 if f=="h"then d=ez(d,j)end
 if not f or d<=h or f=="x"then return{"Gone"}end
 if f=="h"then return{"Held",d-h,ae}end
-return{"Waiting",d-h,a.last,gj(a,ae),dw(a)}
+return{"Waiting",d-h,a.last,gj(a,ae),dx(a)}
 end`]
 
 const $renewToken: Binding.Part = ["answer", 49, `local function en(a,b,ad,bb,af)
@@ -533,19 +533,19 @@ end`]
 const $openAll: Binding.Part = ["batch", 7, `local function gr(n,ac,i)
 local ak,p={},{}
 for l,s in ipairs(ac)do ak[s.lock+1]=s.token end
-for g,bx in ipairs(n)do p[g]=dx(cn,bx,ak[g]or"",i)end
+for g,bx in ipairs(n)do p[g]=dy(cn,bx,ak[g]or"",i)end
 return p
 end`]
 
 const $stepOn: Binding.Part = ["batch", 16, `local function fa(p,s,fb,...)
 local a=p[s.lock+1]
 if not a.record then return a end
-local cc=dx(fb,a,...)
+local cc=dy(fb,a,...)
 if cc and cc[1]=="Failed"then p[s.lock+1]=cc end
 return cc
 end`]
 
-const $areUnsettled: Binding.Part = ["batch", 25, `local function is(p)
+const $areUnsettled: Binding.Part = ["batch", 25, `local function it(p)
 for l,a in ipairs(p)do
 if a.sweepAt and(a.sweepAt~="0"or et(a))then return true end
 end
@@ -556,7 +556,7 @@ const $settleAll: Binding.Part = ["batch", 34, `local function gs(p,ac,y,cd)
 local bq={}
 for g,a in ipairs(p)do
 if a.sweepAt then
-local av,gt=#ao,dx(db,a,cd)
+local av,gt=#ao,dy(db,a,cd)
 if type(gt)=="table"then
 for u,s in ipairs(ac)do
 if s.lock==g-1 then y[u]=gt end
@@ -571,8 +571,8 @@ ct(bq)
 return bq
 end`]
 
-const $serveFollowers: Binding.Part = ["finish", 5, `local function it(c,bs,aw,dy,ax,ah,cq)
-local al,d=ap.." "..aw,w(dy)
+const $serveFollowers: Binding.Part = ["finish", 5, `local function iu(c,bs,aw,dz,ax,ah,cq)
+local al,d=ap.." "..aw,w(dz)
 for am=1,#bs,1000 do
 local di={unpack(bs,am,math.min(#bs,am+1000-1))}
 for g,fc in ipairs(e("HMGET",c.state,unpack(di)))do
@@ -580,14 +580,14 @@ local fd,q,k=dj(fc)
 if fd then
 ah[#ah+1],ah[#ah+2]=d,di[g]
 cq[#cq+1],cq[#cq+2]=di[g],"o "..q.." "..al
-iu(k,di[g],ax)
+iv(k,di[g],ax)
 end
 end
 e("ZREM",c.followers,unpack(di))
 end
 end`]
 
-const $tellOutcome: Binding.Part = ["finish", 23, `local function iu(k,b,ax)
+const $tellOutcome: Binding.Part = ["finish", 23, `local function iv(k,b,ax)
 if#ax>65536 then return fe(k,"stored",b,ap)end
 cx[#cx+1]={k,'{"v":1,"ended":["'..b..'","'..ap..'"]}\\n'..ax}
 end`]
@@ -622,7 +622,7 @@ error("WRONGTYPE another program keeps a hash in place of this flight",0)
 end
 end`]
 
-const $lastOf: Binding.Part = ["flight", 76, `local function ea(v)return tonumber(e("ZRANGE",v,"-1","-1","WITHSCORES")[2])or 0 end`]
+const $lastOf: Binding.Part = ["flight", 76, `local function eb(v)return tonumber(e("ZRANGE",v,"-1","-1","WITHSCORES")[2])or 0 end`]
 
 const $addDeadlines: Binding.Part = ["flight", 81, `local function fi(v,r,...)
 local aa=e("ZRANGE",v,"-1","-1","WITHSCORES")[2]
@@ -637,13 +637,13 @@ const $raise: Binding.Part = ["flight", 92, `local function cr(c,gz)
 if gz<=c.till then return false end
 
 e("HLEN",c.outcomes)
-c.till=math.max(gz,ea(c.followers),ea(c.marks))
+c.till=math.max(gz,eb(c.followers),eb(c.marks))
 local r=w(c.till)
 for l,v in ipairs({c.followers,c.marks,c.outcomes})do e("PEXPIREAT",v,r)end
 return e("PEXPIREAT",c.state,r)==0
 end`]
 
-const $buryPart: Binding.Part = ["flight", 103, `local function iw(c,b,q)
+const $buryPart: Binding.Part = ["flight", 103, `local function ix(c,b,q)
 if q>h then
 local ce=cr(c,q)
 local cs=w(q)
@@ -657,13 +657,13 @@ if not c.leader then c.till=0 end
 end
 end`]
 
-const $removePart: Binding.Part = ["flight", 118, `local function eb(c,b,q)
+const $removePart: Binding.Part = ["flight", 118, `local function ec(c,b,q)
 if c.leader==b then
 e("HDEL",c.state,"#leader","#ends","#ttl","#about")
 c.leader,c.ends=false,0
 end
 e("ZREM",c.followers,b)
-iw(c,b,q)
+ix(c,b,q)
 end`]
 
 const $findOver: Binding.Part = ["flight", 133, `local function fg(c)
@@ -680,13 +680,13 @@ e("HDEL",c.state,unpack(ah))
 end
 for l,b in ipairs(ay)do
 local l,q=dk(c,b)
-eb(c,b,tonumber(q)or 0)
+ec(c,b,tonumber(q)or 0)
 end
 end`]
 
 const $forgetLeader: Binding.Part = ["flight", 152, `local function ha(c)
 local l,q=dk(c,c.leader)
-eb(c,c.leader,tonumber(q)or 0)
+ec(c,c.leader,tonumber(q)or 0)
 end`]
 
 const $leadFlight: Binding.Part = ["flight", 159, `local function hb(c,ce,b,q,ad,ab)
@@ -694,12 +694,12 @@ local d,dm=w(h+ad),w(ad)
 e("HSET",c.state,"#leader",b,"#ends",d,"#ttl",dm,"#about",b.." "..ab,
 b,"l "..q.." "..ap)
 if ce then e("PEXPIREAT",c.state,w(h+2*ad))end
-return"Leads",ad,ce and 0 or ec(c)
+return"Leads",ad,ce and 0 or ed(c)
 end`]
 
 const $livingFollowers: Binding.Part = ["flight", 167, `local function gw(c)return e("ZRANGEBYSCORE",c.followers,"("..ap,"+inf")end`]
 
-const $countFollowers: Binding.Part = ["flight", 169, `local function ec(c)return e("ZCOUNT",c.followers,"("..ap,"+inf")end`]
+const $countFollowers: Binding.Part = ["flight", 169, `local function ed(c)return e("ZCOUNT",c.followers,"("..ap,"+inf")end`]
 
 const $readOutcome: Binding.Part = ["flight", 175, `local function gu(c,al)
 local fn,aw=string.match(al,"^(%d+) (.*)$")
@@ -713,7 +713,7 @@ if f=="l"and c.leader==b and c.ends>h then
 local d=math.max(c.ends,h+ad)
 cr(c,d+ad)
 e("HSET",c.state,"#ends",w(d),"#ttl",w(ad))
-return"Leads",d-h,ec(c)
+return"Leads",d-h,ed(c)
 elseif f=="f"then
 local d=tonumber(e("ZSCORE",c.followers,b))or 0
 if d>h and c.ends>h then
@@ -733,8 +733,8 @@ end
 return"Gone"
 end`]
 
-const $closeFlight: Binding.Part = ["flight", 210, `local function ix(c)
-local r=math.max(c.leader and c.till or 0,ea(c.followers),ea(c.marks))
+const $closeFlight: Binding.Part = ["flight", 210, `local function iy(c)
+local r=math.max(c.leader and c.till or 0,eb(c.followers),eb(c.marks))
 for l,v in ipairs({c.state,c.followers,c.marks,c.outcomes})do
 if r>h then e("PEXPIREAT",v,w(r))else e("DEL",v)end
 end
@@ -795,19 +795,19 @@ if redis.pcall("PEXPIREAT",aj,r)~=1 then e("DEL",aj)end
 return true
 end`]
 
-const $holdOne: Binding.Part = ["free", 62, `local function iy(v,l,b,d,t,z)
+const $holdOne: Binding.Part = ["free", 62, `local function iz(v,l,b,d,t,z)
 local i=redis.pcall("HMGET",KEYS[v],"#","#1")
 local aa,av,bn=eq(i,t,d)
 if not aa then return i[1]==false and gf(KEYS[v],KEYS[v+1],b,d,t,z)end
 return aa<cf and e("HSET",KEYS[v],"#",av..bc..bn..b,"#1",z)
 end`]
 
-const $leaveOne: Binding.Part = ["free", 69, `local function iz(v,l,b)return hf(KEYS[v],b,redis.pcall("HMGET",KEYS[v],"#","#1"))end`]
+const $leaveOne: Binding.Part = ["free", 69, `local function ja(v,l,b)return hf(KEYS[v],b,redis.pcall("HMGET",KEYS[v],"#","#1"))end`]
 
-const $holdSeveral: Binding.Part = ["free", 72, `local function ja(v,az,b,d,t,z)
-local ed,dd,hg,bd=redis.pcall,{},nil,nil
+const $holdSeveral: Binding.Part = ["free", 72, `local function jb(v,az,b,d,t,z)
+local ee,dd,hg,bd=redis.pcall,{},nil,nil
 for g=1,az do
-local i=ed("HMGET",KEYS[v+2*g-2],"#","#1")
+local i=ee("HMGET",KEYS[v+2*g-2],"#","#1")
 if g==1 or i[1]~=hg or i[2]then
 local aa,av,bn=eq(i,t,d)
 if not aa or aa>=cf then return false end
@@ -820,17 +820,17 @@ return true
 end`]
 
 const $leaveSeveral: Binding.Part = ["free", 88, `local function hh(v,az,b)
-local ed,bd,z=redis.pcall,nil,nil
+local ee,bd,z=redis.pcall,nil,nil
 for g=1,az do
-local i=ed("HMGET",KEYS[v+2*g-2],"#","#1")
+local i=ee("HMGET",KEYS[v+2*g-2],"#","#1")
 if(g==1 or i[1]~=bd or i[2]~=z)and not fq(b,i)then return false end
 bd,z=i[1],i[2]
 end
-local y,jb,hi={},{"Holder"},true
+local y,jc,hi={},{"Holder"},true
 for g=1,az do
-local dp=ed("HDEL",KEYS[v+2*g-2],"#1",b)
-y[g]=jb
-if type(dp)=="table"then y[g],hi={"Failed",dp.err},false end
+local dp=ee("HDEL",KEYS[v+2*g-2],"#1",b)
+y[g]=jc
+if type(dp)=="table"then y[g],hi={"Failed",dq(dp)},false end
 end
 return hi,y
 end`]
@@ -845,27 +845,27 @@ local hj=string.match(dg,"master_replid2:(%w+)")or"0"
 return hj==bp or not string.find(hj,"[^0]")
 end`]
 
-const $readNote: Binding.Part = ["grace", 21, `local function gp(dq)return string.match(e("HGET",dq,"age")or"","^(%w+) (%w+) (%S+) (%d+)$")end`]
+const $readNote: Binding.Part = ["grace", 21, `local function gp(dr)return string.match(e("HGET",dr,"age")or"","^(%w+) (%w+) (%S+) (%d+)$")end`]
 
 const $shutUntil: Binding.Part = ["grace", 24, `local bo=#KEYS%2==1 and(function()
-local jc,jd,aw,bp,co,ca=
+local jd,je,aw,bp,co,ca=
 string.match(ARGV[#ARGV],"^(%d+) (%d+) (%w*) (%w*) (%w*) (%S*)$")
 local cl=ex(aw,bp,co)
 
 if cl and ca~=""then cl=select(3,gp(KEYS[#KEYS]))==ca end
-return h+jc-(cl and jd or 0)
+return h+jd-(cl and je or 0)
 end)()or 0`]
 
-const $readKept: Binding.Part = ["join", 9, `local function je(c,at)
-local z,jf=unpack(e("HMGET",c.state,c.kept,"#keep"))
+const $readKept: Binding.Part = ["join", 9, `local function jf(c,at)
+local z,jg=unpack(e("HMGET",c.state,c.kept,"#keep"))
 local f,l,fn=dj(z)
 
 local fr=f=="d"and h-tonumber(fn)or-1
-local jg=fr>=0 and fr<=at and fr<(tonumber(jf)or math.huge)
-return jg and e("HGET",c.outcomes,c.kept)
+local jh=fr>=0 and fr<=at and fr<(tonumber(jg)or math.huge)
+return jh and e("HGET",c.outcomes,c.kept)
 end`]
 
-const $leaveLock: Binding.Part = ["leave", 16, `local function ji(a,b,bt)
+const $leaveLock: Binding.Part = ["leave", 16, `local function jj(a,b,bt)
 if a.isVersion1 then return{"Unknown"}end
 local f,d,ae,m,j=cw(a,b)
 
@@ -894,20 +894,20 @@ end
 return{ft and(f=="h"and"Holder"or f=="w"and"Waiter")or"Unknown"}
 end`]
 
-const $isOneRelease: Binding.Part = ["leave", 46, `local function jj(ac)
+const $isOneRelease: Binding.Part = ["leave", 46, `local function jk(ac)
 for g,s in ipairs(ac)do
 if s.time~=0 or s.lock~=g-1 or s.token~=ac[1].token then return false end
 end
 return true
 end`]
 
-const $version1Key: Binding.Part = ["lock", 49, `local function ee(n,au)return string.sub(n.record,1,-6)..au end`]
+const $version1Key: Binding.Part = ["lock", 49, `local function ef(n,au)return string.sub(n.record,1,-6)..au end`]
 
 const $version1Holders: Binding.Part = ["lock", 52, `local function hl(n,bu)
 local bn,ci="("..ap,{}
-local i=e("ZRANGEBYSCORE",ee(n,"held"),bn,"+inf","WITHSCORES","LIMIT","0",bu)
+local i=e("ZRANGEBYSCORE",ef(n,"held"),bn,"+inf","WITHSCORES","LIMIT","0",bu)
 for u=1,#i,2 do
-local z=e("HGET",ee(n,"state"),i[u])or""
+local z=e("HGET",ef(n,"state"),i[u])or""
 local m,t,o,j=string.match(z,"^h (%d+) (%d+) (%d+) (.*)$")
 if o then
 ci[#ci+1]=i[u+1].." "..o.." "..m.." "..t.." "..j
@@ -916,24 +916,24 @@ end
 return ci
 end`]
 
-const $readVersion1: Binding.Part = ["lock", 67, `local function jm(n)
+const $readVersion1: Binding.Part = ["lock", 67, `local function jn(n)
 local aa=redis.pcall("GET",n.record)
 if type(aa)~="string"or not string.match(aa,"^%d+$")then return nil end
-local t,aq=e("HGET",ee(n,"state"),"#limit"),hl(n,"1")[1]
+local t,aq=e("HGET",ef(n,"state"),"#limit"),hl(n,"1")[1]
 local bv=(t or aq)and"1000000000000"or"0"
 return{"2 0 "..bv.." "..(t or"1").." 0 "..aa.." 0 -",aq}
 end`]
 
-const $openLock: Binding.Part = ["lock", 78, `local function cn(n,b,i,jn)
+const $openLock: Binding.Part = ["lock", 78, `local function cn(n,b,i,jo)
 i=i or redis.pcall("HMGET",n.record,"#","#1",b)
 local hm=false
 if i.err then
-i=jm(n)
+i=jn(n)
 hm=i~=nil
 
 if not i then i=e("HMGET",n.record,"#","#1",b)end
 end
-if not i[1]and not jn and e("EXISTS",n.record)==1 then
+if not i[1]and not jo and e("EXISTS",n.record)==1 then
 error("WRONGTYPE another program keeps a hash in place of this lock",0)
 end
 local bd=i[1]or e("ZCARD",n.order)>0 and"2 1 1000000000000 1 0 0 0 "or"2 0 0 1 0 0 0 "
@@ -1030,11 +1030,11 @@ bl(a,b,f.." "..z)
 end
 end`]
 
-const $placeToken: Binding.Part = ["lock", 197, `local function by(a,b,ba,fw,jo)
+const $placeToken: Binding.Part = ["lock", 197, `local function by(a,b,ba,fw,jp)
 fv(a,fw)
 a.first=nil
 
-if e("ZADD",a.order,ba,b)==1 and not jo then
+if e("ZADD",a.order,ba,b)==1 and not jp then
 local dp=redis.pcall("PEXPIREAT",a.order,a.till)
 if type(dp)=="table"then
 
@@ -1085,7 +1085,7 @@ if not d or d-h<=0 or be-h<=0 then return nil end
 return be,r,aa,as,aq,d,o,ab
 end`]
 
-const $queueBehind: Binding.Part = ["queue", 15, `local function il(ag,b,bb,j,i)
+const $queueBehind: Binding.Part = ["queue", 15, `local function im(ag,b,bb,j,i)
 local be,r,aa,as,aq,d,o,ab=hq(i)
 local bi,n=h+bb,ag.keys
 if not d or i[3]or aq==b or ag.limit~="1"or bi+86400000>r+0 then return nil end
@@ -1100,7 +1100,7 @@ b,"w "..hr.." "..as.." "..ag.permits.." 1"..j)
 return{"Waiting",bb,aa,df,d-h,o,ab}
 end`]
 
-const $handOff: Binding.Part = ["queue", 32, `local function jk(n,k,b,i)
+const $handOff: Binding.Part = ["queue", 32, `local function jl(n,k,b,i)
 local be,r,aa,as,aq=hq(i)
 if aq~=b or bo>h then return nil end
 local ar,ba=unpack(redis.pcall("ZRANGE",n.order,"0","0","WITHSCORES"))
@@ -1115,35 +1115,35 @@ e("HSET",n.record,"#",bd,"#1",bi.." "..o..j)
 e("ZREM",n.order,ar)
 local y={ {"Holder"} }
 cz=k
-eg(dn,"granted",ar,o)
+eh(dn,"granted",ar,o)
 ct(y)
 return y
 end`]
 
-const $refreshToken: Binding.Part = ["refresh", 7, `local function js(a,s,af)
+const $refreshToken: Binding.Part = ["refresh", 7, `local function jt(a,s,af)
 if a.isVersion1 then return{"Gone"}end
 
 e("HDEL",a.record,"")
 return en(a,s.token,s.ttlMillis,s.livenessMillis,af)
 end`]
 
-const $renewAlone: Binding.Part = ["refresh", 16, `local function jt(p,ac)
+const $renewAlone: Binding.Part = ["refresh", 16, `local function ju(p,ac)
 local y={}
 for g,s in ipairs(ac)do
 if s.lock~=g-1 then return nil end
-local aj,eh=p[g].record,h+s.ttlMillis
+local aj,ei=p[g].record,h+s.ttlMillis
 local i=redis.pcall("HMGET",aj,"#","#1")
 local r,d=fq(s.token,i)
 
 local al,o=string.match(r and i[2]or"","^%d+( (%d+) %d+ %d+ %d [^-].*)$")
-if not al or eh>r-86400000 then return nil end
-if eh>d and redis.pcall("HSET",aj,"#1",w(eh)..al)~=0 then return nil end
-y[g]={"Held",math.max(eh,d)-h,o}
+if not al or ei>r-86400000 then return nil end
+if ei>d and redis.pcall("HSET",aj,"#1",w(ei)..al)~=0 then return nil end
+y[g]={"Held",math.max(ei,d)-h,o}
 end
 return y
 end`]
 
-const $refreshPart: Binding.Part = ["refreshFlights", 10, `local function ju(s,ab)
+const $refreshPart: Binding.Part = ["refreshFlights", 10, `local function jv(s,ab)
 local c=s.flight
 local f,q,al=cp(c,s.token)
 
@@ -1158,7 +1158,7 @@ if x[1]=="Outcome"and#x[3]>65536 then return{"Stored",x[2]}end
 return x
 end`]
 
-const $allHolders: Binding.Part = ["revoke", 6, `local function jv(a)
+const $allHolders: Binding.Part = ["revoke", 6, `local function jw(a)
 local ak=e("ZRANGEBYSCORE",a.order,4000000000000000+h+1,6000000000000000)
 if a.held>0 then
 table.insert(ak,e("ZCOUNT",a.order,4000000000000000+h+1,"("..w(4000000000000000+a.ends))+1,a.holder)
@@ -1191,12 +1191,18 @@ const $microDigits: Binding.Part = ["server", 22, `local bc=el[1]..string.sub("0
 
 const $nowDigits: Binding.Part = ["server", 23, `local ap=string.sub(bc,1,-4)`]
 
-const $wordsOf: Binding.Part = ["server", 30, `local function ei(error)return type(error)=="table"and error.err or tostring(error)end`]
+const $wordsOf: Binding.Part = ["server", 30, `local function dq(error)
+local ic=type(error)=="table"and error.err or tostring(error)
 
-const $attempt: Binding.Part = ["server", 33, `local function dx(fb,...)
-local dv,bf=pcall(fb,...)
-if dv then return bf end
-return{"Failed",ei(bf)}
+
+if string.find(ic,"READONLY ")then e("HDEL",KEYS[1],"")end
+return ic
+end`]
+
+const $attempt: Binding.Part = ["server", 39, `local function dy(fb,...)
+local dw,bf=pcall(fb,...)
+if dw then return bf end
+return{"Failed",dq(bf)}
 end`]
 
 const $reached: Binding.Part = ["settle", 9, `local gc={}`]
@@ -1213,28 +1219,28 @@ const $leaver: Binding.Part = ["settle", 19, `local cz=""`]
 
 const $told: Binding.Part = ["settle", 26, `local ao={}`]
 
-const $tellToken: Binding.Part = ["settle", 27, `local function eg(k,jz,b,cs)
+const $tellToken: Binding.Part = ["settle", 27, `local function eh(k,ka,b,cs)
 ao[#ao+1]=k
-ao[#ao+1]='["'..jz..'","'..b..'","'..cs..'"]'
+ao[#ao+1]='["'..ka..'","'..b..'","'..cs..'"]'
 end`]
 
 const $publishTold: Binding.Part = ["settle", 35, `local function ct(bq)
 if#ao==0 then return end
-local ic,gd={},{}
+local id,gd={},{}
 for u=1,#ao,2 do
-local k,bj=ao[u],ic[ao[u]]
+local k,bj=ao[u],id[ao[u]]
 if not bj or#bj==64 then
 bj={inbox=k}
-ic[k],gd[#gd+1]=bj,bj
+id[k],gd[#gd+1]=bj,bj
 end
 bj[#bj+1]=ao[u+1]
 end
 for l,bj in ipairs(gd)do
-local id='{"v":1,"events":['..table.concat(bj,",").."]}"
+local ie='{"v":1,"events":['..table.concat(bj,",").."]}"
 if bj.inbox==cz then
-bq[#bq+1]={"Told",id}
+bq[#bq+1]={"Told",ie}
 else
-redis.pcall("PUBLISH",bj.inbox,id)
+redis.pcall("PUBLISH",bj.inbox,ie)
 end
 end
 end`]
@@ -1242,7 +1248,7 @@ end`]
 const $sweepOrder: Binding.Part = ["settle", 58, `local function gg(a)
 
 
-local function ie(au)
+local function ig(au)
 local i=e("ZRANGEBYSCORE",a.order,au,au+1000000000000000,"WITHSCORES","LIMIT",0,64+1)
 for u=1,#i,2 do
 local b,d=i[u],i[u+1]-au
@@ -1255,7 +1261,7 @@ end
 
 
 
-local function ka(bu)
+local function kb(bu)
 local bg,ar=0,nil
 for l,b in ipairs(e("ZRANGEBYSCORE",a.order,0,4000000000000000,"LIMIT",0,bu))do
 local f,d=cv(a,b)
@@ -1269,19 +1275,19 @@ end
 return bg,bg==bu and h or ar
 end
 
-local bg,em=ie(4000000000000000)
-local l,kb=ie(6000000000000000)
-local dz,kc=ka(64-bg)
+local bg,em=ig(4000000000000000)
+local l,kc=ig(6000000000000000)
+local ea,kd=kb(64-bg)
 
 if not em then a.others=0 end
-local ar=math.min(em or math.huge,kb or math.huge,kc or math.huge)
+local ar=math.min(em or math.huge,kc or math.huge,kd or math.huge)
 a.sweepAt=ar<math.huge and w(ar)or"0"
 fv(a,h)
 bl(a)
-return bg+dz,em and em<=h
+return bg+ea,em and em<=h
 end`]
 
-const $seeToFirst: Binding.Part = ["settle", 101, `local function kd(a,b,cj,cd)
+const $seeToFirst: Binding.Part = ["settle", 101, `local function ke(a,b,cj,cd)
 local f,d,l,m,j=cv(a,b)
 if f~="w"then
 
@@ -1293,15 +1299,15 @@ cg(a,b,f)
 return 0
 end
 local l,af,k,l,ai=cb(j)
-local ig=(af=="1"or k==cz)and not cd[b]
+local ih=(af=="1"or k==cz)and not cd[b]
 if tonumber(m)>tonumber(a.limit)then
 
 cg(a,b,f)
-eg(k,"overlimit",b,a.limit)
+eh(k,"overlimit",b,a.limit)
 return 0
 elseif tonumber(m)>cj then
 return nil
-elseif ig and k~=cz and not hs(k)then
+elseif ih and k~=cz and not hs(k)then
 
 by(a,b,6000000000000000+d,d)
 bl(a)
@@ -1313,7 +1319,7 @@ if a.holder==b then
 a.first=nil
 e("ZREM",a.order,b)
 end
-if ig then eg(k,"granted",b,a.last)end
+if ih then eh(k,"granted",b,a.last)end
 return m
 end`]
 
@@ -1336,15 +1342,15 @@ a.isUnsettled=true
 return 0
 else
 bg=bg+1
-local ih=kd(a,ej,cj,cd)
-if not ih then return 0 end
-cj=cj-ih
+local ii=ke(a,ej,cj,cd)
+if not ii then return 0 end
+cj=cj-ii
 end
 end
 return cj
 end`]
 
-const $acquire: Binding.Part = ["acquire", 99, `local function kh(an,b,q,ad,bb,de,af,k,ab,o)
+const $acquire: Binding.Part = ["acquire", 99, `local function ki(an,b,q,ad,bb,de,af,k,ab,o)
 if h>=q then return"Late"end
 local j=" "..af.." "..k.." "..ab
 local d,i=h+ad,{}
@@ -1353,9 +1359,9 @@ if#af>1 then d=d+string.sub(af,3)end
 if o~="0"and bo>o/1000 and string.sub(o,1,1)~="-"then o="0"end
 if o+0>=0 and bo<=h then
 local bh
-bh,i=ij(an,b,d,j,o=="0"and bc or o)
+bh,i=ik(an,b,d,j,o=="0"and bc or o)
 if bh then return"Granted",ad,bh end
-local gh=de and il(an[1],b,bb,j,i[1])
+local gh=de and im(an[1],b,bb,j,i[1])
 if gh then return unpack(gh)end
 end
 
@@ -1368,15 +1374,15 @@ er=er or a.limit~=ag.limit
 end
 
 if cl then
-local im=string.sub(af,1,1)=="1"
-local x=ii(p,b,ad,bb,im,bk)
+local io=string.sub(af,1,1)=="1"
+local x=ij(p,b,ad,bb,io,bk)
 ct()
 if#bk>0 then return"Noted",bk,ck,x end
 return unpack(x)
 end
 
 if er then
-for g,a in ipairs(p)do ik(a,g-1,an[g].limit,ck)end
+for g,a in ipairs(p)do il(a,g-1,an[g].limit,ck)end
 end
 for l,a in ipairs(p)do
 a.free=es(a)
@@ -1405,18 +1411,18 @@ end
 x={"Granted",ad,bh}
 elseif de and p[1].isVersion1 then
 
-x={"Waiting",math.min(bb,3000),p[1].last,0,dw(p[1])}
+x={"Waiting",math.min(bb,3000),p[1].last,0,dx(p[1])}
 elseif de then
 local a,ag,bi=p[1],an[1],h+bb
 a.place=w(a.place+1)
 local df=gj(a,a.place)
 by(a,b,a.place,bi,df>0)
 bz(a,b,"w",bi,a.place,ag.permits,ag.limit..j)
-x={"Waiting",bb,a.last,df,dw(a)}
+x={"Waiting",bb,a.last,df,dx(a)}
 else
 local ew={}
 for g,a in ipairs(p)do
-if a.free<tonumber(an[g].permits)then ew[#ew+1]={"Blocker",g-1,dw(a)}end
+if a.free<tonumber(an[g].permits)then ew[#ew+1]={"Blocker",g-1,dx(a)}end
 if a.isChanged then bl(a)end
 end
 x={"Refused",ew}
@@ -1425,25 +1431,25 @@ if#bk+#ck>0 then return"Noted",bk,ck,x end
 return unpack(x)
 end`]
 
-const $finish: Binding.Part = ["finish", 43, `local function ki(c,b,q,iv,at,ax)
+const $finish: Binding.Part = ["finish", 43, `local function kj(c,b,q,iw,at,ax)
 local f,cy=cp(c,b)
 if f=="d"then return"Accepted"end
 if f~="l"or c.leader~=b then return"Superseded"end
 if at>0 and e("HGET",c.state,"#unkept")==b then at=0 end
-local gv,dz,ff=fg(c)
-if#gv+#dz>0 then fh(c,gv,dz)end
+local gv,ea,ff=fg(c)
+if#gv+#ea>0 then fh(c,gv,ea)end
 local bs=gw(c)
 
 e("HDEL",c.state,"#leader","#ends","#ttl","#about")
 
-local dy=#bs>0 and h+iv or 0
-local d=math.max(tonumber(cy),q,h+at,dy)
+local dz=#bs>0 and h+iw or 0
+local d=math.max(tonumber(cy),q,h+at,dz)
 if d>c.till then cr(c,d)end
 local gx=#bs>0 or at>0
 if gx then e("HSET",c.outcomes,b,ax)end
 local r=w(d)
 local ah,cq={r,b},{b,"d "..cy.." "..ap}
-if#bs>0 then it(c,bs,b,dy,ax,ah,cq)end
+if#bs>0 then iu(c,bs,b,dz,ax,ah,cq)end
 if at>0 then e("HSET",c.state,"#kept",b,"#keep",w(at))end
 for am=1,#ah,1000 do
 local gy=math.min(#ah,am+1000-1)
@@ -1457,26 +1463,26 @@ if#bs>0 then fj()end
 return"Accepted"
 end`]
 
-const $join: Binding.Part = ["join", 29, `local function kj(c,b,ad,q,k,fs,at,ab)
+const $join: Binding.Part = ["join", 29, `local function kk(c,b,ad,q,k,fs,at,ab)
 if q-h<=0 then return"Late"end
 if fs~=""then
 
 local f,cy=cp(c,fs)
-if f=="l"or f=="f"then eb(c,fs,tonumber(cy))end
+if f=="l"or f=="f"then ec(c,fs,tonumber(cy))end
 end
 local f,cy,al=fk(c,b)
 if f then return hc(c,b,ad,ab,f,cy,al)end
 if c.kept and at>0 then
-local ax=je(c,at)
+local ax=jf(c,at)
 if ax then return"Kept",ax end
 end
 if c.ends>h then
 local d=h+ad
 if d>c.till then cr(c,d)end
 
-local jh=e("EXISTS",c.followers)==1
+local ji=e("EXISTS",c.followers)==1
 e("ZADD",c.followers,w(d),b)
-if not jh then e("PEXPIREAT",c.followers,w(c.till))end
+if not ji then e("PEXPIREAT",c.followers,w(c.till))end
 e("HSET",c.state,b,"f "..q.." "..k)
 return"Follows",ad,c.ends-h
 end
@@ -1490,29 +1496,29 @@ end
 return hb(c,ce,b,q,ad,ab)
 end`]
 
-const $leave: Binding.Part = ["leave", 60, `local function kg(p,k,ac)
+const $leave: Binding.Part = ["leave", 60, `local function kh(p,k,ac)
 local i
 if#ac==1 and ac[1].time==0 then
 local aj,b=p[1].record,ac[1].token
 i=redis.pcall("HMGET",aj,"#","#1",b)
 if hf(aj,b,i)then return{ {"Holder"} }end
-local y=jk(p[1],k,b,i)
+local y=jl(p[1],k,b,i)
 if y then return y end
-elseif#ac>1 and jj(ac)then
+elseif#ac>1 and jk(ac)then
 
 local l,y=hh(p.firstKey or 1,#p,ac[1].token)
 if y then return y end
 end
 local ch,y,cm=gr(p,ac,i),{},true
 for g,s in ipairs(ac)do
-y[g]=fa(ch,s,ji,s.token,s.time)
+y[g]=fa(ch,s,jj,s.token,s.time)
 
 if y[g][1]=="Holder"or y[g][1]=="Waiter"then cz=k end
 local a=ch[s.lock+1]
 if a.record then cm=cm and not a.isQueued and not et(a)end
 end
 if not cm then
-for l,dq in ipairs(gs(ch,ac,y,{}))do y[#y+1]=dq end
+for l,dr in ipairs(gs(ch,ac,y,{}))do y[#y+1]=dr end
 end
 return y
 end`]
@@ -1535,7 +1541,7 @@ export interface AcquireInput {
 /** Grants all claims or none. With `wait`, which needs a single claim, it queues a token that cannot be granted. A known token is answered like a renewal, so a copy of the command changes nothing. From `notAfter` on it refuses (R3). */
 export const acquire = Binding.script({
   name: "acquire",
-  sha: "48a3de492858b4c495ae4719a1ab4cd781c5fe5d",
+  sha: "85255c7bd6d6d2b3bad1332ce0300bf0288124d1",
   parts: [
     $call,
     $stamp,
@@ -1565,12 +1571,12 @@ local bh
     $holdNew,
     $readFree,
     $holdAlone,
-    ["acquire", 108, `bh,i=ij(an,b,d,j,o=="0"and bc or o)
+    ["acquire", 108, `bh,i=ik(an,b,d,j,o=="0"and bc or o)
 if bh then return cjson.encode({ap,"Granted",ad,bh})end
 `],
     $readHeld,
     $queueBehind,
-    ["acquire", 110, `local gh=de and il(an[1],b,bb,j,i[1])
+    ["acquire", 110, `local gh=de and im(an[1],b,bb,j,i[1])
 if gh then return cjson.encode({ap,unpack(gh)})end
 end
 
@@ -1592,7 +1598,7 @@ end
     $told,
     $reached,
     ["acquire", 122, `if cl then
-local im=string.sub(af,1,1)=="1"
+local io=string.sub(af,1,1)=="1"
 `],
     $readToken,
     $findToken,
@@ -1617,7 +1623,7 @@ local im=string.sub(af,1,1)=="1"
     $firstEnd,
     $answerToken,
     $acquireAgain,
-    ["acquire", 124, `local x=ii(p,b,ad,bb,im,bk)
+    ["acquire", 124, `local x=ij(p,b,ad,bb,io,bk)
 `],
     $publishTold,
     ["acquire", 125, `ct()
@@ -1634,7 +1640,7 @@ if er then
     $outlive,
     $sweepOrder,
     $setLimit,
-    ["acquire", 131, `for g,a in ipairs(p)do ik(a,g-1,an[g].limit,ck)end
+    ["acquire", 131, `for g,a in ipairs(p)do il(a,g-1,an[g].limit,ck)end
 end
 `],
     $freePermits,
@@ -1696,7 +1702,7 @@ elseif de and p[1].isVersion1 then
     $readToken,
     $parseAbout,
     $firstEnd,
-    ["acquire", 160, `x={"Waiting",math.min(bb,3000),p[1].last,0,dw(p[1])}
+    ["acquire", 160, `x={"Waiting",math.min(bb,3000),p[1].last,0,dx(p[1])}
 elseif de then
 local a,ag,bi=p[1],an[1],h+bb
 `],
@@ -1717,7 +1723,7 @@ local a,ag,bi=p[1],an[1],h+bb
     $readToken,
     $parseAbout,
     $firstEnd,
-    ["acquire", 167, `x={"Waiting",bb,a.last,df,dw(a)}
+    ["acquire", 167, `x={"Waiting",bb,a.last,df,dx(a)}
 else
 local ew={}
 `],
@@ -1726,7 +1732,7 @@ local ew={}
     $firstEnd,
     $writeLock,
     ["acquire", 170, `for g,a in ipairs(p)do
-if a.free<tonumber(an[g].permits)then ew[#ew+1]={"Blocker",g-1,dw(a)}end
+if a.free<tonumber(an[g].permits)then ew[#ew+1]={"Blocker",g-1,dx(a)}end
 if a.isChanged then bl(a)end
 end
 x={"Refused",ew}
@@ -1758,7 +1764,7 @@ export interface AgeInput {
 /** Notes how long a process has watched this server, unless another process has watched it for longer. Returns the note. */
 export const age = Binding.script({
   name: "age",
-  sha: "0ef69bef82f93007caf7d027ccf78e22224e37af",
+  sha: "9965fc455b015a44b2b065035f47b8698a7bc590",
   parts: [
     $call,
     $stamp,
@@ -1770,10 +1776,10 @@ export const age = Binding.script({
 local dg,gm=e("INFO","server"),e("INFO","replication")
 `],
     $readNote,
-    ["age", 27, `local ey,gn,go,io=gp(n.note)
+    ["age", 27, `local ey,gn,go,ip=gp(n.note)
 if ey and ex(ey,gn,"")then
 if not gl or gk and ca~=go then cu=0 end
-aw,bp,ca,cu=ey,gn,go,math.max(io,cu)
+aw,bp,ca,cu=ey,gn,go,math.max(ip,cu)
 else
 if not gl or gk then cu=0 end
 aw=string.match(dg,"run_id:(%w+)")
@@ -1785,9 +1791,9 @@ end
     $texts,
     $text,
     ["age", 38, `redis.pcall("HSET",n.note,"age",aw.." "..bp.." "..ca.." "..w(cu))
-local ip=string.match(dg,"uptime_in_seconds:(%-?%d+)")or 0
+local iq=string.match(dg,"uptime_in_seconds:(%-?%d+)")or 0
 co=string.match(gm,"master_replid:(%w+)")or""
-return cjson.encode({ap,"Age",aw,bp,co,ca,cu,math.max(0,1000*ip)})`]
+return cjson.encode({ap,"Age",aw,bp,co,ca,cu,math.max(0,1000*iq)})`]
   ],
   keys: (input: AgeInput) => [...input.keys],
   args: (input) => [input.run, input.former, input.history, input.mark, Math.ceil(input.watchedMillis), input.losesWithData ? 1 : 0],
@@ -1864,13 +1870,13 @@ export interface FinishInput {
 /** Ends the flight, and notifies the followers, which can read the payload for a while. A copy finds the mark of the first command, and has the same answer (R33). */
 export const finish = Binding.script({
   name: "finish",
-  sha: "1108dd8afa0657c6bba058376240c68ced656410",
+  sha: "a4a9a208fe76ff65d7633337526045b299944d69",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["finish", 43, `local c,b,q,iv,at,ax={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1],ARGV[2]+0,ARGV[3]+0,ARGV[4]+0,ARGV[5]`],
+    ["finish", 43, `local c,b,q,iw,at,ax={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1],ARGV[2]+0,ARGV[3]+0,ARGV[4]+0,ARGV[5]`],
     $partOf,
     $readFlight,
     $refuseForeign,
@@ -1881,12 +1887,12 @@ if f~="l"or c.leader~=b then return cjson.encode({ap,"Superseded"})end
 if at>0 and e("HGET",c.state,"#unkept")==b then at=0 end
 `],
     $findOver,
-    ["finish", 48, `local gv,dz,ff=fg(c)
+    ["finish", 48, `local gv,ea,ff=fg(c)
 `],
     $nowMicros,
     $now,
     $texts,
-    ["finish", 49, `if#gv+#dz>0 then`],
+    ["finish", 49, `if#gv+#ea>0 then`],
     $readPart,
     $lastOf,
     $text,
@@ -1895,15 +1901,15 @@ if at>0 and e("HGET",c.state,"#unkept")==b then at=0 end
     $buryPart,
     $removePart,
     $sweepFlight,
-    ["finish", 49, `fh(c,gv,dz)end
+    ["finish", 49, `fh(c,gv,ea)end
 `],
     $livingFollowers,
     ["finish", 50, `local bs=gw(c)
 
 e("HDEL",c.state,"#leader","#ends","#ttl","#about")
 
-local dy=#bs>0 and h+iv or 0
-local d=math.max(tonumber(cy),q,h+at,dy)
+local dz=#bs>0 and h+iw or 0
+local d=math.max(tonumber(cy),q,h+at,dz)
 if d>c.till then`],
     $lastOf,
     $text,
@@ -1921,7 +1927,7 @@ local ah,cq={r,b},{b,"d "..cy.." "..ap}
     $tellPart,
     $tellOutcome,
     $serveFollowers,
-    ["finish", 61, `it(c,bs,b,dy,ax,ah,cq)end
+    ["finish", 61, `iu(c,bs,b,dz,ax,ah,cq)end
 if at>0 then e("HSET",c.state,"#kept",b,"#keep",w(at))end
 `],
     $addDeadlines,
@@ -1960,7 +1966,7 @@ export interface JoinInput {
 /** Makes the token the leader if there is none, and a follower otherwise. A known token is answered like a renewal, so a copy of the command changes nothing. From `notAfter` on it refuses (R3). */
 export const join = Binding.script({
   name: "join",
-  sha: "faf1a50dc578cfbf879b6d2567ebf44ca2272c1f",
+  sha: "a74daae677b5935e95046df966cbb750418a3dec",
   parts: [
     $call,
     $stamp,
@@ -1987,7 +1993,7 @@ if f=="l"or f=="f"then`],
     $addDeadlines,
     $buryPart,
     $removePart,
-    ["join", 34, `eb(c,fs,tonumber(cy))end
+    ["join", 34, `ec(c,fs,tonumber(cy))end
 end
 `],
     $partOf,
@@ -2010,7 +2016,7 @@ if f then`],
 if c.kept and at>0 then
 `],
     $readKept,
-    ["join", 39, `local ax=je(c,at)
+    ["join", 39, `local ax=jf(c,at)
 if ax then return{ap,"Kept",ax}end
 end
 if c.ends>h then
@@ -2021,11 +2027,11 @@ if d>c.till then`],
     $raise,
     ["join", 44, `cr(c,d)end
 
-local jh=e("EXISTS",c.followers)==1
+local ji=e("EXISTS",c.followers)==1
 `],
     $text,
     ["join", 47, `e("ZADD",c.followers,w(d),b)
-if not jh then e("PEXPIREAT",c.followers,w(c.till))end
+if not ji then e("PEXPIREAT",c.followers,w(c.till))end
 e("HSET",c.state,b,"f "..q.." "..k)
 return{ap,"Follows",ad,c.ends-h}
 end
@@ -2072,7 +2078,7 @@ export interface LeaveInput {
 /** Releases holders and cancels waiters: removes each token, then grants the permits that this frees. A tombstone prevents a late copy of an acquire from creating the token again (R15). A reservation keeps others out, although no process works under it. */
 export const leave = Binding.script({
   name: "leave",
-  sha: "b8d2a84d35a7a37b55285b84347d882461c47cf7",
+  sha: "c5c0579075bfadc394ca182fb400f4c53a82eae8",
   parts: [
     $call,
     $stamp,
@@ -2110,12 +2116,13 @@ i=redis.pcall("HMGET",aj,"#","#1",b)
     $tellToken,
     $publishTold,
     $handOff,
-    ["leave", 66, `local y=jk(p[1],k,b,i)
+    ["leave", 66, `local y=jl(p[1],k,b,i)
 if y then return cjson.encode({ap,y})end
-elseif#ac>1 and jj(ac)then
+elseif#ac>1 and jk(ac)then
 
 `],
     $heldAlone,
+    $wordsOf,
     $leaveSeveral,
     ["leave", 70, `local l,y=hh(p.firstKey or 1,#p,ac[1].token)
 if y then return cjson.encode({ap,y})end
@@ -2145,7 +2152,7 @@ end
     $leaveLock,
     $isOver,
     ["leave", 74, `for g,s in ipairs(ac)do
-y[g]=fa(ch,s,ji,s.token,s.time)
+y[g]=fa(ch,s,jj,s.token,s.time)
 
 if y[g][1]=="Holder"or y[g][1]=="Waiter"then cz=k end
 local a=ch[s.lock+1]
@@ -2162,7 +2169,7 @@ if not cm then
     $settleLock,
     $publishTold,
     $settleAll,
-    ["leave", 82, `for l,dq in ipairs(gs(ch,ac,y,{}))do y[#y+1]=dq end
+    ["leave", 82, `for l,dr in ipairs(gs(ch,ac,y,{}))do y[#y+1]=dr end
 end
 return cjson.encode({ap,y})`]
   ],
@@ -2185,13 +2192,13 @@ export interface LeaveFlightInput {
 /** Removes a token, and prevents a late copy of its join from restoring it until `buriedUntil`. If the token led, the followers are notified, and the first one that asks becomes the leader (R34). */
 export const leaveFlight = Binding.script({
   name: "leaveFlight",
-  sha: "ccf5bce305bd796ae165d098846b62dbb202dde9",
+  sha: "cd38e53f4853275e005ca8599e8e617bc5ba6650",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["leaveFlight", 6, `local c,b,jl={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1],ARGV[2]+0`],
+    ["leaveFlight", 6, `local c,b,jm={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1],ARGV[2]+0`],
     $partOf,
     $readFlight,
     $refuseForeign,
@@ -2239,10 +2246,10 @@ end
     $addDeadlines,
     $buryPart,
     $removePart,
-    ["leaveFlight", 22, `eb(c,b,tonumber(q or jl))
+    ["leaveFlight", 22, `ec(c,b,tonumber(q or jm))
 `],
     $closeFlight,
-    ["leaveFlight", 23, `ix(c)
+    ["leaveFlight", 23, `iy(c)
 `],
     $publish,
     ["leaveFlight", 24, `fj()`],
@@ -2262,7 +2269,7 @@ export interface LookInput {
 /** Reads the holders and the waiters, one part after the other. Tokens are secrets, so the reply has none (R19). */
 export const look = Binding.script({
   name: "look",
-  sha: "b4fda26bcd02dc00a058f1de48f17903ac44b603",
+  sha: "6c6c0b26fa509ec30692ee3811564071508237d1",
   parts: [
     $call,
     $stamp,
@@ -2281,26 +2288,26 @@ local function fy(d,ae,m,j)
     $parseAbout,
     ["look", 28, `local t,l,k,ab,ai=cb(j)
 local ho=math.max(0,d-ai-h)
-local jp=d-h-ho
+local jq=d-h-ho
 local br=k=="-"and 1 or 0
-ci[#ci+1]={"SeenHolder",ae,tonumber(m),t,ho,jp,br,ab}
+ci[#ci+1]={"SeenHolder",ae,tonumber(m),t,ho,jq,br,ab}
 end
 if a.isVersion1 then
 for l,aq in ipairs(hl(n,"50"))do
 fy(string.match(aq,"^(%d+) (%d+) (%d+) (.*)$"))
 end
-return cjson.encode({ap,"Seen",a.limit,e("ZCARD",ee(n,"queue")),a.last,ci,""})
+return cjson.encode({ap,"Seen",a.limit,e("ZCARD",ef(n,"queue")),a.last,ci,""})
 end
 
 
-local ba,ef=string.match(am,"^(%d+) (%d+)$")
+local ba,eg=string.match(am,"^(%d+) (%d+)$")
 if not ba and a.held>0 then fy(a.ends,a.fence,a.held,a.about)end
-ba,ef=ba or"0",ef or"0"
+ba,eg=ba or"0",eg or"0"
 `],
     $texts,
     $text,
-    ["look", 45, `local au=e("ZRANGEBYSCORE",a.order,ba,"("..w(6000000000000000),"WITHSCORES","LIMIT",ef,"50")
-local aa,av,ak=au[#au],ba==au[#au]and tonumber(ef)or 0,{}
+    ["look", 45, `local au=e("ZRANGEBYSCORE",a.order,ba,"("..w(6000000000000000),"WITHSCORES","LIMIT",eg,"50")
+local aa,av,ak=au[#au],ba==au[#au]and tonumber(eg)or 0,{}
 for u=1,#au,2 do
 ak[#ak+1]=au[u]
 if au[u+1]==aa then av=av+1 end
@@ -2327,7 +2334,7 @@ export interface LookFlightInput {
 /** Reads the flight, and changes nothing. Tokens are secrets, so the reply has none (R19). */
 export const lookFlight = Binding.script({
   name: "lookFlight",
-  sha: "f2d9843acb67aae49f4b0cd2c1642574bd8179b5",
+  sha: "875f27267d1702dc7721d6240c90a717b4905765",
   parts: [
     $call,
     $stamp,
@@ -2342,16 +2349,16 @@ export const lookFlight = Binding.script({
     $now,
     ["lookFlight", 13, `if c.ends<=h then`],
     $countFollowers,
-    ["lookFlight", 13, `return cjson.encode({ap,"SeenFlight",-1,0,ec(c),""})end
+    ["lookFlight", 13, `return cjson.encode({ap,"SeenFlight",-1,0,ed(c),""})end
 `],
     $readPart,
-    ["lookFlight", 14, `local l,l,jq=dk(c,c.leader)
-local jr=math.max(0,h-(tonumber(jq)or h))
+    ["lookFlight", 14, `local l,l,jr=dk(c,c.leader)
+local js=math.max(0,h-(tonumber(jr)or h))
 
 local b,ab=string.match(e("HGET",c.state,"#about")or"","^(%S+) (.*)$")
 `],
     $countFollowers,
-    ["lookFlight", 18, `return cjson.encode({ap,"SeenFlight",jr,c.ends-h,ec(c),b==c.leader and ab or""})`]
+    ["lookFlight", 18, `return cjson.encode({ap,"SeenFlight",js,c.ends-h,ed(c),b==c.leader and ab or""})`]
   ],
   keys: (input: LookFlightInput) => [...input.flight],
   args: () => [],
@@ -2367,7 +2374,7 @@ export interface LowerInput {
 /** Lowers the permits of a holder, and grants the others to waiters. A copy changes nothing. */
 export const lower = Binding.script({
   name: "lower",
-  sha: "18f88529d0173eff14b87e2fd6387cca3698090d",
+  sha: "39fecfe8ebae0eb147890f804ca018c0a715755a",
   parts: [
     $call,
     $stamp,
@@ -2446,7 +2453,7 @@ export interface RaiseInput {
 /** R24: replaces the fence of a holder. Later grants get higher fences. A copy changes nothing. */
 export const raise = Binding.script({
   name: "raise",
-  sha: "3f59525e3cb929bc96eddaa61313dea6a68428e6",
+  sha: "d2288557b6727a3c37720df0bf214008f7fd2366",
   parts: [
     $call,
     $stamp,
@@ -2501,7 +2508,7 @@ export interface RefreshInput {
 /** Renewal, heartbeat and poke: renews leases, keeps waiters alive, and settles each lock once. Never creates anything (R2). */
 export const refresh = Binding.script({
   name: "refresh",
-  sha: "acb542d9da11bce85cb88800f1514abdd2a20eaa",
+  sha: "a5bb8512d4eb15a74898dd6a1bacd7813458d7aa",
   parts: [
     $call,
     $stamp,
@@ -2521,7 +2528,7 @@ for g,s in ipairs(cjson.decode(ARGV[2])) do ac[g]={lock=s[1],token=s[2],ttlMilli
     $heldAlone,
     $text,
     $renewAlone,
-    ["refresh", 40, `local ht=jt(p,ac)
+    ["refresh", 40, `local ht=ju(p,ac)
 if ht then return cjson.encode({ap,ht})end
 end
 `],
@@ -2547,7 +2554,7 @@ end
     $refreshToken,
     ["refresh", 44, `for g,s in ipairs(ac)do
 cd[s.token]=true
-y[g]=fa(ch,s,js,s,af)
+y[g]=fa(ch,s,jt,s,af)
 end
 `],
     $told,
@@ -2569,14 +2576,14 @@ end
     $settleLock,
     $publishTold,
     $settleAll,
-    ["refresh", 48, `local bq=is(ch)and gs(ch,ac,y,cd)or{}
+    ["refresh", 48, `local bq=it(ch)and gs(ch,ac,y,cd)or{}
 `],
     $leaseEnd,
     $countBefore,
     $firstEnd,
     $answerToken,
     ["refresh", 49, `for g,s in ipairs(ac)do y[g]=y[g]or fa(ch,s,dc,s.token)end
-for g,dq in ipairs(bq)do y[#ac+g]=dq end
+for g,dr in ipairs(bq)do y[#ac+g]=dr end
 return cjson.encode({ap,y})`]
   ],
   keys: (input: RefreshInput) => {
@@ -2597,7 +2604,7 @@ export interface RefreshFlightsInput {
 /** Renews leaders and keeps followers alive. If a flight has no leader, one of its followers becomes the leader. */
 export const refreshFlights = Binding.script({
   name: "refreshFlights",
-  sha: "6dc70dd85ffcd352f38e93ba3af70c128f8a339c",
+  sha: "0a8fdaabd7250401fd659ec15b71acc930e25629",
   parts: [
     $call,
     $stamp,
@@ -2632,7 +2639,7 @@ for g,s in ipairs(cjson.decode(ARGV[2])) do ac[g]={flight={state=KEYS[g*4-3],fol
     $readOutcome,
     $renewPart,
     $refreshPart,
-    ["refreshFlights", 31, `for g,s in ipairs(ac)do bm[g]=dx(ju,s,ab)end
+    ["refreshFlights", 31, `for g,s in ipairs(ac)do bm[g]=dy(jv,s,ab)end
 return{ap,bm}`]
   ],
   keys: (input: RefreshFlightsInput) => {
@@ -2702,7 +2709,7 @@ export interface RevokeInput {
 /** Revokes the leases whose fences are in the given range, and notifies their holders; or only requests their release. It never affects a later grant, so a copy of the command is harmless (R17). */
 export const revoke = Binding.script({
   name: "revoke",
-  sha: "cb8111fb032a9be9c8a21987ac7df9df85870b58",
+  sha: "a801402f1c56472855d8249f78289f219fed580d",
   parts: [
     $call,
     $stamp,
@@ -2715,7 +2722,7 @@ export const revoke = Binding.script({
     $version1Holders,
     $readVersion1,
     $openLock,
-    ["revoke", 22, `local a,dr=cn(n,""),0
+    ["revoke", 22, `local a,ds=cn(n,""),0
 if a.isVersion1 and a.others~="0"then
 error("WRONGTYPE an earlier version of effect-dlock holds this lock. Only its own processes can release it",0)
 end
@@ -2729,17 +2736,17 @@ end
     $writeLock,
     $forgetToken,
     $tellToken,
-    ["revoke", 26, `for l,b in ipairs(jv(a))do
+    ["revoke", 26, `for l,b in ipairs(jw(a))do
 local f,l,ae,m,j=cv(a,b)
 if f and tonumber(ae)>=am and tonumber(ae)<=o then
 local l,l,k=cb(j)
 if not fz or k=="-"then cg(a,b,f,m)end
-if k~="-"then eg(k,fz and"asked"or"revoked",b,ae)end
-dr=dr+1
+if k~="-"then eh(k,fz and"asked"or"revoked",b,ae)end
+ds=ds+1
 elseif not f and not fz and am==0 then
 
 cg(a,b)
-dr=dr+1
+ds=ds+1
 end
 end
 `],
@@ -2762,7 +2769,7 @@ end
 `],
     $publishTold,
     ["revoke", 40, `ct()
-return cjson.encode({ap,"Revoked",dr,a.isUnsettled and 1 or 0})`]
+return cjson.encode({ap,"Revoked",ds,a.isUnsettled and 1 or 0})`]
   ],
   keys: (input: RevokeInput) => [...input.keys],
   args: (input) => [Math.ceil(input.fence), input.asks ? 1 : 0, Math.ceil(input.from)],
@@ -2775,17 +2782,17 @@ export interface RunInput {
 
 export const run = Binding.script({
   name: "run",
-  sha: "bffa4ba58d3684856388b92bff354d17dd0b58e6",
+  sha: "054c2de3947332e62ea08b7dc0618eb86ea0705a",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
     ["run", 29, `local k=ARGV[1]`],
-    ["run", 31, `local ds=false
+    ["run", 31, `local dt=false
 if#KEYS>2*ARGV[5]+1 then`],
     $isRedisFull,
-    ["run", 32, `ds=hu(KEYS[2])end
+    ["run", 32, `dt=hu(KEYS[2])end
 
 
 local ga
@@ -2800,7 +2807,7 @@ local ga
     $texts,
     $leaver,
     $told,
-    ["run", 36, `local function jw()
+    ["run", 36, `local function jx()
 `],
     $heldAlone,
     $leaveAlone,
@@ -2811,8 +2818,8 @@ local ga
     $publishTold,
     $handOff,
     $isOneRelease,
-    $leaveSeveral,
     $wordsOf,
+    $leaveSeveral,
     $attempt,
     $version1Key,
     $version1Holders,
@@ -2851,24 +2858,24 @@ local ga
     $acquireAgain,
     $setLimit,
     $acquire,
-    ["run", 37, `return function(v,az,b,dt,bw)
+    ["run", 37, `return function(v,az,b,du,bw)
 local p,ac={firstKey=v},{}
 local bf
 for g=1,az do p[g]={record=KEYS[v+2*g-2],order=KEYS[v+2*g-1]}end
-if dt then
+if du then
 for g=1,#p do ac[g]={lock=g-1,token=b,time=tonumber(ARGV[bw])}end
-bf={pcall(kg,p,k,ac)}
-elseif ds then
+bf={pcall(kh,p,k,ac)}
+elseif dt then
 return 0
 else
-local q,dm,jx,de,af,ab,o,m,t=
+local q,dm,jy,de,af,ab,o,m,t=
 unpack(ARGV,bw,bw+8)
 for g=1,#p do ac[g]={keys=p[g],permits=m,limit=t}end
-bf={pcall(kh,ac,b,tonumber(q),tonumber(dm),tonumber(jx),de=="1",
+bf={pcall(ki,ac,b,tonumber(q),tonumber(dm),tonumber(jy),de=="1",
 af,k,ab,o)}
 end
 ao,cz={},""
-if not bf[1]then return ei(bf[2])end
+if not bf[1]then return dq(bf[2])end
 bf[1]=ap
 return bf
 end
@@ -2878,14 +2885,14 @@ local bv,bu,u,v=nil,0,2,1
 `],
     $wordsOf,
     ["run", 61, `while u<#ARGV do
-local dt,ak,az,bw=ARGV[u]=="leave",ARGV[u+2],ARGV[u+3]+0,u+4
-local du,da,d,t,z=#ak/ARGV[u+1],nil,nil,nil,nil
-u=u+(dt and 5 or 13)
-if not dt then
+local du,ak,az,bw=ARGV[u]=="leave",ARGV[u+2],ARGV[u+3]+0,u+4
+local dv,da,d,t,z=#ak/ARGV[u+1],nil,nil,nil,nil
+u=u+(du and 5 or 13)
+if not du then
 local q,dm,l,l,af,ab,o,m=unpack(ARGV,bw,bw+7)
 t=ARGV[bw+8]
-local jy=#af==1 and o=="0"and(m==t or t-m>0)
-if jy and q-h>0 and bo<=h and not ds then
+local jz=#af==1 and o=="0"and(m==t or t-m>0)
+if jz and q-h>0 and bo<=h and not dt then
 d=h+dm
 `],
     $text,
@@ -2894,11 +2901,11 @@ d=h+dm
 if az>1 then`],
     $readFree,
     $holdSeveral,
-    ["run", 73, `da=ja else`],
+    ["run", 73, `da=jb else`],
     $readFree,
     $holdNew,
     $holdOne,
-    ["run", 73, `da=iy end
+    ["run", 73, `da=iz end
 end
 elseif ARGV[bw]=="0"then
 if az>1 then`],
@@ -2908,17 +2915,17 @@ if az>1 then`],
     $heldAlone,
     $leaveAlone,
     $leaveOne,
-    ["run", 76, `da=iz end
+    ["run", 76, `da=ja end
 end
-for am=1,#ak,du do
-local b,x=string.sub(ak,am,am+du-1),nil
+for am=1,#ak,dv do
+local b,x=string.sub(ak,am,am+dv-1),nil
 if da then
-local dv,bf,y=pcall(da,v,az,b,d,t,z)
-x=not dv and ei(bf)or bf and 1 or y and{ap,y}
+local dw,bf,y=pcall(da,v,az,b,d,t,z)
+x=not dw and dq(bf)or bf and 1 or y and{ap,y}
 end
 if not x then
-ga=ga or jw()
-x=ga(v,az,b,dt,bw)
+ga=ga or jx()
+x=ga(v,az,b,du,bw)
 end
 bu,v=bu+1,v+2*az
 if x~=1 then
@@ -2945,7 +2952,7 @@ export interface RunFlightsInput {
 /** Carries out several requests of one process for flights in order, as run.lua does it for locks.  The arguments are the inbox and the metadata of the process, and then groups of requests with the same terms. The keys are those of all flights, in the same order.  - `join count tokens notAfter ttlMillis gaveUp keepMillis` - `finish count tokens notAfter retentionMillis keepMillis payload`  The reply is the time in milliseconds, and the answers. It is JSON, unless an answer has a payload. The answer to a request is one of these:  - 1: the token leads a flight that has no followers, or the flight has ended with this outcome. - 0: the process must send the request again, in a call of its own. - The reply of the request's own script, or the text of an error. */
 export const runFlights = Binding.script({
   name: "runFlights",
-  sha: "beea145ff8d39b8969c901dd01ebe2785e16c26a",
+  sha: "f81d899852d70f79a246a5df9328d77f9deb9fb7",
   parts: [
     $call,
     $stamp,
@@ -2953,11 +2960,11 @@ export const runFlights = Binding.script({
     $nowDigits,
     ["runFlights", 18, `local k,ab=ARGV[1],ARGV[2]`],
     $isRedisFull,
-    ["runFlights", 19, `local ds,bm,gb,u,v=hu(KEYS[2]),{},false,3,1
-local function hw(dv,f,ej,hx)
-if not dv then`],
+    ["runFlights", 19, `local dt,bm,gb,u,v=hu(KEYS[2]),{},false,3,1
+local function hw(dw,f,ej,hx)
+if not dw then`],
     $wordsOf,
-    ["runFlights", 21, `return ei(f)end
+    ["runFlights", 21, `return dq(f)end
 if f=="Accepted"or f=="Leads"and hx==0 then return 1 end
 gb=gb or f=="Outcome"or f=="Kept"
 return{ap,f,ej,hx}
@@ -2997,16 +3004,16 @@ local c={}
     $join,
     ["runFlights", 28, `while u<#ARGV do
 local hy,ak,q,ek,hz,ia=ARGV[u]=="join",unpack(ARGV,u+2,u+6)
-local du,at=#ak/ARGV[u+1],tonumber(hy and ia or hz)
+local dv,at=#ak/ARGV[u+1],tonumber(hy and ia or hz)
 ek=tonumber(ek)
-for am=1,#ak,du do
+for am=1,#ak,dv do
 c.state,c.followers,c.marks,c.outcomes=unpack(KEYS,v,v+3)
-local b,x=string.sub(ak,am,am+du-1),0
+local b,x=string.sub(ak,am,am+dv-1),0
 if not hy then
-x=hw(pcall(ki,c,b,tonumber(q),ek,at,ia))
+x=hw(pcall(kj,c,b,tonumber(q),ek,at,ia))
 cx={}
-elseif not ds then
-x=hw(pcall(kj,c,b,ek,q,k,hz,at,ab))
+elseif not dt then
+x=hw(pcall(kk,c,b,ek,q,k,hz,at,ab))
 end
 bm[#bm+1]=x
 v=v+4
@@ -3036,7 +3043,7 @@ export interface TakeOverInput {
 /** Gives a reserved lock to another token, with the same permits and a new fence, before all waiters (R50). A known token is answered like a renewal. */
 export const takeOver = Binding.script({
   name: "takeOver",
-  sha: "bcde2fb01e491d1a6011cb8e7957199244747447",
+  sha: "95b0ffce71ee39281d82ef164f3f1629f089a996",
   parts: [
     $call,
     $stamp,
@@ -3085,9 +3092,9 @@ end
     ["takeOver", 22, `local f,d,l,m,j=cw(a,br)
 `],
     $parseAbout,
-    ["takeOver", 23, `local t,l,ke=cb(j or"0 0 - ")
-local kf=f=="h"and ke=="-"and d>h
-if not kf or bo>h then return cjson.encode({ap,"Refused",{ {"Blocker",0,-1,0,""} }})end
+    ["takeOver", 23, `local t,l,kf=cb(j or"0 0 - ")
+local kg=f=="h"and kf=="-"and d>h
+if not kg or bo>h then return cjson.encode({ap,"Refused",{ {"Blocker",0,-1,0,""} }})end
 
 `],
     $writeLock,

@@ -27,7 +27,13 @@ nowDigits = string.sub(microDigits, 1, -4)
 ---@field words string
 
 -- Returns the text of an error, of a command or of Lua.
-function wordsOf(error) return type(error) == "table" and error.err or tostring(error) end
+function wordsOf(error)
+  local words = type(error) == "table" and error.err or tostring(error)
+  -- R40: on a replica the whole script must fail, or the client would not look for the primary. This write is refused
+  -- too, and nothing catches its error.
+  if string.find(words, "READONLY ") then call("HDEL", KEYS[1], "") end
+  return words
+end
 
 -- Runs one step of a batch. An error affects only that step (R8).
 function attempt(step, ...)
