@@ -25,6 +25,20 @@ const joined = (answer: ReturnType<typeof leads> | ReturnType<typeof follows>) =
 const retention = { ttlMillis, commandTimeoutMillis, retentionMillis: 1, maxPayloadBytes: 1_000 }
 
 describe("a process that leads a flight", () => {
+  it.effect("R51: Flights in different slots are renewed separately, so that none waits for another slot", () =>
+    Effect.gen(function*() {
+      const { call, flights, join, refresh } = yield* setup
+      Object.assign(flights.store, { slotOf: (id: string) => id.length })
+      for (const id of ["a", "bb", "c"]) {
+        yield* call({ id })
+        ;(yield* join.next).reply(leads())
+      }
+      yield* settleFibers
+      yield* TestClock.adjust(ttlMillis / 2)
+      const requests = [yield* refresh.next, yield* refresh.next]
+      assert.sameMembers(requests.map(({ input }) => input.map(({ id }) => id).sort().join()), ["a,c", "bb"])
+    }))
+
   it.effect("R32, R37: Callers get the outcome when Redis knows it, and a later call opens another flight at once", () =>
     Effect.gen(function*() {
       const { a, call, finish, join, token } = yield* joined(leads())

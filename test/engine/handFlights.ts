@@ -76,9 +76,10 @@ export const setup = Effect.gen(function*() {
   const start = Edition.starter<never>(yield* Effect.withFiber<Edition.AnyFiber>((fiber) => Effect.succeed(fiber)))
   /** A caller whose job ends when the test says so. */
   const call = (
-    { alone, cleanup = Effect.void, yieldsFirst = false, ...terms }: Partial<CallerTerms> & {
+    { alone, cleanup = Effect.void, id = "id", yieldsFirst = false, ...terms }: Partial<CallerTerms> & {
       readonly cleanup?: Effect.Effect<void>
       readonly alone?: boolean
+      readonly id?: string
       /** Whether the fiber of the job yields before its first step. */
       readonly yieldsFirst?: boolean
     } = {}
@@ -92,7 +93,7 @@ export const setup = Effect.gen(function*() {
         Effect.onInterrupt(() => Effect.andThen(Effect.sync(() => interrupted++), cleanup))
       )
       const caller: OutcomeReader<SharedOutcome, never> = {
-        id: "id",
+        id,
         terms: { ttlMillis, retentionMillis: 15_000, keepMillis: 0, runsAlone: false, ...terms },
         arrivedAt: flights.now(),
         startJob: (onStart) => {

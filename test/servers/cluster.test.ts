@@ -29,7 +29,7 @@ import { freePort } from "../support/redisServer.js"
 import { waitFor, withClient } from "../support/redisSpy.js"
 import { scriptsRun } from "../support/scripts.js"
 import type { Clustered } from "./topologies.js"
-import { ask, clustered, moveSlots } from "./topologies.js"
+import { ask, clustered, moveSlots, stallSlot } from "./topologies.js"
 import { underLoad } from "./underLoad.js"
 
 const clusterOf = ({ primaries }: Clustered) => ({
@@ -71,6 +71,18 @@ test("R42: After a failover in a cluster, the first lock of a slot waits for the
     yield* replaceFirst(world)
     yield* lock(unused!)
     assert.isAtLeast(performance.now() - startedAt, grace)
+  }))
+
+test("R51: A slot that refuses commands ends only its own leases", () =>
+  Effect.gen(function*() {
+    const world = yield* clustered()
+    const ttl = 3_000
+    const { dlock } = yield* serveCold("", { cluster: clusterOf(world), ttl, commandTimeout: 10_000 })
+    const [stalled, healthy] = yield* Effect.all([dlock.once("b"), dlock.once("c")], { concurrency: 2 })
+    yield* stallSlot(world.primaries[0]!, world.primaries[1]!, slotOf("b"))
+    yield* Effect.flip(stalled.lost)
+    yield* Effect.sleep(ttl)
+    yield* healthy.check
   }))
 
 const ways = [

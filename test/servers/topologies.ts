@@ -214,6 +214,13 @@ export const moveSlots = (
   return Effect.forEach(parts, (part) => moveInTurn(from, to, part), { concurrency: movesTogether, discard: true })
 }
 
+/** Begins to move a slot, and never finishes. The server then refuses commands for keys that it does not have. */
+export const stallSlot = (from: RedisServer, to: RedisServer, slot: number): Effect.Effect<void> =>
+  Effect.flatMap(
+    ask(to, (target) => target.cluster("MYID")),
+    (id) => ask(from, async (source) => void await source.call("CLUSTER", "SETSLOT", slot, "MIGRATING", id))
+  )
+
 const moveInTurn = (
   from: RedisServer,
   to: RedisServer,

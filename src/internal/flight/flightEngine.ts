@@ -21,7 +21,7 @@ import { makeAlarm, makeHeap, monotonic, Prober } from "../engine/agenda.js"
 import type { Departures } from "../engine/departures.js"
 import { makeDepartures } from "../engine/departures.js"
 import { Recent } from "../engine/recent.js"
-import { BusyMap, makeFork } from "../helpers.js"
+import { BusyMap, groupBy, makeFork } from "../helpers.js"
 import * as Errors from "../port/errors.js"
 import type { FlightAnswer, FlightEvent, FlightStore, JoinAnswer } from "../port/store.js"
 import { maxBatch } from "../port/store.js"
@@ -306,8 +306,11 @@ export class Flights {
     // A leader waits for the store as long as its lease lasts.
     const waits = ({ flight }: Due): boolean => flight.job !== undefined || isPatient(flight)
     for (const patient of [true, false]) {
-      const batch = due.filter((one) => waits(one) === patient)
-      for (let i = 0; i < batch.length; i += maxBatch) this.refresh(batch.slice(i, i + maxBatch), patient)
+      const alike = due.filter((one) => waits(one) === patient)
+      // A slot that is away must not delay the answers for the others.
+      for (const batch of groupBy(alike, ({ flight }) => this.store.slotOf?.(flight.id)).values()) {
+        for (let i = 0; i < batch.length; i += maxBatch) this.refresh(batch.slice(i, i + maxBatch), patient)
+      }
     }
     return Math.min(this.schedule.peek()?.wakeAt ?? Infinity, this.prober.ring(now))
   }

@@ -17,7 +17,7 @@ import type { Alarm, Waking } from "../engine/agenda.js"
 import { makeHeap, monotonic, Prober } from "../engine/agenda.js"
 import type { LeaseDepartures, LeavingToken } from "../engine/departures.js"
 import * as Limits from "../engine/limits.js"
-import { BusyMap } from "../helpers.js"
+import { BusyMap, groupBy } from "../helpers.js"
 import * as Errors from "../port/errors.js"
 import type { Answer, InboxEvent, LeaveItem, Notice, RefreshItem, Store, Target } from "../port/store.js"
 import { metrics, unexpectedMessage } from "../telemetry.js"
@@ -208,7 +208,6 @@ export class LeaseScheduler {
   /** Ends what has expired, and refreshes what is due. Returns when to run next. */
   ring(): number {
     const now = this.now()
-    const { fork } = this.options
     for (let lease = this.schedule.peek(); lease && lease.wakeAt <= now; lease = this.schedule.peek()) {
       this.apply(lease, { _tag: "Due" }, now)
     }
@@ -224,8 +223,8 @@ export class LeaseScheduler {
     this.due = []
     // Each full batch gets a turn of the event loop. A smaller one is sent at once.
     const small = room > 0 ? batches.pop() : undefined
-    if (small) fork(this.refresh(small))
-    if (batches.length > 0) fork(this.refreshInTurn(batches, now))
+    if (small) this.refreshBySlot(small)
+    if (batches.length > 0) this.options.fork(this.refreshInTurn(batches, now))
     return Math.min(this.schedule.peek()?.wakeAt ?? Infinity, this.prober.ring(now))
   }
 
@@ -250,8 +249,15 @@ export class LeaseScheduler {
       const leftMillis = dueAt + (i + 1) * pausesMillis / batches.length - this.now()
       const pauseMillis = Math.min(Limits.batchPauseMillis + (i === 0 ? aheadMillis : 0), leftMillis)
       const pause = pauseMillis > 0 ? Effect.sleep(Duration.millis(pauseMillis)) : Effect.void
-      return Effect.map(pause, () => this.options.fork(this.refresh(batch)))
+      return Effect.map(pause, () => this.refreshBySlot(batch))
     }, { discard: true })
+  }
+
+  /** A slot that is away must not delay the answers for the others, or their leases would expire too. */
+  private refreshBySlot(due: ReadonlyArray<LiveLease>): void {
+    const { fork, store: { slotOf } } = this.options
+    const slotsOf = ({ claims }: LiveLease) => slotOf && claims.map(({ key, kind }) => slotOf(kind, key)).join()
+    for (const some of groupBy(due, slotsOf).values()) fork(this.refresh(some))
   }
 
   private refresh(due: ReadonlyArray<LiveLease>): Effect.Effect<void> {

@@ -272,6 +272,11 @@ export interface Store {
    */
   readonly ready?: ((targets: ReadonlyArray<Target>) => Effect.Effect<void>) | undefined
   /**
+   * The slot of a target, if slots can be away by themselves. A request is answered when its slowest slot is, so the
+   * engine refreshes each slot separately.
+   */
+  readonly slotOf?: ((kind: Kind, key: string) => number) | undefined
+  /**
    * Grants all claims or none, in one step. Earlier waiters come first. With `wait`, a request that cannot be granted
    * joins the queue; otherwise it is refused. After a failure with `outcome: "Unknown"` the token may hold or wait, so
    * the caller repeats `leave` until the store confirms it.
@@ -427,6 +432,8 @@ export type FlightEvent =
   | Notice
 
 export interface FlightStore {
+  /** The slot of an id. See `Store`. */
+  readonly slotOf?: ((id: string) => number) | undefined
   /**
    * Makes the token the leader if there is none, and a follower otherwise, in one step. After a failure with
    * `outcome: "Unknown"` the token may lead or follow, so the caller repeats `leave` until the store confirms it.

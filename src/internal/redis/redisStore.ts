@@ -4,8 +4,10 @@
  */
 import * as Edition from "#edition"
 import * as Arr from "effect/Array"
+import * as Cause from "effect/Cause"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
 import type * as Scope from "effect/Scope"
 import type { BackendError } from "../../DlockError.js"
 import type { Fork } from "../helpers.js"
@@ -191,7 +193,8 @@ export const makeWith = (
     scripts,
     makeOutbox(scripts.run, [inbox]),
     watch,
-    new RedisFlightStore(subscriber, runner, epoch, prefix, inbox, commandTimeoutMillis, metadata, flightOutbox)
+    new RedisFlightStore(subscriber, runner, epoch, prefix, inbox, commandTimeoutMillis, metadata, flightOutbox),
+    tag !== undefined
   )
 }
 
@@ -489,7 +492,9 @@ class RedisStore implements Stores {
     readonly scripts: Grace.Scripts,
     readonly outbox: Outbox.Outbox | undefined,
     readonly watch: Grace.Watch | undefined,
-    readonly flights: FlightStore
+    readonly flights: FlightStore,
+    /** Whether the server belongs to a cluster. */
+    readonly isNode: boolean
   ) {
     this.inbox = subscriber.inbox
     this.probe = subscriber.probe
@@ -502,11 +507,16 @@ class RedisStore implements Stores {
       this.asking.set(request.token, true)
       return Effect.andThen(this.runner.synchronize("acquire"), this.acquireOnce(request, "AfterTime"))
     })
-    return this.unanswered.isInOrder ? acquired : Effect.tapError(acquired, ({ outcome }) =>
-      Effect.sync(() => {
-        // The acquire was not applied, so its token needs no tombstone.
-        if (outcome === "NotApplied") this.unanswered.answered(request.token)
-      }))
+    return this.unanswered.isInOrder && !this.isNode ?
+      acquired :
+      Effect.tapCause(acquired, (cause) =>
+        Effect.sync(() => {
+          // In a cluster, the token may leave on another server.
+          this.asking.delete(request.token)
+          // The acquire was not applied, so its token needs no tombstone.
+          const isNotApplied = Option.exists(Cause.findErrorOption(cause), ({ outcome }) => outcome === "NotApplied")
+          if (isNotApplied) this.unanswered.answered(request.token)
+        }))
   }
 
   readonly keysOf = (target: Target): Lua.LockKeys => keysFor(this.beginnings, target)

@@ -1,4 +1,4 @@
-/** A join whose answer is "late", while its callers leave. The server answers when the test says so. */
+/** Joins whose answers need a second step. The server answers when the test says so. */
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
@@ -16,8 +16,9 @@ interface Sent {
 const setup = () => {
   const sent: Array<Sent> = []
   const runner: Omit<Runner, "evaluate" | "exchange" | "learn"> = {
-    run: (script, _input, read) =>
+    run: (script, input, read) =>
       Effect.callback((resume) => {
+        input()
         sent.push({ name: script.name, reply: (raw) => resume(read(Result.getOrThrow(script.decode(raw)))) })
       }),
     server: Effect.die("not used here"),
@@ -30,7 +31,12 @@ const setup = () => {
   // SAFETY: the inbox has no reader here.
   const flightInbox = undefined as unknown as Subscriber["flightInbox"]
   const subscriber = { flightInbox, probe: Effect.void }
-  return { sent, store: new RedisFlightStore(subscriber, runner, () => 0, "dlock", "inbox", 5_000) }
+  const connection = { epoch: 0 }
+  return {
+    connection,
+    sent,
+    store: new RedisFlightStore(subscriber, runner, () => connection.epoch, "dlock", "inbox", 5_000)
+  }
 }
 
 const request = { id: "id", token: "A", gaveUp: undefined, ttlMillis: 1_000, keepMillis: 0, patient: true }
@@ -56,4 +62,17 @@ it.effect("R15: A join that was refused for being late is not sent again after i
     sent[0]?.reply(["1", "Late"])
     yield* Fiber.join(joined)
     assert.deepStrictEqual(sent.map(({ name }) => name), ["join", "leaveFlight"])
+  }))
+
+it.effect("R36: A token that gets a cached outcome on a later connection leaves, because a copy of its join could lead", () =>
+  Effect.gen(function*() {
+    for (const [epoch, expected] of [[0, ["join"]], [1, ["join", "leaveFlight"]]] as const) {
+      const { connection, sent, store } = setup()
+      yield* Effect.forkChild(store.join(request))
+      yield* Effect.yieldNow
+      connection.epoch = epoch
+      sent[0]?.reply(["1", "Kept", "{}"])
+      yield* Effect.yieldNow
+      assert.deepStrictEqual(sent.map(({ name }) => name), [...expected])
+    }
   }))

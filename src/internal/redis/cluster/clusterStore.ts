@@ -280,6 +280,7 @@ const flightsOn = (
     isWanted?: () => boolean
   ) => nodes.run(slotOf(id), ({ flights }) => command(flights), isWanted)
   return {
+    slotOf,
     inbox: subscriber.flightInbox,
     probe: subscriber.probe,
     join: (request) =>
