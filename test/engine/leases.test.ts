@@ -416,6 +416,24 @@ describe("an engine that closes", () => {
       assert.isTrue(Exit.isFailure(yield* Fiber.await(yield* start())))
     }))
 
+  it.effect("G26: Closing waits for a release that has begun, although its lease has ended", () =>
+    Effect.gen(function*() {
+      for (const answer of [wasHeld, { _tag: "Left", was: "Unsure" } as const]) {
+        const { acquire, leave, makeEngine } = yield* setup
+        const scope = yield* Scope.make()
+        const { engine, start } = yield* Scope.provide(makeEngine, scope)
+        const fiber = yield* start()
+        ;(yield* acquire.next).reply(granted(7))
+        yield* Effect.forkChild(engine.release(yield* Effect.orDie(Fiber.join(fiber))))
+        const asked = yield* leave.next
+        const closing = yield* Effect.forkChild(Scope.close(scope, Exit.void))
+        yield* settleFibers
+        assert.strictEqual((yield* TestEdition.poll(closing))._tag, "None")
+        asked.reply([answer])
+        yield* Fiber.join(closing)
+      }
+    }))
+
   it.effect("R15: A grant that arrives after the engine has closed is released once more", () =>
     Effect.gen(function*() {
       const { acquire, engine, leave, start } = yield* setup

@@ -100,6 +100,9 @@ const engine = [
   ...inFile("src/internal/lease/leaseScheduler.ts", [
     ["what was lost is given back", "R48", "Machine.isLost(state) ? terms.delayMillis : 0", "0"]
   ]),
+  ...inFile("src/internal/engine/departures.ts", [
+    ["closing drops a release that has begun", "G26", "if (this.awaited === 0) this.onIdle()", "this.onIdle()"]
+  ]),
   ...inFile("src/internal/engine/agenda.ts", [
     ["the wall clock judges", "R23", "Edition.monotonicMillis(clock)", "clock.currentTimeMillisUnsafe()"]
   ]),

@@ -1,6 +1,8 @@
 /** Calls that a process makes at the same time share commands (R51). Each must end as it would by itself. */
 import { assert, describe } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as ManagedRuntime from "effect/ManagedRuntime"
+import { Dlock } from "../../src/index.js"
 import { clientOf, serve, serveClients, test } from "../faults/support.js"
 import { redisWith } from "../support/redisServer.js"
 import { ask } from "./topologies.js"
@@ -24,6 +26,23 @@ describe.concurrent("calls at the same time", () => {
       const expected = ["mine1", "mine2", "Refused", "mine3"]
       assert.deepStrictEqual(yield* outcomesOf(keys, (key) => dlock.withLock(Effect.succeed(key), key)), expected)
       assert.deepStrictEqual(yield* outcomesOf(keys, (id) => dlock.fanout(id, Effect.succeed(id))), expected)
+    }))
+
+  test("G26: Closing the layer sends the releases that are still collected", () =>
+    Effect.gen(function*() {
+      const { url } = yield* redisWith({})
+      const runtime = ManagedRuntime.make(Dlock.layerRedis({ url }))
+      const dlock = yield* Effect.promise(() => runtime.runPromise(Dlock.Dlock))
+      const locks = yield* Effect.forEach(["a", "b"], (key) => dlock.once(key))
+      yield* Effect.promise(() =>
+        new Promise((closed) => {
+          // The first release is sent at once. The second one waits for the end of the turn.
+          for (const { release } of locks) setImmediate(() => Effect.runFork(release))
+          setImmediate(() => closed(runtime.dispose()))
+        })
+      )
+      const other = yield* serve(url)
+      yield* other.dlock.multi(["a", "b"])
     }))
 
   test("R51: On a client with `stringNumbers`, jobs run beside a call that gets a cached outcome", () =>

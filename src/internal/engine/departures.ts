@@ -2,6 +2,7 @@
  * Requests that must reach the store, such as the release of a lock. `Departures` repeats each of them until the store
  * confirms it, or until the store has forgotten its subject anyway.
  */
+import * as Edition from "#edition"
 import type * as Cause from "effect/Cause"
 import type * as Clock from "effect/Clock"
 import * as Duration from "effect/Duration"
@@ -30,6 +31,9 @@ export class Departures {
   /** Requests that wait for their next attempt. */
   private readonly paused = new Set<() => void>()
   private isClosed = false
+  /** The number of requests that callers send in their own fibers. Closing waits for them too. */
+  private awaited = 0
+  private onIdle: (() => void) | undefined
 
   constructor(
     private readonly clock: Clock.Clock,
@@ -48,6 +52,18 @@ export class Departures {
   later(departure: Departure): void {
     this.send(this.now(departure))
   }
+
+  /** Counts a request that a caller sends itself: 1 before it does, and -1 after the answer. */
+  count(change: 1 | -1): void {
+    this.awaited += change
+    if (this.awaited === 0) this.onIdle?.()
+  }
+
+  /** Suspends until these requests have their answers. */
+  readonly idle = Edition.callback<void>((resume) => {
+    this.onIdle = () => resume(Effect.void)
+    if (this.awaited === 0) this.onIdle()
+  })
 
   /** Sends everything that waits for its next attempt, because the store may be back. Repeats nothing afterwards. */
   close(): void {
@@ -81,7 +97,8 @@ export const makeDepartures: Effect.Effect<Departures, never, Scope.Scope> = Eff
   const departures = new Departures(clock, (attempt) => void send(Effect.interruptible(Effect.ignore(attempt))), pause)
   yield* Effect.addFinalizer(() => {
     departures.close()
-    return FiberSet.awaitEmpty(attempts).pipe(Effect.interruptible, Effect.timeout(closeWithin), Effect.ignore)
+    const done = Effect.andThen(departures.idle, FiberSet.awaitEmpty(attempts))
+    return done.pipe(Effect.interruptible, Effect.timeout(closeWithin), Effect.ignore)
   })
   return departures
 })

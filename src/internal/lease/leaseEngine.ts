@@ -380,10 +380,16 @@ export class Engine {
     this.scheduler.isHeld(lease, now)
     const { state } = lease
     if (state._tag !== "Held") return State.isLost(state) ? onFailure(State.lostError(lease, state)) : released
+    // The lease ends now, so `close` no longer finds it, although its leave is not sent yet.
+    const { departures } = this.departures
+    departures.count(1)
     this.scheduler.apply(lease, { _tag: "Released" }, now)
     const tokens = this.scheduler.leavingTokensOf(lease, now)
     const confirm = (answer?: ReturnType<Store["leave"]>) =>
-      Effect.matchEffect(this.confirmRelease(lease, state, tokens, answer), { onFailure, onSuccess: () => released })
+      this.confirmRelease(lease, state, tokens, answer).pipe(
+        Effect.ensuring(Effect.sync(() => departures.count(-1))),
+        Effect.matchEffect({ onFailure, onSuccess: () => released })
+      )
     if (state.reservedUntil > -Infinity) return confirm()
     // Nearly all releases succeed at once, so only the others prepare a repetition.
     return Effect.matchCauseEffect(this.store.leave(tokens), {
@@ -391,6 +397,7 @@ export class Engine {
       onSuccess: (answers) => {
         if (!answers.every(wasHolder)) return confirm(Effect.succeed(answers))
         this.departures.confirm(tokens)
+        departures.count(-1)
         return released
       }
     })
