@@ -2,6 +2,7 @@
 import * as TestEdition from "#test-edition"
 import { assert, describe, it } from "@effect/vitest"
 import * as Cause from "effect/Cause"
+import * as Context from "effect/Context"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -280,4 +281,13 @@ it.live("Calls record their lines again after a burst, even in a program that ac
     assert.isTrue(printed.some((text) => framesOf(text).length === 0))
     yield* Effect.sleep(5)
     assert.match(Cause.pretty(yield* causeOf(Dlock.inspect(""))), /at Dlock\.inspect \(.*errors\.test\.ts/)
+  }).pipe(Effect.provide(Dlock.layerMemory)))
+
+it.effect("A call without a scope dies before it acquires the lock", () =>
+  Effect.gen(function*() {
+    const context = Context.make(Dlock.Dlock, yield* Dlock.Dlock)
+    // SAFETY: a program in JavaScript can do this.
+    const unscoped = Effect.provide(Dlock.lock("k"), context) as Effect.Effect<unknown, unknown>
+    assert.isTrue(Exit.isFailure(yield* Effect.promise(() => Effect.runPromiseExit(unscoped))))
+    yield* Dlock.withLock(Effect.void, "k", { wait: 0 })
   }).pipe(Effect.provide(Dlock.layerMemory)))

@@ -120,6 +120,13 @@ describe("spans", () => {
       ])
     }).pipe(Effect.provide(Dlock.layerMemory)))
 
+  it.effect("A lock is released if the tracer throws after its grant", () =>
+    Effect.gen(function*() {
+      const broken = TestEdition.traced(({ name }) => assert.notStrictEqual(name, "Dlock.wait"))
+      assert.isTrue(Exit.isFailure(yield* Effect.exit(broken(Dlock.withLock(Effect.void, "k")))))
+      yield* Dlock.withLock(Effect.void, "k", { wait: 0 })
+    }).pipe(Effect.provide(Dlock.layerMemory)))
+
   it.effect("A span shows how long a call waited, its fencing token, and how it ended", () =>
     Effect.gen(function*() {
       const ended: Array<readonly [string, unknown]> = []

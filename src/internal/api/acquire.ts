@@ -149,12 +149,7 @@ const acquire = <E, G, A, F, R>(
     const startedAt = scheduler.now()
     const outcomes = metrics().acquired[request.claims[0]?.kind ?? "lock"]
     const traced = Edition.isTraced(fiber)
-      ? withSpan(
-        Effect.suspend(() => Multi.acquire(env.engine, request, restore, startedAt)),
-        "Dlock.wait",
-        {},
-        (lease) => ({ "dlock.waited": secondsWaited(lease, startedAt), ...fenceOf(lease) })
-      )
+      ? acquireInSpan(env.engine, request, restore, startedAt)
       : Multi.acquire(env.engine, request, restore, startedAt)
     return Effect.matchCauseEffect(traced, {
       onFailure: (cause) => {
@@ -170,6 +165,22 @@ const acquire = <E, G, A, F, R>(
   })
   const reentrant = request.waits ? reentrancyOf(fiber, env, request, acquired) : undefined
   return reentrant === undefined ? acquired : explain(reentrant)
+}
+
+const acquireInSpan = <E>(
+  engine: Engine,
+  request: CallRequest<E>,
+  restore: Restore,
+  startedAt: number
+): Effect.Effect<LiveLease, E | BackendError> => {
+  let granted: LiveLease | undefined
+  const acquired = Effect.suspend(() => Multi.acquire(engine, request, restore, startedAt))
+  const traced = withSpan(acquired, "Dlock.wait", {}, (lease) => {
+    granted = lease
+    return { "dlock.waited": secondsWaited(lease, startedAt), ...fenceOf(lease) }
+  })
+  // I2: the tracer can throw after the grant.
+  return Effect.onError(traced, () => Effect.sync(() => granted && engine.leave(granted)))
 }
 
 /** Fails before it sends anything, if the call would wait for a lock that its own code holds. */
@@ -224,7 +235,7 @@ export const scoped = <E, F, L>(
   request: MakeRequest<E, F>,
   Handle: HandleClass<L>
 ): Effect.Effect<L, E | F | BackendError, Scope.Scope> =>
-  Effect.withFiber((fiber) => acquire(fiber, env, request, (owned) => addToScope(fiber, owned, Handle)))
+  Effect.withFiber((fiber) => acquire(fiber, env, request, addingToScope(fiber, Handle)))
 
 /**
  * A public operation that acquires something for the scope. Without a tracer it does what `span` does, but only after
@@ -241,24 +252,23 @@ export const scopedCall = <E, F, L>(
     if (Edition.isTraced(fiber)) return span(operation, key)(scoped(env, request, Handle))
     const explain = named(operation)
     try {
-      return acquire(fiber, env, request, (owned) => addToScope(fiber, owned, Handle), explain)
+      return acquire(fiber, env, request, addingToScope(fiber, Handle), explain)
     } catch (defect) {
       return explain(Effect.die(defect))
     }
   })
 
-const addToScope = <L>(
-  fiber: Edition.AnyFiber,
-  owned: OwnedLease,
-  Handle: HandleClass<L>
-): Effect.Effect<L, never, Scope.Scope> => {
+/** Throws before anything is acquired if the fiber has no scope (I2). */
+const addingToScope = <L>(fiber: Edition.AnyFiber, Handle: HandleClass<L>) => {
   const scope = Context.getUnsafe(Edition.contextOf(fiber), Scope.Scope)
-  Reentrancy.recordForScope(scope, fiber, owned)
-  Reentrancy.markFiber(scope, fiber, owned)
-  const [addFinalizer, removeFinalizer] = Edition.finalizerOf(scope, () => releaseOrLog(owned))
-  const handle = new Handle(owned, removeFinalizer)
-  // The finalizer is usually added already, which saves three steps of the runtime.
-  return addFinalizer === Effect.void ? Effect.succeed(handle) : Effect.as(addFinalizer, handle)
+  return (owned: OwnedLease): Effect.Effect<L, never, Scope.Scope> => {
+    Reentrancy.recordForScope(scope, fiber, owned)
+    Reentrancy.markFiber(scope, fiber, owned)
+    const [addFinalizer, removeFinalizer] = Edition.finalizerOf(scope, () => releaseOrLog(owned))
+    const handle = new Handle(owned, removeFinalizer)
+    // The finalizer is usually added already, which saves three steps of the runtime.
+    return addFinalizer === Effect.void ? Effect.succeed(handle) : Effect.as(addFinalizer, handle)
+  }
 }
 
 /** Acquires, runs the body under the lease, and releases. */
