@@ -2,11 +2,11 @@ import type * as Cause from "effect3/Cause"
 import type * as Duration from "effect3/Duration"
 import * as Effect from "effect3/Effect"
 import * as Option from "effect3/Option"
+import { AsyncResource } from "node:async_hooks"
 import * as Result from "./Result.js"
 
 export * from "effect3/Effect"
 export {
-  async as callback,
   catchAll as catch,
   catchAllCause as catchCause,
   fork as forkChild,
@@ -45,3 +45,15 @@ export const transposeOption = <A, E, R>(
 ): Effect.Effect<Option.Option<A>, E, R> => Option.isNone(self) ? Effect.succeedNone : Effect.asSome(self.value)
 
 export const yieldNow: Effect.Effect<void> = Effect.yieldNow()
+
+/**
+ * As in Effect 4, the fiber continues with its own `AsyncLocalStorage`. `Effect.async` would give it that of the code
+ * that resumes it, which is another caller's if one reply answers several.
+ */
+export const callback = <A, E = never, R = never>(
+  register: (resume: (effect: Effect.Effect<A, E, R>) => void) => Effect.Effect<void, never, R> | void
+): Effect.Effect<A, E, R> =>
+  Effect.async((resume) => {
+    const own = new AsyncResource("effect-dlock")
+    return register((effect) => own.runInAsyncScope(resume, undefined, effect))
+  })

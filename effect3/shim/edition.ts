@@ -20,6 +20,7 @@ import * as Runtime from "effect3/Runtime"
 import * as Schema from "effect3/Schema"
 import * as Scope from "effect3/Scope"
 import * as Tracer from "effect3/Tracer"
+import * as Shim from "./Effect.js"
 
 export type DurationInput = Duration.DurationInput
 export type ConfigError = ConfigErrors.ConfigError
@@ -65,7 +66,7 @@ export const apart = <A>(resume: (value: A) => unknown, value: A): void => void 
 
 export const callback = <A, E = never>(
   register: (resume: (effect: Effect.Effect<A, E>) => void) => Effect.Effect<void> | void
-): Effect.Effect<A, E> => Effect.async(register)
+): Effect.Effect<A, E> => Shim.callback(register)
 
 export const interrupt = (fiber: AnyFiber): void => fiber.unsafeInterruptAsFork(FiberId.none)
 

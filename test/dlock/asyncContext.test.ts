@@ -1,0 +1,24 @@
+/** One reply or message resumes many callers, and none of them may continue as another one. */
+import { assert } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import { AsyncLocalStorage } from "node:async_hooks"
+import { newKey, redis } from "./world.js"
+
+redis.test("Each caller continues with its own AsyncLocalStorage", () =>
+  Effect.gen(function*() {
+    const { dlock } = yield* Effect.flatten(redis.makeServer)
+    const key = yield* newKey
+    const storage = new AsyncLocalStorage<string>()
+    const users = ["a", "b", "c", "d"]
+    const calls: ReadonlyArray<(user: string) => Effect.Effect<unknown, unknown>> = [
+      (user) => dlock.withLock(Effect.void, key + user),
+      () => dlock.withLock(Effect.void, key),
+      (user) => dlock.fanout(key + user, Effect.void),
+      () => dlock.fanout(key, Effect.void)
+    ]
+    for (const call of calls) {
+      const run = (user: string) => Effect.runPromise(Effect.map(call(user), () => storage.getStore()))
+      const seen = yield* Effect.promise(() => Promise.all(users.map((user) => storage.run(user, run, user))))
+      assert.deepStrictEqual(seen, users)
+    }
+  }))
