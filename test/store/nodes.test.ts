@@ -5,6 +5,7 @@ import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import { BackendError } from "../../src/DlockError.js"
 import { currentFiber } from "../../src/internal/helpers.js"
+import { layerClosed } from "../../src/internal/redis/connection/failure.js"
 import type { Link } from "../../src/internal/redis/connection/link.js"
 import * as RedisStore from "../../src/internal/redis/redisStore.js"
 import { Confirmer } from "../../src/internal/redis/replicas.js"
@@ -35,15 +36,25 @@ it.effect("A server forgets the token of an acquire that it has redirected, beca
     assert.isFalse(isWanted?.())
   }))
 
-it.effect("R49: If the key of a shared confirmation is in a moving slot, the other keys are confirmed by the next one", () =>
+/** Confirms three keys at once, on a link that has these answers. */
+const confirmedBy = (...answers: Array<Effect.Effect<number, BackendError>>) =>
   Effect.gen(function*() {
-    const answers = [redirected, Effect.succeed(1)]
     const used = { epoch: () => 0, server: () => ({ run: "run" }), exchange: () => answers.shift() }
     // SAFETY: the confirmer uses no other members here.
     const link = used as unknown as Link
     const confirmer = new Confirmer({ count: 1, timeoutMillis: 1 }, link, link, Edition.starter(yield* currentFiber))
-    const exits = yield* Effect.forEach(["moving", "b", "c"], (key) => Effect.exit(confirmer.confirm("acquire", key)), {
+    return yield* Effect.forEach(["a", "b", "c"], (key) => Effect.isSuccess(confirmer.confirm("acquire", key)), {
       concurrency: 3
     })
-    assert.deepStrictEqual(exits.map(({ _tag }) => _tag), ["Failure", "Success", "Success"])
+  })
+
+it.effect("R49: If a shared confirmation writes a key in a moving slot, the next one confirms the other keys", () =>
+  Effect.gen(function*() {
+    assert.deepStrictEqual(yield* confirmedBy(redirected, Effect.succeed(1)), [false, true, true])
+  }))
+
+it.effect("R49: Any other failure of a shared confirmation counts for all keys", () =>
+  Effect.gen(function*() {
+    const closed = Effect.fail(new BackendError({ operation: "test", ...layerClosed }))
+    assert.deepStrictEqual(yield* confirmedBy(closed, Effect.succeed(1)), [false, false, false])
   }))

@@ -8,7 +8,7 @@ import { BackendError } from "../../DlockError.js"
 import { currentFiber } from "../helpers.js"
 import { said } from "../port/errors.js"
 import type { Answer, Failed, LeaveItem, Left, Store, Stores, Target } from "../port/store.js"
-import { isElsewhere } from "./connection/failure.js"
+import { isRedirection } from "./connection/failure.js"
 import * as Link from "./connection/link.js"
 import type { Connection } from "./driver/driver.js"
 
@@ -105,8 +105,8 @@ export class Confirmer {
       if (all.some(({ run }) => run !== undefined && run !== this.link.server()?.run)) {
         this.link.leaveServer(said(elsewhere))
       }
-      // The slot of the question's key may be moving in a cluster. That says nothing about the other keys.
-      const isMoving = Result.isFailure(answer) && isElsewhere(answer.failure)
+      // In a cluster, the slot of the key that was written may be moving. That says nothing about the other keys.
+      const isMoving = Result.isFailure(answer) && isRedirection(answer.failure)
       const isAnswered = ({ key }: Unconfirmed): boolean => !isMoving || key === first.key
       this.waiting = [...all.filter((one) => !isAnswered(one)), ...this.waiting]
       this.askNext()

@@ -196,6 +196,10 @@ const movedWords =
 export const isElsewhere = ({ cause }: Failure): boolean =>
   cause === unserved.cause || cause === layerClosed.cause || (cause instanceof Error && movedWords.test(cause.message))
 
+/** Whether the slot of a key is moving, or has moved. */
+export const isRedirection = ({ cause }: Failure): boolean =>
+  cause instanceof Error && /^(?:MOVED|ASK|TRYAGAIN)\b/.test(cause.message)
+
 /**
  * Whether Redis may have refused a shared call because of one request, such as one for a key that the ACL forbids. It
  * checks all keys before it runs the script.
