@@ -283,11 +283,16 @@ it.live("Calls record their lines again after a burst, even in a program that ac
     assert.match(Cause.pretty(yield* causeOf(Dlock.inspect(""))), /at Dlock\.inspect \(.*errors\.test\.ts/)
   }).pipe(Effect.provide(Dlock.layerMemory)))
 
-it.effect("A call without a scope dies before it acquires the lock", () =>
+it.effect("A call without a scope dies before it acquires a lock or leads a flight", () =>
   Effect.gen(function*() {
     const context = Context.make(Dlock.Dlock, yield* Dlock.Dlock)
-    // SAFETY: a program in JavaScript can do this.
-    const unscoped = Effect.provide(Dlock.lock("k"), context) as Effect.Effect<unknown, unknown>
-    assert.isTrue(Exit.isFailure(yield* Effect.promise(() => Effect.runPromiseExit(unscoped))))
+    // SAFETY: a program in JavaScript can run them without a scope.
+    const calls = [Dlock.lock("k"), Dlock.push<void, never, never>("id", () => Effect.void)] as Array<
+      Effect.Effect<unknown, unknown, Dlock.Dlock>
+    >
+    for (const call of calls) {
+      assert.isTrue(Exit.isFailure(yield* Effect.promise(() => Effect.runPromiseExit(Effect.provide(call, context)))))
+    }
     yield* Dlock.withLock(Effect.void, "k", { wait: 0 })
+    yield* Effect.scoped(Dlock.push<void, never, never>("id", () => Effect.void))
   }).pipe(Effect.provide(Dlock.layerMemory)))

@@ -1,13 +1,15 @@
 /** `fanout` and `push`: decodes their options, runs their jobs, and encodes the outcomes. */
 import * as Edition from "#edition"
+import * as Context from "effect/Context"
 import * as Deferred from "effect/Deferred"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as Result from "effect/Result"
-import type * as Scope from "effect/Scope"
+import * as Scope from "effect/Scope"
 import * as Tracer from "effect/Tracer"
+import { AsyncResource } from "node:async_hooks"
 import type * as Dlock from "../../Dlock.js"
 import type { FanoutError, InvalidKeyError } from "../../DlockError.js"
 import { BackendError, LockAcquisitionError } from "../../DlockError.js"
@@ -46,6 +48,8 @@ class FanoutCaller<A, E, R> implements OutcomeReader<A, E>, FanoutRequest {
   readonly id: string
   readonly schemas: Outcome.Schemas | undefined
   readonly terms: FanoutTerms
+  /** Keeps the caller's `AsyncLocalStorage` for its job, which a reply to another caller can start. */
+  private readonly resource = new AsyncResource("effect-dlock")
 
   constructor(
     readonly fanouts: Fanouts,
@@ -74,7 +78,7 @@ class FanoutCaller<A, E, R> implements OutcomeReader<A, E>, FanoutRequest {
         })
     })
     const job = Effect.flatMap(Effect.exit(Effect.scoped(this.job)), (exit) => produce(this, exit))
-    return start(reportThenRun(job, onStart))
+    return this.resource.runInAsyncScope(() => start(reportThenRun(job, onStart)))
   }
 
   read(outcome: SharedOutcome): Effect.Effect<A, E> {
@@ -187,6 +191,8 @@ class Fanouts {
           LockAcquisitionError | BackendError,
           Exclude<R, Scope.Scope> | Scope.Scope
         >((fiber) => {
+          // Without a scope this throws, before the push can lead.
+          const scope = Context.getUnsafe(Edition.contextOf(fiber), Scope.Scope)
           const start = Reentrancy.outsideLocks<Exclude<R, Scope.Scope>>(fiber)
           const produced = Deferred.makeUnsafe<JobResult>()
           const role: Role = { is: undefined, assigned: Deferred.makeUnsafe() }
@@ -223,7 +229,7 @@ class Fanouts {
               Effect.flatMap((is) =>
                 is === "leads"
                   ? Effect.as(
-                    Effect.addFinalizer(() => Deferred.succeed(produced, abandoned)),
+                    Scope.addFinalizer(scope, Deferred.succeed(produced, abandoned)),
                     this.completion<A, E>(request, produced)
                   )
                   : Effect.fail(taken(id, this.flights.now() - caller.arrivedAt))
