@@ -151,7 +151,7 @@ describe("a quorum whose servers are slow", () => {
       const { asked, first, flights, join, members, takes } = yield* setup
       takes.fill(700)
       assert.deepStrictEqual(yield* timed(members, join("A")), [leads, 700])
-      // Lets the measurement end that the join has caused. The refresh would share it.
+      // Waits for the measurement that the join started. The refresh would share it.
       yield* patience
       takes.fill(2_500)
       const refresh = flights.refresh([{ id: "id", token: "A", ttlMillis }], true)

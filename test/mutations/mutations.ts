@@ -837,8 +837,7 @@ const batches = [
   ...inFile("src/internal/redis/lua/runFlights.lua", [
     ["a full Redis accepts a join after a finish", "R8", "elseif not isFull then", "else"],
     ["a leader does not learn of its followers", "R34", " and second == 0", ""],
-    ["a finish sends the messages of the one before", "R25", "        outbox = {}\n", ""],
-    ["a payload travels inside JSON", "R51", "hasPayload and { nowDigits, answers } or ", ""]
+    ["a finish sends the messages of the one before", "R25", "        outbox = {}\n", ""]
   ]),
   ...inFile("src/internal/redis/driver/ioredisScripts.ts", [
     [

@@ -28,7 +28,7 @@ describe.concurrent("calls at the same time", () => {
       assert.deepStrictEqual(yield* outcomesOf(keys, (id) => dlock.fanout(id, Effect.succeed(id))), expected)
     }))
 
-  test("G26: Closing the layer sends the releases that are still collected", () =>
+  test("G26: Closing the layer sends the releases that are still in the outbox", () =>
     Effect.gen(function*() {
       const { url } = yield* redisWith({})
       const runtime = ManagedRuntime.make(Dlock.layerRedis({ url }))

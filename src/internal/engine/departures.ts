@@ -53,13 +53,13 @@ export class Departures {
     this.send(this.now(departure))
   }
 
-  /** Counts a request that a caller sends itself: 1 before it does, and -1 after the answer. */
+  /** Counts a request that a caller sends itself. Pass 1 before sending, and -1 after the answer. */
   count(change: 1 | -1): void {
     this.awaited += change
     if (this.awaited === 0) this.onIdle?.()
   }
 
-  /** Suspends until these requests have their answers. */
+  /** Suspends until all counted requests are answered. */
   readonly idle = Edition.callback<void>((resume) => {
     this.onIdle = () => resume(Effect.void)
     if (this.awaited === 0) this.onIdle()

@@ -380,7 +380,7 @@ export class Engine {
     this.scheduler.isHeld(lease, now)
     const { state } = lease
     if (state._tag !== "Held") return State.isLost(state) ? onFailure(State.lostError(lease, state)) : released
-    // The lease ends now, so `close` no longer finds it, although its leave is not sent yet.
+    // The lease ends now, so `close` no longer finds it, although its leave has not been sent yet.
     const { departures } = this.departures
     departures.count(1)
     this.scheduler.apply(lease, { _tag: "Released" }, now)

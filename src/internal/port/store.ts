@@ -272,8 +272,8 @@ export interface Store {
    */
   readonly ready?: ((targets: ReadonlyArray<Target>) => Effect.Effect<void>) | undefined
   /**
-   * The slot of a target, if slots can be away by themselves. A request is answered when its slowest slot is, so the
-   * engine refreshes each slot separately.
+   * The slot of a target, if one slot can be unavailable while the others work. A request is answered when its
+   * slowest slot is, so the engine refreshes each slot separately.
    */
   readonly slotOf?: ((kind: Kind, key: string) => number) | undefined
   /**
