@@ -812,6 +812,7 @@ const batches = [
       "!Failures.mayBeCausedByOne(failure)",
       "!Failures.needsOneSlot(failure)"
     ],
+    ["callers continue before the client has written a call", "R51", "this.isUnwritten = true", ""],
     ["the answer 1 as text is an error", "R51", "number = toWhole(answer)", "number = answer"],
     ["any number is a grant", "R1", "micros >= 1e6", "micros > 0"]
   ]),

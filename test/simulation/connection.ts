@@ -46,6 +46,8 @@ export class Connection {
   server: Server
   /** The connection is dead, and neither end has noticed. */
   isSilent = false
+  /** Makes the outbox delay some answers, as it does on node-redis. */
+  readonly writesLate: boolean
   private readonly unanswered = new Set<Call>()
   private readonly underWay = new Map<Item, Call>()
   private readonly handlers = new Map<string, Set<Handler>>()
@@ -54,6 +56,7 @@ export class Connection {
     this.toServer = new Stream(world)
     this.toClient = new Stream(world)
     this.server = world.server
+    this.writesLate = world.seed % 3 === 0
   }
 
   /** Whether the client is connected to a server that is no longer the primary. */

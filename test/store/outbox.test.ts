@@ -21,7 +21,7 @@ const leaveOf = (token: string): Lua.LeaveInput => ({
 /**
  * An outbox, and what it sends: the names of the scripts, and a function for each call. The function plays the server.
  */
-const makeOutbox = (script: Script<Outbox.Batch, unknown>, needsOneSlot = false) => {
+const makeOutbox = (script: Script<Outbox.Batch, unknown>, { needsOneSlot = false, writesLate = false } = {}) => {
   const names: Array<string> = []
   const calls: Array<(answers: ReadonlyArray<unknown> | string | number) => void> = []
   const failures: Array<Callbacks<never>["onFailure"]> = []
@@ -66,7 +66,7 @@ const makeOutbox = (script: Script<Outbox.Batch, unknown>, needsOneSlot = false)
     setImmediate(run)
   }
   const soon = { next: waitFor("next"), afterTurn: waitFor("afterTurn") }
-  const outbox = new Outbox.Outbox({ link: ownLink, runner, head: ["inbox"], script, soon, needsOneSlot })
+  const outbox = new Outbox.Outbox({ link: ownLink, runner, head: ["inbox"], script, soon, needsOneSlot, writesLate })
   return { calls, failures, learned, link, names, options, runner, outbox, waits }
 }
 
@@ -151,7 +151,7 @@ it.effect("R47, R51: Requests stay in order when the server refuses a call with 
   }))
 
 it("R51: On a cluster, requests with the same hash tag share a call and stay in order", () => {
-  const { calls, names, outbox } = makeOutbox(Outbox.run, true)
+  const { calls, names, outbox } = makeOutbox(Outbox.run, { needsOneSlot: true })
   const answered: Array<string> = []
   for (const key of ["{a}1", "{b}1", "{c}1", "{a}2", "{c}2", "{a}3"]) {
     const call = { input: () => leaveOf(key), read: () => Effect.void }
@@ -181,7 +181,11 @@ it("R22, R51: A request counts once for each of its locks", () => {
 })
 
 it("R51: On a cluster, a request for several locks is a command of its own, in its place", () => {
-  assert.deepStrictEqual(scriptsFor(makeOutbox(Outbox.run, true), [1, 1, 2, 1, 1]), ["run", "leave", "run"])
+  assert.deepStrictEqual(scriptsFor(makeOutbox(Outbox.run, { needsOneSlot: true }), [1, 1, 2, 1, 1]), [
+    "run",
+    "leave",
+    "run"
+  ])
 })
 
 it.effect("R47: A request that was given up before it starts is not sent", () =>
@@ -261,6 +265,25 @@ it("R51: After an answer, the next call is sent as soon as it has half as many r
   assert.strictEqual(callsFor(made, 7), 0)
   assert.strictEqual(callsFor(made, 1), 1)
 })
+
+it.effect.each([true, false])(
+  "R51: An answer waits for the end of the turn only while the client has not written a call (writes late: %s)",
+  (writesLate) =>
+    Effect.gen(function*() {
+      const made = makeOutbox(Outbox.run, { writesLate })
+      let answered = 0
+      const call = { input: () => leaveOf("a"), read: () => Effect.void }
+      for (let i = 0; i < 16; i++) made.outbox.start(Lua.leave, formOf(undefined), call, () => answered++)
+      yield* nextTurn
+      made.calls[0]?.(now)
+      assert.strictEqual(answered, 8)
+      callsFor(made, 8)
+      made.calls[1]?.(now)
+      assert.strictEqual(answered, writesLate ? 8 : 16)
+      yield* nextTurn
+      assert.strictEqual(answered, 16)
+    })
+)
 
 it("R22, R51: A call has up to 32 joins after a call that found only leaders of other processes", () => {
   const { calls, names, outbox } = makeOutbox(Outbox.runFlights)

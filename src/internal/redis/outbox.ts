@@ -153,6 +153,8 @@ export interface Options {
   readonly soon: Soon
   /** Whether the server is known to require that all keys of a call are in one slot. */
   readonly needsOneSlot: boolean
+  /** Whether the client writes its commands only after the current turn. */
+  readonly writesLate: boolean
 }
 
 /** Schedules a function. */
@@ -209,6 +211,8 @@ export class Outbox {
    * loop, so more requests may follow.
    */
   private hasSent = false
+  /** Whether the client has a shared call that it will write after the current turn. */
+  private isUnwritten = false
   /** Whether the last shared call found a lock that was held or had a queue, or returned a payload. */
   private isContended = false
   /** How often there were too few requests for a shared call since the last contention. */
@@ -278,7 +282,7 @@ export class Outbox {
 
   private send(all: Array<Item>): void {
     if (!this.isWorthSharing(all.length)) return all.forEach((item) => item.sendAlone())
-    const { head, link, runner, script, soon } = this.options
+    const { head, link, runner, script, soon, writesLate } = this.options
     let items = all
     let isLater = false
     const encode = (): ScriptCall => {
@@ -295,17 +299,19 @@ export class Outbox {
     let size = 0
     for (const item of all) size += item.size
     this.busy = this.underWay += size
+    const onAnswer = (deliver: () => void): void => {
+      // Redis can then run one half of the next requests while this process resumes the callers of the other.
+      if (this.busy >= splitMin) this.enough = Math.min(this.max, Math.ceil(this.busy / 2))
+      this.onEnd(size)
+      deliver()
+      // V8 may create this list in the old generation. The requests would then stay until its next full collection.
+      all.length = 0
+    }
     link.start(() => runner.evaluate(script, encode, receive), {
       patient: all[0]?.patient,
       isWanted: () => items.some((item) => item.isWanted()),
-      onAnswer: (deliver) => {
-        // Redis can then run one half of the next requests while this process resumes the callers of the other.
-        if (this.busy >= splitMin) this.enough = Math.min(this.max, Math.ceil(this.busy / 2))
-        this.onEnd(size)
-        deliver()
-        // V8 may create this list in the old generation. The requests would then stay until its next full collection.
-        all.length = 0
-      },
+      // Redis should run the unwritten call while these callers continue, and not after that.
+      onAnswer: (deliver) => this.isUnwritten ? soon.afterTurn(() => onAnswer(deliver)) : onAnswer(deliver),
       onFailure: (failure) => {
         this.onEnd(size)
         if (!Failures.mayBeCausedByOne(failure)) return items.forEach((item) => item.fail(failure))
@@ -314,6 +320,9 @@ export class Outbox {
       }
     })
     isLater = true
+    if (!writesLate || this.isUnwritten) return
+    this.isUnwritten = true
+    soon.afterTurn(() => this.isUnwritten = false)
   }
 
   /** Returns a function that delivers the answers. */

@@ -139,9 +139,9 @@ export const makeOn = (
     })
     const runner = Runner.make(link, serverClock, yield* Effect.clockWith(Effect.succeed))
     const { epoch } = link
-    const { forgets = false } = redis.client
+    const { forgets = false, writesLate } = redis.client
     const unanswered = makeUnanswered(epoch, runner.serverMillis, Duration.toMillis(commandTimeout), !forgets)
-    const store = makeWith(common, { runner, epoch, unanswered, tag, link })
+    const store = makeWith(common, { runner, epoch, unanswered, tag, link, writesLate })
     if (replicas === undefined) return { link, store }
     const confirmer = yield* Confirmer.make({ replicas, connection: redis, commands: link, commandTimeout })
     const keyOf = ({ key, kind }: Target) => `${Key.redisName(prefix, kind, key)}:confirm`
@@ -169,17 +169,19 @@ export interface Way {
   readonly tag?: (() => string | undefined) | undefined
   /** Carries the requests that are sent together (R51). Absent for a caller's cluster client. */
   readonly link?: Link.Link | undefined
+  /** See `Client.writesLate`. */
+  readonly writesLate?: boolean | undefined
 }
 
 export const makeWith = (
-  { commandTimeout, fork, grace, inbox, metadata, prefix, soon, subscriber }: Common,
-  { epoch, link, runner, tag, unanswered }: Way
+  { commandTimeout, fork, grace, inbox, metadata, prefix, soon = Outbox.soon, subscriber }: Common,
+  { epoch, link, runner, tag, unanswered, writesLate = false }: Way
 ): Stores => {
   const watch = grace?.watch(runner, () => noteKeyOf(prefix, tag))
   const commandTimeoutMillis = Duration.toMillis(commandTimeout)
   const scripts = watch?.scripts ?? { ...Lua, run: Outbox.run }
   const makeOutbox = (script: Script<Outbox.Batch, unknown>, head: ReadonlyArray<string>) =>
-    link && new Outbox.Outbox({ link, runner, head, script, soon: soon ?? Outbox.soon, needsOneSlot: !!tag })
+    link && new Outbox.Outbox({ link, runner, head, script, soon, needsOneSlot: !!tag, writesLate })
   const flightOutbox = makeOutbox(Outbox.runFlights, [inbox, metadata ?? ""])
   return new RedisStore(
     subscriber,

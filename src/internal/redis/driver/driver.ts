@@ -50,6 +50,8 @@ export interface Client {
    * proves nothing (R15).
    */
   readonly forgets?: boolean
+  /** Whether the client writes its commands only after the current turn of the event loop. */
+  readonly writesLate?: boolean
   /** What to do if the client is closed. */
   readonly hint?: string
   readonly connect: () => Promise<unknown>
@@ -253,6 +255,7 @@ export const scan = async (
 export abstract class Adapter implements Client {
   readonly isCluster = false
   readonly forgets = true
+  readonly writesLate = true
   abstract readonly status: string
   abstract readonly stream: Socket
   abstract readonly options: Place
