@@ -805,11 +805,11 @@ const batches = [
       "this.options.runner.learn(serverMillis, sentAt, items)",
       ""
     ],
-    ["a call that has waited has requests that were given up", "R47", "    isLater = true\n", ""],
+    ["a call that has waited has requests that were given up", "R47", "    hasStarted = true\n", ""],
     [
       "a forbidden key fails the whole call",
       "R8",
-      "!Failures.mayBeCausedByOne(failure)",
+      "!Failures.mayBeForOneKey(failure)",
       "!Failures.needsOneSlot(failure)"
     ],
     ["callers continue before the client has written a call", "R51", "this.isUnwritten = true", ""],

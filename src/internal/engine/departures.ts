@@ -53,13 +53,16 @@ export class Departures {
     this.send(this.now(departure))
   }
 
-  /** Counts a request that a caller sends itself. Pass 1 before sending, and -1 after the answer. */
-  count(change: 1 | -1): void {
-    this.awaited += change
-    if (this.awaited === 0) this.onIdle?.()
+  /** A caller is about to send a request itself. Closing waits until `end` is called. */
+  begin(): void {
+    this.awaited++
   }
 
-  /** Suspends until all counted requests are answered. */
+  end(): void {
+    if (--this.awaited === 0) this.onIdle?.()
+  }
+
+  /** Suspends until all requests that have begun have ended. */
   readonly idle = Edition.callback<void>((resume) => {
     this.onIdle = () => resume(Effect.void)
     if (this.awaited === 0) this.onIdle()
@@ -162,7 +165,7 @@ export class LeaseDepartures {
   private readonly reserved = new Map<string, ReadonlyArray<LeavingToken>>()
   readonly recent: Recent<LeavingToken>
 
-  constructor(readonly options: LeaseOptions, readonly clock: Clock.Clock, readonly departures: Departures) {
+  constructor(readonly options: LeaseOptions, readonly clock: Clock.Clock, private readonly departures: Departures) {
     this.recent = new Recent(clock, recentLeasesMax, copyOf)
   }
 
@@ -190,6 +193,15 @@ export class LeaseDepartures {
   leaveLater(tokens: ReadonlyArray<LeavingToken>): void {
     this.noteReservation(tokens)
     this.departures.later(this.departureOf(tokens))
+  }
+
+  /** A caller is about to release a lease in its own fiber. Closing waits until `endRelease` is called. */
+  beginRelease(): void {
+    this.departures.begin()
+  }
+
+  endRelease(): void {
+    this.departures.end()
   }
 
   /** The store has released the tokens, which were held. */

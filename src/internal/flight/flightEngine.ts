@@ -307,7 +307,7 @@ export class Flights {
     const waits = ({ flight }: Due): boolean => flight.job !== undefined || isPatient(flight)
     for (const patient of [true, false]) {
       const alike = due.filter((one) => waits(one) === patient)
-      // A slot that is away must not delay the answers for the others.
+      // An unavailable slot must not delay the answers for the others.
       for (const batch of groupBy(alike, ({ flight }) => this.store.slotOf?.(flight.id)).values()) {
         for (let i = 0; i < batch.length; i += maxBatch) this.refresh(batch.slice(i, i + maxBatch), patient)
       }

@@ -381,13 +381,13 @@ export class Engine {
     const { state } = lease
     if (state._tag !== "Held") return State.isLost(state) ? onFailure(State.lostError(lease, state)) : released
     // The lease ends now, so `close` no longer finds it, although its leave has not been sent yet.
-    const { departures } = this.departures
-    departures.count(1)
+    const { departures } = this
+    departures.beginRelease()
     this.scheduler.apply(lease, { _tag: "Released" }, now)
     const tokens = this.scheduler.leavingTokensOf(lease, now)
     const confirm = (answer?: ReturnType<Store["leave"]>) =>
       this.confirmRelease(lease, state, tokens, answer).pipe(
-        Effect.ensuring(Effect.sync(() => departures.count(-1))),
+        Effect.ensuring(Effect.sync(() => departures.endRelease())),
         Effect.matchEffect({ onFailure, onSuccess: () => released })
       )
     if (state.reservedUntil > -Infinity) return confirm()
@@ -396,8 +396,8 @@ export class Engine {
       onFailure: (cause) => confirm(Effect.failCause(cause)),
       onSuccess: (answers) => {
         if (!answers.every(wasHolder)) return confirm(Effect.succeed(answers))
-        this.departures.confirm(tokens)
-        departures.count(-1)
+        departures.confirm(tokens)
+        departures.endRelease()
         return released
       }
     })

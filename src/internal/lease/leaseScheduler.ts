@@ -253,10 +253,11 @@ export class LeaseScheduler {
     }, { discard: true })
   }
 
-  /** A slot that is away must not delay the answers for the others, or their leases would expire too. */
+  /** An unavailable slot must not delay the answers for the others, or their leases would expire too. */
   private refreshBySlot(due: ReadonlyArray<LiveLease>): void {
     const { fork, store: { slotOf } } = this.options
-    const slotsOf = ({ claims }: LiveLease) => slotOf && claims.map(({ key, kind }) => slotOf(kind, key)).join()
+    if (slotOf === undefined) return fork(this.refresh(due))
+    const slotsOf = ({ claims }: LiveLease) => claims.map(({ key, kind }) => slotOf(kind, key)).join()
     for (const some of groupBy(due, slotsOf).values()) fork(this.refresh(some))
   }
 

@@ -14,7 +14,7 @@ import { groupBy, parseJson } from "../helpers.js"
 import { hashTagOf } from "../port/key.js"
 import type { Failure } from "./connection/failure.js"
 import * as Failures from "./connection/failure.js"
-import type { CallOptions, Link } from "./connection/link.js"
+import type { Link } from "./connection/link.js"
 import * as Lua from "./lua/generated.js"
 import { refusal, toWhole } from "./script.js"
 import type { Runner, Script, ScriptCall, ScriptReply } from "./script.js"
@@ -105,10 +105,7 @@ export interface Call<In, Reply, A> {
   read(reply: Reply): Effect.Effect<A, BackendError>
 }
 
-const optionsOf = (call: Call<unknown, never, unknown>): CallOptions => ({
-  patient: call.patient,
-  isWanted: () => call.isWanted?.() ?? true
-})
+const isWanted = (call: Call<unknown, never, unknown>): boolean => call.isWanted?.() ?? true
 
 /** How a request becomes a part of a batch. */
 export interface Form<A> {
@@ -180,14 +177,15 @@ export const send = <In, Reply extends ScriptReply, A>(
   outbox === undefined
     ? Effect.suspend(() => {
       call.onStart?.()
-      if (call.isWanted?.() === false) return givenUp(script)
-      return runner.run(script, () => call.input(), (reply) => call.read(reply), optionsOf(call))
+      if (!isWanted(call)) return givenUp(script)
+      const options = { patient: call.patient, isWanted: () => isWanted(call) }
+      return runner.run(script, () => call.input(), (reply) => call.read(reply), options)
     })
     // eslint-disable-next-line no-restricted-syntax -- The request calls `apart` itself, which saves two closures.
     : Effect.callback((resume) => {
       call.onStart?.()
-      if (call.isWanted?.() === false) resume(givenUp(script))
-      else outbox.start(script, form, call, resume)
+      if (isWanted(call)) outbox.start(script, form, call, resume)
+      else resume(givenUp(script))
     })
 
 const givenUp = ({ name }: Script<never, unknown>): Effect.Effect<never, BackendError> =>
@@ -284,10 +282,10 @@ export class Outbox {
     if (!this.isWorthSharing(all.length)) return all.forEach((item) => item.sendAlone())
     const { head, link, runner, script, soon, writesLate } = this.options
     let items = all
-    let isLater = false
+    let hasStarted = false
     const encode = (): ScriptCall => {
       // R47: a call that has waited for a connection, or is sent again, leaves out the requests that were given up.
-      const unwanted = isLater ? items.filter((item) => !item.isWanted()) : []
+      const unwanted = hasStarted ? items.filter((item) => !item.isWanted()) : []
       if (unwanted.length > 0) items = items.filter((item) => !unwanted.includes(item))
       // A caller that is resumed now could send a command ahead of this call.
       for (const item of unwanted) soon.next(() => item.fail(Failures.givenUp))
@@ -314,12 +312,12 @@ export class Outbox {
       onAnswer: (deliver) => this.isUnwritten ? soon.afterTurn(() => onAnswer(deliver)) : onAnswer(deliver),
       onFailure: (failure) => {
         this.onEnd(size)
-        if (!Failures.mayBeCausedByOne(failure)) return items.forEach((item) => item.fail(failure))
+        if (!Failures.mayBeForOneKey(failure)) return items.forEach((item) => item.fail(failure))
         this.needsOneSlot ||= Failures.needsOneSlot(failure)
         for (const item of items) item.sendUnlessGivenUp()
       }
     })
-    isLater = true
+    hasStarted = true
     if (!writesLate || this.isUnwritten) return
     this.isUnwritten = true
     soon.afterTurn(() => this.isUnwritten = false)
@@ -387,7 +385,7 @@ class Request<In, Reply extends ScriptReply, A> implements Item {
   }
 
   isWanted(): boolean {
-    return this.call.isWanted?.() ?? true
+    return isWanted(this.call)
   }
 
   sendAlone(): void {

@@ -12,7 +12,9 @@ import { tooLate } from "./script.js"
 
 type JoinReply = Outbox.ReplyOf<typeof Lua.join>
 
-/** A longer payload has a call of its own, so that a shared call stays below any limit on the size of a command. */
+type FinishReply = Outbox.ReplyOf<typeof Lua.finish>
+
+/** A longer payload has a call of its own, so that a shared call stays small. */
 const sharedPayloadMax = 16_384
 
 /** A request to join. One object serves all its sendings. */
@@ -72,6 +74,41 @@ class Joining implements Outbox.Call<Lua.JoinInput, JoinReply, JoinAnswer>, Outb
     return answer._tag === "Kept" && store.epoch() !== this.epoch
       ? Effect.as(store.leaveOnce(request), answer)
       : Effect.succeed(answer)
+  }
+}
+
+/** A request to finish. One object serves all its sendings. */
+class Finishing implements Outbox.Call<Lua.FinishInput, FinishReply, boolean>, Outbox.Form<boolean> {
+  /** Each message to a follower takes time. */
+  readonly max = Outbox.contendedMax
+
+  constructor(readonly store: RedisFlightStore, readonly request: Parameters<FlightStore["finish"]>[0]) {}
+
+  get patient(): boolean {
+    return this.request.patient
+  }
+
+  keys(): Lua.FlightKeys {
+    return this.store.keysOf(this.request.id)
+  }
+
+  input(serverMillis?: number): Lua.FinishInput {
+    const { keepMillis, payload, retentionMillis, token } = this.request
+    const notAfter = this.store.notAfter(serverMillis)
+    return { flight: this.keys(), token, payload, notAfter, retentionMillis, keepMillis }
+  }
+
+  write(batch: Outbox.Batch): void {
+    const { flight, keepMillis, notAfter, payload, retentionMillis, token } = this.input(batch.serverMillis)
+    batch.add("finish", flight, token, [notAfter, Math.ceil(retentionMillis), Math.ceil(keepMillis), payload])
+  }
+
+  readUsual(): Effect.Effect<boolean> {
+    return Effect.succeed(true)
+  }
+
+  read([, { _tag }]: FinishReply): Effect.Effect<boolean> {
+    return Effect.succeed(_tag === "Accepted")
   }
 }
 
@@ -142,36 +179,10 @@ export class RedisFlightStore implements FlightStore {
       { patient }
     )
 
-  readonly finish: FlightStore["finish"] = ({ id, keepMillis, patient, payload, retentionMillis, token }) =>
-    Outbox.send(
-      this,
-      Lua.finish,
-      {
-        patient,
-        input: () => ({
-          flight: this.keysOf(id),
-          token,
-          payload,
-          notAfter: this.notAfter(),
-          retentionMillis,
-          keepMillis
-        }),
-        read: ([, { _tag }]) => Effect.succeed(_tag === "Accepted")
-      },
-      payload.length > sharedPayloadMax ? undefined : {
-        keys: () => this.keysOf(id),
-        write: (batch) =>
-          batch.add("finish", this.keysOf(id), token, [
-            this.notAfter(batch.serverMillis),
-            Math.ceil(retentionMillis),
-            Math.ceil(keepMillis),
-            payload
-          ]),
-        readUsual: () => Effect.succeed(true),
-        // Each message to a follower takes time.
-        max: Outbox.contendedMax
-      }
-    )
+  readonly finish: FlightStore["finish"] = (request) => {
+    const call = new Finishing(this, request)
+    return Outbox.send(this, Lua.finish, call, request.payload.length > sharedPayloadMax ? undefined : call)
+  }
 
   readonly refuse: FlightStore["refuse"] = ({ id, token }) =>
     this.runner.run(Lua.refuse, () => ({ flight: this.keysOf(id), token }), () => Effect.void)

@@ -509,16 +509,16 @@ class RedisStore implements Stores {
       this.asking.set(request.token, true)
       return Effect.andThen(this.runner.synchronize("acquire"), this.acquireOnce(request, "AfterTime"))
     })
-    return this.unanswered.isInOrder && !this.isNode ?
-      acquired :
-      Effect.tapCause(acquired, (cause) =>
-        Effect.sync(() => {
-          // In a cluster, the token may leave on another server.
-          this.asking.delete(request.token)
-          // The acquire was not applied, so its token needs no tombstone.
-          const isNotApplied = Option.exists(Cause.findErrorOption(cause), ({ outcome }) => outcome === "NotApplied")
-          if (isNotApplied) this.unanswered.answered(request.token)
-        }))
+    // The leave that follows a failure may go to another server, or by another connection.
+    const mustForget = this.isNode || !this.unanswered.isInOrder
+    return mustForget ? Effect.tapCause(acquired, (cause) => Effect.sync(() => this.forget(request, cause))) : acquired
+  }
+
+  private forget({ token }: AcquireRequest, cause: Cause.Cause<BackendError>): void {
+    this.asking.delete(token)
+    // An acquire that was not applied needs no tombstone.
+    const isNotApplied = Option.exists(Cause.findErrorOption(cause), ({ outcome }) => outcome === "NotApplied")
+    if (isNotApplied) this.unanswered.answered(token)
   }
 
   readonly keysOf = (target: Target): Lua.LockKeys => keysFor(this.beginnings, target)

@@ -189,22 +189,24 @@ export const unserved = unreachable("no server of the cluster currently has the 
 export const neverThere = (error: BackendError): BackendError =>
   error.reason === "Refused" ? new BackendError({ operation: error.operation, ...unserved }) : error
 
-const movedWords =
-  /^(?:on connecting to \S+, )?(?:MOVED|ASK|TRYAGAIN|CLUSTERDOWN|READONLY|LOADING|MASTERDOWN|Connection is closed)\b/
-
-/** Whether another server of the cluster may accept the command, or the same server soon. */
-export const isElsewhere = ({ cause }: Failure): boolean =>
-  cause === unserved.cause || cause === layerClosed.cause || (cause instanceof Error && movedWords.test(cause.message))
-
 /** Whether the slot of a key is moving, or has moved. */
 export const isRedirection = ({ cause }: Failure): boolean =>
   cause instanceof Error && /^(?:MOVED|ASK|TRYAGAIN)\b/.test(cause.message)
+
+const notServing = /^(?:on connecting to \S+, )?(?:CLUSTERDOWN|READONLY|LOADING|MASTERDOWN|Connection is closed)\b/
+
+/** Whether another server of the cluster may accept the command, or the same server soon. */
+export const isElsewhere = (failure: Failure): boolean => {
+  const { cause } = failure
+  if (cause === unserved.cause || cause === layerClosed.cause) return true
+  return isRedirection(failure) || (cause instanceof Error && notServing.test(cause.message))
+}
 
 /**
  * Whether Redis may have refused a shared call because of one request, such as one for a key that the ACL forbids. It
  * checks all keys before it runs the script.
  */
-export const mayBeCausedByOne = (failure: Failure): boolean =>
+export const mayBeForOneKey = (failure: Failure): boolean =>
   failure.reason === "Refused" && failure.outcome === "NotApplied" && !isElsewhere(failure)
 
 export const timedOut = (client: Client, commandTimeout: Duration.Duration): Failure => ({
