@@ -497,9 +497,10 @@ const client = [
     [
       "a leave that was sent again needs no tombstone",
       "R15",
-      "if (items.some(({ token }, i) => store.unanswered.buriedUntil(token) !== buriedUntil[i])) {",
+      "if (items.some(({ token }, i) => store.unanswered.buriedUntil(token) > (buriedUntil[i] ?? 0))) {",
       "if (items.length === 0) {"
-    ]
+    ],
+    ["a leave is sent again for a shorter tombstone", "R45", "> (buriedUntil[i] ?? 0)", "!== buriedUntil[i]"]
   ]),
   ...inFile("src/internal/redis/connection/subscriber.ts", [
     [

@@ -461,7 +461,7 @@ class Leaving implements Outbox.Call<Lua.LeaveInput, LeaveReply, LeftAll>, Outbo
     const { buriedUntil, items, store } = this
     // The connection was lost after the leave was sent, and the driver has sent the leave again. Now it needs a
     // tombstone.
-    if (items.some(({ token }, i) => store.unanswered.buriedUntil(token) !== buriedUntil[i])) {
+    if (items.some(({ token }, i) => store.unanswered.buriedUntil(token) > (buriedUntil[i] ?? 0))) {
       return store.leaveSince(this)
     }
     // R45: an answer on a later connection may belong to a repeated leave, so it does not prove a loss.
