@@ -40,6 +40,7 @@ const setupWith = (takes: Array<number>) =>
       // A silent member can still receive it.
       leave: ({ token }) => Effect.sync(() => void asked.push(`leave ${token} at ${member}`)),
       refresh: (items) => answer(member, "refresh", items.map(() => leads)),
+      finish: ({ token }) => answer(member, `finish ${token}`, true),
       serverMillisAtMost: (_id, localMillis) => localMillis
     })
     const all = [0, 1, 2].map((member) => ({
@@ -111,6 +112,23 @@ describe("a flight in a quorum", () => {
       yield* patience
       assert.deepStrictEqual((yield* Fiber.join(refreshing)).map(({ _tag }) => _tag), ["Gone"])
       assert.include(asked, `leave A at ${first}`)
+    }))
+
+  it.effect("R33: Callers that have the outcome do not wait long for a silent server, which gets it again", () =>
+    Effect.gen(function*() {
+      const { asked, first, flights, join, members, takes } = yield* setup
+      // The flight is not at the first server, so the repetition must remember where it is.
+      members.refuse(first, "id")
+      const member = members.anchorOf("id")!
+      yield* join("A")
+      const request = { id: "id", token: "A", payload: "", keepMillis: 0, retentionMillis: 1 }
+      takes[member] = 2_000
+      const [reason, millis] = yield* timed(members, flights.finish({ ...request, patient: false }))
+      assert.strictEqual(reason, "Timeout")
+      assert.isBelow(millis, 500)
+      yield* Effect.andThen(TestClock.adjust(2_000), settleFibers)
+      assert.deepStrictEqual(yield* timed(members, flights.finish({ ...request, patient: true })), [true, 2_000])
+      assert.deepStrictEqual(asked.filter((one) => one.startsWith("finish")), Array(2).fill(`finish A at ${member}`))
     }))
 
   it.effect("A flight accepts messages only from the server where it is", () =>

@@ -21,6 +21,7 @@ import { askMajority, mergeFlights, silent } from "./members.js"
 /** The member that has the part of a token. */
 interface FlightPlace {
   readonly member: number
+  readonly ttlMillis: number
   leads: boolean
 }
 
@@ -77,7 +78,7 @@ export class QuorumFlights implements Omit<FlightStore, "inbox"> {
   private joinAt(member: number, request: JoinRequest): Effect.Effect<JoinAnswer, BackendError> {
     const { members, parts } = this
     const { gaveUp, id, token, ttlMillis } = request
-    parts.set(token, { member, leads: false })
+    parts.set(token, { member, ttlMillis, leads: false })
     const asked = members.ask({
       members: [member],
       send: ({ flights }) => flights.join(request),
@@ -148,7 +149,27 @@ export class QuorumFlights implements Omit<FlightStore, "inbox"> {
     })
 
   readonly finish: FlightStore["finish"] = (request) =>
-    Effect.suspend(() => Effect.tap(this.flightsAt(request).finish(request), () => this.end(request.token)))
+    Effect.suspend(() => {
+      const part = this.parts.get(request.token)
+      const finished = this.flightsAt(request).finish(request)
+      // R33: callers that have the outcome do not wait for a silent member. The engine then repeats this, patiently.
+      const answered = request.patient || part === undefined ? finished : this.unlessSilent(part, finished)
+      return Effect.tap(answered, () => this.end(request.token))
+    })
+
+  private unlessSilent(
+    { member, ttlMillis }: FlightPlace,
+    finished: ReturnType<FlightStore["finish"]>
+  ): ReturnType<FlightStore["finish"]> {
+    const withinMillis = this.members.patienceMillis(ttlMillis)
+    return Effect.flatMap(
+      this.members.ask({ members: [member], send: () => finished, withinMillis }),
+      ({ failed, got }) => {
+        const isAccepted = got.get(member)
+        return isAccepted === undefined ? Effect.fail(failed.get(member) ?? silent()) : Effect.succeed(isAccepted)
+      }
+    )
+  }
 
   readonly refuse: FlightStore["refuse"] = (part) =>
     Effect.suspend(() => Effect.tap(this.flightsAt(part).refuse(part), () => this.end(part.token)))
