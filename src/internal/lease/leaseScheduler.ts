@@ -223,7 +223,7 @@ export class LeaseScheduler {
     this.due = []
     // Each full batch gets a turn of the event loop. A smaller one is sent at once.
     const small = room > 0 ? batches.pop() : undefined
-    if (small) this.refreshBySlot(small)
+    if (small) this.refreshInGroups(small)
     if (batches.length > 0) this.options.fork(this.refreshInTurn(batches, now))
     return Math.min(this.schedule.peek()?.wakeAt ?? Infinity, this.prober.ring(now))
   }
@@ -249,16 +249,19 @@ export class LeaseScheduler {
       const leftMillis = dueAt + (i + 1) * pausesMillis / batches.length - this.now()
       const pauseMillis = Math.min(Limits.batchPauseMillis + (i === 0 ? aheadMillis : 0), leftMillis)
       const pause = pauseMillis > 0 ? Effect.sleep(Duration.millis(pauseMillis)) : Effect.void
-      return Effect.map(pause, () => this.refreshBySlot(batch))
+      return Effect.map(pause, () => this.refreshInGroups(batch))
     }, { discard: true })
   }
 
-  /** An unavailable slot must not delay the answers for the others, or their leases would expire too. */
-  private refreshBySlot(due: ReadonlyArray<LiveLease>): void {
-    const { fork, store: { slotOf } } = this.options
-    if (slotOf === undefined) return fork(this.refresh(due))
-    const slotsOf = ({ claims }: LiveLease) => claims.map(({ key, kind }) => slotOf(kind, key)).join()
-    for (const some of groupBy(due, slotsOf).values()) fork(this.refresh(some))
+  /** An unavailable slot or a slow election must not delay the answers for other leases, or these would expire. */
+  private refreshInGroups(due: ReadonlyArray<LiveLease>): void {
+    const { fork, store: { elects, slotOf } } = this.options
+    if (slotOf === undefined && !elects) return fork(this.refresh(due))
+    const groupOf = ({ claims, state, terms }: LiveLease) => {
+      if (slotOf !== undefined) return claims.map(({ key, kind }) => slotOf(kind, key)).join()
+      return state._tag === "Held" ? "held" : terms.ttlMillis
+    }
+    for (const some of groupBy(due, groupOf).values()) fork(this.refresh(some))
   }
 
   private refresh(due: ReadonlyArray<LiveLease>): Effect.Effect<void> {

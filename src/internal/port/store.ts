@@ -277,6 +277,11 @@ export interface Store {
    */
   readonly slotOf?: ((kind: Kind, key: string) => number) | undefined
   /**
+   * Whether the refresh of a waiter can include an election, which can take a good part of its ttl. The engine then
+   * refreshes a waiter only together with waiters of the same ttl.
+   */
+  readonly elects?: boolean
+  /**
    * Grants all claims or none, in one step. Earlier waiters come first. With `wait`, a request that cannot be granted
    * joins the queue; otherwise it is refused. After a failure with `outcome: "Unknown"` the token may hold or wait, so
    * the caller repeats `leave` until the store confirms it.

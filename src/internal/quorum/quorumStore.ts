@@ -81,6 +81,7 @@ const gone: Acquired = { answer: { _tag: "Gone" }, formerLimits: [] }
 class QuorumStore implements Stores {
   /** R49: a message reports only the grant of the anchor. */
   readonly confirms = true
+  readonly elects = true
   readonly refusesTickets = true
   readonly inbox: Store["inbox"]
   readonly probe: Store["probe"]
