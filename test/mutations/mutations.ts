@@ -676,7 +676,7 @@ const lua = [
       "found[1] ~= seen or found[2]",
       "found[1] ~= seen"
     ],
-    ["several locks reuse a fence", "R51", " or last >= nowMicros", ""],
+    ["several locks reuse a fence", "R51", " or last >= least", ""],
     ["several locks are released although one has a waiter", "R51", "found[1] ~= state or ", ""],
     ["a release of several locks misses that one is gone", "R51", " or found[2] ~= entry", ""],
     ["a new lock stays for ever", "R21", `  call("PEXPIREAT", record, till)`, ""],
@@ -824,14 +824,15 @@ const batches = [
     ["a free lock is granted to a late request", "R3", " and notAfter - now > 0", ""],
     ["a free lock is granted during the grace", "R42", " and shutUntil <= now", ""],
     ["a free lock is granted without its delay", "R48", "#subscribed == 1 and ", ""],
-    ["a free lock is granted without the fence that was asked for", "quorum", " and fence == \"0\"", ""],
+    ["a free lock is granted without the fence that was asked for", "R24", "asked ~= \"0\" then", "false then"],
+    ["a free lock takes over a fence from before the grace", "R24", "shutUntil <= least / 1000", "least > 0"],
     ["a free semaphore grants more permits than it has", "R12", " and (permits == limit or limit - permits > 0)", ""],
     ["a release forgets its reservation or tombstone", "R15", "elseif ARGV[terms] == \"0\" then", "else"],
     [
       "an error of a shortcut fails the whole call",
       "R8",
-      "pcall(shortcut, key, size, token, ends, limit, entry)",
-      "true, shortcut(key, size, token, ends, limit, entry)"
+      "pcall(shortcut, key, size, token, ends, limit, entry, fence, least)",
+      "true, shortcut(key, size, token, ends, limit, entry, fence, least)"
     ],
     ["a request sends the messages of the one before", "R25", "told, leaver = {}, \"\"", "leaver = \"\""],
     ["a request counts as the leaver of the one before", "R7", "told, leaver = {}, \"\"", "told = {}"]

@@ -29,7 +29,7 @@ interface Kind {
     terms: ReadonlyArray<string>
   ) => ReadonlyArray<string | undefined>
   /** The reply that the answer 1 stands for. */
-  readonly usual: (asked: Asked.Asked | undefined, micros: string) => ReadonlyArray<Reply>
+  readonly usual: (asked: Asked.Asked | undefined, fence: string) => ReadonlyArray<Reply>
 }
 
 const kinds: Readonly<Record<string, Kind>> = {
@@ -41,8 +41,8 @@ const kinds: Readonly<Record<string, Kind>> = {
       ...[token, ...terms.slice(0, 5), inbox],
       ...[...terms.slice(5, 7), JSON.stringify(Array(Number(size)).fill(terms.slice(7)))]
     ],
-    usual: (asked, micros) =>
-      asked?.verb === "acquire" ? ["Granted", asked.request.ttlMillis, asked.request.claims.map(() => micros)] : []
+    usual: (asked, fence) =>
+      asked?.verb === "acquire" ? ["Granted", asked.request.ttlMillis, asked.request.claims.map(() => fence)] : []
   },
   leave: {
     script: Lua.leave,
@@ -126,7 +126,9 @@ export const ownReply = ({ own }: Part, reply: Reply): Reply => {
   if (typeof answer === "string") return { err: answer }
   if (Array.isArray(answer)) return answer
   const kind = Object.values(kinds).find(({ script }) => script.sha === own[1])!
-  return [millis, ...kind.usual(Asked.parse(own), micros)]
+  // The ninth argument of `acquire`.
+  const fence = own[3 + Number(own[2]) + 8]
+  return [millis, ...kind.usual(Asked.parse(own), fence === undefined || fence === "0" ? micros : fence)]
 }
 
 /** The reply to all of them. */

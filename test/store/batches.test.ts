@@ -12,6 +12,8 @@ import { isError } from "../support/lua/interpreter.js"
 import { Redis } from "../support/lua/redis.js"
 
 const inboxes = ["inbox:A", "inbox:B"] as const
+/** One grace lasts, and the other one has just ended. */
+const graces = ["100 0 run former history ", "0 0 run former history "]
 const ownScripts = [Lua.acquire, Lua.leave, Lua.join, Lua.finish]
 const keysOf = (key: string): Lua.LockKeys => [`dlock:lock:{${key}}:fence`, `dlock:lock:{${key}}:order`]
 
@@ -83,7 +85,7 @@ it("R8, R51: requests that are sent together have the same answers and effects a
     const pickLocks = () => random.pick([..."abcdefghz", "ab", "hij", "ij", "kl", "kl", "kz"])
     const pickTerms = () => {
       const notAfter = Math.floor(micros / 1000) + random.pick([1_000, 1_000, 1_000, -1])
-      const fence = random.chance(0.1) ? micros + 7 : 0
+      const fence = random.chance(0.3) ? random.pick([micros + 7, micros - 900, micros - 500_000, -micros]) : 0
       const [permits, limit] = random.pick([[1, 1], [1, 1], [1, 1], [1, 1], [1, 3], [2, 3], [4, 3]] as const)
       const rest = [random.pick(["1", "0", "1+50"]), "who", fence, permits, limit]
       return { first: [notAfter, 300, 200], wait: random.pick([0, 1]), rest }
@@ -91,7 +93,7 @@ it("R8, R51: requests that are sent together have the same answers and effects a
     for (let step = 0; step < 30; step++) {
       micros += random.pick([1, 900, 40_000, 400_000])
       const inbox = random.pick(inboxes)
-      const [isFull, hasGrace, mayWrite] = [random.chance(0.1), random.chance(0.1), random.chance(0.95)]
+      const [isFull, hasGrace, mayWrite] = [random.chance(0.1), random.chance(0.2), random.chance(0.95)]
       for (const { redis } of servers) {
         redis.isFull = isFull
         redis.guard = (name) => name === "HSET" && !mayWrite ? "NOPERM" : undefined
@@ -115,7 +117,7 @@ it("R8, R51: requests that are sent together have the same answers and effects a
         batch.add("acquire", keys, token, [size, ...terms.first, size === 1 ? terms.wait : 0, ...terms.rest])
       }
       const keys = hasGrace ? [...batch.keys, "note"] : batch.keys
-      const args = [...batch.args.map(String), ...hasGrace ? ["100 0 run former history "] : []]
+      const args = [...batch.args.map(String), ...hasGrace ? [random.pick(graces)] : []]
       const { alone, usual } = compare(Lua.run, [keys, args], `seed ${seed}, step ${step}`, ...servers)
       counts.usual += usual
       if (!sizes.includes(1)) counts.usualForSeveral += usual

@@ -337,8 +337,9 @@ class Acquiring implements Outbox.Call<Lua.AcquireInput, AcquireReply, Acquired>
   }
 
   readUsual(micros: number): Effect.Effect<Acquired, BackendError> {
-    const { claims, ttlMillis } = this.request
-    return this.read([0, { _tag: "Granted", remainingMillis: Math.ceil(ttlMillis), fences: claims.map(() => micros) }])
+    const { claims, fence, ttlMillis } = this.request
+    const fences = claims.map(() => fence || micros)
+    return this.read([0, { _tag: "Granted", remainingMillis: Math.ceil(ttlMillis), fences }])
   }
 
   read([, reply]: AcquireReply): Effect.Effect<Acquired, BackendError> {

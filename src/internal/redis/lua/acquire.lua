@@ -57,9 +57,9 @@ function holdAlone(claims, token, ends, about, least)
     local read = redis.pcall("HMGET", keys.record, "#", "#1", token)
     found[i] = read
     if claim.permits ~= limit and claim.permits - limit > 0 then return nil, found end
-    if #claims == 1 and not read[1] and least == microDigits then
-      local entry = endDigits .. " " .. microDigits .. " " .. claim.permits .. " " .. limit .. about
-      return holdNew(keys.record, keys.order, token, ends, limit, entry) and { microDigits } or nil, found
+    if #claims == 1 and not read[1] then
+      local entry = endDigits .. " " .. least .. " " .. claim.permits .. " " .. limit .. about
+      return holdNew(keys.record, keys.order, token, ends, limit, entry, least) and { least } or nil, found
     end
     local last, before, after = readFree(read, limit, ends)
     if not last then return nil, found end

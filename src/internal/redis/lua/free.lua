@@ -13,12 +13,12 @@ end
 
 -- Grants a lock if it has no data, because it is new or was not used for a day. Returns whether it did. The result is
 -- that of `holdLock`, in a third of the time. The record has its expiry before it has a holder (R44).
-function holdNew(record, order, token, ends, limit, entry)
+function holdNew(record, order, token, ends, limit, entry, fence)
   if call("EXISTS", record, order) ~= 0 then return false end
   local till = text(ends + DAY + HOUR)
   call("HSET", record, "#", NEW)
   call("PEXPIREAT", record, till)
-  call("HSET", record, "#", "2 0 0 " .. limit .. " " .. till .. " " .. microDigits .. " 0 " .. token, "#1", entry)
+  call("HSET", record, "#", "2 0 0 " .. limit .. " " .. till .. " " .. fence .. " 0 " .. token, "#1", entry)
   return true
 end
 
@@ -57,26 +57,26 @@ function leaveAlone(record, token, found)
 end
 
 -- The next four functions are for a request whose `size` locks have their keys from `KEYS[key]` on. Each returns
--- whether it has carried out the request. A grant has the present time as its fence.
+-- whether it has carried out the request. `least` is the fence of a grant as a number.
 
-function holdOne(key, _, token, ends, limit, entry)
+function holdOne(key, _, token, ends, limit, entry, fence, least)
   local found = redis.pcall("HMGET", KEYS[key], "#", "#1")
   local last, before, after = readFree(found, limit, ends)
-  if not last then return found[1] == false and holdNew(KEYS[key], KEYS[key + 1], token, ends, limit, entry) end
-  return last < nowMicros and call("HSET", KEYS[key], "#", before .. microDigits .. after .. token, "#1", entry)
+  if not last then return found[1] == false and holdNew(KEYS[key], KEYS[key + 1], token, ends, limit, entry, fence) end
+  return last < least and call("HSET", KEYS[key], "#", before .. fence .. after .. token, "#1", entry)
 end
 
 function leaveOne(key, _, token) return leaveAlone(KEYS[key], token, redis.pcall("HMGET", KEYS[key], "#", "#1")) end
 
 -- Locks that were last held together have the same record, which is parsed once.
-function holdSeveral(key, size, token, ends, limit, entry)
+function holdSeveral(key, size, token, ends, limit, entry, fence, least)
   local try, states, seen, state = redis.pcall, {}, nil, nil
   for i = 1, size do
     local found = try("HMGET", KEYS[key + 2 * i - 2], "#", "#1")
     if i == 1 or found[1] ~= seen or found[2] then
       local last, before, after = readFree(found, limit, ends)
-      if not last or last >= nowMicros then return false end
-      seen, state = found[1], before .. microDigits .. after .. token
+      if not last or last >= least then return false end
+      seen, state = found[1], before .. fence .. after .. token
     end
     states[i] = state
   end

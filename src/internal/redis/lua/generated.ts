@@ -436,13 +436,13 @@ const readTold = (input: unknown, at = 0): Told | undefined => {
   return message === undefined ? undefined : { _tag: "Told", message }
 }
 
-const $acquireAgain: Binding.Part = ["acquire", 34, `local function ij(p,b,ad,bb,af,bk)
+const $acquireAgain: Binding.Part = ["acquire", 34, `local function ij(p,b,ad,bc,af,bk)
 local x={"Granted",math.huge,{} }
 for g,a in ipairs(p)do
-en(a,b,ad,bb,af)
-db(a,{[b]=true})
+ep(a,b,ad,bc,af)
+dd(a,{[b]=true})
 if a.isUnsettled then bk[#bk+1]=g-1 end
-local bx=x[1]=="Granted"and dc(a,b)
+local bx=x[1]=="Granted"and de(a,b)
 if bx and bx[1]=="Held"then
 x[2],x[3][g]=math.min(x[2],bx[2]),bx[3]
 elseif bx then
@@ -452,72 +452,72 @@ end
 return x
 end`]
 
-const $holdAlone: Binding.Part = ["acquire", 52, `local function ik(an,b,d,j,eo)
-local i,dd,bh,ge={},{},{},w(d)
+const $holdAlone: Binding.Part = ["acquire", 52, `local function ik(an,b,d,j,av)
+local i,df,bh,gf={},{},{},w(d)
 for g=1,#an do
 local ag=an[g]
-local n,t=ag.keys,ag.limit
-local ep=redis.pcall("HMGET",n.record,"#","#1",b)
-i[g]=ep
+local o,t=ag.keys,ag.limit
+local eq=redis.pcall("HMGET",o.record,"#","#1",b)
+i[g]=eq
 if ag.permits~=t and ag.permits-t>0 then return nil,i end
-if#an==1 and not ep[1]and eo==bc then
-local z=ge.." "..bc.." "..ag.permits.." "..t..j
-return gf(n.record,n.order,b,d,t,z)and{bc}or nil,i
+if#an==1 and not eq[1]then
+local z=gf.." "..av.." "..ag.permits.." "..t..j
+return gg(o.record,o.order,b,d,t,z,av)and{av}or nil,i
 end
-local aa,av,bn=eq(ep,t,d)
+local aa,aw,bo=er(eq,t,d)
 if not aa then return nil,i end
-bh[g]=aa<eo+0 and eo or w(aa+1)
-dd[g]=av..bh[g]..bn..b
+bh[g]=aa<av+0 and av or w(aa+1)
+df[g]=aw..bh[g]..bo..b
 end
 for g=1,#an do
 local ag,aj=an[g],an[g].keys.record
-local z=ge.." "..bh[g].." "..ag.permits.." "..ag.limit..j
-e("HSET",aj,"#",dd[g],"#1",z)
+local z=gf.." "..bh[g].." "..ag.permits.." "..ag.limit..j
+e("HSET",aj,"#",df[g],"#1",z)
 end
 return bh
 end`]
 
-const $setLimit: Binding.Part = ["acquire", 78, `local function il(a,ag,t,ck)
+const $setLimit: Binding.Part = ["acquire", 78, `local function il(a,ag,t,cj)
 if a.limit==t then return end
-if a.sweepAt~="0"and tonumber(a.sweepAt)<=h then gg(a)end
-if a.others+a.held>0 then ck[#ck+1]={"FormerLimit",ag,a.limit}end
+if a.sweepAt~="0"and tonumber(a.sweepAt)<=h then gh(a)end
+if a.others+a.held>0 then cj[#cj+1]={"FormerLimit",ag,a.limit}end
 a.limit,a.isChanged=t,a.till~="0"
 end`]
 
-const $firstEnd: Binding.Part = ["answer", 21, `local function dx(a)
-local d,o,j=a.held>0 and a.ends,a.fence,a.about
+const $firstEnd: Binding.Part = ["answer", 21, `local function dz(a)
+local d,m,j=a.held>0 and a.ends,a.fence,a.about
 if tonumber(a.others)>0 then
 local b=e("ZRANGEBYSCORE",a.order,4000000000000000+h+1,6000000000000000,"LIMIT","0","1")[1]
 if b then
-local f,gq,ir,l,is=cv(a,b)
-if f and not(d and d<=gq)then d,o,j=gq,ir,is end
+local f,gr,ir,l,is=cw(a,b)
+if f and not(d and d<=gr)then d,m,j=gr,ir,is end
 end
 end
-if bo>h and not(d and d>bo)then return bo-h,0,""end
+if bl>h and not(d and d>bl)then return bl-h,0,""end
 if not d then return-1,0,""end
 local l,l,l,ab,ai=cb(j)
-return d-h,d-ai>h and o or"-"..o,ab
+return d-h,d-ai>h and m or"-"..m,ab
 end`]
 
-const $countBefore: Binding.Part = ["answer", 37, `local function gj(a,as)return e("ZCOUNT",a.order,"0","("..as)end`]
+const $countBefore: Binding.Part = ["answer", 37, `local function gk(a,as)return e("ZCOUNT",a.order,"0","("..as)end`]
 
-const $answerToken: Binding.Part = ["answer", 39, `local function dc(a,b)
-local f,d,ae,l,j=cw(a,b)
-if f=="h"then d=ez(d,j)end
+const $answerToken: Binding.Part = ["answer", 39, `local function de(a,b)
+local f,d,ae,l,j=cx(a,b)
+if f=="h"then d=fa(d,j)end
 if not f or d<=h or f=="x"then return{"Gone"}end
 if f=="h"then return{"Held",d-h,ae}end
-return{"Waiting",d-h,a.last,gj(a,ae),dx(a)}
+return{"Waiting",d-h,a.last,gk(a,ae),dz(a)}
 end`]
 
-const $renewToken: Binding.Part = ["answer", 49, `local function en(a,b,ad,bb,af)
-local f,d,ae,m,j=cw(a,b)
+const $renewToken: Binding.Part = ["answer", 49, `local function ep(a,b,ad,bc,af)
+local f,d,ae,n,j=cx(a,b)
 if not f or d<=h or f=="x"then return{"Gone"}end
 if f=="w"then
-d=math.max(d,h+bb)
+d=math.max(d,h+bc)
 
 by(a,b,ae,d)
 j=string.gsub(j," %d",af and" 1"or" 0",1)
-bz(a,b,f,d,ae,m,j)
+bz(a,b,f,d,ae,n,j)
 return nil
 end
 local l,l,k,l,ai=cb(j)
@@ -525,106 +525,106 @@ if d-ai<=h then return{"Gone"}end
 if k~="-"and h+ad+ai>d then
 d=h+ad+ai
 if b~=a.holder then by(a,b,4000000000000000+d,d)end
-bz(a,b,f,d,ae,m,j)
+bz(a,b,f,d,ae,n,j)
 end
 return{"Held",d-ai-h,ae}
 end`]
 
-const $openAll: Binding.Part = ["batch", 7, `local function gr(n,ac,i)
+const $openAll: Binding.Part = ["batch", 7, `local function gs(o,ac,i)
 local ak,p={},{}
 for l,s in ipairs(ac)do ak[s.lock+1]=s.token end
-for g,bx in ipairs(n)do p[g]=dy(cn,bx,ak[g]or"",i)end
+for g,bx in ipairs(o)do p[g]=ea(cm,bx,ak[g]or"",i)end
 return p
 end`]
 
-const $stepOn: Binding.Part = ["batch", 16, `local function fa(p,s,fb,...)
+const $stepOn: Binding.Part = ["batch", 16, `local function fb(p,s,fc,...)
 local a=p[s.lock+1]
 if not a.record then return a end
-local cc=dy(fb,a,...)
+local cc=ea(fc,a,...)
 if cc and cc[1]=="Failed"then p[s.lock+1]=cc end
 return cc
 end`]
 
 const $areUnsettled: Binding.Part = ["batch", 25, `local function it(p)
 for l,a in ipairs(p)do
-if a.sweepAt and(a.sweepAt~="0"or et(a))then return true end
+if a.sweepAt and(a.sweepAt~="0"or eu(a))then return true end
 end
 return false
 end`]
 
-const $settleAll: Binding.Part = ["batch", 34, `local function gs(p,ac,y,cd)
+const $settleAll: Binding.Part = ["batch", 34, `local function gt(p,ac,y,cd)
 local bq={}
 for g,a in ipairs(p)do
 if a.sweepAt then
-local av,gt=#ao,dy(db,a,cd)
-if type(gt)=="table"then
+local aw,gu=#ao,ea(dd,a,cd)
+if type(gu)=="table"then
 for u,s in ipairs(ac)do
-if s.lock==g-1 then y[u]=gt end
+if s.lock==g-1 then y[u]=gu end
 end
-for u=#ao,av+1,-1 do ao[u]=nil end
+for u=#ao,aw+1,-1 do ao[u]=nil end
 elseif a.isUnsettled then
 bq[#bq+1]={"Unsettled",g-1}
 end
 end
 end
-ct(bq)
+cu(bq)
 return bq
 end`]
 
-const $serveFollowers: Binding.Part = ["finish", 5, `local function iu(c,bs,aw,dz,ax,ah,cq)
-local al,d=ap.." "..aw,w(dz)
+const $serveFollowers: Binding.Part = ["finish", 5, `local function iu(c,bs,ax,eb,ay,ah,cp)
+local al,d=ap.." "..ax,w(eb)
 for am=1,#bs,1000 do
-local di={unpack(bs,am,math.min(#bs,am+1000-1))}
-for g,fc in ipairs(e("HMGET",c.state,unpack(di)))do
-local fd,q,k=dj(fc)
-if fd then
-ah[#ah+1],ah[#ah+2]=d,di[g]
-cq[#cq+1],cq[#cq+2]=di[g],"o "..q.." "..al
-iv(k,di[g],ax)
+local dk={unpack(bs,am,math.min(#bs,am+1000-1))}
+for g,fd in ipairs(e("HMGET",c.state,unpack(dk)))do
+local fe,q,k=dl(fd)
+if fe then
+ah[#ah+1],ah[#ah+2]=d,dk[g]
+cp[#cp+1],cp[#cp+2]=dk[g],"o "..q.." "..al
+iv(k,dk[g],ay)
 end
 end
-e("ZREM",c.followers,unpack(di))
+e("ZREM",c.followers,unpack(dk))
 end
 end`]
 
-const $tellOutcome: Binding.Part = ["finish", 23, `local function iv(k,b,ax)
-if#ax>65536 then return fe(k,"stored",b,ap)end
-cx[#cx+1]={k,'{"v":1,"ended":["'..b..'","'..ap..'"]}\\n'..ax}
+const $tellOutcome: Binding.Part = ["finish", 23, `local function iv(k,b,ay)
+if#ay>65536 then return ff(k,"stored",b,ap)end
+cy[#cy+1]={k,'{"v":1,"ended":["'..b..'","'..ap..'"]}\\n'..ay}
 end`]
 
-const $partOf: Binding.Part = ["flight", 40, `local function dj(z)
+const $partOf: Binding.Part = ["flight", 40, `local function dl(z)
 if z then return string.match(z,"^(%a) (%d+) (.*)$")end
 end`]
 
-const $readPart: Binding.Part = ["flight", 44, `local function dk(c,b)return dj(e("HGET",c.state,b))end`]
+const $readPart: Binding.Part = ["flight", 44, `local function dm(c,b)return dl(e("HGET",c.state,b))end`]
 
-const $readFlight: Binding.Part = ["flight", 48, `local function fk(c,b)
-local dl=e("HMGET",c.state,"#leader","#ends","#ttl","#kept",b)
-c.leader,c.ends,c.kept=dl[1],(dl[2]or 0)+0,dl[4]
+const $readFlight: Binding.Part = ["flight", 48, `local function fl(c,b)
+local dn=e("HMGET",c.state,"#leader","#ends","#ttl","#kept",b)
+c.leader,c.ends,c.kept=dn[1],(dn[2]or 0)+0,dn[4]
 
-c.till=c.ends+(dl[3]or 0)
-return dj(dl[5])
+c.till=c.ends+(dn[3]or 0)
+return dl(dn[5])
 end`]
 
-const $openFlight: Binding.Part = ["flight", 57, `local function cp(c,b)
-local f,q,al=fk(c,b)
-if not f then fl(c)end
+const $openFlight: Binding.Part = ["flight", 57, `local function co(c,b)
+local f,q,al=fl(c,b)
+if not f then fm(c)end
 return f,q,al
 end`]
 
-const $refuseForeign: Binding.Part = ["flight", 65, `local function fl(c)
+const $refuseForeign: Binding.Part = ["flight", 65, `local function fm(c)
 if c.leader or c.kept or e("HLEN",c.state)==0 then return end
 local b=e("ZRANGE",c.marks,"-1","-1")[1]or e("ZRANGE",c.followers,"-1","-1")[1]
 if b and e("HGET",c.state,b)then return end
-local fm=redis.pcall("HSCAN",c.state,"0","COUNT","10")[2]or{}
-if fm[1]and string.sub(fm[1],1,1)~="#"and not dj(fm[2])then
+local fn=redis.pcall("HSCAN",c.state,"0","COUNT","10")[2]or{}
+if fn[1]and string.sub(fn[1],1,1)~="#"and not dl(fn[2])then
 error("WRONGTYPE another program keeps a hash in place of this flight",0)
 end
 end`]
 
-const $lastOf: Binding.Part = ["flight", 76, `local function eb(v)return tonumber(e("ZRANGE",v,"-1","-1","WITHSCORES")[2])or 0 end`]
+const $lastOf: Binding.Part = ["flight", 76, `local function ed(v)return tonumber(e("ZRANGE",v,"-1","-1","WITHSCORES")[2])or 0 end`]
 
-const $addDeadlines: Binding.Part = ["flight", 81, `local function fi(v,r,...)
+const $addDeadlines: Binding.Part = ["flight", 81, `local function fj(v,r,...)
 local aa=e("ZRANGE",v,"-1","-1","WITHSCORES")[2]
 if aa and tonumber(aa)>tonumber(r)then r=aa end
 if aa then e("PEXPIREAT",v,r)end
@@ -633,11 +633,11 @@ if not aa then e("PEXPIREAT",v,r)end
 return r
 end`]
 
-const $raise: Binding.Part = ["flight", 92, `local function cr(c,gz)
-if gz<=c.till then return false end
+const $raise: Binding.Part = ["flight", 92, `local function cq(c,ha)
+if ha<=c.till then return false end
 
 e("HLEN",c.outcomes)
-c.till=math.max(gz,eb(c.followers),eb(c.marks))
+c.till=math.max(ha,ed(c.followers),ed(c.marks))
 local r=w(c.till)
 for l,v in ipairs({c.followers,c.marks,c.outcomes})do e("PEXPIREAT",v,r)end
 return e("PEXPIREAT",c.state,r)==0
@@ -645,10 +645,10 @@ end`]
 
 const $buryPart: Binding.Part = ["flight", 103, `local function ix(c,b,q)
 if q>h then
-local ce=cr(c,q)
-local cs=w(q)
-fi(c.marks,w(c.till),cs,b)
-e("HSET",c.state,b,"x "..cs.." ")
+local ce=cq(c,q)
+local cr=w(q)
+fj(c.marks,w(c.till),cr,b)
+e("HSET",c.state,b,"x "..cr.." ")
 if ce then e("PEXPIREAT",c.state,w(c.till))end
 else
 e("HDEL",c.state,b)
@@ -657,7 +657,7 @@ if not c.leader then c.till=0 end
 end
 end`]
 
-const $removePart: Binding.Part = ["flight", 118, `local function ec(c,b,q)
+const $removePart: Binding.Part = ["flight", 118, `local function ee(c,b,q)
 if c.leader==b then
 e("HDEL",c.state,"#leader","#ends","#ttl","#about")
 c.leader,c.ends=false,0
@@ -666,124 +666,124 @@ e("ZREM",c.followers,b)
 ix(c,b,q)
 end`]
 
-const $findOver: Binding.Part = ["flight", 133, `local function fg(c)
-local ff=e("HLEN",c.outcomes)
+const $findOver: Binding.Part = ["flight", 133, `local function fh(c)
+local fg=e("HLEN",c.outcomes)
 return e("ZRANGEBYSCORE",c.marks,"-inf",ap,"LIMIT","0","64"),
-e("ZRANGEBYSCORE",c.followers,"-inf",ap,"LIMIT","0","64"),ff
+e("ZRANGEBYSCORE",c.followers,"-inf",ap,"LIMIT","0","64"),fg
 end`]
 
-const $sweepFlight: Binding.Part = ["flight", 139, `local function fh(c,ah,ay)
+const $sweepFlight: Binding.Part = ["flight", 139, `local function fi(c,ah,az)
 if#ah>0 then
 e("ZREM",c.marks,unpack(ah))
 e("HDEL",c.outcomes,unpack(ah))
 e("HDEL",c.state,unpack(ah))
 end
-for l,b in ipairs(ay)do
-local l,q=dk(c,b)
-ec(c,b,tonumber(q)or 0)
+for l,b in ipairs(az)do
+local l,q=dm(c,b)
+ee(c,b,tonumber(q)or 0)
 end
 end`]
 
-const $forgetLeader: Binding.Part = ["flight", 152, `local function ha(c)
-local l,q=dk(c,c.leader)
-ec(c,c.leader,tonumber(q)or 0)
+const $forgetLeader: Binding.Part = ["flight", 152, `local function hb(c)
+local l,q=dm(c,c.leader)
+ee(c,c.leader,tonumber(q)or 0)
 end`]
 
-const $leadFlight: Binding.Part = ["flight", 159, `local function hb(c,ce,b,q,ad,ab)
-local d,dm=w(h+ad),w(ad)
-e("HSET",c.state,"#leader",b,"#ends",d,"#ttl",dm,"#about",b.." "..ab,
+const $leadFlight: Binding.Part = ["flight", 159, `local function hc(c,ce,b,q,ad,ab)
+local d,dp=w(h+ad),w(ad)
+e("HSET",c.state,"#leader",b,"#ends",d,"#ttl",dp,"#about",b.." "..ab,
 b,"l "..q.." "..ap)
 if ce then e("PEXPIREAT",c.state,w(h+2*ad))end
-return"Leads",ad,ce and 0 or ed(c)
+return"Leads",ad,ce and 0 or ef(c)
 end`]
 
-const $livingFollowers: Binding.Part = ["flight", 167, `local function gw(c)return e("ZRANGEBYSCORE",c.followers,"("..ap,"+inf")end`]
+const $livingFollowers: Binding.Part = ["flight", 167, `local function gx(c)return e("ZRANGEBYSCORE",c.followers,"("..ap,"+inf")end`]
 
-const $countFollowers: Binding.Part = ["flight", 169, `local function ed(c)return e("ZCOUNT",c.followers,"("..ap,"+inf")end`]
+const $countFollowers: Binding.Part = ["flight", 169, `local function ef(c)return e("ZCOUNT",c.followers,"("..ap,"+inf")end`]
 
-const $readOutcome: Binding.Part = ["flight", 175, `local function gu(c,al)
-local fn,aw=string.match(al,"^(%d+) (.*)$")
-local ax=e("HGET",c.outcomes,aw)
-if ax then return"Outcome",fn,ax end
+const $readOutcome: Binding.Part = ["flight", 175, `local function gv(c,al)
+local fo,ax=string.match(al,"^(%d+) (.*)$")
+local ay=e("HGET",c.outcomes,ax)
+if ay then return"Outcome",fo,ay end
 return"Gone"
 end`]
 
-const $renewPart: Binding.Part = ["flight", 184, `local function hc(c,b,ad,ab,f,q,al)
+const $renewPart: Binding.Part = ["flight", 184, `local function hd(c,b,ad,ab,f,q,al)
 if f=="l"and c.leader==b and c.ends>h then
 local d=math.max(c.ends,h+ad)
-cr(c,d+ad)
+cq(c,d+ad)
 e("HSET",c.state,"#ends",w(d),"#ttl",w(ad))
-return"Leads",d-h,ed(c)
+return"Leads",d-h,ef(c)
 elseif f=="f"then
 local d=tonumber(e("ZSCORE",c.followers,b))or 0
 if d>h and c.ends>h then
 d=math.max(d,h+ad)
-cr(c,d)
-fi(c.followers,w(c.till),w(d),b)
+cq(c,d)
+fj(c.followers,w(c.till),w(d),b)
 return"Follows",d-h,c.ends-h
 end
 if d>h then
-if c.leader then ha(c)end
+if c.leader then hb(c)end
 e("ZREM",c.followers,b)
-return hb(c,cr(c,h+2*ad),b,q,ad,ab)
+return hc(c,cq(c,h+2*ad),b,q,ad,ab)
 end
 elseif f=="o"then
-return gu(c,al)
+return gv(c,al)
 end
 return"Gone"
 end`]
 
 const $closeFlight: Binding.Part = ["flight", 210, `local function iy(c)
-local r=math.max(c.leader and c.till or 0,eb(c.followers),eb(c.marks))
+local r=math.max(c.leader and c.till or 0,ed(c.followers),ed(c.marks))
 for l,v in ipairs({c.state,c.followers,c.marks,c.outcomes})do
 if r>h then e("PEXPIREAT",v,w(r))else e("DEL",v)end
 end
 end`]
 
-const $outbox: Binding.Part = ["flight", 217, `local cx={}`]
+const $outbox: Binding.Part = ["flight", 217, `local cy={}`]
 
-const $tellPart: Binding.Part = ["flight", 220, `local function fe(k,...)
-cx[#cx+1]={k,'{"v":1,"events":[["'..table.concat({...},'","')..'"]]}'}
+const $tellPart: Binding.Part = ["flight", 220, `local function ff(k,...)
+cy[#cy+1]={k,'{"v":1,"events":[["'..table.concat({...},'","')..'"]]}'}
 end`]
 
-const $publish: Binding.Part = ["flight", 225, `local function fj()
-for l,ao in ipairs(cx)do redis.pcall("PUBLISH",ao[1],ao[2])end
+const $publish: Binding.Part = ["flight", 225, `local function fk()
+for l,ao in ipairs(cy)do redis.pcall("PUBLISH",ao[1],ao[2])end
 end`]
 
-const $readFree: Binding.Part = ["free", 8, `local function eq(i,t,d)
+const $readFree: Binding.Part = ["free", 8, `local function er(i,t,d)
 if i[2]or not i[1]then return nil end
-local av,dn,r,aa,bn=string.match(i[1],"^(2 0 0 (%d+) (%d+) )(%d+)( %d+ )")
-if dn==t and d<=r-86400000 then return aa+0,av,bn end
+local aw,dq,r,aa,bo=string.match(i[1],"^(2 0 0 (%d+) (%d+) )(%d+)( %d+ )")
+if dq==t and d<=r-86400000 then return aa+0,aw,bo end
 end`]
 
-const $holdNew: Binding.Part = ["free", 16, `local function gf(aj,fo,b,d,t,z)
-if e("EXISTS",aj,fo)~=0 then return false end
+const $holdNew: Binding.Part = ["free", 16, `local function gg(aj,fp,b,d,t,z,m)
+if e("EXISTS",aj,fp)~=0 then return false end
 local r=w(d+86400000+3600000)
 e("HSET",aj,"#","2 0 0 1 0 0 0 ")
 e("PEXPIREAT",aj,r)
-e("HSET",aj,"#","2 0 0 "..t.." "..r.." "..bc.." 0 "..b,"#1",z)
+e("HSET",aj,"#","2 0 0 "..t.." "..r.." "..m.." 0 "..b,"#1",z)
 return true
 end`]
 
-const $parsed: Binding.Part = ["free", 26, `local hd,fp,he="",0,0`]
+const $parsed: Binding.Part = ["free", 26, `local he,fq,hf="",0,0`]
 
-const $heldAlone: Binding.Part = ["free", 30, `local function fq(b,i)
+const $heldAlone: Binding.Part = ["free", 30, `local function fr(b,i)
 local r,aq=string.match(i[2]and i[1]or"","^2 0 0 %d+ (%d+) %d+ %d+ (.*)$")
 if aq~=b then return nil end
-if i[2]~=hd then
+if i[2]~=he then
 
-local d,o=string.match(i[2],"^(%d+) (%d+) %d+ %d+ %d ")
+local d,m=string.match(i[2],"^(%d+) (%d+) %d+ %d+ %d ")
 if not d then return nil end
-hd,fp,he=i[2],d+0,o+0
+he,fq,hf=i[2],d+0,m+0
 end
-if fp>h then return r,fp,he end
+if fq>h then return r,fq,hf end
 end`]
 
-const $leaveAlone: Binding.Part = ["free", 43, `local function hf(aj,b,i)
-local r,d,o=fq(b,i)
+const $leaveAlone: Binding.Part = ["free", 43, `local function hg(aj,b,i)
+local r,d,m=fr(b,i)
 if not r then return false end
 
-if d~=r-86400000-3600000 and cf-o<1000000 then
+if d~=r-86400000-3600000 and cs-m<1000000 then
 e("HDEL",aj,"#1",b)
 return true
 end
@@ -795,83 +795,83 @@ if redis.pcall("PEXPIREAT",aj,r)~=1 then e("DEL",aj)end
 return true
 end`]
 
-const $holdOne: Binding.Part = ["free", 62, `local function iz(v,l,b,d,t,z)
+const $holdOne: Binding.Part = ["free", 62, `local function iz(v,l,b,d,t,z,m,av)
 local i=redis.pcall("HMGET",KEYS[v],"#","#1")
-local aa,av,bn=eq(i,t,d)
-if not aa then return i[1]==false and gf(KEYS[v],KEYS[v+1],b,d,t,z)end
-return aa<cf and e("HSET",KEYS[v],"#",av..bc..bn..b,"#1",z)
+local aa,aw,bo=er(i,t,d)
+if not aa then return i[1]==false and gg(KEYS[v],KEYS[v+1],b,d,t,z,m)end
+return aa<av and e("HSET",KEYS[v],"#",aw..m..bo..b,"#1",z)
 end`]
 
-const $leaveOne: Binding.Part = ["free", 69, `local function ja(v,l,b)return hf(KEYS[v],b,redis.pcall("HMGET",KEYS[v],"#","#1"))end`]
+const $leaveOne: Binding.Part = ["free", 69, `local function ja(v,l,b)return hg(KEYS[v],b,redis.pcall("HMGET",KEYS[v],"#","#1"))end`]
 
-const $holdSeveral: Binding.Part = ["free", 72, `local function jb(v,az,b,d,t,z)
-local ee,dd,hg,bd=redis.pcall,{},nil,nil
-for g=1,az do
-local i=ee("HMGET",KEYS[v+2*g-2],"#","#1")
-if g==1 or i[1]~=hg or i[2]then
-local aa,av,bn=eq(i,t,d)
-if not aa or aa>=cf then return false end
-hg,bd=i[1],av..bc..bn..b
+const $holdSeveral: Binding.Part = ["free", 72, `local function jb(v,ba,b,d,t,z,m,av)
+local eg,df,hh,bd=redis.pcall,{},nil,nil
+for g=1,ba do
+local i=eg("HMGET",KEYS[v+2*g-2],"#","#1")
+if g==1 or i[1]~=hh or i[2]then
+local aa,aw,bo=er(i,t,d)
+if not aa or aa>=av then return false end
+hh,bd=i[1],aw..m..bo..b
 end
-dd[g]=bd
+df[g]=bd
 end
-for g=1,az do e("HSET",KEYS[v+2*g-2],"#",dd[g],"#1",z)end
+for g=1,ba do e("HSET",KEYS[v+2*g-2],"#",df[g],"#1",z)end
 return true
 end`]
 
-const $leaveSeveral: Binding.Part = ["free", 88, `local function hh(v,az,b)
-local ee,bd,z=redis.pcall,nil,nil
-for g=1,az do
-local i=ee("HMGET",KEYS[v+2*g-2],"#","#1")
-if(g==1 or i[1]~=bd or i[2]~=z)and not fq(b,i)then return false end
+const $leaveSeveral: Binding.Part = ["free", 88, `local function hi(v,ba,b)
+local eg,bd,z=redis.pcall,nil,nil
+for g=1,ba do
+local i=eg("HMGET",KEYS[v+2*g-2],"#","#1")
+if(g==1 or i[1]~=bd or i[2]~=z)and not fr(b,i)then return false end
 bd,z=i[1],i[2]
 end
-local y,jc,hi={},{"Holder"},true
-for g=1,az do
-local dp=ee("HDEL",KEYS[v+2*g-2],"#1",b)
+local y,jc,hj={},{"Holder"},true
+for g=1,ba do
+local dr=eg("HDEL",KEYS[v+2*g-2],"#1",b)
 y[g]=jc
-if type(dp)=="table"then y[g],hi={"Failed",dq(dp)},false end
+if type(dr)=="table"then y[g],hj={"Failed",ds(dr)},false end
 end
-return hi,y
+return hj,y
 end`]
 
-const $isStill: Binding.Part = ["grace", 10, `local function ex(aw,bp,co)
-local dg=e("INFO","replication")
+const $isStill: Binding.Part = ["grace", 10, `local function ey(ax,bp,cn)
+local di=e("INFO","replication")
 
-if string.match(dg,"master_replid:(%w+)")==co then return true end
-if string.match(e("INFO","server"),"run_id:(%w+)")~=aw then return false end
-local hj=string.match(dg,"master_replid2:(%w+)")or"0"
+if string.match(di,"master_replid:(%w+)")==cn then return true end
+if string.match(e("INFO","server"),"run_id:(%w+)")~=ax then return false end
+local hk=string.match(di,"master_replid2:(%w+)")or"0"
 
-return hj==bp or not string.find(hj,"[^0]")
+return hk==bp or not string.find(hk,"[^0]")
 end`]
 
-const $readNote: Binding.Part = ["grace", 21, `local function gp(dr)return string.match(e("HGET",dr,"age")or"","^(%w+) (%w+) (%S+) (%d+)$")end`]
+const $readNote: Binding.Part = ["grace", 21, `local function gq(dt)return string.match(e("HGET",dt,"age")or"","^(%w+) (%w+) (%S+) (%d+)$")end`]
 
-const $shutUntil: Binding.Part = ["grace", 24, `local bo=#KEYS%2==1 and(function()
-local jd,je,aw,bp,co,ca=
+const $shutUntil: Binding.Part = ["grace", 24, `local bl=#KEYS%2==1 and(function()
+local jd,je,ax,bp,cn,ca=
 string.match(ARGV[#ARGV],"^(%d+) (%d+) (%w*) (%w*) (%w*) (%S*)$")
-local cl=ex(aw,bp,co)
+local ck=ey(ax,bp,cn)
 
-if cl and ca~=""then cl=select(3,gp(KEYS[#KEYS]))==ca end
-return h+jd-(cl and je or 0)
+if ck and ca~=""then ck=select(3,gq(KEYS[#KEYS]))==ca end
+return h+jd-(ck and je or 0)
 end)()or 0`]
 
 const $readKept: Binding.Part = ["join", 9, `local function jf(c,at)
 local z,jg=unpack(e("HMGET",c.state,c.kept,"#keep"))
-local f,l,fn=dj(z)
+local f,l,fo=dl(z)
 
-local fr=f=="d"and h-tonumber(fn)or-1
-local jh=fr>=0 and fr<=at and fr<(tonumber(jg)or math.huge)
+local fs=f=="d"and h-tonumber(fo)or-1
+local jh=fs>=0 and fs<=at and fs<(tonumber(jg)or math.huge)
 return jh and e("HGET",c.outcomes,c.kept)
 end`]
 
 const $leaveLock: Binding.Part = ["leave", 16, `local function jj(a,b,bt)
 if a.isVersion1 then return{"Unknown"}end
-local f,d,ae,m,j=cw(a,b)
+local f,d,ae,n,j=cx(a,b)
 
-a.isQueued=a.sweepAt~="0"and gi(a)
-local ft=f and d>h
-if f=="h"and ft then
+a.isQueued=a.sweepAt~="0"and gj(a)
+local fu=f and d>h
+if f=="h"and fu then
 local t,l,l,ab,ai=cb(j)
 
 if d-ai<=h then return{"Unknown"}end
@@ -880,18 +880,18 @@ if bt<0 or bt==1 and ai>0 then
 d=bt<0 and math.min(d-ai,h-bt)or math.min(d,h+ai)
 if bt<0 then j=t.." 0 - "..ab end
 if b~=a.holder then by(a,b,4000000000000000+d,d)end
-bz(a,b,f,d,ae,m,j)
+bz(a,b,f,d,ae,n,j)
 return{"Holder"}
 end
 end
-if f~="x"or not ft then
-cg(a,b,f,m)
+if f~="x"or not fu then
+cf(a,b,f,n)
 if bt>h then
 by(a,b,6000000000000000+bt,bt)
 bz(a,b,"x",bt,0,0,"0 0 - ")
 end
 end
-return{ft and(f=="h"and"Holder"or f=="w"and"Waiter")or"Unknown"}
+return{fu and(f=="h"and"Holder"or f=="w"and"Waiter")or"Unknown"}
 end`]
 
 const $isOneRelease: Binding.Part = ["leave", 46, `local function jk(ac)
@@ -901,47 +901,47 @@ end
 return true
 end`]
 
-const $version1Key: Binding.Part = ["lock", 49, `local function ef(n,au)return string.sub(n.record,1,-6)..au end`]
+const $version1Key: Binding.Part = ["lock", 49, `local function eh(o,au)return string.sub(o.record,1,-6)..au end`]
 
-const $version1Holders: Binding.Part = ["lock", 52, `local function hl(n,bu)
-local bn,ci="("..ap,{}
-local i=e("ZRANGEBYSCORE",ef(n,"held"),bn,"+inf","WITHSCORES","LIMIT","0",bu)
+const $version1Holders: Binding.Part = ["lock", 52, `local function hm(o,bu)
+local bo,ch="("..ap,{}
+local i=e("ZRANGEBYSCORE",eh(o,"held"),bo,"+inf","WITHSCORES","LIMIT","0",bu)
 for u=1,#i,2 do
-local z=e("HGET",ef(n,"state"),i[u])or""
-local m,t,o,j=string.match(z,"^h (%d+) (%d+) (%d+) (.*)$")
-if o then
-ci[#ci+1]=i[u+1].." "..o.." "..m.." "..t.." "..j
+local z=e("HGET",eh(o,"state"),i[u])or""
+local n,t,m,j=string.match(z,"^h (%d+) (%d+) (%d+) (.*)$")
+if m then
+ch[#ch+1]=i[u+1].." "..m.." "..n.." "..t.." "..j
 end
 end
-return ci
+return ch
 end`]
 
-const $readVersion1: Binding.Part = ["lock", 67, `local function jn(n)
-local aa=redis.pcall("GET",n.record)
+const $readVersion1: Binding.Part = ["lock", 67, `local function jn(o)
+local aa=redis.pcall("GET",o.record)
 if type(aa)~="string"or not string.match(aa,"^%d+$")then return nil end
-local t,aq=e("HGET",ef(n,"state"),"#limit"),hl(n,"1")[1]
+local t,aq=e("HGET",eh(o,"state"),"#limit"),hm(o,"1")[1]
 local bv=(t or aq)and"1000000000000"or"0"
 return{"2 0 "..bv.." "..(t or"1").." 0 "..aa.." 0 -",aq}
 end`]
 
-const $openLock: Binding.Part = ["lock", 78, `local function cn(n,b,i,jo)
-i=i or redis.pcall("HMGET",n.record,"#","#1",b)
-local hm=false
+const $openLock: Binding.Part = ["lock", 78, `local function cm(o,b,i,jo)
+i=i or redis.pcall("HMGET",o.record,"#","#1",b)
+local hn=false
 if i.err then
-i=jn(n)
-hm=i~=nil
+i=jn(o)
+hn=i~=nil
 
-if not i then i=e("HMGET",n.record,"#","#1",b)end
+if not i then i=e("HMGET",o.record,"#","#1",b)end
 end
-if not i[1]and not jo and e("EXISTS",n.record)==1 then
+if not i[1]and not jo and e("EXISTS",o.record)==1 then
 error("WRONGTYPE another program keeps a hash in place of this lock",0)
 end
-local bd=i[1]or e("ZCARD",n.order)>0 and"2 1 1000000000000 1 0 0 0 "or"2 0 0 1 0 0 0 "
+local bd=i[1]or e("ZCARD",o.order)>0 and"2 1 1000000000000 1 0 0 0 "or"2 0 0 1 0 0 0 "
 local be,bv,t,r,aa,as,aq=
 string.match(bd,"^2 (%d+) (%d+) (%d+) (%d+) (%d+) (%d+) (.*)$")
 if not be then error("WRONGTYPE another version of effect-dlock keeps this lock",0)end
 local a={
-record=n.record,order=n.order,isVersion1=hm,
+record=o.record,order=o.order,isVersion1=hn,
 sweepAt=be,others=bv,limit=t,till=r,last=aa,place=as,
 
 known=b,entry=i[3],
@@ -949,44 +949,44 @@ known=b,entry=i[3],
 holder="",held=0,ends=0,fence="0",about=""
 }
 if i[2]then
-local d,o,m,j=string.match(i[2],"^(%d+) (%d+) (%d+) (.*)$")
-a.holder,a.ends,a.fence,a.about=aq,tonumber(d),o,j
-if a.ends>h then a.held=tonumber(m)end
+local d,m,n,j=string.match(i[2],"^(%d+) (%d+) (%d+) (.*)$")
+a.holder,a.ends,a.fence,a.about=aq,tonumber(d),m,j
+if a.ends>h then a.held=tonumber(n)end
 end
 return a
 end`]
 
-const $firstInOrder: Binding.Part = ["lock", 111, `local function hn(a)
+const $firstInOrder: Binding.Part = ["lock", 111, `local function ho(a)
 a.first=a.first or e("ZRANGE",a.order,"0","0","WITHSCORES")
 return a.first[1],a.first[2]
 end`]
 
-const $isQueued: Binding.Part = ["lock", 117, `local function gi(a)
-local b,ba=hn(a)
-return b and tonumber(ba)<4000000000000000
+const $isQueued: Binding.Part = ["lock", 117, `local function gj(a)
+local b,bb=ho(a)
+return b and tonumber(bb)<4000000000000000
 end`]
 
-const $isOver: Binding.Part = ["lock", 123, `local function et(a)
+const $isOver: Binding.Part = ["lock", 123, `local function eu(a)
 return a.holder~=""and a.held==0 or a.sweepAt~="0"and tonumber(a.sweepAt)<=h
 end`]
 
-const $freePermits: Binding.Part = ["lock", 128, `local function es(a)return bo>h and 0 or a.limit-a.others-a.held end`]
+const $freePermits: Binding.Part = ["lock", 128, `local function et(a)return bl>h and 0 or a.limit-a.others-a.held end`]
 
-const $readToken: Binding.Part = ["lock", 131, `local function cv(a,b)
+const $readToken: Binding.Part = ["lock", 131, `local function cw(a,b)
 if b==a.holder then return"h",a.ends,a.fence,a.held,a.about end
 local z=b==a.known and a.entry or b~=a.known and e("HGET",a.record,b)
 if not z then return nil end
-local f,d,ae,m,j=string.match(z,"^(%a) (%d+) (%d+) (%d+) (.*)$")
-return f,tonumber(d),ae,m,j
+local f,d,ae,n,j=string.match(z,"^(%a) (%d+) (%d+) (%d+) (.*)$")
+return f,tonumber(d),ae,n,j
 end`]
 
-const $findToken: Binding.Part = ["lock", 141, `local function cw(a,b)
-local f,d,ae,m,j=cv(a,b)
+const $findToken: Binding.Part = ["lock", 141, `local function cx(a,b)
+local f,d,ae,n,j=cw(a,b)
 if f=="h"and b~=a.holder and not e("ZSCORE",a.order,b)then
 a.sweepAt="1"
 return nil
 end
-return f,d,ae,m,j
+return f,d,ae,n,j
 end`]
 
 const $parseAbout: Binding.Part = ["lock", 151, `local function cb(j)
@@ -994,69 +994,69 @@ local t,af,ai,k,ab=string.match(j,"^(%d+) (%d)%+?(%d*) (%S+) (.*)$")
 return t,af,k,ab,tonumber(ai)or 0
 end`]
 
-const $leaseEnd: Binding.Part = ["lock", 157, `local function ez(d,j)
+const $leaseEnd: Binding.Part = ["lock", 157, `local function fa(d,j)
 local l,l,l,l,ai=cb(j)
 return d-ai
 end`]
 
-const $writeLock: Binding.Part = ["lock", 163, `local function bl(a,fu,fc)
-if fu==a.known then a.known=nil end
+const $writeLock: Binding.Part = ["lock", 163, `local function bm(a,fv,fd)
+if fv==a.known then a.known=nil end
 local bd="2 "..a.sweepAt.." "..a.others.." "..a.limit.." "..a.till.." "..a.last
 .." "..a.place.." "..a.holder
-if fu then e("HSET",a.record,"#",bd,fu,fc)else e("HSET",a.record,"#",bd)end
+if fv then e("HSET",a.record,"#",bd,fv,fd)else e("HSET",a.record,"#",bd)end
 end`]
 
-const $outlive: Binding.Part = ["lock", 171, `local function fv(a,d)
+const $outlive: Binding.Part = ["lock", 171, `local function fw(a,d)
 if d+86400000<=tonumber(a.till)then return end
 if a.isVersion1 then
 e("DEL",a.record)
 a.isVersion1=false
 end
 
-bl(a)
+bm(a)
 a.till=w(d+86400000+3600000)
 e("PEXPIREAT",a.record,a.till)
 e("PEXPIREAT",a.order,a.till)
 end`]
 
-const $writeToken: Binding.Part = ["lock", 185, `local function bz(a,b,f,d,ae,m,j)
-fv(a,d)
-local z=w(d).." "..ae.." "..m.." "..j
+const $writeToken: Binding.Part = ["lock", 185, `local function bz(a,b,f,d,ae,n,j)
+fw(a,d)
+local z=w(d).." "..ae.." "..n.." "..j
 if b==a.holder then
-a.held,a.ends,a.fence,a.about=tonumber(m),d,ae,j
-bl(a,"#1",z)
+a.held,a.ends,a.fence,a.about=tonumber(n),d,ae,j
+bm(a,"#1",z)
 else
-bl(a,b,f.." "..z)
+bm(a,b,f.." "..z)
 end
 end`]
 
-const $placeToken: Binding.Part = ["lock", 197, `local function by(a,b,ba,fw,jp)
-fv(a,fw)
+const $placeToken: Binding.Part = ["lock", 197, `local function by(a,b,bb,fx,jp)
+fw(a,fx)
 a.first=nil
 
-if e("ZADD",a.order,ba,b)==1 and not jp then
-local dp=redis.pcall("PEXPIREAT",a.order,a.till)
-if type(dp)=="table"then
+if e("ZADD",a.order,bb,b)==1 and not jp then
+local dr=redis.pcall("PEXPIREAT",a.order,a.till)
+if type(dr)=="table"then
 
 e("ZREM",a.order,b)
-error(dp,0)
+error(dr,0)
 end
 end
-if a.sweepAt=="0"or fw<tonumber(a.sweepAt)then a.sweepAt=w(fw)end
+if a.sweepAt=="0"or fx<tonumber(a.sweepAt)then a.sweepAt=w(fx)end
 end`]
 
-const $holdLock: Binding.Part = ["lock", 214, `local function ev(a,b,d,m,j,o)
-a.last=w(math.max(a.last+1,o or cf))
+const $holdLock: Binding.Part = ["lock", 214, `local function ew(a,b,d,n,j,m)
+a.last=w(math.max(a.last+1,m or cs))
 if a.held==0 then
 a.holder=b
 else
 by(a,b,4000000000000000+d,d)
-a.others=a.others+m
+a.others=a.others+n
 end
-bz(a,b,"h",d,a.last,m,j)
+bz(a,b,"h",d,a.last,n,j)
 end`]
 
-const $forgetToken: Binding.Part = ["lock", 226, `local function cg(a,b,f,m)
+const $forgetToken: Binding.Part = ["lock", 226, `local function cf(a,b,f,n)
 if b==a.known then a.known=nil end
 if a.first and b==a.first[1]then a.first=nil end
 if b==a.holder then
@@ -1065,11 +1065,11 @@ e("HDEL",a.record,"#1",b)
 a.holder,a.held="",0
 return
 elseif f=="h"then
-a.others=a.others-m
+a.others=a.others-n
 
-if not pcall(bl,a,b,"")then
+if not pcall(bm,a,b,"")then
 e("HDEL",a.record,"")
-bl(a,b,"")
+bm(a,b,"")
 end
 end
 e("HDEL",a.record,b)
@@ -1077,46 +1077,46 @@ e("HDEL",a.record,b)
 if e("ZREM",a.order,b)==1 and not f then a.sweepAt="1"end
 end`]
 
-const $readHeld: Binding.Part = ["queue", 6, `local function hq(i)
+const $readHeld: Binding.Part = ["queue", 6, `local function hr(i)
 local be,r,aa,as,aq=string.match(i[1]or"","^2 (%d+) 0 1 (%d+) (%d+) (%d+) (.*)$")
 
-local d,o,ab=string.match(be and i[2]or"","^(%d+) (%d+) 1 %d+ %d %S+ (.*)$")
+local d,m,ab=string.match(be and i[2]or"","^(%d+) (%d+) 1 %d+ %d %S+ (.*)$")
 if not d or d-h<=0 or be-h<=0 then return nil end
-return be,r,aa,as,aq,d,o,ab
+return be,r,aa,as,aq,d,m,ab
 end`]
 
-const $queueBehind: Binding.Part = ["queue", 15, `local function im(ag,b,bb,j,i)
-local be,r,aa,as,aq,d,o,ab=hq(i)
-local bi,n=h+bb,ag.keys
+const $queueBehind: Binding.Part = ["queue", 15, `local function im(ag,b,bc,j,i)
+local be,r,aa,as,aq,d,m,ab=hr(i)
+local bi,o=h+bc,ag.keys
 if not d or i[3]or aq==b or ag.limit~="1"or bi+86400000>r+0 then return nil end
 as=w(as+1)
-local df=e("ZCOUNT",n.order,"0","("..as)
-if df==0 then return nil end
-local hr=w(bi)
-if bi<be+0 then be=hr end
-e("ZADD",n.order,as,b)
-e("HSET",n.record,"#","2 "..be.." 0 1 "..r.." "..aa.." "..as.." "..aq,
-b,"w "..hr.." "..as.." "..ag.permits.." 1"..j)
-return{"Waiting",bb,aa,df,d-h,o,ab}
+local dh=e("ZCOUNT",o.order,"0","("..as)
+if dh==0 then return nil end
+local hs=w(bi)
+if bi<be+0 then be=hs end
+e("ZADD",o.order,as,b)
+e("HSET",o.record,"#","2 "..be.." 0 1 "..r.." "..aa.." "..as.." "..aq,
+b,"w "..hs.." "..as.." "..ag.permits.." 1"..j)
+return{"Waiting",bc,aa,dh,d-h,m,ab}
 end`]
 
-const $handOff: Binding.Part = ["queue", 32, `local function jl(n,k,b,i)
-local be,r,aa,as,aq=hq(i)
-if aq~=b or bo>h then return nil end
-local ar,ba=unpack(redis.pcall("ZRANGE",n.order,"0","0","WITHSCORES"))
+const $handOff: Binding.Part = ["queue", 32, `local function jl(o,k,b,i)
+local be,r,aa,as,aq=hr(i)
+if aq~=b or bl>h then return nil end
+local ar,bb=unpack(redis.pcall("ZRANGE",o.order,"0","0","WITHSCORES"))
 
-local z=ar and ar~=b and ba-4000000000000000<0 and redis.pcall("HGET",n.record,ar)
-local bi,j,dn=string.match(type(z)=="string"and z or"","^w (%d+) %d+( 1 %d+ 1 (%S+) .*)$")
-if not bi or bi-h<=0 or bi+86400000>r+0 or dn~=k and not hs(dn)then return nil end
-local o=aa-cf<0 and bc or w(aa+1)
-e("HDEL",n.record,"#1",b)
-local bd="2 "..be.." 0 1 "..r.." "..o.." "..as.." "..ar
-e("HSET",n.record,"#",bd,"#1",bi.." "..o..j)
-e("ZREM",n.order,ar)
+local z=ar and ar~=b and bb-4000000000000000<0 and redis.pcall("HGET",o.record,ar)
+local bi,j,dq=string.match(type(z)=="string"and z or"","^w (%d+) %d+( 1 %d+ 1 (%S+) .*)$")
+if not bi or bi-h<=0 or bi+86400000>r+0 or dq~=k and not ht(dq)then return nil end
+local m=aa-cs<0 and ct or w(aa+1)
+e("HDEL",o.record,"#1",b)
+local bd="2 "..be.." 0 1 "..r.." "..m.." "..as.." "..ar
+e("HSET",o.record,"#",bd,"#1",bi.." "..m..j)
+e("ZREM",o.order,ar)
 local y={ {"Holder"} }
-cz=k
-eh(dn,"granted",ar,o)
-ct(y)
+da=k
+ej(dq,"granted",ar,m)
+cu(y)
 return y
 end`]
 
@@ -1124,36 +1124,36 @@ const $refreshToken: Binding.Part = ["refresh", 7, `local function jt(a,s,af)
 if a.isVersion1 then return{"Gone"}end
 
 e("HDEL",a.record,"")
-return en(a,s.token,s.ttlMillis,s.livenessMillis,af)
+return ep(a,s.token,s.ttlMillis,s.livenessMillis,af)
 end`]
 
 const $renewAlone: Binding.Part = ["refresh", 16, `local function ju(p,ac)
 local y={}
 for g,s in ipairs(ac)do
 if s.lock~=g-1 then return nil end
-local aj,ei=p[g].record,h+s.ttlMillis
+local aj,ek=p[g].record,h+s.ttlMillis
 local i=redis.pcall("HMGET",aj,"#","#1")
-local r,d=fq(s.token,i)
+local r,d=fr(s.token,i)
 
-local al,o=string.match(r and i[2]or"","^%d+( (%d+) %d+ %d+ %d [^-].*)$")
-if not al or ei>r-86400000 then return nil end
-if ei>d and redis.pcall("HSET",aj,"#1",w(ei)..al)~=0 then return nil end
-y[g]={"Held",math.max(ei,d)-h,o}
+local al,m=string.match(r and i[2]or"","^%d+( (%d+) %d+ %d+ %d [^-].*)$")
+if not al or ek>r-86400000 then return nil end
+if ek>d and redis.pcall("HSET",aj,"#1",w(ek)..al)~=0 then return nil end
+y[g]={"Held",math.max(ek,d)-h,m}
 end
 return y
 end`]
 
 const $refreshPart: Binding.Part = ["refreshFlights", 10, `local function jv(s,ab)
 local c=s.flight
-local f,q,al=cp(c,s.token)
+local f,q,al=co(c,s.token)
 
 e("HDEL",c.state,"#")
-local ah,ay=fg(c)
-if#ah+#ay>0 then
-fh(c,ah,ay)
-f,q,al=cp(c,s.token)
+local ah,az=fh(c)
+if#ah+#az>0 then
+fi(c,ah,az)
+f,q,al=co(c,s.token)
 end
-local x={hc(c,s.token,s.ttlMillis,ab,f,q,al)}
+local x={hd(c,s.token,s.ttlMillis,ab,f,q,al)}
 if x[1]=="Outcome"and#x[3]>65536 then return{"Stored",x[2]}end
 return x
 end`]
@@ -1166,32 +1166,32 @@ end
 return ak
 end`]
 
-const $isRedisFull: Binding.Part = ["run", 22, `local function hu(fo)
-local hv=redis.pcall("ZADD",fo,"XX","0","")
-return type(hv)=="table"and string.sub(hv.err,1,3)=="OOM"
+const $isRedisFull: Binding.Part = ["run", 22, `local function hv(fp)
+local db=redis.pcall("ZADD",fp,"XX","0","")
+return type(db)=="table"and string.sub(db.err,1,3)=="OOM"
 end`]
 
 const $call: Binding.Part = ["server", 4, `local e=redis.call`]
 
-const $stamp: Binding.Part = ["server", 7, `local el=e("TIME")`]
+const $stamp: Binding.Part = ["server", 7, `local en=e("TIME")`]
 
-const $nowMicros: Binding.Part = ["server", 8, `local cf=el[1]*1000000+el[2]`]
+const $nowMicros: Binding.Part = ["server", 8, `local cs=en[1]*1000000+en[2]`]
 
-const $now: Binding.Part = ["server", 9, `local h=(cf-cf%1000)/1000`]
+const $now: Binding.Part = ["server", 9, `local h=(cs-cs%1000)/1000`]
 
 const $texts: Binding.Part = ["server", 12, `local ib={}`]
 
 const $text: Binding.Part = ["server", 15, `local function w(ae)
-local cs=ib[ae]or string.format("%.0f",ae)
-ib[ae]=cs
-return cs
+local cr=ib[ae]or string.format("%.0f",ae)
+ib[ae]=cr
+return cr
 end`]
 
-const $microDigits: Binding.Part = ["server", 22, `local bc=el[1]..string.sub("00000"..el[2],-6)`]
+const $microDigits: Binding.Part = ["server", 22, `local ct=en[1]..string.sub("00000"..en[2],-6)`]
 
-const $nowDigits: Binding.Part = ["server", 23, `local ap=string.sub(bc,1,-4)`]
+const $nowDigits: Binding.Part = ["server", 23, `local ap=string.sub(ct,1,-4)`]
 
-const $wordsOf: Binding.Part = ["server", 30, `local function dq(error)
+const $wordsOf: Binding.Part = ["server", 30, `local function ds(error)
 local ic=type(error)=="table"and error.err or tostring(error)
 
 
@@ -1199,45 +1199,45 @@ if string.find(ic,"READONLY ")then e("HDEL",KEYS[1],"")end
 return ic
 end`]
 
-const $attempt: Binding.Part = ["server", 39, `local function dy(fb,...)
-local dw,bf=pcall(fb,...)
-if dw then return bf end
-return{"Failed",dq(bf)}
+const $attempt: Binding.Part = ["server", 39, `local function ea(fc,...)
+local dy,bf=pcall(fc,...)
+if dy then return bf end
+return{"Failed",ds(bf)}
 end`]
 
-const $reached: Binding.Part = ["settle", 9, `local gc={}`]
+const $reached: Binding.Part = ["settle", 9, `local gd={}`]
 
-const $isReachable: Binding.Part = ["settle", 10, `local function hs(k)
-if gc[k]==nil then
+const $isReachable: Binding.Part = ["settle", 10, `local function ht(k)
+if gd[k]==nil then
 local cc=string.sub(k,-1)=="~"or redis.pcall("PUBSUB","NUMSUB",k)
-gc[k]=type(cc)~="table"or cc.err~=nil or cc[2]>0
+gd[k]=type(cc)~="table"or cc.err~=nil or cc[2]>0
 end
-return gc[k]
+return gd[k]
 end`]
 
-const $leaver: Binding.Part = ["settle", 19, `local cz=""`]
+const $leaver: Binding.Part = ["settle", 19, `local da=""`]
 
 const $told: Binding.Part = ["settle", 26, `local ao={}`]
 
-const $tellToken: Binding.Part = ["settle", 27, `local function eh(k,ka,b,cs)
+const $tellToken: Binding.Part = ["settle", 27, `local function ej(k,ka,b,cr)
 ao[#ao+1]=k
-ao[#ao+1]='["'..ka..'","'..b..'","'..cs..'"]'
+ao[#ao+1]='["'..ka..'","'..b..'","'..cr..'"]'
 end`]
 
-const $publishTold: Binding.Part = ["settle", 35, `local function ct(bq)
+const $publishTold: Binding.Part = ["settle", 35, `local function cu(bq)
 if#ao==0 then return end
-local id,gd={},{}
+local id,ge={},{}
 for u=1,#ao,2 do
 local k,bj=ao[u],id[ao[u]]
 if not bj or#bj==64 then
 bj={inbox=k}
-id[k],gd[#gd+1]=bj,bj
+id[k],ge[#ge+1]=bj,bj
 end
 bj[#bj+1]=ao[u+1]
 end
-for l,bj in ipairs(gd)do
+for l,bj in ipairs(ge)do
 local ie='{"v":1,"events":['..table.concat(bj,",").."]}"
-if bj.inbox==cz then
+if bj.inbox==da then
 bq[#bq+1]={"Told",ie}
 else
 redis.pcall("PUBLISH",bj.inbox,ie)
@@ -1245,7 +1245,7 @@ end
 end
 end`]
 
-const $sweepOrder: Binding.Part = ["settle", 58, `local function gg(a)
+const $sweepOrder: Binding.Part = ["settle", 58, `local function gh(a)
 
 
 local function ig(au)
@@ -1253,8 +1253,8 @@ local i=e("ZRANGEBYSCORE",a.order,au,au+1000000000000000,"WITHSCORES","LIMIT",0,
 for u=1,#i,2 do
 local b,d=i[u],i[u+1]-au
 if d>h or u>2*64 then return(u-1)/2,d end
-local f,l,l,m=cv(a,b)
-cg(a,b,f,m)
+local f,l,l,n=cw(a,b)
+cf(a,b,f,n)
 end
 return#i/2,nil
 end
@@ -1264,221 +1264,221 @@ end
 local function kb(bu)
 local bg,ar=0,nil
 for l,b in ipairs(e("ZRANGEBYSCORE",a.order,0,4000000000000000,"LIMIT",0,bu))do
-local f,d=cv(a,b)
+local f,d=cw(a,b)
 if d and d>h then
 ar=math.min(ar or d,d)
 else
-cg(a,b,f)
+cf(a,b,f)
 bg=bg+1
 end
 end
 return bg,bg==bu and h or ar
 end
 
-local bg,em=ig(4000000000000000)
+local bg,eo=ig(4000000000000000)
 local l,kc=ig(6000000000000000)
-local ea,kd=kb(64-bg)
+local ec,kd=kb(64-bg)
 
-if not em then a.others=0 end
-local ar=math.min(em or math.huge,kc or math.huge,kd or math.huge)
+if not eo then a.others=0 end
+local ar=math.min(eo or math.huge,kc or math.huge,kd or math.huge)
 a.sweepAt=ar<math.huge and w(ar)or"0"
-fv(a,h)
-bl(a)
-return bg+ea,em and em<=h
+fw(a,h)
+bm(a)
+return bg+ec,eo and eo<=h
 end`]
 
-const $seeToFirst: Binding.Part = ["settle", 101, `local function ke(a,b,cj,cd)
-local f,d,l,m,j=cv(a,b)
+const $seeToFirst: Binding.Part = ["settle", 101, `local function ke(a,b,ci,cd)
+local f,d,l,n,j=cw(a,b)
 if f~="w"then
 
 a.first=nil
 e("ZREM",a.order,b)
 return 0
 elseif d<=h then
-cg(a,b,f)
+cf(a,b,f)
 return 0
 end
 local l,af,k,l,ai=cb(j)
-local ih=(af=="1"or k==cz)and not cd[b]
-if tonumber(m)>tonumber(a.limit)then
+local ih=(af=="1"or k==da)and not cd[b]
+if tonumber(n)>tonumber(a.limit)then
 
-cg(a,b,f)
-eh(k,"overlimit",b,a.limit)
+cf(a,b,f)
+ej(k,"overlimit",b,a.limit)
 return 0
-elseif tonumber(m)>cj then
+elseif tonumber(n)>ci then
 return nil
-elseif ih and k~=cz and not hs(k)then
+elseif ih and k~=da and not ht(k)then
 
 by(a,b,6000000000000000+d,d)
-bl(a)
+bm(a)
 return 0
 end
 
-ev(a,b,d+ai,m,j)
+ew(a,b,d+ai,n,j)
 if a.holder==b then
 a.first=nil
 e("ZREM",a.order,b)
 end
-if ih then eh(k,"granted",b,a.last)end
-return m
+if ih then ej(k,"granted",b,a.last)end
+return n
 end`]
 
-const $settleLock: Binding.Part = ["settle", 139, `local function db(a,cd)
+const $settleLock: Binding.Part = ["settle", 139, `local function dd(a,cd)
 local bg=0
-if a.holder~=""and a.held==0 then cg(a,a.holder)end
-if a.sweepAt~="0"and tonumber(a.sweepAt)<=h then bg,a.isUnsettled=gg(a)end
-local cj=es(a)
-while cj>0 and a.sweepAt~="0"do
-local ej,ba=hn(a)
-if not ej then
+if a.holder~=""and a.held==0 then cf(a,a.holder)end
+if a.sweepAt~="0"and tonumber(a.sweepAt)<=h then bg,a.isUnsettled=gh(a)end
+local ci=et(a)
+while ci>0 and a.sweepAt~="0"do
+local el,bb=ho(a)
+if not el then
 
 a.sweepAt,a.others="0",0
-bl(a)
-return es(a)
-elseif tonumber(ba)>=4000000000000000 then
-return cj
+bm(a)
+return et(a)
+elseif tonumber(bb)>=4000000000000000 then
+return ci
 elseif bg==64 then
 a.isUnsettled=true
 return 0
 else
 bg=bg+1
-local ii=ke(a,ej,cj,cd)
+local ii=ke(a,el,ci,cd)
 if not ii then return 0 end
-cj=cj-ii
+ci=ci-ii
 end
 end
-return cj
+return ci
 end`]
 
-const $acquire: Binding.Part = ["acquire", 99, `local function ki(an,b,q,ad,bb,de,af,k,ab,o)
+const $acquire: Binding.Part = ["acquire", 99, `local function ki(an,b,q,ad,bc,dg,af,k,ab,m)
 if h>=q then return"Late"end
 local j=" "..af.." "..k.." "..ab
 local d,i=h+ad,{}
 if#af>1 then d=d+string.sub(af,3)end
 
-if o~="0"and bo>o/1000 and string.sub(o,1,1)~="-"then o="0"end
-if o+0>=0 and bo<=h then
+if m~="0"and bl>m/1000 and string.sub(m,1,1)~="-"then m="0"end
+if m+0>=0 and bl<=h then
 local bh
-bh,i=ik(an,b,d,j,o=="0"and bc or o)
+bh,i=ik(an,b,d,j,m=="0"and ct or m)
 if bh then return"Granted",ad,bh end
-local gh=de and im(an[1],b,bb,j,i[1])
-if gh then return unpack(gh)end
+local gi=dg and im(an[1],b,bc,j,i[1])
+if gi then return unpack(gi)end
 end
 
-local p,ck,bk,cl,er,cm={},{},{},false,false,true
+local p,cj,bk,ck,es,cl={},{},{},false,false,true
 for g,ag in ipairs(an)do
-local a=cn(ag.keys,b,i[g])
+local a=cm(ag.keys,b,i[g])
 p[g]=a
-cl=cl or a.entry or a.holder==b
-er=er or a.limit~=ag.limit
+ck=ck or a.entry or a.holder==b
+es=es or a.limit~=ag.limit
 end
 
-if cl then
+if ck then
 local io=string.sub(af,1,1)=="1"
-local x=ij(p,b,ad,bb,io,bk)
-ct()
-if#bk>0 then return"Noted",bk,ck,x end
+local x=ij(p,b,ad,bc,io,bk)
+cu()
+if#bk>0 then return"Noted",bk,cj,x end
 return unpack(x)
 end
 
-if er then
-for g,a in ipairs(p)do il(a,g-1,an[g].limit,ck)end
+if es then
+for g,a in ipairs(p)do il(a,g-1,an[g].limit,cj)end
 end
 for l,a in ipairs(p)do
-a.free=es(a)
-cm=cm and not et(a)and(a.sweepAt=="0"or a.free<=0 or not gi(a))
+a.free=et(a)
+cl=cl and not eu(a)and(a.sweepAt=="0"or a.free<=0 or not gj(a))
 end
-if not cm then
+if not cl then
 for g,a in ipairs(p)do
-a.free=db(a,{})
+a.free=dd(a,{})
 if a.isUnsettled then bk[#bk+1]=g-1 end
 end
-ct()
+cu()
 end
-if string.sub(o,1,1)=="-"then
+if string.sub(m,1,1)=="-"then
 
 for l,a in ipairs(p)do a.free=a.limit-a.others-a.held end
 end
-local eu,x=true
-for g,a in ipairs(p)do eu=eu and a.free>=tonumber(an[g].permits)end
+local ev,x=true
+for g,a in ipairs(p)do ev=ev and a.free>=tonumber(an[g].permits)end
 
-if eu then
+if ev then
 local bh={}
 for g,a in ipairs(p)do
-ev(a,b,d,an[g].permits,an[g].limit..j,o~="0"and math.abs(o))
+ew(a,b,d,an[g].permits,an[g].limit..j,m~="0"and math.abs(m))
 bh[g]=a.last
 end
 x={"Granted",ad,bh}
-elseif de and p[1].isVersion1 then
+elseif dg and p[1].isVersion1 then
 
-x={"Waiting",math.min(bb,3000),p[1].last,0,dx(p[1])}
-elseif de then
-local a,ag,bi=p[1],an[1],h+bb
+x={"Waiting",math.min(bc,3000),p[1].last,0,dz(p[1])}
+elseif dg then
+local a,ag,bi=p[1],an[1],h+bc
 a.place=w(a.place+1)
-local df=gj(a,a.place)
-by(a,b,a.place,bi,df>0)
+local dh=gk(a,a.place)
+by(a,b,a.place,bi,dh>0)
 bz(a,b,"w",bi,a.place,ag.permits,ag.limit..j)
-x={"Waiting",bb,a.last,df,dx(a)}
+x={"Waiting",bc,a.last,dh,dz(a)}
 else
-local ew={}
+local ex={}
 for g,a in ipairs(p)do
-if a.free<tonumber(an[g].permits)then ew[#ew+1]={"Blocker",g-1,dx(a)}end
-if a.isChanged then bl(a)end
+if a.free<tonumber(an[g].permits)then ex[#ex+1]={"Blocker",g-1,dz(a)}end
+if a.isChanged then bm(a)end
 end
-x={"Refused",ew}
+x={"Refused",ex}
 end
-if#bk+#ck>0 then return"Noted",bk,ck,x end
+if#bk+#cj>0 then return"Noted",bk,cj,x end
 return unpack(x)
 end`]
 
-const $finish: Binding.Part = ["finish", 43, `local function kj(c,b,q,iw,at,ax)
-local f,cy=cp(c,b)
+const $finish: Binding.Part = ["finish", 43, `local function kj(c,b,q,iw,at,ay)
+local f,cz=co(c,b)
 if f=="d"then return"Accepted"end
 if f~="l"or c.leader~=b then return"Superseded"end
 if at>0 and e("HGET",c.state,"#unkept")==b then at=0 end
-local gv,ea,ff=fg(c)
-if#gv+#ea>0 then fh(c,gv,ea)end
-local bs=gw(c)
+local gw,ec,fg=fh(c)
+if#gw+#ec>0 then fi(c,gw,ec)end
+local bs=gx(c)
 
 e("HDEL",c.state,"#leader","#ends","#ttl","#about")
 
-local dz=#bs>0 and h+iw or 0
-local d=math.max(tonumber(cy),q,h+at,dz)
-if d>c.till then cr(c,d)end
-local gx=#bs>0 or at>0
-if gx then e("HSET",c.outcomes,b,ax)end
+local eb=#bs>0 and h+iw or 0
+local d=math.max(tonumber(cz),q,h+at,eb)
+if d>c.till then cq(c,d)end
+local gy=#bs>0 or at>0
+if gy then e("HSET",c.outcomes,b,ay)end
 local r=w(d)
-local ah,cq={r,b},{b,"d "..cy.." "..ap}
-if#bs>0 then iu(c,bs,b,dz,ax,ah,cq)end
+local ah,cp={r,b},{b,"d "..cz.." "..ap}
+if#bs>0 then iu(c,bs,b,eb,ay,ah,cp)end
 if at>0 then e("HSET",c.state,"#kept",b,"#keep",w(at))end
 for am=1,#ah,1000 do
-local gy=math.min(#ah,am+1000-1)
-r=fi(c.marks,r,unpack(ah,am,gy))
-e("HSET",c.state,unpack(cq,am,gy))
+local gz=math.min(#ah,am+1000-1)
+r=fj(c.marks,r,unpack(ah,am,gz))
+e("HSET",c.state,unpack(cp,am,gz))
 end
 
 e("PEXPIREAT",c.state,r)
-if gx or ff>0 then e("PEXPIREAT",c.outcomes,r)end
-if#bs>0 then fj()end
+if gy or fg>0 then e("PEXPIREAT",c.outcomes,r)end
+if#bs>0 then fk()end
 return"Accepted"
 end`]
 
-const $join: Binding.Part = ["join", 29, `local function kk(c,b,ad,q,k,fs,at,ab)
+const $join: Binding.Part = ["join", 29, `local function kk(c,b,ad,q,k,ft,at,ab)
 if q-h<=0 then return"Late"end
-if fs~=""then
+if ft~=""then
 
-local f,cy=cp(c,fs)
-if f=="l"or f=="f"then ec(c,fs,tonumber(cy))end
+local f,cz=co(c,ft)
+if f=="l"or f=="f"then ee(c,ft,tonumber(cz))end
 end
-local f,cy,al=fk(c,b)
-if f then return hc(c,b,ad,ab,f,cy,al)end
+local f,cz,al=fl(c,b)
+if f then return hd(c,b,ad,ab,f,cz,al)end
 if c.kept and at>0 then
-local ax=jf(c,at)
-if ax then return"Kept",ax end
+local ay=jf(c,at)
+if ay then return"Kept",ay end
 end
 if c.ends>h then
 local d=h+ad
-if d>c.till then cr(c,d)end
+if d>c.till then cq(c,d)end
 
 local ji=e("EXISTS",c.followers)==1
 e("ZADD",c.followers,w(d),b)
@@ -1489,11 +1489,11 @@ end
 
 local ce=e("EXISTS",c.state,c.followers,c.marks,c.outcomes)==0
 if not ce then
-fl(c)
-if c.leader then ha(c)end
-ce=cr(c,h+2*ad)
+fm(c)
+if c.leader then hb(c)end
+ce=cq(c,h+2*ad)
 end
-return hb(c,ce,b,q,ad,ab)
+return hc(c,ce,b,q,ad,ab)
 end`]
 
 const $leave: Binding.Part = ["leave", 60, `local function kh(p,k,ac)
@@ -1501,24 +1501,24 @@ local i
 if#ac==1 and ac[1].time==0 then
 local aj,b=p[1].record,ac[1].token
 i=redis.pcall("HMGET",aj,"#","#1",b)
-if hf(aj,b,i)then return{ {"Holder"} }end
+if hg(aj,b,i)then return{ {"Holder"} }end
 local y=jl(p[1],k,b,i)
 if y then return y end
 elseif#ac>1 and jk(ac)then
 
-local l,y=hh(p.firstKey or 1,#p,ac[1].token)
+local l,y=hi(p.firstKey or 1,#p,ac[1].token)
 if y then return y end
 end
-local ch,y,cm=gr(p,ac,i),{},true
+local cg,y,cl=gs(p,ac,i),{},true
 for g,s in ipairs(ac)do
-y[g]=fa(ch,s,jj,s.token,s.time)
+y[g]=fb(cg,s,jj,s.token,s.time)
 
-if y[g][1]=="Holder"or y[g][1]=="Waiter"then cz=k end
-local a=ch[s.lock+1]
-if a.record then cm=cm and not a.isQueued and not et(a)end
+if y[g][1]=="Holder"or y[g][1]=="Waiter"then da=k end
+local a=cg[s.lock+1]
+if a.record then cl=cl and not a.isQueued and not eu(a)end
 end
-if not cm then
-for l,dr in ipairs(gs(ch,ac,y,{}))do y[#y+1]=dr end
+if not cl then
+for l,dt in ipairs(gt(cg,ac,y,{}))do y[#y+1]=dt end
 end
 return y
 end`]
@@ -1541,13 +1541,13 @@ export interface AcquireInput {
 /** Grants all claims or none. With `wait`, which needs a single claim, it queues a token that cannot be granted. A known token is answered like a renewal, so a copy of the command changes nothing. From `notAfter` on it refuses (R3). */
 export const acquire = Binding.script({
   name: "acquire",
-  sha: "85255c7bd6d6d2b3bad1332ce0300bf0288124d1",
+  sha: "3504bd789b31565de3f6a8dfbf11296909b367c8",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["acquire", 99, `local b,q,ad,bb,de,af,k,ab,o=ARGV[1],ARGV[2]+0,ARGV[3]+0,ARGV[4]+0,ARGV[5] == "1",ARGV[6],ARGV[7],ARGV[8],ARGV[9]
+    ["acquire", 99, `local b,q,ad,bc,dg,af,k,ab,m=ARGV[1],ARGV[2]+0,ARGV[3]+0,ARGV[4]+0,ARGV[5] == "1",ARGV[6],ARGV[7],ARGV[8],ARGV[9]
 local an={}
 for g,s in ipairs(cjson.decode(ARGV[10])) do an[g]={keys={record=KEYS[g*2-1],order=KEYS[g*2]},permits=s[1],limit=s[2]} end`],
     $nowMicros,
@@ -1561,43 +1561,43 @@ if#af>1 then d=d+string.sub(af,3)end
     $isStill,
     $readNote,
     $shutUntil,
-    ["acquire", 105, `if o~="0"and bo>o/1000 and string.sub(o,1,1)~="-"then o="0"end
+    ["acquire", 105, `if m~="0"and bl>m/1000 and string.sub(m,1,1)~="-"then m="0"end
 `],
     $texts,
-    ["acquire", 106, `if o+0>=0 and bo<=h then
+    ["acquire", 106, `if m+0>=0 and bl<=h then
 local bh
 `],
     $text,
     $holdNew,
     $readFree,
     $holdAlone,
-    ["acquire", 108, `bh,i=ik(an,b,d,j,o=="0"and bc or o)
+    ["acquire", 108, `bh,i=ik(an,b,d,j,m=="0"and ct or m)
 if bh then return cjson.encode({ap,"Granted",ad,bh})end
 `],
     $readHeld,
     $queueBehind,
-    ["acquire", 110, `local gh=de and im(an[1],b,bb,j,i[1])
-if gh then return cjson.encode({ap,unpack(gh)})end
+    ["acquire", 110, `local gi=dg and im(an[1],b,bc,j,i[1])
+if gi then return cjson.encode({ap,unpack(gi)})end
 end
 
-local p,ck,bk,cl,er,cm={},{},{},false,false,true
+local p,cj,bk,ck,es,cl={},{},{},false,false,true
 `],
     $version1Key,
     $version1Holders,
     $readVersion1,
     $openLock,
     ["acquire", 115, `for g,ag in ipairs(an)do
-local a=cn(ag.keys,b,i[g])
+local a=cm(ag.keys,b,i[g])
 p[g]=a
-cl=cl or a.entry or a.holder==b
-er=er or a.limit~=ag.limit
+ck=ck or a.entry or a.holder==b
+es=es or a.limit~=ag.limit
 end
 
 `],
     $leaver,
     $told,
     $reached,
-    ["acquire", 122, `if cl then
+    ["acquire", 122, `if ck then
 local io=string.sub(af,1,1)=="1"
 `],
     $readToken,
@@ -1623,15 +1623,15 @@ local io=string.sub(af,1,1)=="1"
     $firstEnd,
     $answerToken,
     $acquireAgain,
-    ["acquire", 124, `local x=ij(p,b,ad,bb,io,bk)
+    ["acquire", 124, `local x=ij(p,b,ad,bc,io,bk)
 `],
     $publishTold,
-    ["acquire", 125, `ct()
-if#bk>0 then return cjson.encode({ap,"Noted",bk,ck,x})end
+    ["acquire", 125, `cu()
+if#bk>0 then return cjson.encode({ap,"Noted",bk,cj,x})end
 return cjson.encode({ap,unpack(x)})
 end
 
-if er then
+if es then
 `],
     $readToken,
     $writeLock,
@@ -1640,7 +1640,7 @@ if er then
     $outlive,
     $sweepOrder,
     $setLimit,
-    ["acquire", 131, `for g,a in ipairs(p)do il(a,g-1,an[g].limit,ck)end
+    ["acquire", 131, `for g,a in ipairs(p)do il(a,g-1,an[g].limit,cj)end
 end
 `],
     $freePermits,
@@ -1648,10 +1648,10 @@ end
     $firstInOrder,
     $isQueued,
     ["acquire", 133, `for l,a in ipairs(p)do
-a.free=es(a)
-cm=cm and not et(a)and(a.sweepAt=="0"or a.free<=0 or not gi(a))
+a.free=et(a)
+cl=cl and not eu(a)and(a.sweepAt=="0"or a.free<=0 or not gj(a))
 end
-if not cm then
+if not cl then
 `],
     $writeLock,
     $forgetToken,
@@ -1668,21 +1668,21 @@ if not cm then
     $seeToFirst,
     $settleLock,
     ["acquire", 138, `for g,a in ipairs(p)do
-a.free=db(a,{})
+a.free=dd(a,{})
 if a.isUnsettled then bk[#bk+1]=g-1 end
 end
 `],
     $publishTold,
-    ["acquire", 142, `ct()
+    ["acquire", 142, `cu()
 end
-if string.sub(o,1,1)=="-"then
+if string.sub(m,1,1)=="-"then
 
 for l,a in ipairs(p)do a.free=a.limit-a.others-a.held end
 end
-local eu,x=true
-for g,a in ipairs(p)do eu=eu and a.free>=tonumber(an[g].permits)end
+local ev,x=true
+for g,a in ipairs(p)do ev=ev and a.free>=tonumber(an[g].permits)end
 
-if eu then
+if ev then
 local bh={}
 `],
     $text,
@@ -1692,30 +1692,30 @@ local bh={}
     $writeToken,
     $holdLock,
     ["acquire", 153, `for g,a in ipairs(p)do
-ev(a,b,d,an[g].permits,an[g].limit..j,o~="0"and math.abs(o))
+ew(a,b,d,an[g].permits,an[g].limit..j,m~="0"and math.abs(m))
 bh[g]=a.last
 end
 x={"Granted",ad,bh}
-elseif de and p[1].isVersion1 then
+elseif dg and p[1].isVersion1 then
 
 `],
     $readToken,
     $parseAbout,
     $firstEnd,
-    ["acquire", 160, `x={"Waiting",math.min(bb,3000),p[1].last,0,dx(p[1])}
-elseif de then
-local a,ag,bi=p[1],an[1],h+bb
+    ["acquire", 160, `x={"Waiting",math.min(bc,3000),p[1].last,0,dz(p[1])}
+elseif dg then
+local a,ag,bi=p[1],an[1],h+bc
 `],
     $text,
     ["acquire", 163, `a.place=w(a.place+1)
 `],
     $countBefore,
-    ["acquire", 164, `local df=gj(a,a.place)
+    ["acquire", 164, `local dh=gk(a,a.place)
 `],
     $writeLock,
     $outlive,
     $placeToken,
-    ["acquire", 165, `by(a,b,a.place,bi,df>0)
+    ["acquire", 165, `by(a,b,a.place,bi,dh>0)
 `],
     $writeToken,
     ["acquire", 166, `bz(a,b,"w",bi,a.place,ag.permits,ag.limit..j)
@@ -1723,21 +1723,21 @@ local a,ag,bi=p[1],an[1],h+bb
     $readToken,
     $parseAbout,
     $firstEnd,
-    ["acquire", 167, `x={"Waiting",bb,a.last,df,dx(a)}
+    ["acquire", 167, `x={"Waiting",bc,a.last,dh,dz(a)}
 else
-local ew={}
+local ex={}
 `],
     $readToken,
     $parseAbout,
     $firstEnd,
     $writeLock,
     ["acquire", 170, `for g,a in ipairs(p)do
-if a.free<tonumber(an[g].permits)then ew[#ew+1]={"Blocker",g-1,dx(a)}end
-if a.isChanged then bl(a)end
+if a.free<tonumber(an[g].permits)then ex[#ex+1]={"Blocker",g-1,dz(a)}end
+if a.isChanged then bm(a)end
 end
-x={"Refused",ew}
+x={"Refused",ex}
 end
-if#bk+#ck>0 then return cjson.encode({ap,"Noted",bk,ck,x})end
+if#bk+#cj>0 then return cjson.encode({ap,"Noted",bk,cj,x})end
 return cjson.encode({ap,unpack(x)})`]
   ],
   keys: (input: AcquireInput) => {
@@ -1764,36 +1764,36 @@ export interface AgeInput {
 /** Notes how long a process has watched this server, unless another process has watched it for longer. Returns the note. */
 export const age = Binding.script({
   name: "age",
-  sha: "9965fc455b015a44b2b065035f47b8698a7bc590",
+  sha: "cc7d5783f242f7b85641326deef4f31f37216598",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["age", 24, `local n,aw,bp,co,ca,cu,gk={note=KEYS[1]},ARGV[1],ARGV[2],ARGV[3],ARGV[4],ARGV[5]+0,ARGV[6] == "1"`],
+    ["age", 24, `local o,ax,bp,cn,ca,cv,gl={note=KEYS[1]},ARGV[1],ARGV[2],ARGV[3],ARGV[4],ARGV[5]+0,ARGV[6] == "1"`],
     $isStill,
-    ["age", 25, `local gl=ex(aw,bp,co)
-local dg,gm=e("INFO","server"),e("INFO","replication")
+    ["age", 25, `local gm=ey(ax,bp,cn)
+local di,gn=e("INFO","server"),e("INFO","replication")
 `],
     $readNote,
-    ["age", 27, `local ey,gn,go,ip=gp(n.note)
-if ey and ex(ey,gn,"")then
-if not gl or gk and ca~=go then cu=0 end
-aw,bp,ca,cu=ey,gn,go,math.max(ip,cu)
+    ["age", 27, `local ez,go,gp,ip=gq(o.note)
+if ez and ey(ez,go,"")then
+if not gm or gl and ca~=gp then cv=0 end
+ax,bp,ca,cv=ez,go,gp,math.max(ip,cv)
 else
-if not gl or gk then cu=0 end
-aw=string.match(dg,"run_id:(%w+)")
-bp=string.match(gm,"master_replid2:(%w+)")or"0"
-ca=bc
+if not gm or gl then cv=0 end
+ax=string.match(di,"run_id:(%w+)")
+bp=string.match(gn,"master_replid2:(%w+)")or"0"
+ca=ct
 end
 
 `],
     $texts,
     $text,
-    ["age", 38, `redis.pcall("HSET",n.note,"age",aw.." "..bp.." "..ca.." "..w(cu))
-local iq=string.match(dg,"uptime_in_seconds:(%-?%d+)")or 0
-co=string.match(gm,"master_replid:(%w+)")or""
-return cjson.encode({ap,"Age",aw,bp,co,ca,cu,math.max(0,1000*iq)})`]
+    ["age", 38, `redis.pcall("HSET",o.note,"age",ax.." "..bp.." "..ca.." "..w(cv))
+local iq=string.match(di,"uptime_in_seconds:(%-?%d+)")or 0
+cn=string.match(gn,"master_replid:(%w+)")or""
+return cjson.encode({ap,"Age",ax,bp,cn,ca,cv,math.max(0,1000*iq)})`]
   ],
   keys: (input: AgeInput) => [...input.keys],
   args: (input) => [input.run, input.former, input.history, input.mark, Math.ceil(input.watchedMillis), input.losesWithData ? 1 : 0],
@@ -1807,19 +1807,19 @@ export interface DropKeptInput {
 /** Deletes the cached outcome, and prevents the present run from caching one, because it may have begun before the data changed. The followers of that run still get its outcome. */
 export const dropKept = Binding.script({
   name: "dropKept",
-  sha: "8efff63e4a4af2bb92d7fec4975e646f257e12ca",
+  sha: "fb762925bb0fba0447e1f450d7869ea24a5518db",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
     ["dropKept", 4, `local c={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]}`],
-    ["dropKept", 5, `local dh,br=unpack(e("HMGET",c.state,"#leader","#kept"))
+    ["dropKept", 5, `local dj,br=unpack(e("HMGET",c.state,"#leader","#kept"))
 
 e("HLEN",c.outcomes)
 e("HDEL",c.state,"#kept","#keep")
 if br then e("HDEL",c.outcomes,br)end
-if dh then e("HSET",c.state,"#unkept",dh)end`],
+if dj then e("HSET",c.state,"#unkept",dj)end`],
     ["dropKept", 5, `return cjson.encode({ap})`]
   ],
   keys: (input: DropKeptInput) => [...input.flight],
@@ -1835,7 +1835,7 @@ export interface FetchInput {
 /** Reads the outcome for a token that has followed, of any size. Changes nothing. */
 export const fetch = Binding.script({
   name: "fetch",
-  sha: "bc89513a054bf1bea3748c1376f512041db003dd",
+  sha: "3bb8a51fa68f686430af8d95fec6fc6713a488c8",
   parts: [
     $call,
     $stamp,
@@ -1846,10 +1846,10 @@ export const fetch = Binding.script({
     $readFlight,
     $refuseForeign,
     $openFlight,
-    ["fetch", 6, `local f,l,al=cp(c,b)
+    ["fetch", 6, `local f,l,al=co(c,b)
 if f=="o"then`],
     $readOutcome,
-    ["fetch", 7, `return{ap,gu(c,al)}end
+    ["fetch", 7, `return{ap,gv(c,al)}end
 return{ap,"Gone"}`]
   ],
   keys: (input: FetchInput) => [...input.flight],
@@ -1870,29 +1870,29 @@ export interface FinishInput {
 /** Ends the flight, and notifies the followers, which can read the payload for a while. A copy finds the mark of the first command, and has the same answer (R33). */
 export const finish = Binding.script({
   name: "finish",
-  sha: "a4a9a208fe76ff65d7633337526045b299944d69",
+  sha: "f5a6b6d61a8346d1aa454d86dc4c0ead02d0d736",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["finish", 43, `local c,b,q,iw,at,ax={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1],ARGV[2]+0,ARGV[3]+0,ARGV[4]+0,ARGV[5]`],
+    ["finish", 43, `local c,b,q,iw,at,ay={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1],ARGV[2]+0,ARGV[3]+0,ARGV[4]+0,ARGV[5]`],
     $partOf,
     $readFlight,
     $refuseForeign,
     $openFlight,
-    ["finish", 44, `local f,cy=cp(c,b)
+    ["finish", 44, `local f,cz=co(c,b)
 if f=="d"then return cjson.encode({ap,"Accepted"})end
 if f~="l"or c.leader~=b then return cjson.encode({ap,"Superseded"})end
 if at>0 and e("HGET",c.state,"#unkept")==b then at=0 end
 `],
     $findOver,
-    ["finish", 48, `local gv,ea,ff=fg(c)
+    ["finish", 48, `local gw,ec,fg=fh(c)
 `],
     $nowMicros,
     $now,
     $texts,
-    ["finish", 49, `if#gv+#ea>0 then`],
+    ["finish", 49, `if#gw+#ec>0 then`],
     $readPart,
     $lastOf,
     $text,
@@ -1901,47 +1901,47 @@ if at>0 and e("HGET",c.state,"#unkept")==b then at=0 end
     $buryPart,
     $removePart,
     $sweepFlight,
-    ["finish", 49, `fh(c,gv,ea)end
+    ["finish", 49, `fi(c,gw,ec)end
 `],
     $livingFollowers,
-    ["finish", 50, `local bs=gw(c)
+    ["finish", 50, `local bs=gx(c)
 
 e("HDEL",c.state,"#leader","#ends","#ttl","#about")
 
-local dz=#bs>0 and h+iw or 0
-local d=math.max(tonumber(cy),q,h+at,dz)
+local eb=#bs>0 and h+iw or 0
+local d=math.max(tonumber(cz),q,h+at,eb)
 if d>c.till then`],
     $lastOf,
     $text,
     $raise,
-    ["finish", 56, `cr(c,d)end
-local gx=#bs>0 or at>0
-if gx then e("HSET",c.outcomes,b,ax)end
+    ["finish", 56, `cq(c,d)end
+local gy=#bs>0 or at>0
+if gy then e("HSET",c.outcomes,b,ay)end
 `],
     $text,
     ["finish", 59, `local r=w(d)
-local ah,cq={r,b},{b,"d "..cy.." "..ap}
+local ah,cp={r,b},{b,"d "..cz.." "..ap}
 `],
     $outbox,
     ["finish", 61, `if#bs>0 then`],
     $tellPart,
     $tellOutcome,
     $serveFollowers,
-    ["finish", 61, `iu(c,bs,b,dz,ax,ah,cq)end
+    ["finish", 61, `iu(c,bs,b,eb,ay,ah,cp)end
 if at>0 then e("HSET",c.state,"#kept",b,"#keep",w(at))end
 `],
     $addDeadlines,
     ["finish", 63, `for am=1,#ah,1000 do
-local gy=math.min(#ah,am+1000-1)
-r=fi(c.marks,r,unpack(ah,am,gy))
-e("HSET",c.state,unpack(cq,am,gy))
+local gz=math.min(#ah,am+1000-1)
+r=fj(c.marks,r,unpack(ah,am,gz))
+e("HSET",c.state,unpack(cp,am,gz))
 end
 
 e("PEXPIREAT",c.state,r)
-if gx or ff>0 then e("PEXPIREAT",c.outcomes,r)end
+if gy or fg>0 then e("PEXPIREAT",c.outcomes,r)end
 if#bs>0 then`],
     $publish,
-    ["finish", 71, `fj()end
+    ["finish", 71, `fk()end
 return cjson.encode({ap,"Accepted"})`]
   ],
   keys: (input: FinishInput) => [...input.flight],
@@ -1966,26 +1966,26 @@ export interface JoinInput {
 /** Makes the token the leader if there is none, and a follower otherwise. A known token is answered like a renewal, so a copy of the command changes nothing. From `notAfter` on it refuses (R3). */
 export const join = Binding.script({
   name: "join",
-  sha: "a74daae677b5935e95046df966cbb750418a3dec",
+  sha: "144cd5bda06063338c05fd5389ca2d8848a7c7d6",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["join", 29, `local c,b,ad,q,k,fs,at,ab={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1],ARGV[2]+0,ARGV[3],ARGV[4],ARGV[5],ARGV[6]+0,ARGV[7]`],
+    ["join", 29, `local c,b,ad,q,k,ft,at,ab={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1],ARGV[2]+0,ARGV[3],ARGV[4],ARGV[5],ARGV[6]+0,ARGV[7]`],
     $nowMicros,
     $now,
     ["join", 30, `if q-h<=0 then return{ap,"Late"}end
 `],
     $texts,
-    ["join", 31, `if fs~=""then
+    ["join", 31, `if ft~=""then
 
 `],
     $partOf,
     $readFlight,
     $refuseForeign,
     $openFlight,
-    ["join", 33, `local f,cy=cp(c,fs)
+    ["join", 33, `local f,cz=co(c,ft)
 if f=="l"or f=="f"then`],
     $lastOf,
     $text,
@@ -1993,12 +1993,12 @@ if f=="l"or f=="f"then`],
     $addDeadlines,
     $buryPart,
     $removePart,
-    ["join", 34, `ec(c,fs,tonumber(cy))end
+    ["join", 34, `ee(c,ft,tonumber(cz))end
 end
 `],
     $partOf,
     $readFlight,
-    ["join", 36, `local f,cy,al=fk(c,b)
+    ["join", 36, `local f,cz,al=fl(c,b)
 if f then`],
     $lastOf,
     $text,
@@ -2012,12 +2012,12 @@ if f then`],
     $leadFlight,
     $readOutcome,
     $renewPart,
-    ["join", 37, `return{ap,hc(c,b,ad,ab,f,cy,al)}end
+    ["join", 37, `return{ap,hd(c,b,ad,ab,f,cz,al)}end
 if c.kept and at>0 then
 `],
     $readKept,
-    ["join", 39, `local ax=jf(c,at)
-if ax then return{ap,"Kept",ax}end
+    ["join", 39, `local ay=jf(c,at)
+if ay then return{ap,"Kept",ay}end
 end
 if c.ends>h then
 local d=h+ad
@@ -2025,7 +2025,7 @@ if d>c.till then`],
     $lastOf,
     $text,
     $raise,
-    ["join", 44, `cr(c,d)end
+    ["join", 44, `cq(c,d)end
 
 local ji=e("EXISTS",c.followers)==1
 `],
@@ -2040,7 +2040,7 @@ local ce=e("EXISTS",c.state,c.followers,c.marks,c.outcomes)==0
 if not ce then
 `],
     $refuseForeign,
-    ["join", 55, `fl(c)
+    ["join", 55, `fm(c)
 if c.leader then`],
     $readPart,
     $lastOf,
@@ -2050,18 +2050,18 @@ if c.leader then`],
     $buryPart,
     $removePart,
     $forgetLeader,
-    ["join", 56, `ha(c)end
+    ["join", 56, `hb(c)end
 `],
     $lastOf,
     $text,
     $raise,
-    ["join", 57, `ce=cr(c,h+2*ad)
+    ["join", 57, `ce=cq(c,h+2*ad)
 end
 `],
     $text,
     $countFollowers,
     $leadFlight,
-    ["join", 59, `return{ap,hb(c,ce,b,q,ad,ab)}`]
+    ["join", 59, `return{ap,hc(c,ce,b,q,ad,ab)}`]
   ],
   keys: (input: JoinInput) => [...input.flight],
   args: (input) => [input.token, Math.ceil(input.ttlMillis), Math.ceil(input.notAfter), input.inbox, input.gaveUp, Math.ceil(input.keepMillis), input.metadata],
@@ -2078,7 +2078,7 @@ export interface LeaveInput {
 /** Releases holders and cancels waiters: removes each token, then grants the permits that this frees. A tombstone prevents a late copy of an acquire from creating the token again (R15). A reservation keeps others out, although no process works under it. */
 export const leave = Binding.script({
   name: "leave",
-  sha: "c5c0579075bfadc394ca182fb400f4c53a82eae8",
+  sha: "0ceb40bfe6c8b095adf7c6b4e616b348499b49b8",
   parts: [
     $call,
     $stamp,
@@ -2108,7 +2108,7 @@ i=redis.pcall("HMGET",aj,"#","#1",b)
 `],
     $heldAlone,
     $leaveAlone,
-    ["leave", 65, `if hf(aj,b,i)then return cjson.encode({ap,{ {"Holder"} }})end
+    ["leave", 65, `if hg(aj,b,i)then return cjson.encode({ap,{ {"Holder"} }})end
 `],
     $readHeld,
     $isReachable,
@@ -2124,7 +2124,7 @@ elseif#ac>1 and jk(ac)then
     $heldAlone,
     $wordsOf,
     $leaveSeveral,
-    ["leave", 70, `local l,y=hh(p.firstKey or 1,#p,ac[1].token)
+    ["leave", 70, `local l,y=hi(p.firstKey or 1,#p,ac[1].token)
 if y then return cjson.encode({ap,y})end
 end
 `],
@@ -2135,7 +2135,7 @@ end
     $readVersion1,
     $openLock,
     $openAll,
-    ["leave", 73, `local ch,y,cm=gr(p,ac,i),{},true
+    ["leave", 73, `local cg,y,cl=gs(p,ac,i),{},true
 `],
     $stepOn,
     $readToken,
@@ -2152,13 +2152,13 @@ end
     $leaveLock,
     $isOver,
     ["leave", 74, `for g,s in ipairs(ac)do
-y[g]=fa(ch,s,jj,s.token,s.time)
+y[g]=fb(cg,s,jj,s.token,s.time)
 
-if y[g][1]=="Holder"or y[g][1]=="Waiter"then cz=k end
-local a=ch[s.lock+1]
-if a.record then cm=cm and not a.isQueued and not et(a)end
+if y[g][1]=="Holder"or y[g][1]=="Waiter"then da=k end
+local a=cg[s.lock+1]
+if a.record then cl=cl and not a.isQueued and not eu(a)end
 end
-if not cm then
+if not cl then
 `],
     $sweepOrder,
     $freePermits,
@@ -2169,7 +2169,7 @@ if not cm then
     $settleLock,
     $publishTold,
     $settleAll,
-    ["leave", 82, `for l,dr in ipairs(gs(ch,ac,y,{}))do y[#y+1]=dr end
+    ["leave", 82, `for l,dt in ipairs(gt(cg,ac,y,{}))do y[#y+1]=dt end
 end
 return cjson.encode({ap,y})`]
   ],
@@ -2192,7 +2192,7 @@ export interface LeaveFlightInput {
 /** Removes a token, and prevents a late copy of its join from restoring it until `buriedUntil`. If the token led, the followers are notified, and the first one that asks becomes the leader (R34). */
 export const leaveFlight = Binding.script({
   name: "leaveFlight",
-  sha: "cd38e53f4853275e005ca8599e8e617bc5ba6650",
+  sha: "268a1308be281b6855d46ee843a957b3f80d9a7c",
   parts: [
     $call,
     $stamp,
@@ -2203,17 +2203,17 @@ export const leaveFlight = Binding.script({
     $readFlight,
     $refuseForeign,
     $openFlight,
-    ["leaveFlight", 7, `local f,q=cp(c,b)
+    ["leaveFlight", 7, `local f,q=co(c,b)
 
 e("HDEL",c.state,"#")
 `],
     $findOver,
-    ["leaveFlight", 10, `local ah,ay=fg(c)
+    ["leaveFlight", 10, `local ah,az=fh(c)
 `],
     $nowMicros,
     $now,
     $texts,
-    ["leaveFlight", 11, `if#ah+#ay>0 then
+    ["leaveFlight", 11, `if#ah+#az>0 then
 `],
     $readPart,
     $lastOf,
@@ -2223,8 +2223,8 @@ e("HDEL",c.state,"#")
     $buryPart,
     $removePart,
     $sweepFlight,
-    ["leaveFlight", 12, `fh(c,ah,ay)
-f,q=cp(c,b)
+    ["leaveFlight", 12, `fi(c,ah,az)
+f,q=co(c,b)
 end
 if f and f~="l"and f~="f"then return cjson.encode({ap})end
 `],
@@ -2234,9 +2234,9 @@ if f and f~="l"and f~="f"then return cjson.encode({ap})end
     $livingFollowers,
     $readPart,
     $tellPart,
-    ["leaveFlight", 17, `for l,hk in ipairs(gw(c))do
-local fd,l,k=dk(c,hk)
-if fd then fe(k,"moved",hk)end
+    ["leaveFlight", 17, `for l,hl in ipairs(gx(c))do
+local fe,l,k=dm(c,hl)
+if fe then ff(k,"moved",hl)end
 end
 end
 `],
@@ -2246,13 +2246,13 @@ end
     $addDeadlines,
     $buryPart,
     $removePart,
-    ["leaveFlight", 22, `ec(c,b,tonumber(q or jm))
+    ["leaveFlight", 22, `ee(c,b,tonumber(q or jm))
 `],
     $closeFlight,
     ["leaveFlight", 23, `iy(c)
 `],
     $publish,
-    ["leaveFlight", 24, `fj()`],
+    ["leaveFlight", 24, `fk()`],
     ["leaveFlight", 24, `return cjson.encode({ap})`]
   ],
   keys: (input: LeaveFlightInput) => [...input.flight],
@@ -2269,58 +2269,58 @@ export interface LookInput {
 /** Reads the holders and the waiters, one part after the other. Tokens are secrets, so the reply has none (R19). */
 export const look = Binding.script({
   name: "look",
-  sha: "6c6c0b26fa509ec30692ee3811564071508237d1",
+  sha: "49ab14cf96327533edcc4c649b4d5cbad65a9c1a",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["look", 25, `local n,am={record=KEYS[1],order=KEYS[2]},ARGV[1]`],
+    ["look", 25, `local o,am={record=KEYS[1],order=KEYS[2]},ARGV[1]`],
     $nowMicros,
     $now,
     $version1Key,
     $version1Holders,
     $readVersion1,
     $openLock,
-    ["look", 26, `local a,ci,fx=cn(n,"",nil,true),{},0
-local function fy(d,ae,m,j)
+    ["look", 26, `local a,ch,fy=cm(o,"",nil,true),{},0
+local function fz(d,ae,n,j)
 `],
     $parseAbout,
     ["look", 28, `local t,l,k,ab,ai=cb(j)
-local ho=math.max(0,d-ai-h)
-local jq=d-h-ho
+local hp=math.max(0,d-ai-h)
+local jq=d-h-hp
 local br=k=="-"and 1 or 0
-ci[#ci+1]={"SeenHolder",ae,tonumber(m),t,ho,jq,br,ab}
+ch[#ch+1]={"SeenHolder",ae,tonumber(n),t,hp,jq,br,ab}
 end
 if a.isVersion1 then
-for l,aq in ipairs(hl(n,"50"))do
-fy(string.match(aq,"^(%d+) (%d+) (%d+) (.*)$"))
+for l,aq in ipairs(hm(o,"50"))do
+fz(string.match(aq,"^(%d+) (%d+) (%d+) (.*)$"))
 end
-return cjson.encode({ap,"Seen",a.limit,e("ZCARD",ef(n,"queue")),a.last,ci,""})
+return cjson.encode({ap,"Seen",a.limit,e("ZCARD",eh(o,"queue")),a.last,ch,""})
 end
 
 
-local ba,eg=string.match(am,"^(%d+) (%d+)$")
-if not ba and a.held>0 then fy(a.ends,a.fence,a.held,a.about)end
-ba,eg=ba or"0",eg or"0"
+local bb,ei=string.match(am,"^(%d+) (%d+)$")
+if not bb and a.held>0 then fz(a.ends,a.fence,a.held,a.about)end
+bb,ei=bb or"0",ei or"0"
 `],
     $texts,
     $text,
-    ["look", 45, `local au=e("ZRANGEBYSCORE",a.order,ba,"("..w(6000000000000000),"WITHSCORES","LIMIT",eg,"50")
-local aa,av,ak=au[#au],ba==au[#au]and tonumber(eg)or 0,{}
+    ["look", 45, `local au=e("ZRANGEBYSCORE",a.order,bb,"("..w(6000000000000000),"WITHSCORES","LIMIT",ei,"50")
+local aa,aw,ak=au[#au],bb==au[#au]and tonumber(ei)or 0,{}
 for u=1,#au,2 do
 ak[#ak+1]=au[u]
-if au[u+1]==aa then av=av+1 end
+if au[u+1]==aa then aw=aw+1 end
 end
 for l,z in ipairs(#ak>0 and e("HMGET",a.record,unpack(ak))or{})do
 
-local f,d,ae,m,j=string.match(z or"","^([hw]) (%d+) (%d+) (%d+) (.*)$")
+local f,d,ae,n,j=string.match(z or"","^([hw]) (%d+) (%d+) (%d+) (.*)$")
 if f and tonumber(d)>h then
-if f=="h"then fy(d,ae,m,j)else fx=fx+1 end
+if f=="h"then fz(d,ae,n,j)else fy=fy+1 end
 end
 end
-local ar=#au==2*"50"and aa.." "..av or""
-return cjson.encode({ap,"Seen",a.limit,fx,a.last,ci,ar})`]
+local ar=#au==2*"50"and aa.." "..aw or""
+return cjson.encode({ap,"Seen",a.limit,fy,a.last,ch,ar})`]
   ],
   keys: (input: LookInput) => [...input.keys],
   args: (input) => [input.from],
@@ -2334,7 +2334,7 @@ export interface LookFlightInput {
 /** Reads the flight, and changes nothing. Tokens are secrets, so the reply has none (R19). */
 export const lookFlight = Binding.script({
   name: "lookFlight",
-  sha: "875f27267d1702dc7721d6240c90a717b4905765",
+  sha: "b6517252257acec41aa5277a8624e666a50ebd8b",
   parts: [
     $call,
     $stamp,
@@ -2343,22 +2343,22 @@ export const lookFlight = Binding.script({
     ["lookFlight", 11, `local c={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]}`],
     $partOf,
     $readFlight,
-    ["lookFlight", 12, `fk(c,"")
+    ["lookFlight", 12, `fl(c,"")
 `],
     $nowMicros,
     $now,
     ["lookFlight", 13, `if c.ends<=h then`],
     $countFollowers,
-    ["lookFlight", 13, `return cjson.encode({ap,"SeenFlight",-1,0,ed(c),""})end
+    ["lookFlight", 13, `return cjson.encode({ap,"SeenFlight",-1,0,ef(c),""})end
 `],
     $readPart,
-    ["lookFlight", 14, `local l,l,jr=dk(c,c.leader)
+    ["lookFlight", 14, `local l,l,jr=dm(c,c.leader)
 local js=math.max(0,h-(tonumber(jr)or h))
 
 local b,ab=string.match(e("HGET",c.state,"#about")or"","^(%S+) (.*)$")
 `],
     $countFollowers,
-    ["lookFlight", 18, `return cjson.encode({ap,"SeenFlight",js,c.ends-h,ed(c),b==c.leader and ab or""})`]
+    ["lookFlight", 18, `return cjson.encode({ap,"SeenFlight",js,c.ends-h,ef(c),b==c.leader and ab or""})`]
   ],
   keys: (input: LookFlightInput) => [...input.flight],
   args: () => [],
@@ -2374,39 +2374,39 @@ export interface LowerInput {
 /** Lowers the permits of a holder, and grants the others to waiters. A copy changes nothing. */
 export const lower = Binding.script({
   name: "lower",
-  sha: "39fecfe8ebae0eb147890f804ca018c0a715755a",
+  sha: "ad6af033444a41977badf1cfd23199015b9d12ce",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["lower", 10, `local n,b,m={record=KEYS[1],order=KEYS[2]},ARGV[1],ARGV[2]+0`],
+    ["lower", 10, `local o,b,n={record=KEYS[1],order=KEYS[2]},ARGV[1],ARGV[2]+0`],
     $nowMicros,
     $now,
     $version1Key,
     $version1Holders,
     $readVersion1,
     $openLock,
-    ["lower", 11, `local a=cn(n,b)
+    ["lower", 11, `local a=cm(o,b)
 if a.isVersion1 then return cjson.encode({ap,"Lowered",{"Gone"},0})end
 
 e("HDEL",a.record,"")
 `],
     $readToken,
     $findToken,
-    ["lower", 15, `local f,d,ae,hp,j=cw(a,b)
+    ["lower", 15, `local f,d,ae,hq,j=cx(a,b)
 `],
     $texts,
     $parseAbout,
     $leaseEnd,
-    ["lower", 16, `if f=="h"and tonumber(hp)>m and ez(d,j)>h then
-if b~=a.holder then a.others=a.others-hp+m end
+    ["lower", 16, `if f=="h"and tonumber(hq)>n and fa(d,j)>h then
+if b~=a.holder then a.others=a.others-hq+n end
 `],
     $writeLock,
     $text,
     $outlive,
     $writeToken,
-    ["lower", 18, `bz(a,b,f,d,ae,m,j)
+    ["lower", 18, `bz(a,b,f,d,ae,n,j)
 end
 `],
     $isStill,
@@ -2429,15 +2429,15 @@ end
     $holdLock,
     $seeToFirst,
     $settleLock,
-    ["lower", 20, `db(a,{})
+    ["lower", 20, `dd(a,{})
 `],
     $publishTold,
-    ["lower", 21, `ct()
+    ["lower", 21, `cu()
 `],
     $countBefore,
     $firstEnd,
     $answerToken,
-    ["lower", 22, `return cjson.encode({ap,"Lowered",dc(a,b),a.isUnsettled and 1 or 0})`]
+    ["lower", 22, `return cjson.encode({ap,"Lowered",de(a,b),a.isUnsettled and 1 or 0})`]
   ],
   keys: (input: LowerInput) => [...input.keys],
   args: (input) => [input.token, Math.ceil(input.permits)],
@@ -2453,37 +2453,37 @@ export interface RaiseInput {
 /** R24: replaces the fence of a holder. Later grants get higher fences. A copy changes nothing. */
 export const raise = Binding.script({
   name: "raise",
-  sha: "d2288557b6727a3c37720df0bf214008f7fd2366",
+  sha: "8e461bc897e11ff12b4ecbb939abc464f5ed6c9b",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["raise", 6, `local n,b,o={record=KEYS[1],order=KEYS[2]},ARGV[1],ARGV[2]`],
+    ["raise", 6, `local o,b,m={record=KEYS[1],order=KEYS[2]},ARGV[1],ARGV[2]`],
     $nowMicros,
     $now,
     $version1Key,
     $version1Holders,
     $readVersion1,
     $openLock,
-    ["raise", 7, `local a=cn(n,b)
+    ["raise", 7, `local a=cm(o,b)
 `],
     $readToken,
     $findToken,
-    ["raise", 8, `local f,d,l,m,j=cw(a,b)
+    ["raise", 8, `local f,d,l,n,j=cx(a,b)
 `],
     $texts,
     $parseAbout,
     $leaseEnd,
-    ["raise", 9, `if f=="h"and ez(d,j)>h then
+    ["raise", 9, `if f=="h"and fa(d,j)>h then
 `],
     $text,
-    ["raise", 10, `a.last=w(math.max(a.last,o))
+    ["raise", 10, `a.last=w(math.max(a.last,m))
 `],
     $writeLock,
     $outlive,
     $writeToken,
-    ["raise", 11, `bz(a,b,f,d,o,m,j)
+    ["raise", 11, `bz(a,b,f,d,m,n,j)
 end
 `],
     $isStill,
@@ -2492,7 +2492,7 @@ end
     $countBefore,
     $firstEnd,
     $answerToken,
-    ["raise", 13, `return cjson.encode({ap,unpack(dc(a,b))})`]
+    ["raise", 13, `return cjson.encode({ap,unpack(de(a,b))})`]
   ],
   keys: (input: RaiseInput) => [...input.keys],
   args: (input) => [input.token, Math.ceil(input.fence)],
@@ -2508,7 +2508,7 @@ export interface RefreshInput {
 /** Renewal, heartbeat and poke: renews leases, keeps waiters alive, and settles each lock once. Never creates anything (R2). */
 export const refresh = Binding.script({
   name: "refresh",
-  sha: "a5bb8512d4eb15a74898dd6a1bacd7813458d7aa",
+  sha: "cac825b468e087335508e17074703d8c619bb6aa",
   parts: [
     $call,
     $stamp,
@@ -2528,8 +2528,8 @@ for g,s in ipairs(cjson.decode(ARGV[2])) do ac[g]={lock=s[1],token=s[2],ttlMilli
     $heldAlone,
     $text,
     $renewAlone,
-    ["refresh", 40, `local ht=ju(p,ac)
-if ht then return cjson.encode({ap,ht})end
+    ["refresh", 40, `local hu=ju(p,ac)
+if hu then return cjson.encode({ap,hu})end
 end
 `],
     $wordsOf,
@@ -2539,7 +2539,7 @@ end
     $readVersion1,
     $openLock,
     $openAll,
-    ["refresh", 43, `local ch,y,cd=gr(p,ac),{},{}
+    ["refresh", 43, `local cg,y,cd=gs(p,ac),{},{}
 `],
     $stepOn,
     $readToken,
@@ -2554,7 +2554,7 @@ end
     $refreshToken,
     ["refresh", 44, `for g,s in ipairs(ac)do
 cd[s.token]=true
-y[g]=fa(ch,s,jt,s,af)
+y[g]=fb(cg,s,jt,s,af)
 end
 `],
     $told,
@@ -2576,14 +2576,14 @@ end
     $settleLock,
     $publishTold,
     $settleAll,
-    ["refresh", 48, `local bq=it(ch)and gs(ch,ac,y,cd)or{}
+    ["refresh", 48, `local bq=it(cg)and gt(cg,ac,y,cd)or{}
 `],
     $leaseEnd,
     $countBefore,
     $firstEnd,
     $answerToken,
-    ["refresh", 49, `for g,s in ipairs(ac)do y[g]=y[g]or fa(ch,s,dc,s.token)end
-for g,dr in ipairs(bq)do y[#ac+g]=dr end
+    ["refresh", 49, `for g,s in ipairs(ac)do y[g]=y[g]or fb(cg,s,de,s.token)end
+for g,dt in ipairs(bq)do y[#ac+g]=dt end
 return cjson.encode({ap,y})`]
   ],
   keys: (input: RefreshInput) => {
@@ -2604,7 +2604,7 @@ export interface RefreshFlightsInput {
 /** Renews leaders and keeps followers alive. If a flight has no leader, one of its followers becomes the leader. */
 export const refreshFlights = Binding.script({
   name: "refreshFlights",
-  sha: "0a8fdaabd7250401fd659ec15b71acc930e25629",
+  sha: "0fc72f42175bf5a6eb16d17a42b6247c60f851b3",
   parts: [
     $call,
     $stamp,
@@ -2613,7 +2613,7 @@ export const refreshFlights = Binding.script({
     ["refreshFlights", 29, `local ab=ARGV[1]
 local ac={}
 for g,s in ipairs(cjson.decode(ARGV[2])) do ac[g]={flight={state=KEYS[g*4-3],followers=KEYS[g*4-2],marks=KEYS[g*4-1],outcomes=KEYS[g*4]},token=s[1],ttlMillis=s[2]} end`],
-    ["refreshFlights", 30, `local bm={}
+    ["refreshFlights", 30, `local bn={}
 `],
     $nowMicros,
     $now,
@@ -2639,8 +2639,8 @@ for g,s in ipairs(cjson.decode(ARGV[2])) do ac[g]={flight={state=KEYS[g*4-3],fol
     $readOutcome,
     $renewPart,
     $refreshPart,
-    ["refreshFlights", 31, `for g,s in ipairs(ac)do bm[g]=dy(jv,s,ab)end
-return{ap,bm}`]
+    ["refreshFlights", 31, `for g,s in ipairs(ac)do bn[g]=ea(jv,s,ab)end
+return{ap,bn}`]
   ],
   keys: (input: RefreshFlightsInput) => {
     const keys: Array<string> = []
@@ -2659,22 +2659,22 @@ export interface RefuseInput {
 /** Ends the flight without an outcome, after Redis has refused to store one. Redis may still accept deletes, so the script only deletes, and reads no other keys (R38). */
 export const refuse = Binding.script({
   name: "refuse",
-  sha: "98c10a5ba17293fac00f5a7dd81bdbb6225ab096",
+  sha: "950b6c0c52051dd4101947c2d0ab88d032e6365b",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
     ["refuse", 5, `local c,b={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1]`],
-    ["refuse", 6, `local dh=e("HGET",c.state,"#leader")
-if not dh then`],
+    ["refuse", 6, `local dj=e("HGET",c.state,"#leader")
+if not dj then`],
     $partOf,
     $refuseForeign,
-    ["refuse", 7, `fl(c)end
-if dh~=b then return cjson.encode({ap})end
+    ["refuse", 7, `fm(c)end
+if dj~=b then return cjson.encode({ap})end
 e("HDEL",c.state,"#leader","#ends","#ttl","#about",b)
 
-local ay=e("ZRANGE",c.followers,0,-1,"WITHSCORES")
+local az=e("ZRANGE",c.followers,0,-1,"WITHSCORES")
 `],
     $nowMicros,
     $now,
@@ -2682,15 +2682,15 @@ local ay=e("ZRANGE",c.followers,0,-1,"WITHSCORES")
     $partOf,
     $readPart,
     $tellPart,
-    ["refuse", 12, `for u=1,#ay,2 do
-local f,l,k=dk(c,ay[u])
-if f and tonumber(ay[u+1])>h then fe(k,"refused",ay[u])end
-e("HDEL",c.state,ay[u])
+    ["refuse", 12, `for u=1,#az,2 do
+local f,l,k=dm(c,az[u])
+if f and tonumber(az[u+1])>h then ff(k,"refused",az[u])end
+e("HDEL",c.state,az[u])
 end
 e("DEL",c.followers)
 `],
     $publish,
-    ["refuse", 18, `fj()`],
+    ["refuse", 18, `fk()`],
     ["refuse", 18, `return cjson.encode({ap})`]
   ],
   keys: (input: RefuseInput) => [...input.flight],
@@ -2709,20 +2709,20 @@ export interface RevokeInput {
 /** Revokes the leases whose fences are in the given range, and notifies their holders; or only requests their release. It never affects a later grant, so a copy of the command is harmless (R17). */
 export const revoke = Binding.script({
   name: "revoke",
-  sha: "a801402f1c56472855d8249f78289f219fed580d",
+  sha: "631b1ffc25bdebf5cce66b217df155b23a67b2f7",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["revoke", 21, `local n,o,fz,am={record=KEYS[1],order=KEYS[2]},ARGV[1]+0,ARGV[2] == "1",ARGV[3]+0`],
+    ["revoke", 21, `local o,m,ga,am={record=KEYS[1],order=KEYS[2]},ARGV[1]+0,ARGV[2] == "1",ARGV[3]+0`],
     $nowMicros,
     $now,
     $version1Key,
     $version1Holders,
     $readVersion1,
     $openLock,
-    ["revoke", 22, `local a,ds=cn(n,""),0
+    ["revoke", 22, `local a,du=cm(o,""),0
 if a.isVersion1 and a.others~="0"then
 error("WRONGTYPE an earlier version of effect-dlock holds this lock. Only its own processes can release it",0)
 end
@@ -2737,16 +2737,16 @@ end
     $forgetToken,
     $tellToken,
     ["revoke", 26, `for l,b in ipairs(jw(a))do
-local f,l,ae,m,j=cv(a,b)
-if f and tonumber(ae)>=am and tonumber(ae)<=o then
+local f,l,ae,n,j=cw(a,b)
+if f and tonumber(ae)>=am and tonumber(ae)<=m then
 local l,l,k=cb(j)
-if not fz or k=="-"then cg(a,b,f,m)end
-if k~="-"then eh(k,fz and"asked"or"revoked",b,ae)end
-ds=ds+1
-elseif not f and not fz and am==0 then
+if not ga or k=="-"then cf(a,b,f,n)end
+if k~="-"then ej(k,ga and"asked"or"revoked",b,ae)end
+du=du+1
+elseif not f and not ga and am==0 then
 
-cg(a,b)
-ds=ds+1
+cf(a,b)
+du=du+1
 end
 end
 `],
@@ -2765,11 +2765,11 @@ end
     $holdLock,
     $seeToFirst,
     $settleLock,
-    ["revoke", 39, `db(a,{})
+    ["revoke", 39, `dd(a,{})
 `],
     $publishTold,
-    ["revoke", 40, `ct()
-return cjson.encode({ap,"Revoked",ds,a.isUnsettled and 1 or 0})`]
+    ["revoke", 40, `cu()
+return cjson.encode({ap,"Revoked",du,a.isUnsettled and 1 or 0})`]
   ],
   keys: (input: RevokeInput) => [...input.keys],
   args: (input) => [Math.ceil(input.fence), input.asks ? 1 : 0, Math.ceil(input.from)],
@@ -2782,20 +2782,20 @@ export interface RunInput {
 
 export const run = Binding.script({
   name: "run",
-  sha: "054c2de3947332e62ea08b7dc0618eb86ea0705a",
+  sha: "74330e03d18d7724ec4ef7f01e1725e5fa460dcb",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
     ["run", 29, `local k=ARGV[1]`],
-    ["run", 31, `local dt=false
+    ["run", 31, `local dv=false
 if#KEYS>2*ARGV[5]+1 then`],
     $isRedisFull,
-    ["run", 32, `dt=hu(KEYS[2])end
+    ["run", 32, `dv=hv(KEYS[2])end
 
 
-local ga
+local gb
 `],
     $parsed,
     $nowMicros,
@@ -2858,24 +2858,24 @@ local ga
     $acquireAgain,
     $setLimit,
     $acquire,
-    ["run", 37, `return function(v,az,b,du,bw)
+    ["run", 37, `return function(v,ba,b,dw,bw)
 local p,ac={firstKey=v},{}
 local bf
-for g=1,az do p[g]={record=KEYS[v+2*g-2],order=KEYS[v+2*g-1]}end
-if du then
+for g=1,ba do p[g]={record=KEYS[v+2*g-2],order=KEYS[v+2*g-1]}end
+if dw then
 for g=1,#p do ac[g]={lock=g-1,token=b,time=tonumber(ARGV[bw])}end
 bf={pcall(kh,p,k,ac)}
-elseif dt then
+elseif dv then
 return 0
 else
-local q,dm,jy,de,af,ab,o,m,t=
+local q,dp,jy,dg,af,ab,m,n,t=
 unpack(ARGV,bw,bw+8)
-for g=1,#p do ac[g]={keys=p[g],permits=m,limit=t}end
-bf={pcall(ki,ac,b,tonumber(q),tonumber(dm),tonumber(jy),de=="1",
-af,k,ab,o)}
+for g=1,#p do ac[g]={keys=p[g],permits=n,limit=t}end
+bf={pcall(ki,ac,b,tonumber(q),tonumber(dp),tonumber(jy),dg=="1",
+af,k,ab,m)}
 end
-ao,cz={},""
-if not bf[1]then return dq(bf[2])end
+ao,da={},""
+if not bf[1]then return ds(bf[2])end
 bf[1]=ap
 return bf
 end
@@ -2885,59 +2885,61 @@ local bv,bu,u,v=nil,0,2,1
 `],
     $wordsOf,
     ["run", 61, `while u<#ARGV do
-local du,ak,az,bw=ARGV[u]=="leave",ARGV[u+2],ARGV[u+3]+0,u+4
-local dv,da,d,t,z=#ak/ARGV[u+1],nil,nil,nil,nil
-u=u+(du and 5 or 13)
-if not du then
-local q,dm,l,l,af,ab,o,m=unpack(ARGV,bw,bw+7)
+local dw,ak,ba,bw=ARGV[u]=="leave",ARGV[u+2],ARGV[u+3]+0,u+4
+local dx,m,av,dc,d,t,z=#ak/ARGV[u+1],ct,cs
+u=u+(dw and 5 or 13)
+if not dw then
+local q,dp,l,l,af,ab,db,n=unpack(ARGV,bw,bw+7)
 t=ARGV[bw+8]
-local jz=#af==1 and o=="0"and(m==t or t-m>0)
-if jz and q-h>0 and bo<=h and not dt then
-d=h+dm
+if db~="0"then m,av=db,db+0 end
+
+local jz=#af==1 and bl<=av/1000 and(n==t or t-n>0)
+if jz and q-h>0 and bl<=h and not dv then
+d=h+dp
 `],
     $text,
-    ["run", 71, `z=w(d).." "..bc.." "..m.." "..t.." "..af.." "..k
+    ["run", 73, `z=w(d).." "..m.." "..n.." "..t.." "..af.." "..k
 .." "..ab
-if az>1 then`],
+if ba>1 then`],
     $readFree,
     $holdSeveral,
-    ["run", 73, `da=jb else`],
+    ["run", 75, `dc=jb else`],
     $readFree,
     $holdNew,
     $holdOne,
-    ["run", 73, `da=iz end
+    ["run", 75, `dc=iz end
 end
 elseif ARGV[bw]=="0"then
-if az>1 then`],
+if ba>1 then`],
     $heldAlone,
     $leaveSeveral,
-    ["run", 76, `da=hh else`],
+    ["run", 78, `dc=hi else`],
     $heldAlone,
     $leaveAlone,
     $leaveOne,
-    ["run", 76, `da=ja end
+    ["run", 78, `dc=ja end
 end
-for am=1,#ak,dv do
-local b,x=string.sub(ak,am,am+dv-1),nil
-if da then
-local dw,bf,y=pcall(da,v,az,b,d,t,z)
-x=not dw and dq(bf)or bf and 1 or y and{ap,y}
+for am=1,#ak,dx do
+local b,x=string.sub(ak,am,am+dx-1),nil
+if dc then
+local dy,bf,y=pcall(dc,v,ba,b,d,t,z,m,av)
+x=not dy and ds(bf)or bf and 1 or y and{ap,y}
 end
 if not x then
-ga=ga or jx()
-x=ga(v,az,b,du,bw)
+gb=gb or jx()
+x=gb(v,ba,b,dw,bw)
 end
-bu,v=bu+1,v+2*az
+bu,v=bu+1,v+2*ba
 if x~=1 then
 bv=bv or{}
 bv[bu]=x
 end
 end
 end
-if not bv then return cf end
-local bm={}
-for g=1,bu do bm[g]=bv[g]or 1 end
-return cjson.encode({ap,bc,bm})`]
+if not bv then return cs end
+local bn={}
+for g=1,bu do bn[g]=bv[g]or 1 end
+return cjson.encode({ap,ct,bn})`]
   ],
   keys: () => [],
   args: (input: RunInput) => [input.inbox],
@@ -2952,7 +2954,7 @@ export interface RunFlightsInput {
 /** Carries out several requests of one process for flights in order, as run.lua does it for locks.  The arguments are the inbox and the metadata of the process, and then groups of requests with the same terms. The keys are those of all flights, in the same order.  - `join count tokens notAfter ttlMillis gaveUp keepMillis` - `finish count tokens notAfter retentionMillis keepMillis payload`  The reply is the time in milliseconds, and the answers. It is JSON, unless an answer has a payload. The answer to a request is one of these:  - 1: the token leads a flight that has no followers, or the flight has ended with this outcome. - 0: the process must send the request again, in a call of its own. - The reply of the request's own script, or the text of an error. */
 export const runFlights = Binding.script({
   name: "runFlights",
-  sha: "f81d899852d70f79a246a5df9328d77f9deb9fb7",
+  sha: "30369ae953776345f4a1ac0a2d71dc96c80fec9d",
   parts: [
     $call,
     $stamp,
@@ -2960,14 +2962,14 @@ export const runFlights = Binding.script({
     $nowDigits,
     ["runFlights", 18, `local k,ab=ARGV[1],ARGV[2]`],
     $isRedisFull,
-    ["runFlights", 19, `local dt,bm,gb,u,v=hu(KEYS[2]),{},false,3,1
-local function hw(dw,f,ej,hx)
-if not dw then`],
+    ["runFlights", 19, `local dv,bn,gc,u,v=hv(KEYS[2]),{},false,3,1
+local function hw(dy,f,el,hx)
+if not dy then`],
     $wordsOf,
-    ["runFlights", 21, `return dq(f)end
+    ["runFlights", 21, `return ds(f)end
 if f=="Accepted"or f=="Leads"and hx==0 then return 1 end
-gb=gb or f=="Outcome"or f=="Kept"
-return{ap,f,ej,hx}
+gc=gc or f=="Outcome"or f=="Kept"
+return{ap,f,el,hx}
 end
 
 local c={}
@@ -3003,24 +3005,24 @@ local c={}
     $readKept,
     $join,
     ["runFlights", 28, `while u<#ARGV do
-local hy,ak,q,ek,hz,ia=ARGV[u]=="join",unpack(ARGV,u+2,u+6)
-local dv,at=#ak/ARGV[u+1],tonumber(hy and ia or hz)
-ek=tonumber(ek)
-for am=1,#ak,dv do
+local hy,ak,q,em,hz,ia=ARGV[u]=="join",unpack(ARGV,u+2,u+6)
+local dx,at=#ak/ARGV[u+1],tonumber(hy and ia or hz)
+em=tonumber(em)
+for am=1,#ak,dx do
 c.state,c.followers,c.marks,c.outcomes=unpack(KEYS,v,v+3)
-local b,x=string.sub(ak,am,am+dv-1),0
+local b,x=string.sub(ak,am,am+dx-1),0
 if not hy then
-x=hw(pcall(kj,c,b,tonumber(q),ek,at,ia))
-cx={}
-elseif not dt then
-x=hw(pcall(kk,c,b,ek,q,k,hz,at,ab))
+x=hw(pcall(kj,c,b,tonumber(q),em,at,ia))
+cy={}
+elseif not dv then
+x=hw(pcall(kk,c,b,em,q,k,hz,at,ab))
 end
-bm[#bm+1]=x
+bn[#bn+1]=x
 v=v+4
 end
 u=u+7
 end
-return gb and{ap,bm}or cjson.encode({ap,bm})`]
+return gc and{ap,bn}or cjson.encode({ap,bn})`]
   ],
   keys: () => [],
   args: (input: RunFlightsInput) => [input.inbox, input.metadata],
@@ -3043,13 +3045,13 @@ export interface TakeOverInput {
 /** Gives a reserved lock to another token, with the same permits and a new fence, before all waiters (R50). A known token is answered like a renewal. */
 export const takeOver = Binding.script({
   name: "takeOver",
-  sha: "95b0ffce71ee39281d82ef164f3f1629f089a996",
+  sha: "57b5e356b22503b2f701e930f0d118a8701749d4",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["takeOver", 12, `local n,br,b,q,ad,af,k,ab={record=KEYS[1],order=KEYS[2]},ARGV[1],ARGV[2],ARGV[3]+0,ARGV[4]+0,ARGV[5],ARGV[6],ARGV[7]`],
+    ["takeOver", 12, `local o,br,b,q,ad,af,k,ab={record=KEYS[1],order=KEYS[2]},ARGV[1],ARGV[2],ARGV[3]+0,ARGV[4]+0,ARGV[5],ARGV[6],ARGV[7]`],
     $nowMicros,
     $now,
     ["takeOver", 13, `if h>=q then return cjson.encode({ap,"Late"})end
@@ -3058,7 +3060,7 @@ export const takeOver = Binding.script({
     $version1Holders,
     $readVersion1,
     $openLock,
-    ["takeOver", 14, `local a=cn(n,b)
+    ["takeOver", 14, `local a=cm(o,b)
 if a.isVersion1 then return cjson.encode({ap,"Refused",{ {"Blocker",0,-1,0,""} }})end
 `],
     $texts,
@@ -3076,25 +3078,25 @@ if a.isVersion1 then return cjson.encode({ap,"Refused",{ {"Blocker",0,-1,0,""} }
     $writeToken,
     $parseAbout,
     $renewToken,
-    ["takeOver", 17, `en(a,b,ad,0,false)
+    ["takeOver", 17, `ep(a,b,ad,0,false)
 `],
     $leaseEnd,
     $countBefore,
     $firstEnd,
     $answerToken,
-    ["takeOver", 18, `local x=dc(a,b)
+    ["takeOver", 18, `local x=de(a,b)
 if x[1]~="Held"then return cjson.encode({ap,"Gone"})end
 return cjson.encode({ap,"Granted",x[2],{x[3]}})
 end
 `],
     $readToken,
     $findToken,
-    ["takeOver", 22, `local f,d,l,m,j=cw(a,br)
+    ["takeOver", 22, `local f,d,l,n,j=cx(a,br)
 `],
     $parseAbout,
     ["takeOver", 23, `local t,l,kf=cb(j or"0 0 - ")
 local kg=f=="h"and kf=="-"and d>h
-if not kg or bo>h then return cjson.encode({ap,"Refused",{ {"Blocker",0,-1,0,""} }})end
+if not kg or bl>h then return cjson.encode({ap,"Refused",{ {"Blocker",0,-1,0,""} }})end
 
 `],
     $writeLock,
@@ -3102,14 +3104,14 @@ if not kg or bo>h then return cjson.encode({ap,"Refused",{ {"Blocker",0,-1,0,""}
     $outlive,
     $placeToken,
     ["takeOver", 27, `by(a,br,6000000000000000+q,q)
-if br==a.holder then a.held=0 else a.others=a.others-m end
-bl(a,br,"x "..w(q).." 0 0 0 0 - ")
+if br==a.holder then a.held=0 else a.others=a.others-n end
+bm(a,br,"x "..w(q).." 0 0 0 0 - ")
 d=h+ad
 if#af>1 then d=d+string.sub(af,3)end
 `],
     $writeToken,
     $holdLock,
-    ["takeOver", 32, `ev(a,b,d,m,t.." "..af.." "..k.." "..ab)
+    ["takeOver", 32, `ew(a,b,d,n,t.." "..af.." "..k.." "..ab)
 return cjson.encode({ap,"Granted",ad,{a.last}})`]
   ],
   keys: (input: TakeOverInput) => [...input.keys],

@@ -12,8 +12,8 @@
 --- The reply is JSON: the time in milliseconds, the time in microseconds, and the answers. If all answers are 1, it is
 --- only the time in microseconds, as an integer (R1). The answer to a request is one of these:
 ---
---- - 1: free locks were granted, with the present time as their fence; or the only holder has left, and there was no
----   waiter.
+--- - 1: free locks were granted, with the fence of the request or else the present time; or the only holder has left,
+---   and there was no waiter.
 --- - 0: the process must send the request again, in a call of its own.
 --- - The reply of the request's own script, or the text of an error.
 
@@ -60,15 +60,17 @@ return function(inbox)
   local others, count, at, key = nil, 0, 2, 1
   while at < #ARGV do
     local isLeave, tokens, size, terms = ARGV[at] == "leave", ARGV[at + 2], ARGV[at + 3] + 0, at + 4
-    local width, shortcut, ends, limit, entry = #tokens / ARGV[at + 1], nil, nil, nil, nil
+    local width, fence, least, shortcut, ends, limit, entry = #tokens / ARGV[at + 1], microDigits, nowMicros
     at = at + (isLeave and 5 or 13)
     if not isLeave then
-      local notAfter, ttl, _, _, subscribed, metadata, fence, permits = unpack(ARGV, terms, terms + 7)
+      local notAfter, ttl, _, _, subscribed, metadata, asked, permits = unpack(ARGV, terms, terms + 7)
       limit = ARGV[terms + 8]
-      local isPlain = #subscribed == 1 and fence == "0" and (permits == limit or limit - permits > 0)
+      if asked ~= "0" then fence, least = asked, asked + 0 end
+      -- R24: a fence from before the end of the grace is not taken over, and neither is one below 0.
+      local isPlain = #subscribed == 1 and shutUntil <= least / 1000 and (permits == limit or limit - permits > 0)
       if isPlain and notAfter - now > 0 and shutUntil <= now and not isFull then
         ends = now + ttl
-        entry = text(ends) .. " " .. microDigits .. " " .. permits .. " " .. limit .. " " .. subscribed .. " " .. inbox
+        entry = text(ends) .. " " .. fence .. " " .. permits .. " " .. limit .. " " .. subscribed .. " " .. inbox
           .. " " .. metadata
         if size > 1 then shortcut = holdSeveral else shortcut = holdOne end
       end
@@ -78,7 +80,7 @@ return function(inbox)
     for from = 1, #tokens, width do
       local token, answer = string.sub(tokens, from, from + width - 1), nil
       if shortcut then
-        local ok, result, replies = pcall(shortcut, key, size, token, ends, limit, entry)
+        local ok, result, replies = pcall(shortcut, key, size, token, ends, limit, entry, fence, least)
         answer = not ok and wordsOf(result) or result and 1 or replies and { nowDigits, replies }
       end
       if not answer then
