@@ -7,7 +7,7 @@ import * as TestClock from "effect/testing/TestClock"
 import { BackendError } from "../../src/DlockError.js"
 import type { Stores } from "../../src/internal/port/store.js"
 import * as ConfirmedStore from "../../src/internal/redis/replicas.js"
-import { holding, left, setup, ttlMillis, waiting, wasHeld } from "./handStore.js"
+import { heldFor, holding, left, settleFibers, setup, ttlMillis, waiting, wasHeld } from "./handStore.js"
 
 const confirming = Effect.tap(setup, ({ store }) => Effect.sync(() => Object.assign(store, { confirms: true })))
 
@@ -45,6 +45,23 @@ describe("a process that waits for confirmations by replicas", () => {
       assert.deepInclude(error, { reason: "Unconfirmed", outcome: "Unknown" })
       assert.include(error.message, "frozen, so others may have entered")
       assert.isAbove(yield* left(engine, lease), 0)
+    }))
+
+  it.effect("R51: Answers that need no confirmation do not wait for that of a lease in their batch", () =>
+    Effect.gen(function*() {
+      const { refresh, store } = yield* confirming
+      // SAFETY: nothing else of it is used here.
+      const confirmed = ConfirmedStore.make(store as Stores, { confirm: () => Effect.never }, ({ key }) => key)
+      const items = ["held", "waits", "lost"].map((key) => (
+        { target: { kind: "lock", key }, token: key, ttlMillis, livenessMillis: ttlMillis } as const
+      ))
+      let early: ReadonlyArray<string | undefined> = []
+      yield* Effect.forkChild(
+        confirmed.refresh({ items, subscribed: true, onEarly: (all) => early = all.map((one) => one?._tag) })
+      )
+      ;(yield* refresh.next).reply([heldFor(), waiting(), { _tag: "Gone" }])
+      yield* settleFibers
+      assert.deepStrictEqual(early, [undefined, "Waiting", "Gone"])
     }))
 
   it.effect("R49: Replicas must confirm a leave that reserves its key, as for a ticket, and no other leave", () =>

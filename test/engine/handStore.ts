@@ -20,7 +20,6 @@ import type {
   InboxEvent,
   LeaveItem,
   Left,
-  RefreshItem,
   Store,
   Target
 } from "../../src/internal/port/store.js"
@@ -32,11 +31,7 @@ export interface Asked<In, Out> {
   readonly fail: (reason?: BackendError["reason"]) => void
 }
 
-interface Refresh {
-  readonly items: ReadonlyArray<RefreshItem>
-  readonly subscribed: boolean
-  readonly also?: ReadonlyArray<Target>
-}
+type Refresh = Parameters<Store["refresh"]>[0]
 
 /** The calls of one verb. */
 export const verb = <In, Out>() => {

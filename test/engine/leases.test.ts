@@ -56,29 +56,26 @@ describe("a call that acquires", () => {
       assert.approximately(yield* left(engine, lease), whole - 1_000, 1)
     }))
 
-  it.effect.each([[true, ["1 2", "3 4", "5"]], [false, ["1 2 3 4 5"]]] as const)(
-    "R24: On a store with elections, a waiter shares a refresh only with waiters of its ttl (%j)",
-    ([elects, expected]) =>
-      Effect.gen(function*() {
-        const { acquire, refresh, send, start, store } = yield* setup
-        Object.assign(store, { elects })
-        for (
-          const [answer, factor] of [[granted(7), 1], [granted(7), 2], [waiting(), 1], [waiting(), 1], [
-            waiting(),
-            2
-          ]] as const
-        ) {
-          yield* start({ ttlMillis: factor * ttlMillis })
-          ;(yield* acquire.next).reply(answer)
-        }
-        yield* settleFibers
-        yield* send({ _tag: "ServerChanged" })
-        yield* TestClock.adjust(1)
-        const requests = yield* Effect.forEach(expected, () => refresh.next)
-        const groups = requests.map(({ input }) => tokensOf(input.items).sort().join(" ").replaceAll("token-", ""))
-        assert.sameMembers(groups, [...expected])
-      })
-  )
+  it.effect("R51: An early answer counts at once, and not again with the others", () =>
+    Effect.gen(function*() {
+      const { acquire, engine, refresh, start } = yield* setup
+      const holder = yield* start()
+      ;(yield* acquire.next).reply(granted(7))
+      const lease = yield* Effect.orDie(Fiber.join(holder))
+      let reports = 0
+      yield* start({ onHolder: () => reports++ })
+      ;(yield* acquire.next).reply(waiting())
+      yield* TestClock.adjust(ttlMillis / 3)
+      const { input: { items, onEarly }, reply } = yield* refresh.next
+      assert.lengthOf(items, 2)
+      const before = yield* left(engine, lease)
+      onEarly?.(items.map(({ token }) => token === lease.token ? undefined : waiting()))
+      assert.deepStrictEqual([reports, yield* left(engine, lease)], [2, before])
+      reply(items.map(({ token }) => token === lease.token ? heldFor() : waiting()))
+      yield* settleFibers
+      assert.strictEqual(reports, 2)
+      assert.isAbove(yield* left(engine, lease), before)
+    }))
 
   it.effect("R30: A message reaches a request that has no answer yet", () =>
     Effect.gen(function*() {

@@ -19,7 +19,7 @@ import type { LeaseDepartures, LeavingToken } from "../engine/departures.js"
 import * as Limits from "../engine/limits.js"
 import { BusyMap, groupBy } from "../helpers.js"
 import * as Errors from "../port/errors.js"
-import type { Answer, InboxEvent, LeaveItem, Notice, RefreshItem, Store, Target } from "../port/store.js"
+import type { Answer, EarlyAnswers, InboxEvent, LeaveItem, Notice, RefreshItem, Store, Target } from "../port/store.js"
 import { metrics, unexpectedMessage } from "../telemetry.js"
 import type { Tokens } from "../tokens.js"
 import * as Machine from "./leaseMachine.js"
@@ -223,7 +223,7 @@ export class LeaseScheduler {
     this.due = []
     // Each full batch gets a turn of the event loop. A smaller one is sent at once.
     const small = room > 0 ? batches.pop() : undefined
-    if (small) this.refreshInGroups(small)
+    if (small) this.refreshBySlot(small)
     if (batches.length > 0) this.options.fork(this.refreshInTurn(batches, now))
     return Math.min(this.schedule.peek()?.wakeAt ?? Infinity, this.prober.ring(now))
   }
@@ -249,19 +249,16 @@ export class LeaseScheduler {
       const leftMillis = dueAt + (i + 1) * pausesMillis / batches.length - this.now()
       const pauseMillis = Math.min(Limits.batchPauseMillis + (i === 0 ? aheadMillis : 0), leftMillis)
       const pause = pauseMillis > 0 ? Effect.sleep(Duration.millis(pauseMillis)) : Effect.void
-      return Effect.map(pause, () => this.refreshInGroups(batch))
+      return Effect.map(pause, () => this.refreshBySlot(batch))
     }, { discard: true })
   }
 
-  /** An unavailable slot or a slow election must not delay the answers for other leases, or these would expire. */
-  private refreshInGroups(due: ReadonlyArray<LiveLease>): void {
-    const { fork, store: { elects, slotOf } } = this.options
-    if (slotOf === undefined && !elects) return fork(this.refresh(due))
-    const groupOf = ({ claims, state, terms }: LiveLease) => {
-      if (slotOf !== undefined) return claims.map(({ key, kind }) => slotOf(kind, key)).join()
-      return state._tag === "Held" ? "held" : terms.ttlMillis
-    }
-    for (const some of groupBy(due, groupOf).values()) fork(this.refresh(some))
+  /** An unavailable slot must not delay the answers for the others, or their leases would expire too. */
+  private refreshBySlot(due: ReadonlyArray<LiveLease>): void {
+    const { fork, store: { slotOf } } = this.options
+    if (slotOf === undefined) return fork(this.refresh(due))
+    const slotsOf = ({ claims }: LiveLease) => claims.map(({ key, kind }) => slotOf(kind, key)).join()
+    for (const some of groupBy(due, slotsOf).values()) fork(this.refresh(some))
   }
 
   private refresh(due: ReadonlyArray<LiveLease>): Effect.Effect<void> {
@@ -274,14 +271,14 @@ export class LeaseScheduler {
     // `flatMap` would take several times as long.
     const items: Array<RefreshItem> = []
     leases.forEach((lease, i) => items.push(...toRefreshItems(lease, requestedMillis[i] ?? 0)))
-    return Effect.matchCause(store.refresh({ items, subscribed: this.subscribed }), {
+    const answered = new Set<LiveLease>()
+    const onAnswers = (answers: EarlyAnswers) => this.answerAll(leases, sentAt, requestedMillis, answers, answered)
+    return Effect.matchCause(store.refresh({ items, subscribed: this.subscribed, onEarly: onAnswers }), {
       onFailure: (cause) => {
-        const error = Option.getOrElse(Cause.findErrorOption(cause), Errors.silent)
-        for (const lease of leases) {
-          this.apply(lease, { _tag: "Answered", sentAt, requestedMillis: 0, answer: { _tag: "Failed", error } })
-        }
+        const failed: Answer = { _tag: "Failed", error: Option.getOrElse(Cause.findErrorOption(cause), Errors.silent) }
+        onAnswers(items.map(() => failed))
       },
-      onSuccess: (answers) => this.answerAll(leases, sentAt, requestedMillis, answers)
+      onSuccess: onAnswers
     })
   }
 
@@ -297,19 +294,24 @@ export class LeaseScheduler {
     return mapTokens(lease, (target, token) => ({ target, token, delayMillis, reservedUntil, until }))
   }
 
-  /** Applies the answers to a command about several leases. The command asked for `requestedMillis` for each lease. */
+  /**
+   * Applies the answers to a command about several leases, which asked for `requestedMillis` for each. Skips the leases
+   * that lack an answer, and those in `answered`, to which it adds the others.
+   */
   answerAll(
     leases: ReadonlyArray<LiveLease>,
     sentAt: number,
     requestedMillis: ReadonlyArray<number>,
-    answers: ReadonlyArray<Answer>
+    answers: EarlyAnswers,
+    answered = new Set<LiveLease>()
   ): void {
     const now = this.now()
-    let first = 0
+    let end = 0
     leases.forEach((lease, i) => {
-      const end = first + lease.claims.length
-      const answer = Machine.worst(lease.state, answers.slice(first, end))
-      first = end
+      const own = answers.slice(end, end += lease.claims.length)
+      if (answered.has(lease) || !own.every((answer) => answer !== undefined)) return
+      answered.add(lease)
+      const answer = Machine.worst(lease.state, own)
       if (lease.state._tag === "Held" && answer._tag === "Held") {
         this.metrics.renewMargin((lease.state.deadline.at - now) / 1000)
       }

@@ -258,6 +258,9 @@ export interface ServerReport {
   readonly failure?: string
 }
 
+/** In the order of the items. `undefined` stands for an answer that is not ready. */
+export type EarlyAnswers = ReadonlyArray<Answer | undefined>
+
 export interface Store {
   /**
    * Whether only the store's answers confirm a grant, and its messages do not. The engine then asks the store before it
@@ -277,11 +280,6 @@ export interface Store {
    */
   readonly slotOf?: ((kind: Kind, key: string) => number) | undefined
   /**
-   * Whether the refresh of a waiter can include an election, which can take a good part of its ttl. The engine then
-   * refreshes a waiter only together with waiters of the same ttl.
-   */
-  readonly elects?: boolean
-  /**
    * Grants all claims or none, in one step. Earlier waiters come first. With `wait`, a request that cannot be granted
    * joins the queue; otherwise it is refused. After a failure with `outcome: "Unknown"` the token may hold or wait, so
    * the caller repeats `leave` until the store confirms it.
@@ -295,6 +293,8 @@ export interface Store {
     readonly items: ReadonlyArray<RefreshItem>
     readonly subscribed: boolean
     readonly also?: ReadonlyArray<Target>
+    /** May get the answers that are ready, while others still need an election or a confirmation. */
+    readonly onEarly?: (answers: EarlyAnswers) => void
   }) => Effect.Effect<ReadonlyArray<Answer>, BackendError>
   /**
    * Removes the tokens, whether they hold or wait, and grants the permits that this frees. A copy of a token's

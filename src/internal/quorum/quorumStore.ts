@@ -81,7 +81,6 @@ const gone: Acquired = { answer: { _tag: "Gone" }, formerLimits: [] }
 class QuorumStore implements Stores {
   /** R49: a message reports only the grant of the anchor. */
   readonly confirms = true
-  readonly elects = true
   readonly refusesTickets = true
   readonly inbox: Store["inbox"]
   readonly probe: Store["probe"]
@@ -219,7 +218,7 @@ class QuorumStore implements Stores {
       : { ...answer, remainingMillis: Math.min(answer.remainingMillis, 3 * unsubscribedHeartbeatMillis) }
   }
 
-  readonly refresh: Store["refresh"] = ({ also = [], items, subscribed }) =>
+  readonly refresh: Store["refresh"] = ({ also = [], items, onEarly, subscribed }) =>
     Effect.suspend(() => {
       const { members } = this
       const sentAt = members.now()
@@ -250,9 +249,14 @@ class QuorumStore implements Stores {
             said[index]?.set(member, error ? { _tag: "Failed", error } : got.get(member)?.[i])
           )
         }
-        return Effect.forEach(items, (item, index) => this.summary(item, ballots[index], said[index]!, sentAt), {
-          concurrency: "unbounded"
-        })
+        const ready = items.map((): Answer | undefined => undefined)
+        return Effect.forEach(items, (item, index) =>
+          Effect.map(this.summary(item, ballots[index], said[index]!, sentAt), (answer) => {
+            ready[index] = answer
+            // Another item can wait for votes for longer than this lease lasts.
+            onEarly?.(ready)
+            return answer
+          }), { concurrency: "unbounded" })
       })
     })
 

@@ -221,6 +221,8 @@ export const make = (
   const refresh: Store["refresh"] = (options) =>
     Effect.flatMap(stores.refresh(options), (answers) => {
       const [item] = options.items
+      // Frozen replicas must not cost a waiter its place, or delay the news of a loss.
+      options.onEarly?.(answers.map((one) => one._tag === "Held" ? undefined : one))
       return item === undefined ? Effect.succeed(answers) : confirmed("refresh", item.target, answers)
     })
 

@@ -63,6 +63,8 @@ const wordsOf = (given: unknown): string => {
 const betterThan = (words: string): string | undefined =>
   words.includes("cluster support disabled")
     ? "the server does not belong to a cluster. Use RedisLayer.layer"
+    : words.startsWith("Reached the max retries per request limit")
+    ? "the connection was lost before Redis answered"
     : better[codeOf(words)] ?? missing[missingCommand.exec(words)?.[1]?.toLowerCase() ?? ""]
 
 /** The driver's error after it has asked all sentinels without success. */

@@ -1,0 +1,41 @@
+/** A refresh on a quorum, in which a waiter asks for votes. */
+import { assert, it } from "@effect/vitest"
+import * as Duration from "effect/Duration"
+import * as Effect from "effect/Effect"
+import type { Acquired, EarlyAnswers, Store, Stores } from "../../src/internal/port/store.js"
+import { Inbox } from "../../src/internal/port/store.js"
+import * as QuorumStore from "../../src/internal/quorum/quorumStore.js"
+import { granted, heldFor, settleFibers, ttlMillis, waiting } from "./handStore.js"
+
+const answered = (answer: Acquired["answer"]) => Effect.succeed({ answer, formerLimits: [] })
+
+/** Queues the token "waiter", and never votes for it. Grants all others. */
+const member = (name: string) => {
+  const used: Pick<Store, "acquire" | "inbox" | "probe" | "refresh" | "servers"> = {
+    inbox: new Inbox(),
+    probe: Effect.void,
+    servers: Effect.succeed([]),
+    acquire: ({ token, wait }) => token !== "waiter" ? answered(granted(7)) : wait ? answered(waiting()) : Effect.never,
+    refresh: ({ items }) => Effect.succeed(items.map(() => heldFor()))
+  }
+  // SAFETY: nothing else of it is used here.
+  const store = { ...used, flights: { inbox: new Inbox(), probe: Effect.void } } as unknown as Stores
+  return { name, id: () => name, isOpen: () => true, store }
+}
+
+it.effect("R24, R51: The answer for a holder does not wait for the election of a waiter in its batch", () =>
+  Effect.gen(function*() {
+    const members = ["a", "b", "c"].map(member)
+    const store = yield* QuorumStore.make({ members, commandTimeout: Duration.seconds(5), mistake: () => undefined })
+    const items = ["waiter", "holder"].map((token) => (
+      { target: { kind: "lock", key: token }, token, ttlMillis, livenessMillis: ttlMillis } as const
+    ))
+    for (const { target, ...item } of items) {
+      const claims = [{ ...target, permits: 1, limit: 1 }]
+      yield* store.acquire({ ...item, claims, delayMillis: 0, wait: true, subscribed: true, metadata: "" })
+    }
+    let early: EarlyAnswers = []
+    yield* Effect.forkChild(store.refresh({ items, subscribed: true, onEarly: (answers) => early = answers }))
+    yield* settleFibers
+    assert.deepStrictEqual(early.map((answer) => answer?._tag), [undefined, "Held"])
+  }).pipe(Effect.scoped))
