@@ -233,14 +233,15 @@ it("R51: A few requests use their own scripts after contention, until a single o
   }
   for (let round = 0; round < 2; round++) {
     assert.deepStrictEqual(send(2), ["run"])
-    calls.at(-1)?.([1, ["1700000000000", [["Waiter"]]]])
+    calls.pop()?.([1, ["1700000000000", [["Waiter"]]]])
     assert.deepStrictEqual(send(3), ["leave", "leave", "leave"])
     assert.deepStrictEqual(send(4), ["run"])
     // The three requests count twice, because the first one was sent at once.
     for (let i = 0; i < 30; i++) assert.deepStrictEqual(send(1), ["leave"])
     assert.deepStrictEqual(send(1), ["run"])
-    calls.at(-1)?.(now)
+    calls.pop()?.(now)
     assert.deepStrictEqual(send(1), ["run"])
+    for (const answer of calls.splice(0)) answer(now)
   }
 })
 
@@ -314,6 +315,21 @@ it.effect("R51: Under contention, the first request after an answer is sent befo
     assert.strictEqual(callsFor(made, 1), 1)
     assert.strictEqual(callsFor(made, 1), 0)
   }))
+
+it("R51: Requests share calls again when many are under way alone", () => {
+  const { calls, names, outbox } = makeOutbox(Outbox.runFlights)
+  const input = () => ({ flight: ["state", "followers", "marks", "outcomes"], token: "a", buriedUntil: 0 } as const)
+  const start = (form?: Outbox.Form<void>) =>
+    outbox.start(Lua.leaveFlight, form, { input, read: () => Effect.void }, () => {})
+  for (let i = 0; i < 16; i++) start()
+  assert.lengthOf(names.splice(0), 16)
+  for (const answer of calls.slice(0, 8)) {
+    answer(now)
+    start(formOf(undefined))
+  }
+  outbox.flush()
+  assert.deepStrictEqual(names, ["runFlights"])
+})
 
 it.effect("R51: Only a request that follows an unanswered call waits for the end of the turn", () =>
   Effect.gen(function*() {

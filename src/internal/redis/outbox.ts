@@ -200,7 +200,7 @@ export type Step = "First" | "AfterTime" | "AfterLate"
 export class Outbox {
   private items: Array<Item> = []
   private size = 0
-  /** The number of requests in the shared calls that have no answer yet. */
+  /** The number of requests that were sent and have no answer yet. */
   private underWay = 0
   /** That number when the last call was sent. Effect 3 resumes callers only after it has read several answers. */
   private busy = 0
@@ -243,8 +243,13 @@ export class Outbox {
     request.sendAlone()
   }
 
-  /** A call has its answer, or has failed. `size` is the number of its requests if it was shared. */
-  onEnd(size = 0): void {
+  /** A call with this number of requests is sent. */
+  onSend(size: number): void {
+    this.underWay += size
+  }
+
+  /** That call has its answer, or has failed. */
+  onEnd(size: number): void {
     this.underWay -= size
     this.hasSent = false
   }
@@ -255,7 +260,8 @@ export class Outbox {
     const isFirst = this.items.push(item) === 1
     this.size += item.size
     // The next holder of a contended lock, or the callers of a flight, would wait for the rest of the current code.
-    const isUrgent = !this.hasSent && (this.isContended || !this.isForLocks)
+    // Behind many other requests they wait anyway, and each answer would cause another call with a single request.
+    const isUrgent = !this.hasSent && (this.isContended || !this.isForLocks) && this.underWay < contendedMax
     if (isUrgent || this.size >= Math.min(this.enough, item.max)) this.flush()
     else if (isFirst) this.options.soon[this.hasSent ? "afterTurn" : "next"](this.flush)
   }
@@ -296,7 +302,8 @@ export class Outbox {
     const receive = (raw: unknown, sentAt: number) => this.read(items, raw, sentAt)
     let size = 0
     for (const item of all) size += item.size
-    this.busy = this.underWay += size
+    this.onSend(size)
+    this.busy = this.underWay
     const onAnswer = (deliver: () => void): void => {
       // Redis can then run one half of the next requests while this process resumes the callers of the other.
       if (this.busy >= splitMin) this.enough = Math.min(this.max, Math.ceil(this.busy / 2))
@@ -391,15 +398,16 @@ class Request<In, Reply extends ScriptReply, A> implements Item {
   sendAlone(): void {
     const { call, outbox, script } = this
     const { link, runner } = outbox.options
+    outbox.onSend(this.size)
     link.start(() => runner.exchange(script, () => call.input(), (reply) => call.read(reply)), {
       patient: this.patient,
       isWanted: () => this.isWanted(),
       onAnswer: (answer) => {
-        outbox.onEnd()
+        outbox.onEnd(this.size)
         this.resume(answer)
       },
       onFailure: (failure) => {
-        outbox.onEnd()
+        outbox.onEnd(this.size)
         this.fail(failure)
       }
     })
