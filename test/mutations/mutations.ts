@@ -676,11 +676,17 @@ const lua = [
       "found[1] ~= seen or found[2]",
       "found[1] ~= seen"
     ],
+    [
+      "several new locks ignore their queues",
+      "R46",
+      "KEYS[key + 2 * i - 1]) ~= 0 then return false",
+      "KEYS[key + 2 * i - 1]) < 0 then return false"
+    ],
     ["several locks reuse a fence", "R51", " or last >= least", ""],
     ["several locks are released although one has a waiter", "R51", "found[1] ~= state or ", ""],
     ["a release of several locks misses that one is gone", "R51", " or found[2] ~= entry", ""],
     ["a new lock stays for ever", "R21", `  call("PEXPIREAT", record, till)`, ""],
-    ["a late release ends a delay where nobody waits", "R48", `%d+ %d+ %d ")`, `")`]
+    ["a late release ends a delay where nobody waits", "R48", "parsedEnds - parsedDelay > now", "parsedEnds > now"]
   ]),
   ...inFile("src/internal/redis/lua/refresh.lua", [
     ["a reservation is renewed together with leases", "R50", "[^-].*", ".*"],
@@ -814,6 +820,7 @@ const batches = [
       "!Failures.needsOneSlot(failure)"
     ],
     ["callers continue before the client has written a call", "R51", "this.isUnwritten = true", ""],
+    ["each answer causes a call with one request", "R51", " && this.underWay < contendedMax", ""],
     ["the answer 1 as text is an error", "R51", "number = toWhole(answer)", "number = answer"],
     ["any number is a grant", "R1", "micros >= 1e6", "micros > 0"]
   ]),
@@ -823,7 +830,7 @@ const batches = [
     ["a full Redis grants a free lock after a release", "R8", " and not isFull then", " then"],
     ["a free lock is granted to a late request", "R3", " and notAfter - now > 0", ""],
     ["a free lock is granted during the grace", "R42", " and shutUntil <= now", ""],
-    ["a free lock is granted without its delay", "R48", "#subscribed == 1 and ", ""],
+    ["a free lock is granted without its delay", "R48", "#subscribed > 1", "false"],
     ["a free lock is granted without the fence that was asked for", "R24", "asked ~= \"0\" then", "false then"],
     ["a free lock takes over a fence from before the grace", "R24", "shutUntil <= least / 1000", "least > 0"],
     ["a free semaphore grants more permits than it has", "R12", " and (permits == limit or limit - permits > 0)", ""],

@@ -130,6 +130,30 @@ it("R8, R51: requests that are sent together have the same answers and effects a
   assert.isAbove(counts.inGroups, 100)
 })
 
+it.each([["a delay", "a", "1+50"], ["several new keys", "bc", "1"], ["a used key among new ones", "dae", "1"]])(
+  "R51: A free lock with %s takes the shortcuts, so it does not count as contention",
+  (_, locks, subscribed) => {
+    let micros = 1.7e15
+    const servers = [makeServer(() => micros), makeServer(() => micros)] as const
+    for (const [token, some] of [["A", "a"], ["B", locks]] as const) {
+      const batch = new Batch([inboxes[0]], 0)
+      const keys = [...some].flatMap(keysOf)
+      batch.add("acquire", keys, token, [some.length, 2e12, 300, 200, 0, subscribed, "who", 0, 1, 1])
+      batch.add("leave", keys, token, [some.length, 0])
+      assert.strictEqual(compare(Lua.run, [batch.keys, batch.args.map(String)], "", ...servers).usual, 2)
+      micros++
+    }
+  }
+)
+
+it("R46, R51: A request for several locks does not take one as new if only its record was evicted", () => {
+  const servers = [makeServer(() => 1.7e15), makeServer(() => 1.7e15)] as const
+  for (const { redis } of servers) redis.call("ZADD", keysOf("b")[1], "1", "W")
+  const batch = new Batch([inboxes[0]], 0)
+  batch.add("acquire", ["a", "b"].flatMap(keysOf), "A", [2, 2e12, 300, 200, 0, "1", "who", 0, 1, 1])
+  assert.strictEqual(compare(Lua.run, [batch.keys, batch.args.map(String)], "", ...servers).usual, 0)
+})
+
 it("R51: A release of several locks does not touch those that an earlier request of its call names", () => {
   const batch = new Batch([inboxes[0]], 0)
   batch.add("acquire", ["a", "b"].flatMap(keysOf), "A", [2, 2e12, 300, 200, 0, "1", "who", 0, 1, 1])

@@ -23,20 +23,20 @@ function holdNew(record, order, token, ends, limit, entry, fence)
 end
 
 -- Locks that were granted together have the same entry, so a script remembers the last one that it has parsed.
-parsed, parsedEnds, parsedFence = "", 0, 0
+parsed, parsedEnds, parsedFence, parsedDelay = "", 0, 0, 0
 
 -- Checks that the token holds the lock, with no other holder, waiter or tombstone. Returns the expiry of the record,
--- and the end and the fence of the lease; or nothing.
+-- and the end and the fence of the entry; or nothing.
 function heldAlone(token, found)
   local till, holder = string.match(found[2] and found[1] or "", "^2 0 0 %d+ (%d+) %d+ %d+ (.*)$")
   if holder ~= token then return nil end
   if found[2] ~= parsed then
-    -- R48: a lease with a delay does not match.
-    local ends, fence = string.match(found[2], "^(%d+) (%d+) %d+ %d+ %d ")
+    local ends, fence, delay = string.match(found[2], "^(%d+) (%d+) %d+ %d+ %d%+?(%d*) ")
     if not ends then return nil end
-    parsed, parsedEnds, parsedFence = found[2], ends + 0, fence + 0
+    parsed, parsedEnds, parsedFence, parsedDelay = found[2], ends + 0, fence + 0, delay == "" and 0 or delay + 0
   end
-  if parsedEnds > now then return till, parsedEnds, parsedFence end
+  -- R48: the lease ends before its entry.
+  if parsedEnds - parsedDelay > now then return till, parsedEnds, parsedFence end
 end
 
 -- Releases a lock that is held alone. Returns whether it did.
@@ -73,14 +73,23 @@ function holdSeveral(key, size, token, ends, limit, entry, fence, least)
   local try, states, seen, state = redis.pcall, {}, nil, nil
   for i = 1, size do
     local found = try("HMGET", KEYS[key + 2 * i - 2], "#", "#1")
-    if i == 1 or found[1] ~= seen or found[2] then
+    if found[1] == false then
+      if call("EXISTS", KEYS[key + 2 * i - 2], KEYS[key + 2 * i - 1]) ~= 0 then return false end
+      seen, state = nil, nil
+    elseif not seen or found[1] ~= seen or found[2] then
       local last, before, after = readFree(found, limit, ends)
       if not last or last >= least then return false end
       seen, state = found[1], before .. fence .. after .. token
     end
     states[i] = state
   end
-  for i = 1, size do call("HSET", KEYS[key + 2 * i - 2], "#", states[i], "#1", entry) end
+  for i = 1, size do
+    if states[i] then
+      call("HSET", KEYS[key + 2 * i - 2], "#", states[i], "#1", entry)
+    else
+      holdNew(KEYS[key + 2 * i - 2], KEYS[key + 2 * i - 1], token, ends, limit, entry, fence)
+    end
+  end
   return true
 end
 

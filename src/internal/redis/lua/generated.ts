@@ -436,15 +436,15 @@ const readTold = (input: unknown, at = 0): Told | undefined => {
   return message === undefined ? undefined : { _tag: "Told", message }
 }
 
-const $acquireAgain: Binding.Part = ["acquire", 34, `local function ij(p,b,ad,bc,af,bk)
+const $acquireAgain: Binding.Part = ["acquire", 34, `local function ik(p,b,ad,bd,af,bk)
 local x={"Granted",math.huge,{} }
-for g,a in ipairs(p)do
-ep(a,b,ad,bc,af)
-dd(a,{[b]=true})
-if a.isUnsettled then bk[#bk+1]=g-1 end
-local bx=x[1]=="Granted"and de(a,b)
+for f,a in ipairs(p)do
+eq(a,b,ad,bd,af)
+de(a,{[b]=true})
+if a.isUnsettled then bk[#bk+1]=f-1 end
+local bx=x[1]=="Granted"and df(a,b)
 if bx and bx[1]=="Held"then
-x[2],x[3][g]=math.min(x[2],bx[2]),bx[3]
+x[2],x[3][f]=math.min(x[2],bx[2]),bx[3]
 elseif bx then
 x=bx
 end
@@ -452,153 +452,153 @@ end
 return x
 end`]
 
-const $holdAlone: Binding.Part = ["acquire", 52, `local function ik(an,b,d,j,av)
-local i,df,bh,gf={},{},{},w(d)
-for g=1,#an do
-local ag=an[g]
-local o,t=ag.keys,ag.limit
-local eq=redis.pcall("HMGET",o.record,"#","#1",b)
-i[g]=eq
-if ag.permits~=t and ag.permits-t>0 then return nil,i end
-if#an==1 and not eq[1]then
-local z=gf.." "..av.." "..ag.permits.." "..t..j
-return gg(o.record,o.order,b,d,t,z,av)and{av}or nil,i
+const $holdAlone: Binding.Part = ["acquire", 52, `local function il(an,b,d,j,av)
+local i,ct,bh,gh={},{},{},w(d)
+for f=1,#an do
+local ah=an[f]
+local o,s=ah.keys,ah.limit
+local er=redis.pcall("HMGET",o.record,"#","#1",b)
+i[f]=er
+if ah.permits~=s and ah.permits-s>0 then return nil,i end
+if#an==1 and not er[1]then
+local y=gh.." "..av.." "..ah.permits.." "..s..j
+return es(o.record,o.order,b,d,s,y,av)and{av}or nil,i
 end
-local aa,aw,bo=er(eq,t,d)
+local aa,aw,bo=et(er,s,d)
 if not aa then return nil,i end
-bh[g]=aa<av+0 and av or w(aa+1)
-df[g]=aw..bh[g]..bo..b
+bh[f]=aa<av+0 and av or w(aa+1)
+ct[f]=aw..bh[f]..bo..b
 end
-for g=1,#an do
-local ag,aj=an[g],an[g].keys.record
-local z=gf.." "..bh[g].." "..ag.permits.." "..ag.limit..j
-e("HSET",aj,"#",df[g],"#1",z)
+for f=1,#an do
+local ah,aj=an[f],an[f].keys.record
+local y=gh.." "..bh[f].." "..ah.permits.." "..ah.limit..j
+e("HSET",aj,"#",ct[f],"#1",y)
 end
 return bh
 end`]
 
-const $setLimit: Binding.Part = ["acquire", 78, `local function il(a,ag,t,cj)
-if a.limit==t then return end
-if a.sweepAt~="0"and tonumber(a.sweepAt)<=h then gh(a)end
-if a.others+a.held>0 then cj[#cj+1]={"FormerLimit",ag,a.limit}end
-a.limit,a.isChanged=t,a.till~="0"
+const $setLimit: Binding.Part = ["acquire", 78, `local function im(a,ah,s,cj)
+if a.limit==s then return end
+if a.sweepAt~="0"and tonumber(a.sweepAt)<=h then gi(a)end
+if a.others+a.held>0 then cj[#cj+1]={"FormerLimit",ah,a.limit}end
+a.limit,a.isChanged=s,a.till~="0"
 end`]
 
 const $firstEnd: Binding.Part = ["answer", 21, `local function dz(a)
-local d,m,j=a.held>0 and a.ends,a.fence,a.about
+local d,l,j=a.held>0 and a.ends,a.fence,a.about
 if tonumber(a.others)>0 then
 local b=e("ZRANGEBYSCORE",a.order,4000000000000000+h+1,6000000000000000,"LIMIT","0","1")[1]
 if b then
-local f,gr,ir,l,is=cw(a,b)
-if f and not(d and d<=gr)then d,m,j=gr,ir,is end
+local g,gs,is,m,it=cx(a,b)
+if g and not(d and d<=gs)then d,l,j=gs,is,it end
 end
 end
 if bl>h and not(d and d>bl)then return bl-h,0,""end
 if not d then return-1,0,""end
-local l,l,l,ab,ai=cb(j)
-return d-h,d-ai>h and m or"-"..m,ab
+local m,m,m,ab,ag=cb(j)
+return d-h,d-ag>h and l or"-"..l,ab
 end`]
 
-const $countBefore: Binding.Part = ["answer", 37, `local function gk(a,as)return e("ZCOUNT",a.order,"0","("..as)end`]
+const $countBefore: Binding.Part = ["answer", 37, `local function gl(a,as)return e("ZCOUNT",a.order,"0","("..as)end`]
 
-const $answerToken: Binding.Part = ["answer", 39, `local function de(a,b)
-local f,d,ae,l,j=cx(a,b)
-if f=="h"then d=fa(d,j)end
-if not f or d<=h or f=="x"then return{"Gone"}end
-if f=="h"then return{"Held",d-h,ae}end
-return{"Waiting",d-h,a.last,gk(a,ae),dz(a)}
+const $answerToken: Binding.Part = ["answer", 39, `local function df(a,b)
+local g,d,ae,m,j=cy(a,b)
+if g=="h"then d=fc(d,j)end
+if not g or d<=h or g=="x"then return{"Gone"}end
+if g=="h"then return{"Held",d-h,ae}end
+return{"Waiting",d-h,a.last,gl(a,ae),dz(a)}
 end`]
 
-const $renewToken: Binding.Part = ["answer", 49, `local function ep(a,b,ad,bc,af)
-local f,d,ae,n,j=cx(a,b)
-if not f or d<=h or f=="x"then return{"Gone"}end
-if f=="w"then
-d=math.max(d,h+bc)
+const $renewToken: Binding.Part = ["answer", 49, `local function eq(a,b,ad,bd,af)
+local g,d,ae,n,j=cy(a,b)
+if not g or d<=h or g=="x"then return{"Gone"}end
+if g=="w"then
+d=math.max(d,h+bd)
 
 by(a,b,ae,d)
 j=string.gsub(j," %d",af and" 1"or" 0",1)
-bz(a,b,f,d,ae,n,j)
+bz(a,b,g,d,ae,n,j)
 return nil
 end
-local l,l,k,l,ai=cb(j)
-if d-ai<=h then return{"Gone"}end
-if k~="-"and h+ad+ai>d then
-d=h+ad+ai
+local m,m,k,m,ag=cb(j)
+if d-ag<=h then return{"Gone"}end
+if k~="-"and h+ad+ag>d then
+d=h+ad+ag
 if b~=a.holder then by(a,b,4000000000000000+d,d)end
-bz(a,b,f,d,ae,n,j)
+bz(a,b,g,d,ae,n,j)
 end
-return{"Held",d-ai-h,ae}
+return{"Held",d-ag-h,ae}
 end`]
 
-const $openAll: Binding.Part = ["batch", 7, `local function gs(o,ac,i)
+const $openAll: Binding.Part = ["batch", 7, `local function gt(o,ac,i)
 local ak,p={},{}
-for l,s in ipairs(ac)do ak[s.lock+1]=s.token end
-for g,bx in ipairs(o)do p[g]=ea(cm,bx,ak[g]or"",i)end
+for m,u in ipairs(ac)do ak[u.lock+1]=u.token end
+for f,bx in ipairs(o)do p[f]=ea(cm,bx,ak[f]or"",i)end
 return p
 end`]
 
-const $stepOn: Binding.Part = ["batch", 16, `local function fb(p,s,fc,...)
-local a=p[s.lock+1]
+const $stepOn: Binding.Part = ["batch", 16, `local function fd(p,u,fe,...)
+local a=p[u.lock+1]
 if not a.record then return a end
-local cc=ea(fc,a,...)
-if cc and cc[1]=="Failed"then p[s.lock+1]=cc end
+local cc=ea(fe,a,...)
+if cc and cc[1]=="Failed"then p[u.lock+1]=cc end
 return cc
 end`]
 
-const $areUnsettled: Binding.Part = ["batch", 25, `local function it(p)
-for l,a in ipairs(p)do
-if a.sweepAt and(a.sweepAt~="0"or eu(a))then return true end
+const $areUnsettled: Binding.Part = ["batch", 25, `local function iu(p)
+for m,a in ipairs(p)do
+if a.sweepAt and(a.sweepAt~="0"or ew(a))then return true end
 end
 return false
 end`]
 
-const $settleAll: Binding.Part = ["batch", 34, `local function gt(p,ac,y,cd)
+const $settleAll: Binding.Part = ["batch", 34, `local function gu(p,ac,z,cd)
 local bq={}
-for g,a in ipairs(p)do
+for f,a in ipairs(p)do
 if a.sweepAt then
-local aw,gu=#ao,ea(dd,a,cd)
-if type(gu)=="table"then
-for u,s in ipairs(ac)do
-if s.lock==g-1 then y[u]=gu end
+local aw,gv=#ao,ea(de,a,cd)
+if type(gv)=="table"then
+for v,u in ipairs(ac)do
+if u.lock==f-1 then z[v]=gv end
 end
-for u=#ao,aw+1,-1 do ao[u]=nil end
+for v=#ao,aw+1,-1 do ao[v]=nil end
 elseif a.isUnsettled then
-bq[#bq+1]={"Unsettled",g-1}
+bq[#bq+1]={"Unsettled",f-1}
 end
 end
 end
-cu(bq)
+cv(bq)
 return bq
 end`]
 
-const $serveFollowers: Binding.Part = ["finish", 5, `local function iu(c,bs,ax,eb,ay,ah,cp)
+const $serveFollowers: Binding.Part = ["finish", 5, `local function iv(c,bs,ax,eb,ay,ai,cp)
 local al,d=ap.." "..ax,w(eb)
 for am=1,#bs,1000 do
 local dk={unpack(bs,am,math.min(#bs,am+1000-1))}
-for g,fd in ipairs(e("HMGET",c.state,unpack(dk)))do
-local fe,q,k=dl(fd)
-if fe then
-ah[#ah+1],ah[#ah+2]=d,dk[g]
-cp[#cp+1],cp[#cp+2]=dk[g],"o "..q.." "..al
-iv(k,dk[g],ay)
+for f,ff in ipairs(e("HMGET",c.state,unpack(dk)))do
+local fg,q,k=dl(ff)
+if fg then
+ai[#ai+1],ai[#ai+2]=d,dk[f]
+cp[#cp+1],cp[#cp+2]=dk[f],"o "..q.." "..al
+iw(k,dk[f],ay)
 end
 end
 e("ZREM",c.followers,unpack(dk))
 end
 end`]
 
-const $tellOutcome: Binding.Part = ["finish", 23, `local function iv(k,b,ay)
-if#ay>65536 then return ff(k,"stored",b,ap)end
-cy[#cy+1]={k,'{"v":1,"ended":["'..b..'","'..ap..'"]}\\n'..ay}
+const $tellOutcome: Binding.Part = ["finish", 23, `local function iw(k,b,ay)
+if#ay>65536 then return fh(k,"stored",b,ap)end
+cz[#cz+1]={k,'{"v":1,"ended":["'..b..'","'..ap..'"]}\\n'..ay}
 end`]
 
-const $partOf: Binding.Part = ["flight", 40, `local function dl(z)
-if z then return string.match(z,"^(%a) (%d+) (.*)$")end
+const $partOf: Binding.Part = ["flight", 40, `local function dl(y)
+if y then return string.match(y,"^(%a) (%d+) (.*)$")end
 end`]
 
 const $readPart: Binding.Part = ["flight", 44, `local function dm(c,b)return dl(e("HGET",c.state,b))end`]
 
-const $readFlight: Binding.Part = ["flight", 48, `local function fl(c,b)
+const $readFlight: Binding.Part = ["flight", 48, `local function fn(c,b)
 local dn=e("HMGET",c.state,"#leader","#ends","#ttl","#kept",b)
 c.leader,c.ends,c.kept=dn[1],(dn[2]or 0)+0,dn[4]
 
@@ -607,47 +607,47 @@ return dl(dn[5])
 end`]
 
 const $openFlight: Binding.Part = ["flight", 57, `local function co(c,b)
-local f,q,al=fl(c,b)
-if not f then fm(c)end
-return f,q,al
+local g,q,al=fn(c,b)
+if not g then fo(c)end
+return g,q,al
 end`]
 
-const $refuseForeign: Binding.Part = ["flight", 65, `local function fm(c)
+const $refuseForeign: Binding.Part = ["flight", 65, `local function fo(c)
 if c.leader or c.kept or e("HLEN",c.state)==0 then return end
 local b=e("ZRANGE",c.marks,"-1","-1")[1]or e("ZRANGE",c.followers,"-1","-1")[1]
 if b and e("HGET",c.state,b)then return end
-local fn=redis.pcall("HSCAN",c.state,"0","COUNT","10")[2]or{}
-if fn[1]and string.sub(fn[1],1,1)~="#"and not dl(fn[2])then
+local fp=redis.pcall("HSCAN",c.state,"0","COUNT","10")[2]or{}
+if fp[1]and string.sub(fp[1],1,1)~="#"and not dl(fp[2])then
 error("WRONGTYPE another program keeps a hash in place of this flight",0)
 end
 end`]
 
-const $lastOf: Binding.Part = ["flight", 76, `local function ed(v)return tonumber(e("ZRANGE",v,"-1","-1","WITHSCORES")[2])or 0 end`]
+const $lastOf: Binding.Part = ["flight", 76, `local function ed(r)return tonumber(e("ZRANGE",r,"-1","-1","WITHSCORES")[2])or 0 end`]
 
-const $addDeadlines: Binding.Part = ["flight", 81, `local function fj(v,r,...)
-local aa=e("ZRANGE",v,"-1","-1","WITHSCORES")[2]
-if aa and tonumber(aa)>tonumber(r)then r=aa end
-if aa then e("PEXPIREAT",v,r)end
-e("ZADD",v,...)
-if not aa then e("PEXPIREAT",v,r)end
-return r
+const $addDeadlines: Binding.Part = ["flight", 81, `local function fl(r,t,...)
+local aa=e("ZRANGE",r,"-1","-1","WITHSCORES")[2]
+if aa and tonumber(aa)>tonumber(t)then t=aa end
+if aa then e("PEXPIREAT",r,t)end
+e("ZADD",r,...)
+if not aa then e("PEXPIREAT",r,t)end
+return t
 end`]
 
-const $raise: Binding.Part = ["flight", 92, `local function cq(c,ha)
-if ha<=c.till then return false end
+const $raise: Binding.Part = ["flight", 92, `local function cq(c,hb)
+if hb<=c.till then return false end
 
 e("HLEN",c.outcomes)
-c.till=math.max(ha,ed(c.followers),ed(c.marks))
-local r=w(c.till)
-for l,v in ipairs({c.followers,c.marks,c.outcomes})do e("PEXPIREAT",v,r)end
-return e("PEXPIREAT",c.state,r)==0
+c.till=math.max(hb,ed(c.followers),ed(c.marks))
+local t=w(c.till)
+for m,r in ipairs({c.followers,c.marks,c.outcomes})do e("PEXPIREAT",r,t)end
+return e("PEXPIREAT",c.state,t)==0
 end`]
 
-const $buryPart: Binding.Part = ["flight", 103, `local function ix(c,b,q)
+const $buryPart: Binding.Part = ["flight", 103, `local function iy(c,b,q)
 if q>h then
 local ce=cq(c,q)
 local cr=w(q)
-fj(c.marks,w(c.till),cr,b)
+fl(c.marks,w(c.till),cr,b)
 e("HSET",c.state,b,"x "..cr.." ")
 if ce then e("PEXPIREAT",c.state,w(c.till))end
 else
@@ -663,33 +663,33 @@ e("HDEL",c.state,"#leader","#ends","#ttl","#about")
 c.leader,c.ends=false,0
 end
 e("ZREM",c.followers,b)
-ix(c,b,q)
+iy(c,b,q)
 end`]
 
-const $findOver: Binding.Part = ["flight", 133, `local function fh(c)
-local fg=e("HLEN",c.outcomes)
+const $findOver: Binding.Part = ["flight", 133, `local function fj(c)
+local fi=e("HLEN",c.outcomes)
 return e("ZRANGEBYSCORE",c.marks,"-inf",ap,"LIMIT","0","64"),
-e("ZRANGEBYSCORE",c.followers,"-inf",ap,"LIMIT","0","64"),fg
+e("ZRANGEBYSCORE",c.followers,"-inf",ap,"LIMIT","0","64"),fi
 end`]
 
-const $sweepFlight: Binding.Part = ["flight", 139, `local function fi(c,ah,az)
-if#ah>0 then
-e("ZREM",c.marks,unpack(ah))
-e("HDEL",c.outcomes,unpack(ah))
-e("HDEL",c.state,unpack(ah))
+const $sweepFlight: Binding.Part = ["flight", 139, `local function fk(c,ai,az)
+if#ai>0 then
+e("ZREM",c.marks,unpack(ai))
+e("HDEL",c.outcomes,unpack(ai))
+e("HDEL",c.state,unpack(ai))
 end
-for l,b in ipairs(az)do
-local l,q=dm(c,b)
+for m,b in ipairs(az)do
+local m,q=dm(c,b)
 ee(c,b,tonumber(q)or 0)
 end
 end`]
 
-const $forgetLeader: Binding.Part = ["flight", 152, `local function hb(c)
-local l,q=dm(c,c.leader)
+const $forgetLeader: Binding.Part = ["flight", 152, `local function hc(c)
+local m,q=dm(c,c.leader)
 ee(c,c.leader,tonumber(q)or 0)
 end`]
 
-const $leadFlight: Binding.Part = ["flight", 159, `local function hc(c,ce,b,q,ad,ab)
+const $leadFlight: Binding.Part = ["flight", 159, `local function hd(c,ce,b,q,ad,ab)
 local d,dp=w(h+ad),w(ad)
 e("HSET",c.state,"#leader",b,"#ends",d,"#ttl",dp,"#about",b.." "..ab,
 b,"l "..q.." "..ap)
@@ -697,93 +697,93 @@ if ce then e("PEXPIREAT",c.state,w(h+2*ad))end
 return"Leads",ad,ce and 0 or ef(c)
 end`]
 
-const $livingFollowers: Binding.Part = ["flight", 167, `local function gx(c)return e("ZRANGEBYSCORE",c.followers,"("..ap,"+inf")end`]
+const $livingFollowers: Binding.Part = ["flight", 167, `local function gy(c)return e("ZRANGEBYSCORE",c.followers,"("..ap,"+inf")end`]
 
 const $countFollowers: Binding.Part = ["flight", 169, `local function ef(c)return e("ZCOUNT",c.followers,"("..ap,"+inf")end`]
 
-const $readOutcome: Binding.Part = ["flight", 175, `local function gv(c,al)
-local fo,ax=string.match(al,"^(%d+) (.*)$")
+const $readOutcome: Binding.Part = ["flight", 175, `local function gw(c,al)
+local fq,ax=string.match(al,"^(%d+) (.*)$")
 local ay=e("HGET",c.outcomes,ax)
-if ay then return"Outcome",fo,ay end
+if ay then return"Outcome",fq,ay end
 return"Gone"
 end`]
 
-const $renewPart: Binding.Part = ["flight", 184, `local function hd(c,b,ad,ab,f,q,al)
-if f=="l"and c.leader==b and c.ends>h then
+const $renewPart: Binding.Part = ["flight", 184, `local function he(c,b,ad,ab,g,q,al)
+if g=="l"and c.leader==b and c.ends>h then
 local d=math.max(c.ends,h+ad)
 cq(c,d+ad)
 e("HSET",c.state,"#ends",w(d),"#ttl",w(ad))
 return"Leads",d-h,ef(c)
-elseif f=="f"then
+elseif g=="f"then
 local d=tonumber(e("ZSCORE",c.followers,b))or 0
 if d>h and c.ends>h then
 d=math.max(d,h+ad)
 cq(c,d)
-fj(c.followers,w(c.till),w(d),b)
+fl(c.followers,w(c.till),w(d),b)
 return"Follows",d-h,c.ends-h
 end
 if d>h then
-if c.leader then hb(c)end
+if c.leader then hc(c)end
 e("ZREM",c.followers,b)
-return hc(c,cq(c,h+2*ad),b,q,ad,ab)
+return hd(c,cq(c,h+2*ad),b,q,ad,ab)
 end
-elseif f=="o"then
-return gv(c,al)
+elseif g=="o"then
+return gw(c,al)
 end
 return"Gone"
 end`]
 
-const $closeFlight: Binding.Part = ["flight", 210, `local function iy(c)
-local r=math.max(c.leader and c.till or 0,ed(c.followers),ed(c.marks))
-for l,v in ipairs({c.state,c.followers,c.marks,c.outcomes})do
-if r>h then e("PEXPIREAT",v,w(r))else e("DEL",v)end
+const $closeFlight: Binding.Part = ["flight", 210, `local function iz(c)
+local t=math.max(c.leader and c.till or 0,ed(c.followers),ed(c.marks))
+for m,r in ipairs({c.state,c.followers,c.marks,c.outcomes})do
+if t>h then e("PEXPIREAT",r,w(t))else e("DEL",r)end
 end
 end`]
 
-const $outbox: Binding.Part = ["flight", 217, `local cy={}`]
+const $outbox: Binding.Part = ["flight", 217, `local cz={}`]
 
-const $tellPart: Binding.Part = ["flight", 220, `local function ff(k,...)
-cy[#cy+1]={k,'{"v":1,"events":[["'..table.concat({...},'","')..'"]]}'}
+const $tellPart: Binding.Part = ["flight", 220, `local function fh(k,...)
+cz[#cz+1]={k,'{"v":1,"events":[["'..table.concat({...},'","')..'"]]}'}
 end`]
 
-const $publish: Binding.Part = ["flight", 225, `local function fk()
-for l,ao in ipairs(cy)do redis.pcall("PUBLISH",ao[1],ao[2])end
+const $publish: Binding.Part = ["flight", 225, `local function fm()
+for m,ao in ipairs(cz)do redis.pcall("PUBLISH",ao[1],ao[2])end
 end`]
 
-const $readFree: Binding.Part = ["free", 8, `local function er(i,t,d)
+const $readFree: Binding.Part = ["free", 8, `local function et(i,s,d)
 if i[2]or not i[1]then return nil end
-local aw,dq,r,aa,bo=string.match(i[1],"^(2 0 0 (%d+) (%d+) )(%d+)( %d+ )")
-if dq==t and d<=r-86400000 then return aa+0,aw,bo end
+local aw,dq,t,aa,bo=string.match(i[1],"^(2 0 0 (%d+) (%d+) )(%d+)( %d+ )")
+if dq==s and d<=t-86400000 then return aa+0,aw,bo end
 end`]
 
-const $holdNew: Binding.Part = ["free", 16, `local function gg(aj,fp,b,d,t,z,m)
-if e("EXISTS",aj,fp)~=0 then return false end
-local r=w(d+86400000+3600000)
+const $holdNew: Binding.Part = ["free", 16, `local function es(aj,fr,b,d,s,y,l)
+if e("EXISTS",aj,fr)~=0 then return false end
+local t=w(d+86400000+3600000)
 e("HSET",aj,"#","2 0 0 1 0 0 0 ")
-e("PEXPIREAT",aj,r)
-e("HSET",aj,"#","2 0 0 "..t.." "..r.." "..m.." 0 "..b,"#1",z)
+e("PEXPIREAT",aj,t)
+e("HSET",aj,"#","2 0 0 "..s.." "..t.." "..l.." 0 "..b,"#1",y)
 return true
 end`]
 
-const $parsed: Binding.Part = ["free", 26, `local he,fq,hf="",0,0`]
+const $parsed: Binding.Part = ["free", 26, `local hf,fs,hg,hh="",0,0,0`]
 
-const $heldAlone: Binding.Part = ["free", 30, `local function fr(b,i)
-local r,aq=string.match(i[2]and i[1]or"","^2 0 0 %d+ (%d+) %d+ %d+ (.*)$")
+const $heldAlone: Binding.Part = ["free", 30, `local function ft(b,i)
+local t,aq=string.match(i[2]and i[1]or"","^2 0 0 %d+ (%d+) %d+ %d+ (.*)$")
 if aq~=b then return nil end
-if i[2]~=he then
-
-local d,m=string.match(i[2],"^(%d+) (%d+) %d+ %d+ %d ")
+if i[2]~=hf then
+local d,l,ag=string.match(i[2],"^(%d+) (%d+) %d+ %d+ %d%+?(%d*) ")
 if not d then return nil end
-he,fq,hf=i[2],d+0,m+0
+hf,fs,hg,hh=i[2],d+0,l+0,ag==""and 0 or ag+0
 end
-if fq>h then return r,fq,hf end
+
+if fs-hh>h then return t,fs,hg end
 end`]
 
-const $leaveAlone: Binding.Part = ["free", 43, `local function hg(aj,b,i)
-local r,d,m=fr(b,i)
-if not r then return false end
+const $leaveAlone: Binding.Part = ["free", 43, `local function hi(aj,b,i)
+local t,d,l=ft(b,i)
+if not t then return false end
 
-if d~=r-86400000-3600000 and cs-m<1000000 then
+if d~=t-86400000-3600000 and cs-l<1000000 then
 e("HDEL",aj,"#1",b)
 return true
 end
@@ -791,222 +791,231 @@ end
 e("DEL",aj)
 e("HSET",aj,"#",string.sub(i[1],1,-#b-1))
 
-if redis.pcall("PEXPIREAT",aj,r)~=1 then e("DEL",aj)end
+if redis.pcall("PEXPIREAT",aj,t)~=1 then e("DEL",aj)end
 return true
 end`]
 
-const $holdOne: Binding.Part = ["free", 62, `local function iz(v,l,b,d,t,z,m,av)
-local i=redis.pcall("HMGET",KEYS[v],"#","#1")
-local aa,aw,bo=er(i,t,d)
-if not aa then return i[1]==false and gg(KEYS[v],KEYS[v+1],b,d,t,z,m)end
-return aa<av and e("HSET",KEYS[v],"#",aw..m..bo..b,"#1",z)
+const $holdOne: Binding.Part = ["free", 62, `local function ja(r,m,b,d,s,y,l,av)
+local i=redis.pcall("HMGET",KEYS[r],"#","#1")
+local aa,aw,bo=et(i,s,d)
+if not aa then return i[1]==false and es(KEYS[r],KEYS[r+1],b,d,s,y,l)end
+return aa<av and e("HSET",KEYS[r],"#",aw..l..bo..b,"#1",y)
 end`]
 
-const $leaveOne: Binding.Part = ["free", 69, `local function ja(v,l,b)return hg(KEYS[v],b,redis.pcall("HMGET",KEYS[v],"#","#1"))end`]
+const $leaveOne: Binding.Part = ["free", 69, `local function jb(r,m,b)return hi(KEYS[r],b,redis.pcall("HMGET",KEYS[r],"#","#1"))end`]
 
-const $holdSeveral: Binding.Part = ["free", 72, `local function jb(v,ba,b,d,t,z,m,av)
-local eg,df,hh,bd=redis.pcall,{},nil,nil
-for g=1,ba do
-local i=eg("HMGET",KEYS[v+2*g-2],"#","#1")
-if g==1 or i[1]~=hh or i[2]then
-local aa,aw,bo=er(i,t,d)
+const $holdSeveral: Binding.Part = ["free", 72, `local function jc(r,ba,b,d,s,y,l,av)
+local eg,ct,eh,bb=redis.pcall,{},nil,nil
+for f=1,ba do
+local i=eg("HMGET",KEYS[r+2*f-2],"#","#1")
+if i[1]==false then
+if e("EXISTS",KEYS[r+2*f-2],KEYS[r+2*f-1])~=0 then return false end
+eh,bb=nil,nil
+elseif not eh or i[1]~=eh or i[2]then
+local aa,aw,bo=et(i,s,d)
 if not aa or aa>=av then return false end
-hh,bd=i[1],aw..m..bo..b
+eh,bb=i[1],aw..l..bo..b
 end
-df[g]=bd
+ct[f]=bb
 end
-for g=1,ba do e("HSET",KEYS[v+2*g-2],"#",df[g],"#1",z)end
+for f=1,ba do
+if ct[f]then
+e("HSET",KEYS[r+2*f-2],"#",ct[f],"#1",y)
+else
+es(KEYS[r+2*f-2],KEYS[r+2*f-1],b,d,s,y,l)
+end
+end
 return true
 end`]
 
-const $leaveSeveral: Binding.Part = ["free", 88, `local function hi(v,ba,b)
-local eg,bd,z=redis.pcall,nil,nil
-for g=1,ba do
-local i=eg("HMGET",KEYS[v+2*g-2],"#","#1")
-if(g==1 or i[1]~=bd or i[2]~=z)and not fr(b,i)then return false end
-bd,z=i[1],i[2]
+const $leaveSeveral: Binding.Part = ["free", 97, `local function hj(r,ba,b)
+local eg,bb,y=redis.pcall,nil,nil
+for f=1,ba do
+local i=eg("HMGET",KEYS[r+2*f-2],"#","#1")
+if(f==1 or i[1]~=bb or i[2]~=y)and not ft(b,i)then return false end
+bb,y=i[1],i[2]
 end
-local y,jc,hj={},{"Holder"},true
-for g=1,ba do
-local dr=eg("HDEL",KEYS[v+2*g-2],"#1",b)
-y[g]=jc
-if type(dr)=="table"then y[g],hj={"Failed",ds(dr)},false end
+local z,jd,hk={},{"Holder"},true
+for f=1,ba do
+local dr=eg("HDEL",KEYS[r+2*f-2],"#1",b)
+z[f]=jd
+if type(dr)=="table"then z[f],hk={"Failed",ds(dr)},false end
 end
-return hj,y
+return hk,z
 end`]
 
-const $isStill: Binding.Part = ["grace", 10, `local function ey(ax,bp,cn)
+const $isStill: Binding.Part = ["grace", 10, `local function fa(ax,bp,cn)
 local di=e("INFO","replication")
 
 if string.match(di,"master_replid:(%w+)")==cn then return true end
 if string.match(e("INFO","server"),"run_id:(%w+)")~=ax then return false end
-local hk=string.match(di,"master_replid2:(%w+)")or"0"
+local hl=string.match(di,"master_replid2:(%w+)")or"0"
 
-return hk==bp or not string.find(hk,"[^0]")
+return hl==bp or not string.find(hl,"[^0]")
 end`]
 
-const $readNote: Binding.Part = ["grace", 21, `local function gq(dt)return string.match(e("HGET",dt,"age")or"","^(%w+) (%w+) (%S+) (%d+)$")end`]
+const $readNote: Binding.Part = ["grace", 21, `local function gr(dt)return string.match(e("HGET",dt,"age")or"","^(%w+) (%w+) (%S+) (%d+)$")end`]
 
 const $shutUntil: Binding.Part = ["grace", 24, `local bl=#KEYS%2==1 and(function()
-local jd,je,ax,bp,cn,ca=
+local je,jf,ax,bp,cn,ca=
 string.match(ARGV[#ARGV],"^(%d+) (%d+) (%w*) (%w*) (%w*) (%S*)$")
-local ck=ey(ax,bp,cn)
+local ck=fa(ax,bp,cn)
 
-if ck and ca~=""then ck=select(3,gq(KEYS[#KEYS]))==ca end
-return h+jd-(ck and je or 0)
+if ck and ca~=""then ck=select(3,gr(KEYS[#KEYS]))==ca end
+return h+je-(ck and jf or 0)
 end)()or 0`]
 
-const $readKept: Binding.Part = ["join", 9, `local function jf(c,at)
-local z,jg=unpack(e("HMGET",c.state,c.kept,"#keep"))
-local f,l,fo=dl(z)
+const $readKept: Binding.Part = ["join", 9, `local function jg(c,at)
+local y,jh=unpack(e("HMGET",c.state,c.kept,"#keep"))
+local g,m,fq=dl(y)
 
-local fs=f=="d"and h-tonumber(fo)or-1
-local jh=fs>=0 and fs<=at and fs<(tonumber(jg)or math.huge)
-return jh and e("HGET",c.outcomes,c.kept)
+local fu=g=="d"and h-tonumber(fq)or-1
+local ji=fu>=0 and fu<=at and fu<(tonumber(jh)or math.huge)
+return ji and e("HGET",c.outcomes,c.kept)
 end`]
 
-const $leaveLock: Binding.Part = ["leave", 16, `local function jj(a,b,bt)
+const $leaveLock: Binding.Part = ["leave", 16, `local function jk(a,b,bt)
 if a.isVersion1 then return{"Unknown"}end
-local f,d,ae,n,j=cx(a,b)
+local g,d,ae,n,j=cy(a,b)
 
-a.isQueued=a.sweepAt~="0"and gj(a)
-local fu=f and d>h
-if f=="h"and fu then
-local t,l,l,ab,ai=cb(j)
+a.isQueued=a.sweepAt~="0"and gk(a)
+local fw=g and d>h
+if g=="h"and fw then
+local s,m,m,ab,ag=cb(j)
 
-if d-ai<=h then return{"Unknown"}end
-if bt<0 or bt==1 and ai>0 then
+if d-ag<=h then return{"Unknown"}end
+if bt<0 or bt==1 and ag>0 then
 
-d=bt<0 and math.min(d-ai,h-bt)or math.min(d,h+ai)
-if bt<0 then j=t.." 0 - "..ab end
+d=bt<0 and math.min(d-ag,h-bt)or math.min(d,h+ag)
+if bt<0 then j=s.." 0 - "..ab end
 if b~=a.holder then by(a,b,4000000000000000+d,d)end
-bz(a,b,f,d,ae,n,j)
+bz(a,b,g,d,ae,n,j)
 return{"Holder"}
 end
 end
-if f~="x"or not fu then
-cf(a,b,f,n)
+if g~="x"or not fw then
+cf(a,b,g,n)
 if bt>h then
 by(a,b,6000000000000000+bt,bt)
 bz(a,b,"x",bt,0,0,"0 0 - ")
 end
 end
-return{fu and(f=="h"and"Holder"or f=="w"and"Waiter")or"Unknown"}
+return{fw and(g=="h"and"Holder"or g=="w"and"Waiter")or"Unknown"}
 end`]
 
-const $isOneRelease: Binding.Part = ["leave", 46, `local function jk(ac)
-for g,s in ipairs(ac)do
-if s.time~=0 or s.lock~=g-1 or s.token~=ac[1].token then return false end
+const $isOneRelease: Binding.Part = ["leave", 46, `local function jl(ac)
+for f,u in ipairs(ac)do
+if u.time~=0 or u.lock~=f-1 or u.token~=ac[1].token then return false end
 end
 return true
 end`]
 
-const $version1Key: Binding.Part = ["lock", 49, `local function eh(o,au)return string.sub(o.record,1,-6)..au end`]
+const $version1Key: Binding.Part = ["lock", 49, `local function ei(o,au)return string.sub(o.record,1,-6)..au end`]
 
-const $version1Holders: Binding.Part = ["lock", 52, `local function hm(o,bu)
+const $version1Holders: Binding.Part = ["lock", 52, `local function hn(o,bu)
 local bo,ch="("..ap,{}
-local i=e("ZRANGEBYSCORE",eh(o,"held"),bo,"+inf","WITHSCORES","LIMIT","0",bu)
-for u=1,#i,2 do
-local z=e("HGET",eh(o,"state"),i[u])or""
-local n,t,m,j=string.match(z,"^h (%d+) (%d+) (%d+) (.*)$")
-if m then
-ch[#ch+1]=i[u+1].." "..m.." "..n.." "..t.." "..j
+local i=e("ZRANGEBYSCORE",ei(o,"held"),bo,"+inf","WITHSCORES","LIMIT","0",bu)
+for v=1,#i,2 do
+local y=e("HGET",ei(o,"state"),i[v])or""
+local n,s,l,j=string.match(y,"^h (%d+) (%d+) (%d+) (.*)$")
+if l then
+ch[#ch+1]=i[v+1].." "..l.." "..n.." "..s.." "..j
 end
 end
 return ch
 end`]
 
-const $readVersion1: Binding.Part = ["lock", 67, `local function jn(o)
+const $readVersion1: Binding.Part = ["lock", 67, `local function jo(o)
 local aa=redis.pcall("GET",o.record)
 if type(aa)~="string"or not string.match(aa,"^%d+$")then return nil end
-local t,aq=e("HGET",eh(o,"state"),"#limit"),hm(o,"1")[1]
-local bv=(t or aq)and"1000000000000"or"0"
-return{"2 0 "..bv.." "..(t or"1").." 0 "..aa.." 0 -",aq}
+local s,aq=e("HGET",ei(o,"state"),"#limit"),hn(o,"1")[1]
+local bv=(s or aq)and"1000000000000"or"0"
+return{"2 0 "..bv.." "..(s or"1").." 0 "..aa.." 0 -",aq}
 end`]
 
-const $openLock: Binding.Part = ["lock", 78, `local function cm(o,b,i,jo)
+const $openLock: Binding.Part = ["lock", 78, `local function cm(o,b,i,jp)
 i=i or redis.pcall("HMGET",o.record,"#","#1",b)
-local hn=false
+local ho=false
 if i.err then
-i=jn(o)
-hn=i~=nil
+i=jo(o)
+ho=i~=nil
 
 if not i then i=e("HMGET",o.record,"#","#1",b)end
 end
-if not i[1]and not jo and e("EXISTS",o.record)==1 then
+if not i[1]and not jp and e("EXISTS",o.record)==1 then
 error("WRONGTYPE another program keeps a hash in place of this lock",0)
 end
-local bd=i[1]or e("ZCARD",o.order)>0 and"2 1 1000000000000 1 0 0 0 "or"2 0 0 1 0 0 0 "
-local be,bv,t,r,aa,as,aq=
-string.match(bd,"^2 (%d+) (%d+) (%d+) (%d+) (%d+) (%d+) (.*)$")
+local bb=i[1]or e("ZCARD",o.order)>0 and"2 1 1000000000000 1 0 0 0 "or"2 0 0 1 0 0 0 "
+local be,bv,s,t,aa,as,aq=
+string.match(bb,"^2 (%d+) (%d+) (%d+) (%d+) (%d+) (%d+) (.*)$")
 if not be then error("WRONGTYPE another version of effect-dlock keeps this lock",0)end
 local a={
-record=o.record,order=o.order,isVersion1=hn,
-sweepAt=be,others=bv,limit=t,till=r,last=aa,place=as,
+record=o.record,order=o.order,isVersion1=ho,
+sweepAt=be,others=bv,limit=s,till=t,last=aa,place=as,
 
 known=b,entry=i[3],
 
 holder="",held=0,ends=0,fence="0",about=""
 }
 if i[2]then
-local d,m,n,j=string.match(i[2],"^(%d+) (%d+) (%d+) (.*)$")
-a.holder,a.ends,a.fence,a.about=aq,tonumber(d),m,j
+local d,l,n,j=string.match(i[2],"^(%d+) (%d+) (%d+) (.*)$")
+a.holder,a.ends,a.fence,a.about=aq,tonumber(d),l,j
 if a.ends>h then a.held=tonumber(n)end
 end
 return a
 end`]
 
-const $firstInOrder: Binding.Part = ["lock", 111, `local function ho(a)
+const $firstInOrder: Binding.Part = ["lock", 111, `local function hp(a)
 a.first=a.first or e("ZRANGE",a.order,"0","0","WITHSCORES")
 return a.first[1],a.first[2]
 end`]
 
-const $isQueued: Binding.Part = ["lock", 117, `local function gj(a)
-local b,bb=ho(a)
-return b and tonumber(bb)<4000000000000000
+const $isQueued: Binding.Part = ["lock", 117, `local function gk(a)
+local b,bc=hp(a)
+return b and tonumber(bc)<4000000000000000
 end`]
 
-const $isOver: Binding.Part = ["lock", 123, `local function eu(a)
+const $isOver: Binding.Part = ["lock", 123, `local function ew(a)
 return a.holder~=""and a.held==0 or a.sweepAt~="0"and tonumber(a.sweepAt)<=h
 end`]
 
-const $freePermits: Binding.Part = ["lock", 128, `local function et(a)return bl>h and 0 or a.limit-a.others-a.held end`]
+const $freePermits: Binding.Part = ["lock", 128, `local function ev(a)return bl>h and 0 or a.limit-a.others-a.held end`]
 
-const $readToken: Binding.Part = ["lock", 131, `local function cw(a,b)
+const $readToken: Binding.Part = ["lock", 131, `local function cx(a,b)
 if b==a.holder then return"h",a.ends,a.fence,a.held,a.about end
-local z=b==a.known and a.entry or b~=a.known and e("HGET",a.record,b)
-if not z then return nil end
-local f,d,ae,n,j=string.match(z,"^(%a) (%d+) (%d+) (%d+) (.*)$")
-return f,tonumber(d),ae,n,j
+local y=b==a.known and a.entry or b~=a.known and e("HGET",a.record,b)
+if not y then return nil end
+local g,d,ae,n,j=string.match(y,"^(%a) (%d+) (%d+) (%d+) (.*)$")
+return g,tonumber(d),ae,n,j
 end`]
 
-const $findToken: Binding.Part = ["lock", 141, `local function cx(a,b)
-local f,d,ae,n,j=cw(a,b)
-if f=="h"and b~=a.holder and not e("ZSCORE",a.order,b)then
+const $findToken: Binding.Part = ["lock", 141, `local function cy(a,b)
+local g,d,ae,n,j=cx(a,b)
+if g=="h"and b~=a.holder and not e("ZSCORE",a.order,b)then
 a.sweepAt="1"
 return nil
 end
-return f,d,ae,n,j
+return g,d,ae,n,j
 end`]
 
 const $parseAbout: Binding.Part = ["lock", 151, `local function cb(j)
-local t,af,ai,k,ab=string.match(j,"^(%d+) (%d)%+?(%d*) (%S+) (.*)$")
-return t,af,k,ab,tonumber(ai)or 0
+local s,af,ag,k,ab=string.match(j,"^(%d+) (%d)%+?(%d*) (%S+) (.*)$")
+return s,af,k,ab,tonumber(ag)or 0
 end`]
 
-const $leaseEnd: Binding.Part = ["lock", 157, `local function fa(d,j)
-local l,l,l,l,ai=cb(j)
-return d-ai
+const $leaseEnd: Binding.Part = ["lock", 157, `local function fc(d,j)
+local m,m,m,m,ag=cb(j)
+return d-ag
 end`]
 
-const $writeLock: Binding.Part = ["lock", 163, `local function bm(a,fv,fd)
-if fv==a.known then a.known=nil end
-local bd="2 "..a.sweepAt.." "..a.others.." "..a.limit.." "..a.till.." "..a.last
+const $writeLock: Binding.Part = ["lock", 163, `local function bm(a,fx,ff)
+if fx==a.known then a.known=nil end
+local bb="2 "..a.sweepAt.." "..a.others.." "..a.limit.." "..a.till.." "..a.last
 .." "..a.place.." "..a.holder
-if fv then e("HSET",a.record,"#",bd,fv,fd)else e("HSET",a.record,"#",bd)end
+if fx then e("HSET",a.record,"#",bb,fx,ff)else e("HSET",a.record,"#",bb)end
 end`]
 
-const $outlive: Binding.Part = ["lock", 171, `local function fw(a,d)
+const $outlive: Binding.Part = ["lock", 171, `local function fy(a,d)
 if d+86400000<=tonumber(a.till)then return end
 if a.isVersion1 then
 e("DEL",a.record)
@@ -1019,22 +1028,22 @@ e("PEXPIREAT",a.record,a.till)
 e("PEXPIREAT",a.order,a.till)
 end`]
 
-const $writeToken: Binding.Part = ["lock", 185, `local function bz(a,b,f,d,ae,n,j)
-fw(a,d)
-local z=w(d).." "..ae.." "..n.." "..j
+const $writeToken: Binding.Part = ["lock", 185, `local function bz(a,b,g,d,ae,n,j)
+fy(a,d)
+local y=w(d).." "..ae.." "..n.." "..j
 if b==a.holder then
 a.held,a.ends,a.fence,a.about=tonumber(n),d,ae,j
-bm(a,"#1",z)
+bm(a,"#1",y)
 else
-bm(a,b,f.." "..z)
+bm(a,b,g.." "..y)
 end
 end`]
 
-const $placeToken: Binding.Part = ["lock", 197, `local function by(a,b,bb,fx,jp)
-fw(a,fx)
+const $placeToken: Binding.Part = ["lock", 197, `local function by(a,b,bc,fz,jq)
+fy(a,fz)
 a.first=nil
 
-if e("ZADD",a.order,bb,b)==1 and not jp then
+if e("ZADD",a.order,bc,b)==1 and not jq then
 local dr=redis.pcall("PEXPIREAT",a.order,a.till)
 if type(dr)=="table"then
 
@@ -1042,11 +1051,11 @@ e("ZREM",a.order,b)
 error(dr,0)
 end
 end
-if a.sweepAt=="0"or fx<tonumber(a.sweepAt)then a.sweepAt=w(fx)end
+if a.sweepAt=="0"or fz<tonumber(a.sweepAt)then a.sweepAt=w(fz)end
 end`]
 
-const $holdLock: Binding.Part = ["lock", 214, `local function ew(a,b,d,n,j,m)
-a.last=w(math.max(a.last+1,m or cs))
+const $holdLock: Binding.Part = ["lock", 214, `local function ey(a,b,d,n,j,l)
+a.last=w(math.max(a.last+1,l or cs))
 if a.held==0 then
 a.holder=b
 else
@@ -1056,7 +1065,7 @@ end
 bz(a,b,"h",d,a.last,n,j)
 end`]
 
-const $forgetToken: Binding.Part = ["lock", 226, `local function cf(a,b,f,n)
+const $forgetToken: Binding.Part = ["lock", 226, `local function cf(a,b,g,n)
 if b==a.known then a.known=nil end
 if a.first and b==a.first[1]then a.first=nil end
 if b==a.holder then
@@ -1064,7 +1073,7 @@ if b==a.holder then
 e("HDEL",a.record,"#1",b)
 a.holder,a.held="",0
 return
-elseif f=="h"then
+elseif g=="h"then
 a.others=a.others-n
 
 if not pcall(bm,a,b,"")then
@@ -1074,91 +1083,91 @@ end
 end
 e("HDEL",a.record,b)
 
-if e("ZREM",a.order,b)==1 and not f then a.sweepAt="1"end
+if e("ZREM",a.order,b)==1 and not g then a.sweepAt="1"end
 end`]
 
-const $readHeld: Binding.Part = ["queue", 6, `local function hr(i)
-local be,r,aa,as,aq=string.match(i[1]or"","^2 (%d+) 0 1 (%d+) (%d+) (%d+) (.*)$")
+const $readHeld: Binding.Part = ["queue", 6, `local function hs(i)
+local be,t,aa,as,aq=string.match(i[1]or"","^2 (%d+) 0 1 (%d+) (%d+) (%d+) (.*)$")
 
-local d,m,ab=string.match(be and i[2]or"","^(%d+) (%d+) 1 %d+ %d %S+ (.*)$")
+local d,l,ab=string.match(be and i[2]or"","^(%d+) (%d+) 1 %d+ %d %S+ (.*)$")
 if not d or d-h<=0 or be-h<=0 then return nil end
-return be,r,aa,as,aq,d,m,ab
+return be,t,aa,as,aq,d,l,ab
 end`]
 
-const $queueBehind: Binding.Part = ["queue", 15, `local function im(ag,b,bc,j,i)
-local be,r,aa,as,aq,d,m,ab=hr(i)
-local bi,o=h+bc,ag.keys
-if not d or i[3]or aq==b or ag.limit~="1"or bi+86400000>r+0 then return nil end
+const $queueBehind: Binding.Part = ["queue", 15, `local function io(ah,b,bd,j,i)
+local be,t,aa,as,aq,d,l,ab=hs(i)
+local bi,o=h+bd,ah.keys
+if not d or i[3]or aq==b or ah.limit~="1"or bi+86400000>t+0 then return nil end
 as=w(as+1)
 local dh=e("ZCOUNT",o.order,"0","("..as)
 if dh==0 then return nil end
-local hs=w(bi)
-if bi<be+0 then be=hs end
+local ht=w(bi)
+if bi<be+0 then be=ht end
 e("ZADD",o.order,as,b)
-e("HSET",o.record,"#","2 "..be.." 0 1 "..r.." "..aa.." "..as.." "..aq,
-b,"w "..hs.." "..as.." "..ag.permits.." 1"..j)
-return{"Waiting",bc,aa,dh,d-h,m,ab}
+e("HSET",o.record,"#","2 "..be.." 0 1 "..t.." "..aa.." "..as.." "..aq,
+b,"w "..ht.." "..as.." "..ah.permits.." 1"..j)
+return{"Waiting",bd,aa,dh,d-h,l,ab}
 end`]
 
-const $handOff: Binding.Part = ["queue", 32, `local function jl(o,k,b,i)
-local be,r,aa,as,aq=hr(i)
+const $handOff: Binding.Part = ["queue", 32, `local function jm(o,k,b,i)
+local be,t,aa,as,aq=hs(i)
 if aq~=b or bl>h then return nil end
-local ar,bb=unpack(redis.pcall("ZRANGE",o.order,"0","0","WITHSCORES"))
+local ar,bc=unpack(redis.pcall("ZRANGE",o.order,"0","0","WITHSCORES"))
 
-local z=ar and ar~=b and bb-4000000000000000<0 and redis.pcall("HGET",o.record,ar)
-local bi,j,dq=string.match(type(z)=="string"and z or"","^w (%d+) %d+( 1 %d+ 1 (%S+) .*)$")
-if not bi or bi-h<=0 or bi+86400000>r+0 or dq~=k and not ht(dq)then return nil end
-local m=aa-cs<0 and ct or w(aa+1)
+local y=ar and ar~=b and bc-4000000000000000<0 and redis.pcall("HGET",o.record,ar)
+local bi,j,dq=string.match(type(y)=="string"and y or"","^w (%d+) %d+( 1 %d+ 1 (%S+) .*)$")
+if not bi or bi-h<=0 or bi+86400000>t+0 or dq~=k and not hu(dq)then return nil end
+local l=aa-cs<0 and cu or w(aa+1)
 e("HDEL",o.record,"#1",b)
-local bd="2 "..be.." 0 1 "..r.." "..m.." "..as.." "..ar
-e("HSET",o.record,"#",bd,"#1",bi.." "..m..j)
+local bb="2 "..be.." 0 1 "..t.." "..l.." "..as.." "..ar
+e("HSET",o.record,"#",bb,"#1",bi.." "..l..j)
 e("ZREM",o.order,ar)
-local y={ {"Holder"} }
-da=k
-ej(dq,"granted",ar,m)
-cu(y)
-return y
+local z={ {"Holder"} }
+db=k
+ek(dq,"granted",ar,l)
+cv(z)
+return z
 end`]
 
-const $refreshToken: Binding.Part = ["refresh", 7, `local function jt(a,s,af)
+const $refreshToken: Binding.Part = ["refresh", 7, `local function ju(a,u,af)
 if a.isVersion1 then return{"Gone"}end
 
 e("HDEL",a.record,"")
-return ep(a,s.token,s.ttlMillis,s.livenessMillis,af)
+return eq(a,u.token,u.ttlMillis,u.livenessMillis,af)
 end`]
 
-const $renewAlone: Binding.Part = ["refresh", 16, `local function ju(p,ac)
-local y={}
-for g,s in ipairs(ac)do
-if s.lock~=g-1 then return nil end
-local aj,ek=p[g].record,h+s.ttlMillis
+const $renewAlone: Binding.Part = ["refresh", 16, `local function jv(p,ac)
+local z={}
+for f,u in ipairs(ac)do
+if u.lock~=f-1 then return nil end
+local aj,el=p[f].record,h+u.ttlMillis
 local i=redis.pcall("HMGET",aj,"#","#1")
-local r,d=fr(s.token,i)
+local t,d=ft(u.token,i)
 
-local al,m=string.match(r and i[2]or"","^%d+( (%d+) %d+ %d+ %d [^-].*)$")
-if not al or ek>r-86400000 then return nil end
-if ek>d and redis.pcall("HSET",aj,"#1",w(ek)..al)~=0 then return nil end
-y[g]={"Held",math.max(ek,d)-h,m}
+local al,l=string.match(t and i[2]or"","^%d+( (%d+) %d+ %d+ %d [^-].*)$")
+if not al or el>t-86400000 then return nil end
+if el>d and redis.pcall("HSET",aj,"#1",w(el)..al)~=0 then return nil end
+z[f]={"Held",math.max(el,d)-h,l}
 end
-return y
+return z
 end`]
 
-const $refreshPart: Binding.Part = ["refreshFlights", 10, `local function jv(s,ab)
-local c=s.flight
-local f,q,al=co(c,s.token)
+const $refreshPart: Binding.Part = ["refreshFlights", 10, `local function jw(u,ab)
+local c=u.flight
+local g,q,al=co(c,u.token)
 
 e("HDEL",c.state,"#")
-local ah,az=fh(c)
-if#ah+#az>0 then
-fi(c,ah,az)
-f,q,al=co(c,s.token)
+local ai,az=fj(c)
+if#ai+#az>0 then
+fk(c,ai,az)
+g,q,al=co(c,u.token)
 end
-local x={hd(c,s.token,s.ttlMillis,ab,f,q,al)}
+local x={he(c,u.token,u.ttlMillis,ab,g,q,al)}
 if x[1]=="Outcome"and#x[3]>65536 then return{"Stored",x[2]}end
 return x
 end`]
 
-const $allHolders: Binding.Part = ["revoke", 6, `local function jw(a)
+const $allHolders: Binding.Part = ["revoke", 6, `local function jx(a)
 local ak=e("ZRANGEBYSCORE",a.order,4000000000000000+h+1,6000000000000000)
 if a.held>0 then
 table.insert(ak,e("ZCOUNT",a.order,4000000000000000+h+1,"("..w(4000000000000000+a.ends))+1,a.holder)
@@ -1166,361 +1175,361 @@ end
 return ak
 end`]
 
-const $isRedisFull: Binding.Part = ["run", 22, `local function hv(fp)
-local db=redis.pcall("ZADD",fp,"XX","0","")
-return type(db)=="table"and string.sub(db.err,1,3)=="OOM"
+const $isRedisFull: Binding.Part = ["run", 22, `local function hw(fr)
+local dc=redis.pcall("ZADD",fr,"XX","0","")
+return type(dc)=="table"and string.sub(dc.err,1,3)=="OOM"
 end`]
 
 const $call: Binding.Part = ["server", 4, `local e=redis.call`]
 
-const $stamp: Binding.Part = ["server", 7, `local en=e("TIME")`]
+const $stamp: Binding.Part = ["server", 7, `local eo=e("TIME")`]
 
-const $nowMicros: Binding.Part = ["server", 8, `local cs=en[1]*1000000+en[2]`]
+const $nowMicros: Binding.Part = ["server", 8, `local cs=eo[1]*1000000+eo[2]`]
 
 const $now: Binding.Part = ["server", 9, `local h=(cs-cs%1000)/1000`]
 
-const $texts: Binding.Part = ["server", 12, `local ib={}`]
+const $texts: Binding.Part = ["server", 12, `local ic={}`]
 
 const $text: Binding.Part = ["server", 15, `local function w(ae)
-local cr=ib[ae]or string.format("%.0f",ae)
-ib[ae]=cr
+local cr=ic[ae]or string.format("%.0f",ae)
+ic[ae]=cr
 return cr
 end`]
 
-const $microDigits: Binding.Part = ["server", 22, `local ct=en[1]..string.sub("00000"..en[2],-6)`]
+const $microDigits: Binding.Part = ["server", 22, `local cu=eo[1]..string.sub("00000"..eo[2],-6)`]
 
-const $nowDigits: Binding.Part = ["server", 23, `local ap=string.sub(ct,1,-4)`]
+const $nowDigits: Binding.Part = ["server", 23, `local ap=string.sub(cu,1,-4)`]
 
 const $wordsOf: Binding.Part = ["server", 30, `local function ds(error)
-local ic=type(error)=="table"and error.err or tostring(error)
+local id=type(error)=="table"and error.err or tostring(error)
 
 
-if string.find(ic,"READONLY ")then e("HDEL",KEYS[1],"")end
-return ic
+if string.find(id,"READONLY ")then e("HDEL",KEYS[1],"")end
+return id
 end`]
 
-const $attempt: Binding.Part = ["server", 39, `local function ea(fc,...)
-local dy,bf=pcall(fc,...)
+const $attempt: Binding.Part = ["server", 39, `local function ea(fe,...)
+local dy,bf=pcall(fe,...)
 if dy then return bf end
 return{"Failed",ds(bf)}
 end`]
 
-const $reached: Binding.Part = ["settle", 9, `local gd={}`]
+const $reached: Binding.Part = ["settle", 9, `local gf={}`]
 
-const $isReachable: Binding.Part = ["settle", 10, `local function ht(k)
-if gd[k]==nil then
+const $isReachable: Binding.Part = ["settle", 10, `local function hu(k)
+if gf[k]==nil then
 local cc=string.sub(k,-1)=="~"or redis.pcall("PUBSUB","NUMSUB",k)
-gd[k]=type(cc)~="table"or cc.err~=nil or cc[2]>0
+gf[k]=type(cc)~="table"or cc.err~=nil or cc[2]>0
 end
-return gd[k]
+return gf[k]
 end`]
 
-const $leaver: Binding.Part = ["settle", 19, `local da=""`]
+const $leaver: Binding.Part = ["settle", 19, `local db=""`]
 
 const $told: Binding.Part = ["settle", 26, `local ao={}`]
 
-const $tellToken: Binding.Part = ["settle", 27, `local function ej(k,ka,b,cr)
+const $tellToken: Binding.Part = ["settle", 27, `local function ek(k,kb,b,cr)
 ao[#ao+1]=k
-ao[#ao+1]='["'..ka..'","'..b..'","'..cr..'"]'
+ao[#ao+1]='["'..kb..'","'..b..'","'..cr..'"]'
 end`]
 
-const $publishTold: Binding.Part = ["settle", 35, `local function cu(bq)
+const $publishTold: Binding.Part = ["settle", 35, `local function cv(bq)
 if#ao==0 then return end
-local id,ge={},{}
-for u=1,#ao,2 do
-local k,bj=ao[u],id[ao[u]]
+local ie,gg={},{}
+for v=1,#ao,2 do
+local k,bj=ao[v],ie[ao[v]]
 if not bj or#bj==64 then
 bj={inbox=k}
-id[k],ge[#ge+1]=bj,bj
+ie[k],gg[#gg+1]=bj,bj
 end
-bj[#bj+1]=ao[u+1]
+bj[#bj+1]=ao[v+1]
 end
-for l,bj in ipairs(ge)do
-local ie='{"v":1,"events":['..table.concat(bj,",").."]}"
-if bj.inbox==da then
-bq[#bq+1]={"Told",ie}
+for m,bj in ipairs(gg)do
+local ig='{"v":1,"events":['..table.concat(bj,",").."]}"
+if bj.inbox==db then
+bq[#bq+1]={"Told",ig}
 else
-redis.pcall("PUBLISH",bj.inbox,ie)
+redis.pcall("PUBLISH",bj.inbox,ig)
 end
 end
 end`]
 
-const $sweepOrder: Binding.Part = ["settle", 58, `local function gh(a)
+const $sweepOrder: Binding.Part = ["settle", 58, `local function gi(a)
 
 
-local function ig(au)
+local function ih(au)
 local i=e("ZRANGEBYSCORE",a.order,au,au+1000000000000000,"WITHSCORES","LIMIT",0,64+1)
-for u=1,#i,2 do
-local b,d=i[u],i[u+1]-au
-if d>h or u>2*64 then return(u-1)/2,d end
-local f,l,l,n=cw(a,b)
-cf(a,b,f,n)
+for v=1,#i,2 do
+local b,d=i[v],i[v+1]-au
+if d>h or v>2*64 then return(v-1)/2,d end
+local g,m,m,n=cx(a,b)
+cf(a,b,g,n)
 end
 return#i/2,nil
 end
 
 
 
-local function kb(bu)
+local function kc(bu)
 local bg,ar=0,nil
-for l,b in ipairs(e("ZRANGEBYSCORE",a.order,0,4000000000000000,"LIMIT",0,bu))do
-local f,d=cw(a,b)
+for m,b in ipairs(e("ZRANGEBYSCORE",a.order,0,4000000000000000,"LIMIT",0,bu))do
+local g,d=cx(a,b)
 if d and d>h then
 ar=math.min(ar or d,d)
 else
-cf(a,b,f)
+cf(a,b,g)
 bg=bg+1
 end
 end
 return bg,bg==bu and h or ar
 end
 
-local bg,eo=ig(4000000000000000)
-local l,kc=ig(6000000000000000)
-local ec,kd=kb(64-bg)
+local bg,ep=ih(4000000000000000)
+local m,kd=ih(6000000000000000)
+local ec,ke=kc(64-bg)
 
-if not eo then a.others=0 end
-local ar=math.min(eo or math.huge,kc or math.huge,kd or math.huge)
+if not ep then a.others=0 end
+local ar=math.min(ep or math.huge,kd or math.huge,ke or math.huge)
 a.sweepAt=ar<math.huge and w(ar)or"0"
-fw(a,h)
+fy(a,h)
 bm(a)
-return bg+ec,eo and eo<=h
+return bg+ec,ep and ep<=h
 end`]
 
-const $seeToFirst: Binding.Part = ["settle", 101, `local function ke(a,b,ci,cd)
-local f,d,l,n,j=cw(a,b)
-if f~="w"then
+const $seeToFirst: Binding.Part = ["settle", 101, `local function kf(a,b,ci,cd)
+local g,d,m,n,j=cx(a,b)
+if g~="w"then
 
 a.first=nil
 e("ZREM",a.order,b)
 return 0
 elseif d<=h then
-cf(a,b,f)
+cf(a,b,g)
 return 0
 end
-local l,af,k,l,ai=cb(j)
-local ih=(af=="1"or k==da)and not cd[b]
+local m,af,k,m,ag=cb(j)
+local ii=(af=="1"or k==db)and not cd[b]
 if tonumber(n)>tonumber(a.limit)then
 
-cf(a,b,f)
-ej(k,"overlimit",b,a.limit)
+cf(a,b,g)
+ek(k,"overlimit",b,a.limit)
 return 0
 elseif tonumber(n)>ci then
 return nil
-elseif ih and k~=da and not ht(k)then
+elseif ii and k~=db and not hu(k)then
 
 by(a,b,6000000000000000+d,d)
 bm(a)
 return 0
 end
 
-ew(a,b,d+ai,n,j)
+ey(a,b,d+ag,n,j)
 if a.holder==b then
 a.first=nil
 e("ZREM",a.order,b)
 end
-if ih then ej(k,"granted",b,a.last)end
+if ii then ek(k,"granted",b,a.last)end
 return n
 end`]
 
-const $settleLock: Binding.Part = ["settle", 139, `local function dd(a,cd)
+const $settleLock: Binding.Part = ["settle", 139, `local function de(a,cd)
 local bg=0
 if a.holder~=""and a.held==0 then cf(a,a.holder)end
-if a.sweepAt~="0"and tonumber(a.sweepAt)<=h then bg,a.isUnsettled=gh(a)end
-local ci=et(a)
+if a.sweepAt~="0"and tonumber(a.sweepAt)<=h then bg,a.isUnsettled=gi(a)end
+local ci=ev(a)
 while ci>0 and a.sweepAt~="0"do
-local el,bb=ho(a)
-if not el then
+local em,bc=hp(a)
+if not em then
 
 a.sweepAt,a.others="0",0
 bm(a)
-return et(a)
-elseif tonumber(bb)>=4000000000000000 then
+return ev(a)
+elseif tonumber(bc)>=4000000000000000 then
 return ci
 elseif bg==64 then
 a.isUnsettled=true
 return 0
 else
 bg=bg+1
-local ii=ke(a,el,ci,cd)
-if not ii then return 0 end
-ci=ci-ii
+local ij=kf(a,em,ci,cd)
+if not ij then return 0 end
+ci=ci-ij
 end
 end
 return ci
 end`]
 
-const $acquire: Binding.Part = ["acquire", 99, `local function ki(an,b,q,ad,bc,dg,af,k,ab,m)
+const $acquire: Binding.Part = ["acquire", 99, `local function kj(an,b,q,ad,bd,dg,af,k,ab,l)
 if h>=q then return"Late"end
 local j=" "..af.." "..k.." "..ab
 local d,i=h+ad,{}
 if#af>1 then d=d+string.sub(af,3)end
 
-if m~="0"and bl>m/1000 and string.sub(m,1,1)~="-"then m="0"end
-if m+0>=0 and bl<=h then
+if l~="0"and bl>l/1000 and string.sub(l,1,1)~="-"then l="0"end
+if l+0>=0 and bl<=h then
 local bh
-bh,i=ik(an,b,d,j,m=="0"and ct or m)
+bh,i=il(an,b,d,j,l=="0"and cu or l)
 if bh then return"Granted",ad,bh end
-local gi=dg and im(an[1],b,bc,j,i[1])
-if gi then return unpack(gi)end
+local gj=dg and io(an[1],b,bd,j,i[1])
+if gj then return unpack(gj)end
 end
 
-local p,cj,bk,ck,es,cl={},{},{},false,false,true
-for g,ag in ipairs(an)do
-local a=cm(ag.keys,b,i[g])
-p[g]=a
+local p,cj,bk,ck,eu,cl={},{},{},false,false,true
+for f,ah in ipairs(an)do
+local a=cm(ah.keys,b,i[f])
+p[f]=a
 ck=ck or a.entry or a.holder==b
-es=es or a.limit~=ag.limit
+eu=eu or a.limit~=ah.limit
 end
 
 if ck then
-local io=string.sub(af,1,1)=="1"
-local x=ij(p,b,ad,bc,io,bk)
-cu()
+local ip=string.sub(af,1,1)=="1"
+local x=ik(p,b,ad,bd,ip,bk)
+cv()
 if#bk>0 then return"Noted",bk,cj,x end
 return unpack(x)
 end
 
-if es then
-for g,a in ipairs(p)do il(a,g-1,an[g].limit,cj)end
+if eu then
+for f,a in ipairs(p)do im(a,f-1,an[f].limit,cj)end
 end
-for l,a in ipairs(p)do
-a.free=et(a)
-cl=cl and not eu(a)and(a.sweepAt=="0"or a.free<=0 or not gj(a))
+for m,a in ipairs(p)do
+a.free=ev(a)
+cl=cl and not ew(a)and(a.sweepAt=="0"or a.free<=0 or not gk(a))
 end
 if not cl then
-for g,a in ipairs(p)do
-a.free=dd(a,{})
-if a.isUnsettled then bk[#bk+1]=g-1 end
+for f,a in ipairs(p)do
+a.free=de(a,{})
+if a.isUnsettled then bk[#bk+1]=f-1 end
 end
-cu()
+cv()
 end
-if string.sub(m,1,1)=="-"then
+if string.sub(l,1,1)=="-"then
 
-for l,a in ipairs(p)do a.free=a.limit-a.others-a.held end
+for m,a in ipairs(p)do a.free=a.limit-a.others-a.held end
 end
-local ev,x=true
-for g,a in ipairs(p)do ev=ev and a.free>=tonumber(an[g].permits)end
+local ex,x=true
+for f,a in ipairs(p)do ex=ex and a.free>=tonumber(an[f].permits)end
 
-if ev then
+if ex then
 local bh={}
-for g,a in ipairs(p)do
-ew(a,b,d,an[g].permits,an[g].limit..j,m~="0"and math.abs(m))
-bh[g]=a.last
+for f,a in ipairs(p)do
+ey(a,b,d,an[f].permits,an[f].limit..j,l~="0"and math.abs(l))
+bh[f]=a.last
 end
 x={"Granted",ad,bh}
 elseif dg and p[1].isVersion1 then
 
-x={"Waiting",math.min(bc,3000),p[1].last,0,dz(p[1])}
+x={"Waiting",math.min(bd,3000),p[1].last,0,dz(p[1])}
 elseif dg then
-local a,ag,bi=p[1],an[1],h+bc
+local a,ah,bi=p[1],an[1],h+bd
 a.place=w(a.place+1)
-local dh=gk(a,a.place)
+local dh=gl(a,a.place)
 by(a,b,a.place,bi,dh>0)
-bz(a,b,"w",bi,a.place,ag.permits,ag.limit..j)
-x={"Waiting",bc,a.last,dh,dz(a)}
+bz(a,b,"w",bi,a.place,ah.permits,ah.limit..j)
+x={"Waiting",bd,a.last,dh,dz(a)}
 else
-local ex={}
-for g,a in ipairs(p)do
-if a.free<tonumber(an[g].permits)then ex[#ex+1]={"Blocker",g-1,dz(a)}end
+local ez={}
+for f,a in ipairs(p)do
+if a.free<tonumber(an[f].permits)then ez[#ez+1]={"Blocker",f-1,dz(a)}end
 if a.isChanged then bm(a)end
 end
-x={"Refused",ex}
+x={"Refused",ez}
 end
 if#bk+#cj>0 then return"Noted",bk,cj,x end
 return unpack(x)
 end`]
 
-const $finish: Binding.Part = ["finish", 43, `local function kj(c,b,q,iw,at,ay)
-local f,cz=co(c,b)
-if f=="d"then return"Accepted"end
-if f~="l"or c.leader~=b then return"Superseded"end
+const $finish: Binding.Part = ["finish", 43, `local function kk(c,b,q,ix,at,ay)
+local g,da=co(c,b)
+if g=="d"then return"Accepted"end
+if g~="l"or c.leader~=b then return"Superseded"end
 if at>0 and e("HGET",c.state,"#unkept")==b then at=0 end
-local gw,ec,fg=fh(c)
-if#gw+#ec>0 then fi(c,gw,ec)end
-local bs=gx(c)
+local gx,ec,fi=fj(c)
+if#gx+#ec>0 then fk(c,gx,ec)end
+local bs=gy(c)
 
 e("HDEL",c.state,"#leader","#ends","#ttl","#about")
 
-local eb=#bs>0 and h+iw or 0
-local d=math.max(tonumber(cz),q,h+at,eb)
+local eb=#bs>0 and h+ix or 0
+local d=math.max(tonumber(da),q,h+at,eb)
 if d>c.till then cq(c,d)end
-local gy=#bs>0 or at>0
-if gy then e("HSET",c.outcomes,b,ay)end
-local r=w(d)
-local ah,cp={r,b},{b,"d "..cz.." "..ap}
-if#bs>0 then iu(c,bs,b,eb,ay,ah,cp)end
+local gz=#bs>0 or at>0
+if gz then e("HSET",c.outcomes,b,ay)end
+local t=w(d)
+local ai,cp={t,b},{b,"d "..da.." "..ap}
+if#bs>0 then iv(c,bs,b,eb,ay,ai,cp)end
 if at>0 then e("HSET",c.state,"#kept",b,"#keep",w(at))end
-for am=1,#ah,1000 do
-local gz=math.min(#ah,am+1000-1)
-r=fj(c.marks,r,unpack(ah,am,gz))
-e("HSET",c.state,unpack(cp,am,gz))
+for am=1,#ai,1000 do
+local ha=math.min(#ai,am+1000-1)
+t=fl(c.marks,t,unpack(ai,am,ha))
+e("HSET",c.state,unpack(cp,am,ha))
 end
 
-e("PEXPIREAT",c.state,r)
-if gy or fg>0 then e("PEXPIREAT",c.outcomes,r)end
-if#bs>0 then fk()end
+e("PEXPIREAT",c.state,t)
+if gz or fi>0 then e("PEXPIREAT",c.outcomes,t)end
+if#bs>0 then fm()end
 return"Accepted"
 end`]
 
-const $join: Binding.Part = ["join", 29, `local function kk(c,b,ad,q,k,ft,at,ab)
+const $join: Binding.Part = ["join", 29, `local function kl(c,b,ad,q,k,fv,at,ab)
 if q-h<=0 then return"Late"end
-if ft~=""then
+if fv~=""then
 
-local f,cz=co(c,ft)
-if f=="l"or f=="f"then ee(c,ft,tonumber(cz))end
+local g,da=co(c,fv)
+if g=="l"or g=="f"then ee(c,fv,tonumber(da))end
 end
-local f,cz,al=fl(c,b)
-if f then return hd(c,b,ad,ab,f,cz,al)end
+local g,da,al=fn(c,b)
+if g then return he(c,b,ad,ab,g,da,al)end
 if c.kept and at>0 then
-local ay=jf(c,at)
+local ay=jg(c,at)
 if ay then return"Kept",ay end
 end
 if c.ends>h then
 local d=h+ad
 if d>c.till then cq(c,d)end
 
-local ji=e("EXISTS",c.followers)==1
+local jj=e("EXISTS",c.followers)==1
 e("ZADD",c.followers,w(d),b)
-if not ji then e("PEXPIREAT",c.followers,w(c.till))end
+if not jj then e("PEXPIREAT",c.followers,w(c.till))end
 e("HSET",c.state,b,"f "..q.." "..k)
 return"Follows",ad,c.ends-h
 end
 
 local ce=e("EXISTS",c.state,c.followers,c.marks,c.outcomes)==0
 if not ce then
-fm(c)
-if c.leader then hb(c)end
+fo(c)
+if c.leader then hc(c)end
 ce=cq(c,h+2*ad)
 end
-return hc(c,ce,b,q,ad,ab)
+return hd(c,ce,b,q,ad,ab)
 end`]
 
-const $leave: Binding.Part = ["leave", 60, `local function kh(p,k,ac)
+const $leave: Binding.Part = ["leave", 60, `local function ki(p,k,ac)
 local i
 if#ac==1 and ac[1].time==0 then
 local aj,b=p[1].record,ac[1].token
 i=redis.pcall("HMGET",aj,"#","#1",b)
-if hg(aj,b,i)then return{ {"Holder"} }end
-local y=jl(p[1],k,b,i)
-if y then return y end
-elseif#ac>1 and jk(ac)then
+if hi(aj,b,i)then return{ {"Holder"} }end
+local z=jm(p[1],k,b,i)
+if z then return z end
+elseif#ac>1 and jl(ac)then
 
-local l,y=hi(p.firstKey or 1,#p,ac[1].token)
-if y then return y end
+local m,z=hj(p.firstKey or 1,#p,ac[1].token)
+if z then return z end
 end
-local cg,y,cl=gs(p,ac,i),{},true
-for g,s in ipairs(ac)do
-y[g]=fb(cg,s,jj,s.token,s.time)
+local cg,z,cl=gt(p,ac,i),{},true
+for f,u in ipairs(ac)do
+z[f]=fd(cg,u,jk,u.token,u.time)
 
-if y[g][1]=="Holder"or y[g][1]=="Waiter"then da=k end
-local a=cg[s.lock+1]
-if a.record then cl=cl and not a.isQueued and not eu(a)end
+if z[f][1]=="Holder"or z[f][1]=="Waiter"then db=k end
+local a=cg[u.lock+1]
+if a.record then cl=cl and not a.isQueued and not ew(a)end
 end
 if not cl then
-for l,dt in ipairs(gt(cg,ac,y,{}))do y[#y+1]=dt end
+for m,dt in ipairs(gu(cg,ac,z,{}))do z[#z+1]=dt end
 end
-return y
+return z
 end`]
 
 export interface AcquireInput {
@@ -1541,15 +1550,15 @@ export interface AcquireInput {
 /** Grants all claims or none. With `wait`, which needs a single claim, it queues a token that cannot be granted. A known token is answered like a renewal, so a copy of the command changes nothing. From `notAfter` on it refuses (R3). */
 export const acquire = Binding.script({
   name: "acquire",
-  sha: "3504bd789b31565de3f6a8dfbf11296909b367c8",
+  sha: "5d85cd2c06e71b7910ebf10e2b107d1947b646fd",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["acquire", 99, `local b,q,ad,bc,dg,af,k,ab,m=ARGV[1],ARGV[2]+0,ARGV[3]+0,ARGV[4]+0,ARGV[5] == "1",ARGV[6],ARGV[7],ARGV[8],ARGV[9]
+    ["acquire", 99, `local b,q,ad,bd,dg,af,k,ab,l=ARGV[1],ARGV[2]+0,ARGV[3]+0,ARGV[4]+0,ARGV[5] == "1",ARGV[6],ARGV[7],ARGV[8],ARGV[9]
 local an={}
-for g,s in ipairs(cjson.decode(ARGV[10])) do an[g]={keys={record=KEYS[g*2-1],order=KEYS[g*2]},permits=s[1],limit=s[2]} end`],
+for f,u in ipairs(cjson.decode(ARGV[10])) do an[f]={keys={record=KEYS[f*2-1],order=KEYS[f*2]},permits=u[1],limit=u[2]} end`],
     $nowMicros,
     $now,
     ["acquire", 100, `if h>=q then return cjson.encode({ap,"Late"})end
@@ -1561,36 +1570,36 @@ if#af>1 then d=d+string.sub(af,3)end
     $isStill,
     $readNote,
     $shutUntil,
-    ["acquire", 105, `if m~="0"and bl>m/1000 and string.sub(m,1,1)~="-"then m="0"end
+    ["acquire", 105, `if l~="0"and bl>l/1000 and string.sub(l,1,1)~="-"then l="0"end
 `],
     $texts,
-    ["acquire", 106, `if m+0>=0 and bl<=h then
+    ["acquire", 106, `if l+0>=0 and bl<=h then
 local bh
 `],
     $text,
     $holdNew,
     $readFree,
     $holdAlone,
-    ["acquire", 108, `bh,i=ik(an,b,d,j,m=="0"and ct or m)
+    ["acquire", 108, `bh,i=il(an,b,d,j,l=="0"and cu or l)
 if bh then return cjson.encode({ap,"Granted",ad,bh})end
 `],
     $readHeld,
     $queueBehind,
-    ["acquire", 110, `local gi=dg and im(an[1],b,bc,j,i[1])
-if gi then return cjson.encode({ap,unpack(gi)})end
+    ["acquire", 110, `local gj=dg and io(an[1],b,bd,j,i[1])
+if gj then return cjson.encode({ap,unpack(gj)})end
 end
 
-local p,cj,bk,ck,es,cl={},{},{},false,false,true
+local p,cj,bk,ck,eu,cl={},{},{},false,false,true
 `],
     $version1Key,
     $version1Holders,
     $readVersion1,
     $openLock,
-    ["acquire", 115, `for g,ag in ipairs(an)do
-local a=cm(ag.keys,b,i[g])
-p[g]=a
+    ["acquire", 115, `for f,ah in ipairs(an)do
+local a=cm(ah.keys,b,i[f])
+p[f]=a
 ck=ck or a.entry or a.holder==b
-es=es or a.limit~=ag.limit
+eu=eu or a.limit~=ah.limit
 end
 
 `],
@@ -1598,7 +1607,7 @@ end
     $told,
     $reached,
     ["acquire", 122, `if ck then
-local io=string.sub(af,1,1)=="1"
+local ip=string.sub(af,1,1)=="1"
 `],
     $readToken,
     $findToken,
@@ -1623,15 +1632,15 @@ local io=string.sub(af,1,1)=="1"
     $firstEnd,
     $answerToken,
     $acquireAgain,
-    ["acquire", 124, `local x=ij(p,b,ad,bc,io,bk)
+    ["acquire", 124, `local x=ik(p,b,ad,bd,ip,bk)
 `],
     $publishTold,
-    ["acquire", 125, `cu()
+    ["acquire", 125, `cv()
 if#bk>0 then return cjson.encode({ap,"Noted",bk,cj,x})end
 return cjson.encode({ap,unpack(x)})
 end
 
-if es then
+if eu then
 `],
     $readToken,
     $writeLock,
@@ -1640,16 +1649,16 @@ if es then
     $outlive,
     $sweepOrder,
     $setLimit,
-    ["acquire", 131, `for g,a in ipairs(p)do il(a,g-1,an[g].limit,cj)end
+    ["acquire", 131, `for f,a in ipairs(p)do im(a,f-1,an[f].limit,cj)end
 end
 `],
     $freePermits,
     $isOver,
     $firstInOrder,
     $isQueued,
-    ["acquire", 133, `for l,a in ipairs(p)do
-a.free=et(a)
-cl=cl and not eu(a)and(a.sweepAt=="0"or a.free<=0 or not gj(a))
+    ["acquire", 133, `for m,a in ipairs(p)do
+a.free=ev(a)
+cl=cl and not ew(a)and(a.sweepAt=="0"or a.free<=0 or not gk(a))
 end
 if not cl then
 `],
@@ -1667,22 +1676,22 @@ if not cl then
     $holdLock,
     $seeToFirst,
     $settleLock,
-    ["acquire", 138, `for g,a in ipairs(p)do
-a.free=dd(a,{})
-if a.isUnsettled then bk[#bk+1]=g-1 end
+    ["acquire", 138, `for f,a in ipairs(p)do
+a.free=de(a,{})
+if a.isUnsettled then bk[#bk+1]=f-1 end
 end
 `],
     $publishTold,
-    ["acquire", 142, `cu()
+    ["acquire", 142, `cv()
 end
-if string.sub(m,1,1)=="-"then
+if string.sub(l,1,1)=="-"then
 
-for l,a in ipairs(p)do a.free=a.limit-a.others-a.held end
+for m,a in ipairs(p)do a.free=a.limit-a.others-a.held end
 end
-local ev,x=true
-for g,a in ipairs(p)do ev=ev and a.free>=tonumber(an[g].permits)end
+local ex,x=true
+for f,a in ipairs(p)do ex=ex and a.free>=tonumber(an[f].permits)end
 
-if ev then
+if ex then
 local bh={}
 `],
     $text,
@@ -1691,9 +1700,9 @@ local bh={}
     $placeToken,
     $writeToken,
     $holdLock,
-    ["acquire", 153, `for g,a in ipairs(p)do
-ew(a,b,d,an[g].permits,an[g].limit..j,m~="0"and math.abs(m))
-bh[g]=a.last
+    ["acquire", 153, `for f,a in ipairs(p)do
+ey(a,b,d,an[f].permits,an[f].limit..j,l~="0"and math.abs(l))
+bh[f]=a.last
 end
 x={"Granted",ad,bh}
 elseif dg and p[1].isVersion1 then
@@ -1702,15 +1711,15 @@ elseif dg and p[1].isVersion1 then
     $readToken,
     $parseAbout,
     $firstEnd,
-    ["acquire", 160, `x={"Waiting",math.min(bc,3000),p[1].last,0,dz(p[1])}
+    ["acquire", 160, `x={"Waiting",math.min(bd,3000),p[1].last,0,dz(p[1])}
 elseif dg then
-local a,ag,bi=p[1],an[1],h+bc
+local a,ah,bi=p[1],an[1],h+bd
 `],
     $text,
     ["acquire", 163, `a.place=w(a.place+1)
 `],
     $countBefore,
-    ["acquire", 164, `local dh=gk(a,a.place)
+    ["acquire", 164, `local dh=gl(a,a.place)
 `],
     $writeLock,
     $outlive,
@@ -1718,24 +1727,24 @@ local a,ag,bi=p[1],an[1],h+bc
     ["acquire", 165, `by(a,b,a.place,bi,dh>0)
 `],
     $writeToken,
-    ["acquire", 166, `bz(a,b,"w",bi,a.place,ag.permits,ag.limit..j)
+    ["acquire", 166, `bz(a,b,"w",bi,a.place,ah.permits,ah.limit..j)
 `],
     $readToken,
     $parseAbout,
     $firstEnd,
-    ["acquire", 167, `x={"Waiting",bc,a.last,dh,dz(a)}
+    ["acquire", 167, `x={"Waiting",bd,a.last,dh,dz(a)}
 else
-local ex={}
+local ez={}
 `],
     $readToken,
     $parseAbout,
     $firstEnd,
     $writeLock,
-    ["acquire", 170, `for g,a in ipairs(p)do
-if a.free<tonumber(an[g].permits)then ex[#ex+1]={"Blocker",g-1,dz(a)}end
+    ["acquire", 170, `for f,a in ipairs(p)do
+if a.free<tonumber(an[f].permits)then ez[#ez+1]={"Blocker",f-1,dz(a)}end
 if a.isChanged then bm(a)end
 end
-x={"Refused",ex}
+x={"Refused",ez}
 end
 if#bk+#cj>0 then return cjson.encode({ap,"Noted",bk,cj,x})end
 return cjson.encode({ap,unpack(x)})`]
@@ -1764,36 +1773,36 @@ export interface AgeInput {
 /** Notes how long a process has watched this server, unless another process has watched it for longer. Returns the note. */
 export const age = Binding.script({
   name: "age",
-  sha: "cc7d5783f242f7b85641326deef4f31f37216598",
+  sha: "dccd3e9d99bda05f4ad80684ac9f9a66d30e736f",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["age", 24, `local o,ax,bp,cn,ca,cv,gl={note=KEYS[1]},ARGV[1],ARGV[2],ARGV[3],ARGV[4],ARGV[5]+0,ARGV[6] == "1"`],
+    ["age", 24, `local o,ax,bp,cn,ca,cw,gm={note=KEYS[1]},ARGV[1],ARGV[2],ARGV[3],ARGV[4],ARGV[5]+0,ARGV[6] == "1"`],
     $isStill,
-    ["age", 25, `local gm=ey(ax,bp,cn)
-local di,gn=e("INFO","server"),e("INFO","replication")
+    ["age", 25, `local gn=fa(ax,bp,cn)
+local di,go=e("INFO","server"),e("INFO","replication")
 `],
     $readNote,
-    ["age", 27, `local ez,go,gp,ip=gq(o.note)
-if ez and ey(ez,go,"")then
-if not gm or gl and ca~=gp then cv=0 end
-ax,bp,ca,cv=ez,go,gp,math.max(ip,cv)
+    ["age", 27, `local fb,gp,gq,iq=gr(o.note)
+if fb and fa(fb,gp,"")then
+if not gn or gm and ca~=gq then cw=0 end
+ax,bp,ca,cw=fb,gp,gq,math.max(iq,cw)
 else
-if not gm or gl then cv=0 end
+if not gn or gm then cw=0 end
 ax=string.match(di,"run_id:(%w+)")
-bp=string.match(gn,"master_replid2:(%w+)")or"0"
-ca=ct
+bp=string.match(go,"master_replid2:(%w+)")or"0"
+ca=cu
 end
 
 `],
     $texts,
     $text,
-    ["age", 38, `redis.pcall("HSET",o.note,"age",ax.." "..bp.." "..ca.." "..w(cv))
-local iq=string.match(di,"uptime_in_seconds:(%-?%d+)")or 0
-cn=string.match(gn,"master_replid:(%w+)")or""
-return cjson.encode({ap,"Age",ax,bp,cn,ca,cv,math.max(0,1000*iq)})`]
+    ["age", 38, `redis.pcall("HSET",o.note,"age",ax.." "..bp.." "..ca.." "..w(cw))
+local ir=string.match(di,"uptime_in_seconds:(%-?%d+)")or 0
+cn=string.match(go,"master_replid:(%w+)")or""
+return cjson.encode({ap,"Age",ax,bp,cn,ca,cw,math.max(0,1000*ir)})`]
   ],
   keys: (input: AgeInput) => [...input.keys],
   args: (input) => [input.run, input.former, input.history, input.mark, Math.ceil(input.watchedMillis), input.losesWithData ? 1 : 0],
@@ -1807,7 +1816,7 @@ export interface DropKeptInput {
 /** Deletes the cached outcome, and prevents the present run from caching one, because it may have begun before the data changed. The followers of that run still get its outcome. */
 export const dropKept = Binding.script({
   name: "dropKept",
-  sha: "fb762925bb0fba0447e1f450d7869ea24a5518db",
+  sha: "42ba0c0a4281d7039529641255c8da47c6742334",
   parts: [
     $call,
     $stamp,
@@ -1835,7 +1844,7 @@ export interface FetchInput {
 /** Reads the outcome for a token that has followed, of any size. Changes nothing. */
 export const fetch = Binding.script({
   name: "fetch",
-  sha: "3bb8a51fa68f686430af8d95fec6fc6713a488c8",
+  sha: "0bf9b4534e6650f3f0824fbebc44997509b15e84",
   parts: [
     $call,
     $stamp,
@@ -1846,10 +1855,10 @@ export const fetch = Binding.script({
     $readFlight,
     $refuseForeign,
     $openFlight,
-    ["fetch", 6, `local f,l,al=co(c,b)
-if f=="o"then`],
+    ["fetch", 6, `local g,m,al=co(c,b)
+if g=="o"then`],
     $readOutcome,
-    ["fetch", 7, `return{ap,gv(c,al)}end
+    ["fetch", 7, `return{ap,gw(c,al)}end
 return{ap,"Gone"}`]
   ],
   keys: (input: FetchInput) => [...input.flight],
@@ -1870,29 +1879,29 @@ export interface FinishInput {
 /** Ends the flight, and notifies the followers, which can read the payload for a while. A copy finds the mark of the first command, and has the same answer (R33). */
 export const finish = Binding.script({
   name: "finish",
-  sha: "f5a6b6d61a8346d1aa454d86dc4c0ead02d0d736",
+  sha: "89d4d324835629d22a4b3259f5b2d82eb2ae7c85",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["finish", 43, `local c,b,q,iw,at,ay={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1],ARGV[2]+0,ARGV[3]+0,ARGV[4]+0,ARGV[5]`],
+    ["finish", 43, `local c,b,q,ix,at,ay={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1],ARGV[2]+0,ARGV[3]+0,ARGV[4]+0,ARGV[5]`],
     $partOf,
     $readFlight,
     $refuseForeign,
     $openFlight,
-    ["finish", 44, `local f,cz=co(c,b)
-if f=="d"then return cjson.encode({ap,"Accepted"})end
-if f~="l"or c.leader~=b then return cjson.encode({ap,"Superseded"})end
+    ["finish", 44, `local g,da=co(c,b)
+if g=="d"then return cjson.encode({ap,"Accepted"})end
+if g~="l"or c.leader~=b then return cjson.encode({ap,"Superseded"})end
 if at>0 and e("HGET",c.state,"#unkept")==b then at=0 end
 `],
     $findOver,
-    ["finish", 48, `local gw,ec,fg=fh(c)
+    ["finish", 48, `local gx,ec,fi=fj(c)
 `],
     $nowMicros,
     $now,
     $texts,
-    ["finish", 49, `if#gw+#ec>0 then`],
+    ["finish", 49, `if#gx+#ec>0 then`],
     $readPart,
     $lastOf,
     $text,
@@ -1901,47 +1910,47 @@ if at>0 and e("HGET",c.state,"#unkept")==b then at=0 end
     $buryPart,
     $removePart,
     $sweepFlight,
-    ["finish", 49, `fi(c,gw,ec)end
+    ["finish", 49, `fk(c,gx,ec)end
 `],
     $livingFollowers,
-    ["finish", 50, `local bs=gx(c)
+    ["finish", 50, `local bs=gy(c)
 
 e("HDEL",c.state,"#leader","#ends","#ttl","#about")
 
-local eb=#bs>0 and h+iw or 0
-local d=math.max(tonumber(cz),q,h+at,eb)
+local eb=#bs>0 and h+ix or 0
+local d=math.max(tonumber(da),q,h+at,eb)
 if d>c.till then`],
     $lastOf,
     $text,
     $raise,
     ["finish", 56, `cq(c,d)end
-local gy=#bs>0 or at>0
-if gy then e("HSET",c.outcomes,b,ay)end
+local gz=#bs>0 or at>0
+if gz then e("HSET",c.outcomes,b,ay)end
 `],
     $text,
-    ["finish", 59, `local r=w(d)
-local ah,cp={r,b},{b,"d "..cz.." "..ap}
+    ["finish", 59, `local t=w(d)
+local ai,cp={t,b},{b,"d "..da.." "..ap}
 `],
     $outbox,
     ["finish", 61, `if#bs>0 then`],
     $tellPart,
     $tellOutcome,
     $serveFollowers,
-    ["finish", 61, `iu(c,bs,b,eb,ay,ah,cp)end
+    ["finish", 61, `iv(c,bs,b,eb,ay,ai,cp)end
 if at>0 then e("HSET",c.state,"#kept",b,"#keep",w(at))end
 `],
     $addDeadlines,
-    ["finish", 63, `for am=1,#ah,1000 do
-local gz=math.min(#ah,am+1000-1)
-r=fj(c.marks,r,unpack(ah,am,gz))
-e("HSET",c.state,unpack(cp,am,gz))
+    ["finish", 63, `for am=1,#ai,1000 do
+local ha=math.min(#ai,am+1000-1)
+t=fl(c.marks,t,unpack(ai,am,ha))
+e("HSET",c.state,unpack(cp,am,ha))
 end
 
-e("PEXPIREAT",c.state,r)
-if gy or fg>0 then e("PEXPIREAT",c.outcomes,r)end
+e("PEXPIREAT",c.state,t)
+if gz or fi>0 then e("PEXPIREAT",c.outcomes,t)end
 if#bs>0 then`],
     $publish,
-    ["finish", 71, `fk()end
+    ["finish", 71, `fm()end
 return cjson.encode({ap,"Accepted"})`]
   ],
   keys: (input: FinishInput) => [...input.flight],
@@ -1966,40 +1975,40 @@ export interface JoinInput {
 /** Makes the token the leader if there is none, and a follower otherwise. A known token is answered like a renewal, so a copy of the command changes nothing. From `notAfter` on it refuses (R3). */
 export const join = Binding.script({
   name: "join",
-  sha: "144cd5bda06063338c05fd5389ca2d8848a7c7d6",
+  sha: "bc455f51eec1d65a15e710fe387041d06c536a06",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["join", 29, `local c,b,ad,q,k,ft,at,ab={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1],ARGV[2]+0,ARGV[3],ARGV[4],ARGV[5],ARGV[6]+0,ARGV[7]`],
+    ["join", 29, `local c,b,ad,q,k,fv,at,ab={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1],ARGV[2]+0,ARGV[3],ARGV[4],ARGV[5],ARGV[6]+0,ARGV[7]`],
     $nowMicros,
     $now,
     ["join", 30, `if q-h<=0 then return{ap,"Late"}end
 `],
     $texts,
-    ["join", 31, `if ft~=""then
+    ["join", 31, `if fv~=""then
 
 `],
     $partOf,
     $readFlight,
     $refuseForeign,
     $openFlight,
-    ["join", 33, `local f,cz=co(c,ft)
-if f=="l"or f=="f"then`],
+    ["join", 33, `local g,da=co(c,fv)
+if g=="l"or g=="f"then`],
     $lastOf,
     $text,
     $raise,
     $addDeadlines,
     $buryPart,
     $removePart,
-    ["join", 34, `ee(c,ft,tonumber(cz))end
+    ["join", 34, `ee(c,fv,tonumber(da))end
 end
 `],
     $partOf,
     $readFlight,
-    ["join", 36, `local f,cz,al=fl(c,b)
-if f then`],
+    ["join", 36, `local g,da,al=fn(c,b)
+if g then`],
     $lastOf,
     $text,
     $raise,
@@ -2012,11 +2021,11 @@ if f then`],
     $leadFlight,
     $readOutcome,
     $renewPart,
-    ["join", 37, `return{ap,hd(c,b,ad,ab,f,cz,al)}end
+    ["join", 37, `return{ap,he(c,b,ad,ab,g,da,al)}end
 if c.kept and at>0 then
 `],
     $readKept,
-    ["join", 39, `local ay=jf(c,at)
+    ["join", 39, `local ay=jg(c,at)
 if ay then return{ap,"Kept",ay}end
 end
 if c.ends>h then
@@ -2027,11 +2036,11 @@ if d>c.till then`],
     $raise,
     ["join", 44, `cq(c,d)end
 
-local ji=e("EXISTS",c.followers)==1
+local jj=e("EXISTS",c.followers)==1
 `],
     $text,
     ["join", 47, `e("ZADD",c.followers,w(d),b)
-if not ji then e("PEXPIREAT",c.followers,w(c.till))end
+if not jj then e("PEXPIREAT",c.followers,w(c.till))end
 e("HSET",c.state,b,"f "..q.." "..k)
 return{ap,"Follows",ad,c.ends-h}
 end
@@ -2040,7 +2049,7 @@ local ce=e("EXISTS",c.state,c.followers,c.marks,c.outcomes)==0
 if not ce then
 `],
     $refuseForeign,
-    ["join", 55, `fm(c)
+    ["join", 55, `fo(c)
 if c.leader then`],
     $readPart,
     $lastOf,
@@ -2050,7 +2059,7 @@ if c.leader then`],
     $buryPart,
     $removePart,
     $forgetLeader,
-    ["join", 56, `hb(c)end
+    ["join", 56, `hc(c)end
 `],
     $lastOf,
     $text,
@@ -2061,7 +2070,7 @@ end
     $text,
     $countFollowers,
     $leadFlight,
-    ["join", 59, `return{ap,hc(c,ce,b,q,ad,ab)}`]
+    ["join", 59, `return{ap,hd(c,ce,b,q,ad,ab)}`]
   ],
   keys: (input: JoinInput) => [...input.flight],
   args: (input) => [input.token, Math.ceil(input.ttlMillis), Math.ceil(input.notAfter), input.inbox, input.gaveUp, Math.ceil(input.keepMillis), input.metadata],
@@ -2078,7 +2087,7 @@ export interface LeaveInput {
 /** Releases holders and cancels waiters: removes each token, then grants the permits that this frees. A tombstone prevents a late copy of an acquire from creating the token again (R15). A reservation keeps others out, although no process works under it. */
 export const leave = Binding.script({
   name: "leave",
-  sha: "0ceb40bfe6c8b095adf7c6b4e616b348499b49b8",
+  sha: "44b1c5d2beeef30fa20717fda147b064535b7e9c",
   parts: [
     $call,
     $stamp,
@@ -2086,9 +2095,9 @@ export const leave = Binding.script({
     $nowDigits,
     ["leave", 60, `local k=ARGV[1]
 local p={}
-for g=1,#KEYS/2 do p[g]={record=KEYS[g*2-1],order=KEYS[g*2]} end
+for f=1,#KEYS/2 do p[f]={record=KEYS[f*2-1],order=KEYS[f*2]} end
 local ac={}
-for g,s in ipairs(cjson.decode(ARGV[2])) do ac[g]={lock=s[1],token=s[2],time=s[3]} end`],
+for f,u in ipairs(cjson.decode(ARGV[2])) do ac[f]={lock=u[1],token=u[2],time=u[3]} end`],
     ["leave", 61, `local i
 `],
     $parsed,
@@ -2108,7 +2117,7 @@ i=redis.pcall("HMGET",aj,"#","#1",b)
 `],
     $heldAlone,
     $leaveAlone,
-    ["leave", 65, `if hg(aj,b,i)then return cjson.encode({ap,{ {"Holder"} }})end
+    ["leave", 65, `if hi(aj,b,i)then return cjson.encode({ap,{ {"Holder"} }})end
 `],
     $readHeld,
     $isReachable,
@@ -2116,16 +2125,16 @@ i=redis.pcall("HMGET",aj,"#","#1",b)
     $tellToken,
     $publishTold,
     $handOff,
-    ["leave", 66, `local y=jl(p[1],k,b,i)
-if y then return cjson.encode({ap,y})end
-elseif#ac>1 and jk(ac)then
+    ["leave", 66, `local z=jm(p[1],k,b,i)
+if z then return cjson.encode({ap,z})end
+elseif#ac>1 and jl(ac)then
 
 `],
     $heldAlone,
     $wordsOf,
     $leaveSeveral,
-    ["leave", 70, `local l,y=hi(p.firstKey or 1,#p,ac[1].token)
-if y then return cjson.encode({ap,y})end
+    ["leave", 70, `local m,z=hj(p.firstKey or 1,#p,ac[1].token)
+if z then return cjson.encode({ap,z})end
 end
 `],
     $wordsOf,
@@ -2135,7 +2144,7 @@ end
     $readVersion1,
     $openLock,
     $openAll,
-    ["leave", 73, `local cg,y,cl=gs(p,ac,i),{},true
+    ["leave", 73, `local cg,z,cl=gt(p,ac,i),{},true
 `],
     $stepOn,
     $readToken,
@@ -2151,12 +2160,12 @@ end
     $forgetToken,
     $leaveLock,
     $isOver,
-    ["leave", 74, `for g,s in ipairs(ac)do
-y[g]=fb(cg,s,jj,s.token,s.time)
+    ["leave", 74, `for f,u in ipairs(ac)do
+z[f]=fd(cg,u,jk,u.token,u.time)
 
-if y[g][1]=="Holder"or y[g][1]=="Waiter"then da=k end
-local a=cg[s.lock+1]
-if a.record then cl=cl and not a.isQueued and not eu(a)end
+if z[f][1]=="Holder"or z[f][1]=="Waiter"then db=k end
+local a=cg[u.lock+1]
+if a.record then cl=cl and not a.isQueued and not ew(a)end
 end
 if not cl then
 `],
@@ -2169,9 +2178,9 @@ if not cl then
     $settleLock,
     $publishTold,
     $settleAll,
-    ["leave", 82, `for l,dt in ipairs(gt(cg,ac,y,{}))do y[#y+1]=dt end
+    ["leave", 82, `for m,dt in ipairs(gu(cg,ac,z,{}))do z[#z+1]=dt end
 end
-return cjson.encode({ap,y})`]
+return cjson.encode({ap,z})`]
   ],
   keys: (input: LeaveInput) => {
     const keys: Array<string> = []
@@ -2192,28 +2201,28 @@ export interface LeaveFlightInput {
 /** Removes a token, and prevents a late copy of its join from restoring it until `buriedUntil`. If the token led, the followers are notified, and the first one that asks becomes the leader (R34). */
 export const leaveFlight = Binding.script({
   name: "leaveFlight",
-  sha: "268a1308be281b6855d46ee843a957b3f80d9a7c",
+  sha: "7d2dba44aaca137736bc801df05e1ebac664e639",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["leaveFlight", 6, `local c,b,jm={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1],ARGV[2]+0`],
+    ["leaveFlight", 6, `local c,b,jn={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1],ARGV[2]+0`],
     $partOf,
     $readFlight,
     $refuseForeign,
     $openFlight,
-    ["leaveFlight", 7, `local f,q=co(c,b)
+    ["leaveFlight", 7, `local g,q=co(c,b)
 
 e("HDEL",c.state,"#")
 `],
     $findOver,
-    ["leaveFlight", 10, `local ah,az=fh(c)
+    ["leaveFlight", 10, `local ai,az=fj(c)
 `],
     $nowMicros,
     $now,
     $texts,
-    ["leaveFlight", 11, `if#ah+#az>0 then
+    ["leaveFlight", 11, `if#ai+#az>0 then
 `],
     $readPart,
     $lastOf,
@@ -2223,10 +2232,10 @@ e("HDEL",c.state,"#")
     $buryPart,
     $removePart,
     $sweepFlight,
-    ["leaveFlight", 12, `fi(c,ah,az)
-f,q=co(c,b)
+    ["leaveFlight", 12, `fk(c,ai,az)
+g,q=co(c,b)
 end
-if f and f~="l"and f~="f"then return cjson.encode({ap})end
+if g and g~="l"and g~="f"then return cjson.encode({ap})end
 `],
     $outbox,
     ["leaveFlight", 16, `if c.leader==b then
@@ -2234,9 +2243,9 @@ if f and f~="l"and f~="f"then return cjson.encode({ap})end
     $livingFollowers,
     $readPart,
     $tellPart,
-    ["leaveFlight", 17, `for l,hl in ipairs(gx(c))do
-local fe,l,k=dm(c,hl)
-if fe then ff(k,"moved",hl)end
+    ["leaveFlight", 17, `for m,hm in ipairs(gy(c))do
+local fg,m,k=dm(c,hm)
+if fg then fh(k,"moved",hm)end
 end
 end
 `],
@@ -2246,13 +2255,13 @@ end
     $addDeadlines,
     $buryPart,
     $removePart,
-    ["leaveFlight", 22, `ee(c,b,tonumber(q or jm))
+    ["leaveFlight", 22, `ee(c,b,tonumber(q or jn))
 `],
     $closeFlight,
-    ["leaveFlight", 23, `iy(c)
+    ["leaveFlight", 23, `iz(c)
 `],
     $publish,
-    ["leaveFlight", 24, `fk()`],
+    ["leaveFlight", 24, `fm()`],
     ["leaveFlight", 24, `return cjson.encode({ap})`]
   ],
   keys: (input: LeaveFlightInput) => [...input.flight],
@@ -2269,7 +2278,7 @@ export interface LookInput {
 /** Reads the holders and the waiters, one part after the other. Tokens are secrets, so the reply has none (R19). */
 export const look = Binding.script({
   name: "look",
-  sha: "49ab14cf96327533edcc4c649b4d5cbad65a9c1a",
+  sha: "d277bb317108fe1cec96b52ad9d19dec8b5031be",
   parts: [
     $call,
     $stamp,
@@ -2282,45 +2291,45 @@ export const look = Binding.script({
     $version1Holders,
     $readVersion1,
     $openLock,
-    ["look", 26, `local a,ch,fy=cm(o,"",nil,true),{},0
-local function fz(d,ae,n,j)
+    ["look", 26, `local a,ch,ga=cm(o,"",nil,true),{},0
+local function gb(d,ae,n,j)
 `],
     $parseAbout,
-    ["look", 28, `local t,l,k,ab,ai=cb(j)
-local hp=math.max(0,d-ai-h)
-local jq=d-h-hp
+    ["look", 28, `local s,m,k,ab,ag=cb(j)
+local hq=math.max(0,d-ag-h)
+local jr=d-h-hq
 local br=k=="-"and 1 or 0
-ch[#ch+1]={"SeenHolder",ae,tonumber(n),t,hp,jq,br,ab}
+ch[#ch+1]={"SeenHolder",ae,tonumber(n),s,hq,jr,br,ab}
 end
 if a.isVersion1 then
-for l,aq in ipairs(hm(o,"50"))do
-fz(string.match(aq,"^(%d+) (%d+) (%d+) (.*)$"))
+for m,aq in ipairs(hn(o,"50"))do
+gb(string.match(aq,"^(%d+) (%d+) (%d+) (.*)$"))
 end
-return cjson.encode({ap,"Seen",a.limit,e("ZCARD",eh(o,"queue")),a.last,ch,""})
+return cjson.encode({ap,"Seen",a.limit,e("ZCARD",ei(o,"queue")),a.last,ch,""})
 end
 
 
-local bb,ei=string.match(am,"^(%d+) (%d+)$")
-if not bb and a.held>0 then fz(a.ends,a.fence,a.held,a.about)end
-bb,ei=bb or"0",ei or"0"
+local bc,ej=string.match(am,"^(%d+) (%d+)$")
+if not bc and a.held>0 then gb(a.ends,a.fence,a.held,a.about)end
+bc,ej=bc or"0",ej or"0"
 `],
     $texts,
     $text,
-    ["look", 45, `local au=e("ZRANGEBYSCORE",a.order,bb,"("..w(6000000000000000),"WITHSCORES","LIMIT",ei,"50")
-local aa,aw,ak=au[#au],bb==au[#au]and tonumber(ei)or 0,{}
-for u=1,#au,2 do
-ak[#ak+1]=au[u]
-if au[u+1]==aa then aw=aw+1 end
+    ["look", 45, `local au=e("ZRANGEBYSCORE",a.order,bc,"("..w(6000000000000000),"WITHSCORES","LIMIT",ej,"50")
+local aa,aw,ak=au[#au],bc==au[#au]and tonumber(ej)or 0,{}
+for v=1,#au,2 do
+ak[#ak+1]=au[v]
+if au[v+1]==aa then aw=aw+1 end
 end
-for l,z in ipairs(#ak>0 and e("HMGET",a.record,unpack(ak))or{})do
+for m,y in ipairs(#ak>0 and e("HMGET",a.record,unpack(ak))or{})do
 
-local f,d,ae,n,j=string.match(z or"","^([hw]) (%d+) (%d+) (%d+) (.*)$")
-if f and tonumber(d)>h then
-if f=="h"then fz(d,ae,n,j)else fy=fy+1 end
+local g,d,ae,n,j=string.match(y or"","^([hw]) (%d+) (%d+) (%d+) (.*)$")
+if g and tonumber(d)>h then
+if g=="h"then gb(d,ae,n,j)else ga=ga+1 end
 end
 end
 local ar=#au==2*"50"and aa.." "..aw or""
-return cjson.encode({ap,"Seen",a.limit,fy,a.last,ch,ar})`]
+return cjson.encode({ap,"Seen",a.limit,ga,a.last,ch,ar})`]
   ],
   keys: (input: LookInput) => [...input.keys],
   args: (input) => [input.from],
@@ -2334,7 +2343,7 @@ export interface LookFlightInput {
 /** Reads the flight, and changes nothing. Tokens are secrets, so the reply has none (R19). */
 export const lookFlight = Binding.script({
   name: "lookFlight",
-  sha: "b6517252257acec41aa5277a8624e666a50ebd8b",
+  sha: "be90057577b8a97caff73d30dfc22368ad95db48",
   parts: [
     $call,
     $stamp,
@@ -2343,7 +2352,7 @@ export const lookFlight = Binding.script({
     ["lookFlight", 11, `local c={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]}`],
     $partOf,
     $readFlight,
-    ["lookFlight", 12, `fl(c,"")
+    ["lookFlight", 12, `fn(c,"")
 `],
     $nowMicros,
     $now,
@@ -2352,13 +2361,13 @@ export const lookFlight = Binding.script({
     ["lookFlight", 13, `return cjson.encode({ap,"SeenFlight",-1,0,ef(c),""})end
 `],
     $readPart,
-    ["lookFlight", 14, `local l,l,jr=dm(c,c.leader)
-local js=math.max(0,h-(tonumber(jr)or h))
+    ["lookFlight", 14, `local m,m,js=dm(c,c.leader)
+local jt=math.max(0,h-(tonumber(js)or h))
 
 local b,ab=string.match(e("HGET",c.state,"#about")or"","^(%S+) (.*)$")
 `],
     $countFollowers,
-    ["lookFlight", 18, `return cjson.encode({ap,"SeenFlight",js,c.ends-h,ef(c),b==c.leader and ab or""})`]
+    ["lookFlight", 18, `return cjson.encode({ap,"SeenFlight",jt,c.ends-h,ef(c),b==c.leader and ab or""})`]
   ],
   keys: (input: LookFlightInput) => [...input.flight],
   args: () => [],
@@ -2374,7 +2383,7 @@ export interface LowerInput {
 /** Lowers the permits of a holder, and grants the others to waiters. A copy changes nothing. */
 export const lower = Binding.script({
   name: "lower",
-  sha: "ad6af033444a41977badf1cfd23199015b9d12ce",
+  sha: "658aa0b01dee6c455d2de6dd0a3e675c9c36ea9a",
   parts: [
     $call,
     $stamp,
@@ -2394,19 +2403,19 @@ e("HDEL",a.record,"")
 `],
     $readToken,
     $findToken,
-    ["lower", 15, `local f,d,ae,hq,j=cx(a,b)
+    ["lower", 15, `local g,d,ae,hr,j=cy(a,b)
 `],
     $texts,
     $parseAbout,
     $leaseEnd,
-    ["lower", 16, `if f=="h"and tonumber(hq)>n and fa(d,j)>h then
-if b~=a.holder then a.others=a.others-hq+n end
+    ["lower", 16, `if g=="h"and tonumber(hr)>n and fc(d,j)>h then
+if b~=a.holder then a.others=a.others-hr+n end
 `],
     $writeLock,
     $text,
     $outlive,
     $writeToken,
-    ["lower", 18, `bz(a,b,f,d,ae,n,j)
+    ["lower", 18, `bz(a,b,g,d,ae,n,j)
 end
 `],
     $isStill,
@@ -2429,15 +2438,15 @@ end
     $holdLock,
     $seeToFirst,
     $settleLock,
-    ["lower", 20, `dd(a,{})
+    ["lower", 20, `de(a,{})
 `],
     $publishTold,
-    ["lower", 21, `cu()
+    ["lower", 21, `cv()
 `],
     $countBefore,
     $firstEnd,
     $answerToken,
-    ["lower", 22, `return cjson.encode({ap,"Lowered",de(a,b),a.isUnsettled and 1 or 0})`]
+    ["lower", 22, `return cjson.encode({ap,"Lowered",df(a,b),a.isUnsettled and 1 or 0})`]
   ],
   keys: (input: LowerInput) => [...input.keys],
   args: (input) => [input.token, Math.ceil(input.permits)],
@@ -2453,13 +2462,13 @@ export interface RaiseInput {
 /** R24: replaces the fence of a holder. Later grants get higher fences. A copy changes nothing. */
 export const raise = Binding.script({
   name: "raise",
-  sha: "8e461bc897e11ff12b4ecbb939abc464f5ed6c9b",
+  sha: "585318c8f0138c9a37b943870b0c5025c5a9b124",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["raise", 6, `local o,b,m={record=KEYS[1],order=KEYS[2]},ARGV[1],ARGV[2]`],
+    ["raise", 6, `local o,b,l={record=KEYS[1],order=KEYS[2]},ARGV[1],ARGV[2]`],
     $nowMicros,
     $now,
     $version1Key,
@@ -2470,20 +2479,20 @@ export const raise = Binding.script({
 `],
     $readToken,
     $findToken,
-    ["raise", 8, `local f,d,l,n,j=cx(a,b)
+    ["raise", 8, `local g,d,m,n,j=cy(a,b)
 `],
     $texts,
     $parseAbout,
     $leaseEnd,
-    ["raise", 9, `if f=="h"and fa(d,j)>h then
+    ["raise", 9, `if g=="h"and fc(d,j)>h then
 `],
     $text,
-    ["raise", 10, `a.last=w(math.max(a.last,m))
+    ["raise", 10, `a.last=w(math.max(a.last,l))
 `],
     $writeLock,
     $outlive,
     $writeToken,
-    ["raise", 11, `bz(a,b,f,d,m,n,j)
+    ["raise", 11, `bz(a,b,g,d,l,n,j)
 end
 `],
     $isStill,
@@ -2492,7 +2501,7 @@ end
     $countBefore,
     $firstEnd,
     $answerToken,
-    ["raise", 13, `return cjson.encode({ap,unpack(de(a,b))})`]
+    ["raise", 13, `return cjson.encode({ap,unpack(df(a,b))})`]
   ],
   keys: (input: RaiseInput) => [...input.keys],
   args: (input) => [input.token, Math.ceil(input.fence)],
@@ -2508,7 +2517,7 @@ export interface RefreshInput {
 /** Renewal, heartbeat and poke: renews leases, keeps waiters alive, and settles each lock once. Never creates anything (R2). */
 export const refresh = Binding.script({
   name: "refresh",
-  sha: "cac825b468e087335508e17074703d8c619bb6aa",
+  sha: "6dfda4788c37a0a3a6dd148140dd75de6b6a04ab",
   parts: [
     $call,
     $stamp,
@@ -2516,9 +2525,9 @@ export const refresh = Binding.script({
     $nowDigits,
     ["refresh", 38, `local af=ARGV[1] == "1"
 local p={}
-for g=1,#KEYS/2 do p[g]={record=KEYS[g*2-1],order=KEYS[g*2]} end
+for f=1,#KEYS/2 do p[f]={record=KEYS[f*2-1],order=KEYS[f*2]} end
 local ac={}
-for g,s in ipairs(cjson.decode(ARGV[2])) do ac[g]={lock=s[1],token=s[2],ttlMillis=s[3],livenessMillis=s[4]} end`],
+for f,u in ipairs(cjson.decode(ARGV[2])) do ac[f]={lock=u[1],token=u[2],ttlMillis=u[3],livenessMillis=u[4]} end`],
     $nowMicros,
     $now,
     $parsed,
@@ -2528,8 +2537,8 @@ for g,s in ipairs(cjson.decode(ARGV[2])) do ac[g]={lock=s[1],token=s[2],ttlMilli
     $heldAlone,
     $text,
     $renewAlone,
-    ["refresh", 40, `local hu=ju(p,ac)
-if hu then return cjson.encode({ap,hu})end
+    ["refresh", 40, `local hv=jv(p,ac)
+if hv then return cjson.encode({ap,hv})end
 end
 `],
     $wordsOf,
@@ -2539,7 +2548,7 @@ end
     $readVersion1,
     $openLock,
     $openAll,
-    ["refresh", 43, `local cg,y,cd=gs(p,ac),{},{}
+    ["refresh", 43, `local cg,z,cd=gt(p,ac),{},{}
 `],
     $stepOn,
     $readToken,
@@ -2552,9 +2561,9 @@ end
     $parseAbout,
     $renewToken,
     $refreshToken,
-    ["refresh", 44, `for g,s in ipairs(ac)do
-cd[s.token]=true
-y[g]=fb(cg,s,jt,s,af)
+    ["refresh", 44, `for f,u in ipairs(ac)do
+cd[u.token]=true
+z[f]=fd(cg,u,ju,u,af)
 end
 `],
     $told,
@@ -2576,15 +2585,15 @@ end
     $settleLock,
     $publishTold,
     $settleAll,
-    ["refresh", 48, `local bq=it(cg)and gt(cg,ac,y,cd)or{}
+    ["refresh", 48, `local bq=iu(cg)and gu(cg,ac,z,cd)or{}
 `],
     $leaseEnd,
     $countBefore,
     $firstEnd,
     $answerToken,
-    ["refresh", 49, `for g,s in ipairs(ac)do y[g]=y[g]or fb(cg,s,de,s.token)end
-for g,dt in ipairs(bq)do y[#ac+g]=dt end
-return cjson.encode({ap,y})`]
+    ["refresh", 49, `for f,u in ipairs(ac)do z[f]=z[f]or fd(cg,u,df,u.token)end
+for f,dt in ipairs(bq)do z[#ac+f]=dt end
+return cjson.encode({ap,z})`]
   ],
   keys: (input: RefreshInput) => {
     const keys: Array<string> = []
@@ -2604,7 +2613,7 @@ export interface RefreshFlightsInput {
 /** Renews leaders and keeps followers alive. If a flight has no leader, one of its followers becomes the leader. */
 export const refreshFlights = Binding.script({
   name: "refreshFlights",
-  sha: "0fc72f42175bf5a6eb16d17a42b6247c60f851b3",
+  sha: "ac8f1adf67b14558b659c89bbe86f658d4cbaf3f",
   parts: [
     $call,
     $stamp,
@@ -2612,7 +2621,7 @@ export const refreshFlights = Binding.script({
     $nowDigits,
     ["refreshFlights", 29, `local ab=ARGV[1]
 local ac={}
-for g,s in ipairs(cjson.decode(ARGV[2])) do ac[g]={flight={state=KEYS[g*4-3],followers=KEYS[g*4-2],marks=KEYS[g*4-1],outcomes=KEYS[g*4]},token=s[1],ttlMillis=s[2]} end`],
+for f,u in ipairs(cjson.decode(ARGV[2])) do ac[f]={flight={state=KEYS[f*4-3],followers=KEYS[f*4-2],marks=KEYS[f*4-1],outcomes=KEYS[f*4]},token=u[1],ttlMillis=u[2]} end`],
     ["refreshFlights", 30, `local bn={}
 `],
     $nowMicros,
@@ -2639,7 +2648,7 @@ for g,s in ipairs(cjson.decode(ARGV[2])) do ac[g]={flight={state=KEYS[g*4-3],fol
     $readOutcome,
     $renewPart,
     $refreshPart,
-    ["refreshFlights", 31, `for g,s in ipairs(ac)do bn[g]=ea(jv,s,ab)end
+    ["refreshFlights", 31, `for f,u in ipairs(ac)do bn[f]=ea(jw,u,ab)end
 return{ap,bn}`]
   ],
   keys: (input: RefreshFlightsInput) => {
@@ -2659,7 +2668,7 @@ export interface RefuseInput {
 /** Ends the flight without an outcome, after Redis has refused to store one. Redis may still accept deletes, so the script only deletes, and reads no other keys (R38). */
 export const refuse = Binding.script({
   name: "refuse",
-  sha: "950b6c0c52051dd4101947c2d0ab88d032e6365b",
+  sha: "434f9dc386d0085d37f797966e2664b5fb0625b1",
   parts: [
     $call,
     $stamp,
@@ -2670,7 +2679,7 @@ export const refuse = Binding.script({
 if not dj then`],
     $partOf,
     $refuseForeign,
-    ["refuse", 7, `fm(c)end
+    ["refuse", 7, `fo(c)end
 if dj~=b then return cjson.encode({ap})end
 e("HDEL",c.state,"#leader","#ends","#ttl","#about",b)
 
@@ -2682,15 +2691,15 @@ local az=e("ZRANGE",c.followers,0,-1,"WITHSCORES")
     $partOf,
     $readPart,
     $tellPart,
-    ["refuse", 12, `for u=1,#az,2 do
-local f,l,k=dm(c,az[u])
-if f and tonumber(az[u+1])>h then ff(k,"refused",az[u])end
-e("HDEL",c.state,az[u])
+    ["refuse", 12, `for v=1,#az,2 do
+local g,m,k=dm(c,az[v])
+if g and tonumber(az[v+1])>h then fh(k,"refused",az[v])end
+e("HDEL",c.state,az[v])
 end
 e("DEL",c.followers)
 `],
     $publish,
-    ["refuse", 18, `fk()`],
+    ["refuse", 18, `fm()`],
     ["refuse", 18, `return cjson.encode({ap})`]
   ],
   keys: (input: RefuseInput) => [...input.flight],
@@ -2709,13 +2718,13 @@ export interface RevokeInput {
 /** Revokes the leases whose fences are in the given range, and notifies their holders; or only requests their release. It never affects a later grant, so a copy of the command is harmless (R17). */
 export const revoke = Binding.script({
   name: "revoke",
-  sha: "631b1ffc25bdebf5cce66b217df155b23a67b2f7",
+  sha: "e6f0127e126f7c00531cb9e97b9b8d651519a05c",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["revoke", 21, `local o,m,ga,am={record=KEYS[1],order=KEYS[2]},ARGV[1]+0,ARGV[2] == "1",ARGV[3]+0`],
+    ["revoke", 21, `local o,l,gc,am={record=KEYS[1],order=KEYS[2]},ARGV[1]+0,ARGV[2] == "1",ARGV[3]+0`],
     $nowMicros,
     $now,
     $version1Key,
@@ -2736,14 +2745,14 @@ end
     $writeLock,
     $forgetToken,
     $tellToken,
-    ["revoke", 26, `for l,b in ipairs(jw(a))do
-local f,l,ae,n,j=cw(a,b)
-if f and tonumber(ae)>=am and tonumber(ae)<=m then
-local l,l,k=cb(j)
-if not ga or k=="-"then cf(a,b,f,n)end
-if k~="-"then ej(k,ga and"asked"or"revoked",b,ae)end
+    ["revoke", 26, `for m,b in ipairs(jx(a))do
+local g,m,ae,n,j=cx(a,b)
+if g and tonumber(ae)>=am and tonumber(ae)<=l then
+local m,m,k=cb(j)
+if not gc or k=="-"then cf(a,b,g,n)end
+if k~="-"then ek(k,gc and"asked"or"revoked",b,ae)end
 du=du+1
-elseif not f and not ga and am==0 then
+elseif not g and not gc and am==0 then
 
 cf(a,b)
 du=du+1
@@ -2765,10 +2774,10 @@ end
     $holdLock,
     $seeToFirst,
     $settleLock,
-    ["revoke", 39, `dd(a,{})
+    ["revoke", 39, `de(a,{})
 `],
     $publishTold,
-    ["revoke", 40, `cu()
+    ["revoke", 40, `cv()
 return cjson.encode({ap,"Revoked",du,a.isUnsettled and 1 or 0})`]
   ],
   keys: (input: RevokeInput) => [...input.keys],
@@ -2782,7 +2791,7 @@ export interface RunInput {
 
 export const run = Binding.script({
   name: "run",
-  sha: "74330e03d18d7724ec4ef7f01e1725e5fa460dcb",
+  sha: "237359c7dbf79ee70e2f184d062f6f56e0259f15",
   parts: [
     $call,
     $stamp,
@@ -2792,10 +2801,10 @@ export const run = Binding.script({
     ["run", 31, `local dv=false
 if#KEYS>2*ARGV[5]+1 then`],
     $isRedisFull,
-    ["run", 32, `dv=hv(KEYS[2])end
+    ["run", 32, `dv=hw(KEYS[2])end
 
 
-local gb
+local gd
 `],
     $parsed,
     $nowMicros,
@@ -2807,7 +2816,7 @@ local gb
     $texts,
     $leaver,
     $told,
-    ["run", 36, `local function jx()
+    ["run", 36, `local function jy()
 `],
     $heldAlone,
     $leaveAlone,
@@ -2858,78 +2867,80 @@ local gb
     $acquireAgain,
     $setLimit,
     $acquire,
-    ["run", 37, `return function(v,ba,b,dw,bw)
-local p,ac={firstKey=v},{}
+    ["run", 37, `return function(r,ba,b,dw,bw)
+local p,ac={firstKey=r},{}
 local bf
-for g=1,ba do p[g]={record=KEYS[v+2*g-2],order=KEYS[v+2*g-1]}end
+for f=1,ba do p[f]={record=KEYS[r+2*f-2],order=KEYS[r+2*f-1]}end
 if dw then
-for g=1,#p do ac[g]={lock=g-1,token=b,time=tonumber(ARGV[bw])}end
-bf={pcall(kh,p,k,ac)}
+for f=1,#p do ac[f]={lock=f-1,token=b,time=tonumber(ARGV[bw])}end
+bf={pcall(ki,p,k,ac)}
 elseif dv then
 return 0
 else
-local q,dp,jy,dg,af,ab,m,n,t=
+local q,dp,jz,dg,af,ab,l,n,s=
 unpack(ARGV,bw,bw+8)
-for g=1,#p do ac[g]={keys=p[g],permits=n,limit=t}end
-bf={pcall(ki,ac,b,tonumber(q),tonumber(dp),tonumber(jy),dg=="1",
-af,k,ab,m)}
+for f=1,#p do ac[f]={keys=p[f],permits=n,limit=s}end
+bf={pcall(kj,ac,b,tonumber(q),tonumber(dp),tonumber(jz),dg=="1",
+af,k,ab,l)}
 end
-ao,da={},""
+ao,db={},""
 if not bf[1]then return ds(bf[2])end
 bf[1]=ap
 return bf
 end
 end
 
-local bv,bu,u,v=nil,0,2,1
+local bv,bu,v,r=nil,0,2,1
 `],
     $wordsOf,
-    ["run", 61, `while u<#ARGV do
-local dw,ak,ba,bw=ARGV[u]=="leave",ARGV[u+2],ARGV[u+3]+0,u+4
-local dx,m,av,dc,d,t,z=#ak/ARGV[u+1],ct,cs
-u=u+(dw and 5 or 13)
+    ["run", 61, `while v<#ARGV do
+local dw,ak,ba,bw=ARGV[v]=="leave",ARGV[v+2],ARGV[v+3]+0,v+4
+local dx,l,av,dd,d,s,y=#ak/ARGV[v+1],cu,cs
+v=v+(dw and 5 or 13)
 if not dw then
-local q,dp,l,l,af,ab,db,n=unpack(ARGV,bw,bw+7)
-t=ARGV[bw+8]
-if db~="0"then m,av=db,db+0 end
+local q,dp,m,m,af,ab,dc,n=unpack(ARGV,bw,bw+7)
+s=ARGV[bw+8]
+if dc~="0"then l,av=dc,dc+0 end
 
-local jz=#af==1 and bl<=av/1000 and(n==t or t-n>0)
-if jz and q-h>0 and bl<=h and not dv then
+local ka=bl<=av/1000 and(n==s or s-n>0)
+if ka and q-h>0 and bl<=h and not dv then
 d=h+dp
+if#af>1 then d=d+string.sub(af,3)end
 `],
     $text,
-    ["run", 73, `z=w(d).." "..m.." "..n.." "..t.." "..af.." "..k
+    ["run", 74, `y=w(d).." "..l.." "..n.." "..s.." "..af.." "..k
 .." "..ab
 if ba>1 then`],
     $readFree,
+    $holdNew,
     $holdSeveral,
-    ["run", 75, `dc=jb else`],
+    ["run", 76, `dd=jc else`],
     $readFree,
     $holdNew,
     $holdOne,
-    ["run", 75, `dc=iz end
+    ["run", 76, `dd=ja end
 end
 elseif ARGV[bw]=="0"then
 if ba>1 then`],
     $heldAlone,
     $leaveSeveral,
-    ["run", 78, `dc=hi else`],
+    ["run", 79, `dd=hj else`],
     $heldAlone,
     $leaveAlone,
     $leaveOne,
-    ["run", 78, `dc=ja end
+    ["run", 79, `dd=jb end
 end
 for am=1,#ak,dx do
 local b,x=string.sub(ak,am,am+dx-1),nil
-if dc then
-local dy,bf,y=pcall(dc,v,ba,b,d,t,z,m,av)
-x=not dy and ds(bf)or bf and 1 or y and{ap,y}
+if dd then
+local dy,bf,z=pcall(dd,r,ba,b,d,s,y,l,av)
+x=not dy and ds(bf)or bf and 1 or z and{ap,z}
 end
 if not x then
-gb=gb or jx()
-x=gb(v,ba,b,dw,bw)
+gd=gd or jy()
+x=gd(r,ba,b,dw,bw)
 end
-bu,v=bu+1,v+2*ba
+bu,r=bu+1,r+2*ba
 if x~=1 then
 bv=bv or{}
 bv[bu]=x
@@ -2938,8 +2949,8 @@ end
 end
 if not bv then return cs end
 local bn={}
-for g=1,bu do bn[g]=bv[g]or 1 end
-return cjson.encode({ap,ct,bn})`]
+for f=1,bu do bn[f]=bv[f]or 1 end
+return cjson.encode({ap,cu,bn})`]
   ],
   keys: () => [],
   args: (input: RunInput) => [input.inbox],
@@ -2954,7 +2965,7 @@ export interface RunFlightsInput {
 /** Carries out several requests of one process for flights in order, as run.lua does it for locks.  The arguments are the inbox and the metadata of the process, and then groups of requests with the same terms. The keys are those of all flights, in the same order.  - `join count tokens notAfter ttlMillis gaveUp keepMillis` - `finish count tokens notAfter retentionMillis keepMillis payload`  The reply is the time in milliseconds, and the answers. It is JSON, unless an answer has a payload. The answer to a request is one of these:  - 1: the token leads a flight that has no followers, or the flight has ended with this outcome. - 0: the process must send the request again, in a call of its own. - The reply of the request's own script, or the text of an error. */
 export const runFlights = Binding.script({
   name: "runFlights",
-  sha: "30369ae953776345f4a1ac0a2d71dc96c80fec9d",
+  sha: "55a904adf785183ad70c1594f7b1a8aa28efb942",
   parts: [
     $call,
     $stamp,
@@ -2962,14 +2973,14 @@ export const runFlights = Binding.script({
     $nowDigits,
     ["runFlights", 18, `local k,ab=ARGV[1],ARGV[2]`],
     $isRedisFull,
-    ["runFlights", 19, `local dv,bn,gc,u,v=hv(KEYS[2]),{},false,3,1
-local function hw(dy,f,el,hx)
+    ["runFlights", 19, `local dv,bn,ge,v,r=hw(KEYS[2]),{},false,3,1
+local function hx(dy,g,em,hy)
 if not dy then`],
     $wordsOf,
-    ["runFlights", 21, `return ds(f)end
-if f=="Accepted"or f=="Leads"and hx==0 then return 1 end
-gc=gc or f=="Outcome"or f=="Kept"
-return{ap,f,el,hx}
+    ["runFlights", 21, `return ds(g)end
+if g=="Accepted"or g=="Leads"and hy==0 then return 1 end
+ge=ge or g=="Outcome"or g=="Kept"
+return{ap,g,em,hy}
 end
 
 local c={}
@@ -3004,25 +3015,25 @@ local c={}
     $renewPart,
     $readKept,
     $join,
-    ["runFlights", 28, `while u<#ARGV do
-local hy,ak,q,em,hz,ia=ARGV[u]=="join",unpack(ARGV,u+2,u+6)
-local dx,at=#ak/ARGV[u+1],tonumber(hy and ia or hz)
-em=tonumber(em)
+    ["runFlights", 28, `while v<#ARGV do
+local hz,ak,q,en,ia,ib=ARGV[v]=="join",unpack(ARGV,v+2,v+6)
+local dx,at=#ak/ARGV[v+1],tonumber(hz and ib or ia)
+en=tonumber(en)
 for am=1,#ak,dx do
-c.state,c.followers,c.marks,c.outcomes=unpack(KEYS,v,v+3)
+c.state,c.followers,c.marks,c.outcomes=unpack(KEYS,r,r+3)
 local b,x=string.sub(ak,am,am+dx-1),0
-if not hy then
-x=hw(pcall(kj,c,b,tonumber(q),em,at,ia))
-cy={}
+if not hz then
+x=hx(pcall(kk,c,b,tonumber(q),en,at,ib))
+cz={}
 elseif not dv then
-x=hw(pcall(kk,c,b,em,q,k,hz,at,ab))
+x=hx(pcall(kl,c,b,en,q,k,ia,at,ab))
 end
 bn[#bn+1]=x
-v=v+4
+r=r+4
 end
-u=u+7
+v=v+7
 end
-return gc and{ap,bn}or cjson.encode({ap,bn})`]
+return ge and{ap,bn}or cjson.encode({ap,bn})`]
   ],
   keys: () => [],
   args: (input: RunFlightsInput) => [input.inbox, input.metadata],
@@ -3045,7 +3056,7 @@ export interface TakeOverInput {
 /** Gives a reserved lock to another token, with the same permits and a new fence, before all waiters (R50). A known token is answered like a renewal. */
 export const takeOver = Binding.script({
   name: "takeOver",
-  sha: "57b5e356b22503b2f701e930f0d118a8701749d4",
+  sha: "6cbc4423973ce18f4e02d99e6a4829ac70d19f06",
   parts: [
     $call,
     $stamp,
@@ -3078,25 +3089,25 @@ if a.isVersion1 then return cjson.encode({ap,"Refused",{ {"Blocker",0,-1,0,""} }
     $writeToken,
     $parseAbout,
     $renewToken,
-    ["takeOver", 17, `ep(a,b,ad,0,false)
+    ["takeOver", 17, `eq(a,b,ad,0,false)
 `],
     $leaseEnd,
     $countBefore,
     $firstEnd,
     $answerToken,
-    ["takeOver", 18, `local x=de(a,b)
+    ["takeOver", 18, `local x=df(a,b)
 if x[1]~="Held"then return cjson.encode({ap,"Gone"})end
 return cjson.encode({ap,"Granted",x[2],{x[3]}})
 end
 `],
     $readToken,
     $findToken,
-    ["takeOver", 22, `local f,d,l,n,j=cx(a,br)
+    ["takeOver", 22, `local g,d,m,n,j=cy(a,br)
 `],
     $parseAbout,
-    ["takeOver", 23, `local t,l,kf=cb(j or"0 0 - ")
-local kg=f=="h"and kf=="-"and d>h
-if not kg or bl>h then return cjson.encode({ap,"Refused",{ {"Blocker",0,-1,0,""} }})end
+    ["takeOver", 23, `local s,m,kg=cb(j or"0 0 - ")
+local kh=g=="h"and kg=="-"and d>h
+if not kh or bl>h then return cjson.encode({ap,"Refused",{ {"Blocker",0,-1,0,""} }})end
 
 `],
     $writeLock,
@@ -3111,7 +3122,7 @@ if#af>1 then d=d+string.sub(af,3)end
 `],
     $writeToken,
     $holdLock,
-    ["takeOver", 32, `ew(a,b,d,n,t.." "..af.." "..k.." "..ab)
+    ["takeOver", 32, `ey(a,b,d,n,s.." "..af.." "..k.." "..ab)
 return cjson.encode({ap,"Granted",ad,{a.last}})`]
   ],
   keys: (input: TakeOverInput) => [...input.keys],

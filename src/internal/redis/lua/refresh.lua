@@ -20,7 +20,7 @@ function renewAlone(locks, items)
     local record, wanted = locks[i].record, now + item.ttlMillis
     local found = redis.pcall("HMGET", record, "#", "#1")
     local till, ends = heldAlone(item.token, found)
-    -- A reservation does not match.
+    -- A reservation does not match, and neither does a lease with a delay.
     local rest, fence = string.match(till and found[2] or "", "^%d+( (%d+) %d+ %d+ %d [^-].*)$")
     if not rest or wanted > till - DAY then return nil end
     if wanted > ends and redis.pcall("HSET", record, "#1", text(wanted) .. rest) ~= 0 then return nil end

@@ -67,9 +67,10 @@ return function(inbox)
       limit = ARGV[terms + 8]
       if asked ~= "0" then fence, least = asked, asked + 0 end
       -- R24: a fence from before the end of the grace is not taken over, and neither is one below 0.
-      local isPlain = #subscribed == 1 and shutUntil <= least / 1000 and (permits == limit or limit - permits > 0)
+      local isPlain = shutUntil <= least / 1000 and (permits == limit or limit - permits > 0)
       if isPlain and notAfter - now > 0 and shutUntil <= now and not isFull then
         ends = now + ttl
+        if #subscribed > 1 then ends = ends + string.sub(subscribed, 3) end
         entry = text(ends) .. " " .. fence .. " " .. permits .. " " .. limit .. " " .. subscribed .. " " .. inbox
           .. " " .. metadata
         if size > 1 then shortcut = holdSeveral else shortcut = holdOne end
