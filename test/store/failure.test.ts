@@ -127,3 +127,12 @@ describe("an error in a script", () => {
     )
   })
 })
+
+it("A command of a lost connection does not point to an option that the library has set itself", () => {
+  const { cause, outcome } = classify(
+    new Error(
+      `Reached the max retries per request limit (which is 0). Refer to "maxRetriesPerRequest" option for details.`
+    )
+  )
+  assert.deepStrictEqual([outcome, String(cause)], ["Unknown", "Error: the connection was lost before Redis answered"])
+})
