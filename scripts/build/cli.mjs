@@ -115,6 +115,11 @@ const smallIoredis = {
       { filter: /[/\\](ioredis[/\\]built[/\\]cluster|cluster-key-slot[/\\]lib)[/\\]index\.js$/ },
       () => ({ contents: "exports.default = undefined" })
     )
+    // The library sends no pipelines or transactions, and scans by itself.
+    onLoad(
+      { filter: /[/\\]ioredis[/\\]built[/\\](autoPipelining|Pipeline|ScanStream|transaction)\.js$/ },
+      () => ({ contents: "exports.shouldUseAutoPipelining = exports.addTransactionSupport = () => false" })
+    )
     // `DEBUG=*` is meant for the user's command. ioredis would print the password, and the tokens of locks.
     onLoad(
       { filter: /[/\\]ioredis[/\\]built[/\\]utils[/\\]debug\.js$/ },
