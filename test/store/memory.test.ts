@@ -4,7 +4,7 @@ import * as TestClock from "effect/testing/TestClock"
 import * as Memory from "../../src/internal/memory/memoryStore.js"
 import { memory } from "./backends.js"
 import { suite } from "./leases.suite.js"
-import { granted, short, world } from "./world.js"
+import { granted, short, waiting, world } from "./world.js"
 
 suite("memory", memory, {
   theorem: (name, body) => it.effect(name, body),
@@ -22,6 +22,14 @@ it.effect("R21: The store in memory remembers the last fence for a day after the
     // The next look removes what has expired.
     yield* b.inspect()
     assert.strictEqual((yield* b.inspect()).lastFence, 0)
+  }))
+
+it.effect("The store in memory counts at most 200 waiters ahead, so a long queue does not slow down its heartbeats", () =>
+  Effect.gen(function*() {
+    const { a } = yield* world(memory)
+    granted(yield* a.once("holder"))
+    const answers = yield* Effect.forEach(Array(203).keys(), (i) => a.lock(`W${i}`))
+    assert.deepStrictEqual(answers.slice(199).map((answer) => waiting(answer).rank), [199, 200, 200, 200])
   }))
 
 it.effect("A layer in memory forgets a lock with its lease, and its fences still grow", () =>

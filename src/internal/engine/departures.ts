@@ -163,6 +163,8 @@ export interface LeaseOptions {
 export class LeaseDepartures {
   /** The released leases whose keys the store still reserves, by token. */
   private readonly reserved = new Map<string, ReadonlyArray<LeavingToken>>()
+  /** Ended reservations are removed when the map has doubled, because that visits all of them. */
+  private reservedAtSweep = 0
   readonly recent: Recent<LeavingToken>
 
   constructor(readonly options: LeaseOptions, readonly clock: Clock.Clock, private readonly departures: Departures) {
@@ -270,10 +272,12 @@ export class LeaseDepartures {
     const [first] = tokens
     const now = monotonic(this.clock)
     if (first === undefined || !isReserved(first, now)) return
+    this.reserved.set(first.token, tokens)
+    if (this.reserved.size < 2 * this.reservedAtSweep) return
     for (const [token, [one]] of this.reserved) {
       if (one === undefined || one.reservedUntil <= now) this.reserved.delete(token)
     }
-    this.reserved.set(first.token, tokens)
+    this.reservedAtSweep = this.reserved.size
   }
 
   /** Waiters expect the end of the lease, which is later. They would not ask when the key becomes free. */

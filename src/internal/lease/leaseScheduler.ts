@@ -19,6 +19,7 @@ import type { LeaseDepartures, LeavingToken } from "../engine/departures.js"
 import * as Limits from "../engine/limits.js"
 import { BusyMap, groupBy } from "../helpers.js"
 import * as Errors from "../port/errors.js"
+import { nameOf } from "../port/key.js"
 import type { Answer, EarlyAnswers, InboxEvent, LeaveItem, Notice, RefreshItem, Store, Target } from "../port/store.js"
 import { metrics, unexpectedMessage } from "../telemetry.js"
 import type { Tokens } from "../tokens.js"
@@ -65,6 +66,8 @@ export class LeaseScheduler {
   subscribed = false
   /** What the current call of `ring` will refresh. */
   private due: Array<LiveLease> = []
+  /** The names of the locks whose waiters the next `ring` rechecks. A lost connection can cause thousands at once. */
+  private readonly doubted = new Set<string>()
   /** When all batches that wait for their turn will have been sent. */
   private sentBy = -Infinity
 
@@ -192,12 +195,18 @@ export class LeaseScheduler {
 
   /** Rechecks the waiters for these targets. They may have been granted without getting a message (R25). */
   refreshWaiters(targets: ReadonlyArray<Target>): void {
+    for (const target of targets) this.doubted.add(nameOf(target))
+    this.alarm.notLaterThan(this.now())
+  }
+
+  private recheckDoubted(now: number): void {
+    if (this.doubted.size === 0) return
     for (const lease of this.leases.values()) {
-      const isMeant = targets.some(({ key, kind }) =>
-        lease.claims.some((claim) => claim.key === key && claim.kind === kind)
-      )
-      if (isMeant) this.apply(lease, { _tag: "RecheckNeeded" })
+      if (lease.claims.some((claim) => this.doubted.has(nameOf(claim)))) {
+        this.apply(lease, { _tag: "RecheckNeeded" }, now)
+      }
     }
+    this.doubted.clear()
   }
 
   private applyToAll(event: LeaseInput): void {
@@ -208,6 +217,7 @@ export class LeaseScheduler {
   /** Ends what has expired, and refreshes what is due. Returns when to run next. */
   ring(): number {
     const now = this.now()
+    this.recheckDoubted(now)
     for (let lease = this.schedule.peek(); lease && lease.wakeAt <= now; lease = this.schedule.peek()) {
       this.apply(lease, { _tag: "Due" }, now)
     }

@@ -197,6 +197,9 @@ export const renew = (lock: LockRecord, call: LeaseCall, token: string, times: T
   }
 }
 
+/** A waiter of this rank asks with its next heartbeat anyway (R10), so counting further would only take time. */
+const rankMax = 200
+
 /** What the server answers about a token. */
 export const statusOf = (
   lock: LockRecord,
@@ -211,7 +214,7 @@ export const statusOf = (
   if (waiter === undefined || waiter.until <= call.nowMillis) return { _tag: "Gone" }
   let rank = 0
   for (const [other, { queued }] of lock.waiters) {
-    if (other === token) break
+    if (other === token || rank === rankMax) break
     if (queued) rank++
   }
   return {

@@ -86,7 +86,7 @@ export interface Waiting {
   readonly remainingMillis: number
   /** The fence of the latest grant. A message with a grant that is not above it is stale (R2). */
   readonly lastFence: number
-  /** The number of waiters ahead of this one. */
+  /** The number of waiters ahead of this one. A store may stop counting at 200. */
   readonly rank: number
   /** Absent if nothing is held. */
   readonly holder: Holder | undefined
