@@ -57,7 +57,7 @@ function leaveAlone(record, token, found)
 end
 
 -- The next four functions are for a request whose `size` locks have their keys from `KEYS[key]` on. Each returns
--- whether it has carried out the request. `least` is the fence of a grant as a number.
+-- whether it has carried out the request. `least` is `fence` as a number.
 
 function holdOne(key, _, token, ends, limit, entry, fence, least)
   local found = redis.pcall("HMGET", KEYS[key], "#", "#1")

@@ -66,7 +66,7 @@ return function(inbox)
       local notAfter, ttl, _, _, subscribed, metadata, asked, permits = unpack(ARGV, terms, terms + 7)
       limit = ARGV[terms + 8]
       if asked ~= "0" then fence, least = asked, asked + 0 end
-      -- R24: a fence from before the end of the grace is not taken over, and neither is one below 0.
+      -- R24: `acquire` handles a fence from before the end of the grace, and one below 0.
       local isPlain = shutUntil <= least / 1000 and (permits == limit or limit - permits > 0)
       if isPlain and notAfter - now > 0 and shutUntil <= now and not isFull then
         ends = now + ttl
