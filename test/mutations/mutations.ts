@@ -111,7 +111,7 @@ const engine = [
       "a body is not inside its hold",
       "R20",
       "Reentrancy.forkUnderLock(restore(effect), owned)",
-      "Edition.forkGrafted(restore(effect))"
+      "Effect.withFiber((parent) => Edition.forkGrafted(parent, restore(effect), () => {}))"
     ]
   ]),
   ...inFile("src/internal/flight/flightEngine.ts", [
@@ -119,7 +119,7 @@ const engine = [
       "who came too late gets the outcome of before",
       "R32",
       "arrivedInTime(flights, caller, outcome) ? ",
-      "(arrivedInTime(flights, caller, landing) || true) ? "
+      "(arrivedInTime(flights, caller, outcome) || true) ? "
     ]
   ]),
   ...inFile("src/internal/flight/flightEngine.ts", [
