@@ -9,7 +9,7 @@ import * as Tokens from "../../src/internal/tokens.js"
 import type { Contender } from "../contender.js"
 import { counted } from "../support/counting.js"
 import { effectCycles } from "../support/loops.js"
-import { load, setOrDeleteEach } from "../support/scripts.js"
+import { load, setOrDeleteEach, touchEachRecord } from "../support/scripts.js"
 
 interface Request {
   readonly isAcquire: boolean
@@ -51,6 +51,11 @@ const inBatches = (connect: (client: Redis) => Promise<Send>): Contender["open"]
   }
 }
 
+const keysOf = (key: string) => [`dlock:lock:{${key}}:fence`, `dlock:lock:{${key}}:order`]
+
+const stepsOf = (requests: ReadonlyArray<Request>): string =>
+  requests.map(({ isAcquire, token }) => (isAcquire ? "+" : "-") + token).join("")
+
 export const protocolBatches: Contender = {
   name: "its batches by hand, in fibers",
   options: "the script `run` of effect-dlock, in the plainest `Effect.acquireRelease`",
@@ -60,8 +65,7 @@ export const protocolBatches: Contender = {
       const batch = new Batch(["inbox"], Date.now())
       const terms = [1, batch.serverMillis + 5_000, 10_000, 10_000, 0, "1", "", 0, 1, 1]
       for (const { isAcquire, key, token } of requests) {
-        const keys = [`dlock:lock:{${key}}:fence`, `dlock:lock:{${key}}:order`]
-        batch.add(isAcquire ? "acquire" : "leave", keys, token, isAcquire ? terms : [1, 0])
+        batch.add(isAcquire ? "acquire" : "leave", keysOf(key), token, isAcquire ? terms : [1, 0])
       }
       return !String(await script(batch.keys, ...batch.args)).startsWith("[")
     }
@@ -74,8 +78,20 @@ export const rawBatches: Contender = {
   open: inBatches(async (client) => {
     const script = await load(client, setOrDeleteEach)
     return async (requests) => {
-      const steps = requests.map(({ isAcquire, token }) => (isAcquire ? "+" : "-") + token).join("")
-      return await script(requests.map(({ key }) => key), steps) === requests.length
+      return await script(requests.map(({ key }) => key), stepsOf(requests)) === requests.length
     }
+  })
+}
+
+export const rawBatches3: Contender = { ...rawBatches, name: "floor: raw in batches, on Effect 3", edition: 3 }
+
+export const recordBatches: Contender = {
+  name: "floor: its records in batches, unchecked",
+  options: "only the two reads and two writes that a free lock needs with the record of effect-dlock",
+  open: inBatches(async (client) => {
+    const script = await load(client, touchEachRecord)
+    const entry = `1800000010000 1800000000000000 1 1 1 dlock:inbox:${Tokens.makeSecret()} host pid 1`
+    return async (requests) =>
+      await script(requests.flatMap(({ key }) => keysOf(key)), stepsOf(requests), entry) === requests.length
   })
 }

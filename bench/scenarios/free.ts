@@ -47,6 +47,8 @@ const made = [
 ] as const
 const byHand = ["protocol", "protocolFibers"] as const
 const inBatches = ["protocolBatches", "rawBatches", "rawPipelined"] as const
+/** The floors for the targets that only 64 locks at once have. */
+const floors = ["rawBatches3", "recordBatches"] as const
 const peers = ["redisSemaphore", "redlock", "redlockUniversal", "effectDistributedLock", "dlock12"] as const
 
 export const oneAfterTheOther = (quick: boolean): Scenario => ({
@@ -66,7 +68,7 @@ export const oneAfterTheOther = (quick: boolean): Scenario => ({
 
 export const atOnce = (count: number, quick: boolean): Scenario => ({
   title: `${count} free locks at once, each on a key of its own`,
-  contenders: playing(quick, [...made, "oursWithLock", ...inBatches, ...peers]),
+  contenders: playing(quick, [...made, "oursWithLock", ...inBatches, ...count === 64 ? floors : [], ...peers]),
   rounds: quick ? 2 : 9,
   // A process is slow at first after it has been idle, so a round must last well over a tenth of a second.
   play: cycles(count, quick ? 2_000 : 32_000, quick ? 2_000 : 60_000),

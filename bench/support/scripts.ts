@@ -40,6 +40,26 @@ for i, key in ipairs(KEYS) do
 end
 return done`
 
+/**
+ * Reads and writes the records of effect-dlock as a free lock must, but parses nothing. Each lock has two keys. The
+ * steps are those of `setOrDeleteEach`, and the second argument is the entry of a holder.
+ */
+export const touchEachRecord = `
+local call, sub, keys, steps, entry = redis.call, string.sub, KEYS, ARGV[1], ARGV[2]
+local width, key, done = 2 * #steps / #keys, 1, 0
+for from = 1, #steps, width do
+  local record, token = keys[key], sub(steps, from + 1, from + width - 1)
+  local found = call("HMGET", record, "#", "#1")
+  if sub(steps, from, from) == "-" then
+    done = done + call("HDEL", record, "#1", token)
+  elseif not found[2] then
+    call("HSET", record, "#", "2 0 0 1 1800090000000 1800000000000000 0 " .. token, "#1", entry)
+    done = done + 1
+  end
+  key = key + 2
+end
+return done`
+
 /** Renews the locks that the token still holds. */
 export const renewAll = `
 local renewed = 0
