@@ -1,4 +1,5 @@
 /** A flight costs one command per process plus one, however many callers it has. */
+import * as Edition from "#edition"
 import { assert, describe, it } from "@effect/vitest"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
@@ -99,6 +100,15 @@ describe("a flight", () => {
       }
       assert.isAtMost(await finishesAlone(16_000), 1)
       assert.strictEqual(await finishesAlone(17_000), 5)
+    }))
+
+  it("A flight starts a fiber for its job, and none to join or finish", () =>
+    withServices(1, async (_admin, _url, [service]) => {
+      const nextFiberId = () => Edition.idOf(Effect.runFork(Effect.yieldNow))
+      const before = nextFiberId()
+      await service!.runPromise(Effect.forEach(Array.from({ length: 200 }), () => Dlock.fanout("id", Effect.void)))
+      // Timers start a few more.
+      assert.closeTo(nextFiberId() - before, 200, 50)
     }))
 
   it("Consecutive flights of one process cost two commands each", () =>

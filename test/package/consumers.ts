@@ -45,7 +45,7 @@ export const editions: ReadonlyArray<Edition> = [
     links: { effect: "node_modules/effect", ioredis: ioredisFolder },
     attw: "esm-only",
     tag: "latest",
-    budget: 86_000
+    budget: 86_200
   },
   {
     major: 3,
@@ -61,7 +61,7 @@ export const editions: ReadonlyArray<Edition> = [
     },
     attw: "node16",
     tag: "effect3",
-    budget: 86_000
+    budget: 86_200
   }
 ]
 

@@ -1,6 +1,7 @@
 /** Calls that a process makes at the same time share commands (R51). Each must end as it would by itself. */
 import { assert, describe } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
 import * as ManagedRuntime from "effect/ManagedRuntime"
 import { Dlock } from "../../src/index.js"
 import { clientOf, serve, serveClients, test } from "../faults/support.js"
@@ -43,6 +44,29 @@ describe.concurrent("calls at the same time", () => {
       )
       const other = yield* serve(url)
       yield* other.dlock.multi(["a", "b"])
+    }))
+
+  test("R51: Closing the layer sends the outcomes that are still in the outbox", () =>
+    Effect.gen(function*() {
+      const { url } = yield* redisWith({})
+      const runtime = ManagedRuntime.make(Dlock.layerRedis({ url }))
+      const dlock = yield* Effect.promise(() => runtime.runPromise(Dlock.Dlock))
+      const ids = ["a", "b"]
+      const options = { keep: "1 minute" } as const
+      const pushes = yield* Effect.forEach(
+        ids,
+        (id) => dlock.push<string, never, never>(id, () => Effect.void, options)
+      )
+      yield* Effect.promise(() =>
+        new Promise((closed) => {
+          // The first outcome is sent at once. The second one waits for the end of the turn.
+          for (const { complete } of pushes) setImmediate(() => Effect.runFork(complete(Exit.succeed("first"))))
+          setImmediate(() => closed(runtime.dispose()))
+        })
+      )
+      const other = yield* serve(url)
+      const outcomes = yield* outcomesOf(ids, (id) => other.dlock.fanout(id, Effect.succeed("again"), options))
+      assert.deepStrictEqual(outcomes, ["first", "first"])
     }))
 
   test("R51: On a client with `stringNumbers`, jobs run beside a call that gets a cached outcome", () =>

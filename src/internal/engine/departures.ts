@@ -31,7 +31,7 @@ export class Departures {
   /** Requests that wait for their next attempt. */
   private readonly paused = new Set<() => void>()
   private isClosed = false
-  /** The number of requests that callers send in their own fibers. Closing waits for them too. */
+  /** The number of requests that callers send themselves. Closing waits for them too. */
   private awaited = 0
   private onIdle: (() => void) | undefined
 

@@ -22,6 +22,7 @@ import type { Departures } from "../engine/departures.js"
 import { makeDepartures } from "../engine/departures.js"
 import { Recent } from "../engine/recent.js"
 import { BusyMap, groupBy, makeFork } from "../helpers.js"
+import * as Direct from "../port/direct.js"
 import * as Errors from "../port/errors.js"
 import type { FlightAnswer, FlightEvent, FlightStore, JoinAnswer } from "../port/store.js"
 import { maxBatch } from "../port/store.js"
@@ -211,10 +212,11 @@ export class Flights {
     const sentAt = this.now()
     const onAnswer = (answer: JoinAnswer | FlightAnswer) =>
       this.apply(flight, { _tag: "Answered", token, sentAt, answer })
-    this.fork(Effect.matchCause(command, {
-      onFailure: (cause) => onAnswer({ _tag: "Failed", error: Errors.ofCause(cause) }),
-      onSuccess: onAnswer
-    }))
+    Direct.send(command, onAnswer, (rest) =>
+      this.fork(Effect.matchCause(rest, {
+        onFailure: (cause) => onAnswer({ _tag: "Failed", error: Errors.ofCause(cause) }),
+        onSuccess: onAnswer
+      })))
   }
 
   /** Takes a part out of the store, in the background. */
@@ -266,7 +268,7 @@ export class Flights {
   }
 
   private finish(flight: Flight, { produced, token, until }: Extract<FlightAction, { readonly _tag: "Finish" }>): void {
-    const { finishing, store } = this
+    const { departures, finishing, store } = this
     const { id, retentionMillis } = flight
     finishing.set(id, token)
     const settle = (event: FlightInput): void => {
@@ -275,24 +277,32 @@ export class Flights {
       this.apply(flight, event)
     }
     const fail = (error: BackendError, isFinal: boolean): FlightInput => ({ _tag: "FinishFailed", error, isFinal })
-    const tellStore = Effect.suspend(() => {
+    const onAnswer = (accepted: boolean): void => settle({ _tag: "Finished", accepted })
+    const onFailure = (error: BackendError) => {
+      this.apply(flight, fail(error, false))
+      return error.reason === "Refused" || error.reason === "RefusedForNow"
+        // R38: the followers must not wait for an outcome that will never come.
+        ? Effect.map(store.refuse({ id, token }), () => settle(fail(error, true)))
+        : Effect.fail(error)
+    }
+    const request = () => {
       // Callers that have the outcome do not wait for an unreachable store. Their followers get it later.
       const patient = flight.state._tag !== "Finishing" || !flight.state.inTime
       return store.finish({ id, token, retentionMillis, patient, ...produced })
-    })
-    this.departures.later({
-      attempt: tellStore.pipe(
-        Effect.map((accepted) => settle({ _tag: "Finished", accepted })),
-        Effect.catch((error) => {
-          this.apply(flight, fail(error, false))
-          return error.reason === "Refused" || error.reason === "RefusedForNow"
-            // R38: the followers must not wait for an outcome that will never come.
-            ? Effect.map(store.refuse({ id, token }), () => settle(fail(error, true)))
-            : Effect.fail(error)
-        })
-      ),
-      until,
-      onGivenUp: (cause) => settle(fail(Errors.ofCause(cause), true))
+    }
+    departures.begin()
+    Direct.send(request(), (accepted) => {
+      onAnswer(accepted)
+      departures.end()
+    }, (first) => {
+      let attempts = 0
+      const sent = Effect.suspend(() => ++attempts === 1 ? first : request())
+      departures.later({
+        attempt: Effect.catch(Effect.map(sent, onAnswer), onFailure),
+        until,
+        onGivenUp: (cause) => settle(fail(Errors.ofCause(cause), true))
+      })
+      departures.end()
     })
   }
 

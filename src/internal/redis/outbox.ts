@@ -98,7 +98,7 @@ export interface Call<In, Reply, A> {
   readonly patient?: boolean
   /** Checked after `onStart`, and before each later step (R47). Defaults to true. */
   isWanted?(): boolean
-  /** Called once, when the effect of `send` starts. */
+  /** Called once, when the request starts. */
   onStart?(): void
   /** Called for each sending. */
   input(): In
@@ -182,11 +182,7 @@ export const send = <In, Reply extends ScriptReply, A>(
       return runner.run(script, () => call.input(), (reply) => call.read(reply), options)
     })
     // eslint-disable-next-line no-restricted-syntax -- The request calls `apart` itself, which saves two closures.
-    : Effect.callback((resume) => {
-      call.onStart?.()
-      if (isWanted(call)) outbox.start(script, form, call, resume)
-      else resume(givenUp(script))
-    })
+    : Effect.callback((resume) => outbox.start(script, form, call, resume))
 
 const givenUp = ({ name }: Script<never, unknown>): Effect.Effect<never, BackendError> =>
   Effect.fail(new BackendError({ operation: name, ...Failures.givenUp }))
@@ -235,6 +231,8 @@ export class Outbox {
     call: Call<In, Reply, A>,
     resume: (answer: Effect.Effect<A, BackendError>) => void
   ): void {
+    call.onStart?.()
+    if (!isWanted(call)) return resume(givenUp(script))
     const request = new Request(this, script, form, call, resume)
     // Several locks can have different hash tags, so the request would not stay in order with those for each lock.
     if (form !== undefined && (request.size === 1 || !this.needsOneSlot)) return this.add(request)

@@ -2,6 +2,7 @@
 import * as Effect from "effect/Effect"
 import type { BackendError } from "../../DlockError.js"
 import { BusyMap } from "../helpers.js"
+import * as Direct from "../port/direct.js"
 import * as Key from "../port/key.js"
 import type { FlightStore, JoinAnswer, JoinRequest } from "../port/store.js"
 import type * as Subscriber from "./connection/subscriber.js"
@@ -150,12 +151,24 @@ export class RedisFlightStore implements FlightStore {
     this.runner.synchronized() ? this.runner.serverMillisAt(localMillis) : Infinity
 
   readonly join: FlightStore["join"] = (request) => {
-    const joined = this.runner.synchronized() ? this.joinOnce(request, "First") : Effect.suspend(() => {
+    const { outbox, runner } = this
+    if (outbox !== undefined && runner.synchronized()) {
+      return Direct.make((resume) => {
+        const call = new Joining(this, request, "First")
+        outbox.start(Lua.join, call, call, (rest) => resume(this.forgetOnFailure(request, rest)))
+      })
+    }
+    const joined = runner.synchronized() ? this.joinOnce(request, "First") : Effect.suspend(() => {
       this.joining.set(request.token, true)
-      const synchronized = this.runner.synchronize("join", { patient: request.patient })
+      const synchronized = runner.synchronize("join", { patient: request.patient })
       return Effect.andThen(synchronized, this.joinOnce(request, "AfterTime"))
     })
-    return Effect.tapCause(joined, () => Effect.sync(() => this.joining.delete(request.token)))
+    return this.forgetOnFailure(request, joined)
+  }
+
+  private forgetOnFailure<A, E>({ token }: JoinRequest, joined: Effect.Effect<A, E>): Effect.Effect<A, E> {
+    if (Direct.isAnswer(joined)) return joined
+    return Effect.tapCause(joined, () => Effect.sync(() => this.joining.delete(token)))
   }
 
   joinOnce(request: JoinRequest, step: Outbox.Step): Effect.Effect<JoinAnswer, BackendError> {
@@ -180,8 +193,11 @@ export class RedisFlightStore implements FlightStore {
     )
 
   readonly finish: FlightStore["finish"] = (request) => {
+    const { outbox } = this
     const call = new Finishing(this, request)
-    return Outbox.send(this, Lua.finish, call, request.payload.length > sharedPayloadMax ? undefined : call)
+    return outbox === undefined || request.payload.length > sharedPayloadMax
+      ? Outbox.send(this, Lua.finish, call)
+      : Direct.make((resume) => outbox.start(Lua.finish, call, call, resume))
   }
 
   readonly refuse: FlightStore["refuse"] = ({ id, token }) =>
