@@ -264,12 +264,15 @@ const addingToScope = <L>(fiber: Edition.AnyFiber, Handle: HandleClass<L>) => {
   return (owned: OwnedLease): Effect.Effect<L, never, Scope.Scope> => {
     Reentrancy.recordForScope(scope, fiber, owned)
     Reentrancy.markFiber(scope, fiber, owned)
-    const [addFinalizer, removeFinalizer] = Edition.finalizerOf(scope, () => releaseOrLog(owned))
+    const [addFinalizer, removeFinalizer] = Edition.finalizerOf(scope, releasing(owned))
     const handle = new Handle(owned, removeFinalizer)
     // The finalizer is usually added already, which saves three steps of the runtime.
     return addFinalizer === Effect.void ? Effect.succeed(handle) : Effect.as(addFinalizer, handle)
   }
 }
+
+/** A closure inside `addingToScope` would keep the fiber in memory for as long as the lock is held. */
+const releasing = (owned: OwnedLease) => () => releaseOrLog(owned)
 
 /** Acquires, runs the body under the lease, and releases. */
 export const guarded = <L, A, E, R, F, G>(
