@@ -19,7 +19,7 @@ const folder3 = new URL("./.build/effect3/", import.meta.url)
 
 export default async function setup(project: TestProject): Promise<() => void> {
   // Vitest sets the variables of its configuration only for the tests, and not for this process.
-  const edition = project.config.env["EFFECT"] === "3" ? "3" : "4"
+  const edition = project.config.env?.["EFFECT"] === "3" ? "3" : "4"
   await bundle(new URL("./worker.ts", import.meta.url), folder, edition)
   await bundle(new URL("./worker.ts", import.meta.url), folder3, "3")
   project.provide("faultWorker", fileURLToPath(new URL("worker.js", folder)))
