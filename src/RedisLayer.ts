@@ -15,18 +15,12 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Redacted from "effect/Redacted"
 import type { BackendError } from "./DlockError.js"
-import type {
-  Client,
-  ClientOptions,
-  ClusterClient,
-  Connection,
-  EffectRedis,
-  NodeRedisClient
-} from "./internal/redis/driver/clients.js"
+import type { Client, ClientOptions, ClusterClient, Connection } from "./internal/redis/driver/clients.js"
 import { asDeclared } from "./internal/redis/driver/clients.js"
 import * as EffectService from "./internal/redis/driver/effectRedis.js"
 import * as Ioredis from "./internal/redis/driver/ioredis.js"
 import * as NodeRedis from "./internal/redis/driver/nodeRedis.js"
+import type { EffectRedis, NodeRedisClient } from "./internal/redis/driver/otherClients.js"
 
 /**
  * The command connection, as `Dlock.layer` needs it.

@@ -179,7 +179,7 @@ describe.concurrent.each(ways)("%s", (_, build) => {
       for (const reply of ["a secret", ["a secret"], null, 1, { secret: 1 }, undefined]) {
         const { client, dlock } = yield* build(url)
         yield* Effect.scoped(dlock.once("k"))
-        Object.assign(client, { evalsha: () => Promise.resolve(reply), evalshaAscii: undefined })
+        Object.assign(client, { evalsha: () => Promise.resolve(reply) })
         const error = yield* failureOf(dlock)
         assert.deepInclude({ ...error }, { reason: "Refused", outcome: "Unknown" })
         assert.include(error.message, "reply")

@@ -848,14 +848,6 @@ const batches = [
     ["a full Redis accepts a join after a finish", "R8", "elseif not isFull then", "else"],
     ["a leader does not learn of its followers", "R34", " and second == 0", ""],
     ["a finish sends the messages of the one before", "R25", "        outbox = {}\n", ""]
-  ]),
-  ...inFile("src/internal/redis/driver/ioredisScripts.ts", [
-    [
-      "a call with a key that is not ASCII has wrong lengths",
-      "R51",
-      "if (Buffer.byteLength(text) !== text.length) return undefined",
-      ""
-    ]
   ])
 ]
 

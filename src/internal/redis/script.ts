@@ -207,8 +207,7 @@ const evaluateOn = (link: Link): Runner["evaluate"] => {
       send: (client) => {
         if (sentIn.get(script.sha) !== link.epoch()) return sendText(client)
         const [keys, args] = encode()
-        return client.evalshaAscii?.(script.sha, keys, args) ??
-          client.evalsha(script.sha, keys.length, ...keys, ...args)
+        return client.evalsha(script.sha, keys.length, ...keys, ...args)
       },
       instead: (error) => {
         if (!(error instanceof Error && error.message.startsWith("NOSCRIPT"))) return undefined

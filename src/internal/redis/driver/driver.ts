@@ -56,10 +56,6 @@ export interface Client {
   readonly hint?: string
   readonly connect: () => Promise<unknown>
   readonly evalsha: (sha: string, keysCount: number, ...keysAndArgs: Array<string | number>) => Promise<unknown>
-  /** A faster `evalsha`. Returns `undefined` and sends nothing unless all keys and arguments are ASCII. */
-  readonly evalshaAscii?:
-    | ((sha: string, keys: ReadonlyArray<string>, args: ReadonlyArray<string | number>) => Promise<unknown> | undefined)
-    | undefined
   readonly eval: (lua: string, keysCount: number, ...keysAndArgs: Array<string | number>) => Promise<unknown>
   /** Sends a command without keys. */
   readonly call: (command: string, ...args: Array<string | number>) => Promise<unknown>

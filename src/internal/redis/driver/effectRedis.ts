@@ -16,10 +16,10 @@ import * as Scope from "effect/Scope"
 import { currentFiber } from "../../helpers.js"
 import { said } from "../../port/errors.js"
 import * as Failures from "../connection/failure.js"
-import type { EffectRedis } from "./clients.js"
 import type { Connection } from "./driver.js"
 import { Adapter } from "./driver.js"
 import { pauseBefore } from "./opening.js"
+import type { EffectRedis } from "./otherClients.js"
 
 /** Returns the error of the underlying client, which the service wraps. */
 const unwrap = (error: unknown): Error => {

@@ -4,41 +4,13 @@ import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import type * as Scope from "effect/Scope"
-import type * as Ioredis from "ioredis"
-import { createRequire } from "node:module"
 import { BackendError } from "../../../DlockError.js"
 import { currentFiber } from "../../helpers.js"
 import * as Failures from "../connection/failure.js"
 import type { Client, ClientOptions, ClusterClient, Connection } from "./clients.js"
 import type { Address, ClusterAccess, Opener, Purpose } from "./driver.js"
-import { connectorFor } from "./ioredisConnector.js"
-import { evalshaAsciiOf } from "./ioredisScripts.js"
+import { load } from "./loadIoredis.js"
 import { logStateChanges, pauseBefore, untilServed } from "./opening.js"
-
-const missing = "effect-dlock: this layer needs ioredis: npm install ioredis. On a client of node-redis use " +
-  "`RedisLayer.layerNodeRedis`, and on the service of Effect `RedisLayer.layerEffectRedis`"
-
-const loadAtOnce = (): typeof Ioredis | undefined => {
-  try {
-    return createRequire(import.meta.url)("ioredis")
-  } catch {
-    return undefined
-  }
-}
-
-/**
- * Loads ioredis when a layer needs it. A program on another client need not install it.
- *
- * Succeeds without waiting, so that `runSync` can build layers. It waits only in a bundle that contains ioredis,
- * because bundlers recognize only the `import`.
- */
-const load: Effect.Effect<typeof Ioredis> = Effect.suspend(() => {
-  const found = loadAtOnce()
-  return found !== undefined ? Effect.succeed(found) : Effect.orDie(Effect.tryPromise({
-    try: () => import("ioredis"),
-    catch: (cause) => new Error(missing, { cause })
-  }))
-})
 
 /** Returns what is wrong with a url. Quotes no part of it, because it may contain a password. */
 const urlMistake = (url: unknown): string | undefined => {
@@ -99,14 +71,9 @@ const withoutHandoff = { maintNotifications: "disabled" } as const
 
 /** Returns a function that creates clients with these options. */
 const creator = (url: string | undefined, own: ClientOptions): Effect.Effect<(defaults: ClientOptions) => Client> =>
-  Effect.map(load, (ioredis) => (defaults) => {
-    const { Command, Redis } = ioredis
-    const connector = connectorFor(ioredis, own)
-    const options = { ...withoutHandoff, ...connector, ...defaults, ...own, ...withoutTimeout }
-    const client = url === undefined ? new Redis(options) : new Redis(url, options)
-    // A duplicate that the program makes must not inherit the connector, because its options may need another one.
-    if (connector.Connector) Object.defineProperty(client.options, "Connector", { enumerable: false })
-    return Object.assign(client, { evalshaAscii: evalshaAsciiOf(client, Command) })
+  Effect.map(load, ({ Redis }) => (defaults) => {
+    const options = { ...withoutHandoff, ...defaults, ...own, ...withoutTimeout }
+    return url === undefined ? new Redis(options) : new Redis(url, options)
   })
 
 /** Opens a connection to one server. */
@@ -118,7 +85,7 @@ export const openAt = (
 
 /** Creates a second client with the options of the first, except for the given ones. */
 const duplicate = (client: Client, options: ClientOptions): Client =>
-  client.duplicate({ Connector: client.options.Connector, ...options, ...withoutTimeout, ...withoutHandoff })
+  client.duplicate({ ...options, ...withoutTimeout, ...withoutHandoff })
 
 /** Resolves when the server has answered on a new connection. Tries to connect only once, and closes the connection. */
 const tryAnother = async (client: Client, signal: AbortSignal): Promise<void> => {
@@ -210,8 +177,6 @@ export const open = (
     )
     // This listener must be the first. The others then see a client that connects again, not one that has ended.
     goOnAfterFailover(client, () => isClosing)
-    // Node does not count the listener that ioredis prepends. It would buffer each reply, and emit it a tick later.
-    client.on("ready", () => client.stream.on("data", () => {}))
     if (addresses) wander(client, anyAddress)
     return {
       client,

@@ -3,10 +3,10 @@ import * as Edition from "#edition"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import { currentFiber } from "../../helpers.js"
-import type { NodeRedisClient } from "./clients.js"
 import type { Connection, Place, Socket } from "./driver.js"
 import { Adapter } from "./driver.js"
 import { logStateChanges, pauseBefore, untilServed } from "./opening.js"
+import type { NodeRedisClient } from "./otherClients.js"
 
 /** Requests replies in their default form, whatever the program has set for its own commands. */
 const plain = { typeMapping: {}, timeout: undefined, abortSignal: undefined }
