@@ -218,5 +218,8 @@ export const layerNodeRedis = (client: NodeRedisClient): Layer.Layer<Redis> =>
  * @since 4.1.0
  * @category Layers
  */
-export const layerEffectRedis = <E, R>(service: Effect.Effect<EffectRedis, E, R>): Layer.Layer<Redis, E, R> =>
-  Layer.effect(Redis, Effect.map(Effect.flatMap(service, EffectService.lend), asDeclared))
+export const layerEffectRedis = <E, R>(
+  service: Effect.Effect<EffectRedis, E, R>,
+  options: { readonly keyPrefix?: string | undefined } = {}
+): Layer.Layer<Redis, E, R> =>
+  Layer.effect(Redis, Effect.map(Effect.flatMap(service, (redis) => EffectService.lend(redis, options)), asDeclared))

@@ -262,7 +262,10 @@ class MessageClient extends Adapter {
 /** The adapter of each service. All layers on a service share it, and so are in one realm. */
 const adapted = new WeakMap<EffectRedis, Commands>()
 
-export const lend = (service: EffectRedis): Effect.Effect<Connection> =>
+export const lend = (
+  service: EffectRedis,
+  _options: { readonly keyPrefix?: string | undefined } = {}
+): Effect.Effect<Connection> =>
   Effect.map(currentFiber, (fiber) => {
     const found = adapted.get(service) ??
       new Commands(service, Edition.starter<never>(fiber), Edition.randomOf(fiber))
