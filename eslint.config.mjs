@@ -10,7 +10,7 @@ export default defineConfig(
       "bench/.build",
       "test/faults/.build",
       "src/internal/redis/lua/generated.ts",
-      "test/released/*.js"
+      "test/released/.unpacked"
     ]
   },
   tseslint.configs.recommended,

@@ -64,6 +64,8 @@ export default defineConfig({
     reporters: ["default", "./test/support/summary.ts"],
     slowTestThreshold: 120_000,
     silent: "passed-only",
+    // Node loads the package of a release as it is.
+    server: { deps: { external: [/\/\.unpacked\/[^/]+\/package\//] } },
     ...(ioredis5
       ? {
         setupFiles: ["./test/support/ioredis5.mjs"],

@@ -1,10 +1,10 @@
 /**
  * Compiles the workers to plain JavaScript. They start three times as fast as with tsx, and there are dozens of them.
  */
+import { indexOf, latest } from "../../test/released/releases.js"
 import { bundle, libraryAt } from "../../test/support/bundle.js"
 
 const source = new URL("../worker.ts", import.meta.url)
-const released = new URL("../../test/released/effect4.js", import.meta.url)
 
 /** The worker for each edition: the same sources on Effect 4 and on Effect 3, and the last release. */
 export const workerFiles = {
@@ -16,5 +16,5 @@ export const workerFiles = {
 export const bundleWorkers = async () => {
   await bundle(source, new URL("./", workerFiles[4]), "4")
   await bundle(source, new URL("./", workerFiles[3]), "3")
-  await bundle(source, new URL("./", workerFiles.released), "4", libraryAt(released))
+  await bundle(source, new URL("./", workerFiles.released), "4", libraryAt(indexOf(latest)))
 }

@@ -11,25 +11,26 @@ import { Redis } from "ioredis"
 import { randomUUID } from "node:crypto"
 import { inject } from "vitest"
 import { newKey } from "../dlock/world.js"
+import type { Release } from "../released/releases.js"
+import { indexOf, releases } from "../released/releases.js"
 
-const bundle = new URL("../released/effect4.js", import.meta.url).href
-const released: { readonly Dlock: typeof Dlock } = await import(bundle)
+const both = (release: Release) =>
+  Effect.gen(function*() {
+    const released: { readonly Dlock: typeof Dlock } = yield* Effect.promise(() => import(indexOf(release).href))
+    const options = { url: inject("redisUrl"), prefix: randomUUID() }
+    const open = Effect.sync(() => new Redis(options.url))
+    return {
+      prefix: options.prefix,
+      client: yield* Effect.acquireRelease(open, (client) => Effect.sync(() => client.disconnect())),
+      now: Context.get(yield* Layer.build(Dlock.layerRedis(options)), Dlock.Dlock),
+      then: Context.get(yield* Layer.build(released.Dlock.layerRedis(options)), released.Dlock.Dlock)
+    }
+  })
 
-const both = Effect.gen(function*() {
-  const options = { url: inject("redisUrl"), prefix: randomUUID() }
-  const open = Effect.sync(() => new Redis(options.url))
-  return {
-    prefix: options.prefix,
-    client: yield* Effect.acquireRelease(open, (client) => Effect.sync(() => client.disconnect())),
-    now: Context.get(yield* Layer.build(Dlock.layerRedis(options)), Dlock.Dlock),
-    then: Context.get(yield* Layer.build(released.Dlock.layerRedis(options)), released.Dlock.Dlock)
-  }
-})
-
-describe("`forget` next to processes of the released version", () => {
+describe.each(releases)("`forget` next to processes of %s", (release) => {
   it.live("`forget` deletes what processes of the released version have cached, and what they would return", () =>
     Effect.gen(function*() {
-      const { now, then } = yield* both
+      const { now, then } = yield* both(release)
       const id = yield* newKey
       let runs = 0
       const cached = (dlock: Pick<Dlock.Service, "fanout">) =>
@@ -53,12 +54,12 @@ describe("`forget` next to processes of the released version", () => {
     }).pipe(Effect.scoped))
 })
 
-describe("what a later version adds", () => {
-  /** The span is behind the outcome. The released version writes it otherwise, and both forms are read. */
+describe.each(releases)("what a version after %s adds", (release) => {
+  /** The span is behind the outcome. 4.0.0 writes it otherwise, and both forms are read. */
   it.live("The released version ignores a field of a flight's state and blanks behind an outcome, and its spans are linked", () =>
     Effect.gen(function*() {
-      const { client, now, prefix, then } = yield* both
-      for (const [first, second, isLinked] of [[then, now, true], [now, then, false]] as const) {
+      const { client, now, prefix, then } = yield* both(release)
+      for (const [first, second, isLinked] of [[then, now, true], [now, then, release !== "4.0.0"]] as const) {
         const id = yield* newKey
         const [begun, done] = [yield* Deferred.make<void>(), yield* Deferred.make<string>()]
         const spans = new Map<unknown, { readonly spanId: string; readonly links: ReadonlyArray<string> }>()
@@ -82,7 +83,7 @@ describe("what a later version adds", () => {
 
   it.live("The released version ignores a property next to the events of a message", () =>
     Effect.gen(function*() {
-      const { client, now, prefix, then } = yield* both
+      const { client, now, prefix, then } = yield* both(release)
       const key = yield* newKey
       const holder = yield* Effect.forkChild(Effect.flip(then.withLock(Effect.never, key)))
       yield* Effect.repeat(now.inspect(key), { until: ({ used }) => used === 1 })

@@ -16,7 +16,7 @@ import type { Script } from "../../src/internal/redis/script.js"
 import type { Reply } from "../support/lua/interpreter.js"
 import type { RedisKey } from "./backend.js"
 import type { Library } from "./library.js"
-import { present, released } from "./library.js"
+import { libraries, present, released } from "./library.js"
 
 export interface Part {
   readonly id: string
@@ -214,13 +214,11 @@ interface Known {
   readonly parse?: Parser
 }
 
-/** The scripts of both versions, by hash and by text. */
+/** The scripts of all versions, by hash and by text. */
 const byText = new Map<string, Known>([
-  ...[present.Lua.age, present.Lua.run, present.Lua.runFlights].flatMap((script): Array<[string, Known]> => [
-    [script.sha, { script }],
-    [script.lua, { script }]
-  ]),
-  ...[released, present].flatMap(({ Lua }) =>
+  ...[released["4.1.0"], present].flatMap(({ Lua }) => [Lua.age, Lua.run, Lua.runFlights])
+    .flatMap((script): Array<[string, Known]> => [[script.sha, { script }], [script.lua, { script }]]),
+  ...libraries.flatMap(({ Lua }) =>
     // SAFETY: the names of scripts are the keys of the parsers.
     (Object.keys(parsers) as Array<keyof typeof parsers>).flatMap((name): Array<[string, Known]> => {
       const known = { script: Lua[name], parse: parsers[name] }

@@ -5,9 +5,7 @@
 import type { Reply } from "../support/lua/interpreter.js"
 import { isError } from "../support/lua/interpreter.js"
 import * as Asked from "./asked.js"
-import { present } from "./library.js"
-
-const { Lua } = present
+import { libraries } from "./library.js"
 
 /** One request. */
 export interface Part {
@@ -18,7 +16,7 @@ export interface Part {
 }
 
 interface Kind {
-  readonly script: { readonly sha: string }
+  readonly script: "acquire" | "leave" | "join" | "finish"
   /** The number of keys of a request. */
   readonly keys: (terms: ReadonlyArray<string>) => number
   readonly terms: number
@@ -34,7 +32,7 @@ interface Kind {
 
 const kinds: Readonly<Record<string, Kind>> = {
   acquire: {
-    script: Lua.acquire,
+    script: "acquire",
     keys: ([size]) => 2 * Number(size),
     terms: 10,
     own: (token, [inbox], [size, ...terms]) => [
@@ -45,7 +43,7 @@ const kinds: Readonly<Record<string, Kind>> = {
       asked?.verb === "acquire" ? ["Granted", asked.request.ttlMillis, asked.request.claims.map(() => fence)] : []
   },
   leave: {
-    script: Lua.leave,
+    script: "leave",
     keys: ([size]) => 2 * Number(size),
     terms: 2,
     own: (token, [inbox], [size, time]) => [
@@ -55,7 +53,7 @@ const kinds: Readonly<Record<string, Kind>> = {
     usual: (asked) => [asked?.verb === "leave" ? asked.items.map(() => ["Holder"]) : []]
   },
   join: {
-    script: Lua.join,
+    script: "join",
     keys: () => 4,
     terms: 4,
     own: (
@@ -66,7 +64,7 @@ const kinds: Readonly<Record<string, Kind>> = {
     usual: (asked) => ["Leads", asked?.verb === "join" ? asked.request.ttlMillis : null, 0]
   },
   finish: {
-    script: Lua.finish,
+    script: "finish",
     keys: () => 4,
     terms: 4,
     own: (token, _, terms) => [token, ...terms],
@@ -81,6 +79,8 @@ export const isBatch = (command: ReadonlyArray<string>): boolean => (Asked.scrip
 
 export const partsOf = (command: ReadonlyArray<string>): ReadonlyArray<Part> => {
   const script = Asked.scriptOf(command)!
+  // A request runs the script of the version that sent the batch.
+  const { Lua } = libraries.findLast(({ Lua }) => [Lua.run?.sha, Lua.runFlights?.sha].includes(script.sha))!
   const count = Number(command[2])
   const [keys, args] = [command.slice(3, 3 + count), command.slice(3 + count)]
   const grace = count % 2 === 1 ? [keys.pop()!, args.pop()!] : []
@@ -99,7 +99,7 @@ export const partsOf = (command: ReadonlyArray<string>): ReadonlyArray<Part> => 
         ...[...its, ...grace.slice(0, 1), ...args.map((arg) => arg ?? ""), ...grace.slice(1)]
       ]
       parts.push({
-        own: commandOf(kind.script.sha, kind.own(token, process, terms)),
+        own: commandOf(Lua[kind.script].sha, kind.own(token, process, terms)),
         call: commandOf(script.sha, [...process, name, "1", token, ...terms])
       })
     }
@@ -125,7 +125,7 @@ export const ownReply = ({ own }: Part, reply: Reply): Reply => {
   if (answer === 0) return { err: "OOM" }
   if (typeof answer === "string") return { err: answer }
   if (Array.isArray(answer)) return answer
-  const kind = Object.values(kinds).find(({ script }) => script.sha === own[1])!
+  const kind = kinds[Asked.scriptOf(own)!.name]!
   // The ninth argument of `acquire`.
   const fence = own[3 + Number(own[2]) + 8]
   return [millis, ...kind.usual(Asked.parse(own), fence === undefined || fence === "0" ? micros : fence)]

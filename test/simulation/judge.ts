@@ -75,7 +75,7 @@ interface Watched {
   /** The clock was behind the lost fence, so earlier grants have higher fences than later ones. */
   isBehind: boolean
   /**
-   * An `adopt` of the released version has failed, which can leave the permits of the ticket in the count. This stays
+   * An `adopt` of 4.0.0 has failed, which can leave the permits of the ticket in the count. This stays
    * set, because a stale replica can bring that count back.
    */
   countsTooMany: boolean
@@ -370,7 +370,9 @@ export class Judge {
     const isKnown = holders.has(token)
     const isKept = holders.get(kept)?.isKept === true
     const reply = run()
-    if (isError(reply) && isKept && sent?.process.library === released) this.watch(nameOf(target)).countsTooMany = true
+    if (isError(reply) && isKept && sent?.process.library === released["4.0.0"]) {
+      this.watch(nameOf(target)).countsTooMany = true
+    }
     if (Array.isArray(reply) && reply[1] === "Granted" && !isKnown) {
       this.world.count("locks adopted")
       this.leases.onAdopted(kept, token)

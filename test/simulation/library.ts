@@ -1,5 +1,5 @@
 /**
- * The library that a simulated process runs: the current sources, or the released version frozen in `test/released`.
+ * The library that a simulated process runs: the current sources, or a release from `test/released`.
  * The rest of the simulation uses both through the names and types below, so a refactoring changes only `present`.
  */
 import * as Effect from "effect/Effect"
@@ -23,6 +23,8 @@ import * as Lua from "../../src/internal/redis/lua/generated.js"
 import { make as makeStores } from "../../src/internal/redis/redisStore.js"
 import { make as makeConfirmedStore } from "../../src/internal/redis/replicas.js"
 import type * as Lock from "../../src/Lock.js"
+import type { Release } from "../released/releases.js"
+import { unpacked } from "../released/releases.js"
 
 /** All engines of a world keep their leases on one server. */
 const realm = "world"
@@ -52,7 +54,7 @@ const acquireFor = (
 export const present = {
   BackendError,
   Fanout,
-  /** The released version returns a `Result`. */
+  /** 4.0.0 returns a `Result`. */
   decodeOptions: (...input: Parameters<typeof decode>) => Result.succeed(decode(...input)),
   runSingleton,
   makeFlights,
@@ -74,24 +76,32 @@ export const present = {
       current(envOf(engine), key)
     ),
   leaseOf,
-  /** The store of the released version wraps its answers, and adds the locks that its engine must settle. */
+  /** The store of 4.0.0 wraps its answers, and adds the locks that its engine must settle. */
   answerIn: <A>(reply: A): A => reply,
   afterRevoke: (_engine: Engine, _reply: unknown): void => {}
 }
 
 export type Library = typeof present & {
-  /** Absent in the released version. */
+  /** Absent in 4.0.0. */
   readonly acquireFor?: typeof acquireFor
 }
 
-const frozen = await import(`../released/effect${process.env["EFFECT"] === "3" ? 3 : 4}.js`)
+const simulated = (release: Release) =>
+  import(new URL("simulated.js", unpacked(release, process.env["EFFECT"] === "3" ? 3 : 4)).href)
+
+const first = await simulated("4.0.0")
 
 /** SAFETY: the released exports have these types, except for those adapted here. */
-export const released: Library = {
-  ...frozen,
-  makeFlights: (options) => frozen.makeFlights({ ...options, told: options.toPublicError }),
-  guard: (engine, lease, effect) => frozen.guard({ engine, realm: engine }, lease, effect),
-  leaseOf: (handle) => frozen.Handle.leaseOf(handle),
-  answerIn: (reply) => Object(reply).answer,
-  afterRevoke: (engine, reply) => Object(engine.scheduler.options).settle(Object(reply).unsettled)
+export const released: Readonly<Record<Release, Library>> = {
+  "4.0.0": {
+    ...first,
+    makeFlights: (options) => first.makeFlights({ ...options, told: options.toPublicError }),
+    guard: (engine, lease, effect) => first.guard({ engine, realm: engine }, lease, effect),
+    leaseOf: (handle) => first.Handle.leaseOf(handle),
+    answerIn: (reply) => Object(reply).answer,
+    afterRevoke: (engine, reply) => Object(engine.scheduler.options).settle(Object(reply).unsettled)
+  },
+  "4.1.0": (await simulated("4.1.0")).present
 }
+
+export const libraries: ReadonlyArray<Library> = [...Object.values(released), present]

@@ -8,7 +8,7 @@ import * as Asked from "./asked.js"
 import { Backend } from "./backend.js"
 import * as Batches from "./batches.js"
 import type { Connection } from "./connection.js"
-import { present, released } from "./library.js"
+import { libraries } from "./library.js"
 import type { CallRefusal } from "./refusals.js"
 import type { World } from "./world.js"
 
@@ -199,7 +199,7 @@ export class Server {
           ? this.runScript(command)
           : refusal("NOSCRIPT No matching script. Please use EVAL.")
       case "EVAL":
-        if (text === present.publish || text === released.publish) return this.publish(command[3]!, command[4]!)
+        if (libraries.some(({ publish }) => text === publish)) return this.publish(command[3]!, command[4]!)
         this.scripts.add(Asked.scriptOf(command)!.sha)
         return this.runScript(command)
       default:

@@ -1,6 +1,7 @@
 /** `npm run simulate` runs more seeds. docs/testing.md explains how to read a trace. */
 import { assert, describe, it } from "@effect/vitest"
 import { setImmediate } from "node:timers/promises"
+import { releases } from "../released/releases.js"
 import { troubles } from "./nemesis.js"
 import { report, run } from "./simulation.js"
 
@@ -28,14 +29,6 @@ describe("a simulated world", () => {
   it(
     "G1, G81, G82, G85, G86, G87, R18: A simulated world keeps every invariant, whatever goes wrong in it",
     async () => {
-      const counts = new Map<string, number>()
-      for (let seed = 1; seed <= seeds; seed++) {
-        const outcome = run(seed)
-        if (outcome.violation) assert.fail(report(outcome))
-        for (const [what, count] of outcome.counts) counts.set(what, (counts.get(what) ?? 0) + count)
-        // A seed runs synchronously. Yield between seeds, so that the test runner can exchange messages.
-        await setImmediate()
-      }
       // Each of these events must occur, or the run proves nothing about it.
       const events = [
         "calls of scripts refused",
@@ -45,7 +38,7 @@ describe("a simulated world", () => {
         "messages lost",
         "messages doubled",
         "messages late",
-        "processes of the released version",
+        ...releases.map((release) => `processes of ${release}`),
         "second layers",
         ...["check", "extend", "release", "handOver"].map((what) => `${what} through another layer`),
         "release through another layer, closed",
@@ -68,9 +61,16 @@ describe("a simulated world", () => {
         "told LockAcquisitionError Timeout",
         "told LockAcquisitionError OverLimit"
       ]
-      for (const what of [...Object.keys(troubles), ...events, ...leases, ...flightEvents]) {
-        assert.isAbove(counts.get(what) ?? 0, 0, what)
+      const unseen = new Set([...Object.keys(troubles), ...events, ...leases, ...flightEvents])
+      // Some events are rare, and a change of the library moves them to other seeds.
+      for (let seed = 1; seed <= seeds || (unseen.size > 0 && seed <= 4 * seeds); seed++) {
+        const outcome = run(seed)
+        if (outcome.violation) assert.fail(report(outcome))
+        for (const [what, count] of outcome.counts) if (count > 0) unseen.delete(what)
+        // A seed runs synchronously. Yield between seeds, so that the test runner can exchange messages.
+        await setImmediate()
       }
+      assert.deepStrictEqual([...unseen], [])
     },
     300_000
   )

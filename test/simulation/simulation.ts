@@ -9,6 +9,7 @@ import * as Exit from "effect/Exit"
 import type * as Fiber from "effect/Fiber"
 import * as Scope from "effect/Scope"
 import type { FlightStore } from "../../src/internal/port/store.js"
+import { releases } from "../released/releases.js"
 import { Connection } from "./connection.js"
 import { checkNothingLeft } from "./flights/ending.js"
 import type { FlightHabits } from "./flights/workload.js"
@@ -50,7 +51,7 @@ const graceMillis = 8_000
 const isGraced = (seed: number): boolean => seed % 8 === 2
 
 /**
- * In every third world, every other process runs the released version. Worlds with a grace period are excluded: that
+ * In every third world, every other process runs one of the releases. Worlds with a grace period are excluded: that
  * version measures the period by the server's clock, which steps here.
  */
 const isMixed = (seed: number): boolean => seed % 3 === 0 && !isGraced(seed)
@@ -116,11 +117,12 @@ class Simulation {
     const { random } = this.world
     const number = this.world.members.length + 1
     const isReleased = this.world.isMixed && (number + Math.floor(this.seed / 3)) % 2 === 0
-    if (isReleased) this.world.count("processes of the released version")
+    const release = releases[Math.floor(this.seed / 6) % releases.length]!
+    if (isReleased) this.world.count(`processes of ${release}`)
     // The guarantees assume a clock drift of less than 1%.
     const [rate, startMillis] = [random.between(0.992, 1.008), random.between(1, 1e6)]
     const host = new Host(this.world, `P${number}`, rate, startMillis)
-    const process = new Process(host, isReleased ? released : present)
+    const process = new Process(host, isReleased ? released[release] : present)
     this.startLayer(process)
     if (!this.world.hasSecondLayers || isReleased || random.chance(0.3)) return
     this.world.after(random.between(0, 2_000), () =>

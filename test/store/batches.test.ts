@@ -299,7 +299,7 @@ it("R7, R9: The shortcuts for waiters have the same answers and effects as the r
   for (let seed = 1; seed <= 300; seed++) {
     const random = Random.make(seed)
     let micros = 1.7e15
-    const [short, general] = [makeServer(() => micros), makeServer(() => micros, released.Lua)]
+    const [short, general] = [makeServer(() => micros), makeServer(() => micros, released["4.0.0"].Lua)]
     const both = <A>(send: (server: Server) => A): A => {
       const answer = send(short)
       assert.deepStrictEqual(answer, send(general), `seed ${seed}`)
@@ -350,7 +350,7 @@ it("R21, R44: A join has the same answer and effect as the released script, and 
         ...{ ttlMillis: random.pick([300, 300, 2_000]), keepMillis: random.pick([0, 500]), inbox: "A", metadata: "who" }
       }
       const answer = runOn(present, Lua.join, join)
-      assert.deepStrictEqual(answer, runOn(former, released.Lua.join, join), `seed ${seed}`)
+      assert.deepStrictEqual(answer, runOn(former, released["4.0.0"].Lua.join, join), `seed ${seed}`)
       counts.set(answer._tag, (counts.get(answer._tag) ?? 0) + 1)
       // The released version does not record who leads.
       present.redis.call("HDEL", flight[0], "#about")

@@ -185,7 +185,7 @@ describe("the released version", () => {
       const { client } = yield* connectRedis(inject("redisUrl"))
       const keys = keysOf(target(randomUUID()))
       const input = { ...acquire, claims: [{ keys, permits: 1, limit: 1 }] }
-      const { Lua } = released
+      const { Lua } = released["4.0.0"]
       const leaving = { locks: [keys], inbox: "inbox", items: [{ lock: 0, token: "T", time: 0 }] }
       yield* Effect.promise(async () => {
         await send(client, Lua.acquire, input)
@@ -212,7 +212,10 @@ describe("the released version", () => {
       const input = { ...acquire, claims: [{ keys, permits: 1, limit: 1 }] }
       yield* Effect.promise(async () => {
         await client.hset(keys[0], "#", "3 whatever")
-        assert.match(await send(client, released.Lua.acquire, input).then(String, String), /WRONGTYPE another version/)
+        assert.match(
+          await send(client, released["4.0.0"].Lua.acquire, input).then(String, String),
+          /WRONGTYPE another version/
+        )
         assert.deepStrictEqual(await client.hgetall(keys[0]), { "#": "3 whatever" })
       })
     }))

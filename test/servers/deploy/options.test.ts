@@ -1,20 +1,20 @@
-/** The released version counts the grace after a restart differently. Both versions still share locks. */
+/** Releases count the grace after a restart in different ways, and still share locks with the present version. */
 import { assert, describe } from "@effect/vitest"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as present from "../../../src/index.js"
 import { redis, test } from "../../faults/support.js"
+import type { Release } from "../../released/releases.js"
+import { indexOf, releases } from "../../released/releases.js"
 
 type Library = Pick<typeof present, "Dlock" | "RedisLayer">
 
-const fixture = new URL("../../released/effect4.js", import.meta.url).href
-const released: Library = await import(fixture)
-
 const options = { ttl: 3_000, graceAfterRestart: 3_000 }
 
-const takeTurns = (layerOf: (library: Library) => Layer.Layer<present.Dlock.Dlock, unknown>) =>
+const takeTurns = (release: Release, layerOf: (library: Library) => Layer.Layer<present.Dlock.Dlock, unknown>) =>
   Effect.gen(function*() {
+    const released: Library = yield* Effect.promise(() => import(indexOf(release).href))
     let isHeld = false
     let lastFence = 0
     const hold = ({ fencingToken }: present.Lock.Lock) =>
@@ -26,27 +26,26 @@ const takeTurns = (layerOf: (library: Library) => Layer.Layer<present.Dlock.Dloc
         yield* Effect.sleep(2)
         isHeld = false
       })
-    const services = yield* Effect.forEach([released, present], (library) =>
-      Effect.map(Layer.build(layerOf(library)), (context) => Context.get(context, library.Dlock.Dlock)))
+    const services = yield* Effect.forEach(
+      [released, present],
+      (library) => Effect.map(Layer.build(layerOf(library)), (context) => Context.get(context, library.Dlock.Dlock))
+    )
     // The first turn ends the grace of each version, so that they contend for the others.
     for (const turns of [1, 30]) {
-      const all = services.map((dlock) =>
-        Effect.replicateEffect(dlock.withLock(hold, "k"), turns)
-      )
+      const all = services.map((dlock) => Effect.replicateEffect(dlock.withLock(hold, "k"), turns))
       yield* Effect.all(all, { concurrency: "unbounded" })
     }
   })
 
-describe.concurrent("the released version and the present one", () => {
+describe.concurrent.each(releases)("%s and the present version", (release) => {
   test("Both versions take turns with growing fences on a server with graceAfterRestart", () =>
-    Effect.flatMap(redis, ({ url }) => takeTurns(({ Dlock }) => Dlock.layerRedis({ url, ...options }))))
+    Effect.flatMap(redis, ({ url }) => takeTurns(release, ({ Dlock }) => Dlock.layerRedis({ url, ...options }))))
 
   test("Both versions take turns with growing fences in a quorum", () =>
     Effect.flatMap(
       Effect.replicateEffect(redis, 3),
       (servers) =>
-        takeTurns(({ Dlock, RedisLayer }) =>
-          Dlock.layerQuorum(servers.map(({ url }) => RedisLayer.layer({ url })), options)
-        )
+        takeTurns(release, ({ Dlock, RedisLayer }) =>
+          Dlock.layerQuorum(servers.map(({ url }) => RedisLayer.layer({ url })), options))
     ))
 })

@@ -1,10 +1,10 @@
-/** Processes of the released version and of this one share a Redis during an upgrade and a rollback. */
+/** Processes of a release and of the present version share a Redis during an upgrade and a rollback. */
 import { assert, beforeAll } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import { execFileSync } from "node:child_process"
-import * as fs from "node:fs"
 import { fileURLToPath } from "node:url"
 import { is, note, patience, redis, test, until, untilEnough, untilOnlyFences, workerOf } from "../../faults/support.js"
+import type { Release } from "../../released/releases.js"
+import { indexOf, releases } from "../../released/releases.js"
 import { bundle, libraryAt } from "../../support/bundle.js"
 import type { LockEvent } from "../../support/history.js"
 import { checkFencing, checkMutualExclusion } from "../../support/history.js"
@@ -30,20 +30,16 @@ const keys = [...locks, ...flights, ...Object.keys(limits)]
 
 const folderOf = (name: string) => new URL(`../../faults/.build/${name}/`, import.meta.url)
 
-/** Both versions run from their packages. */
-const packages = { released: folderOf("package"), present: new URL("../../../dist/effect4/", import.meta.url) }
-
+/** All versions run from their packages. */
 beforeAll(async () => {
-  const packed = new URL("../../released/package.tgz", import.meta.url)
-  fs.mkdirSync(packages.released, { recursive: true })
-  execFileSync("tar", ["-xzf", fileURLToPath(packed)], { cwd: packages.released })
-  for (const version of both) {
-    const library = libraryAt(new URL("needs-effect-4/index.js", packages[version]))
-    await bundle(new URL("worker.ts", import.meta.url), folderOf(version), "4", library)
-  }
+  const build = (name: string, index: URL) =>
+    bundle(new URL("worker.ts", import.meta.url), folderOf(name), "4", libraryAt(index))
+  await build("present", new URL("../../../dist/effect4/needs-effect-4/index.js", import.meta.url))
+  for (const release of releases) await build(release, indexOf(release))
 })
 
-const workerFile = (version: Version) => fileURLToPath(new URL("worker.js", folderOf(version)))
+const workerFile = (version: Version, release: Release) =>
+  fileURLToPath(new URL("worker.js", folderOf(version === "present" ? version : release)))
 
 const eventsOf = ({ worker }: Deployed): ReadonlyArray<LockEvent> =>
   worker.messages.filter(is("enter")).concat(
@@ -53,73 +49,76 @@ const eventsOf = ({ worker }: Deployed): ReadonlyArray<LockEvent> =>
 /** The keys that a process has held at least once. */
 const hadBy = (deployed: Deployed) => new Set(eventsOf(deployed).map(({ key }) => key))
 
-test(
-  "a rolling deploy from the released version and back: no hold overlaps, no fence goes down and no call fails",
-  () =>
-    Effect.gen(function*() {
-      const { url } = yield* redis
-      const all: Array<Deployed> = []
-      const start = (version: Version) =>
-        Effect.map(workerOf("", { url, version, other: otherOf[version] }, workerFile(version)), (worker) => {
-          const deployed = { version, worker }
-          all.push(deployed)
-          return deployed
-        })
-      const stop = ({ worker }: Deployed) =>
-        Effect.promise(async () => {
-          worker.send("stop")
-          assert.deepStrictEqual((await worker.next(is("closed"))).errors, [])
-        })
+const rollingDeploy = (release: Release) =>
+  Effect.gen(function*() {
+    const { url } = yield* redis
+    const all: Array<Deployed> = []
+    const start = (version: Version) =>
+      Effect.map(workerOf("", { url, version, other: otherOf[version] }, workerFile(version, release)), (worker) => {
+        const deployed = { version, worker }
+        all.push(deployed)
+        return deployed
+      })
+    const stop = ({ worker }: Deployed) =>
+      Effect.promise(async () => {
+        worker.send("stop")
+        assert.deepStrictEqual((await worker.next(is("closed"))).errors, [])
+      })
 
-      const deploy = (version: Version) =>
-        Effect.replicateEffect(start(version), processes, { concurrency: "unbounded" })
-      /** Counts, for each key and version, how often it received a lock or an outcome from the other version. */
-      const fromTheOther = () => {
-        const versions = new Map(all.map(({ version, worker }) => [`${worker.pid}`, version]))
-        const entered = all.flatMap(eventsOf).filter(({ type }) => type === "enter").sort((a, b) => a.fence - b.fence)
-        const got = all.flatMap(({ version, worker }) =>
-          worker.messages.filter(is("got")).map(({ by, id }: any) => ({ version, id, by: versions.get(by) }))
-        )
-        return both.flatMap((version) => [
-          ...locks.map((key) => {
-            const turns = entered.filter((event) => event.key === key).map(({ process }) => versions.get(process))
-            const count = turns.filter((one, i) => one === version && i > 0 && turns[i - 1] !== version).length
-            return { key, version, count }
-          }),
-          ...flights.map((key) => ({
-            ...{ key, version },
-            count: got.filter(({ by, id, version: own }) => id === key && own === version && by !== version).length
-          })),
-          {
-            ...{ key: "a request to release", version },
-            count: all.filter((one) => one.version === version).flatMap(({ worker }) => worker.messages)
-              .filter((message: any) => message.type === "asked" && message.reason === "Revoked").length
-          }
-        ])
-      }
+    const deploy = (version: Version) => Effect.replicateEffect(start(version), processes, { concurrency: "unbounded" })
+    /** Counts, for each key and version, how often it received a lock or an outcome from the other version. */
+    const fromTheOther = () => {
+      const versions = new Map(all.map(({ version, worker }) => [`${worker.pid}`, version]))
+      const entered = all.flatMap(eventsOf).filter(({ type }) => type === "enter").sort((a, b) => a.fence - b.fence)
+      const got = all.flatMap(({ version, worker }) =>
+        worker.messages.filter(is("got")).map(({ by, id }: any) => ({ version, id, by: versions.get(by) }))
+      )
+      return both.flatMap((version) => [
+        ...locks.map((key) => {
+          const turns = entered.filter((event) => event.key === key).map(({ process }) => versions.get(process))
+          const count = turns.filter((one, i) => one === version && i > 0 && turns[i - 1] !== version).length
+          return { key, version, count }
+        }),
+        ...flights.map((key) => ({
+          ...{ key, version },
+          count: got.filter(({ by, id, version: own }) => id === key && own === version && by !== version).length
+        })),
+        {
+          ...{ key: "a request to release", version },
+          count: all.filter((one) => one.version === version).flatMap(({ worker }) => worker.messages)
+            .filter((message: any) => message.type === "asked" && message.reason === "Revoked").length
+        }
+      ])
+    }
 
-      let running = yield* deploy("released")
-      for (const version of ["present", "released"] as const) {
-        const next = yield* deploy(version)
-        yield* until(() => next.every((one) => keys.every((key) => hadBy(one).has(key))))
-        if (version === "released") yield* untilEnough(0, () => fromTheOther().every(({ count }) => count > 0))
-        yield* Effect.forEach(running, stop)
-        running = next
-      }
-      yield* Effect.forEach(running, stop, { concurrency: "unbounded" })
-      yield* untilOnlyFences(url, 10_000)
+    let running = yield* deploy("released")
+    for (const version of ["present", "released"] as const) {
+      const next = yield* deploy(version)
+      yield* until(() => next.every((one) => keys.every((key) => hadBy(one).has(key))))
+      if (version === "released") yield* untilEnough(0, () => fromTheOther().every(({ count }) => count > 0))
+      yield* Effect.forEach(running, stop)
+      running = next
+    }
+    yield* Effect.forEach(running, stop, { concurrency: "unbounded" })
+    yield* untilOnlyFences(url, 10_000)
 
-      const events = all.flatMap(eventsOf)
-      for (const key of keys) {
-        const own = events.filter((event) => event.key === key)
-        assert.deepStrictEqual(checkMutualExclusion(own, limits[key]), [])
-        if (locks.includes(key)) assert.deepStrictEqual(checkFencing(own), [])
-      }
+    const events = all.flatMap(eventsOf)
+    for (const key of keys) {
+      const own = events.filter((event) => event.key === key)
+      assert.deepStrictEqual(checkMutualExclusion(own, limits[key]), [])
+      if (locks.includes(key)) assert.deepStrictEqual(checkFencing(own), [])
+    }
 
-      for (const { count, key, version } of fromTheOther()) {
-        note(`rolling deploy: ${key} had from the other version by the ${version} one`, count)
-        assert.isAbove(count, 0, `${key}, ${version}`)
-      }
-    }),
-  2 * patience + 120_000
-)
+    for (const { count, key, version } of fromTheOther()) {
+      note(`rolling deploy from ${release}: ${key} had from the other version by the ${version} one`, count)
+      assert.isAbove(count, 0, `${key}, ${version}`)
+    }
+  })
+
+for (const release of releases) {
+  test(
+    `a rolling deploy from ${release} and back: no hold overlaps, no fence goes down and no call fails`,
+    () => rollingDeploy(release),
+    2 * patience + 120_000
+  )
+}
