@@ -32,7 +32,7 @@ const names: ReadonlyArray<readonly [api: string, cli: string]> = [
   ["effect-dlock: ", ""],
   ["RedisLayer.layerCluster", "a URL like redis+cluster://host:6379"],
   ["RedisLayer.layer", "a URL like redis://host:6379"],
-  ["option `url`", "the URL"],
+  ["option `url`", "the URL in --url or REDIS_URL"],
   ["option `prefix`", "--prefix or DLOCK_PREFIX"],
   ["option `graceAfterRestart`", "--grace-after-restart or DLOCK_GRACE_AFTER_RESTART"],
   ["option `lockDelay`", "--lock-delay or DLOCK_LOCK_DELAY"],

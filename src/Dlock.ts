@@ -29,6 +29,7 @@ import type {
 } from "./DlockError.js"
 import type * as Fanout from "./Fanout.js"
 import { Dlock } from "./internal/api/publicCall.js"
+import { outsideRequest } from "./internal/background.js"
 import { lazy } from "./internal/helpers.js"
 import * as internal from "./internal/service.js"
 import { Sharing } from "./internal/service.js"
@@ -255,7 +256,11 @@ const layerOf = <E>(
     Effect.flatMap(
       Effect.all([RedisLayer.Redis, PubSubLayer.PubSub]),
       ([redis, pubSub]) =>
-        sharing.of(redis, pubSub, Effect.flatMap(options, (options) => internal.makeRedis(redis, pubSub, options)))
+        sharing.of(
+          redis,
+          pubSub,
+          Effect.flatMap(options, (options) => outsideRequest(internal.makeRedis(redis, pubSub, options)))
+        )
     )
   ))
 }

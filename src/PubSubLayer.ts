@@ -11,9 +11,11 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type { BackendError } from "./DlockError.js"
+import { outsideRequest } from "./internal/background.js"
 import { lazy } from "./internal/helpers.js"
 import type { Client, Connection } from "./internal/redis/driver/clients.js"
 import { asDeclared } from "./internal/redis/driver/clients.js"
+import { checkClient } from "./internal/redis/driver/wrongClient.js"
 import { Sharing } from "./internal/service.js"
 import { Redis } from "./RedisLayer.js"
 
@@ -36,7 +38,7 @@ export const layer: Layer.Layer<PubSub, BackendError, Redis> = Layer.fresh(Layer
   PubSub,
   Effect.flatMap(
     Redis,
-    (redis) => sharing().of(redis, redis, subscriberOf(redis))
+    (redis) => sharing().of(redis, redis, outsideRequest(subscriberOf(redis)))
   )
 ))
 
@@ -56,16 +58,4 @@ const onlyOne = "effect-dlock: the `RedisLayer.Redis` of this program cannot ope
  * @category Layers
  */
 export const layerClient = (client: Client): Layer.Layer<PubSub> =>
-  Layer.effect(
-    PubSub,
-    Effect.suspend(() =>
-      client.isCluster
-        ? Effect.die(
-          new TypeError(
-            "effect-dlock: `PubSubLayer.layerClient` needs a client of a single server, even for a cluster. Use " +
-              "`PubSubLayer.layer` instead"
-          )
-        )
-        : Effect.succeed({ client, owned: false })
-    )
-  )
+  Layer.effect(PubSub, Effect.as(checkClient("PubSubLayer", client), { client, owned: false }))

@@ -10,6 +10,7 @@ import * as Layer from "effect/Layer"
 import type * as DlockModule from "./Dlock.js"
 import type { BackendError } from "./DlockError.js"
 import { Dlock } from "./internal/api/publicCall.js"
+import { outsideRequest } from "./internal/background.js"
 import * as internal from "./internal/service.js"
 import * as PubSubLayer from "./PubSubLayer.js"
 import * as RedisLayer from "./RedisLayer.js"
@@ -64,6 +65,6 @@ export const layerQuorum = <E>(
           redis: Context.get(context, RedisLayer.Redis),
           pubSub: Context.get(context, PubSubLayer.PubSub)
         })))
-      return yield* internal.makeQuorum(connections, options)
+      return yield* outsideRequest(internal.makeQuorum(connections, options))
     })
   )

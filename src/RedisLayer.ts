@@ -15,12 +15,16 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Redacted from "effect/Redacted"
 import type { BackendError } from "./DlockError.js"
+import { outsideRequest } from "./internal/background.js"
+import type { Destination } from "./internal/redis/driver/address.js"
+import { destinationOf } from "./internal/redis/driver/address.js"
 import type { Client, ClientOptions, ClusterClient, Connection } from "./internal/redis/driver/clients.js"
 import { asDeclared } from "./internal/redis/driver/clients.js"
 import * as EffectService from "./internal/redis/driver/effectRedis.js"
 import * as Ioredis from "./internal/redis/driver/ioredis.js"
 import * as NodeRedis from "./internal/redis/driver/nodeRedis.js"
 import type { EffectRedis, NodeRedisClient } from "./internal/redis/driver/otherClients.js"
+import { checkClient } from "./internal/redis/driver/wrongClient.js"
 
 /**
  * The command connection, as `Dlock.layer` needs it.
@@ -31,10 +35,22 @@ import type { EffectRedis, NodeRedisClient } from "./internal/redis/driver/other
 export class Redis extends Context.Service<Redis, Connection>()("effect-dlock/Redis") {}
 
 /**
- * The ioredis options, and a `url` (`redis://` or `rediss://`), whose parts take precedence over them. Pass a
- * `Redacted` URL if it contains a password. The time limit of a command is `commandTimeout` of `Dlock.Options`, not
- * that of ioredis. An invalid `url`, `port` or `db` is a defect, a `TypeError` that names the option and never contains
- * the URL.
+ * The ioredis options, and a `url`, whose parts take precedence over them. Pass a `Redacted` URL if it contains a
+ * password. The time limit of a command is `commandTimeout` of `Dlock.Options`, not that of ioredis.
+ *
+ * ```text
+ * redis://user:password@host:6379/0                            one server
+ * unix://user:password@/path/redis.sock?db=0                   one server, on a Unix socket
+ * redis+sentinel://user:password@host:26379,host:26379/name/0  as `layerSentinel`
+ * redis+cluster://user:password@host:6379,host:6379            as `layerCluster`
+ * ```
+ *
+ * `rediss` in place of `redis` turns TLS on, and `valkey` and `valkeys` are synonyms. The query can set the ioredis
+ * options that are numbers, booleans or strings, as in `?connectTimeout=3000&family=6`. It also takes `ssl` for `tls`
+ * and `database` for `db`.
+ *
+ * An invalid address or an unknown option in the query is a defect: a `TypeError` that names the option and never
+ * contains a password.
  *
  * @since 0.1.0
  * @category Models
@@ -67,6 +83,16 @@ export interface SentinelOptions extends
 const reveal = (given: string | Redacted.Redacted<string> | undefined): string | undefined =>
   Redacted.isRedacted(given) ? Redacted.value(given) : given
 
+const layerAt = (destination: () => Destination): Layer.Layer<Redis, BackendError> =>
+  Layer.effect(
+    Redis,
+    Effect.flatMap(
+      Effect.sync(destination),
+      ({ nodes, options }) =>
+        outsideRequest(nodes === undefined ? Ioredis.openAt(options) : Ioredis.openCluster(nodes, options))
+    )
+  )
+
 /**
  * Opens a connection and closes it with the scope of the layer. Fails only if ioredis rejects the options.
  *
@@ -77,18 +103,8 @@ const reveal = (given: string | Redacted.Redacted<string> | undefined): string |
  * @since 0.1.0
  * @category Layers
  */
-export const layer = (options: Options = {}): Layer.Layer<Redis, BackendError> =>
-  Layer.effect(
-    Redis,
-    Effect.suspend(() => {
-      const { url: given, ...own } = options
-      const url = reveal(given)
-      const mistake = Ioredis.mistakeIn(url, own)
-      return mistake === undefined
-        ? Ioredis.openAt(url, own)
-        : Effect.die(mistake)
-    })
-  )
+export const layer = ({ url, ...options }: Options = {}): Layer.Layer<Redis, BackendError> =>
+  layerAt(() => destinationOf(reveal(url), options))
 
 /**
  * Like `layer`, for a primary that Redis Sentinel monitors. After a failover it connects to the new primary by itself.
@@ -116,13 +132,14 @@ export const layerSentinel = (
 ): Layer.Layer<Redis, BackendError> =>
   layer({
     ...options,
-    sentinels: sentinels.map(({ host, port = 26_379 }) => ({ host, port })),
+    sentinels: [...sentinels],
     password: reveal(password),
     sentinelPassword: reveal(sentinelPassword)
   })
 
 /**
- * The ioredis options for each server of a cluster.
+ * The ioredis options for each server of a cluster. `natMap` translates the addresses that the servers announce into
+ * those at which this process reaches them.
  *
  * @since 0.1.0
  * @category Models
@@ -154,19 +171,7 @@ export interface ClusterOptions
  * @category Layers
  */
 export const layerCluster = ({ nodes, password, ...options }: ClusterOptions): Layer.Layer<Redis, BackendError> =>
-  Layer.effect(
-    Redis,
-    Effect.suspend(() =>
-      nodes.length === 0
-        ? Effect.die(
-          new TypeError("effect-dlock: option `nodes` must have at least one address, such as { host: \"redis-1\" }")
-        )
-        : Ioredis.openCluster(
-          nodes.map(({ host, port = 6379 }) => ({ host, port })),
-          { ...options, password: reveal(password) }
-        )
-    )
-  )
+  layerAt(() => destinationOf(undefined, { ...options, password: reveal(password) }, nodes))
 
 /**
  * Like `layer`, with options from `Config`.
@@ -180,9 +185,10 @@ export const layerConfig = (
   Layer.unwrap(Effect.map(ConfigModule.unwrap<Options>(options), layer))
 
 /**
- * Uses your own client, for one server or a cluster. The library never closes or reconfigures it, so timeouts and
- * reconnecting are up to you. Calls of this library still end within `commandTimeout`. Only the client itself can
- * detect a half-open connection, so give it a `socketTimeout` (for a `Cluster`, in its `redisOptions`).
+ * Uses your own client of ioredis or iovalkey, for one server or a cluster. Any other client is a defect, a `TypeError`
+ * that names the right layer. The library never closes or reconfigures the client, so timeouts and reconnecting are up
+ * to you. Calls of this library still end within `commandTimeout`. Only the client itself can detect a half-open
+ * connection, so give it a `socketTimeout` (for a `Cluster`, in its `redisOptions`).
  *
  * The locks are in the database that the client has selected when the layer is built. Calls fail with `BackendError`,
  * reason `RefusedForNow`, while other code has selected another database or has a transaction open on the client.
@@ -191,7 +197,7 @@ export const layerConfig = (
  * @category Layers
  */
 export const layerClient = (client: Client | ClusterClient): Layer.Layer<Redis> =>
-  Layer.sync(Redis, () => Ioredis.lend(client))
+  Layer.effect(Redis, Effect.map(checkClient("RedisLayer", client), () => Ioredis.lend(client)))
 
 /**
  * Uses your own client of node-redis (the package `redis`, 5 or 6) for one server. Connect it first. The library never
@@ -205,7 +211,7 @@ export const layerClient = (client: Client | ClusterClient): Layer.Layer<Redis> 
  * @category Layers
  */
 export const layerNodeRedis = (client: NodeRedisClient): Layer.Layer<Redis> =>
-  Layer.effect(Redis, Effect.map(Effect.suspend(() => NodeRedis.lend(client)), asDeclared))
+  Layer.effect(Redis, Effect.map(outsideRequest(Effect.suspend(() => NodeRedis.lend(client))), asDeclared))
 
 /**
  * Uses the service `Redis` of `effect/persistence/Redis`, such as that of `NodeRedis.layer` or `BunRedis.layer`. Then a
@@ -222,4 +228,7 @@ export const layerEffectRedis = <E, R>(
   service: Effect.Effect<EffectRedis, E, R>,
   options: { readonly keyPrefix?: string | undefined } = {}
 ): Layer.Layer<Redis, E, R> =>
-  Layer.effect(Redis, Effect.map(Effect.flatMap(service, (redis) => EffectService.lend(redis, options)), asDeclared))
+  Layer.effect(
+    Redis,
+    Effect.map(Effect.flatMap(service, (redis) => outsideRequest(EffectService.lend(redis, options))), asDeclared)
+  )

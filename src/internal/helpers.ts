@@ -4,6 +4,7 @@ import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
 import * as Option from "effect/Option"
 import type * as Scope from "effect/Scope"
+import { detached } from "./background.js"
 
 /** Creates a value at its first use. Imports stay cheap, because few programs use everything. */
 export const lazy = <A extends object | string>(make: () => A): () => A => {
@@ -67,12 +68,18 @@ export class BusyMap<K, V> {
 /** The fiber that runs the effect. */
 export const currentFiber = Effect.withFiber<Edition.AnyFiber>((fiber) => Effect.succeed(fiber))
 
-/** Runs an effect in the background until it ends or the scope closes. */
-export type Fork = (effect: Effect.Effect<void>) => void
+/**
+ * Runs an effect in the background until it ends or the scope closes. It leaves the async context of the current
+ * request, unless it is a step of that request (`forCaller`).
+ */
+export type Fork = (effect: Effect.Effect<void>, options?: { readonly forCaller: boolean }) => void
 
 export const makeFork: Effect.Effect<Fork, never, Scope.Scope> = Effect.map(
   FiberSet.makeRuntime<never>(),
-  (run) => (effect) => void run(Effect.interruptible(effect))
+  (run) => (effect, options) => {
+    const start = () => void run(Effect.interruptible(effect))
+    return options?.forCaller ? start() : detached(start)
+  }
 )
 
 /** `None` if the text is not JSON. */

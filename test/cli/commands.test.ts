@@ -160,7 +160,11 @@ describe("an error is one line that says what to do", () => {
     [`redis://:${secret}@`, /redis:\/\/user/],
     [`redis+sentinel://:${secret}@localhost`, /name the primary/],
     [`redis+cluster://:${secret}@localhost,,`, /address/],
-    [`redis+cluster://:${secret}%@localhost`, /%25/]
+    [`redis+cluster://:${secret}%@localhost`, /%25/],
+    [`redis://u:Pa@${secret}#1@localhost`, /--url or REDIS_URL.*Percent-encode/],
+    [`redis+cluster://u:Pa@${secret}/1@localhost`, /Percent-encode/],
+    [`redis+sentinel://u:Pa@${secret}/1@localhost/name`, /Percent-encode/],
+    ["redis+cluster://localhost?timeout=1", /unknown option `timeout`/]
   ])("The invalid url %s exits with code 2", (bad, words) => told(2, words, ["inspect", "k"], bad))
 
   it("`dlock` exits with code 69 for an unreachable server, a wrong password or the wrong kind of server", async () => {
@@ -168,6 +172,11 @@ describe("an error is one line that says what to do", () => {
     await told(69, /127\.0\.0\.1:1: .*--url or REDIS_URL/, ["run", "k", "--", "true"], noServer)
     await told(69, /password.*REDIS_URL/, ["inspect", "k"], url.replace("//", `//u:${secret}@`))
     await told(69, /redis:\/\/host/, ["inspect", "k"], url.replace("redis:", "redis+cluster:"))
+  })
+
+  it("`dlock` takes valkey:// and options in the query", async () => {
+    const typed = `${url.replace("redis:", "valkey:")}?connectTimeout=3000&tls=false`
+    assert.strictEqual((await runCli(typed, ["run", "cli/query", "--", "true"])).code, 0)
   })
 
   it("`DEBUG=*` reaches the command, and does not make `dlock` print the password", async () => {

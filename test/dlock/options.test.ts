@@ -176,7 +176,7 @@ describe("a url", () => {
     const [url, wanted] of [
       ["redis://localhost", { host: "localhost", port: 6379, db: 0 }],
       ["redis://user:p%2Fss@redis.test:6380/2", { host: "redis.test", port: 6380, db: 2, password: "p/ss" }],
-      ["rediss://[::1]:6380/", { host: "::1", port: 6380, db: 0, tls: true }],
+      ["rediss://[::1]:6380/", { host: "::1", port: 6380, db: 0, tls: {} }],
       ["redis://localhost?db=3", { host: "localhost", db: 3 }]
     ] as const
   ) {
@@ -184,7 +184,9 @@ describe("a url", () => {
       Effect.gen(function*() {
         const context = yield* Layer.build(RedisLayer.layer({ url, lazyConnect: true }))
         const { options } = Context.get(context, RedisLayer.Redis).client
-        for (const [name, value] of Object.entries(wanted)) assert.strictEqual(Reflect.get(options, name), value, name)
+        for (const [name, value] of Object.entries(wanted)) {
+          assert.deepStrictEqual(Reflect.get(options, name), value, name)
+        }
       }))
   }
 })

@@ -308,27 +308,3 @@ describe("a Redis that is known to be down", () => {
       assert.isTrue((yield* Effect.promise(() => allKeys(url))).some((key) => key.includes(":flight:")))
     }))
 })
-
-/** For each reply that passes the stream of the socket during a lock: how many bytes then wait in the stream. */
-const buffering = (options: Parameters<Build>[1]) =>
-  Effect.gen(function*() {
-    const { url } = yield* redis
-    const { client, dlock } = yield* own(url, options)
-    yield* Effect.scoped(dlock.once("k"))
-    const { stream } = client
-    const push = stream.push.bind(stream)
-    const buffered: Array<number> = []
-    stream.push = (chunk) => {
-      const wantsMore = push(chunk)
-      buffered.push(stream.readableLength)
-      return wantsMore
-    }
-    yield* Effect.scoped(dlock.once("k"))
-    return buffered
-  })
-
-test("A connection of the library passes each reply on at once, also with the connector of ioredis", () =>
-  Effect.gen(function*() {
-    assert.deepStrictEqual(yield* buffering({}), [])
-    assert.deepStrictEqual(yield* buffering({ Connector: undefined }), [0, 0])
-  }))

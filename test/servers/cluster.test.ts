@@ -15,6 +15,7 @@ import {
   connected,
   note,
   nothingUnhandled,
+  proxyTo,
   redis,
   serveCold,
   slack,
@@ -83,6 +84,23 @@ test("R51: A slot that refuses commands ends only its own leases", () =>
     yield* Effect.flip(stalled.lost)
     yield* Effect.sleep(ttl)
     yield* healthy.check
+  }))
+
+test("`natMap` leads every connection of `layerCluster` to the translated address", () =>
+  Effect.gen(function*() {
+    const { primaries, replicas } = yield* clustered()
+    const servers = [...primaries, ...replicas]
+    const proxies = yield* Effect.forEach(servers, proxyTo)
+    const outside = proxies.map(({ port }) => ({ host: "127.0.0.1", port }))
+    const table = Object.fromEntries(servers.map(({ port }, i) => [`127.0.0.1:${port}`, outside[i]!]))
+    for (const natMap of [table, (announced: string) => table[announced] ?? null]) {
+      const before = proxies.map((proxy) => proxy.totalConnections())
+      const { close, dlock } = yield* serveCold("", { cluster: { nodes: outside.slice(3, 4), natMap } })
+      // One key for each primary.
+      yield* dlock.withMulti(Effect.void, ["b", "c", "a"])
+      for (const i of primaries.keys()) assert.isAbove(proxies[i]!.totalConnections(), before[i]!)
+      yield* close
+    }
   }))
 
 const ways = [

@@ -6,6 +6,7 @@ import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
 import * as FiberSet from "effect/FiberSet"
 import type * as Scope from "effect/Scope"
+import { detached } from "../background.js"
 import * as Timing from "./limits.js"
 
 /**
@@ -37,7 +38,8 @@ export const sleep = (millis: number): Effect.Effect<void> =>
 export const makeAlarm = (onRing: () => number): Effect.Effect<Alarm, never, Scope.Scope> =>
   Effect.gen(function*() {
     const clock = yield* Effect.clockWith(Effect.succeed)
-    const fork = yield* Effect.interruptible(FiberSet.makeRuntime())
+    const run = yield* Effect.interruptible(FiberSet.makeRuntime())
+    const startSleeper = () => run(sleepThenRing)
     let ringsAt = Infinity
     let sleeper: Fiber.Fiber<void> | undefined
     let isRinging = false
@@ -48,7 +50,7 @@ export const makeAlarm = (onRing: () => number): Effect.Effect<Alarm, never, Sco
       // `onRing` can move the time for each of its steps, so the next fiber starts after the last one.
       if (isRinging) return
       if (sleeper !== undefined) Edition.interrupt(sleeper)
-      sleeper = fork(sleepThenRing)
+      sleeper = detached(startSleeper)
     }
 
     const sleepThenRing = Effect.suspend(() => {
@@ -66,7 +68,7 @@ export const makeAlarm = (onRing: () => number): Effect.Effect<Alarm, never, Sco
         notLaterThan(onRing())
       } finally {
         isRinging = false
-        sleeper = ringsAt < Infinity ? fork(sleepThenRing) : undefined
+        sleeper = ringsAt < Infinity ? detached(startSleeper) : undefined
       }
     })
 

@@ -11,6 +11,7 @@ import * as FiberSet from "effect/FiberSet"
 import type * as Scope from "effect/Scope"
 import type { DeepMutable } from "effect/Types"
 import type { BackendError } from "../../DlockError.js"
+import { detached } from "../background.js"
 import { makeFork } from "../helpers.js"
 import type { Failed, LeaveItem, Left, Store, Target } from "../port/store.js"
 import { maxBatch } from "../port/store.js"
@@ -95,9 +96,11 @@ export class Departures {
 export const makeDepartures: Effect.Effect<Departures, never, Scope.Scope> = Effect.gen(function*() {
   const clock = yield* Effect.clockWith(Effect.succeed)
   const attempts = yield* FiberSet.make<void>()
-  const send = yield* FiberSet.runtime(attempts)()
+  const run = yield* FiberSet.runtime(attempts)()
+  const send = (attempt: Effect.Effect<void, BackendError>) =>
+    void detached(() => run(Effect.interruptible(Effect.ignore(attempt))))
   const pause = yield* makeFork
-  const departures = new Departures(clock, (attempt) => void send(Effect.interruptible(Effect.ignore(attempt))), pause)
+  const departures = new Departures(clock, send, pause)
   yield* Effect.addFinalizer(() => {
     departures.close()
     const done = Effect.andThen(departures.idle, FiberSet.awaitEmpty(attempts))

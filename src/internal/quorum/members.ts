@@ -12,6 +12,7 @@ import { BackendError } from "../../DlockError.js"
 import type { Alarm } from "../engine/agenda.js"
 import { monotonic } from "../engine/agenda.js"
 import * as Limits from "../engine/limits.js"
+import type { Fork } from "../helpers.js"
 import { lazy } from "../helpers.js"
 import * as Errors from "../port/errors.js"
 import { messageOf, said } from "../port/errors.js"
@@ -95,7 +96,7 @@ export class Members {
     readonly clock: Clock.Clock,
     readonly commandTimeoutMillis: number,
     /** Runs in the background until it ends or the store closes. Its first command is sent before this returns. */
-    readonly fork: (effect: Effect.Effect<void>) => void
+    readonly fork: Fork
   ) {
     this.majority = Math.floor(all.length / 2) + 1
     this.numbers = all.map((_, member) => member)
@@ -248,7 +249,8 @@ export class Members {
         if (this.isClosed) {
           failed.set(member, Errors.closed())
         } else if (isPatient || one.isOpen()) {
-          this.fork(this.record(member, send(one.store, member), question, askedAt, { got, failed }, onAnswer))
+          const asked = this.record(member, send(one.store, member), question, askedAt, { got, failed }, onAnswer)
+          this.fork(asked, { forCaller: true })
         } else {
           failed.set(member, failure("Unreachable", `there is no connection to ${one.name}`))
         }

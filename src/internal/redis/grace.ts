@@ -9,11 +9,11 @@
 import type * as Clock from "effect/Clock"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
-import * as FiberSet from "effect/FiberSet"
 import * as Latch from "effect/Latch"
 import type * as Scope from "effect/Scope"
 import type { Alarm } from "../engine/agenda.js"
 import { makeAlarm, monotonic } from "../engine/agenda.js"
+import { makeFork } from "../helpers.js"
 import type { AcquireAnswer } from "../port/store.js"
 import * as Lua from "./lua/generated.js"
 import * as Outbox from "./outbox.js"
@@ -92,7 +92,7 @@ export const make = (
   Effect.gen(function*() {
     if (graceMillis === undefined) return undefined
     const clock = yield* Effect.clockWith(Effect.succeed)
-    const fork = yield* FiberSet.makeRuntime<never, void>()
+    const fork = yield* makeFork
     const grace = new Grace(Math.ceil((1 + drift) * graceMillis), losesWithData, clock, fork)
     grace.alarm = yield* makeAlarm(() => grace.askAll())
     yield* Effect.addFinalizer(() => grace.closed.open)

@@ -5,6 +5,7 @@ import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import type * as Scope from "effect/Scope"
 import { BackendError } from "../../DlockError.js"
+import { detached } from "../background.js"
 import { currentFiber } from "../helpers.js"
 import { said } from "../port/errors.js"
 import type { Answer, Failed, LeaveItem, Left, Store, Stores, Target } from "../port/store.js"
@@ -77,7 +78,9 @@ export class Confirmer {
         blocksMillis: replicas.timeoutMillis
       })
       const fiber = yield* currentFiber
-      return new Confirmer(replicas, commands, link, Edition.starter<never>(fiber))
+      const start = Edition.starter<never>(fiber)
+      // One question follows another for as long as any caller waits, so none belongs to the first caller.
+      return new Confirmer(replicas, commands, link, (effect) => detached(() => start(effect)))
     })
   }
 

@@ -20,7 +20,7 @@ import type { Unanswered, Way } from "../redisStore.js"
 import { makeUnanswered } from "../redisStore.js"
 import type { Runner, ServerClock } from "../script.js"
 import * as Runners from "../script.js"
-import type { Topology } from "./slots.js"
+import type { NatMap, Topology } from "./slots.js"
 import { readTopology, slotsCount, tagOf } from "./slots.js"
 
 interface Options {
@@ -213,7 +213,8 @@ class OwnNodes extends Route {
           if (error.reason === "Refused") Latch.openUnsafe(this.known)
         }),
       onSuccess: (reply) => {
-        const topology = readTopology(reply, this.client.options.host ?? "127.0.0.1")
+        const { host = "127.0.0.1", natMap }: Driver.Place & { readonly natMap?: NatMap } = this.client.options
+        const topology = readTopology(reply, host, natMap)
         return topology === undefined ? Effect.void : this.follow(topology)
       }
     })

@@ -40,12 +40,21 @@ export interface Topology {
   readonly addresses: ReadonlyMap<string, Address>
 }
 
+/** Translates the addresses that servers announce, by `host:port`, into those that this process can reach. */
+export type NatMap = Readonly<Record<string, Address>> | ((announced: string) => Address | null)
+
+const translate = (address: Address, natMap: NatMap | undefined): Address => {
+  const announced = `${address.host}:${address.port}`
+  const { host, port } = (typeof natMap === "function" ? natMap(announced) : natMap?.[announced]) ?? address
+  return { host, port }
+}
+
 /**
  * Reads the reply to `CLUSTER SLOTS`. Returns undefined if it is not one. If the host of a server is null or empty, it
  * is the host that was asked. A server with the host `?` cannot be reached, because `cluster-announce-hostname` is not
  * set.
  */
-export const readTopology = (reply: unknown, asked: string): Topology | undefined => {
+export const readTopology = (reply: unknown, asked: string, natMap?: NatMap): Topology | undefined => {
   if (!Array.isArray(reply)) return undefined
   const owners = Array<string | undefined>(slotsCount).fill(undefined)
   const addresses = new Map<string, Address>()
@@ -55,7 +64,8 @@ export const readTopology = (reply: unknown, asked: string): Topology | undefine
     const names = servers.map((server: unknown) => {
       const [host, port] = Array.isArray(server) ? server : []
       if (host === "?") return undefined
-      const address = { host: typeof host === "string" && host !== "" ? host : asked, port: Number(port) }
+      const announced = { host: typeof host === "string" && host !== "" ? host : asked, port: Number(port) }
+      const address = translate(announced, natMap)
       const name = `${address.host}:${address.port}`
       addresses.set(name, address)
       return name

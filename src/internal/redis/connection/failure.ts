@@ -50,15 +50,20 @@ const heard = (error: unknown): unknown =>
 
 const gaveUp = /^Too many Cluster redirections\. Last error: (?:\w+: )?/
 
+/** If a host has several addresses, Node reports one error for each, inside an error without a message. */
+const messageOf = (error: unknown): string => {
+  if (!(error instanceof Error)) return String(error)
+  if (error.message !== "") return error.message
+  if (error instanceof AggregateError && error.errors.length > 0) return error.errors.map(messageOf).join(", ")
+  return "code" in error ? String(error.code) : error.name
+}
+
 /**
  * Returns only the text of the driver's error, because its property `command` contains the arguments, and so tokens and
  * passwords. Redis repeats the arguments of an unknown command in its text, so they are removed there too.
  */
-const wordsOf = (given: unknown): string => {
-  const error = heard(given)
-  return (error instanceof Error ? error.message : String(error)).replace(gaveUp, "")
-    .replace(/,? with args beginning with:.*$/s, "").replace(/\.\s*$/, "")
-}
+const wordsOf = (given: unknown): string =>
+  messageOf(heard(given)).replace(gaveUp, "").replace(/,? with args beginning with:.*$/s, "").replace(/\.\s*$/, "")
 
 const betterThan = (words: string): string | undefined =>
   words.includes("cluster support disabled")
@@ -142,6 +147,11 @@ const after = (error: Error | undefined): string => error === undefined ? "" : `
 const tlsHint = ({ options }: Client): string =>
   options.tls ? ". The connection uses TLS (rediss://). Check that the port supports it" : ""
 
+/** These look the same to a client. A full Redis says why it closes, but the reset usually overtakes its words. */
+const whoCloses = ({ options }: Client): string =>
+  `Possible causes: a proxy that cannot reach Redis, ${options.tls ? "" : "a port that requires TLS (rediss://), "}` +
+  "or a server at its max number of clients"
+
 /** An attempt to connect failed. */
 export const cannotConnect = (client: Client, error: Error | undefined, wasConnected: boolean): Failure => {
   const address = addressOf(client)
@@ -151,8 +161,7 @@ export const cannotConnect = (client: Client, error: Error | undefined, wasConne
   }
   return unreachable(
     wasConnected
-      ? `Redis at ${address} closed the connection before it was ready${after(error)}. Check its \`maxclients\`, and ` +
-        "whether the port requires TLS (rediss://)"
+      ? `the connection to Redis at ${address} was closed before it was ready${after(error)}. ${whoCloses(client)}`
       : `cannot connect to Redis at ${address}${after(error)}${tlsHint(client)}`,
     error
   )

@@ -2,64 +2,16 @@
 import * as Edition from "#edition"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
-import * as Result from "effect/Result"
 import type * as Scope from "effect/Scope"
 import { BackendError } from "../../../DlockError.js"
+import { detached } from "../../background.js"
 import { currentFiber } from "../../helpers.js"
 import * as Failures from "../connection/failure.js"
+import { tlsFor } from "./address.js"
 import type { Client, ClientOptions, ClusterClient, Connection } from "./clients.js"
 import type { Address, ClusterAccess, Opener, Purpose } from "./driver.js"
 import { load } from "./loadIoredis.js"
 import { logStateChanges, pauseBefore, untilServed } from "./opening.js"
-
-/** Returns what is wrong with a url. Quotes no part of it, because it may contain a password. */
-const urlMistake = (url: unknown): string | undefined => {
-  if (typeof url !== "string") return "is not a string"
-  if (url === "") return "is empty"
-  if (!/^rediss?:\/\//.test(url)) return "begins with neither redis:// nor rediss://"
-  const parsed = Result.try(() => new URL(url))
-  if (Result.isFailure(parsed)) return "cannot be parsed. Check its host, its port, and the characters of its password"
-  const { hostname, pathname, port, searchParams } = parsed.success
-  if (hostname === "") return "has no host"
-  if (port === "0") return "has the port 0"
-  return /^\/?\d*$/.test(pathname) && /^\d*$/.test(searchParams.get("db") ?? "")
-    ? undefined
-    : "names a database that is not a number"
-}
-
-const isWhole = (input: unknown, from: number, to: number): boolean =>
-  typeof input === "number" && Number.isInteger(input) && input >= from && input <= to
-
-/**
- * Returns a defect that names the invalid option, or `undefined` if all options are valid. ioredis accepts many invalid
- * addresses, and then connects to localhost.
- */
-export const mistakeIn = (url: unknown, { db, name, port, sentinels }: ClientOptions): TypeError | undefined => {
-  const wrong = url === undefined ? undefined : urlMistake(url)
-  if (wrong !== undefined) {
-    return new TypeError(
-      `effect-dlock: option \`url\` must be like redis://user:password@host:6379/0, or rediss:// for TLS, with special ` +
-        `characters percent-encoded. It ${wrong}`
-    )
-  }
-  if (db !== undefined && !isWhole(db, 0, Infinity)) {
-    return new TypeError(`effect-dlock: option \`db\` must be an integer of at least 0, not ${String(db)}`)
-  }
-  if (port !== undefined && !isWhole(port, 1, 65_535)) {
-    return new TypeError(`effect-dlock: option \`port\` must be an integer from 1 to 65535, not ${String(port)}`)
-  }
-  if (sentinels?.length === 0) {
-    return new TypeError(
-      "effect-dlock: option `sentinels` must have at least one address, such as { host: \"sentinel-1\" }"
-    )
-  }
-  if (sentinels && !name) {
-    return new TypeError(
-      "effect-dlock: option `name` must be the name of the primary in the configuration of the sentinels"
-    )
-  }
-  return undefined
-}
 
 const withoutTimeout = { commandTimeout: undefined }
 
@@ -70,18 +22,15 @@ const withoutTimeout = { commandTimeout: undefined }
 const withoutHandoff = { maintNotifications: "disabled" } as const
 
 /** Returns a function that creates clients with these options. */
-const creator = (url: string | undefined, own: ClientOptions): Effect.Effect<(defaults: ClientOptions) => Client> =>
-  Effect.map(load, ({ Redis }) => (defaults) => {
-    const options = { ...withoutHandoff, ...defaults, ...own, ...withoutTimeout }
-    return url === undefined ? new Redis(options) : new Redis(url, options)
-  })
+const creator = (own: ClientOptions): Effect.Effect<(defaults: ClientOptions) => Client> =>
+  Effect.map(
+    load,
+    ({ Redis }) => (defaults) => new Redis({ ...withoutHandoff, ...defaults, ...own, ...withoutTimeout })
+  )
 
 /** Opens a connection to one server. */
-export const openAt = (
-  url: string | undefined,
-  options: ClientOptions
-): Effect.Effect<Connection, BackendError, Scope.Scope> =>
-  Effect.flatMap(creator(url, options), (create) => open("commands", create))
+export const openAt = (options: ClientOptions): Effect.Effect<Connection, BackendError, Scope.Scope> =>
+  Effect.flatMap(creator(options), (create) => open("commands", create))
 
 /** Creates a second client with the options of the first, except for the given ones. */
 const duplicate = (client: Client, options: ClientOptions): Client =>
@@ -175,6 +124,7 @@ export const open = (
           client.stream?.destroy()
         })
     )
+    connectDetached(client)
     // This listener must be the first. The others then see a client that connects again, not one that has ended.
     goOnAfterFailover(client, () => isClosing)
     if (addresses) wander(client, anyAddress)
@@ -196,10 +146,10 @@ const openAnother = (
 ): Effect.Effect<Connection, BackendError, Scope.Scope> =>
   open(
     purpose,
-    ({ host, port, retryStrategy }) =>
+    ({ host, port, retryStrategy, tls }) =>
       duplicate(client, {
         // Only the servers of a cluster are given by address.
-        ...(host !== undefined && port !== undefined && { host, port }),
+        ...(host !== undefined && port !== undefined && { host, port, tls }),
         retryStrategy,
         enableOfflineQueue: true,
         lazyConnect: false,
@@ -211,11 +161,12 @@ const openAnother = (
 /** Connects to any server of a cluster. */
 export const openCluster = (
   seeds: ReadonlyArray<Address>,
-  options: ClientOptions
+  { tls, ...options }: ClientOptions
 ): Effect.Effect<Connection, BackendError, Scope.Scope> => {
   const addresses = [...seeds]
+  const withTls = (address: Address) => ({ ...address, tls: tlsFor(tls, address.host) })
   const openAny = (name: string, places: ReadonlyArray<Address>) =>
-    Effect.flatMap(creator(undefined, options), (create) => open(name, create, () => places))
+    Effect.flatMap(creator(options), (create) => open(name, create, () => places.map(withTls)))
   const cluster: ClusterAccess = { seeds, addresses, open: (name, address) => openAny(name, [address]) }
   return Effect.map(openAny("cluster", addresses), (connection) => ({ ...connection, cluster }))
 }
@@ -242,7 +193,7 @@ const primariesOf = (cluster: ClusterClient) =>
 const openBeside = (cluster: ClusterClient): Effect.Effect<Connection, BackendError, Scope.Scope> => {
   const addresses = () => primariesOf(cluster)
   const options = { ...cluster.options.redisOptions, autoResubscribe: false, lazyConnect: true }
-  const opened = Effect.flatMap(creator(undefined, options), (create) => open("messages", create, addresses))
+  const opened = Effect.flatMap(creator(options), (create) => open("messages", create, addresses))
   return Effect.map(opened, (connection) => {
     const locate = Effect.sync(() => {
       const [first] = addresses()
@@ -259,6 +210,12 @@ const untilReady = (client: ClusterClient): Effect.Effect<void> =>
     client.once("ready", onReady)
     return Effect.sync(() => client.off("ready", onReady))
   })
+
+/** A lazy client connects during a request. Its socket, and each one after it, would stay in that request's context. */
+const connectDetached = (client: Client): void => {
+  const connect = client.connect.bind(client)
+  client.connect = (callback) => detached(() => connect(callback))
+}
 
 /** Makes each attempt to connect go to a random server of the cluster. */
 const wander = (client: Client, anyAddress: () => Address | undefined): void => {
