@@ -61,7 +61,8 @@ export interface Options extends ClientOptions {
 
 /**
  * The ioredis options for a primary that sentinels monitor. `username`, `password` and `tls` are for the servers.
- * `sentinelUsername`, `sentinelPassword` and `sentinelTLS` are for the sentinels.
+ * `sentinelUsername`, `sentinelPassword` and `sentinelTLS` are for the sentinels. Their hosts are discovered, so SNI is
+ * sent only if `tls` or `sentinelTLS` has a `servername`.
  *
  * @since 0.1.0
  * @category Models
