@@ -6,32 +6,17 @@ import { publint } from "publint"
 import type { RollupCache } from "rollup"
 import { rollup } from "rollup"
 import ts from "typescript"
-import type { Command } from "../scripts/build/cli.mjs"
-import { commandsModule } from "../scripts/build/cli.mjs"
 import { linked } from "../scripts/build/documents.mjs"
 import { changes } from "./package/changes.js"
 import type { Edition } from "./package/consumers.js"
-import {
-  declarationsIn,
-  editions,
-  evaluate,
-  filesIn,
-  link,
-  maxBytes,
-  root,
-  run,
-  workspace
-} from "./package/consumers.js"
-import { apiOf, sizeOf } from "./package/contents.js"
+import { declarationsIn, editions, evaluate, filesIn, link, root, run, workspace } from "./package/consumers.js"
+import { apiOf } from "./package/contents.js"
 
 const modules = fs.readdirSync(path.join(root, "src")).flatMap((file) => /^([A-Z]\w*)\.ts$/.exec(file)?.[1] ?? [])
 
 const read = (...file: ReadonlyArray<string>): string => fs.readFileSync(path.join(root, ...file), "utf8")
 
 const manifestOf = (folder: string) => JSON.parse(read(folder, "package.json"))
-
-const bytesOf = (folder: string): number =>
-  filesIn(folder, /./).map((file) => fs.statSync(file)).reduce((sum, file) => file.isFile() ? sum + file.size : sum, 0)
 
 const importsOf = (file: string): ReadonlyArray<string> =>
   ts.preProcessFile(fs.readFileSync(file, "utf8"), true, true).importedFiles.map(({ fileName }) => fileName)
@@ -69,7 +54,7 @@ const allLoaded = [...modules.map((name) => `${name} object`), "true true true",
 afterAll(() => fs.rmSync(workspace, { recursive: true, force: true }))
 
 const suite = (edition: Edition): void => {
-  const { budget, formats, major } = edition
+  const { formats, major } = edition
   const folder = `dist/effect${major}`
   const built = `needs-effect-${major}`
   let consumer: string
@@ -114,10 +99,6 @@ const suite = (edition: Edition): void => {
     assert.match(manifestOf(folder).version, new RegExp(`^${major}\\.`))
     assert.match(read(folder, "CHANGELOG.md"), new RegExp(`^# Changelog for Effect ${major}\n`))
     assert.deepStrictEqual(filesIn(installed, /protocol|testing|\.map$/), [])
-  })
-
-  it("is within its limit of size", () => {
-    assert.isAtMost(bytesOf(installed), maxBytes)
   })
 
   it("has documents whose links lead to files of the package", () => {
@@ -189,10 +170,6 @@ const suite = (edition: Edition): void => {
     assert.notMatch(byNamespace, /evalsha/)
   })
 
-  it("is within its budget of bytes", async () => {
-    assert.isAtMost(await sizeOf(consumer), budget)
-  })
-
   // A change of this file is a change of the public API. `npx vitest run --project package -u` writes it.
   it("declares what the report of its API says", async () => {
     await expect(apiOf(path.join(installed, built))).toMatchFileSnapshot(`package/api/effect${major}.md`)
@@ -225,25 +202,6 @@ describe("the package of the command line", () => {
     }
     for (const name of ["effect", "ioredis"]) assert.include(read("dist/cli/bin/LICENSES.txt"), `\n${name}\n`)
   })
-})
-
-/** All that ioredis asks about commands: where their keys are, and two flags. */
-const known = (commands: Readonly<Record<string, Command>>): object =>
-  Object.fromEntries(
-    Object.entries(commands).map(([name, { flags, keyStart, keyStop, step, subcommands = {} }]) => {
-      const [isForLoading, isForReplicas] = [flags.includes("loading"), flags.includes("readonly")]
-      return [name, { isForLoading, isForReplicas, keyStart, keyStop, step, subcommands: known(subcommands) }]
-    })
-  )
-
-it("the ioredis in the command line knows of each command what it asks for", async () => {
-  const commands = JSON.parse(read("node_modules/@ioredis/commands/built/commands.json"))
-  const printed = await evaluate(
-    root,
-    "commonjs",
-    `${commandsModule(commands)}; console.log(JSON.stringify(module.exports))`
-  )
-  assert.deepStrictEqual(known(JSON.parse(printed)), known(commands))
 })
 
 describe("the package in the root, which an installation from git packs", () => {

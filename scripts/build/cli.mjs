@@ -84,52 +84,14 @@ const writeUsed = async (dir) => {
   return output.flatMap(({ modules }) => Object.keys(modules)).map((file) => path.relative(root, file))
 }
 
-/** The only command flags that ioredis checks. */
-const usedFlags = ["loading", "readonly"]
-
-/** Writes the command table of ioredis as JavaScript. Equal values are written once, as elements of `v`. */
-const tableOf = (commands, values) => {
-  const rows = Object.entries(commands).map(([name, { flags, keyStart, keyStop, step, subcommands }]) => {
-    const value = JSON.stringify({ flags: flags.filter((flag) => usedFlags.includes(flag)), keyStart, keyStop, step })
-    if (!values.includes(value)) values.push(value)
-    const own = `v[${values.indexOf(value)}]`
-    const all = subcommands === undefined ? own : `{...${own},subcommands:${tableOf(subcommands, values)}}`
-    return `${JSON.stringify(name)}:${all}`
-  })
-  return `{${rows.join()}}`
-}
-
-/** A module with only the command data that ioredis reads. */
-export const commandsModule = (commands) => {
-  const values = []
-  const table = tableOf(commands, values)
-  return `const v = [${values.join()}]\nmodule.exports = ${table}`
-}
-
-/** Replaces files of ioredis that are mostly or entirely unused. */
-const smallIoredis = {
-  name: "small ioredis",
-  setup: ({ onLoad }) => {
-    // The library has its own code for clusters and slots.
-    onLoad(
-      { filter: /[/\\](ioredis[/\\]built[/\\]cluster|cluster-key-slot[/\\]lib)[/\\]index\.js$/ },
-      () => ({ contents: "exports.default = undefined" })
-    )
-    // The library sends no pipelines or transactions, and scans by itself.
-    onLoad(
-      { filter: /[/\\]ioredis[/\\]built[/\\](autoPipelining|Pipeline|ScanStream|transaction)\.js$/ },
-      () => ({ contents: "exports.shouldUseAutoPipelining = exports.addTransactionSupport = () => false" })
-    )
-    // `DEBUG=*` is meant for the user's command. ioredis would print the password, and the tokens of locks.
+/** `DEBUG=*` is meant for the user's command. ioredis would print the password, and the tokens of locks. */
+const quietIoredis = {
+  name: "quiet ioredis",
+  setup: ({ onLoad }) =>
     onLoad(
       { filter: /[/\\]ioredis[/\\]built[/\\]utils[/\\]debug\.js$/ },
       () => ({ contents: "exports.default = () => () => {}" })
     )
-    onLoad(
-      { filter: /[/\\]@ioredis[/\\]commands[/\\]built[/\\]commands\.json$/ },
-      ({ path: file }) => ({ contents: commandsModule(JSON.parse(fs.readFileSync(file, "utf8"))) })
-    )
-  }
 }
 
 export const writeCli = async (folder) => {
@@ -145,10 +107,8 @@ export const writeCli = async (folder) => {
     format: "cjs",
     platform: "node",
     target: "node20",
-    // Leave out the half for Node 6.
-    alias: { "redis-errors": "redis-errors/lib/modern.js" },
     nodePaths: [path.join(root, "node_modules")],
-    plugins: [smallIoredis],
+    plugins: [quietIoredis],
     banner: { js: "#!/usr/bin/env node" },
     // Notices go into a file of their own.
     legalComments: "none",

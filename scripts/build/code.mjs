@@ -2,7 +2,6 @@
  * The code of each public module, with what several of them share beside it. Few files, because to find and read sixty
  * of them is what an import took longest for.
  */
-import { transform } from "esbuild"
 import * as fs from "node:fs"
 import * as path from "node:path"
 import { rollup } from "rollup"
@@ -64,105 +63,24 @@ export const typescript = {
   }
 }
 
-const pure = "/*#__PURE__*/"
+const commonJs = {
+  name: "CommonJS",
+  // For `createRequire`. Rollup's own expression requires another module.
+  resolveImportMeta: (_, { format }) => format === "cjs" ? "__filename" : null,
+  // Jest refuses `import()`. Rollup would move `require` into a callback, where bundlers miss the `try` around it.
+  renderDynamicImport: ({ format }) => format === "cjs" ? { left: "require(", right: ")" } : null
+}
 
-const isWord = (character) => /[\w$\u0080-\uffff]/.test(character)
-
-/** Whether two tokens would mean something else without the space between them, as in `a in b`, `a - -b` and `1 .x`. */
-const needSpace = (before, after) =>
-  isWord(before) && isWord(after) || before === after || /\d/.test(before) && after === "."
-
-/**
- * Removes comments and white space, which take time to download and to parse. Lines stay, so that a stack trace tells the
- * place. The minifiers at hand also remove the marks that bundlers need.
- */
-const compacted = (code) => {
-  const file = ts.createSourceFile("chunk.js", code, ts.ScriptTarget.Latest, false, ts.ScriptKind.JS)
-  const tokens = []
-  let last = "\n"
-  let endsStatement = false
-  const visit = (node) => {
-    if (ts.isJSDoc(node) || node.pos === node.end) return
-    const parts = node.getChildren(file)
-    if (parts.length > 0) return parts.forEach(visit)
-    const start = node.getStart(file)
-    const between = code.slice(node.pos, start)
-    // No stack trace points at a closing brace, so it needs no line, and no semicolon before it.
-    if (node.kind === ts.SyntaxKind.CloseBraceToken) {
-      if (endsStatement) tokens.pop()
-    } else if (between.includes("\n")) tokens.push("\n")
-    else if (between !== "" && needSpace(last, code[start])) tokens.push(" ")
-    if (between.includes("__PURE__")) tokens.push(pure)
-    tokens.push(code.slice(start, node.end))
-    last = code[node.end - 1]
-    endsStatement = node.kind === ts.SyntaxKind.SemicolonToken && !ts.isEmptyStatement(node.parent)
+/** With the wrong Effect, an import of Effect must fail first. Node cannot require a file again that it has half loaded. */
+const peersFirst = {
+  name: "peers first",
+  renderChunk: (code) => {
+    const { statements } = ts.createSourceFile("chunk.js", code, ts.ScriptTarget.Latest, false, ts.ScriptKind.JS)
+    const isPeer = (node) => ts.isImportDeclaration(node) && !node.moduleSpecifier.text.startsWith(".")
+    const sorted = [...statements.filter(isPeer), ...statements.filter((node) => !isPeer(node))]
+    const lines = sorted.map(({ end, pos }) => code.slice(pos, end).replace(/^\n/, ""))
+    return { code: `${lines.join("\n")}\n`, map: null }
   }
-  visit(file)
-  return `${tokens.join("").trim()}\n`
-}
-
-/** Where a file is, for `createRequire`. Rollup's own expression for CommonJS requires another module. */
-const ownPlace = {
-  name: "own place",
-  resolveImportMeta: (_, { format }) => format === "cjs" ? "__filename" : null
-}
-
-const isImportOrExport = (node) =>
-  ts.isImportDeclaration(node) || ts.isExportDeclaration(node) || ts.isExportAssignment(node)
-
-/**
- * Gives local variables short names. Functions at the top, classes, methods and fields keep theirs, so that a stack trace
- * names them. esbuild leaves the names at the top of a script alone, and a script has no imports and exports.
- */
-const shortened = async (code, options = {}) => {
-  const { statements } = ts.createSourceFile("chunk.js", code, ts.ScriptTarget.Latest, false, ts.ScriptKind.JS)
-  const text = (isWanted) => statements.filter(isWanted).map((node) => code.slice(node.pos, node.end)).join("")
-  const { code: body } = await transform(text((node) => !isImportOrExport(node)), {
-    minifyIdentifiers: true,
-    target: "es2022",
-    charset: "utf8",
-    ...options
-  })
-  // With the wrong Effect, an import of Effect must fail first. Node cannot require a file again that it has half loaded.
-  const imports = (isOwn) =>
-    text((node) => ts.isImportDeclaration(node) && node.moduleSpecifier.text.startsWith(".") === isOwn)
-  return `${imports(false)}\n${imports(true)}\n${body}${
-    text((node) => isImportOrExport(node) && !ts.isImportDeclaration(node))
-  }`
-}
-
-/** V8 parses the arrow functions at the top of a module in full, but only skims other functions until they are called. */
-const asFunction = ({ initializer: { body, modifiers, parameters }, name }, file) => {
-  const head = `function ${name.text}(${parameters.map((parameter) => parameter.getText(file)).join(", ")})`
-  return `\n${modifiers ? "async " : ""}${head} ${
-    ts.isBlock(body) ? body.getText(file) : `{ return ${body.getText(file)} }`
-  }`
-}
-
-/** Gives each variable at the top a statement of its own again: some bundlers only leave out whole statements. */
-const separated = (code) => {
-  const file = ts.createSourceFile("chunk.js", code, ts.ScriptTarget.Latest, false, ts.ScriptKind.JS)
-  return file.statements.map((node) => {
-    if (!ts.isVariableStatement(node)) return code.slice(node.pos, node.end)
-    const { declarations } = node.declarationList
-    const keyword = code.slice(node.pos, declarations[0].pos)
-    return declarations.map((one) =>
-      one.initializer !== undefined && ts.isArrowFunction(one.initializer)
-        ? asFunction(one, file)
-        : `${keyword}${code.slice(one.pos, one.end)};`
-    ).join("")
-  }).join("")
-}
-
-const compact = {
-  name: "compact",
-  renderChunk: async (code, _, { format }) => ({
-    // No bundler looks for marks in CommonJS, so that can be smaller.
-    code: format === "cjs"
-      ? await shortened(code, { minifyWhitespace: true, minifySyntax: true, lineLimit: 200 })
-      : compacted(separated(await shortened(code, { minifySyntax: true }))),
-    map: null
-  })
 }
 
 const inSrc = (id) => path.relative(path.join(root, "src"), id)
@@ -195,7 +113,7 @@ export const writeCode = async (edition) => {
   const modules = fs.readdirSync(path.join(root, "src")).filter((file) => file.endsWith(".ts"))
   const bundle = await rollup({
     input: Object.fromEntries(modules.map((file) => [path.parse(file).name, path.join(root, "src", file)])),
-    plugins: [resolving(edition), typescript, ownPlace, compact],
+    plugins: [resolving(edition), typescript, commonJs, peersFirst],
     treeshake: { moduleSideEffects: false }
   })
   for (const format of edition.formats) {

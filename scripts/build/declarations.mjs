@@ -17,9 +17,8 @@ const reached = (edition, made) => {
   const files = new Map()
   const visit = (source, target) => {
     if (files.has(source)) return
-    // Tabs save some kilobytes.
-    const whole = fs.readFileSync(source, "utf8").replace(/^( {4})+/gm, (spaces) => "\t".repeat(spaces.length / 4))
-    const text = isForContributors(target) ? whole.replace(/^\t*\/\*\*[^]*?\*\/\n/gm, "") : whole
+    const whole = fs.readFileSync(source, "utf8")
+    const text = isForContributors(target) ? whole.replace(/^ *\/\*\*[^]*?\*\/\n/gm, "") : whole
     files.set(source, { target, text })
     for (const [, , specifier] of text.matchAll(specifiers)) {
       const file = specifier.replace(/js$/, "d.ts")

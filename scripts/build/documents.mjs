@@ -45,9 +45,7 @@ export const writeDocuments = (folder) => {
     const target = path.join(folder, file)
     fs.mkdirSync(path.dirname(target), { recursive: true })
     const text = fs.readFileSync(path.join(root, file), "utf8")
-    // Only Grafana reads the JSON, so it needs no indentation.
-    const compact = file.endsWith(".json") ? JSON.stringify(JSON.parse(text)) : text
     const present = [...packed, "CHANGELOG.md"]
-    fs.writeFileSync(target, file.endsWith(".md") ? linked(file, text, present, repository) : compact)
+    fs.writeFileSync(target, file.endsWith(".md") ? linked(file, text, present, repository) : text)
   }
 }

@@ -12,9 +12,24 @@ const exportsOf = ({ formats, out }, name) => {
   return { import: esm, require: { types: `./${out}/${name}.d.cts`, default: `./${out}/${name}.cjs` } }
 }
 
+const modules = fs.readdirSync(path.join(root, "src")).flatMap((file) => /^([A-Z]\w*)\.ts$/.exec(file)?.[1] ?? [])
+
+/** With `"module": "commonjs"`, TypeScript ignores `exports` and reads these fields. */
+const withoutExports = ({ out }) => ({
+  main: `./${out}/index.cjs`,
+  types: `./${out}/index.d.cts`,
+  typesVersions: { "*": Object.fromEntries(modules.map((name) => [name, [`./${out}/${name}.d.cts`]])) }
+})
+
 const { description, engines, keywords, license, name, peerDependencies } = JSON.parse(
   fs.readFileSync(path.join(root, "package.json"), "utf8")
 )
+
+/**
+ * `redis` has no range, although `layerNodeRedis` needs version 5 or 6. With a range, npm would refuse to install the
+ * package in a project that uses an older node-redis for something else.
+ */
+const clients = { ioredis: peerDependencies.ioredis, redis: peerDependencies.redis }
 
 const manifest = (edition) => {
   const { optionalPeers, peers, tag, version } = edition
@@ -32,6 +47,7 @@ const manifest = (edition) => {
     engines,
     // The second, so that `npx effect-dlock` is ours.
     bin: { dlock: cliFile, "effect-dlock": cliFile },
+    ...edition.formats.includes("cjs") ? withoutExports(edition) : {},
     exports: {
       ".": exportsOf(edition, "index"),
       "./package.json": "./package.json",
@@ -39,9 +55,9 @@ const manifest = (edition) => {
       "./internal/*": null,
       "./*": exportsOf(edition, "*")
     },
-    peerDependencies: { ...peers, ...optionalPeers, ioredis: peerDependencies.ioredis },
+    peerDependencies: { ...peers, ...optionalPeers, ...clients },
     peerDependenciesMeta: Object.fromEntries(
-      [...Object.keys(optionalPeers), "ioredis"].map((peer) => [peer, { optional: true }])
+      Object.keys({ ...optionalPeers, ...clients }).map((peer) => [peer, { optional: true }])
     )
   }
 }

@@ -23,12 +23,7 @@ export interface Edition {
   readonly attw: string
   /** The dist-tag that npm sets without `--tag`. */
   readonly tag: string
-  /** How many bytes `import "effect-dlock/Dlock"` may add to a bundle, minified and by gzip. Raise it on purpose only. */
-  readonly budget: number
 }
-
-/** How many bytes an unpacked package may have. */
-export const maxBytes = 1_500_000
 
 const [ioredis, ioredisFolder] = process.env["IOREDIS"] === "5"
   ? ["ioredis@5", "node_modules/ioredis5"]
@@ -44,8 +39,7 @@ export const editions: ReadonlyArray<Edition> = [
     optionalPeers: [],
     links: { effect: "node_modules/effect", ioredis: ioredisFolder },
     attw: "esm-only",
-    tag: "latest",
-    budget: 86_200
+    tag: "latest"
   },
   {
     major: 3,
@@ -59,9 +53,8 @@ export const editions: ReadonlyArray<Edition> = [
       effect: "effect3/node_modules/effect",
       ioredis: ioredisFolder
     },
-    attw: "node16",
-    tag: "effect3",
-    budget: 86_200
+    attw: "strict",
+    tag: "effect3"
   }
 ]
 

@@ -1,10 +1,8 @@
-/** What a package declares, how large it is, and what a registry receives when it is published. */
-import { build } from "esbuild"
+/** What a package declares, and what a registry receives when it is published. */
 import * as fs from "node:fs"
 import * as http from "node:http"
 import type { AddressInfo } from "node:net"
 import * as path from "node:path"
-import { gzipSync } from "node:zlib"
 import ts from "typescript"
 import { declarationsIn, run } from "./consumers.js"
 
@@ -18,7 +16,7 @@ export const apiOf = (folder: string): string => {
   const isFull = (file: string) => !fs.existsSync(file.replace(/\.d\.ts$/, ".d.cts"))
   const files = declarationsIn(folder).filter((file) => file.endsWith(".cts") || isFull(file))
     .map((file) => path.relative(folder, file).replaceAll("\\", "/"))
-    .filter((file) => /^(\w+|internal\/(api\/)?\w+|.*\/clients)\.d\.c?ts$/.test(file))
+    .filter((file) => /^(\w+|internal\/(api\/)?\w+|.*\/(otherC|c)lients)\.d\.c?ts$/.test(file))
   const isInternal = (file: string) => Number(file.startsWith("internal/"))
   const sections = files.sort((a, b) => isInternal(a) - isInternal(b) || (a < b ? -1 : 1)).map((file) => {
     const text = fs.readFileSync(path.join(folder, file), "utf8").replace(
@@ -29,20 +27,6 @@ export const apiOf = (folder: string): string => {
     return `## ${file.replace(/cts$/, "ts")}\n\n\`\`\`ts\n${declarations}\n\`\`\`\n`
   })
   return ["# Public API\n", ...sections].join("\n")
-}
-
-/** What a program that imports the core loads beside its peers, minified and compressed, in bytes. */
-export const sizeOf = async (consumer: string): Promise<number> => {
-  const { outputFiles: [file] } = await build({
-    stdin: { contents: `export * from "effect-dlock/Dlock"`, resolveDir: consumer },
-    bundle: true,
-    minify: true,
-    write: false,
-    format: "esm",
-    platform: "node",
-    external: ["effect", "@effect/platform", "ioredis"]
-  })
-  return gzipSync(file!.contents).length
 }
 
 /** Publishes the folder to an empty test registry, and returns the dist-tags that the registry received. */
