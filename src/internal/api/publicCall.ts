@@ -172,9 +172,10 @@ export const callSite = (): CallSite | undefined => {
   left--
   const { stackTraceLimit } = Error
   const site: CallSite = {}
-  Error.stackTraceLimit = 2
+  // An assignment would throw if `Error` is frozen, as with `node --frozen-intrinsics`.
+  Reflect.set(Error, "stackTraceLimit", 2)
   Error.captureStackTrace(site, callSite)
-  Error.stackTraceLimit = stackTraceLimit
+  Reflect.set(Error, "stackTraceLimit", stackTraceLimit)
   return site
 }
 

@@ -1,4 +1,6 @@
 /** The types of the ioredis clients that callers pass, and of the connections that they can use. */
+// eslint-disable-next-line @typescript-eslint/ban-ts-comment
+/** @ts-ignore ioredis is optional. In a project without it, these types are `any`. */
 import type { Cluster, Redis, RedisOptions } from "ioredis"
 import type * as Driver from "./driver.js"
 
@@ -8,6 +10,26 @@ export type Evaluating = Pick<Redis, "eval"> | Pick<Cluster, "eval">
 export type Client = Redis
 
 export type ClusterClient = Cluster
+
+/**
+ * A client or a cluster of ioredis, or of a fork such as iovalkey. Their classes have private members, so only a shape
+ * can accept both.
+ */
+export interface AnyClient {
+  readonly isCluster: boolean
+  readonly status: string
+  readonly options: object
+  readonly duplicate: () => unknown
+  readonly evalsha: (sha: string, keysCount: number) => Promise<unknown>
+}
+
+/** Like `AnyClient`, but not a cluster. */
+export interface SingleClient extends AnyClient {
+  readonly stream: object
+}
+
+/** SAFETY: a fork has all the members of ioredis that the library uses. */
+export const asIoredis = (client: AnyClient): Client | ClusterClient => client as Client | ClusterClient
 
 /**
  * Excludes `replyMapping`, because the library reads replies in their default shape. Excludes `commandTimeout`, because

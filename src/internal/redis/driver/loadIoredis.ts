@@ -1,28 +1,78 @@
+/**
+ * Loads ioredis when a layer first needs it, so that a program on another client need not install it.
+ *
+ * Bundlers read this file too. They find a package only by its literal name, and accept a missing one only if the
+ * `import` or `require` is directly inside a `try`.
+ */
 import * as Effect from "effect/Effect"
-import type * as Ioredis from "ioredis"
-import { createRequire } from "node:module"
+import type { Redis } from "ioredis"
+// Importing `createRequire` by name would clash with the banner that ES module bundles need for ioredis.
+import * as NodeModule from "node:module"
+import { messageOf } from "../../port/errors.js"
 
-const missing = "effect-dlock: this layer needs ioredis: npm install ioredis. On a client of node-redis use " +
-  "`RedisLayer.layerNodeRedis`, and on the service of Effect `RedisLayer.layerEffectRedis`"
+interface Ioredis {
+  readonly Redis: typeof Redis
+}
 
-const loadAtOnce = (): typeof Ioredis | undefined => {
+/** Some bundlers give a CommonJS package only a default export, which for ioredis is the class. */
+const exportsOf = (module: Ioredis | { readonly default: typeof Redis }): Ioredis => ({
+  Redis: "Redis" in module ? module.Redis : module.default
+})
+
+const requireBundled = (): Ioredis | undefined => {
   try {
-    return createRequire(import.meta.url)("ioredis")
+    // eslint-disable-next-line @typescript-eslint/no-require-imports
+    return exportsOf(require("ioredis"))
   } catch {
     return undefined
   }
 }
 
-/**
- * Loads ioredis when a layer needs it. A program on another client need not install it.
- *
- * Succeeds without waiting, so that `runSync` can build layers. It waits only in a bundle that contains ioredis,
- * because bundlers recognize only the `import`.
- */
-export const load: Effect.Effect<typeof Ioredis> = Effect.suspend(() => {
-  const found = loadAtOnce()
-  return found !== undefined ? Effect.succeed(found) : Effect.orDie(Effect.tryPromise({
-    try: () => import("ioredis"),
-    catch: (cause) => new Error(missing, { cause })
-  }))
+const requireInstalled = (): Ioredis | undefined => {
+  try {
+    return exportsOf(NodeModule.createRequire(import.meta.url)("ioredis"))
+  } catch {
+    return undefined
+  }
+}
+
+const importIoredis = async (): Promise<Ioredis> => {
+  try {
+    return exportsOf(await import("ioredis"))
+  } catch (cause) {
+    const [reason = ""] = messageOf(cause).split("\n")
+    if (/["']ioredis["']/.test(reason)) throw new Error(missing, { cause })
+    if (!reason.startsWith("Dynamic require of")) {
+      throw new Error(`effect-dlock: ioredis failed to load: ${reason}`, { cause })
+    }
+    const installed = requireInstalled()
+    if (installed === undefined) throw new Error(needsBanner, { cause })
+    return installed
+  }
+}
+
+const missing = "effect-dlock: this layer needs ioredis: npm install ioredis. On a client of node-redis use " +
+  "`RedisLayer.layerNodeRedis`, and on the service of Effect `RedisLayer.layerEffectRedis`"
+
+const needsBanner =
+  "effect-dlock: ioredis calls `require`, which this ES module bundle lacks. Bundle as CommonJS, or give esbuild " +
+  "the banner: import { createRequire } from 'node:module'; const require = createRequire(import.meta.url);"
+
+/** Whether the fiber runs in `runSync`, which resumes a fiber that yields before any promise can settle. */
+const cannotWait: Effect.Effect<boolean> = Effect.suspend(() => {
+  let hasWaited = false
+  void Promise.resolve().then(() => hasWaited = true)
+  return Effect.map(Effect.yieldNow, () => !hasWaited)
 })
+
+/** Prefers `import`, which every bundler follows and test runners can mock. Only `runSync` needs `require`. */
+const find: Effect.Effect<Ioredis> = Effect.flatMap(cannotWait, (isSync) => {
+  const required = isSync ? requireBundled() ?? requireInstalled() : undefined
+  return required === undefined ? Effect.promise(importIoredis) : Effect.succeed(required)
+})
+
+let loaded: Ioredis | undefined
+
+export const load: Effect.Effect<Ioredis> = Effect.suspend(() =>
+  loaded === undefined ? Effect.map(find, (found) => loaded = found) : Effect.succeed(loaded)
+)

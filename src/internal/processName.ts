@@ -1,0 +1,13 @@
+/** The name by which people find this process. */
+import { hostname } from "node:os"
+
+declare const Deno: undefined | {
+  readonly permissions: { readonly querySync?: (permission: object) => { readonly state: string } }
+}
+
+/** Without `--allow-sys`, Deno would ask at the terminal or throw. */
+const mayReadHostname = (): boolean =>
+  typeof Deno === "undefined" || Deno.permissions.querySync?.({ name: "sys", kind: "hostname" }).state === "granted"
+
+/** The host name, if the runtime reveals it, and the process id. */
+export const processName = (): string => `${mayReadHostname() ? `${hostname()} ` : ""}pid ${process.pid}`
