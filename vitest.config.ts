@@ -32,7 +32,7 @@ const faultsTests = ["test/faults/**/*.test.ts"]
 /** Several servers or processes each: `npm run test:servers`. */
 const serversTests = ["test/servers/**/*.test.ts", "test/cli/**/*.test.ts"]
 /** They install the packages, and make the site: two minutes of a core each. */
-const heavyTests = ["test/package/install.test.ts", "test/servers/site.test.ts"]
+const heavyTests = ["test/package/{install,bundles,oldest}.test.ts", "test/servers/site.test.ts"]
 /** Tests that only compute can take long on a busy machine. */
 const patient = { testTimeout: 600_000, hookTimeout: 600_000 }
 /** Clients other than ioredis. Their packages are in that folder. */

@@ -26,7 +26,7 @@ const once = [
   "test/docs.test.ts",
   "test/layering.test.ts",
   "test/package.test.ts",
-  "test/package/install.test.ts",
+  "test/package/{install,bundles,oldest}.test.ts",
   "test/machines/**",
   "test/mutations/**",
   "test/recipes/**",

@@ -13,7 +13,7 @@ import type { Edition } from "./consumers.js"
 import { bin, editions, evaluate, project, root, run, workspace } from "./consumers.js"
 import { publish } from "./contents.js"
 import type { Installed } from "./installed.js"
-import { install, npm, pack, pnpm } from "./installed.js"
+import { install, npm, pack, pnpm, readme } from "./installed.js"
 
 const modules = fs.readdirSync(path.join(root, "src")).flatMap((file) => /^([A-Z]\w*)\.ts$/.exec(file)?.[1] ?? [])
 
@@ -34,7 +34,7 @@ const key: Effect.Effect<string, DlockError.LockAcquisitionError | DlockError.Ba
 Effect.runPromise(key).then((key) => console.log(key, Dlock.once === Subpath.once, typeof DlockError.LockLostError))
 `
 
-// Uses nearly every script, in the shortened form that the build produces.
+// Uses nearly every script.
 const onRedis = `
 const inTurn = Effect.all([Dlock.withLock(Effect.sleep(50), "k"), Dlock.withLock(Effect.void, "k")], { concurrency: 2 })
 
@@ -52,13 +52,6 @@ const program = Effect.gen(function*() {
 
 Effect.runPromise(program)
 `
-
-/** README's first program, on that server. */
-const readme = (url: string): string => {
-  const block = /```ts\n([^]*?)```/.exec(fs.readFileSync(path.join(root, "README.md"), "utf8"))?.[1] ?? ""
-  assert.include(block, "redis://localhost:6379")
-  return block.replace("redis://localhost:6379", url)
-}
 
 /** The texts that the program logs, each up to its first interpolation. */
 const logged = (block: string): ReadonlyArray<string> =>
