@@ -12,7 +12,8 @@ jobs:
   test:
     name: Node ${{ matrix.node }}, ioredis ${{ matrix.ioredis }}
     runs-on: ubuntu-latest
-    timeout-minutes: 45
+    # Above the limits in .ci/run, with time for the last step.
+    timeout-minutes: 120
     strategy:
       fail-fast: false
       matrix:
@@ -29,7 +30,7 @@ jobs:
       - run: .ci/run
         env:
           IOREDIS: ${{ matrix.ioredis }}
-      # What of the edition for Effect 3 is not in `npm test`.
+      # What of the edition for Effect 3 is not in `.ci/run`.
       - run: npm run test:effect3 -- --project rest --project faults
         env:
           CI: true

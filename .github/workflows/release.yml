@@ -13,7 +13,8 @@ concurrency: release
 jobs:
   publish:
     runs-on: ubuntu-latest
-    timeout-minutes: 60
+    # Above the limits in .ci/run.
+    timeout-minutes: 90
     environment: npm
     permissions:
       contents: read

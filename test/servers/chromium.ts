@@ -3,7 +3,8 @@ import type { Browser } from "playwright-core"
 import { chromium } from "playwright-core"
 import { findProgram, installOnDebian } from "../support/redisServer.js"
 
-const find = (): string | undefined => findProgram("chromium", "google-chrome")
+/** Chrome comes first, because Ubuntu 24.04 lets only Chrome's sandbox create the user namespaces that it needs. */
+const find = (): string | undefined => findProgram("google-chrome", "chromium")
 
 /** Starts Chromium. If it is missing, installs it with apt as root on Debian, or else throws with instructions. */
 export const startBrowser = (): Promise<Browser> => {

@@ -1,0 +1,33 @@
+name: Newest peers
+
+# Users install the newest Effect and Redis clients, whatever the lockfiles say. A failure here means that a new release
+# of one of them needs attention.
+on:
+  schedule:
+    - cron: "17 4 * * 1,4"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  test:
+    runs-on: ubuntu-latest
+    # Above the limits in .ci/run.
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 24
+      - run: sudo apt-get update && sudo apt-get install -y redis-server lua-check
+      - name: Update the lockfiles
+        run: |
+          npm pkg set 'devDependencies.@effect/platform-node-shared=^4' 'devDependencies.@effect/sql-pglite=^4'
+          npm update --package-lock-only --ignore-scripts effect @effect/platform-node-shared @effect/sql-pglite @effect/vitest ioredis ioredis5
+          (cd effect3 && npm update --package-lock-only effect @effect/platform @effect/vitest)
+          cd test/clients/packages
+          npm pkg set 'dependencies.@effect/platform-node=^4' 'dependencies.@effect/platform-node-shared=^4'
+          npm update --package-lock-only
+      - run: git diff -- '*package-lock.json'
+      - run: .ci/run
