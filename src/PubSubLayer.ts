@@ -13,8 +13,8 @@ import * as Layer from "effect/Layer"
 import type { BackendError } from "./DlockError.js"
 import { outsideRequest } from "./internal/background.js"
 import { lazy } from "./internal/helpers.js"
-import type { Client, Connection } from "./internal/redis/driver/clients.js"
-import { asDeclared } from "./internal/redis/driver/clients.js"
+import type { Connection, SingleClient } from "./internal/redis/driver/clients.js"
+import { asDeclared, asIoredis } from "./internal/redis/driver/clients.js"
 import { checkClient } from "./internal/redis/driver/wrongClient.js"
 import { Sharing } from "./internal/service.js"
 import { Redis } from "./RedisLayer.js"
@@ -57,5 +57,5 @@ const onlyOne = "effect-dlock: the `RedisLayer.Redis` of this program cannot ope
  * @since 0.1.0
  * @category Layers
  */
-export const layerClient = (client: Client): Layer.Layer<PubSub> =>
-  Layer.effect(PubSub, Effect.as(checkClient("PubSubLayer", client), { client, owned: false }))
+export const layerClient = (client: SingleClient): Layer.Layer<PubSub> =>
+  Layer.effect(PubSub, Effect.as(checkClient("PubSubLayer", client), { client: asIoredis(client), owned: false }))

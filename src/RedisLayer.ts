@@ -18,8 +18,8 @@ import type { BackendError } from "./DlockError.js"
 import { outsideRequest } from "./internal/background.js"
 import type { Destination } from "./internal/redis/driver/address.js"
 import { destinationOf } from "./internal/redis/driver/address.js"
-import type { Client, ClientOptions, ClusterClient, Connection } from "./internal/redis/driver/clients.js"
-import { asDeclared } from "./internal/redis/driver/clients.js"
+import type { AnyClient, ClientOptions, Connection } from "./internal/redis/driver/clients.js"
+import { asDeclared, asIoredis } from "./internal/redis/driver/clients.js"
 import * as EffectService from "./internal/redis/driver/effectRedis.js"
 import * as Ioredis from "./internal/redis/driver/ioredis.js"
 import * as NodeRedis from "./internal/redis/driver/nodeRedis.js"
@@ -197,8 +197,8 @@ export const layerConfig = (
  * @since 0.1.0
  * @category Layers
  */
-export const layerClient = (client: Client | ClusterClient): Layer.Layer<Redis> =>
-  Layer.effect(Redis, Effect.map(checkClient("RedisLayer", client), () => Ioredis.lend(client)))
+export const layerClient = (client: AnyClient): Layer.Layer<Redis> =>
+  Layer.effect(Redis, Effect.map(checkClient("RedisLayer", client), () => Ioredis.lend(asIoredis(client))))
 
 /**
  * Uses your own client of node-redis (the package `redis`, 5 or 6) for one server. Connect it first. The library never

@@ -90,7 +90,8 @@ const bySync = () =>
 
 const inMemoryThenRedis = () =>
   `Effect.runPromise(Dlock.withLock(Effect.succeed("in memory"), "k").pipe(Effect.provide(Dlock.layerMemory)))
-    .then(console.log).then(() => Effect.runPromise(${locking()})).catch(({ message }) => console.log(message))`
+    .then(console.log).then(() => Effect.runPromise(${locking()}))
+    .then(console.log, ({ message }) => console.log(message))`
 
 const needsIoredis = /^in memory\neffect-dlock: this layer needs ioredis: npm install ioredis/
 

@@ -28,8 +28,8 @@ export interface SingleClient extends AnyClient {
   readonly stream: object
 }
 
-/** SAFETY: a fork has all the members of ioredis that the library uses. */
-export const asIoredis = (client: AnyClient): Client | ClusterClient => client as Client | ClusterClient
+/** SAFETY: a fork has all the members of ioredis that the library uses, and it checks `isCluster`. */
+export const asIoredis = (client: AnyClient): Client => client as Client
 
 /**
  * Excludes `replyMapping`, because the library reads replies in their default shape. Excludes `commandTimeout`, because

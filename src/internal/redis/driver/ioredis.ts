@@ -21,11 +21,18 @@ const withoutTimeout = { commandTimeout: undefined }
  */
 const withoutHandoff = { maintNotifications: "disabled" } as const
 
+/**
+ * With `node --frozen-intrinsics`, ioredis cannot create the error for a refused command, and drops the connection.
+ * Redis before 7.2 refuses the `CLIENT SETINFO` of the handshake, so the client would never become ready.
+ */
+const forFrozenErrors = () => Object.isFrozen(Error) ? { disableClientInfo: true } : {}
+
 /** Returns a function that creates clients with these options. */
 const creator = (own: ClientOptions): Effect.Effect<(defaults: ClientOptions) => Client> =>
   Effect.map(
     load,
-    ({ Redis }) => (defaults) => new Redis({ ...withoutHandoff, ...defaults, ...own, ...withoutTimeout })
+    ({ Redis }) => (defaults) =>
+      new Redis({ ...withoutHandoff, ...forFrozenErrors(), ...defaults, ...own, ...withoutTimeout })
   )
 
 /** Opens a connection to one server. */

@@ -5,6 +5,7 @@
  * `import` or `require` is directly inside a `try`.
  */
 import * as Effect from "effect/Effect"
+import * as Scheduler from "effect/Scheduler"
 import type { Redis } from "ioredis"
 // Importing `createRequire` by name would clash with the banner that ES module bundles need for ioredis.
 import * as NodeModule from "node:module"
@@ -58,16 +59,9 @@ const needsBanner =
   "effect-dlock: ioredis calls `require`, which this ES module bundle lacks. Bundle as CommonJS, or give esbuild " +
   "the banner: import { createRequire } from 'node:module'; const require = createRequire(import.meta.url);"
 
-/** Whether the fiber runs in `runSync`, which resumes a fiber that yields before any promise can settle. */
-const cannotWait: Effect.Effect<boolean> = Effect.suspend(() => {
-  let hasWaited = false
-  void Promise.resolve().then(() => hasWaited = true)
-  return Effect.map(Effect.yieldNow, () => !hasWaited)
-})
-
-/** Prefers `import`, which every bundler follows and test runners can mock. Only `runSync` needs `require`. */
-const find: Effect.Effect<Ioredis> = Effect.flatMap(cannotWait, (isSync) => {
-  const required = isSync ? requireBundled() ?? requireInstalled() : undefined
+/** Prefers `import`, which every bundler follows and test runners can mock. `runSync` cannot wait for it. */
+const find: Effect.Effect<Ioredis> = Effect.flatMap(Scheduler.Scheduler, ({ executionMode }) => {
+  const required = executionMode === "sync" ? requireBundled() ?? requireInstalled() : undefined
   return required === undefined ? Effect.promise(importIoredis) : Effect.succeed(required)
 })
 
