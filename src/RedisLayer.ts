@@ -229,7 +229,4 @@ export const layerEffectRedis = <E, R>(
   service: Effect.Effect<EffectRedis, E, R>,
   options: { readonly keyPrefix?: string | undefined } = {}
 ): Layer.Layer<Redis, E, R> =>
-  Layer.effect(
-    Redis,
-    Effect.map(Effect.flatMap(service, (redis) => outsideRequest(EffectService.lend(redis, options))), asDeclared)
-  )
+  Layer.effect(Redis, Effect.map(outsideRequest(EffectService.lend(service, options)), asDeclared))

@@ -10,6 +10,7 @@ import { randomUUID } from "node:crypto"
 import { setTimeout as sleep } from "node:timers/promises"
 import { renewalsMax } from "../../src/internal/engine/limits.js"
 import { decode } from "../../src/internal/redis/connection/subscriber.js"
+import * as Tags from "../../src/internal/redis/connection/tags.js"
 import type { LockKeys } from "../../src/internal/redis/lua/generated.js"
 import { acquire, finish, join, leave, refresh } from "../../src/internal/redis/lua/generated.js"
 import type { Script } from "../../src/internal/redis/script.js"
@@ -48,11 +49,13 @@ const connect = async (url: string) => {
     }
   }
   subscriber.on("message", (_channel: string, message: string) => hear(message))
-  for (const { lua } of [acquire, leave, refresh, join, finish]) await client.script("LOAD", lua)
+  for (const { lua } of [acquire, leave, refresh, join, finish]) await client.script("LOAD", Tags.wrap(lua))
   /** Returns the second part of the reply, which is the answer. */
   const send = async <In>(script: Script<In, ReadonlyArray<unknown>>, input: In): Promise<unknown> => {
     const keys = script.keys(input)
-    const reply: unknown = await client.evalsha(script.sha, keys.length, ...keys, ...script.args(input))
+    const tag = Tags.next()
+    const tagged: unknown = await client.evalsha(script.sha, keys.length, ...keys, ...script.args(input), tag)
+    const reply = Tags.has(tag, tagged) ? tagged[1] : undefined
     const said: unknown = typeof reply === "string" ? JSON.parse(reply) : reply
     return Array.isArray(said) ? said[1] : undefined
   }

@@ -1,6 +1,9 @@
 /** Generates TypeScript from the output of contract.mjs: types, decoders, the shared parts and the scripts. */
 import { createHash } from "node:crypto"
 
+/** The text that Redis gets, as `wrap` in src/internal/redis/connection/tags.ts makes it. */
+const asSent = (lua) => `return{table.remove(ARGV),(function()${lua}\nend)()}`
+
 const same = (value) => value
 
 /** `pack` and `unpack` convert a standalone argument. `inJson` converts a value inside a list. */
@@ -190,7 +193,7 @@ ${fields.map(({ name, type }, i) => `  const ${name} = ${readerOf(type)}(input[a
 ${interfaceOf(Input, params)}
 ${docOf(doc)}export const ${name} = Binding.script({
   name: "${name}",
-  sha: "${createHash("sha1").update(all.map(luaOf).join("\n")).digest("hex")}",
+  sha: "${createHash("sha1").update(asSent(all.map(luaOf).join("\n"))).digest("hex")}",
   parts: [
     ${all.map((part) => part.names ? `$${part.names[0]}` : partOf(part)).join(",\n    ")}
   ],

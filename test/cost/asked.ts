@@ -1,4 +1,5 @@
 /** Counts the requests that the library sent to a server, by purpose. */
+import { wrap } from "../../src/internal/redis/connection/tags.js"
 import * as Lua from "../../src/internal/redis/lua/generated.js"
 import type { Body } from "../support/redisSpy.js"
 import { watchCommands } from "../support/redisSpy.js"
@@ -10,7 +11,7 @@ const names = new Map(
   [
     ...[Lua.acquire, Lua.leave, Lua.refresh, Lua.lower, Lua.raise, Lua.look, Lua.run],
     ...[Lua.join, Lua.refreshFlights, Lua.finish, Lua.leaveFlight, Lua.fetch, Lua.refuse]
-  ].flatMap(({ lua, name, sha }) => [[sha, name], [asShown(lua), name]] as const)
+  ].flatMap(({ lua, name, sha }) => [[sha, name], [asShown(wrap(lua)), name]] as const)
 )
 
 /** The requests of a command: a call of run.lua has several. */

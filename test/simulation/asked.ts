@@ -12,6 +12,7 @@ import type {
   RefreshItem,
   Target
 } from "../../src/internal/port/store.js"
+import { wrap } from "../../src/internal/redis/connection/tags.js"
 import type { Script } from "../../src/internal/redis/script.js"
 import type { Reply } from "../support/lua/interpreter.js"
 import type { RedisKey } from "./backend.js"
@@ -214,15 +215,19 @@ interface Known {
   readonly parse?: Parser
 }
 
+/** The text that a library sends. Only the present one tags its requests (R52). */
+const textOf = (script: Script<any, unknown>): string =>
+  Object.values<unknown>(present.Lua).includes(script) ? wrap(script.lua) : script.lua
+
 /** The scripts of all versions, by hash and by text. */
 const byText = new Map<string, Known>([
   ...[released["4.1.0"], present].flatMap(({ Lua }) => [Lua.age, Lua.run, Lua.runFlights])
-    .flatMap((script): Array<[string, Known]> => [[script.sha, { script }], [script.lua, { script }]]),
+    .flatMap((script): Array<[string, Known]> => [[script.sha, { script }], [textOf(script), { script }]]),
   ...libraries.flatMap(({ Lua }) =>
     // SAFETY: the names of scripts are the keys of the parsers.
     (Object.keys(parsers) as Array<keyof typeof parsers>).flatMap((name): Array<[string, Known]> => {
       const known = { script: Lua[name], parse: parsers[name] }
-      return [[known.script.sha, known], [known.script.lua, known]]
+      return [[known.script.sha, known], [textOf(known.script), known]]
     })
   )
 ])
@@ -232,6 +237,10 @@ const knownOf = ([name, text]: ReadonlyArray<string>): Known | undefined =>
 
 /** The script that a command runs, by its hash or its text. */
 export const scriptOf = (command: ReadonlyArray<string>): Script<any, unknown> | undefined => knownOf(command)?.script
+
+/** Whether the last argument of the command is a tag (R52). */
+export const isTagged = (command: ReadonlyArray<string>): boolean =>
+  Object.values<unknown>(present.Lua).includes(scriptOf(command))
 
 const parsed = new WeakMap<ReadonlyArray<string>, Asked>()
 

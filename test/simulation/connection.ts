@@ -6,6 +6,7 @@
 import type { Client } from "../../src/internal/redis/driver/clients.js"
 import type { Reply } from "../support/lua/interpreter.js"
 import { isError } from "../support/lua/interpreter.js"
+import { isTagged } from "./asked.js"
 import { Pending } from "./pending.js"
 import type { Process } from "./process.js"
 import type { Server } from "./server.js"
@@ -20,7 +21,9 @@ class ReplyError extends Error {
 }
 
 interface Call {
+  /** Without the tag, which the server only returns. */
   readonly args: ReadonlyArray<string>
+  readonly tag: string | undefined
   /** The epoch in which the call was made. It can be sent again in a later epoch. */
   readonly epoch: number
   readonly reply: Pending<unknown>
@@ -48,6 +51,7 @@ export class Connection {
   isSilent = false
   /** Makes the outbox delay some answers, as it does on node-redis. */
   readonly writesLate: boolean
+  private lastReply: unknown
   private readonly unanswered = new Set<Call>()
   private readonly underWay = new Map<Item, Call>()
   private readonly handlers = new Map<string, Set<Handler>>()
@@ -99,7 +103,9 @@ export class Connection {
   readonly unsubscribe = (channel: string) => this.send("UNSUBSCRIBE", channel)
 
   private send(...args: ReadonlyArray<string | number>): Pending<unknown> {
-    const call: Call = { args: args.map(String), epoch: this.epoch, reply: new Pending() }
+    const texts = args.map(String)
+    const tag = isTagged(texts) ? texts.pop() : undefined
+    const call: Call = { args: texts, tag, epoch: this.epoch, reply: new Pending() }
     this.world.log(this.process.name, () => `sends ${this.world.server.describe(call.args)}`)
     this.unanswered.add(call)
     if (this.status === "ready") this.transmit(call)
@@ -126,9 +132,21 @@ export class Connection {
           this.world.log(this.process.name, () => `hears of ${server.describe(call.args)}${show(reply)}`)
           if (isError(reply)) {
             call.reply.settle({ ok: false, error: new ReplyError(reply.err) })
-          } else call.reply.settle({ ok: true, value: toValue(reply) })
+          } else call.reply.settle({ ok: true, value: this.valueFor(call, reply) })
         }))
     })
+  }
+
+  /** R52: a call with a tag sometimes gets the previous reply of the connection in place of its own. */
+  private valueFor({ tag }: Call, reply: Reply): unknown {
+    if (tag === undefined) return toValue(reply)
+    const { lastReply, world } = this
+    this.lastReply = [tag, toValue(reply)]
+    const { replyStray } = world.rates
+    if (lastReply === undefined || replyStray === 0 || !world.random.chance(replyStray)) return this.lastReply
+    world.count("stray replies")
+    world.log(this.process.name, () => "gets the previous reply instead")
+    return lastReply
   }
 
   /** Delivers a message from the server. `epoch` identifies the connection that the server believes is open. */

@@ -210,6 +210,7 @@ export const unleash = (world: World, hands: Hands): void => {
   if (random.chance(0.4)) world.rates.messageLost = random.pick([0.02, 0.2, 1])
   if (random.chance(0.4)) world.rates.messageDoubled = 0.2
   if (random.chance(0.4)) world.rates.messageLate = random.pick([0.1, 0.5])
+  if (world.seed % 5 === 0) world.rates.replyStray = 0.03
   if (random.chance(0.3)) world.lateTimers = 0.05
   world.hadLateTimers = world.lateTimers > 0
   world.log("", () => `troubles: ${kinds.join(", ")}; ${JSON.stringify(world.rates)}`)
@@ -229,7 +230,7 @@ export const unleash = (world: World, hands: Hands): void => {
 /** Ends all faults that do not end by themselves. */
 export const heal = (world: World): void => {
   const { server } = world
-  world.rates = { messageLost: 0, messageDoubled: 0, messageLate: 0 }
+  world.rates = { messageLost: 0, messageDoubled: 0, messageLate: 0, replyStray: 0 }
   world.lateTimers = 0
   server.refusesUntil = 0
   server.refusesOutcomesUntil = 0

@@ -34,6 +34,7 @@ describe("a simulated world", () => {
         "calls of scripts refused",
         "holds",
         "late copies",
+        "stray replies",
         "acquires too late",
         "messages lost",
         "messages doubled",

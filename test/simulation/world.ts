@@ -62,7 +62,7 @@ export class World extends Timeline {
   /** The world has no faults at all. */
   isCalm = false
   /** The probability of each fault per message. */
-  rates = { messageLost: 0, messageDoubled: 0, messageLate: 0 }
+  rates = { messageLost: 0, messageDoubled: 0, messageLate: 0, replyStray: 0 }
   /** One way. */
   latencyMillisMin = 0.05
   latencyMillisMax = 2

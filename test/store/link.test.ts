@@ -325,7 +325,10 @@ describe("a command without a connection", () => {
       for (const call of [before, after]) {
         const error = yield* failureOf(call)
         assert.deepInclude({ ...error }, { reason: "Unreachable", outcome: "NotApplied" })
-        assert.include(error.message, "ECONNREFUSED")
+        assert.include(error.message, "has given up reconnecting")
+        // Redis may be back by now, so the last error is only the cause.
+        assert.notInclude(error.message, "ECONNREFUSED")
+        assert.include(messageOf(Object(error.cause).cause), "ECONNREFUSED")
       }
     }))
 

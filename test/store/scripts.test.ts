@@ -4,6 +4,7 @@ import * as Effect from "effect/Effect"
 import { randomUUID } from "node:crypto"
 import * as fs from "node:fs"
 import { inject } from "vitest"
+import { wrap } from "../../src/internal/redis/connection/tags.js"
 import * as Lua from "../../src/internal/redis/lua/generated.js"
 import * as RedisStore from "../../src/internal/redis/redisStore.js"
 import { redis as ownServer } from "../support/redisServer.js"
@@ -35,7 +36,7 @@ describe("the scripts", () => {
     Effect.gen(function*() {
       const client = yield* openClient(url)
       for (const { lua, name, sha } of Object.values(Lua)) {
-        assert.strictEqual(yield* Effect.promise(() => client.script("LOAD", lua)), sha, name)
+        assert.strictEqual(yield* Effect.promise(() => client.script("LOAD", wrap(lua))), sha, name)
       }
     }))
 

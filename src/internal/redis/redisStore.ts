@@ -135,6 +135,7 @@ export const makeOn = (
     }
     const link = yield* Link.make(redis, commandTimeout, {
       database: Driver.databaseOf(redis.client),
+      prefix,
       onServer: Servers.watch(serverClock, onServer, () => subscriber.onServerChanged())
     })
     const runner = Runner.make(link, serverClock, yield* Effect.clockWith(Effect.succeed))

@@ -11,6 +11,7 @@ import { said } from "../port/errors.js"
 import type { Answer, Failed, LeaveItem, Left, Store, Stores, Target } from "../port/store.js"
 import { isRedirection } from "./connection/failure.js"
 import * as Link from "./connection/link.js"
+import * as Tags from "./connection/tags.js"
 import type { Connection } from "./driver/driver.js"
 
 /** How many replicas must confirm a lease before it counts, and how long they may take. */
@@ -22,7 +23,7 @@ export interface Replicas {
 /**
  * Gives replicas a write to confirm. It leaves no data. A full Redis accepts it, because it begins with a delete (R8).
  */
-const write = `redis.call("DEL", KEYS[1]) redis.call("HSET", KEYS[1], "", "") return redis.call("DEL", KEYS[1])`
+const write = `redis.call("DEL", KEYS[1]) redis.call("HSET", KEYS[1], "", "") redis.call("DEL", KEYS[1]) return ARGV[1]`
 
 /** A caller that waits until replicas have confirmed an answer. */
 interface Unconfirmed {
@@ -124,20 +125,22 @@ export class Confirmer {
   private ask(key: string): Effect.Effect<number, BackendError> {
     const { count, timeoutMillis } = this.replicas
     let sentIn: number | undefined
+    const tag = Tags.next()
     this.leaveIfStale()
     return this.link.exchange("confirm", () => ({
+      tag,
       send: (client) => {
         sentIn = this.link.epoch()
-        const written = client.eval(write, 1, key)
-        return Promise.all([client.call("wait", count, Math.ceil(timeoutMillis)), written]).then(
-          ([confirmed]) => Number(confirmed),
+        const written = client.eval(write, 1, key, tag)
+        // R52: the script returns the tag, and nothing can come between its reply and that of `WAIT`.
+        return Promise.all([written, client.call("wait", count, Math.ceil(timeoutMillis))]).catch(
           // After a rejection, the link would send the question again (R40).
-          (error) => this.link.isRefusedBy(error) ? undefined : Promise.reject(error)
+          (error) => this.link.isRefusedBy(error) ? [tag] : Promise.reject(error)
         )
       },
       receive: (confirmed) =>
         confirmed !== undefined && sentIn === this.link.epoch()
-          ? Effect.succeed(confirmed)
+          ? Effect.succeed(Number(confirmed))
           : Effect.fail(unconfirmed("confirm", said(elsewhere)))
     }), { isWanted: () => sentIn === undefined })
   }

@@ -16,6 +16,7 @@ import { answered } from "../telemetry.js"
 import * as Failures from "./connection/failure.js"
 import type { CallOptions, Exchange, Link } from "./connection/link.js"
 import * as Servers from "./connection/server.js"
+import * as Tags from "./connection/tags.js"
 import type { Client } from "./driver/driver.js"
 import { addressOf, scan as scanKeys } from "./driver/driver.js"
 
@@ -45,6 +46,7 @@ const fromDigits = (text: string): number => {
 export interface Script<in In, out Reply> {
   readonly name: string
   readonly lua: string
+  /** The hash of the text that is sent, which also returns the tag of the request (R52). */
   readonly sha: string
   readonly keys: (input: In) => Array<string>
   readonly args: (input: In) => Array<string | number>
@@ -198,16 +200,18 @@ const evaluateOn = (link: Link): Runner["evaluate"] => {
   /** By hash, the epoch in which the text was sent. */
   const sentIn = new Map<string, number>()
   return (script, encode, receive) => {
+    const tag = Tags.next()
     const sendText = (client: Client) => {
       sentIn.set(script.sha, link.epoch())
       const [keys, args] = encode()
-      return client.eval(script.lua, keys.length, ...keys, ...args)
+      return client.eval(Tags.wrap(script.lua), keys.length, ...keys, ...args, tag)
     }
     return {
+      tag,
       send: (client) => {
         if (sentIn.get(script.sha) !== link.epoch()) return sendText(client)
         const [keys, args] = encode()
-        return client.evalsha(script.sha, keys.length, ...keys, ...args)
+        return client.evalsha(script.sha, keys.length, ...keys, ...args, tag)
       },
       instead: (error) => {
         if (!(error instanceof Error && error.message.startsWith("NOSCRIPT"))) return undefined
@@ -225,13 +229,20 @@ const decodeScanned = lazy(() => Schema.decodeUnknownResult(Schema.Tuple([Schema
 
 /** Scans the keys of the server that `serverOf` selects, because a link can lead to several. */
 export const scanOn = (link: Link, serverOf: (client: Client) => Client): Runner["scan"] => (cursor, prefix) =>
-  link.exchange("list", () => ({
-    send: (client) => scanKeys(serverOf(client), { cursor, prefix, before: client.options.keyPrefix ?? "" }),
-    receive: (raw: unknown) => {
-      const scanned = decodeScanned()(raw)
-      return Result.isFailure(scanned) ? unreadable("list", "SCAN", raw) : Effect.succeed(scanned.success)
+  link.exchange("list", () => {
+    const tag = Tags.next()
+    return {
+      tag,
+      send: (client) => {
+        const [server, before] = [serverOf(client), client.options.keyPrefix ?? ""]
+        return Tags.behind(server, tag, scanKeys(server, { cursor, prefix, before }))
+      },
+      receive: (raw: unknown) => {
+        const scanned = decodeScanned()(raw)
+        return Result.isFailure(scanned) ? unreadable("list", "SCAN", raw) : Effect.succeed(scanned.success)
+      }
     }
-  }))
+  })
 
 /** Redis does not answer this command in that way, so it is unknown whether the command has run. */
 const unreadable = (operation: string, command: string, reply: unknown): Effect.Effect<never, BackendError> =>

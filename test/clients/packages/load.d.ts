@@ -7,8 +7,12 @@ export type Client = Parameters<typeof RedisLayer.layerNodeRedis>[0]
 
 export interface Options {
   readonly url: string
+  readonly keyPrefix?: string
   readonly pingInterval?: number
-  readonly socket?: { readonly socketTimeout?: number; readonly reconnectStrategy?: (retries: number) => number }
+  readonly socket?: {
+    readonly socketTimeout?: number
+    readonly reconnectStrategy?: (retries: number) => number | false
+  }
 }
 
 interface NodeRedis {
@@ -23,7 +27,11 @@ export interface Redis {
 interface Packages {
   readonly "redis": NodeRedis
   readonly "redis5": NodeRedis
-  readonly "@effect/platform-node/NodeRedis": { readonly layer: (options: Options) => Layer.Layer<Redis, unknown> }
+  readonly "redis5.0": NodeRedis
+  readonly "@effect/platform-node/NodeRedis": {
+    readonly layer: (options: Options) => Layer.Layer<Redis, unknown>
+    readonly NodeRedis: Effect.Effect<{ readonly client: Client }, never, Redis>
+  }
   readonly "effect/persistence/Redis": {
     readonly Redis: Effect.Effect<Effect.Success<Parameters<typeof RedisLayer.layerEffectRedis>[0]>, never, Redis>
   }

@@ -1,9 +1,10 @@
 /**
- * Decides when a connection may be used: it leads to a primary (R40) and is in its database.
+ * Decides when a connection may be used: it leads to a primary (R40), is in its database (R53), and its replies match
+ * their commands (R52).
  *
  *   Opening --ready and identified--> Open --closed--> Opening
  *   Opening --closed or refused--> Away --ready and identified--> Open
- *   Open --not a primary, or in another database--> Away
+ *   Open --not a primary, in another database, or out of step--> Away
  *
  * Only `become` assigns a state.
  */
@@ -12,14 +13,16 @@ import type * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import { monotonic } from "../../engine/agenda.js"
-import { said } from "../../port/errors.js"
+import { messageOf, said } from "../../port/errors.js"
 import { metrics } from "../../telemetry.js"
 import type { Client, Connection, Purpose } from "../driver/driver.js"
 import * as Driver from "../driver/driver.js"
+import * as Distrust from "./distrust.js"
 import type { Failure } from "./failure.js"
 import * as Failures from "./failure.js"
 import type { Server } from "./server.js"
 import * as Servers from "./server.js"
+import * as Tags from "./tags.js"
 
 /**
  * `lost`: why the previous connection closed. `Away`: the last attempt to connect failed, or the server or the database
@@ -37,7 +40,10 @@ export interface Options {
   readonly commandTimeout: Duration.Duration
   /** The database that commands must run in. Undefined if the gate does not check it, as for messages. */
   readonly database: number | undefined
+  /** The beginning of the keys that the ACL allows. Undefined if the data behind the connection does not matter. */
+  readonly prefix: string | undefined
   readonly clock: Clock.Clock
+  readonly warn: (words: string) => void
   /** A connection is established and its handshake begins. The link limits how long the handshake may take. */
   readonly onConnect: (at: number) => void
   /**
@@ -74,6 +80,12 @@ export class Gate {
   isProven = false
   /** False while this connection has replaced a silent one and has not answered a command yet. */
   mayBeReplaced = true
+  /** Whether this connection of a caller's ioredis client has given a command the reply to another one. */
+  isOutOfStep = false
+  /** The warnings since the gate was last open, so that a repeated failure is logged once. */
+  private readonly warned = new Set<string>()
+  /** Why the gate has last destroyed a connection that was in use. */
+  private leftBecause: string | undefined
   /** The driver's socket when the connection became ready. */
   stream: Client["stream"] | undefined
   /** The socket that the gate destroyed, until the driver reports that it has closed. */
@@ -143,22 +155,74 @@ export class Gate {
    * anyway.
    */
   identify(onServer: NonNullable<Options["onServer"]>): void {
-    const { client, options: { clock, connection } } = this
+    const { client, options: { clock, connection, prefix } } = this
     const askedAt = monotonic(clock)
     const settle = this.hold()
-    const learn = (server: Server | undefined): void =>
+    const learn = (server: Server | undefined, unproven?: Failure): void =>
       settle(() => {
+        if (unproven !== undefined) {
+          this.warn(`Cannot use Redis: ${messageOf(unproven.cause)}`)
+          this.destroy(unproven)
+          return false
+        }
         this.isUp = true
         this.server = server
         if (connection.owned && !connection.isNode && server?.isReplica) {
           this.leaveServer(said("READONLY it is a replica"))
           return false
         }
+        if (prefix !== undefined && client.isReplaced === true) this.logReplacement()
         onServer(server, askedAt, monotonic(clock))
         this.enter()
         return true
       })
-    client.info().then((info: unknown) => learn(Servers.read(info)), () => learn(undefined))
+    const identity = client.info().then(Servers.read, () => undefined)
+    if (client.home === undefined || prefix === undefined) return void identity.then(learn)
+    Promise.all([identity, client.home.check(prefix, identity)]).then((found) => learn(...found))
+  }
+
+  private logReplacement(): void {
+    const why = this.leftBecause ?? "the previous one could not be used"
+    this.leftBecause = undefined
+    this.warn(`Uses a new connection to Redis at ${Driver.addressOf(this.client)} in place of your client's: ${why}`)
+  }
+
+  private warn(words: string): void {
+    if (!this.warned.has(words)) this.options.warn(words)
+    this.warned.add(words)
+  }
+
+  /**
+   * R52: a command has got the reply to another one. Destroys the connection, or stops using it if it belongs to a
+   * caller's ioredis client.
+   */
+  distrust(): void {
+    // An earlier reply may have closed the gate already.
+    if (!this.isUp || this.isOutOfStep) return
+    const failure = Distrust.outOfStep(this.client)
+    if (this.options.connection.owned) {
+      this.options.connection.opener?.onDetour()
+      this.lastError = said("its replies did not match their commands")
+      this.warn(`Leaves a connection to Redis at ${Driver.addressOf(this.client)}: ${this.lastError.message}`)
+      return this.destroy(undefined, this.lastError)
+    }
+    this.isOutOfStep = true
+    this.warn(`Cannot use Redis: ${failure.cause.message}`)
+    this.turnAway(failure)
+  }
+
+  /** Opens the gate again if the connection returns a new tag. It may have been a single reply that was changed. */
+  private testStep(): void {
+    const tag = Tags.next()
+    const settle = this.hold()
+    const learn = (reply: unknown): void =>
+      settle(() => {
+        this.isOutOfStep = reply !== tag
+        if (!this.isOutOfStep) this.enter()
+        else this.options.onMisled(Distrust.outOfStep(this.client), Infinity)
+        return true
+      })
+    this.client.call("ping", tag).then(learn, learn)
   }
 
   /**
@@ -193,6 +257,8 @@ export class Gate {
     if (!connection.owned || !this.isUp) return
     this.isUp = false
     this.openedAt = Infinity
+    this.leftBecause = error.message
+    client.home?.unbind()
     connection.opener?.onDetour()
     this.turnAway(Failures.cannotConnect(client, error, true))
     client.stream?.destroy(error)
@@ -206,7 +272,8 @@ export class Gate {
   readonly enter = (): void => {
     const { database } = this.options
     if (!this.isUp || this.held !== undefined || this.state._tag === "Open" && !this.isElsewhere()) return
-    if (database === undefined || database === 0 || this.isElsewhere()) this.arrive()
+    if (this.isOutOfStep) this.testStep()
+    else if (database === undefined || database === 0 || this.isElsewhere()) this.arrive()
     else this.select(database)
   }
 
@@ -220,6 +287,7 @@ export class Gate {
     if (database !== undefined && this.isElsewhere()) {
       return this.turnAway(Failures.elsewhere(database, Driver.databaseOf(this.client)))
     }
+    this.warned.clear()
     this.become({ _tag: "Open" })
     this.options.connection.opener?.onOpen()
     onOpen()
@@ -263,6 +331,7 @@ export class Gate {
     this.openedAt = Infinity
     this.isUp = false
     this.isProven = false
+    this.isOutOfStep = false
     this.lastError = undefined
     this.held = undefined
     if (this.state._tag === "Open") this.become({ _tag: "Opening", lost: Failures.lost(client, lastError) })
@@ -273,8 +342,11 @@ export class Gate {
 
   readonly onEnd = (): void => {
     const { client, lastError, state } = this
-    if (state._tag === "Away") return this.turnAway(state.failure)
-    this.turnAway(lastError === undefined ? Failures.ended(client) : Failures.cannotConnect(client, lastError, false))
+    const last = state._tag === "Away" ? state.failure : state._tag === "Opening" ? state.lost : undefined
+    // A refusal, such as that of a wrong password, stays true.
+    if (last?.reason === "Refused") return this.turnAway(last)
+    const why = lastError ?? last?.cause
+    this.turnAway(why === undefined ? Failures.ended(client) : Distrust.gaveUp(client, why))
   }
 
   readonly onError = (error: Error): void => {
@@ -315,6 +387,7 @@ export class Gate {
   private destroy(failure: Failure | undefined, why?: Error): void {
     const { stream } = this.client
     this.dead = stream
+    if (this.isUp) this.leftBecause = why?.message ?? "it did not answer within `commandTimeout`"
     // Closes the gate now, not when the driver reports it, so that later commands use the new connection.
     this.close(failure)
     stream?.destroy(why)

@@ -5,6 +5,8 @@ export interface Server {
   readonly run: string
   /** Identifies the server process and the history of its data. Changes with a restart and with a promotion. */
   readonly id: string
+  /** The replication IDs of its data: the present one, and the one from before its last promotion. */
+  readonly histories: ReadonlyArray<string>
   readonly isReplica: boolean
   /** Whether the server belongs to a cluster. */
   readonly isClustered: boolean
@@ -27,6 +29,8 @@ export const read = (info: unknown): Server | undefined => {
   return {
     run,
     id: `${run} ${field("master_replid") ?? ""}`,
+    // An ID of zeros stands for none.
+    histories: [field("master_replid"), field("master_replid2")].flatMap((id) => id && /[^0]/.test(id) ? [id] : []),
     isReplica: field("role") === "slave",
     isClustered: field("redis_mode") === "cluster" || field("server_mode") === "cluster",
     millis: micros > 0 ? Math.floor(micros / 1_000) : undefined,
@@ -34,6 +38,11 @@ export const read = (info: unknown): Server | undefined => {
     evictsBy: policy === "noeviction" || Number(field("maxmemory") ?? 0) === 0 ? undefined : policy
   }
 }
+
+/** Whether `server` is the same process as `former`, or has replicated its data. False if either is unknown. */
+export const hasDataOf = (former: Server | undefined, server: Server | undefined): boolean =>
+  former !== undefined && server !== undefined &&
+  (server.run === former.run || server.histories.some((id) => former.histories.includes(id)))
 
 /**
  * Returns a function to call each time a connection has asked which server it leads to. If that is another server than

@@ -7,6 +7,7 @@
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import type { BackendError } from "../../../DlockError.js"
+import type { Home } from "../connection/home.js"
 
 /** The socket of one connection. Each connection of a client has another object. */
 export interface Socket {
@@ -52,6 +53,10 @@ export interface Client {
   readonly forgets?: boolean
   /** Whether the client writes its commands only after the current turn of the event loop. */
   readonly writesLate?: boolean
+  /** Where the locks are, if the library may replace the connection of a caller (R53). */
+  readonly home?: Home | undefined
+  /** Whether commands go to such a replacement. */
+  readonly isReplaced?: boolean
   /** What to do if the client is closed. */
   readonly hint?: string
   readonly connect: () => Promise<unknown>

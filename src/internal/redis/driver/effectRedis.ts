@@ -4,22 +4,27 @@
  *
  * - If a command fails without an answer from the server, its connection was lost. The library asks until the server
  *   answers again, and then asks which server it is (R40, R41).
- * - If a connection is dead, the library reserves another one.
+ * - If a connection is dead or closed for good, the library reserves another one (R53).
  * - The process sends a message to itself to check that messages arrive.
  */
 import * as Edition from "#edition"
+import * as Context from "effect/Context"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
+import * as Option from "effect/Option"
 import * as Queue from "effect/Queue"
 import * as Scope from "effect/Scope"
 import { currentFiber } from "../../helpers.js"
 import { said } from "../../port/errors.js"
 import * as Failures from "../connection/failure.js"
-import type { Connection } from "./driver.js"
+import type { Borrower } from "../connection/home.js"
+import { Home } from "../connection/home.js"
+import type { Connection, Place } from "./driver.js"
 import { Adapter } from "./driver.js"
 import { pauseBefore } from "./opening.js"
 import type { EffectRedis } from "./otherClients.js"
+import { mistakeIn } from "./otherClients.js"
 
 /** Returns the error of the underlying client, which the service wraps. */
 const unwrap = (error: unknown): Error => {
@@ -32,21 +37,38 @@ const answersWithin = "2 seconds"
 
 const unanswered = said(`it did not answer within ${answersWithin}`)
 
-class Commands extends Adapter {
-  readonly options = {}
+/** Whether the error is that of a node-redis client that does not connect again. */
+const hasGivenUp = (error: Error): boolean => error.message === "The client is closed"
+
+const givenUp = said("the client of the service has given up reconnecting, or has been closed")
+
+class Commands extends Adapter implements Borrower {
   status = "ready"
   stream = this.newSocket()
   /** The service, or a connection that it has reserved because its own connection was dead. */
   private sender: Pick<EffectRedis, "send">
   private reserved: Scope.Closeable | undefined
+  /** Whether the library has selected a database on the reserved connection. */
+  private hasMoved = false
+  home: Home = new Home(this)
 
   constructor(
     readonly service: EffectRedis,
+    readonly options: Place,
     readonly start: Edition.Start<never>,
     readonly random: () => number
   ) {
     super()
     this.sender = service
+  }
+
+  get isReplaced(): boolean {
+    return this.reserved !== undefined
+  }
+
+  moveTo(database: number): Promise<unknown> {
+    this.hasMoved = true
+    return this.send("SELECT", [String(database)])
   }
 
   protected send(command: string, args: ReadonlyArray<string>): Promise<unknown> {
@@ -57,7 +79,10 @@ class Commands extends Adapter {
           onSuccess: resolve,
           onFailure: (failure) => {
             const error = unwrap(failure)
-            if (stream === this.stream && !Failures.isRefusal(error)) this.lose(error, this.reserved !== undefined)
+            if (stream === this.stream && this.status === "ready" && !Failures.isRefusal(error)) {
+              this.home.unbind()
+              this.lose(error, this.isReplaced)
+            }
             reject(error)
           }
         }))
@@ -70,30 +95,37 @@ class Commands extends Adapter {
   }
 
   /** The service replaces a lost connection by itself, but not a dead or a reserved one. */
-  private lose(error: Error | undefined, reserves: boolean): void {
+  private lose(error: Error | undefined, isDead: boolean): void {
     if (this.status !== "ready") return
     this.status = "reconnecting"
+    const { attempt, goesBack } = this.home.leave()
     this.leave()
-    this.reportAway(error, reserves)
-    this.start(this.untilBack(1, reserves))
+    this.reportAway(error, isDead)
+    this.start(this.untilBack(attempt, isDead && !goesBack))
   }
 
   private reportAway(error: Error | undefined, isDead: boolean): void {
-    if (error !== undefined) this.emit("error", error)
+    if (error !== undefined) this.emit("error", hasGivenUp(error) ? givenUp : error)
     this.emit("close")
     if (isDead) this.abandon(error)
   }
 
   /** Returns the reserved connection to the service. */
   private leave(): void {
-    const { reserved } = this
+    const { hasMoved, reserved, sender } = this
     this.sender = this.service
     this.reserved = undefined
-    if (reserved !== undefined) this.start(Scope.close(reserved, Exit.void))
+    this.hasMoved = false
+    if (reserved === undefined) return
+    // The program must not get a connection in another database from the pool. The pool drops a connection on which a
+    // command has failed or is still unanswered, and this command always fails.
+    if (hasMoved) this.start(Effect.ignore(sender.send("SELECT", "-1")))
+    this.start(Scope.close(reserved, Exit.void))
   }
 
   protected override detach(): void {
     this.leave()
+    this.home = new Home(this)
   }
 
   private readonly reserve = Effect.suspend(() =>
@@ -127,7 +159,8 @@ class Commands extends Adapter {
         onFailure: (failure) => {
           const error = unwrap(failure)
           if (Failures.isRefusal(error) || !this.hasHandlers()) return back
-          const isDead = reserves || failure === unanswered
+          const isDead = reserves || failure === unanswered || hasGivenUp(error)
+          if (!reserves && failure !== unanswered) this.home.unbind()
           this.reportAway(error, isDead)
           return this.untilBack(attempt + 1, isDead)
         }
@@ -259,23 +292,49 @@ class MessageClient extends Adapter {
   }
 }
 
-/** The adapter of each service. All layers on a service share it, and so are in one realm. */
-const adapted = new WeakMap<EffectRedis, Commands>()
+/** The adapters of each service, by key prefix. Layers that share an adapter are in one realm. */
+const adapted = new WeakMap<EffectRedis, Map<string, Commands>>()
 
-export const lend = (
-  service: EffectRedis,
-  _options: { readonly keyPrefix?: string | undefined } = {}
-): Effect.Effect<Connection> =>
-  Effect.map(currentFiber, (fiber) => {
-    const found = adapted.get(service) ??
-      new Commands(service, Edition.starter<never>(fiber), Edition.randomOf(fiber))
-    adapted.set(service, found)
+/** The two services that `NodeRedis.layer` provides. They are named by their keys, because both are optional. */
+class Redis extends Context.Service<Redis, EffectRedis>()("effect/persistence/Redis") {}
+class NodeRedis extends Context.Service<NodeRedis, {
+  readonly client?: { readonly options?: { readonly keyPrefix?: string | Buffer } }
+}>()("@effect/platform-node/NodeRedis") {}
+
+/** The service neither applies nor reveals the `keyPrefix` of its client, but `NodeRedis.layer` provides that client. */
+const keyPrefixOf = (service: EffectRedis): Effect.Effect<string> =>
+  Effect.zipWith(
+    Effect.serviceOption(Redis),
+    Effect.serviceOption(NodeRedis),
+    (provided, beside) =>
+      Option.getOrUndefined(provided) === service
+        ? String(Option.getOrUndefined(beside)?.client?.options?.keyPrefix ?? "")
+        : ""
+  )
+
+export const lend = <E, R>(
+  get: Effect.Effect<EffectRedis, E, R>,
+  options: { readonly keyPrefix?: string | undefined } = {}
+): Effect.Effect<Connection, E, R> =>
+  Effect.gen(function*() {
+    const service: EffectRedis = Effect.isEffect(get) ? yield* get : get
+    const mistake = mistakeIn("layerEffectRedis", service)
+    if (mistake !== undefined) return yield* Effect.die(mistake)
+    const keyPrefix = options.keyPrefix ?? (yield* keyPrefixOf(service))
+    if (typeof keyPrefix !== "string") return yield* Effect.die(new TypeError(noString))
+    const fiber = yield* currentFiber
+    const all = adapted.get(service) ?? new Map<string, Commands>()
+    const found = all.get(keyPrefix) ??
+      new Commands(service, { keyPrefix }, Edition.starter<never>(fiber), Edition.randomOf(fiber))
+    adapted.set(service, all.set(keyPrefix, found))
     return {
       client: found,
       owned: true,
       openAnother: (purpose) => purpose === "messages" ? listen(service) : Effect.die(new TypeError(noReplicas))
-    }
+    } satisfies Connection
   })
+
+const noString = "effect-dlock: option `keyPrefix` must be a string"
 
 const noReplicas = "effect-dlock: option `replicas` does not work with `RedisLayer.layerEffectRedis`. Use " +
   "`RedisLayer.layerNodeRedis` or `RedisLayer.layer`"

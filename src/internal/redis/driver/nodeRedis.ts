@@ -2,14 +2,27 @@
 import * as Edition from "#edition"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
+import { detached } from "../../background.js"
 import { currentFiber } from "../../helpers.js"
+import type { Borrower } from "../connection/home.js"
+import { Home } from "../connection/home.js"
 import type { Connection, Place, Socket } from "./driver.js"
 import { Adapter } from "./driver.js"
 import { logStateChanges, pauseBefore, untilServed } from "./opening.js"
 import type { NodeRedisClient } from "./otherClients.js"
+import { mistakeIn } from "./otherClients.js"
 
-/** Requests replies in their default form, whatever the program has set for its own commands. */
-const plain = { typeMapping: {}, timeout: undefined, abortSignal: undefined }
+/** The type of a bulk string in the protocol of Redis. */
+const bulkString = "$".charCodeAt(0)
+
+/**
+ * Overrides what the program has set for its own commands. Requests strings as bytes, because node-redis before 5.9
+ * decodes each chunk of a string by itself, which destroys a character that spans two chunks.
+ */
+const plain = { typeMapping: { [bulkString]: Buffer }, timeout: undefined, abortSignal: undefined }
+
+const decode = (reply: unknown): unknown =>
+  Buffer.isBuffer(reply) ? reply.toString() : Array.isArray(reply) ? reply.map(decode) : reply
 
 const placeOf = ({ options }: NodeRedisClient): Place => {
   const { host = "localhost", path, port = 6379, tls }: Place = options?.socket ?? {}
@@ -21,29 +34,51 @@ const placeOf = ({ options }: NodeRedisClient): Place => {
  * Adapts a client. node-redis has no event for a closed connection. It emits `error`, and the client is then not ready.
  * It subscribes again by itself before it is ready.
  */
-export class NodeRedis extends Adapter {
+export class NodeRedis extends Adapter implements Borrower {
   readonly hint = "Call its method `connect` first"
   readonly options: Place
   /** A new object for each connection. */
   stream: Socket
   private isConnected = false
   private isEnded = false
+  home: Home | undefined
+  /** Runs between two connections. */
+  private pause: ReturnType<typeof setTimeout> | undefined
 
   private raw: NodeRedisClient
+  /** The same client, unless it is the caller's. */
+  private own: Duplicate | undefined
 
   constructor(
-    /** Creates a client with the same options. */
-    private readonly duplicate: () => NodeRedisClient,
-    /** A caller's client. The adapter uses it as long as it answers, and never closes it. */
-    private readonly lent?: NodeRedisClient
+    /** A caller's client. The adapter never closes it. */
+    private readonly callers: NodeRedisClient,
+    private readonly random: () => number,
+    /** Whether the adapter uses that client as long as it answers. Otherwise it uses only duplicates. */
+    private readonly borrows: boolean
   ) {
     super()
-    this.raw = lent ?? duplicate()
-    this.options = placeOf(this.raw)
+    this.raw = borrows ? callers : this.newDuplicate()
+    this.home = borrows ? new Home(this) : undefined
+    this.options = placeOf(callers)
     this.stream = this.newSocket()
   }
 
+  /** Such a client never stops reconnecting. */
+  private newDuplicate(): NodeRedisClient {
+    this.own = duplicate(this.callers, (retries) => pauseBefore(retries + 1, this.random()))
+    return this.own.client
+  }
+
+  get isReplaced(): boolean {
+    return this.borrows && this.raw !== this.callers
+  }
+
+  moveTo(database: number): Promise<unknown> {
+    return this.untilAbandoned(this.raw.select(database))
+  }
+
   get status(): string {
+    if (this.pause !== undefined) return "reconnecting"
     if (this.raw.isReady) return "ready"
     if (!this.raw.isOpen) return "end"
     return this.isConnected ? "connect" : "connecting"
@@ -69,6 +104,7 @@ export class NodeRedis extends Adapter {
 
   private readonly onClose = () => {
     this.isConnected = false
+    this.home?.unbind()
     this.emit("close")
     this.emit(this.raw.isOpen ? "reconnecting" : "end")
   }
@@ -82,17 +118,18 @@ export class NodeRedis extends Adapter {
   /** Runs when the last layer has closed. The next layer starts with the caller's client again. */
   protected override detach(): void {
     this.close()
-    this.raw = this.lent ?? this.raw
+    if (!this.borrows) return
+    this.raw = this.callers
+    this.home = new Home(this)
   }
 
   /** Stops using the client, and destroys it unless it belongs to the caller. */
   close(): void {
-    const { lent, listeners, raw } = this
+    const { listeners, own, raw } = this
     for (const [event, listener] of Object.entries(listeners)) raw.off(event, listener)
-    if (raw === lent) return
-    // Without a listener, an error would end the process.
-    raw.on("error", () => {})
-    if (raw.isOpen) raw.destroy()
+    clearTimeout(this.pause)
+    this.pause = this.own = undefined
+    own?.destroy()
   }
 
   end(): void {
@@ -105,14 +142,28 @@ export class NodeRedis extends Adapter {
    * `socketTimeout` of node-redis does not detect a dead connection while commands are written to it.
    */
   protected replace(why: Error | undefined): void {
-    if (this.isEnded || !this.hasHandlers()) return
+    // Several layers can destroy the same connection.
+    if (this.isEnded || !this.hasHandlers() || this.pause !== undefined) return
+    const { attempt, goesBack } = this.home?.leave() ?? { attempt: 1, goesBack: false }
     this.close()
-    this.raw = this.duplicate()
-    this.attach()
+    this.pause = detached(() => setTimeout(() => this.goOn(goesBack), pauseBefore(attempt, this.random())))
+    this.isConnected = false
     if (why !== undefined) this.emit("error", why)
-    this.connect()
-    this.onClose()
+    this.emit("close")
+    this.emit("reconnecting")
     this.abandon(why)
+  }
+
+  private goOn(goesBack: boolean): void {
+    this.pause = undefined
+    this.raw = goesBack ? this.callers : this.newDuplicate()
+    this.attach()
+    if (!goesBack) this.connect()
+    else if (!this.raw.isReady) this.onClose()
+    else {
+      this.onConnect()
+      this.onReady()
+    }
   }
 
   connect(): Promise<unknown> {
@@ -121,7 +172,7 @@ export class NodeRedis extends Adapter {
   }
 
   protected send(command: string, args: ReadonlyArray<string>): Promise<unknown> {
-    return this.untilAbandoned(this.raw.sendCommand([command, ...args], plain))
+    return this.untilAbandoned(this.raw.sendCommand([command, ...args], plain).then(decode))
   }
 
   private readonly onMessage = (message: string, channel: string) => this.emit("message", channel, message)
@@ -135,15 +186,21 @@ export class NodeRedis extends Adapter {
   }
 }
 
-/** Creates a client with the options of the given one. */
-const duplicate = (
-  client: NodeRedisClient,
-  reconnectStrategy: false | ((retries: number) => number)
-): NodeRedisClient =>
-  client.duplicate({
+interface Duplicate {
+  readonly client: NodeRedisClient
+  readonly destroy: () => void
+}
+
+/** Creates a client with the options of the given one. `pause` returns false to stop reconnecting. */
+const duplicate = (of: NodeRedisClient, pause: (retries: number) => number | false): Duplicate => {
+  // Before 6.4, `destroy` misses a socket that is still connecting, which then keeps the process alive.
+  const closing = new AbortController()
+  const { signal } = closing
+  const client = of.duplicate({
     socket: {
-      ...client.options?.socket ?? {},
-      reconnectStrategy,
+      ...of.options?.socket ?? {},
+      signal,
+      reconnectStrategy: (retries: number) => !signal.aborted && pause(retries),
       // A subscriber can be silent for a long time. The library detects dead connections itself.
       socketTimeout: undefined
     },
@@ -152,22 +209,22 @@ const duplicate = (
     clientSideCache: undefined,
     disableOfflineQueue: false
   })
-
-/** Returns a function that creates such clients. They never stop reconnecting. */
-const duplicatesOf = (client: NodeRedisClient, random: () => number) => () =>
-  duplicate(client, (retries) => pauseBefore(retries + 1, random()))
+  // Without a listener, an error would end the process.
+  client.on("error", () => {})
+  const destroy = () => {
+    if (client.isOpen) client.destroy()
+    closing.abort()
+  }
+  return { client, destroy }
+}
 
 /** Succeeds when the server has answered on a new connection. Tries to connect only once, and closes the connection. */
-const reach = (client: NodeRedisClient): Effect.Effect<void, unknown> =>
+const reach = (of: NodeRedisClient): Effect.Effect<void, unknown> =>
   Effect.tryPromise((signal) => {
-    const another = duplicate(client, false)
-    const close = () => {
-      if (another.isOpen) another.destroy()
-    }
-    another.on("error", () => {})
-    signal.addEventListener("abort", close)
-    const evaluate = (lua: string) => another.sendCommand(["EVAL", lua, "0"], plain)
-    return another.connect().then(() => untilServed(evaluate)).finally(close)
+    const { client, destroy } = duplicate(of, () => false)
+    signal.addEventListener("abort", destroy)
+    const evaluate = (lua: string) => client.sendCommand(["EVAL", lua, "0"], plain)
+    return client.connect().then(() => untilServed(evaluate)).finally(destroy)
   })
 
 /**
@@ -176,14 +233,12 @@ const reach = (client: NodeRedisClient): Effect.Effect<void, unknown> =>
  */
 const adapted = new WeakMap<NodeRedisClient, NodeRedis>()
 
-const needsOne = "effect-dlock: `RedisLayer.layerNodeRedis` needs a client of `createClient`. For a cluster or " +
-  "Sentinel use `RedisLayer.layerCluster` or `RedisLayer.layerSentinel`, which need ioredis"
-
 /** Uses a caller's client. If its connection is dead, the library opens one of its own. */
 export const lend = (client: NodeRedisClient): Effect.Effect<Connection> =>
   Effect.flatMap(currentFiber, (fiber) => {
-    if (!("select" in client)) return Effect.die(new TypeError(needsOne))
-    const found = adapted.get(client) ?? new NodeRedis(duplicatesOf(client, Edition.randomOf(fiber)), client)
+    const mistake = mistakeIn("layerNodeRedis", client)
+    if (mistake !== undefined) return Effect.die(mistake)
+    const found = adapted.get(client) ?? new NodeRedis(client, Edition.randomOf(fiber), true)
     adapted.set(client, found)
     return Effect.succeed({
       client: found,
@@ -198,7 +253,7 @@ const openDuplicate = (client: NodeRedisClient, name: string): Effect.Effect<Con
   Effect.flatMap(currentFiber, (fiber) =>
     Effect.map(
       Effect.acquireRelease(
-        Effect.sync(() => new NodeRedis(duplicatesOf(client, Edition.randomOf(fiber)))),
+        Effect.sync(() => new NodeRedis(client, Edition.randomOf(fiber), false)),
         (own) => Effect.sync(() => own.end())
       ),
       (own) => {

@@ -1550,7 +1550,7 @@ export interface AcquireInput {
 /** Grants all claims or none. With `wait`, which needs a single claim, it queues a token that cannot be granted. A known token is answered like a renewal, so a copy of the command changes nothing. From `notAfter` on it refuses (R3). */
 export const acquire = Binding.script({
   name: "acquire",
-  sha: "5d85cd2c06e71b7910ebf10e2b107d1947b646fd",
+  sha: "b6d1713d63fd3e8872373deeba0cbfa3e21432d6",
   parts: [
     $call,
     $stamp,
@@ -1773,7 +1773,7 @@ export interface AgeInput {
 /** Notes how long a process has watched this server, unless another process has watched it for longer. Returns the note. */
 export const age = Binding.script({
   name: "age",
-  sha: "dccd3e9d99bda05f4ad80684ac9f9a66d30e736f",
+  sha: "cc5af7c141072a72f40ae1b14bca9c80d836a562",
   parts: [
     $call,
     $stamp,
@@ -1816,7 +1816,7 @@ export interface DropKeptInput {
 /** Deletes the cached outcome, and prevents the present run from caching one, because it may have begun before the data changed. The followers of that run still get its outcome. */
 export const dropKept = Binding.script({
   name: "dropKept",
-  sha: "42ba0c0a4281d7039529641255c8da47c6742334",
+  sha: "8a17772553f0856aebd1a6861735f29cbc8d3eb6",
   parts: [
     $call,
     $stamp,
@@ -1844,7 +1844,7 @@ export interface FetchInput {
 /** Reads the outcome for a token that has followed, of any size. Changes nothing. */
 export const fetch = Binding.script({
   name: "fetch",
-  sha: "0bf9b4534e6650f3f0824fbebc44997509b15e84",
+  sha: "798fc46ca1bf4436cf5419ac76cf732f1876ecc0",
   parts: [
     $call,
     $stamp,
@@ -1879,7 +1879,7 @@ export interface FinishInput {
 /** Ends the flight, and notifies the followers, which can read the payload for a while. A copy finds the mark of the first command, and has the same answer (R33). */
 export const finish = Binding.script({
   name: "finish",
-  sha: "89d4d324835629d22a4b3259f5b2d82eb2ae7c85",
+  sha: "a597a954cea57959d609d880a8d2b3152d46486c",
   parts: [
     $call,
     $stamp,
@@ -1975,7 +1975,7 @@ export interface JoinInput {
 /** Makes the token the leader if there is none, and a follower otherwise. A known token is answered like a renewal, so a copy of the command changes nothing. From `notAfter` on it refuses (R3). */
 export const join = Binding.script({
   name: "join",
-  sha: "bc455f51eec1d65a15e710fe387041d06c536a06",
+  sha: "9ce6e22270949715c534c56d4d0dc0c79df1466b",
   parts: [
     $call,
     $stamp,
@@ -2087,7 +2087,7 @@ export interface LeaveInput {
 /** Releases holders and cancels waiters: removes each token, then grants the permits that this frees. A tombstone prevents a late copy of an acquire from creating the token again (R15). A reservation keeps others out, although no process works under it. */
 export const leave = Binding.script({
   name: "leave",
-  sha: "44b1c5d2beeef30fa20717fda147b064535b7e9c",
+  sha: "18dc789dc4775c206088f19944450feacb1e32cb",
   parts: [
     $call,
     $stamp,
@@ -2201,7 +2201,7 @@ export interface LeaveFlightInput {
 /** Removes a token, and prevents a late copy of its join from restoring it until `buriedUntil`. If the token led, the followers are notified, and the first one that asks becomes the leader (R34). */
 export const leaveFlight = Binding.script({
   name: "leaveFlight",
-  sha: "7d2dba44aaca137736bc801df05e1ebac664e639",
+  sha: "b9487965985eddaaa26599d8027148828919707e",
   parts: [
     $call,
     $stamp,
@@ -2278,7 +2278,7 @@ export interface LookInput {
 /** Reads the holders and the waiters, one part after the other. Tokens are secrets, so the reply has none (R19). */
 export const look = Binding.script({
   name: "look",
-  sha: "d277bb317108fe1cec96b52ad9d19dec8b5031be",
+  sha: "e8ea0fa2bb8923c388ebf492a528ebcffd04910f",
   parts: [
     $call,
     $stamp,
@@ -2343,7 +2343,7 @@ export interface LookFlightInput {
 /** Reads the flight, and changes nothing. Tokens are secrets, so the reply has none (R19). */
 export const lookFlight = Binding.script({
   name: "lookFlight",
-  sha: "be90057577b8a97caff73d30dfc22368ad95db48",
+  sha: "22ccbd8644423b684a2117972d5a2d3c7219fbc8",
   parts: [
     $call,
     $stamp,
@@ -2383,7 +2383,7 @@ export interface LowerInput {
 /** Lowers the permits of a holder, and grants the others to waiters. A copy changes nothing. */
 export const lower = Binding.script({
   name: "lower",
-  sha: "658aa0b01dee6c455d2de6dd0a3e675c9c36ea9a",
+  sha: "8a3649a1c521697ee2bcbf737cc7bf84a37469d5",
   parts: [
     $call,
     $stamp,
@@ -2462,7 +2462,7 @@ export interface RaiseInput {
 /** R24: replaces the fence of a holder. Later grants get higher fences. A copy changes nothing. */
 export const raise = Binding.script({
   name: "raise",
-  sha: "585318c8f0138c9a37b943870b0c5025c5a9b124",
+  sha: "433b4f74d284ca4d290401db71e108df921a7fd6",
   parts: [
     $call,
     $stamp,
@@ -2517,7 +2517,7 @@ export interface RefreshInput {
 /** Renewal, heartbeat and poke: renews leases, keeps waiters alive, and settles each lock once. Never creates anything (R2). */
 export const refresh = Binding.script({
   name: "refresh",
-  sha: "6dfda4788c37a0a3a6dd148140dd75de6b6a04ab",
+  sha: "7e4bddf6cecc1c513375ec4fd8a92df785308a1f",
   parts: [
     $call,
     $stamp,
@@ -2613,7 +2613,7 @@ export interface RefreshFlightsInput {
 /** Renews leaders and keeps followers alive. If a flight has no leader, one of its followers becomes the leader. */
 export const refreshFlights = Binding.script({
   name: "refreshFlights",
-  sha: "ac8f1adf67b14558b659c89bbe86f658d4cbaf3f",
+  sha: "d9620a79b4d2a29bf2b5777b1114b935c9436b14",
   parts: [
     $call,
     $stamp,
@@ -2668,7 +2668,7 @@ export interface RefuseInput {
 /** Ends the flight without an outcome, after Redis has refused to store one. Redis may still accept deletes, so the script only deletes, and reads no other keys (R38). */
 export const refuse = Binding.script({
   name: "refuse",
-  sha: "434f9dc386d0085d37f797966e2664b5fb0625b1",
+  sha: "9e8dd80ba0a863bf7077d4fa7ed1d65a550ddeec",
   parts: [
     $call,
     $stamp,
@@ -2718,7 +2718,7 @@ export interface RevokeInput {
 /** Revokes the leases whose fences are in the given range, and notifies their holders; or only requests their release. It never affects a later grant, so a copy of the command is harmless (R17). */
 export const revoke = Binding.script({
   name: "revoke",
-  sha: "e6f0127e126f7c00531cb9e97b9b8d651519a05c",
+  sha: "fcf0ba0ed73978b84f7e74b9d80de887f7c55f95",
   parts: [
     $call,
     $stamp,
@@ -2791,7 +2791,7 @@ export interface RunInput {
 
 export const run = Binding.script({
   name: "run",
-  sha: "237359c7dbf79ee70e2f184d062f6f56e0259f15",
+  sha: "d0b9ae2c04ac829db31e15755d5e407bf25bd1c6",
   parts: [
     $call,
     $stamp,
@@ -2965,7 +2965,7 @@ export interface RunFlightsInput {
 /** Carries out several requests of one process for flights in order, as run.lua does it for locks.  The arguments are the inbox and the metadata of the process, and then groups of requests with the same terms. The keys are those of all flights, in the same order.  - `join count tokens notAfter ttlMillis gaveUp keepMillis` - `finish count tokens notAfter retentionMillis keepMillis payload`  The reply is the time in milliseconds, and the answers. It is JSON, unless an answer has a payload. The answer to a request is one of these:  - 1: the token leads a flight that has no followers, or the flight has ended with this outcome. - 0: the process must send the request again, in a call of its own. - The reply of the request's own script, or the text of an error. */
 export const runFlights = Binding.script({
   name: "runFlights",
-  sha: "55a904adf785183ad70c1594f7b1a8aa28efb942",
+  sha: "23cbb396b337b9c950187497a4989210dc10158b",
   parts: [
     $call,
     $stamp,
@@ -3056,7 +3056,7 @@ export interface TakeOverInput {
 /** Gives a reserved lock to another token, with the same permits and a new fence, before all waiters (R50). A known token is answered like a renewal. */
 export const takeOver = Binding.script({
   name: "takeOver",
-  sha: "6cbc4423973ce18f4e02d99e6a4829ac70d19f06",
+  sha: "48a785bb35247404ccc2a5a42e802f63d2f274b5",
   parts: [
     $call,
     $stamp,

@@ -1,0 +1,34 @@
+/** The failures of a connection that works, but that the library must not or can no longer use. */
+import { said } from "../../port/errors.js"
+import type { Client } from "../driver/driver.js"
+import { addressOf } from "../driver/driver.js"
+import type { Failure } from "./failure.js"
+import * as Failures from "./failure.js"
+
+const unreachable = (words: string, cause?: Error): Failure & { readonly cause: Error } => ({
+  reason: "Unreachable",
+  outcome: "NotApplied",
+  cause: said(words, cause)
+})
+
+/** R52: a reply did not have the tag of its request. */
+export const outOfStep = (client: Client) =>
+  unreachable(
+    `the replies of Redis at ${addressOf(client)} do not match their commands, so the library does not use this ` +
+      "connection. Reconnect the client, and check for a reply transformer or a proxy that changes replies"
+  )
+
+/** R53: a connection is not proven to see the data that the caller's client saw. */
+export const unproven = (client: Client, why: string) =>
+  unreachable(`the library does not use a new connection to Redis at ${addressOf(client)}, because ${why}`)
+
+/**
+ * The client makes no further attempt to connect. Its last error is only the cause, because it says nothing about the
+ * present state of the server.
+ */
+export const gaveUp = (client: Client, last: unknown): Failure =>
+  unreachable(
+    `the client of Redis at ${addressOf(client)} has given up reconnecting, or has been closed. Connect it again, ` +
+      "and give it a retry strategy that never gives up",
+    said(Failures.explained(last))
+  )

@@ -1,0 +1,141 @@
+/**
+ * Where the locks on a caller's client are, and the proof that another connection sees the same data (R53). The options
+ * of a client do not tell, because the program may have selected another database, and because an address can lead to
+ * another server.
+ */
+import type { Client } from "../driver/driver.js"
+import * as Distrust from "./distrust.js"
+import type { Failure } from "./failure.js"
+import type { Server } from "./server.js"
+import * as Servers from "./server.js"
+import * as Tags from "./tags.js"
+
+/** An adapter that can replace the caller's connection by one of its own. */
+export interface Borrower extends Client {
+  /** Whether commands go to a replacement. */
+  readonly isReplaced: boolean
+  /** Selects a database on the replacement. */
+  readonly moveTo: (database: number) => Promise<unknown>
+}
+
+/**
+ * Returns the database of the connection: the one whose size changes when the script adds a key. This needs only the
+ * minimal ACL, and leaves no data. A full Redis accepts it, because it begins with a delete (R8).
+ */
+const findDatabase = Tags.wrap(`redis.call("DEL", KEYS[1])
+local before = redis.call("INFO", "keyspace")
+redis.call("HSET", KEYS[1], "", "")
+local after = redis.pcall("INFO", "keyspace")
+redis.call("DEL", KEYS[1])
+for size, database in string.gmatch(after, "(db(%d+):keys=%d+,)") do
+  if not string.find(before, size, 1, true) then return database end
+end`)
+
+/** What a connection has shown of its database. */
+type Found = number | "Unknown" | "OutOfStep"
+
+const foundIn = (tag: string, reply: unknown, digits: RegExp): Found => {
+  if (reply === Tags.queued) return "Unknown"
+  if (!Tags.has(tag, reply)) return "OutOfStep"
+  const [, database] = digits.exec(String(reply[1])) ?? []
+  return database === undefined ? "Unknown" : Number(database)
+}
+
+export class Home {
+  /** The database of the first connection of the caller that showed one. */
+  private database: number | undefined
+  /** The server of the caller's connection. */
+  private server: Server | undefined
+  /** Whether the caller's connection may still be at the primary, so that a replacement must lead to the same data. */
+  private isBound = true
+  /** Whether the current connection has failed the proof. */
+  private isRefused = false
+  /** How many connections in a row have failed it. */
+  private refusals = 0
+
+  constructor(private readonly client: Borrower) {}
+
+  /**
+   * The caller's connection is closed, or its server is not a primary. The client itself would follow the address to
+   * any server now, so a replacement may too (R41).
+   */
+  unbind(): void {
+    this.isBound = false
+  }
+
+  /**
+   * Called when the adapter leaves a connection. After a replacement that was not proven it goes back to the caller's
+   * connection, which may answer again. `attempt` makes the pause grow.
+   */
+  leave(): { readonly goesBack: boolean; readonly attempt: number } {
+    const goesBack = this.isRefused && this.client.isReplaced
+    this.isRefused = false
+    return { goesBack, attempt: this.refusals + 1 }
+  }
+
+  /**
+   * Resolves to the reason why the current connection must not be used, or to `undefined` if it may. `identity` is its
+   * answer to `INFO`. The ACL allows keys that begin with `prefix`. The result means nothing if the connection has
+   * closed meanwhile.
+   */
+  async check(prefix: string, identity: Promise<Server | undefined>): Promise<Failure | undefined> {
+    const { client } = this
+    const { isReplaced, stream } = client
+    const isCurrent = () => client.stream === stream && client.status === "ready"
+    let found = await this.find(prefix, isCurrent)
+    const server = await identity
+    const { database } = this
+    if (isReplaced && database !== undefined && typeof found === "number" && found !== database && isCurrent()) {
+      found = await client.moveTo(database).then(() => this.find(prefix, isCurrent), () => found)
+    }
+    if (!isCurrent()) return undefined
+    const failure = found === "OutOfStep"
+      ? Distrust.outOfStep(client)
+      : isReplaced
+      ? this.onReplacement(found, server)
+      : this.onCallers(found, server)
+    // Each layer on the client checks the connection.
+    if (!this.isRefused) this.refusals = failure === undefined ? 0 : this.refusals + 1
+    this.isRefused ||= failure !== undefined
+    return failure
+  }
+
+  private onCallers(found: number | "Unknown", server: Server | undefined): Failure | undefined {
+    this.server = server
+    this.isBound = true
+    if (found === "Unknown") return undefined
+    this.database ??= found
+    // A client forgets a SELECT that was sent as a raw command when it connects again.
+    return found === this.database ? undefined : this.elsewhere(found)
+  }
+
+  private onReplacement(found: number | "Unknown", server: Server | undefined): Failure | undefined {
+    // The gate leaves a replica by itself, and looks for the primary (R40).
+    if (server?.isReplica && !this.isBound) return undefined
+    if (this.database === undefined || found === "Unknown") {
+      return Distrust.unproven(this.client, "Redis has not shown that it is in the database of your client")
+    }
+    if (found !== this.database) return this.elsewhere(found)
+    if (this.isBound && !Servers.hasDataOf(this.server, server)) {
+      return Distrust.unproven(this.client, "it does not lead to the server of your client, or to a replica of that")
+    }
+    this.unbind()
+    return undefined
+  }
+
+  private elsewhere(found: number): Failure {
+    return Distrust.unproven(this.client, `it is in database ${found}, and the locks are in database ${this.database}`)
+  }
+
+  /** A replica refuses the script, and so do servers without `INFO` in scripts. They may allow `CLIENT INFO`. */
+  private async find(prefix: string, isCurrent: () => boolean): Promise<Found> {
+    const { client } = this
+    const [first, second] = [Tags.next(), Tags.next()]
+    const unknown = (): Found => "Unknown"
+    const found = await client.eval(findDatabase, 1, `${prefix}:probe:${first}`, first)
+      .then((reply) => foundIn(first, reply, /^(\d+)$/), unknown)
+    if (found !== "Unknown" || !isCurrent()) return found
+    return Tags.behind(client, second, client.call("client", "INFO"))
+      .then((reply) => foundIn(second, reply, / db=(\d+) /), unknown)
+  }
+}

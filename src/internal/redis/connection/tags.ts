@@ -1,0 +1,35 @@
+/**
+ * Ties a reply to its request (R52). Clients match replies to commands by their order alone, so after one lost or extra
+ * reply each command gets that of another. A request therefore carries a tag, which the server returns with the reply.
+ */
+import { lazy } from "../../helpers.js"
+import { makeSecret } from "../../tokens.js"
+import type { Client } from "../driver/driver.js"
+
+/** Differs from that of other copies of the library, which can share a client or a proxy with this one. */
+const mark = lazy(() => makeSecret().slice(0, 8))
+let count = 0
+
+/** Returns a tag that no other request has. */
+export const next = (): string => `${mark()}-${++count}`
+
+/**
+ * Makes a script take a tag as a further, last argument, and reply with the tag and its own reply. Its lines keep their
+ * numbers. scripts/lua/typescript.mjs computes the hashes of the same text.
+ */
+export const wrap = (lua: string): string => `return{table.remove(ARGV),(function()${lua}\nend)()}`
+
+/** A reply with the tag of its request. */
+export type Tagged = readonly [tag: string, reply?: unknown]
+
+export const has = (tag: string, reply: unknown): reply is Tagged => Array.isArray(reply) && reply[0] === tag
+
+/** Whether it is the reply to any request of this process. */
+export const hasAny = (reply: unknown): boolean => Array.isArray(reply) && String(reply[0]).startsWith(mark())
+
+/** The reply to any command while other code has a transaction open on the client. That ends by itself. */
+export const queued = "QUEUED"
+
+/** Tags the reply to a command that is not a script. A `PING` right behind the command returns the tag. */
+export const behind = (client: Client, tag: string, reply: Promise<unknown>): Promise<unknown> =>
+  Promise.all([client.call("ping", tag), reply]).then((both) => both[0] === queued ? queued : both)

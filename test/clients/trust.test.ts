@@ -1,0 +1,260 @@
+/** Which connections and replies the library trusts, on the clients that a program lends it. */
+import * as TestEdition from "#test-edition"
+import { assert, describe } from "@effect/vitest"
+import * as Cause from "effect/Cause"
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import * as Layer from "effect/Layer"
+import * as Option from "effect/Option"
+import { Redis as Ioredis } from "ioredis"
+import { Dlock, PubSubLayer, RedisLayer } from "../../src/index.js"
+import { clientOf, proxyTo, redis, serve, test, until } from "../faults/support.js"
+import { load } from "./clients.js"
+import type { Client, Options } from "./packages/load.js"
+
+const isTimeout = ({ reason }: { readonly reason: string }) => reason === "Timeout"
+
+/** A process with this client, and its warnings. */
+const start = (layer: Layer.Layer<RedisLayer.Redis>, commandTimeout = 4_000) =>
+  Effect.gen(function*() {
+    const logged: Array<string> = []
+    const service = Dlock.layerOptions({ commandTimeout }).pipe(Layer.provide(PubSubLayer.layer), Layer.provide(layer))
+    const built = TestEdition.loggedTo(({ message }) => void logged.push(String(message)))(Layer.build(service))
+    const dlock = Context.get(yield* built, Dlock.Dlock)
+    const isFree = (key: string) => Effect.map(dlock.withLockIfAvailable(Effect.void, key), Option.isSome)
+    // Effect's service replaces a silent connection only when a call has timed out on it.
+    const isFreeAfterSilence = (key: string) => Effect.catchIf(isFree(key), isTimeout, () => isFree(key))
+    return { dlock, isFree, isFreeAfterSilence, logged }
+  })
+
+const nodeRedis = (name: "redis" | "redis5" | "redis5.0") => (options: Options) =>
+  Effect.gen(function*() {
+    const client = (yield* Effect.promise(() => load(name))).createClient(options)
+    client.on("error", () => {})
+    yield* Effect.addFinalizer(() => Effect.sync(() => client.isOpen && client.destroy()))
+    yield* Effect.promise(() => client.connect())
+    return { client, layer: RedisLayer.layerNodeRedis(client) }
+  })
+
+const effectRedis = (options: Options, own?: { readonly keyPrefix: string }) =>
+  Effect.gen(function*() {
+    const { layer, NodeRedis } = yield* Effect.promise(() => load("@effect/platform-node/NodeRedis"))
+    const { Redis } = yield* Effect.promise(() => load("effect/persistence/Redis"))
+    const context = yield* Effect.orDie(Layer.build(layer(options)))
+    return {
+      client: (yield* Effect.provide(NodeRedis, context)).client,
+      service: yield* Effect.provide(Redis, context),
+      layer: Layer.provide(RedisLayer.layerEffectRedis(Redis, own), Layer.succeedContext(context))
+    }
+  })
+
+/** Blocks the connection of the client until `wake` is pushed to. */
+const block = (client: Client) => Effect.sync(() => void client.sendCommand(["BLPOP", "wake", "0"]).catch(() => {}))
+
+/** Gives the next reply to the command after its own, as a client does whose queue has shifted. */
+const shiftingOnce = <A extends object>(client: A, method: keyof A & string) => {
+  const send = Reflect.get(client, method) as (...args: ReadonlyArray<unknown>) => Promise<unknown>
+  let last: unknown
+  let isShifted = false
+  Reflect.set(client, method, async (...args: ReadonlyArray<unknown>) => {
+    const [before, shifts] = [last, isShifted]
+    isShifted = false
+    last = await send.apply(client, [...args])
+    return shifts ? before : last
+  })
+  return Effect.sync(() => void (isShifted = true))
+}
+
+const lenders = {
+  "node-redis 6": nodeRedis("redis"),
+  "node-redis 5": nodeRedis("redis5"),
+  "node-redis 5.0": nodeRedis("redis5.0"),
+  "Effect's service": effectRedis
+}
+
+for (const [name, lend] of Object.entries(lenders)) {
+  describe.concurrent(name, () => {
+    test("G1, R53: a replacement is in the database that the program has selected, and is logged", () =>
+      Effect.gen(function*() {
+        const { url } = yield* redis
+        yield* (yield* serve(`${url}/3`, { ttl: 60_000 })).dlock.once("k")
+        const { client, layer } = yield* lend({ url })
+        yield* Effect.promise(() => client.select(3))
+        const { isFree, isFreeAfterSilence, logged } = yield* start(layer)
+        assert.isFalse(yield* isFree("k"))
+        yield* block(client)
+        assert.isFalse(yield* isFreeAfterSilence("k"))
+        assert.isTrue(yield* isFree("other"))
+        assert.lengthOf(logged.filter((line) => line.includes("in place of your client's")), 1)
+        const admin = yield* clientOf(url)
+        assert.deepStrictEqual((yield* Effect.promise(() => admin.info("keyspace"))).match(/db\d+/g), ["db3"])
+      }))
+
+    test("G1, R53: the locks stay in their database when the client forgets a raw SELECT", () =>
+      Effect.gen(function*() {
+        const server = yield* redis
+        const proxy = yield* proxyTo(server)
+        yield* (yield* serve(`${server.url}/3`, { ttl: 60_000 })).dlock.once("k")
+        const { client, layer } = yield* lend({ url: proxy.url })
+        yield* Effect.promise(() => client.sendCommand(["SELECT", "3"]))
+        const { isFree } = yield* start(layer)
+        assert.isFalse(yield* isFree("k"))
+        const cut = proxy.cutAfter("evalsha", "request-forwarded")
+        assert.isFalse(yield* isFree("k"))
+        yield* Effect.promise(() => cut)
+        assert.isFalse(yield* isFree("k"))
+      }))
+
+    test("G1, R53: a replacement that leads to an unrelated server is not used, and the client is used again", () =>
+      Effect.gen(function*() {
+        const [server, unrelated] = yield* Effect.all([redis, redis])
+        const proxy = yield* proxyTo(server)
+        yield* (yield* serve(server.url, { ttl: 60_000 })).dlock.once("k")
+        const { client, layer } = yield* lend({ url: proxy.url })
+        const { isFree, logged } = yield* start(layer, 1_500)
+        assert.isFalse(yield* isFree("k"))
+        proxy.retarget(unrelated.port)
+        yield* block(client)
+        for (let calls = 0; !logged.join().includes("does not lead to the server of your client"); calls++) {
+          assert.isBelow(calls, 10)
+          assert.strictEqual((yield* Effect.flip(isFree("k")))._tag, "BackendError")
+        }
+        const admin = yield* clientOf(server.url)
+        yield* Effect.promise(() => admin.lpush("wake", ""))
+        assert.isFalse(yield* Effect.retry(isFree("k"), { times: 5 }))
+      }))
+
+    test("R53: the proof needs neither SELECT nor CLIENT, and leaves no key", () =>
+      Effect.gen(function*() {
+        const server = yield* redis
+        const admin = yield* clientOf(server.url)
+        yield* Effect.promise(() => admin.acl("SETUSER", "app", "on", ">pw", "~dlock:*", "~wake", "&*", "+@all"))
+        const { client, layer } = yield* lend({ url: server.url.replace("//", "//app:pw@") })
+        yield* Effect.promise(() => admin.acl("SETUSER", "app", "-select", "-client"))
+        const { isFree, isFreeAfterSilence, logged } = yield* start(layer)
+        yield* isFree("k")
+        yield* block(client)
+        assert.isTrue(yield* isFreeAfterSilence("other"))
+        assert.include(logged.join(), "in place of your client's")
+        assert.deepStrictEqual(yield* Effect.promise(() => admin.keys("*probe*")), [])
+      }))
+
+    test("G1, R52: the grant of another request does not count, and the library leaves the connection", () =>
+      Effect.gen(function*() {
+        const { url } = yield* redis
+        yield* (yield* serve(url, { ttl: 60_000 })).dlock.once("held")
+        const { client, layer } = yield* lend({ url })
+        const shift = shiftingOnce(client, "sendCommand")
+        const { dlock, isFree, logged } = yield* start(layer)
+        yield* Effect.repeat(dlock.health, { until: ({ isSubscribed }) => isSubscribed })
+        yield* dlock.once("free")
+        yield* shift
+        assert.isFalse(yield* isFree("held"))
+        assert.include(logged.join(), "its replies did not match their commands")
+      }))
+
+    test("G20: a long outcome keeps the characters that span two chunks", () =>
+      Effect.gen(function*() {
+        const { url } = yield* redis
+        const outcome = "€😀".repeat(100_000)
+        const ask = (dlock: Dlock.Service, value: string) => dlock.fanout("id", Effect.succeed(value), { keep: 60_000 })
+        yield* ask((yield* serve(url, { ttl: 60_000 })).dlock, outcome)
+        const { dlock } = yield* start((yield* lend({ url })).layer)
+        assert.isTrue((yield* ask(dlock, "not kept")) === outcome)
+      }))
+
+    test("G17: after the client has given up, calls succeed or say so", () =>
+      Effect.gen(function*() {
+        const proxy = yield* proxyTo(yield* redis)
+        const { client, layer } = yield* lend({ url: proxy.url, socket: { reconnectStrategy: () => false } })
+        const { isFree } = yield* start(layer)
+        yield* isFree("k")
+        proxy.killAll()
+        yield* until(() => !client.isOpen)
+        // The service has a pool, so the library can go on there.
+        if (lend === effectRedis) return assert.isTrue(yield* isFree("k"))
+        assert.include((yield* Effect.flip(isFree("k"))).message, "has given up reconnecting")
+        yield* Effect.promise(() => client.connect())
+        assert.isTrue(yield* isFree("k"))
+      }))
+  })
+}
+
+test("R52: a caller's ioredis client is not used after a stray reply, until it returns a tag again", () =>
+  Effect.gen(function*() {
+    const { url } = yield* redis
+    yield* (yield* serve(url, { ttl: 60_000 })).dlock.once("held")
+    const client = yield* clientOf(url)
+    const shift = shiftingOnce(client, "evalsha")
+    const { dlock, isFree } = yield* start(RedisLayer.layerClient(client))
+    yield* Effect.forEach(["a", "b"], (key) => dlock.once(key))
+    const call = client.call
+    Reflect.set(client, "call", () => Promise.resolve("the reply to another command"))
+    yield* shift
+    for (const outcome of ["Unknown", "NotApplied"] as const) {
+      const error = yield* Effect.flip(isFree("held"))
+      assert.deepInclude({ ...error }, { reason: "Unreachable", outcome })
+      assert.include(error.message, "do not match their commands")
+    }
+    client.call = call
+    assert.isFalse(yield* Effect.retry(isFree("held"), { times: 1 }))
+  }))
+
+test("R53: the pool of Effect's service does not get back a connection in another database", () =>
+  Effect.gen(function*() {
+    const { client, layer, service } = yield* effectRedis({ url: (yield* redis).url })
+    yield* Effect.promise(() => client.select(3))
+    yield* Effect.scoped(Effect.gen(function*() {
+      const { isFree, isFreeAfterSilence } = yield* start(layer)
+      yield* isFree("k")
+      yield* block(client)
+      yield* isFreeAfterSilence("other")
+    }))
+    const reserved = yield* service.reserve
+    assert.include(String(yield* reserved.send("CLIENT", "INFO")), " db=0 ")
+  }))
+
+test("G1: Effect's service has the keys of its client's `keyPrefix`, unless the option names another", () =>
+  Effect.gen(function*() {
+    const { url } = yield* redis
+    yield* (yield* start((yield* lenders["node-redis 6"]({ url, keyPrefix: "app:" })).layer)).dlock.once("k")
+    const isFree = (...options: Parameters<typeof effectRedis>) =>
+      Effect.flatMap(Effect.flatMap(effectRedis(...options), ({ layer }) => start(layer)), ({ isFree }) => isFree("k"))
+    assert.isFalse(yield* isFree({ url, keyPrefix: "app:" }))
+    assert.isFalse(yield* isFree({ url }, { keyPrefix: "app:" }))
+    assert.isTrue(yield* isFree({ url, keyPrefix: "app:" }, { keyPrefix: "" }))
+  }))
+
+test("the wrong client for a layer is a TypeError that names the right layer", () =>
+  Effect.gen(function*() {
+    const { client, service } = yield* effectRedis({ url: (yield* redis).url })
+    const ioredis = new Ioredis({ lazyConnect: true })
+    // SAFETY: mistakes that only a program without types can make.
+    const cases = [
+      [RedisLayer.layerNodeRedis(ioredis as never), "layerClient"],
+      [RedisLayer.layerNodeRedis(service as never), "layerEffectRedis"],
+      [RedisLayer.layerNodeRedis(undefined as never), "layer"],
+      [RedisLayer.layerEffectRedis<never, never>(ioredis as never), "layerClient"],
+      [RedisLayer.layerEffectRedis<never, never>(client as never), "layerNodeRedis"],
+      [RedisLayer.layerEffectRedis(Effect.succeed(client as never)), "layerNodeRedis"]
+    ] as const
+    for (const [layer, right] of cases) {
+      const exit = yield* Effect.exit(Layer.build(layer))
+      const defect = Exit.isFailure(exit) ? Cause.squash(exit.cause) : undefined
+      assert.instanceOf(defect, TypeError)
+      assert.match(String(defect), new RegExp(`se \`RedisLayer.${right}\`$`))
+    }
+  }))
+
+for (const name of ["redis", "redis5", "redis5.0"] as const) {
+  test(`G26: a layer that closes while its duplicate connects leaves no connection (${name})`, () =>
+    Effect.gen(function*() {
+      const { url } = yield* redis
+      const { layer } = yield* nodeRedis(name)({ url })
+      yield* Effect.scoped(Layer.build(Layer.provide(PubSubLayer.layer, layer)))
+      // The server accepts connections in order, so it has seen the duplicate before this one.
+      const admin = yield* clientOf(url)
+      yield* until(() => admin.info("clients"), (info) => info.includes("connected_clients:2\r"), 5_000)
+    }))
+}
