@@ -732,7 +732,7 @@ const lua = [
   ]),
   ...inFile("src/internal/redis/replicas.ts", [
     ["replicas are asked twice for one call", "R49", "Effect.map(Effect.yieldNow,", "Effect.map(Effect.void,"],
-    ["replicas are asked about nothing", "R49", "client.eval(write, 1, key)", "undefined"],
+    ["replicas are asked about nothing", "R49", "client.eval(write, 1, key, tag)", "tag"],
     ["no replica is as good as one", "R49", "answer.success >= count", "answer.success >= 0"],
     ["a full Redis ends leases", "R49", "redis.call(\"DEL\", KEYS[1]) redis.call(\"HSET\"", "redis.call(\"HSET\""],
     ["a grant is not confirmed", "R49", "answer._tag === \"Granted\" && claim", "false && claim"],

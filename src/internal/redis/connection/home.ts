@@ -3,7 +3,7 @@
  * of a client do not tell, because the program may have selected another database, and because an address can lead to
  * another server.
  */
-import type { Client } from "../driver/driver.js"
+import type { Client, Proof } from "../driver/driver.js"
 import * as Distrust from "./distrust.js"
 import type { Failure } from "./failure.js"
 import type { Server } from "./server.js"
@@ -41,7 +41,7 @@ const foundIn = (tag: string, reply: unknown, digits: RegExp): Found => {
   return database === undefined ? "Unknown" : Number(database)
 }
 
-export class Home {
+export class Home implements Proof {
   /** The database of the first connection of the caller that showed one. */
   private database: number | undefined
   /** The server of the caller's connection. */

@@ -7,7 +7,7 @@
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import type { BackendError } from "../../../DlockError.js"
-import type { Home } from "../connection/home.js"
+import type { Server } from "../connection/server.js"
 
 /** The socket of one connection. Each connection of a client has another object. */
 export interface Socket {
@@ -38,6 +38,15 @@ export interface Place {
 
 export type Handler = (...args: ReadonlyArray<unknown>) => void
 
+/** What the gate needs of `Home`, which decides whether a connection sees the data of a caller's client. */
+export interface Proof {
+  readonly unbind: () => void
+  readonly check: (
+    prefix: string,
+    identity: Promise<Server | undefined>
+  ) => Promise<Pick<BackendError, "reason" | "outcome" | "cause"> | undefined>
+}
+
 export interface Client {
   readonly status: string
   readonly stream: Socket
@@ -54,7 +63,7 @@ export interface Client {
   /** Whether the client writes its commands only after the current turn of the event loop. */
   readonly writesLate?: boolean
   /** Where the locks are, if the library may replace the connection of a caller (R53). */
-  readonly home?: Home | undefined
+  readonly home?: Proof | undefined
   /** Whether commands go to such a replacement. */
   readonly isReplaced?: boolean
   /** What to do if the client is closed. */

@@ -301,7 +301,7 @@ class NodeRedis extends Context.Service<NodeRedis, {
   readonly client?: { readonly options?: { readonly keyPrefix?: string | Buffer } }
 }>()("@effect/platform-node/NodeRedis") {}
 
-/** The service neither applies nor reveals the `keyPrefix` of its client, but `NodeRedis.layer` provides that client. */
+/** The service neither applies nor reveals the `keyPrefix` of its client, but `NodeRedis.layer` provides both. */
 const keyPrefixOf = (service: EffectRedis): Effect.Effect<string> =>
   Effect.zipWith(
     Effect.serviceOption(Redis),

@@ -43,7 +43,10 @@ export class NodeRedis extends Adapter implements Borrower {
   private isEnded = false
   home: Home | undefined
   /** Runs between two connections. */
-  private pause: ReturnType<typeof setTimeout> | undefined
+  private pause: Edition.AnyFiber | undefined
+
+  private readonly random: () => number
+  private readonly start: Edition.Start<never>
 
   private raw: NodeRedisClient
   /** The same client, unless it is the caller's. */
@@ -52,11 +55,13 @@ export class NodeRedis extends Adapter implements Borrower {
   constructor(
     /** A caller's client. The adapter never closes it. */
     private readonly callers: NodeRedisClient,
-    private readonly random: () => number,
+    fiber: Edition.AnyFiber,
     /** Whether the adapter uses that client as long as it answers. Otherwise it uses only duplicates. */
     private readonly borrows: boolean
   ) {
     super()
+    this.random = Edition.randomOf(fiber)
+    this.start = Edition.starter<never>(fiber)
     this.raw = borrows ? callers : this.newDuplicate()
     this.home = borrows ? new Home(this) : undefined
     this.options = placeOf(callers)
@@ -127,7 +132,7 @@ export class NodeRedis extends Adapter implements Borrower {
   close(): void {
     const { listeners, own, raw } = this
     for (const [event, listener] of Object.entries(listeners)) raw.off(event, listener)
-    clearTimeout(this.pause)
+    if (this.pause !== undefined) Edition.interrupt(this.pause)
     this.pause = this.own = undefined
     own?.destroy()
   }
@@ -146,7 +151,8 @@ export class NodeRedis extends Adapter implements Borrower {
     if (this.isEnded || !this.hasHandlers() || this.pause !== undefined) return
     const { attempt, goesBack } = this.home?.leave() ?? { attempt: 1, goesBack: false }
     this.close()
-    this.pause = detached(() => setTimeout(() => this.goOn(goesBack), pauseBefore(attempt, this.random())))
+    const goOn = Effect.delay(Effect.sync(() => this.goOn(goesBack)), pauseBefore(attempt, this.random()))
+    this.pause = detached(() => this.start(goOn))
     this.isConnected = false
     if (why !== undefined) this.emit("error", why)
     this.emit("close")
@@ -238,7 +244,7 @@ export const lend = (client: NodeRedisClient): Effect.Effect<Connection> =>
   Effect.flatMap(currentFiber, (fiber) => {
     const mistake = mistakeIn("layerNodeRedis", client)
     if (mistake !== undefined) return Effect.die(mistake)
-    const found = adapted.get(client) ?? new NodeRedis(client, Edition.randomOf(fiber), true)
+    const found = adapted.get(client) ?? new NodeRedis(client, fiber, true)
     adapted.set(client, found)
     return Effect.succeed({
       client: found,
@@ -253,7 +259,7 @@ const openDuplicate = (client: NodeRedisClient, name: string): Effect.Effect<Con
   Effect.flatMap(currentFiber, (fiber) =>
     Effect.map(
       Effect.acquireRelease(
-        Effect.sync(() => new NodeRedis(client, Edition.randomOf(fiber), false)),
+        Effect.sync(() => new NodeRedis(client, fiber, false)),
         (own) => Effect.sync(() => own.end())
       ),
       (own) => {
