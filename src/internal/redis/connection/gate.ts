@@ -176,8 +176,11 @@ export class Gate {
         this.enter()
         return true
       })
-    const identity = client.info().then(Servers.read, () => undefined)
-    if (client.home === undefined || prefix === undefined) return void identity.then(learn)
+    const info = client.info()
+    if (client.home === undefined || prefix === undefined) {
+      return void info.then((info) => learn(Servers.read(info)), () => learn(undefined))
+    }
+    const identity = info.then(Servers.read, () => undefined)
     Promise.all([identity, client.home.check(prefix, identity)]).then((found) => learn(...found))
   }
 
