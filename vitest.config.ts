@@ -18,7 +18,7 @@ const coreTests = [
 ]
 /** These depend on what a whole process has done before, such as its metrics, memory or uncaught errors. */
 const coreAloneTests = [
-  "test/dlock/{errors,exporting.effect4,held,kept,telemetry}.test.ts",
+  "test/dlock/{assumptions,errors,exporting.effect4,held,kept,telemetry}.test.ts",
   "test/engine/{agenda,throwing.effect4}.test.ts",
   "test/fanout/released.effect4.test.ts"
 ]

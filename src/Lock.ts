@@ -207,8 +207,8 @@ export const once = (
  * Acquires the lock, and queues for it if it is held. The lock is held until the scope closes.
  *
  * Locks are not re-entrant. A call that waits for a key fails immediately with reason `Reentrant` if the key is held
- * around it: in the body of a `with...` form, of `singleton` or of `guard`, or in a scope that holds the key. See
- * `reentrant`, and docs/guarantees.md.
+ * by the calling fiber, or was held where that fiber was forked. A lock that was acquired under `Effect.timeout` is
+ * held by another fiber, so prefer the option `wait`. See `reentrant`, and docs/guarantees.md for the limits.
  *
  * Fails with reason `Timeout` if `options.wait` has passed and Redis has confirmed that the lock is held or has
  * waiters. Fails with `BackendError` if Redis was silent until the place in the queue must have expired, or if `ttl` is

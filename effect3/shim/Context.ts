@@ -1,7 +1,7 @@
 import * as Context from "effect3/Context"
 
 export * from "effect3/Context"
-export { unsafeGet as getUnsafe } from "effect3/Context"
+export { unsafeGet as getUnsafe, unsafeMake as makeUnsafe } from "effect3/Context"
 
 export const Service = <Self, Shape>() => <const Id extends string>(id: Id): Context.TagClass<Self, Id, Shape> =>
   Context.Tag(id)<Self, Shape>()

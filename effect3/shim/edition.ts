@@ -18,9 +18,11 @@ import * as MetricLabel from "effect3/MetricLabel"
 import type * as Redacted from "effect3/Redacted"
 import * as Runtime from "effect3/Runtime"
 import * as Schema from "effect3/Schema"
-import * as Scope from "effect3/Scope"
 import * as Tracer from "effect3/Tracer"
 import * as Shim from "./Effect.js"
+
+export * as Internals from "./effectInternals.js"
+export { hasFinalizers } from "./effectInternals.js"
 
 export type DurationInput = Duration.DurationInput
 export type ConfigError = ConfigErrors.ConfigError
@@ -36,28 +38,24 @@ export const wallMillis = (clock: Clock.Clock): number => clock.unsafeCurrentTim
 
 export const contextOf = (fiber: AnyFiber): Context.Context<never> => fiber.currentContext
 
-/** Effect's types do not declare this method, so the code checks that it exists. */
-interface Refs {
-  setFiberRef?: (ref: unknown, value: unknown) => void
-}
+export const servicesOf = (context: Context.Context<never>): ReadonlyMap<string, unknown> => context.unsafeMap
 
-export const goOnWith = (fiber: AnyFiber & Refs, context: Context.Context<never>): void =>
-  fiber.setFiberRef?.(FiberRef.currentContext, context)
+export const setContext = (_fiber: AnyFiber, context: Context.Context<never>): Effect.Effect<void> =>
+  FiberRef.set(FiberRef.currentContext, context)
+
+/** Not the context, because Effect 3 merges the context of a fiber into every fiber that joins it. */
+const inherited = FiberRef.unsafeMake<ReadonlyMap<string, unknown>>(new Map(), { join: (own) => own })
+
+export const inheritedBy = (fiber: AnyFiber): ReadonlyMap<string, unknown> => fiber.getFiberRef(inherited)
+
+export const setInherited = (_fiber: AnyFiber, values: ReadonlyMap<string, unknown>): Effect.Effect<void> =>
+  FiberRef.set(inherited, values)
+
+/** A `FiberRef` does not change with the context. */
+export const keepInherited = (context: Context.Context<never>, _key: string, _value: unknown): Context.Context<never> =>
+  context
 
 export const idOf = (fiber: AnyFiber): number => fiber.id().id
-
-export const adaptContexts = (
-  fiber: AnyFiber & Refs,
-  adapt: (context: Context.Context<never>) => Context.Context<never>
-): void => {
-  const { setFiberRef } = fiber
-  if (setFiberRef === undefined) return
-  // V8 creates a function in the old generation if it is assigned to a field directly. The fiber would stay with it.
-  const setAdapted: Refs["setFiberRef"] = (ref, value) =>
-    // SAFETY: the value of that ref is a context.
-    setFiberRef.call(fiber, ref, ref === FiberRef.currentContext ? adapt(value as Context.Context<never>) : value)
-  fiber.setFiberRef = setAdapted
-}
 
 export const hasEnded = (fiber: AnyFiber): boolean => fiber.unsafePoll() !== null
 
@@ -86,45 +84,6 @@ export const starter = <R>(fiber: AnyFiber, context = contextOf(fiber)): Start<R
   // The new fiber must not inherit a pending interruption of this fiber.
   return Runtime.runFork(Runtime.deleteFiberRef(runtime, FiberRef.interruptedCause))
 }
-
-export const forkGrafted = <A, E, R>(
-  _parent: AnyFiber,
-  effect: Effect.Effect<A, E, R>,
-  prepare: (child: AnyFiber) => void
-): Effect.Effect<Fiber.RuntimeFiber<A, E>, never, R> => {
-  const prepared = Effect.withFiberRuntime<A, E, R>((child) => {
-    // SAFETY: `prepare` does not read what the fiber returns.
-    prepare(child as AnyFiber)
-    return effect
-  })
-  return Effect.transplant((graft) => Effect.fork(graft(prepared)))
-}
-
-type Finalizer = () => Effect.Effect<void>
-
-/** A child scope for each finalizer would do the same, but takes a sixth of the time of acquiring a lock. */
-export const finalizerOf = (
-  scope: Scope.Scope,
-  finalizer: Finalizer
-): readonly [add: Effect.Effect<void>, remove: () => void] => {
-  // Effect 3 interrupts the finalizers of a scope whose closing is interrupted.
-  const last = () => Effect.uninterruptibleMask(finalizer)
-  const finalizers = finalizersOf(scope)
-  // The scope is closed, or was not created by Effect.
-  if (finalizers === undefined) return [Scope.addFinalizerExit(scope, last), () => {}]
-  const key = {}
-  finalizers.set(key, last)
-  return [Effect.void, () => void finalizers.delete(key)]
-}
-
-/** The finalizers of an open scope. Effect's types do not declare them, so the code checks that they exist. */
-const finalizersOf = (scope: Scope.Scope): Map<object, Finalizer> | undefined => {
-  // SAFETY: all fields are optional and unknown.
-  const { state } = scope as { readonly state?: { readonly finalizers?: unknown } }
-  return state?.finalizers instanceof Map ? state.finalizers : undefined
-}
-
-export const hasFinalizers = (scope: Scope.Scope): boolean => finalizersOf(scope)?.size !== 0
 
 /** All layers of Effect 3 behave in this way. */
 export const perProvide = Layer.suspend

@@ -8,7 +8,6 @@ import type * as Config from "effect/Config"
 import * as Context from "effect/Context"
 import type * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
-import * as Exit from "effect/Exit"
 import type * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
 import * as Metric from "effect/Metric"
@@ -16,7 +15,9 @@ import type * as Queue from "effect/Queue"
 import * as Random from "effect/Random"
 import type * as Redacted from "effect/Redacted"
 import * as Schema from "effect/Schema"
-import * as Scope from "effect/Scope"
+import type * as Scope from "effect/Scope"
+
+export * as Internals from "./effectInternals.js"
 
 export type DurationInput = Duration.Input
 export type ConfigError = Config.ConfigError
@@ -35,24 +36,24 @@ export const wallMillis = (clock: Clock.Clock): number => clock.currentTimeMilli
 /** The services that the fiber has now. */
 export const contextOf = (fiber: AnyFiber): Context.Context<never> => fiber.context
 
-/** Sets the services that the fiber has until the end of the innermost `provide`. */
-export const goOnWith = (fiber: AnyFiber, context: Context.Context<never>): void => fiber.setContext(context)
+/** The services of a context, by their keys. */
+export const servicesOf = (context: Context.Context<never>): ReadonlyMap<string, unknown> => context.mapUnsafe
+
+/** Sets the services of the running fiber until the end of the innermost `provide`. */
+export const setContext = (fiber: AnyFiber, context: Context.Context<never>): Effect.Effect<void> =>
+  Effect.sync(() => fiber.setContext(context))
+
+/** The values that the fiber passes on to its forks, and never to a fiber that joins it. */
+export const inheritedBy = (fiber: AnyFiber): ReadonlyMap<string, unknown> => servicesOf(fiber.context)
+
+export const setInherited = (fiber: AnyFiber, values: ReadonlyMap<string, unknown>): Effect.Effect<void> =>
+  setContext(fiber, Context.makeUnsafe(values))
+
+/** Keeps one of those values when the fiber returns to an earlier context. */
+export const keepInherited = (context: Context.Context<never>, key: string, value: unknown): Context.Context<never> =>
+  Context.addUnsafe<never, never, unknown>(context, key, value)
 
 export const idOf = (fiber: AnyFiber): number => fiber.id
-
-/**
- * Changes every context that the fiber gets from now on, including the earlier one that returns at the end of a
- * `provide`.
- */
-export const adaptContexts = (
-  fiber: AnyFiber,
-  adapt: (context: Context.Context<never>) => Context.Context<never>
-): void => {
-  const { setContext } = fiber
-  // V8 creates a function in the old generation if it is assigned to a field directly. The fiber would stay with it.
-  const setAdapted = (context: Context.Context<never>) => setContext.call(fiber, adapt(context))
-  fiber.setContext = setAdapted
-}
 
 export const hasEnded = (fiber: AnyFiber): boolean => fiber.pollUnsafe() !== undefined
 
@@ -89,72 +90,8 @@ export const starter = <R>(fiber: AnyFiber, context = contextOf(fiber)): Start<R
   // SAFETY: the fiber runs an effect that requires R.
   Effect.runForkWith(context as Context.Context<R>)
 
-/**
- * Runs the effect in a new fiber, after `prepare`. The fibers that it forks are attached to the current fiber. They
- * live on when the effect ends or is interrupted, as if the current fiber had run the effect itself.
- */
-export const forkGrafted = <A, E, R>(
-  parent: AnyFiber,
-  effect: Effect.Effect<A, E, R>,
-  prepare: (child: AnyFiber) => void
-): Effect.Effect<Fiber.Fiber<A, E>, never, R> => {
-  const grafted = Effect.withFiber<A, E, R>((child) => {
-    prepare(child)
-    return Effect.onExit(effect, () => {
-      adopt(parent, child)
-      return Effect.void
-    })
-  })
-  return Effect.forkChild(grafted, { startImmediately: true, uninterruptible: "inherit" })
-}
-
-/** Effect's types do not declare these. If they are missing, the forked fibers end with the new fiber. */
-interface Parent {
-  readonly children?: () => Set<{ _parent?: unknown }>
-  readonly _children?: Set<{ _parent?: unknown }> | undefined
-}
-
-const adopt = (parent: AnyFiber & Parent, child: AnyFiber & Parent): void => {
-  const adopted = parent.children?.()
-  if (adopted === undefined) return
-  for (const one of [...child._children ?? []]) {
-    child._children?.delete(one)
-    adopted.add(one)
-    one._parent = parent
-  }
-}
-
-/**
- * Adds a finalizer to the scope, at the latest when the effect runs. The function removes it, so that a long-lived
- * scope does not collect the finalizers of released locks. The finalizer is called and runs uninterruptibly.
- */
-export const finalizerOf = (
-  scope: Scope.Scope,
-  finalizer: () => Effect.Effect<void>
-): readonly [add: Effect.Effect<void>, remove: () => void] => {
-  const { state } = scope
-  const last = () => Effect.uninterruptibleMask(finalizer)
-  // Most scopes have only this finalizer. The first one is easy to find again, so it needs no scope of its own.
-  if (state._tag === "Empty") {
-    scope.state = { _tag: "Open", finalizerKey: last, finalizer: last, finalizers: undefined }
-    return [Effect.void, () => remove(scope, last, state)]
-  }
-  const own = Scope.forkUnsafe(scope)
-  // Closing the inner scope by hand returns the finalizer instead of running it.
-  return [Scope.addFinalizerExit(own, last), () => void Scope.closeUnsafe(own, Exit.void)]
-}
-
-/** Removes a finalizer that is its own key. */
-const remove = (scope: Scope.Scope, finalizer: object, empty: Scope.State.Empty): void => {
-  const { state } = scope
-  if (state._tag !== "Open") return
-  state.finalizers?.delete(finalizer)
-  if (state.finalizer === finalizer || state.finalizers?.size === 0) scope.state = empty
-}
-
 /** Whether the scope has anything to close. */
-export const hasFinalizers = ({ state }: Scope.Scope): boolean =>
-  state._tag === "Open" && (state.finalizer !== undefined || (state.finalizers?.size ?? 0) > 0)
+export const hasFinalizers = ({ state }: Scope.Scope): boolean => state._tag !== "Empty"
 
 /** Shares one layer within a graph. Unlike other layers, it is built anew for a `provide` inside another one. */
 export const perProvide = <A, E, R>(make: () => Layer.Layer<A, E, R>): Layer.Layer<A, E, R> => {
@@ -183,17 +120,8 @@ export const adderOf = (
 ): (amount: number) => void => {
   // Created once, because `Metric.withAttributes` would create a context for each amount.
   const context = Context.make(Metric.CurrentMetricAttributes, tags)
-  const registry = Context.get(context, Metric.MetricRegistry)
-  // A registry of its own shows the name of the series. Effect would find both again for each amount.
-  const alone: typeof registry = new Map()
-  metric.valueUnsafe(Context.add(context, Metric.MetricRegistry, alone))
-  const [name = ""] = alone.keys()
   metric.valueUnsafe(context)
-  return (amount) => {
-    const series = registry.get(name)
-    if (series === undefined) metric.modifyUnsafe(amount, context)
-    else series.hooks.modify(amount, context)
-  }
+  return (amount) => metric.modifyUnsafe(amount, context)
 }
 
 /** Returns a generator of numbers from 0 to 1 that uses the fiber's `Random` service. */

@@ -107,7 +107,27 @@ export const bodies = ({ elapse, makeServer, name, test }: World): void => {
         assert.isTrue(yield* isFree(a.dlock, key))
       }))
 
-    test("G77: Fibers that were forked under a lock survive its loss, until the fiber that acquired it ends", () =>
+    test("G2: The loss of the lock stops work under a timeout, in a race and in concurrent fibers", () =>
+      Effect.gen(function*() {
+        const { a, b, key } = yield* setup
+        const bystander = yield* Effect.forkChild(Effect.never)
+        const wrappers: ReadonlyArray<(work: Effect.Effect<never>) => Effect.Effect<unknown, unknown>> = [
+          (work) => Effect.timeout(work, "1 day"),
+          (work) => Effect.race(work, Effect.never),
+          (work) => Effect.all([Effect.timeout(work, "1 day"), Effect.never], { concurrency: 2 })
+        ]
+        for (const wrap of wrappers) {
+          const stopped = yield* Deferred.make<void>()
+          const work = Effect.andThen(Effect.orDie(b.dlock.forceRelease(key)), Effect.never).pipe(
+            Effect.ensuring(Deferred.succeed(stopped, undefined))
+          )
+          assert.instanceOf(yield* Effect.flip(a.dlock.withLock(wrap(work), key)), Dlock.LockLostError)
+          yield* Deferred.await(stopped)
+        }
+        assert.strictEqual((yield* TestEdition.poll(bystander))._tag, "None")
+      }))
+
+    test("G77: A fiber that was forked under a lock survives its loss on Effect 4, and never outlives the caller", () =>
       Effect.gen(function*() {
         const { a, b, key } = yield* setup
         const forked = yield* Deferred.make<Fiber.Fiber<never>>()
@@ -117,8 +137,10 @@ export const bodies = ({ elapse, makeServer, name, test }: World): void => {
           Effect.never
         )
         const lost = yield* Deferred.make<string>()
+        const earlier = yield* Deferred.make<Fiber.Fiber<never>>()
         const caller = yield* Effect.forkChild(
-          Effect.exit(a.dlock.withLock(body, key)).pipe(
+          Effect.flatMap(Effect.forkChild(Effect.never), (fiber) => Deferred.succeed(earlier, fiber)).pipe(
+            Effect.andThen(Effect.exit(a.dlock.withLock(body, key))),
             Effect.tap((exit) => Deferred.succeed(lost, Exit.isFailure(exit) ? Cause.pretty(exit.cause) : "")),
             Effect.andThen(Deferred.await(over))
           )
@@ -126,10 +148,42 @@ export const bodies = ({ elapse, makeServer, name, test }: World): void => {
         const job = yield* Deferred.await(forked)
         assert.strictEqual(yield* b.dlock.forceRelease(key), 1)
         assert.include(yield* Deferred.await(lost), "LockLostError")
-        assert.strictEqual((yield* TestEdition.poll(job))._tag, "None")
+        if (process.env["EFFECT"] === "3") yield* Fiber.await(job)
+        else assert.strictEqual((yield* TestEdition.poll(job))._tag, "None")
         yield* Deferred.succeed(over, void 0)
         yield* Fiber.join(caller)
         assert.isTrue(Exit.hasInterrupts(yield* Fiber.await(job)))
+        assert.isTrue(Exit.hasInterrupts(yield* Fiber.await(yield* Deferred.await(earlier))))
+      }))
+
+    test("A caller that is interrupted while the loss of its lock stops the effect stays interrupted", () =>
+      Effect.gen(function*() {
+        const { a, b, key } = yield* setup
+        const [stopping, stopped] = [yield* Deferred.make<void>(), yield* Deferred.make<void>()]
+        const body = Effect.andThen(Effect.orDie(b.dlock.forceRelease(key)), Effect.never).pipe(
+          Effect.ensuring(Effect.andThen(Deferred.succeed(stopping, undefined), Deferred.await(stopped)))
+        )
+        let wentOn = false
+        const next = Effect.sync(() => wentOn = true)
+        const caller = yield* Effect.forkChild(Effect.andThen(Effect.exit(a.dlock.withLock(body, key)), next))
+        yield* Deferred.await(stopping)
+        yield* TestEdition.interruptFork(caller)
+        yield* Deferred.succeed(stopped, undefined)
+        assert.isTrue(Exit.hasInterrupts(yield* Fiber.await(caller)))
+        assert.isFalse(wentOn)
+      }))
+
+    test("The loss of an outer lock stops an inner effect, and the loss of an inner lock leaves the outer one alone", () =>
+      Effect.gen(function*() {
+        const { a, b, key } = yield* setup
+        const inner = `${key}-inner`
+        const losing = (lost: string) => {
+          const body = a.dlock.withLock(Effect.andThen(b.dlock.forceRelease(lost), Effect.never), inner)
+          return a.dlock.withLock(Effect.tap(Effect.flip(body), () => a.dlock.assertHeld(key)), key)
+        }
+        assert.deepInclude(yield* losing(inner), { _tag: "LockLostError", keys: [inner] })
+        assert.deepInclude(yield* Effect.flip(losing(key)), { _tag: "LockLostError", keys: [key] })
+        assert.isTrue(yield* isFree(a.dlock, inner))
       }))
 
     test("An effect that fails after its lock was lost fails with the loss, and keeps its own failure as a cause", () =>

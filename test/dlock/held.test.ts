@@ -4,8 +4,8 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import { Dlock } from "../../src/index.js"
-import * as Reentrancy from "../../src/internal/api/reentrancy.js"
-import type { OwnedLease } from "../../src/internal/api/reentrancy.js"
+import type { OwnedLease } from "../../src/internal/api/holds.js"
+import * as Holds from "../../src/internal/api/holds.js"
 import type { LiveLease } from "../../src/internal/lease/leaseScheduler.js"
 import type { Claim } from "../../src/internal/port/store.js"
 import * as FastCheck from "../support/fastCheck.js"
@@ -37,12 +37,12 @@ class Taker {
   constructor(readonly scope: Scope.Scope, readonly fiber: Edition.AnyFiber) {}
 
   // SAFETY: nothing else of a lease is looked at.
-  take(held: Held): void {
-    Reentrancy.recordForScope(this.scope, this.fiber, { env: here, lease: held as unknown as LiveLease })
+  take(held: Held): Holds.Hold {
+    return Holds.add(this.fiber, { env: here, lease: held as unknown as LiveLease }, this.scope)
   }
 
   find(key: number): unknown {
-    return Reentrancy.find(this.fiber, "here", [claimOf(key)])?.owned.lease
+    return Holds.around(this.fiber, "here", [claimOf(key)])?.hold.owned.lease
   }
 }
 
@@ -107,15 +107,14 @@ describe("the locks of a scope", () => {
       taker.take(new Held([0]))
       const come = (): ReadonlyArray<WeakRef<Held>> => {
         const many = Array.from({ length: 1_000 }, (_, i) => new Held([i + 1]))
-        for (const held of many) taker.take(held)
-        for (const held of many) held.isEnded = true
+        for (const hold of many.map((held) => taker.take(held))) Holds.remove(hold)
         return many.map((held) => new WeakRef(held))
       }
       const gone = come()
-      taker.take(new Held([-1]))
       yield* Effect.sleep(1)
       collectGarbage()
       assert.isBelow(gone.filter((one) => one.deref() !== undefined).length, 40)
+      assert.isDefined(taker.find(0))
     }).pipe(Effect.scoped))
 
   it.live("A scope does not keep the fibers that acquired its locks", () =>

@@ -4,6 +4,7 @@ import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
+import * as Option from "effect/Option"
 import * as Scope from "effect/Scope"
 import type { Lock } from "../../src/index.js"
 import { Dlock } from "../../src/index.js"
@@ -21,6 +22,7 @@ describe("a lock that is released before its scope closes", () => {
   const takes: Record<string, Effect.Effect<Lock.Lease, unknown, Dlock.Dlock | Scope.Scope>> = {
     once: Dlock.once("k"),
     lock: Dlock.lock("k"),
+    current: Effect.andThen(Dlock.lock("k"), Effect.map(Dlock.current("k"), Option.getOrThrow)),
     multi: Dlock.multi("k", "l"),
     take: Effect.flatMap(Dlock.semaphore("k", { permits: 2 }), (semaphore) => semaphore.take(2)),
     write: Effect.flatMap(Dlock.readWriteLock("k"), (both) => both.write)

@@ -49,12 +49,82 @@ export const reentrancy = ({ elapse, makeServer, name, test, ttlMillis }: World)
         )
       }))
 
-    test("G88: A fiber fails at once if its child acquired the lock in their shared scope", () =>
+    test("G90: Workers of one scope wait for each other, also if they acquire under a timeout", () =>
+      Effect.gen(function*() {
+        const { a, key } = yield* setup
+        const first = yield* Effect.timeout(a.lock(key), "1 minute")
+        const second = yield* Effect.forkChild(Effect.timeout(a.lock(key), "1 minute"))
+        yield* untilWaiting(a, key, 1)
+        yield* first.release
+        assert.isAbove((yield* Fiber.join(second)).fencingToken, first.fencingToken)
+      }))
+
+    test("G90: Workers of one scope take free permits under a timeout", () =>
+      Effect.gen(function*() {
+        const { a, key } = yield* setup
+        const semaphore = yield* a.semaphore(key, { permits: 10 })
+        for (let i = 0; i < 3; i++) {
+          yield* Fiber.join(yield* Effect.forkChild(Effect.timeout(semaphore.take(1), "1 minute")))
+        }
+        assert.strictEqual(yield* semaphore.available, 7)
+      }))
+
+    test("G90: A fiber that was forked before the lock was acquired waits for it", () =>
       Effect.gen(function*() {
         const { a, key, other } = yield* setup
-        yield* Effect.all([a.once(key), a.once(other)], { concurrency: 2 })
-        yield* isReentrant(a.withLock(Effect.void, key))
-        yield* isReentrant(a.withLock(Effect.void, other))
+        const begins = yield* Deferred.make<void>()
+        yield* a.lock(other)
+        const early = yield* Effect.forkChild(Effect.andThen(Deferred.await(begins), a.withLock(Effect.void, key)))
+        yield* a.withLock(Effect.andThen(Deferred.succeed(begins, undefined), untilWaiting(a, key, 1)), key)
+        yield* Fiber.join(early)
+      }))
+
+    test("G90: A fiber that joins a fork of the holder is not inside the lock", () =>
+      Effect.gen(function*() {
+        const { a, key, other } = yield* setup
+        const forms = [
+          (body: Effect.Effect<never>) => a.withLock(body, key),
+          (body: Effect.Effect<never>) => Effect.scoped(Effect.andThen(a.lock(key), Effect.scoped(body)))
+        ]
+        for (const form of forms) {
+          const fork = yield* Deferred.make<Fiber.Fiber<void>>()
+          const body = Effect.flatMap(Effect.forkChild(Effect.void), (fiber) => Deferred.succeed(fork, fiber))
+          const holder = yield* Effect.forkChild(form(Effect.andThen(body, Effect.never)))
+          yield* Effect.scoped(a.withLock(
+            Effect.gen(function*() {
+              yield* Fiber.join(yield* Deferred.await(fork))
+              assert.deepInclude(yield* Effect.flip(a.assertHeld(key)), { reason: "NotHeld" })
+              yield* Effect.timeout(a.assertHeld(other), "1 minute")
+              const waiter = yield* Effect.forkChild(a.withLock(Effect.void, key))
+              yield* untilWaiting(a, key, 1)
+              yield* Fiber.interrupt(holder)
+              yield* Fiber.join(waiter)
+            }),
+            other
+          ))
+        }
+      }))
+
+    test("G88: A lock is found inside a context that was captured under another lock", () =>
+      Effect.gen(function*() {
+        const { a, key, other } = yield* setup
+        const inside = Effect.andThen(a.assertHeld(key), isReentrant(a.withLock(Effect.void, key)))
+        const captured = a.singleton(
+          other,
+          Effect.flatMap(Effect.context<never>(), (context) => {
+            const method = Effect.provide(inside, context)
+            const calls = Effect.andThen(method, Effect.timeout(method, "1 minute"))
+            return Effect.andThen(a.withLock(calls, key), Effect.scoped(Effect.andThen(a.lock(key), calls)))
+          })
+        )
+        yield* captured
+      }))
+
+    test("G88: A scoped lock that was acquired under another lock is still found after that one", () =>
+      Effect.gen(function*() {
+        const { a, key, other } = yield* setup
+        yield* a.withLock(a.lock(key), other)
+        yield* Effect.scoped(Effect.timeout(isReentrant(a.withLock(Effect.void, key)), "1 minute"))
       }))
 
     test("G88: A nested scope under a lock, and a fiber that is forked there, fail at once", () =>
@@ -78,13 +148,6 @@ export const reentrancy = ({ elapse, makeServer, name, test, ttlMillis }: World)
         )
         yield* a.withLock(ask, key)
         yield* Effect.scoped(Effect.andThen(a.once(key), ask))
-      }))
-
-    test("A fiber fails at once if a child that it only awaited acquired the lock in their shared scope", () =>
-      Effect.gen(function*() {
-        const { a, key } = yield* setup
-        yield* Effect.flatMap(Effect.forkChild(a.once(key)), Fiber.await)
-        yield* isReentrant(a.withLock(Effect.void, key))
       }))
 
     test("The effect of `guard` fails at once, wherever the lock was acquired", () =>

@@ -106,13 +106,9 @@ const engine = [
   ...inFile("src/internal/engine/agenda.ts", [
     ["the wall clock judges", "R23", "Edition.monotonicMillis(clock)", "clock.currentTimeMillisUnsafe()"]
   ]),
-  ...inFile("src/internal/api/acquire.ts", [
-    [
-      "a body is not inside its hold",
-      "R20",
-      "Reentrancy.forkUnderLock(restore(effect), owned)",
-      "Effect.withFiber((parent) => Edition.forkGrafted(parent, restore(effect), () => {}))"
-    ]
+  ...inFile("src/internal/api/guard.ts", [
+    ["the forks of a body are not inside its lock", "R20", "Holds.announce(fiber, hold)", "Effect.void"],
+    ["a caller stays interrupted after a loss", "G2", "Effect.as(withdraw, exit)", "Effect.succeed(exit)"]
   ]),
   ...inFile("src/internal/flight/flightEngine.ts", [
     [
@@ -169,50 +165,16 @@ const engine = [
     ["a job begins before its flight knows it", "R31", "    onStart(fiber as Fiber.Fiber<JobResult>)\n", ""],
     ["what was completed before serves who came after", "R32", "{ ...what, completedAt }", "what"]
   ]),
+  ...inFile("src/internal/api/holds.ts", [
+    ["the end of a span hides a scoped lock", "R20", "keepAnnounced(fiber, holder)", "void holder"],
+    ["a fork is inside locks that were acquired later", "R20", "hold.number <= number && ", ""],
+    ["a lock for another scope counts", "R20", "inScopes.includes(hold.scope)", "true"],
+    ["a lock elsewhere counts", "R20", "env.realm === realm && ", ""]
+  ]),
   ...inFile("src/internal/api/reentrancy.ts", [
-    [
-      "a fiber does not go on inside what it has taken",
-      "R20",
-      "Edition.goOnWith(fiber, Context.add(context, Around, holds))",
-      ""
-    ],
-    [
-      "what a function takes in a context of its own is forgotten",
-      "R20",
-      "(next) => first.addTo(next)",
-      "(next) => next"
-    ],
-    [
-      "a job may wait for all of its callers",
-      "R20",
-      "if (hold === undefined || hold.strand !== strandOf(caller) || !excludes(hold)) return undefined",
-      "return undefined"
-    ],
-    [
-      "a job does not wait for one of its callers",
-      "R20",
-      "if (hold === undefined || hold.strand !== strandOf(caller) || !excludes(hold)) return undefined",
-      "if (hold === undefined) continue"
-    ],
-    [
-      "what another fiber took for the scope does not count",
-      "R20",
-      "(by) => by === fiber || by === undefined || Edition.hasEnded(by)",
-      "(by) => by === fiber"
-    ],
-    [
-      "what a fiber beside this one took counts",
-      "R20",
-      "(by) => by === fiber || by === undefined || Edition.hasEnded(by)",
-      "() => true"
-    ],
-    ["a lock elsewhere counts", "R20", "this.#owned.env.realm !== realm || ", ""],
-    [
-      "a shared job is inside what its first caller holds",
-      "R20",
-      "Context.add(Edition.contextOf(caller), Around, undefined)",
-      "Edition.contextOf(caller)"
-    ]
+    ["a job may wait for all of its callers", "R20", "first ??= found", ""],
+    ["a job fails for a lock that a caller can release", "R20", " || found.fiberId !== Edition.idOf(caller)", ""],
+    ["a shared job is inside what its first caller holds", "R20", "Holds.outside(effect)", "effect"]
   ])
 ]
 

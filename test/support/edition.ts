@@ -5,6 +5,7 @@
 import * as Cause from "effect/Cause"
 import * as Clock from "effect/Clock"
 import * as ConfigProvider from "effect/ConfigProvider"
+import * as Context from "effect/Context"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import type * as Exit from "effect/Exit"
@@ -16,6 +17,7 @@ import * as Option from "effect/Option"
 import * as Random from "effect/Random"
 import * as References from "effect/References"
 import type * as Scheduler from "effect/Scheduler"
+import * as Semaphore from "effect/Semaphore"
 import * as Tracer from "effect/Tracer"
 import type { Host, Logged } from "./host.js"
 
@@ -53,6 +55,17 @@ export const loggedAsJson =
 export const logAnnotations: Effect.Effect<Readonly<Record<string, unknown>>> = Effect.withFiber((fiber) =>
   Effect.succeed(fiber.getRef(References.CurrentLogAnnotations))
 )
+
+const Local = Context.Reference<number>("test/Local", { defaultValue: () => 0 })
+
+/** A value of the fiber that is set for good, and not for the duration of an effect. */
+export const fiberLocal = {
+  get: Effect.withFiber((fiber) => Effect.succeed(fiber.getRef(Local))),
+  set: (value: number): Effect.Effect<void> =>
+    Effect.withFiber((fiber) => Effect.sync(() => fiber.setContext(Context.add(fiber.context, Local, value))))
+}
+
+export const makeSemaphore = Semaphore.make
 
 /** The metrics as an exporter sees them: the count or gauge value of each series, by name and tags. */
 export const metrics: Effect.Effect<ReadonlyMap<string, number>> = Effect.map(

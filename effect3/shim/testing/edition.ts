@@ -51,6 +51,12 @@ export const logAnnotations: Effect.Effect<Readonly<Record<string, unknown>>> = 
   (annotations) => Object.fromEntries(annotations)
 )
 
+const local = FiberRef.unsafeMake(0)
+
+export const fiberLocal = { get: FiberRef.get(local), set: (value: number) => FiberRef.set(local, value) }
+
+export const makeSemaphore = Effect.makeSemaphore
+
 export const metrics: Effect.Effect<ReadonlyMap<string, number>> = Effect.map(
   Metric.snapshot,
   (pairs) =>

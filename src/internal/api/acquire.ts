@@ -6,12 +6,11 @@
  */
 import * as Edition from "#edition"
 import * as Arr from "effect/Array"
-import * as Cause from "effect/Cause"
+import type * as Cause from "effect/Cause"
 import * as Context from "effect/Context"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
-import * as Fiber from "effect/Fiber"
 import { identity } from "effect/Function"
 import type * as Option from "effect/Option"
 import * as Result from "effect/Result"
@@ -28,9 +27,11 @@ import * as Key from "../port/key.js"
 import type { Claim } from "../port/store.js"
 import { maxBatch } from "../port/store.js"
 import { metrics } from "../telemetry.js"
+import { failWithLoss, guard } from "./guard.js"
+import type { OwnedLease, Realm } from "./holds.js"
+import * as Holds from "./holds.js"
 import * as Options from "./options.js"
 import { named, notAvailable, refusalOf, rename, span, withSpan } from "./publicCall.js"
-import type { OwnedLease, Realm } from "./reentrancy.js"
 import * as Reentrancy from "./reentrancy.js"
 
 /** What the functions of a service share. */
@@ -226,8 +227,8 @@ const fenceOf = ({ state }: LiveLease) => ({
   "dlock.fencing_token": state._tag === "Held" ? state.fences[0] : undefined
 })
 
-/** The class of the handle that the caller gets. An early release runs `removeFinalizer`. */
-export type HandleClass<L> = new(owned: OwnedLease, removeFinalizer?: () => void) => L
+/** The class of the handle that the caller gets. */
+export type HandleClass<L> = new(owned: OwnedLease) => L
 
 /** Acquires, and releases when the scope closes. */
 export const scoped = <E, F, L>(
@@ -262,17 +263,29 @@ export const scopedCall = <E, F, L>(
 const addingToScope = <L>(fiber: Edition.AnyFiber, Handle: HandleClass<L>) => {
   const scope = Context.getUnsafe(Edition.contextOf(fiber), Scope.Scope)
   return (owned: OwnedLease): Effect.Effect<L, never, Scope.Scope> => {
-    Reentrancy.recordForScope(scope, fiber, owned)
-    Reentrancy.markFiber(scope, fiber, owned)
-    const [addFinalizer, removeFinalizer] = Edition.finalizerOf(scope, releasing(owned))
-    const handle = new Handle(owned, removeFinalizer)
-    // The finalizer is usually added already, which saves three steps of the runtime.
-    return addFinalizer === Effect.void ? Effect.succeed(handle) : Effect.as(addFinalizer, handle)
+    const handle = new Handle(owned)
+    const hold = Holds.add(fiber, owned, scope)
+    return Effect.as(Effect.andThen(releaseWith(scope, hold), Holds.announce(fiber, hold)), handle)
   }
 }
 
-/** A closure inside `addingToScope` would keep the fiber in memory for as long as the lock is held. */
-const releasing = (owned: OwnedLease) => () => releaseOrLog(owned)
+/** Effect cannot remove a finalizer from a scope, but a forked scope leaves its parent when it closes. */
+const releaseWith = (scope: Scope.Scope, hold: Holds.Hold): Effect.Effect<void> =>
+  Effect.flatMap(Scope.fork(scope), (own) => {
+    let hasLeft = false
+    hold.owned.leaveScope = Effect.suspend(() => {
+      hasLeft = true
+      return Scope.close(own, Exit.void)
+    })
+    // Effect 3 interrupts the finalizers of a scope whose closing is interrupted.
+    return Scope.addFinalizer(
+      own,
+      Effect.uninterruptibleMask(() => {
+        Holds.remove(hold)
+        return hasLeft ? Effect.void : releaseOrLog(hold.owned)
+      })
+    )
+  })
 
 /** Acquires, runs the body under the lease, and releases. */
 export const guarded = <L, A, E, R, F, G>(
@@ -339,50 +352,6 @@ export const retrying = <A, E, R>(
 
 export const effectOf = <L, A, E, R>(body: Lock.Body<L, A, E, R>, handle: () => L): Effect.Effect<A, E, R> =>
   Effect.isEffect(body) ? body : Effect.suspend(() => body(handle()))
-
-/**
- * Runs the effect while the lease is held, and interrupts it when the lease ends. Fails if the lease was lost, whatever
- * the effect returned. The lease is checked once more at the end, because an effect that blocks the event loop past the
- * deadline ends before any timer can fire.
- */
-export const guard = <A, E, R>(
-  owned: OwnedLease,
-  effect: Effect.Effect<A, E, R>
-): Effect.Effect<A, E | LockLostError, R> =>
-  Effect.uninterruptibleMask((restore) => {
-    const { env: { engine }, lease } = owned
-    const lost = engine.lossOf(lease)
-    if (lost !== undefined) return Effect.fail(lost)
-    return Effect.flatMap(Reentrancy.forkUnderLock(restore(effect), owned), (fiber) => {
-      const unwatch = engine.onEnd(lease, () => Edition.interrupt(fiber))
-      return Effect.matchCauseEffect(restore(Fiber.await(fiber)), {
-        onFailure: (interruption) =>
-          Effect.andThen(
-            Fiber.interrupt(fiber),
-            Effect.failCauseSync(() => {
-              unwatch()
-              return interruption
-            })
-          ),
-        onSuccess: (exit) => {
-          unwatch()
-          const lost = engine.lossOf(lease)
-          return lost === undefined ? exit : failWithLoss(exit, lost)
-        }
-      })
-    })
-  })
-
-/** Puts the loss before the effect's own failure. An interruption only shows that the loss has stopped the effect. */
-const failWithLoss = <E>(
-  exit: Exit.Exit<unknown, E>,
-  lost: LockLostError
-): Effect.Effect<never, E | LockLostError> =>
-  Exit.isSuccess(exit) || Cause.hasInterruptsOnly(exit.cause)
-    ? Effect.fail(lost)
-    : Effect.failCause(
-      Cause.combine(Cause.fail(lost), Edition.withoutInterrupts(exit.cause))
-    )
 
 // ----------------------------------------------------------------------------------------------------------- releasing
 

@@ -20,7 +20,6 @@ import * as Key from "../port/key.js"
 import type { Claim } from "../port/store.js"
 import type { Env, HandleClass, MakeRequest } from "./acquire.js"
 import {
-  guard,
   guarded,
   guardedIfAvailable,
   multiRequestOf,
@@ -30,11 +29,12 @@ import {
   scoped,
   scopedCall
 } from "./acquire.js"
+import { guard } from "./guard.js"
+import type { OwnedLease } from "./holds.js"
+import * as Holds from "./holds.js"
 import { finiteMillis } from "./options.js"
 import { atCallSite, callSite, named, span } from "./publicCall.js"
 import type { CallSite } from "./publicCall.js"
-import type { OwnedLease } from "./reentrancy.js"
-import * as Reentrancy from "./reentrancy.js"
 
 export const make = (
   env: Env,
@@ -104,12 +104,12 @@ export const adopt = (env: Env, { key, kind, token }: Ticket, options: Lock.Opti
 export const current = (env: Env, key: string): Effect.Effect<Option.Option<Lock.Lock>, InvalidKeyError> =>
   Effect.flatMap(Effect.fromResult(Key.validate(key)), (key) =>
     Effect.withFiber((fiber) => {
-      const found = Reentrancy.held(fiber, env.realm, [{ kind: "lock", key, permits: 1, limit: 1 }])
+      const found = Holds.aroundOrInScope(fiber, env.realm, claimOf(key))
       if (found === undefined) return Effect.succeedNone
       const { env: { engine }, lease } = found.owned
       if (!engine.scheduler.isHeld(lease)) return Effect.succeedNone
       const at = lease.claims.findIndex((claim) => claim.key === key)
-      return Effect.succeedSome(new LockImpl(found.owned, undefined, at))
+      return Effect.succeedSome(new LockImpl(found.owned, at))
     }))
 
 export const assertHeld = (env: Env, key: string): Effect.Effect<void, LockLostError | InvalidKeyError> =>
@@ -125,13 +125,10 @@ export const assertHeld = (env: Env, key: string): Effect.Effect<void, LockLostE
 export abstract class Handle extends Inspectable.Class implements Lock.Lease {
   // Private at run time too, because a printed lock must not show the tokens of other locks (R19).
   readonly #owned: OwnedLease
-  readonly #removeFinalizer: (() => void) | undefined
 
-  /** `removeFinalizer` removes the finalizer that would release the lease from its scope. */
-  constructor(owned: OwnedLease, removeFinalizer?: () => void) {
+  constructor(owned: OwnedLease) {
     super()
     this.#owned = owned
-    this.#removeFinalizer = removeFinalizer
   }
 
   static ownedBy(handle: Handle): OwnedLease {
@@ -163,8 +160,8 @@ export abstract class Handle extends Inspectable.Class implements Lock.Lease {
   ): Effect.Effect<void, LockLostError | BackendError> {
     const ended = Effect.suspend(() => end(this.#engine, this.#lease))
     // A lease that is still held needs the finalizer of its scope.
-    const forgotten = Effect.sync(() => this.#lease.state._tag === "Ended" ? this.#removeFinalizer?.() : undefined)
-    return Effect.uninterruptible(Effect.ensuring(ended, forgotten))
+    const left = Effect.suspend(() => this.#lease.state._tag === "Ended" && this.#owned.leaveScope || Effect.void)
+    return Effect.uninterruptible(Effect.ensuring(ended, left))
   }
 
   get check(): Effect.Effect<void, LockLostError> {
@@ -205,8 +202,8 @@ export class LockImpl extends Handle implements Lock.Lock {
   readonly key: string
 
   /** `at` is the index of the key in a lease on several keys. */
-  constructor(owned: OwnedLease, removeFinalizer?: () => void, at = 0) {
-    super(owned, removeFinalizer)
+  constructor(owned: OwnedLease, at = 0) {
+    super(owned)
     const { lease } = owned
     this.fencingToken = fencesOf(lease)[at] ?? 0
     this.key = lease.claims[at]?.key ?? ""
@@ -237,8 +234,8 @@ export class LockImpl extends Handle implements Lock.Lock {
 export class MultiLockImpl extends Handle implements Lock.MultiLock {
   readonly fencingTokens = new Map<string, number>()
 
-  constructor(owned: OwnedLease, removeFinalizer?: () => void) {
-    super(owned, removeFinalizer)
+  constructor(owned: OwnedLease) {
+    super(owned)
     const { lease } = owned
     const fences = fencesOf(lease)
     lease.claims.forEach(({ key }, i) => this.fencingTokens.set(key, fences[i] ?? 0))

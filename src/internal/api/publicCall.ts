@@ -19,6 +19,7 @@ import {
   MultiLockError
 } from "../../DlockError.js"
 import { lazy } from "../helpers.js"
+import { keepingContext } from "../keepingContext.js"
 import { metrics } from "../telemetry.js"
 
 /** The tag of the service. It is not in `Dlock.ts`, because the modules that `Dlock.ts` uses need it too. */
@@ -107,7 +108,7 @@ export const withSpan = <A, E, R>(
         Exit.succeed(value)
       )
   })
-  const spanned = Effect.withSpan(ended, name, { attributes, captureStackTrace: false })
+  const spanned = keepingContext(ended, (self) => Effect.withSpan(self, name, { attributes, captureStackTrace: false }))
   // SAFETY: `withSpan` removes the span from the requirements, and no effect here requires one.
   return Effect.flatMap(spanned, (exit: Exit.Exit<A, E>): Effect.Effect<A, E> => exit) as Effect.Effect<A, E, R>
 }

@@ -15,10 +15,10 @@ import * as Key from "../port/key.js"
 import type { Claim } from "../port/store.js"
 import type { Env, MakeRequest } from "./acquire.js"
 import { guarded, guardedIfAvailable, requestFor, scoped, scopedCall } from "./acquire.js"
+import type { OwnedLease } from "./holds.js"
 import { LockImpl, operationOf } from "./lock.js"
 import { permits as decodePermits, permitsMax } from "./options.js"
 import { atCallSite, callSite, span } from "./publicCall.js"
-import type { OwnedLease } from "./reentrancy.js"
 
 export const makeSemaphore = (
   env: Env,
@@ -168,8 +168,8 @@ class ReadWriteLockImpl extends Inspectable.Class implements ReadWriteLock.ReadW
 class WriteLockImpl extends LockImpl implements ReadWriteLock.WriteLock {
   readonly #lowered: Effect.Effect<void, LockLostError | BackendError>
 
-  constructor(owned: OwnedLease, removeFinalizer?: () => void) {
-    super(owned, removeFinalizer)
+  constructor(owned: OwnedLease) {
+    super(owned)
     this.#lowered = Effect.suspend(() => {
       owned.isLowered = true
       return owned.env.engine.lower(owned.lease, 1)

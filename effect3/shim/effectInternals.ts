@@ -1,0 +1,51 @@
+/** The counterpart of `src/internal/effectInternals.ts` for Effect 3. */
+import * as Cause from "effect3/Cause"
+import type * as Context from "effect3/Context"
+import type * as Effect from "effect3/Effect"
+import * as Equal from "effect3/Equal"
+import type * as Fiber from "effect3/Fiber"
+import * as FiberId from "effect3/FiberId"
+import * as FiberRef from "effect3/FiberRef"
+import type * as Scope from "effect3/Scope"
+
+type AnyFiber = Fiber.RuntimeFiber<unknown, unknown>
+
+export interface Interrupter {
+  readonly interrupt: () => void
+  readonly withdraw: Effect.Effect<void>
+}
+
+/**
+ * Effect 3 passes an interruption on to all children of a fiber, and `timeout` and `race` stop only in that way. The
+ * children that are older than the interrupted part have nothing to do with it, so they are hidden meanwhile.
+ */
+export const interrupterOf = (fiber: AnyFiber & { _children?: Set<AnyFiber> | null }): Interrupter => {
+  const id = FiberId.unsafeMake()
+  const hidden: Array<AnyFiber> = []
+  return {
+    interrupt: () => {
+      for (const child of fiber._children ?? []) {
+        if (child.id().id < id.id && fiber._children?.delete(child)) hidden.push(child)
+      }
+      fiber.unsafeInterruptAsFork(id)
+    },
+    withdraw: FiberRef.update(FiberRef.interruptedCause, (cause) => {
+      for (const child of hidden) if (child.unsafePoll() === null) fiber._children?.add(child)
+      return Cause.filter(cause, (part) => !Cause.isInterruptType(part) || !Equal.equals(part.fiberId, id))
+    })
+  }
+}
+
+export const adaptContexts = (
+  fiber: AnyFiber & { setFiberRef?: (ref: unknown, value: unknown) => void },
+  adapt: (context: Context.Context<never>) => Context.Context<never>
+): void => {
+  const { setFiberRef } = fiber
+  fiber.setFiberRef = (ref, value) =>
+    // SAFETY: the value of that ref is a context.
+    setFiberRef?.call(fiber, ref, ref === FiberRef.currentContext ? adapt(value as Context.Context<never>) : value)
+}
+
+/** Only Effect 3 hides this. If the field is missing, the answer is `true`, which costs memory and nothing else. */
+export const hasFinalizers = (scope: Scope.Scope & { state?: { finalizers?: unknown } }): boolean =>
+  !(scope.state?.finalizers instanceof Map) || scope.state.finalizers.size > 0

@@ -1,0 +1,73 @@
+/** Runs an effect while a lease is held, and interrupts it when the lease ends. */
+import * as Edition from "#edition"
+import * as Cause from "effect/Cause"
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import type { LockLostError } from "../../DlockError.js"
+import { canInterruptInPlace } from "../assumptions.js"
+import type { OwnedLease } from "./holds.js"
+import * as Holds from "./holds.js"
+
+/**
+ * Fails if the lease was lost, whatever the effect returned. The lease is checked once more at the end, because an
+ * effect that blocks the event loop past the deadline ends before any timer can fire.
+ */
+export const guard = <A, E, R>(
+  owned: OwnedLease,
+  effect: Effect.Effect<A, E, R>
+): Effect.Effect<A, E | LockLostError, R> =>
+  Effect.uninterruptibleMask((restore) =>
+    Effect.withFiber<A, E | LockLostError, R>((fiber) => {
+      const { env: { engine }, lease } = owned
+      const lost = engine.lossOf(lease)
+      if (lost !== undefined) return Effect.fail(lost)
+      const hold = Holds.add(fiber, owned)
+      const run = Effect.flatMap(
+        Effect.andThen(Holds.announce(fiber, hold), canInterruptInPlace),
+        (inPlace) =>
+          inPlace ? runInPlace(fiber, owned, restore(effect)) : Effect.exit(restore(runInFork(owned, effect)))
+      )
+      return Effect.flatMap(run, (exit) => {
+        Holds.remove(hold)
+        const lost = engine.lossOf(lease)
+        return lost === undefined ? exit : failWithLoss(exit, lost)
+      })
+    })
+  )
+
+/**
+ * Runs the effect in the caller's own fiber, as Effect's semaphore does. In another fiber it would have other children
+ * and references, and could not close the scope that the caller was forked in.
+ */
+const runInPlace = <A, E, R>(
+  fiber: Edition.AnyFiber,
+  { env: { engine }, lease }: OwnedLease,
+  effect: Effect.Effect<A, E, R>
+): Effect.Effect<Exit.Exit<A, E>, never, R> => {
+  const { interrupt, withdraw } = Edition.Internals.interrupterOf(fiber)
+  let isInterrupted = false
+  const unwatch = engine.onEnd(lease, () => {
+    isInterrupted = true
+    Edition.apart(interrupt, undefined)
+  })
+  return Effect.flatMap(Effect.exit(effect), (exit) => {
+    unwatch()
+    return isInterrupted ? Effect.as(withdraw, exit) : Effect.succeed(exit)
+  })
+}
+
+/** The way to stop an effect with public functions alone. */
+const runInFork = <A, E, R>(
+  { env: { engine }, lease }: OwnedLease,
+  effect: Effect.Effect<A, E, R>
+): Effect.Effect<A, E, R> =>
+  Effect.raceFirst(effect, Effect.interruptible(Effect.catch(engine.lost(lease), () => Effect.interrupt)))
+
+/** Puts the loss before the effect's own failure. An interruption only shows that the loss has stopped the effect. */
+export const failWithLoss = <E>(
+  exit: Exit.Exit<unknown, E>,
+  lost: LockLostError
+): Effect.Effect<never, E | LockLostError> =>
+  Exit.isSuccess(exit) || Cause.hasInterruptsOnly(exit.cause)
+    ? Effect.fail(lost)
+    : Effect.failCause(Cause.combine(Cause.fail(lost), Edition.withoutInterrupts(exit.cause)))

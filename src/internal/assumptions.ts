@@ -1,0 +1,58 @@
+/**
+ * Checks that Effect behaves as `effectInternals.ts` assumes. Users have newer versions of Effect than this library was
+ * tested with, so each assumption is tried once, and its user has a safe way to do without it.
+ */
+import * as Edition from "#edition"
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import { currentFiber } from "./helpers.js"
+
+/** Runs the synchronous `check` at the first use. If it does not succeed with `true`, logs the consequence once. */
+export const assumption = (check: Effect.Effect<boolean, unknown>, consequence: string): Effect.Effect<boolean> => {
+  let known: Effect.Effect<boolean> | undefined
+  return Effect.suspend(() => {
+    if (known !== undefined) return known
+    const exit = Effect.runSyncExit(check)
+    const holds = Exit.isSuccess(exit) && exit.value
+    known = Effect.succeed(holds)
+    return holds ? known : Effect.as(warnOfEffect(consequence), false)
+  })
+}
+
+export const warnOfEffect = (consequence: string): Effect.Effect<void> =>
+  Effect.annotateLogs(
+    Effect.logWarning(`This version of Effect is not fully supported: ${consequence}. Update effect-dlock`),
+    { package: "effect-dlock" }
+  )
+
+/** Unlike `Effect.never`, this keeps no timer if the check leaves it behind. */
+const suspended = Effect.callback<never>(() => {})
+
+/** Whether a fiber continues, and keeps its earlier children, after an interruption was withdrawn. */
+export const canInterruptInPlace: Effect.Effect<boolean> = assumption(
+  Effect.gen(function*() {
+    const child = yield* Effect.forkChild(suspended)
+    const { interrupt, withdraw } = Edition.Internals.interrupterOf(yield* currentFiber)
+    const interrupted = Effect.andThen(Effect.sync(interrupt), suspended)
+    const exit = yield* Effect.uninterruptibleMask((restore) =>
+      Effect.tap(Effect.exit(restore(interrupted)), () => withdraw)
+    )
+    yield* Effect.yieldNow
+    return Exit.hasInterrupts(exit) && !Edition.hasEnded(child)
+  }),
+  "the effect under a lock runs in a fiber of its own, so the fibers that it forks end with it"
+)
+
+const Probe = Context.Reference<string>("effect-dlock/Probe", { defaultValue: () => "default" })
+
+/** Whether a fiber can change the context that returns at the end of a `provide`. */
+export const canAdaptContexts: Effect.Effect<boolean> = assumption(
+  Effect.gen(function*() {
+    const fiber = yield* currentFiber
+    const adapt = Effect.sync(() => Edition.Internals.adaptContexts(fiber, Context.add(Probe, "adapted")))
+    yield* Effect.provideService(adapt, Probe, "provided")
+    return Context.get(Edition.contextOf(fiber), Probe) === "adapted"
+  }),
+  "`assertHeld` and the check for re-entrancy can miss a scoped lock that was acquired inside a span or a `provide`"
+)

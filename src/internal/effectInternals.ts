@@ -1,0 +1,47 @@
+/**
+ * Everything that the core needs from Effect 4 beyond its public API. `assumptions.ts` checks once that each function
+ * works, and says what happens otherwise. The edition for Effect 3 has `effect3/shim/effectInternals.ts` instead, and
+ * HTTP has `http/effectInternals.ts`.
+ */
+import * as Cause from "effect/Cause"
+import type * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import type * as Fiber from "effect/Fiber"
+
+type AnyFiber = Fiber.Fiber<unknown, unknown>
+
+/** Interrupts a part of a fiber's work. Effect itself can only interrupt a fiber for good. */
+export interface Interrupter {
+  readonly interrupt: () => void
+  /** Lets the fiber continue, unless someone else has interrupted it too. Run it uninterruptibly, in that fiber. */
+  readonly withdraw: Effect.Effect<void>
+}
+
+/** Real fibers have positive ids, so these tell our interruptions from all others. */
+let lastId = 0
+
+export const interrupterOf = (
+  fiber: AnyFiber & { _interruptedCause?: Cause.Cause<never> | undefined }
+): Interrupter => {
+  const id = --lastId
+  return {
+    interrupt: () => fiber.interruptUnsafe(id),
+    withdraw: Effect.sync(() => {
+      const reasons = fiber._interruptedCause?.reasons ?? []
+      const others = reasons.filter((reason) => !Cause.isInterruptReason(reason) || reason.fiberId !== id)
+      fiber._interruptedCause = others.length === 0 ? undefined : Cause.fromReasons(others)
+    })
+  }
+}
+
+/**
+ * Changes every context that the fiber gets from now on, including the earlier one that returns at the end of a
+ * `provide`.
+ */
+export const adaptContexts = (
+  fiber: AnyFiber,
+  adapt: (context: Context.Context<never>) => Context.Context<never>
+): void => {
+  const { setContext } = fiber
+  fiber.setContext = (context) => setContext.call(fiber, adapt(context))
+}
