@@ -13,9 +13,9 @@
  *   is a `key`;
  * - with a parameter that is `Redacted` or named in Effect's `UrlParams.CurrentRedactedNames`, unless there is a `key`.
  *
- * Redis stores the URL with its query, and the response, unchanged. The URL is also in traces. Of the headers Redis
- * stores only a hash. If a URL contains another secret, return a hash from `key`, or `Option.none()` to leave the
- * request unshared.
+ * Redis stores the response unchanged, and for a client also the URL with its query, which traces show too. Of the
+ * headers, and of the URL on a server, Redis stores only a hash. If the URL of a client contains another secret, return
+ * a hash from `key`, or `Option.none()` to leave the request unshared.
  *
  * Some responses are for a single caller. The caller that sent the request gets such a response unchanged, and all
  * others send their own request:

@@ -4,6 +4,7 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as HttpEffect from "effect/http/HttpEffect"
+import * as HttpMiddleware from "effect/http/HttpMiddleware"
 import type * as HttpServerRequest from "effect/http/HttpServerRequest"
 import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import * as Latch from "effect/Latch"
@@ -71,6 +72,28 @@ const suite = (world: World, mode: keyof typeof modes) => {
       }
       return { ask, counts, gate, seen }
     })
+
+  it.live(`A handler can turn off the access log, for all requests that get its response`, () =>
+    Effect.gen(function*() {
+      const { seen, services } = yield* processes(world, 2)
+      const gate = yield* Latch.make()
+      const logged: Array<unknown> = []
+      let ended = 0
+      const app = HttpMiddleware.withLoggerDisabled(Effect.as(gate.await, HttpServerResponse.text("x")))
+      for (const dlock of services) {
+        const guard = <E>(app: App<E, Scope.Scope>) =>
+          HttpMiddleware.logger(HttpFanout.middleware()(app)).pipe(
+            Effect.provideService(Dlock.Dlock, dlock),
+            TestEdition.loggedTo((line) => logged.push(line)),
+            Effect.ensuring(Effect.sync(() => ended++))
+          )
+        void modes[mode](app, guard)(new Request("http://responding.example/"))
+      }
+      yield* takePart(seen, 2, 2)
+      yield* gate.open
+      yield* until("both have ended", () => ended === 2)
+      assert.deepStrictEqual(logged, [])
+    }).pipe(Effect.scoped))
 
   /** Three clients in two processes, in one flight. */
   const together = ({ ask, counts, gate, seen }: Servers) =>

@@ -1,37 +1,33 @@
 /** The counterpart of `src/internal/http/httpEdition.ts` for Effect 3. */
 import * as Headers from "@effect/platform/Headers"
-import * as HttpApp from "@effect/platform/HttpApp"
+import type * as HttpApp from "@effect/platform/HttpApp"
 import type * as HttpClient from "@effect/platform/HttpClient"
 import * as HttpClientError from "@effect/platform/HttpClientError"
-import type * as HttpClientRequest from "@effect/platform/HttpClientRequest"
+import * as HttpClientRequest from "@effect/platform/HttpClientRequest"
 import type * as HttpClientResponse from "@effect/platform/HttpClientResponse"
 import * as UrlParams from "@effect/platform/UrlParams"
 import type * as Cause from "effect3/Cause"
 import * as Chunk from "effect3/Chunk"
 import * as Effect from "effect3/Effect"
 import * as Either from "effect3/Either"
-import type * as Exit from "effect3/Exit"
 import * as FiberRef from "effect3/FiberRef"
 import * as Option from "effect3/Option"
 import type * as Scope from "effect3/Scope"
 import * as Stream from "effect3/Stream"
+
+export * as Internals from "./effectInternals.js"
 
 type Request = HttpClientRequest.HttpClientRequest
 type Response = HttpClientResponse.HttpClientResponse
 
 // ----------------------------------------------------------------------------------------------------------- client
 
-/** A member that every `@effect/platform` client has, but that its type does not declare. */
-interface Made<E, R> {
-  readonly postprocess: HttpClient.HttpClient.Postprocess<E, R>
-}
-
-export const execute = <E, R>(
-  client: HttpClient.HttpClient.With<E, R>,
+/** A copy, because `HttpClient.withScope` recognizes a request by its identity. */
+export const sendOutside = <E, R>(
+  _callerScope: Scope.Scope | undefined,
+  send: HttpClient.HttpClient.Postprocess<E, R>,
   request: Request
-): Effect.Effect<Response, E, R> =>
-  // SAFETY: see `Made`. A test fails if it is missing.
-  (client as unknown as Made<E, R>).postprocess(Effect.succeed(request))
+): Effect.Effect<Response, E, R | Scope.Scope> => send(Effect.succeed(HttpClientRequest.setHeaders(request, {})))
 
 export const urlOf = ({ url, urlParams }: Request): URL | undefined =>
   Either.getOrUndefined(UrlParams.makeUrl(url, urlParams, Option.none()))
@@ -80,20 +76,6 @@ const given = ({ cause, description }: Words) => ({
 export const report = (_cause: Cause.Cause<unknown>): Effect.Effect<void> => Effect.void
 
 export type PreResponseHandler = HttpApp.PreResponseHandler
-
-export const added: Effect.Effect<PreResponseHandler | undefined> = Effect.map(
-  FiberRef.get(HttpApp.currentPreResponseHandlers),
-  Option.getOrUndefined
-)
-
-export const withOwnHandlers = <A, E, R>(
-  app: Effect.Effect<A, E, R>,
-  take: PreResponseHandler
-): Effect.Effect<{ readonly exit: Exit.Exit<A, E>; readonly added: PreResponseHandler | undefined }, never, R> =>
-  FiberRef.set(HttpApp.currentPreResponseHandlers, Option.some(take)).pipe(
-    Effect.zipRight(Effect.exit(app)),
-    Effect.zipWith(added, (exit, added) => ({ exit, added }))
-  )
 
 // ---------------------------------------------------------------------------------------------------------- streams
 

@@ -1,37 +1,50 @@
 /**
- * What the HTTP modules of the two major versions of Effect do differently: errors of a client, changes to a response
- * before it is sent, secrets in urls and headers, and reading a stream in parts. This file is for Effect 4. The edition
- * for Effect 3 has `effect3/shim/http/edition.ts` instead.
+ * What the HTTP modules of the two major versions of Effect do differently: errors of a client, secrets in urls and
+ * headers, and reading a stream in parts. This file is for Effect 4. The edition for Effect 3 has
+ * `effect3/shim/http/edition.ts` instead.
  */
 import * as Cause from "effect/Cause"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as ErrorReporter from "effect/ErrorReporter"
-import type * as Exit from "effect/Exit"
 import * as Headers from "effect/http/Headers"
 import type * as HttpClient from "effect/http/HttpClient"
 import * as HttpClientError from "effect/http/HttpClientError"
-import type * as HttpClientRequest from "effect/http/HttpClientRequest"
+import * as HttpClientRequest from "effect/http/HttpClientRequest"
 import type * as HttpClientResponse from "effect/http/HttpClientResponse"
 import type * as HttpEffect from "effect/http/HttpEffect"
 import * as Url from "effect/http/Url"
 import * as UrlParams from "effect/http/UrlParams"
-import * as Option from "effect/Option"
 import * as Pull from "effect/Pull"
 import * as Result from "effect/Result"
 import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
+
+export * as Internals from "./effectInternals.js"
 
 type ClientRequest = HttpClientRequest.HttpClientRequest
 type ClientResponse = HttpClientResponse.HttpClientResponse
 
 // -------------------------------------------------------------------------------------------------------------- client
 
-/** Sends a request that `mapRequest` and similar functions have already changed. */
-export const execute = <E, R>(
-  client: HttpClient.HttpClient.With<E, R>,
+/**
+ * Sends a request for the current scope instead of the caller's, so that `HttpClient.withScope` does not abort it when
+ * that caller leaves. Effect 4.1 finds the caller's scope by the identity of the request, and later versions in a
+ * service.
+ */
+export const sendOutside = <E, R>(
+  callerScope: Scope.Scope | undefined,
+  send: HttpClient.HttpClient.Postprocess<E, R>,
   request: ClientRequest
-): Effect.Effect<ClientResponse, E, R> => client.postprocess(Effect.succeed(request))
+): Effect.Effect<ClientResponse, E, R | Scope.Scope> =>
+  Effect.flatMap(Effect.scope, (scope) =>
+    Effect.updateContext(
+      send(Effect.succeed(HttpClientRequest.setHeaders(request, {}))),
+      (context: Context.Context<R>) =>
+        callerScope === undefined ? context : Context.makeUnsafe<R>(
+          new Map(Array.from(context.mapUnsafe, ([key, value]) => [key, value === callerScope ? scope : value]))
+        )
+    ))
 
 /** Undefined if the url is invalid. */
 export const urlOf = ({ url, urlParams }: ClientRequest): URL | undefined =>
@@ -120,50 +133,6 @@ const given = ({ cause, description }: Words) => ({
 export const report: (cause: Cause.Cause<unknown>) => Effect.Effect<void> = ErrorReporter.report
 
 export type PreResponseHandler = HttpEffect.PreResponseHandler
-
-/**
- * What the server stores about the request that it answers. Effect's types do not declare it. A test fails if it is
- * missing.
- */
-interface Answering {
-  preResponseHandler: PreResponseHandler | undefined
-}
-
-const Answering = Context.Service<Answering>("effect/http/HttpEffect/CurrentRequestState")
-
-/** The changes that the server will make to the current response before it sends it. */
-export const added: Effect.Effect<PreResponseHandler | undefined> = Effect.map(
-  Effect.serviceOption(Answering),
-  (answering) => Option.getOrUndefined(answering)?.preResponseHandler
-)
-
-/**
- * Runs an app with its own list of functions that change its response. The first is `take`. It gets the response when
- * the app is about to send it itself, before the functions that were added around the app. Returns the functions that
- * the app has added.
- */
-export const withOwnHandlers = <A, E, R>(
-  app: Effect.Effect<A, E, R>,
-  take: PreResponseHandler
-): Effect.Effect<{ readonly exit: Exit.Exit<A, E>; readonly added: PreResponseHandler | undefined }, never, R> =>
-  Effect.flatMap(Effect.serviceOption(Answering), (around) => {
-    const own: Answering = { ...Option.getOrUndefined(around), preResponseHandler: undefined }
-    if (Option.isSome(around)) divert(around.value, own, take)
-    return Effect.map(
-      Effect.exit(Effect.provideService(app, Answering, own)),
-      (exit) => ({ exit, added: own.preResponseHandler })
-    )
-  })
-
-/** The app can outlive its caller, whose response has its own functions. */
-const divert = (answering: Answering, own: Answering, take: PreResponseHandler): void => {
-  const before = answering.preResponseHandler
-  answering.preResponseHandler = (request, response) =>
-    Effect.flatMap(Effect.serviceOption(Answering), (here) => {
-      if (Option.contains(here, own)) return take(request, response)
-      return before === undefined ? Effect.succeed(response) : before(request, response)
-    })
-}
 
 // ------------------------------------------------------------------------------------------------------------- streams
 

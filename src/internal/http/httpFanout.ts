@@ -6,12 +6,12 @@ import * as Effect from "effect/Effect"
 import * as FetchHttpClient from "effect/http/FetchHttpClient"
 import * as HttpClient from "effect/http/HttpClient"
 import type * as HttpClientError from "effect/http/HttpClientError"
-import * as HttpClientRequest from "effect/http/HttpClientRequest"
+import type * as HttpClientRequest from "effect/http/HttpClientRequest"
 import type * as HttpClientResponse from "effect/http/HttpClientResponse"
 import * as HttpServerRequest from "effect/http/HttpServerRequest"
 import type * as HttpServerResponse from "effect/http/HttpServerResponse"
 import * as Option from "effect/Option"
-import type * as Scope from "effect/Scope"
+import * as Scope from "effect/Scope"
 import type * as Dlock from "../../Dlock.js"
 import type { BackendError, FanoutError } from "../../DlockError.js"
 import type * as HttpFanout from "../../HttpFanout.js"
@@ -21,10 +21,13 @@ import { lazy } from "../helpers.js"
 import type { Limits } from "./body.js"
 import * as Cache from "./cache.js"
 import * as Client from "./client.js"
+import * as Redaction from "./redaction.js"
 import * as Request from "./request.js"
 import * as Server from "./server.js"
 import * as Outcome from "./storedResponse.js"
 import { Handover, type ProducedOutcome } from "./storedResponse.js"
+
+type ServerRequest = HttpServerRequest.HttpServerRequest
 
 interface HttpSettings<Asking> extends Cache.CacheSettings {
   readonly ignored: Request.Ignored
@@ -121,25 +124,23 @@ export const client =
     never,
     Tag
   > =>
-    Effect.flatMap(Tag, (dlock) => {
+    Effect.flatMap(Effect.zip(Tag, Edition.Internals.senderOf(self)), ([dlock, send]) => {
       const settings = decode(options)
       const namespace = settings.keepMillis > 0 ? "http-client/3" : "http-client/2"
       return Effect.succeed(HttpClient.transform(self, (alone, request) => {
         const asks = Effect.gen(function*() {
           const init = yield* Effect.serviceOption(FetchHttpClient.RequestInit)
           const asked = yield* Client.factsOf(request, settings.key?.(request), init)
-          return { asked, shared: yield* shareUnlessWithin(namespace, asked, settings.ignored) }
+          const scope = Option.getOrUndefined(yield* Effect.serviceOption(Scope.Scope))
+          return { asked, scope, shared: yield* shareUnlessWithin(namespace, asked, settings.ignored) }
         })
-        return Effect.flatMap(asks, ({ asked, shared }) => {
+        return Effect.flatMap(asks, ({ asked, scope, shared }) => {
           const mark = Request.markOf(namespace, asked)
-          if (Option.isNone(shared)) {
+          if (Option.isNone(shared) || send === undefined) {
             return settings.keepMillis > 0 && Request.isUnsafe(asked)
               ? Client.executeUnsafe(alone, Cache.invalidate(dlock, settings, mark))
               : alone
           }
-          // A copy, because `HttpClient.withScope` recognizes a request by its identity and aborts it with the scope of
-          // its caller.
-          const own = HttpClientRequest.setHeaders(request, {})
           const sent = { method: request.method, headers: asked.headers }
           return takePart<
             HttpClientResponse.HttpClientResponse,
@@ -147,7 +148,7 @@ export const client =
             R,
             HttpClientRequest.HttpClientRequest
           >(dlock, settings, { id: shared.value.id, mark, headers: asked.headers, isOrigin: false }, {
-            produce: Client.produce(Edition.execute(self, own), sent, shared.value, settings.limits),
+            produce: Client.produce(Edition.sendOutside(scope, send, request), sent, shared.value, settings.limits),
             replay: (outcome) => Client.replay(request, sent, outcome),
             alone,
             mayLeave: false
@@ -179,43 +180,36 @@ const handle = <E, R>(
   settings: HttpSettings<HttpServerRequest.HttpServerRequest>
 ): Server.App<HttpServerResponse.HttpServerResponse, E | BackendError | FanoutError, R | Tag> => {
   const namespace = settings.keepMillis > 0 ? "http-server/3" : "http-server/2"
-  return Effect.flatMap(HttpServerRequest.HttpServerRequest, (request) => {
-    const asks = Effect.flatMap(
-      Server.factsOf(request, settings.key?.(request)),
-      (asked) => Effect.map(shareUnlessWithin(namespace, asked, settings.ignored), (shared) => ({ asked, shared }))
-    )
-    return Effect.flatMap(asks, ({ asked, shared }) => {
-      const mark = Request.markOf(namespace, asked)
-      if (Option.isNone(shared)) {
-        return settings.keepMillis > 0 && Request.isUnsafe(asked)
-          ? Effect.flatMap(Tag, (dlock) => Server.respondUnsafe(app, Cache.invalidate(dlock, settings, mark)))
-          : app
-      }
-      return Effect.flatMap(Tag, (dlock) =>
-        Effect.flatMap(
-          takePart<Server.Given, E, R | HttpServerRequest.HttpServerRequest, HttpServerRequest.HttpServerRequest>(
-            dlock,
-            settings,
-            { id: shared.value.id, mark, headers: request.headers, isOrigin: true },
-            {
-              produce: Server.produce(app, request, shared.value, settings.limits),
-              replay: (outcome) => Server.replay(request, outcome),
-              alone: Effect.map(app, (response) => ({ response, served: false })),
-              // The platform runs middleware uninterruptibly. A request that waits for another one can stop anyway.
-              mayLeave: true
-            }
-          ),
-          (given) => finished(given, request)
-        ))
+  return Effect.gen(function*() {
+    const request = yield* HttpServerRequest.HttpServerRequest
+    const asked = yield* Server.factsOf(request, settings.key?.(request))
+    const shared = yield* shareUnlessWithin(namespace, asked, settings.ignored)
+    const mark = Request.markOf(namespace, asked)
+    if (Option.isNone(shared) || !(yield* Edition.Internals.canShareHandlers)) {
+      return yield* settings.keepMillis > 0 && Request.isUnsafe(asked)
+        ? Server.respondUnsafe(app, Cache.invalidate(yield* Tag, settings, mark))
+        : app
+    }
+    let hasReachedApp = false
+    const handler = Effect.suspend(() => {
+      hasReachedApp = true
+      return app
     })
+    const given = yield* takePart<Server.Given, E, R | ServerRequest, ServerRequest>(
+      yield* Tag,
+      settings,
+      { id: shared.value.id, mark, headers: request.headers, isOrigin: true },
+      {
+        produce: Server.produce(handler, request, shared.value, settings.limits),
+        replay: (outcome) => Server.replay(request, outcome),
+        alone: Effect.map(handler, (response) => ({ response, served: false, redaction: undefined })),
+        // The platform runs middleware uninterruptibly. A request that waits for another one can stop anyway.
+        mayLeave: true
+      }
+    ).pipe(Effect.onError(() => hasReachedApp ? Effect.void : Edition.Internals.redact(Redaction.everything)))
+    if (given.redaction !== undefined) yield* Edition.Internals.redact(given.redaction)
+    // A middleware of `HttpServer.serve` has run the functions of the server already, so they are applied here.
+    if (!given.served) return given.response
+    return yield* Server.finish(yield* Edition.Internals.takeHandlers, request, given.response)
   })
 }
-
-/** A middleware of `HttpServer.serve` has run the functions of the server already, so they are applied here. */
-const finished = (
-  { response, served }: Server.Given,
-  request: HttpServerRequest.HttpServerRequest
-): Effect.Effect<HttpServerResponse.HttpServerResponse> =>
-  served
-    ? Effect.flatMap(Edition.added, (added) => Server.finish(added, request, response))
-    : Effect.succeed(response)

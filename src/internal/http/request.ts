@@ -181,8 +181,10 @@ export const share = (
   // Ids are visible in Redis and in traces. Headers can be secrets, so the id contains only their hash.
   const told = toldOf(asked, ignored)
   const words = told === undefined ? Effect.succeed("") : Effect.map(sha256(told), (hash) => ` ${hash}`)
-  const shared = words.pipe(
-    Effect.flatMap((words) => toId(`${namespace} ${method} ${url}${words}`)),
+  // Only its route knows whether the url of a server has a secret, and the id is needed before the router runs.
+  const place = namespace.startsWith("http-server") ? sha256(url) : Effect.succeed(url)
+  const shared = Effect.zip(place, words).pipe(
+    Effect.flatMap(([place, words]) => toId(`${namespace} ${method} ${place}${words}`)),
     Effect.map((id) => Option.some({ id, untold: ignored.has }))
   )
   return Effect.flatMap(isUnclear(asked.headers, ignored), (isUnclear) => isUnclear ? Effect.succeedNone : shared)

@@ -13,6 +13,7 @@ import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import * as Option from "effect/Option"
 import type * as Scope from "effect/Scope"
 import * as Body from "./body.js"
+import type { Redaction } from "./redaction.js"
 import type { RequestFacts, SharedName } from "./request.js"
 import * as Outcome from "./storedResponse.js"
 import { notShared, type ProducedOutcome } from "./storedResponse.js"
@@ -27,6 +28,8 @@ export type App<A, E, R> = Effect.Effect<A, E, R | HttpServerRequest.HttpServerR
 export interface Given {
   readonly response: ServerResponse
   readonly served: boolean
+  /** What the log of a request must hide. Undefined if that is unknown, so that no other request can get the response. */
+  readonly redaction: Redaction | undefined
 }
 
 /** Nothing has checked the header `Host` yet. With a slash in it, one url could look like another. */
@@ -67,11 +70,11 @@ const respond = <E, R>(app: App<ServerResponse, E, R>, request: ServerRequest): 
       return Effect.die(stop)
     }
     return Effect.gen(function*() {
-      const { added, exit } = yield* Edition.withOwnHandlers(app, take)
+      const { added, exit, redaction } = yield* Edition.Internals.withOwnHandlers(app, take)
       const served = taken !== undefined
       const response = taken ?? (Exit.isSuccess(exit) ? exit.value : yield* ofCause(exit.cause))
       isOver = true
-      return { response: yield* finish(added, request, response), served }
+      return { response: yield* finish(added, request, response), served, redaction }
     })
   })
 
@@ -121,8 +124,8 @@ export const produce = <E, R>(
   limits: Body.Limits
 ): App<ProducedOutcome<Given, never>, never, R | Scope.Scope> =>
   Effect.flatMap(respond(app, request), (given) => {
-    const { response, served } = given
-    if (Outcome.isForOne(response, limits.maxBytes, untold) || !Cookies.isEmpty(response.cookies)) {
+    const { redaction, response } = given
+    if (!redaction || Outcome.isForOne(response, limits.maxBytes, untold) || !Cookies.isEmpty(response.cookies)) {
       return Effect.succeed(notShared(() => Effect.succeed(given)))
     }
     return Effect.catchCause(
@@ -130,12 +133,12 @@ export const produce = <E, R>(
         if (body === undefined) return Effect.succeed(notShared(() => Effect.succeed(given)))
         if (body?._tag === "Stream") {
           return Effect.succeed(
-            notShared(() => Effect.succeed({ response: HttpServerResponse.setBody(response, body), served }))
+            notShared(() => Effect.succeed({ ...given, response: HttpServerResponse.setBody(response, body) }))
           )
         }
         return toOutcome(given, request, untold, body?.bytes ?? null)
       }),
-      (cause) => Effect.flatMap(ofCause(cause), (response) => toOutcome({ response, served }, request, untold, null))
+      (cause) => Effect.flatMap(ofCause(cause), (response) => toOutcome({ ...given, response }, request, untold, null))
     )
   })
 
@@ -165,7 +168,7 @@ const bodyOf = (
 }
 
 const toOutcome = (
-  { response, served }: Given,
+  { redaction, response, served }: Given,
   request: ServerRequest,
   untold: SharedName["untold"],
   body: Uint8Array | null
@@ -178,7 +181,8 @@ const toOutcome = (
       headers: Outcome.endToEnd(response.headers),
       body,
       vary,
-      ...served ? { served } : {}
+      ...served ? { served } : {},
+      ...redaction && { redaction }
     }
   }))
 
@@ -189,12 +193,14 @@ export const replay = (request: ServerRequest, outcome: Outcome.HttpOutcome): Ef
     (suits) => suits ? Option.some(toGiven(outcome)) : Option.none()
   )
 
-const toGiven = ({ body, headers: pairs, served = false, status, statusText }: Outcome.StoredResponse): Given => {
+const toGiven = (outcome: Outcome.StoredResponse): Given => {
+  const { body, headers: pairs, redaction, served = false, status, statusText } = outcome
   const headers = Object.fromEntries(pairs)
   const contentType = headers["content-type"]
   const options = { status, statusText, headers }
   return {
     served,
+    redaction,
     response: body === null
       ? HttpServerResponse.empty(options)
       : contentType === undefined

@@ -12,6 +12,7 @@ import * as Schema from "effect/Schema"
 import * as Scope from "effect/Scope"
 import { messageOf } from "../port/errors.js"
 import { directivesOf, isCacheable } from "./freshness.js"
+import { Redaction } from "./redaction.js"
 import { listed, type SharedName, valueOf } from "./request.js"
 
 /** An error with its chain of causes. */
@@ -39,6 +40,7 @@ export const StoredResponse = Schema.TaggedStruct("Response", {
   vary: Schema.Array(Schema.Tuple([Schema.String, Schema.NullOr(Schema.String)])),
   /** Whether the handler was about to send the response itself. */
   served: Schema.optionalKey(Schema.Boolean),
+  redaction: Schema.optionalKey(Redaction),
   /** What the cache needs for a response that can be stored. See `cache.ts`. */
   stored: Schema.optionalKey(Schema.Struct({
     /** When the response was complete, by the wall clock, and its age then. */
@@ -197,11 +199,13 @@ export const notShared = <A, E>(live: Live<A, E>): ProducedOutcome<A, E> => ({ o
 
 /** Closes the scope together with `other`. If it closes earlier, `other` forgets it. */
 const endWith = (other: Scope.Scope, scope: Scope.Closeable): Effect.Effect<void> =>
-  Effect.suspend(() => {
-    if (!Edition.hasFinalizers(scope)) return Effect.void
-    const [close, forget] = Edition.finalizerOf(other, () => Scope.close(scope, Exit.void))
-    return Effect.andThen(close, Scope.addFinalizer(scope, Effect.sync(forget)))
-  })
+  Effect.suspend(() =>
+    !Edition.hasFinalizers(scope) ? Effect.void : Effect.flatMap(Scope.fork(other), (link) =>
+      Effect.andThen(
+        Scope.addFinalizer(link, Effect.uninterruptible(Scope.close(scope, Exit.void))),
+        Scope.addFinalizer(scope, Scope.close(link, Exit.void))
+      ))
+  )
 
 /** Passes a response that cannot be shared to the one caller whose job received it, if that caller still waits. */
 export class Handover<A, E> {
