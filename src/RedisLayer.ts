@@ -202,11 +202,12 @@ export const layerClient = (client: AnyClient): Layer.Layer<Redis> =>
 
 /**
  * Uses your own client of node-redis (the package `redis`, 5 or 6) for one server. Connect it first. The library never
- * closes or reconfigures it. `PubSubLayer.layer` opens a duplicate of it for messages. If the connection of the client
- * is dead, the library opens another duplicate.
+ * closes or reconfigures it, and `PubSubLayer.layer` opens a duplicate for messages. If the client's connection is
+ * dead, blocked or returns the replies of other commands, the library logs a warning and moves to another duplicate,
+ * provided that this sees the same data. If the client gives up reconnecting, calls fail until you connect it again.
  *
- * The locks are in the database of the client. Do not switch it with `select` later, because the library cannot notice
- * that: two processes could then hold one lock.
+ * The locks are in the database that the client has selected when the layer is built. Do not call `select` later: the
+ * library cannot notice that, and two processes could then hold one lock.
  *
  * @since 4.1.0
  * @category Layers
@@ -217,6 +218,13 @@ export const layerNodeRedis = (client: NodeRedisClient): Layer.Layer<Redis> =>
 /**
  * Uses the service `Redis` of `effect/persistence/Redis`, such as that of `NodeRedis.layer` or `BunRedis.layer`. Then a
  * program needs no other client of Redis.
+ *
+ * **Warning:** processes share a lock only if they use the same key prefix. The `keyPrefix` of `NodeRedis.layer`
+ * applies if this layer gets both of its services, as with `Layer.provide(NodeRedis.layer(…))`. Otherwise pass it as
+ * the option `keyPrefix`.
+ *
+ * Choose the database in the client's options, not with `SELECT`. With node-redis use 5.9 or later, because earlier
+ * versions corrupt long non-ASCII outcomes on their way through the service.
  *
  * The service does not report a lost connection. So this process notices a failover only by the next command. If a
  * message is lost with its connection, a waiter learns of its grant some seconds late. The option `replicas` does not

@@ -27,7 +27,7 @@ export const warnOfEffect = (consequence: string): Effect.Effect<void> =>
   )
 
 /** Unlike `Effect.never`, this keeps no timer if the check leaves it behind. */
-const suspended = Effect.callback<never>(() => {})
+const suspended = Edition.callback<never>(() => {})
 
 /** Whether a fiber continues, and keeps its earlier children, after an interruption was withdrawn. */
 export const canInterruptInPlace: Effect.Effect<boolean> = assumption(

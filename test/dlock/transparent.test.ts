@@ -39,9 +39,8 @@ const play = (steps: ReadonlyArray<Step>, interruptAt: number, locked: (body: Pr
     const start = yield* Clock.currentTimeMillis
     const own = yield* Scope.make()
     const outer = yield* Effect.scope
-    let main: Edition.AnyFiber | undefined
     let count = 0
-    const observe = (what: string) =>
+    const observe = (what: string): Effect.Effect<void> =>
       Effect.gen(function*() {
         const state = [yield* TestEdition.logAnnotations, yield* TestEdition.fiberLocal.get]
         const at = (yield* Clock.currentTimeMillis) - start
@@ -90,7 +89,7 @@ const play = (steps: ReadonlyArray<Step>, interruptAt: number, locked: (body: Pr
       }[step.in]
     }
     const program = compile({ in: "locked", steps })
-    main = yield* Effect.forkIn(Effect.andThen(Effect.sleep(1), Scope.provide(program, outer)), own)
+    const main: Edition.AnyFiber = yield* Effect.forkIn(Effect.andThen(Effect.sleep(1), Scope.provide(program, outer)), own)
     yield* TestClock.adjust(interruptAt + 0.5)
     yield* TestEdition.interruptFork(main)
     yield* TestClock.adjust("1 hour")

@@ -7,6 +7,7 @@
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import type { BackendError } from "../../../DlockError.js"
+import { detached } from "../../background.js"
 import type { Server } from "../connection/server.js"
 
 /** The socket of one connection. Each connection of a client has another object. */
@@ -214,9 +215,8 @@ const addListener = (client: Client, event: string, handler: Handler): void => {
   const found = relaysOf(client).get(event)
   if (found !== undefined) return void found.handlers.add(handler)
   const handlers = new Set([handler])
-  const listener: Handler = (...args) => {
-    for (const handler of [...handlers]) handler(...args)
-  }
+  // The client of a caller emits its events in the async context in which it was created.
+  const listener: Handler = (...args) => detached(() => [...handlers].forEach((handler) => handler(...args)))
   relaysOf(client).set(event, { handlers, listener })
   client.on(event, listener)
 }
