@@ -17,7 +17,12 @@ const ioredis5 = process.env["IOREDIS"] === "5"
  */
 const core = ["test/dlock/**/*.test.ts", "test/fanout/**/*.test.ts", "test/http/**/*.test.ts"]
 /** They depend on what a process has done before, and `npm run test:all` runs several files of the core in each. */
-const alone = ["test/dlock/assumptions.test.ts", "test/dlock/errors.test.ts", "test/dlock/telemetry.test.ts"]
+const alone = [
+  "test/dlock/held.test.ts",
+  "test/dlock/assumptions.test.ts",
+  "test/dlock/errors.test.ts",
+  "test/dlock/telemetry.test.ts"
+]
 const timed = ["test/faults/**/*.test.ts", "test/cost/**/*.test.ts"]
 /** What does not depend on Effect, or is about the repository; and `npm run test:servers`. */
 const once = [

@@ -1,6 +1,7 @@
 /** The locks that are held around a call. A process may have thousands. */
 import type * as Edition from "#edition"
 import { assert, describe, it } from "@effect/vitest"
+import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import { Dlock } from "../../src/index.js"
@@ -145,4 +146,29 @@ it.live("A fiber does not keep the result of a scope in which it held a lock", (
     collectGarbage()
     // V8 itself keeps an object for a moment now and then.
     assert.isBelow(results.filter((one) => one.deref() !== undefined).length, 5)
+  }).pipe(Effect.provide(Dlock.layerMemory)))
+
+it.live("A lock in a shared job takes no longer if the job has thousands of callers", () =>
+  Effect.gen(function*() {
+    const microsWith = (callers: number) =>
+      Effect.gen(function*() {
+        const allHaveCome = yield* Deferred.make<void>()
+        const job = Effect.gen(function*() {
+          yield* Deferred.await(allHaveCome)
+          const before = process.cpuUsage()
+          for (let key = 0; key < 2_000; key++) yield* Effect.orDie(Dlock.withLock(Effect.void, `${key}`))
+          return process.cpuUsage(before).user
+        })
+        let calls = 0
+        const call = Effect.suspend(() =>
+          ++calls > callers ? Effect.as(Deferred.succeed(allHaveCome, undefined), 0) : Dlock.fanout("job", job)
+        )
+        const [micros = NaN] = yield* Effect.all(Array.from({ length: callers + 1 }, () => call), {
+          concurrency: "unbounded"
+        })
+        return micros
+      })
+    const few = yield* microsWith(1)
+    // A copy of the callers for each lock takes thirty times as long.
+    assert.isBelow(yield* microsWith(20_000), 4 * few)
   }).pipe(Effect.provide(Dlock.layerMemory)))

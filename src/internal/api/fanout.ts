@@ -6,6 +6,7 @@ import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
+import * as Iterable from "effect/Iterable"
 import * as Result from "effect/Result"
 import * as Scope from "effect/Scope"
 import * as Tracer from "effect/Tracer"
@@ -14,6 +15,7 @@ import type * as Dlock from "../../Dlock.js"
 import type { FanoutError, InvalidKeyError } from "../../DlockError.js"
 import { BackendError, LockAcquisitionError } from "../../DlockError.js"
 import type * as Fanout from "../../Fanout.js"
+import { defined } from "../assert.js"
 import type { CallerTerms, Flights, OnStart, OutcomeReader, Role } from "../flight/flightEngine.js"
 import { assign, awaitOutcome, onShallowStack } from "../flight/flightEngine.js"
 import type { JobResult, SharedOutcome } from "../flight/flightMachine.js"
@@ -65,11 +67,12 @@ class FanoutCaller<A, E, R> implements OutcomeReader<A, E>, FanoutRequest {
 
   startJob(onStart: OnStart): Fiber.Fiber<JobResult> {
     const { flights } = this.fanouts
-    const flight = flights.open.get(this.id)
+    const flight = defined(flights.open.get(this.id), "a flight that starts a job is open")
     const start = Reentrancy.outsideLocks<Exclude<R, Scope.Scope>>(this.fiber, {
-      fiber: () => flight?.job,
+      fiber: () => flight.job,
+      // Not a copy, because each lock in the job looks at the callers, and usually only at the first.
       callers: () =>
-        Array.from(flight?.callers.keys() ?? [], (caller) => caller instanceof FanoutCaller ? caller.fiber : undefined),
+        Iterable.map(flight.callers.keys(), (caller) => caller instanceof FanoutCaller ? caller.fiber : undefined),
       // If the store does not answer, the job is assumed to have followers, so the call waits.
       hasFollowers: () =>
         Effect.match(flights.store.inspect(this.id), {
@@ -294,7 +297,7 @@ const toBlanks = (digits: string): string =>
   })
 
 const fromBlanks = (text: string): string =>
-  text.replaceAll(/\s\s/g, ([high = "", low = ""]) => (4 * blanks.indexOf(high) + blanks.indexOf(low)).toString(16))
+  text.replaceAll(/\s\s/g, (pair) => (4 * blanks.indexOf(pair.charAt(0)) + blanks.indexOf(pair.charAt(1))).toString(16))
 
 /**
  * Adds the span of the job to the payload, if a tracer collects spans. The spans of all callers link to it, in any
