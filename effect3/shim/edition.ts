@@ -21,7 +21,9 @@ import * as Schema from "effect3/Schema"
 import * as Tracer from "effect3/Tracer"
 import * as Shim from "./Effect.js"
 
+/** @internal */
 export * as Internals from "./effectInternals.js"
+/** @internal */
 export { hasFinalizers } from "./effectInternals.js"
 
 export type DurationInput = Duration.DurationInput

@@ -17,6 +17,7 @@ import type * as Redacted from "effect/Redacted"
 import * as Schema from "effect/Schema"
 import type * as Scope from "effect/Scope"
 
+/** @internal */
 export * as Internals from "./effectInternals.js"
 
 export type DurationInput = Duration.Input

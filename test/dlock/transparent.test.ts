@@ -89,7 +89,10 @@ const play = (steps: ReadonlyArray<Step>, interruptAt: number, locked: (body: Pr
       }[step.in]
     }
     const program = compile({ in: "locked", steps })
-    const main: Edition.AnyFiber = yield* Effect.forkIn(Effect.andThen(Effect.sleep(1), Scope.provide(program, outer)), own)
+    const main: Edition.AnyFiber = yield* Effect.forkIn(
+      Effect.andThen(Effect.sleep(1), Scope.provide(program, outer)),
+      own
+    )
     yield* TestClock.adjust(interruptAt + 0.5)
     yield* TestEdition.interruptFork(main)
     yield* TestClock.adjust("1 hour")

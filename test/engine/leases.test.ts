@@ -1,4 +1,5 @@
 /** What the lease engine does around its machine: tokens, commands, repetitions, and callers. */
+import * as Edition from "#edition"
 import * as TestEdition from "#test-edition"
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -7,6 +8,7 @@ import * as Fiber from "effect/Fiber"
 import * as Scope from "effect/Scope"
 import * as TestClock from "effect/testing/TestClock"
 import { BackendError } from "../../src/DlockError.js"
+import { AssertionError } from "../../src/internal/assert.js"
 import type { Left } from "../../src/internal/port/store.js"
 import {
   commandTimeoutMillis,
@@ -25,6 +27,17 @@ const tokensOf = (items: ReadonlyArray<{ readonly token: string }>) => items.map
 const gone = { _tag: "Gone" } as const
 
 describe("a call that acquires", () => {
+  it.effect("A grant without a fence is a defect of its call, and is released", () =>
+    Effect.gen(function*() {
+      const { acquire, leave, start } = yield* setup
+      const fiber = yield* start()
+      const asked = yield* acquire.next
+      asked.reply({ ...granted(7), fences: [] })
+      const exit = yield* Fiber.await(fiber)
+      assert.instanceOf(Exit.isFailure(exit) && Edition.errorsIn(exit.cause)[0], AssertionError)
+      assert.deepStrictEqual(tokensOf((yield* leave.next).input), [asked.input.token])
+    }))
+
   it.effect("G78, R2, R11: A waiter that the server has forgotten leaves, and queues again with a new token", () =>
     Effect.gen(function*() {
       const { acquire, leave, refresh, start } = yield* setup

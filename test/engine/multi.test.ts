@@ -69,7 +69,7 @@ describe("a lease on several keys that are free", () => {
       const { acquire, ask, refresh } = yield* multi
       for (let i = 0; i < 11; i++) {
         const fiber = yield* ask({ claims: Array.from({ length: 7 }, (_, n) => claim(`${i}.${n}`)) })
-        ;(yield* acquire.next).reply(granted(7))
+        ;(yield* acquire.next).reply({ ...granted(7), fences: Array<number>(7).fill(7) })
         yield* Effect.orDie(Fiber.join(fiber))
       }
       yield* TestClock.adjust(ttlMillis / 3)

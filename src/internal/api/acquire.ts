@@ -19,6 +19,7 @@ import * as Scope from "effect/Scope"
 import type { InvalidKeyError, LockAcquisitionError, LockLostError } from "../../DlockError.js"
 import { BackendError, MultiLockError } from "../../DlockError.js"
 import type * as Lock from "../../Lock.js"
+import { defined } from "../assert.js"
 import type { Engine, LeaseRequest, Restore } from "../lease/leaseEngine.js"
 import type { LiveLease } from "../lease/leaseScheduler.js"
 import * as Multi from "../lease/multi.js"
@@ -148,7 +149,7 @@ const acquire = <E, G, A, F, R>(
   const { scheduler } = env.engine
   const acquired = Effect.uninterruptibleMask((restore) => {
     const startedAt = scheduler.now()
-    const outcomes = metrics().acquired[request.claims[0]?.kind ?? "lock"]
+    const outcomes = metrics().acquired[defined(request.claims[0], "a request has a claim").kind]
     const traced = Edition.isTraced(fiber)
       ? acquireInSpan(env.engine, request, restore, startedAt)
       : Multi.acquire(env.engine, request, restore, startedAt)

@@ -12,8 +12,10 @@ import type { BackendError, InvalidKeyError, LockAcquisitionError, MultiLockErro
 import { LockLostError } from "../../DlockError.js"
 import type * as Lock from "../../Lock.js"
 import type { Ticket } from "../../Ticket.js"
+import { defined } from "../assert.js"
 import type { Engine } from "../lease/leaseEngine.js"
 import { releaseForTicket } from "../lease/leaseEngine.js"
+import { fenceOf } from "../lease/leaseMachine.js"
 import type { LiveLease } from "../lease/leaseScheduler.js"
 import * as Errors from "../port/errors.js"
 import * as Key from "../port/key.js"
@@ -205,8 +207,8 @@ export class LockImpl extends Handle implements Lock.Lock {
   constructor(owned: OwnedLease, at = 0) {
     super(owned)
     const { lease } = owned
-    this.fencingToken = fencesOf(lease)[at] ?? 0
-    this.key = lease.claims[at]?.key ?? ""
+    this.fencingToken = fenceOf(lease.state, at)
+    this.key = defined(lease.claims[at], "a lock has its claim").key
   }
 
   get token(): string {
@@ -237,8 +239,7 @@ export class MultiLockImpl extends Handle implements Lock.MultiLock {
   constructor(owned: OwnedLease) {
     super(owned)
     const { lease } = owned
-    const fences = fencesOf(lease)
-    lease.claims.forEach(({ key }, i) => this.fencingTokens.set(key, fences[i] ?? 0))
+    lease.claims.forEach(({ key }, i) => this.fencingTokens.set(key, fenceOf(lease.state, i)))
   }
 
   get keys(): ReadonlyArray<string> {
@@ -249,5 +250,3 @@ export class MultiLockImpl extends Handle implements Lock.MultiLock {
     return { _id: "effect-dlock/MultiLock", fencingTokens: Object.fromEntries(this.fencingTokens) }
   }
 }
-
-const fencesOf = ({ state }: LiveLease): ReadonlyArray<number> => state._tag === "Held" ? state.fences : []

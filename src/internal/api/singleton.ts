@@ -19,6 +19,7 @@ import type { Late } from "../engine/deadline.js"
 import { whileAway } from "../engine/limits.js"
 import type { Engine, LeaseRequest, Restore } from "../lease/leaseEngine.js"
 import { reserveFor } from "../lease/leaseEngine.js"
+import { fenceOf } from "../lease/leaseMachine.js"
 import type { LiveLease } from "../lease/leaseScheduler.js"
 import type { Holder } from "../port/store.js"
 import { metrics, succeeded } from "../telemetry.js"
@@ -169,8 +170,7 @@ const follow = (ref: Singleton.Options["leader"]): Effect.Effect<Follower> =>
             isSelf: false
           }))
         ),
-      onSelf: ({ state }, metadata) =>
-        set(Option.some({ fencingToken: state._tag === "Held" ? state.fences[0] ?? 0 : 0, metadata, isSelf: true })),
+      onSelf: ({ state }, metadata) => set(Option.some({ fencingToken: fenceOf(state), metadata, isSelf: true })),
       onNobody: ref === undefined ? Effect.void : SubscriptionRef.set(ref, Option.none())
     })
   })

@@ -97,6 +97,7 @@ export const makeDepartures: Effect.Effect<Departures, never, Scope.Scope> = Eff
   const clock = yield* Effect.clockWith(Effect.succeed)
   const attempts = yield* FiberSet.make<void>()
   const run = yield* FiberSet.runtime(attempts)()
+  // `attempt` has handled its failure: it repeats the request, or gives up once the entry has expired anyway.
   const send = (attempt: Effect.Effect<void, BackendError>) =>
     void detached(() => run(Effect.interruptible(Effect.ignore(attempt))))
   const pause = yield* makeFork
@@ -290,6 +291,7 @@ export class LeaseDepartures {
     if (millis === 0) return
     const { fork, store } = this.options
     const also = tokens.map(({ target }) => target)
+    // If this fails, the waiters learn of the free key with their next heartbeat, which reports its own failure.
     fork(Effect.flatMap(sleep(millis + 1), () => Effect.ignore(store.refresh({ items: [], subscribed: true, also }))))
   }
 }

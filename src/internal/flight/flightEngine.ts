@@ -16,6 +16,7 @@ import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import type * as Scope from "effect/Scope"
 import type { BackendError } from "../../DlockError.js"
+import { assert, defined } from "../assert.js"
 import type { Alarm, Waking } from "../engine/agenda.js"
 import { makeAlarm, makeHeap, monotonic, Prober } from "../engine/agenda.js"
 import type { Departures } from "../engine/departures.js"
@@ -335,9 +336,13 @@ export class Flights {
         this.apply(flight, { _tag: "Answered", token, sentAt, answer: answerOf(i) })
       )
     const items = batch.map(({ flight, token }) => ({ id: flight.id, token, ttlMillis: flight.terms.ttlMillis }))
-    this.fork(Effect.matchCause(this.store.refresh(items, patient), {
+    const refreshed = Effect.tap(
+      this.store.refresh(items, patient),
+      ({ length }) => Effect.sync(() => assert(length === items.length, "each flight gets an answer"))
+    )
+    this.fork(Effect.matchCause(refreshed, {
       onFailure: (cause) => applyAll(() => ({ _tag: "Failed", error: Errors.ofCause(cause) })),
-      onSuccess: (answers) => applyAll((index) => answers[index] ?? { _tag: "Gone" })
+      onSuccess: (answers) => applyAll((index) => defined(answers[index], "each flight gets an answer"))
     }))
   }
 

@@ -28,7 +28,7 @@ export type App<A, E, R> = Effect.Effect<A, E, R | HttpServerRequest.HttpServerR
 export interface Given {
   readonly response: ServerResponse
   readonly served: boolean
-  /** What the log of a request must hide. Undefined if that is unknown, so that no other request can get the response. */
+  /** What the log of a request must hide. If that is unknown, no other request can get the response. */
   readonly redaction: Redaction | undefined
 }
 

@@ -14,6 +14,7 @@ import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import type { BackendError, LockAcquisitionError, LockLostError } from "../../DlockError.js"
+import { assert, defined } from "../assert.js"
 import { makeAlarm } from "../engine/agenda.js"
 import type { Late } from "../engine/deadline.js"
 import { isInVain, lateAfter, nextLate } from "../engine/deadline.js"
@@ -95,7 +96,12 @@ export class Engine {
     const { request, restore, startedAt } = call
     if (this.closed) return Effect.fail(Errors.closed())
     const lease = this.begin(request, startedAt, sentAt)
-    return Effect.matchCauseEffect(restore(this.store.acquire(this.toAcquire(request, lease))), {
+    const acquired = Effect.map(this.store.acquire(this.toAcquire(request, lease)), (acquired) => {
+      const { answer } = acquired
+      assert(answer._tag !== "Granted" || answer.fences.length === lease.claims.length, "each claim gets a fence")
+      return acquired
+    })
+    return Effect.matchCauseEffect(restore(acquired), {
       onFailure: (cause) => {
         this.leave(lease)
         return Effect.failCause(call.isRepeated ? Cause.map(cause, Errors.mayHaveRun) : cause)
@@ -205,8 +211,7 @@ export class Engine {
 
   private onWaitEnd<E>(call: AcquireCall<E>, end: WaitEnd): Effect.Effect<LiveLease, E | BackendError> {
     const { request, startedAt } = call
-    // A request that waits has one claim.
-    const [{ key, permits } = { key: "", permits: 0 }] = request.claims
+    const { key, permits } = defined(request.claims[0], "a request that waits has one claim")
     switch (end._tag) {
       case "Gone":
         return this.again(call)
@@ -292,7 +297,7 @@ export class Engine {
       return Effect.flatMap(
         this.store.refresh({ items, subscribed: this.scheduler.subscribed }),
         (answer): Effect.Effect<void, LockLostError | BackendError> => {
-          this.scheduler.answerAll(leases, sentAt, leases.map(() => ttlMillis), answer)
+          this.scheduler.answerAll(leases.map((lease) => ({ lease, requestedMillis: ttlMillis })), sentAt, answer)
           return Effect.andThen(Errors.failureOf(answer), remaining)
         }
       )
@@ -306,7 +311,7 @@ export class Engine {
       const lowered = leaveItemsOf(lease).map(({ target, token }) => this.store.lower(target, token, permits))
       return Effect.flatMap(Effect.all(lowered), (answers) => {
         // This command does not extend the lease, so it requests 0 ms.
-        this.scheduler.answerAll([lease], sentAt, [0], answers)
+        this.scheduler.answerAll([{ lease, requestedMillis: 0 }], sentAt, answers)
         return Effect.andThen(Errors.failureOf(answers), Effect.asVoid(this.remaining(lease)))
       })
     })

@@ -13,6 +13,7 @@ import type * as Clock from "effect/Clock"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
+import { defined } from "../assert.js"
 import type { Alarm, Waking } from "../engine/agenda.js"
 import { makeHeap, monotonic, Prober } from "../engine/agenda.js"
 import type { LeaseDepartures, LeavingToken } from "../engine/departures.js"
@@ -158,7 +159,8 @@ export class LeaseScheduler {
       states.push(part.state)
     }
     const claims = parts.flatMap((part) => part.claims)
-    const attempt = { token: parts[0]?.token ?? "", claims, terms, waitUntil: Infinity, requestedAt: now }
+    const { token } = defined(parts[0], "a merged lease has parts")
+    const attempt = { token, claims, terms, waitUntil: Infinity, requestedAt: now }
     const lease = leaseOf(attempt, Machine.acquiring, parts)
     for (const part of parts) {
       this.apply(part, { _tag: "Forgotten" })
@@ -277,12 +279,10 @@ export class LeaseScheduler {
     if (leases.length === 0) return Effect.void
     const sentAt = this.now()
     const { store } = this.options
-    const requestedMillis = leases.map((lease) => Machine.requestedMillis(lease, lease.state))
-    // `flatMap` would take several times as long.
-    const items: Array<RefreshItem> = []
-    leases.forEach((lease, i) => items.push(...toRefreshItems(lease, requestedMillis[i] ?? 0)))
+    const requests = leases.map((lease) => ({ lease, requestedMillis: Machine.requestedMillis(lease, lease.state) }))
+    const items = requests.flatMap(({ lease, requestedMillis }) => toRefreshItems(lease, requestedMillis))
     const answered = new Set<LiveLease>()
-    const onAnswers = (answers: EarlyAnswers) => this.answerAll(leases, sentAt, requestedMillis, answers, answered)
+    const onAnswers = (answers: EarlyAnswers) => this.answerAll(requests, sentAt, answers, answered)
     return Effect.matchCause(store.refresh({ items, subscribed: this.subscribed, onEarly: onAnswers }), {
       onFailure: (cause) => {
         const failed: Answer = { _tag: "Failed", error: Option.getOrElse(Cause.findErrorOption(cause), Errors.silent) }
@@ -309,15 +309,14 @@ export class LeaseScheduler {
    * that lack an answer, and those in `answered`, to which it adds the others.
    */
   answerAll(
-    leases: ReadonlyArray<LiveLease>,
+    requests: ReadonlyArray<{ readonly lease: LiveLease; readonly requestedMillis: number }>,
     sentAt: number,
-    requestedMillis: ReadonlyArray<number>,
     answers: EarlyAnswers,
     answered = new Set<LiveLease>()
   ): void {
     const now = this.now()
     let end = 0
-    leases.forEach((lease, i) => {
+    requests.forEach(({ lease, requestedMillis }) => {
       const own = answers.slice(end, end += lease.claims.length)
       if (answered.has(lease) || !own.every((answer) => answer !== undefined)) return
       answered.add(lease)
@@ -325,7 +324,7 @@ export class LeaseScheduler {
       if (lease.state._tag === "Held" && answer._tag === "Held") {
         this.metrics.renewMargin((lease.state.deadline.at - now) / 1000)
       }
-      this.apply(lease, { _tag: "Answered", sentAt, requestedMillis: requestedMillis[i] ?? 0, answer }, now)
+      this.apply(lease, { _tag: "Answered", sentAt, requestedMillis, answer }, now)
     })
   }
 }
@@ -362,7 +361,7 @@ const eventOf = (message: Exclude<InboxEvent, Notice>, confirms = false): LeaseI
 
 /** Maps each target of the lease, with its token. */
 const mapTokens = <A>({ claims, parts, token }: LiveLease, map: (target: Target, token: string) => A): Array<A> =>
-  claims.map((target, i) => map(target, parts?.[i]?.token ?? token))
+  parts?.flatMap((part) => mapTokens(part, map)) ?? claims.map((target) => map(target, token))
 
 export const leaveItemsOf = (lease: LiveLease): ReadonlyArray<LeaveItem> =>
   mapTokens(lease, (target, token) => ({ target, token }))
@@ -375,14 +374,15 @@ export const toRefreshItems = (lease: LiveLease, ttlMillis: number): ReadonlyArr
 /** Splits leases into batches of at most `renewalsMax` keys. A lease with more keys has a batch of its own. */
 const inBatches = (leases: ReadonlyArray<LiveLease>): Array<Array<LiveLease>> => {
   const batches: Array<Array<LiveLease>> = []
+  let batch: Array<LiveLease> = []
   let room = 0
   for (const lease of leases) {
     room -= lease.claims.length
     if (room < 0) {
-      batches.push([])
+      batches.push(batch = [])
       room = Limits.renewalsMax - lease.claims.length
     }
-    batches[batches.length - 1]?.push(lease)
+    batch.push(lease)
   }
   return batches
 }
