@@ -11,13 +11,19 @@ import { toJson } from "./json.js"
 import { connected, dlock } from "./settings.js"
 import { printable } from "./view.js"
 
+/** Accepts only digits, because an empty variable in a script must not become the number 0. */
+const parseToken = (text: string): Option.Option<number> =>
+  /^-?\d+$/.test(text) && Number.isSafeInteger(Number(text)) ? Option.some(Number(text)) : Option.none()
+
 const input = {
   key: Argument.String("key").pipe(Argument.withDescription("The lock to release")),
   force: Flag.Boolean("force").pipe(
     Flag.withDescription("Pass the lock on immediately, even if its holder is still working"),
     Flag.withDefault(false)
   ),
-  token: Flag.Int("token").pipe(
+  token: Flag.String("token").pipe(
+    Flag.withMetavar("integer"),
+    Flag.filterMap(parseToken, (text) => `a fencing token as dlock inspect shows it, not "${printable(text)}"`),
     Flag.withDescription("Stop only the holder with this fencing token, as dlock inspect shows it"),
     Flag.optional
   ),

@@ -143,7 +143,10 @@ export interface ListOptions {
  * @category Models
  */
 export interface ReleaseOptions {
-  /** Only the holder with this fencing token, as `inspect` shows it. Defaults to all holders. */
+  /**
+   * Only the holder with this fencing token, as `inspect` shows it. Defaults to all holders. Anything but a safe integer
+   * or `undefined` is a defect, a `TypeError`, and stops no holder.
+   */
   readonly fencingToken?: number | undefined
 }
 

@@ -8,6 +8,7 @@ import type * as Operations from "../../Operations.js"
 import type { Engine } from "../lease/leaseEngine.js"
 import * as Key from "../port/key.js"
 import type { FlightInspection, Inspection, Name, Stores, Target } from "../port/store.js"
+import * as Options from "./options.js"
 import { named } from "./publicCall.js"
 
 /** An invalid id has no cached outcome, so it is a programming error. */
@@ -31,9 +32,11 @@ export const inspect = <K extends Key.Kind>(
 ): Effect.Effect<Operations.Inspection<K>, BackendError | InvalidKeyError> =>
   Effect.flatMap(
     Effect.fromResult(Key.validate(key)),
-    (key) =>
+    (key) => {
+      const kind = Options.kind(given ?? "lock", Key.kinds)
       // SAFETY: the result has the requested kind. Without one, K is `"lock"`, the default of its type.
-      Effect.map(look(stores, { kind: given ?? "lock", key }), (seen) => seen as Operations.Inspection<K>)
+      return Effect.map(look(stores, { kind, key }), (seen) => seen as Operations.Inspection<K>)
+    }
   )
 
 type Seen = Operations.Inspection<Key.Kind>
@@ -92,12 +95,13 @@ const toHolder = (
 
 export const list = (
   stores: Stores,
-  { kinds, startsWith = "" }: Operations.ListOptions
+  options: Operations.ListOptions
 ): Stream.Stream<Seen, BackendError> =>
   Stream.suspend(() => {
+    const { kinds, startsWith } = Options.decodeList(options)
     const listed = new Set<string>()
     const isWanted = (name: Name): boolean =>
-      name.key.startsWith(startsWith) && kinds?.includes(name.kind) !== false && !listed.has(Key.nameOf(name))
+      name.key.startsWith(startsWith) && kinds.includes(name.kind) && !listed.has(Key.nameOf(name))
     return Stream.paginate("", (from) =>
       Effect.flatMap(stores.names(from), ({ names, next }) => {
         const looks = Effect.forEach(names.filter(isWanted), (name) => look(stores, name), { concurrency: "unbounded" })
@@ -126,13 +130,16 @@ export const revoke = (
   key: string,
   kind: Key.LeaseKind,
   asks: boolean,
-  { fencingToken }: Operations.ReleaseOptions = {}
+  options: Operations.ReleaseOptions | undefined
 ): Effect.Effect<number, BackendError | InvalidKeyError> =>
-  Effect.flatMap(
-    Effect.fromResult(Key.validate(key)),
-    (key) =>
-      Effect.flatMap(store.inspect({ kind, key }), ({ holders }) => {
-        const fence = fencingToken ?? Math.max(0, ...holders.map((holder) => holder.fence))
-        return store.revoke({ kind, key }, fence, asks, fencingToken)
-      })
-  )
+  Effect.suspend(() => {
+    Options.kind(kind, Key.leaseKinds)
+    const only = Options.fencingToken(options)
+    return Effect.flatMap(Effect.fromResult(Key.validate(key)), (key) => {
+      const target = { kind, key }
+      // No grant has a fence below 1, and the store takes a range from 0 for all holders.
+      if (only !== undefined) return only < 1 ? Effect.succeed(0) : store.revoke(target, only, asks, only)
+      return Effect.flatMap(store.inspect(target), ({ holders }) =>
+        store.revoke(target, holders.reduce((highest, { fence }) => Math.max(highest, fence), 0), asks))
+    })
+  })

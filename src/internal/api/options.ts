@@ -6,7 +6,9 @@ import * as Schema from "effect/Schema"
 import type * as Dlock from "../../Dlock.js"
 import type * as Fanout from "../../Fanout.js"
 import type * as Lock from "../../Lock.js"
+import type * as Operations from "../../Operations.js"
 import type { LeaseTerms } from "../lease/leaseMachine.js"
+import * as Key from "../port/key.js"
 import type { Replicas } from "../redis/replicas.js"
 
 const metadataLengthMax = 256
@@ -23,6 +25,9 @@ const invalid = (name: string, wanted: string, got: unknown): TypeError =>
 const show = (value: unknown): string =>
   Duration.isDuration(value)
     ? Duration.format(value)
+    // JSON has no `NaN`, and would show `null`.
+    : typeof value === "number"
+    ? String(value)
     : Result.getOrElse(Result.try(() => JSON.stringify(value) ?? String(value)), () => typeof value)
 
 // --------------------------------------------------------------------------------------------------------------- times
@@ -166,6 +171,39 @@ export const decodeFanout = (
     maxPayloadBytes: payloadBytes("maxPayloadBytes", maxPayloadBytes),
     runsAlone: onBackendError === "run"
   }
+}
+
+// ---------------------------------------------------------------------------------------------------------- operations
+
+const oneOf = (kinds: ReadonlyArray<string>): string => `one of ${kinds.map(show).join(", ")}`
+
+export const kind = <K extends Key.Kind>(input: K, kinds: ReadonlyArray<K>): K => {
+  if (kinds.includes(input)) return input
+  throw invalid("kind", oneOf(kinds), input)
+}
+
+/** Anything else would look like no options, which select everything. */
+const checkObject = (options: unknown, example: string): void => {
+  if (typeof options === "object" && options !== null && !Array.isArray(options)) return
+  throw new TypeError(`effect-dlock: the options must be an object such as \`${example}\`, not ${show(options)}`)
+}
+
+/** The holder to release. Only `undefined` stands for all holders. */
+export const fencingToken = (options: Operations.ReleaseOptions = {}): number | undefined => {
+  checkObject(options, "{ fencingToken }")
+  const { fencingToken } = options
+  if (fencingToken === undefined || Number.isSafeInteger(fencingToken)) return fencingToken
+  throw invalid("fencingToken", "a safe integer, as `inspect` shows it", fencingToken)
+}
+
+export const decodeList = (
+  options: Operations.ListOptions
+): { readonly kinds: ReadonlyArray<Key.Kind>; readonly startsWith: string } => {
+  checkObject(options, "{ startsWith }")
+  const { kinds = Key.kinds, startsWith = "" } = options
+  if (typeof startsWith !== "string") throw invalid("startsWith", "a string", startsWith)
+  if (Array.isArray(kinds) && kinds.every(Key.isKind)) return { kinds, startsWith }
+  throw invalid("kinds", `a list in which each is ${oneOf(Key.kinds)}`, kinds)
 }
 
 // ---------------------------------------------------------------------------------------------------------------- HTTP

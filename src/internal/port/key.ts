@@ -77,9 +77,11 @@ export const parseRedisKey = (
   return isKind(kind) && encoded && part ? { kind, key: decodeKey(encoded), part } : undefined
 }
 
-const kinds: ReadonlySet<unknown> = new Set<Kind>(["lock", "semaphore", "readWriteLock", "flight"])
+export const leaseKinds: ReadonlyArray<LeaseKind> = ["lock", "semaphore", "readWriteLock"]
 
-const isKind = (kind: unknown): kind is Kind => kinds.has(kind)
+export const kinds: ReadonlyArray<Kind> = ["lock", "semaphore", "readWriteLock", "flight"]
+
+export const isKind = (input: unknown): input is Kind => kinds.some((kind) => kind === input)
 
 /** The text that decides the slot of a key in a cluster: that in its first braces, or else the whole key. */
 export const hashTagOf = (key: string): string => {
