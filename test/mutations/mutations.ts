@@ -720,8 +720,8 @@ const batches = [
     [
       "a request that cannot share a call overtakes the collected ones",
       "R51",
-      "this.flush()\n    request.sendAlone()",
-      "request.sendAlone()"
+      "this.flush()\n    new Request(",
+      "new Request("
     ],
     [
       "a request waits for a connection because its neighbor does",

@@ -192,7 +192,7 @@ class Walk extends Stage {
       }
       case "revoke": {
         const fence = Number.MAX_SAFE_INTEGER
-        await this.run(Lua.revoke, { keys: lock, fence, asks: one.asks, from: 0 }, one.refusedAt)
+        await this.run(Lua.revoke, { keys: lock, fence, asks: one.asks, from: 0, after: "" }, one.refusedAt)
         // The release was forced, and its message may not have been sent.
         if (!one.asks) { for (const token of this.beliefs.keys()) this.excuse(token) }
       }

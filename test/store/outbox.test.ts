@@ -1,5 +1,6 @@
 /** The answers to requests that were sent together, from a server that is played. */
 import { assert, it } from "@effect/vitest"
+import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import type { BackendError } from "../../src/DlockError.js"
@@ -472,3 +473,39 @@ it("R22: A call has up to 32 requests, but 8 after contention, or if the request
   assert.strictEqual(callsAfter(now, { ...formOf(undefined), max: 8 }), 8)
   assert.strictEqual(callsAfter([1, 1, 1, ["1700000000000", [["Waiter"]]]]), 8)
 })
+
+it.effect.each(["write", "readUsual", "read"] as const)(
+  "A defect in `%s` of one request fails that request alone",
+  (broken) =>
+    Effect.gen(function*() {
+      const { calls, outbox, runner } = makeOutbox(Outbox.run)
+      const defect = new Error("a bug")
+      const fail = () => {
+        throw defect
+      }
+      const call = { input: () => leaveOf("a"), read: () => Effect.succeed("read") }
+      const sound = Outbox.send({ outbox, runner }, Lua.leave, call, formOf("usual"))
+      const faulty = Outbox.send({ outbox, runner }, Lua.leave, { ...call, read: fail }, {
+        ...formOf("usual"),
+        [broken]: fail
+      })
+      const all = Effect.forEach([faulty, sound], (request) => Effect.exit(request), { concurrency: 2 })
+      const fiber = yield* Effect.forkChild(all)
+      while (calls.length === 0) yield* nextTurn
+      calls[0]?.({ write: [1], readUsual: [1, 1], read: [[0, [["Holder"]]], 1] }[broken])
+      const [died, left] = yield* Fiber.join(fiber)
+      assert(died?._tag === "Failure")
+      assert.strictEqual(Cause.squash(died.cause), defect)
+      assert.strictEqual(yield* left!, "usual")
+    })
+)
+
+it.effect.each([`[1700000000000,[1,1]]`, `[1700000000000,0,[1,1]]`, `["soon","${now}",[1,1]]`])(
+  "The reply %s is unreadable, because a grant takes its fence from the time",
+  (reply) =>
+    Effect.gen(function*() {
+      const { calls, exits } = yield* releaseTwo
+      calls[0]?.(reply)
+      for (const exit of yield* exits) assert.strictEqual((yield* Effect.flip(exit)).outcome, "Unknown")
+    })
+)

@@ -158,7 +158,7 @@ const statusOf = (
   }
   const follower = flight.followers.get(token)
   if (follower && follower.until > now) {
-    const leaderEndsMillis = Math.max(0, (leader?.ends ?? 0) - now)
+    const leaderEndsMillis = leader === undefined ? 0 : Math.max(0, leader.ends - now)
     return { _tag: "Follows", remainingMillis: follower.until - now, leaderEndsMillis }
   }
   const served = flight.served.get(token)

@@ -5,6 +5,7 @@
  * Invariants: `used` is the sum of the holders' permits. It is at most `limit`, unless the limit was lowered (R12).
  * Waiters are in order of arrival. A waiter that is not `queued` was passed over, and keeps its place (R7).
  */
+import { defined } from "../assert.js"
 import type {
   Acquired,
   AcquireRequest,
@@ -48,7 +49,11 @@ export interface LockRecord {
   rememberUntil: number
   /** The earliest end of a waiter or a tombstone, or a time before it. */
   nextDeath: number
+  /** The earliest end of a holder, or a time before it. */
+  nextEnd: number
   readonly holders: Map<string, HolderRecord>
+  /** The holders by their fence. Two can share a fence until a quorum has agreed on theirs (R24). */
+  readonly fences: Map<number, Map<string, HolderRecord>>
   readonly waiters: Map<string, Waiter>
   /** Tokens that can no longer acquire, and until when (R15). */
   readonly tombstones: Map<string, number>
@@ -81,7 +86,9 @@ export const emptyLock = (): LockRecord => ({
   lastFence: 0,
   rememberUntil: 0,
   nextDeath: Infinity,
+  nextEnd: Infinity,
   holders: new Map(),
+  fences: new Map(),
   waiters: new Map(),
   tombstones: new Map()
 })
@@ -119,8 +126,31 @@ export const leaseEnd = ({ delayMillis, until }: Entry): number => until - delay
 const fits = (lock: LockRecord, claim: Claim, isProven = false): boolean =>
   (isProven || firstQueued(lock) === undefined) && lock.used + claim.permits <= lock.limit
 
+const addHolder = (lock: LockRecord, token: string, holder: HolderRecord): void => {
+  lock.holders.set(token, holder)
+  listFence(lock, token, holder)
+  lock.used += holder.permits
+  endAt(lock, holder, holder.until)
+}
+
+const endAt = (lock: LockRecord, holder: HolderRecord, until: number): void => {
+  holder.until = until
+  lock.nextEnd = Math.min(lock.nextEnd, until)
+}
+
+const listFence = (lock: LockRecord, token: string, holder: HolderRecord): void => {
+  lock.fences.set(holder.fence, new Map(lock.fences.get(holder.fence)).set(token, holder))
+}
+
+const unlistFence = (lock: LockRecord, token: string, fence: number): void => {
+  const holders = defined(lock.fences.get(fence), "a holder is listed by its fence")
+  holders.delete(token)
+  if (holders.size === 0) lock.fences.delete(fence)
+}
+
 export const dropHolder = (lock: LockRecord, token: string, holder: HolderRecord): void => {
   lock.holders.delete(token)
+  unlistFence(lock, token, holder.fence)
   lock.used -= holder.permits
 }
 
@@ -136,16 +166,13 @@ export const hold = (
   lock.lastFence = holder.fence
   lock.rememberUntil = Math.max(lock.rememberUntil, entry.until + call.rememberMillis)
   lock.waiters.delete(token)
-  lock.holders.set(token, holder)
-  lock.used += entry.permits
+  addHolder(lock, token, holder)
   return holder
 }
 
 /** Removes expired holders and waiters, then grants free permits to the queue (R9). */
 export const settle = (lock: LockRecord, call: LeaseCall, answered: ReadonlySet<string>): void => {
-  for (const [token, holder] of lock.holders) {
-    if (holder.until <= call.nowMillis) dropHolder(lock, token, holder)
-  }
+  expire(lock, call.nowMillis)
   for (let head = firstQueued(lock); head && lock.used < lock.limit; head = firstQueued(lock)) {
     const [token, waiter] = head
     const isTold = (waiter.subscribed || waiter.inbox === call.leaver) && !answered.has(token)
@@ -165,6 +192,15 @@ export const settle = (lock: LockRecord, call: LeaseCall, answered: ReadonlySet<
     }
   }
   bury(lock, call.nowMillis)
+}
+
+const expire = (lock: LockRecord, nowMillis: number): void => {
+  if (nowMillis < lock.nextEnd) return
+  lock.nextEnd = Infinity
+  for (const [token, holder] of lock.holders) {
+    if (holder.until <= nowMillis) dropHolder(lock, token, holder)
+    else lock.nextEnd = Math.min(lock.nextEnd, holder.until)
+  }
 }
 
 const bury = (lock: LockRecord, nowMillis: number): void => {
@@ -243,8 +279,8 @@ export const acquire = (
     if (known) {
       renew(lock, call, token, request, subscribed)
     } else {
-      const inUse = Array.from(lock.holders.values()).some((holder) => holder.until > call.nowMillis)
-      if (inUse && lock.limit !== claim.limit) formerLimits.push({ claim, limit: lock.limit })
+      const isInUse = () => Array.from(lock.holders.values()).some((holder) => holder.until > call.nowMillis)
+      if (lock.limit !== claim.limit && isInUse()) formerLimits.push({ claim, limit: lock.limit })
       // The latest acquire sets the limit (R12).
       lock.limit = claim.limit
     }
@@ -289,13 +325,13 @@ export const leave = (
   // R48: a lease that expired without a release keeps its key unavailable, even if the holder releases it now.
   if (holder && was === "Unknown" && holder.until > call.nowMillis) return was
   if (holder && was === "Holder" && keepMillis > 0) {
-    holder.until = Math.min(leaseEnd(holder), call.nowMillis + Math.ceil(keepMillis))
+    endAt(lock, holder, Math.min(leaseEnd(holder), call.nowMillis + Math.ceil(keepMillis)))
     holder.delayMillis = 0
     holder.isKept = true
     return was
   }
   if (holder && was === "Holder" && wasLost && holder.delayMillis > 0) {
-    holder.until = Math.min(holder.until, call.nowMillis + holder.delayMillis)
+    endAt(lock, holder, Math.min(holder.until, call.nowMillis + holder.delayMillis))
     return was
   }
   if (holder) dropHolder(lock, token, holder)
@@ -320,7 +356,7 @@ export const lower = (lock: LockRecord, call: LeaseCall, token: string, permits:
 }
 
 export const revoke = (lock: LockRecord, call: LeaseCall, fence: number, asks: boolean, from = 0): number => {
-  const revoked = Array.from(lock.holders)
+  const revoked = Array.from(from === fence ? lock.fences.get(fence) ?? [] : lock.holders)
     .filter(([, holder]) => holder.until > call.nowMillis && holder.fence >= from && holder.fence <= fence)
   for (const [token, holder] of revoked) {
     if (!asks || holder.isKept) dropHolder(lock, token, holder)
@@ -374,5 +410,7 @@ export const raise = (lock: LockRecord, call: LeaseCall, token: string, fence: n
   const holder = lock.holders.get(token)
   if (holder === undefined || leaseEnd(holder) <= call.nowMillis) return
   lock.lastFence = Math.max(lock.lastFence, fence)
+  unlistFence(lock, token, holder.fence)
   holder.fence = fence
+  listFence(lock, token, holder)
 }

@@ -109,7 +109,7 @@ class ServerImpl implements MemoryServer {
 
   readonly names = Effect.sync((): Page => {
     const locks = [...this.locks.keys()].map((name): Name => {
-      const [kind = "", ...key] = name.split(":")
+      const [kind, ...key] = name.split(":")
       // SAFETY: `nameOf` has made the name.
       return { kind: kind as Name["kind"], key: key.join(":") }
     })
@@ -219,10 +219,10 @@ const toAcquireAnswer = (
     if (Arr.isArrayNonEmpty(blockers)) return { _tag: "Refused", blockers }
   }
   const answers = locks.map(([lock]) => LeaseModel.statusOf(lock, call, token))
-  const fences = answers.flatMap((answer) => answer._tag === "Held" ? [answer.fence] : [])
-  if (fences.length < answers.length) return answers.find((answer) => answer._tag === "Waiting") ?? { _tag: "Gone" }
-  const remainingMillis = Math.min(...answers.map((answer) => answer._tag === "Held" ? answer.remainingMillis : 0))
-  return { _tag: "Granted", remainingMillis, fences }
+  const held = answers.filter((answer) => answer._tag === "Held")
+  if (held.length < answers.length) return answers.find((answer) => answer._tag === "Waiting") ?? { _tag: "Gone" }
+  const remainingMillis = Math.min(...held.map((answer) => answer.remainingMillis))
+  return { _tag: "Granted", remainingMillis, fences: held.map((answer) => answer.fence) }
 }
 
 export interface FlightServer {

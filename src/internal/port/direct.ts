@@ -21,8 +21,8 @@ export const make = <A, E>(start: Start<A, E>): Effect.Effect<A, E> => {
 }
 
 /**
- * Calls one of the two callbacks, once: `onAnswer` if the request succeeds without a fiber, and otherwise `inFiber`,
- * which must run what is left of the request.
+ * Calls `onAnswer` if the request succeeds without a fiber, and otherwise `inFiber`, which must run what is left of the
+ * request. `onAnswer` runs in the driver's callback, so what it throws goes to `inFiber` as a defect of this request.
  */
 export const send = <A, E>(
   request: Request<A, E>,
@@ -35,8 +35,12 @@ export const send = <A, E>(
   const resume = (rest: Effect.Effect<A, E>): void => {
     if (isResumed) return
     isResumed = true
-    if (isAnswer(rest)) onAnswer(rest.value)
-    else inFiber(rest)
+    if (!isAnswer(rest)) return inFiber(rest)
+    try {
+      onAnswer(rest.value)
+    } catch (defect) {
+      inFiber(Effect.die(defect))
+    }
   }
   try {
     start(resume)

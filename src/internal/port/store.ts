@@ -311,7 +311,8 @@ export interface Store {
   readonly raise: (target: Target, token: string, fence: number) => Effect.Effect<Answer, BackendError>
   /**
    * Takes the target from all holders whose fence is between `from` and `fence`. With `asks`, it only requests their
-   * release, but still ends reservations (`keepMillis`). Returns the number of these holders (R17).
+   * release, but still ends reservations (`keepMillis`). Returns the number of these holders (R17). The search for a
+   * single fence must not block the server for a time that grows with the number of holders (R22).
    */
   readonly revoke: (
     target: Target,

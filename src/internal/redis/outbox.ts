@@ -16,7 +16,7 @@ import type { Failure } from "./connection/failure.js"
 import * as Failures from "./connection/failure.js"
 import type { Link } from "./connection/link.js"
 import * as Lua from "./lua/generated.js"
-import { refusal, toWhole } from "./script.js"
+import { readOrDie, refusal, toWhole } from "./script.js"
 import type { Runner, Script, ScriptCall, ScriptReply } from "./script.js"
 
 /**
@@ -113,13 +113,15 @@ export interface Form<A> {
   keys(): ReadonlyArray<string>
   /** The number of its locks. Defaults to 1. */
   readonly size?: number
-  /** Called for each sending. */
+  /** Called for each sending. Adds to the batch as its last step, so that a defect leaves nothing there. */
   write(batch: Batch): void
   /** Reads the answer 1. For locks, `micros` is the server's time. */
   readUsual(micros: number): Effect.Effect<A, BackendError>
   /** R22: the largest number of such requests in one call, if that is always small. */
   readonly max?: number
 }
+
+const sizeOf = (form: Form<unknown> | undefined): number => form?.size ?? 1
 
 /** A request, whatever its script is. */
 interface Item {
@@ -135,7 +137,8 @@ interface Item {
   readonly sendAlone: () => void
   /** R47: sends it again, in a call of its own. */
   readonly sendUnlessGivenUp: () => void
-  readonly write: (batch: Batch) => void
+  /** Returns false after a defect, which fails this request alone. */
+  readonly write: (batch: Batch) => boolean
   /** Resumes the caller with its answer in the reply to a shared call. `micros` is the server's time. */
   readonly deliver: (answer: unknown, micros: number) => void
   readonly fail: (failure: Failure) => void
@@ -233,12 +236,13 @@ export class Outbox {
   ): void {
     call.onStart?.()
     if (!isWanted(call)) return resume(givenUp(script))
-    const request = new Request(this, script, form, call, resume)
     // Several locks can have different hash tags, so the request would not stay in order with those for each lock.
-    if (form !== undefined && (request.size === 1 || !this.needsOneSlot)) return this.add(request)
+    if (form !== undefined && (sizeOf(form) === 1 || !this.needsOneSlot)) {
+      return this.add(new SharedRequest(this, script, call, resume, form))
+    }
     // Earlier requests must arrive first.
     this.flush()
-    request.sendAlone()
+    new Request(this, script, call, resume, sizeOf(form)).sendAlone()
   }
 
   /** A call with this number of requests is sent. */
@@ -294,7 +298,8 @@ export class Outbox {
       // A caller that is resumed now could send a command ahead of this call.
       for (const item of unwanted) soon.next(() => item.fail(Failures.givenUp))
       const batch = new Batch(head, runner.serverMillis())
-      for (const item of items) item.write(batch)
+      const broken = items.filter((item) => !item.write(batch))
+      if (broken.length > 0) items = items.filter((item) => !broken.includes(item))
       return [script.keys(batch), script.args(batch)]
     }
     const receive = (raw: unknown, sentAt: number) => this.read(items, raw, sentAt)
@@ -330,7 +335,7 @@ export class Outbox {
 
   /** Returns a function that delivers the answers. */
   private read(items: ReadonlyArray<Item>, raw: unknown, sentAt: number): () => void {
-    const reply = readReply(raw)
+    const reply = readReply(raw, this.isForLocks)
     if (reply === undefined) return () => items.forEach((item) => item.fail(Failures.unreadable(item.name, raw)))
     const [serverMillis, micros, answers] = reply
     // Following a flight takes no longer than leading it. Only payloads do, and a reply with one is a list.
@@ -344,28 +349,38 @@ export class Outbox {
 
 /** The answers are absent if all are 1. Returns `undefined` if the reply is unreadable. */
 const readReply = (
-  raw: unknown
+  raw: unknown,
+  isForLocks: boolean
 ): readonly [millis: number, micros: number, answers?: ReadonlyArray<unknown>] | undefined => {
-  const micros = typeof raw === "string" && raw.startsWith("[") ? 0 : toWhole(raw) ?? 0
-  // A small number is no time, and must not count as a grant.
-  if (micros >= 1e6) return [Math.floor(micros / 1000), micros]
+  const time = typeof raw === "string" && raw.startsWith("[") ? undefined : toMicros(raw)
+  if (time !== undefined) return [Math.floor(time / 1000), time]
   const reply = typeof raw === "string" ? Option.getOrUndefined(parseJson(raw)) : raw
   const answers = Array.isArray(reply) ? reply.at(-1) : undefined
   if (!Array.isArray(reply) || !Array.isArray(answers)) return undefined
-  // Only the reply for locks has the time in microseconds.
-  return [Number(reply[0]), reply.length > 2 ? Number(reply[1]) : 0, answers]
+  const millis = toWhole(reply[0])
+  if (millis === undefined) return undefined
+  // Only the reply for locks has the time in microseconds, which becomes the fence of a grant.
+  const micros = isForLocks ? toMicros(reply[1]) : 1000 * millis
+  return micros === undefined ? undefined : [millis, micros, answers]
 }
 
-class Request<In, Reply extends ScriptReply, A> implements Item {
+/** A small number is no time, and must not count as a grant. */
+const toMicros = (raw: unknown): number | undefined => {
+  const micros = toWhole(raw)
+  return micros !== undefined && micros >= 1e6 ? micros : undefined
+}
+
+/** A request that is sent with its own script. */
+class Request<In, Reply extends ScriptReply, A> {
   constructor(
     readonly outbox: Outbox,
     readonly script: Script<In, Reply>,
-    readonly form: Form<A> | undefined,
     readonly call: Call<In, Reply, A>,
-    private readonly onAnswer: (answer: Effect.Effect<A, BackendError>) => void
+    private readonly onAnswer: (answer: Effect.Effect<A, BackendError>) => void,
+    readonly size: number
   ) {}
 
-  private resume(answer: Effect.Effect<A, BackendError>): void {
+  protected resume(answer: Effect.Effect<A, BackendError>): void {
     Edition.apart(this.onAnswer, answer)
   }
 
@@ -373,20 +388,8 @@ class Request<In, Reply extends ScriptReply, A> implements Item {
     return this.script.name
   }
 
-  get max(): number {
-    return this.form?.max ?? freeMax
-  }
-
-  get size(): number {
-    return this.form?.size ?? 1
-  }
-
   get patient(): boolean {
     return this.call.patient ?? true
-  }
-
-  get hashTag(): string {
-    return hashTagOf(this.form?.keys()[0] ?? "")
   }
 
   isWanted(): boolean {
@@ -411,30 +414,59 @@ class Request<In, Reply extends ScriptReply, A> implements Item {
     })
   }
 
+  fail(failure: Failure): void {
+    this.resume(Effect.fail(new BackendError({ operation: this.name, ...failure })))
+  }
+}
+
+/** A request that can also be a part of a batch. */
+class SharedRequest<In, Reply extends ScriptReply, A> extends Request<In, Reply, A> implements Item {
+  constructor(
+    outbox: Outbox,
+    script: Script<In, Reply>,
+    call: Call<In, Reply, A>,
+    onAnswer: (answer: Effect.Effect<A, BackendError>) => void,
+    readonly form: Form<A>
+  ) {
+    super(outbox, script, call, onAnswer, sizeOf(form))
+  }
+
+  get max(): number {
+    return this.form.max ?? freeMax
+  }
+
+  /** A request without keys fits into any slot. */
+  get hashTag(): string {
+    return hashTagOf(this.form.keys()[0] ?? "")
+  }
+
   sendUnlessGivenUp(): void {
     if (this.isWanted()) this.sendAlone()
     else this.fail(Failures.givenUp)
   }
 
-  write(batch: Batch): void {
-    this.form?.write(batch)
+  write(batch: Batch): boolean {
+    try {
+      this.form.write(batch)
+      return true
+    } catch (defect) {
+      // A caller that is resumed now could send a command ahead of this call.
+      this.outbox.options.soon.next(() => this.resume(Effect.die(defect)))
+      return false
+    }
   }
 
   deliver(answer: unknown, micros: number): void {
     const { call, form, outbox, script } = this
     // A client with `stringNumbers` returns the numbers in a list as text.
     const number = toWhole(answer)
-    if (number === 1 && form !== undefined) return this.resume(form.readUsual(micros))
+    if (number === 1) return this.resume(readOrDie((micros) => form.readUsual(micros), micros))
     if (number === 0) return this.sendUnlessGivenUp()
     if (typeof answer === "string") {
       return this.resume(Effect.fail(refusal({ name: script.name, locate: outbox.options.script.locate }, answer)))
     }
     const reply = script.decode(answer)
     if (Result.isFailure(reply)) this.fail(Failures.unreadable(script.name, answer))
-    else this.resume(call.read(reply.success))
-  }
-
-  fail(failure: Failure): void {
-    this.resume(Effect.fail(new BackendError({ operation: this.name, ...failure })))
+    else this.resume(readOrDie((reply) => call.read(reply), reply.success))
   }
 }

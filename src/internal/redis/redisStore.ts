@@ -10,6 +10,7 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import type * as Scope from "effect/Scope"
 import type { BackendError } from "../../DlockError.js"
+import { defined } from "../assert.js"
 import type { Fork } from "../helpers.js"
 import { BusyMap, makeFork } from "../helpers.js"
 import * as Key from "../port/key.js"
@@ -320,7 +321,7 @@ class Acquiring implements Outbox.Call<Lua.AcquireInput, AcquireReply, Acquired>
 
   write(batch: Outbox.Batch): void {
     const { request, store } = this
-    const { limit, permits } = request.claims[0]!
+    const { limit, permits } = defined(request.claims[0], "a request has a claim")
     const notAfter = batch.serverMillis + store.commandTimeoutMillis
     store.unanswered.sent(request.token, notAfter)
     batch.add("acquire", this.keys(), request.token, [
@@ -349,7 +350,7 @@ class Acquiring implements Outbox.Call<Lua.AcquireInput, AcquireReply, Acquired>
     store.unanswered.answered(token)
     if (reply._tag !== "Late") {
       store.asking.delete(token)
-      if (reply._tag === "Noted") store.settle(reply.unsettled.flatMap((index) => claims[index] ?? []))
+      if (reply._tag === "Noted") store.settle(reply.unsettled.map((index) => named(claims, index)))
       const acquired = acquiredOf(reply, claims)
       store.watch?.onAnswer(acquired.answer)
       // R15: the caller does not leave after a refusal, but an earlier copy of this acquire may still arrive. This
@@ -418,13 +419,14 @@ class Leaving implements Outbox.Call<Lua.LeaveInput, LeaveReply, LeftAll>, Outbo
 
   input(): Lua.LeaveInput {
     this.onSend()
-    const { buriedUntil, items, store } = this
-    const { indices, targets } = groupByTarget(this.targets)
-    return {
-      locks: targets.map(store.keysOf),
-      inbox: store.inboxName,
-      items: items.map((item, i) => ({ lock: indices[i] ?? 0, token: item.token, time: timeOf(item, buriedUntil[i]) }))
-    }
+    const { buriedUntil, store } = this
+    const { indexOf, targets } = makeTargets()
+    const items = this.items.map((item, i) => ({
+      lock: indexOf(item.target),
+      token: item.token,
+      time: timeOf(item, buriedUntil[i])
+    }))
+    return { locks: targets.map(store.keysOf), inbox: store.inboxName, items }
   }
 
   /** In a batch, a request takes one token out of different locks, in the same way. */
@@ -444,7 +446,7 @@ class Leaving implements Outbox.Call<Lua.LeaveInput, LeaveReply, LeftAll>, Outbo
   }
 
   write(batch: Outbox.Batch): void {
-    const item = this.items[0]!
+    const item = defined(this.items[0], "a leave in a batch has an item")
     this.onSend()
     batch.add("leave", this.keys(), item.token, [this.size, timeOf(item, this.buriedUntil[0])])
   }
@@ -456,16 +458,15 @@ class Leaving implements Outbox.Call<Lua.LeaveInput, LeaveReply, LeftAll>, Outbo
   }
 
   read([, replies]: LeaveReply): ReturnType<Store["leave"]> {
-    return this.leftBy(this.store.answersIn(replies, (lock) => groupByTarget(this.targets).targets[lock]))
+    return this.leftBy(this.store.answersIn(replies, () => makeTargets(this.targets).targets))
   }
 
   private leftBy(answers: ReadonlyArray<Parameters<typeof leftOf>[0]>): ReturnType<Store["leave"]> {
     const { buriedUntil, items, store } = this
     // The connection was lost after the leave was sent, and the driver has sent the leave again. Now it needs a
     // tombstone.
-    if (items.some(({ token }, i) => store.unanswered.buriedUntil(token) > (buriedUntil[i] ?? 0))) {
-      return store.leaveSince(this)
-    }
+    const sent = (i: number) => defined(buriedUntil[i], "a leave was sent before its answer")
+    if (items.some(({ token }, i) => store.unanswered.buriedUntil(token) > sent(i))) return store.leaveSince(this)
     // R45: an answer on a later connection may belong to a repeated leave, so it does not prove a loss.
     const isSure = store.epoch() === this.epoch
     return Effect.succeed(answers.map((reply) => leftOf(reply, isSure)))
@@ -526,7 +527,8 @@ class RedisStore implements Stores {
   readonly keysOf = (target: Target): Lua.LockKeys => keysFor(this.beginnings, target)
 
   keysOfAll(targets: ReadonlyArray<Target>): ReadonlyArray<string> {
-    if (targets.length === 1) return this.keysOf(targets[0]!)
+    const first = targets[0]
+    if (first !== undefined && targets.length === 1) return this.keysOf(first)
     // `flatMap` would take several times as long.
     const keys: Array<string> = []
     for (const target of targets) keys.push(...this.keysOf(target))
@@ -544,26 +546,26 @@ class RedisStore implements Stores {
   }
 
   readonly refresh: Store["refresh"] = ({ also = [], items, subscribed }) => {
-    const { indices, targets } = groupByTarget([...items.map((item) => item.target), ...also])
+    const { indexOf, targets } = makeTargets([...items.map((item) => item.target), ...also])
     return this.runner.run(
       this.scripts.refresh,
       () => ({
         locks: targets.map(this.keysOf),
         subscribed,
-        items: items.map((item, i) => ({
-          lock: indices[i] ?? 0,
+        items: items.map((item) => ({
+          lock: indexOf(item.target),
           token: item.token,
           ttlMillis: item.ttlMillis,
           livenessMillis: item.livenessMillis
         }))
       }),
-      ([, replies]) => Effect.succeed(this.answersIn(replies, (lock) => targets[lock]).map(answerOf))
+      ([, replies]) => Effect.succeed(this.answersIn(replies, () => targets).map(answerOf))
     )
   }
 
   /**
    * R22: continues where a script has reached its limit of steps. If that fails, the next refresh of a waiter
-   * continues.
+   * continues, and reports a failure that lasts.
    */
   settle(targets: ReadonlyArray<Target>): void {
     if (targets.length > 0) this.fork(Effect.ignore(this.refresh({ items: [], subscribed: true, also: targets })))
@@ -572,14 +574,18 @@ class RedisStore implements Stores {
   /** Returns the answers to a batch, and acts on the notes that follow them. */
   answersIn<A extends { readonly _tag: string }>(
     replies: ReadonlyArray<A | Note>,
-    targetOf: (lock: number) => Target | undefined
+    targets: () => ReadonlyArray<Target>
   ): ReadonlyArray<A> {
     // SAFETY: none of the replies is a note.
     if (!replies.some(isNote)) return replies as ReadonlyArray<A>
     const notes = replies.filter(isNote)
     // R7: the reply contains the grants to waiters of this process.
     for (const note of notes) if (note._tag === "Told") this.subscriber.onMessage(this.inboxName, note.message)
-    this.settle(notes.flatMap((note) => note._tag === "Unsettled" ? targetOf(note.lock) ?? [] : []))
+    const unsettled = notes.filter((note) => note._tag === "Unsettled")
+    if (unsettled.length > 0) {
+      const locks = targets()
+      this.settle(unsettled.map(({ lock }) => named(locks, lock)))
+    }
     return replies.filter((reply): reply is A => !isNote(reply))
   }
 
@@ -589,15 +595,19 @@ class RedisStore implements Stores {
     return Outbox.send(this, this.scripts.leave, call, call.fitsBatch ? call : undefined)
   }
 
-  readonly revoke: Store["revoke"] = (target, fence, asks, from = 0) =>
-    this.runner.run(
-      this.scripts.revoke,
-      () => ({ keys: this.keysOf(target), fence, asks, from }),
-      ([, { holders, isUnsettled }]) => {
-        if (isUnsettled === 1) this.settle([target])
-        return Effect.succeed(holders)
-      }
-    )
+  readonly revoke: Store["revoke"] = (target, fence, asks, from = 0) => {
+    // R22: the search for a single fence can take several calls.
+    const revokeAfter = (after: string): ReturnType<Store["revoke"]> =>
+      this.runner.run(
+        this.scripts.revoke,
+        () => ({ keys: this.keysOf(target), fence, asks, from, after }),
+        ([, { holders, isUnsettled, next }]) => {
+          if (isUnsettled === 1) this.settle([target])
+          return next === "" ? Effect.succeed(holders) : revokeAfter(next)
+        }
+      )
+    return revokeAfter("")
+  }
 
   readonly lower: Store["lower"] = (target, token, permits) =>
     this.runner.run(
@@ -621,12 +631,12 @@ class RedisStore implements Stores {
   readonly inspect: Store["inspect"] = (target) => Effect.map(this.look(target, ""), inspectionOf)
 
   /** Reads all parts of a lock's state, from `from` on. */
-  look(target: Target, from: string): Effect.Effect<ReadonlyArray<readonly [number, Lua.Seen]>, BackendError> {
+  look(target: Target, from: string): Effect.Effect<Parts, BackendError> {
     const part = this.runner.run(Lua.look, () => ({ keys: this.keysOf(target), from }), Effect.succeed)
     return Effect.flatMap(part, (part) =>
       part[1].next === ""
-        ? Effect.succeed([part])
-        : Effect.map(this.look(target, part[1].next), (parts) => [part, ...parts]))
+        ? Effect.succeed<Parts>([part])
+        : Effect.map(this.look(target, part[1].next), (parts): Parts => [part, ...parts]))
   }
 
   readonly names: Stores["names"] = (from) =>
@@ -645,21 +655,28 @@ const keysFor = (beginnings: Key.Beginnings, { key, kind }: Target): Lua.LockKey
   return [`${name}:fence`, `${name}:order`]
 }
 
-/** Lists each target once, and returns the index in that list for each given target. */
-const groupByTarget = (all: ReadonlyArray<Target>) => {
-  if (all.length === 1) return { targets: all, indices: [0] }
+/** A list that has each target once. `indexOf` adds a target that is new. */
+const makeTargets = (first: ReadonlyArray<Target> = nothing) => {
   const targets: Array<Target> = []
   const seen: Partial<Record<Key.LeaseKind, Map<string, number>>> = {}
-  const indices = all.map((target) => {
+  const indexOf = (target: Target): number => {
+    // Most requests have a single target, which needs no map.
+    if (targets.length === 0) return targets.push(target) - 1
+    if (target.key === targets[0]?.key && target.kind === targets[0].kind) return 0
     const known = seen[target.kind] ??= new Map<string, number>()
     const index = known.get(target.key) ?? targets.push(target) - 1
     known.set(target.key, index)
     return index
-  })
-  return { targets, indices }
+  }
+  first.forEach(indexOf)
+  return { targets, indexOf }
 }
 
 // ------------------------------------------------------------------------------------------------------------- replies
+
+/** The lock of a request that its reply names by an index. */
+const named = <A extends Target>(targets: ReadonlyArray<A>, index: number): A =>
+  defined(targets[index], "a reply names a lock of its request")
 
 /** The lease that ends first, if there is one. */
 const holderOf = ({ endsMillis, fence, metadata }: Lua.Blocker | Lua.Waiting): Holder | undefined =>
@@ -675,7 +692,7 @@ const acquireAnswer = (reply: Answered, claims: ReadonlyArray<Claim>): AcquireAn
   if (reply._tag === "Waiting") return waitingOf(reply)
   if (reply._tag !== "Refused") return reply
   const blockers = reply.blockers.map((blocker) => ({
-    key: claims[blocker.claim]?.key ?? "",
+    key: named(claims, blocker.claim).key,
     holder: holderOf(blocker)
   }))
   return Arr.isArrayNonEmpty(blockers) ? { _tag: "Refused", blockers } : { _tag: "Gone" }
@@ -689,10 +706,7 @@ const acquiredOf = (reply: Answered | Lua.Noted, claims: ReadonlyArray<Claim>): 
   }
   return {
     answer: acquireAnswer(reply.answer, claims),
-    formerLimits: reply.formerLimits.flatMap(({ claim: index, limit }) => {
-      const claim = claims[index]
-      return claim ? [{ claim, limit }] : []
-    })
+    formerLimits: reply.formerLimits.map(({ claim, limit }) => ({ claim: named(claims, claim), limit }))
   }
 }
 
@@ -725,8 +739,10 @@ const leftOf = (reply: Lua.Holder | Lua.Waiter | Lua.Unknown | Lua.Failed, isSur
     ? { _tag: "Failed", error: Runner.refusal(Lua.leave, reply.words) }
     : { _tag: "Left", was: isSure ? reply._tag : "Unsure" }
 
+type Parts = Arr.NonEmptyReadonlyArray<readonly [serverMillis: number, Lua.Seen]>
+
 /** Joins the parts of an inspection. A holder that was renewed between two parts is in both. */
-const inspectionOf = (parts: ReadonlyArray<readonly [serverMillis: number, Lua.Seen]>): Inspection => {
+const inspectionOf = (parts: Parts): Inspection => {
   const holders = new Map(
     parts.flatMap(([serverMillis, seen]) =>
       seen.holders.map(({ delayMillis, fence, kept, limit, metadata, permits, remainingMillis }) =>
@@ -743,12 +759,12 @@ const inspectionOf = (parts: ReadonlyArray<readonly [serverMillis: number, Lua.S
       )
     )
   )
-  const [, last] = parts[parts.length - 1] ?? []
+  const [, last] = Arr.lastNonEmpty(parts)
   return {
-    limit: last?.limit ?? 1,
+    limit: last.limit,
     used: [...holders.values()].reduce((used, { permits }) => used + permits, 0),
     waiting: parts.reduce((waiting, [, seen]) => waiting + seen.waiting, 0),
-    lastFence: last?.lastFence ?? 0,
+    lastFence: last.lastFence,
     holders: [...holders.values()]
   }
 }

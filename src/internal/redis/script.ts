@@ -248,6 +248,21 @@ export const scanOn = (link: Link, serverOf: (client: Client) => Client): Runner
 const unreadable = (operation: string, command: string, reply: unknown): Effect.Effect<never, BackendError> =>
   Effect.fail(new BackendError({ operation, ...Failures.unreadable(command, reply) }))
 
+/**
+ * Replies are read in the driver's callback, where an exception would be an unhandled rejection, and would leave other
+ * callers without their answers. So it becomes a defect of the one call.
+ */
+export const readOrDie = <Reply, A, E>(
+  read: (reply: Reply) => Effect.Effect<A, E>,
+  reply: Reply
+): Effect.Effect<A, E> => {
+  try {
+    return read(reply)
+  } catch (defect) {
+    return Effect.die(defect)
+  }
+}
+
 /** The error for one refused item of a batch. It is the same as for a single command. */
 export const refusal = (
   { locate, name }: Pick<Script<never, unknown>, "locate" | "name">,
@@ -284,7 +299,7 @@ export const make = (link: Link, serverClock: ServerClock, clock: Clock.Clock): 
       const reply = script.decode(raw)
       if (Result.isFailure(reply)) return unreadable(script.name, script.name, raw)
       learn(reply.success[0], sentAt, [script])
-      return read(reply.success)
+      return readOrDie(read, reply.success)
     })
   }
 
@@ -345,6 +360,7 @@ const drift = 0.01
 export const makeServerClock = (): ServerClock => {
   let offset: number | undefined
   let learnedAt = 0
+  // A call can be sent just after `forget`. Its reply then corrects the estimate (R3).
   const offsetAt = (at: number): number => (offset ?? 0) + drift * Math.abs(at - learnedAt)
   return {
     synchronized: () => offset !== undefined,

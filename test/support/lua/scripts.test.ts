@@ -150,7 +150,8 @@ const step = FastCheck.oneof(
       (given) => (now: number) => ({
         ...given,
         fence: now * 1_000 - given.off * 100,
-        from: given.off % 3 === 0 ? now * 1_000 - given.off * 200 : 0
+        from: given.off % 3 === 0 ? now * 1_000 - given.off * (given.off % 2 === 0 ? 100 : 200) : 0,
+        after: ""
       })
     )
   ),

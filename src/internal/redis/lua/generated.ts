@@ -403,13 +403,16 @@ export interface Revoked {
   readonly holders: number
   /** 1 if the lock must be settled again (R22) */
   readonly isUnsettled: number
+  /** where the search for a single fence continues; empty if it is over */
+  readonly next: string
 }
 
 const readRevoked = (input: unknown, at = 0): Revoked | undefined => {
-  if (!Binding.isTagged(input, at, "Revoked", 2)) return undefined
+  if (!Binding.isTagged(input, at, "Revoked", 3)) return undefined
   const holders = Binding.toWhole(input[at + 1])
   const isUnsettled = Binding.toWhole(input[at + 2])
-  return holders === undefined || isUnsettled === undefined ? undefined : { _tag: "Revoked", holders, isUnsettled }
+  const next = Binding.toText(input[at + 3])
+  return holders === undefined || isUnsettled === undefined || next === undefined ? undefined : { _tag: "Revoked", holders, isUnsettled, next }
 }
 
 /** This item of a batch failed. `words` is the error of Redis. */
@@ -436,220 +439,220 @@ const readTold = (input: unknown, at = 0): Told | undefined => {
   return message === undefined ? undefined : { _tag: "Told", message }
 }
 
-const $acquireAgain: Binding.Part = ["acquire", 34, `local function ik(p,b,ad,bd,af,bk)
-local x={"Granted",math.huge,{} }
-for f,a in ipairs(p)do
-eq(a,b,ad,bd,af)
-de(a,{[b]=true})
-if a.isUnsettled then bk[#bk+1]=f-1 end
-local bx=x[1]=="Granted"and df(a,b)
-if bx and bx[1]=="Held"then
-x[2],x[3][f]=math.min(x[2],bx[2]),bx[3]
-elseif bx then
-x=bx
+const $acquireAgain: Binding.Part = ["acquire", 34, `local function ik(q,b,ad,be,ag,bm)
+local y={"Granted",math.huge,{} }
+for f,a in ipairs(q)do
+er(a,b,ad,be,ag)
+dg(a,{[b]=true})
+if a.isUnsettled then bm[#bm+1]=f-1 end
+local by=y[1]=="Granted"and dh(a,b)
+if by and by[1]=="Held"then
+y[2],y[3][f]=math.min(y[2],by[2]),by[3]
+elseif by then
+y=by
 end
 end
-return x
+return y
 end`]
 
-const $holdAlone: Binding.Part = ["acquire", 52, `local function il(an,b,d,j,av)
-local i,ct,bh,gh={},{},{},w(d)
-for f=1,#an do
-local ah=an[f]
-local o,s=ah.keys,ah.limit
-local er=redis.pcall("HMGET",o.record,"#","#1",b)
-i[f]=er
-if ah.permits~=s and ah.permits-s>0 then return nil,i end
-if#an==1 and not er[1]then
-local y=gh.." "..av.." "..ah.permits.." "..s..j
-return es(o.record,o.order,b,d,s,y,av)and{av}or nil,i
+const $holdAlone: Binding.Part = ["acquire", 52, `local function il(ao,b,d,j,aw)
+local i,cu,bi,gh={},{},{},w(d)
+for f=1,#ao do
+local aj=ao[f]
+local o,t=aj.keys,aj.limit
+local es=redis.pcall("HMGET",o.record,"#","#1",b)
+i[f]=es
+if aj.permits~=t and aj.permits-t>0 then return nil,i end
+if#ao==1 and not es[1]then
+local z=gh.." "..aw.." "..aj.permits.." "..t..j
+return et(o.record,o.order,b,d,t,z,aw)and{aw}or nil,i
 end
-local aa,aw,bo=et(er,s,d)
-if not aa then return nil,i end
-bh[f]=aa<av+0 and av or w(aa+1)
-ct[f]=aw..bh[f]..bo..b
+local x,ax,as=eu(es,t,d)
+if not x then return nil,i end
+bi[f]=x<aw+0 and aw or w(x+1)
+cu[f]=ax..bi[f]..as..b
 end
-for f=1,#an do
-local ah,aj=an[f],an[f].keys.record
-local y=gh.." "..bh[f].." "..ah.permits.." "..ah.limit..j
-e("HSET",aj,"#",ct[f],"#1",y)
+for f=1,#ao do
+local aj,am=ao[f],ao[f].keys.record
+local z=gh.." "..bi[f].." "..aj.permits.." "..aj.limit..j
+e("HSET",am,"#",cu[f],"#1",z)
 end
-return bh
+return bi
 end`]
 
-const $setLimit: Binding.Part = ["acquire", 78, `local function im(a,ah,s,cj)
-if a.limit==s then return end
+const $setLimit: Binding.Part = ["acquire", 78, `local function im(a,aj,t,cl)
+if a.limit==t then return end
 if a.sweepAt~="0"and tonumber(a.sweepAt)<=h then gi(a)end
-if a.others+a.held>0 then cj[#cj+1]={"FormerLimit",ah,a.limit}end
-a.limit,a.isChanged=s,a.till~="0"
+if a.others+a.held>0 then cl[#cl+1]={"FormerLimit",aj,a.limit}end
+a.limit,a.isChanged=t,a.till~="0"
 end`]
 
-const $firstEnd: Binding.Part = ["answer", 21, `local function dz(a)
-local d,l,j=a.held>0 and a.ends,a.fence,a.about
+const $firstEnd: Binding.Part = ["answer", 21, `local function eb(a)
+local d,k,j=a.held>0 and a.ends,a.fence,a.about
 if tonumber(a.others)>0 then
 local b=e("ZRANGEBYSCORE",a.order,4000000000000000+h+1,6000000000000000,"LIMIT","0","1")[1]
 if b then
-local g,gs,is,m,it=cx(a,b)
-if g and not(d and d<=gs)then d,l,j=gs,is,it end
+local g,gs,is,m,it=cy(a,b)
+if g and not(d and d<=gs)then d,k,j=gs,is,it end
 end
 end
-if bl>h and not(d and d>bl)then return bl-h,0,""end
+if bn>h and not(d and d>bn)then return bn-h,0,""end
 if not d then return-1,0,""end
-local m,m,m,ab,ag=cb(j)
-return d-h,d-ag>h and l or"-"..l,ab
+local m,m,m,ab,ah=cc(j)
+return d-h,d-ah>h and k or"-"..k,ab
 end`]
 
-const $countBefore: Binding.Part = ["answer", 37, `local function gl(a,as)return e("ZCOUNT",a.order,"0","("..as)end`]
+const $countBefore: Binding.Part = ["answer", 37, `local function gl(a,at)return e("ZCOUNT",a.order,"0","("..at)end`]
 
-const $answerToken: Binding.Part = ["answer", 39, `local function df(a,b)
-local g,d,ae,m,j=cy(a,b)
-if g=="h"then d=fc(d,j)end
+const $answerToken: Binding.Part = ["answer", 39, `local function dh(a,b)
+local g,d,ae,m,j=cz(a,b)
+if g=="h"then d=fd(d,j)end
 if not g or d<=h or g=="x"then return{"Gone"}end
 if g=="h"then return{"Held",d-h,ae}end
-return{"Waiting",d-h,a.last,gl(a,ae),dz(a)}
+return{"Waiting",d-h,a.last,gl(a,ae),eb(a)}
 end`]
 
-const $renewToken: Binding.Part = ["answer", 49, `local function eq(a,b,ad,bd,af)
-local g,d,ae,n,j=cy(a,b)
+const $renewToken: Binding.Part = ["answer", 49, `local function er(a,b,ad,be,ag)
+local g,d,ae,n,j=cz(a,b)
 if not g or d<=h or g=="x"then return{"Gone"}end
 if g=="w"then
-d=math.max(d,h+bd)
+d=math.max(d,h+be)
 
-by(a,b,ae,d)
-j=string.gsub(j," %d",af and" 1"or" 0",1)
-bz(a,b,g,d,ae,n,j)
+bz(a,b,ae,d)
+j=string.gsub(j," %d",ag and" 1"or" 0",1)
+ca(a,b,g,d,ae,n,j)
 return nil
 end
-local m,m,k,m,ag=cb(j)
-if d-ag<=h then return{"Gone"}end
-if k~="-"and h+ad+ag>d then
-d=h+ad+ag
-if b~=a.holder then by(a,b,4000000000000000+d,d)end
-bz(a,b,g,d,ae,n,j)
+local m,m,l,m,ah=cc(j)
+if d-ah<=h then return{"Gone"}end
+if l~="-"and h+ad+ah>d then
+d=h+ad+ah
+if b~=a.holder then bz(a,b,4000000000000000+d,d)end
+ca(a,b,g,d,ae,n,j)
 end
-return{"Held",d-ag-h,ae}
+return{"Held",d-ah-h,ae}
 end`]
 
 const $openAll: Binding.Part = ["batch", 7, `local function gt(o,ac,i)
-local ak,p={},{}
-for m,u in ipairs(ac)do ak[u.lock+1]=u.token end
-for f,bx in ipairs(o)do p[f]=ea(cm,bx,ak[f]or"",i)end
-return p
+local af,q={},{}
+for m,v in ipairs(ac)do af[v.lock+1]=v.token end
+for f,by in ipairs(o)do q[f]=ec(co,by,af[f]or"",i)end
+return q
 end`]
 
-const $stepOn: Binding.Part = ["batch", 16, `local function fd(p,u,fe,...)
-local a=p[u.lock+1]
+const $stepOn: Binding.Part = ["batch", 16, `local function fe(q,v,ff,...)
+local a=q[v.lock+1]
 if not a.record then return a end
-local cc=ea(fe,a,...)
-if cc and cc[1]=="Failed"then p[u.lock+1]=cc end
-return cc
+local cd=ec(ff,a,...)
+if cd and cd[1]=="Failed"then q[v.lock+1]=cd end
+return cd
 end`]
 
-const $areUnsettled: Binding.Part = ["batch", 25, `local function iu(p)
-for m,a in ipairs(p)do
-if a.sweepAt and(a.sweepAt~="0"or ew(a))then return true end
+const $areUnsettled: Binding.Part = ["batch", 25, `local function iu(q)
+for m,a in ipairs(q)do
+if a.sweepAt and(a.sweepAt~="0"or ex(a))then return true end
 end
 return false
 end`]
 
-const $settleAll: Binding.Part = ["batch", 34, `local function gu(p,ac,z,cd)
-local bq={}
-for f,a in ipairs(p)do
+const $settleAll: Binding.Part = ["batch", 34, `local function gu(q,ac,aa,ce)
+local br={}
+for f,a in ipairs(q)do
 if a.sweepAt then
-local aw,gv=#ao,ea(de,a,cd)
+local ax,gv=#ap,ec(dg,a,ce)
 if type(gv)=="table"then
-for v,u in ipairs(ac)do
-if u.lock==f-1 then z[v]=gv end
+for p,v in ipairs(ac)do
+if v.lock==f-1 then aa[p]=gv end
 end
-for v=#ao,aw+1,-1 do ao[v]=nil end
+for p=#ap,ax+1,-1 do ap[p]=nil end
 elseif a.isUnsettled then
-bq[#bq+1]={"Unsettled",f-1}
+br[#br+1]={"Unsettled",f-1}
 end
 end
 end
-cv(bq)
-return bq
+cw(br)
+return br
 end`]
 
-const $serveFollowers: Binding.Part = ["finish", 5, `local function iv(c,bs,ax,eb,ay,ai,cp)
-local al,d=ap.." "..ax,w(eb)
-for am=1,#bs,1000 do
-local dk={unpack(bs,am,math.min(#bs,am+1000-1))}
-for f,ff in ipairs(e("HMGET",c.state,unpack(dk)))do
-local fg,q,k=dl(ff)
-if fg then
-ai[#ai+1],ai[#ai+2]=d,dk[f]
-cp[#cp+1],cp[#cp+2]=dk[f],"o "..q.." "..al
-iw(k,dk[f],ay)
+const $serveFollowers: Binding.Part = ["finish", 5, `local function iv(c,bt,ay,ed,az,ak,bk)
+local an,d=aq.." "..ay,w(ed)
+for ai=1,#bt,1000 do
+local dm={unpack(bt,ai,math.min(#bt,ai+1000-1))}
+for f,fg in ipairs(e("HMGET",c.state,unpack(dm)))do
+local fh,r,l=dn(fg)
+if fh then
+ak[#ak+1],ak[#ak+2]=d,dm[f]
+bk[#bk+1],bk[#bk+2]=dm[f],"o "..r.." "..an
+iw(l,dm[f],az)
 end
 end
-e("ZREM",c.followers,unpack(dk))
+e("ZREM",c.followers,unpack(dm))
 end
 end`]
 
-const $tellOutcome: Binding.Part = ["finish", 23, `local function iw(k,b,ay)
-if#ay>65536 then return fh(k,"stored",b,ap)end
-cz[#cz+1]={k,'{"v":1,"ended":["'..b..'","'..ap..'"]}\\n'..ay}
+const $tellOutcome: Binding.Part = ["finish", 23, `local function iw(l,b,az)
+if#az>65536 then return fi(l,"stored",b,aq)end
+da[#da+1]={l,'{"v":1,"ended":["'..b..'","'..aq..'"]}\\n'..az}
 end`]
 
-const $partOf: Binding.Part = ["flight", 40, `local function dl(y)
-if y then return string.match(y,"^(%a) (%d+) (.*)$")end
+const $partOf: Binding.Part = ["flight", 40, `local function dn(z)
+if z then return string.match(z,"^(%a) (%d+) (.*)$")end
 end`]
 
-const $readPart: Binding.Part = ["flight", 44, `local function dm(c,b)return dl(e("HGET",c.state,b))end`]
+const $readPart: Binding.Part = ["flight", 44, `local function dp(c,b)return dn(e("HGET",c.state,b))end`]
 
-const $readFlight: Binding.Part = ["flight", 48, `local function fn(c,b)
-local dn=e("HMGET",c.state,"#leader","#ends","#ttl","#kept",b)
-c.leader,c.ends,c.kept=dn[1],(dn[2]or 0)+0,dn[4]
+const $readFlight: Binding.Part = ["flight", 48, `local function fo(c,b)
+local dq=e("HMGET",c.state,"#leader","#ends","#ttl","#kept",b)
+c.leader,c.ends,c.kept=dq[1],(dq[2]or 0)+0,dq[4]
 
-c.till=c.ends+(dn[3]or 0)
-return dl(dn[5])
+c.till=c.ends+(dq[3]or 0)
+return dn(dq[5])
 end`]
 
-const $openFlight: Binding.Part = ["flight", 57, `local function co(c,b)
-local g,q,al=fn(c,b)
-if not g then fo(c)end
-return g,q,al
+const $openFlight: Binding.Part = ["flight", 57, `local function cq(c,b)
+local g,r,an=fo(c,b)
+if not g then fp(c)end
+return g,r,an
 end`]
 
-const $refuseForeign: Binding.Part = ["flight", 65, `local function fo(c)
+const $refuseForeign: Binding.Part = ["flight", 65, `local function fp(c)
 if c.leader or c.kept or e("HLEN",c.state)==0 then return end
 local b=e("ZRANGE",c.marks,"-1","-1")[1]or e("ZRANGE",c.followers,"-1","-1")[1]
 if b and e("HGET",c.state,b)then return end
-local fp=redis.pcall("HSCAN",c.state,"0","COUNT","10")[2]or{}
-if fp[1]and string.sub(fp[1],1,1)~="#"and not dl(fp[2])then
+local fq=redis.pcall("HSCAN",c.state,"0","COUNT","10")[2]or{}
+if fq[1]and string.sub(fq[1],1,1)~="#"and not dn(fq[2])then
 error("WRONGTYPE another program keeps a hash in place of this flight",0)
 end
 end`]
 
-const $lastOf: Binding.Part = ["flight", 76, `local function ed(r)return tonumber(e("ZRANGE",r,"-1","-1","WITHSCORES")[2])or 0 end`]
+const $lastOf: Binding.Part = ["flight", 76, `local function ef(s)return tonumber(e("ZRANGE",s,"-1","-1","WITHSCORES")[2])or 0 end`]
 
-const $addDeadlines: Binding.Part = ["flight", 81, `local function fl(r,t,...)
-local aa=e("ZRANGE",r,"-1","-1","WITHSCORES")[2]
-if aa and tonumber(aa)>tonumber(t)then t=aa end
-if aa then e("PEXPIREAT",r,t)end
-e("ZADD",r,...)
-if not aa then e("PEXPIREAT",r,t)end
-return t
+const $addDeadlines: Binding.Part = ["flight", 81, `local function fm(s,u,...)
+local x=e("ZRANGE",s,"-1","-1","WITHSCORES")[2]
+if x and tonumber(x)>tonumber(u)then u=x end
+if x then e("PEXPIREAT",s,u)end
+e("ZADD",s,...)
+if not x then e("PEXPIREAT",s,u)end
+return u
 end`]
 
-const $raise: Binding.Part = ["flight", 92, `local function cq(c,hb)
+const $raise: Binding.Part = ["flight", 92, `local function cr(c,hb)
 if hb<=c.till then return false end
 
 e("HLEN",c.outcomes)
-c.till=math.max(hb,ed(c.followers),ed(c.marks))
-local t=w(c.till)
-for m,r in ipairs({c.followers,c.marks,c.outcomes})do e("PEXPIREAT",r,t)end
-return e("PEXPIREAT",c.state,t)==0
+c.till=math.max(hb,ef(c.followers),ef(c.marks))
+local u=w(c.till)
+for m,s in ipairs({c.followers,c.marks,c.outcomes})do e("PEXPIREAT",s,u)end
+return e("PEXPIREAT",c.state,u)==0
 end`]
 
-const $buryPart: Binding.Part = ["flight", 103, `local function iy(c,b,q)
-if q>h then
-local ce=cq(c,q)
-local cr=w(q)
-fl(c.marks,w(c.till),cr,b)
-e("HSET",c.state,b,"x "..cr.." ")
-if ce then e("PEXPIREAT",c.state,w(c.till))end
+const $buryPart: Binding.Part = ["flight", 103, `local function iy(c,b,r)
+if r>h then
+local cf=cr(c,r)
+local cs=w(r)
+fm(c.marks,w(c.till),cs,b)
+e("HSET",c.state,b,"x "..cs.." ")
+if cf then e("PEXPIREAT",c.state,w(c.till))end
 else
 e("HDEL",c.state,b)
 
@@ -657,283 +660,283 @@ if not c.leader then c.till=0 end
 end
 end`]
 
-const $removePart: Binding.Part = ["flight", 118, `local function ee(c,b,q)
+const $removePart: Binding.Part = ["flight", 118, `local function eg(c,b,r)
 if c.leader==b then
 e("HDEL",c.state,"#leader","#ends","#ttl","#about")
 c.leader,c.ends=false,0
 end
 e("ZREM",c.followers,b)
-iy(c,b,q)
+iy(c,b,r)
 end`]
 
-const $findOver: Binding.Part = ["flight", 133, `local function fj(c)
-local fi=e("HLEN",c.outcomes)
-return e("ZRANGEBYSCORE",c.marks,"-inf",ap,"LIMIT","0","64"),
-e("ZRANGEBYSCORE",c.followers,"-inf",ap,"LIMIT","0","64"),fi
+const $findOver: Binding.Part = ["flight", 133, `local function fk(c)
+local fj=e("HLEN",c.outcomes)
+return e("ZRANGEBYSCORE",c.marks,"-inf",aq,"LIMIT","0","64"),
+e("ZRANGEBYSCORE",c.followers,"-inf",aq,"LIMIT","0","64"),fj
 end`]
 
-const $sweepFlight: Binding.Part = ["flight", 139, `local function fk(c,ai,az)
-if#ai>0 then
-e("ZREM",c.marks,unpack(ai))
-e("HDEL",c.outcomes,unpack(ai))
-e("HDEL",c.state,unpack(ai))
+const $sweepFlight: Binding.Part = ["flight", 139, `local function fl(c,ak,ba)
+if#ak>0 then
+e("ZREM",c.marks,unpack(ak))
+e("HDEL",c.outcomes,unpack(ak))
+e("HDEL",c.state,unpack(ak))
 end
-for m,b in ipairs(az)do
-local m,q=dm(c,b)
-ee(c,b,tonumber(q)or 0)
+for m,b in ipairs(ba)do
+local m,r=dp(c,b)
+eg(c,b,tonumber(r)or 0)
 end
 end`]
 
 const $forgetLeader: Binding.Part = ["flight", 152, `local function hc(c)
-local m,q=dm(c,c.leader)
-ee(c,c.leader,tonumber(q)or 0)
+local m,r=dp(c,c.leader)
+eg(c,c.leader,tonumber(r)or 0)
 end`]
 
-const $leadFlight: Binding.Part = ["flight", 159, `local function hd(c,ce,b,q,ad,ab)
-local d,dp=w(h+ad),w(ad)
-e("HSET",c.state,"#leader",b,"#ends",d,"#ttl",dp,"#about",b.." "..ab,
-b,"l "..q.." "..ap)
-if ce then e("PEXPIREAT",c.state,w(h+2*ad))end
-return"Leads",ad,ce and 0 or ef(c)
+const $leadFlight: Binding.Part = ["flight", 159, `local function hd(c,cf,b,r,ad,ab)
+local d,dr=w(h+ad),w(ad)
+e("HSET",c.state,"#leader",b,"#ends",d,"#ttl",dr,"#about",b.." "..ab,
+b,"l "..r.." "..aq)
+if cf then e("PEXPIREAT",c.state,w(h+2*ad))end
+return"Leads",ad,cf and 0 or eh(c)
 end`]
 
-const $livingFollowers: Binding.Part = ["flight", 167, `local function gy(c)return e("ZRANGEBYSCORE",c.followers,"("..ap,"+inf")end`]
+const $livingFollowers: Binding.Part = ["flight", 167, `local function gy(c)return e("ZRANGEBYSCORE",c.followers,"("..aq,"+inf")end`]
 
-const $countFollowers: Binding.Part = ["flight", 169, `local function ef(c)return e("ZCOUNT",c.followers,"("..ap,"+inf")end`]
+const $countFollowers: Binding.Part = ["flight", 169, `local function eh(c)return e("ZCOUNT",c.followers,"("..aq,"+inf")end`]
 
-const $readOutcome: Binding.Part = ["flight", 175, `local function gw(c,al)
-local fq,ax=string.match(al,"^(%d+) (.*)$")
-local ay=e("HGET",c.outcomes,ax)
-if ay then return"Outcome",fq,ay end
+const $readOutcome: Binding.Part = ["flight", 175, `local function gw(c,an)
+local fr,ay=string.match(an,"^(%d+) (.*)$")
+local az=e("HGET",c.outcomes,ay)
+if az then return"Outcome",fr,az end
 return"Gone"
 end`]
 
-const $renewPart: Binding.Part = ["flight", 184, `local function he(c,b,ad,ab,g,q,al)
+const $renewPart: Binding.Part = ["flight", 184, `local function he(c,b,ad,ab,g,r,an)
 if g=="l"and c.leader==b and c.ends>h then
 local d=math.max(c.ends,h+ad)
-cq(c,d+ad)
+cr(c,d+ad)
 e("HSET",c.state,"#ends",w(d),"#ttl",w(ad))
-return"Leads",d-h,ef(c)
+return"Leads",d-h,eh(c)
 elseif g=="f"then
 local d=tonumber(e("ZSCORE",c.followers,b))or 0
 if d>h and c.ends>h then
 d=math.max(d,h+ad)
-cq(c,d)
-fl(c.followers,w(c.till),w(d),b)
+cr(c,d)
+fm(c.followers,w(c.till),w(d),b)
 return"Follows",d-h,c.ends-h
 end
 if d>h then
 if c.leader then hc(c)end
 e("ZREM",c.followers,b)
-return hd(c,cq(c,h+2*ad),b,q,ad,ab)
+return hd(c,cr(c,h+2*ad),b,r,ad,ab)
 end
 elseif g=="o"then
-return gw(c,al)
+return gw(c,an)
 end
 return"Gone"
 end`]
 
 const $closeFlight: Binding.Part = ["flight", 210, `local function iz(c)
-local t=math.max(c.leader and c.till or 0,ed(c.followers),ed(c.marks))
-for m,r in ipairs({c.state,c.followers,c.marks,c.outcomes})do
-if t>h then e("PEXPIREAT",r,w(t))else e("DEL",r)end
+local u=math.max(c.leader and c.till or 0,ef(c.followers),ef(c.marks))
+for m,s in ipairs({c.state,c.followers,c.marks,c.outcomes})do
+if u>h then e("PEXPIREAT",s,w(u))else e("DEL",s)end
 end
 end`]
 
-const $outbox: Binding.Part = ["flight", 217, `local cz={}`]
+const $outbox: Binding.Part = ["flight", 217, `local da={}`]
 
-const $tellPart: Binding.Part = ["flight", 220, `local function fh(k,...)
-cz[#cz+1]={k,'{"v":1,"events":[["'..table.concat({...},'","')..'"]]}'}
+const $tellPart: Binding.Part = ["flight", 220, `local function fi(l,...)
+da[#da+1]={l,'{"v":1,"events":[["'..table.concat({...},'","')..'"]]}'}
 end`]
 
-const $publish: Binding.Part = ["flight", 225, `local function fm()
-for m,ao in ipairs(cz)do redis.pcall("PUBLISH",ao[1],ao[2])end
+const $publish: Binding.Part = ["flight", 225, `local function fn()
+for m,ap in ipairs(da)do redis.pcall("PUBLISH",ap[1],ap[2])end
 end`]
 
-const $readFree: Binding.Part = ["free", 8, `local function et(i,s,d)
+const $readFree: Binding.Part = ["free", 8, `local function eu(i,t,d)
 if i[2]or not i[1]then return nil end
-local aw,dq,t,aa,bo=string.match(i[1],"^(2 0 0 (%d+) (%d+) )(%d+)( %d+ )")
-if dq==s and d<=t-86400000 then return aa+0,aw,bo end
+local ax,ds,u,x,as=string.match(i[1],"^(2 0 0 (%d+) (%d+) )(%d+)( %d+ )")
+if ds==t and d<=u-86400000 then return x+0,ax,as end
 end`]
 
-const $holdNew: Binding.Part = ["free", 16, `local function es(aj,fr,b,d,s,y,l)
-if e("EXISTS",aj,fr)~=0 then return false end
-local t=w(d+86400000+3600000)
-e("HSET",aj,"#","2 0 0 1 0 0 0 ")
-e("PEXPIREAT",aj,t)
-e("HSET",aj,"#","2 0 0 "..s.." "..t.." "..l.." 0 "..b,"#1",y)
+const $holdNew: Binding.Part = ["free", 16, `local function et(am,fs,b,d,t,z,k)
+if e("EXISTS",am,fs)~=0 then return false end
+local u=w(d+86400000+3600000)
+e("HSET",am,"#","2 0 0 1 0 0 0 ")
+e("PEXPIREAT",am,u)
+e("HSET",am,"#","2 0 0 "..t.." "..u.." "..k.." 0 "..b,"#1",z)
 return true
 end`]
 
-const $parsed: Binding.Part = ["free", 26, `local hf,fs,hg,hh="",0,0,0`]
+const $parsed: Binding.Part = ["free", 26, `local hf,ft,hg,hh="",0,0,0`]
 
-const $heldAlone: Binding.Part = ["free", 30, `local function ft(b,i)
-local t,aq=string.match(i[2]and i[1]or"","^2 0 0 %d+ (%d+) %d+ %d+ (.*)$")
-if aq~=b then return nil end
+const $heldAlone: Binding.Part = ["free", 30, `local function fu(b,i)
+local u,ar=string.match(i[2]and i[1]or"","^2 0 0 %d+ (%d+) %d+ %d+ (.*)$")
+if ar~=b then return nil end
 if i[2]~=hf then
-local d,l,ag=string.match(i[2],"^(%d+) (%d+) %d+ %d+ %d%+?(%d*) ")
+local d,k,ah=string.match(i[2],"^(%d+) (%d+) %d+ %d+ %d%+?(%d*) ")
 if not d then return nil end
-hf,fs,hg,hh=i[2],d+0,l+0,ag==""and 0 or ag+0
+hf,ft,hg,hh=i[2],d+0,k+0,ah==""and 0 or ah+0
 end
 
-if fs-hh>h then return t,fs,hg end
+if ft-hh>h then return u,ft,hg end
 end`]
 
-const $leaveAlone: Binding.Part = ["free", 43, `local function hi(aj,b,i)
-local t,d,l=ft(b,i)
-if not t then return false end
+const $leaveAlone: Binding.Part = ["free", 43, `local function hi(am,b,i)
+local u,d,k=fu(b,i)
+if not u then return false end
 
-if d~=t-86400000-3600000 and cs-l<1000000 then
-e("HDEL",aj,"#1",b)
+if d~=u-86400000-3600000 and ct-k<1000000 then
+e("HDEL",am,"#1",b)
 return true
 end
 
-e("DEL",aj)
-e("HSET",aj,"#",string.sub(i[1],1,-#b-1))
+e("DEL",am)
+e("HSET",am,"#",string.sub(i[1],1,-#b-1))
 
-if redis.pcall("PEXPIREAT",aj,t)~=1 then e("DEL",aj)end
+if redis.pcall("PEXPIREAT",am,u)~=1 then e("DEL",am)end
 return true
 end`]
 
-const $holdOne: Binding.Part = ["free", 62, `local function ja(r,m,b,d,s,y,l,av)
-local i=redis.pcall("HMGET",KEYS[r],"#","#1")
-local aa,aw,bo=et(i,s,d)
-if not aa then return i[1]==false and es(KEYS[r],KEYS[r+1],b,d,s,y,l)end
-return aa<av and e("HSET",KEYS[r],"#",aw..l..bo..b,"#1",y)
+const $holdOne: Binding.Part = ["free", 62, `local function ja(s,m,b,d,t,z,k,aw)
+local i=redis.pcall("HMGET",KEYS[s],"#","#1")
+local x,ax,as=eu(i,t,d)
+if not x then return i[1]==false and et(KEYS[s],KEYS[s+1],b,d,t,z,k)end
+return x<aw and e("HSET",KEYS[s],"#",ax..k..as..b,"#1",z)
 end`]
 
-const $leaveOne: Binding.Part = ["free", 69, `local function jb(r,m,b)return hi(KEYS[r],b,redis.pcall("HMGET",KEYS[r],"#","#1"))end`]
+const $leaveOne: Binding.Part = ["free", 69, `local function jb(s,m,b)return hi(KEYS[s],b,redis.pcall("HMGET",KEYS[s],"#","#1"))end`]
 
-const $holdSeveral: Binding.Part = ["free", 72, `local function jc(r,ba,b,d,s,y,l,av)
-local eg,ct,eh,bb=redis.pcall,{},nil,nil
-for f=1,ba do
-local i=eg("HMGET",KEYS[r+2*f-2],"#","#1")
+const $holdSeveral: Binding.Part = ["free", 72, `local function jc(s,bb,b,d,t,z,k,aw)
+local ei,cu,ej,bc=redis.pcall,{},nil,nil
+for f=1,bb do
+local i=ei("HMGET",KEYS[s+2*f-2],"#","#1")
 if i[1]==false then
-if e("EXISTS",KEYS[r+2*f-2],KEYS[r+2*f-1])~=0 then return false end
-eh,bb=nil,nil
-elseif not eh or i[1]~=eh or i[2]then
-local aa,aw,bo=et(i,s,d)
-if not aa or aa>=av then return false end
-eh,bb=i[1],aw..l..bo..b
+if e("EXISTS",KEYS[s+2*f-2],KEYS[s+2*f-1])~=0 then return false end
+ej,bc=nil,nil
+elseif not ej or i[1]~=ej or i[2]then
+local x,ax,as=eu(i,t,d)
+if not x or x>=aw then return false end
+ej,bc=i[1],ax..k..as..b
 end
-ct[f]=bb
+cu[f]=bc
 end
-for f=1,ba do
-if ct[f]then
-e("HSET",KEYS[r+2*f-2],"#",ct[f],"#1",y)
+for f=1,bb do
+if cu[f]then
+e("HSET",KEYS[s+2*f-2],"#",cu[f],"#1",z)
 else
-es(KEYS[r+2*f-2],KEYS[r+2*f-1],b,d,s,y,l)
+et(KEYS[s+2*f-2],KEYS[s+2*f-1],b,d,t,z,k)
 end
 end
 return true
 end`]
 
-const $leaveSeveral: Binding.Part = ["free", 97, `local function hj(r,ba,b)
-local eg,bb,y=redis.pcall,nil,nil
-for f=1,ba do
-local i=eg("HMGET",KEYS[r+2*f-2],"#","#1")
-if(f==1 or i[1]~=bb or i[2]~=y)and not ft(b,i)then return false end
-bb,y=i[1],i[2]
+const $leaveSeveral: Binding.Part = ["free", 97, `local function hj(s,bb,b)
+local ei,bc,z=redis.pcall,nil,nil
+for f=1,bb do
+local i=ei("HMGET",KEYS[s+2*f-2],"#","#1")
+if(f==1 or i[1]~=bc or i[2]~=z)and not fu(b,i)then return false end
+bc,z=i[1],i[2]
 end
-local z,jd,hk={},{"Holder"},true
-for f=1,ba do
-local dr=eg("HDEL",KEYS[r+2*f-2],"#1",b)
-z[f]=jd
-if type(dr)=="table"then z[f],hk={"Failed",ds(dr)},false end
+local aa,jd,hk={},{"Holder"},true
+for f=1,bb do
+local dt=ei("HDEL",KEYS[s+2*f-2],"#1",b)
+aa[f]=jd
+if type(dt)=="table"then aa[f],hk={"Failed",du(dt)},false end
 end
-return hk,z
+return hk,aa
 end`]
 
-const $isStill: Binding.Part = ["grace", 10, `local function fa(ax,bp,cn)
-local di=e("INFO","replication")
+const $isStill: Binding.Part = ["grace", 10, `local function fb(ay,bq,cp)
+local dk=e("INFO","replication")
 
-if string.match(di,"master_replid:(%w+)")==cn then return true end
-if string.match(e("INFO","server"),"run_id:(%w+)")~=ax then return false end
-local hl=string.match(di,"master_replid2:(%w+)")or"0"
+if string.match(dk,"master_replid:(%w+)")==cp then return true end
+if string.match(e("INFO","server"),"run_id:(%w+)")~=ay then return false end
+local hl=string.match(dk,"master_replid2:(%w+)")or"0"
 
-return hl==bp or not string.find(hl,"[^0]")
+return hl==bq or not string.find(hl,"[^0]")
 end`]
 
-const $readNote: Binding.Part = ["grace", 21, `local function gr(dt)return string.match(e("HGET",dt,"age")or"","^(%w+) (%w+) (%S+) (%d+)$")end`]
+const $readNote: Binding.Part = ["grace", 21, `local function gr(dv)return string.match(e("HGET",dv,"age")or"","^(%w+) (%w+) (%S+) (%d+)$")end`]
 
-const $shutUntil: Binding.Part = ["grace", 24, `local bl=#KEYS%2==1 and(function()
-local je,jf,ax,bp,cn,ca=
+const $shutUntil: Binding.Part = ["grace", 24, `local bn=#KEYS%2==1 and(function()
+local je,jf,ay,bq,cp,cb=
 string.match(ARGV[#ARGV],"^(%d+) (%d+) (%w*) (%w*) (%w*) (%S*)$")
-local ck=fa(ax,bp,cn)
+local cm=fb(ay,bq,cp)
 
-if ck and ca~=""then ck=select(3,gr(KEYS[#KEYS]))==ca end
-return h+je-(ck and jf or 0)
+if cm and cb~=""then cm=select(3,gr(KEYS[#KEYS]))==cb end
+return h+je-(cm and jf or 0)
 end)()or 0`]
 
-const $readKept: Binding.Part = ["join", 9, `local function jg(c,at)
-local y,jh=unpack(e("HMGET",c.state,c.kept,"#keep"))
-local g,m,fq=dl(y)
+const $readKept: Binding.Part = ["join", 9, `local function jg(c,au)
+local z,jh=unpack(e("HMGET",c.state,c.kept,"#keep"))
+local g,m,fr=dn(z)
 
-local fu=g=="d"and h-tonumber(fq)or-1
-local ji=fu>=0 and fu<=at and fu<(tonumber(jh)or math.huge)
+local fv=g=="d"and h-tonumber(fr)or-1
+local ji=fv>=0 and fv<=au and fv<(tonumber(jh)or math.huge)
 return ji and e("HGET",c.outcomes,c.kept)
 end`]
 
-const $leaveLock: Binding.Part = ["leave", 16, `local function jk(a,b,bt)
+const $leaveLock: Binding.Part = ["leave", 16, `local function jk(a,b,bu)
 if a.isVersion1 then return{"Unknown"}end
-local g,d,ae,n,j=cy(a,b)
+local g,d,ae,n,j=cz(a,b)
 
 a.isQueued=a.sweepAt~="0"and gk(a)
-local fw=g and d>h
-if g=="h"and fw then
-local s,m,m,ab,ag=cb(j)
+local fx=g and d>h
+if g=="h"and fx then
+local t,m,m,ab,ah=cc(j)
 
-if d-ag<=h then return{"Unknown"}end
-if bt<0 or bt==1 and ag>0 then
+if d-ah<=h then return{"Unknown"}end
+if bu<0 or bu==1 and ah>0 then
 
-d=bt<0 and math.min(d-ag,h-bt)or math.min(d,h+ag)
-if bt<0 then j=s.." 0 - "..ab end
-if b~=a.holder then by(a,b,4000000000000000+d,d)end
-bz(a,b,g,d,ae,n,j)
+d=bu<0 and math.min(d-ah,h-bu)or math.min(d,h+ah)
+if bu<0 then j=t.." 0 - "..ab end
+if b~=a.holder then bz(a,b,4000000000000000+d,d)end
+ca(a,b,g,d,ae,n,j)
 return{"Holder"}
 end
 end
-if g~="x"or not fw then
-cf(a,b,g,n)
-if bt>h then
-by(a,b,6000000000000000+bt,bt)
-bz(a,b,"x",bt,0,0,"0 0 - ")
+if g~="x"or not fx then
+cg(a,b,g,n)
+if bu>h then
+bz(a,b,6000000000000000+bu,bu)
+ca(a,b,"x",bu,0,0,"0 0 - ")
 end
 end
-return{fw and(g=="h"and"Holder"or g=="w"and"Waiter")or"Unknown"}
+return{fx and(g=="h"and"Holder"or g=="w"and"Waiter")or"Unknown"}
 end`]
 
 const $isOneRelease: Binding.Part = ["leave", 46, `local function jl(ac)
-for f,u in ipairs(ac)do
-if u.time~=0 or u.lock~=f-1 or u.token~=ac[1].token then return false end
+for f,v in ipairs(ac)do
+if v.time~=0 or v.lock~=f-1 or v.token~=ac[1].token then return false end
 end
 return true
 end`]
 
-const $version1Key: Binding.Part = ["lock", 49, `local function ei(o,au)return string.sub(o.record,1,-6)..au end`]
+const $version1Key: Binding.Part = ["lock", 49, `local function ek(o,av)return string.sub(o.record,1,-6)..av end`]
 
-const $version1Holders: Binding.Part = ["lock", 52, `local function hn(o,bu)
-local bo,ch="("..ap,{}
-local i=e("ZRANGEBYSCORE",ei(o,"held"),bo,"+inf","WITHSCORES","LIMIT","0",bu)
-for v=1,#i,2 do
-local y=e("HGET",ei(o,"state"),i[v])or""
-local n,s,l,j=string.match(y,"^h (%d+) (%d+) (%d+) (.*)$")
-if l then
-ch[#ch+1]=i[v+1].." "..l.." "..n.." "..s.." "..j
+const $version1Holders: Binding.Part = ["lock", 52, `local function hn(o,bv)
+local as,ci="("..aq,{}
+local i=e("ZRANGEBYSCORE",ek(o,"held"),as,"+inf","WITHSCORES","LIMIT","0",bv)
+for p=1,#i,2 do
+local z=e("HGET",ek(o,"state"),i[p])or""
+local n,t,k,j=string.match(z,"^h (%d+) (%d+) (%d+) (.*)$")
+if k then
+ci[#ci+1]=i[p+1].." "..k.." "..n.." "..t.." "..j
 end
 end
-return ch
+return ci
 end`]
 
 const $readVersion1: Binding.Part = ["lock", 67, `local function jo(o)
-local aa=redis.pcall("GET",o.record)
-if type(aa)~="string"or not string.match(aa,"^%d+$")then return nil end
-local s,aq=e("HGET",ei(o,"state"),"#limit"),hn(o,"1")[1]
-local bv=(s or aq)and"1000000000000"or"0"
-return{"2 0 "..bv.." "..(s or"1").." 0 "..aa.." 0 -",aq}
+local x=redis.pcall("GET",o.record)
+if type(x)~="string"or not string.match(x,"^%d+$")then return nil end
+local t,ar=e("HGET",ek(o,"state"),"#limit"),hn(o,"1")[1]
+local bw=(t or ar)and"1000000000000"or"0"
+return{"2 0 "..bw.." "..(t or"1").." 0 "..x.." 0 -",ar}
 end`]
 
-const $openLock: Binding.Part = ["lock", 78, `local function cm(o,b,i,jp)
+const $openLock: Binding.Part = ["lock", 78, `local function co(o,b,i,jp)
 i=i or redis.pcall("HMGET",o.record,"#","#1",b)
 local ho=false
 if i.err then
@@ -945,21 +948,21 @@ end
 if not i[1]and not jp and e("EXISTS",o.record)==1 then
 error("WRONGTYPE another program keeps a hash in place of this lock",0)
 end
-local bb=i[1]or e("ZCARD",o.order)>0 and"2 1 1000000000000 1 0 0 0 "or"2 0 0 1 0 0 0 "
-local be,bv,s,t,aa,as,aq=
-string.match(bb,"^2 (%d+) (%d+) (%d+) (%d+) (%d+) (%d+) (.*)$")
-if not be then error("WRONGTYPE another version of effect-dlock keeps this lock",0)end
+local bc=i[1]or e("ZCARD",o.order)>0 and"2 1 1000000000000 1 0 0 0 "or"2 0 0 1 0 0 0 "
+local bf,bw,t,u,x,at,ar=
+string.match(bc,"^2 (%d+) (%d+) (%d+) (%d+) (%d+) (%d+) (.*)$")
+if not bf then error("WRONGTYPE another version of effect-dlock keeps this lock",0)end
 local a={
 record=o.record,order=o.order,isVersion1=ho,
-sweepAt=be,others=bv,limit=s,till=t,last=aa,place=as,
+sweepAt=bf,others=bw,limit=t,till=u,last=x,place=at,
 
 known=b,entry=i[3],
 
 holder="",held=0,ends=0,fence="0",about=""
 }
 if i[2]then
-local d,l,n,j=string.match(i[2],"^(%d+) (%d+) (%d+) (.*)$")
-a.holder,a.ends,a.fence,a.about=aq,tonumber(d),l,j
+local d,k,n,j=string.match(i[2],"^(%d+) (%d+) (%d+) (.*)$")
+a.holder,a.ends,a.fence,a.about=ar,tonumber(d),k,j
 if a.ends>h then a.held=tonumber(n)end
 end
 return a
@@ -971,26 +974,26 @@ return a.first[1],a.first[2]
 end`]
 
 const $isQueued: Binding.Part = ["lock", 117, `local function gk(a)
-local b,bc=hp(a)
-return b and tonumber(bc)<4000000000000000
+local b,bd=hp(a)
+return b and tonumber(bd)<4000000000000000
 end`]
 
-const $isOver: Binding.Part = ["lock", 123, `local function ew(a)
+const $isOver: Binding.Part = ["lock", 123, `local function ex(a)
 return a.holder~=""and a.held==0 or a.sweepAt~="0"and tonumber(a.sweepAt)<=h
 end`]
 
-const $freePermits: Binding.Part = ["lock", 128, `local function ev(a)return bl>h and 0 or a.limit-a.others-a.held end`]
+const $freePermits: Binding.Part = ["lock", 128, `local function ew(a)return bn>h and 0 or a.limit-a.others-a.held end`]
 
-const $readToken: Binding.Part = ["lock", 131, `local function cx(a,b)
+const $readToken: Binding.Part = ["lock", 131, `local function cy(a,b)
 if b==a.holder then return"h",a.ends,a.fence,a.held,a.about end
-local y=b==a.known and a.entry or b~=a.known and e("HGET",a.record,b)
-if not y then return nil end
-local g,d,ae,n,j=string.match(y,"^(%a) (%d+) (%d+) (%d+) (.*)$")
+local z=b==a.known and a.entry or b~=a.known and e("HGET",a.record,b)
+if not z then return nil end
+local g,d,ae,n,j=string.match(z,"^(%a) (%d+) (%d+) (%d+) (.*)$")
 return g,tonumber(d),ae,n,j
 end`]
 
-const $findToken: Binding.Part = ["lock", 141, `local function cy(a,b)
-local g,d,ae,n,j=cx(a,b)
+const $findToken: Binding.Part = ["lock", 141, `local function cz(a,b)
+local g,d,ae,n,j=cy(a,b)
 if g=="h"and b~=a.holder and not e("ZSCORE",a.order,b)then
 a.sweepAt="1"
 return nil
@@ -998,21 +1001,21 @@ end
 return g,d,ae,n,j
 end`]
 
-const $parseAbout: Binding.Part = ["lock", 151, `local function cb(j)
-local s,af,ag,k,ab=string.match(j,"^(%d+) (%d)%+?(%d*) (%S+) (.*)$")
-return s,af,k,ab,tonumber(ag)or 0
+const $parseAbout: Binding.Part = ["lock", 151, `local function cc(j)
+local t,ag,ah,l,ab=string.match(j,"^(%d+) (%d)%+?(%d*) (%S+) (.*)$")
+return t,ag,l,ab,tonumber(ah)or 0
 end`]
 
-const $leaseEnd: Binding.Part = ["lock", 157, `local function fc(d,j)
-local m,m,m,m,ag=cb(j)
-return d-ag
+const $leaseEnd: Binding.Part = ["lock", 157, `local function fd(d,j)
+local m,m,m,m,ah=cc(j)
+return d-ah
 end`]
 
-const $writeLock: Binding.Part = ["lock", 163, `local function bm(a,fx,ff)
-if fx==a.known then a.known=nil end
-local bb="2 "..a.sweepAt.." "..a.others.." "..a.limit.." "..a.till.." "..a.last
+const $writeLock: Binding.Part = ["lock", 163, `local function bo(a,dw,fg)
+if dw==a.known then a.known=nil end
+local bc="2 "..a.sweepAt.." "..a.others.." "..a.limit.." "..a.till.." "..a.last
 .." "..a.place.." "..a.holder
-if fx then e("HSET",a.record,"#",bb,fx,ff)else e("HSET",a.record,"#",bb)end
+if dw then e("HSET",a.record,"#",bc,dw,fg)else e("HSET",a.record,"#",bc)end
 end`]
 
 const $outlive: Binding.Part = ["lock", 171, `local function fy(a,d)
@@ -1022,50 +1025,50 @@ e("DEL",a.record)
 a.isVersion1=false
 end
 
-bm(a)
+bo(a)
 a.till=w(d+86400000+3600000)
 e("PEXPIREAT",a.record,a.till)
 e("PEXPIREAT",a.order,a.till)
 end`]
 
-const $writeToken: Binding.Part = ["lock", 185, `local function bz(a,b,g,d,ae,n,j)
+const $writeToken: Binding.Part = ["lock", 185, `local function ca(a,b,g,d,ae,n,j)
 fy(a,d)
-local y=w(d).." "..ae.." "..n.." "..j
+local z=w(d).." "..ae.." "..n.." "..j
 if b==a.holder then
 a.held,a.ends,a.fence,a.about=tonumber(n),d,ae,j
-bm(a,"#1",y)
+bo(a,"#1",z)
 else
-bm(a,b,g.." "..y)
+bo(a,b,g.." "..z)
 end
 end`]
 
-const $placeToken: Binding.Part = ["lock", 197, `local function by(a,b,bc,fz,jq)
+const $placeToken: Binding.Part = ["lock", 197, `local function bz(a,b,bd,fz,jq)
 fy(a,fz)
 a.first=nil
 
-if e("ZADD",a.order,bc,b)==1 and not jq then
-local dr=redis.pcall("PEXPIREAT",a.order,a.till)
-if type(dr)=="table"then
+if e("ZADD",a.order,bd,b)==1 and not jq then
+local dt=redis.pcall("PEXPIREAT",a.order,a.till)
+if type(dt)=="table"then
 
 e("ZREM",a.order,b)
-error(dr,0)
+error(dt,0)
 end
 end
 if a.sweepAt=="0"or fz<tonumber(a.sweepAt)then a.sweepAt=w(fz)end
 end`]
 
-const $holdLock: Binding.Part = ["lock", 214, `local function ey(a,b,d,n,j,l)
-a.last=w(math.max(a.last+1,l or cs))
+const $holdLock: Binding.Part = ["lock", 214, `local function ez(a,b,d,n,j,k)
+a.last=w(math.max(a.last+1,k or ct))
 if a.held==0 then
 a.holder=b
 else
-by(a,b,4000000000000000+d,d)
+bz(a,b,4000000000000000+d,d)
 a.others=a.others+n
 end
-bz(a,b,"h",d,a.last,n,j)
+ca(a,b,"h",d,a.last,n,j)
 end`]
 
-const $forgetToken: Binding.Part = ["lock", 226, `local function cf(a,b,g,n)
+const $forgetToken: Binding.Part = ["lock", 226, `local function cg(a,b,g,n)
 if b==a.known then a.known=nil end
 if a.first and b==a.first[1]then a.first=nil end
 if b==a.holder then
@@ -1076,9 +1079,9 @@ return
 elseif g=="h"then
 a.others=a.others-n
 
-if not pcall(bm,a,b,"")then
+if not pcall(bo,a,b,"")then
 e("HDEL",a.record,"")
-bm(a,b,"")
+bo(a,b,"")
 end
 end
 e("HDEL",a.record,b)
@@ -1087,120 +1090,135 @@ if e("ZREM",a.order,b)==1 and not g then a.sweepAt="1"end
 end`]
 
 const $readHeld: Binding.Part = ["queue", 6, `local function hs(i)
-local be,t,aa,as,aq=string.match(i[1]or"","^2 (%d+) 0 1 (%d+) (%d+) (%d+) (.*)$")
+local bf,u,x,at,ar=string.match(i[1]or"","^2 (%d+) 0 1 (%d+) (%d+) (%d+) (.*)$")
 
-local d,l,ab=string.match(be and i[2]or"","^(%d+) (%d+) 1 %d+ %d %S+ (.*)$")
-if not d or d-h<=0 or be-h<=0 then return nil end
-return be,t,aa,as,aq,d,l,ab
+local d,k,ab=string.match(bf and i[2]or"","^(%d+) (%d+) 1 %d+ %d %S+ (.*)$")
+if not d or d-h<=0 or bf-h<=0 then return nil end
+return bf,u,x,at,ar,d,k,ab
 end`]
 
-const $queueBehind: Binding.Part = ["queue", 15, `local function io(ah,b,bd,j,i)
-local be,t,aa,as,aq,d,l,ab=hs(i)
-local bi,o=h+bd,ah.keys
-if not d or i[3]or aq==b or ah.limit~="1"or bi+86400000>t+0 then return nil end
-as=w(as+1)
-local dh=e("ZCOUNT",o.order,"0","("..as)
-if dh==0 then return nil end
-local ht=w(bi)
-if bi<be+0 then be=ht end
-e("ZADD",o.order,as,b)
-e("HSET",o.record,"#","2 "..be.." 0 1 "..t.." "..aa.." "..as.." "..aq,
-b,"w "..ht.." "..as.." "..ah.permits.." 1"..j)
-return{"Waiting",bd,aa,dh,d-h,l,ab}
+const $queueBehind: Binding.Part = ["queue", 15, `local function io(aj,b,be,j,i)
+local bf,u,x,at,ar,d,k,ab=hs(i)
+local bj,o=h+be,aj.keys
+if not d or i[3]or ar==b or aj.limit~="1"or bj+86400000>u+0 then return nil end
+at=w(at+1)
+local dj=e("ZCOUNT",o.order,"0","("..at)
+if dj==0 then return nil end
+local ht=w(bj)
+if bj<bf+0 then bf=ht end
+e("ZADD",o.order,at,b)
+e("HSET",o.record,"#","2 "..bf.." 0 1 "..u.." "..x.." "..at.." "..ar,
+b,"w "..ht.." "..at.." "..aj.permits.." 1"..j)
+return{"Waiting",be,x,dj,d-h,k,ab}
 end`]
 
-const $handOff: Binding.Part = ["queue", 32, `local function jm(o,k,b,i)
-local be,t,aa,as,aq=hs(i)
-if aq~=b or bl>h then return nil end
-local ar,bc=unpack(redis.pcall("ZRANGE",o.order,"0","0","WITHSCORES"))
+const $handOff: Binding.Part = ["queue", 32, `local function jm(o,l,b,i)
+local bf,u,x,at,ar=hs(i)
+if ar~=b or bn>h then return nil end
+local al,bd=unpack(redis.pcall("ZRANGE",o.order,"0","0","WITHSCORES"))
 
-local y=ar and ar~=b and bc-4000000000000000<0 and redis.pcall("HGET",o.record,ar)
-local bi,j,dq=string.match(type(y)=="string"and y or"","^w (%d+) %d+( 1 %d+ 1 (%S+) .*)$")
-if not bi or bi-h<=0 or bi+86400000>t+0 or dq~=k and not hu(dq)then return nil end
-local l=aa-cs<0 and cu or w(aa+1)
+local z=al and al~=b and bd-4000000000000000<0 and redis.pcall("HGET",o.record,al)
+local bj,j,ds=string.match(type(z)=="string"and z or"","^w (%d+) %d+( 1 %d+ 1 (%S+) .*)$")
+if not bj or bj-h<=0 or bj+86400000>u+0 or ds~=l and not hu(ds)then return nil end
+local k=x-ct<0 and cv or w(x+1)
 e("HDEL",o.record,"#1",b)
-local bb="2 "..be.." 0 1 "..t.." "..l.." "..as.." "..ar
-e("HSET",o.record,"#",bb,"#1",bi.." "..l..j)
-e("ZREM",o.order,ar)
-local z={ {"Holder"} }
-db=k
-ek(dq,"granted",ar,l)
-cv(z)
-return z
+local bc="2 "..bf.." 0 1 "..u.." "..k.." "..at.." "..al
+e("HSET",o.record,"#",bc,"#1",bj.." "..k..j)
+e("ZREM",o.order,al)
+local aa={ {"Holder"} }
+dc=l
+em(ds,"granted",al,k)
+cw(aa)
+return aa
 end`]
 
-const $refreshToken: Binding.Part = ["refresh", 7, `local function ju(a,u,af)
+const $refreshToken: Binding.Part = ["refresh", 7, `local function ju(a,v,ag)
 if a.isVersion1 then return{"Gone"}end
 
 e("HDEL",a.record,"")
-return eq(a,u.token,u.ttlMillis,u.livenessMillis,af)
+return er(a,v.token,v.ttlMillis,v.livenessMillis,ag)
 end`]
 
-const $renewAlone: Binding.Part = ["refresh", 16, `local function jv(p,ac)
-local z={}
-for f,u in ipairs(ac)do
-if u.lock~=f-1 then return nil end
-local aj,el=p[f].record,h+u.ttlMillis
-local i=redis.pcall("HMGET",aj,"#","#1")
-local t,d=ft(u.token,i)
+const $renewAlone: Binding.Part = ["refresh", 16, `local function jv(q,ac)
+local aa={}
+for f,v in ipairs(ac)do
+if v.lock~=f-1 then return nil end
+local am,en=q[f].record,h+v.ttlMillis
+local i=redis.pcall("HMGET",am,"#","#1")
+local u,d=fu(v.token,i)
 
-local al,l=string.match(t and i[2]or"","^%d+( (%d+) %d+ %d+ %d [^-].*)$")
-if not al or el>t-86400000 then return nil end
-if el>d and redis.pcall("HSET",aj,"#1",w(el)..al)~=0 then return nil end
-z[f]={"Held",math.max(el,d)-h,l}
+local an,k=string.match(u and i[2]or"","^%d+( (%d+) %d+ %d+ %d [^-].*)$")
+if not an or en>u-86400000 then return nil end
+if en>d and redis.pcall("HSET",am,"#1",w(en)..an)~=0 then return nil end
+aa[f]={"Held",math.max(en,d)-h,k}
 end
-return z
+return aa
 end`]
 
-const $refreshPart: Binding.Part = ["refreshFlights", 10, `local function jw(u,ab)
-local c=u.flight
-local g,q,al=co(c,u.token)
+const $refreshPart: Binding.Part = ["refreshFlights", 10, `local function jw(v,ab)
+local c=v.flight
+local g,r,an=cq(c,v.token)
 
 e("HDEL",c.state,"#")
-local ai,az=fj(c)
-if#ai+#az>0 then
-fk(c,ai,az)
-g,q,al=co(c,u.token)
+local ak,ba=fk(c)
+if#ak+#ba>0 then
+fl(c,ak,ba)
+g,r,an=cq(c,v.token)
 end
-local x={he(c,u.token,u.ttlMillis,ab,g,q,al)}
-if x[1]=="Outcome"and#x[3]>65536 then return{"Stored",x[2]}end
-return x
+local y={he(c,v.token,v.ttlMillis,ab,g,r,an)}
+if y[1]=="Outcome"and#y[3]>65536 then return{"Stored",y[2]}end
+return y
 end`]
 
-const $allHolders: Binding.Part = ["revoke", 6, `local function jx(a)
-local ak=e("ZRANGEBYSCORE",a.order,4000000000000000+h+1,6000000000000000)
+const $allHolders: Binding.Part = ["revoke", 10, `local function jx(a)
+local af=e("ZRANGEBYSCORE",a.order,4000000000000000+h+1,6000000000000000)
 if a.held>0 then
-table.insert(ak,e("ZCOUNT",a.order,4000000000000000+h+1,"("..w(4000000000000000+a.ends))+1,a.holder)
+table.insert(af,e("ZCOUNT",a.order,4000000000000000+h+1,"("..w(4000000000000000+a.ends))+1,a.holder)
 end
-return ak
+return af
 end`]
 
-const $isRedisFull: Binding.Part = ["run", 22, `local function hw(fr)
-local dc=redis.pcall("ZADD",fr,"XX","0","")
-return type(dc)=="table"and string.sub(dc.err,1,3)=="OOM"
+const $searchHolders: Binding.Part = ["revoke", 21, `local function jy(a,k,as)
+if a.held>0 and a.fence==k then return{a.holder},""end
+local ai,i,dw="("..(as==""and w(4000000000000000+h)or as),{}," "..k.." "
+local x=e("ZRANGEBYSCORE",a.order,ai,6000000000000000,"WITHSCORES","LIMIT",256-1,1)[2]
+local af=e("ZRANGEBYSCORE",a.order,ai,x or 6000000000000000)
+for cj=1,#af,256 do
+local bk=e("HMGET",a.record,unpack(af,cj,math.min(#af,cj+256-1)))
+for p=1,#bk do
+
+if bk[p]and string.find(bk[p],dw,1,true)then i[#i+1]=af[cj+p-1]end
+end
+end
+return i,x or""
+end`]
+
+const $isRedisFull: Binding.Part = ["run", 22, `local function hw(fs)
+local de=redis.pcall("ZADD",fs,"XX","0","")
+return type(de)=="table"and string.sub(de.err,1,3)=="OOM"
 end`]
 
 const $call: Binding.Part = ["server", 4, `local e=redis.call`]
 
-const $stamp: Binding.Part = ["server", 7, `local eo=e("TIME")`]
+const $stamp: Binding.Part = ["server", 7, `local ep=e("TIME")`]
 
-const $nowMicros: Binding.Part = ["server", 8, `local cs=eo[1]*1000000+eo[2]`]
+const $nowMicros: Binding.Part = ["server", 8, `local ct=ep[1]*1000000+ep[2]`]
 
-const $now: Binding.Part = ["server", 9, `local h=(cs-cs%1000)/1000`]
+const $now: Binding.Part = ["server", 9, `local h=(ct-ct%1000)/1000`]
 
 const $texts: Binding.Part = ["server", 12, `local ic={}`]
 
 const $text: Binding.Part = ["server", 15, `local function w(ae)
-local cr=ic[ae]or string.format("%.0f",ae)
-ic[ae]=cr
-return cr
+local cs=ic[ae]or string.format("%.0f",ae)
+ic[ae]=cs
+return cs
 end`]
 
-const $microDigits: Binding.Part = ["server", 22, `local cu=eo[1]..string.sub("00000"..eo[2],-6)`]
+const $microDigits: Binding.Part = ["server", 22, `local cv=ep[1]..string.sub("00000"..ep[2],-6)`]
 
-const $nowDigits: Binding.Part = ["server", 23, `local ap=string.sub(cu,1,-4)`]
+const $nowDigits: Binding.Part = ["server", 23, `local aq=string.sub(cv,1,-4)`]
 
-const $wordsOf: Binding.Part = ["server", 30, `local function ds(error)
+const $wordsOf: Binding.Part = ["server", 30, `local function du(error)
 local id=type(error)=="table"and error.err or tostring(error)
 
 
@@ -1208,48 +1226,48 @@ if string.find(id,"READONLY ")then e("HDEL",KEYS[1],"")end
 return id
 end`]
 
-const $attempt: Binding.Part = ["server", 39, `local function ea(fe,...)
-local dy,bf=pcall(fe,...)
-if dy then return bf end
-return{"Failed",ds(bf)}
+const $attempt: Binding.Part = ["server", 39, `local function ec(ff,...)
+local ea,bg=pcall(ff,...)
+if ea then return bg end
+return{"Failed",du(bg)}
 end`]
 
 const $reached: Binding.Part = ["settle", 9, `local gf={}`]
 
-const $isReachable: Binding.Part = ["settle", 10, `local function hu(k)
-if gf[k]==nil then
-local cc=string.sub(k,-1)=="~"or redis.pcall("PUBSUB","NUMSUB",k)
-gf[k]=type(cc)~="table"or cc.err~=nil or cc[2]>0
+const $isReachable: Binding.Part = ["settle", 10, `local function hu(l)
+if gf[l]==nil then
+local cd=string.sub(l,-1)=="~"or redis.pcall("PUBSUB","NUMSUB",l)
+gf[l]=type(cd)~="table"or cd.err~=nil or cd[2]>0
 end
-return gf[k]
+return gf[l]
 end`]
 
-const $leaver: Binding.Part = ["settle", 19, `local db=""`]
+const $leaver: Binding.Part = ["settle", 19, `local dc=""`]
 
-const $told: Binding.Part = ["settle", 26, `local ao={}`]
+const $told: Binding.Part = ["settle", 26, `local ap={}`]
 
-const $tellToken: Binding.Part = ["settle", 27, `local function ek(k,kb,b,cr)
-ao[#ao+1]=k
-ao[#ao+1]='["'..kb..'","'..b..'","'..cr..'"]'
+const $tellToken: Binding.Part = ["settle", 27, `local function em(l,kc,b,cs)
+ap[#ap+1]=l
+ap[#ap+1]='["'..kc..'","'..b..'","'..cs..'"]'
 end`]
 
-const $publishTold: Binding.Part = ["settle", 35, `local function cv(bq)
-if#ao==0 then return end
+const $publishTold: Binding.Part = ["settle", 35, `local function cw(br)
+if#ap==0 then return end
 local ie,gg={},{}
-for v=1,#ao,2 do
-local k,bj=ao[v],ie[ao[v]]
-if not bj or#bj==64 then
-bj={inbox=k}
-ie[k],gg[#gg+1]=bj,bj
+for p=1,#ap,2 do
+local l,bl=ap[p],ie[ap[p]]
+if not bl or#bl==64 then
+bl={inbox=l}
+ie[l],gg[#gg+1]=bl,bl
 end
-bj[#bj+1]=ao[v+1]
+bl[#bl+1]=ap[p+1]
 end
-for m,bj in ipairs(gg)do
-local ig='{"v":1,"events":['..table.concat(bj,",").."]}"
-if bj.inbox==db then
-bq[#bq+1]={"Told",ig}
+for m,bl in ipairs(gg)do
+local ig='{"v":1,"events":['..table.concat(bl,",").."]}"
+if bl.inbox==dc then
+br[#br+1]={"Told",ig}
 else
-redis.pcall("PUBLISH",bj.inbox,ig)
+redis.pcall("PUBLISH",bl.inbox,ig)
 end
 end
 end`]
@@ -1257,279 +1275,279 @@ end`]
 const $sweepOrder: Binding.Part = ["settle", 58, `local function gi(a)
 
 
-local function ih(au)
-local i=e("ZRANGEBYSCORE",a.order,au,au+1000000000000000,"WITHSCORES","LIMIT",0,64+1)
-for v=1,#i,2 do
-local b,d=i[v],i[v+1]-au
-if d>h or v>2*64 then return(v-1)/2,d end
-local g,m,m,n=cx(a,b)
-cf(a,b,g,n)
+local function ih(av)
+local i=e("ZRANGEBYSCORE",a.order,av,av+1000000000000000,"WITHSCORES","LIMIT",0,64+1)
+for p=1,#i,2 do
+local b,d=i[p],i[p+1]-av
+if d>h or p>2*64 then return(p-1)/2,d end
+local g,m,m,n=cy(a,b)
+cg(a,b,g,n)
 end
 return#i/2,nil
 end
 
 
 
-local function kc(bu)
-local bg,ar=0,nil
-for m,b in ipairs(e("ZRANGEBYSCORE",a.order,0,4000000000000000,"LIMIT",0,bu))do
-local g,d=cx(a,b)
+local function kd(bv)
+local bh,al=0,nil
+for m,b in ipairs(e("ZRANGEBYSCORE",a.order,0,4000000000000000,"LIMIT",0,bv))do
+local g,d=cy(a,b)
 if d and d>h then
-ar=math.min(ar or d,d)
+al=math.min(al or d,d)
 else
-cf(a,b,g)
-bg=bg+1
+cg(a,b,g)
+bh=bh+1
 end
 end
-return bg,bg==bu and h or ar
+return bh,bh==bv and h or al
 end
 
-local bg,ep=ih(4000000000000000)
-local m,kd=ih(6000000000000000)
-local ec,ke=kc(64-bg)
+local bh,eq=ih(4000000000000000)
+local m,ke=ih(6000000000000000)
+local ee,kf=kd(64-bh)
 
-if not ep then a.others=0 end
-local ar=math.min(ep or math.huge,kd or math.huge,ke or math.huge)
-a.sweepAt=ar<math.huge and w(ar)or"0"
+if not eq then a.others=0 end
+local al=math.min(eq or math.huge,ke or math.huge,kf or math.huge)
+a.sweepAt=al<math.huge and w(al)or"0"
 fy(a,h)
-bm(a)
-return bg+ec,ep and ep<=h
+bo(a)
+return bh+ee,eq and eq<=h
 end`]
 
-const $seeToFirst: Binding.Part = ["settle", 101, `local function kf(a,b,ci,cd)
-local g,d,m,n,j=cx(a,b)
+const $seeToFirst: Binding.Part = ["settle", 101, `local function kg(a,b,ck,ce)
+local g,d,m,n,j=cy(a,b)
 if g~="w"then
 
 a.first=nil
 e("ZREM",a.order,b)
 return 0
 elseif d<=h then
-cf(a,b,g)
+cg(a,b,g)
 return 0
 end
-local m,af,k,m,ag=cb(j)
-local ii=(af=="1"or k==db)and not cd[b]
+local m,ag,l,m,ah=cc(j)
+local ii=(ag=="1"or l==dc)and not ce[b]
 if tonumber(n)>tonumber(a.limit)then
 
-cf(a,b,g)
-ek(k,"overlimit",b,a.limit)
+cg(a,b,g)
+em(l,"overlimit",b,a.limit)
 return 0
-elseif tonumber(n)>ci then
+elseif tonumber(n)>ck then
 return nil
-elseif ii and k~=db and not hu(k)then
+elseif ii and l~=dc and not hu(l)then
 
-by(a,b,6000000000000000+d,d)
-bm(a)
+bz(a,b,6000000000000000+d,d)
+bo(a)
 return 0
 end
 
-ey(a,b,d+ag,n,j)
+ez(a,b,d+ah,n,j)
 if a.holder==b then
 a.first=nil
 e("ZREM",a.order,b)
 end
-if ii then ek(k,"granted",b,a.last)end
+if ii then em(l,"granted",b,a.last)end
 return n
 end`]
 
-const $settleLock: Binding.Part = ["settle", 139, `local function de(a,cd)
-local bg=0
-if a.holder~=""and a.held==0 then cf(a,a.holder)end
-if a.sweepAt~="0"and tonumber(a.sweepAt)<=h then bg,a.isUnsettled=gi(a)end
-local ci=ev(a)
-while ci>0 and a.sweepAt~="0"do
-local em,bc=hp(a)
-if not em then
+const $settleLock: Binding.Part = ["settle", 139, `local function dg(a,ce)
+local bh=0
+if a.holder~=""and a.held==0 then cg(a,a.holder)end
+if a.sweepAt~="0"and tonumber(a.sweepAt)<=h then bh,a.isUnsettled=gi(a)end
+local ck=ew(a)
+while ck>0 and a.sweepAt~="0"do
+local cj,bd=hp(a)
+if not cj then
 
 a.sweepAt,a.others="0",0
-bm(a)
-return ev(a)
-elseif tonumber(bc)>=4000000000000000 then
-return ci
-elseif bg==64 then
+bo(a)
+return ew(a)
+elseif tonumber(bd)>=4000000000000000 then
+return ck
+elseif bh==64 then
 a.isUnsettled=true
 return 0
 else
-bg=bg+1
-local ij=kf(a,em,ci,cd)
+bh=bh+1
+local ij=kg(a,cj,ck,ce)
 if not ij then return 0 end
-ci=ci-ij
+ck=ck-ij
 end
 end
-return ci
+return ck
 end`]
 
-const $acquire: Binding.Part = ["acquire", 99, `local function kj(an,b,q,ad,bd,dg,af,k,ab,l)
-if h>=q then return"Late"end
-local j=" "..af.." "..k.." "..ab
+const $acquire: Binding.Part = ["acquire", 99, `local function kk(ao,b,r,ad,be,di,ag,l,ab,k)
+if h>=r then return"Late"end
+local j=" "..ag.." "..l.." "..ab
 local d,i=h+ad,{}
-if#af>1 then d=d+string.sub(af,3)end
+if#ag>1 then d=d+string.sub(ag,3)end
 
-if l~="0"and bl>l/1000 and string.sub(l,1,1)~="-"then l="0"end
-if l+0>=0 and bl<=h then
-local bh
-bh,i=il(an,b,d,j,l=="0"and cu or l)
-if bh then return"Granted",ad,bh end
-local gj=dg and io(an[1],b,bd,j,i[1])
+if k~="0"and bn>k/1000 and string.sub(k,1,1)~="-"then k="0"end
+if k+0>=0 and bn<=h then
+local bi
+bi,i=il(ao,b,d,j,k=="0"and cv or k)
+if bi then return"Granted",ad,bi end
+local gj=di and io(ao[1],b,be,j,i[1])
 if gj then return unpack(gj)end
 end
 
-local p,cj,bk,ck,eu,cl={},{},{},false,false,true
-for f,ah in ipairs(an)do
-local a=cm(ah.keys,b,i[f])
-p[f]=a
-ck=ck or a.entry or a.holder==b
-eu=eu or a.limit~=ah.limit
+local q,cl,bm,cm,ev,cn={},{},{},false,false,true
+for f,aj in ipairs(ao)do
+local a=co(aj.keys,b,i[f])
+q[f]=a
+cm=cm or a.entry or a.holder==b
+ev=ev or a.limit~=aj.limit
 end
 
-if ck then
-local ip=string.sub(af,1,1)=="1"
-local x=ik(p,b,ad,bd,ip,bk)
-cv()
-if#bk>0 then return"Noted",bk,cj,x end
-return unpack(x)
+if cm then
+local ip=string.sub(ag,1,1)=="1"
+local y=ik(q,b,ad,be,ip,bm)
+cw()
+if#bm>0 then return"Noted",bm,cl,y end
+return unpack(y)
 end
 
-if eu then
-for f,a in ipairs(p)do im(a,f-1,an[f].limit,cj)end
+if ev then
+for f,a in ipairs(q)do im(a,f-1,ao[f].limit,cl)end
 end
-for m,a in ipairs(p)do
-a.free=ev(a)
-cl=cl and not ew(a)and(a.sweepAt=="0"or a.free<=0 or not gk(a))
+for m,a in ipairs(q)do
+a.free=ew(a)
+cn=cn and not ex(a)and(a.sweepAt=="0"or a.free<=0 or not gk(a))
 end
-if not cl then
-for f,a in ipairs(p)do
-a.free=de(a,{})
-if a.isUnsettled then bk[#bk+1]=f-1 end
+if not cn then
+for f,a in ipairs(q)do
+a.free=dg(a,{})
+if a.isUnsettled then bm[#bm+1]=f-1 end
 end
-cv()
+cw()
 end
-if string.sub(l,1,1)=="-"then
+if string.sub(k,1,1)=="-"then
 
-for m,a in ipairs(p)do a.free=a.limit-a.others-a.held end
+for m,a in ipairs(q)do a.free=a.limit-a.others-a.held end
 end
-local ex,x=true
-for f,a in ipairs(p)do ex=ex and a.free>=tonumber(an[f].permits)end
+local ey,y=true
+for f,a in ipairs(q)do ey=ey and a.free>=tonumber(ao[f].permits)end
 
-if ex then
-local bh={}
-for f,a in ipairs(p)do
-ey(a,b,d,an[f].permits,an[f].limit..j,l~="0"and math.abs(l))
-bh[f]=a.last
+if ey then
+local bi={}
+for f,a in ipairs(q)do
+ez(a,b,d,ao[f].permits,ao[f].limit..j,k~="0"and math.abs(k))
+bi[f]=a.last
 end
-x={"Granted",ad,bh}
-elseif dg and p[1].isVersion1 then
+y={"Granted",ad,bi}
+elseif di and q[1].isVersion1 then
 
-x={"Waiting",math.min(bd,3000),p[1].last,0,dz(p[1])}
-elseif dg then
-local a,ah,bi=p[1],an[1],h+bd
+y={"Waiting",math.min(be,3000),q[1].last,0,eb(q[1])}
+elseif di then
+local a,aj,bj=q[1],ao[1],h+be
 a.place=w(a.place+1)
-local dh=gl(a,a.place)
-by(a,b,a.place,bi,dh>0)
-bz(a,b,"w",bi,a.place,ah.permits,ah.limit..j)
-x={"Waiting",bd,a.last,dh,dz(a)}
+local dj=gl(a,a.place)
+bz(a,b,a.place,bj,dj>0)
+ca(a,b,"w",bj,a.place,aj.permits,aj.limit..j)
+y={"Waiting",be,a.last,dj,eb(a)}
 else
-local ez={}
-for f,a in ipairs(p)do
-if a.free<tonumber(an[f].permits)then ez[#ez+1]={"Blocker",f-1,dz(a)}end
-if a.isChanged then bm(a)end
+local fa={}
+for f,a in ipairs(q)do
+if a.free<tonumber(ao[f].permits)then fa[#fa+1]={"Blocker",f-1,eb(a)}end
+if a.isChanged then bo(a)end
 end
-x={"Refused",ez}
+y={"Refused",fa}
 end
-if#bk+#cj>0 then return"Noted",bk,cj,x end
-return unpack(x)
+if#bm+#cl>0 then return"Noted",bm,cl,y end
+return unpack(y)
 end`]
 
-const $finish: Binding.Part = ["finish", 43, `local function kk(c,b,q,ix,at,ay)
-local g,da=co(c,b)
+const $finish: Binding.Part = ["finish", 43, `local function kl(c,b,r,ix,au,az)
+local g,db=cq(c,b)
 if g=="d"then return"Accepted"end
 if g~="l"or c.leader~=b then return"Superseded"end
-if at>0 and e("HGET",c.state,"#unkept")==b then at=0 end
-local gx,ec,fi=fj(c)
-if#gx+#ec>0 then fk(c,gx,ec)end
-local bs=gy(c)
+if au>0 and e("HGET",c.state,"#unkept")==b then au=0 end
+local gx,ee,fj=fk(c)
+if#gx+#ee>0 then fl(c,gx,ee)end
+local bt=gy(c)
 
 e("HDEL",c.state,"#leader","#ends","#ttl","#about")
 
-local eb=#bs>0 and h+ix or 0
-local d=math.max(tonumber(da),q,h+at,eb)
-if d>c.till then cq(c,d)end
-local gz=#bs>0 or at>0
-if gz then e("HSET",c.outcomes,b,ay)end
-local t=w(d)
-local ai,cp={t,b},{b,"d "..da.." "..ap}
-if#bs>0 then iv(c,bs,b,eb,ay,ai,cp)end
-if at>0 then e("HSET",c.state,"#kept",b,"#keep",w(at))end
-for am=1,#ai,1000 do
-local ha=math.min(#ai,am+1000-1)
-t=fl(c.marks,t,unpack(ai,am,ha))
-e("HSET",c.state,unpack(cp,am,ha))
+local ed=#bt>0 and h+ix or 0
+local d=math.max(tonumber(db),r,h+au,ed)
+if d>c.till then cr(c,d)end
+local gz=#bt>0 or au>0
+if gz then e("HSET",c.outcomes,b,az)end
+local u=w(d)
+local ak,bk={u,b},{b,"d "..db.." "..aq}
+if#bt>0 then iv(c,bt,b,ed,az,ak,bk)end
+if au>0 then e("HSET",c.state,"#kept",b,"#keep",w(au))end
+for ai=1,#ak,1000 do
+local ha=math.min(#ak,ai+1000-1)
+u=fm(c.marks,u,unpack(ak,ai,ha))
+e("HSET",c.state,unpack(bk,ai,ha))
 end
 
-e("PEXPIREAT",c.state,t)
-if gz or fi>0 then e("PEXPIREAT",c.outcomes,t)end
-if#bs>0 then fm()end
+e("PEXPIREAT",c.state,u)
+if gz or fj>0 then e("PEXPIREAT",c.outcomes,u)end
+if#bt>0 then fn()end
 return"Accepted"
 end`]
 
-const $join: Binding.Part = ["join", 29, `local function kl(c,b,ad,q,k,fv,at,ab)
-if q-h<=0 then return"Late"end
-if fv~=""then
+const $join: Binding.Part = ["join", 29, `local function km(c,b,ad,r,l,fw,au,ab)
+if r-h<=0 then return"Late"end
+if fw~=""then
 
-local g,da=co(c,fv)
-if g=="l"or g=="f"then ee(c,fv,tonumber(da))end
+local g,db=cq(c,fw)
+if g=="l"or g=="f"then eg(c,fw,tonumber(db))end
 end
-local g,da,al=fn(c,b)
-if g then return he(c,b,ad,ab,g,da,al)end
-if c.kept and at>0 then
-local ay=jg(c,at)
-if ay then return"Kept",ay end
+local g,db,an=fo(c,b)
+if g then return he(c,b,ad,ab,g,db,an)end
+if c.kept and au>0 then
+local az=jg(c,au)
+if az then return"Kept",az end
 end
 if c.ends>h then
 local d=h+ad
-if d>c.till then cq(c,d)end
+if d>c.till then cr(c,d)end
 
 local jj=e("EXISTS",c.followers)==1
 e("ZADD",c.followers,w(d),b)
 if not jj then e("PEXPIREAT",c.followers,w(c.till))end
-e("HSET",c.state,b,"f "..q.." "..k)
+e("HSET",c.state,b,"f "..r.." "..l)
 return"Follows",ad,c.ends-h
 end
 
-local ce=e("EXISTS",c.state,c.followers,c.marks,c.outcomes)==0
-if not ce then
-fo(c)
+local cf=e("EXISTS",c.state,c.followers,c.marks,c.outcomes)==0
+if not cf then
+fp(c)
 if c.leader then hc(c)end
-ce=cq(c,h+2*ad)
+cf=cr(c,h+2*ad)
 end
-return hd(c,ce,b,q,ad,ab)
+return hd(c,cf,b,r,ad,ab)
 end`]
 
-const $leave: Binding.Part = ["leave", 60, `local function ki(p,k,ac)
+const $leave: Binding.Part = ["leave", 60, `local function kj(q,l,ac)
 local i
 if#ac==1 and ac[1].time==0 then
-local aj,b=p[1].record,ac[1].token
-i=redis.pcall("HMGET",aj,"#","#1",b)
-if hi(aj,b,i)then return{ {"Holder"} }end
-local z=jm(p[1],k,b,i)
-if z then return z end
+local am,b=q[1].record,ac[1].token
+i=redis.pcall("HMGET",am,"#","#1",b)
+if hi(am,b,i)then return{ {"Holder"} }end
+local aa=jm(q[1],l,b,i)
+if aa then return aa end
 elseif#ac>1 and jl(ac)then
 
-local m,z=hj(p.firstKey or 1,#p,ac[1].token)
-if z then return z end
+local m,aa=hj(q.firstKey or 1,#q,ac[1].token)
+if aa then return aa end
 end
-local cg,z,cl=gt(p,ac,i),{},true
-for f,u in ipairs(ac)do
-z[f]=fd(cg,u,jk,u.token,u.time)
+local ch,aa,cn=gt(q,ac,i),{},true
+for f,v in ipairs(ac)do
+aa[f]=fe(ch,v,jk,v.token,v.time)
 
-if z[f][1]=="Holder"or z[f][1]=="Waiter"then db=k end
-local a=cg[u.lock+1]
-if a.record then cl=cl and not a.isQueued and not ew(a)end
+if aa[f][1]=="Holder"or aa[f][1]=="Waiter"then dc=l end
+local a=ch[v.lock+1]
+if a.record then cn=cn and not a.isQueued and not ex(a)end
 end
-if not cl then
-for m,dt in ipairs(gu(cg,ac,z,{}))do z[#z+1]=dt end
+if not cn then
+for m,dv in ipairs(gu(ch,ac,aa,{}))do aa[#aa+1]=dv end
 end
-return z
+return aa
 end`]
 
 export interface AcquireInput {
@@ -1550,64 +1568,64 @@ export interface AcquireInput {
 /** Grants all claims or none. With `wait`, which needs a single claim, it queues a token that cannot be granted. A known token is answered like a renewal, so a copy of the command changes nothing. From `notAfter` on it refuses (R3). */
 export const acquire = Binding.script({
   name: "acquire",
-  sha: "b6d1713d63fd3e8872373deeba0cbfa3e21432d6",
+  sha: "3ccc7f1e27e663c9ef965db720ed8f6e323698f5",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["acquire", 99, `local b,q,ad,bd,dg,af,k,ab,l=ARGV[1],ARGV[2]+0,ARGV[3]+0,ARGV[4]+0,ARGV[5] == "1",ARGV[6],ARGV[7],ARGV[8],ARGV[9]
-local an={}
-for f,u in ipairs(cjson.decode(ARGV[10])) do an[f]={keys={record=KEYS[f*2-1],order=KEYS[f*2]},permits=u[1],limit=u[2]} end`],
+    ["acquire", 99, `local b,r,ad,be,di,ag,l,ab,k=ARGV[1],ARGV[2]+0,ARGV[3]+0,ARGV[4]+0,ARGV[5] == "1",ARGV[6],ARGV[7],ARGV[8],ARGV[9]
+local ao={}
+for f,v in ipairs(cjson.decode(ARGV[10])) do ao[f]={keys={record=KEYS[f*2-1],order=KEYS[f*2]},permits=v[1],limit=v[2]} end`],
     $nowMicros,
     $now,
-    ["acquire", 100, `if h>=q then return cjson.encode({ap,"Late"})end
-local j=" "..af.." "..k.." "..ab
+    ["acquire", 100, `if h>=r then return cjson.encode({aq,"Late"})end
+local j=" "..ag.." "..l.." "..ab
 local d,i=h+ad,{}
-if#af>1 then d=d+string.sub(af,3)end
+if#ag>1 then d=d+string.sub(ag,3)end
 
 `],
     $isStill,
     $readNote,
     $shutUntil,
-    ["acquire", 105, `if l~="0"and bl>l/1000 and string.sub(l,1,1)~="-"then l="0"end
+    ["acquire", 105, `if k~="0"and bn>k/1000 and string.sub(k,1,1)~="-"then k="0"end
 `],
     $texts,
-    ["acquire", 106, `if l+0>=0 and bl<=h then
-local bh
+    ["acquire", 106, `if k+0>=0 and bn<=h then
+local bi
 `],
     $text,
     $holdNew,
     $readFree,
     $holdAlone,
-    ["acquire", 108, `bh,i=il(an,b,d,j,l=="0"and cu or l)
-if bh then return cjson.encode({ap,"Granted",ad,bh})end
+    ["acquire", 108, `bi,i=il(ao,b,d,j,k=="0"and cv or k)
+if bi then return cjson.encode({aq,"Granted",ad,bi})end
 `],
     $readHeld,
     $queueBehind,
-    ["acquire", 110, `local gj=dg and io(an[1],b,bd,j,i[1])
-if gj then return cjson.encode({ap,unpack(gj)})end
+    ["acquire", 110, `local gj=di and io(ao[1],b,be,j,i[1])
+if gj then return cjson.encode({aq,unpack(gj)})end
 end
 
-local p,cj,bk,ck,eu,cl={},{},{},false,false,true
+local q,cl,bm,cm,ev,cn={},{},{},false,false,true
 `],
     $version1Key,
     $version1Holders,
     $readVersion1,
     $openLock,
-    ["acquire", 115, `for f,ah in ipairs(an)do
-local a=cm(ah.keys,b,i[f])
-p[f]=a
-ck=ck or a.entry or a.holder==b
-eu=eu or a.limit~=ah.limit
+    ["acquire", 115, `for f,aj in ipairs(ao)do
+local a=co(aj.keys,b,i[f])
+q[f]=a
+cm=cm or a.entry or a.holder==b
+ev=ev or a.limit~=aj.limit
 end
 
 `],
     $leaver,
     $told,
     $reached,
-    ["acquire", 122, `if ck then
-local ip=string.sub(af,1,1)=="1"
+    ["acquire", 122, `if cm then
+local ip=string.sub(ag,1,1)=="1"
 `],
     $readToken,
     $findToken,
@@ -1632,15 +1650,15 @@ local ip=string.sub(af,1,1)=="1"
     $firstEnd,
     $answerToken,
     $acquireAgain,
-    ["acquire", 124, `local x=ik(p,b,ad,bd,ip,bk)
+    ["acquire", 124, `local y=ik(q,b,ad,be,ip,bm)
 `],
     $publishTold,
-    ["acquire", 125, `cv()
-if#bk>0 then return cjson.encode({ap,"Noted",bk,cj,x})end
-return cjson.encode({ap,unpack(x)})
+    ["acquire", 125, `cw()
+if#bm>0 then return cjson.encode({aq,"Noted",bm,cl,y})end
+return cjson.encode({aq,unpack(y)})
 end
 
-if eu then
+if ev then
 `],
     $readToken,
     $writeLock,
@@ -1649,18 +1667,18 @@ if eu then
     $outlive,
     $sweepOrder,
     $setLimit,
-    ["acquire", 131, `for f,a in ipairs(p)do im(a,f-1,an[f].limit,cj)end
+    ["acquire", 131, `for f,a in ipairs(q)do im(a,f-1,ao[f].limit,cl)end
 end
 `],
     $freePermits,
     $isOver,
     $firstInOrder,
     $isQueued,
-    ["acquire", 133, `for m,a in ipairs(p)do
-a.free=ev(a)
-cl=cl and not ew(a)and(a.sweepAt=="0"or a.free<=0 or not gk(a))
+    ["acquire", 133, `for m,a in ipairs(q)do
+a.free=ew(a)
+cn=cn and not ex(a)and(a.sweepAt=="0"or a.free<=0 or not gk(a))
 end
-if not cl then
+if not cn then
 `],
     $writeLock,
     $forgetToken,
@@ -1676,23 +1694,23 @@ if not cl then
     $holdLock,
     $seeToFirst,
     $settleLock,
-    ["acquire", 138, `for f,a in ipairs(p)do
-a.free=de(a,{})
-if a.isUnsettled then bk[#bk+1]=f-1 end
+    ["acquire", 138, `for f,a in ipairs(q)do
+a.free=dg(a,{})
+if a.isUnsettled then bm[#bm+1]=f-1 end
 end
 `],
     $publishTold,
-    ["acquire", 142, `cv()
+    ["acquire", 142, `cw()
 end
-if string.sub(l,1,1)=="-"then
+if string.sub(k,1,1)=="-"then
 
-for m,a in ipairs(p)do a.free=a.limit-a.others-a.held end
+for m,a in ipairs(q)do a.free=a.limit-a.others-a.held end
 end
-local ex,x=true
-for f,a in ipairs(p)do ex=ex and a.free>=tonumber(an[f].permits)end
+local ey,y=true
+for f,a in ipairs(q)do ey=ey and a.free>=tonumber(ao[f].permits)end
 
-if ex then
-local bh={}
+if ey then
+local bi={}
 `],
     $text,
     $writeLock,
@@ -1700,54 +1718,54 @@ local bh={}
     $placeToken,
     $writeToken,
     $holdLock,
-    ["acquire", 153, `for f,a in ipairs(p)do
-ey(a,b,d,an[f].permits,an[f].limit..j,l~="0"and math.abs(l))
-bh[f]=a.last
+    ["acquire", 153, `for f,a in ipairs(q)do
+ez(a,b,d,ao[f].permits,ao[f].limit..j,k~="0"and math.abs(k))
+bi[f]=a.last
 end
-x={"Granted",ad,bh}
-elseif dg and p[1].isVersion1 then
+y={"Granted",ad,bi}
+elseif di and q[1].isVersion1 then
 
 `],
     $readToken,
     $parseAbout,
     $firstEnd,
-    ["acquire", 160, `x={"Waiting",math.min(bd,3000),p[1].last,0,dz(p[1])}
-elseif dg then
-local a,ah,bi=p[1],an[1],h+bd
+    ["acquire", 160, `y={"Waiting",math.min(be,3000),q[1].last,0,eb(q[1])}
+elseif di then
+local a,aj,bj=q[1],ao[1],h+be
 `],
     $text,
     ["acquire", 163, `a.place=w(a.place+1)
 `],
     $countBefore,
-    ["acquire", 164, `local dh=gl(a,a.place)
+    ["acquire", 164, `local dj=gl(a,a.place)
 `],
     $writeLock,
     $outlive,
     $placeToken,
-    ["acquire", 165, `by(a,b,a.place,bi,dh>0)
+    ["acquire", 165, `bz(a,b,a.place,bj,dj>0)
 `],
     $writeToken,
-    ["acquire", 166, `bz(a,b,"w",bi,a.place,ah.permits,ah.limit..j)
+    ["acquire", 166, `ca(a,b,"w",bj,a.place,aj.permits,aj.limit..j)
 `],
     $readToken,
     $parseAbout,
     $firstEnd,
-    ["acquire", 167, `x={"Waiting",bd,a.last,dh,dz(a)}
+    ["acquire", 167, `y={"Waiting",be,a.last,dj,eb(a)}
 else
-local ez={}
+local fa={}
 `],
     $readToken,
     $parseAbout,
     $firstEnd,
     $writeLock,
-    ["acquire", 170, `for f,a in ipairs(p)do
-if a.free<tonumber(an[f].permits)then ez[#ez+1]={"Blocker",f-1,dz(a)}end
-if a.isChanged then bm(a)end
+    ["acquire", 170, `for f,a in ipairs(q)do
+if a.free<tonumber(ao[f].permits)then fa[#fa+1]={"Blocker",f-1,eb(a)}end
+if a.isChanged then bo(a)end
 end
-x={"Refused",ez}
+y={"Refused",fa}
 end
-if#bk+#cj>0 then return cjson.encode({ap,"Noted",bk,cj,x})end
-return cjson.encode({ap,unpack(x)})`]
+if#bm+#cl>0 then return cjson.encode({aq,"Noted",bm,cl,y})end
+return cjson.encode({aq,unpack(y)})`]
   ],
   keys: (input: AcquireInput) => {
     const keys: Array<string> = []
@@ -1773,36 +1791,36 @@ export interface AgeInput {
 /** Notes how long a process has watched this server, unless another process has watched it for longer. Returns the note. */
 export const age = Binding.script({
   name: "age",
-  sha: "cc5af7c141072a72f40ae1b14bca9c80d836a562",
+  sha: "fd53c217f5d4334291b4aa5c182b9f291fd8717e",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["age", 24, `local o,ax,bp,cn,ca,cw,gm={note=KEYS[1]},ARGV[1],ARGV[2],ARGV[3],ARGV[4],ARGV[5]+0,ARGV[6] == "1"`],
+    ["age", 24, `local o,ay,bq,cp,cb,cx,gm={note=KEYS[1]},ARGV[1],ARGV[2],ARGV[3],ARGV[4],ARGV[5]+0,ARGV[6] == "1"`],
     $isStill,
-    ["age", 25, `local gn=fa(ax,bp,cn)
-local di,go=e("INFO","server"),e("INFO","replication")
+    ["age", 25, `local gn=fb(ay,bq,cp)
+local dk,go=e("INFO","server"),e("INFO","replication")
 `],
     $readNote,
-    ["age", 27, `local fb,gp,gq,iq=gr(o.note)
-if fb and fa(fb,gp,"")then
-if not gn or gm and ca~=gq then cw=0 end
-ax,bp,ca,cw=fb,gp,gq,math.max(iq,cw)
+    ["age", 27, `local fc,gp,gq,iq=gr(o.note)
+if fc and fb(fc,gp,"")then
+if not gn or gm and cb~=gq then cx=0 end
+ay,bq,cb,cx=fc,gp,gq,math.max(iq,cx)
 else
-if not gn or gm then cw=0 end
-ax=string.match(di,"run_id:(%w+)")
-bp=string.match(go,"master_replid2:(%w+)")or"0"
-ca=cu
+if not gn or gm then cx=0 end
+ay=string.match(dk,"run_id:(%w+)")
+bq=string.match(go,"master_replid2:(%w+)")or"0"
+cb=cv
 end
 
 `],
     $texts,
     $text,
-    ["age", 38, `redis.pcall("HSET",o.note,"age",ax.." "..bp.." "..ca.." "..w(cw))
-local ir=string.match(di,"uptime_in_seconds:(%-?%d+)")or 0
-cn=string.match(go,"master_replid:(%w+)")or""
-return cjson.encode({ap,"Age",ax,bp,cn,ca,cw,math.max(0,1000*ir)})`]
+    ["age", 38, `redis.pcall("HSET",o.note,"age",ay.." "..bq.." "..cb.." "..w(cx))
+local ir=string.match(dk,"uptime_in_seconds:(%-?%d+)")or 0
+cp=string.match(go,"master_replid:(%w+)")or""
+return cjson.encode({aq,"Age",ay,bq,cp,cb,cx,math.max(0,1000*ir)})`]
   ],
   keys: (input: AgeInput) => [...input.keys],
   args: (input) => [input.run, input.former, input.history, input.mark, Math.ceil(input.watchedMillis), input.losesWithData ? 1 : 0],
@@ -1816,20 +1834,20 @@ export interface DropKeptInput {
 /** Deletes the cached outcome, and prevents the present run from caching one, because it may have begun before the data changed. The followers of that run still get its outcome. */
 export const dropKept = Binding.script({
   name: "dropKept",
-  sha: "8a17772553f0856aebd1a6861735f29cbc8d3eb6",
+  sha: "363cf31dd707282e0ddc0c3d77efd744a5ad1bc8",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
     ["dropKept", 4, `local c={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]}`],
-    ["dropKept", 5, `local dj,br=unpack(e("HMGET",c.state,"#leader","#kept"))
+    ["dropKept", 5, `local dl,bs=unpack(e("HMGET",c.state,"#leader","#kept"))
 
 e("HLEN",c.outcomes)
 e("HDEL",c.state,"#kept","#keep")
-if br then e("HDEL",c.outcomes,br)end
-if dj then e("HSET",c.state,"#unkept",dj)end`],
-    ["dropKept", 5, `return cjson.encode({ap})`]
+if bs then e("HDEL",c.outcomes,bs)end
+if dl then e("HSET",c.state,"#unkept",dl)end`],
+    ["dropKept", 5, `return cjson.encode({aq})`]
   ],
   keys: (input: DropKeptInput) => [...input.flight],
   args: () => [],
@@ -1844,7 +1862,7 @@ export interface FetchInput {
 /** Reads the outcome for a token that has followed, of any size. Changes nothing. */
 export const fetch = Binding.script({
   name: "fetch",
-  sha: "798fc46ca1bf4436cf5419ac76cf732f1876ecc0",
+  sha: "63325b969e1087246cef978179afdb78ddf066d8",
   parts: [
     $call,
     $stamp,
@@ -1855,11 +1873,11 @@ export const fetch = Binding.script({
     $readFlight,
     $refuseForeign,
     $openFlight,
-    ["fetch", 6, `local g,m,al=co(c,b)
+    ["fetch", 6, `local g,m,an=cq(c,b)
 if g=="o"then`],
     $readOutcome,
-    ["fetch", 7, `return{ap,gw(c,al)}end
-return{ap,"Gone"}`]
+    ["fetch", 7, `return{aq,gw(c,an)}end
+return{aq,"Gone"}`]
   ],
   keys: (input: FetchInput) => [...input.flight],
   args: (input) => [input.token],
@@ -1879,29 +1897,29 @@ export interface FinishInput {
 /** Ends the flight, and notifies the followers, which can read the payload for a while. A copy finds the mark of the first command, and has the same answer (R33). */
 export const finish = Binding.script({
   name: "finish",
-  sha: "a597a954cea57959d609d880a8d2b3152d46486c",
+  sha: "fef05dcc897691d7adef5e3ac9c04af5f9c4b3ca",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["finish", 43, `local c,b,q,ix,at,ay={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1],ARGV[2]+0,ARGV[3]+0,ARGV[4]+0,ARGV[5]`],
+    ["finish", 43, `local c,b,r,ix,au,az={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1],ARGV[2]+0,ARGV[3]+0,ARGV[4]+0,ARGV[5]`],
     $partOf,
     $readFlight,
     $refuseForeign,
     $openFlight,
-    ["finish", 44, `local g,da=co(c,b)
-if g=="d"then return cjson.encode({ap,"Accepted"})end
-if g~="l"or c.leader~=b then return cjson.encode({ap,"Superseded"})end
-if at>0 and e("HGET",c.state,"#unkept")==b then at=0 end
+    ["finish", 44, `local g,db=cq(c,b)
+if g=="d"then return cjson.encode({aq,"Accepted"})end
+if g~="l"or c.leader~=b then return cjson.encode({aq,"Superseded"})end
+if au>0 and e("HGET",c.state,"#unkept")==b then au=0 end
 `],
     $findOver,
-    ["finish", 48, `local gx,ec,fi=fj(c)
+    ["finish", 48, `local gx,ee,fj=fk(c)
 `],
     $nowMicros,
     $now,
     $texts,
-    ["finish", 49, `if#gx+#ec>0 then`],
+    ["finish", 49, `if#gx+#ee>0 then`],
     $readPart,
     $lastOf,
     $text,
@@ -1910,48 +1928,48 @@ if at>0 and e("HGET",c.state,"#unkept")==b then at=0 end
     $buryPart,
     $removePart,
     $sweepFlight,
-    ["finish", 49, `fk(c,gx,ec)end
+    ["finish", 49, `fl(c,gx,ee)end
 `],
     $livingFollowers,
-    ["finish", 50, `local bs=gy(c)
+    ["finish", 50, `local bt=gy(c)
 
 e("HDEL",c.state,"#leader","#ends","#ttl","#about")
 
-local eb=#bs>0 and h+ix or 0
-local d=math.max(tonumber(da),q,h+at,eb)
+local ed=#bt>0 and h+ix or 0
+local d=math.max(tonumber(db),r,h+au,ed)
 if d>c.till then`],
     $lastOf,
     $text,
     $raise,
-    ["finish", 56, `cq(c,d)end
-local gz=#bs>0 or at>0
-if gz then e("HSET",c.outcomes,b,ay)end
+    ["finish", 56, `cr(c,d)end
+local gz=#bt>0 or au>0
+if gz then e("HSET",c.outcomes,b,az)end
 `],
     $text,
-    ["finish", 59, `local t=w(d)
-local ai,cp={t,b},{b,"d "..da.." "..ap}
+    ["finish", 59, `local u=w(d)
+local ak,bk={u,b},{b,"d "..db.." "..aq}
 `],
     $outbox,
-    ["finish", 61, `if#bs>0 then`],
+    ["finish", 61, `if#bt>0 then`],
     $tellPart,
     $tellOutcome,
     $serveFollowers,
-    ["finish", 61, `iv(c,bs,b,eb,ay,ai,cp)end
-if at>0 then e("HSET",c.state,"#kept",b,"#keep",w(at))end
+    ["finish", 61, `iv(c,bt,b,ed,az,ak,bk)end
+if au>0 then e("HSET",c.state,"#kept",b,"#keep",w(au))end
 `],
     $addDeadlines,
-    ["finish", 63, `for am=1,#ai,1000 do
-local ha=math.min(#ai,am+1000-1)
-t=fl(c.marks,t,unpack(ai,am,ha))
-e("HSET",c.state,unpack(cp,am,ha))
+    ["finish", 63, `for ai=1,#ak,1000 do
+local ha=math.min(#ak,ai+1000-1)
+u=fm(c.marks,u,unpack(ak,ai,ha))
+e("HSET",c.state,unpack(bk,ai,ha))
 end
 
-e("PEXPIREAT",c.state,t)
-if gz or fi>0 then e("PEXPIREAT",c.outcomes,t)end
-if#bs>0 then`],
+e("PEXPIREAT",c.state,u)
+if gz or fj>0 then e("PEXPIREAT",c.outcomes,u)end
+if#bt>0 then`],
     $publish,
-    ["finish", 71, `fm()end
-return cjson.encode({ap,"Accepted"})`]
+    ["finish", 71, `fn()end
+return cjson.encode({aq,"Accepted"})`]
   ],
   keys: (input: FinishInput) => [...input.flight],
   args: (input) => [input.token, Math.ceil(input.notAfter), Math.ceil(input.retentionMillis), Math.ceil(input.keepMillis), input.payload],
@@ -1975,26 +1993,26 @@ export interface JoinInput {
 /** Makes the token the leader if there is none, and a follower otherwise. A known token is answered like a renewal, so a copy of the command changes nothing. From `notAfter` on it refuses (R3). */
 export const join = Binding.script({
   name: "join",
-  sha: "9ce6e22270949715c534c56d4d0dc0c79df1466b",
+  sha: "b5f7eabbb3ecea00f729ad112f3794fcecd6faed",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["join", 29, `local c,b,ad,q,k,fv,at,ab={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1],ARGV[2]+0,ARGV[3],ARGV[4],ARGV[5],ARGV[6]+0,ARGV[7]`],
+    ["join", 29, `local c,b,ad,r,l,fw,au,ab={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1],ARGV[2]+0,ARGV[3],ARGV[4],ARGV[5],ARGV[6]+0,ARGV[7]`],
     $nowMicros,
     $now,
-    ["join", 30, `if q-h<=0 then return{ap,"Late"}end
+    ["join", 30, `if r-h<=0 then return{aq,"Late"}end
 `],
     $texts,
-    ["join", 31, `if fv~=""then
+    ["join", 31, `if fw~=""then
 
 `],
     $partOf,
     $readFlight,
     $refuseForeign,
     $openFlight,
-    ["join", 33, `local g,da=co(c,fv)
+    ["join", 33, `local g,db=cq(c,fw)
 if g=="l"or g=="f"then`],
     $lastOf,
     $text,
@@ -2002,12 +2020,12 @@ if g=="l"or g=="f"then`],
     $addDeadlines,
     $buryPart,
     $removePart,
-    ["join", 34, `ee(c,fv,tonumber(da))end
+    ["join", 34, `eg(c,fw,tonumber(db))end
 end
 `],
     $partOf,
     $readFlight,
-    ["join", 36, `local g,da,al=fn(c,b)
+    ["join", 36, `local g,db,an=fo(c,b)
 if g then`],
     $lastOf,
     $text,
@@ -2021,12 +2039,12 @@ if g then`],
     $leadFlight,
     $readOutcome,
     $renewPart,
-    ["join", 37, `return{ap,he(c,b,ad,ab,g,da,al)}end
-if c.kept and at>0 then
+    ["join", 37, `return{aq,he(c,b,ad,ab,g,db,an)}end
+if c.kept and au>0 then
 `],
     $readKept,
-    ["join", 39, `local ay=jg(c,at)
-if ay then return{ap,"Kept",ay}end
+    ["join", 39, `local az=jg(c,au)
+if az then return{aq,"Kept",az}end
 end
 if c.ends>h then
 local d=h+ad
@@ -2034,22 +2052,22 @@ if d>c.till then`],
     $lastOf,
     $text,
     $raise,
-    ["join", 44, `cq(c,d)end
+    ["join", 44, `cr(c,d)end
 
 local jj=e("EXISTS",c.followers)==1
 `],
     $text,
     ["join", 47, `e("ZADD",c.followers,w(d),b)
 if not jj then e("PEXPIREAT",c.followers,w(c.till))end
-e("HSET",c.state,b,"f "..q.." "..k)
-return{ap,"Follows",ad,c.ends-h}
+e("HSET",c.state,b,"f "..r.." "..l)
+return{aq,"Follows",ad,c.ends-h}
 end
 
-local ce=e("EXISTS",c.state,c.followers,c.marks,c.outcomes)==0
-if not ce then
+local cf=e("EXISTS",c.state,c.followers,c.marks,c.outcomes)==0
+if not cf then
 `],
     $refuseForeign,
-    ["join", 55, `fo(c)
+    ["join", 55, `fp(c)
 if c.leader then`],
     $readPart,
     $lastOf,
@@ -2064,13 +2082,13 @@ if c.leader then`],
     $lastOf,
     $text,
     $raise,
-    ["join", 57, `ce=cq(c,h+2*ad)
+    ["join", 57, `cf=cr(c,h+2*ad)
 end
 `],
     $text,
     $countFollowers,
     $leadFlight,
-    ["join", 59, `return{ap,hd(c,ce,b,q,ad,ab)}`]
+    ["join", 59, `return{aq,hd(c,cf,b,r,ad,ab)}`]
   ],
   keys: (input: JoinInput) => [...input.flight],
   args: (input) => [input.token, Math.ceil(input.ttlMillis), Math.ceil(input.notAfter), input.inbox, input.gaveUp, Math.ceil(input.keepMillis), input.metadata],
@@ -2087,17 +2105,17 @@ export interface LeaveInput {
 /** Releases holders and cancels waiters: removes each token, then grants the permits that this frees. A tombstone prevents a late copy of an acquire from creating the token again (R15). A reservation keeps others out, although no process works under it. */
 export const leave = Binding.script({
   name: "leave",
-  sha: "18dc789dc4775c206088f19944450feacb1e32cb",
+  sha: "3cde80f59a920644c63e353ea187af9853005838",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["leave", 60, `local k=ARGV[1]
-local p={}
-for f=1,#KEYS/2 do p[f]={record=KEYS[f*2-1],order=KEYS[f*2]} end
+    ["leave", 60, `local l=ARGV[1]
+local q={}
+for f=1,#KEYS/2 do q[f]={record=KEYS[f*2-1],order=KEYS[f*2]} end
 local ac={}
-for f,u in ipairs(cjson.decode(ARGV[2])) do ac[f]={lock=u[1],token=u[2],time=u[3]} end`],
+for f,v in ipairs(cjson.decode(ARGV[2])) do ac[f]={lock=v[1],token=v[2],time=v[3]} end`],
     ["leave", 61, `local i
 `],
     $parsed,
@@ -2112,12 +2130,12 @@ for f,u in ipairs(cjson.decode(ARGV[2])) do ac[f]={lock=u[1],token=u[2],time=u[3
     $told,
     $isOneRelease,
     ["leave", 62, `if#ac==1 and ac[1].time==0 then
-local aj,b=p[1].record,ac[1].token
-i=redis.pcall("HMGET",aj,"#","#1",b)
+local am,b=q[1].record,ac[1].token
+i=redis.pcall("HMGET",am,"#","#1",b)
 `],
     $heldAlone,
     $leaveAlone,
-    ["leave", 65, `if hi(aj,b,i)then return cjson.encode({ap,{ {"Holder"} }})end
+    ["leave", 65, `if hi(am,b,i)then return cjson.encode({aq,{ {"Holder"} }})end
 `],
     $readHeld,
     $isReachable,
@@ -2125,16 +2143,16 @@ i=redis.pcall("HMGET",aj,"#","#1",b)
     $tellToken,
     $publishTold,
     $handOff,
-    ["leave", 66, `local z=jm(p[1],k,b,i)
-if z then return cjson.encode({ap,z})end
+    ["leave", 66, `local aa=jm(q[1],l,b,i)
+if aa then return cjson.encode({aq,aa})end
 elseif#ac>1 and jl(ac)then
 
 `],
     $heldAlone,
     $wordsOf,
     $leaveSeveral,
-    ["leave", 70, `local m,z=hj(p.firstKey or 1,#p,ac[1].token)
-if z then return cjson.encode({ap,z})end
+    ["leave", 70, `local m,aa=hj(q.firstKey or 1,#q,ac[1].token)
+if aa then return cjson.encode({aq,aa})end
 end
 `],
     $wordsOf,
@@ -2144,7 +2162,7 @@ end
     $readVersion1,
     $openLock,
     $openAll,
-    ["leave", 73, `local cg,z,cl=gt(p,ac,i),{},true
+    ["leave", 73, `local ch,aa,cn=gt(q,ac,i),{},true
 `],
     $stepOn,
     $readToken,
@@ -2160,14 +2178,14 @@ end
     $forgetToken,
     $leaveLock,
     $isOver,
-    ["leave", 74, `for f,u in ipairs(ac)do
-z[f]=fd(cg,u,jk,u.token,u.time)
+    ["leave", 74, `for f,v in ipairs(ac)do
+aa[f]=fe(ch,v,jk,v.token,v.time)
 
-if z[f][1]=="Holder"or z[f][1]=="Waiter"then db=k end
-local a=cg[u.lock+1]
-if a.record then cl=cl and not a.isQueued and not ew(a)end
+if aa[f][1]=="Holder"or aa[f][1]=="Waiter"then dc=l end
+local a=ch[v.lock+1]
+if a.record then cn=cn and not a.isQueued and not ex(a)end
 end
-if not cl then
+if not cn then
 `],
     $sweepOrder,
     $freePermits,
@@ -2178,9 +2196,9 @@ if not cl then
     $settleLock,
     $publishTold,
     $settleAll,
-    ["leave", 82, `for m,dt in ipairs(gu(cg,ac,z,{}))do z[#z+1]=dt end
+    ["leave", 82, `for m,dv in ipairs(gu(ch,ac,aa,{}))do aa[#aa+1]=dv end
 end
-return cjson.encode({ap,z})`]
+return cjson.encode({aq,aa})`]
   ],
   keys: (input: LeaveInput) => {
     const keys: Array<string> = []
@@ -2201,7 +2219,7 @@ export interface LeaveFlightInput {
 /** Removes a token, and prevents a late copy of its join from restoring it until `buriedUntil`. If the token led, the followers are notified, and the first one that asks becomes the leader (R34). */
 export const leaveFlight = Binding.script({
   name: "leaveFlight",
-  sha: "b9487965985eddaaa26599d8027148828919707e",
+  sha: "f635562114c263e2ee5375c629e1ebb9cf9255c4",
   parts: [
     $call,
     $stamp,
@@ -2212,17 +2230,17 @@ export const leaveFlight = Binding.script({
     $readFlight,
     $refuseForeign,
     $openFlight,
-    ["leaveFlight", 7, `local g,q=co(c,b)
+    ["leaveFlight", 7, `local g,r=cq(c,b)
 
 e("HDEL",c.state,"#")
 `],
     $findOver,
-    ["leaveFlight", 10, `local ai,az=fj(c)
+    ["leaveFlight", 10, `local ak,ba=fk(c)
 `],
     $nowMicros,
     $now,
     $texts,
-    ["leaveFlight", 11, `if#ai+#az>0 then
+    ["leaveFlight", 11, `if#ak+#ba>0 then
 `],
     $readPart,
     $lastOf,
@@ -2232,10 +2250,10 @@ e("HDEL",c.state,"#")
     $buryPart,
     $removePart,
     $sweepFlight,
-    ["leaveFlight", 12, `fk(c,ai,az)
-g,q=co(c,b)
+    ["leaveFlight", 12, `fl(c,ak,ba)
+g,r=cq(c,b)
 end
-if g and g~="l"and g~="f"then return cjson.encode({ap})end
+if g and g~="l"and g~="f"then return cjson.encode({aq})end
 `],
     $outbox,
     ["leaveFlight", 16, `if c.leader==b then
@@ -2244,8 +2262,8 @@ if g and g~="l"and g~="f"then return cjson.encode({ap})end
     $readPart,
     $tellPart,
     ["leaveFlight", 17, `for m,hm in ipairs(gy(c))do
-local fg,m,k=dm(c,hm)
-if fg then fh(k,"moved",hm)end
+local fh,m,l=dp(c,hm)
+if fh then fi(l,"moved",hm)end
 end
 end
 `],
@@ -2255,14 +2273,14 @@ end
     $addDeadlines,
     $buryPart,
     $removePart,
-    ["leaveFlight", 22, `ee(c,b,tonumber(q or jn))
+    ["leaveFlight", 22, `eg(c,b,tonumber(r or jn))
 `],
     $closeFlight,
     ["leaveFlight", 23, `iz(c)
 `],
     $publish,
-    ["leaveFlight", 24, `fm()`],
-    ["leaveFlight", 24, `return cjson.encode({ap})`]
+    ["leaveFlight", 24, `fn()`],
+    ["leaveFlight", 24, `return cjson.encode({aq})`]
   ],
   keys: (input: LeaveFlightInput) => [...input.flight],
   args: (input) => [input.token, Math.ceil(input.buriedUntil)],
@@ -2278,58 +2296,58 @@ export interface LookInput {
 /** Reads the holders and the waiters, one part after the other. Tokens are secrets, so the reply has none (R19). */
 export const look = Binding.script({
   name: "look",
-  sha: "e8ea0fa2bb8923c388ebf492a528ebcffd04910f",
+  sha: "003cb722dc73735a37d4fd9657941631a0b7736d",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["look", 25, `local o,am={record=KEYS[1],order=KEYS[2]},ARGV[1]`],
+    ["look", 25, `local o,ai={record=KEYS[1],order=KEYS[2]},ARGV[1]`],
     $nowMicros,
     $now,
     $version1Key,
     $version1Holders,
     $readVersion1,
     $openLock,
-    ["look", 26, `local a,ch,ga=cm(o,"",nil,true),{},0
+    ["look", 26, `local a,ci,ga=co(o,"",nil,true),{},0
 local function gb(d,ae,n,j)
 `],
     $parseAbout,
-    ["look", 28, `local s,m,k,ab,ag=cb(j)
-local hq=math.max(0,d-ag-h)
+    ["look", 28, `local t,m,l,ab,ah=cc(j)
+local hq=math.max(0,d-ah-h)
 local jr=d-h-hq
-local br=k=="-"and 1 or 0
-ch[#ch+1]={"SeenHolder",ae,tonumber(n),s,hq,jr,br,ab}
+local bs=l=="-"and 1 or 0
+ci[#ci+1]={"SeenHolder",ae,tonumber(n),t,hq,jr,bs,ab}
 end
 if a.isVersion1 then
-for m,aq in ipairs(hn(o,"50"))do
-gb(string.match(aq,"^(%d+) (%d+) (%d+) (.*)$"))
+for m,ar in ipairs(hn(o,"50"))do
+gb(string.match(ar,"^(%d+) (%d+) (%d+) (.*)$"))
 end
-return cjson.encode({ap,"Seen",a.limit,e("ZCARD",ei(o,"queue")),a.last,ch,""})
+return cjson.encode({aq,"Seen",a.limit,e("ZCARD",ek(o,"queue")),a.last,ci,""})
 end
 
 
-local bc,ej=string.match(am,"^(%d+) (%d+)$")
-if not bc and a.held>0 then gb(a.ends,a.fence,a.held,a.about)end
-bc,ej=bc or"0",ej or"0"
+local bd,el=string.match(ai,"^(%d+) (%d+)$")
+if not bd and a.held>0 then gb(a.ends,a.fence,a.held,a.about)end
+bd,el=bd or"0",el or"0"
 `],
     $texts,
     $text,
-    ["look", 45, `local au=e("ZRANGEBYSCORE",a.order,bc,"("..w(6000000000000000),"WITHSCORES","LIMIT",ej,"50")
-local aa,aw,ak=au[#au],bc==au[#au]and tonumber(ej)or 0,{}
-for v=1,#au,2 do
-ak[#ak+1]=au[v]
-if au[v+1]==aa then aw=aw+1 end
+    ["look", 45, `local av=e("ZRANGEBYSCORE",a.order,bd,"("..w(6000000000000000),"WITHSCORES","LIMIT",el,"50")
+local x,ax,af=av[#av],bd==av[#av]and tonumber(el)or 0,{}
+for p=1,#av,2 do
+af[#af+1]=av[p]
+if av[p+1]==x then ax=ax+1 end
 end
-for m,y in ipairs(#ak>0 and e("HMGET",a.record,unpack(ak))or{})do
+for m,z in ipairs(#af>0 and e("HMGET",a.record,unpack(af))or{})do
 
-local g,d,ae,n,j=string.match(y or"","^([hw]) (%d+) (%d+) (%d+) (.*)$")
+local g,d,ae,n,j=string.match(z or"","^([hw]) (%d+) (%d+) (%d+) (.*)$")
 if g and tonumber(d)>h then
 if g=="h"then gb(d,ae,n,j)else ga=ga+1 end
 end
 end
-local ar=#au==2*"50"and aa.." "..aw or""
-return cjson.encode({ap,"Seen",a.limit,ga,a.last,ch,ar})`]
+local al=#av==2*"50"and x.." "..ax or""
+return cjson.encode({aq,"Seen",a.limit,ga,a.last,ci,al})`]
   ],
   keys: (input: LookInput) => [...input.keys],
   args: (input) => [input.from],
@@ -2343,7 +2361,7 @@ export interface LookFlightInput {
 /** Reads the flight, and changes nothing. Tokens are secrets, so the reply has none (R19). */
 export const lookFlight = Binding.script({
   name: "lookFlight",
-  sha: "22ccbd8644423b684a2117972d5a2d3c7219fbc8",
+  sha: "1b7f7032e01b0e285319af8c72a3d17da5107887",
   parts: [
     $call,
     $stamp,
@@ -2352,22 +2370,22 @@ export const lookFlight = Binding.script({
     ["lookFlight", 11, `local c={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]}`],
     $partOf,
     $readFlight,
-    ["lookFlight", 12, `fn(c,"")
+    ["lookFlight", 12, `fo(c,"")
 `],
     $nowMicros,
     $now,
     ["lookFlight", 13, `if c.ends<=h then`],
     $countFollowers,
-    ["lookFlight", 13, `return cjson.encode({ap,"SeenFlight",-1,0,ef(c),""})end
+    ["lookFlight", 13, `return cjson.encode({aq,"SeenFlight",-1,0,eh(c),""})end
 `],
     $readPart,
-    ["lookFlight", 14, `local m,m,js=dm(c,c.leader)
+    ["lookFlight", 14, `local m,m,js=dp(c,c.leader)
 local jt=math.max(0,h-(tonumber(js)or h))
 
 local b,ab=string.match(e("HGET",c.state,"#about")or"","^(%S+) (.*)$")
 `],
     $countFollowers,
-    ["lookFlight", 18, `return cjson.encode({ap,"SeenFlight",jt,c.ends-h,ef(c),b==c.leader and ab or""})`]
+    ["lookFlight", 18, `return cjson.encode({aq,"SeenFlight",jt,c.ends-h,eh(c),b==c.leader and ab or""})`]
   ],
   keys: (input: LookFlightInput) => [...input.flight],
   args: () => [],
@@ -2383,7 +2401,7 @@ export interface LowerInput {
 /** Lowers the permits of a holder, and grants the others to waiters. A copy changes nothing. */
 export const lower = Binding.script({
   name: "lower",
-  sha: "8a3649a1c521697ee2bcbf737cc7bf84a37469d5",
+  sha: "e11c4782d269bff7806d96c6f16ada2ef2a84d0f",
   parts: [
     $call,
     $stamp,
@@ -2396,26 +2414,26 @@ export const lower = Binding.script({
     $version1Holders,
     $readVersion1,
     $openLock,
-    ["lower", 11, `local a=cm(o,b)
-if a.isVersion1 then return cjson.encode({ap,"Lowered",{"Gone"},0})end
+    ["lower", 11, `local a=co(o,b)
+if a.isVersion1 then return cjson.encode({aq,"Lowered",{"Gone"},0})end
 
 e("HDEL",a.record,"")
 `],
     $readToken,
     $findToken,
-    ["lower", 15, `local g,d,ae,hr,j=cy(a,b)
+    ["lower", 15, `local g,d,ae,hr,j=cz(a,b)
 `],
     $texts,
     $parseAbout,
     $leaseEnd,
-    ["lower", 16, `if g=="h"and tonumber(hr)>n and fc(d,j)>h then
+    ["lower", 16, `if g=="h"and tonumber(hr)>n and fd(d,j)>h then
 if b~=a.holder then a.others=a.others-hr+n end
 `],
     $writeLock,
     $text,
     $outlive,
     $writeToken,
-    ["lower", 18, `bz(a,b,g,d,ae,n,j)
+    ["lower", 18, `ca(a,b,g,d,ae,n,j)
 end
 `],
     $isStill,
@@ -2438,15 +2456,15 @@ end
     $holdLock,
     $seeToFirst,
     $settleLock,
-    ["lower", 20, `de(a,{})
+    ["lower", 20, `dg(a,{})
 `],
     $publishTold,
-    ["lower", 21, `cv()
+    ["lower", 21, `cw()
 `],
     $countBefore,
     $firstEnd,
     $answerToken,
-    ["lower", 22, `return cjson.encode({ap,"Lowered",df(a,b),a.isUnsettled and 1 or 0})`]
+    ["lower", 22, `return cjson.encode({aq,"Lowered",dh(a,b),a.isUnsettled and 1 or 0})`]
   ],
   keys: (input: LowerInput) => [...input.keys],
   args: (input) => [input.token, Math.ceil(input.permits)],
@@ -2462,37 +2480,37 @@ export interface RaiseInput {
 /** R24: replaces the fence of a holder. Later grants get higher fences. A copy changes nothing. */
 export const raise = Binding.script({
   name: "raise",
-  sha: "433b4f74d284ca4d290401db71e108df921a7fd6",
+  sha: "8875415b5aa45bde55fb752d7d123315a8ef528e",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["raise", 6, `local o,b,l={record=KEYS[1],order=KEYS[2]},ARGV[1],ARGV[2]`],
+    ["raise", 6, `local o,b,k={record=KEYS[1],order=KEYS[2]},ARGV[1],ARGV[2]`],
     $nowMicros,
     $now,
     $version1Key,
     $version1Holders,
     $readVersion1,
     $openLock,
-    ["raise", 7, `local a=cm(o,b)
+    ["raise", 7, `local a=co(o,b)
 `],
     $readToken,
     $findToken,
-    ["raise", 8, `local g,d,m,n,j=cy(a,b)
+    ["raise", 8, `local g,d,m,n,j=cz(a,b)
 `],
     $texts,
     $parseAbout,
     $leaseEnd,
-    ["raise", 9, `if g=="h"and fc(d,j)>h then
+    ["raise", 9, `if g=="h"and fd(d,j)>h then
 `],
     $text,
-    ["raise", 10, `a.last=w(math.max(a.last,l))
+    ["raise", 10, `a.last=w(math.max(a.last,k))
 `],
     $writeLock,
     $outlive,
     $writeToken,
-    ["raise", 11, `bz(a,b,g,d,l,n,j)
+    ["raise", 11, `ca(a,b,g,d,k,n,j)
 end
 `],
     $isStill,
@@ -2501,7 +2519,7 @@ end
     $countBefore,
     $firstEnd,
     $answerToken,
-    ["raise", 13, `return cjson.encode({ap,unpack(df(a,b))})`]
+    ["raise", 13, `return cjson.encode({aq,unpack(dh(a,b))})`]
   ],
   keys: (input: RaiseInput) => [...input.keys],
   args: (input) => [input.token, Math.ceil(input.fence)],
@@ -2517,28 +2535,28 @@ export interface RefreshInput {
 /** Renewal, heartbeat and poke: renews leases, keeps waiters alive, and settles each lock once. Never creates anything (R2). */
 export const refresh = Binding.script({
   name: "refresh",
-  sha: "7e4bddf6cecc1c513375ec4fd8a92df785308a1f",
+  sha: "918d1ce4fb9657cc8ed462faebabd029a634b2d6",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["refresh", 38, `local af=ARGV[1] == "1"
-local p={}
-for f=1,#KEYS/2 do p[f]={record=KEYS[f*2-1],order=KEYS[f*2]} end
+    ["refresh", 38, `local ag=ARGV[1] == "1"
+local q={}
+for f=1,#KEYS/2 do q[f]={record=KEYS[f*2-1],order=KEYS[f*2]} end
 local ac={}
-for f,u in ipairs(cjson.decode(ARGV[2])) do ac[f]={lock=u[1],token=u[2],ttlMillis=u[3],livenessMillis=u[4]} end`],
+for f,v in ipairs(cjson.decode(ARGV[2])) do ac[f]={lock=v[1],token=v[2],ttlMillis=v[3],livenessMillis=v[4]} end`],
     $nowMicros,
     $now,
     $parsed,
     $texts,
-    ["refresh", 39, `if#ac>1 and#ac==#p then
+    ["refresh", 39, `if#ac>1 and#ac==#q then
 `],
     $heldAlone,
     $text,
     $renewAlone,
-    ["refresh", 40, `local hv=jv(p,ac)
-if hv then return cjson.encode({ap,hv})end
+    ["refresh", 40, `local hv=jv(q,ac)
+if hv then return cjson.encode({aq,hv})end
 end
 `],
     $wordsOf,
@@ -2548,7 +2566,7 @@ end
     $readVersion1,
     $openLock,
     $openAll,
-    ["refresh", 43, `local cg,z,cd=gt(p,ac),{},{}
+    ["refresh", 43, `local ch,aa,ce=gt(q,ac),{},{}
 `],
     $stepOn,
     $readToken,
@@ -2561,9 +2579,9 @@ end
     $parseAbout,
     $renewToken,
     $refreshToken,
-    ["refresh", 44, `for f,u in ipairs(ac)do
-cd[u.token]=true
-z[f]=fd(cg,u,ju,u,af)
+    ["refresh", 44, `for f,v in ipairs(ac)do
+ce[v.token]=true
+aa[f]=fe(ch,v,ju,v,ag)
 end
 `],
     $told,
@@ -2585,15 +2603,15 @@ end
     $settleLock,
     $publishTold,
     $settleAll,
-    ["refresh", 48, `local bq=iu(cg)and gu(cg,ac,z,cd)or{}
+    ["refresh", 48, `local br=iu(ch)and gu(ch,ac,aa,ce)or{}
 `],
     $leaseEnd,
     $countBefore,
     $firstEnd,
     $answerToken,
-    ["refresh", 49, `for f,u in ipairs(ac)do z[f]=z[f]or fd(cg,u,df,u.token)end
-for f,dt in ipairs(bq)do z[#ac+f]=dt end
-return cjson.encode({ap,z})`]
+    ["refresh", 49, `for f,v in ipairs(ac)do aa[f]=aa[f]or fe(ch,v,dh,v.token)end
+for f,dv in ipairs(br)do aa[#ac+f]=dv end
+return cjson.encode({aq,aa})`]
   ],
   keys: (input: RefreshInput) => {
     const keys: Array<string> = []
@@ -2613,7 +2631,7 @@ export interface RefreshFlightsInput {
 /** Renews leaders and keeps followers alive. If a flight has no leader, one of its followers becomes the leader. */
 export const refreshFlights = Binding.script({
   name: "refreshFlights",
-  sha: "d9620a79b4d2a29bf2b5777b1114b935c9436b14",
+  sha: "49d723588fca82ff1109c77f5128432537b15bc2",
   parts: [
     $call,
     $stamp,
@@ -2621,8 +2639,8 @@ export const refreshFlights = Binding.script({
     $nowDigits,
     ["refreshFlights", 29, `local ab=ARGV[1]
 local ac={}
-for f,u in ipairs(cjson.decode(ARGV[2])) do ac[f]={flight={state=KEYS[f*4-3],followers=KEYS[f*4-2],marks=KEYS[f*4-1],outcomes=KEYS[f*4]},token=u[1],ttlMillis=u[2]} end`],
-    ["refreshFlights", 30, `local bn={}
+for f,v in ipairs(cjson.decode(ARGV[2])) do ac[f]={flight={state=KEYS[f*4-3],followers=KEYS[f*4-2],marks=KEYS[f*4-1],outcomes=KEYS[f*4]},token=v[1],ttlMillis=v[2]} end`],
+    ["refreshFlights", 30, `local bp={}
 `],
     $nowMicros,
     $now,
@@ -2648,8 +2666,8 @@ for f,u in ipairs(cjson.decode(ARGV[2])) do ac[f]={flight={state=KEYS[f*4-3],fol
     $readOutcome,
     $renewPart,
     $refreshPart,
-    ["refreshFlights", 31, `for f,u in ipairs(ac)do bn[f]=ea(jw,u,ab)end
-return{ap,bn}`]
+    ["refreshFlights", 31, `for f,v in ipairs(ac)do bp[f]=ec(jw,v,ab)end
+return{aq,bp}`]
   ],
   keys: (input: RefreshFlightsInput) => {
     const keys: Array<string> = []
@@ -2668,22 +2686,22 @@ export interface RefuseInput {
 /** Ends the flight without an outcome, after Redis has refused to store one. Redis may still accept deletes, so the script only deletes, and reads no other keys (R38). */
 export const refuse = Binding.script({
   name: "refuse",
-  sha: "9e8dd80ba0a863bf7077d4fa7ed1d65a550ddeec",
+  sha: "149822b2f41f0b99f091344bf0cd767e479aadcd",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
     ["refuse", 5, `local c,b={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1]`],
-    ["refuse", 6, `local dj=e("HGET",c.state,"#leader")
-if not dj then`],
+    ["refuse", 6, `local dl=e("HGET",c.state,"#leader")
+if not dl then`],
     $partOf,
     $refuseForeign,
-    ["refuse", 7, `fo(c)end
-if dj~=b then return cjson.encode({ap})end
+    ["refuse", 7, `fp(c)end
+if dl~=b then return cjson.encode({aq})end
 e("HDEL",c.state,"#leader","#ends","#ttl","#about",b)
 
-local az=e("ZRANGE",c.followers,0,-1,"WITHSCORES")
+local ba=e("ZRANGE",c.followers,0,-1,"WITHSCORES")
 `],
     $nowMicros,
     $now,
@@ -2691,16 +2709,16 @@ local az=e("ZRANGE",c.followers,0,-1,"WITHSCORES")
     $partOf,
     $readPart,
     $tellPart,
-    ["refuse", 12, `for v=1,#az,2 do
-local g,m,k=dm(c,az[v])
-if g and tonumber(az[v+1])>h then fh(k,"refused",az[v])end
-e("HDEL",c.state,az[v])
+    ["refuse", 12, `for p=1,#ba,2 do
+local g,m,l=dp(c,ba[p])
+if g and tonumber(ba[p+1])>h then fi(l,"refused",ba[p])end
+e("HDEL",c.state,ba[p])
 end
 e("DEL",c.followers)
 `],
     $publish,
-    ["refuse", 18, `fm()`],
-    ["refuse", 18, `return cjson.encode({ap})`]
+    ["refuse", 18, `fn()`],
+    ["refuse", 18, `return cjson.encode({aq})`]
   ],
   keys: (input: RefuseInput) => [...input.flight],
   args: (input) => [input.token],
@@ -2713,49 +2731,62 @@ export interface RevokeInput {
   readonly asks: boolean
   /** the lowest fence */
   readonly from: number
+  /** empty, or `next` of the previous call */
+  readonly after: string
 }
 
 /** Revokes the leases whose fences are in the given range, and notifies their holders; or only requests their release. It never affects a later grant, so a copy of the command is harmless (R17). */
 export const revoke = Binding.script({
   name: "revoke",
-  sha: "fcf0ba0ed73978b84f7e74b9d80de887f7c55f95",
+  sha: "59cf665ea763d1d09966735155dfc050afe0c7dd",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["revoke", 21, `local o,l,gc,am={record=KEYS[1],order=KEYS[2]},ARGV[1]+0,ARGV[2] == "1",ARGV[3]+0`],
+    ["revoke", 44, `local o,k,gc,ai,as={record=KEYS[1],order=KEYS[2]},ARGV[1]+0,ARGV[2] == "1",ARGV[3]+0,ARGV[4]`],
     $nowMicros,
     $now,
     $version1Key,
     $version1Holders,
     $readVersion1,
     $openLock,
-    ["revoke", 22, `local a,du=cm(o,""),0
+    ["revoke", 45, `local a,dd=co(o,""),0
 if a.isVersion1 and a.others~="0"then
 error("WRONGTYPE an earlier version of effect-dlock holds this lock. Only its own processes can release it",0)
 end
+local af,al
 `],
     $texts,
-    $told,
+    ["revoke", 50, `if ai==k and ai>0 then
+`],
+    $text,
+    $searchHolders,
+    ["revoke", 51, `af,al=jy(a,w(k),as)
+else
+`],
     $text,
     $allHolders,
+    ["revoke", 53, `af,al=jx(a),""
+end
+`],
+    $told,
     $readToken,
     $parseAbout,
     $writeLock,
     $forgetToken,
     $tellToken,
-    ["revoke", 26, `for m,b in ipairs(jx(a))do
-local g,m,ae,n,j=cx(a,b)
-if g and tonumber(ae)>=am and tonumber(ae)<=l then
-local m,m,k=cb(j)
-if not gc or k=="-"then cf(a,b,g,n)end
-if k~="-"then ek(k,gc and"asked"or"revoked",b,ae)end
-du=du+1
-elseif not g and not gc and am==0 then
+    ["revoke", 55, `for m,b in ipairs(af)do
+local g,m,ae,n,j=cy(a,b)
+if g and tonumber(ae)>=ai and tonumber(ae)<=k then
+local m,m,l=cc(j)
+if not gc or l=="-"then cg(a,b,g,n)end
+if l~="-"then em(l,gc and"asked"or"revoked",b,ae)end
+dd=dd+1
+elseif not g and not gc and ai==0 then
 
-cf(a,b)
-du=du+1
+cg(a,b)
+dd=dd+1
 end
 end
 `],
@@ -2764,6 +2795,7 @@ end
     $shutUntil,
     $leaver,
     $reached,
+    $text,
     $outlive,
     $sweepOrder,
     $freePermits,
@@ -2774,14 +2806,14 @@ end
     $holdLock,
     $seeToFirst,
     $settleLock,
-    ["revoke", 39, `de(a,{})
+    ["revoke", 68, `dg(a,{})
 `],
     $publishTold,
-    ["revoke", 40, `cv()
-return cjson.encode({ap,"Revoked",du,a.isUnsettled and 1 or 0})`]
+    ["revoke", 69, `cw()
+return cjson.encode({aq,"Revoked",dd,a.isUnsettled and 1 or 0,dd==0 and al or""})`]
   ],
   keys: (input: RevokeInput) => [...input.keys],
-  args: (input) => [Math.ceil(input.fence), input.asks ? 1 : 0, Math.ceil(input.from)],
+  args: (input) => [Math.ceil(input.fence), input.asks ? 1 : 0, Math.ceil(input.from), input.after],
   read: readRevoked
 })
 
@@ -2791,17 +2823,17 @@ export interface RunInput {
 
 export const run = Binding.script({
   name: "run",
-  sha: "d0b9ae2c04ac829db31e15755d5e407bf25bd1c6",
+  sha: "8fc27be7c418c46803c04fec03a2b2638b7e4a95",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["run", 29, `local k=ARGV[1]`],
-    ["run", 31, `local dv=false
+    ["run", 29, `local l=ARGV[1]`],
+    ["run", 31, `local dx=false
 if#KEYS>2*ARGV[5]+1 then`],
     $isRedisFull,
-    ["run", 32, `dv=hw(KEYS[2])end
+    ["run", 32, `dx=hw(KEYS[2])end
 
 
 local gd
@@ -2816,7 +2848,7 @@ local gd
     $texts,
     $leaver,
     $told,
-    ["run", 36, `local function jy()
+    ["run", 36, `local function jz()
 `],
     $heldAlone,
     $leaveAlone,
@@ -2867,90 +2899,90 @@ local gd
     $acquireAgain,
     $setLimit,
     $acquire,
-    ["run", 37, `return function(r,ba,b,dw,bw)
-local p,ac={firstKey=r},{}
-local bf
-for f=1,ba do p[f]={record=KEYS[r+2*f-2],order=KEYS[r+2*f-1]}end
-if dw then
-for f=1,#p do ac[f]={lock=f-1,token=b,time=tonumber(ARGV[bw])}end
-bf={pcall(ki,p,k,ac)}
-elseif dv then
+    ["run", 37, `return function(s,bb,b,dy,bx)
+local q,ac={firstKey=s},{}
+local bg
+for f=1,bb do q[f]={record=KEYS[s+2*f-2],order=KEYS[s+2*f-1]}end
+if dy then
+for f=1,#q do ac[f]={lock=f-1,token=b,time=tonumber(ARGV[bx])}end
+bg={pcall(kj,q,l,ac)}
+elseif dx then
 return 0
 else
-local q,dp,jz,dg,af,ab,l,n,s=
-unpack(ARGV,bw,bw+8)
-for f=1,#p do ac[f]={keys=p[f],permits=n,limit=s}end
-bf={pcall(kj,ac,b,tonumber(q),tonumber(dp),tonumber(jz),dg=="1",
-af,k,ab,l)}
+local r,dr,ka,di,ag,ab,k,n,t=
+unpack(ARGV,bx,bx+8)
+for f=1,#q do ac[f]={keys=q[f],permits=n,limit=t}end
+bg={pcall(kk,ac,b,tonumber(r),tonumber(dr),tonumber(ka),di=="1",
+ag,l,ab,k)}
 end
-ao,db={},""
-if not bf[1]then return ds(bf[2])end
-bf[1]=ap
-return bf
+ap,dc={},""
+if not bg[1]then return du(bg[2])end
+bg[1]=aq
+return bg
 end
 end
 
-local bv,bu,v,r=nil,0,2,1
+local bw,bv,p,s=nil,0,2,1
 `],
     $wordsOf,
-    ["run", 61, `while v<#ARGV do
-local dw,ak,ba,bw=ARGV[v]=="leave",ARGV[v+2],ARGV[v+3]+0,v+4
-local dx,l,av,dd,d,s,y=#ak/ARGV[v+1],cu,cs
-v=v+(dw and 5 or 13)
-if not dw then
-local q,dp,m,m,af,ab,dc,n=unpack(ARGV,bw,bw+7)
-s=ARGV[bw+8]
-if dc~="0"then l,av=dc,dc+0 end
+    ["run", 61, `while p<#ARGV do
+local dy,af,bb,bx=ARGV[p]=="leave",ARGV[p+2],ARGV[p+3]+0,p+4
+local dz,k,aw,df,d,t,z=#af/ARGV[p+1],cv,ct
+p=p+(dy and 5 or 13)
+if not dy then
+local r,dr,m,m,ag,ab,de,n=unpack(ARGV,bx,bx+7)
+t=ARGV[bx+8]
+if de~="0"then k,aw=de,de+0 end
 
-local ka=bl<=av/1000 and(n==s or s-n>0)
-if ka and q-h>0 and bl<=h and not dv then
-d=h+dp
-if#af>1 then d=d+string.sub(af,3)end
+local kb=bn<=aw/1000 and(n==t or t-n>0)
+if kb and r-h>0 and bn<=h and not dx then
+d=h+dr
+if#ag>1 then d=d+string.sub(ag,3)end
 `],
     $text,
-    ["run", 74, `y=w(d).." "..l.." "..n.." "..s.." "..af.." "..k
+    ["run", 74, `z=w(d).." "..k.." "..n.." "..t.." "..ag.." "..l
 .." "..ab
-if ba>1 then`],
+if bb>1 then`],
     $readFree,
     $holdNew,
     $holdSeveral,
-    ["run", 76, `dd=jc else`],
+    ["run", 76, `df=jc else`],
     $readFree,
     $holdNew,
     $holdOne,
-    ["run", 76, `dd=ja end
+    ["run", 76, `df=ja end
 end
-elseif ARGV[bw]=="0"then
-if ba>1 then`],
+elseif ARGV[bx]=="0"then
+if bb>1 then`],
     $heldAlone,
     $leaveSeveral,
-    ["run", 79, `dd=hj else`],
+    ["run", 79, `df=hj else`],
     $heldAlone,
     $leaveAlone,
     $leaveOne,
-    ["run", 79, `dd=jb end
+    ["run", 79, `df=jb end
 end
-for am=1,#ak,dx do
-local b,x=string.sub(ak,am,am+dx-1),nil
-if dd then
-local dy,bf,z=pcall(dd,r,ba,b,d,s,y,l,av)
-x=not dy and ds(bf)or bf and 1 or z and{ap,z}
+for ai=1,#af,dz do
+local b,y=string.sub(af,ai,ai+dz-1),nil
+if df then
+local ea,bg,aa=pcall(df,s,bb,b,d,t,z,k,aw)
+y=not ea and du(bg)or bg and 1 or aa and{aq,aa}
 end
-if not x then
-gd=gd or jy()
-x=gd(r,ba,b,dw,bw)
+if not y then
+gd=gd or jz()
+y=gd(s,bb,b,dy,bx)
 end
-bu,r=bu+1,r+2*ba
-if x~=1 then
-bv=bv or{}
-bv[bu]=x
+bv,s=bv+1,s+2*bb
+if y~=1 then
+bw=bw or{}
+bw[bv]=y
 end
 end
 end
-if not bv then return cs end
-local bn={}
-for f=1,bu do bn[f]=bv[f]or 1 end
-return cjson.encode({ap,cu,bn})`]
+if not bw then return ct end
+local bp={}
+for f=1,bv do bp[f]=bw[f]or 1 end
+return cjson.encode({aq,cv,bp})`]
   ],
   keys: () => [],
   args: (input: RunInput) => [input.inbox],
@@ -2965,22 +2997,22 @@ export interface RunFlightsInput {
 /** Carries out several requests of one process for flights in order, as run.lua does it for locks.  The arguments are the inbox and the metadata of the process, and then groups of requests with the same terms. The keys are those of all flights, in the same order.  - `join count tokens notAfter ttlMillis gaveUp keepMillis` - `finish count tokens notAfter retentionMillis keepMillis payload`  The reply is the time in milliseconds, and the answers. It is JSON, unless an answer has a payload. The answer to a request is one of these:  - 1: the token leads a flight that has no followers, or the flight has ended with this outcome. - 0: the process must send the request again, in a call of its own. - The reply of the request's own script, or the text of an error. */
 export const runFlights = Binding.script({
   name: "runFlights",
-  sha: "23cbb396b337b9c950187497a4989210dc10158b",
+  sha: "4549ca75fa0a7cd70e680a9b36e6a2178932434a",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["runFlights", 18, `local k,ab=ARGV[1],ARGV[2]`],
+    ["runFlights", 18, `local l,ab=ARGV[1],ARGV[2]`],
     $isRedisFull,
-    ["runFlights", 19, `local dv,bn,ge,v,r=hw(KEYS[2]),{},false,3,1
-local function hx(dy,g,em,hy)
-if not dy then`],
+    ["runFlights", 19, `local dx,bp,ge,p,s=hw(KEYS[2]),{},false,3,1
+local function hx(ea,g,cj,hy)
+if not ea then`],
     $wordsOf,
-    ["runFlights", 21, `return ds(g)end
+    ["runFlights", 21, `return du(g)end
 if g=="Accepted"or g=="Leads"and hy==0 then return 1 end
 ge=ge or g=="Outcome"or g=="Kept"
-return{ap,g,em,hy}
+return{aq,g,cj,hy}
 end
 
 local c={}
@@ -3015,25 +3047,25 @@ local c={}
     $renewPart,
     $readKept,
     $join,
-    ["runFlights", 28, `while v<#ARGV do
-local hz,ak,q,en,ia,ib=ARGV[v]=="join",unpack(ARGV,v+2,v+6)
-local dx,at=#ak/ARGV[v+1],tonumber(hz and ib or ia)
-en=tonumber(en)
-for am=1,#ak,dx do
-c.state,c.followers,c.marks,c.outcomes=unpack(KEYS,r,r+3)
-local b,x=string.sub(ak,am,am+dx-1),0
+    ["runFlights", 28, `while p<#ARGV do
+local hz,af,r,eo,ia,ib=ARGV[p]=="join",unpack(ARGV,p+2,p+6)
+local dz,au=#af/ARGV[p+1],tonumber(hz and ib or ia)
+eo=tonumber(eo)
+for ai=1,#af,dz do
+c.state,c.followers,c.marks,c.outcomes=unpack(KEYS,s,s+3)
+local b,y=string.sub(af,ai,ai+dz-1),0
 if not hz then
-x=hx(pcall(kk,c,b,tonumber(q),en,at,ib))
-cz={}
-elseif not dv then
-x=hx(pcall(kl,c,b,en,q,k,ia,at,ab))
+y=hx(pcall(kl,c,b,tonumber(r),eo,au,ib))
+da={}
+elseif not dx then
+y=hx(pcall(km,c,b,eo,r,l,ia,au,ab))
 end
-bn[#bn+1]=x
-r=r+4
+bp[#bp+1]=y
+s=s+4
 end
-v=v+7
+p=p+7
 end
-return ge and{ap,bn}or cjson.encode({ap,bn})`]
+return ge and{aq,bp}or cjson.encode({aq,bp})`]
   ],
   keys: () => [],
   args: (input: RunFlightsInput) => [input.inbox, input.metadata],
@@ -3056,23 +3088,23 @@ export interface TakeOverInput {
 /** Gives a reserved lock to another token, with the same permits and a new fence, before all waiters (R50). A known token is answered like a renewal. */
 export const takeOver = Binding.script({
   name: "takeOver",
-  sha: "48a785bb35247404ccc2a5a42e802f63d2f274b5",
+  sha: "c4611cade74170b4f3375bf59d66ca42aa827158",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["takeOver", 12, `local o,br,b,q,ad,af,k,ab={record=KEYS[1],order=KEYS[2]},ARGV[1],ARGV[2],ARGV[3]+0,ARGV[4]+0,ARGV[5],ARGV[6],ARGV[7]`],
+    ["takeOver", 12, `local o,bs,b,r,ad,ag,l,ab={record=KEYS[1],order=KEYS[2]},ARGV[1],ARGV[2],ARGV[3]+0,ARGV[4]+0,ARGV[5],ARGV[6],ARGV[7]`],
     $nowMicros,
     $now,
-    ["takeOver", 13, `if h>=q then return cjson.encode({ap,"Late"})end
+    ["takeOver", 13, `if h>=r then return cjson.encode({aq,"Late"})end
 `],
     $version1Key,
     $version1Holders,
     $readVersion1,
     $openLock,
-    ["takeOver", 14, `local a=cm(o,b)
-if a.isVersion1 then return cjson.encode({ap,"Refused",{ {"Blocker",0,-1,0,""} }})end
+    ["takeOver", 14, `local a=co(o,b)
+if a.isVersion1 then return cjson.encode({aq,"Refused",{ {"Blocker",0,-1,0,""} }})end
 `],
     $texts,
     $isStill,
@@ -3089,41 +3121,41 @@ if a.isVersion1 then return cjson.encode({ap,"Refused",{ {"Blocker",0,-1,0,""} }
     $writeToken,
     $parseAbout,
     $renewToken,
-    ["takeOver", 17, `eq(a,b,ad,0,false)
+    ["takeOver", 17, `er(a,b,ad,0,false)
 `],
     $leaseEnd,
     $countBefore,
     $firstEnd,
     $answerToken,
-    ["takeOver", 18, `local x=df(a,b)
-if x[1]~="Held"then return cjson.encode({ap,"Gone"})end
-return cjson.encode({ap,"Granted",x[2],{x[3]}})
+    ["takeOver", 18, `local y=dh(a,b)
+if y[1]~="Held"then return cjson.encode({aq,"Gone"})end
+return cjson.encode({aq,"Granted",y[2],{y[3]}})
 end
 `],
     $readToken,
     $findToken,
-    ["takeOver", 22, `local g,d,m,n,j=cy(a,br)
+    ["takeOver", 22, `local g,d,m,n,j=cz(a,bs)
 `],
     $parseAbout,
-    ["takeOver", 23, `local s,m,kg=cb(j or"0 0 - ")
-local kh=g=="h"and kg=="-"and d>h
-if not kh or bl>h then return cjson.encode({ap,"Refused",{ {"Blocker",0,-1,0,""} }})end
+    ["takeOver", 23, `local t,m,kh=cc(j or"0 0 - ")
+local ki=g=="h"and kh=="-"and d>h
+if not ki or bn>h then return cjson.encode({aq,"Refused",{ {"Blocker",0,-1,0,""} }})end
 
 `],
     $writeLock,
     $text,
     $outlive,
     $placeToken,
-    ["takeOver", 27, `by(a,br,6000000000000000+q,q)
-if br==a.holder then a.held=0 else a.others=a.others-n end
-bm(a,br,"x "..w(q).." 0 0 0 0 - ")
+    ["takeOver", 27, `bz(a,bs,6000000000000000+r,r)
+if bs==a.holder then a.held=0 else a.others=a.others-n end
+bo(a,bs,"x "..w(r).." 0 0 0 0 - ")
 d=h+ad
-if#af>1 then d=d+string.sub(af,3)end
+if#ag>1 then d=d+string.sub(ag,3)end
 `],
     $writeToken,
     $holdLock,
-    ["takeOver", 32, `ey(a,b,d,n,s.." "..af.." "..k.." "..ab)
-return cjson.encode({ap,"Granted",ad,{a.last}})`]
+    ["takeOver", 32, `ez(a,b,d,n,t.." "..ag.." "..l.." "..ab)
+return cjson.encode({aq,"Granted",ad,{a.last}})`]
   ],
   keys: (input: TakeOverInput) => [...input.keys],
   args: (input) => [input.kept, input.token, Math.ceil(input.notAfter), Math.ceil(input.ttlMillis), input.subscribed, input.inbox, input.metadata],

@@ -1,6 +1,10 @@
 ---@class Revoked
 ---@field holders integer the number of holders in the range
 ---@field isUnsettled integer 1 if the lock must be settled again (R22)
+---@field next string where the search for a single fence continues; empty if it is over
+
+-- How many holders one call searches for a fence, because Redis serves no other client meanwhile (R22).
+MAX_SEARCHED = 256
 
 -- Returns all holders, ordered by the end of their entries.
 function allHolders(lock)
@@ -11,19 +15,44 @@ function allHolders(lock)
   return tokens
 end
 
+-- Searches a part of the holders for a fence, because the record has no index of fences. Returns the tokens that may
+-- have it, and the score after which the search continues. A part includes all holders with its last score, and a
+-- renewal only raises a score, so the search misses no holder that keeps its lease.
+function searchHolders(lock, fence, after)
+  if lock.held > 0 and lock.fence == fence then return { lock.holder }, "" end
+  local from, found, field = "(" .. (after == "" and text(LEASES + now) or after), {}, " " .. fence .. " "
+  local last = call("ZRANGEBYSCORE", lock.order, from, ASIDE, "WITHSCORES", "LIMIT", MAX_SEARCHED - 1, 1)[2]
+  local tokens = call("ZRANGEBYSCORE", lock.order, from, last or ASIDE)
+  for first = 1, #tokens, MAX_SEARCHED do
+    local entries = call("HMGET", lock.record, unpack(tokens, first, math.min(#tokens, first + MAX_SEARCHED - 1)))
+    for at = 1, #entries do
+      -- R46: the entry may have been evicted.
+      if entries[at] and string.find(entries[at], field, 1, true) then found[#found + 1] = tokens[first + at - 1] end
+    end
+  end
+  return found, last or ""
+end
+
 --- Revokes the leases whose fences are in the given range, and notifies their holders; or only requests their release.
 --- It never affects a later grant, so a copy of the command is harmless (R17).
 ---@param keys LockKeys
 ---@param fence integer
 ---@param asks boolean
 ---@param from integer the lowest fence
+---@param after string empty, or `next` of the previous call
 ---@return Revoked
-return function(keys, fence, asks, from)
+return function(keys, fence, asks, from, after)
   local lock, revoked = openLock(keys, ""), 0
   if lock.isVersion1 and lock.others ~= "0" then
     error("WRONGTYPE an earlier version of effect-dlock holds this lock. Only its own processes can release it", 0)
   end
-  for _, token in ipairs(allHolders(lock)) do
+  local tokens, next
+  if from == fence and from > 0 then
+    tokens, next = searchHolders(lock, text(fence), after)
+  else
+    tokens, next = allHolders(lock), ""
+  end
+  for _, token in ipairs(tokens) do
     local kind, _, number, permits, about = readToken(lock, token)
     if kind and tonumber(number) >= from and tonumber(number) <= fence then
       local _, _, inbox = parseAbout(about)
@@ -38,5 +67,5 @@ return function(keys, fence, asks, from)
   end
   settleLock(lock, {})
   publishTold()
-  return "Revoked", revoked, lock.isUnsettled and 1 or 0
+  return "Revoked", revoked, lock.isUnsettled and 1 or 0, revoked == 0 and next or ""
 end
