@@ -2,6 +2,7 @@
 import * as Effect from "effect/Effect"
 import type { ChildProcess } from "node:child_process"
 import { constants } from "node:os"
+import { defined } from "../src/internal/assert.js"
 import type { CommandError } from "./failure.js"
 import { notStarted } from "./failure.js"
 
@@ -23,7 +24,11 @@ export const started = <Child extends ChildProcess>(spawn: () => Child): Effect.
 export const exitCode = (child: ChildProcess): Effect.Effect<number> =>
   Effect.callback((resume) => {
     const end = (code: number | null, signal: NodeJS.Signals | null) =>
-      resume(Effect.succeed(code ?? 128 + (signal === null ? 0 : constants.signals[signal])))
+      resume(
+        Effect.succeed(
+          code ?? 128 + constants.signals[defined(signal ?? undefined, "a process ends with a code or a signal")]
+        )
+      )
     if (child.exitCode !== null || child.signalCode !== null) return end(child.exitCode, child.signalCode)
     child.once("exit", end)
     return Effect.sync(() => void child.off("exit", end))

@@ -2,6 +2,7 @@
 import * as Effect from "effect/Effect"
 import { spawn } from "node:child_process"
 import type { Writable } from "node:stream"
+import { defined } from "../src/internal/assert.js"
 import { exitCode, started } from "./child.js"
 import type { CommandError } from "./failure.js"
 import { bytesOfArguments, bytesOfVariables, inheritedDescriptors } from "./inheritance.js"
@@ -84,7 +85,7 @@ export const startGated = (
       // A command that was ended while it waited reads nothing.
       pipe.on("error", () => {})
       return {
-        group: groupOf(child.pid ?? 0),
+        group: groupOf(defined(child.pid, "a process that has started has an id")),
         open: Effect.sync(() => void pipe.end(becomeCommand(command), "latin1")),
         exitCode: exitCode(child)
       }

@@ -11,11 +11,14 @@ import * as Stdio from "effect/Stdio"
 import { hostname } from "node:os"
 import * as Dlock from "../src/Dlock.js"
 import type { LockLostError } from "../src/DlockError.js"
+import { defined } from "../src/internal/assert.js"
 import type * as Lock from "../src/Lock.js"
+import type { Kind } from "../src/Operations.js"
 import type * as Singleton from "../src/Singleton.js"
 import { lockLost, notStarted } from "./failure.js"
 import { durationFlag } from "./flags.js"
 import { runGuarded } from "./guardedCommand.js"
+import { warnOfOtherKinds } from "./otherKinds.js"
 import { connected, dlock } from "./settings.js"
 import { startWatchdog } from "./watchdogProcess.js"
 
@@ -43,13 +46,16 @@ const input = {
     Flag.withDefault(Duration.zero)
   ),
   permits: Flag.Int("permits").pipe(
-    Flag.withDescription("Run up to this many commands at once"),
+    Flag.withDescription("Run up to this many commands at once. Excludes only commands that also use --permits"),
     Flag.filter((permits) => permits >= 1, () => "at least 1 permit"),
     Flag.optional
   ),
-  read: Flag.Boolean("read").pipe(Flag.withDescription("Share the key with other readers"), Flag.withDefault(false)),
+  read: Flag.Boolean("read").pipe(
+    Flag.withDescription("Share the key with other readers. Excludes only commands that use --write"),
+    Flag.withDefault(false)
+  ),
   write: Flag.Boolean("write").pipe(
-    Flag.withDescription("Exclude all other readers and writers of the key"),
+    Flag.withDescription("Exclude all other commands that use --read or --write, and only those"),
     Flag.withDefault(false)
   )
 }
@@ -59,8 +65,8 @@ type Input = Command.Command.Config.Infer<typeof input>
 /**
  * Like `Dlock.singleton`, but a lost lock ends the command, as with `Dlock.withLock`. A singleton would run it again.
  */
-const withHold = <A, E>(
-  body: (lock: Lock.Lock) => Effect.Effect<A, E>,
+const withHold = <A, E, R>(
+  body: (lock: Lock.Lock) => Effect.Effect<A, E, R>,
   key: string,
   options: Singleton.Options
 ) =>
@@ -79,12 +85,13 @@ const ttlOf = ({ ttl }: Input) =>
       return Duration.isZero(graceAfterRestart) ? usual : Duration.min(usual, graceAfterRestart)
     }))
 
-/** Runs the body under the kind of lock that the flags choose. */
+/** Runs the command under the kind of lock that the flags choose. */
 const underLock = <A, E>(
   { hold, key, permits, read, wait, write }: Input,
   ttl: Duration.Duration,
-  body: (lock: Lock.Lock) => Effect.Effect<A, E>
+  command: (lock: Lock.Lock) => Effect.Effect<A, E>
 ) => {
+  const as = (kind: Kind) => (lock: Lock.Lock) => Effect.andThen(warnOfOtherKinds(key, kind), () => command(lock))
   const options = {
     ttl,
     wait: Option.getOrUndefined(wait),
@@ -92,12 +99,14 @@ const underLock = <A, E>(
   }
   if (Option.isSome(permits)) {
     const semaphore = Dlock.semaphore(key, { ...options, permits: permits.value })
-    return Effect.flatMap(semaphore, ({ withPermits }) => withPermits(1)(body))
+    return Effect.flatMap(semaphore, ({ withPermits }) => withPermits(1)(as("semaphore")))
   }
   if (read || write) {
     const lock = Dlock.readWriteLock(key, options)
+    const body = as("readWriteLock")
     return Effect.flatMap(lock, ({ withRead, withWrite }) => read ? withRead(body) : withWrite(body))
   }
+  const body = as("lock")
   return Duration.isZero(hold) ? Dlock.withLock(body, key, options) : withHold(body, key, { ...options, hold })
 }
 
@@ -139,7 +148,7 @@ const runWith = (input: Input, ttl: Duration.Duration) =>
       hasStarted = true
     }
     const { key } = input
-    const command = commandIn(yield* (yield* Stdio.Stdio).args, input) ?? input.command
+    const command = defined(commandIn(yield* (yield* Stdio.Stdio).args, input), "the arguments were validated")
     process.exitCode = yield* underLock(input, ttl, runGuarded({ command, ttl, watchdog, onStart })).pipe(
       Effect.catchTag("LockLostError", ({ reason }) =>
         hasStarted ? lockLost(key, reason) : notStarted("its lock was lost"))
@@ -151,7 +160,9 @@ export const run = Command.make("run", input, (input) => Effect.flatMap(ttlOf(in
     Command.validate(mistakeIn),
     Command.withDescription(
       "Run a command while holding a lock. It gets the variables DLOCK_KEY and DLOCK_FENCING_TOKEN, and is stopped " +
-        "before its lease can expire. Exits with the exit code of the command, or with 75 if the lock was not available."
+        "before its lease can expire. Exits with the exit code of the command, or with 75 if the lock was not available. " +
+        "A plain lock, a semaphore (--permits) and a read-write lock (--read, --write) do not exclude each other, even " +
+        "with the same key."
     ),
     Command.withShortDescription("Run a command while holding a lock"),
     Command.withExamples([

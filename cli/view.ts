@@ -58,9 +58,9 @@ export const rowOf = (inspection: Inspection): Row => {
   }
 }
 
-const columns = (...[kind, holders, waiting, since, left, key, by]: ReadonlyArray<string>): string =>
-  `${kind?.padEnd(13)}  ${holders?.padStart(7)}  ${waiting?.padStart(7)}  ${since?.padStart(11)}  ${
-    left?.padStart(11)
+const columns = (kind: string, holders: string, waiting: string, since: string, left: string, key: string, by = "") =>
+  `${kind.padEnd(13)}  ${holders.padStart(7)}  ${waiting.padStart(7)}  ${since.padStart(11)}  ${
+    left.padStart(11)
   }  ${key}${by ? `  (${by})` : ""}`
 
 export const header = columns("KIND", "HOLDERS", "WAITING", "SINCE", "LEFT", "KEY")

@@ -63,6 +63,9 @@ export interface ReadWriteLock {
  * Creates a handle on the read-write lock with that key. Sends no command: only acquiring the lock does. The options
  * apply to every acquisition.
  *
+ * A read-write lock does not exclude a lock or a semaphore with the same key. To keep readers out, use its `write`, not
+ * `Dlock.lock`.
+ *
  * @example
  * ```ts
  * import { Effect } from "effect"

@@ -87,6 +87,8 @@ export interface Options extends Lock.Options {
  * Creates a handle on the semaphore with that key. Sends no command: only taking permits does. `wait`, `ttl`,
  * `maxHold`, `renew` and `metadata` apply to every take.
  *
+ * A semaphore does not exclude a lock or a read-write lock with the same key.
+ *
  * @example
  * ```ts
  * import { Effect } from "effect"
