@@ -7,6 +7,8 @@ import * as Cause from "effect/Cause"
 import type * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import type * as Fiber from "effect/Fiber"
+import { defined } from "../../src/internal/assert.js"
+import { watching } from "./defects.js"
 import * as RandomModule from "./random.js"
 import type { World } from "./world.js"
 
@@ -40,12 +42,7 @@ export class Host {
     readonly startMillis: number
   ) {
     this.crowd = TestEdition.crowd((exit) => {
-      // A job's defect is expected: it propagates to the job's callers.
-      if (
-        Exit.isFailure(exit) && Cause.hasDies(exit.cause) && !/^Error: run \d/.test(String(Cause.squash(exit.cause)))
-      ) {
-        world.violate("no defect", `${name}: ${Cause.pretty(exit.cause)}`)
-      }
+      if (Exit.isFailure(exit) && Cause.hasDies(exit.cause)) this.onDefect(Cause.squash(exit.cause))
     })
     const random = RandomModule.make(world.seed + Number(name.slice(1)) * 7_919)
     this.start = TestEdition.runOn({
@@ -56,6 +53,12 @@ export class Host {
       schedule: (task) => void this.tasks.push(task),
       timer: (millis, run) => this.timer(millis, run)
     }, this.crowd)
+  }
+
+  private readonly onDefect = (defect: unknown): void => {
+    // A job's defect is expected: it propagates to the job's callers.
+    if (/^Error: run \d/.test(String(defect))) return
+    this.world.violate("no defect", `${this.name}: ${defect instanceof Error ? defect.stack : String(defect)}`)
   }
 
   /** Its monotonic clock, in milliseconds. */
@@ -93,15 +96,23 @@ export class Host {
       this.backlog.push({ run, isTimer })
       return
     }
-    run()
+    this.enter(run)
     this.flush()
+  }
+
+  /** Runs code of this process, in which every defect is a violation, even one that is caught. */
+  private enter(run: () => void): void {
+    watching(this.onDefect, run)
   }
 
   /** Runs an effect on this host's clock and scheduler. */
   run<A, E>(effect: Effect.Effect<A, E>): Fiber.Fiber<A, E> {
-    const fiber = this.start(effect)
+    let fiber: Fiber.Fiber<A, E> | undefined
+    this.enter(() => {
+      fiber = this.start(effect)
+    })
     this.flush()
-    return fiber
+    return defined(fiber, "a fiber starts")
   }
 
   /** Queues `run` behind the current tasks. */
@@ -112,7 +123,7 @@ export class Host {
   private flush(): void {
     let count = 0
     for (let task = this.tasks.shift(); task !== undefined && this.state === "running"; task = this.tasks.shift()) {
-      task()
+      this.enter(task)
       if (++count > tasksMax) {
         this.world.violate("no endless loop", `${this.name} does not come to rest`)
         this.state = "dead"
