@@ -1,8 +1,8 @@
 /** Child processes as effects. */
 import * as Effect from "effect/Effect"
+import assert from "node:assert/strict"
 import type { ChildProcess } from "node:child_process"
 import { constants } from "node:os"
-import { defined } from "../src/internal/assert.js"
 import type { CommandError } from "./failure.js"
 import { notStarted } from "./failure.js"
 
@@ -24,11 +24,11 @@ export const started = <Child extends ChildProcess>(spawn: () => Child): Effect.
 export const exitCode = (child: ChildProcess): Effect.Effect<number> =>
   Effect.callback((resume) => {
     const end = (code: number | null, signal: NodeJS.Signals | null) =>
-      resume(
-        Effect.succeed(
-          code ?? 128 + constants.signals[defined(signal ?? undefined, "a process ends with a code or a signal")]
-        )
-      )
+      resume(Effect.sync(() => {
+        if (code !== null) return code
+        assert(signal !== null, "a process ends with a code or a signal")
+        return 128 + constants.signals[signal]
+      }))
     if (child.exitCode !== null || child.signalCode !== null) return end(child.exitCode, child.signalCode)
     child.once("exit", end)
     return Effect.sync(() => void child.off("exit", end))

@@ -1,8 +1,8 @@
 /** Starts a command that waits for permission to run. */
 import * as Effect from "effect/Effect"
+import assert from "node:assert/strict"
 import { spawn } from "node:child_process"
 import type { Writable } from "node:stream"
-import { defined } from "../src/internal/assert.js"
 import { exitCode, started } from "./child.js"
 import type { CommandError } from "./failure.js"
 import { bytesOfArguments, bytesOfVariables, inheritedDescriptors } from "./inheritance.js"
@@ -80,12 +80,13 @@ export const startGated = (
       })
     ),
     (child) => {
+      assert(child.pid !== undefined, "a process that has started has an id")
       // SAFETY: this entry of `stdio` is a writable pipe.
       const pipe = child.stdio[gateDescriptor as 3] as Writable
       // A command that was ended while it waited reads nothing.
       pipe.on("error", () => {})
       return {
-        group: groupOf(defined(child.pid, "a process that has started has an id")),
+        group: groupOf(child.pid),
         open: Effect.sync(() => void pipe.end(becomeCommand(command), "latin1")),
         exitCode: exitCode(child)
       }

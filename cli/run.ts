@@ -8,10 +8,10 @@ import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Stdio from "effect/Stdio"
+import assert from "node:assert/strict"
 import { hostname } from "node:os"
 import * as Dlock from "../src/Dlock.js"
 import type { LockLostError } from "../src/DlockError.js"
-import { defined } from "../src/internal/assert.js"
 import type * as Lock from "../src/Lock.js"
 import type { Kind } from "../src/Operations.js"
 import type * as Singleton from "../src/Singleton.js"
@@ -148,7 +148,8 @@ const runWith = (input: Input, ttl: Duration.Duration) =>
       hasStarted = true
     }
     const { key } = input
-    const command = defined(commandIn(yield* (yield* Stdio.Stdio).args, input), "the arguments were validated")
+    const command = commandIn(yield* (yield* Stdio.Stdio).args, input)
+    assert(command !== undefined, "the arguments were validated")
     process.exitCode = yield* underLock(input, ttl, runGuarded({ command, ttl, watchdog, onStart })).pipe(
       Effect.catchTag("LockLostError", ({ reason }) =>
         hasStarted ? lockLost(key, reason) : notStarted("its lock was lost"))

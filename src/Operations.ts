@@ -144,8 +144,8 @@ export interface ListOptions {
  */
 export interface ReleaseOptions {
   /**
-   * Only the holder with this fencing token, as `inspect` shows it. Defaults to all holders. Anything but a safe integer
-   * or `undefined` is a defect, a `TypeError`, and stops no holder.
+   * Only the holder with this fencing token, as `inspect` shows it. Defaults to all holders. Anything but a safe
+   * integer or `undefined` is a defect, a `TypeError`, and stops no holder.
    */
   readonly fencingToken?: number | undefined
 }
