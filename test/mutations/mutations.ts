@@ -353,7 +353,7 @@ const model = [
       "lastFence: lock.lastFence,\n    rank,",
       "lastFence: 0,\n    rank,"
     ],
-    ["expired holders stay", "R9", "if (holder.until <= call.nowMillis) dropHolder", "if (false) dropHolder"],
+    ["expired holders stay", "R9", "if (holder.until <= nowMillis) dropHolder", "if (false) dropHolder"],
     ["who cannot be reached is removed", "R7", "waiter.queued = false", "lock.waiters.delete(token)"],
     [
       "who is not subscribed is passed over",
@@ -459,10 +459,10 @@ const client = [
     [
       "a leave that was sent again needs no tombstone",
       "R15",
-      "if (items.some(({ token }, i) => store.unanswered.buriedUntil(token) > (buriedUntil[i] ?? 0))) {",
-      "if (items.length === 0) {"
+      "if (items.some(({ token }, i) => store.unanswered.buriedUntil(token) > sent(i)))",
+      "if (items.length === 0)"
     ],
-    ["a leave is sent again for a shorter tombstone", "R45", "> (buriedUntil[i] ?? 0)", "!== buriedUntil[i]"]
+    ["a leave is sent again for a shorter tombstone", "R45", "> sent(i)", "!== sent(i)"]
   ]),
   ...inFile("src/internal/redis/connection/subscriber.ts", [
     [
