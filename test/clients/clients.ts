@@ -53,15 +53,15 @@ const ending = (url: string): Options => ({
   socket: { ...optionsOf(url).socket, socketTimeout: 1_000 }
 })
 
-const effectRedis = ({ url }: Pick<Options, "url">) =>
+export const effectRedisWith = (options: (url: string) => Options) => ({ url }: Pick<Options, "url">) =>
   Layer.unwrap(Effect.promise(async () => {
     const { layer } = await load("@effect/platform-node/NodeRedis")
     const { Redis } = await load("effect/persistence/Redis")
-    return RedisLayer.layerEffectRedis(Redis).pipe(Layer.provide(closingAlone(layer(ending(url)))), Layer.orDie)
+    return RedisLayer.layerEffectRedis(Redis).pipe(Layer.provide(closingAlone(layer(options(url)))), Layer.orDie)
   }))
 
 export const clients: Readonly<Record<string, (options: Pick<Options, "url">) => Layer.Layer<RedisLayer.Redis>>> = {
   "node-redis 6": nodeRedis("redis"),
   "node-redis 5": nodeRedis("redis5"),
-  "Effect's service": effectRedis
+  "Effect's service": effectRedisWith(ending)
 }

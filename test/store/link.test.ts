@@ -44,7 +44,7 @@ const play = (status: string, { db = 0, owned = true } = {}) => {
   }
   const client = Object.assign(new EventEmitter(), {
     status,
-    stream: { destroy: () => void destroyed++, cork: () => {}, uncork: () => {} },
+    stream: { bytesRead: 0, destroy: () => void destroyed++, cork: () => {}, uncork: () => {} },
     options: { host: "redis.test", port: 6379, db },
     condition: { select: db },
     select: (db: number) => send(`select ${db}`),
@@ -79,6 +79,8 @@ const play = (status: string, { db = 0, owned = true } = {}) => {
     handOff: Effect.sync(() => {
       client.stream = { ...client.stream }
     }),
+    /** A part of a reply arrives. */
+    trickle: Effect.sync(() => void client.stream.bytesRead++),
     /** An attempt to connect fails. */
     fail: Effect.andThen(
       Effect.sync(() => client.emit("error", new Error("connect ECONNREFUSED"))),
@@ -220,7 +222,66 @@ describe("a connection that is silent for a second", () => {
       yield* reply("ok")
       yield* answers.open
       yield* TestClock.adjust("1 minute")
-      assert.deepStrictEqual([attempts(), destroyed()], [1, 0])
+      assert.deepStrictEqual([attempts(), destroyed()], [4, 0])
+    }))
+
+  it.effect("Checks that get no answer are ended, and do not delay the next one", () =>
+    Effect.gen(function*() {
+      const { ask, connection, destroyed } = play("ready")
+      let open = 0
+      let reach: Effect.Effect<void> = Effect.acquireUseRelease(
+        Effect.sync(() => open++),
+        () => Effect.never,
+        () => Effect.sync(() => open--)
+      )
+      const link = yield* Link.make({ ...connection, reach: Effect.suspend(() => reach) }, Duration.minutes(1))
+      yield* ask(link, "test")
+      yield* TestClock.adjust("10500 millis")
+      assert.deepStrictEqual([open, destroyed()], [3, 0])
+      reach = Effect.void
+      yield* TestClock.adjust("1 second")
+      assert.strictEqual(destroyed(), 1)
+      yield* TestClock.adjust("2 seconds")
+      assert.strictEqual(open, 0)
+    }))
+
+  it.effect("A connection that is silent in its handshake is replaced when the server answers on a second one", () =>
+    Effect.gen(function*() {
+      const { answers, become, destroyed } = yield* setup
+      yield* answers.open
+      for (const replaced of [1, 2]) {
+        for (const event of ["close", "connect"]) yield* become(event)
+        yield* TestClock.adjust(silentFor)
+        assert.strictEqual(destroyed(), replaced)
+      }
+    }))
+
+  it.effect("A connection is kept while bytes arrive, even if a call times out, and is replaced when they stop", () =>
+    Effect.gen(function*() {
+      const { answers, ask, attempts, destroyed, link, trickle } = yield* setup
+      yield* answers.open
+      const call = yield* ask(link, "long reply")
+      for (let step = 0; step < 8; step++) yield* Effect.andThen(TestClock.adjust("600 millis"), trickle)
+      yield* ask(link, "next")
+      yield* TestClock.adjust("600 millis")
+      assert.strictEqual((yield* failureOf(call)).reason, "Timeout")
+      assert.deepStrictEqual([attempts(), destroyed()], [0, 0])
+      yield* TestClock.adjust("700 millis")
+      assert.strictEqual(destroyed(), 1)
+    }))
+
+  it.effect("A connection that replaced a silent one and was never used is replaced when a new call gets no answer", () =>
+    Effect.gen(function*() {
+      const { answers, ask, become, destroyed, link } = yield* setup
+      yield* answers.open
+      yield* ask(link, "times out while the driver connects")
+      yield* TestClock.adjust(silentFor)
+      yield* become("close")
+      yield* TestClock.adjust("1 minute")
+      for (const event of ["connect", "ready"]) yield* become(event)
+      yield* ask(link, "next")
+      yield* TestClock.adjust(silentFor)
+      assert.strictEqual(destroyed(), 2)
     }))
 
   it.effect("A silent connection is kept if its answer is read just after that of the second connection", () =>

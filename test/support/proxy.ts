@@ -1,6 +1,6 @@
 /**
  * A TCP proxy on 127.0.0.1 that injects network faults between clients and one Redis: half-open and one-way
- * connections, cuts around a reply, latency, resets and refusals. A fault applies to all connections, or to those that
+ * connections, cuts around a reply, latency, low bandwidth, resets and refusals. A fault applies to all connections, or to those that
  * match a filter. The proxy does not parse the protocol: it treats each chunk from a socket as one request.
  */
 import { once } from "node:events"
@@ -33,6 +33,8 @@ export interface Faults {
   readonly heal: (options?: HealOptions) => void
   /** Adds latency in each direction to bytes that arrive from now on, and preserves their order. Zero turns it off. */
   readonly delay: (millis: number) => void
+  /** Limits each direction of each connection to that many bytes a second. `Infinity` turns it off. */
+  readonly throttle: (bytesPerSecond: number) => void
   /** Closes new connections at once. On a filter: each connection when it first matches, before that chunk is sent. */
   readonly refuse: () => void
   /** Ends a refusal. */
@@ -77,7 +79,8 @@ const makeRule = (members: Set<Connection> | "all", matches: (chunk: Buffer) => 
   holdsUp: false,
   holdsDown: false,
   refuses: false,
-  delayMillis: 0
+  delayMillis: 0,
+  bytesPerSecond: Infinity
 })
 
 const makeFaults = (rule: Rule, live: Set<Connection>): Faults => {
@@ -104,6 +107,9 @@ const makeFaults = (rule: Rule, live: Set<Connection>): Faults => {
     },
     delay: (millis) => {
       rule.delayMillis = millis
+    },
+    throttle: (bytesPerSecond) => {
+      rule.bytesPerSecond = bytesPerSecond
     },
     refuse: () => {
       rule.refuses = true

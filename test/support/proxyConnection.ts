@@ -11,6 +11,7 @@ export interface Rule {
   holdsDown: boolean
   refuses: boolean
   delayMillis: number
+  bytesPerSecond: number
 }
 
 /** A cut that waits for its chunk. */
@@ -26,10 +27,15 @@ type Mark = "end" | "destroy" | "reset"
 /** Above this many bytes held for one direction of a connection, its source is no longer read. */
 const highWaterBytes = 1 << 20
 
+/** How much a throttled connection delivers at once. */
+const packetBytes = 16_384
+
 /** One direction of a connection: a queue of bytes and marks, emptied in order as soon as the rules allow. */
 class Flow {
   private readonly queue: Array<{ readonly due: number; readonly item: Buffer | Mark }> = []
   private bytes = 0
+  /** When the bytes so far have passed the throttle. */
+  private passedAt = 0
   private isFull = false
   private isDiscarding = false
   private timer: NodeJS.Timeout | undefined
@@ -38,7 +44,8 @@ class Flow {
     private readonly source: net.Socket,
     private readonly sink: net.Socket,
     private readonly isHeld: () => boolean,
-    private readonly delayMillis: () => number
+    private readonly delayMillis: () => number,
+    private readonly bytesPerSecond: () => number
   ) {
     sink.on("drain", () => {
       this.isFull = false
@@ -49,7 +56,15 @@ class Flow {
 
   push(item: Buffer | Mark): void {
     if (this.isDiscarding) return
-    this.queue.push({ due: performance.now() + this.delayMillis(), item })
+    const [now, rate] = [performance.now(), this.bytesPerSecond()]
+    if (typeof item === "string" || rate === Infinity) this.queue.push({ due: now + this.delayMillis(), item })
+    else {
+      for (let from = 0; from < item.length; from += packetBytes) {
+        const packet = item.subarray(from, from + packetBytes)
+        this.passedAt = Math.max(this.passedAt, now) + 1_000 * packet.length / rate
+        this.queue.push({ due: this.passedAt + this.delayMillis(), item: packet })
+      }
+    }
     if (typeof item !== "string") this.bytes += item.length
     this.pump()
   }
@@ -107,8 +122,9 @@ export class Connection {
     onClosed: (self: Connection) => void
   ) {
     const delay = () => this.mine().reduce((sum, rule) => sum + rule.delayMillis, 0)
-    this.up = new Flow(client, server, () => this.isDead || this.mine().some((rule) => rule.holdsUp), delay)
-    this.down = new Flow(server, client, () => this.isDead || this.mine().some((rule) => rule.holdsDown), delay)
+    const rate = () => Math.min(...this.mine().map((rule) => rule.bytesPerSecond))
+    this.up = new Flow(client, server, () => this.isDead || this.mine().some((rule) => rule.holdsUp), delay, rate)
+    this.down = new Flow(server, client, () => this.isDead || this.mine().some((rule) => rule.holdsDown), delay, rate)
     client.on("data", (chunk) => this.onRequest(chunk))
     client.on("end", () => this.onClientGone("end"))
     client.on("close", () => this.onClientGone(client.readableEnded ? "destroy" : "reset"))

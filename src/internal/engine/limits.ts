@@ -54,6 +54,15 @@ export const suspectAfterRoundTrips = 3
 /** How long Redis can leave commands unanswered before it is asked on a second connection. */
 export const silentMillis = 1_000
 
+/** How often to look whether anything has arrived on a connection that owes an answer. */
+export const listenEveryMillis = 250
+
+/** How long Redis has to answer on the second connection. With the handshake, that takes about six round trips. */
+export const reachMillisMax = 3_000
+
+/** The number of characters from which the upload of a request may pass for silence. */
+export const longRequestLength = 8_192
+
 /** Long enough for the event loop to read its sockets. */
 export const readMillis = 5
 

@@ -6,6 +6,7 @@ import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import type * as Scope from "effect/Scope"
 import type { BackendError } from "../../../DlockError.js"
+import { defined } from "../../assert.js"
 import { groupBy, makeFork } from "../../helpers.js"
 import * as Key from "../../port/key.js"
 import type { Acquired, AcquireRequest, Failed, FlightStore, Left, Store, Stores, Target } from "../../port/store.js"
@@ -57,7 +58,8 @@ export const make = (options: RedisStore.Options): Effect.Effect<Stores, never, 
     yield* subscriber.keepSubscribed(Effect.void, pubSub.locate)
     const store = new ClusterStore(nodes, subscriber, slotsFor(options), replicas !== undefined)
     if (grace === undefined || redis.cluster !== undefined) return store
-    // The caller's client knows the server of a slot, and so its grace, only when it is connected.
+    // The caller's client knows the server of a slot, and so its grace, only when it is connected. If it does not
+    // connect, the call itself fails with the reason.
     const connected = Effect.ignore(link.run("cluster", () => Promise.resolve()))
     return { ...store, ready: (targets) => Effect.andThen(connected, store.ready(targets)) } satisfies Stores
   })
@@ -149,8 +151,9 @@ class ClusterStore implements Stores {
       const { claims, token } = request
       this.asking.add(token)
       const groups = this.slotsOf(claims)
-      const acquired = groups.length === 1
-        ? this.acquireIn(groups[0]?.slot ?? 0, request)
+      const [first] = groups
+      const acquired = first !== undefined && groups.length === 1
+        ? this.acquireIn(first.slot, request)
         : this.acquireAll(request, groups)
       return Effect.ensuring(acquired, Effect.sync(() => this.asking.delete(token)))
     })
@@ -168,23 +171,21 @@ class ClusterStore implements Stores {
   private acquireAll(request: AcquireRequest, groups: ReadonlyArray<Group>): Effect.Effect<Acquired, BackendError> {
     const { claims, token } = request
     const fences: Array<number> = []
+    let remainingMillis = Infinity
     const step = (done: ReadonlyArray<Acquired>): Effect.Effect<Acquired, BackendError> => {
       const group = groups[done.length]
       const formerLimits = done.flatMap((acquired) => acquired.formerLimits)
       if (group === undefined) {
-        const remaining = done.map(({ answer }) => answer._tag === "Granted" ? answer.remainingMillis : 0)
-        return Effect.succeed({
-          answer: { _tag: "Granted", remainingMillis: Math.min(...remaining), fences },
-          formerLimits
-        })
+        return Effect.succeed({ answer: { _tag: "Granted", remainingMillis, fences }, formerLimits })
       }
       const asked = { ...request, claims: pick(claims, group.indices) }
       return Effect.flatMap(this.acquireIn(group.slot, asked), (acquired) => {
         const { answer } = acquired
         if (answer._tag === "Granted") {
           group.indices.forEach((index, i) => {
-            fences[index] = answer.fences[i] ?? 0
+            fences[index] = defined(answer.fences[i], "a grant has a fencing token for each key")
           })
+          remainingMillis = Math.min(remainingMillis, answer.remainingMillis)
           return step([...done, acquired])
         }
         const taken = groups.slice(0, done.length).flatMap(({ indices }) => pick(claims, indices))
@@ -201,7 +202,7 @@ class ClusterStore implements Stores {
     const targets = [...items.map(({ target }) => target), ...also]
     return inGroups(this.nodes, this.slotsOf(targets), (store, indices) =>
       store.refresh({
-        items: pick(items, indices),
+        items: pick(items, indices.filter((index) => index < items.length)),
         subscribed,
         also: indices.flatMap((index) => index < items.length ? [] : pick(also, [index - items.length]))
       }))
@@ -319,8 +320,10 @@ interface Group {
 
 /** Groups items by their slots. The order of the slots is the same in all processes. */
 const bySlot = <A>(all: ReadonlyArray<A>, slotOf: (one: A) => number): ReadonlyArray<Group> => {
-  const groups = groupBy(all.keys(), (index) => slotOf(all[index]!))
-  return [...groups].map(([slot, indices]) => ({ slot, indices })).sort((a, b) => a.slot - b.slot)
+  const groups = groupBy(all.entries(), ([, one]) => slotOf(one))
+  return [...groups]
+    .map(([slot, entries]) => ({ slot, indices: entries.map(([index]) => index) }))
+    .sort((a, b) => a.slot - b.slot)
 }
 
 /** Sends one command for each slot. The answers are in the order of the items. */
@@ -330,19 +333,22 @@ const inGroups = <A>(
   send: (store: Stores, indices: Group["indices"], isFirst: boolean) => Effect.Effect<ReadonlyArray<A>, BackendError>
 ): Effect.Effect<ReadonlyArray<A | Failed>> => {
   const commands = groups.map(({ indices, slot }) =>
-    Effect.result(nodes.run(slot, (store, isFirst) => send(store, indices, isFirst)))
+    Effect.map(
+      Effect.result(nodes.run(slot, (store, isFirst) => send(store, indices, isFirst))),
+      (result) => ({ indices, result })
+    )
   )
   return Effect.map(Effect.all(commands, { concurrency: "unbounded" }), (results) => {
     const answers: Array<A | Failed> = []
-    results.forEach((result, group) =>
-      groups[group]?.indices.forEach((index, i) => {
-        if (Result.isFailure(result)) answers[index] = { _tag: "Failed", error: result.failure }
-        else if (i < result.success.length) answers[index] = result.success[i]!
-      })
-    )
+    for (const { indices, result } of results) {
+      if (Result.isFailure(result)) {
+        for (const index of indices) answers[index] = { _tag: "Failed", error: result.failure }
+      } // The targets in `also` of a refresh come last, and have no answers.
+      else result.success.forEach((answer, i) => answers[defined(indices[i], "each answer has a request")] = answer)
+    }
     return answers
   })
 }
 
 const pick = <A>(all: ReadonlyArray<A>, indices: ReadonlyArray<number>): ReadonlyArray<A> =>
-  indices.flatMap((index) => index < all.length ? [all[index]!] : [])
+  indices.map((index) => defined(all[index], "a group has only indices of its list"))

@@ -177,7 +177,8 @@ class OwnNodes extends Route {
   }
 
   storeOf(slot: number): Stores | undefined {
-    return this.nodes.get(this.owners[slot] ?? "")?.store
+    const owner = this.owners[slot]
+    return owner === undefined ? undefined : this.nodes.get(owner)?.store
   }
 
   /** Waits for the first answer of the cluster. */
@@ -282,7 +283,7 @@ export const nodesOfClient = (client: Client, options: LentOptions): Effect.Effe
     nodes.onRefresh()
     yield* Driver.listen(client, {
       refresh: nodes.onRefresh,
-      "-node": ({ options: { host = "", port = 0 } }) => options.onGone({ host, port })
+      "-node": (node) => options.onGone(Driver.nodeAddress(node.options))
     })
     yield* Effect.addFinalizer(() => Effect.sync(() => nodes.close()))
     return nodes

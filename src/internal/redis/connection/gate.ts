@@ -78,8 +78,6 @@ export class Gate {
   isUp = false
   /** Whether this connection has answered a command. */
   isProven = false
-  /** False while this connection has replaced a silent one and has not answered a command yet. */
-  mayBeReplaced = true
   /** Whether this connection of a caller's ioredis client has given a command the reply to another one. */
   isOutOfStep = false
   /** The warnings since the gate was last open, so that a repeated failure is logged once. */
@@ -361,7 +359,6 @@ export class Gate {
   /** Records the first answer on this connection. */
   prove(): void {
     this.isProven = true
-    this.mayBeReplaced = true
     this.options.connection.opener?.onAnswer()
   }
 
@@ -382,7 +379,6 @@ export class Gate {
 
   /** Replaces a dead connection. */
   replace(why: Error): void {
-    this.mayBeReplaced = false
     this.lastError = why
     this.destroy(undefined, why)
   }

@@ -7,11 +7,13 @@
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import type { BackendError } from "../../../DlockError.js"
+import { defined } from "../../assert.js"
 import { detached } from "../../background.js"
 import type { Server } from "../connection/server.js"
 
 /** The socket of one connection. Each connection of a client has another object. */
 export interface Socket {
+  /** Grows when something arrives. See `hidesBytes`. */
   readonly bytesRead: number
   /**
    * Closes the connection. The client then connects again, and emits `close` in a later step. Never called for a
@@ -63,6 +65,8 @@ export interface Client {
   readonly forgets?: boolean
   /** Whether the client writes its commands only after the current turn of the event loop. */
   readonly writesLate?: boolean
+  /** Whether `bytesRead` counts only whole replies and messages, so that a long one shows no progress. */
+  readonly hidesBytes?: boolean
   /** Where the locks are, if the library may replace the connection of a caller (R53). */
   readonly home?: Proof | undefined
   /** Whether commands go to such a replacement. */
@@ -99,6 +103,12 @@ export interface Address {
   readonly host: string
   readonly port: number
 }
+
+/** The address of a server that the client of a cluster knows. */
+export const nodeAddress = ({ host, port }: Pick<Place, "host" | "port">): Address => ({
+  host: defined(host, "a server of a cluster has a host"),
+  port: defined(port, "a server of a cluster has a port")
+})
 
 /** A client, and what its driver can do with the connection. */
 export interface Connection {
@@ -261,13 +271,19 @@ export const scan = async (
 
 // ------------------------------------------------------------------------------------------------------------ adapters
 
+/** Stands for a socket that the client does not reveal. */
+export interface AdaptedSocket extends Socket {
+  bytesRead: number
+}
+
 /** The common part of the adapters for clients other than ioredis. */
 export abstract class Adapter implements Client {
   readonly isCluster = false
   readonly forgets = true
   readonly writesLate = true
+  readonly hidesBytes = true
   abstract readonly status: string
-  abstract readonly stream: Socket
+  abstract readonly stream: AdaptedSocket
   abstract readonly options: Place
   private readonly handlers = new Map<string, Set<Handler>>()
 
@@ -278,7 +294,7 @@ export abstract class Adapter implements Client {
   protected abstract replace(why: Error | undefined): void
   protected abstract send(command: string, args: ReadonlyArray<string>): Promise<unknown>
 
-  protected newSocket(): Socket {
+  protected newSocket(): AdaptedSocket {
     return { bytesRead: 0, destroy: (why) => queueMicrotask(() => this.replace(why)) }
   }
 
@@ -291,9 +307,13 @@ export abstract class Adapter implements Client {
 
   /** A client never settles the commands of a connection that was replaced. `abandon` does. */
   protected untilAbandoned<A>(answer: Promise<A>): Promise<A> {
+    const { stream } = this
     return new Promise((resolve, reject) => {
       this.abandoned.add(reject)
-      answer.then(resolve, reject).finally(() => this.abandoned.delete(reject))
+      answer.then(resolve, reject).finally(() => {
+        this.abandoned.delete(reject)
+        stream.bytesRead++
+      })
     })
   }
 

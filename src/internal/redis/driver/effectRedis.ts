@@ -22,8 +22,9 @@ import type { Borrower } from "../connection/home.js"
 import { Home } from "../connection/home.js"
 import type { Connection, Place } from "./driver.js"
 import { Adapter } from "./driver.js"
+import { keyPrefixOf, reach as reachWith } from "./nodeRedis.js"
 import { pauseBefore } from "./opening.js"
-import type { EffectRedis } from "./otherClients.js"
+import type { EffectRedis, NodeRedisClient } from "./otherClients.js"
 import { mistakeIn } from "./otherClients.js"
 
 /** Returns the error of the underlying client, which the service wraps. */
@@ -36,6 +37,9 @@ const unwrap = (error: unknown): Error => {
 const answersWithin = "2 seconds"
 
 const unanswered = said(`it did not answer within ${answersWithin}`)
+
+const inTime = (ask: Effect.Effect<unknown, unknown>): Effect.Effect<unknown, unknown> =>
+  Effect.timeoutOrElse(ask, { duration: answersWithin, orElse: () => Effect.fail(unanswered) })
 
 /** Whether the error is that of a node-redis client that does not connect again. */
 const hasGivenUp = (error: Error): boolean => error.message === "The client is closed"
@@ -55,6 +59,8 @@ class Commands extends Adapter implements Borrower {
   constructor(
     readonly service: EffectRedis,
     readonly options: Place,
+    /** See `Connection`. */
+    readonly reach: Effect.Effect<void, unknown> | undefined,
     readonly start: Edition.Start<never>,
     readonly random: () => number
   ) {
@@ -152,8 +158,12 @@ class Commands extends Adapter implements Borrower {
       this.emit("connect")
       this.emit("ready")
     })
-    const ask: Effect.Effect<unknown, unknown> = reserves ? this.reserve : this.service.send("PING")
-    return Effect.timeoutOrElse(ask, { duration: answersWithin, orElse: () => Effect.fail(unanswered) }).pipe(
+    // The pool opens one connection at a time, and waits for its handshake without a limit. One that dies in an outage
+    // would block the pool for good, so the server must answer first.
+    const ask = reserves
+      ? Effect.andThen(inTime(this.reach ?? Effect.void), inTime(this.reserve))
+      : inTime(this.service.send("PING"))
+    return ask.pipe(
       Effect.matchEffect({
         onSuccess: () => back,
         onFailure: (failure) => {
@@ -297,19 +307,20 @@ const adapted = new WeakMap<EffectRedis, Map<string, Commands>>()
 
 /** The two services that `NodeRedis.layer` provides. They are named by their keys, because both are optional. */
 class Redis extends Context.Service<Redis, EffectRedis>()("effect/persistence/Redis") {}
-class NodeRedis extends Context.Service<NodeRedis, {
-  readonly client?: { readonly options?: { readonly keyPrefix?: string | Buffer } }
-}>()("@effect/platform-node/NodeRedis") {}
+class NodeRedis extends Context.Service<NodeRedis, { readonly client?: NodeRedisClient }>()(
+  "@effect/platform-node/NodeRedis"
+) {}
 
-/** The service neither applies nor reveals the `keyPrefix` of its client, but `NodeRedis.layer` provides both. */
-const keyPrefixOf = (service: EffectRedis): Effect.Effect<string> =>
+/**
+ * The client behind the service, if `NodeRedis.layer` provides both. The service neither applies nor reveals the
+ * `keyPrefix` of its client, and has no connection that could safely be tried during an outage.
+ */
+const clientBehind = (service: EffectRedis): Effect.Effect<NodeRedisClient | undefined> =>
   Effect.zipWith(
     Effect.serviceOption(Redis),
     Effect.serviceOption(NodeRedis),
     (provided, beside) =>
-      Option.getOrUndefined(provided) === service
-        ? String(Option.getOrUndefined(beside)?.client?.options?.keyPrefix ?? "")
-        : ""
+      Option.getOrUndefined(provided) === service ? Option.getOrUndefined(beside)?.client : undefined
   )
 
 export const lend = <E, R>(
@@ -320,16 +331,19 @@ export const lend = <E, R>(
     const service: EffectRedis = Effect.isEffect(get) ? yield* get : get
     const mistake = mistakeIn("layerEffectRedis", service)
     if (mistake !== undefined) return yield* Effect.die(mistake)
-    const keyPrefix = options.keyPrefix ?? (yield* keyPrefixOf(service))
+    const client = yield* clientBehind(service)
+    const keyPrefix = options.keyPrefix ?? (client === undefined ? "" : keyPrefixOf(client))
+    const reach = client === undefined ? undefined : reachWith(client)
     if (typeof keyPrefix !== "string") return yield* Effect.die(new TypeError(noString))
     const fiber = yield* currentFiber
     const all = adapted.get(service) ?? new Map<string, Commands>()
     const found = all.get(keyPrefix) ??
-      new Commands(service, { keyPrefix }, Edition.starter<never>(fiber), Edition.randomOf(fiber))
+      new Commands(service, { keyPrefix }, reach, Edition.starter<never>(fiber), Edition.randomOf(fiber))
     adapted.set(service, all.set(keyPrefix, found))
     return {
       client: found,
       owned: true,
+      ...reach && { reach },
       openAnother: (purpose) => purpose === "messages" ? listen(service) : Effect.die(new TypeError(noReplicas))
     } satisfies Connection
   })

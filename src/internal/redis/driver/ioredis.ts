@@ -10,8 +10,9 @@ import * as Failures from "../connection/failure.js"
 import { tlsFor } from "./address.js"
 import type { Client, ClientOptions, ClusterClient, Connection } from "./clients.js"
 import type { Address, ClusterAccess, Opener, Purpose } from "./driver.js"
+import { nodeAddress } from "./driver.js"
 import { load } from "./loadIoredis.js"
-import { logStateChanges, pauseBefore, untilServed } from "./opening.js"
+import { connectMillisMax, logStateChanges, pauseBefore, untilServed } from "./opening.js"
 
 const withoutTimeout = { commandTimeout: undefined }
 
@@ -105,7 +106,7 @@ export const open = (
       Effect.try({
         try: () =>
           connect({
-            connectTimeout: Duration.toMillis("5 seconds"),
+            connectTimeout: connectMillisMax,
             keepAlive: Duration.toMillis("10 seconds"),
             // The release below destroys the socket at once. With a longer timeout, a timer of ioredis would outlive
             // it.
@@ -153,11 +154,14 @@ const openAnother = (
 ): Effect.Effect<Connection, BackendError, Scope.Scope> =>
   open(
     purpose,
-    ({ host, port, retryStrategy, tls }) =>
+    ({ connectTimeout, host, port, retryStrategy, sentinelCommandTimeout, tls }) =>
       duplicate(client, {
         // Only the servers of a cluster are given by address.
         ...(host !== undefined && port !== undefined && { host, port, tls }),
         retryStrategy,
+        // A caller's client may wait without a limit, but a connection of the library must not.
+        connectTimeout: client.options.connectTimeout || connectTimeout,
+        sentinelCommandTimeout: client.options.sentinelCommandTimeout || sentinelCommandTimeout,
         enableOfflineQueue: true,
         lazyConnect: false,
         ...purposes[purpose]
@@ -189,9 +193,10 @@ export const lend = (client: Client | ClusterClient): Connection => ({
 
 /** The primaries that the client of a cluster knows now, and the options for connecting to them. */
 const primariesOf = (cluster: ClusterClient) =>
-  cluster.nodes("master").map(({ options: { host = "", password, port = 0, tls, username } }) => ({
-    ...{ host, port, username, password, tls }
-  }))
+  cluster.nodes("master").map(({ options }) => {
+    const { password, tls, username } = options
+    return { ...nodeAddress(options), username, password, tls }
+  })
 
 /**
  * Opens a connection for messages to one of the primaries that the caller's client knows. Uses the options that this

@@ -6,9 +6,9 @@ import { detached } from "../../background.js"
 import { currentFiber } from "../../helpers.js"
 import type { Borrower } from "../connection/home.js"
 import { Home } from "../connection/home.js"
-import type { Connection, Place, Socket } from "./driver.js"
+import type { AdaptedSocket, Connection, Place } from "./driver.js"
 import { Adapter } from "./driver.js"
-import { logStateChanges, pauseBefore, untilServed } from "./opening.js"
+import { connectMillisMax, logStateChanges, pauseBefore, untilServed } from "./opening.js"
 import type { NodeRedisClient } from "./otherClients.js"
 import { mistakeIn } from "./otherClients.js"
 
@@ -24,10 +24,13 @@ const plain = { typeMapping: { [bulkString]: Buffer }, timeout: undefined, abort
 const decode = (reply: unknown): unknown =>
   Buffer.isBuffer(reply) ? reply.toString() : Array.isArray(reply) ? reply.map(decode) : reply
 
-const placeOf = ({ options }: NodeRedisClient): Place => {
+export const keyPrefixOf = ({ options }: NodeRedisClient): string =>
+  options !== undefined && "keyPrefix" in options ? String(options.keyPrefix ?? "") : ""
+
+const placeOf = (client: NodeRedisClient): Place => {
+  const { options } = client
   const { host = "localhost", path, port = 6379, tls }: Place = options?.socket ?? {}
-  const keyPrefix = options !== undefined && "keyPrefix" in options ? String(options.keyPrefix ?? "") : ""
-  return { host, port, path, tls, db: options?.database, keyPrefix }
+  return { host, port, path, tls, db: options?.database, keyPrefix: keyPrefixOf(client) }
 }
 
 /**
@@ -38,7 +41,7 @@ export class NodeRedis extends Adapter implements Borrower {
   readonly hint = "Call its method `connect` first"
   readonly options: Place
   /** A new object for each connection. */
-  stream: Socket
+  stream: AdaptedSocket
   private isConnected = false
   private isEnded = false
   home: Home | undefined
@@ -181,14 +184,17 @@ export class NodeRedis extends Adapter implements Borrower {
     return this.untilAbandoned(this.raw.sendCommand([command, ...args], plain).then(decode))
   }
 
-  private readonly onMessage = (message: string, channel: string) => this.emit("message", channel, message)
+  private readonly onMessage = (message: string, channel: string) => {
+    this.stream.bytesRead++
+    this.emit("message", channel, message)
+  }
 
   subscribe(channel: string): Promise<unknown> {
-    return this.raw.subscribe(channel, this.onMessage)
+    return this.untilAbandoned(this.raw.subscribe(channel, this.onMessage))
   }
 
   unsubscribe(channel: string): Promise<unknown> {
-    return this.raw.unsubscribe(channel, this.onMessage)
+    return this.untilAbandoned(this.raw.unsubscribe(channel, this.onMessage))
   }
 }
 
@@ -202,10 +208,12 @@ const duplicate = (of: NodeRedisClient, pause: (retries: number) => number | fal
   // Before 6.4, `destroy` misses a socket that is still connecting, which then keeps the process alive.
   const closing = new AbortController()
   const { signal } = closing
+  const socket: { readonly connectTimeout?: number } = of.options?.socket ?? {}
   const client = of.duplicate({
     socket: {
-      ...of.options?.socket ?? {},
+      ...socket,
       signal,
+      connectTimeout: socket.connectTimeout || connectMillisMax,
       reconnectStrategy: (retries: number) => !signal.aborted && pause(retries),
       // A subscriber can be silent for a long time. The library detects dead connections itself.
       socketTimeout: undefined
@@ -225,7 +233,7 @@ const duplicate = (of: NodeRedisClient, pause: (retries: number) => number | fal
 }
 
 /** Succeeds when the server has answered on a new connection. Tries to connect only once, and closes the connection. */
-const reach = (of: NodeRedisClient): Effect.Effect<void, unknown> =>
+export const reach = (of: NodeRedisClient): Effect.Effect<void, unknown> =>
   Effect.tryPromise((signal) => {
     const { client, destroy } = duplicate(of, () => false)
     signal.addEventListener("abort", destroy)

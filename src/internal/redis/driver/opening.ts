@@ -6,6 +6,9 @@ import * as Failures from "../connection/failure.js"
 import type { Client } from "./driver.js"
 import { addressOf } from "./driver.js"
 
+/** The time limit of an attempt to connect, unless the program has set another. */
+export const connectMillisMax = Duration.toMillis("5 seconds")
+
 const reconnectAfterAtMost = Duration.toMillis("1 second")
 
 /**
