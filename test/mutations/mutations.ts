@@ -878,9 +878,10 @@ const quorum = [
   ...inFile("src/internal/quorum/election.ts", [
     ["a token comes back by its old name", "R11", "    this.made++\n", ""]
   ]),
-  ...inFile("src/internal/quorum/election.ts", [
-    ["what was left is given to a server that was away", "R47", "!booth.isWanted(ballot) || !members", "!members"],
-    ["a server that was away is not given the lock again", "R24", "      repair(booth, ballot, member, answer)\n", ""]
+  ...inFile("src/internal/quorum/repairs.ts", [
+    ["what was left is given to a server that was away", "R47", "!isWanted(ballot) || ballot.", "ballot."],
+    ["a server that was away is not given the lock again", "R24", "if (remainingMillis <= 0) return", "return"],
+    ["a missing vote waits for the next renewal", "R24", "    this.missing.set(ballot, missing)\n", ""]
   ]),
   ...inFile("src/internal/quorum/quorumStore.ts", [
     [

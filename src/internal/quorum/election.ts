@@ -16,10 +16,13 @@
  *   no two of them wait for each other.
  * - R24: before the caller gets the lock, a majority has its fence as the last one. Any later majority includes one of
  *   these members.
+ * - The members that are not part of the majority get the lease too, without delaying the caller (`repairs.ts`).
  */
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
+import * as Result from "effect/Result"
 import type { BackendError } from "../../DlockError.js"
+import { defined } from "../assert.js"
 import * as Limits from "../engine/limits.js"
 import { mayHaveRun } from "../port/errors.js"
 import type { Acquired, AcquireRequest, Answer, Blocker, Claim, InboxEvent, Store, Target } from "../port/store.js"
@@ -43,6 +46,16 @@ export type Verdict =
   /** Too few members answered. */
   | { readonly _tag: "Failed"; readonly error: BackendError }
 
+/** Gives a lease that a majority has just confirmed to another member, in the background. */
+export interface Repairs {
+  /** For a member that does not have the lease. It gets it for as long as the majority has it. */
+  readonly grant: (ballot: Ballot, member: number, remainingMillis: number) => void
+  /** For a member that has the lease with other fences. */
+  readonly raise: (ballot: Ballot, member: number) => void
+  /** Checks the lease again when the member is ready. After a final refusal, only the next renewal does. */
+  readonly later: (ballot: Ballot, member: number, error?: BackendError) => void
+}
+
 export interface Booth {
   readonly members: Members
   readonly random: () => number
@@ -50,9 +63,13 @@ export interface Booth {
   readonly isWanted: (ballot: Ballot) => boolean
   /** Takes the token out of a member, in the background until that is confirmed. */
   readonly leaveMember: (ballot: Ballot, member: number) => void
+  readonly repairs: Repairs
 }
 
 const isGranted = ({ answer }: Acquired): boolean => answer._tag === "Granted"
+
+const fenceAt = (fences: ReadonlyArray<number>, claim: number): number =>
+  defined(fences[claim], "a grant has a fence for each claim")
 
 /** Asks for votes. `own` is the vote of the anchor. */
 export const elect = (booth: Booth, ballot: Ballot, own: Vote): Effect.Effect<Verdict> =>
@@ -91,7 +108,7 @@ export const answerOf = ({ majority }: Members, ballot: Ballot, verdict: Verdict
       return {
         _tag: "Held",
         remainingMillis: remainingOf(verdict.votes, majority, sentAt),
-        fence: verdict.fences[0] ?? 0
+        fence: fenceAt(verdict.fences, 0)
       }
     case "Lost": {
       // The engine asks again when the lease of this holder ends (R10).
@@ -111,10 +128,21 @@ const vote = (booth: Booth, ballot: Ballot, own: Vote): Effect.Effect<Verdict> =
     const { members } = booth
     const sentAt = members.now()
     const fence = Math.max(...own.fences)
+    const replies = new Map<number, Reply | "Pending">()
+    let onLateReply: ((member: number, reply: Reply) => void) | undefined
     const asked = members.ask({
       members: members.numbers.filter((member) => member !== own.member),
-      send: (store, member) =>
-        store.acquire({ ...ballot.request, token: ballot.enter(member), wait: false, subscribed: true, fence }),
+      send: (store, member) => {
+        const token = ballot.enter(member)
+        replies.set(member, "Pending")
+        const acquired = store.acquire({ ...ballot.request, token, wait: false, subscribed: true, fence })
+        return Effect.flatMap(Effect.result(acquired), (reply) => {
+          replies.set(member, reply)
+          // A renewal may have given the member the token by another name since.
+          if (ballot.nameAt(member) === token) onLateReply?.(member, reply)
+          return Result.isSuccess(reply) ? Effect.succeed(reply.success) : Effect.fail(reply.failure)
+        })
+      },
       withinMillis: members.patienceMillis(ballot.request.ttlMillis),
       isEnough: (got, pending) => {
         const votes = 1 + [...got.values()].filter(isGranted).length
@@ -126,11 +154,34 @@ const vote = (booth: Booth, ballot: Ballot, own: Vote): Effect.Effect<Verdict> =
       for (const [member, { answer }] of answers.got) {
         if (answer._tag === "Granted") votes.push(voteOf(member, sentAt, answer))
       }
-      return votes.length < members.majority
-        ? Effect.sync(() => lose(booth, ballot, answers))
-        : Effect.map(agree(members, ballot, votes), (agreed) => agreed ?? lose(booth, ballot, answers))
+      if (votes.length < members.majority) return Effect.sync(() => lose(booth, ballot, answers))
+      return Effect.map(agree(members, ballot, own, votes), (won) => {
+        if (won === undefined) return lose(booth, ballot, answers)
+        onLateReply = (member, reply) => complete(booth, ballot, won, member, reply)
+        for (const member of members.numbers) {
+          const reply = replies.get(member)
+          if (reply === "Pending" || won.votes.some((vote) => vote.member === member)) continue
+          if (member === own.member) booth.repairs.raise(ballot, member)
+          else if (reply === undefined) booth.repairs.later(ballot, member)
+          else onLateReply(member, reply)
+        }
+        return won
+      })
     })
   })
+
+type Won = Extract<Verdict, { readonly _tag: "Won" }>
+
+type Reply = Result.Result<Acquired, BackendError>
+
+/** Gets the vote of a member whose reply was not part of the majority, unless that reply is a vote already. */
+const complete = ({ members, repairs }: Booth, ballot: Ballot, won: Won, member: number, reply: Reply): void => {
+  if (Result.isFailure(reply)) return repairs.later(ballot, member, reply.failure)
+  const { answer } = reply.success
+  if (answer._tag === "Granted") return has(won.fences)(answer) ? undefined : repairs.raise(ballot, member)
+  if (answer._tag === "Refused") ballot.exit(member)
+  repairs.grant(ballot, member, remainingOf(won.votes, members.majority, members.now()))
+}
 
 const lose = (booth: Booth, ballot: Ballot, answers: Answers<Acquired>): Verdict => {
   const { members, random } = booth
@@ -152,26 +203,30 @@ const lose = (booth: Booth, ballot: Ballot, answers: Answers<Acquired>): Verdict
   return { _tag: "Lost", blocker, isHeld: blockers.length >= members.majority, againMillis }
 }
 
-const has = (fences: ReadonlyArray<number>) => (vote: Vote): boolean =>
+export const has = (fences: ReadonlyArray<number>) => (vote: Pick<Vote, "fences">): boolean =>
   vote.fences.every((fence, claim) => fence === fences[claim])
 
 /**
  * R24: makes a majority have the same fence, usually that of the anchor. Returns undefined if too few members can have
  * it.
  */
-const agree = (members: Members, ballot: Ballot, votes: ReadonlyArray<Vote>): Effect.Effect<Verdict | undefined> => {
-  const [own] = votes
-  const isOwn = has(own?.fences ?? [])
-  const won = (votes: ReadonlyArray<Vote>, fences: ReadonlyArray<number>): Verdict | undefined => {
+const agree = (
+  members: Members,
+  ballot: Ballot,
+  own: Vote,
+  votes: ReadonlyArray<Vote>
+): Effect.Effect<Won | undefined> => {
+  const isOwn = has(own.fences)
+  const won = (votes: ReadonlyArray<Vote>, fences: ReadonlyArray<number>): Won | undefined => {
     if (votes.length < members.majority) return undefined
     ballot.fences = fences
     ballot.round = 0
     return { _tag: "Won", votes, fences }
   }
-  if (own !== undefined && votes.filter(isOwn).length >= members.majority) {
+  if (votes.filter(isOwn).length >= members.majority) {
     return Effect.sync(() => won(votes.filter(isOwn), own.fences))
   }
-  const fences = ballot.claims.map((_, claim) => Math.max(...votes.map((vote) => vote.fences[claim] ?? 0)))
+  const fences = ballot.claims.map((_, claim) => Math.max(...votes.map((vote) => fenceAt(vote.fences, claim))))
   const isRaised = has(fences)
   const behind = votes.filter((vote) => !isRaised(vote))
   const ahead = votes.length - behind.length
@@ -195,7 +250,7 @@ export const raise = (
   fences: ReadonlyArray<number>
 ): Effect.Effect<boolean, BackendError> =>
   Effect.map(
-    Effect.all(claims.map((claim, i) => store.raise(claim, name, fences[i] ?? 0)), { concurrency: "unbounded" }),
+    Effect.all(claims.map((claim, i) => store.raise(claim, name, fenceAt(fences, i))), { concurrency: "unbounded" }),
     (answers) => answers.every(({ _tag }) => _tag === "Held")
   )
 
@@ -221,8 +276,8 @@ export const tokenOf = (name: string): string => {
   return end < 0 ? name : name.slice(0, end)
 }
 
-/** The key that decides where a request queues. */
-export const keyOf = ({ claims }: AcquireRequest): string => claims[0]?.key ?? ""
+/** The claim whose key decides where a request queues. */
+export const firstClaim = ({ claims }: AcquireRequest): Claim => defined(claims[0], "a request has a claim")
 
 export class Ballot {
   /** The name of the token at each member that may know it. */
@@ -238,6 +293,8 @@ export class Ballot {
   round = 0
   /** Members that are getting the token again. */
   readonly repairing = new Set<number>()
+  /** How often this process has checked on missing votes since it last got one. */
+  checks = 0
   private made = 0
   private readonly messages = new Set<string>()
 
@@ -252,7 +309,7 @@ export class Ballot {
   }
 
   get key(): string {
-    return keyOf(this.request)
+    return firstClaim(this.request).key
   }
 
   nameAt(member: number): string | undefined {
@@ -298,8 +355,7 @@ export class Ballot {
 
 /** How long a majority of the votes lasts, counted from `askedAt`. */
 export const remainingOf = (votes: ReadonlyArray<Vote>, majority: number, askedAt: number): number => {
-  const last = [...votes].sort((a, b) => b.endsAt - a.endsAt)[majority - 1]
-  if (last === undefined) return 0
+  const last = defined([...votes].sort((a, b) => b.endsAt - a.endsAt)[majority - 1], "a lease has a majority")
   return Math.floor(Math.min(last.endsAt - askedAt, Math.max(...votes.map(({ remainingMillis }) => remainingMillis))))
 }
 
@@ -333,39 +389,17 @@ export const count = (booth: Booth, ballot: Ballot, target: Target, said: Said, 
   if (votes.length + unknown < majority) return { _tag: "Gone" }
   // The other members may have done it.
   if (votes.length < majority || fence === undefined) return { _tag: "Failed", error: mayHaveRun(error) }
+  const remainingMillis = remainingOf(votes, majority, sentAt)
   // Repairs come last. A token without a majority was lost, and must not get another one.
   for (const member of booth.members.numbers) {
     const answer = said.get(member)
-    if (answer?._tag === "Held" ? answer.fence !== fence : answer?._tag === "Gone" || !said.has(member)) {
-      repair(booth, ballot, member, answer)
+    if (answer?._tag === "Held") {
+      if (answer.fence !== fence) booth.repairs.raise(ballot, member)
+    } else if (answer?._tag === "Gone" || !said.has(member)) {
+      booth.repairs.grant(ballot, member, remainingMillis)
+    } else {
+      booth.repairs.later(ballot, member, answer?._tag === "Failed" ? answer.error : undefined)
     }
   }
-  return { _tag: "Held", remainingMillis: remainingOf(votes, majority, sentAt), fence }
-}
-
-/**
- * Gives the token to a member again, in the background. A member whose lock another token has refuses, and is asked
- * again at the next renewal.
- */
-const repair = (booth: Booth, ballot: Ballot, member: number, answer: Answer | undefined): void => {
-  const { members } = booth
-  const { claims, fences = [], repairing, request } = ballot
-  // The token may have left since the members were asked (R47).
-  if (!booth.isWanted(ballot) || !members.isOpen(member) || repairing.has(member)) return
-  repairing.add(member)
-  const name = ballot.nameAt(member)
-  const store = members.all[member]!.store
-  const repaired = Effect.suspend(() => {
-    if (answer?._tag === "Held" && name !== undefined) return Effect.asVoid(raise(store, ballot, name, fences))
-    if (name !== undefined) booth.leaveMember(ballot, member)
-    const token = ballot.enter(member)
-    const proof = { fence: Math.max(...fences), isProven: true }
-    return Effect.flatMap(store.acquire({ ...request, ...proof, claims, token, wait: false }), ({ answer }) => {
-      if (answer._tag === "Refused") ballot.exit(member)
-      return answer._tag === "Granted" && booth.isWanted(ballot)
-        ? Effect.asVoid(raise(store, ballot, token, fences))
-        : Effect.void
-    })
-  })
-  members.fork(Effect.ensuring(Effect.ignore(repaired), Effect.sync(() => repairing.delete(member))))
+  return { _tag: "Held", remainingMillis, fence }
 }

@@ -9,6 +9,7 @@ import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
 import { BackendError } from "../../DlockError.js"
+import { defined } from "../assert.js"
 import type { Alarm } from "../engine/agenda.js"
 import { monotonic } from "../engine/agenda.js"
 import * as Limits from "../engine/limits.js"
@@ -139,11 +140,15 @@ export class Members {
 
   /** How long a majority has taken recently. */
   private usualMillis(): number {
-    return [...this.tookMillis].sort((a, b) => a - b)[this.majority - 1] ?? 0
+    return defined([...this.tookMillis].sort((a, b) => a - b)[this.majority - 1], "a quorum has members")
+  }
+
+  at(member: number): Member {
+    return defined(this.all[member], "the number belongs to a member of the quorum")
   }
 
   isOpen(member: number): boolean {
-    return this.all[member]?.isOpen() === true
+    return this.at(member).isOpen()
   }
 
   /** Whether the member is connected, and answered the last request in time. */
@@ -176,6 +181,11 @@ export class Members {
     return !this.willing(key).includes(member)
   }
 
+  /** Logs that a member refuses for good. Callers do not notice that while a majority is left. */
+  warn(member: number, error: BackendError): void {
+    this.refusals.warn(this.at(member).name, error)
+  }
+
   /** Why too few members answered. An error that only the user can fix comes first. */
   whyFew(key: string, { failed }: Pick<Answers<unknown>, "failed">): BackendError {
     let why = silent()
@@ -201,8 +211,13 @@ export class Members {
    * the queues.
    */
   orderOf(key: string): ReadonlyArray<number> {
-    const places = this.all.map(({ id }) => hash(`${id()} ${key}`))
-    return [...this.numbers].sort((a, b) => (places[a] ?? 0) - (places[b] ?? 0))
+    const places = this.all.map(({ id }, member) => ({ member, place: hash(`${id()} ${key}`) }))
+    return places.sort((a, b) => a.place - b.place).map(({ member }) => member)
+  }
+
+  /** The first member in the order of the key, whether or not it is ready. */
+  firstOf(key: string): number {
+    return defined(this.orderOf(key)[0], "a quorum has members")
   }
 
   /**
@@ -233,7 +248,7 @@ export class Members {
         onDue: () => {
           if (hasMeasured || got.size >= this.majority || this.isClosed) {
             for (const member of unanswered()) {
-              this.fail(member, failure("Timeout", `${this.all[member]?.name} gave no answer`), withinMillis)
+              this.fail(member, failure("Timeout", `${this.at(member).name} gave no answer`), withinMillis)
             }
             return settle()
           }
@@ -244,8 +259,7 @@ export class Members {
         }
       }
       for (const member of members) {
-        const one = this.all[member]
-        if (one === undefined) continue
+        const one = this.at(member)
         if (this.isClosed) {
           failed.set(member, Errors.closed())
         } else if (isPatient || one.isOpen()) {
@@ -267,6 +281,7 @@ export class Members {
   private measureMajority(onMeasured: (millis: number) => void): void {
     if (this.measuring.push(onMeasured) > 1) return
     const sentAt = this.now()
+    // A failure also ends the measurement. The request that is late reports its own.
     this.fork(Effect.map(this.untilMajority(({ servers }) => Effect.ignore(servers)), () => {
       for (const onMeasured of this.measuring.splice(0)) onMeasured(this.now() - sentAt)
     }))
@@ -301,7 +316,12 @@ export class Members {
       onSuccess: (value) => {
         const took = this.now() - askedAt
         // The time for a connection says nothing about response times.
-        if (!isPatient) this.tookMillis[member] = Math.max(took, 0.9 * (this.tookMillis[member] ?? 0))
+        if (!isPatient) {
+          this.tookMillis[member] = Math.max(
+            took,
+            0.9 * defined(this.tookMillis[member], "each member has a response time")
+          )
+        }
         // A member that is always late is asked, but never waited for.
         if (took <= withinMillis || took <= Limits.slowerThanMajority * this.usualMillis()) this.failing.delete(member)
         got.set(member, value)
@@ -310,7 +330,7 @@ export class Members {
       onFailure: (cause) => {
         const error = Errors.ofCause(cause)
         // A final refusal concerns the key or the rights of the user, not the member.
-        if (error.reason === "Refused") this.refusals.warn(this.all[member]?.name ?? "", error)
+        if (error.reason === "Refused") this.warn(member, error)
         else if (error.cause !== Errors.givenUp) this.fail(member, error, withinMillis)
         failed.set(member, error)
         onAnswer()
@@ -525,7 +545,7 @@ export const mergeInspections = (
 ): Inspection => {
   const all = members.orderOf(key).flatMap((member) => {
     const seen = got.get(member)
-    return seen === undefined ? [] : [{ name: members.all[member]?.name ?? "", seen }]
+    return seen === undefined ? [] : [{ name: members.at(member).name, seen }]
   })
   const holders = new Map<number, Inspection["holders"][number]>()
   for (const { name, seen } of all) {
@@ -541,7 +561,7 @@ export const mergeInspections = (
   }
   const most = (numbers: ReadonlyArray<number>): number => Math.max(0, ...numbers)
   return {
-    limit: all[0]?.seen.limit ?? 1,
+    limit: defined(all[0], "a majority has answered").seen.limit,
     used: most(all.map(({ seen }) => seen.used)),
     waiting: all.reduce((sum, { seen }) => sum + seen.waiting, 0),
     lastFence: most(all.map(({ seen }) => seen.lastFence)),

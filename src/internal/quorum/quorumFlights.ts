@@ -50,7 +50,7 @@ export class QuorumFlights implements Omit<FlightStore, "inbox"> {
   private local<A extends FlightAnswer | JoinAnswer | FlightEvent>(member: number, id: string, answer: A): A {
     if (!("finishedAt" in answer)) return answer
     const now = this.members.now()
-    const ahead = this.members.all[member]!.store.flights.serverMillisAtMost(id, now) - now
+    const ahead = this.members.at(member).store.flights.serverMillisAtMost(id, now) - now
     return { ...answer, finishedAt: answer.finishedAt - ahead }
   }
 
@@ -70,7 +70,7 @@ export class QuorumFlights implements Omit<FlightStore, "inbox"> {
       waiting.add(token)
       return Effect.flatMap(Effect.exit(hasAnchor ? members.begun.await : members.ready(id)), (ready) => {
         if (!waiting.delete(token)) return Effect.succeed(gone)
-        const joined = () => members.attempt(this.joinAt(members.anchorOf(id) ?? 0, request), isGone)
+        const joined = () => members.attempt(this.joinAt(members.anchorOf(id) ?? members.firstOf(id), request), isGone)
         return Effect.flatMap(ready, joined)
       })
     })
@@ -102,7 +102,7 @@ export class QuorumFlights implements Omit<FlightStore, "inbox"> {
     const { members, parts } = this
     if (parts.get(token)?.member === member) parts.delete(token)
     const until = members.now() + members.commandTimeoutMillis + ttlMillis
-    this.departures.later({ attempt: members.all[member]!.store.flights.leave({ id, token }), until })
+    this.departures.later({ attempt: members.at(member).store.flights.leave({ id, token }), until })
   }
 
   /** Records where the token has its part, and whether it leads. */
@@ -118,26 +118,26 @@ export class QuorumFlights implements Omit<FlightStore, "inbox"> {
   }
 
   private at(id: string, token: string): number {
-    return this.parts.get(token)?.member ?? this.members.orderOf(id)[0] ?? 0
+    return this.parts.get(token)?.member ?? this.members.firstOf(id)
   }
 
   private flightsAt({ id, token }: { readonly id: string; readonly token: string }): FlightStore {
-    return this.members.all[this.at(id, token)]!.store.flights
+    return this.members.at(this.at(id, token)).store.flights
   }
 
   readonly refresh: FlightStore["refresh"] = (items, patient) =>
     Effect.suspend(() => {
       const { members } = this
-      const places = items.map(({ id, token }) => this.at(id, token))
+      const places = items.map((item) => ({ item, member: this.at(item.id, item.token) }))
+      const itemsAt = (member: number) => places.flatMap((place) => place.member === member ? [place.item] : [])
       const asked = members.ask({
-        members: members.numbers.filter((member) => places.includes(member)),
-        send: ({ flights }, member) => flights.refresh(items.filter((_, i) => places[i] === member), patient),
+        members: members.numbers.filter((member) => places.some((place) => place.member === member)),
+        send: ({ flights }, member) => flights.refresh(itemsAt(member), patient),
         withinMillis: members.patienceMillis(Math.min(...items.map(({ ttlMillis }) => ttlMillis)))
       })
       return Effect.map(asked, ({ failed, got }) => {
         const answers = new Map([...got].map(([member, all]) => [member, all.values()]))
-        return items.map((item, i): FlightAnswer => {
-          const member = places[i] ?? 0
+        return places.map(({ item, member }): FlightAnswer => {
           const answer = answers.get(member)?.next().value
           if (answer !== undefined) return this.learn(member, item, answer)
           // A leader continues as long as its lease lasts. A follower looks for another leader.

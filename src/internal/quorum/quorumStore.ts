@@ -11,6 +11,7 @@ import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import { BackendError } from "../../DlockError.js"
+import { defined } from "../assert.js"
 import { makeAlarm } from "../engine/agenda.js"
 import type { Departure, Departures } from "../engine/departures.js"
 import { confirmEach, makeDepartures } from "../engine/departures.js"
@@ -38,10 +39,11 @@ import type {
 } from "../port/store.js"
 import { Inbox } from "../port/store.js"
 import type { Booth, Said, Verdict } from "./election.js"
-import { answerOf, Ballot, count, elect, electNow, keyOf, tokenOf, voteOf } from "./election.js"
+import { answerOf, Ballot, count, elect, electNow, firstClaim, tokenOf, voteOf } from "./election.js"
 import type { Member } from "./members.js"
 import { askMajority, isMajorityWith, Members, mergeInspections, namesOf, reports } from "./members.js"
 import { QuorumFlights } from "./quorumFlights.js"
+import { MemberRepairs } from "./repairs.js"
 
 export interface QuorumOptions {
   readonly members: ReadonlyArray<Member>
@@ -98,12 +100,13 @@ class QuorumStore implements Stores {
   ) {
     this.inbox = messages.inbox
     this.probe = Effect.forEach(members.all, ({ store }) => store.probe, { concurrency: "unbounded", discard: true })
-    this.booth = {
+    const booth: Omit<Booth, "repairs"> = {
       members,
       random,
       isWanted: (ballot) => ballots.get(ballot.request.token) === ballot && ballot.reservedUntil === Infinity,
       leaveMember: (ballot, member) => leaving.leaveMember(ballot, member)
     }
+    this.booth = { ...booth, repairs: new MemberRepairs(booth, (items) => this.refresh({ items, subscribed: true })) }
   }
 
   readonly ready: NonNullable<Store["ready"]> = (targets) =>
@@ -116,7 +119,7 @@ class QuorumStore implements Stores {
         return Effect.fail(refused(manyPermits))
       }
       return Effect.andThen(
-        this.members.ready(keyOf(request)),
+        this.members.ready(firstClaim(request).key),
         Effect.suspend(() => {
           const mistake = this.mistake()
           if (mistake !== undefined) return Effect.fail(refused(mistake))
@@ -128,7 +131,7 @@ class QuorumStore implements Stores {
   private ballotOf(request: AcquireRequest): Ballot | undefined {
     const known = this.ballots.get(request.token)
     if (known !== undefined) return known
-    const anchor = this.members.anchorOf(keyOf(request))
+    const anchor = this.members.anchorOf(firstClaim(request).key)
     return anchor === undefined ? undefined : new Ballot(request, anchor)
   }
 
@@ -164,7 +167,7 @@ class QuorumStore implements Stores {
           this.ballots.delete(request.token)
           if (this.isInGrace(anchor, answer.blockers[0].holder)) return Effect.succeed(gone)
           return Effect.map(
-            isMajorityWith(this.members, anchor, request.claims[0]!, request.ttlMillis),
+            isMajorityWith(this.members, anchor, firstClaim(request), request.ttlMillis),
             (isMajority) => isMajority ? acquired : gone
           )
         case "Gone":
@@ -235,7 +238,7 @@ class QuorumStore implements Stores {
         members: [...asked.keys()],
         send: (store, member) =>
           store.refresh({
-            items: asked.get(member)?.map(({ item }) => item) ?? [],
+            items: defined(asked.get(member), "only members with items are asked").map(({ item }) => item),
             subscribed: subscribed && this.messages.isSubscribed(member),
             also
           }),
@@ -243,15 +246,16 @@ class QuorumStore implements Stores {
       })
       return Effect.flatMap(answers, ({ failed, got }) => {
         const said = items.map(() => new Map<number, Answer | undefined>())
+        const saidOf = (index: number) => defined(said[index], "the index belongs to an item")
         for (const [member, parts] of asked) {
           const error = failed.get(member)
           parts.forEach(({ index }, i) =>
-            said[index]?.set(member, error ? { _tag: "Failed", error } : got.get(member)?.[i])
+            saidOf(index).set(member, error ? { _tag: "Failed", error } : got.get(member)?.[i])
           )
         }
         const ready = items.map((): Answer | undefined => undefined)
         return Effect.forEach(items, (item, index) =>
-          Effect.map(this.summary(item, ballots[index], said[index]!, sentAt), (answer) => {
+          Effect.map(this.summary(item, ballots[index], saidOf(index), sentAt), (answer) => {
             ready[index] = answer
             // Another item can wait for votes for longer than this lease lasts.
             onEarly?.(ready)
@@ -318,7 +322,9 @@ class QuorumStore implements Stores {
           : count(this.booth, ballot, target, said, sentAt)
         // A member that missed this would still block other callers. It gets the token again, with fewer permits.
         for (const member of members.numbers) {
-          if (answer._tag === "Held" && !said.has(member)) this.leaving.leaveMember(ballot, member)
+          if (answer._tag !== "Held" || said.has(member)) continue
+          this.leaving.leaveMember(ballot, member)
+          if (ballot.fences !== undefined) this.booth.repairs.later(ballot, member)
         }
         return answer
       })
@@ -386,7 +392,8 @@ export class MemberDepartures {
         const name = ballot === undefined ? item.token : ballot.nameAt(member)
         return name === undefined ? [] : [{ index, item: { ...item, token: name } }]
       })
-      const onAnswer = (index: number, answer: LeaveAnswer) => void answers[index]?.set(member, answer)
+      const onAnswer = (index: number, answer: LeaveAnswer) =>
+        void defined(answers[index], "the index belongs to an item").set(member, answer)
       const until = this.until(...ballots)
       return parts.length === 0
         ? []
@@ -397,13 +404,14 @@ export class MemberDepartures {
     const told = new Map(departures.map(({ member, departure }) => [member, departure]))
     const asked = members.ask({
       members: [...told.keys()].filter((member) => members.isOpen(member)),
-      send: (_, member) => this.departures.now(told.get(member)!),
+      send: (_, member) => this.departures.now(defined(told.get(member), "only members with a leave are asked")),
       withinMillis: members.patienceMillis(Math.max(0, ...ballots.map((ballot) => ballot?.request.ttlMillis ?? 0))),
       // A release does not wait for the slowest member. It waits for the anchor, where the next caller asks first.
       isEnough: () =>
-        answers.every((said, index) =>
-          said.has(ballots[index]?.anchor ?? -1) && countOf("Holder", said.values()) >= members.majority
-        )
+        answers.every((said, index) => {
+          const ballot = ballots[index]
+          return ballot !== undefined && said.has(ballot.anchor) && countOf("Holder", said.values()) >= members.majority
+        })
     })
     return Effect.map(asked, ({ failed }) => {
       const [error] = failed.values()
@@ -421,14 +429,14 @@ export class MemberDepartures {
     onAnswer: (index: number, answer: LeaveAnswer) => void
   ): Departure {
     const { members } = this
-    const store: Stores = members.all[member]!.store
+    const store: Stores = members.at(member).store
     const beganAt = members.now()
     return {
       until,
       attempt: confirmEach(parts, (parts) => {
         const passed = members.now() - beganAt
         return Effect.map(store.leave(parts.map(({ item }) => aged(item, passed))), (answers) => {
-          answers.forEach((answer, i) => onAnswer(parts[i]?.index ?? -1, answer))
+          answers.forEach((answer, i) => onAnswer(defined(parts[i], "a member answers each item once").index, answer))
           return answers
         })
       })
