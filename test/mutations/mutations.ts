@@ -697,7 +697,7 @@ const lua = [
     ["replicas are asked about nothing", "R49", "client.eval(write, 1, key, tag)", "tag"],
     ["no replica is as good as one", "R49", "answer.success >= count", "answer.success >= 0"],
     ["a full Redis ends leases", "R49", "redis.call(\"DEL\", KEYS[1]) redis.call(\"HSET\"", "redis.call(\"HSET\""],
-    ["a grant is not confirmed", "R49", "answer._tag === \"Granted\" && claim", "false && claim"],
+    ["a grant is not confirmed", "R49", "answer._tag === \"Granted\"", "false"],
     ["a renewal is not confirmed", "R49", "answers.some(({ _tag }) => _tag === \"Held\")", "answers.length < 0"]
   ]),
   ...inFile("src/internal/redis/connection/subscriber.ts", [

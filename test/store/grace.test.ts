@@ -108,7 +108,8 @@ describe("the note about how long a server was watched", () => {
       const reply = redis.call("EVAL", age.lua, "1", ...age.keys(input), ...age.args(input).map(String))
       const decoded = age.decode(reply)
       if (decoded._tag === "Failure") return assert.fail(`unreadable: ${String(reply)}`)
-      return decoded.success[1]
+      const [, answer] = decoded.success
+      return answer._tag === "Age" ? answer : assert.fail("the note counts as foreign")
     }
     return { about, redis, ask }
   }

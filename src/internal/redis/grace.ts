@@ -11,10 +11,14 @@ import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
 import type * as Scope from "effect/Scope"
+import { BackendError } from "../../DlockError.js"
+import { defined } from "../assert.js"
 import type { Alarm } from "../engine/agenda.js"
 import { makeAlarm, monotonic } from "../engine/agenda.js"
 import { makeFork } from "../helpers.js"
-import type { AcquireAnswer } from "../port/store.js"
+import { mayHaveRun, messageOf, said } from "../port/errors.js"
+import type { AcquireAnswer, Answer, Holder, Stores } from "../port/store.js"
+import { isElsewhere } from "./connection/failure.js"
 import * as Lua from "./lua/generated.js"
 import * as Outbox from "./outbox.js"
 import type { Runner, Script } from "./script.js"
@@ -101,12 +105,28 @@ export const make = (
 
 const unknown: Omit<Lua.Age, "_tag"> = { run: "", former: "", history: "", mark: "", watchedMillis: 0, uptimeMillis: 0 }
 
+const foreign = "it holds data of another program. Use another `prefix`, or remove the key"
+
+const cannotNote = (noteKey: string, why: string): BackendError =>
+  new BackendError({
+    operation: "acquire",
+    reason: "Refused",
+    outcome: "NotApplied",
+    cause: said(`\`graceAfterRestart\` cannot use the Redis key "${noteKey}": ${why}`)
+  })
+
+/** The holder that keeps a request from being granted. */
+const holderIn = (answer: Extract<AcquireAnswer, { readonly _tag: "Waiting" | "Refused" }>): Holder | undefined =>
+  answer._tag === "Waiting" ? answer.holder : answer.blockers[0].holder
+
 /** What this process knows about one server. */
 export class Watch {
   private server = unknown
   /** When the server last answered. */
   private learnedAt = 0
   private isAsking = false
+  /** Why the note cannot be used, until someone fixes that. Meanwhile a grace never ends. */
+  private refusal: BackendError | undefined
   /** Opens after the first question to the server, even if that failed. */
   private readonly asked = Latch.makeUnsafe(false)
 
@@ -142,8 +162,10 @@ export class Watch {
       watchedMillis: this.watchedMillis(),
       losesWithData
     })
-    const learn = ([, server]: readonly [number, Lua.Age]): Effect.Effect<void> =>
+    const learn = ([, server]: readonly [number, Lua.Age | Lua.Foreign]): Effect.Effect<void> =>
       Effect.sync(() => {
+        this.refusal = server._tag === "Foreign" ? cannotNote(noteKey, foreign) : undefined
+        if (server._tag === "Foreign") return
         const isSame = server.run === this.server.run && server.former === this.server.former &&
           (server.mark === this.server.mark || !losesWithData)
         // The answer is as old as the question, and this process has continued to watch the server since.
@@ -151,9 +173,12 @@ export class Watch {
         this.server = { ...server, watchedMillis }
         this.learnedAt = this.grace.now()
       })
+    // The alarm repeats the question. A failure that passes affects other commands too, so callers see it there.
+    const onFailure = (error: BackendError): void => {
+      if (error.reason === "Refused" && !isElsewhere(error)) this.refusal = cannotNote(noteKey, messageOf(error.cause))
+    }
     return Effect.ensuring(
-      // Calls that need an answer fail by themselves, and the alarm repeats this question.
-      Effect.ignore(this.runner.run(Lua.age, input, learn)),
+      Effect.match(this.runner.run(Lua.age, input, learn), { onFailure, onSuccess: () => {} }),
       Effect.sync(() => {
         this.isAsking = false
         Latch.openUnsafe(this.asked)
@@ -164,8 +189,32 @@ export class Watch {
   /** Asks again after a grace that this process did not expect. The server has restarted or lost its data unnoticed. */
   onAnswer(answer: AcquireAnswer): void {
     if (answer._tag === "Granted" || answer._tag === "Gone") return
-    const { holder } = answer._tag === "Waiting" ? answer : answer.blockers[0]
-    if (holder?.shutBy === "graceAfterRestart" && this.graceLeft() <= 0) this.grace.askSoon()
+    if (holderIn(answer)?.shutBy === "graceAfterRestart" && this.graceLeft() <= 0) this.grace.askSoon()
+  }
+
+  /** Fails the requests that would wait for a grace that never ends. Leases are still renewed and released. */
+  guard(store: Stores): Stores {
+    return {
+      ...store,
+      acquire: (request) =>
+        Effect.tap(store.acquire(request), ({ answer }) => {
+          const error = this.refusalOf(answer)
+          if (error === undefined) return Effect.void
+          // A waiter is in the queue by now, and the engine takes it out if the outcome is unknown.
+          return Effect.fail(answer._tag === "Waiting" ? mayHaveRun(error) : error)
+        }),
+      refresh: (options) =>
+        Effect.map(store.refresh(options), (answers) =>
+          answers.map((answer): Answer => {
+            const error = this.refusalOf(answer)
+            return error === undefined ? answer : { _tag: "Failed", error }
+          }))
+    }
+  }
+
+  private refusalOf(answer: AcquireAnswer | Answer): BackendError | undefined {
+    if (this.refusal === undefined || (answer._tag !== "Waiting" && answer._tag !== "Refused")) return undefined
+    return this.graceLeft() > 0 || holderIn(answer)?.shutBy === "graceAfterRestart" ? this.refusal : undefined
   }
 
   /**
@@ -206,7 +255,8 @@ export class Watch {
       // note, any key in the same slot serves.
       keys: (input) => {
         const keys = script.keys(input)
-        return [...keys, this.grace.losesWithData ? this.noteKey() ?? "" : keys[0] ?? ""]
+        const extra = this.grace.losesWithData ? this.noteKey() : keys[0] ?? this.noteKey()
+        return [...keys, defined(extra, "a script has a key, or its server has a note")]
       },
       args: (input) => {
         const { grace: { losesWithData, millis }, server: { former, history, mark, run } } = this

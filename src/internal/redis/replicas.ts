@@ -5,6 +5,7 @@ import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import type * as Scope from "effect/Scope"
 import { BackendError } from "../../DlockError.js"
+import { defined } from "../assert.js"
 import { detached } from "../background.js"
 import { currentFiber } from "../helpers.js"
 import { said } from "../port/errors.js"
@@ -206,10 +207,10 @@ export const make = (
   keyOf: (target: Target) => string
 ): Stores => {
   const acquire: Store["acquire"] = (request) =>
-    Effect.tap(stores.acquire(request), ({ answer }) => {
-      const [claim] = request.claims
-      return answer._tag === "Granted" && claim ? confirmer.confirm("acquire", keyOf(claim)) : Effect.void
-    })
+    Effect.tap(stores.acquire(request), ({ answer }) =>
+      answer._tag === "Granted"
+        ? confirmer.confirm("acquire", keyOf(defined(request.claims[0], "a request has a claim")))
+        : Effect.void)
 
   /** Replaces the answers "held" by failures if replicas do not confirm them. */
   const confirmed = <A extends Answer>(
@@ -247,7 +248,8 @@ export const make = (
   const lower: Store["lower"] = (target, token, permits) =>
     Effect.flatMap(
       stores.lower(target, token, permits),
-      (answer) => Effect.map(confirmed("lower", target, [answer]), ([verdict = answer]) => verdict)
+      (answer) =>
+        Effect.map(confirmed("lower", target, [answer]), ([verdict]) => defined(verdict, "each answer has a verdict"))
     )
 
   return { ...stores, confirms: true, acquire, refresh, leave, lower }

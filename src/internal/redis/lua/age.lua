@@ -11,6 +11,9 @@
 ---@field watchedMillis integer
 ---@field uptimeMillis integer by the server's own clock, which can step
 
+--- The key of the note has the data of another program, which stays as it is.
+---@class Foreign
+
 --- Notes how long a process has watched this server, unless another process has watched it for longer. Returns the
 --- note.
 ---@param keys ServerKeys
@@ -20,11 +23,12 @@
 ---@param mark string
 ---@param watchedMillis integer
 ---@param losesWithData boolean whether a missing note means that leases are missing too, as in a quorum
----@return Age
+---@return Age | Foreign
 return function(keys, run, former, history, mark, watchedMillis, losesWithData)
   local isWatched = isStill(run, former, history)
   local info, replication = call("INFO", "server"), call("INFO", "replication")
   local notedRun, notedFormer, notedMark, noted = readNote(keys.note)
+  if not notedRun and call("EXISTS", keys.note) == 1 then return "Foreign" end
   if notedRun and isStill(notedRun, notedFormer, "") then
     if not isWatched or losesWithData and mark ~= notedMark then watchedMillis = 0 end
     run, former, mark, watchedMillis = notedRun, notedFormer, notedMark, math.max(noted, watchedMillis)

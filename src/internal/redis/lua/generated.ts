@@ -111,6 +111,16 @@ const readAge = (input: unknown, at = 0): Age | undefined => {
   return run === undefined || former === undefined || history === undefined || mark === undefined || watchedMillis === undefined || uptimeMillis === undefined ? undefined : { _tag: "Age", run, former, history, mark, watchedMillis, uptimeMillis }
 }
 
+/** The key of the note has the data of another program, which stays as it is. */
+export interface Foreign {
+  readonly _tag: "Foreign"
+}
+
+const readForeign = (input: unknown, at = 0): Foreign | undefined => {
+  if (!Binding.isTagged(input, at, "Foreign", 0)) return undefined
+  return { _tag: "Foreign" }
+}
+
 /** The token holds a lease. */
 export interface Held {
   readonly _tag: "Held"
@@ -442,93 +452,93 @@ const readTold = (input: unknown, at = 0): Told | undefined => {
 const $acquireAgain: Binding.Part = ["acquire", 34, `local function ik(q,b,ad,be,ag,bm)
 local y={"Granted",math.huge,{} }
 for f,a in ipairs(q)do
-er(a,b,ad,be,ag)
-dg(a,{[b]=true})
+et(a,b,ad,be,ag)
+dh(a,{[b]=true})
 if a.isUnsettled then bm[#bm+1]=f-1 end
-local by=y[1]=="Granted"and dh(a,b)
-if by and by[1]=="Held"then
-y[2],y[3][f]=math.min(y[2],by[2]),by[3]
-elseif by then
-y=by
+local bz=y[1]=="Granted"and di(a,b)
+if bz and bz[1]=="Held"then
+y[2],y[3][f]=math.min(y[2],bz[2]),bz[3]
+elseif bz then
+y=bz
 end
 end
 return y
 end`]
 
 const $holdAlone: Binding.Part = ["acquire", 52, `local function il(ao,b,d,j,aw)
-local i,cu,bi,gh={},{},{},w(d)
+local i,cv,bi,gh={},{},{},w(d)
 for f=1,#ao do
 local aj=ao[f]
 local o,t=aj.keys,aj.limit
-local es=redis.pcall("HMGET",o.record,"#","#1",b)
-i[f]=es
+local eu=redis.pcall("HMGET",o.record,"#","#1",b)
+i[f]=eu
 if aj.permits~=t and aj.permits-t>0 then return nil,i end
-if#ao==1 and not es[1]then
+if#ao==1 and not eu[1]then
 local z=gh.." "..aw.." "..aj.permits.." "..t..j
-return et(o.record,o.order,b,d,t,z,aw)and{aw}or nil,i
+return ev(o.record,o.order,b,d,t,z,aw)and{aw}or nil,i
 end
-local x,ax,as=eu(es,t,d)
+local x,ax,as=ew(eu,t,d)
 if not x then return nil,i end
 bi[f]=x<aw+0 and aw or w(x+1)
-cu[f]=ax..bi[f]..as..b
+cv[f]=ax..bi[f]..as..b
 end
 for f=1,#ao do
 local aj,am=ao[f],ao[f].keys.record
 local z=gh.." "..bi[f].." "..aj.permits.." "..aj.limit..j
-e("HSET",am,"#",cu[f],"#1",z)
+e("HSET",am,"#",cv[f],"#1",z)
 end
 return bi
 end`]
 
-const $setLimit: Binding.Part = ["acquire", 78, `local function im(a,aj,t,cl)
+const $setLimit: Binding.Part = ["acquire", 78, `local function im(a,aj,t,cm)
 if a.limit==t then return end
 if a.sweepAt~="0"and tonumber(a.sweepAt)<=h then gi(a)end
-if a.others+a.held>0 then cl[#cl+1]={"FormerLimit",aj,a.limit}end
+if a.others+a.held>0 then cm[#cm+1]={"FormerLimit",aj,a.limit}end
 a.limit,a.isChanged=t,a.till~="0"
 end`]
 
-const $firstEnd: Binding.Part = ["answer", 21, `local function eb(a)
+const $firstEnd: Binding.Part = ["answer", 21, `local function ec(a)
 local d,k,j=a.held>0 and a.ends,a.fence,a.about
 if tonumber(a.others)>0 then
 local b=e("ZRANGEBYSCORE",a.order,4000000000000000+h+1,6000000000000000,"LIMIT","0","1")[1]
 if b then
-local g,gs,is,m,it=cy(a,b)
+local g,gs,is,m,it=cz(a,b)
 if g and not(d and d<=gs)then d,k,j=gs,is,it end
 end
 end
 if bn>h and not(d and d>bn)then return bn-h,0,""end
 if not d then return-1,0,""end
-local m,m,m,ab,ah=cc(j)
+local m,m,m,ab,ah=cd(j)
 return d-h,d-ah>h and k or"-"..k,ab
 end`]
 
 const $countBefore: Binding.Part = ["answer", 37, `local function gl(a,at)return e("ZCOUNT",a.order,"0","("..at)end`]
 
-const $answerToken: Binding.Part = ["answer", 39, `local function dh(a,b)
-local g,d,ae,m,j=cz(a,b)
-if g=="h"then d=fd(d,j)end
+const $answerToken: Binding.Part = ["answer", 39, `local function di(a,b)
+local g,d,ae,m,j=da(a,b)
+if g=="h"then d=fe(d,j)end
 if not g or d<=h or g=="x"then return{"Gone"}end
 if g=="h"then return{"Held",d-h,ae}end
-return{"Waiting",d-h,a.last,gl(a,ae),eb(a)}
+return{"Waiting",d-h,a.last,gl(a,ae),ec(a)}
 end`]
 
-const $renewToken: Binding.Part = ["answer", 49, `local function er(a,b,ad,be,ag)
-local g,d,ae,n,j=cz(a,b)
+const $renewToken: Binding.Part = ["answer", 49, `local function et(a,b,ad,be,ag)
+local g,d,ae,n,j=da(a,b)
 if not g or d<=h or g=="x"then return{"Gone"}end
 if g=="w"then
 d=math.max(d,h+be)
 
-bz(a,b,ae,d)
+ca(a,b,ae,d)
 j=string.gsub(j," %d",ag and" 1"or" 0",1)
-ca(a,b,g,d,ae,n,j)
+cb(a,b,g,d,ae,n,j)
 return nil
 end
-local m,m,l,m,ah=cc(j)
+local m,m,l,m,ah=cd(j)
 if d-ah<=h then return{"Gone"}end
 if l~="-"and h+ad+ah>d then
 d=h+ad+ah
-if b~=a.holder then bz(a,b,4000000000000000+d,d)end
-ca(a,b,g,d,ae,n,j)
+if b~=a.holder then ca(a,b,4000000000000000+d,d)end
+cb(a,b,g,d,ae,n,j)
 end
 return{"Held",d-ah-h,ae}
 end`]
@@ -536,30 +546,30 @@ end`]
 const $openAll: Binding.Part = ["batch", 7, `local function gt(o,ac,i)
 local af,q={},{}
 for m,v in ipairs(ac)do af[v.lock+1]=v.token end
-for f,by in ipairs(o)do q[f]=ec(co,by,af[f]or"",i)end
+for f,bz in ipairs(o)do q[f]=ee(cp,bz,af[f]or"",i)end
 return q
 end`]
 
-const $stepOn: Binding.Part = ["batch", 16, `local function fe(q,v,ff,...)
+const $stepOn: Binding.Part = ["batch", 16, `local function ff(q,v,fg,...)
 local a=q[v.lock+1]
 if not a.record then return a end
-local cd=ec(ff,a,...)
-if cd and cd[1]=="Failed"then q[v.lock+1]=cd end
-return cd
+local ce=ee(fg,a,...)
+if ce and ce[1]=="Failed"then q[v.lock+1]=ce end
+return ce
 end`]
 
 const $areUnsettled: Binding.Part = ["batch", 25, `local function iu(q)
 for m,a in ipairs(q)do
-if a.sweepAt and(a.sweepAt~="0"or ex(a))then return true end
+if a.sweepAt and(a.sweepAt~="0"or ez(a))then return true end
 end
 return false
 end`]
 
-const $settleAll: Binding.Part = ["batch", 34, `local function gu(q,ac,aa,ce)
+const $settleAll: Binding.Part = ["batch", 34, `local function gu(q,ac,aa,cf)
 local br={}
 for f,a in ipairs(q)do
 if a.sweepAt then
-local ax,gv=#ap,ec(dg,a,ce)
+local ax,gv=#ap,ee(dh,a,cf)
 if type(gv)=="table"then
 for p,v in ipairs(ac)do
 if v.lock==f-1 then aa[p]=gv end
@@ -570,64 +580,64 @@ br[#br+1]={"Unsettled",f-1}
 end
 end
 end
-cw(br)
+cx(br)
 return br
 end`]
 
-const $serveFollowers: Binding.Part = ["finish", 5, `local function iv(c,bt,ay,ed,az,ak,bk)
-local an,d=aq.." "..ay,w(ed)
+const $serveFollowers: Binding.Part = ["finish", 5, `local function iv(c,bt,ay,ef,az,ak,bk)
+local an,d=aq.." "..ay,w(ef)
 for ai=1,#bt,1000 do
-local dm={unpack(bt,ai,math.min(#bt,ai+1000-1))}
-for f,fg in ipairs(e("HMGET",c.state,unpack(dm)))do
-local fh,r,l=dn(fg)
-if fh then
-ak[#ak+1],ak[#ak+2]=d,dm[f]
-bk[#bk+1],bk[#bk+2]=dm[f],"o "..r.." "..an
-iw(l,dm[f],az)
+local dn={unpack(bt,ai,math.min(#bt,ai+1000-1))}
+for f,fh in ipairs(e("HMGET",c.state,unpack(dn)))do
+local fi,r,l=dp(fh)
+if fi then
+ak[#ak+1],ak[#ak+2]=d,dn[f]
+bk[#bk+1],bk[#bk+2]=dn[f],"o "..r.." "..an
+iw(l,dn[f],az)
 end
 end
-e("ZREM",c.followers,unpack(dm))
+e("ZREM",c.followers,unpack(dn))
 end
 end`]
 
 const $tellOutcome: Binding.Part = ["finish", 23, `local function iw(l,b,az)
-if#az>65536 then return fi(l,"stored",b,aq)end
-da[#da+1]={l,'{"v":1,"ended":["'..b..'","'..aq..'"]}\\n'..az}
+if#az>65536 then return fj(l,"stored",b,aq)end
+db[#db+1]={l,'{"v":1,"ended":["'..b..'","'..aq..'"]}\\n'..az}
 end`]
 
-const $partOf: Binding.Part = ["flight", 40, `local function dn(z)
+const $partOf: Binding.Part = ["flight", 40, `local function dp(z)
 if z then return string.match(z,"^(%a) (%d+) (.*)$")end
 end`]
 
-const $readPart: Binding.Part = ["flight", 44, `local function dp(c,b)return dn(e("HGET",c.state,b))end`]
+const $readPart: Binding.Part = ["flight", 44, `local function dq(c,b)return dp(e("HGET",c.state,b))end`]
 
-const $readFlight: Binding.Part = ["flight", 48, `local function fo(c,b)
-local dq=e("HMGET",c.state,"#leader","#ends","#ttl","#kept",b)
-c.leader,c.ends,c.kept=dq[1],(dq[2]or 0)+0,dq[4]
+const $readFlight: Binding.Part = ["flight", 48, `local function fp(c,b)
+local dr=e("HMGET",c.state,"#leader","#ends","#ttl","#kept",b)
+c.leader,c.ends,c.kept=dr[1],(dr[2]or 0)+0,dr[4]
 
-c.till=c.ends+(dq[3]or 0)
-return dn(dq[5])
+c.till=c.ends+(dr[3]or 0)
+return dp(dr[5])
 end`]
 
-const $openFlight: Binding.Part = ["flight", 57, `local function cq(c,b)
-local g,r,an=fo(c,b)
-if not g then fp(c)end
+const $openFlight: Binding.Part = ["flight", 57, `local function cr(c,b)
+local g,r,an=fp(c,b)
+if not g then fq(c)end
 return g,r,an
 end`]
 
-const $refuseForeign: Binding.Part = ["flight", 65, `local function fp(c)
+const $refuseForeign: Binding.Part = ["flight", 65, `local function fq(c)
 if c.leader or c.kept or e("HLEN",c.state)==0 then return end
 local b=e("ZRANGE",c.marks,"-1","-1")[1]or e("ZRANGE",c.followers,"-1","-1")[1]
 if b and e("HGET",c.state,b)then return end
-local fq=redis.pcall("HSCAN",c.state,"0","COUNT","10")[2]or{}
-if fq[1]and string.sub(fq[1],1,1)~="#"and not dn(fq[2])then
+local fr=redis.pcall("HSCAN",c.state,"0","COUNT","10")[2]or{}
+if fr[1]and string.sub(fr[1],1,1)~="#"and not dp(fr[2])then
 error("WRONGTYPE another program keeps a hash in place of this flight",0)
 end
 end`]
 
-const $lastOf: Binding.Part = ["flight", 76, `local function ef(s)return tonumber(e("ZRANGE",s,"-1","-1","WITHSCORES")[2])or 0 end`]
+const $lastOf: Binding.Part = ["flight", 76, `local function eh(s)return tonumber(e("ZRANGE",s,"-1","-1","WITHSCORES")[2])or 0 end`]
 
-const $addDeadlines: Binding.Part = ["flight", 81, `local function fm(s,u,...)
+const $addDeadlines: Binding.Part = ["flight", 81, `local function fn(s,u,...)
 local x=e("ZRANGE",s,"-1","-1","WITHSCORES")[2]
 if x and tonumber(x)>tonumber(u)then u=x end
 if x then e("PEXPIREAT",s,u)end
@@ -636,11 +646,11 @@ if not x then e("PEXPIREAT",s,u)end
 return u
 end`]
 
-const $raise: Binding.Part = ["flight", 92, `local function cr(c,hb)
+const $raise: Binding.Part = ["flight", 92, `local function cs(c,hb)
 if hb<=c.till then return false end
 
 e("HLEN",c.outcomes)
-c.till=math.max(hb,ef(c.followers),ef(c.marks))
+c.till=math.max(hb,eh(c.followers),eh(c.marks))
 local u=w(c.till)
 for m,s in ipairs({c.followers,c.marks,c.outcomes})do e("PEXPIREAT",s,u)end
 return e("PEXPIREAT",c.state,u)==0
@@ -648,11 +658,11 @@ end`]
 
 const $buryPart: Binding.Part = ["flight", 103, `local function iy(c,b,r)
 if r>h then
-local cf=cr(c,r)
-local cs=w(r)
-fm(c.marks,w(c.till),cs,b)
-e("HSET",c.state,b,"x "..cs.." ")
-if cf then e("PEXPIREAT",c.state,w(c.till))end
+local cg=cs(c,r)
+local ct=w(r)
+fn(c.marks,w(c.till),ct,b)
+e("HSET",c.state,b,"x "..ct.." ")
+if cg then e("PEXPIREAT",c.state,w(c.till))end
 else
 e("HDEL",c.state,b)
 
@@ -660,7 +670,7 @@ if not c.leader then c.till=0 end
 end
 end`]
 
-const $removePart: Binding.Part = ["flight", 118, `local function eg(c,b,r)
+const $removePart: Binding.Part = ["flight", 118, `local function ei(c,b,r)
 if c.leader==b then
 e("HDEL",c.state,"#leader","#ends","#ttl","#about")
 c.leader,c.ends=false,0
@@ -669,66 +679,66 @@ e("ZREM",c.followers,b)
 iy(c,b,r)
 end`]
 
-const $findOver: Binding.Part = ["flight", 133, `local function fk(c)
-local fj=e("HLEN",c.outcomes)
+const $findOver: Binding.Part = ["flight", 133, `local function fl(c)
+local fk=e("HLEN",c.outcomes)
 return e("ZRANGEBYSCORE",c.marks,"-inf",aq,"LIMIT","0","64"),
-e("ZRANGEBYSCORE",c.followers,"-inf",aq,"LIMIT","0","64"),fj
+e("ZRANGEBYSCORE",c.followers,"-inf",aq,"LIMIT","0","64"),fk
 end`]
 
-const $sweepFlight: Binding.Part = ["flight", 139, `local function fl(c,ak,ba)
+const $sweepFlight: Binding.Part = ["flight", 139, `local function fm(c,ak,ba)
 if#ak>0 then
 e("ZREM",c.marks,unpack(ak))
 e("HDEL",c.outcomes,unpack(ak))
 e("HDEL",c.state,unpack(ak))
 end
 for m,b in ipairs(ba)do
-local m,r=dp(c,b)
-eg(c,b,tonumber(r)or 0)
+local m,r=dq(c,b)
+ei(c,b,tonumber(r)or 0)
 end
 end`]
 
 const $forgetLeader: Binding.Part = ["flight", 152, `local function hc(c)
-local m,r=dp(c,c.leader)
-eg(c,c.leader,tonumber(r)or 0)
+local m,r=dq(c,c.leader)
+ei(c,c.leader,tonumber(r)or 0)
 end`]
 
-const $leadFlight: Binding.Part = ["flight", 159, `local function hd(c,cf,b,r,ad,ab)
-local d,dr=w(h+ad),w(ad)
-e("HSET",c.state,"#leader",b,"#ends",d,"#ttl",dr,"#about",b.." "..ab,
+const $leadFlight: Binding.Part = ["flight", 159, `local function hd(c,cg,b,r,ad,ab)
+local d,ds=w(h+ad),w(ad)
+e("HSET",c.state,"#leader",b,"#ends",d,"#ttl",ds,"#about",b.." "..ab,
 b,"l "..r.." "..aq)
-if cf then e("PEXPIREAT",c.state,w(h+2*ad))end
-return"Leads",ad,cf and 0 or eh(c)
+if cg then e("PEXPIREAT",c.state,w(h+2*ad))end
+return"Leads",ad,cg and 0 or ej(c)
 end`]
 
 const $livingFollowers: Binding.Part = ["flight", 167, `local function gy(c)return e("ZRANGEBYSCORE",c.followers,"("..aq,"+inf")end`]
 
-const $countFollowers: Binding.Part = ["flight", 169, `local function eh(c)return e("ZCOUNT",c.followers,"("..aq,"+inf")end`]
+const $countFollowers: Binding.Part = ["flight", 169, `local function ej(c)return e("ZCOUNT",c.followers,"("..aq,"+inf")end`]
 
 const $readOutcome: Binding.Part = ["flight", 175, `local function gw(c,an)
-local fr,ay=string.match(an,"^(%d+) (.*)$")
+local fs,ay=string.match(an,"^(%d+) (.*)$")
 local az=e("HGET",c.outcomes,ay)
-if az then return"Outcome",fr,az end
+if az then return"Outcome",fs,az end
 return"Gone"
 end`]
 
 const $renewPart: Binding.Part = ["flight", 184, `local function he(c,b,ad,ab,g,r,an)
 if g=="l"and c.leader==b and c.ends>h then
 local d=math.max(c.ends,h+ad)
-cr(c,d+ad)
+cs(c,d+ad)
 e("HSET",c.state,"#ends",w(d),"#ttl",w(ad))
-return"Leads",d-h,eh(c)
+return"Leads",d-h,ej(c)
 elseif g=="f"then
 local d=tonumber(e("ZSCORE",c.followers,b))or 0
 if d>h and c.ends>h then
 d=math.max(d,h+ad)
-cr(c,d)
-fm(c.followers,w(c.till),w(d),b)
+cs(c,d)
+fn(c.followers,w(c.till),w(d),b)
 return"Follows",d-h,c.ends-h
 end
 if d>h then
 if c.leader then hc(c)end
 e("ZREM",c.followers,b)
-return hd(c,cr(c,h+2*ad),b,r,ad,ab)
+return hd(c,cs(c,h+2*ad),b,r,ad,ab)
 end
 elseif g=="o"then
 return gw(c,an)
@@ -737,30 +747,30 @@ return"Gone"
 end`]
 
 const $closeFlight: Binding.Part = ["flight", 210, `local function iz(c)
-local u=math.max(c.leader and c.till or 0,ef(c.followers),ef(c.marks))
+local u=math.max(c.leader and c.till or 0,eh(c.followers),eh(c.marks))
 for m,s in ipairs({c.state,c.followers,c.marks,c.outcomes})do
 if u>h then e("PEXPIREAT",s,w(u))else e("DEL",s)end
 end
 end`]
 
-const $outbox: Binding.Part = ["flight", 217, `local da={}`]
+const $outbox: Binding.Part = ["flight", 217, `local db={}`]
 
-const $tellPart: Binding.Part = ["flight", 220, `local function fi(l,...)
-da[#da+1]={l,'{"v":1,"events":[["'..table.concat({...},'","')..'"]]}'}
+const $tellPart: Binding.Part = ["flight", 220, `local function fj(l,...)
+db[#db+1]={l,'{"v":1,"events":[["'..table.concat({...},'","')..'"]]}'}
 end`]
 
-const $publish: Binding.Part = ["flight", 225, `local function fn()
-for m,ap in ipairs(da)do redis.pcall("PUBLISH",ap[1],ap[2])end
+const $publish: Binding.Part = ["flight", 225, `local function fo()
+for m,ap in ipairs(db)do redis.pcall("PUBLISH",ap[1],ap[2])end
 end`]
 
-const $readFree: Binding.Part = ["free", 8, `local function eu(i,t,d)
+const $readFree: Binding.Part = ["free", 8, `local function ew(i,t,d)
 if i[2]or not i[1]then return nil end
-local ax,ds,u,x,as=string.match(i[1],"^(2 0 0 (%d+) (%d+) )(%d+)( %d+ )")
-if ds==t and d<=u-86400000 then return x+0,ax,as end
+local ax,dt,u,x,as=string.match(i[1],"^(2 0 0 (%d+) (%d+) )(%d+)( %d+ )")
+if dt==t and d<=u-86400000 then return x+0,ax,as end
 end`]
 
-const $holdNew: Binding.Part = ["free", 16, `local function et(am,fs,b,d,t,z,k)
-if e("EXISTS",am,fs)~=0 then return false end
+const $holdNew: Binding.Part = ["free", 16, `local function ev(am,ft,b,d,t,z,k)
+if e("EXISTS",am,ft)~=0 then return false end
 local u=w(d+86400000+3600000)
 e("HSET",am,"#","2 0 0 1 0 0 0 ")
 e("PEXPIREAT",am,u)
@@ -768,25 +778,25 @@ e("HSET",am,"#","2 0 0 "..t.." "..u.." "..k.." 0 "..b,"#1",z)
 return true
 end`]
 
-const $parsed: Binding.Part = ["free", 26, `local hf,ft,hg,hh="",0,0,0`]
+const $parsed: Binding.Part = ["free", 26, `local hf,fu,hg,hh="",0,0,0`]
 
-const $heldAlone: Binding.Part = ["free", 30, `local function fu(b,i)
+const $heldAlone: Binding.Part = ["free", 30, `local function fv(b,i)
 local u,ar=string.match(i[2]and i[1]or"","^2 0 0 %d+ (%d+) %d+ %d+ (.*)$")
 if ar~=b then return nil end
 if i[2]~=hf then
 local d,k,ah=string.match(i[2],"^(%d+) (%d+) %d+ %d+ %d%+?(%d*) ")
 if not d then return nil end
-hf,ft,hg,hh=i[2],d+0,k+0,ah==""and 0 or ah+0
+hf,fu,hg,hh=i[2],d+0,k+0,ah==""and 0 or ah+0
 end
 
-if ft-hh>h then return u,ft,hg end
+if fu-hh>h then return u,fu,hg end
 end`]
 
 const $leaveAlone: Binding.Part = ["free", 43, `local function hi(am,b,i)
-local u,d,k=fu(b,i)
+local u,d,k=fv(b,i)
 if not u then return false end
 
-if d~=u-86400000-3600000 and ct-k<1000000 then
+if d~=u-86400000-3600000 and cu-k<1000000 then
 e("HDEL",am,"#1",b)
 return true
 end
@@ -800,107 +810,111 @@ end`]
 
 const $holdOne: Binding.Part = ["free", 62, `local function ja(s,m,b,d,t,z,k,aw)
 local i=redis.pcall("HMGET",KEYS[s],"#","#1")
-local x,ax,as=eu(i,t,d)
-if not x then return i[1]==false and et(KEYS[s],KEYS[s+1],b,d,t,z,k)end
+local x,ax,as=ew(i,t,d)
+if not x then return i[1]==false and ev(KEYS[s],KEYS[s+1],b,d,t,z,k)end
 return x<aw and e("HSET",KEYS[s],"#",ax..k..as..b,"#1",z)
 end`]
 
 const $leaveOne: Binding.Part = ["free", 69, `local function jb(s,m,b)return hi(KEYS[s],b,redis.pcall("HMGET",KEYS[s],"#","#1"))end`]
 
 const $holdSeveral: Binding.Part = ["free", 72, `local function jc(s,bb,b,d,t,z,k,aw)
-local ei,cu,ej,bc=redis.pcall,{},nil,nil
+local ek,cv,el,bc=redis.pcall,{},nil,nil
 for f=1,bb do
-local i=ei("HMGET",KEYS[s+2*f-2],"#","#1")
+local i=ek("HMGET",KEYS[s+2*f-2],"#","#1")
 if i[1]==false then
 if e("EXISTS",KEYS[s+2*f-2],KEYS[s+2*f-1])~=0 then return false end
-ej,bc=nil,nil
-elseif not ej or i[1]~=ej or i[2]then
-local x,ax,as=eu(i,t,d)
+el,bc=nil,nil
+elseif not el or i[1]~=el or i[2]then
+local x,ax,as=ew(i,t,d)
 if not x or x>=aw then return false end
-ej,bc=i[1],ax..k..as..b
+el,bc=i[1],ax..k..as..b
 end
-cu[f]=bc
+cv[f]=bc
 end
 for f=1,bb do
-if cu[f]then
-e("HSET",KEYS[s+2*f-2],"#",cu[f],"#1",z)
+if cv[f]then
+e("HSET",KEYS[s+2*f-2],"#",cv[f],"#1",z)
 else
-et(KEYS[s+2*f-2],KEYS[s+2*f-1],b,d,t,z,k)
+ev(KEYS[s+2*f-2],KEYS[s+2*f-1],b,d,t,z,k)
 end
 end
 return true
 end`]
 
 const $leaveSeveral: Binding.Part = ["free", 97, `local function hj(s,bb,b)
-local ei,bc,z=redis.pcall,nil,nil
+local ek,bc,z=redis.pcall,nil,nil
 for f=1,bb do
-local i=ei("HMGET",KEYS[s+2*f-2],"#","#1")
-if(f==1 or i[1]~=bc or i[2]~=z)and not fu(b,i)then return false end
+local i=ek("HMGET",KEYS[s+2*f-2],"#","#1")
+if(f==1 or i[1]~=bc or i[2]~=z)and not fv(b,i)then return false end
 bc,z=i[1],i[2]
 end
 local aa,jd,hk={},{"Holder"},true
 for f=1,bb do
-local dt=ei("HDEL",KEYS[s+2*f-2],"#1",b)
+local du=ek("HDEL",KEYS[s+2*f-2],"#1",b)
 aa[f]=jd
-if type(dt)=="table"then aa[f],hk={"Failed",du(dt)},false end
+if type(du)=="table"then aa[f],hk={"Failed",dv(du)},false end
 end
 return hk,aa
 end`]
 
-const $isStill: Binding.Part = ["grace", 10, `local function fb(ay,bq,cp)
-local dk=e("INFO","replication")
+const $isStill: Binding.Part = ["grace", 10, `local function fd(ay,bq,cq)
+local dl=e("INFO","replication")
 
-if string.match(dk,"master_replid:(%w+)")==cp then return true end
+if string.match(dl,"master_replid:(%w+)")==cq then return true end
 if string.match(e("INFO","server"),"run_id:(%w+)")~=ay then return false end
-local hl=string.match(dk,"master_replid2:(%w+)")or"0"
+local hl=string.match(dl,"master_replid2:(%w+)")or"0"
 
 return hl==bq or not string.find(hl,"[^0]")
 end`]
 
-const $readNote: Binding.Part = ["grace", 21, `local function gr(dv)return string.match(e("HGET",dv,"age")or"","^(%w+) (%w+) (%S+) (%d+)$")end`]
+const $readNote: Binding.Part = ["grace", 21, `local function gr(dw)
+local bu=redis.pcall("HGET",dw,"age")
+if type(bu)=="table"and not string.find(bu.err,"WRONGTYPE")then error(bu.err)end
+return string.match(type(bu)=="string"and bu or"","^(%w+) (%w+) (%d+) (%d+)$")
+end`]
 
-const $shutUntil: Binding.Part = ["grace", 24, `local bn=#KEYS%2==1 and(function()
-local je,jf,ay,bq,cp,cb=
+const $shutUntil: Binding.Part = ["grace", 28, `local bn=#KEYS%2==1 and(function()
+local je,jf,ay,bq,cq,cc=
 string.match(ARGV[#ARGV],"^(%d+) (%d+) (%w*) (%w*) (%w*) (%S*)$")
-local cm=fb(ay,bq,cp)
+local cn=fd(ay,bq,cq)
 
-if cm and cb~=""then cm=select(3,gr(KEYS[#KEYS]))==cb end
-return h+je-(cm and jf or 0)
+if cn and cc~=""then cn=select(3,gr(KEYS[#KEYS]))==cc end
+return h+je-(cn and jf or 0)
 end)()or 0`]
 
 const $readKept: Binding.Part = ["join", 9, `local function jg(c,au)
 local z,jh=unpack(e("HMGET",c.state,c.kept,"#keep"))
-local g,m,fr=dn(z)
+local g,m,fs=dp(z)
 
-local fv=g=="d"and h-tonumber(fr)or-1
-local ji=fv>=0 and fv<=au and fv<(tonumber(jh)or math.huge)
+local bu=g=="d"and h-tonumber(fs)or-1
+local ji=bu>=0 and bu<=au and bu<(tonumber(jh)or math.huge)
 return ji and e("HGET",c.outcomes,c.kept)
 end`]
 
-const $leaveLock: Binding.Part = ["leave", 16, `local function jk(a,b,bu)
+const $leaveLock: Binding.Part = ["leave", 16, `local function jk(a,b,bv)
 if a.isVersion1 then return{"Unknown"}end
-local g,d,ae,n,j=cz(a,b)
+local g,d,ae,n,j=da(a,b)
 
 a.isQueued=a.sweepAt~="0"and gk(a)
 local fx=g and d>h
 if g=="h"and fx then
-local t,m,m,ab,ah=cc(j)
+local t,m,m,ab,ah=cd(j)
 
 if d-ah<=h then return{"Unknown"}end
-if bu<0 or bu==1 and ah>0 then
+if bv<0 or bv==1 and ah>0 then
 
-d=bu<0 and math.min(d-ah,h-bu)or math.min(d,h+ah)
-if bu<0 then j=t.." 0 - "..ab end
-if b~=a.holder then bz(a,b,4000000000000000+d,d)end
-ca(a,b,g,d,ae,n,j)
+d=bv<0 and math.min(d-ah,h-bv)or math.min(d,h+ah)
+if bv<0 then j=t.." 0 - "..ab end
+if b~=a.holder then ca(a,b,4000000000000000+d,d)end
+cb(a,b,g,d,ae,n,j)
 return{"Holder"}
 end
 end
 if g~="x"or not fx then
-cg(a,b,g,n)
-if bu>h then
-bz(a,b,6000000000000000+bu,bu)
-ca(a,b,"x",bu,0,0,"0 0 - ")
+ch(a,b,g,n)
+if bv>h then
+ca(a,b,6000000000000000+bv,bv)
+cb(a,b,"x",bv,0,0,"0 0 - ")
 end
 end
 return{fx and(g=="h"and"Holder"or g=="w"and"Waiter")or"Unknown"}
@@ -913,30 +927,30 @@ end
 return true
 end`]
 
-const $version1Key: Binding.Part = ["lock", 49, `local function ek(o,av)return string.sub(o.record,1,-6)..av end`]
+const $version1Key: Binding.Part = ["lock", 49, `local function em(o,av)return string.sub(o.record,1,-6)..av end`]
 
-const $version1Holders: Binding.Part = ["lock", 52, `local function hn(o,bv)
-local as,ci="("..aq,{}
-local i=e("ZRANGEBYSCORE",ek(o,"held"),as,"+inf","WITHSCORES","LIMIT","0",bv)
+const $version1Holders: Binding.Part = ["lock", 52, `local function hn(o,bw)
+local as,cj="("..aq,{}
+local i=e("ZRANGEBYSCORE",em(o,"held"),as,"+inf","WITHSCORES","LIMIT","0",bw)
 for p=1,#i,2 do
-local z=e("HGET",ek(o,"state"),i[p])or""
+local z=e("HGET",em(o,"state"),i[p])or""
 local n,t,k,j=string.match(z,"^h (%d+) (%d+) (%d+) (.*)$")
 if k then
-ci[#ci+1]=i[p+1].." "..k.." "..n.." "..t.." "..j
+cj[#cj+1]=i[p+1].." "..k.." "..n.." "..t.." "..j
 end
 end
-return ci
+return cj
 end`]
 
 const $readVersion1: Binding.Part = ["lock", 67, `local function jo(o)
 local x=redis.pcall("GET",o.record)
 if type(x)~="string"or not string.match(x,"^%d+$")then return nil end
-local t,ar=e("HGET",ek(o,"state"),"#limit"),hn(o,"1")[1]
-local bw=(t or ar)and"1000000000000"or"0"
-return{"2 0 "..bw.." "..(t or"1").." 0 "..x.." 0 -",ar}
+local t,ar=e("HGET",em(o,"state"),"#limit"),hn(o,"1")[1]
+local bx=(t or ar)and"1000000000000"or"0"
+return{"2 0 "..bx.." "..(t or"1").." 0 "..x.." 0 -",ar}
 end`]
 
-const $openLock: Binding.Part = ["lock", 78, `local function co(o,b,i,jp)
+const $openLock: Binding.Part = ["lock", 78, `local function cp(o,b,i,jp)
 i=i or redis.pcall("HMGET",o.record,"#","#1",b)
 local ho=false
 if i.err then
@@ -949,12 +963,12 @@ if not i[1]and not jp and e("EXISTS",o.record)==1 then
 error("WRONGTYPE another program keeps a hash in place of this lock",0)
 end
 local bc=i[1]or e("ZCARD",o.order)>0 and"2 1 1000000000000 1 0 0 0 "or"2 0 0 1 0 0 0 "
-local bf,bw,t,u,x,at,ar=
+local bf,bx,t,u,x,at,ar=
 string.match(bc,"^2 (%d+) (%d+) (%d+) (%d+) (%d+) (%d+) (.*)$")
 if not bf then error("WRONGTYPE another version of effect-dlock keeps this lock",0)end
 local a={
 record=o.record,order=o.order,isVersion1=ho,
-sweepAt=bf,others=bw,limit=t,till=u,last=x,place=at,
+sweepAt=bf,others=bx,limit=t,till=u,last=x,place=at,
 
 known=b,entry=i[3],
 
@@ -978,13 +992,13 @@ local b,bd=hp(a)
 return b and tonumber(bd)<4000000000000000
 end`]
 
-const $isOver: Binding.Part = ["lock", 123, `local function ex(a)
+const $isOver: Binding.Part = ["lock", 123, `local function ez(a)
 return a.holder~=""and a.held==0 or a.sweepAt~="0"and tonumber(a.sweepAt)<=h
 end`]
 
-const $freePermits: Binding.Part = ["lock", 128, `local function ew(a)return bn>h and 0 or a.limit-a.others-a.held end`]
+const $freePermits: Binding.Part = ["lock", 128, `local function ey(a)return bn>h and 0 or a.limit-a.others-a.held end`]
 
-const $readToken: Binding.Part = ["lock", 131, `local function cy(a,b)
+const $readToken: Binding.Part = ["lock", 131, `local function cz(a,b)
 if b==a.holder then return"h",a.ends,a.fence,a.held,a.about end
 local z=b==a.known and a.entry or b~=a.known and e("HGET",a.record,b)
 if not z then return nil end
@@ -992,8 +1006,8 @@ local g,d,ae,n,j=string.match(z,"^(%a) (%d+) (%d+) (%d+) (.*)$")
 return g,tonumber(d),ae,n,j
 end`]
 
-const $findToken: Binding.Part = ["lock", 141, `local function cz(a,b)
-local g,d,ae,n,j=cy(a,b)
+const $findToken: Binding.Part = ["lock", 141, `local function da(a,b)
+local g,d,ae,n,j=cz(a,b)
 if g=="h"and b~=a.holder and not e("ZSCORE",a.order,b)then
 a.sweepAt="1"
 return nil
@@ -1001,21 +1015,21 @@ end
 return g,d,ae,n,j
 end`]
 
-const $parseAbout: Binding.Part = ["lock", 151, `local function cc(j)
+const $parseAbout: Binding.Part = ["lock", 151, `local function cd(j)
 local t,ag,ah,l,ab=string.match(j,"^(%d+) (%d)%+?(%d*) (%S+) (.*)$")
 return t,ag,l,ab,tonumber(ah)or 0
 end`]
 
-const $leaseEnd: Binding.Part = ["lock", 157, `local function fd(d,j)
-local m,m,m,m,ah=cc(j)
+const $leaseEnd: Binding.Part = ["lock", 157, `local function fe(d,j)
+local m,m,m,m,ah=cd(j)
 return d-ah
 end`]
 
-const $writeLock: Binding.Part = ["lock", 163, `local function bo(a,dw,fg)
-if dw==a.known then a.known=nil end
+const $writeLock: Binding.Part = ["lock", 163, `local function bo(a,dx,fh)
+if dx==a.known then a.known=nil end
 local bc="2 "..a.sweepAt.." "..a.others.." "..a.limit.." "..a.till.." "..a.last
 .." "..a.place.." "..a.holder
-if dw then e("HSET",a.record,"#",bc,dw,fg)else e("HSET",a.record,"#",bc)end
+if dx then e("HSET",a.record,"#",bc,dx,fh)else e("HSET",a.record,"#",bc)end
 end`]
 
 const $outlive: Binding.Part = ["lock", 171, `local function fy(a,d)
@@ -1031,7 +1045,7 @@ e("PEXPIREAT",a.record,a.till)
 e("PEXPIREAT",a.order,a.till)
 end`]
 
-const $writeToken: Binding.Part = ["lock", 185, `local function ca(a,b,g,d,ae,n,j)
+const $writeToken: Binding.Part = ["lock", 185, `local function cb(a,b,g,d,ae,n,j)
 fy(a,d)
 local z=w(d).." "..ae.." "..n.." "..j
 if b==a.holder then
@@ -1042,33 +1056,33 @@ bo(a,b,g.." "..z)
 end
 end`]
 
-const $placeToken: Binding.Part = ["lock", 197, `local function bz(a,b,bd,fz,jq)
+const $placeToken: Binding.Part = ["lock", 197, `local function ca(a,b,bd,fz,jq)
 fy(a,fz)
 a.first=nil
 
 if e("ZADD",a.order,bd,b)==1 and not jq then
-local dt=redis.pcall("PEXPIREAT",a.order,a.till)
-if type(dt)=="table"then
+local du=redis.pcall("PEXPIREAT",a.order,a.till)
+if type(du)=="table"then
 
 e("ZREM",a.order,b)
-error(dt,0)
+error(du,0)
 end
 end
 if a.sweepAt=="0"or fz<tonumber(a.sweepAt)then a.sweepAt=w(fz)end
 end`]
 
-const $holdLock: Binding.Part = ["lock", 214, `local function ez(a,b,d,n,j,k)
-a.last=w(math.max(a.last+1,k or ct))
+const $holdLock: Binding.Part = ["lock", 214, `local function fb(a,b,d,n,j,k)
+a.last=w(math.max(a.last+1,k or cu))
 if a.held==0 then
 a.holder=b
 else
-bz(a,b,4000000000000000+d,d)
+ca(a,b,4000000000000000+d,d)
 a.others=a.others+n
 end
-ca(a,b,"h",d,a.last,n,j)
+cb(a,b,"h",d,a.last,n,j)
 end`]
 
-const $forgetToken: Binding.Part = ["lock", 226, `local function cg(a,b,g,n)
+const $forgetToken: Binding.Part = ["lock", 226, `local function ch(a,b,g,n)
 if b==a.known then a.known=nil end
 if a.first and b==a.first[1]then a.first=nil end
 if b==a.holder then
@@ -1102,14 +1116,14 @@ local bf,u,x,at,ar,d,k,ab=hs(i)
 local bj,o=h+be,aj.keys
 if not d or i[3]or ar==b or aj.limit~="1"or bj+86400000>u+0 then return nil end
 at=w(at+1)
-local dj=e("ZCOUNT",o.order,"0","("..at)
-if dj==0 then return nil end
+local dk=e("ZCOUNT",o.order,"0","("..at)
+if dk==0 then return nil end
 local ht=w(bj)
 if bj<bf+0 then bf=ht end
 e("ZADD",o.order,at,b)
 e("HSET",o.record,"#","2 "..bf.." 0 1 "..u.." "..x.." "..at.." "..ar,
 b,"w "..ht.." "..at.." "..aj.permits.." 1"..j)
-return{"Waiting",be,x,dj,d-h,k,ab}
+return{"Waiting",be,x,dk,d-h,k,ab}
 end`]
 
 const $handOff: Binding.Part = ["queue", 32, `local function jm(o,l,b,i)
@@ -1118,17 +1132,17 @@ if ar~=b or bn>h then return nil end
 local al,bd=unpack(redis.pcall("ZRANGE",o.order,"0","0","WITHSCORES"))
 
 local z=al and al~=b and bd-4000000000000000<0 and redis.pcall("HGET",o.record,al)
-local bj,j,ds=string.match(type(z)=="string"and z or"","^w (%d+) %d+( 1 %d+ 1 (%S+) .*)$")
-if not bj or bj-h<=0 or bj+86400000>u+0 or ds~=l and not hu(ds)then return nil end
-local k=x-ct<0 and cv or w(x+1)
+local bj,j,dt=string.match(type(z)=="string"and z or"","^w (%d+) %d+( 1 %d+ 1 (%S+) .*)$")
+if not bj or bj-h<=0 or bj+86400000>u+0 or dt~=l and not hu(dt)then return nil end
+local k=x-cu<0 and cw or w(x+1)
 e("HDEL",o.record,"#1",b)
 local bc="2 "..bf.." 0 1 "..u.." "..k.." "..at.." "..al
 e("HSET",o.record,"#",bc,"#1",bj.." "..k..j)
 e("ZREM",o.order,al)
 local aa={ {"Holder"} }
-dc=l
-em(ds,"granted",al,k)
-cw(aa)
+dd=l
+eo(dt,"granted",al,k)
+cx(aa)
 return aa
 end`]
 
@@ -1136,34 +1150,34 @@ const $refreshToken: Binding.Part = ["refresh", 7, `local function ju(a,v,ag)
 if a.isVersion1 then return{"Gone"}end
 
 e("HDEL",a.record,"")
-return er(a,v.token,v.ttlMillis,v.livenessMillis,ag)
+return et(a,v.token,v.ttlMillis,v.livenessMillis,ag)
 end`]
 
 const $renewAlone: Binding.Part = ["refresh", 16, `local function jv(q,ac)
 local aa={}
 for f,v in ipairs(ac)do
 if v.lock~=f-1 then return nil end
-local am,en=q[f].record,h+v.ttlMillis
+local am,ep=q[f].record,h+v.ttlMillis
 local i=redis.pcall("HMGET",am,"#","#1")
-local u,d=fu(v.token,i)
+local u,d=fv(v.token,i)
 
 local an,k=string.match(u and i[2]or"","^%d+( (%d+) %d+ %d+ %d [^-].*)$")
-if not an or en>u-86400000 then return nil end
-if en>d and redis.pcall("HSET",am,"#1",w(en)..an)~=0 then return nil end
-aa[f]={"Held",math.max(en,d)-h,k}
+if not an or ep>u-86400000 then return nil end
+if ep>d and redis.pcall("HSET",am,"#1",w(ep)..an)~=0 then return nil end
+aa[f]={"Held",math.max(ep,d)-h,k}
 end
 return aa
 end`]
 
 const $refreshPart: Binding.Part = ["refreshFlights", 10, `local function jw(v,ab)
 local c=v.flight
-local g,r,an=cq(c,v.token)
+local g,r,an=cr(c,v.token)
 
 e("HDEL",c.state,"#")
-local ak,ba=fk(c)
+local ak,ba=fl(c)
 if#ak+#ba>0 then
-fl(c,ak,ba)
-g,r,an=cq(c,v.token)
+fm(c,ak,ba)
+g,r,an=cr(c,v.token)
 end
 local y={he(c,v.token,v.ttlMillis,ab,g,r,an)}
 if y[1]=="Outcome"and#y[3]>65536 then return{"Stored",y[2]}end
@@ -1180,45 +1194,45 @@ end`]
 
 const $searchHolders: Binding.Part = ["revoke", 21, `local function jy(a,k,as)
 if a.held>0 and a.fence==k then return{a.holder},""end
-local ai,i,dw="("..(as==""and w(4000000000000000+h)or as),{}," "..k.." "
+local ai,i,dx="("..(as==""and w(4000000000000000+h)or as),{}," "..k.." "
 local x=e("ZRANGEBYSCORE",a.order,ai,6000000000000000,"WITHSCORES","LIMIT",256-1,1)[2]
 local af=e("ZRANGEBYSCORE",a.order,ai,x or 6000000000000000)
-for cj=1,#af,256 do
-local bk=e("HMGET",a.record,unpack(af,cj,math.min(#af,cj+256-1)))
+for ck=1,#af,256 do
+local bk=e("HMGET",a.record,unpack(af,ck,math.min(#af,ck+256-1)))
 for p=1,#bk do
 
-if bk[p]and string.find(bk[p],dw,1,true)then i[#i+1]=af[cj+p-1]end
+if bk[p]and string.find(bk[p],dx,1,true)then i[#i+1]=af[ck+p-1]end
 end
 end
 return i,x or""
 end`]
 
-const $isRedisFull: Binding.Part = ["run", 22, `local function hw(fs)
-local de=redis.pcall("ZADD",fs,"XX","0","")
-return type(de)=="table"and string.sub(de.err,1,3)=="OOM"
+const $isRedisFull: Binding.Part = ["run", 22, `local function hw(ft)
+local df=redis.pcall("ZADD",ft,"XX","0","")
+return type(df)=="table"and string.sub(df.err,1,3)=="OOM"
 end`]
 
 const $call: Binding.Part = ["server", 4, `local e=redis.call`]
 
-const $stamp: Binding.Part = ["server", 7, `local ep=e("TIME")`]
+const $stamp: Binding.Part = ["server", 7, `local er=e("TIME")`]
 
-const $nowMicros: Binding.Part = ["server", 8, `local ct=ep[1]*1000000+ep[2]`]
+const $nowMicros: Binding.Part = ["server", 8, `local cu=er[1]*1000000+er[2]`]
 
-const $now: Binding.Part = ["server", 9, `local h=(ct-ct%1000)/1000`]
+const $now: Binding.Part = ["server", 9, `local h=(cu-cu%1000)/1000`]
 
 const $texts: Binding.Part = ["server", 12, `local ic={}`]
 
 const $text: Binding.Part = ["server", 15, `local function w(ae)
-local cs=ic[ae]or string.format("%.0f",ae)
-ic[ae]=cs
-return cs
+local ct=ic[ae]or string.format("%.0f",ae)
+ic[ae]=ct
+return ct
 end`]
 
-const $microDigits: Binding.Part = ["server", 22, `local cv=ep[1]..string.sub("00000"..ep[2],-6)`]
+const $microDigits: Binding.Part = ["server", 22, `local cw=er[1]..string.sub("00000"..er[2],-6)`]
 
-const $nowDigits: Binding.Part = ["server", 23, `local aq=string.sub(cv,1,-4)`]
+const $nowDigits: Binding.Part = ["server", 23, `local aq=string.sub(cw,1,-4)`]
 
-const $wordsOf: Binding.Part = ["server", 30, `local function du(error)
+const $wordsOf: Binding.Part = ["server", 30, `local function dv(error)
 local id=type(error)=="table"and error.err or tostring(error)
 
 
@@ -1226,32 +1240,32 @@ if string.find(id,"READONLY ")then e("HDEL",KEYS[1],"")end
 return id
 end`]
 
-const $attempt: Binding.Part = ["server", 39, `local function ec(ff,...)
-local ea,bg=pcall(ff,...)
-if ea then return bg end
-return{"Failed",du(bg)}
+const $attempt: Binding.Part = ["server", 39, `local function ee(fg,...)
+local eb,bg=pcall(fg,...)
+if eb then return bg end
+return{"Failed",dv(bg)}
 end`]
 
 const $reached: Binding.Part = ["settle", 9, `local gf={}`]
 
 const $isReachable: Binding.Part = ["settle", 10, `local function hu(l)
 if gf[l]==nil then
-local cd=string.sub(l,-1)=="~"or redis.pcall("PUBSUB","NUMSUB",l)
-gf[l]=type(cd)~="table"or cd.err~=nil or cd[2]>0
+local ce=string.sub(l,-1)=="~"or redis.pcall("PUBSUB","NUMSUB",l)
+gf[l]=type(ce)~="table"or ce.err~=nil or ce[2]>0
 end
 return gf[l]
 end`]
 
-const $leaver: Binding.Part = ["settle", 19, `local dc=""`]
+const $leaver: Binding.Part = ["settle", 19, `local dd=""`]
 
 const $told: Binding.Part = ["settle", 26, `local ap={}`]
 
-const $tellToken: Binding.Part = ["settle", 27, `local function em(l,kc,b,cs)
+const $tellToken: Binding.Part = ["settle", 27, `local function eo(l,kc,b,ct)
 ap[#ap+1]=l
-ap[#ap+1]='["'..kc..'","'..b..'","'..cs..'"]'
+ap[#ap+1]='["'..kc..'","'..b..'","'..ct..'"]'
 end`]
 
-const $publishTold: Binding.Part = ["settle", 35, `local function cw(br)
+const $publishTold: Binding.Part = ["settle", 35, `local function cx(br)
 if#ap==0 then return end
 local ie,gg={},{}
 for p=1,#ap,2 do
@@ -1264,7 +1278,7 @@ bl[#bl+1]=ap[p+1]
 end
 for m,bl in ipairs(gg)do
 local ig='{"v":1,"events":['..table.concat(bl,",").."]}"
-if bl.inbox==dc then
+if bl.inbox==dd then
 br[#br+1]={"Told",ig}
 else
 redis.pcall("PUBLISH",bl.inbox,ig)
@@ -1280,104 +1294,104 @@ local i=e("ZRANGEBYSCORE",a.order,av,av+1000000000000000,"WITHSCORES","LIMIT",0,
 for p=1,#i,2 do
 local b,d=i[p],i[p+1]-av
 if d>h or p>2*64 then return(p-1)/2,d end
-local g,m,m,n=cy(a,b)
-cg(a,b,g,n)
+local g,m,m,n=cz(a,b)
+ch(a,b,g,n)
 end
 return#i/2,nil
 end
 
 
 
-local function kd(bv)
+local function kd(bw)
 local bh,al=0,nil
-for m,b in ipairs(e("ZRANGEBYSCORE",a.order,0,4000000000000000,"LIMIT",0,bv))do
-local g,d=cy(a,b)
+for m,b in ipairs(e("ZRANGEBYSCORE",a.order,0,4000000000000000,"LIMIT",0,bw))do
+local g,d=cz(a,b)
 if d and d>h then
 al=math.min(al or d,d)
 else
-cg(a,b,g)
+ch(a,b,g)
 bh=bh+1
 end
 end
-return bh,bh==bv and h or al
+return bh,bh==bw and h or al
 end
 
-local bh,eq=ih(4000000000000000)
+local bh,es=ih(4000000000000000)
 local m,ke=ih(6000000000000000)
-local ee,kf=kd(64-bh)
+local eg,kf=kd(64-bh)
 
-if not eq then a.others=0 end
-local al=math.min(eq or math.huge,ke or math.huge,kf or math.huge)
+if not es then a.others=0 end
+local al=math.min(es or math.huge,ke or math.huge,kf or math.huge)
 a.sweepAt=al<math.huge and w(al)or"0"
 fy(a,h)
 bo(a)
-return bh+ee,eq and eq<=h
+return bh+eg,es and es<=h
 end`]
 
-const $seeToFirst: Binding.Part = ["settle", 101, `local function kg(a,b,ck,ce)
-local g,d,m,n,j=cy(a,b)
+const $seeToFirst: Binding.Part = ["settle", 101, `local function kg(a,b,cl,cf)
+local g,d,m,n,j=cz(a,b)
 if g~="w"then
 
 a.first=nil
 e("ZREM",a.order,b)
 return 0
 elseif d<=h then
-cg(a,b,g)
+ch(a,b,g)
 return 0
 end
-local m,ag,l,m,ah=cc(j)
-local ii=(ag=="1"or l==dc)and not ce[b]
+local m,ag,l,m,ah=cd(j)
+local ii=(ag=="1"or l==dd)and not cf[b]
 if tonumber(n)>tonumber(a.limit)then
 
-cg(a,b,g)
-em(l,"overlimit",b,a.limit)
+ch(a,b,g)
+eo(l,"overlimit",b,a.limit)
 return 0
-elseif tonumber(n)>ck then
+elseif tonumber(n)>cl then
 return nil
-elseif ii and l~=dc and not hu(l)then
+elseif ii and l~=dd and not hu(l)then
 
-bz(a,b,6000000000000000+d,d)
+ca(a,b,6000000000000000+d,d)
 bo(a)
 return 0
 end
 
-ez(a,b,d+ah,n,j)
+fb(a,b,d+ah,n,j)
 if a.holder==b then
 a.first=nil
 e("ZREM",a.order,b)
 end
-if ii then em(l,"granted",b,a.last)end
+if ii then eo(l,"granted",b,a.last)end
 return n
 end`]
 
-const $settleLock: Binding.Part = ["settle", 139, `local function dg(a,ce)
+const $settleLock: Binding.Part = ["settle", 139, `local function dh(a,cf)
 local bh=0
-if a.holder~=""and a.held==0 then cg(a,a.holder)end
+if a.holder~=""and a.held==0 then ch(a,a.holder)end
 if a.sweepAt~="0"and tonumber(a.sweepAt)<=h then bh,a.isUnsettled=gi(a)end
-local ck=ew(a)
-while ck>0 and a.sweepAt~="0"do
-local cj,bd=hp(a)
-if not cj then
+local cl=ey(a)
+while cl>0 and a.sweepAt~="0"do
+local ck,bd=hp(a)
+if not ck then
 
 a.sweepAt,a.others="0",0
 bo(a)
-return ew(a)
+return ey(a)
 elseif tonumber(bd)>=4000000000000000 then
-return ck
+return cl
 elseif bh==64 then
 a.isUnsettled=true
 return 0
 else
 bh=bh+1
-local ij=kg(a,cj,ck,ce)
+local ij=kg(a,ck,cl,cf)
 if not ij then return 0 end
-ck=ck-ij
+cl=cl-ij
 end
 end
-return ck
+return cl
 end`]
 
-const $acquire: Binding.Part = ["acquire", 99, `local function kk(ao,b,r,ad,be,di,ag,l,ab,k)
+const $acquire: Binding.Part = ["acquire", 99, `local function kk(ao,b,r,ad,be,dj,ag,l,ab,k)
 if h>=r then return"Late"end
 local j=" "..ag.." "..l.." "..ab
 local d,i=h+ad,{}
@@ -1386,107 +1400,107 @@ if#ag>1 then d=d+string.sub(ag,3)end
 if k~="0"and bn>k/1000 and string.sub(k,1,1)~="-"then k="0"end
 if k+0>=0 and bn<=h then
 local bi
-bi,i=il(ao,b,d,j,k=="0"and cv or k)
+bi,i=il(ao,b,d,j,k=="0"and cw or k)
 if bi then return"Granted",ad,bi end
-local gj=di and io(ao[1],b,be,j,i[1])
+local gj=dj and io(ao[1],b,be,j,i[1])
 if gj then return unpack(gj)end
 end
 
-local q,cl,bm,cm,ev,cn={},{},{},false,false,true
+local q,cm,bm,cn,ex,co={},{},{},false,false,true
 for f,aj in ipairs(ao)do
-local a=co(aj.keys,b,i[f])
+local a=cp(aj.keys,b,i[f])
 q[f]=a
-cm=cm or a.entry or a.holder==b
-ev=ev or a.limit~=aj.limit
+cn=cn or a.entry or a.holder==b
+ex=ex or a.limit~=aj.limit
 end
 
-if cm then
+if cn then
 local ip=string.sub(ag,1,1)=="1"
 local y=ik(q,b,ad,be,ip,bm)
-cw()
-if#bm>0 then return"Noted",bm,cl,y end
+cx()
+if#bm>0 then return"Noted",bm,cm,y end
 return unpack(y)
 end
 
-if ev then
-for f,a in ipairs(q)do im(a,f-1,ao[f].limit,cl)end
+if ex then
+for f,a in ipairs(q)do im(a,f-1,ao[f].limit,cm)end
 end
 for m,a in ipairs(q)do
-a.free=ew(a)
-cn=cn and not ex(a)and(a.sweepAt=="0"or a.free<=0 or not gk(a))
+a.free=ey(a)
+co=co and not ez(a)and(a.sweepAt=="0"or a.free<=0 or not gk(a))
 end
-if not cn then
+if not co then
 for f,a in ipairs(q)do
-a.free=dg(a,{})
+a.free=dh(a,{})
 if a.isUnsettled then bm[#bm+1]=f-1 end
 end
-cw()
+cx()
 end
 if string.sub(k,1,1)=="-"then
 
 for m,a in ipairs(q)do a.free=a.limit-a.others-a.held end
 end
-local ey,y=true
-for f,a in ipairs(q)do ey=ey and a.free>=tonumber(ao[f].permits)end
+local fa,y=true
+for f,a in ipairs(q)do fa=fa and a.free>=tonumber(ao[f].permits)end
 
-if ey then
+if fa then
 local bi={}
 for f,a in ipairs(q)do
-ez(a,b,d,ao[f].permits,ao[f].limit..j,k~="0"and math.abs(k))
+fb(a,b,d,ao[f].permits,ao[f].limit..j,k~="0"and math.abs(k))
 bi[f]=a.last
 end
 y={"Granted",ad,bi}
-elseif di and q[1].isVersion1 then
+elseif dj and q[1].isVersion1 then
 
-y={"Waiting",math.min(be,3000),q[1].last,0,eb(q[1])}
-elseif di then
+y={"Waiting",math.min(be,3000),q[1].last,0,ec(q[1])}
+elseif dj then
 local a,aj,bj=q[1],ao[1],h+be
 a.place=w(a.place+1)
-local dj=gl(a,a.place)
-bz(a,b,a.place,bj,dj>0)
-ca(a,b,"w",bj,a.place,aj.permits,aj.limit..j)
-y={"Waiting",be,a.last,dj,eb(a)}
+local dk=gl(a,a.place)
+ca(a,b,a.place,bj,dk>0)
+cb(a,b,"w",bj,a.place,aj.permits,aj.limit..j)
+y={"Waiting",be,a.last,dk,ec(a)}
 else
-local fa={}
+local fc={}
 for f,a in ipairs(q)do
-if a.free<tonumber(ao[f].permits)then fa[#fa+1]={"Blocker",f-1,eb(a)}end
+if a.free<tonumber(ao[f].permits)then fc[#fc+1]={"Blocker",f-1,ec(a)}end
 if a.isChanged then bo(a)end
 end
-y={"Refused",fa}
+y={"Refused",fc}
 end
-if#bm+#cl>0 then return"Noted",bm,cl,y end
+if#bm+#cm>0 then return"Noted",bm,cm,y end
 return unpack(y)
 end`]
 
 const $finish: Binding.Part = ["finish", 43, `local function kl(c,b,r,ix,au,az)
-local g,db=cq(c,b)
+local g,dc=cr(c,b)
 if g=="d"then return"Accepted"end
 if g~="l"or c.leader~=b then return"Superseded"end
 if au>0 and e("HGET",c.state,"#unkept")==b then au=0 end
-local gx,ee,fj=fk(c)
-if#gx+#ee>0 then fl(c,gx,ee)end
+local gx,eg,fk=fl(c)
+if#gx+#eg>0 then fm(c,gx,eg)end
 local bt=gy(c)
 
 e("HDEL",c.state,"#leader","#ends","#ttl","#about")
 
-local ed=#bt>0 and h+ix or 0
-local d=math.max(tonumber(db),r,h+au,ed)
-if d>c.till then cr(c,d)end
+local ef=#bt>0 and h+ix or 0
+local d=math.max(tonumber(dc),r,h+au,ef)
+if d>c.till then cs(c,d)end
 local gz=#bt>0 or au>0
 if gz then e("HSET",c.outcomes,b,az)end
 local u=w(d)
-local ak,bk={u,b},{b,"d "..db.." "..aq}
-if#bt>0 then iv(c,bt,b,ed,az,ak,bk)end
+local ak,bk={u,b},{b,"d "..dc.." "..aq}
+if#bt>0 then iv(c,bt,b,ef,az,ak,bk)end
 if au>0 then e("HSET",c.state,"#kept",b,"#keep",w(au))end
 for ai=1,#ak,1000 do
 local ha=math.min(#ak,ai+1000-1)
-u=fm(c.marks,u,unpack(ak,ai,ha))
+u=fn(c.marks,u,unpack(ak,ai,ha))
 e("HSET",c.state,unpack(bk,ai,ha))
 end
 
 e("PEXPIREAT",c.state,u)
-if gz or fj>0 then e("PEXPIREAT",c.outcomes,u)end
-if#bt>0 then fn()end
+if gz or fk>0 then e("PEXPIREAT",c.outcomes,u)end
+if#bt>0 then fo()end
 return"Accepted"
 end`]
 
@@ -1494,18 +1508,18 @@ const $join: Binding.Part = ["join", 29, `local function km(c,b,ad,r,l,fw,au,ab)
 if r-h<=0 then return"Late"end
 if fw~=""then
 
-local g,db=cq(c,fw)
-if g=="l"or g=="f"then eg(c,fw,tonumber(db))end
+local g,dc=cr(c,fw)
+if g=="l"or g=="f"then ei(c,fw,tonumber(dc))end
 end
-local g,db,an=fo(c,b)
-if g then return he(c,b,ad,ab,g,db,an)end
+local g,dc,an=fp(c,b)
+if g then return he(c,b,ad,ab,g,dc,an)end
 if c.kept and au>0 then
 local az=jg(c,au)
 if az then return"Kept",az end
 end
 if c.ends>h then
 local d=h+ad
-if d>c.till then cr(c,d)end
+if d>c.till then cs(c,d)end
 
 local jj=e("EXISTS",c.followers)==1
 e("ZADD",c.followers,w(d),b)
@@ -1514,13 +1528,13 @@ e("HSET",c.state,b,"f "..r.." "..l)
 return"Follows",ad,c.ends-h
 end
 
-local cf=e("EXISTS",c.state,c.followers,c.marks,c.outcomes)==0
-if not cf then
-fp(c)
+local cg=e("EXISTS",c.state,c.followers,c.marks,c.outcomes)==0
+if not cg then
+fq(c)
 if c.leader then hc(c)end
-cf=cr(c,h+2*ad)
+cg=cs(c,h+2*ad)
 end
-return hd(c,cf,b,r,ad,ab)
+return hd(c,cg,b,r,ad,ab)
 end`]
 
 const $leave: Binding.Part = ["leave", 60, `local function kj(q,l,ac)
@@ -1536,16 +1550,16 @@ elseif#ac>1 and jl(ac)then
 local m,aa=hj(q.firstKey or 1,#q,ac[1].token)
 if aa then return aa end
 end
-local ch,aa,cn=gt(q,ac,i),{},true
+local ci,aa,co=gt(q,ac,i),{},true
 for f,v in ipairs(ac)do
-aa[f]=fe(ch,v,jk,v.token,v.time)
+aa[f]=ff(ci,v,jk,v.token,v.time)
 
-if aa[f][1]=="Holder"or aa[f][1]=="Waiter"then dc=l end
-local a=ch[v.lock+1]
-if a.record then cn=cn and not a.isQueued and not ex(a)end
+if aa[f][1]=="Holder"or aa[f][1]=="Waiter"then dd=l end
+local a=ci[v.lock+1]
+if a.record then co=co and not a.isQueued and not ez(a)end
 end
-if not cn then
-for m,dv in ipairs(gu(ch,ac,aa,{}))do aa[#aa+1]=dv end
+if not co then
+for m,dw in ipairs(gu(ci,ac,aa,{}))do aa[#aa+1]=dw end
 end
 return aa
 end`]
@@ -1568,13 +1582,13 @@ export interface AcquireInput {
 /** Grants all claims or none. With `wait`, which needs a single claim, it queues a token that cannot be granted. A known token is answered like a renewal, so a copy of the command changes nothing. From `notAfter` on it refuses (R3). */
 export const acquire = Binding.script({
   name: "acquire",
-  sha: "3ccc7f1e27e663c9ef965db720ed8f6e323698f5",
+  sha: "ea1f596b26fa5b89ce10c84a46f7e4cd33c9a420",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["acquire", 99, `local b,r,ad,be,di,ag,l,ab,k=ARGV[1],ARGV[2]+0,ARGV[3]+0,ARGV[4]+0,ARGV[5] == "1",ARGV[6],ARGV[7],ARGV[8],ARGV[9]
+    ["acquire", 99, `local b,r,ad,be,dj,ag,l,ab,k=ARGV[1],ARGV[2]+0,ARGV[3]+0,ARGV[4]+0,ARGV[5] == "1",ARGV[6],ARGV[7],ARGV[8],ARGV[9]
 local ao={}
 for f,v in ipairs(cjson.decode(ARGV[10])) do ao[f]={keys={record=KEYS[f*2-1],order=KEYS[f*2]},permits=v[1],limit=v[2]} end`],
     $nowMicros,
@@ -1598,33 +1612,33 @@ local bi
     $holdNew,
     $readFree,
     $holdAlone,
-    ["acquire", 108, `bi,i=il(ao,b,d,j,k=="0"and cv or k)
+    ["acquire", 108, `bi,i=il(ao,b,d,j,k=="0"and cw or k)
 if bi then return cjson.encode({aq,"Granted",ad,bi})end
 `],
     $readHeld,
     $queueBehind,
-    ["acquire", 110, `local gj=di and io(ao[1],b,be,j,i[1])
+    ["acquire", 110, `local gj=dj and io(ao[1],b,be,j,i[1])
 if gj then return cjson.encode({aq,unpack(gj)})end
 end
 
-local q,cl,bm,cm,ev,cn={},{},{},false,false,true
+local q,cm,bm,cn,ex,co={},{},{},false,false,true
 `],
     $version1Key,
     $version1Holders,
     $readVersion1,
     $openLock,
     ["acquire", 115, `for f,aj in ipairs(ao)do
-local a=co(aj.keys,b,i[f])
+local a=cp(aj.keys,b,i[f])
 q[f]=a
-cm=cm or a.entry or a.holder==b
-ev=ev or a.limit~=aj.limit
+cn=cn or a.entry or a.holder==b
+ex=ex or a.limit~=aj.limit
 end
 
 `],
     $leaver,
     $told,
     $reached,
-    ["acquire", 122, `if cm then
+    ["acquire", 122, `if cn then
 local ip=string.sub(ag,1,1)=="1"
 `],
     $readToken,
@@ -1653,12 +1667,12 @@ local ip=string.sub(ag,1,1)=="1"
     ["acquire", 124, `local y=ik(q,b,ad,be,ip,bm)
 `],
     $publishTold,
-    ["acquire", 125, `cw()
-if#bm>0 then return cjson.encode({aq,"Noted",bm,cl,y})end
+    ["acquire", 125, `cx()
+if#bm>0 then return cjson.encode({aq,"Noted",bm,cm,y})end
 return cjson.encode({aq,unpack(y)})
 end
 
-if ev then
+if ex then
 `],
     $readToken,
     $writeLock,
@@ -1667,7 +1681,7 @@ if ev then
     $outlive,
     $sweepOrder,
     $setLimit,
-    ["acquire", 131, `for f,a in ipairs(q)do im(a,f-1,ao[f].limit,cl)end
+    ["acquire", 131, `for f,a in ipairs(q)do im(a,f-1,ao[f].limit,cm)end
 end
 `],
     $freePermits,
@@ -1675,10 +1689,10 @@ end
     $firstInOrder,
     $isQueued,
     ["acquire", 133, `for m,a in ipairs(q)do
-a.free=ew(a)
-cn=cn and not ex(a)and(a.sweepAt=="0"or a.free<=0 or not gk(a))
+a.free=ey(a)
+co=co and not ez(a)and(a.sweepAt=="0"or a.free<=0 or not gk(a))
 end
-if not cn then
+if not co then
 `],
     $writeLock,
     $forgetToken,
@@ -1695,21 +1709,21 @@ if not cn then
     $seeToFirst,
     $settleLock,
     ["acquire", 138, `for f,a in ipairs(q)do
-a.free=dg(a,{})
+a.free=dh(a,{})
 if a.isUnsettled then bm[#bm+1]=f-1 end
 end
 `],
     $publishTold,
-    ["acquire", 142, `cw()
+    ["acquire", 142, `cx()
 end
 if string.sub(k,1,1)=="-"then
 
 for m,a in ipairs(q)do a.free=a.limit-a.others-a.held end
 end
-local ey,y=true
-for f,a in ipairs(q)do ey=ey and a.free>=tonumber(ao[f].permits)end
+local fa,y=true
+for f,a in ipairs(q)do fa=fa and a.free>=tonumber(ao[f].permits)end
 
-if ey then
+if fa then
 local bi={}
 `],
     $text,
@@ -1719,52 +1733,52 @@ local bi={}
     $writeToken,
     $holdLock,
     ["acquire", 153, `for f,a in ipairs(q)do
-ez(a,b,d,ao[f].permits,ao[f].limit..j,k~="0"and math.abs(k))
+fb(a,b,d,ao[f].permits,ao[f].limit..j,k~="0"and math.abs(k))
 bi[f]=a.last
 end
 y={"Granted",ad,bi}
-elseif di and q[1].isVersion1 then
+elseif dj and q[1].isVersion1 then
 
 `],
     $readToken,
     $parseAbout,
     $firstEnd,
-    ["acquire", 160, `y={"Waiting",math.min(be,3000),q[1].last,0,eb(q[1])}
-elseif di then
+    ["acquire", 160, `y={"Waiting",math.min(be,3000),q[1].last,0,ec(q[1])}
+elseif dj then
 local a,aj,bj=q[1],ao[1],h+be
 `],
     $text,
     ["acquire", 163, `a.place=w(a.place+1)
 `],
     $countBefore,
-    ["acquire", 164, `local dj=gl(a,a.place)
+    ["acquire", 164, `local dk=gl(a,a.place)
 `],
     $writeLock,
     $outlive,
     $placeToken,
-    ["acquire", 165, `bz(a,b,a.place,bj,dj>0)
+    ["acquire", 165, `ca(a,b,a.place,bj,dk>0)
 `],
     $writeToken,
-    ["acquire", 166, `ca(a,b,"w",bj,a.place,aj.permits,aj.limit..j)
+    ["acquire", 166, `cb(a,b,"w",bj,a.place,aj.permits,aj.limit..j)
 `],
     $readToken,
     $parseAbout,
     $firstEnd,
-    ["acquire", 167, `y={"Waiting",be,a.last,dj,eb(a)}
+    ["acquire", 167, `y={"Waiting",be,a.last,dk,ec(a)}
 else
-local fa={}
+local fc={}
 `],
     $readToken,
     $parseAbout,
     $firstEnd,
     $writeLock,
     ["acquire", 170, `for f,a in ipairs(q)do
-if a.free<tonumber(ao[f].permits)then fa[#fa+1]={"Blocker",f-1,eb(a)}end
+if a.free<tonumber(ao[f].permits)then fc[#fc+1]={"Blocker",f-1,ec(a)}end
 if a.isChanged then bo(a)end
 end
-y={"Refused",fa}
+y={"Refused",fc}
 end
-if#bm+#cl>0 then return cjson.encode({aq,"Noted",bm,cl,y})end
+if#bm+#cm>0 then return cjson.encode({aq,"Noted",bm,cm,y})end
 return cjson.encode({aq,unpack(y)})`]
   ],
   keys: (input: AcquireInput) => {
@@ -1791,40 +1805,41 @@ export interface AgeInput {
 /** Notes how long a process has watched this server, unless another process has watched it for longer. Returns the note. */
 export const age = Binding.script({
   name: "age",
-  sha: "fd53c217f5d4334291b4aa5c182b9f291fd8717e",
+  sha: "ff98c3c4b667fd1ebfbd95e71923d9420cc2f72f",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
-    ["age", 24, `local o,ay,bq,cp,cb,cx,gm={note=KEYS[1]},ARGV[1],ARGV[2],ARGV[3],ARGV[4],ARGV[5]+0,ARGV[6] == "1"`],
+    ["age", 27, `local o,ay,bq,cq,cc,cy,gm={note=KEYS[1]},ARGV[1],ARGV[2],ARGV[3],ARGV[4],ARGV[5]+0,ARGV[6] == "1"`],
     $isStill,
-    ["age", 25, `local gn=fb(ay,bq,cp)
-local dk,go=e("INFO","server"),e("INFO","replication")
+    ["age", 28, `local gn=fd(ay,bq,cq)
+local dl,go=e("INFO","server"),e("INFO","replication")
 `],
     $readNote,
-    ["age", 27, `local fc,gp,gq,iq=gr(o.note)
-if fc and fb(fc,gp,"")then
-if not gn or gm and cb~=gq then cx=0 end
-ay,bq,cb,cx=fc,gp,gq,math.max(iq,cx)
+    ["age", 30, `local ed,gp,gq,iq=gr(o.note)
+if not ed and e("EXISTS",o.note)==1 then return cjson.encode({aq,"Foreign"})end
+if ed and fd(ed,gp,"")then
+if not gn or gm and cc~=gq then cy=0 end
+ay,bq,cc,cy=ed,gp,gq,math.max(iq,cy)
 else
-if not gn or gm then cx=0 end
-ay=string.match(dk,"run_id:(%w+)")
+if not gn or gm then cy=0 end
+ay=string.match(dl,"run_id:(%w+)")
 bq=string.match(go,"master_replid2:(%w+)")or"0"
-cb=cv
+cc=cw
 end
 
 `],
     $texts,
     $text,
-    ["age", 38, `redis.pcall("HSET",o.note,"age",ay.." "..bq.." "..cb.." "..w(cx))
-local ir=string.match(dk,"uptime_in_seconds:(%-?%d+)")or 0
-cp=string.match(go,"master_replid:(%w+)")or""
-return cjson.encode({aq,"Age",ay,bq,cp,cb,cx,math.max(0,1000*ir)})`]
+    ["age", 42, `redis.pcall("HSET",o.note,"age",ay.." "..bq.." "..cc.." "..w(cy))
+local ir=string.match(dl,"uptime_in_seconds:(%-?%d+)")or 0
+cq=string.match(go,"master_replid:(%w+)")or""
+return cjson.encode({aq,"Age",ay,bq,cq,cc,cy,math.max(0,1000*ir)})`]
   ],
   keys: (input: AgeInput) => [...input.keys],
   args: (input) => [input.run, input.former, input.history, input.mark, Math.ceil(input.watchedMillis), input.losesWithData ? 1 : 0],
-  read: readAge
+  read: ((input: unknown, at?: number) => readAge(input, at) ?? readForeign(input, at))
 })
 
 export interface DropKeptInput {
@@ -1834,19 +1849,19 @@ export interface DropKeptInput {
 /** Deletes the cached outcome, and prevents the present run from caching one, because it may have begun before the data changed. The followers of that run still get its outcome. */
 export const dropKept = Binding.script({
   name: "dropKept",
-  sha: "363cf31dd707282e0ddc0c3d77efd744a5ad1bc8",
+  sha: "1272ae750ac50a9a8694476ce8d6164f39bd70fc",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
     ["dropKept", 4, `local c={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]}`],
-    ["dropKept", 5, `local dl,bs=unpack(e("HMGET",c.state,"#leader","#kept"))
+    ["dropKept", 5, `local dm,bs=unpack(e("HMGET",c.state,"#leader","#kept"))
 
 e("HLEN",c.outcomes)
 e("HDEL",c.state,"#kept","#keep")
 if bs then e("HDEL",c.outcomes,bs)end
-if dl then e("HSET",c.state,"#unkept",dl)end`],
+if dm then e("HSET",c.state,"#unkept",dm)end`],
     ["dropKept", 5, `return cjson.encode({aq})`]
   ],
   keys: (input: DropKeptInput) => [...input.flight],
@@ -1862,7 +1877,7 @@ export interface FetchInput {
 /** Reads the outcome for a token that has followed, of any size. Changes nothing. */
 export const fetch = Binding.script({
   name: "fetch",
-  sha: "63325b969e1087246cef978179afdb78ddf066d8",
+  sha: "367b4c507a670956024505f636c195e0f5bcfbf2",
   parts: [
     $call,
     $stamp,
@@ -1873,7 +1888,7 @@ export const fetch = Binding.script({
     $readFlight,
     $refuseForeign,
     $openFlight,
-    ["fetch", 6, `local g,m,an=cq(c,b)
+    ["fetch", 6, `local g,m,an=cr(c,b)
 if g=="o"then`],
     $readOutcome,
     ["fetch", 7, `return{aq,gw(c,an)}end
@@ -1897,7 +1912,7 @@ export interface FinishInput {
 /** Ends the flight, and notifies the followers, which can read the payload for a while. A copy finds the mark of the first command, and has the same answer (R33). */
 export const finish = Binding.script({
   name: "finish",
-  sha: "fef05dcc897691d7adef5e3ac9c04af5f9c4b3ca",
+  sha: "ec07d9f59e08c169321927793373d4e4a9c11a31",
   parts: [
     $call,
     $stamp,
@@ -1908,18 +1923,18 @@ export const finish = Binding.script({
     $readFlight,
     $refuseForeign,
     $openFlight,
-    ["finish", 44, `local g,db=cq(c,b)
+    ["finish", 44, `local g,dc=cr(c,b)
 if g=="d"then return cjson.encode({aq,"Accepted"})end
 if g~="l"or c.leader~=b then return cjson.encode({aq,"Superseded"})end
 if au>0 and e("HGET",c.state,"#unkept")==b then au=0 end
 `],
     $findOver,
-    ["finish", 48, `local gx,ee,fj=fk(c)
+    ["finish", 48, `local gx,eg,fk=fl(c)
 `],
     $nowMicros,
     $now,
     $texts,
-    ["finish", 49, `if#gx+#ee>0 then`],
+    ["finish", 49, `if#gx+#eg>0 then`],
     $readPart,
     $lastOf,
     $text,
@@ -1928,47 +1943,47 @@ if au>0 and e("HGET",c.state,"#unkept")==b then au=0 end
     $buryPart,
     $removePart,
     $sweepFlight,
-    ["finish", 49, `fl(c,gx,ee)end
+    ["finish", 49, `fm(c,gx,eg)end
 `],
     $livingFollowers,
     ["finish", 50, `local bt=gy(c)
 
 e("HDEL",c.state,"#leader","#ends","#ttl","#about")
 
-local ed=#bt>0 and h+ix or 0
-local d=math.max(tonumber(db),r,h+au,ed)
+local ef=#bt>0 and h+ix or 0
+local d=math.max(tonumber(dc),r,h+au,ef)
 if d>c.till then`],
     $lastOf,
     $text,
     $raise,
-    ["finish", 56, `cr(c,d)end
+    ["finish", 56, `cs(c,d)end
 local gz=#bt>0 or au>0
 if gz then e("HSET",c.outcomes,b,az)end
 `],
     $text,
     ["finish", 59, `local u=w(d)
-local ak,bk={u,b},{b,"d "..db.." "..aq}
+local ak,bk={u,b},{b,"d "..dc.." "..aq}
 `],
     $outbox,
     ["finish", 61, `if#bt>0 then`],
     $tellPart,
     $tellOutcome,
     $serveFollowers,
-    ["finish", 61, `iv(c,bt,b,ed,az,ak,bk)end
+    ["finish", 61, `iv(c,bt,b,ef,az,ak,bk)end
 if au>0 then e("HSET",c.state,"#kept",b,"#keep",w(au))end
 `],
     $addDeadlines,
     ["finish", 63, `for ai=1,#ak,1000 do
 local ha=math.min(#ak,ai+1000-1)
-u=fm(c.marks,u,unpack(ak,ai,ha))
+u=fn(c.marks,u,unpack(ak,ai,ha))
 e("HSET",c.state,unpack(bk,ai,ha))
 end
 
 e("PEXPIREAT",c.state,u)
-if gz or fj>0 then e("PEXPIREAT",c.outcomes,u)end
+if gz or fk>0 then e("PEXPIREAT",c.outcomes,u)end
 if#bt>0 then`],
     $publish,
-    ["finish", 71, `fn()end
+    ["finish", 71, `fo()end
 return cjson.encode({aq,"Accepted"})`]
   ],
   keys: (input: FinishInput) => [...input.flight],
@@ -1993,7 +2008,7 @@ export interface JoinInput {
 /** Makes the token the leader if there is none, and a follower otherwise. A known token is answered like a renewal, so a copy of the command changes nothing. From `notAfter` on it refuses (R3). */
 export const join = Binding.script({
   name: "join",
-  sha: "b5f7eabbb3ecea00f729ad112f3794fcecd6faed",
+  sha: "0f32803099cd909ebef84c001bd7f194f3ab41c4",
   parts: [
     $call,
     $stamp,
@@ -2012,7 +2027,7 @@ export const join = Binding.script({
     $readFlight,
     $refuseForeign,
     $openFlight,
-    ["join", 33, `local g,db=cq(c,fw)
+    ["join", 33, `local g,dc=cr(c,fw)
 if g=="l"or g=="f"then`],
     $lastOf,
     $text,
@@ -2020,12 +2035,12 @@ if g=="l"or g=="f"then`],
     $addDeadlines,
     $buryPart,
     $removePart,
-    ["join", 34, `eg(c,fw,tonumber(db))end
+    ["join", 34, `ei(c,fw,tonumber(dc))end
 end
 `],
     $partOf,
     $readFlight,
-    ["join", 36, `local g,db,an=fo(c,b)
+    ["join", 36, `local g,dc,an=fp(c,b)
 if g then`],
     $lastOf,
     $text,
@@ -2039,7 +2054,7 @@ if g then`],
     $leadFlight,
     $readOutcome,
     $renewPart,
-    ["join", 37, `return{aq,he(c,b,ad,ab,g,db,an)}end
+    ["join", 37, `return{aq,he(c,b,ad,ab,g,dc,an)}end
 if c.kept and au>0 then
 `],
     $readKept,
@@ -2052,7 +2067,7 @@ if d>c.till then`],
     $lastOf,
     $text,
     $raise,
-    ["join", 44, `cr(c,d)end
+    ["join", 44, `cs(c,d)end
 
 local jj=e("EXISTS",c.followers)==1
 `],
@@ -2063,11 +2078,11 @@ e("HSET",c.state,b,"f "..r.." "..l)
 return{aq,"Follows",ad,c.ends-h}
 end
 
-local cf=e("EXISTS",c.state,c.followers,c.marks,c.outcomes)==0
-if not cf then
+local cg=e("EXISTS",c.state,c.followers,c.marks,c.outcomes)==0
+if not cg then
 `],
     $refuseForeign,
-    ["join", 55, `fp(c)
+    ["join", 55, `fq(c)
 if c.leader then`],
     $readPart,
     $lastOf,
@@ -2082,13 +2097,13 @@ if c.leader then`],
     $lastOf,
     $text,
     $raise,
-    ["join", 57, `cf=cr(c,h+2*ad)
+    ["join", 57, `cg=cs(c,h+2*ad)
 end
 `],
     $text,
     $countFollowers,
     $leadFlight,
-    ["join", 59, `return{aq,hd(c,cf,b,r,ad,ab)}`]
+    ["join", 59, `return{aq,hd(c,cg,b,r,ad,ab)}`]
   ],
   keys: (input: JoinInput) => [...input.flight],
   args: (input) => [input.token, Math.ceil(input.ttlMillis), Math.ceil(input.notAfter), input.inbox, input.gaveUp, Math.ceil(input.keepMillis), input.metadata],
@@ -2105,7 +2120,7 @@ export interface LeaveInput {
 /** Releases holders and cancels waiters: removes each token, then grants the permits that this frees. A tombstone prevents a late copy of an acquire from creating the token again (R15). A reservation keeps others out, although no process works under it. */
 export const leave = Binding.script({
   name: "leave",
-  sha: "3cde80f59a920644c63e353ea187af9853005838",
+  sha: "9ffb9199f6378afd65834b10ee5fc3c9afa023d8",
   parts: [
     $call,
     $stamp,
@@ -2162,7 +2177,7 @@ end
     $readVersion1,
     $openLock,
     $openAll,
-    ["leave", 73, `local ch,aa,cn=gt(q,ac,i),{},true
+    ["leave", 73, `local ci,aa,co=gt(q,ac,i),{},true
 `],
     $stepOn,
     $readToken,
@@ -2179,13 +2194,13 @@ end
     $leaveLock,
     $isOver,
     ["leave", 74, `for f,v in ipairs(ac)do
-aa[f]=fe(ch,v,jk,v.token,v.time)
+aa[f]=ff(ci,v,jk,v.token,v.time)
 
-if aa[f][1]=="Holder"or aa[f][1]=="Waiter"then dc=l end
-local a=ch[v.lock+1]
-if a.record then cn=cn and not a.isQueued and not ex(a)end
+if aa[f][1]=="Holder"or aa[f][1]=="Waiter"then dd=l end
+local a=ci[v.lock+1]
+if a.record then co=co and not a.isQueued and not ez(a)end
 end
-if not cn then
+if not co then
 `],
     $sweepOrder,
     $freePermits,
@@ -2196,7 +2211,7 @@ if not cn then
     $settleLock,
     $publishTold,
     $settleAll,
-    ["leave", 82, `for m,dv in ipairs(gu(ch,ac,aa,{}))do aa[#aa+1]=dv end
+    ["leave", 82, `for m,dw in ipairs(gu(ci,ac,aa,{}))do aa[#aa+1]=dw end
 end
 return cjson.encode({aq,aa})`]
   ],
@@ -2219,7 +2234,7 @@ export interface LeaveFlightInput {
 /** Removes a token, and prevents a late copy of its join from restoring it until `buriedUntil`. If the token led, the followers are notified, and the first one that asks becomes the leader (R34). */
 export const leaveFlight = Binding.script({
   name: "leaveFlight",
-  sha: "f635562114c263e2ee5375c629e1ebb9cf9255c4",
+  sha: "23d8f6f539e2f2a7e8aa268154bccd99d7ddf55d",
   parts: [
     $call,
     $stamp,
@@ -2230,12 +2245,12 @@ export const leaveFlight = Binding.script({
     $readFlight,
     $refuseForeign,
     $openFlight,
-    ["leaveFlight", 7, `local g,r=cq(c,b)
+    ["leaveFlight", 7, `local g,r=cr(c,b)
 
 e("HDEL",c.state,"#")
 `],
     $findOver,
-    ["leaveFlight", 10, `local ak,ba=fk(c)
+    ["leaveFlight", 10, `local ak,ba=fl(c)
 `],
     $nowMicros,
     $now,
@@ -2250,8 +2265,8 @@ e("HDEL",c.state,"#")
     $buryPart,
     $removePart,
     $sweepFlight,
-    ["leaveFlight", 12, `fl(c,ak,ba)
-g,r=cq(c,b)
+    ["leaveFlight", 12, `fm(c,ak,ba)
+g,r=cr(c,b)
 end
 if g and g~="l"and g~="f"then return cjson.encode({aq})end
 `],
@@ -2262,8 +2277,8 @@ if g and g~="l"and g~="f"then return cjson.encode({aq})end
     $readPart,
     $tellPart,
     ["leaveFlight", 17, `for m,hm in ipairs(gy(c))do
-local fh,m,l=dp(c,hm)
-if fh then fi(l,"moved",hm)end
+local fi,m,l=dq(c,hm)
+if fi then fj(l,"moved",hm)end
 end
 end
 `],
@@ -2273,13 +2288,13 @@ end
     $addDeadlines,
     $buryPart,
     $removePart,
-    ["leaveFlight", 22, `eg(c,b,tonumber(r or jn))
+    ["leaveFlight", 22, `ei(c,b,tonumber(r or jn))
 `],
     $closeFlight,
     ["leaveFlight", 23, `iz(c)
 `],
     $publish,
-    ["leaveFlight", 24, `fn()`],
+    ["leaveFlight", 24, `fo()`],
     ["leaveFlight", 24, `return cjson.encode({aq})`]
   ],
   keys: (input: LeaveFlightInput) => [...input.flight],
@@ -2296,7 +2311,7 @@ export interface LookInput {
 /** Reads the holders and the waiters, one part after the other. Tokens are secrets, so the reply has none (R19). */
 export const look = Binding.script({
   name: "look",
-  sha: "003cb722dc73735a37d4fd9657941631a0b7736d",
+  sha: "eec68df4860a9e8f7057e470236e8a56e0810a13",
   parts: [
     $call,
     $stamp,
@@ -2309,32 +2324,32 @@ export const look = Binding.script({
     $version1Holders,
     $readVersion1,
     $openLock,
-    ["look", 26, `local a,ci,ga=co(o,"",nil,true),{},0
+    ["look", 26, `local a,cj,ga=cp(o,"",nil,true),{},0
 local function gb(d,ae,n,j)
 `],
     $parseAbout,
-    ["look", 28, `local t,m,l,ab,ah=cc(j)
+    ["look", 28, `local t,m,l,ab,ah=cd(j)
 local hq=math.max(0,d-ah-h)
 local jr=d-h-hq
 local bs=l=="-"and 1 or 0
-ci[#ci+1]={"SeenHolder",ae,tonumber(n),t,hq,jr,bs,ab}
+cj[#cj+1]={"SeenHolder",ae,tonumber(n),t,hq,jr,bs,ab}
 end
 if a.isVersion1 then
 for m,ar in ipairs(hn(o,"50"))do
 gb(string.match(ar,"^(%d+) (%d+) (%d+) (.*)$"))
 end
-return cjson.encode({aq,"Seen",a.limit,e("ZCARD",ek(o,"queue")),a.last,ci,""})
+return cjson.encode({aq,"Seen",a.limit,e("ZCARD",em(o,"queue")),a.last,cj,""})
 end
 
 
-local bd,el=string.match(ai,"^(%d+) (%d+)$")
+local bd,en=string.match(ai,"^(%d+) (%d+)$")
 if not bd and a.held>0 then gb(a.ends,a.fence,a.held,a.about)end
-bd,el=bd or"0",el or"0"
+bd,en=bd or"0",en or"0"
 `],
     $texts,
     $text,
-    ["look", 45, `local av=e("ZRANGEBYSCORE",a.order,bd,"("..w(6000000000000000),"WITHSCORES","LIMIT",el,"50")
-local x,ax,af=av[#av],bd==av[#av]and tonumber(el)or 0,{}
+    ["look", 45, `local av=e("ZRANGEBYSCORE",a.order,bd,"("..w(6000000000000000),"WITHSCORES","LIMIT",en,"50")
+local x,ax,af=av[#av],bd==av[#av]and tonumber(en)or 0,{}
 for p=1,#av,2 do
 af[#af+1]=av[p]
 if av[p+1]==x then ax=ax+1 end
@@ -2347,7 +2362,7 @@ if g=="h"then gb(d,ae,n,j)else ga=ga+1 end
 end
 end
 local al=#av==2*"50"and x.." "..ax or""
-return cjson.encode({aq,"Seen",a.limit,ga,a.last,ci,al})`]
+return cjson.encode({aq,"Seen",a.limit,ga,a.last,cj,al})`]
   ],
   keys: (input: LookInput) => [...input.keys],
   args: (input) => [input.from],
@@ -2361,7 +2376,7 @@ export interface LookFlightInput {
 /** Reads the flight, and changes nothing. Tokens are secrets, so the reply has none (R19). */
 export const lookFlight = Binding.script({
   name: "lookFlight",
-  sha: "1b7f7032e01b0e285319af8c72a3d17da5107887",
+  sha: "b987b51af2080d269c37b950d7c52f0001302c18",
   parts: [
     $call,
     $stamp,
@@ -2370,22 +2385,22 @@ export const lookFlight = Binding.script({
     ["lookFlight", 11, `local c={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]}`],
     $partOf,
     $readFlight,
-    ["lookFlight", 12, `fo(c,"")
+    ["lookFlight", 12, `fp(c,"")
 `],
     $nowMicros,
     $now,
     ["lookFlight", 13, `if c.ends<=h then`],
     $countFollowers,
-    ["lookFlight", 13, `return cjson.encode({aq,"SeenFlight",-1,0,eh(c),""})end
+    ["lookFlight", 13, `return cjson.encode({aq,"SeenFlight",-1,0,ej(c),""})end
 `],
     $readPart,
-    ["lookFlight", 14, `local m,m,js=dp(c,c.leader)
+    ["lookFlight", 14, `local m,m,js=dq(c,c.leader)
 local jt=math.max(0,h-(tonumber(js)or h))
 
 local b,ab=string.match(e("HGET",c.state,"#about")or"","^(%S+) (.*)$")
 `],
     $countFollowers,
-    ["lookFlight", 18, `return cjson.encode({aq,"SeenFlight",jt,c.ends-h,eh(c),b==c.leader and ab or""})`]
+    ["lookFlight", 18, `return cjson.encode({aq,"SeenFlight",jt,c.ends-h,ej(c),b==c.leader and ab or""})`]
   ],
   keys: (input: LookFlightInput) => [...input.flight],
   args: () => [],
@@ -2401,7 +2416,7 @@ export interface LowerInput {
 /** Lowers the permits of a holder, and grants the others to waiters. A copy changes nothing. */
 export const lower = Binding.script({
   name: "lower",
-  sha: "e11c4782d269bff7806d96c6f16ada2ef2a84d0f",
+  sha: "3bdda5ed30dded563206a0ca488fb6bd67a64415",
   parts: [
     $call,
     $stamp,
@@ -2414,26 +2429,26 @@ export const lower = Binding.script({
     $version1Holders,
     $readVersion1,
     $openLock,
-    ["lower", 11, `local a=co(o,b)
+    ["lower", 11, `local a=cp(o,b)
 if a.isVersion1 then return cjson.encode({aq,"Lowered",{"Gone"},0})end
 
 e("HDEL",a.record,"")
 `],
     $readToken,
     $findToken,
-    ["lower", 15, `local g,d,ae,hr,j=cz(a,b)
+    ["lower", 15, `local g,d,ae,hr,j=da(a,b)
 `],
     $texts,
     $parseAbout,
     $leaseEnd,
-    ["lower", 16, `if g=="h"and tonumber(hr)>n and fd(d,j)>h then
+    ["lower", 16, `if g=="h"and tonumber(hr)>n and fe(d,j)>h then
 if b~=a.holder then a.others=a.others-hr+n end
 `],
     $writeLock,
     $text,
     $outlive,
     $writeToken,
-    ["lower", 18, `ca(a,b,g,d,ae,n,j)
+    ["lower", 18, `cb(a,b,g,d,ae,n,j)
 end
 `],
     $isStill,
@@ -2456,15 +2471,15 @@ end
     $holdLock,
     $seeToFirst,
     $settleLock,
-    ["lower", 20, `dg(a,{})
+    ["lower", 20, `dh(a,{})
 `],
     $publishTold,
-    ["lower", 21, `cw()
+    ["lower", 21, `cx()
 `],
     $countBefore,
     $firstEnd,
     $answerToken,
-    ["lower", 22, `return cjson.encode({aq,"Lowered",dh(a,b),a.isUnsettled and 1 or 0})`]
+    ["lower", 22, `return cjson.encode({aq,"Lowered",di(a,b),a.isUnsettled and 1 or 0})`]
   ],
   keys: (input: LowerInput) => [...input.keys],
   args: (input) => [input.token, Math.ceil(input.permits)],
@@ -2480,7 +2495,7 @@ export interface RaiseInput {
 /** R24: replaces the fence of a holder. Later grants get higher fences. A copy changes nothing. */
 export const raise = Binding.script({
   name: "raise",
-  sha: "8875415b5aa45bde55fb752d7d123315a8ef528e",
+  sha: "0072ce354059706ef8b5eccea42b522919e9cfba",
   parts: [
     $call,
     $stamp,
@@ -2493,16 +2508,16 @@ export const raise = Binding.script({
     $version1Holders,
     $readVersion1,
     $openLock,
-    ["raise", 7, `local a=co(o,b)
+    ["raise", 7, `local a=cp(o,b)
 `],
     $readToken,
     $findToken,
-    ["raise", 8, `local g,d,m,n,j=cz(a,b)
+    ["raise", 8, `local g,d,m,n,j=da(a,b)
 `],
     $texts,
     $parseAbout,
     $leaseEnd,
-    ["raise", 9, `if g=="h"and fd(d,j)>h then
+    ["raise", 9, `if g=="h"and fe(d,j)>h then
 `],
     $text,
     ["raise", 10, `a.last=w(math.max(a.last,k))
@@ -2510,7 +2525,7 @@ export const raise = Binding.script({
     $writeLock,
     $outlive,
     $writeToken,
-    ["raise", 11, `ca(a,b,g,d,k,n,j)
+    ["raise", 11, `cb(a,b,g,d,k,n,j)
 end
 `],
     $isStill,
@@ -2519,7 +2534,7 @@ end
     $countBefore,
     $firstEnd,
     $answerToken,
-    ["raise", 13, `return cjson.encode({aq,unpack(dh(a,b))})`]
+    ["raise", 13, `return cjson.encode({aq,unpack(di(a,b))})`]
   ],
   keys: (input: RaiseInput) => [...input.keys],
   args: (input) => [input.token, Math.ceil(input.fence)],
@@ -2535,7 +2550,7 @@ export interface RefreshInput {
 /** Renewal, heartbeat and poke: renews leases, keeps waiters alive, and settles each lock once. Never creates anything (R2). */
 export const refresh = Binding.script({
   name: "refresh",
-  sha: "918d1ce4fb9657cc8ed462faebabd029a634b2d6",
+  sha: "931519d411f53192afde67bf98d455a438a0d664",
   parts: [
     $call,
     $stamp,
@@ -2566,7 +2581,7 @@ end
     $readVersion1,
     $openLock,
     $openAll,
-    ["refresh", 43, `local ch,aa,ce=gt(q,ac),{},{}
+    ["refresh", 43, `local ci,aa,cf=gt(q,ac),{},{}
 `],
     $stepOn,
     $readToken,
@@ -2580,8 +2595,8 @@ end
     $renewToken,
     $refreshToken,
     ["refresh", 44, `for f,v in ipairs(ac)do
-ce[v.token]=true
-aa[f]=fe(ch,v,ju,v,ag)
+cf[v.token]=true
+aa[f]=ff(ci,v,ju,v,ag)
 end
 `],
     $told,
@@ -2603,14 +2618,14 @@ end
     $settleLock,
     $publishTold,
     $settleAll,
-    ["refresh", 48, `local br=iu(ch)and gu(ch,ac,aa,ce)or{}
+    ["refresh", 48, `local br=iu(ci)and gu(ci,ac,aa,cf)or{}
 `],
     $leaseEnd,
     $countBefore,
     $firstEnd,
     $answerToken,
-    ["refresh", 49, `for f,v in ipairs(ac)do aa[f]=aa[f]or fe(ch,v,dh,v.token)end
-for f,dv in ipairs(br)do aa[#ac+f]=dv end
+    ["refresh", 49, `for f,v in ipairs(ac)do aa[f]=aa[f]or ff(ci,v,di,v.token)end
+for f,dw in ipairs(br)do aa[#ac+f]=dw end
 return cjson.encode({aq,aa})`]
   ],
   keys: (input: RefreshInput) => {
@@ -2631,7 +2646,7 @@ export interface RefreshFlightsInput {
 /** Renews leaders and keeps followers alive. If a flight has no leader, one of its followers becomes the leader. */
 export const refreshFlights = Binding.script({
   name: "refreshFlights",
-  sha: "49d723588fca82ff1109c77f5128432537b15bc2",
+  sha: "fdc9c13213a3ea10a0190c3196bc5e0d3e7fd7cb",
   parts: [
     $call,
     $stamp,
@@ -2666,7 +2681,7 @@ for f,v in ipairs(cjson.decode(ARGV[2])) do ac[f]={flight={state=KEYS[f*4-3],fol
     $readOutcome,
     $renewPart,
     $refreshPart,
-    ["refreshFlights", 31, `for f,v in ipairs(ac)do bp[f]=ec(jw,v,ab)end
+    ["refreshFlights", 31, `for f,v in ipairs(ac)do bp[f]=ee(jw,v,ab)end
 return{aq,bp}`]
   ],
   keys: (input: RefreshFlightsInput) => {
@@ -2686,19 +2701,19 @@ export interface RefuseInput {
 /** Ends the flight without an outcome, after Redis has refused to store one. Redis may still accept deletes, so the script only deletes, and reads no other keys (R38). */
 export const refuse = Binding.script({
   name: "refuse",
-  sha: "149822b2f41f0b99f091344bf0cd767e479aadcd",
+  sha: "2c456dba611239483509968baf6d732965b1bafa",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
     ["refuse", 5, `local c,b={state=KEYS[1],followers=KEYS[2],marks=KEYS[3],outcomes=KEYS[4]},ARGV[1]`],
-    ["refuse", 6, `local dl=e("HGET",c.state,"#leader")
-if not dl then`],
+    ["refuse", 6, `local dm=e("HGET",c.state,"#leader")
+if not dm then`],
     $partOf,
     $refuseForeign,
-    ["refuse", 7, `fp(c)end
-if dl~=b then return cjson.encode({aq})end
+    ["refuse", 7, `fq(c)end
+if dm~=b then return cjson.encode({aq})end
 e("HDEL",c.state,"#leader","#ends","#ttl","#about",b)
 
 local ba=e("ZRANGE",c.followers,0,-1,"WITHSCORES")
@@ -2710,14 +2725,14 @@ local ba=e("ZRANGE",c.followers,0,-1,"WITHSCORES")
     $readPart,
     $tellPart,
     ["refuse", 12, `for p=1,#ba,2 do
-local g,m,l=dp(c,ba[p])
-if g and tonumber(ba[p+1])>h then fi(l,"refused",ba[p])end
+local g,m,l=dq(c,ba[p])
+if g and tonumber(ba[p+1])>h then fj(l,"refused",ba[p])end
 e("HDEL",c.state,ba[p])
 end
 e("DEL",c.followers)
 `],
     $publish,
-    ["refuse", 18, `fn()`],
+    ["refuse", 18, `fo()`],
     ["refuse", 18, `return cjson.encode({aq})`]
   ],
   keys: (input: RefuseInput) => [...input.flight],
@@ -2738,7 +2753,7 @@ export interface RevokeInput {
 /** Revokes the leases whose fences are in the given range, and notifies their holders; or only requests their release. It never affects a later grant, so a copy of the command is harmless (R17). */
 export const revoke = Binding.script({
   name: "revoke",
-  sha: "59cf665ea763d1d09966735155dfc050afe0c7dd",
+  sha: "8cb102fb31bc8053eca79216560dafbd22fa8d75",
   parts: [
     $call,
     $stamp,
@@ -2751,7 +2766,7 @@ export const revoke = Binding.script({
     $version1Holders,
     $readVersion1,
     $openLock,
-    ["revoke", 45, `local a,dd=co(o,""),0
+    ["revoke", 45, `local a,de=cp(o,""),0
 if a.isVersion1 and a.others~="0"then
 error("WRONGTYPE an earlier version of effect-dlock holds this lock. Only its own processes can release it",0)
 end
@@ -2777,16 +2792,16 @@ end
     $forgetToken,
     $tellToken,
     ["revoke", 55, `for m,b in ipairs(af)do
-local g,m,ae,n,j=cy(a,b)
+local g,m,ae,n,j=cz(a,b)
 if g and tonumber(ae)>=ai and tonumber(ae)<=k then
-local m,m,l=cc(j)
-if not gc or l=="-"then cg(a,b,g,n)end
-if l~="-"then em(l,gc and"asked"or"revoked",b,ae)end
-dd=dd+1
+local m,m,l=cd(j)
+if not gc or l=="-"then ch(a,b,g,n)end
+if l~="-"then eo(l,gc and"asked"or"revoked",b,ae)end
+de=de+1
 elseif not g and not gc and ai==0 then
 
-cg(a,b)
-dd=dd+1
+ch(a,b)
+de=de+1
 end
 end
 `],
@@ -2806,11 +2821,11 @@ end
     $holdLock,
     $seeToFirst,
     $settleLock,
-    ["revoke", 68, `dg(a,{})
+    ["revoke", 68, `dh(a,{})
 `],
     $publishTold,
-    ["revoke", 69, `cw()
-return cjson.encode({aq,"Revoked",dd,a.isUnsettled and 1 or 0,dd==0 and al or""})`]
+    ["revoke", 69, `cx()
+return cjson.encode({aq,"Revoked",de,a.isUnsettled and 1 or 0,de==0 and al or""})`]
   ],
   keys: (input: RevokeInput) => [...input.keys],
   args: (input) => [Math.ceil(input.fence), input.asks ? 1 : 0, Math.ceil(input.from), input.after],
@@ -2823,17 +2838,17 @@ export interface RunInput {
 
 export const run = Binding.script({
   name: "run",
-  sha: "8fc27be7c418c46803c04fec03a2b2638b7e4a95",
+  sha: "d04d79346000daaee62f5ea452a8819374bdfaf4",
   parts: [
     $call,
     $stamp,
     $microDigits,
     $nowDigits,
     ["run", 29, `local l=ARGV[1]`],
-    ["run", 31, `local dx=false
+    ["run", 31, `local dy=false
 if#KEYS>2*ARGV[5]+1 then`],
     $isRedisFull,
-    ["run", 32, `dx=hw(KEYS[2])end
+    ["run", 32, `dy=hw(KEYS[2])end
 
 
 local gd
@@ -2899,44 +2914,44 @@ local gd
     $acquireAgain,
     $setLimit,
     $acquire,
-    ["run", 37, `return function(s,bb,b,dy,bx)
+    ["run", 37, `return function(s,bb,b,dz,by)
 local q,ac={firstKey=s},{}
 local bg
 for f=1,bb do q[f]={record=KEYS[s+2*f-2],order=KEYS[s+2*f-1]}end
-if dy then
-for f=1,#q do ac[f]={lock=f-1,token=b,time=tonumber(ARGV[bx])}end
+if dz then
+for f=1,#q do ac[f]={lock=f-1,token=b,time=tonumber(ARGV[by])}end
 bg={pcall(kj,q,l,ac)}
-elseif dx then
+elseif dy then
 return 0
 else
-local r,dr,ka,di,ag,ab,k,n,t=
-unpack(ARGV,bx,bx+8)
+local r,ds,ka,dj,ag,ab,k,n,t=
+unpack(ARGV,by,by+8)
 for f=1,#q do ac[f]={keys=q[f],permits=n,limit=t}end
-bg={pcall(kk,ac,b,tonumber(r),tonumber(dr),tonumber(ka),di=="1",
+bg={pcall(kk,ac,b,tonumber(r),tonumber(ds),tonumber(ka),dj=="1",
 ag,l,ab,k)}
 end
-ap,dc={},""
-if not bg[1]then return du(bg[2])end
+ap,dd={},""
+if not bg[1]then return dv(bg[2])end
 bg[1]=aq
 return bg
 end
 end
 
-local bw,bv,p,s=nil,0,2,1
+local bx,bw,p,s=nil,0,2,1
 `],
     $wordsOf,
     ["run", 61, `while p<#ARGV do
-local dy,af,bb,bx=ARGV[p]=="leave",ARGV[p+2],ARGV[p+3]+0,p+4
-local dz,k,aw,df,d,t,z=#af/ARGV[p+1],cv,ct
-p=p+(dy and 5 or 13)
-if not dy then
-local r,dr,m,m,ag,ab,de,n=unpack(ARGV,bx,bx+7)
-t=ARGV[bx+8]
-if de~="0"then k,aw=de,de+0 end
+local dz,af,bb,by=ARGV[p]=="leave",ARGV[p+2],ARGV[p+3]+0,p+4
+local ea,k,aw,dg,d,t,z=#af/ARGV[p+1],cw,cu
+p=p+(dz and 5 or 13)
+if not dz then
+local r,ds,m,m,ag,ab,df,n=unpack(ARGV,by,by+7)
+t=ARGV[by+8]
+if df~="0"then k,aw=df,df+0 end
 
 local kb=bn<=aw/1000 and(n==t or t-n>0)
-if kb and r-h>0 and bn<=h and not dx then
-d=h+dr
+if kb and r-h>0 and bn<=h and not dy then
+d=h+ds
 if#ag>1 then d=d+string.sub(ag,3)end
 `],
     $text,
@@ -2946,43 +2961,43 @@ if bb>1 then`],
     $readFree,
     $holdNew,
     $holdSeveral,
-    ["run", 76, `df=jc else`],
+    ["run", 76, `dg=jc else`],
     $readFree,
     $holdNew,
     $holdOne,
-    ["run", 76, `df=ja end
+    ["run", 76, `dg=ja end
 end
-elseif ARGV[bx]=="0"then
+elseif ARGV[by]=="0"then
 if bb>1 then`],
     $heldAlone,
     $leaveSeveral,
-    ["run", 79, `df=hj else`],
+    ["run", 79, `dg=hj else`],
     $heldAlone,
     $leaveAlone,
     $leaveOne,
-    ["run", 79, `df=jb end
+    ["run", 79, `dg=jb end
 end
-for ai=1,#af,dz do
-local b,y=string.sub(af,ai,ai+dz-1),nil
-if df then
-local ea,bg,aa=pcall(df,s,bb,b,d,t,z,k,aw)
-y=not ea and du(bg)or bg and 1 or aa and{aq,aa}
+for ai=1,#af,ea do
+local b,y=string.sub(af,ai,ai+ea-1),nil
+if dg then
+local eb,bg,aa=pcall(dg,s,bb,b,d,t,z,k,aw)
+y=not eb and dv(bg)or bg and 1 or aa and{aq,aa}
 end
 if not y then
 gd=gd or jz()
-y=gd(s,bb,b,dy,bx)
+y=gd(s,bb,b,dz,by)
 end
-bv,s=bv+1,s+2*bb
+bw,s=bw+1,s+2*bb
 if y~=1 then
-bw=bw or{}
-bw[bv]=y
+bx=bx or{}
+bx[bw]=y
 end
 end
 end
-if not bw then return ct end
+if not bx then return cu end
 local bp={}
-for f=1,bv do bp[f]=bw[f]or 1 end
-return cjson.encode({aq,cv,bp})`]
+for f=1,bw do bp[f]=bx[f]or 1 end
+return cjson.encode({aq,cw,bp})`]
   ],
   keys: () => [],
   args: (input: RunInput) => [input.inbox],
@@ -2997,7 +3012,7 @@ export interface RunFlightsInput {
 /** Carries out several requests of one process for flights in order, as run.lua does it for locks.  The arguments are the inbox and the metadata of the process, and then groups of requests with the same terms. The keys are those of all flights, in the same order.  - `join count tokens notAfter ttlMillis gaveUp keepMillis` - `finish count tokens notAfter retentionMillis keepMillis payload`  The reply is the time in milliseconds, and the answers. It is JSON, unless an answer has a payload. The answer to a request is one of these:  - 1: the token leads a flight that has no followers, or the flight has ended with this outcome. - 0: the process must send the request again, in a call of its own. - The reply of the request's own script, or the text of an error. */
 export const runFlights = Binding.script({
   name: "runFlights",
-  sha: "4549ca75fa0a7cd70e680a9b36e6a2178932434a",
+  sha: "c6928494088aba83bb34e58a3d3264f9136a47b5",
   parts: [
     $call,
     $stamp,
@@ -3005,14 +3020,14 @@ export const runFlights = Binding.script({
     $nowDigits,
     ["runFlights", 18, `local l,ab=ARGV[1],ARGV[2]`],
     $isRedisFull,
-    ["runFlights", 19, `local dx,bp,ge,p,s=hw(KEYS[2]),{},false,3,1
-local function hx(ea,g,cj,hy)
-if not ea then`],
+    ["runFlights", 19, `local dy,bp,ge,p,s=hw(KEYS[2]),{},false,3,1
+local function hx(eb,g,ck,hy)
+if not eb then`],
     $wordsOf,
-    ["runFlights", 21, `return du(g)end
+    ["runFlights", 21, `return dv(g)end
 if g=="Accepted"or g=="Leads"and hy==0 then return 1 end
 ge=ge or g=="Outcome"or g=="Kept"
-return{aq,g,cj,hy}
+return{aq,g,ck,hy}
 end
 
 local c={}
@@ -3048,17 +3063,17 @@ local c={}
     $readKept,
     $join,
     ["runFlights", 28, `while p<#ARGV do
-local hz,af,r,eo,ia,ib=ARGV[p]=="join",unpack(ARGV,p+2,p+6)
-local dz,au=#af/ARGV[p+1],tonumber(hz and ib or ia)
-eo=tonumber(eo)
-for ai=1,#af,dz do
+local hz,af,r,eq,ia,ib=ARGV[p]=="join",unpack(ARGV,p+2,p+6)
+local ea,au=#af/ARGV[p+1],tonumber(hz and ib or ia)
+eq=tonumber(eq)
+for ai=1,#af,ea do
 c.state,c.followers,c.marks,c.outcomes=unpack(KEYS,s,s+3)
-local b,y=string.sub(af,ai,ai+dz-1),0
+local b,y=string.sub(af,ai,ai+ea-1),0
 if not hz then
-y=hx(pcall(kl,c,b,tonumber(r),eo,au,ib))
-da={}
-elseif not dx then
-y=hx(pcall(km,c,b,eo,r,l,ia,au,ab))
+y=hx(pcall(kl,c,b,tonumber(r),eq,au,ib))
+db={}
+elseif not dy then
+y=hx(pcall(km,c,b,eq,r,l,ia,au,ab))
 end
 bp[#bp+1]=y
 s=s+4
@@ -3088,7 +3103,7 @@ export interface TakeOverInput {
 /** Gives a reserved lock to another token, with the same permits and a new fence, before all waiters (R50). A known token is answered like a renewal. */
 export const takeOver = Binding.script({
   name: "takeOver",
-  sha: "c4611cade74170b4f3375bf59d66ca42aa827158",
+  sha: "f56f177e9c494339b27aec2e832d335496353eca",
   parts: [
     $call,
     $stamp,
@@ -3103,7 +3118,7 @@ export const takeOver = Binding.script({
     $version1Holders,
     $readVersion1,
     $openLock,
-    ["takeOver", 14, `local a=co(o,b)
+    ["takeOver", 14, `local a=cp(o,b)
 if a.isVersion1 then return cjson.encode({aq,"Refused",{ {"Blocker",0,-1,0,""} }})end
 `],
     $texts,
@@ -3121,23 +3136,23 @@ if a.isVersion1 then return cjson.encode({aq,"Refused",{ {"Blocker",0,-1,0,""} }
     $writeToken,
     $parseAbout,
     $renewToken,
-    ["takeOver", 17, `er(a,b,ad,0,false)
+    ["takeOver", 17, `et(a,b,ad,0,false)
 `],
     $leaseEnd,
     $countBefore,
     $firstEnd,
     $answerToken,
-    ["takeOver", 18, `local y=dh(a,b)
+    ["takeOver", 18, `local y=di(a,b)
 if y[1]~="Held"then return cjson.encode({aq,"Gone"})end
 return cjson.encode({aq,"Granted",y[2],{y[3]}})
 end
 `],
     $readToken,
     $findToken,
-    ["takeOver", 22, `local g,d,m,n,j=cz(a,bs)
+    ["takeOver", 22, `local g,d,m,n,j=da(a,bs)
 `],
     $parseAbout,
-    ["takeOver", 23, `local t,m,kh=cc(j or"0 0 - ")
+    ["takeOver", 23, `local t,m,kh=cd(j or"0 0 - ")
 local ki=g=="h"and kh=="-"and d>h
 if not ki or bn>h then return cjson.encode({aq,"Refused",{ {"Blocker",0,-1,0,""} }})end
 
@@ -3146,7 +3161,7 @@ if not ki or bn>h then return cjson.encode({aq,"Refused",{ {"Blocker",0,-1,0,""}
     $text,
     $outlive,
     $placeToken,
-    ["takeOver", 27, `bz(a,bs,6000000000000000+r,r)
+    ["takeOver", 27, `ca(a,bs,6000000000000000+r,r)
 if bs==a.holder then a.held=0 else a.others=a.others-n end
 bo(a,bs,"x "..w(r).." 0 0 0 0 - ")
 d=h+ad
@@ -3154,7 +3169,7 @@ if#ag>1 then d=d+string.sub(ag,3)end
 `],
     $writeToken,
     $holdLock,
-    ["takeOver", 32, `ez(a,b,d,n,t.." "..ag.." "..l.." "..ab)
+    ["takeOver", 32, `fb(a,b,d,n,t.." "..ag.." "..l.." "..ab)
 return cjson.encode({aq,"Granted",ad,{a.last}})`]
   ],
   keys: (input: TakeOverInput) => [...input.keys],

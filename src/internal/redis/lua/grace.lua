@@ -17,8 +17,12 @@ function isStill(run, former, history)
   return present == former or not string.find(present, "[^0]")
 end
 
--- Reads the note of age.lua: run, former, mark, and how long the server was watched.
-function readNote(note) return string.match(call("HGET", note, "age") or "", "^(%w+) (%w+) (%S+) (%d+)$") end
+-- Reads the note of age.lua: run, former, mark, and how long the server was watched. Other data is no note.
+function readNote(note)
+  local age = redis.pcall("HGET", note, "age")
+  if type(age) == "table" and not string.find(age.err, "WRONGTYPE") then error(age.err) end
+  return string.match(type(age) == "string" and age or "", "^(%w+) (%w+) (%d+) (%d+)$")
+end
 
 -- The end of the grace, or 0.
 shutUntil = #KEYS % 2 == 1 and (function()
