@@ -185,7 +185,7 @@ export const makeWith = (
   const makeOutbox = (script: Script<Outbox.Batch, unknown>, head: ReadonlyArray<string>) =>
     link && new Outbox.Outbox({ link, runner, head, script, soon, needsOneSlot: !!tag, writesLate })
   const flightOutbox = makeOutbox(Outbox.runFlights, [inbox, metadata ?? ""])
-  return new RedisStore(
+  const store = new RedisStore(
     subscriber,
     runner,
     unanswered,
@@ -200,6 +200,7 @@ export const makeWith = (
     new RedisFlightStore(subscriber, runner, epoch, prefix, inbox, commandTimeoutMillis, metadata, flightOutbox),
     tag !== undefined
   )
+  return watch === undefined ? store : watch.guard(store)
 }
 
 /** The key that records how long processes have watched a server (R42). In a cluster, each primary has its own. */
