@@ -168,7 +168,7 @@ export interface Runner {
   ) => Exchange<unknown, Effect.Effect<A, BackendError>>
   /** An exchange for a script whose reply the caller reads itself. Calls `encode` before each sending. */
   readonly evaluate: <Answer>(
-    script: Pick<Script<never, unknown>, "locate" | "lua" | "sha">,
+    script: Pick<Script<never, unknown>, "locate" | "lua" | "name" | "sha">,
     encode: () => ScriptCall,
     receive: Exchange<unknown, Answer>["receive"]
   ) => Exchange<unknown, Answer>
@@ -191,6 +191,9 @@ export interface Runner {
 
 export type ScriptCall = readonly [keys: ReadonlyArray<string>, args: ReadonlyArray<string | number>]
 
+/** The scripts whose replies can contain outcomes of jobs, or all holders of a key. */
+const longReplies = new Set(["fetch", "join", "look", "refreshFlights", "runFlights"])
+
 /**
  * Sends the text of a script the first time on each connection, and its hash from then on. A hash that the server does
  * not know costs a second round trip, in which later commands overtake this one (R51). Does not use `defineCommand`,
@@ -201,17 +204,20 @@ const evaluateOn = (link: Link): Runner["evaluate"] => {
   const sentIn = new Map<string, number>()
   return (script, encode, receive) => {
     const tag = Tags.next()
+    const hasLongReply = longReplies.has(script.name)
     const sendText = (client: Client) => {
       sentIn.set(script.sha, link.epoch())
       const [keys, args] = encode()
-      return client.eval(Tags.wrap(script.lua), keys.length, ...keys, ...args, tag)
+      const send = () => client.eval(Tags.wrap(script.lua), keys.length, ...keys, ...args, tag)
+      return link.transfer({ args, hasLongReply }, send)
     }
     return {
       tag,
       send: (client) => {
         if (sentIn.get(script.sha) !== link.epoch()) return sendText(client)
         const [keys, args] = encode()
-        return client.evalsha(script.sha, keys.length, ...keys, ...args, tag)
+        const send = () => client.evalsha(script.sha, keys.length, ...keys, ...args, tag)
+        return link.transfer({ args, hasLongReply }, send)
       },
       instead: (error) => {
         if (!(error instanceof Error && error.message.startsWith("NOSCRIPT"))) return undefined
