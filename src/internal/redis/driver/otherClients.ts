@@ -45,7 +45,7 @@ const needs: Record<LayerName, string> = {
 /** Returns the layer for a client if that is one of the two, and otherwise what it is and what to do with it. */
 const recognize = (given: unknown): LayerName | readonly [what: string, advice: string] => {
   if (has(given, "defineCommand", "status")) return ["a client of ioredis", "Use `RedisLayer.layerClient`"]
-  if (has(given, "send", "subscribe", "reserve")) return "layerEffectRedis"
+  if (has(given, "send", "subscribe") && !has(given, "connect")) return "layerEffectRedis"
   if (has(given, "client", "use")) {
     return ["the service `NodeRedis`", "Give its `client` to `RedisLayer.layerNodeRedis`"]
   }
