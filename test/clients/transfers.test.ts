@@ -22,7 +22,7 @@ describe.concurrent.each(drivers)("$name", ({ connect, name }) => {
     return { fast, leftAlone, proxy, slow }
   })
 
-  test("A slow upload of an outcome keeps its connection", () =>
+  test("R54: A slow upload of an outcome keeps its connection", () =>
     Effect.gen(function*() {
       const { fast, leftAlone, slow } = yield* setup
       yield* slow.fanout("f", Effect.succeed(outcome), cached)
