@@ -19,7 +19,7 @@ const coreTests = [
 /** These depend on what a whole process has done before, such as its metrics, memory or uncaught errors. */
 const coreAloneTests = [
   "test/dlock/{assumptions,errors,exporting.effect4,held,kept,telemetry}.test.ts",
-  "test/engine/{agenda,throwing.effect4}.test.ts",
+  "test/engine/{alarm,throwing.effect4}.test.ts",
   "test/fanout/released.effect4.test.ts"
 ]
 const storeTests = ["test/store/**/*.test.ts", "test/support/lua/**/*.test.ts"]

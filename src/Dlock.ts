@@ -28,7 +28,7 @@ import type {
   MultiLockError
 } from "./DlockError.js"
 import type * as Fanout from "./Fanout.js"
-import { Dlock } from "./internal/api/publicCall.js"
+import { Dlock } from "./internal/api/tag.js"
 import { outsideRequest } from "./internal/background.js"
 import { lazy } from "./internal/helpers.js"
 import * as internal from "./internal/service.js"
@@ -230,7 +230,7 @@ export {
    * @category Tags
    */
   Dlock
-} from "./internal/api/publicCall.js"
+} from "./internal/api/tag.js"
 
 export { fanout, forget, push } from "./Fanout.js"
 export { lock, multi, once, tryLock, withLock, withLockIfAvailable, withMulti } from "./Lock.js"

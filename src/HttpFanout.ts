@@ -38,7 +38,7 @@ import type * as HttpServerRequest from "effect/http/HttpServerRequest"
 import type * as HttpServerResponse from "effect/http/HttpServerResponse"
 import type * as Option from "effect/Option"
 import type { BackendError, FanoutError } from "./DlockError.js"
-import type { Dlock } from "./internal/api/publicCall.js"
+import type { Dlock } from "./internal/api/tag.js"
 import * as internal from "./internal/http/httpFanout.js"
 
 /**

@@ -20,8 +20,10 @@ import type {
   LockLostError,
   MultiLockError
 } from "./DlockError.js"
-import type { Dlock } from "./internal/api/publicCall.js"
-import { bodyFirst, callSite, withDlock } from "./internal/api/publicCall.js"
+import { callSite } from "./internal/api/callSite.js"
+import { bodyFirst } from "./internal/api/overloads.js"
+import type { Dlock } from "./internal/api/tag.js"
+import { withDlock } from "./internal/api/tag.js"
 import type * as Ticket from "./Ticket.js"
 
 /**

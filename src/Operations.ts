@@ -9,8 +9,9 @@ import * as Effect from "effect/Effect"
 import type * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
 import type { BackendError, InvalidKeyError, LockLostError } from "./DlockError.js"
-import type { Dlock } from "./internal/api/publicCall.js"
-import { callSite, streamAtCallSite, withDlock } from "./internal/api/publicCall.js"
+import { callSite, streamAtCallSite } from "./internal/api/callSite.js"
+import type { Dlock } from "./internal/api/tag.js"
+import { withDlock } from "./internal/api/tag.js"
 import type * as Lock from "./Lock.js"
 
 /**

@@ -12,8 +12,9 @@ import type * as Effect from "effect/Effect"
 import type * as Option from "effect/Option"
 import type * as Scope from "effect/Scope"
 import type { BackendError, InvalidKeyError, LockAcquisitionError, LockLostError } from "./DlockError.js"
-import type { Dlock } from "./internal/api/publicCall.js"
-import { callSite, withDlock } from "./internal/api/publicCall.js"
+import { callSite } from "./internal/api/callSite.js"
+import type { Dlock } from "./internal/api/tag.js"
+import { withDlock } from "./internal/api/tag.js"
 import type * as Lock from "./Lock.js"
 
 /**

@@ -9,8 +9,9 @@ import type * as Effect from "effect/Effect"
 import type * as Option from "effect/Option"
 import type * as SubscriptionRef from "effect/SubscriptionRef"
 import type { BackendError, InvalidKeyError, LockAcquisitionError } from "./DlockError.js"
-import type { Dlock } from "./internal/api/publicCall.js"
-import { keyFirst, withDlock } from "./internal/api/publicCall.js"
+import { keyFirst } from "./internal/api/overloads.js"
+import type { Dlock } from "./internal/api/tag.js"
+import { withDlock } from "./internal/api/tag.js"
 import type * as Lock from "./Lock.js"
 
 /**

@@ -62,7 +62,7 @@ export const idOf = (fiber: AnyFiber): number => fiber.id().id
 export const hasEnded = (fiber: AnyFiber): boolean => fiber.unsafePoll() !== null
 
 /** A resumed fiber runs in a turn of its own, so its errors cannot reach the code that resumes it. */
-export const apart = <A>(resume: (value: A) => unknown, value: A): void => void resume(value)
+export const callIsolatingThrows = <A>(resume: (value: A) => unknown, value: A): void => void resume(value)
 
 export const callback = <A, E = never>(
   register: (resume: (effect: Effect.Effect<A, E>) => void) => Effect.Effect<void> | void

@@ -62,7 +62,7 @@ export const hasEnded = (fiber: AnyFiber): boolean => fiber.pollUnsafe() !== und
  * Resumes a fiber. The fiber runs on this stack, and its observers can throw when it ends. Such an error must not end
  * the step that resumed the fiber, so it is thrown in a later turn.
  */
-export const apart = <A>(resume: (value: A) => unknown, value: A): void => {
+export const callIsolatingThrows = <A>(resume: (value: A) => unknown, value: A): void => {
   try {
     resume(value)
   } catch (error) {
@@ -75,10 +75,10 @@ export const apart = <A>(resume: (value: A) => unknown, value: A): void => {
 /** Like `Effect.callback`, for code that continues after it has called `resume`. */
 export const callback = <A, E = never>(
   register: (resume: (effect: Effect.Effect<A, E>) => void) => Effect.Effect<void> | void
-): Effect.Effect<A, E> => Effect.callback((resume) => register((effect) => apart(resume, effect)))
+): Effect.Effect<A, E> => Effect.callback((resume) => register((effect) => callIsolatingThrows(resume, effect)))
 
 /** Does not wait for the fiber to end. */
-export const interrupt = (fiber: AnyFiber): void => apart((fiber) => fiber.interruptUnsafe(), fiber)
+export const interrupt = (fiber: AnyFiber): void => callIsolatingThrows((fiber) => fiber.interruptUnsafe(), fiber)
 
 /** Whether a tracer collects spans. Effect's own tracer keeps spans, but exports none. */
 export const isTraced = (fiber: AnyFiber): boolean => fiber.cache.tracer !== undefined

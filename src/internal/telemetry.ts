@@ -58,7 +58,7 @@ export const metrics = lazy(() => ({
     "dlock_release_failures_total",
     "Releases that Redis did not confirm at first; they are repeated in the background"
   ),
-  landed: by(
+  flightsEnded: by(
     ["leader", "follower"],
     (role) =>
       by(
@@ -96,7 +96,7 @@ export const metrics = lazy(() => ({
 }))
 
 /** Records how long Redis took to answer a script. */
-export const answered = (script: string, millis: number): void => {
+export const recordCommand = (script: string, millis: number): void => {
   let series = scripts.get(script)
   if (series === undefined) {
     series = histogram("dlock_command_seconds", "Time from sending a script to its reply, by script", { script })
@@ -113,7 +113,7 @@ const maxJobs = 100
 const jobs = new Map<string, { readonly add: Add; at: number }>()
 
 /** Records when the effect of a singleton succeeded last. */
-export const succeeded = (key: string, millis: number): void => {
+export const recordSingletonSuccess = (key: string, millis: number): void => {
   let job = jobs.get(key)
   if (job === undefined) {
     if (jobs.size === maxJobs) return

@@ -7,9 +7,9 @@ import * as FiberSet from "effect/FiberSet"
 import * as Latch from "effect/Latch"
 import * as TestClock from "effect/testing/TestClock"
 import { BackendError } from "../../src/DlockError.js"
-import { makeAlarm } from "../../src/internal/engine/agenda.js"
-import { makeDepartures } from "../../src/internal/engine/departures.js"
+import { makeAlarm } from "../../src/internal/engine/alarm.js"
 import * as Limits from "../../src/internal/engine/limits.js"
+import { makeRetryQueue } from "../../src/internal/engine/retryQueue.js"
 import { givenUp } from "../../src/internal/port/errors.js"
 import type { FlightEvent, FlightStore, JoinAnswer, Stores } from "../../src/internal/port/store.js"
 import { askMajority, Members, Refusals } from "../../src/internal/quorum/members.js"
@@ -58,7 +58,7 @@ const setupWith = (takes: Array<number>) =>
     const members = new Members(all, clock, commandTimeoutMillis, (effect) => void run(Effect.interruptible(effect)))
     members.begin(yield* makeAlarm(() => members.ring()))
     yield* settleFibers
-    const flights = new QuorumFlights(members, yield* makeDepartures)
+    const flights = new QuorumFlights(members, yield* makeRetryQueue)
     const join = (token: string) =>
       flights.join({ id: "id", token, gaveUp: undefined, ttlMillis, keepMillis: 0, patient: true })
     const first = members.orderOf("id")[0]!

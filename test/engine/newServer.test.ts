@@ -99,7 +99,7 @@ describe("when the server has changed", () => {
         target: { kind: "semaphore" as const, key: `key-${i}` },
         token: `token-${i}`
       }))
-      engine.departures.confirm([oldest, { ...oldest, until: 1_000 }, ...latest.map((one) => ({ ...one, ...plain }))])
+      engine.leaves.confirm([oldest, { ...oldest, until: 1_000 }, ...latest.map((one) => ({ ...one, ...plain }))])
       yield* send({ _tag: "ServerChanged" })
       const repeated = leave.calls.flatMap(({ input }) => input)
       assert.deepStrictEqual(repeated, [...latest.slice(-2), ...latest.slice(0, -2)])

@@ -33,14 +33,14 @@ const terms = { ttlMillis: ttl, keepMillis: 700, commandTimeoutMillis: commandTi
 const until = (sentAt = 0, remainingMillis = ttl) => new Deadline().after(sentAt, remainingMillis, ttl)
 
 const joining = (more: Partial<Joining> = {}): Joining => ({
-  ...{ _tag: "Joining", token: "t", provenAt: 0, refreshAt: Infinity, gaveUp: undefined, late: undefined },
+  ...{ _tag: "Joining", token: "t", provenAt: 0, refreshAt: Infinity, gaveUp: undefined, streak: undefined },
   ...more
 })
 
 /** The join was sent at 0, and answered at once. */
 const following = (more: Partial<Following> = {}): Following => ({
   ...{ _tag: "Following", token: "t", provenAt: 0, giveUpAt: ttl, refreshAt: ttl / 3, lastRefreshAt: -Infinity },
-  ...{ failure: undefined, late: undefined },
+  ...{ failure: undefined, streak: undefined },
   ...more
 })
 
@@ -54,7 +54,7 @@ const fetching = (more: Partial<Fetching> = {}): Fetching => ({
 /** The join was sent at 0, and answered at once. */
 const lease = (more: Partial<LeaderLease> = {}): LeaderLease => ({
   ...{ token: "t", since: 0, deadline: until(), refreshAt: ttl / 3, lastRefreshAt: -Infinity, failure: undefined },
-  joined: { at: 0, late: undefined },
+  joined: { at: 0, streak: undefined },
   ...more
 })
 
@@ -66,7 +66,7 @@ const leading = (more: Partial<LeaderLease> = {}, wanted = true): Leading => ({
 })
 
 const stopping = (more: Partial<Stopping> = {}): Stopping => ({
-  ...{ _tag: "Stopping", token: "t", lease: lease(), wanted: false, late: undefined },
+  ...{ _tag: "Stopping", token: "t", lease: lease(), wanted: false, streak: undefined },
   ...more
 })
 
@@ -117,7 +117,7 @@ const startJob: FlightAction = { _tag: "StartJob" }
 const stopJob: FlightAction = { _tag: "StopJob" }
 const land = (landing: SharedOutcome): FlightAction => ({ _tag: "Deliver", outcome: landing })
 const fail = (error: BackendError): FlightAction => ({ _tag: "Fail", error })
-const noOutcome = land(Machine.noOutcomeForUs)
+const noOutcome = land(Machine.staleOutcome)
 const closed = fail(Errors.closed("join"))
 
 // ----------------------------------------------------------------------------------------------------------- table
@@ -158,22 +158,22 @@ describe("a join", () => {
     becomes(joining(), at(500, heard(0, leads())), leading({ since: 500 }), startJob))
 
   it("R37: A process whose lease ended before it knew joins again, and names the old token", () => {
-    const late = { since: 8_908, tookMillis: 8_908 }
+    const streak = { since: 8_908, tookMillis: 8_908 }
     becomes(
       joining(),
       at(8_908, heard(0, leads())),
-      joining({ token: "next", provenAt: 8_908, gaveUp: "t", late }),
+      joining({ token: "next", provenAt: 8_908, gaveUp: "t", streak }),
       join("t")
     )
   })
 
   it("G58: A join fails when every lease for `commandTimeout` ended before it could be used", () =>
     becomes(
-      joining({ late: { since: 4_000, tookMillis: 1 } }),
+      joining({ streak: { since: 4_000, tookMillis: 1 } }),
       at(9_000, heard(0, leads())),
       ended,
       leave(),
-      fail(Errors.tooSlow(ttl, "the round trip to Redis", 9_000, "join"))
+      fail(Errors.ttlTooShort(ttl, "the round trip to Redis", 9_000, "join"))
     ))
 
   it("A process follows a flight that another one leads", () =>
@@ -232,7 +232,7 @@ describe("a join", () => {
     becomes(
       joining(),
       at(100, heard(0, gone)),
-      joining({ token: "next", provenAt: 100, late: { since: 100, tookMillis: 100 } }),
+      joining({ token: "next", provenAt: 100, streak: { since: 100, tookMillis: 100 } }),
       join()
     ))
 
@@ -268,7 +268,7 @@ describe("a follower", () => {
     becomes(
       following(),
       at(3_100, heard(3_000, leads())),
-      leading({ since: 3_100, deadline: until(3_000), refreshAt: 6_000, joined: { at: 3_000, late: undefined } }),
+      leading({ since: 3_100, deadline: until(3_000), refreshAt: 6_000, joined: { at: 3_000, streak: undefined } }),
       startJob
     ))
 
@@ -299,7 +299,7 @@ describe("a follower", () => {
     becomes(following(), at(3_100, heard(3_000, failed), { isPatient: false }), ended, leave(), fail(cut)))
 
   it("G33: A follower fails when Redis was silent for so long that its part has expired", () =>
-    becomes(following(), at(ttl, "Due"), ended, leave(), fail(Errors.unheard())))
+    becomes(following(), at(ttl, "Due"), ended, leave(), fail(Errors.flightEntryExpired())))
 
   it("A follower fails with the reason for which its refreshes failed", () =>
     becomes(following({ failure: cut }), at(ttl, "Due"), ended, leave(), fail(cut)))
@@ -387,7 +387,7 @@ describe("a leader", () => {
     becomes(
       leading(),
       at(8_908, "Due"),
-      stopping({ lease: undefined, wanted: true, late: { since: 8_908, tookMillis: 8_908 } }),
+      stopping({ lease: undefined, wanted: true, streak: { since: 8_908, tookMillis: 8_908 } }),
       stopJob
     ))
 
@@ -465,11 +465,11 @@ describe("a job that is being stopped", () => {
 
   it("G58: A flight fails when every lease for `commandTimeout` ended before it was renewed", () =>
     becomes(
-      stopping({ wanted: true, late: { since: 0, tookMillis: 120 } }),
+      stopping({ wanted: true, streak: { since: 0, tookMillis: 120 } }),
       at(commandTimeout, jobEnded),
       ended,
       leave(),
-      fail(Errors.tooSlow(ttl, "leading and renewing that", 120, "join"))
+      fail(Errors.ttlTooShort(ttl, "leading and renewing that", 120, "join"))
     ))
 
   it("R31: Callers of a stopped job that ran for one process ask Redis when it has ended", () =>

@@ -35,7 +35,7 @@ const answer: FastCheck.Arbitrary<JoinAnswer | FlightAnswer> = FastCheck.oneof(
     { _tag: "Gone" },
     { _tag: "Outcome", payload: "", finishedAt: 0 },
     { _tag: "Kept", payload: "" },
-    { _tag: "Failed", error: Errors.silent() }
+    { _tag: "Failed", error: Errors.queueEntryExpired() }
   )
 )
 
@@ -73,8 +73,8 @@ const happening: FastCheck.Arbitrary<Happening> = FastCheck.record({
         { _tag: "JobEnded", produced: { payload: "", keepMillis: 0 } },
         { _tag: "Finished", accepted: true },
         { _tag: "Finished", accepted: false },
-        { _tag: "FinishFailed", error: Errors.silent(), isFinal: false },
-        { _tag: "FinishFailed", error: Errors.silent(), isFinal: true },
+        { _tag: "FinishFailed", error: Errors.queueEntryExpired(), isFinal: false },
+        { _tag: "FinishFailed", error: Errors.queueEntryExpired(), isFinal: true },
         { _tag: "Closed" }
       ).map((event) => () => event)
     }

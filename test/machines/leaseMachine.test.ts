@@ -53,7 +53,7 @@ const waiting = (more: Partial<WaitingLease> = {}): WaitingLease => ({
 const held = (more: Partial<HeldLease> = {}): HeldLease => ({
   _tag: "Held",
   grantedAt: 0,
-  handedOverAt: 0,
+  deliveredAt: 0,
   deadline: until(),
   fences: [fence],
   isStopRequested: false,
@@ -169,10 +169,10 @@ const lost = ["Leave", "CountLoss", "NotifyWatchers"] as const
 
 describe("a request for a lock", () => {
   it("G61, R5: A lease counts from when its request was sent, not from when the grant arrived", () =>
-    becomes(acquiring(), at(500, granted()), held({ grantedAt: 500, handedOverAt: 500 }), "Wake"))
+    becomes(acquiring(), at(500, granted()), held({ grantedAt: 500, deliveredAt: 500 }), "Wake"))
 
   it("A lease without renewal begins only when it is handed to its caller", () =>
-    becomes(acquiring(), at(0, granted(), { renew: false }), held({ handedOverAt: Infinity }), "Wake"))
+    becomes(acquiring(), at(0, granted(), { renew: false }), held({ deliveredAt: Infinity }), "Wake"))
 
   it("R43: A grant that lasts longer than requested, because the server's clock went back, counts for the requested time", () =>
     becomes(acquiring(), at(0, granted(ttl + 25_000)), held(), "Wake"))
@@ -231,7 +231,7 @@ describe("a request for a lock", () => {
     becomes(
       acquiring({ early: grantTold(fence) }),
       at(100, queued()),
-      held({ grantedAt: 100, handedOverAt: 100 }),
+      held({ grantedAt: 100, deliveredAt: 100 }),
       "Wake"
     ))
 
@@ -264,13 +264,13 @@ describe("a request for a lock", () => {
 
 describe("a waiter", () => {
   it("R4: A grant lasts from the last refresh of this waiter that the server has answered", () =>
-    becomes(waiting(), at(1_000, grantTold(fence)), held({ grantedAt: 1_000, handedOverAt: 1_000 }), "Wake"))
+    becomes(waiting(), at(1_000, grantTold(fence)), held({ grantedAt: 1_000, deliveredAt: 1_000 }), "Wake"))
 
   it("R2: A waiter ignores a grant that is not newer than the last one it knows", () =>
     becomes(waiting({ lastFence: fence }), at(1_000, grantTold(fence)), waiting({ lastFence: fence })))
 
   it("R14: A grant with a third of the liveness left is used without a question", () =>
-    becomes(waiting(), at(5_908, grantTold(fence)), held({ grantedAt: 5_908, handedOverAt: 5_908 }), "Wake"))
+    becomes(waiting(), at(5_908, grantTold(fence)), held({ grantedAt: 5_908, deliveredAt: 5_908 }), "Wake"))
 
   it("R14: A grant with less than a third of the liveness left is refreshed first", () =>
     becomes(waiting({ refreshingSince: 3_000 }), at(5_909, grantTold(fence)), waiting({ refreshAt: 5_909 })))
@@ -315,7 +315,7 @@ describe("a waiter", () => {
     becomes(
       waiting(),
       at(3_100, answered(3_000, heldFor())),
-      held({ grantedAt: 3_100, handedOverAt: 3_100, deadline: until(3_000), refreshAt: 6_000, refreshedAt: 3_000 }),
+      held({ grantedAt: 3_100, deliveredAt: 3_100, deadline: until(3_000), refreshAt: 6_000, refreshedAt: 3_000 }),
       "Wake"
     ))
 
@@ -326,7 +326,7 @@ describe("a waiter", () => {
     becomes(
       waiting(),
       at(100, answered(0, heldFor()), { renew: false }),
-      held({ grantedAt: 100, handedOverAt: Infinity }),
+      held({ grantedAt: 100, deliveredAt: Infinity }),
       "Wake"
     ))
 
@@ -374,7 +374,7 @@ describe("a waiter", () => {
     becomes(waiting(), at(2_000, "Refreshable"), waiting({ refreshingSince: 2_000 }), "Refresh"))
 
   it("G8, G79: A waiter fails when Redis was silent for so long that its place has expired", () =>
-    becomes(waiting(), at(ttl, "Due"), ended({ waitEnd: Errors.silent() }), "Leave", "Wake"))
+    becomes(waiting(), at(ttl, "Due"), ended({ waitEnd: Errors.queueEntryExpired() }), "Leave", "Wake"))
 
   it("A waiter fails with the reason for which its refreshes failed", () =>
     becomes(waiting({ failure: cut }), at(ttl, "Due"), ended({ waitEnd: cut }), "Leave", "Wake"))
@@ -517,7 +517,7 @@ describe("a holder", () => {
     ))
 
   it("G52: `maxHold` counts from when the caller got the lease", () =>
-    becomes(held({ handedOverAt: Infinity }), at(100, { _tag: "HandedOver" }), held({ handedOverAt: 100 })))
+    becomes(held({ deliveredAt: Infinity }), at(100, { _tag: "Delivered" }), held({ deliveredAt: 100 })))
 
   it("G52: A lease ends when `maxHold` has passed", () =>
     becomes(held(), at(1_000, "Due", { maxHoldMillis: 1_000 }), over("MaxHold"), ...lost))
@@ -591,7 +591,7 @@ describe("the alarm of a lease", () => {
     [
       "The alarm rings to renew a lease without renewal until its caller has it",
       withTerms({ renew: false }),
-      held({ handedOverAt: Infinity }),
+      held({ deliveredAt: Infinity }),
       3_000
     ],
     [
@@ -628,7 +628,7 @@ describe("a refresh that goes anyway", () => {
       [
         Machine.requestedMillis(attempt, held()),
         Machine.requestedMillis(once, held()),
-        Machine.requestedMillis(once, held({ handedOverAt: Infinity })),
+        Machine.requestedMillis(once, held({ deliveredAt: Infinity })),
         Machine.requestedMillis(once, waiting())
       ],
       [ttl, 0, ttl, ttl]
@@ -643,7 +643,7 @@ describe("a lease on several keys", () => {
     assert.deepStrictEqual(
       view(Machine.merge([a, b], 1_500)),
       view(held({
-        ...{ fences: [7, 8], grantedAt: 1_500, handedOverAt: 1_500, refreshAt: 2_000 },
+        ...{ fences: [7, 8], grantedAt: 1_500, deliveredAt: 1_500, refreshAt: 2_000 },
         ...{ isStopRequested: true, longestMillis: 2 * ttl, failure: cut }
       }))
     )

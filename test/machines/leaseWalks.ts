@@ -34,7 +34,7 @@ const answer: FastCheck.Arbitrary<Answer> = FastCheck.oneof(
   waiting,
   FastCheck.record({ _tag: FastCheck.constant("Held" as const), remainingMillis, fence }),
   FastCheck.constant<Answer>({ _tag: "Gone" }),
-  FastCheck.constant<Answer>({ _tag: "Failed", error: Errors.silent() })
+  FastCheck.constant<Answer>({ _tag: "Failed", error: Errors.queueEntryExpired() })
 )
 
 interface Happening {
@@ -72,7 +72,7 @@ const happening: FastCheck.Arbitrary<Happening> = FastCheck.record({
       { _tag: "OverLimit", limit: 1 },
       { _tag: "RecheckNeeded" },
       { _tag: "Extending", requestedMillis: 2 * ttlMillis },
-      { _tag: "HandedOver" },
+      { _tag: "Delivered" },
       { _tag: "Due" },
       { _tag: "Refreshable" },
       { _tag: "Checked" },

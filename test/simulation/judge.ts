@@ -19,6 +19,7 @@ import { acquireAnswer, isFailed, nameOf, targetsOf, unsettledOf } from "./asked
 import type { LockView, RedisKey } from "./backend.js"
 import { LeaseJudge } from "./leaseJudge.js"
 import { released } from "./library.js"
+import { deliveredAtOf } from "./library.js"
 import type { Process } from "./process.js"
 import type { Server } from "./server.js"
 import type { World } from "./world.js"
@@ -664,7 +665,8 @@ export class Judge {
     const now = process.now()
     if (state._tag === "Ended" && state.reason !== undefined) this.world.violate("who was told writes no more", token)
     if (
-      checked && (state._tag !== "Held" || state.deadline.at <= now || now >= state.handedOverAt + terms.maxHoldMillis)
+      checked &&
+      (state._tag !== "Held" || state.deadline.at <= now || now >= deliveredAtOf(state) + terms.maxHoldMillis)
     ) {
       this.world.violate("who is told that it holds does", token)
     }

@@ -17,6 +17,7 @@ import { make as makeFlights } from "../../src/internal/flight/flightEngine.js"
 import { fanoutError, interrupted } from "../../src/internal/flight/payload.js"
 import type { Engine, LeaseRequest } from "../../src/internal/lease/leaseEngine.js"
 import { make as makeEngine, releaseForTicket } from "../../src/internal/lease/leaseEngine.js"
+import type { HeldLease } from "../../src/internal/lease/leaseMachine.js"
 import type { LiveLease } from "../../src/internal/lease/leaseScheduler.js"
 import { acquire } from "../../src/internal/lease/multi.js"
 import { publish } from "../../src/internal/redis/connection/subscriber.js"
@@ -51,6 +52,14 @@ const acquireFor = (
   const acquired = scopedCall(envOf(engine), "lock", request.claims[0]?.key ?? "", call, LockImpl)
   return Effect.provideService(Effect.map(acquired, leaseOf), Scope.Scope, scope)
 }
+
+/** The releases call this field `handedOverAt`. */
+export const deliveredAtOf = (state: HeldLease & { readonly handedOverAt?: number }): number =>
+  state.handedOverAt ?? state.deliveredAt
+
+/** The releases call this field `departures`. */
+export const leavesOf = (engine: Engine & { readonly departures?: Engine["leaves"] }): Engine["leaves"] =>
+  engine.departures ?? engine.leaves
 
 export const present = {
   BackendError,

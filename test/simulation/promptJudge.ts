@@ -7,6 +7,7 @@ import type { Flights } from "../../src/internal/flight/flightEngine.js"
 import { livenessMillis } from "../../src/internal/lease/leaseMachine.js"
 import { leaveItemsOf } from "../../src/internal/lease/leaseScheduler.js"
 import type { LeaseScheduler } from "../../src/internal/lease/leaseScheduler.js"
+import { deliveredAtOf } from "./library.js"
 import type { Process } from "./process.js"
 import type { World } from "./world.js"
 
@@ -77,7 +78,7 @@ export class PromptJudge {
         this.checkOver(
           `${token} of ${process.name}`,
           now,
-          Math.min(state.deadline.at, state.handedOverAt + terms.maxHoldMillis)
+          Math.min(state.deadline.at, deliveredAtOf(state) + terms.maxHoldMillis)
         )
       }
       if (state._tag === "Waiting" || (state._tag === "Held" && terms.renew)) {

@@ -11,6 +11,7 @@ import type { Engine, LeaseRequest } from "../../src/internal/lease/leaseEngine.
 import { isLost } from "../../src/internal/lease/leaseMachine.js"
 import { leaveItemsOf } from "../../src/internal/lease/leaseScheduler.js"
 import type { LiveLease } from "../../src/internal/lease/leaseScheduler.js"
+import { leavesOf } from "./library.js"
 import * as Requests from "./requests.js"
 import * as Singletons from "./singletons.js"
 import type { Member, World } from "./world.js"
@@ -208,7 +209,7 @@ export class Caller {
     return Effect.flatMap(
       Scope.close(scope, Exit.void),
       () => {
-        const left = new Set(this.engine.departures.recent.unforgotten.map(({ token }) => token))
+        const left = new Set(leavesOf(this.engine).recent.unforgotten.map(({ token }) => token))
         const isConfirmed = leaveItemsOf(lease).every(({ token }) => left.has(token))
         return isConfirmed && !isLost(lease.state) ? Effect.void : Effect.fail("lost, or not confirmed")
       }

@@ -28,12 +28,13 @@ import * as Key from "../port/key.js"
 import type { Claim } from "../port/store.js"
 import { maxBatch } from "../port/store.js"
 import { metrics } from "../telemetry.js"
+import { renameError, withErrorsNamed } from "./errorNames.js"
 import { failWithLoss, guard } from "./guard.js"
 import type { OwnedLease, Realm } from "./holds.js"
 import * as Holds from "./holds.js"
 import * as Options from "./options.js"
-import { named, notAvailable, refusalOf, rename, span, withSpan } from "./publicCall.js"
 import * as Reentrancy from "./reentrancy.js"
+import { notAvailable, publicOperation, refusalOf, withSpan } from "./spans.js"
 
 /** What the functions of a service share. */
 export interface Env {
@@ -222,7 +223,7 @@ export const outcomeOf = (
 }
 
 const secondsWaited = ({ requestedAt, state }: LiveLease, startedAt: number): number =>
-  ((state._tag === "Held" ? state.handedOverAt : requestedAt) - startedAt) / 1000
+  ((state._tag === "Held" ? state.deliveredAt : requestedAt) - startedAt) / 1000
 
 const fenceOf = ({ state }: LiveLease) => ({
   "dlock.fencing_token": state._tag === "Held" ? state.fences[0] : undefined
@@ -251,8 +252,8 @@ export const scopedCall = <E, F, L>(
   Handle: HandleClass<L>
 ): Effect.Effect<L, E | F | BackendError, Scope.Scope> =>
   Effect.withFiber((fiber) => {
-    if (Edition.isTraced(fiber)) return span(operation, key)(scoped(env, request, Handle))
-    const explain = named(operation)
+    if (Edition.isTraced(fiber)) return publicOperation(operation, key)(scoped(env, request, Handle))
+    const explain = withErrorsNamed(operation)
     try {
       return acquire(fiber, env, request, addingToScope(fiber, Handle), explain)
     } catch (defect) {
@@ -373,7 +374,7 @@ const releaseAfter = <A, E>(
 /** Logs a release that Redis has not confirmed. The engine repeats it, and the lease expires anyway. */
 const logUnconfirmed = (error: BackendError): Effect.Effect<void> => {
   metrics().releaseFailures(1)
-  return logWarning("A lock was not released at once; trying again in the background", rename(error, "release"))
+  return logWarning("A lock was not released at once; trying again in the background", renameError(error, "release"))
 }
 
 /** Releases at the end of a scope, which cannot fail. Run the result at once. */

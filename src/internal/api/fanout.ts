@@ -22,8 +22,9 @@ import type { JobResult, SharedOutcome } from "../flight/flightMachine.js"
 import * as Outcome from "../flight/payload.js"
 import { lengthOf } from "../flight/payload.js"
 import * as Key from "../port/key.js"
+import { showFrames } from "./callSite.js"
+import { withErrorsNamed } from "./errorNames.js"
 import * as Options from "./options.js"
-import { named, showFrames } from "./publicCall.js"
 import * as Reentrancy from "./reentrancy.js"
 
 /** The options of the layer. */
@@ -102,11 +103,11 @@ export const make = (flights: Flights, defaults: Defaults): Pick<Dlock.Service, 
 
 class Fanouts {
   /** The terms of a call without options. */
-  readonly usual: FanoutTerms
+  readonly defaultTerms: FanoutTerms
 
   constructor(readonly flights: Flights, readonly defaults: Defaults) {
     const { maxPayloadBytes, ttlMillis } = defaults
-    this.usual = this.termsOf({ ttlMillis, maxPayloadBytes, keepMillis: 0, runsAlone: false })
+    this.defaultTerms = this.termsOf({ ttlMillis, maxPayloadBytes, keepMillis: 0, runsAlone: false })
   }
 
   termsOf(decoded: Options.FanoutDecoded): FanoutTerms {
@@ -127,12 +128,12 @@ class Fanouts {
       const valid = Key.validate(id)
       if (Result.isFailure(valid)) return Result.fail(valid.failure)
     }
-    if (options === undefined) return Result.succeed({ id, schemas: undefined, terms: this.usual })
+    if (options === undefined) return Result.succeed({ id, schemas: undefined, terms: this.defaultTerms })
     const terms = this.termsOf(Options.decodeFanout(options, this.defaults))
     return Result.succeed({ id, schemas: options.schema, terms })
   }
 
-  legal(id: string, options: Fanout.AnyOptions | undefined): Effect.Effect<FanoutRequest, InvalidKeyError> {
+  validated(id: string, options: Fanout.AnyOptions | undefined): Effect.Effect<FanoutRequest, InvalidKeyError> {
     return Effect.suspend(() => Effect.fromResult(this.request(id, options)))
   }
 
@@ -163,7 +164,7 @@ class Fanouts {
   ) =>
     Effect.withFiber<A, E | BackendError | FanoutError | InvalidKeyError, Exclude<R, Scope.Scope>>((fiber) => {
       const request = this.request(id, options)
-      if (Result.isFailure(request)) return named("fanout")(Effect.fail(request.failure))
+      if (Result.isFailure(request)) return withErrorsNamed("fanout")(Effect.fail(request.failure))
       // The errors of a flight have their names already. Each step counts when thousands of callers resume.
       return awaitOutcome(this.flights, new FanoutCaller(this, request.success, this.flights.now(), fiber, job))
     })
@@ -187,7 +188,7 @@ class Fanouts {
     options?: Fanout.AnyOptions
   ) =>
     Effect.flatMap(
-      this.legal(id, options),
+      this.validated(id, options),
       (request) =>
         Effect.withFiber<
           Fanout.Completion<A, E>,

@@ -48,7 +48,7 @@ const runInPlace = <A, E, R>(
   let isInterrupted = false
   const unwatch = engine.onEnd(lease, () => {
     isInterrupted = true
-    Edition.apart(interrupt, undefined)
+    Edition.callIsolatingThrows(interrupt, undefined)
   })
   return Effect.flatMap(Effect.exit(effect), (exit) => {
     unwatch()

@@ -31,12 +31,14 @@ import {
   scoped,
   scopedCall
 } from "./acquire.js"
+import { atCallSite, callSite } from "./callSite.js"
+import type { CallSite } from "./callSite.js"
+import { withErrorsNamed } from "./errorNames.js"
 import { guard } from "./guard.js"
 import type { OwnedLease } from "./holds.js"
 import * as Holds from "./holds.js"
 import { finiteMillis } from "./options.js"
-import { atCallSite, callSite, named, span } from "./publicCall.js"
-import type { CallSite } from "./publicCall.js"
+import { publicOperation } from "./spans.js"
 
 export const make = (
   env: Env,
@@ -66,7 +68,7 @@ export const make = (
       ? scopedCall(env, operation, key, request, Handle)
       : Effect.flatMap(requested(request), (made) =>
         retrying(env, made, scoped(env, () => Result.succeed(made), Handle), retry, first)).pipe(
-          span(operation, key)
+          publicOperation(operation, key)
         )
 
   const tryLock = (operation: string) => (key: string, options: Lock.Options | undefined) =>
@@ -77,15 +79,15 @@ export const make = (
     once: tryLock("once"),
     lock: (key, options) => scopedCall(env, "lock", key, requestOf(env, claimOf(key), options, true), LockImpl),
     withLock: (body, key, options) =>
-      span("withLock", key)(guarded(env, requestOf(env, claimOf(key), options, true), body, LockImpl)),
+      publicOperation("withLock", key)(guarded(env, requestOf(env, claimOf(key), options, true), body, LockImpl)),
     withLockIfAvailable: (body, key, options) =>
       guardedIfAvailable(env, requestOf(env, claimOf(key), options, false), body, LockImpl).pipe(
-        span("withLockIfAvailable", key)
+        publicOperation("withLockIfAvailable", key)
       ),
     multi: (keys) => attempt("multi", keys, multiRequestOf(env, keys, undefined, false), MultiLockImpl, firstOf),
     withMulti: (body, keys, options) =>
-      span("withMulti", keys)(guarded(env, multiRequestOf(env, [keys], options, true), body, MultiLockImpl)),
-    adopt: (ticket, options) => adopt(env, ticket, options).pipe(span("adopt", ticket.key)),
+      publicOperation("withMulti", keys)(guarded(env, multiRequestOf(env, [keys], options, true), body, MultiLockImpl)),
+    adopt: (ticket, options) => adopt(env, ticket, options).pipe(publicOperation("adopt", ticket.key)),
     current: (key) => current(env, key),
     assertHeld: (key) => assertHeld(env, key)
   }
@@ -100,7 +102,7 @@ export const adopt = (env: Env, { key, kind, token }: Ticket, options: Lock.Opti
   Effect.flatMap(requested(requestOf(env, { kind, key, permits: 1, limit: 1 }, options, false)), (request) => {
     const refuse = () => Errors.notAcquired(key, "TicketOver", Duration.zero)
     const adopted = scoped(env, () => Result.succeed({ ...request, adopts: Redacted.value(token), refuse }), LockImpl)
-    return Effect.mapError(adopted, Errors.unsure("the ticket may be used up"))
+    return Effect.mapError(adopted, Errors.withConsequence("the ticket may be used up"))
   })
 
 export const current = (env: Env, key: string): Effect.Effect<Option.Option<Lock.Lock>, InvalidKeyError> =>
@@ -197,7 +199,7 @@ export const operationOf = <A, E, R>(
   operation: string,
   site: CallSite | undefined,
   effect: Effect.Effect<A, E, R>
-): Effect.Effect<A, E, R> => atCallSite(`lock.${operation}`, site)(named(operation)(effect))
+): Effect.Effect<A, E, R> => atCallSite(`lock.${operation}`, site)(withErrorsNamed(operation)(effect))
 
 export class LockImpl extends Handle implements Lock.Lock {
   readonly fencingToken: number

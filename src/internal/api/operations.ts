@@ -8,8 +8,8 @@ import type * as Operations from "../../Operations.js"
 import type { Engine } from "../lease/leaseEngine.js"
 import * as Key from "../port/key.js"
 import type { FlightInspection, Inspection, Name, Stores, Target } from "../port/store.js"
+import { withErrorsNamed } from "./errorNames.js"
 import * as Options from "./options.js"
-import { named } from "./publicCall.js"
 
 /** An invalid id has no cached outcome, so it is a programming error. */
 export const forget = (stores: Stores, id: string): Effect.Effect<void, BackendError> =>
@@ -110,7 +110,7 @@ export const list = (
           for (const one of inUse) listed.add(Key.nameOf(one))
           return [inUse, Option.fromNullishOr(next)] as const
         })
-      }).pipe(named("list")))
+      }).pipe(withErrorsNamed("list")))
   })
 
 const isInUse = (seen: Seen): boolean => {

@@ -15,10 +15,11 @@ import * as Key from "../port/key.js"
 import type { Claim } from "../port/store.js"
 import type { Env, MakeRequest } from "./acquire.js"
 import { guarded, guardedIfAvailable, requestFor, scoped, scopedCall } from "./acquire.js"
+import { atCallSite, callSite } from "./callSite.js"
 import type { OwnedLease } from "./holds.js"
 import { LockImpl, operationOf } from "./lock.js"
 import { permits as decodePermits, permitsMax } from "./options.js"
-import { atCallSite, callSite, span } from "./publicCall.js"
+import { publicOperation } from "./spans.js"
 
 export const makeSemaphore = (
   env: Env,
@@ -71,7 +72,7 @@ class SemaphoreImpl extends Inspectable.Class implements Semaphore.Semaphore {
           (error) => error._tag === "LockAcquisitionError" && error.reason === "Held",
           () => Effect.succeedNone
         ),
-        span("semaphore.tryTake", this.key),
+        publicOperation("semaphore.tryTake", this.key),
         atCallSite("semaphore.tryTake", callSite())
       )
   }
@@ -81,7 +82,7 @@ class SemaphoreImpl extends Inspectable.Class implements Semaphore.Semaphore {
       const site = callSite()
       return (body) =>
         guarded(this.#env, this.#request(permits, true), body, LockImpl).pipe(
-          span("semaphore.withPermits", this.key),
+          publicOperation("semaphore.withPermits", this.key),
           atCallSite("semaphore.withPermits", site)
         )
     }
@@ -92,7 +93,7 @@ class SemaphoreImpl extends Inspectable.Class implements Semaphore.Semaphore {
       const site = callSite()
       return (body) =>
         guardedIfAvailable(this.#env, this.#request(permits, false), body, LockImpl).pipe(
-          span("semaphore.withPermitsIfAvailable", this.key),
+          publicOperation("semaphore.withPermitsIfAvailable", this.key),
           atCallSite("semaphore.withPermitsIfAvailable", site)
         )
     }
@@ -103,7 +104,7 @@ class SemaphoreImpl extends Inspectable.Class implements Semaphore.Semaphore {
       this.#env.engine.store.inspect({ kind: "semaphore", key: this.key }),
       ({ limit, used, waiting }) =>
         used === 0 && waiting === 0 ? this.permits : waiting > 0 ? 0 : Math.max(0, limit - used)
-    ).pipe(span("semaphore.available", this.key), atCallSite("semaphore.available", callSite()))
+    ).pipe(publicOperation("semaphore.available", this.key), atCallSite("semaphore.available", callSite()))
   }
 }
 
@@ -150,7 +151,7 @@ class ReadWriteLockImpl extends Inspectable.Class implements ReadWriteLock.ReadW
     const site = callSite()
     return (body) =>
       guarded(this.#env, this.#toRead, body, LockImpl).pipe(
-        span("readWriteLock.withRead", this.key),
+        publicOperation("readWriteLock.withRead", this.key),
         atCallSite("readWriteLock.withRead", site)
       )
   }
@@ -159,7 +160,7 @@ class ReadWriteLockImpl extends Inspectable.Class implements ReadWriteLock.ReadW
     const site = callSite()
     return (body) =>
       guarded(this.#env, this.#toWrite, body, WriteLockImpl).pipe(
-        span("readWriteLock.withWrite", this.key),
+        publicOperation("readWriteLock.withWrite", this.key),
         atCallSite("readWriteLock.withWrite", site)
       )
   }

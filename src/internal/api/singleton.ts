@@ -15,14 +15,14 @@ import type { BackendError, InvalidKeyError, LockAcquisitionError } from "../../
 import { LockLostError } from "../../DlockError.js"
 import type * as Lock from "../../Lock.js"
 import type * as Singleton from "../../Singleton.js"
-import type { Late } from "../engine/deadline.js"
-import { whileAway } from "../engine/limits.js"
+import type { ExpiredOnArrivalStreak } from "../engine/deadline.js"
+import { reconnectBackoff } from "../engine/limits.js"
 import type { Engine, LeaseRequest, Restore } from "../lease/leaseEngine.js"
 import { reserveFor } from "../lease/leaseEngine.js"
 import { fenceOf } from "../lease/leaseMachine.js"
 import type { LiveLease } from "../lease/leaseScheduler.js"
 import type { Holder } from "../port/store.js"
-import { metrics, succeeded } from "../telemetry.js"
+import { metrics, recordSingletonSuccess } from "../telemetry.js"
 import type { Env } from "./acquire.js"
 import { effectOf, outcomeOf, releaseOrLog, requested, requestOf, unlessReentrant } from "./acquire.js"
 import { guard } from "./guard.js"
@@ -50,7 +50,7 @@ export const run = <A, E, R>(
       )
       // The caller keeps waiting while Redis is away, but not after its layer was closed.
       const patient = request.waits && request.waitMillis === Infinity
-        ? Effect.retry(attempt, { schedule: whileAway, while: (error) => isAway(error) && !env.engine.closed })
+        ? Effect.retry(attempt, { schedule: reconnectBackoff, while: (error) => isAway(error) && !env.engine.closed })
         : attempt
       return Effect.flatMap(Effect.onError(patient, turn.onFailure), (ended) => ended === lost ? stand : ended)
     })
@@ -82,7 +82,7 @@ const makeTurn = ({ scheduler }: Engine, key: string): Turn => {
       metrics().waited((scheduler.now() - startedAt) / 1000)
     },
     onFailure: (cause) => Effect.sync(() => hasLed ? undefined : metrics().acquired.lock[outcomeOf(cause)](1)),
-    onSuccess: Effect.clockWith((clock) => Effect.sync(() => succeeded(key, Edition.wallMillis(clock))))
+    onSuccess: Effect.clockWith((clock) => Effect.sync(() => recordSingletonSuccess(key, Edition.wallMillis(clock))))
   }
 }
 
@@ -95,13 +95,13 @@ const take = (
   request: LeaseRequest<LockAcquisitionError>,
   restore: Restore,
   hold: number,
-  late?: Late
+  streak?: ExpiredOnArrivalStreak
 ): Effect.Effect<LiveLease, LockAcquisitionError | BackendError> =>
   Effect.flatMap(engine.acquire(request, restore), (lease) => {
-    const again = (late: Late | undefined) => take(engine, request, restore, hold, late)
+    const retry = (streak: ExpiredOnArrivalStreak | undefined) => take(engine, request, restore, hold, streak)
     return hold === 0
       ? Effect.succeed(lease)
-      : engine.beforeHandOver({ request, restore, late }, lease, reserveFor(engine, lease, hold), again)
+      : engine.beforeDelivery({ request, restore, streak }, lease, reserveFor(engine, lease, hold), retry)
   })
 
 /** Waits for the lock and runs the effect. Returns its exit, or `lost`. */

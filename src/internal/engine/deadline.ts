@@ -18,7 +18,7 @@ export const localEnd = (sentAt: number, remainingMillis: number): number =>
   sentAt + remainingMillis - drift(remainingMillis)
 
 /** When to refresh: after a third of the requested time, or earlier if the store reports less (R43). */
-export const askAgainAt = (sentAt: number, remainingMillis: number, requestedMillis: number): number =>
+export const nextRefreshAt = (sentAt: number, remainingMillis: number, requestedMillis: number): number =>
   sentAt + Math.min(remainingMillis, requestedMillis) / 3
 
 export class Deadline {
@@ -52,27 +52,34 @@ export class Deadline {
  * A series of leases that expired before their callers could use them, because the ttl is shorter than the round trip.
  * A single one can also come from a pause of this process.
  */
-export interface Late {
+export interface ExpiredOnArrivalStreak {
   readonly since: number
   readonly tookMillis: number
 }
 
 /** Continues or ends the series. `isLate`: whether what was requested at `beganAt` expired too early. */
-export const nextLate = (before: Late | undefined, isLate: boolean, beganAt: number, now: number): Late | undefined =>
-  isLate ? { since: before?.since ?? now, tookMillis: now - beganAt } : undefined
+export const nextStreak = (
+  before: ExpiredOnArrivalStreak | undefined,
+  isLate: boolean,
+  beganAt: number,
+  now: number
+): ExpiredOnArrivalStreak | undefined => isLate ? { since: before?.since ?? now, tookMillis: now - beganAt } : undefined
 
 /** Continues or ends the series after an answer to a request that was sent at `sentAt`. */
-export const lateAfter = (
-  before: Late | undefined,
+export const streakAfter = (
+  before: ExpiredOnArrivalStreak | undefined,
   sentAt: number,
   now: number,
   answer: AcquireAnswer | JoinAnswer
-): Late | undefined => {
+): ExpiredOnArrivalStreak | undefined => {
   const isOver = "remainingMillis" in answer
     ? localEnd(sentAt, answer.remainingMillis) <= now
     : answer._tag === "Gone"
-  return nextLate(before, isOver, sentAt, now)
+  return nextStreak(before, isOver, sentAt, now)
 }
 
-export const isInVain = (late: Late | undefined, now: number, commandTimeoutMillis: number): late is Late =>
-  late !== undefined && now >= late.since + commandTimeoutMillis
+export const shouldGiveUp = (
+  streak: ExpiredOnArrivalStreak | undefined,
+  now: number,
+  commandTimeoutMillis: number
+): streak is ExpiredOnArrivalStreak => streak !== undefined && now >= streak.since + commandTimeoutMillis

@@ -8,7 +8,7 @@ export const probeEveryMillis = 500
 export const probeAfterMillis = 100
 
 /** If a timer is that late, this process was blocked. The store may have answered in time. */
-export const oversleptMillis = 50
+export const timerLagMillis = 50
 
 /** How often a waiter asks the store while messages cannot reach it. */
 export const unsubscribedHeartbeatMillis = 1_000
@@ -16,7 +16,7 @@ export const unsubscribedHeartbeatMillis = 1_000
 /**
  * The time between the requests of several waiters after a holder has died. The first in the queue asks first (R10).
  */
-export const pokeStaggerMillis = 20
+export const waiterStaggerMillis = 20
 
 /** The number of keys that one command renews. Redis needs about half a millisecond for them. */
 export const renewalsMax = 32
@@ -34,14 +34,14 @@ export const livenessMillisMax = 10_000
 export const retryRefreshMillis = (ttlMillis: number): number => Math.min(1_000, Math.max(50, ttlMillis / 10))
 
 /** The first pause before a request that must arrive is repeated. It doubles each time, up to the maximum. */
-export const repeatAfterMillis = 100
-export const repeatAfterMillisMax = 2_000
+export const retryDelayMillis = 100
+export const retryDelayMillisMax = 2_000
 
 /** How long closing waits for pending requests. A dead connection must not delay it more. */
 export const closeWithin = "1 second"
 
 /** The pauses while Redis is away. They grow, and differ between processes. */
-export const whileAway = Schedule.jittered(
+export const reconnectBackoff = Schedule.jittered(
   Schedule.min([Schedule.exponential("100 millis"), Schedule.spaced("5 seconds")])
 )
 

@@ -3,7 +3,7 @@
  * the engines send these requests once more (R41).
  */
 import type * as Clock from "effect/Clock"
-import { monotonic } from "./agenda.js"
+import { monotonic } from "./clock.js"
 
 export class Recent<Item extends { readonly until: number }> {
   private readonly items: Array<Item> = []

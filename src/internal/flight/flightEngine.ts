@@ -17,11 +17,15 @@ import * as Fiber from "effect/Fiber"
 import type * as Scope from "effect/Scope"
 import type { BackendError } from "../../DlockError.js"
 import { assert, defined } from "../assert.js"
-import type { Alarm, Waking } from "../engine/agenda.js"
-import { makeAlarm, makeHeap, monotonic, Prober } from "../engine/agenda.js"
-import type { Departures } from "../engine/departures.js"
-import { makeDepartures } from "../engine/departures.js"
+import type { Alarm } from "../engine/alarm.js"
+import { makeAlarm } from "../engine/alarm.js"
+import { monotonic } from "../engine/clock.js"
+import type { Scheduled } from "../engine/heap.js"
+import { makeHeap } from "../engine/heap.js"
+import { Prober } from "../engine/prober.js"
 import { Recent } from "../engine/recent.js"
+import type { RetryQueue } from "../engine/retryQueue.js"
+import { makeRetryQueue } from "../engine/retryQueue.js"
 import { BusyMap, groupBy, makeFork } from "../helpers.js"
 import * as Direct from "../port/direct.js"
 import * as Errors from "../port/errors.js"
@@ -91,7 +95,7 @@ export class Flights {
     readonly clock: Clock.Clock,
     /** Runs in the background until it ends or the service closes. */
     readonly fork: (effect: Effect.Effect<void>) => void,
-    readonly departures: Departures
+    readonly retries: RetryQueue
   ) {
     this.recent = new Recent(clock, recentPartsMax)
     this.store = options.store
@@ -136,7 +140,7 @@ export class Flights {
       job: undefined,
       hasLed: false,
       wakeAt: Infinity,
-      place: -1
+      index: -1
     }
     this.open.set(id, flight)
     this.live.add(flight)
@@ -163,7 +167,7 @@ export class Flights {
     if (!Machine.takesCallers(state) && this.open.get(flight.id) === flight) this.open.delete(flight.id)
     if (state._tag === "Ended") this.live.delete(flight)
     const followers = Number(state._tag === "Following") - Number(before._tag === "Following")
-    if (followers !== 0) this.alarm.notLaterThan(this.prober.moved(followers, this.now()))
+    if (followers !== 0) this.alarm.notLaterThan(this.prober.addWaiters(followers, this.now()))
     this.schedule.set(flight, Machine.wakeAt(state))
     this.alarm.notLaterThan(flight.wakeAt)
     depth++
@@ -224,7 +228,7 @@ export class Flights {
   private leave(part: LeavingPart): void {
     const { id, token, until } = part
     this.recent.add(part)
-    this.departures.later({ attempt: this.store.leave({ id, token }), until })
+    this.retries.later({ attempt: this.store.leave({ id, token }), until })
   }
 
   /** When the store has forgotten, in any case, a part that ends now. */
@@ -269,7 +273,7 @@ export class Flights {
   }
 
   private finish(flight: Flight, { produced, token, until }: Extract<FlightAction, { readonly _tag: "Finish" }>): void {
-    const { departures, finishing, store } = this
+    const { retries, finishing, store } = this
     const { id, retentionMillis } = flight
     finishing.set(id, token)
     const settle = (event: FlightInput): void => {
@@ -291,24 +295,24 @@ export class Flights {
       const patient = flight.state._tag !== "Finishing" || !flight.state.inTime
       return store.finish({ id, token, retentionMillis, patient, ...produced })
     }
-    departures.begin()
+    retries.begin()
     Direct.send(request(), (accepted) => {
       onAnswer(accepted)
-      departures.end()
+      retries.end()
     }, (first) => {
       let attempts = 0
       const sent = Effect.suspend(() => ++attempts === 1 ? first : request())
-      departures.later({
+      retries.later({
         attempt: Effect.catch(Effect.map(sent, onAnswer), onFailure),
         until,
         onGivenUp: (cause) => settle(fail(Errors.ofCause(cause), true))
       })
-      departures.end()
+      retries.end()
     })
   }
 
   /** Handles the flights that are due. Returns when to run next. */
-  ring(): number {
+  tick(): number {
     const now = this.now()
     for (let flight = this.schedule.peek(); flight && flight.wakeAt <= now; flight = this.schedule.peek()) {
       this.apply(flight, { _tag: "Due" })
@@ -323,7 +327,7 @@ export class Flights {
         for (let i = 0; i < batch.length; i += maxBatch) this.refresh(batch.slice(i, i + maxBatch), patient)
       }
     }
-    return Math.min(this.schedule.peek()?.wakeAt ?? Infinity, this.prober.ring(now))
+    return Math.min(this.schedule.peek()?.wakeAt ?? Infinity, this.prober.tick(now))
   }
 
   private refresh(due: ReadonlyArray<Due>, patient: boolean): void {
@@ -393,8 +397,8 @@ export const make = (options: FlightOptions): Effect.Effect<Flights, never, Scop
   Effect.gen(function*() {
     const clock = yield* Effect.clockWith(Effect.succeed)
     const fork = yield* makeFork
-    const flights = new Flights(options, clock, fork, yield* makeDepartures)
-    flights.alarm = yield* makeAlarm(() => flights.ring())
+    const flights = new Flights(options, clock, fork, yield* makeRetryQueue)
+    flights.alarm = yield* makeAlarm(() => flights.tick())
     yield* options.store.inbox.readBy((message) => flights.onMessage(message))
     // This finalizer was added last, so it runs first. The leases of jobs that stop are renewed until then (R31).
     yield* Effect.addFinalizer(() => flights.close)
@@ -421,7 +425,10 @@ export const awaitOutcome = <A, E>(
   Effect.callback((resume) => {
     if (flights.closed) return resume(Effect.fail(flights.options.toPublicError(Errors.closed("join"))))
     const flight = flights.attach(caller, alone, (exit) => {
-      Edition.apart(resume, onShallowStack(Effect.suspend(() => afterFlight(flights, caller, alone, exit))))
+      Edition.callIsolatingThrows(
+        resume,
+        onShallowStack(Effect.suspend(() => afterFlight(flights, caller, alone, exit)))
+      )
     })
     return Effect.sync(() => flights.detach(flight, caller))
   })
@@ -479,10 +486,10 @@ export interface Caller {
 export const assign = (role: Role | undefined, is: "leads" | "listens"): void => {
   if (role === undefined || role.is !== undefined) return
   role.is = is
-  Edition.apart((exit) => Deferred.doneUnsafe(role.assigned, exit), Exit.succeed(is))
+  Edition.callIsolatingThrows((exit) => Deferred.doneUnsafe(role.assigned, exit), Exit.succeed(is))
 }
 
-export interface Flight extends Waking {
+export interface Flight extends Scheduled {
   readonly id: string
   readonly terms: FlightTerms
   readonly retentionMillis: number
@@ -507,7 +514,7 @@ export type OutcomeExit = Exit.Exit<SharedOutcome, BackendError>
 /** Delivers the outcome to all callers and removes them. */
 export const deliver = (flight: Flight, exit: OutcomeExit): void => {
   const label = Exit.isFailure(exit) ? "BackendError" : isSuccess(exit.value.payload) ? "Success" : "Failure"
-  metrics().landed[flight.hasLed ? "leader" : "follower"][label](1)
+  metrics().flightsEnded[flight.hasLed ? "leader" : "follower"][label](1)
   metrics().callers(flight.callers.size)
   const waiting = Array.from(flight.callers.values())
   // A resumed caller can call again at once.

@@ -16,8 +16,8 @@
  * - The action that delivers to callers comes last, because a caller can call again at once.
  */
 import type { BackendError } from "../../DlockError.js"
-import type { Late } from "../engine/deadline.js"
-import { askAgainAt, Deadline, isInVain, lateAfter, nextLate } from "../engine/deadline.js"
+import type { ExpiredOnArrivalStreak } from "../engine/deadline.js"
+import { Deadline, nextRefreshAt, nextStreak, shouldGiveUp, streakAfter } from "../engine/deadline.js"
 import * as Limits from "../engine/limits.js"
 import * as Errors from "../port/errors.js"
 import type { Failed, FlightAnswer, Follows, Gone, JoinAnswer, Leads, Stored } from "../port/store.js"
@@ -65,7 +65,7 @@ export interface SharedOutcome {
 }
 
 /** An outcome from before the arrival of all callers, so they join the next flight (R32). */
-export const noOutcomeForUs: SharedOutcome = {
+export const staleOutcome: SharedOutcome = {
   payload: "",
   provenAt: -Infinity,
   finishedAt: -Infinity,
@@ -84,7 +84,7 @@ export interface Joining {
   readonly refreshAt: number
   /** A token of this process whose part has ended, even if the store does not know that (R37). */
   readonly gaveUp: string | undefined
-  readonly late: Late | undefined
+  readonly streak: ExpiredOnArrivalStreak | undefined
 }
 
 /** The part of this process in a flight. The store forgets it without refreshes. */
@@ -105,7 +105,7 @@ export interface Following extends FlightPart {
   readonly provenAt: number
   /** When to stop waiting for an answer and report that the store is unreachable. */
   readonly giveUpAt: number
-  readonly late: Late | undefined
+  readonly streak: ExpiredOnArrivalStreak | undefined
 }
 
 /** The flight has ended in another process. Its outcome is too large for a message, so this process requests it. */
@@ -125,7 +125,7 @@ export interface LeaderLease extends FlightPart {
    * When the join was sent, and the earlier joins whose leases expired too early. Undefined after the first renewal,
    * which proves that the lease is long enough.
    */
-  readonly joined: { readonly at: number; readonly late: Late | undefined } | undefined
+  readonly joined: { readonly at: number; readonly streak: ExpiredOnArrivalStreak | undefined } | undefined
 }
 
 /** The job runs in this process, for all processes. */
@@ -145,7 +145,7 @@ export interface Stopping {
   readonly lease: LeaderLease | undefined
   readonly wanted: boolean
   /** Describes a lost lease. */
-  readonly late: Late | undefined
+  readonly streak: ExpiredOnArrivalStreak | undefined
 }
 
 /** The job has ended. The store has not confirmed its outcome yet. */
@@ -241,7 +241,7 @@ export const takesCallers = ({ _tag }: FlightState): boolean =>
   _tag !== "Finishing" && _tag !== "Fetching" && _tag !== "Ended"
 
 /** When to refresh, after the answer to a command from `sentAt`. Never postpones a refresh that is due (R34). */
-export const askAgain = (
+export const rescheduleRefresh = (
   { refreshAt, lastRefreshAt }: Pick<FlightPart, "refreshAt" | "lastRefreshAt">,
   sentAt: number,
   at: number
@@ -263,11 +263,11 @@ export const step = (
 ): FlightTransition => {
   switch (event._tag) {
     case "Answered":
-      return tokenOf(state) === event.token ? onHeard(terms, state, event, at) : stay(state)
+      return tokenOf(state) === event.token ? onAnswer(terms, state, event, at) : stay(state)
     case "RecheckNeeded":
       return stay(makeDue(state, at))
     case "Due":
-      return at.now < wakeAt(state) ? stay(state) : onRang(terms, state, at)
+      return at.now < wakeAt(state) ? stay(state) : onDue(terms, state, at)
     case "Wanted":
       return stay(state._tag === "Leading" || state._tag === "Stopping" ? { ...state, wanted: true } : state)
     case "Unwanted":
@@ -276,7 +276,7 @@ export const step = (
       return onJobEnded(terms, state, event.produced, at)
     case "Finished":
       if (state._tag !== "Finishing") return stay(state)
-      return deliver(state.inTime || event.accepted ? state.outcome : noOutcomeForUs)
+      return deliver(state.inTime || event.accepted ? state.outcome : staleOutcome)
     case "FinishFailed":
       if (state._tag !== "Finishing") return stay(state)
       // R33: callers do not wait for an unreachable store.
@@ -292,8 +292,12 @@ const stopJob: FlightAction = { _tag: "StopJob" }
 
 const stay = (state: FlightState): FlightTransition => [state, []]
 const deliver = (outcome: SharedOutcome): FlightTransition => [ended, [{ _tag: "Deliver", outcome }]]
-const join = ({ now, token }: FlightMoment, gaveUp: string | undefined, late: Late | undefined): FlightTransition => [
-  { _tag: "Joining", token, provenAt: now, refreshAt: Infinity, gaveUp, late },
+const join = (
+  { now, token }: FlightMoment,
+  gaveUp: string | undefined,
+  streak: ExpiredOnArrivalStreak | undefined
+): FlightTransition => [
+  { _tag: "Joining", token, provenAt: now, refreshAt: Infinity, gaveUp, streak },
   [{ _tag: "Join", token, gaveUp }]
 ]
 
@@ -311,10 +315,10 @@ const leave = (
   return [ended, [...tokens.map((token): FlightAction => ({ _tag: "Leave", token })), ...tellCallers]]
 }
 
-type Heard = Extract<FlightInput, { readonly _tag: "Answered" }>
+type AnswerEvent = Extract<FlightInput, { readonly _tag: "Answered" }>
 
-const onHeard = (terms: FlightTerms, state: FlightState, heard: Heard, at: FlightMoment): FlightTransition => {
-  const { answer } = heard
+const onAnswer = (terms: FlightTerms, state: FlightState, event: AnswerEvent, at: FlightMoment): FlightTransition => {
+  const { answer } = event
   switch (state._tag) {
     case "Joining":
     case "Following":
@@ -330,14 +334,14 @@ const onHeard = (terms: FlightTerms, state: FlightState, heard: Heard, at: Fligh
       if (answer._tag === "Failed") {
         return state._tag === "Joining" || !at.isPatient
           ? leave(state, { _tag: "Fail", error: answer.error })
-          : stay({ ...state, ...failed(terms, state, heard, answer, at) })
+          : stay({ ...state, ...failed(terms, state, event, answer, at) })
       }
       return state._tag === "Fetching"
-        ? onFetching(terms, state, answer, heard.sentAt, at)
-        : onPart(terms, state, answer, heard.sentAt, at)
+        ? onFetching(terms, state, answer, event.sentAt, at)
+        : onPart(terms, state, answer, event.sentAt, at)
     case "Leading":
     case "Stopping":
-      return state.lease === undefined ? stay(state) : onLease(terms, state, state.lease, heard, at)
+      return state.lease === undefined ? stay(state) : onLease(terms, state, state.lease, event, at)
     default:
       return stay(state)
   }
@@ -346,12 +350,12 @@ const onHeard = (terms: FlightTerms, state: FlightState, heard: Heard, at: Fligh
 const failed = (
   { ttlMillis }: FlightTerms,
   part: FlightPart,
-  { sentAt }: Heard,
+  { sentAt }: AnswerEvent,
   { error }: Failed,
   { now }: FlightMoment
 ): Pick<FlightPart, "failure" | "refreshAt"> => ({
   failure: error,
-  refreshAt: askAgain(part, sentAt, now + Limits.retryRefreshMillis(ttlMillis))
+  refreshAt: rescheduleRefresh(part, sentAt, now + Limits.retryRefreshMillis(ttlMillis))
 })
 
 const onPart = (
@@ -363,15 +367,15 @@ const onPart = (
 ): FlightTransition => {
   if (answer._tag === "Stored") return fetch(terms, state, at)
   const { token } = state
-  const late = lateAfter(state.late, sentAt, at.now, answer)
-  if (isInVain(late, at.now, terms.commandTimeoutMillis)) {
-    return giveUp(terms, token, "the round trip to Redis", late)
+  const streak = streakAfter(state.streak, sentAt, at.now, answer)
+  if (shouldGiveUp(streak, at.now, terms.commandTimeoutMillis)) {
+    return giveUp(terms, token, "the round trip to Redis", streak)
   }
-  if (answer._tag === "Gone") return join(at, undefined, late)
-  const refreshAt = askAgainAt(sentAt, answer.remainingMillis, terms.ttlMillis)
+  if (answer._tag === "Gone") return join(at, undefined, streak)
+  const refreshAt = nextRefreshAt(sentAt, answer.remainingMillis, terms.ttlMillis)
   if (answer._tag === "Leads") {
     const deadline = new Deadline().after(sentAt, answer.remainingMillis, terms.ttlMillis)
-    if (at.now >= deadline.at) return join(at, token, late)
+    if (at.now >= deadline.at) return join(at, token, streak)
     const lease: LeaderLease = {
       token,
       since: at.now,
@@ -379,7 +383,7 @@ const onPart = (
       refreshAt,
       lastRefreshAt: -Infinity,
       failure: undefined,
-      joined: { at: sentAt, late: state.late }
+      joined: { at: sentAt, streak: state.streak }
     }
     return [{ _tag: "Leading", lease, wanted: true }, [{ _tag: "StartJob" }]]
   }
@@ -398,16 +402,21 @@ const onPart = (
     token,
     provenAt,
     giveUpAt,
-    refreshAt: askAgain({ refreshAt: state.refreshAt, lastRefreshAt }, sentAt, soonest),
+    refreshAt: rescheduleRefresh({ refreshAt: state.refreshAt, lastRefreshAt }, sentAt, soonest),
     lastRefreshAt,
     failure: undefined,
-    late
+    streak
   }, [{ _tag: "AssignFollowers", provenAt }]]
 }
 
 /** The lease is shorter than the round trip. */
-const giveUp = ({ ttlMillis }: FlightTerms, token: string, what: string, { tookMillis }: Late): FlightTransition => {
-  const error = Errors.tooSlow(ttlMillis, what, tookMillis, "join")
+const giveUp = (
+  { ttlMillis }: FlightTerms,
+  token: string,
+  what: string,
+  { tookMillis }: ExpiredOnArrivalStreak
+): FlightTransition => {
+  const error = Errors.ttlTooShort(ttlMillis, what, tookMillis, "join")
   return [ended, [{ _tag: "Leave", token }, { _tag: "Fail", error }]]
 }
 
@@ -440,28 +449,28 @@ const onFetching = (
   sentAt: number,
   at: FlightMoment
 ): FlightTransition => {
-  if (answer._tag === "Gone") return deliver(noOutcomeForUs)
+  if (answer._tag === "Gone") return deliver(staleOutcome)
   if (answer._tag !== "Leads" && sentAt <= state.since) return stay(state)
-  return answer._tag === "Stored" ? fetch(terms, state, at) : leave(state, { _tag: "Deliver", outcome: noOutcomeForUs })
+  return answer._tag === "Stored" ? fetch(terms, state, at) : leave(state, { _tag: "Deliver", outcome: staleOutcome })
 }
 
 const onLease = (
   terms: FlightTerms,
   state: Leading | Stopping,
   lease: LeaderLease,
-  heard: Heard,
+  event: AnswerEvent,
   at: FlightMoment
 ): FlightTransition => {
-  const { answer, sentAt } = heard
+  const { answer, sentAt } = event
   if (answer._tag === "Failed") {
-    return stay({ ...state, lease: { ...lease, ...failed(terms, lease, heard, answer, at) } })
+    return stay({ ...state, lease: { ...lease, ...failed(terms, lease, event, answer, at) } })
   }
   // R13: the store answered a request from after the grant, and does not know the lease.
   if (answer._tag !== "Leads") return sentAt >= lease.since ? lose(state, lease, at) : stay(state)
   const renewed: LeaderLease = {
     ...lease,
     deadline: lease.deadline.after(sentAt, answer.remainingMillis, terms.ttlMillis),
-    refreshAt: askAgain(lease, sentAt, askAgainAt(sentAt, answer.remainingMillis, terms.ttlMillis)),
+    refreshAt: rescheduleRefresh(lease, sentAt, nextRefreshAt(sentAt, answer.remainingMillis, terms.ttlMillis)),
     failure: undefined,
     joined: undefined
   }
@@ -477,23 +486,23 @@ const stopping = (lease: LeaderLease | undefined): Stopping => ({
   token: lease?.token,
   lease,
   wanted: false,
-  late: undefined
+  streak: undefined
 })
 
 const lose = (state: Leading | Stopping, { joined, token }: LeaderLease, { now }: FlightMoment): FlightTransition => {
-  const late = joined && nextLate(joined.late, true, joined.at, now)
-  const lost: Stopping = { _tag: "Stopping", token, lease: undefined, wanted: state.wanted, late }
+  const streak = joined && nextStreak(joined.streak, true, joined.at, now)
+  const lost: Stopping = { _tag: "Stopping", token, lease: undefined, wanted: state.wanted, streak }
   return [lost, state._tag === "Leading" ? [stopJob] : []]
 }
 
-const onRang = (terms: FlightTerms, state: FlightState, at: FlightMoment): FlightTransition => {
+const onDue = (terms: FlightTerms, state: FlightState, at: FlightMoment): FlightTransition => {
   switch (state._tag) {
     case "Following":
     case "Fetching": {
       const refresh: FlightAction = { _tag: "Refresh", token: state.token }
       if (at.now < state.giveUpAt) return [{ ...state, refreshAt: Infinity, lastRefreshAt: at.now }, [refresh]]
-      if (at.now < state.giveUpAt + Limits.oversleptMillis) {
-        return leave(state, { _tag: "Fail", error: state.failure ?? Errors.unheard() })
+      if (at.now < state.giveUpAt + Limits.timerLagMillis) {
+        return leave(state, { _tag: "Fail", error: state.failure ?? Errors.flightEntryExpired() })
       }
       // This process was paused or its event loop was blocked, so the store may have answered.
       const giveUpAt = at.now + terms.commandTimeoutMillis
@@ -553,11 +562,11 @@ const onJobEnded = (
       return deliver(outcome)
     case "Stopping":
       // Callers that arrived meanwhile ask the store, which may be back.
-      if (state.token === undefined) return deliver(noOutcomeForUs)
+      if (state.token === undefined) return deliver(staleOutcome)
       if (!state.wanted) return [ended, [{ _tag: "Leave", token: state.token }]]
-      return isInVain(state.late, at.now, terms.commandTimeoutMillis)
-        ? giveUp(terms, state.token, "leading and renewing that", state.late)
-        : join(at, state.token, state.late)
+      return shouldGiveUp(state.streak, at.now, terms.commandTimeoutMillis)
+        ? giveUp(terms, state.token, "leading and renewing that", state.streak)
+        : join(at, state.token, state.streak)
     default:
       return stay(state)
   }

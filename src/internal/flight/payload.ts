@@ -16,7 +16,7 @@ import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import { FanoutError, LockAcquisitionError, MultiLockError } from "../../DlockError.js"
 import { lazy, parseJson } from "../helpers.js"
-import { messageOf, said } from "../port/errors.js"
+import { messageOf, stacklessError } from "../port/errors.js"
 
 /** How to encode and decode values. Without schemas, values must be JSON. */
 export interface Schemas {
@@ -127,7 +127,7 @@ export const read = (
 ): Effect.Effect<unknown, unknown> => {
   const payload = signed.slice(0, lengthOf(signed))
   const failed = (reason: Reason, why: unknown) =>
-    Effect.fail(new FanoutError({ id, reason, cause: said(messageOf(why)) }))
+    Effect.fail(new FanoutError({ id, reason, cause: stacklessError(messageOf(why)) }))
   const plain = schemas === undefined ? readPlain(payload) : undefined
   if (plain !== undefined) return plain
   const envelope = readEnvelope()(payload)

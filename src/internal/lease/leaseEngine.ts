@@ -15,11 +15,9 @@ import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import type { BackendError, LockAcquisitionError, LockLostError } from "../../DlockError.js"
 import { assert, defined } from "../assert.js"
-import { makeAlarm } from "../engine/agenda.js"
-import type { Late } from "../engine/deadline.js"
-import { isInVain, lateAfter, nextLate } from "../engine/deadline.js"
-import type { LeaseDepartures, LeavingToken } from "../engine/departures.js"
-import { makeLeaseDepartures } from "../engine/departures.js"
+import { makeAlarm } from "../engine/alarm.js"
+import type { ExpiredOnArrivalStreak } from "../engine/deadline.js"
+import { nextStreak, shouldGiveUp, streakAfter } from "../engine/deadline.js"
 import { makeFork } from "../helpers.js"
 import * as Errors from "../port/errors.js"
 import { nameOf } from "../port/key.js"
@@ -29,6 +27,8 @@ import type { HeldLease, LeaseTerms, WaitEnd } from "./leaseMachine.js"
 import * as State from "./leaseMachine.js"
 import type { LiveLease } from "./leaseScheduler.js"
 import { LeaseScheduler, leaveItemsOf, toRefreshItems } from "./leaseScheduler.js"
+import type { Leaves, LeavingToken } from "./leaves.js"
+import { makeLeaves } from "./leaves.js"
 
 export interface LeaseRequest<E> {
   readonly claims: ReadonlyArray<Claim>
@@ -50,7 +50,7 @@ export interface AcquireCall<E> {
   readonly request: LeaseRequest<E>
   readonly restore: Restore
   readonly startedAt: number
-  readonly late: Late | undefined
+  readonly streak: ExpiredOnArrivalStreak | undefined
   /** Whether the store answered an earlier attempt. What that attempt acquired may not be released yet. */
   readonly isRepeated?: boolean
 }
@@ -62,7 +62,7 @@ export class Engine {
   constructor(
     readonly store: Store,
     readonly scheduler: LeaseScheduler,
-    readonly departures: LeaseDepartures,
+    readonly leaves: Leaves,
     readonly makeToken: () => string,
     readonly commandTimeoutMillis: number
   ) {
@@ -85,7 +85,7 @@ export class Engine {
     now: number,
     startedAt = now
   ): Effect.Effect<LiveLease, E | BackendError> {
-    const call = { request, restore, startedAt, late: undefined }
+    const call = { request, restore, startedAt, streak: undefined }
     const { ready } = this.store
     return ready === undefined || request.waits || request.waitMillis < Infinity
       ? this.attempt(call, now)
@@ -110,16 +110,17 @@ export class Engine {
         this.limits.warn(formerLimits)
         const now = this.scheduler.now()
         // A grant that must be extended first can still expire too early, so it does not end the series.
-        const late = lateAfter(call.late, sentAt, now, answer) ?? (isTooShort(request, answer) ? call.late : undefined)
-        return this.onAnswer(late === call.late ? call : { ...call, late }, lease, answer, now)
+        const streak = streakAfter(call.streak, sentAt, now, answer) ??
+          (isTooShort(request, answer) ? call.streak : undefined)
+        return this.onAnswer(streak === call.streak ? call : { ...call, streak }, lease, answer, now)
       }
     })
   }
 
-  private again<E>(call: AcquireCall<E>): Effect.Effect<LiveLease, E | BackendError> {
+  private retry<E>(call: AcquireCall<E>): Effect.Effect<LiveLease, E | BackendError> {
     const next = Effect.suspend(() => this.attempt({ ...call, isRepeated: true }))
     const { ttlMillis } = call.request.terms
-    return unlessInVain(this.scheduler, call.late, ttlMillis, "the round trip to Redis", next)
+    return retryOrGiveUp(this.scheduler, call.streak, ttlMillis, "the round trip to Redis", next)
   }
 
   /**
@@ -161,14 +162,14 @@ export class Engine {
     if (lease.state._tag === "Ended") {
       // R15: the service was closed meanwhile. Redis may have run the leave before the acquire, so the token leaves
       // again.
-      this.departures.leaveLater(this.scheduler.leavingTokensOf(lease))
+      this.leaves.leaveLater(this.scheduler.leavingTokensOf(lease))
       return Effect.fail(Errors.closed())
     }
     switch (answer._tag) {
       case "Granted": {
         const { fences, remainingMillis } = answer
         this.scheduler.apply(lease, { _tag: "Granted", sentAt, remainingMillis, fences }, now)
-        return isTooShort(request, answer) ? this.extendFirst(call, lease) : this.handOverOrRepeat(call, lease, now)
+        return isTooShort(request, answer) ? this.extendFirst(call, lease) : this.deliverOrRetry(call, lease, now)
       }
       case "Waiting":
         this.scheduler.apply(lease, { _tag: "Queued", sentAt, answer }, now)
@@ -183,7 +184,7 @@ export class Engine {
         )
       case "Gone":
         this.leave(lease)
-        return this.again(call)
+        return this.retry(call)
     }
   }
 
@@ -200,7 +201,7 @@ export class Engine {
         const { state } = lease
         return state._tag === "Ended" && state.waitEnd
           ? this.onWaitEnd(call, state.waitEnd)
-          : this.handOverOrRepeat(call, lease)
+          : this.deliverOrRetry(call, lease)
       },
       onFailure: (cause) => {
         this.leave(lease)
@@ -214,7 +215,7 @@ export class Engine {
     const { key, permits } = defined(request.claims[0], "a request that waits has one claim")
     switch (end._tag) {
       case "Gone":
-        return this.again(call)
+        return this.retry(call)
       case "Timeout":
         return Effect.fail(
           request.refuse([Errors.notAcquired(key, "Timeout", this.since(startedAt), end.holder)])
@@ -234,30 +235,30 @@ export class Engine {
   // --------------------------------------------------------------------------------------------------- handing it over
 
   /** Gives the lease to its caller, if it is still held. It can have expired during a late answer or a pause. */
-  handOver(lease: LiveLease, now = this.scheduler.now()): LiveLease | undefined {
+  deliverToCaller(lease: LiveLease, now = this.scheduler.now()): LiveLease | undefined {
     if (!this.scheduler.isHeld(lease, now)) return undefined
-    if (!lease.terms.renew) this.scheduler.apply(lease, { _tag: "HandedOver" }, now)
+    if (!lease.terms.renew) this.scheduler.apply(lease, { _tag: "Delivered" }, now)
     return lease
   }
 
-  private handOverOrRepeat<E>(
+  private deliverOrRetry<E>(
     call: AcquireCall<E>,
     lease: LiveLease,
     now?: number
   ): Effect.Effect<LiveLease, E | BackendError> {
-    return this.handOver(lease, now) ? Effect.succeed(lease) : this.again(call)
+    return this.deliverToCaller(lease, now) ? Effect.succeed(lease) : this.retry(call)
   }
 
   /**
    * The store can grant a waiter less than a ttl. A lease that will not be renewed is extended to a whole ttl first.
    */
   private extendFirst<E>(call: AcquireCall<E>, lease: LiveLease): Effect.Effect<LiveLease, E | BackendError> {
-    const extended = Effect.map(this.extend(lease, call.request.terms.ttlMillis), () => this.handOver(lease))
-    return this.beforeHandOver(
+    const extended = Effect.map(this.extend(lease, call.request.terms.ttlMillis), () => this.deliverToCaller(lease))
+    return this.beforeDelivery(
       call,
       lease,
       extended,
-      (late) => Effect.suspend(() => this.attempt({ ...call, late, isRepeated: true }))
+      (streak) => Effect.suspend(() => this.attempt({ ...call, streak, isRepeated: true }))
     )
   }
 
@@ -265,17 +266,17 @@ export class Engine {
    * Runs `prepare` on a granted lease before its caller gets it. If `prepare` fails, the lease is released. If the
    * lease was lost, `again` runs.
    */
-  beforeHandOver<E>(
-    { late, request: { terms }, restore }: Pick<AcquireCall<E>, "late" | "request" | "restore">,
+  beforeDelivery<E>(
+    { streak, request: { terms }, restore }: Pick<AcquireCall<E>, "streak" | "request" | "restore">,
     lease: LiveLease,
     prepare: Effect.Effect<void, LockLostError | BackendError>,
-    again: (late: Late | undefined) => Effect.Effect<LiveLease, E | BackendError>
+    retry: (streak: ExpiredOnArrivalStreak | undefined) => Effect.Effect<LiveLease, E | BackendError>
   ): Effect.Effect<LiveLease, E | BackendError> {
     return restore(Effect.as(Effect.mapError(prepare, Errors.mayHaveRun), lease)).pipe(
       Effect.onError(() => Effect.sync(() => this.leave(lease))),
       Effect.catchTag("LockLostError", () => {
-        const next = afterLoss(late, [lease], lease.requestedAt, this.scheduler.now())
-        return unlessInVain(this.scheduler, next, terms.ttlMillis, "taking and extending it", again(next))
+        const next = streakAfterLoss(streak, [lease], lease.requestedAt, this.scheduler.now())
+        return retryOrGiveUp(this.scheduler, next, terms.ttlMillis, "taking and extending it", retry(next))
       })
     )
   }
@@ -315,7 +316,7 @@ export class Engine {
         return Effect.andThen(Errors.failureOf(answers), Effect.asVoid(this.remaining(lease)))
       })
     })
-    return Effect.mapError(lowered, Errors.unsure("others may have entered"))
+    return Effect.mapError(lowered, Errors.withConsequence("others may have entered"))
   }
 
   /** The error for a lease that ended, or whose holder was asked to stop. Reads the clock, not timers (R23). */
@@ -386,13 +387,13 @@ export class Engine {
     const { state } = lease
     if (state._tag !== "Held") return State.isLost(state) ? onFailure(State.lostError(lease, state)) : released
     // The lease ends now, so `close` no longer finds it, although its leave has not been sent yet.
-    const { departures } = this
-    departures.beginRelease()
+    const { leaves } = this
+    leaves.beginRelease()
     this.scheduler.apply(lease, { _tag: "Released" }, now)
     const tokens = this.scheduler.leavingTokensOf(lease, now)
     const confirm = (answer?: ReturnType<Store["leave"]>) =>
       this.confirmRelease(lease, state, tokens, answer).pipe(
-        Effect.ensuring(Effect.sync(() => departures.endRelease())),
+        Effect.ensuring(Effect.sync(() => leaves.endRelease())),
         Effect.matchEffect({ onFailure, onSuccess: () => released })
       )
     if (state.reservedUntil > -Infinity) return confirm()
@@ -401,8 +402,8 @@ export class Engine {
       onFailure: (cause) => confirm(Effect.failCause(cause)),
       onSuccess: (answers) => {
         if (!answers.every(wasHolder)) return confirm(Effect.succeed(answers))
-        departures.confirm(tokens)
-        departures.endRelease()
+        leaves.confirm(tokens)
+        leaves.endRelease()
         return released
       }
     })
@@ -416,7 +417,7 @@ export class Engine {
     answer?: ReturnType<Store["leave"]>
   ): Effect.Effect<void, LockLostError | BackendError> {
     // The request is repeated in the background, so the lock is released even if this attempt was never sent.
-    return Effect.matchEffect(this.departures.leaveNow(tokens, answer), {
+    return Effect.matchEffect(this.leaves.leaveNow(tokens, answer), {
       onFailure: (error) => Effect.fail(Errors.mayHaveRun(error)),
       onSuccess: (isKnown) => {
         if (isKnown || this.scheduler.now() >= deadline.at) return Effect.void
@@ -456,7 +457,7 @@ export const make = (options: {
     const { store, tokens } = options
     const commandTimeoutMillis = Duration.toMillis(options.commandTimeout)
     const fork = yield* makeFork
-    const departures = yield* makeLeaseDepartures({
+    const leaves = yield* makeLeaves({
       store,
       refreshWaiters: (targets) => scheduler.refreshWaiters(targets),
       fork
@@ -467,12 +468,12 @@ export const make = (options: {
       clock,
       commandTimeoutMillis,
       fork,
-      departures,
+      leaves,
       isOwnToken: tokens.isOwn
     })
-    scheduler.alarm = yield* makeAlarm(() => scheduler.ring())
+    scheduler.alarm = yield* makeAlarm(() => scheduler.tick())
     yield* store.inbox.readBy((message) => scheduler.onMessage(message))
-    const engine = new Engine(store, scheduler, departures, tokens.make, commandTimeoutMillis)
+    const engine = new Engine(store, scheduler, leaves, tokens.make, commandTimeoutMillis)
     yield* Effect.addFinalizer(() => Effect.sync(() => engine.close()))
     return engine
   })
@@ -509,10 +510,10 @@ export const releaseForTicket = (
   const reserved = reserveFor(engine, lease, lease.terms.ttlMillis)
   const released = Effect.mapError(engine.release(lease), (error) => {
     if (error._tag === "LockLostError") return error
-    engine.departures.endReservation(lease.token)
-    return Errors.unsure("the lock is released, and there is no ticket")(error)
+    engine.leaves.endReservation(lease.token)
+    return Errors.withConsequence("the lock is released, and there is no ticket")(error)
   })
-  return Effect.andThen(Effect.mapError(reserved, Errors.unsure("the lock is still held")), released)
+  return Effect.andThen(Effect.mapError(reserved, Errors.withConsequence("the lock is still held")), released)
 }
 
 // ---------------------------------------------------------------------------------- leases shorter than the round trip
@@ -521,26 +522,26 @@ export const releaseForTicket = (
  * Continues the series of leases that ended too early, after one of `leases` was lost before its caller got it. A lease
  * that was renewed before says nothing about the ttl.
  */
-export const afterLoss = (
-  before: Late | undefined,
+export const streakAfterLoss = (
+  before: ExpiredOnArrivalStreak | undefined,
   leases: ReadonlyArray<LiveLease>,
   beganAt: number,
   now: number
-): Late | undefined =>
-  nextLate(before, leases.some(({ state }) => state._tag === "Ended" && state.wasTooShort), beganAt, now)
+): ExpiredOnArrivalStreak | undefined =>
+  nextStreak(before, leases.some(({ state }) => state._tag === "Ended" && state.wasTooShort), beganAt, now)
 
 /** Runs `again`, unless every lease for the last `commandTimeout` has expired before its caller could use it. */
-export const unlessInVain = <A, E>(
+export const retryOrGiveUp = <A, E>(
   scheduler: LeaseScheduler,
-  late: Late | undefined,
+  streak: ExpiredOnArrivalStreak | undefined,
   ttlMillis: number,
   what: string,
-  again: Effect.Effect<A, E | BackendError>
+  retry: Effect.Effect<A, E | BackendError>
 ): Effect.Effect<A, E | BackendError> =>
   Effect.suspend(() =>
-    isInVain(late, scheduler.now(), scheduler.options.commandTimeoutMillis)
-      ? Effect.fail(Errors.tooSlow(ttlMillis, what, late.tookMillis))
-      : again
+    shouldGiveUp(streak, scheduler.now(), scheduler.options.commandTimeoutMillis)
+      ? Effect.fail(Errors.ttlTooShort(ttlMillis, what, streak.tookMillis))
+      : retry
   )
 
 // ---------------------------------------------------------------------------------------------------- different limits

@@ -14,10 +14,12 @@ import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { defined } from "../assert.js"
-import type { Alarm, Waking } from "../engine/agenda.js"
-import { makeHeap, monotonic, Prober } from "../engine/agenda.js"
-import type { LeaseDepartures, LeavingToken } from "../engine/departures.js"
+import type { Alarm } from "../engine/alarm.js"
+import { monotonic } from "../engine/clock.js"
+import type { Scheduled } from "../engine/heap.js"
+import { makeHeap } from "../engine/heap.js"
 import * as Limits from "../engine/limits.js"
+import { Prober } from "../engine/prober.js"
 import { BusyMap, groupBy } from "../helpers.js"
 import * as Errors from "../port/errors.js"
 import { nameOf } from "../port/key.js"
@@ -35,9 +37,10 @@ import type {
   LeaseTransition
 } from "./leaseMachine.js"
 import { step } from "./leaseMachine.js"
+import type { Leaves, LeavingToken } from "./leaves.js"
 
 /** An attempt with its current state, and the callbacks for changes. */
-export interface LiveLease extends Attempt, Waking {
+export interface LiveLease extends Attempt, Scheduled {
   /** The leases that this one was merged from. Each has one claim and its own token. */
   readonly parts: ReadonlyArray<LiveLease> | undefined
   state: LeaseState
@@ -53,7 +56,7 @@ export interface SchedulerOptions {
   readonly commandTimeoutMillis: number
   /** Runs in the background until it ends or the service closes. */
   readonly fork: (effect: Effect.Effect<void>) => void
-  readonly departures: LeaseDepartures
+  readonly leaves: Leaves
   readonly isOwnToken: Tokens["isOwn"]
 }
 
@@ -68,7 +71,7 @@ export class LeaseScheduler {
   /** What the current call of `ring` will refresh. */
   private due: Array<LiveLease> = []
   /** The names of the locks whose waiters the next `ring` rechecks. A lost connection can cause thousands at once. */
-  private readonly doubted = new Set<string>()
+  private readonly needsRecheck = new Set<string>()
   /** When all batches that wait for their turn will have been sent. */
   private sentBy = -Infinity
 
@@ -100,7 +103,7 @@ export class LeaseScheduler {
       const waiters = Number(state._tag === "Waiting") - Number(before._tag === "Waiting")
       if (waiters !== 0) {
         this.metrics.waiting(waiters)
-        this.alarm.notLaterThan(this.prober.moved(waiters, now))
+        this.alarm.notLaterThan(this.prober.addWaiters(waiters, now))
       }
       const holders = Number(state._tag === "Held") - Number(before._tag === "Held")
       if (holders !== 0) this.metrics.held(holders)
@@ -118,7 +121,7 @@ export class LeaseScheduler {
       case "Refresh":
         return void this.due.push(lease)
       case "Leave":
-        return this.options.departures.leaveLater(this.leavingTokensOf(lease))
+        return this.options.leaves.leaveLater(this.leavingTokensOf(lease))
       case "CountLoss":
         return state._tag === "Ended" && state.reason && state.reason !== "Released"
           ? this.metrics.lost[state.reason](1)
@@ -182,7 +185,7 @@ export class LeaseScheduler {
         this.setSubscribed(message._tag === "Subscribed")
         return this.applyToAll({ _tag: "RecheckNeeded" })
       case "ServerChanged":
-        this.options.departures.leaveAgain()
+        this.options.leaves.leaveAgain()
         this.applyToAll({ _tag: "RecheckNeeded" })
         this.applyToAll({ _tag: "Refreshable" })
         return this.alarm.notLaterThan(this.now())
@@ -191,24 +194,24 @@ export class LeaseScheduler {
     const lease = this.leases.get(token)
     if (lease !== undefined) return this.apply(lease, eventOf(message, this.options.store.confirms))
     // The message may ask for a lock that was released, and whose key is only reserved.
-    const wasReserved = message._tag === "Asked" && this.options.departures.endReservation(token)
+    const wasReserved = message._tag === "Asked" && this.options.leaves.endReservation(token)
     if (!wasReserved) unexpectedMessage(this.options.isOwnToken(token))
   }
 
   /** Rechecks the waiters for these targets. They may have been granted without getting a message (R25). */
   refreshWaiters(targets: ReadonlyArray<Target>): void {
-    for (const target of targets) this.doubted.add(nameOf(target))
+    for (const target of targets) this.needsRecheck.add(nameOf(target))
     this.alarm.notLaterThan(this.now())
   }
 
-  private recheckDoubted(now: number): void {
-    if (this.doubted.size === 0) return
+  private runRechecks(now: number): void {
+    if (this.needsRecheck.size === 0) return
     for (const lease of this.leases.values()) {
-      if (lease.claims.some((claim) => this.doubted.has(nameOf(claim)))) {
+      if (lease.claims.some((claim) => this.needsRecheck.has(nameOf(claim)))) {
         this.apply(lease, { _tag: "RecheckNeeded" }, now)
       }
     }
-    this.doubted.clear()
+    this.needsRecheck.clear()
   }
 
   private applyToAll(event: LeaseInput): void {
@@ -217,9 +220,9 @@ export class LeaseScheduler {
   }
 
   /** Ends what has expired, and refreshes what is due. Returns when to run next. */
-  ring(): number {
+  tick(): number {
     const now = this.now()
-    this.recheckDoubted(now)
+    this.runRechecks(now)
     for (let lease = this.schedule.peek(); lease && lease.wakeAt <= now; lease = this.schedule.peek()) {
       this.apply(lease, { _tag: "Due" }, now)
     }
@@ -236,15 +239,15 @@ export class LeaseScheduler {
     // Each full batch gets a turn of the event loop. A smaller one is sent at once.
     const small = room > 0 ? batches.pop() : undefined
     if (small) this.refreshBySlot(small)
-    if (batches.length > 0) this.options.fork(this.refreshInTurn(batches, now))
-    return Math.min(this.schedule.peek()?.wakeAt ?? Infinity, this.prober.ring(now))
+    if (batches.length > 0) this.options.fork(this.refreshStaggered(batches, now))
+    return Math.min(this.schedule.peek()?.wakeAt ?? Infinity, this.prober.tick(now))
   }
 
   /**
    * Sends one batch after the other, so that thousands of leases block neither this process nor Redis. If the event
    * loop is slow or the batches are many, it skips pauses, or the last leases would expire.
    */
-  private refreshInTurn(batches: ReadonlyArray<ReadonlyArray<LiveLease>>, dueAt: number): Effect.Effect<void> {
+  private refreshStaggered(batches: ReadonlyArray<ReadonlyArray<LiveLease>>, dueAt: number): Effect.Effect<void> {
     let ttlMillis = Infinity
     let aheadMillis = Math.max(0, this.sentBy - dueAt)
     for (const batch of batches) {
@@ -285,7 +288,10 @@ export class LeaseScheduler {
     const onAnswers = (answers: EarlyAnswers) => this.answerAll(requests, sentAt, answers, answered)
     return Effect.matchCause(store.refresh({ items, subscribed: this.subscribed, onEarly: onAnswers }), {
       onFailure: (cause) => {
-        const failed: Answer = { _tag: "Failed", error: Option.getOrElse(Cause.findErrorOption(cause), Errors.silent) }
+        const failed: Answer = {
+          _tag: "Failed",
+          error: Option.getOrElse(Cause.findErrorOption(cause), Errors.queueEntryExpired)
+        }
         onAnswers(items.map(() => failed))
       },
       onSuccess: onAnswers
@@ -344,7 +350,7 @@ const leaseOf = (
   wake: undefined,
   watchers: undefined,
   wakeAt: Infinity,
-  place: -1
+  index: -1
 })
 
 const eventOf = (message: Exclude<InboxEvent, Notice>, confirms = false): LeaseInput => {

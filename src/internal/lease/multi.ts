@@ -19,7 +19,7 @@ import * as Effect from "effect/Effect"
 import type { BackendError, LockAcquisitionError } from "../../DlockError.js"
 import * as Errors from "../port/errors.js"
 import type { AcquireCall, Engine, LeaseRequest, Restore } from "./leaseEngine.js"
-import { afterLoss, unlessInVain } from "./leaseEngine.js"
+import { retryOrGiveUp, streakAfterLoss } from "./leaseEngine.js"
 import { isRefreshing } from "./leaseMachine.js"
 import type { LiveLease } from "./leaseScheduler.js"
 
@@ -37,7 +37,7 @@ export const acquire = <E>(
 ): Effect.Effect<LiveLease, E | BackendError> =>
   request.claims.length === 1 || !request.waits
     ? engine.acquireNow(request, restore, startedAt)
-    : atOnce(engine, { request, restore, startedAt, late: undefined })
+    : atOnce(engine, { request, restore, startedAt, streak: undefined })
 
 const atOnce = <E>(engine: Engine, call: AcquireCall<E>): Effect.Effect<LiveLease, E | BackendError> => {
   const { request, restore, startedAt } = call
@@ -47,11 +47,11 @@ const atOnce = <E>(engine: Engine, call: AcquireCall<E>): Effect.Effect<LiveLeas
     "Refused",
     ({ failed }) =>
       // The option `wait` ended before the answer came.
-      failed[0].reason === "Timeout" ? Effect.fail(request.refuse(failed)) : inTurn(engine, call)
+      failed[0].reason === "Timeout" ? Effect.fail(request.refuse(failed)) : oneByOne(engine, call)
   )
 }
 
-const inTurn = <E>(engine: Engine, call: AcquireCall<E>): Effect.Effect<LiveLease, E | BackendError> => {
+const oneByOne = <E>(engine: Engine, call: AcquireCall<E>): Effect.Effect<LiveLease, E | BackendError> => {
   const { request, restore, startedAt } = call
   const beganAt = engine.scheduler.now()
   const parts: Array<LiveLease> = []
@@ -67,7 +67,7 @@ const inTurn = <E>(engine: Engine, call: AcquireCall<E>): Effect.Effect<LiveLeas
     },
     onSuccess: (isWhole) => {
       const lease = isWhole ? engine.scheduler.merge(parts, request.terms) : undefined
-      return lease === undefined ? again(engine, call, parts, beganAt) : Effect.succeed(lease)
+      return lease === undefined ? retry(engine, call, parts, beganAt) : Effect.succeed(lease)
     }
   })
 }
@@ -92,15 +92,15 @@ const extendIfNeeded = <E>(
     })
   })
 
-const again = <E>(
+const retry = <E>(
   engine: Engine,
   call: AcquireCall<E>,
   parts: ReadonlyArray<LiveLease>,
   beganAt: number
 ): Effect.Effect<LiveLease, E | BackendError> => {
-  const late = afterLoss(call.late, parts, beganAt, engine.scheduler.now())
+  const streak = streakAfterLoss(call.streak, parts, beganAt, engine.scheduler.now())
   for (const part of parts) engine.leave(part)
-  const next = { ...call, late }
+  const next = { ...call, streak }
   const what = `taking ${parts.length} keys one after the other`
-  return unlessInVain(engine.scheduler, late, call.request.terms.ttlMillis, what, atOnce(engine, next))
+  return retryOrGiveUp(engine.scheduler, streak, call.request.terms.ttlMillis, what, atOnce(engine, next))
 }

@@ -8,7 +8,7 @@ import * as Arr from "effect/Array"
 import type * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
-import { monotonic } from "../engine/agenda.js"
+import { monotonic } from "../engine/clock.js"
 import { nameOf } from "../port/key.js"
 import type {
   AcquireAnswer,

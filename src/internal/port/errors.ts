@@ -17,14 +17,14 @@ export const messageOf = (thrown: unknown): string => {
 }
 
 /** Creates an error without stack frames. It is returned as a value, so the place of its creation explains nothing. */
-export const said = (words: string, cause?: Error): Error => {
-  const error = cause === undefined ? new Error(words) : new Error(words, { cause })
-  error.stack = `Error: ${words}`
+export const stacklessError = (message: string, cause?: Error): Error => {
+  const error = cause === undefined ? new Error(message) : new Error(message, { cause })
+  error.stack = `Error: ${message}`
   return error
 }
 
 /** The cause of a call that was not sent because its token had left (R47). The server is not at fault. */
-export const givenUp: Error = said("the call was given up before Redis could run it")
+export const givenUp: Error = stacklessError("the call was given up before Redis could run it")
 
 export const notAcquired = (
   key: string,
@@ -52,13 +52,13 @@ const backendError = (
   operation: string,
   reason: BackendError["reason"],
   outcome: BackendError["outcome"],
-  words: string
-) => new BackendError({ operation, reason, outcome, cause: said(words) })
+  message: string
+) => new BackendError({ operation, reason, outcome, cause: stacklessError(message) })
 
 export const closed = (operation = "acquire"): BackendError =>
   backendError(operation, "Unreachable", "NotApplied", "the Dlock layer is closed")
 
-export const tooSlow = (ttlMillis: number, what: string, tookMillis: number, operation = "acquire"): BackendError =>
+export const ttlTooShort = (ttlMillis: number, what: string, tookMillis: number, operation = "acquire"): BackendError =>
   backendError(
     operation,
     "Timeout",
@@ -69,19 +69,21 @@ export const tooSlow = (ttlMillis: number, what: string, tookMillis: number, ope
       }), so each lease ends before it can be used. Use a longer \`ttl\``
   )
 
+/** A copy of the error with some other fields. */
+export const amend = (
+  { cause, operation, outcome, reason }: BackendError,
+  changes: Partial<Pick<BackendError, "cause" | "operation" | "outcome" | "reason">>
+): BackendError => new BackendError({ operation, reason, outcome, cause, ...changes })
+
 /** For a call of several steps. Its last step changed nothing, but an earlier one may have run. */
-export const mayHaveRun = <E>(error: E): E | BackendError => {
-  if (!(error instanceof BackendError) || error.outcome === "Unknown") return error
-  const { cause, operation, reason } = error
-  return new BackendError({ operation, reason, outcome: "Unknown", cause })
-}
+export const mayHaveRun = <E>(error: E): E | BackendError =>
+  error instanceof BackendError && error.outcome === "NotApplied" ? amend(error, { outcome: "Unknown" }) : error
 
 /** Adds to an error with an unknown outcome what that means for the caller. */
-export const unsure = (meaning: string) => <E>(error: E): E | BackendError => {
-  if (!(error instanceof BackendError) || error.outcome === "NotApplied") return error
-  const { cause, operation, outcome, reason } = error
-  return new BackendError({ operation, reason, outcome, cause: said(`${messageOf(cause)}, so ${meaning}`) })
-}
+export const withConsequence = (consequence: string) => <E>(error: E): E | BackendError =>
+  error instanceof BackendError && error.outcome === "Unknown"
+    ? amend(error, { cause: stacklessError(`${messageOf(error.cause)}, so ${consequence}`) })
+    : error
 
 /** R50: a ticket names one token. In a quorum, a lock can have a different token on each server. */
 export const noTickets = (): BackendError =>
@@ -92,10 +94,10 @@ export const noTickets = (): BackendError =>
     "a quorum cannot hand over a lock. Release it here, and acquire it there"
   )
 
-export const silent = (): BackendError =>
+export const queueEntryExpired = (): BackendError =>
   backendError("refresh", "Timeout", "Unknown", "Redis was silent for so long that the place in the queue has expired")
 
-export const unheard = (): BackendError =>
+export const flightEntryExpired = (): BackendError =>
   backendError(
     "refreshFlights",
     "Timeout",

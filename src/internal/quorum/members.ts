@@ -10,13 +10,13 @@ import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
 import { BackendError } from "../../DlockError.js"
 import { defined } from "../assert.js"
-import type { Alarm } from "../engine/agenda.js"
-import { monotonic } from "../engine/agenda.js"
+import type { Alarm } from "../engine/alarm.js"
+import { monotonic } from "../engine/clock.js"
 import * as Limits from "../engine/limits.js"
 import type { Fork } from "../helpers.js"
 import { lazy } from "../helpers.js"
 import * as Errors from "../port/errors.js"
-import { messageOf, said } from "../port/errors.js"
+import { messageOf, stacklessError } from "../port/errors.js"
 import type { FlightInspection, Inspection, Page, ServerReport, Stores, Target } from "../port/store.js"
 
 export interface Member {
@@ -66,7 +66,7 @@ const failure = (reason: BackendError["reason"], words: string): BackendError =>
     operation: "acquire",
     reason,
     outcome: reason === "Timeout" ? "Unknown" : "NotApplied",
-    cause: said(words)
+    cause: stacklessError(words)
   })
 
 /** The error if fewer than a majority have answered. */

@@ -4,8 +4,8 @@
  */
 import * as Effect from "effect/Effect"
 import type { BackendError } from "../../DlockError.js"
-import type { Departures } from "../engine/departures.js"
 import { forgetAgainMillis } from "../engine/limits.js"
+import type { RetryQueue } from "../engine/retryQueue.js"
 import type {
   FlightAnswer,
   FlightEvent,
@@ -35,7 +35,7 @@ export class QuorumFlights implements Omit<FlightStore, "inbox"> {
   private readonly waiting = new Set<string>()
   readonly probe: FlightStore["probe"]
 
-  constructor(readonly members: Members, readonly departures: Departures) {
+  constructor(readonly members: Members, readonly departures: RetryQueue) {
     this.probe = Effect.forEach(members.all, ({ store }) => store.flights.probe, {
       concurrency: "unbounded",
       discard: true

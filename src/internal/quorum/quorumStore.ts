@@ -12,13 +12,13 @@ import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import { BackendError } from "../../DlockError.js"
 import { defined } from "../assert.js"
-import { makeAlarm } from "../engine/agenda.js"
-import type { Departure, Departures } from "../engine/departures.js"
-import { confirmEach, makeDepartures } from "../engine/departures.js"
+import { makeAlarm } from "../engine/alarm.js"
 import { unsubscribedHeartbeatMillis } from "../engine/limits.js"
+import type { RetriedRequest, RetryQueue } from "../engine/retryQueue.js"
+import { confirmEach, makeRetryQueue } from "../engine/retryQueue.js"
 import { currentFiber, makeFork } from "../helpers.js"
 import * as Errors from "../port/errors.js"
-import { said } from "../port/errors.js"
+import { stacklessError } from "../port/errors.js"
 import type {
   AcquireAnswer,
   Acquired,
@@ -61,7 +61,7 @@ export const make = (options: QuorumOptions): Effect.Effect<Stores, never, Scope
     members.begin(yield* makeAlarm(() => members.ring()))
     yield* Effect.addFinalizer(() => Effect.sync(() => members.close()))
     const ballots = new Map<string, Ballot>()
-    const departures = yield* makeDepartures
+    const departures = yield* makeRetryQueue
     const flights = new QuorumFlights(members, departures)
     const messages = yield* readMessages(members, ballots, flights)
     const leaving = new MemberDepartures(members, departures)
@@ -70,7 +70,7 @@ export const make = (options: QuorumOptions): Effect.Effect<Stores, never, Scope
   })
 
 const refused = (words: string): BackendError =>
-  new BackendError({ operation: "acquire", reason: "Refused", outcome: "NotApplied", cause: said(words) })
+  new BackendError({ operation: "acquire", reason: "Refused", outcome: "NotApplied", cause: stacklessError(words) })
 
 const manyPermits =
   "a quorum cannot limit a semaphore: with 3 servers and 2 permits, 3 holders could have a majority " +
@@ -360,7 +360,7 @@ interface LeavingItem {
 
 /** Takes tokens out of all members, and repeats that until each member has confirmed it. */
 export class MemberDepartures {
-  constructor(readonly members: Members, readonly departures: Departures) {}
+  constructor(readonly members: Members, readonly departures: RetryQueue) {}
 
   /** Takes a token out of one member, in the background. The member may get it again by another name. */
   leaveMember(ballot: Ballot, member: number): void {
@@ -368,7 +368,7 @@ export class MemberDepartures {
     if (token === undefined) return
     ballot.exit(member)
     const parts = ballot.claims.map((target, index) => ({ index, item: { target, token } }))
-    this.departures.later(this.departureOf(member, parts, this.until(ballot), () => {}))
+    this.departures.later(this.requestOf(member, parts, this.until(ballot), () => {}))
   }
 
   /** The latest time at which a member can still know the token. */
@@ -397,7 +397,7 @@ export class MemberDepartures {
       const until = this.until(...ballots)
       return parts.length === 0
         ? []
-        : [{ member, departure: this.departureOf(member, parts, until, onAnswer) }]
+        : [{ member, departure: this.requestOf(member, parts, until, onAnswer) }]
     })
     // A member without a connection gets the leave when it is connected again.
     for (const { member, departure } of departures) if (!members.isOpen(member)) this.departures.later(departure)
@@ -422,12 +422,12 @@ export class MemberDepartures {
     })
   }
 
-  private departureOf(
+  private requestOf(
     member: number,
     parts: ReadonlyArray<LeavingItem>,
     until: number,
     onAnswer: (index: number, answer: LeaveAnswer) => void
-  ): Departure {
+  ): RetriedRequest {
     const { members } = this
     const store: Stores = members.at(member).store
     const beganAt = members.now()

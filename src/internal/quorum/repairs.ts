@@ -10,7 +10,7 @@ import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import type { BackendError } from "../../DlockError.js"
 import { defined } from "../assert.js"
-import { askMemberAgainMillis, renewalsMax, repeatAfterMillis } from "../engine/limits.js"
+import { askMemberAgainMillis, renewalsMax, retryDelayMillis } from "../engine/limits.js"
 import * as Errors from "../port/errors.js"
 import type { RefreshItem, Store } from "../port/store.js"
 import type { Ballot, Booth, Repairs } from "./election.js"
@@ -63,7 +63,7 @@ export class MemberRepairs implements Repairs {
     const { isWanted, members } = this.booth
     if (error?.reason === "Refused") return members.warn(member, error)
     if (!isWanted(ballot)) return
-    const pauseMillis = Math.min(askMemberAgainMillis, repeatAfterMillis * (2 ** ballot.checks - 1))
+    const pauseMillis = Math.min(askMemberAgainMillis, retryDelayMillis * (2 ** ballot.checks - 1))
     const missing = this.missing.get(ballot) ?? { members: new Set<number>(), dueAt: members.now() + pauseMillis }
     missing.members.add(member)
     this.missing.set(ballot, missing)
@@ -97,7 +97,7 @@ export class MemberRepairs implements Repairs {
       // If the check fails, the next renewal reports that to the holder.
       Effect.forEach(Arr.chunksOf(this.takeDue(), renewalsMax), (items) => Effect.exit(this.refresh(items)))
     )
-    this.booth.members.fork(Effect.map(Effect.delay(checked, Duration.millis(repeatAfterMillis)), () => {
+    this.booth.members.fork(Effect.map(Effect.delay(checked, Duration.millis(retryDelayMillis)), () => {
       this.isChecking = false
       this.checkSoon()
     }))

@@ -13,10 +13,11 @@ import * as Latch from "effect/Latch"
 import type * as Scope from "effect/Scope"
 import { BackendError } from "../../DlockError.js"
 import { defined } from "../assert.js"
-import type { Alarm } from "../engine/agenda.js"
-import { makeAlarm, monotonic } from "../engine/agenda.js"
+import type { Alarm } from "../engine/alarm.js"
+import { makeAlarm } from "../engine/alarm.js"
+import { monotonic } from "../engine/clock.js"
 import { makeFork } from "../helpers.js"
-import { mayHaveRun, messageOf, said } from "../port/errors.js"
+import { mayHaveRun, messageOf, stacklessError } from "../port/errors.js"
 import type { AcquireAnswer, Answer, Holder, Stores } from "../port/store.js"
 import { isElsewhere } from "./connection/failure.js"
 import * as Lua from "./lua/generated.js"
@@ -112,7 +113,7 @@ const cannotNote = (noteKey: string, why: string): BackendError =>
     operation: "acquire",
     reason: "Refused",
     outcome: "NotApplied",
-    cause: said(`\`graceAfterRestart\` cannot use the Redis key "${noteKey}": ${why}`)
+    cause: stacklessError(`\`graceAfterRestart\` cannot use the Redis key "${noteKey}": ${why}`)
   })
 
 /** The holder that keeps a request from being granted. */

@@ -381,7 +381,7 @@ class Request<In, Reply extends ScriptReply, A> {
   ) {}
 
   protected resume(answer: Effect.Effect<A, BackendError>): void {
-    Edition.apart(this.onAnswer, answer)
+    Edition.callIsolatingThrows(this.onAnswer, answer)
   }
 
   get name(): string {

@@ -8,7 +8,7 @@ import { BackendError } from "../../DlockError.js"
 import { defined } from "../assert.js"
 import { detached } from "../background.js"
 import { currentFiber } from "../helpers.js"
-import { said } from "../port/errors.js"
+import { stacklessError } from "../port/errors.js"
 import type { Answer, Failed, LeaveItem, Left, Store, Stores, Target } from "../port/store.js"
 import { isRedirection } from "./connection/failure.js"
 import * as Link from "./connection/link.js"
@@ -108,7 +108,7 @@ export class Confirmer {
     this.waiting = []
     this.start(Effect.map(Effect.result(this.ask(first.key)), (answer) => {
       if (all.some(({ run }) => run !== undefined && run !== this.link.server()?.run)) {
-        this.link.leaveServer(said(elsewhere))
+        this.link.leaveServer(stacklessError(elsewhere))
       }
       // In a cluster, the slot of the key that was written may be moving. That says nothing about the other keys.
       const isMoving = Result.isFailure(answer) && isRedirection(answer.failure)
@@ -142,7 +142,7 @@ export class Confirmer {
       receive: (confirmed) =>
         confirmed !== undefined && sentIn === this.link.epoch()
           ? Effect.succeed(Number(confirmed))
-          : Effect.fail(unconfirmed("confirm", said(elsewhere)))
+          : Effect.fail(unconfirmed("confirm", stacklessError(elsewhere)))
     }), { isWanted: () => sentIn === undefined })
   }
 
@@ -152,7 +152,7 @@ export class Confirmer {
    */
   private leaveIfStale(): void {
     const [commands, own] = [this.commands.epoch(), this.link.epoch()]
-    if (commands !== this.epochs.commands && own === this.epochs.own) this.link.leaveServer(said(stale))
+    if (commands !== this.epochs.commands && own === this.epochs.own) this.link.leaveServer(stacklessError(stale))
     this.epochs = { commands, own }
   }
 
@@ -162,13 +162,13 @@ export class Confirmer {
   ): Effect.Effect<void, BackendError> {
     const { count, timeoutMillis } = this.replicas
     if (Result.isFailure(answer)) return Effect.fail(unconfirmed(operation, answer.failure.cause))
-    if (run === undefined) return Effect.fail(unconfirmed(operation, said(unnamed)))
-    if (run !== this.link.server()?.run) return Effect.fail(unconfirmed(operation, said(elsewhere)))
+    if (run === undefined) return Effect.fail(unconfirmed(operation, stacklessError(unnamed)))
+    if (run !== this.link.server()?.run) return Effect.fail(unconfirmed(operation, stacklessError(elsewhere)))
     return answer.success >= count
       ? Effect.void
       : Effect.fail(unconfirmed(
         operation,
-        said(
+        stacklessError(
           `${answer.success} of ${count} confirmed within \`replicas.timeout\` (${
             Duration.format(Duration.millis(timeoutMillis))
           })`

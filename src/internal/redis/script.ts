@@ -8,11 +8,11 @@ import * as Option from "effect/Option"
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import { BackendError } from "../../DlockError.js"
-import { monotonic } from "../engine/agenda.js"
+import { monotonic } from "../engine/clock.js"
 import { lazy, parseJson } from "../helpers.js"
-import { said } from "../port/errors.js"
+import { stacklessError } from "../port/errors.js"
 import type { ServerReport } from "../port/store.js"
-import { answered } from "../telemetry.js"
+import { recordCommand } from "../telemetry.js"
 import * as Failures from "./connection/failure.js"
 import type { CallOptions, Exchange, Link } from "./connection/link.js"
 import * as Servers from "./connection/server.js"
@@ -276,7 +276,7 @@ export const refusal = (
 ): BackendError =>
   new BackendError({
     operation: name,
-    ...Failures.classify(Object.assign(said(words), { name: "ReplyError" }), locate)
+    ...Failures.classify(Object.assign(stacklessError(words), { name: "ReplyError" }), locate)
   })
 
 /** The error of a command that was late twice, although the process had learned the server's time in between (R3). */
@@ -285,7 +285,7 @@ export const tooLate = (operation: string): BackendError =>
     operation,
     reason: "Timeout",
     outcome: "NotApplied",
-    cause: said("the server's clock is ahead of what it showed before")
+    cause: stacklessError("the server's clock is ahead of what it showed before")
   })
 
 /** Runs scripts on the link, and learns the server's time from each reply. */
@@ -294,7 +294,7 @@ export const make = (link: Link, serverClock: ServerClock, clock: Clock.Clock): 
 
   const learn: Runner["learn"] = (serverMillis, sentAt, scripts) => {
     const now = monotonic(clock)
-    for (const { name } of scripts) answered(name, now - sentAt)
+    for (const { name } of scripts) recordCommand(name, now - sentAt)
     serverClock.learn(serverMillis, sentAt, now)
   }
 

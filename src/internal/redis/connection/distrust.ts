@@ -1,5 +1,5 @@
 /** The failures of a connection that works, but that the library must not or can no longer use. */
-import { said } from "../../port/errors.js"
+import { stacklessError } from "../../port/errors.js"
 import type { Client } from "../driver/driver.js"
 import { addressOf } from "../driver/driver.js"
 import type { Failure } from "./failure.js"
@@ -8,7 +8,7 @@ import * as Failures from "./failure.js"
 const unreachable = (words: string, cause?: Error): Failure & { readonly cause: Error } => ({
   reason: "Unreachable",
   outcome: "NotApplied",
-  cause: said(words, cause)
+  cause: stacklessError(words, cause)
 })
 
 /** R52: a reply did not have the tag of its request. */
@@ -30,5 +30,5 @@ export const gaveUp = (client: Client, last: unknown): Failure =>
   unreachable(
     `the client of Redis at ${addressOf(client)} has given up reconnecting, or has been closed. Connect it again, ` +
       "and give it a retry strategy that never gives up",
-    said(Failures.explained(last))
+    stacklessError(Failures.explained(last))
   )

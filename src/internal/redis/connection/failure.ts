@@ -1,7 +1,7 @@
 /** Classifies the errors of connections, commands and replies, and explains them without revealing secrets. */
 import * as Duration from "effect/Duration"
 import { BackendError } from "../../../DlockError.js"
-import { givenUp as givenUpCause, said } from "../../port/errors.js"
+import { givenUp as givenUpCause, stacklessError } from "../../port/errors.js"
 import type { Client } from "../driver/driver.js"
 import { addressOf } from "../driver/driver.js"
 
@@ -92,8 +92,8 @@ export const explained = (error: unknown): string => {
 
 /** Creates the cause of a failure. If its text is not the driver's, the driver's text becomes its own cause. */
 const because = (words: string, error?: unknown): Error => {
-  if (error === undefined || words === wordsOf(error)) return said(words)
-  return said(words, said(wordsOf(error)))
+  if (error === undefined || words === wordsOf(error)) return stacklessError(words)
+  return stacklessError(words, stacklessError(wordsOf(error)))
 }
 
 /** Whether the error comes from the server, and not from the driver. */
@@ -223,7 +223,7 @@ export const mayBeForOneKey = (failure: Failure): boolean =>
 export const timedOut = (client: Client, commandTimeout: Duration.Duration): Failure => ({
   reason: "Timeout",
   outcome: "Unknown",
-  cause: said(
+  cause: stacklessError(
     `Redis at ${addressOf(client)} did not answer within \`commandTimeout\` (${Duration.format(commandTimeout)})`
   )
 })
@@ -239,7 +239,7 @@ export const cannotSelect = (database: number, { cause, reason }: Failure): Fail
 export const elsewhere = (database: number, present: number): Failure => ({
   reason: "RefusedForNow",
   outcome: "NotApplied",
-  cause: said(
+  cause: stacklessError(
     `other code has switched the client from database ${database} to ${present}. Give the library its own client: ` +
       "client.duplicate()"
   )
@@ -249,7 +249,7 @@ export const elsewhere = (database: number, present: number): Failure => ({
 export const unheard = {
   reason: "RefusedForNow",
   outcome: "NotApplied",
-  cause: said(
+  cause: stacklessError(
     "messages of scripts do not reach the subscriber connection, which leads to another server or through a proxy"
   )
 } as const
@@ -260,7 +260,7 @@ export const unreadable = (command: string, reply: unknown): Failure =>
     ? {
       reason: "RefusedForNow",
       outcome: "Unknown",
-      cause: said(
+      cause: stacklessError(
         "other code has a transaction open on the client (client.multi({ pipeline: false })), so the reply was QUEUED. " +
           "Give the library its own client: client.duplicate()"
       )
@@ -268,7 +268,7 @@ export const unreadable = (command: string, reply: unknown): Failure =>
     : {
       reason: "Refused",
       outcome: "Unknown",
-      cause: said(
+      cause: stacklessError(
         `the reply to ${command} was ${shapeOf(reply)}. Check for a reply transformer or a proxy that changes replies`
       )
     }

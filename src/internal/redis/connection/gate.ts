@@ -12,8 +12,8 @@ import type * as Clock from "effect/Clock"
 import type * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
-import { monotonic } from "../../engine/agenda.js"
-import { messageOf, said } from "../../port/errors.js"
+import { monotonic } from "../../engine/clock.js"
+import { messageOf, stacklessError } from "../../port/errors.js"
 import { metrics } from "../../telemetry.js"
 import type { Client, Connection, Purpose } from "../driver/driver.js"
 import * as Driver from "../driver/driver.js"
@@ -166,7 +166,7 @@ export class Gate {
         this.isUp = true
         this.server = server
         if (connection.owned && !connection.isNode && server?.isReplica) {
-          this.leaveServer(said("READONLY it is a replica"))
+          this.leaveServer(stacklessError("READONLY it is a replica"))
           return false
         }
         if (prefix !== undefined && client.isReplaced === true) this.logReplacement()
@@ -203,7 +203,7 @@ export class Gate {
     const failure = Distrust.outOfStep(this.client)
     if (this.options.connection.owned) {
       this.options.connection.opener?.onDetour()
-      this.lastError = said("its replies did not match their commands")
+      this.lastError = stacklessError("its replies did not match their commands")
       this.warn(`Leaves a connection to Redis at ${Driver.addressOf(this.client)}: ${this.lastError.message}`)
       return this.destroy(undefined, this.lastError)
     }
@@ -247,7 +247,7 @@ export class Gate {
   isRefusedBy(error: unknown): boolean {
     const { isNode = false, owned } = this.options.connection
     if (!owned || isNode || !Failures.isNoPrimary(error)) return false
-    this.leaveServer(said(Failures.explained(error)))
+    this.leaveServer(stacklessError(Failures.explained(error)))
     return true
   }
 

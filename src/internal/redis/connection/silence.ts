@@ -14,7 +14,7 @@ import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
 import type * as Scope from "effect/Scope"
 import { listenEveryMillis, reachMillisMax, readMillis, silentMillis } from "../../engine/limits.js"
-import { said } from "../../port/errors.js"
+import { stacklessError } from "../../port/errors.js"
 import type { Gate } from "./gate.js"
 import * as Transfers from "./transfers.js"
 
@@ -121,7 +121,7 @@ class Watch implements Silence {
       const isSilent = epoch === gate.epoch && since === this.owesSince() && received === gate.client.stream.bytesRead
       if (!isSilent || this.isTransferring()) return
       if (gate.isUp) this.replacedAt = now()
-      gate.replace(said("it is silent, and the server answers on a new connection"))
+      gate.replace(stacklessError("it is silent, and the server answers on a new connection"))
     })
     return Effect.matchEffect(Effect.timeout(Effect.interruptible(reach), reachMillisMax), {
       // This proves nothing about the first connection. Its calls report the outage after `commandTimeout`.

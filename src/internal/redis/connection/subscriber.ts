@@ -20,8 +20,8 @@ import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import type * as Scope from "effect/Scope"
 import { BackendError } from "../../../DlockError.js"
-import { monotonic } from "../../engine/agenda.js"
-import { closeWithin, suspectAfterMillis, suspectAfterRoundTrips, whileAway } from "../../engine/limits.js"
+import { monotonic } from "../../engine/clock.js"
+import { closeWithin, reconnectBackoff, suspectAfterMillis, suspectAfterRoundTrips } from "../../engine/limits.js"
 import { lazy } from "../../helpers.js"
 import type { FlightEvent, InboxEvent, Notice } from "../../port/store.js"
 import { Inbox } from "../../port/store.js"
@@ -198,7 +198,7 @@ export class Subscriber {
     })
     return subscribe.pipe(
       Effect.tapError((error) => this.onUnheard(error)),
-      Effect.retry(whileAway),
+      Effect.retry(reconnectBackoff),
       Effect.orDie,
       Effect.flatMap((epoch) => {
         this.refused = false

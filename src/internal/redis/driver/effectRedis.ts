@@ -16,7 +16,7 @@ import * as Option from "effect/Option"
 import * as Queue from "effect/Queue"
 import * as Scope from "effect/Scope"
 import { currentFiber } from "../../helpers.js"
-import { said } from "../../port/errors.js"
+import { stacklessError } from "../../port/errors.js"
 import * as Failures from "../connection/failure.js"
 import type { Borrower } from "../connection/home.js"
 import { Home } from "../connection/home.js"
@@ -36,7 +36,7 @@ const unwrap = (error: unknown): Error => {
 /** How long the server may take to answer before the next attempt. */
 const answersWithin = "2 seconds"
 
-const unanswered = said(`it did not answer within ${answersWithin}`)
+const unanswered = stacklessError(`it did not answer within ${answersWithin}`)
 
 const inTime = (ask: Effect.Effect<unknown, unknown>): Effect.Effect<unknown, unknown> =>
   Effect.timeoutOrElse(ask, { duration: answersWithin, orElse: () => Effect.fail(unanswered) })
@@ -44,7 +44,7 @@ const inTime = (ask: Effect.Effect<unknown, unknown>): Effect.Effect<unknown, un
 /** Whether the error is that of a node-redis client that does not connect again. */
 const hasGivenUp = (error: Error): boolean => error.message === "The client is closed"
 
-const givenUp = said("the client of the service has given up reconnecting, or has been closed")
+const givenUp = stacklessError("the client of the service has given up reconnecting, or has been closed")
 
 class Commands extends Adapter implements Borrower {
   status = "ready"

@@ -1,132 +1,15 @@
-/**
- * Requests that must reach the store, such as the release of a lock. `Departures` repeats each of them until the store
- * confirms it, or until the store has forgotten its subject anyway.
- */
-import * as Edition from "#edition"
-import type * as Cause from "effect/Cause"
+/** Takes the tokens of leases and waiters out of the store, and retries until the store has confirmed that. */
 import type * as Clock from "effect/Clock"
-import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
-import * as FiberSet from "effect/FiberSet"
 import type * as Scope from "effect/Scope"
 import type { DeepMutable } from "effect/Types"
 import type { BackendError } from "../../DlockError.js"
-import { detached } from "../background.js"
-import { makeFork } from "../helpers.js"
+import { monotonic, sleep } from "../engine/clock.js"
+import { Recent } from "../engine/recent.js"
+import type { RetriedRequest, RetryQueue } from "../engine/retryQueue.js"
+import { confirmEach, makeRetryQueue } from "../engine/retryQueue.js"
 import type { Failed, LeaveItem, Left, Store, Target } from "../port/store.js"
 import { maxBatch } from "../port/store.js"
-import { monotonic, sleep } from "./agenda.js"
-import { closeWithin, repeatAfterMillis, repeatAfterMillisMax } from "./limits.js"
-import { Recent } from "./recent.js"
-
-export interface Departure {
-  /** Sends the request once. Fails if anything is left to do. */
-  readonly attempt: Effect.Effect<void, BackendError>
-  /** Local time after which the request is not repeated. */
-  readonly until: number
-  /** Called if the last attempt has failed. */
-  readonly onGivenUp?: (cause: Cause.Cause<BackendError>) => void
-}
-
-export class Departures {
-  /** Requests that wait for their next attempt. */
-  private readonly paused = new Set<() => void>()
-  private isClosed = false
-  /** The number of requests that callers send themselves. Closing waits for them too. */
-  private awaited = 0
-  private onIdle: (() => void) | undefined
-
-  constructor(
-    private readonly clock: Clock.Clock,
-    /** Runs an attempt in the background. Closing waits for it. */
-    private readonly send: (attempt: Effect.Effect<void, BackendError>) => void,
-    /** Runs a pause. Closing ends it. */
-    private readonly pause: (pause: Effect.Effect<void>) => void
-  ) {}
-
-  /** Sends the request and waits for the answer. Run it uninterruptibly. A failure is repeated in the background. */
-  now(departure: Departure): Effect.Effect<void, BackendError> {
-    return this.attempt(departure, repeatAfterMillis)
-  }
-
-  /** Sends the request in the background. It is sent before this returns, so before any later request. */
-  later(departure: Departure): void {
-    this.send(this.now(departure))
-  }
-
-  /** A caller is about to send a request itself. Closing waits until `end` is called. */
-  begin(): void {
-    this.awaited++
-  }
-
-  end(): void {
-    if (--this.awaited === 0) this.onIdle?.()
-  }
-
-  /** Suspends until all requests that have begun have ended. */
-  readonly idle = Edition.callback<void>((resume) => {
-    this.onIdle = () => resume(Effect.void)
-    if (this.awaited === 0) this.onIdle()
-  })
-
-  /** Sends everything that waits for its next attempt, because the store may be back. Repeats nothing afterwards. */
-  close(): void {
-    this.isClosed = true
-    for (const repeat of this.paused) repeat()
-  }
-
-  private attempt(departure: Departure, pauseMillis: number): Effect.Effect<void, BackendError> {
-    return Effect.tapCause(
-      departure.attempt,
-      (cause) => Effect.sync(() => this.repeat(departure, cause, pauseMillis))
-    )
-  }
-
-  private repeat(departure: Departure, cause: Cause.Cause<BackendError>, pauseMillis: number): void {
-    if (this.isClosed || monotonic(this.clock) >= departure.until) return departure.onGivenUp?.(cause)
-    const nextPauseMillis = Math.min(2 * pauseMillis, repeatAfterMillisMax)
-    const repeat = (): void => {
-      if (this.paused.delete(repeat)) this.send(this.attempt(departure, nextPauseMillis))
-    }
-    this.paused.add(repeat)
-    this.pause(Effect.delay(Effect.sync(repeat), Duration.millis(pauseMillis)))
-  }
-}
-
-export const makeDepartures: Effect.Effect<Departures, never, Scope.Scope> = Effect.gen(function*() {
-  const clock = yield* Effect.clockWith(Effect.succeed)
-  const attempts = yield* FiberSet.make<void>()
-  const run = yield* FiberSet.runtime(attempts)()
-  // `attempt` has handled its failure: it repeats the request, or gives up once the entry has expired anyway.
-  const send = (attempt: Effect.Effect<void, BackendError>) =>
-    void detached(() => run(Effect.interruptible(Effect.ignore(attempt))))
-  const pause = yield* makeFork
-  const departures = new Departures(clock, send, pause)
-  yield* Effect.addFinalizer(() => {
-    departures.close()
-    const done = Effect.andThen(departures.idle, FiberSet.awaitEmpty(attempts))
-    return done.pipe(Effect.interruptible, Effect.timeout(closeWithin), Effect.ignore)
-  })
-  return departures
-})
-
-/** An attempt that sends several items. The next attempt sends only those that the store could not handle. */
-export const confirmEach = <Item, Answer extends { readonly _tag: string }>(
-  items: ReadonlyArray<Item>,
-  send: (items: ReadonlyArray<Item>, attempt: number) => Effect.Effect<ReadonlyArray<Answer | Failed>, BackendError>
-): Effect.Effect<void, BackendError> => {
-  let unconfirmed = items
-  let attempts = 0
-  return Effect.suspend(() =>
-    Effect.flatMap(send(unconfirmed, ++attempts), (answers) => {
-      unconfirmed = unconfirmed.filter((_, i) => answers[i]?._tag === "Failed")
-      const failure = answers.find((answer): answer is Failed => answer._tag === "Failed")
-      return failure === undefined ? Effect.void : Effect.fail(failure.error)
-    })
-  )
-}
-
-// -------------------------------------------------------------------------------------------------------------- leases
 
 /** A token that leaves one target. */
 export interface LeavingToken {
@@ -163,15 +46,14 @@ export interface LeaseOptions {
   readonly fork: (effect: Effect.Effect<void>) => void
 }
 
-/** Takes the tokens of leases and waiters out of the store. */
-export class LeaseDepartures {
+export class Leaves {
   /** The released leases whose keys the store still reserves, by token. */
   private readonly reserved = new Map<string, ReadonlyArray<LeavingToken>>()
   /** Ended reservations are removed when the map has doubled, because that visits all of them. */
   private reservedAtSweep = 0
   readonly recent: Recent<LeavingToken>
 
-  constructor(readonly options: LeaseOptions, readonly clock: Clock.Clock, private readonly departures: Departures) {
+  constructor(readonly options: LeaseOptions, readonly clock: Clock.Clock, private readonly retries: RetryQueue) {
     this.recent = new Recent(clock, recentLeasesMax, copyOf)
   }
 
@@ -186,10 +68,10 @@ export class LeaseDepartures {
     return Effect.suspend(() => {
       let isKnown = true
       this.noteReservation(tokens)
-      const departure = this.departureOf(tokens, () => {
+      const request = this.requestOf(tokens, () => {
         isKnown = false
       }, first)
-      return Effect.matchEffect(this.departures.now(departure), {
+      return Effect.matchEffect(this.retries.now(request), {
         onFailure: (error) => isKnown ? Effect.fail(error) : Effect.succeed(false),
         onSuccess: () => Effect.succeed(isKnown)
       })
@@ -198,16 +80,16 @@ export class LeaseDepartures {
 
   leaveLater(tokens: ReadonlyArray<LeavingToken>): void {
     this.noteReservation(tokens)
-    this.departures.later(this.departureOf(tokens))
+    this.retries.later(this.requestOf(tokens))
   }
 
   /** A caller is about to release a lease in its own fiber. Closing waits until `endRelease` is called. */
   beginRelease(): void {
-    this.departures.begin()
+    this.retries.begin()
   }
 
   endRelease(): void {
-    this.departures.end()
+    this.retries.end()
   }
 
   /** The store has released the tokens, which were held. */
@@ -219,7 +101,7 @@ export class LeaseDepartures {
   readonly leaveAgain = (): void => {
     const tokens = this.recent.take()
     for (let i = 0; i < tokens.length; i += maxBatch) {
-      this.departures.later(this.departureOf(tokens.slice(i, i + maxBatch)))
+      this.retries.later(this.requestOf(tokens.slice(i, i + maxBatch)))
     }
   }
 
@@ -232,11 +114,11 @@ export class LeaseDepartures {
     return true
   }
 
-  private departureOf(
+  private requestOf(
     tokens: ReadonlyArray<LeavingToken>,
     onUnknown?: () => void,
     first?: ReturnType<Store["leave"]>
-  ): Departure {
+  ): RetriedRequest {
     let until = -Infinity
     for (const token of tokens) until = Math.max(until, token.until)
     return {
@@ -311,9 +193,9 @@ const toLeaveItem = (leaving: LeavingToken, now: number): LeaveItem => {
   }
 }
 
-export const makeLeaseDepartures = (options: LeaseOptions): Effect.Effect<LeaseDepartures, never, Scope.Scope> =>
+export const makeLeaves = (options: LeaseOptions): Effect.Effect<Leaves, never, Scope.Scope> =>
   Effect.zipWith(
     Effect.clockWith(Effect.succeed),
-    makeDepartures,
-    (clock, departures) => new LeaseDepartures(options, clock, departures)
+    makeRetryQueue,
+    (clock, retries) => new Leaves(options, clock, retries)
   )

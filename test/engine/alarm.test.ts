@@ -6,17 +6,20 @@ import * as Exit from "effect/Exit"
 import * as Scope from "effect/Scope"
 import * as TestClock from "effect/testing/TestClock"
 import { vi } from "vitest"
-import * as Agenda from "../../src/internal/engine/agenda.js"
+import { makeAlarm } from "../../src/internal/engine/alarm.js"
+import { monotonic } from "../../src/internal/engine/clock.js"
+import { sleep } from "../../src/internal/engine/clock.js"
+import { Prober } from "../../src/internal/engine/prober.js"
 import { settleFibers } from "./handStore.js"
 
 /** An alarm that notes when it rang. `next` says when it rings again. */
 const setup = (next: (rungBefore: number) => number = () => Infinity) =>
   Effect.gen(function*() {
     const clock = yield* Effect.clockWith(Effect.succeed)
-    const now = () => Agenda.monotonic(clock)
+    const now = () => monotonic(clock)
     const start = now()
     const rang: Array<number> = []
-    const alarm = yield* Agenda.makeAlarm(() => {
+    const alarm = yield* makeAlarm(() => {
       rang.push(now() - start)
       return start + next(rang.length - 1)
     })
@@ -37,7 +40,7 @@ describe("an alarm", () => {
       }
     }))
 
-  it.effect("An alarm can be moved to an earlier time, and rings again when `onRing` says", () =>
+  it.effect("An alarm can be moved to an earlier time, and rings again when `onTick` says", () =>
     Effect.gen(function*() {
       const { at, pass, rang } = yield* setup((rungBefore) => rungBefore === 0 ? 500 : Infinity)
       at(1_000)
@@ -109,8 +112,8 @@ it("A sleep of forty days ends, though no timer counts to more than 24.8 days", 
   vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] })
   try {
     let isOver = false
-    const sleep = Effect.andThen(Agenda.sleep(40 * day), Effect.sync(() => isOver = true))
-    void Effect.runPromise(sleep)
+    const sleeper = Effect.andThen(sleep(40 * day), Effect.sync(() => isOver = true))
+    void Effect.runPromise(sleeper)
     await vi.advanceTimersByTimeAsync(40 * day - 1)
     assert.isFalse(isOver)
     await vi.advanceTimersByTimeAsync(1)
@@ -124,13 +127,13 @@ describe("the checks of the subscription", () => {
   const setup = () => {
     const probes: Array<number> = []
     let now = 0
-    const prober = new Agenda.Prober(() => probes.push(now))
+    const prober = new Prober(() => probes.push(now))
     return {
       probes,
       /** Adds `more` waiting calls at `from`. The alarm rings whenever a check is due. */
       wait: (more: number, from: number, until: number) => {
-        let next = prober.moved(more, from)
-        for (now = from; now < until; now++) if (now >= next) next = prober.ring(now)
+        let next = prober.addWaiters(more, from)
+        for (now = from; now < until; now++) if (now >= next) next = prober.tick(now)
       }
     }
   }

@@ -1,0 +1,113 @@
+/**
+ * Shows in an error the line of the program that called a public function, instead of the frames inside this library.
+ * The stack of a failure no longer contains that line, so each call records it, as Effect's spans do.
+ *
+ * Capturing a stack takes about 2 µs, so it is rate-limited: a burst of 100 calls, and then one call per millisecond.
+ * That covers every call of a quiet program, and costs a busy one 0.2 % of its time.
+ */
+import * as Edition from "#edition"
+import * as Cause from "effect/Cause"
+import * as Effect from "effect/Effect"
+import * as Stream from "effect/Stream"
+import {
+  BackendError,
+  FanoutError,
+  InvalidKeyError,
+  LockAcquisitionError,
+  LockLostError,
+  MultiLockError
+} from "../../DlockError.js"
+import { lazy } from "../helpers.js"
+
+/** The runtime formats `stack` only when it is read. */
+export interface CallSite {
+  readonly stack?: string
+}
+
+const burst = 100
+
+let left = burst
+let refilledAt = 0
+
+/** A call has no fiber yet when it is created, so it cannot use the clock of the program. */
+const defaultClock = lazy(() => Effect.runSync(Effect.clockWith(Effect.succeed)))
+
+const refill = (): void => {
+  const at = Edition.wallMillis(defaultClock())
+  left = Math.min(burst, Math.abs(at - refilledAt))
+  refilledAt = at
+}
+
+/** The line that called the caller of this function. */
+export const callSite = (): CallSite | undefined => {
+  if (left === 0) refill()
+  if (left === 0 || Error.captureStackTrace === undefined) return undefined
+  left--
+  const { stackTraceLimit } = Error
+  const site: CallSite = {}
+  // An assignment would throw if `Error` is frozen, as with `node --frozen-intrinsics`.
+  Reflect.set(Error, "stackTraceLimit", 2)
+  Error.captureStackTrace(site, callSite)
+  Reflect.set(Error, "stackTraceLimit", stackTraceLimit)
+  return site
+}
+
+/** Adds the call site to the errors of an operation. Errors of a call inside the effect have theirs already. */
+export const atCallSite =
+  (operation: string, site: CallSite | undefined) =>
+  <A, E, R>(effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
+    site === undefined
+      ? effect
+      : Effect.tapCause(effect, (cause) => Effect.sync(() => showFrames(cause, frameOf(operation, site))))
+
+/** Does the same for a stream. */
+export const streamAtCallSite =
+  (operation: string, site: CallSite | undefined) =>
+  <A, E, R>(stream: Stream.Stream<A, E, R>): Stream.Stream<A, E, R> =>
+    site === undefined ? stream : Stream.mapError(stream, (error) => {
+      showFrames(Cause.fail(error), frameOf(operation, site))
+      return error
+    })
+
+const frameOf = (operation: string, { stack = "" }: CallSite): string => {
+  const [, inside, alone] = /^ *at (?:.* \((.*)\)|(.*))$/.exec(stack.split("\n")[2] ?? "") ?? []
+  return inside === undefined && alone === undefined ? "" : `\n    at ${operation} (${inside ?? alone})`
+}
+
+/**
+ * Replaces the frames of this library's errors. A call site is final, and so are the frames of an error that several
+ * calls share.
+ */
+export const showFrames = (cause: Cause.Cause<unknown>, frames: string, isFinal = frames !== ""): void => {
+  for (const error of Edition.errorsIn(cause)) {
+    if (!isOwn(error) || Reflect.get(error, final) === true) continue
+    replaceFrames(error, frames, isFinal)
+    if (error instanceof MultiLockError) { for (const one of error.failed) replaceFrames(one, "", isFinal) }
+  }
+}
+
+const isOwn = (error: unknown): error is Error =>
+  error instanceof LockAcquisitionError || error instanceof MultiLockError || error instanceof LockLostError ||
+  error instanceof BackendError || error instanceof InvalidKeyError || error instanceof FanoutError ||
+  (error instanceof TypeError && error.message.startsWith("effect-dlock: "))
+
+const final = Symbol.for("effect-dlock/final")
+
+/** Makes Node print the error as an error, and not as its JSON. */
+const inspect = Symbol.for("nodejs.util.inspect.custom")
+
+function itself(this: Error): Error {
+  return this
+}
+
+/** The text is created when it is read, because most errors about a held lock are never printed. */
+const replaceFrames = (error: Error, frames: string, isFinal: boolean): void =>
+  void Object.defineProperties(error, {
+    [final]: { configurable: true, value: isFinal },
+    [inspect]: { configurable: true, value: itself },
+    stack: {
+      configurable: true,
+      get: () => `${error.name}: ${error.message}${frames}`,
+      set: (stack: unknown) => void Object.defineProperty(error, "stack", { value: stack, writable: true })
+    }
+  })

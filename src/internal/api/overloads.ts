@@ -1,0 +1,38 @@
+/**
+ * Overloads like those of Effect's `dual`, for functions whose subject is an effect or a function that returns one.
+ * They also record their call site.
+ */
+import * as Effect from "effect/Effect"
+import type { CallSite } from "./callSite.js"
+import { callSite } from "./callSite.js"
+
+/** A class of a tag is both an effect and a function. */
+const isBody = (u: unknown): boolean => Effect.isEffect(u) || typeof u === "function"
+
+type Result = Effect.Effect<unknown, unknown, unknown>
+
+/** For `f(body, key, options)` and `body.pipe(f(key, options))`. */
+export const bodyFirst = <Overloads, Body, Key, Options>(
+  run: (site: CallSite | undefined, body: Body, key: Key, options: Options | undefined) => Result
+): Overloads => {
+  const either = (first: Body & Key, second: Key & Options, third?: Options) => {
+    const site = callSite()
+    return isBody(first) ? run(site, first, second, third) : (body: Body) => run(site, body, first, second)
+  }
+  // SAFETY: the overloads distinguish the two forms, and give `run` its types.
+  return either as Overloads
+}
+
+/** For `f(key, body, options)` and `body.pipe(f(key, options))`. */
+export const keyFirst = <Overloads, Options, Body = Result>(
+  run: (site: CallSite | undefined, key: string, body: Body, options: Options | undefined) => Result,
+  needsSite: (key: string, options: Options | undefined) => boolean = () => true
+): Overloads => {
+  const either = (key: string, second: Body & Options, third?: Options) => {
+    const hasBody = isBody(second)
+    const site = needsSite(key, hasBody ? third : second) ? callSite() : undefined
+    return hasBody ? run(site, key, second, third) : (body: Body) => run(site, key, body, second)
+  }
+  // SAFETY: see above.
+  return either as Overloads
+}

@@ -1,0 +1,16 @@
+/** The time by which deadlines are measured. */
+import * as Edition from "#edition"
+import type * as Clock from "effect/Clock"
+import * as Effect from "effect/Effect"
+
+/** The longest time that a timer can count: 24.8 days. */
+export const timerMillisMax = 2 ** 31 - 1
+
+/** Milliseconds of a clock that never jumps. Deadlines never use the wall clock, because that can jump (R23). */
+export const monotonic = (clock: Clock.Clock): number => Edition.monotonicMillis(clock)
+
+/** Sleeps for any time. In Effect 3, an `Effect.sleep` that is longer than a timer never ends. */
+export const sleep = (millis: number): Effect.Effect<void> =>
+  millis > timerMillisMax
+    ? Effect.andThen(Effect.sleep(timerMillisMax), Effect.suspend(() => sleep(millis - timerMillisMax)))
+    : Effect.sleep(millis)
