@@ -2,6 +2,7 @@ import { fileURLToPath } from "node:url"
 import { defineConfig } from "vitest/config"
 import type { TestSpecification } from "vitest/node"
 import { BaseSequencer } from "vitest/node"
+import "../scripts/lua.mjs"
 import { longestFirst } from "../test/support/longestFirst.js"
 import { plugin } from "./resolve.mjs"
 

@@ -12,6 +12,7 @@ import { writeDeclarations } from "./build/declarations.mjs"
 import { editions, folderOf, root } from "./build/editions.mjs"
 import { writeCliManifest, writeManifest } from "./build/manifest.mjs"
 import { missing } from "./build/release.mjs"
+import "./lua.mjs"
 
 const { positionals, values: { release } } = parseArgs({
   allowPositionals: true,

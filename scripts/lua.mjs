@@ -1,6 +1,6 @@
-// Writes src/internal/redis/lua/generated.ts: the scripts from the .lua files in that folder, with typed arguments and
-// replies. With --check it writes nothing, and fails if the file is out of date. scripts/README.md describes the
-// contract.
+// Compiles the .lua files in src/internal/redis/lua to generated.ts, which has their text, typed arguments and decoders.
+// Git ignores that file, so every command that reads the sources runs this script first. scripts/README.md describes
+// the annotations.
 import * as fs from "node:fs"
 import * as path from "node:path"
 import { fileURLToPath } from "node:url"
@@ -9,12 +9,12 @@ import { typescriptOf } from "./lua/typescript.mjs"
 
 const folder = fileURLToPath(new URL("../src/internal/redis/lua/", import.meta.url))
 const target = path.join(folder, "generated.ts")
+const source = typescriptOf(readSources(folder))
 
-const written = typescriptOf(readSources(folder))
-if (!process.argv.includes("--check")) fs.writeFileSync(target, written)
-else if (fs.readFileSync(target, "utf8") !== written) {
-  console.error(
-    `${path.relative("", target)} is not what its .lua files make. Run npm run generate, and commit the result.`
-  )
-  process.exit(1)
+// Commands run in parallel, so a reader must never see half a file: leave a current one alone, and replace a stale one
+// atomically.
+if (!fs.existsSync(target) || fs.readFileSync(target, "utf8") !== source) {
+  const temporary = `${target}.${process.pid}`
+  fs.writeFileSync(temporary, source)
+  fs.renameSync(temporary, target)
 }

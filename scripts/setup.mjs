@@ -1,6 +1,6 @@
-// Installs the packages in each folder's package-lock.json, unless they are already installed.
-// The arguments are the folders. The default is the repository root.
-// Uses only Node's built-in modules, because it runs before any package is installed.
+// Installs the packages in each folder's package-lock.json, unless they are already installed, and compiles the Lua
+// scripts. The arguments are the folders. The default is the repository root.
+// Its static imports are Node's built-in modules, because it runs before any package is installed.
 import { spawn } from "node:child_process"
 import { readFileSync } from "node:fs"
 import { join } from "node:path"
@@ -41,4 +41,5 @@ const install = (folder) =>
 
 const folders = process.argv.length > 2 ? process.argv.slice(2) : ["."]
 const installed = await Promise.all(folders.filter((folder) => !isInstalled(folder)).map(install))
-if (!installed.every(Boolean)) process.exitCode = 1
+if (installed.every(Boolean)) await import("./lua.mjs")
+else process.exitCode = 1

@@ -43,16 +43,16 @@ const readContract = (file, lines, main) => {
   while (lines[start - 1]?.startsWith("---@")) start--
   const contract = lines.slice(start, end)
   const params = contract.filter((line) => line.startsWith("---@param")).map((line) => readTyped(file, line))
-  const [told, taken] = [params, main.parameters].map((all) => all.map(({ name }) => name).join(", "))
-  if (told !== taken) fail(file, `the contract has the parameters ${told}, and the function ${taken}`)
+  const [declared, taken] = [params, main.parameters].map((all) => all.map(({ name }) => name).join(", "))
+  if (declared !== taken) fail(file, `the contract has the parameters ${declared}, and the function ${taken}`)
   const result = contract.find((line) => line.startsWith("---@return"))
   const doc = docAbove(lines, start)
   if (result === "---@return string") return { doc, params, isRaw: true }
   return { doc, params, result: result && typeOf(result.slice("---@return ".length)) }
 }
 
-const fail = (file, words) => {
-  throw new Error(`${file}: ${words}`)
+const fail = (file, message) => {
+  throw new Error(`${file}: ${message}`)
 }
 
 /** All occurrences of variables in a statement, with their positions. Field names are excluded. */
@@ -80,18 +80,8 @@ const namesOf = (file, statement) => {
   return fail(file, `line ${statement.loc.start.line} defines nothing that a script could use`)
 }
 
-const isWord = (character) => /\w/.test(character)
-
-/** Whether two tokens would mean something else without the space between them, as in `a or b`, `a - -b` and `1 ..b`. */
-const needSpace = (before, after) =>
-  isWord(before) && isWord(after) || before === after || /\d/.test(before) && after === "."
-
-/** Removes indentation and needless spaces. Line breaks stay, so that errors report the right line. */
-const compacted = (lua) =>
-  lua.split("\n").map((line) => line.trim()).join("\n").replace(
-    /("(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*')| +/g,
-    (found, string, at, whole) => string ?? (needSpace(whole[at - 1], whole[at + found.length]) ? " " : "")
-  )
+/** Removes the indentation. Line breaks stay, so that errors report the right line. */
+const unindented = (lua) => lua.split("\n").map((line) => line.trim()).join("\n")
 
 /** The source between two offsets, with the edits applied. */
 const partAt = ({ edits, file, source }, from, to) => {
@@ -101,7 +91,7 @@ const partAt = ({ edits, file, source }, from, to) => {
     lua += source.slice(from, range[0]) + text
     from = range[1]
   }
-  return { file, line, lua: compacted(lua + source.slice(from, to)) }
+  return { file, line, lua: unindented(lua + source.slice(from, to)) }
 }
 
 /**
@@ -109,7 +99,7 @@ const partAt = ({ edits, file, source }, from, to) => {
  * server's time and the value. It is JSON, which a driver decodes in a quarter of the time of a list. A reply that can
  * carry a long payload is a list, to avoid quoting the payload.
  */
-const replyOf = (mayBeLong, now) => mayBeLong ? [`{${now}`, "}"] : [`cjson.encode({${now}`, "})"]
+const replyOf = (mayBeLong) => mayBeLong ? ["{nowDigits", "}"] : ["cjson.encode({nowDigits", "})"]
 
 const replies = (statements, [begin, end]) =>
   statements.flatMap(({ arguments: values = [], clauses = [], body = [], range: [from, to], type }) => {
@@ -135,57 +125,29 @@ const isConstant = ({ type, variables }) => type === "AssignmentStatement" && /^
 const constantsOf = ({ body }) =>
   body.filter(isConstant).map(({ init: [{ raw }], variables: [{ name }] }) => [name, raw])
 
-const reserved = ["and", "do", "end", "for", "if", "in", "nil", "not", "or"]
-
-/** Maps 0 to "a", 25 to "z" and 26 to "aa". */
-const lettersOf = (n) => (n < 26 ? "" : lettersOf(Math.floor(n / 26) - 1)) + String.fromCharCode(97 + n % 26)
-
-/**
- * Returns a function that gives each variable a short name, because a package contains the scripts several times. Names
- * are the same in all scripts, and the most frequent variables get the shortest. Fields keep their names, and so do
- * globals that no file defines.
- */
-const shortNames = (parsed, constants) => {
-  const defined = new Set(parsed.flatMap(({ body, file }) => [
-    path.parse(file).name,
-    ...body.filter(({ type }) => type !== "ReturnStatement").flatMap((statement) => namesOf(file, statement))
-  ]))
-  // typescript.mjs writes loops with these.
-  const counts = new Map([["i", 1], ["item", 1]])
-  const foreign = new Set(reserved)
-  for (const { isLocal, name } of parsed.flatMap(({ body }) => variablesOf(body))) {
-    if (isLocal || defined.has(name)) counts.set(name, (counts.get(name) ?? 0) + 1)
-    else foreign.add(name)
-  }
-  const own = [...counts.keys()].filter((name) => !foreign.has(name) && !constants.has(name))
-  const free = Array.from({ length: own.length + foreign.size }, (_, i) => lettersOf(i))
-    .filter((name) => !foreign.has(name))
-  const short = new Map(own.sort((a, b) => counts.get(b) - counts.get(a)).map((name, i) => [name, free[i]]))
-  return (name) => short.get(name) ?? name
-}
-
 /** A script's function, named after its file, so that another script can call it. */
-const functionOf = (name, main, text, short) => {
+const functionOf = (name, main, text) => {
   const part = partAt(text, ...main.range)
   return {
     ...part,
-    lua: part.lua.replace("function", `function ${short(name)}`),
+    lua: part.lua.replace("function", `function ${name}`),
     names: [name],
     isFunction: true,
     uses: globalsOf(main)
   }
 }
 
-const readFile = ({ body, comments, file, source }, constants, classes, short) => {
+const readFile = ({ body, comments, file, source }, constants, classes) => {
   const lines = source.split("\n")
   const last = body.at(-1)
   const main = last?.type === "ReturnStatement" ? last.arguments[0] : undefined
   const contract = main && readContract(file, lines, main)
-  const reply = replyOf(contract?.result !== undefined && hasPayload(classes, contract.result), short("nowDigits"))
+  const reply = replyOf(contract?.result !== undefined && hasPayload(classes, contract.result))
   // Constants are inlined. As variables, they would cost Lua time in each function that uses them.
-  const names = variablesOf(body).map(({ name, range }) => ({ range, text: constants.get(name) ?? short(name) }))
+  const inlined = variablesOf(body).filter(({ name }) => constants.has(name))
+    .map(({ name, range }) => ({ range, text: constants.get(name) }))
   const textWith = (more) => {
-    const edits = [...comments.map(({ range }) => ({ range, text: "" })), ...names, ...more]
+    const edits = [...comments.map(({ range }) => ({ range, text: "" })), ...inlined, ...more]
     return { edits: edits.sort((a, b) => a.range[0] - b.range[0]), file, source }
   }
   const text = textWith(contract?.isRaw ? [] : replies(main?.body ?? [], reply))
@@ -204,7 +166,7 @@ const readFile = ({ body, comments, file, source }, constants, classes, short) =
       line: main.loc.start.line,
       body: main.body,
       text,
-      asFunction: functionOf(path.parse(file).name, main, textWith([]), short)
+      asFunction: functionOf(path.parse(file).name, main, textWith([]))
     }]
   }
 }
@@ -274,8 +236,7 @@ export const readSources = (folder) => {
     .map((file) => parseFile(folder, file))
   const constants = new Map(parsed.flatMap(constantsOf))
   const classes = parsed.flatMap(({ file, source }) => readClasses(file, source.split("\n")))
-  const short = shortNames(parsed, constants)
-  const files = parsed.map((file) => readFile(file, constants, classes, short))
+  const files = parsed.map((file) => readFile(file, constants, classes))
   const scripts = files.flatMap((file) => file.scripts)
   const own = files.flatMap((file) => file.shared)
   const names = own.flatMap((part) => part.names)
@@ -285,5 +246,5 @@ export const readSources = (folder) => {
     ...own,
     ...scripts.map(({ asFunction }) => asFunction).filter((part) => !names.includes(part.names[0]))
   ]
-  return { classes, short, shared, scripts: scripts.map((script) => ({ ...script, ...partsOf(shared, script) })) }
+  return { classes, shared, scripts: scripts.map((script) => ({ ...script, ...partsOf(shared, script) })) }
 }
