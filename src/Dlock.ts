@@ -12,6 +12,7 @@
  */
 import * as Edition from "#edition"
 import * as Config from "effect/Config"
+import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import type * as Exit from "effect/Exit"
 import * as Layer from "effect/Layer"
@@ -32,7 +33,7 @@ import { Dlock } from "./internal/api/tag.js"
 import { outsideRequest } from "./internal/background.js"
 import { lazy } from "./internal/helpers.js"
 import * as internal from "./internal/service.js"
-import { Sharing } from "./internal/service.js"
+import { Sharing } from "./internal/sharing.js"
 import type * as Lock from "./Lock.js"
 import type { Health, Inspection, Kind, ListOptions, ReleaseOptions } from "./Operations.js"
 import * as PubSubLayer from "./PubSubLayer.js"
@@ -239,7 +240,6 @@ export { askRelease, assertHeld, current, forceRelease, health, inspect, list } 
 
 export type { Health, Inspection, Kind, ListOptions } from "./Operations.js"
 
-export { layerQuorum } from "./Quorum.js"
 export { adopt } from "./Ticket.js"
 
 export { readWriteLock } from "./ReadWriteLock.js"
@@ -347,6 +347,52 @@ export const layerRedisConfig = (
   options: Edition.ConfigWrap<Options & Pick<RedisLayer.Options, "url">>
 ): Layer.Layer<Dlock, BackendError | Edition.ConfigError> =>
   Layer.unwrap(Effect.map(Config.unwrap<Options & Pick<RedisLayer.Options, "url">>(options), layerRedis))
+
+/**
+ * Creates the service on several independent servers. A lock is held while a majority of them has it. So a server can
+ * be lost with its data, and no lock is granted twice. Three servers tolerate the loss of one within a `ttl`, and five
+ * the loss of two.
+ *
+ * List only primaries, no replicas, and pass the same list in every process. `semaphore` with more than one permit is
+ * refused, because majorities cannot limit it. A server that has lost its data grants nothing new for
+ * `graceAfterRestart`, which defaults to `ttl` plus `lockDelay`. So does each server on the first use of a `prefix`.
+ *
+ * It costs three times the commands, and each lock one more round trip. If a lock that is granted twice after failover
+ * is only waste, use one server. docs/quorum.md lists the limits.
+ *
+ * @example
+ * ```ts
+ * import { Dlock, RedisLayer } from "effect-dlock"
+ *
+ * export const DlockLive = Dlock.layerQuorum([
+ *   RedisLayer.layer({ url: "redis://redis-1" }),
+ *   RedisLayer.layer({ url: "redis://redis-2" }),
+ *   RedisLayer.layer({ url: "redis://redis-3" })
+ * ])
+ * ```
+ *
+ * @since 0.1.0
+ * @category Layers
+ */
+export const layerQuorum = <E>(
+  servers: ReadonlyArray<Layer.Layer<RedisLayer.Redis, E>>,
+  options: Omit<Options, "replicas"> = {}
+): Layer.Layer<Dlock, E | BackendError> =>
+  Layer.effect(
+    Dlock,
+    Effect.gen(function*() {
+      if (servers.length < 3 || servers.length % 2 === 0) {
+        const expected = "effect-dlock: `layerQuorum` needs an odd number of servers, at least 3"
+        return yield* Effect.die(new TypeError(`${expected}, not ${servers.length}`))
+      }
+      const connections = yield* Effect.forEach(servers, (server) =>
+        Effect.map(Layer.build(Layer.provideMerge(PubSubLayer.layer, server)), (context) => ({
+          redis: Context.get(context, RedisLayer.Redis),
+          pubSub: Context.get(context, PubSubLayer.PubSub)
+        })))
+      return yield* outsideRequest(internal.makeQuorum(connections, options))
+    })
+  )
 
 /**
  * Creates the service without Redis, for tests (with `TestClock`) and single processes. It has the same semantics

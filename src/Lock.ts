@@ -24,7 +24,7 @@ import { callSite } from "./internal/api/callSite.js"
 import { bodyFirst } from "./internal/api/overloads.js"
 import type { Dlock } from "./internal/api/tag.js"
 import { withDlock } from "./internal/api/tag.js"
-import type * as Ticket from "./Ticket.js"
+import type { TicketFields } from "./internal/api/ticket.js"
 
 /**
  * A lease on one or several keys.
@@ -95,7 +95,7 @@ export interface Lock extends Lease {
    * **Gotchas**: it ends the lease, like a release. Call it on a lock of a scope, because it interrupts an effect under
    * `guard`, such as the body of `withLock`. A `MultiLock` cannot be handed over.
    */
-  readonly handOver: Effect.Effect<Ticket.Ticket, LockLostError | BackendError>
+  readonly handOver: Effect.Effect<TicketFields, LockLostError | BackendError>
 }
 
 /**

@@ -16,7 +16,7 @@ import { lazy } from "./internal/helpers.js"
 import type { Connection, SingleClient } from "./internal/redis/driver/clients.js"
 import { asDeclared, asIoredis } from "./internal/redis/driver/clients.js"
 import { checkClient } from "./internal/redis/driver/wrongClient.js"
-import { Sharing } from "./internal/service.js"
+import { Sharing } from "./internal/sharing.js"
 import { Redis } from "./RedisLayer.js"
 
 /**

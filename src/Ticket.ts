@@ -6,13 +6,13 @@
  */
 import * as Edition from "#edition"
 import type * as Effect from "effect/Effect"
-import type * as Redacted from "effect/Redacted"
 import * as Schema from "effect/Schema"
 import type * as Scope from "effect/Scope"
 import type { BackendError, InvalidKeyError, LockAcquisitionError } from "./DlockError.js"
 import { callSite } from "./internal/api/callSite.js"
 import type { Dlock } from "./internal/api/tag.js"
 import { withDlock } from "./internal/api/tag.js"
+import type { TicketFields } from "./internal/api/ticket.js"
 import type * as Lock from "./Lock.js"
 
 /**
@@ -24,11 +24,7 @@ import type * as Lock from "./Lock.js"
  * @since 0.1.0
  * @category Models
  */
-export interface Ticket {
-  readonly kind: "lock" | "semaphore" | "readWriteLock"
-  readonly key: string
-  readonly token: Redacted.Redacted
-}
+export interface Ticket extends TicketFields {}
 
 /**
  * The schema of a ticket.

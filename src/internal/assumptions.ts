@@ -7,6 +7,7 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import { currentFiber } from "./helpers.js"
+import { logWarning } from "./log.js"
 
 /** Runs the synchronous `check` at the first use. If it does not succeed with `true`, logs the consequence once. */
 export const assumption = (check: Effect.Effect<boolean, unknown>, consequence: string): Effect.Effect<boolean> => {
@@ -21,10 +22,7 @@ export const assumption = (check: Effect.Effect<boolean, unknown>, consequence: 
 }
 
 export const warnOfEffect = (consequence: string): Effect.Effect<void> =>
-  Effect.annotateLogs(
-    Effect.logWarning(`This version of Effect is not fully supported: ${consequence}. Update effect-dlock`),
-    { package: "effect-dlock" }
-  )
+  logWarning(`This version of Effect is not fully supported: ${consequence}. Update effect-dlock`)
 
 /** Unlike `Effect.never`, this keeps no timer if the check leaves it behind. */
 const suspended = Edition.callback<never>(() => {})

@@ -1,4 +1,4 @@
-/** Small things that Effect does not have. */
+/** Small utilities that Effect does not have. */
 import type * as Edition from "#edition"
 import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"

@@ -11,7 +11,7 @@ import * as TestClock from "effect/testing/TestClock"
 import { BackendError } from "../../src/DlockError.js"
 import * as Options from "../../src/internal/api/options.js"
 import * as Singleton from "../../src/internal/api/singleton.js"
-import { releaseForTicket } from "../../src/internal/lease/leaseEngine.js"
+import { releaseForTicket } from "../../src/internal/lease/reservations.js"
 import type { Leader, Options as StandOptions } from "../../src/Singleton.js"
 import { granted, holding, settleFibers, setup, ttlMillis } from "./handStore.js"
 

@@ -4,7 +4,7 @@ import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as TestClock from "effect/testing/TestClock"
 import { BackendError } from "../../src/DlockError.js"
-import { reserveFor } from "../../src/internal/lease/leaseEngine.js"
+import { reserveFor } from "../../src/internal/lease/reservations.js"
 import * as HandFlights from "./handFlights.js"
 import { commandTimeoutMillis, granted, settleFibers, setup, ttlMillis, waiting, wasHeld } from "./handStore.js"
 
@@ -99,11 +99,12 @@ describe("when the server has changed", () => {
         target: { kind: "semaphore" as const, key: `key-${i}` },
         token: `token-${i}`
       }))
-      engine.leaves.confirm([oldest, { ...oldest, until: 1_000 }, ...latest.map((one) => ({ ...one, ...plain }))])
+      for (const token of [oldest, { ...oldest, until: 1_000 }, ...latest.map((one) => ({ ...one, ...plain }))]) {
+        engine.leaves.recent.add(token)
+      }
       yield* send({ _tag: "ServerChanged" })
       const repeated = leave.calls.flatMap(({ input }) => input)
       assert.deepStrictEqual(repeated, [...latest.slice(-2), ...latest.slice(0, -2)])
-      assert.deepStrictEqual(oldest.target, { kind: "lock", key: "a" })
       leave.calls.splice(0).forEach(({ input, reply }) => reply(input.map(() => wasHeld)))
     }))
 

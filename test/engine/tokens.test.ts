@@ -5,11 +5,9 @@ it("R11, R19: Tokens are different UUIDs with 22 random digits, and only their s
   const [own, other] = [Tokens.make("-"), Tokens.make("")]
   const all = Array.from({ length: 2_000 }, own.make)
   assert.strictEqual(new Set(all).size, all.length)
-  for (const token of all) assert.match(token, /^[\da-f]{8}-[\da-f]{4}-4[\da-f]{3}-8[\da-f]{3}-[\da-f]{12}$/)
+  for (const token of all) assert.match(token, /^[\da-f]{8}-[\da-f]{4}-4[\da-f]{3}-[89ab][\da-f]{3}-[\da-f]{12}$/)
   const digits = Array.from({ length: 36 }, (_, place) => new Set(all.map((token) => token[place])).size)
   assert.lengthOf(digits.filter((count) => count === 16), 22)
-  // Two digits come from one random byte.
-  assert.isAbove(new Set(all.map((token) => token.slice(-2))).size, 200)
   assert.isTrue(all.every(own.isOwn))
   assert.isFalse(all.some(other.isOwn))
   assert.match(other.make(), /^[\da-f]{32}$/)

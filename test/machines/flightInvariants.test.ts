@@ -54,7 +54,7 @@ describe("the flight machine on random walks", () => {
       )
       assert.strictEqual(new Set(left).size, left.length)
       if (moves.at(-1)?.after._tag !== "Ended") return
-      const named = actions.flatMap((action) => action._tag === "Join" ? [action.gaveUp] : [])
+      const named = actions.flatMap((action) => action._tag === "Join" ? [action.replaces] : [])
       const endedByStore = moves.flatMap(({ event }) =>
         event._tag === "Answered" && ["Outcome", "Kept", "Gone"].includes(event.answer._tag) ? [event.token] : []
       )

@@ -529,13 +529,13 @@ describe("a holder", () => {
     becomes(held(), at(2_000, "Refreshable"), held({ refreshingSince: 2_000 }), "Refresh"))
 
   it("G61: A lease that was never renewed expires at its own deadline, and is known to be too short", () =>
-    becomes(held(), at(8_908, "Due"), over("Expired", { wasTooShort: true }), ...lost))
+    becomes(held(), at(8_908, "Due"), over("Expired", { expiredUnrenewed: true }), ...lost))
 
   it("G2, G46: A lease ends as unreachable at its own deadline while a renewal has no answer", () =>
     becomes(held({ refreshedAt: 1, refreshingSince: 3_000 }), at(8_908, "Due"), over("Unreachable"), ...lost))
 
   it("G46: A lease ends as unreachable at its own deadline if its last renewal failed", () =>
-    becomes(held({ failure: cut }), at(8_908, "Due"), over("Unreachable", { wasTooShort: true }), ...lost))
+    becomes(held({ failure: cut }), at(8_908, "Due"), over("Unreachable", { expiredUnrenewed: true }), ...lost))
 
   it("G51, R23: A lease is over for a caller that checks it after its deadline, though no alarm rang", () =>
     becomes(held({ refreshedAt: 1 }), at(8_908, "Checked"), over("Expired"), ...lost))

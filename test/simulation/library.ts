@@ -7,19 +7,21 @@ import * as Result from "effect/Result"
 import * as Scope from "effect/Scope"
 import type { LockAcquisitionError } from "../../src/DlockError.js"
 import { BackendError } from "../../src/DlockError.js"
-import { scopedCall } from "../../src/internal/api/acquire.js"
+import { scoped } from "../../src/internal/api/acquire.js"
 import * as Fanout from "../../src/internal/api/fanout.js"
 import { guard } from "../../src/internal/api/guard.js"
-import { current, Handle, LockImpl } from "../../src/internal/api/lock.js"
+import { Handle, LockImpl } from "../../src/internal/api/handles.js"
+import { current } from "../../src/internal/api/lock.js"
 import { decode } from "../../src/internal/api/options.js"
 import { run as runSingleton } from "../../src/internal/api/singleton.js"
 import { make as makeFlights } from "../../src/internal/flight/flightEngine.js"
 import { fanoutError, interrupted } from "../../src/internal/flight/payload.js"
 import type { Engine, LeaseRequest } from "../../src/internal/lease/leaseEngine.js"
-import { make as makeEngine, releaseForTicket } from "../../src/internal/lease/leaseEngine.js"
+import { make as makeEngine } from "../../src/internal/lease/leaseEngine.js"
 import type { HeldLease } from "../../src/internal/lease/leaseMachine.js"
 import type { LiveLease } from "../../src/internal/lease/leaseScheduler.js"
 import { acquire } from "../../src/internal/lease/multi.js"
+import { releaseForTicket } from "../../src/internal/lease/reservations.js"
 import { publish } from "../../src/internal/redis/connection/subscriber.js"
 import * as Lua from "../../src/internal/redis/lua/generated.js"
 import { make as makeStores } from "../../src/internal/redis/redisStore.js"
@@ -48,8 +50,7 @@ const acquireFor = (
   engine: Engine,
   request: LeaseRequest<LockAcquisitionError>
 ): Effect.Effect<LiveLease, LockAcquisitionError | BackendError> => {
-  const call = () => Result.succeed({ ...request, failsReentrant: false })
-  const acquired = scopedCall(envOf(engine), "lock", request.claims[0]?.key ?? "", call, LockImpl)
+  const acquired = scoped(envOf(engine), Effect.succeed({ ...request, failsReentrant: false }), LockImpl)
   return Effect.provideService(Effect.map(acquired, leaseOf), Scope.Scope, scope)
 }
 

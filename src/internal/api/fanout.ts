@@ -9,23 +9,24 @@ import * as Fiber from "effect/Fiber"
 import * as Iterable from "effect/Iterable"
 import * as Result from "effect/Result"
 import * as Scope from "effect/Scope"
-import * as Tracer from "effect/Tracer"
 import { AsyncResource } from "node:async_hooks"
 import type * as Dlock from "../../Dlock.js"
-import type { FanoutError, InvalidKeyError } from "../../DlockError.js"
-import { BackendError, LockAcquisitionError } from "../../DlockError.js"
+import type { BackendError, FanoutError, InvalidKeyError } from "../../DlockError.js"
+import { LockAcquisitionError } from "../../DlockError.js"
 import type * as Fanout from "../../Fanout.js"
 import { defined } from "../assert.js"
 import type { CallerTerms, Flights, OnStart, OutcomeReader, Role } from "../flight/flightEngine.js"
 import { assign, awaitOutcome, onShallowStack } from "../flight/flightEngine.js"
 import type { JobResult, SharedOutcome } from "../flight/flightMachine.js"
-import * as Outcome from "../flight/payload.js"
-import { lengthOf } from "../flight/payload.js"
+import * as Payload from "../flight/payload.js"
+import { logError } from "../log.js"
+import { amend } from "../port/errors.js"
 import * as Key from "../port/key.js"
 import { showFrames } from "./callSite.js"
 import { withErrorsNamed } from "./errorNames.js"
 import * as Options from "./options.js"
 import * as Reentrancy from "./reentrancy.js"
+import { appendSpan, linkToLeader } from "./spanLinks.js"
 
 /** The options of the layer. */
 export interface Defaults {
@@ -39,17 +40,17 @@ interface FanoutTerms extends CallerTerms {
   readonly maxPayloadBytes: number
 }
 
-/** A call with valid options. */
+/** A call whose id and options are valid. */
 interface FanoutRequest {
   readonly id: string
-  readonly schemas: Outcome.Schemas | undefined
+  readonly schemas: Payload.Schemas | undefined
   readonly terms: FanoutTerms
 }
 
 /** A call of `fanout`. Thousands can wait at once, so only the caller whose job runs creates what a job needs. */
 class FanoutCaller<A, E, R> implements OutcomeReader<A, E>, FanoutRequest {
   readonly id: string
-  readonly schemas: Outcome.Schemas | undefined
+  readonly schemas: Payload.Schemas | undefined
   readonly terms: FanoutTerms
   /** Keeps the caller's `AsyncLocalStorage` for its job, which a reply to another caller can start. */
   private readonly resource = new AsyncResource("effect-dlock")
@@ -81,7 +82,7 @@ class FanoutCaller<A, E, R> implements OutcomeReader<A, E>, FanoutRequest {
           onSuccess: ({ followers }) => followers > 0
         })
     })
-    const job = Effect.flatMap(Effect.exit(Effect.scoped(this.job)), (exit) => produce(this, exit))
+    const job = Effect.flatMap(Effect.exit(Effect.scoped(this.job)), (exit) => encodeResult(this, exit))
     return this.resource.runInAsyncScope(() => start(reportThenRun(job, onStart)))
   }
 
@@ -92,8 +93,8 @@ class FanoutCaller<A, E, R> implements OutcomeReader<A, E>, FanoutRequest {
 }
 
 /** An outcome with its decoded value. All callers with the same schemas share that value. */
-interface ReadOutcome extends SharedOutcome {
-  reading?: { readonly schemas: Outcome.Schemas | undefined; readonly exit: Exit.Exit<unknown, unknown> }
+interface DecodedOutcome extends SharedOutcome {
+  decoded?: { readonly schemas: Payload.Schemas | undefined; readonly exit: Exit.Exit<unknown, unknown> }
 }
 
 export const make = (flights: Flights, defaults: Defaults): Pick<Dlock.Service, "fanout" | "push"> => {
@@ -114,7 +115,7 @@ class Fanouts {
     const { commandTimeoutMillis, retentionMillis } = this.defaults
     return {
       ...decoded,
-      // R39: a follower that missed the message may ask that late.
+      // R39: a follower that missed the message can take that long to fetch the outcome.
       retentionMillis: Math.max(retentionMillis, decoded.ttlMillis + commandTimeoutMillis)
     }
   }
@@ -123,11 +124,8 @@ class Fanouts {
     id: string,
     options: Fanout.AnyOptions | undefined
   ): Result.Result<FanoutRequest, InvalidKeyError> {
-    // The id of an open flight is valid, so it is not checked again for each caller.
-    if (!this.flights.open.has(id)) {
-      const valid = Key.validate(id)
-      if (Result.isFailure(valid)) return Result.fail(valid.failure)
-    }
+    const valid = Key.validate(id)
+    if (Result.isFailure(valid)) return Result.fail(valid.failure)
     if (options === undefined) return Result.succeed({ id, schemas: undefined, terms: this.defaultTerms })
     const terms = this.termsOf(Options.decodeFanout(options, this.defaults))
     return Result.succeed({ id, schemas: options.schema, terms })
@@ -137,24 +135,24 @@ class Fanouts {
     return Effect.suspend(() => Effect.fromResult(this.request(id, options)))
   }
 
-  /** The leader and its followers decode the same payload. */
+  /** The leader decodes the payload too, so that all callers get equal values. */
   read<A, E>(request: FanoutRequest, outcome: SharedOutcome): Effect.Effect<A, E> {
     // SAFETY: the payload is the outcome of this job, or of another job with the same id.
     return this.decode(request, outcome) as Effect.Effect<A, E>
   }
 
-  private decode({ id, schemas }: FanoutRequest, outcome: ReadOutcome): Effect.Effect<unknown, unknown> {
-    const known = outcome.reading
+  private decode({ id, schemas }: FanoutRequest, outcome: DecodedOutcome): Effect.Effect<unknown, unknown> {
+    const known = outcome.decoded
     if (known && known.schemas?.success === schemas?.success && known.schemas?.error === schemas?.error) {
       return known.exit
     }
-    const keep = (exit: Exit.Exit<unknown, unknown>) => {
-      outcome.reading = { schemas, exit }
+    const remember = (exit: Exit.Exit<unknown, unknown>) => {
+      outcome.decoded = { schemas, exit }
       if (Exit.isFailure(exit)) showFrames(exit.cause, "", true)
       return exit
     }
-    const read = Outcome.read(id, outcome.payload, schemas)
-    return Exit.isExit(read) ? keep(read) : Effect.flatMap(Effect.exit(read), keep)
+    const read = Payload.read(id, outcome.payload, schemas)
+    return Exit.isExit(read) ? remember(read) : Effect.flatMap(Effect.exit(read), remember)
   }
 
   readonly fanout: Dlock.Service["fanout"] = <A, E, R>(
@@ -165,7 +163,7 @@ class Fanouts {
     Effect.withFiber<A, E | BackendError | FanoutError | InvalidKeyError, Exclude<R, Scope.Scope>>((fiber) => {
       const request = this.request(id, options)
       if (Result.isFailure(request)) return withErrorsNamed("fanout")(Effect.fail(request.failure))
-      // The errors of a flight have their names already. Each step counts when thousands of callers resume.
+      // All callers of a flight share one error, which the engine has named already.
       return awaitOutcome(this.flights, new FanoutCaller(this, request.success, this.flights.now(), fiber, job))
     })
 
@@ -176,7 +174,8 @@ class Fanouts {
         Effect.suspend(() => {
           const completedAt = this.flights.now()
           return Effect.asVoid(
-            Effect.flatMap(produce(request, exit), (what) => Deferred.succeed(produced, { ...what, completedAt }))
+            Effect.flatMap(encodeResult(request, exit), (result) =>
+              Deferred.succeed(produced, { ...result, completedAt }))
           )
         })
     }
@@ -200,7 +199,7 @@ class Fanouts {
           const start = Reentrancy.outsideLocks<Exclude<R, Scope.Scope>>(fiber)
           const produced = Deferred.makeUnsafe<JobResult>()
           const role: Role = { is: undefined, assigned: Deferred.makeUnsafe() }
-          const job = Effect.suspend(() => role.is === "listens" ? Effect.succeed(abandoned) : Deferred.await(produced))
+          const job = Effect.suspend(() => role.is === "follows" ? Effect.succeed(abandoned) : Deferred.await(produced))
           const caller: OutcomeReader<Exit.Exit<A, E>, never> = {
             id,
             // A push has nothing to run alone, so it always waits for the store.
@@ -209,7 +208,7 @@ class Fanouts {
             startJob: (onStart) => start(reportThenRun(job, onStart)),
             role,
             read: (outcome) => {
-              assign(role, "listens")
+              assign(role, "follows")
               return Effect.exit(this.read<A, E>(request, outcome))
             }
           }
@@ -236,7 +235,7 @@ class Fanouts {
                     Scope.addFinalizer(scope, Deferred.succeed(produced, abandoned)),
                     this.completion<A, E>(request, produced)
                   )
-                  : Effect.fail(taken(id, this.flights.now() - caller.arrivedAt))
+                  : Effect.fail(alreadyRunning(id, this.flights.now() - caller.arrivedAt))
               )
             )
           })
@@ -255,80 +254,28 @@ const reportThenRun = <R>(
     return onShallowStack(job)
   })
 
-const produce = (request: FanoutRequest, exit: Exit.Exit<unknown, unknown>): Effect.Effect<JobResult> =>
+const encodeResult = (request: FanoutRequest, exit: Exit.Exit<unknown, unknown>): Effect.Effect<JobResult> =>
   Effect.map(
-    Effect.flatMap(Outcome.write(exit, request.schemas, request.terms.maxPayloadBytes), signWithSpan),
+    Effect.flatMap(Payload.write(exit, request.schemas, request.terms.maxPayloadBytes), appendSpan),
     (payload) => ({
       payload,
-      keepMillis: Exit.isSuccess(exit) && Outcome.isSuccess(payload)
+      keepMillis: Exit.isSuccess(exit) && Payload.isSuccess(payload)
         ? request.schemas?.keepMillis?.(exit.value) ?? request.terms.keepMillis
         : 0
     })
   )
 
 /** All callers of a flight get errors that name `fanout`. */
-const asPush = ({ cause, outcome, reason }: BackendError): BackendError =>
-  new BackendError({ operation: "push", reason, outcome, cause })
+const asPush = (error: BackendError): BackendError => amend(error, { operation: "push" })
 
 const abandoned: JobResult = {
-  payload: Outcome.fanoutError("Abandoned", "its first caller closed its scope or died without `complete`"),
+  payload: Payload.fanoutError("Abandoned", "its first caller closed its scope or died without `complete`"),
   keepMillis: 0
 }
 
-const taken = (id: string, waitedMillis: number): LockAcquisitionError =>
+const alreadyRunning = (id: string, waitedMillis: number): LockAcquisitionError =>
   new LockAcquisitionError({ key: id, reason: "Held", waited: Duration.millis(Math.round(waitedMillis)) })
 
 /** No caller waits for a callback, so its failure is logged. */
 const logFailure = <R>(callback: Effect.Effect<void, never, R>): Effect.Effect<void, never, R> =>
-  Effect.catchCause(callback, (cause) =>
-    Effect.logError("The callback of Dlock.push failed", cause).pipe(
-      Effect.annotateLogs({ package: "effect-dlock" })
-    ))
-
-/** The trace, the span, and whether it is sampled. The released version writes a dash before the last two. */
-const signature = /^([0-9a-f]{32})-?([0-9a-f]{16})-?([01])$/
-
-const blanks = " \t\n\r"
-
-/** Writes each hexadecimal digit as two blanks, because versions before 4.0.0 accept only JSON. */
-const toBlanks = (digits: string): string =>
-  digits.replaceAll(/./g, (digit) => {
-    const value = parseInt(digit, 16)
-    return blanks.charAt(value >> 2) + blanks.charAt(value & 3)
-  })
-
-const fromBlanks = (text: string): string =>
-  text.replaceAll(/\s\s/g, (pair) => (4 * blanks.indexOf(pair.charAt(0)) + blanks.indexOf(pair.charAt(1))).toString(16))
-
-/**
- * Adds the span of the job to the payload, if a tracer collects spans. The spans of all callers link to it, in any
- * process.
- */
-export const signWithSpan = (payload: string): Effect.Effect<string> =>
-  Effect.withFiber((fiber) =>
-    Edition.isTraced(fiber)
-      ? Effect.match(Effect.currentSpan, {
-        onFailure: () => payload,
-        onSuccess: ({ sampled, spanId, traceId }) => {
-          const signed = `${traceId}${spanId}${Number(sampled)}`
-          return signature.test(signed) ? payload + toBlanks(signed) : payload
-        }
-      })
-      : Effect.succeed(payload)
-  )
-
-/** Marks the caller's span as that of the leader, or links it to the leader's. */
-export const linkToLeader = (payload: string): Effect.Effect<void> =>
-  Effect.match(Effect.currentSpan, {
-    onFailure: () => {},
-    onSuccess: (span) => {
-      const [, traceId, spanId, sampled] = signature.exec(fromBlanks(payload.slice(lengthOf(payload)))) ?? []
-      const isLeader = spanId === span.spanId
-      span.attribute("dlock.role", isLeader ? "leader" : "follower")
-      if (isLeader || traceId === undefined || spanId === undefined) return
-      const leader = Tracer.externalSpan({ traceId, spanId, sampled: sampled === "1" })
-      // Effect 3 requires the tag, and Effect 4 ignores it.
-      const linked = { _tag: "SpanLink", span: leader, attributes: {} } as const
-      span.addLinks([linked])
-    }
-  })
+  Effect.catchCause(callback, (cause) => logError("The callback of Dlock.push failed", cause))

@@ -19,8 +19,8 @@ const millisMax = Duration.toMillis("365 days")
 /** A shorter lease expires before its caller can use it, because clocks differ and a round trip takes time. */
 const millisMin = 10
 
-const invalid = (name: string, wanted: string, got: unknown): TypeError =>
-  new TypeError(`effect-dlock: option \`${name}\` must be ${wanted}, not ${show(got)}`)
+const invalid = (name: string, expected: string, got: unknown): TypeError =>
+  new TypeError(`effect-dlock: option \`${name}\` must be ${expected}, not ${show(got)}`)
 
 const show = (value: unknown): string =>
   Duration.isDuration(value)
@@ -80,20 +80,20 @@ export const prefix = (input: unknown): string => {
 }
 
 /** A renewal that replicas do not confirm in time must leave time for another. */
-const timeoutsInTtl = 3
+const timeoutsPerTtl = 3
 
 export const replicas = (input: Dlock.Options["replicas"], ttlMillis: number): Replicas | undefined => {
   if (input === undefined) return undefined
   const { count, timeout } = input
   if (!Number.isSafeInteger(count) || count < 1) throw invalid("replicas.count", "an integer of at least 1", count)
   const timeoutMillis = finiteMillis("replicas.timeout", timeout)
-  if (timeoutsInTtl * timeoutMillis < ttlMillis) return { count, timeoutMillis }
+  if (timeoutsPerTtl * timeoutMillis < ttlMillis) return { count, timeoutMillis }
   throw invalid("replicas.timeout", `less than a third of \`ttl\` (${show(Duration.millis(ttlMillis))})`, timeout)
 }
 
 // --------------------------------------------------------------------------------------------------------------- locks
 
-/** A writer takes that many permits. */
+/** The limit of a read-write lock: a reader takes one permit, and a writer takes all. */
 export const permitsMax = 2 ** 31
 
 export const permits = (input: unknown): number => {
@@ -116,14 +116,14 @@ export const decode = (options: Lock.Options | undefined, layer: LayerTerms, con
   const { lockDelay, maxHold, metadata = layer.metadata ?? "", reentrant = "fail", renew = true, ttl, wait } =
     options ?? {}
   if (!isWellFormed(metadata) || metadata.length > metadataLengthMax) {
-    const wanted = `a string of well-formed Unicode, at most ${metadataLengthMax} characters long`
-    throw invalid("metadata", wanted, metadata)
+    const expected = `a string of well-formed Unicode, at most ${metadataLengthMax} characters long`
+    throw invalid("metadata", expected, metadata)
   }
   if (reentrant !== "fail" && reentrant !== "wait") throw invalid("reentrant", `"fail" or "wait"`, reentrant)
   if (typeof renew !== "boolean") throw invalid("renew", "true or false", renew)
   const ttlMillis = ttl === undefined ? layer.ttlMillis : finiteMillis("ttl", ttl)
   const lockDelayMillis = lockDelay === undefined ? layer.delayMillis : delayMillis(lockDelay)
-  if (ttlMillis <= timeoutsInTtl * confirmMillis) {
+  if (ttlMillis <= timeoutsPerTtl * confirmMillis) {
     throw invalid("ttl", `more than three times \`replicas.timeout\` (${show(Duration.millis(confirmMillis))})`, ttl)
   }
   const waitMillis = waitMillisOf(wait)

@@ -5,7 +5,6 @@
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Inspectable from "effect/Inspectable"
-import * as Result from "effect/Result"
 import type { BackendError, InvalidKeyError, LockAcquisitionError, LockLostError } from "../../DlockError.js"
 import type * as Lock from "../../Lock.js"
 import type * as ReadWriteLock from "../../ReadWriteLock.js"
@@ -13,12 +12,13 @@ import type * as Semaphore from "../../Semaphore.js"
 import * as Errors from "../port/errors.js"
 import * as Key from "../port/key.js"
 import type { Claim } from "../port/store.js"
-import type { Env, MakeRequest } from "./acquire.js"
-import { guarded, guardedIfAvailable, requestFor, scoped, scopedCall } from "./acquire.js"
+import { guarded, guardedIfAvailable, scoped } from "./acquire.js"
 import { atCallSite, callSite } from "./callSite.js"
+import { LockImpl, operationOf } from "./handles.js"
 import type { OwnedLease } from "./holds.js"
-import { LockImpl, operationOf } from "./lock.js"
 import { permits as decodePermits, permitsMax } from "./options.js"
+import type { CallRequest, Env, Mode } from "./request.js"
+import { requestForClaim } from "./request.js"
 import { publicOperation } from "./spans.js"
 
 export const makeSemaphore = (
@@ -46,26 +46,27 @@ class SemaphoreImpl extends Inspectable.Class implements Semaphore.Semaphore {
     return { _id: "effect-dlock/Semaphore", key: this.key, permits: this.permits }
   }
 
-  #request(permits: number, waits: boolean): MakeRequest<LockAcquisitionError, LockAcquisitionError> {
-    return () => {
+  #request(permits: number, mode: Mode): Effect.Effect<CallRequest<LockAcquisitionError>, LockAcquisitionError> {
+    return Effect.suspend(() => {
       if (decodePermits(permits) > this.permits) {
-        return Result.fail(Errors.overLimit(this.key, this.permits, permits, Duration.zero))
+        return Effect.fail(Errors.overLimit(this.key, this.permits, permits, Duration.zero))
       }
       const claim: Claim = { kind: "semaphore", key: this.key, permits, limit: this.permits }
-      return requestFor(this.#env, claim, this.#options, waits)
-    }
+      return requestForClaim(this.#env, claim, this.#options, mode)
+    })
   }
 
   get take(): Semaphore.Semaphore["take"] {
     return (permits = 1) =>
-      scopedCall(this.#env, "semaphore.take", this.key, this.#request(permits, true), LockImpl).pipe(
+      scoped(this.#env, this.#request(permits, "wait"), LockImpl).pipe(
+        publicOperation("semaphore.take", this.key),
         atCallSite("semaphore.take", callSite())
       )
   }
 
   get tryTake(): Semaphore.Semaphore["tryTake"] {
     return (permits = 1) =>
-      scoped(this.#env, this.#request(permits, false), LockImpl).pipe(
+      scoped(this.#env, this.#request(permits, "try"), LockImpl).pipe(
         Effect.asSome,
         // A call that only tries expects that the permits may be taken.
         Effect.catchIf(
@@ -81,7 +82,7 @@ class SemaphoreImpl extends Inspectable.Class implements Semaphore.Semaphore {
     return (permits) => {
       const site = callSite()
       return (body) =>
-        guarded(this.#env, this.#request(permits, true), body, LockImpl).pipe(
+        guarded(this.#env, this.#request(permits, "wait"), body, LockImpl).pipe(
           publicOperation("semaphore.withPermits", this.key),
           atCallSite("semaphore.withPermits", site)
         )
@@ -92,7 +93,7 @@ class SemaphoreImpl extends Inspectable.Class implements Semaphore.Semaphore {
     return (permits) => {
       const site = callSite()
       return (body) =>
-        guardedIfAvailable(this.#env, this.#request(permits, false), body, LockImpl).pipe(
+        guardedIfAvailable(this.#env, this.#request(permits, "try"), body, LockImpl).pipe(
           publicOperation("semaphore.withPermitsIfAvailable", this.key),
           atCallSite("semaphore.withPermitsIfAvailable", site)
         )
@@ -115,17 +116,17 @@ export const makeReadWriteLock = (
 ): Effect.Effect<ReadWriteLock.ReadWriteLock, InvalidKeyError> =>
   Effect.map(Effect.fromResult(Key.validate(key)), (key) => new ReadWriteLockImpl(env, key, options))
 
-// These are getters, because a getter runs where the user calls.
+// The operations are getters, so that `callSite` sees the line of the user that reads them.
 class ReadWriteLockImpl extends Inspectable.Class implements ReadWriteLock.ReadWriteLock {
   // Private at run time too, because a printed lock must not show the tokens of other locks (R19).
   readonly #env: Env
-  readonly #toRead: MakeRequest<LockAcquisitionError>
-  readonly #toWrite: MakeRequest<LockAcquisitionError>
+  readonly #toRead: Effect.Effect<CallRequest<LockAcquisitionError>>
+  readonly #toWrite: Effect.Effect<CallRequest<LockAcquisitionError>>
 
   constructor(env: Env, readonly key: string, options: Lock.Options | undefined) {
     super()
-    const request = (permits: number) => () =>
-      requestFor(env, { kind: "readWriteLock", key, permits, limit: permitsMax }, options, true)
+    const request = (permits: number) =>
+      requestForClaim(env, { kind: "readWriteLock", key, permits, limit: permitsMax }, options, "wait")
     this.#env = env
     this.#toRead = request(1)
     this.#toWrite = request(permitsMax)
@@ -136,13 +137,15 @@ class ReadWriteLockImpl extends Inspectable.Class implements ReadWriteLock.ReadW
   }
 
   get read(): ReadWriteLock.ReadWriteLock["read"] {
-    return scopedCall(this.#env, "readWriteLock.read", this.key, this.#toRead, LockImpl).pipe(
+    return scoped(this.#env, this.#toRead, LockImpl).pipe(
+      publicOperation("readWriteLock.read", this.key),
       atCallSite("readWriteLock.read", callSite())
     )
   }
 
   get write(): ReadWriteLock.ReadWriteLock["write"] {
-    return scopedCall(this.#env, "readWriteLock.write", this.key, this.#toWrite, WriteLockImpl).pipe(
+    return scoped(this.#env, this.#toWrite, WriteLockImpl).pipe(
+      publicOperation("readWriteLock.write", this.key),
       atCallSite("readWriteLock.write", callSite())
     )
   }

@@ -1,9 +1,9 @@
 /**
  * Runs one copy of an effect among all processes.
  *
- *   Standing --granted--> Leading --lease lost, or stop requested: the effect is interrupted--> Standing
- *                            |
- *                            +--the effect has ended, or the caller was interrupted--> done. `hold` reserves the key
+ *   Standby --granted--> Leading --lease lost, or stop requested: the effect is interrupted--> Standby
+ *                           |
+ *                           +--the effect has ended, or the caller was interrupted--> done. `hold` reserves the key
  */
 import * as Edition from "#edition"
 import type * as Cause from "effect/Cause"
@@ -18,16 +18,19 @@ import type * as Singleton from "../../Singleton.js"
 import type { ExpiredOnArrivalStreak } from "../engine/deadline.js"
 import { reconnectBackoff } from "../engine/limits.js"
 import type { Engine, LeaseRequest, Restore } from "../lease/leaseEngine.js"
-import { reserveFor } from "../lease/leaseEngine.js"
 import { fenceOf } from "../lease/leaseMachine.js"
 import type { LiveLease } from "../lease/leaseScheduler.js"
+import { reserveFor } from "../lease/reservations.js"
+import { logWarning } from "../log.js"
 import type { Holder } from "../port/store.js"
 import { metrics, recordSingletonSuccess } from "../telemetry.js"
-import type { Env } from "./acquire.js"
-import { effectOf, outcomeOf, releaseOrLog, requested, requestOf, unlessReentrant } from "./acquire.js"
+import { effectOf, outcomeOf, releaseOrLog } from "./acquire.js"
 import { guard } from "./guard.js"
-import { LockImpl } from "./lock.js"
+import { LockImpl } from "./handles.js"
 import { holdMillis } from "./options.js"
+import { unlessReentrant } from "./reentrancy.js"
+import type { Env } from "./request.js"
+import { lockClaim, requestOf } from "./request.js"
 
 export const run = <A, E, R>(
   env: Env,
@@ -37,42 +40,49 @@ export const run = <A, E, R>(
 ): Effect.Effect<A, E | LockAcquisitionError | BackendError | InvalidKeyError, R> =>
   Effect.gen(function*() {
     const hold = holdMillis(options?.hold)
-    const leader = yield* follow(options?.leader)
-    const request = yield* requested(requestOf(env, { kind: "lock", key, permits: 1, limit: 1 }, options, true))
-    const standing = { ...request, terms: { ...request.terms, onHolder: leader.onHolder } }
-    const stand: Effect.Effect<A, E | LockAcquisitionError | BackendError, R> = Effect.suspend(() => {
-      const turn = makeTurn(env.engine, key)
+    const leader = yield* leaderRefOf(options?.leader)
+    const request = yield* requestOf(env, lockClaim(key), options, "wait")
+    const watching = { ...request, terms: { ...request.terms, onHolder: leader.onHolder } }
+    const campaign: Effect.Effect<A, E | LockAcquisitionError | BackendError, R> = Effect.suspend(() => {
+      const waitMetrics = makeWaitMetrics(env.engine, key)
       const attempt: ReturnType<typeof lead<A, E, R>> = Effect.catchIf(
-        lead(env, standing, body, hold, leader, turn),
+        lead(env, watching, body, hold, leader, waitMetrics),
         isGrace,
         // No process can hold the key now. The job runs after the grace period instead of being skipped.
         ({ retryAfter }) => Effect.delay(attempt, retryAfter ?? 0)
       )
-      // The caller keeps waiting while Redis is away, but not after its layer was closed.
-      const patient = request.waits && request.waitMillis === Infinity
-        ? Effect.retry(attempt, { schedule: reconnectBackoff, while: (error) => isAway(error) && !env.engine.closed })
+      // The caller keeps waiting while Redis is down, but not after its layer was closed.
+      const retried = request.waits && request.waitMillis === Infinity
+        ? Effect.retry(attempt, {
+          schedule: reconnectBackoff,
+          while: (error) => isTransient(error) && !env.engine.closed
+        })
         : attempt
-      return Effect.flatMap(Effect.onError(patient, turn.onFailure), (ended) => ended === lost ? stand : ended)
+      return Effect.flatMap(
+        Effect.onError(retried, waitMetrics.onFailure),
+        (ended) => ended === lost ? campaign : ended
+      )
     })
-    return yield* request.waits ? unlessReentrant(env, request, stand) : stand
+    return yield* request.waits ? unlessReentrant(env, request, campaign) : campaign
   })
 
 const isGrace = (error: LockAcquisitionError | BackendError): error is LockAcquisitionError =>
   error._tag === "LockAcquisitionError" && error.shutBy === "graceAfterRestart"
 
-const isAway = (error: LockAcquisitionError | BackendError): boolean =>
+const isTransient = (error: LockAcquisitionError | BackendError): boolean =>
   error._tag === "BackendError" && error.reason !== "Refused"
 
+/** What `lead` returns instead of an exit if the effect must start again. */
 const lost = Symbol()
 
 /** Counts one wait for the key with its outcome, however many attempts it takes. */
-interface Turn {
+interface WaitMetrics {
   readonly onLease: () => void
   readonly onFailure: (cause: Cause.Cause<unknown>) => Effect.Effect<void>
   readonly onSuccess: Effect.Effect<void>
 }
 
-const makeTurn = ({ scheduler }: Engine, key: string): Turn => {
+const makeWaitMetrics = ({ scheduler }: Engine, key: string): WaitMetrics => {
   const startedAt = scheduler.now()
   let hasLed = false
   return {
@@ -110,14 +120,14 @@ const lead = <A, E, R>(
   request: LeaseRequest<LockAcquisitionError>,
   body: Lock.Body<Lock.Lock, A, E, R>,
   hold: number,
-  leader: Follower,
-  turn: Turn
+  leader: LeaderRef,
+  waitMetrics: WaitMetrics
 ): Effect.Effect<Exit.Exit<A, E> | typeof lost, LockAcquisitionError | BackendError, R> =>
   Effect.uninterruptibleMask((restore) =>
     Effect.gen(function*() {
       const { engine } = env
-      const lease = yield* Effect.onError(take(engine, request, restore, hold), () => leader.onNobody)
-      turn.onLease()
+      const lease = yield* Effect.onError(take(engine, request, restore, hold), () => leader.clear)
+      waitMetrics.onLease()
       const owned = { env, lease }
       leader.onSelf(lease, request.terms.metadata)
       const effect = effectOf(body, () => new LockImpl(owned))
@@ -126,11 +136,11 @@ const lead = <A, E, R>(
       // it.
       const { state } = lease
       const isLost = state._tag !== "Held" || state.isStopRequested
-      yield* leader.onNobody
+      yield* leader.clear
       // A lost lease has left the store already.
       if (lease.state._tag === "Held") yield* releaseOrLog(owned)
+      if (!isLost && Exit.isSuccess(exit)) yield* waitMetrics.onSuccess
       // SAFETY: `guard` adds only the loss of this lease to the errors of the effect.
-      if (!isLost && Exit.isSuccess(exit)) yield* turn.onSuccess
       if (!isLost || Exit.hasInterrupts(exit)) return exit as Exit.Exit<A, E>
       if (Exit.isFailure(exit)) yield* logOwnFailure(exit.cause)
       return lost
@@ -142,20 +152,18 @@ const logOwnFailure = (cause: Cause.Cause<unknown>): Effect.Effect<void> => {
   const errors = Edition.errorsIn(cause)
   return errors.every((error) => error instanceof LockLostError)
     ? Effect.void
-    : Effect.annotateLogs(Effect.logWarning("The effect of a singleton failed when its lock was lost", cause), {
-      package: "effect-dlock"
-    })
+    : logWarning("The effect of a singleton failed when its lock was lost", cause)
 }
 
 /** Updates the caller's `leader` ref. */
-interface Follower {
+interface LeaderRef {
   readonly onHolder: (holder: Holder | undefined) => void
   readonly onSelf: (lease: LiveLease, metadata: string) => void
   /** Clears the ref when this process neither leads nor waits. */
-  readonly onNobody: Effect.Effect<void>
+  readonly clear: Effect.Effect<void>
 }
 
-const follow = (ref: Singleton.Options["leader"]): Effect.Effect<Follower> =>
+const leaderRefOf = (ref: Singleton.Options["leader"]): Effect.Effect<LeaderRef> =>
   Effect.withFiber((fiber) => {
     const start = Edition.starter<never>(fiber)
     const set = (leader: Option.Option<Singleton.Leader>): void => {
@@ -171,6 +179,6 @@ const follow = (ref: Singleton.Options["leader"]): Effect.Effect<Follower> =>
           }))
         ),
       onSelf: ({ state }, metadata) => set(Option.some({ fencingToken: fenceOf(state), metadata, isSelf: true })),
-      onNobody: ref === undefined ? Effect.void : SubscriptionRef.set(ref, Option.none())
+      clear: ref === undefined ? Effect.void : SubscriptionRef.set(ref, Option.none())
     })
   })

@@ -10,23 +10,29 @@ import { withErrorsNamed } from "./errorNames.js"
 
 type Attributes = Readonly<Record<string, unknown>>
 
-/** Runs a public operation in its own span if a tracer collects spans. */
+/** Runs a public operation in its own span. */
 export const inSpan = <A, E, R>(
   operation: string,
   key: unknown,
   effect: Effect.Effect<A, E, R>
-): Effect.Effect<A, E, R> =>
-  Effect.withFiber((fiber) =>
-    Edition.isTraced(fiber) ? withSpan(effect, `Dlock.${operation}`, { "dlock.key": key }) : effect
-  )
+): Effect.Effect<A, E, R> => withSpan(effect, `Dlock.${operation}`, { "dlock.key": key })
 
-/** `afterSuccess` returns further attributes. */
+/** Runs the effect in a span, if a tracer collects spans. `afterSuccess` returns further attributes. */
 export const withSpan = <A, E, R>(
   effect: Effect.Effect<A, E, R>,
   name: string,
   attributes: Attributes,
   afterSuccess?: (value: A) => Attributes
+): Effect.Effect<A, E, R> =>
+  Effect.withFiber((fiber) => Edition.isTraced(fiber) ? record(effect, name, attributes, afterSuccess) : effect)
+
+const record = <A, E, R>(
+  effect: Effect.Effect<A, E, R>,
+  name: string,
+  attributes: Attributes,
+  afterSuccess?: (value: A) => Attributes
 ): Effect.Effect<A, E, R> => {
+  // The exit passes the span as a value unless it is a real failure, so that a held key does not mark the span as failed.
   const ended = Effect.matchCauseEffect(effect, {
     onFailure: (cause) =>
       Effect.andThen(

@@ -10,7 +10,7 @@ import { monotonic, timerMillisMax } from "./clock.js"
 /**
  * Sleeps until the earliest of many times, instead of using a timer for each.
  *
- * `onTick` handles what is due and returns when it wants to run next. `notLaterThan` moves that time forward. It costs
+ * `onTick` handles what is due and returns when it wants to run next. `notLaterThan` makes that time earlier. It costs
  * little if the alarm fires early enough anyway, which is the usual case.
  *
  * Invariants: outside of `onTick`, one fiber sleeps until `firesAt`, or none if that is `Infinity`. `onTick` never runs

@@ -1,7 +1,7 @@
 /**
  * When a lease or a place in the queue ends, by the clock of this process.
  *
- * The store answers how long it still lasts. That time counts from before the command was sent (R5). Two limits apply,
+ * The store reports the remaining time. That time counts from before the command was sent (R5). Two limits apply,
  * and the earlier one wins (R43):
  *
  * - The longest time for which an answered command has asked. A server whose clock was set back reports more than that.
@@ -49,35 +49,37 @@ export class Deadline {
 }
 
 /**
- * A series of leases that expired before their callers could use them, because the ttl is shorter than the round trip.
- * A single one can also come from a pause of this process.
+ * Consecutive leases that expired before their caller could use them. One of them can come from a pause of this
+ * process, but a long streak means that the ttl is shorter than the round trip.
  */
 export interface ExpiredOnArrivalStreak {
   readonly since: number
   readonly tookMillis: number
 }
 
-/** Continues or ends the series. `isLate`: whether what was requested at `beganAt` expired too early. */
+/** Continues or ends the streak. `hasExpired` is about the lease that was requested at `beganAt`. */
 export const nextStreak = (
   before: ExpiredOnArrivalStreak | undefined,
-  isLate: boolean,
+  hasExpired: boolean,
   beganAt: number,
   now: number
-): ExpiredOnArrivalStreak | undefined => isLate ? { since: before?.since ?? now, tookMillis: now - beganAt } : undefined
+): ExpiredOnArrivalStreak | undefined =>
+  hasExpired ? { since: before?.since ?? now, tookMillis: now - beganAt } : undefined
 
-/** Continues or ends the series after an answer to a request that was sent at `sentAt`. */
+/** Continues or ends the streak after an answer to a request that was sent at `sentAt`. */
 export const streakAfter = (
   before: ExpiredOnArrivalStreak | undefined,
   sentAt: number,
   now: number,
   answer: AcquireAnswer | JoinAnswer
 ): ExpiredOnArrivalStreak | undefined => {
-  const isOver = "remainingMillis" in answer
+  const hasExpired = "remainingMillis" in answer
     ? localEnd(sentAt, answer.remainingMillis) <= now
     : answer._tag === "Gone"
-  return nextStreak(before, isOver, sentAt, now)
+  return nextStreak(before, hasExpired, sentAt, now)
 }
 
+/** Whether the streak has lasted for so long that another attempt is pointless. */
 export const shouldGiveUp = (
   streak: ExpiredOnArrivalStreak | undefined,
   now: number,

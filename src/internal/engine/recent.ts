@@ -9,23 +9,14 @@ export class Recent<Item extends { readonly until: number }> {
   private readonly items: Array<Item> = []
   private added = 0
 
-  constructor(
-    private readonly clock: Clock.Clock,
-    private readonly max: number,
-    /**
-     * Returns what to keep of an item. It may overwrite `oldest` and return that, because V8 copies a new object in
-     * each of the next two garbage collections.
-     */
-    private readonly keep: (item: Item, oldest: Item | undefined) => Item = (item) => item
-  ) {}
+  constructor(private readonly clock: Clock.Clock, private readonly max: number) {}
 
   /** The store has confirmed that the item has left. */
   add(item: Item): void {
-    const at = this.added++ % this.max
-    this.items[at] = this.keep(item, this.items[at])
+    this.items[this.added++ % this.max] = item
   }
 
-  /** The items that a store may still know. */
+  /** The items whose entries may not have expired yet. */
   get unforgotten(): ReadonlyArray<Item> {
     const now = monotonic(this.clock)
     return this.items.filter(({ until }) => until > now)

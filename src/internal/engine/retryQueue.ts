@@ -1,6 +1,6 @@
 /**
- * Requests that must reach the store, such as the release of a lock. `RetryQueue` repeats each of them until the store
- * confirms it, or until the store has forgotten its subject anyway.
+ * Requests that must reach the store, such as the release of a lock. `RetryQueue` retries each of them until the store
+ * confirms it, or until its entry has expired there anyway.
  */
 import * as Edition from "#edition"
 import type * as Cause from "effect/Cause"
@@ -19,7 +19,7 @@ import { closeWithin, retryDelayMillis, retryDelayMillisMax } from "./limits.js"
 export interface RetriedRequest {
   /** Sends the request once. Fails if anything is left to do. */
   readonly attempt: Effect.Effect<void, BackendError>
-  /** Local time after which the request is not repeated. */
+  /** Local time after which the request is not retried. */
   readonly until: number
   /** Called if the last attempt has failed. */
   readonly onGivenUp?: (cause: Cause.Cause<BackendError>) => void
@@ -41,7 +41,7 @@ export class RetryQueue {
     private readonly pause: (pause: Effect.Effect<void>) => void
   ) {}
 
-  /** Sends the request and waits for the answer. Run it uninterruptibly. A failure is repeated in the background. */
+  /** Sends the request and waits for the answer. Run it uninterruptibly. A failure is retried in the background. */
   now(request: RetriedRequest): Effect.Effect<void, BackendError> {
     return this.attempt(request, retryDelayMillis)
   }
@@ -66,27 +66,27 @@ export class RetryQueue {
     if (this.awaited === 0) this.onIdle()
   })
 
-  /** Sends everything that waits for its next attempt, because the store may be back. Repeats nothing afterwards. */
+  /** Sends everything that waits for its next attempt, because the store may be back. Retries nothing afterwards. */
   close(): void {
     this.isClosed = true
-    for (const repeat of this.paused) repeat()
+    for (const retry of this.paused) retry()
   }
 
   private attempt(request: RetriedRequest, pauseMillis: number): Effect.Effect<void, BackendError> {
     return Effect.tapCause(
       request.attempt,
-      (cause) => Effect.sync(() => this.repeat(request, cause, pauseMillis))
+      (cause) => Effect.sync(() => this.retry(request, cause, pauseMillis))
     )
   }
 
-  private repeat(request: RetriedRequest, cause: Cause.Cause<BackendError>, pauseMillis: number): void {
+  private retry(request: RetriedRequest, cause: Cause.Cause<BackendError>, pauseMillis: number): void {
     if (this.isClosed || monotonic(this.clock) >= request.until) return request.onGivenUp?.(cause)
     const nextPauseMillis = Math.min(2 * pauseMillis, retryDelayMillisMax)
-    const repeat = (): void => {
-      if (this.paused.delete(repeat)) this.send(this.attempt(request, nextPauseMillis))
+    const retry = (): void => {
+      if (this.paused.delete(retry)) this.send(this.attempt(request, nextPauseMillis))
     }
-    this.paused.add(repeat)
-    this.pause(Effect.delay(Effect.sync(repeat), Duration.millis(pauseMillis)))
+    this.paused.add(retry)
+    this.pause(Effect.delay(Effect.sync(retry), Duration.millis(pauseMillis)))
   }
 }
 
@@ -94,7 +94,7 @@ export const makeRetryQueue: Effect.Effect<RetryQueue, never, Scope.Scope> = Eff
   const clock = yield* Effect.clockWith(Effect.succeed)
   const attempts = yield* FiberSet.make<void>()
   const run = yield* FiberSet.runtime(attempts)()
-  // `attempt` has handled its failure: it repeats the request, or gives up once the entry has expired anyway.
+  // `attempt` has handled its failure: it retries the request, or gives up once the entry has expired anyway.
   const send = (attempt: Effect.Effect<void, BackendError>) =>
     void detached(() => run(Effect.interruptible(Effect.ignore(attempt))))
   const pause = yield* makeFork

@@ -71,7 +71,7 @@ export const onShallowStack = <A, E, R>(effect: Effect.Effect<A, E, R>): Effect.
 
 export class Flights {
   /**
-   * By id, the flight that new callers join. It belongs to all processes, or to this one alone if the store was away.
+   * By id, the flight that new callers join. It belongs to all processes, or to this one alone if the store was down.
    */
   readonly open = new BusyMap<string, Flight>()
   /** By the token that the store knows. */
@@ -86,7 +86,7 @@ export class Flights {
   alarm: Alarm = { notLaterThan: () => {} }
   subscribed = false
   closed = false
-  private readonly recent: Recent<LeavingPart>
+  private readonly recent: Recent<LeavingEntry>
   private nextToken: string
   private readonly due: Array<Due> = []
 
@@ -97,7 +97,7 @@ export class Flights {
     readonly fork: (effect: Effect.Effect<void>) => void,
     readonly retries: RetryQueue
   ) {
-    this.recent = new Recent(clock, recentPartsMax)
+    this.recent = new Recent(clock, recentEntriesMax)
     this.store = options.store
     this.prober = new Prober(() => fork(options.store.probe))
     this.nextToken = options.tokens.make()
@@ -117,7 +117,7 @@ export class Flights {
     found.callers.set(caller, onOutcome)
     if (found.callers.size === 1) this.apply(found, { _tag: "Wanted" })
     if (caller.role === undefined) return found
-    if (found.state._tag === "Leading" || found.state._tag === "Alone") assign(caller.role, "listens")
+    if (found.state._tag === "Leading" || found.state._tag === "Alone") assign(caller.role, "follows")
     // R32: the flight may have ended in another process. The answer says whether it includes this caller.
     else this.apply(found, { _tag: "RecheckNeeded" })
     return found
@@ -183,13 +183,13 @@ export class Flights {
     const { id } = flight
     switch (action._tag) {
       case "Join":
-        return this.join(flight, action.token, action.gaveUp)
+        return this.join(flight, action.token, action.replaces)
       case "Refresh":
         return void this.due.push({ flight, token: action.token })
       case "Fetch":
         return this.send(flight, action.token, store.fetch({ id, token: action.token }))
       case "Leave":
-        return this.leave({ id, token: action.token, until: this.forgottenAt(flight) })
+        return this.leave({ id, token: action.token, until: this.entryExpiresAt(flight) })
       case "StartJob":
         return this.startJob(flight)
       case "StopJob":
@@ -198,14 +198,14 @@ export class Flights {
         return this.finish(flight, action)
       case "AssignFollowers":
         for (const caller of flight.callers.keys()) {
-          if (caller.arrivedAt <= action.provenAt) assign(caller.role, "listens")
+          if (caller.arrivedAt <= action.runningAt) assign(caller.role, "follows")
         }
         return
       case "Deliver": {
         const { outcome } = action
         // R32: the server's clock was set forward if it shows more than its upper limit. The time then proves nothing.
-        const isStepped = outcome.finishedAt > store.serverMillisAtMost(id, this.now())
-        return deliver(flight, Exit.succeed(isStepped ? { ...outcome, finishedAt: -Infinity } : outcome))
+        const hasClockJumped = outcome.finishedAt > store.serverMillisAtMost(id, this.now())
+        return deliver(flight, Exit.succeed(hasClockJumped ? { ...outcome, finishedAt: -Infinity } : outcome))
       }
       case "Fail":
         return deliver(flight, Exit.fail(this.options.toPublicError(action.error)))
@@ -224,15 +224,15 @@ export class Flights {
       })))
   }
 
-  /** Takes a part out of the store, in the background. */
-  private leave(part: LeavingPart): void {
+  /** Takes this process out of a flight in the store, in the background. */
+  private leave(part: LeavingEntry): void {
     const { id, token, until } = part
     this.recent.add(part)
     this.retries.later({ attempt: this.store.leave({ id, token }), until })
   }
 
-  /** When the store has forgotten, in any case, a part that ends now. */
-  private forgottenAt({ terms }: Flight): number {
+  /** When this process's entry in the flight will have expired in the store, if it is not renewed any more. */
+  private entryExpiresAt({ terms }: Flight): number {
     return this.now() + terms.commandTimeoutMillis + terms.ttlMillis
   }
 
@@ -240,21 +240,21 @@ export class Flights {
     const { finishing, store } = this
     const { id, terms: { keepMillis, ttlMillis } } = flight
     const patient = isPatient(flight)
-    const gaveUp = formerToken ?? finishing.get(id)
-    const joined = store.join({ id, token, gaveUp, ttlMillis, keepMillis, patient })
-    if (gaveUp === undefined) return this.send(flight, token, joined)
-    const replaced = Effect.map(joined, (answer) => {
-      if (finishing.get(id) === gaveUp) finishing.delete(id)
-      this.recent.add({ id, token: gaveUp, until: this.forgottenAt(flight) })
+    const replaces = formerToken ?? finishing.get(id)
+    const joined = store.join({ id, token, gaveUp: replaces, ttlMillis, keepMillis, patient })
+    if (replaces === undefined) return this.send(flight, token, joined)
+    const answered = Effect.map(joined, (answer) => {
+      if (finishing.get(id) === replaces) finishing.delete(id)
+      this.recent.add({ id, token: replaces, until: this.entryExpiresAt(flight) })
       return answer
     })
-    this.send(flight, token, replaced)
+    this.send(flight, token, answered)
   }
 
   private startJob(flight: Flight): void {
     const callers = Array.from(flight.callers.keys())
     // A caller that already knows about another leader could only report that this leader is gone.
-    const leader = callers.find(({ role }) => role?.is !== "listens") ?? callers[0]
+    const leader = callers.find(({ role }) => role?.is !== "follows") ?? callers[0]
     let hasStarted = false
     const onStart: OnStart = (job) => {
       if (hasStarted) return
@@ -266,7 +266,7 @@ export class Flights {
         const produced = Exit.isSuccess(exit) ? exit.value : { payload: this.options.interrupted, keepMillis: 0 }
         this.apply(flight, { _tag: "JobEnded", produced })
       })
-      for (const caller of callers) assign(caller.role, caller === leader ? "leads" : "listens")
+      for (const caller of callers) assign(caller.role, caller === leader ? "leads" : "follows")
     }
     // A scheduler can make the fiber yield before its first step. A flight without callers has ended.
     if (leader !== undefined) onStart(leader.startJob(onStart))
@@ -277,7 +277,7 @@ export class Flights {
     const { id, retentionMillis } = flight
     finishing.set(id, token)
     const settle = (event: FlightInput): void => {
-      this.recent.add({ id, token, until: this.forgottenAt(flight) })
+      this.recent.add({ id, token, until: this.entryExpiresAt(flight) })
       if (finishing.get(id) === token) finishing.delete(id)
       this.apply(flight, event)
     }
@@ -451,7 +451,7 @@ const afterFlight = <A, E>(
 const arrivedInTime = ({ store }: Flights, { arrivedAt, id, terms }: Caller, outcome: SharedOutcome): boolean =>
   outcome.cachedFor !== undefined
     ? terms.keepMillis >= outcome.cachedFor
-    : arrivedAt <= outcome.provenAt || store.serverMillisAtMost(id, arrivedAt) <= outcome.finishedAt
+    : arrivedAt <= outcome.runningAt || store.serverMillisAtMost(id, arrivedAt) <= outcome.finishedAt
 
 /** Gets the fiber of a job before its first step. That step can call the engine, which must know the job by then. */
 export type OnStart = (job: Fiber.Fiber<JobResult>) => void
@@ -459,8 +459,8 @@ export type OnStart = (job: Fiber.Fiber<JobResult>) => void
 /** Whether a call of `push` leads, and so completes the outcome itself. */
 export interface Role {
   /** Does not change once it is set. */
-  is: "leads" | "listens" | undefined
-  readonly assigned: Deferred.Deferred<"leads" | "listens", BackendError>
+  is: "leads" | "follows" | undefined
+  readonly assigned: Deferred.Deferred<"leads" | "follows", BackendError>
 }
 
 /** The options of a call. Calls with the same options can share the object. */
@@ -468,7 +468,7 @@ export interface CallerTerms {
   readonly ttlMillis: number
   readonly retentionMillis: number
   readonly keepMillis: number
-  /** Whether to run the job for this process alone if the store is away. Otherwise the call waits for the store. */
+  /** Whether to run the job for this process alone if the store is down. Otherwise the call waits for the store. */
   readonly runsAlone: boolean
 }
 
@@ -483,7 +483,7 @@ export interface Caller {
 }
 
 /** Sets the role of a `push`, unless it is set. */
-export const assign = (role: Role | undefined, is: "leads" | "listens"): void => {
+export const assign = (role: Role | undefined, is: "leads" | "follows"): void => {
   if (role === undefined || role.is !== undefined) return
   role.is = is
   Edition.callIsolatingThrows((exit) => Deferred.doneUnsafe(role.assigned, exit), Exit.succeed(is))
@@ -502,7 +502,7 @@ export interface Flight extends Scheduled {
   hasLed: boolean
 }
 
-/** Whether a caller waits for the store if that is away. */
+/** Whether a caller waits for the store if that is down. */
 export const isPatient = ({ callers }: Flight): boolean => {
   for (const { terms } of callers.keys()) if (!terms.runsAlone) return true
   return false
@@ -522,13 +522,13 @@ export const deliver = (flight: Flight, exit: OutcomeExit): void => {
   for (const onOutcome of waiting) onOutcome(exit)
 }
 
-/** A part in a flight that has ended. */
-interface LeavingPart {
+/** The entry of this process in a flight that it has left. */
+interface LeavingEntry {
   readonly id: string
   readonly token: string
-  /** Local time at which the store has forgotten the part in any case. */
+  /** Local time at which the entry has expired in the store. */
   readonly until: number
 }
 
-/** Each of these needs its own command. */
-const recentPartsMax = maxBatch
+/** Few, because each needs a command of its own when it is sent again. */
+const recentEntriesMax = maxBatch

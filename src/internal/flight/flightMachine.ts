@@ -11,8 +11,8 @@
  * Invariants:
  * - A job runs only in `Leading`, `Alone` and `Stopping`. A flight joins again only after its job has ended (R31).
  * - `Leading` ends at its deadline. That is a local, monotonic time before the store lets another process lead.
- * - A token serves one join (R11). When its part ends, the token leaves, finishes, or is named by the next join (R37),
- *   unless the store itself has ended the part.
+ * - A token serves one join (R11). Afterwards it leaves, finishes, or is replaced by the next join (R37), unless its
+ *   entry has already expired in the store.
  * - The action that delivers to callers comes last, because a caller can call again at once.
  */
 import type { BackendError } from "../../DlockError.js"
@@ -35,7 +35,7 @@ export interface FlightMoment {
   readonly now: number
   /** Whether messages arrive. */
   readonly subscribed: boolean
-  /** The token for the next join. It is unused. */
+  /** A fresh token for the next join. */
   readonly token: string
   /** Whether a caller waits for an unreachable store. The others would run the job for this process alone. */
   readonly isPatient: boolean
@@ -57,7 +57,7 @@ export interface JobResult {
 export interface SharedOutcome {
   readonly payload: string
   /** Callers that arrived before this local time certainly arrived before the end of the flight. */
-  readonly provenAt: number
+  readonly runningAt: number
   /** By the store's clock. */
   readonly finishedAt: number
   /** The greatest age that the request allowed, if the outcome was cached. */
@@ -67,7 +67,7 @@ export interface SharedOutcome {
 /** An outcome from before the arrival of all callers, so they join the next flight (R32). */
 export const staleOutcome: SharedOutcome = {
   payload: "",
-  provenAt: -Infinity,
+  runningAt: -Infinity,
   finishedAt: -Infinity,
   cachedFor: undefined
 }
@@ -79,16 +79,16 @@ export interface Joining {
   readonly _tag: "Joining"
   readonly token: string
   /** When the join was sent. A message for its token proves that the flight was running then (R30). */
-  readonly provenAt: number
-  /** When to refresh the part if the process follows. At once, if the answer to the join may be outdated (R25, R30). */
+  readonly runningAt: number
+  /** When to refresh the entry if the process follows. At once, if the answer to the join may be outdated (R25, R30). */
   readonly refreshAt: number
-  /** A token of this process whose part has ended, even if the store does not know that (R37). */
-  readonly gaveUp: string | undefined
+  /** An earlier token of this process, whose entry the join removes from the store (R37). */
+  readonly replaces: string | undefined
   readonly streak: ExpiredOnArrivalStreak | undefined
 }
 
-/** The part of this process in a flight. The store forgets it without refreshes. */
-export interface FlightPart {
+/** The entry of this process in a flight. It expires in the store unless it is refreshed. */
+export interface FlightEntry {
   readonly token: string
   /** `Infinity` during a refresh. */
   readonly refreshAt: number
@@ -99,25 +99,25 @@ export interface FlightPart {
 }
 
 /** The job runs in another process. */
-export interface Following extends FlightPart {
+export interface Following extends FlightEntry {
   readonly _tag: "Following"
   /** When the last command was sent that found the flight running (R32). */
-  readonly provenAt: number
+  readonly runningAt: number
   /** When to stop waiting for an answer and report that the store is unreachable. */
   readonly giveUpAt: number
   readonly streak: ExpiredOnArrivalStreak | undefined
 }
 
 /** The flight has ended in another process. Its outcome is too large for a message, so this process requests it. */
-export interface Fetching extends FlightPart {
+export interface Fetching extends FlightEntry {
   readonly _tag: "Fetching"
   /** When this process learned of the end. An answer to an older command says nothing about it (R13). */
   readonly since: number
-  readonly provenAt: number
+  readonly runningAt: number
   readonly giveUpAt: number
 }
 
-export interface LeaderLease extends FlightPart {
+export interface LeaderLease extends FlightEntry {
   /** When this process learned that it leads. See `Fetching`. */
   readonly since: number
   readonly deadline: Deadline
@@ -190,7 +190,7 @@ export type FlightInput =
   | { readonly _tag: "Closed" }
 
 export type FlightAction =
-  | { readonly _tag: "Join"; readonly token: string; readonly gaveUp: string | undefined }
+  | { readonly _tag: "Join"; readonly token: string; readonly replaces: string | undefined }
   | { readonly _tag: "Refresh"; readonly token: string }
   | { readonly _tag: "Fetch"; readonly token: string }
   | { readonly _tag: "Leave"; readonly token: string }
@@ -198,8 +198,8 @@ export type FlightAction =
   | { readonly _tag: "StopJob" }
   /** Sends the outcome to the store, and repeats that until the store answers or `until` has passed. */
   | { readonly _tag: "Finish"; readonly token: string; readonly produced: JobResult; readonly until: number }
-  /** Notifies the calls of `push` that arrived before `provenAt` that another process leads. */
-  | { readonly _tag: "AssignFollowers"; readonly provenAt: number }
+  /** Notifies the calls of `push` that arrived before `runningAt` that another process leads. */
+  | { readonly _tag: "AssignFollowers"; readonly runningAt: number }
   /** Delivers the outcome to all callers. */
   | { readonly _tag: "Deliver"; readonly outcome: SharedOutcome }
   | { readonly _tag: "Fail"; readonly error: BackendError }
@@ -221,7 +221,7 @@ export const wakeAt = (state: FlightState): number => {
   }
 }
 
-/** The token that the store knows, from before the join is answered (R30) until its part ends. */
+/** The token that the store knows, from before the join is answered (R30) until the process leaves the flight. */
 export const tokenOf = (state: FlightState): string | undefined => {
   switch (state._tag) {
     case "Joining":
@@ -242,16 +242,16 @@ export const takesCallers = ({ _tag }: FlightState): boolean =>
 
 /** When to refresh, after the answer to a command from `sentAt`. Never postpones a refresh that is due (R34). */
 export const rescheduleRefresh = (
-  { refreshAt, lastRefreshAt }: Pick<FlightPart, "refreshAt" | "lastRefreshAt">,
+  { refreshAt, lastRefreshAt }: Pick<FlightEntry, "refreshAt" | "lastRefreshAt">,
   sentAt: number,
   at: number
 ): number => sentAt < lastRefreshAt ? refreshAt : Math.min(refreshAt, at)
 
-/** How long the store can be silent: as long as a follower counts without a refresh. */
+/** How long a follower waits for an answer of the store. Its entry has expired by then. */
 export const silenceMillisMax = ({ commandTimeoutMillis, ttlMillis }: FlightTerms): number =>
   Math.max(ttlMillis, commandTimeoutMillis)
 
-/** Opens a flight for its first caller: for all processes, or for this one `alone` if the store is away. */
+/** Opens a flight for its first caller: for all processes, or for this one `alone` if the store is down. */
 export const open = (alone: boolean, at: FlightMoment): FlightTransition =>
   alone ? [{ _tag: "Alone" }, [{ _tag: "StartJob" }]] : join(at, undefined, undefined)
 
@@ -294,11 +294,11 @@ const stay = (state: FlightState): FlightTransition => [state, []]
 const deliver = (outcome: SharedOutcome): FlightTransition => [ended, [{ _tag: "Deliver", outcome }]]
 const join = (
   { now, token }: FlightMoment,
-  gaveUp: string | undefined,
+  replaces: string | undefined,
   streak: ExpiredOnArrivalStreak | undefined
 ): FlightTransition => [
-  { _tag: "Joining", token, provenAt: now, refreshAt: Infinity, gaveUp, streak },
-  [{ _tag: "Join", token, gaveUp }]
+  { _tag: "Joining", token, runningAt: now, refreshAt: Infinity, replaces, streak },
+  [{ _tag: "Join", token, replaces }]
 ]
 
 const makeDue = (state: FlightState, { now }: FlightMoment): FlightState => {
@@ -311,7 +311,9 @@ const leave = (
   state: Joining | Following | Fetching,
   ...tellCallers: ReadonlyArray<FlightAction>
 ): FlightTransition => {
-  const tokens = state._tag === "Joining" && state.gaveUp !== undefined ? [state.token, state.gaveUp] : [state.token]
+  const tokens = state._tag === "Joining" && state.replaces !== undefined
+    ? [state.token, state.replaces]
+    : [state.token]
   return [ended, [...tokens.map((token): FlightAction => ({ _tag: "Leave", token })), ...tellCallers]]
 }
 
@@ -325,11 +327,11 @@ const onAnswer = (terms: FlightTerms, state: FlightState, event: AnswerEvent, at
     case "Fetching":
       if (answer._tag === "Outcome") {
         const { finishedAt, payload } = answer
-        return deliver({ payload, finishedAt, provenAt: state.provenAt, cachedFor: undefined })
+        return deliver({ payload, finishedAt, runningAt: state.runningAt, cachedFor: undefined })
       }
       if (answer._tag === "Kept") {
         const { payload } = answer
-        return deliver({ payload, finishedAt: -Infinity, provenAt: -Infinity, cachedFor: terms.keepMillis })
+        return deliver({ payload, finishedAt: -Infinity, runningAt: -Infinity, cachedFor: terms.keepMillis })
       }
       if (answer._tag === "Failed") {
         return state._tag === "Joining" || !at.isPatient
@@ -338,7 +340,7 @@ const onAnswer = (terms: FlightTerms, state: FlightState, event: AnswerEvent, at
       }
       return state._tag === "Fetching"
         ? onFetching(terms, state, answer, event.sentAt, at)
-        : onPart(terms, state, answer, event.sentAt, at)
+        : onEntryAnswer(terms, state, answer, event.sentAt, at)
     case "Leading":
     case "Stopping":
       return state.lease === undefined ? stay(state) : onLease(terms, state, state.lease, event, at)
@@ -349,16 +351,16 @@ const onAnswer = (terms: FlightTerms, state: FlightState, event: AnswerEvent, at
 
 const failed = (
   { ttlMillis }: FlightTerms,
-  part: FlightPart,
+  entry: FlightEntry,
   { sentAt }: AnswerEvent,
   { error }: Failed,
   { now }: FlightMoment
-): Pick<FlightPart, "failure" | "refreshAt"> => ({
+): Pick<FlightEntry, "failure" | "refreshAt"> => ({
   failure: error,
-  refreshAt: rescheduleRefresh(part, sentAt, now + Limits.retryRefreshMillis(ttlMillis))
+  refreshAt: rescheduleRefresh(entry, sentAt, now + Limits.retryRefreshMillis(ttlMillis))
 })
 
-const onPart = (
+const onEntryAnswer = (
   terms: FlightTerms,
   state: Joining | Following,
   answer: Leads | Follows | Stored | Gone,
@@ -387,8 +389,8 @@ const onPart = (
     }
     return [{ _tag: "Leading", lease, wanted: true }, [{ _tag: "StartJob" }]]
   }
-  const provenAt = Math.max(state.provenAt, sentAt)
-  const giveUpAt = provenAt + silenceMillisMax(terms)
+  const runningAt = Math.max(state.runningAt, sentAt)
+  const giveUpAt = runningAt + silenceMillisMax(terms)
   const lastRefreshAt = state._tag === "Joining" ? -Infinity : state.lastRefreshAt
   const soonest = Math.min(
     refreshAt,
@@ -400,13 +402,13 @@ const onPart = (
   return [{
     _tag: "Following",
     token,
-    provenAt,
+    runningAt,
     giveUpAt,
     refreshAt: rescheduleRefresh({ refreshAt: state.refreshAt, lastRefreshAt }, sentAt, soonest),
     lastRefreshAt,
     failure: undefined,
     streak
-  }, [{ _tag: "AssignFollowers", provenAt }]]
+  }, [{ _tag: "AssignFollowers", runningAt }]]
 }
 
 /** The lease is shorter than the round trip. */
@@ -421,14 +423,14 @@ const giveUp = (
 }
 
 const fetch = (terms: FlightTerms, state: Joining | Following | Fetching, at: FlightMoment): FlightTransition => {
-  const { provenAt, token } = state
+  const { runningAt, token } = state
   const giveUpAt = state._tag === "Fetching" ? state.giveUpAt : at.now + silenceMillisMax(terms)
   return [
     {
       _tag: "Fetching",
       token,
       since: at.now,
-      provenAt,
+      runningAt,
       giveUpAt,
       refreshAt: Infinity,
       lastRefreshAt: at.now,
@@ -548,7 +550,7 @@ const onJobEnded = (
   at: FlightMoment
 ): FlightTransition => {
   const { completedAt = Infinity, payload } = produced
-  const outcome: SharedOutcome = { payload, provenAt: completedAt, finishedAt: -Infinity, cachedFor: undefined }
+  const outcome: SharedOutcome = { payload, runningAt: completedAt, finishedAt: -Infinity, cachedFor: undefined }
   switch (state._tag) {
     case "Leading": {
       const { deadline, token } = state.lease
@@ -565,7 +567,7 @@ const onJobEnded = (
       if (state.token === undefined) return deliver(staleOutcome)
       if (!state.wanted) return [ended, [{ _tag: "Leave", token: state.token }]]
       return shouldGiveUp(state.streak, at.now, terms.commandTimeoutMillis)
-        ? giveUp(terms, state.token, "leading and renewing that", state.streak)
+        ? giveUp(terms, state.token, "the time to become the leader and renew once", state.streak)
         : join(at, state.token, state.streak)
     default:
       return stay(state)

@@ -3,9 +3,8 @@
  * keeps a lease alive while its caller holds it.
  *
  * Invariants:
- * - I1: an attempt that ends without a held lease (by an interruption, an error or a defect) leaves the store.
- * - I2: nothing can interrupt a caller between the grant and the finalizer that releases the lease.
- * - I3: a token serves one attempt (R11).
+ * - An attempt that ends without a held lease (by an interruption, an error or a defect) leaves the store.
+ * - A token serves one attempt (R11).
  */
 import * as Edition from "#edition"
 import * as Arr from "effect/Array"
@@ -20,15 +19,15 @@ import type { ExpiredOnArrivalStreak } from "../engine/deadline.js"
 import { nextStreak, shouldGiveUp, streakAfter } from "../engine/deadline.js"
 import { makeFork } from "../helpers.js"
 import * as Errors from "../port/errors.js"
-import { nameOf } from "../port/key.js"
-import type { AcquireAnswer, Acquired, AcquireRequest, Claim, Failed, Left, Store } from "../port/store.js"
+import type { AcquireAnswer, AcquireRequest, Claim, Store } from "../port/store.js"
 import type { Tokens } from "../tokens.js"
 import type { HeldLease, LeaseTerms, WaitEnd } from "./leaseMachine.js"
-import * as State from "./leaseMachine.js"
+import * as Machine from "./leaseMachine.js"
 import type { LiveLease } from "./leaseScheduler.js"
 import { LeaseScheduler, leaveItemsOf, toRefreshItems } from "./leaseScheduler.js"
 import type { Leaves, LeavingToken } from "./leaves.js"
 import { makeLeaves } from "./leaves.js"
+import { LimitWarnings } from "./limitWarnings.js"
 
 export interface LeaseRequest<E> {
   readonly claims: ReadonlyArray<Claim>
@@ -37,7 +36,7 @@ export interface LeaseRequest<E> {
   readonly waits: boolean
   /** How long to stay in the queue. `Infinity` for no limit. The caller always awaits the first answer of the store. */
   readonly waitMillis: number
-  /** The error of a caller that the store refuses. */
+  /** Creates the caller's error from the errors of the keys that it could not get. */
   readonly refuse: (failed: Arr.NonEmptyReadonlyArray<LockAcquisitionError>) => E
   /** The token of a ticket, for which the store reserves the key (R50). */
   readonly adopts?: string | undefined
@@ -50,9 +49,10 @@ export interface AcquireCall<E> {
   readonly request: LeaseRequest<E>
   readonly restore: Restore
   readonly startedAt: number
+  /** Set while the leases of earlier attempts have expired before the caller could use them. */
   readonly streak: ExpiredOnArrivalStreak | undefined
   /** Whether the store answered an earlier attempt. What that attempt acquired may not be released yet. */
-  readonly isRepeated?: boolean
+  readonly isRetry?: boolean
 }
 
 export class Engine {
@@ -69,31 +69,25 @@ export class Engine {
     this.limits = new LimitWarnings(scheduler.options.fork)
   }
 
-  /** Run it in an uninterruptible region, with the `restore` of that region (I2). The caller must release the lease. */
+  /** Run it in an uninterruptible region, with the `restore` of that region. The caller must release the lease. */
   acquire<E>(
     request: LeaseRequest<E>,
     restore: Restore,
     startedAt?: number
   ): Effect.Effect<LiveLease, E | BackendError> {
-    return Effect.suspend(() => this.acquireNow(request, restore, this.scheduler.now(), startedAt))
+    return Effect.suspend(() => {
+      const call = { request, restore, startedAt: startedAt ?? this.scheduler.now(), streak: undefined }
+      const { ready } = this.store
+      // A call that only tries has no queue to wait in, so it waits here until the store can answer it.
+      return ready === undefined || request.waits || request.waitMillis < Infinity
+        ? this.attempt(call)
+        : Effect.flatMap(restore(ready(request.claims)), () => this.attempt(call))
+    })
   }
 
-  /** Like `acquire`, but begins before it returns, which saves a step of the runtime. Run the result at once. */
-  acquireNow<E>(
-    request: LeaseRequest<E>,
-    restore: Restore,
-    now: number,
-    startedAt = now
-  ): Effect.Effect<LiveLease, E | BackendError> {
-    const call = { request, restore, startedAt, streak: undefined }
-    const { ready } = this.store
-    return ready === undefined || request.waits || request.waitMillis < Infinity
-      ? this.attempt(call, now)
-      : Effect.flatMap(restore(ready(request.claims)), () => this.attempt(call))
-  }
-
-  private attempt<E>(call: AcquireCall<E>, sentAt = this.scheduler.now()): Effect.Effect<LiveLease, E | BackendError> {
+  private attempt<E>(call: AcquireCall<E>): Effect.Effect<LiveLease, E | BackendError> {
     const { request, restore, startedAt } = call
+    const sentAt = this.scheduler.now()
     if (this.closed) return Effect.fail(Errors.closed())
     const lease = this.begin(request, startedAt, sentAt)
     const acquired = Effect.map(this.store.acquire(this.toAcquire(request, lease)), (acquired) => {
@@ -104,12 +98,12 @@ export class Engine {
     return Effect.matchCauseEffect(restore(acquired), {
       onFailure: (cause) => {
         this.leave(lease)
-        return Effect.failCause(call.isRepeated ? Cause.map(cause, Errors.mayHaveRun) : cause)
+        return Effect.failCause(call.isRetry ? Cause.map(cause, Errors.mayHaveRun) : cause)
       },
       onSuccess: ({ answer, formerLimits }) => {
         this.limits.warn(formerLimits)
         const now = this.scheduler.now()
-        // A grant that must be extended first can still expire too early, so it does not end the series.
+        // A grant that must be extended first can still expire too early, so it does not end the streak.
         const streak = streakAfter(call.streak, sentAt, now, answer) ??
           (isTooShort(request, answer) ? call.streak : undefined)
         return this.onAnswer(streak === call.streak ? call : { ...call, streak }, lease, answer, now)
@@ -118,7 +112,7 @@ export class Engine {
   }
 
   private retry<E>(call: AcquireCall<E>): Effect.Effect<LiveLease, E | BackendError> {
-    const next = Effect.suspend(() => this.attempt({ ...call, isRepeated: true }))
+    const next = Effect.suspend(() => this.attempt({ ...call, isRetry: true }))
     const { ttlMillis } = call.request.terms
     return retryOrGiveUp(this.scheduler, call.streak, ttlMillis, "the round trip to Redis", next)
   }
@@ -142,7 +136,7 @@ export class Engine {
       token,
       claims,
       ttlMillis: terms.ttlMillis,
-      livenessMillis: State.livenessMillis(terms.ttlMillis),
+      livenessMillis: Machine.livenessMillis(terms.ttlMillis),
       delayMillis: terms.delayMillis,
       wait: waits,
       subscribed: this.scheduler.subscribed,
@@ -189,12 +183,9 @@ export class Engine {
   }
 
   private wait<E>(call: AcquireCall<E>, lease: LiveLease): Effect.Effect<LiveLease, E | BackendError> {
-    // A Deferred or a finalizer would keep some KB of each wait in memory after its end.
     const waited = Edition.callback<void>((resume) => {
-      // V8 creates a function in the old generation if it is assigned to a field directly.
-      const wake = () => resume(Effect.void)
-      if (lease.state._tag === "Waiting") lease.wake = wake
-      else wake()
+      if (lease.state._tag === "Waiting") lease.wake = () => resume(Effect.void)
+      else resume(Effect.void)
     })
     return Effect.matchCauseEffect(call.restore(waited), {
       onSuccess: () => {
@@ -232,7 +223,7 @@ export class Engine {
     return Duration.millis(Math.max(0, Math.round(this.scheduler.now() - startedAt)))
   }
 
-  // --------------------------------------------------------------------------------------------------- handing it over
+  // -------------------------------------------------------------------------------------------- delivery to the caller
 
   /** Gives the lease to its caller, if it is still held. It can have expired during a late answer or a pause. */
   deliverToCaller(lease: LiveLease, now = this.scheduler.now()): LiveLease | undefined {
@@ -258,13 +249,13 @@ export class Engine {
       call,
       lease,
       extended,
-      (streak) => Effect.suspend(() => this.attempt({ ...call, streak, isRepeated: true }))
+      (streak) => Effect.suspend(() => this.attempt({ ...call, streak, isRetry: true }))
     )
   }
 
   /**
    * Runs `prepare` on a granted lease before its caller gets it. If `prepare` fails, the lease is released. If the
-   * lease was lost, `again` runs.
+   * lease was lost, `retry` runs.
    */
   beforeDelivery<E>(
     { streak, request: { terms }, restore }: Pick<AcquireCall<E>, "streak" | "request" | "restore">,
@@ -324,9 +315,9 @@ export class Engine {
     this.scheduler.isHeld(lease)
     const { state } = lease
     if (state._tag === "Held" && state.isStopRequested) {
-      return State.lostError(lease, { fences: state.fences, reason: "Revoked" })
+      return Machine.lostError(lease, { fences: state.fences, reason: "Revoked" })
     }
-    return state._tag === "Ended" ? State.lostError(lease, state) : undefined
+    return state._tag === "Ended" ? Machine.lostError(lease, state) : undefined
   }
 
   /** The milliseconds that are left by the local deadline. */
@@ -365,70 +356,47 @@ export class Engine {
     return Effect.andThen(Effect.andThen(this.remaining(lease), ended), fails)
   }
 
-  // ----------------------------------------------------------------------------------------------------------- its end
+  // --------------------------------------------------------------------------------------------------------- releasing
 
   /** Run it uninterruptibly. Idempotent. Fails for a lost lease, which left the store when it was lost. */
   release(lease: LiveLease): Effect.Effect<void, LockLostError | BackendError> {
-    return Effect.suspend(() => this.releaseNow(lease, Effect.void, Effect.fail))
-  }
-
-  /**
-   * Like `release`, but begins before it returns, and continues with `released` or `onFailure`. That saves steps of the
-   * runtime. Run the result at once.
-   */
-  releaseNow<A, E>(
-    lease: LiveLease,
-    released: Effect.Effect<A, E>,
-    onFailure: (error: LockLostError | BackendError) => Effect.Effect<A, E>
-  ): Effect.Effect<A, E> {
-    const now = this.scheduler.now()
-    // R23: the lease may have expired although no timer has fired yet.
-    this.scheduler.isHeld(lease, now)
-    const { state } = lease
-    if (state._tag !== "Held") return State.isLost(state) ? onFailure(State.lostError(lease, state)) : released
-    // The lease ends now, so `close` no longer finds it, although its leave has not been sent yet.
-    const { leaves } = this
-    leaves.beginRelease()
-    this.scheduler.apply(lease, { _tag: "Released" }, now)
-    const tokens = this.scheduler.leavingTokensOf(lease, now)
-    const confirm = (answer?: ReturnType<Store["leave"]>) =>
-      this.confirmRelease(lease, state, tokens, answer).pipe(
-        Effect.ensuring(Effect.sync(() => leaves.endRelease())),
-        Effect.matchEffect({ onFailure, onSuccess: () => released })
-      )
-    if (state.reservedUntil > -Infinity) return confirm()
-    // Nearly all releases succeed at once, so only the others prepare a repetition.
-    return Effect.matchCauseEffect(this.store.leave(tokens), {
-      onFailure: (cause) => confirm(Effect.failCause(cause)),
-      onSuccess: (answers) => {
-        if (!answers.every(wasHolder)) return confirm(Effect.succeed(answers))
-        leaves.confirm(tokens)
-        leaves.endRelease()
-        return released
+    return Effect.suspend(() => {
+      const now = this.scheduler.now()
+      // R23: the lease may have expired although no timer has fired yet.
+      this.scheduler.isHeld(lease, now)
+      const { state } = lease
+      if (state._tag !== "Held") {
+        return Machine.isLost(state)
+          ? Effect.fail(Machine.lostError(lease, state))
+          : Effect.void
       }
+      // The lease ends now, so `close` no longer finds it, although its leave has not been sent yet.
+      this.leaves.beginRelease()
+      this.scheduler.apply(lease, { _tag: "Released" }, now)
+      const confirmed = this.confirmRelease(lease, state, this.scheduler.leavingTokensOf(lease, now))
+      return Effect.ensuring(confirmed, Effect.sync(() => this.leaves.endRelease()))
     })
   }
 
-  /** Takes a released lease out of the store. `answer` is that of the first request, if it was sent before. */
+  /** Takes a released lease out of the store. */
   private confirmRelease(
     lease: LiveLease,
     { deadline, fences }: HeldLease,
-    tokens: ReadonlyArray<LeavingToken>,
-    answer?: ReturnType<Store["leave"]>
+    tokens: ReadonlyArray<LeavingToken>
   ): Effect.Effect<void, LockLostError | BackendError> {
-    // The request is repeated in the background, so the lock is released even if this attempt was never sent.
-    return Effect.matchEffect(this.leaves.leaveNow(tokens, answer), {
+    // The request is retried in the background, so the lock is released even if this attempt was never sent.
+    return Effect.matchEffect(this.leaves.leaveNow(tokens), {
       onFailure: (error) => Effect.fail(Errors.mayHaveRun(error)),
       onSuccess: (isKnown) => {
         if (isKnown || this.scheduler.now() >= deadline.at) return Effect.void
         // R45: the store did not know the lease although it had not expired, so it was lost before.
         this.scheduler.apply(lease, { _tag: "FoundLost" })
-        return Effect.fail(State.lostError(lease, { fences, reason: "Superseded" }))
+        return Effect.fail(Machine.lostError(lease, { fences, reason: "Superseded" }))
       }
     })
   }
 
-  /** I1: takes the tokens of an attempt out of the store, in the background. Their renewals stop first (R16). */
+  /** Takes the tokens of an attempt out of the store, in the background. Their renewals stop first (R16). */
   leave(lease: LiveLease): void {
     this.scheduler.apply(lease, { _tag: "CallerLeft" })
   }
@@ -444,8 +412,6 @@ export class Engine {
 /** Whether a lease that will not be renewed was granted for less than its ttl. */
 const isTooShort = ({ terms }: LeaseRequest<unknown>, answer: AcquireAnswer): boolean =>
   !terms.renew && answer._tag === "Granted" && answer.remainingMillis < terms.ttlMillis
-
-const wasHolder = (answer: Left | Failed): boolean => answer._tag === "Left" && answer.was === "Holder"
 
 /** Builds an engine on a store. Its background work ends with the scope. */
 export const make = (options: {
@@ -478,48 +444,10 @@ export const make = (options: {
     return engine
   })
 
-// --------------------------------------------------------------------------------------------- keys that stay reserved
-
-/**
- * Has the store reserve the keys for `millis` from now, even if the lease is released earlier or this process dies. The
- * lease must last that long for it, so it may be extended.
- */
-export const reserveFor = (
-  engine: Engine,
-  lease: LiveLease,
-  millis: number
-): Effect.Effect<void, LockLostError | BackendError> =>
-  Effect.flatMap(engine.remaining(lease), (left) => {
-    const at = engine.scheduler.now() + millis
-    const extended = left < millis ? engine.extend(lease, millis) : Effect.void
-    return Effect.flatMap(extended, () => {
-      engine.scheduler.apply(lease, { _tag: "Reserved", at })
-      return Effect.asVoid(engine.remaining(lease))
-    })
-  })
-
-/**
- * R50: releases the lease and reserves its key for a whole ttl, until another process adopts the token. If the key
- * cannot be reserved, the lease stays held. If the release fails, there is no ticket, so the reservation ends too.
- */
-export const releaseForTicket = (
-  engine: Engine,
-  lease: LiveLease
-): Effect.Effect<void, LockLostError | BackendError> => {
-  if (engine.store.refusesTickets) return Effect.fail(Errors.noTickets())
-  const reserved = reserveFor(engine, lease, lease.terms.ttlMillis)
-  const released = Effect.mapError(engine.release(lease), (error) => {
-    if (error._tag === "LockLostError") return error
-    engine.leaves.endReservation(lease.token)
-    return Errors.withConsequence("the lock is released, and there is no ticket")(error)
-  })
-  return Effect.andThen(Effect.mapError(reserved, Errors.withConsequence("the lock is still held")), released)
-}
-
 // ---------------------------------------------------------------------------------- leases shorter than the round trip
 
 /**
- * Continues the series of leases that ended too early, after one of `leases` was lost before its caller got it. A lease
+ * Continues the streak of leases that expired on arrival, after one of `leases` was lost before its caller got it. A lease
  * that was renewed before says nothing about the ttl.
  */
 export const streakAfterLoss = (
@@ -528,9 +456,9 @@ export const streakAfterLoss = (
   beganAt: number,
   now: number
 ): ExpiredOnArrivalStreak | undefined =>
-  nextStreak(before, leases.some(({ state }) => state._tag === "Ended" && state.wasTooShort), beganAt, now)
+  nextStreak(before, leases.some(({ state }) => state._tag === "Ended" && state.expiredUnrenewed), beganAt, now)
 
-/** Runs `again`, unless every lease for the last `commandTimeout` has expired before its caller could use it. */
+/** Runs `retry`, unless every lease for the last `commandTimeout` has expired before its caller could use it. */
 export const retryOrGiveUp = <A, E>(
   scheduler: LeaseScheduler,
   streak: ExpiredOnArrivalStreak | undefined,
@@ -543,27 +471,3 @@ export const retryOrGiveUp = <A, E>(
       ? Effect.fail(Errors.ttlTooShort(ttlMillis, what, streak.tookMillis))
       : retry
   )
-
-// ---------------------------------------------------------------------------------------------------- different limits
-
-/** Logs that processes use a semaphore with different numbers of permits (R12). */
-class LimitWarnings {
-  private readonly warned = new Set<string>()
-
-  constructor(readonly fork: (effect: Effect.Effect<void>) => void) {}
-
-  /** Logs once for each semaphore, not at every acquire. */
-  warn(formerLimits: Acquired["formerLimits"]): void {
-    for (const { claim, limit } of formerLimits) {
-      const name = nameOf(claim)
-      if (this.warned.has(name)) continue
-      this.warned.add(name)
-      this.fork(
-        Effect.logWarning(
-          `The semaphore "${claim.key}" is used with ${claim.limit} permits here and with ${limit} elsewhere. ` +
-            "The latest request sets the limit. Configure the same number in all processes"
-        ).pipe(Effect.annotateLogs({ package: "effect-dlock" }))
-      )
-    }
-  }
-}

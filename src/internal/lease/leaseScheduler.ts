@@ -1,6 +1,6 @@
 /**
- * Keeps the leases and waiters of one service alive. It assigns the states of `leaseMachine.ts`, runs their actions,
- * and refreshes in batches what is due. One timer serves all of them.
+ * Keeps the leases and waiters of one service alive. It feeds events to `leaseMachine.ts`, runs the actions
+ * that result, and sends the refreshes that are due in batches. One timer serves all of them.
  *
  * Invariants:
  * - Only `enter` assigns a state. The state is set, indexed and scheduled before the first of its actions runs, because
@@ -68,11 +68,11 @@ export class LeaseScheduler {
   readonly prober: Prober
   alarm: Alarm = { notLaterThan: () => {} }
   subscribed = false
-  /** What the current call of `ring` will refresh. */
+  /** What the current call of `tick` will refresh. */
   private due: Array<LiveLease> = []
-  /** The names of the locks whose waiters the next `ring` rechecks. A lost connection can cause thousands at once. */
+  /** The names of the locks whose waiters the next `tick` rechecks. A lost connection can cause thousands at once. */
   private readonly needsRecheck = new Set<string>()
-  /** When all batches that wait for their turn will have been sent. */
+  /** When the last of the staggered batches will have been sent. */
   private sentBy = -Infinity
 
   constructor(readonly options: SchedulerOptions) {
@@ -185,7 +185,7 @@ export class LeaseScheduler {
         this.setSubscribed(message._tag === "Subscribed")
         return this.applyToAll({ _tag: "RecheckNeeded" })
       case "ServerChanged":
-        this.options.leaves.leaveAgain()
+        this.options.leaves.resendRecent()
         this.applyToAll({ _tag: "RecheckNeeded" })
         this.applyToAll({ _tag: "Refreshable" })
         return this.alarm.notLaterThan(this.now())
@@ -193,7 +193,7 @@ export class LeaseScheduler {
     const { token } = message
     const lease = this.leases.get(token)
     if (lease !== undefined) return this.apply(lease, eventOf(message, this.options.store.confirms))
-    // The message may ask for a lock that was released, and whose key is only reserved.
+    // A request to stop can be for a lock that was released already, and whose key is only reserved.
     const wasReserved = message._tag === "Asked" && this.options.leaves.endReservation(token)
     if (!wasReserved) unexpectedMessage(this.options.isOwnToken(token))
   }
@@ -226,7 +226,7 @@ export class LeaseScheduler {
     for (let lease = this.schedule.peek(); lease && lease.wakeAt <= now; lease = this.schedule.peek()) {
       this.apply(lease, { _tag: "Due" }, now)
     }
-    // Leases that are due soon fill the last batch, so that all of them are due together next time.
+    // Leases that are due soon fill the last batch, which saves a command now and in later rounds.
     const last = this.due.reduce((sum, lease) => sum + lease.claims.length, 0) % Limits.renewalsMax
     let room = last > 0 ? Limits.renewalsMax - last : 0
     for (let next = this.schedule.peek(); next; next = this.schedule.peek()) {
@@ -236,7 +236,7 @@ export class LeaseScheduler {
     }
     const batches = inBatches(this.due)
     this.due = []
-    // Each full batch gets a turn of the event loop. A smaller one is sent at once.
+    // Full batches are staggered, so that the event loop runs in between. A partial one is sent at once.
     const small = room > 0 ? batches.pop() : undefined
     if (small) this.refreshBySlot(small)
     if (batches.length > 0) this.options.fork(this.refreshStaggered(batches, now))

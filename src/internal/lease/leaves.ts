@@ -2,7 +2,6 @@
 import type * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
-import type { DeepMutable } from "effect/Types"
 import type { BackendError } from "../../DlockError.js"
 import { monotonic, sleep } from "../engine/clock.js"
 import { Recent } from "../engine/recent.js"
@@ -19,26 +18,14 @@ export interface LeavingToken {
   readonly delayMillis: number
   /** Local time until which the store reserves the key. `-Infinity` for not at all. */
   readonly reservedUntil: number
-  /** Local time at which the store has forgotten the token in any case. */
+  /** Local time at which the entry has expired in the store, so that retries can stop. */
   readonly until: number
 }
 
-/** More than a process releases while a replica lags behind. */
+/** How many leaves to remember for a failover: more than a process sends while a replica lags behind. */
 const recentLeasesMax = 4_000
 
-const copyOf = (leaving: LeavingToken, into: DeepMutable<LeavingToken> | undefined): LeavingToken => {
-  const { key, kind } = leaving.target
-  if (into === undefined) return { ...leaving, target: { kind, key } }
-  into.target.kind = kind
-  into.target.key = key
-  into.token = leaving.token
-  into.delayMillis = leaving.delayMillis
-  into.reservedUntil = leaving.reservedUntil
-  into.until = leaving.until
-  return into
-}
-
-export interface LeaseOptions {
+export interface LeavesOptions {
   readonly store: Store
   /** Refreshes the waiters of this process for these targets. */
   readonly refreshWaiters: (targets: ReadonlyArray<Target>) => void
@@ -53,8 +40,8 @@ export class Leaves {
   private reservedAtSweep = 0
   readonly recent: Recent<LeavingToken>
 
-  constructor(readonly options: LeaseOptions, readonly clock: Clock.Clock, private readonly retries: RetryQueue) {
-    this.recent = new Recent(clock, recentLeasesMax, copyOf)
+  constructor(readonly options: LeavesOptions, readonly clock: Clock.Clock, private readonly retries: RetryQueue) {
+    this.recent = new Recent(clock, recentLeasesMax)
   }
 
   /**
@@ -62,15 +49,14 @@ export class Leaves {
    * certainly did not know a token any more (R45), even if it refused the leave of another one.
    */
   leaveNow(
-    tokens: ReadonlyArray<LeavingToken>,
-    first?: ReturnType<Store["leave"]>
+    tokens: ReadonlyArray<LeavingToken>
   ): Effect.Effect<boolean, BackendError> {
     return Effect.suspend(() => {
       let isKnown = true
       this.noteReservation(tokens)
       const request = this.requestOf(tokens, () => {
         isKnown = false
-      }, first)
+      })
       return Effect.matchEffect(this.retries.now(request), {
         onFailure: (error) => isKnown ? Effect.fail(error) : Effect.succeed(false),
         onSuccess: () => Effect.succeed(isKnown)
@@ -92,13 +78,8 @@ export class Leaves {
     this.retries.end()
   }
 
-  /** The store has released the tokens, which were held. */
-  confirm(tokens: ReadonlyArray<LeavingToken>): void {
-    for (const token of tokens) this.recent.add(token)
-  }
-
-  /** Repeats the recent requests, because another server may not know them (R41). */
-  readonly leaveAgain = (): void => {
+  /** Sends the recent leaves again, because the new server may have missed them (R41). */
+  readonly resendRecent = (): void => {
     const tokens = this.recent.take()
     for (let i = 0; i < tokens.length; i += maxBatch) {
       this.retries.later(this.requestOf(tokens.slice(i, i + maxBatch)))
@@ -116,30 +97,27 @@ export class Leaves {
 
   private requestOf(
     tokens: ReadonlyArray<LeavingToken>,
-    onUnknown?: () => void,
-    first?: ReturnType<Store["leave"]>
+    onUnknown?: () => void
   ): RetriedRequest {
     let until = -Infinity
     for (const token of tokens) until = Math.max(until, token.until)
     return {
       until,
-      attempt: confirmEach(tokens, (tokens, attempt) => this.send(tokens, attempt, onUnknown, first))
+      attempt: confirmEach(tokens, (tokens, attempt) => this.send(tokens, attempt, onUnknown))
     }
   }
 
   private send(
     tokens: ReadonlyArray<LeavingToken>,
     attempt: number,
-    onUnknown: (() => void) | undefined,
-    first: ReturnType<Store["leave"]> | undefined
+    onUnknown: (() => void) | undefined
   ): Effect.Effect<ReadonlyArray<Left | Failed>, BackendError> {
     const { refreshWaiters, store } = this.options
     const now = monotonic(this.clock)
-    const answered = attempt === 1 ? first : undefined
     return Effect.map(
-      answered ?? store.leave(tokens.map((token) => toLeaveItem(token, now))),
+      store.leave(tokens.map((token) => toLeaveItem(token, now))),
       (answer) => {
-        this.settleWhenFree(tokens, now)
+        this.grantWhenFree(tokens, now)
         // A later attempt may find the work of an earlier one.
         if (attempt === 1 && answer.some((one) => one._tag === "Left" && one.was === "Unknown")) onUnknown?.()
         // R25: an answer that was lost may have named a waiter of this process as the next holder.
@@ -166,8 +144,8 @@ export class Leaves {
     this.reservedAtSweep = this.reserved.size
   }
 
-  /** Waiters expect the end of the lease, which is later. They would not ask when the key becomes free. */
-  private settleWhenFree(tokens: ReadonlyArray<LeavingToken>, now: number): void {
+  /** Grants a reserved key to its queue as soon as it is free. Its waiters would poll only at the end of the lease. */
+  private grantWhenFree(tokens: ReadonlyArray<LeavingToken>, now: number): void {
     let millis = 0
     for (const { delayMillis, reservedUntil } of tokens) millis = Math.max(millis, delayMillis, reservedUntil - now)
     if (millis === 0) return
@@ -193,7 +171,7 @@ const toLeaveItem = (leaving: LeavingToken, now: number): LeaveItem => {
   }
 }
 
-export const makeLeaves = (options: LeaseOptions): Effect.Effect<Leaves, never, Scope.Scope> =>
+export const makeLeaves = (options: LeavesOptions): Effect.Effect<Leaves, never, Scope.Scope> =>
   Effect.zipWith(
     Effect.clockWith(Effect.succeed),
     makeRetryQueue,

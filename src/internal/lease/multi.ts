@@ -28,7 +28,7 @@ interface Refused {
   readonly failed: NonEmptyReadonlyArray<LockAcquisitionError>
 }
 
-/** Run it like `Engine.acquireNow`. The engine alone handles a single claim. */
+/** Like `Engine.acquire`, for any number of claims. Only waiting for several of them needs more than the engine. */
 export const acquire = <E>(
   engine: Engine,
   request: LeaseRequest<E>,
@@ -36,7 +36,7 @@ export const acquire = <E>(
   startedAt = engine.scheduler.now()
 ): Effect.Effect<LiveLease, E | BackendError> =>
   request.claims.length === 1 || !request.waits
-    ? engine.acquireNow(request, restore, startedAt)
+    ? engine.acquire(request, restore, startedAt)
     : atOnce(engine, { request, restore, startedAt, streak: undefined })
 
 const atOnce = <E>(engine: Engine, call: AcquireCall<E>): Effect.Effect<LiveLease, E | BackendError> => {

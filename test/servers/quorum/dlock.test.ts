@@ -55,7 +55,8 @@ const notOffered = new Set([
   "G47: An effect fails if the server had lost its lock, or had granted it to another caller, by the end",
   "The job of a flight fails at once if each of its callers holds the lock that it waits for",
   "`list` returns all that is held, waited for or under way, once each, and nothing that is free",
-  "A fiber must acquire all its permits of a semaphore at once"
+  "A fiber must acquire all its permits of a semaphore at once",
+  "G90: Workers of one scope take free permits under a timeout"
 ])
 
 const quorum: World = {

@@ -1,0 +1,81 @@
+/** Turns the arguments of a call into a request for the engine. An invalid option is a defect. */
+import * as Arr from "effect/Array"
+import * as Effect from "effect/Effect"
+import type { InvalidKeyError, LockAcquisitionError } from "../../DlockError.js"
+import { MultiLockError } from "../../DlockError.js"
+import type * as Lock from "../../Lock.js"
+import type { Engine, LeaseRequest } from "../lease/leaseEngine.js"
+import * as Key from "../port/key.js"
+import type { Claim } from "../port/store.js"
+import { maxBatch } from "../port/store.js"
+import type { Realm } from "./holds.js"
+import * as Options from "./options.js"
+
+/** What the functions of a service share. */
+export interface Env {
+  readonly engine: Engine
+  /** The options of a call that sets none. */
+  readonly defaults: Options.Decoded
+  /** How long replicas can take to confirm a grant. */
+  readonly confirmMillis?: number | undefined
+  readonly realm: Realm
+}
+
+export interface CallRequest<E> extends LeaseRequest<E> {
+  /** Whether to fail, instead of waiting, if the calling code already runs under the lock. */
+  readonly failsReentrant: boolean
+}
+
+/** Whether an operation joins the queue, as `lock` does, or only tries, as `tryLock` does. */
+export type Mode = "wait" | "try"
+
+export const lockClaim = (key: string): Claim => ({ kind: "lock", key, permits: 1, limit: 1 })
+
+const make = <E>(
+  env: Env,
+  claims: ReadonlyArray<Claim>,
+  options: Lock.Options | undefined,
+  mode: Mode,
+  refuse: CallRequest<E>["refuse"]
+): CallRequest<E> => {
+  const { failsReentrant, terms, waitMillis } = options === undefined
+    ? env.defaults
+    : Options.decode(options, env.defaults.terms, env.confirmMillis)
+  const waits = mode === "wait" && waitMillis > 0
+  return { claims, terms, failsReentrant, waits, waitMillis: waits ? waitMillis : Infinity, refuse }
+}
+
+/** The request for a claim whose key is known to be valid. */
+export const requestForClaim = (
+  env: Env,
+  claim: Claim,
+  options: Lock.Options | undefined,
+  mode: Mode
+): Effect.Effect<CallRequest<LockAcquisitionError>> =>
+  Effect.sync(() => make(env, [claim], options, mode, Arr.headNonEmpty))
+
+const validate = (key: string): Effect.Effect<string, InvalidKeyError> =>
+  Effect.suspend(() => Effect.fromResult(Key.validate(key)))
+
+/** The request for one key. */
+export const requestOf = (
+  env: Env,
+  claim: Claim,
+  options: Lock.Options | undefined,
+  mode: Mode
+): Effect.Effect<CallRequest<LockAcquisitionError>, InvalidKeyError> =>
+  Effect.andThen(validate(claim.key), requestForClaim(env, claim, options, mode))
+
+/** The request for several keys. Each occurs once, in the order that all processes share (R20). */
+export const multiRequestOf = (
+  env: Env,
+  given: ReadonlyArray<string | ReadonlyArray<string>>,
+  options: Lock.Options | undefined,
+  mode: Mode
+): Effect.Effect<CallRequest<MultiLockError>, InvalidKeyError> =>
+  Effect.map(Effect.suspend(() => Effect.forEach(new Set(given.flat()), validate)), (keys) => {
+    if (keys.length === 0 || keys.length > maxBatch) {
+      throw new TypeError(`effect-dlock: \`keys\` must be 1 to ${maxBatch} different keys, not ${keys.length}`)
+    }
+    return make(env, Key.inOrder(keys).map(lockClaim), options, mode, (failed) => new MultiLockError({ keys, failed }))
+  })

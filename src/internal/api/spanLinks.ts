@@ -1,0 +1,56 @@
+/** Links the spans of a flight's callers to the span of its job, which travels at the end of the payload. */
+import * as Edition from "#edition"
+import * as Effect from "effect/Effect"
+import * as Tracer from "effect/Tracer"
+import { lengthOf } from "../flight/payload.js"
+
+/** The trace id, the span id, and whether the span is sampled. Version 4.0 separates them with dashes. */
+const spanPattern = /^([0-9a-f]{32})-?([0-9a-f]{16})-?([01])$/
+
+const whitespace = " \t\n\r"
+
+/** Writes each hex digit as two whitespace characters, so that the payload stays JSON for versions before 4.0. */
+const toWhitespace = (digits: string): string =>
+  digits.replaceAll(/./g, (digit) => {
+    const value = parseInt(digit, 16)
+    return whitespace.charAt(value >> 2) + whitespace.charAt(value & 3)
+  })
+
+const fromWhitespace = (text: string): string =>
+  text.replaceAll(
+    /\s\s/g,
+    (pair) => (4 * whitespace.indexOf(pair.charAt(0)) + whitespace.indexOf(pair.charAt(1))).toString(16)
+  )
+
+/**
+ * Adds the span of the job to the payload, if a tracer collects spans. The spans of all callers link to it, in any
+ * process.
+ */
+export const appendSpan = (payload: string): Effect.Effect<string> =>
+  Effect.withFiber((fiber) =>
+    Edition.isTraced(fiber)
+      ? Effect.match(Effect.currentSpan, {
+        onFailure: () => payload,
+        onSuccess: ({ sampled, spanId, traceId }) => {
+          const encoded = `${traceId}${spanId}${Number(sampled)}`
+          return spanPattern.test(encoded) ? payload + toWhitespace(encoded) : payload
+        }
+      })
+      : Effect.succeed(payload)
+  )
+
+/** Marks the caller's span as that of the leader, or links it to the leader's. */
+export const linkToLeader = (payload: string): Effect.Effect<void> =>
+  Effect.match(Effect.currentSpan, {
+    onFailure: () => {},
+    onSuccess: (span) => {
+      const [, traceId, spanId, sampled] = spanPattern.exec(fromWhitespace(payload.slice(lengthOf(payload)))) ?? []
+      const isLeader = spanId === span.spanId
+      span.attribute("dlock.role", isLeader ? "leader" : "follower")
+      if (isLeader || traceId === undefined || spanId === undefined) return
+      const leader = Tracer.externalSpan({ traceId, spanId, sampled: sampled === "1" })
+      // Effect 3 requires the tag, and Effect 4 ignores it.
+      const linked = { _tag: "SpanLink", span: leader, attributes: {} } as const
+      span.addLinks([linked])
+    }
+  })
