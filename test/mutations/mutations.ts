@@ -20,7 +20,7 @@ const inFile = (file: string, rows: ReadonlyArray<Row>): ReadonlyArray<Mutation>
 const keeper = inFile("src/internal/lease/leaseScheduler.ts", [
   ["a message counts where replicas confirm", "R49", "return confirms ?", "return confirms && false ?"],
   ["a new server is not asked for what is held", "R41", "this.applyToAll({ _tag: \"Refreshable\" })", ""],
-  ["a new server does not hear of what was left lately", "R41", "this.options.departures.leaveAgain()", ""],
+  ["a new server does not hear of what was left lately", "R41", "this.options.leaves.resendRecent()", ""],
   [
     "an ended lease is kept",
     "R16",
@@ -60,7 +60,7 @@ const engine = [
     [
       "a grant is not looked at again where it is handed over",
       "R23",
-      "return this.handOver(lease, now) ? Effect.succeed(lease) : this.again(call)",
+      "return this.deliverToCaller(lease, now) ? Effect.succeed(lease) : this.retry(call)",
       "return Effect.succeed(lease)"
     ],
     [
@@ -72,7 +72,7 @@ const engine = [
     [
       "release trusts the timer",
       "R23",
-      "this.scheduler.isHeld(lease, now)\n    const { state } = lease\n    if (state._tag !==",
+      "this.scheduler.isHeld(lease, now)\n      const { state } = lease\n      if (state._tag !==",
       "const { state } = lease\n    if (state._tag !=="
     ],
     [
@@ -85,11 +85,11 @@ const engine = [
     [
       "a late answer to a closed service is not given back",
       "R15",
-      "      this.departures.leaveLater(this.scheduler.leavingTokensOf(lease))\n",
+      "      this.leaves.leaveLater(this.scheduler.leavingTokensOf(lease))\n",
       ""
     ]
   ]),
-  ...inFile("src/internal/engine/departures.ts", [
+  ...inFile("src/internal/lease/leaves.ts", [
     [
       "nobody asks about what the lost answer to a leave may have granted",
       "R25",
@@ -100,10 +100,10 @@ const engine = [
   ...inFile("src/internal/lease/leaseScheduler.ts", [
     ["what was lost is given back", "R48", "Machine.isLost(state) ? terms.delayMillis : 0", "0"]
   ]),
-  ...inFile("src/internal/engine/departures.ts", [
+  ...inFile("src/internal/engine/retryQueue.ts", [
     ["closing drops a release that has begun", "G26", "if (this.awaited === 0) this.onIdle()", "this.onIdle()"]
   ]),
-  ...inFile("src/internal/engine/agenda.ts", [
+  ...inFile("src/internal/engine/clock.ts", [
     ["the wall clock judges", "R23", "Edition.monotonicMillis(clock)", "clock.currentTimeMillisUnsafe()"]
   ]),
   ...inFile("src/internal/api/guard.ts", [
@@ -130,7 +130,7 @@ const engine = [
     [
       "a renewal that was under way when a flight ended is forgotten",
       "R41",
-      "this.recent.add({ id, token, until: this.forgottenAt(flight) })\n      if",
+      "this.recent.add({ id, token, until: this.entryExpiresAt(flight) })\n      if",
       "this.recent.add({ id, token, until })\n      if"
     ],
     [
@@ -139,14 +139,14 @@ const engine = [
       "outcome.finishedAt > store.serverMillisAtMost(id, this.now())",
       "outcome.finishedAt === Infinity"
     ],
-    ["a process follows itself", "R37", "const gaveUp = formerToken ?? finishing.get(id)", "const gaveUp = undefined"],
+    ["a process follows itself", "R37", "const replaces = formerToken ?? finishing.get(id)", "const replaces = undefined"],
     [
       "a new server does not hear which flights have ended",
       "R41",
       "for (const part of this.recent.take()) this.leave(part)",
       ""
     ],
-    ["a new server does not hear of what a join gave up", "R41", "if (gaveUp === undefined)", "if (id)"],
+    ["a new server does not hear of what a join gave up", "R41", "if (replaces === undefined)", "if (id)"],
     ["a refused finish is left at that", "R38", "Effect.map(store.refuse({ id, token }),", "Effect.map(Effect.void,"],
     [
       "callers wait until a store that is away can be told of the end",
@@ -163,7 +163,7 @@ const engine = [
   ]),
   ...inFile("src/internal/api/fanout.ts", [
     ["a job begins before its flight knows it", "R31", "    onStart(fiber as Fiber.Fiber<JobResult>)\n", ""],
-    ["what was completed before serves who came after", "R32", "{ ...what, completedAt }", "what"]
+    ["what was completed before serves who came after", "R32", "{ ...result, completedAt }", "result"]
   ]),
   ...inFile("src/internal/api/holds.ts", [
     ["the end of a span hides a scoped lock", "R20", "keepAnnounced(fiber, holder)", "void holder"],
@@ -269,8 +269,8 @@ const model = [
     ["a copy of an acquire acquires again", "copies", "isKnown or lock.entry or lock.holder == token", "isKnown"],
     ["one key of several is enough", "several keys", "fits = fits and lock.free >=", "fits = lock.free >="]
   ]),
-  ...inFile("src/internal/api/acquire.ts", [
-    ["several keys are waited for as they were given", "R20", "claims: Key.inOrder(keys)", "claims: keys"]
+  ...inFile("src/internal/api/request.ts", [
+    ["several keys are waited for as they were given", "R20", "Key.inOrder(keys)", "keys"]
   ]),
   ...inFile("src/internal/api/acquire.ts", [
     [
@@ -280,19 +280,19 @@ const model = [
       "unlessReentrant(\n    env,\n    { ...request, failsReentrant: false },"
     ]
   ]),
-  ...inFile("src/internal/api/acquire.ts", [
+  ...inFile("src/internal/api/reentrancy.ts", [
     [
       "a fiber may wait for itself",
       "R20",
-      "if (found === undefined) return undefined",
-      "if (found !== null) return undefined"
+      "if (deadlock === undefined) return waiting",
+      "if (deadlock !== null) return waiting"
     ]
   ]),
-  ...inFile("src/internal/engine/departures.ts", [
+  ...inFile("src/internal/engine/retryQueue.ts", [
     [
       "what failed is not repeated",
       "R15",
-      "Effect.sync(() => this.repeat(departure, cause, pauseMillis))",
+      "Effect.sync(() => this.retry(request, cause, pauseMillis))",
       "Effect.void"
     ]
   ]),
@@ -673,11 +673,11 @@ const lua = [
     ["a ticket is good in the grace", "R50", " or shutUntil > now", ""],
     ["permits are counted twice when they are handed over", "R50", "lock.others = lock.others - permits", ""]
   ]),
-  ...inFile("src/internal/lease/leaseEngine.ts", [
+  ...inFile("src/internal/lease/reservations.ts", [
     [
       "a lock without a ticket is kept for one",
       "R50",
-      "engine.departures.endReservation(lease.token)",
+      "engine.leaves.endReservation(lease.token)",
       ""
     ]
   ]),
@@ -819,13 +819,13 @@ const sharing = [
     [
       "what cannot be shared is kept",
       "R36",
-      "Exit.isSuccess(exit) && Outcome.isSuccess(payload)",
+      "Exit.isSuccess(exit) && Payload.isSuccess(payload)",
       "Exit.isSuccess(exit)"
     ]
   ]),
   ...inFile("src/internal/tokens.ts", [
-    ["a late message is malformed", "R19", "token.startsWith(mark)", "token === mark"],
-    ["a forged message is late", "R19", "token.startsWith(mark)", "token.length >= mark.length"]
+    ["a late message is malformed", "R19", "token.startsWith(prefix)", "token === mark"],
+    ["a forged message is late", "R19", "token.startsWith(prefix)", "token.length >= mark.length"]
   ]),
   ...inFile("src/internal/http/request.ts", [
     [
