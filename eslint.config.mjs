@@ -2,6 +2,12 @@ import effect from "@effect/eslint-plugin"
 import { defineConfig } from "eslint/config"
 import tseslint from "typescript-eslint"
 
+const fromEffect = "Take it from Effect (Clock, Random, Effect.sleep, Effect.log, Config), so that tests control it"
+const hostGlobals = (...names) => ["error", {
+  globals: names.map((name) => ({ name, message: fromEffect })),
+  checkGlobalObject: true
+}]
+
 export default defineConfig(
   {
     ignores: [
@@ -47,14 +53,30 @@ export default defineConfig(
     files: ["src/**"],
     rules: {
       "no-console": "error",
+      "no-restricted-globals": hostGlobals("setImmediate", "setInterval", "setTimeout"),
+      "no-restricted-properties": [
+        "error",
+        { object: "Date", property: "now", message: fromEffect },
+        { object: "Math", property: "random", message: fromEffect },
+        { object: "process", allowProperties: ["pid"], message: fromEffect }
+      ],
       // The barrel would load all of Effect where nothing shakes the tree.
       "no-restricted-imports": ["error", {
         paths: ["effect", "@effect/platform"].map((name) => ({
           name,
           message: "Import the module itself: import * as Effect from \"effect/Effect\""
-        }))
+        })),
+        patterns: [
+          { regex: "^(node:)?(console|process|timers)($|/)", message: fromEffect },
+          { regex: "^effect-dlock", message: "Use a relative path" }
+        ]
       }]
     }
+  },
+  {
+    // Effect has no function that waits until Node has read its sockets.
+    files: ["src/internal/redis/outbox.ts"],
+    rules: { "no-restricted-globals": hostGlobals("setInterval", "setTimeout") }
   },
   {
     files: ["src/**"],
@@ -63,6 +85,9 @@ export default defineConfig(
       "no-restricted-syntax": ["error", {
         selector: "MemberExpression[object.name='Effect'][property.name='callback']",
         message: "Use Edition.callback: what it resumes cannot end the step that does"
+      }, {
+        selector: "NewExpression[callee.name='Date'][arguments.length=0]",
+        message: fromEffect
       }]
     }
   }

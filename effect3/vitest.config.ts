@@ -12,34 +12,35 @@ const file = (path: string) => `${root}${path}`
 /** As in the configuration for Effect 4. */
 const ioredis5 = process.env["IOREDIS"] === "5"
 
+const testsIn = (...folders: ReadonlyArray<string>) => folders.map((folder) => `test/${folder}/**/*.test.ts`)
+const setupOf = (...folders: ReadonlyArray<string>) => folders.map((folder) => file(`test/${folder}/globalSetup.ts`))
+
 /**
- * What `npm run test:all` runs of it: the public API, on memory and on Redis. That reaches each difference between the
- * editions that the contracts of the stores can reach. `npm run test:effect3` runs these contracts and the rest, too.
+ * `npm run test:all` runs the projects whose names begin with `core`: the public API on memory and on Redis, which is
+ * where the editions differ. `npm run test:effect3` runs all projects.
  */
-const core = ["test/dlock/**/*.test.ts", "test/fanout/**/*.test.ts", "test/http/**/*.test.ts"]
-/** They depend on what a process has done before, and `npm run test:all` runs several files of the core in each. */
-const alone = [
-  "test/dlock/held.test.ts",
-  "test/dlock/assumptions.test.ts",
-  "test/dlock/errors.test.ts",
-  "test/dlock/telemetry.test.ts"
+const projects = [
+  { name: "core", include: testsIn("dlock", "fanout", "http"), globalSetup: setupOf("support") },
+  { name: "core-isolated", include: testsIn("isolated"), globalSetup: setupOf("support") },
+  {
+    name: "faults",
+    include: testsIn("faults", "cost"),
+    globalSetup: setupOf("support", "faults"),
+    poolOptions: { forks: { singleFork: true } }
+  }
 ]
-const timed = ["test/faults/**/*.test.ts", "test/cost/**/*.test.ts"]
-/** What does not depend on Effect, or is about the repository; and `npm run test:servers`. */
-const once = [
-  "test/cli/**",
-  "test/clients/**",
-  "test/docs.test.ts",
-  "test/layering.test.ts",
-  "test/package.test.ts",
-  "test/package/{install,bundles,oldest}.test.ts",
-  "test/machines/**",
-  "test/mutations/**",
-  "test/recipes/**",
-  "test/servers/**"
-]
-/** What Effect 3 has nothing of. */
-const effect4 = "test/**/*.effect4.test.ts"
+
+const rest = {
+  name: "rest",
+  include: ["test/**/*.test.ts"],
+  exclude: [
+    ...projects.flatMap(({ include }) => include),
+    // These do not depend on the edition, or test both editions themselves.
+    "test/*.test.ts",
+    ...testsIn("cli", "clients", "machines", "mutations", "package", "recipes", "servers")
+  ],
+  globalSetup: setupOf("support")
+}
 
 class LongestFirst extends BaseSequencer {
   override async sort(files: Array<TestSpecification>): Promise<Array<TestSpecification>> {
@@ -68,7 +69,7 @@ export default defineConfig({
     slowTestThreshold: 120_000,
     silent: "passed-only",
     setupFiles: ioredis5 ? [file("test/support/ioredis5.mjs")] : [],
-    // Child processes are told by what they inherit.
+    // Child processes inherit the edition from these variables.
     env: {
       EFFECT: "3",
       NODE_OPTIONS: `--import ${new URL("register.mjs", import.meta.url).href}${
@@ -76,38 +77,7 @@ export default defineConfig({
       }`,
       ...(ioredis5 ? { TSX_TSCONFIG_PATH: file("tsconfig.ioredis5.json") } : {})
     },
-    projects: [
-      {
-        extends: true,
-        test: {
-          name: "core",
-          include: core,
-          exclude: [...alone, effect4],
-          globalSetup: [file("test/support/globalSetup.ts")]
-        }
-      },
-      {
-        extends: true,
-        test: { name: "alone", include: alone, globalSetup: [file("test/support/globalSetup.ts")] }
-      },
-      {
-        extends: true,
-        test: {
-          name: "rest",
-          include: ["test/**/*.test.ts"],
-          exclude: [...core, ...timed, ...once, effect4],
-          globalSetup: [file("test/support/globalSetup.ts")]
-        }
-      },
-      {
-        extends: true,
-        test: {
-          name: "faults",
-          include: timed,
-          globalSetup: [file("test/support/globalSetup.ts"), file("test/faults/globalSetup.ts")],
-          poolOptions: { forks: { singleFork: true } }
-        }
-      }
-    ]
+    exclude: ["**/*.effect4.test.ts"],
+    projects: [...projects, rest].map((test) => ({ extends: true, test }))
   }
 })

@@ -12,6 +12,7 @@ import * as fs from "node:fs"
 import * as path from "node:path"
 import { fileURLToPath } from "node:url"
 import ts from "typescript"
+import { declaredNames, untaggedExports } from "./support/declarations.js"
 import { documentedRules, refusedBy, useEverything } from "./support/everything.js"
 import { redis } from "./support/redisServer.js"
 import { countCommands } from "./support/redisSpy.js"
@@ -175,8 +176,8 @@ const ruleProblems = (text: string, code: Texts): ReadonlyArray<string> => {
 }
 
 /**
- * A place is `file.ts` (`name`, `name`), or a .lua file. Each name must be a word of the file, which may be named from
- * src/internal.
+ * A place is `file.ts` (`name`, `name`), or a .lua file. The file must declare each name. Its path can be relative
+ * to src/internal.
  */
 const missingPlaces = (file: string, text: string): ReadonlyArray<string> =>
   [...text.matchAll(/`([\w./-]+\.(?:ts|lua))`(?:\s+\(((?:`[^`]+`(?:,\s+)?)+)\))?/g)].flatMap(
@@ -184,9 +185,9 @@ const missingPlaces = (file: string, text: string): ReadonlyArray<string> =>
       const at = `${file}:${lineOf(text, index)}`
       const found = [name, `src/${name}`, `src/internal/${name}`].find((one) => fs.existsSync(path.join(root, one)))
       if (found === undefined) return [`${at} ${name}`]
-      const code = fs.readFileSync(path.join(root, found), "utf8")
+      const declared = declaredNames(found, fs.readFileSync(path.join(root, found), "utf8"))
       return [...words.matchAll(/`([^`]+)`/g)].map(([, word = ""]) => word)
-        .filter((word) => !new RegExp(`(?<!\\w)${word.replaceAll(/[^\w\s]/g, "\\$&")}(?!\\w)`).test(code))
+        .filter((word) => !declared.includes(word))
         .map((word) => `${at} ${word} in ${found}`)
     }
   )
@@ -247,6 +248,12 @@ describe("the documents", () => {
 
   it("All files and functions that the documents name exist", () => {
     assert.deepStrictEqual(Object.entries(documents).flatMap(([file, text]) => missingPlaces(file, text)), [])
+  })
+
+  it("Every public export has @since and @category", () => {
+    const modules = Object.entries(sources).filter(([file]) => /^src\/\w+\.ts$/.test(file))
+    assert.isAbove(modules.length, 10)
+    assert.deepStrictEqual(modules.flatMap(([file, text]) => untaggedExports(text).map((one) => `${file} ${one}`)), [])
   })
 
   it("The log lines that the documents quote are in the sources", () => {
@@ -312,6 +319,19 @@ describe("the checks of the documents", () => {
       "a.md:1 localStart in src/internal/engine/deadline.ts",
       "a.md:2 engine/none.ts"
     ])
+  })
+
+  it("A name in a comment, a string, an import or a call is not a declaration", () => {
+    const typescript = `import { a } from "b" // const c\nclass D { e() { const f = g("h", { i: a }) } }`
+    assert.deepStrictEqual(declaredNames("a.ts", typescript), ["D", "e", "f"])
+    const lua = `-- function a()\nB = 1\nfunction c() local d = e("f") g = d end`
+    assert.sameMembers([...declaredNames("a.lua", lua)], ["B", "c", "d"])
+  })
+
+  it("An export without its tags is found", () => {
+    const source =
+      "/** @since 1.0.0 */\nexport type A = 1\n/** @since 1.0.0\n * @category Models */\nexport const b = 1"
+    assert.deepStrictEqual(untaggedExports(source), ["export type A = 1"])
   })
 
   it("A promise and a rule without a test are found, and so is a test with an unknown number", () => {

@@ -170,7 +170,7 @@ const suite = (edition: Edition): void => {
     assert.notMatch(byNamespace, /evalsha/)
   })
 
-  // A change of this file is a change of the public API. `npx vitest run --project package -u` writes it.
+  // A change of this file is a change of the public API. `npx vitest run test/package.test.ts -u` writes it.
   it("declares what the report of its API says", async () => {
     await expect(apiOf(path.join(installed, built))).toMatchFileSnapshot(`package/api/effect${major}.md`)
   })
@@ -178,7 +178,7 @@ const suite = (edition: Edition): void => {
 
 for (const edition of editions) describe(`the package for Effect ${edition.major}`, () => suite(edition))
 
-// `npx vitest run --project package -u` writes it. The compiler refuses a change that breaks a program: see exports.ts.
+// `npx vitest run test/package.test.ts -u` writes it. The compiler refuses a change that breaks a program: see exports.ts.
 it("the report of changes says of each one whether it breaks a program of the released version", async () => {
   await expect(changes()).toMatchFileSnapshot("package/api/changes.md")
 }, 120_000)

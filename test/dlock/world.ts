@@ -10,6 +10,7 @@ import * as Scope from "effect/Scope"
 import * as TestClock from "effect/testing/TestClock"
 import { Redis } from "ioredis"
 import { randomUUID } from "node:crypto"
+import { setTimeout } from "node:timers/promises"
 import { inject, vi } from "vitest"
 import { BackendError } from "../../src/DlockError.js"
 import type { Dlock } from "../../src/index.js"
@@ -37,8 +38,6 @@ export interface World {
   readonly name: string
   /** The ttl of every process's layer. */
   readonly ttlMillis: number
-  /** The real time that a request needs to arrive everywhere. */
-  readonly settleMillis: number
   /** The number of servers. */
   readonly servers: number
   readonly test: (name: string, run: () => Effect.Effect<void, unknown, Scope.Scope>) => void
@@ -96,7 +95,6 @@ const memoryTtlMillis = 10_000
 export const memory: World = {
   name: "memory",
   ttlMillis: memoryTtlMillis,
-  settleMillis: 0,
   servers: 1,
   test: it.effect,
   makeServer: Effect.map(Memory.makeServer(), (server) =>
@@ -125,7 +123,6 @@ export const onRedis = (
 ): World => ({
   name,
   ttlMillis: redisTtlMillis,
-  settleMillis: 60 * servers,
   servers,
   test: it.live,
   makeServer: Effect.sync(() =>
@@ -160,6 +157,22 @@ export const redis: World = onRedis(
 )
 
 export const newKey: Effect.Effect<string> = Effect.sync(() => `key-${randomUUID()}`)
+
+/** Lets forked fibers run until they wait for something. It involves no clock, so the machine's load is irrelevant. */
+export const runForkedFibers: Effect.Effect<void> = Effect.asVoid(Effect.repeat(Effect.yieldNow, { times: 200 }))
+
+/** Polls in real time, so the test clock stands still. The timeout of the test ends a wait that never succeeds. */
+const poll = (isDone: Effect.Effect<boolean>): Effect.Effect<void> =>
+  Effect.gen(function*() {
+    yield* runForkedFibers
+    while (!(yield* isDone)) yield* Effect.promise(() => setTimeout(2))
+  })
+
+export const until = (isDone: () => boolean): Effect.Effect<void> => poll(Effect.sync(isDone))
+
+/** Waits until that many processes follow the flight. */
+export const untilFollowers = (dlock: Dlock.Service, id: string, count: number): Effect.Effect<void> =>
+  poll(Effect.map(Effect.orDie(dlock.inspect(id, "flight")), ({ followers }) => followers === count))
 
 /** Waits, without letting test time pass, until that many wait for the key. */
 export const untilWaiting = (

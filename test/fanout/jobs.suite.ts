@@ -11,8 +11,7 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import type { World } from "../dlock/world.js"
-import { newKey } from "../dlock/world.js"
-import { settle } from "./sharing.suite.js"
+import { newKey, runForkedFibers, untilFollowers, untilWaiting } from "../dlock/world.js"
 
 /** Something that a job acquires, which can be used only until its scope closes. */
 const makeResource = () => {
@@ -60,9 +59,9 @@ export const jobs = (world: World) => {
         const first = yield* Effect.forkChild(Effect.scoped(a.dlock.fanout(id, job)))
         yield* Deferred.await(started)
         const others = yield* Effect.forEach([a, b], ({ dlock }) => Effect.forkChild(dlock.fanout(id, job)))
-        yield* settle(world)
+        yield* untilFollowers(a.dlock, id, 1)
         yield* Fiber.interrupt(first)
-        yield* settle(world)
+        yield* runForkedFibers
         assert.deepStrictEqual(resource.log, ["acquired"])
         yield* Deferred.succeed(goOn, undefined)
         assert.deepStrictEqual(yield* Effect.forEach(others, Fiber.join), ["used", "used"])
@@ -90,7 +89,7 @@ export const jobs = (world: World) => {
         const second = yield* Effect.forkChild(
           b.dlock.fanout(id, Effect.as(Effect.sync(() => void log.push("again")), 2))
         )
-        yield* settle(world)
+        yield* untilFollowers(a.dlock, id, 1)
         assert.strictEqual((yield* TestEdition.poll(first))._tag, "None")
         assert.strictEqual((yield* TestEdition.poll(second))._tag, "None")
         yield* Deferred.succeed(close, undefined)
@@ -119,7 +118,7 @@ export const jobs = (world: World) => {
         yield* Fiber.interrupt(first)
         yield* Deferred.await(closing)
         const second = yield* Effect.forkChild(b.dlock.fanout(id, Effect.sync(() => [...resource.log])))
-        yield* settle(world)
+        yield* untilFollowers(a.dlock, id, 1)
         yield* Deferred.succeed(close, undefined)
         assert.deepStrictEqual(yield* Fiber.join(second), ["acquired", "released"])
       }))
@@ -152,7 +151,7 @@ export const jobs = (world: World) => {
             Effect.forkChild
           )
         const callers = [yield* asked("first"), yield* asked("second")]
-        yield* settle(world)
+        yield* runForkedFibers
         yield* Deferred.succeed(goOn, undefined)
         for (const caller of callers) {
           assert.deepStrictEqual(yield* Fiber.join(caller), ["first", "first", "first"])
@@ -175,9 +174,9 @@ export const jobs = (world: World) => {
           key
         )))
         yield* Deferred.await(holding)
-        yield* settle(world)
+        yield* untilWaiting(a.dlock, key, 1)
         const second = yield* Effect.forkChild(a.dlock.fanout(id, job))
-        yield* settle(world)
+        yield* runForkedFibers
         assert.strictEqual((yield* TestEdition.poll(second))._tag, "None")
         yield* Deferred.succeed(leave, undefined)
         assert.isTrue(Exit.isSuccess(yield* Fiber.join(first)))
@@ -202,7 +201,7 @@ export const jobs = (world: World) => {
         const whole = Effect.andThen(Effect.addFinalizer(() => Deferred.succeed(after, "closed")), callback)
         yield* a.dlock.push(id, () => Effect.asVoid(whole)).pipe(
           Effect.flatMap(({ complete }) => complete(Exit.succeed(1))),
-          Effect.tap(settle(world)),
+          Effect.tap(untilWaiting(a.dlock, key, 1)),
           Effect.scoped,
           (effect) => a.dlock.withLock(effect, key)
         )

@@ -9,8 +9,8 @@ import * as Fiber from "effect/Fiber"
 import * as Scope from "effect/Scope"
 import { Dlock } from "../../src/index.js"
 import type { Process, World } from "../dlock/world.js"
-import { newKey } from "../dlock/world.js"
-import { makeJob, settle } from "./sharing.suite.js"
+import { newKey, runForkedFibers, until, untilFollowers } from "../dlock/world.js"
+import { makeJob } from "./sharing.suite.js"
 
 export const leading = (world: World) => {
   const { test } = world
@@ -20,8 +20,6 @@ export const leading = (world: World) => {
   })
   const ask = <A, E>(process: Process, id: string, effect: Effect.Effect<A, E>, options?: any) =>
     Effect.forkChild(process.dlock.fanout(id, effect, options))
-  const until = (done: () => boolean): Effect.Effect<void> =>
-    Effect.suspend(() => done() ? Effect.void : Effect.andThen(settle(world), until(done)))
 
   describe(`leaders and followers on ${world.name}`, () => {
     test("G30: A job is interrupted when the last caller in any process has left, and the next call starts another", () =>
@@ -45,7 +43,7 @@ export const leading = (world: World) => {
         const leader = yield* ask(a, id, job.effect)
         yield* job.started
         const follower = yield* ask(b, id, job.effect)
-        yield* settle(world)
+        yield* untilFollowers(a.dlock, id, 1)
         yield* Fiber.interrupt(leader)
         yield* world.elapse(2)
         assert.strictEqual(job.interrupted(), 0)
@@ -62,9 +60,9 @@ export const leading = (world: World) => {
         const leader = yield* ask(a, id, job.effect)
         yield* job.started
         const follower = yield* ask(b, id, job.effect)
-        yield* settle(world)
+        yield* untilFollowers(a.dlock, id, 1)
         yield* Fiber.interrupt(leader)
-        yield* settle(world)
+        yield* untilFollowers(a.dlock, id, 1)
         yield* Fiber.interrupt(follower)
         yield* world.elapse(0.5)
         yield* until(() => job.interrupted() === 1)
@@ -81,7 +79,7 @@ export const leading = (world: World) => {
         )
         yield* job.started
         const patient = yield* ask(b, id, job.effect)
-        yield* settle(world)
+        yield* untilFollowers(a.dlock, id, 1)
         yield* world.elapse(1)
         assert.strictEqual((yield* Fiber.join(impatient))._tag, "None")
         yield* Deferred.succeed(job.outcome, 5)
@@ -94,6 +92,7 @@ export const leading = (world: World) => {
         const [a, b] = yield* two
         const id = yield* newKey
         const cleaned = yield* Deferred.make<void>()
+        const stopping = yield* Deferred.make<void>()
         const running = { now: 0, most: 0 }
         const started = yield* Deferred.make<void>()
         const count = (by: number) =>
@@ -104,12 +103,12 @@ export const leading = (world: World) => {
         const slow = Effect.acquireUseRelease(
           count(1),
           () => Effect.andThen(Deferred.succeed(started, undefined), Effect.never),
-          () => Effect.andThen(Deferred.await(cleaned), count(-1))
+          () => Effect.all([Deferred.succeed(stopping, undefined), Deferred.await(cleaned), count(-1)])
         )
         const first = yield* ask(a, id, slow)
         yield* Deferred.await(started)
         yield* Fiber.interrupt(first)
-        yield* settle(world)
+        yield* Deferred.await(stopping)
         const quick = Effect.acquireUseRelease(count(1), () => Effect.succeed("quick"), () => count(-1))
         const here = yield* ask(a, id, quick)
         const elsewhere = yield* ask(b, id, quick)
@@ -133,11 +132,11 @@ export const leading = (world: World) => {
         yield* ask(a, id, lost.effect)
         yield* lost.started
         const followers = [yield* ask(b, id, next.effect), yield* ask(c, id, next.effect)]
-        yield* settle(world)
+        yield* untilFollowers(a.dlock, id, 2)
         yield* a.crash
         yield* world.elapse(1.3)
         yield* next.started
-        yield* settle(world)
+        yield* untilFollowers(b.dlock, id, 1)
         yield* Deferred.succeed(next.outcome, "after")
         assert.deepStrictEqual(yield* Effect.forEach(followers, Fiber.join), ["after", "after"])
         assert.strictEqual(next.runs(), 1)
@@ -155,7 +154,7 @@ export const leading = (world: World) => {
         const leader = yield* ask(a, id, first.effect)
         yield* first.started
         const follower = yield* ask(b, id, next.effect)
-        yield* settle(world)
+        yield* untilFollowers(a.dlock, id, 1)
         yield* Scope.close(scope, Exit.void)
         assert.strictEqual(first.interrupted(), 1)
         const error = yield* Effect.flip(Fiber.join(leader))
@@ -178,7 +177,7 @@ export const leading = (world: World) => {
         yield* job.started
         const leaving = yield* ask(b, id, job.effect)
         const closed = yield* ask(c, id, job.effect)
-        yield* settle(world)
+        yield* untilFollowers(a.dlock, id, 2)
         yield* Fiber.interrupt(leaving)
         yield* Scope.close(scope, Exit.void)
         assert.strictEqual((yield* Effect.flip(Fiber.join(closed)))._tag, "BackendError")
@@ -197,7 +196,7 @@ export const leading = (world: World) => {
         const first = yield* timedOut(a, 3)
         yield* job.started
         const second = yield* timedOut(b, 0.5)
-        yield* settle(world)
+        yield* untilFollowers(a.dlock, id, 1)
         yield* world.elapse(1)
         assert.strictEqual((yield* Fiber.join(second))._tag, "None")
         assert.strictEqual((yield* TestEdition.poll(first))._tag, "None")
@@ -219,7 +218,7 @@ export const leading = (world: World) => {
               Deferred.done(result, exit as never))
           )
         )
-        yield* settle(world)
+        yield* runForkedFibers
         yield* Fiber.interrupt(fiber)
         assert.strictEqual(yield* Deferred.await(result), 1)
       }))
@@ -233,7 +232,7 @@ export const leading = (world: World) => {
         const first = yield* ask(a, id, lost.effect)
         yield* lost.started
         const second = yield* ask(b, id, next.effect)
-        yield* settle(world)
+        yield* untilFollowers(a.dlock, id, 1)
         yield* a.crash
         yield* world.elapse(1.3)
         yield* until(() => lost.interrupted() === 1)
@@ -241,7 +240,7 @@ export const leading = (world: World) => {
         yield* Deferred.succeed(next.outcome, "after")
         assert.strictEqual(yield* Fiber.join(second), "after")
         // The first leader's process cannot reach the store any more, so its caller gets a BackendError.
-        yield* world.elapse(world.settleMillis > 0 ? 5 : 0.1)
+        yield* world.elapse(0.1)
         assert.strictEqual((yield* Effect.flip(Fiber.join(first)))._tag, "BackendError")
       }))
   })
@@ -265,10 +264,9 @@ export const leading = (world: World) => {
         yield* complete(Exit.succeed(1))
         yield* complete(Exit.succeed(2))
         yield* until(() => exits.length === 4)
-        yield* settle(world)
-        assert.deepStrictEqual(exits, Array.from({ length: 4 }, () => Exit.succeed(1)))
-        // And the id is free.
+        // The id is free again, and a second outcome would have arrived before this answer.
         yield* Effect.scoped(b.dlock.push(id, () => Effect.void))
+        assert.deepStrictEqual(exits, Array.from({ length: 4 }, () => Exit.succeed(1)))
       }))
 
     test("The first caller of `push` completes each of 30 rounds, and every callback gets the outcome of its round", () =>
@@ -339,7 +337,7 @@ export const leading = (world: World) => {
         const exits: Exits = []
         const { complete } = yield* a.dlock.push(id, into(exits))
         const asking = yield* ask(b, id, Effect.succeed(2))
-        yield* settle(world)
+        yield* untilFollowers(a.dlock, id, 1)
         yield* complete(Exit.succeed(1))
         assert.strictEqual(yield* Fiber.join(asking), 1)
         yield* until(() => exits.length === 1)

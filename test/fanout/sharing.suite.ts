@@ -12,7 +12,7 @@ import * as Schema from "effect/Schema"
 import { runInNewContext } from "node:vm"
 import { Dlock } from "../../src/index.js"
 import type { Process, World } from "../dlock/world.js"
-import { newKey } from "../dlock/world.js"
+import { newKey, runForkedFibers, untilFollowers } from "../dlock/world.js"
 
 /** A job that ends when the test completes it. */
 export const makeJob = <A, E = never>() => {
@@ -40,10 +40,6 @@ export const makeJob = <A, E = never>() => {
     interrupted: () => interrupted
   }
 }
-
-/** Lets every fiber of this process and of a real server get as far as it can without time. */
-export const settle = (world: World): Effect.Effect<unknown> =>
-  world.settleMillis > 0 ? Effect.sleep(world.settleMillis) : Effect.repeat(Effect.yieldNow, { times: 200 })
 
 class Sold extends Schema.TaggedError<Sold>()("Sold", { left: Schema.Number, at: Schema.Date }) {
   get words() {
@@ -163,7 +159,9 @@ export const sharing = (world: World) => {
           yield* ask(b, id, job.effect),
           yield* ask(b, id, job.effect)
         ]
-        yield* settle(world)
+        yield* untilFollowers(a.dlock, id, 1)
+        // R32: the second caller of `b` gets the outcome only if the job ends measurably after it has arrived.
+        yield* world.elapse(0.02)
         yield* Deferred.succeed(job.outcome, { n: 1 })
         const values = yield* Effect.forEach(fibers, Fiber.join)
         assert.deepStrictEqual(values, Array.from({ length: 4 }, () => ({ n: 1 })))
@@ -189,7 +187,7 @@ export const sharing = (world: World) => {
         const first = yield* ask(a, id, job.effect)
         yield* job.started
         const second = yield* ask(b, id, job.effect)
-        yield* settle(world)
+        yield* untilFollowers(a.dlock, id, 1)
         yield* Deferred.fail(job.outcome, new Sold({ left: 0, at: new Date(0) }))
           .pipe(Effect.ignore)
         for (const fiber of [first, second]) {
@@ -216,7 +214,7 @@ export const sharing = (world: World) => {
         const first = yield* ask(a, id, job.effect, { schema })
         yield* job.started
         const second = yield* ask(b, id, job.effect, { schema })
-        yield* settle(world)
+        yield* untilFollowers(a.dlock, id, 1)
         yield* Deferred.succeed(job.outcome, value)
         assert.deepStrictEqual(yield* Fiber.join(first), value)
         assert.deepStrictEqual(yield* Fiber.join(second), value)
@@ -225,7 +223,7 @@ export const sharing = (world: World) => {
         const third = yield* ask(a, id, failing.effect, { schema })
         yield* failing.started
         const fourth = yield* ask(b, id, failing.effect, { schema })
-        yield* settle(world)
+        yield* untilFollowers(a.dlock, id, 1)
         yield* Deferred.fail(failing.outcome, new Sold({ left: 3, at: new Date(9) }))
         for (const fiber of [third, fourth]) {
           const error = yield* Effect.flip(Fiber.join(fiber))
@@ -254,7 +252,7 @@ export const sharing = (world: World) => {
           const first = yield* ask(a, id, job.effect)
           yield* job.started
           const second = yield* ask(b, id, job.effect)
-          yield* settle(world)
+          yield* untilFollowers(a.dlock, id, 1)
           yield* Deferred.done(job.outcome, exit)
           assert.deepStrictEqual(yield* Fiber.await(first), exit)
           assert.deepStrictEqual(yield* Fiber.await(second), exit)
@@ -269,7 +267,7 @@ export const sharing = (world: World) => {
         const first = yield* ask(a, id, job.effect)
         yield* job.started
         const second = yield* ask(b, id, job.effect)
-        yield* settle(world)
+        yield* untilFollowers(a.dlock, id, 1)
         const thrown = new RangeError("out of seats")
         thrown.stack = "RangeError: out of seats\n    at secret.ts:1"
         yield* Deferred.die(job.outcome, thrown)
@@ -317,7 +315,7 @@ export const sharing = (world: World) => {
           const first = yield* ask(a, id, job.effect)
           yield* job.started
           const second = yield* ask(b, id, job.effect)
-          yield* settle(world)
+          yield* untilFollowers(a.dlock, id, 1)
           yield* Deferred.succeed(job.outcome, value)
           for (const fiber of [first, second]) {
             const error: unknown = yield* Effect.flip(Fiber.join(fiber))
@@ -391,7 +389,7 @@ export const sharing = (world: World) => {
         yield* job.started
         const second = yield* ask(b, id, job.effect, { schema: strict })
         const third = yield* ask(a, id, job.effect, { schema: strict })
-        yield* settle(world)
+        yield* untilFollowers(a.dlock, id, 1)
         yield* Deferred.succeed(job.outcome, { seat: 1 })
         assert.deepStrictEqual(yield* Fiber.join(first), { seat: 1 })
         for (const fiber of [second, third]) {
@@ -412,7 +410,7 @@ export const sharing = (world: World) => {
           const first = yield* ask(a, id, job.effect)
           yield* job.started
           const second = yield* ask(b, id, job.effect)
-          yield* settle(world)
+          yield* untilFollowers(a.dlock, id, 1)
           const value = "é\"/\u007f".repeat(length / 4)
           const bytes = new TextEncoder().encode(JSON.stringify(value)).length
           yield* Deferred.succeed(job.outcome, value)
@@ -438,7 +436,8 @@ export const sharing = (world: World) => {
         const fibers = yield* Effect.forEach(Array.from({ length: 10_000 }), () => ask(a, id, job.effect, options))
         yield* job.started
         for (const fiber of fibers.slice(0, 5_000)) yield* TestEdition.interruptFork(fiber)
-        yield* settle(world)
+        yield* Effect.forEach(fibers.slice(0, 5_000), Fiber.await)
+        yield* runForkedFibers
         yield* Deferred.succeed(job.outcome, 1)
         const exits = yield* Effect.forEach(fibers, Fiber.await)
         assert.strictEqual(exits.filter(Exit.isSuccess).length, 5_000)
@@ -463,7 +462,7 @@ export const sharing = (world: World) => {
         yield* job.started
         yield* b.dlock.forget!(id)
         const late = yield* Effect.forkChild(cached(b))
-        yield* settle(world)
+        yield* untilFollowers(a.dlock, id, 1)
         yield* Deferred.succeed(job.outcome, -1)
         assert.deepStrictEqual([yield* Fiber.join(early), yield* Fiber.join(late)], [-1, -1])
         assert.deepStrictEqual([yield* cached(b), yield* cached(a)], [3, 3])

@@ -135,13 +135,14 @@ const suitesByFile: ReadonlyArray<readonly [RegExp, ReadonlyArray<ReadonlyArray<
   [/light|fanout|lua\/(join|finish)/, [["test/engine/flights"], ["test/store/flights", "test/fanout"], [
     "test/faults/fanout"
   ]]],
-  [/redis/, [ofScripts, ["test/store"], ["test/dlock"], ["test/faults"]]],
-  [/memory/, [inStore("memory.test.ts"), inStore("model.test.ts"), ["test/dlock"]]],
-  [/reentrancy/, [["test/dlock", "test/fanout"], ["test/faults"]]]
+  [/redis/, [ofScripts, ["test/store"], ["test/dlock", "test/isolated"], ["test/faults"]]],
+  [/memory/, [inStore("memory.test.ts"), inStore("model.test.ts"), ["test/dlock", "test/isolated"]]],
+  [/reentrancy/, [["test/dlock", "test/isolated", "test/fanout"], ["test/faults"]]]
 ]
 
 const suitesOf = ({ file }: Mutation): ReadonlyArray<ReadonlyArray<string>> =>
-  suitesByFile.find(([pattern]) => pattern.test(file))?.[1] ?? [["test/engine"], ["test/dlock"], ["test/faults"]]
+  suitesByFile.find(([pattern]) => pattern.test(file))?.[1] ??
+    [["test/engine"], ["test/dlock", "test/isolated"], ["test/faults"]]
 
 const finds = async (mutation: Mutation): Promise<string | undefined> => {
   const file = path.join(copy, mutation.file)
@@ -169,7 +170,8 @@ let tried = 0
 let survivors = 0
 try {
   // A test that fails anyway finds nothing.
-  const broken = await bySimulation(seeds) ?? await bySuites(["test/store", "test/engine", "test/dlock"])
+  const broken = await bySimulation(seeds) ??
+    await bySuites(["test/store", "test/engine", "test/dlock", "test/isolated"])
   if (broken !== undefined) throw new Error(`Without any mutation: ${broken}`)
   console.log("| mistake | file | rule | found by | |\n| --- | --- | --- | --- | --- |")
   for (const mutation of mutations) {

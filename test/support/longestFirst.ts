@@ -3,7 +3,7 @@ const longest = [
   "test/package/install",
   "test/servers/cluster",
   "test/servers/quorum/trials",
-  "test/servers/site",
+  "test/package/site",
   "test/simulation/simulation",
   "test/simulation/quorum/simulation",
   "test/clients/dlock",
@@ -35,7 +35,7 @@ const longest = [
   "test/faults/refusals",
   "test/servers/access",
   "test/fanout/fanout",
-  "test/dlock/kept"
+  "test/isolated/kept"
 ]
 
 const rank = (moduleId: string): number => {

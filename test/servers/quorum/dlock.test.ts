@@ -62,7 +62,6 @@ const notOffered = new Set([
 const quorum: World = {
   name: "a quorum",
   ttlMillis,
-  settleMillis: 180,
   servers: 3,
   test: (name, run) => notOffered.delete(name) ? undefined : it.live(name, run),
   makeServer: Effect.succeed(Effect.map(Effect.orDie(connect), ({ connections, dlock }) => ({

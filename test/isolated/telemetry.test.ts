@@ -7,8 +7,7 @@ import * as Fiber from "effect/Fiber"
 import * as TestClock from "effect/testing/TestClock"
 import { readFileSync } from "node:fs"
 import { Dlock } from "../../src/index.js"
-import { settle } from "../fanout/sharing.suite.js"
-import { memory } from "./world.js"
+import { memory, untilFollowers } from "../dlock/world.js"
 
 /** What an effect changes, by series. */
 const changes = <A, E, R>(effect: Effect.Effect<A, E, R>) =>
@@ -165,7 +164,7 @@ describe("spans", () => {
           yield* Effect.forkChild(a.dlock.fanout("f", job)),
           yield* Effect.forkChild(b.dlock.fanout("f", job))
         ]
-        yield* settle(memory)
+        yield* untilFollowers(a.dlock, "f", 1)
         yield* Deferred.succeed(gate, "a ] in it")
         for (const fiber of [first, ...others]) assert.strictEqual(yield* Fiber.join(fiber), "a ] in it")
       }).pipe(TestEdition.traced(({ attributes, links, name, spanId }) => {

@@ -2,8 +2,6 @@
 import { assert, describe } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
-import { watchAsked } from "../cost/asked.js"
-import type { Proxy } from "../support/proxy.js"
 import {
   atMost,
   clientOf,
@@ -18,7 +16,9 @@ import {
   until,
   untilOnlyFences,
   untilWaiting
-} from "./support.js"
+} from "../faults/support.js"
+import type { Proxy } from "../support/proxy.js"
+import { watchAsked } from "./asked.js"
 
 const ways = [40, 120] as const
 

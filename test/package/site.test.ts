@@ -6,7 +6,7 @@ import * as path from "node:path"
 import { fileURLToPath, pathToFileURL } from "node:url"
 import { promisify } from "node:util"
 import type { Browser, BrowserContextOptions, Page } from "playwright-core"
-import { startBrowser } from "./chromium.js"
+import { startBrowser } from "../servers/chromium.js"
 
 /** The page's globals, for functions that run in the browser. */
 declare const document: { readonly documentElement: { readonly scrollWidth: number }; readonly body: object }
