@@ -14,7 +14,9 @@ import { hostname } from "node:os"
 import { inject } from "vitest"
 import { Dlock, RedisLayer } from "../../src/index.js"
 import * as Memory from "../../src/internal/memory/memoryStore.js"
-import type { AcquireRequest, FinishRequest, Stores } from "../../src/internal/port/store.js"
+import type { FinishRequest } from "../../src/internal/port/flightStore.js"
+import type { AcquireRequest } from "../../src/internal/port/store.js"
+import type { Stores } from "../../src/internal/port/stores.js"
 import * as Assembly from "../../src/internal/service.js"
 
 /** A service in memory, and the requests that it sends to its store. */

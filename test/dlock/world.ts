@@ -17,7 +17,7 @@ import type { Dlock } from "../../src/index.js"
 import { PubSubLayer, RedisLayer } from "../../src/index.js"
 import * as Memory from "../../src/internal/memory/memoryStore.js"
 import type { LeaseKind } from "../../src/internal/port/key.js"
-import type { Stores } from "../../src/internal/port/store.js"
+import type { Stores } from "../../src/internal/port/stores.js"
 import * as Assembly from "../../src/internal/service.js"
 import { keysOf } from "../store/backends.js"
 import * as Separate from "../support/process.js"
@@ -63,7 +63,7 @@ const mortal = (store: Stores) => {
     refresh: (request) => unlessDead(store.refresh(request)),
     leave: (items) => unlessDead(store.leave(items)),
     lower: (target, token, permits) => unlessDead(store.lower(target, token, permits)),
-    raise: (target, token, fence) => unlessDead(store.raise(target, token, fence)),
+    raiseFence: (target, token, fence) => unlessDead(store.raiseFence(target, token, fence)),
     revoke: (...input) => unlessDead(store.revoke(...input)),
     servers: unlessDead(store.servers),
     inspect: (target) => unlessDead(store.inspect(target)),

@@ -5,7 +5,7 @@ import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as TestClock from "effect/testing/TestClock"
 import { BackendError } from "../../src/DlockError.js"
-import type { Stores } from "../../src/internal/port/store.js"
+import type { Stores } from "../../src/internal/port/stores.js"
 import * as ConfirmedStore from "../../src/internal/redis/replicas.js"
 import { heldFor, holding, left, settleFibers, setup, ttlMillis, waiting, wasHeld } from "./handStore.js"
 
@@ -77,7 +77,7 @@ describe("a process that waits for confirmations by replicas", () => {
       // SAFETY: nothing else of it is used here.
       const confirmed = ConfirmedStore.make(store as Stores, confirmer, ({ key }) => key)
       const items = ["ended", "kept", "lost"].map((key, i) => (
-        { target: { kind: "lock", key }, token: key, keepMillis: 1_000 * i } as const
+        { target: { kind: "lock", key }, token: key, reserveMillis: 1_000 * i } as const
       ))
       const leaving = yield* Effect.forkChild(confirmed.leave(items))
       ;(yield* leave.next).reply([wasHeld, wasHeld, { _tag: "Left", was: "Unknown" }])

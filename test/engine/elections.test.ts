@@ -2,8 +2,9 @@
 import { assert, it } from "@effect/vitest"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
-import type { Acquired, EarlyAnswers, Store, Stores } from "../../src/internal/port/store.js"
-import { Inbox } from "../../src/internal/port/store.js"
+import { Inbox } from "../../src/internal/port/inbox.js"
+import type { Acquired, EarlyAnswers, Store } from "../../src/internal/port/store.js"
+import type { Stores } from "../../src/internal/port/stores.js"
 import * as QuorumStore from "../../src/internal/quorum/quorumStore.js"
 import { granted, heldFor, settleFibers, ttlMillis, waiting } from "./handStore.js"
 

@@ -60,13 +60,13 @@ describe("a process that leads a flight", () => {
       const { a, finish } = yield* joined(leads())
       yield* a.end("x")
       const first = yield* finish.next
-      assert.isFalse(first.input.patient)
+      assert.isFalse(first.input.waitsForConnection)
       first.fail()
       assert.strictEqual(yield* payloadOf(a.fiber), "x")
       for (let i = 0; i < 3; i++) {
         yield* TestClock.adjust("2 seconds")
         const again = yield* finish.next
-        assert.isTrue(again.input.patient)
+        assert.isTrue(again.input.waitsForConnection)
         if (i < 2) again.fail()
         else again.reply(true)
       }
@@ -295,7 +295,7 @@ describe("a join", () => {
       const strict = yield* call()
       const asked = yield* join.next
       assert.strictEqual(asked.input.keepMillis, 1_000)
-      asked.reply({ _tag: "Kept", payload: "old" })
+      asked.reply({ _tag: "Cached", payload: "old" })
       assert.strictEqual(yield* payloadOf(a.fiber), "old")
       assert.strictEqual((yield* join.next).input.keepMillis, 0)
       assert.isTrue(yield* isWaiting(strict.fiber))
@@ -342,7 +342,7 @@ describe("a job that may run for one process alone", () => {
         const { call, join, leave, refresh } = yield* setup
         const a = yield* call({ runsAlone: true })
         const asked = yield* join.next
-        assert.isFalse(asked.input.patient)
+        assert.isFalse(asked.input.waitsForConnection)
         asked.reply(follows())
         yield* Effect.andThen(settleFibers, TestClock.adjust(ttlMillis / 2))
         const refreshed = yield* refresh.next

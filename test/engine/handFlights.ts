@@ -15,12 +15,12 @@ import type {
   FlightEvent,
   FlightItem,
   FlightStore,
-  Gone,
   JoinAnswer,
   JoinRequest,
   Outcome
-} from "../../src/internal/port/store.js"
-import { Inbox } from "../../src/internal/port/store.js"
+} from "../../src/internal/port/flightStore.js"
+import { Inbox } from "../../src/internal/port/inbox.js"
+import type { Gone } from "../../src/internal/port/store.js"
 import { commandTimeoutMillis, settleFibers, ttlMillis, verb } from "./handStore.js"
 
 interface Part {

@@ -11,7 +11,7 @@ import * as EngineModule from "../../src/internal/lease/leaseEngine.js"
 import type { Engine, LeaseRequest } from "../../src/internal/lease/leaseEngine.js"
 import type { LeaseTerms } from "../../src/internal/lease/leaseMachine.js"
 import type { LiveLease } from "../../src/internal/lease/leaseScheduler.js"
-import { Inbox } from "../../src/internal/port/store.js"
+import { Inbox } from "../../src/internal/port/inbox.js"
 import type {
   AcquireAnswer,
   AcquireRequest,
@@ -76,7 +76,7 @@ const makeHands = Effect.gen(function*() {
     refresh: refresh.call,
     leave: leave.call,
     lower: (target, token, permits) => lower.call({ target, token, permits }),
-    raise: () => Effect.die("not used here"),
+    raiseFence: () => Effect.die("not used here"),
     revoke: () => Effect.die("not used here"),
     servers: Effect.die("not used here"),
     inspect: () => Effect.die("not used here"),

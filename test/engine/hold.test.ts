@@ -57,7 +57,7 @@ describe("a lock that is handed over", () => {
       const { ending, leave, refresh } = yield* handingOver
       ;(yield* refresh.next).reply(heldFor(ttlMillis))
       const given = yield* leave.next
-      assert.strictEqual(given.input[0]?.keepMillis, ttlMillis)
+      assert.strictEqual(given.input[0]?.reserveMillis, ttlMillis)
       given.reply(left("Holder"))
       assert.isTrue(Exit.isSuccess(yield* Fiber.join(ending)))
       yield* TestClock.adjust(ttlMillis / 2)
@@ -84,7 +84,7 @@ describe("a lock that is handed over", () => {
         if (how === "fails") asked.fail()
         else asked.reply([unconfirmed])
         assert.include(String(yield* Fiber.join(ending)), "so the lock is released, and there is no ticket")
-        assert.isUndefined((yield* leave.next).input[0]?.keepMillis)
+        assert.isUndefined((yield* leave.next).input[0]?.reserveMillis)
       }))
   }
 })
@@ -141,7 +141,7 @@ describe("a singleton with hold", () => {
         first.reply(granted(7))
         ;(yield* refresh.next).fail()
         const given = yield* leave.next
-        assert.deepStrictEqual(given.input.map(({ keepMillis, token }) => [token, keepMillis]), [
+        assert.deepStrictEqual(given.input.map(({ reserveMillis, token }) => [token, reserveMillis]), [
           [first.input.token, undefined]
         ])
         given.reply(left("Holder"))
@@ -173,11 +173,11 @@ describe("a singleton with hold", () => {
       yield* TestClock.adjust(1_000)
       yield* Deferred.succeed(ends, "done")
       const first = yield* leave.next
-      assert.deepStrictEqual(first.input, [{ target: first.input[0]!.target, token, keepMillis: hold - 1_000 }])
+      assert.deepStrictEqual(first.input, [{ target: first.input[0]!.target, token, reserveMillis: hold - 1_000 }])
       first.fail()
       yield* Effect.andThen(settleFibers, TestClock.adjust(100))
       const second = yield* leave.next
-      assert.strictEqual(second.input[0]?.keepMillis, hold - 1_100)
+      assert.strictEqual(second.input[0]?.reserveMillis, hold - 1_100)
       second.reply(left("Holder"))
       assert.strictEqual(yield* Fiber.join(fiber), "done")
     }))
@@ -203,7 +203,7 @@ describe("a singleton with hold", () => {
         yield* settleFibers
       }
       yield* Deferred.succeed(ends, "done")
-      assert.strictEqual((yield* leave.next).input[0]?.keepMillis, undefined)
+      assert.strictEqual((yield* leave.next).input[0]?.reserveMillis, undefined)
     }))
 
   for (const when of ["while its job runs", "and its leave is under way"]) {
@@ -220,7 +220,10 @@ describe("a singleton with hold", () => {
           yield* Effect.andThen(settleFibers, ask)
         }
         const given = yield* leave.next
-        assert.deepStrictEqual(given.input.map(({ keepMillis, token }) => [token, keepMillis]), [[token, undefined]])
+        assert.deepStrictEqual(given.input.map(({ reserveMillis, token }) => [token, reserveMillis]), [[
+          token,
+          undefined
+        ]])
         // A second request changes nothing.
         yield* Effect.andThen(ask, settleFibers)
         assert.strictEqual(leave.calls.length, 0)
@@ -232,7 +235,7 @@ describe("a singleton with hold", () => {
       const { engine, fiber, leave, token } = yield* running
       engine.close()
       const given = yield* leave.next
-      assert.deepStrictEqual(given.input.map(({ keepMillis, token }) => [token, keepMillis]), [[token, hold]])
+      assert.deepStrictEqual(given.input.map(({ reserveMillis, token }) => [token, reserveMillis]), [[token, hold]])
       assert.isTrue(Exit.isFailure(yield* Fiber.await(fiber)))
     }))
 
@@ -241,7 +244,7 @@ describe("a singleton with hold", () => {
       const { fiber, leave } = yield* running
       const interruption = yield* Effect.forkChild(Fiber.interrupt(fiber))
       const given = yield* leave.next
-      assert.strictEqual(given.input[0]?.keepMillis, hold)
+      assert.strictEqual(given.input[0]?.reserveMillis, hold)
       given.reply(left("Holder"))
       yield* Fiber.join(interruption)
     }))

@@ -2,7 +2,7 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Scope from "effect/Scope"
-import { Inbox } from "../../src/internal/port/store.js"
+import { Inbox } from "../../src/internal/port/inbox.js"
 
 describe("an inbox", () => {
   it.effect("An inbox is read in order, also when its reader adds a message", () =>

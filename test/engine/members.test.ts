@@ -11,7 +11,8 @@ import { makeAlarm } from "../../src/internal/engine/alarm.js"
 import * as Limits from "../../src/internal/engine/limits.js"
 import { makeRetryQueue } from "../../src/internal/engine/retryQueue.js"
 import { givenUp } from "../../src/internal/port/errors.js"
-import type { FlightEvent, FlightStore, JoinAnswer, Stores } from "../../src/internal/port/store.js"
+import type { FlightEvent, FlightStore, JoinAnswer } from "../../src/internal/port/flightStore.js"
+import type { Stores } from "../../src/internal/port/stores.js"
 import { askMajority, Members, Refusals } from "../../src/internal/quorum/members.js"
 import { QuorumFlights } from "../../src/internal/quorum/quorumFlights.js"
 import { settleFibers } from "./handStore.js"
@@ -60,7 +61,7 @@ const setupWith = (takes: Array<number>) =>
     yield* settleFibers
     const flights = new QuorumFlights(members, yield* makeRetryQueue)
     const join = (token: string) =>
-      flights.join({ id: "id", token, gaveUp: undefined, ttlMillis, keepMillis: 0, patient: true })
+      flights.join({ id: "id", token, gaveUp: undefined, ttlMillis, keepMillis: 0, waitsForConnection: true })
     const first = members.orderOf("id")[0]!
     const follow = (token: string) => {
       joined = { _tag: "Follows", remainingMillis: ttlMillis, leaderEndsMillis: ttlMillis }
@@ -123,11 +124,14 @@ describe("a flight in a quorum", () => {
       yield* join("A")
       const request = { id: "id", token: "A", payload: "", keepMillis: 0, retentionMillis: 1 }
       takes[member] = 2_000
-      const [reason, millis] = yield* timed(members, flights.finish({ ...request, patient: false }))
+      const [reason, millis] = yield* timed(members, flights.finish({ ...request, waitsForConnection: false }))
       assert.strictEqual(reason, "Timeout")
       assert.isBelow(millis, 500)
       yield* Effect.andThen(TestClock.adjust(2_000), settleFibers)
-      assert.deepStrictEqual(yield* timed(members, flights.finish({ ...request, patient: true })), [true, 2_000])
+      assert.deepStrictEqual(yield* timed(members, flights.finish({ ...request, waitsForConnection: true })), [
+        true,
+        2_000
+      ])
       assert.deepStrictEqual(asked.filter((one) => one.startsWith("finish")), Array(2).fill(`finish A at ${member}`))
     }))
 

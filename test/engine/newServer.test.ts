@@ -137,7 +137,7 @@ describe("when the server has changed", () => {
       yield* Effect.orDie(Fiber.join(released))
       yield* TestClock.adjust(1_000)
       yield* send({ _tag: "ServerChanged" })
-      assert.strictEqual((yield* leave.next).input[0]?.keepMillis, 4_000)
+      assert.strictEqual((yield* leave.next).input[0]?.reserveMillis, 4_000)
     }))
 
   it.effect("R41: A process asks a new server about its flights at once, and leaves those that have ended", () =>

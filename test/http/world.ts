@@ -17,7 +17,7 @@ import { inject } from "vitest"
 import type { Dlock } from "../../src/index.js"
 import { PubSubLayer, RedisLayer } from "../../src/index.js"
 import * as Memory from "../../src/internal/memory/memoryStore.js"
-import type { Stores } from "../../src/internal/port/store.js"
+import type { Stores } from "../../src/internal/port/stores.js"
 import * as RedisStore from "../../src/internal/redis/redisStore.js"
 import * as Assembly from "../../src/internal/service.js"
 

@@ -56,7 +56,7 @@ describe("the flight machine on random walks", () => {
       if (moves.at(-1)?.after._tag !== "Ended") return
       const named = actions.flatMap((action) => action._tag === "Join" ? [action.replaces] : [])
       const endedByStore = moves.flatMap(({ event }) =>
-        event._tag === "Answered" && ["Outcome", "Kept", "Gone"].includes(event.answer._tag) ? [event.token] : []
+        event._tag === "Answered" && ["Outcome", "Cached", "Gone"].includes(event.answer._tag) ? [event.token] : []
       )
       for (const action of actions) {
         if (action._tag === "Join") assert.include([...left, ...named, ...endedByStore], action.token)

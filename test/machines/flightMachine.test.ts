@@ -22,7 +22,7 @@ import type {
 } from "../../src/internal/flight/flightMachine.js"
 import * as Machine from "../../src/internal/flight/flightMachine.js"
 import * as Errors from "../../src/internal/port/errors.js"
-import type { FlightAnswer, JoinAnswer } from "../../src/internal/port/store.js"
+import type { FlightAnswer, JoinAnswer } from "../../src/internal/port/flightStore.js"
 
 const ttl = 9_000
 const commandTimeout = 5_000
@@ -220,7 +220,7 @@ describe("a join", () => {
   it("A cached outcome ends the flight for callers that accept its age", () =>
     becomes(
       joining(),
-      at(100, heard(0, { _tag: "Kept", payload: "x" })),
+      at(100, heard(0, { _tag: "Cached", payload: "x" })),
       ended,
       land({ payload: "x", finishedAt: -Infinity, runningAt: -Infinity, cachedFor: 700 })
     ))

@@ -9,7 +9,7 @@ import type {
   FlightTerms
 } from "../../src/internal/flight/flightMachine.js"
 import * as Errors from "../../src/internal/port/errors.js"
-import type { FlightAnswer, JoinAnswer } from "../../src/internal/port/store.js"
+import type { FlightAnswer, JoinAnswer } from "../../src/internal/port/flightStore.js"
 
 export const states: ReadonlyArray<FlightState["_tag"]> = [
   "Joining",
@@ -34,7 +34,7 @@ const answer: FastCheck.Arbitrary<JoinAnswer | FlightAnswer> = FastCheck.oneof(
     { _tag: "Stored", finishedAt: 0 },
     { _tag: "Gone" },
     { _tag: "Outcome", payload: "", finishedAt: 0 },
-    { _tag: "Kept", payload: "" },
+    { _tag: "Cached", payload: "" },
     { _tag: "Failed", error: Errors.queueEntryExpired() }
   )
 )

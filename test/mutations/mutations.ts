@@ -151,8 +151,8 @@ const engine = [
     [
       "callers wait until a store that is away can be told of the end",
       "R33",
-      "const patient = flight.state._tag !== \"Finishing\" || !flight.state.inTime",
-      "const patient = true"
+      "const waitsForConnection = flight.state._tag !== \"Finishing\" || !flight.state.inTime",
+      "const waitsForConnection = true"
     ],
     [
       "a message that overtakes the join's answer is dropped",
@@ -726,7 +726,7 @@ const batches = [
     [
       "a request waits for a connection because its neighbor does",
       "R51",
-      "this.items[0]?.patient !== item.patient || ",
+      "this.items[0]?.waitsForConnection !== item.waitsForConnection || ",
       ""
     ],
     ["a call is as large as its requests make it", "R22", " || this.size + item.size > this.max", ""],

@@ -1,17 +1,10 @@
 /**
  * Parses the keys and arguments of a script call into a request, for the judge and the trace.
  */
+import type { FinishRequest, FlightItem, JoinRequest } from "../../src/internal/port/flightStore.js"
 import type { LeaseKind } from "../../src/internal/port/key.js"
 import * as Key from "../../src/internal/port/key.js"
-import type {
-  AcquireRequest,
-  FinishRequest,
-  FlightItem,
-  JoinRequest,
-  LeaveItem,
-  RefreshItem,
-  Target
-} from "../../src/internal/port/store.js"
+import type { AcquireRequest, LeaveItem, RefreshItem, Target } from "../../src/internal/port/store.js"
 import { wrap } from "../../src/internal/redis/connection/tags.js"
 import type { Script } from "../../src/internal/redis/script.js"
 import type { Reply } from "../support/lua/interpreter.js"
@@ -122,7 +115,7 @@ const leave = (keys: ReadonlyArray<string>, [inbox = "", items]: ReadonlyArray<s
       token: String(token),
       buriedUntil: Number(time) > 1 ? Number(time) : 0,
       wasLost: time === 1,
-      keepMillis: Math.max(0, -Number(time))
+      reserveMillis: Math.max(0, -Number(time))
     }))
   }
 }
@@ -141,7 +134,7 @@ const join = (keys: ReadonlyArray<string>, args: ReadonlyArray<string>): Asked =
       ttlMillis: Number(ttl),
       gaveUp: gaveUp === "" ? undefined : gaveUp,
       keepMillis: Number(keep),
-      patient: true
+      waitsForConnection: true
     },
     notAfter: Number(notAfter),
     inbox
@@ -157,7 +150,7 @@ const finish = (keys: ReadonlyArray<string>, args: ReadonlyArray<string>): Asked
       retentionMillis: Number(retention),
       keepMillis: Number(keep),
       payload,
-      patient: true
+      waitsForConnection: true
     },
     notAfter: Number(notAfter)
   }
@@ -315,7 +308,7 @@ export const describe = (asked: Asked): string => {
     }
     case "leave": {
       const isBuried = asked.items.some(({ buriedUntil }) => buriedUntil > 0)
-      const kept = Math.max(...asked.items.map(({ keepMillis }) => keepMillis))
+      const kept = Math.max(...asked.items.map(({ reserveMillis }) => reserveMillis))
       return `leave ${tokens(asked.items)}${isBuried ? " with a tombstone" : ""}${kept > 0 ? ` after ${kept} ms` : ""}${
         asked.items.some(({ wasLost }) => wasLost) ? ", lost" : ""
       }`

@@ -434,7 +434,7 @@ export class Judge {
       const [answer, known] = [answers[i], this.tokens.get(token)]
       if (answer?._tag !== "Left" || known === undefined) return
       known.isLeaving = false
-      const isKept = (items[i]?.keepMillis ?? 0) > 0 || items[i]?.wasLost === true
+      const isKept = (items[i]?.reserveMillis ?? 0) > 0 || items[i]?.wasLost === true
       // R48: a lease that had already expired can still block other callers.
       const isShut = known.isDelayed && (answer.was === "Unknown" || answer.was === "Unsure")
       if (!isKept && !isShut) known.gone.add(nameOf(target))

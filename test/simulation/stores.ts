@@ -3,7 +3,9 @@ import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import type { BackendError } from "../../src/DlockError.js"
-import type { FlightStore, Store, Stores } from "../../src/internal/port/store.js"
+import type { FlightStore } from "../../src/internal/port/flightStore.js"
+import type { Store } from "../../src/internal/port/store.js"
+import type { Stores } from "../../src/internal/port/stores.js"
 import type { Confirmer } from "../../src/internal/redis/replicas.js"
 import { nameOf } from "./asked.js"
 import type { Connection } from "./connection.js"
@@ -95,7 +97,7 @@ const judgedLeases = (world: World, process: Process, store: Store): Store => {
           return reply
         })
       }),
-    raise: store.raise,
+    raiseFence: store.raiseFence,
     revoke: store.revoke,
     servers: store.servers,
     inspect: store.inspect,
@@ -151,12 +153,12 @@ const judgedFlights = (world: World, process: Process, store: FlightStore): Flig
           return answer
         })
       }),
-    refresh: (items, patient) =>
+    refresh: (items, waitsForConnection) =>
       Effect.suspend(() => {
         judge.onRefreshSent(process, items)
         const sent = world.prompt.onSent(process, ...items.map(({ token }) => token))
         const sentAt = process.now()
-        return Effect.map(store.refresh(items, patient), (answers) => {
+        return Effect.map(store.refresh(items, waitsForConnection), (answers) => {
           onAnswered(process, sent, answers)
           items.forEach((item, i) => judge.onAnswer(process, item, sentAt, answers[i]!))
           return answers

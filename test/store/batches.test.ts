@@ -361,7 +361,7 @@ it("R21, R44: A join has the same answer and effect as the released script, and 
       }
     }
   }
-  for (const answer of ["Leads", "Follows", "Kept"]) assert.isAbove(counts.get(answer) ?? 0, 5, answer)
+  for (const answer of ["Leads", "Follows", "Cached"]) assert.isAbove(counts.get(answer) ?? 0, 5, answer)
 })
 
 it("R15, R44: A holder that a stopped script has left in the queue does not get the lock from its own release", () => {

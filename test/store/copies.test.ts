@@ -54,7 +54,7 @@ const world = Effect.gen(function*() {
 })
 
 describe("a server that does not know a script", () => {
-  const join = { id: "id", token: "T", gaveUp: undefined, ttlMillis: long, keepMillis: 0, patient: true }
+  const join = { id: "id", token: "T", gaveUp: undefined, ttlMillis: long, keepMillis: 0, waitsForConnection: true }
 
   /** A process that has sent its scripts. The server has forgotten all of them but those that leave. */
   const forgetful = Effect.gen(function*() {
@@ -247,7 +247,7 @@ describe("a join that the network delivers again", () => {
     patiently(Effect.gen(function*() {
       const { a, answeredLater, lateCopy } = yield* breakable(url)
       const { store: { flights } } = yield* connectRedis(url)
-      const common = { id: a.key, patient: true }
+      const common = { id: a.key, waitsForConnection: true }
       const join = { ...common, gaveUp: undefined, ttlMillis: long }
       yield* flights.join({ ...join, token: "A", keepMillis: 0 })
       const answer = yield* within(
@@ -258,7 +258,7 @@ describe("a join that the network delivers again", () => {
           return yield* answeredLater(a.store.flights.join({ ...join, token: "B", keepMillis: brief }))
         })
       )
-      assert.strictEqual(answer._tag, "Kept")
+      assert.strictEqual(answer._tag, "Cached")
       yield* Effect.sleep(brief)
       yield* lateCopy
       assert.isUndefined((yield* flights.inspect(a.key)).leader)

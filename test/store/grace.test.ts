@@ -70,7 +70,7 @@ describe("a server that may have started anew", () => {
     Effect.gen(function*() {
       const { old, plain, young } = yield* setup
       granted(yield* plain.once("A"))
-      yield* plain.store.leave([{ target: target("k"), token: "A", keepMillis: long }])
+      yield* plain.store.leave([{ target: target("k"), token: "A", reserveMillis: long }])
       const adopt = (by: Client) =>
         Effect.map(by.store.acquire({ ...by.request("B", false), adopts: "A" }), ({ answer }) => answer)
       refused(yield* adopt(young))

@@ -414,21 +414,21 @@ describe("a connection that is away", () => {
       const { ask, become, commands, connection, fail } = play("connecting")
       const link = yield* Link.make(connection, commandTimeout)
       const patient = yield* ask(link, "patient")
-      const first = yield* ask(link, "first", { patient: false })
+      const first = yield* ask(link, "first", { waitsForConnection: false })
       assert.isFalse(yield* isOver(first))
       yield* fail
-      const second = yield* ask(link, "second", { patient: false })
+      const second = yield* ask(link, "second", { waitsForConnection: false })
       for (const call of [first, second]) {
         const error = yield* failureOf(call)
         assert.deepInclude({ ...error }, { reason: "Unreachable", outcome: "NotApplied" })
         assert.include(error.message, "cannot connect to Redis at redis.test:6379: connect ECONNREFUSED")
       }
       yield* become("connecting")
-      yield* failureOf(yield* ask(link, "while it connects again", { patient: false }))
+      yield* failureOf(yield* ask(link, "while it connects again", { waitsForConnection: false }))
       yield* become("ready")
       assert.deepStrictEqual(commands(), ["patient"])
       assert.isFalse(yield* isOver(patient))
-      yield* ask(link, "third", { patient: false })
+      yield* ask(link, "third", { waitsForConnection: false })
       assert.deepStrictEqual(commands(), ["patient", "third"])
     }))
 
@@ -437,11 +437,11 @@ describe("a connection that is away", () => {
       const { ask, become, commands, connection, fail } = play("ready")
       const link = yield* Link.make(connection, commandTimeout)
       yield* become("close")
-      const call = yield* ask(link, "test", { patient: false })
+      const call = yield* ask(link, "test", { waitsForConnection: false })
       yield* become("ready")
       assert.deepStrictEqual(commands(), ["test"])
       yield* become("close")
-      const next = yield* ask(link, "next", { patient: false })
+      const next = yield* ask(link, "next", { waitsForConnection: false })
       assert.isFalse(yield* isOver(next))
       const patient = yield* ask(link, "patient")
       yield* fail
@@ -470,7 +470,7 @@ describe("a connection that is away", () => {
       yield* become("connect")
       yield* TestClock.adjust(commandTimeout)
       assert.strictEqual(destroyed(), 1)
-      const error = yield* failureOf(yield* ask(link, "test", { patient: false }))
+      const error = yield* failureOf(yield* ask(link, "test", { waitsForConnection: false }))
       assert.include(error.message, "was not ready within 5s")
       const epoch = link.epoch()
       yield* become("close")
@@ -568,7 +568,7 @@ describe("a server that is not a primary", () => {
         }
         assert.deepStrictEqual(commands(), ["test", "test", "test"])
         yield* refuse(words)
-        const impatient = yield* ask(link, "impatient", { patient: false })
+        const impatient = yield* ask(link, "impatient", { waitsForConnection: false })
         assert.isFalse(yield* isOver(call))
         yield* TestClock.adjust(commandTimeout)
         for (const one of [impatient, call]) {

@@ -80,7 +80,7 @@ const commandOf = (millis: FastCheck.Arbitrary<number>, keys: number) => {
       weight: 3,
       arbitrary: FastCheck.record({ verb: verb("leave"), client, items, wasLost: FastCheck.constant(false) })
     },
-    { weight: 3, arbitrary: FastCheck.record({ verb: verb("keep"), client, key, token, keepMillis: millis }) },
+    { weight: 3, arbitrary: FastCheck.record({ verb: verb("keep"), client, key, token, reserveMillis: millis }) },
     {
       weight: 1,
       arbitrary: FastCheck.record({ verb: verb("leave"), client, items, wasLost: FastCheck.constant(true) })
@@ -255,7 +255,7 @@ export class Walker {
         }
         this.adopted.add(kept.token)
         return (store) =>
-          Effect.andThen(isKept ? store.leave([{ ...kept, keepMillis: ttl }]) : Effect.void, store.acquire(request))
+          Effect.andThen(isKept ? store.leave([{ ...kept, reserveMillis: ttl }]) : Effect.void, store.acquire(request))
       }
       case "refresh": {
         const also = command.also.map((key) => this.target(key))
@@ -266,8 +266,8 @@ export class Walker {
       case "leave":
         return (store) => store.leave(this.items(command.items).map((item) => ({ ...item, wasLost: command.wasLost })))
       case "keep": {
-        const { keepMillis, key, token } = command
-        return (store) => store.leave([{ target: this.target(key), token: this.token(key, token), keepMillis }])
+        const { reserveMillis, key, token } = command
+        return (store) => store.leave([{ target: this.target(key), token: this.token(key, token), reserveMillis }])
       }
       case "revoke": {
         const { asks, key, off } = command

@@ -119,7 +119,7 @@ it.effect("R37, R51: The end of a flight is sent before the joins that follow it
       }, () => {})
     outbox.start(Lua.finish, formOf(undefined), {
       ...ignore,
-      patient: false,
+      waitsForConnection: false,
       input: () => ({ ...finished, token: "old" })
     }, () => {})
     join("a")
@@ -445,16 +445,16 @@ it("R51: The collected requests are sent before any other command", () => {
 
 it("R51: Requests that wait for a connection do not share a call with those that do not", () => {
   const { options, outbox } = makeOutbox(Outbox.run)
-  for (const patient of [true, true, false, false, true, true]) {
+  for (const waitsForConnection of [true, true, false, false, true, true]) {
     outbox.start(
       Lua.leave,
       formOf(undefined),
-      { patient, input: () => leaveOf("a"), read: () => Effect.void },
+      { waitsForConnection, input: () => leaveOf("a"), read: () => Effect.void },
       () => {}
     )
   }
   outbox.flush()
-  assert.deepStrictEqual(options.map(({ patient }) => patient), [true, false, true])
+  assert.deepStrictEqual(options.map(({ waitsForConnection }) => waitsForConnection), [true, false, true])
 })
 
 it("R22: A call has up to 32 requests, but 8 after contention, or if the requests have that limit", () => {

@@ -18,10 +18,10 @@ import type {
   Held,
   InboxEvent,
   Inspection,
-  Stores,
   Target,
   Waiting
 } from "../../src/internal/port/store.js"
+import type { Stores } from "../../src/internal/port/stores.js"
 import { allTold } from "../support/told.js"
 
 /** One client of a server. */

@@ -2,7 +2,7 @@
 import * as Effect from "effect/Effect"
 import * as Queue from "effect/Queue"
 import type * as Scope from "effect/Scope"
-import type { Inbox } from "../../src/internal/port/store.js"
+import type { Inbox } from "../../src/internal/port/inbox.js"
 
 /** Queues every event that reaches the inbox while the scope is open. */
 export const told = <Event>(inbox: Inbox<Event>): Effect.Effect<Queue.Dequeue<Event>, never, Scope.Scope> =>

@@ -8,7 +8,8 @@
  * - The time in the answer to the newest command. It can be shorter than before if the server's clock was set forward,
  *   or if a promoted replica knows an earlier end.
  */
-import type { AcquireAnswer, JoinAnswer } from "../port/store.js"
+import type { JoinAnswer } from "../port/flightStore.js"
+import type { AcquireAnswer } from "../port/store.js"
 
 /** How far two clocks can differ after that time: by 1 %, and by 2 ms for rounding. */
 const drift = (millis: number): number => millis * 0.01 + 2

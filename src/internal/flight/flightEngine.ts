@@ -29,7 +29,7 @@ import { makeRetryQueue } from "../engine/retryQueue.js"
 import { BusyMap, groupBy, makeFork } from "../helpers.js"
 import * as Direct from "../port/direct.js"
 import * as Errors from "../port/errors.js"
-import type { FlightAnswer, FlightEvent, FlightStore, JoinAnswer } from "../port/store.js"
+import type { FlightAnswer, FlightEvent, FlightStore, JoinAnswer } from "../port/flightStore.js"
 import { maxBatch } from "../port/store.js"
 import { metrics, unexpectedMessage } from "../telemetry.js"
 import type { Tokens } from "../tokens.js"
@@ -239,9 +239,9 @@ export class Flights {
   private join(flight: Flight, token: string, formerToken: string | undefined): void {
     const { finishing, store } = this
     const { id, terms: { keepMillis, ttlMillis } } = flight
-    const patient = isPatient(flight)
+    const waitsForConnection = isPatient(flight)
     const replaces = formerToken ?? finishing.get(id)
-    const joined = store.join({ id, token, gaveUp: replaces, ttlMillis, keepMillis, patient })
+    const joined = store.join({ id, token, gaveUp: replaces, ttlMillis, keepMillis, waitsForConnection })
     if (replaces === undefined) return this.send(flight, token, joined)
     const answered = Effect.map(joined, (answer) => {
       if (finishing.get(id) === replaces) finishing.delete(id)
@@ -292,8 +292,8 @@ export class Flights {
     }
     const request = () => {
       // Callers that have the outcome do not wait for an unreachable store. Their followers get it later.
-      const patient = flight.state._tag !== "Finishing" || !flight.state.inTime
-      return store.finish({ id, token, retentionMillis, patient, ...produced })
+      const waitsForConnection = flight.state._tag !== "Finishing" || !flight.state.inTime
+      return store.finish({ id, token, retentionMillis, waitsForConnection, ...produced })
     }
     retries.begin()
     Direct.send(request(), (accepted) => {
@@ -320,17 +320,17 @@ export class Flights {
     const due = this.due.splice(0)
     // A leader waits for the store as long as its lease lasts.
     const waits = ({ flight }: Due): boolean => flight.job !== undefined || isPatient(flight)
-    for (const patient of [true, false]) {
-      const alike = due.filter((one) => waits(one) === patient)
+    for (const waitsForConnection of [true, false]) {
+      const alike = due.filter((one) => waits(one) === waitsForConnection)
       // An unavailable slot must not delay the answers for the others.
       for (const batch of groupBy(alike, ({ flight }) => this.store.slotOf?.(flight.id)).values()) {
-        for (let i = 0; i < batch.length; i += maxBatch) this.refresh(batch.slice(i, i + maxBatch), patient)
+        for (let i = 0; i < batch.length; i += maxBatch) this.refresh(batch.slice(i, i + maxBatch), waitsForConnection)
       }
     }
     return Math.min(this.schedule.peek()?.wakeAt ?? Infinity, this.prober.tick(now))
   }
 
-  private refresh(due: ReadonlyArray<Due>, patient: boolean): void {
+  private refresh(due: ReadonlyArray<Due>, waitsForConnection: boolean): void {
     // A caller that was resumed in the meantime may have ended some of these.
     const batch = due.filter(({ flight, token }) => Machine.tokenOf(flight.state) === token)
     if (batch.length === 0) return
@@ -341,7 +341,7 @@ export class Flights {
       )
     const items = batch.map(({ flight, token }) => ({ id: flight.id, token, ttlMillis: flight.terms.ttlMillis }))
     const refreshed = Effect.tap(
-      this.store.refresh(items, patient),
+      this.store.refresh(items, waitsForConnection),
       ({ length }) => Effect.sync(() => assert(length === items.length, "each flight gets an answer"))
     )
     this.fork(Effect.matchCause(refreshed, {

@@ -20,7 +20,8 @@ import type { ExpiredOnArrivalStreak } from "../engine/deadline.js"
 import { Deadline, nextRefreshAt, nextStreak, shouldGiveUp, streakAfter } from "../engine/deadline.js"
 import * as Limits from "../engine/limits.js"
 import * as Errors from "../port/errors.js"
-import type { Failed, FlightAnswer, Follows, Gone, JoinAnswer, Leads, Stored } from "../port/store.js"
+import type { FlightAnswer, Follows, JoinAnswer, Leads, Stored } from "../port/flightStore.js"
+import type { Failed, Gone } from "../port/store.js"
 
 /** The constant part of a flight. */
 export interface FlightTerms {
@@ -329,7 +330,7 @@ const onAnswer = (terms: FlightTerms, state: FlightState, event: AnswerEvent, at
         const { finishedAt, payload } = answer
         return deliver({ payload, finishedAt, runningAt: state.runningAt, cachedFor: undefined })
       }
-      if (answer._tag === "Kept") {
+      if (answer._tag === "Cached") {
         const { payload } = answer
         return deliver({ payload, finishedAt: -Infinity, runningAt: -Infinity, cachedFor: terms.keepMillis })
       }

@@ -167,7 +167,7 @@ const toLeaveItem = (leaving: LeavingToken, now: number): LeaveItem => {
     target,
     token,
     ...delayMillis > 0 ? { wasLost: true } : {},
-    ...isReserved(leaving, now) ? { keepMillis: reservedUntil - now } : {}
+    ...isReserved(leaving, now) ? { reserveMillis: reservedUntil - now } : {}
   }
 }
 

@@ -10,7 +10,7 @@ import type {
   JoinAnswer,
   JoinRequest,
   Outcome
-} from "../port/store.js"
+} from "../port/flightStore.js"
 
 interface LeaderRecord {
   readonly token: string
@@ -150,7 +150,7 @@ const statusOf = (
   flight: FlightRecord,
   call: FlightCall,
   token: string
-): Exclude<JoinAnswer, { readonly _tag: "Kept" }> => {
+): Exclude<JoinAnswer, { readonly _tag: "Cached" }> => {
   const { leader } = flight
   const now = call.nowMillis
   if (leader?.token === token && leader.ends > now) {
@@ -181,7 +181,7 @@ export const join = (flight: FlightRecord, call: FlightCall, request: JoinReques
       : undefined
     // An outcome from the future has no age, because the clock was set back.
     const age = kept ? call.nowMillis - kept.finishedAt : -1
-    if (kept && age >= 0 && age <= keepMillis) return { _tag: "Kept", payload: kept.payload }
+    if (kept && age >= 0 && age <= keepMillis) return { _tag: "Cached", payload: kept.payload }
     if (isLed(flight, call.nowMillis)) {
       const { notAfter, nowMillis } = call
       flight.followers.set(token, { inbox, notAfter, until: nowMillis + Math.ceil(ttlMillis) })

@@ -316,7 +316,7 @@ export const leave = (
   lock: LockRecord,
   call: LeaseCall,
   token: string,
-  { buriedUntil = 0, keepMillis = 0, wasLost = false }: Omit<LeaveItem, "target" | "token"> & {
+  { buriedUntil = 0, reserveMillis = 0, wasLost = false }: Omit<LeaveItem, "target" | "token"> & {
     readonly buriedUntil?: number
   }
 ): Left["was"] => {
@@ -324,8 +324,8 @@ export const leave = (
   const holder = lock.holders.get(token)
   // R48: a lease that expired without a release keeps its key unavailable, even if the holder releases it now.
   if (holder && was === "Unknown" && holder.until > call.nowMillis) return was
-  if (holder && was === "Holder" && keepMillis > 0) {
-    endAt(lock, holder, Math.min(leaseEnd(holder), call.nowMillis + Math.ceil(keepMillis)))
+  if (holder && was === "Holder" && reserveMillis > 0) {
+    endAt(lock, holder, Math.min(leaseEnd(holder), call.nowMillis + Math.ceil(reserveMillis)))
     holder.delayMillis = 0
     holder.isKept = true
     return was

@@ -9,23 +9,11 @@ import type * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import { monotonic } from "../engine/clock.js"
+import type { FlightEvent, FlightStore } from "../port/flightStore.js"
+import { Inbox } from "../port/inbox.js"
 import { nameOf } from "../port/key.js"
-import type {
-  AcquireAnswer,
-  Acquired,
-  AcquireRequest,
-  Claim,
-  FlightEvent,
-  FlightStore,
-  InboxEvent,
-  Left,
-  Name,
-  Page,
-  Store,
-  Stores,
-  Target
-} from "../port/store.js"
-import { Inbox } from "../port/store.js"
+import type { AcquireAnswer, Acquired, AcquireRequest, Claim, InboxEvent, Left, Store, Target } from "../port/store.js"
+import type { Name, Page, Stores } from "../port/stores.js"
 import * as FlightModel from "./flightModel.js"
 import * as LeaseModel from "./leaseModel.js"
 import { adopt, raise } from "./leaseModel.js"
@@ -164,7 +152,7 @@ const verbs = (server: ServerImpl, inboxId: string): Omit<Store, "inbox" | "prob
       server.settleAll([target], call)
       return LeaseModel.statusOf(server.lockOf(target), call, token)
     }),
-  raise: (target, token, fence) =>
+  raiseFence: (target, token, fence) =>
     server.step([target], (call) => {
       raise(server.lockOf(target), call, token, fence)
       return LeaseModel.statusOf(server.lockOf(target), call, token)

@@ -250,7 +250,9 @@ export const raise = (
   fences: ReadonlyArray<number>
 ): Effect.Effect<boolean, BackendError> =>
   Effect.map(
-    Effect.all(claims.map((claim, i) => store.raise(claim, name, fenceAt(fences, i))), { concurrency: "unbounded" }),
+    Effect.all(claims.map((claim, i) => store.raiseFence(claim, name, fenceAt(fences, i))), {
+      concurrency: "unbounded"
+    }),
     (answers) => answers.every(({ _tag }) => _tag === "Held")
   )
 

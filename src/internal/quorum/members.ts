@@ -17,7 +17,9 @@ import type { Fork } from "../helpers.js"
 import { lazy } from "../helpers.js"
 import * as Errors from "../port/errors.js"
 import { messageOf, stacklessError } from "../port/errors.js"
-import type { FlightInspection, Inspection, Page, ServerReport, Stores, Target } from "../port/store.js"
+import type { FlightInspection } from "../port/flightStore.js"
+import type { Inspection, ServerReport, Target } from "../port/store.js"
+import type { Page, Stores } from "../port/stores.js"
 
 export interface Member {
   /** The name for people. */

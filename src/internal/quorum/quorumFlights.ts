@@ -12,9 +12,9 @@ import type {
   FlightItem,
   FlightStore,
   JoinAnswer,
-  JoinRequest,
-  Notice
-} from "../port/store.js"
+  JoinRequest
+} from "../port/flightStore.js"
+import type { Notice } from "../port/inbox.js"
 import type { Members } from "./members.js"
 import { askMajority, mergeFlights, silent } from "./members.js"
 
@@ -64,9 +64,9 @@ export class QuorumFlights implements Omit<FlightStore, "inbox"> {
   readonly join: FlightStore["join"] = (request) =>
     Effect.suspend(() => {
       const { members, waiting } = this
-      const { id, patient, token } = request
+      const { id, waitsForConnection, token } = request
       const hasAnchor = members.anchorOf(id) !== undefined
-      if (!hasAnchor && !patient) return Effect.fail(silent())
+      if (!hasAnchor && !waitsForConnection) return Effect.fail(silent())
       waiting.add(token)
       return Effect.flatMap(Effect.exit(hasAnchor ? members.begun.await : members.ready(id)), (ready) => {
         if (!waiting.delete(token)) return Effect.succeed(gone)
@@ -113,7 +113,7 @@ export class QuorumFlights implements Omit<FlightStore, "inbox"> {
   ): A {
     const part = this.parts.get(token)
     if (part !== undefined) part.leads = answer._tag === "Leads"
-    if (answer._tag === "Gone" || answer._tag === "Kept" || answer._tag === "Outcome") this.parts.delete(token)
+    if (answer._tag === "Gone" || answer._tag === "Cached" || answer._tag === "Outcome") this.parts.delete(token)
     return this.local(member, id, answer)
   }
 
@@ -125,14 +125,14 @@ export class QuorumFlights implements Omit<FlightStore, "inbox"> {
     return this.members.at(this.at(id, token)).store.flights
   }
 
-  readonly refresh: FlightStore["refresh"] = (items, patient) =>
+  readonly refresh: FlightStore["refresh"] = (items, waitsForConnection) =>
     Effect.suspend(() => {
       const { members } = this
       const places = items.map((item) => ({ item, member: this.at(item.id, item.token) }))
       const itemsAt = (member: number) => places.flatMap((place) => place.member === member ? [place.item] : [])
       const asked = members.ask({
         members: members.numbers.filter((member) => places.some((place) => place.member === member)),
-        send: ({ flights }, member) => flights.refresh(itemsAt(member), patient),
+        send: ({ flights }, member) => flights.refresh(itemsAt(member), waitsForConnection),
         withinMillis: members.patienceMillis(Math.min(...items.map(({ ttlMillis }) => ttlMillis)))
       })
       return Effect.map(asked, ({ failed, got }) => {
@@ -153,7 +153,7 @@ export class QuorumFlights implements Omit<FlightStore, "inbox"> {
       const part = this.parts.get(request.token)
       const finished = this.flightsAt(request).finish(request)
       // R33: callers that have the outcome do not wait for a silent member. The engine then repeats this, patiently.
-      const answered = request.patient || part === undefined ? finished : this.unlessSilent(part, finished)
+      const answered = request.waitsForConnection || part === undefined ? finished : this.unlessSilent(part, finished)
       return Effect.tap(answered, () => this.end(request.token))
     })
 

@@ -19,25 +19,25 @@ import { confirmEach, makeRetryQueue } from "../engine/retryQueue.js"
 import { currentFiber, makeFork } from "../helpers.js"
 import * as Errors from "../port/errors.js"
 import { stacklessError } from "../port/errors.js"
+import type { FlightEvent } from "../port/flightStore.js"
+import type { Notice } from "../port/inbox.js"
+import { Inbox } from "../port/inbox.js"
 import type {
   AcquireAnswer,
   Acquired,
   AcquireRequest,
   Answer,
   Failed,
-  FlightEvent,
   Gone,
   Holder,
   InboxEvent,
   LeaveItem,
   Left,
-  Notice,
   RefreshItem,
   Store,
-  Stores,
   Waiting
 } from "../port/store.js"
-import { Inbox } from "../port/store.js"
+import type { Stores } from "../port/stores.js"
 import type { Booth, Said, Verdict } from "./election.js"
 import { answerOf, Ballot, count, elect, electNow, firstClaim, tokenOf, voteOf } from "./election.js"
 import type { Member } from "./members.js"
@@ -290,13 +290,13 @@ class QuorumStore implements Stores {
     Effect.suspend(() => {
       const ballots = items.map(({ token }) => this.ballots.get(token))
       const now = this.members.now()
-      items.forEach(({ keepMillis = 0, token }, index) => {
+      items.forEach(({ reserveMillis = 0, token }, index) => {
         const ballot = ballots[index]
-        if (keepMillis > 0 && ballot !== undefined) ballot.reservedUntil = now + keepMillis
+        if (reserveMillis > 0 && ballot !== undefined) ballot.reservedUntil = now + reserveMillis
         else this.ballots.delete(token)
       })
       // A reserved key can still be requested, so its ballot stays until then.
-      if (items.some(({ keepMillis = 0 }) => keepMillis > 0)) {
+      if (items.some(({ reserveMillis = 0 }) => reserveMillis > 0)) {
         for (const [token, { reservedUntil: keptUntil }] of this.ballots) {
           if (keptUntil <= now) this.ballots.delete(token)
         }
@@ -330,7 +330,7 @@ class QuorumStore implements Stores {
       })
     })
 
-  readonly raise: Store["raise"] = () => Effect.fail(refused("a quorum agrees on its fences by itself"))
+  readonly raiseFence: Store["raiseFence"] = () => Effect.fail(refused("a quorum agrees on its fences by itself"))
 
   readonly revoke: Store["revoke"] = (target, fence, asks, from) =>
     Effect.map(
@@ -469,7 +469,7 @@ const countOf = (was: Left["was"], answers: Iterable<LeaveAnswer | undefined>): 
 
 /** A reservation ends at the same time, however late the member gets the request. */
 const aged = (item: LeaveItem, passedMillis: number): LeaveItem =>
-  item.keepMillis === undefined ? item : { ...item, keepMillis: Math.max(0, item.keepMillis - passedMillis) }
+  item.reserveMillis === undefined ? item : { ...item, reserveMillis: Math.max(0, item.reserveMillis - passedMillis) }
 
 /** Merges the messages of all members. */
 export interface MemberMessages {

@@ -95,7 +95,7 @@ export type ReplyOf<S> = S extends Script<never, infer Reply> ? Reply : never
 /** What a request sends, and how to read its reply. One object serves all its sendings. */
 export interface Call<In, Reply, A> {
   /** Whether to wait for a connection that is known to be away. Defaults to true. */
-  readonly patient?: boolean
+  readonly waitsForConnection?: boolean
   /** Checked after `onStart`, and before each later step (R47). Defaults to true. */
   isWanted?(): boolean
   /** Called once, when the request starts. */
@@ -131,7 +131,7 @@ interface Item {
   readonly max: number
   readonly size: number
   /** Whether to wait for a connection that is known to be away. */
-  readonly patient: boolean
+  readonly waitsForConnection: boolean
   readonly hashTag: string
   readonly isWanted: () => boolean
   readonly sendAlone: () => void
@@ -181,7 +181,7 @@ export const send = <In, Reply extends ScriptReply, A>(
     ? Effect.suspend(() => {
       call.onStart?.()
       if (!isWanted(call)) return givenUp(script)
-      const options = { patient: call.patient, isWanted: () => isWanted(call) }
+      const options = { waitsForConnection: call.waitsForConnection, isWanted: () => isWanted(call) }
       return runner.run(script, () => call.input(), (reply) => call.read(reply), options)
     })
     // eslint-disable-next-line no-restricted-syntax -- The request calls `apart` itself, which saves two closures.
@@ -258,7 +258,7 @@ export class Outbox {
 
   private add(item: Item): void {
     // One call either waits for a connection, or does not.
-    if (this.items[0]?.patient !== item.patient || this.size + item.size > this.max) this.flush()
+    if (this.items[0]?.waitsForConnection !== item.waitsForConnection || this.size + item.size > this.max) this.flush()
     const isFirst = this.items.push(item) === 1
     this.size += item.size
     // The next holder of a contended lock, or the callers of a flight, would wait for the rest of the current code.
@@ -316,7 +316,7 @@ export class Outbox {
       all.length = 0
     }
     link.start(() => runner.evaluate(script, encode, receive), {
-      patient: all[0]?.patient,
+      waitsForConnection: all[0]?.waitsForConnection,
       isWanted: () => items.some((item) => item.isWanted()),
       // Redis should run the unwritten call while these callers continue, and not after that.
       onAnswer: (deliver) => this.isUnwritten ? soon.afterTurn(() => onAnswer(deliver)) : onAnswer(deliver),
@@ -388,8 +388,8 @@ class Request<In, Reply extends ScriptReply, A> {
     return this.script.name
   }
 
-  get patient(): boolean {
-    return this.call.patient ?? true
+  get waitsForConnection(): boolean {
+    return this.call.waitsForConnection ?? true
   }
 
   isWanted(): boolean {
@@ -401,7 +401,7 @@ class Request<In, Reply extends ScriptReply, A> {
     const { link, runner } = outbox.options
     outbox.onSend(this.size)
     link.start(() => runner.exchange(script, () => call.input(), (reply) => call.read(reply)), {
-      patient: this.patient,
+      waitsForConnection: this.waitsForConnection,
       isWanted: () => this.isWanted(),
       onAnswer: (answer) => {
         outbox.onEnd(this.size)

@@ -3,8 +3,8 @@ import * as Effect from "effect/Effect"
 import type { BackendError } from "../../DlockError.js"
 import { BusyMap } from "../helpers.js"
 import * as Direct from "../port/direct.js"
+import type { FlightStore, JoinAnswer, JoinRequest } from "../port/flightStore.js"
 import * as Key from "../port/key.js"
-import type { FlightStore, JoinAnswer, JoinRequest } from "../port/store.js"
 import type * as Subscriber from "./connection/subscriber.js"
 import * as Lua from "./lua/generated.js"
 import * as Outbox from "./outbox.js"
@@ -25,8 +25,8 @@ class Joining implements Outbox.Call<Lua.JoinInput, JoinReply, JoinAnswer>, Outb
 
   constructor(readonly store: RedisFlightStore, readonly request: JoinRequest, readonly step: Outbox.Step) {}
 
-  get patient(): boolean {
-    return this.request.patient
+  get waitsForConnection(): boolean {
+    return this.request.waitsForConnection
   }
 
   onStart(): void {
@@ -72,7 +72,7 @@ class Joining implements Outbox.Call<Lua.JoinInput, JoinReply, JoinAnswer>, Outb
     store.joining.delete(request.token)
     if (answer._tag === "Late") return Effect.fail(tooLate("join"))
     // R36: a caller with a cached outcome does not leave the flight, but a copy of this join may be under way.
-    return answer._tag === "Kept" && store.epoch() !== this.epoch
+    return answer._tag === "Cached" && store.epoch() !== this.epoch
       ? Effect.as(store.leaveOnce(request), answer)
       : Effect.succeed(answer)
   }
@@ -85,8 +85,8 @@ class Finishing implements Outbox.Call<Lua.FinishInput, FinishReply, boolean>, O
 
   constructor(readonly store: RedisFlightStore, readonly request: Parameters<FlightStore["finish"]>[0]) {}
 
-  get patient(): boolean {
-    return this.request.patient
+  get waitsForConnection(): boolean {
+    return this.request.waitsForConnection
   }
 
   keys(): Lua.FlightKeys {
@@ -160,7 +160,7 @@ export class RedisFlightStore implements FlightStore {
     }
     const joined = runner.synchronized() ? this.joinOnce(request, "First") : Effect.suspend(() => {
       this.joining.set(request.token, true)
-      const synchronized = runner.synchronize("join", { patient: request.patient })
+      const synchronized = runner.synchronize("join", { waitsForConnection: request.waitsForConnection })
       return Effect.andThen(synchronized, this.joinOnce(request, "AfterTime"))
     })
     return this.forgetOnFailure(request, joined)
@@ -176,7 +176,7 @@ export class RedisFlightStore implements FlightStore {
     return Outbox.send(this, Lua.join, call, call)
   }
 
-  readonly refresh: FlightStore["refresh"] = (items, patient) =>
+  readonly refresh: FlightStore["refresh"] = (items, waitsForConnection) =>
     this.runner.run(
       Lua.refreshFlights,
       () => ({
@@ -189,7 +189,7 @@ export class RedisFlightStore implements FlightStore {
             ? { _tag: answer._tag, error: Runner.refusal(Lua.refreshFlights, answer.words) }
             : answer
         )),
-      { patient }
+      { waitsForConnection }
     )
 
   readonly finish: FlightStore["finish"] = (request) => {

@@ -13,6 +13,7 @@ import type { BackendError } from "../../DlockError.js"
 import { defined } from "../assert.js"
 import type { Fork } from "../helpers.js"
 import { BusyMap, makeFork } from "../helpers.js"
+import type { FlightStore } from "../port/flightStore.js"
 import * as Key from "../port/key.js"
 import type {
   AcquireAnswer,
@@ -21,17 +22,16 @@ import type {
   Answer,
   Claim,
   Failed,
-  FlightStore,
   Holder,
   Inspection,
   LeaveItem,
   Left,
   Store,
-  Stores,
   Target,
   Waiting
 } from "../port/store.js"
 import { heldMillis } from "../port/store.js"
+import type { Stores } from "../port/stores.js"
 import * as Link from "./connection/link.js"
 import * as Servers from "./connection/server.js"
 import * as Subscriber from "./connection/subscriber.js"
@@ -385,8 +385,8 @@ class Adopting extends Acquiring {
 type LeftAll = ReadonlyArray<Left | Failed>
 
 /** See `LeavingToken` in leave.lua. */
-const timeOf = ({ keepMillis = 0, wasLost }: LeaveItem, buriedUntil = 0): number =>
-  keepMillis > 0 ? -Math.ceil(keepMillis) : wasLost ? 1 : Math.ceil(buriedUntil)
+const timeOf = ({ reserveMillis = 0, wasLost }: LeaveItem, buriedUntil = 0): number =>
+  reserveMillis > 0 ? -Math.ceil(reserveMillis) : wasLost ? 1 : Math.ceil(buriedUntil)
 
 const holder: Lua.Holder = { _tag: "Holder" }
 
@@ -620,7 +620,7 @@ class RedisStore implements Stores {
       }
     )
 
-  readonly raise: Store["raise"] = (target, token, fence) =>
+  readonly raiseFence: Store["raiseFence"] = (target, token, fence) =>
     this.runner.run(
       Lua.raise,
       () => ({ keys: this.keysOf(target), token, fence }),

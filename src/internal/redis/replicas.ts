@@ -9,7 +9,8 @@ import { defined } from "../assert.js"
 import { detached } from "../background.js"
 import { currentFiber } from "../helpers.js"
 import { stacklessError } from "../port/errors.js"
-import type { Answer, Failed, LeaveItem, Left, Store, Stores, Target } from "../port/store.js"
+import type { Answer, Failed, LeaveItem, Left, Store, Target } from "../port/store.js"
+import type { Stores } from "../port/stores.js"
 import { isRedirection } from "./connection/failure.js"
 import * as Link from "./connection/link.js"
 import * as Tags from "./connection/tags.js"
@@ -236,7 +237,7 @@ export const make = (
   const leave: Store["leave"] = (items) =>
     Effect.flatMap(stores.leave(items), (answers) => {
       const isKept = (item: LeaveItem | undefined, answer: Left | Failed | undefined): boolean =>
-        (item?.keepMillis ?? 0) > 0 && answer?._tag === "Left" && answer.was !== "Unknown"
+        (item?.reserveMillis ?? 0) > 0 && answer?._tag === "Left" && answer.was !== "Unknown"
       const kept = items.find((item, i) => isKept(item, answers[i]))
       if (kept === undefined) return Effect.succeed(answers)
       return Effect.match(confirmer.confirm("leave", keyOf(kept.target)), {

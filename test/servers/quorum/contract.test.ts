@@ -8,8 +8,9 @@ import * as Queue from "effect/Queue"
 import * as Scope from "effect/Scope"
 import { setImmediate } from "node:timers/promises"
 import { vi } from "vitest"
-import type { AcquireRequest, InboxEvent, Stores, Target } from "../../../src/internal/port/store.js"
-import { Inbox } from "../../../src/internal/port/store.js"
+import { Inbox } from "../../../src/internal/port/inbox.js"
+import type { AcquireRequest, InboxEvent, Target } from "../../../src/internal/port/store.js"
+import type { Stores } from "../../../src/internal/port/stores.js"
 import { makeQuorumStores } from "../../../src/internal/service.js"
 import { keysOf, open } from "../../store/backends.js"
 import * as FlightSuite from "../../store/flights/flights.suite.js"
@@ -95,7 +96,14 @@ const withTokens = (store: Stores, inbox: Stores["inbox"], tokens: Tokens): Stor
   const { flights } = store
   const caughtUp = catchingUp(store)
   return {
-    ...{ confirms: true, inbox, revoke: store.revoke, raise: store.raise, servers: store.servers, names: store.names },
+    ...{
+      confirms: true,
+      inbox,
+      revoke: store.revoke,
+      raiseFence: store.raiseFence,
+      servers: store.servers,
+      names: store.names
+    },
     probe: probing(store, store.probe),
     // A majority answers first. On a slower server, the command of another process could overtake this one.
     acquire: (request) => Effect.tap(store.acquire({ ...request, token: tokens.add(store, request) }), caughtUp),

@@ -9,7 +9,7 @@ import type {
   FlightItem,
   JoinAnswer,
   JoinRequest
-} from "../../../src/internal/port/store.js"
+} from "../../../src/internal/port/flightStore.js"
 import type { Reply } from "../../support/lua/interpreter.js"
 import type { Backend } from "../backend.js"
 import type { Host } from "../host.js"
@@ -228,7 +228,7 @@ export class FlightJudge {
     process: Process,
     { id, token }: { readonly id: string; readonly token: string },
     sentAt: number,
-    answer: JoinAnswer | FlightAnswer
+    answer: JoinAnswer | FlightAnswer | { readonly _tag: "Kept" }
   ): void {
     const known = this.tokens.get(token)
     if (known === undefined) return this.world.violate("R30: a token is known before it is answered", token)
@@ -249,7 +249,9 @@ export class FlightJudge {
       case "Outcome":
         this.onOutcome(token, answer.payload, "read again")
         break
+      // The releases call this answer `Kept`.
       case "Kept":
+      case "Cached":
         this.world.count("outcomes kept")
         this.onLeft(token)
     }

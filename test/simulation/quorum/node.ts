@@ -14,9 +14,9 @@ import type {
   AcquireRequest,
   Answer,
   Holder,
-  InboxEvent,
-  Stores
+  InboxEvent
 } from "../../../src/internal/port/store.js"
+import type { Stores } from "../../../src/internal/port/stores.js"
 import { allTold } from "../../support/told.js"
 import type { World } from "../world.js"
 

@@ -5,7 +5,9 @@
  */
 import * as Effect from "effect/Effect"
 import { BackendError } from "../../../src/DlockError.js"
-import type { Inbox, InboxEvent, Left, Stores } from "../../../src/internal/port/store.js"
+import type { Inbox } from "../../../src/internal/port/inbox.js"
+import type { InboxEvent, Left } from "../../../src/internal/port/store.js"
+import type { Stores } from "../../../src/internal/port/stores.js"
 import type { Member } from "../../../src/internal/quorum/members.js"
 import type { Process } from "../process.js"
 import type { World } from "../world.js"
@@ -165,12 +167,12 @@ export class Wire implements Member {
       leave: (items) =>
         this.call(`leave ${items.map(({ token }) => token).join()}`, (isCopy) => {
           const answers = run(raw.leave(items))
-          node.bury(items.flatMap(({ keepMillis = 0, token }) => keepMillis > 0 ? [] : [token]))
+          node.bury(items.flatMap(({ reserveMillis = 0, token }) => reserveMillis > 0 ? [] : [token]))
           return isCopy ? answers.map((): Left => ({ _tag: "Left", was: "Unsure" })) : answers
         }),
       lower: (target, token, permits) => this.call(`lower ${token}`, () => run(raw.lower(target, token, permits))),
-      raise: (target, token, fence) =>
-        this.call(`raise ${token} to ${fence}`, () => run(raw.raise(target, token, fence))),
+      raiseFence: (target, token, fence) =>
+        this.call(`raise ${token} to ${fence}`, () => run(raw.raiseFence(target, token, fence))),
       revoke: (target, fence, asks) => this.call("revoke", () => run(raw.revoke(target, fence, asks))),
       inspect: (target) => this.call("inspect", () => run(raw.inspect(target))),
       servers: this.call("info", () => run(raw.servers)),

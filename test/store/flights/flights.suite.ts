@@ -1,5 +1,5 @@
 /**
- * The contract of the flight port (src/internal/port/store.ts) as theorems. A backend that passes them can carry
+ * The contract of the flight port (src/internal/port/flightStore.ts) as theorems. A backend that passes them can carry
  * it.
  */
 import * as Edition from "#edition"
@@ -95,13 +95,13 @@ export const suite = (name: string, make: Backend["make"], { elapse, theorem }: 
         yield* a.join("A")
         follows(yield* b.join("B"))
         yield* a.finish("A", "x", { keep: long })
-        assert.strictEqual((yield* c.join("C", { keep: long }))._tag, "Kept")
+        assert.strictEqual((yield* c.join("C", { keep: long }))._tag, "Cached")
         yield* c.store.forget(id)
         yield* c.store.forget(id)
         gone(yield* b.fetch("B"))
         leads(yield* c.join("C2", { keep: long }))
         yield* c.finish("C2", "y", { keep: long })
-        assert.deepInclude(yield* a.join("A2", { keep: long }), { _tag: "Kept", payload: "y" })
+        assert.deepInclude(yield* a.join("A2", { keep: long }), { _tag: "Cached", payload: "y" })
       }))
 
     theorem(
@@ -118,7 +118,7 @@ export const suite = (name: string, make: Backend["make"], { elapse, theorem }: 
           assert.strictEqual(outcome(yield* c.refresh("C")), "old")
           leads(yield* b.join("B2", { keep: long }))
           yield* b.finish("B2", "new", { keep: long })
-          assert.deepInclude(yield* c.join("C2", { keep: long }), { _tag: "Kept", payload: "new" })
+          assert.deepInclude(yield* c.join("C2", { keep: long }), { _tag: "Cached", payload: "new" })
         })
     )
 
@@ -368,7 +368,7 @@ export const suite = (name: string, make: Backend["make"], { elapse, theorem }: 
         const { a, b } = yield* world(make)
         yield* a.join("A")
         yield* a.finish("A", "x", { keep: long })
-        assert.deepStrictEqual(yield* b.join("B", { keep: long }), { _tag: "Kept", payload: "x" })
+        assert.deepStrictEqual(yield* b.join("B", { keep: long }), { _tag: "Cached", payload: "x" })
         leads(yield* b.join("B2"))
         yield* b.leave("B2")
         yield* elapse(pastShort)

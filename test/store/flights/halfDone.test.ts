@@ -47,7 +47,9 @@ const step = FastCheck.oneof(
   { weight: 1, arbitrary: FastCheck.record({ verb: verb("evict"), key: FastCheck.nat(3) }) }
 )
 
-type Answer = Flights.Leads | { readonly _tag: "Follows" | "Outcome" | "Stored" | "Kept" | "Gone" | "Late" | "Failed" }
+type Answer = Flights.Leads | {
+  readonly _tag: "Follows" | "Outcome" | "Stored" | "Cached" | "Gone" | "Late" | "Failed"
+}
 
 type Step = typeof step extends FastCheck.Arbitrary<infer A> ? A : never
 type Asking = Exclude<Step, { readonly verb: "elapse" | "evict" }>

@@ -39,7 +39,7 @@ const setup = () => {
   }
 }
 
-const request = { id: "id", token: "A", gaveUp: undefined, ttlMillis: 1_000, keepMillis: 0, patient: true }
+const request = { id: "id", token: "A", gaveUp: undefined, ttlMillis: 1_000, keepMillis: 0, waitsForConnection: true }
 
 it.effect("A join that was refused for being late is sent once more", () =>
   Effect.gen(function*() {
@@ -71,7 +71,7 @@ it.effect("R36: A token that gets a cached outcome on a later connection leaves,
       yield* Effect.forkChild(store.join(request))
       yield* Effect.yieldNow
       connection.epoch = epoch
-      sent[0]?.reply(["1", "Kept", "{}"])
+      sent[0]?.reply(["1", "Cached", "{}"])
       yield* Effect.yieldNow
       assert.deepStrictEqual(sent.map(({ name }) => name), [...expected])
     }

@@ -40,7 +40,7 @@ const run = (client: Client, id: string, step: Step): Effect.Effect<unknown, unk
         gaveUp: step.gaveUp,
         ttlMillis: step.ttl,
         keepMillis: step.keep,
-        patient: true
+        waitsForConnection: true
       })
     case "refresh":
       return client.store.refresh([{ ...part, ttlMillis: step.ttl }], true)
@@ -50,7 +50,7 @@ const run = (client: Client, id: string, step: Step): Effect.Effect<unknown, unk
         payload: step.payload,
         retentionMillis: 60_000,
         keepMillis: step.keep,
-        patient: true
+        waitsForConnection: true
       })
     case "leave":
       return client.store.leave(part)
@@ -112,7 +112,7 @@ describe("flights in memory and on Redis", () => {
       )
       yield* Effect.promise(() => FastCheck.assert(property, { numRuns: 150 }))
       const usual = [
-        ...["Leads", "Follows", "Outcome", "Kept", "Gone"].map((tag) => `join ${tag}`),
+        ...["Leads", "Follows", "Outcome", "Cached", "Gone"].map((tag) => `join ${tag}`),
         ...["Leads", "Follows", "Outcome", "Stored", "Gone"].map((tag) => `refresh ${tag}`),
         ...["Outcome", "Gone"].map((tag) => `fetch ${tag}`),
         ...["Outcome", "Stored", "Moved"]

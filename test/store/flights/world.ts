@@ -4,7 +4,7 @@
 import { assert } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { randomUUID } from "node:crypto"
-import type { FlightAnswer, FlightEvent, FlightStore, JoinAnswer } from "../../../src/internal/port/store.js"
+import type { FlightAnswer, FlightEvent, FlightStore, JoinAnswer } from "../../../src/internal/port/flightStore.js"
 import { allTold } from "../../support/told.js"
 import type { Backend, Process } from "../world.js"
 import { long } from "../world.js"
@@ -25,7 +25,7 @@ export class Client {
   }
 
   join(token: string, { gaveUp, id = this.id, keep = 0, ttl = long }: Terms = {}) {
-    return this.store.join({ id, token, gaveUp, ttlMillis: ttl, keepMillis: keep, patient: true })
+    return this.store.join({ id, token, gaveUp, ttlMillis: ttl, keepMillis: keep, waitsForConnection: true })
   }
 
   refresh(token: string, { id = this.id, ttl = long }: Terms = {}) {
@@ -36,7 +36,14 @@ export class Client {
   }
 
   finish(token: string, payload: string, { id = this.id, keep = 0, retention = long }: Terms = {}) {
-    return this.store.finish({ id, token, payload, retentionMillis: retention, keepMillis: keep, patient: true })
+    return this.store.finish({
+      id,
+      token,
+      payload,
+      retentionMillis: retention,
+      keepMillis: keep,
+      waitsForConnection: true
+    })
   }
 
   leave(token: string, id = this.id) {

@@ -159,13 +159,13 @@ export const granting = ({ elapse, make, theorem }: Backend): void => {
       const first = granted(yield* a.once("A", { ttl: 30_000 }))
       const high = first + 3_600_000_000
       for (let time = 0; time < 2; time++) {
-        const raised = held(yield* b.store.raise(target(a.key), "A", high))
+        const raised = held(yield* b.store.raiseFence(target(a.key), "A", high))
         assert.strictEqual(raised.fence, high)
         almost(raised.remainingMillis, 30_000)
       }
       waiting(yield* b.lock("B"))
-      assert.strictEqual((yield* b.store.raise(target(a.key), "B", high + 5))._tag, "Waiting")
-      gone(yield* b.store.raise(target(a.key), "other", high + 5))
+      assert.strictEqual((yield* b.store.raiseFence(target(a.key), "B", high + 5))._tag, "Waiting")
+      gone(yield* b.store.raiseFence(target(a.key), "other", high + 5))
       yield* a.leave("A")
       assert.strictEqual(held(yield* b.refresh("B")).fence, high + 1)
     }), "a quorum")

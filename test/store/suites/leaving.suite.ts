@@ -90,9 +90,9 @@ export const leaving = ({ elapse, make, theorem }: Backend): void => {
     }))
 
   /** A key that stays reserved for that long after its holder has left. */
-  const keep = (client: Client, token: string, keepMillis: number) =>
+  const keep = (client: Client, token: string, reserveMillis: number) =>
     Effect.map(
-      client.store.leave([{ target: target(client.key), token, keepMillis }]),
+      client.store.leave([{ target: target(client.key), token, reserveMillis }]),
       (answer) => assert.deepStrictEqual(answer, [{ _tag: "Left", was: "Holder" }])
     )
 
@@ -125,7 +125,7 @@ export const leaving = ({ elapse, make, theorem }: Backend): void => {
       yield* keep(a, "A", long)
       almost(held(yield* a.refresh("A", { ttl: 1 })).remainingMillis, 30_000)
       yield* b.lock("B")
-      const answer = yield* b.store.leave([{ target: target(b.key), token: "B", keepMillis: long }])
+      const answer = yield* b.store.leave([{ target: target(b.key), token: "B", reserveMillis: long }])
       assert.deepStrictEqual(answer, [{ _tag: "Left", was: "Waiter" }])
       assert.strictEqual((yield* a.inspect()).waiting, 0)
     }))

@@ -8,8 +8,10 @@ import type * as Scope from "effect/Scope"
 import type { BackendError } from "../../../DlockError.js"
 import { defined } from "../../assert.js"
 import { groupBy, makeFork } from "../../helpers.js"
+import type { FlightStore } from "../../port/flightStore.js"
 import * as Key from "../../port/key.js"
-import type { Acquired, AcquireRequest, Failed, FlightStore, Left, Store, Stores, Target } from "../../port/store.js"
+import type { Acquired, AcquireRequest, Failed, Left, Store, Target } from "../../port/store.js"
+import type { Stores } from "../../port/stores.js"
 import * as Failures from "../connection/failure.js"
 import * as Link from "../connection/link.js"
 import * as Subscriber from "../connection/subscriber.js"
@@ -233,8 +235,8 @@ class ClusterStore implements Stores {
   readonly lower: Store["lower"] = (target, token, permits) =>
     this.on(target, (store) => store.lower(target, token, permits))
 
-  readonly raise: Store["raise"] = (target, token, fence) =>
-    this.on(target, (store) => store.raise(target, token, fence))
+  readonly raiseFence: Store["raiseFence"] = (target, token, fence) =>
+    this.on(target, (store) => store.raiseFence(target, token, fence))
 
   /** The empty command for the first slot waits until the slots are known. */
   private readonly allStores = Effect.suspend(() =>
@@ -290,11 +292,11 @@ const flightsOn = (
         const join = on(request.id, (flights) => flights.join(request), () => joining.has(request.token))
         return Effect.ensuring(join, Effect.sync(() => joining.delete(request.token)))
       }),
-    refresh: (items, patient) =>
+    refresh: (items, waitsForConnection) =>
       inGroups(
         nodes,
         bySlot(items, ({ id }) => slotOf(id)),
-        ({ flights }, indices) => flights.refresh(pick(items, indices), patient)
+        ({ flights }, indices) => flights.refresh(pick(items, indices), waitsForConnection)
       ),
     finish: (request) => on(request.id, (flights) => flights.finish(request)),
     refuse: (part) => on(part.id, (flights) => flights.refuse(part)),

@@ -1,5 +1,5 @@
 --- The cached outcome of an earlier run, which is recent enough.
----@class Kept
+---@class Cached
 ---@field payload payload
 
 --- The command arrived too late to create anything.
@@ -25,7 +25,7 @@ end
 ---@param gaveUp string an earlier token of the same process that no longer takes part, or empty
 ---@param keepMillis integer
 ---@param metadata string of the process, for people
----@return Leads | Follows | Outcome | Kept | Gone | Late
+---@return Leads | Follows | Outcome | Cached | Gone | Late
 return function(flight, token, ttlMillis, notAfter, inbox, gaveUp, keepMillis, metadata)
   if notAfter - now <= 0 then return "Late" end
   if gaveUp ~= "" then
@@ -37,7 +37,7 @@ return function(flight, token, ttlMillis, notAfter, inbox, gaveUp, keepMillis, m
   if kind then return renewPart(flight, token, ttlMillis, metadata, kind, joinedUntil, rest) end
   if flight.kept and keepMillis > 0 then
     local payload = readKept(flight, keepMillis)
-    if payload then return "Kept", payload end
+    if payload then return "Cached", payload end
   end
   if flight.ends > now then
     local ends = now + ttlMillis

@@ -20,7 +20,7 @@ return function(inbox, metadata)
   local function answerOf(ok, kind, first, second)
     if not ok then return wordsOf(kind) end
     if kind == "Accepted" or kind == "Leads" and second == 0 then return 1 end
-    hasPayload = hasPayload or kind == "Outcome" or kind == "Kept"
+    hasPayload = hasPayload or kind == "Outcome" or kind == "Cached"
     return { nowDigits, kind, first, second }
   end
   -- One table serves all flights, because each request reads its flight first.
