@@ -198,7 +198,7 @@ export const layerConfig = (
  * @category Layers
  */
 export const layerClient = (client: AnyClient): Layer.Layer<Redis> =>
-  Layer.effect(Redis, Effect.map(checkClient("RedisLayer", client), () => Ioredis.lend(asIoredis(client))))
+  Layer.effect(Redis, Effect.map(checkClient("RedisLayer", client), () => Ioredis.fromClient(asIoredis(client))))
 
 /**
  * Uses your own client of node-redis (the package `redis`, 5 or 6) for one server. Connect it first. The library never
@@ -213,7 +213,7 @@ export const layerClient = (client: AnyClient): Layer.Layer<Redis> =>
  * @category Layers
  */
 export const layerNodeRedis = (client: NodeRedisClient): Layer.Layer<Redis> =>
-  Layer.effect(Redis, Effect.map(outsideRequest(Effect.suspend(() => NodeRedis.lend(client))), asDeclared))
+  Layer.effect(Redis, Effect.map(outsideRequest(Effect.suspend(() => NodeRedis.fromClient(client))), asDeclared))
 
 /**
  * Uses the service `Redis` of `effect/persistence/Redis`, such as that of `NodeRedis.layer` or `BunRedis.layer`. Then a
@@ -237,4 +237,4 @@ export const layerEffectRedis = <E, R>(
   service: Effect.Effect<EffectRedis, E, R>,
   options: { readonly keyPrefix?: string | undefined } = {}
 ): Layer.Layer<Redis, E, R> =>
-  Layer.effect(Redis, Effect.map(outsideRequest(EffectService.lend(service, options)), asDeclared))
+  Layer.effect(Redis, Effect.map(outsideRequest(EffectService.fromService(service, options)), asDeclared))

@@ -27,7 +27,11 @@ const member = (name: string) => {
 it.effect("R24, R51: The answer for a holder does not wait for the election of a waiter in its batch", () =>
   Effect.gen(function*() {
     const members = ["a", "b", "c"].map(member)
-    const store = yield* QuorumStore.make({ members, commandTimeout: Duration.seconds(5), mistake: () => undefined })
+    const store = yield* QuorumStore.make({
+      members,
+      commandTimeout: Duration.seconds(5),
+      whyNotIndependent: () => undefined
+    })
     const items = ["waiter", "holder"].map((token) => (
       { target: { kind: "lock", key: token }, token, ttlMillis, livenessMillis: ttlMillis } as const
     ))

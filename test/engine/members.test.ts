@@ -13,8 +13,10 @@ import { makeRetryQueue } from "../../src/internal/engine/retryQueue.js"
 import { givenUp } from "../../src/internal/port/errors.js"
 import type { FlightEvent, FlightStore, JoinAnswer } from "../../src/internal/port/flightStore.js"
 import type { Stores } from "../../src/internal/port/stores.js"
-import { askMajority, Members, Refusals } from "../../src/internal/quorum/members.js"
+import { Members } from "../../src/internal/quorum/members.js"
+import { queryMajority } from "../../src/internal/quorum/queries.js"
 import { QuorumFlights } from "../../src/internal/quorum/quorumFlights.js"
+import { Refusals } from "../../src/internal/quorum/refusals.js"
 import { settleFibers } from "./handStore.js"
 
 const commandTimeoutMillis = 5_000
@@ -57,7 +59,7 @@ const setupWith = (takes: Array<number>) =>
     const run = yield* Effect.flatMap(FiberSet.make<void>(), (set) => FiberSet.runtime(set)())
     const clock = yield* Effect.clockWith(Effect.succeed)
     const members = new Members(all, clock, commandTimeoutMillis, (effect) => void run(Effect.interruptible(effect)))
-    members.begin(yield* makeAlarm(() => members.ring()))
+    members.start(yield* makeAlarm(() => members.onAlarm()))
     yield* settleFibers
     const flights = new QuorumFlights(members, yield* makeRetryQueue)
     const join = (token: string) =>
@@ -166,7 +168,7 @@ describe("a call that does not wait for a lock in a quorum", () => {
 describe("a quorum whose servers are slow", () => {
   const joinsIn = (asked: ReadonlyArray<string>) => asked.filter((one) => one.startsWith("join"))
   const inspect = (members: Members) =>
-    Effect.map(askMajority(members, { key: "key" }, ({ servers }) => servers), (got) => [...got.keys()].sort())
+    Effect.map(queryMajority(members, { key: "key" }, ({ servers }) => servers), (got) => [...got.keys()].sort())
 
   it.effect("R24: A flight stays on its server when all servers become slow", () =>
     Effect.gen(function*() {
@@ -243,7 +245,7 @@ describe("a quorum whose servers are slow", () => {
       const cold = yield* setupWith([never, never, never])
       const [reason, took] = yield* timed(cold.members, cold.join("A"))
       assert.strictEqual(reason, "Unreachable")
-      assert.isAtMost(took, commandTimeoutMillis + Limits.firstContactMillis + 100)
+      assert.isAtMost(took, commandTimeoutMillis + Limits.startupWaitMillis + 100)
     }))
 })
 
@@ -252,7 +254,7 @@ it.effect("R47: A vote that was given up does not count against its server, but 
     const { members } = yield* setup
     const failWith = (cause: Error) => {
       const error = new BackendError({ operation: "acquire", reason: "Unreachable", outcome: "Unknown", cause })
-      return members.ask({ members: [0], send: () => Effect.fail(error), withinMillis: 100 })
+      return members.broadcast({ members: [0], send: () => Effect.fail(error), withinMillis: 100 })
     }
     yield* failWith(givenUp)
     assert.isTrue(members.isReady(0))

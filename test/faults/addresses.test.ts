@@ -8,7 +8,7 @@ import * as path from "node:path"
 import * as tls from "node:tls"
 import { inject } from "vitest"
 import { Dlock, PubSubLayer, RedisLayer } from "../../src/index.js"
-import { explained } from "../../src/internal/redis/connection/failure.js"
+import { explain } from "../../src/internal/redis/connection/failure.js"
 import { freePort } from "../support/redisServer.js"
 import { redisWith, serveLogged, test, until } from "./support.js"
 
@@ -71,7 +71,7 @@ test("The reason names each address of a host that has several", () =>
       )
     )
     assert.strictEqual(
-      explained(error),
+      explain(error),
       addresses.map(({ address }) => `connect ECONNREFUSED ${address}:${port}`).join(", ")
     )
   }))

@@ -50,7 +50,7 @@ const seeds = () => cluster.primaries.map(({ port }) => ({ host: "127.0.0.1", po
 const own: Connect = Effect.suspend(() => Connections.openCluster(seeds(), {}))
 
 const lent: Connect = Effect.acquireRelease(
-  Effect.sync(() => Connections.lend(new Cluster(seeds()))),
+  Effect.sync(() => Connections.fromClient(new Cluster(seeds()))),
   ({ client }) => Effect.sync(() => client.disconnect())
 )
 

@@ -16,7 +16,7 @@ import { EventEmitter } from "node:events"
 import { inject } from "vitest"
 import type { BackendError } from "../../src/DlockError.js"
 import { Dlock, PubSubLayer, RedisLayer } from "../../src/index.js"
-import { readMillis } from "../../src/internal/engine/limits.js"
+import { socketReadMillis } from "../../src/internal/engine/limits.js"
 import { givenUp, messageOf } from "../../src/internal/port/errors.js"
 import * as Link from "../../src/internal/redis/connection/link.js"
 import type { Client } from "../../src/internal/redis/driver/clients.js"
@@ -99,7 +99,7 @@ const play = (status: string, { db = 0, owned = true } = {}) => {
           command,
           () => ({
             send: () => send(command),
-            instead: (error) => messageOf(error) === "NOSCRIPT" ? () => send("eval") : undefined,
+            fallback: (error) => messageOf(error) === "NOSCRIPT" ? () => send("eval") : undefined,
             receive: (reply) => Effect.succeed(reply)
           }),
           options
@@ -182,7 +182,7 @@ describe("a connection that dies", () => {
 })
 
 describe("a connection that is silent for a second", () => {
-  const silentFor = Duration.millis(1_000 + readMillis)
+  const silentFor = Duration.millis(1_000 + socketReadMillis)
 
   /** `reach` succeeds as soon as the test says that the server answers on a second connection. */
   const setup = Effect.gen(function*() {
@@ -640,7 +640,7 @@ describe("a caller's client that changes its connection without an event", () =>
   const setup = Effect.gen(function*() {
     const client = play("ready", { owned: false })
     const runs: Array<string | undefined> = []
-    const link = yield* Link.make(client.connection, commandTimeout, { onServer: (server) => runs.push(server?.run) })
+    const link = yield* Link.make(client.connection, commandTimeout, { onServer: (server) => runs.push(server?.runId) })
     yield* client.reply(info("master", "first"))
     return { ...client, link, runs }
   })
@@ -663,7 +663,7 @@ describe("a caller's client that changes its connection without an event", () =>
     Effect.gen(function*() {
       const { commands, handOff, link, reply } = yield* setup
       const answer = later()
-      const run = Effect.map(link.run("test", () => answer.promise), () => link.server()?.run)
+      const run = Effect.map(link.run("test", () => answer.promise), () => link.server()?.runId)
       const call = yield* Effect.forkChild(run)
       yield* Effect.yieldNow
       yield* handOff

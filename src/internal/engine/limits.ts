@@ -4,18 +4,16 @@ import * as Schedule from "effect/Schedule"
 /** How often to check that messages arrive while a waiter depends on them. */
 export const probeEveryMillis = 500
 
-/** How long the first wait after a quiet time can stay unchecked. */
+/** The delay before the first such check after an idle period. */
 export const probeAfterMillis = 100
 
-/** If a timer is that late, this process was blocked. The store may have answered in time. */
+/** A timer that fires this late shows that the process was blocked, so the store may have answered in time. */
 export const timerLagMillis = 50
 
-/** How often a waiter asks the store while messages cannot reach it. */
+/** How often a waiter polls the store while messages cannot reach it. */
 export const unsubscribedHeartbeatMillis = 1_000
 
-/**
- * The time between the requests of several waiters after a holder has died. The first in the queue asks first (R10).
- */
+/** After a holder dies, waiters refresh this far apart, in the order of the queue (R10). */
 export const waiterStaggerMillis = 20
 
 /** The number of keys that one command renews. Redis needs about half a millisecond for them. */
@@ -40,63 +38,63 @@ export const retryDelayMillisMax = 2_000
 /** How long closing waits for pending requests. A dead connection must not delay it more. */
 export const closeWithin = "1 second"
 
-/** The pauses while Redis is away. They grow, and differ between processes. */
+/** Exponential backoff while Redis is down, with jitter so that processes do not retry in step. */
 export const reconnectBackoff = Schedule.jittered(
   Schedule.min([Schedule.exponential("100 millis"), Schedule.spaced("5 seconds")])
 )
 
 // --------------------------------------------------------------------------------------------------------- connections
 
-/** When an unanswered PING means that messages do not arrive: after that time, and that many round trips. */
+/** A subscription counts as broken when a PING has gone unanswered for both this time and this many round trips. */
 export const suspectAfterMillis = 300
 export const suspectAfterRoundTrips = 3
 
-/** How long Redis can leave commands unanswered before it is asked on a second connection. */
+/** How long Redis can leave commands unanswered before a second connection is opened to check it. */
 export const silentMillis = 1_000
 
-/** How often to look whether anything has arrived on a connection that owes an answer. */
-export const listenEveryMillis = 250
+/** How often to sample the bytes received on a connection that is waiting for a reply. */
+export const silenceSampleMillis = 250
 
 /** How long Redis has to answer on the second connection. With the handshake, that takes about six round trips. */
 export const reachMillisMax = 3_000
 
-/** The number of characters from which the upload of a request may pass for silence. */
+/** From this many characters on, uploading a request can take long enough to be mistaken for silence. */
 export const longRequestLength = 8_192
 
 /** Long enough for the event loop to read its sockets. */
-export const readMillis = 5
+export const socketReadMillis = 5
 
-/** The pause before a command is repeated that no server of a cluster could take. */
-export const askClusterMillis = 50
-/** The longest pause between two requests for the slots while a server is away. */
-export const askClusterMillisMax = 500
+/** The delay before retrying a command that no server of a cluster could take. */
+export const clusterRetryMillis = 50
+/** The longest interval between two `CLUSTER SLOTS` queries while a server is down. */
+export const clusterRetryMillisMax = 500
 
 // ------------------------------------------------------------------------------------------------------------- quorums
 
 /** How long the first callers wait for the other members after one is connected. */
-export const firstContactMillis = 500
+export const startupWaitMillis = 500
 
 /** How long a request for all members, such as `inspect`, waits for a minority. */
 export const minorityMillis = 500
 
-/** A member can take that many times as long as a majority. Some requests need two round trips. */
+/** A member may be this many times slower than the majority, since some requests need two round trips. */
 export const slowerThanMajority = 3
 
-/** How long a member of a quorum can take before its silence may count as a no. The others take `usualMillis`. */
-export const silentMemberMillis = (ttlMillis: number, usualMillis: number): number =>
-  Math.max(100, ttlMillis / 20, Math.min(ttlMillis / 4, slowerThanMajority * usualMillis))
+/** How long a member may take before its silence can count as a no, given the latency of the majority. */
+export const silentMemberMillis = (ttlMillis: number, majorityMillis: number): number =>
+  Math.max(100, ttlMillis / 20, Math.min(ttlMillis / 4, slowerThanMajority * majorityMillis))
 
-/** How often a member that was silent or refused is asked whether it answers again. */
-export const askMemberAgainMillis = 1_000
+/** How often to probe a member that has timed out or refused a request. */
+export const probeMemberEveryMillis = 1_000
 
 /** How long callers queue at other members after one has refused the key. */
 export const refusalMillis = 10_000
 
-/** The pause after a lost vote is random. Its limit doubles each time, up to the maximum. */
-export const voteAgainMillis = 10
-export const voteAgainMillisMax = 200
-/** How often a call that does not wait asks for votes, because other callers may release theirs meanwhile. */
-export const votesOfOneTry = 4
+/** The backoff after a lost election is random, up to a limit that starts here and doubles up to the maximum. */
+export const voteBackoffMillis = 10
+export const voteBackoffMillisMax = 200
+/** How many elections a call that does not queue may lose, since competing callers may soon return their votes. */
+export const electionsWithoutQueueMax = 4
 
-/** How long to ask an unreachable member to forget a cached outcome. */
-export const forgetAgainMillis = 60_000
+/** How long to keep retrying `forget` on a member that is unreachable. */
+export const retryForgetMillis = 60_000

@@ -35,7 +35,7 @@ export interface FlightRecord {
   /** Each former follower with the outcome that it may read, and until when. */
   readonly served: Map<string, { readonly outcome: Finished; readonly until: number }>
   /** Tokens that have left, and the latest time for a late copy of their join (R36). */
-  readonly buried: Map<string, number>
+  readonly tombstones: Map<string, number>
   /** Tokens whose finish was accepted, and the latest time for a late copy of it (R33). */
   readonly done: Map<string, number>
   cached: { readonly outcome: Finished; readonly until: number } | undefined
@@ -52,7 +52,7 @@ export interface MemoryFlightMessage {
 export interface FlightCall {
   readonly nowMillis: number
   readonly notAfter: number
-  /** Of the process that sends the command. */
+  /** The metadata of the process that sends the command. */
   readonly metadata: string
   readonly messages: Array<MemoryFlightMessage>
 }
@@ -64,7 +64,7 @@ export const emptyFlight = (): FlightRecord => ({
   leader: undefined,
   followers: new Map(),
   served: new Map(),
-  buried: new Map(),
+  tombstones: new Map(),
   done: new Map(),
   cached: undefined
 })
@@ -72,21 +72,21 @@ export const emptyFlight = (): FlightRecord => ({
 const isLong = (payload: string): boolean =>
   payload.length * 3 > sentBytesMax && new TextEncoder().encode(payload).length > sentBytesMax
 
-const isLed = (flight: FlightRecord, nowMillis: number): boolean =>
+const hasLeader = (flight: FlightRecord, nowMillis: number): boolean =>
   flight.leader !== undefined && flight.leader.ends > nowMillis
 
-const dropOver = (entries: Map<string, { readonly until: number } | number>, nowMillis: number): void => {
+const dropExpired = (entries: Map<string, { readonly until: number } | number>, nowMillis: number): void => {
   for (const [token, entry] of entries) {
     if ((typeof entry === "number" ? entry : entry.until) <= nowMillis) entries.delete(token)
   }
 }
 
 /** When Redis has forgotten everything about the flight, dead followers included (R21). */
-const lastsUntil = ({ buried, done, followers, cached: kept, leader, served }: FlightRecord): number =>
+const lastsUntil = ({ tombstones, done, followers, cached, leader, served }: FlightRecord): number =>
   Math.max(
     leader === undefined ? -Infinity : leader.ends + leader.ttlMillis,
-    kept?.until ?? -Infinity,
-    ...buried.values(),
+    cached?.until ?? -Infinity,
+    ...tombstones.values(),
     ...done.values(),
     ...Array.from(followers.values(), ({ until }) => until),
     ...Array.from(served.values(), ({ until }) => until)
@@ -94,7 +94,7 @@ const lastsUntil = ({ buried, done, followers, cached: kept, leader, served }: F
 
 /** Does what the expiry of the keys does. */
 const expire = (flight: FlightRecord, nowMillis: number): void => {
-  if (isOver(flight, nowMillis)) Object.assign(flight, emptyFlight())
+  if (isExpired(flight, nowMillis)) Object.assign(flight, emptyFlight())
 }
 
 /**
@@ -105,17 +105,19 @@ const sweep = (flight: FlightRecord, nowMillis: number): void => {
   expire(flight, nowMillis)
   // R36: a late copy of its join must not restore the follower.
   for (const [token, { notAfter, until }] of flight.followers) {
-    if (until <= nowMillis) flight.buried.set(token, notAfter)
+    if (until <= nowMillis) flight.tombstones.set(token, notAfter)
   }
-  for (const entries of [flight.followers, flight.served, flight.buried, flight.done]) dropOver(entries, nowMillis)
+  for (const entries of [flight.followers, flight.served, flight.tombstones, flight.done]) {
+    dropExpired(entries, nowMillis)
+  }
   if (flight.cached && flight.cached.until <= nowMillis) flight.cached = undefined
 }
 
 /** Whether the server can forget the flight. */
-export const isOver = (flight: FlightRecord, nowMillis: number): boolean => lastsUntil(flight) <= nowMillis
+export const isExpired = (flight: FlightRecord, nowMillis: number): boolean => lastsUntil(flight) <= nowMillis
 
 const lead = (flight: FlightRecord, call: FlightCall, token: string, ttlMillis: number): void => {
-  if (flight.leader) flight.buried.set(flight.leader.token, call.notAfter)
+  if (flight.leader) flight.tombstones.set(flight.leader.token, call.notAfter)
   flight.followers.delete(token)
   flight.leader = {
     token,
@@ -137,11 +139,11 @@ const renew = (flight: FlightRecord, call: FlightCall, token: string, ttlMillis:
   }
   const follower = flight.followers.get(token)
   if (follower === undefined || follower.until <= call.nowMillis) return
-  if (isLed(flight, call.nowMillis)) follower.until = Math.max(follower.until, ends)
+  if (hasLeader(flight, call.nowMillis)) follower.until = Math.max(follower.until, ends)
   else lead(flight, call, token, ttlMillis)
 }
 
-const livingFollowers = (flight: FlightRecord, nowMillis: number): number =>
+const liveFollowers = (flight: FlightRecord, nowMillis: number): number =>
   [...flight.followers.values()].filter(({ until }) => until > nowMillis).length
 
 const outcomeOf = ({ finishedAt, payload }: Finished): Outcome => ({ _tag: "Outcome", payload, finishedAt })
@@ -154,7 +156,7 @@ const statusOf = (
   const { leader } = flight
   const now = call.nowMillis
   if (leader?.token === token && leader.ends > now) {
-    return { _tag: "Leads", remainingMillis: leader.ends - now, followers: livingFollowers(flight, now) }
+    return { _tag: "Leads", remainingMillis: leader.ends - now, followers: liveFollowers(flight, now) }
   }
   const follower = flight.followers.get(token)
   if (follower && follower.until > now) {
@@ -171,18 +173,18 @@ export const join = (flight: FlightRecord, call: FlightCall, request: JoinReques
   if (gaveUp !== undefined && (flight.leader?.token === gaveUp || flight.followers.has(gaveUp))) {
     if (flight.leader?.token === gaveUp) flight.leader = undefined
     flight.followers.delete(gaveUp)
-    flight.buried.set(gaveUp, call.notAfter)
+    flight.tombstones.set(gaveUp, call.notAfter)
   }
   const isNew = flight.leader?.token !== token &&
-    ![flight.followers, flight.served, flight.buried, flight.done].some((entries) => entries.has(token))
+    ![flight.followers, flight.served, flight.tombstones, flight.done].some((entries) => entries.has(token))
   if (isNew) {
-    const kept = keepMillis > 0 && flight.cached && flight.cached.until > call.nowMillis
+    const cached = keepMillis > 0 && flight.cached && flight.cached.until > call.nowMillis
       ? flight.cached.outcome
       : undefined
-    // An outcome from the future has no age, because the clock was set back.
-    const age = kept ? call.nowMillis - kept.finishedAt : -1
-    if (kept && age >= 0 && age <= keepMillis) return { _tag: "Cached", payload: kept.payload }
-    if (isLed(flight, call.nowMillis)) {
+    // A negative age means that the clock was set back. The true age is then unknown, so the outcome is not used.
+    const age = cached ? call.nowMillis - cached.finishedAt : -1
+    if (cached && age >= 0 && age <= keepMillis) return { _tag: "Cached", payload: cached.payload }
+    if (hasLeader(flight, call.nowMillis)) {
       const { notAfter, nowMillis } = call
       flight.followers.set(token, { inbox, notAfter, until: nowMillis + Math.ceil(ttlMillis) })
     } else {
@@ -210,10 +212,10 @@ export const finish = (flight: FlightRecord, call: FlightCall, request: FinishRe
   if (flight.leader?.token !== token) return false
   const outcome: Finished = { payload, finishedAt: call.nowMillis }
   const what = isLong(payload) ? "stored" : "outcome"
-  const isKept = keepMillis > 0 && !flight.leader.isUncached
+  const isCached = keepMillis > 0 && !flight.leader.isUncached
   flight.leader = undefined
   flight.done.set(token, call.notAfter)
-  if (isKept) flight.cached = { outcome, until: call.nowMillis + Math.ceil(keepMillis) }
+  if (isCached) flight.cached = { outcome, until: call.nowMillis + Math.ceil(keepMillis) }
   for (const [follower, { inbox }] of flight.followers) {
     flight.served.set(follower, { outcome, until: call.nowMillis + Math.ceil(retentionMillis) })
     call.messages.push({ what, inbox, token: follower, outcome })
@@ -226,7 +228,7 @@ export const leave = (flight: FlightRecord, call: FlightCall, token: string): vo
   sweep(flight, call.nowMillis)
   if (flight.served.has(token) || flight.done.has(token)) return
   flight.followers.delete(token)
-  flight.buried.set(token, call.notAfter)
+  flight.tombstones.set(token, call.notAfter)
   if (flight.leader?.token !== token) return
   flight.leader = undefined
   for (const [follower, { inbox }] of flight.followers) {
@@ -235,13 +237,13 @@ export const leave = (flight: FlightRecord, call: FlightCall, token: string): vo
 }
 
 export const forget = (flight: FlightRecord): void => {
-  const { cached: kept, leader, served } = flight
+  const { cached, leader, served } = flight
   flight.cached = undefined
   if (leader) leader.isUncached = true
   for (const [token, { outcome, until }] of served) {
-    if (outcome !== kept?.outcome) continue
+    if (outcome !== cached?.outcome) continue
     served.delete(token)
-    flight.buried.set(token, until)
+    flight.tombstones.set(token, until)
   }
 }
 
@@ -257,6 +259,6 @@ export const inspect = (flight: FlightRecord, call: FlightCall): FlightInspectio
     leader: leader && leader.ends > nowMillis
       ? { ledMillis: nowMillis - leader.since, remainingMillis: leader.ends - nowMillis, metadata: leader.metadata }
       : undefined,
-    followers: livingFollowers(flight, nowMillis)
+    followers: liveFollowers(flight, nowMillis)
   }
 }

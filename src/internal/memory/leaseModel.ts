@@ -34,7 +34,7 @@ interface Entry {
 interface HolderRecord extends Entry {
   fence: number
   /** Whether the holder has released the lock, and the server only reserves the key. */
-  isKept: boolean
+  isReserved: boolean
 }
 
 interface Waiter extends Entry {
@@ -47,10 +47,10 @@ export interface LockRecord {
   lastFence: number
   /** When to forget `lastFence`: some time after the latest end of a lease (R21). */
   rememberUntil: number
-  /** The earliest end of a waiter or a tombstone, or a time before it. */
-  nextDeath: number
-  /** The earliest end of a holder, or a time before it. */
-  nextEnd: number
+  /** A lower bound on the earliest expiry of a waiter or a tombstone. */
+  nextWaiterExpiry: number
+  /** A lower bound on the earliest expiry of a holder. */
+  nextHolderExpiry: number
   readonly holders: Map<string, HolderRecord>
   /** The holders by their fence. Two can share a fence until a quorum has agreed on theirs (R24). */
   readonly fences: Map<number, Map<string, HolderRecord>>
@@ -85,8 +85,8 @@ export const emptyLock = (): LockRecord => ({
   used: 0,
   lastFence: 0,
   rememberUntil: 0,
-  nextDeath: Infinity,
-  nextEnd: Infinity,
+  nextWaiterExpiry: Infinity,
+  nextHolderExpiry: Infinity,
   holders: new Map(),
   fences: new Map(),
   waiters: new Map(),
@@ -94,7 +94,7 @@ export const emptyLock = (): LockRecord => ({
 })
 
 /** Whether the server can forget the lock, because everything in it has expired. */
-export const isOver = (lock: LockRecord, nowMillis: number): boolean =>
+export const isExpired = (lock: LockRecord, nowMillis: number): boolean =>
   lock.rememberUntil <= nowMillis &&
   [...lock.holders.values(), ...lock.waiters.values()].every(({ until }) => until <= nowMillis) &&
   [...lock.tombstones.values()].every((until) => until <= nowMillis)
@@ -128,21 +128,21 @@ const fits = (lock: LockRecord, claim: Claim, isProven = false): boolean =>
 
 const addHolder = (lock: LockRecord, token: string, holder: HolderRecord): void => {
   lock.holders.set(token, holder)
-  listFence(lock, token, holder)
+  indexFence(lock, token, holder)
   lock.used += holder.permits
   endAt(lock, holder, holder.until)
 }
 
 const endAt = (lock: LockRecord, holder: HolderRecord, until: number): void => {
   holder.until = until
-  lock.nextEnd = Math.min(lock.nextEnd, until)
+  lock.nextHolderExpiry = Math.min(lock.nextHolderExpiry, until)
 }
 
-const listFence = (lock: LockRecord, token: string, holder: HolderRecord): void => {
+const indexFence = (lock: LockRecord, token: string, holder: HolderRecord): void => {
   lock.fences.set(holder.fence, new Map(lock.fences.get(holder.fence)).set(token, holder))
 }
 
-const unlistFence = (lock: LockRecord, token: string, fence: number): void => {
+const unindexFence = (lock: LockRecord, token: string, fence: number): void => {
   const holders = defined(lock.fences.get(fence), "a holder is listed by its fence")
   holders.delete(token)
   if (holders.size === 0) lock.fences.delete(fence)
@@ -150,7 +150,7 @@ const unlistFence = (lock: LockRecord, token: string, fence: number): void => {
 
 export const dropHolder = (lock: LockRecord, token: string, holder: HolderRecord): void => {
   lock.holders.delete(token)
-  unlistFence(lock, token, holder.fence)
+  unindexFence(lock, token, holder.fence)
   lock.used -= holder.permits
 }
 
@@ -162,7 +162,7 @@ export const hold = (
   proposed = call.nowMicros
 ): HolderRecord => {
   const fence = Math.max(lock.lastFence + 1, call.forgottenFence + 1, proposed)
-  const holder = { ...entry, fence, isKept: false }
+  const holder = { ...entry, fence, isReserved: false }
   lock.lastFence = holder.fence
   lock.rememberUntil = Math.max(lock.rememberUntil, entry.until + call.rememberMillis)
   lock.waiters.delete(token)
@@ -172,10 +172,10 @@ export const hold = (
 
 /** Removes expired holders and waiters, then grants free permits to the queue (R9). */
 export const settle = (lock: LockRecord, call: LeaseCall, answered: ReadonlySet<string>): void => {
-  expire(lock, call.nowMillis)
+  expireHolders(lock, call.nowMillis)
   for (let head = firstQueued(lock); head && lock.used < lock.limit; head = firstQueued(lock)) {
     const [token, waiter] = head
-    const isTold = (waiter.subscribed || waiter.inbox === call.leaver) && !answered.has(token)
+    const needsMessage = (waiter.subscribed || waiter.inbox === call.leaver) && !answered.has(token)
     if (waiter.until <= call.nowMillis) {
       lock.waiters.delete(token)
     } else if (waiter.permits > lock.limit) {
@@ -183,36 +183,36 @@ export const settle = (lock: LockRecord, call: LeaseCall, answered: ReadonlySet<
       call.messages.push({ what: "overlimit", inbox: waiter.inbox, token, number: lock.limit })
     } else if (lock.used + waiter.permits > lock.limit) {
       break
-    } else if (isTold && waiter.inbox !== call.leaver && !call.reachable(waiter.inbox)) {
+    } else if (needsMessage && waiter.inbox !== call.leaver && !call.reachable(waiter.inbox)) {
       waiter.queued = false
     } else {
       // R14: the waiter may have died just now, so its lease lasts only until its liveness ends.
       const { fence } = hold(lock, call, token, { ...waiter, until: waiter.until + waiter.delayMillis })
-      if (isTold) call.messages.push({ what: "granted", inbox: waiter.inbox, token, number: fence })
+      if (needsMessage) call.messages.push({ what: "granted", inbox: waiter.inbox, token, number: fence })
     }
   }
-  bury(lock, call.nowMillis)
+  expireWaiters(lock, call.nowMillis)
 }
 
-const expire = (lock: LockRecord, nowMillis: number): void => {
-  if (nowMillis < lock.nextEnd) return
-  lock.nextEnd = Infinity
+const expireHolders = (lock: LockRecord, nowMillis: number): void => {
+  if (nowMillis < lock.nextHolderExpiry) return
+  lock.nextHolderExpiry = Infinity
   for (const [token, holder] of lock.holders) {
     if (holder.until <= nowMillis) dropHolder(lock, token, holder)
-    else lock.nextEnd = Math.min(lock.nextEnd, holder.until)
+    else lock.nextHolderExpiry = Math.min(lock.nextHolderExpiry, holder.until)
   }
 }
 
-const bury = (lock: LockRecord, nowMillis: number): void => {
-  if (nowMillis < lock.nextDeath) return
-  lock.nextDeath = Infinity
+const expireWaiters = (lock: LockRecord, nowMillis: number): void => {
+  if (nowMillis < lock.nextWaiterExpiry) return
+  lock.nextWaiterExpiry = Infinity
   for (const [token, { until }] of lock.waiters) {
     if (until <= nowMillis) lock.waiters.delete(token)
-    else lock.nextDeath = Math.min(lock.nextDeath, until)
+    else lock.nextWaiterExpiry = Math.min(lock.nextWaiterExpiry, until)
   }
   for (const [token, until] of lock.tombstones) {
     if (until <= nowMillis) lock.tombstones.delete(token)
-    else lock.nextDeath = Math.min(lock.nextDeath, until)
+    else lock.nextWaiterExpiry = Math.min(lock.nextWaiterExpiry, until)
   }
 }
 
@@ -221,7 +221,7 @@ type Times = Pick<RefreshItem, "ttlMillis" | "livenessMillis">
 /** Extends a lease or a waiter. Never shortens it (R6), and never restores an expired one (R2). */
 export const renew = (lock: LockRecord, call: LeaseCall, token: string, times: Times, subscribed: boolean): void => {
   const holder = lock.holders.get(token)
-  if (holder && !holder.isKept && leaseEnd(holder) > call.nowMillis) {
+  if (holder && !holder.isReserved && leaseEnd(holder) > call.nowMillis) {
     holder.until = Math.max(holder.until, call.nowMillis + Math.ceil(times.ttlMillis) + holder.delayMillis)
     lock.rememberUntil = Math.max(lock.rememberUntil, holder.until + call.rememberMillis)
   }
@@ -233,7 +233,10 @@ export const renew = (lock: LockRecord, call: LeaseCall, token: string, times: T
   }
 }
 
-/** A waiter of this rank asks with its next heartbeat anyway (R10), so counting further would only take time. */
+/**
+ * A waiter of this rank refreshes no sooner than its next heartbeat anyway (R10), so counting further would only take
+ * time.
+ */
 const rankMax = 200
 
 /** What the server answers about a token. */
@@ -299,7 +302,7 @@ export const acquire = (
       hold(lock, call, token, entry, request.fence)
     } else {
       lock.waiters.set(token, { ...entry, queued: true })
-      lock.nextDeath = Math.min(lock.nextDeath, until)
+      lock.nextWaiterExpiry = Math.min(lock.nextWaiterExpiry, until)
     }
   }
   return { accepted: true, formerLimits }
@@ -320,14 +323,14 @@ export const leave = (
     readonly buriedUntil?: number
   }
 ): Left["was"] => {
-  const was = whatIs(lock, call, token)
+  const was = roleOf(lock, call, token)
   const holder = lock.holders.get(token)
   // R48: a lease that expired without a release keeps its key unavailable, even if the holder releases it now.
   if (holder && was === "Unknown" && holder.until > call.nowMillis) return was
   if (holder && was === "Holder" && reserveMillis > 0) {
     endAt(lock, holder, Math.min(leaseEnd(holder), call.nowMillis + Math.ceil(reserveMillis)))
     holder.delayMillis = 0
-    holder.isKept = true
+    holder.isReserved = true
     return was
   }
   if (holder && was === "Holder" && wasLost && holder.delayMillis > 0) {
@@ -338,12 +341,12 @@ export const leave = (
   lock.waiters.delete(token)
   if (buriedUntil > call.nowMillis) {
     lock.tombstones.set(token, buriedUntil)
-    lock.nextDeath = Math.min(lock.nextDeath, buriedUntil)
+    lock.nextWaiterExpiry = Math.min(lock.nextWaiterExpiry, buriedUntil)
   }
   return was
 }
 
-const whatIs = (lock: LockRecord, { nowMillis }: LeaseCall, token: string): "Holder" | "Waiter" | "Unknown" => {
+const roleOf = (lock: LockRecord, { nowMillis }: LeaseCall, token: string): "Holder" | "Waiter" | "Unknown" => {
   const [holder, waiter] = [lock.holders.get(token), lock.waiters.get(token)]
   return holder && leaseEnd(holder) > nowMillis ? "Holder" : waiter && waiter.until > nowMillis ? "Waiter" : "Unknown"
 }
@@ -355,13 +358,13 @@ export const lower = (lock: LockRecord, call: LeaseCall, token: string, permits:
   holder.permits = permits
 }
 
-export const revoke = (lock: LockRecord, call: LeaseCall, fence: number, asks: boolean, from = 0): number => {
+export const revoke = (lock: LockRecord, call: LeaseCall, fence: number, onlyRequest: boolean, from = 0): number => {
   const revoked = Array.from(from === fence ? lock.fences.get(fence) ?? [] : lock.holders)
     .filter(([, holder]) => holder.until > call.nowMillis && holder.fence >= from && holder.fence <= fence)
   for (const [token, holder] of revoked) {
-    if (!asks || holder.isKept) dropHolder(lock, token, holder)
-    if (holder.isKept) continue
-    call.messages.push({ what: asks ? "asked" : "revoked", inbox: holder.inbox, token, number: holder.fence })
+    if (!onlyRequest || holder.isReserved) dropHolder(lock, token, holder)
+    if (holder.isReserved) continue
+    call.messages.push({ what: onlyRequest ? "asked" : "revoked", inbox: holder.inbox, token, number: holder.fence })
   }
   return revoked.length
 }
@@ -374,11 +377,11 @@ export const inspect = (lock: LockRecord, call: LeaseCall): Inspection => {
     waiting: Array.from(lock.waiters.values()).filter(({ queued, until }) => queued && until > call.nowMillis).length,
     lastFence: lock.lastFence,
     holders: holders.map((holder) => {
-      const { fence, isKept: isKept, limit, metadata, permits, until } = holder
+      const { fence, isReserved, limit, metadata, permits, until } = holder
       const remainingMillis = Math.max(0, leaseEnd(holder) - call.nowMillis)
       const delayMillis = until - call.nowMillis - remainingMillis
       const heldFor = heldMillis(fence, call.nowMillis)
-      return { fence, permits, limit, heldMillis: heldFor, remainingMillis, delayMillis, isKept, metadata }
+      return { fence, permits, limit, heldMillis: heldFor, remainingMillis, delayMillis, isKept: isReserved, metadata }
     })
   }
 }
@@ -396,7 +399,7 @@ export const adopt = (
     return true
   }
   const holder = lock.holders.get(adopts)
-  if (!holder?.isKept || holder.until <= call.nowMillis) return false
+  if (!holder?.isReserved || holder.until <= call.nowMillis) return false
   dropHolder(lock, adopts, holder)
   const delayMillis = Math.ceil(request.delayMillis)
   const until = call.nowMillis + Math.ceil(request.ttlMillis) + delayMillis
@@ -406,11 +409,11 @@ export const adopt = (
 }
 
 /** Sets the fence that other servers of a quorum have given (R24). Later grants get higher ones. */
-export const raise = (lock: LockRecord, call: LeaseCall, token: string, fence: number): void => {
+export const raiseFence = (lock: LockRecord, call: LeaseCall, token: string, fence: number): void => {
   const holder = lock.holders.get(token)
   if (holder === undefined || leaseEnd(holder) <= call.nowMillis) return
   lock.lastFence = Math.max(lock.lastFence, fence)
-  unlistFence(lock, token, holder.fence)
+  unindexFence(lock, token, holder.fence)
   holder.fence = fence
-  listFence(lock, token, holder)
+  indexFence(lock, token, holder)
 }

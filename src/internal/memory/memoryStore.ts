@@ -9,14 +9,15 @@ import type * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import { monotonic } from "../engine/clock.js"
-import type { FlightEvent, FlightStore } from "../port/flightStore.js"
-import { Inbox } from "../port/inbox.js"
 import { nameOf } from "../port/key.js"
 import type { AcquireAnswer, Acquired, AcquireRequest, Claim, InboxEvent, Left, Store, Target } from "../port/store.js"
 import type { Name, Page, Stores } from "../port/stores.js"
-import * as FlightModel from "./flightModel.js"
+import { forgetOldest } from "./expiry.js"
+import type { Inboxes } from "./inboxes.js"
+import { openInbox } from "./inboxes.js"
 import * as LeaseModel from "./leaseModel.js"
-import { adopt, raise } from "./leaseModel.js"
+import type { FlightServer } from "./memoryFlights.js"
+import { makeFlightServer } from "./memoryFlights.js"
 
 export interface MemoryServer {
   /** By kind and key. */
@@ -25,7 +26,7 @@ export interface MemoryServer {
   readonly flights: FlightServer["flights"]
   readonly inboxes: Inboxes<InboxEvent>
   readonly flightInboxes: FlightServer["inboxes"]
-  /** `metadata` is shown to people who look at a flight that the client leads. */
+  /** `metadata` appears in the inspection of a flight that the client leads. */
   readonly connect: (inboxId: string, metadata?: string) => Effect.Effect<Stores, never, Scope.Scope>
 }
 
@@ -76,14 +77,14 @@ class ServerImpl implements MemoryServer {
         messages: []
       }
       const result = run(call)
-      const isOver = (lock: LeaseModel.LockRecord): boolean => {
-        if (!LeaseModel.isOver(lock, nowMillis)) return false
+      const isExpired = (lock: LeaseModel.LockRecord): boolean => {
+        if (!LeaseModel.isExpired(lock, nowMillis)) return false
         this.forgottenFence = Math.max(this.forgottenFence, lock.lastFence)
         return true
       }
       for (const target of targets) {
-        if (isOver(this.lockOf(target))) this.locks.delete(nameOf(target))
-        forgetOldest(this.locks, isOver)
+        if (isExpired(this.lockOf(target))) this.locks.delete(nameOf(target))
+        forgetOldest(this.locks, isExpired)
       }
       for (const message of call.messages) this.inboxes.get(message.inbox)?.(toLeaseEvent(message))
       return result
@@ -111,11 +112,11 @@ class ServerImpl implements MemoryServer {
       probe: Effect.void,
       flights,
       names: () => this.names,
-      ...verbs(this, inboxId)
+      ...commandsOf(this, inboxId)
     }))
 }
 
-const verbs = (server: ServerImpl, inboxId: string): Omit<Store, "inbox" | "probe"> => ({
+const commandsOf = (server: ServerImpl, inboxId: string): Omit<Store, "inbox" | "probe"> => ({
   acquire: (request) =>
     server.step(request.claims, (call) => {
       const held = request.claims.map((claim) => [server.lockOf(claim), claim] as const)
@@ -154,12 +155,12 @@ const verbs = (server: ServerImpl, inboxId: string): Omit<Store, "inbox" | "prob
     }),
   raiseFence: (target, token, fence) =>
     server.step([target], (call) => {
-      raise(server.lockOf(target), call, token, fence)
+      LeaseModel.raiseFence(server.lockOf(target), call, token, fence)
       return LeaseModel.statusOf(server.lockOf(target), call, token)
     }),
-  revoke: (target, fence, asks, from) =>
+  revoke: (target, fence, onlyRequest, from) =>
     server.step([target], (call) => {
-      const answer = LeaseModel.revoke(server.lockOf(target), call, fence, asks, from)
+      const answer = LeaseModel.revoke(server.lockOf(target), call, fence, onlyRequest, from)
       server.settleAll([target], call)
       return answer
     }),
@@ -188,7 +189,7 @@ const adopted = (
   request: AcquireRequest & { readonly adopts: string },
   inboxId: string
 ): Acquired => {
-  const isAdopted = held.every(([lock]) => adopt(lock, call, request, inboxId))
+  const isAdopted = held.every(([lock]) => LeaseModel.adopt(lock, call, request, inboxId))
   const blockers = held.map(([, { key }]) => ({ key, holder: undefined }))
   const answer: AcquireAnswer = isAdopted || !Arr.isArrayNonEmpty(blockers)
     ? toAcquireAnswer(true, held, request.token, call)
@@ -211,110 +212,4 @@ const toAcquireAnswer = (
   if (held.length < answers.length) return answers.find((answer) => answer._tag === "Waiting") ?? { _tag: "Gone" }
   const remainingMillis = Math.min(...held.map((answer) => answer.remainingMillis))
   return { _tag: "Granted", remainingMillis, fences: held.map((answer) => answer.fence) }
-}
-
-export interface FlightServer {
-  readonly flights: Map<string, FlightModel.FlightRecord>
-  readonly inboxes: Inboxes<FlightEvent>
-  readonly connect: (inboxId: string, metadata?: string) => Effect.Effect<FlightStore, never, Scope.Scope>
-}
-
-/**
- * How long Redis remembers by default what a late copy of a command must not repeat. Here nothing arrives late, but the
- * times are the same.
- */
-const copiesMillis = 5_000
-
-export const makeFlightServer = (clock: Clock.Clock): FlightServer => {
-  const flights = new Map<string, FlightModel.FlightRecord>()
-  const inboxes: Inboxes<FlightEvent> = new Map()
-
-  /** Runs one command on a flight at one moment, then delivers its messages. */
-  const step = <A>(
-    id: string,
-    run: (flight: FlightModel.FlightRecord, call: FlightModel.FlightCall) => A,
-    metadata = ""
-  ): Effect.Effect<A> =>
-    Effect.sync(() => {
-      const nowMillis = Math.floor(monotonic(clock))
-      const call: FlightModel.FlightCall = { nowMillis, notAfter: nowMillis + copiesMillis, metadata, messages: [] }
-      const flight = flights.get(id) ?? FlightModel.emptyFlight()
-      flights.set(id, flight)
-      const result = run(flight, call)
-      forgetOldest(flights, (flight) => FlightModel.isOver(flight, nowMillis))
-      for (const message of call.messages) inboxes.get(message.inbox)?.(toFlightEvent(message))
-      return result
-    })
-
-  const connect: FlightServer["connect"] = (inboxId, metadata = "") =>
-    Effect.gen(function*() {
-      const inbox = yield* openInbox(inboxes, inboxId)
-      return {
-        inbox,
-        probe: Effect.void,
-        join: (request) =>
-          step(request.id, (flight, call) => FlightModel.join(flight, call, request, inboxId), metadata),
-        refresh: (items) =>
-          Effect.forEach(
-            items,
-            (item) => step(item.id, (flight, call) => FlightModel.refresh(flight, call, item), metadata)
-          ),
-        finish: (request) => step(request.id, (flight, call) => FlightModel.finish(flight, call, request)),
-        // The memory store refuses no outcome.
-        refuse: () => Effect.void,
-        leave: ({ id, token }) => step(id, (flight, call) => FlightModel.leave(flight, call, token)),
-        forget: (id) => step(id, FlightModel.forget),
-        inspect: (id) => step(id, FlightModel.inspect),
-        fetch: ({ id, token }) => step(id, (flight) => FlightModel.fetch(flight, token)),
-        // A server's clock shows whole milliseconds, so the order of events within one is unknown.
-        serverMillisAtMost: (_id, localMillis) => Math.ceil(localMillis) + 1
-      }
-    })
-
-  return { flights, inboxes, connect }
-}
-
-const toFlightEvent = ({ outcome, token, what }: FlightModel.MemoryFlightMessage): FlightEvent => {
-  if (outcome === undefined || what === "moved") return { _tag: "Moved", token }
-  const { finishedAt, payload } = outcome
-  return what === "stored" ? { _tag: "Stored", token, finishedAt } : { _tag: "Outcome", token, payload, finishedAt }
-}
-
-/** The inboxes of all clients, by their ids. Each client has one for leases and one for flights. */
-export type Inboxes<Event> = Map<string, (event: Event) => void>
-
-/**
- * Opens an inbox until the scope closes. The client reads its messages in a later turn. Otherwise two callers that hand
- * a lock to each other would block all other fibers.
- */
-export const openInbox = <Event>(
-  inboxes: Inboxes<Event | { readonly _tag: "Subscribed" }>,
-  id: string
-): Effect.Effect<Inbox<Event | { readonly _tag: "Subscribed" }>, never, Scope.Scope> =>
-  Effect.withFiber((fiber) => {
-    const start = Edition.starter<never>(fiber)
-    const inbox = new Inbox<Event | { readonly _tag: "Subscribed" }>((read) =>
-      void start(Effect.andThen(Effect.yieldNow, Effect.sync(read)))
-    )
-    inbox.offer({ _tag: "Subscribed" })
-    return Effect.as(
-      Effect.acquireRelease(
-        Effect.sync(() => inboxes.set(id, (event) => inbox.offer(event))),
-        () => Effect.sync(() => inboxes.delete(id))
-      ),
-      inbox
-    )
-  })
-
-/**
- * Checks the two entries that were not checked for the longest time, and removes them if they have ended. Run it once
- * for each new entry, so that old ones do not accumulate.
- */
-export const forgetOldest = <A>(all: Map<string, A>, isOver: (one: A) => boolean): void => {
-  let looks = 2
-  for (const [name, one] of all) {
-    all.delete(name)
-    if (!isOver(one)) all.set(name, one)
-    if (--looks === 0) return
-  }
 }

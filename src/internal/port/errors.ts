@@ -16,7 +16,7 @@ export const messageOf = (thrown: unknown): string => {
   }
 }
 
-/** Creates an error without stack frames. It is returned as a value, so the place of its creation explains nothing. */
+/** Creates an error without stack frames. It is returned as a value, so its stack would not help anyone. */
 export const stacklessError = (message: string, cause?: Error): Error => {
   const error = cause === undefined ? new Error(message) : new Error(message, { cause })
   error.stack = `Error: ${message}`

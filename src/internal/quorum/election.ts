@@ -10,7 +10,7 @@
  *
  * Invariants:
  * - Only a token that its anchor has granted asks for votes. So callers with the same anchor never split the votes.
- * - A process returns its votes at once if they are too few. So the last of several anchors always finds a majority
+ * - A process that gets too few votes returns them at once, so the last of several anchors always finds a majority
  *   free.
  * - A refused token keeps its grant only at the member where all processes with the same view of the servers queue. So
  *   no two of them wait for each other.
@@ -25,9 +25,11 @@ import type { BackendError } from "../../DlockError.js"
 import { defined } from "../assert.js"
 import * as Limits from "../engine/limits.js"
 import { mayHaveRun } from "../port/errors.js"
-import type { Acquired, AcquireRequest, Answer, Blocker, Claim, InboxEvent, Store, Target } from "../port/store.js"
+import type { Acquired, Answer, Blocker, Store, Target } from "../port/store.js"
+import type { Ballot, Vote } from "./ballot.js"
+import { remainingOf, voteOf } from "./ballot.js"
 import type { Answers, Members } from "./members.js"
-import { silent } from "./members.js"
+import { tooFewAnswers } from "./members.js"
 
 export type Verdict =
   | { readonly _tag: "Won"; readonly votes: ReadonlyArray<Vote>; readonly fences: ReadonlyArray<number> }
@@ -39,7 +41,7 @@ export type Verdict =
     readonly _tag: "Lost"
     readonly blocker: Blocker | undefined
     readonly isHeld: boolean
-    readonly againMillis: number
+    readonly retryMillis: number
   }
   /** The caller must start again. */
   | { readonly _tag: "Moved" }
@@ -51,17 +53,17 @@ export interface Repairs {
   /** For a member that does not have the lease. It gets it for as long as the majority has it. */
   readonly grant: (ballot: Ballot, member: number, remainingMillis: number) => void
   /** For a member that has the lease with other fences. */
-  readonly raise: (ballot: Ballot, member: number) => void
-  /** Checks the lease again when the member is ready. After a final refusal, only the next renewal does. */
+  readonly raiseFences: (ballot: Ballot, member: number) => void
+  /** Checks the lease again when the member is ready. After a permanent refusal, only the next renewal does. */
   readonly later: (ballot: Ballot, member: number, error?: BackendError) => void
 }
 
-export interface Booth {
+export interface ElectionContext {
   readonly members: Members
   readonly random: () => number
   /** Whether the token has not left meanwhile (R47). */
   readonly isWanted: (ballot: Ballot) => boolean
-  /** Takes the token out of a member, in the background until that is confirmed. */
+  /** Removes the token from a member in the background, retrying until it confirms. */
   readonly leaveMember: (ballot: Ballot, member: number) => void
   readonly repairs: Repairs
 }
@@ -72,18 +74,18 @@ const fenceAt = (fences: ReadonlyArray<number>, claim: number): number =>
   defined(fences[claim], "a grant has a fence for each claim")
 
 /** Asks for votes. `own` is the vote of the anchor. */
-export const elect = (booth: Booth, ballot: Ballot, own: Vote): Effect.Effect<Verdict> =>
+export const elect = (context: ElectionContext, ballot: Ballot, own: Vote): Effect.Effect<Verdict> =>
   Effect.suspend((): Effect.Effect<Verdict> => {
-    if (!booth.isWanted(ballot)) return Effect.succeed({ _tag: "Moved" })
-    // Two votes at the same time would return each other's grants.
-    if (ballot.isVotedOn) {
-      return Effect.succeed({ _tag: "Lost", blocker: undefined, isHeld: false, againMillis: Limits.voteAgainMillis })
+    if (!context.isWanted(ballot)) return Effect.succeed({ _tag: "Moved" })
+    // Two concurrent elections would return each other's grants.
+    if (ballot.isElecting) {
+      return Effect.succeed({ _tag: "Lost", blocker: undefined, isHeld: false, retryMillis: Limits.voteBackoffMillis })
     }
-    ballot.isVotedOn = true
+    ballot.isElecting = true
     return Effect.ensuring(
-      vote(booth, ballot, own),
+      vote(context, ballot, own),
       Effect.sync(() => {
-        ballot.isVotedOn = false
+        ballot.isElecting = false
       })
     )
   })
@@ -92,12 +94,12 @@ export const elect = (booth: Booth, ballot: Ballot, own: Vote): Effect.Effect<Ve
  * For a call that does not wait. Other callers can have votes for a moment, so a majority must say that the lock is
  * held.
  */
-export const electNow = (booth: Booth, ballot: Ballot, own: Vote): Effect.Effect<Verdict> =>
+export const electWithoutQueue = (context: ElectionContext, ballot: Ballot, own: Vote): Effect.Effect<Verdict> =>
   Effect.flatMap(
-    elect(booth, ballot, own),
+    elect(context, ballot, own),
     (verdict) =>
-      verdict._tag === "Lost" && !verdict.isHeld && ballot.round < Limits.votesOfOneTry
-        ? Effect.delay(electNow(booth, ballot, own), Duration.millis(verdict.againMillis))
+      verdict._tag === "Lost" && !verdict.isHeld && ballot.round < Limits.electionsWithoutQueueMax
+        ? Effect.delay(electWithoutQueue(context, ballot, own), Duration.millis(verdict.retryMillis))
         : Effect.succeed(verdict)
   )
 
@@ -111,9 +113,9 @@ export const answerOf = ({ majority }: Members, ballot: Ballot, verdict: Verdict
         fence: fenceAt(verdict.fences, 0)
       }
     case "Lost": {
-      // The engine asks again when the lease of this holder ends (R10).
+      // The engine refreshes, and so starts the next election, when the lease of this holder ends (R10).
       const { fence = 0, metadata = "" } = verdict.blocker?.holder ?? {}
-      const holder = { endsMillis: verdict.againMillis, fence, metadata }
+      const holder = { endsMillis: verdict.retryMillis, fence, metadata }
       return { _tag: "Waiting", remainingMillis: ballot.request.livenessMillis, lastFence: 0, rank: 0, holder }
     }
     case "Moved":
@@ -123,17 +125,17 @@ export const answerOf = ({ majority }: Members, ballot: Ballot, verdict: Verdict
   }
 }
 
-const vote = (booth: Booth, ballot: Ballot, own: Vote): Effect.Effect<Verdict> =>
+const vote = (context: ElectionContext, ballot: Ballot, own: Vote): Effect.Effect<Verdict> =>
   Effect.suspend(() => {
-    const { members } = booth
+    const { members } = context
     const sentAt = members.now()
     const fence = Math.max(...own.fences)
     const replies = new Map<number, Reply | "Pending">()
     let onLateReply: ((member: number, reply: Reply) => void) | undefined
-    const asked = members.ask({
-      members: members.numbers.filter((member) => member !== own.member),
+    const sent = members.broadcast({
+      members: members.indices.filter((member) => member !== own.member),
       send: (store, member) => {
-        const token = ballot.enter(member)
+        const token = ballot.nameFor(member)
         replies.set(member, "Pending")
         const acquired = store.acquire({ ...ballot.request, token, wait: false, subscribed: true, fence })
         return Effect.flatMap(Effect.result(acquired), (reply) => {
@@ -143,26 +145,26 @@ const vote = (booth: Booth, ballot: Ballot, own: Vote): Effect.Effect<Verdict> =
           return Result.isSuccess(reply) ? Effect.succeed(reply.success) : Effect.fail(reply.failure)
         })
       },
-      withinMillis: members.patienceMillis(ballot.request.ttlMillis),
+      withinMillis: members.memberTimeoutMillis(ballot.request.ttlMillis),
       isEnough: (got, pending) => {
         const votes = 1 + [...got.values()].filter(isGranted).length
         return votes >= members.majority || votes + pending < members.majority
       }
     })
-    return Effect.flatMap(asked, (answers) => {
+    return Effect.flatMap(sent, (answers) => {
       const votes = [own]
-      for (const [member, { answer }] of answers.got) {
+      for (const [member, { answer }] of answers.received) {
         if (answer._tag === "Granted") votes.push(voteOf(member, sentAt, answer))
       }
-      if (votes.length < members.majority) return Effect.sync(() => lose(booth, ballot, answers))
+      if (votes.length < members.majority) return Effect.sync(() => lose(context, ballot, answers))
       return Effect.map(agree(members, ballot, own, votes), (won) => {
-        if (won === undefined) return lose(booth, ballot, answers)
-        onLateReply = (member, reply) => complete(booth, ballot, won, member, reply)
-        for (const member of members.numbers) {
+        if (won === undefined) return lose(context, ballot, answers)
+        onLateReply = (member, reply) => onOtherReply(context, ballot, won, member, reply)
+        for (const member of members.indices) {
           const reply = replies.get(member)
           if (reply === "Pending" || won.votes.some((vote) => vote.member === member)) continue
-          if (member === own.member) booth.repairs.raise(ballot, member)
-          else if (reply === undefined) booth.repairs.later(ballot, member)
+          if (member === own.member) context.repairs.raiseFences(ballot, member)
+          else if (reply === undefined) context.repairs.later(ballot, member)
           else onLateReply(member, reply)
         }
         return won
@@ -175,35 +177,41 @@ type Won = Extract<Verdict, { readonly _tag: "Won" }>
 type Reply = Result.Result<Acquired, BackendError>
 
 /** Gets the vote of a member whose reply was not part of the majority, unless that reply is a vote already. */
-const complete = ({ members, repairs }: Booth, ballot: Ballot, won: Won, member: number, reply: Reply): void => {
+const onOtherReply = (
+  { members, repairs }: ElectionContext,
+  ballot: Ballot,
+  won: Won,
+  member: number,
+  reply: Reply
+): void => {
   if (Result.isFailure(reply)) return repairs.later(ballot, member, reply.failure)
   const { answer } = reply.success
-  if (answer._tag === "Granted") return has(won.fences)(answer) ? undefined : repairs.raise(ballot, member)
-  if (answer._tag === "Refused") ballot.exit(member)
+  if (answer._tag === "Granted") return hasFences(won.fences)(answer) ? undefined : repairs.raiseFences(ballot, member)
+  if (answer._tag === "Refused") ballot.forgetName(member)
   repairs.grant(ballot, member, remainingOf(won.votes, members.majority, members.now()))
 }
 
-const lose = (booth: Booth, ballot: Ballot, answers: Answers<Acquired>): Verdict => {
-  const { members, random } = booth
+const lose = (context: ElectionContext, ballot: Ballot, answers: Answers<Acquired>): Verdict => {
+  const { members, random } = context
   const { anchor, key } = ballot
   const blockers: Array<Blocker> = []
-  for (const member of members.numbers) {
+  for (const member of members.indices) {
     if (member === anchor || ballot.nameAt(member) === undefined) continue
-    const answer = answers.got.get(member)?.answer
+    const answer = answers.received.get(member)?.answer
     if (answer?._tag === "Refused") blockers.push(answer.blockers[0])
-    if (answer?._tag === "Refused" || answers.failed.get(member)?.outcome === "NotApplied") ballot.exit(member)
-    else booth.leaveMember(ballot, member)
+    if (answer?._tag === "Refused" || answers.failed.get(member)?.outcome === "NotApplied") ballot.forgetName(member)
+    else context.leaveMember(ballot, member)
   }
-  const error = members.whyFew(key, answers)
+  const error = members.noQuorumError(key, answers)
   const [blocker] = blockers
   if (blocker !== undefined && members.anchorOf(key) !== anchor) return { _tag: "Moved" }
   // The anchor has answered too.
-  if (1 + answers.got.size < members.majority) return { _tag: "Failed", error }
-  const againMillis = random() * Math.min(Limits.voteAgainMillisMax, Limits.voteAgainMillis * 2 ** ballot.round++)
-  return { _tag: "Lost", blocker, isHeld: blockers.length >= members.majority, againMillis }
+  if (1 + answers.received.size < members.majority) return { _tag: "Failed", error }
+  const retryMillis = random() * Math.min(Limits.voteBackoffMillisMax, Limits.voteBackoffMillis * 2 ** ballot.round++)
+  return { _tag: "Lost", blocker, isHeld: blockers.length >= members.majority, retryMillis }
 }
 
-export const has = (fences: ReadonlyArray<number>) => (vote: Pick<Vote, "fences">): boolean =>
+export const hasFences = (fences: ReadonlyArray<number>) => (vote: Pick<Vote, "fences">): boolean =>
   vote.fences.every((fence, claim) => fence === fences[claim])
 
 /**
@@ -216,7 +224,7 @@ const agree = (
   own: Vote,
   votes: ReadonlyArray<Vote>
 ): Effect.Effect<Won | undefined> => {
-  const isOwn = has(own.fences)
+  const isOwn = hasFences(own.fences)
   const won = (votes: ReadonlyArray<Vote>, fences: ReadonlyArray<number>): Won | undefined => {
     if (votes.length < members.majority) return undefined
     ballot.fences = fences
@@ -227,23 +235,23 @@ const agree = (
     return Effect.sync(() => won(votes.filter(isOwn), own.fences))
   }
   const fences = ballot.claims.map((_, claim) => Math.max(...votes.map((vote) => fenceAt(vote.fences, claim))))
-  const isRaised = has(fences)
+  const isRaised = hasFences(fences)
   const behind = votes.filter((vote) => !isRaised(vote))
   const ahead = votes.length - behind.length
-  const raised = members.ask({
+  const raised = members.broadcast({
     members: behind.map(({ member }) => member),
-    send: (store, member) => raise(store, ballot, ballot.enter(member), fences),
-    withinMillis: members.patienceMillis(ballot.request.ttlMillis),
+    send: (store, member) => raiseFences(store, ballot, ballot.nameFor(member), fences),
+    withinMillis: members.memberTimeoutMillis(ballot.request.ttlMillis),
     isEnough: (got) => ahead + [...got.values()].filter(Boolean).length >= members.majority
   })
   return Effect.map(
     raised,
-    ({ got }) => won(votes.filter((vote) => isRaised(vote) || got.get(vote.member) === true), fences)
+    ({ received }) => won(votes.filter((vote) => isRaised(vote) || received.get(vote.member) === true), fences)
   )
 }
 
 /** Sets the fences of a token at a member. Returns whether the member has them now. */
-export const raise = (
+export const raiseFences = (
   store: Store,
   { claims }: Ballot,
   name: string,
@@ -256,131 +264,26 @@ export const raise = (
     (answers) => answers.every(({ _tag }) => _tag === "Held")
   )
 
-/** What this process knows about one token: where it queues, and which members have voted for it. */
-
-/**
- * The grant of one member for every claim. The votes of a majority are a lease, which lasts as long as a majority has
- * it.
- */
-export interface Vote {
-  readonly member: number
-  readonly fences: ReadonlyArray<number>
-  readonly remainingMillis: number
-  /** Local time at which the vote ends, as far as two clocks agree. */
-  readonly endsAt: number
-}
-
-const mark = "~"
-
-/** The token of the engine, from the name that a member knows. */
-export const tokenOf = (name: string): string => {
-  const end = name.lastIndexOf(mark)
-  return end < 0 ? name : name.slice(0, end)
-}
-
-/** The claim whose key decides where a request queues. */
-export const firstClaim = ({ claims }: AcquireRequest): Claim => defined(claims[0], "a request has a claim")
-
-export class Ballot {
-  /** The name of the token at each member that may know it. */
-  private readonly names = new Map<number, string>()
-  /** One for each claim, once a majority has voted. */
-  fences: ReadonlyArray<number> | undefined
-  claims: ReadonlyArray<Claim>
-  longestMillis: number
-  /** Local time until which the members reserve the key after the token has left. */
-  reservedUntil = Infinity
-  /** Whether a vote is running, and how many were lost. */
-  isVotedOn = false
-  round = 0
-  /** Members that are getting the token again. */
-  readonly repairing = new Set<number>()
-  /** How often this process has checked on missing votes since it last got one. */
-  checks = 0
-  private made = 0
-  private readonly messages = new Set<string>()
-
-  constructor(
-    readonly request: AcquireRequest,
-    /** The member where the token queues. The others are asked for votes once this one has granted it. */
-    readonly anchor: number
-  ) {
-    this.claims = request.claims
-    this.longestMillis = request.ttlMillis
-    this.names.set(anchor, request.token)
-  }
-
-  get key(): string {
-    return firstClaim(this.request).key
-  }
-
-  nameAt(member: number): string | undefined {
-    return this.names.get(member)
-  }
-
-  /**
-   * Returns the name to send to a member. A member that the token has left gets a new name, because a late copy of the
-   * leave may still arrive (R11).
-   */
-  enter(member: number): string {
-    const known = this.names.get(member)
-    if (known !== undefined) return known
-    const name = this.made === 0 ? this.request.token : `${this.request.token}${mark}${this.made}`
-    this.names.set(member, name)
-    return name
-  }
-
-  /** Forgets the name of the token at a member. The member does not know the token, or gets a leave for it. */
-  exit(member: number): void {
-    this.names.delete(member)
-    this.made++
-  }
-
-  /** A member was asked to keep the token for that long. */
-  lasts(millis: number): void {
-    this.longestMillis = Math.max(this.longestMillis, millis)
-  }
-
-  /** Lowers the number of requested permits. */
-  lower({ key, kind }: Target, permits: number): void {
-    this.claims = this.claims.map((claim) =>
-      claim.key === key && claim.kind === kind ? { ...claim, permits: Math.min(claim.permits, permits) } : claim
-    )
-  }
-
-  /** Whether a message is new. All members send the same one. */
-  isNews({ _tag, fence }: Extract<InboxEvent, { readonly _tag: "Revoked" | "Asked" }>): boolean {
-    const { size } = this.messages
-    return this.messages.add(`${_tag} ${fence}`).size > size
-  }
-}
-
-/** How long a majority of the votes lasts, counted from `askedAt`. */
-export const remainingOf = (votes: ReadonlyArray<Vote>, majority: number, askedAt: number): number => {
-  const last = defined([...votes].sort((a, b) => b.endsAt - a.endsAt)[majority - 1], "a lease has a majority")
-  return Math.floor(Math.min(last.endsAt - askedAt, Math.max(...votes.map(({ remainingMillis }) => remainingMillis))))
-}
-
-export const voteOf = (
-  member: number,
-  sentAt: number,
-  { fences, remainingMillis }: { readonly fences: ReadonlyArray<number>; readonly remainingMillis: number }
-): Vote => ({ member, fences, remainingMillis, endsAt: sentAt + remainingMillis })
-
 /** The answers of the members that were asked about a token. `undefined` stands for no answer. */
-export type Said = ReadonlyMap<number, Answer | undefined>
+export type MemberAnswers = ReadonlyMap<number, Answer | undefined>
 
 /**
  * Counts the members that still have a won token, and repairs the others. R24: a member with another fence does not
  * count until it has the right one.
  */
-export const count = (booth: Booth, ballot: Ballot, target: Target, said: Said, sentAt: number): Answer => {
-  const { majority } = booth.members
+export const countVotes = (
+  context: ElectionContext,
+  ballot: Ballot,
+  target: Target,
+  byMember: MemberAnswers,
+  sentAt: number
+): Answer => {
+  const { majority } = context.members
   const fence = ballot.fences?.[ballot.claims.findIndex(({ key, kind }) => key === target.key && kind === target.kind)]
   const votes: Array<Vote> = []
   let unknown = 0
-  let error = silent()
-  for (const [member, answer] of said) {
+  let error = tooFewAnswers()
+  for (const [member, answer] of byMember) {
     if (answer?._tag === "Held" && answer.fence === fence) {
       votes.push(voteOf(member, sentAt, { fences: [fence], remainingMillis: answer.remainingMillis }))
     } else if (answer?._tag !== "Gone") {
@@ -389,18 +292,18 @@ export const count = (booth: Booth, ballot: Ballot, target: Target, said: Said, 
     }
   }
   if (votes.length + unknown < majority) return { _tag: "Gone" }
-  // The other members may have done it.
+  // The members that did not answer may have renewed the lease.
   if (votes.length < majority || fence === undefined) return { _tag: "Failed", error: mayHaveRun(error) }
   const remainingMillis = remainingOf(votes, majority, sentAt)
   // Repairs come last. A token without a majority was lost, and must not get another one.
-  for (const member of booth.members.numbers) {
-    const answer = said.get(member)
+  for (const member of context.members.indices) {
+    const answer = byMember.get(member)
     if (answer?._tag === "Held") {
-      if (answer.fence !== fence) booth.repairs.raise(ballot, member)
-    } else if (answer?._tag === "Gone" || !said.has(member)) {
-      booth.repairs.grant(ballot, member, remainingMillis)
+      if (answer.fence !== fence) context.repairs.raiseFences(ballot, member)
+    } else if (answer?._tag === "Gone" || !byMember.has(member)) {
+      context.repairs.grant(ballot, member, remainingMillis)
     } else {
-      booth.repairs.later(ballot, member, answer?._tag === "Failed" ? answer.error : undefined)
+      context.repairs.later(ballot, member, answer?._tag === "Failed" ? answer.error : undefined)
     }
   }
   return { _tag: "Held", remainingMillis, fence }

@@ -3,18 +3,21 @@
  * fails. Repairs run in the background.
  *
  * A repair skips the queue and the grace of a member, so it only follows answers which prove that a majority has the
- * lease. If the member cannot take it then, this process asks for a new proof as soon as the member is ready.
+ * lease. If the member cannot take it then, this process refreshes the lease for a new proof as soon as the member is
+ * ready.
  */
 import * as Arr from "effect/Array"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import type { BackendError } from "../../DlockError.js"
 import { defined } from "../assert.js"
-import { askMemberAgainMillis, renewalsMax, retryDelayMillis } from "../engine/limits.js"
+import { probeMemberEveryMillis, renewalsMax, retryDelayMillis } from "../engine/limits.js"
 import * as Errors from "../port/errors.js"
 import type { RefreshItem, Store } from "../port/store.js"
-import type { Ballot, Booth, Repairs } from "./election.js"
-import { firstClaim, has, raise } from "./election.js"
+import type { Ballot } from "./ballot.js"
+import { firstClaim } from "./ballot.js"
+import type { ElectionContext, Repairs } from "./election.js"
+import { hasFences, raiseFences } from "./election.js"
 
 interface Missing {
   readonly members: Set<number>
@@ -30,7 +33,7 @@ export class MemberRepairs implements Repairs {
   private isChecking = false
 
   constructor(
-    readonly booth: Pick<Booth, "isWanted" | "leaveMember" | "members">,
+    readonly context: Pick<ElectionContext, "isWanted" | "leaveMember" | "members">,
     /** Refreshes leases on all members, which counts their votes and starts the repairs. */
     readonly refresh: (items: ReadonlyArray<RefreshItem>) => Effect.Effect<unknown, BackendError>
   ) {}
@@ -38,32 +41,32 @@ export class MemberRepairs implements Repairs {
   grant(ballot: Ballot, member: number, remainingMillis: number): void {
     if (remainingMillis <= 0) return
     this.start(ballot, member, (store, fences) => {
-      this.booth.leaveMember(ballot, member)
+      this.context.leaveMember(ballot, member)
       const { claims, request } = ballot
-      const token = ballot.enter(member)
+      const token = ballot.nameFor(member)
       const proof = { fence: Math.max(...fences), isProven: true }
       const acquired = store.acquire({ ...request, ...proof, claims, token, ttlMillis: remainingMillis, wait: false })
       return Effect.flatMap(acquired, ({ answer }) => {
         if (ballot.nameAt(member) !== token) return Effect.succeed(false)
-        if (answer._tag === "Refused") ballot.exit(member)
-        if (answer._tag !== "Granted" || !this.booth.isWanted(ballot)) return Effect.succeed(false)
-        return has(fences)(answer) ? Effect.succeed(true) : raise(store, ballot, token, fences)
+        if (answer._tag === "Refused") ballot.forgetName(member)
+        if (answer._tag !== "Granted" || !this.context.isWanted(ballot)) return Effect.succeed(false)
+        return hasFences(fences)(answer) ? Effect.succeed(true) : raiseFences(store, ballot, token, fences)
       })
     })
   }
 
-  raise(ballot: Ballot, member: number): void {
+  raiseFences(ballot: Ballot, member: number): void {
     this.start(ballot, member, (store, fences) => {
       const name = ballot.nameAt(member)
-      return name === undefined ? Effect.succeed(false) : raise(store, ballot, name, fences)
+      return name === undefined ? Effect.succeed(false) : raiseFences(store, ballot, name, fences)
     })
   }
 
   later(ballot: Ballot, member: number, error?: BackendError): void {
-    const { isWanted, members } = this.booth
+    const { isWanted, members } = this.context
     if (error?.reason === "Refused") return members.warn(member, error)
     if (!isWanted(ballot)) return
-    const pauseMillis = Math.min(askMemberAgainMillis, retryDelayMillis * (2 ** ballot.checks - 1))
+    const pauseMillis = Math.min(probeMemberEveryMillis, retryDelayMillis * (2 ** ballot.checks - 1))
     const missing = this.missing.get(ballot) ?? { members: new Set<number>(), dueAt: members.now() + pauseMillis }
     missing.members.add(member)
     this.missing.set(ballot, missing)
@@ -71,7 +74,7 @@ export class MemberRepairs implements Repairs {
   }
 
   private start(ballot: Ballot, member: number, attempt: Attempt): void {
-    const { isWanted, members } = this.booth
+    const { isWanted, members } = this.context
     // The token may have left since the members were asked (R47).
     if (!isWanted(ballot) || ballot.repairing.has(member)) return
     if (!members.isOpen(member)) return this.later(ballot, member)
@@ -97,14 +100,14 @@ export class MemberRepairs implements Repairs {
       // If the check fails, the next renewal reports that to the holder.
       Effect.forEach(Arr.chunksOf(this.takeDue(), renewalsMax), (items) => Effect.exit(this.refresh(items)))
     )
-    this.booth.members.fork(Effect.map(Effect.delay(checked, Duration.millis(retryDelayMillis)), () => {
+    this.context.members.fork(Effect.map(Effect.delay(checked, Duration.millis(retryDelayMillis)), () => {
       this.isChecking = false
       this.checkSoon()
     }))
   }
 
   private takeDue(): ReadonlyArray<RefreshItem> {
-    const { isWanted, members } = this.booth
+    const { isWanted, members } = this.context
     const now = members.now()
     const items: Array<RefreshItem> = []
     for (const [ballot, missing] of this.missing) {

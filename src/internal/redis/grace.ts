@@ -3,8 +3,8 @@
  * forgotten has ended.
  *
  * Wall clocks can jump, so none of them proves how long a server has run. Each process watches its servers by its own
- * monotonic clock. Processes share these times in a note on the server, so a process that starts later does not wait
- * again. Each script carries the identity of the watched server, and how long it was watched.
+ * monotonic clock. Processes share these times in a key on the server, the note, so a process that starts later does
+ * not wait again. Each script carries the identity of the watched server, and how long it was watched.
  */
 import type * as Clock from "effect/Clock"
 import * as Duration from "effect/Duration"
@@ -20,7 +20,7 @@ import { makeFork } from "../helpers.js"
 import { mayHaveRun, messageOf, stacklessError } from "../port/errors.js"
 import type { AcquireAnswer, Answer, Holder } from "../port/store.js"
 import type { Stores } from "../port/stores.js"
-import { isElsewhere } from "./connection/failure.js"
+import { isRetryableInCluster } from "./connection/failure.js"
 import * as Lua from "./lua/generated.js"
 import * as Outbox from "./outbox.js"
 import type { Runner, Script } from "./script.js"
@@ -30,7 +30,7 @@ export type Scripts =
   & Pick<typeof Lua, "acquire" | "takeOver" | "refresh" | "leave" | "lower" | "revoke">
   & { readonly run: typeof Outbox.run }
 
-/** The same as in the options of the store. */
+/** See `Options` in redisStore.ts. */
 interface Options {
   readonly graceMillis?: number | undefined
   readonly losesWithData?: boolean | undefined
@@ -60,7 +60,7 @@ export class Grace {
   watch(runner: Pick<Runner, "run">, noteKey: () => string | undefined): Watch {
     const watch = new Watch(this, runner, noteKey)
     this.watches.add(watch)
-    this.askSoon()
+    this.pollSoon()
     return watch
   }
 
@@ -69,21 +69,21 @@ export class Grace {
     return Effect.raceFirst(Effect.interruptible(wait), Effect.interruptible(this.closed.await))
   }
 
-  /** Asks all servers now, because a connection may lead to another one. */
-  askSoon(): void {
+  /** Polls all servers now, because a connection may lead to another one. */
+  pollSoon(): void {
     this.alarm?.notLaterThan(this.now())
   }
 
   /**
-   * Asks every server, and returns when to ask again. During a grace it asks often, so that processes that run for less
-   * than a whole grace can share their times too. After the grace, it restores a note that was lost.
+   * Polls every server, and returns when to poll again. During a grace it polls often, so that processes that run for
+   * less than a whole grace can share their times too. After the grace, it restores a note that was lost.
    */
-  askAll(): number {
+  pollAll(): number {
     const { millis, watches } = this
     let next = Math.max(1_000, millis)
     for (const watch of watches) {
       if (watch.isGone()) watches.delete(watch)
-      else this.fork(watch.ask)
+      else this.fork(watch.poll)
       const left = watch.graceLeft()
       if (left > 0 && watch.noteKey() !== undefined) next = Math.min(next, left, Math.max(100, millis / 10))
     }
@@ -100,7 +100,7 @@ export const make = (
     const clock = yield* Effect.clockWith(Effect.succeed)
     const fork = yield* makeFork
     const grace = new Grace(Math.ceil((1 + drift) * graceMillis), losesWithData, clock, fork)
-    grace.alarm = yield* makeAlarm(() => grace.askAll())
+    grace.alarm = yield* makeAlarm(() => grace.pollAll())
     yield* Effect.addFinalizer(() => grace.closed.open)
     return grace
   })
@@ -109,7 +109,7 @@ const unknown: Omit<Lua.Age, "_tag"> = { run: "", former: "", history: "", mark:
 
 const foreign = "it holds data of another program. Use another `prefix`, or remove the key"
 
-const cannotNote = (noteKey: string, why: string): BackendError =>
+const unusableNote = (noteKey: string, why: string): BackendError =>
   new BackendError({
     operation: "acquire",
     reason: "Refused",
@@ -125,12 +125,12 @@ const holderIn = (answer: Extract<AcquireAnswer, { readonly _tag: "Waiting" | "R
 export class Watch {
   private server = unknown
   /** When the server last answered. */
-  private learnedAt = 0
-  private isAsking = false
+  private polledAt = 0
+  private isPolling = false
   /** Why the note cannot be used, until someone fixes that. Meanwhile a grace never ends. */
   private refusal: BackendError | undefined
-  /** Opens after the first question to the server, even if that failed. */
-  private readonly asked = Latch.makeUnsafe(false)
+  /** Opens after the first poll of the server, even if that failed. */
+  private readonly firstPoll = Latch.makeUnsafe(false)
 
   constructor(
     readonly grace: Grace,
@@ -145,18 +145,18 @@ export class Watch {
 
   /** How long this server has been watched, at least. */
   private watchedMillis(): number {
-    const { server: { run, watchedMillis }, grace, learnedAt } = this
-    return run === "" ? 0 : Math.floor(watchedMillis + grace.now() - learnedAt)
+    const { server: { run, watchedMillis }, grace, polledAt } = this
+    return run === "" ? 0 : Math.floor(watchedMillis + grace.now() - polledAt)
   }
 
   graceLeft(): number {
     return this.grace.millis - this.watchedMillis()
   }
 
-  readonly ask: Effect.Effect<void> = Effect.suspend(() => {
+  readonly poll: Effect.Effect<void> = Effect.suspend(() => {
     const noteKey = this.noteKey()
-    if (this.isAsking || noteKey === undefined) return Effect.void
-    this.isAsking = true
+    if (this.isPolling || noteKey === undefined) return Effect.void
+    this.isPolling = true
     const { losesWithData } = this.grace
     const input = (): Lua.AgeInput => ({
       ...this.server,
@@ -164,34 +164,36 @@ export class Watch {
       watchedMillis: this.watchedMillis(),
       losesWithData
     })
-    const learn = ([, server]: readonly [number, Lua.Age | Lua.Foreign]): Effect.Effect<void> =>
+    const onReply = ([, server]: readonly [number, Lua.Age | Lua.Foreign]): Effect.Effect<void> =>
       Effect.sync(() => {
-        this.refusal = server._tag === "Foreign" ? cannotNote(noteKey, foreign) : undefined
+        this.refusal = server._tag === "Foreign" ? unusableNote(noteKey, foreign) : undefined
         if (server._tag === "Foreign") return
         const isSame = server.run === this.server.run && server.former === this.server.former &&
           (server.mark === this.server.mark || !losesWithData)
-        // The answer is as old as the question, and this process has continued to watch the server since.
+        // The reply dates from when the poll was sent, and this process has continued to watch the server since.
         const watchedMillis = Math.max(server.watchedMillis, isSame ? this.watchedMillis() : 0)
         this.server = { ...server, watchedMillis }
-        this.learnedAt = this.grace.now()
+        this.polledAt = this.grace.now()
       })
-    // The alarm repeats the question. A failure that passes affects other commands too, so callers see it there.
+    // The alarm polls again. A transient failure affects other commands too, so callers see it there.
     const onFailure = (error: BackendError): void => {
-      if (error.reason === "Refused" && !isElsewhere(error)) this.refusal = cannotNote(noteKey, messageOf(error.cause))
+      if (error.reason === "Refused" && !isRetryableInCluster(error)) {
+        this.refusal = unusableNote(noteKey, messageOf(error.cause))
+      }
     }
     return Effect.ensuring(
-      Effect.match(this.runner.run(Lua.age, input, learn), { onFailure, onSuccess: () => {} }),
+      Effect.match(this.runner.run(Lua.age, input, onReply), { onFailure, onSuccess: () => {} }),
       Effect.sync(() => {
-        this.isAsking = false
-        Latch.openUnsafe(this.asked)
+        this.isPolling = false
+        Latch.openUnsafe(this.firstPoll)
       })
     )
   })
 
-  /** Asks again after a grace that this process did not expect. The server has restarted or lost its data unnoticed. */
+  /** Polls again after an unexpected grace, which means that the server has restarted or lost its data unnoticed. */
   onAnswer(answer: AcquireAnswer): void {
     if (answer._tag === "Granted" || answer._tag === "Gone") return
-    if (holderIn(answer)?.shutBy === "graceAfterRestart" && this.graceLeft() <= 0) this.grace.askSoon()
+    if (holderIn(answer)?.shutBy === "graceAfterRestart" && this.graceLeft() <= 0) this.grace.pollSoon()
   }
 
   /** Fails the requests that would wait for a grace that never ends. Leases are still renewed and released. */
@@ -220,37 +222,39 @@ export class Watch {
   }
 
   /**
-   * Waits until a refusal because of the grace would be justified. The server may have run for long although no process
-   * has watched it for that long, and a call that does not wait would be refused without need. If the server itself
+   * Waits until a refusal because of the grace would be justified. The server may have been up for longer than any
+   * process has watched it, and then a call that does not queue would be refused needlessly. If the server itself
    * reports that it started recently, the refusal is justified at once.
    */
   readonly ready: Effect.Effect<void> = Effect.suspend(() => {
-    const { grace, learnedAt, server } = this
+    const { grace, polledAt, server } = this
     if (server === unknown) {
-      // A server of a cluster cannot be asked while it has no slots.
+      // A server of a cluster cannot be polled while it has no slots.
       if (this.noteKey() === undefined) return Effect.void
-      grace.fork(this.ask)
+      grace.fork(this.poll)
       return grace.untilClosed(
-        Effect.flatMap(this.asked.await, () => this.server === unknown ? Effect.void : this.ready)
+        Effect.flatMap(this.firstPoll.await, () => this.server === unknown ? Effect.void : this.ready)
       )
     }
     const left = this.graceLeft()
-    const isYoung = server.uptimeMillis + grace.now() - learnedAt < grace.millis
-    return left <= 0 || isYoung ? Effect.void : grace.untilClosed(Effect.delay(this.ready, Duration.millis(left)))
+    const startedRecently = server.uptimeMillis + grace.now() - polledAt < grace.millis
+    return left <= 0 || startedRecently
+      ? Effect.void
+      : grace.untilClosed(Effect.delay(this.ready, Duration.millis(left)))
   })
 
   /** The scripts that can grant a lease. Each also carries how long the server was watched. */
   readonly scripts: Scripts = {
-    run: this.telling(Outbox.run),
-    acquire: this.telling(Lua.acquire),
-    takeOver: this.telling(Lua.takeOver),
-    refresh: this.telling(Lua.refresh),
-    leave: this.telling(Lua.leave),
-    lower: this.telling(Lua.lower),
-    revoke: this.telling(Lua.revoke)
+    run: this.withWatchedTime(Outbox.run),
+    acquire: this.withWatchedTime(Lua.acquire),
+    takeOver: this.withWatchedTime(Lua.takeOver),
+    refresh: this.withWatchedTime(Lua.refresh),
+    leave: this.withWatchedTime(Lua.leave),
+    lower: this.withWatchedTime(Lua.lower),
+    revoke: this.withWatchedTime(Lua.revoke)
   }
 
-  private telling<In, Reply>(script: Script<In, Reply>): Script<In, Reply> {
+  private withWatchedTime<In, Reply>(script: Script<In, Reply>): Script<In, Reply> {
     return {
       ...script,
       // The extra key makes the number of keys odd, which tells the script that a grace applies. If the script needs no
@@ -262,8 +266,8 @@ export class Watch {
       },
       args: (input) => {
         const { grace: { losesWithData, millis }, server: { former, history, mark, run } } = this
-        const who = `${run} ${former} ${history} ${losesWithData ? mark : ""}`
-        return [...script.args(input), `${millis} ${this.watchedMillis()} ${who}`]
+        const identity = `${run} ${former} ${history} ${losesWithData ? mark : ""}`
+        return [...script.args(input), `${millis} ${this.watchedMillis()} ${identity}`]
       }
     }
   }

@@ -97,7 +97,7 @@ export const makeLinked = (options: Options): Effect.Effect<Linked, never, Scope
       soon,
       fork: yield* makeFork
     })
-    yield* subscriber.keepSubscribed(subscriber.beHeard(link))
+    yield* subscriber.keepSubscribed(subscriber.verifyDelivery(link))
     return { link, store }
   })
 
@@ -132,7 +132,7 @@ export const makeOn = (
     const warn = yield* evictionWarning
     const onServer = (server: Servers.Server): void => {
       warn(server)
-      common.grace?.askSoon()
+      common.grace?.pollSoon()
     }
     const link = yield* Link.make(redis, commandTimeout, {
       database: Driver.databaseOf(redis.client),
@@ -141,8 +141,13 @@ export const makeOn = (
     })
     const runner = Runner.make(link, serverClock, yield* Effect.clockWith(Effect.succeed))
     const { epoch } = link
-    const { forgets = false, writesLate } = redis.client
-    const unanswered = makeUnanswered(epoch, runner.serverMillis, Duration.toMillis(commandTimeout), !forgets)
+    const { rejectsPendingOnDisconnect = false, writesLate } = redis.client
+    const unanswered = makeUnanswered(
+      epoch,
+      runner.serverMillis,
+      Duration.toMillis(commandTimeout),
+      !rejectsPendingOnDisconnect
+    )
     const store = makeWith(common, { runner, epoch, unanswered, tag, link, writesLate })
     if (replicas === undefined) return { link, store }
     const confirmer = yield* Confirmer.make({ replicas, connection: redis, commands: link, commandTimeout })

@@ -23,36 +23,37 @@ export interface Replicas {
 }
 
 /**
- * Gives replicas a write to confirm. It leaves no data. A full Redis accepts it, because it begins with a delete (R8).
+ * A write for `WAIT` to wait on. It leaves no data, and Redis accepts it even when out of memory, because it begins
+ * with a delete (R8).
  */
-const write = `redis.call("DEL", KEYS[1]) redis.call("HSET", KEYS[1], "", "") redis.call("DEL", KEYS[1]) return ARGV[1]`
+const dummyWrite =
+  `redis.call("DEL", KEYS[1]) redis.call("HSET", KEYS[1], "", "") redis.call("DEL", KEYS[1]) return ARGV[1]`
 
 /** A caller that waits until replicas have confirmed an answer. */
 interface Unconfirmed {
   readonly operation: string
   readonly key: string
   /** Identifies the server that sent the answer. */
-  readonly run: string | undefined
+  readonly runId: string | undefined
   readonly settle: (verdict: Effect.Effect<void, BackendError>) => void
 }
 
-const cannotAsk = "effect-dlock: option `replicas` needs a connection by ioredis, such as that of `RedisLayer.layer`"
+const needsIoredis = "effect-dlock: option `replicas` needs a connection by ioredis, such as that of `RedisLayer.layer`"
 
 /**
- * Asks whether replicas have received what the primary has answered (R49).
+ * Uses `WAIT` to confirm that replicas have received the writes that the primary has acknowledged (R49).
  *
- * The process asks one question at a time, on a separate connection, because `WAIT` blocks its connection. Replicas
- * receive all writes in one stream, so a question covers everything that was answered before it was sent. Later answers
- * are part of the next question.
+ * Only one `WAIT` runs at a time, on a separate connection, because it blocks its connection. Replication is a single
+ * stream, so one `WAIT` covers every reply that arrived before it was sent. Later replies share the next one.
  *
- * `WAIT` covers the last write of its own connection, and succeeds at once if there was none. So each question also
- * writes. It counts only if both replies arrive on the connection that sent it, and from the server that sent the
- * answers.
+ * `WAIT` covers the last write of its own connection, and succeeds at once if there was none. So a dummy write goes
+ * ahead of it. The result counts only if both replies arrive on the connection that sent them, and from the server
+ * whose writes are being confirmed.
  */
 export class Confirmer {
   private waiting: Array<Unconfirmed> = []
-  private isAsking = false
-  /** The epochs of both connections when the last question was asked. */
+  private isRunning = false
+  /** The epochs of both connections when the last `WAIT` was sent. */
   private epochs: { readonly commands: number; readonly own: number }
 
   constructor(
@@ -73,7 +74,7 @@ export class Confirmer {
   }): Effect.Effect<Confirmer, never, Scope.Scope> {
     return Effect.gen(function*() {
       const { commands, commandTimeout, connection, replicas } = options
-      const open = connection.openAnother?.("replicas") ?? Effect.die(new TypeError(cannotAsk))
+      const open = connection.openAnother?.("replicas") ?? Effect.die(new TypeError(needsIoredis))
       const own = yield* Effect.orDie(open)
       const link = yield* Link.make(own, Duration.sum(commandTimeout, Duration.millis(replicas.timeoutMillis)), {
         purpose: "replicas",
@@ -82,7 +83,7 @@ export class Confirmer {
       })
       const fiber = yield* currentFiber
       const start = Edition.starter<never>(fiber)
-      // One question follows another for as long as any caller waits, so none belongs to the first caller.
+      // The loop runs for as long as any caller waits, so it must not inherit the async context of the first.
       return new Confirmer(replicas, commands, link, (effect) => detached(() => start(effect)))
     })
   }
@@ -93,38 +94,38 @@ export class Confirmer {
    */
   confirm(operation: string, key: string): Effect.Effect<void, BackendError> {
     return Edition.callback((settle) => {
-      this.waiting.push({ operation, key, run: this.commands.server()?.run, settle })
-      if (this.isAsking) return
-      this.isAsking = true
-      // One reply can answer many callers. The others are resumed first, so that they share the question.
-      this.start(Effect.map(Effect.yieldNow, () => this.askNext()))
+      this.waiting.push({ operation, key, runId: this.commands.server()?.runId, settle })
+      if (this.isRunning) return
+      this.isRunning = true
+      // One reply can answer many callers. The others are resumed first, so that they share the `WAIT`.
+      this.start(Effect.map(Effect.yieldNow, () => this.confirmNext()))
     })
   }
 
-  private askNext(): void {
+  private confirmNext(): void {
     const all = this.waiting
     const [first] = all
-    this.isAsking = first !== undefined
+    this.isRunning = first !== undefined
     if (first === undefined) return
     this.waiting = []
-    this.start(Effect.map(Effect.result(this.ask(first.key)), (answer) => {
-      if (all.some(({ run }) => run !== undefined && run !== this.link.server()?.run)) {
-        this.link.leaveServer(stacklessError(elsewhere))
+    this.start(Effect.map(Effect.result(this.sendWait(first.key)), (answer) => {
+      if (all.some(({ runId }) => runId !== undefined && runId !== this.link.server()?.runId)) {
+        this.link.leaveServer(stacklessError(primaryChanged))
       }
       // In a cluster, the slot of the key that was written may be moving. That says nothing about the other keys.
       const isMoving = Result.isFailure(answer) && isRedirection(answer.failure)
       const isAnswered = ({ key }: Unconfirmed): boolean => !isMoving || key === first.key
       this.waiting = [...all.filter((one) => !isAnswered(one)), ...this.waiting]
-      this.askNext()
-      for (const one of all.filter(isAnswered)) one.settle(this.verdictOn(one, answer))
+      this.confirmNext()
+      for (const one of all.filter(isAnswered)) one.settle(this.resultFor(one, answer))
     }))
   }
 
   /**
-   * Returns how many replicas have all earlier writes. The question is never sent twice, because a copy may reach
-   * another server.
+   * Returns how many replicas have all earlier writes. The `WAIT` is never resent, because a copy may reach another
+   * server.
    */
-  private ask(key: string): Effect.Effect<number, BackendError> {
+  private sendWait(key: string): Effect.Effect<number, BackendError> {
     const { count, timeoutMillis } = this.replicas
     let sentIn: number | undefined
     const tag = Tags.next()
@@ -133,17 +134,17 @@ export class Confirmer {
       tag,
       send: (client) => {
         sentIn = this.link.epoch()
-        const written = client.eval(write, 1, key, tag)
+        const written = client.eval(dummyWrite, 1, key, tag)
         // R52: the script returns the tag, and nothing can come between its reply and that of `WAIT`.
         return Promise.all([written, client.call("wait", count, Math.ceil(timeoutMillis))]).catch(
-          // After a rejection, the link would send the question again (R40).
+          // After a rejection, the link would resend both commands (R40).
           (error) => this.link.isRefusedBy(error) ? [tag] : Promise.reject(error)
         )
       },
       receive: (confirmed) =>
         confirmed !== undefined && sentIn === this.link.epoch()
           ? Effect.succeed(Number(confirmed))
-          : Effect.fail(unconfirmed("confirm", stacklessError(elsewhere)))
+          : Effect.fail(unconfirmed("confirm", stacklessError(primaryChanged)))
     }), { isWanted: () => sentIn === undefined })
   }
 
@@ -157,14 +158,14 @@ export class Confirmer {
     this.epochs = { commands, own }
   }
 
-  private verdictOn(
-    { operation, run }: Unconfirmed,
+  private resultFor(
+    { operation, runId }: Unconfirmed,
     answer: Result.Result<number, BackendError>
   ): Effect.Effect<void, BackendError> {
     const { count, timeoutMillis } = this.replicas
     if (Result.isFailure(answer)) return Effect.fail(unconfirmed(operation, answer.failure.cause))
-    if (run === undefined) return Effect.fail(unconfirmed(operation, stacklessError(unnamed)))
-    if (run !== this.link.server()?.run) return Effect.fail(unconfirmed(operation, stacklessError(elsewhere)))
+    if (runId === undefined) return Effect.fail(unconfirmed(operation, stacklessError(noIdentity)))
+    if (runId !== this.link.server()?.runId) return Effect.fail(unconfirmed(operation, stacklessError(primaryChanged)))
     return answer.success >= count
       ? Effect.void
       : Effect.fail(unconfirmed(
@@ -179,8 +180,8 @@ export class Confirmer {
 }
 
 const stale = "the command connection was lost, so this one may be dead too"
-const unnamed = "the primary does not report its identity. Grant `info`"
-const elsewhere = "another server became the primary meanwhile"
+const noIdentity = "the primary does not report its identity. Grant `info`"
+const primaryChanged = "another server became the primary meanwhile"
 
 /** The primary has run the command, whether or not its replicas have received it. */
 const unconfirmed = (operation: string, cause: unknown): BackendError =>
@@ -197,7 +198,7 @@ const unconfirmed = (operation: string, cause: unknown): BackendError =>
  * - `leave` with a reservation: it fails, and is repeated until replicas have it, because a ticket must stay valid.
  * - Other calls of `leave`, and `revoke`, need no confirmation. After a failover the leave is repeated, or the lease
  *   ends by itself.
- * - `raise`: only a quorum sends it, and its servers have no replicas.
+ * - `raiseFence`: only a quorum sends it, and its servers have no replicas.
  *
  * `keyOf` returns a further key in the slot of a target. Flights need no confirmation, because a job that runs twice
  * only wastes work.
@@ -229,20 +230,21 @@ export const make = (
   const refresh: Store["refresh"] = (options) =>
     Effect.flatMap(stores.refresh(options), (answers) => {
       const [item] = options.items
-      // Frozen replicas must not cost a waiter its place, or delay the news of a loss.
+      // Frozen replicas must not cost a waiter its place, or delay the report of a lost lease.
       options.onEarly?.(answers.map((one) => one._tag === "Held" ? undefined : one))
       return item === undefined ? Effect.succeed(answers) : confirmed("refresh", item.target, answers)
     })
 
   const leave: Store["leave"] = (items) =>
     Effect.flatMap(stores.leave(items), (answers) => {
-      const isKept = (item: LeaveItem | undefined, answer: Left | Failed | undefined): boolean =>
+      const isReserved = (item: LeaveItem | undefined, answer: Left | Failed | undefined): boolean =>
         (item?.reserveMillis ?? 0) > 0 && answer?._tag === "Left" && answer.was !== "Unknown"
-      const kept = items.find((item, i) => isKept(item, answers[i]))
-      if (kept === undefined) return Effect.succeed(answers)
-      return Effect.match(confirmer.confirm("leave", keyOf(kept.target)), {
+      const reserved = items.find((item, i) => isReserved(item, answers[i]))
+      if (reserved === undefined) return Effect.succeed(answers)
+      return Effect.match(confirmer.confirm("leave", keyOf(reserved.target)), {
         onSuccess: () => answers,
-        onFailure: (error) => answers.map((one, i) => isKept(items[i], one) ? { _tag: "Failed" as const, error } : one)
+        onFailure: (error) =>
+          answers.map((one, i) => isReserved(items[i], one) ? { _tag: "Failed" as const, error } : one)
       })
     })
 

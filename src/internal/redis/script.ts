@@ -18,7 +18,8 @@ import type { CallOptions, Exchange, Link } from "./connection/link.js"
 import * as Servers from "./connection/server.js"
 import * as Tags from "./connection/tags.js"
 import type { Client } from "./driver/driver.js"
-import { addressOf, scan as scanKeys } from "./driver/driver.js"
+import { addressOf } from "./driver/driver.js"
+import { scan as scanKeys } from "./driver/scan.js"
 
 /**
  * Reads a whole number, sent as an integer or as text, and returns `undefined` for anything else. Fences are sent as
@@ -219,7 +220,7 @@ const evaluateOn = (link: Link): Runner["evaluate"] => {
         const send = () => client.evalsha(script.sha, keys.length, ...keys, ...args, tag)
         return link.transfer({ args, hasLongReply }, send)
       },
-      instead: (error) => {
+      fallback: (error) => {
         if (!(error instanceof Error && error.message.startsWith("NOSCRIPT"))) return undefined
         // The server has probably forgotten the other scripts too.
         sentIn.clear()
@@ -241,7 +242,7 @@ export const scanOn = (link: Link, serverOf: (client: Client) => Client): Runner
       tag,
       send: (client) => {
         const [server, before] = [serverOf(client), client.options.keyPrefix ?? ""]
-        return Tags.behind(server, tag, scanKeys(server, { cursor, prefix, before }))
+        return Tags.withPing(server, tag, scanKeys(server, { cursor, prefix, before }))
       },
       receive: (raw: unknown) => {
         const scanned = decodeScanned()(raw)

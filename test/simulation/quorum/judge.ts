@@ -4,7 +4,7 @@
  */
 import type { LiveLease } from "../../../src/internal/lease/leaseScheduler.js"
 import type { Claim } from "../../../src/internal/port/store.js"
-import { tokenOf } from "../../../src/internal/quorum/election.js"
+import { tokenOf } from "../../../src/internal/quorum/ballot.js"
 import type { Process } from "../process.js"
 import type { World } from "../world.js"
 

@@ -108,7 +108,7 @@ class Simulation {
       }
       const commandTimeout = Duration.millis(commandTimeoutMillis)
       const store = yield* Scope.provide(
-        QuorumStore.make({ members: wires, commandTimeout, mistake: () => undefined }),
+        QuorumStore.make({ members: wires, commandTimeout, whyNotIndependent: () => undefined }),
         scope
       )
       const engine = yield* EngineModule.make({

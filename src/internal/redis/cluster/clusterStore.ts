@@ -19,8 +19,9 @@ import type { Address, Connection } from "../driver/driver.js"
 import * as Grace from "../grace.js"
 import * as RedisStore from "../redisStore.js"
 import { tooLate } from "../script.js"
-import type { Route } from "./nodes.js"
-import { nodesOfClient, openNodes } from "./nodes.js"
+import { nodesOfClient } from "./clientNodes.js"
+import { openNodes } from "./ownNodes.js"
+import type { Router } from "./router.js"
 import { slotOf } from "./slots.js"
 
 /** Whether the connection leads to a cluster. */
@@ -30,7 +31,9 @@ export const make = (options: RedisStore.Options): Effect.Effect<Stores, never, 
   Effect.gen(function*() {
     const { commandTimeout, metadata, pubSub, redis, replicas } = options
     const { client } = redis
-    if (replicas !== undefined && redis.cluster === undefined) return yield* Effect.die(new TypeError(needsOwn))
+    if (replicas !== undefined && redis.cluster === undefined) {
+      return yield* Effect.die(new TypeError(needsOwnConnections))
+    }
     const prefix = Key.encodePrefix(options.prefix)
     // The `~` tells scripts that this is a cluster, where they cannot check for subscribers (settle.lua).
     const inbox = RedisStore.inboxOf(prefix, `${options.inboxId}~`)
@@ -44,11 +47,11 @@ export const make = (options: RedisStore.Options): Effect.Effect<Stores, never, 
     const onGone = ({ host, port }: Address): void => {
       const { options } = pubSub.client
       // The server may still run, but it gets no more messages from the cluster.
-      if (options.host === host && options.port === port) subscriber.link.leaveServer(Failures.unserved.cause)
+      if (options.host === host && options.port === port) subscriber.link.leaveServer(Failures.slotUnassigned.cause)
     }
     const onMoved = (): void => {
-      grace?.askSoon()
-      subscriber.notice({ _tag: "ServerChanged" })
+      grace?.pollSoon()
+      subscriber.notify({ _tag: "ServerChanged" })
     }
     const changes = { link, commandTimeout, onGone, onMoved }
     const nodes = redis.cluster === undefined
@@ -66,58 +69,25 @@ export const make = (options: RedisStore.Options): Effect.Effect<Stores, never, 
     return { ...store, ready: (targets) => Effect.andThen(connected, store.ready(targets)) } satisfies Stores
   })
 
-/**
- * The store on a single server. Some servers run a script only if all of its keys are in one slot: the only server of a
- * cluster, or the proxy of a managed service. After the first such refusal, each slot has commands of its own.
- */
-export const makeSingle = (options: RedisStore.Options): Effect.Effect<Stores, never, Scope.Scope> =>
-  Effect.map(RedisStore.make(options), (store) => {
-    let isSplit = false
-    const server: Servers = {
-      run: (_, command) => command(store, true),
-      stores: () => new Map([["", store]]),
-      storeOf: () => store
-    }
-    const { flights, inbox, probe } = store
-    const split = new ClusterStore(server, { inbox, probe, flightInbox: flights.inbox }, slotsFor(options), false)
-    const either = <Args extends ReadonlyArray<unknown>, A>(
-      together: (...args: Args) => Effect.Effect<A, BackendError>,
-      apart: (...args: Args) => Effect.Effect<A, BackendError>
-    ) =>
-    (...args: Args) =>
-      isSplit ? apart(...args) : Effect.catchIf(together(...args), Failures.needsOneSlot, () => {
-        isSplit = true
-        return apart(...args)
-      })
-    const [acquire, leave] = [either(store.acquire, split.acquire), either(store.leave, split.leave)]
-    return {
-      ...store,
-      // One key is always in one slot.
-      acquire: (request) => request.claims.length === 1 ? store.acquire(request) : acquire(request),
-      refresh: either(store.refresh, split.refresh),
-      leave: (items) => items.length === 1 && !isSplit ? store.leave(items) : leave(items),
-      flights: { ...flights, refresh: either(flights.refresh, split.flights.refresh) }
-    }
-  })
+export type Servers = Pick<Router, "run" | "storeOf" | "stores">
 
-type Servers = Pick<Route, "run" | "storeOf" | "stores">
-
-const slotsFor = ({ prefix, redis }: Pick<RedisStore.Options, "prefix" | "redis">): SlotOf => {
-  const before = (redis.client.options.keyPrefix ?? "") + Key.encodePrefix(prefix)
-  return (kind, key) => slotOf(Key.redisName(before, kind, key))
+export const slotsFor = ({ prefix, redis }: Pick<RedisStore.Options, "prefix" | "redis">): SlotOf => {
+  const keyPrefix = (redis.client.options.keyPrefix ?? "") + Key.encodePrefix(prefix)
+  return (kind, key) => slotOf(Key.redisName(keyPrefix, kind, key))
 }
 
-const needsOwn = "effect-dlock: option `replicas` needs its own connection to each primary. With a cluster, use " +
+const needsOwnConnections =
+  "effect-dlock: option `replicas` needs its own connection to each primary. With a cluster, use " +
   "`RedisLayer.layerCluster` instead of `RedisLayer.layerClient`"
 
 type SlotOf = (kind: Key.Kind, key: string) => number
 
-class ClusterStore implements Stores {
+export class ClusterStore implements Stores {
   readonly inbox: Store["inbox"]
   readonly probe: Store["probe"]
   readonly flights: FlightStore
   /** Tokens whose acquire is unanswered, and that have not left (R47). */
-  private readonly asking = new Set<string>()
+  private readonly acquiring = new Set<string>()
 
   constructor(
     readonly nodes: Servers,
@@ -151,17 +121,17 @@ class ClusterStore implements Stores {
   readonly acquire: Store["acquire"] = (request) =>
     Effect.suspend(() => {
       const { claims, token } = request
-      this.asking.add(token)
+      this.acquiring.add(token)
       const groups = this.slotsOf(claims)
       const [first] = groups
       const acquired = first !== undefined && groups.length === 1
         ? this.acquireIn(first.slot, request)
         : this.acquireAll(request, groups)
-      return Effect.ensuring(acquired, Effect.sync(() => this.asking.delete(token)))
+      return Effect.ensuring(acquired, Effect.sync(() => this.acquiring.delete(token)))
     })
 
   private acquireIn(slot: number, request: AcquireRequest): Effect.Effect<Acquired, BackendError> {
-    const isWanted = () => this.asking.has(request.token)
+    const isWanted = () => this.acquiring.has(request.token)
     return Effect.suspend(() =>
       isWanted()
         ? this.nodes.run(slot, (store) => store.acquire(request), isWanted)
@@ -180,8 +150,8 @@ class ClusterStore implements Stores {
       if (group === undefined) {
         return Effect.succeed({ answer: { _tag: "Granted", remainingMillis, fences }, formerLimits })
       }
-      const asked = { ...request, claims: pick(claims, group.indices) }
-      return Effect.flatMap(this.acquireIn(group.slot, asked), (acquired) => {
+      const part = { ...request, claims: pick(claims, group.indices) }
+      return Effect.flatMap(this.acquireIn(group.slot, part), (acquired) => {
         const { answer } = acquired
         if (answer._tag === "Granted") {
           group.indices.forEach((index, i) => {
@@ -220,7 +190,7 @@ class ClusterStore implements Stores {
           isFirst ? left : left.map((one) => one._tag === "Left" ? unsure : one))
     )
     return Effect.suspend(() => {
-      for (const { token } of items) this.asking.delete(token)
+      for (const { token } of items) this.acquiring.delete(token)
       return leave
     })
   }
@@ -229,8 +199,8 @@ class ClusterStore implements Stores {
     return bySlot(targets, ({ key, kind }) => this.slotOf(kind, key))
   }
 
-  readonly revoke: Store["revoke"] = (target, fence, asks, from) =>
-    this.on(target, (store) => store.revoke(target, fence, asks, from))
+  readonly revoke: Store["revoke"] = (target, fence, onlyRequest, from) =>
+    this.on(target, (store) => store.revoke(target, fence, onlyRequest, from))
 
   readonly lower: Store["lower"] = (target, token, permits) =>
     this.on(target, (store) => store.lower(target, token, permits))
@@ -238,7 +208,7 @@ class ClusterStore implements Stores {
   readonly raiseFence: Store["raiseFence"] = (target, token, fence) =>
     this.on(target, (store) => store.raiseFence(target, token, fence))
 
-  /** The empty command for the first slot waits until the slots are known. */
+  /** Routing a no-op to slot 0 waits until the topology is known. */
   private readonly allStores = Effect.suspend(() =>
     Effect.map(this.nodes.run(0, () => Effect.void), () => [...this.nodes.stores()])
   )
@@ -249,7 +219,7 @@ class ClusterStore implements Stores {
       (all) => Effect.forEach(all, ([, { servers }]) => servers, { concurrency: "unbounded" })
     )
   ).pipe(
-    // A client of the caller chooses itself which server it asks, so one server can answer several times.
+    // A caller's client picks the server by itself, so one server can answer several times.
     Effect.map((found) => [...new Map(found.flat().map((server) => [server.address, server])).values()])
   )
 
@@ -345,8 +315,10 @@ const inGroups = <A>(
     for (const { indices, result } of results) {
       if (Result.isFailure(result)) {
         for (const index of indices) answers[index] = { _tag: "Failed", error: result.failure }
-      } // The targets in `also` of a refresh come last, and have no answers.
-      else result.success.forEach((answer, i) => answers[defined(indices[i], "each answer has a request")] = answer)
+      } else {
+        // The targets in `also` of a refresh come last, and have no answers.
+        result.success.forEach((answer, i) => answers[defined(indices[i], "each answer has a request")] = answer)
+      }
     }
     return answers
   })

@@ -23,7 +23,7 @@ export const slotOf = (key: string): number => checksum(encoder.encode(hashTagOf
 const tags: Array<string | undefined> = []
 let tried = 0
 
-/** A text that belongs to a slot, for the braces of a key. It is found by trying numbers, and then cached. */
+/** A hash tag that maps to the slot. It is found by trying numbers, and then cached. */
 export const tagOf = (slot: number): string => {
   let tag = tags[slot]
   for (; tag === undefined; tag = tags[slot]) {
@@ -51,10 +51,10 @@ const translate = (address: Address, natMap: NatMap | undefined): Address => {
 
 /**
  * Reads the reply to `CLUSTER SLOTS`. Returns undefined if it is not one. If the host of a server is null or empty, it
- * is the host that was asked. A server with the host `?` cannot be reached, because `cluster-announce-hostname` is not
- * set.
+ * is the host that was queried. A server with the host `?` cannot be reached, because `cluster-announce-hostname` is
+ * not set.
  */
-export const readTopology = (reply: unknown, asked: string, natMap?: NatMap): Topology | undefined => {
+export const readTopology = (reply: unknown, queriedHost: string, natMap?: NatMap): Topology | undefined => {
   if (!Array.isArray(reply)) return undefined
   const owners = Array<string | undefined>(slotsCount).fill(undefined)
   const addresses = new Map<string, Address>()
@@ -64,7 +64,7 @@ export const readTopology = (reply: unknown, asked: string, natMap?: NatMap): To
     const names = servers.map((server: unknown) => {
       const [host, port] = Array.isArray(server) ? server : []
       if (host === "?") return undefined
-      const announced = { host: typeof host === "string" && host !== "" ? host : asked, port: Number(port) }
+      const announced = { host: typeof host === "string" && host !== "" ? host : queriedHost, port: Number(port) }
       const address = translate(announced, natMap)
       const name = `${address.host}:${address.port}`
       addresses.set(name, address)

@@ -5,21 +5,21 @@ import { addressOf } from "../driver/driver.js"
 import type { Failure } from "./failure.js"
 import * as Failures from "./failure.js"
 
-const unreachable = (words: string, cause?: Error): Failure & { readonly cause: Error } => ({
+const unreachable = (message: string, cause?: Error): Failure & { readonly cause: Error } => ({
   reason: "Unreachable",
   outcome: "NotApplied",
-  cause: stacklessError(words, cause)
+  cause: stacklessError(message, cause)
 })
 
 /** R52: a reply did not have the tag of its request. */
-export const outOfStep = (client: Client) =>
+export const outOfSync = (client: Client) =>
   unreachable(
     `the replies of Redis at ${addressOf(client)} do not match their commands, so the library does not use this ` +
       "connection. Reconnect the client, and check for a reply transformer or a proxy that changes replies"
   )
 
-/** R53: a connection is not proven to see the data that the caller's client saw. */
-export const unproven = (client: Client, why: string) =>
+/** R53: a connection could not be verified to see the data that the caller's client saw. */
+export const unverified = (client: Client, why: string) =>
   unreachable(`the library does not use a new connection to Redis at ${addressOf(client)}, because ${why}`)
 
 /**
@@ -30,5 +30,5 @@ export const gaveUp = (client: Client, last: unknown): Failure =>
   unreachable(
     `the client of Redis at ${addressOf(client)} has given up reconnecting, or has been closed. Connect it again, ` +
       "and give it a retry strategy that never gives up",
-    stacklessError(Failures.explained(last))
+    stacklessError(Failures.explain(last))
   )

@@ -3,10 +3,10 @@
  * their commands (R52).
  *
  *   Opening --ready and identified--> Open --closed--> Opening
- *   Opening --closed or refused--> Away --ready and identified--> Open
- *   Open --not a primary, in another database, or out of step--> Away
+ *   Opening --closed or refused--> Down --ready and identified--> Open
+ *   Open --not a primary, in another database, or out of sync--> Down
  *
- * Only `become` assigns a state.
+ * Only `setState` assigns a state.
  */
 import type * as Clock from "effect/Clock"
 import type * as Duration from "effect/Duration"
@@ -17,6 +17,7 @@ import { messageOf, stacklessError } from "../../port/errors.js"
 import { metrics } from "../../telemetry.js"
 import type { Client, Connection, Purpose } from "../driver/driver.js"
 import * as Driver from "../driver/driver.js"
+import { listen } from "../driver/events.js"
 import * as Distrust from "./distrust.js"
 import type { Failure } from "./failure.js"
 import * as Failures from "./failure.js"
@@ -25,17 +26,20 @@ import * as Servers from "./server.js"
 import * as Tags from "./tags.js"
 
 /**
- * `lost`: why the previous connection closed. `Away`: the last attempt to connect failed, or the server or the database
+ * `lost`: why the previous connection closed. `Down`: the last attempt to connect failed, or the server or the database
  * cannot be used.
  */
 export type State =
   | { readonly _tag: "Opening"; readonly lost: Failure | undefined }
   | { readonly _tag: "Open" }
-  | { readonly _tag: "Away"; readonly failure: Failure }
+  | { readonly _tag: "Down"; readonly failure: Failure }
 
 export interface Options {
   readonly connection: Connection
-  /** The label of the connection in the metric `dlock_connected`. `slots` asks a cluster which server has each slot. */
+  /**
+   * The label of the connection in the metric `dlock_connected`. `slots` is the connection that queries the topology of
+   * a cluster.
+   */
   readonly purpose: "commands" | "slots" | Purpose
   readonly commandTimeout: Duration.Duration
   /** The database that commands must run in. Undefined if the gate does not check it, as for messages. */
@@ -43,26 +47,26 @@ export interface Options {
   /** The beginning of the keys that the ACL allows. Undefined if the data behind the connection does not matter. */
   readonly prefix: string | undefined
   readonly clock: Clock.Clock
-  readonly warn: (words: string) => void
+  readonly warn: (message: string) => void
   /** A connection is established and its handshake begins. The link limits how long the handshake may take. */
   readonly onConnect: (at: number) => void
   /**
    * Called with the answer to `INFO` each time the connection is ready, before the gate opens. If undefined, the gate
-   * does not ask.
+   * does not send `INFO`.
    */
-  readonly onServer: ((server: Server | undefined, askedAt: number, now: number) => void) | undefined
+  readonly onServer: ((server: Server | undefined, sentAt: number, now: number) => void) | undefined
   readonly onOpen: () => void
   /** The connection cannot be used. Each waiting call either continues to wait or fails. */
-  readonly onAway: (failure: Failure) => void
+  readonly onDown: (failure: Failure) => void
   /**
-   * The `SELECT` that was sent at `askedAt` failed. Commands that the driver has resent by itself may have run in
-   * another database.
+   * A check that began at `sentAt` has failed: either `SELECT`, or the test that replies match their commands. Commands
+   * that the driver has resent by itself may have run in another database.
    */
-  readonly onMisled: (failure: Failure, askedAt: number) => void
+  readonly onCheckFailed: (failure: Failure, sentAt: number) => void
 }
 
-/** Reads a held reply if it counts. Otherwise discards the reply and sends the command again. */
-export type HeldReply = (counts: boolean) => void
+/** Delivers a held reply if it is valid. Otherwise discards the reply and sends the command again. */
+export type HeldReply = (isValid: boolean) => void
 
 export class Gate {
   state: State = { _tag: "Opening", lost: undefined }
@@ -74,22 +78,22 @@ export class Gate {
    */
   openedAt = Infinity
   lastError: Error | undefined
-  /** Whether the connection is ready for commands, and the gate has finished asking the server for its identity. */
+  /** Whether the connection is ready for commands, and the gate has identified the server. */
   isUp = false
   /** Whether this connection has answered a command. */
-  isProven = false
+  hasAnswered = false
   /** Whether this connection of a caller's ioredis client has given a command the reply to another one. */
-  isOutOfStep = false
+  isOutOfSync = false
   /** The warnings since the gate was last open, so that a repeated failure is logged once. */
   private readonly warned = new Set<string>()
-  /** Why the gate has last destroyed a connection that was in use. */
-  private leftBecause: string | undefined
+  /** Why the gate last destroyed a connection that was in use. */
+  private disconnectReason: string | undefined
   /** The driver's socket when the connection became ready. */
   stream: Client["stream"] | undefined
   /** The socket that the gate destroyed, until the driver reports that it has closed. */
-  dead: Client["stream"] | undefined
+  destroyedSocket: Client["stream"] | undefined
   /** Replies that wait until it is certain on which server, and in which database, their commands ran. */
-  held: Array<HeldReply> | undefined
+  heldReplies: Array<HeldReply> | undefined
   /** What the current server reported about itself. While there is no connection, this is the previous server. */
   server: Server | undefined
   readonly client: Client
@@ -98,14 +102,14 @@ export class Gate {
     this.client = options.connection.client
   }
 
-  /** Follows the driver's events until the scope closes, starting from the client's current state. */
-  readonly follow: Effect.Effect<void, never, Scope.Scope> = Effect.suspend(() => {
-    const { client, enter, onClose, onConnect, onEnd, onError, onReady } = this
-    const events = { connect: onConnect, ready: onReady, close: onClose, end: onEnd, error: onError, select: enter }
+  /** Listens to the driver's events until the scope closes, starting from the client's current state. */
+  readonly listen: Effect.Effect<void, never, Scope.Scope> = Effect.suspend(() => {
+    const { client, tryOpen, onClose, onConnect, onEnd, onError, onReady } = this
+    const events = { connect: onConnect, ready: onReady, close: onClose, end: onEnd, error: onError, select: tryOpen }
     return Effect.andThen(
       Effect.andThen(
-        Effect.addFinalizer(() => Effect.sync(() => this.become({ _tag: "Opening", lost: undefined }))),
-        Driver.listen(client, events)
+        Effect.addFinalizer(() => Effect.sync(() => this.setState({ _tag: "Opening", lost: undefined }))),
+        listen(client, events)
       ),
       Effect.sync(() => {
         // The client emitted these events before the listeners were added. Even if it is ready, the library's own
@@ -117,7 +121,7 @@ export class Gate {
     )
   })
 
-  become(state: State): void {
+  setState(state: State): void {
     const change = Number(state._tag === "Open") - Number(this.state._tag === "Open")
     if (change !== 0) metrics().connected[this.options.purpose](change)
     this.state = state
@@ -130,11 +134,11 @@ export class Gate {
 
   readonly onReady = (): void => {
     // The driver may report `ready` for a socket that the gate has just destroyed.
-    if (this.dead !== undefined && this.client.stream === this.dead) return
+    if (this.destroyedSocket !== undefined && this.client.stream === this.destroyedSocket) return
     this.stream = this.client.stream
     if (this.options.onServer !== undefined) return this.identify(this.options.onServer)
     this.isUp = true
-    this.enter()
+    this.tryOpen()
   }
 
   /**
@@ -149,18 +153,18 @@ export class Gate {
   }
 
   /**
-   * R40, R41: asks the server for its identity before it gets any command. A server that does not report one is used
-   * anyway.
+   * R40, R41: identifies the server with `INFO` before it gets any command. A server that does not report its identity
+   * is used anyway.
    */
   identify(onServer: NonNullable<Options["onServer"]>): void {
     const { client, options: { clock, connection, prefix } } = this
-    const askedAt = monotonic(clock)
-    const settle = this.hold()
-    const learn = (server: Server | undefined, unproven?: Failure): void =>
+    const sentAt = monotonic(clock)
+    const settle = this.holdReplies()
+    const onReply = (server: Server | undefined, unverified?: Failure): void =>
       settle(() => {
-        if (unproven !== undefined) {
-          this.warn(`Cannot use Redis: ${messageOf(unproven.cause)}`)
-          this.destroy(unproven)
+        if (unverified !== undefined) {
+          this.warn(`Cannot use Redis: ${messageOf(unverified.cause)}`)
+          this.destroy(unverified)
           return false
         }
         this.isUp = true
@@ -170,73 +174,74 @@ export class Gate {
           return false
         }
         if (prefix !== undefined && client.isReplaced === true) this.logReplacement()
-        onServer(server, askedAt, monotonic(clock))
-        this.enter()
+        onServer(server, sentAt, monotonic(clock))
+        this.tryOpen()
         return true
       })
     const info = client.info()
-    if (client.home === undefined || prefix === undefined) {
-      return void info.then((info) => learn(Servers.read(info)), () => learn(undefined))
+    if (client.pin === undefined || prefix === undefined) {
+      return void info.then((info) => onReply(Servers.read(info)), () => onReply(undefined))
     }
     const identity = info.then(Servers.read, () => undefined)
-    Promise.all([identity, client.home.check(prefix, identity)]).then((found) => learn(...found))
+    Promise.all([identity, client.pin.check(prefix, identity)]).then((found) => onReply(...found))
   }
 
   private logReplacement(): void {
-    const why = this.leftBecause ?? "the previous one could not be used"
-    this.leftBecause = undefined
+    const why = this.disconnectReason ?? "the previous one could not be used"
+    this.disconnectReason = undefined
     this.warn(`Uses a new connection to Redis at ${Driver.addressOf(this.client)} in place of your client's: ${why}`)
   }
 
-  private warn(words: string): void {
-    if (!this.warned.has(words)) this.options.warn(words)
-    this.warned.add(words)
+  private warn(message: string): void {
+    if (!this.warned.has(message)) this.options.warn(message)
+    this.warned.add(message)
   }
 
   /**
    * R52: a command has got the reply to another one. Destroys the connection, or stops using it if it belongs to a
    * caller's ioredis client.
    */
-  distrust(): void {
+  onOutOfSync(): void {
     // An earlier reply may have closed the gate already.
-    if (!this.isUp || this.isOutOfStep) return
-    const failure = Distrust.outOfStep(this.client)
+    if (!this.isUp || this.isOutOfSync) return
+    const failure = Distrust.outOfSync(this.client)
     if (this.options.connection.owned) {
       this.options.connection.opener?.onDetour()
       this.lastError = stacklessError("its replies did not match their commands")
       this.warn(`Leaves a connection to Redis at ${Driver.addressOf(this.client)}: ${this.lastError.message}`)
       return this.destroy(undefined, this.lastError)
     }
-    this.isOutOfStep = true
+    this.isOutOfSync = true
     this.warn(`Cannot use Redis: ${failure.cause.message}`)
-    this.turnAway(failure)
+    this.markDown(failure)
   }
 
-  /** Opens the gate again if the connection returns a new tag. It may have been a single reply that was changed. */
-  private testStep(): void {
+  /** Opens the gate again if a `PING` echoes a fresh tag, because the mismatch may have been a single altered reply. */
+  private checkSync(): void {
     const tag = Tags.next()
-    const settle = this.hold()
-    const learn = (reply: unknown): void =>
+    const settle = this.holdReplies()
+    const onReply = (reply: unknown): void =>
       settle(() => {
-        this.isOutOfStep = reply !== tag
-        if (!this.isOutOfStep) this.enter()
-        else this.options.onMisled(Distrust.outOfStep(this.client), Infinity)
+        this.isOutOfSync = reply !== tag
+        if (!this.isOutOfSync) this.tryOpen()
+        else this.options.onCheckFailed(Distrust.outOfSync(this.client), Infinity)
         return true
       })
-    this.client.call("ping", tag).then(learn, learn)
+    this.client.call("ping", tag).then(onReply, onReply)
   }
 
   /**
-   * Holds replies back until the returned function is called. That function does nothing if the connection has closed.
+   * Holds replies back until the returned function is called. Its argument decides whether they are valid, and is not
+   * called if the connection has closed.
    */
-  hold(): (decide: () => boolean) => void {
-    const held: Array<HeldReply> = []
-    this.held = held
+  holdReplies(): (decide: () => boolean) => void {
+    const heldReplies: Array<HeldReply> = []
+    this.heldReplies = heldReplies
     return (decide) => {
-      if (this.held !== held) return
-      this.held = undefined
-      const counts = decide()
-      for (const read of held) read(counts)
+      if (this.heldReplies !== heldReplies) return
+      this.heldReplies = undefined
+      const isValid = decide()
+      for (const read of heldReplies) read(isValid)
     }
   }
 
@@ -247,7 +252,7 @@ export class Gate {
   isRefusedBy(error: unknown): boolean {
     const { isNode = false, owned } = this.options.connection
     if (!owned || isNode || !Failures.isNoPrimary(error)) return false
-    this.leaveServer(stacklessError(Failures.explained(error)))
+    this.leaveServer(stacklessError(Failures.explain(error)))
     return true
   }
 
@@ -258,10 +263,10 @@ export class Gate {
     if (!connection.owned || !this.isUp) return
     this.isUp = false
     this.openedAt = Infinity
-    this.leftBecause = error.message
-    client.home?.unbind()
+    this.disconnectReason = error.message
+    client.pin?.unpinServer()
     connection.opener?.onDetour()
-    this.turnAway(Failures.cannotConnect(client, error, true))
+    this.markDown(Failures.cannotConnect(client, error, true))
     client.stream?.destroy(error)
   }
 
@@ -270,109 +275,109 @@ export class Gate {
    * driver continues in database 0 if the server refuses `SELECT`, and other code that shares the client may switch its
    * database.
    */
-  readonly enter = (): void => {
+  readonly tryOpen = (): void => {
     const { database } = this.options
-    if (!this.isUp || this.held !== undefined || this.state._tag === "Open" && !this.isElsewhere()) return
-    if (this.isOutOfStep) this.testStep()
-    else if (database === undefined || database === 0 || this.isElsewhere()) this.arrive()
+    if (!this.isUp || this.heldReplies !== undefined || this.state._tag === "Open" && !this.isInOtherDatabase()) return
+    if (this.isOutOfSync) this.checkSync()
+    else if (database === undefined || database === 0 || this.isInOtherDatabase()) this.open()
     else this.select(database)
   }
 
-  isElsewhere(): boolean {
+  isInOtherDatabase(): boolean {
     const { database } = this.options
     return database !== undefined && database !== Driver.databaseOf(this.client)
   }
 
-  arrive(): void {
+  open(): void {
     const { database, onOpen } = this.options
-    if (database !== undefined && this.isElsewhere()) {
-      return this.turnAway(Failures.elsewhere(database, Driver.databaseOf(this.client)))
+    if (database !== undefined && this.isInOtherDatabase()) {
+      return this.markDown(Failures.databaseSwitched(database, Driver.databaseOf(this.client)))
     }
     this.warned.clear()
-    this.become({ _tag: "Open" })
+    this.setState({ _tag: "Open" })
     this.options.connection.opener?.onOpen()
     onOpen()
   }
 
   select(database: number): void {
-    const askedAt = monotonic(this.options.clock)
-    const settle = this.hold()
-    const learn = (refusal: Failure | undefined): void =>
+    const sentAt = monotonic(this.options.clock)
+    const settle = this.holdReplies()
+    const onReply = (refusal: Failure | undefined): void =>
       settle(() => {
-        if (refusal === undefined) this.arrive()
+        if (refusal === undefined) this.open()
         else {
           const failure = Failures.cannotSelect(database, refusal)
-          this.become({ _tag: "Away", failure })
-          this.options.onMisled(failure, askedAt)
+          this.setState({ _tag: "Down", failure })
+          this.options.onCheckFailed(failure, sentAt)
         }
         return true
       })
     this.client.select(database).then(
-      (reply) => learn(reply === "OK" ? undefined : Failures.unreadable("SELECT", reply)),
-      (error: unknown) => learn(Failures.classify(error))
+      (reply) => onReply(reply === "OK" ? undefined : Failures.unreadable("SELECT", reply)),
+      (error: unknown) => onReply(Failures.classify(error))
     )
   }
 
-  turnAway(failure: Failure): void {
-    this.become({ _tag: "Away", failure })
-    this.options.onAway(failure)
+  markDown(failure: Failure): void {
+    this.setState({ _tag: "Down", failure })
+    this.options.onDown(failure)
   }
 
   readonly onClose = (): void => {
-    const { dead } = this
-    this.dead = undefined
+    const { destroyedSocket } = this
+    this.destroyedSocket = undefined
     // If the gate destroyed this socket itself, it has called `close` already.
-    if (dead === undefined || dead !== this.client.stream) this.close()
+    if (destroyedSocket === undefined || destroyedSocket !== this.client.stream) this.close()
     else this.lastError = undefined
   }
 
   close(why?: Failure): void {
-    const { client, held = [], lastError, openedAt } = this
+    const { client, heldReplies = [], lastError, openedAt } = this
     this.epoch++
     this.openedAt = Infinity
     this.isUp = false
-    this.isProven = false
-    this.isOutOfStep = false
+    this.hasAnswered = false
+    this.isOutOfSync = false
     this.lastError = undefined
-    this.held = undefined
-    if (this.state._tag === "Open") this.become({ _tag: "Opening", lost: Failures.lost(client, lastError) })
-    else this.turnAway(why ?? Failures.cannotConnect(client, lastError, openedAt < Infinity))
+    this.heldReplies = undefined
+    if (this.state._tag === "Open") this.setState({ _tag: "Opening", lost: Failures.lost(client, lastError) })
+    else this.markDown(why ?? Failures.cannotConnect(client, lastError, openedAt < Infinity))
     // The driver has received these replies, so it does not send the commands again. The link does.
-    for (const read of held) read(false)
+    for (const read of heldReplies) read(false)
   }
 
   readonly onEnd = (): void => {
     const { client, lastError, state } = this
-    const last = state._tag === "Away" ? state.failure : state._tag === "Opening" ? state.lost : undefined
+    const last = state._tag === "Down" ? state.failure : state._tag === "Opening" ? state.lost : undefined
     // A refusal, such as that of a wrong password, stays true.
-    if (last?.reason === "Refused") return this.turnAway(last)
+    if (last?.reason === "Refused") return this.markDown(last)
     const why = lastError ?? last?.cause
-    this.turnAway(why === undefined ? Failures.ended(client) : Distrust.gaveUp(client, why))
+    this.markDown(why === undefined ? Failures.ended(client) : Distrust.gaveUp(client, why))
   }
 
   readonly onError = (error: Error): void => {
     this.lastError = error
     // The driver has no address to connect to, so no `close` event will follow.
-    if (Failures.hasNoAddress(error)) this.turnAway(Failures.cannotConnect(this.client, error, false))
+    if (Failures.hasNoAddress(error)) this.markDown(Failures.cannotConnect(this.client, error, false))
   }
 
   /** Records the first answer on this connection. */
-  prove(): void {
-    this.isProven = true
+  onFirstReply(): void {
+    this.hasAnswered = true
     this.options.connection.opener?.onAnswer()
   }
 
   /**
    * When the current handshake began. `Infinity` if there is none, or if the library may not destroy the connection.
    */
-  shakesSince(): number {
+  handshakeStartedAt(): number {
     return this.options.connection.owned && !this.isUp ? this.openedAt : Infinity
   }
 
   /** Replaces a connection that has left a call or its handshake unanswered for too long. */
   destroyIfDead(now: number, timeoutMillis: number): void {
     const { client, options } = this
-    // The alarm of the link rings at this sum. A difference could be rounded otherwise, and the alarm would ring again.
+    // Use the alarm's own sum: a subtraction can round differently, and the alarm would fire in a loop.
     if (!options.connection.owned || now < this.openedAt + timeoutMillis) return
     this.destroy(Failures.notReady(client, options.commandTimeout))
   }
@@ -385,8 +390,8 @@ export class Gate {
 
   private destroy(failure: Failure | undefined, why?: Error): void {
     const { stream } = this.client
-    this.dead = stream
-    if (this.isUp) this.leftBecause = why?.message ?? "it did not answer within `commandTimeout`"
+    this.destroyedSocket = stream
+    if (this.isUp) this.disconnectReason = why?.message ?? "it did not answer within `commandTimeout`"
     // Closes the gate now, not when the driver reports it, so that later commands use the new connection.
     this.close(failure)
     stream?.destroy(why)

@@ -2,11 +2,11 @@
 
 export interface Server {
   /** Identifies the server process. */
-  readonly run: string
+  readonly runId: string
   /** Identifies the server process and the history of its data. Changes with a restart and with a promotion. */
   readonly id: string
   /** The replication IDs of its data: the present one, and the one from before its last promotion. */
-  readonly histories: ReadonlyArray<string>
+  readonly replicationIds: ReadonlyArray<string>
   readonly isReplica: boolean
   /** Whether the server belongs to a cluster. */
   readonly isClustered: boolean
@@ -22,15 +22,17 @@ export interface Server {
 export const read = (info: unknown): Server | undefined => {
   if (typeof info !== "string") return undefined
   const field = (name: string): string | undefined => new RegExp(`^${name}:(\\S+)`, "m").exec(info)?.[1]
-  const run = field("run_id")
-  if (run === undefined) return undefined
+  const runId = field("run_id")
+  if (runId === undefined) return undefined
   const micros = Number(field("server_time_usec"))
   const [policy, valkey] = [field("maxmemory_policy"), field("valkey_version")]
   return {
-    run,
-    id: `${run} ${field("master_replid") ?? ""}`,
+    runId,
+    id: `${runId} ${field("master_replid") ?? ""}`,
     // An ID of zeros stands for none.
-    histories: [field("master_replid"), field("master_replid2")].flatMap((id) => id && /[^0]/.test(id) ? [id] : []),
+    replicationIds: [field("master_replid"), field("master_replid2")].flatMap((id) =>
+      id && /[^0]/.test(id) ? [id] : []
+    ),
     isReplica: field("role") === "slave",
     isClustered: field("redis_mode") === "cluster" || field("server_mode") === "cluster",
     millis: micros > 0 ? Math.floor(micros / 1_000) : undefined,
@@ -42,12 +44,11 @@ export const read = (info: unknown): Server | undefined => {
 /** Whether `server` is the same process as `former`, or has replicated its data. False if either is unknown. */
 export const hasDataOf = (former: Server | undefined, server: Server | undefined): boolean =>
   former !== undefined && server !== undefined &&
-  (server.run === former.run || server.histories.some((id) => former.histories.includes(id)))
+  (server.runId === former.runId || server.replicationIds.some((id) => former.replicationIds.includes(id)))
 
 /**
- * Returns a function to call each time a connection has asked which server it leads to. If that is another server than
- * before, or unknown, the function learns the server's clock again and calls `onChange` (R41). The first server is not
- * a change.
+ * Returns a callback for each time a connection has identified its server. If the server is unknown or differs from the
+ * last one, the callback samples the server's clock again and calls `onChange` (R41). The first server is not a change.
  */
 export const watch = (
   clock: {
@@ -56,28 +57,31 @@ export const watch = (
   },
   onServer: (server: Server) => void,
   onChange: () => void
-): (server: Server | undefined, askedAt: number, answeredAt: number) => void => {
+): (server: Server | undefined, sentAt: number, answeredAt: number) => void => {
   let known: { readonly id: string | undefined } | undefined
-  return (server, askedAt, answeredAt) => {
+  return (server, sentAt, answeredAt) => {
     const hasChanged = known !== undefined && (server === undefined || server.id !== known.id)
     known = { id: server?.id }
     if (server !== undefined) onServer(server)
     if (hasChanged) clock.forget()
-    if (server?.millis !== undefined) clock.learn(server.millis, askedAt, answeredAt)
+    if (server?.millis !== undefined) clock.learn(server.millis, sentAt, answeredAt)
     if (hasChanged) onChange()
   }
 }
 
-/** Why the servers are not independent, if this is known. `server` is undefined until the server has been reached. */
-export const mistakeIn = (
+/**
+ * Why the servers of a quorum are not independent, if this is known. `server` is undefined until the server has been
+ * reached.
+ */
+export const whyNotIndependent = (
   servers: ReadonlyArray<{ readonly name: string; readonly server: Server | undefined }>
 ): string | undefined => {
   const names = new Map<string, string>()
   for (const { name, server } of servers) {
     if (server === undefined) continue
-    const other = names.get(server.run)
+    const other = names.get(server.runId)
     if (other !== undefined) return `${other} and ${name} are one server. A quorum needs independent ones`
-    names.set(server.run, name)
+    names.set(server.runId, name)
     if (server.isReplica) return `${name} is a replica. A quorum needs independent primaries`
     if (server.isClustered) return `${name} is one server of a cluster. A quorum needs independent ones`
   }

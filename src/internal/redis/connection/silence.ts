@@ -1,8 +1,8 @@
 /**
  * Distinguishes a dead connection from a busy server and from a slow link, because all three leave a command or a
- * handshake unanswered. After a second in which nothing has arrived, the process asks Redis on a second connection. If
- * Redis answers there and the first connection stays silent, the first one is dead: a firewall has forgotten it, or a
- * virtual machine has moved. A busy or frozen server answers on neither, and on a slow link something keeps arriving.
+ * handshake unanswered. After a second in which nothing has arrived, the process probes Redis on a second connection.
+ * If Redis answers there and the first connection stays silent, the first one is dead: a firewall has forgotten it, or
+ * a virtual machine has moved. A busy or frozen server answers on neither, and on a slow link something keeps arriving.
  *
  * The second connection can be dead too. So another check begins each second while the silence lasts, and each has a
  * deadline. They overlap, because a check can take longer than a second on a link with high latency.
@@ -13,15 +13,15 @@
 import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
 import type * as Scope from "effect/Scope"
-import { listenEveryMillis, reachMillisMax, readMillis, silentMillis } from "../../engine/limits.js"
+import { reachMillisMax, silenceSampleMillis, silentMillis, socketReadMillis } from "../../engine/limits.js"
 import { stacklessError } from "../../port/errors.js"
 import type { Gate } from "./gate.js"
 import * as Transfers from "./transfers.js"
 
 export interface Silence {
-  /** When to call `ring` next. */
+  /** When to call `tick` next. */
   readonly dueAt: () => number
-  readonly ring: () => void
+  readonly tick: () => void
   /** Whether something has arrived within the last second, so that the connection is slow and not dead. */
   readonly isReceiving: () => boolean
   /** Sends a command, and takes care that its transfer does not count as silence. */
@@ -29,9 +29,9 @@ export interface Silence {
 }
 
 /** Checks nothing. For connections without `reach`. */
-export const ignored: Silence = {
+export const disabled: Silence = {
   dueAt: () => Infinity,
-  ring: () => {},
+  tick: () => {},
   isReceiving: () => false,
   transfer: (_, send) => send()
 }
@@ -46,65 +46,66 @@ export interface Options {
   readonly timeoutMillis: number
   readonly now: () => number
   /** When the oldest unanswered call began, or `Infinity` if there is none. */
-  readonly askedAt: () => number
+  readonly oldestCallAt: () => number
 }
 
 export const make = (options: Options): Effect.Effect<Silence, never, Scope.Scope> =>
-  Effect.map(Effect.interruptible(FiberSet.makeRuntime<never>()), (fork) => new Watch(options, fork))
+  Effect.map(Effect.interruptible(FiberSet.makeRuntime<never>()), (fork) => new Watchdog(options, fork))
 
-class Watch implements Silence {
-  /** What the socket had received at `listenedAt`. */
+class Watchdog implements Silence {
+  /** The socket's `bytesRead` at `sampledAt`. */
   private received = 0
-  private listenedAt = -Infinity
+  private sampledAt = -Infinity
   /** When the connection was last seen to receive something. */
-  private heardAt = -Infinity
+  private receivedAt = -Infinity
   /** When the next check may begin. */
   private checkAt = -Infinity
   private replacedAt = -Infinity
 
   constructor(private readonly options: Options, private readonly fork: (check: Effect.Effect<void>) => unknown) {}
 
-  /** Since when the current connection owes an answer, or `Infinity` if its silence means nothing. */
-  private owesSince(): number {
-    const { askedAt, blocksMillis, gate } = this.options
-    // The driver's own handshake comes before all commands. The library's can be behind those that the driver resends.
+  /** Since when the current connection has been waiting for a reply, or `Infinity` if its silence means nothing. */
+  private waitingSince(): number {
+    const { oldestCallAt, blocksMillis, gate } = this.options
+    // The driver's own handshake comes before all commands. The library's can be queued behind those that the driver
+    // resends.
     if (gate.client.status === "connect") return gate.openedAt
-    const oldest = askedAt()
-    if (!gate.isProven && oldest <= this.replacedAt) return Infinity
+    const oldest = oldestCallAt()
+    if (!gate.hasAnswered && oldest <= this.replacedAt) return Infinity
     if (!gate.isUp) return gate.openedAt + blocksMillis
-    const isAsking = gate.state._tag === "Open" || gate.held !== undefined
-    return isAsking ? Math.max(oldest, gate.openedAt) + blocksMillis : Infinity
+    const isWaiting = gate.state._tag === "Open" || gate.heldReplies !== undefined
+    return isWaiting ? Math.max(oldest, gate.openedAt) + blocksMillis : Infinity
   }
 
   dueAt(): number {
-    return Math.max(this.owesSince(), this.listenedAt) + listenEveryMillis
+    return Math.max(this.waitingSince(), this.sampledAt) + silenceSampleMillis
   }
 
-  ring(): void {
+  tick(): void {
     const now = this.options.now()
     if (now < this.dueAt()) return
-    const isFirst = this.listenedAt <= this.owesSince()
+    const isFirst = this.sampledAt <= this.waitingSince()
     const received = this.options.gate.client.stream.bytesRead
-    // The count from before the wait is too old to compare with, so the first look only takes a new one.
-    if (isFirst) this.checkAt = now - listenEveryMillis + silentMillis
+    // The count from before the wait is too old to compare with, so the first sample only sets the baseline.
+    if (isFirst) this.checkAt = now - silenceSampleMillis + silentMillis
     else if (received !== this.received) {
-      this.heardAt = now
+      this.receivedAt = now
       this.checkAt = now + silentMillis
     }
     this.received = received
-    this.listenedAt = now
+    this.sampledAt = now
     if (now < this.checkAt || this.isTransferring()) return
     this.checkAt = now + silentMillis
     this.fork(this.check())
   }
 
   isReceiving(): boolean {
-    return this.options.now() < this.heardAt + silentMillis
+    return this.options.now() < this.receivedAt + silentMillis
   }
 
   transfer<A>(command: Transfers.Command, send: () => Promise<A>): Promise<A> {
     const { gate: { client }, now } = this.options
-    return Transfers.isHidden(client, command) ? Transfers.announce(client, now, send) : send()
+    return Transfers.hidesProgress(client, command) ? Transfers.announce(client, now, send) : send()
   }
 
   private isTransferring(): boolean {
@@ -112,13 +113,14 @@ class Watch implements Silence {
     return now() < Transfers.beganAt(gate.client) + timeoutMillis
   }
 
-  /** Asks on a second connection, and replaces the first one if only that one is silent. */
+  /** Probes Redis on a second connection, and replaces the first one if only that one is silent. */
   private check(): Effect.Effect<void> {
     const { gate, now, reach } = this.options
     const { received } = this
-    const [epoch, since] = [gate.epoch, this.owesSince()]
+    const [epoch, since] = [gate.epoch, this.waitingSince()]
     const replace = Effect.sync(() => {
-      const isSilent = epoch === gate.epoch && since === this.owesSince() && received === gate.client.stream.bytesRead
+      const isSilent = epoch === gate.epoch && since === this.waitingSince() &&
+        received === gate.client.stream.bytesRead
       if (!isSilent || this.isTransferring()) return
       if (gate.isUp) this.replacedAt = now()
       gate.replace(stacklessError("it is silent, and the server answers on a new connection"))
@@ -127,7 +129,7 @@ class Watch implements Silence {
       // This proves nothing about the first connection. Its calls report the outage after `commandTimeout`.
       onFailure: () => Effect.void,
       // Both answers can arrive in one turn of the event loop, and the second connection can be read first.
-      onSuccess: () => Effect.delay(replace, readMillis)
+      onSuccess: () => Effect.delay(replace, socketReadMillis)
     })
   }
 }

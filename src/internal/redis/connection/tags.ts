@@ -6,12 +6,14 @@ import { lazy } from "../../helpers.js"
 import { makeSecret } from "../../tokens.js"
 import type { Client } from "../driver/driver.js"
 
-/** Differs from that of other copies of the library, which can share a client or a proxy with this one. */
-const mark = lazy(() => makeSecret().slice(0, 8))
+/**
+ * Sets these tags apart from those of other copies of the library, which can share a client or a proxy with this one.
+ */
+const ownPrefix = lazy(() => makeSecret().slice(0, 8))
 let count = 0
 
 /** Returns a tag that no other request has. */
-export const next = (): string => `${mark()}-${++count}`
+export const next = (): string => `${ownPrefix()}-${++count}`
 
 /**
  * Makes a script take a tag as a further, last argument, and reply with the tag and its own reply. Its lines keep their
@@ -25,11 +27,14 @@ export type Tagged = readonly [tag: string, reply?: unknown]
 export const has = (tag: string, reply: unknown): reply is Tagged => Array.isArray(reply) && reply[0] === tag
 
 /** Whether it is the reply to any request of this process. */
-export const hasAny = (reply: unknown): boolean => Array.isArray(reply) && String(reply[0]).startsWith(mark())
+export const hasAny = (reply: unknown): boolean => Array.isArray(reply) && String(reply[0]).startsWith(ownPrefix())
 
-/** The reply to any command while other code has a transaction open on the client. That ends by itself. */
+/**
+ * The reply to any command while other code has a transaction open on the client. The replies match again after its
+ * `EXEC`.
+ */
 export const queued = "QUEUED"
 
 /** Tags the reply to a command that is not a script. A `PING` right behind the command returns the tag. */
-export const behind = (client: Client, tag: string, reply: Promise<unknown>): Promise<unknown> =>
+export const withPing = (client: Client, tag: string, reply: Promise<unknown>): Promise<unknown> =>
   Promise.all([client.call("ping", tag), reply]).then((both) => both[0] === queued ? queued : both)

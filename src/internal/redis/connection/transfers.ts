@@ -1,7 +1,7 @@
 /**
- * Tells a slow transfer from silence where the bytes cannot be counted. The kernel accepts a long request at once, and
- * only ioredis shows how much of a reply has arrived. So a `PING` goes ahead of such a command. Its answer shows that
- * the connection was alive when the transfer began, and on a dead connection it never comes.
+ * Distinguishes a slow transfer from silence where the bytes cannot be counted. The kernel accepts a long request at
+ * once, and only ioredis shows how much of a reply has arrived. So a `PING` goes ahead of such a command. Its answer
+ * shows that the connection was alive when the transfer began, and on a dead connection it never comes.
  */
 import { longRequestLength } from "../../engine/limits.js"
 import type { Client } from "../driver/driver.js"
@@ -25,10 +25,12 @@ const isLong = (args: Command["args"]): boolean => {
 }
 
 /** Whether the command can keep the connection busy without a sign of progress. */
-export const isHidden = (client: Client, { args, hasLongReply }: Command): boolean =>
-  hasLongReply && client.hidesBytes === true || isLong(args)
+export const hidesProgress = (client: Client, { args, hasLongReply }: Command): boolean =>
+  hasLongReply && client.countsWholeReplies === true || isLong(args)
 
-/** Sends a command behind a `PING`. It is the current transfer from the answer to that until its own reply. */
+/**
+ * Sends a command behind a `PING`. It counts as the current transfer from the reply to the `PING` until its own reply.
+ */
 export const announce = <A>(client: Client, now: () => number, send: () => Promise<A>): Promise<A> => {
   const transfer = { beganAt: -Infinity }
   let hasEnded = false

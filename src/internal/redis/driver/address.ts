@@ -1,5 +1,5 @@
 /**
- * Turns a URL and options into the place to connect to. The forms of a URL:
+ * Turns a URL and options into the destination to connect to. The forms of a URL:
  *
  *     redis://user:password@host:6379/0                              one server
  *     unix://user:password@/path/redis.sock?db=0                     one server, on a Unix socket
@@ -9,21 +9,21 @@
  * `rediss` means TLS, and `valkey` and `valkeys` are synonyms. ioredis never sees the URL, because it takes every value
  * of the query as a string, and connects to localhost or to a piece of the password if the URL is malformed.
  *
- * A mistake is thrown as a `TypeError`. It never quotes text of the caller that could be part of a password.
+ * Invalid input throws a `TypeError`, which never quotes anything that could be part of a password.
  */
 import { isIP } from "node:net"
 import type { ConnectionOptions } from "node:tls"
 import type { ClientOptions } from "./clients.js"
 import type { Address } from "./driver.js"
 
-/** The options of ioredis, and for a cluster the servers to ask first. */
+/** The options of ioredis, and for a cluster its seed nodes. */
 export interface Destination {
   readonly options: ClientOptions
   readonly nodes?: ReadonlyArray<Address> | undefined
 }
 
 /** A server of a cluster, or a sentinel. */
-interface Member {
+interface HostAndPort {
   readonly host?: string | undefined
   readonly port?: number | undefined
 }
@@ -35,7 +35,7 @@ const refuse = (option: string, must: string): never => {
 const refuseUrl = (why: string): never =>
   refuse("url", `be like redis://user:password@host:6379/0, or rediss:// for TLS. It ${why}`)
 
-const encodeThem = "Percent-encode the special characters of its password"
+const encodeAdvice = "Percent-encode the special characters of its password"
 
 const isHost = (host: unknown): boolean =>
   typeof host === "string" && (/^[\p{L}\p{M}\p{N}_.-]+$/u.test(host) || isIP(host) !== 0)
@@ -109,7 +109,7 @@ const readQuery = (query: string): Parts => {
   for (const [name, given] of new URLSearchParams(query)) {
     const conversion = conversions.get(name) ?? refuseUrl(
       mayBeSecret || !/^[\w.-]+$/.test(name)
-        ? `has an unknown option in its query. ${encodeThem}`
+        ? `has an unknown option in its query. ${encodeAdvice}`
         : `has the unknown option \`${name}\` in its query. Remove it`
     )
     mayBeSecret ||= /password/i.test(name)
@@ -118,7 +118,7 @@ const readQuery = (query: string): Parts => {
     if (parts[name] !== undefined) continue
     refuseUrl(
       mayBeSecret
-        ? `has an invalid value in its query. ${encodeThem}`
+        ? `has an invalid value in its query. ${encodeAdvice}`
         : `has a value for \`${name}\` that is not ${conversion.expected}`
     )
   }
@@ -161,11 +161,11 @@ const readCredentials = (credentials: string): Parts => {
   }
 }
 
-const readMember = (address: string): Member => {
+const readAddress = (address: string): HostAndPort => {
   const [, inBrackets, plain, port = ""] = /^(?:\[(.*)\]|([^:]*))(?::(\d*))?$/.exec(address) ?? []
   const host = inBrackets ?? plain
   if (host === "") refuseUrl("has an address without a host")
-  if (!isHost(host)) refuseUrl(`has an invalid address. Check its host and its port. ${encodeThem}`)
+  if (!isHost(host)) refuseUrl(`has an invalid address. Check its host and its port. ${encodeAdvice}`)
   if (port === "") return { host }
   return isPort(Number(port)) ? { host, port: Number(port) } : refuseUrl("has a port that is not from 1 to 65535")
 }
@@ -173,14 +173,14 @@ const readMember = (address: string): Member => {
 const readDatabase = (path: string): Parts =>
   /^\/?$/.test(path) ? {} : { db: integer.read(path.slice(1)) ?? refuseUrl("names a database that is not a number") }
 
-const readPlace = (kind: string, hosts: string, path: string): Parts => {
+const readEndpoint = (kind: string, hosts: string, path: string): Parts => {
   if (kind === "unix") {
     return hosts === "" && path.length > 1
       ? { path: decoded(path) }
       : refuseUrl("has no absolute path, like unix:///run/redis.sock")
   }
-  if (kind === "single") return { ...readMember(hosts), ...readDatabase(path) }
-  const members = hosts.split(",").map(readMember)
+  if (kind === "single") return { ...readAddress(hosts), ...readDatabase(path) }
+  const members = hosts.split(",").map(readAddress)
   if (kind === "cluster") return { nodes: members, ...readDatabase(path) }
   const [, name = "", database = ""] = /^\/([^/]*)(.*)$/.exec(path) ?? []
   if (name === "") refuseUrl("does not name the primary, like redis+sentinel://host:26379/name")
@@ -198,32 +198,33 @@ const readUrl = (given: unknown): Parts => {
     []
   // A `/` or `#` in a password ends the authority early, and a piece of the password would pass for the host.
   if (fragment.includes("@") || path.includes("@") && !url.startsWith("unix:///")) {
-    refuseUrl(`has an \`@\` after its host. ${encodeThem}`)
+    refuseUrl(`has an \`@\` after its host. ${encodeAdvice}`)
   }
-  const place = readPlace(kind, hosts, path)
+  const place = readEndpoint(kind, hosts, path)
   // A plus in a password of sentinels is a plus, as it is in the password before the host.
-  const asked = readQuery(kind === "sentinel" ? query.replaceAll("+", "%2B") : query)
+  const fromQuery = readQuery(kind === "sentinel" ? query.replaceAll("+", "%2B") : query)
   const parts = withoutSynonyms({
-    ...asked,
+    ...fromQuery,
     ...readCredentials(credentials ?? ""),
     ...place,
-    ...secure !== undefined && { tls: asked["tls"] || true }
+    ...secure !== undefined && { tls: fromQuery["tls"] || true }
   })
   return kind === "sentinel" && parts["tls"] ? { ...parts, sentinelTLS: true } : parts
 }
 
 // ------------------------------------------------------------------------------------------------------------- options
 
-const isWhole = (input: unknown, from: number, to: number): boolean =>
+const isIntegerIn = (input: unknown, from: number, to: number): boolean =>
   typeof input === "number" && Number.isInteger(input) && input >= from && input <= to
 
-const isPort = (port: unknown): boolean => isWhole(port, 1, 65_535)
+const isPort = (port: unknown): boolean => isIntegerIn(port, 1, 65_535)
 
-const shown = (given: unknown): string => typeof given === "number" ? String(given) : `a value of type ${typeof given}`
+const describe = (given: unknown): string =>
+  typeof given === "number" ? String(given) : `a value of type ${typeof given}`
 
 const useUrl = "A URL belongs in the option `url`"
 
-const checkMembers = (option: string, members: ReadonlyArray<Member>, example: string): void => {
+const checkAddresses = (option: string, members: ReadonlyArray<HostAndPort>, example: string): void => {
   const like = `such as { host: "${example}" }`
   if (!Array.isArray(members) || members.length === 0) refuse(option, `have at least one address, ${like}`)
   for (const member of members) {
@@ -240,16 +241,18 @@ const checkMembers = (option: string, members: ReadonlyArray<Member>, example: s
 const check = ({ db, host, name, path, port, sentinels }: ClientOptions): void => {
   if (host && !isHost(host)) refuse("host", `be only a name or an IP address, without a port. ${useUrl}`)
   if (path && mayHoldPassword(path)) refuse("path", `be the path of a Unix socket. ${useUrl}`)
-  if (db !== undefined && !isWhole(db, 0, Infinity)) refuse("db", `be an integer of at least 0, not ${shown(db)}`)
-  if (port !== undefined && !isPort(port)) refuse("port", `be an integer from 1 to 65535, not ${shown(port)}`)
+  if (db !== undefined && !isIntegerIn(db, 0, Infinity)) {
+    refuse("db", `be an integer of at least 0, not ${describe(db)}`)
+  }
+  if (port !== undefined && !isPort(port)) refuse("port", `be an integer from 1 to 65535, not ${describe(port)}`)
   if (!sentinels) return
-  checkMembers("sentinels", sentinels, "sentinel-1")
+  checkAddresses("sentinels", sentinels, "sentinel-1")
   if (!name || mayHoldPassword(name)) {
     refuse("name", "be the name of the primary in the configuration of the sentinels")
   }
 }
 
-/** The URL can turn TLS on, and the options say how. The URL never turns off what the options ask for. */
+/** The URL can turn TLS on, and the options say how. The URL never turns off TLS that the options request. */
 const tlsOf = (inUrl: unknown, own: unknown): ConnectionOptions | undefined =>
   inUrl || own ? { ...objectOf(own), ...objectOf(inUrl) } : undefined
 
@@ -267,10 +270,10 @@ export const tlsFor = (given: ClientOptions["tls"], host = "localhost"): Connect
 }
 
 /** The parts of the URL take precedence over the options. Throws a `TypeError` that names the invalid option. */
-export const destinationOf = (url: unknown, own: ClientOptions, ownNodes?: ReadonlyArray<Member>): Destination => {
-  // SAFETY: `conversions` and `readPlace` give each part the type of its option.
+export const destinationOf = (url: unknown, own: ClientOptions, ownNodes?: ReadonlyArray<HostAndPort>): Destination => {
+  // SAFETY: `conversions` and `readEndpoint` give each part the type of its option.
   const { nodes = ownNodes, sentinelTLS, tls, ...parts } = (url === undefined ? {} : readUrl(url)) as ClientOptions & {
-    readonly nodes?: ReadonlyArray<Member>
+    readonly nodes?: ReadonlyArray<HostAndPort>
   }
   const options: ClientOptions = {
     ...own,
@@ -282,7 +285,7 @@ export const destinationOf = (url: unknown, own: ClientOptions, ownNodes?: Reado
   if (parts.username !== undefined) options.password ??= ""
   check(options)
   if (nodes !== undefined) {
-    checkMembers("nodes", nodes, "redis-1")
+    checkAddresses("nodes", nodes, "redis-1")
     if (parts.db) refuseUrl("names a database, but a cluster has only database 0")
     return { options, nodes: nodes.map(({ host = "localhost", port = 6379 }) => ({ host, port })) }
   }

@@ -2,8 +2,8 @@
  * Adapts the service `Redis` of `effect/persistence/Redis`, which Effect provides for node-redis, Bun and Deno. The
  * service does not report what happens to its connections, so the adapter finds out:
  *
- * - If a command fails without an answer from the server, its connection was lost. The library asks until the server
- *   answers again, and then asks which server it is (R40, R41).
+ * - If a command fails without an answer from the server, its connection was lost. The library probes until the server
+ *   answers again, and then identifies it (R40, R41).
  * - If a connection is dead or closed for good, the library reserves another one (R53).
  * - The process sends a message to itself to check that messages arrive.
  */
@@ -17,15 +17,15 @@ import * as Queue from "effect/Queue"
 import * as Scope from "effect/Scope"
 import { currentFiber } from "../../helpers.js"
 import { stacklessError } from "../../port/errors.js"
+import type { ReplaceableClient } from "../connection/databasePin.js"
+import { DatabasePin } from "../connection/databasePin.js"
 import * as Failures from "../connection/failure.js"
-import type { Borrower } from "../connection/home.js"
-import { Home } from "../connection/home.js"
-import type { Connection, Place } from "./driver.js"
-import { Adapter } from "./driver.js"
+import { Adapter } from "./adapter.js"
+import type { Connection, Endpoint } from "./driver.js"
 import { keyPrefixOf, reach as reachWith } from "./nodeRedis.js"
-import { pauseBefore } from "./opening.js"
+import { reconnectDelay } from "./opening.js"
 import type { EffectRedis, NodeRedisClient } from "./otherClients.js"
-import { mistakeIn } from "./otherClients.js"
+import { checkAdapted } from "./wrongClient.js"
 
 /** Returns the error of the underlying client, which the service wraps. */
 const unwrap = (error: unknown): Error => {
@@ -33,20 +33,20 @@ const unwrap = (error: unknown): Error => {
   return cause instanceof Error ? cause : new Error(String(cause))
 }
 
-/** How long the server may take to answer before the next attempt. */
-const answersWithin = "2 seconds"
+/** How long a probe may take before the next one begins. */
+const probeTimeout = "2 seconds"
 
-const unanswered = stacklessError(`it did not answer within ${answersWithin}`)
+const probeTimedOut = stacklessError(`it did not answer within ${probeTimeout}`)
 
-const inTime = (ask: Effect.Effect<unknown, unknown>): Effect.Effect<unknown, unknown> =>
-  Effect.timeoutOrElse(ask, { duration: answersWithin, orElse: () => Effect.fail(unanswered) })
+const withProbeTimeout = (probe: Effect.Effect<unknown, unknown>): Effect.Effect<unknown, unknown> =>
+  Effect.timeoutOrElse(probe, { duration: probeTimeout, orElse: () => Effect.fail(probeTimedOut) })
 
 /** Whether the error is that of a node-redis client that does not connect again. */
 const hasGivenUp = (error: Error): boolean => error.message === "The client is closed"
 
 const givenUp = stacklessError("the client of the service has given up reconnecting, or has been closed")
 
-class Commands extends Adapter implements Borrower {
+class Commands extends Adapter implements ReplaceableClient {
   status = "ready"
   stream = this.newSocket()
   /** The service, or a connection that it has reserved because its own connection was dead. */
@@ -54,11 +54,11 @@ class Commands extends Adapter implements Borrower {
   private reserved: Scope.Closeable | undefined
   /** Whether the library has selected a database on the reserved connection. */
   private hasMoved = false
-  home: Home = new Home(this)
+  pin: DatabasePin = new DatabasePin(this)
 
   constructor(
     readonly service: EffectRedis,
-    readonly options: Place,
+    readonly options: Endpoint,
     /** See `Connection`. */
     readonly reach: Effect.Effect<void, unknown> | undefined,
     readonly start: Edition.Start<never>,
@@ -86,8 +86,8 @@ class Commands extends Adapter implements Borrower {
           onFailure: (failure) => {
             const error = unwrap(failure)
             if (stream === this.stream && this.status === "ready" && !Failures.isRefusal(error)) {
-              this.home.unbind()
-              this.lose(error, this.isReplaced)
+              this.pin.unpinServer()
+              this.onConnectionLost(error, this.isReplaced)
             }
             reject(error)
           }
@@ -97,27 +97,27 @@ class Commands extends Adapter implements Borrower {
   }
 
   protected replace(why: Error | undefined): void {
-    this.lose(why, true)
+    this.onConnectionLost(why, true)
   }
 
   /** The service replaces a lost connection by itself, but not a dead or a reserved one. */
-  private lose(error: Error | undefined, isDead: boolean): void {
+  private onConnectionLost(error: Error | undefined, isDead: boolean): void {
     if (this.status !== "ready") return
     this.status = "reconnecting"
-    const { attempt, goesBack } = this.home.leave()
-    this.leave()
-    this.reportAway(error, isDead)
-    this.start(this.untilBack(attempt, isDead && !goesBack))
+    const { attempt, reverts } = this.pin.leave()
+    this.releaseReserved()
+    this.emitClose(error, isDead)
+    this.start(this.reconnect(attempt, isDead && !reverts))
   }
 
-  private reportAway(error: Error | undefined, isDead: boolean): void {
+  private emitClose(error: Error | undefined, isDead: boolean): void {
     if (error !== undefined) this.emit("error", hasGivenUp(error) ? givenUp : error)
     this.emit("close")
     if (isDead) this.abandon(error)
   }
 
   /** Returns the reserved connection to the service. */
-  private leave(): void {
+  private releaseReserved(): void {
     const { hasMoved, reserved, sender } = this
     this.sender = this.service
     this.reserved = undefined
@@ -130,8 +130,8 @@ class Commands extends Adapter implements Borrower {
   }
 
   protected override detach(): void {
-    this.leave()
-    this.home = new Home(this)
+    this.releaseReserved()
+    this.pin = new DatabasePin(this)
   }
 
   private readonly reserve = Effect.suspend(() =>
@@ -143,16 +143,16 @@ class Commands extends Adapter implements Borrower {
             this.sender = connection
             this.reserved = scope
             // The last layer closed meanwhile.
-            if (!this.hasHandlers()) this.leave()
+            if (!this.hasHandlers()) this.releaseReserved()
           })
         ),
         Effect.onExit((exit) => Exit.isFailure(exit) ? Scope.close(scope, exit) : Effect.void)
       ))
   )
 
-  /** Asks until the server answers, or until no layer uses the service any more. */
-  private untilBack(attempt: number, reserves: boolean): Effect.Effect<void> {
-    const back = Effect.sync(() => {
+  /** Probes until the server answers, or until no layer uses the service any more. */
+  private reconnect(attempt: number, reserves: boolean): Effect.Effect<void> {
+    const onReconnected = Effect.sync(() => {
       this.status = "ready"
       this.stream = this.newSocket()
       this.emit("connect")
@@ -160,22 +160,22 @@ class Commands extends Adapter implements Borrower {
     })
     // The pool opens one connection at a time, and waits for its handshake without a limit. One that dies in an outage
     // would block the pool for good, so the server must answer first.
-    const ask = reserves
-      ? Effect.andThen(inTime(this.reach ?? Effect.void), inTime(this.reserve))
-      : inTime(this.service.send("PING"))
-    return ask.pipe(
+    const probe = reserves
+      ? Effect.andThen(withProbeTimeout(this.reach ?? Effect.void), withProbeTimeout(this.reserve))
+      : withProbeTimeout(this.service.send("PING"))
+    return probe.pipe(
       Effect.matchEffect({
-        onSuccess: () => back,
+        onSuccess: () => onReconnected,
         onFailure: (failure) => {
           const error = unwrap(failure)
-          if (Failures.isRefusal(error) || !this.hasHandlers()) return back
-          const isDead = reserves || failure === unanswered || hasGivenUp(error)
-          if (!reserves && failure !== unanswered) this.home.unbind()
-          this.reportAway(error, isDead)
-          return this.untilBack(attempt + 1, isDead)
+          if (Failures.isRefusal(error) || !this.hasHandlers()) return onReconnected
+          const isDead = reserves || failure === probeTimedOut || hasGivenUp(error)
+          if (!reserves && failure !== probeTimedOut) this.pin.unpinServer()
+          this.emitClose(error, isDead)
+          return this.reconnect(attempt + 1, isDead)
         }
       }),
-      Effect.delay(Duration.millis(pauseBefore(attempt, this.random())))
+      Effect.delay(Duration.millis(reconnectDelay(attempt, this.random())))
     )
   }
 
@@ -183,7 +183,7 @@ class Commands extends Adapter implements Borrower {
     return Promise.resolve()
   }
 
-  /** The service subscribes on connections of its own: see `Messages`. */
+  /** The service subscribes on connections of its own: see `MessageClient`. */
   subscribe(): Promise<unknown> {
     return Promise.reject(new Error("it cannot subscribe"))
   }
@@ -255,7 +255,7 @@ class MessageClient extends Adapter {
       const listen = Effect.flatMap(this.service.subscribe(channel), (messages) => {
         // The service returns a queue even if the subscription was refused. The next step then fails at once.
         queueMicrotask(succeed)
-        return Effect.forever(Effect.map(Queue.take(messages), ({ message }) => this.hear(message)))
+        return Effect.forever(Effect.map(Queue.take(messages), ({ message }) => this.onMessage(message)))
       })
       subscription.fiber = this.start(Effect.match(Effect.scoped(listen), {
         onSuccess: () => {},
@@ -268,7 +268,7 @@ class MessageClient extends Adapter {
     })
   }
 
-  private hear(message: string): void {
+  private onMessage(message: string): void {
     if (!message.startsWith(echo)) return this.emit("message", this.channel, message)
     this.awaited.get(message)?.()
     this.awaited.delete(message)
@@ -312,29 +312,28 @@ class NodeRedis extends Context.Service<NodeRedis, { readonly client?: NodeRedis
 ) {}
 
 /**
- * The client behind the service, if `NodeRedis.layer` provides both. The service neither applies nor reveals the
+ * The client underneath the service, if `NodeRedis.layer` provides both. The service neither applies nor reveals the
  * `keyPrefix` of its client, and has no connection that could safely be tried during an outage.
  */
-const clientBehind = (service: EffectRedis): Effect.Effect<NodeRedisClient | undefined> =>
+const underlyingClient = (service: EffectRedis): Effect.Effect<NodeRedisClient | undefined> =>
   Effect.zipWith(
     Effect.serviceOption(Redis),
     Effect.serviceOption(NodeRedis),
-    (provided, beside) =>
-      Option.getOrUndefined(provided) === service ? Option.getOrUndefined(beside)?.client : undefined
+    (provided, nodeRedis) =>
+      Option.getOrUndefined(provided) === service ? Option.getOrUndefined(nodeRedis)?.client : undefined
   )
 
-export const lend = <E, R>(
+export const fromService = <E, R>(
   get: Effect.Effect<EffectRedis, E, R>,
   options: { readonly keyPrefix?: string | undefined } = {}
 ): Effect.Effect<Connection, E, R> =>
   Effect.gen(function*() {
     const service: EffectRedis = Effect.isEffect(get) ? yield* get : get
-    const mistake = mistakeIn("layerEffectRedis", service)
-    if (mistake !== undefined) return yield* Effect.die(mistake)
-    const client = yield* clientBehind(service)
+    yield* checkAdapted("effectRedis", service)
+    const client = yield* underlyingClient(service)
     const keyPrefix = options.keyPrefix ?? (client === undefined ? "" : keyPrefixOf(client))
     const reach = client === undefined ? undefined : reachWith(client)
-    if (typeof keyPrefix !== "string") return yield* Effect.die(new TypeError(noString))
+    if (typeof keyPrefix !== "string") return yield* Effect.die(new TypeError(invalidKeyPrefix))
     const fiber = yield* currentFiber
     const all = adapted.get(service) ?? new Map<string, Commands>()
     const found = all.get(keyPrefix) ??
@@ -348,7 +347,7 @@ export const lend = <E, R>(
     } satisfies Connection
   })
 
-const noString = "effect-dlock: option `keyPrefix` must be a string"
+const invalidKeyPrefix = "effect-dlock: option `keyPrefix` must be a string"
 
 const noReplicas = "effect-dlock: option `replicas` does not work with `RedisLayer.layerEffectRedis`. Use " +
   "`RedisLayer.layerNodeRedis` or `RedisLayer.layer`"

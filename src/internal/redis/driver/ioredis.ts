@@ -12,7 +12,7 @@ import type { Client, ClientOptions, ClusterClient, Connection } from "./clients
 import type { Address, ClusterAccess, Opener, Purpose } from "./driver.js"
 import { nodeAddress } from "./driver.js"
 import { load } from "./loadIoredis.js"
-import { connectMillisMax, logStateChanges, pauseBefore, untilServed } from "./opening.js"
+import { connectMillisMax, logStateChanges, reconnectDelay, untilResponsive } from "./opening.js"
 
 const withoutTimeout = { commandTimeout: undefined }
 
@@ -29,7 +29,7 @@ const withoutHandoff = { maintNotifications: "disabled" } as const
 const forFrozenErrors = () => Object.isFrozen(Error) ? { disableClientInfo: true } : {}
 
 /** Returns a function that creates clients with these options. */
-const creator = (own: ClientOptions): Effect.Effect<(defaults: ClientOptions) => Client> =>
+const clientFactory = (own: ClientOptions): Effect.Effect<(defaults: ClientOptions) => Client> =>
   Effect.map(
     load,
     ({ Redis }) => (defaults) =>
@@ -38,14 +38,14 @@ const creator = (own: ClientOptions): Effect.Effect<(defaults: ClientOptions) =>
 
 /** Opens a connection to one server. */
 export const openAt = (options: ClientOptions): Effect.Effect<Connection, BackendError, Scope.Scope> =>
-  Effect.flatMap(creator(options), (create) => open("commands", create))
+  Effect.flatMap(clientFactory(options), (create) => open("commands", create))
 
 /** Creates a second client with the options of the first, except for the given ones. */
 const duplicate = (client: Client, options: ClientOptions): Client =>
   client.duplicate({ ...options, ...withoutTimeout, ...withoutHandoff })
 
 /** Resolves when the server has answered on a new connection. Tries to connect only once, and closes the connection. */
-const tryAnother = async (client: Client, signal: AbortSignal): Promise<void> => {
+const probeNewConnection = async (client: Client, signal: AbortSignal): Promise<void> => {
   const retryStrategy = () => null
   const another = duplicate(client, {
     retryStrategy,
@@ -61,7 +61,7 @@ const tryAnother = async (client: Client, signal: AbortSignal): Promise<void> =>
   another.on("error", () => {})
   signal.addEventListener("abort", close)
   try {
-    await untilServed((lua) => another.eval(lua, 0))
+    await untilResponsive((lua) => another.eval(lua, 0))
   } finally {
     signal.removeEventListener("abort", close)
     close()
@@ -71,8 +71,8 @@ const tryAnother = async (client: Client, signal: AbortSignal): Promise<void> =>
 /** Makes the client use this address from its next attempt to connect. */
 const moveTo = (client: Client, address: Address): void => void Object.assign(client.options, address)
 
-/** The longest pause before the driver asks a loading server again whether it is ready. */
-const askLoadingAfterAtMost = Duration.toMillis("500 millis")
+/** The longest interval at which the driver polls a server that is still loading its data. */
+const loadingRetryMillisMax = Duration.toMillis("500 millis")
 
 /** The options of an additional connection, by purpose. */
 const purposes = {
@@ -95,7 +95,7 @@ export const open = (
   Effect.gen(function*() {
     const fiber = yield* currentFiber
     const random = Edition.randomOf(fiber)
-    const retryStrategy = (times: number): number => pauseBefore(times, random())
+    const retryStrategy = (times: number): number => reconnectDelay(times, random())
     // Processes that have lost the same server then connect to different ones.
     const anyAddress = () => {
       const all = addresses?.() ?? []
@@ -111,7 +111,7 @@ export const open = (
             // The release below destroys the socket at once. With a longer timeout, a timer of ioredis would outlive
             // it.
             disconnectTimeout: 1,
-            maxLoadingRetryTime: askLoadingAfterAtMost,
+            maxLoadingRetryTime: loadingRetryMillisMax,
             retryStrategy,
             // Only sentinels need these options. Without the timeout, a silent sentinel would block the connection
             // forever.
@@ -134,14 +134,14 @@ export const open = (
     )
     connectDetached(client)
     // This listener must be the first. The others then see a client that connects again, not one that has ended.
-    goOnAfterFailover(client, () => isClosing)
-    if (addresses) wander(client, anyAddress)
+    reconnectAfterFailover(client, () => isClosing)
+    if (addresses) reconnectToRandomNode(client, anyAddress)
     return {
       client,
       owned: true,
       isNode: addresses !== undefined,
       opener: { onOpen: logStateChanges(client, name, fiber), ...backOffFromReplicas(client) },
-      reach: Effect.tryPromise((signal) => tryAnother(client, signal)),
+      reach: Effect.tryPromise((signal) => probeNewConnection(client, signal)),
       openAnother: (purpose) => openAnother(client, purpose, addresses)
     }
   })
@@ -177,18 +177,18 @@ export const openCluster = (
   const addresses = [...seeds]
   const withTls = (address: Address) => ({ ...address, tls: tlsFor(tls, address.host) })
   const openAny = (name: string, places: ReadonlyArray<Address>) =>
-    Effect.flatMap(creator(options), (create) => open(name, create, () => places.map(withTls)))
+    Effect.flatMap(clientFactory(options), (create) => open(name, create, () => places.map(withTls)))
   const cluster: ClusterAccess = { seeds, addresses, open: (name, address) => openAny(name, [address]) }
   return Effect.map(openAny("cluster", addresses), (connection) => ({ ...connection, cluster }))
 }
 
 /** Uses a caller's client. */
-export const lend = (client: Client | ClusterClient): Connection => ({
+export const fromClient = (client: Client | ClusterClient): Connection => ({
   // SAFETY: the library uses only the members that both types have, and `clusterOf` for the others.
   client: client as Client,
   owned: false,
   openAnother: (purpose) =>
-    client.isCluster ? openBeside(client as ClusterClient) : openAnother(client as Client, purpose)
+    client.isCluster ? openClusterSubscriber(client as ClusterClient) : openAnother(client as Client, purpose)
 })
 
 /** The primaries that the client of a cluster knows now, and the options for connecting to them. */
@@ -202,10 +202,10 @@ const primariesOf = (cluster: ClusterClient) =>
  * Opens a connection for messages to one of the primaries that the caller's client knows. Uses the options that this
  * client has for its servers. Waits until the client knows a primary.
  */
-const openBeside = (cluster: ClusterClient): Effect.Effect<Connection, BackendError, Scope.Scope> => {
+const openClusterSubscriber = (cluster: ClusterClient): Effect.Effect<Connection, BackendError, Scope.Scope> => {
   const addresses = () => primariesOf(cluster)
   const options = { ...cluster.options.redisOptions, autoResubscribe: false, lazyConnect: true }
-  const opened = Effect.flatMap(creator(options), (create) => open("messages", create, addresses))
+  const opened = Effect.flatMap(clientFactory(options), (create) => open("messages", create, addresses))
   return Effect.map(opened, (connection) => {
     const locate = Effect.sync(() => {
       const [first] = addresses()
@@ -230,7 +230,7 @@ const connectDetached = (client: Client): void => {
 }
 
 /** Makes each attempt to connect go to a random server of the cluster. */
-const wander = (client: Client, anyAddress: () => Address | undefined): void => {
+const reconnectToRandomNode = (client: Client, anyAddress: () => Address | undefined): void => {
   const { retryStrategy } = client.options
   if (!retryStrategy) return
   client.options.retryStrategy = (times) => {
@@ -243,7 +243,7 @@ const wander = (client: Client, anyAddress: () => Address | undefined): void => 
 /**
  * Connects again after ioredis has ended the client, which it does if a sentinel reports a failover while it connects.
  */
-const goOnAfterFailover = (client: Client, isClosing: () => boolean): void => {
+const reconnectAfterFailover = (client: Client, isClosing: () => boolean): void => {
   let hasGivenUp = false
   client.on("error", ({ message }) => {
     hasGivenUp = message === "Connection is closed."
@@ -254,18 +254,15 @@ const goOnAfterFailover = (client: Client, isClosing: () => boolean): void => {
   })
 }
 
-/**
- * Makes the pauses between attempts grow while the connection leads to a replica. ioredis counts such an attempt as a
- * success.
- */
+/** Keeps the backoff growing while the connection leads to a replica. ioredis counts such an attempt as a success. */
 const backOffFromReplicas = (client: Client): Pick<Opener, "onDetour" | "onAnswer"> => {
   const { retryStrategy } = client.options
-  let detours = 0
-  if (retryStrategy) client.options.retryStrategy = (times) => retryStrategy(times + detours)
+  let replicaAttempts = 0
+  if (retryStrategy) client.options.retryStrategy = (times) => retryStrategy(times + replicaAttempts)
   return {
-    onDetour: () => void detours++,
+    onDetour: () => void replicaAttempts++,
     onAnswer: () => {
-      detours = 0
+      replicaAttempts = 0
     }
   }
 }

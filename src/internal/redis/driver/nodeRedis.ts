@@ -4,13 +4,14 @@ import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import { detached } from "../../background.js"
 import { currentFiber } from "../../helpers.js"
-import type { Borrower } from "../connection/home.js"
-import { Home } from "../connection/home.js"
-import type { AdaptedSocket, Connection, Place } from "./driver.js"
-import { Adapter } from "./driver.js"
-import { connectMillisMax, logStateChanges, pauseBefore, untilServed } from "./opening.js"
+import type { ReplaceableClient } from "../connection/databasePin.js"
+import { DatabasePin } from "../connection/databasePin.js"
+import type { AdaptedSocket } from "./adapter.js"
+import { Adapter } from "./adapter.js"
+import type { Connection, Endpoint } from "./driver.js"
+import { connectMillisMax, logStateChanges, reconnectDelay, untilResponsive } from "./opening.js"
 import type { NodeRedisClient } from "./otherClients.js"
-import { mistakeIn } from "./otherClients.js"
+import { checkAdapted } from "./wrongClient.js"
 
 /** The type of a bulk string in the protocol of Redis. */
 const bulkString = "$".charCodeAt(0)
@@ -19,7 +20,7 @@ const bulkString = "$".charCodeAt(0)
  * Overrides what the program has set for its own commands. Requests strings as bytes, because node-redis before 5.9
  * decodes each chunk of a string by itself, which destroys a character that spans two chunks.
  */
-const plain = { typeMapping: { [bulkString]: Buffer }, timeout: undefined, abortSignal: undefined }
+const commandOptions = { typeMapping: { [bulkString]: Buffer }, timeout: undefined, abortSignal: undefined }
 
 const decode = (reply: unknown): unknown =>
   Buffer.isBuffer(reply) ? reply.toString() : Array.isArray(reply) ? reply.map(decode) : reply
@@ -27,9 +28,9 @@ const decode = (reply: unknown): unknown =>
 export const keyPrefixOf = ({ options }: NodeRedisClient): string =>
   options !== undefined && "keyPrefix" in options ? String(options.keyPrefix ?? "") : ""
 
-const placeOf = (client: NodeRedisClient): Place => {
+const endpointOf = (client: NodeRedisClient): Endpoint => {
   const { options } = client
-  const { host = "localhost", path, port = 6379, tls }: Place = options?.socket ?? {}
+  const { host = "localhost", path, port = 6379, tls }: Endpoint = options?.socket ?? {}
   return { host, port, path, tls, db: options?.database, keyPrefix: keyPrefixOf(client) }
 }
 
@@ -37,58 +38,58 @@ const placeOf = (client: NodeRedisClient): Place => {
  * Adapts a client. node-redis has no event for a closed connection. It emits `error`, and the client is then not ready.
  * It subscribes again by itself before it is ready.
  */
-export class NodeRedis extends Adapter implements Borrower {
+export class NodeRedis extends Adapter implements ReplaceableClient {
   readonly hint = "Call its method `connect` first"
-  readonly options: Place
+  readonly options: Endpoint
   /** A new object for each connection. */
   stream: AdaptedSocket
   private isConnected = false
   private isEnded = false
-  home: Home | undefined
-  /** Runs between two connections. */
+  pin: DatabasePin | undefined
+  /** The delay before the next connection, while it runs. */
   private pause: Edition.AnyFiber | undefined
 
   private readonly random: () => number
   private readonly start: Edition.Start<never>
 
-  private raw: NodeRedisClient
-  /** The same client, unless it is the caller's. */
+  private current: NodeRedisClient
+  /** Set if `current` is a duplicate, which the adapter has to destroy. */
   private own: Duplicate | undefined
 
   constructor(
     /** A caller's client. The adapter never closes it. */
-    private readonly callers: NodeRedisClient,
+    private readonly original: NodeRedisClient,
     fiber: Edition.AnyFiber,
     /** Whether the adapter uses that client as long as it answers. Otherwise it uses only duplicates. */
-    private readonly borrows: boolean
+    private readonly usesOriginal: boolean
   ) {
     super()
     this.random = Edition.randomOf(fiber)
     this.start = Edition.starter<never>(fiber)
-    this.raw = borrows ? callers : this.newDuplicate()
-    this.home = borrows ? new Home(this) : undefined
-    this.options = placeOf(callers)
+    this.current = usesOriginal ? original : this.newDuplicate()
+    this.pin = usesOriginal ? new DatabasePin(this) : undefined
+    this.options = endpointOf(original)
     this.stream = this.newSocket()
   }
 
-  /** Such a client never stops reconnecting. */
+  /** Creates a duplicate that never stops reconnecting. */
   private newDuplicate(): NodeRedisClient {
-    this.own = duplicate(this.callers, (retries) => pauseBefore(retries + 1, this.random()))
+    this.own = duplicate(this.original, (retries) => reconnectDelay(retries + 1, this.random()))
     return this.own.client
   }
 
   get isReplaced(): boolean {
-    return this.borrows && this.raw !== this.callers
+    return this.usesOriginal && this.current !== this.original
   }
 
   moveTo(database: number): Promise<unknown> {
-    return this.untilAbandoned(this.raw.select(database))
+    return this.untilAbandoned(this.current.select(database))
   }
 
   get status(): string {
     if (this.pause !== undefined) return "reconnecting"
-    if (this.raw.isReady) return "ready"
-    if (!this.raw.isOpen) return "end"
+    if (this.current.isReady) return "ready"
+    if (!this.current.isOpen) return "end"
     return this.isConnected ? "connect" : "connecting"
   }
 
@@ -105,36 +106,36 @@ export class NodeRedis extends Adapter implements Borrower {
 
   private readonly onError = (error: unknown) => {
     // The connection still works.
-    if (this.raw.isReady) return
+    if (this.current.isReady) return
     this.emit("error", error)
     this.onClose()
   }
 
   private readonly onClose = () => {
     this.isConnected = false
-    this.home?.unbind()
+    this.pin?.unpinServer()
     this.emit("close")
-    this.emit(this.raw.isOpen ? "reconnecting" : "end")
+    this.emit(this.current.isOpen ? "reconnecting" : "end")
   }
 
   private readonly listeners = { connect: this.onConnect, ready: this.onReady, error: this.onError, end: this.onClose }
 
   protected override attach(): void {
-    for (const [event, listener] of Object.entries(this.listeners)) this.raw.on(event, listener)
+    for (const [event, listener] of Object.entries(this.listeners)) this.current.on(event, listener)
   }
 
   /** Runs when the last layer has closed. The next layer starts with the caller's client again. */
   protected override detach(): void {
     this.close()
-    if (!this.borrows) return
-    this.raw = this.callers
-    this.home = new Home(this)
+    if (!this.usesOriginal) return
+    this.current = this.original
+    this.pin = new DatabasePin(this)
   }
 
   /** Stops using the client, and destroys it unless it belongs to the caller. */
   close(): void {
-    const { listeners, own, raw } = this
-    for (const [event, listener] of Object.entries(listeners)) raw.off(event, listener)
+    const { listeners, own, current } = this
+    for (const [event, listener] of Object.entries(listeners)) current.off(event, listener)
     if (this.pause !== undefined) Edition.interrupt(this.pause)
     this.pause = this.own = undefined
     own?.destroy()
@@ -152,10 +153,10 @@ export class NodeRedis extends Adapter implements Borrower {
   protected replace(why: Error | undefined): void {
     // Several layers can destroy the same connection.
     if (this.isEnded || !this.hasHandlers() || this.pause !== undefined) return
-    const { attempt, goesBack } = this.home?.leave() ?? { attempt: 1, goesBack: false }
+    const { attempt, reverts } = this.pin?.leave() ?? { attempt: 1, reverts: false }
     this.close()
-    const goOn = Effect.delay(Effect.sync(() => this.goOn(goesBack)), pauseBefore(attempt, this.random()))
-    this.pause = detached(() => this.start(goOn))
+    const reconnect = Effect.delay(Effect.sync(() => this.reconnect(reverts)), reconnectDelay(attempt, this.random()))
+    this.pause = detached(() => this.start(reconnect))
     this.isConnected = false
     if (why !== undefined) this.emit("error", why)
     this.emit("close")
@@ -163,12 +164,12 @@ export class NodeRedis extends Adapter implements Borrower {
     this.abandon(why)
   }
 
-  private goOn(goesBack: boolean): void {
+  private reconnect(reverts: boolean): void {
     this.pause = undefined
-    this.raw = goesBack ? this.callers : this.newDuplicate()
+    this.current = reverts ? this.original : this.newDuplicate()
     this.attach()
-    if (!goesBack) this.connect()
-    else if (!this.raw.isReady) this.onClose()
+    if (!reverts) this.connect()
+    else if (!this.current.isReady) this.onClose()
     else {
       this.onConnect()
       this.onReady()
@@ -177,11 +178,11 @@ export class NodeRedis extends Adapter implements Borrower {
 
   connect(): Promise<unknown> {
     // The event `error` reports why this failed.
-    return this.raw.connect().catch(() => {})
+    return this.current.connect().catch(() => {})
   }
 
   protected send(command: string, args: ReadonlyArray<string>): Promise<unknown> {
-    return this.untilAbandoned(this.raw.sendCommand([command, ...args], plain).then(decode))
+    return this.untilAbandoned(this.current.sendCommand([command, ...args], commandOptions).then(decode))
   }
 
   private readonly onMessage = (message: string, channel: string) => {
@@ -190,11 +191,11 @@ export class NodeRedis extends Adapter implements Borrower {
   }
 
   subscribe(channel: string): Promise<unknown> {
-    return this.untilAbandoned(this.raw.subscribe(channel, this.onMessage))
+    return this.untilAbandoned(this.current.subscribe(channel, this.onMessage))
   }
 
   unsubscribe(channel: string): Promise<unknown> {
-    return this.untilAbandoned(this.raw.unsubscribe(channel, this.onMessage))
+    return this.untilAbandoned(this.current.unsubscribe(channel, this.onMessage))
   }
 }
 
@@ -204,12 +205,12 @@ interface Duplicate {
 }
 
 /** Creates a client with the options of the given one. `pause` returns false to stop reconnecting. */
-const duplicate = (of: NodeRedisClient, pause: (retries: number) => number | false): Duplicate => {
+const duplicate = (source: NodeRedisClient, pause: (retries: number) => number | false): Duplicate => {
   // Before 6.4, `destroy` misses a socket that is still connecting, which then keeps the process alive.
   const closing = new AbortController()
   const { signal } = closing
-  const socket: { readonly connectTimeout?: number } = of.options?.socket ?? {}
-  const client = of.duplicate({
+  const socket: { readonly connectTimeout?: number } = source.options?.socket ?? {}
+  const client = source.duplicate({
     socket: {
       ...socket,
       signal,
@@ -233,12 +234,12 @@ const duplicate = (of: NodeRedisClient, pause: (retries: number) => number | fal
 }
 
 /** Succeeds when the server has answered on a new connection. Tries to connect only once, and closes the connection. */
-export const reach = (of: NodeRedisClient): Effect.Effect<void, unknown> =>
+export const reach = (source: NodeRedisClient): Effect.Effect<void, unknown> =>
   Effect.tryPromise((signal) => {
-    const { client, destroy } = duplicate(of, () => false)
+    const { client, destroy } = duplicate(source, () => false)
     signal.addEventListener("abort", destroy)
-    const evaluate = (lua: string) => client.sendCommand(["EVAL", lua, "0"], plain)
-    return client.connect().then(() => untilServed(evaluate)).finally(destroy)
+    const evaluate = (lua: string) => client.sendCommand(["EVAL", lua, "0"], commandOptions)
+    return client.connect().then(() => untilResponsive(evaluate)).finally(destroy)
   })
 
 /**
@@ -248,10 +249,8 @@ export const reach = (of: NodeRedisClient): Effect.Effect<void, unknown> =>
 const adapted = new WeakMap<NodeRedisClient, NodeRedis>()
 
 /** Uses a caller's client. If its connection is dead, the library opens one of its own. */
-export const lend = (client: NodeRedisClient): Effect.Effect<Connection> =>
-  Effect.flatMap(currentFiber, (fiber) => {
-    const mistake = mistakeIn("layerNodeRedis", client)
-    if (mistake !== undefined) return Effect.die(mistake)
+export const fromClient = (client: NodeRedisClient): Effect.Effect<Connection> =>
+  Effect.flatMap(Effect.andThen(checkAdapted("nodeRedis", client), currentFiber), (fiber) => {
     const found = adapted.get(client) ?? new NodeRedis(client, fiber, true)
     adapted.set(client, found)
     return Effect.succeed({

@@ -1,4 +1,4 @@
-/** What the library uses of the clients other than ioredis, and how it tells clients apart. */
+/** What the library uses of the clients other than ioredis. */
 import type * as Edition from "#edition"
 import type * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
@@ -30,41 +30,4 @@ export interface EffectRedis {
     channel: string
   ) => Effect.Effect<Edition.Messages<{ readonly message: string }>, never, Scope.Scope>
   readonly reserve: Effect.Effect<Pick<EffectRedis, "send">, unknown, Scope.Scope>
-}
-
-const has = (given: unknown, ...members: ReadonlyArray<string>): boolean =>
-  typeof given === "object" && given !== null && members.every((member) => member in given)
-
-type LayerName = "layerNodeRedis" | "layerEffectRedis"
-
-const needs: Record<LayerName, string> = {
-  layerNodeRedis: "a client of `createClient` of node-redis 5 or 6",
-  layerEffectRedis: "the service `Redis` of effect/persistence/Redis"
-}
-
-/** Returns the layer for a client if that is one of the two, and otherwise what it is and what to do with it. */
-const recognize = (given: unknown): LayerName | readonly [what: string, advice: string] => {
-  if (has(given, "defineCommand", "status")) return ["a client of ioredis", "Use `RedisLayer.layerClient`"]
-  if (has(given, "send", "subscribe") && !has(given, "connect")) return "layerEffectRedis"
-  if (has(given, "client", "use")) {
-    return ["the service `NodeRedis`", "Give its `client` to `RedisLayer.layerNodeRedis`"]
-  }
-  if (has(given, "then")) return ["a promise", "Await it first"]
-  if (has(given, "sendCommand", "select", "isReady")) {
-    return has(given, "destroy") ? "layerNodeRedis" : ["a client of node-redis 4", "Upgrade it"]
-  }
-  return has(given, "sendCommand", "isOpen")
-    ? [
-      "a cluster, Sentinel or pool of node-redis",
-      "For a cluster or Sentinel use `RedisLayer.layerCluster` or `RedisLayer.layerSentinel`, which need ioredis"
-    ]
-    : [given === null ? "null" : `another value of type ${typeof given}`, "To connect to a URL, use `RedisLayer.layer`"]
-}
-
-/** Returns a defect that names the right layer, or `undefined` if this layer takes the client. */
-export const mistakeIn = (layer: LayerName, given: unknown): TypeError | undefined => {
-  const found = recognize(given)
-  if (found === layer) return undefined
-  const [what, advice] = typeof found === "string" ? [needs[found], `Use \`RedisLayer.${found}\``] : found
-  return new TypeError(`effect-dlock: \`RedisLayer.${layer}\` needs ${needs[layer]}, but got ${what}. ${advice}`)
 }

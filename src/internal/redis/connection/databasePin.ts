@@ -1,9 +1,9 @@
 /**
- * Where the locks on a caller's client are, and the proof that another connection sees the same data (R53). The options
- * of a client do not tell, because the program may have selected another database, and because an address can lead to
- * another server.
+ * Pins the locks to the server and database of a caller's client, and verifies that a replacement connection sees the
+ * same data (R53). The options of the client are not enough for that, because the program may have selected another
+ * database, and because an address can lead to another server.
  */
-import type { Client, Proof } from "../driver/driver.js"
+import type { Client, Pin } from "../driver/driver.js"
 import * as Distrust from "./distrust.js"
 import type { Failure } from "./failure.js"
 import type { Server } from "./server.js"
@@ -11,7 +11,7 @@ import * as Servers from "./server.js"
 import * as Tags from "./tags.js"
 
 /** An adapter that can replace the caller's connection by one of its own. */
-export interface Borrower extends Client {
+export interface ReplaceableClient extends Client {
   /** Whether commands go to a replacement. */
   readonly isReplaced: boolean
   /** Selects a database on the replacement. */
@@ -31,46 +31,46 @@ for size, database in string.gmatch(after, "(db(%d+):keys=%d+,)") do
   if not string.find(before, size, 1, true) then return database end
 end`)
 
-/** What a connection has shown of its database. */
-type Found = number | "Unknown" | "OutOfStep"
+/** The database that a connection is in, or why it could not be found. */
+type Found = number | "Unknown" | "OutOfSync"
 
 const foundIn = (tag: string, reply: unknown, digits: RegExp): Found => {
   if (reply === Tags.queued) return "Unknown"
-  if (!Tags.has(tag, reply)) return "OutOfStep"
+  if (!Tags.has(tag, reply)) return "OutOfSync"
   const [, database] = digits.exec(String(reply[1])) ?? []
   return database === undefined ? "Unknown" : Number(database)
 }
 
-export class Home implements Proof {
-  /** The database of the first connection of the caller that showed one. */
+export class DatabasePin implements Pin {
+  /** The database of the caller's client, from its first connection that revealed it. */
   private database: number | undefined
   /** The server of the caller's connection. */
   private server: Server | undefined
   /** Whether the caller's connection may still be at the primary, so that a replacement must lead to the same data. */
-  private isBound = true
-  /** Whether the current connection has failed the proof. */
-  private isRefused = false
+  private isServerPinned = true
+  /** Whether the current connection has failed the check. */
+  private hasFailed = false
   /** How many connections in a row have failed it. */
-  private refusals = 0
+  private failures = 0
 
-  constructor(private readonly client: Borrower) {}
+  constructor(private readonly client: ReplaceableClient) {}
 
   /**
    * The caller's connection is closed, or its server is not a primary. The client itself would follow the address to
    * any server now, so a replacement may too (R41).
    */
-  unbind(): void {
-    this.isBound = false
+  unpinServer(): void {
+    this.isServerPinned = false
   }
 
   /**
-   * Called when the adapter leaves a connection. After a replacement that was not proven it goes back to the caller's
-   * connection, which may answer again. `attempt` makes the pause grow.
+   * Called when the adapter leaves a connection. If a replacement has failed the check, the adapter reverts to the
+   * caller's connection, which may have recovered. `attempt` drives the backoff.
    */
-  leave(): { readonly goesBack: boolean; readonly attempt: number } {
-    const goesBack = this.isRefused && this.client.isReplaced
-    this.isRefused = false
-    return { goesBack, attempt: this.refusals + 1 }
+  leave(): { readonly reverts: boolean; readonly attempt: number } {
+    const reverts = this.hasFailed && this.client.isReplaced
+    this.hasFailed = false
+    return { reverts, attempt: this.failures + 1 }
   }
 
   /**
@@ -89,42 +89,45 @@ export class Home implements Proof {
       found = await client.moveTo(database).then(() => this.find(prefix, isCurrent), () => found)
     }
     if (!isCurrent()) return undefined
-    const failure = found === "OutOfStep"
-      ? Distrust.outOfStep(client)
+    const failure = found === "OutOfSync"
+      ? Distrust.outOfSync(client)
       : isReplaced
-      ? this.onReplacement(found, server)
-      : this.onCallers(found, server)
+      ? this.checkReplacement(found, server)
+      : this.checkOriginal(found, server)
     // Each layer on the client checks the connection.
-    if (!this.isRefused) this.refusals = failure === undefined ? 0 : this.refusals + 1
-    this.isRefused ||= failure !== undefined
+    if (!this.hasFailed) this.failures = failure === undefined ? 0 : this.failures + 1
+    this.hasFailed ||= failure !== undefined
     return failure
   }
 
-  private onCallers(found: number | "Unknown", server: Server | undefined): Failure | undefined {
+  private checkOriginal(found: number | "Unknown", server: Server | undefined): Failure | undefined {
     this.server = server
-    this.isBound = true
+    this.isServerPinned = true
     if (found === "Unknown") return undefined
     this.database ??= found
     // A client forgets a SELECT that was sent as a raw command when it connects again.
-    return found === this.database ? undefined : this.elsewhere(found)
+    return found === this.database ? undefined : this.wrongDatabase(found)
   }
 
-  private onReplacement(found: number | "Unknown", server: Server | undefined): Failure | undefined {
+  private checkReplacement(found: number | "Unknown", server: Server | undefined): Failure | undefined {
     // The gate leaves a replica by itself, and looks for the primary (R40).
-    if (server?.isReplica && !this.isBound) return undefined
+    if (server?.isReplica && !this.isServerPinned) return undefined
     if (this.database === undefined || found === "Unknown") {
-      return Distrust.unproven(this.client, "Redis has not shown that it is in the database of your client")
+      return Distrust.unverified(this.client, "Redis has not shown that it is in the database of your client")
     }
-    if (found !== this.database) return this.elsewhere(found)
-    if (this.isBound && !Servers.hasDataOf(this.server, server)) {
-      return Distrust.unproven(this.client, "it does not lead to the server of your client, or to a replica of that")
+    if (found !== this.database) return this.wrongDatabase(found)
+    if (this.isServerPinned && !Servers.hasDataOf(this.server, server)) {
+      return Distrust.unverified(this.client, "it does not lead to the server of your client, or to a replica of that")
     }
-    this.unbind()
+    this.unpinServer()
     return undefined
   }
 
-  private elsewhere(found: number): Failure {
-    return Distrust.unproven(this.client, `it is in database ${found}, and the locks are in database ${this.database}`)
+  private wrongDatabase(found: number): Failure {
+    return Distrust.unverified(
+      this.client,
+      `it is in database ${found}, and the locks are in database ${this.database}`
+    )
   }
 
   /** A replica refuses the script, and so do servers without `INFO` in scripts. They may allow `CLIENT INFO`. */
@@ -135,7 +138,7 @@ export class Home implements Proof {
     const found = await client.eval(findDatabase, 1, `${prefix}:probe:${first}`, first)
       .then((reply) => foundIn(first, reply, /^(\d+)$/), unknown)
     if (found !== "Unknown" || !isCurrent()) return found
-    return Tags.behind(client, second, client.call("client", "INFO"))
+    return Tags.withPing(client, second, client.call("client", "INFO"))
       .then((reply) => foundIn(second, reply, / db=(\d+) /), unknown)
   }
 }

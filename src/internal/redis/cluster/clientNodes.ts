@@ -1,0 +1,134 @@
+/** Routes commands through a caller's ioredis cluster client. */
+import * as Duration from "effect/Duration"
+import * as Effect from "effect/Effect"
+import type * as Scope from "effect/Scope"
+import { monotonic } from "../../engine/clock.js"
+import type { Stores } from "../../port/stores.js"
+import type { Client, ClusterClient } from "../driver/driver.js"
+import * as Driver from "../driver/driver.js"
+import { listen } from "../driver/events.js"
+import type { Unanswered, Way } from "../redisStore.js"
+import { makeUnanswered } from "../redisStore.js"
+import type { Runner, ServerClock } from "../script.js"
+import * as Runners from "../script.js"
+import type { Options } from "./router.js"
+import { Router } from "./router.js"
+import { slotsCount } from "./slots.js"
+
+interface ClientOptions extends Options {
+  readonly storeWith: (way: Way) => Stores
+}
+
+/**
+ * Uses the caller's own client. When a command is refused or lost, that client sends it again by itself, to the server
+ * that then has the slot, and does not report that. So the order of sending proves nothing, and the leave of every
+ * unanswered acquire writes a tombstone (R15). Each server has its own clock.
+ */
+export const nodesOfClient = (client: Client, options: ClientOptions): Effect.Effect<Router, never, Scope.Scope> =>
+  Effect.gen(function*() {
+    const clock = yield* Effect.clockWith(Effect.succeed)
+    const nodes = new ClientNodes(
+      Driver.clusterOf(client),
+      options,
+      () => monotonic(clock),
+      (serverClock) => Runners.make(options.link, serverClock, clock)
+    )
+    nodes.onRefresh()
+    yield* listen(client, {
+      refresh: nodes.onRefresh,
+      "-node": (node) => options.onGone(Driver.nodeAddress(node.options))
+    })
+    yield* Effect.addFinalizer(() => Effect.sync(() => nodes.close()))
+    return nodes
+  })
+
+interface ClientNode {
+  readonly runner: Runner
+  readonly store: Stores
+}
+
+/**
+ * Counts the changes of the client's connections, to any server. It compares their streams, because the client has no
+ * event for these changes.
+ */
+const epochOf = (cluster: ClusterClient): () => number => {
+  let epoch = 0
+  let streams: ReadonlyArray<unknown> = []
+  return () => {
+    const current = cluster.nodes().map(({ stream }) => stream)
+    if (current.length === streams.length && current.every((stream, i) => stream === streams[i])) return epoch
+    streams = current
+    return ++epoch
+  }
+}
+
+class ClientNodes extends Router {
+  private readonly nodes = new Map<string, ClientNode>()
+  private readonly epoch: () => number
+  private readonly unanswered: Unanswered
+
+  constructor(
+    readonly cluster: ClusterClient,
+    readonly options: ClientOptions,
+    now: () => number,
+    readonly runnerWith: (serverClock: ServerClock) => Runner
+  ) {
+    super(options.commandTimeout, now, options.onMoved)
+    this.epoch = epochOf(cluster)
+    // The slowest clock is the last one to reach the time limit of an acquire.
+    const serverMillis = () => {
+      const times = [...this.nodes.values()].flatMap(({ runner }) => runner.synchronized() ? runner.serverMillis() : [])
+      return times.length === 0 ? 0 : Math.min(...times)
+    }
+    this.unanswered = makeUnanswered(this.epoch, serverMillis, Duration.toMillis(options.commandTimeout), false)
+  }
+
+  /** Always returns a store. Until the client knows the servers, it finds the right one by itself. */
+  storeOf(slot: number): Stores {
+    return this.storeAt(this.cluster.slots[slot]?.[0] ?? "")
+  }
+
+  private storeAt(name: string): Stores {
+    const node = this.nodes.get(name) ?? this.open(name)
+    this.nodes.set(name, node)
+    return node.store
+  }
+
+  private open(name: string): ClientNode {
+    const serverClock = Runners.makeServerClock()
+    const runner = this.runnerWith(serverClock)
+    const way: Way = {
+      epoch: this.epoch,
+      unanswered: this.unanswered,
+      tag: () => this.tagIn(name),
+      runner: {
+        ...runner,
+        scan: Runners.scanOn(this.options.link, (client) => this.serverOf(name) ?? client),
+        // `TIME` has no key, so the client cannot send it to this server. Instead, the first command is refused because
+        // it is late, and its answer contains the time (R3).
+        synchronize: () => Effect.void,
+        serverMillis: () => serverClock.synchronized() ? runner.serverMillis() : 0
+      }
+    }
+    return { runner: way.runner, store: this.options.storeWith(way) }
+  }
+
+  private serverOf(name: string): Client | undefined {
+    return this.cluster.nodes("master").find(({ options: { host, port } }) => `${host}:${port}` === name)
+  }
+
+  readonly onRefresh = (): void => {
+    const { slots } = this.cluster
+    if (slots.length === 0) return
+    const owners = Array.from({ length: slotsCount }, (_, slot) => slots[slot]?.[0])
+    const primaries = new Set(owners)
+    for (const name of this.nodes.keys()) if (!primaries.has(name)) this.nodes.delete(name)
+    this.setOwners(owners)
+    // R42: the grace of a server begins when it has a store, which must be before its first lock.
+    for (const name of primaries) if (name !== undefined) this.storeAt(name)
+  }
+
+  close(): void {
+    this.isClosed = true
+  }
+}

@@ -1,0 +1,151 @@
+/** Routes commands over connections that the library opens to the primaries of a cluster. */
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import * as Latch from "effect/Latch"
+import * as Scope from "effect/Scope"
+import { BackendError } from "../../../DlockError.js"
+import { monotonic } from "../../engine/clock.js"
+import { clusterRetryMillis, clusterRetryMillisMax } from "../../engine/limits.js"
+import { makeFork } from "../../helpers.js"
+import type { Stores } from "../../port/stores.js"
+import * as Failures from "../connection/failure.js"
+import type { Address, Client, ClusterAccess, Connection } from "../driver/driver.js"
+import type * as Driver from "../driver/driver.js"
+import type { Options } from "./router.js"
+import { Router } from "./router.js"
+import type { NatMap, Topology } from "./slots.js"
+import { readTopology } from "./slots.js"
+
+interface OwnNode {
+  readonly connection: Connection
+  readonly store: Stores
+  readonly close: Effect.Effect<void>
+}
+
+interface OwnOptions extends Options {
+  /** `tag` returns a hash tag for one of the server's slots, if it has any. */
+  readonly storeOn: (
+    connection: Connection,
+    tag: () => string | undefined
+  ) => Effect.Effect<Stores, never, Scope.Scope>
+}
+
+/**
+ * Opens a connection to each primary. Each primary has a store like that of a single server, with its own clock, epochs
+ * and tombstones.
+ */
+export const openNodes = (
+  cluster: ClusterAccess,
+  client: Client,
+  options: OwnOptions
+): Effect.Effect<Router, never, Scope.Scope> =>
+  Effect.gen(function*() {
+    const clock = yield* Effect.clockWith(Effect.succeed)
+    const fork = yield* makeFork
+    const nodes = new OwnNodes(cluster, client, options, () => monotonic(clock), fork)
+    yield* Effect.addFinalizer(() => nodes.close)
+    nodes.refreshTopology()
+    return nodes
+  })
+
+class OwnNodes extends Router {
+  private readonly nodes = new Map<string, OwnNode>()
+  /** Opens when the cluster has reported its slots, or has refused to. */
+  private readonly known = Latch.makeUnsafe(false)
+  private isRefreshing = false
+  /** Why the cluster has not reported its slots. */
+  private failure: BackendError | undefined
+
+  constructor(
+    readonly cluster: ClusterAccess,
+    readonly client: Client,
+    readonly options: OwnOptions,
+    now: () => number,
+    readonly fork: (effect: Effect.Effect<void>) => void
+  ) {
+    super(options.commandTimeout, now, options.onMoved)
+  }
+
+  storeOf(slot: number): Stores | undefined {
+    const owner = this.owners[slot]
+    return owner === undefined ? undefined : this.nodes.get(owner)?.store
+  }
+
+  /** Waits for the first reply to `CLUSTER SLOTS`. */
+  protected override whyUnknown(until: number): Effect.Effect<BackendError> {
+    return Effect.map(
+      Effect.timeoutOption(this.known.await, Math.max(0, until - this.now())),
+      () => this.failure ?? new BackendError({ operation: "cluster", ...Failures.slotUnassigned })
+    )
+  }
+
+  /** Queries the slots of the cluster until every server that has slots is connected. */
+  override refreshTopology(): void {
+    if (this.isRefreshing || this.isClosed) return
+    this.isRefreshing = true
+    let pause = clusterRetryMillis
+    const queryTopology = Effect.suspend(() => {
+      pause = Math.min(2 * pause, clusterRetryMillisMax)
+      return Effect.andThen(this.queryTopology, Effect.sleep(pause))
+    })
+    const isSettled = () =>
+      this.nodes.size > 0 && [...this.nodes.values()].every(({ connection: { client } }) => client.status === "ready")
+    const done = Effect.sync(() => {
+      this.isRefreshing = false
+    })
+    this.fork(Effect.ensuring(Effect.asVoid(Effect.repeat(queryTopology, { until: isSettled })), done))
+  }
+
+  private readonly queryTopology = Effect.suspend(() => {
+    return Effect.matchEffect(this.options.link.run("cluster", (client) => client.call("cluster", "SLOTS")), {
+      onFailure: (error) =>
+        Effect.sync(() => {
+          this.failure = error
+          if (error.reason === "Refused") Latch.openUnsafe(this.known)
+        }),
+      onSuccess: (reply) => {
+        const { host = "127.0.0.1", natMap }: Driver.Endpoint & { readonly natMap?: NatMap } = this.client.options
+        const topology = readTopology(reply, host, natMap)
+        return topology === undefined ? Effect.void : this.applyTopology(topology)
+      }
+    })
+  })
+
+  private applyTopology({ addresses, owners }: Topology): Effect.Effect<void> {
+    const primaries = new Set(owners)
+    const isNew = ([name]: readonly [string, Address]): boolean => primaries.has(name) && !this.nodes.has(name)
+    const isGone = ({ host, port }: Address): boolean => !addresses.has(`${host}:${port}`)
+    this.cluster.addresses.splice(0, Infinity, ...addresses.values()).filter(isGone).forEach(this.options.onGone)
+    const open = Effect.forEach([...addresses].filter(isNew), ([name, address]) => this.open(name, address))
+    return Effect.flatMap(open, () => {
+      this.setOwners(owners)
+      this.failure = undefined
+      Latch.openUnsafe(this.known)
+      // Closing a server without slots makes its waiting commands go to the server that has their slots now.
+      const gone = [...this.nodes].filter(([name]) => !primaries.has(name))
+      for (const [name] of gone) this.nodes.delete(name)
+      return Effect.forEach(gone, ([, node]) => node.close, { discard: true })
+    })
+  }
+
+  private open(name: string, address: Address): Effect.Effect<void> {
+    return Effect.flatMap(Scope.make(), (scope) => {
+      const connect = Effect.flatMap(Effect.orDie(this.cluster.open(name, address)), (connection) => {
+        connection.client.on("close", () => this.refreshTopology())
+        // A server that gets slots again has another connection and store.
+        const tag = () => this.nodes.get(name)?.connection === connection ? this.tagIn(name) : undefined
+        return Effect.map(this.options.storeOn(connection, tag), (store) => {
+          this.nodes.set(name, { connection, store, close: Scope.close(scope, Exit.void) })
+        })
+      })
+      return Scope.provide(connect, scope)
+    })
+  }
+
+  get close(): Effect.Effect<void> {
+    return Effect.suspend(() => {
+      this.isClosed = true
+      return Effect.forEach(this.nodes.values(), ({ close }) => close, { discard: true, concurrency: "unbounded" })
+    })
+  }
+}

@@ -1,0 +1,112 @@
+/**
+ * Routes commands to the primaries of a cluster. The library either connects to each primary itself (ownNodes.ts), or
+ * uses the caller's cluster client (clientNodes.ts).
+ */
+import * as Duration from "effect/Duration"
+import * as Effect from "effect/Effect"
+import { BackendError } from "../../../DlockError.js"
+import { clusterRetryMillis } from "../../engine/limits.js"
+import * as Errors from "../../port/errors.js"
+import type { Stores } from "../../port/stores.js"
+import * as Failures from "../connection/failure.js"
+import type { Link } from "../connection/link.js"
+import type { Address } from "../driver/driver.js"
+import type { Topology } from "./slots.js"
+import { tagOf } from "./slots.js"
+
+export interface Options {
+  /** Sends commands to any server of the cluster. */
+  readonly link: Link
+  readonly commandTimeout: Duration.Duration
+  /** Runs when a server has left the cluster, or cannot be reached any more. */
+  readonly onGone: (address: Address) => void
+  /** Runs when slots have moved to another server. */
+  readonly onMoved: () => void
+}
+
+/**
+ * Sends each command to the store of the server that has its slot.
+ *
+ * If a server refuses a command because it does not have the slot at the moment, the command goes to the server that
+ * has it next, until `commandTimeout` has passed. A slot with another owner counts as a change of the server (R41).
+ */
+export abstract class Router {
+  protected owners: Topology["owners"] = []
+  protected isClosed = false
+
+  constructor(
+    readonly commandTimeout: Duration.Duration,
+    readonly now: () => number,
+    /** Runs when slots have moved to another server. */
+    readonly onMoved: () => void
+  ) {}
+
+  /** The store of the server that has the slot, as far as this is known. */
+  abstract storeOf(slot: number): Stores | undefined
+
+  /** The stores of all servers that have slots, by the name of the server. */
+  stores(): ReadonlyMap<string, Stores> {
+    const stores = new Map<string, Stores>()
+    this.owners.forEach((owner, slot) => {
+      const store = owner === undefined || stores.has(owner) ? undefined : this.storeOf(slot)
+      if (owner !== undefined && store !== undefined) stores.set(owner, store)
+    })
+    return stores
+  }
+
+  /** A hash tag for the first slot of a server, if it has any. */
+  protected tagIn(server: string): string | undefined {
+    const slot = this.owners.indexOf(server)
+    return slot < 0 ? undefined : tagOf(slot)
+  }
+
+  /** Why no server is known to have a slot. May wait until `until` to find out. */
+  protected whyUnknown(_until: number): Effect.Effect<BackendError> {
+    return Effect.succeed(new BackendError({ operation: "cluster", ...Failures.slotUnassigned }))
+  }
+
+  /** Called when the known owners of the slots may be out of date. */
+  protected refreshTopology(): void {}
+
+  protected setOwners(owners: Topology["owners"]): void {
+    const hasMoved = this.owners.length > 0 && owners.some((owner, slot) => owner !== this.owners[slot])
+    this.owners = owners
+    if (hasMoved) this.onMoved()
+  }
+
+  /**
+   * Runs a command on the server that has the slot. `isFirst` is false when the command is repeated. It is repeated
+   * only while `isWanted` returns true (R47).
+   */
+  run<A>(
+    slot: number,
+    command: (store: Stores, isFirst: boolean) => Effect.Effect<A, BackendError>,
+    isWanted: () => boolean = () => true
+  ): Effect.Effect<A, BackendError> {
+    return Effect.suspend(() => {
+      const until = this.now() + Duration.toMillis(this.commandTimeout)
+      let mayHaveRun = false
+      const fail = (error: BackendError) => Effect.fail(mayHaveRun ? Errors.mayHaveRun(error) : error)
+      const retry = (error: BackendError): Effect.Effect<A, BackendError> => {
+        mayHaveRun ||= error.outcome === "Unknown"
+        if (!Failures.isRetryableInCluster(error)) return fail(error)
+        if (this.isClosed || this.now() >= until || !isWanted()) return fail(Failures.asSlotUnassigned(error))
+        this.refreshTopology()
+        return Effect.delay(Effect.suspend(() => attempt(error)), clusterRetryMillis)
+      }
+      const attempt = (previousError?: BackendError): Effect.Effect<A, BackendError> => {
+        const store = this.storeOf(slot)
+        if (store === undefined) return Effect.flatMap(this.whyUnknown(until), retry)
+        const sent = Effect.catch(command(store, previousError === undefined), retry)
+        return previousError === undefined ? sent : Effect.timeoutOrElse(sent, {
+          duration: Math.max(0, until - this.now()),
+          orElse: () => {
+            mayHaveRun = true
+            return fail(previousError)
+          }
+        })
+      }
+      return attempt()
+    })
+  }
+}

@@ -1,0 +1,65 @@
+/** Listens to the events of a client, which several layers may share. */
+import * as Effect from "effect/Effect"
+import type * as Scope from "effect/Scope"
+import { detached } from "../../background.js"
+import type { Client, Handler } from "./driver.js"
+
+/** The events of a client, and what each one passes. */
+interface Events {
+  readonly connect: () => void
+  readonly ready: () => void
+  readonly close: () => void
+  readonly end: () => void
+  readonly error: (error: Error) => void
+  readonly select: (database: number) => void
+  readonly message: (channel: string, payload: string) => void
+  /** The client of a cluster has learned again which server has each slot. */
+  readonly refresh: () => void
+  /** The client of a cluster has removed its connection to this server. */
+  readonly "-node": (node: Client) => void
+}
+
+/** Forwards an event to all layers that share the client. */
+interface Relay {
+  readonly handlers: Set<Handler>
+  readonly listener: Handler
+}
+
+const relays = new WeakMap<Client, Map<string, Relay>>()
+
+const relaysOf = (client: Client): Map<string, Relay> => {
+  const found = relays.get(client) ?? new Map<string, Relay>()
+  relays.set(client, found)
+  return found
+}
+
+const addListener = (client: Client, event: string, handler: Handler): void => {
+  const found = relaysOf(client).get(event)
+  if (found !== undefined) return void found.handlers.add(handler)
+  const handlers = new Set([handler])
+  // The client of a caller emits its events in the async context in which it was created.
+  const listener: Handler = (...args) => detached(() => [...handlers].forEach((handler) => handler(...args)))
+  relaysOf(client).set(event, { handlers, listener })
+  client.on(event, listener)
+}
+
+const removeListener = (client: Client, event: string, handler: Handler): void => {
+  const found = relaysOf(client).get(event)
+  if (found === undefined) return
+  found.handlers.delete(handler)
+  if (found.handlers.size > 0) return
+  relaysOf(client).delete(event)
+  client.off(event, found.listener)
+}
+
+/**
+ * Listens until the scope closes. Adds only one listener for each event to a client, even if many layers share the
+ * client. Node warns of a leak from the eleventh listener on, and only the caller may change that limit on its client.
+ */
+export const listen = (client: Client, events: Partial<Events>): Effect.Effect<void, never, Scope.Scope> => {
+  // SAFETY: the driver emits each event with the arguments that `Events` declares.
+  const handlers = Object.entries(events) as ReadonlyArray<[string, Handler]>
+  const each = (change: typeof addListener) =>
+    Effect.sync(() => handlers.forEach(([event, handler]) => change(client, event, handler)))
+  return Effect.acquireRelease(each(addListener), () => each(removeListener))
+}
