@@ -20,15 +20,15 @@ import * as fs from "node:fs"
 import { constants } from "node:os"
 import * as path from "node:path"
 import { isatty } from "node:tty"
-import { board } from "./board.js"
-import { exitCodeOf, lineOf } from "./failure.js"
-import { inspect } from "./inspect.js"
-import { toJson } from "./json.js"
-import { ls } from "./list.js"
-import { release } from "./release.js"
-import { run } from "./run.js"
-import { dlock } from "./settings.js"
-import { top } from "./top.js"
+import { board } from "./board/command.js"
+import { inspect } from "./inspect/command.js"
+import { ls } from "./ls/command.js"
+import { release } from "./release/command.js"
+import { run } from "./run/command.js"
+import { exitCodeOf, formatError } from "./shared/errors.js"
+import { toJson } from "./shared/json.js"
+import { dlock } from "./shared/settings.js"
+import { top } from "./top/command.js"
 
 const root = dlock.pipe(
   Command.withDescription("Run commands under distributed locks, and inspect and release those locks."),
@@ -48,29 +48,29 @@ const detailsOf = (error: unknown): object => {
   return Object.fromEntries(Object.entries(error).filter(([name]) => name !== "cause" && !name.startsWith("~")))
 }
 
-const complain = (error: unknown, advice = ""): void => {
-  const message = `${lineOf(error)}${advice}`
+const printError = (error: unknown, advice = ""): void => {
+  const message = `${formatError(error)}${advice}`
   process.stderr.write(`${isJson() ? toJson({ ...detailsOf(error), message }) : `dlock: ${message}`}\n`)
 }
 
-/** Reports a mistake in one line. The pages of help would hide it. */
+/** Reports a usage error in one line, because a full page of help would bury it. */
 const presenter: CliOutput.Presenter = {
   present: (event) => {
     if (event._tag !== "InvalidInvocation") return CliOutput.defaultPresenter.present(event)
     const example = event.helpDoc.examples?.[0]?.command ?? `${event.commandPath.join(" ")} --help`
-    return Effect.sync(() => complain(event.errors[0], `. Try: ${example}`))
+    return Effect.sync(() => printError(event.errors[0], `. Try: ${example}`))
   }
 }
 
-/** What only flags for files need, and `dlock` has none. Node's own would be a tenth of its code. */
-const unused = Layer.mergeAll(
+/** Stubs for services that Effect's CLI requires but `dlock` never uses, which keeps Node's out of the bundle. */
+const stubs = Layer.mergeAll(
   FileSystem.layerNoop({}),
   Path.layer,
   Layer.succeed(ChildProcessSpawner, makeSpawner(() => Effect.die("unused")))
 )
 
 const platform = Layer.mergeAll(
-  unused,
+  stubs,
   NodeStdio.layer,
   NodeTerminal.layer,
   CliOutput.layerPresenter(presenter),
@@ -90,7 +90,7 @@ let isInterrupted = false
  * Ends this process. After Ctrl-C in a terminal it dies by SIGINT, because a script that runs `dlock` stops only then.
  * After any exit code it would continue with its next line.
  */
-const leave = (): never => {
+const exitProcess = (): never => {
   if (isInterrupted && process.exitCode === 128 + constants.signals.SIGINT && (isatty(0) || isatty(2))) {
     process.removeAllListeners("SIGINT")
     process.kill(process.pid, "SIGINT")
@@ -98,14 +98,14 @@ const leave = (): never => {
   process.exit()
 }
 
-const end = (exit: Exit.Exit<void, unknown>): void => {
+const onExit = (exit: Exit.Exit<void, unknown>): void => {
   if (Exit.isFailure(exit) && !Cause.hasInterruptsOnly(exit.cause)) {
     const error = Cause.squash(exit.cause)
     process.exitCode = exitCodeOf(error)
-    if (!CliError.isCliError(error)) complain(error)
+    if (!CliError.isCliError(error)) printError(error)
   }
   // The driver keeps a timer for two seconds after a lost connection.
-  process.stdout.write("", leave)
+  process.stdout.write("", exitProcess)
 }
 
 export const start = (): void => {
@@ -116,7 +116,7 @@ export const start = (): void => {
       Effect.provideService(References.MinimumLogLevel, "None")
     )
   )
-  fiber.addObserver(end)
+  fiber.addObserver(onExit)
   for (const signal of ["SIGHUP", "SIGINT", "SIGTERM"] as const) {
     process.on(signal, () => {
       isInterrupted ||= signal === "SIGINT"

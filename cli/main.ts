@@ -1,5 +1,5 @@
 /** Starts a watchdog or the command line. A watchdog loads nothing of the command line. */
-import { watch, watchdogArgument } from "./watchdog.js"
+import { watch, watchdogArgument } from "./run/watchdog.js"
 
 if (process.argv[2] === watchdogArgument) watch()
 else void import("./commandLine.js").then(({ start }) => start())

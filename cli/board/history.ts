@@ -1,8 +1,8 @@
 /** Derives the history of each key from repeated observations. */
 import * as Duration from "effect/Duration"
-import type { Inspection } from "../view.js"
-import { holdersOf, waitingIn } from "../view.js"
-import type { Change, Holding, KeyState } from "./state.js"
+import type { Inspection } from "../shared/view.js"
+import { holdersOf, waitingIn } from "../shared/view.js"
+import type { Change, Holding, KeyState } from "./messages.js"
 
 export interface Track {
   /** The object stays the same until its content changes. */
@@ -14,14 +14,14 @@ export interface Track {
   /** Whether all holders had finished their work when last seen. */
   readonly isDone: boolean
   /** The longest observed time on a lease, which is about its ttl. */
-  readonly longest: number
+  readonly ttlEstimate: number
 }
 
 /** Tracks by their `id`. */
 export type Tracks = ReadonlyMap<string, Track>
 
 /** How long to keep ended holds, and lost ones. */
-const keptMillis = { released: 60_000, lost: 3_600_000 }
+const retentionMillis = { released: 60_000, lost: 3_600_000 }
 
 /** Two observations of the same moment can differ by this. */
 const toleranceMillis = 1000
@@ -31,29 +31,34 @@ const isSame = (one: Holding, other: Holding): boolean =>
   one.fencingToken === other.fencingToken &&
   (one.fencingToken !== undefined || Math.abs(one.from - other.from) < toleranceMillis)
 
-interface Look {
+interface PollTime {
   readonly now: number
   /** The time since the last observation. */
   readonly gap: number
 }
 
 /**
- * The former holders that still have the key, and those whose hold has ended. A holder that could not renew in time has
- * lost it.
+ * Marks the holdings that are no longer present as ended, and drops old ones. A holding counts as lost if its lease has
+ * run out.
  */
-const pastOf = ({ isDone, leaseEnd, longest, state }: Track, present: ReadonlyArray<Holding>, { gap, now }: Look) =>
+const closeEndedHoldings = (
+  { isDone, leaseEnd, ttlEstimate, state }: Track,
+  present: ReadonlyArray<Holding>,
+  { gap, now }: PollTime
+) =>
   state.holdings.map((holding): Holding => {
     if (holding.until !== undefined || present.some((one) => isSame(one, holding))) return holding
     // A renewed lease never comes near its end. After a long gap, the holder may have released it instead.
-    const isLost = !isDone && leaseEnd <= now && gap < longest / 2
+    const isLost = !isDone && leaseEnd <= now && gap < ttlEstimate / 2
     return { ...holding, until: now, ...isLost && { isLost } }
-  }).filter(({ isLost, until = now }) => now - until < (isLost ? keptMillis.lost : keptMillis.released))
+  }).filter(({ isLost, until = now }) => now - until < (isLost ? retentionMillis.lost : retentionMillis.released))
 
-const follow = (track: Track, inspection: Inspection | undefined, look: Look): Track => {
-  const { now } = look
+const advance = (track: Track, inspection: Inspection | undefined, time: PollTime): Track => {
+  const { now } = time
   const { queue, state } = track
   const holders = inspection === undefined ? [] : holdersOf(inspection).map((holder) => ({
-    ...{ fencingToken: holder.fencingToken, metadata: holder.metadata },
+    fencingToken: holder.fencingToken,
+    metadata: holder.metadata,
     from: now - Duration.toMillis(holder.heldFor),
     leaseEnd: now + Duration.toMillis(holder.remaining),
     isKept: holder.isKept === true
@@ -63,31 +68,31 @@ const follow = (track: Track, inspection: Inspection | undefined, look: Look): T
   const open = state.holdings.filter(({ until }) => until === undefined)
   const added = present.filter((one) => !open.some((other) => isSame(one, other)))
     .map((one, i) => ({ ...one, waited: Math.max(0, one.from - (queue[i] ?? one.from)) }))
-  const served = queue.slice(added.length, added.length + waiting)
-  const next = [...served, ...Array.from({ length: waiting - served.length }, () => now)]
-  const holdings = [...pastOf(track, present, look), ...added]
+  const stillWaiting = queue.slice(added.length, added.length + waiting)
+  const next = [...stillWaiting, ...Array.from({ length: waiting - stillWaiting.length }, () => now)]
+  const holdings = [...closeEndedHoldings(track, present, time), ...added]
   const ends = holders.map(({ leaseEnd }) => leaseEnd)
-  const isAsBefore = waiting === state.waiting && next[0] === state.waitingSince &&
+  const isUnchanged = waiting === state.waiting && next[0] === state.waitingSince &&
     holdings.length === state.holdings.length && holdings.every((one, i) => one === state.holdings[i])
   return {
-    state: isAsBefore ? state : { ...state, waiting, waitingSince: next[0], holdings },
+    state: isUnchanged ? state : { ...state, waiting, waitingSince: next[0], holdings },
     queue: next,
     leaseEnd: Math.min(...ends),
     isDone: holders.every(({ isKept }) => isKept),
-    longest: Math.max(track.longest, ...ends.map((end) => end - now))
+    ttlEstimate: Math.max(track.ttlEstimate, ...ends.map((end) => end - now))
   }
 }
 
-const begin = (id: string, { key, kind }: Inspection): Track => ({
+const newTrack = (id: string, { key, kind }: Inspection): Track => ({
   state: { id, key, kind, waiting: 0, waitingSince: undefined, holdings: [] },
   queue: [],
   leaseEnd: Infinity,
   isDone: false,
-  longest: 0
+  ttlEstimate: 0
 })
 
 /** Updates the tracks with a new observation. */
-export const observe = (tracks: Tracks, seen: ReadonlyArray<Inspection>, look: Look): Tracks => {
+export const observe = (tracks: Tracks, seen: ReadonlyArray<Inspection>, time: PollTime): Tracks => {
   const next = new Map<string, Track>()
   const keep = (id: string, track: Track) => {
     if (track.state.waiting > 0 || track.state.holdings.length > 0) next.set(id, track)
@@ -95,10 +100,10 @@ export const observe = (tracks: Tracks, seen: ReadonlyArray<Inspection>, look: L
   const unseen = new Map(tracks)
   for (const inspection of seen) {
     const id = `${inspection.kind} ${inspection.key}`
-    keep(id, follow(unseen.get(id) ?? begin(id, inspection), inspection, look))
+    keep(id, advance(unseen.get(id) ?? newTrack(id, inspection), inspection, time))
     unseen.delete(id)
   }
-  for (const [id, track] of unseen) keep(id, follow(track, undefined, look))
+  for (const [id, track] of unseen) keep(id, advance(track, undefined, time))
   return next
 }
 

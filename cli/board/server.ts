@@ -6,7 +6,7 @@ import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import * as http from "node:http"
 import type { AddressInfo } from "node:net"
-import { UsageError } from "../failure.js"
+import { UsageError } from "../shared/errors.js"
 
 export interface Request {
   readonly route: string
@@ -22,15 +22,15 @@ export interface Response {
 
 export interface Options {
   readonly port: number
-  readonly answer: (request: Request) => Effect.Effect<Response>
+  readonly handle: (request: Request) => Effect.Effect<Response>
   /** The first message to a page. */
-  readonly greeting: () => string
+  readonly snapshot: () => string
 }
 
 export interface Server {
   readonly port: number
   /** Sends a message to all open pages. */
-  readonly tell: (message: string) => Effect.Effect<void>
+  readonly broadcast: (message: string) => Effect.Effect<void>
 }
 
 /** The page loads nothing from other sites, sends nothing to them, and cannot be framed. */
@@ -65,7 +65,7 @@ const write = (page: http.ServerResponse, message: string): void => {
   else page.write(`data: ${message}\n\n`)
 }
 
-export const serve = ({ answer, greeting, port }: Options): Effect.Effect<Server, UsageError, Scope.Scope> =>
+export const serve = ({ handle, snapshot, port }: Options): Effect.Effect<Server, UsageError, Scope.Scope> =>
   Effect.gen(function*() {
     const pages = new Set<http.ServerResponse>()
     const respond = async (request: http.IncomingMessage, response: http.ServerResponse) => {
@@ -73,14 +73,14 @@ export const serve = ({ answer, greeting, port }: Options): Effect.Effect<Server
       if (!isLocal(request.headers.host)) return response.writeHead(421, headers).end()
       if (route === "GET /changes") {
         response.writeHead(200, { ...headers, "content-type": "text/event-stream" })
-        write(response, greeting())
+        write(response, snapshot())
         pages.add(response)
         response.once("close", () => pages.delete(response))
         return
       }
       const { authorization } = request.headers
       const { body, status, type } = await Effect.runPromise(
-        answer({ route, authorization, body: await bodyOf(request) })
+        handle({ route, authorization, body: await bodyOf(request) })
       )
       response.writeHead(status, { ...headers, "content-type": `${type}; charset=utf-8` }).end(body)
     }
@@ -104,6 +104,6 @@ export const serve = ({ answer, greeting, port }: Options): Effect.Effect<Server
     return {
       // SAFETY: the server listens on a port.
       port: (server.address() as AddressInfo).port,
-      tell: (message) => Effect.sync(() => pages.forEach((page) => write(page, message)))
+      broadcast: (message) => Effect.sync(() => pages.forEach((page) => write(page, message)))
     }
   })

@@ -36,7 +36,7 @@ const notices = (inputs) => {
 const pageScript = async () => {
   const { outputFiles: [{ text }] } = await build({
     absWorkingDir: root,
-    entryPoints: ["cli/page/main.ts"],
+    entryPoints: ["cli/board/page/main.ts"],
     bundle: true,
     minify: true,
     format: "esm",

@@ -2,7 +2,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Duration from "effect/Duration"
 import * as Option from "effect/Option"
-import { parseDuration } from "../../cli/flags.js"
+import { parseDuration } from "../../cli/shared/flags.js"
 
 const millisOf = (text: string) => Option.getOrUndefined(Option.map(parseDuration(text), Duration.toMillis))
 

@@ -1,0 +1,58 @@
+/** `dlock board`: shows held locks and waiters live, in a browser on this machine. */
+import * as Command from "effect/cli/Command"
+import * as Flag from "effect/cli/Flag"
+import * as Console from "effect/Console"
+import * as Effect from "effect/Effect"
+import { randomBytes } from "node:crypto"
+import type { Dlock } from "../../src/Dlock.js"
+import { kindFlag, kinds } from "../shared/flags.js"
+import { toJson } from "../shared/json.js"
+import { startsWith } from "../shared/listing.js"
+import { connected, dlock } from "../shared/settings.js"
+import { Poller } from "./poller.js"
+import { handleRequest } from "./routes.js"
+import { serve } from "./server.js"
+
+const input = {
+  startsWith,
+  kinds: kindFlag(kinds),
+  port: Flag.Int("port").pipe(
+    Flag.withDescription("The port on 127.0.0.1. By default, a free one"),
+    Flag.filter((port) => port >= 0 && port < 65_536, () => "a port up to 65535"),
+    Flag.withDefault(0)
+  ),
+  release: Flag.Boolean("release").pipe(
+    Flag.withDescription("Add a button that releases a lock. The address of the page then contains a token"),
+    Flag.withDefault(false)
+  )
+}
+
+export const board = Command.make("board", input, ({ port, release, ...options }) =>
+  Effect.gen(function*() {
+    const { json } = yield* dlock
+    const poller = new Poller(options)
+    // Fails if Redis is unreachable at the start.
+    yield* poller.poll
+    const token = release ? randomBytes(16).toString("base64url") : undefined
+    const context = yield* Effect.context<Dlock>()
+    const server = yield* serve({
+      port,
+      handle: (request) => Effect.provide(handleRequest(token, request), context),
+      snapshot: () => JSON.stringify(poller.snapshot())
+    })
+    const url = `http://127.0.0.1:${server.port}/${token === undefined ? "" : `#${token}`}`
+    yield* Console.log(json ? toJson({ url }) : `The board is at ${url} until you press Ctrl-C.`)
+    yield* poller.run((change) => server.broadcast(JSON.stringify(change)))
+  }).pipe(Effect.scoped, Effect.provide(connected()))).pipe(
+    Command.withDescription(
+      "Serve a live page on 127.0.0.1 that shows holders, waiters and lost locks."
+    ),
+    Command.withShortDescription("Watch the keys in a browser"),
+    Command.withExamples([
+      { command: "dlock board", description: "Read-only" },
+      {
+        command: "dlock board orders/ --release",
+        description: "Keys that start with orders/, with a button to release them"
+      }
+    ])
+  )

@@ -1,0 +1,52 @@
+/** `dlock inspect`: shows one key with all its holders. */
+import * as Argument from "effect/cli/Argument"
+import * as Command from "effect/cli/Command"
+import * as Console from "effect/Console"
+import * as Effect from "effect/Effect"
+import * as Dlock from "../../src/Dlock.js"
+import { kindFlag, kinds } from "../shared/flags.js"
+import { toJson } from "../shared/json.js"
+import { connected, dlock } from "../shared/settings.js"
+import type { Inspection } from "../shared/view.js"
+import { formatDuration, holdersOf, printable, waitingIn } from "../shared/view.js"
+
+const isInUse = (inspection: Inspection): boolean => holdersOf(inspection).length > 0 || waitingIn(inspection) > 0
+
+const describe = (inspection: Inspection): string => {
+  const holders = holdersOf(inspection)
+  const what = holders.length === 0 ? "free" : holders.length === 1 ? "1 holder" : `${holders.length} holders`
+  return [
+    `${inspection.kind} "${printable(inspection.key)}": ${what}, ${waitingIn(inspection)} waiting`,
+    ...holders.map(({ fencingToken, heldFor, isKept, metadata, remaining }) =>
+      [
+        `  since ${formatDuration(heldFor)}`,
+        `${formatDuration(remaining)} left`,
+        ...fencingToken === undefined ? [] : [`fencing token ${fencingToken}`],
+        ...isKept ? ["finished, key reserved"] : [],
+        ...metadata === "" ? [] : [printable(metadata)]
+      ].join(", ")
+    )
+  ].join("\n")
+}
+
+const input = {
+  key: Argument.String("key").pipe(Argument.withDescription("The lock to inspect")),
+  kinds: kindFlag(kinds)
+}
+
+export const inspect = Command.make("inspect", input, ({ key, kinds }) =>
+  Effect.gen(function*() {
+    const { json } = yield* dlock
+    const all = yield* Effect.forEach(kinds, (kind) => Dlock.inspect(key, kind), { concurrency: "unbounded" })
+    const inUse = all.filter(isInUse)
+    for (const inspection of inUse.length > 0 ? inUse : all.slice(0, 1)) {
+      yield* Console.log(json ? toJson(inspection) : describe(inspection))
+    }
+  }).pipe(Effect.provide(connected()))).pipe(
+    Command.withDescription("Show the holders of a key, their remaining time, and the number of waiters."),
+    Command.withShortDescription("Show who holds a key"),
+    Command.withExamples([
+      { command: "dlock inspect nightly-report" },
+      { command: "dlock inspect nightly-report --json | jq .waiting", description: "The number of waiters" }
+    ])
+  )

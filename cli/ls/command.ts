@@ -1,0 +1,36 @@
+/** `dlock ls`: lists everything that is held or waited for. */
+import * as Command from "effect/cli/Command"
+import * as Effect from "effect/Effect"
+import { kindFlag, kinds } from "../shared/flags.js"
+import { printList, startsWith } from "../shared/listing.js"
+import { connected, dlock } from "../shared/settings.js"
+import { keepHeapSmall } from "../shared/smallHeap.js"
+import { printable } from "../shared/view.js"
+import { findPrefixes } from "./otherPrefixes.js"
+
+/** A wrong prefix looks like an idle system. */
+const explainEmptyList = (prefix: string, startsWith = "") =>
+  Effect.map(findPrefixes, (prefixes) => {
+    const others = prefixes.filter((other) => other !== prefix).map((other) => `"${printable(other)}"`)
+    const advice = others.length === 0 ? "" : ` This database has locks under ${others.slice(0, 10).join(", ")}.`
+    const what = startsWith === "" ? "nothing" : `no key that starts with "${printable(startsWith)}"`
+    process.stderr.write(`dlock: Found ${what} under the prefix "${printable(prefix)}".${advice}\n`)
+  })
+
+export const ls = Command.make("ls", { startsWith, kinds: kindFlag(kinds) }, (options) =>
+  Effect.gen(function*() {
+    keepHeapSmall()
+    const { json, prefix } = yield* dlock
+    const isFound = yield* printList(options, json)
+    if (!isFound && !json) yield* explainEmptyList(prefix, options.startsWith)
+  }).pipe(Effect.provide(connected()))).pipe(
+    Command.withDescription(
+      "List all keys that are held or waited for, in no particular order. SINCE is how long the first holder has held " +
+        "the key. LEFT is the time until its lease expires, unless it is renewed."
+    ),
+    Command.withShortDescription("List the keys that are held or waited for"),
+    Command.withExamples([
+      { command: "dlock ls orders/", description: "All keys that start with orders/" },
+      { command: "dlock ls --json | jq 'select(.waiting > 10) | .key'", description: "Keys with more than ten waiters" }
+    ])
+  )

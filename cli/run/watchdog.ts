@@ -1,0 +1,95 @@
+/**
+ * A process that stops a command before another caller can get its lock, even if `dlock run` was killed, frozen or cut
+ * off from Redis. It does not use Redis. `dlock run` regularly sends it the end of the lease.
+ */
+import { createInterface } from "node:readline"
+import type { ProcessGroup } from "./processGroup.js"
+import { signalGroup } from "./processGroup.js"
+
+/** One line of JSON on standard input. Times are those of `monotonicMillis`. */
+export interface Deadlines {
+  readonly group: ProcessGroup
+  /** When the command gets SIGTERM. */
+  readonly stopAt: number
+  /** When it gets SIGKILL. */
+  readonly killAt: number
+}
+
+/** The argument that starts this program as a watchdog. */
+export const watchdogArgument = "--watchdog"
+
+/** The line that ends the watch. If the input ends without it, `dlock run` has died. */
+export const dismissal = "done"
+
+/** A watchdog prints this when it has started, and again when it has its first deadlines. */
+const readyLine = "ready\n"
+
+/** The exit code of a watchdog that has stopped the command. */
+export const stoppedCode = 3
+
+/** A clock that all processes of a machine share, and that never jumps. */
+export const monotonicMillis = (): number => Number(process.hrtime.bigint()) / 1e6
+
+/** How often to check whether a stopped command has ended. */
+const pollMillis = 20
+
+/** A timer of Node lasts at most 24 days. */
+const maxPauseMillis = 60_000
+
+class Watchdog {
+  private deadlines: Deadlines | undefined
+  private hasStopped = false
+  private timer: NodeJS.Timeout | undefined
+
+  onLine(line: string): void {
+    if (line === dismissal) this.end()
+    // SAFETY: only `dlock run` writes to this input.
+    const deadlines = JSON.parse(line) as Deadlines
+    const isFirst = this.deadlines === undefined
+    // A command that was asked to stop gets no more time, even if the lease is renewed.
+    if (!this.hasStopped) this.deadlines = deadlines
+    this.enforce()
+    if (isFirst && !this.hasStopped) process.stdout.write(readyLine)
+  }
+
+  /** `dlock run` has died, so no process renews the lease. */
+  onParentDied(): void {
+    if (this.deadlines === undefined) this.end()
+    this.deadlines = { ...this.deadlines, stopAt: 0 }
+    this.enforce()
+  }
+
+  private enforce(): void {
+    clearTimeout(this.timer)
+    if (this.deadlines === undefined) return
+    const { group, killAt, stopAt } = this.deadlines
+    const now = monotonicMillis()
+    if (now >= killAt) {
+      signalGroup(group, "SIGKILL")
+      this.hasStopped = true
+      this.end()
+    }
+    if (now >= stopAt) {
+      const isRunning = signalGroup(group, this.hasStopped ? 0 : "SIGTERM")
+      this.hasStopped = true
+      if (!isRunning) this.end()
+    }
+    // This process may have been paused. Read newer deadlines from the pipe before acting on the old ones.
+    const enforceAfterReading = () => setImmediate(() => this.enforce())
+    this.timer = setTimeout(enforceAfterReading, this.hasStopped ? pollMillis : Math.min(stopAt - now, maxPauseMillis))
+  }
+
+  private end(): never {
+    process.exit(this.hasStopped ? stoppedCode : 0)
+  }
+}
+
+export const watch = (): void => {
+  // A service manager signals all processes of a service. The watchdog must stay until the others have ended.
+  for (const signal of ["SIGHUP", "SIGINT", "SIGQUIT", "SIGTERM"]) process.on(signal, () => {})
+  const watchdog = new Watchdog()
+  const lines = createInterface({ input: process.stdin })
+  lines.on("line", (line) => watchdog.onLine(line))
+  lines.on("close", () => watchdog.onParentDied())
+  process.stdout.write(readyLine)
+}

@@ -1,0 +1,92 @@
+/** Turns an error into an exit code and one line of text. */
+import * as CliError from "effect/cli/CliError"
+import * as Data from "effect/Data"
+import type { LockLostError } from "../../src/DlockError.js"
+import { BackendError, InvalidKeyError, LockAcquisitionError } from "../../src/DlockError.js"
+
+/** The exit codes of `dlock` itself. A command that it runs has its own. */
+export const exitCodes = {
+  usage: 2,
+  unavailable: 69,
+  bug: 70,
+  notAcquired: 75,
+  stopped: 76,
+  notStarted: 126
+}
+
+/** The library throws a defect for an invalid option. */
+const isUsageError = (error: unknown): boolean =>
+  CliError.isCliError(error) || error instanceof InvalidKeyError || error instanceof UsageError ||
+  error instanceof TypeError && error.message.startsWith("effect-dlock: ")
+
+export const exitCodeOf = (error: unknown): number => {
+  if (isUsageError(error)) return exitCodes.usage
+  if (error instanceof BackendError) return exitCodes.unavailable
+  if (error instanceof LockAcquisitionError) return exitCodes.notAcquired
+  if (error instanceof CommandError) return error.reason === "NotStarted" ? exitCodes.notStarted : exitCodes.stopped
+  return exitCodes.bug
+}
+
+/** Names in the API, and their names on the command line. */
+const names: ReadonlyArray<readonly [api: string, cli: string]> = [
+  ["effect-dlock: ", ""],
+  ["RedisLayer.layerCluster", "a URL like redis+cluster://host:6379"],
+  ["RedisLayer.layer", "a URL like redis://host:6379"],
+  ["option `url`", "the URL in --url or REDIS_URL"],
+  ["option `prefix`", "--prefix or DLOCK_PREFIX"],
+  ["option `graceAfterRestart`", "--grace-after-restart or DLOCK_GRACE_AFTER_RESTART"],
+  ["option `lockDelay`", "--lock-delay or DLOCK_LOCK_DELAY"],
+  ["flag --grace-after-restart", "--grace-after-restart or DLOCK_GRACE_AFTER_RESTART"],
+  ["flag --lock-delay", "--lock-delay or DLOCK_LOCK_DELAY"],
+  ["flag --replicas", "--replicas or DLOCK_REPLICAS"],
+  ["at least `ttl`", "at least --ttl"],
+  ["`wait`", "--wait"]
+]
+
+const backendAdvice: Record<BackendError["reason"], string> = {
+  Unreachable: "Start Redis, or set its address with --url or REDIS_URL",
+  Timeout: "Check the server, or set its address with --url or REDIS_URL",
+  Refused: "Check the user and the password in REDIS_URL, and the permissions of that user",
+  RefusedForNow: "Try again later",
+  Unconfirmed: "Try again later"
+}
+
+const messageOf = (error: unknown): string => {
+  if (!(error instanceof Error)) return String(error)
+  if (!(error instanceof BackendError)) return error.message
+  const what = error.cause instanceof Error ? error.cause.message : String(error.cause)
+  return `${what}. ${backendAdvice[error.reason]}.`
+}
+
+/** Describes an error on one line, naming flags instead of API options. */
+export const formatError = (error: unknown): string =>
+  names.reduce((text, [api, cli]) => text.replaceAll(api, cli), messageOf(error)).replace(/\s+/g, " ").trim()
+
+/**
+ * - `Lost`: the lock was lost or about to be, so the command was stopped.
+ * - `Unwatched`: the watchdog has died, so the command was stopped.
+ * - `NotStarted`: the command has not run.
+ */
+export class CommandError extends Data.TaggedError("CommandError")<{
+  readonly reason: "Lost" | "Unwatched" | "NotStarted"
+  readonly message: string
+}> {}
+
+const lossDescriptions: Partial<Record<LockLostError["reason"], string>> = {
+  Revoked: "another process released it",
+  Superseded: "Redis no longer knows it"
+}
+
+export const lockLost = (key: string, reason: LockLostError["reason"]): CommandError =>
+  new CommandError({
+    reason: "Lost",
+    message: `The lock on "${key}" was lost while the command ran: ${
+      lossDescriptions[reason] ?? "it was not renewed in time"
+    }.`
+  })
+
+export const notStarted = (why: string): CommandError =>
+  new CommandError({ reason: "NotStarted", message: `The command was not started: ${why}.` })
+
+/** An invalid argument that only shows after parsing, such as a port that is in use. */
+export class UsageError extends Error {}

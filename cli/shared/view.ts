@@ -1,0 +1,82 @@
+/** Formats locks, semaphores, read-write locks and flights for the terminal, with the same columns for all. */
+import * as Duration from "effect/Duration"
+import type * as Operations from "../../src/Operations.js"
+
+export type Inspection = Operations.Inspection<Operations.Kind | "flight">
+
+interface Holder {
+  readonly heldFor: Duration.Duration
+  readonly remaining: Duration.Duration
+  readonly fencingToken?: number
+  readonly isKept?: boolean
+  readonly metadata: string
+}
+
+export const holdersOf = (inspection: Inspection): ReadonlyArray<Holder> => {
+  switch (inspection.kind) {
+    case "flight": {
+      const { leader } = inspection
+      return leader === undefined ? [] : [{ ...leader, heldFor: leader.runningFor }]
+    }
+    case "readWriteLock":
+      return inspection.writer === undefined ? inspection.readers : [inspection.writer]
+    default:
+      return inspection.holders
+  }
+}
+
+export const waitingIn = (inspection: Inspection): number =>
+  inspection.kind === "flight" ? inspection.followers : inspection.waiting
+
+/** Leaves out milliseconds if the time is longer than a second. */
+export const formatDuration = (duration: Duration.Duration): string => {
+  const seconds = Math.floor(Duration.toSeconds(duration))
+  return seconds === 0 ? `${Math.round(Duration.toMillis(duration))}ms` : Duration.format(Duration.seconds(seconds))
+}
+
+export interface Row {
+  readonly key: string
+  readonly kind: Inspection["kind"]
+  readonly holders: number
+  readonly waiting: number
+  /** How long the first holder has had the key, and when the first lease ends, in milliseconds. */
+  readonly heldFor: number
+  readonly remaining: number
+  readonly metadata: string
+}
+
+export const rowOf = (inspection: Inspection): Row => {
+  const holders = holdersOf(inspection)
+  return {
+    key: inspection.key,
+    kind: inspection.kind,
+    holders: holders.length,
+    waiting: waitingIn(inspection),
+    heldFor: Math.max(0, ...holders.map(({ heldFor }) => Duration.toMillis(heldFor))),
+    remaining: Math.min(...holders.map(({ remaining }) => Duration.toMillis(remaining))),
+    metadata: holders[0]?.metadata ?? ""
+  }
+}
+
+const columns = (kind: string, holders: string, waiting: string, since: string, left: string, key: string, by = "") =>
+  `${kind.padEnd(13)}  ${holders.padStart(7)}  ${waiting.padStart(7)}  ${since.padStart(11)}  ${
+    left.padStart(11)
+  }  ${key}${by ? `  (${by})` : ""}`
+
+export const header = columns("KIND", "HOLDERS", "WAITING", "SINCE", "LEFT", "KEY")
+
+export const formatRow = ({ heldFor, holders, key, kind, metadata, remaining, waiting }: Row): string =>
+  columns(
+    kind,
+    String(holders),
+    String(waiting),
+    holders === 0 ? "-" : formatDuration(Duration.millis(heldFor)),
+    holders === 0 ? "-" : formatDuration(Duration.millis(remaining)),
+    printable(key),
+    printable(metadata)
+  )
+
+/** Escapes characters that would control a terminal. Keys and metadata come from other programs. */
+export const printable = (text: string): string =>
+  // Control characters, and characters that change the direction of text.
+  text.replace(/[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu, (character) => `\\u{${character.codePointAt(0)?.toString(16)}}`)
