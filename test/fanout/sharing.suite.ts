@@ -161,7 +161,7 @@ export const sharing = (world: World) => {
         ]
         yield* untilFollowers(a.dlock, id, 1)
         // R32: the second caller of `b` gets the outcome only if the job ends measurably after it has arrived.
-        yield* world.elapse(0.02)
+        yield* world.elapse(0.1)
         yield* Deferred.succeed(job.outcome, { n: 1 })
         const values = yield* Effect.forEach(fibers, Fiber.join)
         assert.deepStrictEqual(values, Array.from({ length: 4 }, () => ({ n: 1 })))
