@@ -33,7 +33,7 @@ interface Clients {
 
 /** Returns the ResponseError that a request failed with. */
 const refusal = (error: HttpClientError.HttpClientError) => {
-  const told = Edition.told(error)
+  const told = Edition.describeError(error)
   return told._tag === "ResponseError" ? told : assert.fail(told._tag)
 }
 
@@ -402,7 +402,7 @@ export const clientSuite = (world: World) => {
         const fibers = yield* together(clients, upstream, get(upstream.url), [other])
         for (const [i, fiber] of fibers.entries()) {
           const error = yield* Effect.flip(Fiber.join(fiber))
-          const { _tag, cause, reason } = Edition.told(error)
+          const { _tag, cause, reason } = Edition.describeError(error)
           assert.deepStrictEqual([_tag, reason], ["RequestError", "Transport"])
           assert.strictEqual(error.request === other, i > 0)
           assert.strictEqual(error.cause, cause)
@@ -421,7 +421,7 @@ export const clientSuite = (world: World) => {
         yield* Scope.close(scope, Exit.void)
         const errors = yield* Effect.all([a.get(url), a.get(url), b.get(url)].map(Effect.flip), { concurrency: 3 })
         for (const error of errors) {
-          assert.strictEqual(Edition.told(error)._tag, "RequestError")
+          assert.strictEqual(Edition.describeError(error)._tag, "RequestError")
           assert.strictEqual((error.cause as any).cause.code, "ECONNREFUSED")
         }
       }))

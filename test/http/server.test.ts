@@ -61,7 +61,7 @@ it.effect("Redis gets only a hash of an ignored header that the response varies 
     assert.deepStrictEqual(vary.map(([name]) => name), ["cookie", "user-agent"])
     assert.notInclude(JSON.stringify(vary), "hush")
     const response = { vary } as Outcome.StoredResponse
-    assert.isTrue(yield* Outcome.suits(response, headers))
-    assert.isFalse(yield* Outcome.suits(response, { ...headers, cookie: "other" }))
-    assert.isFalse(yield* Outcome.suits(response, { "user-agent": "x" }))
+    assert.isTrue(yield* Outcome.matchesVary(response, headers))
+    assert.isFalse(yield* Outcome.matchesVary(response, { ...headers, cookie: "other" }))
+    assert.isFalse(yield* Outcome.matchesVary(response, { "user-agent": "x" }))
   }))

@@ -37,35 +37,36 @@ export const hasSecret = (_url: string, _request?: Request): Effect.Effect<boole
 
 export const secretHeaders: Effect.Effect<ReadonlyArray<string | RegExp>> = FiberRef.get(Headers.currentRedactedNames)
 
-export interface Words {
+export interface ErrorDetails {
   readonly description?: string | undefined
   readonly cause?: unknown
 }
 
-export type Told =
-  | Words & { readonly _tag: "RequestError"; readonly reason: HttpClientError.RequestError["reason"] }
-  | Words & {
+export type ClientErrorInfo =
+  | ErrorDetails & { readonly _tag: "RequestError"; readonly reason: HttpClientError.RequestError["reason"] }
+  | ErrorDetails & {
     readonly _tag: "ResponseError"
     readonly reason: HttpClientError.ResponseError["reason"]
     readonly response: Response
   }
 
-export const told = (error: HttpClientError.HttpClientError): Told => error
+export const describeError = (error: HttpClientError.HttpClientError): ClientErrorInfo => error
 
 export const requestError = (
   request: Request,
   reason: HttpClientError.RequestError["reason"],
-  words: Words
-): HttpClientError.HttpClientError => new HttpClientError.RequestError({ request, reason, ...given(words) })
+  details: ErrorDetails
+): HttpClientError.HttpClientError => new HttpClientError.RequestError({ request, reason, ...definedDetails(details) })
 
 export const responseError = (
   request: Request,
   response: Response,
   reason: HttpClientError.ResponseError["reason"],
-  words: Words
-): HttpClientError.HttpClientError => new HttpClientError.ResponseError({ request, response, reason, ...given(words) })
+  details: ErrorDetails
+): HttpClientError.HttpClientError =>
+  new HttpClientError.ResponseError({ request, response, reason, ...definedDetails(details) })
 
-const given = ({ cause, description }: Words) => ({
+const definedDetails = ({ cause, description }: ErrorDetails) => ({
   ...description === undefined ? {} : { description },
   ...cause === undefined ? {} : { cause }
 })
@@ -95,6 +96,6 @@ export const fromParts = <A, E>(parts: Parts<A, E>): Stream.Stream<A, E> =>
   Stream.repeatEffectChunkOption(
     Effect.matchEffect(parts, {
       onFailure: (error) => Effect.fail(Option.some(error)),
-      onSuccess: (some) => some === undefined ? Effect.fail(Option.none()) : Effect.succeed(Chunk.fromIterable(some))
+      onSuccess: (chunk) => chunk === undefined ? Effect.fail(Option.none()) : Effect.succeed(Chunk.fromIterable(chunk))
     })
   )

@@ -28,39 +28,41 @@ export const read = <E, R>(
     const next = yield* Edition.partsOf(stream)
     const parts: Array<Uint8Array> = []
     let size = 0
-    let isLate = false
+    let isTimedOut = false
     /** Returns whether the body has ended. */
-    const readOn: Effect.Effect<boolean, E> = Effect.flatMap(next, (some) => {
-      if (some === undefined) return Effect.succeed(true)
-      for (const part of some) {
+    const readMore: Effect.Effect<boolean, E> = Effect.flatMap(next, (chunk) => {
+      if (chunk === undefined) return Effect.succeed(true)
+      for (const part of chunk) {
         parts.push(part)
         size += part.length
       }
-      return size > maxBytes || isLate ? Effect.succeed(false) : readOn
+      return size > maxBytes || isTimedOut ? Effect.succeed(false) : readMore
     })
-    // An interrupted read could lose parts that it has taken. So the fiber continues after the time has passed.
-    const reading = yield* Effect.forkScoped(Effect.interruptible(readOn))
+    // Interrupting a read could lose the parts it has taken, so the fiber keeps running after the timeout.
+    const reading = yield* Effect.forkScoped(Effect.interruptible(readMore))
     const isWhole = yield* Effect.timeoutOption(Fiber.join(reading), maxTime)
     if (Option.contains(isWhole, true)) return { _tag: "Whole", bytes: join(parts, size) }
 
-    let isCut = false
+    let isTruncated = false
     // This finalizer was added last, so it runs first. Otherwise a body that was cut off would look complete.
     yield* Effect.addFinalizer(() =>
       Effect.sync(() => {
-        isCut = true
+        isTruncated = true
       })
     )
     const end = Stream.suspend(() =>
-      isCut ? Stream.fail(new Error("the scope of the request has closed before the end of its body")) : Stream.empty
+      isTruncated
+        ? Stream.fail(new Error("the scope of the request has closed before the end of its body"))
+        : Stream.empty
     )
 
-    isLate = true
-    const sofar = parts.splice(0)
-    const since = Effect.map(Fiber.join(reading), (isAll) => {
+    isTimedOut = true
+    const buffered = parts.splice(0)
+    const remainder = Effect.map(Fiber.join(reading), (hasEnded) => {
       const read = Stream.fromIterable(parts.splice(0))
-      return isAll ? read : Stream.concat(read, Edition.fromParts(next))
+      return hasEnded ? read : Stream.concat(read, Edition.fromParts(next))
     })
-    const all = Stream.concat(Stream.fromIterable(sofar), Stream.unwrap(since))
+    const all = Stream.concat(Stream.fromIterable(buffered), Stream.unwrap(remainder))
     return { _tag: "Long", stream: Stream.concat(all, end) }
   })
 

@@ -12,9 +12,9 @@ import * as Option from "effect/Option"
 import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import * as Body from "./body.js"
-import type { RequestFacts, SharedName } from "./request.js"
+import type { FlightId, RequestFacts } from "./request.js"
 import * as Outcome from "./storedResponse.js"
-import { notShared, type ProducedOutcome } from "./storedResponse.js"
+import { notShared, type ProducedOutcome } from "./unshared.js"
 
 type ClientRequest = HttpClientRequest.HttpClientRequest
 type ClientResponse = HttpClientResponse.HttpClientResponse
@@ -26,7 +26,7 @@ export const factsOf = (
   init: Option.Option<globalThis.RequestInit>
 ): Effect.Effect<RequestFacts> => {
   const { headers: added, ...others } = Option.getOrElse(init, (): globalThis.RequestInit => ({}))
-  const beside = Object.entries(others).filter(([, value]) => value !== undefined).sort()
+  const fetchOptions = Object.entries(others).filter(([, value]) => value !== undefined).sort()
   const url = Edition.urlOf(request)
   const hasUser = url !== undefined && url.username + url.password !== ""
   // The url that is sent does not contain these.
@@ -39,54 +39,57 @@ export const factsOf = (
       // SAFETY: the value is a record or an iterable of pairs. `fromInput` reads both, as Effect's own fetch client
       // does.
       : Headers.merge(Headers.fromInput(added as Headers.Input), request.headers),
-    beside,
+    fetchOptions,
     hasBody: request.body._tag !== "Empty",
     isOpaque: hasSecret || hasUser ||
       others.credentials === "include" ||
-      beside.some(([, value]) => Object(value) === value),
+      fetchOptions.some(([, value]) => Object(value) === value),
     key
   }))
 }
 
 /** The request as it is sent. Its headers include those that the program adds through `fetch`. */
-export type Sent = Pick<ClientRequest, "method" | "headers">
+export type SentRequest = Pick<ClientRequest, "method" | "headers">
 
-type Made = ProducedOutcome<ClientResponse, HttpClientError.HttpClientError>
+type Produced = ProducedOutcome<ClientResponse, HttpClientError.HttpClientError>
 
 /** Sends the request and turns the response or the error into an outcome. */
 export const produce = <E extends HttpClientError.HttpClientError, R>(
   execute: Effect.Effect<ClientResponse, E, R>,
-  request: Sent,
-  { untold }: SharedName,
+  request: SentRequest,
+  { isIgnoredHeader }: FlightId,
   limits: Body.Limits
-): Effect.Effect<Made, never, R | Scope.Scope> =>
+): Effect.Effect<Produced, never, R | Scope.Scope> =>
   Effect.matchEffect(execute, {
-    onFailure: (error: HttpClientError.HttpClientError) => ofError(error, request, untold, limits),
+    onFailure: (error: HttpClientError.HttpClientError) => ofError(error, request, isIgnoredHeader, limits),
     onSuccess: (response) =>
-      Effect.catch(ofResponse(response, request, untold, limits), (error) => ofError(error, request, untold, limits))
+      Effect.catch(ofResponse(response, request, isIgnoredHeader, limits), (error) =>
+        ofError(error, request, isIgnoredHeader, limits))
   })
 
 /** Also invalidates the stored responses of the url, unless the server has refused the request. */
 export const executeUnsafe = <E extends HttpClientError.HttpClientError, R>(
   execute: Effect.Effect<ClientResponse, E, R>,
-  forget: Effect.Effect<void>
-): Effect.Effect<ClientResponse, E, R> => Effect.onExit(execute, (exit) => isRefusal(exit) ? Effect.void : forget)
+  invalidate: Effect.Effect<void>
+): Effect.Effect<ClientResponse, E, R> => Effect.onExit(execute, (exit) => isRefusal(exit) ? Effect.void : invalidate)
 
 const isRefusal = (exit: Exit.Exit<ClientResponse, HttpClientError.HttpClientError>): boolean => {
   if (Exit.isSuccess(exit)) return exit.value.status >= 400
-  const told = Option.map(Cause.findErrorOption(exit.cause), Edition.told)
-  return Option.exists(told, (told) => told._tag === "ResponseError" && told.response.status >= 400)
+  const info = Option.map(Cause.findErrorOption(exit.cause), Edition.describeError)
+  return Option.exists(info, (info) => info._tag === "ResponseError" && info.response.status >= 400)
 }
 
 const ofResponse = (
   response: ClientResponse,
-  request: Sent,
-  untold: SharedName["untold"],
+  request: SentRequest,
+  isIgnoredHeader: FlightId["isIgnoredHeader"],
   limits: Body.Limits
-): Effect.Effect<Made, HttpClientError.HttpClientError, Scope.Scope> => {
+): Effect.Effect<Produced, HttpClientError.HttpClientError, Scope.Scope> => {
   const maxBytes = request.method === "HEAD" ? Infinity : limits.maxBytes
-  if (isForOne(response, untold, maxBytes)) return Effect.succeed(notShared(() => Effect.succeed(response)))
-  return Effect.flatMap(bodyOf(response, limits), (body): Effect.Effect<Made> => {
+  if (isUnshareable(response, isIgnoredHeader, maxBytes)) {
+    return Effect.succeed(notShared(() => Effect.succeed(response)))
+  }
+  return Effect.flatMap(bodyOf(response, limits), (body): Effect.Effect<Produced> => {
     if (body._tag === "Long") {
       const { headers, status } = response
       return Effect.succeed(notShared((close) => {
@@ -95,31 +98,34 @@ const ofResponse = (
         return Effect.succeed(HttpClientResponse.fromWeb(response.request, web))
       }))
     }
-    return toOutcome(response, request, untold, body.bytes)
+    return toOutcome(response, request, isIgnoredHeader, body.bytes)
   })
 }
 
-const isForOne = (response: ClientResponse, untold: SharedName["untold"], maxBytes: number): boolean =>
-  Outcome.isForOne(response, maxBytes, untold) || !Cookies.isEmpty(response.cookies)
+const isUnshareable = (
+  response: ClientResponse,
+  isIgnoredHeader: FlightId["isIgnoredHeader"],
+  maxBytes: number
+): boolean => Outcome.isUnshareable(response, maxBytes, isIgnoredHeader) || !Cookies.isEmpty(response.cookies)
 
 const bodyOf = (response: ClientResponse, limits: Body.Limits) =>
   Effect.catchIf(
     Body.read(response.stream, limits),
-    (error) => Edition.told(error).reason === "EmptyBody",
+    (error) => Edition.describeError(error).reason === "EmptyBody",
     () => Effect.succeed({ _tag: "Whole", bytes: null } as const)
   )
 
 const toOutcome = (
   { headers, status }: ClientResponse,
-  request: Sent,
-  untold: SharedName["untold"],
+  request: SentRequest,
+  isIgnoredHeader: FlightId["isIgnoredHeader"],
   body: Uint8Array | null
 ): Effect.Effect<{ readonly outcome: Outcome.StoredResponse }> =>
-  Effect.map(Outcome.variants(headers, request.headers, untold), (vary) => ({
+  Effect.map(Outcome.variants(headers, request.headers, isIgnoredHeader), (vary) => ({
     outcome: {
       _tag: "Response",
       status,
-      headers: Outcome.endToEnd(body === null ? headers : ofBytes(headers, body)),
+      headers: Outcome.endToEnd(body === null ? headers : headersForBody(headers, body)),
       body,
       vary
     }
@@ -127,34 +133,34 @@ const toOutcome = (
 
 const ofError = (
   error: HttpClientError.HttpClientError,
-  request: Sent,
-  untold: SharedName["untold"],
+  request: SentRequest,
+  isIgnoredHeader: FlightId["isIgnoredHeader"],
   limits: Body.Limits
-): Effect.Effect<Made, never, Scope.Scope> => {
-  const told = Edition.told(error)
-  if (told._tag === "RequestError") {
-    return Effect.succeed({ outcome: { _tag: "RequestError", reason: told.reason, ...Outcome.wordsOf(told) } })
+): Effect.Effect<Produced, never, Scope.Scope> => {
+  const info = Edition.describeError(error)
+  if (info._tag === "RequestError") {
+    return Effect.succeed({ outcome: { _tag: "RequestError", reason: info.reason, ...Outcome.detailsOf(info) } })
   }
-  const { reason, response } = told
-  /** The other response includes the part of the body that was read already. */
-  const having = (other: ClientResponse) =>
-    other === response ? error : Edition.responseError(error.request, other, reason, told)
+  const { reason, response } = info
+  /** The same error, with a response that replays the part of the body that was read already. */
+  const withResponse = (other: ClientResponse) =>
+    other === response ? error : Edition.responseError(error.request, other, reason, info)
   // A body that broke off or was read before counts as none, so it is never too long.
-  if (isForOne(response, untold, Infinity)) return Effect.succeed(notShared(() => Effect.fail(error)))
-  const shared: Effect.Effect<Made, never, Scope.Scope> = Effect.catch(
-    reason === "StatusCode" ? ofResponse(response, request, untold, limits) : Effect.fail(error),
-    () => toOutcome(response, request, untold, null)
+  if (isUnshareable(response, isIgnoredHeader, Infinity)) return Effect.succeed(notShared(() => Effect.fail(error)))
+  const shared: Effect.Effect<Produced, never, Scope.Scope> = Effect.catch(
+    reason === "StatusCode" ? ofResponse(response, request, isIgnoredHeader, limits) : Effect.fail(error),
+    () => toOutcome(response, request, isIgnoredHeader, null)
   )
-  return Effect.map(shared, ({ live, outcome }): Made =>
+  return Effect.map(shared, ({ live, outcome }): Produced =>
     outcome._tag === "Response"
-      ? { outcome: { _tag: "ResponseError", reason, response: outcome, ...Outcome.wordsOf(told) } }
+      ? { outcome: { _tag: "ResponseError", reason, response: outcome, ...Outcome.detailsOf(info) } }
       : notShared((close) =>
-        Effect.flatMap(live?.(close) ?? Effect.succeed(response), (response) => Effect.fail(having(response)))
+        Effect.flatMap(live?.(close) ?? Effect.succeed(response), (response) => Effect.fail(withResponse(response)))
       ))
 }
 
-/** The first bytes of encodings that have fixed ones. */
-const magic: Readonly<Record<string, ReadonlyArray<number>>> = {
+/** The magic numbers of the encodings that have one. */
+const magicNumbers: Readonly<Record<string, ReadonlyArray<number>>> = {
   gzip: [0x1f, 0x8b],
   "x-gzip": [0x1f, 0x8b],
   zstd: [0x28, 0xb5, 0x2f, 0xfd]
@@ -164,12 +170,12 @@ const magic: Readonly<Record<string, ReadonlyArray<number>>> = {
  * `fetch` decodes a body but does not change the headers. Other clients do not decode. A body was decoded if its length
  * differs from the header, or if it lacks the first bytes of its encoding.
  */
-const ofBytes = (headers: Headers.Headers, bytes: Uint8Array): Readonly<Record<string, string>> => {
+const headersForBody = (headers: Headers.Headers, bytes: Uint8Array): Readonly<Record<string, string>> => {
   const { "content-encoding": encoding, "content-length": length, ...others } = headers
   if (encoding === undefined || encoding === "identity") return headers
-  const begins = magic[encoding.toLowerCase()]
+  const signature = magicNumbers[encoding.toLowerCase()]
   const isDecoded = length === undefined
-    ? begins?.some((byte, at) => bytes[at] !== byte) === true
+    ? signature?.some((byte, at) => bytes[at] !== byte) === true
     : Number(length) !== bytes.length
   return isDecoded ? others : headers
 }
@@ -190,7 +196,7 @@ const toResponse = (request: ClientRequest, { body, headers, status }: Outcome.S
 /** Turns the outcome into the response for one request. Returns `None` if it does not fit the request. */
 export const replay = (
   request: ClientRequest,
-  { headers }: Sent,
+  { headers }: SentRequest,
   outcome: Outcome.HttpOutcome
 ): Effect.Effect<Option.Option<ClientResponse>, HttpClientError.HttpClientError> => {
   switch (outcome._tag) {
@@ -198,23 +204,23 @@ export const replay = (
       return Effect.succeedNone
     case "Response":
       return Effect.map(
-        Outcome.suits(outcome, headers),
-        (suits) => suits ? Option.some(toResponse(request, outcome)) : Option.none()
+        Outcome.matchesVary(outcome, headers),
+        (matches) => matches ? Option.some(toResponse(request, outcome)) : Option.none()
       )
     case "RequestError":
-      return Effect.fail(Edition.requestError(request, outcome.reason, words(outcome)))
+      return Effect.fail(Edition.requestError(request, outcome.reason, detailsFrom(outcome)))
     case "ResponseError": {
       const { reason } = outcome
-      return Effect.flatMap(Outcome.suits(outcome.response, headers), (suits) => {
-        if (!suits) return Effect.succeedNone
+      return Effect.flatMap(Outcome.matchesVary(outcome.response, headers), (matches) => {
+        if (!matches) return Effect.succeedNone
         const response = toResponse(request, outcome.response)
-        return Effect.fail(Edition.responseError(request, response, reason, words(outcome)))
+        return Effect.fail(Edition.responseError(request, response, reason, detailsFrom(outcome)))
       })
     }
   }
 }
 
-const words = ({ cause, description }: Extract<Outcome.HttpOutcome, { readonly reason: unknown }>) => ({
+const detailsFrom = ({ cause, description }: Extract<Outcome.HttpOutcome, { readonly reason: unknown }>) => ({
   description,
   cause: cause && Outcome.toError(cause)
 })

@@ -89,18 +89,18 @@ export const withOwnHandlers = <A, E, R>(
   Effect.gen(function*() {
     const state = yield* currentState
     const handlers: RequestState = {}
-    let isUnderstood = true
+    let hasKnownFields = true
     const ownerOf = (field: PropertyKey) => field === "preResponseHandler" ? handlers : state
     const own = new Proxy(state, {
       get: (_, field) => Reflect.get(ownerOf(field), field),
       set: (_, field, value) => {
-        isUnderstood &&= field === "preResponseHandler" || field in Hidden().fields
+        hasKnownFields &&= field === "preResponseHandler" || field in Hidden().fields
         return Reflect.set(ownerOf(field), field, value)
       }
     })
     divert(state, own, take, state.preResponseHandler)
     const exit = yield* Effect.exit(Effect.provideService(app, RequestState, own))
-    const redaction = isUnderstood && Schema.is(Hidden())(state) ? redactionOf(state) : undefined
+    const redaction = hasKnownFields && Schema.is(Hidden())(state) ? redactionOf(state) : undefined
     if (redaction === undefined) yield* warnOfUnknownState
     return { exit, added: handlers.preResponseHandler, redaction }
   })

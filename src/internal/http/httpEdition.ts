@@ -65,15 +65,15 @@ export const secretHeaders: Effect.Effect<ReadonlyArray<string | RegExp>> = Effe
   (names) => names
 )
 
-export interface Words {
+export interface ErrorDetails {
   readonly description?: string | undefined
   readonly cause?: unknown
 }
 
 /** A client error, in terms that both major versions share. */
-export type Told =
-  | Words & { readonly _tag: "RequestError"; readonly reason: keyof typeof requestErrors }
-  | Words & {
+export type ClientErrorInfo =
+  | ErrorDetails & { readonly _tag: "RequestError"; readonly reason: keyof typeof requestErrors }
+  | ErrorDetails & {
     readonly _tag: "ResponseError"
     readonly reason: keyof typeof responseErrors
     readonly response: ClientResponse
@@ -100,7 +100,7 @@ const reasons = {
   EmptyBodyError: "EmptyBody"
 } as const
 
-export const told = ({ reason }: HttpClientError.HttpClientError): Told => {
+export const describeError = ({ reason }: HttpClientError.HttpClientError): ClientErrorInfo => {
   const { cause, description } = reason
   return "response" in reason
     ? { _tag: "ResponseError", reason: reasons[reason._tag], response: reason.response, description, cause }
@@ -110,19 +110,21 @@ export const told = ({ reason }: HttpClientError.HttpClientError): Told => {
 export const requestError = (
   request: ClientRequest,
   reason: keyof typeof requestErrors,
-  words: Words
+  details: ErrorDetails
 ): HttpClientError.HttpClientError =>
-  new HttpClientError.HttpClientError({ reason: new requestErrors[reason]({ request, ...given(words) }) })
+  new HttpClientError.HttpClientError({ reason: new requestErrors[reason]({ request, ...definedDetails(details) }) })
 
 export const responseError = (
   request: ClientRequest,
   response: ClientResponse,
   reason: keyof typeof responseErrors,
-  words: Words
+  details: ErrorDetails
 ): HttpClientError.HttpClientError =>
-  new HttpClientError.HttpClientError({ reason: new responseErrors[reason]({ request, response, ...given(words) }) })
+  new HttpClientError.HttpClientError({
+    reason: new responseErrors[reason]({ request, response, ...definedDetails(details) })
+  })
 
-const given = ({ cause, description }: Words) => ({
+const definedDetails = ({ cause, description }: ErrorDetails) => ({
   ...description === undefined ? {} : { description },
   ...cause === undefined ? {} : { cause }
 })
@@ -146,5 +148,5 @@ export const partsOf = <A, E, R>(
 
 export const fromParts = <A, E>(parts: Parts<A, E>): Stream.Stream<A, E> =>
   Stream.fromIterableEffectRepeat(
-    Effect.flatMap(parts, (some) => some === undefined ? Cause.done() : Effect.succeed(some))
+    Effect.flatMap(parts, (chunk) => chunk === undefined ? Cause.done() : Effect.succeed(chunk))
   )

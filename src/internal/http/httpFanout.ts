@@ -25,13 +25,13 @@ import * as Redaction from "./redaction.js"
 import * as Request from "./request.js"
 import * as Server from "./server.js"
 import * as Outcome from "./storedResponse.js"
-import { Handover, type ProducedOutcome } from "./storedResponse.js"
+import { type ProducedOutcome, UnsharedResponse } from "./unshared.js"
 
 type ServerRequest = HttpServerRequest.HttpServerRequest
 
-interface HttpSettings<Asking> extends Cache.CacheSettings {
+interface HttpSettings<Req> extends Cache.CacheSettings {
   readonly ignored: Request.Ignored
-  readonly key: HttpFanout.Options<Asking>["key"]
+  readonly key: HttpFanout.Options<Req>["key"]
   readonly limits: Limits
 }
 
@@ -40,23 +40,23 @@ export const harmlessHeaders = Request.harmless
 const defaults = { maxBodyBytes: 524_288, maxBodyTime: "5 seconds" } as const
 
 /** A cache obeys these request headers itself. */
-const forCaches = ["cache-control", "pragma"]
+const cacheHeaders = ["cache-control", "pragma"]
 
-/** Space for what a payload contains beside the body: headers, and the message of an error. */
-const besideBytes = 131_072
+/** Room for the rest of a payload: headers, and the message of an error. */
+const overheadBytes = 131_072
 
 /** Base64 turns three bytes into four. */
-const maxBodyBytesMax = (Options.payloadBytesMax - besideBytes) / 4 * 3
+const maxBodyBytesMax = (Options.payloadBytesMax - overheadBytes) / 4 * 3
 
-const decode = <Asking>(options: HttpFanout.Options<Asking>): HttpSettings<Asking> => {
+const decode = <Req>(options: HttpFanout.Options<Req>): HttpSettings<Req> => {
   const { ignore = [], keep, key, onBackendError = "run", ttl, vary } = options
   const maxBytes = Options.payloadBytes("maxBodyBytes", options.maxBodyBytes ?? defaults.maxBodyBytes, maxBodyBytesMax)
   const maxMillis = Options.finiteMillis("maxBodyTime", options.maxBodyTime ?? defaults.maxBodyTime)
-  const maxPayloadBytes = Math.ceil(maxBytes / 3) * 4 + besideBytes
+  const maxPayloadBytes = Math.ceil(maxBytes / 3) * 4 + overheadBytes
   const fanout = { ttl, onBackendError, maxPayloadBytes }
   const { keepMillis } = Options.decodeFanout({ ...fanout, keep }, { ttlMillis: maxMillis, maxPayloadBytes })
   const byKey = Options.requestKey("key", key)
-  const ignored = [...Options.headerNames("ignore", ignore), ...keepMillis > 0 ? forCaches : []]
+  const ignored = [...Options.headerNames("ignore", ignore), ...keepMillis > 0 ? cacheHeaders : []]
   return {
     ignored: Request.ignoring(ignored, vary === undefined ? undefined : Options.headerNames("vary", vary)),
     key: byKey,
@@ -67,31 +67,36 @@ const decode = <Asking>(options: HttpFanout.Options<Asking>): HttpSettings<Askin
 }
 
 /** The ids of the jobs that this fiber runs in. A request for one of them would wait for itself. */
-const within = Context.Reference<ReadonlyArray<string>>("effect-dlock/HttpFanout/within", { defaultValue: () => [] })
+const enclosingJobs = Context.Reference<ReadonlyArray<string>>("effect-dlock/HttpFanout/within", {
+  defaultValue: () => []
+})
 
-/** How a client or a server takes part for one request. */
-interface Participation<A, E, R> {
+/** How a client or a server handles one request. */
+interface RequestHandler<A, E, R> {
   readonly produce: Effect.Effect<ProducedOutcome<A, E>, never, R | Scope.Scope>
   /** `None` if the outcome does not fit the request. */
   readonly replay: (outcome: Outcome.HttpOutcome) => Effect.Effect<Option.Option<A>, E>
   /** Handles the request without `HttpFanout`. */
   readonly alone: Effect.Effect<A, E, R>
   /** Whether the request can be interrupted while it waits for another one, even if its caller cannot. */
-  readonly mayLeave: boolean
+  readonly isInterruptible: boolean
 }
 
-const takePart = <A, E, R, Asking>(
+const joinFlight = <A, E, R, Req>(
   dlock: Dlock.Service,
-  settings: HttpSettings<Asking>,
-  asking: Cache.Asking,
-  { alone, mayLeave, produce, replay }: Participation<A, E, R>
+  settings: HttpSettings<Req>,
+  request: Cache.ShareableRequest,
+  { alone, isInterruptible, produce, replay }: RequestHandler<A, E, R>
 ): Effect.Effect<A, E | BackendError | FanoutError, R> =>
   Effect.suspend(() => {
-    const handover = new Handover<A, E>()
-    const made = handover.job(produce)
-    const job = Effect.flatMap(within, (ids) => Effect.provideService(made, within, [...ids, asking.id]))
-    const shared = Cache.share(dlock, settings, asking, job)
-    return (mayLeave ? Effect.interruptible(shared) : shared).pipe(
+    const unshared = new UnsharedResponse<A, E>()
+    const ownJob = unshared.job(produce)
+    const job = Effect.flatMap(
+      enclosingJobs,
+      (ids) => Effect.provideService(ownJob, enclosingJobs, [...ids, request.id])
+    )
+    const shared = Cache.share(dlock, settings, request, job)
+    return (isInterruptible ? Effect.interruptible(shared) : shared).pipe(
       Effect.catch((error): Effect.Effect<Outcome.HttpOutcome, BackendError | FanoutError> => {
         switch (error._tag) {
           case "BackendError":
@@ -104,12 +109,12 @@ const takePart = <A, E, R, Asking>(
         }
       }),
       Effect.flatMap((outcome) =>
-        Effect.flatMap(outcome._tag === "Alone" ? handover.take : Effect.succeedNone, (live) =>
+        Effect.flatMap(outcome._tag === "Alone" ? unshared.take : Effect.succeedNone, (live) =>
           Option.isSome(live)
             ? live.value
             : Effect.flatMap(replay(outcome), Option.match({ onNone: () => alone, onSome: Effect.succeed })))
       ),
-      Effect.ensuring(handover.leave)
+      Effect.ensuring(unshared.leave)
     )
   })
 
@@ -128,39 +133,39 @@ export const client =
       const settings = decode(options)
       const namespace = settings.keepMillis > 0 ? "http-client/3" : "http-client/2"
       return Effect.succeed(HttpClient.transform(self, (alone, request) => {
-        const asks = Effect.gen(function*() {
+        const prepared = Effect.gen(function*() {
           const init = yield* Effect.serviceOption(FetchHttpClient.RequestInit)
-          const asked = yield* Client.factsOf(request, settings.key?.(request), init)
+          const facts = yield* Client.factsOf(request, settings.key?.(request), init)
           const scope = Option.getOrUndefined(yield* Effect.serviceOption(Scope.Scope))
-          return { asked, scope, shared: yield* shareUnlessWithin(namespace, asked, settings.ignored) }
+          return { facts, scope, shared: yield* shareUnlessNested(namespace, facts, settings.ignored) }
         })
-        return Effect.flatMap(asks, ({ asked, scope, shared }) => {
-          const mark = Request.markOf(namespace, asked)
+        return Effect.flatMap(prepared, ({ facts, scope, shared }) => {
+          const generationId = Request.generationIdOf(namespace, facts)
           if (Option.isNone(shared) || send === undefined) {
-            return settings.keepMillis > 0 && Request.isUnsafe(asked)
-              ? Client.executeUnsafe(alone, Cache.invalidate(dlock, settings, mark))
+            return settings.keepMillis > 0 && Request.isUnsafe(facts)
+              ? Client.executeUnsafe(alone, Cache.invalidate(dlock, settings, generationId))
               : alone
           }
-          const sent = { method: request.method, headers: asked.headers }
-          return takePart<
+          const sent = { method: request.method, headers: facts.headers }
+          return joinFlight<
             HttpClientResponse.HttpClientResponse,
             HttpClientError.HttpClientError,
             R,
             HttpClientRequest.HttpClientRequest
-          >(dlock, settings, { id: shared.value.id, mark, headers: asked.headers, isOrigin: false }, {
+          >(dlock, settings, { id: shared.value.id, generationId, headers: facts.headers, isOrigin: false }, {
             produce: Client.produce(Edition.sendOutside(scope, send, request), sent, shared.value, settings.limits),
             replay: (outcome) => Client.replay(request, sent, outcome),
             alone,
-            mayLeave: false
+            isInterruptible: false
           })
         })
       }))
     })
 
-const shareUnlessWithin = (namespace: Request.Namespace, asked: Request.RequestFacts, ignored: Request.Ignored) =>
+const shareUnlessNested = (namespace: Request.Namespace, facts: Request.RequestFacts, ignored: Request.Ignored) =>
   Effect.zipWith(
-    Request.share(namespace, asked, ignored),
-    within,
+    Request.share(namespace, facts, ignored),
+    enclosingJobs,
     (shared, ids) => Option.filter(shared, ({ id }) => !ids.includes(id))
   )
 
@@ -182,12 +187,12 @@ const handle = <E, R>(
   const namespace = settings.keepMillis > 0 ? "http-server/3" : "http-server/2"
   return Effect.gen(function*() {
     const request = yield* HttpServerRequest.HttpServerRequest
-    const asked = yield* Server.factsOf(request, settings.key?.(request))
-    const shared = yield* shareUnlessWithin(namespace, asked, settings.ignored)
-    const mark = Request.markOf(namespace, asked)
+    const facts = yield* Server.factsOf(request, settings.key?.(request))
+    const shared = yield* shareUnlessNested(namespace, facts, settings.ignored)
+    const generationId = Request.generationIdOf(namespace, facts)
     if (Option.isNone(shared) || !(yield* Edition.Internals.canShareHandlers)) {
-      return yield* settings.keepMillis > 0 && Request.isUnsafe(asked)
-        ? Server.respondUnsafe(app, Cache.invalidate(yield* Tag, settings, mark))
+      return yield* settings.keepMillis > 0 && Request.isUnsafe(facts)
+        ? Server.respondUnsafe(app, Cache.invalidate(yield* Tag, settings, generationId))
         : app
     }
     let hasReachedApp = false
@@ -195,21 +200,21 @@ const handle = <E, R>(
       hasReachedApp = true
       return app
     })
-    const given = yield* takePart<Server.Given, E, R | ServerRequest, ServerRequest>(
+    const result = yield* joinFlight<Server.HandlerResult, E, R | ServerRequest, ServerRequest>(
       yield* Tag,
       settings,
-      { id: shared.value.id, mark, headers: request.headers, isOrigin: true },
+      { id: shared.value.id, generationId, headers: request.headers, isOrigin: true },
       {
         produce: Server.produce(handler, request, shared.value, settings.limits),
         replay: (outcome) => Server.replay(request, outcome),
         alone: Effect.map(handler, (response) => ({ response, served: false, redaction: undefined })),
         // The platform runs middleware uninterruptibly. A request that waits for another one can stop anyway.
-        mayLeave: true
+        isInterruptible: true
       }
     ).pipe(Effect.onError(() => hasReachedApp ? Effect.void : Edition.Internals.redact(Redaction.everything)))
-    if (given.redaction !== undefined) yield* Edition.Internals.redact(given.redaction)
+    if (result.redaction !== undefined) yield* Edition.Internals.redact(result.redaction)
     // A middleware of `HttpServer.serve` has run the functions of the server already, so they are applied here.
-    if (!given.served) return given.response
-    return yield* Server.finish(yield* Edition.Internals.takeHandlers, request, given.response)
+    if (!result.served) return result.response
+    return yield* Server.finish(yield* Edition.Internals.takeHandlers, request, result.response)
   })
 }

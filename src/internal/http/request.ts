@@ -14,8 +14,8 @@ export interface RequestFacts {
   readonly url: string | undefined
   /** Without those that the url repeats. */
   readonly headers: Headers.Headers
-  /** Other options that affect the response, in a fixed order. */
-  readonly beside: ReadonlyArray<readonly [string, unknown]>
+  /** The other options of `fetch` that affect the response, in a fixed order. */
+  readonly fetchOptions: ReadonlyArray<readonly [string, unknown]>
   readonly hasBody: boolean
   /**
    * Whether the request contains something that cannot be compared or stored: a secret in the url, cookies that are
@@ -29,17 +29,17 @@ export interface RequestFacts {
 /** The request headers that do not matter, according to the options `ignore` and `vary`. */
 export interface Ignored {
   readonly has: (name: string) => boolean
-  /** These words are part of the id, so that processes with other options share nothing with this one. */
-  readonly words: ReadonlyArray<string>
+  /** Describes the options. It is part of the id, so that processes with other options share nothing with this one. */
+  readonly fingerprint: ReadonlyArray<string>
   /** Whether one of the options mentions the header. Only set with `vary`. */
   readonly mentions: ((name: string) => boolean) | undefined
 }
 
 /** The id under which a response is shared. */
-export interface SharedName {
+export interface FlightId {
   readonly id: string
-  /** The headers that are not part of the id. Undefined with `key`, which then decides alone. */
-  readonly untold: ((name: string) => boolean) | undefined
+  /** Whether a header is left out of the id. Undefined with `key`, which then decides alone. */
+  readonly isIgnoredHeader: ((name: string) => boolean) | undefined
 }
 
 /**
@@ -47,10 +47,7 @@ export interface SharedName {
  */
 export type Namespace = `http-${"client" | "server"}/${2 | 3}`
 
-/**
- * These headers concern one connection or one trace, or the encoding. A response never depends on the user through
- * them.
- */
+/** Headers about the connection, the trace or the encoding, which never make a response specific to a user. */
 export const harmless: ReadonlyArray<string> = [
   "accept-encoding",
   "user-agent",
@@ -100,33 +97,37 @@ const normalized = (names: Names): Names =>
 const isIn = (names: Names, name: string): boolean =>
   names.some((one) => typeof one === "string" ? one === name : one.test(name))
 
-const wordsOf = (names: Names): ReadonlyArray<string> => Array.from(new Set(names.map(String))).sort()
+const sortedNames = (names: Names): ReadonlyArray<string> => Array.from(new Set(names.map(String))).sort()
 
 /** With `vary`, all other headers are ignored. */
 export const ignoring = (ignore: Names, vary?: Names): Ignored => {
   const ignored = normalized(ignore)
   if (vary === undefined) {
-    return { has: (name) => isHarmless(name) || isIn(ignored, name), words: wordsOf(ignored), mentions: undefined }
+    return {
+      has: (name) => isHarmless(name) || isIn(ignored, name),
+      fingerprint: sortedNames(ignored),
+      mentions: undefined
+    }
   }
   const named = normalized(vary)
   return {
     has: (name) => !isIn(named, name) || isIn(ignored, name),
     // No header name contains a space.
-    words: [...wordsOf(ignored), ` vary ${JSON.stringify(wordsOf(named))}`],
+    fingerprint: [...sortedNames(ignored), ` vary ${JSON.stringify(sortedNames(named))}`],
     mentions: (name) => isIn(named, name) || isIn(ignored, name)
   }
 }
 
-/** These identify the user, or change what the response contains. */
-const decisive: Names = [
+/** These headers identify the user, or make the request conditional. */
+const sensitiveHeaders: Names = [
   ...["authorization", "cookie", "proxy-authorization"],
   ...["if-match", "if-modified-since", "if-none-match", "if-unmodified-since"]
 ]
 
 /** With `vary`, whether the request has such a header and neither option mentions it. */
-const isUnclear = (headers: Headers.Headers, { mentions }: Ignored): Effect.Effect<boolean> =>
+const hasUndeclaredHeader = (headers: Headers.Headers, { mentions }: Ignored): Effect.Effect<boolean> =>
   mentions === undefined ? Effect.succeed(false) : Effect.map(Edition.secretHeaders, (secret) => {
-    const names = [...decisive, ...normalized(secret)]
+    const names = [...sensitiveHeaders, ...normalized(secret)]
     return Object.keys(headers).some((name) => isIn(names, name) && !mentions(name))
   })
 
@@ -135,7 +136,7 @@ export const listed = (value: string | undefined): ReadonlyArray<string> =>
   value === undefined ? [] : value.toLowerCase().split(",").map((part) => part.trim()).filter((part) => part !== "")
 
 /** Whether the request asks for a whole resource and can be repeated. */
-const isPlain = ({ hasBody, headers, method }: RequestFacts): boolean =>
+const isShareable = ({ hasBody, headers, method }: RequestFacts): boolean =>
   (method === "GET" || method === "HEAD") &&
   !hasBody &&
   headers["range"] === undefined &&
@@ -149,10 +150,10 @@ const safe = new Set(["GET", "HEAD", "OPTIONS", "TRACE"])
 export const isUnsafe = ({ method }: RequestFacts): boolean => !safe.has(method)
 
 /**
- * The name of the mark that all stored responses of a url share. With `key`, requests with different queries can share
+ * The id of a url's cache generation (see `cache.ts`). With `key`, requests with different queries can share
  * a response, so the query does not count.
  */
-export const markOf = (namespace: Namespace, { key, url = "" }: RequestFacts): Effect.Effect<string> =>
+export const generationIdOf = (namespace: Namespace, { key, url = "" }: RequestFacts): Effect.Effect<string> =>
   Effect.map(
     Effect.suspend(() => sha256(key === undefined ? url : url.replace(/\?.*/s, ""))),
     (hash) => `${namespace}/mark ${hash}`
@@ -161,41 +162,49 @@ export const markOf = (namespace: Namespace, { key, url = "" }: RequestFacts): E
 /** The id of a request that can share its response. `None` for all others. */
 export const share = (
   namespace: Namespace,
-  asked: RequestFacts,
+  request: RequestFacts,
   ignored: Ignored
-): Effect.Effect<Option.Option<SharedName>> => {
-  const { isOpaque, key, method, url } = asked
+): Effect.Effect<Option.Option<FlightId>> => {
+  const { isOpaque, key, method, url } = request
   // A space in the url could make it look like another url with headers.
-  if (!isPlain(asked) || url === undefined || /\s/.test(url)) return Effect.succeedNone
+  if (!isShareable(request) || url === undefined || /\s/.test(url)) return Effect.succeedNone
   if (key !== undefined) {
     const chosen = typeof key === "string" ? Option.some(key) : key
     return Effect.transposeOption(
       Option.map(
         chosen,
         (chosen) =>
-          Effect.map(toId(`${namespace}/key ${method} ${JSON.stringify(chosen)}`), (id) => ({ id, untold: undefined }))
+          Effect.map(
+            toId(`${namespace}/key ${method} ${JSON.stringify(chosen)}`),
+            (id) => ({ id, isIgnoredHeader: undefined })
+          )
       )
     )
   }
   if (isOpaque) return Effect.succeedNone
   // Ids are visible in Redis and in traces. Headers can be secrets, so the id contains only their hash.
-  const told = toldOf(asked, ignored)
-  const words = told === undefined ? Effect.succeed("") : Effect.map(sha256(told), (hash) => ` ${hash}`)
-  // Only its route knows whether the url of a server has a secret, and the id is needed before the router runs.
-  const place = namespace.startsWith("http-server") ? sha256(url) : Effect.succeed(url)
-  const shared = Effect.zip(place, words).pipe(
-    Effect.flatMap(([place, words]) => toId(`${namespace} ${method} ${place}${words}`)),
-    Effect.map((id) => Option.some({ id, untold: ignored.has }))
+  const variant = variantOf(request, ignored)
+  const suffix = variant === undefined ? Effect.succeed("") : Effect.map(sha256(variant), (hash) => ` ${hash}`)
+  // A server always hashes the url: only the route knows whether it has a secret, and the router has not run yet.
+  const target = namespace.startsWith("http-server") ? sha256(url) : Effect.succeed(url)
+  const shared = Effect.zip(target, suffix).pipe(
+    Effect.flatMap(([target, suffix]) => toId(`${namespace} ${method} ${target}${suffix}`)),
+    Effect.map((id) => Option.some({ id, isIgnoredHeader: ignored.has }))
   )
-  return Effect.flatMap(isUnclear(asked.headers, ignored), (isUnclear) => isUnclear ? Effect.succeedNone : shared)
+  return Effect.flatMap(
+    hasUndeclaredHeader(request.headers, ignored),
+    (hasUndeclaredHeader) => hasUndeclaredHeader ? Effect.succeedNone : shared
+  )
 }
 
 /** Everything that distinguishes the request from others with the same url. */
-const toldOf = ({ beside, headers }: RequestFacts, { has, words }: Ignored): string | undefined => {
-  const told = Object.entries(headers)
+const variantOf = ({ fetchOptions, headers }: RequestFacts, { has, fingerprint }: Ignored): string | undefined => {
+  const relevant = Object.entries(headers)
     .filter(([name, value]) => !has(name) && !(name === "content-length" && value === "0"))
     .sort(([one], [other]) => one < other ? -1 : 1)
-  return told.length + beside.length + words.length === 0 ? undefined : JSON.stringify([told, beside, words])
+  return relevant.length + fetchOptions.length + fingerprint.length === 0
+    ? undefined
+    : JSON.stringify([relevant, fetchOptions, fingerprint])
 }
 
 /** The value of a header that is not part of the id. A value that could be secret is hashed. */

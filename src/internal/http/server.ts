@@ -12,11 +12,12 @@ import type * as HttpServerRequest from "effect/http/HttpServerRequest"
 import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import * as Option from "effect/Option"
 import type * as Scope from "effect/Scope"
+import { logError } from "../log.js"
 import * as Body from "./body.js"
 import type { Redaction } from "./redaction.js"
-import type { RequestFacts, SharedName } from "./request.js"
+import type { FlightId, RequestFacts } from "./request.js"
 import * as Outcome from "./storedResponse.js"
-import { notShared, type ProducedOutcome } from "./storedResponse.js"
+import { notShared, type ProducedOutcome } from "./unshared.js"
 
 type ServerRequest = HttpServerRequest.HttpServerRequest
 type ServerResponse = HttpServerResponse.HttpServerResponse
@@ -25,7 +26,7 @@ type ServerResponse = HttpServerResponse.HttpServerResponse
 export type App<A, E, R> = Effect.Effect<A, E, R | HttpServerRequest.HttpServerRequest>
 
 /** A response. `served` is true if the handler was about to send it itself. */
-export interface Given {
+export interface HandlerResult {
   readonly response: ServerResponse
   readonly served: boolean
   /** What the log of a request must hide. If that is unknown, no other request can get the response. */
@@ -35,7 +36,7 @@ export interface Given {
 /** Nothing has checked the header `Host` yet. With a slash in it, one url could look like another. */
 const isHost = (host: string): boolean => /^[^\s/?#@\\]*$/.test(host)
 
-/** A server can return something else for each of its names. */
+/** The url includes the host, because virtual hosts can serve different content. */
 export const factsOf = (request: ServerRequest, key: RequestFacts["key"]): Effect.Effect<RequestFacts> => {
   const { method, originalUrl } = request
   const { host = "", ...others } = request.headers
@@ -45,7 +46,7 @@ export const factsOf = (request: ServerRequest, key: RequestFacts["key"]): Effec
     method,
     url: !isPath ? originalUrl : isHost(host) ? `//${host}${originalUrl}` : undefined,
     headers,
-    beside: [],
+    fetchOptions: [],
     hasBody: headers["transfer-encoding"] !== undefined || Number(headers["content-length"] ?? 0) > 0,
     isOpaque: hasSecret || /^\w+:\/\/[^/?#]*@/.test(originalUrl),
     key
@@ -60,12 +61,12 @@ const stop = { _tag: "effect-dlock/HttpFanout/stop" }
  * that sends its response itself, after the functions that can change it (`appendPreResponseHandler`). The last of
  * those takes the response here and ends the handler. Then this applies the other functions that the handler has added.
  */
-const respond = <E, R>(app: App<ServerResponse, E, R>, request: ServerRequest): App<Given, never, R> =>
+const respond = <E, R>(app: App<ServerResponse, E, R>, request: ServerRequest): App<HandlerResult, never, R> =>
   Effect.suspend(() => {
     let taken: ServerResponse | undefined
-    let isOver = false
+    let hasEnded = false
     const take: Edition.PreResponseHandler = (_request, response) => {
-      if (isOver) return Effect.succeed(response)
+      if (hasEnded) return Effect.succeed(response)
       taken ??= response
       return Effect.die(stop)
     }
@@ -73,7 +74,7 @@ const respond = <E, R>(app: App<ServerResponse, E, R>, request: ServerRequest): 
       const { added, exit, redaction } = yield* Edition.Internals.withOwnHandlers(app, take)
       const served = taken !== undefined
       const response = taken ?? (Exit.isSuccess(exit) ? exit.value : yield* ofCause(exit.cause))
-      isOver = true
+      hasEnded = true
       return { response: yield* finish(added, request, response), served, redaction }
     })
   })
@@ -88,14 +89,11 @@ const ofCause = (cause: Cause.Cause<unknown>): Effect.Effect<ServerResponse> => 
     HttpServerError.causeResponse(cause),
     ([response, reported]) =>
       Edition.report(reported).pipe(
-        Effect.andThen(response.status < 500 ? Effect.void : logCause(cause)),
+        Effect.andThen(response.status < 500 ? Effect.void : logError("A shared handler failed", cause)),
         Effect.as(response)
       )
   )
 }
-
-const logCause = (cause: Cause.Cause<unknown>): Effect.Effect<void> =>
-  Effect.annotateLogs(Effect.logError("A shared handler failed", cause), { package: "effect-dlock" })
 
 /** Applies what the server adds to every response, such as headers. */
 export const finish = (
@@ -111,34 +109,38 @@ export const finish = (
  */
 export const respondUnsafe = <E, R>(
   app: App<ServerResponse, E, R>,
-  forget: Effect.Effect<void>
+  invalidate: Effect.Effect<void>
 ): App<ServerResponse, E, R> =>
   HttpEffect.appendPreResponseHandler((_request, response) =>
-    response.status < 400 ? Effect.as(forget, response) : Effect.succeed(response)
-  ).pipe(Effect.andThen(Effect.onInterrupt(app, () => forget)))
+    response.status < 400 ? Effect.as(invalidate, response) : Effect.succeed(response)
+  ).pipe(Effect.andThen(Effect.onInterrupt(app, () => invalidate)))
 
 export const produce = <E, R>(
   app: App<ServerResponse, E, R>,
   request: ServerRequest,
-  { untold }: SharedName,
+  { isIgnoredHeader }: FlightId,
   limits: Body.Limits
-): App<ProducedOutcome<Given, never>, never, R | Scope.Scope> =>
-  Effect.flatMap(respond(app, request), (given) => {
-    const { redaction, response } = given
-    if (!redaction || Outcome.isForOne(response, limits.maxBytes, untold) || !Cookies.isEmpty(response.cookies)) {
-      return Effect.succeed(notShared(() => Effect.succeed(given)))
+): App<ProducedOutcome<HandlerResult, never>, never, R | Scope.Scope> =>
+  Effect.flatMap(respond(app, request), (result) => {
+    const { redaction, response } = result
+    if (
+      !redaction || Outcome.isUnshareable(response, limits.maxBytes, isIgnoredHeader) ||
+      !Cookies.isEmpty(response.cookies)
+    ) {
+      return Effect.succeed(notShared(() => Effect.succeed(result)))
     }
     return Effect.catchCause(
-      Effect.flatMap(bodyOf(response.body, limits), (body): Effect.Effect<ProducedOutcome<Given, never>> => {
-        if (body === undefined) return Effect.succeed(notShared(() => Effect.succeed(given)))
+      Effect.flatMap(bodyOf(response.body, limits), (body): Effect.Effect<ProducedOutcome<HandlerResult, never>> => {
+        if (body === undefined) return Effect.succeed(notShared(() => Effect.succeed(result)))
         if (body?._tag === "Stream") {
           return Effect.succeed(
-            notShared(() => Effect.succeed({ ...given, response: HttpServerResponse.setBody(response, body) }))
+            notShared(() => Effect.succeed({ ...result, response: HttpServerResponse.setBody(response, body) }))
           )
         }
-        return toOutcome(given, request, untold, body?.bytes ?? null)
+        return toOutcome(result, request, isIgnoredHeader, body?.bytes ?? null)
       }),
-      (cause) => Effect.flatMap(ofCause(cause), (response) => toOutcome({ ...given, response }, request, untold, null))
+      (cause) =>
+        Effect.flatMap(ofCause(cause), (response) => toOutcome({ ...result, response }, request, isIgnoredHeader, null))
     )
   })
 
@@ -168,12 +170,12 @@ const bodyOf = (
 }
 
 const toOutcome = (
-  { redaction, response, served }: Given,
+  { redaction, response, served }: HandlerResult,
   request: ServerRequest,
-  untold: SharedName["untold"],
+  isIgnoredHeader: FlightId["isIgnoredHeader"],
   body: Uint8Array | null
 ): Effect.Effect<{ readonly outcome: Outcome.StoredResponse }> =>
-  Effect.map(Outcome.variants(response.headers, request.headers, untold), (vary) => ({
+  Effect.map(Outcome.variants(response.headers, request.headers, isIgnoredHeader), (vary) => ({
     outcome: {
       _tag: "Response",
       status: response.status,
@@ -187,13 +189,16 @@ const toOutcome = (
   }))
 
 /** Turns the outcome into the response for one request. Returns `None` if it does not fit the request. */
-export const replay = (request: ServerRequest, outcome: Outcome.HttpOutcome): Effect.Effect<Option.Option<Given>> =>
+export const replay = (
+  request: ServerRequest,
+  outcome: Outcome.HttpOutcome
+): Effect.Effect<Option.Option<HandlerResult>> =>
   outcome._tag !== "Response" ? Effect.succeedNone : Effect.map(
-    Outcome.suits(outcome, request.headers),
-    (suits) => suits ? Option.some(toGiven(outcome)) : Option.none()
+    Outcome.matchesVary(outcome, request.headers),
+    (matches) => matches ? Option.some(toResult(outcome)) : Option.none()
   )
 
-const toGiven = (outcome: Outcome.StoredResponse): Given => {
+const toResult = (outcome: Outcome.StoredResponse): HandlerResult => {
   const { body, headers: pairs, redaction, served = false, status, statusText } = outcome
   const headers = Object.fromEntries(pairs)
   const contentType = headers["content-type"]

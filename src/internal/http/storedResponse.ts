@@ -4,16 +4,12 @@
  * A response that can be stored is a success of the flight, and everything else is a failure, because only successes
  * are cached.
  */
-import * as Edition from "#edition"
 import * as Effect from "effect/Effect"
-import * as Exit from "effect/Exit"
-import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
-import * as Scope from "effect/Scope"
 import { messageOf } from "../port/errors.js"
 import { directivesOf, isCacheable } from "./freshness.js"
 import { Redaction } from "./redaction.js"
-import { listed, type SharedName, valueOf } from "./request.js"
+import { type FlightId, listed, valueOf } from "./request.js"
 
 /** An error with its chain of causes. */
 interface Cause {
@@ -48,7 +44,7 @@ export const StoredResponse = Schema.TaggedStruct("Response", {
     ageMillis: Schema.Number,
     /** How long the response can be sent after that. */
     keepMillis: Schema.Number,
-    /** The name of the url's mark, and the mark from before the request. */
+    /** The id of the url's cache generation, and its value before the request. Releases share these field names. */
     mark: Schema.String,
     since: Schema.String
   }))
@@ -56,18 +52,21 @@ export const StoredResponse = Schema.TaggedStruct("Response", {
 
 export type StoredResponse = typeof StoredResponse.Type
 
-const words = {
+const errorDetails = {
   description: Schema.optionalKey(Schema.String),
   cause: Schema.optionalKey(Cause)
 }
 
 export const HttpOutcome = Schema.Union([
   StoredResponse,
-  Schema.TaggedStruct("RequestError", { reason: Schema.Literals(["Transport", "Encode", "InvalidUrl"]), ...words }),
+  Schema.TaggedStruct("RequestError", {
+    reason: Schema.Literals(["Transport", "Encode", "InvalidUrl"]),
+    ...errorDetails
+  }),
   Schema.TaggedStruct("ResponseError", {
     reason: Schema.Literals(["StatusCode", "Decode", "EmptyBody"]),
     response: StoredResponse,
-    ...words
+    ...errorDetails
   }),
   /** Each caller must send its own request. */
   Schema.TaggedStruct("Alone", {})
@@ -85,7 +84,7 @@ export const schema = {
 export const alone: HttpOutcome = { _tag: "Alone" }
 
 /** Chains of causes can be circular. */
-const causesMax = 5
+const maxCauseDepth = 5
 
 const toCause = (error: unknown, depth = 1): Cause => {
   if (!(error instanceof Error)) return { name: "Error", message: messageOf(error) }
@@ -94,12 +93,12 @@ const toCause = (error: unknown, depth = 1): Cause => {
     name,
     message,
     ...typeof code === "string" ? { code } : {},
-    ...cause === undefined || depth === causesMax ? {} : { cause: toCause(cause, depth + 1) }
+    ...cause === undefined || depth === maxCauseDepth ? {} : { cause: toCause(cause, depth + 1) }
   }
 }
 
 /** The fields that all errors of the platform have. */
-export const wordsOf = (
+export const detailsOf = (
   { cause, description }: { readonly cause?: unknown; readonly description?: string | undefined }
 ): { readonly description?: string; readonly cause?: Cause } => ({
   ...description === undefined ? {} : { description },
@@ -127,7 +126,7 @@ const hopByHop = new Set([
 
 type Headers = Readonly<Record<string, string>>
 
-/** More than servers send, and little enough to fit beside any body. */
+/** More than servers send, but small enough to fit into a payload with the largest body. */
 const headersLengthMax = 16_384
 
 /** The headers that all clients get. */
@@ -139,22 +138,22 @@ export const endToEnd = (headers: Headers): ReadonlyArray<readonly [string, stri
 const endless = ["text/event-stream", "multipart/x-mixed-replace"]
 
 /** Whether the headers show that the response is for one caller, too long, or endless. */
-export const isForOne = (
+export const isUnshareable = (
   { headers, status }: { readonly headers: Headers; readonly status: number },
   maxBytes: number,
-  untold: SharedName["untold"]
+  isIgnoredHeader: FlightId["isIgnoredHeader"]
 ): boolean => {
   const type = headers["content-type"]?.toLowerCase() ?? ""
   const control = directivesOf(headers)
   return status < 200 || status > 599 || headers["set-cookie"] !== undefined ||
     endless.some((one) => type.startsWith(one)) ||
     control.has("no-store") || control.has("private") ||
-    (untold !== undefined && listed(headers["vary"]).includes("*")) ||
+    (isIgnoredHeader !== undefined && listed(headers["vary"]).includes("*")) ||
     (headers["content-encoding"] === undefined && Number(headers["content-length"] ?? 0) > maxBytes) ||
-    !isWritable(headers)
+    !canEncodeHeaders(headers)
 }
 
-const isWritable = (headers: Headers): boolean => {
+const canEncodeHeaders = (headers: Headers): boolean => {
   const entries = Object.entries(headers)
   return JSON.stringify(entries).length <= headersLengthMax &&
     entries.every(([, value]) => !/[^\t -~\x80-\xff]/.test(value))
@@ -168,90 +167,18 @@ export const toExit = (outcome: HttpOutcome): Effect.Effect<HttpOutcome, HttpOut
 export const variants = (
   response: Headers,
   request: Headers,
-  untold: SharedName["untold"]
+  isIgnoredHeader: FlightId["isIgnoredHeader"]
 ): Effect.Effect<StoredResponse["vary"]> => {
-  if (untold === undefined) return Effect.succeed([])
+  if (isIgnoredHeader === undefined) return Effect.succeed([])
   // A server that encodes a body has chosen the encoding, even without a `Vary` header.
   const encoding = response["content-encoding"] === undefined ? [] : ["accept-encoding"]
-  const names = new Set([...listed(response["vary"]), ...encoding].filter(untold))
+  const names = new Set([...listed(response["vary"]), ...encoding].filter(isIgnoredHeader))
   return Effect.forEach(names, (name) => Effect.map(valueOf(request, name), (value) => [name, value] as const))
 }
 
-/** Whether the response fits this request too. */
-export const suits = ({ vary }: StoredResponse, request: Headers): Effect.Effect<boolean> =>
+/** Whether the request has the same values for the headers on which the response varies. */
+export const matchesVary = ({ vary }: StoredResponse, request: Headers): Effect.Effect<boolean> =>
   Effect.map(
     Effect.forEach(vary, ([name, value]) => Effect.map(valueOf(request, name), (own) => own === value)),
     (same) => !same.includes(false)
   )
-
-// ------------------------------------------------------------------------------------- responses that cannot be shared
-
-/** A response that is valid while the scope of its job is open. It can close the scope after it was read. */
-type Live<A, E> = (close: Effect.Effect<void>) => Effect.Effect<A, E>
-
-/** The result of a job. `live` is set if the response cannot be shared. */
-export interface ProducedOutcome<A, E> {
-  readonly outcome: HttpOutcome
-  readonly live?: Live<A, E>
-}
-
-export const notShared = <A, E>(live: Live<A, E>): ProducedOutcome<A, E> => ({ outcome: alone, live })
-
-/** Closes the scope together with `other`. If it closes earlier, `other` forgets it. */
-const endWith = (other: Scope.Scope, scope: Scope.Closeable): Effect.Effect<void> =>
-  Effect.suspend(() =>
-    !Edition.hasFinalizers(scope) ? Effect.void : Effect.flatMap(Scope.fork(other), (link) =>
-      Effect.andThen(
-        Scope.addFinalizer(link, Effect.uninterruptible(Scope.close(scope, Exit.void))),
-        Scope.addFinalizer(scope, Scope.close(link, Exit.void))
-      ))
-  )
-
-/** Passes a response that cannot be shared to the one caller whose job received it, if that caller still waits. */
-export class Handover<A, E> {
-  private live: { readonly response: Effect.Effect<A, E>; readonly scope: Scope.Closeable } | undefined
-  private isLeft = false
-
-  /** Runs the job in its own scope, because the scope of its caller can close while other callers wait. */
-  job<R>(
-    produce: Effect.Effect<ProducedOutcome<A, E>, never, R>
-  ): Effect.Effect<HttpOutcome, never, Exclude<R, Scope.Scope>> {
-    return Effect.uninterruptibleMask((restore) =>
-      Effect.flatMap(
-        Scope.make(),
-        (scope) =>
-          Effect.flatMap(Effect.exit(restore(Scope.provide(produce, scope))), (exit) => {
-            const outcome = Exit.map(exit, ({ outcome }) => outcome)
-            return Exit.isSuccess(exit) && exit.value.live !== undefined
-              ? Effect.andThen(this.put(exit.value.live(Scope.close(scope, Exit.void)), scope), outcome)
-              : Effect.andThen(Scope.close(scope, Exit.void), outcome)
-          })
-      )
-    )
-  }
-
-  private put(response: Effect.Effect<A, E>, scope: Scope.Closeable): Effect.Effect<void> {
-    if (this.isLeft) return Scope.close(scope, Exit.void)
-    const before = this.live
-    this.live = { response, scope }
-    return before === undefined ? Effect.void : Scope.close(before.scope, Exit.void)
-  }
-
-  /** Takes the live response. It stays valid as long as the caller's scope, or without one until it was read. */
-  readonly take: Effect.Effect<Option.Option<Effect.Effect<A, E>>> = Effect.uninterruptible(
-    Effect.flatMap(Effect.serviceOption(Scope.Scope), (mine) => {
-      const { live } = this
-      if (live === undefined) return Effect.succeedNone
-      this.live = undefined
-      return Effect.as(Option.isSome(mine) ? endWith(mine.value, live.scope) : Effect.void, Option.some(live.response))
-    })
-  )
-
-  /** The caller was interrupted, or uses another response. */
-  readonly leave: Effect.Effect<void> = Effect.suspend(() => {
-    this.isLeft = true
-    const { live } = this
-    this.live = undefined
-    return live === undefined ? Effect.void : Scope.close(live.scope, Exit.void)
-  })
-}
