@@ -4,7 +4,7 @@
  */
 import * as Effect from "effect/Effect"
 import { Redis } from "ioredis"
-import { Batch, run } from "../../src/internal/redis/outbox.js"
+import { Batch, run } from "../../src/internal/redis/batch.js"
 import * as Tokens from "../../src/internal/tokens.js"
 import type { Contender } from "../contender.js"
 import { counted } from "../support/counting.js"

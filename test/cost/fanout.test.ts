@@ -102,13 +102,13 @@ describe("a flight", () => {
       assert.strictEqual(await finishesAlone(17_000), 5)
     }))
 
-  it("A flight starts a fiber for its job, and none to join or finish", () =>
+  it("A flight starts three fibers: to join, to run its job, and to finish", () =>
     withServices(1, async (_admin, _url, [service]) => {
       const nextFiberId = () => Edition.idOf(Effect.runFork(Effect.yieldNow))
       const before = nextFiberId()
       await service!.runPromise(Effect.forEach(Array.from({ length: 200 }), () => Dlock.fanout("id", Effect.void)))
       // Timers start a few more.
-      assert.closeTo(nextFiberId() - before, 200, 50)
+      assert.closeTo(nextFiberId() - before, 600, 50)
     }))
 
   it("Consecutive flights of one process cost two commands each", () =>

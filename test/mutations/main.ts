@@ -123,7 +123,7 @@ const isSimulated = ({ file }: Mutation): boolean => !/internal\/(api|http|memor
 
 const inStore = (...names: ReadonlyArray<string>): ReadonlyArray<string> => names.map((name) => `test/store/${name}`)
 
-const ofBatches = inStore("outbox", "batches", "ioredis")
+const ofBatches = inStore("outbox", "flushPolicy", "batches", "ioredis")
 const ofScripts = inStore("batches", "scripts", "refusals", "copies", "traces", "serverClock", "subscribing")
 
 /** The first pattern that matches a file names its suites. Quick and close ones come first. */
@@ -131,7 +131,7 @@ const suitesByFile: ReadonlyArray<readonly [RegExp, ReadonlyArray<ReadonlyArray<
   [/quorum/, [["test/servers/quorum"]]],
   [/http/, [["test/http"]]],
   [/replicas/, [["test/engine/confirmed"], ["test/servers/confirming"]]],
-  [/outbox|lua\/run|driver/, [ofBatches, ["test/store", "test/cost", "test/servers/oneSlot"]]],
+  [/outbox|flushPolicy|batch\.ts|lua\/run|driver/, [ofBatches, ["test/store", "test/cost", "test/servers/oneSlot"]]],
   [/light|fanout|lua\/(join|finish)/, [["test/engine/flights"], ["test/store/flights", "test/fanout"], [
     "test/faults/fanout"
   ]]],

@@ -247,8 +247,13 @@ const model = [
     ["a join leads in the hash of another program", "R8", "    refuseForeign(flight)\n", ""]
   ]),
   ...inFile("src/internal/redis/redisFlights.ts", [
-    ["a late join is sent again after its leave", "R15", "if (this.step === \"First\") this", "this"],
-    ["a copy of a join that found what was kept may lead", "R36", "&& store.epoch() !== this.epoch", "&& !store"]
+    [
+      "a late join is sent again after its leave",
+      "R15",
+      "isWanted: () => joining.has(token)",
+      "isWanted: () => wasLate || joining.has(token)"
+    ],
+    ["a copy of a join that found what was kept may lead", "R36", "&& epoch() !== firstEpoch", "&& !epoch"]
   ]),
   ...inFile("src/internal/redis/lua/acquire.lua", [
     [
@@ -310,9 +315,16 @@ const model = [
       ") return"
     ]
   ]),
-  ...inFile("src/internal/redis/redisStore.ts", [
-    ["a late acquire is sent again after its leave", "R47", "if (this.step === \"First\") this", "this"],
-    ["what is unsettled stays so", "R22", "if (targets.length > 0) this.fork(", "if (targets.length < 0) this.fork("]
+  ...inFile("src/internal/redis/leaseRequests.ts", [
+    [
+      "a late acquire is sent again after its leave",
+      "R47",
+      "() => acquiring.has(token)",
+      "() => wasLate || acquiring.has(token)"
+    ]
+  ]),
+  ...inFile("src/internal/redis/redisLeases.ts", [
+    ["what is unsettled stays so", "R22", "if (targets.length > 0) fork(", "if (targets.length < 0) fork("]
   ]),
   ...inFile("src/internal/memory/leaseModel.ts", [
     [
@@ -402,7 +414,7 @@ const model = [
 ]
 
 const client = [
-  ...inFile("src/internal/redis/redisStore.ts", [
+  ...inFile("src/internal/redis/unanswered.ts", [
     [
       "no tombstone is asked for",
       "R15",
@@ -422,7 +434,7 @@ const client = [
       "acquires.delete(token)"
     ]
   ]),
-  ...inFile("src/internal/redis/script.ts", [
+  ...inFile("src/internal/redis/serverClock.ts", [
     ["notAfter lies in the past", "R3", "Math.ceil(at + offsetAt(at)) + 1", "Math.ceil(offset ?? 0)"],
     ["clocks do not drift before the last reply", "R32", "Math.abs(at - learnedAt)", "Math.max(0, at - learnedAt)"]
   ]),
@@ -443,26 +455,21 @@ const client = [
   ...inFile("src/internal/redis/connection/gate.ts", [
     ["a replica is used", "R40", "!connection.isNode && server?.isReplica", "!connection.isNode && false"]
   ]),
-  ...inFile("src/internal/redis/redisStore.ts", [
-    [
-      "an acquire is sent after its leave",
-      "R15",
-      "for (const { token } of this.items) this.store.asking.delete(token)",
-      ""
-    ],
+  ...inFile("src/internal/redis/leaseRequests.ts", [
+    ["an acquire is sent after its leave", "R15", "for (const { token } of items) acquiring.delete(token)", ""],
     [
       "a copy of an acquire that was refused may hold",
       "R15",
-      "&& store.unanswered.buriedUntil(token) > 0",
+      "&& unanswered.tombstoneUntil(token) > 0",
       "&& !claims.length"
     ],
     [
       "a leave that was sent again needs no tombstone",
       "R15",
-      "if (items.some(({ token }, i) => store.unanswered.buriedUntil(token) > sent(i)))",
+      "if (items.some(({ token }, i) => unanswered.tombstoneUntil(token) > requested(i)))",
       "if (items.length === 0)"
     ],
-    ["a leave is sent again for a shorter tombstone", "R45", "> sent(i)", "!== sent(i)"]
+    ["a leave is sent again for a shorter tombstone", "R45", "> requested(i)", "!== requested(i)"]
   ]),
   ...inFile("src/internal/redis/connection/subscriber.ts", [
     [
@@ -708,35 +715,31 @@ const lua = [
 
 /** What is shared, and with whom. */
 const batches = [
+  ...inFile("src/internal/redis/batch.ts", [
+    ["requests with other terms share a group", "R51", "term === group.terms[i]", "i >= 0"],
+    ["tokens of different lengths share a group", "R51", " && group.tokens[0]?.length === token.length", ""],
+    ["any number is a grant", "R1", "micros >= 1e6", "micros > 0"]
+  ]),
   ...inFile("src/internal/redis/outbox.ts", [
-    [
-      "requests with other terms share a group",
-      "R51",
-      "if (terms[i] !== this.terms[i]) return false",
-      "if (i < 0) return false"
-    ],
-    ["tokens of different lengths share a group", "R51", " && this.tokens.length === token.length * this.count", ""],
     ["another command overtakes the collected requests", "R51", "options.link.beforeSend.push(this.flush)", ""],
     [
       "a request that cannot share a call overtakes the collected ones",
       "R51",
-      "this.flush()\n    new Request(",
-      "new Request("
+      "this.flush()\n      return this.sendAlone(",
+      "return this.sendAlone("
     ],
     [
       "a request waits for a connection because its neighbor does",
       "R51",
-      "this.items[0]?.waitsForConnection !== item.waitsForConnection || ",
+      "this.queue[0]?.request.waitsForConnection === request.waitsForConnection && ",
       ""
     ],
-    ["a call is as large as its requests make it", "R22", " || this.size + item.size > this.max", ""],
-    ["a call has 32 ends of flights", "R22", "Math.min(this.enough, item.max)", "this.enough"],
-    ["a call has 32 requests under contention", "R22", "this.isContended ? contendedMax : freeMax", "freeMax"],
+    ["a call is as large as its requests make it", "R22", " && this.size + encoding.size <= this.policy.maxSize", ""],
     [
       "a call on a cluster has keys of several slots",
       "R51",
-      "if (!this.needsOneSlot) return this.send(items)",
-      "if (items.length > 0) return this.send(items)"
+      "this.needsOneSlot ? groupBy(",
+      "queue.length === 0 ? groupBy("
     ],
     [
       "a server that needs one slot is asked for several each time",
@@ -747,44 +750,42 @@ const batches = [
     [
       "a repeated call has requests that were given up",
       "R47",
-      "if (unwanted.length > 0) items =",
-      "if (unwanted.length < 0) items ="
+      "if (member.request.isWanted()) return true",
+      "if (member.request.waitsForConnection) return true"
     ],
     [
       "a request that is left out of a repeated call gets no answer",
       "R47",
-      "for (const item of unwanted) soon.next(() => item.fail(Failures.givenUp))",
+      "this.options.soon.next(() => fail(member, Failures.givenUp))",
       ""
     ],
-    [
-      "a call is given up with one of its requests",
-      "R47",
-      "items.some((item) => item.isWanted())",
-      "items.every((item) => item.isWanted())"
-    ],
+    ["a call is given up with one of its requests", "R47", "members.some(", "members.every("],
     [
       "a request that was given up is sent again alone",
       "R47",
-      "if (this.isWanted()) this.sendAlone()",
-      "if (this.size > 0) this.sendAlone()"
+      "if (pending.request.isWanted()) this",
+      "if (pending.request.waitsForConnection) this"
     ],
     [
       "a shared call does not tell the server's time",
       "R3",
-      "this.options.runner.learn(serverMillis, sentAt, items)",
-      ""
+      "if (reply !== undefined) runner.learn(",
+      "if (reply === null) runner.learn("
     ],
-    ["a call that has waited has requests that were given up", "R47", "    hasStarted = true\n", ""],
+    ["a call that has waited has requests that were given up", "R47", "    isDelayed = true\n", ""],
     [
       "a forbidden key fails the whole call",
       "R8",
       "!Failures.mayBeForOneKey(failure)",
       "!Failures.needsOneSlot(failure)"
     ],
-    ["callers continue before the client has written a call", "R51", "this.isUnwritten = true", ""],
-    ["each answer causes a call with one request", "R51", " && this.underWay < contendedMax", ""],
-    ["the answer 1 as text is an error", "R51", "number = toWhole(answer)", "number = answer"],
-    ["any number is a grant", "R1", "micros >= 1e6", "micros > 0"]
+    ["callers continue before the client has written a call", "R51", "this.hasUnwrittenBatch = true", ""],
+    ["the answer 1 as text is an error", "R51", "code = toWhole(answer)", "code = answer"]
+  ]),
+  ...inFile("src/internal/redis/flushPolicy.ts", [
+    ["a call has 32 ends of flights", "R22", " || isSlow && size >= smallBatch", ""],
+    ["a call has 32 requests under contention", "R22", "isContended ? smallBatch : largeBatch", "largeBatch"],
+    ["each answer causes a call with one request", "R51", " && state.inFlight < smallBatch", ""]
   ]),
   ...inFile("src/internal/redis/lua/run.lua", [
     ["a release of several locks reads the keys of another request", "R51", "{ firstKey = key }", "{}"],

@@ -1,8 +1,8 @@
 /** Batches and shortcuts, compared with the single requests that they stand for, on Redis in memory. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Result from "effect/Result"
+import { Batch, run, runFlights } from "../../src/internal/redis/batch.js"
 import * as Lua from "../../src/internal/redis/lua/generated.js"
-import { Batch, run, runFlights } from "../../src/internal/redis/outbox.js"
 import type { Script } from "../../src/internal/redis/script.js"
 import { inFull, ownReply, partsOf } from "../simulation/batches.js"
 import { released } from "../simulation/library.js"

@@ -3,17 +3,19 @@ import { assert, it } from "@effect/vitest"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as RedisStore from "../../src/internal/redis/redisStore.js"
-import type { Runner } from "../../src/internal/redis/script.js"
+import type { Runner } from "../../src/internal/redis/runner.js"
+import type { Unanswered } from "../../src/internal/redis/unanswered.js"
+import { makeUnanswered } from "../../src/internal/redis/unanswered.js"
 
 /** Releases the holder "A", whose acquire was first sent in the epoch 0. `meanwhile` runs before the first answer. */
 const release = (
   epochAtFirst: number,
-  meanwhile: (time: { epoch: number; millis: number }, unanswered: RedisStore.Unanswered) => void
+  meanwhile: (time: { epoch: number; millis: number }, unanswered: Unanswered) => void
 ) =>
   Effect.gen(function*() {
     const time = { epoch: 0, millis: 0 }
     const epoch = () => time.epoch
-    const unanswered = RedisStore.makeUnanswered(epoch, () => time.millis, 0)
+    const unanswered = makeUnanswered(epoch, () => time.millis, 0)
     unanswered.sent("A", 1_000)
     time.epoch = epochAtFirst
     let leaves = 0

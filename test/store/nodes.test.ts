@@ -9,7 +9,8 @@ import { layerClosed } from "../../src/internal/redis/connection/failure.js"
 import type { Link } from "../../src/internal/redis/connection/link.js"
 import * as RedisStore from "../../src/internal/redis/redisStore.js"
 import { Confirmer } from "../../src/internal/redis/replicas.js"
-import type { Runner } from "../../src/internal/redis/script.js"
+import type { Runner } from "../../src/internal/redis/runner.js"
+import { makeUnanswered } from "../../src/internal/redis/unanswered.js"
 
 const redirected = Effect.fail(
   new BackendError({ operation: "test", reason: "Refused", outcome: "NotApplied", cause: new Error("ASK 1 host:1") })
@@ -28,7 +29,7 @@ it.effect("A server forgets the token of an acquire that it has redirected, beca
     const epoch = () => 0
     // SAFETY: this acquire uses no other members.
     const [common, runner] = [{ commandTimeout: Duration.zero, subscriber: {} } as RedisStore.Common, used as Runner]
-    const unanswered = RedisStore.makeUnanswered(epoch, () => 0, 0)
+    const unanswered = makeUnanswered(epoch, () => 0, 0)
     const store = RedisStore.makeWith(common, { epoch, runner, unanswered, tag: () => "tag" })
     const claims = [{ kind: "lock", key: "k", permits: 1, limit: 1 }] as const
     const terms = { ttlMillis: 1, livenessMillis: 1, delayMillis: 0, wait: false, subscribed: true, metadata: "" }

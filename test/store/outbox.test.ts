@@ -1,15 +1,20 @@
-/** The answers to requests that were sent together, from a server that is played. */
+/** How the outbox sends requests and delivers their answers, on a fake server. */
 import { assert, it } from "@effect/vitest"
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import type { BackendError } from "../../src/DlockError.js"
+import type { BatchKind } from "../../src/internal/redis/batch.js"
+import { Batch, readBatchReply, run, runFlights } from "../../src/internal/redis/batch.js"
 import * as Failures from "../../src/internal/redis/connection/failure.js"
 import type { Callbacks, CallOptions, Exchange, Link } from "../../src/internal/redis/connection/link.js"
 import type { Client } from "../../src/internal/redis/driver/clients.js"
 import * as Lua from "../../src/internal/redis/lua/generated.js"
 import * as Outbox from "../../src/internal/redis/outbox.js"
-import type { Runner, Script } from "../../src/internal/redis/script.js"
+import type { BatchEncoding, Request } from "../../src/internal/redis/request.js"
+import { send } from "../../src/internal/redis/request.js"
+import type { Runner } from "../../src/internal/redis/runner.js"
+import type { ReplyOf } from "../../src/internal/redis/script.js"
 
 const now = "1700000000000000"
 
@@ -22,7 +27,8 @@ const leaveOf = (token: string): Lua.LeaveInput => ({
 /**
  * An outbox, and what it sends: the names of the scripts, and a function for each call. The function plays the server.
  */
-const makeOutbox = (script: Script<Outbox.Batch, unknown>, { needsOneSlot = false, writesLate = false } = {}) => {
+const makeOutbox = (kind: BatchKind, { needsOneSlot = false, writesLate = false } = {}) => {
+  const script = kind === "locks" ? run : runFlights
   const names: Array<string> = []
   const calls: Array<(answers: ReadonlyArray<unknown> | string | number) => void> = []
   const failures: Array<Callbacks<never>["onFailure"]> = []
@@ -67,32 +73,50 @@ const makeOutbox = (script: Script<Outbox.Batch, unknown>, { needsOneSlot = fals
     setImmediate(run)
   }
   const soon = { next: waitFor("next"), afterTurn: waitFor("afterTurn") }
-  const outbox = new Outbox.Outbox({ link: ownLink, runner, head: ["inbox"], script, soon, needsOneSlot, writesLate })
+  const outbox = new Outbox.Outbox({
+    kind,
+    link: ownLink,
+    runner,
+    head: ["inbox"],
+    script,
+    soon,
+    needsOneSlot,
+    writesLate
+  })
   return { calls, failures, learned, link, names, options, runner, outbox, waits }
 }
 
-const formOf = <A>(usual: A, key = "key"): Outbox.Form<A> => ({
-  keys: () => [key],
+const encodingOf = (key = "key"): BatchEncoding<unknown> => ({
+  keys: [key],
+  size: 1,
   write: () => {},
-  readUsual: () => Effect.succeed(usual)
+  readSuccess: () => Effect.succeed("Left")
 })
+
+type Release = Request<Lua.LeaveInput, ReplyOf<typeof Lua.leave>, unknown>
+
+const releaseOf = (token = "a", changes: Partial<Release> = {}): Release => ({
+  script: Lua.leave,
+  waitsForConnection: true,
+  isWanted: () => true,
+  input: () => leaveOf(token),
+  read: () => Effect.succeed("Read"),
+  batchEncoding: encodingOf(token),
+  ...changes
+})
+
+const ignore = (): void => {}
 
 const nextTurn = Effect.promise(() => new Promise(setImmediate))
 
 /** Releases two locks in one call. */
 const releaseTwo = Effect.gen(function*() {
-  const { calls, outbox, runner } = makeOutbox(Outbox.run)
-  const leave = (token: string) =>
-    Effect.exit(Outbox.send({ outbox, runner }, Lua.leave, {
-      input: () => leaveOf(token),
-      read: ([, replies]) => Effect.succeed(replies)
-    }, formOf([holder])))
+  const { calls, outbox, runner } = makeOutbox("locks")
+  const leave = (token: string) => Effect.exit(send({ outbox, runner }, releaseOf(token)))
   const fiber = yield* Effect.forkChild(Effect.all([leave("a"), leave("b")], { concurrency: 2 }))
   while (calls.length === 0) yield* nextTurn
   return { calls, exits: Fiber.join(fiber) }
 })
-
-const holder: Lua.Holder = { _tag: "Holder" }
 
 it.effect("R8: The error of one request of several names its line in a Lua file", () =>
   Effect.gen(function*() {
@@ -107,21 +131,16 @@ it.effect("R8: The error of one request of several names its line in a Lua file"
 
 it.effect("R37, R51: The end of a flight is sent before the joins that follow it, though only they wait for a connection", () =>
   Effect.gen(function*() {
-    const { names, outbox } = makeOutbox(Outbox.runFlights)
+    const { names, outbox } = makeOutbox("flights")
     const flight = ["state", "followers", "marks", "outcomes"] as const
     const terms = { flight, notAfter: 1, keepMillis: 0 }
     const [finished, joined] = [{ ...terms, retentionMillis: 1, payload: "" }, { ...terms, ttlMillis: 1, inbox: "" }]
-    const ignore = { read: () => Effect.void }
-    const join = (token: string) =>
-      outbox.start(Lua.join, formOf(undefined), {
-        ...ignore,
-        input: () => ({ ...joined, token, gaveUp: "old", metadata: "" })
-      }, () => {})
-    outbox.start(Lua.finish, formOf(undefined), {
-      ...ignore,
-      waitsForConnection: false,
-      input: () => ({ ...finished, token: "old" })
-    }, () => {})
+    const common = { isWanted: () => true, read: () => Effect.void, batchEncoding: encodingOf() }
+    const join = (token: string) => {
+      const input = () => ({ ...joined, token, gaveUp: "old", metadata: "" })
+      outbox.add({ ...common, script: Lua.join, waitsForConnection: true, input }, ignore)
+    }
+    outbox.add({ ...common, script: Lua.finish, waitsForConnection: false, input: () => ({ ...finished, token: "old" }) }, ignore)
     join("a")
     join("b")
     while (names.length < 2) yield* nextTurn
@@ -130,16 +149,18 @@ it.effect("R37, R51: The end of a flight is sent before the joins that follow it
 
 it.effect("R47, R51: Requests stay in order when the server refuses a call with keys of several slots", () =>
   Effect.gen(function*() {
-    const { failures, names, outbox } = makeOutbox(Outbox.run)
+    const { failures, names, outbox } = makeOutbox("locks")
     const sent: Array<string> = []
     const leave = (token: string) =>
-      outbox.start(Lua.leave, formOf(undefined, token), {
-        input: () => {
-          sent.push(token)
-          return leaveOf(token)
-        },
-        read: () => Effect.void
-      }, () => {})
+      outbox.add(
+        releaseOf(token, {
+          input: () => {
+            sent.push(token)
+            return leaveOf(token)
+          }
+        }),
+        ignore
+      )
     leave("a")
     leave("b")
     while (names.length === 0) yield* nextTurn
@@ -152,11 +173,10 @@ it.effect("R47, R51: Requests stay in order when the server refuses a call with 
   }))
 
 it("R51: On a cluster, requests with the same hash tag share a call and stay in order", () => {
-  const { calls, names, outbox } = makeOutbox(Outbox.run, { needsOneSlot: true })
+  const { calls, names, outbox } = makeOutbox("locks", { needsOneSlot: true })
   const answered: Array<string> = []
   for (const key of ["{a}1", "{b}1", "{c}1", "{a}2", "{c}2", "{a}3"]) {
-    const call = { input: () => leaveOf(key), read: () => Effect.void }
-    outbox.start(Lua.leave, formOf(undefined, key), call, () => answered.push(key))
+    outbox.add(releaseOf(key), () => answered.push(key))
   }
   outbox.flush()
   assert.deepStrictEqual(names, ["run", "leave", "run"])
@@ -167,22 +187,19 @@ it("R51: On a cluster, requests with the same hash tag share a call and stay in 
 
 /** Starts requests for these numbers of locks. Returns the scripts that are sent for them. */
 const scriptsFor = ({ names, outbox }: ReturnType<typeof makeOutbox>, sizes: ReadonlyArray<number>) => {
-  for (const size of sizes) {
-    const call = { input: () => leaveOf("a"), read: () => Effect.void }
-    outbox.start(Lua.leave, { ...formOf(undefined), size }, call, () => {})
-  }
+  for (const size of sizes) outbox.add(releaseOf("a", { batchEncoding: { ...encodingOf(), size } }), ignore)
   outbox.flush()
   return names.splice(0)
 }
 
 it("R22, R51: A request counts once for each of its locks", () => {
-  assert.deepStrictEqual(scriptsFor(makeOutbox(Outbox.run), [4, 3, 1]), ["run"])
-  assert.deepStrictEqual(scriptsFor(makeOutbox(Outbox.run), [4, 3, 2, 2]), ["run", "run"])
-  assert.deepStrictEqual(scriptsFor(makeOutbox(Outbox.run), [1, 1, 64, 1, 1]), ["run", "leave", "run"])
+  assert.deepStrictEqual(scriptsFor(makeOutbox("locks"), [4, 3, 1]), ["run"])
+  assert.deepStrictEqual(scriptsFor(makeOutbox("locks"), [4, 3, 2, 2]), ["run", "run"])
+  assert.deepStrictEqual(scriptsFor(makeOutbox("locks"), [1, 1, 64, 1, 1]), ["run", "leave", "run"])
 })
 
 it("R51: On a cluster, a request for several locks is a command of its own, in its place", () => {
-  assert.deepStrictEqual(scriptsFor(makeOutbox(Outbox.run, { needsOneSlot: true }), [1, 1, 2, 1, 1]), [
+  assert.deepStrictEqual(scriptsFor(makeOutbox("locks", { needsOneSlot: true }), [1, 1, 2, 1, 1]), [
     "run",
     "leave",
     "run"
@@ -191,10 +208,10 @@ it("R51: On a cluster, a request for several locks is a command of its own, in i
 
 it.effect("R47: A request that was given up before it starts is not sent", () =>
   Effect.gen(function*() {
-    const { names, outbox, runner } = makeOutbox(Outbox.run)
-    const call = { isWanted: () => false, input: () => leaveOf("a"), read: () => Effect.void }
-    for (const way of [{ outbox, runner }, { runner }]) {
-      assert.strictEqual((yield* Effect.flip(Outbox.send(way, Lua.leave, call))).outcome, "NotApplied")
+    const { names, outbox, runner } = makeOutbox("locks")
+    const request = releaseOf("a", { isWanted: () => false })
+    for (const sender of [{ outbox, runner }, { runner }]) {
+      assert.strictEqual((yield* Effect.flip(send(sender, request))).outcome, "NotApplied")
     }
     assert.isEmpty(names)
   }))
@@ -223,59 +240,19 @@ it.effect("R51: The time alone answers all requests of a call, and any other rep
     }
   }))
 
-it("R51: A few requests use their own scripts after contention, until a single one finds its lock free", () => {
-  const { calls, names, outbox } = makeOutbox(Outbox.run)
-  const send = (count: number): ReadonlyArray<string> => {
-    for (let i = 0; i < count; i++) {
-      outbox.start(Lua.leave, formOf(undefined), { input: () => leaveOf("a"), read: () => Effect.void }, () => {})
-    }
-    outbox.flush()
-    return names.splice(0)
-  }
-  for (let round = 0; round < 2; round++) {
-    assert.deepStrictEqual(send(2), ["run"])
-    calls.pop()?.([1, ["1700000000000", [["Waiter"]]]])
-    assert.deepStrictEqual(send(3), ["leave", "leave", "leave"])
-    assert.deepStrictEqual(send(4), ["run"])
-    // The three requests count twice, because the first one was sent at once.
-    for (let i = 0; i < 30; i++) assert.deepStrictEqual(send(1), ["leave"])
-    assert.deepStrictEqual(send(1), ["run"])
-    calls.pop()?.(now)
-    assert.deepStrictEqual(send(1), ["run"])
-    for (const answer of calls.splice(0)) answer(now)
-  }
-})
-
 /** Starts releases, and returns how many calls they have caused. Nothing is left to the end of the turn. */
 const callsFor = ({ names, outbox }: ReturnType<typeof makeOutbox>, count: number): number => {
-  for (let i = 0; i < count; i++) {
-    outbox.start(Lua.leave, formOf(undefined), { input: () => leaveOf("a"), read: () => Effect.void }, () => {})
-  }
+  for (let i = 0; i < count; i++) outbox.add(releaseOf(), ignore)
   return names.splice(0).length
 }
-
-it("R51: After an answer, the next call is sent as soon as it has half as many requests as were under way", () => {
-  const made = makeOutbox(Outbox.run)
-  assert.strictEqual(callsFor(made, 16), 2)
-  for (let answered = 0; answered < 4; answered++) {
-    made.calls[answered]?.(now)
-    assert.strictEqual(callsFor(made, 7), 0)
-    assert.strictEqual(callsFor(made, 1), 1)
-  }
-  // Both answers arrive before the first caller continues.
-  for (const answer of made.calls.slice(4)) answer(now)
-  assert.strictEqual(callsFor(made, 7), 0)
-  assert.strictEqual(callsFor(made, 1), 1)
-})
 
 it.effect.each([true, false])(
   "R51: An answer waits for the end of the turn only while the client has not written a call (writes late: %s)",
   (writesLate) =>
     Effect.gen(function*() {
-      const made = makeOutbox(Outbox.run, { writesLate })
+      const made = makeOutbox("locks", { writesLate })
       let answered = 0
-      const call = { input: () => leaveOf("a"), read: () => Effect.void }
-      for (let i = 0; i < 16; i++) made.outbox.start(Lua.leave, formOf(undefined), call, () => answered++)
+      for (let i = 0; i < 16; i++) made.outbox.add(releaseOf(), () => answered++)
       yield* nextTurn
       made.calls[0]?.(now)
       assert.strictEqual(answered, 8)
@@ -287,54 +264,9 @@ it.effect.each([true, false])(
     })
 )
 
-it("R22, R51: A call has up to 32 joins after a call that found only leaders of other processes", () => {
-  const { calls, names, outbox } = makeOutbox(Outbox.runFlights)
-  const terms = { notAfter: 1, keepMillis: 0, ttlMillis: 1, inbox: "", token: "a", gaveUp: "", metadata: "" }
-  const input = (): Lua.JoinInput => ({ flight: ["state", "followers", "marks", "outcomes"], ...terms })
-  const join = (count: number): number => {
-    for (let i = 0; i < count; i++) {
-      outbox.start(Lua.join, formOf(undefined), { input, read: () => Effect.void }, () => {})
-    }
-    outbox.flush()
-    return names.splice(0).length
-  }
-  const follows = ["1700000000000", "Follows", 1, 1]
-  // The first join does not wait for others, and neither does the first one after an answer.
-  assert.strictEqual(join(3), 2)
-  calls[1]?.([follows, follows])
-  assert.strictEqual(join(1 + 64), 3)
-})
-
-it.effect("R51: Under contention, the first request after an answer is sent before the current code has ended", () =>
-  Effect.gen(function*() {
-    const made = makeOutbox(Outbox.run)
-    assert.strictEqual(callsFor(made, 2), 0)
-    made.outbox.flush()
-    made.names.length = 0
-    made.calls[0]?.([1, ["1700000000000", [["Waiter"]]]])
-    yield* nextTurn
-    assert.strictEqual(callsFor(made, 1), 1)
-    assert.strictEqual(callsFor(made, 1), 0)
-  }))
-
-it("R51: Requests share calls again when many are under way alone", () => {
-  const { calls, names, outbox } = makeOutbox(Outbox.runFlights)
-  const input = () => ({ flight: ["state", "followers", "marks", "outcomes"], token: "a", buriedUntil: 0 } as const)
-  const start = (form?: Outbox.Form<void>) =>
-    outbox.start(Lua.leaveFlight, form, { input, read: () => Effect.void }, () => {})
-  for (let i = 0; i < 16; i++) start()
-  assert.lengthOf(names.splice(0), 16)
-  for (const answer of calls.slice(0, 8)) {
-    answer(now)
-    start(formOf(undefined))
-  }
-  outbox.flush()
-  assert.deepStrictEqual(names, ["runFlights"])
-})
-
 it.effect("R51: Only a request that follows an unanswered call waits for the end of the turn", () =>
   Effect.gen(function*() {
-    const made = makeOutbox(Outbox.run)
+    const made = makeOutbox("locks")
     const { calls, names, waits } = made
     const waitsOf = (count: number) =>
       Effect.gen(function*() {
@@ -353,7 +285,7 @@ it.effect("R51: Only a request that follows an unanswered call waits for the end
   }))
 
 it("R51: Requests share a group if they have the same name and terms, and tokens of the same length", () => {
-  const batch = new Outbox.Batch(["inbox"], 0)
+  const batch = new Batch(["inbox"], 0)
   const requests = [["leave", "a", 0], ["leave", "b", 0], ["leave", "c", 1], ["leave", "dd", 1], [
     "other",
     "ee",
@@ -366,20 +298,23 @@ it("R51: Requests share a group if they have the same name and terms, and tokens
 
 /** Sends a call with a release for each token. `sent` lists every sending of a token, shared or alone. */
 const releaseAll = (tokens: ReadonlyArray<string>) => {
-  const made = makeOutbox(Outbox.run)
+  const made = makeOutbox("locks")
   const [givenUp, sent] = [new Set<string>(), new Array<string>()]
-  const outcomes: Record<string, string> = {}
+  const outcomes: Record<string, unknown> = {}
   for (const token of tokens) {
-    made.outbox.start(Lua.leave, { ...formOf("Left"), write: () => sent.push(token) }, {
-      isWanted: () => !givenUp.has(token),
-      input: () => {
-        sent.push(token)
-        return leaveOf(token)
-      },
-      read: () => Effect.succeed("Read")
-    }, (answer) => {
-      outcomes[token] = Effect.runSync(Effect.catch(answer, ({ outcome }) => Effect.succeed(outcome)))
-    })
+    made.outbox.add(
+      releaseOf(token, {
+        batchEncoding: { ...encodingOf(), write: () => sent.push(token) },
+        isWanted: () => !givenUp.has(token),
+        input: () => {
+          sent.push(token)
+          return leaveOf(token)
+        }
+      }),
+      (answer) => {
+        outcomes[token] = Effect.runSync(Effect.catch(answer, ({ outcome }) => Effect.succeed(outcome)))
+      }
+    )
   }
   made.outbox.flush()
   return { ...made, givenUp, outcomes, sent }
@@ -437,66 +372,39 @@ it("R3: A reply tells the process the server's time, unless it is unreadable", (
 })
 
 it("R51: The collected requests are sent before any other command", () => {
-  const made = makeOutbox(Outbox.run)
+  const made = makeOutbox("locks")
   assert.strictEqual(callsFor(made, 2), 0)
   for (const flush of made.link.beforeSend) flush()
   assert.deepStrictEqual(made.names, ["run"])
 })
 
 it("R51: Requests that wait for a connection do not share a call with those that do not", () => {
-  const { options, outbox } = makeOutbox(Outbox.run)
-  for (const waitsForConnection of [true, true, false, false, true, true]) {
-    outbox.start(
-      Lua.leave,
-      formOf(undefined),
-      { waitsForConnection, input: () => leaveOf("a"), read: () => Effect.void },
-      () => {}
-    )
-  }
+  const { options, outbox } = makeOutbox("locks")
+  for (const waitsForConnection of [true, true, false, false, true, true]) outbox.add(releaseOf("a", { waitsForConnection }), ignore)
   outbox.flush()
   assert.deepStrictEqual(options.map(({ waitsForConnection }) => waitsForConnection), [true, false, true])
 })
 
-it("R22: A call has up to 32 requests, but 8 after contention, or if the requests have that limit", () => {
-  const made = makeOutbox(Outbox.run)
-  const callsAfter = (reply: ReadonlyArray<unknown> | string, form = formOf(undefined)): number => {
-    scriptsFor(made, [1, 1, 1, 1])
-    made.calls.at(-1)?.(reply)
-    // The first call after an answer can be smaller.
-    scriptsFor(made, [1])
-    for (let i = 0; i < 64; i++) {
-      made.outbox.start(Lua.leave, form, { input: () => leaveOf("a"), read: () => Effect.void }, () => {})
-    }
-    return made.names.splice(0).length
-  }
-  assert.strictEqual(callsAfter(now), 2)
-  assert.strictEqual(callsAfter(now, { ...formOf(undefined), max: 8 }), 8)
-  assert.strictEqual(callsAfter([1, 1, 1, ["1700000000000", [["Waiter"]]]]), 8)
-})
-
-it.effect.each(["write", "readUsual", "read"] as const)(
+it.effect.each(["write", "readSuccess", "read"] as const)(
   "A defect in `%s` of one request fails that request alone",
   (broken) =>
     Effect.gen(function*() {
-      const { calls, outbox, runner } = makeOutbox(Outbox.run)
+      const { calls, outbox, runner } = makeOutbox("locks")
       const defect = new Error("a bug")
       const fail = () => {
         throw defect
       }
-      const call = { input: () => leaveOf("a"), read: () => Effect.succeed("read") }
-      const sound = Outbox.send({ outbox, runner }, Lua.leave, call, formOf("usual"))
-      const faulty = Outbox.send({ outbox, runner }, Lua.leave, { ...call, read: fail }, {
-        ...formOf("usual"),
-        [broken]: fail
-      })
+      const sound = send({ outbox, runner }, releaseOf())
+      const batchEncoding = { ...encodingOf(), [broken]: fail }
+      const faulty = send({ outbox, runner }, releaseOf("a", { read: fail, batchEncoding }))
       const all = Effect.forEach([faulty, sound], (request) => Effect.exit(request), { concurrency: 2 })
       const fiber = yield* Effect.forkChild(all)
       while (calls.length === 0) yield* nextTurn
-      calls[0]?.({ write: [1], readUsual: [1, 1], read: [[0, [["Holder"]]], 1] }[broken])
+      calls[0]?.({ write: [1], readSuccess: [1, 1], read: [[0, [["Holder"]]], 1] }[broken])
       const [died, left] = yield* Fiber.join(fiber)
       assert(died?._tag === "Failure")
       assert.strictEqual(Cause.squash(died.cause), defect)
-      assert.strictEqual(yield* left!, "usual")
+      assert.strictEqual(yield* left!, "Left")
     })
 )
 
@@ -509,3 +417,24 @@ it.effect.each([`[1700000000000,[1,1]]`, `[1700000000000,0,[1,1]]`, `["soon","${
       for (const exit of yield* exits) assert.strictEqual((yield* Effect.flip(exit)).outcome, "Unknown")
     })
 )
+
+it("R22: The outbox sends smaller batches after a reply that shows contention, and for slow requests", () => {
+  const batchesAfter = (reply: ReadonlyArray<unknown> | string, isSlow = false): number => {
+    const made = makeOutbox("locks")
+    scriptsFor(made, [1, 1])
+    made.calls[0]?.(reply)
+    scriptsFor(made, [1])
+    const request = releaseOf("a", { batchEncoding: { ...encodingOf(), isSlow } })
+    for (let i = 0; i < 64; i++) made.outbox.add(request, ignore)
+    return made.names.length
+  }
+  assert.strictEqual(batchesAfter(now), 2)
+  assert.strictEqual(batchesAfter(now, true), 8)
+  assert.strictEqual(batchesAfter([1, ["1700000000000", [["Waiter"]]]]), 8)
+})
+
+it("R51: For flights, only a reply with a payload counts as contention", () => {
+  const follows = [1_700_000_000_000, [["1700000000000", "Follows", 1, 1]]]
+  assert.isFalse(readBatchReply("flights", JSON.stringify(follows))?.isContended)
+  assert.isTrue(readBatchReply("flights", [1_700_000_000_000, [["1700000000000", "Cached", "{}"]]])?.isContended)
+})

@@ -27,7 +27,6 @@ import { Recent } from "../engine/recent.js"
 import type { RetryQueue } from "../engine/retryQueue.js"
 import { makeRetryQueue } from "../engine/retryQueue.js"
 import { BusyMap, groupBy, makeFork } from "../helpers.js"
-import * as Direct from "../port/direct.js"
 import * as Errors from "../port/errors.js"
 import type { FlightAnswer, FlightEvent, FlightStore, JoinAnswer } from "../port/flightStore.js"
 import { maxBatch } from "../port/store.js"
@@ -217,11 +216,10 @@ export class Flights {
     const sentAt = this.now()
     const onAnswer = (answer: JoinAnswer | FlightAnswer) =>
       this.apply(flight, { _tag: "Answered", token, sentAt, answer })
-    Direct.send(command, onAnswer, (rest) =>
-      this.fork(Effect.matchCause(rest, {
-        onFailure: (cause) => onAnswer({ _tag: "Failed", error: Errors.ofCause(cause) }),
-        onSuccess: onAnswer
-      })))
+    this.fork(Effect.matchCause(command, {
+      onFailure: (cause) => onAnswer({ _tag: "Failed", error: Errors.ofCause(cause) }),
+      onSuccess: onAnswer
+    }))
   }
 
   /** Takes this process out of a flight in the store, in the background. */
@@ -295,19 +293,10 @@ export class Flights {
       const waitsForConnection = flight.state._tag !== "Finishing" || !flight.state.inTime
       return store.finish({ id, token, retentionMillis, waitsForConnection, ...produced })
     }
-    retries.begin()
-    Direct.send(request(), (accepted) => {
-      onAnswer(accepted)
-      retries.end()
-    }, (first) => {
-      let attempts = 0
-      const sent = Effect.suspend(() => ++attempts === 1 ? first : request())
-      retries.later({
-        attempt: Effect.catch(Effect.map(sent, onAnswer), onFailure),
-        until,
-        onGivenUp: (cause) => settle(fail(Errors.ofCause(cause), true))
-      })
-      retries.end()
+    retries.later({
+      attempt: Effect.catch(Effect.map(Effect.suspend(request), onAnswer), onFailure),
+      until,
+      onGivenUp: (cause) => settle(fail(Errors.ofCause(cause), true))
     })
   }
 

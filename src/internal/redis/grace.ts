@@ -20,15 +20,16 @@ import { makeFork } from "../helpers.js"
 import { mayHaveRun, messageOf, stacklessError } from "../port/errors.js"
 import type { AcquireAnswer, Answer, Holder } from "../port/store.js"
 import type { Stores } from "../port/stores.js"
+import * as Batch from "./batch.js"
 import { isRetryableInCluster } from "./connection/failure.js"
 import * as Lua from "./lua/generated.js"
-import * as Outbox from "./outbox.js"
-import type { Runner, Script } from "./script.js"
+import type { Runner } from "./runner.js"
+import type { Script } from "./script.js"
 
 /** The scripts that can grant a lease. */
 export type Scripts =
   & Pick<typeof Lua, "acquire" | "takeOver" | "refresh" | "leave" | "lower" | "revoke">
-  & { readonly run: typeof Outbox.run }
+  & { readonly run: typeof Batch.run }
 
 /** See `Options` in redisStore.ts. */
 interface Options {
@@ -245,7 +246,7 @@ export class Watch {
 
   /** The scripts that can grant a lease. Each also carries how long the server was watched. */
   readonly scripts: Scripts = {
-    run: this.withWatchedTime(Outbox.run),
+    run: this.withWatchedTime(Batch.run),
     acquire: this.withWatchedTime(Lua.acquire),
     takeOver: this.withWatchedTime(Lua.takeOver),
     refresh: this.withWatchedTime(Lua.refresh),

@@ -4,8 +4,8 @@ import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Result from "effect/Result"
 import type { Subscriber } from "../../../src/internal/redis/connection/subscriber.js"
-import { RedisFlightStore } from "../../../src/internal/redis/redisFlights.js"
-import type { Runner } from "../../../src/internal/redis/script.js"
+import * as RedisFlights from "../../../src/internal/redis/redisFlights.js"
+import type { Runner } from "../../../src/internal/redis/runner.js"
 
 interface Sent {
   readonly name: string
@@ -35,7 +35,15 @@ const setup = () => {
   return {
     connection,
     sent,
-    store: new RedisFlightStore(subscriber, runner, () => connection.epoch, "dlock", "inbox", 5_000)
+    store: RedisFlights.make({
+      subscriber,
+      runner,
+      epoch: () => connection.epoch,
+      prefix: "dlock",
+      inbox: "inbox",
+      commandTimeoutMillis: 5_000,
+      metadata: ""
+    })
   }
 }
 

@@ -7,16 +7,19 @@ import type { Stores } from "../../port/stores.js"
 import type { Client, ClusterClient } from "../driver/driver.js"
 import * as Driver from "../driver/driver.js"
 import { listen } from "../driver/events.js"
-import type { Unanswered, Way } from "../redisStore.js"
-import { makeUnanswered } from "../redisStore.js"
-import type { Runner, ServerClock } from "../script.js"
-import * as Runners from "../script.js"
+import type { Unanswered } from "../unanswered.js"
+import type { Transport } from "../redisStore.js"
+import { makeUnanswered } from "../unanswered.js"
+import type { Runner } from "../runner.js"
+import type { ServerClock } from "../serverClock.js"
+import * as Runners from "../runner.js"
+import { makeServerClock } from "../serverClock.js"
 import type { Options } from "./router.js"
 import { Router } from "./router.js"
 import { slotsCount } from "./slots.js"
 
 interface ClientOptions extends Options {
-  readonly storeWith: (way: Way) => Stores
+  readonly storeWith: (transport: Transport) => Stores
 }
 
 /**
@@ -95,9 +98,9 @@ class ClientNodes extends Router {
   }
 
   private open(name: string): ClientNode {
-    const serverClock = Runners.makeServerClock()
+    const serverClock = makeServerClock()
     const runner = this.runnerWith(serverClock)
-    const way: Way = {
+    const transport: Transport = {
       epoch: this.epoch,
       unanswered: this.unanswered,
       tag: () => this.tagIn(name),
@@ -110,7 +113,7 @@ class ClientNodes extends Router {
         serverMillis: () => serverClock.synchronized() ? runner.serverMillis() : 0
       }
     }
-    return { runner: way.runner, store: this.options.storeWith(way) }
+    return { runner: transport.runner, store: this.options.storeWith(transport) }
   }
 
   private serverOf(name: string): Client | undefined {

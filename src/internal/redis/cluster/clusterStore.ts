@@ -17,8 +17,9 @@ import * as Link from "../connection/link.js"
 import * as Subscriber from "../connection/subscriber.js"
 import type { Address, Connection } from "../driver/driver.js"
 import * as Grace from "../grace.js"
+import { afterLeaving } from "../leaseRequests.js"
 import * as RedisStore from "../redisStore.js"
-import { tooLate } from "../script.js"
+import { tooLate } from "../runner.js"
 import { nodesOfClient } from "./clientNodes.js"
 import { openNodes } from "./ownNodes.js"
 import type { Router } from "./router.js"
@@ -55,7 +56,7 @@ export const make = (options: RedisStore.Options): Effect.Effect<Stores, never, 
     }
     const changes = { link, commandTimeout, onGone, onMoved }
     const nodes = redis.cluster === undefined
-      ? yield* nodesOfClient(client, { ...changes, storeWith: (way) => RedisStore.makeWith(common, way) })
+      ? yield* nodesOfClient(client, { ...changes, storeWith: (transport) => RedisStore.makeWith(common, transport) })
       : yield* openNodes(redis.cluster, client, {
         ...changes,
         storeOn: (connection, tag) => Effect.map(RedisStore.makeOn(connection, common, tag), ({ store }) => store)
@@ -161,7 +162,7 @@ export class ClusterStore implements Stores {
           return step([...done, acquired])
         }
         const taken = groups.slice(0, done.length).flatMap(({ indices }) => pick(claims, indices))
-        return RedisStore.afterLeaving(this.leave(taken.map((target) => ({ target, token }))), {
+        return afterLeaving(this.leave(taken.map((target) => ({ target, token }))), {
           answer,
           formerLimits: [...formerLimits, ...acquired.formerLimits]
         })

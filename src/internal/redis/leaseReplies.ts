@@ -1,0 +1,110 @@
+/** Turns the replies of the scripts for leases into the answers of the store port. */
+import * as Arr from "effect/Array"
+import { defined } from "../assert.js"
+import type {
+  AcquireAnswer,
+  Acquired,
+  Answer,
+  Claim,
+  Failed,
+  Holder,
+  Inspection,
+  Left,
+  Target,
+  Waiting
+} from "../port/store.js"
+import { heldMillis } from "../port/store.js"
+import * as Lua from "./lua/generated.js"
+import { refusal } from "./runner.js"
+
+/** The lock of a request that its reply names by an index. */
+export const targetAt = <A extends Target>(targets: ReadonlyArray<A>, index: number): A =>
+  defined(targets[index], "a reply names a lock of its request")
+
+/** The lease that ends first, if there is one. */
+const holderOf = ({ endsMillis, fence, metadata }: Lua.Blocker | Lua.Waiting): Holder | undefined =>
+  endsMillis < 0
+    ? undefined
+    : fence > 0
+    ? { endsMillis, fence, metadata }
+    : { endsMillis, fence: Math.abs(fence), metadata, shutBy: fence < 0 ? "lockDelay" : "graceAfterRestart" }
+
+type AcquireReply = Lua.Granted | Lua.Waiting | Lua.Refused | Lua.Gone
+
+const acquireAnswer = (reply: AcquireReply, claims: ReadonlyArray<Claim>): AcquireAnswer => {
+  if (reply._tag === "Waiting") return waitingOf(reply)
+  if (reply._tag !== "Refused") return reply
+  const blockers = reply.blockers.map((blocker) => ({
+    key: targetAt(claims, blocker.claim).key,
+    holder: holderOf(blocker)
+  }))
+  return Arr.isArrayNonEmpty(blockers) ? { _tag: "Refused", blockers } : { _tag: "Gone" }
+}
+
+export const acquiredOf = (reply: AcquireReply | Lua.Noted, claims: ReadonlyArray<Claim>): Acquired => {
+  if (reply._tag !== "Noted") {
+    return { answer: acquireAnswer(reply, claims), formerLimits: [] }
+  }
+  return {
+    answer: acquireAnswer(reply.answer, claims),
+    formerLimits: reply.formerLimits.map(({ claim, limit }) => ({ claim: targetAt(claims, claim), limit }))
+  }
+}
+
+const waitingOf = (reply: Lua.Waiting): Waiting => ({
+  _tag: "Waiting",
+  remainingMillis: reply.remainingMillis,
+  lastFence: reply.lastFence,
+  rank: reply.rank,
+  holder: holderOf(reply)
+})
+
+export const answerOf = (reply: Lua.Held | Lua.Waiting | Lua.Gone | Lua.Failed): Answer => {
+  if (reply._tag === "Waiting") return waitingOf(reply)
+  return reply._tag === "Failed" ? { _tag: "Failed", error: refusal(Lua.refresh, reply.words) } : reply
+}
+
+/** `isSure` is false if the command may have run twice. */
+export const leftOf = (reply: Lua.Holder | Lua.Waiter | Lua.Unknown | Lua.Failed, isSure: boolean): Left | Failed =>
+  reply._tag === "Failed"
+    ? { _tag: "Failed", error: refusal(Lua.leave, reply.words) }
+    : { _tag: "Left", was: isSure ? reply._tag : "Unsure" }
+
+export type InspectionParts = Arr.NonEmptyReadonlyArray<readonly [serverMillis: number, Lua.Seen]>
+
+/** Joins the parts of an inspection. A holder that was renewed between two parts is in both. */
+export const inspectionOf = (parts: InspectionParts): Inspection => {
+  const holders = new Map(
+    parts.flatMap(([serverMillis, seen]) =>
+      seen.holders.map(({ delayMillis, fence, kept, limit, metadata, permits, remainingMillis }) =>
+        [fence, {
+          fence,
+          permits,
+          limit,
+          heldMillis: heldMillis(fence, serverMillis),
+          remainingMillis,
+          delayMillis,
+          isKept: kept === 1,
+          metadata
+        }] as const
+      )
+    )
+  )
+  const [, last] = Arr.lastNonEmpty(parts)
+  return {
+    limit: last.limit,
+    used: [...holders.values()].reduce((used, { permits }) => used + permits, 0),
+    waiting: parts.reduce((waiting, [, seen]) => waiting + seen.waiting, 0),
+    lastFence: last.lastFence,
+    holders: [...holders.values()]
+  }
+}
+
+/** Follows the answers in the reply to a batch. */
+export type Note = Lua.Unsettled | Lua.Told
+
+export const isNote = (reply: { readonly _tag: string }): reply is Note =>
+  reply._tag === "Unsettled" || reply._tag === "Told"
+
+export const withoutNotes = <A extends { readonly _tag: string }>(replies: ReadonlyArray<A | Note>): ReadonlyArray<A> =>
+  replies.filter((reply): reply is A => !isNote(reply))

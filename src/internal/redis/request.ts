@@ -1,0 +1,56 @@
+/** A request of the stores for leases and flights, and the two ways to send it: through an outbox, or by itself. */
+import * as Edition from "#edition"
+import * as Effect from "effect/Effect"
+import { BackendError } from "../../DlockError.js"
+import type { Batch } from "./batch.js"
+import * as Failures from "./connection/failure.js"
+import type { Outbox } from "./outbox.js"
+import type { Runner } from "./runner.js"
+import type { Script, ScriptReply } from "./script.js"
+
+/** What to send, and how to read the reply. It is reused when the request is resent. */
+export interface Request<In, Reply extends ScriptReply, A> {
+  /** The script that runs the request when it is not part of a batch. */
+  readonly script: Script<In, Reply>
+  /** Whether to wait for a connection that is known to be down. */
+  readonly waitsForConnection: boolean
+  /** R47: a request that is no longer wanted is neither sent nor resent. */
+  isWanted(): boolean
+  /** Called each time the request is sent with its own script. */
+  input(): In
+  read(reply: Reply): Effect.Effect<A, BackendError>
+  /** Absent if the request cannot be part of a batch. */
+  readonly batchEncoding?: BatchEncoding<A> | undefined
+}
+
+/** How a request becomes part of a batch. */
+export interface BatchEncoding<A> {
+  /** Its Redis keys. Those of one lock or flight are in one slot. */
+  readonly keys: ReadonlyArray<string>
+  /** The number of its locks or flights. */
+  readonly size: number
+  /** Whether the request always takes Redis long, so that its batch must be small (R22). */
+  readonly isSlow?: boolean
+  /** Called each time the batch is sent. Adding to the batch is its last step, so that a defect leaves nothing there. */
+  write(batch: Batch): void
+  /** Reads the short answer of a request that has simply succeeded. `serverMicros` is the server's time. */
+  readSuccess(serverMicros: number): Effect.Effect<A, BackendError>
+}
+
+export interface Sender {
+  readonly runner: Pick<Runner, "run">
+  /** Absent for a caller's cluster client, which routes each command by itself. */
+  readonly outbox?: Outbox | undefined
+}
+
+export const send = <In, Reply extends ScriptReply, A>(
+  { outbox, runner }: Sender,
+  request: Request<In, Reply, A>
+): Effect.Effect<A, BackendError> =>
+  Effect.suspend(() => {
+    const { input, read, script } = request
+    if (!request.isWanted()) return Effect.fail(new BackendError({ operation: script.name, ...Failures.givenUp }))
+    return outbox === undefined
+      ? runner.run(script, input, read, request)
+      : Edition.callback((resume) => outbox.add(request, resume))
+  })
