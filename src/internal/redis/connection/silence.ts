@@ -1,5 +1,5 @@
 /**
- * Distinguishes a dead connection from a busy server and from a slow link, because all three leave a command or a
+ * R54: distinguishes a dead connection from a busy server and from a slow link, because all three leave a command or a
  * handshake unanswered. After a second in which nothing has arrived, the process probes Redis on a second connection.
  * If Redis answers there and the first connection stays silent, the first one is dead: a firewall has forgotten it, or
  * a virtual machine has moved. A busy or frozen server answers on neither, and on a slow link something keeps arriving.
