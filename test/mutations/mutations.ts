@@ -197,7 +197,7 @@ const model = [
     [
       "a copy of a join brings an ended flight back",
       "R36",
-      "![flight.followers, flight.served, flight.buried, flight.done].some",
+      "![flight.followers, flight.served, flight.tombstones, flight.done].some",
       "![flight.followers, flight.served].some"
     ],
     [
@@ -339,7 +339,7 @@ const model = [
       "holder.permits <= permits || ",
       ""
     ],
-    ["to ask is to take", "R17", "if (!asks || holder.isKept) dropHolder", "if (holder) dropHolder"],
+    ["to ask is to take", "R17", "if (!onlyRequest || holder.isReserved) dropHolder", "if (holder) dropHolder"],
     [
       "only one of several holders is told",
       "R17",
@@ -355,8 +355,8 @@ const model = [
     [
       "a renewal revives a holder",
       "R2",
-      "if (holder && !holder.isKept && leaseEnd(holder) > call.nowMillis) {",
-      "if (holder && !holder.isKept) {"
+      "if (holder && !holder.isReserved && leaseEnd(holder) > call.nowMillis) {",
+      "if (holder && !holder.isReserved) {"
     ],
     ["a heartbeat revives a waiter", "R2", "if (waiter && waiter.until > call.nowMillis) {", "if (waiter) {"],
     [
@@ -442,8 +442,8 @@ const client = [
     [
       "what the server did not know the script of is sent again when it was given up",
       "R47",
-      "if (isWanted()) instead(client)",
-      "if (client) instead(client)"
+      "if (isWanted()) fallback(client)",
+      "if (client) fallback(client)"
     ],
     [
       "what was given up is sent once there is a connection",
@@ -475,16 +475,16 @@ const client = [
     [
       "the first connection for messages is never left for another server",
       "R41",
-      "mayBeElsewhere = true\n  /**",
-      "mayBeElsewhere = false\n  /**"
+      "mayBeOnOtherServer = true\n  /**",
+      "mayBeOnOtherServer = false\n  /**"
     ],
     [
       "subscribed is said before it is acknowledged",
       "R25",
-      "return Effect.tap(this.subscribe, () => beHeard)",
-      "this.become(\"Subscribed\")\n      return Effect.tap(this.subscribe, () => beHeard)"
+      "return Effect.tap(this.subscribe, () => verifyDelivery)",
+      "this.setState(\"Subscribed\")\n      return Effect.tap(this.subscribe, () => verifyDelivery)"
     ],
-    ["messages are waited for from the last primary", "R41", "this.mayBeElsewhere = true", ""]
+    ["messages are waited for from the last primary", "R41", "this.mayBeOnOtherServer = true", ""]
   ]),
   ...inFile("src/internal/redis/connection/server.ts", [
     ["a connection to another server changes nothing", "R41", "if (hasChanged) onChange()", ""]
@@ -701,13 +701,13 @@ const lua = [
   ]),
   ...inFile("src/internal/redis/replicas.ts", [
     ["replicas are asked twice for one call", "R49", "Effect.map(Effect.yieldNow,", "Effect.map(Effect.void,"],
-    ["replicas are asked about nothing", "R49", "client.eval(write, 1, key, tag)", "tag"],
+    ["replicas are asked about nothing", "R49", "client.eval(dummyWrite, 1, key, tag)", "tag"],
     ["no replica is as good as one", "R49", "answer.success >= count", "answer.success >= 0"],
     ["a full Redis ends leases", "R49", "redis.call(\"DEL\", KEYS[1]) redis.call(\"HSET\"", "redis.call(\"HSET\""],
     ["a grant is not confirmed", "R49", "answer._tag === \"Granted\"", "false"],
     ["a renewal is not confirmed", "R49", "answers.some(({ _tag }) => _tag === \"Held\")", "answers.length < 0"]
   ]),
-  ...inFile("src/internal/redis/connection/subscriber.ts", [
+  ...inFile("src/internal/redis/connection/messages.ts", [
     ["a message of another version is believed", "R19", "v: Schema.Literal(1)", "v: Schema.Number"],
     ["a message may be of any size", "R19", "if (payload.length > maxLength) return Option.none()", ""]
   ])
@@ -849,19 +849,19 @@ const quorum = [
     [
       "a fence is not written back",
       "R24",
-      "send: (store, member) => raise(store, ballot, ballot.enter(member), fences),",
+      "send: (store, member) => raiseFences(store, ballot, ballot.nameFor(member), fences),",
       "send: () => Effect.succeed(true),"
     ],
     [
       "only votes that were given are given back",
       "R24",
-      "    else booth.leaveMember(ballot, member)",
-      "    else if (answer === undefined) ballot.exit(member)\n    else booth.leaveMember(ballot, member)"
+      "    else context.leaveMember(ballot, member)",
+      "    else if (answer === undefined) ballot.forgetName(member)\n    else context.leaveMember(ballot, member)"
     ],
     [
       "a lost majority is taken for a lock that is held",
       "R24",
-      "if (1 + answers.got.size < members.majority)",
+      "if (1 + answers.received.size < members.majority)",
       "if (false)"
     ]
   ]),
@@ -873,22 +873,22 @@ const quorum = [
       "this.isOpen(member) && !this.failing.has(member)",
       "this.isOpen(member)"
     ],
-    ["a slow majority counts as silent", "R24", "let hasMeasured = isPatient", "let hasMeasured = true"],
-    ["a token queues at a server that refuses it", "R24", " && willing.includes(member)", ""]
+    ["a slow majority counts as silent", "R24", "let hasMeasured = waitsForConnection", "let hasMeasured = true"],
+    ["a token queues at a server that refuses it", "R24", " && eligible.includes(member)", ""]
   ]),
-  ...inFile("src/internal/quorum/election.ts", [
-    ["a token comes back by its old name", "R11", "    this.made++\n", ""]
+  ...inFile("src/internal/quorum/ballot.ts", [
+    ["a token comes back by its old name", "R11", "    this.generation++\n", ""]
   ]),
   ...inFile("src/internal/quorum/repairs.ts", [
     ["what was left is given to a server that was away", "R47", "!isWanted(ballot) || ballot.", "ballot."],
     ["a server that was away is not given the lock again", "R24", "if (remainingMillis <= 0) return", "return"],
     ["a missing vote waits for the next renewal", "R24", "    this.missing.set(ballot, missing)\n", ""]
   ]),
-  ...inFile("src/internal/quorum/quorumStore.ts", [
+  ...inFile("src/internal/quorum/memberLeaves.ts", [
     [
       "who is not connected does not hear of a leave",
       "R24",
-      "if (!members.isOpen(member)) this.departures.later(departure)",
+      "if (!members.isOpen(member)) this.retryQueue.later(request)",
       "{}"
     ]
   ]),
