@@ -10,6 +10,7 @@ import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
 import * as Scope from "effect/Scope"
+import { getEventListeners } from "node:events"
 import { Dlock, PubSubLayer, RedisLayer } from "../../src/index.js"
 import * as Lua from "../../src/internal/redis/lua/generated.js"
 import {
@@ -257,3 +258,23 @@ test("a node-redis cluster client is a defect that names the right layer", () =>
     const exit = yield* Effect.exit(Effect.scoped(Layer.build(RedisLayer.layerNodeRedis(client))))
     assert.include(String(Exit.isFailure(exit) && Cause.squash(exit.cause)), "use `RedisLayer.layerCluster`")
   }))
+
+for (const name of ["redis", "redis5", "redis5.0"] as const) {
+  test(`${name}: attempts to reconnect leave no listeners on the abort signal of a duplicate`, () =>
+    Effect.gen(function*() {
+      const server = yield* redis
+      yield* Effect.promise(() => server.stop())
+      const { createClient } = yield* Effect.promise(() => load(name))
+      const client = createClient({ url: server.url })
+      const duplicate = client.duplicate.bind(client)
+      const listenersAtFailure: Array<number> = []
+      client.duplicate = (options: { readonly socket: { readonly signal: AbortSignal } }) => {
+        const another = duplicate(options)
+        another.on("error", () => listenersAtFailure.push(getEventListeners(options.socket.signal, "abort").length))
+        return another
+      }
+      yield* Layer.build(Layer.provide(PubSubLayer.layer, RedisLayer.layerNodeRedis(client)))
+      yield* until(() => listenersAtFailure.length, (failures) => failures >= 4)
+      assert.deepStrictEqual(listenersAtFailure.slice(3, 4), listenersAtFailure.slice(0, 1))
+    }))
+}

@@ -2,6 +2,7 @@
 import * as Edition from "#edition"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
+import { getEventListeners } from "node:events"
 import { detached } from "../../background.js"
 import { currentFiber } from "../../helpers.js"
 import type { ReplaceableClient } from "../connection/databasePin.js"
@@ -215,7 +216,13 @@ const duplicate = (source: NodeRedisClient, pause: (retries: number) => number |
       ...socket,
       signal,
       connectTimeout: socket.connectTimeout || connectMillisMax,
-      reconnectStrategy: (retries: number) => !signal.aborted && pause(retries),
+      reconnectStrategy: (retries: number) => {
+        // Node adds a listener to the signal for each socket, and leaves it there after the socket has closed.
+        for (const listener of getEventListeners(signal, "abort")) {
+          signal.removeEventListener("abort", listener as () => void)
+        }
+        return !signal.aborted && pause(retries)
+      },
       // A subscriber can be silent for a long time. The library detects dead connections itself.
       socketTimeout: undefined
     },
