@@ -139,7 +139,12 @@ const engine = [
       "outcome.finishedAt > store.serverMillisAtMost(id, this.now())",
       "outcome.finishedAt === Infinity"
     ],
-    ["a process follows itself", "R37", "const replaces = formerToken ?? finishing.get(id)", "const replaces = undefined"],
+    [
+      "a process follows itself",
+      "R37",
+      "const replaces = formerToken ?? finishing.get(id)",
+      "const replaces = undefined"
+    ],
     [
       "a new server does not hear which flights have ended",
       "R41",

@@ -52,14 +52,6 @@ const special = /[%{}]/
 /** The common beginning of all Redis keys of one lock or flight. The prefix is encoded already. */
 export const redisName = (prefix: string, kind: Kind, key: string): string => `${prefix}:${kind}:${encodeKey(key)}`
 
-export type Beginnings = Readonly<Record<Kind, string>>
-
-/** What `redisName` puts before the encoded key. Joining it once saves time for each request. */
-export const beginningsOf = (prefix: string): Beginnings => {
-  const of = (kind: Kind) => [prefix, kind, ""].join(":")
-  return { lock: of("lock"), semaphore: of("semaphore"), readWriteLock: of("readWriteLock"), flight: of("flight") }
-}
-
 /** The reverse of `encodeKey`. */
 export const decodeKey = (encoded: string): string =>
   encoded.startsWith("=") ? encoded.slice(1) : encoded.slice(1, -1).replace(/%(25|7B|7D)/g, decodeURIComponent)

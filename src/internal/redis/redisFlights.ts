@@ -1,8 +1,8 @@
 /** Implements the flight port on Redis. It shares the connections, the inbox and the server's time with the leases. */
 import * as Effect from "effect/Effect"
 import type { BackendError } from "../../DlockError.js"
-import * as Key from "../port/key.js"
 import type { FlightStore, JoinAnswer, JoinRequest } from "../port/flightStore.js"
+import * as Key from "../port/key.js"
 import type { Subscriber } from "./connection/subscriber.js"
 import * as Lua from "./lua/generated.js"
 import type { BatchEncoding, Sender } from "./request.js"
@@ -27,13 +27,12 @@ const maxBatchedPayloadLength = 16_384
 
 export const make = (options: Options): FlightStore => {
   const { commandTimeoutMillis, epoch, inbox, metadata, prefix, runner, subscriber } = options
-  const beginning = Key.beginningsOf(prefix).flight
   /** R47: the tokens whose join has no answer yet, and that have not left. */
   const joining = new Set<string>()
 
   /** All keys of one flight have its hash tag (see internal/port/key.ts). Lua never builds them. */
   const keysOf = (id: string): Lua.FlightKeys => {
-    const name = beginning + Key.encodeKey(id)
+    const name = Key.redisName(prefix, "flight", id)
     return [`${name}:state`, `${name}:followers`, `${name}:marks`, `${name}:outcomes`]
   }
 
@@ -84,7 +83,9 @@ export const make = (options: Options): FlightStore => {
       const { waitsForConnection, token } = request
       joining.add(token)
       const sent = sendJoin(request)
-      const joined = runner.synchronized() ? sent : Effect.andThen(runner.synchronize("join", { waitsForConnection }), sent)
+      const joined = runner.synchronized()
+        ? sent
+        : Effect.andThen(runner.synchronize("join", { waitsForConnection }), sent)
       return Effect.ensuring(joined, Effect.sync(() => joining.delete(token)))
     })
 

@@ -29,12 +29,11 @@ const mainParts: ReadonlySet<string> = new Set(["fence", "state"])
 
 export const make = (options: Options): Omit<Stores, "flights"> => {
   const { fork, inbox, isClusterNode, prefix, runner, scripts, subscriber, unanswered, watch } = options
-  const beginnings = Key.beginningsOf(prefix)
   const acquiring = new Set<string>()
 
   /** All keys of one lock share its hash tag (see internal/port/key.ts). Scripts never build the name of a key. */
   const keysOf = ({ key, kind }: Target): Lua.LockKeys => {
-    const name = beginnings[kind] + Key.encodeKey(key)
+    const name = Key.redisName(prefix, kind, key)
     return [`${name}:fence`, `${name}:order`]
   }
 
