@@ -413,7 +413,7 @@ describe("a connection that is away", () => {
     Effect.gen(function*() {
       const { ask, become, commands, connection, fail } = play("connecting")
       const link = yield* Link.make(connection, commandTimeout)
-      const patient = yield* ask(link, "patient")
+      const waiting = yield* ask(link, "waiting")
       const first = yield* ask(link, "first", { waitsForConnection: false })
       assert.isFalse(yield* isOver(first))
       yield* fail
@@ -426,10 +426,10 @@ describe("a connection that is away", () => {
       yield* become("connecting")
       yield* failureOf(yield* ask(link, "while it connects again", { waitsForConnection: false }))
       yield* become("ready")
-      assert.deepStrictEqual(commands(), ["patient"])
-      assert.isFalse(yield* isOver(patient))
+      assert.deepStrictEqual(commands(), ["waiting"])
+      assert.isFalse(yield* isOver(waiting))
       yield* ask(link, "third", { waitsForConnection: false })
-      assert.deepStrictEqual(commands(), ["patient", "third"])
+      assert.deepStrictEqual(commands(), ["waiting", "third"])
     }))
 
   it.effect("A command does not fail when the connection was just lost, because the next attempt can succeed", () =>
@@ -443,15 +443,15 @@ describe("a connection that is away", () => {
       yield* become("close")
       const next = yield* ask(link, "next", { waitsForConnection: false })
       assert.isFalse(yield* isOver(next))
-      const patient = yield* ask(link, "patient")
+      const waiting = yield* ask(link, "waiting")
       yield* fail
       assert.strictEqual((yield* failureOf(next)).outcome, "NotApplied")
       // It was sent, and its outcome is unknown.
       assert.strictEqual((yield* failureOf(call)).outcome, "Unknown")
-      assert.isFalse(yield* isOver(patient))
+      assert.isFalse(yield* isOver(waiting))
     }))
 
-  it.effect("A patient command that was sent waits, and the driver repeats it", () =>
+  it.effect("A command that was sent waits for the connection, and the driver repeats it", () =>
     Effect.gen(function*() {
       const { ask, become, connection, fail } = play("ready")
       const link = yield* Link.make(connection, commandTimeout)
@@ -568,10 +568,10 @@ describe("a server that is not a primary", () => {
         }
         assert.deepStrictEqual(commands(), ["test", "test", "test"])
         yield* refuse(words)
-        const impatient = yield* ask(link, "impatient", { waitsForConnection: false })
+        const failsFast = yield* ask(link, "failsFast", { waitsForConnection: false })
         assert.isFalse(yield* isOver(call))
         yield* TestClock.adjust(commandTimeout)
-        for (const one of [impatient, call]) {
+        for (const one of [failsFast, call]) {
           const error = yield* failureOf(one)
           assert.include(error.message, words)
           assert.deepInclude({ ...error }, { reason: "RefusedForNow", outcome: "NotApplied" })

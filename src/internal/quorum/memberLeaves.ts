@@ -62,10 +62,10 @@ export class MemberLeaves {
     // A member without a connection gets the leave when it is connected again.
     for (const { member, request } of requests) if (!members.isOpen(member)) this.retryQueue.later(request)
     const requestByMember = new Map(requests.map(({ member, request }) => [member, request]))
-    const asked = members.broadcast({
+    const sent = members.broadcast({
       members: [...requestByMember.keys()].filter((member) => members.isOpen(member)),
       send: (_, member) =>
-        this.retryQueue.now(defined(requestByMember.get(member), "only members with a leave are asked")),
+        this.retryQueue.now(defined(requestByMember.get(member), "only members with a leave get a request")),
       withinMillis: members.memberTimeoutMillis(
         Math.max(0, ...ballots.map((ballot) => ballot?.request.ttlMillis ?? 0))
       ),
@@ -78,11 +78,13 @@ export class MemberLeaves {
             countOf("Holder", byMember.values()) >= members.majority
         })
     })
-    return Effect.map(asked, ({ failed }) => {
+    return Effect.map(sent, ({ failed }) => {
       const [error] = failed.values()
       return items.map((_, index) => {
-        const asked = requests.filter(({ member }) => ballots[index]?.nameAt(member) !== undefined || !ballots[index])
-        return this.mergeAnswers(asked.map(({ member }) => answers[index]?.get(member)), ballots[index], error)
+        const relevant = requests.filter(({ member }) =>
+          ballots[index]?.nameAt(member) !== undefined || !ballots[index]
+        )
+        return this.mergeAnswers(relevant.map(({ member }) => answers[index]?.get(member)), ballots[index], error)
       })
     })
   }

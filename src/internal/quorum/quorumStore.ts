@@ -151,13 +151,13 @@ class QuorumStore implements Stores {
     this.ballots.set(request.token, ballot)
     const { anchor } = ballot
     const sentAt = this.members.now()
-    const asked = this.members.broadcast({
+    const sent = this.members.broadcast({
       members: [anchor],
       send: (store) =>
         store.acquire({ ...request, subscribed: request.subscribed && this.messages.isSubscribed(anchor) }),
       withinMillis: this.members.memberTimeoutMillis(request.ttlMillis)
     })
-    return Effect.flatMap(asked, ({ failed, received }) => {
+    return Effect.flatMap(sent, ({ failed, received }) => {
       const error = failed.get(anchor)
       if (error?.reason === "Refused") return this.sendToNextAnchor(ballot, error)
       const acquired = received.get(anchor)
@@ -238,7 +238,7 @@ class QuorumStore implements Stores {
       const { members } = this
       const sentAt = members.now()
       const ballots = items.map(({ token }) => this.ballots.get(token))
-      const asked = new Map(members.indices.flatMap((member) => {
+      const partsByMember = new Map(members.indices.flatMap((member) => {
         const parts = items.flatMap((item, index) => {
           const token = ballots[index]?.nameAt(member)
           return token === undefined ? [] : [{ index, item: { ...item, token } }]
@@ -247,10 +247,10 @@ class QuorumStore implements Stores {
       }))
       items.forEach(({ ttlMillis }, index) => ballots[index]?.noteTtl(ttlMillis))
       const answers = members.broadcast({
-        members: [...asked.keys()],
+        members: [...partsByMember.keys()],
         send: (store, member) =>
           store.refresh({
-            items: defined(asked.get(member), "only members with items are asked").map(({ item }) => item),
+            items: defined(partsByMember.get(member), "only members with items get a request").map(({ item }) => item),
             subscribed: subscribed && this.messages.isSubscribed(member),
             also
           }),
@@ -259,7 +259,7 @@ class QuorumStore implements Stores {
       return Effect.flatMap(answers, ({ failed, received }) => {
         const byMember = items.map(() => new Map<number, Answer | undefined>())
         const answersOf = (index: number) => defined(byMember[index], "the index belongs to an item")
-        for (const [member, parts] of asked) {
+        for (const [member, parts] of partsByMember) {
           const error = failed.get(member)
           parts.forEach(({ index }, i) =>
             answersOf(index).set(member, error ? { _tag: "Failed", error } : received.get(member)?.[i])

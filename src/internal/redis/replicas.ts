@@ -149,7 +149,7 @@ export class Confirmer {
   }
 
   /**
-   * Leaves the server if the command connection was lost since the last question, and this connection was not. This one
+   * Leaves the server if the command connection was lost since the last `WAIT`, and this connection was not. This one
    * may be dead as well, or lead to the previous primary.
    */
   private leaveIfStale(): void {

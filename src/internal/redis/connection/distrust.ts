@@ -24,7 +24,7 @@ export const unverified = (client: Client, why: string) =>
 
 /**
  * The client makes no further attempt to connect. Its last error is only the cause, because it says nothing about the
- * present state of the server.
+ * current state of the server.
  */
 export const gaveUp = (client: Client, last: unknown): Failure =>
   unreachable(

@@ -5,7 +5,7 @@ export interface Server {
   readonly runId: string
   /** Identifies the server process and the history of its data. Changes with a restart and with a promotion. */
   readonly id: string
-  /** The replication IDs of its data: the present one, and the one from before its last promotion. */
+  /** The replication IDs of its data: the current one, and the one from before its last promotion. */
   readonly replicationIds: ReadonlyArray<string>
   readonly isReplica: boolean
   /** Whether the server belongs to a cluster. */
