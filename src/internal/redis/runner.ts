@@ -114,7 +114,7 @@ export const scanOn = (link: Link, serverOf: (client: Client) => Client): Runner
       tag,
       send: (client) => {
         const [server, before] = [serverOf(client), client.options.keyPrefix ?? ""]
-        return Tags.withPing(server, tag, scanKeys(server, { cursor, prefix, before }))
+        return Tags.withEcho(server, tag, scanKeys(server, { cursor, prefix, before }))
       },
       receive: (raw: unknown) => {
         const scanned = decodeScanned()(raw)

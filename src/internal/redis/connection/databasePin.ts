@@ -138,7 +138,7 @@ export class DatabasePin implements Pin {
     const found = await client.eval(findDatabase, 1, `${prefix}:probe:${first}`, first)
       .then((reply) => foundIn(first, reply, /^(\d+)$/), unknown)
     if (found !== "Unknown" || !isCurrent()) return found
-    return Tags.withPing(client, second, client.call("client", "INFO"))
+    return Tags.withEcho(client, second, client.call("client", "INFO"))
       .then((reply) => foundIn(second, reply, / db=(\d+) /), unknown)
   }
 }

@@ -35,6 +35,9 @@ export const hasAny = (reply: unknown): boolean => Array.isArray(reply) && Strin
  */
 export const queued = "QUEUED"
 
-/** Tags the reply to a command that is not a script. A `PING` right behind the command returns the tag. */
-export const withPing = (client: Client, tag: string, reply: Promise<unknown>): Promise<unknown> =>
-  Promise.all([client.call("ping", tag), reply]).then((both) => both[0] === queued ? queued : both)
+/**
+ * Tags the reply to a command that is not a script: a script right behind the command returns the tag. `PING` could
+ * too, but a user's ACL need not allow it.
+ */
+export const withEcho = (client: Client, tag: string, reply: Promise<unknown>): Promise<unknown> =>
+  Promise.all([client.eval("return ARGV[1]", 0, tag), reply]).then((both) => both[0] === queued ? queued : both)
