@@ -338,7 +338,7 @@ describe("a job that may run for one process alone", () => {
 
   it.effect("G36: A process waits for Redis as long as one of its callers would not run the job alone", () =>
     Effect.gen(function*() {
-      for (const isPatient of [true, false]) {
+      for (const waitsForConnection of [true, false]) {
         const { call, join, leave, refresh } = yield* setup
         const a = yield* call({ runsAlone: true })
         const asked = yield* join.next
@@ -346,11 +346,14 @@ describe("a job that may run for one process alone", () => {
         asked.reply(follows())
         yield* Effect.andThen(settleFibers, TestClock.adjust(ttlMillis / 2))
         const refreshed = yield* refresh.next
-        if (isPatient) yield* call({ runsAlone: false })
+        if (waitsForConnection) yield* call({ runsAlone: false })
         refreshed.fail()
         yield* settleFibers
-        assert.strictEqual(a.started(), isPatient ? 0 : 1)
-        assert.deepStrictEqual(leave.calls.map(({ input }) => input.token), isPatient ? [] : [asked.input.token])
+        assert.strictEqual(a.started(), waitsForConnection ? 0 : 1)
+        assert.deepStrictEqual(
+          leave.calls.map(({ input }) => input.token),
+          waitsForConnection ? [] : [asked.input.token]
+        )
       }
     }))
 })

@@ -98,7 +98,7 @@ type Bare = "Closed" | "RecheckNeeded" | "Due" | "Unwanted" | "Wanted"
 
 /** The next join has the token "next". */
 const momentAt = (now: number, more: Partial<FlightMoment> = {}): FlightMoment => ({
-  ...{ now, subscribed: true, token: "next", isPatient: true },
+  ...{ now, subscribed: true, token: "next", waitsForConnection: true },
   ...more
 })
 
@@ -296,7 +296,7 @@ describe("a follower", () => {
     ))
 
   it("G36: A follower whose callers would rather run the job alone fails at the first failed refresh", () =>
-    becomes(following(), at(3_100, heard(3_000, failed), { isPatient: false }), ended, leave(), fail(cut)))
+    becomes(following(), at(3_100, heard(3_000, failed), { waitsForConnection: false }), ended, leave(), fail(cut)))
 
   it("G33: A follower fails when Redis was silent for so long that its part has expired", () =>
     becomes(following(), at(ttl, "Due"), ended, leave(), fail(Errors.flightEntryExpired())))

@@ -43,14 +43,14 @@ interface Happening {
   /** The time since the previous step. */
   readonly after: number
   readonly subscribed: boolean
-  readonly isPatient: boolean
+  readonly waitsForConnection: boolean
   readonly eventAt: (now: number, token: string) => FlightInput
 }
 
 const happening: FastCheck.Arbitrary<Happening> = FastCheck.record({
   after: FastCheck.constantFrom(0, 1, 1_000, 3_500, 10_000),
   subscribed: FastCheck.boolean(),
-  isPatient: FastCheck.boolean(),
+  waitsForConnection: FastCheck.boolean(),
   eventAt: FastCheck.oneof(
     {
       weight: 3,
@@ -98,16 +98,16 @@ export interface FlightWalk {
 export const follow = ([alone, happenings]: readonly [boolean, ReadonlyArray<Happening>]): FlightWalk => {
   let now = 0
   let tokens = 0
-  const moment = (subscribed: boolean, isPatient = true): FlightMoment => ({
-    ...{ now, subscribed, token: `t${++tokens}`, isPatient }
+  const moment = (subscribed: boolean, waitsForConnection = true): FlightMoment => ({
+    ...{ now, subscribed, token: `t${++tokens}`, waitsForConnection }
   })
   const [first, opening] = Machine.open(alone, moment(true))
   let state = first
-  const moves = happenings.map(({ after, eventAt, isPatient, subscribed }) => {
+  const moves = happenings.map(({ after, eventAt, waitsForConnection, subscribed }) => {
     now += after
     const event = eventAt(now, Machine.tokenOf(state) ?? "")
     const before = state
-    const [next, actions] = Machine.step(terms, before, event, moment(subscribed, isPatient))
+    const [next, actions] = Machine.step(terms, before, event, moment(subscribed, waitsForConnection))
     state = next
     return { before, event, after: next, actions }
   })

@@ -147,12 +147,12 @@ export class Flights {
     return flight
   }
 
-  private moment(isPatient: boolean): FlightMoment {
-    return { now: this.now(), subscribed: this.subscribed, token: this.nextToken, isPatient }
+  private moment(waitsForConnection: boolean): FlightMoment {
+    return { now: this.now(), subscribed: this.subscribed, token: this.nextToken, waitsForConnection }
   }
 
   private apply(flight: Flight, event: FlightInput): void {
-    this.enter(flight, Machine.step(flight.terms, flight.state, event, this.moment(isPatient(flight))))
+    this.enter(flight, Machine.step(flight.terms, flight.state, event, this.moment(anyCallerWaits(flight))))
   }
 
   private enter(flight: Flight, [state, actions]: FlightTransition): void {
@@ -237,7 +237,7 @@ export class Flights {
   private join(flight: Flight, token: string, formerToken: string | undefined): void {
     const { finishing, store } = this
     const { id, terms: { keepMillis, ttlMillis } } = flight
-    const waitsForConnection = isPatient(flight)
+    const waitsForConnection = anyCallerWaits(flight)
     const replaces = formerToken ?? finishing.get(id)
     const joined = store.join({ id, token, gaveUp: replaces, ttlMillis, keepMillis, waitsForConnection })
     if (replaces === undefined) return this.send(flight, token, joined)
@@ -308,7 +308,7 @@ export class Flights {
     }
     const due = this.due.splice(0)
     // A leader waits for the store as long as its lease lasts.
-    const waits = ({ flight }: Due): boolean => flight.job !== undefined || isPatient(flight)
+    const waits = ({ flight }: Due): boolean => flight.job !== undefined || anyCallerWaits(flight)
     for (const waitsForConnection of [true, false]) {
       const alike = due.filter((one) => waits(one) === waitsForConnection)
       // An unavailable slot must not delay the answers for the others.
@@ -492,7 +492,7 @@ export interface Flight extends Scheduled {
 }
 
 /** Whether a caller waits for the store if that is down. */
-export const isPatient = ({ callers }: Flight): boolean => {
+export const anyCallerWaits = ({ callers }: Flight): boolean => {
   for (const { terms } of callers.keys()) if (!terms.runsAlone) return true
   return false
 }

@@ -39,7 +39,7 @@ export interface FlightMoment {
   /** A fresh token for the next join. */
   readonly token: string
   /** Whether a caller waits for an unreachable store. The others would run the job for this process alone. */
-  readonly isPatient: boolean
+  readonly waitsForConnection: boolean
 }
 
 /** The result of a job, encoded for other processes. */
@@ -335,7 +335,7 @@ const onAnswer = (terms: FlightTerms, state: FlightState, event: AnswerEvent, at
         return deliver({ payload, finishedAt: -Infinity, runningAt: -Infinity, cachedFor: terms.keepMillis })
       }
       if (answer._tag === "Failed") {
-        return state._tag === "Joining" || !at.isPatient
+        return state._tag === "Joining" || !at.waitsForConnection
           ? leave(state, { _tag: "Fail", error: answer.error })
           : stay({ ...state, ...failed(terms, state, event, answer, at) })
       }
