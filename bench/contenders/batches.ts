@@ -63,9 +63,9 @@ export const protocolBatches: Contender = {
     const script = await load(client, run.lua)
     return async (requests) => {
       const batch = new Batch(["inbox"], Date.now())
-      const terms = [1, batch.serverMillis + 5_000, 10_000, 10_000, 0, "1", "", 0, 1, 1]
+      const terms = [1, batch.serverMillis + 5_000, 10_000, 10_000, 0, 1, "", 0, 1, 1, 0]
       for (const { isAcquire, key, token } of requests) {
-        batch.add(isAcquire ? "acquire" : "leave", keysOf(key), token, isAcquire ? terms : [1, 0])
+        batch.add(isAcquire ? "acquire" : "leave", keysOf(key), token, isAcquire ? terms : [1, 0, 0, 0])
       }
       return !String(await script(batch.keys, ...batch.args)).startsWith("[")
     }

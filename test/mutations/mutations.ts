@@ -264,10 +264,10 @@ const model = [
     [
       "the first who waits leaves an order without expiry",
       "R21",
-      "lock.place, dies, rank > 0)",
-      "lock.place, dies, true)"
+      "lock.place, aliveUntil, rank > 0)",
+      "lock.place, aliveUntil, true)"
     ],
-    ["a server that has begun anew takes over an old fence", "R24", "shutUntil > fence / 1000 and", "false and"],
+    ["a server that has begun anew takes over an old fence", "R24", "graceUntil > fence / 1000 and", "false and"],
     ["notAfter is not looked at", "R3", "if now >= notAfter then", "if notAfter < 0 then"],
     [
       "the first acquire sets the limit for ever",
@@ -506,7 +506,7 @@ const lua = [
     ["the shortest time counts", "R42", "math.max(noted, watchedMillis)", "math.min(noted, watchedMillis)"]
   ]),
   ...inFile("src/internal/redis/lua/lock.lua", [
-    ["a server that has begun anew grants at once", "R42", "shutUntil > now and 0 or ", ""],
+    ["a server that has begun anew grants at once", "R42", "graceUntil > now and 0 or ", ""],
     ["fences only count", "fencing", "math.max(lock.last + 1, fence or nowMicros)", "lock.last + 1"],
     [
       "fences only tell the time, on Redis",
@@ -523,7 +523,7 @@ const lua = [
     [
       "a hash of another program is taken for a lock",
       "R8",
-      "not looks and call(\"EXISTS\", keys.record) == 1",
+      "not isReadOnly and call(\"EXISTS\", keys.record) == 1",
       "false"
     ],
     ["a record of another version is read", "R12", "if not sweepAt then error", "if sweepAt == 0 then error"],
@@ -574,8 +574,8 @@ const lua = [
     [
       "a grant out of the queue lasts longer than the waiter lives",
       "R14",
-      "holdLock(lock, token, ends + delay, permits, about)",
-      "holdLock(lock, token, ends + delay + 5000, permits, about)"
+      "grantLock(lock, token, ends + delay, permits, about)",
+      "grantLock(lock, token, ends + delay + 5000, permits, about)"
     ],
     [
       "the dead are granted",
@@ -609,22 +609,22 @@ const lua = [
     ["who was passed over does not come back, on Redis", "R7", "    placeToken(lock, token, number, ends)\n", ""]
   ]),
   ...inFile("src/internal/redis/lua/batch.lua", [
-    ["what a step did not finish is told", "R44", "for at = #told, before + 1, -1 do told[at] = nil end", ""]
+    ["what a step did not finish is told", "R44", "for at = #events, before + 1, -1 do events[at] = nil end", ""]
   ]),
   ...inFile("src/internal/redis/lua/server.lua", [
-    ["a script hides that its server is a replica", "R40", "string.find(words, \"READONLY \")", "words == \"\""],
+    ["a script hides that its server is a replica", "R40", "string.find(message, \"READONLY \")", "message == \"\""],
     ["fences lose digits", "R1", "string.format(\"%.0f\", number)", "tostring(number)"],
     ["one bad key spoils the batch", "R8", "local ok, result = pcall(step, ...)", "local ok, result = true, step(...)"]
   ]),
   ...inFile("src/internal/redis/lua/queue.lua", [
     ["the shortcut queues a copy of an acquire again", "copies", "not ends or found[3] or", "not ends or"],
-    ["the shortcut hands a lock to a dead waiter", "R14", "not dies or dies - now <= 0 or", "not dies or"],
-    ["the shortcut hands a lock to an unreachable waiter", "R7", " or its ~= inbox and not isReachable(its)", ""],
+    ["the shortcut hands a lock to a dead waiter", "R14", " or aliveUntil - now <= 0", ""],
+    ["the shortcut hands a lock to an unreachable waiter", "R7", "not isReachable(itsInbox)", "false"],
     ["the shortcut hands a lock back to its holder", "R44", " and next ~= token", ""]
   ]),
   ...inFile("src/internal/redis/lua/leave.lua", [
     ["leave does not settle", "R9", "if not isSettled then", "if isSettled == 0 then"],
-    ["no tombstone is written", "R15", "if time > now then", "if time > now * 2 then"],
+    ["no tombstone is written", "R15", "if tombstoneUntil > now then", "if tombstoneUntil > now * 2 then"],
     [
       "a copy tells of grants by a reply that nobody reads",
       "R7",
@@ -635,31 +635,17 @@ const lua = [
     [
       "what is kept is kept for longer than it was held",
       "hold",
-      "math.min(ends - delay, now - time)",
-      "now - time"
+      "math.min(ends - delay, now + item.reserveMillis)",
+      "now + item.reserveMillis"
     ],
     ["a late release ends a delay", "R48", "    if ends - delay <= now then return { \"Unknown\" } end\n", ""]
   ]),
   ...inFile("src/internal/redis/lua/free.lua", [
     ["a lock counts as free that somebody holds", "order", "found[2] or not found[1]", "not found[1]"],
     ["a free lock is forgotten while it is held", "R44", " and ends <= till - DAY", ""],
-    ["a lock whose record was evicted is new", "R46", `if call("EXISTS", record, order) ~= 0`, `if record == ""`],
-    [
-      "a held lock among several counts as free",
-      "R51",
-      "found[1] ~= seen or found[2]",
-      "found[1] ~= seen"
-    ],
-    [
-      "several new locks ignore their queues",
-      "R46",
-      "KEYS[key + 2 * i - 1]) ~= 0 then return false",
-      "KEYS[key + 2 * i - 1]) < 0 then return false"
-    ],
-    ["several locks reuse a fence", "R51", " or last >= least", ""],
-    ["several locks are released although one has a waiter", "R51", "found[1] ~= state or ", ""],
-    ["a release of several locks misses that one is gone", "R51", " or found[2] ~= entry", ""],
-    ["a new lock stays for ever", "R21", `  call("PEXPIREAT", record, till)`, ""],
+    ["a lock whose record was evicted is new", "R46", " or call(\"EXISTS\", locks[i].record, locks[i].order) ~= 0", ""],
+    ["several locks reuse a fence", "R51", " and last - fence < 0", ""],
+    ["a new lock stays for ever", "R21", "  call(\"PEXPIREAT\", record, till)", ""],
     ["a late release ends a delay where nobody waits", "R48", "parsedEnds - parsedDelay > now", "parsedEnds > now"]
   ]),
   ...inFile("src/internal/redis/lua/refresh.lua", [
@@ -681,8 +667,8 @@ const lua = [
     ]
   ]),
   ...inFile("src/internal/redis/lua/takeOver.lua", [
-    ["a lock that is worked under can be adopted", "R50", " and keptInbox == \"-\"", ""],
-    ["a ticket is good in the grace", "R50", " or shutUntil > now", ""],
+    ["a lock that is worked under can be adopted", "R50", " and itsInbox == \"-\"", ""],
+    ["a ticket is good in the grace", "R50", " or graceUntil > now", ""],
     ["permits are counted twice when they are handed over", "R50", "lock.others = lock.others - permits", ""]
   ]),
   ...inFile("src/internal/lease/reservations.ts", [
@@ -793,29 +779,33 @@ const batches = [
     ["each answer causes a call with one request", "R51", " && state.inFlight < smallBatch", ""]
   ]),
   ...inFile("src/internal/redis/lua/run.lua", [
-    ["a release of several locks reads the keys of another request", "R51", "{ firstKey = key }", "{}"],
     ["a full Redis grants a lock after a release", "R8", "isFull = isRedisFull(KEYS[2])", "isFull = false"],
-    ["a full Redis grants a free lock after a release", "R8", " and not isFull then", " then"],
-    ["a free lock is granted to a late request", "R3", " and notAfter - now > 0", ""],
-    ["a free lock is granted during the grace", "R42", " and shutUntil <= now", ""],
-    ["a free lock is granted without its delay", "R48", "#subscribed > 1", "false"],
-    ["a free lock is granted without the fence that was asked for", "R24", "asked ~= \"0\" then", "false then"],
-    ["a free lock takes over a fence from before the grace", "R24", "shutUntil <= least / 1000", "least > 0"],
-    ["a free semaphore grants more permits than it has", "R12", " and (permits == limit or limit - permits > 0)", ""],
-    ["a release forgets its reservation or tombstone", "R15", "elseif ARGV[terms] == \"0\" then", "else"],
+    ["a full Redis grants a free lock after a release", "R8", "not isFull and ", ""],
+    ["a free lock is granted to a late request", "R3", "terms.notAfter <= now or ", ""],
+    ["a free lock is granted during the grace", "R42", " or graceUntil > now", ""],
+    ["a free lock is granted without its delay", "R48", " + terms.delayMillis", ""],
+    [
+      "a free lock is granted without the fence that was asked for",
+      "R24",
+      "terms.fence == \"0\" and microDigits or terms.fence",
+      "microDigits"
+    ],
+    ["a free lock takes over a fence from before the grace", "R24", "graceUntil > fence / 1000", "fence + 0 < 0"],
+    ["a free semaphore grants more permits than it has", "R12", " or terms.permits - limit > 0", ""],
+    ["a release forgets its reservation or tombstone", "R15", "isPlainRelease(terms) and ", ""],
     [
       "an error of a shortcut fails the whole call",
       "R8",
-      "pcall(shortcut, key, size, token, ends, limit, entry, fence, least)",
-      "true, shortcut(key, size, token, ends, limit, entry, fence, least)"
+      "pcall(shortcut, locks, token)",
+      "true, shortcut(locks, token)"
     ],
-    ["a request sends the messages of the one before", "R25", "told, leaver = {}, \"\"", "leaver = \"\""],
-    ["a request counts as the leaver of the one before", "R7", "told, leaver = {}, \"\"", "told = {}"]
+    ["a request sends the messages of the one before", "R25", "events, leaver = {}, \"\"", "leaver = \"\""],
+    ["a request counts as the leaver of the one before", "R7", "events, leaver = {}, \"\"", "events = {}"]
   ]),
   ...inFile("src/internal/redis/lua/runFlights.lua", [
     ["a full Redis accepts a join after a finish", "R8", "elseif not isFull then", "else"],
     ["a leader does not learn of its followers", "R34", " and second == 0", ""],
-    ["a finish sends the messages of the one before", "R25", "        outbox = {}\n", ""]
+    ["a finish sends the messages of the one before", "R25", "        messages = {}\n", ""]
   ])
 ]
 

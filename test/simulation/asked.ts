@@ -66,7 +66,7 @@ const every = (count: number, all: ReadonlyArray<string>): ReadonlyArray<Readonl
 const listOf = (json = "[]"): ReadonlyArray<ReadonlyArray<string | number>> => JSON.parse(json)
 
 const acquire = (keys: ReadonlyArray<string>, args: ReadonlyArray<string>): Asked => {
-  const [token = "", notAfter, ttl, liveness, wait, subscribed, inbox = "", metadata = "", , claims] = args
+  const [token = "", notAfter, ttl, liveness, wait, subscribed, inbox = "", metadata = "", , delay, claims] = args
   const targets = every(2, keys).map(([first]) => targetOf(first!))
   return {
     verb: "acquire",
@@ -82,8 +82,8 @@ const acquire = (keys: ReadonlyArray<string>, args: ReadonlyArray<string>): Aske
       ttlMillis: Number(ttl),
       livenessMillis: Number(liveness),
       wait: wait === "1",
-      subscribed: subscribed?.[0] === "1",
-      delayMillis: Number(subscribed?.slice(2)),
+      subscribed: subscribed === "1",
+      delayMillis: Number(delay),
       metadata
     }
   }
@@ -110,12 +110,12 @@ const leave = (keys: ReadonlyArray<string>, [inbox = "", items]: ReadonlyArray<s
     verb: "leave",
     inbox,
     targets,
-    items: listOf(items).map(([lock, token, time]) => ({
+    items: listOf(items).map(([lock, token, tombstoneUntil, reserveMillis, wasLost]) => ({
       target: targets[Number(lock)]!,
       token: String(token),
-      buriedUntil: Number(time) > 1 ? Number(time) : 0,
-      wasLost: time === 1,
-      reserveMillis: Math.max(0, -Number(time))
+      buriedUntil: Number(tombstoneUntil),
+      wasLost: Boolean(wasLost),
+      reserveMillis: Number(reserveMillis)
     }))
   }
 }
@@ -202,6 +202,22 @@ const parsers = {
   fetch: (keys, args) => ({ verb: "fetch", part: partOf(keys, args) })
 } satisfies Partial<Record<keyof Library["Lua"], Parser>>
 
+/** The releases send the delay as a part of `subscribed`, and one number for all that a token leaves behind. */
+const releasedParsers: Record<keyof typeof parsers, Parser> = {
+  ...parsers,
+  acquire: (keys, args) => {
+    const [subscribed = "", delay = "0"] = args[5]!.split("+")
+    return acquire(keys, [...args.slice(0, 5), subscribed, ...args.slice(6, 9), delay, ...args.slice(9)])
+  },
+  leave: (keys, [inbox = "", items]) => {
+    const spelledOut = listOf(items).map(([lock, token, time]) => {
+      const number = Number(time)
+      return [lock, token, number > 1 ? number : 0, Math.max(0, -number), number === 1]
+    })
+    return leave(keys, [inbox, JSON.stringify(spelledOut)])
+  }
+}
+
 interface Known {
   readonly script: Script<any, unknown>
   /** Absent for a script that does not operate on a single request for locks or flights. */
@@ -219,7 +235,7 @@ const byText = new Map<string, Known>([
   ...libraries.flatMap(({ Lua }) =>
     // SAFETY: the names of scripts are the keys of the parsers.
     (Object.keys(parsers) as Array<keyof typeof parsers>).flatMap((name): Array<[string, Known]> => {
-      const known = { script: Lua[name], parse: parsers[name] }
+      const known = { script: Lua[name], parse: (Lua === present.Lua ? parsers : releasedParsers)[name] }
       return [[known.script.sha, known], [textOf(known.script), known]]
     })
   )

@@ -5,7 +5,7 @@
 import type { Reply } from "../support/lua/interpreter.js"
 import { isError } from "../support/lua/interpreter.js"
 import * as Asked from "./asked.js"
-import { libraries } from "./library.js"
+import { libraries, present } from "./library.js"
 
 /** One request. */
 export interface Part {
@@ -34,10 +34,10 @@ const kinds: Readonly<Record<string, Kind>> = {
   acquire: {
     script: "acquire",
     keys: ([size]) => 2 * Number(size),
-    terms: 10,
+    terms: 11,
     own: (token, [inbox], [size, ...terms]) => [
       ...[token, ...terms.slice(0, 5), inbox],
-      ...[...terms.slice(5, 7), JSON.stringify(Array(Number(size)).fill(terms.slice(7)))]
+      ...[...terms.slice(5, 7), ...terms.slice(9), JSON.stringify(Array(Number(size)).fill(terms.slice(7, 9)))]
     ],
     usual: (asked, fence) =>
       asked?.verb === "acquire" ? ["Granted", asked.request.ttlMillis, asked.request.claims.map(() => fence)] : []
@@ -45,11 +45,13 @@ const kinds: Readonly<Record<string, Kind>> = {
   leave: {
     script: "leave",
     keys: ([size]) => 2 * Number(size),
-    terms: 2,
-    own: (token, [inbox], [size, time]) => [
-      inbox,
-      JSON.stringify(Array.from({ length: Number(size) }, (_, lock) => [lock, token, Number(time)]))
-    ],
+    terms: 4,
+    own: (token, [inbox], [size, ...terms]) => {
+      const numbers = terms.slice(0, 2).map(Number)
+      const wasLost = terms.slice(2).map((term) => term === "1")
+      const items = Array.from({ length: Number(size) }, (_, lock) => [lock, token, ...numbers, ...wasLost])
+      return [inbox, JSON.stringify(items)]
+    },
     usual: (asked) => [asked?.verb === "leave" ? asked.items.map(() => ["Holder"]) : []]
   },
   join: {
@@ -72,6 +74,13 @@ const kinds: Readonly<Record<string, Kind>> = {
   }
 }
 
+/** The releases have no term for the delay, and one term for all that a token leaves behind. */
+const releasedKinds: typeof kinds = {
+  ...kinds,
+  acquire: { ...kinds["acquire"]!, terms: 10 },
+  leave: { ...kinds["leave"]!, terms: 2 }
+}
+
 /** For each script, the number of arguments that describe the process. */
 const processArgs: Readonly<Record<string, number>> = { run: 1, runFlights: 2 }
 
@@ -88,7 +97,7 @@ export const partsOf = (command: ReadonlyArray<string>): ReadonlyArray<Part> => 
   const parts: Array<Part> = []
   for (let at = process.length; at < args.length;) {
     const [name = "", tokens = ""] = [args[at], args[at + 2]]
-    const kind = kinds[name]!
+    const kind = (Lua === present.Lua ? kinds : releasedKinds)[name]!
     const terms = args.slice(at + 3, at + 3 + kind.terms)
     const width = tokens.length / Number(args[at + 1])
     for (let from = 0; from < tokens.length; from += width) {

@@ -10,6 +10,8 @@ import * as Random from "../simulation/random.js"
 import type { Reply } from "../support/lua/interpreter.js"
 import { isError } from "../support/lua/interpreter.js"
 import { Redis } from "../support/lua/redis.js"
+import { plainRelease } from "../support/leaving.js"
+import { releasedScripts } from "./releasedScripts.js"
 
 const inboxes = ["inbox:A", "inbox:B"] as const
 /** One grace lasts, and the other one has just ended. */
@@ -87,7 +89,8 @@ it("R8, R51: requests that are sent together have the same answers and effects a
       const notAfter = Math.floor(micros / 1000) + random.pick([1_000, 1_000, 1_000, -1])
       const fence = random.chance(0.3) ? random.pick([micros + 7, micros - 900, micros - 500_000, -micros]) : 0
       const [permits, limit] = random.pick([[1, 1], [1, 1], [1, 1], [1, 1], [1, 3], [2, 3], [4, 3]] as const)
-      const rest = [random.pick(["1", "0", "1+50"]), "who", fence, permits, limit]
+      const [subscribed, delayMillis] = random.pick([[1, 0], [0, 0], [1, 50]] as const)
+      const rest = [subscribed, "who", fence, permits, limit, delayMillis]
       return { first: [notAfter, 300, 200], wait: random.pick([0, 1]), rest }
     }
     for (let step = 0; step < 30; step++) {
@@ -109,8 +112,9 @@ it("R8, R51: requests that are sent together have the same answers and effects a
         sizes.push(size)
         if (known !== undefined && random.chance(0.8)) {
           // A full Redis refuses to keep what is left, unless the script has written before.
-          const time = isFull ? 0 : random.pick([0, 0, 0, 1, -500, Math.floor(micros / 1000) + 300])
-          batch.add("leave", keys, token, [size, time])
+          const [plain, tombstoneUntil] = [[0, 0, 0], Math.floor(micros / 1000) + 300]
+          const left = isFull ? plain : random.pick([plain, plain, plain, [0, 0, 1], [0, 500, 0], [tombstoneUntil, 0, 0]])
+          batch.add("leave", keys, token, [size, ...left])
           continue
         }
         if (random.chance(0.5)) terms = pickTerms()
@@ -130,16 +134,16 @@ it("R8, R51: requests that are sent together have the same answers and effects a
   assert.isAbove(counts.inGroups, 100)
 })
 
-it.each([["a delay", "a", "1+50"], ["several new keys", "bc", "1"], ["a used key among new ones", "dae", "1"]])(
+it.each([["a delay", "a", 50], ["several new keys", "bc", 0], ["a used key among new ones", "dae", 0]])(
   "R51: A free lock with %s takes the shortcuts, so it does not count as contention",
-  (_, locks, subscribed) => {
+  (_, locks, delayMillis) => {
     let micros = 1.7e15
     const servers = [makeServer(() => micros), makeServer(() => micros)] as const
     for (const [token, some] of [["A", "a"], ["B", locks]] as const) {
       const batch = new Batch([inboxes[0]], 0)
       const keys = [...some].flatMap(keysOf)
-      batch.add("acquire", keys, token, [some.length, 2e12, 300, 200, 0, subscribed, "who", 0, 1, 1])
-      batch.add("leave", keys, token, [some.length, 0])
+      batch.add("acquire", keys, token, [some.length, 2e12, 300, 200, 0, 1, "who", 0, 1, 1, delayMillis])
+      batch.add("leave", keys, token, [some.length, 0, 0, 0])
       assert.strictEqual(compare(Lua.run, [batch.keys, batch.args.map(String)], "", ...servers).usual, 2)
       micros++
     }
@@ -150,14 +154,14 @@ it("R46, R51: A request for several locks does not take one as new if only its r
   const servers = [makeServer(() => 1.7e15), makeServer(() => 1.7e15)] as const
   for (const { redis } of servers) redis.call("ZADD", keysOf("b")[1], "1", "W")
   const batch = new Batch([inboxes[0]], 0)
-  batch.add("acquire", ["a", "b"].flatMap(keysOf), "A", [2, 2e12, 300, 200, 0, "1", "who", 0, 1, 1])
+  batch.add("acquire", ["a", "b"].flatMap(keysOf), "A", [2, 2e12, 300, 200, 0, 1, "who", 0, 1, 1, 0])
   assert.strictEqual(compare(Lua.run, [batch.keys, batch.args.map(String)], "", ...servers).usual, 0)
 })
 
 it("R51: A release of several locks does not touch those that an earlier request of its call names", () => {
   const batch = new Batch([inboxes[0]], 0)
-  batch.add("acquire", ["a", "b"].flatMap(keysOf), "A", [2, 2e12, 300, 200, 0, "1", "who", 0, 1, 1])
-  batch.add("leave", ["c", "d"].flatMap(keysOf), "A", [2, 0])
+  batch.add("acquire", ["a", "b"].flatMap(keysOf), "A", [2, 2e12, 300, 200, 0, 1, "who", 0, 1, 1, 0])
+  batch.add("leave", ["c", "d"].flatMap(keysOf), "A", [2, 0, 0, 0])
   compare(Lua.run, [batch.keys, batch.args.map(String)], "", makeServer(() => 1.7e15), makeServer(() => 1.7e15))
 })
 
@@ -210,14 +214,15 @@ const runOn = <In, A>({ redis }: Server, script: Script<In, readonly [number, A]
   return Result.getOrThrow(script.decode(reply))[1]
 }
 
-const acquireOn = (server: Server, key: string, token: string, subscribed = "1", inbox: string = inboxes[0]) =>
+const acquireOn = (server: Server, key: string, token: string, terms = {}, inbox: string = inboxes[0]) =>
   runOn(server, server.scripts.acquire, {
-    ...{ token, subscribed, notAfter: 2e12, ttlMillis: 3_000, livenessMillis: 3_000, wait: true },
-    ...{ claims: [{ keys: keysOf(key), permits: 1, limit: 1 }], inbox, metadata: "who", fence: 0 }
+    ...{ token, subscribed: true, delayMillis: 0, notAfter: 2e12, ttlMillis: 3_000, livenessMillis: 3_000, wait: true },
+    ...{ claims: [{ keys: keysOf(key), permits: 1, limit: 1 }], inbox, metadata: "who", fence: 0 },
+    ...terms
   })
 
-const leaveOn = (server: Server, key: string, token: string, time = 0, inbox: string = inboxes[0]) =>
-  runOn(server, server.scripts.leave, { locks: [keysOf(key)], inbox, items: [{ lock: 0, token, time }] })
+const leaveOn = (server: Server, key: string, token: string, reserveMillis = 0, inbox: string = inboxes[0]) =>
+  runOn(server, server.scripts.leave, { locks: [keysOf(key)], inbox, items: [{ lock: 0, token, ...plainRelease, reserveMillis }] })
 
 describe("a request in a batch for two locks that were last held together", () => {
   /** The token "first" holds the locks "a" and "b". */
@@ -228,8 +233,8 @@ describe("a request in a batch for two locks that were last held together", () =
       const keys = ["a", "b"].flatMap(keysOf)
       return String(server.redis.call("EVAL", Lua.run.lua, "4", ...keys, inboxes[0], ...args.map(String)))
     }
-    const acquire = (token: string) => run("acquire", 1, token, 2, 2e12, 3_000, 3_000, 0, 1, "who", 0, 1, 1)
-    const leave = (token: string) => run("leave", 1, token, 2, 0)
+    const acquire = (token: string) => run("acquire", 1, token, 2, 2e12, 3_000, 3_000, 0, 1, "who", 0, 1, 1, 0)
+    const leave = (token: string) => run("leave", 1, token, 2, 0, 0, 0)
     acquire("earlier")
     leave("earlier")
     clock.micros += 1_000
@@ -276,9 +281,9 @@ it("R6, R44: Leases that are renewed together have the same answers and effects 
       const kind = random.chance(0.7) ? "plain" : random.pick(["delay", "waiter", "reserved", "released"])
       micros += random.pick([0, 500_000])
       for (const server of servers) {
-        acquireOn(server, token, token, kind === "delay" ? "1+50" : "1")
+        acquireOn(server, token, token, { delayMillis: kind === "delay" ? 50 : 0 })
         if (kind === "waiter") acquireOn(server, token, "other")
-        if (kind === "reserved" || kind === "released") leaveOn(server, token, token, kind === "reserved" ? -2_000 : 0)
+        if (kind === "reserved" || kind === "released") leaveOn(server, token, token, kind === "reserved" ? 2_000 : 0)
       }
       return { lock, token, ttlMillis: random.pick([0, 3_000, 3_000, 4_000, 7_200_000]), livenessMillis: 3_000 }
     })
@@ -299,7 +304,7 @@ it("R7, R9: The shortcuts for waiters have the same answers and effects as the r
   for (let seed = 1; seed <= 300; seed++) {
     const random = Random.make(seed)
     let micros = 1.7e15
-    const [short, general] = [makeServer(() => micros), makeServer(() => micros, released["4.0.0"].Lua)]
+    const [short, general] = [makeServer(() => micros), makeServer(() => micros, releasedScripts)]
     const both = <A>(send: (server: Server) => A): A => {
       const answer = send(short)
       assert.deepStrictEqual(answer, send(general), `seed ${seed}`)
@@ -312,8 +317,8 @@ it("R7, R9: The shortcuts for waiters have the same answers and effects as the r
       const inbox = random.pick([inboxes[0], inboxes[0], inboxes[1]])
       if (tokens.length < 3 || random.chance(0.5)) {
         const token = tokens.length > 0 && random.chance(0.1) ? random.pick(tokens) : `token${step}`
-        const subscribed = random.pick(["1", "1", "1", "1", "1", "1", "0", "1+50"])
-        both((server) => acquireOn(server, "k", token, subscribed, inbox))
+        const terms = random.pick([{}, {}, {}, {}, {}, {}, { subscribed: false }, { delayMillis: 50 }])
+        both((server) => acquireOn(server, "k", token, terms, inbox))
         if (!tokens.includes(token)) tokens.push(token)
       } else {
         const [token = ""] = tokens.splice(random.chance(0.8) ? 0 : random.index(tokens.length), 1)
@@ -350,7 +355,10 @@ it("R21, R44: A join has the same answer and effect as the released script, and 
         ...{ ttlMillis: random.pick([300, 300, 2_000]), keepMillis: random.pick([0, 500]), inbox: "A", metadata: "who" }
       }
       const answer = runOn(present, Lua.join, join)
-      assert.deepStrictEqual(answer, runOn(former, released["4.0.0"].Lua.join, join), `seed ${seed}`)
+      const expected = runOn(former, released["4.0.0"].Lua.join, join)
+      // The released script has another name for this answer.
+      const tag = String(expected._tag).replace("Kept", "Cached")
+      assert.deepStrictEqual<unknown>(answer, { ...expected, _tag: tag }, `seed ${seed}`)
       counts.set(answer._tag, (counts.get(answer._tag) ?? 0) + 1)
       // The released version does not record who leads.
       present.redis.call("HDEL", flight[0], "#about")
@@ -390,6 +398,21 @@ it("A release writes the record anew to save memory, unless the key is busy", ()
   assert.isTrue(isWrittenAnew("late", 7_200_000, 1))
 })
 
+it.each([["one token", "AA"], ["two tokens", "AB"]])(
+  "A release of two locks by %s compacts both idle records",
+  (_, [first = "", second = ""]) => {
+    const server = makeServer(() => 1.7e15)
+    const held = [["a", first], ["b", second]] as const
+    for (const [key, token] of held) acquireOn(server, key, token)
+    const items = held.map(([, token], lock) => ({ lock, token, ...plainRelease }))
+    runOn(server, Lua.leave, { locks: held.map(([key]) => keysOf(key)), inbox: "inbox", items })
+    for (const [key] of held) {
+      assert.match(String(server.redis.call("HGET", keysOf(key)[0], "#")), /^2 0 0 1 \d+ 1700000000000000 0 $/)
+      assert.isAbove(Number(server.redis.call("PTTL", keysOf(key)[0])), 0)
+    }
+  }
+)
+
 it("R40: A replica fails a whole script, and not only the items of its batch", () => {
   const server = makeServer(() => 1.7e15)
   const locks = ["a", "b"].map(keysOf)
@@ -405,11 +428,11 @@ it("R40: A replica fails a whole script, and not only the items of its batch", (
   for (const key of ["a", "b"]) acquireOn(server, key, "A")
   call(runFlights, join)
   server.redis.guard = (_, { writes }) => writes ? "READONLY You can't write against a read only replica." : undefined
-  const items = [0, 1].map((lock) => ({ lock, token: "A", time: 0, ttlMillis: 9_000, livenessMillis: 1 }))
+  const items = [0, 1].map((lock) => ({ lock, token: "A", ...plainRelease, ttlMillis: 9_000, livenessMillis: 1 }))
   for (
     const reply of [
-      call(run, batchOf(["inbox"], "acquire", keysOf("c"), "B", [1, 2e12, 300, 200, 0, "1", "who", 0, 1, 1])),
-      call(run, batchOf(["inbox"], "leave", locks.flat(), "A", [2, 0])),
+      call(run, batchOf(["inbox"], "acquire", keysOf("c"), "B", [1, 2e12, 300, 200, 0, 1, "who", 0, 1, 1, 0])),
+      call(run, batchOf(["inbox"], "leave", locks.flat(), "A", [2, 0, 0, 0])),
       call(runFlights, join),
       call(Lua.leave, { locks, inbox: "inbox", items }),
       call(Lua.refresh, { locks, subscribed: true, items }),

@@ -15,6 +15,7 @@ import { waitFor } from "../support/redisSpy.js"
 import { recordScripts } from "../support/scripts.js"
 import { connectRedis, keysOf, openClient, send } from "./backends.js"
 import { Client, gone, granted, held, long, patiently, refused, target, together, waiting, within } from "./world.js"
+import { plainRelease } from "../support/leaving.js"
 
 const url = inject("redisUrl")
 
@@ -39,7 +40,7 @@ const world = Effect.gen(function*() {
         fence: 0,
         notAfter,
         wait: false,
-        subscribed: "1",
+        subscribed: true, delayMillis: 0,
         inbox: "nobody",
         metadata: "",
         ...more
@@ -47,8 +48,8 @@ const world = Effect.gen(function*() {
     )
   const acquire = (...input: Parameters<typeof timedAcquire>) =>
     Effect.map(timedAcquire(...input), ([, { _tag }]) => _tag)
-  const leave = (token: string, time: number) =>
-    Effect.promise(() => send(client, Lua.leave, { locks: [lock], inbox: "", items: [{ lock: 0, token, time }] }))
+  const leave = (token: string, tombstoneUntil: number) =>
+    Effect.promise(() => send(client, Lua.leave, { locks: [lock], inbox: "", items: [{ lock: 0, token, ...plainRelease, tombstoneUntil }] }))
   const left = Effect.promise(() => client.keys(`${lock[0].slice(0, -"fence".length)}*`))
   return { a, client, lock, now, acquire, timedAcquire, leave, left }
 })

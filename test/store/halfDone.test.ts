@@ -13,6 +13,7 @@ import * as FastCheck from "../support/fastCheck.js"
 import { openClient } from "./backends.js"
 import type { Look } from "./stopping.js"
 import { expiryOf, millis, pairs, refusedAt, Stage, token, verb } from "./stopping.js"
+import { plainRelease } from "../support/leaving.js"
 
 const id = `half-done-${randomUUID()}`
 const world = { clock: `${id}:clock`, ears: `${id}:ears`, log: `${id}:log` }
@@ -138,7 +139,8 @@ class Walk extends Stage {
           ...{
             notAfter: this.now + 1_000,
             wait: one.wait,
-            subscribed: one.subscribed ? "1" : "0",
+            subscribed: one.subscribed,
+ delayMillis: 0,
             inbox: "ear",
             metadata: "m",
             fence: 0
@@ -153,10 +155,10 @@ class Walk extends Stage {
         return
       }
       case "adopt": {
-        const [kept, token] = [this.tokenOf(one.token), `t${this.made++}`]
+        const [reservation, token] = [this.tokenOf(one.token), `t${this.made++}`]
         const reply = await this.run(Lua.takeOver, {
-          ...{ keys: lock, kept, token, ttlMillis: one.ttl, notAfter: this.now + 1_000 },
-          ...{ subscribed: "1", inbox: "ear", metadata: "m" }
+          ...{ keys: lock, reservation, token, ttlMillis: one.ttl, notAfter: this.now + 1_000 },
+          ...{ subscribed: true, delayMillis: 0, inbox: "ear", metadata: "m" }
         }, one.refusedAt)
         if (reply?.[1]._tag === "Granted") {
           this.beliefs.set(token, { ...nothing, permits: 1, heldUntil: this.now + reply[1].remainingMillis })
@@ -177,8 +179,8 @@ class Walk extends Stage {
       case "leave": {
         const token = this.tokenOf(one.token)
         this.beliefs.delete(token)
-        const time = one.time > 0 ? this.now + one.time : one.time
-        await this.run(Lua.leave, { locks: [lock], inbox: "", items: [{ lock: 0, token, time }] }, one.refusedAt)
+        const terms = one.time > 0 ? { tombstoneUntil: this.now + one.time } : { reserveMillis: Math.abs(one.time) }
+        await this.run(Lua.leave, { locks: [lock], inbox: "", items: [{ lock: 0, token, ...plainRelease, ...terms }] }, one.refusedAt)
         return
       }
       case "lower": {
@@ -256,7 +258,7 @@ class Walk extends Stage {
   async end(): Promise<void> {
     this.beliefs.clear()
     for (const token of ["nobody", ...Array.from({ length: this.made }, (_, n) => `t${n}`)]) {
-      await this.run(Lua.leave, { locks: [this.lock], inbox: "", items: [{ lock: 0, token, time: 0 }] }, 0)
+      await this.run(Lua.leave, { locks: [this.lock], inbox: "", items: [{ lock: 0, token, ...plainRelease }] }, 0)
     }
     // What was evicted may count until its lease would have ended.
     this.now += this.isEvicted ? 31_000 : 1_000

@@ -15,13 +15,14 @@ import type { BatchEncoding, Request } from "../../src/internal/redis/request.js
 import { send } from "../../src/internal/redis/request.js"
 import type { Runner } from "../../src/internal/redis/runner.js"
 import type { ReplyOf } from "../../src/internal/redis/script.js"
+import { plainRelease } from "../support/leaving.js"
 
 const now = "1700000000000000"
 
 const leaveOf = (token: string): Lua.LeaveInput => ({
   locks: [[`lock:${token}`, `order:${token}`]],
   inbox: "inbox",
-  items: [{ lock: 0, token, time: 0 }]
+  items: [{ lock: 0, token, ...plainRelease }]
 })
 
 /**

@@ -12,6 +12,7 @@ import { allKeys } from "../support/redisSpy.js"
 import type { RedisOptions } from "./backends.js"
 import { connectRedis, keysOf, send } from "./backends.js"
 import { almost, Client, gone, granted, held, long, target, waiting } from "./world.js"
+import { plainRelease } from "../support/leaving.js"
 
 /**
  * Asserts that the error is a refusal with the message of Redis. Every refusal is temporary, except for a foreign key.
@@ -219,7 +220,7 @@ describe("a full Redis", () => {
     Effect.gen(function*() {
       const { a, admin } = yield* ownServer(fill)
       yield* admin("CONFIG SET maxmemory 1")
-      const items = [{ lock: 0, token: "A", time: Date.now() + 30_000 }]
+      const items = [{ lock: 0, token: "A", ...plainRelease, tombstoneUntil: Date.now() + 30_000 }]
       const input = { locks: [keysOf(target("key"))], inbox: "", items }
       const left = yield* Effect.promise(() => send(a.redis, Lua.leave, input))
       assert.deepStrictEqual(left[1], [{ _tag: "Unknown" }])

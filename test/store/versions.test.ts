@@ -14,6 +14,8 @@ import { serve } from "../faults/services.js"
 import { released } from "../simulation/library.js"
 import { connectRedis, keysOf, send } from "./backends.js"
 import { Client, granted, refused, target } from "./world.js"
+import { releasedScripts } from "./releasedScripts.js"
+import { plainRelease } from "../support/leaving.js"
 
 const script = (name: string) => fs.readFileSync(new URL(`../released/version1.${name}.lua`, import.meta.url), "utf8")
 const [acquire, leave] = [script("acquire"), script("leave")]
@@ -174,7 +176,7 @@ describe("the released version", () => {
     ttlMillis: long,
     livenessMillis: long,
     wait: false,
-    subscribed: "0",
+    subscribed: false, delayMillis: 0,
     inbox: "inbox",
     metadata: "",
     fence: 0
@@ -185,8 +187,8 @@ describe("the released version", () => {
       const { client } = yield* connectRedis(inject("redisUrl"))
       const keys = keysOf(target(randomUUID()))
       const input = { ...acquire, claims: [{ keys, permits: 1, limit: 1 }] }
-      const { Lua } = released["4.0.0"]
-      const leaving = { locks: [keys], inbox: "inbox", items: [{ lock: 0, token: "T", time: 0 }] }
+      const Lua = { ...released["4.0.0"].Lua, ...releasedScripts }
+      const leaving = { locks: [keys], inbox: "inbox", items: [{ lock: 0, token: "T", ...plainRelease }] }
       yield* Effect.promise(async () => {
         await send(client, Lua.acquire, input)
         await client.hset(keys[0], "#new", "value")
@@ -213,7 +215,7 @@ describe("the released version", () => {
       yield* Effect.promise(async () => {
         await client.hset(keys[0], "#", "3 whatever")
         assert.match(
-          await send(client, released["4.0.0"].Lua.acquire, input).then(String, String),
+          await send(client, releasedScripts.acquire, input).then(String, String),
           /WRONGTYPE another version/
         )
         assert.deepStrictEqual(await client.hgetall(keys[0]), { "#": "3 whatever" })

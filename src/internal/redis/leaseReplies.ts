@@ -61,13 +61,13 @@ const waitingOf = (reply: Lua.Waiting): Waiting => ({
 
 export const answerOf = (reply: Lua.Held | Lua.Waiting | Lua.Gone | Lua.Failed): Answer => {
   if (reply._tag === "Waiting") return waitingOf(reply)
-  return reply._tag === "Failed" ? { _tag: "Failed", error: refusal(Lua.refresh, reply.words) } : reply
+  return reply._tag === "Failed" ? { _tag: "Failed", error: refusal(Lua.refresh, reply.message) } : reply
 }
 
 /** `isSure` is false if the command may have run twice. */
 export const leftOf = (reply: Lua.Holder | Lua.Waiter | Lua.Unknown | Lua.Failed, isSure: boolean): Left | Failed =>
   reply._tag === "Failed"
-    ? { _tag: "Failed", error: refusal(Lua.leave, reply.words) }
+    ? { _tag: "Failed", error: refusal(Lua.leave, reply.message) }
     : { _tag: "Left", was: isSure ? reply._tag : "Unsure" }
 
 export type InspectionParts = Arr.NonEmptyReadonlyArray<readonly [serverMillis: number, Lua.Seen]>
@@ -76,7 +76,7 @@ export type InspectionParts = Arr.NonEmptyReadonlyArray<readonly [serverMillis: 
 export const inspectionOf = (parts: InspectionParts): Inspection => {
   const holders = new Map(
     parts.flatMap(([serverMillis, seen]) =>
-      seen.holders.map(({ delayMillis, fence, kept, limit, metadata, permits, remainingMillis }) =>
+      seen.holders.map(({ delayMillis, fence, isReserved, limit, metadata, permits, remainingMillis }) =>
         [fence, {
           fence,
           permits,
@@ -84,7 +84,7 @@ export const inspectionOf = (parts: InspectionParts): Inspection => {
           heldMillis: heldMillis(fence, serverMillis),
           remainingMillis,
           delayMillis,
-          isKept: kept === 1,
+          isKept: isReserved === 1,
           metadata
         }] as const
       )

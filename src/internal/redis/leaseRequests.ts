@@ -60,12 +60,10 @@ export const sendAcquire = (
   { wasLate } = { wasLate: false }
 ): Effect.Effect<Acquired, BackendError> => {
   const { acquiring, commandTimeoutMillis, inbox, keysOf, runner, scripts, unanswered } = context
-  const { adopts, claims, livenessMillis, metadata, token, ttlMillis, wait } = request
+  const { adopts, claims, delayMillis, livenessMillis, metadata, subscribed, token, ttlMillis, wait } = request
   const first = defined(claims[0], "a request has a claim")
   // See the parameters in acquire.lua.
   const fence = (request.isProven ? -1 : 1) * (request.fence ?? 0)
-  const subscribed = (request.subscribed ? "1" : "0") +
-    (request.delayMillis > 0 ? `+${Math.ceil(request.delayMillis)}` : "")
 
   /** Notes that the acquire is being sent. Returns the time from which the server refuses it (R3). */
   const onSend = (serverMillis: number): number => {
@@ -84,7 +82,8 @@ export const sendAcquire = (
     subscribed,
     inbox,
     metadata,
-    fence
+    fence,
+    delayMillis
   })
 
   const onReply = (reply: ReplyOf<typeof Lua.acquire>[1]): Effect.Effect<Acquired, BackendError> => {
@@ -108,7 +107,7 @@ export const sendAcquire = (
 
   if (adopts !== undefined) {
     // R50: the request takes over a reservation.
-    const takeOverInput = (): Lua.TakeOverInput => ({ ...input(), keys: keysOf(first), kept: adopts })
+    const takeOverInput = (): Lua.TakeOverInput => ({ ...input(), keys: keysOf(first), reservation: adopts })
     return send(context, { script: scripts.takeOver, waitsForConnection: true, isWanted, input: takeOverInput, read })
   }
 
@@ -122,12 +121,13 @@ export const sendAcquire = (
         onSend(batch.serverMillis),
         Math.ceil(ttlMillis),
         Math.ceil(livenessMillis),
-        wait ? 1 : 0,
-        subscribed,
+        Number(wait),
+        Number(subscribed),
         metadata,
         fence,
         first.permits,
-        first.limit
+        first.limit,
+        Math.ceil(delayMillis)
       ]),
     readSuccess: (serverMicros) => {
       const fences = claims.map(() => request.fence || serverMicros)
@@ -150,14 +150,17 @@ export const afterLeaving = (
     return failure ? Effect.fail(failure.error) : Effect.succeed(acquired)
   })
 
-/** See `LeavingToken` in leave.lua. */
-const timeOf = ({ reserveMillis = 0, wasLost }: LeaveItem, tombstoneUntil = 0): number =>
-  reserveMillis > 0 ? -Math.ceil(reserveMillis) : wasLost ? 1 : Math.ceil(tombstoneUntil)
+/** What a token leaves behind. See `LeavingToken` in leave.lua. */
+const termsOf = ({ reserveMillis = 0, wasLost = false }: LeaveItem, tombstoneUntil = 0) => ({
+  tombstoneUntil: reserveMillis > 0 || wasLost ? 0 : Math.ceil(tombstoneUntil),
+  reserveMillis: Math.ceil(reserveMillis),
+  wasLost: wasLost && reserveMillis === 0
+})
 
 /** In a batch, a request takes one token out of different locks, in the same way. */
 const isUniformLeave = (first: LeaveItem, items: ReadonlyArray<LeaveItem>): boolean =>
   items.length === 1
-  || items.every((item) => item.token === first.token && timeOf(item) === timeOf(first))
+  || items.every((item) => item.token === first.token && item.reserveMillis === first.reserveMillis && item.wasLost === first.wasLost)
     && new Set(items.map(({ target }) => target.key)).size === items.length
 
 export const sendLeave = (context: Context, items: ReadonlyArray<LeaveItem>): ReturnType<Store["leave"]> => {
@@ -181,7 +184,7 @@ export const sendLeave = (context: Context, items: ReadonlyArray<LeaveItem>): Re
       items: items.map((item, i) => ({
         lock: indexOf(item.target),
         token: item.token,
-        time: timeOf(item, tombstones[i])
+        ...termsOf(item, tombstones[i])
       }))
     }
   }
@@ -202,7 +205,8 @@ export const sendLeave = (context: Context, items: ReadonlyArray<LeaveItem>): Re
       size: items.length,
       write: (batch) => {
         onSend()
-        batch.add("leave", keys, first.token, [items.length, timeOf(first, tombstones[0])])
+        const { reserveMillis, tombstoneUntil, wasLost } = termsOf(first, tombstones[0])
+        batch.add("leave", keys, first.token, [items.length, tombstoneUntil, reserveMillis, Number(wasLost)])
       },
       readSuccess: () => onReplies(items.map(() => ({ _tag: "Holder" })))
     }

@@ -113,7 +113,7 @@ export const make = (options: Options): FlightStore => {
   }
 
   const sendLeave: FlightStore["leave"] = ({ id, token }) =>
-    runner.run(Lua.leaveFlight, () => ({ flight: keysOf(id), token, buriedUntil: notAfter() }), () => Effect.void)
+    runner.run(Lua.leaveFlight, () => ({ flight: keysOf(id), token, tombstoneUntil: notAfter() }), () => Effect.void)
 
   const leave: FlightStore["leave"] = (request) =>
     Effect.suspend(() => {
@@ -134,7 +134,7 @@ export const make = (options: Options): FlightStore => {
       ([, answers]) =>
         Effect.succeed(answers.map((answer) =>
           answer._tag === "Failed"
-            ? { _tag: answer._tag, error: refusal(Lua.refreshFlights, answer.words) }
+            ? { _tag: answer._tag, error: refusal(Lua.refreshFlights, answer.message) }
             : answer
         )),
       { waitsForConnection }

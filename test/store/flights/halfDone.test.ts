@@ -119,7 +119,7 @@ class Walk extends Stage {
         const token = this.tokenOf(one.token)
         this.giveUp(token)
         if (one.verb === "refuse") await this.run(Flights.refuse, { flight, token }, one.refusedAt)
-        else await this.run(Flights.leaveFlight, { flight, token, buriedUntil: notAfter }, one.refusedAt)
+        else await this.run(Flights.leaveFlight, { flight, token, tombstoneUntil: notAfter }, one.refusedAt)
       }
     }
   }
@@ -160,7 +160,7 @@ class Walk extends Stage {
   async end(): Promise<void> {
     this.leads.clear()
     for (let n = 0; n < this.made; n++) {
-      await this.run(Flights.leaveFlight, { flight: this.flight, token: `t${n}`, buriedUntil: 0 }, 0)
+      await this.run(Flights.leaveFlight, { flight: this.flight, token: `t${n}`, tombstoneUntil: 0 }, 0)
     }
     await this.ask({ verb: "join", ttl: 1_000, keep: 0, gaveUp: null, refusedAt: 0 })
     assert.strictEqual(this.leads.size, 1, "who comes next leads")

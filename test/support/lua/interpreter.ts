@@ -230,7 +230,8 @@ class Interpreter {
     return heap.latin1Slice(at, at + heap.readUInt32LE(this.size))
   }
 
-  private push(reply: Reply): void {
+  /** Booleans occur only in decoded JSON. */
+  private push(reply: Reply | boolean): void {
     const { api, state } = this
     if (typeof reply === "string") {
       const at = this.write(reply)
@@ -238,8 +239,8 @@ class Interpreter {
       this.release(at)
     } else if (typeof reply === "number") {
       api._lua_pushnumber(state, reply)
-    } else if (reply === null) {
-      api._lua_pushboolean(state, 0)
+    } else if (reply === null || typeof reply === "boolean") {
+      api._lua_pushboolean(state, reply === true ? 1 : 0)
     } else if ("ok" in reply || "err" in reply) {
       const [name, value] = "ok" in reply ? ["ok", reply.ok] : ["err", reply.err]
       api._lua_createtable(state, 0, 1)

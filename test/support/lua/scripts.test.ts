@@ -82,7 +82,8 @@ const step = FastCheck.oneof(
       ttlMillis: millis,
       livenessMillis: millis,
       // With a delay, too (R48).
-      subscribed: FastCheck.constantFrom("1", "0", "1+50", "0+1000"),
+      subscribed,
+      delayMillis: FastCheck.constantFrom(0, 0, 50, 1_000),
       inbox,
       ahead
     }).map((given) => (now: number) => ({
@@ -114,7 +115,9 @@ const step = FastCheck.oneof(
       items: items.map(({ ahead, token }, lock) => ({
         lock,
         token,
-        time: ahead === 60 ? now + 500 : ahead === -1 ? -500 : 0
+        tombstoneUntil: ahead === 60 ? now + 500 : 0,
+        reserveMillis: ahead === -1 ? 500 : 0,
+        wasLost: false
       }))
     }))
   ),
@@ -195,7 +198,7 @@ const step = FastCheck.oneof(
     Lua.leaveFlight,
     FastCheck.record({ flight: one.map(flightKeys), token }).map((given) => (now: number) => ({
       ...given,
-      buriedUntil: now + 500
+      tombstoneUntil: now + 500
     }))
   ),
   script(1, Lua.fetch, FastCheck.record({ flight: one.map(flightKeys), token }).map((given) => () => given)),

@@ -47,31 +47,15 @@ function acquireAgain(locks, token, ttlMillis, livenessMillis, subscribed, unset
   return answer
 end
 
--- A shortcut for locks that are all free. Each gets the fence `least`, or the one after its last if that is higher.
--- Returns the fences; or nothing, and the replies that it has read.
-function holdAlone(claims, token, ends, about, least)
-  local found, states, fences, endDigits = {}, {}, {}, text(ends)
-  for i = 1, #claims do
-    local claim = claims[i]
-    local keys, limit = claim.keys, claim.limit
-    local read = redis.pcall("HMGET", keys.record, "#", "#1", token)
-    found[i] = read
-    if claim.permits ~= limit and claim.permits - limit > 0 then return nil, found end
-    if #claims == 1 and not read[1] then
-      local entry = endDigits .. " " .. least .. " " .. claim.permits .. " " .. limit .. about
-      return holdNew(keys.record, keys.order, token, ends, limit, entry, least) and { least } or nil, found
-    end
-    local last, before, after = readFree(read, limit, ends)
-    if not last then return nil, found end
-    fences[i] = last < least + 0 and least or text(last + 1)
-    states[i] = before .. fences[i] .. after .. token
+-- Tries the shortcut `grantFree`, which needs the same terms for all claims, and has the same results.
+function grantFreeClaims(claims, token, ends, owner, fence)
+  local permits, limit, locks = claims[1].permits, claims[1].limit, {}
+  if permits - limit > 0 then return false end
+  for i, claim in ipairs(claims) do
+    if claim.permits ~= permits or claim.limit ~= limit then return false end
+    locks[i] = claim.keys
   end
-  for i = 1, #claims do
-    local claim, record = claims[i], claims[i].keys.record
-    local entry = endDigits .. " " .. fences[i] .. " " .. claim.permits .. " " .. claim.limit .. about
-    call("HSET", record, "#", states[i], "#1", entry)
-  end
-  return fences
+  return grantFree(locks, token, ends, limit, formatEntry(ends, fence, permits, limit .. owner), fence)
 end
 
 -- R12: the latest acquire sets the limit. The reply reports a former limit that holders still use.
@@ -91,38 +75,42 @@ end
 ---@param ttlMillis integer
 ---@param livenessMillis integer
 ---@param wait boolean
----@param subscribed string 1 or 0, and the delay, as the record has them
+---@param subscribed boolean whether messages reach the inbox now
 ---@param inbox string
 ---@param metadata string
 ---@param fence digits that another server has given the token (R24), or 0. Below 0: a majority of servers has it
+---@param delayMillis integer how long the lock stays unavailable if the lease is lost (R48)
 ---@return Granted | Waiting | Refused | Gone | Late | Noted
-return function(claims, token, notAfter, ttlMillis, livenessMillis, wait, subscribed, inbox, metadata, fence)
+return function(claims, token, notAfter, ttlMillis, livenessMillis, wait, subscribed, inbox, metadata, fence,
+    delayMillis)
   if now >= notAfter then return "Late" end
-  local about = " " .. subscribed .. " " .. inbox .. " " .. metadata
-  local ends, found = now + ttlMillis, {}
-  if #subscribed > 1 then ends = ends + string.sub(subscribed, 3) end
+  local owner = formatOwner(subscribed, delayMillis, inbox, metadata)
+  local ends, found = now + ttlMillis + delayMillis, nil
   -- R24: before it restarted, this server may have agreed to a higher fence, and lost it.
-  if fence ~= "0" and shutUntil > fence / 1000 and string.sub(fence, 1, 1) ~= "-" then fence = "0" end
-  if fence + 0 >= 0 and shutUntil <= now then
-    local fences
-    fences, found = holdAlone(claims, token, ends, about, fence == "0" and microDigits or fence)
-    if fences then return "Granted", ttlMillis, fences end
-    local queued = wait and queueBehind(claims[1], token, livenessMillis, about, found[1])
+  if fence ~= "0" and graceUntil > fence / 1000 and string.sub(fence, 1, 1) ~= "-" then fence = "0" end
+  if fence + 0 >= 0 and graceUntil <= now then
+    local freeFence, isGranted = fence == "0" and microDigits or fence
+    isGranted, found = grantFreeClaims(claims, token, ends, owner, freeFence)
+    if isGranted then
+      local fences = {}
+      for i = 1, #claims do fences[i] = freeFence end
+      return "Granted", ttlMillis, fences
+    end
+    local queued = wait and found and queueBehind(claims[1], token, livenessMillis, owner, found)
     if queued then return unpack(queued) end
   end
 
   local locks, formers, unsettled, isKnown, hasNewLimit, isSettled = {}, {}, {}, false, false, true
   for i, claim in ipairs(claims) do
-    local lock = openLock(claim.keys, token, found[i])
+    local lock = openLock(claim.keys, token, i == 1 and found)
     locks[i] = lock
     isKnown = isKnown or lock.entry or lock.holder == token
     hasNewLimit = hasNewLimit or lock.limit ~= claim.limit
   end
 
   if isKnown then
-    local isSubscribed = string.sub(subscribed, 1, 1) == "1"
-    local answer = acquireAgain(locks, token, ttlMillis, livenessMillis, isSubscribed, unsettled)
-    publishTold()
+    local answer = acquireAgain(locks, token, ttlMillis, livenessMillis, subscribed, unsettled)
+    publishEvents()
     if #unsettled > 0 then return "Noted", unsettled, formers, answer end
     return unpack(answer)
   end
@@ -132,14 +120,14 @@ return function(claims, token, notAfter, ttlMillis, livenessMillis, wait, subscr
   end
   for _, lock in ipairs(locks) do
     lock.free = freePermits(lock)
-    isSettled = isSettled and not isOver(lock) and (lock.sweepAt == "0" or lock.free <= 0 or not isQueued(lock))
+    isSettled = isSettled and not hasExpired(lock) and (lock.sweepAt == "0" or lock.free <= 0 or not isQueued(lock))
   end
   if not isSettled then
     for i, lock in ipairs(locks) do
       lock.free = settleLock(lock, {})
       if lock.isUnsettled then unsettled[#unsettled + 1] = i - 1 end
     end
-    publishTold()
+    publishEvents()
   end
   if string.sub(fence, 1, 1) == "-" then
     -- A majority has the lease, so no waiter can get it, and the grace after a restart does not apply (R42).
@@ -151,19 +139,19 @@ return function(claims, token, notAfter, ttlMillis, livenessMillis, wait, subscr
   if fits then
     local fences = {}
     for i, lock in ipairs(locks) do
-      holdLock(lock, token, ends, claims[i].permits, claims[i].limit .. about, fence ~= "0" and math.abs(fence))
+      grantLock(lock, token, ends, claims[i].permits, claims[i].limit .. owner, fence ~= "0" and math.abs(fence))
       fences[i] = lock.last
     end
     answer = { "Granted", ttlMillis, fences }
   elseif wait and locks[1].isVersion1 then
-    -- Processes of version 1 cannot notify this one. So it gets no place in the queue, and asks again within a second.
+    -- Processes of version 1 cannot notify this one. So it gets no place in the queue, and polls again within a second.
     answer = { "Waiting", math.min(livenessMillis, 3000), locks[1].last, 0, firstEnd(locks[1]) }
   elseif wait then
-    local lock, claim, dies = locks[1], claims[1], now + livenessMillis
+    local lock, claim, aliveUntil = locks[1], claims[1], now + livenessMillis
     lock.place = text(lock.place + 1)
     local rank = countBefore(lock, lock.place)
-    placeToken(lock, token, lock.place, dies, rank > 0)
-    writeToken(lock, token, "w", dies, lock.place, claim.permits, claim.limit .. about)
+    placeToken(lock, token, lock.place, aliveUntil, rank > 0)
+    writeToken(lock, token, "w", aliveUntil, lock.place, claim.permits, claim.limit .. owner)
     answer = { "Waiting", livenessMillis, lock.last, rank, firstEnd(lock) }
   else
     local blockers = {}

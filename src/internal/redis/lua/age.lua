@@ -25,11 +25,11 @@
 ---@param losesWithData boolean whether a missing note means that leases are missing too, as in a quorum
 ---@return Age | Foreign
 return function(keys, run, former, history, mark, watchedMillis, losesWithData)
-  local isWatched = isStill(run, former, history)
+  local isWatched = isWatchedServer(run, former, history)
   local info, replication = call("INFO", "server"), call("INFO", "replication")
   local notedRun, notedFormer, notedMark, noted = readNote(keys.note)
   if not notedRun and call("EXISTS", keys.note) == 1 then return "Foreign" end
-  if notedRun and isStill(notedRun, notedFormer, "") then
+  if notedRun and isWatchedServer(notedRun, notedFormer, "") then
     if not isWatched or losesWithData and mark ~= notedMark then watchedMillis = 0 end
     run, former, mark, watchedMillis = notedRun, notedFormer, notedMark, math.max(noted, watchedMillis)
   else

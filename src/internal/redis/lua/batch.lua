@@ -24,7 +24,7 @@ end
 -- Whether one of the locks must be settled.
 function areUnsettled(locks)
   for _, lock in ipairs(locks) do
-    if lock.sweepAt and (lock.sweepAt ~= "0" or isOver(lock)) then return true end
+    if lock.sweepAt and (lock.sweepAt ~= "0" or hasExpired(lock)) then return true end
   end
   return false
 end
@@ -35,17 +35,17 @@ function settleAll(locks, items, replies, answered)
   local notes = {}
   for i, lock in ipairs(locks) do
     if lock.sweepAt then
-      local before, left = #told, attempt(settleLock, lock, answered)
+      local before, left = #events, attempt(settleLock, lock, answered)
       if type(left) == "table" then
         for at, item in ipairs(items) do
           if item.lock == i - 1 then replies[at] = left end
         end
-        for at = #told, before + 1, -1 do told[at] = nil end
+        for at = #events, before + 1, -1 do events[at] = nil end
       elseif lock.isUnsettled then
         notes[#notes + 1] = { "Unsettled", i - 1 }
       end
     end
   end
-  publishTold(notes)
+  publishEvents(notes)
   return notes
 end

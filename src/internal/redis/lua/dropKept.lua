@@ -2,10 +2,10 @@
 --- changed. The followers of that run still get its outcome.
 ---@param flight FlightKeys
 return function(flight)
-  local leader, kept = unpack(call("HMGET", flight.state, "#leader", "#kept"))
+  local leader, cached = unpack(call("HMGET", flight.state, "#leader", "#kept"))
   -- R8: the script reads each key before the first write. A full Redis accepts a delete.
   call("HLEN", flight.outcomes)
   call("HDEL", flight.state, "#kept", "#keep")
-  if kept then call("HDEL", flight.outcomes, kept) end
+  if cached then call("HDEL", flight.outcomes, cached) end
   if leader then call("HSET", flight.state, "#unkept", leader) end
 end

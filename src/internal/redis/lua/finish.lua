@@ -7,11 +7,11 @@ function serveFollowers(flight, living, run, readableUntil, payload, marks, entr
   for from = 1, #living, MAX_ARGUMENTS do
     local some = { unpack(living, from, math.min(#living, from + MAX_ARGUMENTS - 1)) }
     for i, value in ipairs(call("HMGET", flight.state, unpack(some))) do
-      local isThere, notAfter, inbox = partOf(value)
-      if isThere then
+      local hasEntry, notAfter, inbox = partOf(value)
+      if hasEntry then
         marks[#marks + 1], marks[#marks + 2] = ends, some[i]
         entries[#entries + 1], entries[#entries + 2] = some[i], "o " .. notAfter .. " " .. rest
-        tellOutcome(inbox, some[i], payload)
+        addOutcomeMessage(inbox, some[i], payload)
       end
     end
     call("ZREM", flight.followers, unpack(some))
@@ -20,9 +20,9 @@ end
 
 -- Adds a message with an outcome. The payload follows the first line unchanged. As a string inside JSON it would have
 -- to be escaped. JSON has no line breaks, so the first one ends the header.
-function tellOutcome(inbox, token, payload)
-  if #payload > MAX_SENT then return tellPart(inbox, "stored", token, nowDigits) end
-  outbox[#outbox + 1] = { inbox, '{"v":1,"ended":["' .. token .. '","' .. nowDigits .. '"]}\n' .. payload }
+function addOutcomeMessage(inbox, token, payload)
+  if #payload > MAX_SENT then return addFlightEvent(inbox, "stored", token, nowDigits) end
+  messages[#messages + 1] = { inbox, '{"v":1,"ended":["' .. token .. '","' .. nowDigits .. '"]}\n' .. payload }
 end
 
 --- The flight has ended with this outcome.
@@ -45,7 +45,7 @@ return function(flight, token, notAfter, retentionMillis, keepMillis, payload)
   if kind == "d" then return "Accepted" end
   if kind ~= "l" or flight.leader ~= token then return "Superseded" end
   if keepMillis > 0 and call("HGET", flight.state, "#unkept") == token then keepMillis = 0 end
-  local over, dead, outcomes = findOver(flight)
+  local over, dead, outcomes = findExpired(flight)
   if #over + #dead > 0 then sweepFlight(flight, over, dead) end
   local living = livingFollowers(flight)
   -- R8: the first write is a delete, so a full Redis accepts the writes that follow.
@@ -53,7 +53,7 @@ return function(flight, token, notAfter, retentionMillis, keepMillis, payload)
 
   local readableUntil = #living > 0 and now + retentionMillis or 0
   local ends = math.max(tonumber(joinedUntil), notAfter, now + keepMillis, readableUntil)
-  if ends > flight.till then raise(flight, ends) end
+  if ends > flight.till then extendExpiry(flight, ends) end
   local isRead = #living > 0 or keepMillis > 0
   if isRead then call("HSET", flight.outcomes, token, payload) end
   local till = text(ends)

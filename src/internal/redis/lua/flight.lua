@@ -47,7 +47,7 @@ function readPart(flight, token) return partOf(call("HGET", flight.state, token)
 -- `tonumber`.
 function readFlight(flight, token)
   local meta = call("HMGET", flight.state, "#leader", "#ends", "#ttl", "#kept", token)
-  flight.leader, flight.ends, flight.kept = meta[1], (meta[2] or 0) + 0, meta[4]
+  flight.leader, flight.ends, flight.cached = meta[1], (meta[2] or 0) + 0, meta[4]
   -- All keys last at least until then. That is a ttl after the lease, because a late finish still counts (R33).
   flight.till = flight.ends + (meta[3] or 0)
   return partOf(meta[5])
@@ -63,7 +63,7 @@ end
 -- R8: fails for a hash of another program, before the first write. In a flight without a leader, each mark and each
 -- follower has an entry in the hash. If Redis has evicted the sets, the format of one field shows whose hash it is.
 function refuseForeign(flight)
-  if flight.leader or flight.kept or call("HLEN", flight.state) == 0 then return end
+  if flight.leader or flight.cached or call("HLEN", flight.state) == 0 then return end
   local token = call("ZRANGE", flight.marks, "-1", "-1")[1] or call("ZRANGE", flight.followers, "-1", "-1")[1]
   if token and call("HGET", flight.state, token) then return end
   local fields = redis.pcall("HSCAN", flight.state, "0", "COUNT", "10")[2] or {}
@@ -89,7 +89,7 @@ end
 
 -- R44: makes all keys last until a deadline, before a script writes that deadline. The sets must last as long as the
 -- state, because its entries are found through them. Returns true if there is no state yet.
-function raise(flight, deadline)
+function extendExpiry(flight, deadline)
   if deadline <= flight.till then return false end
   -- R8: a key of another program fails here, before the first write.
   call("HLEN", flight.outcomes)
@@ -100,9 +100,9 @@ function raise(flight, deadline)
 end
 
 -- R36: replaces the entry of a token by a tombstone, so that a copy of its join cannot restore it.
-function buryPart(flight, token, notAfter)
+function writeTombstone(flight, token, notAfter)
   if notAfter > now then
-    local isNew = raise(flight, notAfter)
+    local isNew = extendExpiry(flight, notAfter)
     local digits = text(notAfter)
     addDeadlines(flight.marks, text(flight.till), digits, token)
     call("HSET", flight.state, token, "x " .. digits .. " ")
@@ -121,7 +121,7 @@ function removePart(flight, token, notAfter)
     flight.leader, flight.ends = false, 0
   end
   call("ZREM", flight.followers, token)
-  buryPart(flight, token, notAfter)
+  writeTombstone(flight, token, notAfter)
 end
 
 -- The most entries to remove at once, because Redis serves no other client meanwhile (R22). As text, because converting
@@ -130,7 +130,7 @@ MAX_SWEPT = "64"
 
 -- Returns expired marks, expired followers, and the number of outcomes. R8: after this the script has read each key, so
 -- a key of another type has made it fail before the first write.
-function findOver(flight)
+function findExpired(flight)
   local outcomes = call("HLEN", flight.outcomes)
   return call("ZRANGEBYSCORE", flight.marks, "-inf", nowDigits, "LIMIT", "0", MAX_SWEPT),
     call("ZRANGEBYSCORE", flight.followers, "-inf", nowDigits, "LIMIT", "0", MAX_SWEPT), outcomes
@@ -184,21 +184,21 @@ end
 function renewPart(flight, token, ttlMillis, metadata, kind, notAfter, rest)
   if kind == "l" and flight.leader == token and flight.ends > now then
     local ends = math.max(flight.ends, now + ttlMillis)
-    raise(flight, ends + ttlMillis)
+    extendExpiry(flight, ends + ttlMillis)
     call("HSET", flight.state, "#ends", text(ends), "#ttl", text(ttlMillis))
     return "Leads", ends - now, countFollowers(flight)
   elseif kind == "f" then
     local ends = tonumber(call("ZSCORE", flight.followers, token)) or 0
     if ends > now and flight.ends > now then
       ends = math.max(ends, now + ttlMillis)
-      raise(flight, ends)
+      extendExpiry(flight, ends)
       addDeadlines(flight.followers, text(flight.till), text(ends), token)
       return "Follows", ends - now, flight.ends - now
     end
     if ends > now then
       if flight.leader then forgetLeader(flight) end
       call("ZREM", flight.followers, token)
-      return leadFlight(flight, raise(flight, now + 2 * ttlMillis), token, notAfter, ttlMillis, metadata)
+      return leadFlight(flight, extendExpiry(flight, now + 2 * ttlMillis), token, notAfter, ttlMillis, metadata)
     end
   elseif kind == "o" then
     return readOutcome(flight, rest)
@@ -214,14 +214,14 @@ function closeFlight(flight)
   end
 end
 
-outbox = {}
+messages = {}
 
 -- Adds a message with an event and the token that it concerns. R19: the token is a secret of the receiver.
-function tellPart(inbox, ...)
-  outbox[#outbox + 1] = { inbox, '{"v":1,"events":[["' .. table.concat({ ... }, '","') .. '"]]}' }
+function addFlightEvent(inbox, ...)
+  messages[#messages + 1] = { inbox, '{"v":1,"events":[["' .. table.concat({ ... }, '","') .. '"]]}' }
 end
 
 -- Sends the messages. R8: this comes last, and uses pcall, so earlier writes stand even if it fails.
 function publish()
-  for _, told in ipairs(outbox) do redis.pcall("PUBLISH", told[1], told[2]) end
+  for _, message in ipairs(messages) do redis.pcall("PUBLISH", message[1], message[2]) end
 end

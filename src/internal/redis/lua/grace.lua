@@ -7,7 +7,7 @@
 --- server. If there is a mark, the key is that of the note (see age.lua). Otherwise the key has no meaning.
 
 -- Whether this is still the watched server: the same process, which has not taken over from another primary since.
-function isStill(run, former, history)
+function isWatchedServer(run, former, history)
   local info = call("INFO", "replication")
   -- No other primary has the same history. But it also changes when the first replica connects.
   if string.match(info, "master_replid:(%w+)") == history then return true end
@@ -25,10 +25,10 @@ function readNote(note)
 end
 
 -- The end of the grace, or 0.
-shutUntil = #KEYS % 2 == 1 and (function()
+graceUntil = #KEYS % 2 == 1 and (function()
   local grace, watched, run, former, history, mark =
     string.match(ARGV[#ARGV], "^(%d+) (%d+) (%w*) (%w*) (%w*) (%S*)$")
-  local isKnown = isStill(run, former, history)
+  local isKnown = isWatchedServer(run, former, history)
   -- In a quorum, this server can have lost its data without a restart, while the other servers still have theirs.
   if isKnown and mark ~= "" then isKnown = select(3, readNote(KEYS[#KEYS])) == mark end
   return now + grace - (isKnown and watched or 0)

@@ -6,13 +6,13 @@
 ---@class Late
 
 -- Returns the cached payload, if its age is at most `keepMillis`.
-function readKept(flight, keepMillis)
-  local entry, keptFor = unpack(call("HMGET", flight.state, flight.kept, "#keep"))
+function readCached(flight, keepMillis)
+  local entry, cachedFor = unpack(call("HMGET", flight.state, flight.cached, "#keep"))
   local kind, _, finishedAt = partOf(entry)
   -- An outcome from the future has no age, because this server's clock has moved back.
   local age = kind == "d" and now - tonumber(finishedAt) or -1
-  local isYoung = age >= 0 and age <= keepMillis and age < (tonumber(keptFor) or math.huge)
-  return isYoung and call("HGET", flight.outcomes, flight.kept)
+  local isYoung = age >= 0 and age <= keepMillis and age < (tonumber(cachedFor) or math.huge)
+  return isYoung and call("HGET", flight.outcomes, flight.cached)
 end
 
 --- Makes the token the leader if there is none, and a follower otherwise. A known token is answered like a renewal, so
@@ -35,13 +35,13 @@ return function(flight, token, ttlMillis, notAfter, inbox, gaveUp, keepMillis, m
   end
   local kind, joinedUntil, rest = readFlight(flight, token)
   if kind then return renewPart(flight, token, ttlMillis, metadata, kind, joinedUntil, rest) end
-  if flight.kept and keepMillis > 0 then
-    local payload = readKept(flight, keepMillis)
+  if flight.cached and keepMillis > 0 then
+    local payload = readCached(flight, keepMillis)
     if payload then return "Cached", payload end
   end
   if flight.ends > now then
     local ends = now + ttlMillis
-    if ends > flight.till then raise(flight, ends) end
+    if ends > flight.till then extendExpiry(flight, ends) end
     -- R44: an existing set already lasts long enough.
     local hasSet = call("EXISTS", flight.followers) == 1
     call("ZADD", flight.followers, text(ends), token)
@@ -54,7 +54,7 @@ return function(flight, token, ttlMillis, notAfter, inbox, gaveUp, keepMillis, m
   if not isNew then
     refuseForeign(flight)
     if flight.leader then forgetLeader(flight) end
-    isNew = raise(flight, now + 2 * ttlMillis)
+    isNew = extendExpiry(flight, now + 2 * ttlMillis)
   end
   return leadFlight(flight, isNew, token, notAfter, ttlMillis, metadata)
 end

@@ -5,15 +5,16 @@
 
 ---@class Unknown
 
---- A token that leaves. `time` has four meanings. Above 1 it is the end of its tombstone, by the server's clock. Below
---- 0 it is the length of a reservation, in milliseconds, negated. It is 1 if the lease was lost, so that its delay
---- begins (R48). Otherwise it is 0.
+--- A token that leaves. At most one of the last three fields is set.
 ---@class LeavingToken
 ---@field lock integer
 ---@field token string
----@field time integer
+---@field tombstoneUntil integer the end of its tombstone, by the server's clock; or 0
+---@field reserveMillis integer how long the lock stays reserved; or 0
+---@field wasLost boolean whether the lease was lost, so that its delay begins (R48)
 
-function leaveLock(lock, token, time)
+function leaveLock(lock, item)
+  local token, tombstoneUntil, isReserving = item.token, item.tombstoneUntil, item.reserveMillis > 0
   if lock.isVersion1 then return { "Unknown" } end
   local kind, ends, number, permits, about = findToken(lock, token)
   -- R8: this reads the order before the first write. Later, a key of another type would stop the script halfway.
@@ -23,31 +24,37 @@ function leaveLock(lock, token, time)
     local limit, _, _, metadata, delay = parseAbout(about)
     -- R48: a lease that was not released in time has its delay, and a later leave does not change that.
     if ends - delay <= now then return { "Unknown" } end
-    if time < 0 or time == 1 and delay > 0 then
+    if isReserving or item.wasLost and delay > 0 then
       -- A late copy of an earlier leave does not move the end to a later time.
-      ends = time < 0 and math.min(ends - delay, now - time) or math.min(ends, now + delay)
-      if time < 0 then about = limit .. " 0 - " .. metadata end
+      ends = isReserving and math.min(ends - delay, now + item.reserveMillis) or math.min(ends, now + delay)
+      if isReserving then about = limit .. " 0 - " .. metadata end
       if token ~= lock.holder then placeToken(lock, token, LEASES + ends, ends) end
       writeToken(lock, token, kind, ends, number, permits, about)
       return { "Holder" }
     end
   end
   if kind ~= "x" or not isInForce then
+    local isLast = isInForce and token == lock.holder and lock.sweepAt == "0" and tonumber(lock.others) == 0
     forgetToken(lock, token, kind, permits)
-    if time > now then
-      placeToken(lock, token, ASIDE + time, time)
-      writeToken(lock, token, "x", time, 0, 0, "0 0 - ")
+    if tombstoneUntil > now then
+      placeToken(lock, token, ASIDE + tombstoneUntil, tombstoneUntil)
+      writeToken(lock, token, "x", tombstoneUntil, 0, 0, "0 0 - ")
+    elseif isLast and not isBusy(lock.till, ends, number) then
+      compactRecord(lock.record, describeLock(lock), lock.till)
     end
   end
   return { isInForce and (kind == "h" and "Holder" or kind == "w" and "Waiter") or "Unknown" }
 end
 
+-- Whether a token leaves nothing behind: no tombstone, no reservation, and no delay.
+function isPlainRelease(item) return item.tombstoneUntil == 0 and item.reserveMillis == 0 and not item.wasLost end
+
 -- Whether the items release one token from each of the locks.
 function isOneRelease(items)
   for i, item in ipairs(items) do
-    if item.time ~= 0 or item.lock ~= i - 1 or item.token ~= items[1].token then return false end
+    if not isPlainRelease(item) or item.lock ~= i - 1 or item.token ~= items[1].token then return false end
   end
-  return true
+  return #items > 0
 end
 
 --- Releases holders and cancels waiters: removes each token, then grants the permits that this frees. A tombstone
@@ -59,24 +66,21 @@ end
 ---@return (Holder | Waiter | Unknown | Failed | Unsettled | Told)[]
 return function(locks, inbox, items)
   local found
-  if #items == 1 and items[1].time == 0 then
-    local record, token = locks[1].record, items[1].token
-    found = redis.pcall("HMGET", record, "#", "#1", token)
-    if leaveAlone(record, token, found) then return { { "Holder" } } end
-    local replies = handOff(locks[1], inbox, token, found)
-    if replies then return replies end
-  elseif #items > 1 and isOneRelease(items) then
-    -- In a call of run.lua, the keys of other requests can come first.
-    local _, replies = leaveSeveral(locks.firstKey or 1, #locks, items[1].token)
+  if isOneRelease(items) then
+    local replies, first = releaseSole(locks, items[1].token)
+    if not replies and #items == 1 then
+      found = first
+      replies = handOff(locks[1], inbox, items[1].token, found)
+    end
     if replies then return replies end
   end
   local opened, replies, isSettled = openAll(locks, items, found), {}, true
   for i, item in ipairs(items) do
-    replies[i] = stepOn(opened, item, leaveLock, item.token, item.time)
+    replies[i] = stepOn(opened, item, leaveLock, item)
     -- R7: if this is a copy that finds nothing, the process may never read the reply.
     if replies[i][1] == "Holder" or replies[i][1] == "Waiter" then leaver = inbox end
     local lock = opened[item.lock + 1]
-    if lock.record then isSettled = isSettled and not lock.isQueued and not isOver(lock) end
+    if lock.record then isSettled = isSettled and not lock.isQueued and not hasExpired(lock) end
   end
   if not isSettled then
     for _, note in ipairs(settleAll(opened, items, replies, {})) do replies[#replies + 1] = note end

@@ -1,13 +1,13 @@
---- Removes a token, and prevents a late copy of its join from restoring it until `buriedUntil`. If the token led, the
---- followers are notified, and the first one that asks becomes the leader (R34).
+--- Removes a token, and prevents a late copy of its join from restoring it until `tombstoneUntil`. If the token led,
+--- the followers are notified, and the first one to refresh becomes the leader (R34).
 ---@param flight FlightKeys
 ---@param token string
----@param buriedUntil integer by the server's clock
-return function(flight, token, buriedUntil)
+---@param tombstoneUntil integer by the server's clock
+return function(flight, token, tombstoneUntil)
   local kind, notAfter = openFlight(flight, token)
   -- R8: a delete that deletes nothing. After it, a full Redis accepts writes.
   call("HDEL", flight.state, "#")
-  local marks, followers = findOver(flight)
+  local marks, followers = findExpired(flight)
   if #marks + #followers > 0 then
     sweepFlight(flight, marks, followers)
     kind, notAfter = openFlight(flight, token)
@@ -15,11 +15,11 @@ return function(flight, token, buriedUntil)
   if kind and kind ~= "l" and kind ~= "f" then return end
   if flight.leader == token then
     for _, follower in ipairs(livingFollowers(flight)) do
-      local isThere, _, inbox = readPart(flight, follower)
-      if isThere then tellPart(inbox, "moved", follower) end
+      local hasEntry, _, inbox = readPart(flight, follower)
+      if hasEntry then addFlightEvent(inbox, "moved", follower) end
     end
   end
-  removePart(flight, token, tonumber(notAfter or buriedUntil))
+  removePart(flight, token, tonumber(notAfter or tombstoneUntil))
   closeFlight(flight)
   publish()
 end

@@ -74,8 +74,8 @@ end
 
 -- Reads a lock and the entry of a token. R8: a key of another type, or a hash of another program, makes the script fail
 -- before it writes. Numbers stay text until a script calculates with them. `found` is a reply to the first HMGET here,
--- if the caller has read it already. With `looks` the script only reads, and may lack the permission for EXISTS.
-function openLock(keys, token, found, looks)
+-- if the caller has read it already. A script that `isReadOnly` may lack the permission for EXISTS.
+function openLock(keys, token, found, isReadOnly)
   found = found or redis.pcall("HMGET", keys.record, "#", "#1", token)
   local isVersion1 = false
   if found.err then
@@ -84,7 +84,7 @@ function openLock(keys, token, found, looks)
     -- Fails with the error of Redis, unless the key has changed in between.
     if not found then found = call("HMGET", keys.record, "#", "#1", token) end
   end
-  if not found[1] and not looks and call("EXISTS", keys.record) == 1 then
+  if not found[1] and not isReadOnly and call("EXISTS", keys.record) == 1 then
     error("WRONGTYPE another program keeps a hash in place of this lock", 0)
   end
   local state = found[1] or call("ZCARD", keys.order) > 0 and LOST or NEW
@@ -120,12 +120,12 @@ function isQueued(lock)
 end
 
 -- Whether the entry of the first holder has ended, or perhaps one in the order.
-function isOver(lock)
+function hasExpired(lock)
   return lock.holder ~= "" and lock.held == 0 or lock.sweepAt ~= "0" and tonumber(lock.sweepAt) <= now
 end
 
 -- The permits for waiters and new callers. R42: there are none during a grace.
-function freePermits(lock) return shutUntil > now and 0 or lock.limit - lock.others - lock.held end
+function freePermits(lock) return graceUntil > now and 0 or lock.limit - lock.others - lock.held end
 
 -- Reads the entry of a token that is in the order: kind, ends, number, permits, and the rest; or nothing.
 function readToken(lock, token)
@@ -153,17 +153,28 @@ function parseAbout(about)
   return limit, subscribed, inbox, metadata, tonumber(delay) or 0
 end
 
+-- The end of an entry, after its limit: `subscribed inbox metadata`, with a leading space.
+function formatOwner(subscribed, delayMillis, inbox, metadata)
+  return (subscribed and " 1" or " 0") .. (delayMillis > 0 and "+" .. text(delayMillis) or "") .. " " .. inbox .. " "
+    .. metadata
+end
+
 -- R48: the end of a holder's lease. From then until the end of its entry, the key only stays unavailable.
 function leaseEnd(ends, about)
   local _, _, _, _, delay = parseAbout(about)
   return ends - delay
 end
 
+-- The value of the field `#`.
+function describeLock(lock)
+  return "2 " .. lock.sweepAt .. " " .. lock.others .. " " .. lock.limit .. " " .. lock.till .. " " .. lock.last
+    .. " " .. lock.place .. " " .. lock.holder
+end
+
 -- Writes the description of the lock, and one field with it.
 function writeLock(lock, field, value)
   if field == lock.known then lock.known = nil end
-  local state = "2 " .. lock.sweepAt .. " " .. lock.others .. " " .. lock.limit .. " " .. lock.till .. " " .. lock.last
-    .. " " .. lock.place .. " " .. lock.holder
+  local state = describeLock(lock)
   if field then call("HSET", lock.record, "#", state, field, value) else call("HSET", lock.record, "#", state) end
 end
 
@@ -181,10 +192,15 @@ function outlive(lock, ends)
   call("PEXPIREAT", lock.order, lock.till)
 end
 
+-- The entry of a token, without its kind.
+function formatEntry(ends, number, permits, about)
+  return text(ends) .. " " .. number .. " " .. permits .. " " .. about
+end
+
 -- Writes the entry of a token, and the description of the lock with it.
 function writeToken(lock, token, kind, ends, number, permits, about)
   outlive(lock, ends)
-  local entry = text(ends) .. " " .. number .. " " .. permits .. " " .. about
+  local entry = formatEntry(ends, number, permits, about)
   if token == lock.holder then
     lock.held, lock.ends, lock.fence, lock.about = tonumber(permits), ends, number, about
     writeLock(lock, "#1", entry)
@@ -211,7 +227,7 @@ end
 
 -- Grants permits to a token until `ends`. Its fence is then `lock.last`. Fences come from the clock, so they also grow
 -- after Redis has lost its data, where a counter would start again at 1. R24: `fence` is the one of another server.
-function holdLock(lock, token, ends, permits, about, fence)
+function grantLock(lock, token, ends, permits, about, fence)
   lock.last = text(math.max(lock.last + 1, fence or nowMicros))
   if lock.held == 0 then
     lock.holder = token
@@ -242,4 +258,17 @@ function forgetToken(lock, token, kind, permits)
   call("HDEL", lock.record, token)
   -- R46: the entry of the token was evicted, so the script must also check the other holders.
   if call("ZREM", lock.order, token) == 1 and not kind then lock.sweepAt = "1" end
+end
+
+-- Whether a lock will probably be used again soon: an earlier lease has set its expiry, and this one took less than a
+-- second.
+function isBusy(till, ends, fence) return ends ~= till - DAY - HOUR and nowMicros - fence < 1000000 end
+
+-- Rewrites the record of a lock that has no token left, and may now stay unused for a day. A new hash takes less than
+-- half the memory of one that had longer fields.
+function compactRecord(record, state, till)
+  call("DEL", record)
+  call("HSET", record, "#", state)
+  -- R21: the record must not stay forever, even if Redis refuses the expiry.
+  if redis.pcall("PEXPIREAT", record, till) ~= 1 then call("DEL", record) end
 end

@@ -4,7 +4,7 @@
 ---@field limit integer
 ---@field remainingMillis integer
 ---@field delayMillis integer how long the key stays unavailable after that (R48)
----@field kept integer 1 if this is only a reservation
+---@field isReserved integer 1 if this is only a reservation
 ---@field metadata string
 
 ---@class Seen
@@ -27,9 +27,10 @@ return function(keys, from)
   local function see(ends, number, permits, about)
     local limit, _, inbox, metadata, delay = parseAbout(about)
     local remaining = math.max(0, ends - delay - now)
-    local shut = ends - now - remaining
-    local kept = inbox == "-" and 1 or 0
-    holders[#holders + 1] = { "SeenHolder", number, tonumber(permits), limit, remaining, shut, kept, metadata }
+    local delayLeft = ends - now - remaining
+    local isReserved = inbox == "-" and 1 or 0
+    holders[#holders + 1] =
+      { "SeenHolder", number, tonumber(permits), limit, remaining, delayLeft, isReserved, metadata }
   end
   if lock.isVersion1 then
     for _, holder in ipairs(version1Holders(keys, MAX_SEEN)) do

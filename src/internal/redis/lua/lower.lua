@@ -18,6 +18,6 @@ return function(keys, token, permits)
     writeToken(lock, token, kind, ends, number, permits, about)
   end
   settleLock(lock, {})
-  publishTold()
+  publishEvents()
   return "Lowered", answerToken(lock, token), lock.isUnsettled and 1 or 0
 end

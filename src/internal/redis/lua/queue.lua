@@ -12,18 +12,19 @@ function readHeld(found)
 end
 
 -- Queues a new waiter behind other waiters. Returns the answer, or nothing.
-function queueBehind(claim, token, livenessMillis, about, found)
+function queueBehind(claim, token, livenessMillis, owner, found)
   local sweepAt, till, last, place, holder, ends, fence, metadata = readHeld(found)
-  local dies, keys = now + livenessMillis, claim.keys
-  if not ends or found[3] or holder == token or claim.limit ~= "1" or dies + DAY > till + 0 then return nil end
+  local aliveUntil, keys = now + livenessMillis, claim.keys
+  if not ends or found[3] or holder == token or claim.limit ~= "1" then return nil end
+  if aliveUntil + DAY > till + 0 then return nil end
   place = text(place + 1)
   local rank = call("ZCOUNT", keys.order, "0", "(" .. place)
   if rank == 0 then return nil end
-  local diesDigits = text(dies)
-  if dies < sweepAt + 0 then sweepAt = diesDigits end
+  local aliveDigits = text(aliveUntil)
+  if aliveUntil < sweepAt + 0 then sweepAt = aliveDigits end
   call("ZADD", keys.order, place, token)
   call("HSET", keys.record, "#", "2 " .. sweepAt .. " 0 1 " .. till .. " " .. last .. " " .. place .. " " .. holder,
-    token, "w " .. diesDigits .. " " .. place .. " " .. claim.permits .. " 1" .. about)
+    token, "w " .. aliveDigits .. " " .. place .. " " .. claim.permits .. " 1" .. owner)
   return { "Waiting", livenessMillis, last, rank, ends - now, fence, metadata }
 end
 
@@ -31,20 +32,22 @@ end
 -- writes what `leaveLock` and `settleLock` would. Returns the replies, or nothing.
 function handOff(keys, inbox, token, found)
   local sweepAt, till, last, place, holder = readHeld(found)
-  if holder ~= token or shutUntil > now then return nil end
+  if holder ~= token or graceUntil > now then return nil end
   local next, score = unpack(redis.pcall("ZRANGE", keys.order, "0", "0", "WITHSCORES"))
   -- R44: a script that stopped halfway can have left the holder itself in the queue, with its entry as a waiter.
   local entry = next and next ~= token and score - LEASES < 0 and redis.pcall("HGET", keys.record, next)
-  local dies, about, its = string.match(type(entry) == "string" and entry or "", "^w (%d+) %d+( 1 %d+ 1 (%S+) .*)$")
-  if not dies or dies - now <= 0 or dies + DAY > till + 0 or its ~= inbox and not isReachable(its) then return nil end
+  local aliveUntil, about, itsInbox =
+    string.match(type(entry) == "string" and entry or "", "^w (%d+) %d+( 1 %d+ 1 (%S+) .*)$")
+  if not aliveUntil or aliveUntil - now <= 0 or aliveUntil + DAY > till + 0 then return nil end
+  if itsInbox ~= inbox and not isReachable(itsInbox) then return nil end
   local fence = last - nowMicros < 0 and microDigits or text(last + 1)
   call("HDEL", keys.record, "#1", token)
   local state = "2 " .. sweepAt .. " 0 1 " .. till .. " " .. fence .. " " .. place .. " " .. next
-  call("HSET", keys.record, "#", state, "#1", dies .. " " .. fence .. about)
+  call("HSET", keys.record, "#", state, "#1", aliveUntil .. " " .. fence .. about)
   call("ZREM", keys.order, next)
   local replies = { { "Holder" } }
   leaver = inbox
-  tellToken(its, "granted", next, fence)
-  publishTold(replies)
+  addEvent(itsInbox, "granted", next, fence)
+  publishEvents(replies)
   return replies
 end

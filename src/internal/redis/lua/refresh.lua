@@ -11,15 +11,15 @@ function refreshToken(lock, item, subscribed)
   return renewToken(lock, item.token, item.ttlMillis, item.livenessMillis, subscribed)
 end
 
--- A shortcut for several leases that are all held alone, in half the time. Returns the replies, or nothing. The script
--- then renews them again, which changes nothing for those that were renewed here.
-function renewAlone(locks, items)
+-- A shortcut for several leases that are all the sole holders of their locks, which saves two fifths of Redis's time.
+-- Returns the replies, or nothing. The script then renews them again, which changes nothing for those renewed here.
+function renewSole(locks, items)
   local replies = {}
   for i, item in ipairs(items) do
     if item.lock ~= i - 1 then return nil end
     local record, wanted = locks[i].record, now + item.ttlMillis
     local found = redis.pcall("HMGET", record, "#", "#1")
-    local till, ends = heldAlone(item.token, found)
+    local till, ends = readSoleHolder(item.token, found)
     -- A reservation does not match, and neither does a lease with a delay.
     local rest, fence = string.match(till and found[2] or "", "^%d+( (%d+) %d+ %d+ %d [^-].*)$")
     if not rest or wanted > till - DAY then return nil end
@@ -37,7 +37,7 @@ end
 ---@return (Held | Waiting | Gone | Failed | Unsettled)[]
 return function(locks, subscribed, items)
   if #items > 1 and #items == #locks then
-    local renewed = renewAlone(locks, items)
+    local renewed = renewSole(locks, items)
     if renewed then return renewed end
   end
   local opened, replies, answered = openAll(locks, items), {}, {}

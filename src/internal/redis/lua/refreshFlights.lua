@@ -12,7 +12,7 @@ function refreshPart(item, metadata)
   local kind, notAfter, rest = openFlight(flight, item.token)
   -- R8: a delete that deletes nothing. After it, a full Redis accepts writes.
   call("HDEL", flight.state, "#")
-  local marks, followers = findOver(flight)
+  local marks, followers = findExpired(flight)
   if #marks + #followers > 0 then
     sweepFlight(flight, marks, followers)
     kind, notAfter, rest = openFlight(flight, item.token)

@@ -11,7 +11,7 @@ return function(flight, token)
   local followers = call("ZRANGE", flight.followers, 0, -1, "WITHSCORES")
   for at = 1, #followers, 2 do
     local kind, _, inbox = readPart(flight, followers[at])
-    if kind and tonumber(followers[at + 1]) > now then tellPart(inbox, "refused", followers[at]) end
+    if kind and tonumber(followers[at + 1]) > now then addFlightEvent(inbox, "refused", followers[at]) end
     call("HDEL", flight.state, followers[at])
   end
   call("DEL", flight.followers)

@@ -57,7 +57,7 @@ return function(keys, fence, asks, from, after)
     if kind and tonumber(number) >= from and tonumber(number) <= fence then
       local _, _, inbox = parseAbout(about)
       if not asks or inbox == "-" then forgetToken(lock, token, kind, permits) end
-      if inbox ~= "-" then tellToken(inbox, asks and "asked" or "revoked", token, number) end
+      if inbox ~= "-" then addEvent(inbox, asks and "asked" or "revoked", token, number) end
       revoked = revoked + 1
     elseif not kind and not asks and from == 0 then
       -- R46: the entry of the holder was evicted. Its process notices the loss with its next renewal.
@@ -66,6 +66,6 @@ return function(keys, fence, asks, from, after)
     end
   end
   settleLock(lock, {})
-  publishTold()
+  publishEvents()
   return "Revoked", revoked, lock.isUnsettled and 1 or 0, revoked == 0 and next or ""
 end

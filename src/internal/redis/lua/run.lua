@@ -1,11 +1,12 @@
---- Carries out several requests of one process in order. Each has its own answer, and a failure does not affect the
+--- Runs a batch of requests of one process in order. Each has its own answer, and a failure does not affect the
 --- others (R8).
 ---
 --- The arguments are the inbox of the process, and then groups of requests with the same terms. The keys are those of
 --- all locks, in the same order.
 ---
---- - `acquire count tokens size notAfter ttlMillis livenessMillis wait subscribed metadata fence permits limit`
---- - `leave count tokens size time`
+--- - `acquire count tokens size notAfter ttlMillis livenessMillis wait subscribed metadata fence permits limit
+---   delayMillis`
+--- - `leave count tokens size tombstoneUntil reserveMillis wasLost`
 ---
 --- The tokens of a group are one string, because each argument takes time. Each request is for `size` different locks.
 ---
@@ -14,14 +15,54 @@
 ---
 --- - 1: free locks were granted, with the fence of the request or else the present time; or the only holder has left,
 ---   and there was no waiter.
---- - 0: the process must send the request again, in a call of its own.
+--- - 0: the process must send the request again, with its own script.
 --- - The reply of the request's own script, or the text of an error.
 
 -- R8: a full Redis must grant nothing, but it lets a script continue that has already written. So this checks first,
 -- with a command that changes nothing.
 function isRedisFull(order)
-  local asked = redis.pcall("ZADD", order, "XX", "0", "")
-  return type(asked) == "table" and string.sub(asked.err, 1, 3) == "OOM"
+  local reply = redis.pcall("ZADD", order, "XX", "0", "")
+  return type(reply) == "table" and string.sub(reply.err, 1, 3) == "OOM"
+end
+
+-- Reads the terms of a group of leaves, which begin at `ARGV[at]`. Also returns where the next group begins.
+function readLeaveTerms(at)
+  local terms = {
+    tombstoneUntil = tonumber(ARGV[at]), reserveMillis = tonumber(ARGV[at + 1]), wasLost = ARGV[at + 2] == "1"
+  }
+  return terms, at + 3
+end
+
+-- Does the same for acquires.
+function readAcquireTerms(at)
+  local notAfter, ttl, liveness, wait, subscribed, metadata, fence, permits, limit, delay = unpack(ARGV, at, at + 9)
+  local terms = {
+    notAfter = tonumber(notAfter), ttlMillis = tonumber(ttl), livenessMillis = tonumber(liveness), wait = wait == "1",
+    subscribed = subscribed == "1", metadata = metadata, fence = fence, permits = permits, limit = limit,
+    delayMillis = tonumber(delay)
+  }
+  return terms, at + 10
+end
+
+-- The next two return the shortcut for requests with these terms, if there is one. A shortcut returns the answer to a
+-- request, or nothing if the request must take the general path.
+
+function leaveShortcut(terms)
+  return isPlainRelease(terms) and function(locks, token)
+    local replies, _, hasFailure = releaseSole(locks, token)
+    return replies and (hasFailure and { nowDigits, replies } or 1)
+  end
+end
+
+function acquireShortcut(terms, inbox)
+  local fence, limit = terms.fence == "0" and microDigits or terms.fence, terms.limit
+  if terms.notAfter <= now or graceUntil > now or terms.permits - limit > 0 then return nil end
+  -- R24: `acquire` handles a fence from before the end of the grace, and one below 0.
+  if graceUntil > fence / 1000 then return nil end
+  local ends = now + terms.ttlMillis + terms.delayMillis
+  local owner = formatOwner(terms.subscribed, terms.delayMillis, inbox, terms.metadata)
+  local entry = formatEntry(ends, fence, terms.permits, limit .. owner)
+  return function(locks, token) return grantFree(locks, token, ends, limit, entry, fence) and 1 end
 end
 
 ---@param inbox string
@@ -31,72 +72,63 @@ return function(inbox)
   local isFull = false
   if #KEYS > 2 * ARGV[5] + 1 then isFull = isRedisFull(KEYS[2]) end
 
-  -- Creating the functions of a lock takes long, so they are created when a request needs them.
-  local carryOut
-  local function prepare()
-    return function(key, size, token, isLeave, terms)
-      local locks, items = { firstKey = key }, {}
-      local result
-      for i = 1, size do locks[i] = { record = KEYS[key + 2 * i - 2], order = KEYS[key + 2 * i - 1] } end
+  -- The generator defines a shared function inside the function that uses it. Defining all those of the general path
+  -- takes long, so this waits until a request needs them.
+  local generalPath
+  local function loadGeneralPath()
+    return function(locks, token, isLeave, terms)
+      local items, result = {}
       if isLeave then
-        for i = 1, #locks do items[i] = { lock = i - 1, token = token, time = tonumber(ARGV[terms]) } end
+        for i = 1, #locks do
+          items[i] = {
+            lock = i - 1, token = token,
+            tombstoneUntil = terms.tombstoneUntil, reserveMillis = terms.reserveMillis, wasLost = terms.wasLost
+          }
+        end
         result = { pcall(leave, locks, inbox, items) }
       elseif isFull then
         return 0
       else
-        local notAfter, ttl, liveness, wait, subscribed, metadata, fence, permits, limit =
-          unpack(ARGV, terms, terms + 8)
-        for i = 1, #locks do items[i] = { keys = locks[i], permits = permits, limit = limit } end
-        result = { pcall(acquire, items, token, tonumber(notAfter), tonumber(ttl), tonumber(liveness), wait == "1",
-          subscribed, inbox, metadata, fence) }
+        for i = 1, #locks do items[i] = { keys = locks[i], permits = terms.permits, limit = terms.limit } end
+        result = { pcall(acquire, items, token, terms.notAfter, terms.ttlMillis, terms.livenessMillis, terms.wait,
+          terms.subscribed, inbox, terms.metadata, terms.fence, terms.delayMillis) }
       end
-      told, leaver = {}, ""
-      if not result[1] then return wordsOf(result[2]) end
+      events, leaver = {}, ""
+      if not result[1] then return messageOf(result[2]) end
       result[1] = nowDigits
       return result
     end
   end
 
-  local others, count, at, key = nil, 0, 2, 1
+  local answers, haveAllSucceeded, at, key = {}, true, 2, 1
   while at < #ARGV do
-    local isLeave, tokens, size, terms = ARGV[at] == "leave", ARGV[at + 2], ARGV[at + 3] + 0, at + 4
-    local width, fence, least, shortcut, ends, limit, entry = #tokens / ARGV[at + 1], microDigits, nowMicros
-    at = at + (isLeave and 5 or 13)
-    if not isLeave then
-      local notAfter, ttl, _, _, subscribed, metadata, asked, permits = unpack(ARGV, terms, terms + 7)
-      limit = ARGV[terms + 8]
-      if asked ~= "0" then fence, least = asked, asked + 0 end
-      -- R24: `acquire` handles a fence from before the end of the grace, and one below 0.
-      local isPlain = shutUntil <= least / 1000 and (permits == limit or limit - permits > 0)
-      if isPlain and notAfter - now > 0 and shutUntil <= now and not isFull then
-        ends = now + ttl
-        if #subscribed > 1 then ends = ends + string.sub(subscribed, 3) end
-        entry = text(ends) .. " " .. fence .. " " .. permits .. " " .. limit .. " " .. subscribed .. " " .. inbox
-          .. " " .. metadata
-        if size > 1 then shortcut = holdSeveral else shortcut = holdOne end
-      end
-    elseif ARGV[terms] == "0" then
-      if size > 1 then shortcut = leaveSeveral else shortcut = leaveOne end
+    local isLeave, count, tokens, size = ARGV[at] == "leave", ARGV[at + 1], ARGV[at + 2], tonumber(ARGV[at + 3])
+    local terms, shortcut
+    if isLeave then
+      terms, at = readLeaveTerms(at + 4)
+      shortcut = leaveShortcut(terms)
+    else
+      terms, at = readAcquireTerms(at + 4)
+      shortcut = not isFull and acquireShortcut(terms, inbox)
     end
+    -- The requests of a group reuse these tables.
+    local locks, width = {}, #tokens / count
+    for i = 1, size do locks[i] = {} end
     for from = 1, #tokens, width do
       local token, answer = string.sub(tokens, from, from + width - 1), nil
+      for i = 1, size do locks[i].record, locks[i].order, key = KEYS[key], KEYS[key + 1], key + 2 end
       if shortcut then
-        local ok, result, replies = pcall(shortcut, key, size, token, ends, limit, entry, fence, least)
-        answer = not ok and wordsOf(result) or result and 1 or replies and { nowDigits, replies }
+        local ok, result = pcall(shortcut, locks, token)
+        if ok then answer = result else answer = messageOf(result) end
       end
       if not answer then
-        carryOut = carryOut or prepare()
-        answer = carryOut(key, size, token, isLeave, terms)
+        generalPath = generalPath or loadGeneralPath()
+        answer = generalPath(locks, token, isLeave, terms)
       end
-      count, key = count + 1, key + 2 * size
-      if answer ~= 1 then
-        others = others or {}
-        others[count] = answer
-      end
+      answers[#answers + 1] = answer
+      haveAllSucceeded = haveAllSucceeded and answer == 1
     end
   end
-  if not others then return nowMicros end
-  local answers = {}
-  for i = 1, count do answers[i] = others[i] or 1 end
+  if haveAllSucceeded then return nowMicros end
   return cjson.encode({ nowDigits, microDigits, answers })
 end

@@ -1,4 +1,4 @@
---- Carries out several requests of one process for flights in order, as run.lua does it for locks.
+--- Runs a batch of requests of one process for flights in order, as run.lua does for locks.
 ---
 --- The arguments are the inbox and the metadata of the process, and then groups of requests with the same terms. The
 --- keys are those of all flights, in the same order.
@@ -10,7 +10,7 @@
 --- request is one of these:
 ---
 --- - 1: the token leads a flight that has no followers, or the flight has ended with this outcome.
---- - 0: the process must send the request again, in a call of its own.
+--- - 0: the process must send the request again, with its own script.
 --- - The reply of the request's own script, or the text of an error.
 ---@param inbox string
 ---@param metadata string
@@ -18,7 +18,7 @@
 return function(inbox, metadata)
   local isFull, answers, hasPayload, at, key = isRedisFull(KEYS[2]), {}, false, 3, 1
   local function answerOf(ok, kind, first, second)
-    if not ok then return wordsOf(kind) end
+    if not ok then return messageOf(kind) end
     if kind == "Accepted" or kind == "Leads" and second == 0 then return 1 end
     hasPayload = hasPayload or kind == "Outcome" or kind == "Cached"
     return { nowDigits, kind, first, second }
@@ -34,7 +34,7 @@ return function(inbox, metadata)
       local token, answer = string.sub(tokens, from, from + width - 1), 0
       if not isJoin then
         answer = answerOf(pcall(finish, flight, token, tonumber(notAfter), millis, keepMillis, fourth))
-        outbox = {}
+        messages = {}
       elseif not isFull then
         answer = answerOf(pcall(join, flight, token, millis, notAfter, inbox, third, keepMillis, metadata))
       end

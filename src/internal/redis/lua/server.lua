@@ -22,22 +22,22 @@ end
 microDigits = stamp[1] .. string.sub("00000" .. stamp[2], -6)
 nowDigits = string.sub(microDigits, 1, -4)
 
---- This item of a batch failed. `words` is the error of Redis.
+--- This item of a batch failed. `message` is the error of Redis.
 ---@class Failed
----@field words string
+---@field message string
 
 -- Returns the text of an error, of a command or of Lua.
-function wordsOf(error)
-  local words = type(error) == "table" and error.err or tostring(error)
+function messageOf(error)
+  local message = type(error) == "table" and error.err or tostring(error)
   -- R40: on a replica the whole script must fail, or the client would not look for the primary. This write is refused
   -- too, and nothing catches its error.
-  if string.find(words, "READONLY ") then call("HDEL", KEYS[1], "") end
-  return words
+  if string.find(message, "READONLY ") then call("HDEL", KEYS[1], "") end
+  return message
 end
 
 -- Runs one step of a batch. An error affects only that step (R8).
 function attempt(step, ...)
   local ok, result = pcall(step, ...)
   if ok then return result end
-  return { "Failed", wordsOf(result) }
+  return { "Failed", messageOf(result) }
 end

@@ -23,25 +23,25 @@ leaver = ""
 ---@field message string
 
 -- The events to send: inbox, event, inbox, event and so on.
-told = {}
-function tellToken(inbox, what, token, digits)
-  told[#told + 1] = inbox
-  told[#told + 1] = '["' .. what .. '","' .. token .. '","' .. digits .. '"]'
+events = {}
+function addEvent(inbox, what, token, digits)
+  events[#events + 1] = inbox
+  events[#events + 1] = '["' .. what .. '","' .. token .. '","' .. digits .. '"]'
 end
 
 -- Sends the events. R8: this comes last, and uses pcall, so the grants stand even if it fails. An inbox gets its events
 -- in one message. More than MAX_STEPS are split, because receivers drop messages that are too long. Messages for
 -- `leaver` are added to `notes`, which only the script `leave` must pass.
-function publishTold(notes)
-  if #told == 0 then return end
+function publishEvents(notes)
+  if #events == 0 then return end
   local latest, boxes = {}, {}
-  for at = 1, #told, 2 do
-    local inbox, box = told[at], latest[told[at]]
+  for at = 1, #events, 2 do
+    local inbox, box = events[at], latest[events[at]]
     if not box or #box == MAX_STEPS then
       box = { inbox = inbox }
       latest[inbox], boxes[#boxes + 1] = box, box
     end
-    box[#box + 1] = told[at + 1]
+    box[#box + 1] = events[at + 1]
   end
   for _, box in ipairs(boxes) do
     local message = '{"v":1,"events":[' .. table.concat(box, ",") .. "]}"
@@ -98,7 +98,7 @@ function sweepOrder(lock)
 end
 
 -- Handles the first waiter. Returns how many permits it took, or nothing if it must continue to wait.
-function seeToFirst(lock, token, free, answered)
+function grantToHead(lock, token, free, answered)
   local kind, ends, _, permits, about = readToken(lock, token)
   if kind ~= "w" then
     -- A script that stopped halfway has left the token in the order (R44).
@@ -110,27 +110,27 @@ function seeToFirst(lock, token, free, answered)
     return 0
   end
   local _, subscribed, inbox, _, delay = parseAbout(about)
-  local mustTell = (subscribed == "1" or inbox == leaver) and not answered[token]
+  local mustNotify = (subscribed == "1" or inbox == leaver) and not answered[token]
   if tonumber(permits) > tonumber(lock.limit) then
     -- R12: another process has lowered the limit below the request of this waiter, which would block the queue forever.
     forgetToken(lock, token, kind)
-    tellToken(inbox, "overlimit", token, lock.limit)
+    addEvent(inbox, "overlimit", token, lock.limit)
     return 0
   elseif tonumber(permits) > free then
     return nil
-  elseif mustTell and inbox ~= leaver and not isReachable(inbox) then
+  elseif mustNotify and inbox ~= leaver and not isReachable(inbox) then
     -- R7: the waiter is passed over, and not removed. Its own heartbeat puts it back into its place.
     placeToken(lock, token, ASIDE + ends, ends)
     writeLock(lock)
     return 0
   end
   -- R14: the grant lasts until the waiter's liveness ends, and not for a ttl, because the waiter may just have died.
-  holdLock(lock, token, ends + delay, permits, about)
+  grantLock(lock, token, ends + delay, permits, about)
   if lock.holder == token then
     lock.first = nil
     call("ZREM", lock.order, token)
   end
-  if mustTell then tellToken(inbox, "granted", token, lock.last) end
+  if mustNotify then addEvent(inbox, "granted", token, lock.last) end
   return permits
 end
 
@@ -155,7 +155,7 @@ function settleLock(lock, answered)
       return 0
     else
       steps = steps + 1
-      local taken = seeToFirst(lock, first, free, answered)
+      local taken = grantToHead(lock, first, free, answered)
       if not taken then return 0 end
       free = free - taken
     end

@@ -1,15 +1,16 @@
 --- Gives a reserved lock to another token, with the same permits and a new fence, before all waiters (R50). A known
 --- token is answered like a renewal.
 ---@param keys LockKeys
----@param kept string the token of the reservation
+---@param reservation string the token of the reservation
 ---@param token string
 ---@param notAfter integer
 ---@param ttlMillis integer
----@param subscribed string as in acquire
+---@param subscribed boolean
 ---@param inbox string
 ---@param metadata string
+---@param delayMillis integer
 ---@return Granted | Refused | Gone | Late
-return function(keys, kept, token, notAfter, ttlMillis, subscribed, inbox, metadata)
+return function(keys, reservation, token, notAfter, ttlMillis, subscribed, inbox, metadata, delayMillis)
   if now >= notAfter then return "Late" end
   local lock = openLock(keys, token)
   if lock.isVersion1 then return "Refused", { { "Blocker", 0, -1, 0, "" } } end
@@ -19,16 +20,15 @@ return function(keys, kept, token, notAfter, ttlMillis, subscribed, inbox, metad
     if answer[1] ~= "Held" then return "Gone" end
     return "Granted", answer[2], { answer[3] }
   end
-  local kind, ends, _, permits, about = findToken(lock, kept)
-  local limit, _, keptInbox = parseAbout(about or "0 0 - ")
-  local isKept = kind == "h" and keptInbox == "-" and ends > now
-  if not isKept or shutUntil > now then return "Refused", { { "Blocker", 0, -1, 0, "" } } end
+  local kind, ends, _, permits, about = findToken(lock, reservation)
+  local limit, _, itsInbox = parseAbout(about or "0 0 - ")
+  local isReserved = kind == "h" and itsInbox == "-" and ends > now
+  if not isReserved or graceUntil > now then return "Refused", { { "Blocker", 0, -1, 0, "" } } end
   -- R15: no copy of its acquire can restore the reservation.
-  placeToken(lock, kept, ASIDE + notAfter, notAfter)
-  if kept == lock.holder then lock.held = 0 else lock.others = lock.others - permits end
-  writeLock(lock, kept, "x " .. text(notAfter) .. " 0 0 0 0 - ")
-  ends = now + ttlMillis
-  if #subscribed > 1 then ends = ends + string.sub(subscribed, 3) end
-  holdLock(lock, token, ends, permits, limit .. " " .. subscribed .. " " .. inbox .. " " .. metadata)
+  placeToken(lock, reservation, ASIDE + notAfter, notAfter)
+  if reservation == lock.holder then lock.held = 0 else lock.others = lock.others - permits end
+  writeLock(lock, reservation, "x " .. text(notAfter) .. " 0 0 0 0 - ")
+  ends = now + ttlMillis + delayMillis
+  grantLock(lock, token, ends, permits, limit .. formatOwner(subscribed, delayMillis, inbox, metadata))
   return "Granted", ttlMillis, { lock.last }
 end
