@@ -80,7 +80,17 @@ const take = async (
   const mine = told(token)
   const locks = keys.map(lockKeys)
   const what = await send(acquire, {
-    ...{ token, inbox, ttlMillis, livenessMillis, metadata: "", notAfter: soon(), subscribed: true, delayMillis: 0, fence: 0 },
+    ...{
+      token,
+      inbox,
+      ttlMillis,
+      livenessMillis,
+      metadata: "",
+      notAfter: soon(),
+      subscribed: true,
+      delayMillis: 0,
+      fence: 0
+    },
     claims: locks.map((keys) => ({ keys, permits: 1, limit })),
     wait: keys.length === 1
   })
@@ -89,7 +99,11 @@ const take = async (
   return {
     token,
     give: async () => {
-      const replies = await send(leave, { locks, inbox, items: locks.map((_, lock) => ({ lock, token, tombstoneUntil: 0, reserveMillis: 0, wasLost: false })) })
+      const replies = await send(leave, {
+        locks,
+        inbox,
+        items: locks.map((_, lock) => ({ lock, token, tombstoneUntil: 0, reserveMillis: 0, wasLost: false }))
+      })
       for (const [tag, message] of Array.isArray(replies) ? replies : []) if (tag === "Told") hear(message)
     }
   }

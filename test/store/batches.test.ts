@@ -7,10 +7,10 @@ import type { Script } from "../../src/internal/redis/script.js"
 import { inFull, ownReply, partsOf } from "../simulation/batches.js"
 import { released } from "../simulation/library.js"
 import * as Random from "../simulation/random.js"
+import { plainRelease } from "../support/leaving.js"
 import type { Reply } from "../support/lua/interpreter.js"
 import { isError } from "../support/lua/interpreter.js"
 import { Redis } from "../support/lua/redis.js"
-import { plainRelease } from "../support/leaving.js"
 import { releasedScripts } from "./releasedScripts.js"
 
 const inboxes = ["inbox:A", "inbox:B"] as const
@@ -113,7 +113,9 @@ it("R8, R51: requests that are sent together have the same answers and effects a
         if (known !== undefined && random.chance(0.8)) {
           // A full Redis refuses to keep what is left, unless the script has written before.
           const [plain, tombstoneUntil] = [[0, 0, 0], Math.floor(micros / 1000) + 300]
-          const left = isFull ? plain : random.pick([plain, plain, plain, [0, 0, 1], [0, 500, 0], [tombstoneUntil, 0, 0]])
+          const left = isFull
+            ? plain
+            : random.pick([plain, plain, plain, [0, 0, 1], [0, 500, 0], [tombstoneUntil, 0, 0]])
           batch.add("leave", keys, token, [size, ...left])
           continue
         }
@@ -222,7 +224,11 @@ const acquireOn = (server: Server, key: string, token: string, terms = {}, inbox
   })
 
 const leaveOn = (server: Server, key: string, token: string, reserveMillis = 0, inbox: string = inboxes[0]) =>
-  runOn(server, server.scripts.leave, { locks: [keysOf(key)], inbox, items: [{ lock: 0, token, ...plainRelease, reserveMillis }] })
+  runOn(server, server.scripts.leave, {
+    locks: [keysOf(key)],
+    inbox,
+    items: [{ lock: 0, token, ...plainRelease, reserveMillis }]
+  })
 
 describe("a request in a batch for two locks that were last held together", () => {
   /** The token "first" holds the locks "a" and "b". */

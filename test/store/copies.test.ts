@@ -9,13 +9,13 @@ import { randomUUID } from "node:crypto"
 import { inject } from "vitest"
 import type { AcquireInput } from "../../src/internal/redis/lua/generated.js"
 import * as Lua from "../../src/internal/redis/lua/generated.js"
+import { plainRelease } from "../support/leaving.js"
 import { startProxy } from "../support/proxy.js"
 import { redis } from "../support/redisServer.js"
 import { waitFor } from "../support/redisSpy.js"
 import { recordScripts } from "../support/scripts.js"
 import { connectRedis, keysOf, openClient, send } from "./backends.js"
 import { Client, gone, granted, held, long, patiently, refused, target, together, waiting, within } from "./world.js"
-import { plainRelease } from "../support/leaving.js"
 
 const url = inject("redisUrl")
 
@@ -40,7 +40,8 @@ const world = Effect.gen(function*() {
         fence: 0,
         notAfter,
         wait: false,
-        subscribed: true, delayMillis: 0,
+        subscribed: true,
+        delayMillis: 0,
         inbox: "nobody",
         metadata: "",
         ...more
@@ -49,7 +50,13 @@ const world = Effect.gen(function*() {
   const acquire = (...input: Parameters<typeof timedAcquire>) =>
     Effect.map(timedAcquire(...input), ([, { _tag }]) => _tag)
   const leave = (token: string, tombstoneUntil: number) =>
-    Effect.promise(() => send(client, Lua.leave, { locks: [lock], inbox: "", items: [{ lock: 0, token, ...plainRelease, tombstoneUntil }] }))
+    Effect.promise(() =>
+      send(client, Lua.leave, {
+        locks: [lock],
+        inbox: "",
+        items: [{ lock: 0, token, ...plainRelease, tombstoneUntil }]
+      })
+    )
   const left = Effect.promise(() => client.keys(`${lock[0].slice(0, -"fence".length)}*`))
   return { a, client, lock, now, acquire, timedAcquire, leave, left }
 })

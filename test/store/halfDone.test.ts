@@ -10,10 +10,10 @@ import { inject } from "vitest"
 import * as Lua from "../../src/internal/redis/lua/generated.js"
 import { enoughAfter } from "../support/enough.js"
 import * as FastCheck from "../support/fastCheck.js"
+import { plainRelease } from "../support/leaving.js"
 import { openClient } from "./backends.js"
 import type { Look } from "./stopping.js"
 import { expiryOf, millis, pairs, refusedAt, Stage, token, verb } from "./stopping.js"
-import { plainRelease } from "../support/leaving.js"
 
 const id = `half-done-${randomUUID()}`
 const world = { clock: `${id}:clock`, ears: `${id}:ears`, log: `${id}:log` }
@@ -140,7 +140,7 @@ class Walk extends Stage {
             notAfter: this.now + 1_000,
             wait: one.wait,
             subscribed: one.subscribed,
- delayMillis: 0,
+            delayMillis: 0,
             inbox: "ear",
             metadata: "m",
             fence: 0
@@ -180,7 +180,11 @@ class Walk extends Stage {
         const token = this.tokenOf(one.token)
         this.beliefs.delete(token)
         const terms = one.time > 0 ? { tombstoneUntil: this.now + one.time } : { reserveMillis: Math.abs(one.time) }
-        await this.run(Lua.leave, { locks: [lock], inbox: "", items: [{ lock: 0, token, ...plainRelease, ...terms }] }, one.refusedAt)
+        await this.run(
+          Lua.leave,
+          { locks: [lock], inbox: "", items: [{ lock: 0, token, ...plainRelease, ...terms }] },
+          one.refusedAt
+        )
         return
       }
       case "lower": {

@@ -2,12 +2,19 @@
 import { assert, it } from "@effect/vitest"
 import * as Lua from "../../src/internal/redis/lua/generated.js"
 import type { Script } from "../../src/internal/redis/script.js"
-import { Redis } from "../support/lua/redis.js"
 import { plainRelease } from "../support/leaving.js"
+import { Redis } from "../support/lua/redis.js"
 
 const now = 1_700_000_000_000
 const keys = ["{k}:fence", "{k}:order"] as const
-const terms = { notAfter: now + 5_000, ttlMillis: 10_000, subscribed: false, delayMillis: 0, inbox: "inbox", metadata: "" }
+const terms = {
+  notAfter: now + 5_000,
+  ttlMillis: 10_000,
+  subscribed: false,
+  delayMillis: 0,
+  inbox: "inbox",
+  metadata: ""
+}
 
 const setup = () => {
   const redis = new Redis({ micros: () => 1_000 * now })
@@ -36,7 +43,11 @@ it("R8: A hash of another program stays unchanged if Redis refuses the first att
 it("R44, R50: An adoption that stops after it has used the ticket leaves its permit free", () => {
   const { acquire, refuse, run } = setup()
   for (const token of ["A", "B", "C"]) assert.include(acquire(token), "Granted")
-  run(Lua.leave, { locks: [keys], inbox: "inbox", items: [{ lock: 0, token: "C", ...plainRelease, reserveMillis: 5_000 }] })
+  run(Lua.leave, {
+    locks: [keys],
+    inbox: "inbox",
+    items: [{ lock: 0, token: "C", ...plainRelease, reserveMillis: 5_000 }]
+  })
   refuse("HSET", 2)
   assert.include(run(Lua.takeOver, { ...terms, keys, reservation: "C", token: "D" }), "NOPERM")
   assert.include(acquire("E"), "Granted")

@@ -141,7 +141,12 @@ it.effect("R37, R51: The end of a flight is sent before the joins that follow it
       const input = () => ({ ...joined, token, gaveUp: "old", metadata: "" })
       outbox.add({ ...common, script: Lua.join, waitsForConnection: true, input }, ignore)
     }
-    outbox.add({ ...common, script: Lua.finish, waitsForConnection: false, input: () => ({ ...finished, token: "old" }) }, ignore)
+    outbox.add({
+      ...common,
+      script: Lua.finish,
+      waitsForConnection: false,
+      input: () => ({ ...finished, token: "old" })
+    }, ignore)
     join("a")
     join("b")
     while (names.length < 2) yield* nextTurn
@@ -381,7 +386,9 @@ it("R51: The collected requests are sent before any other command", () => {
 
 it("R51: Requests that wait for a connection do not share a call with those that do not", () => {
   const { options, outbox } = makeOutbox("locks")
-  for (const waitsForConnection of [true, true, false, false, true, true]) outbox.add(releaseOf("a", { waitsForConnection }), ignore)
+  for (const waitsForConnection of [true, true, false, false, true, true]) {
+    outbox.add(releaseOf("a", { waitsForConnection }), ignore)
+  }
   outbox.flush()
   assert.deepStrictEqual(options.map(({ waitsForConnection }) => waitsForConnection), [true, false, true])
 })

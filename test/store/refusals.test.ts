@@ -6,13 +6,13 @@ import { randomUUID } from "node:crypto"
 import { inject } from "vitest"
 import type { BackendError } from "../../src/DlockError.js"
 import * as Lua from "../../src/internal/redis/lua/generated.js"
+import { plainRelease } from "../support/leaving.js"
 import type { RedisServerOptions } from "../support/redisServer.js"
 import { redisWith } from "../support/redisServer.js"
 import { allKeys } from "../support/redisSpy.js"
 import type { RedisOptions } from "./backends.js"
 import { connectRedis, keysOf, send } from "./backends.js"
 import { almost, Client, gone, granted, held, long, target, waiting } from "./world.js"
-import { plainRelease } from "../support/leaving.js"
 
 /**
  * Asserts that the error is a refusal with the message of Redis. Every refusal is temporary, except for a foreign key.

@@ -12,10 +12,10 @@ import { inject } from "vitest"
 import type { Dlock } from "../../src/index.js"
 import { serve } from "../faults/services.js"
 import { released } from "../simulation/library.js"
-import { connectRedis, keysOf, send } from "./backends.js"
-import { Client, granted, refused, target } from "./world.js"
-import { releasedScripts } from "./releasedScripts.js"
 import { plainRelease } from "../support/leaving.js"
+import { connectRedis, keysOf, send } from "./backends.js"
+import { releasedScripts } from "./releasedScripts.js"
+import { Client, granted, refused, target } from "./world.js"
 
 const script = (name: string) => fs.readFileSync(new URL(`../released/version1.${name}.lua`, import.meta.url), "utf8")
 const [acquire, leave] = [script("acquire"), script("leave")]
@@ -176,7 +176,8 @@ describe("the released version", () => {
     ttlMillis: long,
     livenessMillis: long,
     wait: false,
-    subscribed: false, delayMillis: 0,
+    subscribed: false,
+    delayMillis: 0,
     inbox: "inbox",
     metadata: "",
     fence: 0

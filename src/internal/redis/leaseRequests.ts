@@ -160,7 +160,9 @@ const termsOf = ({ reserveMillis = 0, wasLost = false }: LeaveItem, tombstoneUnt
 /** In a batch, a request takes one token out of different locks, in the same way. */
 const isUniformLeave = (first: LeaveItem, items: ReadonlyArray<LeaveItem>): boolean =>
   items.length === 1
-  || items.every((item) => item.token === first.token && item.reserveMillis === first.reserveMillis && item.wasLost === first.wasLost)
+  || items.every((item) =>
+      item.token === first.token && item.reserveMillis === first.reserveMillis && item.wasLost === first.wasLost
+    )
     && new Set(items.map(({ target }) => target.key)).size === items.length
 
 export const sendLeave = (context: Context, items: ReadonlyArray<LeaveItem>): ReturnType<Store["leave"]> => {

@@ -89,7 +89,8 @@ export class Outbox {
       return this.sendAlone({ request, resume })
     }
     // A batch as a whole either waits for a connection, or does not.
-    const fits = this.queue[0]?.request.waitsForConnection === request.waitsForConnection && this.size + encoding.size <= this.policy.maxSize
+    const fits = this.queue[0]?.request.waitsForConnection === request.waitsForConnection &&
+      this.size + encoding.size <= this.policy.maxSize
     if (!fits) this.flush()
     this.queue.push({ request, resume, encoding })
     this.size += encoding.size

@@ -7,8 +7,8 @@ import type { Fork } from "../helpers.js"
 import { makeFork } from "../helpers.js"
 import { logWarning } from "../log.js"
 import * as Key from "../port/key.js"
-import type { Stores } from "../port/stores.js"
 import type { Target } from "../port/store.js"
+import type { Stores } from "../port/stores.js"
 import * as Batch from "./batch.js"
 import * as Link from "./connection/link.js"
 import * as Servers from "./connection/server.js"
@@ -122,7 +122,12 @@ export const makeOn = (
     const runner = Runner.make(link, serverClock, yield* Effect.clockWith(Effect.succeed))
     const { epoch } = link
     const { rejectsPendingOnDisconnect = false, writesLate } = redis.client
-    const unanswered = makeUnanswered(epoch, runner.serverMillis, Duration.toMillis(commandTimeout), !rejectsPendingOnDisconnect)
+    const unanswered = makeUnanswered(
+      epoch,
+      runner.serverMillis,
+      Duration.toMillis(commandTimeout),
+      !rejectsPendingOnDisconnect
+    )
     const store = makeWith(common, { runner, epoch, unanswered, tag, link, writesLate })
     if (replicas === undefined) return { link, store }
     const confirmer = yield* Confirmer.make({ replicas, connection: redis, commands: link, commandTimeout })

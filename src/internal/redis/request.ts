@@ -43,14 +43,15 @@ export interface Sender {
   readonly outbox?: Outbox | undefined
 }
 
+const givenUp = ({ name }: Script<never, unknown>): Effect.Effect<never, BackendError> =>
+  Effect.fail(new BackendError({ operation: name, ...Failures.givenUp }))
+
 export const send = <In, Reply extends ScriptReply, A>(
   { outbox, runner }: Sender,
   request: Request<In, Reply, A>
-): Effect.Effect<A, BackendError> =>
-  Effect.suspend(() => {
-    const { input, read, script } = request
-    if (!request.isWanted()) return Effect.fail(new BackendError({ operation: script.name, ...Failures.givenUp }))
-    return outbox === undefined
-      ? runner.run(script, input, read, request)
-      : Edition.callback((resume) => outbox.add(request, resume))
-  })
+): Effect.Effect<A, BackendError> => {
+  const { input, isWanted, read, script } = request
+  return outbox === undefined
+    ? Effect.suspend(() => isWanted() ? runner.run(script, input, read, request) : givenUp(script))
+    : Edition.callback((resume) => isWanted() ? outbox.add(request, resume) : resume(givenUp(script)))
+}

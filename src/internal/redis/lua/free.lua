@@ -63,24 +63,34 @@ function removeSoleHolder(record, token, idle)
   if idle then compactRecord(record, idle.state, idle.till) else call("HDEL", record, "#1", token) end
 end
 
--- Releases all locks if the token is the sole holder of each. Returns a reply for each lock, or nothing. The third
--- result is whether one of the replies is a failure (R8).
+-- Releases all locks if the token is the sole holder of each. Returns whether it was. The third result has the
+-- replies of the locks whose release has failed (R8), if there are any.
 function releaseSole(locks, token)
   local idle, first = nil, nil
   for i = 1, #locks do
     local found = redis.pcall("HMGET", locks[i].record, "#", "#1", token)
     first = first or found
     local till, ends, fence = readSoleHolder(token, found)
-    if not till then return nil, first end
+    if not till then return false, first end
     if not isBusy(till, ends, fence) then
       idle = idle or {}
       idle[i] = { state = string.sub(found[1], 1, -#token - 1), till = till }
     end
   end
-  local replies, hasFailure = {}, false
+  local failures
   for i = 1, #locks do
-    local failure = attempt(removeSoleHolder, locks[i].record, token, idle and idle[i])
-    replies[i], hasFailure = failure or { "Holder" }, hasFailure or failure ~= nil
+    local ok, thrown = pcall(removeSoleHolder, locks[i].record, token, idle and idle[i])
+    if not ok then
+      failures = failures or {}
+      failures[i] = { "Failed", messageOf(thrown) }
+    end
   end
-  return replies, first, hasFailure
+  return true, first, failures
+end
+
+-- The reply of `leave` after `releaseSole`.
+function releasedReplies(locks, failures)
+  local replies = {}
+  for i = 1, #locks do replies[i] = failures and failures[i] or { "Holder" } end
+  return replies
 end

@@ -67,11 +67,10 @@ end
 return function(locks, inbox, items)
   local found
   if isOneRelease(items) then
-    local replies, first = releaseSole(locks, items[1].token)
-    if not replies and #items == 1 then
-      found = first
-      replies = handOff(locks[1], inbox, items[1].token, found)
-    end
+    local isReleased, first, failures = releaseSole(locks, items[1].token)
+    if isReleased then return releasedReplies(locks, failures) end
+    found = #locks == 1 and first
+    local replies = found and handOff(locks[1], inbox, items[1].token, found)
     if replies then return replies end
   end
   local opened, replies, isSettled = openAll(locks, items, found), {}, true

@@ -49,8 +49,9 @@ end
 
 function leaveShortcut(terms)
   return isPlainRelease(terms) and function(locks, token)
-    local replies, _, hasFailure = releaseSole(locks, token)
-    return replies and (hasFailure and { nowDigits, replies } or 1)
+    local isReleased, _, failures = releaseSole(locks, token)
+    if failures then return { nowDigits, releasedReplies(locks, failures) } end
+    return isReleased and 1
   end
 end
 
