@@ -722,10 +722,15 @@ const batches = [
     [
       "a request waits for a connection because its neighbor does",
       "R51",
-      "this.queue[0]?.request.waitsForConnection === request.waitsForConnection && ",
-      ""
+      "=== request.waitsForConnection",
+      "!== undefined"
     ],
-    ["a call is as large as its requests make it", "R22", " && this.size + encoding.size <= this.policy.maxSize", ""],
+    [
+      "a call is as large as its requests make it",
+      "R22",
+      "this.size + encoding.size <= this.policy.maxSize",
+      "this.size >= 0"
+    ],
     [
       "a call on a cluster has keys of several slots",
       "R51",

@@ -434,7 +434,9 @@ export class Judge {
       const [answer, known] = [answers[i], this.tokens.get(token)]
       if (answer?._tag !== "Left" || known === undefined) return
       known.isLeaving = false
-      const isKept = (items[i]?.reserveMillis ?? 0) > 0 || items[i]?.wasLost === true
+      // The engines of the releases call the reservation `keepMillis`.
+      const item: (LeaveItem & { readonly keepMillis?: number }) | undefined = items[i]
+      const isKept = (item?.reserveMillis ?? item?.keepMillis ?? 0) > 0 || item?.wasLost === true
       // R48: a lease that had already expired can still block other callers.
       const isShut = known.isDelayed && (answer.was === "Unknown" || answer.was === "Unsure")
       if (!isKept && !isShut) known.gone.add(nameOf(target))
