@@ -643,7 +643,7 @@ const lua = [
   ...inFile("src/internal/redis/lua/free.lua", [
     ["a lock counts as free that somebody holds", "order", "found[2] or not found[1]", "not found[1]"],
     ["a free lock is forgotten while it is held", "R44", " and ends <= till - DAY", ""],
-    ["a lock whose record was evicted is new", "R46", " or call(\"EXISTS\", locks[i].record, locks[i].order) ~= 0", ""],
+    ["a lock whose record was evicted is new", "R46", " or call(\"EXISTS\", lock.record, lock.order) ~= 0", ""],
     ["several locks reuse a fence", "R51", " and last - fence < 0", ""],
     ["a new lock stays for ever", "R21", "  call(\"PEXPIREAT\", record, till)", ""],
     ["a late release ends a delay where nobody waits", "R48", "parsedEnds - parsedDelay > now", "parsedEnds > now"]

@@ -25,12 +25,13 @@ end
 function grantFree(locks, token, ends, limit, entry, fence)
   local states, first = {}, nil
   for i = 1, #locks do
-    local found = redis.pcall("HMGET", locks[i].record, "#", "#1", token)
+    local lock = locks[i]
+    local found = redis.pcall("HMGET", lock.record, "#", "#1", token)
     first = first or found
     local last, before, after = readFree(found, limit, ends)
     if last and last - fence < 0 then
       states[i] = before .. fence .. after .. token
-    elseif found[1] ~= false or call("EXISTS", locks[i].record, locks[i].order) ~= 0 then
+    elseif found[1] ~= false or call("EXISTS", lock.record, lock.order) ~= 0 then
       return false, first
     end
   end
@@ -68,7 +69,8 @@ end
 function releaseSole(locks, token)
   local idle, first = nil, nil
   for i = 1, #locks do
-    local found = redis.pcall("HMGET", locks[i].record, "#", "#1", token)
+    local lock = locks[i]
+    local found = redis.pcall("HMGET", lock.record, "#", "#1", token)
     first = first or found
     local till, ends, fence = readSoleHolder(token, found)
     if not till then return false, first end
