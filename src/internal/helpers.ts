@@ -24,47 +24,6 @@ export const groupBy = <A, K>(items: Iterable<A>, keyOf: (item: A) => K): Map<K,
   return groups
 }
 
-/**
- * A map for entries that come and go by the thousand. V8 replaces the table of a `Map` as it changes, and the former
- * table refers to the next one. Once a table has grown old, it keeps all later ones alive, and their entries with them,
- * until the next full collection. So this starts a new `Map` now and then. A loop that is under way continues on the
- * former one, and can meet entries that were deleted since.
- */
-export class BusyMap<K, V> {
-  private map = new Map<K, V>()
-  private deleted = 0
-
-  get size(): number {
-    return this.map.size
-  }
-
-  get(key: K): V | undefined {
-    return this.map.get(key)
-  }
-
-  has(key: K): boolean {
-    return this.map.has(key)
-  }
-
-  set(key: K, value: V): void {
-    this.map.set(key, value)
-  }
-
-  delete(key: K): void {
-    if (!this.map.delete(key) || ++this.deleted < 16 * this.map.size + 1_024) return
-    this.map = new Map(this.map)
-    this.deleted = 0
-  }
-
-  values(): Iterable<V> {
-    return this.map.values()
-  }
-
-  [Symbol.iterator](): Iterator<[K, V]> {
-    return this.map.entries()
-  }
-}
-
 /** The fiber that runs the effect. */
 export const currentFiber = Effect.withFiber<Edition.AnyFiber>((fiber) => Effect.succeed(fiber))
 

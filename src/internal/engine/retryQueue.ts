@@ -51,6 +51,11 @@ export class RetryQueue {
     this.send(this.now(request))
   }
 
+  /** Takes over a request whose first attempt the caller has made itself. */
+  afterFailure(request: RetriedRequest, cause: Cause.Cause<BackendError>): void {
+    this.retry(request, cause, retryDelayMillis)
+  }
+
   /** A caller is about to send a request itself. Closing waits until `end` is called. */
   begin(): void {
     this.awaited++

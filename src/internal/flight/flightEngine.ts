@@ -26,7 +26,7 @@ import { Prober } from "../engine/prober.js"
 import { Recent } from "../engine/recent.js"
 import type { RetryQueue } from "../engine/retryQueue.js"
 import { makeRetryQueue } from "../engine/retryQueue.js"
-import { BusyMap, groupBy, makeFork } from "../helpers.js"
+import { groupBy, makeFork } from "../helpers.js"
 import * as Errors from "../port/errors.js"
 import type { FlightAnswer, FlightEvent, FlightStore, JoinAnswer } from "../port/flightStore.js"
 import { maxBatch } from "../port/store.js"
@@ -72,9 +72,9 @@ export class Flights {
   /**
    * By id, the flight that new callers join. It belongs to all processes, or to this one alone if the store was down.
    */
-  readonly open = new BusyMap<string, Flight>()
+  readonly open = new Map<string, Flight>()
   /** By the token that the store knows. */
-  readonly byToken = new BusyMap<string, Flight>()
+  readonly byToken = new Map<string, Flight>()
   readonly live = new Set<Flight>()
   /** By id, the token of a finish that the store has not answered yet. A join of the id must not overtake it (R37). */
   readonly finishing = new Map<string, string>()

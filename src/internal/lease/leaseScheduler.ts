@@ -20,7 +20,7 @@ import type { Scheduled } from "../engine/heap.js"
 import { makeHeap } from "../engine/heap.js"
 import * as Limits from "../engine/limits.js"
 import { Prober } from "../engine/prober.js"
-import { BusyMap, groupBy } from "../helpers.js"
+import { groupBy } from "../helpers.js"
 import * as Errors from "../port/errors.js"
 import type { Notice } from "../port/inbox.js"
 import { nameOf } from "../port/key.js"
@@ -62,7 +62,7 @@ export interface SchedulerOptions {
 }
 
 export class LeaseScheduler {
-  readonly leases = new BusyMap<string, LiveLease>()
+  readonly leases = new Map<string, LiveLease>()
   readonly schedule = makeHeap<LiveLease>()
   readonly metrics = metrics()
   /** Checks that messages arrive while a waiter depends on them. */

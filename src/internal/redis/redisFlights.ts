@@ -5,11 +5,12 @@ import type { FlightStore, JoinAnswer, JoinRequest } from "../port/flightStore.j
 import * as Key from "../port/key.js"
 import type { Subscriber } from "./connection/subscriber.js"
 import * as Lua from "./lua/generated.js"
-import type { BatchEncoding, Sender } from "./request.js"
-import { send } from "./request.js"
+import type { BatchEncoding } from "./request.js"
 import type { Runner } from "./runner.js"
 import { refusal, tooLate } from "./runner.js"
 import type { ReplyOf } from "./script.js"
+import type { Sender } from "./send.js"
+import { send } from "./send.js"
 
 export interface Options extends Sender {
   readonly subscriber: Pick<Subscriber, "flightInbox" | "probe">
