@@ -188,7 +188,10 @@ const releaseWith = (scope: Scope.Scope, hold: Holds.Hold): Effect.Effect<void> 
     )
   })
 
-/** R45: if the release shows that the lease was lost before, the call fails, even if its effect succeeded. */
+/**
+ * R45 (loss found on release): if the release shows that the lease was lost before, the call fails, even if its effect
+ * succeeded.
+ */
 const releaseAfter = <A, E>(
   { env: { engine }, lease }: OwnedLease,
   exit: Exit.Exit<A, E>

@@ -115,7 +115,7 @@ class Fanouts {
     const { commandTimeoutMillis, retentionMillis } = this.defaults
     return {
       ...decoded,
-      // R39: a follower that missed the message can take that long to fetch the outcome.
+      // R39 (outcome retention): a follower that missed the message can take that long to fetch the outcome.
       retentionMillis: Math.max(retentionMillis, decoded.ttlMillis + commandTimeoutMillis)
     }
   }

@@ -21,7 +21,7 @@ import { finiteMillis } from "./options.js"
 
 /** What a caller holds. It gives access to the lease through its engine. */
 export abstract class Handle extends Inspectable.Class implements Lock.Lease {
-  // Private at run time too, because a printed lock must not show the tokens of other locks (R19).
+  // Private at run time too, because a printed lock must not show the tokens of other locks (R19, secret tokens).
   readonly #owned: OwnedLease
 
   constructor(owned: OwnedLease) {

@@ -1,5 +1,5 @@
 /**
- * Knows which locks the calling code runs under (G88).
+ * Knows which locks the calling code runs under (G88, re-entrancy).
  *
  * Each fiber has an index of the leases that it has acquired or guards. A fork inherits a `Mark`, which shows it the
  * leases that were in that index at the time. A scoped lease counts only inside its scope. Effect does not say which
@@ -46,7 +46,7 @@ export interface Hold {
 
 /** Holds by the names of their claims, so that a search does not get slower with the number of locks. */
 class HoldIndex {
-  // Private at run time too, because a printed context must not show tokens (R19).
+  // Private at run time too, because a printed context must not show tokens (R19, secret tokens).
   readonly #byName = new Map<string, Set<Hold>>()
 
   get isEmpty(): boolean {

@@ -79,7 +79,7 @@ export const make = (
 
 const firstOf = ({ failed }: MultiLockError): LockAcquisitionError => failed[0]
 
-/** Acquires a lock that another process has handed over (R50). */
+/** Acquires a lock that another process has handed over (R50, tickets). */
 export const adopt = (env: Env, { key, kind, token }: Ticket, options: Lock.Options | undefined) =>
   Effect.flatMap(requestOf(env, { kind, key, permits: 1, limit: 1 }, options, "try"), (request) => {
     const refuse = () => Errors.notAcquired(key, "TicketOver", Duration.zero)

@@ -126,7 +126,7 @@ const isInUse = (seen: Seen): boolean => {
   }
 }
 
-/** Never affects a lease that was granted after the inspection (R17). */
+/** Never affects a lease that was granted after the inspection (R17, forced releases). */
 export const revoke = (
   store: Stores,
   key: string,

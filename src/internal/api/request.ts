@@ -66,7 +66,7 @@ export const requestOf = (
 ): Effect.Effect<CallRequest<LockAcquisitionError>, InvalidKeyError> =>
   Effect.andThen(validate(claim.key), requestForClaim(env, claim, options, mode))
 
-/** The request for several keys. Each occurs once, in the order that all processes share (R20). */
+/** The request for several keys. Each occurs once, in the order that all processes share (R20, lock ordering). */
 export const multiRequestOf = (
   env: Env,
   given: ReadonlyArray<string | ReadonlyArray<string>>,

@@ -32,7 +32,7 @@ export const makeSemaphore = (
   })
 
 class SemaphoreImpl extends Inspectable.Class implements Semaphore.Semaphore {
-  // Private at run time too, because a printed semaphore must not show the tokens of locks (R19).
+  // Private at run time too, because a printed semaphore must not show the tokens of locks (R19, secret tokens).
   readonly #env: Env
   readonly #options: Semaphore.Options | undefined
 
@@ -118,7 +118,7 @@ export const makeReadWriteLock = (
 
 // The operations are getters, so that `callSite` sees the line of the user that reads them.
 class ReadWriteLockImpl extends Inspectable.Class implements ReadWriteLock.ReadWriteLock {
-  // Private at run time too, because a printed lock must not show the tokens of other locks (R19).
+  // Private at run time too, because a printed lock must not show the tokens of other locks (R19, secret tokens).
   readonly #env: Env
   readonly #toRead: Effect.Effect<CallRequest<LockAcquisitionError>>
   readonly #toWrite: Effect.Effect<CallRequest<LockAcquisitionError>>

@@ -6,7 +6,10 @@ import * as Effect from "effect/Effect"
 /** The longest time that a timer can count: 24.8 days. */
 export const timerMillisMax = 2 ** 31 - 1
 
-/** Milliseconds of a clock that never jumps. Deadlines never use the wall clock, because that can jump (R23). */
+/**
+ * Milliseconds of a clock that never jumps. Deadlines never use the wall clock, because that can jump (R23, monotonic
+ * clocks).
+ */
 export const monotonic = (clock: Clock.Clock): number => Edition.monotonicMillis(clock)
 
 /** Sleeps for any time. In Effect 3, an `Effect.sleep` that is longer than a timer never ends. */

@@ -1,8 +1,8 @@
 /**
  * When a lease or a place in the queue ends, by the clock of this process.
  *
- * The store reports the remaining time. That time counts from before the command was sent (R5). Two limits apply,
- * and the earlier one wins (R43):
+ * The store reports the remaining time. That time counts from before the command was sent (R5, local deadlines). Two
+ * limits apply, and the earlier one wins (R43, refresh schedule):
  *
  * - The longest time for which an answered command has asked. A server whose clock was set back reports more than that.
  * - The time in the answer to the newest command. It can be shorter than before if the server's clock was set forward,
@@ -18,7 +18,9 @@ const drift = (millis: number): number => millis * 0.01 + 2
 export const localEnd = (sentAt: number, remainingMillis: number): number =>
   sentAt + remainingMillis - drift(remainingMillis)
 
-/** When to refresh: after a third of the requested time, or earlier if the store reports less (R43). */
+/**
+ * When to refresh: after a third of the requested time, or earlier if the store reports less (R43, refresh schedule).
+ */
 export const nextRefreshAt = (sentAt: number, remainingMillis: number, requestedMillis: number): number =>
   sentAt + Math.min(remainingMillis, requestedMillis) / 3
 

@@ -13,7 +13,7 @@ export const timerLagMillis = 50
 /** How often a waiter polls the store while messages cannot reach it. */
 export const unsubscribedHeartbeatMillis = 1_000
 
-/** After a holder dies, waiters refresh this far apart, in the order of the queue (R10). */
+/** After a holder dies, waiters refresh this far apart, in the order of the queue (R10, dead holders). */
 export const waiterStaggerMillis = 20
 
 /** The number of keys that one command renews. Redis needs about half a millisecond for them. */
@@ -25,7 +25,7 @@ export const batchPauseMillis = 4
 /** How long the pauses can delay a renewal in all. Two thirds of the ttl are left when it is due. */
 export const pausesMillisMax = (ttlMillis: number): number => ttlMillis / 6
 
-/** The longest time for which a waiter counts as alive without a heartbeat (R14). */
+/** The longest time for which a waiter counts as alive without a heartbeat (R14, waiter liveness). */
 export const livenessMillisMax = 10_000
 
 /** When to repeat a refresh that failed. */

@@ -1,6 +1,6 @@
 /**
  * Remembers what has left the store recently. A server that takes over may lack the last writes of the one before, so
- * the engines send these requests once more (R41).
+ * the engines send these requests once more (R41, server changes).
  */
 import type * as Clock from "effect/Clock"
 import { monotonic } from "./clock.js"

@@ -5,8 +5,8 @@
  * Invariants:
  * - Only `enter` assigns a state. The state is set, indexed and scheduled before the first of its actions runs, because
  *   a caller that an action resumes can call the engine at once.
- * - A flight that has a job, or may get one, is the open flight of its id. So an id has one at most (R31), even if the
- *   job runs for this process alone.
+ * - A flight that has a job, or may get one, is the open flight of its id. So an id has one at most (R31, one job at a
+ *   time), even if the job runs for this process alone.
  */
 import * as Edition from "#edition"
 import type * as Clock from "effect/Clock"
@@ -49,7 +49,7 @@ export interface FlightOptions {
   readonly store: FlightStore
   readonly commandTimeoutMillis: number
   readonly tokens: Tokens
-  /** The payload for followers whose leader could not store the outcome (R38). */
+  /** The payload for followers whose leader could not store the outcome (R38, refused outcomes). */
   readonly refused: string
   /** The payload of a job that was interrupted by something other than this engine. */
   readonly interrupted: string
@@ -76,7 +76,10 @@ export class Flights {
   /** By the token that the store knows. */
   readonly byToken = new Map<string, Flight>()
   readonly live = new Set<Flight>()
-  /** By id, the token of a finish that the store has not answered yet. A join of the id must not overtake it (R37). */
+  /**
+   * By id, the token of a finish that the store has not answered yet. A join of the id must not overtake it (R37, never
+   * following oneself).
+   */
   readonly finishing = new Map<string, string>()
   readonly schedule = makeHeap<Flight>()
   /** Checks that messages arrive while a follower depends on them. */
@@ -117,7 +120,8 @@ export class Flights {
     if (found.callers.size === 1) this.apply(found, { _tag: "Wanted" })
     if (caller.role === undefined) return found
     if (found.state._tag === "Leading" || found.state._tag === "Alone") assign(caller.role, "follows")
-    // R32: the flight may have ended in another process. The answer says whether it includes this caller.
+    // R32 (no stale outcomes): the flight may have ended in another process. The answer says whether it includes this
+    // caller.
     else this.apply(found, { _tag: "RecheckNeeded" })
     return found
   }
@@ -161,7 +165,7 @@ export class Flights {
     const [tokenBefore, token] = [Machine.tokenOf(before), Machine.tokenOf(state)]
     if (tokenBefore !== undefined && tokenBefore !== token) this.byToken.delete(tokenBefore)
     if (token !== undefined) this.byToken.set(token, flight)
-    // R11: a token serves one attempt.
+    // R11 (single-use tokens): a token serves one attempt.
     if (token === this.nextToken) this.nextToken = this.options.tokens.make()
     if (!Machine.takesCallers(state) && this.open.get(flight.id) === flight) this.open.delete(flight.id)
     if (state._tag === "Ended") this.live.delete(flight)
@@ -202,7 +206,8 @@ export class Flights {
         return
       case "Deliver": {
         const { outcome } = action
-        // R32: the server's clock was set forward if it shows more than its upper limit. The time then proves nothing.
+        // R32 (no stale outcomes): the server's clock was set forward if it shows more than its upper limit. The time
+        // then proves nothing.
         const hasClockJumped = outcome.finishedAt > store.serverMillisAtMost(id, this.now())
         return deliver(flight, Exit.succeed(hasClockJumped ? { ...outcome, finishedAt: -Infinity } : outcome))
       }
@@ -284,7 +289,7 @@ export class Flights {
     const onFailure = (error: BackendError) => {
       this.apply(flight, fail(error, false))
       return error.reason === "Refused" || error.reason === "RefusedForNow"
-        // R38: the followers must not wait for an outcome that will never come.
+        // R38 (refused outcomes): the followers must not wait for an outcome that will never come.
         ? Effect.map(store.refuse({ id, token }), () => settle(fail(error, true)))
         : Effect.fail(error)
     }
@@ -389,7 +394,8 @@ export const make = (options: FlightOptions): Effect.Effect<Flights, never, Scop
     const flights = new Flights(options, clock, fork, yield* makeRetryQueue)
     flights.alarm = yield* makeAlarm(() => flights.tick())
     yield* options.store.inbox.readBy((message) => flights.onMessage(message))
-    // This finalizer was added last, so it runs first. The leases of jobs that stop are renewed until then (R31).
+    // This finalizer was added last, so it runs first. The leases of jobs that stop are renewed until then (R31, one
+    // job at a time).
     yield* Effect.addFinalizer(() => flights.close)
     return flights
   })
@@ -436,7 +442,7 @@ const afterFlight = <A, E>(
   return caller.terms.runsAlone && !flights.closed ? awaitOutcome(flights, caller, true) : Effect.failCause(exit.cause)
 }
 
-/** R32: the outcome from another process is only for callers that certainly came before its end. */
+/** R32 (no stale outcomes): the outcome from another process is only for callers that certainly came before its end. */
 const arrivedInTime = ({ store }: Flights, { arrivedAt, id, terms }: Caller, outcome: SharedOutcome): boolean =>
   outcome.cachedFor !== undefined
     ? terms.keepMillis >= outcome.cachedFor

@@ -9,10 +9,11 @@
  *    +----------- Stopping <--- Alone ------> Ended
  *
  * Invariants:
- * - A job runs only in `Leading`, `Alone` and `Stopping`. A flight joins again only after its job has ended (R31).
+ * - A job runs only in `Leading`, `Alone` and `Stopping`. A flight joins again only after its job has ended (R31, one
+ *   job at a time).
  * - `Leading` ends at its deadline. That is a local, monotonic time before the store lets another process lead.
- * - A token serves one join (R11). Afterwards it leaves, finishes, or is replaced by the next join (R37), unless its
- *   entry has already expired in the store.
+ * - A token serves one join (R11, single-use tokens). Afterwards it leaves, finishes, or is replaced by the next join
+ *   (R37, never following oneself), unless its entry has already expired in the store.
  * - The action that delivers to callers comes last, because a caller can call again at once.
  */
 import type { BackendError } from "../../DlockError.js"
@@ -65,7 +66,7 @@ export interface SharedOutcome {
   readonly cachedFor: number | undefined
 }
 
-/** An outcome from before the arrival of all callers, so they join the next flight (R32). */
+/** An outcome from before the arrival of all callers, so they join the next flight (R32, no stale outcomes). */
 export const staleOutcome: SharedOutcome = {
   payload: "",
   runningAt: -Infinity,
@@ -79,11 +80,14 @@ export type FlightState = Joining | Following | Fetching | Leading | Stopping | 
 export interface Joining {
   readonly _tag: "Joining"
   readonly token: string
-  /** When the join was sent. A message for its token proves that the flight was running then (R30). */
+  /** When the join was sent. A message for its token proves that the flight was running then (R30, early messages). */
   readonly runningAt: number
-  /** When to refresh the entry if the process follows. At once, if the answer to the join may be outdated (R25, R30). */
+  /**
+   * When to refresh the entry if the process follows. At once, if the answer to the join may be outdated (R25, lost
+   * messages; R30, early messages).
+   */
   readonly refreshAt: number
-  /** An earlier token of this process, whose entry the join removes from the store (R37). */
+  /** An earlier token of this process, whose entry the join removes from the store (R37, never following oneself). */
   readonly replaces: string | undefined
   readonly streak: ExpiredOnArrivalStreak | undefined
 }
@@ -102,7 +106,7 @@ export interface FlightEntry {
 /** The job runs in another process. */
 export interface Following extends FlightEntry {
   readonly _tag: "Following"
-  /** When the last command was sent that found the flight running (R32). */
+  /** When the last command was sent that found the flight running (R32, no stale outcomes). */
   readonly runningAt: number
   /** When to stop waiting for an answer and report that the store is unreachable. */
   readonly giveUpAt: number
@@ -112,7 +116,9 @@ export interface Following extends FlightEntry {
 /** The flight has ended in another process. Its outcome is too large for a message, so this process requests it. */
 export interface Fetching extends FlightEntry {
   readonly _tag: "Fetching"
-  /** When this process learned of the end. An answer to an older command says nothing about it (R13). */
+  /**
+   * When this process learned of the end. An answer to an older command says nothing about it (R13, superseded leases).
+   */
   readonly since: number
   readonly runningAt: number
   readonly giveUpAt: number
@@ -137,7 +143,7 @@ export interface Leading {
   readonly wanted: boolean
 }
 
-/** The job was interrupted and has not ended yet (R31). */
+/** The job was interrupted and has not ended yet (R31, one job at a time). */
 export interface Stopping {
   readonly _tag: "Stopping"
   /** The token to release after the job has ended. Undefined for a job that ran for this process alone. */
@@ -153,7 +159,10 @@ export interface Stopping {
 export interface Finishing {
   readonly _tag: "Finishing"
   readonly outcome: SharedOutcome
-  /** Whether the job ended before its deadline. If not, the store decides whether the outcome counts (R33). */
+  /**
+   * Whether the job ended before its deadline. If not, the store decides whether the outcome counts (R33, late
+   * finishes).
+   */
   readonly inTime: boolean
 }
 
@@ -183,7 +192,10 @@ export type FlightInput =
   /** The last caller left. */
   | { readonly _tag: "Unwanted" }
   | { readonly _tag: "JobEnded"; readonly produced: JobResult }
-  /** The store has answered the finish. It does not accept the outcome if another process has led since (R33). */
+  /**
+   * The store has answered the finish. It does not accept the outcome if another process has led since (R33, late
+   * finishes).
+   */
   | { readonly _tag: "Finished"; readonly accepted: boolean }
   /** The store did not get the outcome. The engine repeats the finish unless `isFinal`. */
   | { readonly _tag: "FinishFailed"; readonly error: BackendError; readonly isFinal: boolean }
@@ -222,7 +234,10 @@ export const wakeAt = (state: FlightState): number => {
   }
 }
 
-/** The token that the store knows, from before the join is answered (R30) until the process leaves the flight. */
+/**
+ * The token that the store knows, from before the join is answered (R30, early messages) until the process leaves the
+ * flight.
+ */
 export const tokenOf = (state: FlightState): string | undefined => {
   switch (state._tag) {
     case "Joining":
@@ -237,11 +252,17 @@ export const tokenOf = (state: FlightState): string | undefined => {
   }
 }
 
-/** Whether new callers join this flight. They do not after its job has ended, here or elsewhere (R32). */
+/**
+ * Whether new callers join this flight. They do not after its job has ended, here or elsewhere (R32, no stale
+ * outcomes).
+ */
 export const takesCallers = ({ _tag }: FlightState): boolean =>
   _tag !== "Finishing" && _tag !== "Fetching" && _tag !== "Ended"
 
-/** When to refresh, after the answer to a command from `sentAt`. Never postpones a refresh that is due (R34). */
+/**
+ * When to refresh, after the answer to a command from `sentAt`. Never postpones a refresh that is due (R34, followers
+ * outlive leaders).
+ */
 export const rescheduleRefresh = (
   { refreshAt, lastRefreshAt }: Pick<FlightEntry, "refreshAt" | "lastRefreshAt">,
   sentAt: number,
@@ -280,7 +301,7 @@ export const step = (
       return deliver(state.inTime || event.accepted ? state.outcome : staleOutcome)
     case "FinishFailed":
       if (state._tag !== "Finishing") return stay(state)
-      // R33: callers do not wait for an unreachable store.
+      // R33 (late finishes): callers do not wait for an unreachable store.
       if (state.inTime) return deliver(state.outcome)
       return event.isFinal ? [ended, [{ _tag: "Fail", error: event.error }]] : stay(state)
     case "Closed":
@@ -396,8 +417,8 @@ const onEntryAnswer = (
   const soonest = Math.min(
     refreshAt,
     at.subscribed ? Infinity : at.now + Limits.unsubscribedHeartbeatMillis,
-    // R37: counted from when the command was sent. The first process that asks after the end of a dead leader's lease
-    // leads next.
+    // R37 (never following oneself): counted from when the command was sent. The first process that asks after the end
+    // of a dead leader's lease leads next.
     sentAt + answer.leaderEndsMillis + 1
   )
   return [{
@@ -442,8 +463,8 @@ const fetch = (terms: FlightTerms, state: Joining | Following | Fetching, at: Fl
 }
 
 /**
- * The flight takes no new callers any more, so it must neither follow nor lead again (R31). Its callers join the next
- * one.
+ * The flight takes no new callers any more, so it must neither follow nor lead again (R31, one job at a time). Its
+ * callers join the next one.
  */
 const onFetching = (
   terms: FlightTerms,
@@ -468,7 +489,7 @@ const onLease = (
   if (answer._tag === "Failed") {
     return stay({ ...state, lease: { ...lease, ...failed(terms, lease, event, answer, at) } })
   }
-  // R13: the store answered a request from after the grant, and does not know the lease.
+  // R13 (superseded leases): the store answered a request from after the grant, and does not know the lease.
   if (answer._tag !== "Leads") return sentAt >= lease.since ? lose(state, lease, at) : stay(state)
   const renewed: LeaderLease = {
     ...lease,
@@ -477,13 +498,13 @@ const onLease = (
     failure: undefined,
     joined: undefined
   }
-  // R35: no caller waits for this job any more, in any process.
+  // R35 (jobs outlive callers): no caller waits for this job any more, in any process.
   return state._tag === "Leading" && !state.wanted && answer.followers === 0
     ? [stopping(renewed), [stopJob]]
     : stay({ ...state, lease: renewed })
 }
 
-/** R31: the lease is renewed until the job has ended. */
+/** R31 (one job at a time): the lease is renewed until the job has ended. */
 const stopping = (lease: LeaderLease | undefined): Stopping => ({
   _tag: "Stopping",
   token: lease?.token,
@@ -533,7 +554,7 @@ const onUnwanted = (state: FlightState, at: FlightMoment): FlightTransition => {
     case "Fetching":
       return leave(state)
     case "Leading":
-      // R35: other processes may follow. The answer says whether they do.
+      // R35 (jobs outlive callers): other processes may follow. The answer says whether they do.
       return stay({ ...state, wanted: false, lease: { ...state.lease, refreshAt: at.now } })
     case "Stopping":
       return stay({ ...state, wanted: false })

@@ -4,7 +4,7 @@
  *
  * Invariants:
  * - An attempt that ends without a held lease (by an interruption, an error or a defect) leaves the store.
- * - A token serves one attempt (R11).
+ * - A token serves one attempt (R11, single-use tokens).
  */
 import * as Edition from "#edition"
 import * as Arr from "effect/Array"
@@ -38,7 +38,7 @@ export interface LeaseRequest<E> {
   readonly waitMillis: number
   /** Creates the caller's error from the errors of the keys that it could not get. */
   readonly refuse: (failed: Arr.NonEmptyReadonlyArray<LockAcquisitionError>) => E
-  /** The token of a ticket, for which the store reserves the key (R50). */
+  /** The token of a ticket, for which the store reserves the key (R50, tickets). */
   readonly adopts?: string | undefined
 }
 
@@ -119,7 +119,7 @@ export class Engine {
 
   /**
    * Registers an attempt. A message about the token can arrive before the answer to its request, so this comes before
-   * that is sent (R30).
+   * that is sent (R30, early messages).
    */
   private begin<E>({ claims, terms, waitMillis }: LeaseRequest<E>, startedAt: number, requestedAt: number): LiveLease {
     return this.scheduler.begin({
@@ -154,8 +154,8 @@ export class Engine {
     const { request, startedAt } = call
     const sentAt = lease.requestedAt
     if (lease.state._tag === "Ended") {
-      // R15: the service was closed meanwhile. Redis may have run the leave before the acquire, so the token leaves
-      // again.
+      // R15 (tombstones): the service was closed meanwhile. Redis may have run the leave before the acquire, so the
+      // token leaves again.
       this.leaves.leaveLater(this.scheduler.leavingTokensOf(lease))
       return Effect.fail(Errors.closed())
     }
@@ -310,7 +310,10 @@ export class Engine {
     return Effect.mapError(lowered, Errors.withConsequence("others may have entered"))
   }
 
-  /** The error for a lease that ended, or whose holder was asked to stop. Reads the clock, not timers (R23). */
+  /**
+   * The error for a lease that ended, or whose holder was asked to stop. Reads the clock, not timers (R23, monotonic
+   * clocks).
+   */
   lossOf(lease: LiveLease): LockLostError | undefined {
     this.scheduler.isHeld(lease)
     const { state } = lease
@@ -362,7 +365,7 @@ export class Engine {
   release(lease: LiveLease): Effect.Effect<void, LockLostError | BackendError> {
     return Effect.suspend(() => {
       const now = this.scheduler.now()
-      // R23: the lease may have expired although no timer has fired yet.
+      // R23 (monotonic clocks): the lease may have expired although no timer has fired yet.
       this.scheduler.isHeld(lease, now)
       const { state } = lease
       if (state._tag !== "Held") {
@@ -389,14 +392,18 @@ export class Engine {
       onFailure: (error) => Effect.fail(Errors.mayHaveRun(error)),
       onSuccess: (isKnown) => {
         if (isKnown || this.scheduler.now() >= deadline.at) return Effect.void
-        // R45: the store did not know the lease although it had not expired, so it was lost before.
+        // R45 (loss found on release): the store did not know the lease although it had not expired, so it was lost
+        // before.
         this.scheduler.apply(lease, { _tag: "FoundLost" })
         return Effect.fail(Machine.lostError(lease, { fences, reason: "Superseded" }))
       }
     })
   }
 
-  /** Takes the tokens of an attempt out of the store, in the background. Their renewals stop first (R16). */
+  /**
+   * Takes the tokens of an attempt out of the store, in the background. Their renewals stop first (R16, no refresh
+   * after a leave).
+   */
   leave(lease: LiveLease): void {
     this.scheduler.apply(lease, { _tag: "CallerLeft" })
   }

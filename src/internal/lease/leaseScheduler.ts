@@ -5,8 +5,8 @@
  * Invariants:
  * - Only `enter` assigns a state. The state is set, indexed and scheduled before the first of its actions runs, because
  *   a caller that an action resumes can call the engine at once.
- * - A lease is registered from before its request is sent until its caller leaves it (R16). So a message for an unknown
- *   token has no receiver, and a leave for that token is on its way (R15).
+ * - A lease is registered from before its request is sent until its caller leaves it (R16, no refresh after a leave).
+ *   So a message for an unknown token has no receiver, and a leave for that token is on its way (R15, tombstones).
  */
 import * as Cause from "effect/Cause"
 import type * as Clock from "effect/Clock"
@@ -84,7 +84,7 @@ export class LeaseScheduler {
     return monotonic(this.options.clock)
   }
 
-  /** Registers an attempt. Messages find it from now on, even before its request is answered (R30). */
+  /** Registers an attempt. Messages find it from now on, even before its request is answered (R30, early messages). */
   begin(attempt: Attempt): LiveLease {
     const lease = leaseOf(attempt, Machine.acquiring)
     this.leases.set(lease.token, lease)
@@ -158,7 +158,7 @@ export class LeaseScheduler {
     const states: Array<HeldLease> = []
     for (const part of parts) {
       this.apply(part, { _tag: "Checked" }, now)
-      // R20: a lease can be lost while its caller waits for the others.
+      // R20 (lock ordering): a lease can be lost while its caller waits for the others.
       if (part.state._tag !== "Held") return undefined
       states.push(part.state)
     }
@@ -199,7 +199,9 @@ export class LeaseScheduler {
     if (!wasReserved) unexpectedMessage(this.options.isOwnToken(token))
   }
 
-  /** Rechecks the waiters for these targets. They may have been granted without getting a message (R25). */
+  /**
+   * Rechecks the waiters for these targets. They may have been granted without getting a message (R25, lost messages).
+   */
   refreshWaiters(targets: ReadonlyArray<Target>): void {
     for (const target of targets) this.needsRecheck.add(nameOf(target))
     this.alarm.notLaterThan(this.now())
@@ -254,7 +256,7 @@ export class LeaseScheduler {
     for (const batch of batches) {
       for (const { state, terms } of batch) {
         ttlMillis = Math.min(ttlMillis, terms.ttlMillis)
-        // Only routine renewals wait for earlier batches. A waiter may be about to get its lock (R10).
+        // Only routine renewals wait for earlier batches. A waiter may be about to get its lock (R10, dead holders).
         if (state._tag !== "Held" || state.failure !== undefined) aheadMillis = 0
       }
     }
@@ -278,7 +280,7 @@ export class LeaseScheduler {
   }
 
   private refresh(due: ReadonlyArray<LiveLease>): Effect.Effect<void> {
-    // R16: a caller that was resumed in the meantime may have ended some of these.
+    // R16 (no refresh after a leave): a caller that was resumed in the meantime may have ended some of these.
     const leases = due.filter(({ state }) => state._tag !== "Ended")
     if (leases.length === 0) return Effect.void
     const sentAt = this.now()
@@ -357,7 +359,7 @@ const leaseOf = (
 const eventOf = (message: Exclude<InboxEvent, Notice>, confirms = false): LeaseInput => {
   switch (message._tag) {
     case "Granted":
-      // R49: a message does not prove that replicas have the grant. An answer does.
+      // R49 (replica confirmation): a message does not prove that replicas have the grant. An answer does.
       return confirms ? { _tag: "RecheckNeeded" } : { _tag: "GrantNotified", fence: message.fence }
     case "Asked":
       return { _tag: "StopRequested", fence: message.fence }

@@ -15,7 +15,7 @@ import { maxBatch } from "../port/store.js"
 export interface LeavingToken {
   readonly target: Target
   readonly token: string
-  /** How long a lost lease keeps its key unavailable (R48). 0 for a released one. */
+  /** How long a lost lease keeps its key unavailable (R48, lock delay). 0 for a released one. */
   readonly delayMillis: number
   /** Local time until which the store reserves the key. `-Infinity` for not at all. */
   readonly reservedUntil: number
@@ -47,7 +47,7 @@ export class Leaves {
 
   /**
    * Waits for the answer. Run it uninterruptibly. A failure is repeated in the background. Returns `false` if the store
-   * certainly did not know a token any more (R45), even if it refused the leave of another one.
+   * certainly did not know a token any more (R45, loss found on release), even if it refused the leave of another one.
    */
   leaveNow(tokens: ReadonlyArray<LeavingToken>): Effect.Effect<boolean, BackendError> {
     // Nearly every release succeeds at once, so only a failed one enters the retry queue. That saves a tenth of the
@@ -87,7 +87,7 @@ export class Leaves {
     this.retries.end()
   }
 
-  /** Sends the recent leaves again, because the new server may have missed them (R41). */
+  /** Sends the recent leaves again, because the new server may have missed them (R41, server changes). */
   readonly resendRecent = (): void => {
     const tokens = this.recent.take()
     for (let i = 0; i < tokens.length; i += maxBatch) {
@@ -121,7 +121,7 @@ export class Leaves {
       store.leave(tokens.map((token) => toLeaveItem(token, now))),
       (answer) => {
         this.grantWhenFree(tokens, now)
-        // R25: an answer that was lost may have named a waiter of this process as the next holder.
+        // R25 (lost messages): an answer that was lost may have named a waiter of this process as the next holder.
         if (isRetry || answer.some((one) => one._tag === "Left" && one.was === "Unsure")) {
           refreshWaiters(tokens.map(({ target }) => target))
         }

@@ -3,7 +3,7 @@ import { logWarning } from "../log.js"
 import { nameOf } from "../port/key.js"
 import type { Acquired } from "../port/store.js"
 
-/** Logs that processes use a semaphore with different numbers of permits (R12). */
+/** Logs that processes use a semaphore with different numbers of permits (R12, semaphore limits). */
 export class LimitWarnings {
   private readonly warned = new Set<string>()
 

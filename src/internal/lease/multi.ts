@@ -9,7 +9,7 @@
  *
  * Invariants:
  * - Keys are acquired in one order that all processes share. So a caller that holds a key waits only for later keys,
- *   and no two callers wait for each other (R20).
+ *   and no two callers wait for each other (R20, lock ordering).
  * - An attempt that fails releases every part in the background. A silent store delays neither the end of `wait` nor an
  *   interruption.
  */

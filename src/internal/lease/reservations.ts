@@ -24,8 +24,9 @@ export const reserveFor = (
   })
 
 /**
- * R50: releases the lease and reserves its key for a whole ttl, until another process adopts the token. If the key
- * cannot be reserved, the lease stays held. If the release fails, there is no ticket, so the reservation ends too.
+ * R50 (tickets): releases the lease and reserves its key for a whole ttl, until another process adopts the token. If
+ * the key cannot be reserved, the lease stays held. If the release fails, there is no ticket, so the reservation ends
+ * too.
  */
 export const releaseForTicket = (
   engine: Engine,

@@ -34,9 +34,9 @@ export interface FlightRecord {
   readonly followers: Map<string, { until: number; readonly inbox: string; readonly notAfter: number }>
   /** Each former follower with the outcome that it may read, and until when. */
   readonly served: Map<string, { readonly outcome: Finished; readonly until: number }>
-  /** Tokens that have left, and the latest time for a late copy of their join (R36). */
+  /** Tokens that have left, and the latest time for a late copy of their join (R36, flight tombstones). */
   readonly tombstones: Map<string, number>
-  /** Tokens whose finish was accepted, and the latest time for a late copy of it (R33). */
+  /** Tokens whose finish was accepted, and the latest time for a late copy of it (R33, late finishes). */
   readonly done: Map<string, number>
   cached: { readonly outcome: Finished; readonly until: number } | undefined
 }
@@ -81,7 +81,7 @@ const dropExpired = (entries: Map<string, { readonly until: number } | number>, 
   }
 }
 
-/** When Redis has forgotten everything about the flight, dead followers included (R21). */
+/** When Redis has forgotten everything about the flight, dead followers included (R21, everything expires). */
 const lastsUntil = ({ tombstones, done, followers, cached, leader, served }: FlightRecord): number =>
   Math.max(
     leader === undefined ? -Infinity : leader.ends + leader.ttlMillis,
@@ -98,12 +98,12 @@ const expire = (flight: FlightRecord, nowMillis: number): void => {
 }
 
 /**
- * Removes expired entries. The record of a leader stays until another one leads: for a ttl (R33), and as long as
- * anything else is remembered, so that a late copy of its join does not restore it (R36).
+ * Removes expired entries. The record of a leader stays until another one leads: for a ttl (R33, late finishes), and as
+ * long as anything else is remembered, so that a late copy of its join does not restore it (R36, flight tombstones).
  */
 const sweep = (flight: FlightRecord, nowMillis: number): void => {
   expire(flight, nowMillis)
-  // R36: a late copy of its join must not restore the follower.
+  // R36 (flight tombstones): a late copy of its join must not restore the follower.
   for (const [token, { notAfter, until }] of flight.followers) {
     if (until <= nowMillis) flight.tombstones.set(token, notAfter)
   }

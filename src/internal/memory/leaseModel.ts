@@ -2,8 +2,9 @@
  * The locks of a server in memory. These plain functions do step by step what the scripts in `redis/lua` do, and are
  * easier to read. The time is an argument. The test suites compare both.
  *
- * Invariants: `used` is the sum of the holders' permits. It is at most `limit`, unless the limit was lowered (R12).
- * Waiters are in order of arrival. A waiter that is not `queued` was passed over, and keeps its place (R7).
+ * Invariants: `used` is the sum of the holders' permits. It is at most `limit`, unless the limit was lowered (R12,
+ * semaphore limits). Waiters are in order of arrival. A waiter that is not `queued` was passed over, and keeps its
+ * place (R7, unreachable waiters).
  */
 import { defined } from "../assert.js"
 import type {
@@ -26,7 +27,7 @@ interface Entry {
   readonly inbox: string
   readonly metadata: string
   subscribed: boolean
-  /** The end of a lease with its delay (R48), or of a waiter's liveness. */
+  /** The end of a lease with its delay (R48, lock delay), or of a waiter's liveness. */
   until: number
   delayMillis: number
 }
@@ -45,17 +46,17 @@ export interface LockRecord {
   limit: number
   used: number
   lastFence: number
-  /** When to forget `lastFence`: some time after the latest end of a lease (R21). */
+  /** When to forget `lastFence`: some time after the latest end of a lease (R21, everything expires). */
   rememberUntil: number
   /** A lower bound on the earliest expiry of a waiter or a tombstone. */
   nextWaiterExpiry: number
   /** A lower bound on the earliest expiry of a holder. */
   nextHolderExpiry: number
   readonly holders: Map<string, HolderRecord>
-  /** The holders by their fence. Two can share a fence until a quorum has agreed on theirs (R24). */
+  /** The holders by their fence. Two can share a fence until a quorum has agreed on theirs (R24, majorities). */
   readonly fences: Map<number, Map<string, HolderRecord>>
   readonly waiters: Map<string, Waiter>
-  /** Tokens that can no longer acquire, and until when (R15). */
+  /** Tokens that can no longer acquire, and until when (R15, tombstones). */
   readonly tombstones: Map<string, number>
 }
 
@@ -75,7 +76,7 @@ export interface LeaseCall {
   /** The highest fence of all forgotten locks. New locks continue from it. */
   readonly forgottenFence: number
   readonly reachable: (inbox: string) => boolean
-  /** The inbox of the process that releases. The reply reaches it in any case (R7). */
+  /** The inbox of the process that releases. The reply reaches it in any case (R7, unreachable waiters). */
   leaver: string | undefined
   readonly messages: Array<MemoryLeaseMessage>
 }
@@ -170,7 +171,7 @@ export const hold = (
   return holder
 }
 
-/** Removes expired holders and waiters, then grants free permits to the queue (R9). */
+/** Removes expired holders and waiters, then grants free permits to the queue (R9, settling). */
 export const settle = (lock: LockRecord, call: LeaseCall, answered: ReadonlySet<string>): void => {
   expireHolders(lock, call.nowMillis)
   for (let head = firstQueued(lock); head && lock.used < lock.limit; head = firstQueued(lock)) {
@@ -186,7 +187,7 @@ export const settle = (lock: LockRecord, call: LeaseCall, answered: ReadonlySet<
     } else if (needsMessage && waiter.inbox !== call.leaver && !call.reachable(waiter.inbox)) {
       waiter.queued = false
     } else {
-      // R14: the waiter may have died just now, so its lease lasts only until its liveness ends.
+      // R14 (waiter liveness): the waiter may have died just now, so its lease lasts only until its liveness ends.
       const { fence } = hold(lock, call, token, { ...waiter, until: waiter.until + waiter.delayMillis })
       if (needsMessage) call.messages.push({ what: "granted", inbox: waiter.inbox, token, number: fence })
     }
@@ -218,7 +219,10 @@ const expireWaiters = (lock: LockRecord, nowMillis: number): void => {
 
 type Times = Pick<RefreshItem, "ttlMillis" | "livenessMillis">
 
-/** Extends a lease or a waiter. Never shortens it (R6), and never restores an expired one (R2). */
+/**
+ * Extends a lease or a waiter. Never shortens it (R6, monotonic expiry), and never restores an expired one (R2, stale
+ * grants).
+ */
 export const renew = (lock: LockRecord, call: LeaseCall, token: string, times: Times, subscribed: boolean): void => {
   const holder = lock.holders.get(token)
   if (holder && !holder.isReserved && leaseEnd(holder) > call.nowMillis) {
@@ -234,8 +238,8 @@ export const renew = (lock: LockRecord, call: LeaseCall, token: string, times: T
 }
 
 /**
- * A waiter of this rank refreshes no sooner than its next heartbeat anyway (R10), so counting further would only take
- * time.
+ * A waiter of this rank refreshes no sooner than its next heartbeat anyway (R10, dead holders), so counting further
+ * would only take time.
  */
 const rankMax = 200
 
@@ -284,7 +288,7 @@ export const acquire = (
     } else {
       const isInUse = () => Array.from(lock.holders.values()).some((holder) => holder.until > call.nowMillis)
       if (lock.limit !== claim.limit && isInUse()) formerLimits.push({ claim, limit: lock.limit })
-      // The latest acquire sets the limit (R12).
+      // The latest acquire sets the limit (R12, semaphore limits).
       lock.limit = claim.limit
     }
     settle(lock, call, new Set([token]))
@@ -314,7 +318,7 @@ export const blocker = (lock: LockRecord, claim: Claim, call: LeaseCall) =>
     ? []
     : [{ key: claim.key, holder: firstHolder(lock, call) }]
 
-/** Removes a token. Returns what the token was (R45). */
+/** Removes a token. Returns what the token was (R45, loss found on release). */
 export const leave = (
   lock: LockRecord,
   call: LeaseCall,
@@ -325,7 +329,8 @@ export const leave = (
 ): Left["was"] => {
   const was = roleOf(lock, call, token)
   const holder = lock.holders.get(token)
-  // R48: a lease that expired without a release keeps its key unavailable, even if the holder releases it now.
+  // R48 (lock delay): a lease that expired without a release keeps its key unavailable, even if the holder releases it
+  // now.
   if (holder && was === "Unknown" && holder.until > call.nowMillis) return was
   if (holder && was === "Holder" && reserveMillis > 0) {
     endAt(lock, holder, Math.min(leaseEnd(holder), call.nowMillis + Math.ceil(reserveMillis)))
@@ -386,7 +391,7 @@ export const inspect = (lock: LockRecord, call: LeaseCall): Inspection => {
   }
 }
 
-/** Gives a reserved lock to another token (R50). */
+/** Gives a reserved lock to another token (R50, tickets). */
 export const adopt = (
   lock: LockRecord,
   call: LeaseCall,
@@ -408,7 +413,7 @@ export const adopt = (
   return true
 }
 
-/** Sets the fence that other servers of a quorum have given (R24). Later grants get higher ones. */
+/** Sets the fence that other servers of a quorum have given (R24, majorities). Later grants get higher ones. */
 export const raiseFence = (lock: LockRecord, call: LeaseCall, token: string, fence: number): void => {
   const holder = lock.holders.get(token)
   if (holder === undefined || leaseEnd(holder) <= call.nowMillis) return

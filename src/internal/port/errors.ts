@@ -23,7 +23,10 @@ export const stacklessError = (message: string, cause?: Error): Error => {
   return error
 }
 
-/** The cause of a call that was not sent because its token had left (R47). The server is not at fault. */
+/**
+ * The cause of a call that was not sent because its token had left (R47, no retry after a leave). The server is not at
+ * fault.
+ */
 export const givenUp: Error = stacklessError("the call was given up before Redis could run it")
 
 export const notAcquired = (
@@ -85,7 +88,7 @@ export const withConsequence = (consequence: string) => <E>(error: E): E | Backe
     ? amend(error, { cause: stacklessError(`${messageOf(error.cause)}, so ${consequence}`) })
     : error
 
-/** R50: a ticket names one token. In a quorum, a lock can have a different token on each server. */
+/** R50 (tickets): a ticket names one token. In a quorum, a lock can have a different token on each server. */
 export const noTickets = (): BackendError =>
   backendError(
     "acquire",

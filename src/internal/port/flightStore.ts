@@ -3,13 +3,15 @@
  * keeps at most one leader with a lease, the followers, and the outcomes that callers may still ask for.
  *
  * A process joins with a secret token. It creates the token before it sends the request, and uses it for one attempt
- * (R11, R30). Followers belong to the id, not to one run of its job, so the next leader has them all (R34).
+ * (R11, single-use tokens; R30, early messages). Followers belong to the id, not to one run of its job, so the next
+ * leader has them all (R34, followers outlive leaders).
  *
  * Times are durations by the store's clock. The exception is `finishedAt`, a point in time, which is only compared with
  * `serverMillisAtMost`.
  *
  * Each command can run twice or late with the same token, and must then give the same answer. Only `join` can create
- * something, so a store refuses a `join` that arrives later than `commandTimeout` after it was sent (R3).
+ * something, so a store refuses a `join` that arrives later than `commandTimeout` after it was sent (R3, late
+ * requests).
  */
 import type * as Effect from "effect/Effect"
 import type { BackendError } from "../../DlockError.js"
@@ -19,7 +21,10 @@ import type { Failed, Gone } from "./store.js"
 export interface JoinRequest {
   readonly id: string
   readonly token: string
-  /** A token of the same process that no longer takes part, even if the store still counts it as leading (R37). */
+  /**
+   * A token of the same process that no longer takes part, even if the store still counts it as leading (R37, never
+   * following oneself).
+   */
   readonly gaveUp: string | undefined
   /** How long a leader's lease lasts, and how long a follower counts as alive without a `refresh`. */
   readonly ttlMillis: number
@@ -31,12 +36,12 @@ export interface JoinRequest {
 
 /**
  * `remainingMillis` is how long the lease, or the follower's liveness, still lasts. The store reads it in the same step
- * as the rest of the answer (R5).
+ * as the rest of the answer (R5, local deadlines).
  */
 export interface Leads {
   readonly _tag: "Leads"
   readonly remainingMillis: number
-  /** The number of live followers (R35). */
+  /** The number of live followers (R35, jobs outlive callers). */
   readonly followers: number
 }
 
@@ -51,7 +56,7 @@ export interface Follows {
 export interface Outcome {
   readonly _tag: "Outcome"
   readonly payload: string
-  /** By the store's clock, in milliseconds (R32). */
+  /** By the store's clock, in milliseconds (R32, no stale outcomes). */
   readonly finishedAt: number
 }
 
@@ -102,7 +107,7 @@ export type FlightEvent =
   | { readonly _tag: "Stored"; readonly token: string; readonly finishedAt: number }
   /** The flight has lost its leader. The first follower that sends a `refresh` leads next. */
   | { readonly _tag: "Moved"; readonly token: string }
-  /** The flight has ended, and the store refused its outcome (R38). */
+  /** The flight has ended, and the store refused its outcome (R38, refused outcomes). */
   | { readonly _tag: "Refused"; readonly token: string }
   | Notice
 
@@ -115,9 +120,9 @@ export interface FlightStore {
    */
   readonly join: (request: JoinRequest) => Effect.Effect<JoinAnswer, BackendError>
   /**
-   * Renews leaders and keeps followers alive, and never moves an end to an earlier time (R6). If the leader's lease has
-   * ended, the follower that refreshes becomes the leader. Takes at most 256 items, and answers in their order.
-   * `waitsForConnection` is as in `JoinRequest`.
+   * Renews leaders and keeps followers alive, and never moves an end to an earlier time (R6, monotonic expiry). If the
+   * leader's lease has ended, the follower that refreshes becomes the leader. Takes at most 256 items, and answers in
+   * their order. `waitsForConnection` is as in `JoinRequest`.
    */
   readonly refresh: (
     items: ReadonlyArray<FlightItem>,
@@ -125,17 +130,17 @@ export interface FlightStore {
   ) => Effect.Effect<ReadonlyArray<FlightAnswer>, BackendError>
   /**
    * Ends the flight that the token leads, sends the outcome to the followers, and stores it for them. Returns false if
-   * another token has led since. The end of the lease alone does not matter (R33).
+   * another token has led since. The end of the lease alone does not matter (R33, late finishes).
    */
   readonly finish: (request: FinishRequest) => Effect.Effect<boolean, BackendError>
   /**
    * Ends the flight that the token leads, and notifies the followers that there is no outcome. Only deletes, because
-   * the store has just refused to write (R38).
+   * the store has just refused to write (R38, refused outcomes).
    */
   readonly refuse: (part: { readonly id: string; readonly token: string }) => Effect.Effect<void, BackendError>
   /**
-   * Removes the token from the flight. If it led, the followers are notified, and one of them leads next (R34). A copy
-   * of the token's `join` that arrives later has no effect (R36).
+   * Removes the token from the flight. If it led, the followers are notified, and one of them leads next (R34,
+   * followers outlive leaders). A copy of the token's `join` that arrives later has no effect (R36, flight tombstones).
    */
   readonly leave: (part: { readonly id: string; readonly token: string }) => Effect.Effect<void, BackendError>
   /** Reads the outcome of the flight that the token followed, of any size. */
@@ -147,7 +152,7 @@ export interface FlightStore {
    * outcome yet get `Gone`. A repetition has no further effect.
    */
   readonly forget: (id: string) => Effect.Effect<void, BackendError>
-  /** Reads the leader and the number of followers. Never returns a token (R19). */
+  /** Reads the leader and the number of followers. Never returns a token (R19, secret tokens). */
   readonly inspect: (id: string) => Effect.Effect<FlightInspection, BackendError>
   /**
    * An upper bound on what the store's clock showed at a given local monotonic time. In a cluster, the id decides

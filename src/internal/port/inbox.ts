@@ -4,10 +4,13 @@ import type * as Scope from "effect/Scope"
 
 /** Reports a change of the connection or the server. */
 export type Notice =
-  /** Messages arrive from now on. Earlier ones may have been lost (R25). */
+  /** Messages arrive from now on. Earlier ones may have been lost (R25, lost messages). */
   | { readonly _tag: "Subscribed" }
   | { readonly _tag: "Unsubscribed" }
-  /** Another server keeps the leases from now on. It may lack the latest changes, and has its own clock (R41). */
+  /**
+   * Another server keeps the leases from now on. It may lack the latest changes, and has its own clock (R41, server
+   * changes).
+   */
   | { readonly _tag: "ServerChanged" }
 
 /**

@@ -12,7 +12,10 @@ const maxBytes = 1024
 
 const utf8 = new TextEncoder()
 
-/** The kind is part of the Redis key, so `lock("x")` and `semaphore("x")` never count each other's permits (R12). */
+/**
+ * The kind is part of the Redis key, so `lock("x")` and `semaphore("x")` never count each other's permits (R12,
+ * semaphore limits).
+ */
 export type Kind = LeaseKind | "flight"
 
 /** The kinds that a lease can be for. */
@@ -87,7 +90,7 @@ export const hasHashTag = (key: string): boolean => hashTagOf(key) !== key
 
 /**
  * Sorts keys by the bytes of their Redis keys. The order is the same in every process, so two callers that each wait
- * for several keys cannot deadlock (R20).
+ * for several keys cannot deadlock (R20, lock ordering).
  */
 export const inOrder = (keys: ReadonlyArray<string>): Array<string> =>
   keys.map((key) => ({ key, encoded: encodeKey(key) }))

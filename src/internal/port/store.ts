@@ -1,15 +1,16 @@
 /**
  * The lease port: what the lease engine requires of a store, whether that is on Redis or in memory.
  *
- * A token holds a lease on permits of a `Target`. It is secret, and serves one attempt (R11). The store keeps a FIFO
- * queue for each target. When permits become free, the store itself grants them to the first live
+ * A token holds a lease on permits of a `Target`. It is secret, and serves one attempt (R11, single-use tokens). The
+ * store keeps a FIFO queue for each target. When permits become free, the store itself grants them to the first live
  * waiter, so waiters do not poll. A store may answer before it has served all of a long queue, and then continues by
- * itself (R22).
+ * itself (R22, short scripts).
  *
  * Times are durations on the store's clock, so clock skew between callers does not matter.
  *
  * Each command can run twice or late with the same token, and must then give the same answer. Only `acquire` can create
- * something, so a store refuses an `acquire` that arrives later than `commandTimeout` after it was sent (R3).
+ * something, so a store refuses an `acquire` that arrives later than `commandTimeout` after it was sent (R3, late
+ * requests).
  */
 import type { NonEmptyReadonlyArray } from "effect/Array"
 import type * as Effect from "effect/Effect"
@@ -39,52 +40,52 @@ export interface AcquireRequest {
   readonly ttlMillis: number
   /**
    * How long a waiter counts as alive without a `refresh`. A lease that is granted from the queue ends with the
-   * waiter's liveness (R14).
+   * waiter's liveness (R14, waiter liveness).
    */
   readonly livenessMillis: number
   /**
-   * How long the target stays unavailable after the end of a lease that was not released in time (R48). The times that
-   * the store reports to the holder exclude this delay. Those that it reports to others include it.
+   * How long the target stays unavailable after the end of a lease that was not released in time (R48, lock delay). The
+   * times that the store reports to the holder exclude this delay. Those that it reports to others include it.
    */
   readonly delayMillis: number
   /** Whether a request that cannot be granted at once joins the queue. Only for a single claim. */
   readonly wait: boolean
-  /** Whether messages can reach this process right now (R7). */
+  /** Whether messages can reach this process right now (R7, unreachable waiters). */
   readonly subscribed: boolean
   /** Describes the holder to callers that find the lock held. */
   readonly metadata: string
   /**
-   * The fence that another member of a quorum has given the token (R24). This store grants the same fence, or its own
-   * last fence plus one if that is higher. By default the store takes the fence from its clock.
+   * The fence that another member of a quorum has given the token (R24, majorities). This store grants the same fence,
+   * or its own last fence plus one if that is higher. By default the store takes the fence from its clock.
    */
   readonly fence?: number
   /**
    * Whether the token holds the lease on a majority of stores, with that fence. This store then grants it before all
-   * waiters, even in the grace after a restart (R42).
+   * waiters, even in the grace after a restart (R42, restart grace).
    */
   readonly isProven?: boolean
   /**
-   * The token of a reservation (`reserveMillis`) that this request takes over, with its permits (R50). The request is
-   * refused if the reservation has ended. Only for a single claim.
+   * The token of a reservation (`reserveMillis`) that this request takes over, with its permits (R50, tickets). The
+   * request is refused if the reservation has ended. Only for a single claim.
    */
   readonly adopts?: string | undefined
 }
 
 /**
  * `remainingMillis` is how long the lease, or the waiter's liveness, still lasts. The store reads it in the same step
- * as the rest of the answer (R5).
+ * as the rest of the answer (R5, local deadlines).
  */
 export interface Held {
   readonly _tag: "Held"
   readonly remainingMillis: number
-  /** Grows from each holder to the next. It does not order holders that overlap, such as readers (R18). */
+  /** Grows from each holder to the next. It does not order holders that overlap, such as readers (R18, fence order). */
   readonly fence: number
 }
 
 export interface Waiting {
   readonly _tag: "Waiting"
   readonly remainingMillis: number
-  /** The fence of the latest grant. A message with a grant that is not above it is stale (R2). */
+  /** The fence of the latest grant. A message with a grant that is not above it is stale (R2, stale grants). */
   readonly lastFence: number
   /** The number of waiters ahead of this one. A store may stop counting at 200. */
   readonly rank: number
@@ -96,20 +97,20 @@ export interface Waiting {
 export interface Holder {
   readonly endsMillis: number
   /**
-   * Why the target is unavailable although no process holds it. Either the lease has ended and its delay has not (R48),
-   * or the server has restarted and grants nothing yet (R42).
+   * Why the target is unavailable although no process holds it. Either the lease has ended and its delay has not (R48,
+   * lock delay), or the server has restarted and grants nothing yet (R42, restart grace).
    */
   readonly shutBy?: "lockDelay" | "graceAfterRestart"
   readonly fence: number
   readonly metadata: string
 }
 
-/** The store does not know the token, and no late command restores it (R2). */
+/** The store does not know the token, and no late command restores it (R2, stale grants). */
 export interface Gone {
   readonly _tag: "Gone"
 }
 
-/** The store could not process this item. The other items of the batch are not affected (R8). */
+/** The store could not process this item. The other items of the batch are not affected (R8, failure isolation). */
 export interface Failed {
   readonly _tag: "Failed"
   readonly error: BackendError
@@ -131,7 +132,10 @@ export type AcquireAnswer =
 
 export interface Acquired {
   readonly answer: AcquireAnswer
-  /** Claims whose target is in use with another limit (R12). Only the `acquire` that changes the limit reports them. */
+  /**
+   * Claims whose target is in use with another limit (R12, semaphore limits). Only the `acquire` that changes the limit
+   * reports them.
+   */
   readonly formerLimits: ReadonlyArray<{ readonly claim: Claim; readonly limit: number }>
 }
 
@@ -150,13 +154,13 @@ export interface LeaveItem {
    * works under a reservation. It is not renewed, and a request to release it ends it at once.
    */
   readonly reserveMillis?: number
-  /** Whether the holder has lost the lease. The lease then ends now, and its delay begins (R48). */
+  /** Whether the holder has lost the lease. The lease then ends now, and its delay begins (R48, lock delay). */
   readonly wasLost?: boolean | undefined
 }
 
 /**
  * The store has removed the token. `was` is its role until then, or `Unsure` if an earlier copy of the command may
- * already have removed it (R45).
+ * already have removed it (R45, loss found on release).
  */
 export interface Left {
   readonly _tag: "Left"
@@ -169,7 +173,8 @@ export type InboxEvent =
   /** Another process requests the release. The holder keeps the lease until it leaves, or until the lease ends. */
   | { readonly _tag: "Asked"; readonly token: string; readonly fence: number }
   /**
-   * Another process has set a limit below the permits that the waiter requests. The waiter has left the queue (R12).
+   * Another process has set a limit below the permits that the waiter requests. The waiter has left the queue (R12,
+   * semaphore limits).
    */
   | { readonly _tag: "OverLimit"; readonly token: string; readonly limit: number }
   | Notice
@@ -186,7 +191,7 @@ export interface Inspection {
     readonly limit: number
     /** How long ago it was granted. */
     readonly heldMillis: number
-    /** How long the lease still lasts, and how long the target stays unavailable after it (R48). */
+    /** How long the lease still lasts, and how long the target stays unavailable after it (R48, lock delay). */
     readonly remainingMillis: number
     readonly delayMillis: number
     /** Whether this is only a reservation (`reserveMillis`). */
@@ -220,14 +225,14 @@ export type EarlyAnswers = ReadonlyArray<Answer | undefined>
 export interface Store {
   /**
    * Whether a grant counts only once the store has confirmed it in a reply. A message about a grant is then just a
-   * hint, on which the engine sends a `refresh` (R49).
+   * hint, on which the engine sends a `refresh` (R49, replica confirmation).
    */
   readonly confirms?: boolean
-  /** Whether the store cannot hand over a lock. It then refuses `adopts` (R50). */
+  /** Whether the store cannot hand over a lock. It then refuses `adopts` (R50, tickets). */
   readonly refusesTickets?: boolean
   /**
-   * Waits until it is certain whether the server is in the grace after a restart (R42). Only calls that do not queue
-   * need this. Absent if the store has no grace.
+   * Waits until it is certain whether the server is in the grace after a restart (R42, restart grace). Only calls that
+   * do not queue need this. Absent if the store has no grace.
    */
   readonly ready?: ((targets: ReadonlyArray<Target>) => Effect.Effect<void>) | undefined
   /**
@@ -242,8 +247,8 @@ export interface Store {
    */
   readonly acquire: (request: AcquireRequest) => Effect.Effect<Acquired, BackendError>
   /**
-   * Renews leases and keeps waiters alive. Never moves an end to an earlier time (R6), and never creates anything (R2).
-   * Answers in the order of the items. Also settles the targets in `also`.
+   * Renews leases and keeps waiters alive. Never moves an end to an earlier time (R6, monotonic expiry), and never
+   * creates anything (R2, stale grants). Answers in the order of the items. Also settles the targets in `also`.
    */
   readonly refresh: (options: {
     readonly items: ReadonlyArray<RefreshItem>
@@ -254,21 +259,22 @@ export interface Store {
   }) => Effect.Effect<ReadonlyArray<Answer>, BackendError>
   /**
    * Removes the tokens, whether they hold or wait, and grants the permits that this frees. A copy of a token's
-   * `acquire` that arrives later has no effect (R15). Answers in the order of the items.
+   * `acquire` that arrives later has no effect (R15, tombstones). Answers in the order of the items.
    *
    * The answer can carry grants for waiters of the same process, which the store puts into the inbox. If the answer is
    * lost, so are these grants. So after a `leave` that failed, or whose answer is `Unsure`, the caller refreshes its
-   * waiters (R25).
+   * waiters (R25, lost messages).
    */
   readonly leave: (items: ReadonlyArray<LeaveItem>) => Effect.Effect<ReadonlyArray<Left | Failed>, BackendError>
   /** Lowers a holder's permits to `permits`, and grants the others to waiters. Never raises them. */
   readonly lower: (target: Target, token: string, permits: number) => Effect.Effect<Answer, BackendError>
-  /** Replaces the fence of a holder. Later grants get higher fences (R24). */
+  /** Replaces the fence of a holder. Later grants get higher fences (R24, majorities). */
   readonly raiseFence: (target: Target, token: string, fence: number) => Effect.Effect<Answer, BackendError>
   /**
-   * Takes the target from all holders whose fence is between `from` and `fence`. With `onlyRequest`, it just asks
-   * them to release, but still ends reservations (`reserveMillis`). Returns the number of these holders (R17). The
-   * search for a single fence must not block the server for a time that grows with the number of holders (R22).
+   * Takes the target from all holders whose fence is between `from` and `fence`. With `onlyRequest`, it just asks them
+   * to release, but still ends reservations (`reserveMillis`). Returns the number of these holders (R17, forced
+   * releases). The search for a single fence must not block the server for a time that grows with the number of holders
+   * (R22, short scripts).
    */
   readonly revoke: (
     target: Target,
@@ -279,7 +285,7 @@ export interface Store {
   ) => Effect.Effect<number, BackendError>
   /** Queries each server that keeps leases. */
   readonly servers: Effect.Effect<ReadonlyArray<ServerReport>, BackendError>
-  /** Reads the holders and the number of waiters. Never returns a token (R19). */
+  /** Reads the holders and the number of waiters. Never returns a token (R19, secret tokens). */
   readonly inspect: (target: Target) => Effect.Effect<Inspection, BackendError>
   /** Messages for this process. They arrive until the store's scope closes. */
   readonly inbox: Inbox<InboxEvent>

@@ -64,7 +64,7 @@ export class Ballot {
 
   /**
    * Returns the name to send to a member. A member that the token has left gets a new name, because a late copy of the
-   * leave may still arrive (R11).
+   * leave may still arrive (R11, single-use tokens).
    */
   nameFor(member: number): string {
     const known = this.names.get(member)

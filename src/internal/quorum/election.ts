@@ -14,8 +14,8 @@
  *   free.
  * - A refused token keeps its grant only at the member where all processes with the same view of the servers queue. So
  *   no two of them wait for each other.
- * - R24: before the caller gets the lock, a majority has its fence as the last one. Any later majority includes one of
- *   these members.
+ * - R24 (majorities): before the caller gets the lock, a majority has its fence as the last one. Any later majority
+ *   includes one of these members.
  * - The members that are not part of the majority get the lease too, without delaying the caller (`repairs.ts`).
  */
 import * as Duration from "effect/Duration"
@@ -61,7 +61,7 @@ export interface Repairs {
 export interface ElectionContext {
   readonly members: Members
   readonly random: () => number
-  /** Whether the token has not left meanwhile (R47). */
+  /** Whether the token has not left meanwhile (R47, no retry after a leave). */
   readonly isWanted: (ballot: Ballot) => boolean
   /** Removes the token from a member in the background, retrying until it confirms. */
   readonly leaveMember: (ballot: Ballot, member: number) => void
@@ -113,7 +113,7 @@ export const answerOf = ({ majority }: Members, ballot: Ballot, verdict: Verdict
         fence: fenceAt(verdict.fences, 0)
       }
     case "Lost": {
-      // The engine refreshes, and so starts the next election, when the lease of this holder ends (R10).
+      // The engine refreshes, and so starts the next election, when the lease of this holder ends (R10, dead holders).
       const { fence = 0, metadata = "" } = verdict.blocker?.holder ?? {}
       const holder = { endsMillis: verdict.retryMillis, fence, metadata }
       return { _tag: "Waiting", remainingMillis: ballot.request.livenessMillis, lastFence: 0, rank: 0, holder }
@@ -215,8 +215,8 @@ export const hasFences = (fences: ReadonlyArray<number>) => (vote: Pick<Vote, "f
   vote.fences.every((fence, claim) => fence === fences[claim])
 
 /**
- * R24: makes a majority have the same fence, usually that of the anchor. Returns undefined if too few members can have
- * it.
+ * R24 (majorities): makes a majority have the same fence, usually that of the anchor. Returns undefined if too few
+ * members can have it.
  */
 const agree = (
   members: Members,
@@ -268,8 +268,8 @@ export const raiseFences = (
 export type MemberAnswers = ReadonlyMap<number, Answer | undefined>
 
 /**
- * Counts the members that still have a won token, and repairs the others. R24: a member with another fence does not
- * count until it has the right one.
+ * Counts the members that still have a won token, and repairs the others. R24 (majorities): a member with another fence
+ * does not count until it has the right one.
  */
 export const countVotes = (
   context: ElectionContext,

@@ -123,7 +123,7 @@ export class MemberLeaves {
     const unconfirmed = answers.filter((one) => one?._tag !== "Left").length
     if (error !== undefined && all.length - unconfirmed < majority) return { _tag: "Failed", error }
     const [holders, unsure] = [countOf("Holder", answers), countOf("Unsure", answers) + unconfirmed]
-    // R45: a lease that a majority does not know was lost.
+    // R45 (loss found on release): a lease that a majority does not know was lost.
     const enough = ballot?.fences === undefined ? 1 : majority
     if (holders >= enough) return { _tag: "Left", was: "Holder" }
     if (countOf("Waiter", answers) > 0) return { _tag: "Left", was: "Waiter" }

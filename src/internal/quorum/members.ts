@@ -82,7 +82,7 @@ export class Members {
    */
   private readonly failing = new Map<number, Failing>()
   private isProbing = false
-  /** Members that grant nothing new, and until when (R42). They still renew. */
+  /** Members that grant nothing new, and until when (R42, restart grace). They still renew. */
   private readonly graceUntil = new Map<number, number>()
   /** The longest recent response time of each member. */
   private readonly latencyMillis: Array<number>
@@ -386,7 +386,7 @@ export class Members {
 
   /**
    * Runs an attempt that the engine repeats if it `isGone`. If it has used up `commandTimeout` by then, it fails
-   * instead, because the next one would wait as long for a majority (G54).
+   * instead, because the next one would wait as long for a majority (G54, timeouts).
    */
   attempt<A>(attempt: Effect.Effect<A, BackendError>, isGone: (answer: A) => boolean): Effect.Effect<A, BackendError> {
     const until = this.now() + this.commandTimeoutMillis

@@ -33,7 +33,7 @@ const isGone = ({ _tag }: JoinAnswer): boolean => _tag === "Gone"
 
 export class QuorumFlights implements Omit<FlightStore, "inbox"> {
   private readonly placements = new Map<string, Placement>()
-  /** Tokens whose join waits for connections, and that have not left (R47). */
+  /** Tokens whose join waits for connections, and that have not left (R47, no retry after a leave). */
   private readonly waiting = new Set<string>()
   readonly probe: FlightStore["probe"]
 
@@ -48,7 +48,7 @@ export class QuorumFlights implements Omit<FlightStore, "inbox"> {
   readonly serverMillisAtMost: FlightStore["serverMillisAtMost"] = (_id, localMillis) =>
     localMillis + 0.01 * Math.abs(this.members.now() - localMillis)
 
-  /** R32: converts the end of a flight from a member's clock. */
+  /** R32 (no stale outcomes): converts the end of a flight from a member's clock. */
   private toLocalTime<A extends FlightAnswer | JoinAnswer | FlightEvent>(member: number, id: string, answer: A): A {
     if (!("finishedAt" in answer)) return answer
     const now = this.members.now()
@@ -156,8 +156,8 @@ export class QuorumFlights implements Omit<FlightStore, "inbox"> {
     Effect.suspend(() => {
       const part = this.placements.get(request.token)
       const finished = this.flightsAt(request).finish(request)
-      // R33: callers that have the outcome do not wait for a silent member. The engine then retries with
-      // `waitsForConnection`.
+      // R33 (late finishes): callers that have the outcome do not wait for a silent member. The engine then retries
+      // with `waitsForConnection`.
       const answered = request.waitsForConnection || part === undefined ? finished : this.unlessSilent(part, finished)
       return Effect.tap(answered, () => this.end(request.token))
     })

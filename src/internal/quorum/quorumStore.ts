@@ -87,7 +87,7 @@ const acquiredAs = (answer: AcquireAnswer, { formerLimits }: Acquired): Acquired
 const gone: Acquired = { answer: { _tag: "Gone" }, formerLimits: [] }
 
 class QuorumStore implements Stores {
-  /** R49: a message reports only the grant of the anchor. */
+  /** R49 (replica confirmation): a message reports only the grant of the anchor. */
   readonly confirms = true
   readonly refusesTickets = true
   readonly inbox: Store["inbox"]
@@ -188,7 +188,7 @@ class QuorumStore implements Stores {
   /** Queues at another member, because the anchor refuses permanently. */
   private sendToNextAnchor(ballot: Ballot, error: BackendError): Effect.Effect<Acquired, BackendError> {
     const { anchor, key, request } = ballot
-    // The token may have left meanwhile (R47).
+    // The token may have left meanwhile (R47, no retry after a leave).
     if (!this.context.isWanted(ballot)) return Effect.succeed(gone)
     if (error.outcome === "Unknown") this.context.leaveMember(ballot, anchor)
     this.ballots.delete(request.token)
@@ -217,7 +217,7 @@ class QuorumStore implements Stores {
     return Effect.succeed(answer._tag === "Waiting" && ballot.request.wait ? acquiredAs(answer, acquired) : gone)
   }
 
-  /** R42: a caller does not wait for a restarted member if another one grants new locks. */
+  /** R42 (restart grace): a caller does not wait for a restarted member if another one grants new locks. */
   private isInGrace(member: number, holder: Holder | undefined): boolean {
     return holder?.shutBy === "graceAfterRestart" && this.members.noteGrace(member, holder.endsMillis)
   }

@@ -1,6 +1,6 @@
 /**
- * Gives a lease to the members that lack it (R24), because a lease with a bare majority ends when one more server
- * fails. Repairs run in the background.
+ * Gives a lease to the members that lack it (R24, majorities), because a lease with a bare majority ends when one more
+ * server fails. Repairs run in the background.
  *
  * A repair skips the queue and the grace of a member, so it only follows answers which prove that a majority has the
  * lease. If the member cannot take it then, this process refreshes the lease for a new proof as soon as the member is
@@ -75,7 +75,7 @@ export class MemberRepairs implements Repairs {
 
   private start(ballot: Ballot, member: number, attempt: Attempt): void {
     const { isWanted, members } = this.context
-    // The token may have left since the members were asked (R47).
+    // The token may have left since the members were asked (R47, no retry after a leave).
     if (!isWanted(ballot) || ballot.repairing.has(member)) return
     if (!members.isOpen(member)) return this.later(ballot, member)
     ballot.repairing.add(member)
@@ -116,7 +116,7 @@ export class MemberRepairs implements Repairs {
       } else if (missing.dueAt <= now && [...missing.members].some((member) => members.isReady(member))) {
         this.missing.delete(ballot)
         ballot.checks++
-        // A refresh never shortens a lease (R6), so this one only reads it.
+        // A refresh never shortens a lease (R6, monotonic expiry), so this one only reads it.
         items.push({ target: firstClaim(ballot.request), token: ballot.request.token, ttlMillis: 1, livenessMillis: 1 })
       }
     }

@@ -1,12 +1,15 @@
 /**
- * Decides when the outbox sends its queue, and how large a batch may be (R51). These are pure functions of what the
- * outbox has seen. They affect only latency and throughput, never the order of requests.
+ * Decides when the outbox sends its queue, and how large a batch may be (R51, batching). These are pure functions of
+ * what the outbox has seen. They affect only latency and throughput, never the order of requests.
  *
  * All sizes count a request once for each of its locks.
  */
 import type { BatchKind } from "./batch.js"
 
-/** R22: Redis serves no other client during a batch, and a contended lock takes several times as long as a free one. */
+/**
+ * R22 (short scripts): Redis serves no other client during a batch, and a contended lock takes several times as long as
+ * a free one.
+ */
 const largeBatch = 32
 const smallBatch = 8
 

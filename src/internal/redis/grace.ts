@@ -1,6 +1,6 @@
 /**
- * The grace after a restart or a failover (R42). The server grants nothing new until every lease that it may have
- * forgotten has ended.
+ * The grace after a restart or a failover (R42, restart grace). The server grants nothing new until every lease that it
+ * may have forgotten has ended.
  *
  * Wall clocks can jump, so none of them proves how long a server has run. Each process watches its servers by its own
  * monotonic clock. Processes share these times in a key on the server, the note, so a process that starts later does

@@ -24,14 +24,14 @@ export interface Context extends Sender {
   readonly epoch: () => number
   readonly unanswered: Unanswered
   /**
-   * R47: the tokens whose acquire has no answer yet, and that have not left. A layer that closes sends its leaves
-   * without waiting for its acquires.
+   * R47 (no retry after a leave): the tokens whose acquire has no answer yet, and that have not left. A layer that
+   * closes sends its leaves without waiting for its acquires.
    */
   readonly acquiring: Set<string>
   readonly inbox: string
   readonly commandTimeoutMillis: number
   readonly keysOf: (target: Target) => Lua.LockKeys
-  /** R22: continues to settle these locks, because a script has reached its limit of steps. */
+  /** R22 (short scripts): continues to settle these locks, because a script has reached its limit of steps. */
   readonly settle: (targets: ReadonlyArray<Target>) => void
   /** Acts on the notes in a reply about these locks, and returns the rest of it. */
   readonly handleNotes: <A extends { readonly _tag: string }>(
@@ -66,7 +66,7 @@ export const sendAcquire = (
   // See the parameters in acquire.lua.
   const fence = (request.isProven ? -1 : 1) * (request.fence ?? 0)
 
-  /** Notes that the acquire is being sent. Returns the time from which the server refuses it (R3). */
+  /** Notes that the acquire is being sent. Returns the time from which the server refuses it (R3, late requests). */
   const onSend = (serverMillis: number): number => {
     const notAfter = serverMillis + commandTimeoutMillis
     unanswered.sent(token, notAfter)
@@ -97,8 +97,8 @@ export const sendAcquire = (
     if (reply._tag === "Noted") context.settle(reply.unsettled.map((index) => targetAt(claims, index)))
     const acquired = acquiredOf(reply, claims)
     context.watch?.onAnswer(acquired.answer)
-    // R15: the caller does not leave after a refusal, but an earlier copy of this acquire may still arrive. This leave
-    // writes the tombstone.
+    // R15 (tombstones): the caller does not leave after a refusal, but an earlier copy of this acquire may still
+    // arrive. This leave writes the tombstone.
     return acquired.answer._tag === "Refused" && unanswered.tombstoneUntil(token) > 0
       ? afterLeaving(sendLeave(context, claims.map((target) => ({ target, token }))), acquired)
       : Effect.succeed(acquired)
@@ -107,7 +107,7 @@ export const sendAcquire = (
   const isWanted = () => acquiring.has(token)
 
   if (adopts !== undefined) {
-    // R50: the request takes over a reservation.
+    // R50 (tickets): the request takes over a reservation.
     const takeOverInput = (): Lua.TakeOverInput => ({ ...input(), keys: keysOf(first), reservation: adopts })
     return send(context, { script: scripts.takeOver, waitsForConnection: true, isWanted, input: takeOverInput, read })
   }
@@ -196,7 +196,8 @@ export const sendLeave = (context: Context, items: ReadonlyArray<LeaveItem>): Re
     // The connection was lost after the leave was sent, and the driver has resent it. Now it needs a tombstone.
     const requested = (i: number) => defined(tombstones[i], "a leave was sent before its answer")
     if (items.some(({ token }, i) => unanswered.tombstoneUntil(token) > requested(i))) return sent
-    // R45: an answer on a later connection may belong to a repeated leave, so it does not prove a loss.
+    // R45 (loss found on release): an answer on a later connection may belong to a repeated leave, so it does not prove
+    // a loss.
     const isSure = epoch() === firstEpoch
     return Effect.succeed(replies.map((reply) => leftOf(reply, isSure)))
   }
@@ -225,7 +226,7 @@ export const sendLeave = (context: Context, items: ReadonlyArray<LeaveItem>): Re
     batchEncoding: first !== undefined && isUniformLeave(first, items) ? encodingOf(first) : undefined
   })
   return Effect.suspend(() => {
-    // R47: an acquire that still waits for a connection must never be sent after its leave.
+    // R47 (no retry after a leave): an acquire that still waits for a connection must never be sent after its leave.
     for (const { token } of items) acquiring.delete(token)
     return sent
   })

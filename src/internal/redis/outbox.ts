@@ -1,6 +1,6 @@
 /**
- * Queues the requests of one turn of the event loop, and sends them in order, as batches (R51): those for locks to
- * run.lua, and those for flights to runFlights.lua. Each request has its own answer and its own failure.
+ * Queues the requests of one turn of the event loop, and sends them in order, as batches (R51, batching): those for
+ * locks to run.lua, and those for flights to runFlights.lua. Each request has its own answer and its own failure.
  * flushPolicy.ts decides when the queue is sent.
  */
 import * as Effect from "effect/Effect"
@@ -131,7 +131,7 @@ export class Outbox {
     })
   }
 
-  /** R47: resends a request of a batch with its own script, unless it was given up. */
+  /** R47 (no retry after a leave): resends a request of a batch with its own script, unless it was given up. */
   private resend(pending: Pending): void {
     if (pending.request.isWanted()) this.sendAlone(pending)
     else fail(pending, Failures.givenUp)
@@ -145,7 +145,8 @@ export class Outbox {
     let isDelayed = false
 
     const encode = (): ScriptCall => {
-      // R47: a batch that has waited for a connection, or is resent, leaves out the requests that were given up.
+      // R47 (no retry after a leave): a batch that has waited for a connection, or is resent, leaves out the requests
+      // that were given up.
       if (isDelayed) members = members.filter((member) => this.keepIfWanted(member))
       const batch = new Batch(head, runner.serverMillis())
       members = members.filter((member) => this.tryWrite(member, batch))
@@ -173,7 +174,7 @@ export class Outbox {
       onFailure: (failure) => {
         this.policy = Policy.ended(this.policy, size)
         if (!Failures.mayBeForOneKey(failure)) return members.forEach((member) => fail(member, failure))
-        // R8: a key that the server refuses must fail only its own request.
+        // R8 (failure isolation): a key that the server refuses must fail only its own request.
         this.needsOneSlot ||= Failures.needsOneSlot(failure)
         for (const member of members) this.resend(member)
       }

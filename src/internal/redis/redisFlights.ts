@@ -28,7 +28,7 @@ const maxBatchedPayloadLength = 16_384
 
 export const make = (options: Options): FlightStore => {
   const { commandTimeoutMillis, epoch, inbox, metadata, prefix, runner, subscriber } = options
-  /** R47: the tokens whose join has no answer yet, and that have not left. */
+  /** R47 (no retry after a leave): the tokens whose join has no answer yet, and that have not left. */
   const joining = new Set<string>()
 
   /** All keys of one flight have its hash tag (see internal/port/key.ts). Lua never builds them. */
@@ -37,7 +37,7 @@ export const make = (options: Options): FlightStore => {
     return [`${name}:state`, `${name}:followers`, `${name}:marks`, `${name}:outcomes`]
   }
 
-  /** The time from which the server refuses a command that is sent now, and its copies (R3). */
+  /** The time from which the server refuses a command that is sent now, and its copies (R3, late requests). */
   const notAfter = (serverMillis = runner.serverMillis()): number => serverMillis + commandTimeoutMillis
 
   const sendJoin = (
@@ -51,7 +51,8 @@ export const make = (options: Options): FlightStore => {
     const onReply = (answer: ReplyOf<typeof Lua.join>[1]): Effect.Effect<JoinAnswer, BackendError> => {
       // The server's clock was ahead of our estimate. The join created nothing, and its reply corrected the estimate.
       if (answer._tag === "Late") return wasLate ? Effect.fail(tooLate("join")) : sendJoin(request, { wasLate: true })
-      // R36: a caller with a cached outcome does not leave the flight, but a copy of this join may still arrive.
+      // R36 (flight tombstones): a caller with a cached outcome does not leave the flight, but a copy of this join may
+      // still arrive.
       return answer._tag === "Cached" && epoch() !== firstEpoch
         ? Effect.as(sendLeave(request), answer)
         : Effect.succeed(answer)

@@ -44,7 +44,7 @@ export const make = (options: Options): Omit<Stores, "flights"> => {
 
   const handleNotes: Context["handleNotes"] = (replies, locks) => {
     const notes = replies.filter(isNote)
-    // R7: the reply contains the grants to waiters of this process.
+    // R7 (unreachable waiters): the reply contains the grants to waiters of this process.
     for (const note of notes) if (note._tag === "Told") subscriber.onMessage(inbox, note.message)
     settle(notes.filter((note) => note._tag === "Unsettled").map(({ lock }) => targetAt(locks, lock)))
     return withoutNotes(replies)
@@ -90,7 +90,7 @@ export const make = (options: Options): Omit<Stores, "flights"> => {
   }
 
   const revoke: Store["revoke"] = (target, fence, asks, from = 0) => {
-    // R22: the search for a single fence can take several calls.
+    // R22 (short scripts): the search for a single fence can take several calls.
     const revokeAfter = (after: string): ReturnType<Store["revoke"]> =>
       runner.run(
         scripts.revoke,

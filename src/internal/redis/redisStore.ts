@@ -33,9 +33,9 @@ export interface Options {
   readonly pubSub: Connection
   readonly prefix: string
   readonly commandTimeout: Duration.Duration
-  /** Must be impossible to guess: a client that knows it could forge a grant (R19). */
+  /** Must be impossible to guess: a client that knows it could forge a grant (R19, secret tokens). */
   readonly inboxId: string
-  /** How long the server grants nothing new after a restart (R42). Defaults to no grace. */
+  /** How long the server grants nothing new after a restart (R42, restart grace). Defaults to no grace. */
   readonly graceMillis?: number | undefined
   /**
    * Whether a grace also begins when the server loses all data without a restart. The servers of a quorum need that.
@@ -154,7 +154,7 @@ export interface Transport {
   readonly epoch: () => number
   readonly unanswered: Unanswered
   readonly tag?: (() => string | undefined) | undefined
-  /** Carries the batches (R51). Absent for a caller's cluster client. */
+  /** Carries the batches (R51, batching). Absent for a caller's cluster client. */
   readonly link?: Link.Link | undefined
   /** See `Client.writesLate`. */
   readonly writesLate?: boolean | undefined
@@ -189,7 +189,10 @@ export const makeWith = (
   return watch === undefined ? store : watch.guard(store)
 }
 
-/** The key that records how long processes have watched a server (R42). In a cluster, each primary has its own. */
+/**
+ * The key that records how long processes have watched a server (R42, restart grace). In a cluster, each primary has
+ * its own.
+ */
 const noteKeyOf = (prefix: string, tag: (() => string | undefined) | undefined): string | undefined => {
   if (tag === undefined) return `${prefix}:server`
   const name = tag()

@@ -1,4 +1,4 @@
-/** Makes a lease count only when replicas have it too (R49), for the option `replicas`. */
+/** Makes a lease count only when replicas have it too (R49, replica confirmation), for the option `replicas`. */
 import * as Edition from "#edition"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
@@ -24,7 +24,7 @@ export interface Replicas {
 
 /**
  * A write for `WAIT` to wait on. It leaves no data, and Redis accepts it even when out of memory, because it begins
- * with a delete (R8).
+ * with a delete (R8, failure isolation).
  */
 const dummyWrite =
   `redis.call("DEL", KEYS[1]) redis.call("HSET", KEYS[1], "", "") redis.call("DEL", KEYS[1]) return ARGV[1]`
@@ -41,7 +41,8 @@ interface Unconfirmed {
 const needsIoredis = "effect-dlock: option `replicas` needs a connection by ioredis, such as that of `RedisLayer.layer`"
 
 /**
- * Uses `WAIT` to confirm that replicas have received the writes that the primary has acknowledged (R49).
+ * Uses `WAIT` to confirm that replicas have received the writes that the primary has acknowledged (R49, replica
+ * confirmation).
  *
  * Only one `WAIT` runs at a time, on a separate connection, because it blocks its connection. Replication is a single
  * stream, so one `WAIT` covers every reply that arrived before it was sent. Later replies share the next one.
@@ -135,9 +136,9 @@ export class Confirmer {
       send: (client) => {
         sentIn = this.link.epoch()
         const written = client.eval(dummyWrite, 1, key, tag)
-        // R52: the script returns the tag, and nothing can come between its reply and that of `WAIT`.
+        // R52 (tagged replies): the script returns the tag, and nothing can come between its reply and that of `WAIT`.
         return Promise.all([written, client.call("wait", count, Math.ceil(timeoutMillis))]).catch(
-          // After a rejection, the link would resend both commands (R40).
+          // After a rejection, the link would resend both commands (R40, primaries only).
           (error) => this.link.isRefusedBy(error) ? [tag] : Promise.reject(error)
         )
       },
@@ -188,8 +189,8 @@ const unconfirmed = (operation: string, cause: unknown): BackendError =>
   new BackendError({ operation, reason: "Unconfirmed", outcome: "Unknown", cause })
 
 /**
- * A store that answers "held" only when replicas have the lease too (R49). If they do not confirm it, the primary has
- * still carried out the command, so the outcome of the call is unknown:
+ * A store that answers "held" only when replicas have the lease too (R49, replica confirmation). If they do not confirm
+ * it, the primary has still carried out the command, so the outcome of the call is unknown:
  *
  * - `acquire`: the token holds the lock, and must leave. This includes a token that has adopted a ticket. The ticket is
  *   used up.

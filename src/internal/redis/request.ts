@@ -10,7 +10,7 @@ export interface Request<In, Reply extends ScriptReply, A> {
   readonly script: Script<In, Reply>
   /** Whether to wait for a connection that is known to be down. */
   readonly waitsForConnection: boolean
-  /** R47: a request that is no longer wanted is neither sent nor resent. */
+  /** R47 (no retry after a leave): a request that is no longer wanted is neither sent nor resent. */
   isWanted(): boolean
   /** Called each time the request is sent with its own script. */
   input(): In
@@ -25,9 +25,11 @@ export interface BatchEncoding<A> {
   readonly keys: ReadonlyArray<string>
   /** The number of its locks or flights. */
   readonly size: number
-  /** Whether the request always takes Redis long, so that its batch must be small (R22). */
+  /** Whether the request always takes Redis long, so that its batch must be small (R22, short scripts). */
   readonly isSlow?: boolean
-  /** Called each time the batch is sent. Adding to the batch is its last step, so that a defect leaves nothing there. */
+  /**
+   * Called each time the batch is sent. Adding to the batch is its last step, so that a defect leaves nothing there.
+   */
   write(batch: Batch): void
   /** Reads the short answer of a request that has simply succeeded. `serverMicros` is the server's time. */
   readSuccess(serverMicros: number): Effect.Effect<A, BackendError>

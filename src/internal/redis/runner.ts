@@ -25,7 +25,8 @@ export interface Runner {
   readonly server: Effect.Effect<ServerReport, BackendError>
   /**
    * Runs a script. Calls `input` when the command is sent, and `read` with the reply, in the driver's callback. If the
-   * server does not know the script, the process sends its text, unless the call is no longer wanted (R47).
+   * server does not know the script, the process sends its text, unless the call is no longer wanted (R47, no retry
+   * after a leave).
    */
   readonly run: <In, Reply extends ScriptReply, A>(
     script: Script<In, Reply>,
@@ -69,8 +70,8 @@ const longReplies = new Set(["fetch", "join", "look", "refreshFlights", "runFlig
 
 /**
  * Sends the text of a script the first time on each connection, and its hash from then on. A hash that the server does
- * not know costs a second round trip, in which later commands overtake this one (R51). Does not use `defineCommand`,
- * which would add a method to a client that may belong to the caller.
+ * not know costs a second round trip, in which later commands overtake this one (R51, batching). Does not use
+ * `defineCommand`, which would add a method to a client that may belong to the caller.
  */
 const evaluateOn = (link: Link): Runner["evaluate"] => {
   /** For each hash, the epoch in which the text was sent. */
@@ -152,7 +153,10 @@ export const refusal = (
     ...Failures.classify(Object.assign(stacklessError(message), { name: "ReplyError" }), locate)
   })
 
-/** The error of a command that was late twice, although the process had learned the server's time in between (R3). */
+/**
+ * The error of a command that was late twice, although the process had learned the server's time in between (R3, late
+ * requests).
+ */
 export const tooLate = (operation: string): BackendError =>
   new BackendError({
     operation,

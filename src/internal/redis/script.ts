@@ -6,7 +6,7 @@ import { lazy, parseJson } from "../helpers.js"
 export interface Script<In, Reply> {
   readonly name: string
   readonly lua: string
-  /** The hash of the text that is sent, which also returns the tag of the request (R52). */
+  /** The hash of the text that is sent, which also returns the tag of the request (R52, tagged replies). */
   readonly sha: string
   keys(input: In): Array<string>
   args(input: In): Array<string | number>
@@ -33,8 +33,8 @@ export type Part = readonly [file: string, line: number, lua: string]
 export type Reader<A> = (input: unknown, at?: number) => A | undefined
 
 /**
- * Reads a whole number, sent as an integer or as text. Fences are sent as text (R1), and a client with `stringNumbers`
- * returns all numbers as text.
+ * Reads a whole number, sent as an integer or as text. Fences are sent as text (R1, fences as text), and a client with
+ * `stringNumbers` returns all numbers as text.
  */
 export const toWhole: Reader<number> = (input) => {
   const number = typeof input === "string" && /^-?\d+$/.test(input) ? Number(input) : input

@@ -1,6 +1,6 @@
 /**
- * Estimates the latest time that the server's clock can show, from the times in its replies (R3, R32). This estimate
- * never decides whether a lease has ended.
+ * Estimates the latest time that the server's clock can show, from the times in its replies (R3, late requests; R32, no
+ * stale outcomes). This estimate never decides whether a lease has ended.
  *
  * A reply bounds the offset between the two clocks on both sides: the server read its clock after the command was
  * sent, and before the reply arrived. The lowest upper bound counts, because a slow reply gives one that is too high by
@@ -23,7 +23,7 @@ const drift = 0.01
 export const makeServerClock = (): ServerClock => {
   let offset: number | undefined
   let learnedAt = 0
-  // A call can be sent just after `forget`. Its reply then corrects the estimate (R3).
+  // A call can be sent just after `forget`. Its reply then corrects the estimate (R3, late requests).
   const offsetAt = (at: number): number => (offset ?? 0) + drift * Math.abs(at - learnedAt)
   return {
     synchronized: () => offset !== undefined,

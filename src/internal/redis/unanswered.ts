@@ -1,9 +1,9 @@
-/** Decides which tokens need a tombstone when they leave (R15). */
+/** Decides which tokens need a tombstone when they leave (R15, tombstones). */
 
 /**
- * The requests to acquire that have no answer yet on the connection that first sent them (R15). If the leave of one
- * runs on a later connection, the network may deliver a copy of the acquire after the leave. Only then is a tombstone
- * worth its memory. After `notAfter`, the server itself refuses the copy (R3).
+ * The requests to acquire that have no answer yet on the connection that first sent them (R15, tombstones). If the
+ * leave of one runs on a later connection, the network may deliver a copy of the acquire after the leave. Only then is
+ * a tombstone worth its memory. After `notAfter`, the server itself refuses the copy (R3, late requests).
  */
 export interface Unanswered {
   /** Whether commands of one connection arrive in the order in which they were sent. */
@@ -41,7 +41,8 @@ export const makeUnanswered = (
     sent: (token, notAfter) => {
       if (notAfter !== latest) forgetOld()
       latest = notAfter
-      // The acquire is sent again because a server refused it (R40). A copy of the first one may still arrive.
+      // The acquire is sent again because a server refused it (R40, primaries only). A copy of the first one may still
+      // arrive.
       const first = acquires.get(token)
       if (first !== undefined) acquires.delete(token)
       acquires.set(token, { epoch: first?.epoch ?? epoch(), notAfter })

@@ -25,7 +25,7 @@ interface ClientOptions extends Options {
 /**
  * Uses the caller's own client. When a command is refused or lost, that client sends it again by itself, to the server
  * that then has the slot, and does not report that. So the order of sending proves nothing, and the leave of every
- * unanswered acquire writes a tombstone (R15). Each server has its own clock.
+ * unanswered acquire writes a tombstone (R15, tombstones). Each server has its own clock.
  */
 export const nodesOfClient = (client: Client, options: ClientOptions): Effect.Effect<Router, never, Scope.Scope> =>
   Effect.gen(function*() {
@@ -108,7 +108,7 @@ class ClientNodes extends Router {
         ...runner,
         scan: Runners.scanOn(this.options.link, (client) => this.serverOf(name) ?? client),
         // `TIME` has no key, so the client cannot send it to this server. Instead, the first command is refused because
-        // it is late, and its answer contains the time (R3).
+        // it is late, and its answer contains the time (R3, late requests).
         synchronize: () => Effect.void,
         serverMillis: () => serverClock.synchronized() ? runner.serverMillis() : 0
       }
@@ -127,7 +127,7 @@ class ClientNodes extends Router {
     const primaries = new Set(owners)
     for (const name of this.nodes.keys()) if (!primaries.has(name)) this.nodes.delete(name)
     this.setOwners(owners)
-    // R42: the grace of a server begins when it has a store, which must be before its first lock.
+    // R42 (restart grace): the grace of a server begins when it has a store, which must be before its first lock.
     for (const name of primaries) if (name !== undefined) this.storeAt(name)
   }
 

@@ -87,7 +87,7 @@ export class ClusterStore implements Stores {
   readonly inbox: Store["inbox"]
   readonly probe: Store["probe"]
   readonly flights: FlightStore
-  /** Tokens whose acquire is unanswered, and that have not left (R47). */
+  /** Tokens whose acquire is unanswered, and that have not left (R47, no retry after a leave). */
   private readonly acquiring = new Set<string>()
 
   constructor(
@@ -187,7 +187,7 @@ export class ClusterStore implements Stores {
       this.slotsOf(items.map(({ target }) => target)),
       (store, indices, isFirst) =>
         Effect.map(store.leave(pick(items, indices)), (left) =>
-          // R45: the slot may have moved after its former server had carried out the leave.
+          // R45 (loss found on release): the slot may have moved after its former server had carried out the leave.
           isFirst ? left : left.map((one) => one._tag === "Left" ? unsure : one))
     )
     return Effect.suspend(() => {

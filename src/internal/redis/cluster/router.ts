@@ -28,7 +28,8 @@ export interface Options {
  * Sends each command to the store of the server that has its slot.
  *
  * If a server refuses a command because it does not have the slot at the moment, the command goes to the server that
- * has it next, until `commandTimeout` has passed. A slot with another owner counts as a change of the server (R41).
+ * has it next, until `commandTimeout` has passed. A slot with another owner counts as a change of the server (R41,
+ * server changes).
  */
 export abstract class Router {
   protected owners: Topology["owners"] = []
@@ -76,7 +77,7 @@ export abstract class Router {
 
   /**
    * Runs a command on the server that has the slot. `isFirst` is false when the command is repeated. It is repeated
-   * only while `isWanted` returns true (R47).
+   * only while `isWanted` returns true (R47, no retry after a leave).
    */
   run<A>(
     slot: number,

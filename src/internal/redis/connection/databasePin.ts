@@ -1,7 +1,7 @@
 /**
  * Pins the locks to the server and database of a caller's client, and verifies that a replacement connection sees the
- * same data (R53). The options of the client are not enough for that, because the program may have selected another
- * database, and because an address can lead to another server.
+ * same data (R53, verified replacements). The options of the client are not enough for that, because the program may
+ * have selected another database, and because an address can lead to another server.
  */
 import type { Client, Pin } from "../driver/driver.js"
 import * as Distrust from "./distrust.js"
@@ -20,7 +20,7 @@ export interface ReplaceableClient extends Client {
 
 /**
  * Returns the database of the connection: the one whose size changes when the script adds a key. This needs only the
- * minimal ACL, and leaves no data. A full Redis accepts it, because it begins with a delete (R8).
+ * minimal ACL, and leaves no data. A full Redis accepts it, because it begins with a delete (R8, failure isolation).
  */
 const findDatabase = Tags.wrap(`redis.call("DEL", KEYS[1])
 local before = redis.call("INFO", "keyspace")
@@ -57,7 +57,7 @@ export class DatabasePin implements Pin {
 
   /**
    * The caller's connection is closed, or its server is not a primary. The client itself would follow the address to
-   * any server now, so a replacement may too (R41).
+   * any server now, so a replacement may too (R41, server changes).
    */
   unpinServer(): void {
     this.isServerPinned = false
@@ -110,7 +110,7 @@ export class DatabasePin implements Pin {
   }
 
   private checkReplacement(found: number | "Unknown", server: Server | undefined): Failure | undefined {
-    // The gate leaves a replica by itself, and looks for the primary (R40).
+    // The gate leaves a replica by itself, and looks for the primary (R40, primaries only).
     if (server?.isReplica && !this.isServerPinned) return undefined
     if (this.database === undefined || found === "Unknown") {
       return Distrust.unverified(this.client, "Redis has not shown that it is in the database of your client")

@@ -11,14 +11,14 @@ const unreachable = (message: string, cause?: Error): Failure & { readonly cause
   cause: stacklessError(message, cause)
 })
 
-/** R52: a reply did not have the tag of its request. */
+/** R52 (tagged replies): a reply did not have the tag of its request. */
 export const outOfSync = (client: Client) =>
   unreachable(
     `the replies of Redis at ${addressOf(client)} do not match their commands, so the library does not use this ` +
       "connection. Reconnect the client, and check for a reply transformer or a proxy that changes replies"
   )
 
-/** R53: a connection could not be verified to see the data that the caller's client saw. */
+/** R53 (verified replacements): a connection could not be verified to see the data that the caller's client saw. */
 export const unverified = (client: Client, why: string) =>
   unreachable(`the library does not use a new connection to Redis at ${addressOf(client)}, because ${why}`)
 

@@ -13,7 +13,10 @@ const transientCodes = new Set([
   ...["TRYAGAIN", "UNBLOCKED"]
 ])
 
-/** The codes of a server that is not a primary, or not yet. It has not run the command, and will not (R40). */
+/**
+ * The codes of a server that is not a primary, or not yet. It has not run the command, and will not (R40, primaries
+ * only).
+ */
 const notPrimary = new Set(["CLUSTERDOWN", "LOADING", "MASTERDOWN", "READONLY", "UNBLOCKED"])
 
 /** Transient errors without a code. `SCRIPT KILL` cannot stop a script that has written. */
@@ -120,8 +123,8 @@ export const isUnsent = (error: unknown): boolean =>
 const neverSent = /^(The client is (closed|offline)|The queue is full)$/
 
 /**
- * Classifies the error of a command. Redis refuses a command before a script writes anything (R8), unless an ACL
- * forbids a command inside the script. `locate` rewrites the text of a script's error for the caller.
+ * Classifies the error of a command. Redis refuses a command before a script writes anything (R8, failure isolation),
+ * unless an ACL forbids a command inside the script. `locate` rewrites the text of a script's error for the caller.
  */
 export const classify = (error: unknown, locate = (message: string): string => message): Failure => {
   const message = safeMessageOf(error)

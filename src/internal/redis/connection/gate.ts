@@ -1,6 +1,6 @@
 /**
- * Decides when a connection may be used: it leads to a primary (R40), is in its database (R53), and its replies match
- * their commands (R52).
+ * Decides when a connection may be used: it leads to a primary (R40, primaries only), is in its database (R53, verified
+ * replacements), and its replies match their commands (R52, tagged replies).
  *
  *   Opening --ready and identified--> Open --closed--> Opening
  *   Opening --closed or refused--> Down --ready and identified--> Open
@@ -153,8 +153,8 @@ export class Gate {
   }
 
   /**
-   * R40, R41: identifies the server with `INFO` before it gets any command. A server that does not report its identity
-   * is used anyway.
+   * R40 (primaries only), R41 (server changes): identifies the server with `INFO` before it gets any command. A server
+   * that does not report its identity is used anyway.
    */
   identify(onServer: NonNullable<Options["onServer"]>): void {
     const { client, options: { clock, connection, prefix } } = this
@@ -198,8 +198,8 @@ export class Gate {
   }
 
   /**
-   * R52: a command has got the reply to another one. Destroys the connection, or stops using it if it belongs to a
-   * caller's ioredis client.
+   * R52 (tagged replies): a command has got the reply to another one. Destroys the connection, or stops using it if it
+   * belongs to a caller's ioredis client.
    */
   onOutOfSync(): void {
     // An earlier reply may have closed the gate already.
@@ -246,8 +246,8 @@ export class Gate {
   }
 
   /**
-   * R40: whether the error shows that the server is not a primary. If so, the gate leaves that server. Always false for
-   * a caller's ioredis client and for a server of a cluster.
+   * R40 (primaries only): whether the error shows that the server is not a primary. If so, the gate leaves that server.
+   * Always false for a caller's ioredis client and for a server of a cluster.
    */
   isRefusedBy(error: unknown): boolean {
     const { isNode = false, owned } = this.options.connection

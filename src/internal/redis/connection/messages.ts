@@ -1,6 +1,7 @@
 /**
  * Decodes the messages that scripts publish to the inbox of a process. Any client that may publish can send anything
- * there, so a message is decoded or dropped as a whole, and each event contains a secret token of the receiver (R19).
+ * there, so a message is decoded or dropped as a whole, and each event contains a secret token of the receiver (R19,
+ * secret tokens).
  */
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"

@@ -48,7 +48,8 @@ export const hasDataOf = (former: Server | undefined, server: Server | undefined
 
 /**
  * Returns a callback for each time a connection has identified its server. If the server is unknown or differs from the
- * last one, the callback samples the server's clock again and calls `onChange` (R41). The first server is not a change.
+ * last one, the callback samples the server's clock again and calls `onChange` (R41, server changes). The first server
+ * is not a change.
  */
 export const watch = (
   clock: {

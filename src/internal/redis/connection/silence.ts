@@ -1,8 +1,9 @@
 /**
- * R54: distinguishes a dead connection from a busy server and from a slow link, because all three leave a command or a
- * handshake unanswered. After a second in which nothing has arrived, the process probes Redis on a second connection.
- * If Redis answers there and the first connection stays silent, the first one is dead: a firewall has forgotten it, or
- * a virtual machine has moved. A busy or frozen server answers on neither, and on a slow link something keeps arriving.
+ * R54 (silent connections): distinguishes a dead connection from a busy server and from a slow link, because all three
+ * leave a command or a handshake unanswered. After a second in which nothing has arrived, the process probes Redis on a
+ * second connection. If Redis answers there and the first connection stays silent, the first one is dead: a firewall
+ * has forgotten it, or a virtual machine has moved. A busy or frozen server answers on neither, and on a slow link
+ * something keeps arriving.
  *
  * The second connection can be dead too. So another check begins each second while the silence lasts, and each has a
  * deadline. They overlap, because a check can take longer than a second on a link with high latency.

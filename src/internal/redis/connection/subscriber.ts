@@ -9,8 +9,8 @@
  * failover the two connections may lead to different servers.
  *
  * Messages only reduce latency. Once subscribed, the engines refresh their tokens to catch up on anything that they may
- * have missed (R25). A refused SUBSCRIBE does no harm, and is repeated with back-off. The driver's own resubscription
- * is not used, because it can cause an unhandled rejection.
+ * have missed (R25, lost messages). A refused SUBSCRIBE does no harm, and is repeated with back-off. The driver's own
+ * resubscription is not used, because it can cause an unhandled rejection.
  */
 import type * as Clock from "effect/Clock"
 import * as Duration from "effect/Duration"
@@ -120,7 +120,10 @@ export class Subscriber {
     }
   }
 
-  /** R41: the commands go to another server now, and this connection may still lead to the previous one. */
+  /**
+   * R41 (server changes): the commands go to another server now, and this connection may still lead to the previous
+   * one.
+   */
   onServerChanged(): void {
     this.notify({ _tag: "ServerChanged" })
     this.mayBeOnOtherServer = true

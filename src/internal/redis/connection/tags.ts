@@ -1,6 +1,7 @@
 /**
- * Ties a reply to its request (R52). Clients match replies to commands by their order alone, so after one lost or extra
- * reply each command gets that of another. A request therefore carries a tag, which the server returns with the reply.
+ * Ties a reply to its request (R52, tagged replies). Clients match replies to commands by their order alone, so after
+ * one lost or extra reply each command gets that of another. A request therefore carries a tag, which the server
+ * returns with the reply.
  */
 import { lazy } from "../../helpers.js"
 import { makeSecret } from "../../tokens.js"

@@ -59,14 +59,14 @@ export interface Client {
   /**
    * Whether the client fails the commands of a lost connection. The library then sends them again, which ioredis does
    * by itself. Such a client may also change its connection without an event, so the order of its commands proves
-   * nothing (R15).
+   * nothing (R15, tombstones).
    */
   readonly rejectsPendingOnDisconnect?: boolean
   /** Whether the client writes its commands only after the current turn of the event loop. */
   readonly writesLate?: boolean
   /** Whether `bytesRead` counts only whole replies and messages, so that a long one shows no progress. */
   readonly countsWholeReplies?: boolean
-  /** Present if the library may replace the connection of a caller (R53). */
+  /** Present if the library may replace the connection of a caller (R53, verified replacements). */
   readonly pin?: Pin | undefined
   /** Whether commands go to such a replacement. */
   readonly isReplaced?: boolean

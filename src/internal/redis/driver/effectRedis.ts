@@ -3,8 +3,8 @@
  * service does not report what happens to its connections, so the adapter finds out:
  *
  * - If a command fails without an answer from the server, its connection was lost. The library probes until the server
- *   answers again, and then identifies it (R40, R41).
- * - If a connection is dead or closed for good, the library reserves another one (R53).
+ *   answers again, and then identifies it (R40, primaries only; R41, server changes).
+ * - If a connection is dead or closed for good, the library reserves another one (R53, verified replacements).
  * - The process sends a message to itself to check that messages arrive.
  */
 import * as Edition from "#edition"

@@ -17,13 +17,14 @@
 ---@class Refused
 ---@field blockers Blocker[]
 
---- Others hold the lock with another limit (R12). Only the acquire that changes the limit reports this.
+--- Others hold the lock with another limit (R12, semaphore limits). Only the acquire that changes the limit reports
+--- this.
 ---@class FormerLimit
 ---@field claim integer its place in the request, from 0
 ---@field limit integer
 
 --- An answer with notes. `unsettled` has the claims whose locks must be settled again, because the script has reached
---- its step limit (R22).
+--- its step limit (R22, short scripts).
 ---@class Noted
 ---@field unsettled integer[]
 ---@field formerLimits FormerLimit[]
@@ -58,7 +59,7 @@ function grantFreeClaims(claims, token, ends, owner, fence)
   return grantFree(locks, token, ends, limit, formatEntry(ends, fence, permits, limit .. owner), fence)
 end
 
--- R12: the latest acquire sets the limit. The reply reports a former limit that holders still use.
+-- R12 (semaphore limits): the latest acquire sets the limit. The reply reports a former limit that holders still use.
 function setLimit(lock, claim, limit, formers)
   if lock.limit == limit then return end
   if lock.sweepAt ~= "0" and tonumber(lock.sweepAt) <= now then sweepOrder(lock) end
@@ -68,7 +69,7 @@ end
 
 --- Grants all claims or none. With `wait`, which needs a single claim, it queues a token that cannot be granted. A
 --- known token is answered like a renewal, so a copy of the command changes nothing. From `notAfter` on it refuses
---- (R3).
+--- (R3, late requests).
 ---@param claims LockClaim[]
 ---@param token string
 ---@param notAfter integer
@@ -78,15 +79,15 @@ end
 ---@param subscribed boolean whether messages reach the inbox now
 ---@param inbox string
 ---@param metadata string
----@param fence digits that another server has given the token (R24), or 0. Below 0: a majority of servers has it
----@param delayMillis integer how long the lock stays unavailable if the lease is lost (R48)
+---@param fence digits that another server has given the token (R24, majorities), or 0. Below 0: a majority of servers has it
+---@param delayMillis integer how long the lock stays unavailable if the lease is lost (R48, lock delay)
 ---@return Granted | Waiting | Refused | Gone | Late | Noted
 return function(claims, token, notAfter, ttlMillis, livenessMillis, wait, subscribed, inbox, metadata, fence,
     delayMillis)
   if now >= notAfter then return "Late" end
   local owner = formatOwner(subscribed, delayMillis, inbox, metadata)
   local ends, found = now + ttlMillis + delayMillis, nil
-  -- R24: before it restarted, this server may have agreed to a higher fence, and lost it.
+  -- R24 (majorities): before it restarted, this server may have agreed to a higher fence, and lost it.
   if fence ~= "0" and graceUntil > fence / 1000 and string.sub(fence, 1, 1) ~= "-" then fence = "0" end
   if fence + 0 >= 0 and graceUntil <= now then
     local freeFence, isGranted = fence == "0" and microDigits or fence
@@ -130,7 +131,8 @@ return function(claims, token, notAfter, ttlMillis, livenessMillis, wait, subscr
     publishEvents()
   end
   if string.sub(fence, 1, 1) == "-" then
-    -- A majority has the lease, so no waiter can get it, and the grace after a restart does not apply (R42).
+    -- A majority has the lease, so no waiter can get it, and the grace after a restart does not apply (R42, restart
+    -- grace).
     for _, lock in ipairs(locks) do lock.free = lock.limit - lock.others - lock.held end
   end
   local fits, answer = true

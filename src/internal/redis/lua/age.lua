@@ -1,4 +1,4 @@
---- The note in which processes share how long they have watched a server (R42).
+--- The note in which processes share how long they have watched a server (R42, restart grace).
 ---@class ServerKeys
 ---@field note key hash; its field `age` is `run former mark watched`. It never expires
 

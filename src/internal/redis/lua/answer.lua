@@ -6,8 +6,8 @@
 ---@field fence integer
 
 --- The token has a place in the queue. The last three fields describe the lease that ends first. They are -1, 0 and ""
---- if nothing is held. The fence is below 0 if the lease has ended and its delay has not (R48). It is 0 if `endsMillis`
---- is the end of the grace after a restart (R42).
+--- if nothing is held. The fence is below 0 if the lease has ended and its delay has not (R48, lock delay). It is 0 if
+--- `endsMillis` is the end of the grace after a restart (R42, restart grace).
 ---@class Waiting
 ---@field remainingMillis integer
 ---@field lastFence integer
@@ -17,7 +17,7 @@
 ---@field metadata string
 
 -- Returns the last three fields of `Waiting`: when the first entry of a holder ends, its fence, and its metadata. If a
--- grace lasts longer than that (R42), it returns the end of the grace, and the fence 0.
+-- grace lasts longer than that (R42, restart grace), it returns the end of the grace, and the fence 0.
 function firstEnd(lock)
   local ends, fence, about = lock.held > 0 and lock.ends, lock.fence, lock.about
   if tonumber(lock.others) > 0 then
@@ -44,14 +44,15 @@ function answerToken(lock, token)
   return { "Waiting", ends - now, lock.last, countBefore(lock, number), firstEnd(lock) }
 end
 
--- Renews a lease or a waiter. R6: it never moves the end to an earlier time. R2: it never restores an entry that is
--- missing or has ended. Returns nothing for a waiter, which is answered after the lock has been settled.
+-- Renews a lease or a waiter. R6 (monotonic expiry): it never moves the end to an earlier time. R2 (stale grants): it
+-- never restores an entry that is missing or has ended. Returns nothing for a waiter, which is answered after the lock
+-- has been settled.
 function renewToken(lock, token, ttlMillis, livenessMillis, subscribed)
   local kind, ends, number, permits, about = findToken(lock, token)
   if not kind or ends <= now or kind == "x" then return { "Gone" } end
   if kind == "w" then
     ends = math.max(ends, now + livenessMillis)
-    -- R7: this puts a waiter that was passed over back into its place.
+    -- R7 (unreachable waiters): this puts a waiter that was passed over back into its place.
     placeToken(lock, token, number, ends)
     about = string.gsub(about, " %d", subscribed and " 1" or " 0", 1)
     writeToken(lock, token, kind, ends, number, permits, about)

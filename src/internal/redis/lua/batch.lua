@@ -1,4 +1,4 @@
---- The lock must be settled again, because the script has reached its step limit (R22).
+--- The lock must be settled again, because the script has reached its step limit (R22, short scripts).
 ---@class Unsettled
 ---@field lock integer its place in the request, from 0
 
@@ -12,7 +12,7 @@ function openAll(keys, items, found)
 end
 
 -- Runs a step on the lock of an item. After an error, the data that was read of the lock is unreliable, so the failure
--- replaces it (R8).
+-- replaces it (R8, failure isolation).
 function stepOn(locks, item, step, ...)
   local lock = locks[item.lock + 1]
   if not lock.record then return lock end
@@ -29,8 +29,8 @@ function areUnsettled(locks)
   return false
 end
 
--- Settles the locks of a batch. An error affects only its own lock (R8): the items of that lock fail, and its messages
--- are dropped. Returns the locks that must be settled again.
+-- Settles the locks of a batch. An error affects only its own lock (R8, failure isolation): the items of that lock
+-- fail, and its messages are dropped. Returns the locks that must be settled again.
 function settleAll(locks, items, replies, answered)
   local notes = {}
   for i, lock in ipairs(locks) do

@@ -3,7 +3,7 @@
 ---@param flight FlightKeys
 return function(flight)
   local leader, cached = unpack(call("HMGET", flight.state, "#leader", "#kept"))
-  -- R8: the script reads each key before the first write. A full Redis accepts a delete.
+  -- R8 (failure isolation): the script reads each key before the first write. A full Redis accepts a delete.
   call("HLEN", flight.outcomes)
   call("HDEL", flight.state, "#kept", "#keep")
   if cached then call("HDEL", flight.outcomes, cached) end

@@ -32,7 +32,7 @@ end
 ---@class Superseded
 
 --- Ends the flight, and notifies the followers, which can read the payload for a while. A copy finds the mark of the
---- first command, and has the same answer (R33).
+--- first command, and has the same answer (R33, late finishes).
 ---@param flight FlightKeys
 ---@param token string
 ---@param notAfter integer until when a copy of this command may arrive, by the server's clock
@@ -48,7 +48,7 @@ return function(flight, token, notAfter, retentionMillis, keepMillis, payload)
   local over, dead, outcomes = findExpired(flight)
   if #over + #dead > 0 then sweepFlight(flight, over, dead) end
   local living = livingFollowers(flight)
-  -- R8: the first write is a delete, so a full Redis accepts the writes that follow.
+  -- R8 (failure isolation): the first write is a delete, so a full Redis accepts the writes that follow.
   call("HDEL", flight.state, "#leader", "#ends", "#ttl", "#about")
 
   local readableUntil = #living > 0 and now + retentionMillis or 0
@@ -65,7 +65,8 @@ return function(flight, token, notAfter, retentionMillis, keepMillis, payload)
     till = addDeadlines(flight.marks, till, unpack(marks, from, to))
     call("HSET", flight.state, unpack(entries, from, to))
   end
-  -- R21: there is no leader and no follower any more, so the keys must last only as long as the marks.
+  -- R21 (everything expires): there is no leader and no follower any more, so the keys must last only as long as the
+  -- marks.
   call("PEXPIREAT", flight.state, till)
   if isRead or outcomes > 0 then call("PEXPIREAT", flight.outcomes, till) end
   if #living > 0 then publish() end

@@ -1,18 +1,18 @@
 --- Functions that the scripts for flights share.
 ---
 --- The state has an entry for each token, `kind notAfter rest`. From `notAfter` on, Redis refuses copies of the token's
---- join (R3). The kinds are:
+--- join (R3, late requests). The kinds are:
 ---
 --- - l: leads. The rest is the time of its start.
 --- - f: follows. The rest is its inbox.
 --- - d: has led, and its run has finished. The rest is the time of the end.
 --- - o: has followed, and can read an outcome. The rest is the time of the end, and the token that led the run.
---- - x: a tombstone. The token no longer takes part (R36).
+--- - x: a tombstone. The token no longer takes part (R36, flight tombstones).
 ---
 --- Times are milliseconds of this server. Tokens are random, and none begins with `#`.
 ---
 --- A script can stop at any call. So a key never expires before a deadline in it, and the state never expires before a
---- deadline of a token that it has an entry for (R44).
+--- deadline of a token that it has an entry for (R44, expiries first).
 
 --- The four keys of a flight, in one slot. Lua never builds these names.
 ---@class FlightKeys
@@ -48,7 +48,8 @@ function readPart(flight, token) return partOf(call("HGET", flight.state, token)
 function readFlight(flight, token)
   local meta = call("HMGET", flight.state, "#leader", "#ends", "#ttl", "#kept", token)
   flight.leader, flight.ends, flight.cached = meta[1], (meta[2] or 0) + 0, meta[4]
-  -- All keys last at least until then. That is a ttl after the lease, because a late finish still counts (R33).
+  -- All keys last at least until then. That is a ttl after the lease, because a late finish still counts (R33, late
+  -- finishes).
   flight.till = flight.ends + (meta[3] or 0)
   return partOf(meta[5])
 end
@@ -60,8 +61,9 @@ function openFlight(flight, token)
   return kind, notAfter, rest
 end
 
--- R8: fails for a hash of another program, before the first write. In a flight without a leader, each mark and each
--- follower has an entry in the hash. If Redis has evicted the sets, the format of one field shows whose hash it is.
+-- R8 (failure isolation): fails for a hash of another program, before the first write. In a flight without a leader,
+-- each mark and each follower has an entry in the hash. If Redis has evicted the sets, the format of one field shows
+-- whose hash it is.
 function refuseForeign(flight)
   if flight.leader or flight.cached or call("HLEN", flight.state) == 0 then return end
   local token = call("ZRANGE", flight.marks, "-1", "-1")[1] or call("ZRANGE", flight.followers, "-1", "-1")[1]
@@ -76,8 +78,8 @@ end
 function lastOf(key) return tonumber(call("ZRANGE", key, "-1", "-1", "WITHSCORES")[2]) or 0 end
 
 -- Adds tokens by their deadlines to a set that must last until `till`, which is not before any of these deadlines.
--- Times are text. R44: the expiry comes first if the set exists, and right after the creation otherwise. Returns the
--- expiry.
+-- Times are text. R44 (expiries first): the expiry comes first if the set exists, and right after the creation
+-- otherwise. Returns the expiry.
 function addDeadlines(key, till, ...)
   local last = call("ZRANGE", key, "-1", "-1", "WITHSCORES")[2]
   if last and tonumber(last) > tonumber(till) then till = last end
@@ -87,11 +89,11 @@ function addDeadlines(key, till, ...)
   return till
 end
 
--- R44: makes all keys last until a deadline, before a script writes that deadline. The sets must last as long as the
--- state, because its entries are found through them. Returns true if there is no state yet.
+-- R44 (expiries first): makes all keys last until a deadline, before a script writes that deadline. The sets must last
+-- as long as the state, because its entries are found through them. Returns true if there is no state yet.
 function extendExpiry(flight, deadline)
   if deadline <= flight.till then return false end
-  -- R8: a key of another program fails here, before the first write.
+  -- R8 (failure isolation): a key of another program fails here, before the first write.
   call("HLEN", flight.outcomes)
   flight.till = math.max(deadline, lastOf(flight.followers), lastOf(flight.marks))
   local till = text(flight.till)
@@ -99,7 +101,7 @@ function extendExpiry(flight, deadline)
   return call("PEXPIREAT", flight.state, till) == 0
 end
 
--- R36: replaces the entry of a token by a tombstone, so that a copy of its join cannot restore it.
+-- R36 (flight tombstones): replaces the entry of a token by a tombstone, so that a copy of its join cannot restore it.
 function writeTombstone(flight, token, notAfter)
   if notAfter > now then
     local isNew = extendExpiry(flight, notAfter)
@@ -124,12 +126,12 @@ function removePart(flight, token, notAfter)
   writeTombstone(flight, token, notAfter)
 end
 
--- The most entries to remove at once, because Redis serves no other client meanwhile (R22). As text, because converting
--- a number takes longer.
+-- The most entries to remove at once, because Redis serves no other client meanwhile (R22, short scripts). As text,
+-- because converting a number takes longer.
 MAX_SWEPT = "64"
 
--- Returns expired marks, expired followers, and the number of outcomes. R8: after this the script has read each key, so
--- a key of another type has made it fail before the first write.
+-- Returns expired marks, expired followers, and the number of outcomes. R8 (failure isolation): after this the script
+-- has read each key, so a key of another type has made it fail before the first write.
 function findExpired(flight)
   local outcomes = call("HLEN", flight.outcomes)
   return call("ZRANGEBYSCORE", flight.marks, "-inf", nowDigits, "LIMIT", "0", MAX_SWEPT),
@@ -154,8 +156,8 @@ function forgetLeader(flight)
   removePart(flight, flight.leader, tonumber(notAfter) or 0)
 end
 
--- Makes a token the leader. R34: followers belong to the id, so it has all of them. `isNew` means that there is no
--- state yet.
+-- Makes a token the leader. R34 (followers outlive leaders): followers belong to the id, so it has all of them. `isNew`
+-- means that there is no state yet.
 function leadFlight(flight, isNew, token, notAfter, ttlMillis, metadata)
   local ends, ttl = text(now + ttlMillis), text(ttlMillis)
   call("HSET", flight.state, "#leader", token, "#ends", ends, "#ttl", ttl, "#about", token .. " " .. metadata,
@@ -179,8 +181,8 @@ function readOutcome(flight, rest)
   return "Gone"
 end
 
--- Renews a token, and returns its present part. R6: it never moves an end to an earlier time, and never restores an
--- expired token. If the flight has no leader, a live follower becomes the leader.
+-- Renews a token, and returns its present part. R6 (monotonic expiry): it never moves an end to an earlier time, and
+-- never restores an expired token. If the flight has no leader, a live follower becomes the leader.
 function renewPart(flight, token, ttlMillis, metadata, kind, notAfter, rest)
   if kind == "l" and flight.leader == token and flight.ends > now then
     local ends = math.max(flight.ends, now + ttlMillis)
@@ -206,7 +208,7 @@ function renewPart(flight, token, ttlMillis, metadata, kind, notAfter, rest)
   return "Gone"
 end
 
--- R21: makes all keys expire with the latest deadline in them.
+-- R21 (everything expires): makes all keys expire with the latest deadline in them.
 function closeFlight(flight)
   local till = math.max(flight.leader and flight.till or 0, lastOf(flight.followers), lastOf(flight.marks))
   for _, key in ipairs({ flight.state, flight.followers, flight.marks, flight.outcomes }) do
@@ -216,12 +218,14 @@ end
 
 messages = {}
 
--- Adds a message with an event and the token that it concerns. R19: the token is a secret of the receiver.
+-- Adds a message with an event and the token that it concerns. R19 (secret tokens): the token is a secret of the
+-- receiver.
 function addFlightEvent(inbox, ...)
   messages[#messages + 1] = { inbox, '{"v":1,"events":[["' .. table.concat({ ... }, '","') .. '"]]}' }
 end
 
--- Sends the messages. R8: this comes last, and uses pcall, so earlier writes stand even if it fails.
+-- Sends the messages. R8 (failure isolation): this comes last, and uses pcall, so earlier writes stand even if it
+-- fails.
 function publish()
   for _, message in ipairs(messages) do redis.pcall("PUBLISH", message[1], message[2]) end
 end

@@ -12,8 +12,8 @@ function readFree(found, limit, ends)
   if itsLimit == limit and ends <= till - DAY then return last, before, after end
 end
 
--- Creates the record of a lock that is new, or was not used for a day, and returns its description with a holder. R44:
--- the record has its expiry before it has a holder.
+-- Creates the record of a lock that is new, or was not used for a day, and returns its description with a holder. R44
+-- (expiries first): the record has its expiry before it has a holder.
 function createRecord(record, token, ends, limit, fence)
   local till = text(ends + DAY + HOUR)
   call("HSET", record, "#", NEW)
@@ -55,7 +55,7 @@ function readSoleHolder(token, found)
     if not ends then return nil end
     parsed, parsedEnds, parsedFence, parsedDelay = found[2], ends + 0, fence + 0, delay == "" and 0 or delay + 0
   end
-  -- R48: the lease ends before its entry.
+  -- R48 (lock delay): the lease ends before its entry.
   if parsedEnds - parsedDelay > now then return till, parsedEnds, parsedFence end
 end
 
@@ -65,7 +65,7 @@ function removeSoleHolder(record, token, idle)
 end
 
 -- Releases all locks if the token is the sole holder of each. Returns whether it was. The third result has the
--- replies of the locks whose release has failed (R8), if there are any.
+-- replies of the locks whose release has failed (R8, failure isolation), if there are any.
 function releaseSole(locks, token)
   local idle, first = nil, nil
   for i = 1, #locks do

@@ -1,5 +1,5 @@
---- R42: after a restart or a failover, scripts grant nothing new for a while, because this server may have lost earlier
---- grants. That time is the grace.
+--- R42 (restart grace): after a restart or a failover, scripts grant nothing new for a while, because this server may
+--- have lost earlier grants. That time is the grace.
 ---
 --- A server's own clock can step, so it does not show how long the server has run. Instead, processes watch the server,
 --- and each script carries how long this was. Such a script has one more key and one more argument, after all others.

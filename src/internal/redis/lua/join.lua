@@ -16,7 +16,7 @@ function readCached(flight, keepMillis)
 end
 
 --- Makes the token the leader if there is none, and a follower otherwise. A known token is answered like a renewal, so
---- a copy of the command changes nothing. From `notAfter` on it refuses (R3).
+--- a copy of the command changes nothing. From `notAfter` on it refuses (R3, late requests).
 ---@param flight FlightKeys
 ---@param token string
 ---@param ttlMillis integer
@@ -29,7 +29,7 @@ end
 return function(flight, token, ttlMillis, notAfter, inbox, gaveUp, keepMillis, metadata)
   if notAfter - now <= 0 then return "Late" end
   if gaveUp ~= "" then
-    -- R37: no process should follow a token that its own process has given up.
+    -- R37 (never following oneself): no process should follow a token that its own process has given up.
     local kind, joinedUntil = openFlight(flight, gaveUp)
     if kind == "l" or kind == "f" then removePart(flight, gaveUp, tonumber(joinedUntil)) end
   end
@@ -42,7 +42,7 @@ return function(flight, token, ttlMillis, notAfter, inbox, gaveUp, keepMillis, m
   if flight.ends > now then
     local ends = now + ttlMillis
     if ends > flight.till then extendExpiry(flight, ends) end
-    -- R44: an existing set already lasts long enough.
+    -- R44 (expiries first): an existing set already lasts long enough.
     local hasSet = call("EXISTS", flight.followers) == 1
     call("ZADD", flight.followers, text(ends), token)
     if not hasSet then call("PEXPIREAT", flight.followers, text(flight.till)) end

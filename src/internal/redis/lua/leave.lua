@@ -1,4 +1,4 @@
---- The token was a holder (R45).
+--- The token was a holder (R45, loss found on release).
 ---@class Holder
 
 ---@class Waiter
@@ -11,18 +11,19 @@
 ---@field token string
 ---@field tombstoneUntil integer the end of its tombstone, by the server's clock; or 0
 ---@field reserveMillis integer how long the lock stays reserved; or 0
----@field wasLost boolean whether the lease was lost, so that its delay begins (R48)
+---@field wasLost boolean whether the lease was lost, so that its delay begins (R48, lock delay)
 
 function leaveLock(lock, item)
   local token, tombstoneUntil, isReserving = item.token, item.tombstoneUntil, item.reserveMillis > 0
   if lock.isVersion1 then return { "Unknown" } end
   local kind, ends, number, permits, about = findToken(lock, token)
-  -- R8: this reads the order before the first write. Later, a key of another type would stop the script halfway.
+  -- R8 (failure isolation): this reads the order before the first write. Later, a key of another type would stop the
+  -- script halfway.
   lock.isQueued = lock.sweepAt ~= "0" and isQueued(lock)
   local isInForce = kind and ends > now
   if kind == "h" and isInForce then
     local limit, _, _, metadata, delay = parseAbout(about)
-    -- R48: a lease that was not released in time has its delay, and a later leave does not change that.
+    -- R48 (lock delay): a lease that was not released in time has its delay, and a later leave does not change that.
     if ends - delay <= now then return { "Unknown" } end
     if isReserving or item.wasLost and delay > 0 then
       -- A late copy of an earlier leave does not move the end to a later time.
@@ -58,8 +59,8 @@ function isOneRelease(items)
 end
 
 --- Releases holders and cancels waiters: removes each token, then grants the permits that this frees. A tombstone
---- prevents a late copy of an acquire from creating the token again (R15). A reservation keeps others out, although no
---- process works under it.
+--- prevents a late copy of an acquire from creating the token again (R15, tombstones). A reservation keeps others out,
+--- although no process works under it.
 ---@param locks LockKeys[]
 ---@param inbox string of the process that sends this
 ---@param items LeavingToken[]
@@ -76,7 +77,7 @@ return function(locks, inbox, items)
   local opened, replies, isSettled = openAll(locks, items, found), {}, true
   for i, item in ipairs(items) do
     replies[i] = stepOn(opened, item, leaveLock, item)
-    -- R7: if this is a copy that finds nothing, the process may never read the reply.
+    -- R7 (unreachable waiters): if this is a copy that finds nothing, the process may never read the reply.
     if replies[i][1] == "Holder" or replies[i][1] == "Waiter" then leaver = inbox end
     local lock = opened[item.lock + 1]
     if lock.record then isSettled = isSettled and not lock.isQueued and not hasExpired(lock) end

@@ -1,11 +1,11 @@
 --- Removes a token, and prevents a late copy of its join from restoring it until `tombstoneUntil`. If the token led,
---- the followers are notified, and the first one to refresh becomes the leader (R34).
+--- the followers are notified, and the first one to refresh becomes the leader (R34, followers outlive leaders).
 ---@param flight FlightKeys
 ---@param token string
 ---@param tombstoneUntil integer by the server's clock
 return function(flight, token, tombstoneUntil)
   local kind, notAfter = openFlight(flight, token)
-  -- R8: a delete that deletes nothing. After it, a full Redis accepts writes.
+  -- R8 (failure isolation): a delete that deletes nothing. After it, a full Redis accepts writes.
   call("HDEL", flight.state, "#")
   local marks, followers = findExpired(flight)
   if #marks + #followers > 0 then

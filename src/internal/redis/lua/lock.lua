@@ -3,9 +3,10 @@
 --- The record of a lock has a field for each token, `kind ends number permits limit subscribed inbox metadata`:
 ---
 --- - h: a holder, until `ends`. The number is its fence. With the inbox `-` it is a reservation: no process works under
----   it any more. If `subscribed` is like `1+5000`, the lease ends 5000 ms before `ends`, and its delay follows (R48).
+---   it any more. If `subscribed` is like `1+5000`, the lease ends 5000 ms before `ends`, and its delay follows (R48,
+---   lock delay).
 --- - w: a waiter, alive until `ends`. The number is its place in the queue.
---- - x: a tombstone. Until `ends`, no copy of its acquire can create the token again (R15).
+--- - x: a tombstone. Until `ends`, no copy of its acquire can create the token again (R15, tombstones).
 ---
 --- The only holder, or the first one, is in the field `#1`, as `ends number permits limit subscribed inbox metadata`.
 --- If its token also has a field, from the time when it waited, that field does not count.
@@ -15,13 +16,14 @@
 --- - 2 is the version of the record. Scripts refuse any other version.
 --- - sweepAt: when to look for expired entries in the order; 0 if the order is empty.
 --- - others: the permits of the holders in the order.
---- - limit: the number of permits, by the latest acquire (R12).
+--- - limit: the number of permits, by the latest acquire (R12, semaphore limits).
 --- - till: the record lasts at least until then.
 --- - last: the last fence.
 --- - place: the last place in the queue.
 --- - holder: the token of `#1`, while that field exists.
 ---
---- Each step changes a record by one HSET or one HDEL, so the record is consistent wherever a script stops (R44).
+--- Each step changes a record by one HSET or one HDEL, so the record is consistent wherever a script stops (R44,
+--- expiries first).
 
 --- The two keys of a lock, in one slot. Lua builds only the names of version 1.
 ---@class LockKeys
@@ -34,14 +36,14 @@ ASIDE = 6000000000000000
 -- The width of such a part. Every time in milliseconds fits into it.
 PART = 1000000000000000
 
--- R21: a record outlives the last lease by a day, so that fences grow. It gets an hour more, so that not every renewal
--- must change its expiry.
+-- R21 (everything expires): a record outlives the last lease by a day, so that fences grow. It gets an hour more, so
+-- that not every renewal must change its expiry.
 DAY = 86400000
 HOUR = 3600000
 
 NEW = "2 0 0 1 0 0 0 "
 -- Stands for a record that Redis has evicted while the order still exists. All permits count as held until all leases
--- in the order have ended (R46).
+-- in the order have ended (R46, evicted data).
 LOST = "2 1 1000000000000 1 0 0 0 "
 
 -- Version 1 had a string in place of the record, the last fence. Of its other keys, `state` is a hash that exists while
@@ -72,9 +74,10 @@ function readVersion1(keys)
   return { "2 0 " .. others .. " " .. (limit or "1") .. " 0 " .. last .. " 0 -", holder }
 end
 
--- Reads a lock and the entry of a token. R8: a key of another type, or a hash of another program, makes the script fail
--- before it writes. Numbers stay text until a script calculates with them. `found` is a reply to the first HMGET here,
--- if the caller has read it already. A script that `isReadOnly` may lack the permission for EXISTS.
+-- Reads a lock and the entry of a token. R8 (failure isolation): a key of another type, or a hash of another program,
+-- makes the script fail before it writes. Numbers stay text until a script calculates with them. `found` is a reply to
+-- the first HMGET here, if the caller has read it already. A script that `isReadOnly` may lack the permission for
+-- EXISTS.
 function openLock(keys, token, found, isReadOnly)
   found = found or redis.pcall("HMGET", keys.record, "#", "#1", token)
   local isVersion1 = false
@@ -124,7 +127,7 @@ function hasExpired(lock)
   return lock.holder ~= "" and lock.held == 0 or lock.sweepAt ~= "0" and tonumber(lock.sweepAt) <= now
 end
 
--- The permits for waiters and new callers. R42: there are none during a grace.
+-- The permits for waiters and new callers. R42 (restart grace): there are none during a grace.
 function freePermits(lock) return graceUntil > now and 0 or lock.limit - lock.others - lock.held end
 
 -- Reads the entry of a token that is in the order: kind, ends, number, permits, and the rest; or nothing.
@@ -136,8 +139,8 @@ function readToken(lock, token)
   return kind, tonumber(ends), number, permits, about
 end
 
--- Does the same for any token. R46: a holder that is missing in the order has lost its lease, and others may have its
--- permits. So the script must also check the other holders.
+-- Does the same for any token. R46 (evicted data): a holder that is missing in the order has lost its lease, and others
+-- may have its permits. So the script must also check the other holders.
 function findToken(lock, token)
   local kind, ends, number, permits, about = readToken(lock, token)
   if kind == "h" and token ~= lock.holder and not call("ZSCORE", lock.order, token) then
@@ -159,7 +162,7 @@ function formatOwner(subscribed, delayMillis, inbox, metadata)
     .. metadata
 end
 
--- R48: the end of a holder's lease. From then until the end of its entry, the key only stays unavailable.
+-- R48 (lock delay): the end of a holder's lease. From then until the end of its entry, the key only stays unavailable.
 function leaseEnd(ends, about)
   local _, _, _, _, delay = parseAbout(about)
   return ends - delay
@@ -178,14 +181,15 @@ function writeLock(lock, field, value)
   if field then call("HSET", lock.record, "#", state, field, value) else call("HSET", lock.record, "#", state) end
 end
 
--- R44: makes the lock outlive a deadline, before that deadline is written.
+-- R44 (expiries first): makes the lock outlive a deadline, before that deadline is written.
 function outlive(lock, ends)
   if ends + DAY <= tonumber(lock.till) then return end
   if lock.isVersion1 then
     call("DEL", lock.record)
     lock.isVersion1 = false
   end
-  -- An expiry needs an existing key. A full Redis refuses this write, before anything has changed (R8).
+  -- An expiry needs an existing key. A full Redis refuses this write, before anything has changed (R8, failure
+  -- isolation).
   writeLock(lock)
   lock.till = text(ends + DAY + HOUR)
   call("PEXPIREAT", lock.record, lock.till)
@@ -217,7 +221,7 @@ function placeToken(lock, token, score, lookAt, hasOrder)
   if call("ZADD", lock.order, score, token) == 1 and not hasOrder then
     local done = redis.pcall("PEXPIREAT", lock.order, lock.till)
     if type(done) == "table" then
-      -- R21: without an expiry the key could stay forever.
+      -- R21 (everything expires): without an expiry the key could stay forever.
       call("ZREM", lock.order, token)
       error(done, 0)
     end
@@ -226,7 +230,8 @@ function placeToken(lock, token, score, lookAt, hasOrder)
 end
 
 -- Grants permits to a token until `ends`. Its fence is then `lock.last`. Fences come from the clock, so they also grow
--- after Redis has lost its data, where a counter would start again at 1. R24: `fence` is the one of another server.
+-- after Redis has lost its data, where a counter would start again at 1. R24 (majorities): `fence` is the one of
+-- another server.
 function grantLock(lock, token, ends, permits, about, fence)
   lock.last = text(math.max(lock.last + 1, fence or nowMicros))
   if lock.held == 0 then
@@ -243,20 +248,20 @@ function forgetToken(lock, token, kind, permits)
   if token == lock.known then lock.known = nil end
   if lock.first and token == lock.first[1] then lock.first = nil end
   if token == lock.holder then
-    -- R8: the first write is a delete, so a full Redis accepts the writes that follow.
+    -- R8 (failure isolation): the first write is a delete, so a full Redis accepts the writes that follow.
     call("HDEL", lock.record, "#1", token)
     lock.holder, lock.held = "", 0
     return
   elseif kind == "h" then
     lock.others = lock.others - permits
-    -- R8: a full Redis accepts the write after a delete, even one that deletes nothing.
+    -- R8 (failure isolation): a full Redis accepts the write after a delete, even one that deletes nothing.
     if not pcall(writeLock, lock, token, "") then
       call("HDEL", lock.record, "")
       writeLock(lock, token, "")
     end
   end
   call("HDEL", lock.record, token)
-  -- R46: the entry of the token was evicted, so the script must also check the other holders.
+  -- R46 (evicted data): the entry of the token was evicted, so the script must also check the other holders.
   if call("ZREM", lock.order, token) == 1 and not kind then lock.sweepAt = "1" end
 end
 
@@ -269,6 +274,6 @@ function isBusy(till, ends, fence) return ends ~= till - DAY - HOUR and nowMicro
 function compactRecord(record, state, till)
   call("DEL", record)
   call("HSET", record, "#", state)
-  -- R21: the record must not stay forever, even if Redis refuses the expiry.
+  -- R21 (everything expires): the record must not stay forever, even if Redis refuses the expiry.
   if redis.pcall("PEXPIREAT", record, till) ~= 1 then call("DEL", record) end
 end

@@ -3,7 +3,7 @@
 ---@field permits integer
 ---@field limit integer
 ---@field remainingMillis integer
----@field delayMillis integer how long the key stays unavailable after that (R48)
+---@field delayMillis integer how long the key stays unavailable after that (R48, lock delay)
 ---@field isReserved integer 1 if this is only a reservation
 ---@field metadata string
 
@@ -14,11 +14,12 @@
 ---@field holders SeenHolder[] in this part
 ---@field next string where the next part begins; empty after the last one
 
--- The most entries in one part, because Redis serves no other client meanwhile (R22). As text, because converting a
--- number takes longer.
+-- The most entries in one part, because Redis serves no other client meanwhile (R22, short scripts). As text, because
+-- converting a number takes longer.
 MAX_SEEN = "50"
 
---- Reads the holders and the waiters, one part after the other. Tokens are secrets, so the reply has none (R19).
+--- Reads the holders and the waiters, one part after the other. Tokens are secrets, so the reply has none (R19, secret
+--- tokens).
 ---@param keys LockKeys
 ---@param from string empty, or `next` of the previous part
 ---@return Seen
@@ -50,7 +51,7 @@ return function(keys, from)
     if part[at + 1] == last then before = before + 1 end
   end
   for _, entry in ipairs(#tokens > 0 and call("HMGET", lock.record, unpack(tokens)) or {}) do
-    -- R46: the entry may have been evicted.
+    -- R46 (evicted data): the entry may have been evicted.
     local kind, ends, number, permits, about = string.match(entry or "", "^([hw]) (%d+) (%d+) (%d+) (.*)$")
     if kind and tonumber(ends) > now then
       if kind == "h" then see(ends, number, permits, about) else waiting = waiting + 1 end

@@ -5,7 +5,7 @@
 ---@field followers integer
 ---@field metadata string of the process that leads; empty if it is unknown
 
---- Reads the flight, and changes nothing. Tokens are secrets, so the reply has none (R19).
+--- Reads the flight, and changes nothing. Tokens are secrets, so the reply has none (R19, secret tokens).
 ---@param flight FlightKeys
 ---@return SeenFlight
 return function(flight)

@@ -1,6 +1,6 @@
 ---@class Lowered
 ---@field answer Held | Waiting | Gone
----@field isUnsettled integer 1 if the lock must be settled again (R22)
+---@field isUnsettled integer 1 if the lock must be settled again (R22, short scripts)
 
 --- Lowers the permits of a holder, and grants the others to waiters. A copy changes nothing.
 ---@param keys LockKeys
@@ -10,7 +10,7 @@
 return function(keys, token, permits)
   local lock = openLock(keys, token)
   if lock.isVersion1 then return "Lowered", { "Gone" }, 0 end
-  -- R8: a delete that deletes nothing. After it, a full Redis accepts writes.
+  -- R8 (failure isolation): a delete that deletes nothing. After it, a full Redis accepts writes.
   call("HDEL", lock.record, "")
   local kind, ends, number, had, about = findToken(lock, token)
   if kind == "h" and tonumber(had) > permits and leaseEnd(ends, about) > now then

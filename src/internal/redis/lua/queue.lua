@@ -5,7 +5,7 @@
 -- change, and the end, the fence and the metadata of the lease; or nothing.
 function readHeld(found)
   local sweepAt, till, last, place, holder = string.match(found[1] or "", "^2 (%d+) 0 1 (%d+) (%d+) (%d+) (.*)$")
-  -- R48: a lease with a delay does not match.
+  -- R48 (lock delay): a lease with a delay does not match.
   local ends, fence, metadata = string.match(sweepAt and found[2] or "", "^(%d+) (%d+) 1 %d+ %d %S+ (.*)$")
   if not ends or ends - now <= 0 or sweepAt - now <= 0 then return nil end
   return sweepAt, till, last, place, holder, ends, fence, metadata
@@ -28,13 +28,14 @@ function queueBehind(claim, token, livenessMillis, owner, found)
   return { "Waiting", livenessMillis, last, rank, ends - now, fence, metadata }
 end
 
--- Releases the lock and grants it to the first waiter, who must be alive and subscribed, with no delay (R48). It
--- writes what `leaveLock` and `settleLock` would. Returns the replies, or nothing.
+-- Releases the lock and grants it to the first waiter, who must be alive and subscribed, with no delay (R48, lock
+-- delay). It writes what `leaveLock` and `settleLock` would. Returns the replies, or nothing.
 function handOff(keys, inbox, token, found)
   local sweepAt, till, last, place, holder = readHeld(found)
   if holder ~= token or graceUntil > now then return nil end
   local next, score = unpack(redis.pcall("ZRANGE", keys.order, "0", "0", "WITHSCORES"))
-  -- R44: a script that stopped halfway can have left the holder itself in the queue, with its entry as a waiter.
+  -- R44 (expiries first): a script that stopped halfway can have left the holder itself in the queue, with its entry as
+  -- a waiter.
   local entry = next and next ~= token and score - LEASES < 0 and redis.pcall("HGET", keys.record, next)
   local aliveUntil, about, itsInbox =
     string.match(type(entry) == "string" and entry or "", "^w (%d+) %d+( 1 %d+ 1 (%S+) .*)$")

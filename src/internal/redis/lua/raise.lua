@@ -1,4 +1,4 @@
---- R24: replaces the fence of a holder. Later grants get higher fences. A copy changes nothing.
+--- R24 (majorities): replaces the fence of a holder. Later grants get higher fences. A copy changes nothing.
 ---@param keys LockKeys
 ---@param token string
 ---@param fence digits

@@ -6,7 +6,7 @@
 
 function refreshToken(lock, item, subscribed)
   if lock.isVersion1 then return { "Gone" } end
-  -- R8: a delete that deletes nothing. After it, a full Redis accepts writes.
+  -- R8 (failure isolation): a delete that deletes nothing. After it, a full Redis accepts writes.
   call("HDEL", lock.record, "")
   return renewToken(lock, item.token, item.ttlMillis, item.livenessMillis, subscribed)
 end
@@ -30,7 +30,7 @@ function renewSole(locks, items)
 end
 
 --- Renewal, heartbeat and poke: renews leases, keeps waiters alive, and settles each lock once. Never creates anything
---- (R2).
+--- (R2, stale grants).
 ---@param locks LockKeys[]
 ---@param subscribed boolean
 ---@param items RefreshedToken[]

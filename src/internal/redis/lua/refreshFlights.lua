@@ -10,7 +10,7 @@
 function refreshPart(item, metadata)
   local flight = item.flight
   local kind, notAfter, rest = openFlight(flight, item.token)
-  -- R8: a delete that deletes nothing. After it, a full Redis accepts writes.
+  -- R8 (failure isolation): a delete that deletes nothing. After it, a full Redis accepts writes.
   call("HDEL", flight.state, "#")
   local marks, followers = findExpired(flight)
   if #marks + #followers > 0 then

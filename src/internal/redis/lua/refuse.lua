@@ -1,5 +1,5 @@
 --- Ends the flight without an outcome, after Redis has refused to store one. Redis may still accept deletes, so the
---- script only deletes, and reads no other keys (R38).
+--- script only deletes, and reads no other keys (R38, refused outcomes).
 ---@param flight FlightKeys
 ---@param token string
 return function(flight, token)

@@ -1,9 +1,9 @@
 ---@class Revoked
 ---@field holders integer the number of holders in the range
----@field isUnsettled integer 1 if the lock must be settled again (R22)
+---@field isUnsettled integer 1 if the lock must be settled again (R22, short scripts)
 ---@field next string where the search for a single fence continues; empty if it is over
 
--- How many holders one call searches for a fence, because Redis serves no other client meanwhile (R22).
+-- How many holders one call searches for a fence, because Redis serves no other client meanwhile (R22, short scripts).
 MAX_SEARCHED = 256
 
 -- Returns all holders, ordered by the end of their entries.
@@ -26,7 +26,7 @@ function searchHolders(lock, fence, after)
   for first = 1, #tokens, MAX_SEARCHED do
     local entries = call("HMGET", lock.record, unpack(tokens, first, math.min(#tokens, first + MAX_SEARCHED - 1)))
     for at = 1, #entries do
-      -- R46: the entry may have been evicted.
+      -- R46 (evicted data): the entry may have been evicted.
       if entries[at] and string.find(entries[at], field, 1, true) then found[#found + 1] = tokens[first + at - 1] end
     end
   end
@@ -34,7 +34,7 @@ function searchHolders(lock, fence, after)
 end
 
 --- Revokes the leases whose fences are in the given range, and notifies their holders; or only requests their release.
---- It never affects a later grant, so a copy of the command is harmless (R17).
+--- It never affects a later grant, so a copy of the command is harmless (R17, forced releases).
 ---@param keys LockKeys
 ---@param fence integer
 ---@param asks boolean
@@ -60,7 +60,7 @@ return function(keys, fence, asks, from, after)
       if inbox ~= "-" then addEvent(inbox, asks and "asked" or "revoked", token, number) end
       revoked = revoked + 1
     elseif not kind and not asks and from == 0 then
-      -- R46: the entry of the holder was evicted. Its process notices the loss with its next renewal.
+      -- R46 (evicted data): the entry of the holder was evicted. Its process notices the loss with its next renewal.
       forgetToken(lock, token)
       revoked = revoked + 1
     end

@@ -1,5 +1,5 @@
 --- Runs a batch of requests of one process in order. Each has its own answer, and a failure does not affect the
---- others (R8).
+--- others (R8, failure isolation).
 ---
 --- The arguments are the inbox of the process, and then groups of requests with the same terms. The keys are those of
 --- all locks, in the same order.
@@ -11,15 +11,15 @@
 --- The tokens of a group are one string, because each argument takes time. Each request is for `size` different locks.
 ---
 --- The reply is JSON: the time in milliseconds, the time in microseconds, and the answers. If all answers are 1, it is
---- only the time in microseconds, as an integer (R1). The answer to a request is one of these:
+--- only the time in microseconds, as an integer (R1, fences as text). The answer to a request is one of these:
 ---
 --- - 1: free locks were granted, with the fence of the request or else the present time; or the only holder has left,
 ---   and there was no waiter.
 --- - 0: the process must send the request again, with its own script.
 --- - The reply of the request's own script, or the text of an error.
 
--- R8: a full Redis must grant nothing, but it lets a script continue that has already written. So this checks first,
--- with a command that changes nothing.
+-- R8 (failure isolation): a full Redis must grant nothing, but it lets a script continue that has already written. So
+-- this checks first, with a command that changes nothing.
 function isRedisFull(order)
   local reply = redis.pcall("ZADD", order, "XX", "0", "")
   return type(reply) == "table" and string.sub(reply.err, 1, 3) == "OOM"
@@ -58,7 +58,7 @@ end
 function acquireShortcut(terms, inbox)
   local fence, limit = terms.fence == "0" and microDigits or terms.fence, terms.limit
   if terms.notAfter <= now or graceUntil > now or terms.permits - limit > 0 then return nil end
-  -- R24: `acquire` handles a fence from before the end of the grace, and one below 0.
+  -- R24 (majorities): `acquire` handles a fence from before the end of the grace, and one below 0.
   if graceUntil > fence / 1000 then return nil end
   local ends = now + terms.ttlMillis + terms.delayMillis
   local owner = formatOwner(terms.subscribed, terms.delayMillis, inbox, terms.metadata)

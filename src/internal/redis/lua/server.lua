@@ -3,7 +3,7 @@
 -- Pass constant arguments as text: printing a number takes Redis nearly as long as a call.
 call = redis.call
 
--- R23: a script reads the time once, and compares all deadlines with it.
+-- R23 (monotonic clocks): a script reads the time once, and compares all deadlines with it.
 stamp = call("TIME")
 nowMicros = stamp[1] * 1000000 + stamp[2]
 now = (nowMicros - nowMicros % 1000) / 1000
@@ -11,7 +11,7 @@ now = (nowMicros - nowMicros % 1000) / 1000
 -- The requests of a batch have the same deadlines, so a script prints each number once.
 texts = {}
 
--- R1: converts a number to text with all of its digits. `..` and `tostring` lose some.
+-- R1 (fences as text): converts a number to text with all of its digits. `..` and `tostring` lose some.
 function text(number)
   local digits = texts[number] or string.format("%.0f", number)
   texts[number] = digits
@@ -29,13 +29,13 @@ nowDigits = string.sub(microDigits, 1, -4)
 -- Returns the text of an error, of a command or of Lua.
 function messageOf(error)
   local message = type(error) == "table" and error.err or tostring(error)
-  -- R40: on a replica the whole script must fail, or the client would not look for the primary. This write is refused
-  -- too, and nothing catches its error.
+  -- R40 (primaries only): on a replica the whole script must fail, or the client would not look for the primary. This
+  -- write is refused too, and nothing catches its error.
   if string.find(message, "READONLY ") then call("HDEL", KEYS[1], "") end
   return message
 end
 
--- Runs one step of a batch. An error affects only that step (R8).
+-- Runs one step of a batch. An error affects only that step (R8, failure isolation).
 function attempt(step, ...)
   local ok, result = pcall(step, ...)
   if ok then return result end

@@ -1,11 +1,11 @@
 --- Removes expired entries, grants free permits to the queue, and notifies the new holders.
 
--- The most steps of one kind in one call, because Redis serves no other client meanwhile (R22).
+-- The most steps of one kind in one call, because Redis serves no other client meanwhile (R22, short scripts).
 MAX_STEPS = 64
 
--- Whether an inbox has a subscriber. Asks Redis once for each inbox (R22). If Redis refuses the command, the inbox
--- counts as reachable, because a heartbeat also brings the grant. So do inboxes on a cluster, whose names end in `~`: a
--- server there knows only its own subscribers.
+-- Whether an inbox has a subscriber. Asks Redis once for each inbox (R22, short scripts). If Redis refuses the command,
+-- the inbox counts as reachable, because a heartbeat also brings the grant. So do inboxes on a cluster, whose names end
+-- in `~`: a server there knows only its own subscribers.
 reached = {}
 function isReachable(inbox)
   if reached[inbox] == nil then
@@ -15,7 +15,7 @@ function isReachable(inbox)
   return reached[inbox]
 end
 
--- The inbox of the process that sends a leave. It gets its messages in the reply (R7).
+-- The inbox of the process that sends a leave. It gets its messages in the reply (R7, unreachable waiters).
 leaver = ""
 
 --- A message for the process that sent the command, in the form in which it would have been published.
@@ -29,9 +29,9 @@ function addEvent(inbox, what, token, digits)
   events[#events + 1] = '["' .. what .. '","' .. token .. '","' .. digits .. '"]'
 end
 
--- Sends the events. R8: this comes last, and uses pcall, so the grants stand even if it fails. An inbox gets its events
--- in one message. More than MAX_STEPS are split, because receivers drop messages that are too long. Messages for
--- `leaver` are added to `notes`, which only the script `leave` must pass.
+-- Sends the events. R8 (failure isolation): this comes last, and uses pcall, so the grants stand even if it fails. An
+-- inbox gets its events in one message. More than MAX_STEPS are split, because receivers drop messages that are too
+-- long. Messages for `leaver` are added to `notes`, which only the script `leave` must pass.
 function publishEvents(notes)
   if #events == 0 then return end
   local latest, boxes = {}, {}
@@ -88,7 +88,7 @@ function sweepOrder(lock)
   local steps, nextLease = sweepPart(LEASES)
   local _, nextAside = sweepPart(ASIDE)
   local dead, nextWaiter = sweepWaiters(MAX_STEPS - steps)
-  -- R46: Redis may have evicted the order. Its leases are lost then.
+  -- R46 (evicted data): Redis may have evicted the order. Its leases are lost then.
   if not nextLease then lock.others = 0 end
   local next = math.min(nextLease or math.huge, nextAside or math.huge, nextWaiter or math.huge)
   lock.sweepAt = next < math.huge and text(next) or "0"
@@ -101,7 +101,7 @@ end
 function grantToHead(lock, token, free, answered)
   local kind, ends, _, permits, about = readToken(lock, token)
   if kind ~= "w" then
-    -- A script that stopped halfway has left the token in the order (R44).
+    -- A script that stopped halfway has left the token in the order (R44, expiries first).
     lock.first = nil
     call("ZREM", lock.order, token)
     return 0
@@ -112,19 +112,22 @@ function grantToHead(lock, token, free, answered)
   local _, subscribed, inbox, _, delay = parseAbout(about)
   local mustNotify = (subscribed == "1" or inbox == leaver) and not answered[token]
   if tonumber(permits) > tonumber(lock.limit) then
-    -- R12: another process has lowered the limit below the request of this waiter, which would block the queue forever.
+    -- R12 (semaphore limits): another process has lowered the limit below the request of this waiter, which would block
+    -- the queue forever.
     forgetToken(lock, token, kind)
     addEvent(inbox, "overlimit", token, lock.limit)
     return 0
   elseif tonumber(permits) > free then
     return nil
   elseif mustNotify and inbox ~= leaver and not isReachable(inbox) then
-    -- R7: the waiter is passed over, and not removed. Its own heartbeat puts it back into its place.
+    -- R7 (unreachable waiters): the waiter is passed over, and not removed. Its own heartbeat puts it back into its
+    -- place.
     placeToken(lock, token, ASIDE + ends, ends)
     writeLock(lock)
     return 0
   end
-  -- R14: the grant lasts until the waiter's liveness ends, and not for a ttl, because the waiter may just have died.
+  -- R14 (waiter liveness): the grant lasts until the waiter's liveness ends, and not for a ttl, because the waiter may
+  -- just have died.
   grantLock(lock, token, ends + delay, permits, about)
   if lock.holder == token then
     lock.first = nil
@@ -134,8 +137,8 @@ function grantToHead(lock, token, free, answered)
   return permits
 end
 
--- Removes expired entries, and grants permits while the first waiter fits (R9). Tokens in `answered` learn of a grant
--- by the reply. Returns how many permits are left for new callers.
+-- Removes expired entries, and grants permits while the first waiter fits (R9, settling). Tokens in `answered` learn of
+-- a grant by the reply. Returns how many permits are left for new callers.
 function settleLock(lock, answered)
   local steps = 0
   if lock.holder ~= "" and lock.held == 0 then forgetToken(lock, lock.holder) end
@@ -144,7 +147,7 @@ function settleLock(lock, answered)
   while free > 0 and lock.sweepAt ~= "0" do
     local first, score = firstInOrder(lock)
     if not first then
-      -- R46: Redis has evicted the order, and with it all leases except that of the first holder.
+      -- R46 (evicted data): Redis has evicted the order, and with it all leases except that of the first holder.
       lock.sweepAt, lock.others = "0", 0
       writeLock(lock)
       return freePermits(lock)

@@ -1,5 +1,5 @@
---- Gives a reserved lock to another token, with the same permits and a new fence, before all waiters (R50). A known
---- token is answered like a renewal.
+--- Gives a reserved lock to another token, with the same permits and a new fence, before all waiters (R50, tickets). A
+--- known token is answered like a renewal.
 ---@param keys LockKeys
 ---@param reservation string the token of the reservation
 ---@param token string
@@ -24,7 +24,7 @@ return function(keys, reservation, token, notAfter, ttlMillis, subscribed, inbox
   local limit, _, itsInbox = parseAbout(about or "0 0 - ")
   local isReserved = kind == "h" and itsInbox == "-" and ends > now
   if not isReserved or graceUntil > now then return "Refused", { { "Blocker", 0, -1, 0, "" } } end
-  -- R15: no copy of its acquire can restore the reservation.
+  -- R15 (tombstones): no copy of its acquire can restore the reservation.
   placeToken(lock, reservation, ASIDE + notAfter, notAfter)
   if reservation == lock.holder then lock.held = 0 else lock.others = lock.others - permits end
   writeLock(lock, reservation, "x " .. text(notAfter) .. " 0 0 0 0 - ")
