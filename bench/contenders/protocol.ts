@@ -8,7 +8,7 @@ import * as Option from "effect/Option"
 import { Redis } from "ioredis"
 import { randomUUID } from "node:crypto"
 import { setTimeout as sleep } from "node:timers/promises"
-import { renewalsMax } from "../../src/internal/engine/limits.js"
+import { renewalBatchSize } from "../../src/internal/engine/limits.js"
 import { decode } from "../../src/internal/redis/connection/messages.js"
 import * as Tags from "../../src/internal/redis/connection/tags.js"
 import type { LockKeys } from "../../src/internal/redis/lua/generated.js"
@@ -111,8 +111,8 @@ const take = async (
 
 const holder = (connected: Connected): Session["hold"] => async (keys, ttlMillis) => {
   const taken: Array<{ readonly key: string; readonly token: string; readonly give: () => unknown }> = []
-  for (let from = 0; from < keys.length; from += renewalsMax) {
-    const some = keys.slice(from, from + renewalsMax)
+  for (let from = 0; from < keys.length; from += renewalBatchSize) {
+    const some = keys.slice(from, from + renewalBatchSize)
     taken.push(...await Promise.all(some.map(async (key) => ({ key, ...await take(connected, [key], 1, ttlMillis) }))))
   }
   let isHeld = true
@@ -120,8 +120,8 @@ const holder = (connected: Connected): Session["hold"] => async (keys, ttlMillis
   const renewing = (async () => {
     for (let period = 1; isHeld; period++) {
       await sleep(Math.max(0, startedAt + period * ttlMillis / 3 - performance.now()))
-      for (let from = 0; from < taken.length; from += renewalsMax) {
-        const batch = taken.slice(from, from + renewalsMax)
+      for (let from = 0; from < taken.length; from += renewalBatchSize) {
+        const batch = taken.slice(from, from + renewalBatchSize)
         await connected.send(refresh, {
           locks: batch.map(({ key }) => lockKeys(key)),
           items: batch.map(({ token }, lock) => ({ lock, token, ttlMillis, livenessMillis })),

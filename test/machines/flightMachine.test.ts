@@ -33,20 +33,20 @@ const terms = { ttlMillis: ttl, keepMillis: 700, commandTimeoutMillis: commandTi
 const until = (sentAt = 0, remainingMillis = ttl) => new Deadline().after(sentAt, remainingMillis, ttl)
 
 const joining = (more: Partial<Joining> = {}): Joining => ({
-  ...{ _tag: "Joining", token: "t", runningAt: 0, refreshAt: Infinity, replaces: undefined, streak: undefined },
+  ...{ _tag: "Joining", token: "t", knownRunningAt: 0, refreshAt: Infinity, replaces: undefined, streak: undefined },
   ...more
 })
 
 /** The join was sent at 0, and answered at once. */
 const following = (more: Partial<Following> = {}): Following => ({
-  ...{ _tag: "Following", token: "t", runningAt: 0, giveUpAt: ttl, refreshAt: ttl / 3, lastRefreshAt: -Infinity },
+  ...{ _tag: "Following", token: "t", knownRunningAt: 0, giveUpAt: ttl, refreshAt: ttl / 3, lastRefreshAt: -Infinity },
   ...{ failure: undefined, streak: undefined },
   ...more
 })
 
 /** The outcome was announced at 100. */
 const fetching = (more: Partial<Fetching> = {}): Fetching => ({
-  ...{ _tag: "Fetching", token: "t", since: 100, runningAt: 0, giveUpAt: 100 + ttl, refreshAt: Infinity },
+  ...{ _tag: "Fetching", token: "t", since: 100, knownRunningAt: 0, giveUpAt: 100 + ttl, refreshAt: Infinity },
   ...{ lastRefreshAt: 100, failure: undefined },
   ...more
 })
@@ -70,7 +70,12 @@ const stopping = (more: Partial<Stopping> = {}): Stopping => ({
   ...more
 })
 
-const landing: SharedOutcome = { payload: "x", runningAt: Infinity, finishedAt: -Infinity, cachedFor: undefined }
+const landing: SharedOutcome = {
+  payload: "x",
+  knownRunningAt: Infinity,
+  finishedAt: -Infinity,
+  maxAgeMillis: undefined
+}
 const finishing = (inTime = true): Finishing => ({ _tag: "Finishing", outcome: landing, inTime })
 const alone = { _tag: "Alone" } as const
 const ended = { _tag: "Ended" } as const
@@ -147,7 +152,7 @@ const becomes = (
 
 describe("a call that opens a flight", () => {
   it("A flight begins with a join", () =>
-    isStep(Machine.open(false, momentAt(5)), joining({ token: "next", runningAt: 5 }), [join()]))
+    isStep(Machine.open(false, momentAt(5)), joining({ token: "next", knownRunningAt: 5 }), [join()]))
 
   it("G36: A flight begins with its job if the caller runs it alone", () =>
     isStep(Machine.open(true, momentAt(5)), alone, [startJob]))
@@ -162,7 +167,7 @@ describe("a join", () => {
     becomes(
       joining(),
       at(8_908, heard(0, leads())),
-      joining({ token: "next", runningAt: 8_908, replaces: "t", streak }),
+      joining({ token: "next", knownRunningAt: 8_908, replaces: "t", streak }),
       join("t")
     )
   })
@@ -177,12 +182,12 @@ describe("a join", () => {
     ))
 
   it("A process follows a flight that another one leads", () =>
-    becomes(joining(), at(100, heard(0, follows())), following(), { _tag: "AssignFollowers", runningAt: 0 }))
+    becomes(joining(), at(100, heard(0, follows())), following(), { _tag: "AssignFollowers", knownRunningAt: 0 }))
 
   it("R43: A follower refreshes as early as ever when the server's clock went back", () =>
     becomes(joining(), at(0, heard(0, follows(ttl * 4, ttl * 4))), following(), {
       _tag: "AssignFollowers",
-      runningAt: 0
+      knownRunningAt: 0
     }))
 
   it("R25: A follower that no message can reach refreshes every second", () =>
@@ -190,7 +195,7 @@ describe("a join", () => {
       joining(),
       at(100, heard(0, follows()), { subscribed: false }),
       following({ refreshAt: 1_100 }),
-      { _tag: "AssignFollowers", runningAt: 0 }
+      { _tag: "AssignFollowers", knownRunningAt: 0 }
     ))
 
   it("R37: A follower refreshes when the leader's lease ends, counted from when the join was sent", () =>
@@ -198,7 +203,7 @@ describe("a join", () => {
       joining(),
       at(300, heard(0, follows(1_000))),
       following({ refreshAt: 1_001 }),
-      { _tag: "AssignFollowers", runningAt: 0 }
+      { _tag: "AssignFollowers", knownRunningAt: 0 }
     ))
 
   it("R25, R30: A join remembers that its answer can be out of date", () =>
@@ -206,7 +211,7 @@ describe("a join", () => {
 
   it("R25, R30: A follower refreshes at once if the answer to its join can be out of date", () =>
     becomes(joining({ refreshAt: 100 }), at(200, heard(0, follows())), following({ refreshAt: 100 }), {
-      ...{ _tag: "AssignFollowers", runningAt: 0 }
+      ...{ _tag: "AssignFollowers", knownRunningAt: 0 }
     }))
 
   it("R30: An outcome that arrives before the answer to the join ends the flight", () =>
@@ -214,7 +219,7 @@ describe("a join", () => {
       joining(),
       at(100, heard(-Infinity, outcome)),
       ended,
-      land({ payload: "x", finishedAt: 50, runningAt: 0, cachedFor: undefined })
+      land({ payload: "x", finishedAt: 50, knownRunningAt: 0, maxAgeMillis: undefined })
     ))
 
   it("A cached outcome ends the flight for callers that accept its age", () =>
@@ -222,7 +227,7 @@ describe("a join", () => {
       joining(),
       at(100, heard(0, { _tag: "Cached", payload: "x" })),
       ended,
-      land({ payload: "x", finishedAt: -Infinity, runningAt: -Infinity, cachedFor: 700 })
+      land({ payload: "x", finishedAt: -Infinity, knownRunningAt: -Infinity, maxAgeMillis: 700 })
     ))
 
   it("G38: A process fetches an outcome that was too large for a message", () =>
@@ -232,7 +237,7 @@ describe("a join", () => {
     becomes(
       joining(),
       at(100, heard(0, gone)),
-      joining({ token: "next", runningAt: 100, streak: { since: 100, tookMillis: 100 } }),
+      joining({ token: "next", knownRunningAt: 100, streak: { since: 100, tookMillis: 100 } }),
       join()
     ))
 
@@ -252,16 +257,16 @@ describe("a follower", () => {
     becomes(
       following({ refreshAt: Infinity, lastRefreshAt: 3_000, failure: cut }),
       at(3_100, heard(3_000, follows())),
-      following({ runningAt: 3_000, giveUpAt: 12_000, refreshAt: 6_000, lastRefreshAt: 3_000 }),
-      { _tag: "AssignFollowers", runningAt: 3_000 }
+      following({ knownRunningAt: 3_000, giveUpAt: 12_000, refreshAt: 6_000, lastRefreshAt: 3_000 }),
+      { _tag: "AssignFollowers", knownRunningAt: 3_000 }
     ))
 
   it("R32: An older answer does not take back what a newer one proved", () =>
     becomes(
-      following({ runningAt: 3_000, giveUpAt: 12_000, refreshAt: 6_000, lastRefreshAt: 3_000 }),
+      following({ knownRunningAt: 3_000, giveUpAt: 12_000, refreshAt: 6_000, lastRefreshAt: 3_000 }),
       at(3_100, heard(2_000, follows())),
-      following({ runningAt: 3_000, giveUpAt: 12_000, refreshAt: 6_000, lastRefreshAt: 3_000 }),
-      { _tag: "AssignFollowers", runningAt: 3_000 }
+      following({ knownRunningAt: 3_000, giveUpAt: 12_000, refreshAt: 6_000, lastRefreshAt: 3_000 }),
+      { _tag: "AssignFollowers", knownRunningAt: 3_000 }
     ))
 
   it("G33, R34: A follower takes over the flight, and starts the job, when the server says that it leads", () =>
@@ -277,7 +282,7 @@ describe("a follower", () => {
       following(),
       at(3_100, heard(3_000, outcome)),
       ended,
-      land({ payload: "x", finishedAt: 50, runningAt: 0, cachedFor: undefined })
+      land({ payload: "x", finishedAt: 50, knownRunningAt: 0, maxAgeMillis: undefined })
     ))
 
   it("R34: A follower refreshes at once when it learns that the leader has left", () =>
@@ -459,7 +464,7 @@ describe("a job that is being stopped", () => {
     becomes(
       stopping({ wanted: true }),
       at(500, jobEnded),
-      joining({ token: "next", runningAt: 500, replaces: "t" }),
+      joining({ token: "next", knownRunningAt: 500, replaces: "t" }),
       join("t")
     ))
 
@@ -522,7 +527,7 @@ describe("a job that runs for one process", () => {
       alone,
       at(500, { _tag: "JobEnded", produced: { ...produced, completedAt: 400 } }),
       ended,
-      land({ ...landing, runningAt: 400 })
+      land({ ...landing, knownRunningAt: 400 })
     ))
 
   it("A job that runs for one process stops with its last caller", () =>

@@ -31,7 +31,7 @@ describe("the lease machine on random walks", () => {
     (moves) => {
       for (const { actions, after, before, event } of moves) {
         const ends = before._tag !== "Ended" && after._tag === "Ended"
-        const isLeft = ends && event._tag !== "Released" && event._tag !== "Forgotten"
+        const isLeft = ends && event._tag !== "Released" && event._tag !== "Discarded"
         assert.strictEqual(actions.filter((action) => action === "Leave").length, isLeft ? 1 : 0)
       }
     }
@@ -39,7 +39,7 @@ describe("the lease machine on random walks", () => {
 
   always("A waiting caller is resumed when its wait ends, and watchers learn of the end of a held lease", (moves) => {
     for (const { actions, after, before, event } of moves) {
-      if (event._tag === "Forgotten" || event._tag === "CallerLeft" || before._tag === after._tag) continue
+      if (event._tag === "Discarded" || event._tag === "CallerLeft" || before._tag === after._tag) continue
       if (before._tag === "Waiting") assert.include(actions, "Wake")
       if (before._tag === "Held") assert.include(actions, "NotifyWatchers")
     }

@@ -39,7 +39,7 @@ const waiting = (more: Partial<WaitingLease> = {}): WaitingLease => ({
   revokedUpTo: 0,
   stopRequestedFor: 0,
   lastFence: 100,
-  usable: until(),
+  grantDeadline: until(),
   giveUpAt: ttl,
   holder: undefined,
   refreshAt: ttl / 3,
@@ -84,10 +84,10 @@ type Bare =
   | "Checked"
   | "Closed"
   | "RecheckNeeded"
-  | "Forgotten"
+  | "Discarded"
   | "FoundLost"
   | "Due"
-  | "Refreshable"
+  | "RefreshEarly"
   | "Released"
 
 const at = (
@@ -148,7 +148,7 @@ const extended = until(0, 4 * ttl, 4 * ttl)
 const view = (state: LeaseState) => ({
   ...state,
   ...("deadline" in state ? { deadline: state.deadline.at } : {}),
-  ...("usable" in state ? { usable: state.usable.at } : {}),
+  ...("grantDeadline" in state ? { usable: state.grantDeadline.at } : {}),
   ...("failure" in state ? { failure: state.failure?.message } : {}),
   ...("waitEnd" in state && state.waitEnd instanceof Error ? { waitEnd: state.waitEnd.message } : {})
 })
@@ -206,7 +206,7 @@ describe("a request for a lock", () => {
     becomes(
       acquiring(),
       at(0, queued({ remainingMillis: 10_000 }), { ttlMillis: 30_000 }),
-      waiting({ usable: until(0, 10_000, 10_000), giveUpAt: 10_000, refreshAt: 10_000 / 3 })
+      waiting({ grantDeadline: until(0, 10_000, 10_000), giveUpAt: 10_000, refreshAt: 10_000 / 3 })
     ))
 
   it("G82, R43: A waiter refreshes as early as ever when the server's clock went back", () =>
@@ -254,7 +254,7 @@ describe("a request for a lock", () => {
     becomes(acquiring(), at(100, "CallerLeft"), ended(), "Leave"))
 
   it("A request that another lease replaces ends without a leave", () =>
-    becomes(acquiring(), at(100, "Forgotten"), ended()))
+    becomes(acquiring(), at(100, "Discarded"), ended()))
 
   it("G49: A request fails when the layer closes", () =>
     becomes(acquiring(), at(100, "Closed"), ended({ waitEnd: Errors.closed() }), "Leave", "Wake"))
@@ -277,9 +277,9 @@ describe("a waiter", () => {
 
   it("R43: A grant is refreshed first when the newest answer, after a step of the server's clock, leaves little time", () =>
     becomes(
-      waiting({ usable: until().after(10, 1_000, ttl) }),
+      waiting({ grantDeadline: until().after(10, 1_000, ttl) }),
       at(100, grantTold(fence)),
-      waiting({ usable: until().after(10, 1_000, ttl), refreshAt: 100 })
+      waiting({ grantDeadline: until().after(10, 1_000, ttl), refreshAt: 100 })
     ))
 
   it("A grant is refreshed first if the lease has no renewal, because a grant lasts only for the waiter's liveness", () =>
@@ -295,7 +295,7 @@ describe("a waiter", () => {
     becomes(
       waiting({ refreshingSince: 3_000, failure: cut }),
       at(3_100, answered(3_000, inQueue({ lastFence: 200 }))),
-      waiting({ lastFence: 200, usable: until(3_000), giveUpAt: 12_000, refreshAt: 6_000, refreshedAt: 3_000 })
+      waiting({ lastFence: 200, grantDeadline: until(3_000), giveUpAt: 12_000, refreshAt: 6_000, refreshedAt: 3_000 })
     ))
 
   it("R2: A waiter never forgets the highest fence that it knows", () =>
@@ -306,7 +306,7 @@ describe("a waiter", () => {
       waiting({ refreshingSince: 3_000 }),
       at(3_100, answered(2_999, inQueue())),
       waiting({
-        ...{ usable: until(2_999), giveUpAt: 11_999, refreshAt: 5_999, refreshedAt: 2_999 },
+        ...{ grantDeadline: until(2_999), giveUpAt: 11_999, refreshAt: 5_999, refreshedAt: 2_999 },
         refreshingSince: 3_000
       })
     ))
@@ -371,7 +371,7 @@ describe("a waiter", () => {
     becomes(waiting(), at(3_000, "Due"), waiting({ refreshingSince: 3_000 }), "Refresh"))
 
   it("A waiter refreshes when other leases are refreshed anyway", () =>
-    becomes(waiting(), at(2_000, "Refreshable"), waiting({ refreshingSince: 2_000 }), "Refresh"))
+    becomes(waiting(), at(2_000, "RefreshEarly"), waiting({ refreshingSince: 2_000 }), "Refresh"))
 
   it("G8, G79: A waiter fails when Redis was silent for so long that its place has expired", () =>
     becomes(waiting(), at(ttl, "Due"), ended({ waitEnd: Errors.queueEntryExpired() }), "Leave", "Wake"))
@@ -526,7 +526,7 @@ describe("a holder", () => {
     becomes(held(), at(8_907, "Due"), held({ refreshingSince: 8_907 }), "Refresh"))
 
   it("A lease is renewed when others are renewed anyway", () =>
-    becomes(held(), at(2_000, "Refreshable"), held({ refreshingSince: 2_000 }), "Refresh"))
+    becomes(held(), at(2_000, "RefreshEarly"), held({ refreshingSince: 2_000 }), "Refresh"))
 
   it("G61: A lease that was never renewed expires at its own deadline, and is known to be too short", () =>
     becomes(held(), at(8_908, "Due"), over("Expired", { expiredUnrenewed: true }), ...lost))
@@ -557,7 +557,7 @@ describe("a holder", () => {
     becomes(held(), at(100, "CallerLeft"), over("Released"), "Leave", "NotifyWatchers"))
 
   it("A lease that became part of another one ends without a leave", () =>
-    becomes(held(), at(100, "Forgotten"), ended()))
+    becomes(held(), at(100, "Discarded"), ended()))
 
   it("A late message with its own grant changes nothing for a holder", () =>
     becomes(held(), at(100, grantTold(fence)), held()))

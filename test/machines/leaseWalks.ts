@@ -74,12 +74,12 @@ const happening: FastCheck.Arbitrary<Happening> = FastCheck.record({
       { _tag: "Extending", requestedMillis: 2 * ttlMillis },
       { _tag: "Delivered" },
       { _tag: "Due" },
-      { _tag: "Refreshable" },
+      { _tag: "RefreshEarly" },
       { _tag: "Checked" },
       { _tag: "Released" },
       { _tag: "FoundLost" },
       { _tag: "CallerLeft" },
-      { _tag: "Forgotten" },
+      { _tag: "Discarded" },
       { _tag: "Closed" }
     ).map((event) => () => event),
     FastCheck.constant((now: number): LeaseInput => ({ _tag: "Reserved", at: now + ttlMillis }))

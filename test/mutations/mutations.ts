@@ -19,7 +19,7 @@ const inFile = (file: string, rows: ReadonlyArray<Row>): ReadonlyArray<Mutation>
 
 const keeper = inFile("src/internal/lease/leaseScheduler.ts", [
   ["a message counts where replicas confirm", "R49", "return confirms ?", "return confirms && false ?"],
-  ["a new server is not asked for what is held", "R41", "this.applyToAll({ _tag: \"Refreshable\" })", ""],
+  ["a new server is not asked for what is held", "R41", "this.applyToAll({ _tag: \"RefreshEarly\" })", ""],
   ["a new server does not hear of what was left lately", "R41", "this.options.leaves.resendRecent()", ""],
   [
     "an ended lease is kept",
@@ -78,7 +78,7 @@ const engine = [
     [
       "a loss that only the leave finds is not told",
       "R45",
-      "if (isKnown || this.scheduler",
+      "if (mayHaveBeenHeld || this.scheduler",
       "if (isKnown || !isKnown || this.scheduler"
     ],
     ["a late answer to a leave is a loss", "R45", " || this.scheduler.now() >= deadline.at) return", ") return"],
@@ -567,7 +567,7 @@ const lua = [
     [
       "who is not subscribed is passed over",
       "R7",
-      "(subscribed == \"1\" or inbox == leaver) and not answered[token]",
+      "(subscribed == \"1\" or inbox == callerInbox) and not answered[token]",
       "subscribed ~= \"\" and not answered[token]"
     ],
     ["a waiter above the limit blocks", "R12", "if tonumber(permits) > tonumber(lock.limit) then", "if false then"],
@@ -804,8 +804,8 @@ const batches = [
       "pcall(shortcut, locks, token)",
       "true, shortcut(locks, token)"
     ],
-    ["a request sends the messages of the one before", "R25", "events, leaver = {}, \"\"", "leaver = \"\""],
-    ["a request counts as the leaver of the one before", "R7", "events, leaver = {}, \"\"", "events = {}"]
+    ["a request sends the messages of the one before", "R25", "events, callerInbox = {}, \"\"", "leaver = \"\""],
+    ["a request counts as the leaver of the one before", "R7", "events, callerInbox = {}, \"\"", "events = {}"]
   ]),
   ...inFile("src/internal/redis/lua/runFlights.lua", [
     ["a full Redis accepts a join after a finish", "R8", "elseif not isFull then", "else"],

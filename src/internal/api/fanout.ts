@@ -163,7 +163,7 @@ class Fanouts {
     Effect.withFiber<A, E | BackendError | FanoutError | InvalidKeyError, Exclude<R, Scope.Scope>>((fiber) => {
       const request = this.request(id, options)
       if (Result.isFailure(request)) return withErrorsNamed("fanout")(Effect.fail(request.failure))
-      // All callers of a flight share one error, which the engine has named already.
+      // No `withErrorsNamed` here: all callers share one error, whose `operation` the engine has set.
       return awaitOutcome(this.flights, new FanoutCaller(this, request.success, this.flights.now(), fiber, job))
     })
 

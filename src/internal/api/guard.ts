@@ -56,7 +56,7 @@ const runInPlace = <A, E, R>(
   })
 }
 
-/** The way to stop an effect with public functions alone. */
+/** The fallback without Effect's internals: races the effect against the loss of the lease. */
 const runInFork = <A, E, R>(
   { env: { engine }, lease }: OwnedLease,
   effect: Effect.Effect<A, E, R>

@@ -32,7 +32,7 @@ const record = <A, E, R>(
   attributes: Attributes,
   afterSuccess?: (value: A) => Attributes
 ): Effect.Effect<A, E, R> => {
-  // The exit passes the span as a value unless it is a real failure, so that a held key does not mark the span as failed.
+  // The exit leaves the span as a value unless it is a real failure, so that a held key does not fail the span.
   const ended = Effect.matchCauseEffect(effect, {
     onFailure: (cause) =>
       Effect.andThen(

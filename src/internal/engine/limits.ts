@@ -17,7 +17,7 @@ export const unsubscribedHeartbeatMillis = 1_000
 export const waiterStaggerMillis = 20
 
 /** The number of keys that one command renews. Redis needs about half a millisecond for them. */
-export const renewalsMax = 32
+export const renewalBatchSize = 32
 
 /** The pause between two batches of renewals. The event loop runs in between. */
 export const batchPauseMillis = 4

@@ -201,7 +201,7 @@ export class Flights {
         return this.finish(flight, action)
       case "AssignFollowers":
         for (const caller of flight.callers.keys()) {
-          if (caller.arrivedAt <= action.runningAt) assign(caller.role, "follows")
+          if (caller.arrivedAt <= action.knownRunningAt) assign(caller.role, "follows")
         }
         return
       case "Deliver": {
@@ -416,7 +416,7 @@ export const awaitOutcome = <A, E>(
   caller: OutcomeReader<A, E>,
   alone = false
 ): Effect.Effect<A, E | BackendError> =>
-  // eslint-disable-next-line no-restricted-syntax -- This calls `apart` itself, which saves two closures.
+  // eslint-disable-next-line no-restricted-syntax -- This calls `callIsolatingThrows` itself, which saves two closures.
   Effect.callback((resume) => {
     if (flights.closed) return resume(Effect.fail(flights.options.toPublicError(Errors.closed("join"))))
     const flight = flights.attach(caller, alone, (exit) => {
@@ -444,9 +444,9 @@ const afterFlight = <A, E>(
 
 /** R32 (no stale outcomes): the outcome from another process is only for callers that certainly came before its end. */
 const arrivedInTime = ({ store }: Flights, { arrivedAt, id, terms }: Caller, outcome: SharedOutcome): boolean =>
-  outcome.cachedFor !== undefined
-    ? terms.keepMillis >= outcome.cachedFor
-    : arrivedAt <= outcome.runningAt || store.serverMillisAtMost(id, arrivedAt) <= outcome.finishedAt
+  outcome.maxAgeMillis !== undefined
+    ? terms.keepMillis >= outcome.maxAgeMillis
+    : arrivedAt <= outcome.knownRunningAt || store.serverMillisAtMost(id, arrivedAt) <= outcome.finishedAt
 
 /** Gets the fiber of a job before its first step. That step can call the engine, which must know the job by then. */
 export type OnStart = (job: Fiber.Fiber<JobResult>) => void

@@ -59,19 +59,19 @@ export interface JobResult {
 export interface SharedOutcome {
   readonly payload: string
   /** Callers that arrived before this local time certainly arrived before the end of the flight. */
-  readonly runningAt: number
+  readonly knownRunningAt: number
   /** By the store's clock. */
   readonly finishedAt: number
   /** The greatest age that the request allowed, if the outcome was cached. */
-  readonly cachedFor: number | undefined
+  readonly maxAgeMillis: number | undefined
 }
 
 /** An outcome from before the arrival of all callers, so they join the next flight (R32, no stale outcomes). */
 export const staleOutcome: SharedOutcome = {
   payload: "",
-  runningAt: -Infinity,
+  knownRunningAt: -Infinity,
   finishedAt: -Infinity,
-  cachedFor: undefined
+  maxAgeMillis: undefined
 }
 
 export type FlightState = Joining | Following | Fetching | Leading | Stopping | Finishing | Alone | EndedFlight
@@ -81,7 +81,7 @@ export interface Joining {
   readonly _tag: "Joining"
   readonly token: string
   /** When the join was sent. A message for its token proves that the flight was running then (R30, early messages). */
-  readonly runningAt: number
+  readonly knownRunningAt: number
   /**
    * When to refresh the entry if the process follows. At once, if the answer to the join may be outdated (R25, lost
    * messages; R30, early messages).
@@ -107,7 +107,7 @@ export interface FlightEntry {
 export interface Following extends FlightEntry {
   readonly _tag: "Following"
   /** When the last command was sent that found the flight running (R32, no stale outcomes). */
-  readonly runningAt: number
+  readonly knownRunningAt: number
   /** When to stop waiting for an answer and report that the store is unreachable. */
   readonly giveUpAt: number
   readonly streak: ExpiredOnArrivalStreak | undefined
@@ -120,7 +120,7 @@ export interface Fetching extends FlightEntry {
    * When this process learned of the end. An answer to an older command says nothing about it (R13, superseded leases).
    */
   readonly since: number
-  readonly runningAt: number
+  readonly knownRunningAt: number
   readonly giveUpAt: number
 }
 
@@ -211,8 +211,8 @@ export type FlightAction =
   | { readonly _tag: "StopJob" }
   /** Sends the outcome to the store, and repeats that until the store answers or `until` has passed. */
   | { readonly _tag: "Finish"; readonly token: string; readonly produced: JobResult; readonly until: number }
-  /** Notifies the calls of `push` that arrived before `runningAt` that another process leads. */
-  | { readonly _tag: "AssignFollowers"; readonly runningAt: number }
+  /** Notifies the calls of `push` that arrived before `knownRunningAt` that another process leads. */
+  | { readonly _tag: "AssignFollowers"; readonly knownRunningAt: number }
   /** Delivers the outcome to all callers. */
   | { readonly _tag: "Deliver"; readonly outcome: SharedOutcome }
   | { readonly _tag: "Fail"; readonly error: BackendError }
@@ -319,7 +319,7 @@ const join = (
   replaces: string | undefined,
   streak: ExpiredOnArrivalStreak | undefined
 ): FlightTransition => [
-  { _tag: "Joining", token, runningAt: now, refreshAt: Infinity, replaces, streak },
+  { _tag: "Joining", token, knownRunningAt: now, refreshAt: Infinity, replaces, streak },
   [{ _tag: "Join", token, replaces }]
 ]
 
@@ -349,11 +349,11 @@ const onAnswer = (terms: FlightTerms, state: FlightState, event: AnswerEvent, at
     case "Fetching":
       if (answer._tag === "Outcome") {
         const { finishedAt, payload } = answer
-        return deliver({ payload, finishedAt, runningAt: state.runningAt, cachedFor: undefined })
+        return deliver({ payload, finishedAt, knownRunningAt: state.knownRunningAt, maxAgeMillis: undefined })
       }
       if (answer._tag === "Cached") {
         const { payload } = answer
-        return deliver({ payload, finishedAt: -Infinity, runningAt: -Infinity, cachedFor: terms.keepMillis })
+        return deliver({ payload, finishedAt: -Infinity, knownRunningAt: -Infinity, maxAgeMillis: terms.keepMillis })
       }
       if (answer._tag === "Failed") {
         return state._tag === "Joining" || !at.waitsForConnection
@@ -411,26 +411,26 @@ const onEntryAnswer = (
     }
     return [{ _tag: "Leading", lease, wanted: true }, [{ _tag: "StartJob" }]]
   }
-  const runningAt = Math.max(state.runningAt, sentAt)
-  const giveUpAt = runningAt + silenceMillisMax(terms)
+  const knownRunningAt = Math.max(state.knownRunningAt, sentAt)
+  const giveUpAt = knownRunningAt + silenceMillisMax(terms)
   const lastRefreshAt = state._tag === "Joining" ? -Infinity : state.lastRefreshAt
   const soonest = Math.min(
     refreshAt,
     at.subscribed ? Infinity : at.now + Limits.unsubscribedHeartbeatMillis,
-    // R37 (never following oneself): counted from when the command was sent. The first process that asks after the end
-    // of a dead leader's lease leads next.
+    // R34 (followers outlive leaders): refresh just after the leader's lease ends. If the leader has died, the first
+    // process that does so leads next.
     sentAt + answer.leaderEndsMillis + 1
   )
   return [{
     _tag: "Following",
     token,
-    runningAt,
+    knownRunningAt,
     giveUpAt,
     refreshAt: rescheduleRefresh({ refreshAt: state.refreshAt, lastRefreshAt }, sentAt, soonest),
     lastRefreshAt,
     failure: undefined,
     streak
-  }, [{ _tag: "AssignFollowers", runningAt }]]
+  }, [{ _tag: "AssignFollowers", knownRunningAt }]]
 }
 
 /** The lease is shorter than the round trip. */
@@ -445,14 +445,14 @@ const giveUp = (
 }
 
 const fetch = (terms: FlightTerms, state: Joining | Following | Fetching, at: FlightMoment): FlightTransition => {
-  const { runningAt, token } = state
+  const { knownRunningAt, token } = state
   const giveUpAt = state._tag === "Fetching" ? state.giveUpAt : at.now + silenceMillisMax(terms)
   return [
     {
       _tag: "Fetching",
       token,
       since: at.now,
-      runningAt,
+      knownRunningAt,
       giveUpAt,
       refreshAt: Infinity,
       lastRefreshAt: at.now,
@@ -572,7 +572,12 @@ const onJobEnded = (
   at: FlightMoment
 ): FlightTransition => {
   const { completedAt = Infinity, payload } = produced
-  const outcome: SharedOutcome = { payload, runningAt: completedAt, finishedAt: -Infinity, cachedFor: undefined }
+  const outcome: SharedOutcome = {
+    payload,
+    knownRunningAt: completedAt,
+    finishedAt: -Infinity,
+    maxAgeMillis: undefined
+  }
   switch (state._tag) {
     case "Leading": {
       const { deadline, token } = state.lease

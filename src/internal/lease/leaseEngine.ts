@@ -78,7 +78,7 @@ export class Engine {
     return Effect.suspend(() => {
       const call = { request, restore, startedAt: startedAt ?? this.scheduler.now(), streak: undefined }
       const { ready } = this.store
-      // A call that only tries has no queue to wait in, so it waits here until the store can answer it.
+      // A call with neither a queue nor a time limit, such as `tryLock`, waits here until the store is ready.
       return ready === undefined || request.waits || request.waitMillis < Infinity
         ? this.attempt(call)
         : Effect.flatMap(restore(ready(request.claims)), () => this.attempt(call))
@@ -169,7 +169,7 @@ export class Engine {
         this.scheduler.apply(lease, { _tag: "Queued", sentAt, answer }, now)
         return this.wait(call, lease)
       case "Refused":
-        this.scheduler.apply(lease, { _tag: "Forgotten" })
+        this.scheduler.apply(lease, { _tag: "Discarded" })
         return Effect.fail(
           request.refuse(Arr.map(answer.blockers, ({ holder, key }) => {
             const reason = now < lease.waitUntil ? "Held" : "Timeout"
@@ -390,8 +390,8 @@ export class Engine {
     // The request is retried in the background, so the lock is released even if this attempt was never sent.
     return Effect.matchEffect(this.leaves.leaveNow(tokens), {
       onFailure: (error) => Effect.fail(Errors.mayHaveRun(error)),
-      onSuccess: (isKnown) => {
-        if (isKnown || this.scheduler.now() >= deadline.at) return Effect.void
+      onSuccess: (mayHaveBeenHeld) => {
+        if (mayHaveBeenHeld || this.scheduler.now() >= deadline.at) return Effect.void
         // R45 (loss found on release): the store did not know the lease although it had not expired, so it was lost
         // before.
         this.scheduler.apply(lease, { _tag: "FoundLost" })
@@ -454,8 +454,8 @@ export const make = (options: {
 // ---------------------------------------------------------------------------------- leases shorter than the round trip
 
 /**
- * Continues the streak of leases that expired on arrival, after one of `leases` was lost before its caller got it. A lease
- * that was renewed before says nothing about the ttl.
+ * Continues the streak of leases that expired on arrival, after one of `leases` was lost before its caller got it. A
+ * lease that was renewed before says nothing about the ttl.
  */
 export const streakAfterLoss = (
   before: ExpiredOnArrivalStreak | undefined,

@@ -8,11 +8,9 @@
  * - A lease is registered from before its request is sent until its caller leaves it (R16, no refresh after a leave).
  *   So a message for an unknown token has no receiver, and a leave for that token is on its way (R15, tombstones).
  */
-import * as Cause from "effect/Cause"
 import type * as Clock from "effect/Clock"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
-import * as Option from "effect/Option"
 import { defined } from "../assert.js"
 import type { Alarm } from "../engine/alarm.js"
 import { monotonic } from "../engine/clock.js"
@@ -167,7 +165,7 @@ export class LeaseScheduler {
     const attempt = { token, claims, terms, waitUntil: Infinity, requestedAt: now }
     const lease = leaseOf(attempt, Machine.acquiring, parts)
     for (const part of parts) {
-      this.apply(part, { _tag: "Forgotten" })
+      this.apply(part, { _tag: "Discarded" })
       this.leases.set(part.token, lease)
     }
     this.enter(lease, [Machine.merge(states, now), []], now)
@@ -188,7 +186,7 @@ export class LeaseScheduler {
       case "ServerChanged":
         this.options.leaves.resendRecent()
         this.applyToAll({ _tag: "RecheckNeeded" })
-        this.applyToAll({ _tag: "Refreshable" })
+        this.applyToAll({ _tag: "RefreshEarly" })
         return this.alarm.notLaterThan(this.now())
     }
     const { token } = message
@@ -230,12 +228,12 @@ export class LeaseScheduler {
       this.apply(lease, { _tag: "Due" }, now)
     }
     // Leases that are due soon fill the last batch, which saves a command now and in later rounds.
-    const last = this.due.reduce((sum, lease) => sum + lease.claims.length, 0) % Limits.renewalsMax
-    let room = last > 0 ? Limits.renewalsMax - last : 0
+    const last = this.due.reduce((sum, lease) => sum + lease.claims.length, 0) % Limits.renewalBatchSize
+    let room = last > 0 ? Limits.renewalBatchSize - last : 0
     for (let next = this.schedule.peek(); next; next = this.schedule.peek()) {
       if (next.claims.length > room || !Machine.worthRefreshing(next, next.state, now)) break
       room -= next.claims.length
-      this.apply(next, { _tag: "Refreshable" }, now)
+      this.apply(next, { _tag: "RefreshEarly" }, now)
     }
     const batches = inBatches(this.due)
     this.due = []
@@ -252,20 +250,20 @@ export class LeaseScheduler {
    */
   private refreshStaggered(batches: ReadonlyArray<ReadonlyArray<LiveLease>>, dueAt: number): Effect.Effect<void> {
     let ttlMillis = Infinity
-    let aheadMillis = Math.max(0, this.sentBy - dueAt)
+    let backlogMillis = Math.max(0, this.sentBy - dueAt)
     for (const batch of batches) {
       for (const { state, terms } of batch) {
         ttlMillis = Math.min(ttlMillis, terms.ttlMillis)
         // Only routine renewals wait for earlier batches. A waiter may be about to get its lock (R10, dead holders).
-        if (state._tag !== "Held" || state.failure !== undefined) aheadMillis = 0
+        if (state._tag !== "Held" || state.failure !== undefined) backlogMillis = 0
       }
     }
     const pausesMillis = Limits.pausesMillisMax(Machine.livenessMillis(ttlMillis))
-    const lastAt = dueAt + Math.min(pausesMillis, aheadMillis + batches.length * Limits.batchPauseMillis)
+    const lastAt = dueAt + Math.min(pausesMillis, backlogMillis + batches.length * Limits.batchPauseMillis)
     this.sentBy = Math.max(this.sentBy, lastAt)
     return Effect.forEach(batches, (batch, i) => {
       const leftMillis = dueAt + (i + 1) * pausesMillis / batches.length - this.now()
-      const pauseMillis = Math.min(Limits.batchPauseMillis + (i === 0 ? aheadMillis : 0), leftMillis)
+      const pauseMillis = Math.min(Limits.batchPauseMillis + (i === 0 ? backlogMillis : 0), leftMillis)
       const pause = pauseMillis > 0 ? Effect.sleep(Duration.millis(pauseMillis)) : Effect.void
       return Effect.map(pause, () => this.refreshBySlot(batch))
     }, { discard: true })
@@ -293,7 +291,7 @@ export class LeaseScheduler {
       onFailure: (cause) => {
         const failed: Answer = {
           _tag: "Failed",
-          error: Option.getOrElse(Cause.findErrorOption(cause), Errors.queueEntryExpired)
+          error: Errors.ofCause(cause, "refresh")
         }
         onAnswers(items.map(() => failed))
       },
@@ -380,7 +378,7 @@ export const toRefreshItems = (lease: LiveLease, ttlMillis: number): ReadonlyArr
   return mapTokens(lease, (target, token) => ({ target, token, ttlMillis, livenessMillis }))
 }
 
-/** Splits leases into batches of at most `renewalsMax` keys. A lease with more keys has a batch of its own. */
+/** Splits leases into batches of at most `renewalBatchSize` keys. A lease with more keys has a batch of its own. */
 const inBatches = (leases: ReadonlyArray<LiveLease>): Array<Array<LiveLease>> => {
   const batches: Array<Array<LiveLease>> = []
   let batch: Array<LiveLease> = []
@@ -389,7 +387,7 @@ const inBatches = (leases: ReadonlyArray<LiveLease>): Array<Array<LiveLease>> =>
     room -= lease.claims.length
     if (room < 0) {
       batches.push(batch = [])
-      room = Limits.renewalsMax - lease.claims.length
+      room = Limits.renewalBatchSize - lease.claims.length
     }
     batch.push(lease)
   }

@@ -24,7 +24,7 @@ export interface LeavingToken {
 }
 
 /** How many leaves to remember for a failover: more than a process sends while a replica lags behind. */
-const recentLeasesMax = 4_000
+const recentLeavesMax = 4_000
 
 export interface LeavesOptions {
   readonly store: Store
@@ -42,7 +42,7 @@ export class Leaves {
   readonly recent: Recent<LeavingToken>
 
   constructor(readonly options: LeavesOptions, readonly clock: Clock.Clock, private readonly retries: RetryQueue) {
-    this.recent = new Recent(clock, recentLeasesMax)
+    this.recent = new Recent(clock, recentLeavesMax)
   }
 
   /**
@@ -64,11 +64,11 @@ export class Leaves {
         return Effect.failCause(cause)
       },
       onSuccess: (answers) => {
-        const isKnown = !answers.some((answer) => answer._tag === "Left" && answer.was === "Unknown")
+        const mayHaveBeenHeld = !answers.some((answer) => answer._tag === "Left" && answer.was === "Unknown")
         const failure = answers.find((answer) => answer._tag === "Failed")
-        if (failure === undefined) return Effect.succeed(isKnown)
+        if (failure === undefined) return Effect.succeed(mayHaveBeenHeld)
         retryLater(tokens.filter((_, i) => answers[i]?._tag === "Failed"), Cause.fail(failure.error))
-        return isKnown ? Effect.fail(failure.error) : Effect.succeed(false)
+        return mayHaveBeenHeld ? Effect.fail(failure.error) : Effect.succeed(false)
       }
     })
   }

@@ -109,10 +109,10 @@ export const flightEntryExpired = (): BackendError =>
   )
 
 /** The error of a failed store call. A defect becomes an error too, so that callers do not wait forever. */
-export const ofCause = (cause: Cause.Cause<BackendError>): BackendError =>
+export const ofCause = (cause: Cause.Cause<BackendError>, operation = "join"): BackendError =>
   Option.getOrElse(
     Cause.findErrorOption(cause),
-    () => backendError("join", "Unreachable", "Unknown", Cause.pretty(cause))
+    () => backendError(operation, "Unreachable", "Unknown", Cause.pretty(cause))
   )
 
 /** Fails if the store could not process one of the items. */

@@ -11,7 +11,7 @@ import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import type { BackendError } from "../../DlockError.js"
 import { defined } from "../assert.js"
-import { probeMemberEveryMillis, renewalsMax, retryDelayMillis } from "../engine/limits.js"
+import { probeMemberEveryMillis, renewalBatchSize, retryDelayMillis } from "../engine/limits.js"
 import * as Errors from "../port/errors.js"
 import type { RefreshItem, Store } from "../port/store.js"
 import type { Ballot } from "./ballot.js"
@@ -98,7 +98,7 @@ export class MemberRepairs implements Repairs {
     this.isChecking = true
     const checked = Effect.suspend(() =>
       // If the check fails, the next renewal reports that to the holder.
-      Effect.forEach(Arr.chunksOf(this.takeDue(), renewalsMax), (items) => Effect.exit(this.refresh(items)))
+      Effect.forEach(Arr.chunksOf(this.takeDue(), renewalBatchSize), (items) => Effect.exit(this.refresh(items)))
     )
     this.context.members.fork(Effect.map(Effect.delay(checked, Duration.millis(retryDelayMillis)), () => {
       this.isChecking = false

@@ -56,8 +56,8 @@ export const whenToFlush = (state: State, size: number, isSlow: boolean): "now" 
   if (size >= state.targetSize || isSlow && size >= smallBatch) return "now"
   // Effect runs fibers one after the other within a turn of the event loop, so more requests may follow a flush.
   if (state.hasFlushed) return "afterTurn"
-  // The next holder of a contended lock, or the followers of a flight, may be waiting for this request. Behind many
-  // others they wait anyway, and each answer would cause another command with a single request.
+  // The next holder of a contended lock, or the followers of a flight, may be waiting for this request. With
+  // `smallBatch` requests in flight they wait anyway, and flushing now would only send one command per request.
   const isAwaited = state.isContended || state.kind === "flights"
   return isAwaited && state.inFlight < smallBatch ? "now" : "next"
 }

@@ -183,7 +183,7 @@ export class Outbox {
     this.noteUnwrittenBatch()
   }
 
-  // The next two resume a caller only after the current code, or it could send a command ahead of the batch.
+  // `keepIfWanted` and `tryWrite` resume callers in a microtask, so that none sends a command ahead of the batch.
 
   private keepIfWanted(member: Queued): boolean {
     if (member.request.isWanted()) return true

@@ -31,7 +31,10 @@ export const make = (options: Options): Omit<Stores, "flights"> => {
   const { fork, inbox, isClusterNode, prefix, runner, scripts, subscriber, unanswered, watch } = options
   const acquiring = new Set<string>()
 
-  /** All keys of one lock share its hash tag (see internal/port/key.ts). Scripts never build the name of a key. */
+  /**
+   * All keys of one lock share its hash tag (see internal/port/key.ts). `:fence` is the lock's whole record, a hash,
+   * and keeps its name from format 1.
+   */
   const keysOf = ({ key, kind }: Target): Lua.LockKeys => {
     const name = Key.redisName(prefix, kind, key)
     return [`${name}:fence`, `${name}:order`]

@@ -79,7 +79,7 @@ end
 ---@param subscribed boolean whether messages reach the inbox now
 ---@param inbox string
 ---@param metadata string
----@param fence digits that another server has given the token (R24, majorities), or 0. Below 0: a majority of servers has it
+---@param fence digits from another server (R24, majorities), or 0. Below 0: a majority of servers has it
 ---@param delayMillis integer how long the lock stays unavailable if the lease is lost (R48, lock delay)
 ---@return Granted | Waiting | Refused | Gone | Late | Noted
 return function(claims, token, notAfter, ttlMillis, livenessMillis, wait, subscribed, inbox, metadata, fence,
@@ -135,7 +135,7 @@ return function(claims, token, notAfter, ttlMillis, livenessMillis, wait, subscr
     -- grace).
     for _, lock in ipairs(locks) do lock.free = lock.limit - lock.others - lock.held end
   end
-  local fits, answer = true
+  local fits, answer = true, nil
   for i, lock in ipairs(locks) do fits = fits and lock.free >= tonumber(claims[i].permits) end
 
   if fits then

@@ -29,7 +29,7 @@ function firstEnd(lock)
   end
   if graceUntil > now and not (ends and ends > graceUntil) then return graceUntil - now, 0, "" end
   if not ends then return -1, 0, "" end
-  local _, _, _, metadata, delay = parseAbout(about)
+  local _, _, _, metadata, delay = parseEntryTail(about)
   return ends - now, ends - delay > now and fence or "-" .. fence, metadata
 end
 
@@ -58,7 +58,7 @@ function renewToken(lock, token, ttlMillis, livenessMillis, subscribed)
     writeToken(lock, token, kind, ends, number, permits, about)
     return nil
   end
-  local _, _, inbox, _, delay = parseAbout(about)
+  local _, _, inbox, _, delay = parseEntryTail(about)
   if ends - delay <= now then return { "Gone" } end
   if inbox ~= "-" and now + ttlMillis + delay > ends then
     ends = now + ttlMillis + delay

@@ -7,7 +7,7 @@ function serveFollowers(flight, living, run, readableUntil, payload, marks, entr
   for from = 1, #living, MAX_ARGUMENTS do
     local some = { unpack(living, from, math.min(#living, from + MAX_ARGUMENTS - 1)) }
     for i, value in ipairs(call("HMGET", flight.state, unpack(some))) do
-      local hasEntry, notAfter, inbox = partOf(value)
+      local hasEntry, notAfter, inbox = parseEntry(value)
       if hasEntry then
         marks[#marks + 1], marks[#marks + 2] = ends, some[i]
         entries[#entries + 1], entries[#entries + 2] = some[i], "o " .. notAfter .. " " .. rest
@@ -21,7 +21,7 @@ end
 -- Adds a message with an outcome. The payload follows the first line unchanged. As a string inside JSON it would have
 -- to be escaped. JSON has no line breaks, so the first one ends the header.
 function addOutcomeMessage(inbox, token, payload)
-  if #payload > MAX_SENT then return addFlightEvent(inbox, "stored", token, nowDigits) end
+  if #payload > MAX_INLINE_BYTES then return addFlightEvent(inbox, "stored", token, nowDigits) end
   messages[#messages + 1] = { inbox, '{"v":1,"ended":["' .. token .. '","' .. nowDigits .. '"]}\n' .. payload }
 end
 
@@ -41,7 +41,7 @@ end
 ---@param payload payload
 ---@return Accepted | Superseded
 return function(flight, token, notAfter, retentionMillis, keepMillis, payload)
-  local kind, joinedUntil = openFlight(flight, token)
+  local kind, joinNotAfter = openFlight(flight, token)
   if kind == "d" then return "Accepted" end
   if kind ~= "l" or flight.leader ~= token then return "Superseded" end
   if keepMillis > 0 and call("HGET", flight.state, "#unkept") == token then keepMillis = 0 end
@@ -52,12 +52,12 @@ return function(flight, token, notAfter, retentionMillis, keepMillis, payload)
   call("HDEL", flight.state, "#leader", "#ends", "#ttl", "#about")
 
   local readableUntil = #living > 0 and now + retentionMillis or 0
-  local ends = math.max(tonumber(joinedUntil), notAfter, now + keepMillis, readableUntil)
+  local ends = math.max(tonumber(joinNotAfter), notAfter, now + keepMillis, readableUntil)
   if ends > flight.till then extendExpiry(flight, ends) end
-  local isRead = #living > 0 or keepMillis > 0
-  if isRead then call("HSET", flight.outcomes, token, payload) end
+  local hasReaders = #living > 0 or keepMillis > 0
+  if hasReaders then call("HSET", flight.outcomes, token, payload) end
   local till = text(ends)
-  local marks, entries = { till, token }, { token, "d " .. joinedUntil .. " " .. nowDigits }
+  local marks, entries = { till, token }, { token, "d " .. joinNotAfter .. " " .. nowDigits }
   if #living > 0 then serveFollowers(flight, living, token, readableUntil, payload, marks, entries) end
   if keepMillis > 0 then call("HSET", flight.state, "#kept", token, "#keep", text(keepMillis)) end
   for from = 1, #marks, MAX_ARGUMENTS do
@@ -68,7 +68,7 @@ return function(flight, token, notAfter, retentionMillis, keepMillis, payload)
   -- R21 (everything expires): there is no leader and no follower any more, so the keys must last only as long as the
   -- marks.
   call("PEXPIREAT", flight.state, till)
-  if isRead or outcomes > 0 then call("PEXPIREAT", flight.outcomes, till) end
+  if hasReaders or outcomes > 0 then call("PEXPIREAT", flight.outcomes, till) end
   if #living > 0 then publish() end
   return "Accepted"
 end

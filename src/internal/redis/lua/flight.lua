@@ -15,10 +15,13 @@
 --- deadline of a token that it has an entry for (R44, expiries first).
 
 --- The four keys of a flight, in one slot. Lua never builds these names.
+--- Beside an entry for each token, `state` has the fields #leader, #ends and #ttl of the leader's lease, #about (the
+--- leader's token and metadata), #kept (the token of the cached run), #keep (how long it is cached), and #unkept (a run
+--- that must not be cached).
 ---@class FlightKeys
----@field state key hash: an entry for each token, and #leader, #ends, #ttl, #about, #kept (a run), #keep, #unkept
+---@field state key hash
 ---@field followers key sorted set: token by the end of its liveness
----@field marks key sorted set: token of an entry d, o or x by the end of that entry
+---@field marks key sorted set: the expiry index of the entries d, o and x
 ---@field outcomes key hash: payload by the token that led the run
 
 ---@class Leads
@@ -37,11 +40,11 @@
 ---@class Gone
 
 -- Parses an entry: kind, notAfter as text, and rest; or nothing.
-function partOf(entry)
+function parseEntry(entry)
   if entry then return string.match(entry, "^(%a) (%d+) (.*)$") end
 end
 
-function readPart(flight, token) return partOf(call("HGET", flight.state, token)) end
+function readEntry(flight, token) return parseEntry(call("HGET", flight.state, token)) end
 
 -- Reads the leader, the run of the cached outcome, and the entry of a token. Calculating with digits is faster than
 -- `tonumber`.
@@ -51,7 +54,7 @@ function readFlight(flight, token)
   -- All keys last at least until then. That is a ttl after the lease, because a late finish still counts (R33, late
   -- finishes).
   flight.till = flight.ends + (meta[3] or 0)
-  return partOf(meta[5])
+  return parseEntry(meta[5])
 end
 
 -- Reads the flight before a write, and fails if the hash belongs to another program.
@@ -69,7 +72,7 @@ function refuseForeign(flight)
   local token = call("ZRANGE", flight.marks, "-1", "-1")[1] or call("ZRANGE", flight.followers, "-1", "-1")[1]
   if token and call("HGET", flight.state, token) then return end
   local fields = redis.pcall("HSCAN", flight.state, "0", "COUNT", "10")[2] or {}
-  if fields[1] and string.sub(fields[1], 1, 1) ~= "#" and not partOf(fields[2]) then
+  if fields[1] and string.sub(fields[1], 1, 1) ~= "#" and not parseEntry(fields[2]) then
     error("WRONGTYPE another program keeps a hash in place of this flight", 0)
   end
 end
@@ -117,7 +120,7 @@ function writeTombstone(flight, token, notAfter)
 end
 
 -- Removes a token. If it led, the flight has no leader any more.
-function removePart(flight, token, notAfter)
+function removeEntry(flight, token, notAfter)
   if flight.leader == token then
     call("HDEL", flight.state, "#leader", "#ends", "#ttl", "#about")
     flight.leader, flight.ends = false, 0
@@ -145,15 +148,15 @@ function sweepFlight(flight, marks, followers)
     call("HDEL", flight.state, unpack(marks))
   end
   for _, token in ipairs(followers) do
-    local _, notAfter = readPart(flight, token)
-    removePart(flight, token, tonumber(notAfter) or 0)
+    local _, notAfter = readEntry(flight, token)
+    removeEntry(flight, token, tonumber(notAfter) or 0)
   end
 end
 
 -- Removes the leader before another token leads.
 function forgetLeader(flight)
-  local _, notAfter = readPart(flight, flight.leader)
-  removePart(flight, flight.leader, tonumber(notAfter) or 0)
+  local _, notAfter = readEntry(flight, flight.leader)
+  removeEntry(flight, flight.leader, tonumber(notAfter) or 0)
 end
 
 -- Makes a token the leader. R34 (followers outlive leaders): followers belong to the id, so it has all of them. `isNew`
@@ -171,7 +174,7 @@ function livingFollowers(flight) return call("ZRANGEBYSCORE", flight.followers, 
 function countFollowers(flight) return call("ZCOUNT", flight.followers, "(" .. nowDigits, "+inf") end
 
 -- The longest payload that is sent without a request for it.
-MAX_SENT = 65536
+MAX_INLINE_BYTES = 65536
 
 -- Reads the outcome for a token that has followed.
 function readOutcome(flight, rest)
@@ -183,7 +186,7 @@ end
 
 -- Renews a token, and returns its present part. R6 (monotonic expiry): it never moves an end to an earlier time, and
 -- never restores an expired token. If the flight has no leader, a live follower becomes the leader.
-function renewPart(flight, token, ttlMillis, metadata, kind, notAfter, rest)
+function renewEntry(flight, token, ttlMillis, metadata, kind, notAfter, rest)
   if kind == "l" and flight.leader == token and flight.ends > now then
     local ends = math.max(flight.ends, now + ttlMillis)
     extendExpiry(flight, ends + ttlMillis)

@@ -74,7 +74,7 @@ function releaseSole(locks, token)
     first = first or found
     local till, ends, fence = readSoleHolder(token, found)
     if not till then return false, first end
-    if not isBusy(till, ends, fence) then
+    if not isHotKey(till, ends, fence) then
       idle = idle or {}
       idle[i] = { state = string.sub(found[1], 1, -#token - 1), till = till }
     end

@@ -8,7 +8,7 @@
 -- Returns the cached payload, if its age is at most `keepMillis`.
 function readCached(flight, keepMillis)
   local entry, cachedFor = unpack(call("HMGET", flight.state, flight.cached, "#keep"))
-  local kind, _, finishedAt = partOf(entry)
+  local kind, _, finishedAt = parseEntry(entry)
   -- An outcome from the future has no age, because this server's clock has moved back.
   local age = kind == "d" and now - tonumber(finishedAt) or -1
   local isYoung = age >= 0 and age <= keepMillis and age < (tonumber(cachedFor) or math.huge)
@@ -30,11 +30,11 @@ return function(flight, token, ttlMillis, notAfter, inbox, gaveUp, keepMillis, m
   if notAfter - now <= 0 then return "Late" end
   if gaveUp ~= "" then
     -- R37 (never following oneself): no process should follow a token that its own process has given up.
-    local kind, joinedUntil = openFlight(flight, gaveUp)
-    if kind == "l" or kind == "f" then removePart(flight, gaveUp, tonumber(joinedUntil)) end
+    local kind, joinNotAfter = openFlight(flight, gaveUp)
+    if kind == "l" or kind == "f" then removeEntry(flight, gaveUp, tonumber(joinNotAfter)) end
   end
-  local kind, joinedUntil, rest = readFlight(flight, token)
-  if kind then return renewPart(flight, token, ttlMillis, metadata, kind, joinedUntil, rest) end
+  local kind, joinNotAfter, rest = readFlight(flight, token)
+  if kind then return renewEntry(flight, token, ttlMillis, metadata, kind, joinNotAfter, rest) end
   if flight.cached and keepMillis > 0 then
     local payload = readCached(flight, keepMillis)
     if payload then return "Cached", payload end

@@ -22,7 +22,7 @@ function leaveLock(lock, item)
   lock.isQueued = lock.sweepAt ~= "0" and isQueued(lock)
   local isInForce = kind and ends > now
   if kind == "h" and isInForce then
-    local limit, _, _, metadata, delay = parseAbout(about)
+    local limit, _, _, metadata, delay = parseEntryTail(about)
     -- R48 (lock delay): a lease that was not released in time has its delay, and a later leave does not change that.
     if ends - delay <= now then return { "Unknown" } end
     if isReserving or item.wasLost and delay > 0 then
@@ -40,7 +40,7 @@ function leaveLock(lock, item)
     if tombstoneUntil > now then
       placeToken(lock, token, ASIDE + tombstoneUntil, tombstoneUntil)
       writeToken(lock, token, "x", tombstoneUntil, 0, 0, "0 0 - ")
-    elseif isLast and not isBusy(lock.till, ends, number) then
+    elseif isLast and not isHotKey(lock.till, ends, number) then
       compactRecord(lock.record, describeLock(lock), lock.till)
     end
   end
@@ -78,7 +78,7 @@ return function(locks, inbox, items)
   for i, item in ipairs(items) do
     replies[i] = stepOn(opened, item, leaveLock, item)
     -- R7 (unreachable waiters): if this is a copy that finds nothing, the process may never read the reply.
-    if replies[i][1] == "Holder" or replies[i][1] == "Waiter" then leaver = inbox end
+    if replies[i][1] == "Holder" or replies[i][1] == "Waiter" then callerInbox = inbox end
     local lock = opened[item.lock + 1]
     if lock.record then isSettled = isSettled and not lock.isQueued and not hasExpired(lock) end
   end

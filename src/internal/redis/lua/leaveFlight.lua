@@ -15,11 +15,11 @@ return function(flight, token, tombstoneUntil)
   if kind and kind ~= "l" and kind ~= "f" then return end
   if flight.leader == token then
     for _, follower in ipairs(livingFollowers(flight)) do
-      local hasEntry, _, inbox = readPart(flight, follower)
+      local hasEntry, _, inbox = readEntry(flight, follower)
       if hasEntry then addFlightEvent(inbox, "moved", follower) end
     end
   end
-  removePart(flight, token, tonumber(notAfter or tombstoneUntil))
+  removeEntry(flight, token, tonumber(notAfter or tombstoneUntil))
   closeFlight(flight)
   publish()
 end

@@ -17,7 +17,7 @@
 --- - sweepAt: when to look for expired entries in the order; 0 if the order is empty.
 --- - others: the permits of the holders in the order.
 --- - limit: the number of permits, by the latest acquire (R12, semaphore limits).
---- - till: the record lasts at least until then.
+--- - till: the expiry of the lock's keys.
 --- - last: the last fence.
 --- - place: the last place in the queue.
 --- - holder: the token of `#1`, while that field exists.
@@ -28,13 +28,13 @@
 --- The two keys of a lock, in one slot. Lua builds only the names of version 1.
 ---@class LockKeys
 ---@field record key hash, described above. In version 1 this name was that of a string, the last fence
----@field order key sorted set: waiters by place; other holders, and tokens that stand aside, by their end
+---@field order key sorted set: waiters by place; other holders, tombstones and skipped waiters by their end
 
 -- The scores at which the holders and the tokens that stand aside begin. Lower scores are places in the queue.
 LEASES = 4000000000000000
 ASIDE = 6000000000000000
 -- The width of such a part. Every time in milliseconds fits into it.
-PART = 1000000000000000
+SCORE_RANGE = 1000000000000000
 
 -- R21 (everything expires): a record outlives the last lease by a day, so that fences grow. It gets an hour more, so
 -- that not every renewal must change its expiry.
@@ -151,7 +151,7 @@ function findToken(lock, token)
 end
 
 -- Parses the rest of an entry: limit, subscribed, inbox, metadata, delay.
-function parseAbout(about)
+function parseEntryTail(about)
   local limit, subscribed, delay, inbox, metadata = string.match(about, "^(%d+) (%d)%+?(%d*) (%S+) (.*)$")
   return limit, subscribed, inbox, metadata, tonumber(delay) or 0
 end
@@ -164,7 +164,7 @@ end
 
 -- R48 (lock delay): the end of a holder's lease. From then until the end of its entry, the key only stays unavailable.
 function leaseEnd(ends, about)
-  local _, _, _, _, delay = parseAbout(about)
+  local _, _, _, _, delay = parseEntryTail(about)
   return ends - delay
 end
 
@@ -182,7 +182,7 @@ function writeLock(lock, field, value)
 end
 
 -- R44 (expiries first): makes the lock outlive a deadline, before that deadline is written.
-function outlive(lock, ends)
+function extendLockExpiry(lock, ends)
   if ends + DAY <= tonumber(lock.till) then return end
   if lock.isVersion1 then
     call("DEL", lock.record)
@@ -203,7 +203,7 @@ end
 
 -- Writes the entry of a token, and the description of the lock with it.
 function writeToken(lock, token, kind, ends, number, permits, about)
-  outlive(lock, ends)
+  extendLockExpiry(lock, ends)
   local entry = formatEntry(ends, number, permits, about)
   if token == lock.holder then
     lock.held, lock.ends, lock.fence, lock.about = tonumber(permits), ends, number, about
@@ -215,7 +215,7 @@ end
 
 -- Puts a token into the order. `lookAt` is when its entry can expire. `hasOrder` says that the order is not empty.
 function placeToken(lock, token, score, lookAt, hasOrder)
-  outlive(lock, lookAt)
+  extendLockExpiry(lock, lookAt)
   lock.first = nil
   -- A new token may be the first one, and has then created the key.
   if call("ZADD", lock.order, score, token) == 1 and not hasOrder then
@@ -267,7 +267,7 @@ end
 
 -- Whether a lock will probably be used again soon: an earlier lease has set its expiry, and this one took less than a
 -- second.
-function isBusy(till, ends, fence) return ends ~= till - DAY - HOUR and nowMicros - fence < 1000000 end
+function isHotKey(till, ends, fence) return ends ~= till - DAY - HOUR and nowMicros - fence < 1000000 end
 
 -- Rewrites the record of a lock that has no token left, and may now stay unused for a day. A new hash takes less than
 -- half the memory of one that had longer fields.

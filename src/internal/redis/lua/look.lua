@@ -26,7 +26,7 @@ MAX_SEEN = "50"
 return function(keys, from)
   local lock, holders, waiting = openLock(keys, "", nil, true), {}, 0
   local function see(ends, number, permits, about)
-    local limit, _, inbox, metadata, delay = parseAbout(about)
+    local limit, _, inbox, metadata, delay = parseEntryTail(about)
     local remaining = math.max(0, ends - delay - now)
     local delayLeft = ends - now - remaining
     local isReserved = inbox == "-" and 1 or 0

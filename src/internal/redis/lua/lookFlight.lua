@@ -11,7 +11,7 @@
 return function(flight)
   readFlight(flight, "")
   if flight.ends <= now then return "SeenFlight", -1, 0, countFollowers(flight), "" end
-  local _, _, since = readPart(flight, flight.leader)
+  local _, _, since = readEntry(flight, flight.leader)
   local led = math.max(0, now - (tonumber(since) or now))
   -- A process of an earlier version leaves the metadata of the previous leader here.
   local token, metadata = string.match(call("HGET", flight.state, "#about") or "", "^(%S+) (.*)$")

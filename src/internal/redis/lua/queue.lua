@@ -47,7 +47,7 @@ function handOff(keys, inbox, token, found)
   call("HSET", keys.record, "#", state, "#1", aliveUntil .. " " .. fence .. about)
   call("ZREM", keys.order, next)
   local replies = { { "Holder" } }
-  leaver = inbox
+  callerInbox = inbox
   addEvent(itsInbox, "granted", next, fence)
   publishEvents(replies)
   return replies

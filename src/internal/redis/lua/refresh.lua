@@ -12,7 +12,7 @@ function refreshToken(lock, item, subscribed)
 end
 
 -- A shortcut for several leases that are all the sole holders of their locks, which saves two fifths of Redis's time.
--- Returns the replies, or nothing. The script then renews them again, which changes nothing for those renewed here.
+-- Returns the replies, or nothing. The general path then renews all items, which is harmless for those renewed here.
 function renewSole(locks, items)
   local replies = {}
   for i, item in ipairs(items) do
@@ -29,7 +29,7 @@ function renewSole(locks, items)
   return replies
 end
 
---- Renewal, heartbeat and poke: renews leases, keeps waiters alive, and settles each lock once. Never creates anything
+--- Renews leases, keeps waiters alive, and settles each lock once. Never creates anything
 --- (R2, stale grants).
 ---@param locks LockKeys[]
 ---@param subscribed boolean

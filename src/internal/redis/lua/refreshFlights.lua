@@ -7,7 +7,7 @@
 ---@field token string
 ---@field ttlMillis integer
 
-function refreshPart(item, metadata)
+function refreshEntry(item, metadata)
   local flight = item.flight
   local kind, notAfter, rest = openFlight(flight, item.token)
   -- R8 (failure isolation): a delete that deletes nothing. After it, a full Redis accepts writes.
@@ -17,8 +17,8 @@ function refreshPart(item, metadata)
     sweepFlight(flight, marks, followers)
     kind, notAfter, rest = openFlight(flight, item.token)
   end
-  local answer = { renewPart(flight, item.token, item.ttlMillis, metadata, kind, notAfter, rest) }
-  if answer[1] == "Outcome" and #answer[3] > MAX_SENT then return { "Stored", answer[2] } end
+  local answer = { renewEntry(flight, item.token, item.ttlMillis, metadata, kind, notAfter, rest) }
+  if answer[1] == "Outcome" and #answer[3] > MAX_INLINE_BYTES then return { "Stored", answer[2] } end
   return answer
 end
 
@@ -28,6 +28,6 @@ end
 ---@return (Leads | Follows | Outcome | Stored | Gone | Failed)[]
 return function(metadata, items)
   local answers = {}
-  for i, item in ipairs(items) do answers[i] = attempt(refreshPart, item, metadata) end
+  for i, item in ipairs(items) do answers[i] = attempt(refreshEntry, item, metadata) end
   return answers
 end

@@ -10,7 +10,7 @@ return function(flight, token)
   -- This includes dead followers, because their entries cannot be found without the set.
   local followers = call("ZRANGE", flight.followers, 0, -1, "WITHSCORES")
   for at = 1, #followers, 2 do
-    local kind, _, inbox = readPart(flight, followers[at])
+    local kind, _, inbox = readEntry(flight, followers[at])
     if kind and tonumber(followers[at + 1]) > now then addFlightEvent(inbox, "refused", followers[at]) end
     call("HDEL", flight.state, followers[at])
   end

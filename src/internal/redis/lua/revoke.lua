@@ -55,7 +55,7 @@ return function(keys, fence, asks, from, after)
   for _, token in ipairs(tokens) do
     local kind, _, number, permits, about = readToken(lock, token)
     if kind and tonumber(number) >= from and tonumber(number) <= fence then
-      local _, _, inbox = parseAbout(about)
+      local _, _, inbox = parseEntryTail(about)
       if not asks or inbox == "-" then forgetToken(lock, token, kind, permits) end
       if inbox ~= "-" then addEvent(inbox, asks and "asked" or "revoked", token, number) end
       revoked = revoked + 1

@@ -69,7 +69,7 @@ end
 ---@param inbox string
 ---@return string
 return function(inbox)
-  -- A single request follows no write, so Redis itself refuses it.
+  -- Only several requests need this check for a full Redis, because Redis itself refuses the first write.
   local isFull = false
   if #KEYS > 2 * ARGV[5] + 1 then isFull = isRedisFull(KEYS[2]) end
 
@@ -94,7 +94,7 @@ return function(inbox)
         result = { pcall(acquire, items, token, terms.notAfter, terms.ttlMillis, terms.livenessMillis, terms.wait,
           terms.subscribed, inbox, terms.metadata, terms.fence, terms.delayMillis) }
       end
-      events, leaver = {}, ""
+      events, callerInbox = {}, ""
       if not result[1] then return messageOf(result[2]) end
       result[1] = nowDigits
       return result

@@ -23,7 +23,8 @@ return function(inbox, metadata)
     hasPayload = hasPayload or kind == "Outcome" or kind == "Cached"
     return { nowDigits, kind, first, second }
   end
-  -- One table serves all flights, because each request reads its flight first.
+  -- One table is reused for all flights. `millis, third, fourth` are `ttlMillis, gaveUp, keepMillis` for a join, and
+  -- `retentionMillis, keepMillis, payload` for a finish.
   local flight = {}
   while at < #ARGV do
     local isJoin, tokens, notAfter, millis, third, fourth = ARGV[at] == "join", unpack(ARGV, at + 2, at + 6)

@@ -16,7 +16,7 @@ function isReachable(inbox)
 end
 
 -- The inbox of the process that sends a leave. It gets its messages in the reply (R7, unreachable waiters).
-leaver = ""
+callerInbox = ""
 
 --- A message for the process that sent the command, in the form in which it would have been published.
 ---@class Told
@@ -31,7 +31,7 @@ end
 
 -- Sends the events. R8 (failure isolation): this comes last, and uses pcall, so the grants stand even if it fails. An
 -- inbox gets its events in one message. More than MAX_STEPS are split, because receivers drop messages that are too
--- long. Messages for `leaver` are added to `notes`, which only the script `leave` must pass.
+-- long. Messages for `callerInbox` are added to `notes`, which only the script `leave` must pass.
 function publishEvents(notes)
   if #events == 0 then return end
   local latest, boxes = {}, {}
@@ -45,7 +45,7 @@ function publishEvents(notes)
   end
   for _, box in ipairs(boxes) do
     local message = '{"v":1,"events":[' .. table.concat(box, ",") .. "]}"
-    if box.inbox == leaver then
+    if box.inbox == callerInbox then
       notes[#notes + 1] = { "Told", message }
     else
       redis.pcall("PUBLISH", box.inbox, message)
@@ -59,7 +59,7 @@ function sweepOrder(lock)
   -- Removes up to MAX_STEPS expired entries from the part of the order that begins at `part`. Returns how many, and
   -- when the next entry ends.
   local function sweepPart(part)
-    local found = call("ZRANGEBYSCORE", lock.order, part, part + PART, "WITHSCORES", "LIMIT", 0, MAX_STEPS + 1)
+    local found = call("ZRANGEBYSCORE", lock.order, part, part + SCORE_RANGE, "WITHSCORES", "LIMIT", 0, MAX_STEPS + 1)
     for at = 1, #found, 2 do
       local token, ends = found[at], found[at + 1] - part
       if ends > now or at > 2 * MAX_STEPS then return (at - 1) / 2, ends end
@@ -92,7 +92,7 @@ function sweepOrder(lock)
   if not nextLease then lock.others = 0 end
   local next = math.min(nextLease or math.huge, nextAside or math.huge, nextWaiter or math.huge)
   lock.sweepAt = next < math.huge and text(next) or "0"
-  outlive(lock, now)
+  extendLockExpiry(lock, now)
   writeLock(lock)
   return steps + dead, nextLease and nextLease <= now
 end
@@ -109,8 +109,8 @@ function grantToHead(lock, token, free, answered)
     forgetToken(lock, token, kind)
     return 0
   end
-  local _, subscribed, inbox, _, delay = parseAbout(about)
-  local mustNotify = (subscribed == "1" or inbox == leaver) and not answered[token]
+  local _, subscribed, inbox, _, delay = parseEntryTail(about)
+  local mustNotify = (subscribed == "1" or inbox == callerInbox) and not answered[token]
   if tonumber(permits) > tonumber(lock.limit) then
     -- R12 (semaphore limits): another process has lowered the limit below the request of this waiter, which would block
     -- the queue forever.
@@ -119,7 +119,7 @@ function grantToHead(lock, token, free, answered)
     return 0
   elseif tonumber(permits) > free then
     return nil
-  elseif mustNotify and inbox ~= leaver and not isReachable(inbox) then
+  elseif mustNotify and inbox ~= callerInbox and not isReachable(inbox) then
     -- R7 (unreachable waiters): the waiter is passed over, and not removed. Its own heartbeat puts it back into its
     -- place.
     placeToken(lock, token, ASIDE + ends, ends)

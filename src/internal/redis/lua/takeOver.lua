@@ -21,7 +21,7 @@ return function(keys, reservation, token, notAfter, ttlMillis, subscribed, inbox
     return "Granted", answer[2], { answer[3] }
   end
   local kind, ends, _, permits, about = findToken(lock, reservation)
-  local limit, _, itsInbox = parseAbout(about or "0 0 - ")
+  local limit, _, itsInbox = parseEntryTail(about or "0 0 - ")
   local isReserved = kind == "h" and itsInbox == "-" and ends > now
   if not isReserved or graceUntil > now then return "Refused", { { "Blocker", 0, -1, 0, "" } } end
   -- R15 (tombstones): no copy of its acquire can restore the reservation.
