@@ -148,7 +148,7 @@ const extended = until(0, 4 * ttl, 4 * ttl)
 const view = (state: LeaseState) => ({
   ...state,
   ...("deadline" in state ? { deadline: state.deadline.at } : {}),
-  ...("grantDeadline" in state ? { usable: state.grantDeadline.at } : {}),
+  ...("grantDeadline" in state ? { grantDeadline: state.grantDeadline.at } : {}),
   ...("failure" in state ? { failure: state.failure?.message } : {}),
   ...("waitEnd" in state && state.waitEnd instanceof Error ? { waitEnd: state.waitEnd.message } : {})
 })

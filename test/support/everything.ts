@@ -30,6 +30,7 @@ export const documentedRules: Effect.Effect<ReadonlyArray<string>> = Effect.sync
 /** Uses every operation that sends a request to Redis. */
 export const useEverything = Effect.gen(function*() {
   yield* Effect.scoped(Dlock.once("free"))
+  assert.isEmpty((yield* Dlock.inspect("unused")).holders)
   const isHeld = yield* Latch.make()
   // Forked before the lock is taken: a child of the fiber that holds it must not wait for it.
   const waiter = yield* Effect.forkChild(isHeld.whenOpen(Effect.scoped(Dlock.lock("contended", { ttl: "900 millis" }))))

@@ -135,7 +135,8 @@ return function(claims, token, notAfter, ttlMillis, livenessMillis, wait, subscr
     -- grace).
     for _, lock in ipairs(locks) do lock.free = lock.limit - lock.others - lock.held end
   end
-  local fits, answer = true, nil
+  local fits = true
+  local answer
   for i, lock in ipairs(locks) do fits = fits and lock.free >= tonumber(claims[i].permits) end
 
   if fits then
