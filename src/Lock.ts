@@ -60,8 +60,8 @@ export interface Lease {
    * It also fails if the effect succeeded too late, because it blocked the event loop for longer than the lease. The
    * cause contains the effect's own failure, after the loss.
    *
-   * Fibers that the effect forks live until the fiber that runs `guard` ends, as with Effect's own semaphore. They
-   * survive the loss of the lease.
+   * Fibers that the effect forks live until the fiber that runs `guard` ends, as with Effect's own semaphore. On
+   * Effect 4 they survive the loss of the lease, and on Effect 3 the loss interrupts them.
    *
    * **Gotchas**: after a pause that outlasts the lease, a process can take one more step before it is notified. Call
    * `check` right before a write that must not be late, or use the fencing token.

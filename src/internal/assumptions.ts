@@ -4,6 +4,7 @@
  */
 import * as Edition from "#edition"
 import * as Context from "effect/Context"
+import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import { currentFiber } from "./helpers.js"
@@ -27,18 +28,25 @@ export const warnOfEffect = (consequence: string): Effect.Effect<void> =>
 /** Unlike `Effect.never`, this keeps no timer if the check leaves it behind. */
 const suspended = Edition.callback<never>(() => {})
 
-/** Whether a fiber continues, and keeps its earlier children, after an interruption was withdrawn. */
+/** Interrupts a race. Returns whether that has stopped, and whether the fiber and its earlier child go on. */
+const interruptRace = Effect.gen(function*() {
+  const earlier = yield* Effect.forkChild(suspended)
+  const { interrupt, withdraw } = Edition.Internals.interrupterOf(yield* currentFiber)
+  const stopped = yield* Deferred.make<void>()
+  const work = Effect.ensuring(Effect.andThen(Effect.sync(interrupt), suspended), Deferred.succeed(stopped, undefined))
+  const exit = yield* Effect.uninterruptibleMask((restore) =>
+    Effect.tap(Effect.exit(restore(Effect.raceFirst(work, suspended))), () => withdraw)
+  )
+  yield* Deferred.await(stopped)
+  return Exit.hasInterrupts(exit) && !Edition.hasEnded(earlier)
+})
+
+/** Whether an interruption can be withdrawn, also in a concurrent worker, whose forks can belong to another fiber. */
 export const canInterruptInPlace: Effect.Effect<boolean> = assumption(
-  Effect.gen(function*() {
-    const child = yield* Effect.forkChild(suspended)
-    const { interrupt, withdraw } = Edition.Internals.interrupterOf(yield* currentFiber)
-    const interrupted = Effect.andThen(Effect.sync(interrupt), suspended)
-    const exit = yield* Effect.uninterruptibleMask((restore) =>
-      Effect.tap(Effect.exit(restore(interrupted)), () => withdraw)
-    )
-    yield* Effect.yieldNow
-    return Exit.hasInterrupts(exit) && !Edition.hasEnded(child)
-  }),
+  Effect.map(
+    Effect.zip(interruptRace, Effect.all([interruptRace, interruptRace], { concurrency: 2 })),
+    ([alone, workers]) => alone && workers.every(Boolean)
+  ),
   "the effect under a lock runs in a fiber of its own, so the fibers that it forks end with it"
 )
 

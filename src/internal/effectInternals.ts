@@ -7,6 +7,7 @@ import * as Cause from "effect/Cause"
 import type * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
+import { makeSecret } from "./tokens.js"
 
 type AnyFiber = Fiber.Fiber<unknown, unknown>
 
@@ -17,13 +18,16 @@ export interface Interrupter {
   readonly withdraw: Effect.Effect<void>
 }
 
-/** Real fibers have positive ids, so these tell our interruptions from all others. */
-let lastId = 0
+/**
+ * Real fibers have positive ids, so negative ones tell our interruptions from all others. They begin at a random
+ * number, because a program can load two copies of the library.
+ */
+let lastId: number | undefined
 
 export const interrupterOf = (
   fiber: AnyFiber & { _interruptedCause?: Cause.Cause<never> | undefined }
 ): Interrupter => {
-  const id = --lastId
+  const id = lastId = (lastId ?? -parseInt(makeSecret().slice(0, 8), 16) * 2 ** 20) - 1
   return {
     interrupt: () => fiber.interruptUnsafe(id),
     withdraw: Effect.sync(() => {

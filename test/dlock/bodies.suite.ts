@@ -116,13 +116,24 @@ export const bodies = ({ elapse, makeServer, name, test }: World): void => {
           (work) => Effect.race(work, Effect.never),
           (work) => Effect.all([Effect.timeout(work, "1 day"), Effect.never], { concurrency: 2 })
         ]
+        const loseUnder = (wrap: typeof wrappers[number]) =>
+          Effect.gen(function*() {
+            const stopped = yield* Deferred.make<void>()
+            const work = Effect.andThen(Effect.orDie(b.dlock.forceRelease(key)), Effect.never).pipe(
+              Effect.ensuring(Deferred.succeed(stopped, undefined))
+            )
+            assert.instanceOf(yield* Effect.flip(a.dlock.withLock(wrap(work), key)), Dlock.LockLostError)
+            yield* Deferred.await(stopped)
+          })
         for (const wrap of wrappers) {
-          const stopped = yield* Deferred.make<void>()
-          const work = Effect.andThen(Effect.orDie(b.dlock.forceRelease(key)), Effect.never).pipe(
-            Effect.ensuring(Deferred.succeed(stopped, undefined))
-          )
-          assert.instanceOf(yield* Effect.flip(a.dlock.withLock(wrap(work), key)), Dlock.LockLostError)
-          yield* Deferred.await(stopped)
+          yield* loseUnder(wrap)
+          // On Effect 3, what the workers of a concurrent `all` fork belongs to the fiber around them.
+          const done = yield* Deferred.make<void>()
+          const worker = Effect.andThen(loseUnder(wrap), Deferred.succeed(done, undefined))
+          const neighbour = Effect.timeout(Deferred.await(done), "1 day")
+          yield* Effect.all([worker, Effect.andThen(Effect.repeat(Effect.yieldNow, { times: 5 }), neighbour)], {
+            concurrency: 2
+          })
         }
         assert.strictEqual((yield* TestEdition.poll(bystander))._tag, "None")
       }))

@@ -55,8 +55,8 @@ export const guarded = <L, A, E, R, F, G>(
   Handle: HandleClass<L>
 ): Effect.Effect<A, E | F | G | BackendError | LockLostError, R> =>
   acquire(env, request, (owned, restore) => {
-    const guarded = restore(guard(owned, effectOf(body, () => new Handle(owned))))
-    const held = withSpan(guarded, "Dlock.hold", fenceAttribute(owned.lease))
+    const underLease = restore(guard(owned, effectOf(body, () => new Handle(owned))))
+    const held = withSpan(underLease, "Dlock.hold", fenceAttribute(owned.lease))
     return Effect.flatMap(Effect.exit(held), (exit) => releaseAfter(owned, exit))
   })
 

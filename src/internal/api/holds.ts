@@ -87,7 +87,7 @@ interface Holder {
 /** A program can load two copies of the library, whose keys in a context must differ. */
 const namespace = lazy(() => `effect-dlock/${makeSecret()}`)
 
-/** Shows the holds of a fiber up to a number. */
+/** What a fork inherits: it runs under those of `holds` whose number is at most `number`, not under later ones. */
 class Mark {
   constructor(readonly key: string, readonly holds: HoldIndex, readonly number: number) {}
 }
@@ -204,7 +204,7 @@ export const around = (fiber: Edition.AnyFiber, realm: Realm, claims: ReadonlyAr
 }
 
 /**
- * Also finds a lock that another fiber, such as that of `Effect.timeout`, has acquired for a scope around the caller.
+ * Also finds a lock that another fiber, such as that of `Effect.timeout`, has acquired for one of `scopesIn`.
  * Which fiber will release that lock is unknown, so a call that waits for it is not re-entrant.
  */
 export const aroundOrInScope = (fiber: Edition.AnyFiber, realm: Realm, claim: Claim): Hold | undefined =>

@@ -206,8 +206,8 @@ export class Flights {
         return
       case "Deliver": {
         const { outcome } = action
-        // R32 (no stale outcomes): the server's clock was set forward if it shows more than its upper limit. The time
-        // then proves nothing.
+        // R32 (no stale outcomes): an end beyond the upper bound of the server's time means that its clock has
+        // jumped, and then it proves nothing.
         const hasClockJumped = outcome.finishedAt > store.serverMillisAtMost(id, this.now())
         return deliver(flight, Exit.succeed(hasClockJumped ? { ...outcome, finishedAt: -Infinity } : outcome))
       }

@@ -315,6 +315,7 @@ export class Engine {
    * clocks).
    */
   lossOf(lease: LiveLease): LockLostError | undefined {
+    // This ends the lease if its deadline has passed.
     this.scheduler.isHeld(lease)
     const { state } = lease
     if (state._tag === "Held" && state.isStopRequested) {

@@ -79,7 +79,7 @@ end
 ---@param subscribed boolean whether messages reach the inbox now
 ---@param inbox string
 ---@param metadata string
----@param fence digits from another server (R24, majorities), or 0. Below 0: a majority of servers has it
+---@param fence digits from another server (R24, majorities), or 0. Negated if a majority has granted it
 ---@param delayMillis integer how long the lock stays unavailable if the lease is lost (R48, lock delay)
 ---@return Granted | Waiting | Refused | Gone | Late | Noted
 return function(claims, token, notAfter, ttlMillis, livenessMillis, wait, subscribed, inbox, metadata, fence,

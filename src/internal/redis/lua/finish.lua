@@ -45,8 +45,8 @@ return function(flight, token, notAfter, retentionMillis, keepMillis, payload)
   if kind == "d" then return "Accepted" end
   if kind ~= "l" or flight.leader ~= token then return "Superseded" end
   if keepMillis > 0 and call("HGET", flight.state, "#unkept") == token then keepMillis = 0 end
-  local over, dead, outcomes = findExpired(flight)
-  if #over + #dead > 0 then sweepFlight(flight, over, dead) end
+  local expiredMarks, deadFollowers, outcomeCount = findExpired(flight)
+  if #expiredMarks + #deadFollowers > 0 then sweepFlight(flight, expiredMarks, deadFollowers) end
   local living = livingFollowers(flight)
   -- R8 (failure isolation): the first write is a delete, so a full Redis accepts the writes that follow.
   call("HDEL", flight.state, "#leader", "#ends", "#ttl", "#about")
@@ -68,7 +68,7 @@ return function(flight, token, notAfter, retentionMillis, keepMillis, payload)
   -- R21 (everything expires): there is no leader and no follower any more, so the keys must last only as long as the
   -- marks.
   call("PEXPIREAT", flight.state, till)
-  if hasReaders or outcomes > 0 then call("PEXPIREAT", flight.outcomes, till) end
+  if hasReaders or outcomeCount > 0 then call("PEXPIREAT", flight.outcomes, till) end
   if #living > 0 then publish() end
   return "Accepted"
 end

@@ -69,7 +69,8 @@ end
 ---@param inbox string
 ---@return string
 return function(inbox)
-  -- Only several requests need this check for a full Redis, because Redis itself refuses the first write.
+  -- A full Redis refuses the first write by itself, so only a batch with more keys than its first request (ARGV[5]
+  -- locks, two keys each) needs this check.
   local isFull = false
   if #KEYS > 2 * ARGV[5] + 1 then isFull = isRedisFull(KEYS[2]) end
 
