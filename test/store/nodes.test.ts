@@ -40,7 +40,7 @@ it.effect("A server forgets the token of an acquire that it has redirected, beca
 /** Confirms three keys at once, on a link that has these answers. */
 const confirmedBy = (...answers: Array<Effect.Effect<number, BackendError>>) =>
   Effect.gen(function*() {
-    const used = { epoch: () => 0, server: () => ({ run: "run" }), exchange: () => answers.shift() }
+    const used = { epoch: () => 0, server: () => ({ runId: "run" }), exchange: () => answers.shift() }
     // SAFETY: the confirmer uses no other members here.
     const link = used as unknown as Link
     const confirmer = new Confirmer({ count: 1, timeoutMillis: 1 }, link, link, Edition.starter(yield* currentFiber))
