@@ -15,7 +15,7 @@ import * as Option from "effect/Option"
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import { FanoutError, LockAcquisitionError, MultiLockError } from "../../DlockError.js"
-import { lazy } from "../helpers.js"
+import { lazy, parseJson } from "../helpers.js"
 import { messageOf, stacklessError } from "../port/errors.js"
 import { whyNotJson } from "./jsonCheck.js"
 
@@ -29,12 +29,13 @@ export interface Schemas {
 
 type Reason = FanoutError["reason"]
 
+/** Takes parsed JSON, because `Schema.fromJsonString` starts a fiber for each payload. */
 const readEnvelope = lazy(() =>
-  Schema.decodeUnknownResult(Schema.fromJsonString(Schema.Union([
+  Schema.decodeUnknownResult(Schema.Union([
     Schema.Tuple([Schema.Literals(["success", "failure"]), Edition.optionalElement(Schema.Unknown)]),
     Schema.Tuple([Schema.Literal("defect"), Schema.Defect()]),
     Schema.Tuple([Schema.Literal("fanout"), FanoutError.fields.reason, Schema.String])
-  ])))
+  ]))
 )
 
 /** A payload that fails all callers. */
@@ -123,7 +124,7 @@ export const read = (
   const payload = withSpan.slice(0, lengthOf(withSpan))
   const failed = (reason: Reason, why: unknown) =>
     Effect.fail(new FanoutError({ id, reason, cause: stacklessError(messageOf(why)) }))
-  const envelope = readEnvelope()(payload)
+  const envelope = readEnvelope()(Option.getOrUndefined(parseJson(payload)))
   if (Result.isFailure(envelope)) return failed("Decode", "it is no outcome")
   const [kind, value, fanoutMessage] = envelope.success
   const decode = (schema: Edition.AnyCodec | undefined): Effect.Effect<unknown, FanoutError> =>
