@@ -112,7 +112,7 @@ export const spawnWorker = (file: string | URL, options: WorkerOptions = {}): Wo
       }
       const fail = (reason: string) => {
         settle()
-        reject(new Error(`Worker ${child.pid} ${reason}. Unread: ${inspect(unread)}. Output:\n${output}`))
+        reject(new Error(`Worker ${child.pid} ${reason}. Output:\n${output}\nUnread: ${inspect(unread)}`))
       }
       const wake = () => {
         const index = unread.findIndex(fits)
