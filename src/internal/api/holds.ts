@@ -96,24 +96,53 @@ const holders = new WeakMap<Edition.AnyFiber, Holder>()
 const scopes = new WeakMap<Scope.Scope, HoldIndex>()
 let lastNumber = 0
 
+/** A scope with locks, and the holds of the fiber that has listed it. */
+interface ListedScope {
+  readonly scope: HoldIndex
+  readonly listedBy: HoldIndex
+}
+
 const OuterScopes = lazy(() =>
-  Context.Reference<ReadonlyArray<HoldIndex>>(`${namespace()}/scopes`, { defaultValue: () => [] })
+  Context.Reference<ReadonlyArray<ListedScope>>(`${namespace()}/scopes`, { defaultValue: () => [] })
 )
 
-/** The scopes with locks that code with this context runs in. */
-const scopesIn = (context: Context.Context<never>): ReadonlyArray<HoldIndex> => {
-  const outer = Context.get(context, OuterScopes())
+const currentScopeIn = (context: Context.Context<never>): HoldIndex | undefined => {
   const scope = Context.getOption(context, Scope.Scope)
-  const current = Option.isSome(scope) ? scopes.get(scope.value) : undefined
-  return current === undefined || outer.includes(current) ? outer : [...outer.filter((one) => !one.isEmpty), current]
+  return Option.isSome(scope) ? scopes.get(scope.value) : undefined
 }
 
 /** Lists the current scope in the context, so that nested scopes know of it. */
-const withScopes = (context: Context.Context<never>): Context.Context<never> =>
-  Context.add(context, OuterScopes(), scopesIn(context))
+const withScopes = (context: Context.Context<never>, { holds }: Holder): Context.Context<never> => {
+  const outer = Context.get(context, OuterScopes())
+  const current = currentScopeIn(context)
+  if (current === undefined || outer.some(({ listedBy, scope }) => scope === current && listedBy === holds)) {
+    return context
+  }
+  const listed = [...outer.filter(({ scope }) => !scope.isEmpty), { scope: current, listedBy: holds }]
+  return Context.add(context, OuterScopes(), listed)
+}
+
+/**
+ * The scopes with locks that the fiber runs in. Effect 3 merges the context of a fiber into every fiber that joins it,
+ * so a listed scope counts only for the fiber that listed it and for its forks.
+ */
+const scopesOf = (fiber: Edition.AnyFiber): ReadonlyArray<HoldIndex> => {
+  const context = Edition.contextOf(fiber)
+  const outer = Context.get(context, OuterScopes())
+    .filter(({ listedBy }) => visibleTo(fiber).some(({ holds }) => holds === listedBy))
+    .map(({ scope }) => scope)
+  const current = currentScopeIn(context)
+  return current === undefined ? outer : [...outer, current]
+}
 
 const marksOf = (fiber: Edition.AnyFiber): ReadonlyArray<Mark> =>
   Array.from(Edition.inheritedBy(fiber).values()).filter((value) => value instanceof Mark)
+
+/** All of the fiber's own holds, and those that it has inherited. */
+const visibleTo = (fiber: Edition.AnyFiber): ReadonlyArray<Pick<Mark, "holds" | "number">> => {
+  const own = holders.get(fiber)
+  return own === undefined ? marksOf(fiber) : [{ holds: own.holds, number: Infinity }, ...marksOf(fiber)]
+}
 
 /** What the fiber passes on to its forks, without some of its marks. */
 const without = (fiber: Edition.AnyFiber, marks: ReadonlyArray<Mark>): Map<string, unknown> => {
@@ -157,7 +186,7 @@ export const announce = (fiber: Edition.AnyFiber, { holder, number, scope }: Hol
     holder.scopedMark = new Mark(`${namespace()}/fiber/${holder.fiberId}`, holder.holds, number)
     return Effect.flatMap(
       inherit(holder.scopedMark),
-      () => Edition.setContext(fiber, withScopes(Edition.contextOf(fiber)))
+      () => Edition.setContext(fiber, withScopes(Edition.contextOf(fiber), holder))
     )
   })
 }
@@ -169,7 +198,8 @@ export const announce = (fiber: Edition.AnyFiber, { holder, number, scope }: Hol
 const keepAnnounced = (fiber: Edition.AnyFiber, holder: Holder): void =>
   Edition.Internals.adaptContexts(fiber, (context) => {
     const { holds, scopedMark: mark } = holder
-    return mark === undefined || holds.isEmpty ? context : Edition.keepInherited(withScopes(context), mark.key, mark)
+    if (mark === undefined || holds.isEmpty) return context
+    return Edition.keepInherited(withScopes(context, holder), mark.key, mark)
   })
 
 /** Runs the effect of a new fiber outside all locks that the fiber has inherited. */
@@ -190,9 +220,8 @@ export interface Found {
 
 /** Finds the first of the claims that the fiber runs under. */
 export const around = (fiber: Edition.AnyFiber, realm: Realm, claims: ReadonlyArray<Claim>): Found | undefined => {
-  const own = holders.get(fiber)
-  const marks = own === undefined ? marksOf(fiber) : [{ holds: own.holds, number: Infinity }, ...marksOf(fiber)]
-  const inScopes = scopesIn(Edition.contextOf(fiber))
+  const marks = visibleTo(fiber)
+  const inScopes = scopesOf(fiber)
   for (const claim of claims) {
     for (const { holds, number } of marks) {
       const counts = (hold: Hold) => hold.number <= number && (!hold.scope || inScopes.includes(hold.scope))
@@ -204,9 +233,9 @@ export const around = (fiber: Edition.AnyFiber, realm: Realm, claims: ReadonlyAr
 }
 
 /**
- * Also finds a lock that another fiber, such as that of `Effect.timeout`, has acquired for one of `scopesIn`.
+ * Also finds a lock that another fiber, such as that of `Effect.timeout`, has acquired for one of `scopesOf`.
  * Which fiber will release that lock is unknown, so a call that waits for it is not re-entrant.
  */
 export const aroundOrInScope = (fiber: Edition.AnyFiber, realm: Realm, claim: Claim): Hold | undefined =>
   around(fiber, realm, [claim])?.hold ??
-    scopesIn(Edition.contextOf(fiber)).map((scope) => scope.find(realm, claim, () => true)).find(Boolean)
+    scopesOf(fiber).map((scope) => scope.find(realm, claim, () => true)).find(Boolean)
