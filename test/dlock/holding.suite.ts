@@ -232,9 +232,10 @@ export const holding = ({ elapse, makeServer, name, servers: count, test, ttlMil
         const waiter = yield* Effect.forkChild(b.dlock.lock(key, { renew: false }))
         yield* untilWaiting(a.dlock, key, 1)
         yield* elapse(0.2)
-        yield* holder.release
-        const lock = yield* Fiber.join(waiter)
-        assert.isAbove(Duration.toMillis(yield* lock.remaining), ttlMillis * 0.85)
+        const handOver = Effect.andThen(holder.release, Effect.flatMap(Fiber.join(waiter), (lock) => lock.remaining))
+        const [took, remaining] = yield* Effect.timed(handOver)
+        // Counted from the release, so that a slow hand-over does not look like a short lease.
+        assert.isAbove(Duration.toMillis(Duration.sum(took, remaining)), ttlMillis * 0.85)
       }))
 
     test("G52: `maxHold` ends a lease however often it was renewed", () =>
