@@ -120,7 +120,7 @@ export const spawnWorker = (file: string | URL, options: WorkerOptions = {}): Wo
           settle()
           resolve(unread.splice(index, 1)[0])
         } else if (isGone) {
-          fail("is gone without the message")
+          fail(`is gone without the message (exit ${child.exitCode ?? child.signalCode})`)
         }
       }
       const timer = setTimeout(() => fail(`did not send the message in ${timeoutMillis} ms`), timeoutMillis)
