@@ -122,8 +122,11 @@ const parseFile = (folder, file) => {
 const isConstant = ({ type, variables }) => type === "AssignmentStatement" && /^[A-Z_]+$/.test(variables[0].name)
 
 /** The shared upper-case constants, each with the source text of its number or string. */
-const constantsOf = ({ body }) =>
-  body.filter(isConstant).map(({ init: [{ raw }], variables: [{ name }] }) => [name, raw])
+const constantsOf = ({ body, file }) =>
+  body.filter(isConstant).map(({ init: [{ raw }], variables: [{ name }, ...others] }) => {
+    if (raw === undefined || others.length > 0) fail(file, `${name} must be one number or string, on a line of its own`)
+    return [name, raw]
+  })
 
 /** A script's function, named after its file, so that another script can call it. */
 const functionOf = (name, main, text) => {
