@@ -190,16 +190,19 @@ export interface Service {
     self: Lock.Body<Lock.Lock, A, E, R>,
     options?: Singleton.Options
   ) => Effect.Effect<A, E | LockAcquisitionError | BackendError | InvalidKeyError, R>
-  readonly fanout: <A, E, R>(
+  // These two are methods, so that one that was written by hand for a `keep` without a function still fits.
+  fanout<A, E, R>(
+    this: void,
     id: string,
     job: Effect.Effect<A, E, R>,
-    options?: Fanout.AnyOptions
-  ) => Effect.Effect<A, E | BackendError | FanoutError | InvalidKeyError, Exclude<R, Scope.Scope>>
-  readonly push: <A, E, R>(
+    options?: Fanout.WithKeep<Fanout.AnyOptions, NoInfer<A>, NoInfer<E>>
+  ): Effect.Effect<A, E | BackendError | FanoutError | InvalidKeyError, Exclude<R, Scope.Scope>>
+  push<A, E, R>(
+    this: void,
     id: string,
     onCompleted: (exit: Exit.Exit<A, E | BackendError | FanoutError>) => Effect.Effect<void, never, R>,
-    options?: Fanout.AnyOptions
-  ) => Effect.Effect<
+    options?: Fanout.WithKeep<Fanout.AnyOptions, NoInfer<A>, NoInfer<E>>
+  ): Effect.Effect<
     Fanout.Completion<A, E>,
     LockAcquisitionError | BackendError | InvalidKeyError,
     Exclude<R, Scope.Scope> | Scope.Scope

@@ -2,7 +2,7 @@
  * Request coalescing: while a job runs for an id, in any process, all callers with that id wait for its outcome instead
  * of running it again.
  *
- * It does not cache. A call after the end of the job starts the next one, unless both use `keep`. The process that runs
+ * A call after the end of the job starts the next one, unless both cache the outcome with `keep`. The process that runs
  * the job holds a lease, and if it loses the lease, the job is interrupted. Two jobs can still overlap when Redis loses
  * its data or a process is paused. Jobs that must not run twice need a lock and a fencing token.
  *
@@ -15,7 +15,7 @@ import * as Effect from "effect/Effect"
 import type * as Exit from "effect/Exit"
 import * as Result from "effect/Result"
 import type * as Scope from "effect/Scope"
-import type { BackendError, FanoutError, InvalidKeyError, LockAcquisitionError } from "./DlockError.js"
+import type { BackendError, FanoutError, InvalidKeyError, LockAcquisitionError, MultiLockError } from "./DlockError.js"
 import { callSite } from "./internal/api/callSite.js"
 import { keyFirst } from "./internal/api/overloads.js"
 import type { Dlock } from "./internal/api/tag.js"
@@ -38,9 +38,25 @@ export interface Options {
   readonly ttl?: Edition.DurationInput | undefined
   /**
    * Caches a successful outcome for that long. A later call with `keep` returns it if it is not older than its own
-   * `keep`. Failures and defects are not cached. Defaults to none. A cached outcome costs one command.
+   * `keep`. Defaults to none. A cached outcome costs one command. `keep` can also be a function of the outcome: see
+   * `Keep`.
+   *
+   * Redis has the outcome as plain text, even if its schema uses `Schema.Redacted`.
    */
   readonly keep?: Edition.DurationInput | undefined
+  /**
+   * How long a cached success is still served after `keep` has passed. Callers get it at once, while one process
+   * refreshes it in the background. Needs `keep`, and is not an option of `push`. Defaults to none.
+   *
+   * A failed refresh is logged and counted, and leaves the old result. Refreshes begin at most once per `keep`, but
+   * between 1 and 30 seconds apart. One that takes longer than both `stale` and `linger` is interrupted.
+   */
+  readonly stale?: Edition.DurationInput | undefined
+  /**
+   * How long the job continues after this caller was interrupted or timed out. Later callers join it, and `keep` caches
+   * its outcome. Not an option of `push`. Defaults to none.
+   */
+  readonly linger?: Edition.DurationInput | undefined
   /**
    * The behaviour while Redis is down. `"fail"` fails with `BackendError`. `"run"` runs the job for the callers of this
    * process alone, without delay if the connection is known to be down. All calls during that run share it, even if
@@ -51,6 +67,48 @@ export interface Options {
    * The size limit of an outcome in bytes of JSON. Larger ones fail with `FanoutError`. Defaults to the layer's, 1 MiB.
    */
   readonly maxPayloadBytes?: number | undefined
+}
+
+/**
+ * A `keep` that depends on the outcome, as for a token that says when it expires. It returns how long to cache the
+ * outcome, from the end of the job. With `undefined`, or a time that is not positive, the outcome is not cached.
+ *
+ * It gets successes and typed failures, never defects or interruptions, and runs in the process that ran the job. If it
+ * throws, that is logged, and the callers get the outcome anyway.
+ *
+ * A call with such a function accepts whatever is still cached. Only these calls get a cached failure, and a failure
+ * does not replace a success that can still be served.
+ *
+ * @example
+ * ```ts
+ * import { Effect, Exit } from "effect"
+ * import { Dlock } from "effect-dlock"
+ *
+ * const fetchToken = Effect.succeed({ accessToken: "abc", expiresInSeconds: 3_600 })
+ *
+ * const token = fetchToken.pipe(
+ *   Dlock.fanout("token", {
+ *     keep: (exit) => Exit.isSuccess(exit) ? exit.value.expiresInSeconds * 900 : "5 seconds",
+ *     linger: "30 seconds"
+ *   })
+ * )
+ *
+ * Effect.runPromise(token.pipe(Effect.provide(Dlock.layerMemory)))
+ * ```
+ *
+ * @since 4.2.0
+ * @category Models
+ */
+export type Keep<A, E> = (exit: Exit.Exit<A, E>) => Edition.DurationInput | undefined
+
+/**
+ * Options whose `keep` can also be a function of the outcome.
+ *
+ * @since 4.2.0
+ * @category Models
+ */
+export type WithKeep<O extends Options, A, E> = Omit<O, "keep"> & {
+  readonly keep?: Edition.DurationInput | Keep<A, E> | undefined
 }
 
 /**
@@ -96,12 +154,14 @@ export type Json<A> = unknown extends A ? never
 
 /**
  * Like `Json`, for failures. A tagged error counts by its own fields. It arrives as a plain object with these fields,
- * `name` and `message`, so `catchTag` works and `instanceof` does not. For `instanceof`, pass a schema.
+ * `name` and `message`, so `catchTag` works and `instanceof` does not. For `instanceof`, pass a schema. All errors of
+ * this library are allowed, so a job can take a lock, and so is the error of `Effect.tryPromise`.
  *
  * @since 0.1.0
  * @category Models
  */
 export type JsonError<E> = unknown extends E ? never
+  : E extends LockAcquisitionError | MultiLockError | { readonly _tag: "UnknownException" } ? E
   : E extends Error ? E extends { readonly _tag: string } ? [Fields<E>] extends [Json<Fields<E>>] ? E : never : never
   : Json<E>
 
@@ -130,14 +190,15 @@ type Sharable<A, E> = [A] extends [Json<A>] ? [E] extends [JsonError<E>] ? unkno
  * despite their type: `NaN`, a getter of a class, bytes behind an interface. They fail all callers with `FanoutError`,
  * reason `Encode`, which names the path, such as `$.user.photo`. Three changes are accepted: an undefined field is left
  * out, -0 arrives as 0, and an object arrives without its class, including Effect's `Data`. A failure arrives as a
- * plain object with its own fields, `_tag`, `name` and `message`, and without its `cause`.
+ * plain object with its own fields, `_tag`, `name` and `message`. Its `cause` has the names and messages of the chain
+ * of causes.
  *
- * A defect arrives with its name and message, and without the stack of the other process. Undefined and falsy failures
- * arrive unchanged.
+ * A defect arrives with its name, message and causes, and without the stack of the other process. Undefined and falsy
+ * failures arrive unchanged.
  *
  * Errors of other libraries are often not JSON by their type. Map them first (`Effect.mapError`), turn them into
- * defects (`Effect.orDie`), or pass a schema. The errors of this library are schemas. Put a timeout around `fanout`,
- * not inside the job.
+ * defects (`Effect.orDie`), or pass a schema. The errors of this library are schemas. A timeout around `fanout`
+ * limits one caller, and a timeout inside the job fails all of them.
  *
  * Also fails with
  *
@@ -154,10 +215,11 @@ type Sharable<A, E> = [A] extends [Json<A>] ? [E] extends [JsonError<E>] ? unkno
  * is interrupted, and its callers wait for the job that runs instead.
  *
  * **Interruption**: a caller that is interrupted or times out does not affect the others. The job is interrupted when
- * no caller is left in any process: immediately if no other process was waiting, otherwise within a third of `ttl`. A
+ * no caller is left in any process: immediately if no other process was waiting, otherwise within a third of `ttl`.
+ * `linger` delays that. With `keep`, a job that succeeds anyway, because it is uninterruptible, is cached. Otherwise a
  * call that comes before the interrupted job has ended waits for its end, and then for a new run.
  *
- * **Ordering**: a caller gets only the outcome of a job that had not ended when it called.
+ * **Ordering**: a caller gets only the outcome of a job that had not ended when it called, and had not been forgotten.
  *
  * **Gotchas**: all calls with one id must mean the same job. A job that calls `fanout` with its own id waits for itself
  * until that caller gives up. A job that needs a lock of one of its callers waits until that caller leaves. If every
@@ -188,9 +250,15 @@ type Sharable<A, E> = [A] extends [Json<A>] ? [E] extends [JsonError<E>] ? unkno
 export const fanout: {
   <A, IA, E, IE>(
     id: string,
-    options: SchemaOptions<A, IA, E, IE>
+    options: WithKeep<SchemaOptions<A, IA, E, IE>, A, E>
   ): <R>(
     job: Effect.Effect<A, E, R>
+  ) => Effect.Effect<A, E | BackendError | FanoutError | InvalidKeyError, Exclude<R, Scope.Scope> | Dlock>
+  <A, E>(
+    id: string,
+    options: Omit<Options, "keep"> & { readonly keep: Keep<NoInfer<A>, NoInfer<E>> }
+  ): <R>(
+    job: Effect.Effect<A, E, R> & Sharable<A, E>
   ) => Effect.Effect<A, E | BackendError | FanoutError | InvalidKeyError, Exclude<R, Scope.Scope> | Dlock>
   (
     id: string,
@@ -201,12 +269,12 @@ export const fanout: {
   <A, IA, E, IE, R>(
     id: string,
     job: Effect.Effect<A, E, R>,
-    options: SchemaOptions<A, IA, E, IE>
+    options: WithKeep<SchemaOptions<A, IA, E, IE>, A, E>
   ): Effect.Effect<A, E | BackendError | FanoutError | InvalidKeyError, Exclude<R, Scope.Scope> | Dlock>
   <A, E, R>(
     id: string,
     job: Effect.Effect<A, E, R> & Sharable<A, E>,
-    options?: Options
+    options?: WithKeep<Options, NoInfer<A>, NoInfer<E>>
   ): Effect.Effect<A, E | BackendError | FanoutError | InvalidKeyError, Exclude<R, Scope.Scope> | Dlock>
 } = keyFirst(
   (site, id, job, options: AnyOptions | undefined) =>
@@ -216,14 +284,15 @@ export const fanout: {
 )
 
 /**
- * Deletes the outcome that `keep` cached for the id, for all processes, so the next call runs the job. Call it when the
- * data has changed. One command.
+ * Deletes the cached outcome of the id, fresh or stale, for all processes. Call it when the data has changed. One
+ * command, for each server of a quorum.
  *
- * A job that runs at that moment continues, and its outcome is not cached. Its callers get that outcome, including
- * those that call after `forget` while it still runs. It can show the data from before the change.
+ * A call that starts after `forget` has returned gets the outcome of a job that started after `forget` was called. A
+ * job that runs at that moment continues for its earlier callers, and is not cached. Later callers wait for its end,
+ * and then share a new run. docs/guarantees.md has the limits while Redis is down.
  *
- * Succeeds if nothing was cached. After a `BackendError` the outcome can still be cached, so call it again. An invalid
- * id is a defect.
+ * Succeeds if nothing was cached. After a `BackendError` the outcome can still be cached, so call it again. On a
+ * quorum it fails unless all servers answer, because any of them may have the outcome. An invalid id is a defect.
  *
  * @example
  * ```ts
@@ -308,7 +377,7 @@ export const push: {
   <A, IA, E, IE, R>(
     id: string,
     onCompleted: (exit: Exit.Exit<A, E | BackendError | FanoutError>) => Effect.Effect<void, never, R>,
-    options: SchemaOptions<A, IA, E, IE>
+    options: WithKeep<SchemaOptions<A, IA, E, IE>, A, E>
   ): Effect.Effect<
     Completion<A, E>,
     LockAcquisitionError | BackendError | InvalidKeyError,
@@ -319,7 +388,7 @@ export const push: {
     onCompleted:
       & ((exit: Exit.Exit<A, E | BackendError | FanoutError>) => Effect.Effect<void, never, R>)
       & Sharable<A, Exclude<E, BackendError | FanoutError>>,
-    options?: Options
+    options?: WithKeep<Options, NoInfer<A>, NoInfer<Exclude<E, BackendError | FanoutError>>>
   ): Effect.Effect<
     Completion<A, Exclude<E, BackendError | FanoutError>>,
     LockAcquisitionError | BackendError | InvalidKeyError,
@@ -328,5 +397,5 @@ export const push: {
 } = <A, E, R>(
   id: string,
   onCompleted: (exit: Exit.Exit<A, E | BackendError | FanoutError>) => Effect.Effect<void, never, R>,
-  options?: AnyOptions
+  options?: WithKeep<AnyOptions, A, E>
 ) => withDlock("push", callSite(), (dlock) => dlock.push(id, onCompleted, options))

@@ -112,6 +112,15 @@ export interface FlightInspection {
     | undefined
   /** The number of other processes that wait for the outcome. */
   readonly followers: number
+  /** The outcome that `keep` has cached, without its value. Absent if there is none. */
+  readonly cached?: {
+    readonly age: Duration.Duration
+    /** Zero once it is stale. */
+    readonly freshFor: Duration.Duration
+    /** The time until it is no longer served, even as stale. */
+    readonly expiresIn: Duration.Duration
+    readonly isFailure: boolean
+  }
 }
 
 /**

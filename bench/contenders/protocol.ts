@@ -147,11 +147,20 @@ const flightsOf = ({ forget, inbox, send, told }: Connected) => {
       ...{ flight, token, ttlMillis: defaultTtlMillis, notAfter: soon(), inbox, gaveUp: "", keepMillis: 0 },
       metadata: ""
     }
-    if (await send(join, request) === "Follows") return JSON.parse(await mine)[1]
+    if (await send(join, { ...request, acceptsFailure: false }) === "Follows") return JSON.parse(await mine)[1]
     forget(token)
     const result = await job()
     const payload = JSON.stringify(["success", result])
-    await send(finish, { flight, token, payload, notAfter: soon(), retentionMillis: 15_000, keepMillis: 0 })
+    await send(finish, {
+      flight,
+      token,
+      payload,
+      notAfter: soon(),
+      retentionMillis: 15_000,
+      keepMillis: 0,
+      staleMillis: 0,
+      isFailure: false
+    })
     return result
   }
   return sharing(fly)

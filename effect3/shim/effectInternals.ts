@@ -8,6 +8,7 @@ import * as FiberId from "effect3/FiberId"
 import * as FiberRef from "effect3/FiberRef"
 import { globalValue } from "effect3/GlobalValue"
 import * as Option from "effect3/Option"
+import * as RuntimeFlags from "effect3/RuntimeFlags"
 import type * as Scope from "effect3/Scope"
 
 type AnyFiber = Fiber.RuntimeFiber<unknown, unknown> & { _children?: Set<AnyFiber> | null }
@@ -71,6 +72,25 @@ export const adaptContexts = (
   fiber.setFiberRef = (ref, value) =>
     // SAFETY: the value of that ref is a context.
     setFiberRef?.call(fiber, ref, ref === FiberRef.currentContext ? adapt(value as Context.Context<never>) : value)
+}
+
+export const onInterruptible = (
+  fiber: AnyFiber & { currentRuntimeFlags?: RuntimeFlags.RuntimeFlags },
+  callback: () => void
+): boolean => {
+  const initial = fiber.currentRuntimeFlags
+  if (initial === undefined || RuntimeFlags.interruptible(initial)) return false
+  let flags = initial
+  Object.defineProperty(fiber, "currentRuntimeFlags", {
+    get: () => flags,
+    set: (value: RuntimeFlags.RuntimeFlags) => {
+      flags = value
+      if (!RuntimeFlags.interruptible(value)) return
+      Object.defineProperty(fiber, "currentRuntimeFlags", { value, writable: true })
+      callback()
+    }
+  })
+  return true
 }
 
 /** Only Effect 3 hides this. If the field is missing, the answer is `true`, which costs memory and nothing else. */

@@ -27,7 +27,13 @@ const scalars = {
   string: { ts: "string", read: "Binding.toText", pack: same, unpack: same, inJson: same },
   // A string that may be long.
   payload: { ts: "string", read: "Binding.toText", pack: same, unpack: same },
-  boolean: { ts: "boolean", pack: (value) => `${value} ? 1 : 0`, unpack: (arg) => `${arg} == "1"`, inJson: same }
+  boolean: {
+    ts: "boolean",
+    read: "Binding.toBoolean",
+    pack: (value) => `${value} ? 1 : 0`,
+    unpack: (arg) => `${arg} == "1"`,
+    inJson: same
+  }
 }
 
 const docOf = (words, indent = "") => words === "" ? "" : `${indent}/** ${words} */\n`

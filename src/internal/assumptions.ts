@@ -50,6 +50,19 @@ export const canInterruptInPlace: Effect.Effect<boolean> = assumption(
   "the effect under a lock runs in a fiber of its own, so the fibers that it forks end with it"
 )
 
+/** Whether the end of an uninterruptible region can be observed. */
+export const canAwaitInterruptible: Effect.Effect<boolean> = assumption(
+  Effect.gen(function*() {
+    const fiber = yield* currentFiber
+    const events: Array<unknown> = []
+    const watch = Effect.sync(() => events.push(Edition.Internals.onInterruptible(fiber, () => events.push("left"))))
+    yield* watch
+    yield* Effect.uninterruptible(Effect.andThen(watch, Effect.sync(() => events.push("inside"))))
+    return events.join() === "false,true,inside,left"
+  }),
+  "an uninterruptible job of `fanout` is not cached if all its callers have left, unless it has the option `linger`"
+)
+
 const Probe = Context.Reference<string>("effect-dlock/Probe", { defaultValue: () => "default" })
 
 /** Whether a fiber can change the context that returns at the end of a `provide`. */

@@ -49,3 +49,20 @@ export const adaptContexts = (
   const { setContext } = fiber
   fiber.setContext = (context) => setContext.call(fiber, adapt(context))
 }
+
+/**
+ * Calls back once, when the fiber leaves its uninterruptible region. Returns false instead if it is not in one. Effect
+ * itself would deliver a pending interruption at that point, and discard the result of the region.
+ */
+export const onInterruptible = (fiber: AnyFiber & { interruptible?: boolean }, callback: () => void): boolean => {
+  if (fiber.interruptible !== false) return false
+  Object.defineProperty(fiber, "interruptible", {
+    get: () => false,
+    set: (value: boolean) => {
+      if (!value) return
+      Object.defineProperty(fiber, "interruptible", { value, writable: true })
+      callback()
+    }
+  })
+  return true
+}

@@ -10,7 +10,7 @@ const asShown = (lua: string): string => lua.replaceAll("\\", "\\\\").replaceAll
 const names = new Map(
   [
     ...[Lua.acquire, Lua.leave, Lua.refresh, Lua.lower, Lua.raise, Lua.look, Lua.run],
-    ...[Lua.join, Lua.refreshFlights, Lua.finish, Lua.leaveFlight, Lua.fetch, Lua.refuse]
+    ...[Lua.join, Lua.refreshFlights, Lua.finish, Lua.leaveFlight, Lua.fetch, Lua.fetchCached, Lua.refuse]
   ].flatMap(({ lua, name, sha }) => [[sha, name], [asShown(wrap(lua)), name]] as const)
 )
 

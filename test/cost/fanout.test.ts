@@ -102,6 +102,42 @@ describe("a flight", () => {
       assert.strictEqual(await finishesAlone(17_000), 5)
     }))
 
+  it("A cached or stale answer costs one command, and a thousand at once cost two", () =>
+    withServices(1, async (_, url, [service]) => {
+      const commandsOf = async (effect: Effect.Effect<unknown, unknown, Dlock.Dlock>) =>
+        others((await watchAsked(url, () => service!.runPromise(effect))).asked)
+      const cached = Dlock.fanout("id", Effect.void, { keep: "1 hour" })
+      const stale = Dlock.fanout("id", Effect.never, { keep: 10, stale: "1 hour" })
+      await service!.runPromise(cached)
+      // This begins a refresh that does not end.
+      await waitFor(async () =>
+        (await service!.runPromise(Effect.andThen(stale, Dlock.inspect("id", "flight")))).leader
+      )
+      assert.deepStrictEqual(await commandsOf(stale), { fetchCached: 1 })
+      assert.deepStrictEqual(await commandsOf(Effect.forEach(callers, () => stale, { concurrency: "unbounded" })), {
+        fetchCached: 2
+      })
+      const other = Dlock.fanout("other", Effect.void, { keep: "1 hour" })
+      await service!.runPromise(other)
+      assert.deepStrictEqual(await commandsOf(other), { join: 1 })
+      assert.deepStrictEqual(await commandsOf(Effect.forEach(callers, () => other, { concurrency: "unbounded" })), {
+        join: 2
+      })
+    }))
+
+  it("R21: Results that have been replaced or forgotten do not stay in Redis for as long as `stale`", () =>
+    withServices(1, async (admin, _, [service]) => {
+      const refresh = Effect.delay(Dlock.fanout("id", Effect.succeed("secret"), { keep: 10, stale: "1 hour" }), 20)
+      await service!.runPromise(refresh)
+      for (let i = 0; i < 3; i++) {
+        await service!.runPromise(Effect.delay(Dlock.fanout("id", Effect.succeed("secret"), { keep: 10 }), 20))
+      }
+      assert.strictEqual(await admin.hlen("dlock:flight:{id}:outcomes"), 1)
+      await service!.runPromise(Dlock.forget("id"))
+      assert.strictEqual(await admin.exists("dlock:flight:{id}:outcomes"), 0)
+      assert.isBelow(await admin.pttl("dlock:flight:{id}:state"), 10_000)
+    }))
+
   it("A flight starts three fibers: to join, to run its job, and to finish", () =>
     withServices(1, async (_admin, _url, [service]) => {
       const nextFiberId = () => Edition.idOf(Effect.runFork(Effect.yieldNow))

@@ -78,6 +78,7 @@ const mortal = (store: Stores) => {
       refuse: (part) => unlessDead(flights.refuse(part)),
       leave: (part) => unlessDead(flights.leave(part)),
       fetch: (part) => unlessDead(flights.fetch(part)),
+      readCached: (request) => unlessDead(flights.readCached(request)),
       forget: (id) => unlessDead(flights.forget(id)),
       inspect: (id) => unlessDead(flights.inspect(id))
     }
@@ -169,6 +170,9 @@ const poll = (isDone: Effect.Effect<boolean>): Effect.Effect<void> =>
   })
 
 export const until = (isDone: () => boolean): Effect.Effect<void> => poll(Effect.sync(isDone))
+
+export const untilFound = <A>(look: Effect.Effect<A>, isDone: (found: A) => boolean): Effect.Effect<void> =>
+  poll(Effect.map(look, isDone))
 
 /** Waits until that many processes follow the flight. */
 export const untilFollowers = (dlock: Dlock.Service, id: string, count: number): Effect.Effect<void> =>

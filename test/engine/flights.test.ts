@@ -50,7 +50,7 @@ describe("a process that leads a flight", () => {
       assert.notStrictEqual(next.input.token, token)
       assert.strictEqual(next.input.gaveUp, token)
       assert.isTrue(yield* isWaiting(a.fiber))
-      finishing.reply(true)
+      finishing.reply({ _tag: "Accepted" })
       assert.strictEqual(yield* payloadOf(a.fiber), "x")
       assert.isTrue(yield* isWaiting(b.fiber))
     }))
@@ -68,7 +68,7 @@ describe("a process that leads a flight", () => {
         const again = yield* finish.next
         assert.isTrue(again.input.waitsForConnection)
         if (i < 2) again.fail()
-        else again.reply(true)
+        else again.reply({ _tag: "Accepted" })
       }
       yield* TestClock.adjust("1 minute")
       assert.strictEqual(finish.calls.length, 0)
@@ -113,7 +113,7 @@ describe("a process that leads a flight", () => {
       yield* a.end("late")
       const b = yield* call()
       const second = yield* join.next
-      ;(yield* finish.next).reply(false)
+      ;(yield* finish.next).reply({ _tag: "Superseded" })
       yield* settleFibers
       assert.strictEqual(join.calls.length, 0)
       second.reply(leads())
@@ -154,7 +154,7 @@ describe("a process that leads a flight", () => {
       yield* settleFibers
       const finished = yield* finish.next
       assert.strictEqual(finished.input.payload, "[\"success\",1]")
-      finished.reply(true)
+      finished.reply({ _tag: "Accepted" })
       yield* settleFibers
       assert.deepStrictEqual(outcomes, [Exit.succeed(1)])
       assert.isTrue(yield* isWaiting(late.fiber))
@@ -232,7 +232,7 @@ describe("a process that follows a flight", () => {
       yield* b.end("x")
       const finishing = yield* finish.next
       assert.strictEqual(finishing.input.token, token)
-      finishing.reply(true)
+      finishing.reply({ _tag: "Accepted" })
       assert.strictEqual(yield* payloadOf(c.fiber), "x")
     }))
 

@@ -5,11 +5,13 @@ import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import type { BackendError } from "../../src/DlockError.js"
+import type { OutcomeReader } from "../../src/internal/flight/awaitOutcome.js"
+import { awaitOutcome } from "../../src/internal/flight/awaitOutcome.js"
+import type { CallerTerms } from "../../src/internal/flight/caller.js"
 import * as Flights from "../../src/internal/flight/flightEngine.js"
-import type { CallerTerms, OutcomeReader } from "../../src/internal/flight/flightEngine.js"
-import { awaitOutcome } from "../../src/internal/flight/flightEngine.js"
-import type { JobResult, SharedOutcome } from "../../src/internal/flight/flightMachine.js"
+import type { JobResult } from "../../src/internal/flight/flightMachine.js"
 import type {
+  FinishAnswer,
   FinishRequest,
   FlightAnswer,
   FlightEvent,
@@ -33,7 +35,7 @@ export const setup = Effect.gen(function*() {
   const inbox = new Inbox<FlightEvent>()
   const join = verb<JoinRequest, JoinAnswer>()
   const refresh = verb<ReadonlyArray<FlightItem>, ReadonlyArray<FlightAnswer>>()
-  const finish = verb<FinishRequest, boolean>()
+  const finish = verb<FinishRequest, FinishAnswer>()
   const refuse = verb<Part, void>()
   const leave = verb<Part, void>()
   const fetch = verb<Part, Outcome | Gone>()
@@ -47,6 +49,7 @@ export const setup = Effect.gen(function*() {
     refuse: refuse.call,
     leave: leave.call,
     fetch: fetch.call,
+    readCached: () => Effect.die("not used here"),
     forget: () => Effect.die("not used here"),
     inspect: () => Effect.die("not used here"),
     serverMillisAtMost: (_id, localMillis) => localMillis + 1 + ahead
@@ -92,18 +95,19 @@ export const setup = Effect.gen(function*() {
       const job = Deferred.await(produced).pipe(
         Effect.onInterrupt(() => Effect.andThen(Effect.sync(() => interrupted++), cleanup))
       )
-      const caller: OutcomeReader<SharedOutcome, never> = {
+      const caller: OutcomeReader<{ readonly payload: string }, never> = {
         id,
-        terms: { ttlMillis, retentionMillis: 15_000, keepMillis: 0, runsAlone: false, ...terms },
+        terms: { ttlMillis, retentionMillis: 15_000, keepMillis: 0, acceptsFailure: false, runsAlone: false, ...terms },
         arrivedAt: flights.now(),
-        startJob: (onStart) => {
+        number: ++flights.calls,
+        startJob: ({ onResult, onStart }) => {
           started++
-          const fiber = start(job)
+          const fiber = start(Effect.map(job, onResult))
           if (!yieldsFirst) onStart(fiber)
           onGo()
           return fiber
         },
-        read: Effect.succeed
+        read: (outcome) => Effect.succeed(outcome)
       }
       const end = (payload: string) =>
         Effect.andThen(Deferred.succeed(produced, { payload, keepMillis: 0 }), settleFibers)
@@ -124,7 +128,7 @@ export const setup = Effect.gen(function*() {
         finish: (payload: string) =>
           end(payload).pipe(
             Effect.andThen(finish.next),
-            Effect.tap((asked) => Effect.sync(() => asked.reply(true))),
+            Effect.tap((asked) => Effect.sync(() => asked.reply(accepted))),
             Effect.andThen(settleFibers)
           )
       }
@@ -132,16 +136,18 @@ export const setup = Effect.gen(function*() {
   return { flights, join, refresh, finish, refuse, leave, fetch, send, call, clock }
 })
 
+export const accepted = { _tag: "Accepted" } as const
+
 export const leads = (followers = 0, remainingMillis = ttlMillis) =>
-  ({ _tag: "Leads", remainingMillis, followers }) as const
+  ({ _tag: "Leads", remainingMillis, followers, isForgotten: false }) as const
 
 export const follows = (leaderEndsMillis = ttlMillis, remainingMillis = ttlMillis) =>
-  ({ _tag: "Follows", remainingMillis, leaderEndsMillis }) as const
+  ({ _tag: "Follows", remainingMillis, leaderEndsMillis, isForgotten: false }) as const
 
 export const outcome = (payload: string, finishedAt = 0) => ({ _tag: "Outcome", payload, finishedAt }) as const
 
 export const isWaiting = (fiber: Fiber.Fiber<unknown, unknown>) =>
   Effect.map(TestEdition.poll(fiber), (exit) => exit._tag === "None")
 
-export const payloadOf = (fiber: Fiber.Fiber<SharedOutcome, BackendError>) =>
+export const payloadOf = (fiber: Fiber.Fiber<{ readonly payload: string }, BackendError>) =>
   Effect.map(Fiber.join(fiber), (landing) => landing.payload)

@@ -21,7 +21,7 @@ import { settleFibers } from "./handStore.js"
 
 const commandTimeoutMillis = 5_000
 const ttlMillis = 3_000
-const leads = { _tag: "Leads", remainingMillis: ttlMillis, followers: 0 } as const
+const leads = { _tag: "Leads", remainingMillis: ttlMillis, followers: 0, isForgotten: false } as const
 
 const never = 1_000_000
 
@@ -43,7 +43,7 @@ const setupWith = (takes: Array<number>) =>
       // A silent member can still receive it.
       leave: ({ token }) => Effect.sync(() => void asked.push(`leave ${token} at ${member}`)),
       refresh: (items) => answer(member, "refresh", items.map(() => leads)),
-      finish: ({ token }) => answer(member, `finish ${token}`, true),
+      finish: ({ token }) => answer(member, `finish ${token}`, { _tag: "Accepted" } as const),
       serverMillisAtMost: (_id, localMillis) => localMillis
     })
     const all = [0, 1, 2].map((member) => ({
@@ -63,10 +63,18 @@ const setupWith = (takes: Array<number>) =>
     yield* settleFibers
     const flights = new QuorumFlights(members, yield* makeRetryQueue)
     const join = (token: string) =>
-      flights.join({ id: "id", token, gaveUp: undefined, ttlMillis, keepMillis: 0, waitsForConnection: true })
+      flights.join({
+        id: "id",
+        token,
+        gaveUp: undefined,
+        ttlMillis,
+        keepMillis: 0,
+        acceptsFailure: false,
+        waitsForConnection: true
+      })
     const first = members.orderOf("id")[0]!
     const follow = (token: string) => {
-      joined = { _tag: "Follows", remainingMillis: ttlMillis, leaderEndsMillis: ttlMillis }
+      joined = { _tag: "Follows", remainingMillis: ttlMillis, leaderEndsMillis: ttlMillis, isForgotten: false }
       return join(token)
     }
     return { asked, flights, follow, join, members, first, takes }
@@ -124,14 +132,22 @@ describe("a flight in a quorum", () => {
       members.refuse(first, "id")
       const member = members.anchorOf("id")!
       yield* join("A")
-      const request = { id: "id", token: "A", payload: "", keepMillis: 0, retentionMillis: 1 }
+      const request = {
+        id: "id",
+        token: "A",
+        payload: "",
+        keepMillis: 0,
+        staleMillis: 0,
+        isFailure: false,
+        retentionMillis: 1
+      }
       takes[member] = 2_000
       const [reason, millis] = yield* timed(members, flights.finish({ ...request, waitsForConnection: false }))
       assert.strictEqual(reason, "Timeout")
       assert.isBelow(millis, 500)
       yield* Effect.andThen(TestClock.adjust(2_000), settleFibers)
       assert.deepStrictEqual(yield* timed(members, flights.finish({ ...request, waitsForConnection: true })), [
-        true,
+        { _tag: "Accepted" },
         2_000
       ])
       assert.deepStrictEqual(asked.filter((one) => one.startsWith("finish")), Array(2).fill(`finish A at ${member}`))

@@ -153,7 +153,7 @@ describe("when the server has changed", () => {
       // Its followers still need the outcome, so it is not left before.
       yield* send({ _tag: "ServerChanged" })
       assert.strictEqual(leave.calls.length, 0)
-      finished.reply(true)
+      finished.reply({ _tag: "Accepted" })
       yield* settleFibers
       yield* call()
       ;(yield* join.next).reply(HandFlights.follows())
@@ -208,7 +208,7 @@ describe("when the server has changed", () => {
       yield* refresh.next
       yield* first.end("x")
       const finished = yield* finish.next
-      finished.reply(true)
+      finished.reply({ _tag: "Accepted" })
       // The server may have carried out the renewal last, so the lease can last longer than the local deadline says.
       yield* TestClock.adjust(ttlMillis + commandTimeoutMillis - 1)
       yield* send({ _tag: "ServerChanged" })

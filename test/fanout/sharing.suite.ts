@@ -374,7 +374,8 @@ export const sharing = (world: World) => {
           _tag: "Refused",
           by: "door",
           name: "Refused",
-          message: ""
+          message: "",
+          cause: { name: "Error", message: "inside" }
         })
         assert.deepStrictEqual(yield* failing(Found({ name: "x" })), { _tag: "Found", name: "x" })
       }))
@@ -464,7 +465,7 @@ export const sharing = (world: World) => {
         const late = yield* Effect.forkChild(cached(b))
         yield* untilFollowers(a.dlock, id, 1)
         yield* Deferred.succeed(job.outcome, -1)
-        assert.deepStrictEqual([yield* Fiber.join(early), yield* Fiber.join(late)], [-1, -1])
+        assert.deepStrictEqual([yield* Fiber.join(early), yield* Fiber.join(late)], [-1, 3])
         assert.deepStrictEqual([yield* cached(b), yield* cached(a)], [3, 3])
       }))
 

@@ -1,5 +1,6 @@
 /** The guarantees of shared jobs, in any world. */
 import type { World } from "../dlock/world.js"
+import { caching } from "./caching.suite.js"
 import { jobs } from "./jobs.suite.js"
 import { leading } from "./leading.suite.js"
 import { sharing } from "./sharing.suite.js"
@@ -8,4 +9,5 @@ export const fanout = (world: World): void => {
   sharing(world)
   leading(world)
   jobs(world)
+  caching(world)
 }

@@ -15,6 +15,7 @@ import { monotonicMicros } from "../support/workers.js"
 import { askOn, contendForAll, contendOnQuorum, takeKeys, takePermits } from "./contending.js"
 import { askForAll } from "./outcomes.js"
 import { layerAt, tagOf, untilConnected } from "./services.js"
+import { shareReport, shareToken } from "./sources.js"
 
 const [role = "", json = "{}"] = process.argv.slice(2)
 const { cold = false, count = 1, key = "", ...options } = JSON.parse(json)
@@ -133,6 +134,8 @@ const roles: Record<string, Effect.Effect<unknown, unknown, Dlock.Dlock>> = {
   askOn: Effect.suspend(() => askOn({ key, count, ...options })),
   request: Effect.scoped(request),
   outcomes,
+  token: Effect.suspend(() => shareToken(key, count)),
+  report: Effect.suspend(() => shareReport(key, count)),
   check: Effect.scoped(check),
   use,
   useUntilSilent,

@@ -2,6 +2,7 @@
 import type * as Edition from "#edition"
 import * as TestEdition from "#test-edition"
 import { assert, it } from "@effect/vitest"
+import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import { vi } from "vitest"
 import { Dlock } from "../../src/index.js"
@@ -12,7 +13,8 @@ vi.mock("#edition", async (original) => {
   const { void: nothing } = await import("effect/Effect")
   const Internals: Partial<typeof Edition.Internals> = {
     interrupterOf: (fiber) => ({ ...edition.Internals.interrupterOf(fiber), withdraw: nothing }),
-    adaptContexts: () => {}
+    adaptContexts: () => {},
+    onInterruptible: () => false
   }
   return { ...edition, Internals }
 })
@@ -51,4 +53,16 @@ it.live("If contexts cannot be adapted, a scoped lock is still found in its own 
     })))
     assert.lengthOf(warnings, 1)
     assert.include(warnings[0], "can miss a scoped lock")
+  }))
+
+it.live("If the end of an uninterruptible region cannot be observed, a job without callers is still interrupted", () =>
+  Effect.gen(function*() {
+    const warnings = yield* warningsOf(Effect.gen(function*() {
+      const stopped = yield* Deferred.make<void>()
+      const job = Effect.onInterrupt(Effect.never, () => Deferred.succeed(stopped, undefined))
+      yield* Effect.timeoutOption(Dlock.fanout("id", job, { keep: "1 minute" }), 1)
+      yield* Deferred.await(stopped)
+    }))
+    assert.lengthOf(warnings, 1)
+    assert.include(warnings[0], "is not cached")
   }))

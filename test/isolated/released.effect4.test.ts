@@ -10,7 +10,7 @@ import * as Layer from "effect/Layer"
 import { Redis } from "ioredis"
 import { randomUUID } from "node:crypto"
 import { inject } from "vitest"
-import { newKey } from "../dlock/world.js"
+import { newKey, untilFollowers } from "../dlock/world.js"
 import type { Release } from "../released/releases.js"
 import { indexOf, releases } from "../released/releases.js"
 
@@ -26,6 +26,48 @@ const both = (release: Release) =>
       then: Context.get(yield* Layer.build(released.Dlock.layerRedis(options)), released.Dlock.Dlock)
     }
   })
+
+describe.each(releases)("the cache next to processes of %s", (release) => {
+  it.live("The released version gets neither a cached failure nor a stale result, and its results replace both", () =>
+    Effect.gen(function*() {
+      const { now, then } = yield* both(release)
+      const options = { keep: () => 10, stale: "1 hour" } as const
+      yield* Effect.flip(now.fanout("failed", Effect.fail("not found"), { keep: () => "1 hour" }))
+      yield* now.fanout("stale", Effect.succeed("old"), options)
+      yield* Effect.sleep(20)
+      for (const id of ["failed", "stale"]) {
+        assert.strictEqual(yield* then.fanout(id, Effect.succeed("new"), { keep: "1 hour" }), "new")
+        assert.strictEqual(yield* now.fanout(id, Effect.succeed("newer"), options), "new")
+      }
+    }))
+
+  it.live("The released version reads a failure that has a cause", () =>
+    Effect.gen(function*() {
+      const { now, then } = yield* both(release)
+      const [begun, done] = [yield* Deferred.make<void>(), yield* Deferred.make<never, Error>()]
+      yield* Effect.forkChild(
+        Effect.exit(now.fanout("id", Effect.andThen(Deferred.succeed(begun, undefined), Deferred.await(done))))
+      )
+      yield* Deferred.await(begun)
+      const follower = yield* Effect.forkChild(Effect.flip(then.fanout("id", Effect.fail(new Error("own")))))
+      yield* untilFollowers(now, "id", 1)
+      yield* Deferred.fail(done, new Error("outer", { cause: new Error("inner") }))
+      assert.deepInclude(yield* Fiber.join(follower), { message: "outer", cause: { name: "Error", message: "inner" } })
+    }))
+})
+
+it.live("`forget` of 4.1 deletes cached failures and stale results", () =>
+  Effect.gen(function*() {
+    const { now, then } = yield* both("4.1.0")
+    for (
+      const job of [Effect.fail("not found"), Effect.succeed("old")] as ReadonlyArray<Effect.Effect<string, string>>
+    ) {
+      yield* Effect.exit(now.fanout("id", job, { keep: () => "1 hour", stale: "1 hour" }))
+      assert.isDefined((yield* now.inspect("id", "flight")).cached)
+      yield* then.forget!("id")
+      assert.isUndefined((yield* now.inspect("id", "flight")).cached)
+    }
+  }))
 
 describe.each(releases)("`forget` next to processes of %s", (release) => {
   it.live("`forget` deletes what processes of the released version have cached, and what they would return", () =>

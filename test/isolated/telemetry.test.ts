@@ -7,7 +7,7 @@ import * as Fiber from "effect/Fiber"
 import * as TestClock from "effect/testing/TestClock"
 import { readFileSync } from "node:fs"
 import { Dlock } from "../../src/index.js"
-import { memory, untilFollowers } from "../dlock/world.js"
+import { memory, runForkedFibers, untilFollowers } from "../dlock/world.js"
 
 /** What an effect changes, by series. */
 const changes = <A, E, R>(effect: Effect.Effect<A, E, R>) =>
@@ -96,7 +96,27 @@ describe("metrics", () => {
           concurrency: "unbounded"
         })
       )
-      assert.deepStrictEqual(changed, { "dlock_fanout_total leader Success": 1, "dlock_fanout_callers": 1 })
+      assert.deepStrictEqual(changed, {
+        "dlock_fanout_total leader Success": 1,
+        "dlock_fanout_callers": 1,
+        "dlock_fanout_calls_total ran": 1,
+        "dlock_fanout_calls_total shared": 1
+      })
+    }).pipe(Effect.provide(Dlock.layerMemory)))
+
+  it.effect("Metrics count cached and stale answers, and failed refreshes", () =>
+    Effect.gen(function*() {
+      const ask = (job: Effect.Effect<number, string>) => Dlock.fanout("f", job, { keep: "1 minute", stale: "1 hour" })
+      yield* ask(Effect.succeed(1))
+      assert.deepStrictEqual(yield* changes(ask(Effect.succeed(2))), { "dlock_fanout_calls_total cached": 1 })
+      yield* TestClock.adjust("2 minutes")
+      assert.deepInclude(
+        yield* changes(Effect.andThen(TestEdition.silent(ask(Effect.fail("down"))), runForkedFibers)),
+        {
+          "dlock_fanout_calls_total stale": 1,
+          "dlock_fanout_refresh_failures_total": 1
+        }
+      )
     }).pipe(Effect.provide(Dlock.layerMemory)))
 })
 

@@ -76,15 +76,22 @@ const landing: SharedOutcome = {
   finishedAt: -Infinity,
   maxAgeMillis: undefined
 }
-const finishing = (inTime = true): Finishing => ({ _tag: "Finishing", outcome: landing, inTime })
+const unconfirmed: SharedOutcome = { ...landing, forgottenAt: "unknown" }
+const finishing = (inTime = true, endedAt = 100): Finishing => ({
+  _tag: "Finishing",
+  outcome: landing,
+  inTime,
+  giveUpAt: endedAt + commandTimeout
+})
 const alone = { _tag: "Alone" } as const
 const ended = { _tag: "Ended" } as const
 
 // ---------------------------------------------------------------------------------------------------------- events
 
-const leads = (remainingMillis = ttl, followers = 0) => ({ _tag: "Leads", remainingMillis, followers }) as const
+const leads = (remainingMillis = ttl, followers = 0) =>
+  ({ _tag: "Leads", remainingMillis, followers, isForgotten: false }) as const
 const follows = (leaderEndsMillis = ttl, remainingMillis = ttl) =>
-  ({ _tag: "Follows", remainingMillis, leaderEndsMillis }) as const
+  ({ _tag: "Follows", remainingMillis, leaderEndsMillis, isForgotten: false }) as const
 const gone = { _tag: "Gone" } as const
 const stored = { _tag: "Stored", finishedAt: 0 } as const
 const outcome = { _tag: "Outcome", payload: "x", finishedAt: 50 } as const
@@ -96,8 +103,16 @@ const heard = (sentAt: number, answer: JoinAnswer | FlightAnswer, token = "t"): 
 })
 const produced = { payload: "x", keepMillis: 0 }
 const jobEnded: FlightInput = { _tag: "JobEnded", produced }
-const finished = (accepted: boolean): FlightInput => ({ _tag: "Finished", accepted })
-const finishFailed = (isFinal: boolean): FlightInput => ({ _tag: "FinishFailed", error: cut, isFinal })
+const finished = (accepted: boolean): FlightInput => ({
+  _tag: "Finished",
+  answer: { _tag: accepted ? "Accepted" : "Superseded" }
+})
+const finishFailed = (isFinal: boolean, isAwaited = false): FlightInput => ({
+  _tag: "FinishFailed",
+  error: cut,
+  isFinal,
+  isAwaited
+})
 
 type Bare = "Closed" | "RecheckNeeded" | "Due" | "Unwanted" | "Wanted"
 
@@ -122,7 +137,7 @@ const startJob: FlightAction = { _tag: "StartJob" }
 const stopJob: FlightAction = { _tag: "StopJob" }
 const land = (landing: SharedOutcome): FlightAction => ({ _tag: "Deliver", outcome: landing })
 const fail = (error: BackendError): FlightAction => ({ _tag: "Fail", error })
-const noOutcome = land(Machine.staleOutcome)
+const noOutcome = land(Machine.outdatedOutcome)
 const closed = fail(Errors.closed("join"))
 
 // ----------------------------------------------------------------------------------------------------------- table
@@ -222,12 +237,24 @@ describe("a join", () => {
       land({ payload: "x", finishedAt: 50, knownRunningAt: 0, maxAgeMillis: undefined })
     ))
 
+  it("R55: Neither a forgotten run nor the answer to a repeated join proves that callers came in time", () => {
+    becomes(joining(), at(0, heard(0, { ...follows(), isForgotten: true })), following({ knownRunningAt: -Infinity }), {
+      ...{ _tag: "AssignFollowers", knownRunningAt: -Infinity }
+    })
+    becomes(
+      joining(),
+      at(100, heard(0, outcome)),
+      ended,
+      land({ payload: "x", finishedAt: 50, knownRunningAt: -Infinity, maxAgeMillis: undefined })
+    )
+  })
+
   it("A cached outcome ends the flight for callers that accept its age", () =>
     becomes(
       joining(),
       at(100, heard(0, { _tag: "Cached", payload: "x" })),
       ended,
-      land({ payload: "x", finishedAt: -Infinity, knownRunningAt: -Infinity, maxAgeMillis: 700 })
+      land({ payload: "x", finishedAt: -Infinity, knownRunningAt: 0, maxAgeMillis: 700 })
     ))
 
   it("G38: A process fetches an outcome that was too large for a message", () =>
@@ -419,19 +446,19 @@ describe("a leader", () => {
       leading({ refreshAt: Infinity, lastRefreshAt: 3_000 }, false),
       at(3_100, heard(3_000, leads())),
       stopping({ lease: renewed() }),
-      stopJob
+      { _tag: "CancelJob" }
     ))
 
   it("R35: A caller that comes while the leader asks keeps the job", () =>
     becomes(leading({}, false), at(500, "Wanted"), leading()))
 
   it("R33: A leader whose job ended in time reports the outcome for as long as `commandTimeout` after its lease", () =>
-    becomes(leading(), at(1_000, jobEnded), finishing(), {
+    becomes(leading(), at(1_000, jobEnded), finishing(true, 1_000), {
       ...{ _tag: "Finish", token: "t", produced, until: until().at + commandTimeout }
     }))
 
   it("R33: A leader whose job ended after its deadline lets the server decide whether the outcome counts", () =>
-    becomes(leading(), at(8_908, jobEnded), finishing(false), {
+    becomes(leading(), at(8_908, jobEnded), finishing(false, 8_908), {
       ...{ _tag: "Finish", token: "t", produced, until: 8_908 + commandTimeout }
     }))
 
@@ -454,7 +481,8 @@ describe("a job that is being stopped", () => {
     becomes(
       stopping({ lease: renewed() }),
       at(6_100, heard(6_000, gone)),
-      stopping({ lease: undefined })
+      stopping({ lease: undefined }),
+      stopJob
     ))
 
   it("R31: A flight is left only when its stopped job has ended", () =>
@@ -487,13 +515,21 @@ describe("a job that is being stopped", () => {
     becomes(stopping({ wanted: true }), at(500, "Unwanted"), stopping()))
 
   it("A layer that closes while a job is being stopped fails the callers", () =>
-    becomes(stopping({ wanted: true }), at(500, "Closed"), stopping(), closed))
+    becomes(stopping({ wanted: true }), at(500, "Closed"), stopping(), stopJob, closed))
+
+  it("R35: A stopped job that has a result to cache finishes its flight, also for callers that came meanwhile", () => {
+    const cacheable = { ...produced, keepMillis: 700 }
+    const event = at(100, { _tag: "JobEnded", produced: cacheable })
+    const finish: FlightAction = { _tag: "Finish", token: "t", produced: cacheable, until: until().at + commandTimeout }
+    becomes(stopping(), event, ended, finish)
+    becomes(stopping({ wanted: true }), event, finishing(), finish)
+  })
 })
 
 describe("a job that has ended", () => {
   for (const accepted of [true, false]) {
     it(`G33, R33: Callers get the outcome of a job that ended in time when the server says ${accepted}`, () =>
-      becomes(finishing(), at(500, finished(accepted)), ended, land(landing)))
+      becomes(finishing(), at(500, finished(accepted)), ended, land(accepted ? landing : unconfirmed)))
   }
 
   it("R33: Callers get the outcome of a job that ended too late if the server accepts it", () =>
@@ -503,7 +539,31 @@ describe("a job that has ended", () => {
     becomes(finishing(false), at(500, finished(false)), ended, noOutcome))
 
   it("G33, R33: Callers get the outcome of a job that ended in time though Redis cannot be reached", () =>
-    becomes(finishing(), at(500, finishFailed(false)), ended, land(landing)))
+    becomes(finishing(), at(500, finishFailed(false)), ended, land(unconfirmed)))
+
+  it("R55: Callers that need the answer of Redis wait for it until `commandTimeout` has passed", () => {
+    const early: FlightAction = { _tag: "DeliverEarly", outcome: unconfirmed }
+    becomes(finishing(), at(500, finishFailed(false, true)), finishing(), early)
+    becomes(finishing(), at(500, finishFailed(true, true)), ended, early, fail(cut))
+    becomes(finishing(), at(100 + commandTimeout, finishFailed(false, true)), ended, early, fail(cut))
+  })
+
+  it("R55: The outcome of a forgotten job has the time of the `forget`", () =>
+    becomes(
+      finishing(),
+      at(500, { _tag: "Finished", answer: { _tag: "Forgotten", forgottenAt: 50 } }),
+      ended,
+      land({ ...landing, forgottenAt: 50 })
+    ))
+
+  it("R55: The outcome of a push that began under an earlier lease stays in its process", () =>
+    becomes(
+      leading(),
+      at(500, { _tag: "JobEnded", produced: { ...produced, isResumed: true } }),
+      ended,
+      leave(),
+      land(unconfirmed)
+    ))
 
   it("R33: Callers of a job that ended too late wait while the report is repeated", () =>
     becomes(finishing(false), at(500, finishFailed(false)), finishing(false)))
@@ -512,7 +572,7 @@ describe("a job that has ended", () => {
     becomes(finishing(false), at(500, finishFailed(true)), ended, fail(cut)))
 
   it("R33: Callers get the outcome of a job that ended in time when the layer closes", () =>
-    becomes(finishing(), at(500, "Closed"), ended, land(landing)))
+    becomes(finishing(), at(500, "Closed"), ended, land(unconfirmed)))
 
   it("Callers of a job that ended too late fail when the layer closes", () =>
     becomes(finishing(false), at(500, "Closed"), ended, closed))
@@ -520,14 +580,14 @@ describe("a job that has ended", () => {
 
 describe("a job that runs for one process", () => {
   it("G36: A job that runs for one process gives its outcome to all callers there", () =>
-    becomes(alone, at(500, jobEnded), ended, land(landing)))
+    becomes(alone, at(500, jobEnded), ended, land(unconfirmed)))
 
   it("A push that was completed earlier has the age of its completion", () =>
     becomes(
       alone,
       at(500, { _tag: "JobEnded", produced: { ...produced, completedAt: 400 } }),
       ended,
-      land({ ...landing, knownRunningAt: 400 })
+      land({ ...unconfirmed, knownRunningAt: 400 })
     ))
 
   it("A job that runs for one process stops with its last caller", () =>

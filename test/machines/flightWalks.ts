@@ -27,9 +27,11 @@ const terms: FlightTerms = { ttlMillis: 3_000, keepMillis: 0, commandTimeoutMill
 const remainingMillis = FastCheck.constantFrom(1, terms.ttlMillis)
 const answer: FastCheck.Arbitrary<JoinAnswer | FlightAnswer> = FastCheck.oneof(
   FastCheck.tuple(remainingMillis, FastCheck.constantFrom(0, 1)).map(([remainingMillis, followers]) => (
-    { _tag: "Leads", remainingMillis, followers } as const
+    { _tag: "Leads", remainingMillis, followers, isForgotten: false } as const
   )),
-  remainingMillis.map((remainingMillis) => ({ _tag: "Follows", remainingMillis, leaderEndsMillis: 500 } as const)),
+  remainingMillis.map((
+    remainingMillis
+  ) => ({ _tag: "Follows", remainingMillis, leaderEndsMillis: 500, isForgotten: false } as const)),
   FastCheck.constantFrom<JoinAnswer | FlightAnswer>(
     { _tag: "Stored", finishedAt: 0 },
     { _tag: "Gone" },
@@ -71,10 +73,14 @@ const happening: FastCheck.Arbitrary<Happening> = FastCheck.record({
         { _tag: "Wanted" },
         { _tag: "Unwanted" },
         { _tag: "JobEnded", produced: { payload: "", keepMillis: 0 } },
-        { _tag: "Finished", accepted: true },
-        { _tag: "Finished", accepted: false },
-        { _tag: "FinishFailed", error: Errors.queueEntryExpired(), isFinal: false },
-        { _tag: "FinishFailed", error: Errors.queueEntryExpired(), isFinal: true },
+        { _tag: "JobEnded", produced: { payload: "", keepMillis: 1_000 } },
+        { _tag: "JobEnded", produced: { payload: "", keepMillis: 1_000, isResumed: true } },
+        { _tag: "Finished", answer: { _tag: "Accepted" } },
+        { _tag: "Finished", answer: { _tag: "Forgotten", forgottenAt: 0 } },
+        { _tag: "Finished", answer: { _tag: "Superseded" } },
+        { _tag: "FinishFailed", error: Errors.queueEntryExpired(), isFinal: false, isAwaited: false },
+        { _tag: "FinishFailed", error: Errors.queueEntryExpired(), isFinal: false, isAwaited: true },
+        { _tag: "FinishFailed", error: Errors.queueEntryExpired(), isFinal: true, isAwaited: true },
         { _tag: "Closed" }
       ).map((event) => () => event)
     }

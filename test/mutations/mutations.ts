@@ -110,13 +110,59 @@ const engine = [
     ["the forks of a body are not inside its lock", "R20", "Holds.announce(fiber, hold)", "Effect.void"],
     ["a caller stays interrupted after a loss", "G2", "Effect.as(withdraw, exit)", "Effect.succeed(exit)"]
   ]),
-  ...inFile("src/internal/flight/flightEngine.ts", [
+  ...inFile("src/internal/flight/awaitOutcome.ts", [
     [
       "who came too late gets the outcome of before",
       "R32",
-      "arrivedInTime(flights, caller, outcome) ? ",
-      "(arrivedInTime(flights, caller, outcome) || true) ? "
+      "if (arrivedAt > knownRunningAt && !cameBefore(finishedAt)) return false",
+      ""
+    ],
+    [
+      "the leader's callers ignore a forget",
+      "R55",
+      "forgottenAt === undefined || isCleared(caller, clearedCalls)",
+      "true"
+    ],
+    [
+      "a cached failure reaches a caller with a duration",
+      "R56",
+      "(terms.acceptsFailure || !isFailure(payload))",
+      "true"
     ]
+  ]),
+  ...inFile("src/internal/flight/caller.ts", [
+    [
+      "a leader without Redis serves all its callers",
+      "R55",
+      "keepMillis > 0 && !runsAlone",
+      "keepMillis < 0 && !runsAlone"
+    ]
+  ]),
+  ...inFile("src/internal/flight/flightMachine.ts", [
+    ["a forgotten run counts as running", "R55", "answer.isForgotten ? before.knownRunningAt : ", ""],
+    ["a push shares what it began under an earlier lease", "R55", "if (produced.isResumed)", "if (false)"]
+  ]),
+  ...inFile("src/internal/flight/cacheReads.ts", [
+    [
+      "a read shares a command that was sent before it",
+      "R55",
+      "this.next.set(name, undefined)",
+      "this.next.set(name, read)"
+    ]
+  ]),
+  ...inFile("src/internal/redis/lua/finish.lua", [
+    [
+      "a forgotten outcome overtakes the answer to a join",
+      "R55",
+      "if flight.forgottenAt then return addFlightEvent",
+      "if false then return addFlightEvent"
+    ],
+    ["followers take a forgotten run to end with its job", "R55", "(flight.forgottenAt or nowDigits)", "nowDigits"],
+    ["a forgotten run is cached", "R55", "if flight.forgottenAt then return false end", ""],
+    ["a failure replaces a stale result", "R56", "return not cache or cache.isFailure", "return true"]
+  ]),
+  ...inFile("src/internal/redis/lua/fetchCached.lua", [
+    ["every call repeats a failed refresh", "R56", "or 0) > now then", "or 0) < 0 then"]
   ]),
   ...inFile("src/internal/flight/flightEngine.ts", [
     [
@@ -126,7 +172,7 @@ const engine = [
       "const found = [this.open.get(caller.id)].find((one) => (one?.state._tag === \"Alone\") === alone)"
     ],
     ["a chain of flights stays on one stack", "R31", "depth > depthMax", "false"],
-    ["a job that yields at once stays unknown", "R31", "onStart(leader.startJob(onStart))", "leader.startJob(onStart)"],
+    ["a job that yields at once stays unknown", "R31", "onStart(leader.startJob(", "void (leader.startJob("],
     [
       "a renewal that was under way when a flight ended is forgotten",
       "R41",
@@ -136,8 +182,8 @@ const engine = [
     [
       "an outcome from the server's future is judged by its time",
       "R32",
-      "outcome.finishedAt > store.serverMillisAtMost(id, this.now())",
-      "outcome.finishedAt === Infinity"
+      "millis > latest ? -Infinity : millis",
+      "millis"
     ],
     [
       "a process follows itself",
@@ -156,7 +202,7 @@ const engine = [
     [
       "callers wait until a store that is away can be told of the end",
       "R33",
-      "const waitsForConnection = flight.state._tag !== \"Finishing\" || !flight.state.inTime",
+      "const waitsForConnection = hasFailed || flight.state._tag !== \"Finishing\" || !flight.state.inTime",
       "const waitsForConnection = true"
     ],
     [
@@ -166,8 +212,11 @@ const engine = [
       "if (flight === undefined || flight.job !== undefined || flight.state._tag === \"Joining\") {"
     ]
   ]),
-  ...inFile("src/internal/api/fanout.ts", [
-    ["a job begins before its flight knows it", "R31", "    onStart(fiber as Fiber.Fiber<JobResult>)\n", ""],
+  ...inFile("src/internal/api/outcomes.ts", [
+    ["a job begins before its flight knows it", "R31", "    onStart(fiber)\n", ""],
+    ["what cannot be shared is kept", "R36", "? Payload.isSuccess(payload)", "? true"]
+  ]),
+  ...inFile("src/internal/api/push.ts", [
     ["what was completed before serves who came after", "R32", "{ ...result, completedAt }", "result"]
   ]),
   ...inFile("src/internal/api/holds.ts", [
@@ -188,16 +237,16 @@ const model = [
     [
       "outcomes go sooner than those who missed them ask",
       "R39",
-      "Math.max(retentionMillis, decoded.ttlMillis + commandTimeoutMillis)",
-      "Math.max(retentionMillis, 1)"
+      "decoded.ttlMillis + defaults.commandTimeoutMillis",
+      "1"
     ]
   ]),
   ...inFile("src/internal/memory/flightModel.ts", [
     [
       "a copy of a finish finds nothing",
       "R33",
-      "if (flight.done.has(token)) return true",
-      "if (flight.done.size < 0) return true"
+      "if (done !== undefined) return done.answer",
+      ""
     ],
     [
       "a copy of a join brings an ended flight back",
@@ -239,7 +288,12 @@ const model = [
     ]
   ]),
   ...inFile("src/internal/redis/lua/finish.lua", [
-    ["a copy of finish is told that it came too late", "R33", "if kind == \"d\" then return \"Accepted\" end", ""]
+    [
+      "a copy of finish is told that it came too late",
+      "R33",
+      "if kind == \"d\" then return acceptance",
+      "if false then return acceptance"
+    ]
   ]),
   ...inFile("src/internal/redis/lua/join.lua", [
     [
@@ -808,21 +862,15 @@ const batches = [
     ["a request counts as the leaver of the one before", "R7", "events, callerInbox = {}, \"\"", "events = {}"]
   ]),
   ...inFile("src/internal/redis/lua/runFlights.lua", [
-    ["a full Redis accepts a join after a finish", "R8", "elseif not isFull then", "else"],
+    ["a full Redis accepts a join after a finish", "R8", "if isFull then return 0 end", ""],
     ["a leader does not learn of its followers", "R34", " and second == 0", ""],
-    ["a finish sends the messages of the one before", "R25", "        messages = {}\n", ""]
+    ["a finish sends the messages of the one before", "R25", "      messages = {}\n", ""]
   ])
 ]
 
 const sharing = [
   ...inFile("src/internal/api/fanout.ts", [
-    ["a job is in the scope of its caller", "R31", "Effect.exit(Effect.scoped(this.job))", "Effect.exit(this.job)"],
-    [
-      "what cannot be shared is kept",
-      "R36",
-      "Exit.isSuccess(exit) && Payload.isSuccess(payload)",
-      "Exit.isSuccess(exit)"
-    ]
+    ["a job is in the scope of its caller", "R31", "Effect.scoped(restore(job))", "restore(job)"]
   ]),
   ...inFile("src/internal/tokens.ts", [
     ["a late message is malformed", "R19", "token.startsWith(prefix)", "token === mark"],

@@ -47,6 +47,7 @@ export type Asked =
   | { readonly verb: "refuse"; readonly part: Part }
   | { readonly verb: "leaveFlight"; readonly part: Part; readonly buriedUntil: number }
   | { readonly verb: "fetch"; readonly part: Part }
+  | { readonly verb: "readCached" | "forget"; readonly id: string }
 
 export const parseKey = (redisKey: string): RedisKey => {
   const [, kind, encoded, part] = /^[^:]*:(\w+):(.*):(\w+)$/s.exec(redisKey)!
@@ -126,7 +127,7 @@ const partOf = ([first]: ReadonlyArray<string>, [token = ""]: ReadonlyArray<stri
 })
 
 const join = (keys: ReadonlyArray<string>, args: ReadonlyArray<string>): Asked => {
-  const [, ttl, notAfter, inbox = "", gaveUp = "", keep] = args
+  const [, ttl, notAfter, inbox = "", gaveUp = "", keep, acceptsFailure] = args
   return {
     verb: "join",
     request: {
@@ -134,6 +135,7 @@ const join = (keys: ReadonlyArray<string>, args: ReadonlyArray<string>): Asked =
       ttlMillis: Number(ttl),
       gaveUp: gaveUp === "" ? undefined : gaveUp,
       keepMillis: Number(keep),
+      acceptsFailure: acceptsFailure === "1",
       waitsForConnection: true
     },
     notAfter: Number(notAfter),
@@ -142,13 +144,15 @@ const join = (keys: ReadonlyArray<string>, args: ReadonlyArray<string>): Asked =
 }
 
 const finish = (keys: ReadonlyArray<string>, args: ReadonlyArray<string>): Asked => {
-  const [, notAfter, retention, keep, payload = ""] = args
+  const [, notAfter, retention, keep, stale, isFailure, payload = ""] = args
   return {
     verb: "finish",
     request: {
       ...partOf(keys, args),
       retentionMillis: Number(retention),
       keepMillis: Number(keep),
+      staleMillis: Number(stale),
+      isFailure: isFailure === "1",
       payload,
       waitsForConnection: true
     },
@@ -199,12 +203,19 @@ const parsers = {
     part: partOf(keys, args),
     buriedUntil: Number(args[1])
   }),
-  fetch: (keys, args) => ({ verb: "fetch", part: partOf(keys, args) })
+  fetch: (keys, args) => ({ verb: "fetch", part: partOf(keys, args) }),
+  fetchCached: ([key]) => ({ verb: "readCached", id: parseKey(key!).key }),
+  dropKept: ([key]) => ({ verb: "forget", id: parseKey(key!).key })
 } satisfies Partial<Record<keyof Library["Lua"], Parser>>
 
-/** The releases send the delay as a part of `subscribed`, and one number for all that a token leaves behind. */
+/**
+ * The releases send the delay as a part of `subscribed`, and one number for all that a token leaves behind. They cache
+ * neither failures nor stale outcomes.
+ */
 const releasedParsers: Record<keyof typeof parsers, Parser> = {
   ...parsers,
+  join: (keys, args) => join(keys, args.slice(0, 6)),
+  finish: (keys, args) => finish(keys, [...args.slice(0, 4), "0", "0", ...args.slice(4)]),
   acquire: (keys, args) => {
     const [subscribed = "", delay = "0"] = args[5]!.split("+")
     return acquire(keys, [...args.slice(0, 5), subscribed, ...args.slice(6, 9), delay, ...args.slice(9)])
@@ -235,6 +246,8 @@ const byText = new Map<string, Known>([
   ...libraries.flatMap(({ Lua }) =>
     // SAFETY: the names of scripts are the keys of the parsers.
     (Object.keys(parsers) as Array<keyof typeof parsers>).flatMap((name): Array<[string, Known]> => {
+      // A release lacks the newer scripts.
+      if (Lua[name] === undefined) return []
       const known = { script: Lua[name], parse: (Lua === present.Lua ? parsers : releasedParsers)[name] }
       return [[known.script.sha, known], [textOf(known.script), known]]
     })
@@ -347,6 +360,9 @@ export const describe = (asked: Asked): string => {
       return `finish ${asked.request.token} of ${asked.request.id}`
     case "leaveFlight":
       return `leave flight ${asked.part.token} of ${asked.part.id}`
+    case "readCached":
+    case "forget":
+      return `${asked.verb} ${asked.id}`
     default:
       return `${asked.verb} ${asked.part.token} of ${asked.part.id}`
   }

@@ -3,7 +3,7 @@ import * as Key from "../../src/internal/port/key.js"
 import type { Entry } from "../support/lua/database.js"
 import type { Reply } from "../support/lua/interpreter.js"
 import { Redis, toBytes, toText } from "../support/lua/redis.js"
-import { parseKey, scriptOf } from "./asked.js"
+import { isTagged, parseKey, scriptOf } from "./asked.js"
 import type { Server } from "./server.js"
 
 /** A parsed Redis key: the lock or flight that it belongs to, and the part that it stores. */
@@ -171,6 +171,11 @@ export class Backend {
     this.calls = 0
     this.redis.isFull = this.server.fullUntil > this.server.world.now
     const reply = listed(inText(this.redis.call("EVAL", scriptOf(command)!.lua, ...command.slice(2).map(toBytes))))
+    // Its callers would take this for a refusal of the server, which they must tolerate.
+    const mistake = /attempt(ed)? to \w+[^"]*/.exec(
+      JSON.stringify(reply, (_, value) => value?.length > 1_000 ? "" : value)
+    )
+    if (mistake !== null && isTagged(command)) this.server.world.violate("a script has no error of its own", mistake[0])
     if (this.server.isHalfDone) {
       for (const [key, { expiresAt }] of this.redis.database.entries) {
         if (expiresAt === Infinity) this.unbounded.add(key)

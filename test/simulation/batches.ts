@@ -57,28 +57,29 @@ const kinds: Readonly<Record<string, Kind>> = {
   join: {
     script: "join",
     keys: () => 4,
-    terms: 4,
-    own: (
-      token,
-      [inbox, metadata],
-      [notAfter, ttl, gaveUp, keep]
-    ) => [token, ttl, notAfter, inbox, gaveUp, keep, metadata],
-    usual: (asked) => ["Leads", asked?.verb === "join" ? asked.request.ttlMillis : null, 0]
+    terms: 5,
+    own: (token, [inbox, metadata], [notAfter, ttl, ...terms]) => [token, ttl, notAfter, inbox, ...terms, metadata],
+    usual: (asked) => ["Leads", asked?.verb === "join" ? asked.request.ttlMillis : null, 0, 0]
   },
   finish: {
     script: "finish",
     keys: () => 4,
-    terms: 4,
+    terms: 6,
     own: (token, _, terms) => [token, ...terms],
     usual: () => ["Accepted"]
   }
 }
 
-/** The releases have no term for the delay, and one term for all that a token leaves behind. */
+/**
+ * The releases have no terms for the delay, failures and stale outcomes, and one term for all that a token leaves
+ * behind.
+ */
 const releasedKinds: typeof kinds = {
   ...kinds,
   acquire: { ...kinds["acquire"]!, terms: 10 },
-  leave: { ...kinds["leave"]!, terms: 2 }
+  leave: { ...kinds["leave"]!, terms: 2 },
+  join: { ...kinds["join"]!, terms: 4 },
+  finish: { ...kinds["finish"]!, terms: 4 }
 }
 
 /** For each script, the number of arguments that describe the process. */

@@ -1,10 +1,10 @@
 /**
- * `npm run simulate -- --seeds 10000 [--from 1] [--quorum] [--bail]` runs many seeds. `-- --seed 7` runs one and prints
- * what happened.
+ * `npm run simulate -- --seeds 10000 [--from 1] [--quorum] [--flights] [--bail]` runs many seeds. `--flights` skips
+ * those without `fanout`. `-- --seed 7` runs one and prints what happened.
  */
 import { parseArgs } from "node:util"
 import * as Quorum from "./quorum/simulation.js"
-import { report, run } from "./simulation.js"
+import { report, run, workloadOf } from "./simulation.js"
 
 const { values } = parseArgs({
   options: {
@@ -12,6 +12,7 @@ const { values } = parseArgs({
     from: { type: "string", default: "1" },
     seed: { type: "string" },
     quorum: { type: "boolean", default: false },
+    flights: { type: "boolean", default: false },
     bail: { type: "boolean", default: false }
   }
 })
@@ -34,7 +35,9 @@ if (values.seed !== undefined) {
   const failed: Array<string> = []
   let steps = 0
   let virtualMillis = 0
-  for (let seed = from; seed < from + seeds && !(values.bail && failed.length > 0); seed++) {
+  for (let seed = from, played = 0; played < seeds && !(values.bail && failed.length > 0); seed++) {
+    if (values.flights && workloadOf(seed) === "locks") continue
+    played++
     const outcome = play(seed)
     steps += outcome.steps
     virtualMillis += outcome.virtualMillis

@@ -47,6 +47,8 @@ const stepsMax = 300_000
 /** Longer than the longest lease that callers request: two ttls of a singleton, plus a delay. */
 const graceMillis = 8_000
 
+export const workloadOf = (seed: number) => seed % 4 === 3 ? "flights" : seed % 8 === 0 ? "both" : "locks"
+
 /** Whether the server has a grace after a restart. */
 const isGraced = (seed: number): boolean => seed % 8 === 2
 
@@ -87,7 +89,7 @@ class Simulation {
       limits: random.pick([[2], [3], [3, 3, 2]])
     }
     this.flightHabits = habitsOf(random)
-    this.does = seed % 4 === 3 ? "flights" : seed % 8 === 0 ? "both" : "locks"
+    this.does = workloadOf(seed)
     this.commandTimeoutMillis = random.pick([300, 1_000])
     this.world.latencyMillisMax = random.pick([1, 5, 40, 200])
     if (isGraced(seed)) {
@@ -198,7 +200,14 @@ class Simulation {
         member.flights = flights
         const defaults = { ttlMillis: 3_000, commandTimeoutMillis, retentionMillis: 1_000, maxPayloadBytes: 2 ** 20 }
         const service = Fanout.make(flights, defaults)
-        return new FlightCaller(world, member, flights, service, this.flightHabits, commandTimeoutMillis)
+        return new FlightCaller(
+          world,
+          member,
+          flights,
+          { ...service, forget: store.forget },
+          this.flightHabits,
+          commandTimeoutMillis
+        )
       })
     )
   }

@@ -167,13 +167,21 @@ const judgedFlights = (world: World, process: Process, store: FlightStore): Flig
     finish: (request) =>
       Effect.suspend(() => {
         judge.onFinishSent(request)
-        return Effect.tap(store.finish(request), () => Effect.sync(() => judge.onLeft(request.token)))
+        return Effect.tap(store.finish(request), (answer) => Effect.sync(() => judge.onFinished(request.token, answer)))
       }),
     leave: (part) =>
       Effect.suspend(() => {
         judge.onGivenUp(part.token)
         return Effect.tap(store.leave(part), () => Effect.sync(() => judge.onLeft(part.token)))
       }),
+    readCached: (request) =>
+      Effect.tap(
+        store.readCached(request),
+        (answer) =>
+          Effect.sync(() =>
+            world.count(`cache reads: ${answer._tag}${"isDue" in answer && answer.isDue ? ", due" : ""}`)
+          )
+      ),
     forget: store.forget,
     fetch: (part) =>
       Effect.suspend(() => {

@@ -44,8 +44,8 @@ type Server = ReturnType<typeof makeServer>
 const valueOf = (reply: Reply): Reply => typeof reply === "string" && reply.startsWith("[") ? JSON.parse(reply) : reply
 
 /**
- * Runs the requests together on one server, and one after the other on the other. Returns how many have the answer 1, and
- * how many must be sent again alone.
+ * Runs the requests together on one server, and one after the other on the other. Returns how many have the answer 1,
+ * and how many must be sent again alone.
  */
 const compare = (
   script: typeof Lua.run | typeof Lua.runFlights,
@@ -186,12 +186,12 @@ it("R8, R51: joins and ends of flights have the same answers and effects togethe
           "finish",
           "1",
           token,
-          ...[notAfter, 300, keep].map(String),
+          ...[notAfter, 300, keep, random.pick([0, 500]), random.pick([0, 1])].map(String),
           random.pick(["{}", "x".repeat(70_000)])
         ]]
       }
       const gaveUp = random.chance(0.1) && tokens.length > 0 ? random.pick(tokens)[0] : ""
-      return [keys, ["join", "1", token, String(notAfter), "300", gaveUp, String(keep)]]
+      return [keys, ["join", "1", token, String(notAfter), "300", gaveUp, String(keep), random.pick(["0", "1"])]]
     }
     for (let step = 0; step < 30; step++) {
       micros += random.pick([1, 900, 40_000, 400_000])
@@ -354,17 +354,24 @@ it("R21, R44: A join has the same answer and effect as the released script, and 
       const [notAfter, token] = [micros / 1000 + 200, `token${random.index(step + 1)}`]
       if (random.chance(0.2)) {
         const end = { flight, token, notAfter, retentionMillis: 500, keepMillis: random.pick([0, 500]), payload: "1" }
-        for (const server of [present, former]) runOn(server, Lua.finish, end)
+        for (const server of [present, former]) runOn(server, Lua.finish, { ...end, staleMillis: 0, isFailure: false })
       }
       const join = {
         ...{ flight, notAfter, token: `token${step}`, gaveUp: random.chance(0.1) ? token : "" },
-        ...{ ttlMillis: random.pick([300, 300, 2_000]), keepMillis: random.pick([0, 500]), inbox: "A", metadata: "who" }
+        ...{
+          ttlMillis: random.pick([300, 300, 2_000]),
+          keepMillis: random.pick([0, 500]),
+          inbox: "A",
+          metadata: "who"
+        },
+        acceptsFailure: false
       }
       const answer = runOn(present, Lua.join, join)
       const expected = runOn(former, released["4.0.0"].Lua.join, join)
       // The released script has another name for this answer.
       const tag = String(expected._tag).replace("Kept", "Cached")
-      assert.deepStrictEqual<unknown>(answer, { ...expected, _tag: tag }, `seed ${seed}`)
+      const added = tag === "Leads" || tag === "Follows" ? { isForgotten: false } : {}
+      assert.deepStrictEqual<unknown>(answer, { ...expected, ...added, _tag: tag }, `seed ${seed}`)
       counts.set(answer._tag, (counts.get(answer._tag) ?? 0) + 1)
       // The released version does not record who leads.
       present.redis.call("HDEL", flight[0], "#about")

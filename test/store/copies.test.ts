@@ -62,7 +62,15 @@ const world = Effect.gen(function*() {
 })
 
 describe("a server that does not know a script", () => {
-  const join = { id: "id", token: "T", gaveUp: undefined, ttlMillis: long, keepMillis: 0, waitsForConnection: true }
+  const join = {
+    id: "id",
+    token: "T",
+    gaveUp: undefined,
+    ttlMillis: long,
+    keepMillis: 0,
+    acceptsFailure: false,
+    waitsForConnection: true
+  }
 
   /** A process that has sent its scripts. The server has forgotten all of them but those that leave. */
   const forgetful = Effect.gen(function*() {
@@ -256,12 +264,12 @@ describe("a join that the network delivers again", () => {
       const { a, answeredLater, lateCopy } = yield* breakable(url)
       const { store: { flights } } = yield* connectRedis(url)
       const common = { id: a.key, waitsForConnection: true }
-      const join = { ...common, gaveUp: undefined, ttlMillis: long }
+      const join = { ...common, gaveUp: undefined, ttlMillis: long, acceptsFailure: false }
       yield* flights.join({ ...join, token: "A", keepMillis: 0 })
       const answer = yield* within(
         brief,
         Effect.gen(function*() {
-          const outcome = { payload: "1", keepMillis: brief, retentionMillis: long }
+          const outcome = { payload: "1", keepMillis: brief, staleMillis: 0, isFailure: false, retentionMillis: long }
           yield* flights.finish({ ...common, ...outcome, token: "A" })
           return yield* answeredLater(a.store.flights.join({ ...join, token: "B", keepMillis: brief }))
         })

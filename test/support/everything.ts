@@ -57,6 +57,8 @@ export const useEverything = Effect.gen(function*() {
   const flight = Dlock.fanout("shared", large, { ttl: "900 millis", keep: "1 minute" })
   assert.strictEqual((yield* flight).length, 70_000)
   assert.strictEqual((yield* flight).length, 70_000)
+  yield* Dlock.fanout("shared", large, { keep: "10 millis", stale: "1 minute" }).pipe(Effect.delay("20 millis"))
+  yield* Dlock.forget("shared")
   const isForced = yield* Latch.make()
   const next = yield* Effect.forkChild(isForced.whenOpen(Effect.scoped(Dlock.lock("forced"))))
   yield* Effect.scoped(Effect.gen(function*() {

@@ -7,7 +7,7 @@ import { Dlock } from "effect-dlock"
 import * as Context from "effect/Context"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
-import type * as Exit from "effect/Exit"
+import * as Exit from "effect/Exit"
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import type * as Scope from "effect/Scope"
@@ -90,8 +90,46 @@ Dlock.push("k", (_exit: Exit.Exit<any, Own>) => Effect.void)
 Dlock.fanout("k", Effect.fail(new At({ at: new Date() })))
 // @ts-expect-error an error without a tag
 Dlock.fanout("k", Effect.fail(new Error("x")))
-// @ts-expect-error an error of this library with a Duration
-Dlock.fanout("k", Effect.scoped(Effect.asVoid(Dlock.once("k"))))
+
+// A job can take locks, and wrap a promise.
+
+type OfLocks = DlockError.LockAcquisitionError | DlockError.LockLostError
+expectTypeOf(Effect.succeed(1).pipe(Dlock.withLock("k"), Dlock.fanout("k")))
+  .toEqualTypeOf<Effect.Effect<number, OfLocks | Own, Dlock.Dlock>>()
+Effect.succeed(1).pipe(Dlock.withMulti(["a", "b"]), Dlock.fanout("k"))
+Effect.flatMap(Dlock.semaphore("k", { permits: 2 }), (api) => api.withPermits(1)(Effect.succeed(1)))
+  .pipe(Dlock.fanout("k"))
+Effect.tryPromise(() => Promise.resolve(1)).pipe(Dlock.fanout("k"))
+
+// A function `keep` knows the type of its exit.
+
+const secondsOf = (exit: Exit.Exit<Tree, Gone | Missing>) => Exit.isSuccess(exit) ? exit.value.children.length : 0
+const byExit = tree.pipe(Dlock.fanout("k", {
+  keep: (exit) => {
+    expectTypeOf(exit).toEqualTypeOf<Exit.Exit<Tree, Gone | Missing>>()
+    return Exit.isSuccess(exit) ? exit.value.name.length * 900 : "5 seconds"
+  },
+  stale: "1 hour",
+  linger: "30 seconds"
+}))
+expectTypeOf(byExit).toEqualTypeOf<Effect.Effect<Tree, Gone | Missing | Own, Dlock.Dlock>>()
+expectTypeOf(tree.pipe(Dlock.fanout("k", { keep: secondsOf }), Effect.as(1)))
+  .toEqualTypeOf<Effect.Effect<number, Gone | Missing | Own, Dlock.Dlock>>()
+tree.pipe(
+  Effect.map(({ name }) => name),
+  Dlock.fanout("k", { keep: (exit) => Exit.isSuccess(exit) ? exit.value.length : undefined }),
+  Effect.timeout(1)
+)
+tree.pipe(Dlock.fanout("k", { keep: () => "1 second" }))
+Dlock.fanout("k", tree, { keep: (exit) => Exit.isSuccess(exit) ? exit.value.name.length : "5 seconds" })
+Effect.succeed(new Date()).pipe(Dlock.fanout("k", {
+  schema: { success: Schema.Date, error: Schema.Never },
+  keep: (exit) => Exit.isSuccess(exit) ? exit.value.getTime() : 0
+}))
+// @ts-expect-error a Date
+Effect.succeed(new Date()).pipe(Dlock.fanout("k", { keep: (exit) => Exit.isSuccess(exit) ? 1 : 0 }))
+// @ts-expect-error no duration
+tree.pipe(Dlock.fanout("k", { keep: (exit) => Exit.isSuccess(exit) }))
 
 // The job has a scope of its own, and needs everything else of its caller.
 

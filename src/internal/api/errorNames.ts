@@ -12,7 +12,7 @@ import { showFrames } from "./callSite.js"
  */
 const storeCommands: ReadonlySet<string> = new Set([
   ...["acquire", "takeOver", "refresh", "leave", "lower", "raise", "revoke", "look"],
-  ...["join", "refreshFlights", "finish", "refuse", "leaveFlight", "fetch", "dropKept", "lookFlight"]
+  ...["join", "refreshFlights", "finish", "refuse", "leaveFlight", "fetch", "fetchCached", "dropKept", "lookFlight"]
 ])
 
 export const renameError = (error: BackendError, operation: string): BackendError =>

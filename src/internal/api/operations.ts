@@ -48,7 +48,7 @@ const look = (stores: Stores, { key, kind }: Name): Effect.Effect<Seen, BackendE
     ? Effect.map(stores.flights.inspect(key), (found): Seen => toFlight(key, found))
     : Effect.map(stores.inspect({ kind, key }), (found): Seen => toLock({ kind, key }, found))
 
-const toFlight = (key: string, { followers, leader }: FlightInspection): Operations.FlightInspection => ({
+const toFlight = (key: string, { cached, followers, leader }: FlightInspection): Operations.FlightInspection => ({
   key,
   kind: "flight",
   leader: leader && {
@@ -56,7 +56,15 @@ const toFlight = (key: string, { followers, leader }: FlightInspection): Operati
     remaining: Duration.millis(leader.remainingMillis),
     metadata: leader.metadata
   },
-  followers
+  followers,
+  ...cached && {
+    cached: {
+      age: Duration.millis(cached.ageMillis),
+      freshFor: Duration.millis(Math.max(0, cached.keepMillis - cached.ageMillis)),
+      expiresIn: Duration.millis(cached.keepMillis + cached.staleMillis - cached.ageMillis),
+      isFailure: cached.isFailure
+    }
+  }
 })
 
 const toLock = (

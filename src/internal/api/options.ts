@@ -42,7 +42,7 @@ export const finiteMillis = (name: string, input: Duration.Input): number => {
   throw invalid(name, `a duration of at least ${millisMin} millis and at most 365 days, such as "10 seconds"`, input)
 }
 
-const millisOrZero = (name: string, input: Duration.Input | undefined): number =>
+export const millisOrZero = (name: string, input: Duration.Input | undefined): number =>
   input === undefined || toMillis(input) === 0 ? 0 : finiteMillis(name, input)
 
 const millisOrInfinity = (name: string, input: Duration.Input | undefined): number =>
@@ -148,29 +148,53 @@ export const payloadBytes = (name: string, input: number, max = payloadBytesMax)
 
 export interface FanoutDecoded {
   readonly ttlMillis: number
+  /** The greatest age of a cached outcome that the call accepts. Without `keepOf`, also how long it caches its own. */
   readonly keepMillis: number
+  readonly keepOf: Fanout.Keep<unknown, unknown> | undefined
+  readonly acceptsFailure: boolean
+  readonly staleMillis: number
+  readonly lingerMillis: number
   readonly maxPayloadBytes: number
   readonly runsAlone: boolean
 }
 
+export type FanoutOptions = Fanout.WithKeep<Fanout.AnyOptions, unknown, unknown>
+
 /** Decodes the options of one call of `fanout` or `push`. */
 export const decodeFanout = (
-  options: Fanout.AnyOptions | undefined,
+  options: FanoutOptions | undefined,
   layer: Pick<FanoutDecoded, "ttlMillis" | "maxPayloadBytes">
 ): FanoutDecoded => {
-  const { keep, maxPayloadBytes = layer.maxPayloadBytes, onBackendError = "fail", schema, ttl } = options ?? {}
+  const { keep, linger, maxPayloadBytes = layer.maxPayloadBytes, onBackendError = "fail", schema, stale, ttl } =
+    options ?? {}
   if (schema !== undefined && !(Schema.isSchema(schema.success) && Schema.isSchema(schema.error))) {
     throw invalid("schema", "`{ success, error }`, both of them schemas", Object.keys(schema))
   }
   if (onBackendError !== "fail" && onBackendError !== "run") {
     throw invalid("onBackendError", `"fail" or "run"`, onBackendError)
   }
+  const staleMillis = millisOrZero("stale", stale)
+  if (staleMillis > 0 && keep === undefined) {
+    throw new TypeError("effect-dlock: option `stale` needs the option `keep`, which says how long a result is fresh")
+  }
+  const keepMillis = typeof keep === "function" ? millisMax : millisOrZero("keep", keep)
   return {
     ttlMillis: ttl === undefined ? layer.ttlMillis : finiteMillis("ttl", ttl),
-    keepMillis: millisOrZero("keep", keep),
+    keepMillis,
+    keepOf: typeof keep === "function" ? keep : undefined,
+    acceptsFailure: typeof keep === "function",
+    staleMillis: keepMillis > 0 ? staleMillis : 0,
+    lingerMillis: millisOrZero("linger", linger),
     maxPayloadBytes: payloadBytes("maxPayloadBytes", maxPayloadBytes),
     runsAlone: onBackendError === "run"
   }
+}
+
+/** Decodes what a function `keep` has returned. That is computed from data, so any length is valid. */
+export const keepResultMillis = (input: Duration.Input | undefined): number => {
+  const millis = input === undefined ? 0 : Number.isNaN(input) ? undefined : toMillis(input)
+  if (millis !== undefined) return Math.max(0, Math.min(millis, millisMax))
+  throw new TypeError(`effect-dlock: the function \`keep\` must return a duration or undefined, not ${show(input)}`)
 }
 
 // ---------------------------------------------------------------------------------------------------------- operations

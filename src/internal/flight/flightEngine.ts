@@ -10,7 +10,6 @@
  */
 import * as Edition from "#edition"
 import type * as Clock from "effect/Clock"
-import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
@@ -28,10 +27,13 @@ import type { RetryQueue } from "../engine/retryQueue.js"
 import { makeRetryQueue } from "../engine/retryQueue.js"
 import { groupBy, makeFork } from "../helpers.js"
 import * as Errors from "../port/errors.js"
-import type { FlightAnswer, FlightEvent, FlightStore, JoinAnswer } from "../port/flightStore.js"
+import type { FinishAnswer, FlightAnswer, FlightEvent, FlightStore, JoinAnswer } from "../port/flightStore.js"
 import { maxBatch } from "../port/store.js"
 import { metrics, unexpectedMessage } from "../telemetry.js"
 import type { Tokens } from "../tokens.js"
+import type { Caller, OnStart } from "./caller.js"
+import { assign, isCleared, needsClearance } from "./caller.js"
+import { interruptWhenInterruptible } from "./cancelJob.js"
 import * as Machine from "./flightMachine.js"
 import type {
   FlightAction,
@@ -88,6 +90,8 @@ export class Flights {
   alarm: Alarm = { notLaterThan: () => {} }
   subscribed = false
   closed = false
+  /** The number of the latest call. Unlike a time, it orders calls also under a clock that stands still. */
+  calls = 0
   private readonly recent: Recent<LeavingEntry>
   private nextToken: string
   private readonly due: Array<Due> = []
@@ -119,11 +123,26 @@ export class Flights {
     found.callers.set(caller, onOutcome)
     if (found.callers.size === 1) this.apply(found, { _tag: "Wanted" })
     if (caller.role === undefined) return found
-    if (found.state._tag === "Leading" || found.state._tag === "Alone") assign(caller.role, "follows")
-    // R32 (no stale outcomes): the flight may have ended in another process. The answer says whether it includes this
-    // caller.
+    const { _tag } = found.state
+    if (_tag === "Alone" || _tag === "Leading" && !needsClearance(caller.terms)) assign(caller.role, "follows")
+    // The flight may have ended in another process (R32, no outdated outcomes), or been forgotten (R55, read your
+    // writes). The answer says whether it includes this caller.
     else this.apply(found, { _tag: "RecheckNeeded" })
     return found
+  }
+
+  /**
+   * Keeps the flight of the id going for a while, although no fiber waits for it. Calls `onEnd` with the outcome, or
+   * without one when the time is over. One such caller is enough for a flight, so a second one only extends the time.
+   */
+  attachInBackground(caller: Caller, millis: number, onEnd: (exit?: OutcomeExit) => void = () => {}): void {
+    const open = this.open.get(caller.id)
+    const flight = open?.background === undefined ? this.attach(caller, false, onEnd) : open
+    // A store can answer at once.
+    if (flight.callers.has(caller)) flight.background = { caller, onExpired: onEnd, until: -Infinity }
+    if (flight.background === undefined) return
+    flight.background.until = Math.max(flight.background.until, this.now() + millis)
+    this.reschedule(flight)
   }
 
   /** Removes a caller. The process leaves the flight with its last caller. */
@@ -133,15 +152,19 @@ export class Flights {
 
   private begin(first: Caller, alone: boolean, onOutcome: (exit: OutcomeExit) => void): Flight {
     const step = Machine.open(alone, this.moment(!first.terms.runsAlone))
-    const { id, terms: { keepMillis, retentionMillis, ttlMillis } } = first
+    const { id, terms: { acceptsFailure, keepMillis, retentionMillis, ttlMillis } } = first
     const flight: Flight = {
       id,
       terms: { ttlMillis, keepMillis, commandTimeoutMillis: this.options.commandTimeoutMillis },
+      acceptsFailure,
       retentionMillis,
       callers: new Map([[first, onOutcome]]),
       state: step[0],
+      background: undefined,
+      clearedCalls: 0,
+      leader: undefined,
+      isResumed: false,
       job: undefined,
-      hasLed: false,
       wakeAt: Infinity,
       index: -1
     }
@@ -171,14 +194,19 @@ export class Flights {
     if (state._tag === "Ended") this.live.delete(flight)
     const followers = Number(state._tag === "Following") - Number(before._tag === "Following")
     if (followers !== 0) this.alarm.notLaterThan(this.prober.addWaiters(followers, this.now()))
-    this.schedule.set(flight, Machine.wakeAt(state))
-    this.alarm.notLaterThan(flight.wakeAt)
+    this.reschedule(flight)
     depth++
     try {
       for (const action of actions) this.run(flight, action)
     } finally {
       depth--
     }
+  }
+
+  private reschedule(flight: Flight): void {
+    const backgroundUntil = flight.state._tag === "Ended" ? undefined : flight.background?.until
+    this.schedule.set(flight, Math.min(Machine.wakeAt(flight.state), backgroundUntil ?? Infinity))
+    this.alarm.notLaterThan(flight.wakeAt)
   }
 
   private run(flight: Flight, action: FlightAction): void {
@@ -197,6 +225,8 @@ export class Flights {
         return this.startJob(flight)
       case "StopJob":
         return flight.job && Edition.interrupt(flight.job)
+      case "CancelJob":
+        return this.cancelJob(flight)
       case "Finish":
         return this.finish(flight, action)
       case "AssignFollowers":
@@ -204,16 +234,23 @@ export class Flights {
           if (caller.arrivedAt <= action.knownRunningAt) assign(caller.role, "follows")
         }
         return
-      case "Deliver": {
-        const { outcome } = action
-        // R32 (no stale outcomes): an end beyond the upper bound of the server's time means that its clock has
-        // jumped, and then it proves nothing.
-        const hasClockJumped = outcome.finishedAt > store.serverMillisAtMost(id, this.now())
-        return deliver(flight, Exit.succeed(hasClockJumped ? { ...outcome, finishedAt: -Infinity } : outcome))
-      }
+      case "Deliver":
+        return deliver(flight, Exit.succeed(this.deliveryOf(flight, action.outcome)))
+      case "DeliverEarly":
+        return deliverEarly(flight, this.deliveryOf(flight, action.outcome))
       case "Fail":
         return deliver(flight, Exit.fail(this.options.toPublicError(action.error)))
     }
+  }
+
+  private deliveryOf({ clearedCalls, id, leader }: Flight, outcome: SharedOutcome): Delivery {
+    const { finishedAt, forgottenAt } = outcome
+    // R32 (no outdated outcomes): a time beyond the upper bound of the server's time means that its clock has jumped,
+    // and then it proves nothing.
+    const latest = this.store.serverMillisAtMost(id, this.now())
+    const trusted = (millis: number) => millis > latest ? -Infinity : millis
+    const delivery = { ...outcome, clearedCalls, leader, finishedAt: trusted(finishedAt) }
+    return typeof forgottenAt === "number" ? { ...delivery, forgottenAt: trusted(forgottenAt) } : delivery
   }
 
   /** Sends a command for the token, and applies the answer to the flight. */
@@ -241,10 +278,18 @@ export class Flights {
 
   private join(flight: Flight, token: string, formerToken: string | undefined): void {
     const { finishing, store } = this
-    const { id, terms: { keepMillis, ttlMillis } } = flight
+    const { acceptsFailure, id, terms: { keepMillis, ttlMillis } } = flight
     const waitsForConnection = anyCallerWaits(flight)
     const replaces = formerToken ?? finishing.get(id)
-    const joined = store.join({ id, token, gaveUp: replaces, ttlMillis, keepMillis, waitsForConnection })
+    const joined = store.join({
+      id,
+      token,
+      gaveUp: replaces,
+      ttlMillis,
+      keepMillis,
+      acceptsFailure,
+      waitsForConnection
+    })
     if (replaces === undefined) return this.send(flight, token, joined)
     const answered = Effect.map(joined, (answer) => {
       if (finishing.get(id) === replaces) finishing.delete(id)
@@ -256,37 +301,64 @@ export class Flights {
 
   private startJob(flight: Flight): void {
     const callers = Array.from(flight.callers.keys())
-    // A caller that already knows about another leader could only report that this leader is gone.
-    const leader = callers.find(({ role }) => role?.is !== "follows") ?? callers[0]
+    // A caller that already knows about another leader could only report that this leader is gone. One that still waits
+    // comes before one that has left, whose services may have been closed.
+    const able = callers.filter(({ role }) => role?.is !== "follows")
+    const leader = able.find((caller) => caller !== flight.background?.caller) ?? able[0] ?? callers[0]
+    // A flight without callers has ended.
+    if (leader === undefined) return
+    const isResumed = flight.isResumed = leader.role?.is === "leads" && needsClearance(leader.terms)
+    const calls = this.calls
+    let produced: JobResult = { payload: this.options.interrupted, keepMillis: 0 }
     let hasStarted = false
     const onStart: OnStart = (job) => {
       if (hasStarted) return
       hasStarted = true
       flight.job = job
-      flight.hasLed = true
-      job.addObserver((exit) => {
+      flight.leader = leader
+      job.addObserver(() => {
         flight.job = undefined
-        const produced = Exit.isSuccess(exit) ? exit.value : { payload: this.options.interrupted, keepMillis: 0 }
-        this.apply(flight, { _tag: "JobEnded", produced })
+        this.apply(flight, { _tag: "JobEnded", produced: isResumed ? { ...produced, isResumed } : produced })
       })
-      for (const caller of callers) assign(caller.role, caller === leader ? "leads" : "follows")
+      assign(leader.role, "leads")
+      this.clear(flight, calls)
     }
-    // A scheduler can make the fiber yield before its first step. A flight without callers has ended.
-    if (leader !== undefined) onStart(leader.startJob(onStart))
+    // A scheduler can make the fiber yield before its first step.
+    onStart(leader.startJob({ onStart, onResult: (result) => void (produced = result) }))
+  }
+
+  /** R55 (read your writes): the calls up to this number can have the outcome of the job that runs in this process. */
+  private clear(flight: Flight, calls: number): void {
+    if (flight.isResumed) return
+    flight.clearedCalls = Math.max(flight.clearedCalls, calls)
+    for (const { number, role } of flight.callers.keys()) if (number <= calls) assign(role, "follows")
+  }
+
+  private cancelJob({ job, leader }: Flight): void {
+    if (job === undefined) return
+    if (leader !== undefined && leader.terms.keepMillis > 0) this.fork(interruptWhenInterruptible(job))
+    else Edition.interrupt(job)
   }
 
   private finish(flight: Flight, { produced, token, until }: Extract<FlightAction, { readonly _tag: "Finish" }>): void {
     const { retries, finishing, store } = this
     const { id, retentionMillis } = flight
+    const { payload, staleMillis = 0 } = produced
+    const endedAt = this.now()
+    let hasFailed = false
     finishing.set(id, token)
     const settle = (event: FlightInput): void => {
       this.recent.add({ id, token, until: this.entryExpiresAt(flight) })
       if (finishing.get(id) === token) finishing.delete(id)
       this.apply(flight, event)
     }
-    const fail = (error: BackendError, isFinal: boolean): FlightInput => ({ _tag: "FinishFailed", error, isFinal })
-    const onAnswer = (accepted: boolean): void => settle({ _tag: "Finished", accepted })
+    const fail = (error: BackendError, isFinal: boolean): FlightInput => {
+      const isAwaited = Array.from(flight.callers.keys()).some((caller) => awaitsStore(flight, caller))
+      return { _tag: "FinishFailed", error, isFinal, isAwaited }
+    }
+    const onAnswer = (answer: FinishAnswer): void => settle({ _tag: "Finished", answer })
     const onFailure = (error: BackendError) => {
+      hasFailed = true
       this.apply(flight, fail(error, false))
       return error.reason === "Refused" || error.reason === "RefusedForNow"
         // R38 (refused outcomes): the followers must not wait for an outcome that will never come.
@@ -295,8 +367,20 @@ export class Flights {
     }
     const request = () => {
       // Callers that have the outcome do not wait for an unreachable store. Their followers get it later.
-      const waitsForConnection = flight.state._tag !== "Finishing" || !flight.state.inTime
-      return store.finish({ id, token, retentionMillis, waitsForConnection, ...produced })
+      const waitsForConnection = hasFailed || flight.state._tag !== "Finishing" || !flight.state.inTime
+      // A token expires no later because its outcome was delayed.
+      const keepMillis = Math.max(0, produced.keepMillis - (hasFailed ? this.now() - endedAt : 0))
+      const isFailure = !isSuccess(payload)
+      return store.finish({
+        id,
+        token,
+        payload,
+        isFailure,
+        retentionMillis,
+        keepMillis,
+        staleMillis,
+        waitsForConnection
+      })
     }
     retries.later({
       attempt: Effect.catch(Effect.map(Effect.suspend(request), onAnswer), onFailure),
@@ -309,6 +393,12 @@ export class Flights {
   tick(): number {
     const now = this.now()
     for (let flight = this.schedule.peek(); flight && flight.wakeAt <= now; flight = this.schedule.peek()) {
+      const { background } = flight
+      if (background !== undefined && background.until <= now) {
+        flight.background = undefined
+        this.detach(flight, background.caller)
+        background.onExpired()
+      }
       this.apply(flight, { _tag: "Due" })
     }
     const due = this.due.splice(0)
@@ -328,11 +418,14 @@ export class Flights {
     // A caller that was resumed in the meantime may have ended some of these.
     const batch = due.filter(({ flight, token }) => Machine.tokenOf(flight.state) === token)
     if (batch.length === 0) return
-    const sentAt = this.now()
+    const [sentAt, calls] = [this.now(), this.calls]
     const applyAll = (answerOf: (index: number) => FlightAnswer): void =>
-      batch.forEach(({ flight, token }, i) =>
-        this.apply(flight, { _tag: "Answered", token, sentAt, answer: answerOf(i) })
-      )
+      batch.forEach(({ flight, token }, i) => {
+        const answer = answerOf(i)
+        this.apply(flight, { _tag: "Answered", token, sentAt, answer })
+        const isLeading = flight.state._tag === "Leading" && flight.state.lease.token === token
+        if (isLeading && answer._tag === "Leads" && !answer.isForgotten) this.clear(flight, calls)
+      })
     const items = batch.map(({ flight, token }) => ({ id: flight.id, token, ttlMillis: flight.terms.ttlMillis }))
     const refreshed = Effect.tap(
       this.store.refresh(items, waitsForConnection),
@@ -400,121 +493,62 @@ export const make = (options: FlightOptions): Effect.Effect<Flights, never, Scop
     return flights
   })
 
-/** A caller that decodes the outcome. */
-export interface OutcomeReader<A, E> extends Caller {
-  readonly read: (outcome: SharedOutcome) => Effect.Effect<A, E>
-}
-
-/**
- * Suspends until a flight of the id has ended. That is the open flight, or a new one: for all processes, or for this
- * one `alone`. If the flight had ended before the caller came, the caller joins the next one.
- *
- * Thousands of callers can wait and resume together, so each has only this one frame on its stack.
- */
-export const awaitOutcome = <A, E>(
-  flights: Flights,
-  caller: OutcomeReader<A, E>,
-  alone = false
-): Effect.Effect<A, E | BackendError> =>
-  // eslint-disable-next-line no-restricted-syntax -- This calls `callIsolatingThrows` itself, which saves two closures.
-  Effect.callback((resume) => {
-    if (flights.closed) return resume(Effect.fail(flights.options.toPublicError(Errors.closed("join"))))
-    const flight = flights.attach(caller, alone, (exit) => {
-      Edition.callIsolatingThrows(
-        resume,
-        onShallowStack(Effect.suspend(() => afterFlight(flights, caller, alone, exit)))
-      )
-    })
-    return Effect.sync(() => flights.detach(flight, caller))
-  })
-
-const afterFlight = <A, E>(
-  flights: Flights,
-  caller: OutcomeReader<A, E>,
-  alone: boolean,
-  exit: OutcomeExit
-): Effect.Effect<A, E | BackendError> => {
-  if (Exit.isSuccess(exit)) {
-    const outcome = exit.value
-    return arrivedInTime(flights, caller, outcome) ? caller.read(outcome) : awaitOutcome(flights, caller, alone)
-  }
-  // Another caller may have opened a flight meanwhile. This caller then joins it.
-  return caller.terms.runsAlone && !flights.closed ? awaitOutcome(flights, caller, true) : Effect.failCause(exit.cause)
-}
-
-/** R32 (no stale outcomes): the outcome from another process is only for callers that certainly came before its end. */
-const arrivedInTime = ({ store }: Flights, { arrivedAt, id, terms }: Caller, outcome: SharedOutcome): boolean =>
-  outcome.maxAgeMillis !== undefined
-    ? terms.keepMillis >= outcome.maxAgeMillis
-    : arrivedAt <= outcome.knownRunningAt || store.serverMillisAtMost(id, arrivedAt) <= outcome.finishedAt
-
-/** Gets the fiber of a job before its first step. That step can call the engine, which must know the job by then. */
-export type OnStart = (job: Fiber.Fiber<JobResult>) => void
-
-/** Whether a call of `push` leads, and so completes the outcome itself. */
-export interface Role {
-  /** Does not change once it is set. */
-  is: "leads" | "follows" | undefined
-  readonly assigned: Deferred.Deferred<"leads" | "follows", BackendError>
-}
-
-/** The options of a call. Calls with the same options can share the object. */
-export interface CallerTerms {
-  readonly ttlMillis: number
-  readonly retentionMillis: number
-  readonly keepMillis: number
-  /** Whether to run the job for this process alone if the store is down. Otherwise the call waits for the store. */
-  readonly runsAlone: boolean
-}
-
-/** A call that waits for an outcome. */
-export interface Caller {
-  readonly id: string
-  readonly terms: CallerTerms
-  /** Local time. */
-  readonly arrivedAt: number
-  readonly startJob: (onStart: OnStart) => Fiber.Fiber<JobResult>
-  readonly role?: Role
-}
-
-/** Sets the role of a `push`, unless it is set. */
-export const assign = (role: Role | undefined, is: "leads" | "follows"): void => {
-  if (role === undefined || role.is !== undefined) return
-  role.is = is
-  Edition.callIsolatingThrows((exit) => Deferred.doneUnsafe(role.assigned, exit), Exit.succeed(is))
-}
-
 export interface Flight extends Scheduled {
   readonly id: string
   readonly terms: FlightTerms
+  readonly acceptsFailure: boolean
   readonly retentionMillis: number
   /** In order of arrival, each with its callback. */
   readonly callers: Map<Caller, (exit: OutcomeExit) => void>
   state: FlightState
+  /** One of them that stands in for callers that have left, and until when (R35, jobs outlive callers). */
+  background: { readonly caller: Caller; readonly onExpired: () => void; until: number } | undefined
+  /**
+   * The calls up to this number came before the job began, or before the store found it not forgotten (R55, read your
+   * writes).
+   */
+  clearedCalls: number
+  /** The caller whose job runs, or ran last. */
+  leader: Caller | undefined
+  /** See `JobResult`. */
+  isResumed: boolean
   /** The job while it runs or stops. */
-  job: Fiber.Fiber<JobResult> | undefined
-  /** Whether the job has run in this process. */
-  hasLed: boolean
+  job: Edition.AnyFiber | undefined
 }
 
 /** Whether a caller waits for the store if that is down. */
-export const anyCallerWaits = ({ callers }: Flight): boolean => {
+const anyCallerWaits = ({ callers }: Flight): boolean => {
   for (const { terms } of callers.keys()) if (!terms.runsAlone) return true
   return false
 }
 
+/** An outcome, with what its flight knows about the callers. */
+export interface Delivery extends SharedOutcome, Pick<Flight, "clearedCalls" | "leader"> {}
+
 /** The outcome, or the reason why there is none. */
-export type OutcomeExit = Exit.Exit<SharedOutcome, BackendError>
+export type OutcomeExit = Exit.Exit<Delivery, BackendError>
 
 /** Delivers the outcome to all callers and removes them. */
-export const deliver = (flight: Flight, exit: OutcomeExit): void => {
+const deliver = (flight: Flight, exit: OutcomeExit): void => {
   const label = Exit.isFailure(exit) ? "BackendError" : isSuccess(exit.value.payload) ? "Success" : "Failure"
-  metrics().flightsEnded[flight.hasLed ? "leader" : "follower"][label](1)
-  metrics().callers(flight.callers.size)
+  metrics().flightsEnded[flight.leader ? "leader" : "follower"][label](1)
+  metrics().callers(flight.callers.size - Number(flight.background !== undefined))
   const waiting = Array.from(flight.callers.values())
   // A resumed caller can call again at once.
   flight.callers.clear()
+  flight.background = undefined
   for (const onOutcome of waiting) onOutcome(exit)
+}
+
+/** Whether the caller can have the outcome of this process's job only if the store says so (R55, read your writes). */
+const awaitsStore = ({ background, clearedCalls }: Flight, caller: Caller): boolean =>
+  caller !== background?.caller && needsClearance(caller.terms) && !isCleared(caller, clearedCalls)
+
+const deliverEarly = (flight: Flight, delivery: Delivery): void => {
+  const ready = Array.from(flight.callers).filter(([caller]) => !awaitsStore(flight, caller))
+  for (const [caller] of ready) flight.callers.delete(caller)
+  flight.background = undefined
+  for (const [, onOutcome] of ready) onOutcome(Exit.succeed(delivery))
 }
 
 /** The entry of this process in a flight that it has left. */

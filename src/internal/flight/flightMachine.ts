@@ -21,7 +21,7 @@ import type { ExpiredOnArrivalStreak } from "../engine/deadline.js"
 import { Deadline, nextRefreshAt, nextStreak, shouldGiveUp, streakAfter } from "../engine/deadline.js"
 import * as Limits from "../engine/limits.js"
 import * as Errors from "../port/errors.js"
-import type { FlightAnswer, Follows, JoinAnswer, Leads, Stored } from "../port/flightStore.js"
+import type { FinishAnswer, FlightAnswer, Follows, JoinAnswer, Leads, Stored } from "../port/flightStore.js"
 import type { Failed, Gone } from "../port/store.js"
 
 /** The constant part of a flight. */
@@ -48,6 +48,13 @@ export interface JobResult {
   readonly payload: string
   /** How long the store can give it to later callers. 0 for not at all. */
   readonly keepMillis: number
+  /** How long it can be served as stale after that. Defaults to 0. */
+  readonly staleMillis?: number
+  /**
+   * Whether a push with `keep` began its work under an earlier lease. The store knows only of a `forget` during the
+   * present one, so the result stays in this process (R55, read your writes).
+   */
+  readonly isResumed?: boolean
   /**
    * Local time at which a push was completed. Its flight may have lost its lease by then, and may lead again later.
    * Other results are as old as the end of their job, which is now.
@@ -58,16 +65,24 @@ export interface JobResult {
 /** The result of a flight, for its callers. */
 export interface SharedOutcome {
   readonly payload: string
-  /** Callers that arrived before this local time certainly arrived before the end of the flight. */
+  /**
+   * Callers that arrived before this local time certainly arrived before the end of the flight, or before the store
+   * read its cache.
+   */
   readonly knownRunningAt: number
   /** By the store's clock. */
   readonly finishedAt: number
   /** The greatest age that the request allowed, if the outcome was cached. */
   readonly maxAgeMillis: number | undefined
+  /**
+   * For a job of this process: when `forget` was called during it, by the store's clock. Absent if the store has
+   * confirmed that it was not (R55, read your writes).
+   */
+  readonly forgottenAt?: number | "unknown"
 }
 
-/** An outcome from before the arrival of all callers, so they join the next flight (R32, no stale outcomes). */
-export const staleOutcome: SharedOutcome = {
+/** An outcome from before the arrival of all callers, so they join the next flight (R32, no outdated outcomes). */
+export const outdatedOutcome: SharedOutcome = {
   payload: "",
   knownRunningAt: -Infinity,
   finishedAt: -Infinity,
@@ -106,7 +121,7 @@ export interface FlightEntry {
 /** The job runs in another process. */
 export interface Following extends FlightEntry {
   readonly _tag: "Following"
-  /** When the last command was sent that found the flight running (R32, no stale outcomes). */
+  /** When the last command was sent that found the flight running, and not forgotten (R32, no outdated outcomes). */
   readonly knownRunningAt: number
   /** When to stop waiting for an answer and report that the store is unreachable. */
   readonly giveUpAt: number
@@ -164,6 +179,8 @@ export interface Finishing {
    * finishes).
    */
   readonly inTime: boolean
+  /** When callers that need the store's answer stop waiting for it (R55, read your writes). */
+  readonly giveUpAt: number
 }
 
 /** The job runs for this process alone, because the store was unreachable. */
@@ -192,13 +209,18 @@ export type FlightInput =
   /** The last caller left. */
   | { readonly _tag: "Unwanted" }
   | { readonly _tag: "JobEnded"; readonly produced: JobResult }
+  /** The store has answered the finish. */
+  | { readonly _tag: "Finished"; readonly answer: FinishAnswer }
   /**
-   * The store has answered the finish. It does not accept the outcome if another process has led since (R33, late
-   * finishes).
+   * The store did not get the outcome. The engine repeats the finish unless `isFinal`. `isAwaited` means that a caller
+   * must not get the outcome without the store's answer.
    */
-  | { readonly _tag: "Finished"; readonly accepted: boolean }
-  /** The store did not get the outcome. The engine repeats the finish unless `isFinal`. */
-  | { readonly _tag: "FinishFailed"; readonly error: BackendError; readonly isFinal: boolean }
+  | {
+    readonly _tag: "FinishFailed"
+    readonly error: BackendError
+    readonly isFinal: boolean
+    readonly isAwaited: boolean
+  }
   /** The service closes. */
   | { readonly _tag: "Closed" }
 
@@ -209,12 +231,16 @@ export type FlightAction =
   | { readonly _tag: "Leave"; readonly token: string }
   | { readonly _tag: "StartJob" }
   | { readonly _tag: "StopJob" }
+  /** Stops a job that nobody wants. Unlike `StopJob`, this need not happen at once, because the lease is still held. */
+  | { readonly _tag: "CancelJob" }
   /** Sends the outcome to the store, and repeats that until the store answers or `until` has passed. */
   | { readonly _tag: "Finish"; readonly token: string; readonly produced: JobResult; readonly until: number }
   /** Notifies the calls of `push` that arrived before `knownRunningAt` that another process leads. */
   | { readonly _tag: "AssignFollowers"; readonly knownRunningAt: number }
   /** Delivers the outcome to all callers. */
   | { readonly _tag: "Deliver"; readonly outcome: SharedOutcome }
+  /** Delivers it only to the callers that do not need the store's answer. */
+  | { readonly _tag: "DeliverEarly"; readonly outcome: SharedOutcome }
   | { readonly _tag: "Fail"; readonly error: BackendError }
 
 /** The next state, and the actions to run once it is in place. */
@@ -253,7 +279,7 @@ export const tokenOf = (state: FlightState): string | undefined => {
 }
 
 /**
- * Whether new callers join this flight. They do not after its job has ended, here or elsewhere (R32, no stale
+ * Whether new callers join this flight. They do not after its job has ended, here or elsewhere (R32, no outdated
  * outcomes).
  */
 export const takesCallers = ({ _tag }: FlightState): boolean =>
@@ -297,13 +323,9 @@ export const step = (
     case "JobEnded":
       return onJobEnded(terms, state, event.produced, at)
     case "Finished":
-      if (state._tag !== "Finishing") return stay(state)
-      return deliver(state.inTime || event.accepted ? state.outcome : staleOutcome)
+      return state._tag === "Finishing" ? onFinished(state, event.answer) : stay(state)
     case "FinishFailed":
-      if (state._tag !== "Finishing") return stay(state)
-      // R33 (late finishes): callers do not wait for an unreachable store.
-      if (state.inTime) return deliver(state.outcome)
-      return event.isFinal ? [ended, [{ _tag: "Fail", error: event.error }]] : stay(state)
+      return state._tag === "Finishing" ? onFinishFailed(state, event, at) : stay(state)
     case "Closed":
       return onClosed(state)
   }
@@ -314,6 +336,7 @@ const stopJob: FlightAction = { _tag: "StopJob" }
 
 const stay = (state: FlightState): FlightTransition => [state, []]
 const deliver = (outcome: SharedOutcome): FlightTransition => [ended, [{ _tag: "Deliver", outcome }]]
+const unconfirmed = (outcome: SharedOutcome): SharedOutcome => ({ ...outcome, forgottenAt: "unknown" })
 const join = (
   { now, token }: FlightMoment,
   replaces: string | undefined,
@@ -349,11 +372,13 @@ const onAnswer = (terms: FlightTerms, state: FlightState, event: AnswerEvent, at
     case "Fetching":
       if (answer._tag === "Outcome") {
         const { finishedAt, payload } = answer
-        return deliver({ payload, finishedAt, knownRunningAt: state.knownRunningAt, maxAgeMillis: undefined })
+        // R55 (read your writes): a repeated join does not say whether the run was forgotten when the first one came.
+        const knownRunningAt = state._tag === "Joining" && event.sentAt > -Infinity ? -Infinity : state.knownRunningAt
+        return deliver({ payload, finishedAt, knownRunningAt, maxAgeMillis: undefined })
       }
       if (answer._tag === "Cached") {
-        const { payload } = answer
-        return deliver({ payload, finishedAt: -Infinity, knownRunningAt: -Infinity, maxAgeMillis: terms.keepMillis })
+        const [{ payload }, { knownRunningAt }] = [answer, state]
+        return deliver({ payload, finishedAt: -Infinity, knownRunningAt, maxAgeMillis: terms.keepMillis })
       }
       if (answer._tag === "Failed") {
         return state._tag === "Joining" || !at.waitsForConnection
@@ -411,8 +436,10 @@ const onEntryAnswer = (
     }
     return [{ _tag: "Leading", lease, wanted: true }, [{ _tag: "StartJob" }]]
   }
-  const knownRunningAt = Math.max(state.knownRunningAt, sentAt)
-  const giveUpAt = knownRunningAt + silenceMillisMax(terms)
+  const before = state._tag === "Joining" ? { knownRunningAt: -Infinity, giveUpAt: -Infinity } : state
+  // R55 (read your writes): callers that came after a `forget` must not get the outcome of this run.
+  const knownRunningAt = answer.isForgotten ? before.knownRunningAt : Math.max(state.knownRunningAt, sentAt)
+  const giveUpAt = Math.max(before.giveUpAt, sentAt + silenceMillisMax(terms))
   const lastRefreshAt = state._tag === "Joining" ? -Infinity : state.lastRefreshAt
   const soonest = Math.min(
     refreshAt,
@@ -473,9 +500,11 @@ const onFetching = (
   sentAt: number,
   at: FlightMoment
 ): FlightTransition => {
-  if (answer._tag === "Gone") return deliver(staleOutcome)
+  if (answer._tag === "Gone") return deliver(outdatedOutcome)
   if (answer._tag !== "Leads" && sentAt <= state.since) return stay(state)
-  return answer._tag === "Stored" ? fetch(terms, state, at) : leave(state, { _tag: "Deliver", outcome: staleOutcome })
+  return answer._tag === "Stored"
+    ? fetch(terms, state, at)
+    : leave(state, { _tag: "Deliver", outcome: outdatedOutcome })
 }
 
 const onLease = (
@@ -500,7 +529,7 @@ const onLease = (
   }
   // R35 (jobs outlive callers): no caller waits for this job any more, in any process.
   return state._tag === "Leading" && !state.wanted && answer.followers === 0
-    ? [stopping(renewed), [stopJob]]
+    ? [stopping(renewed), [{ _tag: "CancelJob" }]]
     : stay({ ...state, lease: renewed })
 }
 
@@ -516,7 +545,7 @@ const stopping = (lease: LeaderLease | undefined): Stopping => ({
 const lose = (state: Leading | Stopping, { joined, token }: LeaderLease, { now }: FlightMoment): FlightTransition => {
   const streak = joined && nextStreak(joined.streak, true, joined.at, now)
   const lost: Stopping = { _tag: "Stopping", token, lease: undefined, wanted: state.wanted, streak }
-  return [lost, state._tag === "Leading" ? [stopJob] : []]
+  return [lost, [stopJob]]
 }
 
 const onDue = (terms: FlightTerms, state: FlightState, at: FlightMoment): FlightTransition => {
@@ -578,20 +607,27 @@ const onJobEnded = (
     finishedAt: -Infinity,
     maxAgeMillis: undefined
   }
-  switch (state._tag) {
-    case "Leading": {
-      const { deadline, token } = state.lease
-      const until = Math.max(at.now, deadline.at) + terms.commandTimeoutMillis
-      return [
-        { _tag: "Finishing", outcome, inTime: at.now < deadline.at },
-        [{ _tag: "Finish", token, produced, until }]
-      ]
+  const finish = (token: string, deadlineAt: number, isAwaited: boolean): FlightTransition => {
+    if (produced.isResumed) {
+      return [ended, [{ _tag: "Leave", token }, { _tag: "Deliver", outcome: unconfirmed(outcome) }]]
     }
+    const giveUpAt = at.now + terms.commandTimeoutMillis
+    const until = Math.max(at.now, deadlineAt) + terms.commandTimeoutMillis
+    return [
+      isAwaited ? { _tag: "Finishing", outcome, inTime: at.now < deadlineAt, giveUpAt } : ended,
+      [{ _tag: "Finish", token, produced, until }]
+    ]
+  }
+  switch (state._tag) {
+    case "Leading":
+      return finish(state.lease.token, state.lease.deadline.at, true)
     case "Alone":
-      return deliver(outcome)
+      return deliver(unconfirmed(outcome))
     case "Stopping":
       // Callers that arrived meanwhile ask the store, which may be back.
-      if (state.token === undefined) return deliver(staleOutcome)
+      if (state.token === undefined) return deliver(outdatedOutcome)
+      // R35 (jobs outlive callers): the job has produced a result despite its interruption, and that is worth caching.
+      if (produced.keepMillis > 0) return finish(state.token, state.lease?.deadline.at ?? -Infinity, state.wanted)
       if (!state.wanted) return [ended, [{ _tag: "Leave", token: state.token }]]
       return shouldGiveUp(state.streak, at.now, terms.commandTimeoutMillis)
         ? giveUp(terms, state.token, "the time to become the leader and renew once", state.streak)
@@ -599,6 +635,32 @@ const onJobEnded = (
     default:
       return stay(state)
   }
+}
+
+const onFinished = ({ inTime, outcome }: Finishing, answer: FinishAnswer): FlightTransition => {
+  switch (answer._tag) {
+    case "Accepted":
+      return deliver(outcome)
+    case "Forgotten":
+      return deliver({ ...outcome, forgottenAt: answer.forgottenAt })
+    case "Superseded":
+      return deliver(inTime ? unconfirmed(outcome) : outdatedOutcome)
+  }
+}
+
+const onFinishFailed = (
+  state: Finishing,
+  { error, isAwaited, isFinal }: Extract<FlightInput, { readonly _tag: "FinishFailed" }>,
+  { now }: FlightMoment
+): FlightTransition => {
+  const fail: FlightAction = { _tag: "Fail", error }
+  if (!state.inTime) return isFinal ? [ended, [fail]] : stay(state)
+  // R33 (late finishes): callers do not wait for an unreachable store, unless only that can clear them (R55, read your
+  // writes).
+  const outcome = unconfirmed(state.outcome)
+  if (!isAwaited) return deliver(outcome)
+  const early: FlightAction = { _tag: "DeliverEarly", outcome }
+  return isFinal || now >= state.giveUpAt ? [ended, [early, fail]] : [state, [early]]
 }
 
 const onClosed = (state: FlightState): FlightTransition => {
@@ -613,9 +675,9 @@ const onClosed = (state: FlightState): FlightTransition => {
     case "Alone":
       return [stopping(undefined), [stopJob, fail]]
     case "Stopping":
-      return [{ ...state, wanted: false }, [fail]]
+      return [{ ...state, wanted: false }, [stopJob, fail]]
     case "Finishing":
-      return state.inTime ? deliver(state.outcome) : [ended, [fail]]
+      return state.inTime ? deliver(unconfirmed(state.outcome)) : [ended, [fail]]
     case "Ended":
       return stay(state)
   }

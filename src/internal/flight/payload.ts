@@ -4,14 +4,15 @@
  * A payload is a JSON array of a kind and a value, without the value if that is undefined. The span of the job can
  * follow the array.
  *
- * A defect is sent as its name and message, without its stack. An interruption is not sent. If a cause has several
- * parts, the first failure counts, or else the first defect.
+ * A defect is sent as its name, message and causes, without its stack. An interruption is not sent. If a cause has
+ * several parts, the first failure counts, or else the first defect.
  */
 import * as Edition from "#edition"
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Option from "effect/Option"
+import * as Predicate from "effect/Predicate"
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import { FanoutError, LockAcquisitionError, MultiLockError } from "../../DlockError.js"
@@ -23,7 +24,7 @@ import { whyNotJson } from "./jsonCheck.js"
 export interface Schemas {
   readonly success: Edition.AnyCodec
   readonly error: Edition.AnyCodec
-  /** How long a value is cached. Defaults to the option `keep`. */
+  /** How long a value is cached, for `HttpFanout`. Unlike a function as `keep`, it lets callers limit the age too. */
   readonly keepMillis?: (value: unknown) => number
 }
 
@@ -33,7 +34,7 @@ type Reason = FanoutError["reason"]
 const readEnvelope = lazy(() =>
   Schema.decodeUnknownResult(Schema.Union([
     Schema.Tuple([Schema.Literals(["success", "failure"]), Edition.optionalElement(Schema.Unknown)]),
-    Schema.Tuple([Schema.Literal("defect"), Schema.Defect()]),
+    Schema.Tuple([Schema.Literal("defect"), Edition.thrown()]),
     Schema.Tuple([Schema.Literal("fanout"), FanoutError.fields.reason, Schema.String])
   ]))
 )
@@ -44,19 +45,39 @@ export const fanoutError = (reason: Reason, message: string): string => JSON.str
 /** The payload of an interrupted job. */
 export const interrupted: string = fanoutError("Interrupted", "the job was interrupted")
 
-const encodeAcquisitionError = lazy(() => Schema.encodeSync(Schema.Union([LockAcquisitionError, MultiLockError])))
-
 /** These errors contain durations, which are not JSON. Their own schema encodes those as milliseconds. */
-const fieldsOf = (error: Error): object =>
-  error instanceof LockAcquisitionError || error instanceof MultiLockError ? encodeAcquisitionError()(error) : error
+const AcquisitionError = lazy(() => Schema.Union([LockAcquisitionError, MultiLockError]))
 
-/** The fields, name and message of an error without a schema. Its stack stays in this process. */
+const encodeThrown = lazy(() => Schema.encodeSync(Edition.thrown()))
+
+/** A cause only explains a failure, so it must not make the outcome too large. */
+const causeLengthMax = 4_000
+
+const causeToJson = (cause: unknown): unknown => {
+  const json = encodeThrown()(cause)
+  const text = JSON.stringify(json)
+  return text.length <= causeLengthMax ? json : `${text.slice(0, causeLengthMax)}...`
+}
+
+/** The fields, name, message and causes of an error without a schema. Its stack stays in this process. */
 const errorToJson = (error: unknown): unknown => {
   if (!(error instanceof Error)) return error
+  const { cause, message, name } = error
+  const isAcquisitionError = error instanceof LockAcquisitionError || error instanceof MultiLockError
   // Libraries use symbols to recognize their own errors, so symbols are left out.
-  const fields = Object.entries(fieldsOf(error)).filter(([name]) => name !== "cause" && name !== "stack")
-  return { ...Object.fromEntries(fields), name: error.name, message: error.message }
+  const { stack: _, ...fields } = Object.fromEntries(
+    Object.entries(isAcquisitionError ? Schema.encodeSync(AcquisitionError())(error) : error)
+  )
+  if (cause === undefined) return { ...fields, name, message }
+  const json = causeToJson(cause)
+  // The `UnknownException` of Effect 3 has its cause in `error` too.
+  return { ...fields, ...fields["error"] === cause ? { error: json } : {}, name, message, cause: json }
 }
+
+const errorFromJson = (json: unknown): unknown =>
+  Predicate.isTagged(json, "LockAcquisitionError") || Predicate.isTagged(json, "MultiLockError")
+    ? Result.getOrElse(Schema.decodeUnknownResult(AcquisitionError())(json), () => json)
+    : json
 
 const toPayload = (kind: "success" | "failure" | "defect", value: unknown, schemas: Schemas | undefined): string => {
   const flaw = whyNotJson(value)
@@ -66,7 +87,10 @@ const toPayload = (kind: "success" | "failure" | "defect", value: unknown, schem
   return value === undefined ? JSON.stringify([kind]) : `["${kind}",${JSON.stringify(value)}]`
 }
 
-/** Whether the job succeeded, and its value could be encoded. Only such an outcome is cached. */
+/** Whether the job has a typed failure that could be encoded. */
+export const isFailure = (payload: string): boolean => payload.startsWith(`["failure"`)
+
+/** Whether the job succeeded, and its value could be encoded. */
 export const isSuccess = (payload: string): boolean => payload.startsWith(`["success"`)
 
 const isLonger = (payload: string, bytes: number): boolean =>
@@ -94,7 +118,7 @@ const encodeExit = (
   }
   const defects = Edition.errorsIn(exit.cause)
   return Effect.sync(() =>
-    defects.length === 0 ? interrupted : toPayload("defect", Schema.encodeSync(Schema.Defect())(defects[0]), schemas)
+    defects.length === 0 ? interrupted : toPayload("defect", encodeThrown()(defects[0]), schemas)
   )
 }
 
@@ -136,7 +160,7 @@ export const read = (
       return decode(schemas?.success)
     case "failure":
       return schemas === undefined
-        ? Effect.fail(value)
+        ? Effect.fail(errorFromJson(value))
         : Effect.flatMap(decode(schemas.error), (error): Effect.Effect<never, unknown> => Effect.fail(error))
     case "defect":
       return Effect.die(value)

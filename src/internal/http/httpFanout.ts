@@ -54,7 +54,9 @@ const decode = <Req>(options: HttpFanout.Options<Req>): HttpSettings<Req> => {
   const maxMillis = Options.finiteMillis("maxBodyTime", options.maxBodyTime ?? defaults.maxBodyTime)
   const maxPayloadBytes = Math.ceil(maxBytes / 3) * 4 + overheadBytes
   const fanout = { ttl, onBackendError, maxPayloadBytes }
-  const { keepMillis } = Options.decodeFanout({ ...fanout, keep }, { ttlMillis: maxMillis, maxPayloadBytes })
+  // This refuses invalid options now, and not at the first request.
+  Options.decodeFanout(fanout, { ttlMillis: maxMillis, maxPayloadBytes })
+  const keepMillis = Options.millisOrZero("keep", keep)
   const byKey = Options.requestKey("key", key)
   const ignored = [...Options.headerNames("ignore", ignore), ...keepMillis > 0 ? cacheHeaders : []]
   return {

@@ -3,10 +3,14 @@
  * easier to read. The time is an argument. A test compares both on random walks.
  */
 import type {
+  CacheAnswer,
+  CacheRequest,
+  FinishAnswer,
   FinishRequest,
   FlightAnswer,
   FlightInspection,
   FlightItem,
+  Freshness,
   JoinAnswer,
   JoinRequest,
   Outcome
@@ -18,14 +22,24 @@ interface LeaderRecord {
   readonly metadata: string
   ends: number
   ttlMillis: number
-  /** Whether `forget` was called during this run, so that its outcome is not cached. */
-  isUncached: boolean
+  /** When `forget` was first called during this run (R55, read your writes). */
+  forgottenAt: number | undefined
 }
 
 /** The result of a run. */
 interface Finished {
   readonly payload: string
   readonly finishedAt: number
+}
+
+interface CacheRecord {
+  readonly outcome: Finished
+  readonly keepMillis: number
+  readonly staleMillis: number
+  readonly isFailure: boolean
+  readonly until: number
+  /** No refresh begins before this time (R56, stale outcomes). */
+  readonly retryAt: number
 }
 
 export interface FlightRecord {
@@ -36,9 +50,9 @@ export interface FlightRecord {
   readonly served: Map<string, { readonly outcome: Finished; readonly until: number }>
   /** Tokens that have left, and the latest time for a late copy of their join (R36, flight tombstones). */
   readonly tombstones: Map<string, number>
-  /** Tokens whose finish was accepted, and the latest time for a late copy of it (R33, late finishes). */
-  readonly done: Map<string, number>
-  cached: { readonly outcome: Finished; readonly until: number } | undefined
+  /** Tokens whose finish was accepted, with the answer for a late copy of it (R33, late finishes). */
+  readonly done: Map<string, { readonly answer: FinishAnswer; readonly until: number }>
+  cached: CacheRecord | undefined
 }
 
 export interface MemoryFlightMessage {
@@ -59,6 +73,9 @@ export interface FlightCall {
 
 /** Longer outcomes are not sent with a message. */
 const sentBytesMax = 65_536
+
+/** The time between two attempts to refresh an outcome is its `keep`, within these limits. */
+const [retryMillisMin, retryMillisMax] = [1_000, 30_000]
 
 export const emptyFlight = (): FlightRecord => ({
   leader: undefined,
@@ -87,7 +104,7 @@ const lastsUntil = ({ tombstones, done, followers, cached, leader, served }: Fli
     leader === undefined ? -Infinity : leader.ends + leader.ttlMillis,
     cached?.until ?? -Infinity,
     ...tombstones.values(),
-    ...done.values(),
+    ...Array.from(done.values(), ({ until }) => until),
     ...Array.from(followers.values(), ({ until }) => until),
     ...Array.from(served.values(), ({ until }) => until)
   )
@@ -125,7 +142,7 @@ const lead = (flight: FlightRecord, call: FlightCall, token: string, ttlMillis: 
     since: call.nowMillis,
     metadata: call.metadata,
     ends: call.nowMillis + Math.ceil(ttlMillis),
-    isUncached: false
+    forgottenAt: undefined
   }
 }
 
@@ -155,17 +172,29 @@ const statusOf = (
 ): Exclude<JoinAnswer, { readonly _tag: "Cached" }> => {
   const { leader } = flight
   const now = call.nowMillis
+  const isForgotten = leader?.forgottenAt !== undefined
   if (leader?.token === token && leader.ends > now) {
-    return { _tag: "Leads", remainingMillis: leader.ends - now, followers: liveFollowers(flight, now) }
+    return { _tag: "Leads", remainingMillis: leader.ends - now, followers: liveFollowers(flight, now), isForgotten }
   }
   const follower = flight.followers.get(token)
   if (follower && follower.until > now) {
     const leaderEndsMillis = leader === undefined ? 0 : Math.max(0, leader.ends - now)
-    return { _tag: "Follows", remainingMillis: follower.until - now, leaderEndsMillis }
+    return { _tag: "Follows", remainingMillis: follower.until - now, leaderEndsMillis, isForgotten }
   }
   const served = flight.served.get(token)
   return served ? outcomeOf(served.outcome) : { _tag: "Gone" }
 }
+
+/** The cached outcome with its age, unless it is too old even to be served as stale. */
+const readCache = ({ cached }: FlightRecord, nowMillis: number) => {
+  if (cached === undefined || cached.until <= nowMillis) return undefined
+  const ageMillis = nowMillis - cached.outcome.finishedAt
+  // A negative age means that the clock was set back. The true age is then unknown, so the outcome is not used.
+  return ageMillis < 0 ? undefined : { ...cached, ageMillis }
+}
+
+const isFresh = (cache: CacheRecord & { readonly ageMillis: number }, { acceptsFailure, keepMillis }: Freshness) =>
+  cache.ageMillis < cache.keepMillis && cache.ageMillis <= keepMillis && (acceptsFailure || !cache.isFailure)
 
 export const join = (flight: FlightRecord, call: FlightCall, request: JoinRequest, inbox: string): JoinAnswer => {
   const { gaveUp, keepMillis, token, ttlMillis } = request
@@ -178,12 +207,8 @@ export const join = (flight: FlightRecord, call: FlightCall, request: JoinReques
   const isNew = flight.leader?.token !== token &&
     ![flight.followers, flight.served, flight.tombstones, flight.done].some((entries) => entries.has(token))
   if (isNew) {
-    const cached = keepMillis > 0 && flight.cached && flight.cached.until > call.nowMillis
-      ? flight.cached.outcome
-      : undefined
-    // A negative age means that the clock was set back. The true age is then unknown, so the outcome is not used.
-    const age = cached ? call.nowMillis - cached.finishedAt : -1
-    if (cached && age >= 0 && age <= keepMillis) return { _tag: "Cached", payload: cached.payload }
+    const cache = keepMillis > 0 ? readCache(flight, call.nowMillis) : undefined
+    if (cache && isFresh(cache, request)) return { _tag: "Cached", payload: cache.outcome.payload }
     if (hasLeader(flight, call.nowMillis)) {
       const { notAfter, nowMillis } = call
       flight.followers.set(token, { inbox, notAfter, until: nowMillis + Math.ceil(ttlMillis) })
@@ -205,23 +230,30 @@ export const refresh = (flight: FlightRecord, call: FlightCall, { token, ttlMill
     : answer
 }
 
-export const finish = (flight: FlightRecord, call: FlightCall, request: FinishRequest): boolean => {
-  const { keepMillis, payload, retentionMillis, token } = request
+export const finish = (flight: FlightRecord, call: FlightCall, request: FinishRequest): FinishAnswer => {
+  const { isFailure, payload, retentionMillis, token } = request
+  const [keepMillis, staleMillis] = [Math.ceil(request.keepMillis), Math.ceil(request.staleMillis)]
   sweep(flight, call.nowMillis)
-  if (flight.done.has(token)) return true
-  if (flight.leader?.token !== token) return false
-  const outcome: Finished = { payload, finishedAt: call.nowMillis }
-  const what = isLong(payload) ? "stored" : "outcome"
-  const isCached = keepMillis > 0 && !flight.leader.isUncached
+  const done = flight.done.get(token)
+  if (done !== undefined) return done.answer
+  if (flight.leader?.token !== token) return { _tag: "Superseded" }
+  const { forgottenAt } = flight.leader
+  const answer: FinishAnswer = forgottenAt === undefined ? { _tag: "Accepted" } : { _tag: "Forgotten", forgottenAt }
+  const outcome: Finished = { payload, finishedAt: forgottenAt ?? call.nowMillis }
+  const what = forgottenAt !== undefined ? "moved" : isLong(payload) ? "stored" : "outcome"
   flight.leader = undefined
-  flight.done.set(token, call.notAfter)
-  if (isCached) flight.cached = { outcome, until: call.nowMillis + Math.ceil(keepMillis) }
+  flight.done.set(token, { answer, until: call.notAfter })
+  const wouldReplaceSuccess = isFailure && readCache(flight, call.nowMillis)?.isFailure === false
+  if (keepMillis > 0 && forgottenAt === undefined && !wouldReplaceSuccess) {
+    const until = call.nowMillis + keepMillis + staleMillis
+    flight.cached = { outcome, keepMillis, staleMillis, isFailure, until, retryAt: -Infinity }
+  }
   for (const [follower, { inbox }] of flight.followers) {
     flight.served.set(follower, { outcome, until: call.nowMillis + Math.ceil(retentionMillis) })
     call.messages.push({ what, inbox, token: follower, outcome })
   }
   flight.followers.clear()
-  return true
+  return answer
 }
 
 export const leave = (flight: FlightRecord, call: FlightCall, token: string): void => {
@@ -236,15 +268,22 @@ export const leave = (flight: FlightRecord, call: FlightCall, token: string): vo
   }
 }
 
-export const forget = (flight: FlightRecord): void => {
-  const { cached, leader, served } = flight
+export const readCached = (flight: FlightRecord, { nowMillis }: FlightCall, request: CacheRequest): CacheAnswer => {
+  const cache = readCache(flight, nowMillis)
+  if (cache === undefined) return { _tag: "Gone" }
+  const { payload } = cache.outcome
+  if (isFresh(cache, request)) return { _tag: "Cached", payload }
+  const keepMillis = Math.min(request.keepMillis, cache.keepMillis)
+  if (cache.isFailure || cache.ageMillis > keepMillis + request.staleMillis) return { _tag: "Gone" }
+  const isDue = !hasLeader(flight, nowMillis) && cache.retryAt <= nowMillis
+  const retryAt = nowMillis + Math.max(retryMillisMin, Math.min(retryMillisMax, keepMillis))
+  if (isDue) flight.cached = { ...cache, retryAt }
+  return { _tag: "Stale", isDue, payload }
+}
+
+export const forget = (flight: FlightRecord, { nowMillis }: FlightCall): void => {
   flight.cached = undefined
-  if (leader) leader.isUncached = true
-  for (const [token, { outcome, until }] of served) {
-    if (outcome !== cached?.outcome) continue
-    served.delete(token)
-    flight.tombstones.set(token, until)
-  }
+  if (flight.leader) flight.leader.forgottenAt ??= nowMillis
 }
 
 export const fetch = (flight: FlightRecord, token: string): Outcome | { readonly _tag: "Gone" } => {
@@ -255,10 +294,18 @@ export const fetch = (flight: FlightRecord, token: string): Outcome | { readonly
 export const inspect = (flight: FlightRecord, call: FlightCall): FlightInspection => {
   const { nowMillis } = call
   const { leader } = flight
+  const cache = readCache(flight, nowMillis)
   return {
     leader: leader && leader.ends > nowMillis
       ? { ledMillis: nowMillis - leader.since, remainingMillis: leader.ends - nowMillis, metadata: leader.metadata }
       : undefined,
-    followers: liveFollowers(flight, nowMillis)
+    followers: liveFollowers(flight, nowMillis),
+    cached: cache &&
+      {
+        ageMillis: cache.ageMillis,
+        keepMillis: cache.keepMillis,
+        staleMillis: cache.staleMillis,
+        isFailure: cache.isFailure
+      }
   }
 }

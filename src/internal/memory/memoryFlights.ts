@@ -59,6 +59,7 @@ export const makeFlightServer = (clock: Clock.Clock): FlightServer => {
         // The memory store refuses no outcome.
         refuse: () => Effect.void,
         leave: ({ id, token }) => step(id, (flight, call) => FlightModel.leave(flight, call, token)),
+        readCached: (request) => step(request.id, (flight, call) => FlightModel.readCached(flight, call, request)),
         forget: (id) => step(id, FlightModel.forget),
         inspect: (id) => step(id, FlightModel.inspect),
         fetch: ({ id, token }) => step(id, (flight) => FlightModel.fetch(flight, token)),

@@ -6,8 +6,8 @@
  * (R11, single-use tokens; R30, early messages). Followers belong to the id, not to one run of its job, so the next
  * leader has them all (R34, followers outlive leaders).
  *
- * Times are durations by the store's clock. The exception is `finishedAt`, a point in time, which is only compared with
- * `serverMillisAtMost`.
+ * Times are durations by the store's clock. The exceptions are `finishedAt` and `forgottenAt`, points in time, which
+ * are only compared with `serverMillisAtMost`.
  *
  * Each command can run twice or late with the same token, and must then give the same answer. Only `join` can create
  * something, so a store refuses a `join` that arrives later than `commandTimeout` after it was sent (R3, late
@@ -18,7 +18,14 @@ import type { BackendError } from "../../DlockError.js"
 import type { Inbox, Notice } from "./inbox.js"
 import type { Failed, Gone } from "./store.js"
 
-export interface JoinRequest {
+/** Which cached outcomes a caller accepts as fresh. */
+export interface Freshness {
+  /** The maximum age, or 0 to accept none. The `keepMillis` with which an outcome was cached limits its age too. */
+  readonly keepMillis: number
+  readonly acceptsFailure: boolean
+}
+
+export interface JoinRequest extends Freshness {
   readonly id: string
   readonly token: string
   /**
@@ -28,8 +35,6 @@ export interface JoinRequest {
   readonly gaveUp: string | undefined
   /** How long a leader's lease lasts, and how long a follower counts as alive without a `refresh`. */
   readonly ttlMillis: number
-  /** The maximum age of a cached outcome that the caller accepts, or 0 to accept none. */
-  readonly keepMillis: number
   /** Whether the call waits for a store that is known to be unreachable, instead of failing at once. */
   readonly waitsForConnection: boolean
 }
@@ -43,6 +48,8 @@ export interface Leads {
   readonly remainingMillis: number
   /** The number of live followers (R35, jobs outlive callers). */
   readonly followers: number
+  /** Whether `forget` was called during this run (R55, read your writes). */
+  readonly isForgotten: boolean
 }
 
 export interface Follows {
@@ -50,13 +57,18 @@ export interface Follows {
   readonly remainingMillis: number
   /** How long until the leader's lease ends, unless it is renewed. 0 if there is no leader. */
   readonly leaderEndsMillis: number
+  /** As in `Leads`. */
+  readonly isForgotten: boolean
 }
 
 /** The flight that this token followed has ended. */
 export interface Outcome {
   readonly _tag: "Outcome"
   readonly payload: string
-  /** By the store's clock, in milliseconds (R32, no stale outcomes). */
+  /**
+   * By the store's clock, in milliseconds (R32, no outdated outcomes). For a run that was forgotten, this is the time
+   * of the first `forget`.
+   */
   readonly finishedAt: number
 }
 
@@ -66,11 +78,28 @@ export interface Stored {
   readonly finishedAt: number
 }
 
-/** The cached outcome of an earlier flight, no older than the `keepMillis` of the request. */
+/** The cached outcome of an earlier flight, which is fresh by the terms of the request. */
 export interface Cached {
   readonly _tag: "Cached"
   readonly payload: string
 }
+
+/** A cached success that is no longer fresh, and has been so for at most the `staleMillis` of the request. */
+export interface Stale {
+  readonly _tag: "Stale"
+  readonly payload: string
+  /** Whether this process should refresh it. The store tells one process at a time (R56, stale outcomes). */
+  readonly isDue: boolean
+}
+
+export interface CacheRequest extends Freshness {
+  readonly id: string
+  readonly staleMillis: number
+  /** As in `JoinRequest`. */
+  readonly waitsForConnection: boolean
+}
+
+export type CacheAnswer = Cached | Stale | Gone
 
 export type JoinAnswer = Leads | Follows | Outcome | Cached | Gone
 
@@ -88,11 +117,22 @@ export interface FinishRequest {
   readonly payload: string
   /** How long the current followers can read the payload. */
   readonly retentionMillis: number
-  /** How long a later `join` with `keepMillis` can get the payload. With 0 it is not cached. */
+  /** How long the payload is fresh in the cache. With 0 it is not cached. */
   readonly keepMillis: number
+  /** How long it stays in the cache after that. */
+  readonly staleMillis: number
+  /** A failure is not cached while the cache has a success, whether fresh or stale. */
+  readonly isFailure: boolean
   /** As in `JoinRequest`. */
   readonly waitsForConnection: boolean
 }
+
+export type FinishAnswer =
+  | { readonly _tag: "Accepted" }
+  /** Accepted, but not cached, because `forget` was called during the run. The time is that of the first call. */
+  | { readonly _tag: "Forgotten"; readonly forgottenAt: number }
+  /** Another token has led since. */
+  | { readonly _tag: "Superseded" }
 
 export interface FlightInspection {
   /** How long the leader has led, and how long until its lease ends unless it is renewed. */
@@ -100,12 +140,23 @@ export interface FlightInspection {
     | { readonly ledMillis: number; readonly remainingMillis: number; readonly metadata: string }
     | undefined
   readonly followers: number
+  readonly cached:
+    | {
+      readonly ageMillis: number
+      readonly keepMillis: number
+      readonly staleMillis: number
+      readonly isFailure: boolean
+    }
+    | undefined
 }
 
 export type FlightEvent =
   | { readonly _tag: "Outcome"; readonly token: string; readonly payload: string; readonly finishedAt: number }
   | { readonly _tag: "Stored"; readonly token: string; readonly finishedAt: number }
-  /** The flight has lost its leader. The first follower that sends a `refresh` leads next. */
+  /**
+   * The follower should send a `refresh`. Either the flight has lost its leader, and the first one to do so leads next,
+   * or a forgotten run has ended.
+   */
   | { readonly _tag: "Moved"; readonly token: string }
   /** The flight has ended, and the store refused its outcome (R38, refused outcomes). */
   | { readonly _tag: "Refused"; readonly token: string }
@@ -129,10 +180,10 @@ export interface FlightStore {
     waitsForConnection: boolean
   ) => Effect.Effect<ReadonlyArray<FlightAnswer>, BackendError>
   /**
-   * Ends the flight that the token leads, sends the outcome to the followers, and stores it for them. Returns false if
-   * another token has led since. The end of the lease alone does not matter (R33, late finishes).
+   * Ends the flight that the token leads, sends the outcome to the followers, and stores it for them. The end of the
+   * lease alone does not supersede the token (R33, late finishes).
    */
-  readonly finish: (request: FinishRequest) => Effect.Effect<boolean, BackendError>
+  readonly finish: (request: FinishRequest) => Effect.Effect<FinishAnswer, BackendError>
   /**
    * Ends the flight that the token leads, and notifies the followers that there is no outcome. Only deletes, because
    * the store has just refused to write (R38, refused outcomes).
@@ -147,12 +198,17 @@ export interface FlightStore {
   readonly fetch: (
     part: { readonly id: string; readonly token: string }
   ) => Effect.Effect<Outcome | Gone, BackendError>
+  /** Reads the cached outcome without joining the flight, so it answers at once while a job runs. */
+  readonly readCached: (request: CacheRequest) => Effect.Effect<CacheAnswer, BackendError>
   /**
-   * Deletes the cached outcome, and prevents the current run from caching one. Followers that have not read the deleted
-   * outcome yet get `Gone`. A repetition has no further effect.
+   * Deletes the cached outcome, and marks the current run as forgotten (R55, read your writes). The followers of an
+   * earlier run can still read its outcome.
    */
   readonly forget: (id: string) => Effect.Effect<void, BackendError>
-  /** Reads the leader and the number of followers. Never returns a token (R19, secret tokens). */
+  /**
+   * Reads the leader, the number of followers, and the times of the cached outcome. Never returns a token (R19, secret
+   * tokens).
+   */
   readonly inspect: (id: string) => Effect.Effect<FlightInspection, BackendError>
   /**
    * An upper bound on what the store's clock showed at a given local monotonic time. In a cluster, the id decides

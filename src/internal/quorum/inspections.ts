@@ -48,6 +48,7 @@ export const mergeFlights = (
   const all = members.orderOf(id).flatMap((member) => received.get(member) ?? [])
   return {
     leader: all.find(({ leader }) => leader !== undefined)?.leader,
-    followers: all.reduce((sum, { followers }) => sum + followers, 0)
+    followers: all.reduce((sum, { followers }) => sum + followers, 0),
+    cached: all.find(({ cached }) => cached !== undefined)?.cached
   }
 }

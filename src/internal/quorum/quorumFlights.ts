@@ -3,10 +3,12 @@
  * the id. Processes that see different servers can each run the job. That wastes work, but does no harm.
  */
 import * as Effect from "effect/Effect"
-import type { BackendError } from "../../DlockError.js"
-import { retryForgetMillis } from "../engine/limits.js"
+import { BackendError } from "../../DlockError.js"
+import { minorityMillis, retryForgetMillis } from "../engine/limits.js"
 import type { RetryQueue } from "../engine/retryQueue.js"
+import * as Errors from "../port/errors.js"
 import type {
+  FinishAnswer,
   FlightAnswer,
   FlightEvent,
   FlightItem,
@@ -15,8 +17,9 @@ import type {
   JoinRequest
 } from "../port/flightStore.js"
 import type { Notice } from "../port/inbox.js"
+import type { Gone } from "../port/store.js"
 import { mergeFlights } from "./inspections.js"
-import type { Members } from "./members.js"
+import type { Member, Members } from "./members.js"
 import { tooFewAnswers } from "./members.js"
 import { queryMajority } from "./queries.js"
 
@@ -27,7 +30,15 @@ interface Placement {
   leads: boolean
 }
 
-const gone: JoinAnswer = { _tag: "Gone" }
+const gone: Gone = { _tag: "Gone" }
+
+const notForgotten = (name: string): BackendError =>
+  new BackendError({
+    operation: "dropKept",
+    reason: "Unreachable",
+    outcome: "Unknown",
+    cause: Errors.stacklessError(`there is no connection to ${name}, which may still have the outcome`)
+  })
 
 const isGone = ({ _tag }: JoinAnswer): boolean => _tag === "Gone"
 
@@ -48,12 +59,20 @@ export class QuorumFlights implements Omit<FlightStore, "inbox"> {
   readonly serverMillisAtMost: FlightStore["serverMillisAtMost"] = (_id, localMillis) =>
     localMillis + 0.01 * Math.abs(this.members.now() - localMillis)
 
-  /** R32 (no stale outcomes): converts the end of a flight from a member's clock. */
-  private toLocalTime<A extends FlightAnswer | JoinAnswer | FlightEvent>(member: number, id: string, answer: A): A {
-    if (!("finishedAt" in answer)) return answer
+  /** R32 (no outdated outcomes): converts a time from a member's clock. It errs on the early side. */
+  private localMillis(member: number, id: string, serverMillis: number): number {
     const now = this.members.now()
-    const ahead = this.members.at(member).store.flights.serverMillisAtMost(id, now) - now
-    return { ...answer, finishedAt: answer.finishedAt - ahead }
+    return serverMillis - (this.members.at(member).store.flights.serverMillisAtMost(id, now) - now)
+  }
+
+  private toLocalTime<A extends FlightAnswer | JoinAnswer | FinishAnswer | FlightEvent>(
+    member: number,
+    id: string,
+    answer: A
+  ): A {
+    if ("finishedAt" in answer) return { ...answer, finishedAt: this.localMillis(member, id, answer.finishedAt) }
+    if ("forgottenAt" in answer) return { ...answer, forgottenAt: this.localMillis(member, id, answer.forgottenAt) }
+    return answer
   }
 
   /** Translates a message of a member. Returns undefined if the token has left that member. */
@@ -155,7 +174,11 @@ export class QuorumFlights implements Omit<FlightStore, "inbox"> {
   readonly finish: FlightStore["finish"] = (request) =>
     Effect.suspend(() => {
       const part = this.placements.get(request.token)
-      const finished = this.flightsAt(request).finish(request)
+      const member = this.at(request.id, request.token)
+      const finished = Effect.map(
+        this.flightsAt(request).finish(request),
+        (answer) => this.toLocalTime(member, request.id, answer)
+      )
       // R33 (late finishes): callers that have the outcome do not wait for a silent member. The engine then retries
       // with `waitsForConnection`.
       const answered = request.waitsForConnection || part === undefined ? finished : this.unlessSilent(part, finished)
@@ -170,10 +193,8 @@ export class QuorumFlights implements Omit<FlightStore, "inbox"> {
     return Effect.flatMap(
       this.members.broadcast({ members: [member], send: () => finished, withinMillis }),
       ({ failed, received }) => {
-        const isAccepted = received.get(member)
-        return isAccepted === undefined
-          ? Effect.fail(failed.get(member) ?? tooFewAnswers())
-          : Effect.succeed(isAccepted)
+        const answer = received.get(member)
+        return answer === undefined ? Effect.fail(failed.get(member) ?? tooFewAnswers()) : Effect.succeed(answer)
       }
     )
   }
@@ -193,13 +214,37 @@ export class QuorumFlights implements Omit<FlightStore, "inbox"> {
       return Effect.map(this.flightsAt(part).fetch(part), (answer) => this.record(member, part, answer))
     })
 
-  /** Any member may have cached an outcome while others were down, so unreachable members are retried for a while. */
-  readonly forget: FlightStore["forget"] = (id) =>
-    Effect.map(queryMajority(this.members, { key: id }, ({ flights }) => flights.forget(id)), (got) => {
-      const until = this.members.now() + retryForgetMillis
-      this.members.all.forEach(({ store }, member) => {
-        if (!got.has(member)) this.retryQueue.later({ attempt: store.flights.forget(id), until })
+  /** Asks the member that a join would go to. If that fails, the join of the caller tries the others. */
+  readonly readCached: FlightStore["readCached"] = (request) =>
+    Effect.flatMap(this.members.started.await, () => {
+      const { members } = this
+      const member = members.anchorOf(request.id)
+      if (member === undefined) return Effect.succeed(gone)
+      const sent = members.broadcast({
+        members: [member],
+        send: ({ flights }) => flights.readCached(request),
+        withinMillis: minorityMillis
       })
+      return Effect.map(sent, ({ received }) => received.get(member) ?? gone)
+    })
+
+  /**
+   * R55 (read your writes): any member may have run or cached a job while others were down, so all must answer. Those
+   * that do not are retried for a while.
+   */
+  readonly forget: FlightStore["forget"] = (id) =>
+    Effect.flatMap(this.members.started.await, () => {
+      const until = this.members.now() + retryForgetMillis
+      const forgetAt = ({ isOpen, name, store }: Member) => {
+        const request = { attempt: store.flights.forget(id), until }
+        if (isOpen()) return this.retryQueue.now(request)
+        this.retryQueue.later(request)
+        return Effect.fail(notForgotten(name))
+      }
+      const exits = Effect.forEach(this.members.all, (member) => Effect.exit(forgetAt(member)), {
+        concurrency: "unbounded"
+      })
+      return Effect.mapError(Effect.flatMap(exits, (exits) => Effect.all(exits, { discard: true })), Errors.mayHaveRun)
     })
 
   readonly inspect: FlightStore["inspect"] = (id) =>

@@ -1,7 +1,7 @@
 /** Implements the flight port on Redis. It shares the connections, the inbox and the server's time with the leases. */
 import * as Effect from "effect/Effect"
 import type { BackendError } from "../../DlockError.js"
-import type { FlightStore, JoinAnswer, JoinRequest } from "../port/flightStore.js"
+import type { FinishAnswer, FlightStore, JoinAnswer, JoinRequest } from "../port/flightStore.js"
 import * as Key from "../port/key.js"
 import type { Subscriber } from "./connection/subscriber.js"
 import * as Lua from "./lua/generated.js"
@@ -44,7 +44,7 @@ export const make = (options: Options): FlightStore => {
     request: JoinRequest,
     { wasLate } = { wasLate: false }
   ): Effect.Effect<JoinAnswer, BackendError> => {
-    const { gaveUp = "", id, keepMillis, waitsForConnection, token, ttlMillis } = request
+    const { acceptsFailure, gaveUp = "", id, keepMillis, waitsForConnection, token, ttlMillis } = request
     const flight = keysOf(id)
     let firstEpoch: number | undefined
 
@@ -64,7 +64,7 @@ export const make = (options: Options): FlightStore => {
       isWanted: () => joining.has(token),
       input: () => {
         firstEpoch ??= epoch()
-        return { flight, token, ttlMillis, notAfter: notAfter(), inbox, gaveUp, keepMillis, metadata }
+        return { flight, token, ttlMillis, notAfter: notAfter(), inbox, gaveUp, keepMillis, acceptsFailure, metadata }
       },
       read: ([, answer]) => onReply(answer),
       batchEncoding: {
@@ -73,9 +73,10 @@ export const make = (options: Options): FlightStore => {
         write: (batch) => {
           firstEpoch ??= epoch()
           const terms = [notAfter(batch.serverMillis), Math.ceil(ttlMillis), gaveUp, Math.ceil(keepMillis)]
-          batch.add("join", flight, token, terms)
+          batch.add("join", flight, token, [...terms, Number(acceptsFailure)])
         },
-        readSuccess: () => onReply({ _tag: "Leads", remainingMillis: Math.ceil(ttlMillis), followers: 0 })
+        readSuccess: () =>
+          onReply({ _tag: "Leads", remainingMillis: Math.ceil(ttlMillis), followers: 0, isForgotten: false })
       }
     })
   }
@@ -91,25 +92,35 @@ export const make = (options: Options): FlightStore => {
       return Effect.ensuring(joined, Effect.sync(() => joining.delete(token)))
     })
 
-  const finish: FlightStore["finish"] = ({ id, keepMillis, waitsForConnection, payload, retentionMillis, token }) => {
+  const finish: FlightStore["finish"] = (request) => {
+    const { id, isFailure, keepMillis, payload, retentionMillis, staleMillis, token, waitsForConnection } = request
     const flight = keysOf(id)
-    const encoding: BatchEncoding<boolean> = {
+    const encoding: BatchEncoding<FinishAnswer> = {
       keys: flight,
       size: 1,
       // It publishes a message to each follower.
       isSlow: true,
       write: (batch) => {
-        const terms = [notAfter(batch.serverMillis), Math.ceil(retentionMillis), Math.ceil(keepMillis), payload]
-        batch.add("finish", flight, token, terms)
+        const times = [notAfter(batch.serverMillis), retentionMillis, keepMillis, staleMillis].map(Math.ceil)
+        batch.add("finish", flight, token, [...times, Number(isFailure), payload])
       },
-      readSuccess: () => Effect.succeed(true)
+      readSuccess: () => Effect.succeed({ _tag: "Accepted" })
     }
     return send(options, {
       script: Lua.finish,
       waitsForConnection,
       isWanted: () => true,
-      input: () => ({ flight, token, payload, notAfter: notAfter(), retentionMillis, keepMillis }),
-      read: ([, { _tag }]) => Effect.succeed(_tag === "Accepted"),
+      input: () => ({
+        flight,
+        token,
+        payload,
+        notAfter: notAfter(),
+        retentionMillis,
+        keepMillis,
+        staleMillis,
+        isFailure
+      }),
+      read: ([, answer]) => Effect.succeed(answer),
       batchEncoding: payload.length <= maxBatchedPayloadLength ? encoding : undefined
     })
   }
@@ -145,6 +156,14 @@ export const make = (options: Options): FlightStore => {
   const refuse: FlightStore["refuse"] = ({ id, token }) =>
     runner.run(Lua.refuse, () => ({ flight: keysOf(id), token }), () => Effect.void)
 
+  const readCached: FlightStore["readCached"] = ({ id, waitsForConnection, ...terms }) =>
+    runner.run(
+      Lua.fetchCached,
+      () => ({ flight: keysOf(id), ...terms }),
+      ([, answer]) => Effect.succeed(answer),
+      { waitsForConnection }
+    )
+
   const forget: FlightStore["forget"] = (id) =>
     runner.run(Lua.dropKept, () => ({ flight: keysOf(id) }), () => Effect.void)
 
@@ -152,8 +171,12 @@ export const make = (options: Options): FlightStore => {
     runner.run(
       Lua.lookFlight,
       () => ({ flight: keysOf(id) }),
-      ([, { followers, ledMillis, metadata, remainingMillis }]) =>
-        Effect.succeed({ leader: ledMillis < 0 ? undefined : { ledMillis, remainingMillis, metadata }, followers })
+      ([, { cache, followers, ledMillis, metadata, remainingMillis }]) =>
+        Effect.succeed({
+          leader: ledMillis < 0 ? undefined : { ledMillis, remainingMillis, metadata },
+          followers,
+          cached: cache.map(({ _tag, ...times }) => times)[0]
+        })
     )
 
   const fetch: FlightStore["fetch"] = ({ id, token }) =>
@@ -172,6 +195,7 @@ export const make = (options: Options): FlightStore => {
     finish,
     refuse,
     leave,
+    readCached,
     forget,
     inspect,
     fetch

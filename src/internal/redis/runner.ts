@@ -66,7 +66,7 @@ export interface Runner {
 export type ScriptCall = readonly [keys: ReadonlyArray<string>, args: ReadonlyArray<string | number>]
 
 /** The scripts whose replies can contain outcomes of jobs, or all holders of a key. */
-const longReplies = new Set(["fetch", "join", "look", "refreshFlights", "runFlights"])
+const longReplies = new Set(["fetch", "fetchCached", "join", "look", "refreshFlights", "runFlights"])
 
 /**
  * Sends the text of a script the first time on each connection, and its hash from then on. A hash that the server does

@@ -41,6 +41,12 @@ export const toWhole: Reader<number> = (input) => {
   return typeof number === "number" && Number.isSafeInteger(number) ? number : undefined
 }
 
+/** Reads 1 or 0, because Redis turns Lua's `false` into a missing value. */
+export const toBoolean: Reader<boolean> = (input) => {
+  const number = toWhole(input)
+  return number === 0 || number === 1 ? number === 1 : undefined
+}
+
 export const toText: Reader<string> = (input) => typeof input === "string" ? input : undefined
 
 /** Whether the list has this tag at the index `at`, and then exactly that many fields. */

@@ -1,6 +1,6 @@
 /**
  * Estimates the latest time that the server's clock can show, from the times in its replies (R3, late requests; R32, no
- * stale outcomes). This estimate never decides whether a lease has ended.
+ * outdated outcomes). This estimate never decides whether a lease has ended.
  *
  * A reply bounds the offset between the two clocks on both sides: the server read its clock after the command was
  * sent, and before the reply arrived. The lowest upper bound counts, because a slow reply gives one that is too high by

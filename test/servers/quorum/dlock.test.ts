@@ -14,6 +14,7 @@ import { readWrite } from "../../dlock/readWrite.suite.js"
 import { reentrancy } from "../../dlock/reentrancy.suite.js"
 import { singleton } from "../../dlock/singleton.suite.js"
 import type { World } from "../../dlock/world.js"
+import { caching } from "../../fanout/caching.suite.js"
 import { keysOf, open } from "../../store/backends.js"
 import type { RedisServer } from "../../support/redisServer.js"
 import { redis } from "../../support/redisServer.js"
@@ -81,7 +82,7 @@ const quorum: World = {
 }
 
 describe.concurrent("side by side", () => {
-  for (const suite of [acquiring, bodies, holding, multi, readWrite, reentrancy, singleton]) suite(quorum)
+  for (const suite of [acquiring, bodies, holding, multi, readWrite, reentrancy, singleton, caching]) suite(quorum)
 })
 listing(quorum)
 

@@ -193,3 +193,32 @@ describe("the health of a quorum", () => {
       }
     }))
 })
+
+describe.concurrent("`forget` on a quorum", () => {
+  for (const fault of ["frozen", "down"] as const) {
+    test(`G92, R55: It fails while a server is ${fault}, and deletes the outcome there when the server is back`, () =>
+      Effect.gen(function*() {
+        const servers = yield* Effect.all([redis, redis, redis])
+        const proxy = yield* proxyTo(servers[0])
+        const { dlock } = yield* serve(servers[1].url, { quorum: [proxy.url, servers[1].url, servers[2].url], ttl })
+        const ids = keysOf("id", 30)
+        yield* Effect.forEach(ids, (id) => dlock.fanout(id, Effect.succeed("old"), { keep: "1 hour" }))
+        const cachedThere = () =>
+          Effect.runPromise(ask(servers[0], async (client) => (await client.keys("dlock:flight:*:outcomes")).length))
+        assert.isAbove(yield* Effect.promise(cachedThere), 0)
+        if (fault === "frozen") proxy.stall()
+        else {
+          proxy.refuse()
+          proxy.killAll()
+        }
+        const errors = yield* Effect.forEach(ids, (id) => Effect.flip(dlock.forget!(id)), { concurrency: "unbounded" })
+        for (const error of errors) {
+          assert.deepInclude(error, { _tag: "BackendError", operation: "forget", outcome: "Unknown" })
+          assert.include(error.message, String(proxy.port))
+        }
+        proxy.heal()
+        proxy.accept()
+        yield* until(cachedThere, (count) => count === 0)
+      }))
+  }
+})

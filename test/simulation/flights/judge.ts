@@ -4,6 +4,7 @@
  */
 import type { LeaderLease, Leading, Stopping } from "../../../src/internal/flight/flightMachine.js"
 import type {
+  FinishAnswer,
   FinishRequest,
   FlightAnswer,
   FlightItem,
@@ -15,6 +16,7 @@ import type { Backend } from "../backend.js"
 import type { Host } from "../host.js"
 import type { Process } from "../process.js"
 import type { World } from "../world.js"
+import { ForgetJudge } from "./forgetJudge.js"
 
 /** One participation in a flight, as leader or follower. */
 interface Token {
@@ -55,23 +57,40 @@ export interface Run {
   readonly token: Token | undefined
   /** The outcome was produced outside the flight and pushed. */
   readonly isPushed: boolean
+  readonly beganAt: number
+  /** A push whose outcome belongs to a later lease than the one under which it began. */
+  isResumed: boolean
+  /** How long the store may serve the outcome, fresh or stale. */
+  cachedMillis: number
+  isFailure: boolean
+  /** Whether its process has learned from the store that the outcome was accepted. */
+  isConfirmed: boolean
   endedAt: number | undefined
   /** When the server accepted the run's finish. A server that lost the first finish can accept it again. */
   acceptedAt: number | undefined
   unwantedSince: number | undefined
 }
 
-export interface Asker {
+export interface Asking {
+  /** The greatest age of a cached outcome that it accepts, fresh or stale. */
+  readonly keepMillis: number
+  readonly acceptsFailure: boolean
+  readonly runsAlone: boolean
+  readonly isPush: boolean
+}
+
+export interface Asker extends Asking {
   readonly id: string
   readonly process: Process
   readonly arrivedAt: number
-  readonly keepMillis: number
 }
 
 /** The number of the run that produced a payload. */
 const runOf = (payload: string): number => Number(/run\D{1,3}(\d+)/.exec(payload)?.[1] ?? NaN)
 
-/** R41: a process remembers 256 leaves of flights. A token takes two of them if a join gives it up during its finish. */
+/**
+ * R41: a process remembers 256 leaves of flights. A token takes two of them if a join gives it up during its finish.
+ */
 const rememberedMin = 128
 
 /** Allows for late leaves, dead followers and a job that is slow to stop. */
@@ -91,7 +110,11 @@ export class FlightJudge {
   private isSteppedAt = Infinity
   private lookAt = 0
 
-  constructor(readonly world: World) {}
+  readonly forgets: ForgetJudge
+
+  constructor(readonly world: World) {
+    this.forgets = new ForgetJudge(world)
+  }
 
   /** Taints the tokens of one process, or of all processes. */
   taint(process?: Process): void {
@@ -187,12 +210,20 @@ export class FlightJudge {
     const known = this.tokens.get(token)
     // The process can have produced this outcome during an earlier turn as leader. The flight was open until now.
     if (known && pushed?.isPushed && pushed.process === known.process) {
+      pushed.isResumed ||= known !== pushed.token
       known.run = pushed
       pushed.endedAt = this.world.now
     }
     const run = this.tokens.get(token)?.run
     if (run?.endedAt === undefined) this.world.violate("R32: only what has ended is finished", token)
     if (run?.name !== runOf(payload)) this.world.violate("an outcome is what the job produced", `${token}: ${payload}`)
+  }
+
+  /** The releases answer with a boolean. */
+  onFinished(token: string, answer: FinishAnswer | boolean): void {
+    this.onLeft(token)
+    const run = this.tokens.get(token)?.run
+    if (run && typeof answer === "object" && answer._tag !== "Superseded") run.isConfirmed = true
   }
 
   join(run: () => Reply): Reply {
@@ -211,7 +242,8 @@ export class FlightJudge {
       for (const follower of followers) this.tokens.get(follower)?.halfDone.add(payload)
     }
     if (!Array.isArray(reply)) return reply
-    if (reply[1] !== "Accepted") {
+    if (reply[1] === "Forgotten") this.world.count("runs forgotten")
+    if (reply[1] === "Superseded") {
       this.world.count("outcomes that came too late")
     } else if (!before) {
       const run = this.tokens.get(token)?.run
@@ -279,6 +311,11 @@ export class FlightJudge {
       process,
       token,
       isPushed: false,
+      beganAt: this.world.now,
+      cachedMillis: 0,
+      isFailure: false,
+      isConfirmed: false,
+      isResumed: false,
       endedAt: undefined,
       acceptedAt: undefined,
       unwantedSince: undefined
@@ -306,22 +343,24 @@ export class FlightJudge {
     return run
   }
 
-  /** Records an outcome produced outside the flight. Losing the lease does not stop that work, so runs can overlap. */
-  onPushed(process: Process, id: string): Run {
-    const token = this.leads.get(`${process.name} ${id}`)
-    const run: Run = {
-      name: this.runs.length,
-      id,
-      process,
-      token,
-      isPushed: true,
-      endedAt: this.world.now,
-      acceptedAt: undefined,
-      unwantedSince: undefined
+  /**
+   * Records that a push has begun its work, outside the flight. Losing the lease does not stop that work, so runs can
+   * overlap. Returns a function that records the outcome.
+   */
+  onPush(process: Process, id: string, cachedMillis: number): () => Run {
+    const leader = () => this.leads.get(`${process.name} ${id}`)
+    const [first, beganAt] = [leader(), this.world.now]
+    return () => {
+      const token = leader()
+      const run: Run = {
+        ...{ name: this.runs.length, id, process, token, beganAt, cachedMillis, endedAt: this.world.now },
+        ...{ isPushed: true, isFailure: false, isConfirmed: false, isResumed: token !== first },
+        ...{ acceptedAt: undefined, unwantedSince: undefined }
+      }
+      this.runs.push(run)
+      if (token) token.run ??= run
+      return run
     }
-    this.runs.push(run)
-    if (token) token.run ??= run
-    return run
   }
 
   onEnd(run: Run): void {
@@ -330,8 +369,8 @@ export class FlightJudge {
     this.world.log(run.process.name, () => `ends run ${run.name}`)
   }
 
-  onAsk(process: Process, id: string, keepMillis: number): Asker {
-    const asker: Asker = { id, process, keepMillis, arrivedAt: this.world.now }
+  onAsk(process: Process, id: string, asking: Asking): Asker {
+    const asker: Asker = { ...asking, id, process, arrivedAt: this.world.now }
     this.askers.add(asker)
     return asker
   }
@@ -348,10 +387,15 @@ export class FlightJudge {
     const isOwn = run.process === asker.process
     world.count(isOwn ? "outcomes of the same process" : "outcomes of another process")
     if (run.endedAt === undefined) return world.violate("R32: an outcome is one of a job that has ended", told)
-    if (asker.keepMillis > 0) {
+    // Lost data can include a `forget`, and the time of one proves nothing after a clock has stood still or was
+    // stepped.
+    if (this.isSteppedAt > world.now && !this.suspended.has(asker.process.host)) this.forgets.onTold(asker, run)
+    const keepMillis = run.isFailure && !asker.acceptsFailure ? 0 : Math.min(asker.keepMillis, run.cachedMillis)
+    if (keepMillis > 0) {
       // A backward clock step makes the outcome look younger by the size of the step.
       const age = asker.arrivedAt - (run.acceptedAt ?? Infinity) - world.server.backMillis
-      if (age > asker.keepMillis + slackMillis) world.violate("an outcome is not kept too long", `${age}: ${told}`)
+      if (age > keepMillis + slackMillis) world.violate("an outcome is not kept too long", `${age}: ${told}`)
+      if (age > 0 && run.isFailure) world.count("cached failures")
       return
     }
     // The upper bound on the server's time does not hold after a clock has stood still or was stepped.

@@ -11,23 +11,31 @@ import type { FlightHabits } from "./workload.js"
 
 type Said = { readonly run: string }
 
-const id = "p0"
+export const pushId = "p0"
 
 /** Calls `push` and waits until this caller's part has ended. The callback can run later. */
 export const push = (
   world: World,
   process: Process,
   service: Pick<Dlock.Service, "push">,
-  habits: FlightHabits
+  habits: FlightHabits,
+  slackMillis: () => number
 ): Effect.Effect<void> => {
   const { random } = world
   const judge = world.flights
   const ttl = random.pick(habits.ttls)
-  const asker = judge.onAsk(process, id, 0)
+  const keep = habits.keeps && random.chance(0.7) ? random.between(50, 1_000) : 0
+  const asker = judge.onAsk(process, pushId, {
+    keepMillis: keep,
+    acceptsFailure: false,
+    runsAlone: false,
+    isPush: true
+  })
+
   const told = (exit: Exit.Exit<Said, unknown>) =>
     Effect.sync(() => {
       judge.onSettled(asker)
-      if (Exit.isSuccess(exit)) return judge.onTold(asker, exit.value.run, 0)
+      if (Exit.isSuccess(exit)) return judge.onTold(asker, exit.value.run, keep > 0 ? slackMillis() : 0)
       const error: any = Option.getOrUndefined(Cause.findErrorOption(exit.cause))
       world.count(`pushes told ${error?._tag} ${error?.reason}`)
       const isFine = error?._tag === "BackendError" ||
@@ -35,12 +43,13 @@ export const push = (
       if (!isFine) world.violate("no defect", `${process.name}: ${String(exit.cause)}`)
     })
   const work = Effect.suspend(() => Effect.sleep(Duration.millis(random.between(0, 1.5 * ttl))))
-  const lead = Effect.flatMap(service.push<Said, never, never>(id, told, { ttl }), ({ complete }) => {
+  const lead = Effect.flatMap(service.push<Said, never, never>(pushId, told, { ttl, keep }), ({ complete }) => {
+    const onPushed = judge.onPush(process, pushId, keep)
     world.count("pushes led")
     // Its scope closes without an outcome.
     if (random.chance(0.2)) return work
     return Effect.flatMap(work, () => {
-      const run = judge.onPushed(process, id)
+      const run = onPushed()
       return complete(Exit.succeed({ run: `run ${run.name}` }))
     })
   })

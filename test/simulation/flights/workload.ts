@@ -6,9 +6,11 @@ import * as Exit from "effect/Exit"
 import * as Option from "effect/Option"
 import type * as Dlock from "../../../src/Dlock.js"
 import type { Flights } from "../../../src/internal/flight/flightEngine.js"
+import type { FlightStore } from "../../../src/internal/port/flightStore.js"
+import { present } from "../library.js"
 import type { Random } from "../random.js"
 import type { Member, World } from "../world.js"
-import { push } from "./pushes.js"
+import { push, pushId } from "./pushes.js"
 
 /** The parameters that vary by seed. */
 export interface FlightHabits {
@@ -20,7 +22,10 @@ export interface FlightHabits {
   readonly endless: boolean
   /** The probability that a job is slow to stop when it is interrupted. */
   readonly slow: number
+  /** Callers cache outcomes, with all options that their version has. */
   readonly keeps: boolean
+  /** The probability that a caller calls `forget` instead of `fanout`. */
+  readonly forgets: number
   /** Jobs also run when the server is unavailable. */
   readonly runsAlone: boolean
 }
@@ -31,7 +36,8 @@ export const habitsOf = (random: Random): FlightHabits => ({
   idleMillis: random.pick([5, 200, 1_000]),
   endless: random.chance(0.4),
   slow: random.pick([0, 0.2, 0.6]),
-  keeps: random.chance(0.2),
+  keeps: random.chance(0.6),
+  forgets: random.pick([0, 0.1, 0.3]),
   runsAlone: random.chance(0.4)
 })
 
@@ -49,7 +55,7 @@ export class FlightCaller {
     readonly world: World,
     readonly member: Member,
     readonly flights: Flights,
-    readonly service: Pick<Dlock.Service, "fanout" | "push">,
+    readonly service: Pick<Dlock.Service, "fanout" | "push"> & Partial<Pick<FlightStore, "forget">>,
     readonly habits: FlightHabits,
     readonly commandTimeoutMillis: number
   ) {}
@@ -69,18 +75,27 @@ export class FlightCaller {
   get once(): Effect.Effect<void> {
     const { habits, member: { process }, world } = this
     const { random } = world
-    if (random.chance(0.15)) return push(world, process, this.service, habits)
+    const ageSlackMillis = () => this.commandTimeoutMillis + slackMillis + process.pausedMillis
+    if (random.chance(habits.forgets)) return this.forget(random.chance(0.2) ? pushId : `f${random.index(habits.ids)}`)
+    if (random.chance(0.15)) return push(world, process, this.service, habits, ageSlackMillis)
     const id = `f${random.index(habits.ids)}`
     const ttl = random.pick(habits.ttls)
-    const keep = habits.keeps && random.chance(0.5) ? random.between(50, 1_000) : 0
+    const { acceptsFailure, keep, linger, stale } = this.cacheOptions()
     const timeout = habits.endless || random.chance(0.4) ? random.between(1, random.pick([100, 4_000])) : Infinity
-    const asker = world.flights.onAsk(process, id, keep)
+    const runsAlone = habits.runsAlone && random.chance(0.7)
+    const keepMillis = acceptsFailure ? Infinity : keep + stale
+    const asker = world.flights.onAsk(process, id, { keepMillis, acceptsFailure, runsAlone, isPush: false })
     const pausedBefore = process.pausedMillis
     world.count("fanouts")
-    world.log(process.name, () => `asks for ${id}`)
-    const runsAlone = habits.runsAlone && random.chance(0.7)
-    const onBackendError = runsAlone ? "run" : "fail"
-    const asked = this.service.fanout(id, this.job(id, ttl), { ttl, keep, onBackendError })
+    world.log(
+      process.name,
+      () => `asks for ${id}, ${JSON.stringify({ keep, stale, linger, acceptsFailure, runsAlone })}`
+    )
+    const job = this.job(id, ttl, (isFailure) => isFailure ? acceptsFailure ? keep : 0 : keep + stale)
+    const asked = this.service.fanout(id, job, {
+      ...{ ttl, stale, linger, onBackendError: runsAlone ? "run" : "fail" },
+      keep: acceptsFailure ? () => keep : keep
+    })
     const timely = timeout === Infinity ? Effect.asSome(asked) : Effect.timeoutOption(asked, Duration.millis(timeout))
     return Effect.flatMap(Effect.exit(timely), (exit) =>
       Effect.sync(() => {
@@ -90,10 +105,33 @@ export class FlightCaller {
           world.violate("every call settles in time", `${process.name}: fanout took ${took} of ${timeout}`)
         }
         const told = this.toldOf(exit, runsAlone)
-        if (told !== undefined) {
-          world.flights.onTold(asker, told, this.commandTimeoutMillis + slackMillis + process.pausedMillis)
-        }
+        if (told !== undefined) world.flights.onTold(asker, told, ageSlackMillis())
       }))
+  }
+
+  /** The releases have only a `keep` that is a duration. */
+  private cacheOptions() {
+    const { habits, member: { process }, world: { random } } = this
+    const isPresent = process.library === present
+    const keep = habits.keeps && random.chance(0.7) ? random.between(50, 1_000) : 0
+    return {
+      keep,
+      acceptsFailure: isPresent && keep > 0 && random.chance(0.3),
+      stale: isPresent && keep > 0 && random.chance(0.5) ? random.between(50, 2_000) : 0,
+      linger: isPresent && random.chance(0.2) ? random.between(50, 2_000) : 0
+    }
+  }
+
+  private forget(id: string): Effect.Effect<void> {
+    const { member: { process }, service: { forget }, world } = this
+    // Version 4.0 has none.
+    if (forget === undefined) return Effect.void
+    const calledAt = world.now
+    world.log(process.name, () => `forgets ${id}`)
+    return Effect.match(forget(id), {
+      onFailure: () => world.count("forgets that failed"),
+      onSuccess: () => world.flights.forgets.onReturned(process, id, calledAt)
+    })
   }
 
   /** The text that names the run, if a job produced the result. */
@@ -111,7 +149,7 @@ export class FlightCaller {
     return undefined
   }
 
-  private job(id: string, ttl: number): Effect.Effect<Said, Said> {
+  private job(id: string, ttl: number, cachedMillis: (isFailure: boolean) => number): Effect.Effect<Said, Said> {
     const { habits, world } = this
     const { random } = world
     const length = random.pick(["instant", "short", "short", "long", habits.endless ? "endless" : "short"])
@@ -123,17 +161,21 @@ export class FlightCaller {
       : length === "long"
       ? Effect.sleep(Duration.millis(ttl * random.between(0.8, 1.5)))
       : endless
+    const isUninterruptible = length !== "endless" && random.chance(0.15)
     const isSlow = random.chance(habits.slow)
     const slowly = isSlow ? Effect.onInterrupt(wait, () => this.sleep(ttl * random.pick([0.5, 2]))) : wait
     return Effect.suspend(() => {
       const run = world.flights.onBegin(this.member.process, id, this.flights.open.get(id)?.state._tag === "Alone")
+      run.isFailure = way === "failure" || way === "defect"
+      run.cachedMillis = way === "defect" ? 0 : cachedMillis(run.isFailure)
       const name = { run: `run ${run.name}` }
       const end = way === "failure"
         ? Effect.fail(name)
         : way === "defect"
         ? Effect.die(new Error(name.run))
         : Effect.succeed(way === "large" ? { ...name, pad: large } : name)
-      return Effect.ensuring(Effect.andThen(slowly, end), Effect.sync(() => world.flights.onEnd(run)))
+      const work = Effect.andThen(isUninterruptible ? Effect.uninterruptible(wait) : slowly, end)
+      return Effect.ensuring(work, Effect.sync(() => world.flights.onEnd(run)))
     })
   }
 }

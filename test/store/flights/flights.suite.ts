@@ -88,20 +88,38 @@ export const suite = (name: string, make: Backend["make"], { elapse, theorem }: 
         assert.strictEqual(outcome(yield* b.refresh("B2")), "2")
       }))
 
-    theorem("No command returns a cached outcome after `forget`", () =>
+    theorem(
+      "R39, R55: After `forget`, only the followers of its run can read an outcome",
+      () =>
+        Effect.gen(function*() {
+          const { a, b, c, id } = yield* world(make)
+          yield* a.store.forget(id)
+          yield* a.join("A")
+          follows(yield* b.join("B"))
+          yield* a.finish("A", "x", { keep: long })
+          assert.strictEqual((yield* c.join("C", { keep: long }))._tag, "Cached")
+          yield* c.store.forget(id)
+          yield* c.store.forget(id)
+          assert.strictEqual(outcome(yield* b.fetch("B")), "x")
+          gone(yield* c.readCached({ stale: long }))
+          leads(yield* c.join("C2", { keep: long }))
+          yield* c.finish("C2", "y", { keep: long })
+          assert.deepInclude(yield* a.join("A2", { keep: long }), { _tag: "Cached", payload: "y" })
+        })
+    )
+
+    theorem("R55: A forgotten run says so in every answer, also to a copy of its finish", () =>
       Effect.gen(function*() {
-        const { a, b, c, id } = yield* world(make)
-        yield* a.store.forget(id)
+        const { a, b, id } = yield* world(make)
         yield* a.join("A")
-        follows(yield* b.join("B"))
-        yield* a.finish("A", "x", { keep: long })
-        assert.strictEqual((yield* c.join("C", { keep: long }))._tag, "Cached")
-        yield* c.store.forget(id)
-        yield* c.store.forget(id)
-        gone(yield* b.fetch("B"))
-        leads(yield* c.join("C2", { keep: long }))
-        yield* c.finish("C2", "y", { keep: long })
-        assert.deepInclude(yield* a.join("A2", { keep: long }), { _tag: "Cached", payload: "y" })
+        yield* b.store.forget(id)
+        assert.isTrue(leads(yield* a.refresh("A")).isForgotten)
+        assert.isTrue(follows(yield* b.join("B")).isForgotten)
+        assert.isTrue(follows(yield* b.refresh("B")).isForgotten)
+        const tags = Effect.map(a.answerToFinish("A", "x"), ({ _tag }) => _tag)
+        assert.deepStrictEqual([yield* tags, yield* tags], ["Forgotten", "Forgotten"])
+        assert.deepStrictEqual(yield* b.events, [{ _tag: "Moved", token: "B" }])
+        assert.isFalse(leads(yield* a.join("A2")).isForgotten)
       }))
 
     theorem(

@@ -110,7 +110,8 @@ class Walk extends Stage {
         const token = this.tokenOf(one.token)
         this.giveUp(token)
         await this.run(Flights.finish, {
-          ...{ flight, token, notAfter, retentionMillis: one.retention, keepMillis: one.keep, payload: "payload" }
+          ...{ flight, token, notAfter, retentionMillis: one.retention, keepMillis: one.keep, payload: "payload" },
+          ...{ staleMillis: one.keep, isFailure: false }
         }, one.refusedAt)
         return
       }

@@ -47,7 +47,15 @@ const setup = () => {
   }
 }
 
-const request = { id: "id", token: "A", gaveUp: undefined, ttlMillis: 1_000, keepMillis: 0, waitsForConnection: true }
+const request = {
+  id: "id",
+  token: "A",
+  gaveUp: undefined,
+  ttlMillis: 1_000,
+  keepMillis: 0,
+  acceptsFailure: false,
+  waitsForConnection: true
+}
 
 it.effect("A join that was refused for being late is sent once more", () =>
   Effect.gen(function*() {

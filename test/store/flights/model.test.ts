@@ -14,6 +14,7 @@ const token = FastCheck.integer({ min: 0, max: 5 }).map((n) => `token-${n}`)
 const gaveUp = FastCheck.option(token, { nil: undefined, freq: 3 })
 const payload = FastCheck.constantFrom("", "x", "y".repeat(65_537), "\"\\/é\u007f日本")
 const keep = FastCheck.constantFrom(0, 0, 60_000)
+const failure = FastCheck.constantFrom(false, false, true)
 const ttl = FastCheck.constantFrom(30_000, 60_000, 90_000)
 const client = FastCheck.nat(clients - 1)
 
@@ -21,13 +22,14 @@ const verb = <Verb extends string>(verb: Verb) => FastCheck.constant(verb)
 const step = FastCheck.oneof(
   {
     weight: 18,
-    arbitrary: FastCheck.record({ verb: verb("join"), client, token, gaveUp, keep, ttl })
+    arbitrary: FastCheck.record({ verb: verb("join"), client, token, gaveUp, keep, ttl, failure })
   },
   { weight: 12, arbitrary: FastCheck.record({ verb: verb("refresh"), client, token, ttl }) },
-  { weight: 9, arbitrary: FastCheck.record({ verb: verb("finish"), client, token, payload, keep }) },
+  { weight: 9, arbitrary: FastCheck.record({ verb: verb("finish"), client, token, payload, keep, failure }) },
   { weight: 6, arbitrary: FastCheck.record({ verb: verb("leave"), client, token }) },
   { weight: 6, arbitrary: FastCheck.record({ verb: verb("fetch"), client, token }) },
-  { weight: 1, arbitrary: FastCheck.record({ verb: verb("forget"), client, token }) }
+  { weight: 4, arbitrary: FastCheck.record({ verb: verb("readCached"), client, token, failure }) },
+  { weight: 3, arbitrary: FastCheck.record({ verb: verb("forget"), client, token }) }
 )
 type Step = typeof step extends FastCheck.Arbitrary<infer A> ? A : never
 
@@ -40,6 +42,7 @@ const run = (client: Client, id: string, step: Step): Effect.Effect<unknown, unk
         gaveUp: step.gaveUp,
         ttlMillis: step.ttl,
         keepMillis: step.keep,
+        acceptsFailure: step.failure,
         waitsForConnection: true
       })
     case "refresh":
@@ -50,12 +53,22 @@ const run = (client: Client, id: string, step: Step): Effect.Effect<unknown, unk
         payload: step.payload,
         retentionMillis: 60_000,
         keepMillis: step.keep,
+        staleMillis: 0,
+        isFailure: step.failure,
         waitsForConnection: true
       })
     case "leave":
       return client.store.leave(part)
     case "fetch":
       return client.store.fetch(part)
+    case "readCached":
+      return client.store.readCached({
+        id,
+        keepMillis: 60_000,
+        staleMillis: 0,
+        acceptsFailure: step.failure,
+        waitsForConnection: true
+      })
     case "forget":
       return client.store.forget(id)
   }
@@ -63,7 +76,7 @@ const run = (client: Client, id: string, step: Step): Effect.Effect<unknown, unk
 
 /** Replaces times by names, because they differ by the time between the two calls. */
 const compare = (left: any, right: any, path: string): void => {
-  if (typeof left === "number" && typeof right === "number" && /finishedAt$/.test(path)) return
+  if (typeof left === "number" && typeof right === "number" && /(finished|forgotten)At$/.test(path)) return
   if (typeof left === "number" && typeof right === "number" && /Millis$/.test(path)) {
     assert.isAtMost(Math.abs(left - right), 5_000, path)
   } else if (typeof left === "object" && typeof right === "object" && left !== null && right !== null) {
@@ -115,6 +128,8 @@ describe("flights in memory and on Redis", () => {
         ...["Leads", "Follows", "Outcome", "Cached", "Gone"].map((tag) => `join ${tag}`),
         ...["Leads", "Follows", "Outcome", "Stored", "Gone"].map((tag) => `refresh ${tag}`),
         ...["Outcome", "Gone"].map((tag) => `fetch ${tag}`),
+        ...["Accepted", "Forgotten", "Superseded"].map((tag) => `finish ${tag}`),
+        ...["Cached", "Gone"].map((tag) => `readCached ${tag}`),
         ...["Outcome", "Stored", "Moved"]
       ]
       for (const what of usual) assert.isAbove(seen.get(what) ?? 0, 0, what)

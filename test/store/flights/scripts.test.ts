@@ -32,6 +32,7 @@ const world = Effect.gen(function*() {
         inbox: "nobody",
         gaveUp: "",
         keepMillis: 0,
+        acceptsFailure: false,
         metadata: "",
         ...more
       })
@@ -140,7 +141,8 @@ describe("the keys of a flight", () => {
       assert.strictEqual(yield* join("A", notAfter), "Leads")
       yield* Effect.promise(() =>
         send(client, Scripts.finish, {
-          ...{ flight: keys, token: "A", notAfter, retentionMillis: short, keepMillis: 0, payload: "x" }
+          ...{ flight: keys, token: "A", notAfter, retentionMillis: short, keepMillis: 0, payload: "x" },
+          ...{ staleMillis: 0, isFailure: false }
         })
       )
       leads(yield* a.join("B"))

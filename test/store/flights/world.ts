@@ -13,6 +13,9 @@ export interface Terms {
   readonly id?: string
   readonly ttl?: number
   readonly keep?: number
+  readonly stale?: number
+  /** Whether the payload is a failure, or the request accepts one. */
+  readonly failure?: boolean
   readonly retention?: number
   readonly gaveUp?: string
 }
@@ -24,8 +27,16 @@ export class Client {
     return this.process.store.flights
   }
 
-  join(token: string, { gaveUp, id = this.id, keep = 0, ttl = long }: Terms = {}) {
-    return this.store.join({ id, token, gaveUp, ttlMillis: ttl, keepMillis: keep, waitsForConnection: true })
+  join(token: string, { failure = false, gaveUp, id = this.id, keep = 0, ttl = long }: Terms = {}) {
+    return this.store.join({
+      id,
+      token,
+      gaveUp,
+      ttlMillis: ttl,
+      keepMillis: keep,
+      acceptsFailure: failure,
+      waitsForConnection: true
+    })
   }
 
   refresh(token: string, { id = this.id, ttl = long }: Terms = {}) {
@@ -35,15 +46,31 @@ export class Client {
     })
   }
 
-  finish(token: string, payload: string, { id = this.id, keep = 0, retention = long }: Terms = {}) {
+  /** Whether the store has accepted the outcome. */
+  finish(token: string, payload: string, terms?: Terms) {
+    return Effect.map(this.answerToFinish(token, payload, terms), ({ _tag }) => _tag !== "Superseded")
+  }
+
+  answerToFinish(
+    token: string,
+    payload: string,
+    { failure = false, id = this.id, keep = 0, retention = long, stale = 0 }: Terms = {}
+  ) {
     return this.store.finish({
       id,
       token,
       payload,
       retentionMillis: retention,
       keepMillis: keep,
+      staleMillis: stale,
+      isFailure: failure,
       waitsForConnection: true
     })
+  }
+
+  readCached({ failure = false, keep = long, stale = 0 }: Terms = {}) {
+    const terms = { keepMillis: keep, staleMillis: stale, acceptsFailure: failure, waitsForConnection: true }
+    return this.store.readCached({ id: this.id, ...terms })
   }
 
   leave(token: string, id = this.id) {
@@ -94,4 +121,4 @@ export const outcome = (answer: JoinAnswer | FlightAnswer | FlightEvent) => {
   return answer.payload
 }
 
-export const gone = (answer: JoinAnswer | FlightAnswer): void => assert.strictEqual(answer._tag, "Gone")
+export const gone = (answer: { readonly _tag: string }): void => assert.strictEqual(answer._tag, "Gone")

@@ -21,7 +21,8 @@ const [clock, ears, log] = ["test:clock", "test:ears", "test:log"]
 
 const scripts = [
   ...[Lua.acquire, Lua.refresh, Lua.leave, Lua.lower, Lua.raise, Lua.revoke, Lua.look],
-  ...[Lua.join, Lua.refreshFlights, Lua.finish, Lua.refuse, Lua.leaveFlight, Lua.fetch, Lua.dropKept]
+  ...[Lua.join, Lua.refreshFlights, Lua.finish, Lua.refuse, Lua.leaveFlight, Lua.fetch, Lua.dropKept],
+  Lua.fetchCached
 ] as ReadonlyArray<Script<any, unknown>>
 
 const lockKeys = (n: number): Lua.LockKeys => {
@@ -169,6 +170,7 @@ const step = FastCheck.oneof(
       inbox,
       gaveUp: FastCheck.oneof({ weight: 5, arbitrary: FastCheck.constant("") }, { weight: 1, arbitrary: token }),
       keepMillis: FastCheck.constantFrom(0, 0, 500),
+      acceptsFailure: FastCheck.boolean(),
       ahead
     }).map((given) => (now: number) => ({ ...given, metadata: "host 1", notAfter: now + given.ahead }))
   ),
@@ -189,8 +191,20 @@ const step = FastCheck.oneof(
       ahead,
       retentionMillis: millis,
       keepMillis: FastCheck.constantFrom(0, 0, 1_000),
+      staleMillis: FastCheck.constantFrom(0, 60_000),
+      isFailure: FastCheck.boolean(),
       payload: payload.map(toBytes)
     }).map((given) => (now: number) => ({ ...given, notAfter: now + given.ahead }))
+  ),
+  script(
+    3,
+    Lua.fetchCached,
+    FastCheck.record({
+      flight: one.map(flightKeys),
+      keepMillis: FastCheck.constantFrom(1, 60_000),
+      staleMillis: FastCheck.constantFrom(0, 60_000),
+      acceptsFailure: FastCheck.boolean()
+    }).map((given) => () => given)
   ),
   script(1, Lua.refuse, FastCheck.record({ flight: one.map(flightKeys), token }).map((given) => () => given)),
   script(

@@ -276,6 +276,7 @@ const flightsOn = (
         joining.delete(part.token)
         return on(part.id, (flights) => flights.leave(part))
       }),
+    readCached: (request) => on(request.id, (flights) => flights.readCached(request)),
     forget: (id) => on(id, (flights) => flights.forget(id)),
     inspect: (id) => on(id, (flights) => flights.inspect(id)),
     fetch: (part) => on(part.id, (flights) => flights.fetch(part)),

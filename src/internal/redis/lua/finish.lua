@@ -3,7 +3,7 @@ MAX_ARGUMENTS = 1000
 
 -- Lets followers read the outcome until `readableUntil`, and notifies them. Adds their marks and entries to the lists.
 function serveFollowers(flight, living, run, readableUntil, payload, marks, entries)
-  local rest, ends = nowDigits .. " " .. run, text(readableUntil)
+  local rest, ends = (flight.forgottenAt or nowDigits) .. " " .. run, text(readableUntil)
   for from = 1, #living, MAX_ARGUMENTS do
     local some = { unpack(living, from, math.min(#living, from + MAX_ARGUMENTS - 1)) }
     for i, value in ipairs(call("HMGET", flight.state, unpack(some))) do
@@ -11,7 +11,7 @@ function serveFollowers(flight, living, run, readableUntil, payload, marks, entr
       if hasEntry then
         marks[#marks + 1], marks[#marks + 2] = ends, some[i]
         entries[#entries + 1], entries[#entries + 2] = some[i], "o " .. notAfter .. " " .. rest
-        addOutcomeMessage(inbox, some[i], payload)
+        addOutcomeMessage(flight, inbox, some[i], payload)
       end
     end
     call("ZREM", flight.followers, unpack(some))
@@ -20,13 +20,31 @@ end
 
 -- Adds a message with an outcome. The payload follows the first line unchanged. As a string inside JSON it would have
 -- to be escaped. JSON has no line breaks, so the first one ends the header.
-function addOutcomeMessage(inbox, token, payload)
+function addOutcomeMessage(flight, inbox, token, payload)
+  -- R55 (read your writes): an outcome in a message would count for all callers that came before their process joined.
+  if flight.forgottenAt then return addFlightEvent(inbox, "moved", token) end
   if #payload > MAX_INLINE_BYTES then return addFlightEvent(inbox, "stored", token, nowDigits) end
   messages[#messages + 1] = { inbox, '{"v":1,"ended":["' .. token .. '","' .. nowDigits .. '"]}\n' .. payload }
 end
 
+-- Whether the run may replace the cached outcome. A failure never replaces a success that can still be served.
+function mayCache(flight, isFailure)
+  if flight.forgottenAt then return false end
+  local cache = isFailure and readCache(flight)
+  return not cache or cache.isFailure
+end
+
+function acceptance(forgottenAt)
+  if forgottenAt then return "Forgotten", forgottenAt end
+  return "Accepted"
+end
+
 --- The flight has ended with this outcome.
 ---@class Accepted
+
+--- The same, after a `forget` during the run.
+---@class Forgotten
+---@field forgottenAt integer
 
 --- Another token has led since.
 ---@class Superseded
@@ -38,13 +56,15 @@ end
 ---@param notAfter integer until when a copy of this command may arrive, by the server's clock
 ---@param retentionMillis integer
 ---@param keepMillis integer
+---@param staleMillis integer
+---@param isFailure boolean
 ---@param payload payload
----@return Accepted | Superseded
-return function(flight, token, notAfter, retentionMillis, keepMillis, payload)
-  local kind, joinNotAfter = openFlight(flight, token)
-  if kind == "d" then return "Accepted" end
+---@return Accepted | Forgotten | Superseded
+return function(flight, token, notAfter, retentionMillis, keepMillis, staleMillis, isFailure, payload)
+  local kind, joinNotAfter, times = openFlight(flight, token)
+  if kind == "d" then return acceptance(string.match(times, " (%d+)$")) end
   if kind ~= "l" or flight.leader ~= token then return "Superseded" end
-  if keepMillis > 0 and call("HGET", flight.state, "#unkept") == token then keepMillis = 0 end
+  local isCached = keepMillis > 0 and mayCache(flight, isFailure)
   local expiredMarks, deadFollowers, outcomeCount = findExpired(flight)
   if #expiredMarks + #deadFollowers > 0 then sweepFlight(flight, expiredMarks, deadFollowers) end
   local living = livingFollowers(flight)
@@ -52,14 +72,21 @@ return function(flight, token, notAfter, retentionMillis, keepMillis, payload)
   call("HDEL", flight.state, "#leader", "#ends", "#ttl", "#about")
 
   local readableUntil = #living > 0 and now + retentionMillis or 0
-  local ends = math.max(tonumber(joinNotAfter), notAfter, now + keepMillis, readableUntil)
+  local neededUntil = math.max(tonumber(joinNotAfter), notAfter, readableUntil)
+  local ends = math.max(neededUntil, isCached and now + keepMillis + staleMillis or 0)
   if ends > flight.till then extendExpiry(flight, ends) end
-  local hasReaders = #living > 0 or keepMillis > 0
+  local hasReaders = #living > 0 or isCached
   if hasReaders then call("HSET", flight.outcomes, token, payload) end
   local till = text(ends)
-  local marks, entries = { till, token }, { token, "d " .. joinNotAfter .. " " .. nowDigits }
+  times = flight.forgottenAt and nowDigits .. " " .. flight.forgottenAt or nowDigits
+  local marks, entries = { till, token }, { token, "d " .. joinNotAfter .. " " .. times }
   if #living > 0 then serveFollowers(flight, living, token, readableUntil, payload, marks, entries) end
-  if keepMillis > 0 then call("HSET", flight.state, "#kept", token, "#keep", text(keepMillis)) end
+  if isCached then
+    if flight.cached then dropCache(flight) end
+    local terms = { token, text(keepMillis), text(staleMillis), text(readableUntil), text(neededUntil) }
+    local keep = isFailure and "0" or text(keepMillis)
+    call("HSET", flight.state, "#kept", token, "#keep", keep, "#cache", table.concat(terms, " "))
+  end
   for from = 1, #marks, MAX_ARGUMENTS do
     local to = math.min(#marks, from + MAX_ARGUMENTS - 1)
     till = addDeadlines(flight.marks, till, unpack(marks, from, to))
@@ -70,5 +97,5 @@ return function(flight, token, notAfter, retentionMillis, keepMillis, payload)
   call("PEXPIREAT", flight.state, till)
   if hasReaders or outcomeCount > 0 then call("PEXPIREAT", flight.outcomes, till) end
   if #living > 0 then publish() end
-  return "Accepted"
+  return acceptance(flight.forgottenAt)
 end

@@ -5,7 +5,7 @@
 ---
 --- - l: leads. The rest is the time of its start.
 --- - f: follows. The rest is its inbox.
---- - d: has led, and its run has finished. The rest is the time of the end.
+--- - d: has led, and its run has finished. The rest is the time of the end, and that of a `forget` during the run.
 --- - o: has followed, and can read an outcome. The rest is the time of the end, and the token that led the run.
 --- - x: a tombstone. The token no longer takes part (R36, flight tombstones).
 ---
@@ -16,8 +16,7 @@
 
 --- The four keys of a flight, in one slot. Lua never builds these names.
 --- Beside an entry for each token, `state` has the fields #leader, #ends and #ttl of the leader's lease, #about (the
---- leader's token and metadata), #kept (the token of the cached run), #keep (how long it is cached), and #unkept (a run
---- that must not be cached).
+--- leader's token and metadata), #unkept and #unkeptAt (a run that was forgotten, and when), and those of cache.lua.
 ---@class FlightKeys
 ---@field state key hash
 ---@field followers key sorted set: token by the end of its liveness
@@ -27,10 +26,12 @@
 ---@class Leads
 ---@field remainingMillis integer
 ---@field followers integer
+---@field isForgotten boolean
 
 ---@class Follows
 ---@field remainingMillis integer
 ---@field leaderEndsMillis integer
+---@field isForgotten boolean
 
 ---@class Outcome
 ---@field finishedAt integer
@@ -49,8 +50,10 @@ function readEntry(flight, token) return parseEntry(call("HGET", flight.state, t
 -- Reads the leader, the run of the cached outcome, and the entry of a token. Calculating with digits is faster than
 -- `tonumber`.
 function readFlight(flight, token)
-  local meta = call("HMGET", flight.state, "#leader", "#ends", "#ttl", "#kept", token)
+  local meta = call("HMGET", flight.state, "#leader", "#ends", "#ttl", "#kept", token, "#unkept", "#unkeptAt")
   flight.leader, flight.ends, flight.cached = meta[1], (meta[2] or 0) + 0, meta[4]
+  -- R55 (read your writes): version 4.1 does not record the time. An earlier one errs on the safe side.
+  flight.forgottenAt = meta[1] and meta[6] == meta[1] and (meta[7] or "0")
   -- All keys last at least until then. That is a ttl after the lease, because a late finish still counts (R33, late
   -- finishes).
   flight.till = flight.ends + (meta[3] or 0)
@@ -166,7 +169,7 @@ function leadFlight(flight, isNew, token, notAfter, ttlMillis, metadata)
   call("HSET", flight.state, "#leader", token, "#ends", ends, "#ttl", ttl, "#about", token .. " " .. metadata,
     token, "l " .. notAfter .. " " .. nowDigits)
   if isNew then call("PEXPIREAT", flight.state, text(now + 2 * ttlMillis)) end
-  return "Leads", ttlMillis, isNew and 0 or countFollowers(flight)
+  return "Leads", ttlMillis, isNew and 0 or countFollowers(flight), 0
 end
 
 function livingFollowers(flight) return call("ZRANGEBYSCORE", flight.followers, "(" .. nowDigits, "+inf") end
@@ -191,14 +194,14 @@ function renewEntry(flight, token, ttlMillis, metadata, kind, notAfter, rest)
     local ends = math.max(flight.ends, now + ttlMillis)
     extendExpiry(flight, ends + ttlMillis)
     call("HSET", flight.state, "#ends", text(ends), "#ttl", text(ttlMillis))
-    return "Leads", ends - now, countFollowers(flight)
+    return "Leads", ends - now, countFollowers(flight), flight.forgottenAt and 1 or 0
   elseif kind == "f" then
     local ends = tonumber(call("ZSCORE", flight.followers, token)) or 0
     if ends > now and flight.ends > now then
       ends = math.max(ends, now + ttlMillis)
       extendExpiry(flight, ends)
       addDeadlines(flight.followers, text(flight.till), text(ends), token)
-      return "Follows", ends - now, flight.ends - now
+      return "Follows", ends - now, flight.ends - now, flight.forgottenAt and 1 or 0
     end
     if ends > now then
       if flight.leader then forgetLeader(flight) end

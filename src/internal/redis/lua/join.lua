@@ -1,19 +1,5 @@
---- The cached outcome of an earlier run, which is recent enough.
----@class Cached
----@field payload payload
-
 --- The command arrived too late to create anything.
 ---@class Late
-
--- Returns the cached payload, if its age is at most `keepMillis`.
-function readCached(flight, keepMillis)
-  local entry, cachedFor = unpack(call("HMGET", flight.state, flight.cached, "#keep"))
-  local kind, _, finishedAt = parseEntry(entry)
-  -- An outcome from the future has no age, because this server's clock has moved back.
-  local age = kind == "d" and now - tonumber(finishedAt) or -1
-  local isYoung = age >= 0 and age <= keepMillis and age < (tonumber(cachedFor) or math.huge)
-  return isYoung and call("HGET", flight.outcomes, flight.cached)
-end
 
 --- Makes the token the leader if there is none, and a follower otherwise. A known token is answered like a renewal, so
 --- a copy of the command changes nothing. From `notAfter` on it refuses (R3, late requests).
@@ -24,9 +10,10 @@ end
 ---@param inbox string
 ---@param gaveUp string an earlier token of the same process that no longer takes part, or empty
 ---@param keepMillis integer
+---@param acceptsFailure boolean
 ---@param metadata string of the process, for people
 ---@return Leads | Follows | Outcome | Cached | Gone | Late
-return function(flight, token, ttlMillis, notAfter, inbox, gaveUp, keepMillis, metadata)
+return function(flight, token, ttlMillis, notAfter, inbox, gaveUp, keepMillis, acceptsFailure, metadata)
   if notAfter - now <= 0 then return "Late" end
   if gaveUp ~= "" then
     -- R37 (never following oneself): no process should follow a token that its own process has given up.
@@ -35,10 +22,9 @@ return function(flight, token, ttlMillis, notAfter, inbox, gaveUp, keepMillis, m
   end
   local kind, joinNotAfter, rest = readFlight(flight, token)
   if kind then return renewEntry(flight, token, ttlMillis, metadata, kind, joinNotAfter, rest) end
-  if flight.cached and keepMillis > 0 then
-    local payload = readCached(flight, keepMillis)
-    if payload then return "Cached", payload end
-  end
+  local cache = keepMillis > 0 and readCache(flight)
+  local payload = cache and isFresh(cache, keepMillis, acceptsFailure) and call("HGET", flight.outcomes, flight.cached)
+  if payload then return "Cached", payload end
   if flight.ends > now then
     local ends = now + ttlMillis
     if ends > flight.till then extendExpiry(flight, ends) end
@@ -47,7 +33,7 @@ return function(flight, token, ttlMillis, notAfter, inbox, gaveUp, keepMillis, m
     call("ZADD", flight.followers, text(ends), token)
     if not hasSet then call("PEXPIREAT", flight.followers, text(flight.till)) end
     call("HSET", flight.state, token, "f " .. notAfter .. " " .. inbox)
-    return "Follows", ttlMillis, flight.ends - now
+    return "Follows", ttlMillis, flight.ends - now, flight.forgottenAt and 1 or 0
   end
   -- Usually there is no key yet.
   local isNew = call("EXISTS", flight.state, flight.followers, flight.marks, flight.outcomes) == 0

@@ -4,16 +4,27 @@
 ---@field remainingMillis integer
 ---@field followers integer
 ---@field metadata string of the process that leads; empty if it is unknown
+---@field cache SeenCache[] one or none
+
+--- The cached outcome, without its payload.
+---@class SeenCache
+---@field ageMillis integer
+---@field keepMillis integer
+---@field staleMillis integer
+---@field isFailure boolean
 
 --- Reads the flight, and changes nothing. Tokens are secrets, so the reply has none (R19, secret tokens).
 ---@param flight FlightKeys
 ---@return SeenFlight
 return function(flight)
   readFlight(flight, "")
-  if flight.ends <= now then return "SeenFlight", -1, 0, countFollowers(flight), "" end
+  local cache = readCache(flight)
+  local seen = { cache and { "SeenCache", cache.age, cache.keep, cache.stale, cache.isFailure and 1 or 0 } }
+  if flight.ends <= now then return "SeenFlight", -1, 0, countFollowers(flight), "", seen end
   local _, _, since = readEntry(flight, flight.leader)
   local led = math.max(0, now - (tonumber(since) or now))
   -- A process of an earlier version leaves the metadata of the previous leader here.
   local token, metadata = string.match(call("HGET", flight.state, "#about") or "", "^(%S+) (.*)$")
-  return "SeenFlight", led, flight.ends - now, countFollowers(flight), token == flight.leader and metadata or ""
+  if token ~= flight.leader then metadata = "" end
+  return "SeenFlight", led, flight.ends - now, countFollowers(flight), metadata, seen
 end

@@ -1,0 +1,95 @@
+/** What `fanout` and `push` have in common: their requests, and the way from a job's exit to a caller's. */
+import * as Cause from "effect/Cause"
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import type { Served } from "../flight/awaitOutcome.js"
+import type { CallerTerms, JobHooks } from "../flight/caller.js"
+import { onShallowStack } from "../flight/flightEngine.js"
+import type { JobResult } from "../flight/flightMachine.js"
+import * as Payload from "../flight/payload.js"
+import { logError } from "../log.js"
+import { metrics } from "../telemetry.js"
+import { showFrames } from "./callSite.js"
+import * as Options from "./options.js"
+import { appendSpan } from "./spanLinks.js"
+
+export interface FanoutTerms extends CallerTerms, Options.FanoutDecoded {}
+
+/** A call whose id and options are valid. */
+export interface FanoutRequest {
+  readonly id: string
+  readonly schemas: Payload.Schemas | undefined
+  readonly terms: FanoutTerms
+}
+
+/** Runs a job in its fiber. `produce` is uninterruptible, except for what it passes to `restore`. */
+export const runJob = <R>(
+  { onResult, onStart }: JobHooks,
+  produce: (
+    restore: <A, E, R>(effect: Effect.Effect<A, E, R>) => Effect.Effect<A, E, R>
+  ) => Effect.Effect<JobResult, never, R>
+): Effect.Effect<void, never, R> =>
+  Effect.withFiber((fiber) => {
+    onStart(fiber)
+    return onShallowStack(Effect.uninterruptibleMask((restore) => Effect.map(produce(restore), onResult)))
+  })
+
+export const encodeResult = (request: FanoutRequest, exit: Exit.Exit<unknown, unknown>): Effect.Effect<JobResult> => {
+  const { schemas, terms: { maxPayloadBytes, staleMillis } } = request
+  return Effect.flatMap(
+    Effect.flatMap(Payload.write(exit, schemas, maxPayloadBytes), appendSpan),
+    (payload) =>
+      Effect.map(keepMillisOf(request, exit, payload), (keepMillis) => ({
+        payload,
+        keepMillis,
+        staleMillis: Exit.isSuccess(exit) ? staleMillis : 0
+      }))
+  )
+}
+
+/** Only a success or a typed failure is cached, and only if it could be encoded. */
+const keepMillisOf = (
+  { id, schemas, terms: { keepMillis, keepOf } }: FanoutRequest,
+  exit: Exit.Exit<unknown, unknown>,
+  payload: string
+): Effect.Effect<number> => {
+  const isCacheable = Exit.isSuccess(exit)
+    ? Payload.isSuccess(payload)
+    : Payload.isFailure(payload) && !Cause.hasDies(exit.cause) && !Cause.hasInterrupts(exit.cause)
+  if (!isCacheable) return Effect.succeed(0)
+  if (keepOf === undefined) {
+    return Effect.succeed(Exit.isSuccess(exit) ? schemas?.keepMillis?.(exit.value) ?? keepMillis : 0)
+  }
+  return Effect.catchCause(
+    Effect.sync(() => Options.keepResultMillis(keepOf(exit))),
+    (cause) =>
+      Effect.as(logError(`The result of ${JSON.stringify(id)} is not cached, because \`keep\` failed`, cause), 0)
+  )
+}
+
+/** An outcome with its decoded value. All callers with the same schemas share that value. */
+interface Outcome {
+  readonly payload: string
+  decoded?: { readonly schemas: Payload.Schemas | undefined; readonly exit: Exit.Exit<unknown, unknown> }
+}
+
+/** The leader decodes the payload too, so that all callers get equal values. */
+export const serve = <A, E>(request: FanoutRequest, outcome: Outcome, served: Served): Effect.Effect<A, E> => {
+  metrics().served[served](1)
+  // SAFETY: the payload is the outcome of this job, or of another job with the same id.
+  return decode(request, outcome) as Effect.Effect<A, E>
+}
+
+export const decode = ({ id, schemas }: FanoutRequest, outcome: Outcome): Effect.Effect<unknown, unknown> => {
+  const known = outcome.decoded
+  if (known && known.schemas?.success === schemas?.success && known.schemas?.error === schemas?.error) {
+    return known.exit
+  }
+  const remember = (exit: Exit.Exit<unknown, unknown>) => {
+    outcome.decoded = { schemas, exit }
+    if (Exit.isFailure(exit)) showFrames(exit.cause, "", true)
+    return exit
+  }
+  const read = Payload.read(id, outcome.payload, schemas)
+  return Exit.isExit(read) ? remember(read) : Effect.flatMap(Effect.exit(read), remember)
+}

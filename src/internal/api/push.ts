@@ -1,0 +1,115 @@
+/** `push`: a flight whose first caller completes the outcome itself, and whose callers are callbacks. */
+import * as Edition from "#edition"
+import * as Context from "effect/Context"
+import * as Deferred from "effect/Deferred"
+import * as Duration from "effect/Duration"
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import * as Fiber from "effect/Fiber"
+import * as Scope from "effect/Scope"
+import type { BackendError, FanoutError } from "../../DlockError.js"
+import { LockAcquisitionError } from "../../DlockError.js"
+import type * as Fanout from "../../Fanout.js"
+import type { OutcomeReader } from "../flight/awaitOutcome.js"
+import { awaitOutcome } from "../flight/awaitOutcome.js"
+import type { Role } from "../flight/caller.js"
+import { assign } from "../flight/caller.js"
+import type { Flights } from "../flight/flightEngine.js"
+import type { JobResult } from "../flight/flightMachine.js"
+import * as Payload from "../flight/payload.js"
+import { logError } from "../log.js"
+import { amend } from "../port/errors.js"
+import type { FanoutRequest } from "./outcomes.js"
+import { encodeResult, runJob, serve } from "./outcomes.js"
+import * as Reentrancy from "./reentrancy.js"
+
+export const push = <A, E, R>(
+  flights: Flights,
+  request: FanoutRequest,
+  onCompleted: (exit: Exit.Exit<A, E | BackendError | FanoutError>) => Effect.Effect<void, never, R>
+) =>
+  Effect.withFiber<Fanout.Completion<A, E>, LockAcquisitionError | BackendError, Exclude<R, Scope.Scope> | Scope.Scope>(
+    (fiber) => {
+      const { id, terms } = request
+      if (terms.staleMillis > 0 || terms.lingerMillis > 0) {
+        throw onlyForFanout(terms.staleMillis > 0 ? "stale" : "linger")
+      }
+      // Without a scope this throws, before the push can lead.
+      const scope = Context.getUnsafe(Edition.contextOf(fiber), Scope.Scope)
+      const start = Reentrancy.outsideLocks<Exclude<R, Scope.Scope>>(fiber)
+      const produced = Deferred.makeUnsafe<JobResult>()
+      const role: Role = { is: undefined, assigned: Deferred.makeUnsafe() }
+      const job = Effect.suspend(() => role.is === "follows" ? Effect.succeed(abandoned) : Deferred.await(produced))
+      const caller: OutcomeReader<Exit.Exit<A, E>, never> = {
+        id,
+        // A push has nothing to run alone, so it always waits for the store.
+        terms: { ...terms, runsAlone: false },
+        arrivedAt: flights.now(),
+        number: ++flights.calls,
+        startJob: (hooks) => start(runJob(hooks, (restore) => restore(job))),
+        role,
+        read: (outcome, served) => {
+          assign(role, "follows")
+          return Effect.exit(serve<A, E>(request, outcome, served))
+        }
+      }
+      const complete = (exit: Exit.Exit<A, E | BackendError>): Effect.Effect<void, never, Exclude<R, Scope.Scope>> =>
+        Effect.suspend(() => onCompleted(exit)).pipe(Effect.scoped, logFailure, Effect.uninterruptible)
+      const completed = Effect.matchCauseEffect(Effect.mapError(awaitOutcome(flights, caller), asPush), {
+        onFailure: (cause) =>
+          // Without a role the push was not registered, so its caller gets the error.
+          role.is === undefined ? Deferred.failCause(role.assigned, cause) : complete(Exit.failCause(cause)),
+        onSuccess: complete
+      })
+
+      return Effect.uninterruptibleMask((restore) => {
+        const waiting = start(completed)
+        return restore(Deferred.await(role.assigned)).pipe(
+          // The push may lead already, with followers that came meanwhile. No other call could complete their outcome.
+          Effect.onInterrupt(() => Effect.andThen(Fiber.interrupt(waiting), Deferred.succeed(produced, abandoned))),
+          Effect.flatMap((is) =>
+            is === "leads"
+              ? Effect.as(
+                Scope.addFinalizer(scope, Deferred.succeed(produced, abandoned)),
+                completion<A, E>(flights, request, produced)
+              )
+              : Effect.fail(alreadyRunning(id, flights.now() - caller.arrivedAt))
+          )
+        )
+      })
+    }
+  )
+
+/** Only the first call of `complete` counts. */
+const completion = <A, E>(
+  flights: Flights,
+  request: FanoutRequest,
+  produced: Deferred.Deferred<JobResult>
+): Fanout.Completion<A, E> => ({
+  complete: (exit) =>
+    Effect.suspend(() => {
+      const completedAt = flights.now()
+      const succeed = (result: JobResult) => Deferred.succeed(produced, { ...result, completedAt })
+      return Effect.asVoid(Effect.flatMap(encodeResult(request, exit), succeed))
+    })
+})
+
+const onlyForFanout = (option: string): TypeError =>
+  new TypeError(
+    `effect-dlock: option \`${option}\` needs a job that can run in the background. Use \`fanout\`, not \`push\``
+  )
+
+/** All callers of a flight get errors that name `fanout`. */
+const asPush = (error: BackendError): BackendError => amend(error, { operation: "push" })
+
+const abandoned: JobResult = {
+  payload: Payload.fanoutError("Abandoned", "its first caller closed its scope or died without `complete`"),
+  keepMillis: 0
+}
+
+const alreadyRunning = (id: string, waitedMillis: number): LockAcquisitionError =>
+  new LockAcquisitionError({ key: id, reason: "Held", waited: Duration.millis(Math.round(waitedMillis)) })
+
+/** No caller waits for a callback, so its failure is logged. */
+const logFailure = <R>(callback: Effect.Effect<void, never, R>): Effect.Effect<void, never, R> =>
+  Effect.catchCause(callback, (cause) => logError("The callback of Dlock.push failed", cause))

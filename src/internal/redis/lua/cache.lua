@@ -1,0 +1,47 @@
+--- The cached outcome of a flight. The state names its run in #kept. The run's entry has the time of its end, and the
+--- payload is among the outcomes.
+---
+--- - #keep: how long it is fresh. This is 0 for a failure, so that earlier versions never serve one.
+--- - #cache: `run keepMillis staleMillis readableUntil neededUntil`. Earlier versions do not write it, so it counts
+---   only for its run. The last two say how long the payload and the entry would last without the cache.
+--- - #retry: no refresh of a stale outcome begins before this time (R56, stale outcomes).
+
+--- A cached outcome that is fresh.
+---@class Cached
+---@field payload payload
+
+-- 365 days, the longest `keep`. It stands in for that of a version that did not record its own.
+MAX_KEEP = 31536000000
+
+-- Returns the four numbers of #cache, or nothing if they belong to another run.
+function parseCacheTerms(flight, terms)
+  local run, keep, stale, readableUntil, neededUntil = string.match(terms or "", "^(%S+) (%d+) (%d+) (%d+) (%d+)$")
+  if run == flight.cached then return keep + 0, stale + 0, readableUntil + 0, neededUntil end
+end
+
+-- Describes the cached outcome. Returns nothing if there is none, or if it is too old even to be served as stale.
+function readCache(flight)
+  if not flight.cached then return nil end
+  local entry, keepOfSuccess, terms = unpack(call("HMGET", flight.state, flight.cached, "#keep", "#cache"))
+  local kind, _, finishedAt = parseEntry(entry)
+  local keep, stale = parseCacheTerms(flight, terms)
+  keep, stale = keep or tonumber(keepOfSuccess) or MAX_KEEP, stale or 0
+  -- An outcome from the future has no age, because this server's clock has moved back.
+  local age = kind == "d" and now - finishedAt or -1
+  if age < 0 or age >= keep + stale then return nil end
+  return { age = age, keep = keep, stale = stale, isFailure = keepOfSuccess == "0" }
+end
+
+-- Whether the outcome is fresh for a caller with these terms.
+function isFresh(cache, keepMillis, acceptsFailure)
+  return cache.age < cache.keep and cache.age <= keepMillis and (acceptsFailure or not cache.isFailure)
+end
+
+-- Removes the outcome from the cache. The followers of its run can still read it (R39, outcome retention).
+function dropCache(flight)
+  local _, _, readableUntil, neededUntil = parseCacheTerms(flight, call("HGET", flight.state, "#cache"))
+  call("HDEL", flight.state, "#kept", "#keep", "#cache", "#retry")
+  if not neededUntil then return end
+  if readableUntil <= now then call("HDEL", flight.outcomes, flight.cached) end
+  call("ZADD", flight.marks, "XX", neededUntil, flight.cached)
+end

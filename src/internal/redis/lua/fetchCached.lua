@@ -1,0 +1,36 @@
+--- A cached outcome that is no longer fresh. `isDue` tells the process to refresh it.
+---@class Stale
+---@field isDue boolean
+---@field payload payload
+
+-- The time between two attempts to refresh an outcome is its `keep`, within these limits.
+MIN_RETRY = 1000
+MAX_RETRY = 30000
+
+-- R56 (stale outcomes): lets one process at a time begin a refresh, and none while a job runs.
+function claimRefresh(flight, keepMillis)
+  if flight.ends > now or (tonumber(call("HGET", flight.state, "#retry")) or 0) > now then return false end
+  -- R8 (failure isolation): after a delete, a full Redis accepts writes.
+  call("HDEL", flight.state, "#retry")
+  call("HSET", flight.state, "#retry", text(now + math.max(MIN_RETRY, math.min(MAX_RETRY, keepMillis))))
+  return true
+end
+
+--- Reads the cached outcome, even while a job runs. A copy of the command can miss that a refresh was due, which delays
+--- that refresh.
+---@param flight FlightKeys
+---@param keepMillis integer
+---@param staleMillis integer
+---@param acceptsFailure boolean
+---@return Cached | Stale | Gone
+return function(flight, keepMillis, staleMillis, acceptsFailure)
+  readFlight(flight, "")
+  local cache = readCache(flight)
+  if not cache then return "Gone" end
+  local isUsable, keep = isFresh(cache, keepMillis, acceptsFailure), math.min(keepMillis, cache.keep)
+  local isStale = not isUsable and not cache.isFailure and cache.age <= keep + staleMillis
+  local payload = (isUsable or isStale) and call("HGET", flight.outcomes, flight.cached)
+  if not payload then return "Gone" end
+  if isStale then return "Stale", claimRefresh(flight, keep) and 1 or 0, payload end
+  return "Cached", payload
+end

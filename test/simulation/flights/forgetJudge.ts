@@ -1,0 +1,41 @@
+/**
+ * Checks R55 (read your writes): a call that starts after `forget` has returned gets the outcome of a job that started
+ * after `forget` was called.
+ */
+import { present } from "../library.js"
+import type { Process } from "../process.js"
+import type { World } from "../world.js"
+import type { Asker, Run } from "./judge.js"
+
+export class ForgetJudge {
+  private readonly returned: Array<{ readonly id: string; readonly calledAt: number; readonly returnedAt: number }> = []
+
+  constructor(private readonly world: World) {}
+
+  onReturned(process: Process, id: string, calledAt: number): void {
+    this.world.log(process.name, () => `has forgotten ${id}`)
+    this.returned.push({ id, calledAt, returnedAt: this.world.now })
+  }
+
+  onTold(asker: Asker, run: Run): void {
+    const before = this.returned.filter(({ id, returnedAt }) => id === asker.id && returnedAt < asker.arrivedAt)
+    if (before.length === 0) return
+    const calledAt = Math.max(...before.map((forget) => forget.calledAt))
+    if (run.beganAt >= calledAt) return this.world.count("outcomes from after a forget")
+    const limit = limitFor(asker, run)
+    if (limit !== undefined) return this.world.count(`outcomes from before a forget: ${limit}`)
+    this.world.violate(
+      "R55: a call after forget gets the outcome of a later job",
+      `${asker.process.name} asked at ${asker.arrivedAt}, and got run ${run.name} from before ${calledAt}`
+    )
+  }
+}
+
+/** The limit in docs/guarantees.md or in the changelog that applies, if any. */
+const limitFor = ({ isPush, keepMillis, process, runsAlone }: Asker, run: Run): string | undefined => {
+  if (process.library !== present || run.process.library !== present) return "an earlier version"
+  if (run.isResumed && run.cachedMillis === 0) return "a push without keep that has lost its lease"
+  if (run.process !== process) return undefined
+  if (isPush && keepMillis === 0) return "a push without keep in the leader's process"
+  return !run.isConfirmed && (keepMillis === 0 || runsAlone) ? "a job of the same process, without Redis" : undefined
+}
