@@ -2,6 +2,7 @@
 import * as Argument from "effect/cli/Argument"
 import * as Command from "effect/cli/Command"
 import * as Console from "effect/Console"
+import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Dlock from "../../src/Dlock.js"
 import { kindFlag, kinds } from "../shared/flags.js"
@@ -10,11 +11,28 @@ import { connected, dlock } from "../shared/settings.js"
 import type { Inspection } from "../shared/view.js"
 import { formatDuration, holdersOf, printable, waitingIn } from "../shared/view.js"
 
-const isInUse = (inspection: Inspection): boolean => holdersOf(inspection).length > 0 || waitingIn(inspection) > 0
+const cacheOf = (inspection: Inspection) => inspection.kind === "flight" ? inspection.cached : undefined
+
+const isInUse = (inspection: Inspection): boolean =>
+  holdersOf(inspection).length > 0 || waitingIn(inspection) > 0 || cacheOf(inspection) !== undefined
+
+const describeCache = ({ age, expiresIn, freshFor, isFailure }: NonNullable<ReturnType<typeof cacheOf>>): string =>
+  [
+    `  cached ${isFailure ? "failure" : "result"}`,
+    `${formatDuration(age)} old`,
+    ...Duration.isZero(freshFor)
+      ? ["stale"]
+      : Duration.equals(freshFor, expiresIn)
+      ? []
+      : [`stale in ${formatDuration(freshFor)}`],
+    `expires in ${formatDuration(expiresIn)}`
+  ].join(", ")
 
 const describe = (inspection: Inspection): string => {
   const holders = holdersOf(inspection)
-  const what = holders.length === 0 ? "free" : holders.length === 1 ? "1 holder" : `${holders.length} holders`
+  const cache = cacheOf(inspection)
+  const idle = cache === undefined ? "free" : "cached"
+  const what = holders.length === 0 ? idle : holders.length === 1 ? "1 holder" : `${holders.length} holders`
   return [
     `${inspection.kind} "${printable(inspection.key)}": ${what}, ${waitingIn(inspection)} waiting`,
     ...holders.map(({ fencingToken, heldFor, isKept, metadata, remaining }) =>
@@ -25,12 +43,13 @@ const describe = (inspection: Inspection): string => {
         ...isKept ? ["finished, key reserved"] : [],
         ...metadata === "" ? [] : [printable(metadata)]
       ].join(", ")
-    )
+    ),
+    ...cache === undefined ? [] : [describeCache(cache)]
   ].join("\n")
 }
 
 const input = {
-  key: Argument.String("key").pipe(Argument.withDescription("The lock to inspect")),
+  key: Argument.String("key").pipe(Argument.withDescription("The lock, or the id of a fanout")),
   kinds: kindFlag(kinds)
 }
 
@@ -43,7 +62,9 @@ export const inspect = Command.make("inspect", input, ({ key, kinds }) =>
       yield* Console.log(json ? toJson(inspection) : describe(inspection))
     }
   }).pipe(Effect.provide(connected()))).pipe(
-    Command.withDescription("Show the holders of a key, their remaining time, and the number of waiters."),
+    Command.withDescription(
+      "Show the holders of a key, their remaining time, the number of waiters, and the age of a cached result."
+    ),
     Command.withShortDescription("Show who holds a key"),
     Command.withExamples([
       { command: "dlock inspect nightly-report" },
