@@ -126,7 +126,7 @@ export const caching = (world: World) => {
           // R32: callers count as earlier only if they came measurably earlier.
           yield* elapse(0.1)
           yield* forget(b, id)
-          yield* elapse(0.05)
+          yield* elapse(0.1)
           const late = [yield* ask(a, fresh), yield* ask(b, fresh)]
           yield* elapse(0.5)
           assert.strictEqual(fresh.runs(), 0)

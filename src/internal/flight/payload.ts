@@ -50,13 +50,13 @@ const AcquisitionError = lazy(() => Schema.Union([LockAcquisitionError, MultiLoc
 
 const encodeThrown = lazy(() => Schema.encodeSync(Edition.thrown()))
 
-/** A cause only explains a failure, so it must not make the outcome too large. */
 const causeLengthMax = 4_000
 
+/** A cause only explains a failure, so it must never make the outcome invalid or too large. */
 const causeToJson = (cause: unknown): unknown => {
-  const json = encodeThrown()(cause)
-  const text = JSON.stringify(json)
-  return text.length <= causeLengthMax ? json : `${text.slice(0, causeLengthMax)}...`
+  const encoded = Result.try(() => JSON.stringify(encodeThrown()(cause)))
+  const text = Result.getOrElse(encoded, () => undefined) ?? JSON.stringify(messageOf(cause))
+  return text.length <= causeLengthMax ? JSON.parse(text) : `${text.slice(0, causeLengthMax)}...`
 }
 
 /** The fields, name, message and causes of an error without a schema. Its stack stays in this process. */
