@@ -162,12 +162,24 @@ export const newKey: Effect.Effect<string> = Effect.sync(() => `key-${randomUUID
 /** Lets forked fibers run until they wait for something. It involves no clock, so the machine's load is irrelevant. */
 export const runForkedFibers: Effect.Effect<void> = Effect.asVoid(Effect.repeat(Effect.yieldNow, { times: 200 }))
 
-/** Polls in real time, so the test clock stands still. The timeout of the test ends a wait that never succeeds. */
-const poll = (isDone: Effect.Effect<boolean>): Effect.Effect<void> =>
-  Effect.gen(function*() {
+const pollLimitMillis = 60_000
+
+/**
+ * Polls in real time, so the test clock stands still. Wait only for a state that lasts: a busy machine can miss one
+ * that a timer ends.
+ */
+const poll = (isDone: Effect.Effect<boolean>): Effect.Effect<void> => {
+  // Created here, so that its stack names the line of the test.
+  const gaveUp = new Error("The state that the test waits for did not come")
+  return Effect.gen(function*() {
+    const deadline = performance.now() + pollLimitMillis
     yield* runForkedFibers
-    while (!(yield* isDone)) yield* Effect.promise(() => setTimeout(2))
+    while (!(yield* isDone)) {
+      if (performance.now() > deadline) return yield* Effect.die(gaveUp)
+      yield* Effect.promise(() => setTimeout(2))
+    }
   })
+}
 
 export const until = (isDone: () => boolean): Effect.Effect<void> => poll(Effect.sync(isDone))
 

@@ -74,12 +74,16 @@ export const leading = (world: World) => {
         const [a, b] = yield* two
         const id = yield* newKey
         const job = makeJob<number>()
-        const impatient = yield* Effect.forkChild(
-          a.dlock.fanout(id, job.effect).pipe(Effect.timeout(world.ttlMillis / 2), Effect.option)
-        )
+        const starter = yield* ask(a, id, job.effect)
         yield* job.started
         const patient = yield* ask(b, id, job.effect)
         yield* untilFollowers(a.dlock, id, 1)
+        // The timeout begins only now, so that it cannot end the job before the follower has joined.
+        const impatient = yield* Effect.forkChild(
+          a.dlock.fanout(id, job.effect).pipe(Effect.timeout(world.ttlMillis / 2), Effect.option)
+        )
+        yield* runForkedFibers
+        yield* Fiber.interrupt(starter)
         yield* world.elapse(1)
         assert.strictEqual((yield* Fiber.join(impatient))._tag, "None")
         yield* Deferred.succeed(job.outcome, 5)
@@ -193,15 +197,19 @@ export const leading = (world: World) => {
         const job = makeJob<number>()
         const timedOut = (process: Process, ttls: number) =>
           Effect.forkChild(process.dlock.fanout(id, job.effect).pipe(Effect.timeoutOption(world.ttlMillis * ttls)))
-        const first = yield* timedOut(a, 3)
+        const starter = yield* ask(a, id, job.effect)
         yield* job.started
-        const second = yield* timedOut(b, 0.5)
-        yield* untilFollowers(a.dlock, id, 1)
+        const follower = yield* timedOut(b, 0.5)
+        // On a busy machine, the follower can time out before it is seen.
+        yield* Effect.raceFirst(untilFollowers(a.dlock, id, 1), Fiber.await(follower))
         yield* world.elapse(1)
-        assert.strictEqual((yield* Fiber.join(second))._tag, "None")
-        assert.strictEqual((yield* TestEdition.poll(first))._tag, "None")
+        assert.strictEqual((yield* Fiber.join(follower))._tag, "None")
+        assert.strictEqual((yield* TestEdition.poll(starter))._tag, "None")
+        const last = yield* timedOut(a, 2)
+        yield* runForkedFibers
+        yield* Fiber.interrupt(starter)
         yield* world.elapse(2.5)
-        assert.strictEqual((yield* Fiber.join(first))._tag, "None")
+        assert.strictEqual((yield* Fiber.join(last))._tag, "None")
         yield* until(() => job.interrupted() === 1)
         assert.strictEqual(job.runs(), 1)
       }))
