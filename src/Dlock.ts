@@ -102,6 +102,8 @@ export interface Options {
    * such as `"web-1 pid 4711"`, and in memory to none.
    */
   readonly metadata?: string | undefined
+  /** Whether calls wait for their releases: see `awaitRelease` of `Lock.Options`. Defaults to `true`. */
+  readonly awaitRelease?: boolean | undefined
   /** Retries `tryLock` and `multi` by this schedule when a key is held. Defaults to none. */
   readonly retry?: Schedule.Schedule<unknown, LockAcquisitionError> | undefined
   /** The time limit of a command. After that the call fails with `BackendError`. Defaults to `"5 seconds"`. */

@@ -157,6 +157,18 @@ export interface Options {
    * the layer's, which is the host name and the process id.
    */
   readonly metadata?: string | undefined
+  /**
+   * Whether the end of the call or of the scope waits until Redis has confirmed the release. With `false`, a lock adds
+   * one round trip to a request instead of two. The release is still sent at once, retried until it is confirmed, and
+   * awaited when the layer closes. This layer can take the key again immediately. `release` of the handle always waits.
+   * Defaults to the layer's `awaitRelease`.
+   *
+   * **Gotchas**: with `false`, another process can find the key held for a moment after the call has returned. A loss
+   * that only the release reveals is logged, and does not fail the call.
+   *
+   * @since 4.2.0
+   */
+  readonly awaitRelease?: boolean | undefined
 }
 
 /**

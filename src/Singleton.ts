@@ -34,7 +34,9 @@ export interface Leader {
  * @since 0.1.0
  * @category Models
  */
-export interface Options extends Pick<Lock.Options, "ttl" | "lockDelay" | "wait" | "reentrant" | "metadata"> {
+export interface Options
+  extends Pick<Lock.Options, "ttl" | "lockDelay" | "wait" | "reentrant" | "metadata" | "awaitRelease">
+{
   /**
    * Keeps the key for at least that long after the grant, and until the effect has ended. This holds even if the effect
    * ends, the layer closes or this process dies before, whatever the `ttl`. So hosts whose clocks differ by less do not

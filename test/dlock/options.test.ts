@@ -79,7 +79,8 @@ const mistakes: Record<string, ReadonlyArray<unknown>> = {
   prefix: ["\ud800", "a\udfff", 1],
   ttl: [0, -1, 1, NaN, Infinity, "soon", "366 days"],
   lockDelay: [1, Infinity, "soon", "366 days"],
-  commandTimeout: [0, -1, 1, NaN, Infinity, "soon"]
+  commandTimeout: [0, -1, 1, NaN, Infinity, "soon"],
+  awaitRelease: ["false", 0]
 }
 
 describe("an invalid option of a layer", () => {

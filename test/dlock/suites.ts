@@ -1,6 +1,7 @@
 /** The guarantees of the lock modules, in any world. */
 import { describe } from "@effect/vitest"
 import { acquiring } from "./acquiring.suite.js"
+import { backgroundRelease } from "./backgroundRelease.suite.js"
 import { bodies } from "./bodies.suite.js"
 import { handingOver } from "./handingOver.suite.js"
 import { holding } from "./holding.suite.js"
@@ -16,6 +17,7 @@ import type { World } from "./world.js"
 export const locks = (world: World): void => {
   describe.concurrent("side by side", () => {
     acquiring(world)
+    backgroundRelease(world)
     bodies(world)
     handingOver(world)
     holding(world)

@@ -99,7 +99,15 @@ export const commandTimeoutMillis = 5_000
 
 const request: LeaseRequest<LockAcquisitionError> = {
   claims: [{ kind: "lock", key: "k", permits: 1, limit: 1 }],
-  terms: { ttlMillis, delayMillis: 0, renew: true, maxHoldMillis: Infinity, metadata: "", onHolder: undefined },
+  terms: {
+    ttlMillis,
+    delayMillis: 0,
+    renew: true,
+    maxHoldMillis: Infinity,
+    awaitRelease: true,
+    metadata: "",
+    onHolder: undefined
+  },
   waits: true,
   waitMillis: Infinity,
   refuse: ([first]) => first

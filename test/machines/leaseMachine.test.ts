@@ -103,7 +103,15 @@ const at = (
     token: "t",
     claims: [{ kind: "lock", key: "k", permits: 1, limit: 1 }],
     terms: {
-      ...{ ttlMillis: ttl, delayMillis: 0, renew: true, maxHoldMillis: Infinity, metadata: "", onHolder: undefined },
+      ...{
+        ttlMillis: ttl,
+        delayMillis: 0,
+        renew: true,
+        maxHoldMillis: Infinity,
+        metadata: "",
+        awaitRelease: true,
+        onHolder: undefined
+      },
       ...terms
     },
     waitUntil,

@@ -15,7 +15,7 @@ const attempt = FastCheck.record({
 }).map(({ maxHoldMillis, renew, waitUntil }): Attempt => ({
   token: "t",
   claims: [{ kind: "lock", key: "k", permits: 1, limit: 1 }],
-  terms: { ttlMillis, delayMillis: 0, renew, maxHoldMillis, metadata: "", onHolder: undefined },
+  terms: { ttlMillis, delayMillis: 0, renew, maxHoldMillis, metadata: "", awaitRelease: true, onHolder: undefined },
   waitUntil,
   requestedAt: 0
 }))

@@ -45,6 +45,7 @@ const keeper = inFile("src/internal/lease/leaseScheduler.ts", [
 
 const engine = [
   ...inFile("src/internal/lease/leaseEngine.ts", [
+    ["an acquire that overtakes its own release is refused", "R57", "call.ownReleases !== undefined", "false"],
     [
       "who lowers is not told of a failure",
       "R49",
@@ -72,7 +73,7 @@ const engine = [
     [
       "release trusts the timer",
       "R23",
-      "this.scheduler.isHeld(lease, now)\n      const { state } = lease\n      if (state._tag !==",
+      "this.scheduler.isHeld(lease, now)\n    const { state } = lease\n    if (state._tag !==",
       "const { state } = lease\n    if (state._tag !=="
     ],
     [

@@ -58,6 +58,7 @@ export const make = (habits: Habits, world: World, processName: string): LeaseRe
       delayMillis: random.chance(0.2) ? random.between(20, 1_500) : 0,
       renew: !random.chance(0.15),
       maxHoldMillis: random.chance(0.15) ? random.between(50, 1_500) : Infinity,
+      awaitRelease: !random.chance(0.3),
       metadata: `${processName} call ${world.nextNumber()}`,
       onHolder: undefined
     },

@@ -11,7 +11,7 @@ import type { Engine, LeaseRequest } from "../../src/internal/lease/leaseEngine.
 import { isLost } from "../../src/internal/lease/leaseMachine.js"
 import { leaveItemsOf } from "../../src/internal/lease/leaseScheduler.js"
 import type { LiveLease } from "../../src/internal/lease/leaseScheduler.js"
-import { leavesOf } from "./library.js"
+import { leavesOf, present } from "./library.js"
 import * as Requests from "./requests.js"
 import * as Singletons from "./singletons.js"
 import type { Member, World } from "./world.js"
@@ -59,6 +59,12 @@ export class Caller {
     const made = Requests.make(this.habits, this.world, this.member.process.name)
     const ticket = this.world.tickets.shift()
     const request = ticket ? { ...made, claims: [ticket.claim], waits: false, adopts: ticket.token } : made
+    return this.call(request)
+  }
+
+  /** `released` is a lease on the same keys that the caller has just released in the background. */
+  private call(request: LeaseRequest<LockAcquisitionError>, released?: LiveLease): Effect.Effect<void> {
+    const { random } = this.world
     const { acquireFor } = this.member.process.library
     const isScoped = acquireFor !== undefined && random.chance(0.5)
     const useIn = (scope: Scope.Closeable) =>
@@ -73,9 +79,14 @@ export class Caller {
             this.world.log(this.member.process.name, () => `is told ${told}`)
             this.world.count(`told ${told}`)
             if (error?._tag === "BackendError") this.checkCalm(request, told)
+            else if (error !== undefined && released !== undefined) this.checkNotBlockedBy(released, error)
             return Cause.hasDies(cause) ? Effect.die(Cause.squash(cause)) : Effect.void
           },
-          onSuccess: (lease) => this.hold(lease, restore, isScoped ? this.closing(scope, lease) : undefined)
+          onSuccess: (lease) =>
+            Effect.andThen(
+              this.hold(lease, restore, isScoped ? this.closing(scope, lease) : undefined),
+              restore(isScoped && this.releasesInBackground(lease) ? this.retake(request, lease) : Effect.void)
+            )
         })
       })
     const use = Effect.flatMap(Scope.make(), useIn)
@@ -89,6 +100,27 @@ export class Caller {
           this.timely("interrupt", this.boundOf(undefined), Fiber.interrupt(fiber))
         )
     )
+  }
+
+  private releasesInBackground({ terms }: LiveLease): boolean {
+    return !terms.awaitRelease && this.member.process.library === present
+  }
+
+  /** Tries to take the same keys again, before the release has its answer (R57, background releases). */
+  private retake(request: LeaseRequest<LockAcquisitionError>, released: LiveLease): Effect.Effect<void> {
+    return Effect.suspend(() => {
+      if (this.world.isClosing || this.engine.closed) return Effect.void
+      this.world.count("keys retaken during their release")
+      const terms = { ...request.terms, metadata: `${this.member.process.name} call ${this.world.nextNumber()}` }
+      return this.call({ ...request, terms, waits: false, waitMillis: Infinity, adopts: undefined }, released)
+    })
+  }
+
+  private checkNotBlockedBy({ state, terms, token }: LiveLease, { holder, shutBy }: LockAcquisitionError): void {
+    const isGone = state._tag === "Ended" && state.reason === "Released" && state.reservedUntil === -Infinity
+    if (this.world.isCalm && isGone && shutBy === undefined && holder === terms.metadata) {
+      this.world.violate("R57: a process is not refused for a lease that it has released", token)
+    }
   }
 
   /**
@@ -206,8 +238,9 @@ export class Caller {
 
   /** Releases with the scope, which cannot fail. Fails if the store has not confirmed the release of a held lease. */
   private closing(scope: Scope.Closeable, lease: LiveLease): Effect.Effect<void, unknown> {
+    const closed = Scope.close(scope, Exit.void)
     return Effect.flatMap(
-      Scope.close(scope, Exit.void),
+      this.releasesInBackground(lease) ? this.timely("release in the background", 0, closed) : closed,
       () => {
         const left = new Set(leavesOf(this.engine).recent.unforgotten.map(({ token }) => token))
         const isConfirmed = leaveItemsOf(lease).every(({ token }) => left.has(token))

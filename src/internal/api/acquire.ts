@@ -192,16 +192,17 @@ const releaseWith = (scope: Scope.Scope, hold: Holds.Hold): Effect.Effect<void> 
  * R45 (loss found on release): if the release shows that the lease was lost before, the call fails, even if its effect
  * succeeded.
  */
-const releaseAfter = <A, E>(
-  { env: { engine }, lease }: OwnedLease,
-  exit: Exit.Exit<A, E>
-): Effect.Effect<A, E | LockLostError> =>
+const releaseAfter = <A, E>(owned: OwnedLease, exit: Exit.Exit<A, E>): Effect.Effect<A, E | LockLostError> => {
+  const { env: { engine }, lease } = owned
   // `guard` has already reported a loss that was known before.
-  lease.state._tag !== "Held" ? exit : Effect.matchEffect(engine.release(lease), {
+  if (lease.state._tag !== "Held") return exit
+  if (!lease.terms.awaitRelease) return Effect.andThen(releaseOrLog(owned), exit)
+  return Effect.matchEffect(engine.release(lease), {
     onSuccess: () => exit,
     onFailure: (error) =>
       error._tag === "BackendError" ? Effect.andThen(logUnconfirmed(error), exit) : failWithLoss(exit, error)
   })
+}
 
 /** Logs a release that Redis has not confirmed. The engine repeats it, and the lease expires anyway. */
 const logUnconfirmed = (error: BackendError): Effect.Effect<void> => {
@@ -209,9 +210,11 @@ const logUnconfirmed = (error: BackendError): Effect.Effect<void> => {
   return logWarning("A lock was not released at once; trying again in the background", renameError(error, "release"))
 }
 
-/** Releases at the end of a scope, which cannot fail. */
+/** Releases where no caller can get a failure: at the end of a scope, or in the background. */
 export const releaseOrLog = ({ env: { engine }, lease }: OwnedLease): Effect.Effect<void> =>
-  Effect.catch(engine.release(lease), logFailedRelease)
+  lease.terms.awaitRelease
+    ? Effect.catch(engine.release(lease), logFailedRelease)
+    : engine.releaseInBackground(lease, logFailedRelease)
 
 const logFailedRelease = (error: BackendError | LockLostError): Effect.Effect<void> =>
   error._tag === "BackendError" ? logUnconfirmed(error) : logWarning("A lock was lost before its scope closed", error)

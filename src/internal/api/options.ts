@@ -109,18 +109,29 @@ export interface Decoded {
 }
 
 /** The options of a layer that its calls can override. */
-export type LayerTerms = Pick<LeaseTerms, "ttlMillis" | "delayMillis"> & Partial<Pick<LeaseTerms, "metadata">>
+export type LayerTerms =
+  & Pick<LeaseTerms, "ttlMillis" | "delayMillis">
+  & Partial<Pick<LeaseTerms, "metadata" | "awaitRelease">>
 
 /** Decodes the options of one call. Replicas can take `confirmMillis` to confirm a grant. */
 export const decode = (options: Lock.Options | undefined, layer: LayerTerms, confirmMillis = 0): Decoded => {
-  const { lockDelay, maxHold, metadata = layer.metadata ?? "", reentrant = "fail", renew = true, ttl, wait } =
-    options ?? {}
+  const {
+    awaitRelease = layer.awaitRelease ?? true,
+    lockDelay,
+    maxHold,
+    metadata = layer.metadata ?? "",
+    reentrant = "fail",
+    renew = true,
+    ttl,
+    wait
+  } = options ?? {}
   if (!isWellFormed(metadata) || metadata.length > metadataLengthMax) {
     const expected = `a string of well-formed Unicode, at most ${metadataLengthMax} characters long`
     throw invalid("metadata", expected, metadata)
   }
   if (reentrant !== "fail" && reentrant !== "wait") throw invalid("reentrant", `"fail" or "wait"`, reentrant)
   if (typeof renew !== "boolean") throw invalid("renew", "true or false", renew)
+  if (typeof awaitRelease !== "boolean") throw invalid("awaitRelease", "true or false", awaitRelease)
   const ttlMillis = ttl === undefined ? layer.ttlMillis : finiteMillis("ttl", ttl)
   const lockDelayMillis = lockDelay === undefined ? layer.delayMillis : delayMillis(lockDelay)
   if (ttlMillis <= timeoutsPerTtl * confirmMillis) {
@@ -129,7 +140,15 @@ export const decode = (options: Lock.Options | undefined, layer: LayerTerms, con
   const waitMillis = waitMillisOf(wait)
   const maxHoldMillis = millisOrInfinity("maxHold", maxHold)
   return {
-    terms: { ttlMillis, delayMillis: lockDelayMillis, maxHoldMillis, renew, metadata, onHolder: undefined },
+    terms: {
+      ttlMillis,
+      delayMillis: lockDelayMillis,
+      maxHoldMillis,
+      renew,
+      awaitRelease,
+      metadata,
+      onHolder: undefined
+    },
     waitMillis,
     failsReentrant: reentrant === "fail"
   }

@@ -21,6 +21,7 @@ import { makeFork } from "../helpers.js"
 import * as Errors from "../port/errors.js"
 import type { AcquireAnswer, AcquireRequest, Claim, Store } from "../port/store.js"
 import type { Tokens } from "../tokens.js"
+import { BackgroundReleases } from "./backgroundReleases.js"
 import type { HeldLease, LeaseTerms, WaitEnd } from "./leaseMachine.js"
 import * as Machine from "./leaseMachine.js"
 import type { LiveLease } from "./leaseScheduler.js"
@@ -53,11 +54,14 @@ export interface AcquireCall<E> {
   readonly streak: ExpiredOnArrivalStreak | undefined
   /** Whether the store answered an earlier attempt. What that attempt acquired may not be released yet. */
   readonly isRetry?: boolean
+  /** Waits for the releases of the same keys that this engine had under way when the call began. */
+  readonly ownReleases?: Effect.Effect<void> | undefined
 }
 
 export class Engine {
   closed = false
   readonly limits: LimitWarnings
+  private readonly backgroundReleases = new BackgroundReleases()
 
   constructor(
     readonly store: Store,
@@ -76,7 +80,9 @@ export class Engine {
     startedAt?: number
   ): Effect.Effect<LiveLease, E | BackendError> {
     return Effect.suspend(() => {
-      const call = { request, restore, startedAt: startedAt ?? this.scheduler.now(), streak: undefined }
+      // A call that queues gets the lock from the release, whichever arrives first.
+      const ownReleases = request.waits ? undefined : this.backgroundReleases.awaiting(request.claims)
+      const call = { request, restore, startedAt: startedAt ?? this.scheduler.now(), streak: undefined, ownReleases }
       const { ready } = this.store
       // A call with neither a queue nor a time limit, such as `tryLock`, waits here until the store is ready.
       return ready === undefined || request.waits || request.waitMillis < Infinity
@@ -170,6 +176,10 @@ export class Engine {
         return this.wait(call, lease)
       case "Refused":
         this.scheduler.apply(lease, { _tag: "Discarded" })
+        // R57 (background releases): the request may have overtaken the release of the holder that it has found.
+        if (call.ownReleases !== undefined) {
+          return Effect.andThen(call.restore(call.ownReleases), this.retry({ ...call, ownReleases: undefined }))
+        }
         return Effect.fail(
           request.refuse(Arr.map(answer.blockers, ({ holder, key }) => {
             const reason = now < lease.waitUntil ? "Held" : "Timeout"
@@ -364,22 +374,33 @@ export class Engine {
 
   /** Run it uninterruptibly. Idempotent. Fails for a lost lease, which left the store when it was lost. */
   release(lease: LiveLease): Effect.Effect<void, LockLostError | BackendError> {
-    return Effect.suspend(() => {
-      const now = this.scheduler.now()
-      // R23 (monotonic clocks): the lease may have expired although no timer has fired yet.
-      this.scheduler.isHeld(lease, now)
-      const { state } = lease
-      if (state._tag !== "Held") {
-        return Machine.isLost(state)
-          ? Effect.fail(Machine.lostError(lease, state))
-          : Effect.void
-      }
-      // The lease ends now, so `close` no longer finds it, although its leave has not been sent yet.
-      this.leaves.beginRelease()
-      this.scheduler.apply(lease, { _tag: "Released" }, now)
-      const confirmed = this.confirmRelease(lease, state, this.scheduler.leavingTokensOf(lease, now))
-      return Effect.ensuring(confirmed, Effect.sync(() => this.leaves.endRelease()))
+    return Effect.suspend(() => this.end(lease))
+  }
+
+  /** Like `release`, but does not wait for the store. `onFailure` runs with the caller's logger and annotations. */
+  releaseInBackground(
+    lease: LiveLease,
+    onFailure: (error: LockLostError | BackendError) => Effect.Effect<void>
+  ): Effect.Effect<void> {
+    return Effect.withFiber((caller) => {
+      const release = Edition.starter<never>(caller)(Effect.catch(this.end(lease), onFailure))
+      this.backgroundReleases.add(lease.claims, release)
+      return Effect.void
     })
+  }
+
+  /** Ends the lease at once. The returned effect takes it out of the store, and must run. */
+  private end(lease: LiveLease): Effect.Effect<void, LockLostError | BackendError> {
+    const now = this.scheduler.now()
+    // R23 (monotonic clocks): the lease may have expired although no timer has fired yet.
+    this.scheduler.isHeld(lease, now)
+    const { state } = lease
+    if (state._tag !== "Held") return Machine.isLost(state) ? Effect.fail(Machine.lostError(lease, state)) : Effect.void
+    // The lease ends now, so `close` no longer finds it, although its leave has not been sent yet.
+    this.leaves.beginRelease()
+    this.scheduler.apply(lease, { _tag: "Released" }, now)
+    const confirmed = this.confirmRelease(lease, state, this.scheduler.leavingTokensOf(lease, now))
+    return Effect.ensuring(confirmed, Effect.sync(() => this.leaves.endRelease()))
   }
 
   /** Takes a released lease out of the store. */

@@ -78,7 +78,7 @@ export class Leaves {
     this.retries.later(this.requestOf(tokens))
   }
 
-  /** A caller is about to release a lease in its own fiber. Closing waits until `endRelease` is called. */
+  /** A lease is about to be released with `leaveNow`. Closing waits until `endRelease` is called. */
   beginRelease(): void {
     this.retries.begin()
   }

@@ -151,6 +151,7 @@ class Simulation {
         renew: this.weather === "restarts" || !random.chance(0.1),
         maxHoldMillis: Infinity,
         metadata: process.name,
+        awaitRelease: true,
         onHolder: undefined
       },
       waits,
