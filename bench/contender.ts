@@ -1,17 +1,11 @@
 /** The interface of a `Contender`: a library, or something to compare it with. Worker processes play it. */
 
-/** Acquires and releases free locks. Uses each key `times` times, one after the other, and different keys at once. */
+/** Acquires and releases uncontended locks: each key in a loop of its own, or all keys in one call. */
 export interface Cycles {
   readonly keys: ReadonlyArray<string>
-  readonly times: number
-  /** Must be called once in each cycle, while the lock is held. */
-  readonly body: () => void
-}
-
-/** Acquires and releases all the free keys at once, `times` times. */
-export interface Multi {
-  readonly keys: ReadonlyArray<string>
-  readonly times: number
+  /** Each loop takes one turn, and further turns while this returns true. */
+  readonly again: () => boolean
+  /** Must be called once in each turn, while the lock is held. */
   readonly body: () => void
 }
 
@@ -46,21 +40,10 @@ export interface Flights {
   readonly landed: (result: string) => void
 }
 
-/** The parameters of the next work, for preparations that are not measured. */
-export interface Preparation {
-  readonly kind: "cycle" | "multi" | "contend" | "fanout" | "hold"
-  readonly keys: ReadonlyArray<string>
-  readonly permits: number
-  readonly waiters: number
-  /** Whether this is the first of the processes that take part. */
-  readonly isFirst: boolean
-}
-
 /** A contender in one process. It omits the kinds of work that it cannot do. */
 export interface Session {
-  readonly prepare?: ((preparation: Preparation) => Promise<unknown>) | undefined
   readonly cycle?: ((work: Cycles) => Promise<unknown>) | undefined
-  readonly multi?: ((work: Multi) => Promise<unknown>) | undefined
+  readonly multi?: ((work: Cycles) => Promise<unknown>) | undefined
   readonly contend?: ((work: Contention) => Promise<unknown>) | undefined
   readonly semaphore?: ((work: Contention) => Promise<unknown>) | undefined
   readonly fanout?: ((work: Flights) => Promise<unknown>) | undefined
@@ -72,10 +55,8 @@ export interface Contender {
   readonly name: string
   /** Its configuration, with the reasons. */
   readonly options: string
-  /** The major version of Effect in its process, or the last release of the library on Effect 4. Defaults to 4. */
-  readonly edition?: 3 | 4 | "released"
-  /** The number of replicas of its server. Defaults to none. */
-  readonly replicas?: number
+  /** The major version of Effect in its process. Defaults to 4. */
+  readonly edition?: 3 | 4
   /** The number of independent servers. `open` gets their urls in one text, with spaces between. Defaults to 1. */
   readonly servers?: number
   readonly open: (url: string) => Promise<Session>

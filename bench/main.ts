@@ -1,174 +1,121 @@
 /**
- * `npm run bench` compares the cost of the library with that of others. It starts its own Redis servers, and writes
- * RESULTS.md and charts.
+ * Compares this library with others. It starts its own Redis servers, and writes RESULTS.md.
  *
- * - `npm run bench -- [--quick] [--only free,atOnce,…] [--with raw,released,…] [--out FOLDER]`
+ *   npm run bench -- [--only uncontended,fanout,…] [--with redisSemaphore,…] [--out FILE]
  *
- * A quick run takes a minute, and plays longer parts only if `--only` names them.
+ * A run of only some parts or contenders prints its tables instead, unless it has `--out`.
  */
+import { Redis } from "ioredis"
 import * as fs from "node:fs"
 import * as os from "node:os"
 import * as path from "node:path"
-import { pathToFileURL } from "node:url"
 import { parseArgs } from "node:util"
-import { ensureRedisServer } from "../test/support/redisServer.js"
+import { startRedis } from "../test/support/redisServer.js"
 import { contenders } from "./contenders/index.js"
-import type { Chart, Scenario } from "./scenario.js"
-import { cycling, handoff, local, semaphore, zeroHold } from "./scenarios/contended.js"
+import type { Scenario } from "./scenario.js"
+import { routes } from "./scenario.js"
+import { contended, handover, semaphore } from "./scenarios/contended.js"
 import { fanout } from "./scenarios/fanout.js"
-import { atOnce, confirmed, oneAfterTheOther, several } from "./scenarios/free.js"
-import { fresh } from "./scenarios/fresh.js"
+import { several, uncontended } from "./scenarios/free.js"
 import { held } from "./scenarios/held.js"
-import { importCost } from "./scenarios/importCost.js"
 import { quorum } from "./scenarios/quorum.js"
-import { sweeps } from "./scenarios/sweeps.js"
 import { bundleWorkers } from "./support/bundle.js"
-import { drawCharts } from "./support/charts.js"
-import type { SweepResult } from "./support/play.js"
-import { play, playSweep, stopGroups } from "./support/play.js"
-import type { Section } from "./support/report.js"
-import { format, markdownSection, markdownTable, markdownVerdicts, sectionOf } from "./support/report.js"
+import { buildProxy, startProxy } from "./support/network.js"
+import { play, stopGroups } from "./support/play.js"
+import { format, sectionOf } from "./support/report.js"
+import { median } from "./support/stats.js"
 
-const parts: Record<string, (quick: boolean) => ReadonlyArray<Scenario>> = {
-  free: (quick) => [oneAfterTheOther(quick)],
-  atOnce: (quick) => (quick ? [64] : [16, 64, 256]).map((count) => atOnce(count, quick)),
-  confirmed: (quick) => [confirmed(1, quick), confirmed(64, quick)],
-  contended: (quick) => [handoff(quick), cycling(32, quick), ...quick ? [] : [cycling(2_000, quick)]],
-  zeroHold: (quick) => [zeroHold(quick), ...quick ? [] : [local(quick)]],
-  several: (quick) => [several(quick)],
-  semaphore: (quick) => [semaphore(quick)],
-  fanout: (quick) => [
-    fanout({ ids: 1, callers: 10, payloadBytes: 10_000 }, quick),
-    ...quick ? [] : [
-      fanout({ ids: 1, callers: 1_000, payloadBytes: 10_000, jobMillis: 500 }, quick),
-      fanout({ ids: 500, callers: 1, payloadBytes: 1_000, jobMillis: 600 }, quick)
-    ]
-  ],
-  held: (quick) => [held(quick)],
-  quorum
+const parts: Record<string, ReadonlyArray<Scenario>> = {
+  uncontended: routes.flatMap((route) => [1, 16, 64].map((callers) => uncontended(callers, route))),
+  several: routes.map(several),
+  contended: routes.flatMap((route) => [handover(route), contended(route)]),
+  semaphore: routes.map(semaphore),
+  fanout: routes.flatMap(fanout),
+  quorum,
+  held: [held]
 }
-const names = [...Object.keys(parts), "fresh", "import", "charts"]
-/** The parts of a quick run. */
-const quickNames = ["free", "atOnce", "contended", "zeroHold", "several", "semaphore", "fanout"]
 
 const { values: options } = parseArgs({
-  options: {
-    quick: { type: "boolean", default: false },
-    only: { type: "string" },
-    with: { type: "string" },
-    out: { type: "string", default: path.relative(process.cwd(), import.meta.dirname) || "." }
-  }
+  options: { only: { type: "string" }, with: { type: "string" }, out: { type: "string" } }
 })
-const chosen = options.only?.split(",") ?? (options.quick ? quickNames : names)
-const unknown = chosen.filter((name) => !names.includes(name))
-if (unknown.length > 0) {
-  console.error(`No part ${unknown.join(", ")}. There are: ${names.join(", ")}`)
+
+/** The names in a list from the command line. All of them if there is no list. */
+const choose = (what: string, all: object, list: string | undefined): ReadonlyArray<string> => {
+  const unknown = list?.split(",").filter((name) => !(name in all)) ?? []
+  if (unknown.length === 0) return list?.split(",") ?? Object.keys(all)
+  console.error(`There is no ${what} ${unknown.join(", ")}. Choose from: ${Object.keys(all).join(", ")}`)
   process.exit(1)
 }
 
-const players = options.with === undefined ? Object.keys(contenders) : ["ours", ...options.with.split(",")]
-const strangers = players.filter((id) => !(id in contenders))
-if (strangers.length > 0) {
-  console.error(`No contender ${strangers.join(", ")}. There are: ${Object.keys(contenders).join(", ")}`)
-  process.exit(1)
-}
+const scenarios = choose("part", parts, options.only).flatMap((name) => parts[name] ?? [])
+const players = ["ours", "oursOnThree", ...choose("contender", contenders, options.with)]
+const isWhole = options.only === undefined && options.with === undefined
+const out = options.out ?? (isWhole ? path.join(import.meta.dirname, "RESULTS.md") : undefined)
 
 const startedAt = performance.now()
-const say = (text: string) => console.log(`[${Math.round((performance.now() - startedAt) / 1000)} s] ${text}`)
+const seconds = () => Math.round((performance.now() - startedAt) / 1000)
 
-const chartSection = (result: SweepResult, { figure, name, title, yTitle }: Chart): string => {
-  const { lines, sweep: { points, xTitle } } = result
-  const cellOf = (line: SweepResult["lines"][number], index: number): string => {
-    const figures = line.points[index]?.figures
-    if (figures !== undefined) return format(figures[figure]!)
-    return index === line.points.length ? line.stopped ?? "–" : "–"
+const roundTripMillis = async (client: Redis): Promise<string> => {
+  const times: Array<number> = []
+  while (times.length < 500) {
+    const sentAt = performance.now()
+    await client.ping()
+    times.push(performance.now() - sentAt)
   }
-  return [
-    `### ${title}`,
-    `![${title}](charts/${name}.svg)`,
-    markdownTable(
-      [`${yTitle} by ${xTitle}`, ...points.map((point) => point.toLocaleString("en-US"))],
-      lines.map((line) => [line.name, ...points.map((_, index) => cellOf(line, index))])
-    )
-  ].join("\n\n")
+  return format(median(times))
 }
 
-const sweepSections = (result: SweepResult): ReadonlyArray<string> =>
-  result.sweep.charts.map((chart) => chartSection(result, chart))
+const describeSetup = async (): Promise<string> => {
+  const server = await startRedis()
+  const proxy = await startProxy(server.port)
+  const [local, remote] = [new Redis(server.url), new Redis(proxy.url)]
+  try {
+    const version = /redis_version:(\S+)/.exec(await local.info("server"))?.[1]
+    return `${os.cpus().length} × ${
+      os.cpus()[0]?.model
+    }, Node ${process.version}, Redis ${version} on the same machine. `
+      + `A \`PING\` takes ${await roundTripMillis(local)} ms, and ${await roundTripMillis(
+        remote
+      )} ms over the network, `
+      + "which is a proxy that delays all data."
+  } finally {
+    local.disconnect()
+    remote.disconnect()
+    proxy.stop()
+    await server.stop()
+  }
+}
+
+const method = [
+  "A figure is the median of its rounds, with the lowest and the highest in parentheses. The contenders take turns in every",
+  "round, each with its own Redis server and its own warmed-up processes. A contended round checks that no holds overlapped,",
+  "and ✗ marks a contender that failed a check or did not finish. Latency is the time of one acquire and release as its caller",
+  "sees it. Fairness is Jain's index of the turns per waiter, where 1 means that all got the same."
+].join("\n")
 
 const contenderList = async (): Promise<string> => {
   const all = await Promise.all(Object.values(contenders).map((load) => load()))
   return all.map(({ name, options }) => `- ${name}: ${options}`).join("\n")
 }
 
-const howToRead = [
-  "A figure is the median of its rounds (lowest–highest). Contenders take turns in every round, each with a Redis server",
-  "and processes of its own that have warmed up before. Every round checks who ran how often and whether holds overlapped:",
-  "✗ says what was wrong, and then the figures beside it are worth nothing. Commands are those that clients send, counted",
-  "in the clients; µs of Redis are what the server says that those took. Processor time is the figure to read when the",
-  "machine was busy."
-].join("\n")
-
-const machine = `${os.cpus().length} x ${os.cpus()[0]?.model}, Node ${process.version}, ${os.platform()} ${os.arch()}`
-const load = () => os.loadavg().map((value) => value.toFixed(1)).join(", ")
-const redis = ensureRedisServer()
-const loadBefore = load()
-say(machine)
-
-const folder = pathToFileURL(`${path.resolve(options.out)}/`)
-const sections: Array<Section> = []
-const results: Array<SweepResult> = []
-
-/** Writes the results so far, so that they survive an interrupted run. */
-const write = async (isDone: boolean) => {
-  fs.mkdirSync(folder, { recursive: true })
-  await drawCharts(new URL("charts/", folder), results)
-  const text = [
-    "# What it costs",
-    `\`npm run bench${options.quick ? " -- --quick" : ""}\` wrote this ${isDone ? "in" : "before its end, after"} ${
-      Math.round((performance.now() - startedAt) / 1000)
-    } s. ${machine}, ${path.basename(redis)} on the same machine. Load average before ${loadBefore}, after ${load()}.`,
-    howToRead,
-    "## Targets",
-    markdownVerdicts(sections),
-    ...sections.map(markdownSection),
-    ...results.length === 0 ? [] : ["## How it grows", ...results.flatMap(sweepSections)],
-    "## Who takes part",
-    await contenderList()
-  ].join("\n\n")
-  fs.writeFileSync(new URL("RESULTS.md", folder), `${text}\n`)
-}
-
-const run = async () => {
-  await bundleWorkers()
-  for (const scenario of chosen.flatMap((name) => parts[name]?.(options.quick) ?? [])) {
-    say(scenario.title)
-    const playing = scenario.contenders.filter((id) => players.includes(id))
-    sections.push(sectionOf(await play({ ...scenario, contenders: playing })))
-    await write(false)
-  }
-  if (chosen.includes("fresh")) {
-    say("A process that has just begun")
-    sections.push(await fresh(options.quick))
-    await write(false)
-  }
-  if (chosen.includes("import")) {
-    say("What an import costs")
-    sections.push(await importCost(options.quick))
-    await write(false)
-  }
-  for (const sweep of chosen.includes("charts") ? sweeps(options.quick) : []) {
-    say(`charts: ${sweep.charts.map(({ title }) => title).join("; ")}`)
-    results.push(await playSweep(sweep))
-    await write(false)
-  }
-  await write(true)
-  console.log(`\n${markdownVerdicts(sections)}\n`)
-  say(`wrote ${path.join(options.out, "RESULTS.md")}`)
-}
-
 try {
-  await run()
+  await bundleWorkers()
+  buildProxy()
+  const setup = await describeSetup()
+  console.log(setup)
+  const sections: Array<string> = []
+  for (const scenario of scenarios) {
+    const playing = scenario.contenders.filter((id) => players.includes(id))
+    const section = sectionOf(await play({ ...scenario, contenders: playing }))
+    console.log(out === undefined ? `\n${section}` : `[${seconds()} s] ${scenario.title}`)
+    sections.push(section)
+  }
+  if (out !== undefined) {
+    const intro = `\`npm run bench\` measured this in ${seconds()} s. ${setup}`
+    const text = ["# Benchmark results", intro, method, ...sections, "## Contenders", await contenderList()]
+    fs.writeFileSync(out, `${text.join("\n\n")}\n`)
+    console.log(`Wrote ${path.relative(process.cwd(), out)}`)
+  }
 } finally {
   await stopGroups()
 }

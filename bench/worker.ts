@@ -1,49 +1,47 @@
 /**
- * A process that plays one contender. Its argument is JSON, see `WorkerOptions`. It sends "open", and then carries out
+ * A process that plays one contender. Its argument is the id of that. It sends "open", and then carries out
  * each `Order`. It answers "prepare" with "ready", "go" with "done", and "report" with "report".
  */
 import { monitorEventLoopDelay } from "node:perf_hooks"
 import { setTimeout as sleep } from "node:timers/promises"
 import { collectGarbage } from "../test/support/garbage.js"
 import { monotonicMicros } from "../test/support/workers.js"
-import type { Turn } from "./contender.js"
+import type { Session, Turn } from "./contender.js"
 import type { ContenderId } from "./contenders/index.js"
 import { contenders } from "./contenders/index.js"
 import { sentSoFar } from "./support/counting.js"
-import type {
-  ContendWork,
-  CycleWork,
-  Done,
-  FanoutWork,
-  HoldWork,
-  Order,
-  Run,
-  Work,
-  WorkerOptions
-} from "./support/work.js"
+import type { ContendWork, CycleWork, Done, FanoutWork, HoldWork, Order, Run, Work } from "./support/work.js"
 
-const options: WorkerOptions = JSON.parse(process.argv[2]!)
-const session = await (await contenders[options.contender as ContenderId]()).open(options.url)
+const contender = await contenders[process.argv[2] as ContenderId]()
+
+/** One for each route. They share the process, so its code is compiled only once. */
+const sessions = new Map<string, Session>()
+let session: Session = {}
 
 const can = <A>(ability: A | undefined): A => {
-  if (ability === undefined) throw new Error(`${options.contender} cannot do this`)
+  if (ability === undefined) throw new Error(`${contender.name} cannot do this`)
   return ability
+}
+
+/** Returns a function that says whether that much time is left. */
+const forMillis = (millis: number): () => boolean => {
+  const until = performance.now() + millis
+  return () => performance.now() < until
 }
 
 type Report = Partial<Pick<Done, "executions" | "landed" | "turns" | "runs">>
 
 const cycle = async (work: CycleWork): Promise<Report> => {
   let executions = 0
-  await can(session[work.kind])({ keys: work.keys, times: work.times, body: () => executions++ })
+  await can(session[work.kind])({ keys: work.keys, again: forMillis(work.millis), body: () => executions++ })
   return { executions }
 }
 
 const contend = async ({ millis, ...work }: ContendWork): Promise<Report> => {
   const turns: Array<Turn> = []
-  const until = monotonicMicros() + millis * 1000
   await can(session[work.kind])({
     ...work,
-    again: () => millis > 0 && monotonicMicros() < until,
+    again: forMillis(millis),
     record: (turn) => turns.push(turn)
   })
   return { turns, executions: turns.length }
@@ -69,16 +67,15 @@ const fanout = async ({ callers, ids, jobMillis, payloadBytes }: FanoutWork): Pr
 }
 
 /** Measures the memory after a pause, so that the remains of earlier work are already garbage. */
-const memory = async () => {
+const heapBytes = async () => {
   for (let i = 0; i < 3; i++) {
     await sleep(50)
     collectGarbage()
   }
-  const { heapUsed, rss } = process.memoryUsage()
-  return { heap: heapUsed, rss }
+  return process.memoryUsage().heapUsed
 }
 
-let before = { heap: 0, rss: 0 }
+let heapBefore = 0
 let locks = 0
 /**
  * The functions that release the locks. They stay in memory, as in a real program, because they are part of the cost.
@@ -92,20 +89,13 @@ const hold = async ({ keys, ttlMillis }: HoldWork): Promise<Report> => {
   return { executions: keys.length }
 }
 
-const prepare = async (work: Work, isFirst: boolean) => {
-  if (work.kind === "hold") {
-    const release = await can(session.hold)(work.keys.slice(0, 100).map((key) => `warm ${key}`), work.ttlMillis)
-    await release()
-    before = await memory()
-    return
-  }
-  await session.prepare?.({
-    kind: "key" in work ? "contend" : work.kind,
-    keys: "key" in work ? [work.key] : work.kind === "fanout" ? work.ids : work.keys,
-    permits: "key" in work ? work.permits : 1,
-    waiters: "key" in work ? work.waiters : 1,
-    isFirst
-  })
+const prepare = async (work: Work, url: string) => {
+  session = sessions.get(url) ?? await contender.open(url)
+  sessions.set(url, session)
+  if (work.kind !== "hold") return
+  const release = await can(session.hold)(work.keys.slice(0, 100).map((key) => `warm ${key}`), work.ttlMillis)
+  await release()
+  heapBefore = await heapBytes()
 }
 
 const play = (work: Work): Promise<Report> =>
@@ -139,7 +129,7 @@ let work: Work | undefined
 const obey = async (order: Order) => {
   if (order.type === "prepare") {
     work = order.work
-    await prepare(work, order.isFirst)
+    await prepare(work, order.url)
     process.send!({ type: "ready" })
   } else if (order.type === "go") {
     await sleep(Math.max(0, (order.startAt - monotonicMicros()) / 1000))
@@ -150,8 +140,7 @@ const obey = async (order: Order) => {
     const sent = sentSoFar()
     const delayP99 = delay.percentile(99) / 1e6
     delay.disable()
-    const { heap, rss } = await memory()
-    const held = { rssBytes: (rss - before.rss) / locks, heapBytes: (heap - before.heap) / locks, delayP99 }
+    const held = { heapBytes: (await heapBytes() - heapBefore) / locks, delayP99 }
     process.send!({ type: "report", held, sent, at })
     // The delays are those since the previous report.
     delay.reset()

@@ -48,7 +48,8 @@ export const dlock12: Contender = {
     const queue = new DlockQueue({
       client,
       pubsub,
-      pubsubChannel: "{dlock12}",
+      // The sessions of the two routes must not get each other's messages.
+      pubsubChannel: `{dlock12}${url}`,
       lock: { timeout: 10_000, retries: 2, delay: 10 },
       log: false
     })

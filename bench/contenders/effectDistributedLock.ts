@@ -1,11 +1,11 @@
 /** effect-distributed-lock 0.0.11, with the copy of Effect that it resolves. */
 import type * as EffectModule from "effect/Effect"
-import type * as ExitModule from "effect/Exit"
 import type * as Layer from "effect/Layer"
 import type * as ManagedRuntimeModule from "effect/ManagedRuntime"
 import type * as ScopeModule from "effect/Scope"
 import type { Contender } from "../contender.js"
 import { counted } from "../support/counting.js"
+import type { WithLock } from "../support/loops.js"
 import { effectContentions, effectCycles } from "../support/loops.js"
 import type { PeerRedis, PeerRedisClass } from "../support/peers.js"
 import { loadPeer } from "../support/peers.js"
@@ -37,28 +37,17 @@ export const effectDistributedLock: Contender = {
     const { DistributedSemaphore, RedisBacking } = await loadPeer<Library>("effect-distributed-lock")
     const Effect = await loadPeer<typeof EffectModule>("effect/Effect")
     const ManagedRuntime = await loadPeer<typeof ManagedRuntimeModule>("effect/ManagedRuntime")
-    const Scope = await loadPeer<typeof ScopeModule>("effect/Scope")
-    const Exit = await loadPeer<typeof ExitModule>("effect/Exit")
-    const { parallel } = await loadPeer<{ readonly parallel: "parallel" }>("effect/ExecutionStrategy")
     const runtime = ManagedRuntime.make(RedisBacking.layer(new (counted(Redis))(url)))
-    const takeOf = (limit: number, ttl = 10_000) => (key: string) =>
-      Effect.flatMap(DistributedSemaphore.make(key, { limit, ttl }), (semaphore) => semaphore.take(1))
-    const contendFor = (permits: number) =>
-      effectContentions(Effect, (key: string) => Effect.as(takeOf(permits)(key), { fence: undefined }))
-    const cycle = effectCycles(Effect, takeOf(1))
+    const takeOf = (limit: number) => (key: string) =>
+      Effect.flatMap(DistributedSemaphore.make(key, { limit, ttl: 10_000 }), (semaphore) => semaphore.take(1))
+    const withPermitOf = (limit: number): WithLock<Backing> => (key, body) =>
+      Effect.scoped(Effect.flatMap(takeOf(limit)(key), () => body()))
+    const contendFor = (permits: number) => effectContentions(Effect, withPermitOf(permits))
+    const cycle = effectCycles(Effect, withPermitOf(1))
     return {
       cycle: (work) => runtime.runPromise(cycle(work)),
       contend: (work) => runtime.runPromise(contendFor(1)(work)),
-      semaphore: (work) => runtime.runPromise(contendFor(work.permits)(work)),
-      hold: async (keys, ttlMillis) => {
-        const scope = Effect.runSync(Scope.make(parallel))
-        await runtime.runPromise(
-          Effect.forEach(keys, takeOf(1, ttlMillis), { concurrency: 256, discard: true }).pipe(
-            Effect.provideService(Scope.Scope, scope)
-          )
-        )
-        return () => runtime.runPromise(Scope.close(scope, Exit.void))
-      }
+      semaphore: (work) => runtime.runPromise(contendFor(work.permits)(work))
     }
   }
 }

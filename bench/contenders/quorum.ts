@@ -1,51 +1,20 @@
 /** Locks on three independent servers. `open` gets their urls in one text, with spaces between. */
-import * as Effect from "effect/Effect"
-import * as Layer from "effect/Layer"
-import * as ManagedRuntime from "effect/ManagedRuntime"
-import { Redis } from "ioredis"
 import { Dlock, RedisLayer } from "../../src/index.js"
 import type { Contender } from "../contender.js"
 import { counted } from "../support/counting.js"
-import { contentions, cycles, effectContentions, effectCycles } from "../support/loops.js"
+import { contentions, cycles } from "../support/loops.js"
 import type { PeerRedis, PeerRedisClass } from "../support/peers.js"
 import { loadPeer } from "../support/peers.js"
+import { openOn } from "./ours.js"
 
 const urlsIn = (urls: string) => urls.split(" ")
 
-const contend = effectContentions(
-  Effect,
-  (key: string) => Effect.map(Dlock.lock(key), ({ fencingToken }) => ({ fence: fencingToken }))
-)
-const cycle = effectCycles(Effect, (key: string) => Dlock.once(key))
-
-const openOurs = (away: ReadonlyArray<string>): Contender["open"] => async (urls) => {
-  counted(Redis)
-  const servers = [...urlsIn(urls), ...away].map((url) => RedisLayer.layer({ url }))
-  // A server that is new to the prefix grants nothing for a ttl.
-  const runtime = ManagedRuntime.make(Layer.orDie(Dlock.layerQuorum(servers, { ttl: "3 seconds" })))
-  await runtime.runPromise(Dlock.withLock(Effect.sleep(100), `first use by ${process.pid}`))
-  return { cycle: (work) => runtime.runPromise(cycle(work)), contend: (work) => runtime.runPromise(contend(work)) }
-}
-
 export const oursOnThree: Contender = {
-  name: "effect-dlock, a quorum",
+  name: "effect-dlock on three",
   options: "`Dlock.layerQuorum` of 3 servers, `ttl` of 3 seconds",
   servers: 3,
-  open: openOurs([])
-}
-
-export const releasedOnThree: Contender = {
-  ...oursOnThree,
-  name: "effect-dlock 4.0.0 on three",
-  options: "the same with the last release",
-  edition: "released"
-}
-
-export const oursOnTwoOfThree: Contender = {
-  name: "effect-dlock, a quorum with a dead server",
-  options: "the same, where nobody listens at the third address",
-  servers: 2,
-  open: openOurs(["redis://127.0.0.1:1"])
+  // A server that is new to the prefix grants nothing for a ttl.
+  open: (urls) => openOn(Dlock.layerQuorum(urlsIn(urls).map((url) => RedisLayer.layer({ url })), { ttl: "3 seconds" }))
 }
 
 interface Redlock {

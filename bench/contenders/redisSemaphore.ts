@@ -25,15 +25,18 @@ const take = async (lock: Lock) => {
   return () => lock.release()
 }
 
+const connect = async (url: string) => {
+  const { Redis } = await loadPeer<{ readonly Redis: PeerRedisClass }>("ioredis")
+  return { ...await loadPeer<RedisSemaphore>("redis-semaphore"), client: new (counted(Redis))(url) }
+}
+
 export const redisSemaphore: Contender = {
   name: "redis-semaphore",
   options:
     "5.8.0, ioredis 5; a new `Mutex` or `Semaphore` each time, as its README does; defaults (polls every 10 ms), "
     + "but `acquireTimeout` of a minute, as 10 s would fail waiters",
   open: async (url) => {
-    const { Redis } = await loadPeer<{ readonly Redis: PeerRedisClass }>("ioredis")
-    const { Mutex, Semaphore } = await loadPeer<RedisSemaphore>("redis-semaphore")
-    const client = new (counted(Redis))(url)
+    const { Mutex, Semaphore, client } = await connect(url)
     const options = { acquireTimeout: 60_000 }
     const mutex = (key: string) => take(new Mutex(client, key, options))
     return {
@@ -46,6 +49,20 @@ export const redisSemaphore: Contender = {
         )
         return () => Promise.all(releases.map((release) => release()))
       }
+    }
+  }
+}
+
+export const redisSemaphoreUnawaited: Contender = {
+  name: "redis-semaphore, release not awaited",
+  options: "the same with `void mutex.release()`, which is not retried if it fails",
+  open: async (url) => {
+    const { Mutex, client } = await connect(url)
+    return {
+      cycle: cycles(async (key) => {
+        const release = await take(new Mutex(client, key))
+        return () => void release()
+      })
     }
   }
 }

@@ -1,18 +1,18 @@
 /** One job for many callers in four processes. Measures how long they wait after its end, and the cost. */
-import type { Sample, Scenario } from "../scenario.js"
-import { noLonger } from "../scenario.js"
+import type { Route, Sample, Scenario } from "../scenario.js"
+import { titled } from "../scenario.js"
 import type { Group } from "../support/group.js"
 import type { Run } from "../support/work.js"
 import { processes } from "./contended.js"
 
 let flights = 0
 
-export interface FanoutOptions {
+interface FanoutOptions {
   readonly ids: number
   readonly callers: number
   readonly payloadBytes: number
   /** Must be long enough for all callers to ask before the job ends. */
-  readonly jobMillis?: number | undefined
+  readonly jobMillis: number
 }
 
 /**
@@ -36,9 +36,10 @@ const wrongRuns = (runs: ReadonlyArray<Run>): ReadonlyArray<string> => {
 }
 
 /** Plays one round. The job must run once for each id, and all callers must get its outcome. */
-export const fly = async (
+const fly = async (
   group: Group,
-  { callers, ids, jobMillis = 200, payloadBytes }: FanoutOptions
+  route: Route,
+  { callers, ids, jobMillis, payloadBytes }: FanoutOptions
 ): Promise<Sample> => {
   const work = {
     kind: "fanout",
@@ -47,7 +48,7 @@ export const fly = async (
     jobMillis,
     payloadBytes
   } as const
-  const outcome = await group.run(processes, work)
+  const outcome = await group.run(processes, route, work)
   // Waiters send these at intervals, so their number depends on the time and not on the number of waiters.
   const pings = outcome.sent.get("ping") ?? 0
   const asked = ids * callers * processes
@@ -55,8 +56,6 @@ export const fly = async (
     figures: {
       over: outcome.seconds * 1000 - jobMillis,
       commands: (outcome.commands - pings) / ids,
-      pings,
-      copies: outcome.bytesOut / (ids * payloadBytes),
       redisMicros: outcome.redisMicros / ids,
       cpuMicros: outcome.cpuMicros / asked
     },
@@ -67,36 +66,37 @@ export const fly = async (
   }
 }
 
-export const fanout = (options: FanoutOptions, quick: boolean): Scenario => ({
-  title: `Fanout in 4 processes, ${options.ids === 1 ? "one id" : `${options.ids} ids at once`}, ${
-    options.callers.toLocaleString("en-US")
-  } callers each`,
-  contenders: quick
-    ? ["ours", "luaQueue", "dlock12"]
-    : ["ours", "released", "protocol", "protocolFibers", "luaQueue", "luaQueueFibers", "dlock12"],
-  // Single rounds differ by a factor of two.
-  rounds: quick ? 2 : 25,
-  // After this the code is compiled. Without it, a thousand callers take every contender three times as long.
-  warmUp: async (group) => {
-    for (let i = 0; i < (quick ? 1 : 60); i++) await fly(group, { ...options, jobMillis: 20 })
-  },
-  play: (group) => fly(group, options),
-  columns: [
-    { figure: "over", title: "ms over the job" },
-    { figure: "over", title: "of the floor", of: "luaQueue" },
-    { figure: "commands", title: "commands an id" },
-    { figure: "pings", title: "PINGs beside, in all" },
-    { figure: "copies", title: "bytes out / payload" },
-    { figure: "redisMicros", title: "µs of Redis an id" },
-    { figure: "cpuMicros", title: "µs of processor a caller" }
-  ],
-  targets: [
-    noLonger("over"),
-    { figure: "over", of: "dlock12", what: "of the time of dlock 12 over the job", atMost: 1 },
-    { figure: "commands", what: "commands an id, without PINGs", atMost: 5 },
-    { figure: "copies", what: "times the payload went out", atMost: 3.3 }
-  ],
-  notes: `A job of ${options.jobMillis ?? 200} ms, ${
-    options.payloadBytes.toLocaleString("en-US")
-  } bytes. Nobody else has a fanout.`
-})
+const shapes: ReadonlyArray<FanoutOptions> = [
+  { ids: 1, callers: 10, payloadBytes: 10_000, jobMillis: 50 },
+  { ids: 1, callers: 1_000, payloadBytes: 10_000, jobMillis: 200 },
+  { ids: 500, callers: 1, payloadBytes: 1_000, jobMillis: 400 }
+]
+
+const warmUp = async (group: Group) => {
+  for (let i = 0; i < 20; i++) {
+    for (const shape of shapes) await fly(group, "local", { ...shape, jobMillis: 10 })
+  }
+}
+
+export const fanout = (route: Route): ReadonlyArray<Scenario> =>
+  shapes.map((shape) => ({
+    title: titled(
+      shape.ids === 1
+        ? `Fanout: one id, with ${shape.callers.toLocaleString("en-US")} callers in each of 4 processes`
+        : `Fanout: ${shape.ids} ids at once, with one caller in each of 4 processes`,
+      route
+    ),
+    contenders: ["ours", "dlock12"],
+    // Single rounds differ by a factor of two.
+    rounds: 15,
+    warmUp,
+    play: (group) => fly(group, route, shape),
+    columns: [
+      { figure: "over", title: "time added to the job (ms)" },
+      { figure: "over", title: "relative to dlock 12", of: "dlock12" },
+      { figure: "commands", title: "commands per id" },
+      { figure: "redisMicros", title: "Redis CPU per id (µs)" },
+      { figure: "cpuMicros", title: "client CPU per caller (µs)" }
+    ],
+    notes: `The job takes ${shape.jobMillis} ms and returns ${shape.payloadBytes.toLocaleString("en-US")} bytes.`
+  }))

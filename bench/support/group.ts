@@ -6,7 +6,10 @@ import type { Worker } from "../../test/support/workers.js"
 import { monotonicMicros, spawnWorker } from "../../test/support/workers.js"
 import type { ContenderId } from "../contenders/index.js"
 import { contenders } from "../contenders/index.js"
+import type { Route } from "../scenario.js"
 import { workerFiles } from "./bundle.js"
+import type { Proxy } from "./network.js"
+import { startProxy } from "./network.js"
 import { sum } from "./stats.js"
 import type { Done, Held, Order, Work } from "./work.js"
 
@@ -21,9 +24,8 @@ export interface Outcome {
   readonly commands: number
   /** The number of these commands, by name. */
   readonly sent: ReadonlyMap<string, number>
-  /** The time that the server took for them, in microseconds, including the commands that their scripts called. */
+  /** Processor time of the first server. */
   readonly redisMicros: number
-  readonly bytesOut: number
   /** Processor time of the clients. */
   readonly cpuMicros: number
 }
@@ -31,9 +33,8 @@ export interface Outcome {
 export interface Group {
   readonly id: ContenderId
   readonly name: string
-  readonly options: string
   /** Rejects if the work fails or takes too long. The next call then starts new processes. */
-  readonly run: (processes: number, work: Work, timeoutMillis?: number) => Promise<Outcome>
+  readonly run: (processes: number, route: Route, work: Work) => Promise<Outcome>
   /** Holds the locks for that long. It ends its processes, because later measurements there would be wrong. */
   readonly hold: (work: Work, millis: number) => Promise<Kept>
   readonly stop: () => Promise<void>
@@ -45,28 +46,8 @@ export interface Kept extends Held {
   readonly keys: number
 }
 
-interface Stats {
-  readonly calls: ReadonlyMap<string, { readonly calls: number; readonly micros: number }>
-  readonly bytesOut: number
-}
-
-const read = async (admin: Redis): Promise<Stats & { readonly ownBytes: number }> => {
-  const info = await admin.info("all")
-  const stats = [...info.matchAll(/^cmdstat_([^:\r\n]+):calls=(\d+),usec=(\d+)/gm)]
-  return {
-    calls: new Map(stats.map(([, name, calls, micros]) => [name!, { calls: Number(calls), micros: Number(micros) }])),
-    bytesOut: Number(/total_net_output_bytes:(\d+)/.exec(info)?.[1]),
-    ownBytes: Buffer.byteLength(info)
-  }
-}
-
-/** Scripts can call the same commands, so the time of a command is divided by share. */
-const redisMicros = (sent: ReadonlyMap<string, number>, before: Stats, after: Stats): number =>
-  sum([...sent].map(([name, count]) => {
-    const calls = (after.calls.get(name)?.calls ?? 0) - (before.calls.get(name)?.calls ?? 0)
-    const micros = (after.calls.get(name)?.micros ?? 0) - (before.calls.get(name)?.micros ?? 0)
-    return calls === 0 ? 0 : micros * Math.min(1, count / calls)
-  }))
+const cpuMicrosOf = async (admin: Redis): Promise<number> =>
+  1e6 * sum([...(await admin.info("cpu")).matchAll(/^used_cpu_(?:sys|user):(\S+)/gm)].map(([, time]) => Number(time)))
 
 const sentBy = (processes: ReadonlyArray<Pick<Done, "sent">>): ReadonlyMap<string, number> => {
   const total = new Map<string, number>()
@@ -77,9 +58,8 @@ const sentBy = (processes: ReadonlyArray<Pick<Done, "sent">>): ReadonlyMap<strin
 }
 
 interface Members {
-  /** All servers, including replicas. */
   readonly servers: ReadonlyArray<RedisServer>
-  readonly urls: string
+  readonly proxies: ReadonlyArray<Proxy>
   readonly admin: Redis
   readonly workers: Array<Worker>
 }
@@ -90,12 +70,12 @@ const answer = async <A>(worker: Worker, type: string, timeoutMillis: number): P
   return message
 }
 
-const spawn = async (id: ContenderId, url: string): Promise<Worker> => {
+const spawn = async (id: ContenderId): Promise<Worker> => {
   const { edition = 4 } = await contenders[id]()
   const worker = spawnWorker(workerFiles[edition], {
     // A contender is idle while the others play. V8 would then drop its compiled code, and undo its warming up.
     flags: ["--no-memory-reducer"],
-    args: [JSON.stringify({ contender: id, url })]
+    args: [id]
   })
   await answer(worker, "open", 60_000)
   return worker
@@ -103,35 +83,33 @@ const spawn = async (id: ContenderId, url: string): Promise<Worker> => {
 
 const order = (worker: Worker, message: Order) => worker.send(message)
 
-const open = async (replicas: number, count: number): Promise<Members> => {
-  const server = await startRedis()
-  const admin = new Redis(server.url)
-  const args = ["--replicaof", "127.0.0.1", String(server.port)]
-  const followers = await Promise.all(Array.from({ length: replicas }, () => startRedis({ args })))
-  // After this, the replicas get all later writes.
-  do await admin.set("any", "", "PX", 1)
-  while (await admin.wait(replicas, 1_000) < replicas)
-  const others = await Promise.all(Array.from({ length: count - 1 }, () => startRedis()))
-  const urls = [server, ...others].map(({ url }) => url).join(" ")
-  return { servers: [server, ...followers, ...others], urls, admin, workers: [] }
+const open = async (count: number): Promise<Members> => {
+  const servers = await Promise.all(Array.from({ length: count }, () => startRedis()))
+  const proxies = await Promise.all(servers.map(({ port }) => startProxy(port)))
+  return { servers, proxies, admin: new Redis(servers[0]!.url), workers: [] }
 }
 
-const close = async ({ admin, servers, workers }: Members) => {
+const close = async ({ admin, proxies, servers, workers }: Members) => {
   await Promise.all(workers.map((worker) => worker.kill()))
   admin.disconnect()
+  for (const proxy of proxies) proxy.stop()
   await Promise.all(servers.map((server) => server.stop()))
 }
 
-const play = async ({ admin, workers }: Members, work: Work, timeoutMillis: number): Promise<Outcome> => {
-  for (const [index, worker] of workers.entries()) order(worker, { type: "prepare", work, isFirst: index === 0 })
+/** How long a round may take. */
+const timeoutMillis = 15_000
+
+const play = async ({ admin, proxies, servers, workers }: Members, route: Route, work: Work): Promise<Outcome> => {
+  const url = (route === "network" ? proxies : servers).map(({ url }) => url).join(" ")
+  for (const worker of workers) order(worker, { type: "prepare", work, url })
   await Promise.all(workers.map((worker) => answer(worker, "ready", 60_000)))
-  const before = await read(admin)
+  const before = await cpuMicrosOf(admin)
   const startAt = monotonicMicros() + (workers.length === 1 ? 0 : 20_000)
   for (const worker of workers) order(worker, { type: "go", startAt })
   const answers = await Promise.all(
     workers.map((worker) => answer<{ readonly done: Done }>(worker, "done", timeoutMillis))
   )
-  const after = await read(admin)
+  const after = await cpuMicrosOf(admin)
   const processes = answers.map(({ done }) => done)
   const sent = sentBy(processes)
   const endedAt = Math.max(...processes.map((done) => done.endedAt))
@@ -143,13 +121,12 @@ const play = async ({ admin, workers }: Members, work: Work, timeoutMillis: numb
     commands: sum([...sent.values()]),
     sent,
     cpuMicros: sum(processes.map((done) => done.cpuMicros)),
-    redisMicros: redisMicros(sent, before, after),
-    bytesOut: after.bytesOut - before.bytesOut - before.ownBytes
+    redisMicros: after - before
   }
 }
 
 export const makeGroup = async (id: ContenderId): Promise<Group> => {
-  const { name, options, replicas = 0, servers = 1 } = await contenders[id]()
+  const { name, servers = 1 } = await contenders[id]()
   let members: Members | undefined
   const stop = async () => {
     const stopped = members
@@ -158,9 +135,9 @@ export const makeGroup = async (id: ContenderId): Promise<Group> => {
   }
   /** Returns the first `count` processes, and starts those that are missing. */
   const some = async (count: number): Promise<Members> => {
-    const all = members ??= await open(replicas, servers)
+    const all = members ??= await open(servers)
     while (all.workers.length < count) {
-      const missing = Array.from({ length: count - all.workers.length }, () => spawn(id, all.urls))
+      const missing = Array.from({ length: count - all.workers.length }, () => spawn(id))
       all.workers.push(...await Promise.all(missing))
     }
     return { ...all, workers: all.workers.slice(0, count) }
@@ -176,15 +153,13 @@ export const makeGroup = async (id: ContenderId): Promise<Group> => {
   return {
     id,
     name,
-    options,
     stop,
-    run: (processes, work, timeoutMillis = 20_000) =>
-      orStop(async () => play(await some(processes), work, timeoutMillis)),
+    run: (processes, route, work) => orStop(async () => play(await some(processes), route, work)),
     hold: (work, millis) =>
       orStop(async () => {
         await stop()
         const alone = await some(1)
-        await play(alone, work, 60_000)
+        await play(alone, "local", work)
         const earlier = await reportOf(alone.workers[0]!)
         await new Promise((resolve) => setTimeout(resolve, millis))
         const { at, held, sent } = await reportOf(alone.workers[0]!)

@@ -1,33 +1,27 @@
 /** Builds the work of a contender from a function that acquires a lock. */
 import type * as EffectModule from "effect/Effect"
-import type * as Scope from "effect/Scope"
 import { setTimeout as sleep } from "node:timers/promises"
 import { monotonicMicros } from "../../test/support/workers.js"
-import type { Contention, Cycles, Multi, Session } from "../contender.js"
+import type { Contention, Cycles } from "../contender.js"
 
 const indices = (count: number): ReadonlyArray<number> => Array.from({ length: count }, (_, i) => i)
 
 /** Resolves with a function that releases the lock. */
-export type Take = (key: string, waiter: number) => Promise<() => unknown>
+type Take<Key = string> = (key: Key) => Promise<() => unknown>
 
-export const cycles = (take: Take) => ({ body, keys, times }: Cycles): Promise<unknown> =>
-  Promise.all(keys.map(async (key, waiter) => {
-    for (let i = 0; i < times; i++) {
-      const release = await take(key, waiter)
-      body()
-      await release()
-    }
-  }))
+const loop = async <Key>(take: Take<Key>, key: Key, { again, body }: Cycles): Promise<void> => {
+  do {
+    const release = await take(key)
+    body()
+    await release()
+  } while (again())
+}
 
-export const multis =
-  (take: (keys: ReadonlyArray<string>) => Promise<() => unknown>) =>
-  async ({ body, keys, times }: Multi): Promise<void> => {
-    for (let i = 0; i < times; i++) {
-      const release = await take(keys)
-      body()
-      await release()
-    }
-  }
+export const cycles = (take: Take) => (work: Cycles): Promise<unknown> =>
+  Promise.all(work.keys.map((key) => loop(take, key, work)))
+
+export const multis = (take: Take<ReadonlyArray<string>>) => (work: Cycles): Promise<void> =>
+  loop(take, work.keys, work)
 
 export const contentions =
   (take: Take) => ({ again, holdMillis, key, record, waiters }: Contention): Promise<unknown> =>
@@ -35,7 +29,7 @@ export const contentions =
       indices(waiters).map(async (waiter) => {
         do {
           const askedAt = monotonicMicros()
-          const release = await take(key, waiter)
+          const release = await take(key)
           const enteredAt = monotonicMicros()
           if (holdMillis > 0) await sleep(holdMillis)
           record({ waiter, fence: undefined, askedAt, enteredAt, leftAt: monotonicMicros() })
@@ -45,62 +39,48 @@ export const contentions =
     )
 
 /** The copy of Effect that a contender uses. There are two copies. */
-export type Effects = typeof EffectModule
+type Effects = typeof EffectModule
 type Effect<A, R = never> = EffectModule.Effect<A, unknown, R>
 
 /** Like a `do … while` loop. `Effect.repeat` would make a step of a schedule for each iteration, and yield. */
-const whilst = <R>(E: Effects, again: () => boolean, effect: Effect<unknown, R>): Effect<void, R> =>
+export const whilst = <R>(E: Effects, again: () => boolean, effect: () => Effect<unknown, R>): Effect<void, R> =>
   E.suspend(() => {
     let isFirst = true
     return E.whileLoop({
       while: () => isFirst || again(),
-      body: () => effect,
+      body: effect,
       step: () => {
         isFirst = false
       }
     })
   })
 
-export const repeated = <R>(E: Effects, count: number, effect: Effect<unknown, R>): Effect<void, R> =>
-  E.suspend(() => {
-    let done = 0
-    return whilst(E, () => ++done < count, effect)
-  })
+/** Runs the body under the lock. The body gets the fencing token, if there is one. */
+export type WithLock<R> = (key: string, body: (fence?: number) => Effect<unknown>) => Effect<unknown, R>
 
 export const effectCycles =
-  <R>(E: Effects, take: (key: string) => Effect<unknown, R | Scope.Scope>) =>
-  ({ body, keys, times }: Cycles): Effect<unknown, Exclude<R, Scope.Scope>> =>
-    E.forEach(keys, (key) => repeated(E, times, E.scoped(E.map(take(key), body))), {
+  <R>(E: Effects, withLock: WithLock<R>) => ({ again, body, keys }: Cycles): Effect<void, R> =>
+    E.forEach(keys, (key) => whilst(E, again, () => withLock(key, () => E.sync(body))), {
       concurrency: "unbounded",
       discard: true
     })
 
-export const effectMultis = <R>(
-  E: Effects,
-  take: (keys: ReadonlyArray<string>) => Effect<unknown, R | Scope.Scope>
-) =>
-({ body, keys, times }: Multi): Effect<unknown, Exclude<R, Scope.Scope>> =>
-  repeated(E, times, E.scoped(E.map(take(keys), body)))
-
-export const effectContentions = <R>(
-  E: Effects,
-  take: (key: string) => Effect<{ readonly fence: number | undefined }, R | Scope.Scope>
-) =>
-({ again, holdMillis, key, record, waiters }: Contention): Effect<unknown, Exclude<R, Scope.Scope>> => {
-  const hold = holdMillis > 0 ? E.sleep(holdMillis) : E.void
-  const turn = (waiter: number) =>
-    E.suspend(() => {
+export const effectContentions =
+  <R>(E: Effects, withLock: WithLock<R>) =>
+  ({ again, holdMillis, key, record, waiters }: Contention): Effect<void, R> => {
+    const hold = holdMillis > 0 ? E.sleep(holdMillis) : E.void
+    const turn = (waiter: number) => {
       const askedAt = monotonicMicros()
-      return E.scoped(E.flatMap(take(key), ({ fence }) => {
+      return withLock(key, (fence) => {
         const enteredAt = monotonicMicros()
         return E.map(hold, () => record({ waiter, fence, askedAt, enteredAt, leftAt: monotonicMicros() }))
-      }))
+      })
+    }
+    return E.forEach(indices(waiters), (waiter) => whilst(E, again, () => turn(waiter)), {
+      concurrency: "unbounded",
+      discard: true
     })
-  return E.forEach(indices(waiters), (waiter) => whilst(E, again, turn(waiter)), {
-    concurrency: "unbounded",
-    discard: true
-  })
-}
+  }
 
 /**
  * Each caller is a fiber of its own, as each request is that comes to a server. `Effect.forEach` would fork them as
@@ -119,27 +99,3 @@ export const fiberEach = <R>(
       })
     }
   })
-
-/** Resolves with the outcome of the flight of the id. */
-export type Ask = (id: string, job: () => Promise<string>) => Promise<string>
-
-/** Callers that ask during a flight of the id share its promise. */
-export const sharing = (fly: Ask): Ask => {
-  const flights = new Map<string, Promise<string>>()
-  return (id, job) => {
-    const flight = flights.get(id) ?? fly(id, job).finally(() => flights.delete(id))
-    flights.set(id, flight)
-    return flight
-  }
-}
-
-/** Each caller is a promise. */
-export const flown = (ask: Ask): NonNullable<Session["fanout"]> => ({ callers, ids, job, landed }) =>
-  Promise.all(ids.flatMap((id) => Array.from({ length: callers }, () => ask(id, () => job(id)).then(landed))))
-
-/** Each caller is a fiber. */
-export const effectFlown = (E: Effects, ask: Ask): NonNullable<Session["fanout"]> => ({ callers, ids, job, landed }) =>
-  fiberEach(
-    E.runFork,
-    ids.flatMap((id) => Array.from({ length: callers }, () => E.map(E.promise(() => ask(id, () => job(id))), landed)))
-  )

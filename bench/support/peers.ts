@@ -2,12 +2,9 @@
  * Loads the other libraries. They are in separate folders with their own lock files, and only the contenders that need
  * them load them.
  */
-import { fileURLToPath } from "node:url"
 
 /** The path works from this folder, and from that of the bundle. */
 const folders = { peers: new URL("../peers/", import.meta.url), dlock12: new URL("../peers/dlock12/", import.meta.url) }
-
-export const folderOf = (folder: keyof typeof folders): string => fileURLToPath(folders[folder])
 
 /** Loads a module. The caller declares its type, because the peers may not be installed when types are checked. */
 export const loadPeer = async <M>(name: string, folder: keyof typeof folders = "peers"): Promise<M> => {

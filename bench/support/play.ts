@@ -3,7 +3,7 @@
  * them.
  */
 import type { ContenderId } from "../contenders/index.js"
-import type { Sample, Scenario, Sweep } from "../scenario.js"
+import type { Sample, Scenario } from "../scenario.js"
 import type { Group } from "./group.js"
 import { makeGroup } from "./group.js"
 
@@ -21,25 +21,10 @@ export interface Result {
   readonly played: ReadonlyArray<Played>
 }
 
-export interface Point {
-  readonly x: number
-  readonly figures: Sample["figures"]
-}
-
-export interface SweepResult {
-  readonly sweep: Sweep
-  readonly lines: ReadonlyArray<{
-    readonly name: string
-    readonly points: ReadonlyArray<Point>
-    /** Why the line has no further points. */
-    readonly stopped: string | undefined
-  }>
-}
-
 const groups = new Map<ContenderId, Group>()
 
 /** Returns the processes of a contender, which play all scenarios. */
-export const groupOf = async (id: ContenderId): Promise<Group> => {
+const groupOf = async (id: ContenderId): Promise<Group> => {
   const group = groups.get(id) ?? await makeGroup(id)
   groups.set(id, group)
   return group
@@ -57,34 +42,40 @@ const reasonOf = (error: unknown): string => {
   return late === null ? line.trim().slice(0, 100) : `did not end in ${Number(late[1]) / 1000} s`
 }
 
-/** After that many failures a contender plays no more, because it would delay all others. */
-const patience = 2
+/** The contenders that each warm-up has run for. */
+const warmed = new Map<Scenario["warmUp"], Set<Group>>()
+
+const warmUp = async ({ warmUp }: Scenario, group: Group): Promise<void> => {
+  const groups = warmed.get(warmUp) ?? new Set()
+  if (groups.has(group)) return
+  warmed.set(warmUp, groups.add(group))
+  await warmUp?.(group)
+}
 
 export const play = async (scenario: Scenario): Promise<Result> => {
   const entries = await Promise.all(scenario.contenders.map(async (id) => ({
     group: await groupOf(id),
     samples: [] as Array<Sample | undefined>,
     wrong: [] as Array<string>,
-    failures: 0
+    hasFailed: false
   })))
-  const warmups = scenario.warmups ?? 1
-  for (const { group, wrong } of entries) {
-    await scenario.warmUp?.(group).catch((error: unknown) => void wrong.push(reasonOf(error)))
+  /** A contender that has failed plays no more, because it would delay all others. */
+  const attempt = async <A>(entry: typeof entries[number], run: (group: Group) => Promise<A>) => {
+    try {
+      return entry.hasFailed ? undefined : await run(entry.group)
+    } catch (error) {
+      entry.hasFailed = true
+      entry.wrong.push(reasonOf(error))
+      return undefined
+    }
   }
-  for (let round = 0; round < warmups + scenario.rounds; round++) {
+  for (const entry of entries) await attempt(entry, (group) => warmUp(scenario, group))
+  for (let round = 0; round < scenario.rounds; round++) {
     for (let turn = 0; turn < entries.length; turn++) {
       const entry = entries[(round + turn) % entries.length]!
-      let sample: Sample | undefined
-      if (entry.failures < patience) {
-        try {
-          sample = await scenario.play(entry.group, round)
-          entry.wrong.push(...sample.wrong)
-        } catch (error) {
-          entry.failures++
-          entry.wrong.push(reasonOf(error))
-        }
-      }
-      if (round >= warmups) entry.samples.push(sample)
+      const sample = await attempt(entry, scenario.play)
+      entry.wrong.push(...sample?.wrong ?? [])
+      entry.samples.push(sample)
     }
   }
   const played = entries.map(({ group: { id, name }, samples, wrong }) => ({
@@ -94,23 +85,4 @@ export const play = async (scenario: Scenario): Promise<Result> => {
     wrong
   }))
   return { scenario, played }
-}
-
-export const playSweep = async (sweep: Sweep): Promise<SweepResult> => {
-  const lines = await Promise.all(sweep.contenders.map(async (id) => ({
-    group: await groupOf(id),
-    points: [] as Array<Point>,
-    stopped: undefined as string | undefined
-  })))
-  for (const point of sweep.points) {
-    for (const line of lines) {
-      if (line.stopped !== undefined) continue
-      try {
-        line.points.push({ x: point, figures: await sweep.play(line.group, point) })
-      } catch (error) {
-        line.stopped = `${point.toLocaleString("en-US")}: ${reasonOf(error)}`
-      }
-    }
-  }
-  return { sweep, lines: lines.map(({ group: { name }, points, stopped }) => ({ name, points, stopped })) }
 }

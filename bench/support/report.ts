@@ -1,24 +1,8 @@
-/** Turns results into tables, and checks the targets. */
+/** Turns results into tables. */
 import type { ContenderId } from "../contenders/index.js"
-import type { Column, Target } from "../scenario.js"
+import type { Column } from "../scenario.js"
 import type { Played, Result } from "./play.js"
 import { median } from "./stats.js"
-
-/** A target and its result. */
-export interface Verdict {
-  readonly what: string
-  readonly measured: string
-  readonly target: string
-  readonly isMet: boolean
-}
-
-export interface Section {
-  readonly title: string
-  readonly header: ReadonlyArray<string>
-  readonly rows: ReadonlyArray<ReadonlyArray<string>>
-  readonly verdicts: ReadonlyArray<Verdict>
-  readonly notes?: string | undefined
-}
 
 const none = "–"
 
@@ -29,7 +13,7 @@ export const format = (value: number): string =>
     : value.toPrecision(3)
 
 /** Formats the median, with the lowest and the highest value. */
-export const formatAll = (values: ReadonlyArray<number>): string =>
+const formatAll = (values: ReadonlyArray<number>): string =>
   values.length === 0
     ? none
     : values.length === 1 || Math.min(...values) === Math.max(...values)
@@ -45,10 +29,6 @@ const valuesOf = (played: Played, figure: string, divisor: Played | undefined): 
   })
 
 const find = ({ played }: Result, id: ContenderId | undefined) => played.find((one) => one.id === id)
-
-/** Whether the contenders took part. A quick run leaves out some. */
-const isPlayed = (result: Result) => ({ by, of }: Pick<Target, "by" | "of">): boolean =>
-  [by, of].every((id) => id === undefined || find(result, id) !== undefined)
 
 const cellOf = (result: Result, played: Played, { figure, of }: Column): string =>
   formatAll(valuesOf(played, figure, find(result, of)))
@@ -67,64 +47,12 @@ const nameOf = ({ id, name, wrong }: Played): string => {
   return wrong.length === 0 ? shown : `${shown} ✗ ${summary(wrong)}`
 }
 
-type Bound = Pick<Target, "what" | "atLeast" | "atMost">
-
-const boundOf = ({ atLeast, atMost }: Bound): string =>
-  atLeast === undefined ? `<= ${format(atMost!)}` : `>= ${format(atLeast)}`
-
-/** Checks that the median meets the bound, and that there were no errors. */
-export const judge = (bound: Bound, values: ReadonlyArray<number>, wrong: ReadonlyArray<string> = []): Verdict => {
-  const { atLeast = -Infinity, atMost = Infinity, what } = bound
-  const middle = median(values)
-  return {
-    what,
-    measured: `${formatAll(values)}${wrong.length === 0 ? "" : ` ✗ ${summary(wrong)}`}`,
-    target: boundOf(bound),
-    isMet: middle >= atLeast && middle <= atMost && wrong.length === 0
-  }
-}
-
-const verdictOf = (result: Result, target: Target): Verdict => {
-  const played = find(result, target.by ?? "ours")!
-  return judge(target, valuesOf(played, target.figure, find(result, target.of)), played.wrong)
-}
-
-export const sectionOf = (result: Result): Section => {
+export const sectionOf = (result: Result): string => {
   const { notes, title } = result.scenario
-  const columns = result.scenario.columns.filter(isPlayed(result))
-  const targets = result.scenario.targets.filter(isPlayed(result))
-  return {
-    title,
-    header: ["", ...columns.map((column) => column.title)],
-    rows: result.played.map((
-      played
-    ) => [nameOf(played), ...columns.map((column) => cellOf(result, played, column))]),
-    verdicts: targets.map((target) => verdictOf(result, target)),
-    notes
-  }
+  // A run with only some contenders can lack the one that a column compares with.
+  const columns = result.scenario.columns.filter(({ of }) => of === undefined || find(result, of) !== undefined)
+  const header = ["", ...columns.map((column) => column.title)]
+  const rows = result.played.map((played) => [nameOf(played), ...columns.map((one) => cellOf(result, played, one))])
+  const table = [header, header.map(() => "---"), ...rows].map((cells) => `| ${cells.join(" | ")} |`).join("\n")
+  return [`## ${title}`, table, ...notes === undefined ? [] : [notes]].join("\n\n")
 }
-
-export const markdownTable = (header: ReadonlyArray<string>, rows: ReadonlyArray<ReadonlyArray<string>>): string =>
-  [header, header.map(() => "---"), ...rows].map((cells) => `| ${cells.join(" | ")} |`).join("\n")
-
-const verdictRow = ({ isMet, measured, target, what }: Verdict): ReadonlyArray<string> => [
-  what,
-  measured,
-  target,
-  isMet ? "yes" : "**no**"
-]
-
-export const markdownSection = ({ header, notes, rows, title, verdicts }: Section): string =>
-  [
-    `## ${title}`,
-    markdownTable(header, rows),
-    ...verdicts.length === 0 ? [] : [markdownTable(["ours", "measured", "target", "met"], verdicts.map(verdictRow))],
-    ...notes === undefined ? [] : [notes]
-  ].join("\n\n")
-
-/** All targets in one table. */
-export const markdownVerdicts = (sections: ReadonlyArray<Section>): string =>
-  markdownTable(
-    ["work", "what", "measured", "target", "met"],
-    sections.flatMap(({ title, verdicts }) => verdicts.map((verdict) => [title, ...verdictRow(verdict)]))
-  )

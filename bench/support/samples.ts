@@ -9,16 +9,19 @@ import type { ContendWork } from "./work.js"
 
 const unless = (isRight: boolean, wrong: string): ReadonlyArray<string> => isRight ? [] : [wrong]
 
-/** The speed of free locks, and the cost of each operation. */
-export const ofCycles = (outcome: Outcome, operations: number): Sample => ({
+/** The speed of uncontended locks, and the cost of each. */
+export const ofCycles = (
+  { commands, cpuMicros, executions, redisMicros, seconds }: Outcome,
+  callers: number
+): Sample => ({
   figures: {
-    speed: operations / outcome.seconds,
-    micros: outcome.seconds / operations * 1e6,
-    cpuMicros: outcome.cpuMicros / operations,
-    commands: outcome.commands / operations,
-    redisMicros: outcome.redisMicros / operations
+    speed: executions / seconds,
+    latency: 1000 * seconds * callers / executions,
+    cpuMicros: cpuMicros / executions,
+    commands: commands / executions,
+    redisMicros: redisMicros / executions
   },
-  wrong: unless(outcome.executions === operations, `${outcome.executions} executions of ${operations}`)
+  wrong: []
 })
 
 /**
@@ -63,13 +66,11 @@ export const ofContention = (outcome: Outcome, work: ContendWork): Sample => {
   const last = Math.max(...turns.slice(-100).map(({ leftAt }) => leftAt))
   const seconds = (last - first) / 1e6
   const held = sum(turns.map(({ enteredAt, leftAt }) => leftAt - enteredAt)) / 1e6
-  const handovers = turns.filter(({ waiter }, i) => i > 0 && turns[i - 1]!.waiter !== waiter).length
   return {
     figures: {
       speed: turns.length / seconds,
-      handovers: handovers / seconds,
-      others: handovers / (turns.length - 1),
-      idle: (seconds - held) * 1000 / (turns.length - 1),
+      idle: (work.permits * seconds - held) * 1000 / (turns.length - 1),
+      hold: held * 1000 / turns.length,
       waitP50: quantile(waits, 0.5),
       waitP99: quantile(waits, 0.99),
       waitMax: quantile(waits, 1),

@@ -4,7 +4,7 @@ import type { Turn } from "../contender.js"
 export interface CycleWork {
   readonly kind: "cycle" | "multi"
   readonly keys: ReadonlyArray<string>
-  readonly times: number
+  readonly millis: number
 }
 
 export interface ContendWork {
@@ -36,7 +36,8 @@ export interface HoldWork {
 export type Work = CycleWork | ContendWork | FanoutWork | HoldWork
 
 export type Order =
-  | { readonly type: "prepare"; readonly work: Work; readonly isFirst: boolean }
+  /** `url` is that of the server, or of the proxy before it. */
+  | { readonly type: "prepare"; readonly work: Work; readonly url: string }
   /** The start, by the clock of `monotonicMicros`. */
   | { readonly type: "go"; readonly startAt: number }
   | { readonly type: "report" }
@@ -66,13 +67,6 @@ export interface Done {
 
 /** The cost of held locks in one process. */
 export interface Held {
-  readonly rssBytes: number
   readonly heapBytes: number
   readonly delayP99: number
-}
-
-/** The argument of a worker process, as JSON. */
-export interface WorkerOptions {
-  readonly contender: string
-  readonly url: string
 }

@@ -103,11 +103,13 @@ describe("the site", () => {
     await page.close()
   })
 
-  it("The site shows the charts of the benchmark", async () => {
-    const page = await open("documents/Performance.html")
-    const charts = page.locator("img[src$='.svg']")
-    assert.isAbove(await charts.count(), 1)
-    const widths = await charts.evaluateAll((all) => all.map((one) => (one as { naturalWidth?: number }).naturalWidth))
+  it("The site shows the pictures of a document", async () => {
+    const page = await open("documents/Protocol.html")
+    const pictures = page.locator("img[src$='.svg']")
+    assert.isAbove(await pictures.count(), 1)
+    const widths = await pictures.evaluateAll((all) =>
+      all.map((one) => (one as { naturalWidth?: number }).naturalWidth)
+    )
     for (const width of widths) assert.isAbove(width ?? 0, 100)
     await page.close()
   })

@@ -4,35 +4,18 @@
  */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
-import { execFileSync } from "node:child_process"
 import * as fs from "node:fs"
 import * as os from "node:os"
 import * as path from "node:path"
 import { fileURLToPath } from "node:url"
-import { installOnDebian } from "./redisServer.js"
+import { compileC } from "./compiler.js"
 
 const source = fileURLToPath(new URL("./steppedClock.c", import.meta.url))
 
-const hasCompiler = (): boolean => {
-  try {
-    execFileSync("cc", ["--version"], { stdio: "ignore" })
-    return true
-  } catch {
-    return false
-  }
-}
-
-/** Compiles the library into the folder and returns its path. Installs a missing compiler where possible. */
+/** Compiles the library into the folder and returns its path. */
 export const buildSteppedClock = (folder: string): string => {
-  if (!hasCompiler()) installOnDebian("gcc", "libc6-dev")
-  if (!hasCompiler()) {
-    throw new Error(
-      "No C compiler found: a server's clock is stepped by a library in C. Install it (Debian: apt-get "
-        + "install gcc libc6-dev), so that there is a program cc."
-    )
-  }
   const library = path.join(folder, "steppedClock.so")
-  execFileSync("cc", ["-shared", "-fPIC", "-O2", "-Wall", "-Werror", "-o", library, source], { stdio: "inherit" })
+  compileC("Stepping the clock of a server", "-shared", "-fPIC", "-o", library, source)
   return library
 }
 
