@@ -18,7 +18,7 @@ const projects = [
   {
     name: "core",
     include: [
-      ...testsIn("dlock", "engine", "fanout", "machines", "simulation"),
+      ...testsIn("dlock", "engine", "fanout", "machines", "promise", "simulation"),
       // The contract of the store ports. The rest of that folder is too slow for `npm test`.
       "test/store/{memory,redis,grace,flights/flights}.test.ts"
     ],
@@ -45,12 +45,14 @@ const projects = [
   {
     name: "servers",
     include: testsIn("servers", "cli"),
+    exclude: testsIn("servers/quorum"),
     globalSetup: setupOf("support", "faults", "cli", "package"),
     sequence: { groupOrder: 1 }
   },
   {
-    name: "cost",
-    include: testsIn("cost"),
+    name: "timed",
+    // A quorum gives up on a server after 100 ms, so its tests need a quiet machine too.
+    include: testsIn("cost", "servers/quorum"),
     globalSetup: setupOf("support", "faults"),
     maxWorkers: 1,
     sequence: { groupOrder: 2 }

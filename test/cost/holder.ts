@@ -62,7 +62,9 @@ process.send!({ type: "holding" })
 await once(process, "message")
 // During a renewal each command has a fiber, so the lowest sample counts. A fiber per lock would show in every sample.
 const looks = [await resources()]
-while (looks.length < 8) looks.push(await resources())
+// On a slow machine, renewals take most of the time.
+const isIdle = ({ fibers }: HolderReport) => fibers <= before.fibers + 2
+while (looks.length < 8 || (looks.length < 40 && !looks.some(isIdle))) looks.push(await resources())
 const report: HolderReport = {
   fibers: Math.min(...looks.map(({ fibers }) => fibers)) - before.fibers,
   timers: Math.min(...looks.map(({ timers }) => timers)) - before.timers

@@ -1,5 +1,4 @@
 /** `once` and `lock`: which caller gets the lock, in which order, and what is left behind. */
-import * as TestEdition from "#test-edition"
 import { assert, describe } from "@effect/vitest"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
@@ -7,7 +6,7 @@ import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as Scope from "effect/Scope"
 import type { World } from "./world.js"
-import { isFree, newKey, untilFree, untilWaiting } from "./world.js"
+import { hasEnded, isFree, newKey, untilFree, untilWaiting } from "./world.js"
 
 export const acquiring = ({ elapse, makeServer, name, test, ttlMillis }: World): void => {
   describe(`acquiring a lock on ${name}`, () => {
@@ -200,7 +199,7 @@ export const acquiring = ({ elapse, makeServer, name, test, ttlMillis }: World):
         yield* untilWaiting(b.dlock, key, 1)
         yield* a.crash
         yield* elapse(1.2)
-        assert.isTrue((yield* TestEdition.poll(waiter))._tag === "Some")
+        assert.isTrue(yield* hasEnded(waiter))
         yield* Fiber.join(waiter)
       }))
 

@@ -12,7 +12,7 @@ import * as Scope from "effect/Scope"
 import { inspect } from "node:util"
 import { Dlock } from "../../src/index.js"
 import type { World } from "./world.js"
-import { isFree, newKey, untilFree, untilWaiting } from "./world.js"
+import { hasEnded, isFree, newKey, untilFree, untilWaiting } from "./world.js"
 
 export const holding = ({ elapse, makeServer, name, servers: count, test, ttlMillis }: World): void => {
   describe(`holding a lock on ${name}`, () => {
@@ -129,7 +129,7 @@ export const holding = ({ elapse, makeServer, name, servers: count, test, ttlMil
         const lost = yield* Effect.forkChild(Effect.flip(lock.lost))
         yield* a.lose(key)
         yield* elapse(1)
-        assert.isTrue(Option.isSome(yield* TestEdition.poll(lost)))
+        assert.isTrue(yield* hasEnded(lost))
         assert.strictEqual((yield* Fiber.join(lost)).reason, "Superseded")
       }))
 
@@ -195,7 +195,7 @@ export const holding = ({ elapse, makeServer, name, servers: count, test, ttlMil
         yield* elapse(1)
         assert.isTrue(Option.isNone(yield* TestEdition.poll(next)))
         yield* elapse(2)
-        assert.isTrue(Option.isSome(yield* TestEdition.poll(next)))
+        assert.isTrue(yield* hasEnded(next))
       }))
 
     test("G12: A lost lock stays unavailable for its `lockDelay`, and a released one does not", () =>
@@ -210,7 +210,7 @@ export const holding = ({ elapse, makeServer, name, servers: count, test, ttlMil
         yield* elapse(1)
         assert.isTrue(Option.isNone(yield* TestEdition.poll(next)))
         yield* elapse(0.7)
-        assert.isTrue(Option.isSome(yield* TestEdition.poll(next)))
+        assert.isTrue(yield* hasEnded(next))
       }))
 
     test("G12: `forceRelease` ends a `lockDelay`, and `askRelease` does not", () =>

@@ -5,6 +5,7 @@
 import { it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
+import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
 import * as Scope from "effect/Scope"
 import * as TestClock from "effect/testing/TestClock"
@@ -45,6 +46,13 @@ export interface World {
   /** Lets that many ttls pass. */
   readonly elapse: (ttls: number) => Effect.Effect<void>
 }
+
+/**
+ * Whether a fiber whose time has come has ended. The test clock makes that exact. By a real clock, a busy machine gets
+ * a second to catch up.
+ */
+export const hasEnded = (fiber: Fiber.Fiber<unknown, unknown>): Effect.Effect<boolean> =>
+  Effect.raceFirst(Effect.as(Fiber.await(fiber), true), Effect.promise(() => setTimeout(1_000, false)))
 
 /** A store whose process can die: then no call gets through. */
 const mortal = (store: Stores) => {
@@ -168,18 +176,23 @@ const pollLimitMillis = 60_000
  * Polls in real time, so the test clock stands still. Wait only for a state that lasts: a busy machine can miss one
  * that a timer ends.
  */
-const poll = (isDone: Effect.Effect<boolean>): Effect.Effect<void> => {
+const pollAtOnce = (isDone: Effect.Effect<boolean>): Effect.Effect<void> => {
   // Created here, so that its stack names the line of the test.
   const gaveUp = new Error("The state that the test waits for did not come")
   return Effect.gen(function*() {
     const deadline = performance.now() + pollLimitMillis
-    yield* runForkedFibers
-    while (!(yield* isDone)) {
+    // The pauses grow, because many tests poll at once, and would starve each other.
+    for (let pause = 1; !(yield* isDone); pause = Math.min(2 * pause, 16)) {
       if (performance.now() > deadline) return yield* Effect.die(gaveUp)
-      yield* Effect.promise(() => setTimeout(2))
+      yield* Effect.promise(() => setTimeout(pause))
     }
+    yield* Effect.yieldNow
   })
 }
+
+/** Lets forked fibers run first, in case the state holds already and they are about to change it. */
+const poll = (isDone: Effect.Effect<boolean>): Effect.Effect<void> =>
+  Effect.andThen(runForkedFibers, pollAtOnce(isDone))
 
 export const until = (isDone: () => boolean): Effect.Effect<void> => poll(Effect.sync(isDone))
 
@@ -194,17 +207,10 @@ export const untilFollowers = (dlock: Dlock.Service, id: string, count: number):
 export const untilWaiting = (
   dlock: Dlock.Service,
   key: string,
-  waiting: number,
+  count: number,
   kind?: Dlock.Kind
 ): Effect.Effect<void> =>
-  dlock.inspect(key, kind).pipe(
-    Effect.orDie,
-    Effect.tap(Effect.yieldNow),
-    Effect.repeat({ until: (found) => found.waiting === waiting, times: 100_000 }),
-    Effect.flatMap((found) =>
-      found.waiting === waiting ? Effect.void : Effect.die(new Error(`${found.waiting} wait, not ${waiting}`))
-    )
-  )
+  pollAtOnce(Effect.map(Effect.orDie(dlock.inspect(key, kind)), ({ waiting }) => waiting === count))
 
 /** Nothing of the lock is left but its last fencing token. */
 export const isFree = (dlock: Dlock.Service, key: string, kind?: Dlock.Kind): Effect.Effect<boolean> =>
@@ -214,8 +220,4 @@ export const isFree = (dlock: Dlock.Service, key: string, kind?: Dlock.Kind): Ef
   })
 
 export const untilFree = (dlock: Dlock.Service, key: string, kind?: Dlock.Kind): Effect.Effect<void> =>
-  isFree(dlock, key, kind).pipe(
-    Effect.tap(Effect.yieldNow),
-    Effect.repeat({ until: (free) => free, times: 100_000 }),
-    Effect.flatMap((free) => free ? Effect.void : Effect.die(new Error(`${key} is not free`)))
-  )
+  pollAtOnce(isFree(dlock, key, kind))

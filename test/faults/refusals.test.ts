@@ -138,13 +138,13 @@ describe.concurrent.each(refusals)("$name", (refusal) => {
 })
 
 /** One process holds the lock and another waits for it. Then Redis starts to refuse. */
-const heldUnder = ({ make }: Refusal) =>
+const heldUnder = ({ make }: Refusal, leaseMillis = ttl) =>
   Effect.gen(function*() {
     yield* nothingUnhandled
     const { url } = yield* redis
     const admin = yield* clientOf(url)
     const [holder, other] = [yield* serve(url), yield* serve(url)]
-    const lock = yield* holder.dlock.once("k")
+    const lock = yield* holder.dlock.once("k", { ttl: leaseMillis })
     const waiter = yield* Effect.forkChild(other.dlock.lock("k", { ttl: 10_000 }))
     yield* untilWaiting(holder.dlock, "k", 1)
     const from = now()
@@ -172,10 +172,12 @@ describe.concurrent.each(lasting)("$name, while a lock is held", (refusal) => {
 
   test("A holder keeps its lock through a refusal that is shorter than its lease, and hands it over at once", () =>
     Effect.gen(function*() {
-      const { admin, from, lock, waiter } = yield* heldUnder(refusal)
-      yield* Effect.sleep(ttl / 2)
+      // The second half of the lease must cover the pause before a reconnect.
+      const lease = 3 * ttl
+      const { admin, from, lock, waiter } = yield* heldUnder(refusal, lease)
+      yield* Effect.sleep(lease / 2)
       yield* Effect.promise(() => end(admin))
-      yield* Effect.sleep(1.5 * ttl - (now() - from))
+      yield* Effect.sleep(lease + slack - (now() - from))
       yield* lock.check
       const [, took] = yield* timed(Effect.andThen(lock.release, Fiber.join(waiter)))
       atMost(`${words}: hand-over after the end`, took, slack)

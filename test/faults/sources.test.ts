@@ -42,5 +42,7 @@ test("G95: With `stale`, no caller waits for the source after the first result",
     note("report calls", sum("served"))
     note("longest call with stale", Math.max(...all("longestMillis")), sourceMillis)
     assert.isAtLeast(Math.min(...all("latest")), 3)
-    assert.isBelow(Math.max(...all("longestMillis")), 0.8 * sourceMillis)
+    // Only the first call of a process may wait. A time limit would also fail on a machine that stalls.
+    assert.isAtMost(Math.max(...all("waited")), 1)
+    assert.isAtLeast(sum("waited"), 1)
   }), millis + 90_000)

@@ -1,4 +1,5 @@
 /** Worker roles that share what a slow source returns, and that source. */
+import * as TestEdition from "#test-edition"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Option from "effect/Option"
@@ -95,13 +96,19 @@ export const shareToken = (source: string, count: number) => {
 
 export const shareReport = (source: string, count: number) => {
   const report = Dlock.fanout("report", get<number>(`${source}/report`), { keep: 200, stale: "1 hour" })
-  const figures = { served: 0, longestMillis: 0, latest: 0 }
+  const figures = { served: 0, longestMillis: 0, latest: 0, waited: 0 }
   const ask = Effect.suspend(() => {
     const askedAt = nowMillis()
-    return Effect.map(report, (latest) => {
+    return Effect.map(Effect.zip(report, waitedCalls), ([latest, waited]) => {
       const longestMillis = Math.max(figures.longestMillis, nowMillis() - askedAt)
-      Object.assign(figures, { served: figures.served + 1, longestMillis, latest })
+      Object.assign(figures, { served: figures.served + 1, longestMillis, latest, waited })
     })
   })
   return Effect.andThen(report, askUntilStopped(count, ask, figures))
 }
+
+/** The calls of this process that have waited for a job. */
+const waitedCalls = Effect.map(
+  TestEdition.metrics,
+  (metrics) => ["ran", "shared"].reduce((sum, served) => sum + metrics.get(`dlock_fanout_calls_total ${served}`)!, 0)
+)

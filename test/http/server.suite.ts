@@ -10,6 +10,7 @@ import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import * as Latch from "effect/Latch"
 import * as HttpFanout from "../../src/HttpFanout.js"
 import { Dlock } from "../../src/index.js"
+import { runForkedFibers } from "../dlock/world.js"
 import type { World } from "./world.js"
 import { processes, takePart, until } from "./world.js"
 
@@ -230,7 +231,7 @@ export const withoutRedis = (): void => {
     it.live("a handler runs once for the callers of its process, and is not delayed by a Redis that refuses connections", () =>
       Effect.gen(function*() {
         let runs = 0
-        const app = Effect.andThen(Effect.sync(() => void runs++), Effect.delay(text("x"), "20 millis"))
+        const app = Effect.andThen(Effect.sync(() => void runs++), Effect.andThen(runForkedFibers, text("x")))
         const guarded = HttpFanout.middleware()(app)
         const dlock = yield* Dlock.Dlock
         const handle = HttpEffect.toWebHandler(TestEdition.silent(Effect.provideService(guarded, Dlock.Dlock, dlock)))

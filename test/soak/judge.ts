@@ -119,7 +119,7 @@ const firstAnswers = (runs: ReadonlyMap<string, Run>, answers: ReadonlyArray<Ans
 }
 
 const judgeFlights = (
-  { commandTimeout, faults, losses, ttl }: Record,
+  { commandTimeout, disagreements = [], faults, losses, ttl }: Record,
   runs: ReadonlyArray<Run>,
   answers: ReadonlyArray<Answer>
 ): ReadonlyArray<string> => {
@@ -131,7 +131,8 @@ const judgeFlights = (
   // A job cannot detect a pause, and a process takes a while to detect a data loss.
   const isExcused = (run: Run) =>
     run.process.stops.some((stop) => overlap(stop, run)) ||
-    losses.some((loss) => overlap(run, { from: loss.from - lease, to: loss.to + lease }))
+    losses.some((loss) => overlap(run, { from: loss.from - lease, to: loss.to + lease })) ||
+    disagreements.some((disagreement) => overlap(run, disagreement))
   let longest: Run | undefined
   for (const run of sorted.filter((run) => !isExcused(run))) {
     if (longest !== undefined && run.from + slackMicros < longest.to) {

@@ -32,6 +32,8 @@ export interface Record {
   readonly processes: ReadonlyArray<Heard>
   readonly faults: ReadonlyArray<Fault>
   readonly losses: ReadonlyArray<Loss>
+  /** When the processes of a quorum may have disagreed about its servers, so that a job may run twice (R24). */
+  readonly disagreements?: ReadonlyArray<Span>
   /** When the last fault ended. */
   readonly healedAt: number
   readonly permits: number

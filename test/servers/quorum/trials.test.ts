@@ -2,7 +2,18 @@
 import { assert, describe } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
-import { commandTimeout, is, note, redis, slack, soakMillis, test, ttl, until, workerOf } from "../../faults/support.js"
+import {
+  commandTimeout,
+  is,
+  note,
+  redis,
+  slack,
+  soakMillis,
+  test,
+  ttl as shortTtl,
+  until,
+  workerOf
+} from "../../faults/support.js"
 import { judge } from "../../soak/judge.js"
 import type { Heard } from "../../soak/record.js"
 import { answersOf, callsOf, turnsOf } from "../../soak/record.js"
@@ -26,12 +37,15 @@ const untilServed = (heard: ReadonlyArray<Heard>) => {
   )
 }
 
-const trial = (what: string, trouble: (server: RedisServer) => Effect.Effect<unknown>) =>
+const trial = (what: string, trouble?: (server: RedisServer) => Effect.Effect<unknown>) =>
   Effect.gen(function*() {
     const servers = yield* Effect.all([redis, redis, redis])
+    // Without trouble, jobs outlast the judge's slack, so that any overlap shows. The longer ttl keeps a hiccup of the
+    // machine from counting as a frozen server.
+    const [ttl, jobMillis] = trouble === undefined ? [4 * shortTtl, 400] : [shortTtl, 20]
     const settings = {
       ...{ url: servers[0].url, quorum: servers.map(({ url }) => url) },
-      ...{ key: "all", ttl, commandTimeout, count: contenders, jobMillis: 20 }
+      ...{ key: "all", ttl, commandTimeout, count: contenders, jobMillis }
     }
     const workers = yield* Effect.all(Array.from({ length: processes }, () => workerOf("quorum", settings)), {
       concurrency: processes
@@ -41,7 +55,7 @@ const trial = (what: string, trouble: (server: RedisServer) => Effect.Effect<unk
     }))
     yield* untilServed(heard)
     const from = monotonicMicros()
-    const troubled = yield* Effect.forkChild(trouble(servers[0]))
+    const troubled = yield* Effect.forkChild(trouble?.(servers[0]) ?? Effect.void)
     yield* Effect.sleep(soakMillis(2))
     const took = (monotonicMicros() - from) / 1e6
     // Every process must also be served with the server in its current state.
@@ -60,7 +74,8 @@ const trial = (what: string, trouble: (server: RedisServer) => Effect.Effect<unk
       yield* until(() => keysInUse(url), isEmpty, 2 * ttl + commandTimeout + slack)
     }
     const { counts, longest, violations } = judge({
-      ...{ processes: ended, faults: [], losses: [], healedAt, permits: 1, ttl, commandTimeout, left: [] }
+      ...{ processes: ended, faults: [], losses: [], healedAt, permits: 1, ttl, commandTimeout, left: [] },
+      disagreements: trouble === undefined ? [] : [{ from, to: healedAt + 1_000 * (ttl + commandTimeout) }]
     })
     note(`quorum, a server ${what}: locks a second`, (counts["locks"] ?? 0) / took)
     for (const [of, millis] of Object.entries(longest)) note(`quorum, a server ${what}: longest ${of}`, millis)
@@ -89,5 +104,6 @@ describe("a quorum serves 32 contenders in 4 processes while one of its three se
     "restarts again and again, without its data": (server) => again(700, Effect.promise(() => server.restart()))
   }
 
+  test("is as healthy as the others", () => trial("is healthy"), timeout)
   for (const [what, trouble] of Object.entries(troubles)) test(what, () => trial(what, trouble), timeout)
 })
