@@ -12,7 +12,7 @@ export class Printer extends Context.Service<Printer, {
     Layer.effect(
       Printer,
       Effect.gen(function*() {
-        const dlock = yield* Dlock.Dlock
+        const dlock = yield* Dlock.service
         return { print: (pages) => dlock.withLock(Effect.forEach(pages, send, { discard: true }), "printer") }
       })
     )

@@ -29,7 +29,7 @@ import type {
   MultiLockError
 } from "./DlockError.js"
 import type * as Fanout from "./Fanout.js"
-import { Dlock } from "./internal/api/tag.js"
+import { complete, Dlock } from "./internal/api/tag.js"
 import { outsideRequest } from "./internal/background.js"
 import { lazy } from "./internal/helpers.js"
 import * as internal from "./internal/service.js"
@@ -145,7 +145,7 @@ export interface Options {
  * @category Models
  */
 export interface Service {
-  /** Optional, like `forget`, because a program may have written such an object by hand for version 4.0. */
+  /** Optional, like `forget`, because a service that was written by hand for 4.0 lacks it. See `Dlock.service`. */
   readonly tryLock?: Service["once"]
   readonly once: (
     key: string,
@@ -166,7 +166,8 @@ export interface Service {
     options?: Lock.Options
   ) => Effect.Effect<Option.Option<A>, E | LockLostError | BackendError | InvalidKeyError, R>
   readonly multi: (
-    keys: ReadonlyArray<string | ReadonlyArray<string>>
+    keys: ReadonlyArray<string | ReadonlyArray<string>>,
+    options?: Lock.Options
   ) => Effect.Effect<Lock.MultiLock, MultiLockError | BackendError | InvalidKeyError, Scope.Scope>
   readonly withMulti: <A, E, R>(
     self: Lock.Body<Lock.MultiLock, A, E, R>,
@@ -237,6 +238,15 @@ export {
    */
   Dlock
 } from "./internal/api/tag.js"
+
+/**
+ * Gets the service from the context, for a layer that builds a service of your own on it. Unlike with the tag `Dlock`,
+ * no member is optional.
+ *
+ * @since 4.2.0
+ * @category Tags
+ */
+export const service: Effect.Effect<Required<Service>, never, Dlock> = Effect.map(Dlock, complete)
 
 export { fanout, forget, push } from "./Fanout.js"
 export { lock, multi, once, tryLock, withLock, withLockIfAvailable, withMulti } from "./Lock.js"

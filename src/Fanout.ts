@@ -11,7 +11,7 @@
  */
 import type * as Edition from "#edition"
 import type * as Cause from "effect/Cause"
-import * as Effect from "effect/Effect"
+import type * as Effect from "effect/Effect"
 import type * as Exit from "effect/Exit"
 import * as Result from "effect/Result"
 import type * as Scope from "effect/Scope"
@@ -19,7 +19,7 @@ import type { BackendError, FanoutError, InvalidKeyError, LockAcquisitionError, 
 import { callSite } from "./internal/api/callSite.js"
 import { keyFirst } from "./internal/api/overloads.js"
 import type { Dlock } from "./internal/api/tag.js"
-import { withDlock } from "./internal/api/tag.js"
+import { complete, withDlock } from "./internal/api/tag.js"
 import * as Key from "./internal/port/key.js"
 
 export { FanoutError } from "./DlockError.js"
@@ -315,10 +315,7 @@ export const fanout: {
  * @category Operations
  */
 export const forget = (id: string): Effect.Effect<void, BackendError, Dlock> =>
-  withDlock("forget", callSite(), ({ forget }) =>
-    forget === undefined
-      ? Effect.die(new TypeError("effect-dlock: this Dlock service was written by hand, and has no `forget`"))
-      : forget(id))
+  withDlock("forget", callSite(), (dlock) => complete(dlock).forget(id))
 
 /**
  * The handle for the first caller of `push`.

@@ -23,7 +23,7 @@ import type {
 import { callSite } from "./internal/api/callSite.js"
 import { bodyFirst } from "./internal/api/overloads.js"
 import type { Dlock } from "./internal/api/tag.js"
-import { withDlock } from "./internal/api/tag.js"
+import { complete, withDlock } from "./internal/api/tag.js"
 import type { TicketFields } from "./internal/api/ticket.js"
 
 /**
@@ -203,7 +203,7 @@ export const tryLock = (
   key: string,
   options?: Options
 ): Effect.Effect<Lock, LockAcquisitionError | BackendError | InvalidKeyError, Dlock | Scope.Scope> =>
-  withDlock("tryLock", callSite(), (dlock) => (dlock.tryLock ?? dlock.once)(key, options))
+  withDlock("tryLock", callSite(), (dlock) => complete(dlock).tryLock(key, options))
 
 /**
  * Another name for `tryLock`.
@@ -323,7 +323,10 @@ export const withLockIfAvailable: {
 /**
  * Acquires all keys if all are free and have no waiters, or fails immediately and holds none. The keys are held until
  * the scope closes. One round trip. You can mix strings and arrays, and duplicates count once. Passing no keys, or more
- * than 256, is a defect. For options, use `withMulti` with `wait: 0`.
+ * than 256, is a defect.
+ *
+ * To set options, pass the keys as one array: `multi([a, b], { ttl: "1 minute" })`. With the option `wait`, the call
+ * queues for the keys for that long, as `withMulti` does.
  *
  * `MultiLockError.failed` names every unavailable key, with its holder and the end of its lease.
  *
@@ -348,10 +351,24 @@ export const withLockIfAvailable: {
  * @since 0.1.0
  * @category Constructors
  */
-export const multi = (
-  ...keys: readonly [string | ReadonlyArray<string>, ...ReadonlyArray<string | ReadonlyArray<string>>]
-): Effect.Effect<MultiLock, MultiLockError | BackendError | InvalidKeyError, Dlock | Scope.Scope> =>
-  withDlock("multi", callSite(), (dlock) => dlock.multi(keys))
+export const multi: {
+  (
+    keys: ReadonlyArray<string>,
+    options: Options
+  ): Effect.Effect<MultiLock, MultiLockError | BackendError | InvalidKeyError, Dlock | Scope.Scope>
+  (
+    ...keys: readonly [string | ReadonlyArray<string>, ...ReadonlyArray<string | ReadonlyArray<string>>]
+  ): Effect.Effect<MultiLock, MultiLockError | BackendError | InvalidKeyError, Dlock | Scope.Scope>
+} = (...args: MultiArguments) =>
+  withDlock("multi", callSite(), (dlock) => hasOptions(args) ? dlock.multi(...args) : dlock.multi(args))
+
+type WithOptions = readonly [ReadonlyArray<string>, Options]
+type MultiArguments = WithOptions | ReadonlyArray<string | ReadonlyArray<string>>
+
+/** An object in any other place is a mistaken key, which must fail the call instead of being left unlocked. */
+const hasOptions = (args: MultiArguments): args is WithOptions =>
+  args.length === 2 && Array.isArray(args[0]) && typeof args[1] === "object" && args[1] !== null &&
+  !Array.isArray(args[1])
 
 /**
  * Acquires all keys, queuing for them if necessary, runs the effect, and releases them. Pass a function of the handle

@@ -7,6 +7,8 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as Scope from "effect/Scope"
+import type { Lock } from "../../src/index.js"
+import { Dlock } from "../../src/index.js"
 import type { World } from "./world.js"
 import { isFree, newKey, untilFree, untilWaiting } from "./world.js"
 
@@ -17,6 +19,29 @@ export const multi = ({ elapse, makeServer, name, test, ttlMillis }: World): voi
       const key = yield* newKey
       return { keys: ["a", "b", "c"].map((end) => `${key}${end}`), a: yield* process, b: yield* process }
     })
+
+    test("`multi` takes options after an array of keys, and queues only with `wait`", () =>
+      Effect.gen(function*() {
+        const { a, b, keys } = yield* setup
+        const [x = "", , z = ""] = keys
+        const multi = (options: Lock.Options) => Effect.provideService(Dlock.multi(keys, options), Dlock.Dlock, b.dlock)
+        const holder = yield* a.dlock.once(z)
+        assert.deepInclude(yield* Effect.flip(multi({ metadata: "tries" })), { _tag: "MultiLockError" })
+        const waiter = yield* Effect.forkChild(multi({ metadata: "waits", wait: 100 * ttlMillis }))
+        yield* untilWaiting(a.dlock, z, 1)
+        yield* holder.release
+        assert.sameMembers([...(yield* Fiber.join(waiter)).keys], keys)
+        assert.strictEqual((yield* a.dlock.inspect(x)).holders[0]?.metadata, "waits")
+      }))
+
+    test("An object among the keys of `multi` is an invalid key, not options", () =>
+      Effect.gen(function*() {
+        const { a, keys: [x = ""] } = yield* setup
+        for (const call of [Dlock.multi(x, {} as never), Dlock.multi([x], undefined as never)]) {
+          const error = yield* Effect.flip(Effect.provideService(call, Dlock.Dlock, a.dlock))
+          assert.strictEqual(error._tag, "InvalidKeyError")
+        }
+      }))
 
     test("Keys can be strings and arrays, and each key counts once", () =>
       Effect.gen(function*() {

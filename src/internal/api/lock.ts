@@ -66,7 +66,10 @@ export const make = (
       guardedIfAvailable(env, requestOf(env, lockClaim(key), options, "try"), body, LockImpl).pipe(
         publicOperation("withLockIfAvailable", key)
       ),
-    multi: (keys) => attempt("multi", keys, multiRequestOf(env, keys, undefined, "try"), MultiLockImpl, firstOf),
+    multi: (keys, options) =>
+      options?.wait === undefined
+        ? attempt("multi", keys, multiRequestOf(env, keys, options, "try"), MultiLockImpl, firstOf)
+        : scoped(env, multiRequestOf(env, keys, options, "wait"), MultiLockImpl).pipe(publicOperation("multi", keys)),
     withMulti: (body, keys, options) =>
       publicOperation("withMulti", keys)(
         guarded(env, multiRequestOf(env, [keys], options, "wait"), body, MultiLockImpl)
