@@ -7,7 +7,7 @@ const layers = [
   ["^src/internal/engine/"],
   ["lease", "flight", "memory", "redis", "quorum"].map((folder) => `^src/internal/${folder}/`),
   ["^src/internal/api/"],
-  ["^src/internal/service\\.ts$", "^src/internal/http/"],
+  ["^src/internal/service\\.ts$", "^src/internal/http/", "^src/internal/promise/"],
   ["^src/(?!DlockError\\.)[A-Z]\\w*\\.ts$"],
   ["^src/index\\.ts$"]
 ]

@@ -14,6 +14,7 @@ export default defineConfig(
       "dist",
       "site",
       "bench/.build",
+      "scripts/.build",
       "test/faults/.build",
       "src/internal/redis/lua/generated.ts",
       "test/released/.unpacked"

@@ -9,6 +9,11 @@ export * as Dlock from "./Dlock.js"
 export * as DlockError from "./DlockError.js"
 
 /**
+ * @since 4.2.0
+ */
+export * as DlockPromise from "./DlockPromise.js"
+
+/**
  * @since 0.1.0
  */
 export * as Fanout from "./Fanout.js"

@@ -23,6 +23,17 @@ for (const layer of [Dlock.layerMemory, Dlock.layerRedis({ url })]) {
   await run("later", Effect.scoped(later).pipe(Effect.provide(layer)))
 }
 
+assert.equal(typeof (await Effect.runPromise(Effect.provide(Dlock.service, Dlock.layerMemory))).forget, "function")
+
+for (const source of [Dlock.layerMemory, { url }]) {
+  const locks = modules.DlockPromise.make(source)
+  const nested = await locks.withLock("promised", () => locks.withLock("promised", () => {})).catch((error) => error)
+  assert.ok(nested instanceof modules.DlockPromise.LockAcquisitionError)
+  assert.equal(await locks.fanout("promised", async () => 1), 1)
+  await locks.close()
+}
+used.add(modules.DlockPromise.make)
+
 const refuse = () => Promise.reject(new Error("away"))
 const noop = () => {}
 /** As far as the library uses a client of node-redis. */

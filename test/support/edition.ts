@@ -191,3 +191,6 @@ export const runOn = (host: Host, { watch }: Crowd) => {
       { scheduler }
     )
 }
+
+export const layerLogger = (log: (message: unknown) => void) =>
+  Logger.layer([Logger.make(({ message }) => log(message))])

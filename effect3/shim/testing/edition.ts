@@ -188,3 +188,6 @@ export const runOn = (host: Host, { watch }: Crowd) => {
   return <A, E>(effect: Effect.Effect<A, E>): Fiber.RuntimeFiber<A, E> =>
     Effect.runFork(silent(watch(effect)).pipe(Effect.withClock(clock), Effect.withRandom(random)), { scheduler })
 }
+
+export const layerLogger = (log: (message: unknown) => void) =>
+  Logger.replace(Logger.defaultLogger, Logger.make(({ message }) => log(message)))

@@ -82,7 +82,9 @@ const errorFromJson = (json: unknown): unknown =>
 const toPayload = (kind: "success" | "failure" | "defect", value: unknown, schemas: Schemas | undefined): string => {
   const flaw = whyNotJson(value)
   if (flaw !== undefined) {
-    return fanoutError("Encode", `${flaw}. ${schemas ? "The schema must encode it" : "Pass the option `schema`"}.`)
+    // `DlockPromise` has no schemas.
+    const advice = schemas ? "The schema must encode it." : "Pass the option `schema`. Or make the job return JSON."
+    return fanoutError("Encode", `${flaw}. ${advice}`)
   }
   return value === undefined ? JSON.stringify([kind]) : `["${kind}",${JSON.stringify(value)}]`
 }

@@ -1,0 +1,277 @@
+/**
+ * Locks, semaphores and shared results for code that is written with promises. It uses the same service as the rest of
+ * the library, so it shares its locks with Effect programs, and its caller imports nothing from `effect`.
+ *
+ * - A lock is held until the promise of its job has settled.
+ * - If the lock is lost, the job's `signal` is aborted, and the call rejects with `LockLostError` once the job has
+ *   settled. A job that ignores the signal continues without the lock.
+ * - An exception of the job reaches the caller unchanged.
+ * - A call that waits for a key inside a job that holds it rejects with `LockAcquisitionError`, reason `Reentrant`.
+ *
+ * Durations are milliseconds, or strings such as `"5 seconds"`. An invalid argument rejects with a `TypeError`.
+ *
+ * @module
+ * @since 4.2.0
+ */
+import type * as Edition from "#edition"
+import * as Layer from "effect/Layer"
+import * as Dlock from "./Dlock.js"
+import type * as Fanout from "./Fanout.js"
+import { makeLocks } from "./internal/promise/locks.js"
+import type * as Lock from "./Lock.js"
+import type * as Singleton from "./Singleton.js"
+
+export {
+  /**
+   * @since 4.2.0
+   * @category Errors
+   */
+  BackendError,
+  /**
+   * @since 4.2.0
+   * @category Errors
+   */
+  FanoutError,
+  /**
+   * @since 4.2.0
+   * @category Errors
+   */
+  InvalidKeyError,
+  /**
+   * @since 4.2.0
+   * @category Errors
+   */
+  LockAcquisitionError,
+  /**
+   * @since 4.2.0
+   * @category Errors
+   */
+  LockLostError,
+  /**
+   * @since 4.2.0
+   * @category Errors
+   */
+  MultiLockError
+} from "./DlockError.js"
+
+/**
+ * The work to run. It receives a context with a signal, and usually returns a promise.
+ *
+ * @since 4.2.0
+ * @category Models
+ */
+export type Job<Context, A> = (context: Context) => A | PromiseLike<A>
+
+/**
+ * What a job receives under a lock or a permit.
+ *
+ * @since 4.2.0
+ * @category Models
+ */
+export interface LockContext {
+  /** Aborted when the lock is lost, with the `LockLostError` as its reason. Pass it to `fetch` and the like. */
+  readonly signal: AbortSignal
+  /** Grows with every grant of the key, so that a resource can refuse the write of a former holder. */
+  readonly fencingToken: number
+}
+
+/**
+ * What a job receives under a lock on several keys.
+ *
+ * @since 4.2.0
+ * @category Models
+ */
+export interface MultiLockContext {
+  /** Aborted when the lock on any of the keys is lost. */
+  readonly signal: AbortSignal
+  /** The fencing token of each key. */
+  readonly fencingTokens: ReadonlyMap<string, number>
+}
+
+/**
+ * What the job of `fanout` receives.
+ *
+ * @since 4.2.0
+ * @category Models
+ */
+export interface FanoutContext {
+  /**
+   * Aborted when no caller in any process is left and `linger` has passed, or when the job's lease is lost. A result
+   * that comes after that is discarded, because it may be incomplete.
+   */
+  readonly signal: AbortSignal
+}
+
+/**
+ * The options of a call that takes a lock.
+ *
+ * @since 4.2.0
+ * @category Models
+ */
+export interface LockOptions extends Lock.Options {
+  /**
+   * Cancels the wait: the call leaves the queue, and rejects with the signal's reason. It has no effect once the job
+   * has started, because work that was already sent elsewhere would continue without the lock. To stop the job too,
+   * use this signal in the job.
+   */
+  readonly signal?: AbortSignal | undefined
+}
+
+/**
+ * The options of `singleton`.
+ *
+ * @since 4.2.0
+ * @category Models
+ */
+export interface SingletonOptions extends Omit<Singleton.Options, "leader"> {
+  /**
+   * Stops the singleton: the call leaves the queue, or aborts the signal of its running job. It rejects with the
+   * signal's reason once that job has settled.
+   */
+  readonly signal?: AbortSignal | undefined
+}
+
+/**
+ * The options of `fanout`.
+ *
+ * @since 4.2.0
+ * @category Models
+ */
+export interface FanoutOptions<A> extends Omit<Fanout.Options, "keep"> {
+  /**
+   * How long later callers get the same result: a duration, or a function that computes one from the result.
+   * Exceptions are never cached. Redis stores the result as plain text.
+   */
+  readonly keep?: Edition.DurationInput | ((result: A) => Edition.DurationInput | undefined) | undefined
+  /** Makes this call reject with the signal's reason. The job continues for the other callers. */
+  readonly signal?: AbortSignal | undefined
+}
+
+/**
+ * The result of a call that does not wait. If it has not acquired the lock, the job did not run.
+ *
+ * @since 4.2.0
+ * @category Models
+ */
+export type Attempt<A> = { readonly acquired: true; readonly value: A } | { readonly acquired: false }
+
+/**
+ * A distributed semaphore. The options of a call override those of the semaphore.
+ *
+ * @since 4.2.0
+ * @category Models
+ */
+export interface Semaphore {
+  /** Waits for that many permits, and holds them while the job runs. */
+  readonly withPermits: <A>(permits: number, job: Job<LockContext, A>, options?: LockOptions) => Promise<A>
+  /** Runs the job only if the permits are free and nobody is waiting. */
+  readonly withPermitsIfAvailable: <A>(
+    permits: number,
+    job: Job<LockContext, A>,
+    options?: LockOptions
+  ) => Promise<Attempt<A>>
+}
+
+/**
+ * A distributed read-write lock. The options of a call override those of the lock.
+ *
+ * @since 4.2.0
+ * @category Models
+ */
+export interface ReadWriteLock {
+  /** Runs the job while no writer does. Other readers can run at the same time. */
+  readonly withRead: <A>(job: Job<LockContext, A>, options?: LockOptions) => Promise<A>
+  /** Runs the job while no reader and no other writer does. */
+  readonly withWrite: <A>(job: Job<LockContext, A>, options?: LockOptions) => Promise<A>
+}
+
+/**
+ * The operations of `Dlock` as functions that return promises.
+ *
+ * @since 4.2.0
+ * @category Models
+ */
+export interface Locks {
+  /** Waits for the key, runs the job, and releases the key when the job has settled. */
+  readonly withLock: <A>(key: string, job: Job<LockContext, A>, options?: LockOptions) => Promise<A>
+  /** Runs the job only if the key is free and nobody is waiting. */
+  readonly withLockIfAvailable: <A>(
+    key: string,
+    job: Job<LockContext, A>,
+    options?: LockOptions
+  ) => Promise<Attempt<A>>
+  /** Like `withLock`, for several keys. Calls with overlapping keys cannot deadlock, whatever their order. */
+  readonly withMulti: <A>(
+    keys: ReadonlyArray<string>,
+    job: Job<MultiLockContext, A>,
+    options?: LockOptions
+  ) => Promise<A>
+  /** Returns a semaphore, which limits how many jobs run at a time in all processes together. Sends no command. */
+  readonly semaphore: (key: string, options: Lock.Options & { readonly permits: number }) => Semaphore
+  /** Returns a read-write lock. Sends no command. */
+  readonly readWriteLock: (key: string, options?: Lock.Options) => ReadWriteLock
+  /**
+   * Runs the job in one process at a time. If the lock is lost, the job's signal is aborted. Once the job has settled,
+   * the call queues again, and runs the job anew when it gets the lock back.
+   */
+  readonly singleton: <A>(key: string, job: Job<LockContext, A>, options?: SingletonOptions) => Promise<A>
+  /**
+   * Shares one run of the job among all concurrent calls with this id, in all processes. The result must be JSON, or
+   * all callers reject with `FanoutError`.
+   *
+   * If the job throws, the call whose job ran rejects with that exception. The other calls reject with an `Error` that
+   * has the same name, message, causes and primitive fields such as `code`, but not the same class.
+   */
+  readonly fanout: <A>(id: string, job: Job<FanoutContext, A>, options?: FanoutOptions<NoInfer<A>>) => Promise<A>
+  /** Deletes the result that `keep` has cached. A call of `fanout` that starts afterwards gets a new one. */
+  readonly forget: (id: string) => Promise<void>
+  /** Returns the state of each server, for a readiness probe. Rejects with `BackendError` if one does not answer. */
+  readonly health: () => Promise<Dlock.Health>
+  /**
+   * Shuts down gracefully. New calls and those that wait for a lock reject with `BackendError`, and singletons are
+   * stopped. Other running jobs keep their locks, and can still make calls. When they and all calls of `fanout` have
+   * settled, the connections are closed.
+   *
+   * Inside a job it only begins the shutdown, because it would otherwise wait for that job.
+   */
+  readonly close: () => Promise<void>
+}
+
+/**
+ * Creates the locks of an application, from the options of `Dlock.layerRedis` or from any layer of `Dlock`. Create them
+ * once, and `close` them at the end.
+ *
+ * The first call builds the layer and connects. If the layer fails, that call rejects, and the next one tries again.
+ *
+ * @example
+ * ```ts
+ * import { DlockPromise } from "effect-dlock"
+ *
+ * const locks = DlockPromise.make({ url: "redis://localhost:6379" })
+ *
+ * await locks.withLock(
+ *   "customer:42",
+ *   ({ signal }) => fetch("https://payments.example.com/charge", { method: "POST", signal }),
+ *   { wait: "5 seconds" }
+ * )
+ * await locks.close()
+ * ```
+ *
+ * @since 4.2.0
+ * @category Constructors
+ */
+export const make = (
+  source: Parameters<typeof Dlock.layerRedis>[0] | Layer.Layer<Dlock.Dlock, unknown> = {}
+): Locks => {
+  if (isLayer(source)) return makeLocks(source)
+  if (typeof source === "object" && source !== null && Object.getPrototypeOf(source)?.connect === undefined) {
+    return makeLocks(Dlock.layerRedis(source))
+  }
+  // Read as options, a URL or a client would silently connect to localhost.
+  throw new TypeError(
+    "effect-dlock: `DlockPromise.make` needs options such as `{ url }`, or a layer. " +
+      "For your own client, pass `Dlock.layer` with `RedisLayer.layerClient`"
+  )
+}
+
+const isLayer = (source: unknown): source is Layer.Layer<Dlock.Dlock, unknown> => Layer.isLayer(source)

@@ -1,0 +1,79 @@
+/** Runs the function of a promise user as an effect, and knows which of these jobs the calling code runs in. */
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import * as Predicate from "effect/Predicate"
+import { AsyncLocalStorage, AsyncResource } from "node:async_hooks"
+import type { Job } from "../../DlockPromise.js"
+import type { Enclosure } from "../api/reentrancy.js"
+import { lazy } from "../helpers.js"
+
+/** An exception of a job. Effect 3 would replace a bare error by a proxy, and a job can throw our own errors too. */
+export class Thrown {
+  constructor(readonly error: unknown) {}
+}
+
+/** One run of a job. */
+export interface Run extends Enclosure {
+  /** The `Calls` that it belongs to. */
+  readonly owner: object
+  hasSettled: boolean
+}
+
+/** Shared by all instances, because two of them on one Redis wait for each other. */
+const runs = lazy(() => new AsyncLocalStorage<ReadonlyArray<Run>>())
+
+/** The unfinished jobs around the calling code, outermost first. A timer of a job can fire after the job has ended. */
+export const enclosingRuns = (): ReadonlyArray<Run> => runs().getStore()?.filter((run) => !run.hasSettled) ?? []
+
+/** Starts the job inside those runs, and returns a promise that never rejects. */
+export type StartJob<Context, A> = (
+  context: Context,
+  inside: ReadonlyArray<Run>,
+  run: Run
+) => Promise<Exit.Exit<A, Thrown>>
+
+/** Binds a job to the caller's `AsyncLocalStorage`, because the reply to another call can be what starts it. */
+export const bindJob = <Context, A>(operation: string, job: Job<Context, A>): StartJob<Context, A> => {
+  if (typeof job !== "function") {
+    throw new TypeError(`effect-dlock: the job of \`${operation}\` must be a function, such as \`() => charge()\``)
+  }
+  const start: StartJob<Context, A> = async (context, inside, run) => {
+    try {
+      return Exit.succeed(await runs().run([...inside, run], job, context))
+    } catch (error) {
+      return Exit.fail(new Thrown(error))
+    } finally {
+      run.hasSettled = true
+    }
+  }
+  return AsyncResource.bind(start, "effect-dlock")
+}
+
+/**
+ * Waits for a job. A promise cannot be interrupted, so an interruption aborts the job's signal and then keeps waiting,
+ * which keeps the lock held.
+ */
+export const awaitJob = <A>(
+  start: (signal: AbortSignal) => Promise<Exit.Exit<A, Thrown>>,
+  abortReason: Effect.Effect<unknown>
+): Effect.Effect<A, Thrown> =>
+  Effect.uninterruptibleMask((restore) =>
+    Effect.suspend(() => {
+      const controller = new AbortController()
+      const promise = start(controller.signal)
+      const settled = Effect.promise(() => promise)
+      return Effect.matchCauseEffect(restore(settled), {
+        onSuccess: (exit) => exit,
+        onFailure: (interruption) =>
+          abortReason.pipe(
+            Effect.map((reason) => controller.abort(reason)),
+            Effect.andThen(Effect.flatten(settled)),
+            Effect.catchIf(({ error }) => isAbort(error, controller.signal), () => Effect.failCause(interruption))
+          )
+      })
+    })
+  )
+
+/** Whether the job threw only because its signal was aborted. */
+const isAbort = (error: unknown, signal: AbortSignal): boolean =>
+  error === signal.reason || (Predicate.hasProperty(error, "name") && error.name === "AbortError")

@@ -1,0 +1,113 @@
+import { assert, describe, it } from "@effect/vitest"
+import { Dlock, DlockPromise } from "effect-dlock"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import { Redis } from "ioredis"
+import { randomUUID } from "node:crypto"
+import { inject } from "vitest"
+import { isHeld, manualJob, rejectionOf, test, untilAborted } from "./support.js"
+
+const assertClosed = (error: unknown) => {
+  assert(error instanceof DlockPromise.BackendError)
+  assert.include(error.message, "closed")
+}
+
+describe("making and closing locks for promises", () => {
+  it("Two instances on one Redis exclude each other, and notice a call of one inside the other", async () => {
+    const [url, key] = [inject("redisUrl"), randomUUID()]
+    const [a, b] = [DlockPromise.make({ url }), DlockPromise.make({ url })]
+    assert.isTrue(await a.withLock(key, () => isHeld(b, key)))
+    assert.deepInclude(await rejectionOf(a.withLock(key, () => b.withLock(key, () => {}))), { reason: "Reentrant" })
+    assert.lengthOf((await a.health()).servers, 1)
+    await Promise.all([a.close(), b.close()])
+  })
+
+  it("A URL or a client in place of the options is refused, and its text is not repeated", () => {
+    for (const source of ["redis://:s3cret@cache", new Redis({ lazyConnect: true }), null]) {
+      assert.throws(() => DlockPromise.make(source as never), TypeError, /^(?!.*s3cret).*needs options/)
+    }
+  })
+
+  it("The first call builds the layer, a failed build is tried again, and `close` releases it once", async () => {
+    const log: Array<string> = []
+    const resource = Effect.acquireRelease(
+      Effect.suspend(() => log.push("build") === 1 ? Effect.fail("no config") : Effect.void),
+      () => Effect.sync(() => log.push("release"))
+    )
+    const locks = DlockPromise.make(Layer.merge(Dlock.layerMemory, Layer.effectDiscard(resource)))
+    assert.deepStrictEqual(log, [])
+    assert.strictEqual(await rejectionOf(locks.health()), "no config")
+    await Promise.all([locks.health(), locks.health()])
+    await Promise.all([locks.close(), locks.close()])
+    assert.deepStrictEqual(log, ["build", "build", "release"])
+  })
+
+  it("A call can be cancelled while the layer is being built", async () => {
+    const locks = DlockPromise.make(Layer.merge(Dlock.layerMemory, Layer.effectDiscard(Effect.never)))
+    const request = new AbortController()
+    const call = rejectionOf(locks.withLock("k", () => {}, { signal: request.signal }))
+    request.abort("gone")
+    assert.strictEqual(await call, "gone")
+  })
+
+  test("`close` rejects waiting and new calls, and lets a running job finish under its lock", async (setup) => {
+    const { a, b, key, waiting } = setup
+    const job = manualJob()
+    const running = a.withLock(key, async (context) => {
+      await job.run(context)
+      return a.withLock(`${key}-2`, () => "done")
+    })
+    const signal = await job.started
+    const waiter = rejectionOf(a.withLock(key, () => assert.fail("ran")))
+    await waiting(1)
+    let isClosed = false
+    const closed = a.close().then(() => isClosed = true)
+    assertClosed(await waiter)
+    assertClosed(await rejectionOf(a.fanout(key, () => 1)))
+    assert.deepStrictEqual([await isHeld(b, key), signal.aborted, isClosed], [true, false, false])
+    job.resolve()
+    await closed
+    assert.strictEqual(await running, "done")
+    assert.isFalse(await isHeld(b, key))
+  })
+
+  test("`close` stops a singleton, and waits for a shared job that has outlived its caller", async (setup) => {
+    const { a, b, key } = setup
+    const [daemon, shared, request] = [manualJob(), manualJob<number>(), new AbortController()]
+    const leading = rejectionOf(a.singleton(key, daemon.run))
+    const left = rejectionOf(a.fanout(key, shared.run, { signal: request.signal, linger: "1 hour", keep: "1 hour" }))
+    const [daemonSignal, sharedSignal] = await Promise.all([daemon.started, shared.started])
+    request.abort()
+    await left
+    let isClosed = false
+    const closed = a.close().then(() => isClosed = true)
+    await untilAborted(daemonSignal)
+    daemon.resolve()
+    assertClosed(await leading)
+    assert.deepStrictEqual([await isHeld(b, key), sharedSignal.aborted, isClosed], [false, false, false])
+    shared.resolve(1)
+    await closed
+    assert.strictEqual(await b.fanout(key, () => 2, { keep: "1 hour" }), 1)
+  })
+
+  it("The result of a job that ends during `close` reaches Redis before the connections close", async () => {
+    const [url, key] = [inject("redisUrl"), randomUUID()]
+    const [a, b] = [DlockPromise.make({ url }), DlockPromise.make({ url })]
+    const [job, request] = [manualJob<number>(), new AbortController()]
+    const left = rejectionOf(a.fanout(key, job.run, { signal: request.signal, linger: "1 hour", keep: "1 hour" }))
+    await job.started
+    request.abort()
+    await left
+    const closed = a.close()
+    job.resolve(1)
+    await closed
+    assert.strictEqual(await b.fanout(key, () => 2, { keep: "1 hour" }), 1)
+    await b.close()
+  })
+
+  test("A job can close its own locks", async ({ a, b, key }) => {
+    assert.isTrue(await a.withLock(key, () => a.close().then(() => isHeld(b, key))))
+    await a.close()
+    assert.isFalse(await isHeld(b, key))
+  })
+})
