@@ -11,7 +11,7 @@ export interface Generated {
   readonly read: () => { readonly present: string; readonly right: string }
 }
 
-const part = /(<!-- ([\w./]+), written by npm run generate -->\n).*?(\n<!-- end -->)/gs
+const part = /(<!-- ([\w./]+), written by npm run generate -->\n).*?<!-- end -->/gs
 
 /** `path` is relative to the project root. `write` returns the text of the named part. */
 export const generated = (path: string, write: (name: string) => string): Generated => {
@@ -22,7 +22,7 @@ export const generated = (path: string, write: (name: string) => string): Genera
       const present = fs.readFileSync(file, "utf8")
       const right = present.replaceAll(
         part,
-        (_, before: string, name: string, after: string) => before + write(name) + after
+        (_, start: string, name: string) => `${start}${write(name)}\n<!-- end -->`
       )
       return { present, right }
     }
