@@ -3,8 +3,8 @@
  * contend for a lock: one holder is killed, and another is frozen. At the end, the demo checks the history for
  * overlaps.
  *
- * Without a Redis, the demo runs in one process, with the store in memory. With `--sentinel` or `--cluster` there are
- * several servers, and a primary is killed too. `--picture FILE` draws the run for the README.
+ * If no Redis can be found or installed, the demo runs in one process, with the store in memory. With `--sentinel` or
+ * `--cluster` there are several servers, and a primary is killed too. `--picture FILE` draws the run for the README.
  */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
@@ -12,13 +12,14 @@ import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
 import * as References from "effect/References"
+import * as Result from "effect/Result"
 import { randomUUID } from "node:crypto"
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs"
 import { fileURLToPath, pathToFileURL } from "node:url"
 import pc from "picocolors"
 import { Dlock } from "../../src/index.js"
 import { bundle } from "../../test/support/bundle.js"
-import { findRedisServer, redis } from "../../test/support/redisServer.js"
+import { ensureRedisServer, redis } from "../../test/support/redisServer.js"
 import { monotonicMicros } from "../../test/support/workers.js"
 import { askInMemory, askTogether } from "./asking.js"
 import { printChart } from "./chart.js"
@@ -89,7 +90,7 @@ const playWithRedis = (place: Place, serverPids: ReadonlyArray<number> = [], top
     if ("url" in place) {
       const server = serverPids.length === 0 ? "" : `REDIS_URL=${place.url} `
       // On one line, to be copied.
-      print(`  ${pc.dim("watch     ")}${server}npx effect-dlock top --prefix ${prefix}`)
+      print(`  ${pc.dim("watch     ")}${server}npm run dlock -- top --prefix ${prefix}`)
     }
     yield* fact("lease", `lasts ${ttlMillis / 1000} s (its ttl), renewed every ${ttlMillis / 3000} s`)
     const isKept = yield* Effect.provide(play(four.map(({ name }) => name), Story.withProcesses(four)), dlock)
@@ -108,8 +109,8 @@ const playInMemory = Effect.gen(function*() {
 
 const sayHowToWatch = Effect.sync(() => {
   heading("Watch your own locks like this")
-  print(`  npx effect-dlock top     ${pc.dim("in the terminal")}`)
-  print(`  npx effect-dlock board   ${pc.dim("in a browser")}`)
+  print(`  npm run dlock -- top     ${pc.dim("in the terminal")}`)
+  print(`  npm run dlock -- board   ${pc.dim("in a browser")}`)
 })
 
 const started = <A, R>(start: Effect.Effect<A, never, R>) =>
@@ -117,6 +118,9 @@ const started = <A, R>(start: Effect.Effect<A, never, R>) =>
     start,
     (defect) => new DemoError({ message: defect instanceof Error ? defect.message : String(defect) })
   )
+
+/** Finds or installs a server, as the tests do. */
+const redisBinary = started(Effect.sync(ensureRedisServer))
 
 const topologies: Readonly<Record<string, typeof Failover.startCluster>> = {
   "--sentinel": Failover.startSentinel,
@@ -130,13 +134,13 @@ const main = Effect.gen(function*() {
     const known = [...Object.keys(topologies), "--picture FILE"]
     return yield* new DemoError({ message: `${wish} is not an option. The options are ${known.join(", ")}` })
   }
-  const binary = findRedisServer()
   print(`\n  ${pc.bold("effect-dlock")}\n`)
   if (process.platform === "win32") {
     yield* fact("Redis", "none: Windows cannot freeze a process, so this is one process, on Dlock.layerMemory")
     return yield* playInMemory
   }
   if (startTopology !== undefined) {
+    yield* redisBinary
     const topology = yield* started(startTopology)
     yield* fact("Redis", `${topology.what}, at ports ${topology.servers.map(({ port }) => port).join(", ")}`)
     return yield* playWithRedis(topology.place, topology.servers.map(({ pid }) => pid), topology)
@@ -149,17 +153,14 @@ const main = Effect.gen(function*() {
     yield* fact("Redis", `${host} (REDIS_URL)`)
     return yield* playWithRedis({ url })
   }
-  if (binary !== undefined) {
-    const server = yield* started(redis)
-    yield* fact("Redis", `${binary} on 127.0.0.1:${server.port}, stopped at the end`)
-    return yield* playWithRedis({ url: server.url }, [server.pid])
+  const binary = yield* Effect.result(redisBinary)
+  if (Result.isFailure(binary)) {
+    yield* fact("Redis", `none, so this is one process, on Dlock.layerMemory. ${binary.failure.message}`)
+    return yield* playInMemory
   }
-  yield* fact(
-    "Redis",
-    "none found: REDIS_URL is not set, and there is no redis-server or valkey-server on the PATH or at REDIS_SERVER. " +
-      "So this is one process, on Dlock.layerMemory."
-  )
-  return yield* playInMemory
+  const server = yield* started(redis)
+  yield* fact("Redis", `${binary.success} on 127.0.0.1:${server.port}, stopped at the end`)
+  return yield* playWithRedis({ url: server.url }, [server.pid])
 })
 
 const fiber = Effect.runFork(

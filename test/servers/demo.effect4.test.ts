@@ -20,3 +20,14 @@ it("The demo passes its own checks, and matches its picture in the README", asyn
   assert.strictEqual(titleOf(drawn), titleOf("docs/demo.svg"))
   fs.rmSync(folder, { recursive: true })
 })
+
+it("The demo runs in memory if it cannot get a server, and its advice works in a clone", async () => {
+  const { REDIS_URL: _, ...env } = process.env
+  const options = { env: { ...env, REDIS_SERVER: "no-such-server" } }
+  const { stdout } = await promisify(execFile)(process.execPath, ["--import", "tsx", "examples/demo/main.ts"], options)
+  assert.include(stdout, "Dlock.layerMemory")
+  assert.match(stdout, /✔ Overlaps: none/)
+  const [advice = "no advice"] = /npm run \S+ -- top/.exec(stdout) ?? []
+  const help = await promisify(execFile)("npm", [...advice.split(" ").slice(1), "--help"])
+  assert.include(help.stdout, "dlock top")
+})
