@@ -13,6 +13,8 @@ export class Orders extends Context.Service<Orders, {
 /** Handles each event once, however often and in however many processes it is delivered. */
 export const onPayment = (event: PaymentEvent) =>
   Effect.flatMap(Orders, ({ markPaid }) => markPaid(event.order)).pipe(
-    // Longer than the sender continues to repeat an event.
-    Dlock.fanout(`payment-event:${event.id}`, { keep: "3 days" })
+    Dlock.fanout(`payment-event:${event.id}`, {
+      keep: "3 days", // longer than the sender retries an event
+      linger: "1 minute" // the handler continues if the sender disconnects
+    })
   )

@@ -10,7 +10,7 @@ import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
 import * as Scope from "effect/Scope"
 import * as TestClock from "effect/testing/TestClock"
-import { Catalog, product } from "../../examples/cacheStampede.js"
+import { Catalog, product, update } from "../../examples/cache.js"
 import { cronJob } from "../../examples/cron.js"
 import { accept, complete } from "../../examples/handOver.js"
 import { layerLeader } from "../../examples/leader.js"
@@ -18,7 +18,7 @@ import { Printer } from "../../examples/service.js"
 import { geocode } from "../../examples/upstream.js"
 import { onPayment, Orders } from "../../examples/webhook.js"
 import type { World } from "../dlock/world.js"
-import { memory, newKey, redis, untilWaiting } from "../dlock/world.js"
+import { memory, newKey, redis, runForkedFibers, untilWaiting } from "../dlock/world.js"
 
 const { forkChild, gen, provideService, sync } = Effect
 
@@ -112,23 +112,26 @@ const recipes = (world: World) => {
         assert.deepStrictEqual(leaders, ["a", "b", "a"])
       }))
 
-    test("cache stampede: a product is loaded once for all, and again a minute later", () =>
+    test("cache: a product is loaded once for all, refreshed in the background, and new after an update", () =>
       gen(function*() {
-        const hosts = yield* twoHosts
-        let loads = 0
-        const catalog = {
-          load: (sku: string) => Effect.andThen(pause, sync(() => ({ sku, price: ++loads })))
-        }
-        const ask = provideService(product(yield* newKey), Catalog, catalog)
-        const prices = (yield* onAll(hosts, 50, ask)).map(({ price }) => price)
-        assert.deepStrictEqual(prices, Array.from({ length: 100 }, () => 1))
+        const [hosts, sku] = [yield* twoHosts, yield* newKey]
+        let [loads, price] = [0, 1]
+        const catalog = Catalog.of({
+          load: (sku) => Effect.andThen(pause, Effect.as(sync(() => loads++), { sku, price })),
+          save: (changed) => sync(() => void (price = changed.price))
+        })
+        const ask = provideService(Effect.map(product(sku), ({ price }) => price), Catalog, catalog)
+        assert.deepStrictEqual(yield* onAll(hosts, 50, ask), Array.from({ length: 100 }, () => 1))
         yield* onAll(hosts, 1, ask)
         assert.strictEqual(loads, 1)
-        if (isMemory) {
-          yield* elapse(60_000 / ttlMillis + 0.1)
-          yield* onAll(hosts, 1, ask)
-          assert.strictEqual(loads, 2)
-        }
+        yield* onAll([hosts[0]], 1, provideService(update({ sku, price: 2 }), Catalog, catalog))
+        assert.deepStrictEqual([yield* onAll(hosts, 1, ask), loads], [[2, 2], 2])
+        if (!isMemory) return
+        price = 3
+        yield* elapse(60_000 / ttlMillis + 0.1)
+        assert.deepStrictEqual(yield* onAll(hosts, 1, ask), [2, 2])
+        yield* runForkedFibers
+        assert.deepStrictEqual([yield* onAll(hosts, 1, ask), loads], [[3, 3], 3])
       }))
 
     test("webhook: a redelivered event is handled only once, unless the first attempt failed", () =>

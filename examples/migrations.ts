@@ -1,0 +1,17 @@
+import { Context, Effect, Layer } from "effect"
+import { Dlock } from "effect-dlock"
+
+export class Database extends Context.Service<Database, {
+  readonly appliedMigrations: Effect.Effect<ReadonlyArray<string>>
+  /** Runs the migration and records its name, in one transaction. */
+  readonly migrate: (name: string) => Effect.Effect<void>
+}>()("app/Database") {}
+
+/** Provide this layer to the server's layer, so that the server starts only after the migrations. */
+export const layerMigrations = (names: ReadonlyArray<string>) =>
+  Effect.gen(function*() {
+    const database = yield* Database
+    // Read under the lock, so that a process that had to wait finds nothing left to do.
+    const applied = yield* database.appliedMigrations
+    for (const name of names) if (!applied.includes(name)) yield* database.migrate(name)
+  }).pipe(Dlock.withLock("migrations"), Layer.effectDiscard)

@@ -1,0 +1,37 @@
+import { Context, Data, Duration, Effect, Exit } from "effect"
+import { Dlock } from "effect-dlock"
+
+export interface Tokens {
+  readonly accessToken: string
+  readonly refreshToken: string
+  readonly expiresInSeconds: number
+}
+
+export class RefreshFailed extends Data.TaggedError("RefreshFailed")<{ readonly reason: string }> {}
+
+/** Your database, and the token endpoint of the provider. */
+export class OAuth extends Context.Service<OAuth, {
+  readonly loadRefreshToken: (account: string) => Effect.Effect<string>
+  readonly saveRefreshToken: (account: string, refreshToken: string) => Effect.Effect<void>
+  readonly exchange: (refreshToken: string) => Effect.Effect<Tokens, RefreshFailed>
+}>()("app/OAuth") {}
+
+const refresh = (account: string) =>
+  Effect.gen(function*() {
+    const oauth = yield* OAuth
+    // Load it inside the job, because another process may have replaced it.
+    const current = yield* oauth.loadRefreshToken(account)
+    const { accessToken, expiresInSeconds, refreshToken } = yield* oauth.exchange(current)
+    yield* oauth.saveRefreshToken(account, refreshToken)
+    return { accessToken, expiresInSeconds }
+  }).pipe(Effect.uninterruptible) // a shutdown must not come between the exchange and the save
+
+export const accessToken = (account: string) =>
+  refresh(account).pipe(
+    Dlock.fanout(`oauth:${account}`, {
+      // A failure is cached briefly, so that callers do not flood a provider that is down.
+      keep: (exit) => Exit.isSuccess(exit) ? Duration.seconds(exit.value.expiresInSeconds * 0.8) : "5 seconds",
+      linger: "30 seconds"
+    }),
+    Effect.map(({ accessToken }) => accessToken)
+  )

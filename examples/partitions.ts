@@ -1,0 +1,35 @@
+import { Effect, FiberMap, Schedule } from "effect"
+import { Dlock } from "effect-dlock"
+
+/** Every process runs this. Each partition is worked on by one process, and all processes get an equal share. */
+export const spread = <E, R>(
+  name: string,
+  partitions: number,
+  work: (partition: number) => Effect.Effect<never, E, R>
+) =>
+  Effect.gen(function*() {
+    // Each live process holds one permit, so the holders of this semaphore are the members of the group.
+    const members = yield* Dlock.semaphore(`${name}:members`, { permits: 100 })
+
+    const participate = (ownToken: number) =>
+      Effect.gen(function*() {
+        const running = yield* FiberMap.make<number>()
+        const rebalance = Effect.gen(function*() {
+          const { holders } = yield* Dlock.inspect(members.key, "semaphore")
+          const rank = holders.filter(({ fencingToken }) => fencingToken < ownToken).length
+          for (let partition = 0; partition < partitions; partition++) {
+            // The singleton waits until the previous owner has stopped.
+            const owned = keepRunning(Dlock.singleton(`${name}:${partition}`, work(partition)))
+            if (partition % holders.length !== rank) yield* FiberMap.remove(running, partition)
+            else yield* FiberMap.run(running, partition, owned, { onlyIfMissing: true })
+          }
+        })
+        yield* keepRunning(rebalance)
+      }).pipe(Effect.scoped)
+
+    yield* keepRunning(members.withPermits(1)(({ fencingToken }) => participate(fencingToken)))
+  })
+
+/** Runs the effect again a second after it has ended or failed. */
+const keepRunning = <A, E, R>(effect: Effect.Effect<A, E, R>) =>
+  effect.pipe(Effect.ignoreCause({ log: "Warn" }), Effect.repeat(Schedule.spaced("1 second")))
