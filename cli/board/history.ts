@@ -1,7 +1,7 @@
 /** Derives the history of each key from repeated observations. */
 import * as Duration from "effect/Duration"
 import type { Inspection } from "../shared/view.js"
-import { holdersOf, waitingIn } from "../shared/view.js"
+import { holdersOf, usageOf, waitingIn } from "../shared/view.js"
 import type { Change, Holding, KeyState } from "./messages.js"
 
 export interface Track {
@@ -64,6 +64,7 @@ const advance = (track: Track, inspection: Inspection | undefined, time: PollTim
     isKept: holder.isKept === true
   })).filter(({ leaseEnd }) => leaseEnd > now)
   const waiting = inspection === undefined ? 0 : waitingIn(inspection)
+  const usage = inspection && usageOf(inspection)
   const present = holders.map(({ isKept: _kept, leaseEnd: _end, ...holder }): Holding => ({ ...holder, waited: 0 }))
   const open = state.holdings.filter(({ until }) => until === undefined)
   const added = present.filter((one) => !open.some((other) => isSame(one, other)))
@@ -72,10 +73,10 @@ const advance = (track: Track, inspection: Inspection | undefined, time: PollTim
   const next = [...stillWaiting, ...Array.from({ length: waiting - stillWaiting.length }, () => now)]
   const holdings = [...closeEndedHoldings(track, present, time), ...added]
   const ends = holders.map(({ leaseEnd }) => leaseEnd)
-  const isUnchanged = waiting === state.waiting && next[0] === state.waitingSince &&
+  const isUnchanged = usage === state.usage && waiting === state.waiting && next[0] === state.waitingSince &&
     holdings.length === state.holdings.length && holdings.every((one, i) => one === state.holdings[i])
   return {
-    state: isUnchanged ? state : { ...state, waiting, waitingSince: next[0], holdings },
+    state: isUnchanged ? state : { ...state, usage, waiting, waitingSince: next[0], holdings },
     queue: next,
     leaseEnd: Math.min(...ends),
     isDone: holders.every(({ isKept }) => isKept),
@@ -84,7 +85,7 @@ const advance = (track: Track, inspection: Inspection | undefined, time: PollTim
 }
 
 const newTrack = (id: string, { key, kind }: Inspection): Track => ({
-  state: { id, key, kind, waiting: 0, waitingSince: undefined, holdings: [] },
+  state: { id, key, kind, usage: undefined, waiting: 0, waitingSince: undefined, holdings: [] },
   queue: [],
   leaseEnd: Infinity,
   isDone: false,

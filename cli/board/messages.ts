@@ -19,6 +19,8 @@ export interface KeyState {
   readonly id: string
   readonly kind: "lock" | "semaphore" | "readWriteLock" | "flight"
   readonly key: string
+  /** The permits in use of a semaphore, such as "1 of 4". */
+  readonly usage: string | undefined
   readonly waiting: number
   /** Since when the first waiter has waited. */
   readonly waitingSince: number | undefined

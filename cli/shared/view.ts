@@ -25,6 +25,10 @@ export const holdersOf = (inspection: Inspection): ReadonlyArray<Holder> => {
   }
 }
 
+/** The permits in use of a semaphore, such as "1 of 4". */
+export const usageOf = (inspection: Inspection): string | undefined =>
+  inspection.kind === "semaphore" ? `${inspection.used} of ${inspection.permits}` : undefined
+
 export const waitingIn = (inspection: Inspection): number =>
   inspection.kind === "flight" ? inspection.followers : inspection.waiting
 
@@ -38,6 +42,7 @@ export interface Row {
   readonly key: string
   readonly kind: Inspection["kind"]
   readonly holders: number
+  readonly usage: string | undefined
   readonly waiting: number
   /** How long the first holder has had the key, and when the first lease ends, in milliseconds. */
   readonly heldFor: number
@@ -51,6 +56,7 @@ export const rowOf = (inspection: Inspection): Row => {
     key: inspection.key,
     kind: inspection.kind,
     holders: holders.length,
+    usage: usageOf(inspection),
     waiting: waitingIn(inspection),
     heldFor: Math.max(0, ...holders.map(({ heldFor }) => Duration.toMillis(heldFor))),
     remaining: Math.min(...holders.map(({ remaining }) => Duration.toMillis(remaining))),
@@ -59,16 +65,16 @@ export const rowOf = (inspection: Inspection): Row => {
 }
 
 const columns = (kind: string, holders: string, waiting: string, since: string, left: string, key: string, by = "") =>
-  `${kind.padEnd(13)}  ${holders.padStart(7)}  ${waiting.padStart(7)}  ${since.padStart(11)}  ${
+  `${kind.padEnd(13)}  ${holders.padStart(10)}  ${waiting.padStart(7)}  ${since.padStart(11)}  ${
     left.padStart(11)
   }  ${key}${by ? `  (${by})` : ""}`
 
 export const header = columns("KIND", "HOLDERS", "WAITING", "SINCE", "LEFT", "KEY")
 
-export const formatRow = ({ heldFor, holders, key, kind, metadata, remaining, waiting }: Row): string =>
+export const formatRow = ({ heldFor, holders, key, kind, metadata, remaining, usage, waiting }: Row): string =>
   columns(
     kind,
-    String(holders),
+    usage ?? String(holders),
     String(waiting),
     holders === 0 ? "-" : formatDuration(Duration.millis(heldFor)),
     holders === 0 ? "-" : formatDuration(Duration.millis(remaining)),

@@ -70,7 +70,7 @@ describe("dlock ls", () => {
         "flight 1 0 … … visits",
         "lock 1 0 … … orders/\\u{1b}]0;mine\\u{7} (\\u{202e}web)",
         "lock 1 1 … … orders/1 (web-1)",
-        "semaphore 1 0 … … encoding"
+        "semaphore 2 of 3 0 … … encoding"
       ]
     )
   })

@@ -92,6 +92,19 @@ describe("dlock board", () => {
     await Promise.all([...releases, await second].map((release) => release()))
   })
 
+  it("The board shows how many permits of a semaphore are in use", async () => {
+    const semaphore = await locks.runPromise(Dlock.semaphore("encoders", { permits: 4 }))
+    const scope = Effect.runSync(Scope.make())
+    const take = (permits: number) => locks.runPromise(Scope.provide(semaphore.take(permits), scope))
+    await take(1)
+    const page = await open((await startBoard()).url)
+    await page.getByRole("row", { name: "encoders" }).getByText("1 of 4").waitFor()
+    await take(2)
+    await page.getByRole("row", { name: "encoders" }).getByText("3 of 4").waitFor()
+    await page.close()
+    await Effect.runPromise(Scope.close(scope, Exit.void))
+  })
+
   it("The board keeps working after a restart of Redis", async () => {
     await hold("before", "")
     const { url } = await startBoard()

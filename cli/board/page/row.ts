@@ -36,6 +36,7 @@ export const lastLoss = ({ holdings }: KeyState): Holding | undefined => holding
 
 export class Row {
   readonly element = element("tr")
+  private readonly usage = element("span")
   private readonly holder = element("div")
   private readonly loss = element("small", "lost")
   private readonly heldFor = element("div")
@@ -48,7 +49,7 @@ export class Row {
   constructor(public state: KeyState, private readonly origin: number, release: (() => void) | undefined) {
     const [key, kind, timeline] = [element("div", "key"), element("small"), element("div", "timeline")]
     key.textContent = state.key
-    kind.textContent = state.kind === "readWriteLock" ? "read-write lock" : state.kind
+    kind.append(state.kind === "readWriteLock" ? "read-write lock" : state.kind, this.usage)
     timeline.append(this.strip)
     const cells = [[key, kind], [this.holder, this.loss], [this.heldFor, this.medianHold], [
       this.waiting,
@@ -78,6 +79,7 @@ export class Row {
       this.holder,
       first === undefined ? "free" : `${nameOf(first)}${others.length > 0 ? ` and ${others.length} more` : ""}`
     )
+    setText(this.usage, state.usage === undefined ? "" : `, ${state.usage}`)
     this.holder.title = holders.map(nameOf).join("\n")
     setText(this.medianHold, describeMedian(past.map(({ from, until = from }) => until - from)))
     setText(
