@@ -103,14 +103,39 @@ describe("the site", () => {
     await page.close()
   })
 
+  it("The page of a function shows its description above its signature", async () => {
+    for (const file of ["variables/Effect_4.Lock.withLock.html", "functions/Effect_4.Lock.tryLock.html"]) {
+      const page = await open(file)
+      const topOf = async (selector: string) =>
+        (await page.locator(`.col-content ${selector}`).first().boundingBox())!.y
+      assert.isBelow(await topOf("h1"), await topOf(".tsd-comment"), file)
+      assert.isBelow(await topOf(".tsd-comment"), await topOf(".tsd-signature"), file)
+      await page.close()
+    }
+  })
+
+  it("On a laptop, the site hides no part of a line of TypeScript", async () => {
+    for (const file of ["index.html", "documents/Recipes.html"]) {
+      const page = await open(file, { viewport: { width: 1280, height: 800 } })
+      const hiddenWidths = await page.locator("pre code.ts").evaluateAll((all) =>
+        (all as Array<{ scrollWidth?: number; clientWidth?: number }>).map((one) => one.scrollWidth! - one.clientWidth!)
+      )
+      assert.strictEqual(Math.max(...hiddenWidths), 0, file)
+      await page.close()
+    }
+  })
+
   it("The site shows the pictures of a document", async () => {
     const page = await open("documents/Protocol.html")
     const pictures = page.locator("img[src$='.svg']")
     assert.isAbove(await pictures.count(), 1)
-    const widths = await pictures.evaluateAll((all) =>
-      all.map((one) => (one as { naturalWidth?: number }).naturalWidth)
+    // A picture that did not load has no size.
+    const sizes = await pictures.evaluateAll((all) =>
+      (all as Array<{ naturalWidth?: number; naturalHeight?: number }>).map((one) =>
+        Math.max(one.naturalWidth ?? 0, one.naturalHeight ?? 0)
+      )
     )
-    for (const width of widths) assert.isAbove(width ?? 0, 100)
+    for (const size of sizes) assert.isAbove(size, 100)
     await page.close()
   })
 
