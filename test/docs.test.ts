@@ -1,6 +1,7 @@
 /**
  * The documents are held to what they say: every example compiles, every link leads somewhere, every rule of
- * docs/protocol.md is where it says it is, every promise and rule has a test, and the documented ACL is enough and no more.
+ * docs/protocol.md is where it says it is, every promise and rule has a test, and the documented ACL is enough and no
+ * more.
  */
 import { assert, describe, it } from "@effect/vitest"
 import { Dlock, PubSubLayer, RedisLayer } from "effect-dlock"
@@ -177,10 +178,10 @@ const ruleProblems = (text: string, code: Texts): ReadonlyArray<string> => {
 
 /**
  * A place is `file.ts` (`name`, `name`), or a .lua file. The file must declare each name. Its path can be relative
- * to src/internal.
+ * to src/internal. A file that the reader is told to save is not a place.
  */
 const missingPlaces = (file: string, text: string): ReadonlyArray<string> =>
-  [...text.matchAll(/`([\w./-]+\.(?:ts|lua))`(?:\s+\(((?:`[^`]+`(?:,\s+)?)+)\))?/g)].flatMap(
+  [...text.matchAll(/(?<!Save this as )`([\w./-]+\.(?:ts|lua))`(?:\s+\(((?:`[^`]+`(?:,\s+)?)+)\))?/g)].flatMap(
     ({ 1: name = "", 2: words = "", index }) => {
       const at = `${file}:${lineOf(text, index)}`
       const found = [name, `src/${name}`, `src/internal/${name}`].find((one) => fs.existsSync(path.join(root, one)))
@@ -192,7 +193,10 @@ const missingPlaces = (file: string, text: string): ReadonlyArray<string> =>
     }
   )
 
-/** The numbers in a title, as in `it("G13, R7: …")`. A string that begins a line is the title of a test, or its argument. */
+/**
+ * The numbers in a title, as in `it("G13, R7: …")`. A string that begins a line is the title of a test, or its
+ * argument.
+ */
 const numberedTitle = /^ *(?:([\w.]+)\(\s*)?["`]((?:[GR]\d+, )*[GR]\d+): /gm
 
 /** Promises (G1) and rules (R1) without a test, and tests with a number that the documents do not have. */
