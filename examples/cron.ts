@@ -3,7 +3,7 @@ import { Dlock } from "effect-dlock"
 
 /** Every host runs this. At each tick the first host runs the job. The others find the key held and skip the tick. */
 export const cronJob = <E, R>(name: string, cron: string, job: Effect.Effect<void, E, R>) => {
-  // Failures become defects. Otherwise a lock that the job itself does not get would look like a skipped tick.
+  // Turn failures into defects, so that a LockAcquisitionError inside the job is not mistaken for a skipped tick.
   const tick = Dlock.singleton(name, Effect.orDie(job), { wait: 0, hold: "30 seconds" }).pipe(
     Effect.catchTag("LockAcquisitionError", () => Effect.void),
     // A failure would end the loop.

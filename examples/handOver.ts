@@ -12,7 +12,7 @@ export const accept = <E, R>(order: string, reserve: Effect.Effect<void, E, R>) 
     return yield* Schema.encodeEffect(Message)({ order, ticket })
   }).pipe(Effect.scoped)
 
-/** In the worker: no other process had the order in between. */
+/** In the worker: takes over the lock, so no other process can have touched the order in the meantime. */
 export const complete = <A, E, R>(message: string, ship: (order: string) => Effect.Effect<A, E, R>) =>
   Effect.gen(function*() {
     const { order, ticket } = yield* Schema.decodeEffect(Message)(message)

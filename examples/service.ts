@@ -3,7 +3,7 @@ import { Dlock } from "effect-dlock"
 
 type Refused = Dlock.LockAcquisitionError | Dlock.LockLostError | Dlock.BackendError | Dlock.InvalidKeyError
 
-/** The one printer of the office. Pages of two hosts never mix. */
+/** The office's only printer. Pages from different hosts are never interleaved. */
 export class Printer extends Context.Service<Printer, {
   readonly print: (pages: ReadonlyArray<string>) => Effect.Effect<void, Refused>
 }>()("office/Printer") {

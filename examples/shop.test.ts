@@ -6,7 +6,7 @@ import { charge } from "./shop.js"
 
 it.effect("a charge gives up after 5 seconds in the queue", () =>
   Effect.gen(function*() {
-    // In a separate fiber, because a call inside its own lock fails at once.
+    // Hold the lock in a separate fiber, because locks are not re-entrant.
     yield* Effect.forkChild(Dlock.withLock(Effect.never, "customer:42"), { startImmediately: true })
     const waiting = yield* Effect.forkChild(Effect.flip(charge("42")))
     yield* TestClock.adjust("5 seconds")

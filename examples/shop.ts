@@ -1,17 +1,17 @@
 import { Effect, Fiber, Schedule } from "effect"
 import { Dlock } from "effect-dlock"
 
-/** Stands for the call of a slow service. */
+/** Simulates a call to a slow service. */
 const slowly = <A>(answer: A) => Effect.delay(Effect.succeed(answer), "500 millis")
 
-/** Continues when the client disconnects. The other service still works then, so the lock must stay held. */
+/** Keeps running if the client disconnects. The downstream call is still in progress, so the lock must stay held. */
 const toTheEnd = <A, E, R>(effect: Effect.Effect<A, E, R>) => Effect.flatMap(Effect.forkDetach(effect), Fiber.join)
 
 /** One charge at a time for each customer. */
 export const charge = (customer: string) =>
   slowly({ charged: customer }).pipe(Dlock.withLock(`customer:${customer}`, { wait: "5 seconds" }), toTheEnd)
 
-/** All callers that ask while a report is made get the same report, in all processes. */
+/** Callers that arrive while a report is being generated share that report, across all processes. */
 export const report = slowly({ visits: 42 }).pipe(Dlock.fanout("report"))
 
 /** At most three calls to the API at once, in all processes together. */
@@ -20,7 +20,7 @@ export const rate = Effect.flatMap(
   (api) => toTheEnd(api.withPermits(1)(slowly({ rate: 1.07 })))
 )
 
-/** Every process has the schedule. The first one of each night runs the job. */
+/** Every process runs this schedule. Each night, the first to get the lock runs the job. */
 export const nightly = Effect.log("cleaning up").pipe(
   Dlock.singleton("nightly", { wait: 0, hold: "1 minute" }),
   Effect.catchTag("LockAcquisitionError", () => Effect.void),

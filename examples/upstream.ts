@@ -1,7 +1,7 @@
 import { Effect } from "effect"
 import { Dlock } from "effect-dlock"
 
-/** Returns at once, and keeps the key for 100 ms: 10 turns a second for all processes together. */
+/** Waits for the key, and leaves it locked for 100 ms. That allows 10 requests a second across all processes. */
 const turn = Dlock.singleton("geocoder:turn", Effect.void, { hold: "100 millis" })
 
 /** Sends a request to an upstream that allows 10 requests a second, and 4 at the same time. */
