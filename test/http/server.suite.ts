@@ -10,9 +10,8 @@ import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import * as Latch from "effect/Latch"
 import * as HttpFanout from "../../src/HttpFanout.js"
 import { Dlock } from "../../src/index.js"
-import { runForkedFibers } from "../dlock/world.js"
 import type { World } from "./world.js"
-import { processes, takePart, until } from "./world.js"
+import { processes, takePart, until, watch } from "./world.js"
 
 type Options = HttpFanout.RunOptions<HttpServerRequest.HttpServerRequest>
 type Handler = Effect.Effect<HttpServerResponse.HttpServerResponse, unknown, HttpServerRequest.HttpServerRequest>
@@ -231,9 +230,12 @@ export const withoutRedis = (): void => {
     it.live("a handler runs once for the callers of its process, and is not delayed by a Redis that refuses connections", () =>
       Effect.gen(function*() {
         let runs = 0
-        const app = Effect.andThen(Effect.sync(() => void runs++), Effect.andThen(runForkedFibers, text("x")))
+        const ids: Array<string> = []
+        // Requests are hashed on other threads, so they arrive one by one.
+        const allArrived = until("all three have arrived", () => ids.length % 3 === 0)
+        const app = Effect.sync(() => void runs++).pipe(Effect.andThen(allArrived), Effect.andThen(text("x")))
         const guarded = HttpFanout.middleware()(app)
-        const dlock = yield* Dlock.Dlock
+        const dlock = watch(yield* Dlock.Dlock, { ids })
         const handle = HttpEffect.toWebHandler(TestEdition.silent(Effect.provideService(guarded, Dlock.Dlock, dlock)))
         for (const round of [1, 2, 3]) {
           const [took, responses] = yield* Effect.timed(
