@@ -53,7 +53,7 @@ const projects = [
     name: "timed",
     // A quorum gives up on a server after 100 ms, so its tests need a quiet machine too.
     include: testsIn("cost", "servers/quorum"),
-    globalSetup: setupOf("support", "faults"),
+    globalSetup: setupOf("support", "faults", "cli"),
     maxWorkers: 1,
     sequence: { groupOrder: 2 }
   }

@@ -267,7 +267,9 @@ describe("the documents", () => {
     )
     const code = Object.values(sources).join("\n")
     assert.isAbove(quoted.length, 8)
-    assert.deepStrictEqual(quoted.filter((line) => !code.includes(line)), [])
+    // An ellipsis in the document stands for a `${…}` in the source.
+    const blanked = code.replaceAll(/"?\$\{[^}]*\}"?/g, "…")
+    assert.deepStrictEqual(quoted.filter((line) => !blanked.includes(line)), [])
   })
 
   it("Every promise and every rule has a test with its number", () => {

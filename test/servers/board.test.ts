@@ -1,60 +1,14 @@
 /** `dlock board` in a real browser. */
-import { afterAll, assert, beforeAll, describe, it } from "@effect/vitest"
+import { assert, describe, it } from "@effect/vitest"
 import { Dlock } from "effect-dlock"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
-import * as ManagedRuntime from "effect/ManagedRuntime"
 import * as Scope from "effect/Scope"
 import { Redis } from "ioredis"
 import * as http from "node:http"
-import type { Browser, Page } from "playwright-core"
-import type { Cli } from "../cli/support.js"
-import { startCli } from "../cli/support.js"
-import type { RedisServer } from "../support/redisServer.js"
-import { startRedis } from "../support/redisServer.js"
-import { startBrowser } from "./chromium.js"
+import { boardFixture } from "./boardFixture.js"
 
-/** The page's global, for functions that run in the browser. */
-declare const document: { readonly querySelector: (selector: string) => { readonly textContent: string } | null }
-
-let browser: Browser
-let server: RedisServer
-let locks: ManagedRuntime.ManagedRuntime<Dlock.Dlock, Dlock.BackendError>
-
-beforeAll(async () => {
-  server = await startRedis()
-  locks = ManagedRuntime.make(Dlock.layerRedis({ url: server.url }))
-  browser = await startBrowser()
-}, 300_000)
-
-afterAll(async () => {
-  await browser.close()
-  await locks.dispose()
-  await server.stop()
-})
-
-/** Acquires the lock, and returns a function that releases it. */
-const hold = async (key: string, metadata: string): Promise<() => Promise<void>> => {
-  const scope = Effect.runSync(Scope.make())
-  await locks.runPromise(Scope.provide(Dlock.lock(key, { metadata, reentrant: "wait" }), scope))
-  return () => Effect.runPromise(Scope.close(scope, Exit.void))
-}
-
-const startBoard = async (...args: ReadonlyArray<string>): Promise<{ readonly cli: Cli; readonly url: string }> => {
-  const cli = startCli(server.url, ["board", ...args])
-  return { cli, url: /http:\S+/.exec(await cli.printed)![0] }
-}
-
-const open = async (url: string): Promise<Page> => {
-  const page = await browser.newPage()
-  const problems: Array<string> = []
-  page.on("console", (message) => problems.push(message.text()))
-  page.on("pageerror", (error) => problems.push(String(error)))
-  await page.goto(url)
-  await page.getByRole("row").nth(1).waitFor()
-  assert.deepStrictEqual(problems, [])
-  return page
-}
+const { hold, locks, open, server, startBoard } = await boardFixture()
 
 /** Sends a raw HTTP request, which can set any Host header. */
 const ask = (url: string, options: http.RequestOptions, body = "") =>
@@ -70,28 +24,6 @@ const ask = (url: string, options: http.RequestOptions, body = "") =>
   )
 
 describe("dlock board", () => {
-  it("The board shows a thousand locks, and shows a hand-over within a second", async () => {
-    const releases = await Promise.all(Array.from({ length: 999 }, (_, i) => hold(`many/${i}`, "")))
-    const releaseFirst = await hold("a/key", "first")
-    const second = hold("a/key", "second")
-    const { url } = await startBoard()
-    const page = await open(url)
-    // Checks on every frame, because a locator polls only every half second.
-    const firstRowHas = (words: string) =>
-      page.waitForFunction((words) => document.querySelector("tbody tr")?.textContent.includes(words), words)
-    await firstRowHas("first")
-    await firstRowHas("1, for")
-    assert.strictEqual(await page.locator("tbody tr").count(), 1000)
-    await releaseFirst()
-    const releasedAt = Date.now()
-    await firstRowHas("second")
-    assert.isBelow(Date.now() - releasedAt, 1000)
-    await page.getByLabel("Filter").fill("a/key")
-    assert.strictEqual(await page.locator("tbody tr").count(), 1)
-    await page.close()
-    await Promise.all([...releases, await second].map((release) => release()))
-  })
-
   it("The board shows how many permits of a semaphore are in use", async () => {
     const semaphore = await locks.runPromise(Dlock.semaphore("encoders", { permits: 4 }))
     const scope = Effect.runSync(Scope.make())

@@ -193,12 +193,14 @@ describe.concurrent("a lock that replicas have to confirm", () => {
       const { primary } = yield* replicated()
       yield* untilConfirmed(primary, 1)
       const text = readFileSync(new URL("../../docs/operations.md", import.meta.url), "utf8")
-      const [, more = ""] = /`replicas` needs `(\+wait)` as well/.exec(text) ?? []
-      const rules = [...yield* documentedRules, more]
+      assert.match(text, /`replicas`[^.]* needs `\+wait`/)
+      const rules = [...yield* documentedRules, "+wait"]
       yield* ask(primary, (client) => client.acl("SETUSER", "app", "on", ...rules))
       const { dlock } = yield* serve(primary.url.replace("//", "//app:secret@"), confirmed)
       yield* Effect.scoped(dlock.lock("k"))
       assert.deepStrictEqual(yield* ask(primary, refusedBy), [])
+      yield* ask(primary, (client) => client.acl("SETUSER", "app", "-wait"))
+      assert.match((yield* Effect.flip(Effect.scoped(dlock.lock("k")))).message, /NOPERM.*'wait'/)
     }))
 
   test("In a cluster, a lock is confirmed by the replicas of the primary that stores it", () =>
@@ -245,7 +247,8 @@ describe.concurrent("a lock that replicas have to confirm", () => {
       const { dlock } = yield* serve("", { sentinel, ...confirmed, ttl: 30_000, commandTimeout: 2_000 })
       const held = yield* dlock.once("k")
       yield* Effect.promise(() => primary.kill())
-      // The release of an unconfirmed attempt can arrive after the next attempt. It must arrive long before the ttl ends.
+      // The release of an unconfirmed attempt can arrive after the next attempt. It must arrive long before the ttl
+      // ends.
       const other = Effect.scoped(dlock.lock("other", { wait: 10_000 }))
       yield* Effect.retry(other, { while: ({ _tag }) => _tag === "BackendError" })
       yield* Effect.retry(held.extend(), { while: ({ _tag }) => _tag === "BackendError" })

@@ -1,0 +1,32 @@
+/** How quickly `dlock board` shows a change, in a real browser. */
+import { assert, describe, it } from "@effect/vitest"
+import { boardFixture } from "../servers/boardFixture.js"
+
+/** The page's global, for functions that run in the browser. */
+declare const document: { readonly querySelector: (selector: string) => { readonly textContent: string } | null }
+
+const { hold, open, startBoard } = await boardFixture()
+
+describe("dlock board", () => {
+  it("The board shows a thousand locks, and shows a hand-over within a second", async () => {
+    const releases = await Promise.all(Array.from({ length: 999 }, (_, i) => hold(`many/${i}`, "")))
+    const releaseFirst = await hold("a/key", "first")
+    const second = hold("a/key", "second")
+    const { url } = await startBoard()
+    const page = await open(url)
+    // Checks on every frame, because a locator polls only every half second.
+    const firstRowHas = (words: string) =>
+      page.waitForFunction((words) => document.querySelector("tbody tr")?.textContent.includes(words), words)
+    await firstRowHas("first")
+    await firstRowHas("1, for")
+    assert.strictEqual(await page.locator("tbody tr").count(), 1000)
+    await releaseFirst()
+    const releasedAt = Date.now()
+    await firstRowHas("second")
+    assert.isBelow(Date.now() - releasedAt, 1000)
+    await page.getByLabel("Filter").fill("a/key")
+    assert.strictEqual(await page.locator("tbody tr").count(), 1)
+    await page.close()
+    await Promise.all([...releases, await second].map((release) => release()))
+  })
+})
