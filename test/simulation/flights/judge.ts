@@ -268,6 +268,8 @@ export class FlightJudge {
       case "Leads":
         if (known.ledAt === Infinity) this.world.count(known.followed ? "flights taken over" : "flights led")
         known.ledAt = Math.min(known.ledAt, process.now())
+        // One step can deliver several answers. A stop is judged by the one before it, and not by a later one.
+        this.checkStopNow(known)
         known.followers = answer.followers
         // The engine has already dropped the expired lease.
         if (known.run && process.now() >= known.deadline) return
@@ -437,6 +439,14 @@ export class FlightJudge {
     const leader = server.backend.flight(id)?.leader
     if (leader?.token !== token || leader.ends < endsAt + server.offsetMillis) {
       this.world.violate("S3: a lease ends for its leader before it ends at the server", token)
+    }
+  }
+
+  private checkStopNow(token: Token): void {
+    const flights = this.world.members.find(({ process }) => process === token.process)?.flights
+    if (flights === undefined || token.run === undefined || !this.running.has(token.run)) return
+    for (const { id, state } of flights.live) {
+      if (id === token.id && state._tag === "Stopping") this.checkState(token, state, flights.closed)
     }
   }
 
