@@ -1,4 +1,7 @@
-/** How quickly `dlock board` shows a change, in a real browser. */
+/**
+ * How quickly `dlock board` shows a change, in a real browser. The command line is the same in both editions, so this
+ * runs only on Effect 4.
+ */
 import { assert, describe, it } from "@effect/vitest"
 import { boardFixture } from "../servers/boardFixture.js"
 

@@ -268,7 +268,7 @@ export class FlightJudge {
       case "Leads":
         if (known.ledAt === Infinity) this.world.count(known.followed ? "flights taken over" : "flights led")
         known.ledAt = Math.min(known.ledAt, process.now())
-        // One step can deliver several answers. A stop is judged by the one before it, and not by a later one.
+        // One step can deliver several answers, so check a stopped job before this answer replaces the follower count.
         this.checkStopNow(known)
         known.followers = answer.followers
         // The engine has already dropped the expired lease.
