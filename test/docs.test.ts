@@ -260,6 +260,13 @@ describe("the documents", () => {
     assert.deepStrictEqual(modules.flatMap(([file, text]) => untaggedExports(text).map((one) => `${file} ${one}`)), [])
   })
 
+  it("No @since is above the version of the package", () => {
+    const { version } = JSON.parse(fs.readFileSync(new URL("../package.json", import.meta.url), "utf8"))
+    const since = [...Object.values(sources).join("\n").matchAll(/@since (\S+)/g)].map(([, one = ""]) => one)
+    assert.isNotEmpty(since)
+    assert.deepStrictEqual(since.filter((one) => one.localeCompare(version, "en", { numeric: true }) > 0), [])
+  })
+
   it("The log lines that the documents quote are in the sources", () => {
     const [, table = ""] = /^\| line \|(.*?)\n\n/ms.exec(documents["docs/on-call.md"] ?? "") ?? []
     const quoted = [...table.matchAll(/^\| (`.*?`) \|/gm)].flatMap(([, cell = ""]) =>

@@ -28,7 +28,7 @@ const both = (release: Release) =>
   })
 
 describe.each(releases)("the cache next to processes of %s", (release) => {
-  it.live("The released version gets neither a cached failure nor a stale result, and its results replace both", () =>
+  it.live("A call with a plain `keep` gets neither a cached failure nor a stale result, and replaces both", () =>
     Effect.gen(function*() {
       const { now, then } = yield* both(release)
       const options = { keep: () => 10, stale: "1 hour" } as const

@@ -5,11 +5,9 @@ import * as fs from "node:fs"
 import { fileURLToPath } from "node:url"
 
 /** By their versions for Effect 4, oldest first. The edition for Effect 3 differs only in its major version. */
-export const releases = ["4.0.0", "4.1.0"] as const
+export const releases = ["4.0.0", "4.1.0", "4.2.0"] as const
 
 export type Release = typeof releases[number]
-
-export const latest: Release = "4.1.0"
 
 /** The folder with the content of a release. Its name has a hash, so a file that was packed again is unpacked again. */
 export const unpacked = (release: Release, major: 3 | 4): URL => {

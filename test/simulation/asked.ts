@@ -10,7 +10,7 @@ import type { Script } from "../../src/internal/redis/script.js"
 import type { Reply } from "../support/lua/interpreter.js"
 import type { RedisKey } from "./backend.js"
 import type { Library } from "./library.js"
-import { libraries, present, released } from "./library.js"
+import { isAtLeast, libraries } from "./library.js"
 
 export interface Part {
   readonly id: string
@@ -209,10 +209,10 @@ const parsers = {
 } satisfies Partial<Record<keyof Library["Lua"], Parser>>
 
 /**
- * The releases send the delay as a part of `subscribed`, and one number for all that a token leaves behind. They cache
- * neither failures nor stale outcomes.
+ * Releases before 4.2 send the delay as a part of `subscribed`, and one number for all that a token leaves behind. They
+ * cache neither failures nor stale outcomes.
  */
-const releasedParsers: Record<keyof typeof parsers, Parser> = {
+const parsersBefore42: Record<keyof typeof parsers, Parser> = {
   ...parsers,
   join: (keys, args) => join(keys, args.slice(0, 6)),
   finish: (keys, args) => finish(keys, [...args.slice(0, 4), "0", "0", ...args.slice(4)]),
@@ -235,20 +235,26 @@ interface Known {
   readonly parse?: Parser
 }
 
-/** The text that a library sends. Only the present one tags its requests (R52). */
-const textOf = (script: Script<any, unknown>): string =>
-  Object.values<unknown>(present.Lua).includes(script) ? wrap(script.lua) : script.lua
+/** The scripts whose requests have a tag (R52). */
+const tagged = new Set<unknown>(
+  libraries.filter((library) => isAtLeast(library, "4.2.0")).flatMap(({ Lua }) => Object.values(Lua))
+)
+
+/** The text that a library sends. */
+const textOf = (script: Script<any, unknown>): string => tagged.has(script) ? wrap(script.lua) : script.lua
 
 /** The scripts of all versions, by hash and by text. */
 const byText = new Map<string, Known>([
-  ...[released["4.1.0"], present].flatMap(({ Lua }) => [Lua.age, Lua.run, Lua.runFlights])
+  ...libraries.filter((library) => isAtLeast(library, "4.1.0"))
+    .flatMap(({ Lua }) => [Lua.age, Lua.run, Lua.runFlights])
     .flatMap((script): Array<[string, Known]> => [[script.sha, { script }], [textOf(script), { script }]]),
-  ...libraries.flatMap(({ Lua }) =>
+  ...libraries.flatMap((library) =>
     // SAFETY: the names of scripts are the keys of the parsers.
     (Object.keys(parsers) as Array<keyof typeof parsers>).flatMap((name): Array<[string, Known]> => {
+      const script = library.Lua[name]
       // A release lacks the newer scripts.
-      if (Lua[name] === undefined) return []
-      const known = { script: Lua[name], parse: (Lua === present.Lua ? parsers : releasedParsers)[name] }
+      if (script === undefined) return []
+      const known = { script, parse: (isAtLeast(library, "4.2.0") ? parsers : parsersBefore42)[name] }
       return [[known.script.sha, known], [textOf(known.script), known]]
     })
   )
@@ -261,8 +267,7 @@ const knownOf = ([name, text]: ReadonlyArray<string>): Known | undefined =>
 export const scriptOf = (command: ReadonlyArray<string>): Script<any, unknown> | undefined => knownOf(command)?.script
 
 /** Whether the last argument of the command is a tag (R52). */
-export const isTagged = (command: ReadonlyArray<string>): boolean =>
-  Object.values<unknown>(present.Lua).includes(scriptOf(command))
+export const isTagged = (command: ReadonlyArray<string>): boolean => tagged.has(scriptOf(command))
 
 const parsed = new WeakMap<ReadonlyArray<string>, Asked>()
 

@@ -5,7 +5,7 @@
 import type { Reply } from "../support/lua/interpreter.js"
 import { isError } from "../support/lua/interpreter.js"
 import * as Asked from "./asked.js"
-import { libraries, present } from "./library.js"
+import { isAtLeast, libraries } from "./library.js"
 
 /** One request. */
 export interface Part {
@@ -71,10 +71,10 @@ const kinds: Readonly<Record<string, Kind>> = {
 }
 
 /**
- * The releases have no terms for the delay, failures and stale outcomes, and one term for all that a token leaves
- * behind.
+ * Releases before 4.2 have no terms for the delay, failures and stale outcomes, and one term for all that a token
+ * leaves behind.
  */
-const releasedKinds: typeof kinds = {
+const kindsBefore42: typeof kinds = {
   ...kinds,
   acquire: { ...kinds["acquire"]!, terms: 10 },
   leave: { ...kinds["leave"]!, terms: 2 },
@@ -90,7 +90,7 @@ export const isBatch = (command: ReadonlyArray<string>): boolean => (Asked.scrip
 export const partsOf = (command: ReadonlyArray<string>): ReadonlyArray<Part> => {
   const script = Asked.scriptOf(command)!
   // A request runs the script of the version that sent the batch.
-  const { Lua } = libraries.findLast(({ Lua }) => [Lua.run?.sha, Lua.runFlights?.sha].includes(script.sha))!
+  const library = libraries.findLast(({ Lua }) => [Lua.run?.sha, Lua.runFlights?.sha].includes(script.sha))!
   const count = Number(command[2])
   const [keys, args] = [command.slice(3, 3 + count), command.slice(3 + count)]
   const grace = count % 2 === 1 ? [keys.pop()!, args.pop()!] : []
@@ -98,7 +98,7 @@ export const partsOf = (command: ReadonlyArray<string>): ReadonlyArray<Part> => 
   const parts: Array<Part> = []
   for (let at = process.length; at < args.length;) {
     const [name = "", tokens = ""] = [args[at], args[at + 2]]
-    const kind = (Lua === present.Lua ? kinds : releasedKinds)[name]!
+    const kind = (isAtLeast(library, "4.2.0") ? kinds : kindsBefore42)[name]!
     const terms = args.slice(at + 3, at + 3 + kind.terms)
     const width = tokens.length / Number(args[at + 1])
     for (let from = 0; from < tokens.length; from += width) {
@@ -109,7 +109,7 @@ export const partsOf = (command: ReadonlyArray<string>): ReadonlyArray<Part> => 
         ...[...its, ...grace.slice(0, 1), ...args.map((arg) => arg ?? ""), ...grace.slice(1)]
       ]
       parts.push({
-        own: commandOf(Lua[kind.script].sha, kind.own(token, process, terms)),
+        own: commandOf(library.Lua[kind.script].sha, kind.own(token, process, terms)),
         call: commandOf(script.sha, [...process, name, "1", token, ...terms])
       })
     }

@@ -54,11 +54,11 @@ const acquireFor = (
   return Effect.provideService(Effect.map(acquired, leaseOf), Scope.Scope, scope)
 }
 
-/** The releases call this field `handedOverAt`. */
+/** Releases before 4.2 call this field `handedOverAt`. */
 export const deliveredAtOf = (state: HeldLease & { readonly handedOverAt?: number }): number =>
   state.handedOverAt ?? state.deliveredAt
 
-/** The releases call this field `departures`. */
+/** Releases before 4.2 call this field `departures`. */
 export const leavesOf = (engine: Engine & { readonly departures?: Engine["leaves"] }): Engine["leaves"] =>
   engine.departures ?? engine.leaves
 
@@ -112,7 +112,12 @@ export const released: Readonly<Record<Release, Library>> = {
     answerIn: (reply) => Object(reply).answer,
     afterRevoke: (engine, reply) => Object(engine.scheduler.options).settle(Object(reply).unsettled)
   },
-  "4.1.0": (await simulated("4.1.0")).present
+  "4.1.0": (await simulated("4.1.0")).present,
+  "4.2.0": (await simulated("4.2.0")).present
 }
 
 export const libraries: ReadonlyArray<Library> = [...Object.values(released), present]
+
+/** Whether the library is that release or a later one. */
+export const isAtLeast = (library: Library, release: Release): boolean =>
+  libraries.indexOf(library) >= libraries.indexOf(released[release])

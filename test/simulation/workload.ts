@@ -11,7 +11,7 @@ import type { Engine, LeaseRequest } from "../../src/internal/lease/leaseEngine.
 import { isLost } from "../../src/internal/lease/leaseMachine.js"
 import { leaveItemsOf } from "../../src/internal/lease/leaseScheduler.js"
 import type { LiveLease } from "../../src/internal/lease/leaseScheduler.js"
-import { leavesOf, present } from "./library.js"
+import { isAtLeast, leavesOf } from "./library.js"
 import * as Requests from "./requests.js"
 import * as Singletons from "./singletons.js"
 import type { Member, World } from "./world.js"
@@ -103,7 +103,7 @@ export class Caller {
   }
 
   private releasesInBackground({ terms }: LiveLease): boolean {
-    return !terms.awaitRelease && this.member.process.library === present
+    return !terms.awaitRelease && isAtLeast(this.member.process.library, "4.2.0")
   }
 
   /** Tries to take the same keys again, before the release has its answer (R57, background releases). */

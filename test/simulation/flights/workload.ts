@@ -7,7 +7,7 @@ import * as Option from "effect/Option"
 import type * as Dlock from "../../../src/Dlock.js"
 import type { Flights } from "../../../src/internal/flight/flightEngine.js"
 import type { FlightStore } from "../../../src/internal/port/flightStore.js"
-import { present } from "../library.js"
+import { isAtLeast } from "../library.js"
 import type { Random } from "../random.js"
 import type { Member, World } from "../world.js"
 import { push, pushId } from "./pushes.js"
@@ -109,16 +109,16 @@ export class FlightCaller {
       }))
   }
 
-  /** The releases have only a `keep` that is a duration. */
+  /** Releases before 4.2 have only a `keep` that is a duration. */
   private cacheOptions() {
     const { habits, member: { process }, world: { random } } = this
-    const isPresent = process.library === present
+    const hasOptions = isAtLeast(process.library, "4.2.0")
     const keep = habits.keeps && random.chance(0.7) ? random.between(50, 1_000) : 0
     return {
       keep,
-      acceptsFailure: isPresent && keep > 0 && random.chance(0.3),
-      stale: isPresent && keep > 0 && random.chance(0.5) ? random.between(50, 2_000) : 0,
-      linger: isPresent && random.chance(0.2) ? random.between(50, 2_000) : 0
+      acceptsFailure: hasOptions && keep > 0 && random.chance(0.3),
+      stale: hasOptions && keep > 0 && random.chance(0.5) ? random.between(50, 2_000) : 0,
+      linger: hasOptions && random.chance(0.2) ? random.between(50, 2_000) : 0
     }
   }
 
