@@ -121,6 +121,16 @@ export const errorsIn = (cause: Cause.Cause<unknown>): ReadonlyArray<unknown> =>
   ...Cause.defects(cause)
 ]
 
+export const mapErrors = (cause: Cause.Cause<unknown>, map: (error: unknown) => unknown): Cause.Cause<unknown> =>
+  Cause.match<Cause.Cause<unknown>, unknown>(cause, {
+    onEmpty: Cause.empty,
+    onFail: (error) => Cause.fail(map(error)),
+    onDie: (defect) => Cause.die(map(defect)),
+    onInterrupt: Cause.interrupt,
+    onSequential: Cause.sequential,
+    onParallel: Cause.parallel
+  })
+
 export const withoutInterrupts = <E>(cause: Cause.Cause<E>): Cause.Cause<E> =>
   Cause.filter(cause, (part) => !Cause.isInterruptType(part))
 

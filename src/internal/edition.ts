@@ -137,6 +137,16 @@ export const errorsIn = (cause: Cause.Cause<unknown>): ReadonlyArray<unknown> =>
     Cause.isFailReason(reason) ? [reason.error] : Cause.isDieReason(reason) ? [reason.defect] : []
   )
 
+/** Changes all failures and defects of a cause, and keeps what Effect knows about where they happened. */
+export const mapErrors = (cause: Cause.Cause<unknown>, map: (error: unknown) => unknown): Cause.Cause<unknown> =>
+  Cause.fromReasons(cause.reasons.map((reason) => {
+    if (Cause.isInterruptReason(reason)) return reason
+    const mapped = Cause.isFailReason(reason)
+      ? Cause.makeFailReason(map(reason.error))
+      : Cause.makeDieReason(map(reason.defect))
+    return mapped.annotate(Cause.reasonAnnotations(reason))
+  }))
+
 export const withoutInterrupts = <E>(cause: Cause.Cause<E>): Cause.Cause<E> =>
   Cause.fromReasons(cause.reasons.filter((reason) => !Cause.isInterruptReason(reason)))
 

@@ -24,6 +24,11 @@ export const groupBy = <A, K>(items: Iterable<A>, keyOf: (item: A) => K): Map<K,
   return groups
 }
 
+/** Leaves out the options that are `undefined`, so that they do not override a default in a spread. */
+export const withoutUndefined = <O extends object>(options: O | undefined): Partial<O> =>
+  // SAFETY: these are some of the entries of O.
+  Object.fromEntries(Object.entries(options ?? {}).filter(([, value]) => value !== undefined)) as Partial<O>
+
 /** The fiber that runs the effect. */
 export const currentFiber = Effect.withFiber<Edition.AnyFiber>((fiber) => Effect.succeed(fiber))
 

@@ -1,10 +1,16 @@
 /** Every log line of the library has the annotation `package`, by which users can filter it. */
+import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
+import { redact, redactCause } from "./foreignErrors.js"
 
 export const annotated = Effect.annotateLogs({ package: "effect-dlock" })
 
-export const logWarning = (...message: ReadonlyArray<unknown>): Effect.Effect<void> =>
-  annotated(Effect.logWarning(...message))
+/** `error` is a `Cause`, or anything that was thrown. It is redacted. */
+const logWith = (log: typeof Effect.logWarning) => (message: string, error?: unknown): Effect.Effect<void> =>
+  annotated(
+    error === undefined ? log(message) : log(message, Cause.isCause(error) ? redactCause(error) : redact(error))
+  )
 
-export const logError = (...message: ReadonlyArray<unknown>): Effect.Effect<void> =>
-  annotated(Effect.logError(...message))
+export const logWarning = logWith(Effect.logWarning)
+
+export const logError = logWith(Effect.logError)

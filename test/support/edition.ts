@@ -10,7 +10,7 @@ import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import type * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
-import type * as Layer from "effect/Layer"
+import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
 import * as Metric from "effect/Metric"
 import * as Option from "effect/Option"
@@ -64,6 +64,9 @@ export const fiberLocal = {
   set: (value: number): Effect.Effect<void> =>
     Effect.withFiber((fiber) => Effect.sync(() => fiber.setContext(Context.add(fiber.context, Local, value))))
 }
+
+/** Provides the clock, the loggers and the tracer of the running fiber. */
+export const layerOfFiber: Effect.Effect<Layer.Layer<never>> = Effect.map(Effect.context<never>(), Layer.succeedContext)
 
 export const makeSemaphore = Semaphore.make
 

@@ -55,6 +55,11 @@ const local = FiberRef.unsafeMake(0)
 
 export const fiberLocal = { get: FiberRef.get(local), set: (value: number) => FiberRef.set(local, value) }
 
+export const layerOfFiber: Effect.Effect<Layer.Layer<never>> = Effect.map(
+  Effect.getFiberRefs,
+  (refs) => Layer.effectDiscard(Effect.setFiberRefs(refs))
+)
+
 export const makeSemaphore = Effect.makeSemaphore
 
 export const metrics: Effect.Effect<ReadonlyMap<string, number>> = Effect.map(

@@ -9,14 +9,8 @@ import * as Edition from "#edition"
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
-import {
-  BackendError,
-  FanoutError,
-  InvalidKeyError,
-  LockAcquisitionError,
-  LockLostError,
-  MultiLockError
-} from "../../DlockError.js"
+import { MultiLockError } from "../../DlockError.js"
+import { isDlockError } from "../foreignErrors.js"
 import { lazy } from "../helpers.js"
 
 /** The runtime formats `stack` only when it is read. */
@@ -87,9 +81,7 @@ export const showFrames = (cause: Cause.Cause<unknown>, frames: string, isFinal 
 }
 
 const isOwn = (error: unknown): error is Error =>
-  error instanceof LockAcquisitionError || error instanceof MultiLockError || error instanceof LockLostError ||
-  error instanceof BackendError || error instanceof InvalidKeyError || error instanceof FanoutError ||
-  (error instanceof TypeError && error.message.startsWith("effect-dlock: "))
+  isDlockError(error) || (error instanceof TypeError && error.message.startsWith("effect-dlock: "))
 
 const final = Symbol.for("effect-dlock/final")
 

@@ -1,6 +1,7 @@
 /** Decodes the options of layers and calls. An invalid option is a programming error, so it throws a `TypeError`. */
 import * as Duration from "effect/Duration"
 import * as Option from "effect/Option"
+import * as Predicate from "effect/Predicate"
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import type * as Dlock from "../../Dlock.js"
@@ -25,6 +26,8 @@ const invalid = (name: string, expected: string, got: unknown): TypeError =>
 const show = (value: unknown): string =>
   Duration.isDuration(value)
     ? Duration.format(value)
+    : Predicate.isPromiseLike(value)
+    ? "a promise"
     // JSON has no `NaN`, and would show `null`.
     : typeof value === "number"
     ? String(value)
@@ -32,9 +35,24 @@ const show = (value: unknown): string =>
 
 // --------------------------------------------------------------------------------------------------------------- times
 
-const toMillis = (input: Duration.Input | undefined): number | undefined =>
-  // Most options are undefined, and `fromInput` throws and catches an error for that.
-  input === undefined ? undefined : Option.getOrUndefined(Option.map(Duration.fromInput(input), Duration.toMillis))
+/** The units of a duration that is written as an object, which Effect 4 accepts. */
+const units = ["weeks", "days", "hours", "minutes", "seconds", "milliseconds", "microseconds", "nanoseconds"]
+
+/**
+ * Whether Effect would silently read the input, or a part of it, as zero: `NaN`, which an unset variable gives, a unit
+ * that it does not know, or an object without units, such as a `Date` or a promise.
+ */
+const isMisread = (input: unknown): boolean => {
+  if (typeof input !== "object" || input === null || Duration.isDuration(input)) return Number.isNaN(input)
+  if (Array.isArray(input)) return input.some(Number.isNaN)
+  const amounts = units.map((unit): unknown => Reflect.get(input, unit)).filter((amount) => amount !== undefined)
+  return amounts.length === 0 || amounts.some((amount) => Number.isNaN(Number(amount))) ||
+    Object.entries(input).some(([name, amount]) => !units.includes(name) && typeof amount === "number" && amount !== 0)
+}
+
+/** Undefined if the input is not a duration. */
+const toMillis = (input: Duration.Input): number | undefined =>
+  isMisread(input) ? undefined : Option.getOrUndefined(Option.map(Duration.fromInput(input), Duration.toMillis))
 
 export const finiteMillis = (name: string, input: Duration.Input): number => {
   const millis = toMillis(input)
@@ -165,6 +183,12 @@ export const payloadBytes = (name: string, input: number, max = payloadBytesMax)
   throw invalid(name, `an integer from 1 to ${max}`, input)
 }
 
+/** The result of an `async` function is a promise, which would never be what the option needs. */
+export const synchronous = <F extends object>(name: string, input: F): F => {
+  if (Reflect.get(input, Symbol.toStringTag) !== "AsyncFunction") return input
+  throw new TypeError(`effect-dlock: option \`${name}\` must be a synchronous function, not an \`async\` one`)
+}
+
 export interface FanoutDecoded {
   readonly ttlMillis: number
   /** The greatest age of a cached outcome that the call accepts. Without `keepOf`, also how long it caches its own. */
@@ -200,7 +224,7 @@ export const decodeFanout = (
   return {
     ttlMillis: ttl === undefined ? layer.ttlMillis : finiteMillis("ttl", ttl),
     keepMillis,
-    keepOf: typeof keep === "function" ? keep : undefined,
+    keepOf: typeof keep === "function" ? synchronous("keep", keep) : undefined,
     acceptsFailure: typeof keep === "function",
     staleMillis: keepMillis > 0 ? staleMillis : 0,
     lingerMillis: millisOrZero("linger", linger),
@@ -211,7 +235,7 @@ export const decodeFanout = (
 
 /** Decodes what a function `keep` has returned. That is computed from data, so any length is valid. */
 export const keepResultMillis = (input: Duration.Input | undefined): number => {
-  const millis = input === undefined ? 0 : Number.isNaN(input) ? undefined : toMillis(input)
+  const millis = input === undefined ? 0 : toMillis(input)
   if (millis !== undefined) return Math.max(0, Math.min(millis, millisMax))
   throw new TypeError(`effect-dlock: the function \`keep\` must return a duration or undefined, not ${show(input)}`)
 }

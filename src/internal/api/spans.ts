@@ -3,8 +3,9 @@ import * as Edition from "#edition"
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
-import * as Predicate from "effect/Predicate"
 import { LockAcquisitionError, MultiLockError } from "../../DlockError.js"
+import { defined } from "../assert.js"
+import { isDlockError, redactCause } from "../foreignErrors.js"
 import { keepingContext } from "../keepingContext.js"
 import { withErrorsNamed } from "./errorNames.js"
 
@@ -26,29 +27,38 @@ export const withSpan = <A, E, R>(
 ): Effect.Effect<A, E, R> =>
   Effect.withFiber((fiber) => Edition.isTraced(fiber) ? record(effect, name, attributes, afterSuccess) : effect)
 
+/** The span ends with an exit of its own, so that a tracer sees neither the result nor a whole foreign error. */
 const record = <A, E, R>(
   effect: Effect.Effect<A, E, R>,
   name: string,
   attributes: Attributes,
   afterSuccess?: (value: A) => Attributes
-): Effect.Effect<A, E, R> => {
-  // The exit leaves the span as a value unless it is a real failure, so that a held key does not fail the span.
-  const ended = Effect.matchCauseEffect(effect, {
-    onFailure: (cause) =>
-      Effect.andThen(
-        Effect.annotateCurrentSpan("dlock.outcome", reasonOf(cause)),
-        isHeld(cause) ? Effect.succeed(Exit.failCause(cause)) : Effect.failCause(cause)
-      ),
-    onSuccess: (value) =>
-      Effect.as(
-        Effect.annotateCurrentSpan({ "dlock.outcome": "Success", ...afterSuccess?.(value) }),
-        Exit.succeed(value)
-      )
+): Effect.Effect<A, E, R> =>
+  Effect.uninterruptibleMask((restore) => {
+    let own: Exit.Exit<A, E> | undefined
+    const shown = Effect.flatMap(Effect.exit(restore(effect)), (exit) => {
+      own = exit
+      return Exit.isSuccess(exit)
+        ? Effect.annotateCurrentSpan({ "dlock.outcome": "Success", ...afterSuccess?.(exit.value) })
+        : showFailure(exit.cause)
+    })
+    const spanned = keepingContext(
+      shown,
+      (self) => Effect.withSpan(self, name, { attributes, captureStackTrace: false })
+    )
+    return Effect.matchCauseEffect(spanned, {
+      onSuccess: () => defined(own, "the effect in a span has ended"),
+      // SAFETY: unless the effect has failed, this is the defect of a tracer.
+      onFailure: (cause) =>
+        own !== undefined && Exit.isFailure(own) ? own : Effect.failCause(cause as Cause.Cause<never>)
+    })
   })
-  const spanned = keepingContext(ended, (self) => Effect.withSpan(self, name, { attributes, captureStackTrace: false }))
-  // SAFETY: `withSpan` removes the span from the requirements, and no effect here requires one.
-  return Effect.flatMap(spanned, (exit: Exit.Exit<A, E>): Effect.Effect<A, E> => exit) as Effect.Effect<A, E, R>
-}
+
+const showFailure = (cause: Cause.Cause<unknown>): Effect.Effect<void, unknown> =>
+  Effect.andThen(
+    Effect.annotateCurrentSpan("dlock.outcome", reasonOf(cause)),
+    isHeld(cause) ? Effect.void : Effect.failCause(redactCause(cause))
+  )
 
 /** The refusal of a call that does not wait. No effect of a user can fail with it. */
 export const notAvailable = Symbol()
@@ -64,7 +74,7 @@ export const refusalOf = (error: unknown): LockAcquisitionError["reason"] | unde
 const reasonOf = (cause: Cause.Cause<unknown>): string => {
   const [error] = Edition.errorsIn(cause)
   if (error === undefined) return "Interrupted"
-  return refusalOf(error) ?? (Predicate.hasProperty(error, "reason") ? String(error.reason) : "Failure")
+  return refusalOf(error) ?? (isDlockError(error) && "reason" in error ? String(error.reason) : "Failure")
 }
 
 /** Whether the key is held. A call that does not wait expects this, so its span is no error. */

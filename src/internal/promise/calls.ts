@@ -7,10 +7,11 @@ import type * as Layer from "effect/Layer"
 import * as ManagedRuntime from "effect/ManagedRuntime"
 import * as Reentrancy from "../api/reentrancy.js"
 import type { Dlock } from "../api/tag.js"
+import { Thrown } from "../foreignErrors.js"
 import * as Errors from "../port/errors.js"
 import { onAbort } from "./abortListeners.js"
 import type { Run } from "./jobs.js"
-import { enclosingRuns, Thrown } from "./jobs.js"
+import { enclosingRuns } from "./jobs.js"
 
 type Runtime = ManagedRuntime.ManagedRuntime<Dlock, unknown>
 

@@ -5,10 +5,12 @@ import * as Predicate from "effect/Predicate"
 import { LockAcquisitionError, MultiLockError } from "../../DlockError.js"
 import type { FanoutContext, FanoutOptions, Job } from "../../DlockPromise.js"
 import type { CallSite } from "../api/callSite.js"
+import { synchronous } from "../api/options.js"
 import * as Reentrancy from "../api/reentrancy.js"
 import { withDlock } from "../api/tag.js"
+import { Thrown } from "../foreignErrors.js"
 import type { Calls } from "./calls.js"
-import { awaitJob, bindJob, Thrown } from "./jobs.js"
+import { awaitJob, bindJob } from "./jobs.js"
 
 export const fanout = <A>(
   calls: Calls,
@@ -33,6 +35,7 @@ export const fanout = <A>(
       return toShared(thrown.error)
     }))
     const keep = options?.keep
+    if (typeof keep === "function") synchronous("keep", keep)
     const keepOf = typeof keep === "function"
       ? (exit: Exit.Exit<A, unknown>) => Exit.isSuccess(exit) ? keep(exit.value) : undefined
       : keep

@@ -5,12 +5,8 @@ import * as Predicate from "effect/Predicate"
 import { AsyncLocalStorage, AsyncResource } from "node:async_hooks"
 import type { Job } from "../../DlockPromise.js"
 import type { Enclosure } from "../api/reentrancy.js"
+import { Thrown } from "../foreignErrors.js"
 import { lazy } from "../helpers.js"
-
-/** An exception of a job. Effect 3 would replace a bare error by a proxy, and a job can throw our own errors too. */
-export class Thrown {
-  constructor(readonly error: unknown) {}
-}
 
 /** One run of a job. */
 export interface Run extends Enclosure {

@@ -11,11 +11,13 @@ import { callSite } from "../api/callSite.js"
 import * as Reentrancy from "../api/reentrancy.js"
 import type { Dlock } from "../api/tag.js"
 import { complete, withDlock } from "../api/tag.js"
+import { Thrown } from "../foreignErrors.js"
+import { withoutUndefined } from "../helpers.js"
 import { logWarning } from "../log.js"
 import type { Call } from "./calls.js"
 import { Calls } from "./calls.js"
 import { fanout } from "./fanout.js"
-import { awaitJob, bindJob, Thrown } from "./jobs.js"
+import { awaitJob, bindJob } from "./jobs.js"
 
 export const makeLocks = (layer: Layer.Layer<Dlock, unknown>): Locks => {
   const calls = new Calls(layer)
@@ -71,7 +73,7 @@ export const makeLocks = (layer: Layer.Layer<Dlock, unknown>): Locks => {
           { operation: "withPermits", site: callSite(), job, contextOf, signal: options?.signal },
           (dlock, body) =>
             Effect.flatMap(
-              dlock.semaphore(key, { ...defaults, ...options }),
+              dlock.semaphore(key, { ...defaults, ...withoutUndefined(options) }),
               (semaphore) => semaphore.withPermits(permits)(body)
             )
         ),
@@ -80,7 +82,7 @@ export const makeLocks = (layer: Layer.Layer<Dlock, unknown>): Locks => {
           { operation: "withPermitsIfAvailable", site: callSite(), job, contextOf, signal: options?.signal },
           (dlock, body) =>
             Effect.flatMap(
-              dlock.semaphore(key, { ...defaults, ...options }),
+              dlock.semaphore(key, { ...defaults, ...withoutUndefined(options) }),
               (semaphore) => Effect.map(semaphore.withPermitsIfAvailable(permits)(body), toAttempt)
             )
         )
@@ -90,13 +92,15 @@ export const makeLocks = (layer: Layer.Layer<Dlock, unknown>): Locks => {
         underLock(
           { operation: "withRead", site: callSite(), job, contextOf, signal: options?.signal },
           (dlock, body) =>
-            Effect.flatMap(dlock.readWriteLock(key, { ...defaults, ...options }), (lock) => lock.withRead(body))
+            Effect.flatMap(dlock.readWriteLock(key, { ...defaults, ...withoutUndefined(options) }), (lock) =>
+              lock.withRead(body))
         ),
       withWrite: (job, options) =>
         underLock(
           { operation: "withWrite", site: callSite(), job, contextOf, signal: options?.signal },
           (dlock, body) =>
-            Effect.flatMap(dlock.readWriteLock(key, { ...defaults, ...options }), (lock) => lock.withWrite(body))
+            Effect.flatMap(dlock.readWriteLock(key, { ...defaults, ...withoutUndefined(options) }), (lock) =>
+              lock.withWrite(body))
         )
     }),
     fanout: (id, job, options) => fanout(calls, callSite(), id, job, options),
