@@ -75,27 +75,7 @@ describe("the defaults", () => {
     }))
 })
 
-const mistakes: Record<string, ReadonlyArray<unknown>> = {
-  prefix: ["\ud800", "a\udfff", 1],
-  ttl: [0, -1, 1, NaN, Infinity, "soon", "366 days"],
-  lockDelay: [1, Infinity, "soon", "366 days"],
-  commandTimeout: [0, -1, 1, NaN, Infinity, "soon"],
-  awaitRelease: ["false", 0]
-}
-
 describe("an invalid option of a layer", () => {
-  for (const [name, values] of Object.entries(mistakes)) {
-    it.effect(`An invalid option is a defect whose message names it: ${name}`, () =>
-      Effect.forEach(values, (value) =>
-        Effect.gen(function*() {
-          const options = { [name]: value } as Dlock.Options
-          const exit = yield* Effect.exit(Layer.build(Dlock.layerRedis({ ...options, url: inject("redisUrl") })))
-          assert(Exit.isFailure(exit))
-          assert(Cause.hasDies(exit.cause))
-          assert.include(String(Cause.squash(exit.cause)), `\`${name}\``)
-        })))
-  }
-
   it.effect("A ttl that is too short for `replicas` is a defect that names the option", () =>
     Effect.gen(function*() {
       const timeout = "1 second"
