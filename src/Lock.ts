@@ -159,12 +159,13 @@ export interface Options {
   readonly metadata?: string | undefined
   /**
    * Whether the end of the call or of the scope waits until Redis has confirmed the release. With `false`, a lock adds
-   * one round trip to a request instead of two. The release is still sent at once, retried until it is confirmed, and
-   * awaited when the layer closes. This layer can take the key again immediately. `release` of the handle always waits.
-   * Defaults to the layer's `awaitRelease`.
+   * one round trip to a request instead of two. The release is retried until it is confirmed, and closing the layer
+   * waits for it as long as the call would have. This layer can take the key again immediately. `release` of the handle
+   * always waits. Defaults to the layer's `awaitRelease`.
    *
-   * **Gotchas**: with `false`, another process can find the key held for a moment after the call has returned. A loss
-   * that only the release reveals is logged, and does not fail the call.
+   * **Gotchas**: with `false`, another process can find the key held after the call has returned: for a round trip,
+   * and for as long as synchronous work after the call keeps the release from being sent. A loss that only the release
+   * reveals is logged, and does not fail the call.
    *
    * @since 4.2.0
    */

@@ -9,7 +9,7 @@ import * as Fiber from "effect/Fiber"
 import * as Scope from "effect/Scope"
 import { Dlock } from "../../src/index.js"
 import type { World } from "./world.js"
-import { newKey, untilWaiting } from "./world.js"
+import { isFree, newKey, until, untilFound, untilWaiting } from "./world.js"
 
 export const reentrancy = ({ elapse, makeServer, name, test, ttlMillis }: World): void => {
   describe(`a call inside its own lock on ${name}`, () => {
@@ -57,6 +57,27 @@ export const reentrancy = ({ elapse, makeServer, name, test, ttlMillis }: World)
         yield* untilWaiting(a, key, 1)
         yield* first.release
         assert.isAbove((yield* Fiber.join(second)).fencingToken, first.fencingToken)
+      }))
+
+    test("G90: A call that has waited a ttl for a key of its own scope logs one warning with the key and the remedy", () =>
+      Effect.gen(function*() {
+        const { a, b, key, other } = yield* setup
+        const logged: Array<string> = []
+        yield* Effect.timeout(a.lock(key), "1 minute")
+        yield* Effect.forkScoped(b.withLock(Effect.never, other))
+        yield* untilFound(isFree(a, other), (isFree) => !isFree)
+        const calls = [a.lock(key), a.lock(key, { reentrant: "wait" }), a.lock(other)]
+        yield* Effect.all(calls, { concurrency: "unbounded" }).pipe(
+          TestEdition.loggedTo(({ message }) => logged.push(String(message))),
+          Effect.forkScoped
+        )
+        yield* untilWaiting(a, key, 2)
+        assert.isEmpty(logged)
+        yield* elapse(2.5)
+        yield* until(() => logged.length > 0)
+        assert.lengthOf(logged, 1)
+        assert.include(logged[0], `"${key}", which its own scope holds`)
+        assert.include(logged[0], "option `wait`")
       }))
 
     test("G90: Workers of one scope take free permits under a timeout", () =>

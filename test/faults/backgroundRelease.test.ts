@@ -54,6 +54,32 @@ describe.concurrent("awaitRelease: false", () => {
       assert.isFalse(yield* isHeld(near.dlock))
     }))
 
+  test("G96: Closing the layer waits for the release through an outage, as the call would have", () =>
+    Effect.gen(function*() {
+      const { far, near, proxy } = yield* setup
+      yield* far.dlock.withLock(Effect.sync(() => proxy.stallUp()), "k")
+      const closing = yield* Effect.forkChild(far.close)
+      // Longer than closing waits for any other request.
+      yield* Effect.sleep("2 seconds")
+      assert(Option.isNone(yield* TestEdition.poll(closing)))
+      proxy.heal({ deliver: true })
+      yield* Fiber.join(closing)
+      assert.isFalse(yield* isHeld(near.dlock))
+    }))
+
+  test("G96: If the outage outlasts `commandTimeout`, the log says that the lock stays", () =>
+    Effect.gen(function*() {
+      const proxy = yield* proxyTo(yield* redis)
+      const far = yield* serve(proxy.url, { awaitRelease: false, ttl: "10 minutes", commandTimeout: "2 seconds" })
+      const logged: Array<string> = []
+      yield* far.dlock.withLock(Effect.sync(() => proxy.stallUp()), "k").pipe(
+        TestEdition.loggedTo(({ message }) => logged.push(String(message)))
+      )
+      yield* far.close
+      assert.lengthOf(logged, 1)
+      assert.include(logged[0], "not released before its layer closed, and may stay until its lease ends")
+    }))
+
   test("G96: A release shares its command with the next acquire", () =>
     Effect.gen(function*() {
       const { far, server } = yield* setup

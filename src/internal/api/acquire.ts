@@ -20,6 +20,7 @@ import type { Engine, Restore } from "../lease/leaseEngine.js"
 import type { LiveLease } from "../lease/leaseScheduler.js"
 import * as Multi from "../lease/multi.js"
 import { logWarning } from "../log.js"
+import { messageOf } from "../port/errors.js"
 import { metrics } from "../telemetry.js"
 import { renameError } from "./errorNames.js"
 import { failWithLoss, guard } from "./guard.js"
@@ -86,10 +87,11 @@ const acquire = <E, G, A, F, R>(
   use: (owned: OwnedLease, restore: Restore) => Effect.Effect<A, F, R>
 ): Effect.Effect<A, E | F | G | BackendError, R> =>
   Effect.flatMap(request, (request) => {
-    const acquired = Effect.uninterruptibleMask((restore) =>
-      Effect.flatMap(acquireAndRecord(env.engine, request, restore), (lease) => use({ env, lease }, restore))
-    )
-    return request.waits ? unlessReentrant(env, request, acquired) : acquired
+    const acquired = (request: CallRequest<E>) =>
+      Effect.uninterruptibleMask((restore) =>
+        Effect.flatMap(acquireAndRecord(env.engine, request, restore), (lease) => use({ env, lease }, restore))
+      )
+    return request.waits ? unlessReentrant(env, request, acquired) : acquired(request)
   })
 
 /** Asks the engine for the lease, and records the wait in a span and in the metrics. */
@@ -150,7 +152,7 @@ export const retrying = <A, E, R>(
   unlessReentrant(
     env,
     request,
-    Effect.suspend(() => {
+    () => {
       let refusal: E | undefined
       // Only a refusal may reach the schedule, so all other results pass it as values.
       const attempt = Effect.matchEffect(acquire, {
@@ -165,7 +167,7 @@ export const retrying = <A, E, R>(
         Effect.mapError(() => defined(refusal, "the last attempt was refused")),
         Effect.flatten
       )
-    })
+    }
   )
 
 // ----------------------------------------------------------------------------------------------------------- releasing
@@ -200,21 +202,25 @@ const releaseAfter = <A, E>(owned: OwnedLease, exit: Exit.Exit<A, E>): Effect.Ef
   return Effect.matchEffect(engine.release(lease), {
     onSuccess: () => exit,
     onFailure: (error) =>
-      error._tag === "BackendError" ? Effect.andThen(logUnconfirmed(error), exit) : failWithLoss(exit, error)
+      error._tag === "BackendError" ? Effect.andThen(logUnconfirmed(engine, error), exit) : failWithLoss(exit, error)
   })
 }
 
-/** Logs a release that Redis has not confirmed. The engine repeats it, and the lease expires anyway. */
-const logUnconfirmed = (error: BackendError): Effect.Effect<void> => {
+/** Logs a release that Redis has not confirmed. The engine repeats it until it closes, and the lease expires anyway. */
+const logUnconfirmed = (engine: Engine, error: BackendError): Effect.Effect<void> => {
   metrics().releaseFailures(1)
-  return logWarning("A lock was not released at once; trying again in the background", renameError(error, "release"))
+  return engine.closed
+    ? logWarning(
+      `A lock was not released before its layer closed, and may stay until its lease ends: ${messageOf(error.cause)}`
+    )
+    : logWarning("A lock was not released at once; trying again in the background", renameError(error, "release"))
 }
 
 /** Releases where no caller can get a failure: at the end of a scope, or in the background. */
-export const releaseOrLog = ({ env: { engine }, lease }: OwnedLease): Effect.Effect<void> =>
-  lease.terms.awaitRelease
-    ? Effect.catch(engine.release(lease), logFailedRelease)
-    : engine.releaseInBackground(lease, logFailedRelease)
-
-const logFailedRelease = (error: BackendError | LockLostError): Effect.Effect<void> =>
-  error._tag === "BackendError" ? logUnconfirmed(error) : logWarning("A lock was lost before its scope closed", error)
+export const releaseOrLog = ({ env: { engine }, lease }: OwnedLease): Effect.Effect<void> => {
+  const log = (error: BackendError | LockLostError) =>
+    error._tag === "BackendError"
+      ? logUnconfirmed(engine, error)
+      : logWarning("A lock was lost before its scope closed", error)
+  return lease.terms.awaitRelease ? Effect.catch(engine.release(lease), log) : engine.releaseInBackground(lease, log)
+}

@@ -233,9 +233,8 @@ export const around = (fiber: Edition.AnyFiber, realm: Realm, claims: ReadonlyAr
 }
 
 /**
- * Also finds a lock that another fiber, such as that of `Effect.timeout`, has acquired for one of `scopesOf`.
- * Which fiber will release that lock is unknown, so a call that waits for it is not re-entrant.
+ * Finds a lock of one of `scopesOf`, even if another fiber has acquired it, such as that of `Effect.timeout`. Which
+ * fiber will release that lock is unknown, so a call that waits for it is not re-entrant.
  */
-export const aroundOrInScope = (fiber: Edition.AnyFiber, realm: Realm, claim: Claim): Hold | undefined =>
-  around(fiber, realm, [claim])?.hold ??
-    scopesOf(fiber).map((scope) => scope.find(realm, claim, () => true)).find(Boolean)
+export const inScope = (fiber: Edition.AnyFiber, realm: Realm, claim: Claim): Hold | undefined =>
+  scopesOf(fiber).map((scope) => scope.find(realm, claim, () => true)).find(Boolean)

@@ -93,7 +93,8 @@ export const adopt = (env: Env, { key, kind, token }: Ticket, options: Lock.Opti
 export const current = (env: Env, key: string): Effect.Effect<Option.Option<Lock.Lock>, InvalidKeyError> =>
   Effect.flatMap(Effect.fromResult(Key.validate(key)), (key) =>
     Effect.withFiber((fiber) => {
-      const found = Holds.aroundOrInScope(fiber, env.realm, lockClaim(key))
+      const claim = lockClaim(key)
+      const found = Holds.around(fiber, env.realm, [claim])?.hold ?? Holds.inScope(fiber, env.realm, claim)
       if (found === undefined) return Effect.succeedNone
       const { env: { engine }, lease } = found.owned
       if (!engine.scheduler.isHeld(lease)) return Effect.succeedNone

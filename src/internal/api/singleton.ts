@@ -42,11 +42,11 @@ export const run = <A, E, R>(
     const hold = holdMillis(options?.hold)
     const leader = yield* leaderRefOf(options?.leader)
     const request = yield* requestOf(env, lockClaim(key), options, "wait")
-    const watching = { ...request, terms: { ...request.terms, onHolder: leader.onHolder } }
-    const campaign: Effect.Effect<A, E | LockAcquisitionError | BackendError, R> = Effect.suspend(() => {
+    const watching: typeof request = { ...request, terms: { ...request.terms, onHolder: leader.onHolder } }
+    const campaign = (request: typeof watching): Effect.Effect<A, E | LockAcquisitionError | BackendError, R> => {
       const waitMetrics = makeWaitMetrics(env.engine, key)
       const attempt: ReturnType<typeof lead<A, E, R>> = Effect.catchIf(
-        lead(env, watching, body, hold, leader, waitMetrics),
+        lead(env, request, body, hold, leader, waitMetrics),
         isGrace,
         // No process can hold the key now. The job runs after the grace period instead of being skipped.
         ({ retryAfter }) => Effect.delay(attempt, retryAfter ?? 0)
@@ -60,10 +60,10 @@ export const run = <A, E, R>(
         : attempt
       return Effect.flatMap(
         Effect.onError(retried, waitMetrics.onFailure),
-        (ended) => ended === lost ? campaign : ended
+        (ended) => ended === lost ? campaign(request) : ended
       )
-    })
-    return yield* request.waits ? unlessReentrant(env, request, campaign) : campaign
+    }
+    return yield* request.waits ? unlessReentrant(env, watching, campaign) : campaign(watching)
   })
 
 const isGrace = (error: LockAcquisitionError | BackendError): error is LockAcquisitionError =>

@@ -24,4 +24,9 @@ export class BackgroundReleases {
     const releases = targets.flatMap(({ key }) => [...this.byKey.get(key) ?? []])
     return releases.length === 0 ? undefined : Effect.forEach(releases, Fiber.await, { discard: true })
   }
+
+  /** Waits for all releases that are under way. Each ends within `commandTimeout`. */
+  readonly awaitAll: Effect.Effect<void> = Effect.suspend(() =>
+    Effect.forEach([...this.byKey.values()].flatMap((releases) => [...releases]), Fiber.await, { discard: true })
+  )
 }

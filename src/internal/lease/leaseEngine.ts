@@ -61,7 +61,7 @@ export interface AcquireCall<E> {
 export class Engine {
   closed = false
   readonly limits: LimitWarnings
-  private readonly backgroundReleases = new BackgroundReleases()
+  readonly backgroundReleases = new BackgroundReleases()
 
   constructor(
     readonly store: Store,
@@ -469,7 +469,9 @@ export const make = (options: {
     scheduler.alarm = yield* makeAlarm(() => scheduler.tick())
     yield* store.inbox.readBy((message) => scheduler.onMessage(message))
     const engine = new Engine(store, scheduler, leaves, tokens.make, commandTimeoutMillis)
-    yield* Effect.addFinalizer(() => Effect.sync(() => engine.close()))
+    yield* Effect.addFinalizer(() =>
+      Effect.andThen(Effect.sync(() => engine.close()), engine.backgroundReleases.awaitAll)
+    )
     return engine
   })
 
