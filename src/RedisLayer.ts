@@ -16,6 +16,7 @@ import * as Layer from "effect/Layer"
 import * as Redacted from "effect/Redacted"
 import type { BackendError } from "./DlockError.js"
 import { outsideRequest } from "./internal/background.js"
+import { logWarning } from "./internal/log.js"
 import type { Destination } from "./internal/redis/driver/address.js"
 import { destinationOf } from "./internal/redis/driver/address.js"
 import type { AnyClient, ClientOptions, Connection } from "./internal/redis/driver/clients.js"
@@ -47,10 +48,11 @@ export class Redis extends Context.Service<Redis, Connection>()("effect-dlock/Re
  *
  * `rediss` in place of `redis` turns TLS on, and `valkey` and `valkeys` are synonyms. The query can set the ioredis
  * options that are numbers, booleans or strings, as in `?connectTimeout=3000&family=6`. It also takes `ssl` for `tls`
- * and `database` for `db`.
+ * and `database` for `db`. Other options and invalid values are ignored with one warning, so programs in other
+ * languages can share the URL.
  *
- * An invalid address or an unknown option in the query is a defect: a `TypeError` that names the option and never
- * contains a password.
+ * An invalid address is a defect: a `TypeError` that names the option and never contains a password. So is a URL that
+ * asks for TLS and would not get it, such as `redis://host?sslmode=require`.
  *
  * @since 0.1.0
  * @category Models
@@ -87,11 +89,11 @@ const reveal = (given: string | Redacted.Redacted<string> | undefined): string |
 const layerAt = (destination: () => Destination): Layer.Layer<Redis, BackendError> =>
   Layer.effect(
     Redis,
-    Effect.flatMap(
-      Effect.sync(destination),
-      ({ nodes, options }) =>
-        outsideRequest(nodes === undefined ? Ioredis.openAt(options) : Ioredis.openCluster(nodes, options))
-    )
+    Effect.gen(function*() {
+      const { nodes, options, warnings } = destination()
+      for (const warning of warnings) yield* logWarning(warning)
+      return yield* outsideRequest(nodes === undefined ? Ioredis.openAt(options) : Ioredis.openCluster(nodes, options))
+    })
   )
 
 /**

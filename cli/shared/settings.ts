@@ -9,7 +9,7 @@ import * as Option from "effect/Option"
 import * as Redacted from "effect/Redacted"
 import * as Dlock from "../../src/Dlock.js"
 import * as PubSubLayer from "../../src/PubSubLayer.js"
-import * as RedisLayer from "../../src/RedisLayer.js"
+import { redisAt } from "./connection.js"
 import { toDuration } from "./flags.js"
 
 const url = Flag.Redacted("url").pipe(
@@ -89,5 +89,5 @@ export const connected = ({ commandTimeout = Duration.seconds(3), ttl = Duration
       ...replicas === 0 ? {} : { replicas: { count: replicas, timeout: confirmationTimeout(ttl) } }
     }).pipe(
       Layer.provide(PubSubLayer.layer),
-      Layer.provideMerge(RedisLayer.layer({ url }))
+      Layer.provideMerge(redisAt(url))
     )))

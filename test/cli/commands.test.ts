@@ -164,7 +164,7 @@ describe("an error is one line that says what to do", () => {
     [`redis://u:Pa@${secret}#1@localhost`, /--url or REDIS_URL.*Percent-encode/],
     [`redis+cluster://u:Pa@${secret}/1@localhost`, /Percent-encode/],
     [`redis+sentinel://u:Pa@${secret}/1@localhost/name`, /Percent-encode/],
-    ["redis+cluster://localhost?timeout=1", /unknown option `timeout`/]
+    ["redis+cluster://localhost?sslmode=require", /asks for TLS with `sslmode`/]
   ])("The invalid url %s exits with code 2", (bad, words) => told(2, words, ["inspect", "k"], bad))
 
   it("`dlock` exits with code 69 for an unreachable server, a wrong password or the wrong kind of server", async () => {
@@ -177,6 +177,22 @@ describe("an error is one line that says what to do", () => {
   it("`dlock` takes valkey:// and options in the query", async () => {
     const typed = `${url.replace("redis:", "valkey:")}?connectTimeout=3000&tls=false`
     assert.strictEqual((await runCli(typed, ["run", "cli/query", "--", "true"])).code, 0)
+  })
+
+  it("`dlock` ignores the options of other clients, with one warning on stderr that quotes no value", async () => {
+    const shared = `${url}?ssl_cert_reqs=none&client_name=${secret}&keepAlive=true`
+    const { code, stderr, stdout } = await runCli(shared, ["run", "cli/shared", "--", "echo", "ran"])
+    assert.deepStrictEqual([code, stdout], [0, "ran\n"])
+    assert.match(
+      stderr,
+      /^dlock: warning: .*REDIS_URL.*: `ssl_cert_reqs`, `client_name`, `keepAlive`\. TLS is off\.\n$/
+    )
+  })
+
+  it("`dlock` warns of `database` in the query, which 4.1 ignored", async () => {
+    const { code, stderr } = await runCli(`${url}?database=3`, ["inspect", "k"])
+    assert.strictEqual(code, 0)
+    assert.match(stderr, /^dlock: warning: .*`database`.* \/3 .* \/0 .*\n$/)
   })
 
   it("`DEBUG=*` reaches the command, and does not make `dlock` print the password", async () => {

@@ -56,13 +56,9 @@ describe("a url", () => {
   })
 
   it.each([
-    ["redis://h?retryStrategy=1", "unknown option `retryStrategy`"],
-    ["redis://h?constructor=1", "unknown option `constructor`"],
-    ["redis://h?connectTimeout=3s", "`connectTimeout` that is not an integer"],
-    ["redis://h?tls=maybe", "`tls` that is not true or false"],
-    ["redis://h/0?database=5", "`database`"],
-    ["rediss://h?ssl=false", "`ssl`"],
-    ["redis+cluster://h/1", "only database 0"],
+    ["redis://h?db=one", "database that is not a number"],
+    ["redis://h?port=one", "port that is not a number"],
+    ["redis://u:1?a=b@h", "Percent-encode"],
     ["unix://run/r.sock", "absolute path"]
   ])("%s is refused with the words %s", (url, words) => assert.throws(() => destinationOf(url, {}), TypeError, words))
 

@@ -10,7 +10,7 @@ import { inject } from "vitest"
 import { Dlock, PubSubLayer, RedisLayer } from "../../src/index.js"
 import { explain } from "../../src/internal/redis/connection/failure.js"
 import { freePort } from "../support/redisServer.js"
-import { redisWith, serveLogged, test, until } from "./support.js"
+import { redis, redisWith, serveLogged, test, until } from "./support.js"
 
 const listening = (server: net.Server) =>
   Effect.acquireRelease(
@@ -38,6 +38,18 @@ test("A Unix socket, a user with the password as an option, and options in the q
       const connections = Layer.provideMerge(PubSubLayer.layer, RedisLayer.layer({ url, password: "pass" }))
       assert.match(yield* Effect.provide(who, Layer.provideMerge(Dlock.layer, connections)), / db=5 .* user=app\b/)
     }
+  }))
+
+test("A URL with the options of other clients takes a lock, and the service logs one warning", () =>
+  Effect.gen(function*() {
+    const { url } = yield* redis
+    const query = "ssl_cert_reqs=none&socket_timeout=5&abortConnect=False&protocol=resp3&keepAlive=true&database=3"
+    const { dlock, lines } = yield* serveLogged(`${url}/0?${query}`)
+    yield* dlock.once("k")
+    assert.lengthOf((yield* (yield* serveLogged(url)).dlock.inspect("k")).holders, 1)
+    assert.lengthOf(lines, 1)
+    assert.match(lines[0]!.level, /^warn/i)
+    assert.match(lines[0]!.text, /`ssl_cert_reqs`, `socket_timeout`, .* `database`.*"package":"effect-dlock"/)
   }))
 
 test("Every TLS connection to a server or a cluster sends the name of its host", () =>

@@ -1,0 +1,36 @@
+/** What to tell the user about a URL that works, but perhaps not as its author expects. */
+import type { ClientOptions } from "./clients.js"
+import type { Url } from "./url.js"
+
+/** `dlock` prints the log lines that begin with these words. */
+const subject = "effect-dlock: option `url`"
+
+/** One warning for everything that was ignored. It quotes no value, and no name that could be part of a password. */
+const aboutIgnored = ({ ignored, ignoresPath }: Url, { tls }: ClientOptions): ReadonlyArray<string> => {
+  const names = ignored.filter(({ mayBeSecret }) => !mayBeSecret).map(({ name }) => `\`${name}\``)
+  const all = [
+    ...new Set(names),
+    ...names.length < ignored.length ? ["an option whose name could be part of a password"] : [],
+    ...ignoresPath ? ["the end of the path"] : []
+  ]
+  if (all.length === 0) return []
+  const aboutTls = names.some((name) => /ssl|tls/i.test(name)) ? `. TLS is ${tls ? "on" : "off"}` : ""
+  return [`${subject} has unknown, invalid or overruled parts, which were ignored: ${all.join(", ")}${aboutTls}`]
+}
+
+/** Version 4.1 took only these schemes. It ignored `database`, and read an empty `db` as 0. */
+const aboutDatabase = (url: Url, own: ClientOptions, { db = 0 }: ClientOptions): ReadonlyArray<string> => {
+  const query = new URLSearchParams(url.query)
+  const former = Number(url.databaseInPath ?? query.getAll("db").at(-1) ?? own.db ?? 0)
+  return !/^rediss?$/.test(url.scheme) || former === db ? [] : [
+    `${subject} has \`${query.get("database") ? "database" : "db"}\` in its query, which versions 4.1 and 3.1 read ` +
+    "differently. Their processes use another database, so they can hold the same lock as this one. Write the " +
+    `database as the path instead: /${db} for the one in use, or /${former} for theirs`
+  ]
+}
+
+/** `own` are the options beside the URL, and `options` those in effect. */
+export const warningsOf = (url: Url, own: ClientOptions, options: ClientOptions): ReadonlyArray<string> => [
+  ...aboutIgnored(url, options),
+  ...aboutDatabase(url, own, options)
+]
