@@ -6,6 +6,7 @@ import * as Equal from "effect3/Equal"
 import type * as Fiber from "effect3/Fiber"
 import * as FiberId from "effect3/FiberId"
 import * as FiberRef from "effect3/FiberRef"
+import { identity } from "effect3/Function"
 import { globalValue } from "effect3/GlobalValue"
 import * as Option from "effect3/Option"
 import * as RuntimeFlags from "effect3/RuntimeFlags"
@@ -18,51 +19,78 @@ export interface Interrupter {
   readonly withdraw: Effect.Effect<void>
 }
 
+/** A fiber handles such a message in order with its interruptions. */
+interface StatefulMessage {
+  readonly _tag: "Stateful"
+  readonly onFiber: () => void
+}
+
 /**
- * Effect 3 passes an interruption on to all children of a fiber, and `timeout` and `race` stop only in that way. The
- * children that are older than the interrupted part have nothing to do with it, so they are hidden meanwhile.
+ * Effect 3 passes an interruption on to all children of a fiber, so they are hidden while it handles this one. Any
+ * other interruption still reaches them.
  */
-export const interrupterOf = (fiber: AnyFiber): Interrupter => {
-  const id = FiberId.unsafeMake()
-  const hidden: Array<AnyFiber> = []
+export const interrupterOf = (fiber: AnyFiber & { tell?: (message: StatefulMessage) => void }): Interrupter => {
+  let id: FiberId.FiberId = FiberId.none
   return {
     interrupt: () => {
-      for (const child of fiber._children ?? []) {
-        if (child.id().id < id.id && fiber._children?.delete(child)) hidden.push(child)
+      let hidden: Set<AnyFiber> | null = null
+      const swap = () => {
+        const children = fiber._children ?? null
+        fiber._children = hidden
+        hidden = children
       }
-      interruptTransplanted(fiber, id)
+      id = FiberId.unsafeMake()
+      fiber.tell?.({ _tag: "Stateful", onFiber: swap })
       fiber.unsafeInterruptAsFork(id)
+      fiber.tell?.({ _tag: "Stateful", onFiber: swap })
     },
-    withdraw: FiberRef.update(FiberRef.interruptedCause, (cause) => {
-      for (const child of hidden) if (child.unsafePoll() === null) fiber._children?.add(child)
-      return Cause.filter(cause, (part) => !Cause.isInterruptType(part) || !Equal.equals(part.fiberId, id))
-    })
+    withdraw: FiberRef.update(
+      FiberRef.interruptedCause,
+      Cause.filter((part) => !Cause.isInterruptType(part) || !Equal.equals(part.fiberId, id))
+    )
   }
 }
 
-type ForkScope = FiberRef.FiberRef<Option.Option<{ readonly parent?: AnyFiber }>>
+export interface ForkTracker {
+  readonly track: <A, E, R>(effect: Effect.Effect<A, E, R>) => Effect.Effect<A, E, R>
+  readonly running: () => ReadonlyArray<AnyFiber>
+}
+
+/** Receives the forks of a fiber. Without a `parent` it detaches them. */
+interface ForkScope {
+  readonly parent?: AnyFiber
+  readonly add: (flags: RuntimeFlags.RuntimeFlags, fork: AnyFiber) => void
+}
+
+const forkScopeOverride = (): FiberRef.FiberRef<Option.Option<ForkScope>> =>
+  globalValue(Symbol.for("effect/FiberRef/currentForkScopeOverride"), () => FiberRef.unsafeMake(Option.none()))
+
+export const forkTrackerOf = (fiber: AnyFiber): ForkTracker => {
+  const scope = Option.getOrUndefined(fiber.getFiberRef(forkScopeOverride()))
+  if (scope?.parent !== undefined) return transplantedTo(scope)
+  const since = fiber._children?.size ? FiberId.unsafeMake().id : -Infinity
+  return { track: identity, running: () => Array.from(fiber._children ?? []).filter((fork) => fork.id().id > since) }
+}
 
 /**
- * The forks of a worker of a concurrent `forEach` become children of the fiber around it (`Effect.transplant`), so the
- * worker's interruption does not reach them. This interrupts those that were forked between `since` and now. Their
- * history of that reference shows which worker they come from.
+ * The forks of a worker of a concurrent `forEach` become children of the fiber around it (`Effect.transplant`). They
+ * are recorded on their way there, because each worker would otherwise have to search the forks of all the others.
  */
-const interruptTransplanted = (worker: AnyFiber, since: FiberId.Runtime): void => {
-  const key = Symbol.for("effect/FiberRef/currentForkScopeOverride")
-  const forkScope = globalValue<ForkScope>(key, () => FiberRef.unsafeMake(Option.none()))
-  const parent = Option.getOrUndefined(worker.getFiberRef(forkScope))?.parent
-  if (parent === undefined) return
-  const now = FiberId.unsafeMake()
-  const isMeant = (fork: AnyFiber) =>
-    fork.id().id > since.id && fork.id().id < now.id &&
-    fork.getFiberRefs().locals.get(forkScope)?.some(([setter]) => Equal.equals(setter, worker.id()))
-  // Unlike the field, `children` waits until the parent has learned of the latest forks.
-  const interrupted = Effect.map(
-    parent.children,
-    (forks) => forks.filter(isMeant).forEach((fork) => fork.unsafeInterruptAsFork(since))
-  )
-  Effect.runFork(interrupted, { scheduler: worker.currentScheduler })
+const transplantedTo = (scope: ForkScope): ForkTracker => {
+  const forks = new Set<AnyFiber>()
+  const recording: ForkScope = {
+    ...scope,
+    add: (flags, fork) => {
+      forks.add(fork)
+      fork.addObserver(() => forks.delete(fork))
+      scope.add(flags, fork)
+    }
+  }
+  return { track: Effect.locally(forkScopeOverride(), Option.some(recording)), running: () => Array.from(forks) }
 }
+
+/** Effect 3 passes an interruption on to the descendants at once. */
+export const familyOf = (fiber: AnyFiber): ReadonlyArray<AnyFiber> => [fiber]
 
 export const adaptContexts = (
   fiber: AnyFiber & { setFiberRef?: (ref: unknown, value: unknown) => void },

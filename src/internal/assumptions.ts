@@ -4,7 +4,6 @@
  */
 import * as Edition from "#edition"
 import * as Context from "effect/Context"
-import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import { currentFiber } from "./helpers.js"
@@ -15,7 +14,8 @@ export const assumption = (check: Effect.Effect<boolean, unknown>, consequence: 
   let known: Effect.Effect<boolean> | undefined
   return Effect.suspend(() => {
     if (known !== undefined) return known
-    const exit = Effect.runSyncExit(check)
+    // A check can break the runtime that runs it, which then throws.
+    const exit = Effect.runSyncExit(Effect.suspend(() => Effect.runSyncExit(check)))
     const holds = Exit.isSuccess(exit) && exit.value
     known = Effect.succeed(holds)
     return holds ? known : Effect.as(warnOfEffect(consequence), false)
@@ -28,23 +28,29 @@ export const warnOfEffect = (consequence: string): Effect.Effect<void> =>
 /** Unlike `Effect.never`, this keeps no timer if the check leaves it behind. */
 const suspended = Edition.callback<never>(() => {})
 
-/** Interrupts a race. Returns whether that has stopped, and whether the fiber and its earlier child go on. */
-const interruptRace = Effect.gen(function*() {
+/** Interrupts a part of a fiber. Returns whether the fiber and its earlier child go on, and a later one is found. */
+const interruptPart = Effect.gen(function*() {
+  const fiber = yield* currentFiber
   const earlier = yield* Effect.forkChild(suspended)
-  const { interrupt, withdraw } = Edition.Internals.interrupterOf(yield* currentFiber)
-  const stopped = yield* Deferred.make<void>()
-  const work = Effect.ensuring(Effect.andThen(Effect.sync(interrupt), suspended), Deferred.succeed(stopped, undefined))
+  const { interrupt, withdraw } = Edition.Internals.interrupterOf(fiber)
+  const { running, track } = Edition.Internals.forkTrackerOf(fiber)
+  const later = yield* track(Effect.forkChild(suspended))
   const exit = yield* Effect.uninterruptibleMask((restore) =>
-    Effect.tap(Effect.exit(restore(Effect.raceFirst(work, suspended))), () => withdraw)
+    Effect.tap(Effect.exit(restore(Effect.andThen(Effect.sync(interrupt), suspended))), () => withdraw)
   )
-  yield* Deferred.await(stopped)
-  return Exit.hasInterrupts(exit) && !Edition.hasEnded(earlier)
+  // On Effect 3, an interrupted child would end in a later turn, which a race waits for.
+  yield* Effect.raceFirst(Effect.void, suspended)
+  const forks = running()
+  return Exit.hasInterrupts(exit) && !Edition.hasEnded(earlier) && forks.includes(later) && !forks.includes(earlier)
 })
 
-/** Whether an interruption can be withdrawn, also in a concurrent worker, whose forks can belong to another fiber. */
+/**
+ * Whether an interruption can be withdrawn and the forks of an effect can be found, also in a concurrent worker, whose
+ * forks can belong to another fiber.
+ */
 export const canInterruptInPlace: Effect.Effect<boolean> = assumption(
   Effect.map(
-    Effect.zip(interruptRace, Effect.all([interruptRace, interruptRace], { concurrency: 2 })),
+    Effect.zip(interruptPart, Effect.all([interruptPart, interruptPart], { concurrency: 2 })),
     ([alone, workers]) => alone && workers.every(Boolean)
   ),
   "the effect under a lock runs in a fiber of its own, so the fibers that it forks end with it"

@@ -7,12 +7,14 @@ import * as Cause from "effect/Cause"
 import type * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
+import { identity } from "effect/Function"
 import { makeSecret } from "./tokens.js"
 
-type AnyFiber = Fiber.Fiber<unknown, unknown>
+type AnyFiber = Fiber.Fiber<unknown, unknown> & { readonly _children?: ReadonlySet<AnyFiber> | undefined }
 
 /** Interrupts a part of a fiber's work. Effect itself can only interrupt a fiber for good. */
 export interface Interrupter {
+  /** Leaves the children of the fiber alone. */
   readonly interrupt: () => void
   /** Lets the fiber continue, unless someone else has interrupted it too. Run it uninterruptibly, in that fiber. */
   readonly withdraw: Effect.Effect<void>
@@ -36,6 +38,29 @@ export const interrupterOf = (
       fiber._interruptedCause = others.length === 0 ? undefined : Cause.fromReasons(others)
     })
   }
+}
+
+/** The children that a fiber forks during one effect. */
+export interface ForkTracker {
+  /** Wraps that effect. Run it right away, in that fiber. */
+  readonly track: <A, E, R>(effect: Effect.Effect<A, E, R>) => Effect.Effect<A, E, R>
+  readonly running: () => ReadonlyArray<AnyFiber>
+}
+
+/** Ids grow, so the id of a new fiber tells earlier children from later ones, without the cost of copying them. */
+export const forkTrackerOf = (fiber: AnyFiber): ForkTracker => {
+  const since = fiber._children?.size ? Effect.runFork(Effect.void).id : -Infinity
+  return { track: identity, running: () => Array.from(fiber._children ?? []).filter(({ id }) => id > since) }
+}
+
+/**
+ * The fibers to interrupt so that a fiber and its descendants stop at once, parents first. Effect itself interrupts the
+ * children of a fiber only after its finalizers.
+ */
+export const familyOf = (fiber: AnyFiber): ReadonlyArray<AnyFiber> => {
+  const family = [fiber]
+  for (const member of family) member._children?.forEach((child) => family.push(child))
+  return family
 }
 
 /**

@@ -138,35 +138,6 @@ export const bodies = ({ elapse, makeServer, name, test }: World): void => {
         assert.strictEqual((yield* TestEdition.poll(bystander))._tag, "None")
       }))
 
-    test("G77: A fiber that was forked under a lock survives its loss on Effect 4, and never outlives the caller", () =>
-      Effect.gen(function*() {
-        const { a, b, key } = yield* setup
-        const forked = yield* Deferred.make<Fiber.Fiber<never>>()
-        const over = yield* Deferred.make<void>()
-        const body = Effect.andThen(
-          Effect.flatMap(Effect.forkChild(Effect.never), (job) => Deferred.succeed(forked, job)),
-          Effect.never
-        )
-        const lost = yield* Deferred.make<string>()
-        const earlier = yield* Deferred.make<Fiber.Fiber<never>>()
-        const caller = yield* Effect.forkChild(
-          Effect.flatMap(Effect.forkChild(Effect.never), (fiber) => Deferred.succeed(earlier, fiber)).pipe(
-            Effect.andThen(Effect.exit(a.dlock.withLock(body, key))),
-            Effect.tap((exit) => Deferred.succeed(lost, Exit.isFailure(exit) ? Cause.pretty(exit.cause) : "")),
-            Effect.andThen(Deferred.await(over))
-          )
-        )
-        const job = yield* Deferred.await(forked)
-        assert.strictEqual(yield* b.dlock.forceRelease(key), 1)
-        assert.include(yield* Deferred.await(lost), "LockLostError")
-        if (process.env["EFFECT"] === "3") yield* Fiber.await(job)
-        else assert.strictEqual((yield* TestEdition.poll(job))._tag, "None")
-        yield* Deferred.succeed(over, void 0)
-        yield* Fiber.join(caller)
-        assert.isTrue(Exit.hasInterrupts(yield* Fiber.await(job)))
-        assert.isTrue(Exit.hasInterrupts(yield* Fiber.await(yield* Deferred.await(earlier))))
-      }))
-
     test("A caller that is interrupted while the loss of its lock stops the effect stays interrupted", () =>
       Effect.gen(function*() {
         const { a, b, key } = yield* setup

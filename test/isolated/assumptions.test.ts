@@ -11,7 +11,8 @@ import { Dlock } from "../../src/index.js"
 vi.mock("#edition", async (original) => {
   const edition = await original<typeof Edition>()
   const { void: nothing } = await import("effect/Effect")
-  const Internals: Partial<typeof Edition.Internals> = {
+  const Internals: typeof Edition.Internals = {
+    ...edition.Internals,
     interrupterOf: (fiber) => ({ ...edition.Internals.interrupterOf(fiber), withdraw: nothing }),
     adaptContexts: () => {},
     onInterruptible: () => false

@@ -1,20 +1,47 @@
-/** Runs an effect while a lease is held, and interrupts it when the lease ends. */
+/** Runs an effect while a lease is held, and interrupts it and its forks when the lease ends. */
 import * as Edition from "#edition"
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
+import * as Fiber from "effect/Fiber"
 import type { LockLostError } from "../../DlockError.js"
 import { canInterruptInPlace } from "../assumptions.js"
 import type { OwnedLease } from "./holds.js"
 import * as Holds from "./holds.js"
 
+/** The child fibers that a guarded effect has forked (G77, forked fibers). */
+export class Forks {
+  /** Stays empty for an effect in a fiber of its own, whose children end with it. */
+  running: () => ReadonlyArray<Edition.AnyFiber> = () => []
+
+  /** Interrupts them and waits for their finalizers, so that they cannot overlap what the caller does next. */
+  stop(): Effect.Effect<void> {
+    return Effect.suspend(() => {
+      const forks = this.running()
+      forks.forEach(interruptOnce)
+      return Effect.forEach(forks, Fiber.await, { discard: true })
+    })
+  }
+}
+
+const interrupted = new WeakSet<Edition.AnyFiber>()
+
+/** A second interruption would also hit the fibers that its finalizers have forked, such as those of a `timeout`. */
+const interruptOnce = (fork: Edition.AnyFiber): void => {
+  if (interrupted.has(fork)) return
+  interrupted.add(fork)
+  Edition.Internals.familyOf(fork).forEach(Edition.interrupt)
+}
+
 /**
  * Fails if the lease was lost, whatever the effect returned. The lease is checked once more at the end, because an
- * effect that blocks the event loop past the deadline ends before any timer can fire.
+ * effect that blocks the event loop past the deadline ends before any timer can fire. A caller that can find a loss
+ * even later passes `forks`, and stops them itself.
  */
 export const guard = <A, E, R>(
   owned: OwnedLease,
-  effect: Effect.Effect<A, E, R>
+  effect: Effect.Effect<A, E, R>,
+  forks?: Forks
 ): Effect.Effect<A, E | LockLostError, R> =>
   Effect.uninterruptibleMask((restore) =>
     Effect.withFiber<A, E | LockLostError, R>((fiber) => {
@@ -22,15 +49,18 @@ export const guard = <A, E, R>(
       const lost = engine.lossOf(lease)
       if (lost !== undefined) return Effect.fail(lost)
       const hold = Holds.add(fiber, owned)
+      const ownForks = forks ?? new Forks()
       const run = Effect.flatMap(
         Effect.andThen(Holds.announce(fiber, hold), canInterruptInPlace),
         (inPlace) =>
-          inPlace ? runInPlace(fiber, owned, restore(effect)) : Effect.exit(restore(runInFork(owned, effect)))
+          inPlace
+            ? runInPlace(fiber, owned, restore(effect), ownForks)
+            : Effect.exit(restore(runInFork(owned, effect)))
       )
       return Effect.flatMap(run, (exit) => {
         Holds.remove(hold)
         const lost = engine.lossOf(lease)
-        return lost === undefined ? exit : failWithLoss(exit, lost)
+        return lost === undefined ? exit : Effect.andThen(ownForks.stop(), failWithLoss(exit, lost))
       })
     })
   )
@@ -42,15 +72,21 @@ export const guard = <A, E, R>(
 const runInPlace = <A, E, R>(
   fiber: Edition.AnyFiber,
   { env: { engine }, lease }: OwnedLease,
-  effect: Effect.Effect<A, E, R>
+  effect: Effect.Effect<A, E, R>,
+  forks: Forks
 ): Effect.Effect<Exit.Exit<A, E>, never, R> => {
   const { interrupt, withdraw } = Edition.Internals.interrupterOf(fiber)
+  const { running, track } = Edition.Internals.forkTrackerOf(fiber)
+  forks.running = running
   let isInterrupted = false
   const unwatch = engine.onEnd(lease, () => {
     isInterrupted = true
+    // The fiber goes first, so that it does not react to the end of a fork. It can resume on this stack and fork more.
+    const forked = running()
     Edition.callIsolatingThrows(interrupt, undefined)
+    forked.forEach(interruptOnce)
   })
-  return Effect.flatMap(Effect.exit(effect), (exit) => {
+  return Effect.flatMap(Effect.exit(track(effect)), (exit) => {
     unwatch()
     return isInterrupted ? Effect.as(withdraw, exit) : Effect.succeed(exit)
   })
