@@ -11,9 +11,10 @@ import type { Stores } from "../../port/stores.js"
 import * as Failures from "../connection/failure.js"
 import type { Address, Client, ClusterAccess, Connection } from "../driver/driver.js"
 import type * as Driver from "../driver/driver.js"
+import type { NatMap } from "../driver/natMap.js"
 import type { Options } from "./router.js"
 import { Router } from "./router.js"
-import type { NatMap, Topology } from "./slots.js"
+import type { Topology } from "./slots.js"
 import { readTopology } from "./slots.js"
 
 interface OwnNode {

@@ -1,6 +1,8 @@
 /** Finds the slot of a key, one of 16,384, and reads which server has each slot. */
 import { hashTagOf } from "../../port/key.js"
 import type { Address } from "../driver/driver.js"
+import type { NatMap } from "../driver/natMap.js"
+import { translate } from "../driver/natMap.js"
 
 export const slotsCount = 16_384
 
@@ -38,15 +40,6 @@ export interface Topology {
   readonly owners: ReadonlyArray<string | undefined>
   /** All servers, by name. */
   readonly addresses: ReadonlyMap<string, Address>
-}
-
-/** Translates the addresses that servers announce, by `host:port`, into those that this process can reach. */
-export type NatMap = Readonly<Record<string, Address>> | ((announced: string) => Address | null)
-
-const translate = (address: Address, natMap: NatMap | undefined): Address => {
-  const announced = `${address.host}:${address.port}`
-  const { host, port } = (typeof natMap === "function" ? natMap(announced) : natMap?.[announced]) ?? address
-  return { host, port }
 }
 
 /**

@@ -11,6 +11,7 @@ import { tlsFor } from "./address.js"
 import type { Client, ClientOptions, ClusterClient, Connection } from "./clients.js"
 import type { Address, ClusterAccess, Opener, Purpose } from "./driver.js"
 import { nodeAddress } from "./driver.js"
+import { detectFailovers } from "./failoverDetector.js"
 import { load } from "./loadIoredis.js"
 import { connectMillisMax, logStateChanges, reconnectDelay, untilResponsive } from "./opening.js"
 
@@ -21,6 +22,9 @@ const withoutTimeout = { commandTimeout: undefined }
  * instead, and the library notices. Earlier versions ignore it.
  */
 const withoutHandoff = { maintNotifications: "disabled" } as const
+
+/** The detector of ioredis can end the process, so the library has its own: see failoverDetector.ts. */
+const withoutDetector = { failoverDetector: false }
 
 /**
  * With `node --frozen-intrinsics`, ioredis cannot create the error for a refused command, and drops the connection.
@@ -33,16 +37,19 @@ const clientFactory = (own: ClientOptions): Effect.Effect<(defaults: ClientOptio
   Effect.map(
     load,
     ({ Redis }) => (defaults) =>
-      new Redis({ ...withoutHandoff, ...forFrozenErrors(), ...defaults, ...own, ...withoutTimeout })
+      new Redis({ ...withoutHandoff, ...forFrozenErrors(), ...defaults, ...own, ...withoutTimeout, ...withoutDetector })
   )
 
 /** Opens a connection to one server. */
 export const openAt = (options: ClientOptions): Effect.Effect<Connection, BackendError, Scope.Scope> =>
-  Effect.flatMap(clientFactory(options), (create) => open("commands", create))
+  Effect.flatMap(
+    clientFactory(options),
+    (create) => open("commands", create, { detectsFailovers: options.failoverDetector ?? true })
+  )
 
 /** Creates a second client with the options of the first, except for the given ones. */
 const duplicate = (client: Client, options: ClientOptions): Client =>
-  client.duplicate({ ...options, ...withoutTimeout, ...withoutHandoff })
+  client.duplicate({ ...options, ...withoutTimeout, ...withoutHandoff, ...withoutDetector })
 
 /** Resolves when the server has answered on a new connection. Tries to connect only once, and closes the connection. */
 const probeNewConnection = async (client: Client, signal: AbortSignal): Promise<void> => {
@@ -50,7 +57,6 @@ const probeNewConnection = async (client: Client, signal: AbortSignal): Promise<
   const another = duplicate(client, {
     retryStrategy,
     sentinelRetryStrategy: retryStrategy,
-    failoverDetector: false,
     enableOfflineQueue: true,
     lazyConnect: false
   })
@@ -68,8 +74,12 @@ const probeNewConnection = async (client: Client, signal: AbortSignal): Promise<
   }
 }
 
-/** Makes the client use this address from its next attempt to connect. */
-const moveTo = (client: Client, address: Address): void => void Object.assign(client.options, address)
+/** Makes the client use this address, with its TLS options, from its next attempt to connect. */
+const moveTo = (client: Client, address: Address): void => {
+  // Only the constructor of ioredis resolves `tls.profile` into certificates. This client never connects.
+  const { tls } = duplicate(client, { ...address, lazyConnect: true }).options
+  Object.assign(client.options, address, { tls })
+}
 
 /** The longest interval at which the driver polls a server that is still loading its data. */
 const loadingRetryMillisMax = Duration.toMillis("500 millis")
@@ -82,6 +92,14 @@ const purposes = {
   replicas: { maxRetriesPerRequest: 0 }
 } satisfies Record<Purpose, ClientOptions>
 
+/** How a client finds its server, beyond its own options. */
+interface Discovery {
+  /** The servers of a cluster. Absent for a single server. */
+  readonly addresses?: () => ReadonlyArray<Address>
+  /** Whether the client reconnects when one of its sentinels announces a failover. */
+  readonly detectsFailovers?: boolean | undefined
+}
+
 /**
  * Opens a client and keeps it open until the scope closes. Does not wait for the connection, because a server that is
  * down now may be up when it is needed. If it is not, the command reports that.
@@ -89,10 +107,10 @@ const purposes = {
 export const open = (
   name: string,
   connect: (options: ClientOptions) => Client,
-  /** The servers of a cluster. Absent for a single server. */
-  addresses?: () => ReadonlyArray<Address>
+  discovery: Discovery = {}
 ): Effect.Effect<Connection, BackendError, Scope.Scope> =>
   Effect.gen(function*() {
+    const { addresses, detectsFailovers } = discovery
     const fiber = yield* currentFiber
     const random = Edition.randomOf(fiber)
     const retryStrategy = (times: number): number => reconnectDelay(times, random())
@@ -101,7 +119,6 @@ export const open = (
       const all = addresses?.() ?? []
       return all[Math.floor(random() * all.length)]
     }
-    let isClosing = false
     const client = yield* Effect.acquireRelease(
       Effect.try({
         try: () =>
@@ -118,7 +135,6 @@ export const open = (
             sentinelCommandTimeout: Duration.toMillis("1 second"),
             sentinelRetryStrategy: retryStrategy,
             sentinelReconnectStrategy: retryStrategy,
-            failoverDetector: true,
             enableTLSForSentinelMode: true,
             ...anyAddress()
           }),
@@ -126,15 +142,13 @@ export const open = (
       }),
       (client) =>
         Effect.sync(() => {
-          isClosing = true
           client.disconnect()
           // `disconnect` waits until the server closes the connection too, which a dead server never does.
           client.stream?.destroy()
         })
     )
     connectDetached(client)
-    // This listener must be the first. The others then see a client that connects again, not one that has ended.
-    reconnectAfterFailover(client, () => isClosing)
+    if (detectsFailovers && client.options.sentinels) yield* detectFailovers(client)
     if (addresses) reconnectToRandomNode(client, anyAddress)
     return {
       client,
@@ -142,7 +156,7 @@ export const open = (
       isNode: addresses !== undefined,
       opener: { onOpen: logStateChanges(client, name, fiber), ...backOffFromReplicas(client) },
       reach: Effect.tryPromise((signal) => probeNewConnection(client, signal)),
-      openAnother: (purpose) => openAnother(client, purpose, addresses)
+      openAnother: (purpose) => openAnother(client, purpose, discovery)
     }
   })
 
@@ -150,7 +164,7 @@ export const open = (
 const openAnother = (
   client: Client,
   purpose: Purpose,
-  addresses?: () => ReadonlyArray<Address>
+  discovery: Discovery
 ): Effect.Effect<Connection, BackendError, Scope.Scope> =>
   open(
     purpose,
@@ -166,7 +180,7 @@ const openAnother = (
         lazyConnect: false,
         ...purposes[purpose]
       }),
-    addresses
+    discovery
   )
 
 /** Connects to any server of a cluster. */
@@ -177,19 +191,24 @@ export const openCluster = (
   const addresses = [...seeds]
   const withTls = (address: Address) => ({ ...address, tls: tlsFor(tls, address.host) })
   const openAny = (name: string, places: ReadonlyArray<Address>) =>
-    Effect.flatMap(clientFactory(options), (create) => open(name, create, () => places.map(withTls)))
+    Effect.flatMap(clientFactory(options), (create) => open(name, create, { addresses: () => places.map(withTls) }))
   const cluster: ClusterAccess = { seeds, addresses, open: (name, address) => openAny(name, [address]) }
   return Effect.map(openAny("cluster", addresses), (connection) => ({ ...connection, cluster }))
 }
 
 /** Uses a caller's client. */
-export const fromClient = (client: Client | ClusterClient): Connection => ({
+export const fromClient = (client: Client | ClusterClient): Connection => {
   // SAFETY: the library uses only the members that both types have, and `clusterOf` for the others.
-  client: client as Client,
-  owned: false,
-  openAnother: (purpose) =>
-    client.isCluster ? openClusterSubscriber(client as ClusterClient) : openAnother(client as Client, purpose)
-})
+  const single = client as Client
+  return {
+    client: single,
+    owned: false,
+    openAnother: (purpose) =>
+      client.isCluster
+        ? openClusterSubscriber(client as ClusterClient)
+        : openAnother(single, purpose, { detectsFailovers: single.options.failoverDetector })
+  }
+}
 
 /** The primaries that the client of a cluster knows now, and the options for connecting to them. */
 const primariesOf = (cluster: ClusterClient) =>
@@ -205,7 +224,7 @@ const primariesOf = (cluster: ClusterClient) =>
 const openClusterSubscriber = (cluster: ClusterClient): Effect.Effect<Connection, BackendError, Scope.Scope> => {
   const addresses = () => primariesOf(cluster)
   const options = { ...cluster.options.redisOptions, autoResubscribe: false, lazyConnect: true }
-  const opened = Effect.flatMap(clientFactory(options), (create) => open("messages", create, addresses))
+  const opened = Effect.flatMap(clientFactory(options), (create) => open("messages", create, { addresses }))
   return Effect.map(opened, (connection) => {
     const locate = Effect.sync(() => {
       const [first] = addresses()
@@ -238,20 +257,6 @@ const reconnectToRandomNode = (client: Client, anyAddress: () => Address | undef
     if (next !== undefined) moveTo(client, next)
     return retryStrategy(times)
   }
-}
-
-/**
- * Connects again after ioredis has ended the client, which it does if a sentinel reports a failover while it connects.
- */
-const reconnectAfterFailover = (client: Client, isClosing: () => boolean): void => {
-  let hasGivenUp = false
-  client.on("error", ({ message }) => {
-    hasGivenUp = message === "Connection is closed."
-  })
-  client.on("end", () => {
-    if (hasGivenUp && !isClosing()) client.connect().catch(() => {})
-    hasGivenUp = false
-  })
 }
 
 /** Keeps the backoff growing while the connection leads to a replica. ioredis counts such an attempt as a success. */
