@@ -10,7 +10,7 @@ import { defined } from "../../assert.js"
 import { groupBy, makeFork } from "../../helpers.js"
 import type { FlightStore } from "../../port/flightStore.js"
 import * as Key from "../../port/key.js"
-import type { Acquired, AcquireRequest, Failed, Left, Store, Target } from "../../port/store.js"
+import type { Acquired, AcquireRequest, Answer, Failed, Left, Store, Target } from "../../port/store.js"
 import type { Stores } from "../../port/stores.js"
 import * as Failures from "../connection/failure.js"
 import * as Link from "../connection/link.js"
@@ -171,15 +171,23 @@ export class ClusterStore implements Stores {
     return step([])
   }
 
-  readonly refresh: Store["refresh"] = ({ also = [], items, subscribed }) => {
-    const targets = [...items.map(({ target }) => target), ...also]
-    return inGroups(this.nodes, this.slotsOf(targets), (store, indices) =>
-      store.refresh({
-        items: pick(items, indices.filter((index) => index < items.length)),
-        subscribed,
-        also: indices.flatMap((index) => index < items.length ? [] : pick(also, [index - items.length]))
-      }))
-  }
+  readonly refresh: Store["refresh"] = ({ also = [], items, onEarly, ...options }) =>
+    Effect.suspend(() => {
+      const targets = [...items.map(({ target }) => target), ...also]
+      const ready = items.map((): Answer | undefined => undefined)
+      return inGroups(this.nodes, this.slotsOf(targets), (store, indices) => {
+        const own = indices.filter((index) => index < items.length)
+        return store.refresh({
+          ...options,
+          items: pick(items, own),
+          also: pick(targets, indices.slice(own.length)),
+          onEarly: (answers) => {
+            own.forEach((index, i) => ready[index] = answers[i])
+            onEarly?.(ready)
+          }
+        })
+      })
+    })
 
   readonly leave: Store["leave"] = (items) => {
     const leave = inGroups(
