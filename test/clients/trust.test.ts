@@ -5,11 +5,12 @@ import * as Cause from "effect/Cause"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
+import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
 import { Redis as Ioredis } from "ioredis"
 import { Dlock, PubSubLayer, RedisLayer } from "../../src/index.js"
-import { clientOf, proxyTo, redis, serve, test, until } from "../faults/support.js"
+import { atMost, clientOf, proxyTo, redis, serve, slack, test, timed, until } from "../faults/support.js"
 import { load } from "./clients.js"
 import type { Client, Options } from "./packages/load.js"
 
@@ -112,18 +113,44 @@ for (const [name, lend] of Object.entries(lenders)) {
         const proxy = yield* proxyTo(server)
         yield* (yield* serve(server.url, { ttl: 60_000 })).dlock.once("k")
         const { client, layer } = yield* lend({ url: proxy.url })
-        const { isFree, logged } = yield* start(layer, 1_500)
+        const { isFree, logged } = yield* start(layer)
         assert.isFalse(yield* isFree("k"))
-        proxy.retarget(unrelated.port)
-        yield* block(client)
-        for (let calls = 0; !logged.join().includes("does not lead to the server of your client"); calls++) {
-          assert.isBelow(calls, 10)
-          assert.strictEqual((yield* Effect.flip(isFree("k")))._tag, "BackendError")
-        }
         const admin = yield* clientOf(server.url)
-        yield* Effect.promise(() => admin.lpush("wake", ""))
-        assert.isFalse(yield* Effect.retry(isFree("k"), { times: 5 }))
+        const refusals = () => logged.filter((line) => line.includes("does not lead to the server of your client"))
+        proxy.retarget(unrelated.port)
+        // Together the rounds take longer than `commandTimeout`, which begins anew with each silence.
+        for (let round = 1; round <= 4; round++) {
+          yield* block(client)
+          const call = yield* Effect.forkChild(isFree("k"))
+          yield* until(() => refusals().length === round)
+          yield* Effect.promise(() => admin.lpush("wake", ""))
+          assert.isFalse(yield* Fiber.join(call))
+        }
       }))
+
+    for (const commandTimeout of [800, 2_500]) {
+      test(`G17, R53: calls move to a new server behind the address after a silence of ${commandTimeout} ms`, () =>
+        Effect.gen(function*() {
+          const [server, successor] = yield* Effect.all([redis, redis])
+          const proxy = yield* proxyTo(server)
+          yield* (yield* serve(`${successor.url}/3`, { ttl: 60_000 })).dlock.once("held")
+          const { client, layer } = yield* lend({ url: proxy.url })
+          yield* Effect.promise(() => client.select(3))
+          const { isFree } = yield* start(layer, commandTimeout)
+          assert.isTrue(yield* isFree("k"))
+          proxy.stall()
+          proxy.heal({ leaveDead: true })
+          proxy.retarget(successor.port)
+          const [, took] = yield* timed(Effect.gen(function*() {
+            assert.strictEqual((yield* Effect.flip(isFree("held")))._tag, "BackendError")
+            assert.isFalse(yield* isFree("held"))
+          }))
+          atMost(`${name}: recovery on a new server`, took, commandTimeout + slack)
+          assert.isTrue(yield* isFree("k"))
+          // Otherwise Effect's service would wait forever for the replies of its dead connection when it closes.
+          proxy.killAll()
+        }))
+    }
 
     test("R53: the proof needs neither SELECT nor CLIENT, and leaves no key", () =>
       Effect.gen(function*() {
@@ -224,6 +251,21 @@ test("G1: Effect's service has the keys of its client's `keyPrefix`, unless the 
     assert.isFalse(yield* isFree({ url, keyPrefix: "app:" }))
     assert.isFalse(yield* isFree({ url }, { keyPrefix: "app:" }))
     assert.isTrue(yield* isFree({ url, keyPrefix: "app:" }, { keyPrefix: "" }))
+  }))
+
+test("Effect's service warns once if it takes the `keyPrefix` from its client, and not if the option has one", () =>
+  Effect.gen(function*() {
+    const { url } = yield* redis
+    const warnings = (...options: Parameters<typeof effectRedis>) =>
+      Effect.gen(function*() {
+        const { isFree, logged } = yield* start((yield* effectRedis(...options)).layer)
+        yield* isFree("k")
+        return logged.filter((line) => line.includes("Pass the option `keyPrefix`")).length
+      })
+    assert.strictEqual(yield* warnings({ url, keyPrefix: "app:" }), 1)
+    assert.strictEqual(yield* warnings({ url, keyPrefix: "app:" }, { keyPrefix: "app:" }), 0)
+    assert.strictEqual(yield* warnings({ url, keyPrefix: "app:" }, { keyPrefix: "" }), 0)
+    assert.strictEqual(yield* warnings({ url }), 0)
   }))
 
 test("the wrong client for a layer is a TypeError that names the right layer", () =>

@@ -56,8 +56,9 @@ export class DatabasePin implements Pin {
   constructor(private readonly client: ReplaceableClient) {}
 
   /**
-   * The caller's connection is closed, or its server is not a primary. The client itself would follow the address to
-   * any server now, so a replacement may too (R41, server changes).
+   * The caller's connection is closed, or has been silent for `commandTimeout`, or its server is not a primary. A
+   * replacement may now follow the address to any server, as a new connection of the client would (R41, server
+   * changes).
    */
   unpinServer(): void {
     this.isServerPinned = false
@@ -94,8 +95,10 @@ export class DatabasePin implements Pin {
       : isReplaced
       ? this.checkReplacement(found, server)
       : this.checkOriginal(found, server)
-    // Each layer on the client checks the connection.
-    if (!this.hasFailed) this.failures = failure === undefined ? 0 : this.failures + 1
+    // Each layer on the client checks the connection. Waiting for the caller's connection takes time by itself, and a
+    // backoff on top of that would delay the recovery beyond `commandTimeout`.
+    const awaitsOriginal = isReplaced && this.isServerPinned
+    if (!this.hasFailed && !awaitsOriginal) this.failures = failure === undefined ? 0 : this.failures + 1
     this.hasFailed ||= failure !== undefined
     return failure
   }

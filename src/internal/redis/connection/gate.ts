@@ -77,6 +77,11 @@ export class Gate {
    * and this connection is not to blame for it.
    */
   openedAt = Infinity
+  /**
+   * Since when the caller's connection has been silent, if the gate has left it for that and has found no other to use.
+   * Returning to it does not restart its `commandTimeout` (R53, verified replacements).
+   */
+  private silentSince = Infinity
   lastError: Error | undefined
   /** Whether the connection is ready for commands, and the gate has identified the server. */
   isUp = false
@@ -129,7 +134,7 @@ export class Gate {
 
   readonly onConnect = (): void => {
     this.openedAt = monotonic(this.options.clock)
-    this.options.onConnect(this.openedAt)
+    this.options.onConnect(this.dueSince())
   }
 
   readonly onReady = (): void => {
@@ -162,6 +167,7 @@ export class Gate {
     const settle = this.holdReplies()
     const onReply = (server: Server | undefined, unverified?: Failure): void =>
       settle(() => {
+        if (unverified === undefined || client.isReplaced !== true) this.silentSince = Infinity
         if (unverified !== undefined) {
           this.warn(`Cannot use Redis: ${messageOf(unverified.cause)}`)
           this.destroy(unverified)
@@ -371,19 +377,30 @@ export class Gate {
    * When the current handshake began. `Infinity` if there is none, or if the library may not destroy the connection.
    */
   handshakeStartedAt(): number {
-    return this.options.connection.owned && !this.isUp ? this.openedAt : Infinity
+    return this.options.connection.owned && !this.isUp ? this.dueSince() : Infinity
+  }
+
+  /** The earliest time from which the current connection can owe an answer, or `Infinity` if there is no connection. */
+  private dueSince(): number {
+    const { client, openedAt, silentSince } = this
+    return openedAt === Infinity || client.isReplaced === true ? openedAt : Math.min(openedAt, silentSince)
   }
 
   /** Replaces a connection that has left a call or its handshake unanswered for too long. */
   destroyIfDead(now: number, timeoutMillis: number): void {
     const { client, options } = this
     // Use the alarm's own sum: a subtraction can round differently, and the alarm would fire in a loop.
-    if (!options.connection.owned || now < this.openedAt + timeoutMillis) return
+    if (!options.connection.owned || now < this.dueSince() + timeoutMillis) return
+    // R53 (verified replacements): the caller's connection no longer counts as slow, and its server may be gone.
+    if (client.isReplaced === false) client.pin?.unpinServer()
+    this.silentSince = Infinity
     this.destroy(Failures.notReady(client, options.commandTimeout))
   }
 
-  /** Replaces a dead connection. */
-  replace(why: Error): void {
+  /** Replaces a connection that has been silent since this time. */
+  replace(why: Error, since: number): void {
+    const { isReplaced, pin } = this.client
+    if (pin !== undefined && !isReplaced) this.silentSince = Math.min(this.silentSince, since)
     this.lastError = why
     this.destroy(undefined, why)
   }

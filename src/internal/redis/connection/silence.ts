@@ -124,7 +124,7 @@ class Watchdog implements Silence {
         received === gate.client.stream.bytesRead
       if (!isSilent || this.isTransferring()) return
       if (gate.isUp) this.replacedAt = now()
-      gate.replace(stacklessError("it is silent, and the server answers on a new connection"))
+      gate.replace(stacklessError("it is silent, and the server answers on a new connection"), since)
     })
     return Effect.matchEffect(Effect.timeout(Effect.interruptible(reach), reachMillisMax), {
       // This proves nothing about the first connection. Its calls report the outage after `commandTimeout`.

@@ -16,6 +16,7 @@ import * as Option from "effect/Option"
 import * as Queue from "effect/Queue"
 import * as Scope from "effect/Scope"
 import { currentFiber } from "../../helpers.js"
+import { logWarning } from "../../log.js"
 import { stacklessError } from "../../port/errors.js"
 import type { ReplaceableClient } from "../connection/databasePin.js"
 import { DatabasePin } from "../connection/databasePin.js"
@@ -107,7 +108,8 @@ class Commands extends Adapter implements ReplaceableClient {
     const { attempt, reverts } = this.pin.leave()
     this.releaseReserved()
     this.emitClose(error, isDead)
-    this.start(this.reconnect(attempt, isDead && !reverts))
+    // The gate checks the service's own connection and limits its silence. A probe would only delay that.
+    this.start(reverts ? Effect.delay(this.onReconnected, this.pause(attempt)) : this.reconnect(attempt, isDead))
   }
 
   private emitClose(error: Error | undefined, isDead: boolean): void {
@@ -150,14 +152,20 @@ class Commands extends Adapter implements ReplaceableClient {
       ))
   )
 
+  private readonly onReconnected = Effect.sync(() => {
+    this.status = "ready"
+    this.stream = this.newSocket()
+    this.emit("connect")
+    this.emit("ready")
+  })
+
+  private pause(attempt: number): Duration.Duration {
+    return Duration.millis(reconnectDelay(attempt, this.random()))
+  }
+
   /** Probes until the server answers, or until no layer uses the service any more. */
   private reconnect(attempt: number, reserves: boolean): Effect.Effect<void> {
-    const onReconnected = Effect.sync(() => {
-      this.status = "ready"
-      this.stream = this.newSocket()
-      this.emit("connect")
-      this.emit("ready")
-    })
+    const { onReconnected } = this
     // The pool opens one connection at a time, and waits for its handshake without a limit. One that dies in an outage
     // would block the pool for good, so the server must answer first.
     const probe = reserves
@@ -175,7 +183,7 @@ class Commands extends Adapter implements ReplaceableClient {
           return this.reconnect(attempt + 1, isDead)
         }
       }),
-      Effect.delay(Duration.millis(reconnectDelay(attempt, this.random())))
+      Effect.delay(this.pause(attempt))
     )
   }
 
@@ -334,6 +342,7 @@ export const fromService = <E, R>(
     const keyPrefix = options.keyPrefix ?? (client === undefined ? "" : keyPrefixOf(client))
     const reach = client === undefined ? undefined : reachWith(client)
     if (typeof keyPrefix !== "string") return yield* Effect.die(new TypeError(invalidKeyPrefix))
+    if (keyPrefix !== "" && keyPrefix !== options.keyPrefix) yield* logWarning(inheritedKeyPrefix)
     const fiber = yield* currentFiber
     const all = adapted.get(service) ?? new Map<string, Commands>()
     const found = all.get(keyPrefix) ??
@@ -348,6 +357,10 @@ export const fromService = <E, R>(
   })
 
 const invalidKeyPrefix = "effect-dlock: option `keyPrefix` must be a string"
+
+const inheritedKeyPrefix = "`RedisLayer.layerEffectRedis` uses the `keyPrefix` of its client. effect-dlock 4.1.0 " +
+  "ignored that prefix, so its processes do not share locks with this one. Pass the option `keyPrefix` to " +
+  "`layerEffectRedis`: the client's prefix keeps the present keys, and \"\" uses those of 4.1.0"
 
 const noReplicas = "effect-dlock: option `replicas` does not work with `RedisLayer.layerEffectRedis`. Use " +
   "`RedisLayer.layerNodeRedis` or `RedisLayer.layer`"
