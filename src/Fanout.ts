@@ -108,7 +108,9 @@ export type Keep<A, E> = (exit: Exit.Exit<A, E>) => Edition.DurationInput | unde
  * @category Models
  */
 export type WithKeep<O extends Options, A, E> = Omit<O, "keep"> & {
-  readonly keep?: Edition.DurationInput | Keep<A, E> | undefined
+  // The empty field lets the function pass for a duration object of Effect 4, so that code which was written when
+  // `keep` was always a duration still compiles.
+  readonly keep?: Edition.DurationInput | (Keep<A, E> & { readonly milliseconds?: never }) | undefined
 }
 
 /**
@@ -262,7 +264,7 @@ export const fanout: {
   ) => Effect.Effect<A, E | BackendError | FanoutError | InvalidKeyError, Exclude<R, Scope.Scope> | Dlock>
   (
     id: string,
-    options?: Options
+    options?: WithKeep<Options, unknown, unknown>
   ): <A, E, R>(
     job: Effect.Effect<A, E, R> & Sharable<A, E>
   ) => Effect.Effect<A, E | BackendError | FanoutError | InvalidKeyError, Exclude<R, Scope.Scope> | Dlock>

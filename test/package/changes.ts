@@ -10,6 +10,13 @@ type Row = readonly [name: string, change: string, breaks: string]
 /** Why a change breaks no program, although the compiler says that it does. */
 const reasons: ReadonlyMap<string, string> = new Map(Object.values(Compared).flatMap((all) => Object.entries(all)))
 
+const keepOnEffect3 = "**yes**, on Effect 3, if it uses `keep` of the options that it gets or derives as a duration"
+
+/** The changes that break a program, although the compiler, which sees only Effect 4 here, finds that they fit. */
+const breaksOfEffect3: ReadonlyMap<string, string> = new Map(
+  ["Dlock.Service", "Dlock.fanout", "Dlock.push", "Fanout.fanout", "Fanout.push"].map((name) => [name, keepOnEffect3])
+)
+
 const declarations = path.join(root, "test/package/api/released")
 const pairs = path.join(root, "test/released/programs/exports.ts")
 
@@ -59,7 +66,21 @@ export const changes = (): string => {
     (flags & ts.SymbolFlags.Method) === 0 &&
     declarations.every((one) => !one.getSourceFile().fileName.includes("/node_modules/"))
 
-  const verdict = (name: string, fits: boolean): string => reasons.get(name) ?? (fits ? "no" : "**yes**")
+  const verdict = (name: string, fits: boolean): string =>
+    fits || reasons.has(name) ? breaksOfEffect3.get(name) ?? reasons.get(name) ?? "no" : "**yes**"
+
+  /** What `Parameters` gives: the parameters of the last overload. */
+  const parametersOf = (type: ts.Type): ReadonlyArray<ts.Type> => {
+    const last = type.getCallSignatures().at(-1)
+    // The type parameters of two signatures never fit each other.
+    return last === undefined || last.typeParameters ? [] : last.parameters.map((one) => checker.getTypeOfSymbol(one))
+  }
+  /** A wider parameter suits every call, but not a program that derives a type from it. */
+  const widened = (then: ts.Type, now: ts.Type): string | undefined => {
+    const after = parametersOf(now)
+    const index = parametersOf(then).findIndex((type, at) => !checker.isTypeAssignableTo(after[at] ?? type, type))
+    return index === -1 ? undefined : `**yes**, if it uses \`Parameters<…>[${index}]\` as the former type`
+  }
 
   const valueRows = (module: string, then: ts.Type, now: ts.Type): ReadonlyArray<Row> => {
     const after = typesOf(now)
@@ -68,7 +89,8 @@ export const changes = (): string => {
       if (type === undefined) return []
       const full = `${module}.${name}`
       const fits = checker.isTypeAssignableTo(type, before) || reasons.has(full)
-      return fits && wordsOf(before) === wordsOf(type) ? [] : [[full, "different", verdict(full, fits)]]
+      if (fits && wordsOf(before) === wordsOf(type)) return []
+      return [[full, "different", (fits ? widened(before, type) : undefined) ?? verdict(full, fits)]]
     })
   }
 
