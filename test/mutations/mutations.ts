@@ -349,8 +349,8 @@ const model = [
     [
       "a fiber may wait for itself",
       "R20",
-      "if (deadlock === undefined) return waiting",
-      "if (deadlock !== null) return waiting"
+      "if (!request.failsReentrant) return wait(request)",
+      "if (request !== undefined) return wait(request)"
     ]
   ]),
   ...inFile("src/internal/engine/retryQueue.ts", [
