@@ -1,18 +1,20 @@
 /** The counterpart of `src/internal/effectInternals.ts` for Effect 3. */
 import * as Cause from "effect3/Cause"
 import type * as Context from "effect3/Context"
-import * as Effect from "effect3/Effect"
+import type * as Effect from "effect3/Effect"
 import * as Equal from "effect3/Equal"
 import type * as Fiber from "effect3/Fiber"
 import * as FiberId from "effect3/FiberId"
 import * as FiberRef from "effect3/FiberRef"
-import { identity } from "effect3/Function"
 import { globalValue } from "effect3/GlobalValue"
 import * as Option from "effect3/Option"
 import * as RuntimeFlags from "effect3/RuntimeFlags"
 import type * as Scope from "effect3/Scope"
 
-type AnyFiber = Fiber.RuntimeFiber<unknown, unknown> & { _children?: Set<AnyFiber> | null }
+type AnyFiber = Fiber.RuntimeFiber<unknown, unknown> & {
+  _children?: Set<AnyFiber> | null
+  setFiberRef?: (ref: unknown, value: unknown) => void
+}
 
 export interface Interrupter {
   readonly interrupt: () => void
@@ -51,49 +53,48 @@ export const interrupterOf = (fiber: AnyFiber & { tell?: (message: StatefulMessa
   }
 }
 
-export interface ForkTracker {
-  readonly track: <A, E, R>(effect: Effect.Effect<A, E, R>) => Effect.Effect<A, E, R>
-  readonly running: () => ReadonlyArray<AnyFiber>
+export const trackForks = (fiber: AnyFiber): () => ReadonlyArray<AnyFiber> => {
+  const transplanted = transplantedFrom(fiber)
+  const children = () => transplanted ?? fiber._children
+  const since = children()?.size ? FiberId.unsafeMake().id : -Infinity
+  return () => Array.from(children() ?? []).filter((fork) => fork.id().id > since)
 }
 
 /** Receives the forks of a fiber. Without a `parent` it detaches them. */
 interface ForkScope {
   readonly parent?: AnyFiber
   readonly add: (flags: RuntimeFlags.RuntimeFlags, fork: AnyFiber) => void
+  /** Only in the scopes that `transplantedFrom` makes. */
+  readonly record?: { readonly worker: AnyFiber; readonly forks: ReadonlySet<AnyFiber> }
 }
 
-const forkScopeOverride = (): FiberRef.FiberRef<Option.Option<ForkScope>> =>
-  globalValue(Symbol.for("effect/FiberRef/currentForkScopeOverride"), () => FiberRef.unsafeMake(Option.none()))
-
-export const forkTrackerOf = (fiber: AnyFiber): ForkTracker => {
-  const scope = Option.getOrUndefined(fiber.getFiberRef(forkScopeOverride()))
-  if (scope?.parent !== undefined) return transplantedTo(scope)
-  const since = fiber._children?.size ? FiberId.unsafeMake().id : -Infinity
-  return { track: identity, running: () => Array.from(fiber._children ?? []).filter((fork) => fork.id().id > since) }
-}
+const forkScopeKey = Symbol.for("effect/FiberRef/currentForkScopeOverride")
 
 /**
- * The forks of a worker of a concurrent `forEach` become children of the fiber around it (`Effect.transplant`). They
- * are recorded on their way there, because each worker would otherwise have to search the forks of all the others.
+ * The forks of a worker of a concurrent `forEach` become children of the fiber around it (`Effect.transplant`). From
+ * the worker's first lock on, they are recorded on their way there, so that it need not search the forks of all the
+ * other workers. Returns undefined for a fiber that keeps its forks.
  */
-const transplantedTo = (scope: ForkScope): ForkTracker => {
+const transplantedFrom = (worker: AnyFiber): ReadonlySet<AnyFiber> | undefined => {
+  const ref = globalValue(forkScopeKey, () => FiberRef.unsafeMake(Option.none<ForkScope>()))
+  const scope = Option.getOrUndefined(worker.getFiberRef(ref))
+  if (scope?.parent === undefined) return undefined
+  if (scope.record?.worker === worker) return scope.record.forks
   const forks = new Set<AnyFiber>()
-  const recording: ForkScope = {
-    ...scope,
-    add: (flags, fork) => {
-      forks.add(fork)
-      fork.addObserver(() => forks.delete(fork))
-      scope.add(flags, fork)
-    }
+  const add: ForkScope["add"] = (flags, fork) => {
+    forks.add(fork)
+    fork.addObserver(() => forks.delete(fork))
+    scope.add(flags, fork)
   }
-  return { track: Effect.locally(forkScopeOverride(), Option.some(recording)), running: () => Array.from(forks) }
+  worker.setFiberRef?.(ref, Option.some<ForkScope>({ parent: scope.parent, add, record: { worker, forks } }))
+  return forks
 }
 
 /** Effect 3 passes an interruption on to the descendants at once. */
 export const familyOf = (fiber: AnyFiber): ReadonlyArray<AnyFiber> => [fiber]
 
 export const adaptContexts = (
-  fiber: AnyFiber & { setFiberRef?: (ref: unknown, value: unknown) => void },
+  fiber: AnyFiber,
   adapt: (context: Context.Context<never>) => Context.Context<never>
 ): void => {
   const { setFiberRef } = fiber

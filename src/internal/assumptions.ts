@@ -33,8 +33,8 @@ const interruptPart = Effect.gen(function*() {
   const fiber = yield* currentFiber
   const earlier = yield* Effect.forkChild(suspended)
   const { interrupt, withdraw } = Edition.Internals.interrupterOf(fiber)
-  const { running, track } = Edition.Internals.forkTrackerOf(fiber)
-  const later = yield* track(Effect.forkChild(suspended))
+  const running = Edition.Internals.trackForks(fiber)
+  const later = yield* Effect.forkChild(suspended)
   const exit = yield* Effect.uninterruptibleMask((restore) =>
     Effect.tap(Effect.exit(restore(Effect.andThen(Effect.sync(interrupt), suspended))), () => withdraw)
   )

@@ -7,7 +7,6 @@ import * as Cause from "effect/Cause"
 import type * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
-import { identity } from "effect/Function"
 import { makeSecret } from "./tokens.js"
 
 type AnyFiber = Fiber.Fiber<unknown, unknown> & { readonly _children?: ReadonlySet<AnyFiber> | undefined }
@@ -40,17 +39,13 @@ export const interrupterOf = (
   }
 }
 
-/** The children that a fiber forks during one effect. */
-export interface ForkTracker {
-  /** Wraps that effect. Run it right away, in that fiber. */
-  readonly track: <A, E, R>(effect: Effect.Effect<A, E, R>) => Effect.Effect<A, E, R>
-  readonly running: () => ReadonlyArray<AnyFiber>
-}
-
-/** Ids grow, so the id of a new fiber tells earlier children from later ones, without the cost of copying them. */
-export const forkTrackerOf = (fiber: AnyFiber): ForkTracker => {
+/**
+ * Returns a function that lists the running children that the fiber has forked since this call. Ids grow, so the id of
+ * a new fiber tells earlier children from later ones, without the cost of copying them.
+ */
+export const trackForks = (fiber: AnyFiber): () => ReadonlyArray<AnyFiber> => {
   const since = fiber._children?.size ? Effect.runFork(Effect.void).id : -Infinity
-  return { track: identity, running: () => Array.from(fiber._children ?? []).filter(({ id }) => id > since) }
+  return () => Array.from(fiber._children ?? []).filter(({ id }) => id > since)
 }
 
 /**

@@ -8,7 +8,7 @@ vi.mock("#edition", async (original) => {
   const edition = await original<typeof Edition>()
   const Internals: typeof Edition.Internals = {
     ...edition.Internals,
-    forkTrackerOf: () => ({ track: (effect) => effect, running: () => [] })
+    trackForks: () => () => []
   }
   return { ...edition, Internals }
 })

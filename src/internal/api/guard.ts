@@ -76,17 +76,16 @@ const runInPlace = <A, E, R>(
   forks: Forks
 ): Effect.Effect<Exit.Exit<A, E>, never, R> => {
   const { interrupt, withdraw } = Edition.Internals.interrupterOf(fiber)
-  const { running, track } = Edition.Internals.forkTrackerOf(fiber)
-  forks.running = running
+  forks.running = Edition.Internals.trackForks(fiber)
   let isInterrupted = false
   const unwatch = engine.onEnd(lease, () => {
     isInterrupted = true
     // The fiber goes first, so that it does not react to the end of a fork. It can resume on this stack and fork more.
-    const forked = running()
+    const forked = forks.running()
     Edition.callIsolatingThrows(interrupt, undefined)
     forked.forEach(interruptOnce)
   })
-  return Effect.flatMap(Effect.exit(track(effect)), (exit) => {
+  return Effect.flatMap(Effect.exit(effect), (exit) => {
     unwatch()
     return isInterrupted ? Effect.as(withdraw, exit) : Effect.succeed(exit)
   })
