@@ -60,8 +60,9 @@ export interface Lease {
    * It also fails if the effect succeeded too late, because it blocked the event loop for longer than the lease. The
    * cause contains the effect's own failure, after the loss.
    *
-   * Fibers that the effect forks live until the fiber that runs `guard` ends, as with Effect's own semaphore. On
-   * Effect 4 they survive the loss of the lease, and on Effect 3 the loss interrupts them.
+   * A loss also interrupts the child fibers that the effect has forked, and `guard` waits for them to end. It does not
+   * reach detached fibers, or those of a scope that outlives the effect. Without a loss, forks live until the fiber that
+   * runs `guard` ends, as with Effect's own semaphore.
    *
    * **Gotchas**: after a pause that outlasts the lease, a process can take one more step before it is notified. Call
    * `check` right before a write that must not be late, or use the fencing token.
@@ -249,8 +250,8 @@ export const lock = (
  * If the lease is lost, the effect is interrupted and the result fails with `LockLostError`. This happens before
  * another process can get the lock, unless this process was paused.
  *
- * Fibers that the effect forks can outlive it, as with `guard`. Join them inside the effect, or fork them in a scope
- * there, if they must not outlive the lock.
+ * A loss also interrupts the child fibers that the effect has forked, as with `guard`. A release does not, so join them
+ * inside the effect, or fork them in a scope there, if they must not outlive the lock.
  *
  * **Interruption**: interrupting a waiting call leaves no key and no place in the queue. Interrupting a running call
  * interrupts the effect, then releases the lock.

@@ -138,6 +138,16 @@ export const bodies = ({ elapse, makeServer, name, test }: World): void => {
         assert.strictEqual((yield* TestEdition.poll(bystander))._tag, "None")
       }))
 
+    test("G77: A loss that only the release shows stops the forks of the effect", () =>
+      Effect.gen(function*() {
+        const { a, key } = yield* setup
+        const forked = yield* Deferred.make<Fiber.Fiber<never>>()
+        const body = Effect.flatMap(Effect.forkChild(Effect.never), (job) => Deferred.succeed(forked, job))
+        const error = yield* Effect.flip(a.dlock.withLock(Effect.andThen(body, a.lose(key)), key))
+        assert.instanceOf(error, Dlock.LockLostError)
+        assert.isTrue(Edition.hasEnded(yield* Deferred.await(forked)))
+      }))
+
     test("A caller that is interrupted while the loss of its lock stops the effect stays interrupted", () =>
       Effect.gen(function*() {
         const { a, b, key } = yield* setup

@@ -23,7 +23,7 @@ import { logWarning } from "../log.js"
 import { messageOf } from "../port/errors.js"
 import { metrics } from "../telemetry.js"
 import { renameError } from "./errorNames.js"
-import { failWithLoss, guard } from "./guard.js"
+import { failWithLoss, Forks, guard } from "./guard.js"
 import type { OwnedLease } from "./holds.js"
 import * as Holds from "./holds.js"
 import { unlessReentrant } from "./reentrancy.js"
@@ -56,9 +56,10 @@ export const guarded = <L, A, E, R, F, G>(
   Handle: HandleClass<L>
 ): Effect.Effect<A, E | F | G | BackendError | LockLostError, R> =>
   acquire(env, request, (owned, restore) => {
-    const underLease = restore(guard(owned, effectOf(body, () => new Handle(owned))))
+    const forks = new Forks()
+    const underLease = restore(guard(owned, effectOf(body, () => new Handle(owned)), forks))
     const held = withSpan(underLease, "Dlock.hold", fenceAttribute(owned.lease))
-    return Effect.flatMap(Effect.exit(held), (exit) => releaseAfter(owned, exit))
+    return Effect.flatMap(Effect.exit(held), (exit) => releaseAfter(owned, exit, forks))
   })
 
 /** Like `guarded`, for a request that does not wait. Returns `None` if the lock is held. */
@@ -194,7 +195,11 @@ const releaseWith = (scope: Scope.Scope, hold: Holds.Hold): Effect.Effect<void> 
  * R45 (loss found on release): if the release shows that the lease was lost before, the call fails, even if its effect
  * succeeded.
  */
-const releaseAfter = <A, E>(owned: OwnedLease, exit: Exit.Exit<A, E>): Effect.Effect<A, E | LockLostError> => {
+const releaseAfter = <A, E>(
+  owned: OwnedLease,
+  exit: Exit.Exit<A, E>,
+  forks: Forks
+): Effect.Effect<A, E | LockLostError> => {
   const { env: { engine }, lease } = owned
   // `guard` has already reported a loss that was known before.
   if (lease.state._tag !== "Held") return exit
@@ -202,7 +207,9 @@ const releaseAfter = <A, E>(owned: OwnedLease, exit: Exit.Exit<A, E>): Effect.Ef
   return Effect.matchEffect(engine.release(lease), {
     onSuccess: () => exit,
     onFailure: (error) =>
-      error._tag === "BackendError" ? Effect.andThen(logUnconfirmed(engine, error), exit) : failWithLoss(exit, error)
+      error._tag === "BackendError"
+        ? Effect.andThen(logUnconfirmed(engine, error), exit)
+        : Effect.andThen(forks.stop(), failWithLoss(exit, error))
   })
 }
 

@@ -25,7 +25,7 @@ import { logWarning } from "../log.js"
 import type { Holder } from "../port/store.js"
 import { metrics, recordSingletonSuccess } from "../telemetry.js"
 import { effectOf, outcomeOf, releaseOrLog } from "./acquire.js"
-import { guard } from "./guard.js"
+import { Forks, guard } from "./guard.js"
 import { LockImpl } from "./handles.js"
 import { holdMillis } from "./options.js"
 import { unlessReentrant } from "./reentrancy.js"
@@ -131,11 +131,14 @@ const lead = <A, E, R>(
       const owned = { env, lease }
       leader.onSelf(lease, request.terms.metadata)
       const effect = effectOf(body, () => new LockImpl(owned))
-      const exit = yield* Effect.exit(restore(guard(owned, effect)))
+      const forks = new Forks()
+      const exit = yield* Effect.exit(restore(guard(owned, effect, forks)))
       // An effect can release its own lock to step down. Its outcome is decided here, so a later loss does not change
       // it.
       const { state } = lease
       const isLost = state._tag !== "Held" || state.isStopRequested
+      // The loss can come just after `guard` has ended.
+      if (isLost) yield* forks.stop()
       yield* leader.clear
       // A lost lease has left the store already.
       if (lease.state._tag === "Held") yield* releaseOrLog(owned)
