@@ -1,13 +1,14 @@
 /** Every option of every function, from one table: a mistake is a defect that names it, and `undefined` is none. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Cause from "effect/Cause"
+import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as HttpClient from "effect/http/HttpClient"
 import * as Layer from "effect/Layer"
 import { inject } from "vitest"
 import * as HttpFanout from "../../src/HttpFanout.js"
-import { Dlock, DlockPromise } from "../../src/index.js"
+import { Dlock, DlockPromise, RedisLayer } from "../../src/index.js"
 
 /** Effect reads most of these as zero. */
 const noDurations = [
@@ -115,6 +116,14 @@ describe.each(Object.entries(table))("the options of %s", (_, [call, options]) =
   it.live("An option that is `undefined` is not set", () =>
     Effect.forEach(Object.keys(options), (name) => call(optionsWith(name, undefined))))
 })
+
+it.effect("An `undefined` option of ioredis leaves the default of the library", () =>
+  Effect.gen(function*() {
+    const unset = { connectTimeout: undefined, keepAlive: undefined }
+    const context = yield* Layer.build(RedisLayer.layer({ ...unset, lazyConnect: true }))
+    const { options } = Context.get(context, RedisLayer.Redis).client
+    assert.deepInclude(options, { connectTimeout: 5_000, keepAlive: 10_000 })
+  }))
 
 it("An `undefined` option of a call leaves that of its semaphore or read-write lock", async () => {
   const locks = DlockPromise.make(Dlock.layerMemory)

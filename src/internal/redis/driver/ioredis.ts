@@ -5,7 +5,7 @@ import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import { BackendError } from "../../../DlockError.js"
 import { detached } from "../../background.js"
-import { currentFiber } from "../../helpers.js"
+import { currentFiber, withoutUndefined } from "../../helpers.js"
 import * as Failures from "../connection/failure.js"
 import { tlsFor } from "./address.js"
 import type { Client, ClientOptions, ClusterClient, Connection } from "./clients.js"
@@ -37,7 +37,14 @@ const clientFactory = (own: ClientOptions): Effect.Effect<(defaults: ClientOptio
   Effect.map(
     load,
     ({ Redis }) => (defaults) =>
-      new Redis({ ...withoutHandoff, ...forFrozenErrors(), ...defaults, ...own, ...withoutTimeout, ...withoutDetector })
+      new Redis({
+        ...withoutHandoff,
+        ...forFrozenErrors(),
+        ...defaults,
+        ...withoutUndefined(own),
+        ...withoutTimeout,
+        ...withoutDetector
+      })
   )
 
 /** Opens a connection to one server. */
