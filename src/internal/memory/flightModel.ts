@@ -13,6 +13,7 @@ import type {
   Freshness,
   JoinAnswer,
   JoinRequest,
+  LeaveRequest,
   Outcome
 } from "../port/flightStore.js"
 
@@ -33,7 +34,10 @@ interface Finished {
 }
 
 interface CacheRecord {
-  readonly outcome: Finished
+  readonly run: string
+  readonly payload: string
+  /** When the job ended (R59, the age of an outcome). */
+  readonly endedAt: number
   readonly keepMillis: number
   readonly staleMillis: number
   readonly isFailure: boolean
@@ -188,7 +192,7 @@ const statusOf = (
 /** The cached outcome with its age, unless it is too old even to be served as stale. */
 const readCache = ({ cached }: FlightRecord, nowMillis: number) => {
   if (cached === undefined || cached.until <= nowMillis) return undefined
-  const ageMillis = nowMillis - cached.outcome.finishedAt
+  const ageMillis = nowMillis - cached.endedAt
   // A negative age means that the clock was set back. The true age is then unknown, so the outcome is not used.
   return ageMillis < 0 ? undefined : { ...cached, ageMillis }
 }
@@ -197,7 +201,7 @@ const isFresh = (cache: CacheRecord & { readonly ageMillis: number }, { acceptsF
   cache.ageMillis < cache.keepMillis && cache.ageMillis <= keepMillis && (acceptsFailure || !cache.isFailure)
 
 export const join = (flight: FlightRecord, call: FlightCall, request: JoinRequest, inbox: string): JoinAnswer => {
-  const { gaveUp, keepMillis, token, ttlMillis } = request
+  const { gaveUp, keepMillis, rejects, token, ttlMillis } = request
   expire(flight, call.nowMillis)
   if (gaveUp !== undefined && (flight.leader?.token === gaveUp || flight.followers.has(gaveUp))) {
     if (flight.leader?.token === gaveUp) flight.leader = undefined
@@ -208,7 +212,9 @@ export const join = (flight: FlightRecord, call: FlightCall, request: JoinReques
     ![flight.followers, flight.served, flight.tombstones, flight.done].some((entries) => entries.has(token))
   if (isNew) {
     const cache = keepMillis > 0 ? readCache(flight, call.nowMillis) : undefined
-    if (cache && isFresh(cache, request)) return { _tag: "Cached", payload: cache.outcome.payload }
+    if (cache && cache.run !== rejects && isFresh(cache, request)) {
+      return { _tag: "Cached", run: cache.run, payload: cache.payload }
+    }
     if (hasLeader(flight, call.nowMillis)) {
       const { notAfter, nowMillis } = call
       flight.followers.set(token, { inbox, notAfter, until: nowMillis + Math.ceil(ttlMillis) })
@@ -244,9 +250,11 @@ export const finish = (flight: FlightRecord, call: FlightCall, request: FinishRe
   flight.leader = undefined
   flight.done.set(token, { answer, until: call.notAfter })
   const wouldReplaceSuccess = isFailure && readCache(flight, call.nowMillis)?.isFailure === false
-  if (keepMillis > 0 && forgottenAt === undefined && !wouldReplaceSuccess) {
-    const until = call.nowMillis + keepMillis + staleMillis
-    flight.cached = { outcome, keepMillis, staleMillis, isFailure, until, retryAt: -Infinity }
+  const endedAt = Math.min(Math.floor(request.endedAt ?? Infinity), call.nowMillis)
+  const until = endedAt + keepMillis + staleMillis
+  if (!isFailure) flight.cached = undefined
+  if (keepMillis > 0 && until > call.nowMillis && forgottenAt === undefined && !wouldReplaceSuccess) {
+    flight.cached = { run: token, payload, endedAt, keepMillis, staleMillis, isFailure, until, retryAt: -Infinity }
   }
   for (const [follower, { inbox }] of flight.followers) {
     flight.served.set(follower, { outcome, until: call.nowMillis + Math.ceil(retentionMillis) })
@@ -256,8 +264,9 @@ export const finish = (flight: FlightRecord, call: FlightCall, request: FinishRe
   return answer
 }
 
-export const leave = (flight: FlightRecord, call: FlightCall, token: string): void => {
+export const leave = (flight: FlightRecord, call: FlightCall, { returnsRefresh, token }: LeaveRequest): void => {
   sweep(flight, call.nowMillis)
+  if (returnsRefresh && flight.cached) flight.cached = { ...flight.cached, retryAt: -Infinity }
   if (flight.served.has(token) || flight.done.has(token)) return
   flight.followers.delete(token)
   flight.tombstones.set(token, call.notAfter)
@@ -271,14 +280,14 @@ export const leave = (flight: FlightRecord, call: FlightCall, token: string): vo
 export const readCached = (flight: FlightRecord, { nowMillis }: FlightCall, request: CacheRequest): CacheAnswer => {
   const cache = readCache(flight, nowMillis)
   if (cache === undefined) return { _tag: "Gone" }
-  const { payload } = cache.outcome
-  if (isFresh(cache, request)) return { _tag: "Cached", payload }
+  const { payload, run } = cache
+  if (isFresh(cache, request)) return { _tag: "Cached", run, payload }
   const keepMillis = Math.min(request.keepMillis, cache.keepMillis)
   if (cache.isFailure || cache.ageMillis > keepMillis + request.staleMillis) return { _tag: "Gone" }
   const isDue = !hasLeader(flight, nowMillis) && cache.retryAt <= nowMillis
   const retryAt = nowMillis + Math.max(retryMillisMin, Math.min(retryMillisMax, keepMillis))
   if (isDue) flight.cached = { ...cache, retryAt }
-  return { _tag: "Stale", isDue, payload }
+  return { _tag: "Stale", isDue, run, payload }
 }
 
 export const forget = (flight: FlightRecord, { nowMillis }: FlightCall): void => {

@@ -58,7 +58,7 @@ export const makeFlightServer = (clock: Clock.Clock): FlightServer => {
         finish: (request) => step(request.id, (flight, call) => FlightModel.finish(flight, call, request)),
         // The memory store refuses no outcome.
         refuse: () => Effect.void,
-        leave: ({ id, token }) => step(id, (flight, call) => FlightModel.leave(flight, call, token)),
+        leave: (request) => step(request.id, (flight, call) => FlightModel.leave(flight, call, request)),
         readCached: (request) => step(request.id, (flight, call) => FlightModel.readCached(flight, call, request)),
         forget: (id) => step(id, FlightModel.forget),
         inspect: (id) => step(id, FlightModel.inspect),

@@ -28,6 +28,8 @@ export interface Freshness {
 export interface JoinRequest extends Freshness {
   readonly id: string
   readonly token: string
+  /** The `run` of a cached outcome that does not count as fresh, because a caller has rejected it (R58, rejections). */
+  readonly rejects?: string | undefined
   /**
    * A token of the same process that no longer takes part, even if the store still counts it as leading (R37, never
    * following oneself).
@@ -81,12 +83,16 @@ export interface Stored {
 /** The cached outcome of an earlier flight, which is fresh by the terms of the request. */
 export interface Cached {
   readonly _tag: "Cached"
+  /** Identifies the run that has produced it. */
+  readonly run: string
   readonly payload: string
 }
 
 /** A cached success that is no longer fresh, and has been so for at most the `staleMillis` of the request. */
 export interface Stale {
   readonly _tag: "Stale"
+  /** As in `Cached`. */
+  readonly run: string
   readonly payload: string
   /** Whether this process should refresh it. The store tells one process at a time (R56, stale outcomes). */
   readonly isDue: boolean
@@ -117,14 +123,29 @@ export interface FinishRequest {
   readonly payload: string
   /** How long the current followers can read the payload. */
   readonly retentionMillis: number
-  /** How long the payload is fresh in the cache. With 0 it is not cached. */
+  /**
+   * The local, monotonic time at which the job ended. The age of a cached outcome counts from then, however late the
+   * request arrives (R59, the age of an outcome). Defaults to the arrival.
+   */
+  readonly endedAt?: number | undefined
+  /** How long after `endedAt` the payload is fresh in the cache. With 0 it is not cached. */
   readonly keepMillis: number
   /** How long it stays in the cache after that. */
   readonly staleMillis: number
-  /** A failure is not cached while the cache has a success, whether fresh or stale. */
+  /**
+   * A failure is not cached while the cache has a success, whether fresh or stale. A success ends what is cached, even
+   * if it is not cached itself.
+   */
   readonly isFailure: boolean
   /** As in `JoinRequest`. */
   readonly waitsForConnection: boolean
+}
+
+export interface LeaveRequest {
+  readonly id: string
+  readonly token: string
+  /** Whether the process will not run a refresh that it was told to, so the next reader is told (R56, stale outcomes). */
+  readonly returnsRefresh?: boolean | undefined
 }
 
 export type FinishAnswer =
@@ -193,7 +214,7 @@ export interface FlightStore {
    * Removes the token from the flight. If it led, the followers are notified, and one of them leads next (R34,
    * followers outlive leaders). A copy of the token's `join` that arrives later has no effect (R36, flight tombstones).
    */
-  readonly leave: (part: { readonly id: string; readonly token: string }) => Effect.Effect<void, BackendError>
+  readonly leave: (request: LeaveRequest) => Effect.Effect<void, BackendError>
   /** Reads the outcome of the flight that the token followed, of any size. */
   readonly fetch: (
     part: { readonly id: string; readonly token: string }

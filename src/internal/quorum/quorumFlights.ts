@@ -202,10 +202,22 @@ export class QuorumFlights implements Omit<FlightStore, "inbox"> {
   readonly refuse: FlightStore["refuse"] = (part) =>
     Effect.suspend(() => Effect.tap(this.flightsAt(part).refuse(part), () => this.end(part.token)))
 
-  readonly leave: FlightStore["leave"] = (part) =>
+  /** A refresh goes back to the member that `readCached` asks, wherever the token has joined. */
+  readonly leave: FlightStore["leave"] = (request) =>
     Effect.suspend(() => {
-      this.waiting.delete(part.token)
-      return Effect.tap(this.flightsAt(part).leave(part), () => this.end(part.token))
+      const { members } = this
+      const { id, returnsRefresh, token } = request
+      this.waiting.delete(token)
+      const leaveAt = (member: number) => members.at(member).store.flights.leave(request)
+      const anchor = returnsRefresh ? members.anchorOf(id) : undefined
+      const member = this.placements.get(token)?.member ?? anchor ?? members.firstOf(id)
+      const left = Effect.tap(leaveAt(member), () => this.end(token))
+      if (anchor === undefined || anchor === member) return left
+      // Neither member waits for the other, which may be silent.
+      return Effect.flatMap(
+        Effect.all([Effect.exit(left), Effect.exit(leaveAt(anchor))], { concurrency: "unbounded" }),
+        (exits) => Effect.all(exits, { discard: true })
+      )
     })
 
   readonly fetch: FlightStore["fetch"] = (part) =>

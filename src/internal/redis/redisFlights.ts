@@ -1,7 +1,7 @@
 /** Implements the flight port on Redis. It shares the connections, the inbox and the server's time with the leases. */
 import * as Effect from "effect/Effect"
 import type { BackendError } from "../../DlockError.js"
-import type { FinishAnswer, FlightStore, JoinAnswer, JoinRequest } from "../port/flightStore.js"
+import type { FinishAnswer, FinishRequest, FlightStore, JoinAnswer, JoinRequest } from "../port/flightStore.js"
 import * as Key from "../port/key.js"
 import type { Subscriber } from "./connection/subscriber.js"
 import * as Lua from "./lua/generated.js"
@@ -26,6 +26,12 @@ export interface Options extends Sender {
 /** A longer payload is sent by itself, so that batches stay small. */
 const maxBatchedPayloadLength = 16_384
 
+/** Two values of the script's `endedAt`: the job has ended as the command arrives, or too long ago to be cached. */
+const [atArrival, longAgo] = [0, 1]
+
+/** The local time from which the age of an outcome counts, if it is to be cached. */
+const agesFrom = ({ endedAt, keepMillis }: FinishRequest): number | undefined => keepMillis > 0 ? endedAt : undefined
+
 export const make = (options: Options): FlightStore => {
   const { commandTimeoutMillis, epoch, inbox, metadata, prefix, runner, subscriber } = options
   /** R47 (no retry after a leave): the tokens whose join has no answer yet, and that have not left. */
@@ -44,7 +50,7 @@ export const make = (options: Options): FlightStore => {
     request: JoinRequest,
     { wasLate } = { wasLate: false }
   ): Effect.Effect<JoinAnswer, BackendError> => {
-    const { acceptsFailure, gaveUp = "", id, keepMillis, waitsForConnection, token, ttlMillis } = request
+    const { acceptsFailure, gaveUp = "", id, keepMillis, rejects = "", waitsForConnection, token, ttlMillis } = request
     const flight = keysOf(id)
     let firstEpoch: number | undefined
 
@@ -64,7 +70,8 @@ export const make = (options: Options): FlightStore => {
       isWanted: () => joining.has(token),
       input: () => {
         firstEpoch ??= epoch()
-        return { flight, token, ttlMillis, notAfter: notAfter(), inbox, gaveUp, keepMillis, acceptsFailure, metadata }
+        const terms = { ttlMillis, notAfter: notAfter(), gaveUp, keepMillis, acceptsFailure, rejects }
+        return { flight, token, inbox, metadata, ...terms }
       },
       read: ([, answer]) => onReply(answer),
       batchEncoding: {
@@ -73,7 +80,7 @@ export const make = (options: Options): FlightStore => {
         write: (batch) => {
           firstEpoch ??= epoch()
           const terms = [notAfter(batch.serverMillis), Math.ceil(ttlMillis), gaveUp, Math.ceil(keepMillis)]
-          batch.add("join", flight, token, [...terms, Number(acceptsFailure)])
+          batch.add("join", flight, token, [...terms, Number(acceptsFailure), rejects])
         },
         readSuccess: () =>
           onReply({ _tag: "Leads", remainingMillis: Math.ceil(ttlMillis), followers: 0, isForgotten: false })
@@ -92,7 +99,17 @@ export const make = (options: Options): FlightStore => {
       return Effect.ensuring(joined, Effect.sync(() => joining.delete(token)))
     })
 
-  const finish: FlightStore["finish"] = (request) => {
+  /**
+   * R59 (the age of an outcome): the end of the job by the server's clock. If another server has taken over while the
+   * request waited, that clock is unknown, and so is the age.
+   */
+  const endOf = (request: FinishRequest): number => {
+    const endedAt = agesFrom(request)
+    if (endedAt === undefined) return atArrival
+    return runner.synchronized() ? Math.max(longAgo, runner.serverMillisAt(endedAt)) : longAgo
+  }
+
+  const sendFinish: FlightStore["finish"] = (request) => {
     const { id, isFailure, keepMillis, payload, retentionMillis, staleMillis, token, waitsForConnection } = request
     const flight = keysOf(id)
     const encoding: BatchEncoding<FinishAnswer> = {
@@ -102,7 +119,7 @@ export const make = (options: Options): FlightStore => {
       isSlow: true,
       write: (batch) => {
         const times = [notAfter(batch.serverMillis), retentionMillis, keepMillis, staleMillis].map(Math.ceil)
-        batch.add("finish", flight, token, [...times, Number(isFailure), payload])
+        batch.add("finish", flight, token, [...times, Number(isFailure), endOf(request), payload])
       },
       readSuccess: () => Effect.succeed({ _tag: "Accepted" })
     }
@@ -118,15 +135,32 @@ export const make = (options: Options): FlightStore => {
         retentionMillis,
         keepMillis,
         staleMillis,
-        isFailure
+        isFailure,
+        endedAt: endOf(request)
       }),
       read: ([, answer]) => Effect.succeed(answer),
       batchEncoding: payload.length <= maxBatchedPayloadLength ? encoding : undefined
     })
   }
 
-  const sendLeave: FlightStore["leave"] = ({ id, token }) =>
-    runner.run(Lua.leaveFlight, () => ({ flight: keysOf(id), token, tombstoneUntil: notAfter() }), () => Effect.void)
+  const finish: FlightStore["finish"] = (request) =>
+    Effect.suspend(() => {
+      if (runner.synchronized() || agesFrom(request) === undefined) return sendFinish(request)
+      // The join was answered by another server, or through another store of a cluster. Any reply has the time, and a
+      // command with a key reaches the right server through any client, which `TIME` does not.
+      const { id, token, waitsForConnection } = request
+      const read = runner.run(Lua.fetch, () => ({ flight: keysOf(id), token }), () => Effect.void, {
+        waitsForConnection
+      })
+      return Effect.andThen(read, sendFinish(request))
+    })
+
+  const sendLeave: FlightStore["leave"] = ({ id, returnsRefresh = false, token }) =>
+    runner.run(
+      Lua.leaveFlight,
+      () => ({ flight: keysOf(id), token, tombstoneUntil: notAfter(), returnsRefresh }),
+      () => Effect.void
+    )
 
   const leave: FlightStore["leave"] = (request) =>
     Effect.suspend(() => {

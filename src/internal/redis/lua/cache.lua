@@ -1,5 +1,5 @@
---- The cached outcome of a flight. The state names its run in #kept. The run's entry has the time of its end, and the
---- payload is among the outcomes.
+--- The cached outcome of a flight. The state names its run in #kept. The run's entry has the time at which its job
+--- ended, and the payload is among the outcomes.
 ---
 --- - #keep: how long it is fresh. This is 0 for a failure, so that earlier versions never serve one.
 --- - #cache: `run keepMillis staleMillis readableUntil neededUntil`. Earlier versions do not write it, so it counts
@@ -8,6 +8,7 @@
 
 --- A cached outcome that is fresh.
 ---@class Cached
+---@field run string
 ---@field payload payload
 
 -- 365 days, the longest `keep`. It stands in for that of a version that did not record its own.

@@ -1,6 +1,7 @@
 --- A cached outcome that is no longer fresh. `isDue` tells the process to refresh it.
 ---@class Stale
 ---@field isDue boolean
+---@field run string
 ---@field payload payload
 
 -- The time between two attempts to refresh an outcome is its `keep`, within these limits.
@@ -31,6 +32,6 @@ return function(flight, keepMillis, staleMillis, acceptsFailure)
   local isStale = not isUsable and not cache.isFailure and cache.age <= keep + staleMillis
   local payload = (isUsable or isStale) and call("HGET", flight.outcomes, flight.cached)
   if not payload then return "Gone" end
-  if isStale then return "Stale", claimRefresh(flight, keep) and 1 or 0, payload end
-  return "Cached", payload
+  if isStale then return "Stale", claimRefresh(flight, keep) and 1 or 0, flight.cached, payload end
+  return "Cached", flight.cached, payload
 end

@@ -58,13 +58,17 @@ end
 ---@param keepMillis integer
 ---@param staleMillis integer
 ---@param isFailure boolean
+---@param endedAt integer when the job ended, by the server's clock; 0 for now
 ---@param payload payload
 ---@return Accepted | Forgotten | Superseded
-return function(flight, token, notAfter, retentionMillis, keepMillis, staleMillis, isFailure, payload)
+return function(flight, token, notAfter, retentionMillis, keepMillis, staleMillis, isFailure, endedAt, payload)
   local kind, joinNotAfter, times = openFlight(flight, token)
   if kind == "d" then return acceptance(string.match(times, " (%d+)$")) end
   if kind ~= "l" or flight.leader ~= token then return "Superseded" end
-  local isCached = keepMillis > 0 and mayCache(flight, isFailure)
+  -- R59 (the age of an outcome): the time that this command has waited counts. The process only estimates this clock.
+  endedAt = endedAt > 0 and math.min(endedAt, now) or now
+  local cachedUntil = endedAt + keepMillis + staleMillis
+  local isCached = keepMillis > 0 and cachedUntil > now and mayCache(flight, isFailure)
   local expiredMarks, deadFollowers, outcomeCount = findExpired(flight)
   if #expiredMarks + #deadFollowers > 0 then sweepFlight(flight, expiredMarks, deadFollowers) end
   local living = livingFollowers(flight)
@@ -73,16 +77,18 @@ return function(flight, token, notAfter, retentionMillis, keepMillis, staleMilli
 
   local readableUntil = #living > 0 and now + retentionMillis or 0
   local neededUntil = math.max(tonumber(joinNotAfter), notAfter, readableUntil)
-  local ends = math.max(neededUntil, isCached and now + keepMillis + staleMillis or 0)
+  local ends = math.max(neededUntil, isCached and cachedUntil or 0)
   if ends > flight.till then extendExpiry(flight, ends) end
   local hasReaders = #living > 0 or isCached
   if hasReaders then call("HSET", flight.outcomes, token, payload) end
   local till = text(ends)
-  times = flight.forgottenAt and nowDigits .. " " .. flight.forgottenAt or nowDigits
+  times = endedAt < now and text(endedAt) or nowDigits
+  if flight.forgottenAt then times = times .. " " .. flight.forgottenAt end
   local marks, entries = { till, token }, { token, "d " .. joinNotAfter .. " " .. times }
   if #living > 0 then serveFollowers(flight, living, token, readableUntil, payload, marks, entries) end
+  -- A success is newer than the cached outcome, and so ends it, even if it is not cached itself.
+  if flight.cached and (isCached or not isFailure) then dropCache(flight) end
   if isCached then
-    if flight.cached then dropCache(flight) end
     local terms = { token, text(keepMillis), text(staleMillis), text(readableUntil), text(neededUntil) }
     local keep = isFailure and "0" or text(keepMillis)
     call("HSET", flight.state, "#kept", token, "#keep", keep, "#cache", table.concat(terms, " "))

@@ -5,8 +5,8 @@
 ---
 --- - l: leads. The rest is the time of its start.
 --- - f: follows. The rest is its inbox.
---- - d: has led, and its run has finished. The rest is the time of the end, and that of a `forget` during the run.
---- - o: has followed, and can read an outcome. The rest is the time of the end, and the token that led the run.
+--- - d: has led, and has finished. The rest is the time of its job's end, and that of a `forget` during the run.
+--- - o: has followed, and can read an outcome. The rest is the time of the finish, and the token that led the run.
 --- - x: a tombstone. The token no longer takes part (R36, flight tombstones).
 ---
 --- Times are milliseconds of this server. Tokens are random, and none begins with `#`.

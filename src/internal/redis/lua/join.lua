@@ -11,9 +11,10 @@
 ---@param gaveUp string an earlier token of the same process that no longer takes part, or empty
 ---@param keepMillis integer
 ---@param acceptsFailure boolean
+---@param rejects string the run of a cached outcome that is not fresh for this token (R58, rejections), or empty
 ---@param metadata string of the process, for people
 ---@return Leads | Follows | Outcome | Cached | Gone | Late
-return function(flight, token, ttlMillis, notAfter, inbox, gaveUp, keepMillis, acceptsFailure, metadata)
+return function(flight, token, ttlMillis, notAfter, inbox, gaveUp, keepMillis, acceptsFailure, rejects, metadata)
   if notAfter - now <= 0 then return "Late" end
   if gaveUp ~= "" then
     -- R37 (never following oneself): no process should follow a token that its own process has given up.
@@ -22,9 +23,9 @@ return function(flight, token, ttlMillis, notAfter, inbox, gaveUp, keepMillis, a
   end
   local kind, joinNotAfter, rest = readFlight(flight, token)
   if kind then return renewEntry(flight, token, ttlMillis, metadata, kind, joinNotAfter, rest) end
-  local cache = keepMillis > 0 and readCache(flight)
+  local cache = keepMillis > 0 and flight.cached ~= rejects and readCache(flight)
   local payload = cache and isFresh(cache, keepMillis, acceptsFailure) and call("HGET", flight.outcomes, flight.cached)
-  if payload then return "Cached", payload end
+  if payload then return "Cached", flight.cached, payload end
   if flight.ends > now then
     local ends = now + ttlMillis
     if ends > flight.till then extendExpiry(flight, ends) end

@@ -3,8 +3,8 @@
 --- The arguments are the inbox and the metadata of the process, and then groups of requests with the same terms. The
 --- keys are those of all flights, in the same order.
 ---
---- - `join count tokens notAfter ttlMillis gaveUp keepMillis acceptsFailure`
---- - `finish count tokens notAfter retentionMillis keepMillis staleMillis isFailure payload`
+--- - `join count tokens notAfter ttlMillis gaveUp keepMillis acceptsFailure rejects`
+--- - `finish count tokens notAfter retentionMillis keepMillis staleMillis isFailure endedAt payload`
 ---
 --- The reply is the time in milliseconds, and the answers. It is JSON, unless an answer has a payload. The answer to a
 --- request is one of these:
@@ -27,24 +27,24 @@ return function(inbox, metadata)
   local flight = {}
 
   -- These two take the terms of a group. They return a function that runs one of its requests, and the number of terms.
-  local function joinWith(notAfter, ttlMillis, gaveUp, keepMillis, acceptsFailure)
+  local function joinWith(notAfter, ttlMillis, gaveUp, keepMillis, acceptsFailure, rejects)
     return function(token)
       if isFull then return 0 end
       return answerOf(pcall(join, flight, token, ttlMillis + 0, notAfter, inbox, gaveUp, keepMillis + 0,
-        acceptsFailure == "1", metadata))
-    end, 5
+        acceptsFailure == "1", rejects, metadata))
+    end, 6
   end
-  local function finishWith(notAfter, retentionMillis, keepMillis, staleMillis, isFailure, payload)
+  local function finishWith(notAfter, retentionMillis, keepMillis, staleMillis, isFailure, endedAt, payload)
     return function(token)
       messages = {}
       return answerOf(pcall(finish, flight, token, notAfter + 0, retentionMillis + 0, keepMillis + 0, staleMillis + 0,
-        isFailure == "1", payload))
-    end, 6
+        isFailure == "1", endedAt + 0, payload))
+    end, 7
   end
 
   while at < #ARGV do
     local tokens, withTerms = ARGV[at + 2], ARGV[at] == "join" and joinWith or finishWith
-    local width, runRequest, termCount = #tokens / ARGV[at + 1], withTerms(unpack(ARGV, at + 3, at + 8))
+    local width, runRequest, termCount = #tokens / ARGV[at + 1], withTerms(unpack(ARGV, at + 3, at + 9))
     for from = 1, #tokens, width do
       flight.state, flight.followers, flight.marks, flight.outcomes = unpack(KEYS, key, key + 3)
       answers[#answers + 1] = runRequest(string.sub(tokens, from, from + width - 1))
