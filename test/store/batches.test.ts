@@ -187,11 +187,14 @@ it("R8, R51: joins and ends of flights have the same answers and effects togethe
           "1",
           token,
           ...[notAfter, 300, keep, random.pick([0, 500]), random.pick([0, 1])].map(String),
+          String(random.pick([0, Math.floor(micros / 1000) - random.pick([-50, 300, 700])])),
           random.pick(["{}", "x".repeat(70_000)])
         ]]
       }
       const gaveUp = random.chance(0.1) && tokens.length > 0 ? random.pick(tokens)[0] : ""
-      return [keys, ["join", "1", token, String(notAfter), "300", gaveUp, String(keep), random.pick(["0", "1"])]]
+      const cached = together.redis.call("HGET", keys[0]!, "#kept") ?? ""
+      const terms = [notAfter, 300, gaveUp, keep, random.pick([0, 1]), random.pick(["", cached])]
+      return [keys, ["join", "1", token, ...terms.map(String)]]
     }
     for (let step = 0; step < 30; step++) {
       micros += random.pick([1, 900, 40_000, 400_000])
@@ -354,7 +357,8 @@ it("R21, R44: A join has the same answer and effect as the released script, and 
       const [notAfter, token] = [micros / 1000 + 200, `token${random.index(step + 1)}`]
       if (random.chance(0.2)) {
         const end = { flight, token, notAfter, retentionMillis: 500, keepMillis: random.pick([0, 500]), payload: "1" }
-        for (const server of [present, former]) runOn(server, Lua.finish, { ...end, staleMillis: 0, isFailure: false })
+        const input = { ...end, staleMillis: 0, isFailure: false, endedAt: micros / 1000 - random.pick([0, 300]) }
+        for (const server of [present, former]) runOn(server, Lua.finish, input)
       }
       const join = {
         ...{ flight, notAfter, token: `token${step}`, gaveUp: random.chance(0.1) ? token : "" },
@@ -364,14 +368,15 @@ it("R21, R44: A join has the same answer and effect as the released script, and 
           inbox: "A",
           metadata: "who"
         },
-        acceptsFailure: false
+        ...{ acceptsFailure: false, rejects: "" }
       }
       const answer = runOn(present, Lua.join, join)
       const expected = runOn(former, released["4.0.0"].Lua.join, join)
       // The released script has another name for this answer.
       const tag = String(expected._tag).replace("Kept", "Cached")
       const added = tag === "Leads" || tag === "Follows" ? { isForgotten: false } : {}
-      assert.deepStrictEqual<unknown>(answer, { ...expected, ...added, _tag: tag }, `seed ${seed}`)
+      const run = tag === "Cached" ? { run: former.redis.call("HGET", flight[0], "#kept") } : {}
+      assert.deepStrictEqual<unknown>(answer, { ...expected, ...added, ...run, _tag: tag }, `seed ${seed}`)
       counts.set(answer._tag, (counts.get(answer._tag) ?? 0) + 1)
       // The released version does not record who leads.
       present.redis.call("HDEL", flight[0], "#about")

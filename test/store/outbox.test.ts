@@ -138,14 +138,14 @@ it.effect("R37, R51: The end of a flight is sent before the joins that follow it
     const [finished, joined] = [{ ...terms, retentionMillis: 1, payload: "" }, { ...terms, ttlMillis: 1, inbox: "" }]
     const common = { isWanted: () => true, read: () => Effect.void, batchEncoding: encodingOf() }
     const join = (token: string) => {
-      const input = () => ({ ...joined, token, gaveUp: "old", metadata: "" })
+      const input = () => ({ ...joined, token, gaveUp: "old", rejects: "", metadata: "" })
       outbox.add({ ...common, script: Lua.join, waitsForConnection: true, input }, ignore)
     }
     outbox.add({
       ...common,
       script: Lua.finish,
       waitsForConnection: false,
-      input: () => ({ ...finished, token: "old" })
+      input: () => ({ ...finished, token: "old", endedAt: 0 })
     }, ignore)
     join("a")
     join("b")

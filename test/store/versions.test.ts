@@ -13,7 +13,8 @@ import type { Dlock } from "../../src/index.js"
 import { serve } from "../faults/services.js"
 import { released } from "../simulation/library.js"
 import { plainRelease } from "../support/leaving.js"
-import { connectRedis, keysOf, send } from "./backends.js"
+import { connectRedis, flightKeysOf, keysOf, send } from "./backends.js"
+import { Client as FlightClient, localMillis } from "./flights/world.js"
 import { releasedScripts } from "./releasedScripts.js"
 import { Client, granted, refused, target } from "./world.js"
 
@@ -222,4 +223,29 @@ describe("the released version", () => {
         assert.deepStrictEqual(await client.hgetall(keys[0]), { "#": "3 whatever" })
       })
     }))
+})
+
+describe("a cached outcome of the present version", () => {
+  for (const [release, { Lua }] of Object.entries(released)) {
+    it.live(`R59: ${release} counts the age from the end of the job, and gets no outcome that a success has ended`, () =>
+      Effect.gen(function*() {
+        const process = yield* connectRedis(inject("redisUrl"))
+        const a = new FlightClient(process, randomUUID())
+        const terms = { flight: flightKeysOf(a.id), notAfter: 1e15, ttlMillis: long, inbox: "inbox", metadata: "" }
+        const isServed = (keepMillis: number) =>
+          Effect.gen(function*() {
+            const token = randomUUID()
+            const input = { ...terms, token, gaveUp: "", keepMillis, acceptsFailure: false, rejects: "" }
+            const [, answer] = yield* Effect.promise(() => send(process.client, Lua.join, input))
+            yield* a.leave(token)
+            return "payload" in answer
+          })
+        yield* a.join("A")
+        yield* a.finish("A", "x", { keep: 10 * long, endedAt: (yield* localMillis) - 2 * long })
+        assert.deepStrictEqual([yield* isServed(10 * long), yield* isServed(long)], [true, false])
+        yield* a.join("B")
+        yield* a.finish("B", "null")
+        assert.isFalse(yield* isServed(10 * long))
+      }))
+  }
 })

@@ -18,7 +18,7 @@ describe("a cached outcome from the future", () => {
       const a = new Client({ store: yield* server.connect("a"), deafen: Effect.void }, "id")
       leads(yield* a.join("A", { keep: long }))
       yield* a.finish("A", "x", { keep: long })
-      assert.deepStrictEqual(yield* a.join("B", { keep: long }), { _tag: "Cached", payload: "x" })
+      assert.deepStrictEqual(yield* a.join("B", { keep: long }), { _tag: "Cached", run: "A", payload: "x" })
       now--
       leads(yield* a.join("C", { keep: long }))
     }))
@@ -30,7 +30,7 @@ describe("a cached outcome from the future", () => {
       const [state] = flightKeysOf(id)
       leads(yield* a.join("A", { keep: long }))
       yield* a.finish("A", "x", { keep: long })
-      assert.deepStrictEqual(yield* a.join("B", { keep: long }), { _tag: "Cached", payload: "x" })
+      assert.deepStrictEqual(yield* a.join("B", { keep: long }), { _tag: "Cached", run: "A", payload: "x" })
       // As if it had been finished before the clock went back.
       const entry = (yield* Effect.promise(() => client.hget(state, "A"))) ?? ""
       const [kind, notAfter, finishedAt] = entry.split(" ")

@@ -2,12 +2,11 @@
  * The contract of the flight port (src/internal/port/flightStore.ts) as theorems. A backend that passes them can carry
  * it.
  */
-import * as Edition from "#edition"
 import { assert, describe } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import type { Backend } from "../world.js"
 import { almost, inTurn, long, pastShort, short, within } from "../world.js"
-import { follows, gone, leads, outcome, world } from "./world.js"
+import { follows, gone, leads, localMillis, outcome, world } from "./world.js"
 
 export const suite = (name: string, make: Backend["make"], { elapse, theorem }: Omit<Backend, "make">): void => {
   describe(`flights in the store on ${name}`, () => {
@@ -386,7 +385,7 @@ export const suite = (name: string, make: Backend["make"], { elapse, theorem }: 
         const { a, b } = yield* world(make)
         yield* a.join("A")
         yield* a.finish("A", "x", { keep: long })
-        assert.deepStrictEqual(yield* b.join("B", { keep: long }), { _tag: "Cached", payload: "x" })
+        assert.deepStrictEqual(yield* b.join("B", { keep: long }), { _tag: "Cached", run: "A", payload: "x" })
         leads(yield* b.join("B2"))
         yield* b.leave("B2")
         yield* elapse(pastShort)
@@ -405,13 +404,133 @@ export const suite = (name: string, make: Backend["make"], { elapse, theorem }: 
         })
     )
 
+    theorem(
+      "R58: A join that rejects the cached run leads or follows, and accepts the next run",
+      () =>
+        Effect.gen(function*() {
+          const { a, b, c } = yield* world(make)
+          const [first, rejecting] = [{ _tag: "Cached", run: "A", payload: "x" } as const, { keep: long, rejects: "A" }]
+          yield* a.join("A")
+          yield* a.finish("A", "x", { keep: long })
+          assert.deepStrictEqual(yield* b.readCached(), first)
+          leads(yield* b.join("B", rejecting))
+          follows(yield* c.join("C", rejecting))
+          assert.deepStrictEqual(yield* a.join("A2", { keep: long }), first)
+          // The run tells two outcomes apart, and their payloads do not.
+          yield* b.finish("B", "x", { keep: long })
+          assert.strictEqual(outcome(yield* c.refresh("C")), "x")
+          assert.deepStrictEqual(yield* a.join("A3", rejecting), { ...first, run: "B" })
+        })
+    )
+
+    theorem("R59: The age of a cached outcome counts from the end of its job", () =>
+      Effect.gen(function*() {
+        const { a, b, id } = yield* world(make)
+        yield* a.join("A")
+        yield* a.finish("A", "x", { keep: long, stale: long, endedAt: (yield* localMillis) - 1.5 * long })
+        assert.closeTo((yield* b.store.inspect(id)).cached?.ageMillis ?? 0, 1.5 * long, long / 3)
+        assert.deepStrictEqual(yield* b.readCached({ stale: long }), {
+          _tag: "Stale",
+          isDue: true,
+          run: "A",
+          payload: "x"
+        })
+        leads(yield* b.join("B", { keep: long }))
+      }))
+
+    theorem(
+      "R59: An outcome that arrives too old goes only to its followers, as of its arrival",
+      () =>
+        Effect.gen(function*() {
+          const { a, b, id } = yield* world(make)
+          yield* a.join("A")
+          yield* b.join("B")
+          const now = yield* localMillis
+          assert.isTrue(yield* a.finish("A", "x", { keep: long, stale: long, endedAt: now - 3 * long }))
+          assert.isUndefined((yield* b.store.inspect(id)).cached)
+          gone(yield* b.readCached({ stale: 10 * long }))
+          const answer = yield* b.refresh("B")
+          assert(answer._tag === "Outcome")
+          assert.isAbove(answer.finishedAt, b.store.serverMillisAtMost(id, now) - long)
+        })
+    )
+
+    theorem(
+      "R59: An outcome is cached at once if its job has just ended, or seems to end later",
+      () =>
+        Effect.gen(function*() {
+          const { a, b } = yield* world(make)
+          for (const ahead of [0, 10 * long]) {
+            const run = `A${ahead}`
+            leads(yield* a.join(run))
+            yield* a.finish(run, "x", { keep: long, endedAt: (yield* localMillis) + ahead })
+            assert.deepStrictEqual(yield* b.readCached(), { _tag: "Cached", run, payload: "x" })
+          }
+        })
+    )
+
+    theorem(
+      "A success that is not cached ends the cached outcome, and a failure does not",
+      () =>
+        Effect.gen(function*() {
+          const { a, b } = yield* world(make)
+          const tooOld = { keep: long, endedAt: (yield* localMillis) - 2 * long }
+          for (const [n, terms] of [{}, tooOld].entries()) {
+            yield* a.join(`old${n}`)
+            yield* b.join(`follower${n}`)
+            yield* a.finish(`old${n}`, "row", { keep: long, stale: long })
+            yield* a.join(`failed${n}`)
+            yield* a.finish(`failed${n}`, "error", { ...terms, failure: true })
+            assert.isFalse(yield* a.finish("never led", "null", terms))
+            assert.deepInclude(yield* b.readCached(), { _tag: "Cached", payload: "row" })
+            yield* a.join(`new${n}`)
+            yield* a.finish(`new${n}`, "null", terms)
+            gone(yield* b.readCached({ stale: long }))
+            assert.strictEqual(outcome(yield* b.fetch(`follower${n}`)), "row")
+          }
+        })
+    )
+
+    theorem(
+      "A copy of the `finish` of an earlier success does not end the cached outcome",
+      () =>
+        Effect.gen(function*() {
+          const { a, b } = yield* world(make)
+          yield* a.join("A")
+          yield* a.finish("A", "null")
+          yield* b.join("B")
+          yield* b.finish("B", "row", { keep: long })
+          assert.isTrue(yield* a.finish("A", "null"))
+          assert.deepInclude(yield* b.readCached(), { _tag: "Cached", payload: "row" })
+        })
+    )
+
+    theorem("R56: A refresh that a token of any part returns is due for the next reader", () =>
+      Effect.gen(function*() {
+        const { a, b } = yield* world(make)
+        const isDue = Effect.map(b.readCached({ stale: long }), (answer) => {
+          assert(answer._tag === "Stale")
+          return answer.isDue
+        })
+        yield* a.join("finished")
+        yield* a.finish("finished", "x", { keep: long, stale: long, endedAt: (yield* localMillis) - 1.2 * long })
+        assert.isTrue(yield* isDue)
+        yield* a.leave("returns nothing")
+        assert.isFalse(yield* isDue)
+        leads(yield* a.join("leader"))
+        for (const token of ["leader", "never joined", "finished", "returns nothing"]) {
+          yield* a.returnRefresh(token)
+          assert.deepStrictEqual([yield* isDue, yield* isDue], [true, false], token)
+        }
+      }))
+
     theorem("The end of a job is a time of the store's own clock", () =>
       Effect.gen(function*() {
         const { a, b } = yield* world(make)
         yield* a.join("A")
         yield* b.join("B")
         yield* a.finish("A", "x")
-        const now = Edition.monotonicMillis(yield* Effect.clockWith(Effect.succeed))
+        const now = yield* localMillis
         const answer = yield* b.refresh("B")
         assert(answer._tag === "Outcome")
         assert.isAtMost(answer.finishedAt, b.store.serverMillisAtMost("", now))

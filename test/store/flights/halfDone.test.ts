@@ -34,6 +34,7 @@ const step = FastCheck.oneof(
       verb: verb("finish"),
       token,
       retention: millis,
+      age: FastCheck.constantFrom(0, 0, 1_500, 2_000),
       keep: FastCheck.constantFrom(0, 0, 1_000),
       refusedAt: refusedAt(40)
     })
@@ -93,7 +94,7 @@ class Walk extends Stage {
         this.giveUp(gaveUp)
         const input = {
           ...{ flight, token, ttlMillis: one.ttl, notAfter, inbox: "ear", gaveUp, keepMillis: one.keep },
-          metadata: "who"
+          ...{ rejects: gaveUp, metadata: "who" }
         }
         const reply = await this.run(Flights.join, input, one.refusedAt)
         if (reply) this.onAnswer(token, reply[1])
@@ -111,7 +112,7 @@ class Walk extends Stage {
         this.giveUp(token)
         await this.run(Flights.finish, {
           ...{ flight, token, notAfter, retentionMillis: one.retention, keepMillis: one.keep, payload: "payload" },
-          ...{ staleMillis: one.keep, isFailure: false }
+          ...{ staleMillis: one.keep, isFailure: false, endedAt: this.now - one.age }
         }, one.refusedAt)
         return
       }
@@ -119,8 +120,9 @@ class Walk extends Stage {
       case "leave": {
         const token = this.tokenOf(one.token)
         this.giveUp(token)
+        const leaving = { flight, token, tombstoneUntil: notAfter, returnsRefresh: true }
         if (one.verb === "refuse") await this.run(Flights.refuse, { flight, token }, one.refusedAt)
-        else await this.run(Flights.leaveFlight, { flight, token, tombstoneUntil: notAfter }, one.refusedAt)
+        else await this.run(Flights.leaveFlight, leaving, one.refusedAt)
       }
     }
   }
@@ -161,7 +163,8 @@ class Walk extends Stage {
   async end(): Promise<void> {
     this.leads.clear()
     for (let n = 0; n < this.made; n++) {
-      await this.run(Flights.leaveFlight, { flight: this.flight, token: `t${n}`, tombstoneUntil: 0 }, 0)
+      const leaving = { flight: this.flight, token: `t${n}`, tombstoneUntil: 0, returnsRefresh: false }
+      await this.run(Flights.leaveFlight, leaving, 0)
     }
     await this.ask({ verb: "join", ttl: 1_000, keep: 0, gaveUp: null, refusedAt: 0 })
     assert.strictEqual(this.leads.size, 1, "who comes next leads")

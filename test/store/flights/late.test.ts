@@ -1,4 +1,4 @@
-/** Joins whose answers need a second step. The server answers when the test says so. */
+/** Commands that need a second step. The server answers when the test says so. */
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
@@ -9,29 +9,30 @@ import type { Runner } from "../../../src/internal/redis/runner.js"
 
 interface Sent {
   readonly name: string
+  readonly input: unknown
   readonly reply: (raw: unknown) => void
 }
 
 /** A store, and what it has sent. */
 const setup = () => {
   const sent: Array<Sent> = []
+  const connection = { epoch: 0, knowsClock: true }
   const runner: Omit<Runner, "evaluate" | "exchange" | "learn"> = {
     run: (script, input, read) =>
       Effect.callback((resume) => {
-        input()
-        sent.push({ name: script.name, reply: (raw) => resume(read(Result.getOrThrow(script.decode(raw)))) })
+        const reply = (raw: unknown) => resume(read(Result.getOrThrow(script.decode(raw))))
+        sent.push({ name: script.name, input: input(), reply })
       }),
     server: Effect.die("not used here"),
     scan: () => Effect.die("not used here"),
-    synchronized: () => true,
+    synchronized: () => connection.knowsClock,
     synchronize: () => Effect.void,
     serverMillis: () => 0,
-    serverMillisAt: () => 0
+    serverMillisAt: (localMillis) => 5_000 + localMillis
   }
   // SAFETY: the inbox has no reader here.
   const flightInbox = undefined as unknown as Subscriber["flightInbox"]
   const subscriber = { flightInbox, probe: Effect.void }
-  const connection = { epoch: 0 }
   return {
     connection,
     sent,
@@ -87,8 +88,24 @@ it.effect("R36: A token that gets a cached outcome on a later connection leaves,
       yield* Effect.forkChild(store.join(request))
       yield* Effect.yieldNow
       connection.epoch = epoch
-      sent[0]?.reply(["1", "Cached", "{}"])
+      sent[0]?.reply(["1", "Cached", "run", "{}"])
       yield* Effect.yieldNow
       assert.deepStrictEqual(sent.map(({ name }) => name), [...expected])
+    }
+  }))
+
+it.effect("R59: A finish first learns an unknown clock, and caches nothing if the clock is lost again", () =>
+  Effect.gen(function*() {
+    for (const [knowsClock, endedAt] of [[true, 5_007], [false, 1]] as const) {
+      const { connection, sent, store } = setup()
+      const times = { endedAt: 7, retentionMillis: 1_000, keepMillis: 1_000, staleMillis: 0 }
+      connection.knowsClock = false
+      yield* Effect.forkChild(store.finish({ ...request, ...times, payload: "x", isFailure: false }))
+      yield* Effect.yieldNow
+      connection.knowsClock = knowsClock
+      sent[0]?.reply(["1", "Gone"])
+      yield* Effect.yieldNow
+      assert.deepStrictEqual(sent.map(({ name }) => name), ["fetch", "finish"])
+      assert.propertyVal(sent[1]?.input, "endedAt", endedAt)
     }
   }))

@@ -6,14 +6,20 @@ import { inject } from "vitest"
 import * as FastCheck from "../../support/fastCheck.js"
 import { memory, redis } from "../backends.js"
 import type { Backend } from "../world.js"
-import { Client } from "./world.js"
+import { Client, localMillis } from "./world.js"
 
 const clients = 3
 
 const token = FastCheck.integer({ min: 0, max: 5 }).map((n) => `token-${n}`)
 const gaveUp = FastCheck.option(token, { nil: undefined, freq: 3 })
 const payload = FastCheck.constantFrom("", "x", "y".repeat(65_537), "\"\\/é\u007f日本")
-const keep = FastCheck.constantFrom(0, 0, 60_000)
+const keep = FastCheck.constantFrom(0, 60_000, 60_000)
+const stale = FastCheck.constantFrom(0, 120_000, 120_000)
+/** How long before its `finish` a job has ended: its outcome is fresh, stale or too old, far from any limit. */
+const age = FastCheck.constantFrom(undefined, 0, 90_000, 90_000, 240_000)
+/** Whether a join that gets a cached outcome is followed by one that rejects it. */
+const rejects = FastCheck.boolean()
+const returnsRefresh = FastCheck.boolean()
 const failure = FastCheck.constantFrom(false, false, true)
 const ttl = FastCheck.constantFrom(30_000, 60_000, 90_000)
 const client = FastCheck.nat(clients - 1)
@@ -22,50 +28,74 @@ const verb = <Verb extends string>(verb: Verb) => FastCheck.constant(verb)
 const step = FastCheck.oneof(
   {
     weight: 18,
-    arbitrary: FastCheck.record({ verb: verb("join"), client, token, gaveUp, keep, ttl, failure })
+    arbitrary: FastCheck.record({ verb: verb("join"), client, token, gaveUp, keep, ttl, failure, rejects })
   },
   { weight: 12, arbitrary: FastCheck.record({ verb: verb("refresh"), client, token, ttl }) },
-  { weight: 9, arbitrary: FastCheck.record({ verb: verb("finish"), client, token, payload, keep, failure }) },
-  { weight: 6, arbitrary: FastCheck.record({ verb: verb("leave"), client, token }) },
+  {
+    weight: 9,
+    arbitrary: FastCheck.record({ verb: verb("finish"), client, token, payload, keep, stale, age, failure })
+  },
+  // A new token joins and finishes. Otherwise few walks would have a cached outcome.
+  {
+    weight: 5,
+    arbitrary: FastCheck.record({
+      ...{ verb: verb("run"), client, token: FastCheck.uuid() },
+      ...{ payload, keep, stale, age, failure }
+    })
+  },
+  { weight: 6, arbitrary: FastCheck.record({ verb: verb("leave"), client, token, returnsRefresh }) },
   { weight: 6, arbitrary: FastCheck.record({ verb: verb("fetch"), client, token }) },
-  { weight: 4, arbitrary: FastCheck.record({ verb: verb("readCached"), client, token, failure }) },
+  { weight: 9, arbitrary: FastCheck.record({ verb: verb("readCached"), client, token, stale, failure }) },
   { weight: 3, arbitrary: FastCheck.record({ verb: verb("forget"), client, token }) }
 )
 type Step = typeof step extends FastCheck.Arbitrary<infer A> ? A : never
 
 const run = (client: Client, id: string, step: Step): Effect.Effect<unknown, unknown> => {
   const part = { id, token: step.token }
+  /** Shows what a step has done to the cache, and to the claim of its refresh. */
+  const read = () => run(client, id, { ...step, verb: "readCached", stale: 120_000, failure: true })
   switch (step.verb) {
-    case "join":
-      return client.store.join({
-        ...part,
-        gaveUp: step.gaveUp,
-        ttlMillis: step.ttl,
-        keepMillis: step.keep,
-        acceptsFailure: step.failure,
-        waitsForConnection: true
+    case "join": {
+      const join = (rejects?: string) =>
+        client.store.join({
+          ...part,
+          gaveUp: step.gaveUp,
+          rejects,
+          ttlMillis: step.ttl,
+          keepMillis: step.keep,
+          acceptsFailure: step.failure,
+          waitsForConnection: true
+        })
+      return Effect.gen(function*() {
+        const answer = yield* join()
+        return answer._tag === "Cached" && step.rejects ? [answer, yield* join(answer.run)] : answer
       })
+    }
     case "refresh":
       return client.store.refresh([{ ...part, ttlMillis: step.ttl }], true)
     case "finish":
-      return client.store.finish({
-        ...part,
-        payload: step.payload,
-        retentionMillis: 60_000,
-        keepMillis: step.keep,
-        staleMillis: 0,
-        isFailure: step.failure,
-        waitsForConnection: true
-      })
+      return Effect.flatMap(localMillis, (now) =>
+        client.store.finish({
+          ...part,
+          payload: step.payload,
+          endedAt: step.age === undefined ? undefined : now - step.age,
+          retentionMillis: 60_000,
+          keepMillis: step.keep,
+          staleMillis: step.stale,
+          isFailure: step.failure,
+          waitsForConnection: true
+        }))
+    case "run":
+      return Effect.all([client.join(step.token, { id }), run(client, id, { ...step, verb: "finish" }), read()])
     case "leave":
-      return client.store.leave(part)
+      return Effect.all([client.store.leave({ ...part, returnsRefresh: step.returnsRefresh }), read()])
     case "fetch":
       return client.store.fetch(part)
     case "readCached":
       return client.store.readCached({
         id,
         keepMillis: 60_000,
-        staleMillis: 0,
+        staleMillis: step.stale,
         acceptsFailure: step.failure,
         waitsForConnection: true
       })
@@ -130,6 +160,7 @@ describe("flights in memory and on Redis", () => {
         ...["Outcome", "Gone"].map((tag) => `fetch ${tag}`),
         ...["Accepted", "Forgotten", "Superseded"].map((tag) => `finish ${tag}`),
         ...["Cached", "Gone"].map((tag) => `readCached ${tag}`),
+        ...["run Cached", "run Stale", "leave Stale"],
         ...["Outcome", "Stored", "Moved"]
       ]
       for (const what of usual) assert.isAbove(seen.get(what) ?? 0, 0, what)

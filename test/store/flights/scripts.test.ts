@@ -10,7 +10,7 @@ import { redis as ownServer } from "../../support/redisServer.js"
 import { watchCommands } from "../../support/redisSpy.js"
 import { connectRedis, flightKeysOf, openClient, redis, send } from "../backends.js"
 import { pastShort, short } from "../world.js"
-import { Client, follows, gone, leads, outcome, world as worldOf } from "./world.js"
+import { Client, follows, gone, leads, localMillis, outcome, world as worldOf } from "./world.js"
 
 const url = inject("redisUrl")
 
@@ -31,6 +31,7 @@ const world = Effect.gen(function*() {
         ttlMillis: 60_000,
         inbox: "nobody",
         gaveUp: "",
+        rejects: "",
         keepMillis: 0,
         acceptsFailure: false,
         metadata: "",
@@ -85,7 +86,7 @@ describe("a join of a flight", () => {
       assert.strictEqual(yield* join("A", notAfter), "Gone")
       assert.strictEqual(yield* join("F", notAfter, { ttlMillis: short }), "Leads")
       yield* Effect.promise(() =>
-        send(client, Scripts.leaveFlight, { flight: keys, token: "F", tombstoneUntil: notAfter })
+        send(client, Scripts.leaveFlight, { flight: keys, token: "F", tombstoneUntil: notAfter, returnsRefresh: false })
       )
       assert.strictEqual(yield* join("F", notAfter), "Gone")
       assert.isAbove((yield* left).length, 0)
@@ -124,6 +125,24 @@ describe("the keys of a flight", () => {
       assert.sameMembers(yield* left, keys.filter((key) => !key.endsWith(":followers")))
     }))
 
+  it.live("R59: The keys of a cached outcome expire `keep` and `stale` after the end of its job", () =>
+    Effect.gen(function*() {
+      const { a, ttls } = yield* world
+      leads(yield* a.join("A"))
+      yield* a.finish("A", "x", { keep: 100_000, stale: 100_000, endedAt: (yield* localMillis) - 150_000 })
+      const [state, , marks, outcomes] = yield* ttls
+      for (const ttl of [state, marks, outcomes]) assert.closeTo(ttl ?? 0, 50_000, 20_000)
+    }))
+
+  it.live("R59: A process that does not know the server's clock at the end of a job learns it, and caches", () =>
+    Effect.gen(function*() {
+      const { a, id } = yield* world
+      leads(yield* a.join("A"))
+      const stranger = new Client(yield* connectRedis(url, { silent: true }), id)
+      yield* stranger.finish("A", "x", { keep: 100_000, endedAt: (yield* localMillis) - 50_000 })
+      assert.closeTo((yield* a.store.inspect(id)).cached?.ageMillis ?? 0, 50_000, 20_000)
+    }))
+
   it.live("The keys of a leader last for a ttl after its lease, and then nothing is left", () =>
     Effect.gen(function*() {
       const { join, left, now, ttls } = yield* world
@@ -142,7 +161,7 @@ describe("the keys of a flight", () => {
       yield* Effect.promise(() =>
         send(client, Scripts.finish, {
           ...{ flight: keys, token: "A", notAfter, retentionMillis: short, keepMillis: 0, payload: "x" },
-          ...{ staleMillis: 0, isFailure: false }
+          ...{ staleMillis: 0, isFailure: false, endedAt: 0 }
         })
       )
       leads(yield* a.join("B"))

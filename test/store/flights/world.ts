@@ -1,6 +1,7 @@
 /**
  * Short names for requests to the flight port. A test has three processes `a`, `b` and `c` on one server, and an id.
  */
+import * as Edition from "#edition"
 import { assert } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { randomUUID } from "node:crypto"
@@ -18,7 +19,12 @@ export interface Terms {
   readonly failure?: boolean
   readonly retention?: number
   readonly gaveUp?: string
+  readonly rejects?: string
+  /** By the clock of `localMillis`. */
+  readonly endedAt?: number
 }
+
+export const localMillis = Effect.clockWith((clock) => Effect.succeed(Edition.monotonicMillis(clock)))
 
 export class Client {
   constructor(readonly process: Process, readonly id: string) {}
@@ -27,11 +33,12 @@ export class Client {
     return this.process.store.flights
   }
 
-  join(token: string, { failure = false, gaveUp, id = this.id, keep = 0, ttl = long }: Terms = {}) {
+  join(token: string, { failure = false, gaveUp, id = this.id, keep = 0, rejects, ttl = long }: Terms = {}) {
     return this.store.join({
       id,
       token,
       gaveUp,
+      rejects,
       ttlMillis: ttl,
       keepMillis: keep,
       acceptsFailure: failure,
@@ -54,12 +61,13 @@ export class Client {
   answerToFinish(
     token: string,
     payload: string,
-    { failure = false, id = this.id, keep = 0, retention = long, stale = 0 }: Terms = {}
+    { endedAt, failure = false, id = this.id, keep = 0, retention = long, stale = 0 }: Terms = {}
   ) {
     return this.store.finish({
       id,
       token,
       payload,
+      endedAt,
       retentionMillis: retention,
       keepMillis: keep,
       staleMillis: stale,
@@ -75,6 +83,10 @@ export class Client {
 
   leave(token: string, id = this.id) {
     return this.store.leave({ id, token })
+  }
+
+  returnRefresh(token: string) {
+    return this.store.leave({ id: this.id, token, returnsRefresh: true })
   }
 
   refuse(token: string) {

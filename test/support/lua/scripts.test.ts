@@ -171,6 +171,7 @@ const step = FastCheck.oneof(
       gaveUp: FastCheck.oneof({ weight: 5, arbitrary: FastCheck.constant("") }, { weight: 1, arbitrary: token }),
       keepMillis: FastCheck.constantFrom(0, 0, 500),
       acceptsFailure: FastCheck.boolean(),
+      rejects: FastCheck.oneof(FastCheck.constant(""), token),
       ahead
     }).map((given) => (now: number) => ({ ...given, metadata: "host 1", notAfter: now + given.ahead }))
   ),
@@ -193,8 +194,9 @@ const step = FastCheck.oneof(
       keepMillis: FastCheck.constantFrom(0, 0, 1_000),
       staleMillis: FastCheck.constantFrom(0, 60_000),
       isFailure: FastCheck.boolean(),
+      age: FastCheck.constantFrom(-50, 0, 0, 1_000),
       payload: payload.map(toBytes)
-    }).map((given) => (now: number) => ({ ...given, notAfter: now + given.ahead }))
+    }).map((given) => (now: number) => ({ ...given, notAfter: now + given.ahead, endedAt: now - given.age }))
   ),
   script(
     3,
@@ -210,10 +212,9 @@ const step = FastCheck.oneof(
   script(
     3,
     Lua.leaveFlight,
-    FastCheck.record({ flight: one.map(flightKeys), token }).map((given) => (now: number) => ({
-      ...given,
-      tombstoneUntil: now + 500
-    }))
+    FastCheck.record({ flight: one.map(flightKeys), token, returnsRefresh: FastCheck.boolean() }).map(
+      (given) => (now: number) => ({ ...given, tombstoneUntil: now + 500 })
+    )
   ),
   script(1, Lua.fetch, FastCheck.record({ flight: one.map(flightKeys), token }).map((given) => () => given)),
   script(1, Lua.dropKept, one.map((n) => () => ({ flight: flightKeys(n) }))),
