@@ -265,8 +265,9 @@ const backendAdvice: Record<BackendError["outcome"], string> = {
  *   pass one.
  * - `Decode`: the `schema` of this process rejects the outcome. Check whether two versions of the program are running.
  * - `TooLarge`: the outcome is larger than `maxPayloadBytes`. Shrink it, or store it elsewhere and share its name.
- * - `Interrupted`: the job interrupted itself.
- * - `Abandoned`: the first caller of `push` closed its scope or died without `complete`.
+ * - `Interrupted`: the job ran longer than `maxRun`, or interrupted itself.
+ * - `Abandoned`: the first caller of `push` closed its scope or died without `complete`. Or the call is inside the job
+ *   that it would wait for, and only this call fails.
  * - `Refused`: Redis refused to store the outcome.
  *
  * @since 0.1.0

@@ -96,8 +96,8 @@ export interface MultiLockContext {
  */
 export interface FanoutContext {
   /**
-   * Aborted when no caller in any process is left and `linger` has passed, or when the job's lease is lost. A result
-   * that comes after that is discarded, because it may be incomplete.
+   * Aborted when no caller in any process is left and `linger` has passed, after `maxRun`, or when the job's lease is
+   * lost. A result that comes after that is discarded, because it may be incomplete.
    */
   readonly signal: AbortSignal
 }
@@ -143,6 +143,13 @@ export interface FanoutOptions<A> extends Omit<Fanout.Options, "keep"> {
    * Exceptions are never cached. Redis stores the result as plain text.
    */
   readonly keep?: Edition.DurationInput | ((result: A) => Edition.DurationInput | undefined) | undefined
+  /**
+   * Decides whether this call takes a cached result. If not, one job runs across all processes, and replaces it. A result
+   * that the call has waited for is returned without asking.
+   *
+   * @since 4.3.0
+   */
+  readonly accept?: ((result: A) => boolean) | undefined
   /** Makes this call reject with the signal's reason. The job continues for the other callers. */
   readonly signal?: AbortSignal | undefined
 }
@@ -229,8 +236,8 @@ export interface Locks {
   readonly health: () => Promise<Dlock.Health>
   /**
    * Shuts down gracefully. New calls and those that wait for a lock reject with `BackendError`, and singletons are
-   * stopped. Other running jobs keep their locks, and can still make calls. When they and all calls of `fanout` have
-   * settled, the connections are closed.
+   * stopped. Other running jobs keep their locks, and can still make calls. When they, all calls of `fanout` and the
+   * refreshes of `stale` have ended, the connections are closed.
    *
    * Inside a job it only begins the shutdown, because it would otherwise wait for that job.
    */

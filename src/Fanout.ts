@@ -37,9 +37,12 @@ export interface Options {
    */
   readonly ttl?: Edition.DurationInput | undefined
   /**
-   * Caches a successful outcome for that long. A later call with `keep` returns it if it is not older than its own
-   * `keep`. Defaults to none. A cached outcome costs one command. `keep` can also be a function of the outcome: see
-   * `Keep`.
+   * Caches a successful outcome for that long after the end of its job. A later call with `keep` returns it if it is not
+   * older than its own `keep`. Defaults to none. A cached outcome costs one command. `keep` can also be a function of
+   * the outcome: see `Keep`.
+   *
+   * When the job of a later call with `keep` succeeds, the cached outcome ends, even if the new one is not cached. An
+   * outcome that `schema` cannot decode counts as missing.
    *
    * Redis has the outcome as plain text, even if its schema uses `Schema.Redacted`.
    */
@@ -49,7 +52,8 @@ export interface Options {
    * refreshes it in the background. Needs `keep`, and is not an option of `push`. Defaults to none.
    *
    * A failed refresh is logged and counted, and leaves the old result. Refreshes begin at most once per `keep`, but
-   * between 1 and 30 seconds apart. One that takes longer than both `stale` and `linger` is interrupted.
+   * between 1 and 30 seconds apart. One that takes longer than both `stale` and `linger` is interrupted, and callers
+   * that wait for it by then share a new run. A layer that closes leaves its refresh to the next caller.
    */
   readonly stale?: Edition.DurationInput | undefined
   /**
@@ -57,6 +61,17 @@ export interface Options {
    * its outcome. Not an option of `push`. Defaults to none.
    */
   readonly linger?: Edition.DurationInput | undefined
+  /**
+   * How long the job may run. It is then interrupted, all callers fail with `FanoutError`, reason `Interrupted`, and the
+   * id is free. The call whose job runs sets it. Defaults to no limit. Set it with `linger` or `stale`, or a job that
+   * hangs can be kept alive forever.
+   *
+   * **Gotchas**: nothing waits for a job that ignores this interruption, so it can overlap the next one. Its result is
+   * discarded.
+   *
+   * @since 4.3.0
+   */
+  readonly maxRun?: Edition.DurationInput | undefined
   /**
    * The behaviour while Redis is down. `"fail"` fails with `BackendError`. `"run"` runs the job for the callers of this
    * process alone, without delay if the connection is known to be down. All calls during that run share it, even if
@@ -102,7 +117,7 @@ export interface Options {
 export type Keep<A, E> = (exit: Exit.Exit<A, E>) => Edition.DurationInput | undefined
 
 /**
- * Options whose `keep` can also be a function of the outcome.
+ * Options with those that depend on the outcome: `accept`, and a function as `keep`.
  *
  * @since 4.2.0
  * @category Models
@@ -111,6 +126,14 @@ export type WithKeep<O extends Options, A, E> = Omit<O, "keep"> & {
   // The empty field lets the function pass for a duration object of Effect 4, so that code which was written when
   // `keep` was always a duration still compiles.
   readonly keep?: Edition.DurationInput | (Keep<A, E> & { readonly milliseconds?: never }) | undefined
+  /**
+   * Decides whether this call takes a cached success, fresh or stale. If not, that is a miss: one job runs across all
+   * processes, and replaces it. A result that the call has waited for is returned without asking. If the function
+   * throws, the call dies.
+   *
+   * @since 4.3.0
+   */
+  readonly accept?: ((result: A) => boolean) | undefined
 }
 
 /**
@@ -223,8 +246,9 @@ type Sharable<A, E> = [A] extends [Json<A>] ? [E] extends [JsonError<E>] ? unkno
  *
  * **Ordering**: a caller gets only the outcome of a job that had not ended when it called, and had not been forgotten.
  *
- * **Gotchas**: all calls with one id must mean the same job. A job that calls `fanout` with its own id waits for itself
- * until that caller gives up. A job that needs a lock of one of its callers waits until that caller leaves. If every
+ * **Gotchas**: all calls with one id must mean the same job. If a job calls `fanout` with its own id, directly or
+ * through other jobs of its process, that call fails at once with `FanoutError`, reason `Abandoned`. Only `maxRun` ends
+ * such a cycle across processes. A job that needs a lock of one of its callers waits until that caller leaves. If every
  * caller holds such a lock and only waits for the job, the lock fails with reason `Reentrant`.
  *
  * @example
@@ -258,7 +282,9 @@ export const fanout: {
   ) => Effect.Effect<A, E | BackendError | FanoutError | InvalidKeyError, Exclude<R, Scope.Scope> | Dlock>
   <A, E>(
     id: string,
-    options: Omit<Options, "keep"> & { readonly keep: Keep<NoInfer<A>, NoInfer<E>> }
+    options:
+      | Omit<WithKeep<Options, NoInfer<A>, never>, "keep"> & { readonly keep: Keep<NoInfer<A>, NoInfer<E>> }
+      | Options & { readonly accept: (result: NoInfer<A>) => boolean }
   ): <R>(
     job: Effect.Effect<A, E, R> & Sharable<A, E>
   ) => Effect.Effect<A, E | BackendError | FanoutError | InvalidKeyError, Exclude<R, Scope.Scope> | Dlock>

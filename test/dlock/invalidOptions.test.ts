@@ -30,6 +30,8 @@ const ofFanout = {
   keep: [...durations, async () => 1_000],
   stale: durations,
   linger: durations,
+  maxRun: [...noDurations, 0],
+  accept: [true, async () => true],
   maxPayloadBytes: sizes,
   onBackendError: ["ignore", false]
 }

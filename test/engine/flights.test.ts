@@ -295,7 +295,7 @@ describe("a join", () => {
       const strict = yield* call()
       const asked = yield* join.next
       assert.strictEqual(asked.input.keepMillis, 1_000)
-      asked.reply({ _tag: "Cached", payload: "old" })
+      asked.reply({ _tag: "Cached", run: "r", payload: "old" })
       assert.strictEqual(yield* payloadOf(a.fiber), "old")
       assert.strictEqual((yield* join.next).input.keepMillis, 0)
       assert.isTrue(yield* isWaiting(strict.fiber))

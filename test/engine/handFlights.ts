@@ -5,9 +5,8 @@ import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import type { BackendError } from "../../src/DlockError.js"
-import type { OutcomeReader } from "../../src/internal/flight/awaitOutcome.js"
 import { awaitOutcome } from "../../src/internal/flight/awaitOutcome.js"
-import type { CallerTerms } from "../../src/internal/flight/caller.js"
+import type { Caller, CallerTerms } from "../../src/internal/flight/caller.js"
 import * as Flights from "../../src/internal/flight/flightEngine.js"
 import type { JobResult } from "../../src/internal/flight/flightMachine.js"
 import type {
@@ -95,9 +94,13 @@ export const setup = Effect.gen(function*() {
       const job = Deferred.await(produced).pipe(
         Effect.onInterrupt(() => Effect.andThen(Effect.sync(() => interrupted++), cleanup))
       )
-      const caller: OutcomeReader<{ readonly payload: string }, never> = {
+      const caller: Caller = {
         id,
-        terms: { ttlMillis, retentionMillis: 15_000, keepMillis: 0, acceptsFailure: false, runsAlone: false, ...terms },
+        terms: {
+          ...{ ttlMillis, retentionMillis: 15_000, keepMillis: 0, acceptsFailure: false, runsAlone: false },
+          ...{ maxRunMillis: Infinity, ...terms }
+        },
+        rejected: [],
         arrivedAt: flights.now(),
         number: ++flights.calls,
         startJob: ({ onResult, onStart }) => {
@@ -106,12 +109,11 @@ export const setup = Effect.gen(function*() {
           if (!yieldsFirst) onStart(fiber)
           onGo()
           return fiber
-        },
-        read: (outcome) => Effect.succeed(outcome)
+        }
       }
       const end = (payload: string) =>
         Effect.andThen(Deferred.succeed(produced, { payload, keepMillis: 0 }), settleFibers)
-      const fiber = yield* Effect.forkChild(awaitOutcome(flights, caller, alone))
+      const fiber = yield* Effect.forkChild(Effect.map(awaitOutcome(flights, caller, alone), ({ outcome }) => outcome))
       yield* settleFibers
       return {
         fiber,

@@ -3,6 +3,7 @@ import type { World } from "../dlock/world.js"
 import { caching } from "./caching.suite.js"
 import { jobs } from "./jobs.suite.js"
 import { leading } from "./leading.suite.js"
+import { limits } from "./limits.suite.js"
 import { sharing } from "./sharing.suite.js"
 
 export const fanout = (world: World): void => {
@@ -10,4 +11,5 @@ export const fanout = (world: World): void => {
   leading(world)
   jobs(world)
   caching(world)
+  limits(world)
 }

@@ -65,7 +65,7 @@ describe("the flight machine on random walks", () => {
   )
 
   always("A flight reports its end to its callers once, as its last action", ({ moves }) => {
-    const isEnd = ({ _tag }: FlightAction) => _tag === "Deliver" || _tag === "Fail"
+    const isEnd = ({ _tag }: FlightAction) => _tag === "Deliver" || _tag === "Rejoin" || _tag === "Fail"
     for (const { actions } of moves) {
       assert.isAtMost(actions.filter(isEnd).length, 1)
       const at = actions.findIndex(isEnd)

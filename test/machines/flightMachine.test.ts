@@ -61,12 +61,15 @@ const lease = (more: Partial<LeaderLease> = {}): LeaderLease => ({
 const renewed = (more: Partial<LeaderLease> = {}): LeaderLease =>
   lease({ deadline: until(3_000), refreshAt: 6_000, lastRefreshAt: 3_000, joined: undefined, ...more })
 
+/** Three calls came before the job began. */
+const run = { clearedCalls: 3, isResumed: false }
+
 const leading = (more: Partial<LeaderLease> = {}, wanted = true): Leading => ({
-  ...{ _tag: "Leading", lease: lease(more), wanted }
+  ...{ _tag: "Leading", run, lease: lease(more), wanted }
 })
 
 const stopping = (more: Partial<Stopping> = {}): Stopping => ({
-  ...{ _tag: "Stopping", token: "t", lease: lease(), wanted: false, streak: undefined },
+  ...{ _tag: "Stopping", run, token: "t", lease: lease(), wanted: false, streak: undefined },
   ...more
 })
 
@@ -74,7 +77,7 @@ const landing: SharedOutcome = {
   payload: "x",
   knownRunningAt: Infinity,
   finishedAt: -Infinity,
-  maxAgeMillis: undefined
+  clearedCalls: 3
 }
 const unconfirmed: SharedOutcome = { ...landing, forgottenAt: "unknown" }
 const finishing = (inTime = true, endedAt = 100): Finishing => ({
@@ -83,7 +86,7 @@ const finishing = (inTime = true, endedAt = 100): Finishing => ({
   inTime,
   giveUpAt: endedAt + commandTimeout
 })
-const alone = { _tag: "Alone" } as const
+const alone = { _tag: "Alone", run } as const
 const ended = { _tag: "Ended" } as const
 
 // ---------------------------------------------------------------------------------------------------------- events
@@ -99,7 +102,7 @@ const cut = new BackendError({ operation: "join", reason: "Unreachable", outcome
 const failed = { _tag: "Failed", error: cut } as const
 
 const heard = (sentAt: number, answer: JoinAnswer | FlightAnswer, token = "t"): FlightInput => ({
-  ...{ _tag: "Answered", token, sentAt, answer }
+  ...{ _tag: "Answered", token, sentAt, calls: 0, answer }
 })
 const produced = { payload: "x", keepMillis: 0 }
 const jobEnded: FlightInput = { _tag: "JobEnded", produced }
@@ -114,11 +117,11 @@ const finishFailed = (isFinal: boolean, isAwaited = false): FlightInput => ({
   isAwaited
 })
 
-type Bare = "Closed" | "RecheckNeeded" | "Due" | "Unwanted" | "Wanted"
+type Bare = "Closed" | "Overdue" | "RecheckNeeded" | "Due" | "Unwanted" | "Wanted"
 
 /** The next join has the token "next". */
 const momentAt = (now: number, more: Partial<FlightMoment> = {}): FlightMoment => ({
-  ...{ now, subscribed: true, token: "next", waitsForConnection: true },
+  ...{ now, subscribed: true, token: "next", waitsForConnection: true, calls: 3, resumesPush: false },
   ...more
 })
 
@@ -137,7 +140,8 @@ const startJob: FlightAction = { _tag: "StartJob" }
 const stopJob: FlightAction = { _tag: "StopJob" }
 const land = (landing: SharedOutcome): FlightAction => ({ _tag: "Deliver", outcome: landing })
 const fail = (error: BackendError): FlightAction => ({ _tag: "Fail", error })
-const noOutcome = land(Machine.outdatedOutcome)
+const assign: FlightAction = { _tag: "AssignFollowers" }
+const noOutcome: FlightAction = { _tag: "Rejoin" }
 const closed = fail(Errors.closed("join"))
 
 // ----------------------------------------------------------------------------------------------------------- table
@@ -170,12 +174,12 @@ describe("a call that opens a flight", () => {
     isStep(Machine.open(false, momentAt(5)), joining({ token: "next", knownRunningAt: 5 }), [join()]))
 
   it("G36: A flight begins with its job if the caller runs it alone", () =>
-    isStep(Machine.open(true, momentAt(5)), alone, [startJob]))
+    isStep(Machine.open(true, momentAt(5)), alone, [startJob, assign]))
 })
 
 describe("a join", () => {
   it("R5: A process that leads starts the job, and its lease counts from when the join was sent", () =>
-    becomes(joining(), at(500, heard(0, leads())), leading({ since: 500 }), startJob))
+    becomes(joining(), at(500, heard(0, leads())), leading({ since: 500 }), startJob, assign))
 
   it("R37: A process whose lease ended before it knew joins again, and names the old token", () => {
     const streak = { since: 8_908, tookMillis: 8_908 }
@@ -197,20 +201,17 @@ describe("a join", () => {
     ))
 
   it("A process follows a flight that another one leads", () =>
-    becomes(joining(), at(100, heard(0, follows())), following(), { _tag: "AssignFollowers", knownRunningAt: 0 }))
+    becomes(joining(), at(100, heard(0, follows())), following(), assign))
 
   it("R43: A follower refreshes as early as ever when the server's clock went back", () =>
-    becomes(joining(), at(0, heard(0, follows(ttl * 4, ttl * 4))), following(), {
-      _tag: "AssignFollowers",
-      knownRunningAt: 0
-    }))
+    becomes(joining(), at(0, heard(0, follows(ttl * 4, ttl * 4))), following(), assign))
 
   it("R25: A follower that no message can reach refreshes every second", () =>
     becomes(
       joining(),
       at(100, heard(0, follows()), { subscribed: false }),
       following({ refreshAt: 1_100 }),
-      { _tag: "AssignFollowers", knownRunningAt: 0 }
+      assign
     ))
 
   it("R37: A follower refreshes when the leader's lease ends, counted from when the join was sent", () =>
@@ -218,43 +219,50 @@ describe("a join", () => {
       joining(),
       at(300, heard(0, follows(1_000))),
       following({ refreshAt: 1_001 }),
-      { _tag: "AssignFollowers", knownRunningAt: 0 }
+      assign
     ))
 
   it("R25, R30: A join remembers that its answer can be out of date", () =>
     becomes(joining(), at(100, "RecheckNeeded"), joining({ refreshAt: 100 })))
 
   it("R25, R30: A follower refreshes at once if the answer to its join can be out of date", () =>
-    becomes(joining({ refreshAt: 100 }), at(200, heard(0, follows())), following({ refreshAt: 100 }), {
-      ...{ _tag: "AssignFollowers", knownRunningAt: 0 }
-    }))
+    becomes(joining({ refreshAt: 100 }), at(200, heard(0, follows())), following({ refreshAt: 100 }), assign))
 
   it("R30: An outcome that arrives before the answer to the join ends the flight", () =>
     becomes(
       joining(),
       at(100, heard(-Infinity, outcome)),
       ended,
-      land({ payload: "x", finishedAt: 50, knownRunningAt: 0, maxAgeMillis: undefined })
+      land({ payload: "x", finishedAt: 50, knownRunningAt: 0, clearedCalls: 0 })
     ))
 
   it("R55: Neither a forgotten run nor the answer to a repeated join proves that callers came in time", () => {
-    becomes(joining(), at(0, heard(0, { ...follows(), isForgotten: true })), following({ knownRunningAt: -Infinity }), {
-      ...{ _tag: "AssignFollowers", knownRunningAt: -Infinity }
-    })
+    becomes(
+      joining(),
+      at(0, heard(0, { ...follows(), isForgotten: true })),
+      following({ knownRunningAt: -Infinity }),
+      assign
+    )
     becomes(
       joining(),
       at(100, heard(0, outcome)),
       ended,
-      land({ payload: "x", finishedAt: 50, knownRunningAt: -Infinity, maxAgeMillis: undefined })
+      land({ payload: "x", finishedAt: 50, knownRunningAt: -Infinity, clearedCalls: 0 })
     )
   })
 
   it("A cached outcome ends the flight for callers that accept its age", () =>
     becomes(
       joining(),
-      at(100, heard(0, { _tag: "Cached", payload: "x" })),
+      at(100, heard(0, { _tag: "Cached", run: "r", payload: "x" })),
       ended,
-      land({ payload: "x", finishedAt: -Infinity, knownRunningAt: 0, maxAgeMillis: 700 })
+      land({
+        payload: "x",
+        finishedAt: -Infinity,
+        knownRunningAt: 0,
+        clearedCalls: 0,
+        cached: { run: "r", maxAgeMillis: 700 }
+      })
     ))
 
   it("G38: A process fetches an outcome that was too large for a message", () =>
@@ -285,7 +293,7 @@ describe("a follower", () => {
       following({ refreshAt: Infinity, lastRefreshAt: 3_000, failure: cut }),
       at(3_100, heard(3_000, follows())),
       following({ knownRunningAt: 3_000, giveUpAt: 12_000, refreshAt: 6_000, lastRefreshAt: 3_000 }),
-      { _tag: "AssignFollowers", knownRunningAt: 3_000 }
+      assign
     ))
 
   it("R32: An older answer does not take back what a newer one proved", () =>
@@ -293,7 +301,7 @@ describe("a follower", () => {
       following({ knownRunningAt: 3_000, giveUpAt: 12_000, refreshAt: 6_000, lastRefreshAt: 3_000 }),
       at(3_100, heard(2_000, follows())),
       following({ knownRunningAt: 3_000, giveUpAt: 12_000, refreshAt: 6_000, lastRefreshAt: 3_000 }),
-      { _tag: "AssignFollowers", knownRunningAt: 3_000 }
+      assign
     ))
 
   it("G33, R34: A follower takes over the flight, and starts the job, when the server says that it leads", () =>
@@ -301,7 +309,8 @@ describe("a follower", () => {
       following(),
       at(3_100, heard(3_000, leads())),
       leading({ since: 3_100, deadline: until(3_000), refreshAt: 6_000, joined: { at: 3_000, streak: undefined } }),
-      startJob
+      startJob,
+      assign
     ))
 
   it("G35: A follower whose message was lost gets the outcome with its next refresh", () =>
@@ -309,7 +318,7 @@ describe("a follower", () => {
       following(),
       at(3_100, heard(3_000, outcome)),
       ended,
-      land({ payload: "x", finishedAt: 50, knownRunningAt: 0, maxAgeMillis: undefined })
+      land({ payload: "x", finishedAt: 50, knownRunningAt: 0, clearedCalls: 0 })
     ))
 
   it("R34: A follower refreshes at once when it learns that the leader has left", () =>
@@ -379,21 +388,24 @@ describe("a leader", () => {
     becomes(
       leading({ refreshAt: Infinity, lastRefreshAt: 3_000, failure: cut }),
       at(3_100, heard(3_000, leads(ttl + 25_000))),
-      leading(renewed())
+      leading(renewed()),
+      assign
     ))
 
   it("R43: A lease ends when the newest answer says", () =>
     becomes(
       leading({ refreshAt: Infinity, lastRefreshAt: 3_000 }),
       at(3_100, heard(3_000, leads(900))),
-      leading(renewed({ deadline: until().after(3_000, 900, ttl), refreshAt: 3_300 }))
+      leading(renewed({ deadline: until().after(3_000, 900, ttl), refreshAt: 3_300 })),
+      assign
     ))
 
   it("R34: An answer to an older command does not delay a renewal that is due", () =>
     becomes(
       leading({ refreshAt: 3_050, lastRefreshAt: 3_000 }),
       at(3_050, heard(2_900, leads())),
-      leading({ refreshAt: 3_050, lastRefreshAt: 3_000, deadline: until(2_900), joined: undefined })
+      leading({ refreshAt: 3_050, lastRefreshAt: 3_000, deadline: until(2_900), joined: undefined }),
+      assign
     ))
 
   it("G32, R13: A leader that the server does not know stops its job", () =>
@@ -439,7 +451,7 @@ describe("a leader", () => {
   it("R35: A leader without callers continues while other processes follow", () =>
     becomes(leading({}, false), at(3_100, heard(3_000, leads(ttl, 1))), {
       ...leading({ deadline: until(3_000), joined: undefined }, false)
-    }))
+    }, assign))
 
   it("G30, R35: A leader without callers stops its job when no process follows", () =>
     becomes(
@@ -448,6 +460,28 @@ describe("a leader", () => {
       stopping({ lease: renewed() }),
       { _tag: "CancelJob" }
     ))
+
+  it("R55: A renewal clears the calls from before it was sent, unless the run is forgotten or resumed", () => {
+    const renewal = (answer: FlightAnswer) =>
+      at(3_100, { _tag: "Answered", token: "t", sentAt: 3_000, calls: 7, answer })
+    const [before, after] = [leading({ refreshAt: Infinity, lastRefreshAt: 3_000 }), leading(renewed())]
+    const resumed = { clearedCalls: 0, isResumed: true }
+    becomes(before, renewal(leads()), { ...after, run: { ...run, clearedCalls: 7 } }, assign)
+    becomes(before, renewal({ ...leads(), isForgotten: true }), after)
+    becomes({ ...before, run: resumed }, renewal(leads()), { ...after, run: resumed })
+  })
+
+  it("R55: A push that leads again clears no call", () =>
+    becomes(
+      joining(),
+      at(0, heard(0, leads()), { resumesPush: true }),
+      { ...leading(), run: { clearedCalls: 0, isResumed: true } },
+      startJob,
+      assign
+    ))
+
+  it("R56: An overdue refresh is stopped, even if callers wait for it", () =>
+    becomes(leading(), at(500, "Overdue"), stopping({ wanted: true }), { _tag: "CancelJob" }))
 
   it("R35: A caller that comes while the leader asks keeps the job", () =>
     becomes(leading({}, false), at(500, "Wanted"), leading()))
@@ -558,11 +592,11 @@ describe("a job that has ended", () => {
 
   it("R55: The outcome of a push that began under an earlier lease stays in its process", () =>
     becomes(
-      leading(),
-      at(500, { _tag: "JobEnded", produced: { ...produced, isResumed: true } }),
+      { ...leading(), run: { clearedCalls: 0, isResumed: true } },
+      at(500, jobEnded),
       ended,
       leave(),
-      land(unconfirmed)
+      land({ ...unconfirmed, clearedCalls: 0 })
     ))
 
   it("R33: Callers of a job that ended too late wait while the report is repeated", () =>

@@ -36,7 +36,7 @@ const answer: FastCheck.Arbitrary<JoinAnswer | FlightAnswer> = FastCheck.oneof(
     { _tag: "Stored", finishedAt: 0 },
     { _tag: "Gone" },
     { _tag: "Outcome", payload: "", finishedAt: 0 },
-    { _tag: "Cached", payload: "" },
+    { _tag: "Cached", run: "r", payload: "" },
     { _tag: "Failed", error: Errors.queueEntryExpired() }
   )
 )
@@ -46,6 +46,7 @@ interface Happening {
   readonly after: number
   readonly subscribed: boolean
   readonly waitsForConnection: boolean
+  readonly resumesPush: boolean
   readonly eventAt: (now: number, token: string) => FlightInput
 }
 
@@ -53,6 +54,7 @@ const happening: FastCheck.Arbitrary<Happening> = FastCheck.record({
   after: FastCheck.constantFrom(0, 1, 1_000, 3_500, 10_000),
   subscribed: FastCheck.boolean(),
   waitsForConnection: FastCheck.boolean(),
+  resumesPush: FastCheck.boolean(),
   eventAt: FastCheck.oneof(
     {
       weight: 3,
@@ -61,6 +63,7 @@ const happening: FastCheck.Arbitrary<Happening> = FastCheck.record({
           _tag: "Answered",
           token,
           sentAt: now - took,
+          calls: 1,
           answer
         })
       )
@@ -74,7 +77,8 @@ const happening: FastCheck.Arbitrary<Happening> = FastCheck.record({
         { _tag: "Unwanted" },
         { _tag: "JobEnded", produced: { payload: "", keepMillis: 0 } },
         { _tag: "JobEnded", produced: { payload: "", keepMillis: 1_000 } },
-        { _tag: "JobEnded", produced: { payload: "", keepMillis: 1_000, isResumed: true } },
+        { _tag: "JobEnded", produced: { payload: "", keepMillis: 0, endsCache: true } },
+        { _tag: "Overdue" },
         { _tag: "Finished", answer: { _tag: "Accepted" } },
         { _tag: "Finished", answer: { _tag: "Forgotten", forgottenAt: 0 } },
         { _tag: "Finished", answer: { _tag: "Superseded" } },
@@ -104,16 +108,16 @@ export interface FlightWalk {
 export const follow = ([alone, happenings]: readonly [boolean, ReadonlyArray<Happening>]): FlightWalk => {
   let now = 0
   let tokens = 0
-  const moment = (subscribed: boolean, waitsForConnection = true): FlightMoment => ({
-    ...{ now, subscribed, token: `t${++tokens}`, waitsForConnection }
+  const moment = (subscribed: boolean, waitsForConnection = true, resumesPush = false): FlightMoment => ({
+    ...{ now, subscribed, token: `t${++tokens}`, waitsForConnection, calls: 1, resumesPush }
   })
   const [first, opening] = Machine.open(alone, moment(true))
   let state = first
-  const moves = happenings.map(({ after, eventAt, waitsForConnection, subscribed }) => {
+  const moves = happenings.map(({ after, eventAt, resumesPush, waitsForConnection, subscribed }) => {
     now += after
     const event = eventAt(now, Machine.tokenOf(state) ?? "")
     const before = state
-    const [next, actions] = Machine.step(terms, before, event, moment(subscribed, waitsForConnection))
+    const [next, actions] = Machine.step(terms, before, event, moment(subscribed, waitsForConnection, resumesPush))
     state = next
     return { before, event, after: next, actions }
   })

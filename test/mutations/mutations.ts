@@ -111,11 +111,11 @@ const engine = [
     ["the forks of a body are not inside its lock", "R20", "Holds.announce(fiber, hold)", "Effect.void"],
     ["a caller stays interrupted after a loss", "G2", "Effect.as(withdraw, exit)", "Effect.succeed(exit)"]
   ]),
-  ...inFile("src/internal/flight/awaitOutcome.ts", [
+  ...inFile("src/internal/flight/admission.ts", [
     [
       "who came too late gets the outcome of before",
       "R32",
-      "if (arrivedAt > knownRunningAt && !cameBefore(finishedAt)) return false",
+      "if (caller.arrivedAt > knownRunningAt && !cameBefore(finishedAt)) return false",
       ""
     ],
     [
@@ -127,11 +127,15 @@ const engine = [
     [
       "a cached failure reaches a caller with a duration",
       "R56",
-      "(terms.acceptsFailure || !isFailure(payload))",
+      "(acceptsFailure || !isFailure(payload))",
       "true"
-    ]
-  ]),
-  ...inFile("src/internal/flight/caller.ts", [
+    ],
+    [
+      "an outcome from the server's future is judged by its time",
+      "R32",
+      " && serverMillis <= serverMillisAtMost(now)",
+      ""
+    ],
     [
       "a leader without Redis serves all its callers",
       "R55",
@@ -141,13 +145,16 @@ const engine = [
   ]),
   ...inFile("src/internal/flight/flightMachine.ts", [
     ["a forgotten run counts as running", "R55", "answer.isForgotten ? before.knownRunningAt : ", ""],
-    ["a push shares what it began under an earlier lease", "R55", "if (produced.isResumed)", "if (false)"]
+    ["a push shares what it began under an earlier lease", "R55", "if (state.run.isResumed)", "if (false)"]
+  ]),
+  ...inFile("src/internal/flight/job.ts", [
+    ["a job that yields at once stays unknown", "R31", "adopt(this.caller.startJob(", "void (this.caller.startJob("]
   ]),
   ...inFile("src/internal/flight/cacheReads.ts", [
     [
       "a read shares a command that was sent before it",
       "R55",
-      "this.next.set(name, undefined)",
+      "this.next.set(name, next)",
       "this.next.set(name, read)"
     ]
   ]),
@@ -173,18 +180,11 @@ const engine = [
       "const found = [this.open.get(caller.id)].find((one) => (one?.state._tag === \"Alone\") === alone)"
     ],
     ["a chain of flights stays on one stack", "R31", "depth > depthMax", "false"],
-    ["a job that yields at once stays unknown", "R31", "onStart(leader.startJob(", "void (leader.startJob("],
     [
       "a renewal that was under way when a flight ended is forgotten",
       "R41",
       "this.recent.add({ id, token, until: this.entryExpiresAt(flight) })\n      if",
       "this.recent.add({ id, token, until })\n      if"
-    ],
-    [
-      "an outcome from the server's future is judged by its time",
-      "R32",
-      "millis > latest ? -Infinity : millis",
-      "millis"
     ],
     [
       "a process follows itself",

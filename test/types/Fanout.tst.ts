@@ -131,6 +131,14 @@ Effect.succeed(new Date()).pipe(Dlock.fanout("k", { keep: (exit) => Exit.isSucce
 // @ts-expect-error no duration
 tree.pipe(Dlock.fanout("k", { keep: (exit) => Exit.isSuccess(exit) }))
 
+// `accept` gets the result of the job.
+
+tree.pipe(Dlock.fanout("k", { keep: "1 hour", accept: ({ name }) => name !== "", maxRun: "1 minute" }))
+tree.pipe(Dlock.fanout("k", { keep: (exit) => Exit.isSuccess(exit) ? 1 : 0, accept: ({ name }) => name !== "" }))
+Dlock.fanout("k", tree, { keep: "1 hour", accept: ({ name }) => name !== "" })
+// @ts-expect-error no boolean
+Dlock.fanout("k", tree, { keep: "1 hour", accept: async () => true })
+
 // The job has a scope of its own, and needs everything else of its caller.
 
 class Database extends Context.Service<Database, string>()("Database") {}

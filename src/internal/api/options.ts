@@ -1,5 +1,6 @@
 /** Decodes the options of layers and calls. An invalid option is a programming error, so it throws a `TypeError`. */
 import * as Duration from "effect/Duration"
+import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Predicate from "effect/Predicate"
 import * as Result from "effect/Result"
@@ -195,6 +196,8 @@ export interface FanoutDecoded {
   readonly keepMillis: number
   readonly keepOf: Fanout.Keep<unknown, unknown> | undefined
   readonly acceptsFailure: boolean
+  readonly accept: ((result: unknown) => boolean) | undefined
+  readonly maxRunMillis: number
   readonly staleMillis: number
   readonly lingerMillis: number
   readonly maxPayloadBytes: number
@@ -208,8 +211,9 @@ export const decodeFanout = (
   options: FanoutOptions | undefined,
   layer: Pick<FanoutDecoded, "ttlMillis" | "maxPayloadBytes">
 ): FanoutDecoded => {
-  const { keep, linger, maxPayloadBytes = layer.maxPayloadBytes, onBackendError = "fail", schema, stale, ttl } =
-    options ?? {}
+  const { accept, keep, linger, maxRun, onBackendError = "fail", schema, stale, ttl } = options ?? {}
+  const { maxPayloadBytes = layer.maxPayloadBytes } = options ?? {}
+  if (accept !== undefined && typeof accept !== "function") throw invalid("accept", "a function of the result", accept)
   if (schema !== undefined && !(Schema.isSchema(schema.success) && Schema.isSchema(schema.error))) {
     throw invalid("schema", "`{ success, error }`, both of them schemas", Object.keys(schema))
   }
@@ -226,11 +230,19 @@ export const decodeFanout = (
     keepMillis,
     keepOf: typeof keep === "function" ? synchronous("keep", keep) : undefined,
     acceptsFailure: typeof keep === "function",
+    accept: accept && synchronous("accept", accept),
+    maxRunMillis: millisOrInfinity("maxRun", maxRun),
     staleMillis: keepMillis > 0 ? staleMillis : 0,
     lingerMillis: millisOrZero("linger", linger),
     maxPayloadBytes: payloadBytes("maxPayloadBytes", maxPayloadBytes),
     runsAlone: onBackendError === "run"
   }
+}
+
+/** Decodes what `accept` has returned. A promise would count as true. */
+export const isAccepted = (input: unknown): boolean => {
+  if (!Predicate.isPromiseLike(input) && !Effect.isEffect(input)) return Boolean(input)
+  throw new TypeError("effect-dlock: option `accept` must return true or false, not a promise or an effect")
 }
 
 /** Decodes what a function `keep` has returned. That is computed from data, so any length is valid. */

@@ -2,8 +2,9 @@
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
-import type { Served } from "../flight/awaitOutcome.js"
-import type { CallerTerms, JobHooks } from "../flight/caller.js"
+import { FanoutError } from "../../DlockError.js"
+import type { Caller, CallerTerms, JobHooks } from "../flight/caller.js"
+import type { Delivery } from "../flight/flight.js"
 import { onShallowStack } from "../flight/flightEngine.js"
 import type { JobResult } from "../flight/flightMachine.js"
 import * as Payload from "../flight/payload.js"
@@ -35,14 +36,16 @@ export const runJob = <R>(
   })
 
 export const encodeResult = (request: FanoutRequest, exit: Exit.Exit<unknown, unknown>): Effect.Effect<JobResult> => {
-  const { schemas, terms: { maxPayloadBytes, staleMillis } } = request
+  const { schemas, terms } = request
+  const { maxPayloadBytes, staleMillis } = terms
   return Effect.flatMap(
     Effect.flatMap(Payload.write(exit, schemas, maxPayloadBytes), appendSpan),
     (payload) =>
       Effect.map(keepMillisOf(request, exit, payload), (keepMillis) => ({
         payload,
         keepMillis,
-        staleMillis: Exit.isSuccess(exit) ? staleMillis : 0
+        staleMillis: Exit.isSuccess(exit) ? staleMillis : 0,
+        endsCache: terms.keepMillis > 0 && Payload.isSuccess(payload)
       }))
   )
 }
@@ -73,8 +76,35 @@ interface Outcome {
   decoded?: { readonly schemas: Payload.Schemas | undefined; readonly exit: Exit.Exit<unknown, unknown> }
 }
 
+/**
+ * R58 (rejections): waits for `first`, and then for `next` as long as the outcome is a cached one that the caller
+ * rejects.
+ */
+export const untilAccepted = <E>(
+  request: FanoutRequest,
+  caller: Caller,
+  first: Effect.Effect<Delivery, E>,
+  next: Effect.Effect<Delivery, E>
+): Effect.Effect<Delivery, E> =>
+  request.terms.keepMillis === 0 ? first : Effect.flatMap(first, (delivery) => {
+    const { cachedRun, outcome } = delivery
+    if (cachedRun === undefined) return Effect.succeed(delivery)
+    return Effect.flatMap(accepts(request, outcome), (isAccepted) => {
+      if (isAccepted) return Effect.succeed(delivery)
+      caller.rejected = [...caller.rejected, cachedRun]
+      return untilAccepted(request, caller, next, next)
+    })
+  })
+
+/** An outcome that does not decode was probably cached by another version of the program. */
+const accepts = (request: FanoutRequest, outcome: Outcome): Effect.Effect<boolean> =>
+  Effect.match(decode(request, outcome), {
+    onSuccess: (value) => request.terms.accept === undefined || Options.isAccepted(request.terms.accept(value)),
+    onFailure: (error) => !(error instanceof FanoutError && error.reason === "Decode" && error.id === request.id)
+  })
+
 /** The leader decodes the payload too, so that all callers get equal values. */
-export const serve = <A, E>(request: FanoutRequest, outcome: Outcome, served: Served): Effect.Effect<A, E> => {
+export const serve = <A, E>(request: FanoutRequest, { outcome, served }: Delivery): Effect.Effect<A, E> => {
   metrics().served[served](1)
   // SAFETY: the payload is the outcome of this job, or of another job with the same id.
   return decode(request, outcome) as Effect.Effect<A, E>

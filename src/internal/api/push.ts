@@ -10,9 +10,8 @@ import * as Scope from "effect/Scope"
 import type { BackendError, FanoutError } from "../../DlockError.js"
 import { LockAcquisitionError } from "../../DlockError.js"
 import type * as Fanout from "../../Fanout.js"
-import type { OutcomeReader } from "../flight/awaitOutcome.js"
 import { awaitOutcome } from "../flight/awaitOutcome.js"
-import type { Role } from "../flight/caller.js"
+import type { Caller, Role } from "../flight/caller.js"
 import { assign } from "../flight/caller.js"
 import type { Flights } from "../flight/flightEngine.js"
 import type { JobResult } from "../flight/flightMachine.js"
@@ -20,7 +19,7 @@ import * as Payload from "../flight/payload.js"
 import { logError } from "../log.js"
 import { amend } from "../port/errors.js"
 import type { FanoutRequest } from "./outcomes.js"
-import { encodeResult, runJob, serve } from "./outcomes.js"
+import { encodeResult, runJob, serve, untilAccepted } from "./outcomes.js"
 import * as Reentrancy from "./reentrancy.js"
 
 export const push = <A, E, R>(
@@ -40,22 +39,24 @@ export const push = <A, E, R>(
       const produced = Deferred.makeUnsafe<JobResult>()
       const role: Role = { is: undefined, assigned: Deferred.makeUnsafe() }
       const job = Effect.suspend(() => role.is === "follows" ? Effect.succeed(abandoned) : Deferred.await(produced))
-      const caller: OutcomeReader<Exit.Exit<A, E>, never> = {
+      const caller: Caller = {
         id,
         // A push has nothing to run alone, so it always waits for the store.
         terms: { ...terms, runsAlone: false },
         arrivedAt: flights.now(),
         number: ++flights.calls,
+        rejected: [],
         startJob: (hooks) => start(runJob(hooks, (restore) => restore(job))),
-        role,
-        read: (outcome, served) => {
-          assign(role, "follows")
-          return Effect.exit(serve<A, E>(request, outcome, served))
-        }
+        role
       }
+      const joined = awaitOutcome(flights, caller)
+      const outcome = Effect.flatMap(untilAccepted(request, caller, joined, joined), (delivery) => {
+        assign(role, "follows")
+        return Effect.exit(serve<A, E>(request, delivery))
+      })
       const complete = (exit: Exit.Exit<A, E | BackendError>): Effect.Effect<void, never, Exclude<R, Scope.Scope>> =>
         Effect.suspend(() => onCompleted(exit)).pipe(Effect.scoped, logFailure, Effect.uninterruptible)
-      const completed = Effect.matchCauseEffect(Effect.mapError(awaitOutcome(flights, caller), asPush), {
+      const completed = Effect.matchCauseEffect(Effect.mapError(outcome, asPush), {
         onFailure: (cause) =>
           // Without a role the push was not registered, so its caller gets the error.
           role.is === undefined ? Deferred.failCause(role.assigned, cause) : complete(Exit.failCause(cause)),

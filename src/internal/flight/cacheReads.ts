@@ -7,7 +7,6 @@
  */
 import * as Edition from "#edition"
 import * as Cause from "effect/Cause"
-import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import type { BackendError } from "../../DlockError.js"
@@ -15,41 +14,56 @@ import * as Errors from "../port/errors.js"
 import type { CacheAnswer, CacheRequest } from "../port/flightStore.js"
 import type { Flights } from "./flightEngine.js"
 
-type Read = Deferred.Deferred<CacheAnswer, BackendError>
+export interface Reader {
+  /** Called for one reader of a command, if the store has told this process to refresh the outcome. */
+  refreshInBackground(): void
+}
+
+/** The readers that wait for one command, each with its callback. */
+type Read = Map<Reader, (answer: Effect.Effect<CacheAnswer, BackendError>) => void>
 
 export class CacheReads {
   /** For each request that is under way, the read that later callers wait for. */
-  private readonly next = new Map<string, Read | undefined>()
+  private readonly next = new Map<string, Read>()
 
   constructor(private readonly flights: Flights) {}
 
   /** All callers of one command get the same object. */
-  read(request: CacheRequest): Effect.Effect<CacheAnswer, BackendError> {
-    return Effect.suspend(() => {
+  read(request: CacheRequest, reader: Reader): Effect.Effect<CacheAnswer, BackendError> {
+    return Edition.callback((resume) => {
       const { acceptsFailure, id, keepMillis, staleMillis, waitsForConnection } = request
       const name = [keepMillis, staleMillis, acceptsFailure, waitsForConnection, id].join()
-      const read: Read = this.next.get(name) ?? Deferred.makeUnsafe()
-      if (this.next.has(name)) this.next.set(name, read)
-      else this.send(name, request, read)
-      return Deferred.await(read)
+      const next = this.next.get(name)
+      const read: Read = next ?? new Map()
+      read.set(reader, resume)
+      if (next === undefined) this.send(name, request, read)
+      return Effect.sync(() => void read.delete(reader))
     })
   }
 
   private send(name: string, request: CacheRequest, read: Read): void {
     const { closed, fork, store } = this.flights
+    const next: Read = new Map()
     const onExit = (exit: Exit.Exit<CacheAnswer, BackendError>): void => {
-      const next = this.next.get(name)
       this.next.delete(name)
-      if (Exit.isSuccess(exit) && next !== undefined) this.send(name, request, next)
-      // The later callers would wait for a silent store a second time, so they share a failure.
-      const result = Exit.isSuccess(exit) ? exit : Exit.fail(this.errorOf(exit.cause))
-      for (const one of Exit.isSuccess(exit) || next === undefined ? [read] : [read, next]) {
-        Edition.callIsolatingThrows((result) => Deferred.doneUnsafe(one, result), result)
+      if (Exit.isFailure(exit)) {
+        // The later callers would wait for a silent store a second time, so they share a failure.
+        const failure = Effect.fail(this.errorOf(exit.cause))
+        return [...read.values(), ...next.values()].forEach((resume) => resume(failure))
       }
+      if (next.size > 0) this.send(name, request, next)
+      if (exit.value._tag === "Stale" && exit.value.isDue) this.refresh(request.id, read)
+      for (const resume of [...read.values()]) resume(exit)
     }
-    this.next.set(name, undefined)
+    this.next.set(name, next)
     if (closed) onExit(Exit.fail(Errors.closed("fetchCached")))
     else fork(Effect.ignore(Effect.onExit(store.readCached(request), (exit) => Effect.sync(() => onExit(exit)))))
+  }
+
+  private refresh(id: string, read: Read): void {
+    const [reader] = read.keys()
+    if (reader === undefined || this.flights.closed) this.flights.returnRefresh(id)
+    else reader.refreshInBackground()
   }
 
   /** Only the end of the service interrupts a command. */

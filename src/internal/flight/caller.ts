@@ -13,26 +13,34 @@ export interface Caller {
   readonly arrivedAt: number
   /** Later calls have higher numbers. */
   readonly number: number
+  /** The runs whose cached outcomes it has rejected (R58, rejections). */
+  rejected: ReadonlyArray<string>
   readonly startJob: (hooks: JobHooks) => Edition.AnyFiber
+  /** Absent for a stand-in and a `push`, which suspend no fiber of the program. */
+  readonly fiber?: Edition.AnyFiber
   readonly role?: Role
+  /** Called in the caller's fiber just before it leaves a flight that has not ended. */
+  onLeave?(): void
 }
 
 /** The options of a call. Calls with the same options can share the object. */
 export interface CallerTerms extends Freshness {
   readonly ttlMillis: number
   readonly retentionMillis: number
+  /** How long its job may run. `Infinity` for no limit. */
+  readonly maxRunMillis: number
   /** Whether to run the job for this process alone if the store is down. Otherwise the call waits for the store. */
   readonly runsAlone: boolean
 }
 
 export interface JobHooks {
-  readonly onStart: OnStart
+  /** Gets the fiber of a job before its first step. That step can call the engine, which must know the job by then. */
+  readonly onStart: (fiber: Edition.AnyFiber) => void
   /** Gets the result before the fiber ends. The exit of the fiber would lose it to a late interruption. */
   readonly onResult: (result: JobResult) => void
+  /** Calls back when the job has ended or was abandoned, before its flight goes on. */
+  readonly addObserver: (observer: () => void) => void
 }
-
-/** Gets the fiber of a job before its first step. That step can call the engine, which must know the job by then. */
-export type OnStart = (job: Edition.AnyFiber) => void
 
 /** Whether a call of `push` leads, and so completes the outcome itself. */
 export interface Role {
@@ -47,16 +55,3 @@ export const assign = (role: Role | undefined, is: "leads" | "follows"): void =>
   role.is = is
   Edition.callIsolatingThrows((exit) => Deferred.doneUnsafe(role.assigned, exit), Exit.succeed(is))
 }
-
-/**
- * R55 (read your writes): whether a call would rather fail than get an outcome that may have been forgotten. Calls that
- * use no cache, or that run without the store, get the outcome of their own process's job while the store is down.
- */
-export const needsClearance = ({ keepMillis, runsAlone }: CallerTerms): boolean => keepMillis > 0 && !runsAlone
-
-/**
- * Whether the caller can have the outcome of this process's job, even if that was forgotten. A push that has its role
- * has been promised that outcome.
- */
-export const isCleared = ({ number, role }: Caller, clearedCalls: number): boolean =>
-  number <= clearedCalls || role?.is !== undefined

@@ -8,18 +8,14 @@
  * - A flight that has a job, or may get one, is the open flight of its id. So an id has one at most (R31, one job at a
  *   time), even if the job runs for this process alone.
  */
-import * as Edition from "#edition"
 import type * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
-import * as Exit from "effect/Exit"
-import * as Fiber from "effect/Fiber"
 import type * as Scope from "effect/Scope"
 import type { BackendError } from "../../DlockError.js"
 import { assert, defined } from "../assert.js"
 import type { Alarm } from "../engine/alarm.js"
 import { makeAlarm } from "../engine/alarm.js"
 import { monotonic } from "../engine/clock.js"
-import type { Scheduled } from "../engine/heap.js"
 import { makeHeap } from "../engine/heap.js"
 import { Prober } from "../engine/prober.js"
 import { Recent } from "../engine/recent.js"
@@ -27,25 +23,26 @@ import type { RetryQueue } from "../engine/retryQueue.js"
 import { makeRetryQueue } from "../engine/retryQueue.js"
 import { groupBy, makeFork } from "../helpers.js"
 import * as Errors from "../port/errors.js"
-import type { FinishAnswer, FlightAnswer, FlightEvent, FlightStore, JoinAnswer } from "../port/flightStore.js"
-import { maxBatch } from "../port/store.js"
-import { metrics, unexpectedMessage } from "../telemetry.js"
-import type { Tokens } from "../tokens.js"
-import type { Caller, OnStart } from "./caller.js"
-import { assign, isCleared, needsClearance } from "./caller.js"
-import { interruptWhenInterruptible } from "./cancelJob.js"
-import * as Machine from "./flightMachine.js"
 import type {
-  FlightAction,
-  FlightInput,
-  FlightMoment,
-  FlightState,
-  FlightTerms,
-  FlightTransition,
-  JobResult,
-  SharedOutcome
-} from "./flightMachine.js"
-import { isSuccess } from "./payload.js"
+  FinishAnswer,
+  FlightAnswer,
+  FlightEvent,
+  FlightStore,
+  JoinAnswer,
+  LeaveRequest
+} from "../port/flightStore.js"
+import { maxBatch } from "../port/store.js"
+import { unexpectedMessage } from "../telemetry.js"
+import type { Tokens } from "../tokens.js"
+import { lookupOf, mayFollow, mayHave, needsClearance } from "./admission.js"
+import type { Caller } from "./caller.js"
+import { assign } from "./caller.js"
+import type { Flight, FlightEnd } from "./flight.js"
+import { anyCallerWaits, awaitingStore, count, deliveryOf, nextLeader, rejoin, tell } from "./flight.js"
+import * as Machine from "./flightMachine.js"
+import type { FlightAction, FlightInput, FlightMoment, FlightTransition, SharedOutcome } from "./flightMachine.js"
+import { Job } from "./job.js"
+import { fanoutError, isSuccess } from "./payload.js"
 
 export interface FlightOptions {
   readonly store: FlightStore
@@ -114,35 +111,48 @@ export class Flights {
   }
 
   /**
-   * Adds the caller to the open flight of the id, or opens one: for all processes, or for this one `alone`. Calls
-   * `onOutcome` once, unless the caller leaves before.
+   * Adds the caller to the open flight of the id, or opens one: for all processes, or for this one `alone`. Calls `onEnd`
+   * once, unless the caller leaves before.
    */
-  attach(caller: Caller, alone: boolean, onOutcome: (exit: OutcomeExit) => void): Flight {
+  attach(caller: Caller, alone: boolean, onEnd: (end: FlightEnd) => void): Flight {
     const found = this.open.get(caller.id)
-    if (found === undefined) return this.begin(caller, alone, onOutcome)
-    found.callers.set(caller, onOutcome)
+    if (found === undefined) return this.begin(caller, alone, onEnd)
+    found.callers.set(caller, onEnd)
     if (found.callers.size === 1) this.apply(found, { _tag: "Wanted" })
     if (caller.role === undefined) return found
-    const { _tag } = found.state
-    if (_tag === "Alone" || _tag === "Leading" && !needsClearance(caller.terms)) assign(caller.role, "follows")
+    if (mayFollow(caller, found.state)) assign(caller.role, "follows")
     // The flight may have ended in another process (R32, no outdated outcomes), or been forgotten (R55, read your
     // writes). The answer says whether it includes this caller.
     else this.apply(found, { _tag: "RecheckNeeded" })
     return found
   }
 
-  /**
-   * Keeps the flight of the id going for a while, although no fiber waits for it. Calls `onEnd` with the outcome, or
-   * without one when the time is over. One such caller is enough for a flight, so a second one only extends the time.
-   */
-  attachInBackground(caller: Caller, millis: number, onEnd: (exit?: OutcomeExit) => void = () => {}): void {
-    const open = this.open.get(caller.id)
-    const flight = open?.background === undefined ? this.attach(caller, false, onEnd) : open
-    // A store can answer at once.
-    if (flight.callers.has(caller)) flight.background = { caller, onExpired: onEnd, until: -Infinity }
-    if (flight.background === undefined) return
-    flight.background.until = Math.max(flight.background.until, this.now() + millis)
+  /** Keeps the open flight of the id going for a while. One stand-in is enough, so a second only extends the time. */
+  linger(caller: Caller, millis: number): void {
+    const flight = defined(this.open.get(caller.id), "a caller lingers in an open flight")
+    if (flight.linger === undefined) flight.callers.set(caller, () => {})
+    flight.linger ??= { caller, until: -Infinity }
+    flight.linger.until = Math.max(flight.linger.until, this.now() + millis)
     this.reschedule(flight)
+  }
+
+  /**
+   * Refreshes the outcome of the id in the background. Calls `onEnd` once, at the latest after `millis`. If the caller's
+   * own job still runs then, that is stopped, and `onEnd` gets an outcome that says so.
+   */
+  refreshOutcome(caller: Caller, millis: number, onEnd: (end: FlightEnd) => void): void {
+    if (this.open.get(caller.id)?.refresh !== undefined) return onEnd(rejoin)
+    const flight = this.attach(caller, false, onEnd)
+    // A store can answer at once.
+    if (!flight.callers.has(caller)) return
+    flight.refresh = { caller, until: this.now() + millis }
+    this.reschedule(flight)
+  }
+
+  /** Lets the next reader of the id refresh its outcome, because this process will not (R56, stale outcomes). */
+  returnRefresh(id: string): void {
+    const until = this.now() + this.options.commandTimeoutMillis
+    this.leave({ id, token: this.options.tokens.make(), until, returnsRefresh: true })
   }
 
   /** Removes a caller. The process leaves the flight with its last caller. */
@@ -150,36 +160,44 @@ export class Flights {
     if (flight.callers.delete(caller) && flight.callers.size === 0) this.apply(flight, { _tag: "Unwanted" })
   }
 
-  private begin(first: Caller, alone: boolean, onOutcome: (exit: OutcomeExit) => void): Flight {
-    const step = Machine.open(alone, this.moment(!first.terms.runsAlone))
-    const { id, terms: { acceptsFailure, keepMillis, retentionMillis, ttlMillis } } = first
+  private begin(first: Caller, alone: boolean, onEnd: (end: FlightEnd) => void): Flight {
+    const { id, terms: { retentionMillis, ttlMillis } } = first
+    const lookup = lookupOf(first)
     const flight: Flight = {
       id,
-      terms: { ttlMillis, keepMillis, commandTimeoutMillis: this.options.commandTimeoutMillis },
-      acceptsFailure,
+      terms: { ttlMillis, keepMillis: lookup.keepMillis, commandTimeoutMillis: this.options.commandTimeoutMillis },
+      lookup,
       retentionMillis,
-      callers: new Map([[first, onOutcome]]),
-      state: step[0],
-      background: undefined,
-      clearedCalls: 0,
+      callers: new Map([[first, onEnd]]),
+      state: { _tag: "Ended" },
+      linger: undefined,
+      refresh: undefined,
+      returnsRefresh: false,
       leader: undefined,
-      isResumed: false,
       job: undefined,
       wakeAt: Infinity,
       index: -1
     }
     this.open.set(id, flight)
     this.live.add(flight)
-    this.enter(flight, step)
+    this.enter(flight, Machine.open(alone, this.moment(flight)))
     return flight
   }
 
-  private moment(waitsForConnection: boolean): FlightMoment {
-    return { now: this.now(), subscribed: this.subscribed, token: this.nextToken, waitsForConnection }
+  private moment(flight: Flight): FlightMoment {
+    const leader = nextLeader(flight)
+    return {
+      now: this.now(),
+      subscribed: this.subscribed,
+      token: this.nextToken,
+      waitsForConnection: anyCallerWaits(flight),
+      calls: this.calls,
+      resumesPush: leader?.role?.is === "leads" && needsClearance(leader.terms)
+    }
   }
 
   private apply(flight: Flight, event: FlightInput): void {
-    this.enter(flight, Machine.step(flight.terms, flight.state, event, this.moment(anyCallerWaits(flight))))
+    this.enter(flight, Machine.step(flight.terms, flight.state, event, this.moment(flight)))
   }
 
   private enter(flight: Flight, [state, actions]: FlightTransition): void {
@@ -204,14 +222,15 @@ export class Flights {
   }
 
   private reschedule(flight: Flight): void {
-    const backgroundUntil = flight.state._tag === "Ended" ? undefined : flight.background?.until
-    this.schedule.set(flight, Math.min(Machine.wakeAt(flight.state), backgroundUntil ?? Infinity))
+    const { job, linger, refresh, state } = flight
+    const dueAt = Math.min(job?.abandonAt ?? Infinity, linger?.until ?? Infinity, refresh?.until ?? Infinity)
+    this.schedule.set(flight, state._tag === "Ended" ? Infinity : Math.min(Machine.wakeAt(state), dueAt))
     this.alarm.notLaterThan(flight.wakeAt)
   }
 
   private run(flight: Flight, action: FlightAction): void {
     const { store } = this
-    const { id } = flight
+    const { id, returnsRefresh } = flight
     switch (action._tag) {
       case "Join":
         return this.join(flight, action.token, action.replaces)
@@ -220,44 +239,49 @@ export class Flights {
       case "Fetch":
         return this.send(flight, action.token, store.fetch({ id, token: action.token }))
       case "Leave":
-        return this.leave({ id, token: action.token, until: this.entryExpiresAt(flight) })
+        return this.leave({ id, token: action.token, until: this.entryExpiresAt(flight), returnsRefresh })
       case "StartJob":
         return this.startJob(flight)
       case "StopJob":
-        return flight.job && Edition.interrupt(flight.job)
+        return flight.job?.interrupt()
       case "CancelJob":
         return this.cancelJob(flight)
       case "Finish":
         return this.finish(flight, action)
       case "AssignFollowers":
         for (const caller of flight.callers.keys()) {
-          if (caller.arrivedAt <= action.knownRunningAt) assign(caller.role, "follows")
+          if (caller.role !== undefined && mayFollow(caller, flight.state)) assign(caller.role, "follows")
         }
         return
       case "Deliver":
-        return deliver(flight, Exit.succeed(this.deliveryOf(flight, action.outcome)))
+        count(flight, action.outcome)
+        return this.deliver(flight, action.outcome)
       case "DeliverEarly":
-        return deliverEarly(flight, this.deliveryOf(flight, action.outcome))
-      case "Fail":
-        return deliver(flight, Exit.fail(this.options.toPublicError(action.error)))
+        return this.deliver(flight, action.outcome, awaitingStore(flight, action.outcome))
+      case "Rejoin":
+        return tell(flight, () => rejoin)
+      case "Fail": {
+        const failed: FlightEnd = { _tag: "Failed", error: this.options.toPublicError(action.error) }
+        count(flight, undefined)
+        return tell(flight, () => failed)
+      }
     }
   }
 
-  private deliveryOf({ clearedCalls, id, leader }: Flight, outcome: SharedOutcome): Delivery {
-    const { finishedAt, forgottenAt } = outcome
-    // R32 (no outdated outcomes): a time beyond the upper bound of the server's time means that its clock has jumped,
-    // and then it proves nothing.
-    const latest = this.store.serverMillisAtMost(id, this.now())
-    const trusted = (millis: number) => millis > latest ? -Infinity : millis
-    const delivery = { ...outcome, clearedCalls, leader, finishedAt: trusted(finishedAt) }
-    return typeof forgottenAt === "number" ? { ...delivery, forgottenAt: trusted(forgottenAt) } : delivery
+  private deliver(flight: Flight, outcome: SharedOutcome, except?: ReadonlySet<Caller>): void {
+    const now = this.now()
+    const serverMillisAtMost = (localMillis: number) => this.store.serverMillisAtMost(flight.id, localMillis)
+    tell(flight, (caller) => {
+      if (except?.has(caller)) return undefined
+      return mayHave(caller, outcome, now, serverMillisAtMost) ? deliveryOf(flight, caller, outcome) : rejoin
+    })
   }
 
   /** Sends a command for the token, and applies the answer to the flight. */
   private send(flight: Flight, token: string, command: Effect.Effect<JoinAnswer | FlightAnswer, BackendError>): void {
-    const sentAt = this.now()
+    const [sentAt, calls] = [this.now(), this.calls]
     const onAnswer = (answer: JoinAnswer | FlightAnswer) =>
-      this.apply(flight, { _tag: "Answered", token, sentAt, answer })
+      this.apply(flight, { _tag: "Answered", token, sentAt, calls, answer })
     this.fork(Effect.matchCause(command, {
       onFailure: (cause) => onAnswer({ _tag: "Failed", error: Errors.ofCause(cause) }),
       onSuccess: onAnswer
@@ -266,9 +290,9 @@ export class Flights {
 
   /** Takes this process out of a flight in the store, in the background. */
   private leave(part: LeavingEntry): void {
-    const { id, token, until } = part
+    const { until, ...request } = part
     this.recent.add(part)
-    this.retries.later({ attempt: this.store.leave({ id, token }), until })
+    this.retries.later({ attempt: this.store.leave(request), until })
   }
 
   /** When this process's entry in the flight will have expired in the store, if it is not renewed any more. */
@@ -278,18 +302,10 @@ export class Flights {
 
   private join(flight: Flight, token: string, formerToken: string | undefined): void {
     const { finishing, store } = this
-    const { acceptsFailure, id, terms: { keepMillis, ttlMillis } } = flight
+    const { id, lookup, terms: { ttlMillis } } = flight
     const waitsForConnection = anyCallerWaits(flight)
     const replaces = formerToken ?? finishing.get(id)
-    const joined = store.join({
-      id,
-      token,
-      gaveUp: replaces,
-      ttlMillis,
-      keepMillis,
-      acceptsFailure,
-      waitsForConnection
-    })
+    const joined = store.join({ ...lookup, id, token, gaveUp: replaces, ttlMillis, waitsForConnection })
     if (replaces === undefined) return this.send(flight, token, joined)
     const answered = Effect.map(joined, (answer) => {
       if (finishing.get(id) === replaces) finishing.delete(id)
@@ -300,51 +316,30 @@ export class Flights {
   }
 
   private startJob(flight: Flight): void {
-    const callers = Array.from(flight.callers.keys())
-    // A caller that already knows about another leader could only report that this leader is gone. One that still waits
-    // comes before one that has left, whose services may have been closed.
-    const able = callers.filter(({ role }) => role?.is !== "follows")
-    const leader = able.find((caller) => caller !== flight.background?.caller) ?? able[0] ?? callers[0]
-    // A flight without callers has ended.
-    if (leader === undefined) return
-    const isResumed = flight.isResumed = leader.role?.is === "leads" && needsClearance(leader.terms)
-    const calls = this.calls
-    let produced: JobResult = { payload: this.options.interrupted, keepMillis: 0 }
-    let hasStarted = false
-    const onStart: OnStart = (job) => {
-      if (hasStarted) return
-      hasStarted = true
-      flight.job = job
-      flight.leader = leader
-      job.addObserver(() => {
+    const leader = flight.leader = defined(nextLeader(flight), "a flight that starts a job has a caller")
+    const job = flight.job = new Job(
+      leader,
+      this.now(),
+      { payload: this.options.interrupted, keepMillis: 0 },
+      (produced) => {
         flight.job = undefined
-        this.apply(flight, { _tag: "JobEnded", produced: isResumed ? { ...produced, isResumed } : produced })
-      })
-      assign(leader.role, "leads")
-      this.clear(flight, calls)
-    }
-    // A scheduler can make the fiber yield before its first step.
-    onStart(leader.startJob({ onStart, onResult: (result) => void (produced = result) }))
-  }
-
-  /** R55 (read your writes): the calls up to this number can have the outcome of the job that runs in this process. */
-  private clear(flight: Flight, calls: number): void {
-    if (flight.isResumed) return
-    flight.clearedCalls = Math.max(flight.clearedCalls, calls)
-    for (const { number, role } of flight.callers.keys()) if (number <= calls) assign(role, "follows")
+        this.apply(flight, { _tag: "JobEnded", produced })
+      }
+    )
+    this.reschedule(flight)
+    job.start(() => assign(leader.role, "leads"))
   }
 
   private cancelJob({ job, leader }: Flight): void {
-    if (job === undefined) return
-    if (leader !== undefined && leader.terms.keepMillis > 0) this.fork(interruptWhenInterruptible(job))
-    else Edition.interrupt(job)
+    if (job !== undefined && leader !== undefined && leader.terms.keepMillis > 0) {
+      this.fork(job.interruptWhenInterruptible)
+    } else job?.interrupt()
   }
 
   private finish(flight: Flight, { produced, token, until }: Extract<FlightAction, { readonly _tag: "Finish" }>): void {
     const { retries, finishing, store } = this
     const { id, retentionMillis } = flight
-    const { payload, staleMillis = 0 } = produced
-    const endedAt = this.now()
+    const { completedAt: endedAt = this.now(), keepMillis, payload, staleMillis = 0 } = produced
     let hasFailed = false
     finishing.set(id, token)
     const settle = (event: FlightInput): void => {
@@ -353,7 +348,8 @@ export class Flights {
       this.apply(flight, event)
     }
     const fail = (error: BackendError, isFinal: boolean): FlightInput => {
-      const isAwaited = Array.from(flight.callers.keys()).some((caller) => awaitsStore(flight, caller))
+      const { state } = flight
+      const isAwaited = state._tag === "Finishing" && awaitingStore(flight, state.outcome).size > 0
       return { _tag: "FinishFailed", error, isFinal, isAwaited }
     }
     const onAnswer = (answer: FinishAnswer): void => settle({ _tag: "Finished", answer })
@@ -368,8 +364,6 @@ export class Flights {
     const request = () => {
       // Callers that have the outcome do not wait for an unreachable store. Their followers get it later.
       const waitsForConnection = hasFailed || flight.state._tag !== "Finishing" || !flight.state.inTime
-      // A token expires no later because its outcome was delayed.
-      const keepMillis = Math.max(0, produced.keepMillis - (hasFailed ? this.now() - endedAt : 0))
       const isFailure = !isSuccess(payload)
       return store.finish({
         id,
@@ -377,6 +371,7 @@ export class Flights {
         payload,
         isFailure,
         retentionMillis,
+        endedAt,
         keepMillis,
         staleMillis,
         waitsForConnection
@@ -393,12 +388,7 @@ export class Flights {
   tick(): number {
     const now = this.now()
     for (let flight = this.schedule.peek(); flight && flight.wakeAt <= now; flight = this.schedule.peek()) {
-      const { background } = flight
-      if (background !== undefined && background.until <= now) {
-        flight.background = undefined
-        this.detach(flight, background.caller)
-        background.onExpired()
-      }
+      this.expire(flight, now)
       this.apply(flight, { _tag: "Due" })
     }
     const due = this.due.splice(0)
@@ -414,18 +404,33 @@ export class Flights {
     return Math.min(this.schedule.peek()?.wakeAt ?? Infinity, this.prober.tick(now))
   }
 
+  /** Ends the job and the stand-ins whose time is over. */
+  private expire(flight: Flight, now: number): void {
+    if (flight.job !== undefined && flight.job.abandonAt <= now) flight.job.abandon()
+    const { linger } = flight
+    if (linger !== undefined && linger.until <= now) {
+      flight.linger = undefined
+      this.detach(flight, linger.caller)
+    }
+    const { refresh } = flight
+    if (refresh === undefined || refresh.until > now) return
+    const onEnd = defined(flight.callers.get(refresh.caller), "a stand-in is a caller")
+    const isOverdue = flight.job !== undefined && flight.leader === refresh.caller
+    flight.refresh = undefined
+    this.detach(flight, refresh.caller)
+    if (isOverdue) this.apply(flight, { _tag: "Overdue" })
+    onEnd(isOverdue ? overdue : rejoin)
+  }
+
   private refresh(due: ReadonlyArray<Due>, waitsForConnection: boolean): void {
     // A caller that was resumed in the meantime may have ended some of these.
     const batch = due.filter(({ flight, token }) => Machine.tokenOf(flight.state) === token)
     if (batch.length === 0) return
     const [sentAt, calls] = [this.now(), this.calls]
     const applyAll = (answerOf: (index: number) => FlightAnswer): void =>
-      batch.forEach(({ flight, token }, i) => {
-        const answer = answerOf(i)
-        this.apply(flight, { _tag: "Answered", token, sentAt, answer })
-        const isLeading = flight.state._tag === "Leading" && flight.state.lease.token === token
-        if (isLeading && answer._tag === "Leads" && !answer.isForgotten) this.clear(flight, calls)
-      })
+      batch.forEach(({ flight, token }, i) =>
+        this.apply(flight, { _tag: "Answered", token, sentAt, calls, answer: answerOf(i) })
+      )
     const items = batch.map(({ flight, token }) => ({ id: flight.id, token, ttlMillis: flight.terms.ttlMillis }))
     const refreshed = Effect.tap(
       this.store.refresh(items, waitsForConnection),
@@ -456,7 +461,7 @@ export class Flights {
     const answer = message._tag === "Refused"
       ? { _tag: "Outcome", payload: this.options.refused, finishedAt: -Infinity } as const
       : message
-    this.apply(flight, { _tag: "Answered", token, sentAt: -Infinity, answer })
+    this.apply(flight, { _tag: "Answered", token, sentAt: -Infinity, calls: 0, answer })
   }
 
   private recheckAll(): void {
@@ -468,8 +473,11 @@ export class Flights {
     return Effect.suspend(() => {
       this.closed = true
       const flights = Array.from(this.live)
-      for (const flight of flights) this.apply(flight, { _tag: "Closed" })
-      return Effect.forEach(flights.flatMap(({ job }) => job ?? []), Fiber.await, { discard: true })
+      for (const flight of flights) {
+        flight.returnsRefresh = flight.refresh !== undefined
+        this.apply(flight, { _tag: "Closed" })
+      }
+      return Effect.forEach(flights.flatMap(({ job }) => job ?? []), ({ ended }) => ended, { discard: true })
     })
   }
 }
@@ -493,68 +501,17 @@ export const make = (options: FlightOptions): Effect.Effect<Flights, never, Scop
     return flights
   })
 
-export interface Flight extends Scheduled {
-  readonly id: string
-  readonly terms: FlightTerms
-  readonly acceptsFailure: boolean
-  readonly retentionMillis: number
-  /** In order of arrival, each with its callback. */
-  readonly callers: Map<Caller, (exit: OutcomeExit) => void>
-  state: FlightState
-  /** One of them that stands in for callers that have left, and until when (R35, jobs outlive callers). */
-  background: { readonly caller: Caller; readonly onExpired: () => void; until: number } | undefined
-  /**
-   * The calls up to this number came before the job began, or before the store found it not forgotten (R55, read your
-   * writes).
-   */
-  clearedCalls: number
-  /** The caller whose job runs, or ran last. */
-  leader: Caller | undefined
-  /** See `JobResult`. */
-  isResumed: boolean
-  /** The job while it runs or stops. */
-  job: Edition.AnyFiber | undefined
-}
-
-/** Whether a caller waits for the store if that is down. */
-const anyCallerWaits = ({ callers }: Flight): boolean => {
-  for (const { terms } of callers.keys()) if (!terms.runsAlone) return true
-  return false
-}
-
-/** An outcome, with what its flight knows about the callers. */
-export interface Delivery extends SharedOutcome, Pick<Flight, "clearedCalls" | "leader"> {}
-
-/** The outcome, or the reason why there is none. */
-export type OutcomeExit = Exit.Exit<Delivery, BackendError>
-
-/** Delivers the outcome to all callers and removes them. */
-const deliver = (flight: Flight, exit: OutcomeExit): void => {
-  const label = Exit.isFailure(exit) ? "BackendError" : isSuccess(exit.value.payload) ? "Success" : "Failure"
-  metrics().flightsEnded[flight.leader ? "leader" : "follower"][label](1)
-  metrics().callers(flight.callers.size - Number(flight.background !== undefined))
-  const waiting = Array.from(flight.callers.values())
-  // A resumed caller can call again at once.
-  flight.callers.clear()
-  flight.background = undefined
-  for (const onOutcome of waiting) onOutcome(exit)
-}
-
-/** Whether the caller can have the outcome of this process's job only if the store says so (R55, read your writes). */
-const awaitsStore = ({ background, clearedCalls }: Flight, caller: Caller): boolean =>
-  caller !== background?.caller && needsClearance(caller.terms) && !isCleared(caller, clearedCalls)
-
-const deliverEarly = (flight: Flight, delivery: Delivery): void => {
-  const ready = Array.from(flight.callers).filter(([caller]) => !awaitsStore(flight, caller))
-  for (const [caller] of ready) flight.callers.delete(caller)
-  flight.background = undefined
-  for (const [, onOutcome] of ready) onOutcome(Exit.succeed(delivery))
+const overdue: FlightEnd = {
+  _tag: "Delivery",
+  outcome: {
+    payload: fanoutError("Interrupted", "its refresh took longer than `stale` and `linger`, and was stopped")
+  },
+  served: "ran",
+  cachedRun: undefined
 }
 
 /** The entry of this process in a flight that it has left. */
-interface LeavingEntry {
-  readonly id: string
-  readonly token: string
+interface LeavingEntry extends LeaveRequest {
   /** Local time at which the entry has expired in the store. */
   readonly until: number
 }

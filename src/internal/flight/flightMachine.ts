@@ -1,6 +1,6 @@
 /**
  * The states of one flight as one process sees it, and how events change them, as a pure function. `flightEngine.ts`
- * assigns each state and then runs the actions.
+ * assigns each state and then runs the actions. `admission.ts` decides what a state or an outcome means for one caller.
  *
  *   Joining ---> Following ---> Fetching ---> Ended
  *    ^   |           |
@@ -10,7 +10,7 @@
  *
  * Invariants:
  * - A job runs only in `Leading`, `Alone` and `Stopping`. A flight joins again only after its job has ended (R31, one
- *   job at a time).
+ *   job at a time). One that is abandoned counts as ended (R60, abandoned jobs).
  * - `Leading` ends at its deadline. That is a local, monotonic time before the store lets another process lead.
  * - A token serves one join (R11, single-use tokens). Afterwards it leaves, finishes, or is replaced by the next join
  *   (R37, never following oneself), unless its entry has already expired in the store.
@@ -41,6 +41,10 @@ export interface FlightMoment {
   readonly token: string
   /** Whether a caller waits for an unreachable store. The others would run the job for this process alone. */
   readonly waitsForConnection: boolean
+  /** The number of the latest call. */
+  readonly calls: number
+  /** Whether the next job would be that of a `push` with `keep` that has begun its work under an earlier lease. */
+  readonly resumesPush: boolean
 }
 
 /** The result of a job, encoded for other processes. */
@@ -50,11 +54,8 @@ export interface JobResult {
   readonly keepMillis: number
   /** How long it can be served as stale after that. Defaults to 0. */
   readonly staleMillis?: number
-  /**
-   * Whether a push with `keep` began its work under an earlier lease. The store knows only of a `forget` during the
-   * present one, so the result stays in this process (R55, read your writes).
-   */
-  readonly isResumed?: boolean
+  /** Whether it ends the cached outcome of a call with `keep`, even without being cached. Defaults to false. */
+  readonly endsCache?: boolean
   /**
    * Local time at which a push was completed. Its flight may have lost its lease by then, and may lead again later.
    * Other results are as old as the end of their job, which is now.
@@ -72,21 +73,15 @@ export interface SharedOutcome {
   readonly knownRunningAt: number
   /** By the store's clock. */
   readonly finishedAt: number
-  /** The greatest age that the request allowed, if the outcome was cached. */
-  readonly maxAgeMillis: number | undefined
+  /** Set if it comes from the cache: the run that has produced it, and the greatest age that the request allowed. */
+  readonly cached?: { readonly run: string; readonly maxAgeMillis: number }
+  /** See `Run`. 0 unless the job ran in this process. */
+  readonly clearedCalls: number
   /**
    * For a job of this process: when `forget` was called during it, by the store's clock. Absent if the store has
    * confirmed that it was not (R55, read your writes).
    */
   readonly forgottenAt?: number | "unknown"
-}
-
-/** An outcome from before the arrival of all callers, so they join the next flight (R32, no outdated outcomes). */
-export const outdatedOutcome: SharedOutcome = {
-  payload: "",
-  knownRunningAt: -Infinity,
-  finishedAt: -Infinity,
-  maxAgeMillis: undefined
 }
 
 export type FlightState = Joining | Following | Fetching | Leading | Stopping | Finishing | Alone | EndedFlight
@@ -150,9 +145,21 @@ export interface LeaderLease extends FlightEntry {
   readonly joined: { readonly at: number; readonly streak: ExpiredOnArrivalStreak | undefined } | undefined
 }
 
+/** What is known about a job of this process and `forget` (R55, read your writes). */
+export interface Run {
+  /** The calls up to this number came before the job began, or before the store found it not forgotten. */
+  readonly clearedCalls: number
+  /**
+   * Whether it is a `push` that began its work under an earlier lease. The store knows only of a `forget` during the
+   * present one, so no call is cleared, and the result stays in this process.
+   */
+  readonly isResumed: boolean
+}
+
 /** The job runs in this process, for all processes. */
 export interface Leading {
   readonly _tag: "Leading"
+  readonly run: Run
   readonly lease: LeaderLease
   /** Whether a caller in this process waits. */
   readonly wanted: boolean
@@ -161,6 +168,7 @@ export interface Leading {
 /** The job was interrupted and has not ended yet (R31, one job at a time). */
 export interface Stopping {
   readonly _tag: "Stopping"
+  readonly run: Run
   /** The token to release after the job has ended. Undefined for a job that ran for this process alone. */
   readonly token: string | undefined
   /** Renewed until the job has ended. Undefined if it was lost. */
@@ -186,6 +194,7 @@ export interface Finishing {
 /** The job runs for this process alone, because the store was unreachable. */
 export interface Alone {
   readonly _tag: "Alone"
+  readonly run: Run
 }
 
 export interface EndedFlight {
@@ -198,6 +207,8 @@ export type FlightInput =
     readonly _tag: "Answered"
     readonly token: string
     readonly sentAt: number
+    /** The number of the latest call at that time. */
+    readonly calls: number
     readonly answer: JoinAnswer | FlightAnswer
   }
   /** The state may be outdated, because a message may have been lost. */
@@ -208,6 +219,8 @@ export type FlightInput =
   | { readonly _tag: "Wanted" }
   /** The last caller left. */
   | { readonly _tag: "Unwanted" }
+  /** The job is a refresh whose time is over (R56, stale outcomes). */
+  | { readonly _tag: "Overdue" }
   | { readonly _tag: "JobEnded"; readonly produced: JobResult }
   /** The store has answered the finish. */
   | { readonly _tag: "Finished"; readonly answer: FinishAnswer }
@@ -231,14 +244,16 @@ export type FlightAction =
   | { readonly _tag: "Leave"; readonly token: string }
   | { readonly _tag: "StartJob" }
   | { readonly _tag: "StopJob" }
-  /** Stops a job that nobody wants. Unlike `StopJob`, this need not happen at once, because the lease is still held. */
+  /** Stops a job that is unwanted or overdue. Unlike `StopJob`, this can wait, because the lease is still held. */
   | { readonly _tag: "CancelJob" }
   /** Sends the outcome to the store, and repeats that until the store answers or `until` has passed. */
   | { readonly _tag: "Finish"; readonly token: string; readonly produced: JobResult; readonly until: number }
-  /** Notifies the calls of `push` that arrived before `knownRunningAt` that another process leads. */
-  | { readonly _tag: "AssignFollowers"; readonly knownRunningAt: number }
-  /** Delivers the outcome to all callers. */
+  /** Gives their role to the calls of `push` that can now follow. */
+  | { readonly _tag: "AssignFollowers" }
+  /** Delivers the outcome to the callers that may have it. The others join the next flight. */
   | { readonly _tag: "Deliver"; readonly outcome: SharedOutcome }
+  /** There is no outcome that is recent enough, so all callers join the next flight (R32, no outdated outcomes). */
+  | { readonly _tag: "Rejoin" }
   /** Delivers it only to the callers that do not need the store's answer. */
   | { readonly _tag: "DeliverEarly"; readonly outcome: SharedOutcome }
   | { readonly _tag: "Fail"; readonly error: BackendError }
@@ -301,7 +316,7 @@ export const silenceMillisMax = ({ commandTimeoutMillis, ttlMillis }: FlightTerm
 
 /** Opens a flight for its first caller: for all processes, or for this one `alone` if the store is down. */
 export const open = (alone: boolean, at: FlightMoment): FlightTransition =>
-  alone ? [{ _tag: "Alone" }, [{ _tag: "StartJob" }]] : join(at, undefined, undefined)
+  alone ? [{ _tag: "Alone", run: beginRun(at) }, startJob] : join(at, undefined, undefined)
 
 export const step = (
   terms: FlightTerms,
@@ -320,8 +335,10 @@ export const step = (
       return stay(state._tag === "Leading" || state._tag === "Stopping" ? { ...state, wanted: true } : state)
     case "Unwanted":
       return onUnwanted(state, at)
+    case "Overdue":
+      return state._tag === "Leading" ? [{ ...stopping(state), wanted: state.wanted }, [cancelJob]] : stay(state)
     case "JobEnded":
-      return onJobEnded(terms, state, event.produced, at)
+      return "run" in state ? onJobEnded(terms, state, event.produced, at) : stay(state)
     case "Finished":
       return state._tag === "Finishing" ? onFinished(state, event.answer) : stay(state)
     case "FinishFailed":
@@ -333,6 +350,15 @@ export const step = (
 
 const ended: EndedFlight = { _tag: "Ended" }
 const stopJob: FlightAction = { _tag: "StopJob" }
+const cancelJob: FlightAction = { _tag: "CancelJob" }
+const rejoin: FlightAction = { _tag: "Rejoin" }
+const assignFollowers: FlightAction = { _tag: "AssignFollowers" }
+const startJob: ReadonlyArray<FlightAction> = [{ _tag: "StartJob" }, assignFollowers]
+
+const beginRun = ({ calls, resumesPush }: FlightMoment): Run => ({
+  clearedCalls: resumesPush ? 0 : calls,
+  isResumed: resumesPush
+})
 
 const stay = (state: FlightState): FlightTransition => [state, []]
 const deliver = (outcome: SharedOutcome): FlightTransition => [ended, [{ _tag: "Deliver", outcome }]]
@@ -374,11 +400,12 @@ const onAnswer = (terms: FlightTerms, state: FlightState, event: AnswerEvent, at
         const { finishedAt, payload } = answer
         // R55 (read your writes): a repeated join does not say whether the run was forgotten when the first one came.
         const knownRunningAt = state._tag === "Joining" && event.sentAt > -Infinity ? -Infinity : state.knownRunningAt
-        return deliver({ payload, finishedAt, knownRunningAt, maxAgeMillis: undefined })
+        return deliver({ payload, finishedAt, knownRunningAt, clearedCalls: 0 })
       }
       if (answer._tag === "Cached") {
-        const [{ payload }, { knownRunningAt }] = [answer, state]
-        return deliver({ payload, finishedAt: -Infinity, knownRunningAt, maxAgeMillis: terms.keepMillis })
+        const [{ payload, run }, { knownRunningAt }] = [answer, state]
+        const cached = { run, maxAgeMillis: terms.keepMillis }
+        return deliver({ payload, finishedAt: -Infinity, knownRunningAt, clearedCalls: 0, cached })
       }
       if (answer._tag === "Failed") {
         return state._tag === "Joining" || !at.waitsForConnection
@@ -434,7 +461,7 @@ const onEntryAnswer = (
       failure: undefined,
       joined: { at: sentAt, streak: state.streak }
     }
-    return [{ _tag: "Leading", lease, wanted: true }, [{ _tag: "StartJob" }]]
+    return [{ _tag: "Leading", run: beginRun(at), lease, wanted: true }, startJob]
   }
   const before = state._tag === "Joining" ? { knownRunningAt: -Infinity, giveUpAt: -Infinity } : state
   // R55 (read your writes): callers that came after a `forget` must not get the outcome of this run.
@@ -457,7 +484,7 @@ const onEntryAnswer = (
     lastRefreshAt,
     failure: undefined,
     streak
-  }, [{ _tag: "AssignFollowers", knownRunningAt }]]
+  }, [assignFollowers]]
 }
 
 /** The lease is shorter than the round trip. */
@@ -500,11 +527,11 @@ const onFetching = (
   sentAt: number,
   at: FlightMoment
 ): FlightTransition => {
-  if (answer._tag === "Gone") return deliver(outdatedOutcome)
+  if (answer._tag === "Gone") return [ended, [rejoin]]
   if (answer._tag !== "Leads" && sentAt <= state.since) return stay(state)
   return answer._tag === "Stored"
     ? fetch(terms, state, at)
-    : leave(state, { _tag: "Deliver", outcome: outdatedOutcome })
+    : leave(state, rejoin)
 }
 
 const onLease = (
@@ -527,25 +554,28 @@ const onLease = (
     failure: undefined,
     joined: undefined
   }
+  if (state._tag === "Stopping") return stay({ ...state, lease: renewed })
   // R35 (jobs outlive callers): no caller waits for this job any more, in any process.
-  return state._tag === "Leading" && !state.wanted && answer.followers === 0
-    ? [stopping(renewed), [{ _tag: "CancelJob" }]]
-    : stay({ ...state, lease: renewed })
+  if (!state.wanted && answer.followers === 0) return [stopping({ ...state, lease: renewed }), [cancelJob]]
+  if (answer.isForgotten || state.run.isResumed) return stay({ ...state, lease: renewed })
+  // R55 (read your writes): the calls from before this renewal came before any `forget`.
+  const run = { ...state.run, clearedCalls: Math.max(state.run.clearedCalls, event.calls) }
+  return [{ ...state, run, lease: renewed }, [assignFollowers]]
 }
 
 /** R31 (one job at a time): the lease is renewed until the job has ended. */
-const stopping = (lease: LeaderLease | undefined): Stopping => ({
-  _tag: "Stopping",
-  token: lease?.token,
-  lease,
-  wanted: false,
-  streak: undefined
-})
+const stopping = (state: Leading | Alone): Stopping => {
+  const lease = state._tag === "Leading" ? state.lease : undefined
+  return { _tag: "Stopping", run: state.run, token: lease?.token, lease, wanted: false, streak: undefined }
+}
 
-const lose = (state: Leading | Stopping, { joined, token }: LeaderLease, { now }: FlightMoment): FlightTransition => {
+const lose = (
+  { run, wanted }: Leading | Stopping,
+  { joined, token }: LeaderLease,
+  { now }: FlightMoment
+): FlightTransition => {
   const streak = joined && nextStreak(joined.streak, true, joined.at, now)
-  const lost: Stopping = { _tag: "Stopping", token, lease: undefined, wanted: state.wanted, streak }
-  return [lost, [stopJob]]
+  return [{ _tag: "Stopping", run, token, lease: undefined, wanted, streak }, [stopJob]]
 }
 
 const onDue = (terms: FlightTerms, state: FlightState, at: FlightMoment): FlightTransition => {
@@ -588,7 +618,7 @@ const onUnwanted = (state: FlightState, at: FlightMoment): FlightTransition => {
     case "Stopping":
       return stay({ ...state, wanted: false })
     case "Alone":
-      return [stopping(undefined), [stopJob]]
+      return [stopping(state), [stopJob]]
     default:
       return stay(state)
   }
@@ -596,7 +626,7 @@ const onUnwanted = (state: FlightState, at: FlightMoment): FlightTransition => {
 
 const onJobEnded = (
   terms: FlightTerms,
-  state: FlightState,
+  state: Leading | Stopping | Alone,
   produced: JobResult,
   at: FlightMoment
 ): FlightTransition => {
@@ -605,10 +635,10 @@ const onJobEnded = (
     payload,
     knownRunningAt: completedAt,
     finishedAt: -Infinity,
-    maxAgeMillis: undefined
+    clearedCalls: state.run.clearedCalls
   }
   const finish = (token: string, deadlineAt: number, isAwaited: boolean): FlightTransition => {
-    if (produced.isResumed) {
+    if (state.run.isResumed) {
       return [ended, [{ _tag: "Leave", token }, { _tag: "Deliver", outcome: unconfirmed(outcome) }]]
     }
     const giveUpAt = at.now + terms.commandTimeoutMillis
@@ -625,15 +655,15 @@ const onJobEnded = (
       return deliver(unconfirmed(outcome))
     case "Stopping":
       // Callers that arrived meanwhile ask the store, which may be back.
-      if (state.token === undefined) return deliver(outdatedOutcome)
-      // R35 (jobs outlive callers): the job has produced a result despite its interruption, and that is worth caching.
-      if (produced.keepMillis > 0) return finish(state.token, state.lease?.deadline.at ?? -Infinity, state.wanted)
+      if (state.token === undefined) return [ended, [rejoin]]
+      // R35 (jobs outlive callers): the job has produced a result despite its interruption, which changes the cache.
+      if (produced.keepMillis > 0 || produced.endsCache) {
+        return finish(state.token, state.lease?.deadline.at ?? -Infinity, state.wanted)
+      }
       if (!state.wanted) return [ended, [{ _tag: "Leave", token: state.token }]]
       return shouldGiveUp(state.streak, at.now, terms.commandTimeoutMillis)
         ? giveUp(terms, state.token, "the time to become the leader and renew once", state.streak)
         : join(at, state.token, state.streak)
-    default:
-      return stay(state)
   }
 }
 
@@ -644,7 +674,7 @@ const onFinished = ({ inTime, outcome }: Finishing, answer: FinishAnswer): Fligh
     case "Forgotten":
       return deliver({ ...outcome, forgottenAt: answer.forgottenAt })
     case "Superseded":
-      return deliver(inTime ? unconfirmed(outcome) : outdatedOutcome)
+      return inTime ? deliver(unconfirmed(outcome)) : [ended, [rejoin]]
   }
 }
 
@@ -671,9 +701,8 @@ const onClosed = (state: FlightState): FlightTransition => {
     case "Fetching":
       return leave(state, fail)
     case "Leading":
-      return [stopping(state.lease), [stopJob, fail]]
     case "Alone":
-      return [stopping(undefined), [stopJob, fail]]
+      return [stopping(state), [stopJob, fail]]
     case "Stopping":
       return [{ ...state, wanted: false }, [stopJob, fail]]
     case "Finishing":

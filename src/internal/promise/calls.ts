@@ -49,15 +49,21 @@ export class Calls {
 
   run<A>(options: CallOptions, effectOf: (call: Call) => Effect.Effect<A, unknown, Dlock>): Promise<A> {
     const result = this.#run(options, effectOf)
-    this.delayClose(result)
+    const onSettled = this.delayClose()
+    result.then(onSettled, onSettled)
     // A new promise, so that Node reports a rejection that the caller does not handle.
     return result.then((value) => value)
   }
 
-  delayClose(work: Promise<unknown>): void {
-    const remove = () => this.#pending.delete(done)
-    const done: Promise<unknown> = work.then(remove, remove)
+  /** Makes `close` wait until the returned function is called. */
+  delayClose(): () => void {
+    let resolve = () => {}
+    const done = new Promise<void>((onDone) => resolve = onDone)
     this.#pending.add(done)
+    return () => {
+      this.#pending.delete(done)
+      resolve()
+    }
   }
 
   close(): Promise<void> {

@@ -5,6 +5,7 @@ import * as Predicate from "effect/Predicate"
 import { LockAcquisitionError, MultiLockError } from "../../DlockError.js"
 import type { FanoutContext, FanoutOptions, Job } from "../../DlockPromise.js"
 import type { CallSite } from "../api/callSite.js"
+import { TrackWork } from "../api/fanout.js"
 import { synchronous } from "../api/options.js"
 import * as Reentrancy from "../api/reentrancy.js"
 import { withDlock } from "../api/tag.js"
@@ -23,13 +24,11 @@ export const fanout = <A>(
     const start = bindJob("fanout", job)
     let ownException: Thrown | undefined
     const shared = Effect.withFiber<A, Thrown>((fiber) =>
-      awaitJob((signal) => {
+      awaitJob(
         // The job belongs to all of its callers, so it does not run inside the locks of this one.
-        const settled = start({ signal }, [], { ...Reentrancy.enclosureOfJob(fiber), owner: calls, hasSettled: false })
-        // With `linger` or `stale`, the job can outlive the call.
-        calls.delayClose(settled)
-        return settled
-      }, Effect.void)
+        (signal) => start({ signal }, [], { ...Reentrancy.enclosureOfJob(fiber), owner: calls, hasSettled: false }),
+        Effect.void
+      )
     ).pipe(Effect.mapError((thrown) => {
       ownException = thrown
       return toShared(thrown.error)
@@ -40,6 +39,7 @@ export const fanout = <A>(
       ? (exit: Exit.Exit<A, unknown>) => Exit.isSuccess(exit) ? keep(exit.value) : undefined
       : keep
     return withDlock("fanout", site, (dlock) => dlock.fanout(id, shared, { ...options, keep: keepOf })).pipe(
+      Effect.provideService(TrackWork, () => calls.delayClose()),
       Effect.mapError((failure) => ownException ?? new Thrown(fromShared(failure)))
     )
   })

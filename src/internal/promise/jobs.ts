@@ -39,7 +39,8 @@ export const bindJob = <Context, A>(operation: string, job: Job<Context, A>): St
     } catch (error) {
       return Exit.fail(new Thrown(error))
     } finally {
-      run.hasSettled = true
+      // A timer of the job keeps this run, which must not keep the async context of the run that has scheduled it.
+      Object.assign(run, { hasSettled: true, owned: undefined, job: undefined })
     }
   }
   return AsyncResource.bind(start, "effect-dlock")

@@ -1,0 +1,77 @@
+/**
+ * The part of the flight machine that concerns one caller: whether it came in time for an outcome (R32, no outdated
+ * outcomes; R55, read your writes). These are pure functions of the caller, and of a state or an outcome.
+ *
+ * A caller has two ways to prove that it came before an event:
+ *
+ * - Within this process: it came before a command was sent whose answer shows that the event had not happened yet. For
+ *   the end of a job, that is its local time. For a `forget` it is its number, because a test clock can stand still.
+ * - Across processes: when it came, the server's clock had certainly not reached the time of the event.
+ */
+import type { JoinRequest } from "../port/flightStore.js"
+import type { Caller, CallerTerms } from "./caller.js"
+import type { FlightState, SharedOutcome } from "./flightMachine.js"
+import { isFailure } from "./payload.js"
+
+/**
+ * Whether a call would rather fail than get an outcome that may have been forgotten. Calls that use no cache, or that
+ * run without the store, get the outcome of their own process's job while the store is down.
+ */
+export const needsClearance = ({ keepMillis, runsAlone }: CallerTerms): boolean => keepMillis > 0 && !runsAlone
+
+/**
+ * Whether the caller can have the outcome of this process's job, even if that was forgotten. A push that has its role
+ * has been promised that outcome.
+ */
+const isCleared = ({ number, role }: Caller, clearedCalls: number): boolean =>
+  number <= clearedCalls || role?.is !== undefined
+
+/** Whether the caller can have the outcome of this process's job only if the store says so. */
+export const awaitsStore = (caller: Caller, clearedCalls: number): boolean =>
+  needsClearance(caller.terms) && !isCleared(caller, clearedCalls)
+
+/** Whether a `push` can be promised the outcome of the job that runs now. */
+export const mayFollow = (caller: Caller, state: FlightState): boolean => {
+  switch (state._tag) {
+    case "Alone":
+      return true
+    case "Leading":
+      return !awaitsStore(caller, state.run.clearedCalls)
+    case "Following":
+      return caller.arrivedAt <= state.knownRunningAt
+    default:
+      return false
+  }
+}
+
+/**
+ * What the caller takes from the cache. After a second rejection it takes nothing, so that it cannot be kept rejecting
+ * one outcome after the other (R58, rejections).
+ */
+export const lookupOf = (
+  { rejected, terms: { acceptsFailure, keepMillis } }: Caller
+): Pick<JoinRequest, "acceptsFailure" | "keepMillis" | "rejects"> => ({
+  keepMillis: rejected.length < 2 ? keepMillis : 0,
+  acceptsFailure,
+  rejects: rejected[0]
+})
+
+/** `serverMillisAtMost` gives the latest time that the server's clock can have shown at a local time. */
+export const mayHave = (
+  caller: Caller,
+  { cached, clearedCalls, finishedAt, forgottenAt, knownRunningAt, payload }: SharedOutcome,
+  now: number,
+  serverMillisAtMost: (localMillis: number) => number
+): boolean => {
+  // A time that the server's clock cannot have reached means that the clock has jumped, and then it proves nothing.
+  const cameBefore = (serverMillis: number) =>
+    serverMillisAtMost(caller.arrivedAt) <= serverMillis && serverMillis <= serverMillisAtMost(now)
+  if (caller.arrivedAt > knownRunningAt && !cameBefore(finishedAt)) return false
+  if (cached !== undefined) {
+    // The cache was read for the flight's first caller.
+    const { acceptsFailure, keepMillis, rejects } = lookupOf(caller)
+    return keepMillis >= cached.maxAgeMillis && cached.run !== rejects && (acceptsFailure || !isFailure(payload))
+  }
+  if (forgottenAt === undefined || isCleared(caller, clearedCalls)) return true
+  return forgottenAt === "unknown" ? !needsClearance(caller.terms) : cameBefore(forgottenAt)
+}

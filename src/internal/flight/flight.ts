@@ -1,0 +1,113 @@
+/** A flight with its callers, and how they are told of its end. */
+import type { BackendError } from "../../DlockError.js"
+import type { Scheduled } from "../engine/heap.js"
+import type { JoinRequest } from "../port/flightStore.js"
+import { metrics } from "../telemetry.js"
+import { awaitsStore } from "./admission.js"
+import type { Caller } from "./caller.js"
+import type { FlightState, FlightTerms, SharedOutcome } from "./flightMachine.js"
+import type { Job } from "./job.js"
+import { isSuccess } from "./payload.js"
+
+export interface Flight extends Scheduled {
+  readonly id: string
+  readonly terms: FlightTerms
+  /** What its first caller takes from the cache. */
+  readonly lookup: Pick<JoinRequest, "acceptsFailure" | "keepMillis" | "rejects">
+  readonly retentionMillis: number
+  /** In order of arrival, each with its callback. */
+  readonly callers: Map<Caller, (end: FlightEnd) => void>
+  state: FlightState
+  /** One of them that stands in for callers that have left (R35, jobs outlive callers). */
+  linger: StandIn | undefined
+  /** One of them that refreshes a stale outcome (R56, stale outcomes). */
+  refresh: StandIn | undefined
+  /** Whether the service has closed before that refresh could end. */
+  returnsRefresh: boolean
+  /** The caller whose job runs, or ran last. */
+  leader: Caller | undefined
+  /** The job while it runs or stops. */
+  job: Job | undefined
+}
+
+/** A caller that keeps a flight going for a while, although no fiber waits for it. */
+export interface StandIn {
+  readonly caller: Caller
+  until: number
+}
+
+/** How a call got its outcome. */
+export type Served = "ran" | "shared" | "cached" | "stale"
+
+export interface Delivery {
+  readonly _tag: "Delivery"
+  /** All callers get the same object. */
+  readonly outcome: { readonly payload: string }
+  readonly served: Served
+  /** The run that has produced it, if it comes from the cache. */
+  readonly cachedRun: string | undefined
+}
+
+/** `Rejoin`: the flight has no outcome for this caller. */
+export type FlightEnd = Delivery | { readonly _tag: "Rejoin" } | {
+  readonly _tag: "Failed"
+  readonly error: BackendError
+}
+
+export const rejoin: FlightEnd = { _tag: "Rejoin" }
+
+const standsIn = ({ linger, refresh }: Flight, caller: Caller): boolean =>
+  caller === linger?.caller || caller === refresh?.caller
+
+/** Whether a caller waits for the store if that is down. */
+export const anyCallerWaits = ({ callers }: Flight): boolean => {
+  for (const { terms } of callers.keys()) if (!terms.runsAlone) return true
+  return false
+}
+
+/**
+ * The caller whose job is to run. One that still waits comes before a stand-in, whose services may have been closed.
+ * Last comes a `push` that knows of another leader, because it could only report that this leader is gone.
+ */
+export const nextLeader = (flight: Flight): Caller | undefined => {
+  for (const caller of flight.callers.keys()) {
+    if (caller.role?.is !== "follows" && !standsIn(flight, caller)) return caller
+  }
+  return flight.refresh?.caller ?? flight.linger?.caller ?? flight.callers.keys().next().value
+}
+
+/** The callers that can have the outcome of this process's job only if the store says so. */
+export const awaitingStore = (flight: Flight, { clearedCalls }: SharedOutcome): ReadonlySet<Caller> =>
+  new Set(Array.from(flight.callers.keys()).filter((one) => !standsIn(flight, one) && awaitsStore(one, clearedCalls)))
+
+/** Records the end of a flight in the metrics. */
+export const count = (flight: Flight, outcome: SharedOutcome | undefined): void => {
+  const label = outcome === undefined ? "BackendError" : isSuccess(outcome.payload) ? "Success" : "Failure"
+  metrics().flightsEnded[flight.leader ? "leader" : "follower"][label](1)
+  metrics().callers(flight.callers.size - Number(flight.linger !== undefined) - Number(flight.refresh !== undefined))
+}
+
+export const deliveryOf = ({ leader }: Flight, caller: Caller, outcome: SharedOutcome): Delivery => ({
+  _tag: "Delivery",
+  outcome,
+  served: outcome.cached !== undefined ? "cached" : caller === leader ? "ran" : "shared",
+  cachedRun: outcome.cached?.run
+})
+
+/**
+ * Removes the callers for which `endOf` returns something, and tells them. Those that must join again come first, so
+ * that the next flight has their terms. Otherwise callers that are served and call again at once could starve them.
+ */
+export const tell = (flight: Flight, endOf: (caller: Caller) => FlightEnd | undefined): void => {
+  type Told = readonly [(end: FlightEnd) => void, FlightEnd]
+  const [first, others]: [Array<Told>, Array<Told>] = [[], []]
+  for (const [caller, onEnd] of flight.callers) {
+    const end = endOf(caller)
+    if (end === undefined) continue
+    flight.callers.delete(caller)
+    const queue = end === rejoin ? first : others
+    queue.push([onEnd, end])
+  }
+  flight.linger = flight.refresh = undefined
+  for (const [onEnd, end] of first.concat(others)) onEnd(end)
+}

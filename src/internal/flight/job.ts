@@ -1,0 +1,85 @@
+/** One run of a caller's job, from its start until it has ended or was abandoned. */
+import * as Edition from "#edition"
+import * as Duration from "effect/Duration"
+import * as Effect from "effect/Effect"
+import { canAwaitInterruptible } from "../assumptions.js"
+import type { Caller } from "./caller.js"
+import type { JobResult } from "./flightMachine.js"
+import { fanoutError } from "./payload.js"
+
+export class Job {
+  /** Known before the first step of the job. */
+  fiber: Edition.AnyFiber | undefined
+  /** Local time at which `maxRun` has passed. */
+  readonly abandonAt: number
+  private isAbandoned = false
+  private hasEnded = false
+  private readonly observers: Array<() => void> = []
+
+  constructor(
+    private readonly caller: Caller,
+    now: number,
+    /** Counts unless the job produces another one. */
+    private result: JobResult,
+    private readonly onEnd: (result: JobResult) => void
+  ) {
+    this.abandonAt = now + caller.terms.maxRunMillis
+  }
+
+  /** Calls `onStart` before the first step of the job. */
+  start(onStart: () => void): void {
+    const adopt = (fiber: Edition.AnyFiber): void => {
+      if (this.fiber !== undefined) return
+      this.fiber = fiber
+      fiber.addObserver(() => this.end())
+      onStart()
+    }
+    // A scheduler can make the fiber yield before its first step.
+    adopt(this.caller.startJob({
+      onStart: adopt,
+      onResult: (result) => void (this.isAbandoned || (this.result = result)),
+      addObserver: (observer) => void this.observers.push(observer)
+    }))
+  }
+
+  interrupt(): void {
+    if (this.fiber !== undefined) Edition.interrupt(this.fiber)
+  }
+
+  /**
+   * Interrupts the job without losing a result that it is about to produce. In an uninterruptible region it runs on
+   * anyway, but a pending interruption would discard its result. So such a job is interrupted one turn after the region.
+   */
+  get interruptWhenInterruptible(): Effect.Effect<void> {
+    return Effect.flatMap(canAwaitInterruptible, (canAwait) =>
+      Edition.callback<void>((resume) => {
+        const interrupt = Effect.sync(() => this.interrupt())
+        const afterRegion = () => resume(Effect.andThen(Effect.yieldNow, interrupt))
+        if (!canAwait || !this.fiber || !Edition.Internals.onInterruptible(this.fiber, afterRegion)) resume(interrupt)
+      }))
+  }
+
+  /** R60 (abandoned jobs): interrupts the job, and ends it with a failure although its fiber may go on. */
+  abandon(): void {
+    const limit = Duration.format(Duration.millis(this.caller.terms.maxRunMillis))
+    const payload = fanoutError("Interrupted", `its job ran longer than \`maxRun\` (${limit}), and was stopped`)
+    this.isAbandoned = true
+    this.result = { payload, keepMillis: 0 }
+    this.interrupt()
+    this.end()
+  }
+
+  get ended(): Effect.Effect<void> {
+    return Edition.callback((resume) => {
+      if (this.hasEnded) resume(Effect.void)
+      else this.observers.push(() => resume(Effect.yieldNow))
+    })
+  }
+
+  private end(): void {
+    if (this.hasEnded) return
+    this.hasEnded = true
+    for (const observer of this.observers.splice(0)) observer()
+    this.onEnd(this.result)
+  }
+}
