@@ -10,7 +10,7 @@ import type { Script } from "../../src/internal/redis/script.js"
 import type { Reply } from "../support/lua/interpreter.js"
 import type { RedisKey } from "./backend.js"
 import type { Library } from "./library.js"
-import { isAtLeast, libraries } from "./library.js"
+import { isAtLeast, libraries, present } from "./library.js"
 
 export interface Part {
   readonly id: string
@@ -127,7 +127,7 @@ const partOf = ([first]: ReadonlyArray<string>, [token = ""]: ReadonlyArray<stri
 })
 
 const join = (keys: ReadonlyArray<string>, args: ReadonlyArray<string>): Asked => {
-  const [, ttl, notAfter, inbox = "", gaveUp = "", keep, acceptsFailure] = args
+  const [, ttl, notAfter, inbox = "", gaveUp = "", keep, acceptsFailure, rejects = ""] = args
   return {
     verb: "join",
     request: {
@@ -136,6 +136,7 @@ const join = (keys: ReadonlyArray<string>, args: ReadonlyArray<string>): Asked =
       gaveUp: gaveUp === "" ? undefined : gaveUp,
       keepMillis: Number(keep),
       acceptsFailure: acceptsFailure === "1",
+      rejects: rejects === "" ? undefined : rejects,
       waitsForConnection: true
     },
     notAfter: Number(notAfter),
@@ -144,7 +145,7 @@ const join = (keys: ReadonlyArray<string>, args: ReadonlyArray<string>): Asked =
 }
 
 const finish = (keys: ReadonlyArray<string>, args: ReadonlyArray<string>): Asked => {
-  const [, notAfter, retention, keep, stale, isFailure, payload = ""] = args
+  const [, notAfter, retention, keep, stale, isFailure, , payload = ""] = args
   return {
     verb: "finish",
     request: {
@@ -208,6 +209,13 @@ const parsers = {
   dropKept: ([key]) => ({ verb: "forget", id: parseKey(key!).key })
 } satisfies Partial<Record<keyof Library["Lua"], Parser>>
 
+/** Release 4.2 sends neither a rejected outcome nor the end of a job. */
+const parsersOf42: Record<keyof typeof parsers, Parser> = {
+  ...parsers,
+  join: (keys, args) => join(keys, args.slice(0, 7)),
+  finish: (keys, args) => finish(keys, [...args.slice(0, 6), "0", ...args.slice(6)])
+}
+
 /**
  * Releases before 4.2 send the delay as a part of `subscribed`, and one number for all that a token leaves behind. They
  * cache neither failures nor stale outcomes.
@@ -215,7 +223,7 @@ const parsers = {
 const parsersBefore42: Record<keyof typeof parsers, Parser> = {
   ...parsers,
   join: (keys, args) => join(keys, args.slice(0, 6)),
-  finish: (keys, args) => finish(keys, [...args.slice(0, 4), "0", "0", ...args.slice(4)]),
+  finish: (keys, args) => finish(keys, [...args.slice(0, 4), "0", "0", "0", ...args.slice(4)]),
   acquire: (keys, args) => {
     const [subscribed = "", delay = "0"] = args[5]!.split("+")
     return acquire(keys, [...args.slice(0, 5), subscribed, ...args.slice(6, 9), delay, ...args.slice(9)])
@@ -228,6 +236,9 @@ const parsersBefore42: Record<keyof typeof parsers, Parser> = {
     return leave(keys, [inbox, JSON.stringify(spelledOut)])
   }
 }
+
+const parsersOf = (library: Library): Record<keyof typeof parsers, Parser> =>
+  library === present ? parsers : isAtLeast(library, "4.2.0") ? parsersOf42 : parsersBefore42
 
 interface Known {
   readonly script: Script<any, unknown>
@@ -254,7 +265,7 @@ const byText = new Map<string, Known>([
       const script = library.Lua[name]
       // A release lacks the newer scripts.
       if (script === undefined) return []
-      const known = { script, parse: (isAtLeast(library, "4.2.0") ? parsers : parsersBefore42)[name] }
+      const known = { script, parse: parsersOf(library)[name] }
       return [[known.script.sha, known], [textOf(known.script), known]]
     })
   )
@@ -356,8 +367,9 @@ export const describe = (asked: Asked): string => {
     case "inspect":
       return `inspect ${nameOf(asked.target)}`
     case "join": {
-      const { gaveUp, id, token } = asked.request
-      return `join ${token} of ${id}${gaveUp === undefined ? "" : ` instead of ${gaveUp}`}`
+      const { gaveUp, id, rejects, token } = asked.request
+      const instead = gaveUp === undefined ? "" : ` instead of ${gaveUp}`
+      return `join ${token} of ${id}${instead}${rejects === undefined ? "" : `, rejecting ${rejects}`}`
     }
     case "refreshFlights":
       return `refresh flights ${tokens(asked.items)}`

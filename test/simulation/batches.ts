@@ -5,7 +5,7 @@
 import type { Reply } from "../support/lua/interpreter.js"
 import { isError } from "../support/lua/interpreter.js"
 import * as Asked from "./asked.js"
-import { isAtLeast, libraries } from "./library.js"
+import { isAtLeast, libraries, present } from "./library.js"
 
 /** One request. */
 export interface Part {
@@ -57,17 +57,24 @@ const kinds: Readonly<Record<string, Kind>> = {
   join: {
     script: "join",
     keys: () => 4,
-    terms: 5,
+    terms: 6,
     own: (token, [inbox, metadata], [notAfter, ttl, ...terms]) => [token, ttl, notAfter, inbox, ...terms, metadata],
     usual: (asked) => ["Leads", asked?.verb === "join" ? asked.request.ttlMillis : null, 0, 0]
   },
   finish: {
     script: "finish",
     keys: () => 4,
-    terms: 6,
+    terms: 7,
     own: (token, _, terms) => [token, ...terms],
     usual: () => ["Accepted"]
   }
+}
+
+/** Release 4.2 has no terms for a rejected outcome and for the end of a job. */
+const kindsOf42: typeof kinds = {
+  ...kinds,
+  join: { ...kinds["join"]!, terms: 5 },
+  finish: { ...kinds["finish"]!, terms: 6 }
 }
 
 /**
@@ -98,7 +105,7 @@ export const partsOf = (command: ReadonlyArray<string>): ReadonlyArray<Part> => 
   const parts: Array<Part> = []
   for (let at = process.length; at < args.length;) {
     const [name = "", tokens = ""] = [args[at], args[at + 2]]
-    const kind = (isAtLeast(library, "4.2.0") ? kinds : kindsBefore42)[name]!
+    const kind = (library === present ? kinds : isAtLeast(library, "4.2.0") ? kindsOf42 : kindsBefore42)[name]!
     const terms = args.slice(at + 3, at + 3 + kind.terms)
     const width = tokens.length / Number(args[at + 1])
     for (let from = 0; from < tokens.length; from += width) {

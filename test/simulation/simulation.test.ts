@@ -22,7 +22,18 @@ const flightEvents = [
   "outcomes of the same process",
   "outcomes of another process",
   "outcomes refused",
-  "outcomes that came too late"
+  "outcomes that came too late",
+  "cached outcomes whose finish was late",
+  "cached outcomes ended by a success that is not cached",
+  "cached outcomes accepted",
+  "cached outcomes rejected",
+  "callers asked twice",
+  "jobs that exceed maxRun",
+  "pushes that exceed maxRun",
+  "jobs beside an abandoned one",
+  "callers told of maxRun in their own process",
+  "callers told of maxRun in another process",
+  "refreshes cancelled while others follow"
 ]
 
 describe("a simulated world", () => {

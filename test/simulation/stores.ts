@@ -166,7 +166,7 @@ const judgedFlights = (world: World, process: Process, store: FlightStore): Flig
       }),
     finish: (request) =>
       Effect.suspend(() => {
-        judge.onFinishSent(request)
+        judge.onFinishSent(process, request)
         return Effect.tap(store.finish(request), (answer) => Effect.sync(() => judge.onFinished(request.token, answer)))
       }),
     leave: (part) =>
@@ -175,13 +175,7 @@ const judgedFlights = (world: World, process: Process, store: FlightStore): Flig
         return Effect.tap(store.leave(part), () => Effect.sync(() => judge.onLeft(part.token)))
       }),
     readCached: (request) =>
-      Effect.tap(
-        store.readCached(request),
-        (answer) =>
-          Effect.sync(() =>
-            world.count(`cache reads: ${answer._tag}${"isDue" in answer && answer.isDue ? ", due" : ""}`)
-          )
-      ),
+      Effect.tap(store.readCached(request), (answer) => Effect.sync(() => judge.onCacheRead(process, answer))),
     forget: store.forget,
     fetch: (part) =>
       Effect.suspend(() => {

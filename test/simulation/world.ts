@@ -143,6 +143,7 @@ export class World extends Timeline {
     this.judge.tokens.clear()
     this.flights.tokens.clear()
     this.flights.running.clear()
+    this.flights.abandoned.clear()
     this.flights.askers.clear()
     this.server.backend.clear()
   }

@@ -3,7 +3,7 @@ import type { World } from "../world.js"
 
 export const checkNothingLeft = (world: World): void => {
   for (const left of world.server.backend.flightsLeft()) world.violate("nothing is left", left)
-  for (const run of world.flights.running) {
+  for (const run of [...world.flights.running, ...world.flights.abandoned]) {
     if (run.process.state !== "dead") world.violate("nothing is left", `run ${run.name} of ${run.id}`)
   }
   for (const { id, process } of world.flights.askers) {

@@ -4,6 +4,7 @@
  */
 import type { LeaderLease, Leading, Stopping } from "../../../src/internal/flight/flightMachine.js"
 import type {
+  CacheAnswer,
   FinishAnswer,
   FinishRequest,
   FlightAnswer,
@@ -16,7 +17,10 @@ import type { Backend } from "../backend.js"
 import type { Host } from "../host.js"
 import type { Process } from "../process.js"
 import type { World } from "../world.js"
+import { CacheJudge } from "./cacheJudge.js"
 import { ForgetJudge } from "./forgetJudge.js"
+import type { Limits, Work } from "./limitJudge.js"
+import { hasReached, isOverdue, LimitJudge } from "./limitJudge.js"
 
 /** One participation in a flight, as leader or follower. */
 interface Token {
@@ -58,6 +62,7 @@ export interface Run {
   /** The outcome was produced outside the flight and pushed. */
   readonly isPushed: boolean
   readonly beganAt: number
+  readonly work: Work
   /** A push whose outcome belongs to a later lease than the one under which it began. */
   isResumed: boolean
   /** How long the store may serve the outcome, fresh or stale. */
@@ -65,6 +70,8 @@ export interface Run {
   isFailure: boolean
   /** Whether its process has learned from the store that the outcome was accepted. */
   isConfirmed: boolean
+  /** When the job ended, or the push was completed. The flight of a push can be open for longer, until `endedAt`. */
+  producedAt: number
   endedAt: number | undefined
   /** When the server accepted the run's finish. A server that lost the first finish can accept it again. */
   acceptedAt: number | undefined
@@ -77,6 +84,7 @@ export interface Asking {
   readonly acceptsFailure: boolean
   readonly runsAlone: boolean
   readonly isPush: boolean
+  readonly hasAccept: boolean
 }
 
 export interface Asker extends Asking {
@@ -87,6 +95,9 @@ export interface Asker extends Asking {
 
 /** The number of the run that produced a payload. */
 const runOf = (payload: string): number => Number(/run\D{1,3}(\d+)/.exec(payload)?.[1] ?? NaN)
+
+/** Whether the payload is the failure of a job that has exceeded `maxRun`. Nothing else interrupts a job here. */
+const isInterrupted = (payload: string): boolean => payload.includes("Interrupted")
 
 /**
  * R41: a process remembers 256 leaves of flights. A token takes two of them if a join gives it up during its finish.
@@ -103,6 +114,8 @@ export class FlightJudge {
   readonly tokens = new Map<string, Token>()
   readonly runs: Array<Run> = []
   readonly running = new Set<Run>()
+  /** Jobs that have not ended, but that their flight has let go after `maxRun`. They can overlap others. */
+  readonly abandoned = new Set<Run>()
   readonly askers = new Set<Asker>()
   /** The token that last became the leader, by process name and flight id. */
   private readonly leads = new Map<string, Token>()
@@ -111,9 +124,13 @@ export class FlightJudge {
   private lookAt = 0
 
   readonly forgets: ForgetJudge
+  readonly cache: CacheJudge
+  readonly limits: LimitJudge
 
   constructor(readonly world: World) {
     this.forgets = new ForgetJudge(world)
+    this.cache = new CacheJudge(world)
+    this.limits = new LimitJudge(world)
   }
 
   /** Taints the tokens of one process, or of all processes. */
@@ -197,17 +214,22 @@ export class FlightJudge {
   onGivenUp(token: string): void {
     this.onLeaveSent(token)
     const run = this.tokens.get(token)?.run
-    if (run && run.endedAt === undefined) {
+    this.noteAbandoned()
+    if (run && this.running.has(run)) {
       this.world.violate("R31: a flight is given up only when its job has ended", `${token}, run ${run.name}`)
     }
   }
 
-  onFinishSent({ payload, token }: FinishRequest): void {
+  onFinishSent(process: Process, { id, payload, token }: FinishRequest): void {
     this.onLeaveSent(token)
     // A push leader can close its scope without an outcome.
     if (payload.includes("Abandoned")) return
-    const pushed = this.runs[runOf(payload)]
     const known = this.tokens.get(token)
+    if (isInterrupted(payload)) {
+      this.noteAbandoned()
+      return this.limits.onInterruptedSent(process, id, known?.run?.isPushed ? undefined : known?.run?.work)
+    }
+    const pushed = this.runs[runOf(payload)]
     // The process can have produced this outcome during an earlier turn as leader. The flight was open until now.
     if (known && pushed?.isPushed && pushed.process === known.process) {
       pushed.isResumed ||= known !== pushed.token
@@ -247,7 +269,10 @@ export class FlightJudge {
       this.world.count("outcomes that came too late")
     } else if (!before) {
       const run = this.tokens.get(token)?.run
-      if (run) run.acceptedAt = this.world.now
+      if (run?.name === runOf(payload)) {
+        run.acceptedAt = this.world.now
+        this.cache.onStored(run, flight?.hasCache === true)
+      }
       for (const follower of followers) this.tokens.get(follower)?.outcomes.add(payload)
     }
     return reply
@@ -260,7 +285,7 @@ export class FlightJudge {
     process: Process,
     { id, token }: { readonly id: string; readonly token: string },
     sentAt: number,
-    answer: JoinAnswer | FlightAnswer | { readonly _tag: "Kept" }
+    answer: JoinAnswer | FlightAnswer | { readonly _tag: "Kept"; readonly payload: string }
   ): void {
     const known = this.tokens.get(token)
     if (known === undefined) return this.world.violate("R30: a token is known before it is answered", token)
@@ -271,6 +296,7 @@ export class FlightJudge {
         // One step can deliver several answers, so check a stopped job before this answer replaces the follower count.
         this.checkStopNow(known)
         known.followers = answer.followers
+        this.cache.onRoundTrip(process, process.now() - sentAt)
         // The engine has already dropped the expired lease.
         if (known.run && process.now() >= known.deadline) return
         known.renewedAt = Math.max(known.renewedAt, sentAt)
@@ -287,14 +313,21 @@ export class FlightJudge {
       case "Kept":
       case "Cached":
         this.world.count("outcomes kept")
+        this.cache.onServed(process, runOf(answer.payload))
         this.onLeft(token)
     }
     if (answer._tag !== "Failed" && sentAt > known.ledAt) known.lost = true
   }
 
+  onCacheRead(process: Process, answer: CacheAnswer): void {
+    this.world.count(`cache reads: ${answer._tag}${"isDue" in answer && answer.isDue ? ", due" : ""}`)
+    if (answer._tag !== "Gone") this.cache.onServed(process, runOf(answer.payload))
+  }
+
   onOutcome(token: string, payload: string, how: string): void {
     this.world.count(`outcomes ${how}`)
     const known = this.tokens.get(token)
+    if (known && isInterrupted(payload)) this.limits.onInterruptedHeard(known.process, known.id)
     if (known === undefined || known.halfDone.has(payload)) return
     // A late copy of its join can count again when the server's clock was set back (R3).
     const mayFollowAgain = known.tainted || this.world.now >= this.isSteppedAt
@@ -305,7 +338,8 @@ export class FlightJudge {
   // ----------------------------------------------------------------------------------------------- jobs and callers
 
   /** Records the start of a job. `alone`: it runs for this process only and can overlap other runs. */
-  onBegin(process: Process, id: string, alone: boolean): Run {
+  onBegin(process: Process, id: string, alone: boolean, limits: Limits): Run {
+    this.noteAbandoned()
     const token = alone ? undefined : this.leads.get(`${process.name} ${id}`)
     const run: Run = {
       name: this.runs.length,
@@ -314,10 +348,12 @@ export class FlightJudge {
       token,
       isPushed: false,
       beganAt: this.world.now,
+      work: this.limits.onBegin(process, id, limits),
       cachedMillis: 0,
       isFailure: false,
       isConfirmed: false,
       isResumed: false,
+      producedAt: Infinity,
       endedAt: undefined,
       acceptedAt: undefined,
       unwantedSince: undefined
@@ -340,24 +376,36 @@ export class FlightJudge {
         this.world.count("jobs beside one that has lost its lease")
       }
     }
+    if ([...this.abandoned].some((other) => other.id === id && other.process.state !== "dead")) {
+      this.world.count("jobs beside an abandoned one")
+    }
     this.runs.push(run)
     this.running.add(run)
     return run
+  }
+
+  private noteAbandoned(): void {
+    for (const run of this.running) {
+      if (!isOverdue(run.work) || run.work.state() !== undefined) continue
+      this.running.delete(run)
+      this.abandoned.add(run)
+    }
   }
 
   /**
    * Records that a push has begun its work, outside the flight. Losing the lease does not stop that work, so runs can
    * overlap. Returns a function that records the outcome.
    */
-  onPush(process: Process, id: string, cachedMillis: number): () => Run {
+  onPush(work: Work, cachedMillis: number): () => Run {
+    const { id, process } = work
     const leader = () => this.leads.get(`${process.name} ${id}`)
     const [first, beganAt] = [leader(), this.world.now]
     return () => {
       const token = leader()
       const run: Run = {
-        ...{ name: this.runs.length, id, process, token, beganAt, cachedMillis, endedAt: this.world.now },
+        ...{ name: this.runs.length, id, process, token, beganAt, work, cachedMillis, endedAt: this.world.now },
         ...{ isPushed: true, isFailure: false, isConfirmed: false, isResumed: token !== first },
-        ...{ acceptedAt: undefined, unwantedSince: undefined }
+        ...{ producedAt: this.world.now, acceptedAt: undefined, unwantedSince: undefined }
       }
       this.runs.push(run)
       if (token) token.run ??= run
@@ -366,8 +414,10 @@ export class FlightJudge {
   }
 
   onEnd(run: Run): void {
-    run.endedAt = this.world.now
+    run.producedAt = run.endedAt = this.world.now
     this.running.delete(run)
+    this.abandoned.delete(run)
+    this.limits.onEnd(run.work)
     this.world.log(run.process.name, () => `ends run ${run.name}`)
   }
 
@@ -381,6 +431,13 @@ export class FlightJudge {
     if (!this.askers.delete(asker)) this.world.violate("no caller is answered twice", asker.id)
   }
 
+  /** The function `accept` of the caller was called. */
+  onVerdict(asker: Asker, result: string, isAccepted: boolean): void {
+    const run = this.runs[runOf(result)]
+    if (run?.id === asker.id) this.cache.onVerdict(asker, run, isAccepted)
+    else this.world.violate("an outcome is what the job produced", result)
+  }
+
   onTold(asker: Asker, told: string, slackMillis: number): void {
     const { world } = this
     const run = this.runs[runOf(told)]
@@ -392,12 +449,16 @@ export class FlightJudge {
     // Lost data can include a `forget`, and the time of one proves nothing after a clock has stood still or was
     // stepped.
     if (this.isSteppedAt > world.now && !this.suspended.has(asker.process.host)) this.forgets.onTold(asker, run)
+    this.cache.onTold(asker, run)
     const keepMillis = run.isFailure && !asker.acceptsFailure ? 0 : Math.min(asker.keepMillis, run.cachedMillis)
     if (keepMillis > 0) {
       // A backward clock step makes the outcome look younger by the size of the step.
       const age = asker.arrivedAt - (run.acceptedAt ?? Infinity) - world.server.backMillis
       if (age > keepMillis + slackMillis) world.violate("an outcome is not kept too long", `${age}: ${told}`)
       if (age > 0 && run.isFailure) world.count("cached failures")
+      if (run.acceptedAt !== undefined && age > 0 && this.hasSoundClocks(asker.process, run.process)) {
+        this.cache.onToldFromCache(asker, run, run.acceptedAt, keepMillis)
+      }
       return
     }
     // The upper bound on the server's time does not hold after a clock has stood still or was stepped.
@@ -408,10 +469,17 @@ export class FlightJudge {
     }
   }
 
+  /** Whether these processes can relate their own time to the server's. */
+  private hasSoundClocks(...processes: ReadonlyArray<Process>): boolean {
+    return this.isSteppedAt > this.world.now && !processes.some(({ host }) => this.suspended.has(host))
+  }
+
   // -------------------------------------------------------------------------------------------------- after each step
 
   afterStep(): void {
     const { now } = this.world
+    this.noteAbandoned()
+    this.limits.afterStep()
     for (const { flights, process } of this.world.members) {
       if (process.state !== "running" || flights === undefined) continue
       for (const flight of flights.live) {
@@ -457,9 +525,10 @@ export class FlightJudge {
     } else if (!token.stopping) {
       token.stopping = true
       this.world.count("jobs stopped")
-      if (state.lease !== undefined && !closed && token.followers > 0) {
-        this.world.violate("R35: a job that others follow goes on", name)
-      }
+      if (state.lease === undefined || closed || token.followers === 0) return
+      const work = token.run?.work
+      if (work && hasReached(work, work.cancelFrom)) this.world.count("refreshes cancelled while others follow")
+      else this.world.violate("R35: a job that others follow goes on", name)
     }
   }
 

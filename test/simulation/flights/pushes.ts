@@ -7,7 +7,8 @@ import * as Option from "effect/Option"
 import type * as Dlock from "../../../src/Dlock.js"
 import type { Process } from "../process.js"
 import type { World } from "../world.js"
-import type { FlightHabits } from "./workload.js"
+import type { FlightHabits } from "./habits.js"
+import { keepOf, maxRunOf } from "./habits.js"
 
 type Said = { readonly run: string }
 
@@ -24,13 +25,15 @@ export const push = (
   const { random } = world
   const judge = world.flights
   const ttl = random.pick(habits.ttls)
-  const keep = habits.keeps && random.chance(0.7) ? random.between(50, 1_000) : 0
+  const keep = keepOf(world, habits)
   const asker = judge.onAsk(process, pushId, {
     keepMillis: keep,
     acceptsFailure: false,
     runsAlone: false,
-    isPush: true
+    isPush: true,
+    hasAccept: false
   })
+  const maxRunMillis = maxRunOf(world, process, habits)
 
   const told = (exit: Exit.Exit<Said, unknown>) =>
     Effect.sync(() => {
@@ -38,17 +41,21 @@ export const push = (
       if (Exit.isSuccess(exit)) return judge.onTold(asker, exit.value.run, keep > 0 ? slackMillis() : 0)
       const error: any = Option.getOrUndefined(Cause.findErrorOption(exit.cause))
       world.count(`pushes told ${error?._tag} ${error?.reason}`)
+      if (error?.reason === "Interrupted") return judge.limits.onToldInterrupted(asker)
       const isFine = error?._tag === "BackendError" ||
         (error?._tag === "FanoutError" && ["Abandoned", "Refused"].includes(error.reason))
       if (!isFine) world.violate("no defect", `${process.name}: ${String(exit.cause)}`)
     })
-  const work = Effect.suspend(() => Effect.sleep(Duration.millis(random.between(0, 1.5 * ttl))))
-  const lead = Effect.flatMap(service.push<Said, never, never>(pushId, told, { ttl, keep }), ({ complete }) => {
-    const onPushed = judge.onPush(process, pushId, keep)
+  const wait = Effect.suspend(() => Effect.sleep(Duration.millis(random.between(0, 1.5 * ttl))))
+  const options = { ttl, keep, ...maxRunMillis < Infinity && { maxRun: maxRunMillis } }
+  const lead = Effect.flatMap(service.push<Said, never, never>(pushId, told, options), ({ complete }) => {
+    const work = judge.limits.onBegin(process, pushId, { maxRunMillis })
+    const onPushed = judge.onPush(work, keep)
+    const worked = Effect.map(wait, () => judge.limits.onEnd(work))
     world.count("pushes led")
     // Its scope closes without an outcome.
-    if (random.chance(0.2)) return work
-    return Effect.flatMap(work, () => {
+    if (random.chance(0.2)) return worked
+    return Effect.flatMap(worked, () => {
       const run = onPushed()
       return complete(Exit.succeed({ run: `run ${run.name}` }))
     })

@@ -7,39 +7,13 @@ import * as Option from "effect/Option"
 import type * as Dlock from "../../../src/Dlock.js"
 import type { Flights } from "../../../src/internal/flight/flightEngine.js"
 import type { FlightStore } from "../../../src/internal/port/flightStore.js"
-import { isAtLeast } from "../library.js"
-import type { Random } from "../random.js"
+import { isAtLeast, present } from "../library.js"
 import type { Member, World } from "../world.js"
+import type { FlightHabits } from "./habits.js"
+import { keepOf, maxRunOf } from "./habits.js"
+import type { Asker, Run } from "./judge.js"
+import type { Limits, Refresh } from "./limitJudge.js"
 import { push, pushId } from "./pushes.js"
-
-/** The parameters that vary by seed. */
-export interface FlightHabits {
-  readonly ids: number
-  readonly ttls: ReadonlyArray<number>
-  /** The longest pause between two calls. */
-  readonly idleMillis: number
-  /** Some jobs never end, so every caller sets a timeout. */
-  readonly endless: boolean
-  /** The probability that a job is slow to stop when it is interrupted. */
-  readonly slow: number
-  /** Callers cache outcomes, with all options that their version has. */
-  readonly keeps: boolean
-  /** The probability that a caller calls `forget` instead of `fanout`. */
-  readonly forgets: number
-  /** Jobs also run when the server is unavailable. */
-  readonly runsAlone: boolean
-}
-
-export const habitsOf = (random: Random): FlightHabits => ({
-  ids: random.pick([1, 1, 2]),
-  ttls: random.pick([[300], [300, 900], [900, 3_000], [3_000]]),
-  idleMillis: random.pick([5, 200, 1_000]),
-  endless: random.chance(0.4),
-  slow: random.pick([0, 0.2, 0.6]),
-  keeps: random.chance(0.6),
-  forgets: random.pick([0, 0.1, 0.3]),
-  runsAlone: random.chance(0.4)
-})
 
 /** How late a caller can receive its result. Allows for late timers and the work queued behind them. */
 const slackMillis = 400
@@ -51,6 +25,9 @@ const large = "x".repeat(66_000)
 type Said = { readonly run: string; readonly pad?: string }
 
 export class FlightCaller {
+  /** The last result that a caller of this process got, by id. */
+  private readonly last = new Map<string, string>()
+
   constructor(
     readonly world: World,
     readonly member: Member,
@@ -80,21 +57,34 @@ export class FlightCaller {
     if (random.chance(0.15)) return push(world, process, this.service, habits, ageSlackMillis)
     const id = `f${random.index(habits.ids)}`
     const ttl = random.pick(habits.ttls)
-    const { acceptsFailure, keep, linger, stale } = this.cacheOptions()
+    const { acceptsFailure, declines, hasAccept, keep, linger, stale } = this.cacheOptions()
+    const maxRunMillis = maxRunOf(world, process, habits)
     const timeout = habits.endless || random.chance(0.4) ? random.between(1, random.pick([100, 4_000])) : Infinity
     const runsAlone = habits.runsAlone && random.chance(0.7)
     const keepMillis = acceptsFailure ? Infinity : keep + stale
-    const asker = world.flights.onAsk(process, id, { keepMillis, acceptsFailure, runsAlone, isPush: false })
+    const asker = world.flights.onAsk(process, id, { keepMillis, acceptsFailure, runsAlone, isPush: false, hasAccept })
     const pausedBefore = process.pausedMillis
     world.count("fanouts")
     world.log(
       process.name,
-      () => `asks for ${id}, ${JSON.stringify({ keep, stale, linger, acceptsFailure, runsAlone })}`
+      () => `asks for ${id}, ${JSON.stringify({ keep, stale, linger, acceptsFailure, runsAlone, maxRunMillis })}`
     )
-    const job = this.job(id, ttl, (isFailure) => isFailure ? acceptsFailure ? keep : 0 : keep + stale)
+    let refresh: Refresh | undefined
+    const onResult = (isReturned: boolean): void => {
+      if (process.library !== present || stale === 0) return
+      refresh = {
+        claimedAt: refresh?.claimedAt ?? process.now(),
+        millis: Math.max(stale, linger),
+        isCertain: isReturned
+      }
+    }
+    const cachedMillis = (isFailure: boolean) => declines ? 0 : isFailure ? acceptsFailure ? keep : 0 : keep + stale
+    const job = this.job(id, ttl, cachedMillis, () => ({ maxRunMillis, refresh }))
     const asked = this.service.fanout(id, job, {
       ...{ ttl, stale, linger, onBackendError: runsAlone ? "run" : "fail" },
-      keep: acceptsFailure ? () => keep : keep
+      ...maxRunMillis < Infinity && { maxRun: maxRunMillis },
+      ...hasAccept && { accept: this.accept(asker, () => onResult(false)) },
+      keep: acceptsFailure ? () => declines ? undefined : keep : keep
     })
     const timely = timeout === Infinity ? Effect.asSome(asked) : Effect.timeoutOption(asked, Duration.millis(timeout))
     return Effect.flatMap(Effect.exit(timely), (exit) =>
@@ -104,8 +94,11 @@ export class FlightCaller {
         if (took > timeout * 1.02 + slackMillis) {
           world.violate("every call settles in time", `${process.name}: fanout took ${took} of ${timeout}`)
         }
-        const told = this.toldOf(exit, runsAlone)
-        if (told !== undefined) world.flights.onTold(asker, told, ageSlackMillis())
+        const told = this.toldOf(exit, asker)
+        if (told === undefined) return
+        onResult(true)
+        this.last.set(id, told)
+        world.flights.onTold(asker, told, ageSlackMillis())
       }))
   }
 
@@ -113,12 +106,27 @@ export class FlightCaller {
   private cacheOptions() {
     const { habits, member: { process }, world: { random } } = this
     const hasOptions = isAtLeast(process.library, "4.2.0")
-    const keep = habits.keeps && random.chance(0.7) ? random.between(50, 1_000) : 0
+    const keep = keepOf(this.world, habits)
+    const acceptsFailure = hasOptions && keep > 0 && random.chance(0.3)
     return {
       keep,
-      acceptsFailure: hasOptions && keep > 0 && random.chance(0.3),
-      stale: hasOptions && keep > 0 && random.chance(0.5) ? random.between(50, 2_000) : 0,
+      acceptsFailure,
+      declines: acceptsFailure && random.chance(0.4),
+      hasAccept: process.library === present && keep > 0 && random.chance(habits.accepts),
+      stale: hasOptions && keep > 0 && random.chance(habits.stales) ? random.between(50, 2_000) : 0,
       linger: hasOptions && random.chance(0.2) ? random.between(50, 2_000) : 0
+    }
+  }
+
+  /** Rejects the last result, like a token that an API has refused, or else every result. */
+  private accept(asker: Asker, onAsked: () => void): (result: Said) => boolean {
+    const { flights, random } = this.world
+    const [rejected, rejectsAll] = [this.last.get(asker.id), random.chance(this.habits.rejectsAll)]
+    return ({ run }) => {
+      const isAccepted = !rejectsAll && run !== rejected
+      onAsked()
+      flights.onVerdict(asker, run, isAccepted)
+      return isAccepted
     }
   }
 
@@ -135,7 +143,7 @@ export class FlightCaller {
   }
 
   /** The text that names the run, if a job produced the result. */
-  private toldOf(exit: Exit.Exit<Option.Option<Said>, unknown>, runsAlone: boolean): string | undefined {
+  private toldOf(exit: Exit.Exit<Option.Option<Said>, unknown>, asker: Asker): string | undefined {
     const { member: { process }, world } = this
     if (Exit.isSuccess(exit)) return Option.getOrUndefined(exit.value)?.run
     const error: any = Cause.squash(exit.cause)
@@ -143,13 +151,20 @@ export class FlightCaller {
     if (/run \d+/.test(text)) return text
     world.log(process.name, () => `is told ${error?._tag} ${error?.reason}`)
     world.count(`${error?._tag} of fanouts`)
-    const isFine = (error?._tag === "BackendError" && (!runsAlone || this.flights.closed)) ||
+    const isInterrupted = error?._tag === "FanoutError" && error.reason === "Interrupted"
+    if (isInterrupted) world.flights.limits.onToldInterrupted(asker)
+    const isFine = isInterrupted || (error?._tag === "BackendError" && (!asker.runsAlone || this.flights.closed)) ||
       (error?._tag === "FanoutError" && error.reason === "Refused")
     if (!isFine) world.violate("no defect", `${process.name}: ${String(exit.cause)}`)
     return undefined
   }
 
-  private job(id: string, ttl: number, cachedMillis: (isFailure: boolean) => number): Effect.Effect<Said, Said> {
+  private job(
+    id: string,
+    ttl: number,
+    cachedMillis: (isFailure: boolean) => number,
+    limits: () => Limits
+  ): Effect.Effect<Said, Said> {
     const { habits, world } = this
     const { random } = world
     const length = random.pick(["instant", "short", "short", "long", habits.endless ? "endless" : "short"])
@@ -165,7 +180,10 @@ export class FlightCaller {
     const isSlow = random.chance(habits.slow)
     const slowly = isSlow ? Effect.onInterrupt(wait, () => this.sleep(ttl * random.pick([0.5, 2]))) : wait
     return Effect.suspend(() => {
-      const run = world.flights.onBegin(this.member.process, id, this.flights.open.get(id)?.state._tag === "Alone")
+      // A refresh can hang in any world, because it has a limit of its own.
+      const hangs = limits().refresh?.isCertain === true && random.chance(0.3)
+      const isAlone = this.flights.open.get(id)?.state._tag === "Alone"
+      const run = world.flights.onBegin(this.member.process, id, isAlone, limits())
       run.isFailure = way === "failure" || way === "defect"
       run.cachedMillis = way === "defect" ? 0 : cachedMillis(run.isFailure)
       const name = { run: `run ${run.name}` }
@@ -174,8 +192,17 @@ export class FlightCaller {
         : way === "defect"
         ? Effect.die(new Error(name.run))
         : Effect.succeed(way === "large" ? { ...name, pad: large } : name)
-      const work = Effect.andThen(isUninterruptible ? Effect.uninterruptible(wait) : slowly, end)
-      return Effect.ensuring(work, Effect.sync(() => world.flights.onEnd(run)))
+      const work = Effect.andThen(hangs ? endless : isUninterruptible ? Effect.uninterruptible(wait) : slowly, end)
+      return Effect.ensuring(work, Effect.sync(() => this.onEnd(run)))
     })
+  }
+
+  private onEnd(run: Run): void {
+    const { habits, member: { process, redis }, world } = this
+    world.flights.onEnd(run)
+    // The faults of the nemesis rarely hit this moment.
+    if (run.cachedMillis === 0 || world.isCalm || world.isClosing || !world.random.chance(habits.lateFinishes)) return
+    world.log(process.name, () => "is not heard")
+    redis.toServer.heldUntil = world.now + world.random.between(50, 1_000)
   }
 }
