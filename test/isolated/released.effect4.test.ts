@@ -7,10 +7,12 @@ import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
+import * as Schema from "effect/Schema"
 import { Redis } from "ioredis"
 import { randomUUID } from "node:crypto"
 import { inject } from "vitest"
-import { newKey, untilFollowers } from "../dlock/world.js"
+import { newKey, untilFollowers, untilFound } from "../dlock/world.js"
+import { makeJob } from "../fanout/sharing.suite.js"
 import type { Release } from "../released/releases.js"
 import { indexOf, releases } from "../released/releases.js"
 
@@ -26,6 +28,9 @@ const both = (release: Release) =>
       then: Context.get(yield* Layer.build(released.Dlock.layerRedis(options)), released.Dlock.Dlock)
     }
   })
+
+const untilEnded = (dlock: Dlock.Service, id: string) =>
+  untilFound(Effect.orDie(dlock.inspect(id, "flight")), ({ leader }) => leader === undefined)
 
 describe.each(releases)("the cache next to processes of %s", (release) => {
   it.live("A call with a plain `keep` gets neither a cached failure nor a stale result, and replaces both", () =>
@@ -53,6 +58,74 @@ describe.each(releases)("the cache next to processes of %s", (release) => {
       yield* untilFollowers(now, "id", 1)
       yield* Deferred.fail(done, new Error("outer", { cause: new Error("inner") }))
       assert.deepInclude(yield* Fiber.join(follower), { message: "outer", cause: { name: "Error", message: "inner" } })
+    }))
+})
+
+describe.concurrent.each(releases)("`maxRun` and `accept` next to processes of %s", (release) => {
+  const keep = "1 hour"
+
+  it.live("The released version ignores `maxRun`, and that of a follower does not end its job", () =>
+    Effect.gen(function*() {
+      const { now, then } = yield* both(release)
+      const job = makeJob<string>()
+      const leader = yield* Effect.forkChild(then.fanout("id", job.effect, { maxRun: 50 }))
+      yield* job.started
+      const follower = yield* Effect.forkChild(now.fanout("id", Effect.succeed("own"), { maxRun: 50 }))
+      yield* untilFollowers(now, "id", 1)
+      yield* Effect.sleep(200)
+      yield* Deferred.succeed(job.outcome, "late")
+      assert.deepStrictEqual([yield* Fiber.join(leader), yield* Fiber.join(follower)], ["late", "late"])
+    }))
+
+  it.live("A follower of the released version fails after the leader's `maxRun`, and can then run its own job", () =>
+    Effect.gen(function*() {
+      const { now, then } = yield* both(release)
+      yield* then.health
+      const job = makeJob<string>()
+      const leader = yield* Effect.forkChild(Effect.flip(now.fanout("id", job.effect, { maxRun: "3 seconds" })))
+      yield* job.started
+      const ask = then.fanout("id", Effect.succeed("own"))
+      for (const error of [yield* Effect.flip(ask), yield* Fiber.join(leader)]) {
+        assert.deepInclude({ ...error }, { _tag: "FanoutError", reason: "Interrupted" })
+        assert.include(error.message, "maxRun")
+      }
+      assert.strictEqual(yield* ask, "own")
+    }))
+
+  it.live("The released version ignores `accept`, and gets the replacement of a result that another has rejected", () =>
+    Effect.gen(function*() {
+      const { now, then } = yield* both(release)
+      const ask = (dlock: Dlock.Service, value: string) =>
+        dlock.fanout("id", Effect.succeed(value), { keep, accept: (result) => result !== "old" })
+      assert.deepStrictEqual([yield* ask(then, "old"), yield* ask(then, "unused")], ["old", "old"])
+      assert.strictEqual(yield* ask(now, "new"), "new")
+      yield* untilEnded(now, "id")
+      assert.strictEqual(yield* ask(then, "unused"), "new")
+    }))
+
+  it.live("A cached result that does not decode is a miss here, and a failure in the released version", () =>
+    Effect.gen(function*() {
+      const { now, then } = yield* both(release)
+      const schema = { success: Schema.Struct({ sku: Schema.String, price: Schema.Number }), error: Schema.Never }
+      const ask = (dlock: Dlock.Service, price: number) =>
+        dlock.fanout("id", Effect.succeed({ sku: "a", price }), { keep, schema })
+      yield* then.fanout("id", Effect.succeed({ sku: "a" }), { keep })
+      assert.deepInclude({ ...yield* Effect.flip(ask(then, 1)) }, { _tag: "FanoutError", reason: "Decode" })
+      assert.strictEqual((yield* ask(now, 2)).price, 2)
+      yield* untilEnded(now, "id")
+      assert.strictEqual((yield* ask(then, 3)).price, 2)
+    }))
+
+  it.live("A success that is not cached ends the old result, unless the released version ran the job", () =>
+    Effect.gen(function*() {
+      const { now, then } = yield* both(release)
+      for (const [id, runs, reads, expected] of [["a", now, then, "new"], ["b", then, now, "old"]] as const) {
+        yield* reads.fanout(id, Effect.succeed("old"), { keep })
+        yield* untilEnded(now, id)
+        assert.strictEqual(yield* runs.fanout(id, Effect.succeed("uncached")), "uncached")
+        yield* untilEnded(now, id)
+        assert.strictEqual(yield* reads.fanout(id, Effect.succeed("new"), { keep }), expected)
+      }
     }))
 })
 
