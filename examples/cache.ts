@@ -1,10 +1,8 @@
-import { Context, Effect } from "effect"
+import { Context, Effect, Schema } from "effect"
 import { Dlock } from "effect-dlock"
 
-export interface Product {
-  readonly sku: string
-  readonly price: number
-}
+export const Product = Schema.Struct({ sku: Schema.String, price: Schema.Number })
+export type Product = typeof Product.Type
 
 export class Catalog extends Context.Service<Catalog, {
   readonly load: (sku: string) => Effect.Effect<Product>
@@ -14,9 +12,11 @@ export class Catalog extends Context.Service<Catalog, {
 export const product = (sku: string) =>
   Effect.flatMap(Catalog, ({ load }) => load(sku)).pipe(
     Dlock.fanout(`product:${sku}`, {
+      schema: { success: Product, error: Schema.Never }, // a cached product of another shape is loaded again
       keep: "1 minute", // fresh for a minute
       stale: "1 hour", // then still served, while one process refreshes it
-      linger: "30 seconds", // a slow load fills the cache even if its callers have timed out
+      linger: "10 seconds", // a slow load fills the cache even if its callers have timed out
+      maxRun: "10 seconds", // a load that hangs is given up, so that the next call can try again
       onBackendError: "run" // while Redis is down, each process loads for itself
     }),
     Effect.timeout("2 seconds")

@@ -1,4 +1,4 @@
-import { Context, Data, Duration, Effect, Exit } from "effect"
+import { Context, Duration, Effect, Exit, Schema } from "effect"
 import { Dlock } from "effect-dlock"
 
 export interface Tokens {
@@ -7,7 +7,9 @@ export interface Tokens {
   readonly expiresInSeconds: number
 }
 
-export class RefreshFailed extends Data.TaggedError("RefreshFailed")<{ readonly reason: string }> {}
+export class RefreshFailed extends Schema.TaggedError<RefreshFailed>()("RefreshFailed", { reason: Schema.String }) {}
+
+const Access = Schema.Struct({ accessToken: Schema.String, expiresInSeconds: Schema.Number })
 
 /** Your database, and the token endpoint of the provider. */
 export class OAuth extends Context.Service<OAuth, {
@@ -26,12 +28,16 @@ const refresh = (account: string) =>
     return { accessToken, expiresInSeconds }
   }).pipe(Effect.uninterruptible) // a shutdown must not come between the exchange and the save
 
-export const accessToken = (account: string) =>
+/** After a 401, call this again with the token that the API has rejected. */
+export const accessToken = (account: string, rejected?: string) =>
   refresh(account).pipe(
     Dlock.fanout(`oauth:${account}`, {
+      schema: { success: Access, error: RefreshFailed },
       // A failure is cached briefly, so that callers do not flood a provider that is down.
       keep: (exit) => Exit.isSuccess(exit) ? Duration.seconds(exit.value.expiresInSeconds * 0.8) : "5 seconds",
-      linger: "30 seconds"
+      accept: ({ accessToken }) => accessToken !== rejected,
+      linger: "30 seconds",
+      maxRun: "30 seconds"
     }),
     Effect.map(({ accessToken }) => accessToken)
   )

@@ -15,6 +15,7 @@ export const onPayment = (event: PaymentEvent) =>
   Effect.flatMap(Orders, ({ markPaid }) => markPaid(event.order)).pipe(
     Dlock.fanout(`payment-event:${event.id}`, {
       keep: "3 days", // longer than the sender retries an event
-      linger: "1 minute" // the handler continues if the sender disconnects
+      linger: "1 minute", // the handler continues if the sender disconnects
+      maxRun: "1 minute" // a handler that hangs does not block the sender's next attempts
     })
   )

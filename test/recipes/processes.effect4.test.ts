@@ -55,6 +55,18 @@ describe("recipes in several processes", () => {
       assert.isAtMost(exchanges, 1 + took / 800)
     }))
 
+  it.live("OAuth: 20 requests in four processes that saw the same 401 make one exchange", () =>
+    Effect.gen(function*() {
+      const { redis, set, workers } = yield* setUp("rejected", ["a", "b", "c", "d"])
+      go(...workers)
+      for (const worker of workers) assert.deepStrictEqual(yield* next(worker, "rejected"), { rejected: "1" })
+      yield* set("401")
+      for (const worker of workers) {
+        assert.deepStrictEqual(yield* next(worker, "tokens"), { tokens: ["2", "2", "2", "2", "2"] })
+      }
+      assert.strictEqual(yield* Effect.promise(() => redis.get("exchanges")), "2")
+    }))
+
   it.live("Migrations: each runs once, no process starts before their end, and another continues after a crash", () =>
     Effect.gen(function*() {
       const { dlock, set, workers: [a, b, c] } = yield* setUp("migrations", ["a", "b", "c"])

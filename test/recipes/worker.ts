@@ -29,7 +29,7 @@ const oauth = OAuth.of({
       const count = yield* Effect.promise(() => redis.incr("exchanges"))
       if (token !== `${count - 1}`) return yield* new RefreshFailed({ reason: "invalid_grant" })
       yield* Effect.sleep("100 millis")
-      return { accessToken: `${count}`, refreshToken: `${count}`, expiresInSeconds: 1 }
+      return { accessToken: `${count}`, refreshToken: `${count}`, expiresInSeconds: recipe === "oauth" ? 1 : 3_600 }
     })
 })
 
@@ -50,6 +50,19 @@ const recipes: Record<string, Effect.Effect<unknown, unknown, Dlock.Dlock>> = {
     const startedAt = Date.now()
     yield* Effect.all(Array.from({ length: 10 }, () => caller), { concurrency: "unbounded" })
     yield* report({ startedAt, endedAt: Date.now() })
+  }).pipe(Effect.provideService(OAuth, oauth)),
+
+  rejected: Effect.gen(function*() {
+    const rejected = yield* accessToken("account")
+    yield* report({ rejected })
+    yield* untilSet("401")
+    // Some requests see their 401 during the exchange, and others after it.
+    const tokens = yield* Effect.forEach(
+      [0, 0, 60, 200, 400],
+      (millis) => Effect.delay(accessToken("account", rejected), millis),
+      { concurrency: "unbounded" }
+    )
+    yield* report({ tokens })
   }).pipe(Effect.provideService(OAuth, oauth)),
 
   migrations: Effect.flatMap(database.appliedMigrations, (applied) => report({ startedWith: applied })).pipe(
