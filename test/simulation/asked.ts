@@ -145,7 +145,7 @@ const join = (keys: ReadonlyArray<string>, args: ReadonlyArray<string>): Asked =
 }
 
 const finish = (keys: ReadonlyArray<string>, args: ReadonlyArray<string>): Asked => {
-  const [, notAfter, retention, keep, stale, isFailure, , payload = ""] = args
+  const [, notAfter, retention, keep, stale, isFailure, endsCache, , payload = ""] = args
   return {
     verb: "finish",
     request: {
@@ -154,6 +154,7 @@ const finish = (keys: ReadonlyArray<string>, args: ReadonlyArray<string>): Asked
       keepMillis: Number(keep),
       staleMillis: Number(stale),
       isFailure: isFailure === "1",
+      endsCache: endsCache === "1",
       payload,
       waitsForConnection: true
     },
@@ -213,7 +214,7 @@ const parsers = {
 const parsersOf42: Record<keyof typeof parsers, Parser> = {
   ...parsers,
   join: (keys, args) => join(keys, args.slice(0, 7)),
-  finish: (keys, args) => finish(keys, [...args.slice(0, 6), "0", ...args.slice(6)])
+  finish: (keys, args) => finish(keys, [...args.slice(0, 6), "0", "0", ...args.slice(6)])
 }
 
 /**
@@ -223,7 +224,7 @@ const parsersOf42: Record<keyof typeof parsers, Parser> = {
 const parsersBefore42: Record<keyof typeof parsers, Parser> = {
   ...parsers,
   join: (keys, args) => join(keys, args.slice(0, 6)),
-  finish: (keys, args) => finish(keys, [...args.slice(0, 4), "0", "0", "0", ...args.slice(4)]),
+  finish: (keys, args) => finish(keys, [...args.slice(0, 4), "0", "0", "0", "0", ...args.slice(4)]),
   acquire: (keys, args) => {
     const [subscribed = "", delay = "0"] = args[5]!.split("+")
     return acquire(keys, [...args.slice(0, 5), subscribed, ...args.slice(6, 9), delay, ...args.slice(9)])

@@ -64,7 +64,7 @@ const kinds: Readonly<Record<string, Kind>> = {
   finish: {
     script: "finish",
     keys: () => 4,
-    terms: 7,
+    terms: 8,
     own: (token, _, terms) => [token, ...terms],
     usual: () => ["Accepted"]
   }

@@ -357,7 +357,13 @@ it("R21, R44: A join has the same answer and effect as the released script, and 
       const [notAfter, token] = [micros / 1000 + 200, `token${random.index(step + 1)}`]
       if (random.chance(0.2)) {
         const end = { flight, token, notAfter, retentionMillis: 500, keepMillis: random.pick([0, 500]), payload: "1" }
-        const input = { ...end, staleMillis: 0, isFailure: false, endedAt: micros / 1000 - random.pick([0, 300]) }
+        const input = {
+          ...end,
+          staleMillis: 0,
+          isFailure: false,
+          endsCache: true,
+          endedAt: micros / 1000 - random.pick([0, 300])
+        }
         for (const server of [present, former]) runOn(server, Lua.finish, input)
       }
       const join = {

@@ -339,7 +339,7 @@ export class Flights {
   private finish(flight: Flight, { produced, token, until }: Extract<FlightAction, { readonly _tag: "Finish" }>): void {
     const { retries, finishing, store } = this
     const { id, retentionMillis } = flight
-    const { completedAt: endedAt = this.now(), keepMillis, payload, staleMillis = 0 } = produced
+    const { completedAt: endedAt = this.now(), endsCache, keepMillis, payload, staleMillis = 0 } = produced
     let hasFailed = false
     finishing.set(id, token)
     const settle = (event: FlightInput): void => {
@@ -372,6 +372,7 @@ export class Flights {
         isFailure,
         retentionMillis,
         endedAt,
+        endsCache,
         keepMillis,
         staleMillis,
         waitsForConnection

@@ -252,7 +252,7 @@ export const finish = (flight: FlightRecord, call: FlightCall, request: FinishRe
   const wouldReplaceSuccess = isFailure && readCache(flight, call.nowMillis)?.isFailure === false
   const endedAt = Math.min(Math.floor(request.endedAt ?? Infinity), call.nowMillis)
   const until = endedAt + keepMillis + staleMillis
-  if (!isFailure) flight.cached = undefined
+  if (request.endsCache) flight.cached = undefined
   if (keepMillis > 0 && until > call.nowMillis && forgottenAt === undefined && !wouldReplaceSuccess) {
     flight.cached = { run: token, payload, endedAt, keepMillis, staleMillis, isFailure, until, retryAt: -Infinity }
   }

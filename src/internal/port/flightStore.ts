@@ -132,11 +132,10 @@ export interface FinishRequest {
   readonly keepMillis: number
   /** How long it stays in the cache after that. */
   readonly staleMillis: number
-  /**
-   * A failure is not cached while the cache has a success, whether fresh or stale. A success ends what is cached, even
-   * if it is not cached itself.
-   */
+  /** A failure is not cached while the cache has a success, whether fresh or stale. */
   readonly isFailure: boolean
+  /** Whether the cached outcome ends even if this one is not cached. Defaults to false. */
+  readonly endsCache?: boolean | undefined
   /** As in `JoinRequest`. */
   readonly waitsForConnection: boolean
 }

@@ -111,6 +111,7 @@ export const make = (options: Options): FlightStore => {
 
   const sendFinish: FlightStore["finish"] = (request) => {
     const { id, isFailure, keepMillis, payload, retentionMillis, staleMillis, token, waitsForConnection } = request
+    const { endsCache = false } = request
     const flight = keysOf(id)
     const encoding: BatchEncoding<FinishAnswer> = {
       keys: flight,
@@ -119,7 +120,7 @@ export const make = (options: Options): FlightStore => {
       isSlow: true,
       write: (batch) => {
         const times = [notAfter(batch.serverMillis), retentionMillis, keepMillis, staleMillis].map(Math.ceil)
-        batch.add("finish", flight, token, [...times, Number(isFailure), endOf(request), payload])
+        batch.add("finish", flight, token, [...times, Number(isFailure), Number(endsCache), endOf(request), payload])
       },
       readSuccess: () => Effect.succeed({ _tag: "Accepted" })
     }
@@ -136,6 +137,7 @@ export const make = (options: Options): FlightStore => {
         keepMillis,
         staleMillis,
         isFailure,
+        endsCache,
         endedAt: endOf(request)
       }),
       read: ([, answer]) => Effect.succeed(answer),

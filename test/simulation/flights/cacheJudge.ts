@@ -58,7 +58,7 @@ export class CacheJudge {
   onStored(run: Run, hadCache: boolean): void {
     if (run.process.library !== present) return
     this.clockErrors.set(run, this.clockErrorOf(run))
-    if (run.isFailure) return
+    if (run.isFailure || !run.hasKeep) return
     this.successes.set(run.id, [...this.successes.get(run.id) ?? [], this.world.now])
     if (hadCache && run.cachedMillis === 0) this.world.count("cached outcomes ended by a success that is not cached")
   }

@@ -67,6 +67,8 @@ export interface Run {
   isResumed: boolean
   /** How long the store may serve the outcome, fresh or stale. */
   cachedMillis: number
+  /** Whether its call has the option `keep`, even if that declines to cache the outcome. */
+  hasKeep: boolean
   isFailure: boolean
   /** Whether its process has learned from the store that the outcome was accepted. */
   isConfirmed: boolean
@@ -350,6 +352,7 @@ export class FlightJudge {
       beganAt: this.world.now,
       work: this.limits.onBegin(process, id, limits),
       cachedMillis: 0,
+      hasKeep: false,
       isFailure: false,
       isConfirmed: false,
       isResumed: false,
@@ -404,7 +407,13 @@ export class FlightJudge {
       const token = leader()
       const run: Run = {
         ...{ name: this.runs.length, id, process, token, beganAt, work, cachedMillis, endedAt: this.world.now },
-        ...{ isPushed: true, isFailure: false, isConfirmed: false, isResumed: token !== first },
+        ...{
+          isPushed: true,
+          hasKeep: cachedMillis > 0,
+          isFailure: false,
+          isConfirmed: false,
+          isResumed: token !== first
+        },
         ...{ producedAt: this.world.now, acceptedAt: undefined, unwantedSince: undefined }
       }
       this.runs.push(run)

@@ -79,7 +79,7 @@ export class FlightCaller {
       }
     }
     const cachedMillis = (isFailure: boolean) => declines ? 0 : isFailure ? acceptsFailure ? keep : 0 : keep + stale
-    const job = this.job(id, ttl, cachedMillis, () => ({ maxRunMillis, refresh }))
+    const job = this.job(id, ttl, keep > 0, cachedMillis, () => ({ maxRunMillis, refresh }))
     const asked = this.service.fanout(id, job, {
       ...{ ttl, stale, linger, onBackendError: runsAlone ? "run" : "fail" },
       ...maxRunMillis < Infinity && { maxRun: maxRunMillis },
@@ -162,6 +162,7 @@ export class FlightCaller {
   private job(
     id: string,
     ttl: number,
+    hasKeep: boolean,
     cachedMillis: (isFailure: boolean) => number,
     limits: () => Limits
   ): Effect.Effect<Said, Said> {
@@ -185,6 +186,7 @@ export class FlightCaller {
       const isAlone = this.flights.open.get(id)?.state._tag === "Alone"
       const run = world.flights.onBegin(this.member.process, id, isAlone, limits())
       run.isFailure = way === "failure" || way === "defect"
+      run.hasKeep = hasKeep
       run.cachedMillis = way === "defect" ? 0 : cachedMillis(run.isFailure)
       const name = { run: `run ${run.name}` }
       const end = way === "failure"

@@ -112,7 +112,7 @@ class Walk extends Stage {
         this.giveUp(token)
         await this.run(Flights.finish, {
           ...{ flight, token, notAfter, retentionMillis: one.retention, keepMillis: one.keep, payload: "payload" },
-          ...{ staleMillis: one.keep, isFailure: false, endedAt: this.now - one.age }
+          ...{ staleMillis: one.keep, isFailure: false, endsCache: true, endedAt: this.now - one.age }
         }, one.refusedAt)
         return
       }

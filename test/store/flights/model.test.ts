@@ -83,6 +83,7 @@ const run = (client: Client, id: string, step: Step): Effect.Effect<unknown, unk
           keepMillis: step.keep,
           staleMillis: step.stale,
           isFailure: step.failure,
+          endsCache: !step.failure && step.stale > 0,
           waitsForConnection: true
         }))
     case "run":

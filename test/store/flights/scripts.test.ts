@@ -161,7 +161,7 @@ describe("the keys of a flight", () => {
       yield* Effect.promise(() =>
         send(client, Scripts.finish, {
           ...{ flight: keys, token: "A", notAfter, retentionMillis: short, keepMillis: 0, payload: "x" },
-          ...{ staleMillis: 0, isFailure: false, endedAt: 0 }
+          ...{ staleMillis: 0, isFailure: false, endsCache: true, endedAt: 0 }
         })
       )
       leads(yield* a.join("B"))

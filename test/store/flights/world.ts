@@ -72,6 +72,7 @@ export class Client {
       keepMillis: keep,
       staleMillis: stale,
       isFailure: failure,
+      endsCache: !failure,
       waitsForConnection: true
     })
   }

@@ -194,6 +194,7 @@ const step = FastCheck.oneof(
       keepMillis: FastCheck.constantFrom(0, 0, 1_000),
       staleMillis: FastCheck.constantFrom(0, 60_000),
       isFailure: FastCheck.boolean(),
+      endsCache: FastCheck.boolean(),
       age: FastCheck.constantFrom(-50, 0, 0, 1_000),
       payload: payload.map(toBytes)
     }).map((given) => (now: number) => ({ ...given, notAfter: now + given.ahead, endedAt: now - given.age }))

@@ -58,10 +58,12 @@ end
 ---@param keepMillis integer
 ---@param staleMillis integer
 ---@param isFailure boolean
+---@param endsCache boolean whether the cached outcome ends even if this one is not cached
 ---@param endedAt integer when the job ended, by the server's clock; 0 for now
 ---@param payload payload
 ---@return Accepted | Forgotten | Superseded
-return function(flight, token, notAfter, retentionMillis, keepMillis, staleMillis, isFailure, endedAt, payload)
+return function(flight, token, notAfter, retentionMillis, keepMillis, staleMillis, isFailure, endsCache, endedAt,
+  payload)
   local kind, joinNotAfter, times = openFlight(flight, token)
   if kind == "d" then return acceptance(string.match(times, " (%d+)$")) end
   if kind ~= "l" or flight.leader ~= token then return "Superseded" end
@@ -86,8 +88,7 @@ return function(flight, token, notAfter, retentionMillis, keepMillis, staleMilli
   if flight.forgottenAt then times = times .. " " .. flight.forgottenAt end
   local marks, entries = { till, token }, { token, "d " .. joinNotAfter .. " " .. times }
   if #living > 0 then serveFollowers(flight, living, token, readableUntil, payload, marks, entries) end
-  -- A success is newer than the cached outcome, and so ends it, even if it is not cached itself.
-  if flight.cached and (isCached or not isFailure) then dropCache(flight) end
+  if flight.cached and (isCached or endsCache) then dropCache(flight) end
   if isCached then
     local terms = { token, text(keepMillis), text(staleMillis), text(readableUntil), text(neededUntil) }
     local keep = isFailure and "0" or text(keepMillis)

@@ -4,7 +4,7 @@
 --- keys are those of all flights, in the same order.
 ---
 --- - `join count tokens notAfter ttlMillis gaveUp keepMillis acceptsFailure rejects`
---- - `finish count tokens notAfter retentionMillis keepMillis staleMillis isFailure endedAt payload`
+--- - `finish count tokens notAfter retentionMillis keepMillis staleMillis isFailure endsCache endedAt payload`
 ---
 --- The reply is the time in milliseconds, and the answers. It is JSON, unless an answer has a payload. The answer to a
 --- request is one of these:
@@ -34,17 +34,17 @@ return function(inbox, metadata)
         acceptsFailure == "1", rejects, metadata))
     end, 6
   end
-  local function finishWith(notAfter, retentionMillis, keepMillis, staleMillis, isFailure, endedAt, payload)
+  local function finishWith(notAfter, retentionMillis, keepMillis, staleMillis, isFailure, endsCache, endedAt, payload)
     return function(token)
       messages = {}
       return answerOf(pcall(finish, flight, token, notAfter + 0, retentionMillis + 0, keepMillis + 0, staleMillis + 0,
-        isFailure == "1", endedAt + 0, payload))
-    end, 7
+        isFailure == "1", endsCache == "1", endedAt + 0, payload))
+    end, 8
   end
 
   while at < #ARGV do
     local tokens, withTerms = ARGV[at + 2], ARGV[at] == "join" and joinWith or finishWith
-    local width, runRequest, termCount = #tokens / ARGV[at + 1], withTerms(unpack(ARGV, at + 3, at + 9))
+    local width, runRequest, termCount = #tokens / ARGV[at + 1], withTerms(unpack(ARGV, at + 3, at + 10))
     for from = 1, #tokens, width do
       flight.state, flight.followers, flight.marks, flight.outcomes = unpack(KEYS, key, key + 3)
       answers[#answers + 1] = runRequest(string.sub(tokens, from, from + width - 1))
