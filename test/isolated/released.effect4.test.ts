@@ -119,10 +119,13 @@ describe.concurrent.each(releases)("`maxRun` and `accept` next to processes of %
   it.live("A success that is not cached ends the old result, unless the released version ran the job", () =>
     Effect.gen(function*() {
       const { now, then } = yield* both(release)
-      for (const [id, runs, reads, expected] of [["a", now, then, "new"], ["b", then, now, "old"]] as const) {
+      // Releases before 4.2 have no function as `keep`.
+      const declining = { keep: () => 0, accept: () => false }
+      const rows = [["a", now, then, declining, "new"], ["b", then, now, {}, "old"]] as const
+      for (const [id, runs, reads, options, expected] of rows) {
         yield* reads.fanout(id, Effect.succeed("old"), { keep })
         yield* untilEnded(now, id)
-        assert.strictEqual(yield* runs.fanout(id, Effect.succeed("uncached")), "uncached")
+        assert.strictEqual(yield* runs.fanout(id, Effect.succeed("uncached"), options), "uncached")
         yield* untilEnded(now, id)
         assert.strictEqual(yield* reads.fanout(id, Effect.succeed("new"), { keep }), expected)
       }

@@ -186,7 +186,7 @@ it("R8, R51: joins and ends of flights have the same answers and effects togethe
           "finish",
           "1",
           token,
-          ...[notAfter, 300, keep, random.pick([0, 500]), random.pick([0, 1])].map(String),
+          ...[notAfter, 300, keep, random.pick([0, 500]), random.pick([0, 1]), random.pick([0, 1])].map(String),
           String(random.pick([0, Math.floor(micros / 1000) - random.pick([-50, 300, 700])])),
           random.pick(["{}", "x".repeat(70_000)])
         ]]

@@ -134,7 +134,15 @@ it.effect("R37, R51: The end of a flight is sent before the joins that follow it
   Effect.gen(function*() {
     const { names, outbox } = makeOutbox("flights")
     const flight = ["state", "followers", "marks", "outcomes"] as const
-    const terms = { flight, notAfter: 1, keepMillis: 0, staleMillis: 0, acceptsFailure: false, isFailure: false }
+    const terms = {
+      flight,
+      notAfter: 1,
+      keepMillis: 0,
+      staleMillis: 0,
+      acceptsFailure: false,
+      isFailure: false,
+      endsCache: false
+    }
     const [finished, joined] = [{ ...terms, retentionMillis: 1, payload: "" }, { ...terms, ttlMillis: 1, inbox: "" }]
     const common = { isWanted: () => true, read: () => Effect.void, batchEncoding: encodingOf() }
     const join = (token: string) => {
