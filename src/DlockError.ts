@@ -50,6 +50,15 @@ export class LockAcquisitionError extends Schema.TaggedError<LockAcquisitionErro
   waited: Schema.DurationFromMillis
 }) {
   /**
+   * `retryAfter` as a number of milliseconds.
+   *
+   * @since 4.3.0
+   */
+  get retryAfterMillis(): number | undefined {
+    return this.retryAfter === undefined ? undefined : Duration.toMillis(this.retryAfter)
+  }
+
+  /**
    * @since 0.1.0
    */
   override get message(): string {
@@ -96,7 +105,7 @@ const whatToDo: Record<LockAcquisitionError["reason"], string> = {
   Timeout: "Try again later, or use a longer `wait`.",
   OverLimit: "",
   Reentrant:
-    "Acquire it once, in the outer code, or release it first. If the holder does not wait for this fiber, use " +
+    "Acquire it once, in the outer code, or release it first. If the holder does not wait for this call, use " +
     "`reentrant: \"wait\"`.",
   TicketOver: "Acquire the lock without a ticket."
 }

@@ -1,3 +1,4 @@
+/// <reference lib="esnext.disposable" preserve="true" />
 /**
  * Locks, semaphores and shared results for code that is written with promises. It uses the same service as the rest of
  * the library, so it shares its locks with Effect programs, and its caller imports nothing from `effect`.
@@ -6,7 +7,8 @@
  * - If the lock is lost, the job's `signal` is aborted, and the call rejects with `LockLostError` once the job has
  *   settled. A job that ignores the signal continues without the lock.
  * - An exception of the job reaches the caller unchanged.
- * - A call that waits for a key inside a job that holds it rejects with `LockAcquisitionError`, reason `Reentrant`.
+ * - A call that would wait for a key inside a job that holds it rejects with `LockAcquisitionError`, reason
+ *   `Reentrant`. Permits that are free are granted there.
  *
  * Durations are milliseconds, or strings such as `"5 seconds"`. An invalid argument rejects with a `TypeError`.
  *
@@ -14,11 +16,20 @@
  * @since 4.2.0
  */
 import type * as Edition from "#edition"
+import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Dlock from "./Dlock.js"
 import type * as Fanout from "./Fanout.js"
-import { makeLocks } from "./internal/promise/locks.js"
+import * as Fencing from "./Fencing.js"
+import { unwrap } from "./internal/promise/calls.js"
+import { toEvaluating } from "./internal/promise/fencing.js"
+import { makeInstance } from "./internal/promise/locks.js"
+import { checkBesideLayer, checkOptions, driverOf } from "./internal/promise/options.js"
+import type { AnyClient } from "./internal/redis/driver/clients.js"
+import type { NodeRedisClient } from "./internal/redis/driver/otherClients.js"
 import type * as Lock from "./Lock.js"
+import * as PubSubLayer from "./PubSubLayer.js"
+import * as RedisLayer from "./RedisLayer.js"
 import type * as Singleton from "./Singleton.js"
 
 export {
@@ -224,10 +235,10 @@ export interface Locks {
   readonly singleton: <A>(key: string, job: Job<LockContext, A>, options?: SingletonOptions) => Promise<A>
   /**
    * Shares one run of the job among all concurrent calls with this id, in all processes. The result must be JSON, or
-   * all callers reject with `FanoutError`.
+   * all callers reject with `FanoutError`. Each caller gets a copy of its own.
    *
    * If the job throws, the call whose job ran rejects with that exception. The other calls reject with an `Error` that
-   * has the same name, message, causes and primitive fields such as `code`, but not the same class.
+   * has the same name, message and primitive fields such as `code`, and the same of its causes, but not the same class.
    */
   readonly fanout: <A>(id: string, job: Job<FanoutContext, A>, options?: FanoutOptions<NoInfer<A>>) => Promise<A>
   /** Deletes the result that `keep` has cached. A call of `fanout` that starts afterwards gets a new one. */
@@ -235,8 +246,8 @@ export interface Locks {
   /** Returns the state of each server, for a readiness probe. Rejects with `BackendError` if one does not answer. */
   readonly health: () => Promise<Dlock.Health>
   /**
-   * Shuts down gracefully. New calls and those that wait for a lock reject with `BackendError`, and singletons are
-   * stopped. Other running jobs keep their locks, and can still make calls. When they, all calls of `fanout` and the
+   * Shuts down gracefully. New calls and those that wait for a lock reject with `BackendError`, and the jobs of
+   * singletons get their signal aborted: one that then returns resolves its call. Other running jobs keep their locks, and can still make calls. When they, all calls of `fanout` and the
    * refreshes of `stale` have ended, the connections are closed.
    *
    * Inside a job it only begins the shutdown, because it would otherwise wait for that job.
@@ -245,10 +256,82 @@ export interface Locks {
 }
 
 /**
- * Creates the locks of an application, from the options of `Dlock.layerRedis` or from any layer of `Dlock`. Create them
- * once, and `close` them at the end.
+ * A lock that is held until `release` is called, or until the end of an `await using` block.
  *
- * The first call builds the layer and connects. If the layer fails, that call rejects, and the next one tries again.
+ * @since 4.3.0
+ * @category Models
+ */
+export interface HeldLock extends LockContext, AsyncDisposable {
+  readonly key: string
+  /** Releases the lock. Rejects with `LockLostError` if it was lost before. Further calls have the same result. */
+  readonly release: () => Promise<void>
+}
+
+/**
+ * What `make` returns. `await using` closes it. `Locks` has fewer members, so that a mock of it keeps compiling.
+ *
+ * @since 4.3.0
+ * @category Models
+ */
+export interface Instance extends Locks, AsyncDisposable {
+  /**
+   * Waits for the key, and holds it until it is released. Prefer `withLock`, which cannot be forgotten, and notices a
+   * call that would wait for itself.
+   *
+   * `close` waits for the release for at most the lock's `ttl`. It then aborts the `signal`, and releases the lock.
+   */
+  readonly acquire: (key: string, options?: LockOptions) => Promise<HeldLock>
+  /** Like `acquire`, but returns `undefined` unless the key is free and nobody is waiting. */
+  readonly tryAcquire: (key: string, options?: LockOptions) => Promise<HeldLock | undefined>
+  /** Returns the metrics of all instances of this process in the text format of Prometheus. Sends no command. */
+  readonly metrics: () => Promise<string>
+}
+
+/**
+ * A logger like `console` or pino. pino gets its fields first and then the message, and any other logger one string.
+ *
+ * @since 4.3.0
+ * @category Models
+ */
+export interface Logger {
+  info(first: unknown, message?: string): unknown
+  warn(first: unknown, message?: string): unknown
+  error(first: unknown, message?: string): unknown
+}
+
+/**
+ * The options of `make` that do not concern the connection.
+ *
+ * @since 4.3.0
+ * @category Models
+ */
+export interface InstanceOptions {
+  /** Gets the log lines of the library. Defaults to printing them. */
+  readonly logger?: Logger | undefined
+  /** The `reentrant` of calls that set none. Defaults to `"fail"`. */
+  readonly reentrant?: Lock.Options["reentrant"]
+}
+
+/**
+ * The options of `make`. Without `url` and `client` it connects to localhost:6379.
+ *
+ * @since 4.3.0
+ * @category Models
+ */
+export interface Options extends NonNullable<Parameters<typeof Dlock.layerRedis>[0]>, InstanceOptions {
+  /**
+   * Your own client, in place of `url` and `redis`: one of ioredis or iovalkey, also for a cluster, or a connected one of
+   * node-redis. The library never closes it, and opens a duplicate for messages.
+   */
+  readonly client?: AnyClient | NodeRedisClient | undefined
+}
+
+/**
+ * Creates the locks of an application, from options or from any layer of `Dlock`, such as `Dlock.layerMemory` in tests.
+ * Create them once, and `close` them at the end, or the process does not exit.
+ *
+ * The first call connects. If the layer fails, that call rejects, and the next one tries again. An unknown option is a
+ * `TypeError` if it looks like a connection setting, and otherwise a warning.
  *
  * @example
  * ```ts
@@ -267,18 +350,57 @@ export interface Locks {
  * @since 4.2.0
  * @category Constructors
  */
-export const make = (
-  source: Parameters<typeof Dlock.layerRedis>[0] | Layer.Layer<Dlock.Dlock, unknown> = {}
-): Locks => {
-  if (isLayer(source)) return makeLocks(source)
-  if (typeof source === "object" && source !== null && Object.getPrototypeOf(source)?.connect === undefined) {
-    return makeLocks(Dlock.layerRedis(source))
-  }
-  // Read as options, a URL or a client would silently connect to localhost.
-  throw new TypeError(
-    "effect-dlock: `DlockPromise.make` needs options such as `{ url }`, or a layer. " +
-      "For your own client, pass `Dlock.layer` with `RedisLayer.layerClient`"
-  )
+export const make: {
+  (layer: Layer.Layer<Dlock.Dlock, unknown>, options: InstanceOptions): Instance
+  (source?: Options | Layer.Layer<Dlock.Dlock, unknown>): Instance
+} = (source: Options | Layer.Layer<Dlock.Dlock, unknown> = {}, options: InstanceOptions = {}): Instance => {
+  if (isLayer(source)) return makeInstance(source, options, checkBesideLayer(options))
+  const unknown = checkOptions(source)
+  const { client } = source
+  if (client === undefined) return makeInstance(Dlock.layerRedis(source), source, unknown)
+  // SAFETY: `driverOf` checks the shape of the client.
+  const connection = driverOf(client) === "ioredis"
+    ? RedisLayer.layerClient(client as AnyClient)
+    : RedisLayer.layerNodeRedis(client as NodeRedisClient)
+  const layer = Dlock.layerOptions(source).pipe(Layer.provide(PubSubLayer.layer), Layer.provide(connection))
+  return makeInstance(layer, source, unknown)
 }
 
 const isLayer = (source: unknown): source is Layer.Layer<Dlock.Dlock, unknown> => Layer.isLayer(source)
+
+/**
+ * Runs a command on your own key in Redis, unless a later holder of the lock has written that key before. Then it rejects
+ * with `LockLostError`, and changes nothing. This is `Fencing.write` for promises, which has the details.
+ *
+ * `lock` is what the job of a lock receives, or the result of `acquire`.
+ *
+ * @example
+ * ```ts
+ * import { DlockPromise } from "effect-dlock"
+ * import { Redis } from "ioredis"
+ *
+ * const client = new Redis()
+ * const locks = DlockPromise.make({ client })
+ *
+ * await locks.withLock("report", (lock) => DlockPromise.fencedWrite(client, lock, "report:latest", "SET", "All is well"))
+ * await locks.close()
+ * await client.quit()
+ * ```
+ *
+ * @since 4.3.0
+ * @category Operations
+ */
+export const fencedWrite = async (
+  client: AnyClient | NodeRedisClient,
+  lock: { readonly fencingToken: number; readonly key?: string },
+  key: string,
+  command: string,
+  ...args: ReadonlyArray<string | number | Buffer>
+): Promise<unknown> => {
+  const { fencingToken, key: name = key } = lock
+  if (!Number.isSafeInteger(fencingToken)) {
+    throw new TypeError("effect-dlock: `fencedWrite` needs a lock with a `fencingToken`")
+  }
+  const written = Fencing.write(toEvaluating(client), { key: name, fencingToken }, key, command, ...args)
+  return unwrap(await Effect.runPromiseExit(written))
+}

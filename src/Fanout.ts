@@ -104,7 +104,8 @@ export interface Options {
  * const token = fetchToken.pipe(
  *   Dlock.fanout("token", {
  *     keep: (exit) => Exit.isSuccess(exit) ? exit.value.expiresInSeconds * 900 : "5 seconds",
- *     linger: "30 seconds"
+ *     linger: "30 seconds",
+ *     maxRun: "30 seconds"
  *   })
  * )
  *

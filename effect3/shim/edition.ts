@@ -1,6 +1,6 @@
 /** The counterpart of `src/internal/edition.ts` for Effect 3. */
 import * as Cause from "effect3/Cause"
-import type * as Clock from "effect3/Clock"
+import * as Clock from "effect3/Clock"
 import type * as Config from "effect3/Config"
 import type * as ConfigErrors from "effect3/ConfigError"
 import * as Context from "effect3/Context"
@@ -11,10 +11,13 @@ import type * as Fiber from "effect3/Fiber"
 import * as FiberId from "effect3/FiberId"
 import * as FiberRef from "effect3/FiberRef"
 import * as Layer from "effect3/Layer"
+import * as Logger from "effect3/Logger"
 import type * as Mailbox from "effect3/Mailbox"
 import * as Metric from "effect3/Metric"
 import * as MetricBoundaries from "effect3/MetricBoundaries"
 import * as MetricLabel from "effect3/MetricLabel"
+import * as MetricState from "effect3/MetricState"
+import * as Option from "effect3/Option"
 import * as Predicate from "effect3/Predicate"
 import type * as Redacted from "effect3/Redacted"
 import * as Runtime from "effect3/Runtime"
@@ -157,3 +160,67 @@ const decodeThrown = (json: unknown): unknown => {
   const hasCause = value instanceof Error && Predicate.hasProperty(json, "cause")
   return hasCause ? Object.assign(value, { cause: decodeThrown(json.cause) }) : value
 }
+
+export interface Series {
+  readonly name: string
+  readonly help: string
+  readonly labels: Readonly<Record<string, string>>
+  readonly state: { readonly type: "counter" | "gauge"; readonly value: number } | {
+    readonly type: "histogram"
+    readonly buckets: ReadonlyArray<readonly [number, number]>
+    readonly count: number
+    readonly sum: number
+  }
+}
+
+export interface LogLine {
+  readonly level: "info" | "warn" | "error"
+  readonly messages: ReadonlyArray<unknown>
+  readonly errors: ReadonlyArray<unknown>
+  readonly annotations: Readonly<Record<string, unknown>>
+}
+
+export const allSeries: Effect.Effect<ReadonlyArray<Series>> = Effect.map(
+  Metric.snapshot,
+  (all) =>
+    all.flatMap(({ metricKey: { description, name, tags }, metricState: state }): ReadonlyArray<Series> => {
+      const labels = Object.fromEntries(tags.map(({ key, value }) => [key, value]))
+      const series = { name, help: Option.getOrElse(description, () => ""), labels }
+      if (MetricState.isCounterState(state)) {
+        return [{ ...series, state: { type: "counter", value: Number(state.count) } }]
+      }
+      if (MetricState.isGaugeState(state)) {
+        return [{ ...series, state: { type: "gauge", value: Number(state.value) } }]
+      }
+      if (!MetricState.isHistogramState(state)) return []
+      return [{ ...series, state: { type: "histogram", buckets: state.buckets, count: state.count, sum: state.sum } }]
+    })
+)
+
+export const layerLogger = (log: (line: LogLine) => void): Layer.Layer<never> =>
+  Logger.replace(
+    Logger.defaultLogger,
+    Logger.make(({ annotations, cause, logLevel: { _tag }, message }) =>
+      log({
+        level: _tag === "Warning" ? "warn" : _tag === "Error" || _tag === "Fatal" ? "error" : "info",
+        messages: [message].flat(),
+        errors: errorsIn(cause),
+        annotations: Object.fromEntries(annotations)
+      })
+    )
+  )
+
+/** Effect 3 runs its fibers in microtasks anyway. It has one clock for deadlines and for the times of spans. */
+export const layerTimers = (nanos: () => bigint, _soon: (run: () => void) => void): Layer.Layer<never> =>
+  Layer.unwrapEffect(Effect.clockWith((usual) => {
+    const origin = usual.unsafeCurrentTimeNanos() - nanos()
+    const unsafeCurrentTimeNanos = () => origin + nanos()
+    return Effect.succeed(Layer.setClock<Clock.Clock>({
+      [Clock.ClockTypeId]: Clock.ClockTypeId,
+      unsafeCurrentTimeMillis: () => usual.unsafeCurrentTimeMillis(),
+      currentTimeMillis: usual.currentTimeMillis,
+      unsafeCurrentTimeNanos,
+      currentTimeNanos: Effect.sync(unsafeCurrentTimeNanos),
+      sleep: (duration) => usual.sleep(duration)
+    }))
+  }))

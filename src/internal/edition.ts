@@ -3,17 +3,20 @@
  * signatures. This file is for Effect 4. The edition for Effect 3 has `effect3/shim/edition.ts` instead.
  */
 import * as Cause from "effect/Cause"
-import type * as Clock from "effect/Clock"
+import * as Clock from "effect/Clock"
 import type * as Config from "effect/Config"
 import * as Context from "effect/Context"
 import type * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
+import * as Logger from "effect/Logger"
 import * as Metric from "effect/Metric"
 import type * as Queue from "effect/Queue"
 import * as Random from "effect/Random"
 import type * as Redacted from "effect/Redacted"
+import * as References from "effect/References"
+import * as Scheduler from "effect/Scheduler"
 import * as Schema from "effect/Schema"
 import type * as Scope from "effect/Scope"
 
@@ -161,3 +164,68 @@ export const jsonCodec = (schema: AnyCodec): AnyCodec => Schema.toCodecJson(sche
 
 /** Encodes anything that was thrown as JSON. An error keeps its name, its message and its chain of causes. */
 export const thrown = (): Schema.Codec<unknown, unknown> => Schema.Defect()
+
+/** A counter, a gauge or a histogram, with its labels. */
+export interface Series {
+  readonly name: string
+  readonly help: string
+  readonly labels: Readonly<Record<string, string>>
+  readonly state: { readonly type: "counter" | "gauge"; readonly value: number } | {
+    readonly type: "histogram"
+    /** Each upper limit, with the number of values up to it. */
+    readonly buckets: ReadonlyArray<readonly [number, number]>
+    readonly count: number
+    readonly sum: number
+  }
+}
+
+export const allSeries: Effect.Effect<ReadonlyArray<Series>> = Effect.map(
+  Metric.snapshot,
+  (all) =>
+    all.flatMap((one): ReadonlyArray<Series> => {
+      const series = { name: one.id, help: one.description ?? "", labels: one.attributes ?? {} }
+      if (one.type === "Counter") return [{ ...series, state: { type: "counter", value: Number(one.state.count) } }]
+      if (one.type === "Gauge") return [{ ...series, state: { type: "gauge", value: Number(one.state.value) } }]
+      return one.type === "Histogram" ? [{ ...series, state: { type: "histogram", ...one.state } }] : []
+    })
+)
+
+export interface LogLine {
+  readonly level: "info" | "warn" | "error"
+  readonly messages: ReadonlyArray<unknown>
+  /** Those of its cause. */
+  readonly errors: ReadonlyArray<unknown>
+  readonly annotations: Readonly<Record<string, unknown>>
+}
+
+/** Sends all log lines to this function, and nowhere else. */
+export const layerLogger = (log: (line: LogLine) => void): Layer.Layer<never> =>
+  Logger.layer([Logger.make(({ cause, fiber, logLevel, message }) =>
+    log({
+      level: logLevel === "Warn" ? "warn" : logLevel === "Error" || logLevel === "Fatal" ? "error" : "info",
+      messages: [message].flat(),
+      errors: errorsIn(cause),
+      annotations: fiber.getRef(References.CurrentLogAnnotations)
+    })
+  )])
+
+/** Measures deadlines with `nanos`, and runs fibers that have yielded with `soon`. */
+export const layerTimers = (nanos: () => bigint, soon: (run: () => void) => void): Layer.Layer<never> => {
+  const clock = Effect.clockWith((usual) =>
+    Effect.succeed<Clock.Clock>({
+      currentTimeMillisUnsafe: () => usual.currentTimeMillisUnsafe(),
+      currentTimeMillis: usual.currentTimeMillis,
+      currentTimeNanosUnsafe: () => usual.currentTimeNanosUnsafe(),
+      currentTimeNanos: usual.currentTimeNanos,
+      monotonicTimeNanosUnsafe: nanos,
+      monotonicTimeNanos: Effect.sync(nanos),
+      sleep: (duration) => usual.sleep(duration)
+    })
+  )
+  const scheduler = new Scheduler.MixedScheduler("async", (run) => {
+    let isCancelled = false
+    soon(() => isCancelled || run())
+    return () => void (isCancelled = true)
+  })
+  return Layer.merge(Layer.effect(Clock.Clock, clock), Layer.succeed(Scheduler.Scheduler, scheduler))
+}

@@ -41,22 +41,18 @@ const readText = (error: object, name: string): string | undefined => {
 }
 
 /** The name, message, code and stack of an error, and the same of its causes. */
-class Summary extends Error {
-  declare readonly code?: string | number
-
-  constructor(error: object, cause: unknown) {
-    super(readText(error, "message") ?? "", cause === undefined ? {} : { cause })
-    const name = readText(error, "name") ?? readText(error, "_tag") ?? "Error"
-    Object.defineProperty(this, "name", { value: name, writable: true, configurable: true })
-    this.stack = readText(error, "stack") ?? `${name}: ${this.message}`
-    const code = read(error, "code")
-    if (typeof code === "string" || typeof code === "number") this.code = code
-  }
-
-  toJSON(): unknown {
-    const { cause, code, message, name, stack } = this
-    return { name, message, code, stack, cause }
-  }
+const summaryOf = (error: object, cause: unknown): Error => {
+  const name = readText(error, "name") ?? readText(error, "_tag") ?? "Error"
+  const message = readText(error, "message") ?? ""
+  const stack = readText(error, "stack") ?? `${name}: ${message}`
+  const given = read(error, "code")
+  const code = typeof given === "string" || typeof given === "number" ? { code: given } : {}
+  const hidden = (value: unknown) => ({ value, writable: true, configurable: true })
+  return Object.defineProperties(Object.assign(new Error(message, cause === undefined ? {} : { cause }), code), {
+    name: hidden(name),
+    stack: hidden(stack),
+    toJSON: hidden(() => ({ name, message, ...code, stack, cause }))
+  })
 }
 
 /** Also ends a cycle of causes. */
@@ -66,7 +62,7 @@ const causesMax = 8
 export const redact = (thrown: unknown, causes = causesMax): unknown => {
   if (thrown instanceof Thrown) return redact(thrown.error, causes)
   if (isDlockError(thrown) || typeof thrown !== "object" || thrown === null) return thrown
-  return new Summary(thrown, causes === 0 ? undefined : redact(read(thrown, "cause"), causes - 1))
+  return summaryOf(thrown, causes === 0 ? undefined : redact(read(thrown, "cause"), causes - 1))
 }
 
 export const redactCause = (cause: Cause.Cause<unknown>): Cause.Cause<unknown> =>

@@ -116,10 +116,9 @@ describe.concurrent.each(releases)("`maxRun` and `accept` next to processes of %
       assert.strictEqual((yield* ask(then, 3)).price, 2)
     }))
 
-  it.live("A success that is not cached ends the old result, unless the released version ran the job", () =>
+  it.live("A success that `keep` declines ends what the released version has cached, and a call without `keep` ends nothing", () =>
     Effect.gen(function*() {
       const { now, then } = yield* both(release)
-      // Releases before 4.2 have no function as `keep`.
       const declining = { keep: () => 0, accept: () => false }
       const rows = [["a", now, then, declining, "new"], ["b", then, now, {}, "old"]] as const
       for (const [id, runs, reads, options, expected] of rows) {

@@ -74,7 +74,7 @@ describe("making and closing locks for promises", () => {
   test("`close` stops a singleton, and waits for a shared job that has outlived its caller", async (setup) => {
     const { a, b, key } = setup
     const [daemon, shared, request] = [manualJob(), manualJob<number>(), new AbortController()]
-    const leading = rejectionOf(a.singleton(key, daemon.run))
+    const leading = a.singleton(key, daemon.run)
     const left = rejectionOf(a.fanout(key, shared.run, { signal: request.signal, linger: "1 hour", keep: "1 hour" }))
     const [daemonSignal, sharedSignal] = await Promise.all([daemon.started, shared.started])
     request.abort()
@@ -83,7 +83,7 @@ describe("making and closing locks for promises", () => {
     const closed = a.close().then(() => isClosed = true)
     await untilAborted(daemonSignal)
     daemon.resolve()
-    assertClosed(await leading)
+    await leading
     assert.deepStrictEqual([await isHeld(b, key), sharedSignal.aborted, isClosed], [false, false, false])
     shared.resolve(1)
     await closed

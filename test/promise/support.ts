@@ -9,8 +9,8 @@ import type { World } from "../dlock/world.js"
 import { memory, redis, untilFollowers, untilWaiting } from "../dlock/world.js"
 
 export interface Setup {
-  readonly a: DlockPromise.Locks
-  readonly b: DlockPromise.Locks
+  readonly a: DlockPromise.Instance
+  readonly b: DlockPromise.Instance
   readonly key: string
   /** A third process, which watches and takes locks away. */
   readonly operator: Dlock.Service

@@ -32,6 +32,8 @@ export interface OwnedLease {
   leaveScope?: Effect.Effect<void>
   /** Whether a writer has become a reader, or may have. */
   isLowered?: boolean
+  /** Whether only an async context says that the code runs under it. A socket or a queue can have inherited that. */
+  readonly isAssumed?: boolean
 }
 
 /** A lease that a fiber holds, around a body or for a scope. */

@@ -120,6 +120,10 @@ export const permits = (input: unknown): number => {
   throw invalid("permits", `an integer from 1 to ${permitsMax}`, input)
 }
 
+export const checkReentrant = (input: unknown): void => {
+  if (input !== "fail" && input !== "wait") throw invalid("reentrant", `"fail" or "wait"`, input)
+}
+
 export interface Decoded {
   readonly terms: LeaseTerms
   /** 0 for no wait. */
@@ -148,7 +152,7 @@ export const decode = (options: Lock.Options | undefined, layer: LayerTerms, con
     const expected = `a string of well-formed Unicode, at most ${metadataLengthMax} characters long`
     throw invalid("metadata", expected, metadata)
   }
-  if (reentrant !== "fail" && reentrant !== "wait") throw invalid("reentrant", `"fail" or "wait"`, reentrant)
+  checkReentrant(reentrant)
   if (typeof renew !== "boolean") throw invalid("renew", "true or false", renew)
   if (typeof awaitRelease !== "boolean") throw invalid("awaitRelease", "true or false", awaitRelease)
   const ttlMillis = ttl === undefined ? layer.ttlMillis : finiteMillis("ttl", ttl)
@@ -261,8 +265,8 @@ export const kind = <K extends Key.Kind>(input: K, kinds: ReadonlyArray<K>): K =
   throw invalid("kind", oneOf(kinds), input)
 }
 
-/** Anything else would look like no options, which select everything. */
-const checkObject = (options: unknown, example: string): void => {
+/** Anything else would look like no options. */
+export const checkObject = (options: unknown, example: string): void => {
   if (typeof options === "object" && options !== null && !Array.isArray(options)) return
   throw new TypeError(`effect-dlock: the options must be an object such as \`${example}\`, not ${show(options)}`)
 }

@@ -16,7 +16,7 @@ import { guarded, guardedIfAvailable, scoped } from "./acquire.js"
 import { atCallSite, callSite } from "./callSite.js"
 import { LockImpl, operationOf } from "./handles.js"
 import type { OwnedLease } from "./holds.js"
-import { permits as decodePermits, permitsMax } from "./options.js"
+import { checkObject, permits as decodePermits, permitsMax } from "./options.js"
 import type { CallRequest, Env, Mode } from "./request.js"
 import { requestForClaim } from "./request.js"
 import { publicOperation } from "./spans.js"
@@ -27,6 +27,7 @@ export const makeSemaphore = (
   options: Semaphore.Options | undefined
 ): Effect.Effect<Semaphore.Semaphore, InvalidKeyError> =>
   Effect.suspend(() => {
+    if (options !== undefined) checkObject(options, "{ permits: 3 }")
     const permits = decodePermits(options?.permits ?? 1)
     return Effect.map(Effect.fromResult(Key.validate(key)), (key) => new SemaphoreImpl(env, key, permits, options))
   })

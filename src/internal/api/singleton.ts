@@ -22,6 +22,7 @@ import { fenceOf } from "../lease/leaseMachine.js"
 import type { LiveLease } from "../lease/leaseScheduler.js"
 import { reserveFor } from "../lease/reservations.js"
 import { logWarning } from "../log.js"
+import { mayHaveRun } from "../port/errors.js"
 import type { Holder } from "../port/store.js"
 import { metrics, recordSingletonSuccess } from "../telemetry.js"
 import { effectOf, outcomeOf, releaseOrLog } from "./acquire.js"
@@ -43,7 +44,10 @@ export const run = <A, E, R>(
     const leader = yield* leaderRefOf(options?.leader)
     const request = yield* requestOf(env, lockClaim(key), options, "wait")
     const watching: typeof request = { ...request, terms: { ...request.terms, onHolder: leader.onHolder } }
-    const campaign = (request: typeof watching): Effect.Effect<A, E | LockAcquisitionError | BackendError, R> => {
+    const campaign = (
+      request: typeof watching,
+      hasRun = false
+    ): Effect.Effect<A, E | LockAcquisitionError | BackendError, R> => {
       const waitMetrics = makeWaitMetrics(env.engine, key)
       const attempt: ReturnType<typeof lead<A, E, R>> = Effect.catchIf(
         lead(env, request, body, hold, leader, waitMetrics),
@@ -59,8 +63,8 @@ export const run = <A, E, R>(
         })
         : attempt
       return Effect.flatMap(
-        Effect.onError(retried, waitMetrics.onFailure),
-        (ended) => ended === lost ? campaign(request) : ended
+        Effect.onError(hasRun ? Effect.mapError(retried, mayHaveRun) : retried, waitMetrics.onFailure),
+        (ended) => ended === lost ? campaign(request, true) : ended
       )
     }
     return yield* request.waits ? unlessReentrant(env, watching, campaign) : campaign(watching)

@@ -261,7 +261,8 @@ export class Flights {
       case "Rejoin":
         return tell(flight, () => rejoin)
       case "Fail": {
-        const failed: FlightEnd = { _tag: "Failed", error: this.options.toPublicError(action.error) }
+        const error = flight.leader === undefined ? action.error : Errors.mayHaveRun(action.error)
+        const failed: FlightEnd = { _tag: "Failed", error: this.options.toPublicError(error) }
         count(flight, undefined)
         return tell(flight, () => failed)
       }

@@ -50,7 +50,7 @@ const AcquisitionError = lazy(() => Schema.Union([LockAcquisitionError, MultiLoc
 
 const encodeThrown = lazy(() => Schema.encodeSync(Edition.thrown()))
 
-const causeLengthMax = 4_000
+export const causeLengthMax = 4_000
 
 /** A cause only explains a failure, so it must never make the outcome invalid or too large. */
 const causeToJson = (cause: unknown): unknown => {
@@ -79,11 +79,12 @@ const errorFromJson = (json: unknown): unknown =>
     ? Result.getOrElse(Schema.decodeUnknownResult(AcquisitionError())(json), () => json)
     : json
 
+export const schemaAdvice = "Pass the option `schema`. Or make the job return JSON."
+
 const toPayload = (kind: "success" | "failure" | "defect", value: unknown, schemas: Schemas | undefined): string => {
   const flaw = whyNotJson(value)
   if (flaw !== undefined) {
-    // `DlockPromise` has no schemas.
-    const advice = schemas ? "The schema must encode it." : "Pass the option `schema`. Or make the job return JSON."
+    const advice = schemas ? "The schema must encode it." : schemaAdvice
     return fanoutError("Encode", `${flaw}. ${advice}`)
   }
   return value === undefined ? JSON.stringify([kind]) : `["${kind}",${JSON.stringify(value)}]`

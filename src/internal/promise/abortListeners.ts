@@ -1,17 +1,15 @@
 /** Many calls can share one signal, such as that of a shutdown, and Node warns about its eleventh listener. */
-const listenersOf = new WeakMap<AbortSignal, Set<() => void>>()
+const relays = new WeakMap<AbortSignal, { readonly listeners: Set<() => void>; readonly callAll: () => void }>()
 
 /** Calls the listener when the signal is aborted. Returns a function that removes it. */
 export const onAbort = (signal: AbortSignal, listener: () => void): () => void => {
-  const listeners = listenersOf.get(signal) ?? new Set()
-  if (listeners.size === 0) signal.addEventListener("abort", callListeners)
-  listenersOf.set(signal, listeners.add(listener))
+  const relay = relays.get(signal) ?? { listeners: new Set(), callAll: () => listeners.forEach((one) => one()) }
+  const listeners: Set<() => void> = relay.listeners
+  relays.set(signal, relay)
+  if (listeners.size === 0) signal.addEventListener("abort", relay.callAll)
+  listeners.add(listener)
   return () => {
     listeners.delete(listener)
-    if (listeners.size === 0) signal.removeEventListener("abort", callListeners)
+    if (listeners.size === 0) signal.removeEventListener("abort", relay.callAll)
   }
-}
-
-function callListeners(this: AbortSignal): void {
-  for (const listener of listenersOf.get(this) ?? []) listener()
 }

@@ -5,10 +5,11 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import type * as Layer from "effect/Layer"
 import * as ManagedRuntime from "effect/ManagedRuntime"
+import { BackendError } from "../../DlockError.js"
 import * as Reentrancy from "../api/reentrancy.js"
 import type { Dlock } from "../api/tag.js"
 import { Thrown } from "../foreignErrors.js"
-import * as Errors from "../port/errors.js"
+import { stacklessError } from "../port/errors.js"
 import { onAbort } from "./abortListeners.js"
 import type { Run } from "./jobs.js"
 import { enclosingRuns } from "./jobs.js"
@@ -21,8 +22,12 @@ export interface Call {
   readonly inside: ReadonlyArray<Run>
   /** Aborted when the call is cancelled, with the reason that it rejects with. */
   readonly cancelled: AbortSignal
-  /** Set when the job of a lock starts. From then on, the call cannot be cancelled. */
-  isCommitted: boolean
+  /** `Running`: a job has begun. `Committed`: the same, and neither a signal nor `close` cancels the call any more. */
+  phase: "Waiting" | "Running" | "Committed"
+  /** Cancels the call in any phase. */
+  readonly abort: (reason: unknown) => void
+  /** Makes the call resolve with this value even if `close` cancels it, unless its own signal already has. */
+  readonly succeed: (value: unknown) => void
 }
 
 export interface CallOptions {
@@ -66,6 +71,12 @@ export class Calls {
     }
   }
 
+  /** Suspends until `close` has been called. */
+  readonly closing: Effect.Effect<void> = Edition.callback((resume) => {
+    const { signal } = this.#closing
+    return signal.aborted ? resume(Effect.void) : Effect.sync(onAbort(signal, () => resume(Effect.void)))
+  })
+
   close(): Promise<void> {
     this.#closed ??= this.#close()
     return this.#isInOwnJob(enclosingRuns()) ? Promise.resolve() : this.#closed
@@ -76,23 +87,32 @@ export class Calls {
     effectOf: (call: Call) => Effect.Effect<A, unknown, Dlock>
   ): Promise<A> {
     const controller = new AbortController()
-    const call: Call = { inside: enclosingRuns(), cancelled: controller.signal, isCommitted: false }
+    let success: { readonly value: unknown } | undefined
+    const call: Call = {
+      inside: enclosingRuns(),
+      cancelled: controller.signal,
+      phase: "Waiting",
+      abort: (reason) => controller.abort(reason),
+      succeed: (value) => signal?.aborted || (success = { value })
+    }
     const effect = Reentrancy.inside(call.inside, effectOf(call))
-    const cancel = (reason: unknown) => call.isCommitted ? undefined : controller.abort(reason)
+    const cancel = (reason: unknown) => call.phase === "Committed" ? undefined : controller.abort(reason)
 
     const isPartOfJob = onClose !== "cancelAlways" && this.#isInOwnJob(call.inside)
-    if (this.#closing.signal.aborted && !isPartOfJob) throw Errors.closed(operation)
+    if (this.#closing.signal.aborted && !isPartOfJob) throw closed(operation, call)
     if (signal !== undefined) checkSignal(signal)
     const removeListeners = [
       signal && onAbort(signal, () => cancel(signal.reason)),
       onClose === "finish" || isPartOfJob
         ? undefined
-        : onAbort(this.#closing.signal, () => cancel(Errors.closed(operation)))
+        : onAbort(this.#closing.signal, () => cancel(closed(operation, call)))
     ]
     try {
       const runtime = await unlessAborted(this.#open(), call.cancelled)
       call.cancelled.throwIfAborted()
       const exit = await runtime.runPromiseExit(effect, { signal: call.cancelled })
+      // SAFETY: that is the value of the job, which is also that of a call that is not committed.
+      if (call.cancelled.aborted && success !== undefined) return success.value as A
       call.cancelled.throwIfAborted()
       return unwrap(exit)
     } finally {
@@ -128,11 +148,20 @@ export class Calls {
   }
 }
 
+const closed = (operation: string, { phase }: Call): BackendError =>
+  new BackendError({
+    operation,
+    reason: "Unreachable",
+    outcome: phase === "Waiting" ? "NotApplied" : "Unknown",
+    cause: stacklessError("the locks are closed, because `close` was called")
+  })
+
 const checkSignal = (signal: AbortSignal): void => {
   if (typeof signal?.addEventListener !== "function") {
     throw new TypeError("effect-dlock: option `signal` must be an AbortSignal, such as `controller.signal`")
   }
-  if (signal.aborted) throw signal.reason
+  // A polyfill may have no `reason`, and a new signal then has the usual one.
+  if (signal.aborted) throw AbortSignal.abort(signal.reason).reason
 }
 
 const unlessAborted = <A>(promise: Promise<A>, signal: AbortSignal): Promise<A> =>
@@ -142,7 +171,7 @@ const unlessAborted = <A>(promise: Promise<A>, signal: AbortSignal): Promise<A> 
   })
 
 /** Returns the value, or throws the first error. The loss of a lock comes before the exception of its job. */
-const unwrap = <A>(exit: Exit.Exit<A, unknown>): A => {
+export const unwrap = <A>(exit: Exit.Exit<A, unknown>): A => {
   if (Exit.isSuccess(exit)) return exit.value
   const [error = Cause.squash(exit.cause)] = Edition.errorsIn(exit.cause)
   throw error instanceof Thrown ? error.error : error

@@ -1,9 +1,8 @@
-/** `fanout` for promises: runs the shared job, and carries its exception to the callers that did not run it. */
+/** `fanout` for promises. */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
-import * as Predicate from "effect/Predicate"
-import { LockAcquisitionError, MultiLockError } from "../../DlockError.js"
 import type { FanoutContext, FanoutOptions, Job } from "../../DlockPromise.js"
+import type * as Fanout from "../../Fanout.js"
 import type { CallSite } from "../api/callSite.js"
 import { TrackWork } from "../api/fanout.js"
 import { synchronous } from "../api/options.js"
@@ -12,6 +11,7 @@ import { withDlock } from "../api/tag.js"
 import { Thrown } from "../foreignErrors.js"
 import type { Calls } from "./calls.js"
 import { awaitJob, bindJob } from "./jobs.js"
+import { copyOf, fromShared, toShared } from "./sharedErrors.js"
 
 export const fanout = <A>(
   calls: Calls,
@@ -22,6 +22,7 @@ export const fanout = <A>(
 ): Promise<A> =>
   calls.run({ operation: "fanout", signal: options?.signal, onClose: "finish" }, () => {
     const start = bindJob("fanout", job)
+    const adapted = adapt(options ?? {})
     let ownException: Thrown | undefined
     const shared = Effect.withFiber<A, Thrown>((fiber) =>
       awaitJob(
@@ -33,41 +34,27 @@ export const fanout = <A>(
       ownException = thrown
       return toShared(thrown.error)
     }))
-    const keep = options?.keep
-    if (typeof keep === "function") synchronous("keep", keep)
-    const keepOf = typeof keep === "function"
-      ? (exit: Exit.Exit<A, unknown>) => Exit.isSuccess(exit) ? keep(exit.value) : undefined
-      : keep
-    return withDlock("fanout", site, (dlock) => dlock.fanout(id, shared, { ...options, keep: keepOf })).pipe(
-      Effect.provideService(TrackWork, () => calls.delayClose()),
-      Effect.mapError((failure) => ownException ?? new Thrown(fromShared(failure)))
-    )
+    return withDlock("fanout", site, (dlock) =>
+      dlock.fanout(id, shared, adapted).pipe(
+        Effect.provideService(TrackWork, () => calls.delayClose()),
+        Effect.mapBoth({ onSuccess: copyOf, onFailure: (failure) => ownException ?? ownError(failure) })
+      ))
   })
 
-/**
- * Keeps the name, the message, the causes and the primitive fields. The other fields are often not JSON, and those of
- * an HTTP client's error contain its credentials.
- */
-const toShared = (error: unknown): unknown => {
-  if (!(error instanceof Error) || error instanceof LockAcquisitionError || error instanceof MultiLockError) {
-    return error
+/** Only the errors of the library itself get the line of the call. */
+const ownError = (failure: unknown): unknown => {
+  const error = fromShared(failure)
+  return failure instanceof Error ? error : new Thrown(error)
+}
+
+/** The functions of the service get an exit, and a value that other callers share. */
+const adapt = <A>(options: FanoutOptions<A>): Fanout.WithKeep<Fanout.Options, A, unknown> => {
+  const { accept, keep } = options
+  if (typeof keep === "function") synchronous("keep", keep)
+  if (typeof accept === "function") synchronous("accept", accept)
+  return {
+    ...options,
+    keep: typeof keep === "function" ? (exit) => Exit.isSuccess(exit) ? keep(exit.value) : undefined : keep,
+    accept: typeof accept === "function" ? (result) => accept(copyOf(result)) : accept
   }
-  const fields = Object.entries(error).filter(([, value]) =>
-    typeof value === "string" || typeof value === "boolean" || Number.isFinite(value)
-  )
-  return Object.assign(new Error(error.message, { cause: error.cause }), Object.fromEntries(fields), {
-    name: error.name
-  })
 }
-
-/** An error arrives as a plain object, and promise code expects an `Error`. */
-const fromShared = (failure: unknown): unknown => {
-  if (failure instanceof Error || !isErrorJson(failure)) return failure
-  const { cause, message, name, ...fields } = failure
-  const error = cause === undefined ? new Error(message) : new Error(message, { cause: fromShared(cause) })
-  return Object.assign(error, fields, { name })
-}
-
-const isErrorJson = (json: unknown): json is { name: string; message: string; cause?: unknown } =>
-  Predicate.hasProperty(json, "name") && typeof json.name === "string" &&
-  Predicate.hasProperty(json, "message") && typeof json.message === "string"

@@ -1,13 +1,15 @@
 /** The functions of `DlockPromise`. Each calls the function of the same name in the service. */
 import * as Edition from "#edition"
 import * as Effect from "effect/Effect"
-import type * as Layer from "effect/Layer"
+import * as Exit from "effect/Exit"
+import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
 import type { Service } from "../../Dlock.js"
-import type { Attempt, Job, LockContext, Locks } from "../../DlockPromise.js"
+import type { Attempt, Instance, InstanceOptions, Job, LockContext, LockOptions } from "../../DlockPromise.js"
 import type * as Lock from "../../Lock.js"
 import type { CallSite } from "../api/callSite.js"
 import { callSite } from "../api/callSite.js"
+import { checkObject } from "../api/options.js"
 import * as Reentrancy from "../api/reentrancy.js"
 import type { Dlock } from "../api/tag.js"
 import { complete, withDlock } from "../api/tag.js"
@@ -17,90 +19,148 @@ import { logWarning } from "../log.js"
 import type { Call } from "./calls.js"
 import { Calls } from "./calls.js"
 import { fanout } from "./fanout.js"
+import { asyncDispose, endAfterClose, hold } from "./heldLock.js"
 import { awaitJob, bindJob } from "./jobs.js"
+import * as Logger from "./logger.js"
+import * as Prometheus from "./prometheus.js"
+import * as Timers from "./timers.js"
 
-export const makeLocks = (layer: Layer.Layer<Dlock, unknown>): Locks => {
-  const calls = new Calls(layer)
+/** `unknown` are the names of options that have no effect. */
+export const makeInstance = (
+  layer: Layer.Layer<Dlock, unknown>,
+  { logger, reentrant }: InstanceOptions,
+  unknown: ReadonlyArray<string>
+): Instance => {
+  const logging = Logger.layerOf(logger)
+  if (unknown.length > 0) {
+    const names = unknown.map((name) => `\`${name}\``).join(", ")
+    Effect.runSync(Effect.provide(logWarning(`\`DlockPromise.make\` ignores unknown options: ${names}`), logging))
+  }
+  const calls = new Calls(Layer.provideMerge(layer, Layer.merge(logging, Timers.layer)))
 
-  /** Runs a job under what `hold` acquires. */
+  /** The options of a call override those of its semaphore or read-write lock, and these those of the instance. */
+  const merged = <O extends object>(defaults: O | undefined, options?: LockOptions): Partial<O> & LockOptions => ({
+    reentrant,
+    ...withoutUndefined(defaults),
+    ...withoutUndefined(options)
+  })
+
+  const withDefault = <O extends LockOptions>(options: O | undefined) =>
+    reentrant === undefined ? options : merged(options)
+
+  /** Runs a job under what `acquire` acquires. */
   const underLock = <L extends Lock.Lease, Context, A, B>(
-    { contextOf, job, operation, signal, site }: LockCall<L, Context, A>,
-    hold: (dlock: Service, body: (lock: L) => Effect.Effect<A, Thrown>) => Effect.Effect<B, unknown>
+    { contextOf, job, operation, options, site }: LockCall<L, Context, A>,
+    acquire: (dlock: Service, body: (lock: L) => Effect.Effect<A, Thrown>, call: Call) => Effect.Effect<B, unknown>
   ): Promise<B> => {
     // A singleton may run forever, so it can be stopped at any time.
     const isSingleton = operation === "singleton"
-    return calls.run({ operation, signal, onClose: isSingleton ? "cancelAlways" : "cancel" }, (call) => {
-      const start = bindJob(operation, job)
-      const body = (lock: L) => {
-        // The interruption of a cancelled call can still be on its way.
-        if (call.cancelled.aborted) return Effect.interrupt
-        call.isCommitted = !isSingleton
-        const run = { ...Reentrancy.enclosureOfLock(lock), owner: calls, hasSettled: false }
-        const abortReason = Effect.match(lock.check, {
-          onFailure: (lost) => lost,
-          onSuccess: () => call.cancelled.reason
-        })
-        return awaitJob((signal) => start(contextOf(lock, signal), call.inside, run), abortReason)
+    return calls.run(
+      { operation, signal: options?.signal, onClose: isSingleton ? "cancelAlways" : "cancel" },
+      (call) => {
+        const start = bindJob(operation, job)
+        const body = (lock: L) => {
+          // The interruption of a cancelled call can still be on its way.
+          if (call.cancelled.aborted) return Effect.interrupt
+          call.phase = isSingleton ? "Running" : "Committed"
+          const run = { ...Reentrancy.enclosureOfLock(lock), owner: calls, hasSettled: false }
+          const abortReason = Effect.match(lock.check, {
+            onFailure: (lost) => lost,
+            onSuccess: () => call.cancelled.reason
+          })
+          let exit: Exit.Exit<A, Thrown> | undefined
+          const awaited = awaitJob(
+            (signal) => start(contextOf(lock, signal), call.inside, run).then((settled) => exit = settled),
+            abortReason
+          )
+          const noteSuccess = () => exit !== undefined && Exit.isSuccess(exit) && call.succeed(exit.value)
+          return isSingleton ? Effect.ensuring(awaited, Effect.ignore(Effect.map(lock.check, noteSuccess))) : awaited
+        }
+        return withDlock(operation, site, (dlock) => logHiddenException(call, acquire(dlock, body, call)))
       }
-      return withDlock(operation, site, (dlock) => logHiddenException(call, hold(dlock, body)))
-    })
+    )
   }
+
+  /** Acquires with a `with…` function of the service, and returns a handle. */
+  const handle = <B>(
+    { key, ...call }: Pick<LockCall<never, never, never>, "operation" | "options" | "site"> & { readonly key: string },
+    acquire: (dlock: Service, body: (lock: Lock.Lock) => Effect.Effect<void, Thrown>) => Effect.Effect<B, unknown>
+  ) =>
+    hold(key, (job) => {
+      if (call.options !== undefined) checkObject(call.options, "{ ttl }")
+      return underLock(
+        { ...call, job, contextOf },
+        (dlock, body, call) => acquire(dlock, (lock) => Effect.andThen(endAfterClose(calls, call, lock), body(lock)))
+      )
+    })
 
   return {
     withLock: (key, job, options) =>
       underLock(
-        { operation: "withLock", site: callSite(), job, contextOf, signal: options?.signal },
-        (dlock, body) => dlock.withLock(body, key, options)
+        { operation: "withLock", site: callSite(), job, contextOf, options },
+        (dlock, body) => dlock.withLock(body, key, withDefault(options))
       ),
     withLockIfAvailable: (key, job, options) =>
       underLock(
-        { operation: "withLockIfAvailable", site: callSite(), job, contextOf, signal: options?.signal },
+        { operation: "withLockIfAvailable", site: callSite(), job, contextOf, options },
         (dlock, body) => Effect.map(dlock.withLockIfAvailable(body, key, options), toAttempt)
       ),
     withMulti: (keys, job, options) =>
       underLock(
-        { operation: "withMulti", site: callSite(), job, contextOf: multiContextOf, signal: options?.signal },
-        (dlock, body) => dlock.withMulti(body, keys, options)
+        { operation: "withMulti", site: callSite(), job, contextOf: multiContextOf, options },
+        (dlock, body) => dlock.withMulti(body, keys, withDefault(options))
+      ),
+    acquire: (key, options) =>
+      handle(
+        { operation: "acquire", site: callSite(), key, options },
+        // SAFETY: the job has run, so the caller already has the handle, and never sees this value.
+        (dlock, body) => dlock.withLock(body, key, withDefault(options)) as Effect.Effect<never, unknown>
+      ),
+    tryAcquire: (key, options) =>
+      handle(
+        { operation: "tryAcquire", site: callSite(), key, options },
+        (dlock, body) => Effect.as(dlock.withLockIfAvailable(body, key, options), undefined)
       ),
     singleton: (key, job, options) =>
       underLock(
-        { operation: "singleton", site: callSite(), job, contextOf, signal: options?.signal },
-        (dlock, body) => dlock.singleton(key, body, options)
+        { operation: "singleton", site: callSite(), job, contextOf, options },
+        (dlock, body) => dlock.singleton(key, body, withDefault(options))
       ),
-    semaphore: (key, defaults) => ({
-      withPermits: (permits, job, options) =>
-        underLock(
-          { operation: "withPermits", site: callSite(), job, contextOf, signal: options?.signal },
-          (dlock, body) =>
-            Effect.flatMap(
-              dlock.semaphore(key, { ...defaults, ...withoutUndefined(options) }),
-              (semaphore) => semaphore.withPermits(permits)(body)
-            )
-        ),
-      withPermitsIfAvailable: (permits, job, options) =>
-        underLock(
-          { operation: "withPermitsIfAvailable", site: callSite(), job, contextOf, signal: options?.signal },
-          (dlock, body) =>
-            Effect.flatMap(
-              dlock.semaphore(key, { ...defaults, ...withoutUndefined(options) }),
-              (semaphore) => Effect.map(semaphore.withPermitsIfAvailable(permits)(body), toAttempt)
-            )
-        )
-    }),
+    semaphore: (key, defaults) => {
+      if (defaults !== undefined) checkObject(defaults, "{ permits: 3 }")
+      return {
+        withPermits: (permits, job, options) =>
+          underLock(
+            { operation: "withPermits", site: callSite(), job, contextOf, options },
+            (dlock, body) =>
+              Effect.flatMap(
+                dlock.semaphore(key, merged(defaults, options)),
+                (semaphore) => semaphore.withPermits(permits)(body)
+              )
+          ),
+        withPermitsIfAvailable: (permits, job, options) =>
+          underLock(
+            { operation: "withPermitsIfAvailable", site: callSite(), job, contextOf, options },
+            (dlock, body) =>
+              Effect.flatMap(
+                dlock.semaphore(key, merged(defaults, options)),
+                (semaphore) => Effect.map(semaphore.withPermitsIfAvailable(permits)(body), toAttempt)
+              )
+          )
+      }
+    },
     readWriteLock: (key, defaults) => ({
       withRead: (job, options) =>
         underLock(
-          { operation: "withRead", site: callSite(), job, contextOf, signal: options?.signal },
+          { operation: "withRead", site: callSite(), job, contextOf, options },
           (dlock, body) =>
-            Effect.flatMap(dlock.readWriteLock(key, { ...defaults, ...withoutUndefined(options) }), (lock) =>
-              lock.withRead(body))
+            Effect.flatMap(dlock.readWriteLock(key, merged(defaults, options)), (lock) => lock.withRead(body))
         ),
       withWrite: (job, options) =>
         underLock(
-          { operation: "withWrite", site: callSite(), job, contextOf, signal: options?.signal },
+          { operation: "withWrite", site: callSite(), job, contextOf, options },
           (dlock, body) =>
-            Effect.flatMap(dlock.readWriteLock(key, { ...defaults, ...withoutUndefined(options) }), (lock) =>
-              lock.withWrite(body))
+            Effect.flatMap(dlock.readWriteLock(key, merged(defaults, options)), (lock) => lock.withWrite(body))
         )
     }),
     fanout: (id, job, options) => fanout(calls, callSite(), id, job, options),
@@ -112,7 +172,9 @@ export const makeLocks = (layer: Layer.Layer<Dlock, unknown>): Locks => {
       const health = withDlock("health", callSite(), (dlock) => dlock.health)
       return calls.run({ operation: "health", onClose: "cancel" }, () => health)
     },
-    close: () => calls.close()
+    metrics: async () => Effect.runSync(Prometheus.text),
+    close: () => calls.close(),
+    [asyncDispose]: () => calls.close()
   }
 }
 
@@ -121,7 +183,7 @@ interface LockCall<L, Context, A> {
   readonly site: CallSite | undefined
   readonly job: Job<Context, A>
   readonly contextOf: (lock: L, signal: AbortSignal) => Context
-  readonly signal: AbortSignal | undefined
+  readonly options: Pick<LockOptions, "signal"> | undefined
 }
 
 const contextOf = ({ fencingToken }: Lock.Lock, signal: AbortSignal): LockContext => ({ signal, fencingToken })

@@ -33,7 +33,7 @@ const codeOf = (message: string): string =>
 const clearerMessages: Readonly<Record<string, string>> = {
   NOAUTH:
     "NOAUTH: the server requires a password. Set it in the url, redis://user:password@host, or in the option `password`",
-  MOVED: "MOVED: the server belongs to a cluster. Use RedisLayer.layerCluster",
+  MOVED: "MOVED: the server belongs to a cluster. Use RedisLayer.layerCluster, or a url that begins with redis+cluster://",
   WRONGPASS: "WRONGPASS: the user or the password is wrong"
 }
 
@@ -73,7 +73,7 @@ const safeMessageOf = (given: unknown): string =>
 
 const clearerMessage = (message: string): string | undefined =>
   message.includes("cluster support disabled")
-    ? "the server does not belong to a cluster. Use RedisLayer.layer"
+    ? "the server does not belong to a cluster. Use RedisLayer.layer, or a url that begins with redis://"
     : message.startsWith("Reached the max retries per request limit")
     ? "the connection was lost before Redis answered"
     : clearerMessages[codeOf(message)] ?? missingCommandAdvice[missingCommand.exec(message)?.[1]?.toLowerCase() ?? ""]

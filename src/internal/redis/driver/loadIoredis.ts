@@ -53,7 +53,8 @@ const importIoredis = async (): Promise<Ioredis> => {
 }
 
 const missing = "effect-dlock: this layer needs ioredis: npm install ioredis. On a client of node-redis use " +
-  "`RedisLayer.layerNodeRedis`, and on the service of Effect `RedisLayer.layerEffectRedis`"
+  "`RedisLayer.layerNodeRedis`, and on the service of Effect `RedisLayer.layerEffectRedis`. " +
+  "`DlockPromise.make` takes a client of node-redis as `client`"
 
 const needsBanner =
   "effect-dlock: ioredis calls `require`, which this ES module bundle lacks. Bundle as CommonJS, or give esbuild " +

@@ -17,7 +17,7 @@ type Kind =
   | "unknown"
 
 /** Goes by shape, because a program can have several copies and majors of a client, or a fork such as iovalkey. */
-const kindOf = (given: unknown): Kind => {
+export const kindOf = (given: unknown): Kind => {
   const has = (...members: ReadonlyArray<string>) => members.every((member) => Predicate.hasProperty(given, member))
   if (has("status", "evalsha", "on", "options")) return "ioredis"
   if (has("send", "subscribe") && !has("connect")) return "effectRedis"

@@ -1,0 +1,200 @@
+/** What a program gives `DlockPromise.make`, and gets from it, without importing Effect. */
+import { afterEach, assert, describe, it, vi } from "@effect/vitest"
+import { Dlock, DlockPromise } from "effect-dlock"
+import { Redis } from "ioredis"
+import { randomUUID } from "node:crypto"
+import { inject } from "vitest"
+import { isHeld, manualJob, rejectionOf, untilAborted } from "./support.js"
+
+const url = inject("redisUrl")
+
+const recorder = () => {
+  const lines: Array<ReadonlyArray<unknown>> = []
+  const log = (level: string) => (...args: ReadonlyArray<unknown>) => lines.push([level, ...args])
+  return { lines, logger: { info: log("info"), warn: log("warn"), error: log("error") } }
+}
+
+describe("the options of `make`", () => {
+  it("It locks on the program's client, and leaves that open", async () => {
+    const [client, key] = [new Redis(url, { db: 5 }), randomUUID()]
+    await using other = DlockPromise.make({ url, redis: { db: 5 } })
+    {
+      await using locks = DlockPromise.make({ client })
+      assert.isTrue(await locks.withLock(key, () => isHeld(other, key)))
+    }
+    assert.strictEqual(await client.ping(), "PONG")
+    client.disconnect()
+  })
+
+  it("A connection setting that it would ignore is refused, without its value", () => {
+    const client = new Redis({ lazyConnect: true })
+    const settings = [
+      "host",
+      "port",
+      "password",
+      "db",
+      "tls",
+      "keyPrefix",
+      "sentinels",
+      "connection",
+      "redisUrl",
+      "uri"
+    ]
+    for (const name of settings) {
+      assert.throws(() => DlockPromise.make({ [name]: "s3cret" }), TypeError, new RegExp(`^(?!.*s3cret).*\`${name}\``))
+    }
+    const mistakes = [{ client, url }, { redis: client }, { client: url }, { client: Promise.resolve(client) }]
+    for (const options of mistakes) assert.throws(() => DlockPromise.make(options as never), TypeError, /client/)
+    assert.throws(() => DlockPromise.make({ logger: {} as never }), TypeError, /`logger`/)
+    assert.throws(() => DlockPromise.make({ reentrant: true as never }), TypeError, /`reentrant`/)
+  })
+
+  it("Any other unknown option is one warning", () => {
+    const { lines, logger } = recorder()
+    DlockPromise.make({ logger, retryCount: 3, lockTimeout: 1, host: undefined } as DlockPromise.Options)
+    assert.deepStrictEqual(lines, [[
+      "warn",
+      "effect-dlock: `DlockPromise.make` ignores unknown options: `retryCount`, `lockTimeout`"
+    ]])
+  })
+
+  it("A number in place of options is refused", async () => {
+    await using locks = DlockPromise.make(Dlock.layerMemory)
+    assert.throws(() => locks.semaphore("k", 3 as never), TypeError, /\{ permits: 3 \}/)
+    assert.instanceOf(await rejectionOf(locks.acquire("k", 5_000 as never)), TypeError)
+  })
+
+  it("`reentrant` is the default of its calls", async () => {
+    await using locks = DlockPromise.make(Dlock.layerMemory, { reentrant: "wait" })
+    const reasonOf = (options: DlockPromise.LockOptions) =>
+      locks.withLock("k", () => locks.withLock("k", () => {}, options).catch(({ reason }) => reason))
+    assert.strictEqual(await reasonOf({ wait: 10 }), "Timeout")
+    assert.strictEqual(await reasonOf({ wait: 10, reentrant: "fail" }), "Reentrant")
+  })
+})
+
+describe("the logger", () => {
+  const loseLock = async (logger: DlockPromise.Logger) => {
+    await using locks = DlockPromise.make(Dlock.layerMemory, { logger })
+    const job = async ({ signal }: DlockPromise.LockContext) => {
+      await untilAborted(signal)
+      throw Object.assign(new Error("100%s broken"), { token: "s3cret" })
+    }
+    assert.instanceOf(await rejectionOf(locks.withLock("k", job, { maxHold: 10 })), DlockPromise.LockLostError)
+  }
+
+  it("One like `console` gets one string", async () => {
+    const { lines, logger } = recorder()
+    await loseLock(logger)
+    assert.deepStrictEqual(lines.map((line) => line.length), [2])
+    assert.match(lines.join(), /^warn,effect-dlock: A job threw after it was told to stop\nError: 100%s broken\n/)
+    assert.notInclude(lines.join(), "s3cret")
+  })
+
+  it("pino gets fields, and then the message", async () => {
+    const { lines, logger } = recorder()
+    await loseLock({ ...logger, bindings: () => ({}) } as DlockPromise.Logger)
+    const [[, fields, message] = []] = lines
+    assert.strictEqual(message, "A job threw after it was told to stop")
+    assert.nestedInclude(fields, { package: "effect-dlock", "err.message": "100%s broken" })
+  })
+
+  it("One that throws does not change a call", () => loseLock({ ...console, warn: () => assert.fail() }))
+
+  it("It gets the lines of the connections too", async () => {
+    const { lines, logger } = recorder()
+    await using locks = DlockPromise.make({ url: `unix:///${randomUUID()}`, commandTimeout: 100, logger })
+    await rejectionOf(locks.health())
+    assert.include(lines.join(), "Cannot connect to Redis")
+  })
+})
+
+it("`metrics` returns Prometheus text, with one header for each metric and escaped labels", async () => {
+  await using locks = DlockPromise.make(Dlock.layerMemory)
+  const valueOf = (text: string, series: string) =>
+    Number(text.split("\n").find((line) => line.startsWith(`${series} `))?.slice(series.length))
+  const before = await locks.metrics()
+  await locks.singleton(`a"b\\\nc`, () => {})
+  const after = await locks.metrics()
+  const grown = [
+    `dlock_acquire_total{kind="lock",outcome="Acquired"}`,
+    ...["_bucket{le=\"1800\"}", "_bucket{le=\"+Inf\"}", "_count"].map((part) => `dlock_wait_seconds${part}`)
+  ]
+  assert.deepStrictEqual(grown.map((series) => valueOf(after, series) - valueOf(before, series)), [1, 1, 1, 1])
+  assert.isAbove(valueOf(after, String.raw`dlock_singleton_success_timestamp_seconds{key="a\"b\\\nc"}`), 1e9)
+  assert.match(
+    after,
+    /^(?:(?:# HELP \w+ .+|# TYPE \w+ (?:counter|gauge|histogram)|dlock_\w+(?:\{.+\})? [-+.e\d]+)\n)+$/
+  )
+  const types = after.match(/^# TYPE .*/gm) ?? []
+  assert.lengthOf(new Set(types), types.length)
+})
+
+it("`fencedWrite` writes, and refuses a former holder", async () => {
+  const [client, key] = [new Redis(url), randomUUID()]
+  await using locks = DlockPromise.make({ client })
+  const former = await locks.withLock(key, (lock) => lock)
+  assert.strictEqual(
+    await locks.withLock(key, (lock) => DlockPromise.fencedWrite(client, lock, key, "SET", "new")),
+    "OK"
+  )
+  assert.instanceOf(
+    await rejectionOf(DlockPromise.fencedWrite(client, former, key, "SET", "old")),
+    DlockPromise.LockLostError
+  )
+  assert.instanceOf(await rejectionOf(DlockPromise.fencedWrite(client, {} as never, key, "SET", "old")), TypeError)
+  assert.strictEqual(await client.getdel(key), "new")
+  client.disconnect()
+})
+
+describe("with fake timers", () => {
+  afterEach(() => void vi.useRealTimers())
+
+  const fakely = (name: string, run: (locks: DlockPromise.Instance) => Promise<void>) =>
+    it(name, async () => {
+      vi.useFakeTimers()
+      await using locks = DlockPromise.make(Dlock.layerMemory)
+      await run(locks)
+    })
+
+  fakely("Calls on one key take turns without a timer, however many they are", async (locks) => {
+    const turns = Array.from({ length: 600 }, (_, i) => i)
+    assert.deepStrictEqual(await Promise.all(turns.map((i) => locks.withLock("k", async () => i))), turns)
+  })
+
+  fakely("`wait` ends by the fake clock, and a held lock is renewed by it", async (locks) => {
+    await using held = await locks.acquire("k")
+    let reason: unknown
+    locks.withLock("k", () => {}, { wait: "1 minute" }).catch((error) => reason = error.reason)
+    await vi.advanceTimersByTimeAsync(59_000)
+    assert.isUndefined(reason)
+    await vi.advanceTimersByTimeAsync(2_000)
+    assert.deepStrictEqual([reason, held.signal.aborted], ["Timeout", false])
+  })
+
+  fakely("`keep` and `maxRun` end by the fake clock", async (locks) => {
+    let runs = 0
+    const load = () => locks.fanout("k", () => ++runs, { keep: "1 minute" })
+    assert.deepStrictEqual([await load(), await load()], [1, 1])
+    await vi.advanceTimersByTimeAsync(61_000)
+    assert.strictEqual(await load(), 2)
+    const hung = rejectionOf(locks.fanout("hung", manualJob().run, { maxRun: "1 minute" }))
+    await vi.advanceTimersByTimeAsync(61_000)
+    assert.instanceOf(await hung, DlockPromise.FanoutError)
+  })
+
+  it("`close` waits for a forgotten handle for one ttl, and then takes its lock away", async () => {
+    vi.useFakeTimers()
+    const { lines, logger } = recorder()
+    const locks = DlockPromise.make(Dlock.layerMemory, { logger })
+    const held = await locks.acquire("k", { ttl: "1 minute" })
+    const closed = locks.close()
+    await vi.advanceTimersByTimeAsync(55_000)
+    assert.isFalse(held.signal.aborted)
+    await vi.advanceTimersByTimeAsync(5_000)
+    await closed
+    assert.instanceOf(held.signal.reason, DlockPromise.LockLostError)
+    assert.strictEqual(await rejectionOf(held.release()), held.signal.reason)
+    assert.include(lines.join(), `"k" was not released`)
+  })
+})
