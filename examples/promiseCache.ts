@@ -1,0 +1,21 @@
+import type { DlockPromise } from "effect-dlock"
+
+interface Catalog {
+  readonly load: (sku: string, signal: AbortSignal) => Promise<{ price: number }>
+  readonly save: (sku: string, price: number) => Promise<void>
+}
+
+export const cachedCatalog = (locks: DlockPromise.Locks, catalog: Catalog) => ({
+  product: (sku: string) =>
+    locks.fanout(`product:${sku}`, ({ signal }) => catalog.load(sku, signal), {
+      keep: "1 minute", // fresh for a minute
+      stale: "1 hour", // then still served, while one process refreshes it
+      linger: "10 seconds", // a slow load fills the cache even if its callers have left
+      maxRun: "10 seconds", // a load that hangs is given up, so that the next call can try again
+      signal: AbortSignal.timeout(2_000) // this caller waits for at most 2 seconds
+    }),
+  setPrice: async (sku: string, price: number) => {
+    await catalog.save(sku, price)
+    await locks.forget(`product:${sku}`) // from now on, every process gets the new price
+  }
+})
