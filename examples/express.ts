@@ -4,22 +4,22 @@ import express from "express"
 const locks = DlockPromise.make({ url: process.env["REDIS_URL"] })
 
 /** The work that must not run twice at the same time. Replace it with your own. */
-const charge = async (customer: string, signal: AbortSignal) => {
+const charge = async (customer: string, order: unknown, signal: AbortSignal) => {
   const url = `${process.env["PAYMENTS_URL"]}/charges/${encodeURIComponent(customer)}`
-  const response = await fetch(url, { method: "POST", signal })
+  const response = await fetch(url, { method: "POST", body: JSON.stringify(order), signal })
   if (!response.ok) throw new Error(`The payment service answered ${response.status}`)
   return response.json()
 }
 
 const app = express()
 
-app.post("/customers/:id/charge", async (request, response) => {
+app.post("/customers/:id/charge", express.json(), async (request, response) => {
   const disconnected = new AbortController()
   response.on("close", () => disconnected.abort())
   try {
     const receipt = await locks.withLock(
       `customer:${request.params.id}`,
-      ({ signal }) => charge(request.params.id, signal), // this signal is aborted if the lock is lost
+      ({ signal }) => charge(request.params.id, request.body, signal), // this signal is aborted if the lock is lost
       { wait: "5 seconds", signal: disconnected.signal } // this one only cancels the wait
     )
     response.json(receipt)

@@ -9,6 +9,7 @@ import { once } from "node:events"
 import type { ServerResponse } from "node:http"
 import { createServer } from "node:http"
 import type { AddressInfo } from "node:net"
+import { json } from "node:stream/consumers"
 import { inject } from "vitest"
 import { isFree, until, untilFound, untilWaiting } from "../dlock/world.js"
 import { freePort } from "../support/redisServer.js"
@@ -19,7 +20,11 @@ const url = inject("redisUrl")
 const setUp = Effect.gen(function*() {
   /** The charges that the payment service has received. The test answers them. */
   const charges: Array<ServerResponse> = []
-  const payments = createServer((_, response) => charges.push(response)).listen(0, "127.0.0.1")
+  const orders: Array<unknown> = []
+  const payments = createServer(async (request, response) => {
+    orders.push(await json(request))
+    charges.push(response)
+  }).listen(0, "127.0.0.1")
   yield* Effect.addFinalizer(() => Effect.sync(() => payments.close().closeAllConnections()))
   yield* Effect.promise(() => once(payments, "listening"))
   const env = { REDIS_URL: url, PAYMENTS_URL: `http://127.0.0.1:${(payments.address() as AddressInfo).port}` }
@@ -36,19 +41,24 @@ const setUp = Effect.gen(function*() {
     const origin = `http://127.0.0.1:${port}`
     yield* untilFound(Effect.isSuccess(Effect.tryPromise(() => fetch(origin))), (isUp) => isUp)
     const charge = (signal: AbortSignal | null = null) =>
-      fetch(`${origin}/customers/${customer}/charge`, { method: "POST", signal }).then(({ status }) => status, () => 0)
+      fetch(`${origin}/customers/${customer}/charge`, {
+        method: "POST",
+        headers: { "content-type": "application/json" },
+        body: JSON.stringify({ amount: 5 }),
+        signal
+      }).then(({ status }) => status, () => 0)
     return { worker, charge }
   })
   const [a, b] = yield* Effect.all([start, start], { concurrency: 2 })
   const dlock = Context.get(yield* Layer.build(Dlock.layerRedis({ url })), Dlock.Dlock)
   const untilCharges = (count: number) => until(() => charges.length === count)
-  return { a, b, charges, dlock, key: `customer:${customer}`, untilCharges }
+  return { a, b, charges, dlock, key: `customer:${customer}`, orders, untilCharges }
 })
 
 describe("the Express recipe", () => {
   it.live("A page reload does not start a second charge while the first one runs, and a waiter leaves the queue", () =>
     Effect.gen(function*() {
-      const { a, b, charges, dlock, key, untilCharges } = yield* setUp
+      const { a, b, charges, dlock, key, orders, untilCharges } = yield* setUp
       const [firstTab, secondTab] = [new AbortController(), new AbortController()]
       void a.charge(firstTab.signal)
       yield* untilCharges(1)
@@ -65,6 +75,7 @@ describe("the Express recipe", () => {
       yield* untilCharges(2)
       charges[1]?.end("{}")
       assert.strictEqual(yield* Effect.promise(() => reloaded), 200)
+      assert.deepStrictEqual(orders, [{ amount: 5 }, { amount: 5 }])
       assert.strictEqual(a.worker.output(), "")
     }))
 

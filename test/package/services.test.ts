@@ -1,0 +1,220 @@
+/**
+ * Two services that never import Effect, built from the packed editions: Nest as CommonJS with Jest and node-redis, and
+ * examples/fastify.ts as an ES module with Vitest and ioredis. Their other packages are pinned in `services`.
+ */
+import { afterAll, assert, beforeAll, describe, it } from "@effect/vitest"
+import { Dlock } from "effect-dlock"
+import * as ManagedRuntime from "effect/ManagedRuntime"
+import { randomUUID } from "node:crypto"
+import { once } from "node:events"
+import * as fs from "node:fs"
+import type { ServerResponse } from "node:http"
+import { createServer } from "node:http"
+import type { AddressInfo } from "node:net"
+import * as path from "node:path"
+import { json } from "node:stream/consumers"
+import ts from "typescript"
+import { onTestFinished, vi } from "vitest"
+import type { RedisServer } from "../support/redisServer.js"
+import { ensureRedisServer, freePort, startRedis } from "../support/redisServer.js"
+import type { Exit } from "../support/workers.js"
+import { spawnWorker } from "../support/workers.js"
+import { bin, failure, filesIn, root, run, workspace } from "./consumers.js"
+import { npm, pack } from "./installed.js"
+
+interface Service {
+  readonly name: string
+  readonly major: 3 | 4
+  /** The sources that its folder in `services` does not have, by their names. */
+  readonly sources: Readonly<Record<string, string>>
+  readonly testCommand: readonly [string, ...ReadonlyArray<string>]
+  /** The status of a POST that has succeeded. */
+  readonly status: number
+  readonly exit: Exit
+}
+
+const read = (...file: ReadonlyArray<string>) => fs.readFileSync(path.resolve(root, ...file), "utf8")
+
+const nest: Service = {
+  name: "nest",
+  major: 3,
+  sources: {},
+  testCommand: ["node_modules/.bin/jest", "--json", "--no-cache", "--rootDir=dist"],
+  status: 201,
+  // Nest sends the signal again when its hooks have ended.
+  exit: { code: null, signal: "SIGTERM" }
+}
+
+const fastify: Service = {
+  name: "fastify",
+  major: 4,
+  sources: {
+    "main.ts": read("examples/fastify.ts"),
+    "timers.spec.ts": read("test/package/services/nest/src/timers.spec.ts")
+      .replace("@jest/globals", "vitest").replaceAll("jest", "vi")
+  },
+  testCommand: ["node_modules/.bin/vitest", "run", "--reporter=json", "--dir=src"],
+  status: 200,
+  exit: { code: 0, signal: null }
+}
+
+const folderOf = ({ name }: Service) => path.join(workspace, name)
+
+/** Installs and compiles a service, and returns its type errors. */
+const build = async (service: Service): Promise<string> => {
+  const folder = folderOf(service)
+  fs.cpSync(path.join(root, "test/package/services", service.name), folder, { recursive: true })
+  fs.mkdirSync(path.join(folder, "src"), { recursive: true })
+  for (const [name, source] of Object.entries(service.sources)) fs.writeFileSync(path.join(folder, "src", name), source)
+  await npm(folder, "--prefer-offline", "--ignore-scripts", await pack(`./dist/effect${service.major}`))
+  return run(folder, bin("tsc")).catch(String)
+}
+
+const eventually = (check: () => unknown) => vi.waitFor(check, { timeout: 25_000, interval: 20 })
+
+let server: RedisServer
+const typeErrors = new Map<Service, string>()
+
+beforeAll(async () => {
+  ensureRedisServer()
+  // The library warns about this policy, so that each service has something to log.
+  server = await startRedis({ args: ["--maxmemory", "1gb", "--maxmemory-policy", "allkeys-lru"] })
+  await Promise.all([nest, fastify].map(async (service) => typeErrors.set(service, await build(service))))
+})
+
+afterAll(async () => {
+  await server.stop()
+  fs.rmSync(workspace, { recursive: true, force: true })
+})
+
+/** Starts a service, and the payment service that it calls. */
+const start = async (service: Service) => {
+  /** The test answers them. */
+  const charges: Array<{ readonly order: unknown; readonly response: ServerResponse }> = []
+  const payments = createServer(async (request, response) => charges.push({ order: await json(request), response }))
+  onTestFinished(() => payments.close().closeAllConnections())
+  await once(payments.listen(0, "127.0.0.1"), "listening")
+  const port = await freePort()
+  const worker = spawnWorker(path.join(folderOf(service), "dist/main.js"), {
+    env: {
+      PORT: `${port}`,
+      REDIS_URL: server.url,
+      PAYMENTS_URL: `http://127.0.0.1:${(payments.address() as AddressInfo).port}`
+    }
+  })
+  onTestFinished(async ({ task }) => {
+    await worker.kill()
+    if (task.result?.state === "fail") console.log(worker.output())
+  })
+  const metrics = () => fetch(`http://127.0.0.1:${port}/metrics`).then((response) => response.text())
+  await eventually(metrics)
+
+  const dlock = ManagedRuntime.make(Dlock.layerRedis({ url: server.url }))
+  onTestFinished(() => dlock.dispose())
+  const customer = randomUUID()
+  const key = `customer:${customer}`
+  const inspect = () => dlock.runPromise(Dlock.inspect(key))
+  return {
+    worker,
+    metrics,
+    charges,
+    inspect,
+    charge: (amount: number, signal: AbortSignal | null = null) =>
+      fetch(`http://127.0.0.1:${port}/customers/${customer}/charge`, {
+        method: "POST",
+        headers: { "content-type": "application/json" },
+        body: JSON.stringify({ amount }),
+        signal
+      }).then(({ status }) => status, () => 0),
+    forceRelease: () => dlock.runPromise(Dlock.forceRelease(key)),
+    untilCharges: (count: number) => eventually(() => assert.lengthOf(charges, count)),
+    untilWaiting: (count: number) => eventually(async () => assert.strictEqual((await inspect()).waiting, count))
+  }
+}
+
+const suite = (service: Service): void => {
+  const folder = folderOf(service)
+
+  it("It compiles, and imports nothing of Effect", () => {
+    assert.strictEqual(typeErrors.get(service), "")
+    const imports = filesIn(path.join(folder, "src"), /\.ts$/)
+      .flatMap((file) => ts.preProcessFile(read(file), true, true).importedFiles.map(({ fileName }) => fileName))
+    assert.deepStrictEqual([...new Set(imports.filter((name) => name.includes("effect")))], ["effect-dlock"])
+    assert.strictEqual(read(folder, "dist/main.js").includes(`require("effect-dlock")`), service === nest)
+  })
+
+  it("Its own tests pass with fake timers", async () => {
+    const { numPassedTests } = JSON.parse(await run(folder, ...service.testCommand))
+    assert.strictEqual(numPassedTests, 3)
+  })
+
+  it("A POST with a body waits for the lock, and one that disconnects leaves the queue", async () => {
+    const { charge, charges, metrics, untilCharges, untilWaiting } = await start(service)
+    const first = charge(1)
+    await untilCharges(1)
+    const tab = new AbortController()
+    void charge(2, tab.signal)
+    await untilWaiting(1)
+    tab.abort()
+    await untilWaiting(0)
+    const third = charge(3)
+    await untilWaiting(1)
+    charges[0]?.response.end("{}")
+    await untilCharges(2)
+    charges[1]?.response.end("{}")
+    assert.deepStrictEqual(await Promise.all([first, third]), [service.status, service.status])
+    assert.deepStrictEqual(charges.map(({ order }) => order), [{ amount: 1 }, { amount: 3 }])
+
+    const lines = (await metrics()).split("\n")
+    assert.include(lines, "# TYPE process_cpu_seconds_total counter")
+    assert.include(lines, `dlock_acquire_total{kind="lock",outcome="Acquired"} 2`)
+    // The queue would also have emptied at the end of `wait`.
+    assert.include(lines, `dlock_acquire_total{kind="lock",outcome="Interrupted"} 1`)
+    assert.deepStrictEqual(lines.filter((line) => !/^(|# (HELP|TYPE) .*|\w+(\{.*\})? \S+)$/.test(line)), [])
+  })
+
+  it("A lost lock aborts the charge, and a warning of the library is a line of pino", async () => {
+    const { charge, charges, forceRelease, untilCharges, worker } = await start(service)
+    const lost = charge(1)
+    await untilCharges(1)
+    await forceRelease()
+    assert.strictEqual(await lost, 500)
+    await eventually(() => assert.isTrue(charges[0]?.response.destroyed))
+    await eventually(() => {
+      const lines = worker.output().split("\n").filter((line) => line.startsWith("{")).map((line) => JSON.parse(line))
+      const [line] = lines.filter((line) => line.package === "effect-dlock")
+      assert.include(line, { level: 40, pid: worker.pid })
+      assert.match(line.msg, /^Redis may evict locks/)
+    })
+  })
+
+  it("SIGTERM refuses the waiting request, finishes the running one under its lock, and ends the process", async () => {
+    const { charge, charges, inspect, untilCharges, untilWaiting, worker } = await start(service)
+    const running = charge(1)
+    await untilCharges(1)
+    const waiting = charge(2)
+    await untilWaiting(1)
+    const exited = worker.kill("SIGTERM")
+    assert.strictEqual(await waiting, 500)
+    // It was not the end of `wait` that refused it.
+    await eventually(() => assert.include(worker.output(), "BackendError"))
+    assert.lengthOf((await inspect()).holders, 1)
+    charges[0]?.response.end("{}")
+    assert.strictEqual(await running, service.status)
+    assert.isEmpty((await inspect()).holders)
+    const limit = setTimeout(() => void worker.kill(), 25_000)
+    assert.deepStrictEqual(await exited.finally(() => clearTimeout(limit)), service.exit)
+  })
+}
+
+for (const service of [nest, fastify]) describe(`the ${service.name} service`, () => suite(service))
+
+it("Jest with CommonJS cannot load the edition for Effect 4", async () => {
+  const folder = path.join(folderOf(fastify), "commonjs")
+  fs.mkdirSync(folder)
+  fs.writeFileSync(path.join(folder, "package.json"), JSON.stringify({ type: "commonjs" }))
+  fs.writeFileSync(path.join(folder, "load.spec.js"), `it("loads", () => void require("effect-dlock"))`)
+  const error = await failure(run(folder, path.join(folderOf(nest), "node_modules/.bin/jest"), "--no-cache"))
+  assert.include(error, "needs-effect-4")
+  assert.match(error, /Cannot use import statement outside a module|Must use import to load ES Module/)
+})

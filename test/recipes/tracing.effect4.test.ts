@@ -1,0 +1,59 @@
+/** The tracing example of docs/promises.md, in a program that has registered the SDK of OpenTelemetry. */
+import { assert, it } from "@effect/vitest"
+import { context, trace } from "@opentelemetry/api"
+import { AsyncLocalStorageContextManager } from "@opentelemetry/context-async-hooks"
+import type { ReadableSpan } from "@opentelemetry/sdk-trace"
+import { TracerProvider } from "@opentelemetry/sdk-trace"
+import { randomUUID } from "node:crypto"
+import { inject, onTestFinished, vi } from "vitest"
+
+it("The spans of a call are children of its request's span, even if another request hands over the lock", async () => {
+  const ended: Array<ReadableSpan> = []
+  const started: Array<string> = []
+  const done = () => Promise.resolve()
+  context.setGlobalContextManager(new AsyncLocalStorageContextManager().enable())
+  trace.setGlobalTracerProvider(
+    new TracerProvider({
+      spanProcessors: [{
+        onStart: ({ name }) => started.push(name),
+        onEnd: (span) => ended.push(span),
+        forceFlush: done,
+        shutdown: done
+      }]
+    })
+  )
+  vi.stubEnv("REDIS_URL", inject("redisUrl"))
+  const { locks } = await import("../../examples/tracing.js")
+  onTestFinished(locks.close)
+
+  const tracer = trace.getTracer("shop")
+  const key = randomUUID()
+  const bothHaveAsked = () => assert.lengthOf(started.filter((name) => name === "Dlock.wait"), 2)
+  const request = (name: string) =>
+    tracer.startActiveSpan(name, async (span) => {
+      await locks.withLock(key, async () => {
+        await vi.waitFor(bothHaveAsked, { timeout: 25_000 })
+        tracer.startSpan(`job of ${name}`).end()
+      })
+      span.end()
+    })
+  await Promise.all([request("a"), request("b")])
+
+  const pathOf = ({ name, parentSpanContext }: ReadableSpan): string => {
+    const parent = ended.find((span) => span.spanContext().spanId === parentSpanContext?.spanId)
+    return parent === undefined ? name : `${pathOf(parent)} > ${name}`
+  }
+  assert.sameMembers(
+    ended.map(pathOf),
+    ["a", "b"].flatMap((name) => [
+      name,
+      `${name} > Dlock.withLock`,
+      `${name} > Dlock.withLock > Dlock.wait`,
+      `${name} > Dlock.withLock > Dlock.hold`,
+      // A job runs in the async context of its caller.
+      `${name} > job of ${name}`
+    ])
+  )
+  const calls = ended.filter(({ name }) => name === "Dlock.withLock")
+  assert.deepStrictEqual(calls.map(({ attributes }) => attributes["dlock.key"]), [key, key])
+})
