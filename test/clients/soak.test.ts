@@ -12,12 +12,8 @@ const enough = { faults: 10, acquisitions: 100, answers: 100 }
 for (const name of ["node-redis 6", "Effect's service"]) {
   test(`G1: every guarantee holds under faults on ${name}`, () =>
     Effect.gen(function*() {
-      // For the processes that this one starts.
-      yield* Effect.acquireRelease(
-        Effect.sync(() => void (process.env["CLIENT"] = name)),
-        () => Effect.sync(() => void delete process.env["CLIENT"])
-      )
-      const { violations } = yield* runRound({ seed: 1, millis: 7_000, processes: 2, enough })
+      const options = { clients: [name], seed: 1, millis: 7_000, processes: 2, enough }
+      const { violations } = yield* runRound({ topology: "single", ...options })
       assert.deepStrictEqual(violations, [])
     }), 150_000)
 }

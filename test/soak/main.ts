@@ -1,6 +1,6 @@
 /**
- * `npm run soak -- --minutes 30 [--seed 1] [--processes 4] [--report FILE]`: runs one-minute rounds, each with its own
- * servers.
+ * `npm run soak -- --minutes 30 [--topology single|sentinel|cluster] [--seed 1] [--processes 4] [--report FILE]`: runs
+ * one-minute rounds, each with its own servers. `CLIENT` puts all processes on one client.
  */
 import * as Effect from "effect/Effect"
 import { writeFileSync } from "node:fs"
@@ -8,11 +8,12 @@ import { parseArgs } from "node:util"
 import { ensureRedisServer } from "../support/redisServer.js"
 import { report } from "./report.js"
 import type { Round } from "./round.js"
-import { runRound } from "./round.js"
+import { runRound, topologies } from "./round.js"
 
 const { values } = parseArgs({
   options: {
     minutes: { type: "string", default: "1" },
+    topology: { type: "string", default: "single" },
     seed: { type: "string", default: String(Math.floor(1_000_000 * Math.random())) },
     processes: { type: "string", default: "4" },
     report: { type: "string" }
@@ -21,7 +22,18 @@ const { values } = parseArgs({
 
 const roundMillis = 60_000
 
+const isTopology = (name: string): name is keyof typeof topologies => Object.hasOwn(topologies, name)
+
 const main = async () => {
+  const { topology } = values
+  if (!isTopology(topology)) {
+    console.error(`There is no topology "${topology}". Use one of: ${Object.keys(topologies).join(", ")}.`)
+    process.exit(2)
+  }
+  const { CLIENT } = process.env
+  const clients = CLIENT === undefined ? undefined : [CLIENT]
+  // Each process is told its client when it starts.
+  delete process.env["CLIENT"]
   ensureRedisServer()
   const seed = Number(values.seed)
   const processes = Number(values.processes)
@@ -33,7 +45,8 @@ const main = async () => {
   while (performance.now() < endsAt) {
     const millis = Math.max(10_000, Math.min(roundMillis, endsAt - performance.now()))
     const roundSeed = seed + rounds.length + broken
-    const round = await Effect.runPromise(runRound({ seed: roundSeed, millis, processes })).catch((error: unknown) => {
+    const options = { topology, clients, seed: roundSeed, millis, processes }
+    const round = await Effect.runPromise(runRound(options)).catch((error: unknown) => {
       console.error(`The round with seed ${roundSeed} broke off:`, error)
     })
     if (round === undefined) {

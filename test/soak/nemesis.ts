@@ -6,12 +6,8 @@ import * as Fiber from "effect/Fiber"
 import type * as Scope from "effect/Scope"
 import * as Random from "../simulation/random.js"
 import { monotonicMicros } from "../support/workers.js"
-import { processFaults } from "./processFaults.js"
-import { serverFaults } from "./serverFaults.js"
 import type { World } from "./world.js"
 import { during, ttl } from "./world.js"
-
-export const kinds = [...Object.keys(serverFaults), ...Object.keys(processFaults)]
 
 /** The extra time that a slow machine gets to reach the required counts, in milliseconds. */
 const patience = 60_000
@@ -33,17 +29,17 @@ export const injectFaults = (
   isEnough: () => boolean
 ): Effect.Effect<void, never, Scope.Scope> =>
   Effect.gen(function*() {
-    const { random } = world
+    const { random, servers: { primaries, processFaults, serverFaults } } = world
     const endsAt = monotonicMicros() + 1_000 * millis
     const isOver = () => monotonicMicros() > endsAt && (isEnough() || monotonicMicros() > endsAt + 1_000 * patience)
     const nextServer = deck(Object.keys(serverFaults), random.index(2 ** 31))
     const nextProcess = deck(Object.keys(processFaults), random.index(2 ** 31))
-    const running: Array<Fiber.Fiber<void>> = []
+    const running: Array<Fiber.Fiber<unknown>> = []
 
     const onServer = Effect.suspend(() => {
       const kind = nextServer()
       return Effect.andThen(
-        during(world, kind, serverFaults[kind]!(world)),
+        during(world, kind, serverFaults[kind]!(world, random.pick(primaries()))),
         Effect.sleep(random.between(0.2, 1.2) * ttl)
       )
     })

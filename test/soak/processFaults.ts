@@ -4,21 +4,21 @@ import type * as Scope from "effect/Scope"
 import type { Faults } from "../support/proxy.js"
 import { monotonicMicros } from "../support/workers.js"
 import type { Process, World } from "./world.js"
-import { start, ttl } from "./world.js"
+import { aWhile, start, ttl } from "./world.js"
 
-type Faulty = (world: World, process: Process) => Effect.Effect<void, never, Scope.Scope>
+export type ProcessFault = (world: World, process: Process) => Effect.Effect<unknown, never, Scope.Scope>
 
-const aWhile = ({ random }: World) =>
-  Effect.sleep(random.chance(0.5) ? random.between(50, 400) : random.between(400, 2 * ttl))
-
-const killed: Faulty = (world, process) =>
+const killed: ProcessFault = (world, process) =>
   Effect.gen(function*() {
-    process.diedAt = monotonicMicros()
-    yield* Effect.promise(() => process.worker.kill())
-    yield* start(world, `${process.name}'`)
+    const at = monotonicMicros()
+    const { signal } = yield* Effect.promise(() => process.worker.kill())
+    // A process that has just ended by itself is left to the judge.
+    if (signal !== "SIGKILL") return
+    process.diedAt = at
+    yield* start(world, `${process.name}'`, process.client)
   })
 
-const stopped: Faulty = (world, process) =>
+const stopped: ProcessFault = (world, process) =>
   Effect.gen(function*() {
     process.worker.freeze()
     const from = monotonicMicros()
@@ -27,52 +27,78 @@ const stopped: Faulty = (world, process) =>
     process.worker.thaw()
   })
 
-const stalled =
-  (how: "stall" | "stallUp" | "stallDown", of: (process: Process) => Faults): Faulty => (world, process) =>
-    Effect.gen(function*() {
-      const faults = of(process)
-      faults[how]()
-      yield* aWhile(world)
-      faults.heal(world.random.pick([{ deliver: true }, { leaveDead: true }, {}]))
-    })
+/** A fault of the connections through one proxy. */
+type Trouble = (world: World, faults: Faults) => Effect.Effect<unknown>
 
-const delayed = (of: (process: Process) => Faults, most: number): Faulty => (world, process) =>
+const stalled = (how: "stall" | "stallUp" | "stallDown", duration = aWhile): Trouble => (world, faults) =>
   Effect.gen(function*() {
-    of(process).delay(world.random.between(40, most))
-    yield* Effect.sleep(2 * ttl)
-    of(process).delay(0)
+    faults[how]()
+    yield* duration(world)
+    faults.heal(world.random.pick([{ deliver: true }, { leaveDead: true }, {}]))
   })
 
-const cut = (when: "request-forwarded" | "mid-reply"): Faulty => (_, { proxy }) =>
+const delayed = (most: number): Trouble => (world, faults) =>
+  Effect.gen(function*() {
+    faults.delay(world.random.between(40, most))
+    yield* Effect.sleep(2 * ttl)
+    faults.delay(0)
+  })
+
+const cut = (when: "request-forwarded" | "mid-reply"): Trouble => (_, faults) =>
   Effect.promise(async () => {
     // A cut that matched no request in time must not fire later.
     let isOn = true
-    const done = proxy.cutAfter((chunk) => isOn && chunk.includes("eval"), when).catch(() => {})
+    const done = faults.cutAfter((chunk) => isOn && chunk.includes("eval"), when).catch(() => {})
     await Promise.race([done, new Promise((resolve) => setTimeout(resolve, ttl))])
     isOn = false
   }).pipe(Effect.andThen(Effect.sleep(100)), Effect.repeat({ times: 3 }))
 
-const all = ({ proxy }: Process): Faults => proxy
-const messages = ({ proxy }: Process): Faults => proxy.onlySubscribers()
+const reset: Trouble = (_, faults) => Effect.sync(() => faults.killAll())
 
-export const processFaults: { readonly [kind: string]: Faulty } = {
+const refused: Trouble = (world, faults) =>
+  Effect.gen(function*() {
+    faults.refuse()
+    faults.killAll({ fin: true })
+    yield* aWhile(world)
+    faults.accept()
+  })
+
+/** The next connection gets no answer for longer than the three seconds that a client waits for a sentinel. */
+const resetAndSilent: Trouble = (world, faults) =>
+  Effect.andThen(reset(world, faults), stalled("stall", ({ random }) => Effect.sleep(random.between(4_000, 5_000)))(world, faults))
+
+/** Troubles all of these proxies, or one that is in use. */
+const on = (of: (process: Process) => ReadonlyArray<Faults>) => (trouble: Trouble): ProcessFault => (world, process) =>
+  Effect.suspend(() => {
+    const all = of(process)
+    const used = all.filter((faults) => faults.connections() > 0)
+    const chosen = world.random.chance(0.5) || used.length === 0 ? all : [world.random.pick(used)]
+    return Effect.forEach(chosen, (faults) => trouble(world, faults), { concurrency: "unbounded" })
+  })
+
+const onNetwork = on(({ network }) => network.toRedis)
+const onMessages = on(({ network }) => network.toRedis.map((proxy) => proxy.onlySubscribers()))
+const onSentinels = on(({ network }) => network.toSentinels)
+
+export const processFaults: { readonly [kind: string]: ProcessFault } = {
   "process: killed (SIGKILL)": killed,
   "process: stopped (SIGSTOP)": stopped,
-  "network: silent both ways": stalled("stall", all),
-  "network: silent to Redis": stalled("stallUp", all),
-  "network: silent from Redis": stalled("stallDown", all),
-  "network: 40 to 120 ms each way": delayed(all, 120),
-  "network: cut after a request": cut("request-forwarded"),
-  "network: cut inside a reply": cut("mid-reply"),
-  "network: reset": (_, { proxy }) => Effect.sync(() => proxy.killAll()),
-  "network: ended (FIN) and refused": (world, { proxy }) =>
-    Effect.gen(function*() {
-      proxy.refuse()
-      proxy.killAll({ fin: true })
-      yield* aWhile(world)
-      proxy.accept()
-    }),
-  "messages: reset": (_, process) => Effect.sync(() => messages(process).killAll()),
-  "messages: silent": stalled("stallDown", messages),
-  "messages: late": delayed(messages, 500)
+  "network: silent both ways": onNetwork(stalled("stall")),
+  "network: silent to Redis": onNetwork(stalled("stallUp")),
+  "network: silent from Redis": onNetwork(stalled("stallDown")),
+  "network: 40 to 120 ms each way": onNetwork(delayed(120)),
+  "network: cut after a request": onNetwork(cut("request-forwarded")),
+  "network: cut inside a reply": onNetwork(cut("mid-reply")),
+  "network: reset": onNetwork(reset),
+  "network: ended (FIN) and refused": onNetwork(refused),
+  "messages: reset": onMessages(reset),
+  "messages: silent": onMessages(stalled("stallDown")),
+  "messages: late": onMessages(delayed(500))
+}
+
+export const sentinelFaults: { readonly [kind: string]: ProcessFault } = {
+  "sentinels: silent": onSentinels(stalled("stall")),
+  "sentinels: late": onSentinels(delayed(500)),
+  "sentinels: ended (FIN) and refused": onSentinels(refused),
+  "sentinels: reset, then silent": onSentinels(resetAndSilent)
 }

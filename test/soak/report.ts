@@ -1,5 +1,4 @@
 /** Summarizes all rounds in Markdown. */
-import { kinds } from "./nemesis.js"
 import type { Round } from "./round.js"
 
 const add = (a: number, b: number): number => a + b
@@ -21,6 +20,7 @@ const table = (head: ReadonlyArray<string>, rows: ReadonlyArray<ReadonlyArray<st
 export const report = (rounds: ReadonlyArray<Round>, seed: number, seconds: number): string => {
   const violations = rounds.flatMap((round) => round.violations.map((what) => `- seed ${round.seed}: ${what}`))
   const faults = rounds.flatMap((round) => round.faults)
+  const kinds = [...new Set(rounds.flatMap((round) => round.kinds))]
   const longestOf = (kind: string) =>
     faults.filter((fault) => fault.kind === kind).map(({ from, to }) => (to - from) / 1_000).reduce(
       (a, b) => Math.max(a, b),
@@ -30,7 +30,7 @@ export const report = (rounds: ReadonlyArray<Round>, seed: number, seconds: numb
   return [
     "# Soak",
     `${violations.length} violations in ${rounds.length} rounds, ${(seconds / 60).toFixed(1)} minutes. Seed ${seed}, ` +
-    `${rounds[0]?.processes ?? 0} processes at a time.`,
+    `${rounds[0]?.processes ?? 0} processes at a time, topology ${rounds[0]?.topology}.`,
     ...(violations.length === 0 ? [] : [violations.join("\n")]),
     table(["what", "how many"], [...merged(rounds.map(({ counts }) => counts), add), ["faults", faults.length]]),
     table(

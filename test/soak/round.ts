@@ -1,17 +1,27 @@
 /** Runs one round: processes contend under faults, recover and exit. The judge then checks the record. */
 import * as Effect from "effect/Effect"
 import * as Random from "../simulation/random.js"
+import { ask } from "../servers/topologies.js"
+import type { RedisServer } from "../support/redisServer.js"
 import { allKeys, keysInUse, waitFor } from "../support/redisSpy.js"
 import { monotonicMicros } from "../support/workers.js"
+import { cluster } from "./cluster.js"
 import type { Verdict } from "./judge.js"
 import { judge } from "./judge.js"
 import { injectFaults } from "./nemesis.js"
 import type { Fault } from "./record.js"
 import { hasAll } from "./record.js"
+import { sentinel } from "./sentinel.js"
+import { single } from "./single.js"
 import type { World } from "./world.js"
-import { asAdmin, commandTimeout, heard, make, permits, stop, ttl } from "./world.js"
+import { commandTimeout, heard, make, permits, stop, ttl } from "./world.js"
+
+export const topologies = { single, sentinel, cluster }
 
 export interface RoundOptions {
+  readonly topology: keyof typeof topologies
+  /** The clients that the processes take in turn. By default all that support the topology. */
+  readonly clients?: ReadonlyArray<string> | undefined
   readonly seed: number
   readonly millis: number
   readonly processes: number
@@ -27,6 +37,8 @@ export interface Enough {
 
 export interface Round extends RoundOptions, Verdict {
   readonly faults: ReadonlyArray<Fault>
+  /** The kinds of faults that could have occurred. */
+  readonly kinds: ReadonlyArray<string>
   /** The number of keys in Redis at the end, and the keys that are not fences. */
   readonly keys: { readonly all: number; readonly left: ReadonlyArray<string> }
 }
@@ -42,7 +54,7 @@ const untilAllHaveAll = ({ processes }: World, since: number) =>
   })
 
 /** The keys that remain after the outcomes of flights have expired, with their remaining ttls. */
-const keysInTheEnd = ({ primary }: World) =>
+const keysInTheEnd = (primary: RedisServer) =>
   Effect.gen(function*() {
     const keys = yield* Effect.promise(async () => {
       await waitFor(async () => (await keysInUse(primary.url)).length === 0, 2 * ttl + commandTimeout).catch(() => {})
@@ -50,7 +62,7 @@ const keysInTheEnd = ({ primary }: World) =>
     })
     const left = yield* Effect.promise(() => keysInUse(primary.url))
     const describe = (key: string) =>
-      asAdmin(primary, async (client) => `${key}, for ${await client.pttl(key)} ms more`)
+      ask(primary, async (client) => `${key}, for ${await client.pttl(key)} ms more`)
     return { all: keys.length, left: yield* Effect.forEach(left, describe) }
   })
 
@@ -65,13 +77,19 @@ const isEnough = ({ faults, processes }: World, enough: Enough | undefined): boo
 
 export const runRound = (options: RoundOptions): Effect.Effect<Round> =>
   Effect.scoped(Effect.gen(function*() {
-    const world = yield* make(Random.make(options.seed), options.processes)
+    const topology = topologies[options.topology]
+    const { clients = topology.clients } = options
+    const servers = yield* topology.start
+    const inTurn = Array.from({ length: options.processes }, (_, i) => clients[i % clients.length]!)
+    const world = yield* make(Random.make(options.seed), servers, inTurn)
     yield* injectFaults(world, options.millis, () => isEnough(world, options.enough))
     const healedAt = monotonicMicros()
     yield* untilAllHaveAll(world, healedAt)
     yield* stop(world)
-    const keys = yield* keysInTheEnd(world)
+    const found = yield* Effect.forEach(servers.primaries(), keysInTheEnd, { concurrency: "unbounded" })
+    const keys = { all: found.reduce((sum, { all }) => sum + all, 0), left: found.flatMap(({ left }) => left) }
+    const kinds = Object.keys({ ...servers.serverFaults, ...servers.processFaults })
     const { faults, losses, processes } = world
     const record = { processes: processes.map(heard), faults, losses, healedAt, permits, ttl, commandTimeout }
-    return { ...options, ...judge({ ...record, left: keys.left }), faults, keys }
+    return { ...options, ...judge({ ...record, left: keys.left }), faults, kinds, keys }
   }))

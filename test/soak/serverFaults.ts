@@ -2,26 +2,25 @@
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import type { Redis as Client } from "ioredis"
+import { ask } from "../servers/topologies.js"
+import type { RedisServer } from "../support/redisServer.js"
+import { proxyTo, user } from "./topology.js"
 import type { World } from "./world.js"
-import { asAdmin, follows, forgetting, rights, ttl } from "./world.js"
+import { aWhile, forgetting } from "./world.js"
 
-type Faulty = (world: World) => Effect.Effect<void, never, Scope.Scope>
+export type ServerFault = (world: World, primary: RedisServer) => Effect.Effect<unknown, never, Scope.Scope>
 
-/** Sleeps long enough either for some leases to expire, or only for some calls to fail. */
-const aWhile = ({ random }: World) =>
-  Effect.sleep(random.chance(0.5) ? random.between(50, 400) : random.between(400, 2 * ttl))
+type Command = (client: Client, world: World) => Promise<unknown>
 
-const admin = (world: World, use: (client: Client) => Promise<unknown>) => Effect.asVoid(asAdmin(world.primary, use))
+const once = (command: Command): ServerFault => (world, primary) => ask(primary, (client) => command(client, world))
 
-const aWhileOf = (
-  begin: (client: Client) => Promise<unknown>,
-  end: (client: Client) => Promise<unknown>
-): Faulty =>
-(world) => admin(world, begin).pipe(Effect.andThen(aWhile(world)), Effect.andThen(admin(world, end)))
+const aWhileOf = (begin: Command, end: Command): ServerFault => (world, primary) =>
+  Effect.all([once(begin)(world, primary), aWhile(world), once(end)(world, primary)])
 
-const allow = (client: Client) => client.acl("SETUSER", "app", "reset", ...rights)
+const allow: Command = (client, { servers }) => client.acl("SETUSER", user.username, "reset", ...servers.rights)
 
-const denied = (...rules: ReadonlyArray<string>) => aWhileOf((client) => client.acl("SETUSER", "app", ...rules), allow)
+const denied = (...rules: ReadonlyArray<string>) =>
+  aWhileOf((client) => client.acl("SETUSER", user.username, ...rules), allow)
 
 const lockKey = (part: string) => `dlock:lock:{k:lock}:${part}`
 
@@ -30,70 +29,57 @@ const foreign = (client: Client) =>
   client.multi().del(...["fence", "state", "held", "queue", "alive"].map(lockKey)).lpush(lockKey("state"), "foreign")
     .exec()
 
-/** Promotes the replica, which lacks the primary's last writes. */
-const failover: Faulty = (world) =>
-  Effect.gen(function*() {
-    yield* forgetting(
-      world,
-      Effect.gen(function*() {
-        yield* asAdmin(world.replica, (client) => client.replicaof("NO", "ONE"))
-        yield* Effect.sleep(world.random.between(0, 300))
-        yield* Effect.promise(() => world.primary.kill())
-      })
-    )
-    yield* Effect.sleep(world.random.between(0, 300))
-    const { primary, replica } = world
-    world.primary = replica
-    world.replica = primary
-    for (const { proxy } of world.processes) proxy.retarget(replica.port)
-    yield* Effect.promise(() => primary.restart())
-    yield* follows(world)
-  })
+/** Demotes the primary for a while to the replica of a server that it cannot reach. */
+const demoted: ServerFault = (world, primary) =>
+  Effect.scoped(Effect.gen(function*() {
+    const unreachable = yield* proxyTo(primary)
+    unreachable.refuse()
+    yield* aWhileOf(
+      (client) => client.replicaof("127.0.0.1", unreachable.port),
+      (client) => client.replicaof("NO", "ONE")
+    )(world, primary)
+  }))
 
-/** Demotes the primary to a replica for a while, then promotes it again. */
-const demoted: Faulty = aWhileOf(
-  (client) => client.replicaof("127.0.0.1", 1),
-  (client) => client.replicaof("NO", "ONE")
-)
-
-const restart = (keepData: boolean): Faulty => (world) =>
+const restart = (keepData: boolean): ServerFault => (world, primary) =>
   Effect.gen(function*() {
-    yield* Effect.promise(() => world.primary.kill())
+    yield* Effect.promise(() => primary.kill())
     if (world.random.chance(0.5)) yield* aWhile(world)
-    yield* Effect.promise(() => world.primary.restart({ keepData }))
+    yield* Effect.promise(() => primary.restart({ keepData }))
   })
 
-const frozen: Faulty = (world) =>
+export const frozen: ServerFault = (world, server) =>
   Effect.acquireUseRelease(
-    Effect.sync(() => world.primary.freeze()),
+    Effect.sync(() => server.freeze()),
     () => aWhile(world),
-    () => Effect.sync(() => world.primary.thaw())
+    () => Effect.sync(() => server.thaw())
   )
 
-const forgetful = (fault: Faulty): Faulty => (world) => forgetting(world, fault(world))
+const forgetful = (fault: ServerFault): ServerFault => (world, primary) => forgetting(world, fault(world, primary))
 
-export const serverFaults: { readonly [kind: string]: Faulty } = {
+const killSubscribers = once((client) => client.client("KILL", "TYPE", "PUBSUB"))
+
+export const serverFaults: { readonly [kind: string]: ServerFault } = {
   "Redis: stopped (SIGSTOP)": frozen,
   "Redis: killed and started with its data": restart(true),
   "Redis: killed and started empty": forgetful(restart(false)),
-  "Redis: FLUSHALL": forgetful((world) => admin(world, (client) => client.flushall())),
-  "Redis: failover to a replica that lags": failover,
-  "Redis: SCRIPT FLUSH": (world) =>
-    Effect.repeat(Effect.andThen(admin(world, (client) => client.script("FLUSH")), Effect.sleep(20)), { times: 10 }),
-  "Redis: CLIENT KILL, commands": (world) => admin(world, (client) => client.client("KILL", "TYPE", "NORMAL")),
-  "Redis: CLIENT KILL, subscribers": (world) => admin(world, (client) => client.client("KILL", "TYPE", "PUBSUB")),
+  "Redis: FLUSHALL": forgetful(once((client) => client.flushall())),
+  "Redis: SCRIPT FLUSH": (_, primary) =>
+    Effect.repeat(Effect.andThen(ask(primary, (client) => client.script("FLUSH")), Effect.sleep(20)), { times: 10 }),
+  "Redis: CLIENT KILL, commands": once((client) => client.client("KILL", "TYPE", "NORMAL")),
+  "Redis: CLIENT KILL, subscribers": killSubscribers,
   "Redis: OOM": aWhileOf(
     (client) => client.config("SET", "maxmemory", "1"),
     (client) => client.config("SET", "maxmemory", "0")
   ),
-  "Redis: READONLY": demoted,
   "Redis: NOPERM, scripts": denied("-eval", "-evalsha"),
   "Redis: NOPERM, keys": denied("resetkeys", "~foreign:*"),
   "Redis: NOPERM, a command inside scripts": denied("-hset"),
-  "Redis: NOPERM, subscribe": (world) =>
-    Effect.andThen(
-      admin(world, (client) => client.client("KILL", "TYPE", "PUBSUB")),
-      denied("-subscribe", "-publish")(world)
-    ),
+  "Redis: NOPERM, subscribe": (world, primary) =>
+    Effect.andThen(killSubscribers(world, primary), denied("-subscribe", "-publish")(world, primary))
+}
+
+/** The faults that need a primary which has all keys. */
+export const unshardedFaults: { readonly [kind: string]: ServerFault } = {
+  "Redis: READONLY": demoted,
   "Redis: WRONGTYPE": forgetful(aWhileOf(foreign, (client) => client.del(lockKey("state"))))
 }

@@ -1,34 +1,23 @@
-/** A primary, a replica, and processes that each reach the primary through their own proxy. */
+/** The servers of a round, and processes that each reach them through their own proxies. */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
-import { Redis as Client } from "ioredis"
 import type { Random } from "../simulation/random.js"
-import type { Proxy } from "../support/proxy.js"
-import { startProxy } from "../support/proxy.js"
-import type { RedisServer } from "../support/redisServer.js"
-import { redisWith } from "../support/redisServer.js"
 import { waitFor } from "../support/redisSpy.js"
-import type { Worker } from "../support/workers.js"
+import type { Worker, WorkerOptions } from "../support/workers.js"
 import { monotonicMicros, spawnWorker } from "../support/workers.js"
 import type { Fault, Heard, Loss, Span } from "./record.js"
+import type { Network, Servers } from "./topology.js"
 
 export const ttl = 1_000
 export const commandTimeout = 400
 export const permits = 3
 const key = "k"
 
-/** The ACL rules that docs/operations.md lists for an application. */
-export const rights = [
-  ...["on", ">pass", "resetkeys", "~dlock:*", "resetchannels", "&dlock:inbox:*", "-@all"],
-  ..."+eval +evalsha +time +info +ping +subscribe +unsubscribe +publish +pubsub|numsub".split(" "),
-  ..."+get +set +del +exists +pexpireat +hget +hmget +hset +hdel +hlen".split(" "),
-  ..."+zadd +zrem +zcard +zcount +zscore +zrank +zrange +zrangebyscore".split(" ")
-]
-
 export interface Process {
   readonly name: string
   readonly worker: Worker
-  readonly proxy: Proxy
+  readonly client: string
+  readonly network: Network
   readonly stops: Array<Span>
   /** The process is running and ready, and its network has no fault. */
   isWell: boolean
@@ -38,58 +27,41 @@ export interface Process {
 }
 
 export interface World {
-  primary: RedisServer
-  replica: RedisServer
+  readonly servers: Servers
   readonly processes: Array<Process>
   readonly faults: Array<Fault>
   readonly losses: Array<Loss>
   readonly random: Random
 }
 
-/** Runs commands on a server as a user with full rights. */
-export const asAdmin = <A>(server: RedisServer, use: (client: Client) => Promise<A>): Effect.Effect<A> =>
-  Effect.promise(async () => {
-    const client = new Client(server.url, { lazyConnect: true, retryStrategy: () => null })
-    client.on("error", () => {})
-    try {
-      await client.connect()
-      return await use(client)
-    } finally {
-      client.disconnect()
-    }
-  })
+/** Sleeps long enough either for some leases to expire, or only for some calls to fail. */
+export const aWhile = ({ random }: World): Effect.Effect<void> =>
+  Effect.sleep(random.chance(0.5) ? random.between(50, 400) : random.between(400, 2 * ttl))
 
-const server = redisWith({
-  args: ["--appendonly,yes,--appendfsync,always,--repl-diskless-sync-delay,0".split(","), ["--user", "app"], rights]
-    .flat()
-})
-
-/** Makes the replica follow the primary, and waits for the initial sync. */
-export const follows = ({ primary, replica }: World): Effect.Effect<void> =>
-  asAdmin(replica, async (client) => {
-    await client.replicaof("127.0.0.1", primary.port)
-    await waitFor(async () => /master_link_status:up/.test(await client.info("replication")), 20_000)
-  })
+/** Makes a worker use a version of ioredis, or a client of test/clients. */
+const using = (client: string): WorkerOptions => {
+  if (client === "ioredis 6") return {}
+  if (client === "ioredis 5") return { flags: ["--import", new URL("../support/ioredis5.mjs", import.meta.url).href] }
+  return { env: { CLIENT: client } }
+}
 
 /** A process that contends until it is told to stop. */
-export const start = (world: World, name: string): Effect.Effect<Process, never, Scope.Scope> =>
+export const start = (world: World, name: string, client: string): Effect.Effect<Process, never, Scope.Scope> =>
   Effect.gen(function*() {
-    const proxy = yield* Effect.acquireRelease(
-      Effect.promise(() => startProxy(world.primary.port)),
-      (proxy) => Effect.promise(() => proxy.close())
-    )
-    const url = proxy.url.replace("//", "//app:pass@")
-    const options = { url, key, ttl, commandTimeout, count: 4, jobMillis: 30, cold: true }
+    const network = yield* world.servers.network
+    const options = { ...network.options, key, ttl, commandTimeout, count: 4, jobMillis: 30, cold: true }
+    const args = ["all", JSON.stringify(options)]
     const worker = yield* Effect.acquireRelease(
       Effect.sync(() =>
-        spawnWorker(new URL("../faults/worker.ts", import.meta.url), { args: ["all", JSON.stringify(options)] })
+        spawnWorker(new URL("../faults/worker.ts", import.meta.url), { ...using(client), args })
       ),
       (worker) => Effect.promise(() => worker.kill())
     )
     const process: Process = {
       name,
       worker,
-      proxy,
+      client,
+      network,
       stops: [],
       isWell: false,
       hasExited: false,
@@ -105,13 +77,15 @@ export const start = (world: World, name: string): Effect.Effect<Process, never,
     return process
   })
 
-export const make = (random: Random, processes: number): Effect.Effect<World, never, Scope.Scope> =>
+/** Starts a process on each of the clients. */
+export const make = (
+  random: Random,
+  servers: Servers,
+  clients: ReadonlyArray<string>
+): Effect.Effect<World, never, Scope.Scope> =>
   Effect.gen(function*() {
-    const [primary, replica] = yield* Effect.all([server, server], { concurrency: 2 })
-    const world: World = { primary, replica, processes: [], faults: [], losses: [], random }
-    yield* follows(world)
-    const names = Array.from({ length: processes }, (_, i) => String.fromCharCode(97 + i))
-    yield* Effect.forEach(names, (name) => start(world, name), { concurrency: 2 })
+    const world: World = { servers, processes: [], faults: [], losses: [], random }
+    yield* Effect.forEach(clients, (client, i) => start(world, String.fromCharCode(97 + i), client), { concurrency: 2 })
     return world
   })
 
@@ -143,16 +117,17 @@ export const forgetting = <A>(world: World, effect: Effect.Effect<A, never, Scop
 /** The time limit for a process to exit once its layer has closed. */
 const exitMillis = 3_000
 
-const end = async ({ hasExited, worker }: Process): Promise<string> => {
-  try {
-    if (!hasExited) worker.send("stop")
-    const { exit } = await worker.next(({ type }) => type === "closed", 30_000)
-    await waitFor(() => Promise.race([worker.exited, undefined]), exitMillis)
-    const { code, signal } = await worker.exited
-    return code === 0 ? exit : `exit ${code ?? signal}: ${worker.output()}`
-  } catch (error) {
-    return String(error).slice(0, 2_000)
-  }
+/** "success" if the process stops when it is told to. Otherwise how it ended, and the last that it printed. */
+export const end = async ({ client, hasExited, worker }: Pick<Process, "client" | "hasExited" | "worker">) => {
+  if (!hasExited) worker.send("stop")
+  // This also waits for the last output of a process that has exited.
+  const closed = await worker.next(({ type }) => type === "closed", 30_000).catch(() => undefined)
+  const exit = await waitFor(() => Promise.race([worker.exited, undefined]), exitMillis).catch(() => undefined)
+  if (!hasExited && closed?.exit === "success" && exit?.code === 0) return "success"
+  const how = exit === undefined
+    ? "did not exit"
+    : `exited ${hasExited ? "unasked " : ""}with code ${exit.code} and signal ${exit.signal}`
+  return `on ${client}, it ${how}. Result: ${closed?.exit ?? "none"}. Output:\n${worker.output().slice(-4_000)}`
 }
 
 /** Asks each living process to stop. It must release its leases and exit by itself. */

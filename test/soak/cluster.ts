@@ -1,0 +1,88 @@
+/** A cluster of three primaries with a replica each. */
+import * as Effect from "effect/Effect"
+import { slotOf } from "../../src/internal/redis/cluster/slots.js"
+import { ask, clustered, moveSlots } from "../servers/topologies.js"
+import type { RedisServer } from "../support/redisServer.js"
+import { waitFor } from "../support/redisSpy.js"
+import { processFaults } from "./processFaults.js"
+import type { ServerFault } from "./serverFaults.js"
+import { serverFaults } from "./serverFaults.js"
+import type { Topology } from "./topology.js"
+import { addressOf, durable, natMapOf, proxyTo, rights as common, user } from "./topology.js"
+import { aWhile, forgetting } from "./world.js"
+
+const rights = [...common, "+cluster|slots"]
+
+const until = (server: RedisServer, command: string, pattern: RegExp) =>
+  ask(server, (client) => {
+    const [name = "", ...args] = command.split(" ")
+    return waitFor(async () => String(await client.call(name, args)), 60_000, (reply) => pattern.test(reply))
+  })
+
+const start: Topology["start"] = Effect.gen(function*() {
+  const servers = yield* clustered({ args: [...durable(rights), "--cluster-replica-no-failover", "yes"] })
+  const [primaries, replicas] = [[...servers.primaries], [...servers.replicas]]
+  const all = [...primaries, ...replicas]
+
+  /** Waits until all nodes agree on the roles, and the replicas are in sync. */
+  const untilWell = Effect.gen(function*() {
+    for (const node of all) {
+      for (const { port } of primaries) yield* until(node, "CLUSTER NODES", RegExp(`:${port}@\\S+ (myself,)?master `))
+      for (const { port } of replicas) yield* until(node, "CLUSTER NODES", RegExp(`:${port}@\\S+ (myself,)?slave `))
+      yield* until(node, "CLUSTER INFO", /cluster_state:ok/)
+    }
+    for (const replica of replicas) yield* until(replica, "INFO replication", /master_link_status:up/)
+  })
+
+  const promote = (primary: RedisServer, ...how: ReadonlyArray<string>) =>
+    Effect.gen(function*() {
+      const shard = primaries.indexOf(primary)
+      const replica = replicas[shard]!
+      yield* ask(replica, (client) => client.call("CLUSTER", "FAILOVER", ...how))
+      yield* until(replica, "INFO replication", /role:master/)
+      primaries[shard] = replica
+      replicas[shard] = primary
+    })
+
+  const replaced: ServerFault = (world, primary) =>
+    Effect.gen(function*() {
+      yield* forgetting(world, Effect.promise(() => primary.kill()))
+      yield* aWhile(world)
+      yield* promote(primary, "FORCE")
+      yield* Effect.promise(() => primary.restart())
+    })
+
+  const resharded: ServerFault = ({ random }, from) =>
+    Effect.gen(function*() {
+      const keys = yield* ask(from, (client) => client.keys("*{*"))
+      const slots = [...new Set(keys.map(slotOf))].filter(() => random.chance(0.5))
+      yield* moveSlots(from, random.pick(primaries.filter((to) => to !== from)), slots)
+    })
+
+  const faults: Record<string, ServerFault> = {
+    ...serverFaults,
+    "Cluster: replaces a killed primary": replaced,
+    // These two lose no data, so the judge excuses nothing.
+    "Cluster: planned failover": (_, primary) => promote(primary),
+    "Cluster: slots move": resharded
+  }
+
+  return {
+    primaries: () => primaries,
+    rights,
+    network: Effect.map(Effect.forEach(all, proxyTo), (toRedis) => ({
+      toRedis,
+      toSentinels: [],
+      options: { cluster: { ...user, nodes: toRedis.map(addressOf), natMap: natMapOf(all, toRedis) } }
+    })),
+    serverFaults: Object.fromEntries(
+      Object.entries(faults).map(([kind, fault]): [string, ServerFault] => [
+        kind,
+        (world, primary) => Effect.andThen(fault(world, primary), untilWell)
+      ])
+    ),
+    processFaults
+  }
+})
+
+export const cluster: Topology = { clients: ["ioredis 5", "ioredis 6"], start }

@@ -1,0 +1,93 @@
+/** A primary, a replica and three sentinels. */
+import * as Effect from "effect/Effect"
+import { ask, follow, watched } from "../servers/topologies.js"
+import { waitFor } from "../support/redisSpy.js"
+import { processFaults, sentinelFaults } from "./processFaults.js"
+import type { ServerFault } from "./serverFaults.js"
+import { frozen, serverFaults, unshardedFaults } from "./serverFaults.js"
+import type { Topology } from "./topology.js"
+import { addressOf, durable, natMapOf, proxyTo, rights, user } from "./topology.js"
+import { aWhile, forgetting } from "./world.js"
+
+/** Longer than any fault, so that the sentinels begin no failover that the judge does not know of. */
+const downAfterMillis = 60_000
+
+const start: Topology["start"] = Effect.gen(function*() {
+  const { name, sentinels, ...servers } = yield* watched({ args: durable(rights), downAfterMillis })
+  let [primary, replica] = [servers.primary, servers.replicas[0]!]
+  const all = [primary, replica]
+
+  const downAfter = (millis: number) =>
+    Effect.forEach(sentinels, (sentinel) =>
+      ask(sentinel, (client) => client.call("SENTINEL", "SET", name, "down-after-milliseconds", millis)))
+
+  /** Waits until every sentinel names the replica as the primary. */
+  const untilSwitched = Effect.gen(function*() {
+    const isNext = (address: unknown) => String(address).endsWith(`,${replica.port}`)
+    for (const sentinel of sentinels) {
+      yield* ask(sentinel, (client) =>
+        waitFor(() => client.call("SENTINEL", "GET-MASTER-ADDR-BY-NAME", name), 60_000, isNext))
+    }
+    ;[primary, replica] = [replica, primary]
+  })
+
+  const replaced: ServerFault = (world) =>
+    Effect.gen(function*() {
+      yield* follow(replica, primary)
+      yield* forgetting(world, Effect.promise(() => primary.kill()))
+      yield* downAfter(500)
+      yield* untilSwitched
+      yield* downAfter(downAfterMillis)
+      yield* Effect.promise(() => replica.restart())
+      yield* follow(replica, primary)
+    })
+
+  /** The old primary accepts writes until it is demoted, and they are lost. */
+  const planned: ServerFault = (world) =>
+    Effect.gen(function*() {
+      yield* follow(replica, primary)
+      const failOver = ask(world.random.pick(sentinels), (client) =>
+        // A sentinel refuses until it has seen that the replica is fit.
+        waitFor(() => client.call("SENTINEL", "FAILOVER", name).catch(String), 60_000, (reply) => reply === "OK"))
+      yield* forgetting(
+        world,
+        Effect.gen(function*() {
+          yield* failOver
+          yield* untilSwitched
+          yield* aWhile(world)
+          // The sentinels would do the same after ten seconds.
+          yield* follow(replica, primary)
+          for (const type of ["NORMAL", "PUBSUB"]) yield* ask(replica, (c) => c.call("CLIENT", "KILL", "TYPE", type))
+        })
+      )
+    })
+
+  return {
+    primaries: () => [primary],
+    rights,
+    network: Effect.gen(function*() {
+      const toRedis = yield* Effect.forEach(all, proxyTo)
+      const toSentinels = yield* Effect.forEach(sentinels, proxyTo)
+      const natMap = natMapOf([...all, ...sentinels], [...toRedis, ...toSentinels])
+      const sentinel = { ...user, name, sentinels: toSentinels.map(addressOf), natMap }
+      return { toRedis, toSentinels, options: { sentinel } }
+    }),
+    serverFaults: {
+      ...serverFaults,
+      ...unshardedFaults,
+      "Sentinel: replaces a killed primary": replaced,
+      "Sentinel: planned failover": planned,
+      "Sentinel: stopped (SIGSTOP)": (world) => frozen(world, world.random.pick(sentinels)),
+      "Sentinel: killed and started": (world) =>
+        Effect.gen(function*() {
+          const sentinel = world.random.pick(sentinels)
+          yield* Effect.promise(() => sentinel.kill())
+          yield* aWhile(world)
+          yield* Effect.promise(() => sentinel.restart())
+        })
+    },
+    processFaults: { ...processFaults, ...sentinelFaults }
+  }
+})
+
+export const sentinel: Topology = { clients: ["ioredis 5", "ioredis 6"], start }
