@@ -19,6 +19,9 @@ const until = (server: RedisServer, command: string, pattern: RegExp) =>
     return waitFor(async () => String(await client.call(name, args)), 60_000, (reply) => pattern.test(reply))
   })
 
+/** Matches a node that has the role, and is not suspected to be down. */
+const hasRole = (port: number, role: string) => RegExp(`:${port}@\\S+ (myself,)?${role}(,nofailover)? `)
+
 const start: Topology["start"] = Effect.gen(function*() {
   const servers = yield* clustered({ args: [...durable(rights), "--cluster-replica-no-failover", "yes"] })
   const [primaries, replicas] = [[...servers.primaries], [...servers.replicas]]
@@ -27,8 +30,8 @@ const start: Topology["start"] = Effect.gen(function*() {
   /** Waits until all nodes agree on the roles, and the replicas are in sync. */
   const untilWell = Effect.gen(function*() {
     for (const node of all) {
-      for (const { port } of primaries) yield* until(node, "CLUSTER NODES", RegExp(`:${port}@\\S+ (myself,)?master `))
-      for (const { port } of replicas) yield* until(node, "CLUSTER NODES", RegExp(`:${port}@\\S+ (myself,)?slave `))
+      for (const { port } of primaries) yield* until(node, "CLUSTER NODES", hasRole(port, "master"))
+      for (const { port } of replicas) yield* until(node, "CLUSTER NODES", hasRole(port, "slave"))
       yield* until(node, "CLUSTER INFO", /cluster_state:ok/)
     }
     for (const replica of replicas) yield* until(replica, "INFO replication", /master_link_status:up/)

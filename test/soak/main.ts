@@ -57,7 +57,7 @@ const main = async () => {
     const { acquisitions, "fanout answers": answers } = round.counts
     const figures = `${acquisitions} acquisitions, ${answers} answers, ${round.faults.length} faults`
     console.log(`Round ${rounds.length}, seed ${round.seed}: ${figures}, ${round.violations.length} violations`)
-    for (const violation of round.violations.slice(0, 10)) console.log(`  ${violation.slice(0, 500)}`)
+    for (const violation of round.violations.slice(0, 10)) console.log(`  ${violation.slice(0, 5_000)}`)
   }
   if (broken > 0) console.log(`${broken} rounds broke off`)
   const text = report(rounds, seed, (performance.now() - startedAt) / 1_000)

@@ -15,7 +15,7 @@ const killed: ProcessFault = (world, process) =>
     // A process that has just ended by itself is left to the judge.
     if (signal !== "SIGKILL") return
     process.diedAt = at
-    yield* start(world, `${process.name}'`, process.client)
+    yield* start(world, `${process.name}'`, process.program)
   })
 
 const stopped: ProcessFault = (world, process) =>
@@ -63,9 +63,11 @@ const refused: Trouble = (world, faults) =>
     faults.accept()
   })
 
-/** The next connection gets no answer for longer than the three seconds that a client waits for a sentinel. */
+/** Outlasts a handshake and the next command, for each of which a client gives a sentinel three seconds. */
+const twoTimeouts = ({ random }: World) => Effect.sleep(random.between(7_500, 8_500))
+
 const resetAndSilent: Trouble = (world, faults) =>
-  Effect.andThen(reset(world, faults), stalled("stall", ({ random }) => Effect.sleep(random.between(4_000, 5_000)))(world, faults))
+  Effect.andThen(reset(world, faults), stalled("stall", twoTimeouts)(world, faults))
 
 /** Troubles all of these proxies, or one that is in use. */
 const on = (of: (process: Process) => ReadonlyArray<Faults>) => (trouble: Trouble): ProcessFault => (world, process) =>

@@ -9,6 +9,7 @@ import { cluster } from "./cluster.js"
 import type { Verdict } from "./judge.js"
 import { judge } from "./judge.js"
 import { injectFaults } from "./nemesis.js"
+import { programFor } from "./programs.js"
 import type { Fault } from "./record.js"
 import { hasAll } from "./record.js"
 import { sentinel } from "./sentinel.js"
@@ -80,7 +81,8 @@ export const runRound = (options: RoundOptions): Effect.Effect<Round> =>
     const topology = topologies[options.topology]
     const { clients = topology.clients } = options
     const servers = yield* topology.start
-    const inTurn = Array.from({ length: options.processes }, (_, i) => clients[i % clients.length]!)
+    const programs = yield* Effect.forEach(clients, programFor)
+    const inTurn = Array.from({ length: options.processes }, (_, i) => programs[i % programs.length]!)
     const world = yield* make(Random.make(options.seed), servers, inTurn)
     yield* injectFaults(world, options.millis, () => isEnough(world, options.enough))
     const healedAt = monotonicMicros()

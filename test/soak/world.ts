@@ -3,8 +3,9 @@ import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import type { Random } from "../simulation/random.js"
 import { waitFor } from "../support/redisSpy.js"
-import type { Worker, WorkerOptions } from "../support/workers.js"
+import type { Worker } from "../support/workers.js"
 import { monotonicMicros, spawnWorker } from "../support/workers.js"
+import type { Program } from "./programs.js"
 import type { Fault, Heard, Loss, Span } from "./record.js"
 import type { Network, Servers } from "./topology.js"
 
@@ -16,7 +17,7 @@ const key = "k"
 export interface Process {
   readonly name: string
   readonly worker: Worker
-  readonly client: string
+  readonly program: Program
   readonly network: Network
   readonly stops: Array<Span>
   /** The process is running and ready, and its network has no fault. */
@@ -38,29 +39,20 @@ export interface World {
 export const aWhile = ({ random }: World): Effect.Effect<void> =>
   Effect.sleep(random.chance(0.5) ? random.between(50, 400) : random.between(400, 2 * ttl))
 
-/** Makes a worker use a version of ioredis, or a client of test/clients. */
-const using = (client: string): WorkerOptions => {
-  if (client === "ioredis 6") return {}
-  if (client === "ioredis 5") return { flags: ["--import", new URL("../support/ioredis5.mjs", import.meta.url).href] }
-  return { env: { CLIENT: client } }
-}
-
 /** A process that contends until it is told to stop. */
-export const start = (world: World, name: string, client: string): Effect.Effect<Process, never, Scope.Scope> =>
+export const start = (world: World, name: string, program: Program): Effect.Effect<Process, never, Scope.Scope> =>
   Effect.gen(function*() {
     const network = yield* world.servers.network
     const options = { ...network.options, key, ttl, commandTimeout, count: 4, jobMillis: 30, cold: true }
     const args = ["all", JSON.stringify(options)]
     const worker = yield* Effect.acquireRelease(
-      Effect.sync(() =>
-        spawnWorker(new URL("../faults/worker.ts", import.meta.url), { ...using(client), args })
-      ),
+      Effect.sync(() => spawnWorker(program.file, { env: program.env, args })),
       (worker) => Effect.promise(() => worker.kill())
     )
     const process: Process = {
       name,
       worker,
-      client,
+      program,
       network,
       stops: [],
       isWell: false,
@@ -77,15 +69,15 @@ export const start = (world: World, name: string, client: string): Effect.Effect
     return process
   })
 
-/** Starts a process on each of the clients. */
+/** Starts a process for each of the programs. */
 export const make = (
   random: Random,
   servers: Servers,
-  clients: ReadonlyArray<string>
+  programs: ReadonlyArray<Program>
 ): Effect.Effect<World, never, Scope.Scope> =>
   Effect.gen(function*() {
     const world: World = { servers, processes: [], faults: [], losses: [], random }
-    yield* Effect.forEach(clients, (client, i) => start(world, String.fromCharCode(97 + i), client), { concurrency: 2 })
+    yield* Effect.forEach(programs, (one, i) => start(world, String.fromCharCode(97 + i), one), { concurrency: 2 })
     return world
   })
 
@@ -118,7 +110,7 @@ export const forgetting = <A>(world: World, effect: Effect.Effect<A, never, Scop
 const exitMillis = 3_000
 
 /** "success" if the process stops when it is told to. Otherwise how it ended, and the last that it printed. */
-export const end = async ({ client, hasExited, worker }: Pick<Process, "client" | "hasExited" | "worker">) => {
+const end = async ({ hasExited, program: { client }, worker }: Process): Promise<string> => {
   if (!hasExited) worker.send("stop")
   // This also waits for the last output of a process that has exited.
   const closed = await worker.next(({ type }) => type === "closed", 30_000).catch(() => undefined)

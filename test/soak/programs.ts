@@ -1,0 +1,44 @@
+/** Bundles the worker for a client. With tsx, the starts of killed workers would take most of a round's CPU time. */
+import * as Effect from "effect/Effect"
+import type * as Scope from "effect/Scope"
+import type { Plugin } from "esbuild"
+import * as fs from "node:fs"
+import { fileURLToPath, pathToFileURL } from "node:url"
+import { bundle } from "../support/bundle.js"
+
+export interface Program {
+  /** A version of ioredis, or a client of test/clients. */
+  readonly client: string
+  readonly file: URL
+  readonly env: Readonly<Record<string, string>>
+}
+
+const ioredis: Readonly<Record<string, string>> = { "ioredis 5": "ioredis5", "ioredis 6": "ioredis" }
+
+const packagesOf = (client: string): Plugin => ({
+  name: "packages",
+  setup: ({ onResolve }) => {
+    onResolve({ filter: /^ioredis$/ }, () => ({ path: ioredis[client] ?? "ioredis", external: true }))
+    // It finds the other clients only from its own folder.
+    const load = new URL("../clients/packages/load.js", import.meta.url).href
+    onResolve({ filter: /\/packages\/load\.js$/ }, () => ({ path: load, external: true }))
+  }
+})
+
+/** A folder from which the project's packages resolve. */
+const folder = Effect.acquireRelease(
+  Effect.sync(() => {
+    const cache = new URL("../../node_modules/.cache/", import.meta.url)
+    fs.mkdirSync(cache, { recursive: true })
+    return pathToFileURL(`${fs.mkdtempSync(fileURLToPath(new URL("soak-", cache)))}/`)
+  }),
+  (folder) => Effect.sync(() => fs.rmSync(folder, { recursive: true }))
+)
+
+export const programFor = (client: string): Effect.Effect<Program, never, Scope.Scope> =>
+  Effect.flatMap(folder, (folder) =>
+    Effect.promise(async (): Promise<Program> => {
+      fs.writeFileSync(new URL("package.json", folder), JSON.stringify({ type: "module" }))
+      await bundle(new URL("../faults/worker.ts", import.meta.url), folder, undefined, packagesOf(client))
+      return { client, file: new URL("worker.js", folder), env: client in ioredis ? {} : { CLIENT: client } }
+    }))
