@@ -244,9 +244,10 @@ export const judge = (record: Record): Verdict => {
   const again = recoveries(record, successes)
   return {
     violations: [
+      // These come first, because a process that has crashed seems to keep its locks forever.
+      ...judgeEnds(record, turns, failures),
       ...judgeHolds(record, turns, calls),
       ...judgeFlights(record, runs, answers),
-      ...judgeEnds(record, turns, failures),
       ...waits.filter(({ micros }) => micros > longestWaitMicros).map((wait) =>
         `a ${wait.what} took ${wait.micros} us`
       ),

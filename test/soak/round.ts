@@ -1,7 +1,7 @@
 /** Runs one round: processes contend under faults, recover and exit. The judge then checks the record. */
 import * as Effect from "effect/Effect"
-import * as Random from "../simulation/random.js"
 import { ask } from "../servers/topologies.js"
+import * as Random from "../simulation/random.js"
 import type { RedisServer } from "../support/redisServer.js"
 import { allKeys, keysInUse, waitFor } from "../support/redisSpy.js"
 import { monotonicMicros } from "../support/workers.js"
@@ -62,8 +62,7 @@ const keysInTheEnd = (primary: RedisServer) =>
       return allKeys(primary.url)
     })
     const left = yield* Effect.promise(() => keysInUse(primary.url))
-    const describe = (key: string) =>
-      ask(primary, async (client) => `${key}, for ${await client.pttl(key)} ms more`)
+    const describe = (key: string) => ask(primary, async (client) => `${key}, for ${await client.pttl(key)} ms more`)
     return { all: keys.length, left: yield* Effect.forEach(left, describe) }
   })
 

@@ -18,15 +18,19 @@ const start: Topology["start"] = Effect.gen(function*() {
   const all = [primary, replica]
 
   const downAfter = (millis: number) =>
-    Effect.forEach(sentinels, (sentinel) =>
-      ask(sentinel, (client) => client.call("SENTINEL", "SET", name, "down-after-milliseconds", millis)))
+    Effect.forEach(
+      sentinels,
+      (sentinel) => ask(sentinel, (client) => client.call("SENTINEL", "SET", name, "down-after-milliseconds", millis))
+    )
 
   /** Waits until every sentinel names the replica as the primary. */
   const untilSwitched = Effect.gen(function*() {
     const isNext = (address: unknown) => String(address).endsWith(`,${replica.port}`)
     for (const sentinel of sentinels) {
-      yield* ask(sentinel, (client) =>
-        waitFor(() => client.call("SENTINEL", "GET-MASTER-ADDR-BY-NAME", name), 60_000, isNext))
+      yield* ask(
+        sentinel,
+        (client) => waitFor(() => client.call("SENTINEL", "GET-MASTER-ADDR-BY-NAME", name), 60_000, isNext)
+      )
     }
     ;[primary, replica] = [replica, primary]
   })
