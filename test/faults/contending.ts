@@ -229,14 +229,22 @@ export const askOn = (
   return contend(count, ask)
 }
 
-/** Contends for everything that a quorum supports. */
+/** A process that connects late to one server takes it for down, and may run a job that already runs there. */
+const untilAllAnswer = Effect.repeat(Effect.delay(Effect.exit(Dlock.health), 10), {
+  until: (health) => Exit.isSuccess(health) && health.value.servers.every(({ failure }) => failure === undefined)
+})
+
+/** Contends for everything that a quorum supports, once all its servers answer. */
 export const contendOnQuorum = ({ count, key, ttl, ...rest }: ContenderOptions & { readonly jobMillis: number }) =>
-  Effect.all([
-    takeLock({ key: `${key}:0`, count: count - 3, ttl }),
-    tryKeys({ key, count: 1, ttl }),
-    takeKeys({ key, count: 1, ttl }),
-    askOn({ key, count: 1, jobMillis: rest.jobMillis })
-  ], { concurrency: "unbounded", discard: true })
+  Effect.andThen(
+    untilAllAnswer,
+    Effect.all([
+      takeLock({ key: `${key}:0`, count: count - 3, ttl }),
+      tryKeys({ key, count: 1, ttl }),
+      takeKeys({ key, count: 1, ttl }),
+      askOn({ key, count: 1, jobMillis: rest.jobMillis })
+    ], { concurrency: "unbounded", discard: true })
+  )
 
 /** Contends for locks, permits, multi-locks and flights at once. */
 export const contendForAll = ({ key, ttl, ...rest }: ContenderOptions & { readonly jobMillis: number }) =>
