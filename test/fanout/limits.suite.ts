@@ -10,7 +10,7 @@ import * as Schema from "effect/Schema"
 import type { Process, World } from "../dlock/world.js"
 import { newKey, runForkedFibers, until, untilFollowers, untilFound } from "../dlock/world.js"
 
-const long = "1 hour"
+const long = "1 hour" as const
 
 /** A job that returns the number of its run. */
 const counting = () => {

@@ -82,7 +82,8 @@ export const make = (
         // No `withErrorsNamed` here: all callers share one error, whose `operation` the engine has set.
         const joined = caller.join(false)
         const first = caller.terms.staleMillis > 0 ? cacheFirst(cache, caller) : joined
-        return Effect.flatMap(untilAccepted(caller, caller, first, joined), (delivery) => caller.read(delivery))
+        const accepted = untilAccepted(flights, caller, caller, first, joined)
+        return Effect.flatMap(accepted, (delivery) => caller.read(delivery))
       }),
     push: (id, onCompleted, options) =>
       Effect.flatMap(
@@ -99,7 +100,7 @@ class FanoutCaller<A, E, R> implements Caller, FanoutRequest {
   readonly id: string
   readonly schemas: Payload.Schemas | undefined
   readonly terms: FanoutTerms
-  readonly arrivedAt: number
+  arrivedAt: number
   readonly number: number
   rejected: ReadonlyArray<string> = none
   /** Keeps the caller's `AsyncLocalStorage` for its job, which a reply to another caller can start. */

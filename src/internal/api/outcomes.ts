@@ -5,6 +5,7 @@ import * as Exit from "effect/Exit"
 import { FanoutError } from "../../DlockError.js"
 import type { Caller, CallerTerms, JobHooks } from "../flight/caller.js"
 import type { Delivery } from "../flight/flight.js"
+import type { Flights } from "../flight/flightEngine.js"
 import { onShallowStack } from "../flight/flightEngine.js"
 import type { JobResult } from "../flight/flightMachine.js"
 import * as Payload from "../flight/payload.js"
@@ -81,6 +82,7 @@ interface Outcome {
  * rejects.
  */
 export const untilAccepted = <E>(
+  flights: Flights,
   request: FanoutRequest,
   caller: Caller,
   first: Effect.Effect<Delivery, E>,
@@ -92,7 +94,9 @@ export const untilAccepted = <E>(
     return Effect.flatMap(accepts(request, outcome), (isAccepted) => {
       if (isAccepted) return Effect.succeed(delivery)
       caller.rejected = [...caller.rejected, cachedRun]
-      return untilAccepted(request, caller, next, next)
+      // Its process may still follow the run that it has rejected, so it counts as a caller that came after that run.
+      caller.arrivedAt = flights.now()
+      return untilAccepted(flights, request, caller, next, next)
     })
   })
 

@@ -50,7 +50,7 @@ export const push = <A, E, R>(
         role
       }
       const joined = awaitOutcome(flights, caller)
-      const outcome = Effect.flatMap(untilAccepted(request, caller, joined, joined), (delivery) => {
+      const outcome = Effect.flatMap(untilAccepted(flights, request, caller, joined, joined), (delivery) => {
         assign(role, "follows")
         return Effect.exit(serve<A, E>(request, delivery))
       })

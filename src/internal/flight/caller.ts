@@ -9,8 +9,8 @@ import type { JobResult } from "./flightMachine.js"
 export interface Caller {
   readonly id: string
   readonly terms: CallerTerms
-  /** Local time. */
-  readonly arrivedAt: number
+  /** Local time. A caller that rejects a cached outcome arrives anew. */
+  arrivedAt: number
   /** Later calls have higher numbers. */
   readonly number: number
   /** The runs whose cached outcomes it has rejected (R58, rejections). */
