@@ -33,7 +33,8 @@ const codeOf = (message: string): string =>
 const clearerMessages: Readonly<Record<string, string>> = {
   NOAUTH:
     "NOAUTH: the server requires a password. Set it in the url, redis://user:password@host, or in the option `password`",
-  MOVED: "MOVED: the server belongs to a cluster. Use RedisLayer.layerCluster, or a url that begins with redis+cluster://",
+  MOVED:
+    "MOVED: the server belongs to a cluster. Use RedisLayer.layerCluster, or a url that begins with redis+cluster://",
   WRONGPASS: "WRONGPASS: the user or the password is wrong"
 }
 
