@@ -206,6 +206,22 @@ describe("a process that follows a flight", () => {
       }))
   }
 
+  it.effect("R58: A caller does not get the outcome that it has rejected from a flight that still follows that run", () =>
+    Effect.gen(function*() {
+      const { a, flights, join, send, token } = yield* joined(follows())
+      const options = { keep: "1 minute", stale: "1 minute", accept: (value: number) => value !== 1 } as const
+      const payload = `["success",1]`
+      // The job ends while the cache is read, and the message about that is late.
+      const cached = Effect.delay(Effect.succeed({ _tag: "Cached", run: "leader", payload }), 200)
+      Object.assign(flights.store, { readCached: () => cached })
+      const fiber = yield* Effect.forkChild(Fanout.make(flights, retention).fanout("id", Effect.succeed(2), options))
+      yield* TestClock.adjust(300)
+      yield* send({ ...outcome(payload, 100), token })
+      assert.strictEqual(yield* payloadOf(a.fiber), payload)
+      assert.isTrue(yield* isWaiting(fiber))
+      assert.strictEqual((yield* join.next).input.rejects, "leader")
+    }))
+
   it.effect("R32: An answer that finds the job running proves that earlier callers came in time", () =>
     Effect.gen(function*() {
       const { call, refresh, send, token } = yield* joined(follows())

@@ -51,6 +51,7 @@ export interface LockView {
 export interface FlightView {
   readonly leader: { readonly token: string; readonly ends: number } | undefined
   readonly followers: ReadonlyMap<string, unknown>
+  readonly hasEntry: (token: string) => boolean
   readonly hasCache: boolean
   /** Tokens whose finish was accepted. */
   readonly done: { readonly has: (token: string) => boolean }
@@ -267,6 +268,7 @@ export class Backend {
       followers: followers !== undefined && typeof followers !== "string" && "scores" in followers
         ? followers.scores
         : new Map(),
+      hasEntry: (token) => fields.has(token),
       hasCache: fields.has("#kept"),
       done: { has: (token) => fields.get(token)?.startsWith("d ") === true }
     }

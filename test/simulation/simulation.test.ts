@@ -87,10 +87,6 @@ describe("a simulated world", () => {
     300_000
   )
 
-  it("R58: A caller does not get the result that it has rejected from a flight that still follows that run", () => {
-    for (const seed of [635_583, 636_291]) assert.isUndefined(run(seed).violation)
-  }, 60_000)
-
   it("A simulated world has exactly the same trace each time", () => {
     for (const seed of [7, 77, 777]) {
       const first = run(seed, true)

@@ -259,7 +259,8 @@ export class FlightJudge {
   /** Observes a finish as a server executes it. */
   finish({ id, payload, token }: FinishRequest, backend: Backend, run: () => Reply): Reply {
     const flight = backend.flight(id)
-    const followers = [...flight?.followers.keys() ?? []]
+    // A join that failed halfway leaves its token in the set, but without an entry it follows nobody.
+    const followers = [...flight?.followers.keys() ?? []].filter((token) => flight?.hasEntry(token))
     const before = flight?.done.has(token)
     const reply = run()
     if (backend.server.isHalfDone) {
