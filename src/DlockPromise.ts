@@ -155,8 +155,8 @@ export interface FanoutOptions<A> extends Omit<Fanout.Options, "keep"> {
    */
   readonly keep?: Edition.DurationInput | ((result: A) => Edition.DurationInput | undefined) | undefined
   /**
-   * Decides whether this call takes a cached result. If not, one job runs across all processes, and replaces it. A result
-   * that the call has waited for is returned without asking.
+   * Decides whether this call takes a cached result. If not, one job runs across all processes, and replaces it. A
+   * result that the call has waited for is returned without asking.
    *
    * @since 4.3.0
    */
@@ -247,8 +247,9 @@ export interface Locks {
   readonly health: () => Promise<Dlock.Health>
   /**
    * Shuts down gracefully. New calls and those that wait for a lock reject with `BackendError`, and the jobs of
-   * singletons get their signal aborted: one that then returns resolves its call. Other running jobs keep their locks, and can still make calls. When they, all calls of `fanout` and the
-   * refreshes of `stale` have ended, the connections are closed.
+   * singletons get their signal aborted: one that then returns resolves its call. Other running jobs keep their locks,
+   * and can still make calls. When they, all calls of `fanout` and the refreshes of `stale` have ended, the connections
+   * are closed.
    *
    * Inside a job it only begins the shutdown, because it would otherwise wait for that job.
    */
@@ -320,8 +321,8 @@ export interface InstanceOptions {
  */
 export interface Options extends NonNullable<Parameters<typeof Dlock.layerRedis>[0]>, InstanceOptions {
   /**
-   * Your own client, in place of `url` and `redis`: one of ioredis or iovalkey, also for a cluster, or a connected one of
-   * node-redis. The library never closes it, and opens a duplicate for messages.
+   * Your own client, in place of `url` and `redis`: one of ioredis or iovalkey, also for a cluster, or a connected one
+   * of node-redis. The library never closes it, and opens a duplicate for messages.
    */
   readonly client?: AnyClient | NodeRedisClient | undefined
 }
@@ -369,8 +370,8 @@ export const make: {
 const isLayer = (source: unknown): source is Layer.Layer<Dlock.Dlock, unknown> => Layer.isLayer(source)
 
 /**
- * Runs a command on your own key in Redis, unless a later holder of the lock has written that key before. Then it rejects
- * with `LockLostError`, and changes nothing. This is `Fencing.write` for promises, which has the details.
+ * Runs a command on your own key in Redis, unless a later holder of the lock has written that key before. Then it
+ * rejects with `LockLostError`, and changes nothing. This is `Fencing.write` for promises, which has the details.
  *
  * `lock` is what the job of a lock receives, or the result of `acquire`.
  *

@@ -37,9 +37,9 @@ export interface Options {
    */
   readonly ttl?: Edition.DurationInput | undefined
   /**
-   * Caches a successful outcome for that long after the end of its job. A later call with `keep` returns it if it is not
-   * older than its own `keep`. Defaults to none. A cached outcome costs one command. `keep` can also be a function of
-   * the outcome: see `Keep`.
+   * Caches a successful outcome for that long after the end of its job. A later call with `keep` returns it if it is
+   * not older than its own `keep`. Defaults to none. A cached outcome costs one command. `keep` can also be a function
+   * of the outcome: see `Keep`.
    *
    * When the job of a later call with `keep` succeeds, the cached outcome ends, even if the new one is not cached. An
    * outcome that `schema` cannot decode counts as missing.
@@ -62,9 +62,9 @@ export interface Options {
    */
   readonly linger?: Edition.DurationInput | undefined
   /**
-   * How long the job may run. It is then interrupted, all callers fail with `FanoutError`, reason `Interrupted`, and the
-   * id is free. The call whose job runs sets it. Defaults to no limit. Set it with `linger` or `stale`, or a job that
-   * hangs can be kept alive forever.
+   * How long the job may run. It is then interrupted, all callers fail with `FanoutError`, reason `Interrupted`, and
+   * the id is free. The call whose job runs sets it. Defaults to no limit. Set it with `linger` or `stale`, or a job
+   * that hangs can be kept alive forever.
    *
    * **Gotchas**: nothing waits for a job that ignores this interruption, so it can overlap the next one. Its result is
    * discarded.

@@ -61,8 +61,8 @@ export interface Lease {
    * cause contains the effect's own failure, after the loss.
    *
    * A loss also interrupts the child fibers that the effect has forked, and `guard` waits for them to end. It does not
-   * reach detached fibers, or those of a scope that outlives the effect. Without a loss, forks live until the fiber that
-   * runs `guard` ends, as with Effect's own semaphore.
+   * reach detached fibers, or those of a scope that outlives the effect. Without a loss, forks live until the fiber
+   * that runs `guard` ends, as with Effect's own semaphore.
    *
    * **Gotchas**: after a pause that outlasts the lease, a process can take one more step before it is notified. Call
    * `check` right before a write that must not be late, or use the fencing token.

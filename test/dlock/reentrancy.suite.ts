@@ -315,7 +315,7 @@ export const reentrancy = ({ elapse, makeServer, name, test, ttlMillis }: World)
         assert.strictEqual(
           error.message,
           `The code around this call already holds "${key}". Acquire it once, in the outer code, or release it first. ` +
-            "If the holder does not wait for this fiber, use `reentrant: \"wait\"`."
+            "If the holder does not wait for this call, use `reentrant: \"wait\"`."
         )
       }))
 

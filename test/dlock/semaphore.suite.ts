@@ -23,6 +23,13 @@ export const semaphore = ({ elapse, makeServer, name, test }: World): void => {
     const untilQueued = (dlock: Parameters<typeof untilWaiting>[0], key: string, count: number) =>
       untilWaiting(dlock, key, count, "semaphore")
 
+    test("A number in place of the options is a defect, not a semaphore with one permit", () =>
+      Effect.gen(function*() {
+        const { a, key } = yield* setup
+        const cause = yield* Effect.flip(Effect.sandbox(a.dlock.semaphore(key, 3 as never)))
+        assert.match(String(Cause.squash(cause)), /^TypeError: .*\{ permits: 3 \}/)
+      }))
+
     test("G4: All processes together never hold more permits than there are", () =>
       Effect.gen(function*() {
         const { a, key, make } = yield* setup

@@ -158,7 +158,8 @@ export const singleton = ({ elapse, makeServer, name, test, ttlMillis }: World):
         const waiting = yield* Effect.forkChild(Effect.flip(dlock.singleton(other, Effect.never)))
         yield* untilWaiting(b.dlock, other, 1)
         yield* Scope.close(scope, Exit.void)
-        for (const fiber of [leading, waiting]) assert.strictEqual((yield* Fiber.join(fiber))._tag, "BackendError")
+        assert.deepInclude(yield* Fiber.join(leading), { _tag: "BackendError", outcome: "Unknown" })
+        assert.strictEqual((yield* Fiber.join(waiting))._tag, "BackendError")
       }))
 
     test("A singleton ends with its effect, and returns its success or failure", () =>

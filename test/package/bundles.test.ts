@@ -219,7 +219,7 @@ const suite = ({ formats, major, peers }: Edition): void => {
   })
 
   it("The clients of iovalkey compile and lock", async () => {
-    const program = `import { Dlock, Fencing, PubSubLayer, RedisLayer } from "effect-dlock"
+    const program = `import { Dlock, DlockPromise, Fencing, PubSubLayer, RedisLayer } from "effect-dlock"
       import * as Effect from "effect/Effect"
       import * as Layer from "effect/Layer"
       import { Cluster, Redis } from "iovalkey"
@@ -230,9 +230,12 @@ const suite = ({ formats, major, peers }: Edition): void => {
       const clients = Layer.merge(RedisLayer.layerClient(client), PubSubLayer.layerClient(subscriber))
       const write = Dlock.withLock((lock) => Fencing.write(client, lock, "value", "SET", 1), "k")
       console.log(await Effect.runPromise(Effect.provide(write, Layer.provide(Dlock.layer, clients))))
+      const locks = DlockPromise.make({ client })
+      console.log(await locks.withLock("k", (lock) => DlockPromise.fencedWrite(client, lock, "value", "INCR")))
+      await locks.close()
       for (const one of [client, subscriber]) one.disconnect()`
     assert.strictEqual(await compile(full, "valkey", program, { module: "NodeNext", skipLibCheck: true }), "")
-    assert.strictEqual(await evaluate(full, "module", program), "OK\n")
+    assert.strictEqual(await evaluate(full, "module", program), "OK\n2\n")
   })
 }
 

@@ -8,7 +8,7 @@ import * as Layer from "effect/Layer"
 import type { Redis } from "ioredis"
 import { Cluster } from "ioredis"
 import { Cluster as Cluster5 } from "ioredis5"
-import { Dlock, PubSubLayer, RedisLayer } from "../../src/index.js"
+import { Dlock, DlockPromise, PubSubLayer, RedisLayer } from "../../src/index.js"
 import { slotOf } from "../../src/internal/redis/cluster/slots.js"
 import {
   atMost,
@@ -356,6 +356,20 @@ describe.each(versions)("a cluster client that the caller provides: %s", (_, Clu
       assert.isNotEmpty(keys.flat())
       for (const key of keys.flat()) assert.match(key, /^app:dlock:/)
     }))
+
+  test("`DlockPromise` locks on the caller's cluster client, and leaves it open", () =>
+    Effect.flatMap(clustered(), (cluster) =>
+      Effect.promise(async () => {
+        const client = new Cluster([...clusterOf(cluster).nodes])
+        try {
+          const locks = DlockPromise.make({ client })
+          const inner = await locks.withLock("k", () => locks.withLockIfAvailable("k", () => {}))
+          await locks.close()
+          assert.deepStrictEqual([inner.acquired, await client.ping()], [false, "PONG"])
+        } finally {
+          client.disconnect()
+        }
+      })))
 })
 
 describe("a cluster", () => {
@@ -364,7 +378,7 @@ describe("a cluster", () => {
       const { primaries: [node] } = yield* clustered()
       const alone = yield* redis
       const wrong = yield* serveCold("", { cluster: { nodes: [{ host: "127.0.0.1", port: alone.port }] } })
-      assert.include((yield* Effect.flip(wrong.dlock.inspect("k"))).message, "Use RedisLayer.layer.")
+      assert.include((yield* Effect.flip(wrong.dlock.inspect("k"))).message, "Use RedisLayer.layer,")
       const { dlock } = yield* serveCold(node!.url, { ttl: 300_000 })
       const errors = yield* Effect.forEach(["a", "b", "c", "d", "e", "f"], (key) => Effect.exit(dlock.inspect(key)))
       assert.include(errors.map(messageOf).join(), "Use RedisLayer.layerCluster")
@@ -372,7 +386,7 @@ describe("a cluster", () => {
       // This server has the slot of b. It must not keep that lock until the end of its lease.
       yield* until(() => Effect.runPromise(dlock.inspect("b")), ({ holders }) => holders.length === 0)
       const lent = yield* serveCold("", { cluster: { nodes: [{ host: "127.0.0.1", port: alone.port }] }, isLent: true })
-      assert.include((yield* Effect.flip(lent.dlock.inspect("k"))).message, "Use RedisLayer.layer.")
+      assert.include((yield* Effect.flip(lent.dlock.inspect("k"))).message, "Use RedisLayer.layer,")
       const nobody = { nodes: [{ host: "127.0.0.1", port: yield* Effect.promise(freePort) }] }
       const away = yield* serveCold("", { cluster: nobody, isLent: true })
       assert.include((yield* Effect.flip(away.dlock.inspect("k"))).message, "cannot connect to Redis at the cluster: ")

@@ -36,8 +36,8 @@ export interface Defaults {
 }
 
 /**
- * Called when work begins that can outlive the call: its job, or a refresh. Returns what to call at the end of that work.
- * With this, `DlockPromise` knows what to wait for when it closes.
+ * Called when work begins that can outlive the call: its job, or a refresh. Returns what to call at the end of that
+ * work. With this, `DlockPromise` knows what to wait for when it closes.
  */
 export const TrackWork = Context.Reference<() => () => void>("effect-dlock/TrackWork", {
   defaultValue: () => () => () => {}

@@ -111,8 +111,8 @@ export class Flights {
   }
 
   /**
-   * Adds the caller to the open flight of the id, or opens one: for all processes, or for this one `alone`. Calls `onEnd`
-   * once, unless the caller leaves before.
+   * Adds the caller to the open flight of the id, or opens one: for all processes, or for this one `alone`. Calls
+   * `onEnd` once, unless the caller leaves before.
    */
   attach(caller: Caller, alone: boolean, onEnd: (end: FlightEnd) => void): Flight {
     const found = this.open.get(caller.id)
@@ -137,8 +137,8 @@ export class Flights {
   }
 
   /**
-   * Refreshes the outcome of the id in the background. Calls `onEnd` once, at the latest after `millis`. If the caller's
-   * own job still runs then, that is stopped, and `onEnd` gets an outcome that says so.
+   * Refreshes the outcome of the id in the background. Calls `onEnd` once, at the latest after `millis`. If the
+   * caller's own job still runs then, that is stopped, and `onEnd` gets an outcome that says so.
    */
   refreshOutcome(caller: Caller, millis: number, onEnd: (end: FlightEnd) => void): void {
     if (this.open.get(caller.id)?.refresh !== undefined) return onEnd(rejoin)

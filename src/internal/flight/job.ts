@@ -48,7 +48,8 @@ export class Job {
 
   /**
    * Interrupts the job without losing a result that it is about to produce. In an uninterruptible region it runs on
-   * anyway, but a pending interruption would discard its result. So such a job is interrupted one turn after the region.
+   * anyway, but a pending interruption would discard its result. So such a job is interrupted one turn after the
+   * region.
    */
   get interruptWhenInterruptible(): Effect.Effect<void> {
     return Effect.flatMap(canAwaitInterruptible, (canAwait) =>

@@ -128,24 +128,19 @@ export const makeInstance = (
       ),
     semaphore: (key, defaults) => {
       if (defaults !== undefined) checkObject(defaults, "{ permits: 3 }")
+      const semaphoreOf = (dlock: Service, options?: LockOptions) => dlock.semaphore(key, merged(defaults, options))
       return {
         withPermits: (permits, job, options) =>
           underLock(
             { operation: "withPermits", site: callSite(), job, contextOf, options },
-            (dlock, body) =>
-              Effect.flatMap(
-                dlock.semaphore(key, merged(defaults, options)),
-                (semaphore) => semaphore.withPermits(permits)(body)
-              )
+            (dlock, body) => Effect.flatMap(semaphoreOf(dlock, options), (one) => one.withPermits(permits)(body))
           ),
         withPermitsIfAvailable: (permits, job, options) =>
           underLock(
             { operation: "withPermitsIfAvailable", site: callSite(), job, contextOf, options },
             (dlock, body) =>
-              Effect.flatMap(
-                dlock.semaphore(key, merged(defaults, options)),
-                (semaphore) => Effect.map(semaphore.withPermitsIfAvailable(permits)(body), toAttempt)
-              )
+              Effect.flatMap(semaphoreOf(dlock, options), (one) =>
+                Effect.map(one.withPermitsIfAvailable(permits)(body), toAttempt))
           )
       }
     },
