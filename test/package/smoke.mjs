@@ -4,6 +4,7 @@
  */
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import { Redis } from "ioredis"
 import assert from "node:assert/strict"
 import { Dlock, modules, RedisLayer, run, url, used } from "./released.mjs"
 
@@ -33,6 +34,14 @@ for (const source of [Dlock.layerMemory, { url }]) {
   await locks.close()
 }
 used.add(modules.DlockPromise.make)
+
+const client = new Redis(url)
+const onClient = modules.DlockPromise.make({ client })
+const write = (lock) => modules.DlockPromise.fencedWrite(client, lock, `written:${lock.fencingToken}`, "INCR")
+assert.equal(await onClient.withLock("promised", write), 1)
+await onClient.close()
+client.disconnect()
+used.add(modules.DlockPromise.fencedWrite)
 
 const refuse = () => Promise.reject(new Error("away"))
 const noop = () => {}
