@@ -6,7 +6,8 @@
  * - Only `enter` assigns a state. The state is set, indexed and scheduled before the first of its actions runs, because
  *   a caller that an action resumes can call the engine at once.
  * - A flight that has a job, or may get one, is the open flight of its id. So an id has one at most (R31, one job at a
- *   time), even if the job runs for this process alone.
+ *   time), even if the job runs for this process alone. An abandoned job counts as ended, although its fiber may go on
+ *   (R60, abandoned jobs).
  */
 import type * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -204,6 +205,10 @@ export class Flights {
     const before = flight.state
     flight.state = state
     const [tokenBefore, token] = [Machine.tokenOf(before), Machine.tokenOf(state)]
+    assert(tokenBefore === undefined || this.byToken.get(tokenBefore) === flight, "a flight is indexed by its token")
+    assert(token === undefined || token === tokenBefore || token === this.nextToken, "a token serves one join")
+    assert(flight.job === undefined || "run" in state, "a flight moves on only after its job has ended")
+    assert(!Machine.takesCallers(state) || this.open.get(flight.id) === flight, "only the open flight may get a job")
     if (tokenBefore !== undefined && tokenBefore !== token) this.byToken.delete(tokenBefore)
     if (token !== undefined) this.byToken.set(token, flight)
     // R11 (single-use tokens): a token serves one attempt.
@@ -231,6 +236,7 @@ export class Flights {
   private run(flight: Flight, action: FlightAction): void {
     const { store } = this
     const { id, returnsRefresh } = flight
+    assert(flight.wakeAt <= Machine.wakeAt(flight.state), "a flight is scheduled before its actions run")
     switch (action._tag) {
       case "Join":
         return this.join(flight, action.token, action.replaces)
@@ -317,6 +323,8 @@ export class Flights {
   }
 
   private startJob(flight: Flight): void {
+    assert(flight.job === undefined, "no job is running when one starts")
+    assert("run" in flight.state && this.open.get(flight.id) === flight, "a job starts in the open flight of its id")
     const leader = flight.leader = defined(nextLeader(flight), "a flight that starts a job has a caller")
     const job = flight.job = new Job(
       leader,

@@ -165,6 +165,7 @@ export class Engine {
       this.leaves.leaveLater(this.scheduler.leavingTokensOf(lease))
       return Effect.fail(Errors.closed())
     }
+    assert(lease.state._tag === "Acquiring", "only its answer lets an attempt wait or hold")
     switch (answer._tag) {
       case "Granted": {
         const { fences, remainingMillis } = answer
@@ -237,6 +238,10 @@ export class Engine {
 
   /** Gives the lease to its caller, if it is still held. It can have expired during a late answer or a pause. */
   deliverToCaller(lease: LiveLease, now = this.scheduler.now()): LiveLease | undefined {
+    assert(
+      lease.state._tag === "Held" || lease.state._tag === "Ended",
+      "no attempt stays in the queue without a caller"
+    )
     if (!this.scheduler.isHeld(lease, now)) return undefined
     if (!lease.terms.renew) this.scheduler.apply(lease, { _tag: "Delivered" }, now)
     return lease
@@ -276,6 +281,7 @@ export class Engine {
     return restore(Effect.as(Effect.mapError(prepare, Errors.mayHaveRun), lease)).pipe(
       Effect.onError(() => Effect.sync(() => this.leave(lease))),
       Effect.catchTag("LockLostError", () => {
+        assert(lease.state._tag === "Ended", "an attempt has ended before the next one begins")
         const next = streakAfterLoss(streak, [lease], lease.requestedAt, this.scheduler.now())
         return retryOrGiveUp(this.scheduler, next, terms.ttlMillis, "taking and extending it", retry(next))
       })
@@ -428,6 +434,7 @@ export class Engine {
    */
   leave(lease: LiveLease): void {
     this.scheduler.apply(lease, { _tag: "CallerLeft" })
+    assert(lease.state._tag === "Ended", "an attempt ends when its caller leaves")
   }
 
   /** Releases all leases and ends all waits of this process. */

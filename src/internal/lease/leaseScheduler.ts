@@ -11,7 +11,7 @@
 import type * as Clock from "effect/Clock"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
-import { defined } from "../assert.js"
+import { assert, defined } from "../assert.js"
 import type { Alarm } from "../engine/alarm.js"
 import { monotonic } from "../engine/clock.js"
 import type { Scheduled } from "../engine/heap.js"
@@ -84,6 +84,7 @@ export class LeaseScheduler {
 
   /** Registers an attempt. Messages find it from now on, even before its request is answered (R30, early messages). */
   begin(attempt: Attempt): LiveLease {
+    assert(!this.leases.has(attempt.token), "a token serves one attempt")
     const lease = leaseOf(attempt, Machine.acquiring)
     this.leases.set(lease.token, lease)
     return lease
@@ -96,6 +97,10 @@ export class LeaseScheduler {
 
   private enter(lease: LiveLease, [state, actions]: LeaseTransition, now: number): void {
     const before = lease.state
+    // An action can cause the next step, so these two also check that a step is complete before its actions run.
+    assert(lease.wakeAt === Machine.wakeAt(lease, before), "a lease is scheduled for its state")
+    assert(before._tag === "Ended" || this.leases.get(lease.token) === lease, "a lease is registered until it ends")
+    assert(before._tag !== "Ended" || state._tag === "Ended", "a lease that has ended stays so")
     if (state !== before) {
       lease.state = state
       if (state._tag === "Ended") { for (const { token } of lease.parts ?? [lease]) this.leases.delete(token) }
@@ -302,10 +307,10 @@ export class LeaseScheduler {
   /** The tokens of an ended lease, with what the store must know about its end. */
   leavingTokensOf(lease: LiveLease, now = this.now()): ReadonlyArray<LeavingToken> {
     const { state, terms } = lease
-    const isEnded = state._tag === "Ended"
-    const longestMillis = isEnded ? Math.max(terms.ttlMillis, state.longestMillis) : terms.ttlMillis
+    assert(state._tag === "Ended" && !this.leases.has(lease.token), "a token that leaves is no longer registered")
+    const longestMillis = Math.max(terms.ttlMillis, state.longestMillis)
     const delayMillis = Machine.isLost(state) ? terms.delayMillis : 0
-    const reservedUntil = isEnded ? state.reservedUntil : -Infinity
+    const { reservedUntil } = state
     // Redis can still run the last request of the lease until `commandTimeout` has passed.
     const until = now + this.options.commandTimeoutMillis + longestMillis
     return mapTokens(lease, (target, token) => ({ target, token, delayMillis, reservedUntil, until }))
