@@ -1,6 +1,6 @@
 /**
  * The state that all layers of a process share: a clock, a scheduler and a set of fibers. The process runs when a
- * timer, a reply or a message arrives, until every fiber is idle. It uses no real promises or timers.
+ * timer, a reply or a message arrives, until every fiber is idle. It uses no real timers.
  */
 import * as TestEdition from "#test-edition"
 import * as Cause from "effect/Cause"
@@ -8,9 +8,9 @@ import type * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import type * as Fiber from "effect/Fiber"
 import { defined } from "../../src/internal/assert.js"
+import type { BaseWorld } from "./baseWorld.js"
 import { watching } from "./defects.js"
 import * as RandomModule from "./random.js"
-import type { World } from "./world.js"
 
 /** More tasks than this in one flush count as an endless loop. */
 const tasksMax = 20_000
@@ -35,7 +35,7 @@ export class Host {
   private frozenMillis = 0
 
   constructor(
-    readonly world: World,
+    readonly world: BaseWorld,
     readonly name: string,
     /** The speed of its clock. The guarantees require a drift of less than 1%. */
     readonly rate: number,
@@ -120,7 +120,12 @@ export class Host {
     this.tasks.push(run)
   }
 
-  private flush(): void {
+  /** Whether a task waits. Only a promise can add one while the process is not running. */
+  get hasTasks(): boolean {
+    return this.tasks.length > 0
+  }
+
+  flush(): void {
     let count = 0
     for (let task = this.tasks.shift(); task !== undefined && this.state === "running"; task = this.tasks.shift()) {
       this.enter(task)

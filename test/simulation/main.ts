@@ -1,8 +1,9 @@
 /**
- * `npm run simulate -- --seeds 10000 [--from 1] [--quorum] [--flights] [--bail]` runs many seeds. `--flights` skips
- * those without `fanout`. `-- --seed 7` runs one and prints what happened.
+ * `npm run simulate -- --seeds 10000 [--from 1] [--quorum | --connections | --flights] [--bail]` runs many seeds.
+ * `--flights` skips those without `fanout`. `-- --seed 7` runs one and prints what happened.
  */
 import { parseArgs } from "node:util"
+import * as Connections from "./connections/simulation.js"
 import * as Quorum from "./quorum/simulation.js"
 import { report, run, workloadOf } from "./simulation.js"
 
@@ -12,18 +13,23 @@ const { values } = parseArgs({
     from: { type: "string", default: "1" },
     seed: { type: "string" },
     quorum: { type: "boolean", default: false },
+    connections: { type: "boolean", default: false },
     flights: { type: "boolean", default: false },
     bail: { type: "boolean", default: false }
   }
 })
 
-const play = values.quorum ? Quorum.run : run
+const [play, option] = values.quorum
+  ? [Quorum.run, " --quorum"]
+  : values.connections
+  ? [Connections.run, " --connections"]
+  : [run, ""]
 
 if (values.seed !== undefined) {
-  const outcome = play(Number(values.seed), true)
+  const outcome = await play(Number(values.seed), true)
   console.log(
     outcome.violation
-      ? report(outcome, values.quorum ? " --quorum" : "")
+      ? report(outcome, option)
       : [...outcome.trace, "", `Seed ${values.seed} keeps every invariant`].join("\n")
   )
   process.exitCode = outcome.violation ? 1 : 0
@@ -38,7 +44,7 @@ if (values.seed !== undefined) {
   for (let seed = from, played = 0; played < seeds && !(values.bail && failed.length > 0); seed++) {
     if (values.flights && workloadOf(seed) === "locks") continue
     played++
-    const outcome = play(seed)
+    const outcome = await play(seed)
     steps += outcome.steps
     virtualMillis += outcome.virtualMillis
     for (const [what, count] of outcome.counts) counts.set(what, (counts.get(what) ?? 0) + count)

@@ -1,12 +1,12 @@
 /** One direction of a connection. Data arrives in the order it was sent. */
-import type { World } from "./world.js"
+import type { BaseWorld } from "./baseWorld.js"
 
 export class Stream {
   /** Nothing arrives before this time. */
   heldUntil = 0
   private last = 0
 
-  constructor(readonly world: World) {}
+  constructor(readonly world: BaseWorld) {}
 
   /** The arrival time of data sent now, which is never before that of earlier data. */
   arrival(): number {

@@ -1,18 +1,16 @@
-/** The shared state of a simulated world: its time, random numbers, server, processes and trace. */
+/** The shared state of a simulated world: its server, processes and judges. */
 import type { Flights } from "../../src/internal/flight/flightEngine.js"
 import type { Engine } from "../../src/internal/lease/leaseEngine.js"
 import type { Claim } from "../../src/internal/port/store.js"
+import { BaseWorld } from "./baseWorld.js"
 import type { Connection } from "./connection.js"
 import { FlightJudge } from "./flights/judge.js"
 import { Judge } from "./judge.js"
 import { MoveJudge } from "./moveJudge.js"
 import type { Process } from "./process.js"
 import { PromptJudge } from "./promptJudge.js"
-import type { Random } from "./random.js"
-import * as RandomModule from "./random.js"
 import { Server } from "./server.js"
 import { SingletonJudge } from "./singletons.js"
-import { Timeline } from "./timeline.js"
 
 export interface Member {
   readonly process: Process
@@ -29,13 +27,7 @@ export interface Ticket {
   readonly token: string
 }
 
-export interface Violation {
-  readonly invariant: string
-  readonly what: string
-}
-
-export class World extends Timeline {
-  readonly random: Random
+export class World extends BaseWorld {
   readonly judge: Judge
   readonly flights: FlightJudge
   readonly prompt: PromptJudge
@@ -44,9 +36,6 @@ export class World extends Timeline {
   /** The primary. */
   server: Server
   readonly members: Array<Member> = []
-  readonly trace: Array<string> = []
-  readonly counts = new Map<string, number>()
-  violation: Violation | undefined
   /** No new work starts and no new faults occur. */
   isClosing = false
   /** How long a restarted server grants nothing new (R42). */
@@ -72,9 +61,8 @@ export class World extends Timeline {
   hadLateTimers = false
   private numbers = 0
 
-  constructor(readonly seed: number, readonly isTraced: boolean) {
-    super()
-    this.random = RandomModule.make(seed)
+  constructor(seed: number, isTraced: boolean) {
+    super(seed, isTraced)
     this.judge = new Judge(this)
     this.flights = new FlightJudge(this)
     this.singletons = new SingletonJudge(this)
@@ -83,22 +71,8 @@ export class World extends Timeline {
     this.server = new Server(this)
   }
 
-  log(who: string, text: () => string): void {
-    if (this.isTraced) this.trace.push(`${this.now.toFixed(3).padStart(10)} ${who.padEnd(6)} ${text()}`)
-  }
-
-  count(what: string, times = 1): void {
-    this.counts.set(what, (this.counts.get(what) ?? 0) + times)
-  }
-
   nextNumber(): number {
     return ++this.numbers
-  }
-
-  /** Records a violation. Only the first counts, because later ones can be its consequences. */
-  violate(invariant: string, what: string): void {
-    this.violation ??= { invariant, what }
-    this.log("JUDGE", () => `${invariant}: ${what}`)
   }
 
   latency(): number {
