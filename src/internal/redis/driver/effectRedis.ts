@@ -15,6 +15,7 @@ import * as Exit from "effect/Exit"
 import * as Option from "effect/Option"
 import * as Queue from "effect/Queue"
 import * as Scope from "effect/Scope"
+import { silentMillis } from "../../engine/limits.js"
 import { currentFiber } from "../../helpers.js"
 import { logWarning } from "../../log.js"
 import { stacklessError } from "../../port/errors.js"
@@ -37,7 +38,7 @@ const unwrap = (error: unknown): Error => {
 /** How long a probe may take before the next one begins. */
 const probeTimeout = "2 seconds"
 
-const probeTimedOut = stacklessError(`it did not answer within ${probeTimeout}`)
+const probeTimedOut = stacklessError("it does not answer")
 
 const withProbeTimeout = (probe: Effect.Effect<unknown, unknown>): Effect.Effect<unknown, unknown> =>
   Effect.timeoutOrElse(probe, { duration: probeTimeout, orElse: () => Effect.fail(probeTimedOut) })
@@ -51,22 +52,25 @@ class Commands extends Adapter implements ReplaceableClient {
   status = "ready"
   stream = this.newSocket()
   /** The service, or a connection that it has reserved because its own connection was dead. */
-  private sender: Pick<EffectRedis, "send">
+  sender: Pick<EffectRedis, "send">
   private reserved: Scope.Closeable | undefined
   /** Whether the library has selected a database on the reserved connection. */
   private hasMoved = false
   pin: DatabasePin = new DatabasePin(this)
+  /** See `Connection`. */
+  readonly reach: Effect.Effect<void, unknown> | undefined
 
   constructor(
     readonly service: EffectRedis,
     readonly options: Endpoint,
-    /** See `Connection`. */
-    readonly reach: Effect.Effect<void, unknown> | undefined,
+    /** The client underneath the service, if it is known. */
+    private readonly client: NodeRedisClient | undefined,
     readonly start: Edition.Start<never>,
     readonly random: () => number
   ) {
     super()
     this.sender = service
+    this.reach = client && reachWith(client)
   }
 
   get isReplaced(): boolean {
@@ -109,7 +113,7 @@ class Commands extends Adapter implements ReplaceableClient {
     this.releaseReserved()
     this.emitClose(error, isDead)
     // The gate checks the service's own connection and limits its silence. A probe would only delay that.
-    this.start(reverts ? Effect.delay(this.onReconnected, this.pause(attempt)) : this.reconnect(attempt, isDead))
+    this.start(Effect.delay(reverts ? this.onReconnected : this.reconnect(attempt, isDead), this.pause(attempt)))
   }
 
   private emitClose(error: Error | undefined, isDead: boolean): void {
@@ -131,7 +135,18 @@ class Commands extends Adapter implements ReplaceableClient {
     this.start(Scope.close(reserved, Exit.void))
   }
 
+  /** The client has connected again. If that happened between two commands, neither of them has failed. */
+  private readonly onClientReady = (): void => {
+    this.pin.unpinServer()
+    if (!this.isReplaced) this.onConnectionLost(undefined, false)
+  }
+
+  protected override attach(): void {
+    this.client?.on("ready", this.onClientReady)
+  }
+
   protected override detach(): void {
+    this.client?.off("ready", this.onClientReady)
     this.releaseReserved()
     this.pin = new DatabasePin(this)
   }
@@ -166,25 +181,39 @@ class Commands extends Adapter implements ReplaceableClient {
   /** Probes until the server answers, or until no layer uses the service any more. */
   private reconnect(attempt: number, reserves: boolean): Effect.Effect<void> {
     const { onReconnected } = this
-    // The pool opens one connection at a time, and waits for its handshake without a limit. One that dies in an outage
-    // would block the pool for good, so the server must answer first.
-    const probe = reserves
-      ? Effect.andThen(withProbeTimeout(this.reach ?? Effect.void), withProbeTimeout(this.reserve))
-      : withProbeTimeout(this.service.send("PING"))
-    return probe.pipe(
-      Effect.matchEffect({
-        onSuccess: () => onReconnected,
-        onFailure: (failure) => {
-          const error = unwrap(failure)
-          if (Failures.isRefusal(error) || !this.hasHandlers()) return onReconnected
-          const isDead = reserves || failure === probeTimedOut || hasGivenUp(error)
-          if (!reserves && failure !== probeTimedOut) this.pin.unpinServer()
-          this.emitClose(error, isDead)
-          return this.reconnect(attempt + 1, isDead)
-        }
-      }),
-      Effect.delay(this.pause(attempt))
-    )
+    return Effect.matchEffect(reserves ? this.probeReserved() : this.probeOwn(), {
+      onSuccess: () => onReconnected,
+      onFailure: (failure) => {
+        const error = unwrap(failure)
+        if (Failures.isRefusal(error) || !this.hasHandlers()) return onReconnected
+        const wasSilent = failure === probeTimedOut
+        const isDead = reserves || wasSilent || hasGivenUp(error)
+        if (!reserves && !wasSilent) this.pin.unpinServer()
+        this.emitClose(error, isDead)
+        const next = this.reconnect(attempt + 1, isDead)
+        // Waiting for the answer was pause enough.
+        return wasSilent ? next : Effect.delay(next, this.pause(attempt + 1))
+      }
+    })
+  }
+
+  /** R54 (silent connections): gives up on the service's connection after a second, if Redis answers on a new one. */
+  private probeOwn(): Effect.Effect<unknown, unknown> {
+    const isSilent = Effect.matchEffect(Effect.delay(this.reach ?? Effect.never, silentMillis), {
+      onSuccess: () => Effect.fail(probeTimedOut),
+      onFailure: () => Effect.never
+    })
+    return withProbeTimeout(Effect.raceFirst(this.service.send("PING"), isSilent))
+  }
+
+  /**
+   * The pool opens one connection at a time, and waits for its handshake without a limit. One that dies in an outage
+   * would block the pool for good, so the server must answer first. That check can hang too, so one begins each second.
+   */
+  private probeReserved(): Effect.Effect<unknown, unknown> {
+    const { reach = Effect.void } = this
+    const reached = Effect.raceFirst(reach, Effect.delay(reach, silentMillis))
+    return Effect.andThen(withProbeTimeout(reached), withProbeTimeout(this.reserve))
   }
 
   connect(): Promise<unknown> {
@@ -221,7 +250,7 @@ class MessageClient extends Adapter {
   private readonly awaited = new Map<string, () => void>()
   private subscription: Subscription | undefined
 
-  constructor(readonly service: EffectRedis, readonly start: Edition.Start<never>) {
+  constructor(readonly commands: Commands, readonly start: Edition.Start<never>) {
     super()
   }
 
@@ -260,7 +289,7 @@ class MessageClient extends Adapter {
         isSubscribed = true
         resolve("OK")
       }
-      const listen = Effect.flatMap(this.service.subscribe(channel), (messages) => {
+      const listen = Effect.flatMap(this.commands.service.subscribe(channel), (messages) => {
         // The service returns a queue even if the subscription was refused. The next step then fails at once.
         queueMicrotask(succeed)
         return Effect.forever(Effect.map(Queue.take(messages), ({ message }) => this.onMessage(message)))
@@ -288,7 +317,7 @@ class MessageClient extends Adapter {
     return this.untilAbandoned(
       new Promise((resolve, reject) => {
         this.awaited.set(message, () => resolve("PONG"))
-        this.start(Effect.match(this.service.send("PUBLISH", this.channel, message), {
+        this.start(Effect.match(this.commands.sender.send("PUBLISH", this.channel, message), {
           onSuccess: () => {},
           onFailure: (failure) => reject(unwrap(failure))
         }))
@@ -340,19 +369,18 @@ export const fromService = <E, R>(
     yield* checkAdapted("effectRedis", service)
     const client = yield* underlyingClient(service)
     const keyPrefix = options.keyPrefix ?? (client === undefined ? "" : keyPrefixOf(client))
-    const reach = client === undefined ? undefined : reachWith(client)
     if (typeof keyPrefix !== "string") return yield* Effect.die(new TypeError(invalidKeyPrefix))
     if (keyPrefix !== "" && keyPrefix !== options.keyPrefix) yield* logWarning(inheritedKeyPrefix)
     const fiber = yield* currentFiber
     const all = adapted.get(service) ?? new Map<string, Commands>()
     const found = all.get(keyPrefix) ??
-      new Commands(service, { keyPrefix }, reach, Edition.starter<never>(fiber), Edition.randomOf(fiber))
+      new Commands(service, { keyPrefix }, client, Edition.starter<never>(fiber), Edition.randomOf(fiber))
     adapted.set(service, all.set(keyPrefix, found))
     return {
       client: found,
       owned: true,
-      ...reach && { reach },
-      openAnother: (purpose) => purpose === "messages" ? listen(service) : Effect.die(new TypeError(noReplicas))
+      ...found.reach && { reach: found.reach },
+      openAnother: (purpose) => purpose === "messages" ? listen(found) : Effect.die(new TypeError(noReplicas))
     } satisfies Connection
   })
 
@@ -365,11 +393,11 @@ const inheritedKeyPrefix = "`RedisLayer.layerEffectRedis` uses the `keyPrefix` o
 const noReplicas = "effect-dlock: option `replicas` does not work with `RedisLayer.layerEffectRedis`. Use " +
   "`RedisLayer.layerNodeRedis` or `RedisLayer.layer`"
 
-const listen = (service: EffectRedis): Effect.Effect<Connection, never, Scope.Scope> =>
+const listen = (commands: Commands): Effect.Effect<Connection, never, Scope.Scope> =>
   Effect.flatMap(currentFiber, (fiber) =>
     Effect.map(
       Effect.acquireRelease(
-        Effect.sync(() => new MessageClient(service, Edition.starter<never>(fiber))),
+        Effect.sync(() => new MessageClient(commands, Edition.starter<never>(fiber))),
         (messages) => Effect.sync(() => messages.close())
       ),
       (client) => ({ client, owned: true })
