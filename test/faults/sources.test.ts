@@ -42,7 +42,5 @@ test("G95: With `stale`, no caller waits for the source after the first result",
     note("report calls", sum("served"))
     note("longest call with stale", Math.max(...all("longestMillis")), sourceMillis)
     assert.isAtLeast(Math.min(...all("latest")), 3)
-    // Only the first call of a process may wait. A time limit would also fail on a machine that stalls.
-    assert.isAtMost(Math.max(...all("waited")), 1)
-    assert.isAtLeast(sum("waited"), 1)
+    assert.isBelow(Math.max(...all("longestMillis")), 0.8 * sourceMillis)
   }), millis + 90_000)

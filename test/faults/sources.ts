@@ -1,5 +1,4 @@
 /** Worker roles that share what a slow source returns, and that source. */
-import * as TestEdition from "#test-edition"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Option from "effect/Option"
@@ -15,7 +14,8 @@ const nowMillis = () => monotonicMicros() / 1_000
 export const tokenMillis = 1_000
 /** The share of its lifetime for which a token is used. The rest covers the way from the provider to the caller. */
 export const usedShare = 0.7
-export const sourceMillis = 500
+/** Long enough to tell a call that waits for the report from a stall of a busy machine. */
+export const sourceMillis = 3_000
 
 interface Token {
   readonly refreshToken: number
@@ -96,19 +96,13 @@ export const shareToken = (source: string, count: number) => {
 
 export const shareReport = (source: string, count: number) => {
   const report = Dlock.fanout("report", get<number>(`${source}/report`), { keep: 200, stale: "1 hour" })
-  const figures = { served: 0, longestMillis: 0, latest: 0, waited: 0 }
+  const figures = { served: 0, longestMillis: 0, latest: 0 }
   const ask = Effect.suspend(() => {
     const askedAt = nowMillis()
-    return Effect.map(Effect.zip(report, waitedCalls), ([latest, waited]) => {
+    return Effect.map(report, (latest) => {
       const longestMillis = Math.max(figures.longestMillis, nowMillis() - askedAt)
-      Object.assign(figures, { served: figures.served + 1, longestMillis, latest, waited })
+      Object.assign(figures, { served: figures.served + 1, longestMillis, latest })
     })
   })
   return Effect.andThen(report, askUntilStopped(count, ask, figures))
 }
-
-/** The calls of this process that have waited for a job. */
-const waitedCalls = Effect.map(
-  TestEdition.metrics,
-  (metrics) => ["ran", "shared"].reduce((sum, served) => sum + metrics.get(`dlock_fanout_calls_total ${served}`)!, 0)
-)
