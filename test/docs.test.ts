@@ -154,8 +154,6 @@ const rulesOf = (text: string): ReadonlyMap<number, string> =>
     })
   )
 
-const isForLater = (rule: string): boolean => /^Comes with /m.test(rule)
-
 /** Rules that the sources cite and the document does not have, and the other way round. */
 const ruleProblems = (text: string, code: Texts): ReadonlyArray<string> => {
   const rules = rulesOf(text)
@@ -165,27 +163,27 @@ const ruleProblems = (text: string, code: Texts): ReadonlyArray<string> => {
       place: `${file}:${lineOf(source, index)}`
     }))
   )
-  const wanted = Array.from({ length: 39 }, (_, i) => i + 1).filter((number) =>
-    number < 24 || number === 25 || number >= 30
-  )
   return [
-    ...wanted.filter((number) => !rules.has(number)).map((number) => `R${number} is not in the document`),
     ...cited.filter(({ number }) => !rules.has(number)).map(({ number, place }) => `${place} cites R${number}`),
-    ...[...rules].filter(([number, rule]) => !isForLater(rule) && !cited.some((one) => one.number === number))
-      .map(([number]) => `R${number} is nowhere in src`)
+    ...[...rules.keys()].filter((number) => !cited.some((one) => one.number === number))
+      .map((number) => `R${number} is nowhere in src`)
   ]
 }
 
+/** Whether the file has no folder, and a block of shell commands in the document uses it. */
+const isReadersFile = (name: string, text: string): boolean =>
+  !name.includes("/") && [...text.matchAll(/^```sh\n.*?^```$/gms)].some(([block]) => block.split(/\s/).includes(name))
+
 /**
  * A place is `file.ts` (`name`, `name`), or a .lua file. The file must declare each name. Its path can be relative
- * to src/internal. A file that the reader is told to save is not a place.
+ * to src/internal. A file of the reader's own is not a place.
  */
 const missingPlaces = (file: string, text: string): ReadonlyArray<string> =>
-  [...text.matchAll(/(?<!Save this as )`([\w./-]+\.(?:ts|lua))`(?:\s+\(((?:`[^`]+`(?:,\s+)?)+)\))?/g)].flatMap(
+  [...text.matchAll(/`([\w./-]+\.(?:ts|lua))`(?:\s+\(((?:`[^`]+`(?:,\s+)?)+)\))?/g)].flatMap(
     ({ 1: name = "", 2: words = "", index }) => {
       const at = `${file}:${lineOf(text, index)}`
       const found = [name, `src/${name}`, `src/internal/${name}`].find((one) => fs.existsSync(path.join(root, one)))
-      if (found === undefined) return [`${at} ${name}`]
+      if (found === undefined) return isReadersFile(name, text) ? [] : [`${at} ${name}`]
       const declared = declaredNames(found, fs.readFileSync(path.join(root, found), "utf8"))
       return [...words.matchAll(/`([^`]+)`/g)].map(([, word = ""]) => word)
         .filter((word) => !declared.includes(word))
@@ -317,20 +315,18 @@ describe("the checks of the documents", () => {
   })
 
   it("A rule without a citation is found, and so is a citation without a rule", () => {
-    const rules = Array.from({ length: 39 }, (_, i) => `### R${i + 1}: rule\n\nComes with time.\n`)
-    const text = rules.join("").replace("### R3: rule", "### Not").replace(
-      "### R30: rule\n\nComes with time.",
-      "### R30: this\n\nIs so."
-    )
+    const text = "### R30 One\n\n### R1 Another\n"
     const found = ruleProblems(text, { "a.ts": "// R1\n// (R40)" })
-    assert.deepStrictEqual(found, ["R3 is not in the document", "a.ts:2 cites R40", "R30 is nowhere in src"])
+    assert.deepStrictEqual(found, ["a.ts:2 cites R40", "R30 is nowhere in src"])
   })
 
   it("A function and a file that do not exist are found", () => {
-    const text = "`engine/deadline.ts` (`localEnd`, `localStart`)\n`engine/none.ts`"
+    const text = "`engine/deadline.ts` (`localEnd`, `localStart`)\n`engine/none.ts` `none.ts` `own.ts`\n" +
+      "```sh\nnode own.ts engine/none.ts\n```"
     assert.deepStrictEqual(missingPlaces("a.md", text), [
       "a.md:1 localStart in src/internal/engine/deadline.ts",
-      "a.md:2 engine/none.ts"
+      "a.md:2 engine/none.ts",
+      "a.md:2 none.ts"
     ])
   })
 

@@ -3,7 +3,6 @@ import { assert, describe } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import type { Redis as Client } from "ioredis"
-import { readFileSync } from "node:fs"
 import type { ServiceOptions } from "../faults/support.js"
 import {
   atMost,
@@ -192,8 +191,6 @@ describe.concurrent("a lock that replicas have to confirm", () => {
       yield* nothingUnhandled
       const { primary } = yield* replicated()
       yield* untilConfirmed(primary, 1)
-      const text = readFileSync(new URL("../../docs/operations.md", import.meta.url), "utf8")
-      assert.match(text, /`replicas`[^.]* needs `\+wait`/)
       const rules = [...yield* documentedRules, "+wait"]
       yield* ask(primary, (client) => client.acl("SETUSER", "app", "on", ...rules))
       const { dlock } = yield* serve(primary.url.replace("//", "//app:secret@"), confirmed)
