@@ -278,7 +278,7 @@ describe("the documents", () => {
   })
 
   it("Every promise and every rule has a test with its number", () => {
-    assert.deepStrictEqual(proofProblems(documents["docs/guarantees.md"] ?? "", protocol, tests), [])
+    assert.deepStrictEqual(proofProblems(documents["docs/claims.md"] ?? "", protocol, tests), [])
   })
 })
 

@@ -98,7 +98,7 @@ const suite = (edition: Edition): void => {
     )
     assert.match(manifestOf(folder).version, new RegExp(`^${major}\\.`))
     assert.match(read(folder, "CHANGELOG.md"), new RegExp(`^# Changelog for Effect ${major}\n`))
-    assert.deepStrictEqual(filesIn(installed, /protocol|testing|\.map$/), [])
+    assert.deepStrictEqual(filesIn(installed, /claims\.md|protocol|testing|\.map$/), [])
   })
 
   it("has documents whose links lead to files of the package", () => {

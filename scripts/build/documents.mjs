@@ -4,7 +4,7 @@ import * as path from "node:path"
 import { root } from "./editions.mjs"
 import { addresses } from "./release.mjs"
 
-const forContributors = ["docs/protocol.md", "docs/testing.md"]
+const forContributors = ["docs/claims.md", "docs/protocol.md", "docs/testing.md"]
 
 const filesBelow = (folder) =>
   fs.readdirSync(path.join(root, folder), { recursive: true, encoding: "utf8" })
