@@ -1,10 +1,11 @@
 /**
- * `npm run soak -- --minutes 30 [--topology single|sentinel|cluster] [--seed 1] [--processes 4] [--report FILE]`: runs
- * one-minute rounds, each with its own servers. `CLIENT` puts all processes on one client.
+ * `npm run soak -- --minutes 30 [--topology single|sentinel|cluster] [--release 4.2.0] [--seed 1] [--processes 4]
+ * [--report FILE]`: runs one-minute rounds, each with its own servers. `CLIENT` puts all processes on one client.
  */
 import * as Effect from "effect/Effect"
 import { writeFileSync } from "node:fs"
 import { parseArgs } from "node:util"
+import { releases } from "../released/releases.js"
 import { ensureRedisServer } from "../support/redisServer.js"
 import { report } from "./report.js"
 import type { Round } from "./round.js"
@@ -14,6 +15,7 @@ const { values } = parseArgs({
   options: {
     minutes: { type: "string", default: "1" },
     topology: { type: "string", default: "single" },
+    release: { type: "string" },
     seed: { type: "string", default: String(Math.floor(1_000_000 * Math.random())) },
     processes: { type: "string", default: "4" },
     report: { type: "string" }
@@ -28,6 +30,11 @@ const main = async () => {
   const { topology } = values
   if (!isTopology(topology)) {
     console.error(`There is no topology "${topology}". Use one of: ${Object.keys(topologies).join(", ")}.`)
+    process.exit(2)
+  }
+  const release = releases.find((one) => one === values.release)
+  if (release !== values.release) {
+    console.error(`There is no release "${values.release}". Use one of: ${releases.join(", ")}.`)
     process.exit(2)
   }
   const { CLIENT } = process.env
@@ -45,7 +52,7 @@ const main = async () => {
   while (performance.now() < endsAt) {
     const millis = Math.max(10_000, Math.min(roundMillis, endsAt - performance.now()))
     const roundSeed = seed + rounds.length + broken
-    const options = { topology, clients, seed: roundSeed, millis, processes }
+    const options = { topology, clients, release, seed: roundSeed, millis, processes }
     const round = await Effect.runPromise(runRound(options)).catch((error: unknown) => {
       console.error(`The round with seed ${roundSeed} broke off:`, error)
     })

@@ -4,6 +4,8 @@ import type * as Scope from "effect/Scope"
 import type { Plugin } from "esbuild"
 import * as fs from "node:fs"
 import { fileURLToPath, pathToFileURL } from "node:url"
+import type { Release } from "../released/releases.js"
+import { indexOf } from "../released/releases.js"
 import { bundle } from "../support/bundle.js"
 
 export interface Program {
@@ -25,6 +27,16 @@ const packagesOf = (client: string): Plugin => ({
   }
 })
 
+/** Bundles a release in place of the sources. If it stayed outside the bundle, it would always import ioredis 6. */
+const libraryOf = (release: Release): Plugin => ({
+  name: "release",
+  setup: ({ initialOptions, onResolve }) => {
+    // The package has imports without names, and rightly says that they have no side effects.
+    initialOptions.logOverride = { "ignored-bare-import": "silent" }
+    onResolve({ filter: /\/src\/index\.js$/ }, () => ({ path: fileURLToPath(indexOf(release)) }))
+  }
+})
+
 /** A folder from which the project's packages resolve. */
 const folder = Effect.acquireRelease(
   Effect.sync(() => {
@@ -35,10 +47,11 @@ const folder = Effect.acquireRelease(
   (folder) => Effect.sync(() => fs.rmSync(folder, { recursive: true }))
 )
 
-export const programFor = (client: string): Effect.Effect<Program, never, Scope.Scope> =>
+export const programFor = (client: string, release?: Release): Effect.Effect<Program, never, Scope.Scope> =>
   Effect.flatMap(folder, (folder) =>
     Effect.promise(async (): Promise<Program> => {
       fs.writeFileSync(new URL("package.json", folder), JSON.stringify({ type: "module" }))
-      await bundle(new URL("../faults/worker.ts", import.meta.url), folder, undefined, packagesOf(client))
+      const plugins = [packagesOf(client), ...release === undefined ? [] : [libraryOf(release)]]
+      await bundle(new URL("../faults/worker.ts", import.meta.url), folder, undefined, ...plugins)
       return { client, file: new URL("worker.js", folder), env: client in ioredis ? {} : { CLIENT: client } }
     }))

@@ -1,5 +1,6 @@
 /** Runs one round: processes contend under faults, recover and exit. The judge then checks the record. */
 import * as Effect from "effect/Effect"
+import type { Release } from "../released/releases.js"
 import { ask } from "../servers/topologies.js"
 import * as Random from "../simulation/random.js"
 import type { RedisServer } from "../support/redisServer.js"
@@ -23,6 +24,8 @@ export interface RoundOptions {
   readonly topology: keyof typeof topologies
   /** The clients that the processes take in turn. By default all that support the topology. */
   readonly clients?: ReadonlyArray<string> | undefined
+  /** The release that the processes run, in its edition for Effect 4. By default they run the sources. */
+  readonly release?: Release | undefined
   readonly seed: number
   readonly millis: number
   readonly processes: number
@@ -80,7 +83,7 @@ export const runRound = (options: RoundOptions): Effect.Effect<Round> =>
     const topology = topologies[options.topology]
     const { clients = topology.clients } = options
     const servers = yield* topology.start
-    const programs = yield* Effect.forEach(clients, programFor)
+    const programs = yield* Effect.forEach(clients, (client) => programFor(client, options.release))
     const inTurn = Array.from({ length: options.processes }, (_, i) => programs[i % programs.length]!)
     const world = yield* make(Random.make(options.seed), servers, inTurn)
     yield* injectFaults(world, options.millis, () => isEnough(world, options.enough))
