@@ -1,6 +1,7 @@
 /**
  * `npm run mutations [-- --only <pattern>] [--seeds 150]`: makes each mistake of mutations.ts in a copy of the project,
- * and says what finds it: a seed of the simulation, or else a test. Fails when one is not found.
+ * and says what finds it: a seed of the simulation, or else a test. Fails when one is not found, does not compile, or
+ * only crashes.
  */
 import { spawn } from "node:child_process"
 import { once } from "node:events"
@@ -10,6 +11,7 @@ import * as path from "node:path"
 import { text as textOf } from "node:stream/consumers"
 import { fileURLToPath } from "node:url"
 import { parseArgs } from "node:util"
+import { problemsOf } from "./check.js"
 import type { Mutation } from "./mutations.js"
 import { mutations } from "./mutations.js"
 
@@ -20,6 +22,10 @@ const { values } = parseArgs({
 const only = new RegExp(values.only)
 const seeds = Number(values.seeds)
 
+const chosen = mutations.filter(({ file, name, rule }) => only.test(`${rule} ${name} ${file}`))
+const problems = problemsOf(chosen)
+if (problems.length > 0) throw new Error(`Repair these mutations first:\n${problems.join("\n")}`)
+
 const root = fileURLToPath(new URL("../../", import.meta.url))
 const copy = fs.mkdtempSync(path.join(os.tmpdir(), "mutations-"))
 const result = path.join(copy, "result.json")
@@ -27,6 +33,9 @@ const result = path.join(copy, "result.json")
 /** A mistake may be an endless loop, or leave a test waiting for ever. */
 const timeoutMillis = 240_000
 const testTimeoutMillis = 45_000
+
+/** A run has ended without the verdict of a seed or a test, so it has found nothing. */
+class Crash extends Error {}
 
 const prepare = (): void => {
   // The workers of the faults are bundled for both editions, and the tests of the servers use the command line.
@@ -54,12 +63,16 @@ const run = async (...args: ReadonlyArray<string>) => {
     }
   }
   process.once("exit", kill)
-  const timer = setTimeout(kill, timeoutMillis)
+  let timedOut = false
+  const timer = setTimeout(() => {
+    timedOut = true
+    kill()
+  }, timeoutMillis)
   const [[status], stdout] = await Promise.all([once(child, "exit"), textOf(child.stdout)])
   clearTimeout(timer)
   kill()
   process.off("exit", kill)
-  return { status, stdout }
+  return { status, stdout, timedOut }
 }
 
 /** A quorum has a simulation of its own. */
@@ -73,24 +86,30 @@ const firstSeeds = (mutation: Mutation): number =>
 /** What the simulation has against it, if anything. */
 const bySimulation = async (seeds: number, isOfQuorum = false): Promise<string | undefined> => {
   const args = ["--seeds", String(seeds), "--bail", ...(isOfQuorum ? ["--quorum"] : [])]
-  const { status, stdout } = await run("--import", "tsx", "test/simulation/main.ts", ...args)
+  const { status, stdout, timedOut } = await run("--import", "tsx", "test/simulation/main.ts", ...args)
   if (status === 0) return undefined
-  return /^seed .*$/m.exec(stdout)?.[0].slice(0, 70) ?? "simulation: does not end"
+  if (timedOut) return "simulation: does not end"
+  const violation = /^seed .*$/m.exec(stdout)?.[0]
+  if (violation === undefined) throw new Crash("the simulation crashes")
+  return violation.slice(0, 70)
 }
 
 interface Failure {
   readonly file: string
-  /** Absent when the file does not even run, or does not end. */
+  /** Absent when the file does not even run. */
   readonly title?: string
 }
 
 /** What fails, if anything does. It stops at the first failure, and what runs beside that may fail by being stopped. */
-const failing = async (...args: ReadonlyArray<string>): Promise<ReadonlyArray<Failure>> => {
+const failing = async (...args: ReadonlyArray<string>): Promise<ReadonlyArray<Failure> | "timeout"> => {
   fs.rmSync(result, { force: true })
   const reporter = ["--reporter=json", `--outputFile=${result}`, `--testTimeout=${testTimeoutMillis}`]
-  const { status } = await run("node_modules/vitest/vitest.mjs", "run", ...args, "--bail", "1", ...reporter)
+  const { status, timedOut } = await run("node_modules/vitest/vitest.mjs", "run", ...args, "--bail", "1", ...reporter)
   if (status === 0) return []
-  if (!fs.existsSync(result)) return [{ file: "tests that do not end" }]
+  if (!fs.existsSync(result)) {
+    if (timedOut) return "timeout"
+    throw new Crash("vitest crashes")
+  }
   const { testResults } = JSON.parse(fs.readFileSync(result, "utf8")) as {
     testResults: ReadonlyArray<{
       name: string
@@ -110,11 +129,15 @@ const failing = async (...args: ReadonlyArray<string>): Promise<ReadonlyArray<Fa
 
 /** Each once more, by itself: a test may fail by itself on a busy machine. */
 const bySuites = async (suites: ReadonlyArray<string>): Promise<string | undefined> => {
-  for (const { file, title } of await failing(...suites)) {
-    if (title === undefined) return file
+  const failures = await failing(...suites)
+  if (failures === "timeout") return "tests that do not end"
+  for (const { file, title } of failures) {
+    if (title === undefined) continue
     const again = await failing(file, "-t", title.replace(/[^\w\s]/g, "."))
-    if (again.length > 0) return `${file}: ${title}`
+    if (again === "timeout" || again.some((one) => one.title !== undefined)) return `${file}: ${title}`
   }
+  const crashed = failures.find(({ title }) => title === undefined)
+  if (crashed !== undefined) throw new Crash(`${crashed.file} fails outside its tests`)
   return undefined
 }
 
@@ -144,29 +167,30 @@ const suitesOf = ({ file }: Mutation): ReadonlyArray<ReadonlyArray<string>> =>
   suitesByFile.find(([pattern]) => pattern.test(file))?.[1] ??
     [["test/engine"], ["test/dlock", "test/isolated"], ["test/faults"]]
 
-const finds = async (mutation: Mutation): Promise<string | undefined> => {
+const finds = async (mutation: Mutation): Promise<string | Crash | undefined> => {
   const file = path.join(copy, mutation.file)
   const text = fs.readFileSync(file, "utf8")
-  const parts = text.split(mutation.find)
-  if (parts.length !== 2) {
-    throw new Error(`"${mutation.name}" is in ${mutation.file} ${parts.length - 1} times, not once`)
-  }
   const write = async (text: string) => {
     fs.writeFileSync(file, text)
     if (file.endsWith(".lua")) await run("scripts/lua.mjs")
   }
-  await write(parts.join(mutation.replace))
+  await write(text.split(mutation.find).join(mutation.replace))
   try {
+    // A test that loads the library in a child process would report this crash as its own failure.
+    const loaded = await run("--import", "tsx", "--import", "./src/HttpFanout.ts", "src/index.ts")
+    if (loaded.status !== 0) return new Crash("the library does not load")
     let found = isSimulated(mutation) ? await bySimulation(firstSeeds(mutation), isOfQuorum(mutation)) : undefined
     for (const suites of suitesOf(mutation)) found ??= await bySuites(suites)
     return found ?? (isSimulated(mutation) ? await bySimulation(seeds, isOfQuorum(mutation)) : undefined)
+  } catch (error) {
+    if (error instanceof Crash) return error
+    throw error
   } finally {
     await write(text)
   }
 }
 
 prepare()
-let tried = 0
 let survivors = 0
 try {
   // A test that fails anyway finds nothing.
@@ -174,18 +198,17 @@ try {
     await bySuites(["test/store", "test/engine", "test/dlock", "test/isolated"])
   if (broken !== undefined) throw new Error(`Without any mutation: ${broken}`)
   console.log("| mistake | file | rule | found by | |\n| --- | --- | --- | --- | --- |")
-  for (const mutation of mutations) {
-    if (!only.test(`${mutation.rule} ${mutation.name} ${mutation.file}`)) continue
-    tried++
+  for (const mutation of chosen) {
     const startedAt = performance.now()
     const found = await finds(mutation)
-    if (found === undefined) survivors++
+    if (typeof found !== "string") survivors++
+    const verdict = found instanceof Crash ? `NOT FOUND: ${found.message}` : found ?? "NOT FOUND"
     const seconds = ((performance.now() - startedAt) / 1000).toFixed(0)
     const where = path.basename(mutation.file)
-    console.log(`| ${mutation.name} | ${where} | ${mutation.rule} | ${found ?? "NOT FOUND"} | ${seconds} s |`)
+    console.log(`| ${mutation.name} | ${where} | ${mutation.rule} | ${verdict} | ${seconds} s |`)
   }
 } finally {
   fs.rmSync(copy, { recursive: true, force: true })
 }
-console.log(`\n${tried} mistakes, ${survivors} not found`)
+console.log(`\n${chosen.length} mistakes, ${survivors} not found`)
 process.exitCode = survivors > 0 ? 1 : 0

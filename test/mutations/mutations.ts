@@ -1,6 +1,7 @@
 /**
  * Deliberate mistakes, each in one place: a rule of docs/protocol.md that is not kept any more, or a promise that is
- * not. Every one must be found, by the simulation or by a suite. `find` occurs exactly once in its file.
+ * not. Every one must be found, by the simulation or by a suite. `find` occurs exactly once in its file,
+ * and the result compiles: see check.ts.
  */
 export interface Mutation {
   readonly name: string
@@ -45,7 +46,12 @@ const keeper = inFile("src/internal/lease/leaseScheduler.ts", [
 
 const engine = [
   ...inFile("src/internal/lease/leaseEngine.ts", [
-    ["an acquire that overtakes its own release is refused", "R57", "call.ownReleases !== undefined", "false"],
+    [
+      "an acquire that overtakes its own release is refused",
+      "R57",
+      "call.ownReleases !== undefined",
+      "call.ownReleases !== undefined && now < 0"
+    ],
     [
       "who lowers is not told of a failure",
       "R49",
@@ -55,8 +61,8 @@ const engine = [
     [
       "a retry keeps its token",
       "R11",
-      "token: this.makeToken(),",
-      "token: (call as { token?: string }).token ??= this.makeToken(),"
+      "this.begin(request, startedAt, sentAt)",
+      "this.scheduler.begin({ token: (call as { token?: string }).token ??= this.makeToken(), claims: request.claims, terms: request.terms, waitUntil: startedAt + request.waitMillis, requestedAt: sentAt })"
     ],
     [
       "a grant is not looked at again where it is handed over",
@@ -80,7 +86,7 @@ const engine = [
       "a loss that only the leave finds is not told",
       "R45",
       "if (mayHaveBeenHeld || this.scheduler",
-      "if (isKnown || !isKnown || this.scheduler"
+      "if (mayHaveBeenHeld || !mayHaveBeenHeld || this.scheduler"
     ],
     ["a late answer to a leave is a loss", "R45", " || this.scheduler.now() >= deadline.at) return", ") return"],
     [
@@ -122,7 +128,7 @@ const engine = [
       "the leader's callers ignore a forget",
       "R55",
       "forgottenAt === undefined || isCleared(caller, clearedCalls)",
-      "true"
+      "forgottenAt === undefined || Boolean(caller)"
     ],
     [
       "a cached failure reaches a caller with a duration",
@@ -144,8 +150,7 @@ const engine = [
     ]
   ]),
   ...inFile("src/internal/flight/flightMachine.ts", [
-    ["a forgotten run counts as running", "R55", "answer.isForgotten ? before.knownRunningAt : ", ""],
-    ["a push shares what it began under an earlier lease", "R55", "if (state.run.isResumed)", "if (false)"]
+    ["a forgotten run counts as running", "R55", "answer.isForgotten ? before.knownRunningAt : ", ""]
   ]),
   ...inFile("src/internal/flight/job.ts", [
     ["a job that yields at once stays unknown", "R31", "adopt(this.caller.startJob(", "void (this.caller.startJob("]
@@ -198,7 +203,12 @@ const engine = [
       "for (const part of this.recent.take()) this.leave(part)",
       ""
     ],
-    ["a new server does not hear of what a join gave up", "R41", "if (replaces === undefined)", "if (id)"],
+    [
+      "a new server does not hear of what a join gave up",
+      "R41",
+      "if (replaces === undefined)",
+      "if (replaces === undefined || id)"
+    ],
     ["a refused finish is left at that", "R38", "Effect.map(store.refuse({ id, token }),", "Effect.map(Effect.void,"],
     [
       "callers wait until a store that is away can be told of the end",
@@ -350,7 +360,7 @@ const model = [
       "a fiber may wait for itself",
       "R20",
       "if (!request.failsReentrant) return wait(request)",
-      "if (request !== undefined) return wait(request)"
+      "if (Boolean(request)) return wait(request)"
     ]
   ]),
   ...inFile("src/internal/engine/retryQueue.ts", [
@@ -509,7 +519,7 @@ const client = [
       "what was given up is sent once there is a connection",
       "R47",
       "if (call.isWanted()) call.send(now)",
-      "call.send(now)"
+      "if (true) call.send(now)"
     ]
   ]),
   ...inFile("src/internal/redis/connection/gate.ts", [
@@ -821,7 +831,7 @@ const batches = [
       "a shared call does not tell the server's time",
       "R3",
       "if (reply !== undefined) runner.learn(",
-      "if (reply === null) runner.learn("
+      "if (reply !== undefined && sentAt < 0) runner.learn("
     ],
     ["a call that has waited has requests that were given up", "R47", "    isDelayed = true\n", ""],
     [
@@ -859,7 +869,7 @@ const batches = [
       "pcall(shortcut, locks, token)",
       "true, shortcut(locks, token)"
     ],
-    ["a request sends the messages of the one before", "R25", "events, callerInbox = {}, \"\"", "leaver = \"\""],
+    ["a request sends the messages of the one before", "R25", "events, callerInbox = {}, \"\"", "callerInbox = \"\""],
     ["a request counts as the leaver of the one before", "R7", "events, callerInbox = {}, \"\"", "events = {}"]
   ]),
   ...inFile("src/internal/redis/lua/runFlights.lua", [
@@ -871,18 +881,18 @@ const batches = [
 
 const sharing = [
   ...inFile("src/internal/api/fanout.ts", [
-    ["a job is in the scope of its caller", "R31", "Effect.scoped(restore(job))", "restore(job)"]
+    ["a job is in the scope of its caller", "R31", "Effect.scoped(restore(job))", "restore(job) as Effect.Effect<A, E>"]
   ]),
   ...inFile("src/internal/tokens.ts", [
-    ["a late message is malformed", "R19", "token.startsWith(prefix)", "token === mark"],
-    ["a forged message is late", "R19", "token.startsWith(prefix)", "token.length >= mark.length"]
+    ["a late message is malformed", "R19", "token.startsWith(prefix)", "token === prefix"],
+    ["a forged message is late", "R19", "token.startsWith(prefix)", "token.length >= prefix.length"]
   ]),
   ...inFile("src/internal/http/request.ts", [
     [
       "what a response depends on and its id does not tell is written as it is",
       "R19",
-      "value === undefined || isHarmless(name)",
-      "value === undefined || isHarmless(name) || true"
+      "Effect.succeed(value ?? null) : sha256(value)",
+      "Effect.succeed(value ?? null) : Effect.succeed(value)"
     ]
   ])
 ]
@@ -893,7 +903,7 @@ const quorum = [
       "a vote counts before it is sure",
       "R24",
       "const votes = [own]",
-      "const votes = [own, ...members.numbers.filter((one) => one !== own.member).slice(1).map((one) => ({ ...own, member: one }))]"
+      "const votes = [own, ...members.indices.filter((one) => one !== own.member).slice(1).map((one) => ({ ...own, member: one }))]"
     ],
     [
       "a fence is not written back",

@@ -1,0 +1,1 @@
+export function typescriptOf(sources: object): string
