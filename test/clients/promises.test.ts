@@ -18,3 +18,12 @@ it.each(["redis", "redis5"] as const)("`fencedWrite` writes with %s, and refuses
   assert.strictEqual(await client.sendCommand(["GETDEL", key]), "7")
   client.destroy()
 })
+
+it("`fencedWrite` puts the `keyPrefix` of node-redis before the key, and not before the value", async () => {
+  const [options, key] = [{ url: inject("redisUrl"), keyPrefix: "app:" }, randomUUID()]
+  const client = (await load("redis")).createClient(options)
+  await client.connect()
+  await DlockPromise.fencedWrite(client, { fencingToken: 1 }, key, "SET", "value")
+  assert.strictEqual(await client.sendCommand(["GETDEL", `app:${key}`]), "value")
+  client.destroy()
+})

@@ -1,7 +1,8 @@
 /** What promise callers get from shared jobs and from the library, and that they can act on it. */
-import { assert, describe } from "@effect/vitest"
+import { assert, describe, it } from "@effect/vitest"
 import { DlockPromise } from "effect-dlock"
 import * as Effect from "effect/Effect"
+import { randomUUID } from "node:crypto"
 import { EventEmitter } from "node:events"
 import { inspect } from "node:util"
 import { runInNewContext } from "node:vm"
@@ -55,6 +56,47 @@ describe("what the callers of a shared job get", () => {
       })
       assert.notInclude(inspect(error, { depth: 10 }), "s3cret")
     }
+  })
+
+  test("A thrown value that is no error arrives as it is", async (setup) => {
+    const values = ["no", { nested: { n: 1 } }, { name: 1, message: "no" }, { name: "no", message: 1 }]
+    for (const thrown of values) assert.deepStrictEqual(await othersGet(setup, thrown), [thrown, thrown])
+  })
+
+  test("A copy has the fields that are `null`, but no constants of its class, and no stack of the job", async (setup) => {
+    const thrown = Object.assign(new DOMException("late", "TimeoutError"), { detail: null })
+    Object.defineProperty(thrown, "stack", { value: "s3cret", enumerable: true })
+    for (const error of await othersGet(setup, thrown)) {
+      assert.deepStrictEqual({ ...Object(error) }, { name: "TimeoutError", code: 23, detail: null })
+      assert.notProperty(error, "cause")
+      assert.notInclude(inspect(error), "s3cret")
+    }
+  })
+
+  test("A cause that is no error does not become one", async (setup) => {
+    const cause = { errno: -111, cause: null }
+    for (const error of await othersGet(setup, new Error("failed", { cause }))) {
+      assert.deepPropertyVal(error, "cause", cause)
+    }
+  })
+
+  test("An error whose message is no string still arrives as an error", async (setup) => {
+    for (const error of await othersGet(setup, Object.assign(new Error(), { message: 404 }))) {
+      assert.strictEqual(String(error), "Error: 404")
+    }
+  })
+
+  it("Each has its own `BackendError`", async () => {
+    await using locks = DlockPromise.make({ url: `unix:///${randomUUID()}`, commandTimeout: 100 })
+    const errors = await Promise.all([1, 2].map((n) => rejectionOf(locks.fanout("k", () => n))))
+    for (const error of errors) assert.instanceOf(error, DlockPromise.BackendError)
+    assert.notStrictEqual(errors[0], errors[1])
+  })
+
+  test("A refusal of a lock keeps its class", async (setup) => {
+    const { a, b, key } = setup
+    const refusal = await a.withLock(key, () => rejectionOf(b.withLock(key, () => {}, { wait: 0 })))
+    for (const error of await othersGet(setup, refusal)) assert.instanceOf(error, DlockPromise.LockAcquisitionError)
   })
 
   test("An error of another realm arrives, and so does one with a cycle or a huge cause", async (setup) => {

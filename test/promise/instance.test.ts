@@ -1,6 +1,8 @@
 /** What a program gives `DlockPromise.make`, and gets from it, without importing Effect. */
 import { afterEach, assert, describe, it, vi } from "@effect/vitest"
 import { Dlock, DlockPromise } from "effect-dlock"
+import * as Effect from "effect/Effect"
+import * as Metric from "effect/Metric"
 import { Redis } from "ioredis"
 import { randomUUID } from "node:crypto"
 import { inject } from "vitest"
@@ -46,6 +48,10 @@ describe("the options of `make`", () => {
     const mistakes = [{ client, url }, { redis: client }, { client: url }, { client: Promise.resolve(client) }]
     for (const options of mistakes) assert.throws(() => DlockPromise.make(options as never), TypeError, /client/)
     assert.throws(() => DlockPromise.make({ logger: {} as never }), TypeError, /`logger`/)
+    assert.throws(() => DlockPromise.make({ logger: { warn: () => {} } as never }), TypeError, /`logger`/)
+    assert.throws(() => DlockPromise.make({ client, redis: { db: 1 } } as never), TypeError, /leave out/)
+    assert.throws(() => DlockPromise.make({ client: Promise.resolve(client) as never }), TypeError, /Await it/)
+    assert.throws(() => DlockPromise.make({ client: url as never }), TypeError, /pass a `url`/)
     assert.throws(() => DlockPromise.make({ reentrant: true as never }), TypeError, /`reentrant`/)
   })
 
@@ -56,6 +62,11 @@ describe("the options of `make`", () => {
       "warn",
       "effect-dlock: `DlockPromise.make` ignores unknown options: `retryCount`, `lockTimeout`"
     ]])
+  })
+
+  it("They need no prototype, as the values of `parseArgs` have none", async () => {
+    await using locks = DlockPromise.make(Object.assign(Object.create(null) as object, { url }))
+    assert.isFalse(await isHeld(locks, randomUUID()))
   })
 
   it("A number in place of options is refused", async () => {
@@ -99,6 +110,28 @@ describe("the logger", () => {
     assert.nestedInclude(fields, { package: "effect-dlock", "err.message": "100%s broken" })
   })
 
+  it("pino gets no field `err` without an error", () => {
+    const { lines, logger } = recorder()
+    DlockPromise.make({ logger: { ...logger, bindings: () => ({}) }, retryCount: 3 } as DlockPromise.Options)
+    assert.deepStrictEqual(lines.map(([, fields]) => fields), [{ package: "effect-dlock" }])
+  })
+
+  it("Without one, the lines go to the console", ({ onTestFinished }) => {
+    const log = vi.spyOn(console, "log").mockImplementation(() => {})
+    onTestFinished(() => log.mockRestore())
+    DlockPromise.make({ retryCount: 3 } as DlockPromise.Options)
+    assert.include(log.mock.calls.join(), "retryCount")
+  })
+
+  it("It gets neither an exception that the caller gets, nor the reason of the job's signal", async () => {
+    const { lines, logger } = recorder()
+    await using locks = DlockPromise.make(Dlock.layerMemory, { logger })
+    assert.strictEqual(await rejectionOf(locks.withLock("k", () => Promise.reject("broken"))), "broken")
+    const job = ({ signal }: DlockPromise.LockContext) => untilAborted(signal).then(() => signal.throwIfAborted())
+    assert.instanceOf(await rejectionOf(locks.withLock("k", job, { maxHold: 10 })), DlockPromise.LockLostError)
+    assert.deepStrictEqual(lines, [])
+  })
+
   it("One that throws does not change a call", () => loseLock({ ...console, warn: () => assert.fail() }))
 
   it("It gets the lines of the connections too", async () => {
@@ -113,6 +146,7 @@ it("`metrics` returns Prometheus text, with one header for each metric and escap
   await using locks = DlockPromise.make(Dlock.layerMemory)
   const valueOf = (text: string, series: string) =>
     Number(text.split("\n").find((line) => line.startsWith(`${series} `))?.slice(series.length))
+  Effect.runSync(Metric.update(Metric.counter("of_the_program"), 1))
   const before = await locks.metrics()
   await locks.singleton(`a"b\\\nc`, () => {})
   const after = await locks.metrics()
@@ -127,6 +161,8 @@ it("`metrics` returns Prometheus text, with one header for each metric and escap
     /^(?:(?:# HELP \w+ .+|# TYPE \w+ (?:counter|gauge|histogram)|dlock_\w+(?:\{.+\})? [-+.e\d]+)\n)+$/
   )
   const types = after.match(/^# TYPE .*/gm) ?? []
+  assert.includeMembers(types, ["# TYPE dlock_acquire_total counter", "# TYPE dlock_wait_seconds histogram"])
+  assert.notMatch(after, /Infinity|of_the_program/)
   assert.lengthOf(new Set(types), types.length)
 })
 
@@ -183,6 +219,21 @@ describe("with fake timers", () => {
     assert.instanceOf(await hung, DlockPromise.FanoutError)
   })
 
+  it("An instance that is older than the fake clock follows it, without a jump", async () => {
+    await using locks = DlockPromise.make(Dlock.layerMemory)
+    let runs = 0
+    const load = () => locks.fanout("k", () => ++runs, { keep: "1 hour" })
+    await load()
+    vi.useFakeTimers()
+    // The fake clock need not show zero when the library first reads it.
+    vi.advanceTimersByTime(60_000)
+    assert.strictEqual(await load(), 1)
+    await vi.advanceTimersByTimeAsync(3_500_000)
+    assert.strictEqual(await load(), 1)
+    await vi.advanceTimersByTimeAsync(100_100)
+    assert.strictEqual(await load(), 2)
+  })
+
   it("`close` waits for a forgotten handle for one ttl, and then takes its lock away", async () => {
     vi.useFakeTimers()
     const { lines, logger } = recorder()
@@ -194,6 +245,7 @@ describe("with fake timers", () => {
     await vi.advanceTimersByTimeAsync(5_000)
     await closed
     assert.instanceOf(held.signal.reason, DlockPromise.LockLostError)
+    assert.deepInclude(held.signal.reason, { keys: ["k"], reason: "Expired" })
     assert.strictEqual(await rejectionOf(held.release()), held.signal.reason)
     assert.include(lines.join(), `"k" was not released`)
   })

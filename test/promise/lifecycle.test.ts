@@ -3,6 +3,7 @@ import { Dlock, DlockPromise } from "effect-dlock"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { Redis } from "ioredis"
+import { AsyncResource } from "node:async_hooks"
 import { randomUUID } from "node:crypto"
 import { inject } from "vitest"
 import { isHeld, manualJob, rejectionOf, test, untilAborted } from "./support.js"
@@ -103,6 +104,52 @@ describe("making and closing locks for promises", () => {
     await closed
     assert.strictEqual(await b.fanout(key, () => 2, { keep: "1 hour" }), 1)
     await b.close()
+  })
+
+  test("Code that a finished job has left behind cannot call while the locks close", async ({ a, key }) => {
+    const leftBehind = await a.withLock(key, () => AsyncResource.bind(() => a.withLock(key, () => {})))
+    const held = await a.acquire(`${key}:other`)
+    const closed = a.close()
+    assert.instanceOf(await rejectionOf(leftBehind()), DlockPromise.BackendError)
+    await held.release()
+    await closed
+  })
+
+  test("A job of another instance cannot call closed locks", async ({ a, b, key }) => {
+    await a.close()
+    assert.instanceOf(await b.withLock(key, () => rejectionOf(a.health())), DlockPromise.BackendError)
+  })
+
+  test("During `close`, a job keeps waiting for a lock, but cannot start a singleton", async (setup) => {
+    const { a, b, key, waiting } = setup
+    const held = await b.acquire(key)
+    const job = a.withLock(`${key}:outer`, async () => {
+      await a.withLock(key, () => {})
+      return rejectionOf(a.singleton(key, () => {}))
+    })
+    await waiting(1)
+    const closed = a.close()
+    await held.release()
+    assert.instanceOf(await job, DlockPromise.BackendError)
+    await closed
+  })
+
+  test("A caller of `fanout` gets its result during `close`", async ({ a, key }) => {
+    const job = manualJob<number>()
+    const result = a.fanout(key, job.run)
+    await job.started
+    const closed = a.close()
+    job.resolve(1)
+    assert.strictEqual(await result, 1)
+    await closed
+  })
+
+  test("The end of its block closes an instance", async ({ a }) => {
+    {
+      await using locks = a
+      await locks.health()
+    }
+    assert.instanceOf(await rejectionOf(a.health()), DlockPromise.BackendError)
   })
 
   test("A job can close its own locks", async ({ a, b, key }) => {

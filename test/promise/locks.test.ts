@@ -63,6 +63,29 @@ describe("locks for promises", () => {
     assert.strictEqual(await rejectionOf(b.withLock(key, () => 1, { signal: request.signal })), "reloaded")
   })
 
+  test("A signal still cancels a call after another call with that signal has ended", async (setup) => {
+    const { a, b, key, waiting } = setup
+    const controller = new AbortController()
+    const { signal } = controller
+    const held = await b.acquire(key)
+    const cancelled = rejectionOf(a.withLock(key, () => {}, { signal }))
+    await waiting(1)
+    await a.withLock(`${key}:other`, () => {}, { signal })
+    controller.abort("enough")
+    await held.release()
+    assert.strictEqual(await cancelled, "enough")
+  })
+
+  test("A promise in place of a job is refused, and so is `null` as a signal", async ({ a, key }) => {
+    assert.match(String(await rejectionOf(a.withLock(key, Promise.resolve() as never))), /the job of `withLock`/)
+    assert.match(String(await rejectionOf(a.withLock(key, () => {}, { signal: null as never }))), /option `signal`/)
+  })
+
+  test("A semaphore that JavaScript makes without options has one permit", async ({ a, b, key }) => {
+    const second = () => b.semaphore(key, undefined as never).withPermitsIfAvailable(1, () => {})
+    assert.deepStrictEqual(await a.semaphore(key, undefined as never).withPermits(1, second), { acquired: false })
+  })
+
   test("Cancelling neither aborts a job that has started nor releases its lock", async ({ a, b, key }) => {
     const [request, job] = [new AbortController(), manualJob<string>()]
     const call = a.withLock(key, job.run, { signal: request.signal })

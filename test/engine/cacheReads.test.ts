@@ -1,0 +1,121 @@
+/** Which callers of `fanout` share a read of the cache. The memory store answers too soon for reads to overlap. */
+import { assert, describe, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import * as Fiber from "effect/Fiber"
+import * as Scope from "effect/Scope"
+import * as TestClock from "effect/testing/TestClock"
+import type { Fanout } from "../../src/index.js"
+import { Dlock } from "../../src/index.js"
+import * as Memory from "../../src/internal/memory/memoryStore.js"
+import type { CacheRequest } from "../../src/internal/port/flightStore.js"
+import * as Assembly from "../../src/internal/service.js"
+import { settleFibers, verb } from "./handStore.js"
+
+const usual = { keep: "1 minute", stale: "1 hour" } as const
+
+/** A process that cached "old" 30 seconds ago, and gets the answer to a read when the test says so. */
+const setup = Effect.gen(function*() {
+  const store = yield* (yield* Memory.makeServer()).connect("process")
+  const reads = verb<CacheRequest, void>()
+  const readCached = (request: CacheRequest) => Effect.tap(store.flights.readCached(request), () => reads.call(request))
+  const scope = yield* Effect.acquireRelease(Scope.make(), (scope) => Scope.close(scope, Exit.void))
+  const dlock = yield* Scope.provide(Assembly.make({ ...store, flights: { ...store.flights, readCached } }, {}), scope)
+  yield* dlock.fanout("id", Effect.succeed("old"), { keep: "1 hour" })
+  yield* TestClock.adjust("30 seconds")
+  let runs = 0
+  const job = Effect.as(Effect.sync(() => runs++), "new")
+  const call = (options: Fanout.WithKeep<Fanout.Options, string, never> = {}, id = "id") =>
+    Effect.tap(Effect.forkChild(dlock.fanout(id, job, { ...usual, ...options })), () => settleFibers)
+  /** Answers all reads, also those that follow, and returns their number. */
+  const answerAll = Effect.gen(function*() {
+    let count = 0
+    for (; reads.calls.length > 0; count++) {
+      reads.calls.shift()?.reply()
+      yield* settleFibers
+    }
+    return count
+  })
+  return { dlock, reads, call, answerAll, runs: () => runs, close: Scope.close(scope, Exit.void) }
+})
+
+describe("reads of the cache", () => {
+  it.effect("R55: Callers that come during a read share the next one, so they notice a `forget`", () =>
+    Effect.gen(function*() {
+      const { answerAll, call, dlock } = yield* setup
+      const first = yield* call()
+      yield* Effect.provideService(Dlock.forget("id"), Dlock.Dlock, dlock)
+      const callers = [first, yield* call(), yield* call()]
+      assert.strictEqual(yield* answerAll, 2)
+      assert.deepStrictEqual(yield* Effect.forEach(callers, Fiber.join), ["old", "new", "new"])
+    }))
+
+  for (
+    const [what, options, id] of [
+      ["a shorter `keep`", { keep: "1 second", stale: "20 seconds" }, "id"],
+      ["a shorter `stale`", { keep: "20 seconds", stale: "1 second" }, "id"],
+      ["another id", { keep: "20 seconds", stale: "20 seconds" }, "other"]
+    ] as const
+  ) {
+    it.effect(`R56: A caller with ${what} does not get what was read for another`, () =>
+      Effect.gen(function*() {
+        const { answerAll, call } = yield* setup
+        const callers = [yield* call({ keep: "20 seconds", stale: "20 seconds" }), yield* call(options, id)]
+        yield* answerAll
+        assert.deepStrictEqual(yield* Effect.forEach(callers, Fiber.join), ["old", "new"])
+      }))
+  }
+
+  it.effect("A caller that accepts failures, or does not wait for a connection, has a read of its own", () =>
+    Effect.gen(function*() {
+      const { call, reads } = yield* setup
+      // A function `keep` accepts this age too, so only one field differs.
+      yield* call({ keep: "365 days" })
+      yield* call({ keep: () => "1 minute" })
+      yield* call({ keep: "365 days", onBackendError: "run" })
+      assert.deepStrictEqual(
+        reads.calls.map(({ input }) => [input.acceptsFailure, input.waitsForConnection]),
+        [[false, true], [true, true], [false, false]]
+      )
+    }))
+
+  it.effect("With a `keep` of zero, `stale` serves nothing", () =>
+    Effect.gen(function*() {
+      const { answerAll, call } = yield* setup
+      const caller = yield* call({ keep: 0 })
+      assert.deepStrictEqual([yield* answerAll, yield* Fiber.join(caller)], [0, "new"])
+    }))
+
+  it.effect("A failed read also fails those that wait for the next one, and a later caller reads again", () =>
+    Effect.gen(function*() {
+      const { answerAll, call, reads } = yield* setup
+      const callers = [yield* call(), yield* call()]
+      reads.calls.shift()?.fail()
+      for (const caller of callers) {
+        assert.deepInclude(yield* Effect.flip(Fiber.join(caller)), { _tag: "BackendError", reason: "Unreachable" })
+      }
+      const later = yield* call()
+      assert.deepStrictEqual([yield* answerAll, yield* Fiber.join(later)], [1, "old"])
+    }))
+
+  it.effect("R56: Nothing is read or run for callers that have left, and the next one gets their refresh", () =>
+    Effect.gen(function*() {
+      const { answerAll, call, runs } = yield* setup
+      const stale = call({ keep: "10 seconds" })
+      yield* Effect.forEach([yield* stale, yield* stale], Fiber.interrupt)
+      assert.deepStrictEqual([yield* answerAll, runs()], [1, 0])
+      yield* stale
+      assert.deepStrictEqual([yield* answerAll, runs()], [1, 1])
+    }))
+
+  it.effect("A closed service fails its callers, and neither reads nor runs anything for new ones", () =>
+    Effect.gen(function*() {
+      const { call, close, reads, runs } = yield* setup
+      const early = yield* call()
+      yield* close
+      for (const caller of [early, yield* call(), yield* call({ stale: 0 })]) {
+        assert.match((yield* Effect.flip(Fiber.join(caller))).message, /closed/)
+      }
+      assert.deepStrictEqual([reads.calls.length, runs()], [1, 0])
+    }))
+})
