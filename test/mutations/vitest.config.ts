@@ -1,0 +1,21 @@
+/** For Stryker's mutations of the calls: the quick tests of the public API, in one process. */
+import { defineConfig } from "vitest/config"
+import base from "../../vitest.config.js"
+
+export default defineConfig({
+  resolve: { ...base.resolve },
+  test: {
+    include: [
+      "test/promise/*.test.ts",
+      "test/fanout/fanout.test.ts",
+      "test/engine/{flights,cacheReads}.test.ts",
+      "test/dlock/{options,optionLimits,durationObjects.effect4,invalidOptions,operationOptions,foreignErrors}.test.ts"
+    ],
+    globalSetup: "./test/support/globalSetup.ts",
+    setupFiles: "./test/mutations/onlyMemory.ts",
+    // Many mutations leave a test waiting for ever.
+    testTimeout: 5_000,
+    isolate: false,
+    fileParallelism: false
+  }
+})
