@@ -53,18 +53,17 @@ const effectRedis = (options: Options, own?: { readonly keyPrefix: string }) =>
 /** Blocks the connection of the client until `wake` is pushed to. */
 const block = (client: Client) => Effect.sync(() => void client.sendCommand(["BLPOP", "wake", "0"]).catch(() => {}))
 
-/** Gives the next reply to the command after its own, as a client does whose queue has shifted. */
-const shiftingOnce = <A extends object>(client: A, method: keyof A & string) => {
+/** Gives that many replies to the command after their own, as a client does whose queue has shifted. */
+const shifting = <A extends object>(client: A, method: keyof A & string, times = 1) => {
   const send = Reflect.get(client, method) as (...args: ReadonlyArray<unknown>) => Promise<unknown>
   let last: unknown
-  let isShifted = false
+  let left = 0
   Reflect.set(client, method, async (...args: ReadonlyArray<unknown>) => {
-    const [before, shifts] = [last, isShifted]
-    isShifted = false
+    const [before, shifts] = [last, left-- > 0]
     last = await send.apply(client, [...args])
     return shifts ? before : last
   })
-  return Effect.sync(() => void (isShifted = true))
+  return Effect.sync(() => void (left = times))
 }
 
 const lenders = {
@@ -152,6 +151,22 @@ for (const [name, lend] of Object.entries(lenders)) {
         }))
     }
 
+    test("G17, R53: calls move to a new server after the client has been out of step for `commandTimeout`", () =>
+      Effect.gen(function*() {
+        const [server, successor] = yield* Effect.all([redis, redis])
+        const proxy = yield* proxyTo(server)
+        const { client, layer } = yield* lend({ url: proxy.url })
+        const shift = shifting(client, "sendCommand", Infinity)
+        const { isFree, logged } = yield* start(layer, 1_500)
+        assert.isTrue(yield* isFree("k"))
+        proxy.retarget(successor.port)
+        yield* shift
+        assert.strictEqual((yield* Effect.flip(isFree("k")))._tag, "BackendError")
+        assert.include(logged.join(), "does not lead to the server of your client")
+        yield* until(() => logged.some((line) => line.includes("in place of your client's")))
+        assert.isTrue(yield* isFree("other"))
+      }))
+
     test("R53: the proof needs neither SELECT nor CLIENT, and leaves no key", () =>
       Effect.gen(function*() {
         const server = yield* redis
@@ -172,7 +187,7 @@ for (const [name, lend] of Object.entries(lenders)) {
         const { url } = yield* redis
         yield* (yield* serve(url, { ttl: 60_000 })).dlock.once("held")
         const { client, layer } = yield* lend({ url })
-        const shift = shiftingOnce(client, "sendCommand")
+        const shift = shifting(client, "sendCommand")
         const { dlock, isFree, logged } = yield* start(layer)
         yield* Effect.repeat(dlock.health, { until: ({ isSubscribed }) => isSubscribed })
         yield* dlock.once("free")
@@ -213,7 +228,7 @@ test("R52: a caller's ioredis client is not used after a stray reply, until it r
     const { url } = yield* redis
     yield* (yield* serve(url, { ttl: 60_000 })).dlock.once("held")
     const client = yield* clientOf(url)
-    const shift = shiftingOnce(client, "evalsha")
+    const shift = shifting(client, "evalsha")
     const { dlock, isFree } = yield* start(RedisLayer.layerClient(client))
     yield* Effect.forEach(["a", "b"], (key) => dlock.once(key))
     const call = client.call

@@ -48,6 +48,8 @@ export class Judge {
   private readonly mismatchedAt = new Map<Socket, number>()
   /** When a socket last delivered a reply. */
   private readonly answeredAt = new Map<Socket, number>()
+  /** The command that got that reply. */
+  private readonly lastAnswered = new Map<Socket, string | undefined>()
   /** The socket that each process has used for data last. */
   readonly inUse = new Map<Process, Socket>()
   /** The server that has made a call the holder, by call and fence. */
@@ -94,7 +96,8 @@ export class Judge {
     const { now } = this.world
     this.world.log(socket.name, () => `hears of ${describe(args)} => ${show(reply)}`)
     this.answeredAt.set(socket, now)
-    if (args[0] === "INFO") this.identified.add(socket)
+    this.lastAnswered.set(socket, args[0])
+    if (args[0] === "INFO" && String(reply).startsWith("run_id")) this.identified.add(socket)
     if (usesData(args) && Array.isArray(reply) && reply[0] !== args.at(-1) && !this.mismatchedAt.has(socket)) {
       this.world.count("replies to another command")
       this.mismatchedAt.set(socket, now)
@@ -129,6 +132,18 @@ export class Judge {
   onResult({ name }: Process, id: string, isRight: boolean): void {
     this.world.count(`${id.split(" ")[0]} results`)
     if (!isRight) this.world.violate("a result is what the job of its id produced", `${name} for ${id}`)
+  }
+
+  /** R54: a transfer lasts from the answer to its `PING` until the next reply. */
+  isTransferring(process: Process): boolean {
+    const socket = this.inUse.get(process)
+    return socket !== undefined && this.lastAnswered.get(socket) === "PING"
+  }
+
+  /** Whether its client has connected again unnoticed, so that the present server can look like an unrelated one. */
+  hasMissedReconnect(process: Process): boolean {
+    const socket = this.inUse.get(process)
+    return socket !== undefined && !this.identified.has(socket)
   }
 
   /** A call that the process begins from now on must get its lock within this time. */

@@ -11,10 +11,11 @@ import { commandTimeoutMillis } from "./world.js"
  *
  * - `nothing`: it has only delayed things, so every connection must be kept.
  * - `closed`: connections that have closed, or that answer but cannot be used.
+ * - `shifted`: connections whose replies are out of step.
  * - `silent`: connections that never answer again.
  * - `replaced`: the same, and the address leads to an unrelated server.
  */
-type Damage = "nothing" | "closed" | "silent" | "replaced"
+type Damage = "nothing" | "closed" | "shifted" | "silent" | "replaced"
 
 interface Fault {
   readonly damage: Damage
@@ -43,7 +44,7 @@ const outage = (network: Network, hit: (socket: Socket) => void, damage: Damage)
 
 const shift = (nextReply: Socket["nextReply"]) => (world: World): Fault => {
   for (const socket of world.judge.inUse.values()) socket.nextReply = nextReply
-  return { damage: "closed", lastsMillis: pauseMillisMax }
+  return { damage: "shifted", lastsMillis: pauseMillisMax }
 }
 
 /** Long enough to look like silence, and short enough that no call times out. */
@@ -102,9 +103,11 @@ export const faults = {
 /** The documents say "about a second". That is a second, the pause before the next call, and one more attempt. */
 const aboutASecond = 1_900
 
-/** The times of docs/guarantees.md, and of "Connections" in docs/operations.md. */
-const recoveryMillis = ({ driver }: Process, damage: Damage): number => {
-  const checksSilence = driver !== "Effect's service without its client"
+/** The times of docs/guarantees.md, of "Connections" in docs/operations.md, and of R53. */
+const recoveryMillis = (process: Process, damage: Damage): number => {
+  const { driver, world: { judge } } = process
+  if (damage === "shifted" && judge.hasMissedReconnect(process)) return commandTimeoutMillis + 2 * aboutASecond
+  const checksSilence = driver !== "Effect's service without its client" && !judge.isTransferring(process)
   const waitsForTimeout = damage === "silent" && !checksSilence || damage === "replaced" && driver !== "own ioredis"
   return waitsForTimeout ? commandTimeoutMillis + aboutASecond : aboutASecond
 }

@@ -56,7 +56,7 @@ export class DatabasePin implements Pin {
   constructor(private readonly client: ReplaceableClient) {}
 
   /**
-   * The caller's connection is closed, or has been silent for `commandTimeout`, or its server is not a primary. A
+   * The caller's connection is closed, or has been unusable for `commandTimeout`, or its server is not a primary. A
    * replacement may now follow the address to any server, as a new connection of the client would (R41, server
    * changes).
    */

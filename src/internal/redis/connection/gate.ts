@@ -9,7 +9,7 @@
  * Only `setState` assigns a state.
  */
 import type * as Clock from "effect/Clock"
-import type * as Duration from "effect/Duration"
+import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import { monotonic } from "../../engine/clock.js"
@@ -78,10 +78,10 @@ export class Gate {
    */
   openedAt = Infinity
   /**
-   * Since when the caller's connection has been silent, if the gate has left it for that and has found no other to use.
+   * Since when the caller's connection has been silent or has failed its checks, if the gate has found no other to use.
    * Returning to it does not restart its `commandTimeout` (R53, verified replacements).
    */
-  private silentSince = Infinity
+  private unusableSince = Infinity
   lastError: Error | undefined
   /** Whether the connection is ready for commands, and the gate has identified the server. */
   isUp = false
@@ -162,12 +162,13 @@ export class Gate {
    * that does not report its identity is used anyway.
    */
   identify(onServer: NonNullable<Options["onServer"]>): void {
-    const { client, options: { clock, connection, prefix } } = this
+    const { client, options: { clock, commandTimeout, connection, prefix } } = this
     const sentAt = monotonic(clock)
     const settle = this.holdReplies()
     const onReply = (server: Server | undefined, unverified?: Failure): void =>
       settle(() => {
-        if (unverified === undefined || client.isReplaced !== true) this.silentSince = Infinity
+        if (unverified === undefined) this.unusableSince = Infinity
+        else if (client.isReplaced === false) this.unusableSince = Math.min(this.unusableSince, sentAt)
         if (unverified !== undefined) {
           this.warn(`Cannot use Redis: ${messageOf(unverified.cause)}`)
           this.destroy(unverified)
@@ -188,6 +189,8 @@ export class Gate {
     if (client.pin === undefined || prefix === undefined) {
       return void info.then((info) => onReply(Servers.read(info)), () => onReply(undefined))
     }
+    // A connection that is out of sync keeps answering, so it would never time out.
+    if (sentAt >= this.unusableSince + Duration.toMillis(commandTimeout)) client.pin.unpinServer()
     const identity = info.then(Servers.read, () => undefined)
     Promise.all([identity, client.pin.check(prefix, identity)]).then((found) => onReply(...found))
   }
@@ -382,8 +385,8 @@ export class Gate {
 
   /** The earliest time from which the current connection can owe an answer, or `Infinity` if there is no connection. */
   private dueSince(): number {
-    const { client, openedAt, silentSince } = this
-    return openedAt === Infinity || client.isReplaced === true ? openedAt : Math.min(openedAt, silentSince)
+    const { client, openedAt, unusableSince } = this
+    return openedAt === Infinity || client.isReplaced === true ? openedAt : Math.min(openedAt, unusableSince)
   }
 
   /** Replaces a connection that has left a call or its handshake unanswered for too long. */
@@ -393,14 +396,14 @@ export class Gate {
     if (!options.connection.owned || now < this.dueSince() + timeoutMillis) return
     // R53 (verified replacements): the caller's connection no longer counts as slow, and its server may be gone.
     if (client.isReplaced === false) client.pin?.unpinServer()
-    this.silentSince = Infinity
+    this.unusableSince = Infinity
     this.destroy(Failures.notReady(client, options.commandTimeout))
   }
 
   /** Replaces a connection that has been silent since this time. */
   replace(why: Error, since: number): void {
     const { isReplaced, pin } = this.client
-    if (pin !== undefined && !isReplaced) this.silentSince = Math.min(this.silentSince, since)
+    if (pin !== undefined && !isReplaced) this.unusableSince = Math.min(this.unusableSince, since)
     this.lastError = why
     this.destroy(undefined, why)
   }
