@@ -745,6 +745,18 @@ describe("a connection to a database other than 0", () => {
       assert.deepStrictEqual(commands(), ["leave"])
     }))
 
+  it.effect("G56: The text of a script that the server lacks is not sent while the client is in another database", () =>
+    Effect.gen(function*() {
+      const { ask, commands, connection, refuse, selectElsewhere } = play("ready", { owned: false })
+      const link = yield* Link.make(connection, commandTimeout, { database: 0 })
+      yield* ask(link, "script")
+      yield* selectElsewhere(3)
+      yield* refuse("NOSCRIPT")
+      assert.deepStrictEqual(commands(), ["script"])
+      yield* selectElsewhere(0)
+      assert.deepStrictEqual(commands(), ["script", "script"])
+    }))
+
   it.effect("G56: A connection is not used while other code has moved it to another database, and is not moved back", () =>
     Effect.gen(function*() {
       const { ask, commands, connection, reply, selectElsewhere } = play("ready", { db: 3, owned: false })
