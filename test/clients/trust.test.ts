@@ -157,7 +157,8 @@ for (const [name, lend] of Object.entries(lenders)) {
         const proxy = yield* proxyTo(server)
         const { client, layer } = yield* lend({ url: proxy.url })
         const shift = shifting(client, "sendCommand", Infinity)
-        const { isFree, logged } = yield* start(layer, 1_500)
+        const { dlock, isFree, logged } = yield* start(layer, 1_500)
+        yield* Effect.repeat(dlock.health, { until: ({ isSubscribed }) => isSubscribed })
         assert.isTrue(yield* isFree("k"))
         proxy.retarget(successor.port)
         yield* shift
