@@ -522,8 +522,8 @@ const client = [
       "if (true) call.send(now)"
     ]
   ]),
-  ...inFile("src/internal/redis/connection/gate.ts", [
-    ["a replica is used", "R40", "!connection.isNode && server?.isReplica", "!connection.isNode && false"]
+  ...inFile("src/internal/redis/connection/verification.ts", [
+    ["a replica is used", "R40", "needsPrimary && server?.isReplica", "needsPrimary && server?.isClustered"]
   ]),
   ...inFile("src/internal/redis/leaseRequests.ts", [
     ["an acquire is sent after its leave", "R15", "for (const { token } of items) acquiring.delete(token)", ""],

@@ -67,15 +67,12 @@ class Watchdog implements Silence {
 
   /** Since when the current connection has been waiting for a reply, or `Infinity` if its silence means nothing. */
   private waitingSince(): number {
-    const { oldestCallAt, blocksMillis, gate } = this.options
+    const { blocksMillis, gate: { socket }, oldestCallAt } = this.options
+    const oldest = oldestCallAt()
     // The driver's own handshake comes before all commands. The library's can be queued behind those that the driver
     // resends.
-    if (gate.client.status === "connect") return gate.openedAt
-    const oldest = oldestCallAt()
-    if (!gate.hasAnswered && oldest <= this.replacedAt) return Infinity
-    if (!gate.isUp) return gate.openedAt + blocksMillis
-    const isWaiting = gate.state._tag === "Open" || gate.heldReplies !== undefined
-    return isWaiting ? Math.max(oldest, gate.openedAt) + blocksMillis : Infinity
+    if (socket.phase === "Handshaking") return socket.waitingSince(oldest)
+    return !socket.hasAnswered && oldest <= this.replacedAt ? Infinity : socket.waitingSince(oldest) + blocksMillis
   }
 
   dueAt(): number {
@@ -118,12 +115,12 @@ class Watchdog implements Silence {
   private check(): Effect.Effect<void> {
     const { gate, now, reach } = this.options
     const { received } = this
-    const [epoch, since] = [gate.epoch, this.waitingSince()]
+    const [socket, since] = [gate.socket, this.waitingSince()]
     const replace = Effect.sync(() => {
-      const isSilent = epoch === gate.epoch && since === this.waitingSince() &&
+      const isSilent = !socket.hasEnded && since === this.waitingSince() &&
         received === gate.client.stream.bytesRead
       if (!isSilent || this.isTransferring()) return
-      if (gate.isUp) this.replacedAt = now()
+      if (socket.isEstablished) this.replacedAt = now()
       gate.replace(stacklessError("it is silent, and the server answers on a new connection"), since)
     })
     return Effect.matchEffect(Effect.timeout(Effect.interruptible(reach), reachMillisMax), {

@@ -1,8 +1,8 @@
 /** Gives other clients the shape of ioredis that driver.ts describes. */
-import type { Client, Endpoint, Handler, Socket } from "./driver.js"
+import type { Client, Endpoint, Handler, Stream } from "./driver.js"
 
 /** Stands for a socket that the client does not reveal. */
-export interface AdaptedSocket extends Socket {
+export interface AdaptedStream extends Stream {
   bytesRead: number
 }
 
@@ -13,7 +13,7 @@ export abstract class Adapter implements Client {
   readonly writesLate = true
   readonly countsWholeReplies = true
   abstract readonly status: string
-  abstract readonly stream: AdaptedSocket
+  abstract readonly stream: AdaptedStream
   abstract readonly options: Endpoint
   private readonly handlers = new Map<string, Set<Handler>>()
 
@@ -24,7 +24,7 @@ export abstract class Adapter implements Client {
   protected abstract replace(why: Error | undefined): void
   protected abstract send(command: string, args: ReadonlyArray<string>): Promise<unknown>
 
-  protected newSocket(): AdaptedSocket {
+  protected newStream(): AdaptedStream {
     return { bytesRead: 0, destroy: (why) => queueMicrotask(() => this.replace(why)) }
   }
 

@@ -10,8 +10,8 @@ import type { BackendError } from "../../../DlockError.js"
 import { defined } from "../../assert.js"
 import type { Server } from "../connection/server.js"
 
-/** The socket of one connection. Each connection of a client has another object. */
-export interface Socket {
+/** The driver's object for a socket. Each socket of a client has another one. */
+export interface Stream {
   /** Grows when something arrives. See `countsWholeReplies`. */
   readonly bytesRead: number
   /**
@@ -51,7 +51,7 @@ export interface Pin {
 
 export interface Client {
   readonly status: string
-  readonly stream: Socket
+  readonly stream: Stream
   readonly options: Endpoint
   /** The database that the connection uses, if the client knows it. */
   readonly condition?: { readonly select: number } | null

@@ -50,7 +50,7 @@ const givenUp = stacklessError("the client of the service has given up reconnect
 
 class Commands extends Adapter implements ReplaceableClient {
   status = "ready"
-  stream = this.newSocket()
+  stream = this.newStream()
   /** The service, or a connection that it has reserved because its own connection was dead. */
   sender: Pick<EffectRedis, "send">
   private reserved: Scope.Closeable | undefined
@@ -169,7 +169,7 @@ class Commands extends Adapter implements ReplaceableClient {
 
   private readonly onReconnected = Effect.sync(() => {
     this.status = "ready"
-    this.stream = this.newSocket()
+    this.stream = this.newStream()
     this.emit("connect")
     this.emit("ready")
   })
@@ -244,7 +244,7 @@ interface Subscription {
 class MessageClient extends Adapter {
   readonly options = {}
   status = "ready"
-  stream = this.newSocket()
+  stream = this.newStream()
   private channel = ""
   private echoes = 0
   private readonly awaited = new Map<string, () => void>()
@@ -264,7 +264,7 @@ class MessageClient extends Adapter {
       Effect.yieldNow,
       Effect.sync(() => {
         this.status = "ready"
-        this.stream = this.newSocket()
+        this.stream = this.newStream()
         this.emit("connect")
         this.emit("ready")
       })

@@ -7,7 +7,7 @@ import { detached } from "../../background.js"
 import { currentFiber } from "../../helpers.js"
 import type { ReplaceableClient } from "../connection/databasePin.js"
 import { DatabasePin } from "../connection/databasePin.js"
-import type { AdaptedSocket } from "./adapter.js"
+import type { AdaptedStream } from "./adapter.js"
 import { Adapter } from "./adapter.js"
 import type { Connection, Endpoint } from "./driver.js"
 import { connectMillisMax, logStateChanges, reconnectDelay, untilResponsive } from "./opening.js"
@@ -43,7 +43,7 @@ export class NodeRedis extends Adapter implements ReplaceableClient {
   readonly hint = "Call its method `connect` first"
   readonly options: Endpoint
   /** A new object for each connection. */
-  stream: AdaptedSocket
+  stream: AdaptedStream
   private isConnected = false
   private isEnded = false
   pin: DatabasePin | undefined
@@ -70,7 +70,7 @@ export class NodeRedis extends Adapter implements ReplaceableClient {
     this.current = usesOriginal ? original : this.newDuplicate()
     this.pin = usesOriginal ? new DatabasePin(this) : undefined
     this.options = endpointOf(original)
-    this.stream = this.newSocket()
+    this.stream = this.newStream()
   }
 
   /** Creates a duplicate that never stops reconnecting. */
@@ -101,7 +101,7 @@ export class NodeRedis extends Adapter implements ReplaceableClient {
 
   private readonly onReady = () => {
     this.isConnected = true
-    this.stream = this.newSocket()
+    this.stream = this.newStream()
     this.emit("ready")
   }
 
