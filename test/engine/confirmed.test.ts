@@ -80,9 +80,9 @@ describe("a process that waits for confirmations by replicas", () => {
         { target: { kind: "lock", key }, token: key, reserveMillis: 1_000 * i } as const
       ))
       const leaving = yield* Effect.forkChild(confirmed.leave(items))
-      ;(yield* leave.next).reply([wasHeld, wasHeld, { _tag: "Left", was: "Unknown" }])
+      ;(yield* leave.next).reply([wasHeld, wasHeld, { _tag: "Left", was: "Absent" }])
       const answer = yield* Fiber.join(leaving)
-      assert.deepStrictEqual(answer, [wasHeld, unconfirmed, { _tag: "Left", was: "Unknown" }])
+      assert.deepStrictEqual(answer, [wasHeld, unconfirmed, { _tag: "Left", was: "Absent" }])
       assert.deepStrictEqual(asked, ["leave kept"])
     }))
 })

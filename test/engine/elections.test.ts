@@ -37,7 +37,15 @@ it.effect("R24, R51: The answer for a holder does not wait for the election of a
     ))
     for (const { target, ...item } of items) {
       const claims = [{ ...target, permits: 1, limit: 1 }]
-      yield* store.acquire({ ...item, claims, delayMillis: 0, wait: true, subscribed: true, metadata: "" })
+      yield* store.acquire({
+        ...item,
+        claims,
+        isWanted: () => true,
+        delayMillis: 0,
+        wait: true,
+        subscribed: true,
+        metadata: ""
+      })
     }
     let early: EarlyAnswers = []
     yield* Effect.forkChild(store.refresh({ items, subscribed: true, onEarly: (answers) => early = answers }))

@@ -48,7 +48,7 @@ describe("a process that leads a flight", () => {
       const b = yield* call()
       const next = yield* join.next
       assert.notStrictEqual(next.input.token, token)
-      assert.strictEqual(next.input.gaveUp, token)
+      assert.strictEqual(next.input.replaces, token)
       assert.isTrue(yield* isWaiting(a.fiber))
       finishing.reply({ _tag: "Accepted" })
       assert.strictEqual(yield* payloadOf(a.fiber), "x")
@@ -100,7 +100,7 @@ describe("a process that leads a flight", () => {
       yield* Deferred.succeed(cleaned, undefined)
       const again = yield* join.next
       assert.notStrictEqual(again.input.token, asked.input.token)
-      assert.strictEqual(again.input.gaveUp, asked.input.token)
+      assert.strictEqual(again.input.replaces, asked.input.token)
     }))
 
   it.effect("R31: Callers of a job that ended too late move to the flight that is open by then", () =>

@@ -16,7 +16,7 @@ import type { Leader, Options as StandOptions } from "../../src/Singleton.js"
 import { granted, holding, settleFibers, setup, ttlMillis } from "./handStore.js"
 
 const hold = 4 * ttlMillis
-const left = (was: "Holder" | "Unknown") => [{ _tag: "Left" as const, was }]
+const left = (was: "Holder" | "Absent") => [{ _tag: "Left" as const, was }]
 const heldFor = (remainingMillis: number) => [{ _tag: "Held" as const, remainingMillis, fence: 7 }]
 
 /** Starts singletons. Their job ends when the test says so. */

@@ -277,11 +277,11 @@ describe("a leave", () => {
       assert.deepStrictEqual(tokensOf(asked.input.items), [waiter.input.token])
     }))
 
-  const wasUnknown = { _tag: "Left", was: "Unknown" } as const
+  const wasAbsent = { _tag: "Left", was: "Absent" } as const
   const cases: ReadonlyArray<readonly [when: string, answer: Left, afterMillis: number, isLost: boolean]> = [
-    ["was lost if the server did not know it", wasUnknown, 0, true],
+    ["was lost if the server did not know it", wasAbsent, 0, true],
     ["does not count as lost if its leave may have been sent twice", { _tag: "Left", was: "Unsure" }, 0, false],
-    ["does not count as lost if the answer came after its deadline", wasUnknown, ttlMillis, false]
+    ["does not count as lost if the answer came after its deadline", wasAbsent, ttlMillis, false]
   ]
   for (const [when, answer, afterMillis, isLost] of cases) {
     it.effect(`R45: A released lease ${when}`, () =>
@@ -309,7 +309,7 @@ describe("a leave", () => {
       ;(yield* acquire.next).reply({ _tag: "Granted", remainingMillis: ttlMillis, fences: [7, 8] })
       const lease = yield* Effect.orDie(Fiber.join(fiber))
       const release = yield* Effect.forkChild(Effect.flip(engine.release(lease)))
-      ;(yield* leave.next).reply([wasUnknown, { _tag: "Failed", error }])
+      ;(yield* leave.next).reply([wasAbsent, { _tag: "Failed", error }])
       assert.deepInclude({ ...yield* Fiber.join(release) }, { _tag: "LockLostError", reason: "Superseded" })
       yield* TestClock.adjust(100)
       assert.deepStrictEqual((yield* leave.next).input.map(({ target }) => target.key), ["another"])
@@ -322,7 +322,7 @@ describe("a leave", () => {
       ;(yield* leave.next).fail()
       assert.strictEqual((yield* Fiber.join(release))._tag, "BackendError")
       yield* TestClock.adjust(100)
-      ;(yield* leave.next).reply([wasUnknown])
+      ;(yield* leave.next).reply([wasAbsent])
       yield* settleFibers
       yield* engine.release(lease)
     }))

@@ -62,11 +62,12 @@ const setupWith = (takes: Array<number>) =>
     members.start(yield* makeAlarm(() => members.onAlarm()))
     yield* settleFibers
     const flights = new QuorumFlights(members, yield* makeRetryQueue)
-    const join = (token: string) =>
+    const join = (token: string, isWanted = () => true) =>
       flights.join({
         id: "id",
         token,
-        gaveUp: undefined,
+        replaces: undefined,
+        isWanted,
         ttlMillis,
         keepMillis: 0,
         acceptsFailure: false,
@@ -228,9 +229,10 @@ describe("a quorum whose servers are slow", () => {
 
   it.effect("R47: A token that leaves while it waits for connections does not join", () =>
     Effect.gen(function*() {
-      const { asked, flights, join, members } = yield* setupWith([600, 600, 600])
-      const left = Effect.delay(flights.leave({ id: "id", token: "A" }), 100)
-      yield* timed(members, Effect.all([join("A"), left], { concurrency: 2 }))
+      const { asked, join, members } = yield* setupWith([600, 600, 600])
+      let isWanted = true
+      const left = Effect.delay(Effect.sync(() => isWanted = false), 100)
+      yield* timed(members, Effect.all([join("A", () => isWanted), left], { concurrency: 2 }))
       assert.deepStrictEqual(joinsIn(asked), [])
     }))
 

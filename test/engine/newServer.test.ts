@@ -171,7 +171,7 @@ describe("when the server has changed", () => {
       yield* TestClock.adjust(2 * ttlMillis)
       late.reply(HandFlights.leads())
       const next = yield* join.next
-      assert.strictEqual(next.input.gaveUp, late.input.token)
+      assert.strictEqual(next.input.replaces, late.input.token)
       next.reply(HandFlights.leads())
       yield* settleFibers
       yield* send({ _tag: "ServerChanged" })
@@ -191,7 +191,7 @@ describe("when the server has changed", () => {
       yield* settleFibers
       yield* call()
       const next = yield* join.next
-      assert.strictEqual(next.input.gaveUp, ended.input.token)
+      assert.strictEqual(next.input.replaces, ended.input.token)
       next.reply(HandFlights.leads())
       yield* settleFibers
       yield* send({ _tag: "ServerChanged" })

@@ -274,7 +274,7 @@ const model = [
     [
       "a part that was given up is followed",
       "R37",
-      "if (flight.leader?.token === gaveUp) flight.leader = undefined",
+      "if (flight.leader?.token === replaces) flight.leader = undefined",
       ""
     ],
     [
@@ -310,8 +310,8 @@ const model = [
     [
       "a process follows the part that it gave up, on Redis",
       "R37",
-      "if gaveUp ~= \"\" then",
-      "if gaveUp == \"none\" then"
+      "if replaces ~= \"\" then",
+      "if replaces == \"none\" then"
     ],
     ["the first follower leaves a set without expiry", "R21", "if not hasSet then", "if hasSet then"],
     ["a join leads in the hash of another program", "R8", "    refuseForeign(flight)\n", ""]
@@ -703,7 +703,7 @@ const lua = [
       "math.min(ends - delay, now + item.reserveMillis)",
       "now + item.reserveMillis"
     ],
-    ["a late release ends a delay", "R48", "    if ends - delay <= now then return { \"Unknown\" } end\n", ""]
+    ["a late release ends a delay", "R48", "    if ends - delay <= now then return { \"Absent\" } end\n", ""]
   ]),
   ...inFile("src/internal/redis/lua/free.lua", [
     ["a lock counts as free that somebody holds", "order", "found[2] or not found[1]", "not found[1]"],

@@ -17,8 +17,15 @@ export interface Part {
   readonly token: string
 }
 
+export type OnWire<Request> = Omit<Request, "isWanted">
+
 export type Asked =
-  | { readonly verb: "acquire"; readonly request: AcquireRequest; readonly inbox: string; readonly notAfter: number }
+  | {
+    readonly verb: "acquire"
+    readonly request: OnWire<AcquireRequest>
+    readonly inbox: string
+    readonly notAfter: number
+  }
   | {
     readonly verb: "refresh"
     readonly items: ReadonlyArray<RefreshItem>
@@ -41,7 +48,7 @@ export type Asked =
   | { readonly verb: "lower"; readonly target: Target; readonly token: string; readonly permits: number }
   | { readonly verb: "revoke"; readonly target: Target; readonly fence: number; readonly asks: boolean }
   | { readonly verb: "inspect"; readonly target: Target }
-  | { readonly verb: "join"; readonly request: JoinRequest; readonly inbox: string; readonly notAfter: number }
+  | { readonly verb: "join"; readonly request: OnWire<JoinRequest>; readonly inbox: string; readonly notAfter: number }
   | { readonly verb: "refreshFlights"; readonly items: ReadonlyArray<FlightItem> }
   | { readonly verb: "finish"; readonly request: FinishRequest; readonly notAfter: number }
   | { readonly verb: "refuse"; readonly part: Part }
@@ -127,13 +134,13 @@ const partOf = ([first]: ReadonlyArray<string>, [token = ""]: ReadonlyArray<stri
 })
 
 const join = (keys: ReadonlyArray<string>, args: ReadonlyArray<string>): Asked => {
-  const [, ttl, notAfter, inbox = "", gaveUp = "", keep, acceptsFailure, rejects = ""] = args
+  const [, ttl, notAfter, inbox = "", replaces = "", keep, acceptsFailure, rejects = ""] = args
   return {
     verb: "join",
     request: {
       ...partOf(keys, args),
       ttlMillis: Number(ttl),
-      gaveUp: gaveUp === "" ? undefined : gaveUp,
+      replaces: replaces === "" ? undefined : replaces,
       keepMillis: Number(keep),
       acceptsFailure: acceptsFailure === "1",
       rejects: rejects === "" ? undefined : rejects,
@@ -368,8 +375,8 @@ export const describe = (asked: Asked): string => {
     case "inspect":
       return `inspect ${nameOf(asked.target)}`
     case "join": {
-      const { gaveUp, id, rejects, token } = asked.request
-      const instead = gaveUp === undefined ? "" : ` instead of ${gaveUp}`
+      const { replaces, id, rejects, token } = asked.request
+      const instead = replaces === undefined ? "" : ` instead of ${replaces}`
       return `join ${token} of ${id}${instead}${rejects === undefined ? "" : `, rejecting ${rejects}`}`
     }
     case "refreshFlights":

@@ -47,7 +47,7 @@ interface Token {
   leaves: number
   /** The last leave has no answer yet, or has failed, so the process sends it again by itself. */
   isLeaving: boolean
-  /** The first leave was answered with `Unknown`: the server had nothing to remove. */
+  /** The first leave was answered with `Absent`: the server had nothing to remove. */
   wasLost: boolean
   /** When the first leave was sent, by the process's clock. */
   leftAt: number
@@ -438,9 +438,11 @@ export class Judge {
       const item: (LeaveItem & { readonly keepMillis?: number }) | undefined = items[i]
       const isKept = (item?.reserveMillis ?? item?.keepMillis ?? 0) > 0 || item?.wasLost === true
       // R48: a lease that had already expired can still block other callers.
-      const isShut = known.isDelayed && (answer.was === "Unknown" || answer.was === "Unsure")
+      // Up to 4.2, the word was "Unknown".
+      const wasAbsent = ["Absent", "Unknown"].includes(answer.was)
+      const isShut = known.isDelayed && (wasAbsent || answer.was === "Unsure")
       if (!isKept && !isShut) known.gone.add(nameOf(target))
-      if (answer.was === "Unknown" && known.leaves === 1) known.wasLost = true
+      if (wasAbsent && known.leaves === 1) known.wasLost = true
     })
   }
 

@@ -8,6 +8,7 @@ import type { AcquireAnswer, AcquireRequest, Answer, LeaveItem, Target } from ".
 import type { FlightMessage, LeaseMessage } from "../../src/internal/redis/connection/messages.js"
 import type { Reply } from "../support/lua/interpreter.js"
 import { isError } from "../support/lua/interpreter.js"
+import type { OnWire } from "./asked.js"
 import { nameOf } from "./asked.js"
 import type { Judge } from "./judge.js"
 import type { Process } from "./process.js"
@@ -91,7 +92,7 @@ export class LeaseJudge {
 
   // ---------------------------------------------------------------------------------------------- server commands
 
-  acquire({ claims, token }: AcquireRequest, known: boolean, what: string): void {
+  acquire({ claims, token }: OnWire<AcquireRequest>, known: boolean, what: string): void {
     if (known) return
     const locks = claims.map((claim) => this.judge.lock(claim))
     const held = locks.filter((lock) => lock.holders.has(token)).length

@@ -3,7 +3,7 @@ import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import type { BackendError } from "../../src/DlockError.js"
-import type { FlightStore } from "../../src/internal/port/flightStore.js"
+import type { FlightStore, JoinRequest } from "../../src/internal/port/flightStore.js"
 import type { Store } from "../../src/internal/port/store.js"
 import type { Stores } from "../../src/internal/port/stores.js"
 import type { Confirmer } from "../../src/internal/redis/replicas.js"
@@ -141,15 +141,17 @@ const judgedFlights = (world: World, process: Process, store: FlightStore): Flig
     serverMillisAtMost: store.serverMillisAtMost,
     refuse: store.refuse,
     inspect: store.inspect,
-    join: (request) =>
+    join: (request: JoinRequest & { readonly gaveUp?: string }) =>
       Effect.suspend(() => {
-        judge.onJoinSent(process, request)
+        // Up to 4.2, the field had another name.
+        const replaces = request.replaces ?? request.gaveUp
+        judge.onJoinSent(process, { ...request, replaces })
         const sent = world.prompt.onSent(process, request.token)
         const sentAt = process.now()
         return Effect.map(store.join(request), (answer) => {
           onAnswered(process, sent, [answer])
           judge.onAnswer(process, request, sentAt, answer)
-          judge.onLeft(request.gaveUp)
+          judge.onLeft(replaces)
           return answer
         })
       }),

@@ -191,9 +191,9 @@ it("R8, R51: joins and ends of flights have the same answers and effects togethe
           random.pick(["{}", "x".repeat(70_000)])
         ]]
       }
-      const gaveUp = random.chance(0.1) && tokens.length > 0 ? random.pick(tokens)[0] : ""
+      const replaces = random.chance(0.1) && tokens.length > 0 ? random.pick(tokens)[0] : ""
       const cached = together.redis.call("HGET", keys[0]!, "#kept") ?? ""
-      const terms = [notAfter, 300, gaveUp, keep, random.pick([0, 1]), random.pick(["", cached])]
+      const terms = [notAfter, 300, replaces, keep, random.pick([0, 1]), random.pick(["", cached])]
       return [keys, ["join", "1", token, ...terms.map(String)]]
     }
     for (let step = 0; step < 30; step++) {
@@ -275,7 +275,7 @@ describe("a request in a batch for two locks that were last held together", () =
   it("R45, R51: A release of two locks reports that one was already gone", () => {
     const { leave, server } = setup()
     leaveOn(server, "b", "first")
-    assert.include(leave("first"), JSON.stringify([["Holder"], ["Unknown"]]))
+    assert.include(leave("first"), JSON.stringify([["Holder"], ["Absent"]]))
   })
 })
 
@@ -367,7 +367,7 @@ it("R21, R44: A join has the same answer and effect as the released script, and 
         for (const server of [present, former]) runOn(server, Lua.finish, input)
       }
       const join = {
-        ...{ flight, notAfter, token: `token${step}`, gaveUp: random.chance(0.1) ? token : "" },
+        ...{ flight, notAfter, token: `token${step}`, replaces: random.chance(0.1) ? token : "" },
         ...{
           ttlMillis: random.pick([300, 300, 2_000]),
           keepMillis: random.pick([0, 500]),

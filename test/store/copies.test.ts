@@ -65,7 +65,8 @@ describe("a server that does not know a script", () => {
   const join = {
     id: "id",
     token: "T",
-    gaveUp: undefined,
+    replaces: undefined,
+    isWanted: () => true,
     ttlMillis: long,
     keepMillis: 0,
     acceptsFailure: false,
@@ -264,7 +265,7 @@ describe("a join that the network delivers again", () => {
       const { a, answeredLater, lateCopy } = yield* breakable(url)
       const { store: { flights } } = yield* connectRedis(url)
       const common = { id: a.key, waitsForConnection: true }
-      const join = { ...common, gaveUp: undefined, ttlMillis: long, acceptsFailure: false }
+      const join = { ...common, replaces: undefined, isWanted: () => true, ttlMillis: long, acceptsFailure: false }
       yield* flights.join({ ...join, token: "A", keepMillis: 0 })
       const answer = yield* within(
         brief,

@@ -24,7 +24,7 @@ const release = (
         input()
         if (++leaves === 1) meanwhile(time, unanswered)
         // SAFETY: this is a reply of `leave`.
-        return read([0, [{ _tag: leaves === 1 ? "Holder" : "Unknown" }]] as never)
+        return read([0, [{ _tag: leaves === 1 ? "Holder" : "Absent" }]] as never)
       }
     }
     // SAFETY: a leave uses no other members.

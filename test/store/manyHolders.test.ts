@@ -12,7 +12,14 @@ const fill = (store: Store, count: number) =>
   Effect.gen(function*() {
     const target: Target = { kind: "semaphore", key: randomUUID() }
     const claims = [{ ...target, permits: 1, limit: count }]
-    const terms = { ttlMillis: 60_000, livenessMillis: 60_000, delayMillis: 0, wait: false, subscribed: false }
+    const terms = {
+      ttlMillis: 60_000,
+      livenessMillis: 60_000,
+      isWanted: () => true,
+      delayMillis: 0,
+      wait: false,
+      subscribed: false
+    }
     const fences = yield* Effect.forEach(
       Array.from({ length: count }, (_, i) => `holder${i}`),
       (token) =>

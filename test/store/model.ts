@@ -236,6 +236,7 @@ export class Walker {
           claims: (multi ? [0, 1] : [key]).map((key) => ({ ...this.target(key), permits, limit })),
           ttlMillis: ttl,
           livenessMillis: liveness,
+          isWanted: () => true,
           delayMillis: delay,
           wait: wait && !multi,
           subscribed,
@@ -251,7 +252,15 @@ export class Walker {
           token: this.asker(key, { slot: acquirers + token.slot % adopters, multi: false, age: 0 }),
           claims: [{ ...kept.target, permits: 1, limit: 1 }],
           adopts: kept.token,
-          ...{ ttlMillis: ttl, livenessMillis: liveness, delayMillis: 0, wait: false, subscribed, metadata: "host 1" }
+          ...{
+            ttlMillis: ttl,
+            livenessMillis: liveness,
+            isWanted: () => true,
+            delayMillis: 0,
+            wait: false,
+            subscribed,
+            metadata: "host 1"
+          }
         }
         this.adopted.add(kept.token)
         return (store) =>

@@ -32,7 +32,15 @@ it.effect("A server forgets the token of an acquire that it has redirected, beca
     const unanswered = makeUnanswered(epoch, () => 0, 0)
     const store = RedisStore.makeWith(common, { epoch, runner, unanswered, tag: () => "tag" })
     const claims = [{ kind: "lock", key: "k", permits: 1, limit: 1 }] as const
-    const terms = { ttlMillis: 1, livenessMillis: 1, delayMillis: 0, wait: false, subscribed: true, metadata: "" }
+    const terms = {
+      ttlMillis: 1,
+      livenessMillis: 1,
+      isWanted: () => true,
+      delayMillis: 0,
+      wait: false,
+      subscribed: true,
+      metadata: ""
+    }
     yield* Effect.flip(store.acquire({ ...terms, claims, token: "A" }))
     assert.isFalse(isWanted?.())
   }))

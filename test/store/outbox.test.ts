@@ -146,7 +146,7 @@ it.effect("R37, R51: The end of a flight is sent before the joins that follow it
     const [finished, joined] = [{ ...terms, retentionMillis: 1, payload: "" }, { ...terms, ttlMillis: 1, inbox: "" }]
     const common = { isWanted: () => true, read: () => Effect.void, batchEncoding: encodingOf() }
     const join = (token: string) => {
-      const input = () => ({ ...joined, token, gaveUp: "old", rejects: "", metadata: "" })
+      const input = () => ({ ...joined, token, replaces: "old", rejects: "", metadata: "" })
       outbox.add({ ...common, script: Lua.join, waitsForConnection: true, input }, ignore)
     }
     outbox.add({

@@ -223,7 +223,7 @@ describe("a full Redis", () => {
       const items = [{ lock: 0, token: "A", ...plainRelease, tombstoneUntil: Date.now() + 30_000 }]
       const input = { locks: [keysOf(target("key"))], inbox: "", items }
       const left = yield* Effect.promise(() => send(a.redis, Lua.leave, input))
-      assert.deepStrictEqual(left[1], [{ _tag: "Unknown" }])
+      assert.deepStrictEqual(left[1], [{ _tag: "Absent" }])
       yield* admin("CONFIG SET maxmemory 0")
       gone(yield* a.once("A"))
     }))

@@ -235,7 +235,7 @@ describe("a cached outcome of the present version", () => {
         const isServed = (keepMillis: number) =>
           Effect.gen(function*() {
             const token = randomUUID()
-            const input = { ...terms, token, gaveUp: "", keepMillis, acceptsFailure: false, rejects: "" }
+            const input = { ...terms, token, gaveUp: "", replaces: "", keepMillis, acceptsFailure: false, rejects: "" }
             const [, answer] = yield* Effect.promise(() => send(process.client, Lua.join, input))
             yield* a.leave(token)
             return "payload" in answer

@@ -92,13 +92,13 @@ const toLock = (
 }
 
 const toHolder = (
-  { delayMillis, fence, heldMillis, isKept, metadata, remainingMillis, servers }: Inspection["holders"][number]
+  { delayMillis, fence, heldMillis, isReserved, metadata, remainingMillis, servers }: Inspection["holders"][number]
 ): Operations.Holder => ({
   fencingToken: fence,
   heldFor: Duration.millis(heldMillis),
   remaining: Duration.millis(remainingMillis),
   lockDelay: Duration.millis(delayMillis),
-  isKept,
+  isKept: isReserved,
   metadata,
   ...(servers ? { servers } : {})
 })

@@ -201,12 +201,12 @@ const isFresh = (cache: CacheRecord & { readonly ageMillis: number }, { acceptsF
   cache.ageMillis < cache.keepMillis && cache.ageMillis <= keepMillis && (acceptsFailure || !cache.isFailure)
 
 export const join = (flight: FlightRecord, call: FlightCall, request: JoinRequest, inbox: string): JoinAnswer => {
-  const { gaveUp, keepMillis, rejects, token, ttlMillis } = request
+  const { replaces, keepMillis, rejects, token, ttlMillis } = request
   expire(flight, call.nowMillis)
-  if (gaveUp !== undefined && (flight.leader?.token === gaveUp || flight.followers.has(gaveUp))) {
-    if (flight.leader?.token === gaveUp) flight.leader = undefined
-    flight.followers.delete(gaveUp)
-    flight.tombstones.set(gaveUp, call.notAfter)
+  if (replaces !== undefined && (flight.leader?.token === replaces || flight.followers.has(replaces))) {
+    if (flight.leader?.token === replaces) flight.leader = undefined
+    flight.followers.delete(replaces)
+    flight.tombstones.set(replaces, call.notAfter)
   }
   const isNew = flight.leader?.token !== token &&
     ![flight.followers, flight.served, flight.tombstones, flight.done].some((entries) => entries.has(token))

@@ -331,7 +331,7 @@ export const leave = (
   const holder = lock.holders.get(token)
   // R48 (lock delay): a lease that expired without a release keeps its key unavailable, even if the holder releases it
   // now.
-  if (holder && was === "Unknown" && holder.until > call.nowMillis) return was
+  if (holder && was === "Absent" && holder.until > call.nowMillis) return was
   if (holder && was === "Holder" && reserveMillis > 0) {
     endAt(lock, holder, Math.min(leaseEnd(holder), call.nowMillis + Math.ceil(reserveMillis)))
     holder.delayMillis = 0
@@ -351,9 +351,9 @@ export const leave = (
   return was
 }
 
-const roleOf = (lock: LockRecord, { nowMillis }: LeaseCall, token: string): "Holder" | "Waiter" | "Unknown" => {
+const roleOf = (lock: LockRecord, { nowMillis }: LeaseCall, token: string): "Holder" | "Waiter" | "Absent" => {
   const [holder, waiter] = [lock.holders.get(token), lock.waiters.get(token)]
-  return holder && leaseEnd(holder) > nowMillis ? "Holder" : waiter && waiter.until > nowMillis ? "Waiter" : "Unknown"
+  return holder && leaseEnd(holder) > nowMillis ? "Holder" : waiter && waiter.until > nowMillis ? "Waiter" : "Absent"
 }
 
 export const lower = (lock: LockRecord, call: LeaseCall, token: string, permits: number): void => {
@@ -386,7 +386,7 @@ export const inspect = (lock: LockRecord, call: LeaseCall): Inspection => {
       const remainingMillis = Math.max(0, leaseEnd(holder) - call.nowMillis)
       const delayMillis = until - call.nowMillis - remainingMillis
       const heldFor = heldMillis(fence, call.nowMillis)
-      return { fence, permits, limit, heldMillis: heldFor, remainingMillis, delayMillis, isKept: isReserved, metadata }
+      return { fence, permits, limit, heldMillis: heldFor, remainingMillis, delayMillis, isReserved, metadata }
     })
   }
 }

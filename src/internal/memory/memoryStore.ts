@@ -142,7 +142,7 @@ const commandsOf = (server: ServerImpl, inboxId: string): Omit<Store, "inbox" | 
         _tag: "Left",
         was: LeaseModel.leave(server.lockOf(target), call, item.token, item)
       }))
-      if (answer.some(({ was }) => was !== "Unknown")) call.leaver = inboxId
+      if (answer.some(({ was }) => was !== "Absent")) call.leaver = inboxId
       server.settleAll(targets, call)
       return answer
     })

@@ -35,6 +35,11 @@ export interface Claim extends Target {
 
 export interface AcquireRequest {
   readonly token: string
+  /**
+   * False once the caller has decided that the token leaves. A store asks before each attempt to send the request, and
+   * otherwise gives it up (R47, no retry after a leave).
+   */
+  readonly isWanted: () => boolean
   readonly claims: ReadonlyArray<Claim>
   /** How long the lease lasts if it is granted at once. */
   readonly ttlMillis: number
@@ -164,7 +169,7 @@ export interface LeaveItem {
  */
 export interface Left {
   readonly _tag: "Left"
-  readonly was: "Holder" | "Waiter" | "Unknown" | "Unsure"
+  readonly was: "Holder" | "Waiter" | "Absent" | "Unsure"
 }
 
 export type InboxEvent =
@@ -195,7 +200,7 @@ export interface Inspection {
     readonly remainingMillis: number
     readonly delayMillis: number
     /** Whether this is only a reservation (`reserveMillis`). */
-    readonly isKept: boolean
+    readonly isReserved: boolean
     readonly metadata: string
     /** In a quorum, the servers that have granted this lease. */
     readonly servers?: ReadonlyArray<string>

@@ -25,7 +25,7 @@ import type { BackendError } from "../../DlockError.js"
 import { defined } from "../assert.js"
 import * as Limits from "../engine/limits.js"
 import { mayHaveRun } from "../port/errors.js"
-import type { Acquired, Answer, Blocker, Store, Target } from "../port/store.js"
+import type { Acquired, AcquireRequest, Answer, Blocker, Store, Target } from "../port/store.js"
 import type { Ballot, Vote } from "./ballot.js"
 import { remainingOf, voteOf } from "./ballot.js"
 import type { Answers, Members } from "./members.js"
@@ -125,6 +125,19 @@ export const answerOf = ({ majority }: Members, ballot: Ballot, verdict: Verdict
   }
 }
 
+/**
+ * The request for the vote of a member. Votes and repairs outlive the engine's own request, so this one is wanted until
+ * the token leaves that member (R47, no retry after a leave).
+ */
+export const requestFor = (
+  { isWanted }: Pick<ElectionContext, "isWanted">,
+  ballot: Ballot,
+  member: number
+): AcquireRequest => {
+  const token = ballot.nameFor(member)
+  return { ...ballot.request, token, isWanted: () => isWanted(ballot) && ballot.nameAt(member) === token }
+}
+
 const vote = (context: ElectionContext, ballot: Ballot, own: Vote): Effect.Effect<Verdict> =>
   Effect.suspend(() => {
     const { members } = context
@@ -135,13 +148,13 @@ const vote = (context: ElectionContext, ballot: Ballot, own: Vote): Effect.Effec
     const sent = members.broadcast({
       members: members.indices.filter((member) => member !== own.member),
       send: (store, member) => {
-        const token = ballot.nameFor(member)
+        const request = requestFor(context, ballot, member)
         replies.set(member, "Pending")
-        const acquired = store.acquire({ ...ballot.request, token, wait: false, subscribed: true, fence })
+        const acquired = store.acquire({ ...request, wait: false, subscribed: true, fence })
         return Effect.flatMap(Effect.result(acquired), (reply) => {
           replies.set(member, reply)
           // A renewal may have given the member the token by another name since.
-          if (ballot.nameAt(member) === token) onLateReply?.(member, reply)
+          if (ballot.nameAt(member) === request.token) onLateReply?.(member, reply)
           return Result.isSuccess(reply) ? Effect.succeed(reply.success) : Effect.fail(reply.failure)
         })
       },

@@ -20,11 +20,11 @@ export const mergeInspections = (
   const holders = new Map<number, Inspection["holders"][number]>()
   for (const { name, seen } of all) {
     for (const holder of seen.holders) {
-      const { isKept = true, remainingMillis = 0, servers = [] } = holders.get(holder.fence) ?? {}
+      const { isReserved = true, remainingMillis = 0, servers = [] } = holders.get(holder.fence) ?? {}
       holders.set(holder.fence, {
         ...holder,
         remainingMillis: Math.max(remainingMillis, holder.remainingMillis),
-        isKept: isKept && holder.isKept,
+        isReserved: isReserved && holder.isReserved,
         servers: [...servers, name]
       })
     }

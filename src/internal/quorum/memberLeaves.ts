@@ -127,7 +127,7 @@ export class MemberLeaves {
     const enough = ballot?.fences === undefined ? 1 : majority
     if (holders >= enough) return { _tag: "Left", was: "Holder" }
     if (countOf("Waiter", answers) > 0) return { _tag: "Left", was: "Waiter" }
-    return { _tag: "Left", was: holders + unsure >= enough ? "Unsure" : "Unknown" }
+    return { _tag: "Left", was: holders + unsure >= enough ? "Unsure" : "Absent" }
   }
 }
 

@@ -130,6 +130,7 @@ class QuorumStore implements Stores {
       return Effect.andThen(
         this.members.ready(firstClaim(request).key),
         Effect.suspend(() => {
+          if (!request.isWanted()) return Effect.succeed(gone)
           const whyNotIndependent = this.whyNotIndependent()
           if (whyNotIndependent !== undefined) return Effect.fail(refused(whyNotIndependent))
           return this.members.attempt(this.sendToAnchor(request), ({ answer }) => answer._tag === "Gone")

@@ -17,7 +17,7 @@ import type { RefreshItem, Store } from "../port/store.js"
 import type { Ballot } from "./ballot.js"
 import { firstClaim } from "./ballot.js"
 import type { ElectionContext, Repairs } from "./election.js"
-import { hasFences, raiseFences } from "./election.js"
+import { hasFences, raiseFences, requestFor } from "./election.js"
 
 interface Missing {
   readonly members: Set<number>
@@ -42,10 +42,10 @@ export class MemberRepairs implements Repairs {
     if (remainingMillis <= 0) return
     this.start(ballot, member, (store, fences) => {
       this.context.leaveMember(ballot, member)
-      const { claims, request } = ballot
-      const token = ballot.nameFor(member)
+      const request = { ...requestFor(this.context, ballot, member), claims: ballot.claims }
+      const { token } = request
       const proof = { fence: Math.max(...fences), isProven: true }
-      const acquired = store.acquire({ ...request, ...proof, claims, token, ttlMillis: remainingMillis, wait: false })
+      const acquired = store.acquire({ ...request, ...proof, ttlMillis: remainingMillis, wait: false })
       return Effect.flatMap(acquired, ({ answer }) => {
         if (ballot.nameAt(member) !== token) return Effect.succeed(false)
         if (answer._tag === "Refused") ballot.forgetName(member)

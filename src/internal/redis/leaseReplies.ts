@@ -65,7 +65,7 @@ export const answerOf = (reply: Lua.Held | Lua.Waiting | Lua.Gone | Lua.Failed):
 }
 
 /** `isSure` is false if the command may have run twice. */
-export const leftOf = (reply: Lua.Holder | Lua.Waiter | Lua.Unknown | Lua.Failed, isSure: boolean): Left | Failed =>
+export const leftOf = (reply: Lua.Holder | Lua.Waiter | Lua.Absent | Lua.Failed, isSure: boolean): Left | Failed =>
   reply._tag === "Failed"
     ? { _tag: "Failed", error: refusal(Lua.leave, reply.message) }
     : { _tag: "Left", was: isSure ? reply._tag : "Unsure" }
@@ -84,7 +84,7 @@ export const inspectionOf = (parts: InspectionParts): Inspection => {
           heldMillis: heldMillis(fence, serverMillis),
           remainingMillis,
           delayMillis,
-          isKept: isReserved === 1,
+          isReserved: isReserved === 1,
           metadata
         }] as const
       )

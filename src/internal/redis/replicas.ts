@@ -239,7 +239,7 @@ export const make = (
   const leave: Store["leave"] = (items) =>
     Effect.flatMap(stores.leave(items), (answers) => {
       const isReserved = (item: LeaveItem | undefined, answer: Left | Failed | undefined): boolean =>
-        (item?.reserveMillis ?? 0) > 0 && answer?._tag === "Left" && answer.was !== "Unknown"
+        (item?.reserveMillis ?? 0) > 0 && answer?._tag === "Left" && answer.was !== "Absent"
       const reserved = items.find((item, i) => isReserved(item, answers[i]))
       if (reserved === undefined) return Effect.succeed(answers)
       return Effect.match(confirmer.confirm("leave", keyOf(reserved.target)), {

@@ -157,9 +157,9 @@ export class FlightJudge {
 
   // ----------------------------------------------------------------------------------------------------- requests
 
-  onJoinSent(process: Process, { gaveUp, id, token, ttlMillis }: JoinRequest): void {
+  onJoinSent(process: Process, { replaces, id, token, ttlMillis }: JoinRequest): void {
     if (this.tokens.has(token)) this.world.violate("R11: a token serves one attempt", token)
-    if (gaveUp !== undefined) this.onGivenUp(gaveUp)
+    if (replaces !== undefined) this.onGivenUp(replaces)
     this.tokens.set(token, {
       id,
       process,

@@ -20,7 +20,7 @@ const step = FastCheck.oneof(
       verb: verb("join"),
       ttl: millis,
       keep: FastCheck.constantFrom(0, 0, 1_000),
-      gaveUp: FastCheck.option(token),
+      replaces: FastCheck.option(token),
       refusedAt: refusedAt(40)
     })
   },
@@ -90,11 +90,11 @@ class Walk extends Stage {
     switch (one.verb) {
       case "join": {
         const token = `t${this.made++}`
-        const gaveUp = one.gaveUp === null || this.made === 1 ? "" : `t${one.gaveUp % (this.made - 1)}`
-        this.giveUp(gaveUp)
+        const replaces = one.replaces === null || this.made === 1 ? "" : `t${one.replaces % (this.made - 1)}`
+        this.giveUp(replaces)
         const input = {
-          ...{ flight, token, ttlMillis: one.ttl, notAfter, inbox: "ear", gaveUp, keepMillis: one.keep },
-          ...{ rejects: gaveUp, metadata: "who" }
+          ...{ flight, token, ttlMillis: one.ttl, notAfter, inbox: "ear", replaces, keepMillis: one.keep },
+          ...{ rejects: replaces, metadata: "who" }
         }
         const reply = await this.run(Flights.join, input, one.refusedAt)
         if (reply) this.onAnswer(token, reply[1])
@@ -166,7 +166,7 @@ class Walk extends Stage {
       const leaving = { flight: this.flight, token: `t${n}`, tombstoneUntil: 0, returnsRefresh: false }
       await this.run(Flights.leaveFlight, leaving, 0)
     }
-    await this.ask({ verb: "join", ttl: 1_000, keep: 0, gaveUp: null, refusedAt: 0 })
+    await this.ask({ verb: "join", ttl: 1_000, keep: 0, replaces: null, refusedAt: 0 })
     assert.strictEqual(this.leads.size, 1, "who comes next leads")
     await this.judge()
     for (const [, expiresAt] of await this.see()) assert.notStrictEqual(expiresAt, -1, "a key stays for ever")

@@ -51,7 +51,8 @@ const setup = () => {
 const request = {
   id: "id",
   token: "A",
-  gaveUp: undefined,
+  replaces: undefined,
+  isWanted: () => true,
   ttlMillis: 1_000,
   keepMillis: 0,
   acceptsFailure: false,

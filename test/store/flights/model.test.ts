@@ -11,7 +11,7 @@ import { Client, localMillis } from "./world.js"
 const clients = 3
 
 const token = FastCheck.integer({ min: 0, max: 5 }).map((n) => `token-${n}`)
-const gaveUp = FastCheck.option(token, { nil: undefined, freq: 3 })
+const replaces = FastCheck.option(token, { nil: undefined, freq: 3 })
 const payload = FastCheck.constantFrom("", "x", "y".repeat(65_537), "\"\\/é\u007f日本")
 const keep = FastCheck.constantFrom(0, 60_000, 60_000)
 const stale = FastCheck.constantFrom(0, 120_000, 120_000)
@@ -28,7 +28,7 @@ const verb = <Verb extends string>(verb: Verb) => FastCheck.constant(verb)
 const step = FastCheck.oneof(
   {
     weight: 18,
-    arbitrary: FastCheck.record({ verb: verb("join"), client, token, gaveUp, keep, ttl, failure, rejects })
+    arbitrary: FastCheck.record({ verb: verb("join"), client, token, replaces, keep, ttl, failure, rejects })
   },
   { weight: 12, arbitrary: FastCheck.record({ verb: verb("refresh"), client, token, ttl }) },
   {
@@ -59,7 +59,8 @@ const run = (client: Client, id: string, step: Step): Effect.Effect<unknown, unk
       const join = (rejects?: string) =>
         client.store.join({
           ...part,
-          gaveUp: step.gaveUp,
+          replaces: step.replaces,
+          isWanted: () => true,
           rejects,
           ttlMillis: step.ttl,
           keepMillis: step.keep,

@@ -34,7 +34,7 @@ it.effect("R56: On a quorum, a token returns a refresh to the anchor, and leaves
   Effect.gen(function*() {
     const { flights, quorum } = setup()
     const terms = { ttlMillis: 1_000, keepMillis: 0, acceptsFailure: false, waitsForConnection: true }
-    yield* flights.join({ id: "id", token: "A", gaveUp: undefined, ...terms })
+    yield* flights.join({ id: "id", token: "A", replaces: undefined, isWanted: () => true, ...terms })
     quorum.anchor = 2
     yield* flights.leave(returning)
     assert.sameMembers(quorum.left, [1, 2])

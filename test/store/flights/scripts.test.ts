@@ -30,7 +30,7 @@ const world = Effect.gen(function*() {
         notAfter,
         ttlMillis: 60_000,
         inbox: "nobody",
-        gaveUp: "",
+        replaces: "",
         rejects: "",
         keepMillis: 0,
         acceptsFailure: false,

@@ -18,7 +18,7 @@ export interface Terms {
   /** Whether the payload is a failure, or the request accepts one. */
   readonly failure?: boolean
   readonly retention?: number
-  readonly gaveUp?: string
+  readonly replaces?: string
   readonly rejects?: string
   /** By the clock of `localMillis`. */
   readonly endedAt?: number
@@ -33,11 +33,12 @@ export class Client {
     return this.process.store.flights
   }
 
-  join(token: string, { failure = false, gaveUp, id = this.id, keep = 0, rejects, ttl = long }: Terms = {}) {
+  join(token: string, { failure = false, replaces, id = this.id, keep = 0, rejects, ttl = long }: Terms = {}) {
     return this.store.join({
       id,
       token,
-      gaveUp,
+      replaces,
+      isWanted: () => true,
       rejects,
       ttlMillis: ttl,
       keepMillis: keep,

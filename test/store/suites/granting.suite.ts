@@ -248,8 +248,8 @@ export const granting = ({ elapse, make, theorem }: Backend): void => {
         waiting: 2,
         lastFence: second,
         holders: [
-          { fence: first, permits: 2, limit: 4, delayMillis: 0, isKept: false, metadata: "one" },
-          { fence: second, permits: 1, limit: 4, delayMillis: 0, isKept: false, metadata: "two" }
+          { fence: first, permits: 2, limit: 4, delayMillis: 0, isReserved: false, metadata: "one" },
+          { fence: second, permits: 1, limit: 4, delayMillis: 0, isReserved: false, metadata: "two" }
         ] as any
       })
       assert.notInclude(JSON.stringify(found), "secret")

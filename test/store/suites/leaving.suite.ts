@@ -82,11 +82,11 @@ export const leaving = ({ elapse, make, theorem }: Backend): void => {
       yield* c.lock("C")
       assert.deepStrictEqual(yield* leave("C"), ["Waiter"])
       assert.deepStrictEqual(yield* leave("A"), ["Holder"])
-      assert.deepStrictEqual(yield* leave("A"), ["Unknown"])
-      assert.deepStrictEqual(yield* leave("other", "B"), ["Unknown", "Holder"])
+      assert.deepStrictEqual(yield* leave("A"), ["Absent"])
+      assert.deepStrictEqual(yield* leave("other", "B"), ["Absent", "Holder"])
       yield* within(short, together([a.once("A2", { ttl: short }), a.lock("B2", { liveness: short })]))
       yield* elapse(pastShort)
-      assert.deepStrictEqual(yield* leave("A2", "B2"), ["Unknown", "Unknown"])
+      assert.deepStrictEqual(yield* leave("A2", "B2"), ["Absent", "Absent"])
     }))
 
   /** A key that stays reserved for that long after its holder has left. */
@@ -164,7 +164,7 @@ export const leaving = ({ elapse, make, theorem }: Backend): void => {
         gone(yield* a.refresh("A"))
         gone(yield* a.once("A"))
         yield* a.leave("A")
-        assert.deepStrictEqual(yield* lose(a, "A"), ["Unknown"])
+        assert.deepStrictEqual(yield* lose(a, "A"), ["Absent"])
         const [{ holder }] = refused(yield* b.once("B"))
         almost(holder?.endsMillis, 30_000)
         assert.deepInclude(holder, { fence, metadata: "host 1", shutBy: "lockDelay" })

@@ -168,7 +168,7 @@ const step = FastCheck.oneof(
       token,
       ttlMillis: millis,
       inbox,
-      gaveUp: FastCheck.oneof({ weight: 5, arbitrary: FastCheck.constant("") }, { weight: 1, arbitrary: token }),
+      replaces: FastCheck.oneof({ weight: 5, arbitrary: FastCheck.constant("") }, { weight: 1, arbitrary: token }),
       keepMillis: FastCheck.constantFrom(0, 0, 500),
       acceptsFailure: FastCheck.boolean(),
       rejects: FastCheck.oneof(FastCheck.constant(""), token),

@@ -8,18 +8,18 @@
 ---@param ttlMillis integer
 ---@param notAfter digits by the server's clock
 ---@param inbox string
----@param gaveUp string an earlier token of the same process that no longer takes part, or empty
+---@param replaces string an earlier token of the same process that no longer takes part, or empty
 ---@param keepMillis integer
 ---@param acceptsFailure boolean
 ---@param rejects string the run of a cached outcome that is not fresh for this token (R58, rejections), or empty
 ---@param metadata string of the process, for people
 ---@return Leads | Follows | Outcome | Cached | Gone | Late
-return function(flight, token, ttlMillis, notAfter, inbox, gaveUp, keepMillis, acceptsFailure, rejects, metadata)
+return function(flight, token, ttlMillis, notAfter, inbox, replaces, keepMillis, acceptsFailure, rejects, metadata)
   if notAfter - now <= 0 then return "Late" end
-  if gaveUp ~= "" then
+  if replaces ~= "" then
     -- R37 (never following oneself): no process should follow a token that its own process has given up.
-    local kind, joinNotAfter = openFlight(flight, gaveUp)
-    if kind == "l" or kind == "f" then removeEntry(flight, gaveUp, tonumber(joinNotAfter)) end
+    local kind, joinNotAfter = openFlight(flight, replaces)
+    if kind == "l" or kind == "f" then removeEntry(flight, replaces, tonumber(joinNotAfter)) end
   end
   local kind, joinNotAfter, rest = readFlight(flight, token)
   if kind then return renewEntry(flight, token, ttlMillis, metadata, kind, joinNotAfter, rest) end

@@ -3,7 +3,7 @@
 
 ---@class Waiter
 
----@class Unknown
+---@class Absent
 
 --- A token that leaves. At most one of the last three fields is set.
 ---@class LeavingToken
@@ -15,7 +15,7 @@
 
 function leaveLock(lock, item)
   local token, tombstoneUntil, isReserving = item.token, item.tombstoneUntil, item.reserveMillis > 0
-  if lock.isVersion1 then return { "Unknown" } end
+  if lock.isVersion1 then return { "Absent" } end
   local kind, ends, number, permits, about = findToken(lock, token)
   -- R8 (failure isolation): this reads the order before the first write. Later, a key of another type would stop the
   -- script halfway.
@@ -24,7 +24,7 @@ function leaveLock(lock, item)
   if kind == "h" and isInForce then
     local limit, _, _, metadata, delay = parseEntryTail(about)
     -- R48 (lock delay): a lease that was not released in time has its delay, and a later leave does not change that.
-    if ends - delay <= now then return { "Unknown" } end
+    if ends - delay <= now then return { "Absent" } end
     if isReserving or item.wasLost and delay > 0 then
       -- A late copy of an earlier leave does not move the end to a later time.
       ends = isReserving and math.min(ends - delay, now + item.reserveMillis) or math.min(ends, now + delay)
@@ -44,7 +44,7 @@ function leaveLock(lock, item)
       compactRecord(lock.record, describeLock(lock), lock.till)
     end
   end
-  return { isInForce and (kind == "h" and "Holder" or kind == "w" and "Waiter") or "Unknown" }
+  return { isInForce and (kind == "h" and "Holder" or kind == "w" and "Waiter") or "Absent" }
 end
 
 -- Whether a token leaves nothing behind: no tombstone, no reservation, and no delay.
@@ -64,7 +64,7 @@ end
 ---@param locks LockKeys[]
 ---@param inbox string of the process that sends this
 ---@param items LeavingToken[]
----@return (Holder | Waiter | Unknown | Failed | Unsettled | Told)[]
+---@return (Holder | Waiter | Absent | Failed | Unsettled | Told)[]
 return function(locks, inbox, items)
   local found
   if isOneRelease(items) then
