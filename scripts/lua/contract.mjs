@@ -7,6 +7,7 @@
 import luaparse from "luaparse"
 import * as fs from "node:fs"
 import * as path from "node:path"
+import { scalars } from "./scalars.mjs"
 
 /** Parses `Leads | Follows` into `{ names: ["Leads", "Follows"], isList: false }`. `(A | B)[]` is a list. */
 const typeOf = (text) => {
@@ -27,8 +28,16 @@ const readClasses = (file, lines) =>
     const name = /^---@class (\w+)$/.exec(line)?.[1]
     if (name === undefined) return []
     const end = lines.findIndex((line, at) => at > i && !line.startsWith("---@field"))
-    return [{ name, fields: lines.slice(i + 1, end).map((line) => readTyped(file, line)), doc: docAbove(lines, i) }]
+    const fields = lines.slice(i + 1, end).map((line) => readTyped(file, line))
+    return [{ name, fields, doc: docAbove(lines, i), file, line: i + 1, isTerms: name.endsWith("Terms") }]
   })
+
+/** The shared function that reads terms from `ARGV[at]` on. It also returns the index that follows them. */
+const readerOf = ({ fields, file, line, name }) => {
+  const values = fields.map(({ name, type }, i) => `${name}=${scalars[type.names[0]].unpack(`ARGV[at+${i}]`)}`)
+  const lua = `function read${name}(at) return {${values.join(",")}},at+${fields.length} end`
+  return { file, line, lua, names: [`read${name}`], isFunction: true, uses: new Set() }
+}
 
 /** The comment that ends right above a line. */
 const docAbove = (lines, end) => {
@@ -47,8 +56,9 @@ const readContract = (file, lines, main) => {
   if (declared !== taken) fail(file, `the contract has the parameters ${declared}, and the function ${taken}`)
   const result = contract.find((line) => line.startsWith("---@return"))
   const doc = docAbove(lines, start)
-  if (result === "---@return string") return { doc, params, isRaw: true }
-  return { doc, params, result: result && typeOf(result.slice("---@return ".length)) }
+  const label = contract.find((line) => line.startsWith("---@label"))?.slice("---@label ".length)
+  if (result === "---@return string") return { doc, label, params, isRaw: true }
+  return { doc, label, params, result: result && typeOf(result.slice("---@return ".length)) }
 }
 
 const fail = (file, message) => {
@@ -241,7 +251,7 @@ export const readSources = (folder) => {
   const classes = parsed.flatMap(({ file, source }) => readClasses(file, source.split("\n")))
   const files = parsed.map((file) => readFile(file, constants, classes))
   const scripts = files.flatMap((file) => file.scripts)
-  const own = files.flatMap((file) => file.shared)
+  const own = [...files.flatMap((file) => file.shared), ...classes.filter(({ isTerms }) => isTerms).map(readerOf)]
   const names = own.flatMap((part) => part.names)
   const double = names.find((name, i) => names.indexOf(name) !== i)
   if (double !== undefined) fail(folder, `two files define ${double}`)

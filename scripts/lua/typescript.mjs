@@ -1,40 +1,9 @@
 /** Generates TypeScript from the output of contract.mjs: types, decoders, the shared parts and the scripts. */
 import { createHash } from "node:crypto"
+import { scalars } from "./scalars.mjs"
 
 /** The text that Redis gets, as `wrap` in src/internal/redis/connection/tags.ts makes it. */
 const asSent = (lua) => `return{table.remove(ARGV),(function()${lua}\nend)()}`
-
-const same = (value) => value
-
-/** `pack` and `unpack` convert a standalone argument. `inJson` converts a value inside a list. */
-const scalars = {
-  // Rounded up, so that a lease is never shorter than requested.
-  integer: {
-    ts: "number",
-    read: "Binding.toWhole",
-    pack: (value) => `Math.ceil(${value})`,
-    // Faster than `tonumber`, which reads the digits twice.
-    unpack: (arg) => `${arg}+0`,
-    inJson: (value) => `Math.ceil(${value})`
-  },
-  // An integer that Lua keeps as a string. Formatting a number takes Lua as long as one Redis command.
-  digits: {
-    ts: "number",
-    pack: (value) => `Math.ceil(${value})`,
-    unpack: same,
-    inJson: (value) => `String(Math.ceil(${value}))`
-  },
-  string: { ts: "string", read: "Binding.toText", pack: same, unpack: same, inJson: same },
-  // A string that may be long.
-  payload: { ts: "string", read: "Binding.toText", pack: same, unpack: same },
-  boolean: {
-    ts: "boolean",
-    read: "Binding.toBoolean",
-    pack: (value) => `${value} ? 1 : 0`,
-    unpack: (arg) => `${arg} == "1"`,
-    inJson: same
-  }
-}
 
 const docOf = (words, indent = "") => words === "" ? "" : `${indent}/** ${words} */\n`
 
@@ -77,7 +46,7 @@ export const typescriptOf = ({ classes, scripts, shared }) => {
   for (const { result } of scripts) if (result) addAnswers(result)
 
   const readerOf = ({ isList, names }) => {
-    const readers = names.map((name) => scalars[name]?.read ?? `read${name}`)
+    const readers = names.map((name) => scalars[name]?.read ?? `to${name}`)
     const read = readers.length === 1
       ? readers[0]
       : `((input: unknown, at?: number) => ${readers.map((read) => `${read}(input, at)`).join(" ?? ")})`
@@ -88,7 +57,7 @@ export const typescriptOf = ({ classes, scripts, shared }) => {
     const tag = { name: "_tag", type: { names: [`"${name}"`] } }
     const names = fields.map((field) => field.name)
     return `${docOf(doc)}${interfaceOf(name, [tag, ...fields])}
-const read${name} = (input: unknown, at = 0): ${name} | undefined => {
+const to${name} = (input: unknown, at = 0): ${name} | undefined => {
   if (!Binding.isTagged(input, at, "${name}", ${fields.length})) return undefined
 ${fields.map(({ name, type }, i) => `  const ${name} = ${readerOf(type)}(input[at + ${i + 1}])\n`).join("")}  return ${
       names.length === 0 ? "" : `${names.map((name) => `${name} === undefined`).join(" || ")} ? undefined : `
@@ -97,9 +66,15 @@ ${fields.map(({ name, type }, i) => `  const ${name} = ${readerOf(type)}(input[a
 `
   }
 
+  /** The counterpart of `readerOf` in contract.mjs. */
+  const packerOf = ({ fields, name }) =>
+    `\nexport const pack${name} = (terms: ${name}): Array<string | number> => [${
+      fields.map(({ name, type }) => scalars[type.names[0]].pack(`terms.${name}`)).join(", ")
+    }]\n`
+
   const classText = (one) => {
     if (answers.has(one.name)) return answerOf(one)
-    if (!isKeys(one)) return docOf(one.doc) + interfaceOf(one.name, one.fields)
+    if (!isKeys(one)) return docOf(one.doc) + interfaceOf(one.name, one.fields) + (one.isTerms ? packerOf(one) : "")
     return `${docOf(one.doc)}export type ${one.name} = readonly [${
       one.fields.map(({ name }) => `${name}: string`).join(", ")
     }]\n`
@@ -177,7 +152,7 @@ ${fields.map(({ name, type }, i) => `  const ${name} = ${readerOf(type)}(input[a
     return `(${all.length === 0 ? "" : "input"}) => [${all.join(", ")}]`
   }
 
-  const scriptOf = ({ doc, file, first, line, name, params, parts, result }) => {
+  const scriptOf = ({ doc, file, first, label, line, name, params, parts, result }) => {
     const taken = { KEYS: 0, ARGV: 0 }
     const single = params.filter(({ type }) => !type.isList)
       .map(({ name, type }) => ({
@@ -197,7 +172,8 @@ ${fields.map(({ name, type }, i) => `  const ${name} = ${readerOf(type)}(input[a
     return `
 ${interfaceOf(Input, params)}
 ${docOf(doc)}export const ${name} = Binding.script({
-  name: "${name}",
+  name: "${label ?? name}",
+  obeysGrace: ${all.some(({ names }) => names?.includes("graceUntil"))},
   sha: "${createHash("sha1").update(asSent(all.map(luaOf).join("\n"))).digest("hex")}",
   parts: [
     ${all.map((part) => part.names ? `$${part.names[0]}` : partOf(part)).join(",\n    ")}

@@ -34,7 +34,7 @@ const serverOn = (layer: Layer.Layer<RedisLayer.Redis>): Effect.Effect<Server, n
         ear
       )
       const inboxId = randomUUID()
-      const store = yield* make({
+      const { store } = yield* make({
         redis: Context.get(commands, RedisLayer.Redis),
         pubSub: Context.get(messages, PubSubLayer.PubSub),
         prefix: "test",

@@ -9,8 +9,8 @@ const asShown = (lua: string): string => lua.replaceAll("\\", "\\\\").replaceAll
 
 const names = new Map(
   [
-    ...[Lua.acquire, Lua.leave, Lua.refresh, Lua.lower, Lua.raise, Lua.look, Lua.run],
-    ...[Lua.join, Lua.refreshFlights, Lua.finish, Lua.leaveFlight, Lua.fetch, Lua.fetchCached, Lua.refuse]
+    ...[Lua.acquire, Lua.leave, Lua.refresh, Lua.lower, Lua.raiseFence, Lua.inspect, Lua.run],
+    ...[Lua.join, Lua.refreshFlights, Lua.finish, Lua.leaveFlight, Lua.fetch, Lua.readCached, Lua.refuse]
   ].flatMap(({ lua, name, sha }) => [[sha, name], [asShown(wrap(lua)), name]] as const)
 )
 

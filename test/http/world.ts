@@ -71,7 +71,7 @@ const redis: World = {
       Effect.gen(function*() {
         const layers = Layer.provideMerge(PubSubLayer.layer, RedisLayer.layer({ url: inject("redisUrl") }))
         const context = yield* Effect.orDie(Layer.build(layers))
-        const store = yield* RedisStore.make({
+        const { store } = yield* RedisStore.make({
           redis: Context.get(context, RedisLayer.Redis),
           pubSub: Context.get(context, PubSubLayer.PubSub),
           prefix: "dlock",

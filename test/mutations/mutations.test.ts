@@ -34,7 +34,7 @@ describe("the mutations", () => {
     ]))
 
   it("Lua that does not parse, uses an undefined variable or fails the generator is rejected", () => {
-    const file = "src/internal/redis/lua/fetchCached.lua"
+    const file = "src/internal/redis/lua/readCached.lua"
     assertVerdicts(file, "local cache = readCache(flight)", [
       ["local cache = readCache(flight", /'\)' expected/],
       ["local cache = readCache(plane)", /plane is not defined/],

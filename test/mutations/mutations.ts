@@ -174,7 +174,7 @@ const engine = [
     ["a forgotten run is cached", "R55", "if flight.forgottenAt then return false end", ""],
     ["a failure replaces a stale result", "R56", "return not cache or cache.isFailure", "return true"]
   ]),
-  ...inFile("src/internal/redis/lua/fetchCached.lua", [
+  ...inFile("src/internal/redis/lua/readCached.lua", [
     ["every call repeats a failed refresh", "R56", "or 0) > now then", "or 0) < 0 then"]
   ]),
   ...inFile("src/internal/flight/flightEngine.ts", [
@@ -316,14 +316,14 @@ const model = [
     ["the first follower leaves a set without expiry", "R21", "if not hasSet then", "if hasSet then"],
     ["a join leads in the hash of another program", "R8", "    refuseForeign(flight)\n", ""]
   ]),
-  ...inFile("src/internal/redis/redisFlights.ts", [
+  ...inFile("src/internal/redis/flightRequests.ts", [
     [
       "a late join is sent again after its leave",
       "R15",
-      "isWanted: () => joining.has(token)",
-      "isWanted: () => wasLate || joining.has(token)"
+      "return this.request.isWanted()",
+      "return this.wasLate || this.request.isWanted()"
     ],
-    ["a copy of a join that found what was kept may lead", "R36", "&& epoch() !== firstEpoch", "&& !epoch"]
+    ["a copy of a join that found what was kept may lead", "R36", "&& epoch() !== this.firstEpoch", "&& !epoch"]
   ]),
   ...inFile("src/internal/redis/lua/acquire.lua", [
     [
@@ -389,8 +389,8 @@ const model = [
     [
       "a late acquire is sent again after its leave",
       "R47",
-      "() => acquiring.has(token)",
-      "() => wasLate || acquiring.has(token)"
+      "return this.request.isWanted()",
+      "return this.wasLate || this.request.isWanted()"
     ]
   ]),
   ...inFile("src/internal/redis/redisLeases.ts", [
@@ -509,37 +509,27 @@ const client = [
     ["clocks do not drift before the last reply", "R32", "Math.abs(at - learnedAt)", "Math.max(0, at - learnedAt)"]
   ]),
   ...inFile("src/internal/redis/connection/link.ts", [
-    [
-      "what the server did not know the script of is sent again when it was given up",
-      "R47",
-      "if (isWanted()) fallback(client)",
-      "if (client) fallback(client)"
-    ],
-    [
-      "what was given up is sent once there is a connection",
-      "R47",
-      "if (call.isWanted()) call.send(now)",
-      "if (true) call.send(now)"
-    ]
+    ["what was given up is sent again", "R47", "if (isWanted(pending.call))", "if (true)"],
+    ["what was given up before it began is sent", "R47", "if (!isWanted(call))", "if (false)"]
   ]),
   ...inFile("src/internal/redis/connection/verification.ts", [
     ["a replica is used", "R40", "needsPrimary && server?.isReplica", "needsPrimary && server?.isClustered"]
   ]),
   ...inFile("src/internal/redis/leaseRequests.ts", [
-    ["an acquire is sent after its leave", "R15", "for (const { token } of items) acquiring.delete(token)", ""],
+    ["an acquire is sent after its leave", "R15", "return this.request.isWanted()", "return true"],
     [
       "a copy of an acquire that was refused may hold",
       "R15",
-      "&& unanswered.tombstoneUntil(token) > 0",
+      "&& context.unanswered.tombstoneUntil(token) > 0",
       "&& !claims.length"
     ],
     [
       "a leave that was sent again needs no tombstone",
       "R15",
-      "if (items.some(({ token }, i) => unanswered.tombstoneUntil(token) > requested(i)))",
+      "if (items.some(({ token }, i) => unanswered.tombstoneUntil(token) > this.tombstoneAt(i)))",
       "if (items.length === 0)"
     ],
-    ["a leave is sent again for a shorter tombstone", "R45", "> requested(i)", "!== requested(i)"]
+    ["a leave is sent again for a shorter tombstone", "R45", "> this.tombstoneAt(i)", "!== this.tombstoneAt(i)"]
   ]),
   ...inFile("src/internal/redis/connection/subscriber.ts", [
     [
@@ -776,71 +766,45 @@ const batches = [
     ["tokens of different lengths share a group", "R51", " && group.tokens[0]?.length === token.length", ""],
     ["any number is a grant", "R1", "micros >= 1e6", "micros > 0"]
   ]),
+  ...inFile("src/internal/redis/sender.ts", [
+    ["another command overtakes the collected requests for locks", "R51", "outboxes.locks.flush()", ""],
+    ["another command overtakes the collected requests for flights", "R51", "outboxes.flights.flush()", ""]
+  ]),
   ...inFile("src/internal/redis/outbox.ts", [
-    ["another command overtakes the collected requests", "R51", "options.link.beforeSend.push(this.flush)", ""],
-    [
-      "a request that cannot share a call overtakes the collected ones",
-      "R51",
-      "this.flush()\n      return this.sendAlone(",
-      "return this.sendAlone("
-    ],
-    [
-      "a request waits for a connection because its neighbor does",
-      "R51",
-      "=== request.waitsForConnection",
-      "!== undefined"
-    ],
+    ["a request waits for a connection because its neighbor does", "R51", "=== waitsForConnection", "!== null"],
     [
       "a call is as large as its requests make it",
       "R22",
-      "this.size + encoding.size <= this.policy.maxSize",
+      "this.size + keys.length <= this.policy.maxSize",
       "this.size >= 0"
     ],
-    [
-      "a call on a cluster has keys of several slots",
-      "R51",
-      "this.needsOneSlot ? groupBy(",
-      "queue.length === 0 ? groupBy("
-    ],
-    [
-      "a server that needs one slot is asked for several each time",
-      "R51",
-      "this.needsOneSlot ||= Failures.needsOneSlot(failure)",
-      ""
-    ],
-    [
-      "a repeated call has requests that were given up",
-      "R47",
-      "if (member.request.isWanted()) return true",
-      "if (member.request.waitsForConnection) return true"
-    ],
+    ["a call on a cluster has keys of several slots", "R51", "this.options.server.needsOneSlot ?", "false ?"],
+    ["callers continue before the client has written a call", "R51", "this.hasUnwrittenBatch = true", ""]
+  ]),
+  ...inFile("src/internal/redis/scriptServer.ts", [
+    ["a server that needs one slot is asked for several each time", "R51", "this.hasRefusedSlots ||= ", ""]
+  ]),
+  ...inFile("src/internal/redis/scriptCalls.ts", [
+    ["a repeated call has requests that were given up", "R47", "if (!member.isWanted())", "if (false)"],
     [
       "a request that is left out of a repeated call gets no answer",
       "R47",
-      "this.options.soon.next(() => fail(member, Failures.givenUp))",
+      "this.owner.defer(() => member.fail(Failures.givenUp))",
       ""
     ],
     ["a call is given up with one of its requests", "R47", "members.some(", "members.every("],
     [
-      "a request that was given up is sent again alone",
-      "R47",
-      "if (pending.request.isWanted()) this",
-      "if (pending.request.waitsForConnection) this"
-    ],
-    [
       "a shared call does not tell the server's time",
       "R3",
-      "if (reply !== undefined) runner.learn(",
-      "if (reply !== undefined && sentAt < 0) runner.learn("
+      "this.server.onReply(reply.serverMillis, sentAt)",
+      "sentAt"
     ],
-    ["a call that has waited has requests that were given up", "R47", "    isDelayed = true\n", ""],
     [
       "a forbidden key fails the whole call",
       "R8",
-      "!Failures.mayBeForOneKey(failure)",
-      "!Failures.needsOneSlot(failure)"
+      "Failures.mayBeForOneKey(failure)",
+      "Failures.needsOneSlot(failure)"
     ],
-    ["callers continue before the client has written a call", "R51", "this.hasUnwrittenBatch = true", ""],
     ["the answer 1 as text is an error", "R51", "code = toWhole(answer)", "code = answer"]
   ]),
   ...inFile("src/internal/redis/flushPolicy.ts", [

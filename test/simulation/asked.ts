@@ -8,6 +8,7 @@ import type { AcquireRequest, LeaveItem, RefreshItem, Target } from "../../src/i
 import { wrap } from "../../src/internal/redis/connection/tags.js"
 import type { Script } from "../../src/internal/redis/script.js"
 import type { Reply } from "../support/lua/interpreter.js"
+import { scriptsOf } from "../support/scripts.js"
 import type { RedisKey } from "./backend.js"
 import type { Library } from "./library.js"
 import { isAtLeast, libraries, present } from "./library.js"
@@ -74,7 +75,7 @@ const every = (count: number, all: ReadonlyArray<string>): ReadonlyArray<Readonl
 const listOf = (json = "[]"): ReadonlyArray<ReadonlyArray<string | number>> => JSON.parse(json)
 
 const acquire = (keys: ReadonlyArray<string>, args: ReadonlyArray<string>): Asked => {
-  const [token = "", notAfter, ttl, liveness, wait, subscribed, inbox = "", metadata = "", , delay, claims] = args
+  const [token = "", notAfter, ttl, liveness, wait, subscribed, inbox = "", metadata = "", , , delay, claims] = args
   const targets = every(2, keys).map(([first]) => targetOf(first!))
   return {
     verb: "acquire",
@@ -215,11 +216,12 @@ const parsers = {
   fetch: (keys, args) => ({ verb: "fetch", part: partOf(keys, args) }),
   fetchCached: ([key]) => ({ verb: "readCached", id: parseKey(key!).key }),
   dropKept: ([key]) => ({ verb: "forget", id: parseKey(key!).key })
-} satisfies Partial<Record<keyof Library["Lua"], Parser>>
+} satisfies Record<string, Parser>
 
-/** Release 4.2 sends neither a rejected outcome nor the end of a job. */
+/** Release 4.2 sends neither a rejected outcome nor the end of a job, and negates a proven fence. */
 const parsersOf42: Record<keyof typeof parsers, Parser> = {
   ...parsers,
+  acquire: (keys, args) => acquire(keys, [...args.slice(0, 9), "0", ...args.slice(9)]),
   join: (keys, args) => join(keys, args.slice(0, 7)),
   finish: (keys, args) => finish(keys, [...args.slice(0, 6), "0", "0", ...args.slice(6)])
 }
@@ -234,7 +236,7 @@ const parsersBefore42: Record<keyof typeof parsers, Parser> = {
   finish: (keys, args) => finish(keys, [...args.slice(0, 4), "0", "0", "0", "0", ...args.slice(4)]),
   acquire: (keys, args) => {
     const [subscribed = "", delay = "0"] = args[5]!.split("+")
-    return acquire(keys, [...args.slice(0, 5), subscribed, ...args.slice(6, 9), delay, ...args.slice(9)])
+    return acquire(keys, [...args.slice(0, 5), subscribed, ...args.slice(6, 9), "0", delay, ...args.slice(9)])
   },
   leave: (keys, [inbox = "", items]) => {
     const spelledOut = listOf(items).map(([lock, token, time]) => {
@@ -270,7 +272,7 @@ const byText = new Map<string, Known>([
   ...libraries.flatMap((library) =>
     // SAFETY: the names of scripts are the keys of the parsers.
     (Object.keys(parsers) as Array<keyof typeof parsers>).flatMap((name): Array<[string, Known]> => {
-      const script = library.Lua[name]
+      const script = scriptsOf(library.Lua).find((script) => script.name === name)
       // A release lacks the newer scripts.
       if (script === undefined) return []
       const known = { script, parse: parsersOf(library)[name] }

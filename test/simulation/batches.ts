@@ -34,7 +34,7 @@ const kinds: Readonly<Record<string, Kind>> = {
   acquire: {
     script: "acquire",
     keys: ([size]) => 2 * Number(size),
-    terms: 11,
+    terms: 12,
     own: (token, [inbox], [size, ...terms]) => [
       ...[token, ...terms.slice(0, 5), inbox],
       ...[...terms.slice(5, 7), ...terms.slice(9), JSON.stringify(Array(Number(size)).fill(terms.slice(7, 9)))]
@@ -70,9 +70,10 @@ const kinds: Readonly<Record<string, Kind>> = {
   }
 }
 
-/** Release 4.2 has no terms for a rejected outcome and for the end of a job. */
+/** Release 4.2 has no terms for a proven fence, a rejected outcome and the end of a job. */
 const kindsOf42: typeof kinds = {
   ...kinds,
+  acquire: { ...kinds["acquire"]!, terms: 11 },
   join: { ...kinds["join"]!, terms: 5 },
   finish: { ...kinds["finish"]!, terms: 6 }
 }
@@ -100,7 +101,8 @@ export const partsOf = (command: ReadonlyArray<string>): ReadonlyArray<Part> => 
   const library = libraries.findLast(({ Lua }) => [Lua.run?.sha, Lua.runFlights?.sha].includes(script.sha))!
   const count = Number(command[2])
   const [keys, args] = [command.slice(3, 3 + count), command.slice(3 + count)]
-  const grace = count % 2 === 1 ? [keys.pop()!, args.pop()!] : []
+  const note = count % 2 === 1 ? [keys.pop()!] : []
+  const grace = note.length > 0 || script.name === "run" && args.at(-1)?.startsWith("grace ") ? [args.pop()!] : []
   const process = args.slice(0, processArgs[script.name])
   const parts: Array<Part> = []
   for (let at = process.length; at < args.length;) {
@@ -112,8 +114,8 @@ export const partsOf = (command: ReadonlyArray<string>): ReadonlyArray<Part> => 
       const token = tokens.slice(from, from + width)
       const its = keys.splice(0, kind.keys(terms))
       const commandOf = (sha: string, args: ReadonlyArray<string | undefined>) => [
-        ...["EVALSHA", sha, String(its.length + grace.length / 2)],
-        ...[...its, ...grace.slice(0, 1), ...args.map((arg) => arg ?? ""), ...grace.slice(1)]
+        ...["EVALSHA", sha, String(its.length + note.length)],
+        ...[...its, ...note, ...args.map((arg) => arg ?? ""), ...grace]
       ]
       parts.push({
         own: commandOf(library.Lua[kind.script].sha, kind.own(token, process, terms)),

@@ -24,7 +24,7 @@ import { acquire } from "../../src/internal/lease/multi.js"
 import { releaseForTicket } from "../../src/internal/lease/reservations.js"
 import { publish } from "../../src/internal/redis/connection/subscriber.js"
 import * as Lua from "../../src/internal/redis/lua/generated.js"
-import { make as makeStores } from "../../src/internal/redis/redisStore.js"
+import * as RedisStore from "../../src/internal/redis/redisStore.js"
 import { make as makeConfirmedStore } from "../../src/internal/redis/replicas.js"
 import type * as Lock from "../../src/Lock.js"
 import type { Release } from "../released/releases.js"
@@ -78,7 +78,7 @@ export const present = {
   makeConfirmedStore,
   publish,
   Lua,
-  makeStores,
+  makeStores: (options: RedisStore.Options) => Effect.map(RedisStore.make(options), ({ store }) => store),
   guard: <A, E>(engine: Engine, lease: LiveLease, effect: Effect.Effect<A, E>): Effect.Effect<A, unknown> =>
     guard({ env: { engine, realm }, lease }, effect),
   /** Finds the current lock through a service with this engine. The lock can belong to another engine. */

@@ -70,7 +70,7 @@ export const connectRedis = (
     const ear = yield* Scope.fork(yield* Effect.scope, "sequential")
     const redis = yield* open(url)
     const pubSub = yield* Scope.provide(open(pubSubUrl), ear)
-    const store = yield* RedisStore.make({
+    const { store } = yield* RedisStore.make({
       redis: { ...redis, owned },
       pubSub: { ...pubSub, owned },
       prefix,

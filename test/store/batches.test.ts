@@ -1,7 +1,7 @@
 /** Batches and shortcuts, compared with the single requests that they stand for, on Redis in memory. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Result from "effect/Result"
-import { Batch, run, runFlights } from "../../src/internal/redis/batch.js"
+import { Batch } from "../../src/internal/redis/batch.js"
 import * as Lua from "../../src/internal/redis/lua/generated.js"
 import type { Script } from "../../src/internal/redis/script.js"
 import { inFull, ownReply, partsOf } from "../simulation/batches.js"
@@ -15,7 +15,7 @@ import { releasedScripts } from "./releasedScripts.js"
 
 const inboxes = ["inbox:A", "inbox:B"] as const
 /** One grace lasts, and the other one has just ended. */
-const graces = ["100 0 run former history ", "0 0 run former history "]
+const graces = ["grace 100 0 run former history ", "grace 0 0 run former history "]
 const ownScripts = [Lua.acquire, Lua.leave, Lua.join, Lua.finish]
 const keysOf = (key: string): Lua.LockKeys => [`dlock:lock:{${key}}:fence`, `dlock:lock:{${key}}:order`]
 
@@ -87,10 +87,10 @@ it("R8, R51: requests that are sent together have the same answers and effects a
     const pickLocks = () => random.pick([..."abcdefghz", "ab", "hij", "ij", "kl", "kl", "kz"])
     const pickTerms = () => {
       const notAfter = Math.floor(micros / 1000) + random.pick([1_000, 1_000, 1_000, -1])
-      const fence = random.chance(0.3) ? random.pick([micros + 7, micros - 900, micros - 500_000, -micros]) : 0
+      const fence = random.chance(0.3) ? random.pick([micros + 7, micros - 900, micros - 500_000]) : 0
       const [permits, limit] = random.pick([[1, 1], [1, 1], [1, 1], [1, 1], [1, 3], [2, 3], [4, 3]] as const)
       const [subscribed, delayMillis] = random.pick([[1, 0], [0, 0], [1, 50]] as const)
-      const rest = [subscribed, "who", fence, permits, limit, delayMillis]
+      const rest = [subscribed, "who", fence, permits, limit, Number(fence > 0 && random.chance(0.3)), delayMillis]
       return { first: [notAfter, 300, 200], wait: random.pick([0, 1]), rest }
     }
     for (let step = 0; step < 30; step++) {
@@ -101,14 +101,14 @@ it("R8, R51: requests that are sent together have the same answers and effects a
         redis.isFull = isFull
         redis.guard = (name) => name === "HSET" && !mayWrite ? "NOPERM" : undefined
       }
-      const batch = new Batch([inbox], 0)
+      const batch = new Batch([inbox])
       const sizes: Array<number> = []
       let terms = pickTerms()
       for (let left = 1 + random.index(6); left > 0; left--) {
         const known = random.chance(0.5) && tokens.length > 0 ? random.pick(tokens) : undefined
         const [token, locks] = known ?? [`${inbox.slice(-1)}${100 + tokens.length}`, pickLocks()]
         if (known === undefined) tokens.push([token, locks])
-        const [keys, size] = [[...locks].flatMap(keysOf), locks.length]
+        const [keys, size] = [[...locks].map(keysOf), locks.length]
         sizes.push(size)
         if (known !== undefined && random.chance(0.8)) {
           // A full Redis refuses to keep what is left, unless the script has written before.
@@ -122,7 +122,7 @@ it("R8, R51: requests that are sent together have the same answers and effects a
         if (random.chance(0.5)) terms = pickTerms()
         batch.add("acquire", keys, token, [size, ...terms.first, size === 1 ? terms.wait : 0, ...terms.rest])
       }
-      const keys = hasGrace ? [...batch.keys, "note"] : batch.keys
+      const keys = hasGrace && step % 2 === 0 ? [...batch.keys, "note"] : batch.keys
       const args = [...batch.args.map(String), ...hasGrace ? [random.pick(graces)] : []]
       const { alone, usual } = compare(Lua.run, [keys, args], `seed ${seed}, step ${step}`, ...servers)
       counts.usual += usual
@@ -142,9 +142,9 @@ it.each([["a delay", "a", 50], ["several new keys", "bc", 0], ["a used key among
     let micros = 1.7e15
     const servers = [makeServer(() => micros), makeServer(() => micros)] as const
     for (const [token, some] of [["A", "a"], ["B", locks]] as const) {
-      const batch = new Batch([inboxes[0]], 0)
-      const keys = [...some].flatMap(keysOf)
-      batch.add("acquire", keys, token, [some.length, 2e12, 300, 200, 0, 1, "who", 0, 1, 1, delayMillis])
+      const batch = new Batch([inboxes[0]])
+      const keys = [...some].map(keysOf)
+      batch.add("acquire", keys, token, [some.length, 2e12, 300, 200, 0, 1, "who", 0, 1, 1, 0, delayMillis])
       batch.add("leave", keys, token, [some.length, 0, 0, 0])
       assert.strictEqual(compare(Lua.run, [batch.keys, batch.args.map(String)], "", ...servers).usual, 2)
       micros++
@@ -155,15 +155,15 @@ it.each([["a delay", "a", 50], ["several new keys", "bc", 0], ["a used key among
 it("R46, R51: A request for several locks does not take one as new if only its record was evicted", () => {
   const servers = [makeServer(() => 1.7e15), makeServer(() => 1.7e15)] as const
   for (const { redis } of servers) redis.call("ZADD", keysOf("b")[1], "1", "W")
-  const batch = new Batch([inboxes[0]], 0)
-  batch.add("acquire", ["a", "b"].flatMap(keysOf), "A", [2, 2e12, 300, 200, 0, 1, "who", 0, 1, 1, 0])
+  const batch = new Batch([inboxes[0]])
+  batch.add("acquire", ["a", "b"].map(keysOf), "A", [2, 2e12, 300, 200, 0, 1, "who", 0, 1, 1, 0, 0])
   assert.strictEqual(compare(Lua.run, [batch.keys, batch.args.map(String)], "", ...servers).usual, 0)
 })
 
 it("R51: A release of several locks does not touch those that an earlier request of its call names", () => {
-  const batch = new Batch([inboxes[0]], 0)
-  batch.add("acquire", ["a", "b"].flatMap(keysOf), "A", [2, 2e12, 300, 200, 0, 1, "who", 0, 1, 1, 0])
-  batch.add("leave", ["c", "d"].flatMap(keysOf), "A", [2, 0, 0, 0])
+  const batch = new Batch([inboxes[0]])
+  batch.add("acquire", ["a", "b"].map(keysOf), "A", [2, 2e12, 300, 200, 0, 1, "who", 0, 1, 1, 0, 0])
+  batch.add("leave", ["c", "d"].map(keysOf), "A", [2, 0, 0, 0])
   compare(Lua.run, [batch.keys, batch.args.map(String)], "", makeServer(() => 1.7e15), makeServer(() => 1.7e15))
 })
 
@@ -222,7 +222,7 @@ const runOn = <In, A>({ redis }: Server, script: Script<In, readonly [number, A]
 const acquireOn = (server: Server, key: string, token: string, terms = {}, inbox: string = inboxes[0]) =>
   runOn(server, server.scripts.acquire, {
     ...{ token, subscribed: true, delayMillis: 0, notAfter: 2e12, ttlMillis: 3_000, livenessMillis: 3_000, wait: true },
-    ...{ claims: [{ keys: keysOf(key), permits: 1, limit: 1 }], inbox, metadata: "who", fence: 0 },
+    ...{ claims: [{ keys: keysOf(key), permits: 1, limit: 1 }], inbox, metadata: "who", fence: 0, isProven: false },
     ...terms
   })
 
@@ -242,7 +242,7 @@ describe("a request in a batch for two locks that were last held together", () =
       const keys = ["a", "b"].flatMap(keysOf)
       return String(server.redis.call("EVAL", Lua.run.lua, "4", ...keys, inboxes[0], ...args.map(String)))
     }
-    const acquire = (token: string) => run("acquire", 1, token, 2, 2e12, 3_000, 3_000, 0, 1, "who", 0, 1, 1, 0)
+    const acquire = (token: string) => run("acquire", 1, token, 2, 2e12, 3_000, 3_000, 0, 1, "who", 0, 1, 1, 0, 0)
     const leave = (token: string) => run("leave", 1, token, 2, 0, 0, 0)
     acquire("earlier")
     leave("earlier")
@@ -377,7 +377,7 @@ it("R21, R44: A join has the same answer and effect as the released script, and 
         ...{ acceptsFailure: false, rejects: "" }
       }
       const answer = runOn(present, Lua.join, join)
-      const expected = runOn(former, released["4.0.0"].Lua.join, join)
+      const expected = runOn(former, released["4.0.0"].Lua.join, { ...join, ...{ gaveUp: join.replaces } })
       // The released script has another name for this answer.
       const tag = String(expected._tag).replace("Kept", "Cached")
       const added = tag === "Leads" || tag === "Follows" ? { isForgotten: false } : {}
@@ -442,22 +442,27 @@ it("R40: A replica fails a whole script, and not only the items of its batch", (
   const locks = ["a", "b"].map(keysOf)
   const flight = ["state", "followers", "marks", "outcomes"] as const
   const batchOf = (head: ReadonlyArray<string>, ...request: Parameters<Batch["add"]>) => {
-    const batch = new Batch(head, 0)
+    const batch = new Batch(head)
     batch.add(...request)
     return batch
   }
   const call = <In>({ args, keys, lua }: Script<In, unknown>, input: In) =>
     server.redis.call("EVAL", lua, String(keys(input).length), ...keys(input), ...args(input).map(String))
-  const join = batchOf(["inbox", "who"], "join", flight, "A", [2e12, 300, "", 0])
+  const callBatch = ({ lua }: Script<never, unknown>, { args, keys }: Batch) =>
+    server.redis.call("EVAL", lua, String(keys.length), ...keys, ...args.map(String))
+  const join = batchOf(["inbox", "who"], "join", [flight], "A", [2e12, 300, "", 0, 0, ""])
   for (const key of ["a", "b"]) acquireOn(server, key, "A")
-  call(runFlights, join)
+  callBatch(Lua.runFlights, join)
   server.redis.guard = (_, { writes }) => writes ? "READONLY You can't write against a read only replica." : undefined
   const items = [0, 1].map((lock) => ({ lock, token: "A", ...plainRelease, ttlMillis: 9_000, livenessMillis: 1 }))
   for (
     const reply of [
-      call(run, batchOf(["inbox"], "acquire", keysOf("c"), "B", [1, 2e12, 300, 200, 0, 1, "who", 0, 1, 1, 0])),
-      call(run, batchOf(["inbox"], "leave", locks.flat(), "A", [2, 0, 0, 0])),
-      call(runFlights, join),
+      callBatch(
+        Lua.run,
+        batchOf(["inbox"], "acquire", [keysOf("c")], "B", [1, 2e12, 300, 200, 0, 1, "who", 0, 1, 1, 0, 0])
+      ),
+      callBatch(Lua.run, batchOf(["inbox"], "leave", locks, "A", [2, 0, 0, 0])),
+      callBatch(Lua.runFlights, join),
       call(Lua.leave, { locks, inbox: "inbox", items }),
       call(Lua.refresh, { locks, subscribed: true, items }),
       call(Lua.refreshFlights, { metadata: "", items: [{ flight, token: "A", ttlMillis: 9_000 }] })

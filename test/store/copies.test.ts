@@ -38,6 +38,7 @@ const world = Effect.gen(function*() {
         ttlMillis: long,
         livenessMillis: long,
         fence: 0,
+        isProven: false,
         notAfter,
         wait: false,
         subscribed: true,
@@ -83,7 +84,7 @@ describe("a server that does not know a script", () => {
     yield* a.store.flights.join({ ...join, id: "other" })
     yield* Effect.promise(async () => {
       await client.script("FLUSH")
-      for (const { lua } of [Lua.leave, Lua.leaveFlight, Lua.look]) await client.script("LOAD", lua)
+      for (const { lua } of [Lua.leave, Lua.leaveFlight, Lua.inspect]) await client.script("LOAD", lua)
     })
     return a
   })
@@ -98,11 +99,20 @@ describe("a server that does not know a script", () => {
       assert.strictEqual(answer._tag, "Granted")
     }))
 
+  /** For a token that leaves just after its request was first sent. */
+  const wantedOnce = (): () => boolean => {
+    let isWanted = true
+    return () => {
+      queueMicrotask(() => isWanted = false)
+      return isWanted
+    }
+  }
+
   it.live("R47: An acquire is not sent again after its leave, to a server that did not know the script", () =>
     Effect.gen(function*() {
       for (const wait of [false, true]) {
         const a = yield* forgetful
-        const acquired = wait ? a.lock("A") : a.once("A")
+        const acquired = a.store.acquire({ ...a.request("A", wait), isWanted: wantedOnce() })
         const [exit] = yield* together([Effect.result(acquired), a.leave("A")])
         assert.strictEqual(exit._tag, "Failure")
         assert.deepInclude(yield* a.inspect(), { used: 0, waiting: 0 })
@@ -114,7 +124,8 @@ describe("a server that does not know a script", () => {
   it.live("R47: A join is not sent again after its leave, to a server that did not know the script", () =>
     Effect.gen(function*() {
       const { store: { flights } } = yield* forgetful
-      const [exit] = yield* together([Effect.result(flights.join(join)), flights.leave({ id: "id", token: "T" })])
+      const joined = flights.join({ ...join, isWanted: wantedOnce() })
+      const [exit] = yield* together([Effect.result(joined), flights.leave({ id: "id", token: "T" })])
       assert.strictEqual(exit._tag, "Failure")
       assert.strictEqual((yield* flights.join({ ...join, token: "U" }))._tag, "Leads")
     }))
@@ -355,9 +366,11 @@ describe("an acquire that the network delivers again", () => {
       yield* a.once("first", { key: "other" })
       yield* Effect.promise(() => admin.script("FLUSH"))
       yield* stall
-      const acquiring = yield* Effect.forkChild(a.once("A"))
+      let isWanted = true
+      const acquiring = yield* Effect.forkChild(a.store.acquire({ ...a.request("A", false), isWanted: () => isWanted }))
       yield* untilSent(2)
       yield* Fiber.interrupt(acquiring)
+      isWanted = false
       const leaving = yield* Effect.forkChild(a.leave("A"))
       yield* untilSent(3)
       yield* deliver

@@ -5,6 +5,7 @@ import { assert, describe, it } from "@effect/vitest"
 import * as fs from "node:fs"
 import { classify } from "../../src/internal/redis/connection/failure.js"
 import * as Generated from "../../src/internal/redis/lua/generated.js"
+import { scriptsOf } from "../support/scripts.js"
 
 const refusal = (words: string) => {
   const { outcome, reason } = classify(Object.assign(new Error(words), { name: "ReplyError" }))
@@ -99,7 +100,7 @@ describe("an error in a script", () => {
     return fs.readFileSync(new URL(file, lua), "utf8").split("\n")[Number(line) - 1]
   }
 
-  for (const { locate, lua, name } of Object.values(Generated)) {
+  for (const { locate, lua, name } of scriptsOf(Generated)) {
     it(`An error in a script names the .lua file and the line of each command of ${name}`, () => {
       for (const [i, line] of lua.split("\n").entries()) {
         for (const [command] of line.matchAll(/\("[A-Z]+"/g)) {

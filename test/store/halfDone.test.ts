@@ -143,7 +143,8 @@ class Walk extends Stage {
             delayMillis: 0,
             inbox: "ear",
             metadata: "m",
-            fence: 0
+            fence: 0,
+            isProven: false
           }
         }, one.refusedAt)
         const answer = reply?.[1]._tag === "Noted" ? reply[1].answer : reply?.[1]

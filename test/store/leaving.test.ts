@@ -1,11 +1,9 @@
 /** When the store sends a leave again to write a tombstone (R15), on a server that is played. */
 import { assert, it } from "@effect/vitest"
-import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
-import * as RedisStore from "../../src/internal/redis/redisStore.js"
-import type { Runner } from "../../src/internal/redis/runner.js"
+import * as Fiber from "effect/Fiber"
 import type { Unanswered } from "../../src/internal/redis/unanswered.js"
-import { makeUnanswered } from "../../src/internal/redis/unanswered.js"
+import { playStore } from "./playedLink.js"
 
 /** Releases the holder "A", whose acquire was first sent in the epoch 0. `meanwhile` runs before the first answer. */
 const release = (
@@ -13,26 +11,25 @@ const release = (
   meanwhile: (time: { epoch: number; millis: number }, unanswered: Unanswered) => void
 ) =>
   Effect.gen(function*() {
-    const time = { epoch: 0, millis: 0 }
-    const epoch = () => time.epoch
-    const unanswered = makeUnanswered(epoch, () => time.millis, 0)
+    const { command, reply, sent, state, store, unanswered } = playStore()
     unanswered.sent("A", 1_000)
-    time.epoch = epochAtFirst
-    let leaves = 0
-    const used: Pick<Runner, "run"> = {
-      run: (_script, input, read) => {
-        input()
-        if (++leaves === 1) meanwhile(time, unanswered)
-        // SAFETY: this is a reply of `leave`.
-        return read([0, [{ _tag: leaves === 1 ? "Holder" : "Absent" }]] as never)
-      }
-    }
-    // SAFETY: a leave uses no other members.
-    const [common, runner] = [{ commandTimeout: Duration.zero, subscriber: {} } as RedisStore.Common, used as Runner]
-    const store = RedisStore.makeWith(common, { epoch, runner, unanswered })
-    const [answer] = yield* store.leave([{ target: { kind: "lock", key: "k" }, token: "A" }])
-    return { leaves, answer }
+    state.epoch = epochAtFirst
+    const left = yield* Effect.forkChild(store.leave([{ target: { kind: "lock", key: "k" }, token: "A" }]))
+    yield* command(0)
+    meanwhile(state, unanswered)
+    yield* reply(0, [["Holder"]])
+    yield* Effect.forkChild(reply(1, [["Absent"]]))
+    const [answer] = yield* Fiber.join(left)
+    return { leaves: sent.length, answer }
   })
+
+it("R15: A tombstone outlasts the first copy of an acquire that was resent while the server's clock was unknown", () => {
+  const { state, unanswered } = playStore()
+  unanswered.sent("A", 9_000)
+  state.epoch++
+  unanswered.sent("A", 1_000)
+  assert.strictEqual(unanswered.tombstoneUntil("A"), 9_000)
+})
 
 it.effect("R15, R45: A leave that needs a tombstone by the time of its answer is sent again, and proves no loss", () =>
   Effect.gen(function*() {

@@ -18,6 +18,8 @@ import type { BackendError } from "../../src/DlockError.js"
 import { Dlock, PubSubLayer, RedisLayer } from "../../src/index.js"
 import { socketReadMillis } from "../../src/internal/engine/limits.js"
 import { givenUp, messageOf } from "../../src/internal/port/errors.js"
+import type { CallOptions } from "../../src/internal/redis/connection/call.js"
+import { sendPlain } from "../../src/internal/redis/connection/call.js"
 import * as Link from "../../src/internal/redis/connection/link.js"
 import type { Client } from "../../src/internal/redis/driver/clients.js"
 
@@ -93,17 +95,18 @@ const play = (status: string, { db = 0, owned = true } = {}) => {
         client.emit("select", db)
       }),
     /** Sends a command, and returns its result. */
-    ask: (link: Link.Link, command: string, options?: Link.CallOptions) =>
+    ask: (link: Link.Link, command: string, options?: CallOptions) =>
       Effect.forkChild(Effect.result(
-        link.exchange(
-          command,
-          () => ({
-            send: () => send(command),
-            fallback: (error) => messageOf(error) === "NOSCRIPT" ? () => send("eval") : undefined,
-            receive: (reply) => Effect.succeed(reply)
-          }),
-          options
-        )
+        sendPlain(link, command, {
+          ...options,
+          send: () => send(command),
+          recoversFrom: (error) => {
+            if (messageOf(error) !== "NOSCRIPT") return false
+            command = "eval"
+            return true
+          },
+          read: Effect.succeed
+        })
       )).pipe(Effect.tap(Effect.yieldNow))
   }
 }
@@ -355,6 +358,14 @@ describe("a command without a connection", () => {
       assert.strictEqual((yield* failureOf(call)).outcome, "NotApplied")
     }))
 
+  it.effect("R47: A command that was given up before it starts is not sent", () =>
+    Effect.gen(function*() {
+      const { ask, commands, connection } = play("ready")
+      const call = yield* ask(yield* Link.make(connection, commandTimeout), "acquire", { isWanted: () => false })
+      assert.deepStrictEqual(commands(), [])
+      assert.deepInclude({ ...yield* failureOf(call) }, { outcome: "NotApplied" })
+    }))
+
   it.effect("R47: A command whose caller has left fails as given up, not as refused, if the server lacks its script", () =>
     Effect.gen(function*() {
       const { ask, commands, connection, refuse } = play("ready")
@@ -586,7 +597,9 @@ describe("a server that is not a primary", () => {
       yield* become("ready")
       yield* reply(info("master"))
       const answer = later()
-      const call = yield* Effect.forkChild(Effect.result(link.run("test", () => answer.promise)))
+      const call = yield* Effect.forkChild(
+        Effect.result(sendPlain(link, "test", { send: () => answer.promise, read: Effect.succeed }))
+      )
       yield* Effect.yieldNow
       yield* become("close")
       yield* become("ready")
@@ -663,7 +676,10 @@ describe("a caller's client that changes its connection without an event", () =>
     Effect.gen(function*() {
       const { commands, handOff, link, reply } = yield* setup
       const answer = later()
-      const run = Effect.map(link.run("test", () => answer.promise), () => link.server()?.runId)
+      const run = Effect.map(
+        sendPlain(link, "test", { send: () => answer.promise, read: Effect.succeed }),
+        () => link.server()?.runId
+      )
       const call = yield* Effect.forkChild(run)
       yield* Effect.yieldNow
       yield* handOff
@@ -713,7 +729,9 @@ describe("a connection to a database other than 0", () => {
         const link = yield* Link.make(connection, commandTimeout, { database: 3 })
         yield* reply("OK")
         const answer = later()
-        const call = yield* Effect.forkChild(Effect.result(link.run("test", () => answer.promise)))
+        const call = yield* Effect.forkChild(
+          Effect.result(sendPlain(link, "test", { send: () => answer.promise, read: Effect.succeed }))
+        )
         yield* Effect.yieldNow
         yield* become("close")
         yield* become("ready")
@@ -754,7 +772,7 @@ describe("a connection to a database other than 0", () => {
       yield* refuse("NOSCRIPT")
       assert.deepStrictEqual(commands(), ["script"])
       yield* selectElsewhere(0)
-      assert.deepStrictEqual(commands(), ["script", "script"])
+      assert.deepStrictEqual(commands(), ["script", "eval"])
     }))
 
   it.effect("G56: A connection is not used while other code has moved it to another database, and is not moved back", () =>

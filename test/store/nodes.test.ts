@@ -1,54 +1,53 @@
 /** The store of one server of a cluster, when that server sends a command elsewhere. */
 import * as Edition from "#edition"
 import { assert, it } from "@effect/vitest"
-import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
-import { BackendError } from "../../src/DlockError.js"
+import * as Fiber from "effect/Fiber"
 import { currentFiber } from "../../src/internal/helpers.js"
+import type { Call } from "../../src/internal/redis/connection/call.js"
+import type { Failure } from "../../src/internal/redis/connection/failure.js"
 import { layerClosed } from "../../src/internal/redis/connection/failure.js"
 import type { Link } from "../../src/internal/redis/connection/link.js"
-import * as RedisStore from "../../src/internal/redis/redisStore.js"
 import { Confirmer } from "../../src/internal/redis/replicas.js"
-import type { Runner } from "../../src/internal/redis/runner.js"
-import { makeUnanswered } from "../../src/internal/redis/unanswered.js"
+import { playStore } from "./playedLink.js"
 
-const redirected = Effect.fail(
-  new BackendError({ operation: "test", reason: "Refused", outcome: "NotApplied", cause: new Error("ASK 1 host:1") })
+const redirected: Failure = { reason: "Refused", outcome: "NotApplied", cause: new Error("ASK 1 host:1") }
+
+it.effect.each([["NotApplied", 0], ["Unknown", 6_001]] as const)(
+  "R15: A redirected acquire needs a tombstone only if it may have run: %s",
+  ([outcome, until]) =>
+    Effect.gen(function*() {
+      const { command, state, store, unanswered } = playStore()
+      const claims = [{ kind: "lock", key: "k", permits: 1, limit: 1 }] as const
+      const terms = {
+        ttlMillis: 1,
+        livenessMillis: 1,
+        isWanted: () => true,
+        delayMillis: 0,
+        wait: false,
+        subscribed: true,
+        metadata: ""
+      }
+      const acquired = yield* Effect.forkChild(Effect.flip(store.acquire({ ...terms, claims, token: "A" })))
+      const { call } = yield* command(0)
+      call.onFailure({ ...redirected, outcome })
+      yield* Fiber.join(acquired)
+      state.epoch++
+      assert.strictEqual(unanswered.tombstoneUntil("A"), until)
+    })
 )
 
-it.effect("A server forgets the token of an acquire that it has redirected, because the leave goes elsewhere too", () =>
+/** Confirms three keys at once, on a link that fails the first confirmation. */
+const confirmedAfter = (failure: Failure) =>
   Effect.gen(function*() {
-    let isWanted: (() => boolean) | undefined
-    const used: Pick<Runner, "run" | "synchronized"> = {
-      synchronized: () => true,
-      run: (_script, _input, _read, options) => {
-        isWanted = options?.isWanted
-        return redirected
-      }
+    let calls = 0
+    const answer = () => Promise.resolve()
+    const send = (call: Call): void => {
+      if (++calls === 1) return call.onFailure(failure)
+      void call.encode(0).send(Object({ eval: answer, call: answer }), "tag")
+      call.onReply(1, 0)
     }
-    const epoch = () => 0
-    // SAFETY: this acquire uses no other members.
-    const [common, runner] = [{ commandTimeout: Duration.zero, subscriber: {} } as RedisStore.Common, used as Runner]
-    const unanswered = makeUnanswered(epoch, () => 0, 0)
-    const store = RedisStore.makeWith(common, { epoch, runner, unanswered, tag: () => "tag" })
-    const claims = [{ kind: "lock", key: "k", permits: 1, limit: 1 }] as const
-    const terms = {
-      ttlMillis: 1,
-      livenessMillis: 1,
-      isWanted: () => true,
-      delayMillis: 0,
-      wait: false,
-      subscribed: true,
-      metadata: ""
-    }
-    yield* Effect.flip(store.acquire({ ...terms, claims, token: "A" }))
-    assert.isFalse(isWanted?.())
-  }))
-
-/** Confirms three keys at once, on a link that has these answers. */
-const confirmedBy = (...answers: Array<Effect.Effect<number, BackendError>>) =>
-  Effect.gen(function*() {
-    const used = { epoch: () => 0, server: () => ({ runId: "run" }), exchange: () => answers.shift() }
+    const used = { epoch: () => 0, server: () => ({ runId: "run" }), send }
     // SAFETY: the confirmer uses no other members here.
     const link = used as unknown as Link
     const confirmer = new Confirmer({ count: 1, timeoutMillis: 1 }, link, link, Edition.starter(yield* currentFiber))
@@ -59,11 +58,10 @@ const confirmedBy = (...answers: Array<Effect.Effect<number, BackendError>>) =>
 
 it.effect("R49: If a shared confirmation writes a key in a moving slot, the next one confirms the other keys", () =>
   Effect.gen(function*() {
-    assert.deepStrictEqual(yield* confirmedBy(redirected, Effect.succeed(1)), [false, true, true])
+    assert.deepStrictEqual(yield* confirmedAfter(redirected), [false, true, true])
   }))
 
 it.effect("R49: Any other failure of a shared confirmation counts for all keys", () =>
   Effect.gen(function*() {
-    const closed = Effect.fail(new BackendError({ operation: "test", ...layerClosed }))
-    assert.deepStrictEqual(yield* confirmedBy(closed, Effect.succeed(1)), [false, false, false])
+    assert.deepStrictEqual(yield* confirmedAfter(layerClosed), [false, false, false])
   }))

@@ -24,7 +24,8 @@ const setup = () => {
   return {
     redis,
     run,
-    acquire: (token: string) => run(Lua.acquire, { ...terms, claims, token, livenessMillis: 1, wait: false, fence: 0 }),
+    acquire: (token: string) =>
+      run(Lua.acquire, { ...terms, claims, token, livenessMillis: 1, wait: false, fence: 0, isProven: false }),
     refuse: (command: string, nth: number) => {
       let calls = 0
       redis.guard = (name) => name === command && ++calls === nth ? "NOPERM" : undefined

@@ -1,4 +1,4 @@
-import type * as Lua from "../../src/internal/redis/lua/generated.js"
+import * as Lua from "../../src/internal/redis/lua/generated.js"
 import { released } from "../simulation/library.js"
 
 const { acquire: releasedAcquire, leave: releasedLeave } = released["4.0.0"].Lua
@@ -14,6 +14,7 @@ export const releasedScripts: Pick<typeof Lua, "acquire" | "leave"> = {
   },
   leave: {
     ...releasedLeave,
+    decode: (reply) => Lua.leave.decode(String(reply).replaceAll("Unknown", "Absent")),
     args: (input) => releasedLeave.args({ ...input, items: input.items.map((item) => ({ ...item, time: 0 })) })
   }
 }

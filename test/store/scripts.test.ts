@@ -9,7 +9,7 @@ import * as Lua from "../../src/internal/redis/lua/generated.js"
 import * as RedisStore from "../../src/internal/redis/redisStore.js"
 import { redis as ownServer } from "../support/redisServer.js"
 import { commandCounts, watchCommands } from "../support/redisSpy.js"
-import { recordScripts, scriptsRun } from "../support/scripts.js"
+import { recordScripts, scriptsOf, scriptsRun } from "../support/scripts.js"
 import type { RedisOptions } from "./backends.js"
 import { connectRedis, keysOf, openClient } from "./backends.js"
 import { Client, granted, held, long, refused, target, together, waiting } from "./world.js"
@@ -35,7 +35,7 @@ describe("the scripts", () => {
   it.live("The hash of a script is the one that Redis computes", () =>
     Effect.gen(function*() {
       const client = yield* openClient(url)
-      for (const { lua, name, sha } of Object.values(Lua)) {
+      for (const { lua, name, sha } of scriptsOf(Lua)) {
         assert.strictEqual(yield* Effect.promise(() => client.script("LOAD", wrap(lua))), sha, name)
       }
     }))
@@ -123,7 +123,7 @@ describe("the scripts", () => {
       const pubSub = yield* openClient(url)
       Object.assign(client, { time: () => Promise.resolve(["1000000000", "0"]) })
       const calls = recordScripts(client)
-      const store = yield* RedisStore.make({
+      const { store } = yield* RedisStore.make({
         redis: { client, owned: false },
         pubSub: { client: pubSub, owned: false },
         prefix: "test",
@@ -258,7 +258,7 @@ describe("the keys of a script", () => {
     }))
 
   it("Lua builds no key names, except for locks of an earlier version", () => {
-    const scripts = [Lua.run, Lua.acquire, Lua.refresh, Lua.leave, Lua.lower, Lua.raise, Lua.revoke, Lua.look]
+    const scripts = [Lua.run, Lua.acquire, Lua.refresh, Lua.leave, Lua.lower, Lua.raiseFence, Lua.revoke, Lua.inspect]
     const files = new Set(
       scripts.flatMap(({ locate, lua }) =>
         lua.split("\n").map((_, i) => locate(`@user_script: ${i + 1}`).replace(/:\d+$/, ""))

@@ -24,7 +24,7 @@ it.live("R25: The subscription counts after the acknowledgement of SUBSCRIBE, an
     const redis = yield* open(url)
     const subscribers = proxy.onlySubscribers()
     subscribers.stallUp()
-    const store = yield* RedisStore.make({
+    const { store } = yield* RedisStore.make({
       redis,
       pubSub: yield* open(proxy.url),
       prefix: "test",
@@ -59,7 +59,7 @@ it.live("R41: A subscriber connection that leads to another server is replaced b
     // The process replaces the connection only once, so the address must have moved by then.
     const subscribers = proxy.onlySubscribers()
     subscribers.stallUp()
-    const store = yield* RedisStore.make({
+    const { store } = yield* RedisStore.make({
       redis: yield* open(url),
       pubSub: yield* open(proxy.url),
       prefix: "test",

@@ -181,7 +181,8 @@ describe("the released version", () => {
     delayMillis: 0,
     inbox: "inbox",
     metadata: "",
-    fence: 0
+    fence: 0,
+    isProven: false
   }
 
   it.live("The released version does not read unknown fields of the record, and most of its releases delete them", () =>

@@ -2,12 +2,14 @@
 import * as Option from "effect/Option"
 import { parseJson } from "../helpers.js"
 import * as Lua from "./lua/generated.js"
-import type { Script } from "./script.js"
 import { toWhole } from "./script.js"
 
 export type BatchKind = "locks" | "flights"
 
-type Terms = ReadonlyArray<string | number>
+export const batchScripts = { locks: Lua.run, flights: Lua.runFlights }
+
+/** Packed by a function that is generated from the annotations of the script, as is the one that reads them. */
+export type Terms = ReadonlyArray<string | number>
 
 /** Consecutive requests that differ only in their keys and tokens. They share their arguments. */
 interface Group {
@@ -25,11 +27,11 @@ export class Batch {
   readonly keys: Array<string> = []
   private readonly groups: Array<Group> = []
 
-  /** `head` has the first arguments, which describe the process. The server's clock shows `serverMillis` at most. */
-  constructor(private readonly head: ReadonlyArray<string>, readonly serverMillis: number) {}
+  /** `head` has the first arguments, which describe the process. */
+  constructor(private readonly head: ReadonlyArray<string>) {}
 
-  add(operation: string, keys: ReadonlyArray<string>, token: string, terms: Terms): void {
-    this.keys.push(...keys)
+  add(operation: string, keys: ReadonlyArray<ReadonlyArray<string>>, token: string, terms: Terms): void {
+    for (const some of keys) this.keys.push(...some)
     const last = this.groups.at(-1)
     if (last !== undefined && fits(last, operation, token, terms)) last.tokens.push(token)
     else this.groups.push({ operation, terms, tokens: [token] })
@@ -43,24 +45,6 @@ export class Batch {
     return args
   }
 }
-
-/** The same script with a batch as its input. */
-const takingBatches = (script: Script<never, unknown>): Script<Batch, unknown> => ({
-  name: script.name,
-  sha: script.sha,
-  // Reads the text only when it must be sent.
-  get lua() {
-    return script.lua
-  },
-  keys: ({ keys }) => keys,
-  args: ({ args }) => args,
-  decode: script.decode,
-  locate: script.locate
-})
-
-export const run = takingBatches(Lua.run)
-
-export const runFlights = takingBatches(Lua.runFlights)
 
 /** The answer to a request that has simply succeeded: its locks were free, say. */
 export const succeeded = 1

@@ -20,16 +20,9 @@ import { makeFork } from "../helpers.js"
 import { mayHaveRun, messageOf, stacklessError } from "../port/errors.js"
 import type { AcquireAnswer, Answer, Holder } from "../port/store.js"
 import type { Stores } from "../port/stores.js"
-import * as Batch from "./batch.js"
 import { isRetryableInCluster } from "./connection/failure.js"
 import * as Lua from "./lua/generated.js"
-import type { Runner } from "./runner.js"
-import type { Script } from "./script.js"
-
-/** The scripts that can grant a lease. */
-export type Scripts =
-  & Pick<typeof Lua, "acquire" | "takeOver" | "refresh" | "leave" | "lower" | "revoke">
-  & { readonly run: typeof Batch.run }
+import type { Sender } from "./sender.js"
 
 /** See `Options` in redisStore.ts. */
 interface Options {
@@ -57,9 +50,9 @@ export class Grace {
     return monotonic(this.clock)
   }
 
-  /** `noteKey` returns the key of the note on the runner's server, or `undefined` while there is no such server. */
-  watch(runner: Pick<Runner, "run">, noteKey: () => string | undefined): Watch {
-    const watch = new Watch(this, runner, noteKey)
+  /** `noteKey` returns the key of the note on the sender's server, or `undefined` while there is no such server. */
+  watch(sender: Sender, noteKey: () => string | undefined): Watch {
+    const watch = new Watch(this, sender, noteKey)
     this.watches.add(watch)
     this.pollSoon()
     return watch
@@ -135,7 +128,7 @@ export class Watch {
 
   constructor(
     readonly grace: Grace,
-    readonly runner: Pick<Runner, "run">,
+    readonly sender: Sender,
     readonly noteKey: () => string | undefined
   ) {}
 
@@ -165,7 +158,7 @@ export class Watch {
       watchedMillis: this.watchedMillis(),
       losesWithData
     })
-    const onReply = ([, server]: readonly [number, Lua.Age | Lua.Foreign]): Effect.Effect<void> =>
+    const read = (server: Lua.Age | Lua.Foreign): Effect.Effect<void> =>
       Effect.sync(() => {
         this.refusal = server._tag === "Foreign" ? unusableNote(noteKey, foreign) : undefined
         if (server._tag === "Foreign") return
@@ -183,7 +176,7 @@ export class Watch {
       }
     }
     return Effect.ensuring(
-      Effect.match(this.runner.run(Lua.age, input, onReply), { onFailure, onSuccess: () => {} }),
+      Effect.match(this.sender.send({ script: Lua.age, input, read }), { onFailure, onSuccess: () => {} }),
       Effect.sync(() => {
         this.isPolling = false
         Latch.openUnsafe(this.firstPoll)
@@ -244,32 +237,10 @@ export class Watch {
       : grace.untilClosed(Effect.delay(this.ready, Duration.millis(left)))
   })
 
-  /** The scripts that can grant a lease. Each also carries how long the server was watched. */
-  readonly scripts: Scripts = {
-    run: this.withWatchedTime(Batch.run),
-    acquire: this.withWatchedTime(Lua.acquire),
-    takeOver: this.withWatchedTime(Lua.takeOver),
-    refresh: this.withWatchedTime(Lua.refresh),
-    leave: this.withWatchedTime(Lua.leave),
-    lower: this.withWatchedTime(Lua.lower),
-    revoke: this.withWatchedTime(Lua.revoke)
-  }
-
-  private withWatchedTime<In, Reply>(script: Script<In, Reply>): Script<In, Reply> {
-    return {
-      ...script,
-      // The extra key makes the number of keys odd, which tells the script that a grace applies. If the script needs no
-      // note, any key in the same slot serves.
-      keys: (input) => {
-        const keys = script.keys(input)
-        const extra = this.grace.losesWithData ? this.noteKey() : keys[0] ?? this.noteKey()
-        return [...keys, defined(extra, "a script has a key, or its server has a note")]
-      },
-      args: (input) => {
-        const { grace: { losesWithData, millis }, server: { former, history, mark, run } } = this
-        const identity = `${run} ${former} ${history} ${losesWithData ? mark : ""}`
-        return [...script.args(input), `${millis} ${this.watchedMillis()} ${identity}`]
-      }
-    }
+  /** Tells a script how long the server was watched, in the form that grace.lua reads. */
+  addTo(keys: Array<string>, args: Array<string | number>): void {
+    const { grace: { losesWithData, millis }, server: { former, history, mark, run } } = this
+    if (losesWithData) keys.push(defined(this.noteKey(), "a server of a quorum has a note"))
+    args.push(`grace ${millis} ${this.watchedMillis()} ${run} ${former} ${history} ${losesWithData ? mark : ""}`)
   }
 }

@@ -15,7 +15,7 @@ import type {
 } from "../port/store.js"
 import { heldMillis } from "../port/store.js"
 import * as Lua from "./lua/generated.js"
-import { refusal } from "./runner.js"
+import { refusal } from "./request.js"
 
 /** The lock of a request that its reply names by an index. */
 export const targetAt = <A extends Target>(targets: ReadonlyArray<A>, index: number): A =>
@@ -103,8 +103,10 @@ export const inspectionOf = (parts: InspectionParts): Inspection => {
 /** Follows the answers in the reply to a batch. */
 export type Note = Lua.Unsettled | Lua.Told
 
-export const isNote = (reply: { readonly _tag: string }): reply is Note =>
-  reply._tag === "Unsettled" || reply._tag === "Told"
+const isNote = (reply: { readonly _tag: string }): reply is Note => reply._tag === "Unsettled" || reply._tag === "Told"
+
+export const notesOf = (replies: ReadonlyArray<{ readonly _tag: string }>): ReadonlyArray<Note> =>
+  replies.filter(isNote)
 
 export const withoutNotes = <A extends { readonly _tag: string }>(replies: ReadonlyArray<A | Note>): ReadonlyArray<A> =>
   replies.filter((reply): reply is A => !isNote(reply))

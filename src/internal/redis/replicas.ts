@@ -11,9 +11,9 @@ import { currentFiber } from "../helpers.js"
 import { stacklessError } from "../port/errors.js"
 import type { Answer, Failed, LeaveItem, Left, Store, Target } from "../port/store.js"
 import type { Stores } from "../port/stores.js"
+import { sendPlain } from "./connection/call.js"
 import { isRedirection } from "./connection/failure.js"
 import * as Link from "./connection/link.js"
-import * as Tags from "./connection/tags.js"
 import type { Connection } from "./driver/driver.js"
 
 /** How many replicas must confirm a lease before it counts, and how long they may take. */
@@ -129,11 +129,11 @@ export class Confirmer {
   private sendWait(key: string): Effect.Effect<number, BackendError> {
     const { count, timeoutMillis } = this.replicas
     let sentIn: number | undefined
-    const tag = Tags.next()
     this.leaveIfStale()
-    return this.link.exchange("confirm", () => ({
-      tag,
-      send: (client) => {
+    return sendPlain(this.link, "confirm", {
+      isTagged: true,
+      isWanted: () => sentIn === undefined,
+      send: (client, tag): Promise<unknown> => {
         sentIn = this.link.epoch()
         const written = client.eval(dummyWrite, 1, key, tag)
         // R52 (tagged replies): the script returns the tag, and nothing can come between its reply and that of `WAIT`.
@@ -142,11 +142,11 @@ export class Confirmer {
           (error) => this.link.isRefusedBy(error) ? [tag] : Promise.reject(error)
         )
       },
-      receive: (confirmed) =>
+      read: (confirmed) =>
         confirmed !== undefined && sentIn === this.link.epoch()
           ? Effect.succeed(Number(confirmed))
           : Effect.fail(unconfirmed("confirm", stacklessError(primaryChanged)))
-    }), { isWanted: () => sentIn === undefined })
+    })
   }
 
   /**

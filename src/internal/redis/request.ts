@@ -1,36 +1,83 @@
-/** A request of the stores for leases and flights. */
-import type * as Effect from "effect/Effect"
-import type { BackendError } from "../../DlockError.js"
-import type { Batch } from "./batch.js"
-import type { Script, ScriptReply } from "./script.js"
+/** What the stores for leases and flights give to the sender (sender.ts). */
+import * as Effect from "effect/Effect"
+import { BackendError } from "../../DlockError.js"
+import { stacklessError } from "../port/errors.js"
+import type { BatchKind, Terms } from "./batch.js"
+import type { CallOptions } from "./connection/call.js"
+import type { Failure } from "./connection/failure.js"
+import { refusedItem } from "./connection/failure.js"
+import type { Script } from "./script.js"
 
-/** What to send, and how to read the reply. It is reused when the request is resent. */
-export interface Request<In, Reply extends ScriptReply, A> {
-  /** The script that runs the request when it is not part of a batch. */
-  readonly script: Script<In, Reply>
-  /** Whether to wait for a connection that is known to be down. */
-  readonly waitsForConnection: boolean
-  /** R47 (no retry after a leave): a request that is no longer wanted is neither sent nor resent. */
-  isWanted(): boolean
-  /** Called each time the request is sent with its own script. */
-  input(): In
-  read(reply: Reply): Effect.Effect<A, BackendError>
-  /** Absent if the request cannot be part of a batch. */
-  readonly batchEncoding?: BatchEncoding<A> | undefined
+/** A script to run, its input, and what its answer means. */
+export interface Request<In = unknown, Answer = unknown, A = unknown> extends CallOptions {
+  readonly script: Script<In, readonly [serverMillis: number, answer: Answer]>
+  /** Whether the input has a time by the server's clock, so that the sender must learn that clock first. */
+  readonly needsServerTime?: boolean
+  /** Called each time the request is sent. The server's clock then shows `serverMillis` at most. */
+  input(serverMillis: number): In
+  /** Called as the reply arrives, even if the caller was interrupted. */
+  read(answer: Answer, serverMillis: number): Effect.Effect<A, BackendError>
+  onFailure?(failure: Failure): void
 }
 
-/** How a request becomes part of a batch. */
-export interface BatchEncoding<A> {
-  /** Its Redis keys. Those of one lock or flight are in one slot. */
-  readonly keys: ReadonlyArray<string>
-  /** The number of its locks or flights. */
-  readonly size: number
-  /** Whether the request always takes Redis long, so that its batch must be small (R22, short scripts). */
+/** A request that can share a command with others (R51, batching). */
+export interface BatchRequest<In = unknown, Answer = unknown, A = unknown> extends Request<In, Answer, A> {
+  /** `undefined` if this one does not fit the format of a batch. */
+  readonly batch: BatchKind | undefined
+  readonly token: string
+  /** The Redis keys of each of its locks or flights. Those of one are in one slot. */
+  readonly keys: ReadonlyArray<ReadonlyArray<string>>
+  /** Whether it always takes Redis long, so that its batch must be small (R22, short scripts). */
   readonly isSlow?: boolean
-  /**
-   * Called each time the batch is sent. Adding to the batch is its last step, so that a defect leaves nothing there.
-   */
-  write(batch: Batch): void
-  /** Reads the short answer of a request that has simply succeeded. `serverMicros` is the server's time. */
-  readSuccess(serverMicros: number): Effect.Effect<A, BackendError>
+  /** The part of the input that a batch carries beside the keys and the token. */
+  terms(input: In): Terms
+  /** The answer for which a batch has only the short form `succeeded`. `serverMicros` is the server's time. */
+  success(serverMicros: number): Answer
 }
+
+/** A request, and the caller that waits for its result. */
+export class PendingRequest<R extends Request = Request> {
+  constructor(readonly request: R, private readonly caller: Caller) {}
+
+  isWanted(): boolean {
+    return this.request.isWanted?.() ?? true
+  }
+
+  /** This runs in the driver's callback, where an exception would leave other callers without their answers. */
+  answer(answer: unknown, serverMillis: number): void {
+    let result: Effect.Effect<unknown, BackendError>
+    try {
+      result = this.request.read(answer, serverMillis)
+    } catch (defect) {
+      result = Effect.die(defect)
+    }
+    this.caller.resume(result)
+  }
+
+  fail(failure: Failure): void {
+    this.request.onFailure?.(failure)
+    this.caller.resume(Effect.fail(new BackendError({ operation: this.request.script.name, ...failure })))
+  }
+
+  die(defect: unknown): void {
+    this.caller.resume(Effect.die(defect))
+  }
+}
+
+interface Caller {
+  /** Gets what `read` has returned, or a failure. It must not throw. */
+  resume(result: Effect.Effect<unknown, BackendError>): void
+}
+
+/** The error for an item that a script has refused, while it went on with the others. */
+export const refusal = (script: Script<never, unknown>, message: string): BackendError =>
+  new BackendError({ operation: script.name, ...refusedItem(script, message) })
+
+/** A request was late twice, although the process had learned the server's time in between (R3, late requests). */
+export const tooLate = (operation: string): BackendError =>
+  new BackendError({
+    operation,
+    reason: "Timeout",
+    outcome: "NotApplied",
+    cause: stacklessError("the server's clock is ahead of what it showed before")
+  })

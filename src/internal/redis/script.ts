@@ -4,10 +4,13 @@ import * as Result from "effect/Result"
 import { lazy, parseJson } from "../helpers.js"
 
 export interface Script<In, Reply> {
+  /** Its label in the metric `dlock_command_seconds`, and the `operation` of its errors. */
   readonly name: string
   readonly lua: string
   /** The hash of the text that is sent, which also returns the tag of the request (R52, tagged replies). */
   readonly sha: string
+  /** Whether it acts differently during a grace (R42, restart grace). */
+  readonly obeysGrace: boolean
   keys(input: In): Array<string>
   args(input: In): Array<string | number>
   /** Fails with the reason if this script cannot have sent the reply. */
@@ -16,10 +19,9 @@ export interface Script<In, Reply> {
   readonly locate: (message: string) => string
 }
 
-/** Every reply begins with the server's time. */
-export type ScriptReply = readonly [serverMillis: number, ...rest: ReadonlyArray<unknown>]
-
-export type ReplyOf<S> = S extends Script<never, infer Reply> ? Reply : never
+/** What follows the server's time in the reply of a script. */
+export type AnswerOf<S> = S extends Script<never, readonly [serverMillis: number, answer: infer Answer]> ? Answer
+  : never
 
 // ----------------------------------------------------------------------------- the building blocks of lua/generated.ts
 
@@ -81,10 +83,11 @@ const placeOf = (parts: ReadonlyArray<Part>, line: number): string => {
 }
 
 /** A script whose reply is the server's time in milliseconds, and then its answer. */
-export const script = <In, Answer>({ args, keys, name, parts, read, sha }: {
+export const script = <In, Answer>({ args, keys, name, obeysGrace, parts, read, sha }: {
   readonly name: string
   /** The hash by which Redis knows the text. */
   readonly sha: string
+  readonly obeysGrace: boolean
   readonly parts: ReadonlyArray<Part>
   readonly keys: (input: In) => Array<string>
   readonly args: (input: In) => Array<string | number>
@@ -94,6 +97,7 @@ export const script = <In, Answer>({ args, keys, name, parts, read, sha }: {
   return {
     name,
     sha,
+    obeysGrace,
     get lua() {
       return text()
     },

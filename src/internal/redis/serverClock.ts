@@ -23,7 +23,6 @@ const drift = 0.01
 export const makeServerClock = (): ServerClock => {
   let offset: number | undefined
   let learnedAt = 0
-  // A call can be sent just after `forget`. Its reply then corrects the estimate (R3, late requests).
   const offsetAt = (at: number): number => (offset ?? 0) + drift * Math.abs(at - learnedAt)
   return {
     synchronized: () => offset !== undefined,

@@ -6,8 +6,6 @@
  * a tombstone worth its memory. After `notAfter`, the server itself refuses the copy (R3, late requests).
  */
 export interface Unanswered {
-  /** Whether commands of one connection arrive in the order in which they were sent. */
-  readonly isInOrder: boolean
   readonly sent: (token: string, notAfter: number) => void
   /**
    * Notes that an acquire was answered. An answer counts only on the connection that first sent the acquire. On another
@@ -25,6 +23,7 @@ export const makeUnanswered = (
    */
   serverMillis: () => number,
   slackMillis: number,
+  /** Whether commands of one connection arrive in the order in which they were sent. */
   isInOrder = true
 ): Unanswered => {
   const acquires = new Map<string, { readonly epoch: number; readonly notAfter: number }>()
@@ -37,7 +36,6 @@ export const makeUnanswered = (
     }
   }
   return {
-    isInOrder,
     sent: (token, notAfter) => {
       if (notAfter !== latest) forgetOld()
       latest = notAfter
@@ -45,7 +43,7 @@ export const makeUnanswered = (
       // arrive.
       const first = acquires.get(token)
       if (first !== undefined) acquires.delete(token)
-      acquires.set(token, { epoch: first?.epoch ?? epoch(), notAfter })
+      acquires.set(token, { epoch: first?.epoch ?? epoch(), notAfter: Math.max(first?.notAfter ?? 0, notAfter) })
     },
     answered: (token) => {
       if (acquires.get(token)?.epoch === epoch()) acquires.delete(token)

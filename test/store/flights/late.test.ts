@@ -2,51 +2,7 @@
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
-import * as Result from "effect/Result"
-import type { Subscriber } from "../../../src/internal/redis/connection/subscriber.js"
-import * as RedisFlights from "../../../src/internal/redis/redisFlights.js"
-import type { Runner } from "../../../src/internal/redis/runner.js"
-
-interface Sent {
-  readonly name: string
-  readonly input: unknown
-  readonly reply: (raw: unknown) => void
-}
-
-/** A store, and what it has sent. */
-const setup = () => {
-  const sent: Array<Sent> = []
-  const connection = { epoch: 0, knowsClock: true }
-  const runner: Omit<Runner, "evaluate" | "exchange" | "learn"> = {
-    run: (script, input, read) =>
-      Effect.callback((resume) => {
-        const reply = (raw: unknown) => resume(read(Result.getOrThrow(script.decode(raw))))
-        sent.push({ name: script.name, input: input(), reply })
-      }),
-    server: Effect.die("not used here"),
-    scan: () => Effect.die("not used here"),
-    synchronized: () => connection.knowsClock,
-    synchronize: () => Effect.void,
-    serverMillis: () => 0,
-    serverMillisAt: (localMillis) => 5_000 + localMillis
-  }
-  // SAFETY: the inbox has no reader here.
-  const flightInbox = undefined as unknown as Subscriber["flightInbox"]
-  const subscriber = { flightInbox, probe: Effect.void }
-  return {
-    connection,
-    sent,
-    store: RedisFlights.make({
-      subscriber,
-      runner,
-      epoch: () => connection.epoch,
-      prefix: "dlock",
-      inbox: "inbox",
-      commandTimeoutMillis: 5_000,
-      metadata: ""
-    })
-  }
-}
+import { playStore } from "../playedLink.js"
 
 const request = {
   id: "id",
@@ -61,52 +17,62 @@ const request = {
 
 it.effect("A join that was refused for being late is sent once more", () =>
   Effect.gen(function*() {
-    const { sent, store } = setup()
-    const joined = yield* Effect.forkChild(Effect.flip(store.join(request)))
-    yield* Effect.yieldNow
-    sent[0]?.reply(["1", "Late"])
-    yield* Effect.yieldNow
-    sent[1]?.reply(["1", "Late"])
+    const { names, reply, store } = playStore()
+    const joined = yield* Effect.forkChild(Effect.flip(store.flights.join(request)))
+    yield* reply(0, "Late")
+    yield* reply(1, "Late")
     assert.strictEqual((yield* Fiber.join(joined)).reason, "Timeout")
-    assert.deepStrictEqual(sent.map(({ name }) => name), ["join", "join"])
+    assert.deepStrictEqual(names(), ["join", "join"])
   }))
 
-it.effect("R15: A join that was refused for being late is not sent again after its leave, because it would lead for no caller", () =>
+it.effect("R47: A join that was refused for being late is not sent again after its leave, because it would lead for no caller", () =>
   Effect.gen(function*() {
-    const { sent, store } = setup()
-    const joined = yield* Effect.forkChild(Effect.flip(store.join(request)))
-    yield* Effect.forkChild(store.leave({ id: "id", token: "A" }))
-    yield* Effect.yieldNow
-    sent[0]?.reply(["1", "Late"])
+    const { names, reply, sent, store } = playStore()
+    const isWanted = () => sent.length === 0
+    const joined = yield* Effect.forkChild(Effect.flip(store.flights.join({ ...request, isWanted })))
+    yield* reply(0, "Late")
     yield* Fiber.join(joined)
-    assert.deepStrictEqual(sent.map(({ name }) => name), ["join", "leaveFlight"])
+    assert.deepStrictEqual(names(), ["join"])
+  }))
+
+it.effect("R3: A join first asks for an unknown time, except through a cluster client, where it is late on purpose", () =>
+  Effect.gen(function*() {
+    const [own, cluster] = [playStore(), playStore({ clusterClient: { clientOfServer: () => undefined } })]
+    for (const { serverClock, store } of [own, cluster]) {
+      serverClock.forget()
+      yield* Effect.forkChild(store.flights.join({ ...request, ttlMillis: 7 }))
+    }
+    ;(yield* own.command(0)).reply(["8", "0"])
+    assert.include((yield* own.command(1)).args, 9_001)
+    assert.include((yield* cluster.command(0)).args, 1_000)
+    assert.deepStrictEqual([own.names(), cluster.names()], [["plain", "join"], ["join"]])
   }))
 
 it.effect("R36: A token that gets a cached outcome on a later connection leaves, because a copy of its join could lead", () =>
   Effect.gen(function*() {
     for (const [epoch, expected] of [[0, ["join"]], [1, ["join", "leaveFlight"]]] as const) {
-      const { connection, sent, store } = setup()
-      yield* Effect.forkChild(store.join(request))
-      yield* Effect.yieldNow
-      connection.epoch = epoch
-      sent[0]?.reply(["1", "Cached", "run", "{}"])
-      yield* Effect.yieldNow
-      assert.deepStrictEqual(sent.map(({ name }) => name), [...expected])
+      const { command, names, reply, state, store } = playStore()
+      const joined = yield* Effect.forkChild(store.flights.join(request))
+      yield* command(0)
+      state.epoch = epoch
+      yield* reply(0, "Cached", "run", "{}")
+      yield* Effect.forkChild(reply(1))
+      yield* Fiber.join(joined)
+      assert.deepStrictEqual(names(), [...expected])
     }
   }))
 
 it.effect("R59: A finish first learns an unknown clock, and caches nothing if the clock is lost again", () =>
   Effect.gen(function*() {
-    for (const [knowsClock, endedAt] of [[true, 5_007], [false, 1]] as const) {
-      const { connection, sent, store } = setup()
-      const times = { endedAt: 7, retentionMillis: 1_000, keepMillis: 1_000, staleMillis: 0 }
-      connection.knowsClock = false
-      yield* Effect.forkChild(store.finish({ ...request, ...times, payload: "x", isFailure: false }))
-      yield* Effect.yieldNow
-      connection.knowsClock = knowsClock
-      sent[0]?.reply(["1", "Gone"])
-      yield* Effect.yieldNow
-      assert.deepStrictEqual(sent.map(({ name }) => name), ["fetch", "finish"])
-      assert.propertyVal(sent[1]?.input, "endedAt", endedAt)
-    }
+    const { command, names, reply, serverClock, store } = playStore()
+    const times = { endedAt: 100, retentionMillis: 1_000, keepMillis: 1_000, staleMillis: 0 }
+    serverClock.forget()
+    yield* Effect.forkChild(store.flights.finish({ ...request, ...times, payload: "x", isFailure: false }))
+    yield* reply(0, "Gone")
+    const { args, call } = yield* command(1)
+    assert.deepStrictEqual(names(), ["fetch", "finish"])
+    // One millisecond for the rounding, and one for the drift.
+    assert.strictEqual(args.at(-2), 5_102)
+    serverClock.forget()
+    assert.strictEqual(call.encode(0).args?.at(-2), 1)
   }))

@@ -20,9 +20,9 @@ const start = Date.now() + 3_600_000
 const [clock, ears, log] = ["test:clock", "test:ears", "test:log"]
 
 const scripts = [
-  ...[Lua.acquire, Lua.refresh, Lua.leave, Lua.lower, Lua.raise, Lua.revoke, Lua.look],
-  ...[Lua.join, Lua.refreshFlights, Lua.finish, Lua.refuse, Lua.leaveFlight, Lua.fetch, Lua.dropKept],
-  Lua.fetchCached
+  ...[Lua.acquire, Lua.refresh, Lua.leave, Lua.lower, Lua.raiseFence, Lua.revoke, Lua.inspect],
+  ...[Lua.join, Lua.refreshFlights, Lua.finish, Lua.refuse, Lua.leaveFlight, Lua.fetch, Lua.forget],
+  Lua.readCached
 ] as ReadonlyArray<Script<any, unknown>>
 
 const lockKeys = (n: number): Lua.LockKeys => {
@@ -97,6 +97,7 @@ const step = FastCheck.oneof(
       wait: given.wait && given.locks.length === 1,
       notAfter: now + given.ahead,
       metadata: toBytes("of wörker 1"),
+      isProven: given.ahead % 6 === 1,
       fence: given.ahead % 2 === 0 ? 0 : (now + given.ahead) * 1_000
     }))
   ),
@@ -140,7 +141,7 @@ const step = FastCheck.oneof(
   ),
   script(
     1,
-    Lua.raise,
+    Lua.raiseFence,
     FastCheck.record({ keys: one.map(lockKeys), token, off: millis }).map(({ keys, off, token }) => (now: number) => ({
       keys,
       token,
@@ -159,7 +160,7 @@ const step = FastCheck.oneof(
       })
     )
   ),
-  script(1, Lua.look, one.map((n) => () => ({ keys: lockKeys(n), from: "" }))),
+  script(1, Lua.inspect, one.map((n) => () => ({ keys: lockKeys(n), from: "" }))),
   script(
     9,
     Lua.join,
@@ -201,7 +202,7 @@ const step = FastCheck.oneof(
   ),
   script(
     3,
-    Lua.fetchCached,
+    Lua.readCached,
     FastCheck.record({
       flight: one.map(flightKeys),
       keepMillis: FastCheck.constantFrom(1, 60_000),
@@ -218,7 +219,7 @@ const step = FastCheck.oneof(
     )
   ),
   script(1, Lua.fetch, FastCheck.record({ flight: one.map(flightKeys), token }).map((given) => () => given)),
-  script(1, Lua.dropKept, one.map((n) => () => ({ flight: flightKeys(n) }))),
+  script(1, Lua.forget, one.map((n) => () => ({ flight: flightKeys(n) }))),
   {
     weight: 6,
     arbitrary: FastCheck.constantFrom(1, 49, 50, 1_000).map((millis) => ({ verb: "elapse" as const, millis }))

@@ -8,8 +8,6 @@ import type { Client, ClusterClient } from "../driver/driver.js"
 import * as Driver from "../driver/driver.js"
 import { listen } from "../driver/events.js"
 import type { Transport } from "../redisStore.js"
-import type { Runner } from "../runner.js"
-import * as Runners from "../runner.js"
 import type { ServerClock } from "../serverClock.js"
 import { makeServerClock } from "../serverClock.js"
 import type { Unanswered } from "../unanswered.js"
@@ -30,12 +28,7 @@ interface ClientOptions extends Options {
 export const nodesOfClient = (client: Client, options: ClientOptions): Effect.Effect<Router, never, Scope.Scope> =>
   Effect.gen(function*() {
     const clock = yield* Effect.clockWith(Effect.succeed)
-    const nodes = new ClientNodes(
-      Driver.clusterOf(client),
-      options,
-      () => monotonic(clock),
-      (serverClock) => Runners.make(options.link, serverClock, clock)
-    )
+    const nodes = new ClientNodes(Driver.clusterOf(client), options, () => monotonic(clock))
     nodes.onRefresh()
     yield* listen(client, {
       refresh: nodes.onRefresh,
@@ -46,7 +39,7 @@ export const nodesOfClient = (client: Client, options: ClientOptions): Effect.Ef
   })
 
 interface ClientNode {
-  readonly runner: Runner
+  readonly serverClock: ServerClock
   readonly store: Stores
 }
 
@@ -73,14 +66,14 @@ class ClientNodes extends Router {
   constructor(
     readonly cluster: ClusterClient,
     readonly options: ClientOptions,
-    now: () => number,
-    readonly runnerWith: (serverClock: ServerClock) => Runner
+    now: () => number
   ) {
     super(options.commandTimeout, now, options.onMoved)
     this.epoch = epochOf(cluster)
     // The slowest clock is the last one to reach the time limit of an acquire.
     const serverMillis = () => {
-      const times = [...this.nodes.values()].flatMap(({ runner }) => runner.synchronized() ? runner.serverMillis() : [])
+      const times = [...this.nodes.values()]
+        .flatMap(({ serverClock }) => serverClock.synchronized() ? serverClock.atMost(now()) : [])
       return times.length === 0 ? 0 : Math.min(...times)
     }
     this.unanswered = makeUnanswered(this.epoch, serverMillis, Duration.toMillis(options.commandTimeout), false)
@@ -99,21 +92,16 @@ class ClientNodes extends Router {
 
   private open(name: string): ClientNode {
     const serverClock = makeServerClock()
-    const runner = this.runnerWith(serverClock)
-    const transport: Transport = {
+    const store = this.options.storeWith({
+      link: this.options.link,
+      serverClock,
+      now: this.now,
       epoch: this.epoch,
       unanswered: this.unanswered,
-      tag: () => this.tagIn(name),
-      runner: {
-        ...runner,
-        scan: Runners.scanOn(this.options.link, (client) => this.serverOf(name) ?? client),
-        // `TIME` has no key, so the client cannot send it to this server. Instead, the first command is refused because
-        // it is late, and its answer contains the time (R3, late requests).
-        synchronize: () => Effect.void,
-        serverMillis: () => serverClock.synchronized() ? runner.serverMillis() : 0
-      }
-    }
-    return { runner: transport.runner, store: this.options.storeWith(transport) }
+      node: { hashTag: () => this.hashTagIn(name) },
+      clusterClient: { clientOfServer: () => this.serverOf(name) }
+    })
+    return { serverClock, store }
   }
 
   private serverOf(name: string): Client | undefined {

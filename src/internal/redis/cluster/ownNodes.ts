@@ -8,10 +8,12 @@ import { monotonic } from "../../engine/clock.js"
 import { clusterRetryMillis, clusterRetryMillisMax } from "../../engine/limits.js"
 import { makeFork } from "../../helpers.js"
 import type { Stores } from "../../port/stores.js"
+import { sendPlain } from "../connection/call.js"
 import * as Failures from "../connection/failure.js"
 import type { Address, Client, ClusterAccess, Connection } from "../driver/driver.js"
 import type * as Driver from "../driver/driver.js"
 import type { NatMap } from "../driver/natMap.js"
+import type { ClusterNode } from "../redisStore.js"
 import type { Options } from "./router.js"
 import { Router } from "./router.js"
 import type { Topology } from "./slots.js"
@@ -24,10 +26,9 @@ interface OwnNode {
 }
 
 interface OwnOptions extends Options {
-  /** `tag` returns a hash tag for one of the server's slots, if it has any. */
   readonly storeOn: (
     connection: Connection,
-    tag: () => string | undefined
+    node: ClusterNode
   ) => Effect.Effect<Stores, never, Scope.Scope>
 }
 
@@ -98,7 +99,11 @@ class OwnNodes extends Router {
   }
 
   private readonly queryTopology = Effect.suspend(() => {
-    return Effect.matchEffect(this.options.link.run("cluster", (client) => client.call("cluster", "SLOTS")), {
+    const slots = sendPlain(this.options.link, "cluster", {
+      send: (client) => client.call("cluster", "SLOTS"),
+      read: Effect.succeed
+    })
+    return Effect.matchEffect(slots, {
       onFailure: (error) =>
         Effect.sync(() => {
           this.failure = error
@@ -134,8 +139,8 @@ class OwnNodes extends Router {
       const connect = Effect.flatMap(Effect.orDie(this.cluster.open(name, address)), (connection) => {
         connection.client.on("close", () => this.refreshTopology())
         // A server that gets slots again has another connection and store.
-        const tag = () => this.nodes.get(name)?.connection === connection ? this.tagIn(name) : undefined
-        return Effect.map(this.options.storeOn(connection, tag), (store) => {
+        const hashTag = () => this.nodes.get(name)?.connection === connection ? this.hashTagIn(name) : undefined
+        return Effect.map(this.options.storeOn(connection, { hashTag }), (store) => {
           this.nodes.set(name, { connection, store, close: Scope.close(scope, Exit.void) })
         })
       })

@@ -56,7 +56,7 @@ export abstract class Router {
   }
 
   /** A hash tag for the first slot of a server, if it has any. */
-  protected tagIn(server: string): string | undefined {
+  protected hashTagIn(server: string): string | undefined {
     const slot = this.owners.indexOf(server)
     return slot < 0 ? undefined : tagOf(slot)
   }

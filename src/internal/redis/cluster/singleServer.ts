@@ -12,31 +12,29 @@ import type { Servers } from "./clusterStore.js"
 import { ClusterStore, slotsFor } from "./clusterStore.js"
 
 export const make = (options: RedisStore.Options): Effect.Effect<Stores, never, Scope.Scope> =>
-  Effect.map(RedisStore.make(options), (store) => {
-    let isSplit = false
-    const server: Servers = {
+  Effect.map(RedisStore.make(options), ({ server, store }) => {
+    const servers: Servers = {
       run: (_, command) => command(store, true),
       stores: () => new Map([["", store]]),
       storeOf: () => store
     }
     const { flights, inbox, probe } = store
-    const split = new ClusterStore(server, { inbox, probe, flightInbox: flights.inbox }, slotsFor(options), false)
+    const split = new ClusterStore(servers, { inbox, probe, flightInbox: flights.inbox }, slotsFor(options), false)
     const withFallback = <Args extends ReadonlyArray<unknown>, A>(
       batched: (...args: Args) => Effect.Effect<A, BackendError>,
       perSlot: (...args: Args) => Effect.Effect<A, BackendError>
     ) =>
     (...args: Args) =>
-      isSplit ? perSlot(...args) : Effect.catchIf(batched(...args), Failures.needsOneSlot, () => {
-        isSplit = true
-        return perSlot(...args)
-      })
+      server.needsOneSlot
+        ? perSlot(...args)
+        : Effect.catchIf(batched(...args), Failures.needsOneSlot, () => perSlot(...args))
     const [acquire, leave] = [withFallback(store.acquire, split.acquire), withFallback(store.leave, split.leave)]
     return {
       ...store,
       // One key is always in one slot.
       acquire: (request) => request.claims.length === 1 ? store.acquire(request) : acquire(request),
       refresh: withFallback(store.refresh, split.refresh),
-      leave: (items) => items.length === 1 && !isSplit ? store.leave(items) : leave(items),
+      leave: (items) => items.length === 1 ? store.leave(items) : leave(items),
       flights: { ...flights, refresh: withFallback(flights.refresh, split.flights.refresh) }
     }
   })

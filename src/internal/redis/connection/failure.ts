@@ -295,3 +295,7 @@ const shapeOf = (reply: unknown): string => {
   if (Array.isArray(reply)) return `a list of ${reply.length}`
   return reply === null ? "null" : `of type ${typeof reply}`
 }
+
+/** The failure for an error that a script has caught. It is the same as if the whole command had failed. */
+export const refusedItem = ({ locate }: { readonly locate: (message: string) => string }, message: string): Failure =>
+  classify(Object.assign(stacklessError(message), { name: "ReplyError" }), locate)

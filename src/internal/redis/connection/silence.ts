@@ -26,7 +26,7 @@ export interface Silence {
   /** Whether something has arrived within the last second, so that the connection is slow and not dead. */
   readonly isReceiving: () => boolean
   /** Sends a command, and takes care that its transfer does not count as silence. */
-  readonly transfer: <A>(command: Transfers.Command, send: () => Promise<A>) => Promise<A>
+  readonly transfer: <A>(command: Transfers.Size, send: () => Promise<A>) => Promise<A>
 }
 
 /** Checks nothing. For connections without `reach`. */
@@ -101,7 +101,7 @@ class Watchdog implements Silence {
     return this.options.now() < this.receivedAt + silentMillis
   }
 
-  transfer<A>(command: Transfers.Command, send: () => Promise<A>): Promise<A> {
+  transfer<A>(command: Transfers.Size, send: () => Promise<A>): Promise<A> {
     const { gate: { client }, now } = this.options
     return Transfers.hidesProgress(client, command) ? Transfers.announce(client, now, send) : send()
   }

@@ -29,6 +29,7 @@ import type { InboxEvent } from "../../port/store.js"
 import { metrics } from "../../telemetry.js"
 import type { Client, Connection } from "../driver/driver.js"
 import { listen } from "../driver/events.js"
+import { sendPlain } from "./call.js"
 import * as Failures from "./failure.js"
 import * as Link from "./link.js"
 import { decode, isFlight } from "./messages.js"
@@ -147,7 +148,7 @@ export class Subscriber {
   timed<A>(operation: string, send: (client: Client) => Promise<A>): Effect.Effect<A, BackendError> {
     return Effect.suspend(() => {
       const calledAt = this.now()
-      return Effect.map(this.link.run(operation, send), (reply) => {
+      return Effect.map(sendPlain(this.link, operation, { send, read: Effect.succeed }), (reply) => {
         const millis = this.now() - Math.max(calledAt, this.readyAt)
         // A decaying maximum: a slow reply fades out, and a single fast one does not reset the estimate.
         this.roundTripMillis = Math.max(millis, 0.75 * this.roundTripMillis)
@@ -165,12 +166,15 @@ export class Subscriber {
   )
 
   readonly unsubscribe: Effect.Effect<unknown, BackendError> = Effect.suspend(() =>
-    this.link.run("unsubscribe", (client) => client.unsubscribe(this.channel))
+    sendPlain(this.link, "unsubscribe", { send: (client) => client.unsubscribe(this.channel), read: Effect.succeed })
   )
 
   /** Fails unless this connection receives what scripts publish. */
   verifyDelivery(commands: Link.Link): Effect.Effect<void, BackendError> {
-    const count = commands.run("publish", (client) => client.eval(publish, 0, this.channel, noEvents))
+    const count = sendPlain(commands, "publish", {
+      send: (client) => client.eval(publish, 0, this.channel, noEvents),
+      read: Effect.succeed
+    })
     return Effect.flatMap(count, (count) => {
       if (Number(count) > 0) return Effect.void
       if (this.mayBeOnOtherServer) this.link.leaveServer(Failures.undelivered.cause)

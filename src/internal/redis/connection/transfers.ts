@@ -6,10 +6,11 @@
 import { longRequestLength } from "../../engine/limits.js"
 import type { Client } from "../driver/driver.js"
 
-export interface Command {
-  readonly args: ReadonlyArray<string | number>
+/** What decides how long a command takes to travel. By default, it and its reply are short. */
+export interface Size {
+  readonly args?: ReadonlyArray<string | number>
   /** Whether the reply can be long, such as one with the outcome of a job. */
-  readonly hasLongReply: boolean
+  readonly hasLongReply?: boolean
 }
 
 /** The transfer that is under way. It delays the commands of all layers that share the client. */
@@ -18,14 +19,14 @@ const current = new WeakMap<Client, { readonly beganAt: number }>()
 /** When the current transfer began, or `-Infinity` if there is none. */
 export const beganAt = (client: Client): number => current.get(client)?.beganAt ?? -Infinity
 
-const isLong = (args: Command["args"]): boolean => {
+const isLong = (args: Size["args"] = []): boolean => {
   let length = 0
   for (const arg of args) if (typeof arg === "string") length += arg.length
   return length >= longRequestLength
 }
 
 /** Whether the command can keep the connection busy without a sign of progress. */
-export const hidesProgress = (client: Client, { args, hasLongReply }: Command): boolean =>
+export const hidesProgress = (client: Client, { args, hasLongReply = false }: Size): boolean =>
   hasLongReply && client.countsWholeReplies === true || isLong(args)
 
 /**

@@ -58,7 +58,7 @@ class Commands extends Adapter implements ReplaceableClient {
   private hasMoved = false
   pin: DatabasePin = new DatabasePin(this)
   /** See `Connection`. */
-  readonly reach: Effect.Effect<void, unknown> | undefined
+  private readonly reach: Effect.Effect<void, unknown> | undefined
 
   constructor(
     readonly service: EffectRedis,
@@ -379,7 +379,7 @@ export const fromService = <E, R>(
     return {
       client: found,
       owned: true,
-      ...found.reach && { reach: found.reach },
+      ...client && { reach: reachWith(client) },
       openAnother: (purpose) => purpose === "messages" ? listen(found) : Effect.die(new TypeError(noReplicas))
     } satisfies Connection
   })

@@ -262,6 +262,7 @@ export const fromClient = (client: NodeRedisClient): Effect.Effect<Connection> =
     adapted.set(client, found)
     return Effect.succeed({
       client: found,
+      // The adapter can replace its connection, and leaves the caller's client untouched when it does.
       owned: true,
       reach: reach(client),
       openAnother: (purpose) => openDuplicate(client, purpose)

@@ -79,17 +79,18 @@ end
 ---@param subscribed boolean whether messages reach the inbox now
 ---@param inbox string
 ---@param metadata string
----@param fence digits from another server (R24, majorities), or 0. Negated if a majority has granted it
+---@param fence digits from another server (R24, majorities), or 0
+---@param isProven boolean whether a majority has granted the lease, with that fence
 ---@param delayMillis integer how long the lock stays unavailable if the lease is lost (R48, lock delay)
 ---@return Granted | Waiting | Refused | Gone | Late | Noted
 return function(claims, token, notAfter, ttlMillis, livenessMillis, wait, subscribed, inbox, metadata, fence,
-    delayMillis)
+    isProven, delayMillis)
   if now >= notAfter then return "Late" end
   local owner = formatOwner(subscribed, delayMillis, inbox, metadata)
   local ends, found = now + ttlMillis + delayMillis, nil
   -- R24 (majorities): before it restarted, this server may have agreed to a higher fence, and lost it.
-  if fence ~= "0" and graceUntil > fence / 1000 and string.sub(fence, 1, 1) ~= "-" then fence = "0" end
-  if fence + 0 >= 0 and graceUntil <= now then
+  if fence ~= "0" and graceUntil > fence / 1000 and not isProven then fence = "0" end
+  if not isProven and graceUntil <= now then
     local freeFence, isGranted = fence == "0" and microDigits or fence
     isGranted, found = grantFreeClaims(claims, token, ends, owner, freeFence)
     if isGranted then
@@ -130,7 +131,7 @@ return function(claims, token, notAfter, ttlMillis, livenessMillis, wait, subscr
     end
     publishEvents()
   end
-  if string.sub(fence, 1, 1) == "-" then
+  if isProven then
     -- A majority has the lease, so no waiter can get it, and the grace after a restart does not apply (R42, restart
     -- grace).
     for _, lock in ipairs(locks) do lock.free = lock.limit - lock.others - lock.held end
@@ -142,7 +143,7 @@ return function(claims, token, notAfter, ttlMillis, livenessMillis, wait, subscr
   if fits then
     local fences = {}
     for i, lock in ipairs(locks) do
-      grantLock(lock, token, ends, claims[i].permits, claims[i].limit .. owner, fence ~= "0" and math.abs(fence))
+      grantLock(lock, token, ends, claims[i].permits, claims[i].limit .. owner, fence ~= "0" and tonumber(fence))
       fences[i] = lock.last
     end
     answer = { "Granted", ttlMillis, fences }

@@ -2,9 +2,9 @@
 --- have lost earlier grants. That time is the grace.
 ---
 --- A server's own clock can step, so it does not show how long the server has run. Instead, processes watch the server,
---- and each script carries how long this was. Such a script has one more key and one more argument, after all others.
---- The argument is `grace watched run former history mark`: two times in milliseconds, and the identity of the watched
---- server. If there is a mark, the key is that of the note (see age.lua). Otherwise the key has no meaning.
+--- and each script carries how long this was. Such a script has one more argument, after all others: the word
+--- `grace`, two times in milliseconds, and the identity of the watched server. Its own last argument is never a user's
+--- text. In a quorum it also has one more key, that of the note (see age.lua).
 
 -- Whether this is still the watched server: the same process, which has not taken over from another primary since.
 function isWatchedServer(run, former, history)
@@ -25,9 +25,9 @@ function readNote(note)
 end
 
 -- The end of the grace, or 0.
-graceUntil = #KEYS % 2 == 1 and (function()
+graceUntil = string.sub(ARGV[#ARGV], 1, 6) == "grace " and (function()
   local grace, watched, run, former, history, mark =
-    string.match(ARGV[#ARGV], "^(%d+) (%d+) (%w*) (%w*) (%w*) (%S*)$")
+    string.match(ARGV[#ARGV], "^grace (%d+) (%d+) (%w*) (%w*) (%w*) (%S*)$")
   local isKnown = isWatchedServer(run, former, history)
   -- In a quorum, this server can have lost its data without a restart, while the other servers still have theirs.
   if isKnown and mark ~= "" then isKnown = select(3, readNote(KEYS[#KEYS])) == mark end

@@ -4,11 +4,8 @@
 --- The arguments are the inbox of the process, and then groups of requests with the same terms. The keys are those of
 --- all locks, in the same order.
 ---
---- - `acquire count tokens size notAfter ttlMillis livenessMillis wait subscribed metadata fence permits limit
----   delayMillis`
---- - `leave count tokens size tombstoneUntil reserveMillis wasLost`
----
---- The tokens of a group are one string, because each argument takes time. Each request is for `size` different locks.
+--- A group is `acquire` or `leave`, the number of its requests, their tokens, and their terms. The tokens are one
+--- string, because each argument takes time.
 ---
 --- The reply is JSON: the time in milliseconds, the time in microseconds, and the answers. If all answers are 1, it is
 --- only the time in microseconds, as an integer (R1, fences as text). The answer to a request is one of these:
@@ -25,24 +22,27 @@ function isRedisFull(order)
   return type(reply) == "table" and string.sub(reply.err, 1, 3) == "OOM"
 end
 
--- Reads the terms of a group of leaves, which begin at `ARGV[at]`. Also returns where the next group begins.
-function readLeaveTerms(at)
-  local terms = {
-    tombstoneUntil = tonumber(ARGV[at]), reserveMillis = tonumber(ARGV[at + 1]), wasLost = ARGV[at + 2] == "1"
-  }
-  return terms, at + 3
-end
+--- See acquire.lua.
+---@class AcquireTerms
+---@field size integer the number of locks of each request
+---@field notAfter integer
+---@field ttlMillis integer
+---@field livenessMillis integer
+---@field wait boolean
+---@field subscribed boolean
+---@field metadata string
+---@field fence digits
+---@field permits digits
+---@field limit digits
+---@field isProven boolean
+---@field delayMillis integer
 
--- Does the same for acquires.
-function readAcquireTerms(at)
-  local notAfter, ttl, liveness, wait, subscribed, metadata, fence, permits, limit, delay = unpack(ARGV, at, at + 9)
-  local terms = {
-    notAfter = tonumber(notAfter), ttlMillis = tonumber(ttl), livenessMillis = tonumber(liveness), wait = wait == "1",
-    subscribed = subscribed == "1", metadata = metadata, fence = fence, permits = permits, limit = limit,
-    delayMillis = tonumber(delay)
-  }
-  return terms, at + 10
-end
+--- See leave.lua.
+---@class LeaveTerms
+---@field size integer the number of locks of each request
+---@field tombstoneUntil integer
+---@field reserveMillis integer
+---@field wasLost boolean
 
 -- The next two return the shortcut for requests with these terms, if there is one. A shortcut returns the answer to a
 -- request, or nothing if the request must take the general path.
@@ -58,8 +58,8 @@ end
 function acquireShortcut(terms, inbox)
   local fence, limit = terms.fence == "0" and microDigits or terms.fence, terms.limit
   if terms.notAfter <= now or graceUntil > now or terms.permits - limit > 0 then return nil end
-  -- R24 (majorities): `acquire` handles a fence from before the end of the grace, and one below 0.
-  if graceUntil > fence / 1000 then return nil end
+  -- R24 (majorities): `acquire` handles a fence from before the end of the grace, and a proven one.
+  if graceUntil > fence / 1000 or terms.isProven then return nil end
   local ends = now + terms.ttlMillis + terms.delayMillis
   local owner = formatOwner(terms.subscribed, terms.delayMillis, inbox, terms.metadata)
   local entry = formatEntry(ends, fence, terms.permits, limit .. owner)
@@ -93,7 +93,7 @@ return function(inbox)
       else
         for i = 1, #locks do items[i] = { keys = locks[i], permits = terms.permits, limit = terms.limit } end
         result = { pcall(acquire, items, token, terms.notAfter, terms.ttlMillis, terms.livenessMillis, terms.wait,
-          terms.subscribed, inbox, terms.metadata, terms.fence, terms.delayMillis) }
+          terms.subscribed, inbox, terms.metadata, terms.fence, terms.isProven, terms.delayMillis) }
       end
       events, callerInbox = {}, ""
       if not result[1] then return messageOf(result[2]) end
@@ -104,17 +104,17 @@ return function(inbox)
 
   local answers, haveAllSucceeded, at, key = {}, true, 2, 1
   while at < #ARGV do
-    local isLeave, count, tokens, size = ARGV[at] == "leave", ARGV[at + 1], ARGV[at + 2], tonumber(ARGV[at + 3])
+    local isLeave, count, tokens = ARGV[at] == "leave", ARGV[at + 1], ARGV[at + 2]
     local terms, shortcut
     if isLeave then
-      terms, at = readLeaveTerms(at + 4)
+      terms, at = readLeaveTerms(at + 3)
       shortcut = leaveShortcut(terms)
     else
-      terms, at = readAcquireTerms(at + 4)
+      terms, at = readAcquireTerms(at + 3)
       shortcut = not isFull and acquireShortcut(terms, inbox)
     end
     -- The requests of a group reuse these tables.
-    local locks, width = {}, #tokens / count
+    local locks, size, width = {}, terms.size, #tokens / count
     for i = 1, size do locks[i] = {} end
     for from = 1, #tokens, width do
       local token, answer = string.sub(tokens, from, from + width - 1), nil

@@ -24,6 +24,7 @@ end
 ---@param staleMillis integer
 ---@param acceptsFailure boolean
 ---@return Cached | Stale | Gone
+---@label fetchCached
 return function(flight, keepMillis, staleMillis, acceptsFailure)
   readFlight(flight, "")
   local cache = readCache(flight)

@@ -16,6 +16,7 @@
 --- Reads the flight, and changes nothing. Tokens are secrets, so the reply has none (R19, secret tokens).
 ---@param flight FlightKeys
 ---@return SeenFlight
+---@label lookFlight
 return function(flight)
   readFlight(flight, "")
   local cache = readCache(flight)

@@ -3,6 +3,7 @@
 ---@param token string
 ---@param fence digits
 ---@return Held | Waiting | Gone
+---@label raise
 return function(keys, token, fence)
   local lock = openLock(keys, token)
   local kind, ends, _, permits, about = findToken(lock, token)

@@ -1,21 +1,22 @@
-/** How the outbox sends requests and delivers their answers, on a fake server. */
+/** How the sender batches requests and delivers their answers, on a fake server. */
 import { assert, it } from "@effect/vitest"
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import type { BackendError } from "../../src/DlockError.js"
-import type { BatchKind } from "../../src/internal/redis/batch.js"
-import { Batch, readBatchReply, run, runFlights } from "../../src/internal/redis/batch.js"
+import { Batch, readBatchReply } from "../../src/internal/redis/batch.js"
+import type { Call } from "../../src/internal/redis/connection/call.js"
 import * as Failures from "../../src/internal/redis/connection/failure.js"
-import type { Callbacks, CallOptions, Exchange, Link } from "../../src/internal/redis/connection/link.js"
-import type { Client } from "../../src/internal/redis/driver/clients.js"
 import * as Lua from "../../src/internal/redis/lua/generated.js"
 import * as Outbox from "../../src/internal/redis/outbox.js"
-import type { BatchEncoding, Request } from "../../src/internal/redis/request.js"
-import type { Runner } from "../../src/internal/redis/runner.js"
-import type { ReplyOf } from "../../src/internal/redis/script.js"
-import { send } from "../../src/internal/redis/send.js"
+import type { BatchRequest } from "../../src/internal/redis/request.js"
+import { PendingRequest } from "../../src/internal/redis/request.js"
+import type { AnswerOf } from "../../src/internal/redis/script.js"
+import { ScriptServer } from "../../src/internal/redis/scriptServer.js"
+import { Sender } from "../../src/internal/redis/sender.js"
+import { makeServerClock } from "../../src/internal/redis/serverClock.js"
 import { plainRelease } from "../support/leaving.js"
+import { playLink } from "./playedLink.js"
 
 const now = "1700000000000000"
 
@@ -26,94 +27,67 @@ const leaveOf = (token: string): Lua.LeaveInput => ({
 })
 
 /**
- * An outbox, and what it sends: the names of the scripts, and a function for each call. The function plays the server.
+ * A sender, a bare outbox, and what they send: the names of the scripts, and functions that play the server for each
+ * call.
  */
-const makeOutbox = (kind: BatchKind, { needsOneSlot = false, writesLate = false } = {}) => {
-  const script = kind === "locks" ? run : runFlights
+const setup = ({ isClusterNode = false, routesItself = false, writesLate = false } = {}) => {
+  const played = playLink()
   const names: Array<string> = []
   const calls: Array<(answers: ReadonlyArray<unknown> | string | number) => void> = []
-  const failures: Array<Callbacks<never>["onFailure"]> = []
-  const options: Array<CallOptions> = []
-  /** The server's times that the outbox has reported. */
-  const learned: Array<number> = []
-  // SAFETY: the exchanges of this test do not use it.
-  const client = {} as Client
-  const start = <Reply, Answer>(
-    make: () => Exchange<Reply, Answer>,
-    { onAnswer, onFailure, ...rest }: CallOptions & Callbacks<Answer>
-  ): void => {
-    failures.push(onFailure)
-    options.push(rest)
-    const before = names.length
-    const exchange = make()
-    if (names.length === before) names.push(script.name)
-    calls.push((answers) => {
-      void exchange.send(client)
-      const reply = Array.isArray(answers) ? JSON.stringify([1_700_000_000_000, now, answers]) : answers
-      // SAFETY: the outbox reads any reply.
-      onAnswer(exchange.receive(reply as Reply, 0))
-    })
+  const carried: Array<Call> = []
+  const send = (call: Call): void => {
+    played.link.send(call)
+    for (const { name, reply } of played.sent.splice(0)) {
+      names.push(name)
+      carried.push(call)
+      calls.push((answers) => reply(Array.isArray(answers) ? JSON.stringify([1.7e12, now, answers]) : answers))
+    }
   }
-  const link: Pick<Link, "beforeSend" | "start"> = { beforeSend: [], start }
-  const exchange: Runner["exchange"] = ({ name }, input) => {
-    names.push(name)
-    input()
-    return { send: () => Promise.resolve(), receive: () => Effect.never }
-  }
-  const used: Pick<Runner, "evaluate" | "exchange" | "learn" | "serverMillis"> = {
-    evaluate: (_, encode, receive) => ({ send: () => Promise.resolve(encode()), receive }),
-    exchange,
-    learn: (serverMillis) => void learned.push(serverMillis),
-    serverMillis: () => 0
-  }
-  // SAFETY: the outbox uses no other members here.
-  const [runner, ownLink] = [used as Runner, link as Link]
   const waits: Array<keyof Outbox.Soon> = []
   const waitFor = (name: keyof Outbox.Soon) => (run: () => void) => {
     waits.push(name)
     setImmediate(run)
   }
   const soon = { next: waitFor("next"), afterTurn: waitFor("afterTurn") }
-  const outbox = new Outbox.Outbox({
-    kind,
-    link: ownLink,
-    runner,
-    head: ["inbox"],
-    script,
-    soon,
-    needsOneSlot,
-    writesLate
-  })
-  return { calls, failures, learned, link, names, options, runner, outbox, waits }
+  const clock = makeServerClock()
+  const server = new ScriptServer({ clock, now: () => 0, epoch: () => 0, isClusterNode, addGrace: () => {} })
+  const options = { link: { send }, server, soon, writesLate }
+  const sender = new Sender({ ...options, inbox: "inbox", metadata: "", routesItself })
+  const outbox = new Outbox.Outbox("locks", ["inbox"], options)
+  const add = (request: Release, resume: (result: Effect.Effect<unknown, BackendError>) => void = () => {}) =>
+    outbox.add(new PendingRequest(request, { resume }))
+  return { add, calls, carried, names, outbox, sender, server, waits }
 }
 
-const encodingOf = (key = "key"): BatchEncoding<unknown> => ({
-  keys: [key],
-  size: 1,
-  write: () => {},
-  readSuccess: () => Effect.succeed("Left")
-})
-
-type Release = Request<Lua.LeaveInput, ReplyOf<typeof Lua.leave>, unknown>
+type Release = BatchRequest<Lua.LeaveInput, AnswerOf<typeof Lua.leave>>
 
 const releaseOf = (token = "a", changes: Partial<Release> = {}): Release => ({
   script: Lua.leave,
-  waitsForConnection: true,
-  isWanted: () => true,
+  batch: "locks",
+  token,
+  keys: [[token]],
   input: () => leaveOf(token),
-  read: () => Effect.succeed("Read"),
-  batchEncoding: encodingOf(token),
+  terms: () => [],
+  success: () => [],
+  read: () => Effect.succeed("Left"),
   ...changes
 })
 
-const ignore = (): void => {}
+const ofSize = (size: number): Release => releaseOf("a", { keys: Array.from({ length: size }, () => ["a"]) })
 
 const nextTurn = Effect.promise(() => new Promise(setImmediate))
 
+/** Sends the requests within one turn. Returns the scripts that are sent for them. */
+const sendAll = ({ names, sender }: ReturnType<typeof setup>, requests: ReadonlyArray<Release>) =>
+  Effect.suspend(() => {
+    for (const request of requests) Effect.runFork(sender.send(request))
+    return Effect.as(nextTurn, names)
+  })
+
 /** Releases two locks in one call. */
 const releaseTwo = Effect.gen(function*() {
-  const { calls, outbox, runner } = makeOutbox("locks")
-  const leave = (token: string) => Effect.exit(send({ outbox, runner }, releaseOf(token)))
+  const { calls, sender } = setup()
+  const leave = (token: string) => Effect.exit(sender.send(releaseOf(token)))
   const fiber = yield* Effect.forkChild(Effect.all([leave("a"), leave("b")], { concurrency: 2 }))
   while (calls.length === 0) yield* nextTurn
   return { calls, exits: Fiber.join(fiber) }
@@ -132,65 +106,44 @@ it.effect("R8: The error of one request of several names its line in a Lua file"
 
 it.effect("R37, R51: The end of a flight is sent before the joins that follow it, though only they wait for a connection", () =>
   Effect.gen(function*() {
-    const { names, outbox } = makeOutbox("flights")
-    const flight = ["state", "followers", "marks", "outcomes"] as const
-    const terms = {
-      flight,
-      notAfter: 1,
-      keepMillis: 0,
-      staleMillis: 0,
-      acceptsFailure: false,
-      isFailure: false,
-      endsCache: false
-    }
-    const [finished, joined] = [{ ...terms, retentionMillis: 1, payload: "" }, { ...terms, ttlMillis: 1, inbox: "" }]
-    const common = { isWanted: () => true, read: () => Effect.void, batchEncoding: encodingOf() }
-    const join = (token: string) => {
-      const input = () => ({ ...joined, token, replaces: "old", rejects: "", metadata: "" })
-      outbox.add({ ...common, script: Lua.join, waitsForConnection: true, input }, ignore)
-    }
-    outbox.add({
-      ...common,
-      script: Lua.finish,
-      waitsForConnection: false,
-      input: () => ({ ...finished, token: "old", endedAt: 0 })
-    }, ignore)
-    join("a")
-    join("b")
-    while (names.length < 2) yield* nextTurn
-    assert.deepStrictEqual(names, ["finish", "runFlights"])
+    const requests = [false, true, true].map((waitsForConnection) =>
+      releaseOf("a", { batch: "flights", waitsForConnection })
+    )
+    const made = setup()
+    assert.deepStrictEqual(yield* sendAll(made, requests), ["leave", "runFlights"])
+    assert.deepStrictEqual(made.carried.map(({ waitsForConnection }) => waitsForConnection), [false, true])
   }))
 
 it.effect("R47, R51: Requests stay in order when the server refuses a call with keys of several slots", () =>
   Effect.gen(function*() {
-    const { failures, names, outbox } = makeOutbox("locks")
+    const { add, carried, names, outbox } = setup()
     const sent: Array<string> = []
     const leave = (token: string) =>
-      outbox.add(
+      add(
         releaseOf(token, {
           input: () => {
             sent.push(token)
             return leaveOf(token)
           }
-        }),
-        ignore
+        })
       )
     leave("a")
     leave("b")
     while (names.length === 0) yield* nextTurn
+    sent.length = 0
     leave("c")
     const cause = new Error("CROSSSLOT Keys in request don't hash to the same slot")
-    failures[0]?.({ reason: "Refused", outcome: "NotApplied", cause })
+    carried[0]?.onFailure({ reason: "Refused", outcome: "NotApplied", cause })
     leave("d")
     outbox.flush()
     assert.deepStrictEqual(sent, ["a", "b", "c", "d"])
   }))
 
 it("R51: On a cluster, requests with the same hash tag share a call and stay in order", () => {
-  const { calls, names, outbox } = makeOutbox("locks", { needsOneSlot: true })
+  const { add, calls, names, outbox } = setup({ isClusterNode: true })
   const answered: Array<string> = []
   for (const key of ["{a}1", "{b}1", "{c}1", "{a}2", "{c}2", "{a}3"]) {
-    outbox.add(releaseOf(key), () => answered.push(key))
+    add(releaseOf(key), () => answered.push(key))
   }
   outbox.flush()
   assert.deepStrictEqual(names, ["run", "leave", "run"])
@@ -200,32 +153,35 @@ it("R51: On a cluster, requests with the same hash tag share a call and stay in 
 })
 
 /** Starts requests for these numbers of locks. Returns the scripts that are sent for them. */
-const scriptsFor = ({ names, outbox }: ReturnType<typeof makeOutbox>, sizes: ReadonlyArray<number>) => {
-  for (const size of sizes) outbox.add(releaseOf("a", { batchEncoding: { ...encodingOf(), size } }), ignore)
+const scriptsFor = ({ add, names, outbox }: ReturnType<typeof setup>, sizes: ReadonlyArray<number>) => {
+  for (const size of sizes) add(ofSize(size))
   outbox.flush()
   return names.splice(0)
 }
 
 it("R22, R51: A request counts once for each of its locks", () => {
-  assert.deepStrictEqual(scriptsFor(makeOutbox("locks"), [4, 3, 1]), ["run"])
-  assert.deepStrictEqual(scriptsFor(makeOutbox("locks"), [4, 3, 2, 2]), ["run", "run"])
-  assert.deepStrictEqual(scriptsFor(makeOutbox("locks"), [1, 1, 64, 1, 1]), ["run", "leave", "run"])
+  assert.deepStrictEqual(scriptsFor(setup(), [4, 3, 1]), ["run"])
+  assert.deepStrictEqual(scriptsFor(setup(), [4, 3, 2, 2]), ["run", "run"])
+  assert.deepStrictEqual(scriptsFor(setup(), [1, 1, 64, 1, 1]), ["run", "leave", "run"])
 })
 
-it("R51: On a cluster, a request for several locks is a command of its own, in its place", () => {
-  assert.deepStrictEqual(scriptsFor(makeOutbox("locks", { needsOneSlot: true }), [1, 1, 2, 1, 1]), [
-    "run",
-    "leave",
-    "run"
-  ])
-})
+it.effect("R51: On a cluster, a request for several locks is a command of its own, in its place", () =>
+  Effect.gen(function*() {
+    const names = yield* sendAll(setup({ isClusterNode: true }), [1, 1, 2, 1, 1].map(ofSize))
+    assert.deepStrictEqual(names, ["run", "leave", "run"])
+  }))
+
+it.effect("R51: A caller's cluster client gets no batches", () =>
+  Effect.gen(function*() {
+    assert.deepStrictEqual(yield* sendAll(setup({ routesItself: true }), [1, 1].map(ofSize)), ["leave", "leave"])
+  }))
 
 it.effect("R47: A request that was given up before it starts is not sent", () =>
   Effect.gen(function*() {
-    const { names, outbox, runner } = makeOutbox("locks")
-    const request = releaseOf("a", { isWanted: () => false })
-    for (const sender of [{ outbox, runner }, { runner }]) {
-      assert.strictEqual((yield* Effect.flip(send(sender, request))).outcome, "NotApplied")
+    const { names, sender } = setup()
+    for (const batch of ["locks", undefined] as const) {
+      const error = yield* Effect.flip(sender.send(releaseOf("a", { batch, isWanted: () => false })))
+      assert.strictEqual(error.outcome, "NotApplied")
     }
     assert.isEmpty(names)
   }))
@@ -255,8 +211,8 @@ it.effect("R51: The time alone answers all requests of a call, and any other rep
   }))
 
 /** Starts releases, and returns how many calls they have caused. Nothing is left to the end of the turn. */
-const callsFor = ({ names, outbox }: ReturnType<typeof makeOutbox>, count: number): number => {
-  for (let i = 0; i < count; i++) outbox.add(releaseOf(), ignore)
+const callsFor = ({ add, names }: ReturnType<typeof setup>, count: number): number => {
+  for (let i = 0; i < count; i++) add(releaseOf())
   return names.splice(0).length
 }
 
@@ -264,9 +220,9 @@ it.effect.each([true, false])(
   "R51: An answer waits for the end of the turn only while the client has not written a call (writes late: %s)",
   (writesLate) =>
     Effect.gen(function*() {
-      const made = makeOutbox("locks", { writesLate })
+      const made = setup({ writesLate })
       let answered = 0
-      for (let i = 0; i < 16; i++) made.outbox.add(releaseOf(), () => answered++)
+      for (let i = 0; i < 16; i++) made.add(releaseOf(), () => answered++)
       yield* nextTurn
       made.calls[0]?.(now)
       assert.strictEqual(answered, 8)
@@ -280,7 +236,7 @@ it.effect.each([true, false])(
 
 it.effect("R51: Only a request that follows an unanswered call waits for the end of the turn", () =>
   Effect.gen(function*() {
-    const made = makeOutbox("locks")
+    const made = setup()
     const { calls, names, waits } = made
     const waitsOf = (count: number) =>
       Effect.gen(function*() {
@@ -294,31 +250,30 @@ it.effect("R51: Only a request that follows an unanswered call waits for the end
     assert.deepStrictEqual(yield* waitsOf(2), ["afterTurn"])
     calls[0]?.(now)
     assert.deepStrictEqual(yield* waitsOf(2), ["next"])
-    made.failures[1]?.(Failures.layerClosed)
+    made.carried[1]?.onFailure(Failures.layerClosed)
     assert.deepStrictEqual(yield* waitsOf(2), ["next"])
   }))
 
 it("R51: Requests share a group if they have the same name and terms, and tokens of the same length", () => {
-  const batch = new Batch(["inbox"], 0)
+  const batch = new Batch(["inbox"])
   const requests = [["leave", "a", 0], ["leave", "b", 0], ["leave", "c", 1], ["leave", "dd", 1], [
     "other",
     "ee",
     1
   ]] as const
-  for (const [name, token, time] of requests) batch.add(name, [token], token, [time])
+  for (const [name, token, time] of requests) batch.add(name, [[token]], token, [time])
   assert.strictEqual(batch.args.join(" "), "inbox leave 2 ab 0 leave 1 c 1 leave 1 dd 1 other 1 ee 1")
   assert.deepStrictEqual(batch.keys, ["a", "b", "c", "dd", "ee"])
 })
 
-/** Sends a call with a release for each token. `sent` lists every sending of a token, shared or alone. */
+/** Sends a call with a release for each token. `sent` lists every later sending of a token, shared or alone. */
 const releaseAll = (tokens: ReadonlyArray<string>) => {
-  const made = makeOutbox("locks")
+  const made = setup()
   const [givenUp, sent] = [new Set<string>(), new Array<string>()]
   const outcomes: Record<string, unknown> = {}
   for (const token of tokens) {
-    made.outbox.add(
+    made.add(
       releaseOf(token, {
-        batchEncoding: { ...encodingOf(), write: () => sent.push(token) },
         isWanted: () => !givenUp.has(token),
         input: () => {
           sent.push(token)
@@ -331,13 +286,15 @@ const releaseAll = (tokens: ReadonlyArray<string>) => {
     )
   }
   made.outbox.flush()
+  sent.length = 0
   return { ...made, givenUp, outcomes, sent }
 }
 
-it("R47: A call that has waited for a connection leaves out the requests that were given up meanwhile", async () => {
-  const { calls, givenUp, options, outcomes, sent } = releaseAll(["a", "b", "c"])
+it("R47: A call that is sent again leaves out the requests that were given up meanwhile", async () => {
+  const { calls, carried, givenUp, outcomes, sent } = releaseAll(["a", "b", "c"])
   givenUp.add("a").add("c")
-  assert.isTrue(options[0]?.isWanted?.())
+  assert.isTrue(carried[0]?.isWanted?.())
+  carried[0]?.encode(0)
   calls[0]?.(now)
   assert.deepStrictEqual([sent, outcomes], [["b"], { b: "Left" }])
   await Effect.runPromise(nextTurn)
@@ -345,9 +302,13 @@ it("R47: A call that has waited for a connection leaves out the requests that we
 })
 
 it("R8, R47: If Redis refuses a whole call, each request that is still wanted is sent alone", () => {
-  const { failures, givenUp, names, outcomes, sent } = releaseAll(["a", "b", "c"])
+  const { carried, givenUp, names, outcomes, sent } = releaseAll(["a", "b", "c"])
   givenUp.add("b")
-  failures[0]?.({ reason: "Refused", outcome: "NotApplied", cause: new Error("NOPERM No permissions to access a key") })
+  carried[0]?.onFailure({
+    reason: "Refused",
+    outcome: "NotApplied",
+    cause: new Error("NOPERM No permissions to access a key")
+  })
   assert.deepStrictEqual([names, sent, outcomes], [["run", "leave", "leave"], ["a", "c"], { b: "NotApplied" }])
 })
 
@@ -359,8 +320,8 @@ it.each(
     ["Timeout", "Unknown", "no answer"]
   ] as const
 )("R51: All requests of a call get the failure %s, %s, %s", (reason, outcome, words) => {
-  const { failures, names, outcomes } = releaseAll(["a", "b"])
-  failures[0]?.({ reason, outcome, cause: new Error(words) })
+  const { carried, names, outcomes } = releaseAll(["a", "b"])
+  carried[0]?.onFailure({ reason, outcome, cause: new Error(words) })
   assert.deepStrictEqual([names, outcomes], [["run"], { a: outcome, b: outcome }])
 })
 
@@ -378,45 +339,44 @@ it("R51: The answers 0 and 1 can be text, as they are for a client with `stringN
 })
 
 it("R3: A reply tells the process the server's time, unless it is unreadable", () => {
-  for (const [reply, times] of [[now, [1.7e12]], [[1, 1], [1.7e12]], ["OK", []]] as const) {
-    const { calls, learned } = releaseAll(["a", "b"])
+  for (const [reply, atMost] of [[now, 1.7e12 + 1], [[1, 1], 1.7e12 + 1], ["OK", 0]] as const) {
+    const { calls, server } = releaseAll(["a", "b"])
     calls[0]?.(reply)
-    assert.deepStrictEqual(learned, [...times])
+    assert.strictEqual(server.millisAt(0), atMost)
   }
 })
 
-it("R51: The collected requests are sent before any other command", () => {
-  const made = makeOutbox("locks")
-  assert.strictEqual(callsFor(made, 2), 0)
-  for (const flush of made.link.beforeSend) flush()
-  assert.deepStrictEqual(made.names, ["run"])
-})
+it.effect("R51: The collected requests are sent before one that cannot be part of a batch", () =>
+  Effect.gen(function*() {
+    const batches = ["flights", "flights", "flights", "locks", "locks", undefined] as const
+    const names = yield* sendAll(setup(), batches.map((batch) => releaseOf("a", { batch })))
+    assert.deepStrictEqual(names, ["leave", "runFlights", "run", "leave"])
+  }))
 
 it("R51: Requests that wait for a connection do not share a call with those that do not", () => {
-  const { options, outbox } = makeOutbox("locks")
+  const { add, carried, outbox } = setup()
   for (const waitsForConnection of [true, true, false, false, true, true]) {
-    outbox.add(releaseOf("a", { waitsForConnection }), ignore)
+    add(releaseOf("a", { waitsForConnection }))
   }
   outbox.flush()
-  assert.deepStrictEqual(options.map(({ waitsForConnection }) => waitsForConnection), [true, false, true])
+  assert.deepStrictEqual(carried.map(({ waitsForConnection }) => waitsForConnection), [true, false, true])
 })
 
-it.effect.each(["write", "readSuccess", "read"] as const)(
+it.effect.each(["input", "terms", "read"] as const)(
   "A defect in `%s` of one request fails that request alone",
   (broken) =>
     Effect.gen(function*() {
-      const { calls, outbox, runner } = makeOutbox("locks")
+      const { calls, sender } = setup()
       const defect = new Error("a bug")
       const fail = () => {
         throw defect
       }
-      const sound = send({ outbox, runner }, releaseOf())
-      const batchEncoding = { ...encodingOf(), [broken]: fail }
-      const faulty = send({ outbox, runner }, releaseOf("a", { read: fail, batchEncoding }))
+      const sound = sender.send(releaseOf())
+      const faulty = sender.send(releaseOf("a", { [broken]: fail }))
       const all = Effect.forEach([faulty, sound], (request) => Effect.exit(request), { concurrency: 2 })
       const fiber = yield* Effect.forkChild(all)
       while (calls.length === 0) yield* nextTurn
-      calls[0]?.({ write: [1], readSuccess: [1, 1], read: [[0, [["Holder"]]], 1] }[broken])
+      calls[0]?.(broken === "read" ? [1, 1] : [1])
       const [died, left] = yield* Fiber.join(fiber)
       assert(died?._tag === "Failure")
       assert.strictEqual(Cause.squash(died.cause), defect)
@@ -436,12 +396,12 @@ it.effect.each([`[1700000000000,[1,1]]`, `[1700000000000,0,[1,1]]`, `["soon","${
 
 it("R22: The outbox sends smaller batches after a reply that shows contention, and for slow requests", () => {
   const batchesAfter = (reply: ReadonlyArray<unknown> | string, isSlow = false): number => {
-    const made = makeOutbox("locks")
+    const made = setup()
     scriptsFor(made, [1, 1])
     made.calls[0]?.(reply)
     scriptsFor(made, [1])
-    const request = releaseOf("a", { batchEncoding: { ...encodingOf(), isSlow } })
-    for (let i = 0; i < 64; i++) made.outbox.add(request, ignore)
+    const request = releaseOf("a", { isSlow })
+    for (let i = 0; i < 64; i++) made.add(request)
     return made.names.length
   }
   assert.strictEqual(batchesAfter(now), 2)

@@ -23,6 +23,7 @@ MAX_SEEN = "50"
 ---@param keys LockKeys
 ---@param from string empty, or `next` of the previous part
 ---@return Seen
+---@label look
 return function(keys, from)
   local lock, holders, waiting = openLock(keys, "", nil, true), {}, 0
   local function see(ends, number, permits, about)

@@ -1,0 +1,58 @@
+/** What a link (link.ts) carries: calls, and the commands that they become. */
+import * as Edition from "#edition"
+import * as Effect from "effect/Effect"
+import { BackendError } from "../../../DlockError.js"
+import type { Client } from "../driver/driver.js"
+import type { Failure } from "./failure.js"
+import type * as Transfers from "./transfers.js"
+
+/** One attempt at a call, ready for the driver. */
+export interface Command<Reply = unknown> extends Transfers.Size {
+  /** R52 (tagged replies): whether `send` resolves to the tag and the reply. The call gets only the reply. */
+  readonly isTagged?: boolean
+  send(client: Client, tag: string): Promise<Reply>
+  /** Returns true if nothing has run, and another attempt on the same socket will do better, as after `NOSCRIPT`. */
+  recoversFrom?(error: unknown): boolean
+  /** Rewrites the text of an error for the caller. Defaults to the server's own text. */
+  readonly locate?: (message: string) => string
+}
+
+export interface CallOptions {
+  /** Whether to wait for a connection that is known to be down. If false, the call fails at once. Defaults to true. */
+  readonly waitsForConnection?: boolean | undefined
+  /** R47 (no retry after a leave): a call that is no longer wanted is neither sent nor resent. Defaults to true. */
+  isWanted?(): boolean
+}
+
+/** Ends with one call of `onReply` or `onFailure`, even if its caller was interrupted. Neither may throw. */
+export interface Call<Reply = unknown> extends CallOptions {
+  /** Called for each attempt, because a command can contain the time. */
+  encode(sentAt: number): Command<Reply>
+  onReply(reply: Reply, sentAt: number): void
+  onFailure(failure: Failure): void
+}
+
+export interface Carrier {
+  send<Reply>(call: Call<Reply>): void
+}
+
+export interface PlainCommand<Reply, A> extends Command<Reply>, CallOptions {
+  /** Called as the reply arrives, before the socket can change. */
+  read(reply: Reply, sentAt: number): Effect.Effect<A, BackendError>
+}
+
+/** Sends a command that is not one of the scripts in `lua`, such as `SUBSCRIBE`. Those go through sender.ts. */
+export const sendPlain = <Reply, A>(
+  link: Carrier,
+  operation: string,
+  command: PlainCommand<Reply, A>
+): Effect.Effect<A, BackendError> =>
+  Edition.callback((resume) =>
+    link.send<Reply>({
+      waitsForConnection: command.waitsForConnection,
+      isWanted: () => command.isWanted?.() ?? true,
+      encode: () => command,
+      onReply: (reply, sentAt) => resume(command.read(reply, sentAt)),
+      onFailure: (failure) => resume(Effect.fail(new BackendError({ operation, ...failure })))
+    })
+  )

@@ -1,0 +1,90 @@
+/** What the process knows about the server that runs its scripts, and the commands that follow from that. */
+import type { Command } from "./connection/call.js"
+import type { Failure } from "./connection/failure.js"
+import * as Failures from "./connection/failure.js"
+import * as Tags from "./connection/tags.js"
+import type { Script } from "./script.js"
+import type { ServerClock } from "./serverClock.js"
+
+type AnyScript = Script<never, unknown>
+
+export interface Options {
+  readonly clock: ServerClock
+  /** The monotonic time of this process. */
+  readonly now: () => number
+  /** See `Link.epoch`. */
+  readonly epoch: () => number
+  readonly isClusterNode: boolean
+  /** R42 (restart grace): adds how long the server was watched to a command. */
+  readonly addGrace: (keys: Array<string>, args: Array<string | number>) => void
+}
+
+export class ScriptServer {
+  /** For each hash, the epoch in which the text of the script was sent. */
+  private readonly sentIn = new Map<string, number>()
+  private hasRefusedSlots = false
+
+  constructor(private readonly options: Options) {}
+
+  /** Whether the server is known to require that all keys of a command are in one slot. */
+  get needsOneSlot(): boolean {
+    return this.options.isClusterNode || this.hasRefusedSlots
+  }
+
+  get isClockKnown(): boolean {
+    return this.options.clock.synchronized()
+  }
+
+  /**
+   * The latest time that its clock can show at a local time, or 0 while that clock is unknown. The server then refuses
+   * a request as late, and its reply has the time (R3, late requests).
+   */
+  millisAt(localMillis: number): number {
+    return this.isClockKnown ? this.options.clock.atMost(localMillis) : 0
+  }
+
+  /** Learns the server's time from a reply that has just arrived. Returns how long the round trip took. */
+  onReply(serverMillis: number, sentAt: number): number {
+    const now = this.options.now()
+    this.options.clock.learn(serverMillis, sentAt, now)
+    return now - sentAt
+  }
+
+  onFailure(failure: Failure): void {
+    this.hasRefusedSlots ||= Failures.needsOneSlot(failure)
+  }
+
+  /**
+   * The first command on each connection has the text of the script, and later ones its hash. A hash that the server
+   * does not know costs a second round trip, in which later commands overtake this one (R51, batching).
+   */
+  command(script: AnyScript, keys: Array<string>, args: Array<string | number>): Command {
+    const { options, sentIn } = this
+    if (script.obeysGrace) options.addGrace(keys, args)
+    const epoch = options.epoch()
+    const isKnown = sentIn.get(script.sha) === epoch
+    if (!isKnown) sentIn.set(script.sha, epoch)
+    return {
+      isTagged: true,
+      args,
+      hasLongReply: longReplies.has(script.name),
+      locate: script.locate,
+      recoversFrom: this.forgetScriptsIfMissing,
+      // `defineCommand` would add a method to a client that may belong to the caller.
+      send: (client, tag) =>
+        isKnown
+          ? client.evalsha(script.sha, keys.length, ...keys, ...args, tag)
+          : client.eval(Tags.wrap(script.lua), keys.length, ...keys, ...args, tag)
+    }
+  }
+
+  /** A server that has forgotten one script has probably forgotten all. */
+  private readonly forgetScriptsIfMissing = (error: unknown): boolean => {
+    const isMissing = error instanceof Error && error.message.startsWith("NOSCRIPT")
+    if (isMissing) this.sentIn.clear()
+    return isMissing
+  }
+}
+
+/** The scripts whose replies can contain outcomes of jobs, or all holders of a key. */
+const longReplies = new Set(["fetch", "fetchCached", "join", "look", "refreshFlights", "runFlights"])

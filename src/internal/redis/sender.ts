@@ -1,0 +1,64 @@
+/**
+ * Takes every request for a script on one server. One that can be part of a batch waits in an outbox for others. Any
+ * other goes to the link at once, behind those that wait.
+ */
+import * as Edition from "#edition"
+import * as Effect from "effect/Effect"
+import type { BackendError } from "../../DlockError.js"
+import type { BatchKind } from "./batch.js"
+import type { Options as OutboxOptions } from "./outbox.js"
+import { Outbox } from "./outbox.js"
+import type { BatchRequest, Request } from "./request.js"
+import { PendingRequest } from "./request.js"
+import { SingleCall } from "./scriptCalls.js"
+import { learnTime } from "./serverQueries.js"
+
+export interface Options extends OutboxOptions {
+  readonly inbox: string
+  readonly metadata: string
+  /**
+   * Whether this is a caller's cluster client, which picks the server for each command by its keys. It gets no batches,
+   * and cannot send `TIME` to this server.
+   */
+  readonly routesItself: boolean
+}
+
+export class Sender {
+  private readonly outboxes: Readonly<Record<BatchKind, Outbox>>
+
+  constructor(private readonly options: Options) {
+    const { inbox, metadata } = options
+    this.outboxes = {
+      locks: new Outbox("locks", [inbox], options),
+      flights: new Outbox("flights", [inbox, metadata], options)
+    }
+  }
+
+  /** An interruption ends only the wait. The request is still sent while it is wanted, and its reply is still read. */
+  send<In, Answer, A>(request: Request<In, Answer, A>): Effect.Effect<A, BackendError> {
+    const { link, routesItself, server } = this.options
+    return Edition.callback((resume) => {
+      if (server.isClockKnown || !request.needsServerTime || routesItself) this.dispatch(request, resume)
+      else resume(Effect.andThen(learnTime(link, server, request), this.send(request)))
+    })
+  }
+
+  private dispatch<In, Answer, A>(
+    request: Request<In, Answer, A> | BatchRequest<In, Answer, A>,
+    resume: (result: Effect.Effect<A, BackendError>) => void
+  ): void {
+    const { options: { link, server }, outboxes } = this
+    if ("batch" in request && request.batch !== undefined && this.mayBatch(request)) {
+      return outboxes[request.batch].add(new PendingRequest(request, { resume }))
+    }
+    outboxes.flights.flush()
+    outboxes.locks.flush()
+    link.send(new SingleCall(server, new PendingRequest(request, { resume })))
+  }
+
+  /** Several locks can have different hash tags, so their request would not stay in order with those for each lock. */
+  private mayBatch({ keys }: BatchRequest): boolean {
+    const { routesItself, server } = this.options
+    return !routesItself && (keys.length === 1 || !server.needsOneSlot)
+  }
+}

@@ -1,0 +1,72 @@
+/** What a store asks its server without a script: `TIME`, `INFO` and `SCAN`. */
+import * as Effect from "effect/Effect"
+import * as Result from "effect/Result"
+import * as Schema from "effect/Schema"
+import { BackendError } from "../../DlockError.js"
+import { lazy } from "../helpers.js"
+import * as Key from "../port/key.js"
+import type { Stores } from "../port/stores.js"
+import type { Carrier } from "./connection/call.js"
+import { sendPlain } from "./connection/call.js"
+import * as Failures from "./connection/failure.js"
+import * as Servers from "./connection/server.js"
+import * as Tags from "./connection/tags.js"
+import type { Client } from "./driver/driver.js"
+import { addressOf } from "./driver/driver.js"
+import { scan } from "./driver/scan.js"
+import type { Request } from "./request.js"
+import { listOf, toWhole } from "./script.js"
+import type { ScriptServer } from "./scriptServer.js"
+
+/** Redis cannot have sent this reply to this command. */
+const unreadable = (operation: string, command: string, reply: unknown): Effect.Effect<never, BackendError> =>
+  Effect.fail(new BackendError({ operation, ...Failures.unreadable(command, reply) }))
+
+/** Asks the server for its time, as the first step of a request. */
+export const learnTime = (
+  link: Carrier,
+  server: ScriptServer,
+  { script, waitsForConnection }: Request
+): Effect.Effect<void, BackendError> =>
+  sendPlain(link, script.name, {
+    waitsForConnection,
+    send: (client) => client.time(),
+    read: (raw, sentAt) => {
+      const [seconds, micros] = listOf(toWhole)(raw) ?? []
+      if (seconds === undefined || micros === undefined) return unreadable(script.name, "TIME", raw)
+      server.onReply(seconds * 1000 + Math.floor(micros / 1000), sentAt)
+      return Effect.void
+    }
+  })
+
+/** What the server reports about itself. */
+export const servers = (link: Carrier): Stores["servers"] =>
+  sendPlain(link, "health", {
+    send: (client) => client.info().then((info: unknown) => ({ address: addressOf(client), ...Servers.read(info) })),
+    read: (report) => Effect.succeed([{ version: "unknown", isReplica: false, evictsBy: undefined, ...report }])
+  })
+
+const decodeScanned = lazy(() => Schema.decodeUnknownResult(Schema.Tuple([Schema.String, Schema.Array(Schema.String)])))
+
+/** Names the Redis key that exists for as long as a lock is held. A lock of version 1 calls it `state`. */
+const mainParts: ReadonlySet<string> = new Set(["fence", "state"])
+
+/** Scans for locks and flights. `clientOfServer` selects the server if the link leads to several. */
+export const names =
+  (link: Carrier, prefix: string, clientOfServer?: () => Client | undefined): Stores["names"] => (from) =>
+    sendPlain(link, "list", {
+      isTagged: true,
+      send: (client, tag) => {
+        const [server, before] = [clientOfServer?.() ?? client, client.options.keyPrefix ?? ""]
+        return Tags.withEcho(server, tag, scan(server, { cursor: from === "" ? "0" : from, prefix, before }))
+      },
+      read: (raw) => {
+        const scanned = decodeScanned()(raw)
+        if (Result.isFailure(scanned)) return unreadable("list", "SCAN", raw)
+        const [cursor, keys] = scanned.success
+        return Effect.succeed({
+          next: cursor === "0" ? undefined : cursor,
+          names: keys.flatMap((key) => Key.parseRedisKey(prefix, key) ?? []).filter(({ part }) => mainParts.has(part))
+        })
+      }
+    })
