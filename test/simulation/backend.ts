@@ -168,7 +168,7 @@ export class Backend {
 
   /** Runs a script command. The caller checks whether the server has the script cached. */
   run(command: ReadonlyArray<string>): Reply {
-    const [, grace, watched, run] = /^(\d+) (\d+) (\w*) \w* \w* \S*$/.exec(command.at(-1)!) ?? []
+    const [, grace, watched, run] = /^grace (\d+) (\d+) (\w*) \w* \w* \S*$/.exec(command.at(-1)!) ?? []
     if (grace !== undefined) this.wasShut = run !== this.server.run || Number(watched) < Number(grace)
     this.calls = 0
     this.redis.isFull = this.server.fullUntil > this.server.world.now
