@@ -183,6 +183,24 @@ for (const [name, lend] of Object.entries(lenders)) {
         assert.deepStrictEqual(yield* Effect.promise(() => admin.keys("*probe*")), [])
       }))
 
+    test("G17, R53: a process that started while Redis refused the proof can replace its connection later", () =>
+      Effect.gen(function*() {
+        const server = yield* redis
+        yield* (yield* serve(`${server.url}/3`, { ttl: 60_000 })).dlock.once("held")
+        const admin = yield* clientOf(server.url)
+        const allow = (...rules: Array<string>) => Effect.promise(() => admin.acl("SETUSER", "app", ...rules))
+        yield* allow("on", ">pw", "~dlock:*", "~wake", "&*", "+@all")
+        const { client, layer } = yield* lend({ url: server.url.replace("//", "//app:pw@") })
+        yield* Effect.promise(() => client.select(3))
+        yield* allow("-client", "-hset")
+        const { isFree, isFreeAfterSilence } = yield* start(layer)
+        assert.strictEqual((yield* Effect.flip(isFree("k")))._tag, "BackendError")
+        yield* allow("+hset")
+        for (let i = 0; i < 3; i++) assert.isTrue(yield* isFree("k"))
+        yield* block(client)
+        assert.isFalse(yield* isFreeAfterSilence("held"))
+      }))
+
     test("G1, R52: the grant of another request does not count, and the library leaves the connection", () =>
       Effect.gen(function*() {
         const { url } = yield* redis

@@ -111,6 +111,7 @@ const judgeHolds = (record: Record, turns: ReadonlyArray<Turn>, calls: ReadonlyA
  */
 const firstAnswers = (runs: ReadonlyMap<string, Run>, answers: ReadonlyArray<Answer>): ReadonlyMap<string, number> => {
   const times = new Map<string, number>()
+  const missing: Array<string> = []
   for (const { name, process, to } of answers) {
     if (name === undefined || runs.get(name)?.process !== process) continue
     times.set(name, Math.min(to, times.get(name) ?? Infinity))
@@ -189,14 +190,18 @@ const recoveries = (
   successes: ReadonlyArray<{ readonly process: Heard; readonly what: string; readonly at: number }>
 ) => {
   const times = new Map<string, number>()
+  const missing: Array<string> = []
   for (const process of processes.filter(({ diedAt }) => diedAt === undefined)) {
     for (const what of ["lock", "permit", "keys", "flight"]) {
       const at = successes.filter((one) => one.process === process && one.what === what && one.at > healedAt)
         .reduce((first, one) => Math.min(first, one.at), Infinity)
       times.set(what, Math.max(times.get(what) ?? 0, (at - healedAt) / 1_000))
+      if (at === Infinity) {
+        missing.push(`no ${what} after the last fault in ${process.name} ${process.details?.() ?? ""}`)
+      }
     }
   }
-  return times
+  return { times, missing }
 }
 
 /** The time between `from` and `to`, excluding the periods in which the process was stopped. */
@@ -251,7 +256,7 @@ export const judge = (record: Record): Verdict => {
       ...waits.filter(({ micros }) => micros > longestWaitMicros).map((wait) =>
         `a ${wait.what} took ${wait.micros} us`
       ),
-      ...[...again].filter(([, millis]) => millis === Infinity).map(([what]) => `no ${what} after the last fault`)
+      ...again.missing
     ],
     counts: {
       "acquisitions": entered.length + called.length,
@@ -269,7 +274,7 @@ export const judge = (record: Record): Verdict => {
         ["lock", "permit", "multi", "keys", "flight"].map((what) => [`wait: ${what}`, waitOf(what)])
       ),
       "wait: an error": most(fruitless) / 1_000,
-      ...Object.fromEntries([...again].map(([what, millis]) => [`after the last fault: ${what}`, millis]))
+      ...Object.fromEntries([...again.times].map(([what, millis]) => [`after the last fault: ${what}`, millis]))
     }
   }
 }

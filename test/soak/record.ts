@@ -20,6 +20,8 @@ export interface Loss extends Span {
 
 export interface Heard {
   readonly name: string
+  /** Its client, and the last that it printed. */
+  readonly details?: () => string
   readonly messages: ReadonlyArray<any>
   /** The periods in which the process was stopped. */
   readonly stops: ReadonlyArray<Span>

@@ -129,10 +129,11 @@ export const stop = ({ processes }: World): Effect.Effect<void> =>
       process.closed = await end(process)
     }), { concurrency: "unbounded", discard: true })
 
-export const heard = ({ closed, diedAt, name, stops, worker }: Process): Heard => ({
+export const heard = ({ closed, diedAt, name, program, stops, worker }: Process): Heard => ({
   closed,
   diedAt,
   name,
   stops,
-  messages: worker.messages
+  messages: worker.messages,
+  details: () => `on ${program.client}. Output:\n${worker.output().slice(-2_000)}`
 })

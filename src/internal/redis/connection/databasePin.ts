@@ -52,6 +52,8 @@ export class DatabasePin implements Pin {
   private hasFailed = false
   /** How many connections in a row have failed it. */
   private failures = 0
+  /** How many scripts were answered while the database was unknown. */
+  private replies = 0
 
   constructor(private readonly client: ReplaceableClient) {}
 
@@ -81,8 +83,8 @@ export class DatabasePin implements Pin {
    */
   async check(prefix: string, identity: Promise<Server | undefined>): Promise<Failure | undefined> {
     const { client } = this
-    const { isReplaced, stream } = client
-    const isCurrent = () => client.stream === stream && client.status === "ready"
+    const { isReplaced } = client
+    const isCurrent = this.watchConnection()
     let found = await this.find(prefix, isCurrent)
     const server = await identity
     const { database } = this
@@ -101,6 +103,24 @@ export class DatabasePin implements Pin {
     if (!this.hasFailed && !awaitsOriginal) this.failures = failure === undefined ? 0 : this.failures + 1
     this.hasFailed ||= failure !== undefined
     return failure
+  }
+
+  /**
+   * Redis may have refused to reveal the database only for a while, and without it no replacement can be verified. So
+   * this asks again now that scripts run, but at doubling intervals, because some servers never reveal it.
+   */
+  onScriptReply(prefix: string): void {
+    if (this.database !== undefined || this.client.isReplaced || !Number.isInteger(Math.log2(++this.replies))) return
+    const isCurrent = this.watchConnection()
+    void this.find(prefix, isCurrent).then((found) => {
+      if (typeof found === "number" && isCurrent()) this.database ??= found
+    })
+  }
+
+  /** Returns a function that says whether the present connection is still in use. */
+  private watchConnection(): () => boolean {
+    const { client, client: { stream } } = this
+    return () => client.stream === stream && client.status === "ready"
   }
 
   private checkOriginal(found: number | "Unknown", server: Server | undefined): Failure | undefined {

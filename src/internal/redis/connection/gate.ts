@@ -283,6 +283,11 @@ export class Gate {
     this.options.connection.opener?.onAnswer()
   }
 
+  onScriptReply(): void {
+    const { client, options: { prefix } } = this
+    if (prefix !== undefined) client.pin?.onScriptReply(prefix)
+  }
+
   /**
    * R52 (tagged replies): a command has got the reply to another one. Destroys the socket, or suspends it if it belongs
    * to a caller's ioredis client.
