@@ -50,16 +50,24 @@ export const setContext = (_fiber: AnyFiber, context: Context.Context<never>): E
   FiberRef.set(FiberRef.currentContext, context)
 
 /** Not the context, because Effect 3 merges the context of a fiber into every fiber that joins it. */
-const inherited = FiberRef.unsafeMake<ReadonlyMap<string, unknown>>(new Map(), { join: (own) => own })
+const inherited = FiberRef.unsafeMake(Context.empty(), { join: (own) => own })
 
-export const inheritedBy = (fiber: AnyFiber): ReadonlyMap<string, unknown> => fiber.getFiberRef(inherited)
+export const inheritedBy = (fiber: AnyFiber): Context.Context<never> => fiber.getFiberRef(inherited)
 
-export const setInherited = (_fiber: AnyFiber, values: ReadonlyMap<string, unknown>): Effect.Effect<void> =>
-  FiberRef.set(inherited, values)
+export const setInheritedThen = <A, E, R>(
+  _fiber: AnyFiber,
+  values: Context.Context<never>,
+  next: Effect.Effect<A, E, R>
+): Effect.Effect<A, E, R> => Effect.flatMap(FiberRef.set(inherited, values), () => next)
 
 /** A `FiberRef` does not change with the context. */
-export const keepInherited = (context: Context.Context<never>, _key: string, _value: unknown): Context.Context<never> =>
-  context
+export const keepInherited = (
+  context: Context.Context<never>,
+  _keep: (values: Context.Context<never>) => Context.Context<never>
+): Context.Context<never> => context
+
+export const addByKey = (context: Context.Context<never>, key: string, value: unknown): Context.Context<never> =>
+  Context.unsafeMake(new Map(context.unsafeMap).set(key, value))
 
 export const idOf = (fiber: AnyFiber): number => fiber.id().id
 

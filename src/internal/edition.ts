@@ -48,13 +48,26 @@ export const setContext = (fiber: AnyFiber, context: Context.Context<never>): Ef
   Effect.sync(() => fiber.setContext(context))
 
 /** The values that the fiber passes on to its forks, and never to a fiber that joins it. */
-export const inheritedBy = (fiber: AnyFiber): ReadonlyMap<string, unknown> => servicesOf(fiber.context)
+export const inheritedBy = (fiber: AnyFiber): Context.Context<never> => fiber.context
 
-export const setInherited = (fiber: AnyFiber, values: ReadonlyMap<string, unknown>): Effect.Effect<void> =>
-  setContext(fiber, Context.makeUnsafe(values))
+/** Sets those values, then continues with `next`. It may act when called, so the fiber must run the result at once. */
+export const setInheritedThen = <A, E, R>(
+  fiber: AnyFiber,
+  values: Context.Context<never>,
+  next: Effect.Effect<A, E, R>
+): Effect.Effect<A, E, R> => {
+  fiber.setContext(values)
+  return next
+}
 
-/** Keeps one of those values when the fiber returns to an earlier context. */
-export const keepInherited = (context: Context.Context<never>, key: string, value: unknown): Context.Context<never> =>
+/** Lets `keep` add values again that the fiber would lose when it returns to this earlier context. */
+export const keepInherited = (
+  context: Context.Context<never>,
+  keep: (values: Context.Context<never>) => Context.Context<never>
+): Context.Context<never> => keep(context)
+
+/** Adds a value that has no tag. */
+export const addByKey = (context: Context.Context<never>, key: string, value: unknown): Context.Context<never> =>
   Context.addUnsafe<never, never, unknown>(context, key, value)
 
 export const idOf = (fiber: AnyFiber): number => fiber.id

@@ -15,10 +15,10 @@ export const keepingContext = <A, E, R, R2>(
     const services = () => Edition.servicesOf(Edition.contextOf(fiber))
     let repeatChanges = Effect.void
     const watched = Effect.suspend(() => {
-      const before = services()
+      const initial = Edition.contextOf(fiber)
       const noteChanges = Effect.sync(() => {
-        const after = services()
-        if (after === before) return
+        if (Edition.contextOf(fiber) === initial) return
+        const [before, after] = [Edition.servicesOf(initial), services()]
         repeatChanges = Effect.suspend(() => {
           const outer = new Map(services())
           for (const key of before.keys()) if (!after.has(key)) outer.delete(key)

@@ -5,7 +5,7 @@ import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import { Dlock } from "../../src/index.js"
-import type { OwnedLease } from "../../src/internal/api/holds.js"
+import type { BoundLease } from "../../src/internal/api/holds.js"
 import * as Holds from "../../src/internal/api/holds.js"
 import type { LiveLease } from "../../src/internal/lease/leaseScheduler.js"
 import type { Claim } from "../../src/internal/port/store.js"
@@ -31,7 +31,7 @@ class Held {
 }
 
 // SAFETY: a search uses no engine.
-const here = { realm: "here" } as OwnedLease["env"]
+const here = { realm: "here" } as BoundLease["env"]
 
 /** Acquires locks for the scope of the test, and finds them there. */
 class Taker {
@@ -43,7 +43,7 @@ class Taker {
   }
 
   find(key: number): unknown {
-    return Holds.around(this.fiber, "here", [claimOf(key)])?.hold.owned.lease
+    return Holds.around(this.fiber, "here", [claimOf(key)])?.hold.bound.lease
   }
 }
 

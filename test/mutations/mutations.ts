@@ -85,10 +85,10 @@ const engine = [
     [
       "a loss that only the leave finds is not told",
       "R45",
-      "if (mayHaveBeenHeld || this.scheduler",
-      "if (mayHaveBeenHeld || !mayHaveBeenHeld || this.scheduler"
+      "mayHaveBeenHeld ? Effect.void",
+      "mayHaveBeenHeld || !mayHaveBeenHeld ? Effect.void"
     ],
-    ["a late answer to a leave is a loss", "R45", " || this.scheduler.now() >= deadline.at) return", ") return"],
+    ["a late answer to a leave is a loss", "R45", "if (this.scheduler.now() >= deadline.at) return Effect.void", ""],
     [
       "a late answer to a closed service is not given back",
       "R15",
@@ -114,8 +114,7 @@ const engine = [
     ["the wall clock judges", "R23", "Edition.monotonicMillis(clock)", "clock.currentTimeMillisUnsafe()"]
   ]),
   ...inFile("src/internal/api/guard.ts", [
-    ["the forks of a body are not inside its lock", "R20", "Holds.announce(fiber, hold)", "Effect.void"],
-    ["a caller stays interrupted after a loss", "G2", "Effect.as(withdraw, exit)", "Effect.succeed(exit)"]
+    ["a caller stays interrupted after a loss", "G2", "withdraw = interrupter.withdraw", ""]
   ]),
   ...inFile("src/internal/flight/admission.ts", [
     [
@@ -231,7 +230,8 @@ const engine = [
     ["what was completed before serves who came after", "R32", "{ ...result, completedAt }", "result"]
   ]),
   ...inFile("src/internal/api/holds.ts", [
-    ["the end of a span hides a scoped lock", "R20", "keepAnnounced(fiber, holder)", "void holder"],
+    ["the end of a span hides a scoped lock", "R20", "keepAnnounced(fiber, record)", "void record"],
+    ["the forks of a body are not inside its lock", "R20", "Edition.setInheritedThen(fiber, marked, run)", "run"],
     ["a fork is inside locks that were acquired later", "R20", "hold.number <= number && ", ""],
     ["a lock for another scope counts", "R20", "inScopes.includes(hold.scope)", "true"],
     ["a lock elsewhere counts", "R20", "env.realm === realm && ", ""]
@@ -351,8 +351,8 @@ const model = [
     [
       "what tries again by a schedule may wait for itself",
       "R20",
-      "unlessReentrant(\n    env,\n    request,",
-      "unlessReentrant(\n    env,\n    { ...request, failsReentrant: false },"
+      "unlessReentrant(fiber, env, request, () =>",
+      "unlessReentrant(fiber, env, { ...request, failsReentrant: false }, () =>"
     ]
   ]),
   ...inFile("src/internal/api/reentrancy.ts", [

@@ -20,7 +20,7 @@ import type { Engine, LeaseRequest } from "../../src/internal/lease/leaseEngine.
 import { make as makeEngine } from "../../src/internal/lease/leaseEngine.js"
 import type { HeldLease } from "../../src/internal/lease/leaseMachine.js"
 import type { LiveLease } from "../../src/internal/lease/leaseScheduler.js"
-import { acquire } from "../../src/internal/lease/multi.js"
+import * as Multi from "../../src/internal/lease/multi.js"
 import { releaseForTicket } from "../../src/internal/lease/reservations.js"
 import { publish } from "../../src/internal/redis/connection/subscriber.js"
 import * as Lua from "../../src/internal/redis/lua/generated.js"
@@ -40,9 +40,12 @@ const envOf = (engine: Engine) => ({
 })
 
 const leaseOf = (handle: Lock.Lock): LiveLease => {
-  if (handle instanceof Handle) return Handle.ownedBy(handle).lease
+  if (handle instanceof Handle) return Handle.boundOf(handle).lease
   throw new Error("The library hands out nothing else")
 }
+
+const acquire: typeof Multi.acquire = (engine, request, restore) =>
+  Multi.waitsForSeveral(request) ? Multi.acquire(engine, request, restore) : engine.acquire(request, restore)
 
 /** Acquires as `Dlock.once` and `Dlock.lock` do. */
 const acquireFor = (
@@ -50,7 +53,7 @@ const acquireFor = (
   engine: Engine,
   request: LeaseRequest<LockAcquisitionError>
 ): Effect.Effect<LiveLease, LockAcquisitionError | BackendError> => {
-  const acquired = scoped(envOf(engine), Effect.succeed({ ...request, failsReentrant: false }), LockImpl)
+  const acquired = scoped(envOf(engine), () => Result.succeed({ ...request, failsReentrant: false }), LockImpl)
   return Effect.provideService(Effect.map(acquired, leaseOf), Scope.Scope, scope)
 }
 

@@ -6,7 +6,8 @@ import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import type { LockLostError } from "../../DlockError.js"
 import { canInterruptInPlace } from "../assumptions.js"
-import type { OwnedLease } from "./holds.js"
+import type { Restore } from "../lease/leaseEngine.js"
+import type { BoundLease } from "./holds.js"
 import * as Holds from "./holds.js"
 
 /** The child fibers that a guarded effect has forked (G77, forked fibers). */
@@ -39,61 +40,68 @@ const interruptOnce = (fork: Edition.AnyFiber): void => {
  * even later passes `forks`, and stops them itself.
  */
 export const guard = <A, E, R>(
-  owned: OwnedLease,
+  bound: BoundLease,
   effect: Effect.Effect<A, E, R>,
   forks?: Forks
 ): Effect.Effect<A, E | LockLostError, R> =>
   Effect.uninterruptibleMask((restore) =>
-    Effect.withFiber<A, E | LockLostError, R>((fiber) => {
-      const { env: { engine }, lease } = owned
-      const lost = engine.lossOf(lease)
-      if (lost !== undefined) return Effect.fail(lost)
-      const hold = Holds.add(fiber, owned)
-      const ownForks = forks ?? new Forks()
-      const run = Effect.flatMap(
-        Effect.andThen(Holds.announce(fiber, hold), canInterruptInPlace),
-        (inPlace) =>
-          inPlace
-            ? runInPlace(fiber, owned, restore(effect), ownForks)
-            : Effect.exit(restore(runInFork(owned, effect)))
-      )
-      return Effect.flatMap(run, (exit) => {
-        Holds.remove(hold)
-        const lost = engine.lossOf(lease)
-        return lost === undefined ? exit : Effect.andThen(ownForks.stop(), failWithLoss(exit, lost))
-      })
-    })
+    Effect.withFiber((fiber) => guardIn(fiber, restore, bound, effect, forks ?? new Forks()))
   )
 
 /**
- * Runs the effect in the caller's own fiber, as Effect's semaphore does. In another fiber it would have other children
+ * Like `guard`, for a fiber that is in an uninterruptible region already.
+ *
+ * The effect runs in the caller's own fiber, as with Effect's semaphore. In another fiber it would have other children
  * and references, and could not close the scope that the caller was forked in.
  */
-const runInPlace = <A, E, R>(
+export const guardIn = <A, E, R>(
   fiber: Edition.AnyFiber,
-  { env: { engine }, lease }: OwnedLease,
+  restore: Restore,
+  bound: BoundLease,
   effect: Effect.Effect<A, E, R>,
   forks: Forks
-): Effect.Effect<Exit.Exit<A, E>, never, R> => {
-  const { interrupt, withdraw } = Edition.Internals.interrupterOf(fiber)
+): Effect.Effect<A, E | LockLostError, R> =>
+  Effect.flatMap(canInterruptInPlace, (inPlace) => {
+    const { env: { engine }, lease } = bound
+    const lost = engine.lossOf(lease)
+    if (lost !== undefined) return Effect.fail(lost)
+    const unwatch = inPlace ? interruptOnEnd(fiber, bound, forks) : () => Effect.void
+    return Holds.during(fiber, bound, restore(inPlace ? effect : runInFork(bound, effect)), (exit) => {
+      const withdraw = unwatch()
+      const lost = engine.lossOf(lease)
+      if (lost === undefined) return exit
+      return withdraw.pipe(Effect.andThen(forks.stop()), Effect.andThen(failWithLoss(exit, lost)))
+    })
+  })
+
+/**
+ * Interrupts the fiber and its new forks when the lease ends. The returned function stops watching, and gives the
+ * effect that withdraws the interruption of the fiber.
+ */
+const interruptOnEnd = (
+  fiber: Edition.AnyFiber,
+  { env: { engine }, lease }: BoundLease,
+  forks: Forks
+): () => Effect.Effect<void> => {
   forks.running = Edition.Internals.trackForks(fiber)
-  let isInterrupted = false
+  let withdraw = Effect.void
   const unwatch = engine.onEnd(lease, () => {
-    isInterrupted = true
+    const interrupter = Edition.Internals.interrupterOf(fiber)
+    withdraw = interrupter.withdraw
     // The fiber goes first, so that it does not react to the end of a fork. It can resume on this stack and fork more.
     const forked = forks.running()
-    Edition.callIsolatingThrows(interrupt, undefined)
+    Edition.callIsolatingThrows(interrupter.interrupt, undefined)
     forked.forEach(interruptOnce)
   })
-  return Effect.flatMap(Effect.exit(effect), (exit) => {
+  return () => {
     unwatch()
-    return isInterrupted ? Effect.as(withdraw, exit) : Effect.succeed(exit)
-  })
+    return withdraw
+  }
 }
 
 /** The fallback without Effect's internals: races the effect against the loss of the lease. */
 const runInFork = <A, E, R>(
-  { env: { engine }, lease }: OwnedLease,
+  { env: { engine }, lease }: BoundLease,
   effect: Effect.Effect<A, E, R>
 ): Effect.Effect<A, E, R> =>
   Effect.raceFirst(effect, Effect.interruptible(Effect.catch(engine.lost(lease), () => Effect.interrupt)))

@@ -16,29 +16,29 @@ import { atCallSite, callSite } from "./callSite.js"
 import type { CallSite } from "./callSite.js"
 import { withErrorsNamed } from "./errorNames.js"
 import { guard } from "./guard.js"
-import type { OwnedLease } from "./holds.js"
+import type { BoundLease } from "./holds.js"
 import { finiteMillis } from "./options.js"
 
 /** What a caller holds. It gives access to the lease through its engine. */
 export abstract class Handle extends Inspectable.Class implements Lock.Lease {
   // Private at run time too, because a printed lock must not show the tokens of other locks (R19, secret tokens).
-  readonly #owned: OwnedLease
+  readonly #bound: BoundLease
 
-  constructor(owned: OwnedLease) {
+  constructor(bound: BoundLease) {
     super()
-    this.#owned = owned
+    this.#bound = bound
   }
 
-  static ownedBy(handle: Handle): OwnedLease {
-    return handle.#owned
+  static boundOf(handle: Handle): BoundLease {
+    return handle.#bound
   }
 
   get #engine(): Engine {
-    return this.#owned.env.engine
+    return this.#bound.env.engine
   }
 
   get #lease(): LiveLease {
-    return this.#owned.lease
+    return this.#bound.lease
   }
 
   get remaining(): Effect.Effect<Duration.Duration> {
@@ -58,7 +58,7 @@ export abstract class Handle extends Inspectable.Class implements Lock.Lease {
     end: (engine: Engine, lease: LiveLease) => Effect.Effect<void, LockLostError | BackendError>
   ): Effect.Effect<void, LockLostError | BackendError> {
     const ended = Effect.suspend(() => end(this.#engine, this.#lease))
-    const { leaveScope = Effect.void } = this.#owned
+    const { leaveScope = Effect.void } = this.#bound
     const left = Effect.suspend(() => this.#lease.state._tag === "Ended" ? leaveScope : Effect.void)
     return Effect.uninterruptible(Effect.ensuring(ended, left))
   }
@@ -85,7 +85,7 @@ export abstract class Handle extends Inspectable.Class implements Lock.Lease {
   get guard() {
     const site = callSite()
     return <A, E, R>(effect: Effect.Effect<A, E, R>): Effect.Effect<A, E | LockLostError, R> =>
-      operationOf("guard", site, guard(this.#owned, effect))
+      operationOf("guard", site, guard(this.#bound, effect))
   }
 }
 
@@ -101,19 +101,19 @@ export class LockImpl extends Handle implements Lock.Lock {
   readonly key: string
 
   /** `at` is the index of the key in a lease on several keys. */
-  constructor(owned: OwnedLease, at = 0) {
-    super(owned)
-    const { lease } = owned
+  constructor(bound: BoundLease, at = 0) {
+    super(bound)
+    const { lease } = bound
     this.fencingToken = fenceOf(lease.state, at)
     this.key = defined(lease.claims[at], "a lock has its claim").key
   }
 
   get token(): string {
-    return Handle.ownedBy(this).lease.token
+    return Handle.boundOf(this).lease.token
   }
 
   get handOver(): Effect.Effect<Ticket, LockLostError | BackendError> {
-    const { claims, parts, token } = Handle.ownedBy(this).lease
+    const { claims, parts, token } = Handle.boundOf(this).lease
     const [claim] = claims
     const handedOver = claim === undefined || parts !== undefined || claims.length > 1
       ? Effect.die(new TypeError("effect-dlock: a lock on several keys cannot be handed over. Lock each key by itself"))
@@ -133,9 +133,9 @@ export class LockImpl extends Handle implements Lock.Lock {
 export class MultiLockImpl extends Handle implements Lock.MultiLock {
   readonly fencingTokens = new Map<string, number>()
 
-  constructor(owned: OwnedLease) {
-    super(owned)
-    const { lease } = owned
+  constructor(bound: BoundLease) {
+    super(bound)
+    const { lease } = bound
     lease.claims.forEach(({ key }, i) => this.fencingTokens.set(key, fenceOf(lease.state, i)))
   }
 

@@ -5,6 +5,7 @@
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Inspectable from "effect/Inspectable"
+import * as Result from "effect/Result"
 import type { BackendError, InvalidKeyError, LockAcquisitionError, LockLostError } from "../../DlockError.js"
 import type * as Lock from "../../Lock.js"
 import type * as ReadWriteLock from "../../ReadWriteLock.js"
@@ -15,9 +16,9 @@ import type { Claim } from "../port/store.js"
 import { guarded, guardedIfAvailable, scoped } from "./acquire.js"
 import { atCallSite, callSite } from "./callSite.js"
 import { LockImpl, operationOf } from "./handles.js"
-import type { OwnedLease } from "./holds.js"
+import type { BoundLease } from "./holds.js"
 import { checkObject, permits as decodePermits, permitsMax } from "./options.js"
-import type { CallRequest, Env, Mode } from "./request.js"
+import type { Env, MakeRequest, Mode } from "./request.js"
 import { requestForClaim } from "./request.js"
 import { publicOperation } from "./spans.js"
 
@@ -47,14 +48,14 @@ class SemaphoreImpl extends Inspectable.Class implements Semaphore.Semaphore {
     return { _id: "effect-dlock/Semaphore", key: this.key, permits: this.permits }
   }
 
-  #request(permits: number, mode: Mode): Effect.Effect<CallRequest<LockAcquisitionError>, LockAcquisitionError> {
-    return Effect.suspend(() => {
+  #request(permits: number, mode: Mode): MakeRequest<LockAcquisitionError, LockAcquisitionError> {
+    return () => {
       if (decodePermits(permits) > this.permits) {
-        return Effect.fail(Errors.overLimit(this.key, this.permits, permits, Duration.zero))
+        return Result.fail(Errors.overLimit(this.key, this.permits, permits, Duration.zero))
       }
       const claim: Claim = { kind: "semaphore", key: this.key, permits, limit: this.permits }
-      return requestForClaim(this.#env, claim, this.#options, mode)
-    })
+      return Result.succeed(requestForClaim(this.#env, claim, this.#options, mode))
+    }
   }
 
   get take(): Semaphore.Semaphore["take"] {
@@ -121,13 +122,13 @@ export const makeReadWriteLock = (
 class ReadWriteLockImpl extends Inspectable.Class implements ReadWriteLock.ReadWriteLock {
   // Private at run time too, because a printed lock must not show the tokens of other locks (R19, secret tokens).
   readonly #env: Env
-  readonly #toRead: Effect.Effect<CallRequest<LockAcquisitionError>>
-  readonly #toWrite: Effect.Effect<CallRequest<LockAcquisitionError>>
+  readonly #toRead: MakeRequest<LockAcquisitionError>
+  readonly #toWrite: MakeRequest<LockAcquisitionError>
 
   constructor(env: Env, readonly key: string, options: Lock.Options | undefined) {
     super()
-    const request = (permits: number) =>
-      requestForClaim(env, { kind: "readWriteLock", key, permits, limit: permitsMax }, options, "wait")
+    const request = (permits: number) => () =>
+      Result.succeed(requestForClaim(env, { kind: "readWriteLock", key, permits, limit: permitsMax }, options, "wait"))
     this.#env = env
     this.#toRead = request(1)
     this.#toWrite = request(permitsMax)
@@ -173,11 +174,11 @@ class ReadWriteLockImpl extends Inspectable.Class implements ReadWriteLock.ReadW
 class WriteLockImpl extends LockImpl implements ReadWriteLock.WriteLock {
   readonly #lowered: Effect.Effect<void, LockLostError | BackendError>
 
-  constructor(owned: OwnedLease) {
-    super(owned)
+  constructor(bound: BoundLease) {
+    super(bound)
     this.#lowered = Effect.suspend(() => {
-      owned.isLowered = true
-      return owned.env.engine.lower(owned.lease, 1)
+      bound.isLowered = true
+      return bound.env.engine.lower(bound.lease, 1)
     })
   }
 

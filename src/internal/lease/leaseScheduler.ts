@@ -25,6 +25,7 @@ import { nameOf } from "../port/key.js"
 import type { Answer, EarlyAnswers, InboxEvent, LeaveItem, RefreshItem, Store, Target } from "../port/store.js"
 import { metrics, unexpectedMessage } from "../telemetry.js"
 import type { Tokens } from "../tokens.js"
+import { countHeld } from "./heldKeys.js"
 import * as Machine from "./leaseMachine.js"
 import type {
   Attempt,
@@ -110,7 +111,10 @@ export class LeaseScheduler {
         this.alarm.notLaterThan(this.prober.addWaiters(waiters, now))
       }
       const holders = Number(state._tag === "Held") - Number(before._tag === "Held")
-      if (holders !== 0) this.metrics.held(holders)
+      if (holders !== 0) {
+        this.metrics.held(holders)
+        countHeld(lease.claims, holders)
+      }
       if (before._tag === "Held" && state._tag === "Ended" && state.reason) {
         this.metrics.heldFor((now - before.grantedAt) / 1000)
       }

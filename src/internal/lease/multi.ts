@@ -28,16 +28,16 @@ interface Refused {
   readonly failed: NonEmptyReadonlyArray<LockAcquisitionError>
 }
 
-/** Like `Engine.acquire`, for any number of claims. Only waiting for several of them needs more than the engine. */
+/** Only such a request needs this module. The engine can try several keys at once, but queues for only one. */
+export const waitsForSeveral = ({ claims, waits }: LeaseRequest<unknown>): boolean => waits && claims.length > 1
+
+/** Like `Engine.acquire`, for a request that waits for several keys. */
 export const acquire = <E>(
   engine: Engine,
   request: LeaseRequest<E>,
   restore: Restore,
   startedAt = engine.scheduler.now()
-): Effect.Effect<LiveLease, E | BackendError> =>
-  request.claims.length === 1 || !request.waits
-    ? engine.acquire(request, restore, startedAt)
-    : atOnce(engine, { request, restore, startedAt, streak: undefined })
+): Effect.Effect<LiveLease, E | BackendError> => atOnce(engine, { request, restore, startedAt, streak: undefined })
 
 const atOnce = <E>(engine: Engine, call: AcquireCall<E>): Effect.Effect<LiveLease, E | BackendError> => {
   const { request, restore, startedAt } = call

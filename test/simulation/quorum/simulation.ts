@@ -17,13 +17,13 @@ import * as EngineModule from "../../../src/internal/lease/leaseEngine.js"
 import type { Engine, LeaseRequest } from "../../../src/internal/lease/leaseEngine.js"
 import { isLost } from "../../../src/internal/lease/leaseMachine.js"
 import type { LiveLease } from "../../../src/internal/lease/leaseScheduler.js"
-import * as Multi from "../../../src/internal/lease/multi.js"
 import type { FlightEvent } from "../../../src/internal/port/flightStore.js"
 import { Inbox } from "../../../src/internal/port/inbox.js"
 import * as Key from "../../../src/internal/port/key.js"
 import type { Claim, InboxEvent } from "../../../src/internal/port/store.js"
 import * as QuorumStore from "../../../src/internal/quorum/quorumStore.js"
 import { Host } from "../host.js"
+import { present } from "../library.js"
 import { Process } from "../process.js"
 import type { Outcome } from "../simulation.js"
 import { World } from "../world.js"
@@ -178,7 +178,7 @@ class Simulation {
     const request = this.request(process)
     const beganAt = world.now
     const used = Effect.uninterruptibleMask((restore) =>
-      Effect.matchCauseEffect(Multi.acquire(engine, request, restore), {
+      Effect.matchCauseEffect(present.acquire(engine, request, restore), {
         onFailure: (cause) => {
           const error = Option.getOrUndefined(Cause.findErrorOption(cause))
           world.count(`told ${error === undefined ? "of the interruption" : `${error._tag} ${error.reason}`}`)

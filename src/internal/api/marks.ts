@@ -1,0 +1,63 @@
+/**
+ * Tells a fork which locks it was forked under (G88, re-entrancy).
+ *
+ * On Effect 4 the marks are in the fiber's context, beside all services of the program. Adding an entry is cheap there,
+ * but listing or removing entries visits every service. So an outdated mark stays until several have piled up.
+ */
+import * as Edition from "#edition"
+import * as Arr from "effect/Array"
+import * as Context from "effect/Context"
+import { lazy } from "../helpers.js"
+import { makeSecret } from "../tokens.js"
+import type { HoldIndex } from "./holds.js"
+
+/** A program can load two copies of the library, whose keys in a context must differ. */
+export const namespace = lazy(() => `effect-dlock/${makeSecret()}`)
+
+/** A fork runs under those of `holds` whose number is at most `number`, not under later ones. */
+export class Mark {
+  /** With a key of its own, a mark survives a `provide` of a context that was captured under another lock. */
+  readonly key: string
+
+  constructor(name: string, readonly holds: HoldIndex, readonly number: number) {
+    this.key = `${namespace()}/${name}`
+  }
+}
+
+/**
+ * Each new mark also fills a slot, and the marks are pruned when none is free. A counter would not do, because a
+ * `provide` of a captured context would set it back.
+ */
+const slots = lazy(() =>
+  Arr.makeBy(
+    8,
+    (i) => Context.Reference<Mark | undefined>(`${namespace()}/slot/${i}`, { defaultValue: () => undefined })
+  )
+)
+
+const add = (inherited: Context.Context<never>, mark: Mark) => Edition.addByKey(inherited, mark.key, mark)
+
+/** Adds the mark, or replaces the one with the same key. */
+export const withMark = (inherited: Context.Context<never>, mark: Mark): Context.Context<never> => {
+  for (const slot of slots()) {
+    const present = Context.get(inherited, slot)
+    if (present === mark) return inherited
+    if (present === undefined || present.key === mark.key) return add(Context.add(inherited, slot, mark), mark)
+  }
+  const needed = marksIn(inherited).filter(({ holds }) => !holds.isEmpty)
+  return withMark(needed.reduce(add, withoutMarks(inherited)), mark)
+}
+
+/** The latest mark of each fiber. */
+export const marksIn = (inherited: Context.Context<never>): ReadonlyArray<Mark> => {
+  // The first slot is filled first, so most fibers need not visit their services.
+  if (Context.get(inherited, slots()[0]) === undefined) return []
+  const latest = new Map<HoldIndex, Mark>()
+  for (const value of Edition.servicesOf(inherited).values()) {
+    if (value instanceof Mark && value.number > (latest.get(value.holds)?.number ?? 0)) latest.set(value.holds, value)
+  }
+  return [...latest.values()]
+}
+
+export const withoutMarks = (inherited: Context.Context<never>): Context.Context<never> =>
+  Context.makeUnsafe(new Map([...Edition.servicesOf(inherited)].filter(([, value]) => !(value instanceof Mark))))
