@@ -195,5 +195,19 @@ export const runOn = (host: Host, { watch }: Crowd) => {
     )
 }
 
+/** Starts a fiber that asks `yields` before each step. After it has yielded, `schedule` resumes it. */
+export const runStepwise = <A, E>(
+  effect: Effect.Effect<A, E>,
+  yields: () => boolean,
+  schedule: Host["schedule"]
+): Fiber.Fiber<A, E> =>
+  Effect.runFork(effect, {
+    scheduler: {
+      executionMode: "async",
+      shouldYield: yields,
+      makeDispatcher: () => ({ scheduleTask: schedule, flush: () => {} })
+    }
+  })
+
 export const layerLogger = (log: (message: unknown) => void) =>
   Logger.layer([Logger.make(({ message }) => log(message))])

@@ -194,5 +194,12 @@ export const runOn = (host: Host, { watch }: Crowd) => {
     Effect.runFork(silent(watch(effect)).pipe(Effect.withClock(clock), Effect.withRandom(random)), { scheduler })
 }
 
+export const runStepwise = <A, E>(
+  effect: Effect.Effect<A, E>,
+  yields: () => boolean,
+  schedule: Host["schedule"]
+): Fiber.RuntimeFiber<A, E> =>
+  Effect.runFork(effect, { scheduler: { shouldYield: () => yields() && 0, scheduleTask: schedule } })
+
 export const layerLogger = (log: (message: unknown) => void) =>
   Logger.replace(Logger.defaultLogger, Logger.make(({ message }) => log(message)))

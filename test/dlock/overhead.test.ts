@@ -1,0 +1,114 @@
+/** What a lock costs its own process, counted and not timed, and what must hold although it costs so little. */
+import * as Edition from "#edition"
+import * as TestEdition from "#test-edition"
+import { assert, it } from "@effect/vitest"
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import * as Scope from "effect/Scope"
+import * as TestClock from "effect/testing/TestClock"
+import { Dlock } from "../../src/index.js"
+import { currentFiber } from "../../src/internal/helpers.js"
+import { isHeldInProcess } from "../../src/internal/lease/heldKeys.js"
+import { newKey } from "./world.js"
+
+/** Counts how often it is copied or searched. */
+class Services extends Map<string, unknown> {
+  visits = 0
+
+  override [Symbol.iterator]() {
+    this.visits++
+    return super[Symbol.iterator]()
+  }
+
+  override values() {
+    this.visits++
+    return super.values()
+  }
+}
+
+it.effect("An uncontended lock neither copies nor searches the services of its caller", () =>
+  Effect.gen(function*() {
+    const [dlock, key, fiber] = [yield* Dlock.Dlock, yield* newKey, yield* currentFiber]
+    const semaphore = yield* dlock.semaphore(key)
+    const services = new Services(Array.from({ length: 1_000 }, (_, i) => [`service ${i}`, i]))
+    yield* Edition.setContext(fiber, Context.makeUnsafe(services))
+    for (let i = 0; i < 20; i++) {
+      yield* dlock.withLock(dlock.withMulti(Effect.void, [`${key}/1`, `${key}/2`]), key)
+      yield* semaphore.withPermits(1)(Effect.void)
+    }
+    assert.strictEqual(services.visits, 0)
+  }).pipe(Effect.provide(Dlock.layerMemory)))
+
+it.effect("An uncontended lock takes few steps of its fiber", () =>
+  Effect.gen(function*() {
+    const locked = (yield* Dlock.Dlock).withLock(Effect.void, yield* newKey)
+    let steps = 0
+    yield* Fiber.join(TestEdition.runStepwise(locked, () => {
+      steps++
+      return false
+    }, queueMicrotask))
+    // It takes 27 on Effect 4 and 42 on Effect 3. The rest is room for other versions of them.
+    assert.isAtMost(steps, process.env["EFFECT"] === "3" ? 50 : 33)
+  }).pipe(Effect.provide(Dlock.layerMemory)))
+
+it.effect("The process forgets a key when its last lease ends, even if no scope ever closes", () =>
+  Effect.gen(function*() {
+    const key = yield* newKey
+    const isKnown = () => isHeldInProcess({ kind: "lock", key })
+    const scope = yield* Scope.make()
+    yield* Effect.gen(function*() {
+      yield* Scope.provide(Dlock.lock(key, { renew: false, ttl: 100 }), scope)
+      yield* (yield* Dlock.semaphore(key)).withPermits(1)(Effect.void)
+      assert.isTrue(isKnown())
+      // This waits for the expiry, and merges the leases of its keys.
+      const merged = yield* Effect.forkChild(Dlock.withMulti(Effect.sync(isKnown), [key, `${key}/2`]))
+      yield* TestClock.adjust(1_000)
+      assert.isTrue(yield* Fiber.join(merged))
+      assert.isFalse(isKnown())
+      yield* Scope.provide(Dlock.lock(key), scope)
+    }).pipe(Effect.provide(Dlock.layerMemory))
+    assert.isFalse(isKnown())
+  }))
+
+it.effect("G88: Fibers that each fork the next under a lock pass on only the locks that are still held", () =>
+  Effect.gen(function*() {
+    const [dlock, key] = [yield* Dlock.Dlock, yield* newKey]
+    const captured = yield* dlock.withLock(Effect.context<never>(), key)
+    const inherited = Effect.map(currentFiber, (fiber) => Edition.servicesOf(Edition.inheritedBy(fiber)).size)
+    const generation = (left: number): Effect.Effect<number, unknown> => {
+      if (left === 0) return Effect.andThen(dlock.assertHeld(key), inherited)
+      const fork = Effect.forkDetach(Effect.suspend(() => generation(left - 1)))
+      const locked = left % 2 === 0
+        ? dlock.withLock(fork, `${key}/${left}`)
+        : Effect.scoped(Effect.andThen(dlock.lock(`${key}/${left}`), fork))
+      return Effect.flatMap(Effect.provide(locked, captured), Fiber.join)
+    }
+    assert.isBelow(yield* dlock.withLock(generation(100), key), (yield* inherited) + 30)
+  }).pipe(Effect.provide(Dlock.layerMemory)))
+
+it.effect("G88: A fork is inside all locks around it, however many they are", () =>
+  Effect.gen(function*() {
+    const key = yield* newKey
+    const keys = Array.from({ length: 20 }, (_, i) => `${key}/${i}`)
+    const nested = (depth: number): Effect.Effect<unknown, unknown, Dlock.Dlock> => {
+      const check = Effect.flatMap(Effect.forkChild(Effect.forEach(keys.slice(0, depth), Dlock.assertHeld)), Fiber.join)
+      const next = keys[depth]
+      return next === undefined ? check : Effect.andThen(Dlock.withLock(nested(depth + 1), next), check)
+    }
+    yield* nested(0)
+  }).pipe(Effect.provide(Dlock.layerMemory)))
+
+it.effect("G88: A fork finds its lock inside a context that its parent captured under an earlier lock", () =>
+  Effect.gen(function*() {
+    const key = yield* newKey
+    const captured = yield* Dlock.withLock(Effect.context<never>(), key)
+    const fork = Effect.forkChild(Effect.provide(Dlock.assertHeld(key), captured))
+    yield* Dlock.withLock(Effect.flatMap(fork, Fiber.join), key)
+  }).pipe(Effect.provide(Dlock.layerMemory)))
+
+it.effect("G88: A lock and a semaphore with the same key are not inside each other", () =>
+  Effect.gen(function*() {
+    const key = yield* newKey
+    yield* Dlock.withLock((yield* Dlock.semaphore(key)).withPermits(1)(Effect.void), key)
+  }).pipe(Effect.provide(Dlock.layerMemory)))
