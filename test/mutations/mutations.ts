@@ -85,8 +85,8 @@ const engine = [
     [
       "a loss that only the leave finds is not told",
       "R45",
-      "mayHaveBeenHeld ? Effect.void",
-      "mayHaveBeenHeld || !mayHaveBeenHeld ? Effect.void"
+      "this.onAbsent(lease, state)",
+      "Effect.void"
     ],
     ["a late answer to a leave is a loss", "R45", "if (this.scheduler.now() >= deadline.at) return Effect.void", ""],
     [
@@ -100,7 +100,7 @@ const engine = [
     [
       "nobody asks about what the lost answer to a leave may have granted",
       "R25",
-      "refreshWaiters(tokens.map(({ target }) => target))",
+      "this.options.refreshWaiters(tokens.map(({ target }) => target))",
       ""
     ]
   ]),

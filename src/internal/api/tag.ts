@@ -1,3 +1,4 @@
+import * as Edition from "#edition"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import type { Service } from "../../Dlock.js"
@@ -12,7 +13,10 @@ export const withDlock = <A, E, R>(
   operation: string,
   site: CallSite | undefined,
   use: (dlock: Service) => Effect.Effect<A, E, R>
-): Effect.Effect<A, E, R | Dlock> => atCallSite(`Dlock.${operation}`, site)(Effect.flatMap(Dlock, use))
+): Effect.Effect<A, E, R | Dlock> =>
+  atCallSite(`Dlock.${operation}`, site)(
+    Effect.withFiber<A, E, R>((fiber) => use(Context.getUnsafe(Edition.contextOf(fiber), Dlock)))
+  )
 
 /** Adds the members that a service lacks if it was written by hand for version 4.0. */
 export const complete = (dlock: Service): Required<Service> =>
