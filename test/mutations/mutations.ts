@@ -233,7 +233,9 @@ const engine = [
     ["the end of a span hides a scoped lock", "R20", "keepAnnounced(fiber, record)", "void record"],
     ["the forks of a body are not inside its lock", "R20", "Edition.setInheritedThen(fiber, marked, run)", "run"],
     ["a fork is inside locks that were acquired later", "R20", "hold.number <= number && ", ""],
-    ["a lock for another scope counts", "R20", "inScopes.includes(hold.scope)", "true"],
+    ["a lock for another scope counts", "R20", "inScopes.includes(hold.scope)", "true"]
+  ]),
+  ...inFile("src/internal/api/holdIndex.ts", [
     ["a lock elsewhere counts", "R20", "env.realm === realm && ", ""]
   ]),
   ...inFile("src/internal/api/reentrancy.ts", [

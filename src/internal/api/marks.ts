@@ -9,7 +9,7 @@ import * as Arr from "effect/Array"
 import * as Context from "effect/Context"
 import { lazy } from "../helpers.js"
 import { makeSecret } from "../tokens.js"
-import type { HoldIndex } from "./holds.js"
+import type { HoldIndex } from "./holdIndex.js"
 
 /** A program can load two copies of the library, whose keys in a context must differ. */
 export const namespace = lazy(() => `effect-dlock/${makeSecret()}`)
@@ -50,7 +50,7 @@ export const withMark = (inherited: Context.Context<never>, mark: Mark): Context
 
 /** The latest mark of each fiber. */
 export const marksIn = (inherited: Context.Context<never>): ReadonlyArray<Mark> => {
-  // The first slot is filled first, so most fibers need not visit their services.
+  // A context with any mark has one in the first slot.
   if (Context.get(inherited, slots()[0]) === undefined) return []
   const latest = new Map<HoldIndex, Mark>()
   for (const value of Edition.servicesOf(inherited).values()) {

@@ -1,0 +1,67 @@
+/** The leases that one fiber or one scope holds. */
+import type * as Effect from "effect/Effect"
+import type { Engine } from "../lease/leaseEngine.js"
+import type { LiveLease } from "../lease/leaseScheduler.js"
+import type { Claim } from "../port/store.js"
+
+/** Identifies the store and the prefix of a service. Services with the same realm wait for each other. */
+export type Realm = string | object
+
+/**
+ * A lease and the service that acquired it. Only the engine of that service can renew and release the lease, but
+ * another service can find it (`Dlock.current`).
+ */
+export interface BoundLease {
+  readonly env: { readonly engine: Engine; readonly realm: Realm }
+  readonly lease: LiveLease
+  /** Takes a scoped lease out of its scope, so that a long-lived scope does not collect released locks. */
+  leaveScope?: Effect.Effect<void>
+  /** Whether a writer has become a reader, or may have. */
+  isLowered?: boolean
+  /** Whether only an async context says that the code runs under it. A socket or a queue can have inherited that. */
+  readonly isAssumed?: boolean
+}
+
+/** A lease that a fiber holds, around a body or for a scope. */
+export interface Hold {
+  readonly bound: BoundLease
+  readonly fiber: { readonly id: number; readonly holds: HoldIndex }
+  /** The holds of its scope. Undefined around a body. */
+  readonly scope: HoldIndex | undefined
+  /** Later holds have higher numbers. */
+  readonly number: number
+}
+
+/** Holds by their keys, so that a search does not get slower with the number of locks. */
+export class HoldIndex {
+  // Private at run time too, because a printed context must not show tokens (R19, secret tokens).
+  readonly #byKey = new Map<string, Set<Hold>>()
+
+  get isEmpty(): boolean {
+    return this.#byKey.size === 0
+  }
+
+  add(hold: Hold): void {
+    for (const { key } of hold.bound.lease.claims) {
+      this.#byKey.set(key, (this.#byKey.get(key) ?? new Set()).add(hold))
+    }
+  }
+
+  delete(hold: Hold): void {
+    for (const { key } of hold.bound.lease.claims) {
+      const holds = this.#byKey.get(key)
+      holds?.delete(hold)
+      if (holds?.size === 0) this.#byKey.delete(key)
+    }
+  }
+
+  find(realm: Realm, claim: Claim, counts: (hold: Hold) => boolean): Hold | undefined {
+    for (const hold of this.#byKey.get(claim.key) ?? []) {
+      const { env, lease } = hold.bound
+      // All claims of a lease have the same kind.
+      const isSame = env.realm === realm && lease.claims[0]?.kind === claim.kind
+      if (isSame && lease.state._tag !== "Ended" && counts(hold)) return hold
+    }
+    return undefined
+  }
+}
