@@ -111,7 +111,6 @@ const judgeHolds = (record: Record, turns: ReadonlyArray<Turn>, calls: ReadonlyA
  */
 const firstAnswers = (runs: ReadonlyMap<string, Run>, answers: ReadonlyArray<Answer>): ReadonlyMap<string, number> => {
   const times = new Map<string, number>()
-  const missing: Array<string> = []
   for (const { name, process, to } of answers) {
     if (name === undefined || runs.get(name)?.process !== process) continue
     times.set(name, Math.min(to, times.get(name) ?? Infinity))
