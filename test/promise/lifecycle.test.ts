@@ -152,6 +152,30 @@ describe("making and closing locks for promises", () => {
     assert.instanceOf(await rejectionOf(a.health()), DlockPromise.BackendError)
   })
 
+  test("A job that `close` tells to stop can call `close` too", async ({ a, key }) => {
+    const job = manualJob()
+    const leading = a.singleton(key, job.run)
+    const signal = await job.started
+    const closedAgain = new Promise((resolve) => signal.addEventListener("abort", () => resolve(a.close())))
+    const closed = a.close()
+    await untilAborted(signal)
+    job.resolve()
+    await Promise.all([leading, closed, closedAgain])
+  })
+
+  it("A job that was abandoned after `maxRun` gets no lock once `close` has ended", async () => {
+    const [locks, job] = [DlockPromise.make(Dlock.layerMemory), manualJob()]
+    const late = await new Promise<() => Promise<void>>((resolve) =>
+      rejectionOf(locks.fanout("id", (context) => {
+        resolve(AsyncResource.bind(() => locks.withLock("k", () => {})))
+        return job.run(context)
+      }, { maxRun: 10 }))
+    )
+    await locks.close()
+    assertClosed(await rejectionOf(late()))
+    job.resolve()
+  })
+
   test("A job can close its own locks", async ({ a, b, key }) => {
     assert.isTrue(await a.withLock(key, () => a.close().then(() => isHeld(b, key))))
     await a.close()

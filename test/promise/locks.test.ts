@@ -118,6 +118,38 @@ describe("locks for promises", () => {
     assert.isTrue(outcomes.has("cancelled"))
   })
 
+  test("A call that is cancelled as its lock is granted does not start its job", async ({ key, operator }) => {
+    const request = new AbortController()
+    const cancel = Effect.sync(() => request.abort("cancelled"))
+    // The interruption cannot arrive before the body is called.
+    const withLock: Dlock.Service["withLock"] = (body, key) =>
+      Effect.uninterruptible(Effect.andThen(cancel, operator.withLock(body, key)))
+    await using locks = DlockPromise.make(Layer.succeed(Dlock.Dlock, { ...operator, withLock }))
+    let hasRun = false
+    const call = locks.withLock(key, () => hasRun = true, { signal: request.signal })
+    assert.deepStrictEqual([await rejectionOf(call), hasRun], ["cancelled", false])
+  })
+
+  test("A singleton that cancels itself in its first step is told to stop, and is awaited", async ({ a, b, key }) => {
+    await a.withLock(key, () => {})
+    const stop = new AbortController()
+    let wasHeld = false
+    const call = a.singleton(key, async ({ signal }) => {
+      stop.abort("enough")
+      await untilAborted(signal)
+      wasHeld = await isHeld(b, key)
+    }, { signal: stop.signal })
+    assert.deepStrictEqual([await rejectionOf(call), wasHeld], ["enough", true])
+  })
+
+  test("A job never starts before its call has returned", async ({ a, key }) => {
+    await a.withLock(key, () => {})
+    let hasReturned = false
+    const call = a.withLock(key, () => hasReturned)
+    hasReturned = true
+    assert.isTrue(await call)
+  })
+
   test("A lost lock aborts the job's signal, and the call rejects once the job has settled", async (setup) => {
     const { a, key, operator } = setup
     const job = manualJob()

@@ -1,6 +1,5 @@
-/** Runs the calls of `DlockPromise` on a layer: builds it, cancels calls, and closes it after the last one. */
+/** The calls of one instance of `DlockPromise`. Builds the layer for the first, and closes it after the last. */
 import * as Edition from "#edition"
-import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import type * as Layer from "effect/Layer"
@@ -8,27 +7,12 @@ import * as ManagedRuntime from "effect/ManagedRuntime"
 import { BackendError } from "../../DlockError.js"
 import * as Reentrancy from "../api/reentrancy.js"
 import type { Dlock } from "../api/tag.js"
-import { Thrown } from "../foreignErrors.js"
+import { currentFiber } from "../helpers.js"
 import { stacklessError } from "../port/errors.js"
 import { onAbort } from "./abortListeners.js"
+import { Call, unwrap } from "./call.js"
 import type { Run } from "./jobs.js"
 import { enclosingRuns } from "./jobs.js"
-
-type Runtime = ManagedRuntime.ManagedRuntime<Dlock, unknown>
-
-/** One call, from its start until its promise has settled. */
-export interface Call {
-  /** The jobs that it was made in. */
-  readonly inside: ReadonlyArray<Run>
-  /** Aborted when the call is cancelled, with the reason that it rejects with. */
-  readonly cancelled: AbortSignal
-  /** `Running`: a job has begun. `Committed`: the same, and neither a signal nor `close` cancels the call any more. */
-  phase: "Waiting" | "Running" | "Committed"
-  /** Cancels the call in any phase. */
-  readonly abort: (reason: unknown) => void
-  /** Makes the call resolve with this value even if `close` cancels it, unless its own signal already has. */
-  readonly succeed: (value: unknown) => void
-}
 
 export interface CallOptions {
   readonly operation: string
@@ -42,105 +26,86 @@ export interface CallOptions {
 
 export class Calls {
   readonly #layer: Layer.Layer<Dlock, unknown>
-  /** The calls and jobs that `close` waits for. */
-  readonly #pending = new Set<Promise<unknown>>()
-  readonly #closing = new AbortController()
-  #runtime: Promise<Runtime> | undefined
+  #ready: Promise<Edition.Start<Dlock>> | undefined
+  /** Set once the layer is built. */
+  #runtime: ManagedRuntime.ManagedRuntime<Dlock, unknown> | undefined
+  /** The number of calls and jobs that `close` waits for. */
+  #pending = 0
+  #onIdle: (() => void) | undefined
+  /** What `close` calls at once. */
+  readonly #onClose = new Set<() => void>()
   #closed: Promise<void> | undefined
 
   constructor(layer: Layer.Layer<Dlock, unknown>) {
     this.#layer = layer
   }
 
-  run<A>(options: CallOptions, effectOf: (call: Call) => Effect.Effect<A, unknown, Dlock>): Promise<A> {
-    const result = this.#run(options, effectOf)
-    const onSettled = this.delayClose()
-    result.then(onSettled, onSettled)
-    // A new promise, so that Node reports a rejection that the caller does not handle.
-    return result.then((value) => value)
+  async run<A>(
+    { onClose, operation, signal }: CallOptions,
+    effectOf: (call: Call) => Effect.Effect<A, unknown, Dlock>
+  ): Promise<A> {
+    const call = new Call(enclosingRuns(), signal)
+    const effect = Reentrancy.inside(call.inside, effectOf(call))
+    const isPartOfJob = onClose !== "cancelAlways" && this.#isInOwnJob(call.inside)
+    if (this.#closed !== undefined && !isPartOfJob) throw closed(operation, call)
+    if (signal !== undefined) checkSignal(signal)
+
+    const removeListener = signal && onAbort(signal, () => call.cancel(reasonOf(signal)))
+    const cancelAsClosed = () => call.cancel(closed(operation, call))
+    if (onClose !== "finish" && !isPartOfJob) this.#onClose.add(cancelAsClosed)
+    const onDone = this.delayClose()
+    try {
+      return call.resultOf(await call.run(this.#ready ??= this.#build(), effect))
+    } finally {
+      onDone()
+      this.#onClose.delete(cancelAsClosed)
+      removeListener?.()
+    }
   }
 
-  /** Makes `close` wait until the returned function is called. */
+  /** Makes `close` wait until the returned function is called, which must happen once. */
   delayClose(): () => void {
-    let resolve = () => {}
-    const done = new Promise<void>((onDone) => resolve = onDone)
-    this.#pending.add(done)
+    this.#pending++
     return () => {
-      this.#pending.delete(done)
-      resolve()
+      if (--this.#pending === 0) this.#onIdle?.()
     }
   }
 
   /** Suspends until `close` has been called. */
   readonly closing: Effect.Effect<void> = Edition.callback((resume) => {
-    const { signal } = this.#closing
-    return signal.aborted ? resume(Effect.void) : Effect.sync(onAbort(signal, () => resume(Effect.void)))
+    const onClose = () => resume(Effect.void)
+    if (this.#closed !== undefined) return onClose()
+    this.#onClose.add(onClose)
+    return Effect.sync(() => void this.#onClose.delete(onClose))
   })
 
   close(): Promise<void> {
-    this.#closed ??= this.#close()
+    if (this.#closed === undefined) {
+      // This comes first, because a job that is told to stop can call `close` again.
+      this.#closed = this.#disposeWhenIdle()
+      for (const onClose of this.#onClose) onClose()
+    }
     return this.#isInOwnJob(enclosingRuns()) ? Promise.resolve() : this.#closed
   }
 
-  async #run<A>(
-    { onClose, operation, signal }: CallOptions,
-    effectOf: (call: Call) => Effect.Effect<A, unknown, Dlock>
-  ): Promise<A> {
-    const controller = new AbortController()
-    let success: { readonly value: unknown } | undefined
-    const call: Call = {
-      inside: enclosingRuns(),
-      cancelled: controller.signal,
-      phase: "Waiting",
-      abort: (reason) => controller.abort(reason),
-      succeed: (value) => signal?.aborted || (success = { value })
+  /** The runtime need not track the fibers of calls, because it is disposed only after the last one has ended. */
+  async #build(): Promise<Edition.Start<Dlock>> {
+    const runtime = ManagedRuntime.make(this.#layer)
+    const built = await runtime.runPromiseExit(Effect.map(currentFiber, (fiber) => Edition.starter<Dlock>(fiber)))
+    if (Exit.isSuccess(built)) this.#runtime = runtime
+    else {
+      // A runtime remembers that its layer has failed, so the next call gets a new one.
+      this.#ready = undefined
+      await runtime.dispose()
     }
-    const effect = Reentrancy.inside(call.inside, effectOf(call))
-    const cancel = (reason: unknown) => call.phase === "Committed" ? undefined : controller.abort(reason)
-
-    const isPartOfJob = onClose !== "cancelAlways" && this.#isInOwnJob(call.inside)
-    if (this.#closing.signal.aborted && !isPartOfJob) throw closed(operation, call)
-    if (signal !== undefined) checkSignal(signal)
-    const removeListeners = [
-      signal && onAbort(signal, () => cancel(signal.reason)),
-      onClose === "finish" || isPartOfJob
-        ? undefined
-        : onAbort(this.#closing.signal, () => cancel(closed(operation, call)))
-    ]
-    try {
-      const runtime = await unlessAborted(this.#open(), call.cancelled)
-      call.cancelled.throwIfAborted()
-      const exit = await runtime.runPromiseExit(effect, { signal: call.cancelled })
-      // SAFETY: that is the value of the job, which is also that of a call that is not committed.
-      if (call.cancelled.aborted && success !== undefined) return success.value as A
-      call.cancelled.throwIfAborted()
-      return unwrap(exit)
-    } finally {
-      for (const remove of removeListeners) remove?.()
-    }
+    return unwrap(built)
   }
 
-  /** A runtime remembers that its layer has failed, so the next call gets a new one. */
-  #open(): Promise<Runtime> {
-    const build = async () => {
-      const runtime = ManagedRuntime.make(this.#layer)
-      const built = await runtime.runPromiseExit(Effect.void)
-      if (Exit.isFailure(built)) {
-        this.#runtime = undefined
-        await runtime.dispose()
-      }
-      unwrap(built)
-      return runtime
-    }
-    return this.#runtime ??= build()
-  }
-
-  async #close(): Promise<void> {
-    this.#closing.abort()
+  async #disposeWhenIdle(): Promise<void> {
     // A running job can make further calls.
-    while (this.#pending.size > 0) await Promise.all(this.#pending)
-    const runtime = await this.#runtime?.catch(() => undefined)
-    await runtime?.dispose()
+    while (this.#pending > 0) await new Promise<void>((resolve) => this.#onIdle = resolve)
+    await this.#ready?.catch(() => {})
+    await this.#runtime?.dispose()
   }
 
   #isInOwnJob(runs: ReadonlyArray<Run>): boolean {
@@ -160,19 +125,8 @@ const checkSignal = (signal: AbortSignal): void => {
   if (typeof signal?.addEventListener !== "function") {
     throw new TypeError("effect-dlock: option `signal` must be an AbortSignal, such as `controller.signal`")
   }
-  // A polyfill may have no `reason`, and a new signal then has the usual one.
-  if (signal.aborted) throw AbortSignal.abort(signal.reason).reason
+  if (signal.aborted) throw reasonOf(signal)
 }
 
-const unlessAborted = <A>(promise: Promise<A>, signal: AbortSignal): Promise<A> =>
-  new Promise((resolve, reject) => {
-    signal.addEventListener("abort", () => reject(signal.reason))
-    promise.then(resolve, reject)
-  })
-
-/** Returns the value, or throws the first error. The loss of a lock comes before the exception of its job. */
-export const unwrap = <A>(exit: Exit.Exit<A, unknown>): A => {
-  if (Exit.isSuccess(exit)) return exit.value
-  const [error = Cause.squash(exit.cause)] = Edition.errorsIn(exit.cause)
-  throw error instanceof Thrown ? error.error : error
-}
+/** A polyfill may have no `reason`, and a new signal then has the usual one. */
+const reasonOf = (signal: AbortSignal): unknown => AbortSignal.abort(signal.reason).reason

@@ -10,7 +10,7 @@ import * as Reentrancy from "../api/reentrancy.js"
 import { withDlock } from "../api/tag.js"
 import { Thrown } from "../foreignErrors.js"
 import type { Calls } from "./calls.js"
-import { awaitJob, bindJob } from "./jobs.js"
+import { awaitJob, bindJob, Run } from "./jobs.js"
 import { copyOf, fromShared, toShared } from "./sharedErrors.js"
 
 export const fanout = <A>(
@@ -21,13 +21,13 @@ export const fanout = <A>(
   options: FanoutOptions<A> | undefined
 ): Promise<A> =>
   calls.run({ operation: "fanout", signal: options?.signal, onClose: "finish" }, () => {
-    const start = bindJob("fanout", job)
+    const bound = bindJob("fanout", job)
     const adapted = adapt(options ?? {})
     let ownException: Thrown | undefined
     const shared = Effect.withFiber<A, Thrown>((fiber) =>
       awaitJob(
         // The job belongs to all of its callers, so it does not run inside the locks of this one.
-        (signal) => start({ signal }, [], { ...Reentrancy.enclosureOfJob(fiber), owner: calls, hasSettled: false }),
+        (signal) => bound({ signal }, [], new Run(calls, Reentrancy.enclosureOfJob(fiber))),
         Effect.void
       )
     ).pipe(Effect.mapError((thrown) => {

@@ -6,7 +6,8 @@ import type { HeldLock, Job, LockContext } from "../../DlockPromise.js"
 import type * as Lock from "../../Lock.js"
 import { sleep } from "../engine/clock.js"
 import { logWarning } from "../log.js"
-import type { Call, Calls } from "./calls.js"
+import type { Call } from "./call.js"
+import type { Calls } from "./calls.js"
 
 /** Node 20 defines the symbol only in its main context, so not in a test of Jest. TypeScript falls back to this one. */
 export const asyncDispose: typeof Symbol.asyncDispose = Symbol.asyncDispose ?? Symbol.for("nodejs.asyncDispose")

@@ -9,10 +9,22 @@ import { Thrown } from "../foreignErrors.js"
 import { lazy } from "../helpers.js"
 
 /** One run of a job. */
-export interface Run extends Enclosure {
-  /** The `Calls` that it belongs to. */
-  readonly owner: object
-  hasSettled: boolean
+export class Run implements Enclosure {
+  owned: Enclosure["owned"]
+  job: Enclosure["job"]
+  hasSettled = false
+
+  /** `owner` is the `Calls` that it belongs to. */
+  constructor(readonly owner: object, { job, owned }: Enclosure) {
+    this.owned = owned
+    this.job = job
+  }
+
+  settle(): void {
+    this.hasSettled = true
+    // A timer of the job keeps this run, which must not keep the async context of the run that has scheduled it.
+    this.owned = this.job = undefined
+  }
 }
 
 /** Shared by all instances, because two of them on one Redis wait for each other. */
@@ -22,54 +34,53 @@ const runs = lazy(() => new AsyncLocalStorage<ReadonlyArray<Run>>())
 export const enclosingRuns = (): ReadonlyArray<Run> => runs().getStore()?.filter((run) => !run.hasSettled) ?? []
 
 /** Starts the job inside those runs, and returns a promise that never rejects. */
-export type StartJob<Context, A> = (
+type BoundJob<Context, A> = (
   context: Context,
   inside: ReadonlyArray<Run>,
   run: Run
 ) => Promise<Exit.Exit<A, Thrown>>
 
 /** Binds a job to the caller's `AsyncLocalStorage`, because the reply to another call can be what starts it. */
-export const bindJob = <Context, A>(operation: string, job: Job<Context, A>): StartJob<Context, A> => {
+export const bindJob = <Context, A>(operation: string, job: Job<Context, A>): BoundJob<Context, A> => {
   if (typeof job !== "function") {
     throw new TypeError(`effect-dlock: the job of \`${operation}\` must be a function, such as \`() => charge()\``)
   }
-  const start: StartJob<Context, A> = async (context, inside, run) => {
-    try {
-      return Exit.succeed(await runs().run([...inside, run], job, context))
-    } catch (error) {
-      return Exit.fail(new Thrown(error))
-    } finally {
-      // A timer of the job keeps this run, which must not keep the async context of the run that has scheduled it.
-      Object.assign(run, { hasSettled: true, owned: undefined, job: undefined })
-    }
-  }
-  return AsyncResource.bind(start, "effect-dlock")
+  // Not `AsyncResource.bind`, which takes several microseconds to build its function.
+  const resource = new AsyncResource("effect-dlock")
+  return (context, inside, run) =>
+    resource.runInAsyncScope(async () => {
+      try {
+        return Exit.succeed(await runs().run([...inside, run], job, context))
+      } catch (error) {
+        return Exit.fail(new Thrown(error))
+      } finally {
+        run.settle()
+      }
+    })
 }
+
+/** Starts a bound job with the signal that tells it to stop. */
+export type StartJob<A> = (signal: AbortSignal) => Promise<Exit.Exit<A, Thrown>>
 
 /**
  * Waits for a job. A promise cannot be interrupted, so an interruption aborts the job's signal and then keeps waiting,
  * which keeps the lock held.
  */
-export const awaitJob = <A>(
-  start: (signal: AbortSignal) => Promise<Exit.Exit<A, Thrown>>,
-  abortReason: Effect.Effect<unknown>
-): Effect.Effect<A, Thrown> =>
-  Effect.uninterruptibleMask((restore) =>
-    Effect.suspend(() => {
-      const controller = new AbortController()
-      const promise = start(controller.signal)
-      const settled = Effect.promise(() => promise)
-      return Effect.matchCauseEffect(restore(settled), {
-        onSuccess: (exit) => exit,
-        onFailure: (interruption) =>
-          abortReason.pipe(
-            Effect.map((reason) => controller.abort(reason)),
-            Effect.andThen(Effect.flatten(settled)),
-            Effect.catchIf(({ error }) => isAbort(error, controller.signal), () => Effect.failCause(interruption))
-          )
-      })
+export const awaitJob = <A>(start: StartJob<A>, abortReason: Effect.Effect<unknown>): Effect.Effect<A, Thrown> =>
+  Effect.uninterruptibleMask((restore) => {
+    const controller = new AbortController()
+    const promise = start(controller.signal)
+    const settled = Effect.promise(() => promise)
+    return Effect.matchCauseEffect(restore(settled), {
+      onSuccess: (exit) => exit,
+      onFailure: (interruption) =>
+        abortReason.pipe(
+          Effect.map((reason) => controller.abort(reason)),
+          Effect.andThen(Effect.flatten(settled)),
+          Effect.catchIf(({ error }) => isAbort(error, controller.signal), () => Effect.failCause(interruption))
+        )
     })
-  )
+  })
 
 /** Whether the job threw only because its signal was aborted. */
 const isAbort = (error: unknown, signal: AbortSignal): boolean =>

@@ -1,0 +1,80 @@
+/** One call of `DlockPromise`: runs its effect, cancels it, and decides how it ends. */
+import * as Edition from "#edition"
+import * as Cause from "effect/Cause"
+import type * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import type { Dlock } from "../api/tag.js"
+import { Thrown } from "../foreignErrors.js"
+import type { Run } from "./jobs.js"
+
+export class Call {
+  /** `Running`: a job has begun. `Committed`: the same, and neither a signal nor `close` cancels the call any more. */
+  phase: "Waiting" | "Running" | "Committed" = "Waiting"
+  /** Set when the call is cancelled, with the reason that it rejects with. */
+  cancelled: { readonly reason: unknown } | undefined
+  #success: { readonly value: unknown } | undefined
+  /** What a cancellation does now. */
+  #stop: ((reason: unknown) => void) | undefined
+
+  constructor(
+    /** The jobs that it was made in. */
+    readonly inside: ReadonlyArray<Run>,
+    private readonly signal: AbortSignal | undefined
+  ) {}
+
+  /** Runs the effect once the layer is built, and never on the caller's stack. */
+  run<A>(
+    ready: Promise<Edition.Start<Dlock>>,
+    effect: Effect.Effect<A, unknown, Dlock>
+  ): Promise<Exit.Exit<A, unknown>> {
+    return new Promise((resolve, reject) => {
+      // A cancelled call does not wait for the layer.
+      this.#onCancel(reject)
+      ready.then((start) => {
+        if (this.cancelled) return
+        // From here on the call ends with its fiber, even if the first steps start a job that cancels it.
+        this.#stop = undefined
+        const fiber = start(effect)
+        fiber.addObserver(resolve)
+        this.#onCancel(() => Edition.interrupt(fiber))
+      }, reject)
+    })
+  }
+
+  /** Returns what the call resolves with, or throws what it rejects with. */
+  resultOf<A>(exit: Exit.Exit<A, unknown>): A {
+    if (!this.cancelled) return unwrap(exit)
+    if (this.#success === undefined) throw this.cancelled.reason
+    // SAFETY: that is the value of the job, which is also that of a call that is not committed.
+    return this.#success.value as A
+  }
+
+  /** Cancels the call, unless it is committed. */
+  cancel(reason: unknown): void {
+    if (this.phase !== "Committed") this.abort(reason)
+  }
+
+  /** Cancels the call in any phase. The first reason counts. */
+  abort(reason: unknown): void {
+    if (this.cancelled) return
+    this.cancelled = { reason }
+    this.#stop?.(reason)
+  }
+
+  /** Makes the call resolve with this value even if `close` cancels it, unless its own signal already has. */
+  succeed(value: unknown): void {
+    if (!this.signal?.aborted) this.#success = { value }
+  }
+
+  #onCancel(stop: (reason: unknown) => void): void {
+    if (this.cancelled) stop(this.cancelled.reason)
+    else this.#stop = stop
+  }
+}
+
+/** Returns the value, or throws the first error. The loss of a lock comes before the exception of its job. */
+export const unwrap = <A>(exit: Exit.Exit<A, unknown>): A => {
+  if (Exit.isSuccess(exit)) return exit.value
+  const [error = Cause.squash(exit.cause)] = Edition.errorsIn(exit.cause)
+  throw error instanceof Thrown ? error.error : error
+}

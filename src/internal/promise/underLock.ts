@@ -1,0 +1,65 @@
+/** Runs the job of a promise user under a lock of any kind. */
+import * as Edition from "#edition"
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import type { Service } from "../../Dlock.js"
+import type { Job, LockOptions } from "../../DlockPromise.js"
+import type * as Lock from "../../Lock.js"
+import type { CallSite } from "../api/callSite.js"
+import * as Reentrancy from "../api/reentrancy.js"
+import { withDlock } from "../api/tag.js"
+import { Thrown } from "../foreignErrors.js"
+import { logWarning } from "../log.js"
+import type { Call } from "./call.js"
+import type { Calls } from "./calls.js"
+import type { StartJob } from "./jobs.js"
+import { awaitJob, bindJob, Run } from "./jobs.js"
+
+export interface LockCall<L, Context, A> {
+  readonly operation: string
+  readonly site: CallSite | undefined
+  readonly job: Job<Context, A>
+  readonly contextOf: (lock: L, signal: AbortSignal) => Context
+  readonly options: Pick<LockOptions, "signal"> | undefined
+}
+
+/** `acquire` passes the body to a `with…` function of the service. */
+export const underLock = <L extends Lock.Lease, Context, A, B>(
+  calls: Calls,
+  { contextOf, job, operation, options, site }: LockCall<L, Context, A>,
+  acquire: (dlock: Service, body: (lock: L) => Effect.Effect<A, Thrown>, call: Call) => Effect.Effect<B, unknown>
+): Promise<B> => {
+  // A singleton may run forever, so it can be stopped at any time.
+  const isSingleton = operation === "singleton"
+  return calls.run({ operation, signal: options?.signal, onClose: isSingleton ? "cancelAlways" : "cancel" }, (call) => {
+    const bound = bindJob(operation, job)
+    const body = (lock: L) => {
+      // The interruption of a cancelled call can still be on its way.
+      if (call.cancelled) return Effect.interrupt
+      call.phase = isSingleton ? "Running" : "Committed"
+      const run = new Run(calls, Reentrancy.enclosureOfLock(lock))
+      const start: StartJob<A> = (signal) => bound(contextOf(lock, signal), call.inside, run)
+      return isSingleton ? awaitSingleton(call, lock, start) : awaitJob(start, abortReason(call, lock))
+    }
+    return withDlock(operation, site, (dlock) => logHiddenException(call, acquire(dlock, body, call)))
+  })
+}
+
+/** Why the job must stop: its lock is lost, or else its call was cancelled. */
+const abortReason = (call: Call, lock: Lock.Lease): Effect.Effect<unknown> =>
+  Effect.suspend(() => Effect.match(lock.check, { onFailure: (lost) => lost, onSuccess: () => call.cancelled?.reason }))
+
+/** The value of a singleton counts even after `close` has interrupted it, as long as it still has its lock. */
+const awaitSingleton = <A>(call: Call, lock: Lock.Lease, start: StartJob<A>): Effect.Effect<A, Thrown> => {
+  let exit: Exit.Exit<A, Thrown> | undefined
+  const awaited = awaitJob((signal) => start(signal).then((settled) => exit = settled), abortReason(call, lock))
+  const noteSuccess = () => exit !== undefined && Exit.isSuccess(exit) && call.succeed(exit.value)
+  return Effect.ensuring(awaited, Effect.ignore(Effect.map(lock.check, noteSuccess)))
+}
+
+/** A promise has one reason. If that is the loss of the lock or a cancellation, the job's exception is logged. */
+const logHiddenException = <A>(call: Call, effect: Effect.Effect<A, unknown>): Effect.Effect<A, unknown> =>
+  Effect.onError(effect, (cause) => {
+    const hidden = Edition.errorsIn(cause).slice(call.cancelled ? 0 : 1).find((error) => error instanceof Thrown)
+    return hidden === undefined ? Effect.void : logWarning("A job threw after it was told to stop", hidden.error)
+  })
