@@ -16,7 +16,7 @@ import type { Scenario } from "./scenario.js"
 import { routes } from "./scenario.js"
 import { contended, handover, semaphore } from "./scenarios/contended.js"
 import { fanout } from "./scenarios/fanout.js"
-import { several, uncontended } from "./scenarios/free.js"
+import { services, several, uncontended } from "./scenarios/free.js"
 import { held } from "./scenarios/held.js"
 import { quorum } from "./scenarios/quorum.js"
 import { bundleWorkers } from "./support/bundle.js"
@@ -27,6 +27,7 @@ import { median } from "./support/stats.js"
 
 const parts: Record<string, ReadonlyArray<Scenario>> = {
   uncontended: routes.flatMap((route) => [1, 16, 64].map((callers) => uncontended(callers, route))),
+  services: [services],
   several: routes.map(several),
   contended: routes.flatMap((route) => [handover(route), contended(route)]),
   semaphore: routes.map(semaphore),
@@ -48,7 +49,9 @@ const choose = (what: string, all: object, list: string | undefined): ReadonlyAr
 }
 
 const scenarios = choose("part", parts, options.only).flatMap((name) => parts[name] ?? [])
-const players = ["ours", "oursOnThree", ...choose("contender", contenders, options.with)]
+/** These play whatever `--with` says, so that no table is empty. */
+const always = ["ours", "oursOnThree", "oursAmong10", "oursAmong1000"]
+const players = [...always, ...choose("contender", contenders, options.with)]
 const isWhole = options.only === undefined && options.with === undefined
 const out = options.out ?? (isWhole ? path.join(import.meta.dirname, "RESULTS.md") : undefined)
 

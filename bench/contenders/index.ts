@@ -4,6 +4,9 @@ import type { Contender } from "../contender.js"
 export const contenders = {
   bare: async () => (await import("./bare.js")).bare,
   ours: async () => (await import("./ours.js")).ours,
+  oursWithPromises: async () => (await import("./ours.js")).oursWithPromises,
+  oursAmong10: async () => (await import("./ours.js")).oursAmong(10),
+  oursAmong1000: async () => (await import("./ours.js")).oursAmong(1_000),
   oursUnawaited: async () => (await import("./ours.js")).oursUnawaited,
   oursOnNodeRedis: async () => (await import("./ours.js")).oursOnNodeRedis,
   oursOnEffect3: async () => (await import("./ours.js")).oursOnEffect3,

@@ -1,12 +1,14 @@
 /** effect-dlock, from its sources. */
 import * as Edition from "#edition"
+import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Layer from "effect/Layer"
 import * as ManagedRuntime from "effect/ManagedRuntime"
 import * as Scope from "effect/Scope"
 import { Redis } from "ioredis"
-import { Dlock, PubSubLayer, RedisLayer } from "../../src/index.js"
+import { setTimeout as sleep } from "node:timers/promises"
+import { Dlock, DlockPromise, PubSubLayer, RedisLayer } from "../../src/index.js"
 import type { Contender, Session } from "../contender.js"
 import { counted, countedClient } from "../support/counting.js"
 import type { WithLock } from "../support/loops.js"
@@ -66,9 +68,36 @@ export const ours: Contender = {
   open: async (url) => ({ ...await openOn(Dlock.layerRedis({ url })), hold: (keys, ttl) => hold(url, keys, ttl) })
 }
 
+export const oursWithPromises: Contender = {
+  name: "effect-dlock with promises",
+  options: "`DlockPromise.make({ url })` with all defaults, and `withLock` with an async function",
+  open: async (url) => {
+    counted(Redis)
+    const locks = DlockPromise.make({ url })
+    await locks.withLock(`first use by ${process.pid}`, () => sleep(100))
+    return {
+      cycle: ({ again, body, keys }) =>
+        Promise.all(keys.map(async (key) => {
+          do await locks.withLock(key, async () => body())
+          while (again())
+        }))
+    }
+  }
+}
+
+/** In an application that has this many services of its own. */
+export const oursAmong = (services: number): Contender => ({
+  name: `effect-dlock among ${services.toLocaleString("en-US")} services`,
+  options: "the defaults, with that many other services in the context of each caller",
+  open: (url) => {
+    const others = new Map(Array.from({ length: services }, (_, i) => [`bench/Service${i}`, {}]))
+    return openOn(Layer.merge(Dlock.layerRedis({ url }), Layer.succeedContext(Context.makeUnsafe<never>(others))))
+  }
+})
+
 export const oursUnawaited: Contender = {
   name: "effect-dlock, release not awaited",
-  options: "the same with `awaitRelease: false`",
+  options: "`Dlock.layerRedis` with `awaitRelease: false`",
   open: (url) => openOn(Dlock.layerRedis({ url, awaitRelease: false }))
 }
 

@@ -1,4 +1,4 @@
-/** Uncontended locks, acquired and released. Compares each library with two bare commands. */
+/** Uncontended locks, acquired and released. Compares each library with two bare commands and redis-semaphore. */
 import type { Route, Scenario } from "../scenario.js"
 import { titled } from "../scenario.js"
 import type { Group } from "../support/group.js"
@@ -8,6 +8,7 @@ import type { CycleWork } from "../support/work.js"
 const columns: Scenario["columns"] = [
   { figure: "speed", title: "locks per second" },
   { figure: "speed", title: "relative to bare commands", of: "bare" },
+  { figure: "speed", title: "relative to redis-semaphore", of: "redisSemaphore" },
   { figure: "latency", title: "latency (ms)" },
   { figure: "cpuMicros", title: "client CPU per lock (µs)" },
   { figure: "redisMicros", title: "Redis CPU per lock (µs)" },
@@ -30,6 +31,7 @@ export const uncontended = (callers: number, route: Route): Scenario => ({
   contenders: [
     "bare",
     "ours",
+    "oursWithPromises",
     "oursOnNodeRedis",
     "oursOnEffect3",
     "redisSemaphore",
@@ -45,6 +47,19 @@ export const uncontended = (callers: number, route: Route): Scenario => ({
   play: (group) => cycle(group, route, "cycle", callers),
   columns
 })
+
+export const services: Scenario = {
+  title: titled("Uncontended locks in a small and a large application: 64 callers", "local"),
+  contenders: ["oursAmong10", "oursAmong1000"],
+  rounds: 7,
+  warmUp,
+  play: (group) => cycle(group, "local", "cycle", 64),
+  columns: [
+    { figure: "speed", title: "locks per second" },
+    { figure: "cpuMicros", title: "client CPU per lock (µs)" },
+    { figure: "cpuMicros", title: "relative to 10 services", of: "oursAmong10" }
+  ]
+}
 
 const warmUpSeveral = (group: Group) => cycle(group, "local", "multi", 8, 1_000)
 

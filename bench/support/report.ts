@@ -49,7 +49,7 @@ const nameOf = ({ id, name, wrong }: Played): string => {
 
 export const sectionOf = (result: Result): string => {
   const { notes, title } = result.scenario
-  // A run with only some contenders can lack the one that a column compares with.
+  // A scenario, or a run with only some contenders, can lack the one that a column compares with.
   const columns = result.scenario.columns.filter(({ of }) => of === undefined || find(result, of) !== undefined)
   const header = ["", ...columns.map((column) => column.title)]
   const rows = result.played.map((played) => [nameOf(played), ...columns.map((one) => cellOf(result, played, one))])
