@@ -62,7 +62,7 @@ const renewed = (more: Partial<LeaderLease> = {}): LeaderLease =>
   lease({ deadline: until(3_000), refreshAt: 6_000, lastRefreshAt: 3_000, joined: undefined, ...more })
 
 /** Three calls came before the job began. */
-const run = { clearedCalls: 3, isResumed: false }
+const run = { admittedCalls: 3, isResumed: false }
 
 const leading = (more: Partial<LeaderLease> = {}, wanted = true): Leading => ({
   ...{ _tag: "Leading", run, lease: lease(more), wanted }
@@ -77,7 +77,7 @@ const landing: SharedOutcome = {
   payload: "x",
   knownRunningAt: Infinity,
   finishedAt: -Infinity,
-  clearedCalls: 3
+  admittedCalls: 3
 }
 const unconfirmed: SharedOutcome = { ...landing, forgottenAt: "unknown" }
 const finishing = (inTime = true, endedAt = 100): Finishing => ({
@@ -233,7 +233,7 @@ describe("a join", () => {
       joining(),
       at(100, heard(-Infinity, outcome)),
       ended,
-      land({ payload: "x", finishedAt: 50, knownRunningAt: 0, clearedCalls: 0 })
+      land({ payload: "x", finishedAt: 50, knownRunningAt: 0, admittedCalls: 0 })
     ))
 
   it("R55: Neither a forgotten run nor the answer to a repeated join proves that callers came in time", () => {
@@ -247,7 +247,7 @@ describe("a join", () => {
       joining(),
       at(100, heard(0, outcome)),
       ended,
-      land({ payload: "x", finishedAt: 50, knownRunningAt: -Infinity, clearedCalls: 0 })
+      land({ payload: "x", finishedAt: 50, knownRunningAt: -Infinity, admittedCalls: 0 })
     )
   })
 
@@ -260,7 +260,7 @@ describe("a join", () => {
         payload: "x",
         finishedAt: -Infinity,
         knownRunningAt: 0,
-        clearedCalls: 0,
+        admittedCalls: 0,
         cached: { run: "r", maxAgeMillis: 700 }
       })
     ))
@@ -318,7 +318,7 @@ describe("a follower", () => {
       following(),
       at(3_100, heard(3_000, outcome)),
       ended,
-      land({ payload: "x", finishedAt: 50, knownRunningAt: 0, clearedCalls: 0 })
+      land({ payload: "x", finishedAt: 50, knownRunningAt: 0, admittedCalls: 0 })
     ))
 
   it("R34: A follower refreshes at once when it learns that the leader has left", () =>
@@ -461,21 +461,21 @@ describe("a leader", () => {
       { _tag: "CancelJob" }
     ))
 
-  it("R55: A renewal clears the calls from before it was sent, unless the run is forgotten or resumed", () => {
+  it("R55: A renewal admits the calls from before it was sent, unless the run is forgotten or resumed", () => {
     const renewal = (answer: FlightAnswer) =>
       at(3_100, { _tag: "Answered", token: "t", sentAt: 3_000, calls: 7, answer })
     const [before, after] = [leading({ refreshAt: Infinity, lastRefreshAt: 3_000 }), leading(renewed())]
-    const resumed = { clearedCalls: 0, isResumed: true }
-    becomes(before, renewal(leads()), { ...after, run: { ...run, clearedCalls: 7 } }, assign)
+    const resumed = { admittedCalls: 0, isResumed: true }
+    becomes(before, renewal(leads()), { ...after, run: { ...run, admittedCalls: 7 } }, assign)
     becomes(before, renewal({ ...leads(), isForgotten: true }), after)
     becomes({ ...before, run: resumed }, renewal(leads()), { ...after, run: resumed })
   })
 
-  it("R55: A push that leads again clears no call", () =>
+  it("R55: A push that leads again admits no call", () =>
     becomes(
       joining(),
       at(0, heard(0, leads()), { resumesPush: true }),
-      { ...leading(), run: { clearedCalls: 0, isResumed: true } },
+      { ...leading(), run: { admittedCalls: 0, isResumed: true } },
       startJob,
       assign
     ))
@@ -592,11 +592,11 @@ describe("a job that has ended", () => {
 
   it("R55: The outcome of a push that began under an earlier lease stays in its process", () =>
     becomes(
-      { ...leading(), run: { clearedCalls: 0, isResumed: true } },
+      { ...leading(), run: { admittedCalls: 0, isResumed: true } },
       at(500, jobEnded),
       ended,
       leave(),
-      land({ ...unconfirmed, clearedCalls: 0 })
+      land({ ...unconfirmed, admittedCalls: 0 })
     ))
 
   it("R33: Callers of a job that ended too late wait while the report is repeated", () =>

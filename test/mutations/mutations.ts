@@ -126,7 +126,7 @@ const engine = [
     [
       "the leader's callers ignore a forget",
       "R55",
-      "forgottenAt === undefined || isCleared(caller, clearedCalls)",
+      "forgottenAt === undefined || isAdmitted(caller, admittedCalls)",
       "forgottenAt === undefined || Boolean(caller)"
     ],
     [

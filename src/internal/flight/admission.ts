@@ -17,18 +17,18 @@ import { isFailure } from "./payload.js"
  * Whether a call would rather fail than get an outcome that may have been forgotten. Calls that use no cache, or that
  * run without the store, get the outcome of their own process's job while the store is down.
  */
-export const needsClearance = ({ keepMillis, runsAlone }: CallerTerms): boolean => keepMillis > 0 && !runsAlone
+export const needsAdmission = ({ keepMillis, runsAlone }: CallerTerms): boolean => keepMillis > 0 && !runsAlone
 
 /**
  * Whether the caller can have the outcome of this process's job, even if that was forgotten. A push that has its role
  * has been promised that outcome.
  */
-const isCleared = ({ number, role }: Caller, clearedCalls: number): boolean =>
-  number <= clearedCalls || role?.is !== undefined
+const isAdmitted = ({ number, role }: Caller, admittedCalls: number): boolean =>
+  number <= admittedCalls || role?.is !== undefined
 
 /** Whether the caller can have the outcome of this process's job only if the store says so. */
-export const awaitsStore = (caller: Caller, clearedCalls: number): boolean =>
-  needsClearance(caller.terms) && !isCleared(caller, clearedCalls)
+export const awaitsStore = (caller: Caller, admittedCalls: number): boolean =>
+  needsAdmission(caller.terms) && !isAdmitted(caller, admittedCalls)
 
 /** Whether a `push` can be promised the outcome of the job that runs now. */
 export const mayFollow = (caller: Caller, state: FlightState): boolean => {
@@ -36,7 +36,7 @@ export const mayFollow = (caller: Caller, state: FlightState): boolean => {
     case "Alone":
       return true
     case "Leading":
-      return !awaitsStore(caller, state.run.clearedCalls)
+      return !awaitsStore(caller, state.run.admittedCalls)
     case "Following":
       return caller.arrivedAt <= state.knownRunningAt
     default:
@@ -59,7 +59,7 @@ export const lookupOf = (
 /** `serverMillisAtMost` gives the latest time that the server's clock can have shown at a local time. */
 export const mayHave = (
   caller: Caller,
-  { cached, clearedCalls, finishedAt, forgottenAt, knownRunningAt, payload }: SharedOutcome,
+  { cached, admittedCalls, finishedAt, forgottenAt, knownRunningAt, payload }: SharedOutcome,
   now: number,
   serverMillisAtMost: (localMillis: number) => number
 ): boolean => {
@@ -72,6 +72,6 @@ export const mayHave = (
     const { acceptsFailure, keepMillis, rejects } = lookupOf(caller)
     return keepMillis >= cached.maxAgeMillis && cached.run !== rejects && (acceptsFailure || !isFailure(payload))
   }
-  if (forgottenAt === undefined || isCleared(caller, clearedCalls)) return true
-  return forgottenAt === "unknown" ? !needsClearance(caller.terms) : cameBefore(forgottenAt)
+  if (forgottenAt === undefined || isAdmitted(caller, admittedCalls)) return true
+  return forgottenAt === "unknown" ? !needsAdmission(caller.terms) : cameBefore(forgottenAt)
 }
