@@ -55,9 +55,11 @@ describe("the flight machine on random walks", () => {
       assert.strictEqual(new Set(left).size, left.length)
       if (moves.at(-1)?.after._tag !== "Ended") return
       const named = actions.flatMap((action) => action._tag === "Join" ? [action.replaces] : [])
-      const endedByStore = moves.flatMap(({ event }) =>
-        event._tag === "Answered" && ["Outcome", "Cached", "Gone"].includes(event.answer._tag) ? [event.token] : []
-      )
+      const endedByStore = moves.flatMap(({ event }) => {
+        if (event._tag !== "Answered" && event._tag !== "Notified") return []
+        const { _tag } = event._tag === "Answered" ? event.answer : event.end
+        return ["Outcome", "Cached", "Gone"].includes(_tag) ? [event.token] : []
+      })
       for (const action of actions) {
         if (action._tag === "Join") assert.include([...left, ...named, ...endedByStore], action.token)
       }

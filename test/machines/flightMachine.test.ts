@@ -104,6 +104,7 @@ const failed = { _tag: "Failed", error: cut } as const
 const heard = (sentAt: number, answer: JoinAnswer | FlightAnswer, token = "t"): FlightInput => ({
   ...{ _tag: "Answered", token, sentAt, calls: 0, answer }
 })
+const notified = (end: typeof outcome | typeof stored, token = "t"): FlightInput => ({ _tag: "Notified", token, end })
 const produced = { payload: "x", keepMillis: 0 }
 const jobEnded: FlightInput = { _tag: "JobEnded", produced }
 const finished = (accepted: boolean): FlightInput => ({
@@ -231,7 +232,7 @@ describe("a join", () => {
   it("R30: An outcome that arrives before the answer to the join ends the flight", () =>
     becomes(
       joining(),
-      at(100, heard(-Infinity, outcome)),
+      at(100, notified(outcome)),
       ended,
       land({ payload: "x", finishedAt: 50, knownRunningAt: 0, admittedCalls: 0 })
     ))
@@ -268,6 +269,13 @@ describe("a join", () => {
   it("G38: A process fetches an outcome that was too large for a message", () =>
     becomes(joining(), at(100, heard(0, stored)), fetching(), fetch))
 
+  it("G38: A message about a large outcome starts one fetch, and does not concern a leader", () => {
+    becomes(joining(), at(100, notified(stored)), fetching(), fetch)
+    becomes(following(), at(100, notified(stored)), fetching(), fetch)
+    becomes(fetching(), at(200, notified(stored)), fetching())
+    becomes(leading(), at(100, notified(stored)), leading())
+  })
+
   it("R2, R11: A process whose token the server does not know joins with another one", () =>
     becomes(
       joining(),
@@ -284,7 +292,7 @@ describe("a join", () => {
   it("G49: A join fails when the layer closes", () => becomes(joining(), at(100, "Closed"), ended, leave(), closed))
 
   it("G21, R19: A message with another token changes nothing", () =>
-    becomes(joining(), at(100, heard(-Infinity, outcome, "forged")), joining()))
+    becomes(joining(), at(100, notified(outcome, "forged")), joining()))
 })
 
 describe("a follower", () => {

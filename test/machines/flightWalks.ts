@@ -9,7 +9,7 @@ import type {
   FlightTerms
 } from "../../src/internal/flight/flightMachine.js"
 import * as Errors from "../../src/internal/port/errors.js"
-import type { FlightAnswer, JoinAnswer } from "../../src/internal/port/flightStore.js"
+import type { FlightAnswer, JoinAnswer, Outcome, Stored } from "../../src/internal/port/flightStore.js"
 
 export const states: ReadonlyArray<FlightState["_tag"]> = [
   "Joining",
@@ -57,7 +57,7 @@ const happening: FastCheck.Arbitrary<Happening> = FastCheck.record({
   resumesPush: FastCheck.boolean(),
   eventAt: FastCheck.oneof(
     {
-      weight: 3,
+      weight: 6,
       arbitrary: FastCheck.tuple(answer, FastCheck.constantFrom(0, 500)).map(
         ([answer, took]) => (now: number, token: string): FlightInput => ({
           _tag: "Answered",
@@ -68,9 +68,16 @@ const happening: FastCheck.Arbitrary<Happening> = FastCheck.record({
         })
       )
     },
-    { weight: 2, arbitrary: FastCheck.constant((): FlightInput => ({ _tag: "Due" })) },
     {
-      weight: 4,
+      weight: 1,
+      arbitrary: FastCheck.constantFrom<Outcome | Stored>(
+        { _tag: "Outcome", payload: "", finishedAt: 0 },
+        { _tag: "Stored", finishedAt: 0 }
+      ).map((end) => (_now: number, token: string): FlightInput => ({ _tag: "Notified", token, end }))
+    },
+    { weight: 4, arbitrary: FastCheck.constant((): FlightInput => ({ _tag: "Due" })) },
+    {
+      weight: 8,
       arbitrary: FastCheck.constantFrom<FlightInput>(
         { _tag: "RecheckNeeded" },
         { _tag: "Wanted" },
