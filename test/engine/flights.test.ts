@@ -1,4 +1,5 @@
 /** What the flight engine does around its machine: joins, jobs, callers, and which callers an outcome is for. */
+import * as Edition from "#edition"
 import * as TestEdition from "#test-edition"
 import { assert, describe, it } from "@effect/vitest"
 import * as Deferred from "effect/Deferred"
@@ -334,6 +335,36 @@ describe("forged and stale messages", () => {
       assert.strictEqual(yield* payloadOf(a.fiber), "x")
       yield* send({ ...outcome("stale"), token })
       assert.strictEqual(flights.live.size, 0)
+    }))
+})
+
+describe("a caller that is interrupted", () => {
+  it.effect("R35: It can linger while its job runs, but not after that, when the next flight may be open", () =>
+    Effect.gen(function*() {
+      const { a, call } = yield* joined(leads())
+      const left: Array<string> = []
+      const early = yield* call({ onLeave: () => left.push("early") })
+      const late = yield* call({ onLeave: () => left.push("late") })
+      yield* Fiber.interrupt(early.fiber)
+      yield* a.end("x")
+      yield* call()
+      yield* Fiber.interrupt(late.fiber)
+      assert.deepStrictEqual(left, ["early"])
+    }))
+
+  it.effect("R35: It cannot linger in a flight that is already failing its callers", () =>
+    Effect.gen(function*() {
+      const { call, flights, join } = yield* setup
+      const left: Array<string> = []
+      // The flight stays open until its job has stopped.
+      const a = yield* call({ cleanup: settleFibers })
+      const b = yield* call({ onLeave: () => left.push("b") })
+      ;(yield* join.next).reply(leads())
+      yield* settleFibers
+      a.fiber.addObserver(() => Edition.interrupt(b.fiber))
+      yield* flights.close
+      yield* Fiber.await(b.fiber)
+      assert.isEmpty(left)
     }))
 })
 

@@ -78,13 +78,16 @@ export const setup = Effect.gen(function*() {
   const start = Edition.starter<never>(yield* Effect.withFiber<Edition.AnyFiber>((fiber) => Effect.succeed(fiber)))
   /** A caller whose job ends when the test says so. */
   const call = (
-    { alone, cleanup = Effect.void, id = "id", yieldsFirst = false, ...terms }: Partial<CallerTerms> & {
-      readonly cleanup?: Effect.Effect<void>
-      readonly alone?: boolean
-      readonly id?: string
-      /** Whether the fiber of the job yields before its first step. */
-      readonly yieldsFirst?: boolean
-    } = {}
+    { alone, cleanup = Effect.void, id = "id", onLeave = () => {}, yieldsFirst = false, ...terms }:
+      & Partial<CallerTerms>
+      & {
+        readonly cleanup?: Effect.Effect<void>
+        readonly alone?: boolean
+        readonly id?: string
+        readonly onLeave?: () => void
+        /** Whether the fiber of the job yields before its first step. */
+        readonly yieldsFirst?: boolean
+      } = {}
   ) =>
     Effect.gen(function*() {
       const produced = yield* Deferred.make<JobResult>()
@@ -103,6 +106,7 @@ export const setup = Effect.gen(function*() {
         rejected: [],
         arrivedAt: flights.now(),
         number: ++flights.calls,
+        onLeave,
         startJob: ({ onResult, onStart }) => {
           started++
           const fiber = start(Effect.map(job, onResult))
