@@ -193,8 +193,8 @@ const engine = [
     [
       "a process follows itself",
       "R37",
-      "const replaces = formerToken ?? finishing.get(id)",
-      "const replaces = undefined"
+      "action.replaces ?? this.finishing.get(id)",
+      "undefined"
     ],
     [
       "a new server does not hear which flights have ended",

@@ -54,7 +54,7 @@ export const make = (
     const decoded = Options.decodeFanout(options, defaults)
     // R39 (outcome retention): a follower that missed the message can take that long to fetch the outcome.
     const retentionMillis = Math.max(defaults.retentionMillis, decoded.ttlMillis + defaults.commandTimeoutMillis)
-    return { ...decoded, retentionMillis }
+    return { retentionMillis, ...decoded }
   }
   const defaultTerms = termsOf(undefined)
 
