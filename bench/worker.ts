@@ -57,7 +57,8 @@ const fanout = async ({ callers, ids, jobMillis, payloadBytes }: FanoutWork): Pr
       const startedAt = monotonicMicros()
       await sleep(jobMillis)
       runs.push({ id, startedAt, endedAt: monotonicMicros() })
-      return "x".repeat(payloadBytes)
+      // Each id has its own result, because a batch would send equal ones only once.
+      return id.padEnd(payloadBytes, "x")
     },
     landed: (result) => {
       if (result.length === payloadBytes) landed++
