@@ -10,20 +10,20 @@ import { lazy } from "../helpers.js"
 
 /** One run of a job. */
 export class Run implements Enclosure {
-  owned: Enclosure["owned"]
+  bound: Enclosure["bound"]
   job: Enclosure["job"]
   hasSettled = false
 
   /** `owner` is the `Calls` that it belongs to. */
-  constructor(readonly owner: object, { job, owned }: Enclosure) {
-    this.owned = owned
+  constructor(readonly owner: object, { job, bound }: Enclosure) {
+    this.bound = bound
     this.job = job
   }
 
   settle(): void {
     this.hasSettled = true
     // A timer of the job keeps this run, which must not keep the async context of the run that has scheduled it.
-    this.owned = this.job = undefined
+    this.bound = this.job = undefined
   }
 }
 
