@@ -777,7 +777,7 @@ const batches = [
     [
       "a call is as large as its requests make it",
       "R22",
-      "this.size + keys.length <= this.policy.maxSize",
+      "this.policy.allows(this.size + keys.length)",
       "this.size >= 0"
     ],
     ["a call on a cluster has keys of several slots", "R51", "this.options.server.needsOneSlot ?", "false ?"],
@@ -812,7 +812,7 @@ const batches = [
   ...inFile("src/internal/redis/flushPolicy.ts", [
     ["a call has 32 ends of flights", "R22", " || isSlow && size >= smallBatch", ""],
     ["a call has 32 requests under contention", "R22", "isContended ? smallBatch : largeBatch", "largeBatch"],
-    ["each answer causes a call with one request", "R51", " && state.inFlight < smallBatch", ""]
+    ["each answer causes a call with one request", "R51", " && this.inFlight < smallBatch", ""]
   ]),
   ...inFile("src/internal/redis/lua/run.lua", [
     ["a full Redis grants a lock after a release", "R8", "isFull = isRedisFull(KEYS[2])", "isFull = false"],

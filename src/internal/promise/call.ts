@@ -3,8 +3,10 @@ import * as Edition from "#edition"
 import * as Cause from "effect/Cause"
 import type * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
+import { BackendError } from "../../DlockError.js"
 import type { Dlock } from "../api/tag.js"
 import { Thrown } from "../foreignErrors.js"
+import { stacklessError } from "../port/errors.js"
 import type { Run } from "./jobs.js"
 
 export class Call {
@@ -17,6 +19,7 @@ export class Call {
   #stop: ((reason: unknown) => void) | undefined
 
   constructor(
+    private readonly operation: string,
     /** The jobs that it was made in. */
     readonly inside: ReadonlyArray<Run>,
     private readonly signal: AbortSignal | undefined
@@ -35,8 +38,12 @@ export class Call {
         // From here on the call ends with its fiber, even if the first steps start a job that cancels it.
         this.#stop = undefined
         const fiber = start(effect)
-        fiber.addObserver(resolve)
         this.#onCancel(() => Edition.interrupt(fiber))
+        fiber.addObserver((exit) => {
+          // The garbage collector finds an ended call late, and would move its fiber to the old generation.
+          this.#stop = undefined
+          resolve(exit)
+        })
       }, reject)
     })
   }
@@ -47,6 +54,19 @@ export class Call {
     if (this.#success === undefined) throw this.cancelled.reason
     // SAFETY: that is the value of the job, which is also that of a call that is not committed.
     return this.#success.value as A
+  }
+
+  onClose(): void {
+    this.cancel(this.closedError())
+  }
+
+  closedError(): BackendError {
+    return new BackendError({
+      operation: this.operation,
+      reason: "Unreachable",
+      outcome: this.phase === "Waiting" ? "NotApplied" : "Unknown",
+      cause: stacklessError("the locks are closed, because `close` was called")
+    })
   }
 
   /** Cancels the call, unless it is committed. */

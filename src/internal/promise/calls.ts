@@ -4,11 +4,9 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import type * as Layer from "effect/Layer"
 import * as ManagedRuntime from "effect/ManagedRuntime"
-import { BackendError } from "../../DlockError.js"
 import * as Reentrancy from "../api/reentrancy.js"
 import type { Dlock } from "../api/tag.js"
 import { currentFiber } from "../helpers.js"
-import { stacklessError } from "../port/errors.js"
 import { onAbort } from "./abortListeners.js"
 import { Call, unwrap } from "./call.js"
 import type { Run } from "./jobs.js"
@@ -32,8 +30,8 @@ export class Calls {
   /** The number of calls and jobs that `close` waits for. */
   #pending = 0
   #onIdle: (() => void) | undefined
-  /** What `close` calls at once. */
-  readonly #onClose = new Set<() => void>()
+  /** Those that `close` tells at once. */
+  readonly #closeListeners = new Set<Pick<Call, "onClose">>()
   #closed: Promise<void> | undefined
 
   constructor(layer: Layer.Layer<Dlock, unknown>) {
@@ -44,21 +42,20 @@ export class Calls {
     { onClose, operation, signal }: CallOptions,
     effectOf: (call: Call) => Effect.Effect<A, unknown, Dlock>
   ): Promise<A> {
-    const call = new Call(enclosingRuns(), signal)
+    const call = new Call(operation, enclosingRuns(), signal)
     const effect = Reentrancy.inside(call.inside, effectOf(call))
     const isPartOfJob = onClose !== "cancelAlways" && this.#isInOwnJob(call.inside)
-    if (this.#closed !== undefined && !isPartOfJob) throw closed(operation, call)
+    if (this.#closed !== undefined && !isPartOfJob) throw call.closedError()
     if (signal !== undefined) checkSignal(signal)
 
     const removeListener = signal && onAbort(signal, () => call.cancel(reasonOf(signal)))
-    const cancelAsClosed = () => call.cancel(closed(operation, call))
-    if (onClose !== "finish" && !isPartOfJob) this.#onClose.add(cancelAsClosed)
+    if (onClose !== "finish" && !isPartOfJob) this.#closeListeners.add(call)
     const onDone = this.delayClose()
     try {
       return call.resultOf(await call.run(this.#ready ??= this.#build(), effect))
     } finally {
       onDone()
-      this.#onClose.delete(cancelAsClosed)
+      this.#closeListeners.delete(call)
       removeListener?.()
     }
   }
@@ -73,17 +70,17 @@ export class Calls {
 
   /** Suspends until `close` has been called. */
   readonly closing: Effect.Effect<void> = Edition.callback((resume) => {
-    const onClose = () => resume(Effect.void)
-    if (this.#closed !== undefined) return onClose()
-    this.#onClose.add(onClose)
-    return Effect.sync(() => void this.#onClose.delete(onClose))
+    const listener = { onClose: () => resume(Effect.void) }
+    if (this.#closed !== undefined) return listener.onClose()
+    this.#closeListeners.add(listener)
+    return Effect.sync(() => void this.#closeListeners.delete(listener))
   })
 
   close(): Promise<void> {
     if (this.#closed === undefined) {
       // This comes first, because a job that is told to stop can call `close` again.
       this.#closed = this.#disposeWhenIdle()
-      for (const onClose of this.#onClose) onClose()
+      for (const listener of this.#closeListeners) listener.onClose()
     }
     return this.#isInOwnJob(enclosingRuns()) ? Promise.resolve() : this.#closed
   }
@@ -112,14 +109,6 @@ export class Calls {
     return runs.some(({ owner }) => owner === this)
   }
 }
-
-const closed = (operation: string, { phase }: Call): BackendError =>
-  new BackendError({
-    operation,
-    reason: "Unreachable",
-    outcome: phase === "Waiting" ? "NotApplied" : "Unknown",
-    cause: stacklessError("the locks are closed, because `close` was called")
-  })
 
 const checkSignal = (signal: AbortSignal): void => {
   if (typeof signal?.addEventListener !== "function") {

@@ -1,6 +1,6 @@
 /**
- * Decides when the outbox sends its queue, and how large a batch may be (R51, batching). These are pure functions of
- * what the outbox has seen. They affect only latency and throughput, never the order of requests.
+ * Decides when the outbox sends its queue, and how large a batch may be (R51, batching). This affects only latency
+ * and throughput, never the order of requests.
  *
  * All sizes count a request once for each of its locks.
  */
@@ -22,77 +22,71 @@ const few = 4
  */
 const probeAfter = 32
 
-export interface State {
-  readonly kind: BatchKind
+export class FlushPolicy {
   /** The requests that were sent and have no answer yet. */
-  readonly inFlight: number
+  private inFlight = 0
   /** That number just after the last batch was sent, which estimates the number of concurrent callers. */
-  readonly concurrency: number
+  private concurrency = 0
   /** Whether the queue was flushed since the last answer. */
-  readonly hasFlushed: boolean
+  private hasFlushed = false
   /** What the last batch has found. */
-  readonly isContended: boolean
+  private isContended = false
   /** The requests that were sent by themselves since a batch last found contention. */
-  readonly unbatched: number
+  private unbatched = 0
   /** No batch is larger, unless it is a single request. */
-  readonly maxSize: number
+  private maxSize = smallBatch
   /** A queue of this size is flushed without waiting for more. */
-  readonly targetSize: number
-}
+  private targetSize = smallBatch
 
-export const initial = (kind: BatchKind): State => ({
-  kind,
-  inFlight: 0,
-  concurrency: 0,
-  hasFlushed: false,
-  isContended: false,
-  unbatched: 0,
-  maxSize: smallBatch,
-  targetSize: smallBatch
-})
+  constructor(private readonly kind: BatchKind) {}
 
-/** When to flush a queue of this size, to which a request was just added. */
-export const whenToFlush = (state: State, size: number, isSlow: boolean): "now" | "next" | "afterTurn" => {
-  if (size >= state.targetSize || isSlow && size >= smallBatch) return "now"
-  // Effect runs fibers one after the other within a turn of the event loop, so more requests may follow a flush.
-  if (state.hasFlushed) return "afterTurn"
-  // The next holder of a contended lock, or the followers of a flight, may be waiting for this request. With
-  // `smallBatch` requests in flight they wait anyway, and flushing now would only send one command per request.
-  const isAwaited = state.isContended || state.kind === "flights"
-  return isAwaited && state.inFlight < smallBatch ? "now" : "next"
-}
+  allows(size: number): boolean {
+    return size <= this.maxSize
+  }
 
-/** Under contention, the next holder of a lock would have to wait until Redis has run the whole batch. */
-export const isWorthBatching = ({ isContended, kind, unbatched }: State, requests: number): boolean =>
-  kind === "flights" ? requests >= 2 : requests >= (isContended ? few : 2) || unbatched >= probeAfter
+  /** When to flush a queue of this size, to which a request was just added. */
+  whenToFlush(size: number, isSlow: boolean): "now" | "next" | "afterTurn" {
+    if (size >= this.targetSize || isSlow && size >= smallBatch) return "now"
+    // Effect runs fibers one after the other within a turn of the event loop, so more requests may follow a flush.
+    if (this.hasFlushed) return "afterTurn"
+    // The next holder of a contended lock, or the followers of a flight, may be waiting for this request. With
+    // `smallBatch` requests in flight they wait anyway, and flushing now would only send one command per request.
+    const isAwaited = this.isContended || this.kind === "flights"
+    return isAwaited && this.inFlight < smallBatch ? "now" : "next"
+  }
 
-export const flushed = (state: State): State => ({ ...state, hasFlushed: true, targetSize: state.maxSize })
+  /** Under contention, the next holder of a lock would have to wait until Redis has run the whole batch. */
+  isWorthBatching(requests: number): boolean {
+    if (this.kind === "flights") return requests >= 2
+    return requests >= (this.isContended ? few : 2) || this.unbatched >= probeAfter
+  }
 
-export const sentAlone = (state: State, size: number): State => ({
-  ...state,
-  inFlight: state.inFlight + size,
-  unbatched: state.unbatched + 1
-})
+  onFlush(): void {
+    this.hasFlushed = true
+    this.targetSize = this.maxSize
+  }
 
-export const sentBatch = (state: State, size: number): State => {
-  const inFlight = state.inFlight + size
-  return { ...state, inFlight, concurrency: inFlight }
-}
+  onSentAlone(size: number): void {
+    this.inFlight += size
+    this.unbatched++
+  }
 
-/** A command was answered, or has failed. */
-export const ended = (state: State, size: number): State => ({
-  ...state,
-  inFlight: state.inFlight - size,
-  hasFlushed: false
-})
+  onSentBatch(size: number): void {
+    this.inFlight += size
+    this.concurrency = this.inFlight
+  }
 
-/**
- * A batch was answered. The next one takes half of the callers, so that Redis runs one half while this process resumes
- * the other.
- */
-export const answered = (state: State, isContended: boolean): State => {
-  const maxSize = isContended ? smallBatch : largeBatch
-  const half = Math.ceil(state.concurrency / 2)
-  const targetSize = state.concurrency >= few ? Math.min(maxSize, half) : state.targetSize
-  return { ...state, isContended, unbatched: isContended ? 0 : state.unbatched, maxSize, targetSize }
+  /** A command was answered, or has failed. */
+  onEnd(size: number): void {
+    this.inFlight -= size
+    this.hasFlushed = false
+  }
+
+  /** The next batch takes half of the callers, so that Redis runs one half while this process resumes the other. */
+  onBatchReply(isContended: boolean): void {
+    this.isContended = isContended
+    if (isContended) this.unbatched = 0
+    this.maxSize = isContended ? smallBatch : largeBatch
+    if (this.concurrency >= few) this.targetSize = Math.min(this.maxSize, Math.ceil(this.concurrency / 2))
+  }
 }

@@ -112,6 +112,8 @@ export class BatchCall implements Call {
     if (reply === undefined) {
       return this.end((member) => member.fail(Failures.unreadable(member.request.script.name, raw)))
     }
+    // The garbage collector finds an ended call late, and would move all of its requests to the old generation.
+    this.members = []
     const millis = this.server.onReply(reply.serverMillis, sentAt)
     for (const { request } of members) recordCommand(request.script.name, millis)
     owner.onBatchEnd(size, reply, () => members.forEach((member, index) => this.deliver(member, reply, index)))
