@@ -76,3 +76,16 @@ it.effect("R59: A finish first learns an unknown clock, and caches nothing if th
     serverClock.forget()
     assert.strictEqual(call.encode(0).args?.at(-2), 1)
   }))
+
+it.effect("R36: A leave that was sent while the server's clock was unknown is repeated with a tombstone", () =>
+  Effect.gen(function*() {
+    const { command, reply, sent, serverClock, store } = playStore()
+    const left = yield* Effect.forkChild(store.flights.leave(request))
+    const { call } = yield* command(0)
+    serverClock.forget()
+    call.encode(0)
+    yield* reply(0)
+    yield* Effect.forkChild(reply(1))
+    yield* Fiber.join(left)
+    assert.deepStrictEqual(sent.slice(1).map(({ args }) => args), [["A", 6_001, 0]])
+  }))
