@@ -1,10 +1,12 @@
-/** A refresh on a quorum, in which a waiter asks for votes. */
+/** How a quorum asks its members for votes. */
 import { assert, it } from "@effect/vitest"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import { Inbox } from "../../src/internal/port/inbox.js"
 import type { Acquired, EarlyAnswers, Store } from "../../src/internal/port/store.js"
 import type { Stores } from "../../src/internal/port/stores.js"
+import { Ballot } from "../../src/internal/quorum/ballot.js"
+import { requestFor } from "../../src/internal/quorum/election.js"
 import * as QuorumStore from "../../src/internal/quorum/quorumStore.js"
 import { granted, heldFor, settleFibers, ttlMillis, waiting } from "./handStore.js"
 
@@ -52,3 +54,17 @@ it.effect("R24, R51: The answer for a holder does not wait for the election of a
     yield* settleFibers
     assert.deepStrictEqual(early.map((answer) => answer?._tag), [undefined, "Held"])
   }).pipe(Effect.scoped))
+
+it("R47: A vote outlives the request of the engine, until the token leaves that member or the quorum", () => {
+  const terms = { ttlMillis, livenessMillis: ttlMillis, delayMillis: 0, wait: true, subscribed: true, metadata: "" }
+  const ballot = new Ballot({ token: "A", claims: [], isWanted: () => false, ...terms }, 0)
+  let hasLeft = false
+  const votes = [1, 2].map((member) => requestFor({ isWanted: () => !hasLeft }, ballot, member))
+  const wanted = () => votes.map(({ isWanted }) => isWanted())
+  assert.deepStrictEqual(wanted(), [true, true])
+  ballot.forgetName(1)
+  ballot.nameFor(1)
+  assert.deepStrictEqual(wanted(), [false, true])
+  hasLeft = true
+  assert.deepStrictEqual(wanted(), [false, false])
+})

@@ -25,6 +25,16 @@ const joined = (answer: ReturnType<typeof leads> | ReturnType<typeof follows>) =
 
 const retention = { ttlMillis, commandTimeoutMillis, retentionMillis: 1, maxPayloadBytes: 1_000 }
 
+it.effect("R47: A join is no longer wanted once its last caller has left", () =>
+  Effect.gen(function*() {
+    const { call, join } = yield* setup
+    const { fiber } = yield* call()
+    const { input } = yield* join.next
+    assert.isTrue(input.isWanted())
+    yield* Fiber.interrupt(fiber)
+    assert.isFalse(input.isWanted())
+  }))
+
 describe("a process that leads a flight", () => {
   it.effect("R51: Flights in different slots are renewed separately, so that none waits for another slot", () =>
     Effect.gen(function*() {

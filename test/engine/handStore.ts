@@ -28,7 +28,7 @@ import type {
 export interface Asked<In, Out> {
   readonly input: In
   readonly reply: (answer: Out) => void
-  readonly fail: (reason?: BackendError["reason"]) => void
+  readonly fail: (reason?: BackendError["reason"], cause?: Error) => void
 }
 
 type Refresh = Parameters<Store["refresh"]>[0]
@@ -40,9 +40,9 @@ export const verb = <In, Out>() => {
   let hungUp = false
   const call = (input: In) =>
     Effect.callback<Out, BackendError>((resume) => {
-      const fail = (reason: BackendError["reason"] = "Unreachable") =>
+      const fail = (reason: BackendError["reason"] = "Unreachable", cause = new Error("cut")) =>
         resume(
-          Effect.fail(new BackendError({ operation: "test", reason, outcome: "Unknown", cause: new Error("cut") }))
+          Effect.fail(new BackendError({ operation: "test", reason, outcome: "Unknown", cause }))
         )
       if (hungUp) return fail()
       open.push(fail)

@@ -9,6 +9,7 @@ import * as Scope from "effect/Scope"
 import * as TestClock from "effect/testing/TestClock"
 import { BackendError } from "../../src/DlockError.js"
 import { AssertionError } from "../../src/internal/assert.js"
+import { givenUp } from "../../src/internal/port/errors.js"
 import type { Left } from "../../src/internal/port/store.js"
 import {
   commandTimeoutMillis,
@@ -36,6 +37,25 @@ describe("a call that acquires", () => {
       const exit = yield* Fiber.await(fiber)
       assert.instanceOf(Exit.isFailure(exit) && Edition.errorsIn(exit.cause)[0], AssertionError)
       assert.deepStrictEqual(tokensOf((yield* leave.next).input), [asked.input.token])
+    }))
+
+  it.effect("R47: A request is no longer wanted once its caller has left, or the engine has closed", () =>
+    Effect.gen(function*() {
+      const { acquire, engine, start } = yield* setup
+      const fiber = yield* start()
+      const other = yield* start()
+      const requests = [yield* acquire.next, yield* acquire.next]
+      const wanted = () => requests.map(({ input }) => input.isWanted())
+      assert.deepStrictEqual(wanted(), [true, true])
+      yield* Fiber.interrupt(fiber)
+      assert.deepStrictEqual(wanted(), [false, true])
+      engine.close()
+      assert.deepStrictEqual(wanted(), [false, false])
+      requests[1]?.fail("Unreachable", givenUp)
+      const error = yield* Effect.flip(Fiber.join(other))
+      assert.instanceOf(error, BackendError)
+      assert.include(error.message, "the Dlock layer is closed")
+      assert.strictEqual(error.outcome, "Unknown")
     }))
 
   it.effect("G78, R2, R11: A waiter that the server has forgotten leaves, and queues again with a new token", () =>
