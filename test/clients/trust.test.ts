@@ -276,6 +276,16 @@ test("R53: the pool of Effect's service does not get back a connection in anothe
     assert.include(String(yield* reserved.send("CLIENT", "INFO")), " db=0 ")
   }))
 
+test("R54: a layer that knows the client under Effect's service checks for silence, even if an earlier one did not", () =>
+  Effect.gen(function*() {
+    const { client, layer, service } = yield* effectRedis({ url: (yield* redis).url })
+    yield* start(RedisLayer.layerEffectRedis(Effect.succeed(service)))
+    const { isFree } = yield* start(layer)
+    yield* isFree("k")
+    yield* block(client)
+    assert.isTrue(yield* isFree("other"))
+  }))
+
 test("G1: Effect's service has the keys of its client's `keyPrefix`, unless the option names another", () =>
   Effect.gen(function*() {
     const { url } = yield* redis

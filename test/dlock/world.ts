@@ -178,12 +178,12 @@ const pollLimitMillis = 60_000
  */
 const pollAtOnce = (isDone: Effect.Effect<boolean>): Effect.Effect<void> => {
   // Created here, so that its stack names the line of the test.
-  const replaces = new Error("The state that the test waits for did not come")
+  const gaveUp = new Error("The state that the test waits for did not come")
   return Effect.gen(function*() {
     const deadline = performance.now() + pollLimitMillis
     // The pauses grow, because many tests poll at once, and would starve each other.
     for (let pause = 1; !(yield* isDone); pause = Math.min(2 * pause, 16)) {
-      if (performance.now() > deadline) return yield* Effect.die(replaces)
+      if (performance.now() > deadline) return yield* Effect.die(gaveUp)
       yield* Effect.promise(() => setTimeout(pause))
     }
     yield* Effect.yieldNow

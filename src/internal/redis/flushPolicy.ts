@@ -17,10 +17,10 @@ const smallBatch = 8
 const few = 4
 
 /**
- * Only the reply to a batch shows that contention has ended, so after this many unbatched sends, try a batch again.
- * With three callers on free locks, this saves about a seventh of the processor time.
+ * Only the reply to a batch shows that contention has ended, so after this many unbatched sends, every request is
+ * batched until a batch finds contention. With three callers on free locks, this saves a seventh of the processor time.
  */
-const probeAfter = 32
+const unbatchedMax = 32
 
 export class FlushPolicy {
   /** The requests that were sent and have no answer yet. */
@@ -58,7 +58,7 @@ export class FlushPolicy {
   /** Under contention, the next holder of a lock would have to wait until Redis has run the whole batch. */
   isWorthBatching(requests: number): boolean {
     if (this.kind === "flights") return requests >= 2
-    return requests >= (this.isContended ? few : 2) || this.unbatched >= probeAfter
+    return requests >= (this.isContended ? few : 2) || this.unbatched >= unbatchedMax
   }
 
   onFlush(): void {

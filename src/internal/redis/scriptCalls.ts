@@ -139,7 +139,7 @@ export class BatchCall implements Call {
     this.end((member) => isIsolated ? this.owner.sendAlone(member) : member.fail(failure))
   }
 
-  private end(settle: (member: BatchMember) => void): void {
-    this.owner.onBatchEnd(this.size, undefined, () => this.members.forEach(settle))
+  private end(resume: (member: BatchMember) => void): void {
+    this.owner.onBatchEnd(this.size, undefined, () => this.members.forEach(resume))
   }
 }

@@ -55,7 +55,7 @@ export class ScriptServer {
   }
 
   /**
-   * The first command on each connection has the text of the script, and later ones its hash. A hash that the server
+   * Sends the text of a script the first time on each connection, and its hash from then on. A hash that the server
    * does not know costs a second round trip, in which later commands overtake this one (R51, batching).
    */
   command(script: AnyScript, keys: Array<string>, args: Array<string | number>): Command {

@@ -39,8 +39,7 @@ export const makeUnanswered = (
     sent: (token, notAfter) => {
       if (notAfter !== latest) forgetOld()
       latest = notAfter
-      // The acquire is sent again because a server refused it (R40, primaries only). A copy of the first one may still
-      // arrive.
+      // If the acquire was sent before, that copy may still arrive, until its own time limit.
       const first = acquires.get(token)
       if (first !== undefined) acquires.delete(token)
       acquires.set(token, { epoch: first?.epoch ?? epoch(), notAfter: Math.max(first?.notAfter ?? 0, notAfter) })

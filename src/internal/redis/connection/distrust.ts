@@ -26,7 +26,7 @@ export const unverified = (client: Client, why: string) =>
  * The client makes no further attempt to connect. Its last error is only the cause, because it says nothing about the
  * current state of the server.
  */
-export const replaces = (client: Client, last: unknown): Failure =>
+export const gaveUp = (client: Client, last: unknown): Failure =>
   unreachable(
     `the client of Redis at ${addressOf(client)} has given up reconnecting, or has been closed. Connect it again, ` +
       "and give it a retry strategy that never gives up",

@@ -183,7 +183,7 @@ export class Gate {
     // A refusal, such as that of a wrong password, stays true.
     if (last?.reason === "Refused") return this.markDown(last)
     const why = this.current.lastError ?? last?.cause
-    this.markDown(why === undefined ? Failures.ended(this.client) : Distrust.replaces(this.client, why))
+    this.markDown(why === undefined ? Failures.ended(this.client) : Distrust.gaveUp(this.client, why))
   }
 
   private readonly onError = (error: Error): void => {

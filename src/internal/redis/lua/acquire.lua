@@ -68,7 +68,7 @@ function setLimit(lock, claim, limit, formers)
 end
 
 --- Grants all claims or none. With `wait`, which needs a single claim, it queues a token that cannot be granted. A
---- known token is answered like a renewal, so a copy of the command changes nothing. From `notAfter` on it refuses
+--- known token is answered like a renewal, so a copy of the command grants nothing. From `notAfter` on it refuses
 --- (R3, late requests).
 ---@param claims LockClaim[]
 ---@param token string
