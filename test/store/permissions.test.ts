@@ -124,7 +124,10 @@ describe("a Redis user without a permission", () => {
   it.live("A user without INFO still learns the server's time, and sends no acquire after its leave", () =>
     Effect.gen(function*() {
       const { limited } = yield* world("-info")
-      const [acquired] = yield* together([Effect.result(limited.lock("A")), limited.leave("A")])
+      let isWanted = true
+      const acquire = limited.store.acquire({ ...limited.request("A", true), isWanted: () => isWanted })
+      const leave = Effect.andThen(Effect.sync(() => isWanted = false), limited.leave("A"))
+      const [acquired] = yield* together([Effect.result(acquire), leave])
       assert.strictEqual(acquired._tag, "Failure")
       assert.strictEqual((yield* limited.inspect()).used, 0)
       granted(yield* limited.once("B"))

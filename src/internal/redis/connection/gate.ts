@@ -285,7 +285,7 @@ export class Gate {
 
   onScriptReply(): void {
     const { client, options: { prefix } } = this
-    if (prefix !== undefined) client.pin?.onScriptReply(prefix)
+    if (prefix !== undefined) client.pin?.onScriptReply?.(prefix)
   }
 
   /**

@@ -43,7 +43,8 @@ export type Handler = (...args: ReadonlyArray<unknown>) => void
 /** What the gate needs of `DatabasePin`, which checks whether a connection sees the data of a caller's client. */
 export interface Pin {
   readonly unpinServer: () => void
-  readonly onScriptReply: (prefix: string) => void
+  /** Optional, because this is part of the public type of `RedisLayer.Redis`, and 4.2 lacks it. */
+  readonly onScriptReply?: (prefix: string) => void
   readonly check: (
     prefix: string,
     identity: Promise<Server | undefined>
