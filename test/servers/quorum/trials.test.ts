@@ -80,7 +80,7 @@ const trial = (what: string, trouble?: (server: RedisServer) => Effect.Effect<un
     note(`quorum, a server ${what}: locks a second`, (counts["locks"] ?? 0) / took)
     for (const [of, millis] of Object.entries(longest)) note(`quorum, a server ${what}: longest ${of}`, millis)
     // A quorum has no semaphores.
-    assert.deepStrictEqual(violations.filter((one) => one !== "no permit after the last fault"), [])
+    assert.deepStrictEqual(violations.filter((one) => !one.startsWith("no permit after the last fault")), [])
   })
 
 const again = (millis: number, effect: Effect.Effect<unknown>) =>
