@@ -1,4 +1,4 @@
-/** When the store sends a leave again to write a tombstone (R15), on a server that is played. */
+/** What the store sends again around a leave (R15, R47), on a server that is played. */
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
@@ -44,4 +44,15 @@ it.effect("R45: A leave whose tombstone is no longer needed is not sent again, b
       unanswered.sent("B", 3_000)
     })
     assert.deepStrictEqual(released, { leaves: 1, answer: { _tag: "Left", was: "Holder" } })
+  }))
+
+it.effect("R47: An acquire that was refused for being late is not sent again after its leave", () =>
+  Effect.gen(function*() {
+    const { names, reply, sent, store } = playStore()
+    const claims = [{ kind: "lock", key: "k", permits: 1, limit: 1 }] as const
+    const terms = { ttlMillis: 1, livenessMillis: 1, delayMillis: 0, wait: false, subscribed: true, metadata: "" }
+    const acquired = store.acquire({ token: "A", isWanted: () => sent.length === 0, claims, ...terms })
+    yield* Effect.forkChild(Effect.andThen(reply(0, "Late"), reply(1, "Late")))
+    yield* Effect.flip(acquired)
+    assert.deepStrictEqual(names(), ["acquire"])
   }))

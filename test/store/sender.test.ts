@@ -137,6 +137,7 @@ it.effect("R47, R51: Requests stay in order when the server refuses a call with 
     leave("d")
     outbox.flush()
     assert.deepStrictEqual(sent, ["a", "b", "c", "d"])
+    assert.deepStrictEqual(names, ["run", "leave", "leave", "leave", "leave"])
   }))
 
 it("R51: On a cluster, requests with the same hash tag share a call and stay in order", () => {
