@@ -35,6 +35,9 @@ const later = () => {
   return { promise, resolve, reject }
 }
 
+/** Lets all promise callbacks run. On Effect 3, `yieldNow` lets only the first one run. */
+const nextTurn = Effect.promise(() => new Promise(setImmediate))
+
 /** A client in that state. The test answers its commands. */
 const play = (status: string, { db = 0, owned = true } = {}) => {
   let destroyed = 0
@@ -70,11 +73,11 @@ const play = (status: string, { db = 0, owned = true } = {}) => {
     destroyed: () => destroyed,
     commands: () => sent.map(({ command }) => command),
     /** Replies to the last command that was sent. */
-    reply: (reply: unknown) => Effect.andThen(Effect.sync(() => sent.at(-1)?.resolve(reply)), Effect.yieldNow),
+    reply: (reply: unknown) => Effect.andThen(Effect.sync(() => sent.at(-1)?.resolve(reply)), nextTurn),
     refuse: (words: string) =>
       Effect.andThen(
         Effect.sync(() => sent.at(-1)?.reject(Object.assign(new Error(words), { name: "ReplyError" }))),
-        Effect.yieldNow
+        nextTurn
       ),
     become,
     /** The driver continues on another connection, and emits no event. */
