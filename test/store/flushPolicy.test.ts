@@ -61,8 +61,8 @@ it("R51: A request for a flight or a contended lock is sent at once, unless many
 
 it("R51: Two requests are worth a batch, but four if locks are contended", () => {
   const smallestBatch = (policy: FlushPolicy) => [1, 2, 3, 4].find((count) => policy.isWorthBatching(count))
-  const policys = [afterBatch(2, false), afterBatch(2, true), afterBatch(2, true, "flights")]
-  assert.deepStrictEqual(policys.map(smallestBatch), [2, 4, 2])
+  const policies = [afterBatch(2, false), afterBatch(2, true), afterBatch(2, true, "flights")]
+  assert.deepStrictEqual(policies.map(smallestBatch), [2, 4, 2])
 })
 
 it("R51: After 32 unbatched sends, even a single request is a batch, until one finds contention", () => {

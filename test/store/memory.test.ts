@@ -40,11 +40,11 @@ it.effect("A layer in memory forgets a lock with its lease, and its fences still
     const last = new Map<string, number>()
     for (let i = 0; i < 1_000; i++) {
       const target = { kind: "lock", key: `key ${i % 3}` } as const
-      const times = { ttlMillis: short, livenessMillis: short, isWanted: () => true, delayMillis: 0 }
+      const common = { ttlMillis: short, livenessMillis: short, isWanted: () => true, delayMillis: 0 }
       const { answer } = yield* store.acquire({
         token: `${i}`,
         claims: [{ ...target, permits: 1, limit: 1 }],
-        ...{ ...times, wait: false, subscribed: true, metadata: "" }
+        ...{ ...common, wait: false, subscribed: true, metadata: "" }
       })
       const fence = granted(answer)
       assert.isAbove(fence, last.get(target.key) ?? -1)
@@ -64,8 +64,8 @@ it.effect("The store in memory forgets abandoned locks at the end of their lease
     const store = yield* server.connect("inbox")
     const take = (key: string, ttlMillis: number) => {
       const claim = { kind: "lock", key, permits: 1, limit: 1 } as const
-      const times = { ttlMillis, livenessMillis: ttlMillis, isWanted: () => true, delayMillis: 0 }
-      const terms = { ...times, wait: false, subscribed: true, metadata: "" }
+      const common = { ttlMillis, livenessMillis: ttlMillis, isWanted: () => true, delayMillis: 0 }
+      const terms = { ...common, wait: false, subscribed: true, metadata: "" }
       return Effect.asVoid(store.acquire({ token: key, claims: [claim], ...terms }))
     }
     // They are never released.

@@ -2,6 +2,7 @@
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import type { Call } from "../../src/internal/redis/connection/call.js"
+import { isWanted } from "../../src/internal/redis/connection/call.js"
 import * as Failures from "../../src/internal/redis/connection/failure.js"
 import type { Link } from "../../src/internal/redis/connection/link.js"
 import * as Lua from "../../src/internal/redis/lua/generated.js"
@@ -24,7 +25,7 @@ export const playLink = () => {
   const used: Pick<Link, "epoch" | "send"> = {
     epoch: () => state.epoch,
     send: (call: Call) => {
-      if (call.isWanted?.() === false) return call.onFailure(Failures.givenUp)
+      if (!isWanted(call)) return call.onFailure(Failures.givenUp)
       const { args = [], locate } = call.encode(0)
       const name = scriptsOf(Lua).find((script) => script.locate === locate)?.name ?? "plain"
       sent.push({ name, args, call, reply: (raw) => call.onReply(raw, 0) })

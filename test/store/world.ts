@@ -82,8 +82,8 @@ export class Client {
     const { delay = 0, key = this.key, limit = 1, liveness = long, metadata = "", permits = 1 } = terms
     const { subscribed = true, ttl = long } = terms
     const claims: ReadonlyArray<Claim> = [{ ...target(key), permits, limit }]
-    const times = { ttlMillis: ttl, livenessMillis: liveness, isWanted: () => true, delayMillis: delay }
-    return { token, claims, ...times, wait, subscribed, metadata }
+    const common = { ttlMillis: ttl, livenessMillis: liveness, isWanted: () => true, delayMillis: delay }
+    return { token, claims, ...common, wait, subscribed, metadata }
   }
 
   /** Without waiting. */

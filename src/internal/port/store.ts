@@ -37,7 +37,7 @@ export interface AcquireRequest {
   readonly token: string
   /**
    * False once the caller has decided that the token leaves. A store asks before each attempt to send the request, and
-   * otherwise gives it up (R47, no retry after a leave).
+   * does not send an unwanted one (R47, no retry after a leave).
    */
   readonly isWanted: () => boolean
   readonly claims: ReadonlyArray<Claim>

@@ -21,13 +21,13 @@ export const fanout = <A>(
   options: FanoutOptions<A> | undefined
 ): Promise<A> =>
   calls.run({ operation: "fanout", signal: options?.signal, onClose: "finish" }, () => {
-    const bound = bindJob("fanout", job)
+    const runJob = bindJob("fanout", job)
     const adapted = adapt(options ?? {})
     let ownException: Thrown | undefined
     const shared = Effect.withFiber<A, Thrown>((fiber) =>
       awaitJob(
         // The job belongs to all of its callers, so it does not run inside the locks of this one.
-        (signal) => bound({ signal }, [], new Run(calls, Reentrancy.enclosureOfJob(fiber))),
+        (signal) => runJob({ signal }, [], new Run(calls, Reentrancy.enclosureOfJob(fiber))),
         Effect.void
       )
     ).pipe(Effect.mapError((thrown) => {

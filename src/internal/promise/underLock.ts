@@ -32,13 +32,13 @@ export const underLock = <L extends Lock.Lease, Context, A, B>(
   // A singleton may run forever, so it can be stopped at any time.
   const isSingleton = operation === "singleton"
   return calls.run({ operation, signal: options?.signal, onClose: isSingleton ? "cancelAlways" : "cancel" }, (call) => {
-    const bound = bindJob(operation, job)
+    const runJob = bindJob(operation, job)
     const body = (lock: L) => {
       // The interruption of a cancelled call can still be on its way.
       if (call.cancelled) return Effect.interrupt
       call.phase = isSingleton ? "Running" : "Committed"
       const run = new Run(calls, Reentrancy.enclosureOfLock(lock))
-      const start: StartJob<A> = (signal) => bound(contextOf(lock, signal), call.inside, run)
+      const start: StartJob<A> = (signal) => runJob(contextOf(lock, signal), call.inside, run)
       return isSingleton ? awaitSingleton(call, lock, start) : awaitJob(start, abortReason(call, lock))
     }
     return withDlock(operation, site, (dlock) => logHiddenException(call, acquire(dlock, body, call)))

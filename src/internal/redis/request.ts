@@ -4,6 +4,7 @@ import { BackendError } from "../../DlockError.js"
 import { stacklessError } from "../port/errors.js"
 import type { BatchKind, Terms } from "./batch.js"
 import type { CallOptions } from "./connection/call.js"
+import { isWanted } from "./connection/call.js"
 import type { Failure } from "./connection/failure.js"
 import { refusedItem } from "./connection/failure.js"
 import type { Script } from "./script.js"
@@ -40,7 +41,7 @@ export class PendingRequest<R extends Request = Request> {
   constructor(readonly request: R, private readonly caller: Caller) {}
 
   isWanted(): boolean {
-    return this.request.isWanted?.() ?? true
+    return isWanted(this.request)
   }
 
   /** This runs in the driver's callback, where an exception would leave other callers without their answers. */

@@ -135,8 +135,8 @@ export class BatchCall implements Call {
   onFailure(failure: Failure): void {
     this.server.onFailure(failure)
     // A key that the server refuses must fail only its own request.
-    const isIsolated = Failures.mayBeForOneKey(failure)
-    this.end((member) => isIsolated ? this.owner.sendAlone(member) : member.fail(failure))
+    const retriesEach = Failures.mayBeForOneKey(failure)
+    this.end((member) => retriesEach ? this.owner.sendAlone(member) : member.fail(failure))
   }
 
   private end(resume: (member: BatchMember) => void): void {

@@ -24,6 +24,8 @@ export interface CallOptions {
   isWanted?(): boolean
 }
 
+export const isWanted = (call: CallOptions): boolean => call.isWanted?.() ?? true
+
 /** Ends with one call of `onReply` or `onFailure`, even if its caller was interrupted. Neither may throw. */
 export interface Call<Reply = unknown> extends CallOptions {
   /** Called for each attempt, because a command can contain the time. */
@@ -41,7 +43,7 @@ export interface PlainCommand<Reply, A> extends Command<Reply>, CallOptions {
   read(reply: Reply, sentAt: number): Effect.Effect<A, BackendError>
 }
 
-/** Sends a command that is not one of the scripts in `lua`, such as `SUBSCRIBE`. Those go through sender.ts. */
+/** Sends a command such as `SUBSCRIBE`. The scripts in `lua` go through sender.ts instead. */
 export const sendPlain = <Reply, A>(
   link: Carrier,
   operation: string,
@@ -50,7 +52,7 @@ export const sendPlain = <Reply, A>(
   Edition.callback((resume) =>
     link.send<Reply>({
       waitsForConnection: command.waitsForConnection,
-      isWanted: () => command.isWanted?.() ?? true,
+      isWanted: () => isWanted(command),
       encode: () => command,
       onReply: (reply, sentAt) => resume(command.read(reply, sentAt)),
       onFailure: (failure) => resume(Effect.fail(new BackendError({ operation, ...failure })))
