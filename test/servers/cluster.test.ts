@@ -267,10 +267,26 @@ describe.each(ways)("a cluster, through $way", ({ isLent, way }) => {
       atMost(`cluster by ${way}, slots moved: slowest lock`, longest, 1_000)
     }))
 
+  test("A subscriber that has lost its connection tries another server first", () =>
+    Effect.gen(function*() {
+      const world = yield* clustered()
+      const { messages } = yield* serveCold("", { cluster: clusterOf(world), isLent })
+      yield* untilHeard(world, 1)
+      // The server is chosen at random, so one round could pass by luck.
+      for (let round = 0; round < 20; round++) {
+        const { stream } = messages
+        const { remotePort } = stream
+        stream.destroy()
+        yield* until(() => messages.stream !== stream && messages.status === "ready")
+        assert.notStrictEqual(messages.stream.remotePort, remotePort)
+      }
+    }))
+
   test("A process resubscribes when its subscriber's server dies, and gets grants within a second meanwhile", () =>
     Effect.gen(function*() {
       yield* nothingUnhandled
-      const world = yield* clustered()
+      // By default the other servers refuse all commands too, until a replica has replaced the dead one.
+      const world = yield* clustered({ args: ["--cluster-require-full-coverage", "no"] })
       const cluster = clusterOf(world)
       const [a, b] = [
         yield* serveCold("", { cluster, isLent, ttl: 9_000 }),

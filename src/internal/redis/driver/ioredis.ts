@@ -121,11 +121,6 @@ export const open = (
     const fiber = yield* currentFiber
     const random = Edition.randomOf(fiber)
     const retryStrategy = (times: number): number => reconnectDelay(times, random())
-    // Processes that have lost the same server then connect to different ones.
-    const anyAddress = () => {
-      const all = addresses?.() ?? []
-      return all[Math.floor(random() * all.length)]
-    }
     const client = yield* Effect.acquireRelease(
       Effect.try({
         try: () =>
@@ -143,7 +138,7 @@ export const open = (
             sentinelRetryStrategy: retryStrategy,
             sentinelReconnectStrategy: retryStrategy,
             enableTLSForSentinelMode: true,
-            ...anyAddress()
+            ...anyOf(addresses?.() ?? [], random)
           }),
         catch: (cause) => new BackendError({ operation: "connect", ...Failures.classify(cause), outcome: "NotApplied" })
       }),
@@ -156,7 +151,7 @@ export const open = (
     )
     connectDetached(client)
     if (detectsFailovers && client.options.sentinels) yield* detectFailovers(client)
-    if (addresses) reconnectToRandomNode(client, anyAddress)
+    if (addresses) reconnectToAnotherNode(client, addresses, random)
     return {
       client,
       owned: true,
@@ -255,12 +250,22 @@ const connectDetached = (client: Client): void => {
   client.connect = (callback) => detached(() => connect(callback))
 }
 
-/** Makes each attempt to connect go to a random server of the cluster. */
-const reconnectToRandomNode = (client: Client, anyAddress: () => Address | undefined): void => {
+/** Chooses at random, so that processes spread over the servers of a cluster. */
+const anyOf = (addresses: ReadonlyArray<Address>, random: () => number): Address | undefined =>
+  addresses[Math.floor(random() * addresses.length)]
+
+/** Makes each attempt to connect avoid the server that has just failed, because each failure lengthens the backoff. */
+const reconnectToAnotherNode = (
+  client: Client,
+  addresses: () => ReadonlyArray<Address>,
+  random: () => number
+): void => {
   const { retryStrategy } = client.options
   if (!retryStrategy) return
   client.options.retryStrategy = (times) => {
-    const next = anyAddress()
+    const all = addresses()
+    const others = all.filter(({ host, port }) => host !== client.options.host || port !== client.options.port)
+    const next = anyOf(others, random) ?? all[0]
     if (next !== undefined) moveTo(client, next)
     return retryStrategy(times)
   }
