@@ -25,13 +25,13 @@ export class Mark {
 }
 
 /**
- * Each new mark also fills a slot, and the marks are pruned when none is free. A counter would not do, because a
+ * Each new mark also fills a cell, and the marks are pruned when none is free. A counter would not do, because a
  * `provide` of a captured context would set it back.
  */
-const slots = lazy(() =>
+const cells = lazy(() =>
   Arr.makeBy(
     8,
-    (i) => Context.Reference<Mark | undefined>(`${namespace()}/slot/${i}`, { defaultValue: () => undefined })
+    (i) => Context.Reference<Mark | undefined>(`${namespace()}/cell/${i}`, { defaultValue: () => undefined })
   )
 )
 
@@ -39,10 +39,10 @@ const add = (inherited: Context.Context<never>, mark: Mark) => Edition.addByKey(
 
 /** Adds the mark, or replaces the one with the same key. */
 export const withMark = (inherited: Context.Context<never>, mark: Mark): Context.Context<never> => {
-  for (const slot of slots()) {
-    const present = Context.get(inherited, slot)
+  for (const cell of cells()) {
+    const present = Context.get(inherited, cell)
     if (present === mark) return inherited
-    if (present === undefined || present.key === mark.key) return add(Context.add(inherited, slot, mark), mark)
+    if (present === undefined || present.key === mark.key) return add(Context.add(inherited, cell, mark), mark)
   }
   const needed = marksIn(inherited).filter(({ holds }) => !holds.isEmpty)
   return withMark(needed.reduce(add, withoutMarks(inherited)), mark)
@@ -50,8 +50,8 @@ export const withMark = (inherited: Context.Context<never>, mark: Mark): Context
 
 /** The latest mark of each fiber. */
 export const marksIn = (inherited: Context.Context<never>): ReadonlyArray<Mark> => {
-  // A context with any mark has one in the first slot.
-  if (Context.get(inherited, slots()[0]) === undefined) return []
+  // A context with any mark has one in the first cell.
+  if (Context.get(inherited, cells()[0]) === undefined) return []
   const latest = new Map<HoldIndex, Mark>()
   for (const value of Edition.servicesOf(inherited).values()) {
     if (value instanceof Mark && value.number > (latest.get(value.holds)?.number ?? 0)) latest.set(value.holds, value)

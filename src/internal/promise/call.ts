@@ -9,7 +9,7 @@ import { Thrown } from "../foreignErrors.js"
 import { stacklessError } from "../port/errors.js"
 import type { Run } from "./jobs.js"
 
-export class Call {
+export class PromiseCall {
   /** `Running`: a job has begun. `Committed`: the same, and neither a signal nor `close` cancels the call any more. */
   phase: "Waiting" | "Running" | "Committed" = "Waiting"
   /** Set when the call is cancelled, with the reason that it rejects with. */

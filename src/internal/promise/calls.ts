@@ -8,7 +8,7 @@ import * as Reentrancy from "../api/reentrancy.js"
 import type { Dlock } from "../api/tag.js"
 import { currentFiber } from "../helpers.js"
 import { onAbort } from "./abortListeners.js"
-import { Call, unwrap } from "./call.js"
+import { PromiseCall, unwrap } from "./call.js"
 import type { Run } from "./jobs.js"
 import { enclosingRuns } from "./jobs.js"
 
@@ -31,7 +31,7 @@ export class Calls {
   #pending = 0
   #onIdle: (() => void) | undefined
   /** Those that `close` tells at once. */
-  readonly #closeListeners = new Set<Pick<Call, "onClose">>()
+  readonly #closeListeners = new Set<Pick<PromiseCall, "onClose">>()
   #closed: Promise<void> | undefined
 
   constructor(layer: Layer.Layer<Dlock, unknown>) {
@@ -40,9 +40,9 @@ export class Calls {
 
   async run<A>(
     { onClose, operation, signal }: CallOptions,
-    effectOf: (call: Call) => Effect.Effect<A, unknown, Dlock>
+    effectOf: (call: PromiseCall) => Effect.Effect<A, unknown, Dlock>
   ): Promise<A> {
-    const call = new Call(operation, enclosingRuns(), signal)
+    const call = new PromiseCall(operation, enclosingRuns(), signal)
     const effect = Reentrancy.inside(call.inside, effectOf(call))
     const isPartOfJob = onClose !== "cancelAlways" && this.#isInOwnJob(call.inside)
     if (this.#closed !== undefined && !isPartOfJob) throw call.closedError()

@@ -6,7 +6,7 @@ import type { HeldLock, Job, LockContext } from "../../DlockPromise.js"
 import type * as Lock from "../../Lock.js"
 import { sleep } from "../engine/clock.js"
 import { logWarning } from "../log.js"
-import type { Call } from "./call.js"
+import type { PromiseCall } from "./call.js"
 import type { Calls } from "./calls.js"
 
 /** Node 20 defines the symbol only in its main context, so not in a test of Jest. TypeScript falls back to this one. */
@@ -30,7 +30,7 @@ export const hold = <A>(key: string, run: (job: Job<LockContext, void>) => Promi
   })
 
 /** Nothing shows whether a handle is still in use, so `close` waits for it only as long as its present lease lasts. */
-export const endAfterClose = (calls: Calls, call: Call, lock: Lock.Lock): Effect.Effect<unknown> => {
+export const endAfterClose = (calls: Calls, call: PromiseCall, lock: Lock.Lock): Effect.Effect<unknown> => {
   const { fencingToken, key } = lock
   return calls.closing.pipe(
     Effect.andThen(lock.remaining),

@@ -10,7 +10,7 @@ import * as Reentrancy from "../api/reentrancy.js"
 import { withDlock } from "../api/tag.js"
 import { Thrown } from "../foreignErrors.js"
 import { logWarning } from "../log.js"
-import type { Call } from "./call.js"
+import type { PromiseCall } from "./call.js"
 import type { Calls } from "./calls.js"
 import type { StartJob } from "./jobs.js"
 import { awaitJob, bindJob, Run } from "./jobs.js"
@@ -27,7 +27,7 @@ export interface LockCall<L, Context, A> {
 export const underLock = <L extends Lock.Lease, Context, A, B>(
   calls: Calls,
   { contextOf, job, operation, options, site }: LockCall<L, Context, A>,
-  acquire: (dlock: Service, body: (lock: L) => Effect.Effect<A, Thrown>, call: Call) => Effect.Effect<B, unknown>
+  acquire: (dlock: Service, body: (lock: L) => Effect.Effect<A, Thrown>, call: PromiseCall) => Effect.Effect<B, unknown>
 ): Promise<B> => {
   // A singleton may run forever, so it can be stopped at any time.
   const isSingleton = operation === "singleton"
@@ -46,11 +46,11 @@ export const underLock = <L extends Lock.Lease, Context, A, B>(
 }
 
 /** Why the job must stop: its lock is lost, or else its call was cancelled. */
-const abortReason = (call: Call, lock: Lock.Lease): Effect.Effect<unknown> =>
+const abortReason = (call: PromiseCall, lock: Lock.Lease): Effect.Effect<unknown> =>
   Effect.suspend(() => Effect.match(lock.check, { onFailure: (lost) => lost, onSuccess: () => call.cancelled?.reason }))
 
 /** The value of a singleton counts even after `close` has interrupted it, as long as it still has its lock. */
-const awaitSingleton = <A>(call: Call, lock: Lock.Lease, start: StartJob<A>): Effect.Effect<A, Thrown> => {
+const awaitSingleton = <A>(call: PromiseCall, lock: Lock.Lease, start: StartJob<A>): Effect.Effect<A, Thrown> => {
   let exit: Exit.Exit<A, Thrown> | undefined
   const awaited = awaitJob((signal) => start(signal).then((settled) => exit = settled), abortReason(call, lock))
   const noteSuccess = () => exit !== undefined && Exit.isSuccess(exit) && call.succeed(exit.value)
@@ -58,7 +58,7 @@ const awaitSingleton = <A>(call: Call, lock: Lock.Lease, start: StartJob<A>): Ef
 }
 
 /** A promise has one reason. If that is the loss of the lock or a cancellation, the job's exception is logged. */
-const logHiddenException = <A>(call: Call, effect: Effect.Effect<A, unknown>): Effect.Effect<A, unknown> =>
+const logHiddenException = <A>(call: PromiseCall, effect: Effect.Effect<A, unknown>): Effect.Effect<A, unknown> =>
   Effect.onError(effect, (cause) => {
     const hidden = Edition.errorsIn(cause).slice(call.cancelled ? 0 : 1).find((error) => error instanceof Thrown)
     return hidden === undefined ? Effect.void : logWarning("A job threw after it was told to stop", hidden.error)
