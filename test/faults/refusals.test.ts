@@ -15,6 +15,7 @@ import {
   commandTimeout,
   nothingUnhandled,
   now,
+  proxyTo,
   redis,
   serve,
   settles,
@@ -135,6 +136,36 @@ describe.concurrent.each(refusals)("$name", (refusal) => {
       const limit = pauseAfter(refusal) + 500
       assert.strictEqual(yield* settles(`lock after a release under ${words}`, limit, free), "success")
     }))
+})
+
+const final = refusals.filter((refusal) => !looksElsewhere(refusal))
+
+describe.concurrent.each(final)("$name, after a lost reply", ({ make, words }) => {
+  // Eight calls make a batch.
+  for (const calls of [1, 8]) {
+    test(`G55: A refusal of the second copy does not hide that the first has run, in a group of ${calls}`, () =>
+      Effect.gen(function*() {
+        const server = yield* redis
+        const [admin, proxy] = [yield* clientOf(server.url), yield* proxyTo(server)]
+        const observer = yield* serve(server.url)
+        const { dlock } = yield* serve(proxy.url, { ttl: 30_000, commandTimeout: 10_000 })
+        const keys = [...Array.from({ length: calls - 1 }, (_, i) => `other ${i}`), "k"]
+        // The first call waits for the checks of the connection.
+        yield* Effect.scoped(dlock.once("k"))
+        proxy.stallDown()
+        const results = yield* Effect.forkChild(
+          Effect.forEach(keys, (key) => Effect.exit(Effect.scoped(dlock.once(key))), { concurrency: "unbounded" })
+        )
+        yield* until(() => Effect.runPromise(observer.dlock.inspect("k")), ({ holders }) => holders.length === 1)
+        // Otherwise Redis would know the token, and some of these refusals spare it.
+        yield* Effect.promise(() => admin.flushall().then(() => make(admin)))
+        proxy.killAll()
+        proxy.heal()
+        const error = yield* Effect.flip((yield* Fiber.join(results)).at(-1)!)
+        assert.include(error.message, words)
+        assert.deepInclude({ ...error }, { outcome: "Unknown" })
+      }))
+  }
 })
 
 /** One process holds the lock and another waits for it. Then Redis starts to refuse. */

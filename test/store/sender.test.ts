@@ -104,6 +104,19 @@ it.effect("R8: The error of one request of several names its line in a Lua file"
     assert.strictEqual(left._tag, "Success")
   }))
 
+it.effect("G55: After a lost reply, a request that sends itself again cannot fail as not applied", () =>
+  Effect.gen(function*() {
+    const { calls, carried, sender } = setup()
+    const request = releaseOf("a", { read: () => sender.send(releaseOf("a", { isWanted: () => false })) })
+    const fiber = yield* Effect.forkChild(
+      Effect.forEach([request, request], (one) => Effect.flip(sender.send(one)), { concurrency: 2 })
+    )
+    while (calls.length === 0) yield* nextTurn
+    carried[0]?.onReplyLost()
+    calls[0]?.([1, 1])
+    assert.deepStrictEqual((yield* Fiber.join(fiber)).map(({ outcome }) => outcome), ["Unknown", "Unknown"])
+  }))
+
 it.effect("R37, R51: The end of a flight is sent before the joins that follow it, though only they wait for a connection", () =>
   Effect.gen(function*() {
     const requests = [false, true, true].map((waitsForConnection) =>

@@ -1,7 +1,7 @@
 /** What the stores for leases and flights give to the sender (sender.ts). */
 import * as Effect from "effect/Effect"
 import { BackendError } from "../../DlockError.js"
-import { stacklessError } from "../port/errors.js"
+import * as Errors from "../port/errors.js"
 import type { BatchKind, Terms } from "./batch.js"
 import type { CallOptions } from "./connection/call.js"
 import { isWanted } from "./connection/call.js"
@@ -38,10 +38,17 @@ export interface BatchRequest<In = unknown, Answer = unknown, A = unknown> exten
 
 /** A request, and the caller that waits for its result. */
 export class PendingRequest<R extends Request = Request> {
+  /** Whether a copy may have run unnoticed. The refusal of a later copy says nothing about that one. */
+  private mayHaveRun = false
+
   constructor(readonly request: R, private readonly caller: Caller) {}
 
   isWanted(): boolean {
     return isWanted(this.request)
+  }
+
+  onReplyLost(): void {
+    this.mayHaveRun = true
   }
 
   /** This runs in the driver's callback, where an exception would leave other callers without their answers. */
@@ -52,10 +59,11 @@ export class PendingRequest<R extends Request = Request> {
     } catch (defect) {
       result = Effect.die(defect)
     }
-    this.caller.resume(result)
+    this.caller.resume(this.mayHaveRun ? Effect.mapError(result, Errors.mayHaveRun) : result)
   }
 
-  fail(failure: Failure): void {
+  fail(ofLastCopy: Failure): void {
+    const failure: Failure = this.mayHaveRun ? { ...ofLastCopy, outcome: "Unknown" } : ofLastCopy
     this.request.onFailure?.(failure)
     this.caller.resume(Effect.fail(new BackendError({ operation: this.request.script.name, ...failure })))
   }
@@ -80,5 +88,5 @@ export const tooLate = (operation: string): BackendError =>
     operation,
     reason: "Timeout",
     outcome: "NotApplied",
-    cause: stacklessError("the server's clock is ahead of what it showed before")
+    cause: Errors.stacklessError("the server's clock is ahead of what it showed before")
   })

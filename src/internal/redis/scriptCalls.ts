@@ -47,6 +47,10 @@ export class SingleCall implements Call {
     this.onEnd?.()
     this.pending.fail(failure)
   }
+
+  onReplyLost(): void {
+    this.pending.onReplyLost()
+  }
 }
 
 export type BatchMember = PendingRequest<BatchRequest>
@@ -137,6 +141,10 @@ export class BatchCall implements Call {
     // A key that the server refuses must fail only its own request.
     const retriesEach = Failures.mayBeForOneKey(failure)
     this.end((member) => retriesEach ? this.owner.sendAlone(member) : member.fail(failure))
+  }
+
+  onReplyLost(): void {
+    for (const member of this.members) member.onReplyLost()
   }
 
   private end(resume: (member: BatchMember) => void): void {

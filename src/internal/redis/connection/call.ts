@@ -2,6 +2,7 @@
 import * as Edition from "#edition"
 import * as Effect from "effect/Effect"
 import { BackendError } from "../../../DlockError.js"
+import * as Errors from "../../port/errors.js"
 import type { Client } from "../driver/driver.js"
 import type { Failure } from "./failure.js"
 import type * as Transfers from "./transfers.js"
@@ -31,7 +32,10 @@ export interface Call<Reply = unknown> extends CallOptions {
   /** Called for each attempt, because a command can contain the time. */
   encode(sentAt: number): Command<Reply>
   onReply(reply: Reply, sentAt: number): void
+  /** The failure describes the last attempt only. */
   onFailure(failure: Failure): void
+  /** An attempt may have run unnoticed, so the call must not report that nothing was changed, whatever follows. */
+  onReplyLost(): void
 }
 
 export interface Carrier {
@@ -49,12 +53,19 @@ export const sendPlain = <Reply, A>(
   operation: string,
   command: PlainCommand<Reply, A>
 ): Effect.Effect<A, BackendError> =>
-  Edition.callback((resume) =>
+  Edition.callback((resume) => {
+    let mayHaveRun = false
     link.send<Reply>({
       waitsForConnection: command.waitsForConnection,
       isWanted: () => isWanted(command),
       encode: () => command,
       onReply: (reply, sentAt) => resume(command.read(reply, sentAt)),
-      onFailure: (failure) => resume(Effect.fail(new BackendError({ operation, ...failure })))
+      onFailure: (failure) => {
+        const error = new BackendError({ operation, ...failure })
+        resume(Effect.fail(mayHaveRun ? Errors.mayHaveRun(error) : error))
+      },
+      onReplyLost: () => {
+        mayHaveRun = true
+      }
     })
-  )
+  })
