@@ -22,18 +22,29 @@ const until = (server: RedisServer, command: string, pattern: RegExp) =>
 /** Matches a node that has the role, and is not suspected to be down. */
 const hasRole = (port: number, role: string) => RegExp(`:${port}@\\S+ (myself,)?${role}(,nofailover)? `)
 
+/** The owner of each range of slots, as this node knows it. */
+const ownersBy = (node: RedisServer): Promise<string> =>
+  Effect.runPromise(ask(node, async (client) => {
+    const ranges = await client.cluster("SLOTS")
+    return ranges.map(([from, to, primary]) => `${from}-${to} at ${primary?.[1]}`).sort().join()
+  }))
+
 const start: Topology["start"] = Effect.gen(function*() {
   const servers = yield* clustered({ args: [...durable(rights), "--cluster-replica-no-failover", "yes"] })
   const [primaries, replicas] = [[...servers.primaries], [...servers.replicas]]
   const all = [...primaries, ...replicas]
 
-  /** Waits until all nodes agree on the roles, and the replicas are in sync. */
+  /** Waits until all nodes agree on the roles and the slots, and the replicas are in sync. */
   const untilWell = Effect.gen(function*() {
     for (const node of all) {
       for (const { port } of primaries) yield* until(node, "CLUSTER NODES", hasRole(port, "master"))
       for (const { port } of replicas) yield* until(node, "CLUSTER NODES", hasRole(port, "slave"))
       yield* until(node, "CLUSTER INFO", /cluster_state:ok/)
     }
+    // If a replica is promoted before it has heard of its primary's new slot, that slot has no owner for good.
+    yield* Effect.promise(() =>
+      waitFor(() => Promise.all(all.map(ownersBy)), 60_000, (views) => new Set(views).size === 1)
+    )
     for (const replica of replicas) yield* until(replica, "INFO replication", /master_link_status:up/)
   })
 
