@@ -40,6 +40,7 @@ const setupWith = (takes: Array<number>) =>
     const flightsOf = (member: number): Partial<FlightStore> => ({
       probe: Effect.void,
       join: ({ token }) => answer(member, `join ${token}`, joined),
+      readCached: () => answer(member, "readCached", { _tag: "Gone" } as const),
       // A silent member can still receive it.
       leave: ({ token }) => Effect.sync(() => void asked.push(`leave ${token} at ${member}`)),
       refresh: (items) => answer(member, "refresh", items.map(() => leads)),
@@ -107,12 +108,25 @@ describe("a flight in a quorum", () => {
       const joining = yield* Effect.forkChild(join("A"))
       yield* patience
       assert.strictEqual((yield* Fiber.join(joining))._tag, "Gone")
-      assert.notStrictEqual(members.anchorOf("id"), first)
+      assert.notStrictEqual(members.keeperOf("id"), first)
       assert.strictEqual((yield* join("B"))._tag, "Leads")
       assert.include(asked, `leave A at ${first}`)
       takes[first] = 0
       yield* Effect.andThen(TestClock.adjust(2_000), settleFibers)
-      assert.strictEqual(members.anchorOf("id"), first)
+      assert.strictEqual(members.keeperOf("id"), first)
+    }))
+
+  it.effect("R42: A flight stays at a server whose grace turns locks away, because other processes may not know of that", () =>
+    Effect.gen(function*() {
+      const { asked, first, flights, join, members } = yield* setup
+      members.noteGrace(first, ttlMillis)
+      assert.notStrictEqual(members.anchorOf("id"), first)
+      asked.length = 0
+      // SAFETY: a quorum reads only the id.
+      yield* flights.readCached({ id: "id" } as Parameters<FlightStore["readCached"]>[0])
+      yield* join("A")
+      yield* flights.leave({ id: "id", token: "B", returnsRefresh: true })
+      assert.deepStrictEqual(asked, [`readCached at ${first}`, `join A at ${first}`, `leave B at ${first}`])
     }))
 
   it.effect("A process leaves a server that did not answer its refresh, because it could lead there later", () =>
@@ -131,7 +145,7 @@ describe("a flight in a quorum", () => {
       const { asked, first, flights, join, members, takes } = yield* setup
       // The flight is not at the first server, so the repetition must remember where it is.
       members.refuse(first, "id")
-      const member = members.anchorOf("id")!
+      const member = members.keeperOf("id")!
       yield* join("A")
       const request = {
         id: "id",

@@ -164,9 +164,21 @@ export class Members {
    * first one that is ready.
    */
   anchorOf(key: string): number | undefined {
-    const eligible = this.eligible(key)
-    const ready = this.orderOf(key).filter((member) => this.isReady(member) && eligible.includes(member))
+    const ready = this.readyFor(key)
     return ready.find((member) => !this.isInGrace(member)) ?? ready[0]
+  }
+
+  /**
+   * The member that keeps a flight: the first one that is ready, in the order of the id. A grace must not count here,
+   * because a process learns of it only from its own locks, and would part from the others.
+   */
+  keeperOf(id: string): number | undefined {
+    return this.readyFor(id)[0]
+  }
+
+  private readyFor(key: string): ReadonlyArray<number> {
+    const eligible = this.eligible(key)
+    return this.orderOf(key).filter((member) => this.isReady(member) && eligible.includes(member))
   }
 
   /**

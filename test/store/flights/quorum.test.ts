@@ -1,4 +1,4 @@
-/** Which members of a quorum get the `leave` of a flight, when the first member for its id is not the anchor. */
+/** Which members of a quorum get the `leave` of a flight, when the first member for its id is not the keeper. */
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import type { RetryQueue } from "../../../src/internal/engine/retryQueue.js"
@@ -6,16 +6,16 @@ import type { Members } from "../../../src/internal/quorum/members.js"
 import { QuorumFlights } from "../../../src/internal/quorum/quorumFlights.js"
 
 const setup = () => {
-  const quorum = { anchor: 1, left: new Array<number>() }
+  const quorum = { keeper: 1, left: new Array<number>() }
   const members = {
     all: [],
     started: { await: Effect.void },
     firstOf: () => 0,
-    anchorOf: () => quorum.anchor,
+    keeperOf: () => quorum.keeper,
     at: (member: number) => ({ store: { flights: { leave: () => Effect.sync(() => void quorum.left.push(member)) } } }),
     attempt: (effect: Effect.Effect<unknown>) => effect,
     memberTimeoutMillis: () => 100,
-    broadcast: () => Effect.succeed({ received: new Map([[quorum.anchor, { _tag: "Follows" }]]) })
+    broadcast: () => Effect.succeed({ received: new Map([[quorum.keeper, { _tag: "Follows" }]]) })
   }
   // SAFETY: a join that is answered and a leave use nothing else.
   return { quorum, flights: new QuorumFlights(members as unknown as Members, {} as RetryQueue) }
@@ -23,19 +23,19 @@ const setup = () => {
 
 const returning = { id: "id", token: "A", returnsRefresh: true }
 
-it.effect("R56: On a quorum, a token that never joined returns a refresh to the anchor", () =>
+it.effect("R56: On a quorum, a token that never joined returns a refresh to the keeper", () =>
   Effect.gen(function*() {
     const { flights, quorum } = setup()
     yield* flights.leave(returning)
     assert.deepStrictEqual(quorum.left, [1])
   }))
 
-it.effect("R56: On a quorum, a token returns a refresh to the anchor, and leaves the member where it has joined", () =>
+it.effect("R56: On a quorum, a token returns a refresh to the keeper, and leaves the member where it has joined", () =>
   Effect.gen(function*() {
     const { flights, quorum } = setup()
     const terms = { ttlMillis: 1_000, keepMillis: 0, acceptsFailure: false, waitsForConnection: true }
     yield* flights.join({ id: "id", token: "A", replaces: undefined, isWanted: () => true, ...terms })
-    quorum.anchor = 2
+    quorum.keeper = 2
     yield* flights.leave(returning)
     assert.sameMembers(quorum.left, [1, 2])
   }))
