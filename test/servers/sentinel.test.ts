@@ -2,7 +2,7 @@
 import { assert, describe } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Redacted from "effect/Redacted"
-import { nothingUnhandled, serveCold, test } from "../faults/support.js"
+import { nothingUnhandled, serve, serveCold, test, until } from "../faults/support.js"
 import type { RedisServer } from "../support/redisServer.js"
 import { waitFor } from "../support/redisSpy.js"
 import type { Watched } from "./topologies.js"
@@ -55,6 +55,20 @@ describe("a primary that sentinels watch", () => {
         sentinel!.freeze()
         return primary.kill()
       })))
+
+  test("However long a failover takes, the backoff leaves time for a silent sentinel within those two seconds", () =>
+    Effect.gen(function*() {
+      const world = yield* watched({ replicas: 0, sentinels: 1 })
+      const { commands, messages } = yield* serve("", { sentinel: sentinelOf(world) })
+      const waits = [commands, messages].map((client) => {
+        const millis: Array<number> = []
+        client.on("reconnecting", (delay: number) => millis.push(delay + client.options.sentinelCommandTimeout!))
+        return millis
+      })
+      yield* Effect.promise(() => world.primary.kill())
+      yield* until(() => waits.every(({ length }) => length >= 7))
+      assert.isAtMost(Math.max(...waits.flat()), 1_500)
+    }))
 
   test("A primary and its sentinels can require passwords, and errors name the option that is wrong", () =>
     Effect.gen(function*() {

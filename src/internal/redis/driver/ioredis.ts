@@ -51,7 +51,11 @@ const clientFactory = (own: ClientOptions): Effect.Effect<(defaults: ClientOptio
 export const openAt = (options: ClientOptions): Effect.Effect<Connection, BackendError, Scope.Scope> =>
   Effect.flatMap(
     clientFactory(options),
-    (create) => open("commands", create, { detectsFailovers: options.failoverDetector ?? true })
+    (create) =>
+      open("commands", create, {
+        usesSentinels: Boolean(options.sentinels),
+        detectsFailovers: options.failoverDetector ?? true
+      })
   )
 
 /** Creates a second client with the options of the first, except for the given ones. */
@@ -88,6 +92,12 @@ const moveTo = (client: Client, address: Address): void => {
   Object.assign(client.options, address, { tls })
 }
 
+/**
+ * The longest backoff before a client asks its sentinels for the primary again. It must find a new one within two
+ * seconds, and any lookup can lose one of them to a silent sentinel.
+ */
+const lookupDelayMillisMax = Duration.toMillis("250 millis")
+
 /** The longest interval at which the driver polls a server that is still loading its data. */
 const loadingRetryMillisMax = Duration.toMillis("500 millis")
 
@@ -103,6 +113,7 @@ const purposes = {
 interface Discovery {
   /** The servers of a cluster. Absent for a single server. */
   readonly addresses?: () => ReadonlyArray<Address>
+  readonly usesSentinels?: boolean
   /** Whether the client reconnects when one of its sentinels announces a failover. */
   readonly detectsFailovers?: boolean | undefined
 }
@@ -117,10 +128,12 @@ export const open = (
   discovery: Discovery = {}
 ): Effect.Effect<Connection, BackendError, Scope.Scope> =>
   Effect.gen(function*() {
-    const { addresses, detectsFailovers } = discovery
+    const { addresses, detectsFailovers, usesSentinels } = discovery
     const fiber = yield* currentFiber
     const random = Edition.randomOf(fiber)
-    const retryStrategy = (times: number): number => reconnectDelay(times, random())
+    const backoff = (times: number): number => reconnectDelay(times, random())
+    const retryStrategy = (times: number): number =>
+      usesSentinels ? reconnectDelay(times, random(), lookupDelayMillisMax) : backoff(times)
     const client = yield* Effect.acquireRelease(
       Effect.try({
         try: () =>
@@ -135,8 +148,8 @@ export const open = (
             // Only sentinels need these options. Without the timeout, a silent sentinel would block the connection
             // forever.
             sentinelCommandTimeout: Duration.toMillis("1 second"),
-            sentinelRetryStrategy: retryStrategy,
-            sentinelReconnectStrategy: retryStrategy,
+            sentinelRetryStrategy: backoff,
+            sentinelReconnectStrategy: backoff,
             enableTLSForSentinelMode: true,
             ...anyOf(addresses?.() ?? [], random)
           }),
@@ -150,7 +163,7 @@ export const open = (
         })
     )
     connectDetached(client)
-    if (detectsFailovers && client.options.sentinels) yield* detectFailovers(client)
+    if (usesSentinels && detectsFailovers) yield* detectFailovers(client)
     if (addresses) reconnectToAnotherNode(client, addresses, random)
     return {
       client,
@@ -208,7 +221,10 @@ export const fromClient = (client: Client | ClusterClient): Connection => {
     openAnother: (purpose) =>
       client.isCluster
         ? openClusterSubscriber(client as ClusterClient)
-        : openAnother(single, purpose, { detectsFailovers: single.options.failoverDetector })
+        : openAnother(single, purpose, {
+          usesSentinels: Boolean(single.options.sentinels),
+          detectsFailovers: single.options.failoverDetector
+        })
   }
 }
 

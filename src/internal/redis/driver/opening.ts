@@ -13,8 +13,8 @@ export const connectMillisMax = Duration.toMillis("5 seconds")
 const reconnectDelayMillisMax = Duration.toMillis("1 second")
 
 /** How long to wait before an attempt to connect. `random`, between 0 and 1, adds jitter. */
-export const reconnectDelay = (attempt: number, random: number): number =>
-  Math.min(50 * 2 ** (attempt - 1), reconnectDelayMillisMax) * (0.75 + random / 2)
+export const reconnectDelay = (attempt: number, random: number, millisMax = reconnectDelayMillisMax): number =>
+  Math.min(50 * 2 ** (attempt - 1), millisMax) * (0.75 + random / 2)
 
 /**
  * Resolves once Redis must have answered the commands of other connections too. Runs a script, because `CLIENT PAUSE`
