@@ -23,9 +23,10 @@ const start: Topology["start"] = Effect.gen(function*() {
       (sentinel) => ask(sentinel, (client) => client.call("SENTINEL", "SET", name, "down-after-milliseconds", millis))
     )
 
+  const isNext = (address: unknown) => String(address).endsWith(`,${replica.port}`)
+
   /** Waits until every sentinel names the replica as the primary. */
   const untilSwitched = Effect.gen(function*() {
-    const isNext = (address: unknown) => String(address).endsWith(`,${replica.port}`)
     for (const sentinel of sentinels) {
       yield* ask(
         sentinel,
@@ -51,8 +52,12 @@ const start: Topology["start"] = Effect.gen(function*() {
     Effect.gen(function*() {
       yield* follow(replica, primary)
       const failOver = ask(world.random.pick(sentinels), (client) =>
-        // A sentinel refuses until it has seen that the replica is fit.
-        waitFor(() => client.call("SENTINEL", "FAILOVER", name).catch(String), 60_000, (reply) => reply === "OK"))
+        // A sentinel refuses until it has seen that the replica is fit, and can abandon a failover that it has begun.
+        waitFor(async () => {
+          const hasSwitched = isNext(await client.call("SENTINEL", "GET-MASTER-ADDR-BY-NAME", name))
+          if (!hasSwitched) await client.call("SENTINEL", "FAILOVER", name).catch(String)
+          return hasSwitched
+        }, 60_000))
       yield* forgetting(
         world,
         Effect.gen(function*() {
