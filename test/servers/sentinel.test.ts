@@ -56,7 +56,7 @@ describe("a primary that sentinels watch", () => {
         return primary.kill()
       })))
 
-  test("However long a failover takes, the backoff leaves time for a silent sentinel within those two seconds", () =>
+  test("The backoff and a silent sentinel together delay a lookup of the primary by at most 1.5 seconds", () =>
     Effect.gen(function*() {
       const world = yield* watched({ replicas: 0, sentinels: 1 })
       const { commands, messages } = yield* serve("", { sentinel: sentinelOf(world) })

@@ -170,7 +170,7 @@ export class Members {
 
   /**
    * The member that keeps a flight: the first one that is ready, in the order of the id. A grace must not count here,
-   * because a process learns of it only from its own locks, and would part from the others.
+   * because a process learns of it only from its own locks, so processes would choose different members.
    */
   keeperOf(id: string): number | undefined {
     return this.readyFor(id)[0]

@@ -94,7 +94,7 @@ const moveTo = (client: Client, address: Address): void => {
 
 /**
  * The longest backoff before a client asks its sentinels for the primary again. It must find a new one within two
- * seconds, and any lookup can lose one of them to a silent sentinel.
+ * seconds, and a silent sentinel can delay any lookup by a second.
  */
 const lookupDelayMillisMax = Duration.toMillis("250 millis")
 
