@@ -161,6 +161,33 @@ it("G69, R21: However a lock was used, it is gone 90 seconds after its last leav
   }
 })
 
+const renewals = [
+  ["a sole holder", [0], [0]],
+  ["sole holders of two locks", [0, 1], [0, 1]],
+  ["the first of two holders", [1, 1], [0]],
+  ["the second of two holders", [1, 1], [1]],
+  ["a waiter", [0, 0], [1]]
+] as const
+
+it.each(renewals)(
+  "R21: After a move to a clock that is behind, renewing %s restores the expiry",
+  (_, taken, renewed) => {
+    // The longer leases show that the expiry does not come from the renewal's own ttl.
+    for (const [skew, ttlMillis] of [[25_000, 10_000], [hour, 10_000], [25_000, hour]] as const) {
+      const walk = new Walk(1, {})
+      for (const lock of taken) walk.acquire(lock, ttlMillis, true)
+      const entries = () => locks.flat().flatMap((key) => walk.redis.database.get(key) ?? [])
+      const before = entries().map(({ expiresAt }) => expiresAt)
+      // `MIGRATE` carries the remaining time of a key.
+      for (const entry of entries()) entry.expiresAt -= skew
+      walk.now -= skew
+      const items = renewed.map((i) => ({ ...walk.tokens[i]!, ttlMillis: 10_000, livenessMillis: 10_000 }))
+      walk.run(Lua.refresh, { locks, subscribed: true, items })
+      assert.deepStrictEqual(entries().map(({ expiresAt }) => expiresAt), before)
+    }
+  }
+)
+
 it("R46: The leases in the order keep others out for as long as they last, after their record was evicted", () => {
   const walk = new Walk(1, {})
   for (let i = 0; i < 2; i++) walk.acquire(1, hour, false)

@@ -50,6 +50,7 @@ end
 function renewToken(lock, token, ttlMillis, livenessMillis, subscribed)
   local kind, ends, number, permits, about = findToken(lock, token)
   if not kind or ends <= now or kind == "x" then return { "Gone" } end
+  restoreLockExpiry(lock)
   if kind == "w" then
     ends = math.max(ends, now + livenessMillis)
     -- R7 (unreachable waiters): this puts a waiter that was passed over back into its place.

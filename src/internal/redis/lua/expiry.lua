@@ -29,6 +29,14 @@ function expireLock(keys, till)
   call("PEXPIREAT", keys.order, till)
 end
 
+-- A key that moves to another server keeps its remaining time, so it expires before `till` if that server's clock is
+-- behind. The lock must have an entry that has not ended, because a `till` in the past would delete its keys.
+function restoreLockExpiry(lock)
+  if lock.isExpiryRestored then return end
+  expireLock(lock, lock.till)
+  lock.isExpiryRestored = true
+end
+
 -- R44 (expiries first): makes the lock outlive a deadline, before that deadline is written. `isGrant` says that
 -- `lock.last` is new.
 function extendLockExpiry(lock, ends, isGrant)

@@ -31,7 +31,12 @@ function renewSole(locks, items)
     -- A reservation does not match, and neither does a lease with a delay.
     local rest, fence = string.match(till and found[2] or "", "^%d+( (%d+) %d+ %d+ %d [^-].*)$")
     if not rest then return nil end
-    if not lastsFor(till, wanted) and not pcall(extendSole, locks[i], found[1], wanted) then return nil end
+    if not lastsFor(till, wanted) then
+      if not pcall(extendSole, locks[i], found[1], wanted) then return nil end
+    else
+      -- See `restoreLockExpiry`. The lock of a sole holder has no order.
+      if redis.pcall("PEXPIREAT", record, till) ~= 1 then return nil end
+    end
     if wanted > ends and redis.pcall("HSET", record, "#1", text(wanted) .. rest) ~= 0 then return nil end
     replies[i] = { "Held", math.max(wanted, ends) - now, fence }
   end
