@@ -182,19 +182,30 @@ class Commands extends Adapter {
   /** Probes until the server answers, or until no layer uses the service any more. */
   private reconnect(attempt: number, reserves: boolean): Effect.Effect<void> {
     const { onReconnected } = this
-    return Effect.matchEffect(reserves ? this.probeReserved() : this.probeOwn(), {
+    return Effect.matchEffect(reserves ? this.probeReserved() : this.probeEither(), {
       onSuccess: () => onReconnected,
       onFailure: (failure) => {
         const error = unwrap(failure)
         if (Failures.isRefusal(error) || !this.hasHandlers()) return onReconnected
         const wasSilent = failure === probeTimedOut
-        const isDead = reserves || wasSilent || hasGivenUp(error)
-        if (!reserves && !wasSilent) this.policy.onClosed()
+        const isDead = reserves || wasSilent
         this.emitClose(error, isDead)
         const next = this.reconnect(attempt + 1, isDead)
         // Waiting for the answer was pause enough.
         return wasSilent ? next : Effect.delay(next, this.pause(attempt + 1))
       }
+    })
+  }
+
+  /**
+   * A client that rejects a command may be reconnecting or may have given up, and each has its own words for that. So
+   * the pool is tried too. If that fails as well, the next attempt begins with the client again.
+   */
+  private probeEither(): Effect.Effect<unknown, unknown> {
+    const isRejected = (failure: unknown) => failure !== probeTimedOut && !Failures.isRefusal(unwrap(failure))
+    return Effect.catchIf(this.probeOwn(), isRejected, (failure) => {
+      this.policy.onClosed()
+      return Effect.mapBoth(this.probeReserved(), { onSuccess: () => this.abandon(), onFailure: () => failure })
     })
   }
 
