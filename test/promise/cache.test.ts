@@ -74,6 +74,19 @@ describe("the cache for promises", () => {
     await Promise.all([a.close(), b.close()])
   })
 
+  test("R61: A job that does not wait for a call of its own id can start it after an `await`", async ({ a, key }) => {
+    for (const options of [{}, { keep: 60_000 }]) {
+      let inner: Promise<string> | undefined
+      const outer = await a.fanout(key, async () => {
+        await Promise.resolve()
+        inner = a.fanout(key, () => "inner", options)
+        await nextTurn()
+        return "outer"
+      }, options)
+      assert.deepStrictEqual([outer, await inner], ["outer", "outer"])
+    }
+  })
+
   for (const form of ["fanout", "withLock", "singleton"] as const) {
     test(`A job of \`${form}\` that schedules the next call does not keep the earlier ones`, async ({ a, key }) => {
       const jobs: Array<WeakRef<object>> = []
