@@ -125,6 +125,15 @@ describe("a flight", () => {
       })
     }))
 
+  it("R66: Hits of one id share their reads although each has its own durations", () =>
+    withServices(1, async (_, url, [service]) => {
+      const hit = (i: number) => Dlock.fanout("id", Effect.void, { keep: 300_000 + i, stale: 10 * i })
+      await service!.runPromise(hit(0))
+      const hits = Effect.all(Array.from({ length: 200 }, (_, i) => hit(i)), { concurrency: "unbounded" })
+      const { asked } = await watchAsked(url, () => service!.runPromise(hits))
+      assert.deepStrictEqual(others(asked), { fetchCached: 2 })
+    }))
+
   it("R51, R66: A miss costs one read more than a flight, and hits of different ids share commands", () =>
     withServices(1, async (_, url, [service]) => {
       const ids = Array.from({ length: 200 }, (_, i) => `id ${i}`)

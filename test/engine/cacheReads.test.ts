@@ -69,6 +69,55 @@ describe("reads of the cache", () => {
       }))
   }
 
+  it.effect("R66: Any three callers share a read, and each is served as it would be alone", () =>
+    Effect.gen(function*() {
+      const kinds = [
+        { keep: 30_000, stale: 0, is: "fresh" },
+        { keep: 40_000, stale: 10, is: "fresh" },
+        { keep: 29_990, stale: 10, is: "stale" },
+        { keep: 10_000, stale: 50_000, is: "stale" },
+        { keep: 29_999, stale: 0, is: "too old" },
+        { keep: 20_000, stale: 9_999, is: "too old" }
+      ]
+      for (const three of kinds.flatMap((a) => kinds.flatMap((b) => kinds.map((c) => [a, b, c])))) {
+        const { answerAll, call, close } = yield* setup
+        const what = JSON.stringify(three)
+        const ran: Array<string> = []
+        yield* call()
+        const callers = yield* Effect.forEach(
+          three,
+          ({ is, ...options }) => call(options, "id", Effect.as(Effect.sync(() => ran.push(is)), "new"))
+        )
+        assert.isAtMost(yield* answerAll, 2, what)
+        const expected = three.map(({ is }) => is === "too old" ? "new" : "old")
+        assert.deepStrictEqual(yield* Effect.forEach(callers, Fiber.join), expected, what)
+        assert.lengthOf(ran, three.every(({ is }) => is === "fresh") ? 0 : 1, what)
+        assert.notInclude(ran, "fresh", what)
+        yield* close
+      }
+    }))
+
+  it.effect("R66: A caller with a longer `keep` does not share the miss of an earlier read", () =>
+    Effect.gen(function*() {
+      const { answerAll, call } = yield* setup
+      const callers = [yield* call({ keep: 1_000, stale: 0 }), yield* call({ stale: 0 })]
+      yield* answerAll
+      assert.deepStrictEqual(yield* Effect.forEach(callers, Fiber.join), ["new", "old"])
+    }))
+
+  it.effect("R56: If only fresh callers are left in a read, its refresh goes to the next stale one", () =>
+    Effect.gen(function*() {
+      const { answerAll, call, reads, runs } = yield* setup
+      const stale = call({ keep: "10 seconds" })
+      yield* Effect.andThen(call(), call())
+      const leaving = yield* stale
+      reads.calls.shift()?.reply()
+      yield* Effect.andThen(settleFibers, Fiber.interrupt(leaving))
+      assert.deepStrictEqual([yield* answerAll, runs()], [1, 0])
+      yield* stale
+      assert.deepStrictEqual([yield* answerAll, runs()], [1, 1])
+    }))
+
   it.effect("A caller that accepts failures, or does not wait for a connection, has a read of its own", () =>
     Effect.gen(function*() {
       const { call, reads } = yield* setup
@@ -177,12 +226,12 @@ describe("reads of the cache", () => {
     Effect.gen(function*() {
       const { call, reads } = yield* setup
       const callers = yield* Effect.forEach(
-        [1_000, 2_000],
+        [1_000, 2_000, () => 3_000],
         (keep) => call({ keep, stale: 0, onBackendError: "run" }, "id", Effect.delay(Effect.succeed(String(keep)), 100))
       )
       reads.calls.shift()?.fail()
       yield* Effect.andThen(settleFibers, TestClock.adjust(100))
-      assert.deepStrictEqual(yield* Effect.forEach(callers, Fiber.join), ["1000", "1000"])
+      assert.deepStrictEqual(yield* Effect.forEach(callers, Fiber.join), ["1000", "1000", "1000"])
     }))
 
   it.effect("G94: With `linger`, the job runs although its caller has left during the read", () =>

@@ -223,7 +223,8 @@ describe("a process that follows a flight", () => {
       const options = { keep: "1 minute", stale: "1 minute", accept: (value: number) => value !== 1 } as const
       const payload = `["success",1]`
       // The job ends while the cache is read, and the message about that is late.
-      const cached = Effect.delay(Effect.succeed({ _tag: "Cached", run: "leader", payload }), 200)
+      const found = { _tag: "Found", run: "leader", payload, ageMillis: 0, keepMillis: 60_000 }
+      const cached = Effect.delay(Effect.succeed(found), 200)
       Object.assign(flights.store, { readCached: () => cached })
       const fiber = yield* Effect.forkChild(Fanout.make(flights, retention).fanout("id", Effect.succeed(2), options))
       yield* TestClock.adjust(300)
@@ -237,7 +238,8 @@ describe("a process that follows a flight", () => {
     Effect.gen(function*() {
       const { flights, join } = yield* setup
       const cached = { _tag: "Cached", run: "leader", payload: `["success",1]` } as const
-      Object.assign(flights.store, { readCached: () => Effect.succeed(cached) })
+      const found = { ...cached, _tag: "Found", ageMillis: 0, keepMillis: 60_000 }
+      Object.assign(flights.store, { readCached: () => Effect.succeed(found) })
       const { fanout, push } = Fanout.make(flights, retention)
       yield* Effect.forkChild(Effect.scoped(push("id", () => Effect.void, { keep: "1 minute" })))
       yield* settleFibers

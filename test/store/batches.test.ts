@@ -103,7 +103,7 @@ it("R8, R51, R66: reads that are sent together have the same answers and effects
     const withoutStale = ["2", "success:state", "success:outcomes", "100", "0", "0"]
     assert.include(
       String(servers[0].redis.call("EVAL", Lua.readCached.lua, ...withoutStale)),
-      age < 100 ? "Cached" : "Gone"
+      age < 200 ? `Found,${age},100` : "Gone"
     )
   }
 })

@@ -186,24 +186,17 @@ const cacheFirst = <A, E, R, Cyclic>(
   caller: FanoutCaller<A, E, R>,
   guard: (joined: Effect.Effect<Delivery, BackendError>) => Effect.Effect<Delivery, BackendError | Cyclic>
 ): Effect.Effect<Delivery, BackendError | Cyclic> => {
-  const { flights, id, terms: { acceptsFailure, keepMillis, runsAlone, staleMillis, ttlMillis } } = caller
+  const { flights, id, terms: { runsAlone, staleMillis } } = caller
   const join = () => {
     // This runs inside the guard already.
     const startOver = Effect.suspend(() => cacheFirst<A, E, R, never>(cache, caller, identity))
     return guard(awaitOutcome(flights, caller, false, startOver))
   }
   if (staleMillis === 0 && flights.open.get(id)?.replacesCached === false) return join()
-  return Effect.matchEffect(
-    cache.read({ id, keepMillis, staleMillis, acceptsFailure, ttlMillis, waitsForConnection: !runsAlone }, caller),
-    {
-      onFailure: (error) => runsAlone ? guard(awaitOutcome(flights, caller, true)) : Effect.fail(error),
-      onSuccess: (answer) => {
-        if (answer._tag === "Gone") return join()
-        const served = answer._tag === "Cached" ? "cached" : "stale"
-        return Effect.succeed<Delivery>({ _tag: "Delivery", outcome: answer, served, cachedRun: answer.run })
-      }
-    }
-  )
+  return Effect.matchEffect(cache.read(caller), {
+    onFailure: (error) => runsAlone ? guard(awaitOutcome(flights, caller, true)) : Effect.fail(error),
+    onSuccess: (hit) => hit === undefined ? join() : Effect.succeed(hit)
+  })
 }
 
 /** No caller waits for a revalidation, so its failure is logged and counted. */

@@ -2,52 +2,64 @@
  * Reads the cache for calls of `fanout`, which join a flight only after a miss (R66, hits are reads).
  *
  * Concurrent callers share a command, but never one that was sent before they came (R55, read your writes). So they
- * wait for the end of the command that is under way, and share the next one.
+ * wait for the end of the command that is under way, and share the next one. Their durations can differ, so each one
+ * judges the outcome by the age that the store reports.
  */
 import * as Edition from "#edition"
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import type { BackendError } from "../../DlockError.js"
+import { servedAs } from "../port/cacheAge.js"
 import * as Errors from "../port/errors.js"
-import type { CacheAnswer, CacheRequest } from "../port/flightStore.js"
+import type { CacheAnswer, CacheRequest, Stale } from "../port/flightStore.js"
+import type { CallerTerms } from "./caller.js"
+import type { Delivery } from "./flight.js"
 import { countShared } from "./flight.js"
 import type { Flights } from "./flightEngine.js"
+import { RefusedRevalidations } from "./refusedRevalidations.js"
 
 export interface Reader {
-  /** Called for one reader of a command, if the store has told this process to revalidate the outcome. */
+  readonly id: string
+  readonly terms: CallerTerms & { readonly staleMillis: number }
+  /** Called for one reader that is served stale, if the store has told this process to revalidate the outcome. */
   revalidateInBackground(): void
   /** Called if it is interrupted before its answer. */
   onLeaveRead(): void
 }
 
-type Resume = (answer: Effect.Effect<CacheAnswer, BackendError>) => void
+type Resume = (answer: Effect.Effect<Delivery | undefined, BackendError>) => void
 
 /** The readers that wait for one command, each with its callback. */
 type Read = Map<Reader, Resume>
 
-/** The read that is under way for a request, and the one that later callers wait for. */
+/** The read that is under way, and the one that later callers wait for. */
 interface Reads {
   readonly request: CacheRequest
+  readonly sentAt: number
   readonly sent: Read
   readonly next: Read
 }
 
 export class CacheReads {
+  /** An id has at most four, one for each combination of `acceptsFailure` and `waitsForConnection`. */
   private readonly byId = new Map<string, ReadonlyArray<Reads>>()
+  private readonly refusals: RefusedRevalidations
 
-  constructor(private readonly flights: Flights) {}
+  constructor(private readonly flights: Flights) {
+    this.refusals = new RefusedRevalidations(flights)
+  }
 
-  /** All callers of one command get the same object. */
-  read(request: CacheRequest, reader: Reader): Effect.Effect<CacheAnswer, BackendError> {
+  /** `undefined` is a miss. All hits of one command have the same `outcome`, so it is decoded once. */
+  read(reader: Reader): Effect.Effect<Delivery | undefined, BackendError> {
     return Edition.callback((resume) => {
-      const reads = this.find(request)
+      const reads = this.find(reader)
       const read: Read = reads?.next ?? new Map()
       read.set(reader, resume)
-      if (reads === undefined) this.send(request, read)
+      if (reads === undefined) this.send(read)
       return Effect.sync(() => {
         read.delete(reader)
-        this.dropIfUnwanted(request)
+        this.dropUnwanted(reader.id)
         reader.onLeaveRead()
       })
     })
@@ -59,8 +71,8 @@ export class CacheReads {
    */
   afterReaders<A, E, R>(id: string, join: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> {
     if (!this.byId.has(id) || this.flights.open.has(id)) return join
-    const waiting = this.takeReaders(this.withoutStale(id))
-    for (const resume of waiting) resume(miss)
+    const waiting = this.takeReaders(id, lacksStale)
+    for (const [, resume] of waiting) resume(miss)
     // Effect 3 puts resumed fibers into a queue.
     return waiting.length === 0 ? join : Effect.andThen(Effect.yieldNow, join)
   }
@@ -69,12 +81,10 @@ export class CacheReads {
     return this.byId.get(id) ?? []
   }
 
-  private find(request: CacheRequest): Reads | undefined {
-    return this.of(request.id).find((reads) => haveSameTerms(reads.request, request))
-  }
-
-  private withoutStale(id: string): ReadonlyArray<Reads> {
-    return this.of(id).filter(({ request }) => request.staleMillis === 0)
+  private find({ id, terms }: Reader): Reads | undefined {
+    return this.of(id).find(({ request }) =>
+      request.acceptsFailure === terms.acceptsFailure && request.waitsForConnection === !terms.runsAlone
+    )
   }
 
   private drop(reads: Reads): void {
@@ -85,25 +95,23 @@ export class CacheReads {
   }
 
   /** A new caller should not inherit the timeout of a command that nobody waits for. */
-  private dropIfUnwanted(request: CacheRequest): void {
-    const reads = this.find(request)
-    if (reads?.sent.size === 0 && reads.next.size === 0) this.drop(reads)
+  private dropUnwanted(id: string): void {
+    for (const reads of this.of(id)) {
+      if (reads.sent.size + reads.next.size === 0) this.drop(reads)
+    }
   }
 
-  /** Ends these reads, so that their answers reach nobody. Returns the callbacks of their readers. */
-  private takeReaders(all: ReadonlyArray<Reads>): ReadonlyArray<Resume> {
-    return all.flatMap((reads) => {
-      const waiting = [...reads.sent.values(), ...reads.next.values()]
-      this.drop(reads)
-      reads.sent.clear()
-      reads.next.clear()
-      return waiting
-    })
+  /** Takes these readers out of all reads of the id, so that no answer reaches them. */
+  private takeReaders(id: string, isTaken: (reader: Reader) => boolean): ReadonlyArray<[Reader, Resume]> {
+    const taken = this.of(id).flatMap(({ next, sent }) => [...take(sent, isTaken), ...take(next, isTaken)])
+    this.dropUnwanted(id)
+    return taken
   }
 
-  private send(request: CacheRequest, sent: Read): void {
+  private send(sent: Read): void {
     const { closed, fork, store } = this.flights
-    const reads: Reads = { request, sent, next: new Map() }
+    const request = requestOf(sent)
+    const reads: Reads = { request, sentAt: this.flights.now(), sent, next: new Map() }
     const onExit = (exit: Exit.Exit<CacheAnswer, BackendError>): void => {
       this.drop(reads)
       if (Exit.isSuccess(exit)) this.onAnswer(reads, exit.value)
@@ -116,32 +124,35 @@ export class CacheReads {
     else fork(Effect.ignore(Effect.onExit(store.readCached(request), (exit) => Effect.sync(() => onExit(exit)))))
   }
 
-  private onAnswer({ next, request, sent }: Reads, answer: CacheAnswer): void {
+  private onAnswer(reads: Reads, answer: CacheAnswer): void {
+    const { next, sent } = reads
     // An outdated miss does no harm, because a join finds a fresh outcome too.
-    const isForAll = answer._tag === "Gone" && request.staleMillis === 0
-    if (!isForAll && next.size > 0) this.send(request, next)
-    if (answer._tag === "Stale" && answer.isDue) this.revalidate(request.id, sent)
-    if (answer._tag === "Cached") count(request, answer.payload, sent.size)
-    const answered = Effect.succeed(answer)
-    for (const resume of sent.values()) resume(answered)
-    if (isForAll) next.forEach((resume) => resume(answered))
+    const missed = take(next, (reader) => lacksStale(reader) && hitOf(answer, reader) === undefined)
+    if (next.size > 0) this.send(next)
+    if (answer._tag === "Stale") this.onStale(reads, answer)
+    if (answer._tag !== "Gone") {
+      count(answer.payload, [...sent.keys()].filter(({ terms }) => servedAs(answer, terms) === "cached"))
+    }
+    for (const [reader, resume] of sent) resume(Effect.succeed(hitOf(answer, reader)))
+    for (const [, resume] of missed) resume(miss)
   }
 
   /** The later callers would wait for a silent store a second time, so they share the failure. */
-  private onFailure(reads: Reads, cause: Cause.Cause<BackendError>): void {
-    const { next, request, sent } = reads
-    if (sent.size + next.size === 0) return
-    // Calls that differ only in `keep` must also share the job that they run without the store.
-    const alike = this.withoutStale(request.id)
-      .filter((other) => other.request.waitsForConnection === request.waitsForConnection)
-    const waiting = this.takeReaders(request.staleMillis === 0 ? [reads, ...alike] : [reads])
+  private onFailure({ next, request, sent }: Reads, cause: Cause.Cause<BackendError>): void {
+    const own = [...sent, ...next]
+    if (own.length === 0) return
+    // Calls with a duration and with a function as `keep` must also share the job that they run without the store.
+    const isAlike = (reader: Reader) => lacksStale(reader) && request.waitsForConnection === !reader.terms.runsAlone
+    const waiting = own.some(([reader]) => lacksStale(reader)) ? own.concat(this.takeReaders(request.id, isAlike)) : own
     const failure = Effect.fail(this.errorOf(cause))
-    count(request, undefined, waiting.length)
-    for (const resume of waiting) resume(failure)
+    count(undefined, waiting.map(([reader]) => reader))
+    for (const [, resume] of waiting) resume(failure)
   }
 
-  private revalidate(id: string, read: Read): void {
-    const [reader] = read.keys()
+  private onStale({ request: { id }, sent, sentAt }: Reads, answer: Stale): void {
+    this.refusals.onStale(id, answer, sentAt)
+    if (!answer.isDue) return
+    const reader = [...sent.keys()].find(({ terms }) => servedAs(answer, terms) === "stale")
     if (reader === undefined || this.flights.closed) this.flights.returnRevalidation(id)
     else reader.revalidateInBackground()
   }
@@ -153,13 +164,36 @@ export class CacheReads {
   }
 }
 
-const miss = Effect.succeed<CacheAnswer>({ _tag: "Gone" })
+const miss = Effect.succeed(undefined)
 
-const haveSameTerms = (a: CacheRequest, b: CacheRequest): boolean =>
-  a.keepMillis === b.keepMillis && a.staleMillis === b.staleMillis && a.acceptsFailure === b.acceptsFailure &&
-  a.waitsForConnection === b.waitsForConnection
+const lacksStale = ({ terms }: Reader): boolean => terms.staleMillis === 0
+
+const staleAfter = (reader: Reader): number => lacksStale(reader) ? Infinity : reader.terms.keepMillis
+
+/**
+ * Asks with the durations of the reader for which an outcome turns stale first. While it is fresh for that one, nobody
+ * is served stale. Once it is too old for that one, that reader runs the job, so the others need no revalidation.
+ */
+const requestOf = (read: Read): CacheRequest => {
+  const { id, terms } = [...read.keys()].reduce((first, other) => staleAfter(other) < staleAfter(first) ? other : first)
+  const { acceptsFailure, keepMillis, runsAlone, staleMillis, ttlMillis } = terms
+  return { id, keepMillis, staleMillis, acceptsFailure, ttlMillis, waitsForConnection: !runsAlone }
+}
+
+const hitOf = (answer: CacheAnswer, { terms }: Reader): Delivery | undefined => {
+  if (answer._tag === "Gone") return undefined
+  const served = servedAs(answer, terms)
+  return served && { _tag: "Delivery", outcome: answer, served, cachedRun: answer.run }
+}
+
+const take = (read: Read, isTaken: (reader: Reader) => boolean): ReadonlyArray<[Reader, Resume]> => {
+  const taken = [...read].filter(([reader]) => isTaken(reader))
+  for (const [reader] of taken) read.delete(reader)
+  return taken
+}
 
 /** Without `stale`, a hit or a failure counts the same in the metrics, whether a read or a join has met it. */
-const count = ({ staleMillis }: CacheRequest, payload: string | undefined, callers: number): void => {
-  if (staleMillis === 0 && callers > 0) countShared("follower", payload, callers)
+const count = (payload: string | undefined, readers: ReadonlyArray<Reader>): void => {
+  const callers = readers.filter(lacksStale).length
+  if (callers > 0) countShared("follower", payload, callers)
 }

@@ -2,6 +2,7 @@
  * The flights of a server in memory. These plain functions do step by step what the scripts in `redis/lua` do, and are
  * easier to read. The time is an argument. A test compares both on random walks.
  */
+import { servedAs } from "../port/cacheAge.js"
 import type {
   CacheAnswer,
   CacheRequest,
@@ -279,16 +280,14 @@ export const leave = (flight: FlightRecord, call: FlightCall, { returnsRevalidat
 
 export const readCached = (flight: FlightRecord, { nowMillis }: FlightCall, request: CacheRequest): CacheAnswer => {
   const cache = readCache(flight, nowMillis)
-  if (cache === undefined) return { _tag: "Gone" }
-  const { payload, run } = cache
-  if (isFresh(cache, request)) return { _tag: "Cached", run, payload }
+  if (cache === undefined || (cache.isFailure && !isFresh(cache, request))) return { _tag: "Gone" }
+  const found = { run: cache.run, payload: cache.payload, ageMillis: cache.ageMillis, keepMillis: cache.keepMillis }
+  if (servedAs(cache, request) !== "stale") return { _tag: "Found", ...found }
   const keepMillis = Math.min(request.keepMillis, cache.keepMillis)
-  const isStale = request.staleMillis > 0 && !cache.isFailure && cache.ageMillis <= keepMillis + request.staleMillis
-  if (!isStale) return { _tag: "Gone" }
   const isDue = !hasLeader(flight, nowMillis) && cache.retryAt <= nowMillis
   const retryAt = nowMillis + Math.max(retryMillisMin, Math.min(retryMillisMax, keepMillis))
   if (isDue) flight.cached = { ...cache, retryAt }
-  return { _tag: "Stale", isDue, run, payload }
+  return { _tag: "Stale", isDue, refusal: "", ...found }
 }
 
 export const forget = (flight: FlightRecord, { nowMillis }: FlightCall): void => {

@@ -412,7 +412,7 @@ export const suite = (name: string, make: Backend["make"], { elapse, theorem }: 
           const [first, rejecting] = [{ _tag: "Cached", run: "A", payload: "x" } as const, { keep: long, rejects: "A" }]
           yield* a.join("A")
           yield* a.finish("A", "x", { keep: long })
-          assert.deepStrictEqual(yield* b.readCached(), first)
+          assert.deepInclude(yield* b.readCached(), { ...first, _tag: "Found" })
           leads(yield* b.join("B", rejecting))
           follows(yield* c.join("C", rejecting))
           assert.deepStrictEqual(yield* a.join("A2", { keep: long }), first)
@@ -429,7 +429,16 @@ export const suite = (name: string, make: Backend["make"], { elapse, theorem }: 
         yield* a.join("A")
         yield* a.finish("A", "x", { keep: long, stale: long, endedAt: (yield* localMillis) - 1.5 * long })
         assert.closeTo((yield* b.store.inspect(id)).cached?.ageMillis ?? 0, 1.5 * long, long / 3)
-        assert.deepStrictEqual(yield* b.readCached({ stale: long }), {
+        // The outcome is too old for these reads, so they leave the revalidation to the next.
+        for (const stale of [0, long / 10]) {
+          const found = yield* b.readCached({ keep: 2 * long, stale })
+          assert(found._tag === "Found")
+          assert.closeTo(found.ageMillis, 1.5 * long, long / 3)
+          assert.strictEqual(found.keepMillis, long)
+        }
+        assert.deepInclude(yield* b.readCached({ stale: long }), {
+          refusal: "",
+          keepMillis: long,
           _tag: "Stale",
           isDue: true,
           run: "A",
@@ -464,7 +473,7 @@ export const suite = (name: string, make: Backend["make"], { elapse, theorem }: 
             const run = `A${ahead}`
             leads(yield* a.join(run))
             yield* a.finish(run, "x", { keep: long, endedAt: (yield* localMillis) + ahead })
-            assert.deepStrictEqual(yield* b.readCached(), { _tag: "Cached", run, payload: "x" })
+            assert.deepInclude(yield* b.readCached(), { _tag: "Found", run, payload: "x" })
           }
         })
     )
@@ -482,7 +491,7 @@ export const suite = (name: string, make: Backend["make"], { elapse, theorem }: 
             yield* a.join(`failed${n}`)
             yield* a.finish(`failed${n}`, "error", { ...terms, failure: true })
             assert.isFalse(yield* a.finish("never led", "null", terms))
-            assert.deepInclude(yield* b.readCached(), { _tag: "Cached", payload: "row" })
+            assert.deepInclude(yield* b.readCached(), { _tag: "Found", payload: "row" })
             yield* a.join(`new${n}`)
             yield* a.finish(`new${n}`, "null", terms)
             gone(yield* b.readCached({ stale: long }))
@@ -501,7 +510,7 @@ export const suite = (name: string, make: Backend["make"], { elapse, theorem }: 
           yield* b.join("B")
           yield* b.finish("B", "row", { keep: long })
           assert.isTrue(yield* a.finish("A", "null"))
-          assert.deepInclude(yield* b.readCached(), { _tag: "Cached", payload: "row" })
+          assert.deepInclude(yield* b.readCached(), { _tag: "Found", payload: "row" })
         })
     )
 

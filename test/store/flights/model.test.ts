@@ -162,8 +162,8 @@ describe("flights in memory and on Redis", () => {
         ...["Leads", "Follows", "Outcome", "Stored", "Gone"].map((tag) => `refresh ${tag}`),
         ...["Outcome", "Gone"].map((tag) => `fetch ${tag}`),
         ...["Accepted", "Forgotten", "Superseded"].map((tag) => `finish ${tag}`),
-        ...["Cached", "Gone"].map((tag) => `readCached ${tag}`),
-        ...["run Cached", "run Stale", "leave Stale"],
+        ...["Found", "Gone"].map((tag) => `readCached ${tag}`),
+        ...["run Found", "run Stale", "leave Stale"],
         ...["Outcome", "Stored", "Moved"]
       ]
       for (const what of usual) assert.isAbove(seen.get(what) ?? 0, 0, what)

@@ -3,9 +3,19 @@
 ---@field state key
 ---@field outcomes key
 
---- A cached outcome that is no longer fresh. `isDue` tells the process to revalidate it.
+--- A cached outcome of any age, with the `keep` of its run. Each caller that shares the read judges it by these.
+---@class Found
+---@field ageMillis integer
+---@field keepMillis integer
+---@field run string
+---@field payload payload
+
+--- A cached outcome that is stale for the request. `isDue` tells the process to revalidate it.
 ---@class Stale
 ---@field isDue boolean
+---@field refusal string the error with which Redis has refused to record a revalidation, or empty
+---@field ageMillis integer
+---@field keepMillis integer
 ---@field run string
 ---@field payload payload
 
@@ -29,16 +39,19 @@ end
 ---@param keepMillis integer
 ---@param staleMillis integer
 ---@param acceptsFailure boolean
----@return Cached | Stale | Gone
+---@return Found | Stale | Gone
 ---@label fetchCached
 return function(flight, keepMillis, staleMillis, acceptsFailure)
   flight.cached = call("HGET", flight.state, "#kept")
   local cache = readCache(flight)
   if not cache then return "Gone" end
   local isUsable, keep = isFresh(cache, keepMillis, acceptsFailure), math.min(keepMillis, cache.keep)
-  local isStale = not isUsable and staleMillis > 0 and not cache.isFailure and cache.age <= keep + staleMillis
-  local payload = (isUsable or isStale) and call("HGET", flight.outcomes, flight.cached)
+  local payload = (isUsable or not cache.isFailure) and call("HGET", flight.outcomes, flight.cached)
   if not payload then return "Gone" end
-  if isStale then return "Stale", claimRevalidation(flight, keep) and 1 or 0, flight.cached, payload end
-  return "Cached", flight.cached, payload
+  local isStale = not isUsable and staleMillis > 0 and cache.age <= keep + staleMillis
+  if not isStale then return "Found", cache.age, cache.keep, flight.cached, payload end
+  -- A primary that refuses writes can still serve the outcome. On a replica, `messageOf` fails the script.
+  local ok, result = pcall(claimRevalidation, flight, keep)
+  local refusal = ok and "" or messageOf(result)
+  return "Stale", ok and result and 1 or 0, refusal, cache.age, cache.keep, flight.cached, payload
 end
