@@ -11,6 +11,9 @@ const unreachable = (message: string, cause?: Error): Failure & { readonly cause
   cause: stacklessError(message, cause)
 })
 
+/** R64 (following the sentinels). */
+export const deposed = (): Error => stacklessError("the sentinels name another primary")
+
 /** R52 (tagged replies): a reply did not have the tag of its request. */
 export const outOfSync = (client: Client) =>
   unreachable(

@@ -130,6 +130,9 @@ export const needsOneSlot = ({ cause }: Pick<Failure, "cause">): boolean =>
 /** Whether the ACL forbids the command or one of its keys. */
 export const isForbidden = (error: unknown): boolean => codeOf(safeMessageOf(error)) === "NOPERM"
 
+/** Whether the connection is not logged in, or not as a user that may do this. */
+export const isDenied = (error: unknown): boolean => ["NOAUTH", "NOPERM"].includes(codeOf(safeMessageOf(error)))
+
 /** Whether a server of a cluster does not serve the slot of the command's key at the moment. */
 export const isSlotNotServed = (error: unknown): boolean =>
   ["MOVED", "ASK", "CLUSTERDOWN"].includes(codeOf(safeMessageOf(error)))

@@ -6,8 +6,9 @@ import * as Tags from "./tags.js"
 /**
  * Returns the database of the connection: the one whose size changes when the script adds a key. This needs only the
  * minimal ACL, and leaves no data. A full Redis accepts it, because it begins with a delete (R8, failure isolation).
+ * On a replica it returns nothing, because `READONLY` could make the caller's client reconnect.
  */
-const probe = Tags.wrap(`redis.call("DEL", KEYS[1])
+const probe = Tags.wrap(`if type(redis.pcall("DEL", KEYS[1])) == "table" then return end
 local before = redis.call("INFO", "keyspace")
 redis.call("HSET", KEYS[1], "", "")
 local after = redis.pcall("INFO", "keyspace")
@@ -26,7 +27,7 @@ const foundIn = (tag: string, reply: unknown, digits: RegExp): Found => {
   return database === undefined ? "Unknown" : Number(database)
 }
 
-/** A replica refuses the script, and so do servers without `INFO` in scripts. They may allow `CLIENT INFO`. */
+/** The script fails on a replica, and on servers without `INFO` in scripts. They may allow `CLIENT INFO`. */
 export const findDatabase = async (client: Client, prefix: string, isCurrent: () => boolean): Promise<Found> => {
   const [first, second] = [Tags.next(), Tags.next()]
   const unknown = (): Found => "Unknown"

@@ -209,6 +209,7 @@ export class Gate {
       database,
       prefix,
       needsPrimary: needsPrimary && !this.mayBeMeantForReplica(),
+      isDeposed: this.options.connection.isDeposed,
       now,
       wasOutOfSync: current.isOutOfSync,
       hasEnded: () => current.hasEnded,
@@ -247,6 +248,7 @@ export class Gate {
         this.apply("Verified")
         current.isOutOfSync = false
         this.lastOutage = undefined
+        client.policy?.onVerified()
         this.warnOfReplacement()
         this.warned.clear()
         options.connection.opener?.onOpen()
@@ -254,6 +256,8 @@ export class Gate {
       case "Replica":
         this.lastServer = verdict.server
         return this.lookForPrimary(stacklessError("READONLY it is a replica"))
+      case "Deposed":
+        return this.lookForPrimary(Distrust.deposed())
       case "OtherData":
         client.policy?.onUnusable(current.connectedAt)
         this.warn(`Cannot use Redis: ${messageOf(verdict.failure.cause)}`)

@@ -18,6 +18,8 @@ export interface Server {
   readonly evictsBy: string | undefined
 }
 
+export type Identity = Pick<Server, "runId" | "replicationIds" | "isReplica">
+
 /** Returns `undefined` if the server did not identify itself. */
 export const read = (info: unknown): Server | undefined => {
   if (typeof info !== "string") return undefined
@@ -42,9 +44,13 @@ export const read = (info: unknown): Server | undefined => {
 }
 
 /** Whether `server` is the same process as `former`, or has replicated its data. False if either is unknown. */
-export const hasDataOf = (former: Server | undefined, server: Server | undefined): boolean =>
+export const hasDataOf = (former: Identity | undefined, server: Identity | undefined): boolean =>
   former !== undefined && server !== undefined &&
   (server.runId === former.runId || server.replicationIds.some((id) => former.replicationIds.includes(id)))
+
+/** Like `hasDataOf`, but false for the server that `former` has taken over from. */
+export const continues = (former: Identity | undefined, server: Identity | undefined): boolean =>
+  hasDataOf(former && { ...former, replicationIds: former.replicationIds.slice(0, 1) }, server)
 
 /**
  * Returns a callback for each time a connection has identified its server. If the server is unknown or differs from the

@@ -4,7 +4,7 @@
  *
  * A check that needs no command ends at once, so the checks take callbacks instead of returning promises.
  */
-import type { Client } from "../driver/driver.js"
+import type { Client, Connection } from "../driver/driver.js"
 import { databaseOf } from "../driver/driver.js"
 import * as Distrust from "./distrust.js"
 import type { Failure } from "./failure.js"
@@ -20,6 +20,7 @@ export interface Subject {
   /** The beginning of the keys that the ACL allows. Undefined if the data behind the socket does not matter. */
   readonly prefix: string | undefined
   readonly needsPrimary: boolean
+  readonly isDeposed: Connection["isDeposed"]
   readonly wasOutOfSync: boolean
   /** Gets the answer to `INFO` of a server that may be used. If undefined, `INFO` is not sent. */
   readonly onServer: ((server: Server | undefined, sentAt: number) => void) | undefined
@@ -31,6 +32,8 @@ export interface Subject {
 export type Verdict =
   | { readonly _tag: "Verified" }
   | { readonly _tag: "Replica"; readonly server: Server }
+  /** The sentinels name another primary. */
+  | { readonly _tag: "Deposed" }
   /** It is not certain that the socket sees the data that the caller's client saw. */
   | { readonly _tag: "OtherData"; readonly failure: Failure }
   /** Other code that shares the client has switched its database, and may switch it back. */
@@ -51,7 +54,7 @@ export const verify = (subject: Subject, onVerdict: (verdict: Verdict) => void):
     })
   }
   // `SELECT` must not undo a switch by other code, and that code can also switch while `SELECT` is under way.
-  run([checkSync, identify, checkNotSwitched, select, checkNotSwitched])
+  run([checkSync, checkNotDeposed, identify, checkNotSwitched, select, checkNotSwitched])
 }
 
 /** A `PING` must echo a fresh tag. The mismatch may have been a single altered reply. */
@@ -61,6 +64,12 @@ const checkSync: Check = ({ client, wasOutOfSync }, done) => {
   const onReply = (reply: unknown): void =>
     reply === tag ? done() : done({ _tag: "Failed", failure: Distrust.outOfSync(client), sentAt: Infinity })
   client.call("ping", tag).then(onReply, onReply)
+}
+
+/** R64 (following the sentinels): the client's lookup has asked only one of them. */
+const checkNotDeposed: Check = ({ isDeposed }, done) => {
+  if (isDeposed === undefined) return done()
+  isDeposed().then((deposed) => done(deposed ? { _tag: "Deposed" } : undefined))
 }
 
 /** R41 (server changes): asks the server who it is. One that does not say is used anyway. */

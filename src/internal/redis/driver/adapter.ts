@@ -106,7 +106,7 @@ export abstract class Adapter implements Client {
   }
 
   /** These clients select their database before they are ready, and connect again if the server refuses it. */
-  select(): Promise<unknown> {
+  select(_database: number): Promise<unknown> {
     return Promise.resolve("OK")
   }
 }

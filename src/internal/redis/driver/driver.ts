@@ -60,6 +60,7 @@ export interface Policy {
   /** The connection has owed an answer for `commandTimeout`, so it is not just slow, and its server may be gone. */
   readonly onTimeout: () => void
   readonly onVerifying: (now: number, timeoutMillis: number) => void
+  readonly onVerified: () => void
   readonly onScriptReply: (prefix: string) => void
   /**
    * Resolves to the reason why the current connection must not be used, if there is one. `identity` is its answer to
@@ -156,6 +157,12 @@ export interface Connection {
   readonly locate?: Effect.Effect<void>
   /** Succeeds when the server answers on a new connection. If absent, the link does not check this connection. */
   readonly reach?: Effect.Effect<void, unknown>
+  /**
+   * Whether the sentinels name another primary than the server of the present socket. Absent without sentinels.
+   *
+   * @internal
+   */
+  readonly isDeposed?: (() => Promise<boolean>) | undefined
   /** Opens another connection to the same place. Absent if the driver cannot do that. */
   readonly openAnother?: (purpose: Purpose) => Effect.Effect<Connection, BackendError, Scope.Scope>
 }

@@ -5,8 +5,10 @@ import { detached } from "../../background.js"
 import { startAfter } from "../../helpers.js"
 import { isRefusal } from "../connection/failure.js"
 import type { ReplacementPolicy } from "../connection/replacementPolicy.js"
+import * as Servers from "../connection/server.js"
 import { Adapter } from "./adapter.js"
 import { reconnectDelay } from "./opening.js"
+import type { Opinion } from "./sentinelMachine.js"
 
 export interface Duplicate<C> {
   readonly client: C
@@ -23,8 +25,9 @@ export abstract class DuplicatingAdapter<C> extends Adapter {
   private cancelPause: (() => void) | undefined
   private unlisten: (() => void) | undefined
   private isEnded = false
-  private isReady = false
-  private isPinging = false
+  /** Whether the caller's client owes an answer to `askOriginal`. */
+  private isAsking = false
+  private unwatchOriginal: (() => void) | undefined
 
   /** The adapter never closes or reconfigures `original`. */
   constructor(protected readonly original: C, fiber: Edition.AnyFiber) {
@@ -37,10 +40,17 @@ export abstract class DuplicatingAdapter<C> extends Adapter {
   protected abstract newDuplicate(): Duplicate<C>
   /** Passes on the events of the client, until the returned function is called. */
   protected abstract listenTo(client: C): () => void
-  /** Emits the events that lead to the state of the caller's client, to which the adapter has reverted. */
+  /** Emits the events that lead to the state of the caller's client, to which the adapter has returned. */
   protected abstract catchUp(): void
-  /** Undefined if the caller's client is not connected. */
-  protected abstract pingOriginal(): Promise<unknown> | undefined
+  /** Calls back each time the caller's client has connected, until the returned function is called. */
+  protected abstract watchOriginal(onReady: () => void): () => void
+  /** Sends `INFO` on the caller's client, if that is connected. */
+  protected abstract infoOfOriginal(): Promise<unknown> | undefined
+
+  /** What the sentinels say of the server of the caller's client. */
+  protected async opinionOfOriginal(): Promise<Opinion> {
+    return "Undecided"
+  }
 
   protected get current(): C {
     return this.duplicate?.client ?? this.original
@@ -50,34 +60,44 @@ export abstract class DuplicatingAdapter<C> extends Adapter {
     return this.cancelPause !== undefined
   }
 
-  protected override emit(event: string, ...args: ReadonlyArray<unknown>): void {
-    if (event === "close" && !this.isReady && !this.isPaused && this.policy?.mayRevert) this.revertIfAlive()
-    if (event === "ready" || event === "close") this.isReady = event === "ready"
-    super.emit(event, ...args)
+  /** Returns to the caller's client, if it answers and the policy accepts its server. */
+  protected async askOriginal(): Promise<void> {
+    const info = this.isAsking ? undefined : this.infoOfOriginal()
+    if (info === undefined) return
+    const { policy } = this
+    this.isAsking = true
+    const isAlive = await info.then(() => true, isRefusal)
+    this.isAsking = false
+    if (!isAlive) return
+    const server = await info.then(Servers.read, () => undefined)
+    policy?.apply({ _tag: "ClientAnswered", server, opinion: await this.opinionOfOriginal() })
+    if (this.policy?.isReturning) this.replace(undefined)
   }
 
-  /** The duplicate cannot connect. Redis may refuse only new connections, as with `maxclients` or an old password. */
-  private revertIfAlive(): void {
-    const answered = this.isPinging ? undefined : this.pingOriginal()?.then(() => true, isRefusal)
-    this.isPinging ||= answered !== undefined
-    void answered?.then((isAlive) => {
-      this.isPinging = false
-      if (!isAlive || this.isReady || this.isPaused || !this.policy?.mayRevert) return
-      this.policy.onCannotConnect()
-      this.replace(undefined)
-    })
+  private readonly onOriginalReady = (): void => {
+    // A client can drop the commands of a lost connection without settling them.
+    this.isAsking = false
+    this.policy?.apply({ _tag: "ClientConnected" })
   }
 
   protected override attach(): void {
+    if (this.policy !== undefined) this.unwatchOriginal ??= this.watchOriginal(this.onOriginalReady)
     this.unlisten = this.listenTo(this.current)
   }
 
   /** Stops using the client, and destroys it unless it belongs to the caller. */
-  protected close(): void {
+  private leave(): void {
     this.unlisten?.()
     this.cancelPause?.()
     this.unlisten = this.cancelPause = undefined
     this.duplicate?.destroy()
+  }
+
+  /** Leaves no listener on the caller's client either. */
+  protected close(): void {
+    this.leave()
+    this.unwatchOriginal?.()
+    this.unwatchOriginal = undefined
   }
 
   end(): void {
@@ -89,9 +109,9 @@ export abstract class DuplicatingAdapter<C> extends Adapter {
   protected replace(why: Error | undefined): void {
     // Several layers can destroy the same connection.
     if (this.isEnded || !this.hasHandlers() || this.isPaused) return
-    const { attempt, reverts } = this.policy?.leave() ?? { attempt: 1, reverts: false }
-    this.close()
-    const reconnect = Effect.sync(() => this.reconnect(reverts))
+    const attempt = this.policy?.leave() ?? 1
+    this.leave()
+    const reconnect = Effect.sync(() => this.reconnect())
     this.cancelPause = detached(() => startAfter(this.start, reconnectDelay(attempt, this.random()), reconnect))
     if (why !== undefined) this.emit("error", why)
     this.emit("close")
@@ -99,12 +119,13 @@ export abstract class DuplicatingAdapter<C> extends Adapter {
     this.abandon()
   }
 
-  private reconnect(reverts: boolean): void {
+  private reconnect(): void {
+    const returns = this.policy?.isReturning
     this.cancelPause = undefined
-    this.duplicate = reverts ? undefined : this.newDuplicate()
-    this.policy?.use(reverts ? "original" : "replacement")
+    this.duplicate = returns ? undefined : this.newDuplicate()
+    this.policy?.use(returns ? "original" : "replacement")
     this.attach()
-    if (reverts) this.catchUp()
+    if (returns) this.catchUp()
     else this.connect()
   }
 }

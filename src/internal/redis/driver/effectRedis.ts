@@ -19,6 +19,7 @@ import { silentMillis } from "../../engine/limits.js"
 import { currentFiber } from "../../helpers.js"
 import { logWarning } from "../../log.js"
 import { stacklessError } from "../../port/errors.js"
+import { DatabaseCheck } from "../connection/databaseCheck.js"
 import * as Failures from "../connection/failure.js"
 import { withReachKey } from "../connection/probeKey.js"
 import { ReplacementPolicy } from "../connection/replacementPolicy.js"
@@ -75,10 +76,11 @@ class Commands extends Adapter {
   }
 
   private newPolicy(): ReplacementPolicy {
-    return new ReplacementPolicy(this, (database) => {
+    const databases = new DatabaseCheck(this, (database) => {
       this.hasMoved = true
       return this.send("SELECT", [String(database)])
     })
+    return new ReplacementPolicy(this, databases)
   }
 
   protected send(command: string, args: ReadonlyArray<string>): Promise<unknown> {
@@ -108,11 +110,12 @@ class Commands extends Adapter {
   private onConnectionLost(error: Error | undefined, isDead: boolean): void {
     if (this.status !== "ready") return
     this.status = "reconnecting"
-    const { attempt, reverts } = this.policy.leave()
+    const attempt = this.policy.leave()
+    const { isReturning } = this.policy
     this.releaseReserved()
     this.emitClose(error, isDead)
     // The gate checks the service's own connection and limits its silence. A probe would only delay that.
-    this.start(Effect.delay(reverts ? this.onReconnected : this.reconnect(attempt, isDead), this.pause(attempt)))
+    this.start(Effect.delay(isReturning ? this.onReconnected : this.reconnect(attempt, isDead), this.pause(attempt)))
   }
 
   private emitClose(error: Error | undefined, isDead: boolean): void {

@@ -1,5 +1,5 @@
 /**
- * Makes an ioredis client reconnect when a sentinel names a new primary. After a planned failover the old primary
+ * Makes an ioredis client reconnect when the sentinels name a new primary. After a planned failover the old primary
  * accepts writes for several more seconds, so nothing else would make the client leave it.
  *
  * This replaces the option `failoverDetector`, whose clients are hidden. In ioredis 5 they have no listener for errors,
@@ -8,13 +8,15 @@
 import * as Edition from "#edition"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
-import { lookup } from "node:dns/promises"
-import { currentFiber } from "../../helpers.js"
+import { silentMillis } from "../../engine/limits.js"
+import { currentFiber, startAfter } from "../../helpers.js"
 import { logWarning } from "../../log.js"
 import * as Failures from "../connection/failure.js"
-import type { Client } from "./clients.js"
+import type { Client, ClientOptions } from "./clients.js"
 import type * as Driver from "./driver.js"
 import { listen } from "./events.js"
+import { leadsTo } from "./leadsTo.js"
+import * as Machine from "./sentinelMachine.js"
 import type { Options as WatchOptions, SentinelAddress } from "./sentinelWatch.js"
 import { SentinelWatch } from "./sentinelWatch.js"
 
@@ -28,7 +30,7 @@ export interface Options extends Pick<WatchOptions, "template"> {
 }
 
 /** Follows the sentinels of the client, from its first connection until the scope closes. */
-export const detectFailovers = (options: Options): Effect.Effect<void, never, Scope.Scope> =>
+export const detectFailovers = (options: Options): Effect.Effect<FailoverDetector, never, Scope.Scope> =>
   Effect.gen(function*() {
     const { client } = options
     const detector = yield* Effect.acquireRelease(
@@ -37,19 +39,32 @@ export const detectFailovers = (options: Options): Effect.Effect<void, never, Sc
     )
     yield* listen(client, { connect: () => detector.onConnect() })
     if (isConnected(client)) detector.onConnect()
+    return detector
   })
 
 const isConnected = ({ status }: Driver.Client): boolean => status === "connect" || status === "ready"
 
-class FailoverDetector {
+const withDefaults = (address: SentinelAddress) => ({
+  ...address,
+  host: address.host ?? "127.0.0.1",
+  port: address.port ?? 26_379
+})
+
+const nameOf = ({ host, port }: Driver.Address): string => `${host}:${port}`
+
+export class FailoverDetector {
   /** By the address of the sentinel. */
   private readonly watches = new Map<string, SentinelWatch>()
-  /** The primary that was named while the client was looking one up, because that answer may be older. */
-  private named: Driver.Address | undefined
+  /** What the sentinels call the server of a socket, once that is known. */
+  private readonly servers = new WeakMap<Client["stream"], string>()
+  private readonly settings: ClientOptions
+  private state = Machine.initial
   private hasWarned = false
   private isClosed = false
 
-  constructor(private readonly options: Options, private readonly start: Edition.Start<never>) {}
+  constructor(private readonly options: Options, private readonly start: Edition.Start<never>) {
+    this.settings = options.template().options
+  }
 
   close(): void {
     this.isClosed = true
@@ -57,29 +72,51 @@ class FailoverDetector {
   }
 
   onConnect(): void {
-    const { named, options } = this
-    this.named = undefined
-    if (named !== undefined) this.onPrimary(named, false)
-    for (const address of options.template().options.sentinels ?? []) this.watch(address)
+    void this.leaveIfDeposed()
+    for (const address of this.settings.sentinels ?? []) this.watch(address)
   }
 
-  /** Leaves the connection unless it leads to this primary. */
-  private readonly onPrimary = (primary: Driver.Address, isNew: boolean): void => {
+  /** The configured and the discovered sentinels, in the order in which a new client should ask them. */
+  sentinels(): Array<SentinelAddress> {
+    const all = [...this.settings.sentinels ?? [], ...[...this.watches.values()].map(({ address }) => address)]
+    const byName = new Map(all.map((address) => [nameOf(withDefaults(address)), address]))
+    return Machine.lookupOrder(this.state, [...byName.keys()]).flatMap((name) => byName.get(name) ?? [])
+  }
+
+  /** See `Connection`. A slow name server must not keep every connection from opening, so the wait is limited. */
+  readonly isDeposed = (): Promise<boolean> =>
+    new Promise((resolve) => {
+      const cancel = startAfter(this.start, silentMillis, Effect.sync(() => resolve(false)))
+      void this.leaveIfDeposed().then(resolve).finally(cancel)
+    })
+
+  async opinionOf(socket: Client["stream"]): Promise<Machine.Opinion> {
+    const { servers, settings, state } = this
+    if (servers.has(socket)) return Machine.opinionOf(state, servers.get(socket))
+    const candidates = Machine.candidates(state)
+    const matches = await Promise.all(candidates.map((server) => leadsTo(socket, server, settings)))
+    const server = candidates[matches.indexOf(true)]
+    if (server !== undefined) servers.set(socket, server)
+    if (server !== undefined || this.state !== state) return this.opinionOf(socket)
+    // If the host is unknown, a new connection would fail too.
+    return matches.includes(undefined) ? "Undecided" : Machine.opinionOf(state, undefined)
+  }
+
+  private async leaveIfDeposed(): Promise<boolean> {
     const { client, leave, socket } = this.options
     const present = socket()
-    if (present === undefined || !isConnected(client)) {
-      this.named = primary
-      return isNew && client.status !== "end" ? leave() : undefined
-    }
-    if (present.remotePort !== primary.port) return leave()
-    if (present.remoteAddress === primary.host) return
-    if (isNew) return leave()
-    // Sentinels can name a host instead of its address. If that is unknown, a new connection would fail too.
-    lookup(primary.host, { all: true }).then((all) => {
-      if (!this.isClosed && socket() === present && !all.some(({ address }) => address === present.remoteAddress)) {
-        leave()
-      }
-    }, () => {})
+    if (present === undefined || !isConnected(client) || await this.opinionOf(present) !== "Contradicted") return false
+    if (!this.isClosed && socket() === present) leave()
+    return true
+  }
+
+  private readonly apply = (event: Machine.Event): void => {
+    if (this.isClosed) return
+    const { client, leave } = this.options
+    const outdatesLookups = Machine.outdatesLookups(this.state, event)
+    this.state = Machine.step(this.state, event)
+    if (isConnected(client)) void this.leaveIfDeposed()
+    else if (outdatesLookups && client.status !== "end") leave()
   }
 
   /** All connections of a layer have the same user, so one of them is enough to say this. */
@@ -92,19 +129,18 @@ class FailoverDetector {
     ))
   }
 
-  private readonly watch = (address: SentinelAddress): void => {
-    const { host = "127.0.0.1", port = 26_379 } = address
-    const name = `${host}:${port}`
+  private readonly watch = (sentinel: SentinelAddress): void => {
+    const address = withDefaults(sentinel)
+    const name = nameOf(address)
     if (this.watches.get(name)?.status === "end") this.drop(name)
     if (this.isClosed || this.watches.has(name) || !this.makeRoom()) return
-    const { onPrimary, onRefusal, options: { template }, start, watch: onSentinel } = this
-    const options = { template, start, onPrimary, onSentinel, onRefusal }
-    this.watches.set(name, new SentinelWatch({ ...address, host, port }, options))
+    const { apply: onEvent, onRefusal, options: { template }, start, watch: onSentinel } = this
+    this.watches.set(name, new SentinelWatch(address, { name, template, start, onEvent, onSentinel, onRefusal }))
   }
 
   /** Whether another sentinel may be watched. At the limit, one that is down makes way, because it may be gone. */
   private makeRoom(): boolean {
-    if (this.watches.size < (this.options.template().options.sentinelMaxConnections ?? Infinity)) return true
+    if (this.watches.size < (this.settings.sentinelMaxConnections ?? Infinity)) return true
     const [down] = [...this.watches].find(([, { status }]) => status === "reconnecting" || status === "end") ?? []
     if (down !== undefined) this.drop(down)
     return down !== undefined
@@ -113,5 +149,6 @@ class FailoverDetector {
   private drop(name: string): void {
     this.watches.get(name)?.close()
     this.watches.delete(name)
+    this.apply({ _tag: "Gone", sentinel: name })
   }
 }

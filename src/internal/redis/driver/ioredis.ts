@@ -131,6 +131,8 @@ export interface Discovery {
   readonly detectsFailovers?: boolean | undefined
   /** The present options of the caller's client, if this one is its duplicate. */
   readonly lentOptions?: () => ClientOptions
+  /** All sentinels that are known by now. The options of a client have only those that it began with. */
+  readonly sentinels?: () => ClientOptions["sentinels"]
 }
 
 const limits = {
@@ -166,6 +168,7 @@ const likeOwn = ({ options }: Client, defaults: ClientOptions, discovery: Discov
     enableOfflineQueue: true,
     ...discovery.lentOptions &&
       { disconnectTimeout, maxLoadingRetryTime, sentinelRetryStrategy, sentinelReconnectStrategy },
+    ...withoutUndefined({ sentinels: discovery.sentinels?.() }),
     ...credentialsOf(discovery)
   }
 }
@@ -205,24 +208,26 @@ export const open = (
       (client) => Effect.sync(() => destroy(client))
     )
     beforeConnecting(client, () => credentialsOf(discovery))
-    if (usesSentinels && detectsFailovers) {
-      const template = () => duplicate(client, { ...credentialsOf(discovery), lazyConnect: true })
-      yield* detectFailovers({
+    const detector = usesSentinels && detectsFailovers
+      ? yield* detectFailovers({
         name,
         client,
-        template,
+        template: () => duplicate(client, { ...credentialsOf(discovery), lazyConnect: true }),
         socket: () => client.stream,
         leave: () => client.stream?.destroy()
       })
-    } else if (usesSentinels && name === "commands") yield* logWarning(noDetector)
+      : undefined
+    if (usesSentinels && !detectsFailovers && name === "commands") yield* logWarning(noDetector)
+    const known: Discovery = { ...discovery, sentinels: () => detector?.sentinels() }
     if (addresses) reconnectToAnotherNode(client, addresses, random)
     return {
       client,
       owned: true,
       isNode: addresses !== undefined,
       opener: { onOpen: logStateChanges(client, name, fiber), ...backOffFromReplicas(client) },
-      reach: reach(client, discovery),
-      openAnother: (purpose) => openAnother(client, purpose, discovery)
+      reach: reach(client, known),
+      isDeposed: detector?.isDeposed,
+      openAnother: (purpose) => openAnother(client, purpose, known)
     }
   })
 

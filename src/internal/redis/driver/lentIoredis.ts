@@ -5,14 +5,18 @@ import { silentMillis } from "../../engine/limits.js"
 import { currentFiber, startAfter } from "../../helpers.js"
 import { logWarning } from "../../log.js"
 import { stacklessError } from "../../port/errors.js"
+import { RecordedDatabaseCheck } from "../connection/databaseCheck.js"
+import * as Distrust from "../connection/distrust.js"
 import { ReplacementPolicy } from "../connection/replacementPolicy.js"
 import type { Client, ClusterClient, Connection } from "./clients.js"
 import * as Driver from "./driver.js"
 import type { Duplicate } from "./duplicating.js"
 import { DuplicatingAdapter } from "./duplicating.js"
 import { addListeners } from "./events.js"
+import type { FailoverDetector } from "./failoverDetector.js"
 import { detectFailovers } from "./failoverDetector.js"
 import * as Ioredis from "./ioredis.js"
+import type { Opinion } from "./sentinelMachine.js"
 import { destroy } from "./sockets.js"
 
 /** For `RedisLayer`. */
@@ -53,30 +57,43 @@ const discoveryOf = (client: Client): Ioredis.Discovery => {
 const adapt = (connection: Connection, name: string): Effect.Effect<Driver.Connection, never, Scope.Scope> =>
   Effect.gen(function*() {
     const { client } = connection
-    const discovery = discoveryOf(client)
     const adapter = yield* Effect.acquireRelease(
       Effect.map(currentFiber, (fiber) => new LentIoredis(client, fiber)),
       (adapter) => Effect.sync(() => adapter.end())
     )
+    const { discovery } = adapter
     if (discovery.detectsFailovers) {
-      yield* detectFailovers({
+      adapter.detector = yield* detectFailovers({
         name,
         client: adapter,
-        // It never connects.
+        // The detector only reads and copies its options, so this duplicate opens no socket that would need closing.
         template: () => adapter.newDuplicate().client,
         socket: () => adapter.socket,
         leave: () => adapter.leaveFormerPrimary()
       })
     }
-    return { ...connection, client: adapter, reach: Ioredis.reach(client, discovery) }
+    return {
+      ...connection,
+      client: adapter,
+      reach: Ioredis.reach(client, discovery),
+      isDeposed: adapter.detector?.isDeposed
+    }
   })
 
 class LentIoredis extends DuplicatingAdapter<Client> {
   override readonly rejectsPendingOnDisconnect = false
   override readonly writesLate = false
   override readonly countsWholeReplies = false
-  readonly policy: ReplacementPolicy = new ReplacementPolicy(this)
-  private readonly database = Driver.databaseOf(this.original)
+  detector: FailoverDetector | undefined
+  readonly discovery: Ioredis.Discovery = { ...discoveryOf(this.original), sentinels: () => this.detector?.sentinels() }
+  /** The database of the caller's client by its own record, when the layer was built. */
+  private readonly recorded = Driver.databaseOf(this.original)
+  private readonly databases: RecordedDatabaseCheck = new RecordedDatabaseCheck(
+    this,
+    (database) => this.select(database),
+    this.recorded
+  )
+  readonly policy: ReplacementPolicy = new ReplacementPolicy(this, this.databases, () => this.askOriginal())
   /** The socket that was seen last, and what stands for it. */
   private seen: { readonly socket: Client["stream"]; readonly stream: Driver.Stream } | undefined
   /** The inbox, if the caller's client has subscribed to it. */
@@ -86,8 +103,9 @@ class LentIoredis extends DuplicatingAdapter<Client> {
     return this.original.options
   }
 
-  get condition(): Client["condition"] {
-    return this.current.condition
+  /** The gate looks here for a switch by other code, and no other code has a duplicate. */
+  get condition(): { readonly select: number } | null {
+    return this.duplicate === undefined ? this.original.condition : { select: this.recorded }
   }
 
   get status(): string {
@@ -112,13 +130,15 @@ class LentIoredis extends DuplicatingAdapter<Client> {
   }
 
   newDuplicate(): Duplicate<Client> {
-    const client = Ioredis.replacementOf(this.original, this.database, discoveryOf(this.original), this.random)
+    const { database = this.recorded } = this.databases
+    const client = Ioredis.replacementOf(this.original, database, this.discovery, this.random)
     return { client, destroy: () => destroy(client) }
   }
 
   leaveFormerPrimary(): void {
-    const why = stacklessError("the sentinels name another primary")
+    const why = Distrust.deposed()
     this.policy.onNoPrimary(why.message)
+    this.policy.apply({ _tag: "Deposed" })
     // The caller's client may take long to connect again, but a duplicate does not.
     if (this.duplicate === undefined) this.replace(why)
     else this.socket?.destroy()
@@ -126,8 +146,12 @@ class LentIoredis extends DuplicatingAdapter<Client> {
 
   protected listenTo(client: Client): () => void {
     const pass = (event: string) => (...args: ReadonlyArray<unknown>) => this.emit(event, ...args)
-    const events = ["connect", "ready", "end", "error", "select", "message"].map((event) => [event, pass(event)])
-    const unlisten = addListeners(client, { ...Object.fromEntries(events), close: () => this.onClose() })
+    const events = ["connect", "ready", "end", "select", "message"].map((event) => [event, pass(event)])
+    const unlisten = addListeners(client, {
+      ...Object.fromEntries(events),
+      error: (error) => this.onError(error),
+      close: () => this.onClose()
+    })
     const unwatch = client === this.original && client.options.sentinels ? this.watchLookups() : undefined
     return () => {
       unlisten()
@@ -158,13 +182,27 @@ class LentIoredis extends DuplicatingAdapter<Client> {
     }
   }
 
+  /** No `close` follows if the client reaches none of its sentinels. */
+  private onError(error: Error): void {
+    this.policy.apply({ _tag: "Failed" })
+    this.emit("error", error)
+  }
+
   private onClose(): void {
     this.policy.onClosed()
     this.emit("close")
   }
 
-  protected pingOriginal(): Promise<unknown> | undefined {
-    return this.original.status === "ready" ? this.original.ping() : undefined
+  protected watchOriginal(ready: () => void): () => void {
+    return addListeners(this.original, { ready })
+  }
+
+  protected override opinionOfOriginal(): Promise<Opinion> {
+    return this.detector?.opinionOf(this.original.stream) ?? super.opinionOfOriginal()
+  }
+
+  protected infoOfOriginal(): Promise<unknown> | undefined {
+    return this.original.status === "ready" ? this.original.info() : undefined
   }
 
   protected catchUp(): void {
@@ -221,7 +259,7 @@ class LentIoredis extends DuplicatingAdapter<Client> {
     return this.untilAbandoned(this.current.ping())
   }
 
-  override select(): Promise<unknown> {
-    return this.untilAbandoned(this.current.select(this.database))
+  override select(database: number): Promise<unknown> {
+    return this.untilAbandoned(this.current.select(database))
   }
 }

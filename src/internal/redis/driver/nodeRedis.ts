@@ -4,6 +4,7 @@ import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import { getEventListeners } from "node:events"
 import { currentFiber } from "../../helpers.js"
+import { DatabaseCheck } from "../connection/databaseCheck.js"
 import { makeReach } from "../connection/probeKey.js"
 import { ReplacementPolicy } from "../connection/replacementPolicy.js"
 import type { AdaptedStream } from "./adapter.js"
@@ -58,7 +59,8 @@ export class NodeRedis extends DuplicatingAdapter<NodeRedisClient> {
 
   private beginWithOriginal(): void {
     this.duplicate = undefined
-    this.policy = new ReplacementPolicy(this, (database) => this.untilAbandoned(this.current.select(database)))
+    const databases = new DatabaseCheck(this, (database) => this.untilAbandoned(this.current.select(database)))
+    this.policy = new ReplacementPolicy(this, databases, () => this.askOriginal())
   }
 
   protected newDuplicate(): Duplicate<NodeRedisClient> {
@@ -112,8 +114,13 @@ export class NodeRedis extends DuplicatingAdapter<NodeRedisClient> {
     if (this.policy !== undefined) this.beginWithOriginal()
   }
 
-  protected pingOriginal(): Promise<unknown> | undefined {
-    return this.original.isReady ? this.original.sendCommand(["PING"], commandOptions) : undefined
+  protected watchOriginal(onReady: () => void): () => void {
+    this.original.on("ready", onReady)
+    return () => this.original.off("ready", onReady)
+  }
+
+  protected infoOfOriginal(): Promise<unknown> | undefined {
+    return this.original.isReady ? this.original.sendCommand(["INFO"], commandOptions).then(decode) : undefined
   }
 
   protected catchUp(): void {

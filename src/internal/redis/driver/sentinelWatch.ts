@@ -6,26 +6,35 @@
  */
 import * as Edition from "#edition"
 import * as Effect from "effect/Effect"
+import { startAfter } from "../../helpers.js"
 import * as Failures from "../connection/failure.js"
 import type { Client, ClientOptions } from "./clients.js"
 import type { Address } from "./driver.js"
 import { translate } from "./natMap.js"
+import type { Event } from "./sentinelMachine.js"
 import { beforeConnecting, destroy } from "./sockets.js"
 
 export type SentinelAddress = NonNullable<ClientOptions["sentinels"]>[number]
 
 export interface Options {
+  /** Identifies the sentinel in events. */
+  readonly name: string
   /** A client with the options for sentinels, and with the present credentials. */
   readonly template: () => Client
   readonly start: Edition.Start<never>
-  /** `isNew` is false for the first primary that the sentinel names. */
-  readonly onPrimary: (primary: Address, isNew: boolean) => void
+  readonly onEvent: (event: Event) => void
   readonly onSentinel: (other: Address) => void
   readonly onRefusal: (error: unknown) => void
 }
 
 /** With a second for the answer, a dead connection still leaves time to find a new primary within two seconds. */
 const checkEveryMillis = 500
+
+/**
+ * How long the answer of a sentinel counts after its connection has ended. Sentinels exchange their views every two
+ * seconds, so this outlasts the old view of one that has restarted.
+ */
+const goneAfterMillis = 10_000
 
 /** Every sentinel speaks this protocol, and its replies are flat lists. ioredis 5 knows no other. */
 const resp2 = { protocol: 2 } as const
@@ -38,18 +47,20 @@ const regularly = (check: Effect.Effect<unknown, unknown>) =>
 export class SentinelWatch {
   private readonly settings: ClientOptions
   private readonly sentinel: Client
-  private primary: Address | undefined
+  /** The primary that the sentinel has named on the present connection. */
+  private primary: string | undefined
+  private cancelGone: (() => void) | undefined
   /** Follows the present connection. */
   private follower: Edition.AnyFiber | undefined
   /** ioredis would reset the backoff with each connection, even one whose password is refused. */
   private attempts = 0
 
-  constructor(private readonly address: SentinelAddress, private readonly options: Options) {
+  constructor(readonly address: SentinelAddress, private readonly options: Options) {
     this.settings = options.template().options
-    this.sentinel = this.connect(() => this.settings.sentinelReconnectStrategy?.(++this.attempts))
+    this.sentinel = this.connect({ retryStrategy: () => this.settings.sentinelReconnectStrategy?.(++this.attempts) })
     this.sentinel.on("message", (_, message) => this.onSwitch(message))
     this.sentinel.on("ready", () => this.follower = options.start(this.follow()))
-    this.sentinel.on("close", () => this.stopFollowing())
+    this.sentinel.on("close", () => this.onClose())
   }
 
   get status(): string {
@@ -58,10 +69,19 @@ export class SentinelWatch {
 
   close(): void {
     this.stopFollowing()
+    this.cancelGone?.()
     destroy(this.sentinel)
   }
 
+  private onClose(): void {
+    const { options: { name, onEvent, start }, primary } = this
+    this.stopFollowing()
+    if (primary === undefined) return
+    this.cancelGone = startAfter(start, goneAfterMillis, Effect.sync(() => onEvent({ _tag: "Gone", sentinel: name })))
+  }
+
   private stopFollowing(): void {
+    this.primary = undefined
     if (this.follower !== undefined) Edition.interrupt(this.follower)
   }
 
@@ -70,8 +90,9 @@ export class SentinelWatch {
     // A subscribed connection accepts no other commands, so this one goes first, and the question needs another one.
     this.discover().catch(() => {})
     const askBeside = Effect.acquireUseRelease(
-      Effect.sync(() => this.connect(() => null)),
-      (other) => this.ask(other),
+      Effect.sync(() => this.connect({ retryStrategy: () => null, lazyConnect: true })),
+      // It connects first, because a slow name server would use up the time for the answer.
+      (other) => Effect.andThen(attempt(() => other.connect()), this.ask(other)),
       (other) => Effect.sync(() => destroy(other))
     )
     // Subscribing again shows that the connection is alive, and needs no further permission.
@@ -93,7 +114,8 @@ export class SentinelWatch {
       return Effect.map(answer, (reply) => {
         this.attempts = 0
         // An announcement can overtake the answer.
-        if (Array.isArray(reply) && this.primary === before) this.onPrimary(reply, before !== undefined)
+        if (!Array.isArray(reply) || this.primary !== before || reply.join(":") === before) return
+        this.report(before === undefined ? "Answered" : "Changed", reply.join(":"))
       })
     })
   }
@@ -101,15 +123,16 @@ export class SentinelWatch {
   /** The message has the name of the primary, its old host and port, and its new ones. */
   private onSwitch(message: string): void {
     const [, name, ...address] = /^(.*) \S+ \d+ (\S+) (\d+)$/.exec(message) ?? []
-    if (name === this.settings.name) this.onPrimary(address, true)
+    if (name === this.settings.name) this.report("Changed", address.join(":"))
   }
 
-  /** Reports only a change, so that a sentinel which lags behind cannot keep calling the client back. */
-  private onPrimary([host, port]: ReadonlyArray<unknown>, isNew: boolean): void {
-    const primary = translate({ host: String(host), port: Number(port) }, this.settings.natMap)
-    if (primary.host === this.primary?.host && primary.port === this.primary.port) return
-    this.primary = primary
-    this.options.onPrimary(primary, isNew)
+  private report(_tag: "Answered" | "Changed", server: string): void {
+    const { name, onEvent } = this.options
+    const { destroyed, remoteAddress, remotePort } = this.sentinel.stream
+    if (destroyed) return
+    this.primary = server
+    this.cancelGone?.()
+    onEvent({ _tag, sentinel: name, answer: { voter: `${remoteAddress}:${remotePort}`, server } })
   }
 
   /** Reports the other sentinels that this one knows, even those that it cannot reach at the moment. */
@@ -124,7 +147,7 @@ export class SentinelWatch {
   }
 
   /** Uses `duplicate`, because a caller's client may come from a fork of ioredis. */
-  private connect(retryStrategy: ClientOptions["retryStrategy"]): Client {
+  private connect(own: Pick<ClientOptions, "retryStrategy" | "lazyConnect">): Client {
     const { address, options: { template }, settings } = this
     const credentials = () => {
       const { sentinelPassword, sentinelUsername } = template().options
@@ -142,7 +165,7 @@ export class SentinelWatch {
       commandTimeout: settings.sentinelCommandTimeout,
       keepAlive: settings.keepAlive,
       disconnectTimeout: 1,
-      retryStrategy,
+      ...own,
       disableClientInfo: true,
       enableReadyCheck: false,
       // Each connection subscribes by itself, and gets no commands of an earlier one.
