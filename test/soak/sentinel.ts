@@ -20,23 +20,27 @@ const start: Topology["start"] = Effect.gen(function*() {
   let [primary, replica] = [servers.primary, servers.replicas[0]!]
   const all = [primary, replica]
 
-  const downAfter = (millis: number) =>
+  const downAfter = (millis: number, living = sentinels) =>
     Effect.forEach(
-      sentinels,
+      living,
       (sentinel) => ask(sentinel, (client) => client.call("SENTINEL", "SET", name, "down-after-milliseconds", millis))
     )
 
   const isNext = (address: unknown) => String(address).endsWith(`,${replica.port}`)
 
+  const untilNextIsNamedBy = (some: typeof sentinels) =>
+    Effect.forEach(some, (sentinel) =>
+      ask(sentinel, (client) => waitFor(() => client.call("SENTINEL", "GET-MASTER-ADDR-BY-NAME", name), 60_000, isNext)))
+
   /** Waits until every sentinel names the replica as the primary. */
-  const untilSwitched = Effect.gen(function*() {
-    for (const sentinel of sentinels) {
-      yield* ask(
-        sentinel,
-        (client) => waitFor(() => client.call("SENTINEL", "GET-MASTER-ADDR-BY-NAME", name), 60_000, isNext)
-      )
-    }
+  const untilSwitched = Effect.map(untilNextIsNamedBy(sentinels), () => {
     ;[primary, replica] = [replica, primary]
+  })
+
+  /** The sentinels would do the same after ten seconds. */
+  const demoteFormer = Effect.gen(function*() {
+    yield* follow(replica, primary)
+    for (const type of ["NORMAL", "PUBSUB"]) yield* ask(replica, (c) => c.call("CLIENT", "KILL", "TYPE", type))
   })
 
   const replaced: ServerFault = (world) =>
@@ -73,9 +77,34 @@ const start: Topology["start"] = Effect.gen(function*() {
       )
       // The judge excuses nothing here, so a process that still uses the old primary shows as a second holder.
       yield* Effect.sleep(ttl)
-      // The sentinels would do the same after ten seconds.
+      yield* demoteFormer
+    }).pipe(Effect.scoped)
+
+  /**
+   * The primary dies together with a sentinel, and both return unaware of the failover. The judge excuses the writes
+   * that the death loses, and nothing at the return. A process that has heard only the outdated sentinel cannot know
+   * better, so none starts or is cut off during the return.
+   */
+  const rebooted: ServerFault = (world) =>
+    Effect.gen(function*() {
+      const outdated = world.random.pick(sentinels)
+      const others = sentinels.filter((sentinel) => sentinel !== outdated)
       yield* follow(replica, primary)
-      for (const type of ["NORMAL", "PUBSUB"]) yield* ask(replica, (c) => c.call("CLIENT", "KILL", "TYPE", type))
+      yield* forgetting(world, Effect.promise(() => Promise.all([primary.kill(), outdated.kill()])))
+      yield* downAfter(500, others)
+      yield* untilNextIsNamedBy(others)
+      yield* downAfter(downAfterMillis, others)
+      yield* calm(world)
+      yield* Effect.sleep(switchMillis)
+      yield* Effect.promise(() => primary.restart({ keepData: true }))
+      // The others would often correct it before any process has asked it.
+      for (const sentinel of others) sentinel.freeze()
+      yield* Effect.promise(() => outdated.restart())
+      yield* Effect.sleep(world.random.between(600, 1_200))
+      for (const sentinel of others) sentinel.thaw()
+      yield* untilSwitched
+      yield* Effect.sleep(ttl)
+      yield* demoteFormer
     }).pipe(Effect.scoped)
 
   return {
@@ -93,6 +122,7 @@ const start: Topology["start"] = Effect.gen(function*() {
       ...unshardedFaults,
       "Sentinel: replaces a killed primary": replaced,
       "Sentinel: planned failover": planned,
+      "Sentinel: a host dies and returns with its files": rebooted,
       "Sentinel: stopped (SIGSTOP)": (world) => frozen(world, world.random.pick(sentinels)),
       "Sentinel: killed and started": (world) =>
         Effect.gen(function*() {
