@@ -39,7 +39,8 @@ const start = (commands: Layer.Layer<RedisLayer.Redis, unknown>) =>
         assert.notStrictEqual(yield* Effect.promise(attempt), "granted", "two holders")
       }
     })
-    return { attempt, reaches, isKeptOut, staysRight: Effect.andThen(isKeptOut, reaches("busy")) }
+    const answer = until(attempt, (found) => /^(busy|granted)$/.test(found), 8_000)
+    return { answer, attempt, reaches, isKeptOut, staysRight: Effect.andThen(isKeptOut, reaches("busy")) }
   })
 
 const through = (sentinels: ReadonlyArray<ScriptedSentinel>) => ({
@@ -76,13 +77,17 @@ describe.each([["its own client", undefined], ...clients] as const)("a process o
             for (const sentinel of others) sentinel.announce(next)
           }
           if (when === "after") failOver()
-          const { reaches, staysRight } = yield* connect(sentinels)
+          const { answer, reaches, staysRight } = yield* connect(sentinels)
           yield* untilHeard(others)
           if (when === "before") failOver()
           yield* reaches("busy")
           first.restart()
           yield* untilHeard([first])
-          if (then === "must reconnect") yield* ask(next, (admin) => admin.client("KILL", "TYPE", "NORMAL"))
+          // ioredis takes the sentinels in turn, so one of these lookups begins with the outdated one.
+          for (const _ of then === "must reconnect" ? sentinels : []) {
+            yield* ask(next, (admin) => admin.client("KILL", "TYPE", "NORMAL"))
+            assert.strictEqual(yield* answer, "busy", "two holders")
+          }
           yield* staysRight
         }))
     }
@@ -153,7 +158,9 @@ describe.each(clients)("a lent client of %s", (_, Client) => {
       }))
   }
 
-  for (const how of ["a raw SELECT before the layer", "a raw SELECT after the layer", "`select` where Redis hides it"]) {
+  for (
+    const how of ["a raw SELECT before the layer", "a raw SELECT after the layer", "`select` where Redis hides it"]
+  ) {
     test(`R53: Its duplicate uses the database chosen by ${how}`, () =>
       Effect.gen(function*() {
         const server = yield* redis
@@ -164,11 +171,11 @@ describe.each(clients)("a lent client of %s", (_, Client) => {
           yield* Effect.promise(() => client.select(3).then(() => client.acl("SETUSER", "default", "-info", "-client")))
         }
         if (how.includes("before")) yield* select
-        const { attempt, reaches } = yield* start(RedisLayer.layerClient(client))
+        const { answer, reaches } = yield* start(RedisLayer.layerClient(client))
         if (how.includes("after")) yield* Effect.andThen(reaches("granted"), select)
         yield* reaches("busy")
         client.blpop("jobs", 0).catch(() => {})
-        assert.strictEqual(yield* until(attempt, (found) => /^(busy|granted)$/.test(found), 8_000), "busy")
+        assert.strictEqual(yield* answer, "busy")
       }))
   }
 })

@@ -8,7 +8,7 @@ import { aWhile, start, ttl } from "./world.js"
 
 export type ProcessFault = (world: World, process: Process) => Effect.Effect<unknown, never, Scope.Scope>
 
-const killed: ProcessFault = (world, process) =>
+export const killed: ProcessFault = (world, process) =>
   Effect.gen(function*() {
     const at = monotonicMicros()
     const { signal } = yield* Effect.promise(() => process.worker.kill())

@@ -1,8 +1,10 @@
 /** A primary, a replica and three sentinels. */
 import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import * as Scope from "effect/Scope"
 import { ask, follow, watched } from "../servers/topologies.js"
 import { waitFor } from "../support/redisSpy.js"
-import { processFaults, sentinelFaults } from "./processFaults.js"
+import { killed, processFaults, sentinelFaults } from "./processFaults.js"
 import type { ServerFault } from "./serverFaults.js"
 import { frozen, serverFaults, unshardedFaults } from "./serverFaults.js"
 import type { Topology } from "./topology.js"
@@ -29,8 +31,14 @@ const start: Topology["start"] = Effect.gen(function*() {
   const isNext = (address: unknown) => String(address).endsWith(`,${replica.port}`)
 
   const untilNextIsNamedBy = (some: typeof sentinels) =>
-    Effect.forEach(some, (sentinel) =>
-      ask(sentinel, (client) => waitFor(() => client.call("SENTINEL", "GET-MASTER-ADDR-BY-NAME", name), 60_000, isNext)))
+    Effect.forEach(
+      some,
+      (sentinel) =>
+        ask(
+          sentinel,
+          (client) => waitFor(() => client.call("SENTINEL", "GET-MASTER-ADDR-BY-NAME", name), 60_000, isNext)
+        )
+    )
 
   /** Waits until every sentinel names the replica as the primary. */
   const untilSwitched = Effect.map(untilNextIsNamedBy(sentinels), () => {
@@ -94,7 +102,11 @@ const start: Topology["start"] = Effect.gen(function*() {
       yield* downAfter(500, others)
       yield* untilNextIsNamedBy(others)
       yield* downAfter(downAfterMillis, others)
-      yield* calm(world)
+      const calmness = yield* Scope.make()
+      yield* Effect.provideService(calm(world), Scope.Scope, calmness)
+      // A process that starts now has no earlier answer of the outdated sentinel to compare with.
+      const victim = world.random.pick(world.processes.filter(({ hasExited }) => !hasExited))
+      yield* killed(world, victim)
       yield* Effect.sleep(switchMillis)
       yield* Effect.promise(() => primary.restart({ keepData: true }))
       // The others would often correct it before any process has asked it.
@@ -105,7 +117,8 @@ const start: Topology["start"] = Effect.gen(function*() {
       yield* untilSwitched
       yield* Effect.sleep(ttl)
       yield* demoteFormer
-    }).pipe(Effect.scoped)
+      yield* Scope.close(calmness, Exit.void)
+    })
 
   return {
     primaries: () => [primary],
