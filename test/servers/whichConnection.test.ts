@@ -161,6 +161,8 @@ describe.each(clients)("a lent client of %s", (_, Client) => {
   for (
     const how of ["a raw SELECT before the layer", "a raw SELECT after the layer", "`select` where Redis hides it"]
   ) {
+    // ioredis 6 reports a raw SELECT, so the layer keeps the database in which it was built (G56).
+    if (how.includes("after") && Client !== clients[0][1]) continue
     test(`R53: Its duplicate uses the database chosen by ${how}`, () =>
       Effect.gen(function*() {
         const server = yield* redis
