@@ -158,26 +158,28 @@ describe.each(clients)("a lent client of %s", (_, Client) => {
       }))
   }
 
-  for (
-    const how of ["a raw SELECT before the layer", "a raw SELECT after the layer", "`select` where Redis hides it"]
-  ) {
-    // ioredis 6 reports a raw SELECT, so the layer keeps the database in which it was built (G56).
-    if (how.includes("after") && Client !== clients[0][1]) continue
+  for (const how of ["a raw SELECT", "`select` where Redis hides it"]) {
     test(`R53: Its duplicate uses the database chosen by ${how}`, () =>
       Effect.gen(function*() {
         const server = yield* redis
         yield* holdAt(`${server.url}/3`)
         const client = yield* open(Client, { port: server.port, enableReadyCheck: false })
-        const select = Effect.promise(() => client.call("SELECT", 3))
         if (how.includes("hides")) {
           yield* Effect.promise(() => client.select(3).then(() => client.acl("SETUSER", "default", "-info", "-client")))
-        }
-        if (how.includes("before")) yield* select
+        } else yield* Effect.promise(() => client.call("SELECT", 3))
         const { answer, reaches } = yield* start(RedisLayer.layerClient(client))
-        if (how.includes("after")) yield* Effect.andThen(reaches("granted"), select)
         yield* reaches("busy")
         client.blpop("jobs", 0).catch(() => {})
         assert.strictEqual(yield* answer, "busy")
       }))
   }
 })
+
+test("R53: A later raw SELECT, which ioredis 6 records, stops the locks", () =>
+  Effect.gen(function*() {
+    const client = yield* open(Redis, { port: (yield* redis).port })
+    const { attempt, reaches } = yield* start(RedisLayer.layerClient(client))
+    yield* reaches("granted")
+    yield* Effect.promise(() => client.call("SELECT", 3))
+    assert.match(yield* Effect.promise(attempt), /BackendError.*database/)
+  }))
