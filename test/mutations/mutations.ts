@@ -637,6 +637,7 @@ const lua = [
     ["one call settles all there is", "R22", "MAX_STEPS = 64", "MAX_STEPS = 7000"]
   ]),
   ...inFile("src/internal/redis/lua/answer.lua", [
+    ["a renewal trusts the expiry of a key that has moved", "R21", "  restoreLockExpiry(lock)\n", ""],
     ["a renewal shortens", "R6", "if inbox ~= \"-\" and now + ttlMillis + delay > ends then", "if inbox ~= \"-\" then"],
     [
       "what is kept is renewed, on Redis",
@@ -647,8 +648,8 @@ const lua = [
     [
       "what is over is renewed",
       "R2",
-      "  if not kind or ends <= now or kind == \"x\" then return { \"Gone\" } end\n  if kind == \"w\" then",
-      "  if not kind or kind == \"x\" then return { \"Gone\" } end\n  if kind == \"w\" then"
+      "  if not kind or ends <= now or kind == \"x\" then return { \"Gone\" } end\n  restoreLockExpiry",
+      "  if not kind or kind == \"x\" then return { \"Gone\" } end\n  restoreLockExpiry"
     ],
     ["a lease is renewed in its delay", "R48", "  if ends - delay <= now then return { \"Gone\" } end\n", ""],
     [
