@@ -17,6 +17,8 @@ const encode = (reply: Reply): string => {
 export class ScriptedSentinel {
   /** How often it has been asked for the primary. */
   answers = 0
+  /** How it spells the host of the primary. */
+  primaryHost = host
   private isUp = true
   private readonly sockets = new Set<net.Socket>()
   private readonly subscribers = new WeakSet<net.Socket>()
@@ -27,6 +29,11 @@ export class ScriptedSentinel {
     const message = encode(["message", "+switch-master", `${name} ${host} ${this.primary} ${host} ${port}`])
     this.primary = port
     for (const socket of this.sockets) if (this.subscribers.has(socket)) socket.write(message)
+  }
+
+  /** Like `SENTINEL REMOVE` and `SENTINEL MONITOR`, which announce no switch. */
+  monitor({ port }: { readonly port: number }): void {
+    this.primary = port
   }
 
   kill(): void {
@@ -57,7 +64,7 @@ export class ScriptedSentinel {
     switch (command === "sentinel" ? argument : command) {
       case "get-master-addr-by-name":
         this.answers++
-        return encode([host, String(this.primary)])
+        return encode([this.primaryHost, String(this.primary)])
       case "sentinels": {
         const others = this.all.filter((other) => other !== this)
         return encode(others.map(({ port }) => ["ip", host, "port", String(port), "flags", "sentinel"]))

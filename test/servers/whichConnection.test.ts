@@ -105,6 +105,30 @@ describe.each([["its own client", undefined], ...clients] as const)("a process o
       }))
   }
 
+  test("R64: It recovers when an operator gives the sentinels another primary", () =>
+    Effect.gen(function*() {
+      const { next, old, sentinels } = yield* worldOf(3)
+      const { reaches } = yield* connect(sentinels)
+      yield* Effect.andThen(reaches("granted"), untilHeard(sentinels))
+      yield* Effect.promise(() => old.kill())
+      for (const sentinel of sentinels) sentinel.monitor(next)
+      yield* reaches("busy")
+    }))
+
+  test("R64: It stays connected when later sentinels spell the primary differently", () =>
+    Effect.gen(function*() {
+      const { first, next, others, sentinels } = yield* worldOf(3)
+      const proxy = yield* proxyTo(next)
+      for (const sentinel of sentinels) sentinel.monitor(proxy)
+      for (const sentinel of others) Object.assign(sentinel, { primaryHost: "localhost" }).kill()
+      const { reaches, staysRight } = yield* connect(sentinels)
+      // Each connection has one lookup and one watch.
+      yield* Effect.andThen(reaches("busy"), until(() => first.answers >= 4))
+      for (const sentinel of others) sentinel.restart()
+      yield* Effect.andThen(untilHeard(others), staysRight)
+      assert.strictEqual(proxy.totalConnections(), 2)
+    }))
+
   test("R64: It recovers when its only listed sentinel dies with the primary", () =>
     Effect.gen(function*() {
       const { first, next, old, others } = yield* worldOf(3)

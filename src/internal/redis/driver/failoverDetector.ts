@@ -91,13 +91,21 @@ export class FailoverDetector {
     })
 
   async opinionOf(socket: Client["stream"]): Promise<Machine.Opinion> {
+    const opinion = await this.judge(socket)
+    if (opinion === "Contradicted") this.watches.forEach((watch) => watch.doubt())
+    return opinion
+  }
+
+  private async judge(socket: Client["stream"]): Promise<Machine.Opinion> {
     const { servers, settings, state } = this
-    if (servers.has(socket)) return Machine.opinionOf(state, servers.get(socket))
+    const known = servers.get(socket)
+    // A failover does not wait for a name server. But those who outvote a name may only spell it differently.
+    if (known !== undefined && !Machine.isOutvoted(state, known)) return Machine.opinionOf(state, known)
     const candidates = Machine.candidates(state)
     const matches = await Promise.all(candidates.map((server) => leadsTo(socket, server, settings)))
     const server = candidates[matches.indexOf(true)]
     if (server !== undefined) servers.set(socket, server)
-    if (server !== undefined || this.state !== state) return this.opinionOf(socket)
+    if (server !== undefined || this.state !== state) return this.judge(socket)
     // If the host is unknown, a new connection would fail too.
     return matches.includes(undefined) ? "Undecided" : Machine.opinionOf(state, undefined)
   }

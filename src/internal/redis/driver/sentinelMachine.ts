@@ -21,7 +21,7 @@ export type Event =
   | { readonly _tag: "Answered"; readonly sentinel: string; readonly answer: Answer }
   /** An announcement, or another answer on the same connection. A running sentinel only moves to a newer view. */
   | { readonly _tag: "Changed"; readonly sentinel: string; readonly answer: Answer }
-  /** It has been out of reach for so long that it must no longer outvote those that are left. */
+  /** It knows no primary, or has been out of reach for so long that it must not outvote those that are left. */
   | { readonly _tag: "Gone"; readonly sentinel: string }
 
 /** What the sentinels say of a server. `Undecided`: none has answered, or as many name another. */
@@ -47,6 +47,11 @@ export const candidates = (state: State): ReadonlyArray<string> => {
 
 /** `server` is undefined if it is none of those that the sentinels name. */
 export const opinionOf = (state: State, server: string | undefined): Opinion => opinionAmong(candidates(state), server)
+
+/** Whether more sentinels name another server than this one, without a report of a failover. */
+export const isOutvoted = (state: State, server: string): boolean =>
+  state.ahead === undefined && opinionOf(state, server) === "Contradicted" &&
+  Object.values(state.answers).some((answer) => answer.server === server)
 
 /** Whether a sentinel has just turned to the primary, so that an attempt to connect may be aimed at the former one. */
 export const outdatesLookups = (state: State, event: Event): boolean => {

@@ -2,7 +2,7 @@
  * R64 (following the sentinels): learns from one sentinel which server is the primary.
  *
  * Its announcements only speed that up, because they can be missed or forbidden. It is asked after each subscription,
- * and regularly while it refuses one.
+ * when a client has found another server, and regularly while it refuses one.
  */
 import * as Edition from "#edition"
 import * as Effect from "effect/Effect"
@@ -49,6 +49,7 @@ export class SentinelWatch {
   private readonly sentinel: Client
   /** The primary that the sentinel has named on the present connection. */
   private primary: string | undefined
+  private isDoubted = false
   private cancelGone: (() => void) | undefined
   /** Follows the present connection. */
   private follower: Edition.AnyFiber | undefined
@@ -67,6 +68,11 @@ export class SentinelWatch {
     return this.sentinel.status
   }
 
+  /** Asks again with the next check. A sentinel announces nothing when an operator gives it another primary. */
+  doubt(): void {
+    this.isDoubted = true
+  }
+
   close(): void {
     this.stopFollowing()
     this.cancelGone?.()
@@ -74,10 +80,14 @@ export class SentinelWatch {
   }
 
   private onClose(): void {
-    const { options: { name, onEvent, start }, primary } = this
+    const forget = Effect.sync(() => this.forget())
+    if (this.primary !== undefined) this.cancelGone = startAfter(this.options.start, goneAfterMillis, forget)
     this.stopFollowing()
-    if (primary === undefined) return
-    this.cancelGone = startAfter(start, goneAfterMillis, Effect.sync(() => onEvent({ _tag: "Gone", sentinel: name })))
+  }
+
+  private forget(): void {
+    this.primary = undefined
+    this.options.onEvent({ _tag: "Gone", sentinel: this.options.name })
   }
 
   private stopFollowing(): void {
@@ -97,8 +107,8 @@ export class SentinelWatch {
     )
     // Subscribing again shows that the connection is alive, and needs no further permission.
     const subscribe = attempt(() => sentinel.subscribe("+switch-master"))
-    return Effect.andThen(subscribe, askBeside).pipe(
-      Effect.andThen(regularly(subscribe)),
+    this.doubt()
+    return regularly(Effect.flatMap(subscribe, () => this.isDoubted ? askBeside : Effect.void)).pipe(
       Effect.catchIf(Failures.isRefusal, (error) => {
         this.options.onRefusal(error)
         return regularly(this.ask(sentinel))
@@ -110,12 +120,16 @@ export class SentinelWatch {
   private ask(sentinel: Client): Effect.Effect<void, unknown> {
     return Effect.suspend(() => {
       const before = this.primary
+      this.isDoubted = false
       const answer = attempt(() => sentinel.call("sentinel", "get-master-addr-by-name", String(this.settings.name)))
       return Effect.map(answer, (reply) => {
         this.attempts = 0
         // An announcement can overtake the answer.
-        if (!Array.isArray(reply) || this.primary !== before || reply.join(":") === before) return
-        this.report(before === undefined ? "Answered" : "Changed", reply.join(":"))
+        if (this.primary !== before) return
+        if (!Array.isArray(reply)) return this.forget()
+        // Behind a load balancer, another connection can lead to another sentinel.
+        const isChange = before !== undefined && sentinel === this.sentinel
+        if (reply.join(":") !== before) this.report(isChange ? "Changed" : "Answered", reply.join(":"))
       })
     })
   }
