@@ -376,8 +376,10 @@ export interface Options<L = Logger> extends NonNullable<Parameters<typeof Dlock
  * @category Constructors
  */
 export const make: {
-  // `L` lets a wrapper that takes only a `Logger` have this type. `AnyLogger` accepts a choice between two sets of
-  // options, where `L` is inferred from only one.
+  <L extends AnyLogger>(layer: Layer.Layer<Dlock.Dlock, unknown>, options: InstanceOptions<L>): Instance
+  <L extends AnyLogger>(source?: Options<L> | Layer.Layer<Dlock.Dlock, unknown>): Instance
+  // For a choice between two sets of options, where `L` is inferred from only one. `L` is still needed, so that a
+  // wrapper that takes only a `Logger` can have this type.
   <L extends AnyLogger>(layer: Layer.Layer<Dlock.Dlock, unknown>, options: InstanceOptions<L | AnyLogger>): Instance
   <L extends AnyLogger>(source?: Options<L | AnyLogger> | Layer.Layer<Dlock.Dlock, unknown>): Instance
   // `Parameters<typeof make>` reads the last signature, and a program may call the logger that it finds there.
