@@ -19,8 +19,11 @@ const setup = Effect.gen(function*() {
   const store = yield* (yield* Memory.makeServer()).connect("process")
   const reads = verb<CacheRequest, void>()
   let isFilled = false
-  const readCached = (request: CacheRequest) =>
-    Effect.tap(store.flights.readCached(request), () => isFilled ? reads.call(request) : Effect.void)
+  const maxAges: Array<number> = []
+  const readCached = (request: CacheRequest) => {
+    maxAges.push(request.maxAgeMillis)
+    return Effect.tap(store.flights.readCached(request), () => isFilled ? reads.call(request) : Effect.void)
+  }
   const scope = yield* Effect.acquireRelease(Scope.make(), (scope) => Scope.close(scope, Exit.void))
   const dlock = yield* Scope.provide(Assembly.make({ ...store, flights: { ...store.flights, readCached } }, {}), scope)
   yield* dlock.fanout("id", Effect.succeed("old"), { keep: "1 hour" })
@@ -39,7 +42,7 @@ const setup = Effect.gen(function*() {
     }
     return count
   })
-  return { dlock, reads, call, answerAll, runs: () => runs, close: Scope.close(scope, Exit.void) }
+  return { dlock, reads, maxAges, call, answerAll, runs: () => runs, close: Scope.close(scope, Exit.void) }
 })
 
 describe("reads of the cache", () => {
@@ -95,6 +98,14 @@ describe("reads of the cache", () => {
         assert.notInclude(ran, "fresh", what)
         yield* close
       }
+    }))
+
+  it.effect("R66: A read asks for nothing older than its callers accept", () =>
+    Effect.gen(function*() {
+      const { answerAll, call, maxAges } = yield* setup
+      for (const [keep, stale] of [[50, 0], [100, 900], [500, 1]] as const) yield* call({ keep, stale })
+      yield* answerAll
+      assert.deepStrictEqual(maxAges.slice(1), [50, 1_000])
     }))
 
   it.effect("R66: A caller with a longer `keep` does not share the miss of an earlier read", () =>

@@ -47,6 +47,20 @@ describe.concurrent("stale results on a server that refuses writes", () => {
       }))
   }
 
+  test("R66: A quorum replaces them at its other servers", () =>
+    Effect.gen(function*() {
+      const servers = yield* Effect.all([redis, redis, redis])
+      const admin = yield* clientOf(servers[0].url)
+      const { dlock } = yield* serveLogged(servers[0].url, { quorum: servers.map(({ url }) => url), ttl: 3_000 })
+      const read = (id: string, value: string) => dlock.fanout(id, Effect.succeed(value), { keep, stale: "1 hour" })
+      const readAll = (value: string) => Effect.forEach(ids, (id) => read(id, value), { concurrency: "unbounded" })
+      yield* dlock.withLock(Effect.void, "first")
+      yield* readAll("old")
+      assert.isNotEmpty(yield* Effect.promise(() => admin.keys("*id*")))
+      yield* Effect.promise(() => admin.config("SET", "min-replicas-to-write", "1"))
+      yield* until(() => Effect.runPromise(readAll("new")), (values) => !values.includes("old"))
+    }))
+
   test("R40: A replica does not serve them, and the process looks for the primary", () =>
     Effect.gen(function*() {
       const { admin, read, warnings } = yield* setup

@@ -23,7 +23,8 @@ const commandTimeoutMillis = 5_000
 const ttlMillis = 3_000
 const leads = { _tag: "Leads", remainingMillis: ttlMillis, followers: 0, isForgotten: false } as const
 
-const read = { id: "id", keepMillis: 1, staleMillis: 0, acceptsFailure: false, ttlMillis, waitsForConnection: true }
+const ages = { keepMillis: 1, staleMillis: 0, maxAgeMillis: 1 }
+const read = { id: "id", ...ages, acceptsFailure: false, ttlMillis, waitsForConnection: true }
 
 const never = 1_000_000
 

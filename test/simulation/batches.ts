@@ -5,7 +5,8 @@
 import type { Reply } from "../support/lua/interpreter.js"
 import { isError } from "../support/lua/interpreter.js"
 import * as Asked from "./asked.js"
-import { isAtLeast, libraries } from "./library.js"
+import type { Library } from "./library.js"
+import { isAtLeast, libraries, present } from "./library.js"
 
 /** One request. */
 export interface Part {
@@ -68,12 +69,15 @@ const kinds: Readonly<Record<string, Kind>> = {
     own: (token, _, terms) => [token, ...terms],
     usual: () => ["Accepted"]
   },
-  fetchCached: { script: "readCached", keys: () => 2, terms: 3, own: (_token, _, terms) => terms, usual: () => [] }
+  fetchCached: { script: "readCached", keys: () => 2, terms: 4, own: (_token, _, terms) => terms, usual: () => [] }
 }
+
+/** Releases before 4.5 have no term for the oldest outcome that a read accepts. */
+const kindsBefore45: typeof kinds = { ...kinds, fetchCached: { ...kinds["fetchCached"]!, terms: 3 } }
 
 /** Release 4.2 has no terms for a proven fence, a rejected outcome and the end of a job. */
 const kindsOf42: typeof kinds = {
-  ...kinds,
+  ...kindsBefore45,
   acquire: { ...kinds["acquire"]!, terms: 11 },
   join: { ...kinds["join"]!, terms: 5 },
   finish: { ...kinds["finish"]!, terms: 6 }
@@ -84,11 +88,16 @@ const kindsOf42: typeof kinds = {
  * leaves behind.
  */
 const kindsBefore42: typeof kinds = {
-  ...kinds,
+  ...kindsBefore45,
   acquire: { ...kinds["acquire"]!, terms: 10 },
   leave: { ...kinds["leave"]!, terms: 2 },
   join: { ...kinds["join"]!, terms: 4 },
   finish: { ...kinds["finish"]!, terms: 4 }
+}
+
+const kindsOf = (library: Library): typeof kinds => {
+  if (library === present) return kinds
+  return isAtLeast(library, "4.3.0") ? kindsBefore45 : isAtLeast(library, "4.2.0") ? kindsOf42 : kindsBefore42
 }
 
 /** For each script, the number of arguments that describe the process. */
@@ -111,7 +120,7 @@ export const partsOf = (command: ReadonlyArray<string>): ReadonlyArray<Part> => 
   const parts: Array<Part> = []
   for (let at = process.length; at < args.length;) {
     const [name = "", tokens = ""] = [args[at], args[at + 2]]
-    const kind = (isAtLeast(library, "4.3.0") ? kinds : isAtLeast(library, "4.2.0") ? kindsOf42 : kindsBefore42)[name]!
+    const kind = kindsOf(library)[name]!
     const terms = args.slice(at + 3, at + 3 + kind.terms)
     const width = tokens.length / Number(args[at + 1])
     for (let i = 0; i < Number(args[at + 1]); i++) {

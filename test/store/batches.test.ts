@@ -94,16 +94,16 @@ it("R8, R51, R66: reads that are sent together have the same answers and effects
       redis.isFull = true
     }
     const batch = new Batch([])
-    for (const terms of [[100, 0, 0], [100, 100, 1], [10, 50, 0], [100, 100, 0]]) {
+    for (const terms of [[100, 0, 0, 100], [100, 100, 1, 200], [10, 50, 0, 99], [100, 100, 0, 200]]) {
       for (const id of ["success", "foreign", "missing", "failure"]) {
         batch.add(Lua.readCached.name, [[`${id}:state`, `${id}:outcomes`]], "", terms)
       }
     }
     compare(Lua.runReads, [batch.keys, batch.args.map(String)], `at ${age} ms`, ...servers)
-    const withoutStale = ["2", "success:state", "success:outcomes", "100", "0", "0"]
+    const withoutStale = ["2", "success:state", "success:outcomes", "100", "0", "0", "100"]
     assert.include(
       String(servers[0].redis.call("EVAL", Lua.readCached.lua, ...withoutStale)),
-      age < 200 ? `Found,${age},100` : "Gone"
+      age <= 100 ? `Found,${age},100` : "Gone"
     )
   }
 })

@@ -125,9 +125,11 @@ export class CacheReads {
   }
 
   private onAnswer(reads: Reads, answer: CacheAnswer): void {
-    const { next, sent } = reads
+    const { next, request, sent } = reads
+    const isMiss = (reader: Reader) =>
+      answer._tag === "Gone" ? maxAgeOf(reader) <= request.maxAgeMillis : hitOf(answer, reader) === undefined
     // An outdated miss does no harm, because a join finds a fresh outcome too.
-    const missed = take(next, (reader) => lacksStale(reader) && hitOf(answer, reader) === undefined)
+    const missed = take(next, (reader) => lacksStale(reader) && isMiss(reader))
     if (next.size > 0) this.send(next)
     if (answer._tag === "Stale") this.onStale(reads, answer)
     if (answer._tag !== "Gone") {
@@ -168,6 +170,8 @@ const miss = Effect.succeed(undefined)
 
 const lacksStale = ({ terms }: Reader): boolean => terms.staleMillis === 0
 
+const maxAgeOf = ({ terms }: Reader): number => terms.keepMillis + terms.staleMillis
+
 const staleAfter = (reader: Reader): number => lacksStale(reader) ? Infinity : reader.terms.keepMillis
 
 /**
@@ -175,9 +179,11 @@ const staleAfter = (reader: Reader): number => lacksStale(reader) ? Infinity : r
  * is served stale. Once it is too old for that one, that reader runs the job, so the others need no revalidation.
  */
 const requestOf = (read: Read): CacheRequest => {
-  const { id, terms } = [...read.keys()].reduce((first, other) => staleAfter(other) < staleAfter(first) ? other : first)
+  const readers = [...read.keys()]
+  const maxAgeMillis = readers.reduce((oldest, reader) => Math.max(oldest, maxAgeOf(reader)), 0)
+  const { id, terms } = readers.reduce((first, other) => staleAfter(other) < staleAfter(first) ? other : first)
   const { acceptsFailure, keepMillis, runsAlone, staleMillis, ttlMillis } = terms
-  return { id, keepMillis, staleMillis, acceptsFailure, ttlMillis, waitsForConnection: !runsAlone }
+  return { id, keepMillis, staleMillis, maxAgeMillis, acceptsFailure, ttlMillis, waitsForConnection: !runsAlone }
 }
 
 const hitOf = (answer: CacheAnswer, { terms }: Reader): Delivery | undefined => {

@@ -3,20 +3,34 @@ import { logWarning } from "../log.js"
 import type { Stale } from "../port/flightStore.js"
 import type { Flights } from "./flightEngine.js"
 
+const repeatMillis = 60_000
+const idsMax = 1_000
+
 export class RefusedRevalidations {
-  private warned: { readonly id: string; readonly at: number } | undefined
+  private warnedAt = -Infinity
+  private quietUntil = -Infinity
+  /** The first ids that were refused since the warning. */
+  private readonly ids = new Set<string>()
 
   constructor(private readonly flights: Pick<Flights, "fork" | "now">) {}
 
   /**
-   * Other ids can be on healthy servers, so their writes do not end an outage. Two things prove that it has ended: a
-   * write for the id in the warning, and a refusal for an outcome that was stored after the warning.
+   * The next warning needs a write since the last. If one id was both written and refused, in either order, the outage
+   * is a new one. Any other write can come from a healthy node of a cluster, so it allows only one warning a minute.
    */
   onStale(id: string, { ageMillis, isDue, refusal }: Stale, sentAt: number): void {
-    const { flights, warned } = this
-    if (isDue && warned?.id === id) this.warned = undefined
-    if (refusal === "" || (warned !== undefined && sentAt - ageMillis <= warned.at)) return
-    this.warned = { id, at: flights.now() }
+    const { flights, ids, warnedAt } = this
+    if (isDue) this.quietUntil = Math.min(this.quietUntil, warnedAt + (ids.has(id) ? 0 : repeatMillis))
+    if (refusal === "") return
+    if (flights.now() >= this.quietUntil || sentAt - ageMillis > warnedAt) this.warn(refusal)
+    if (ids.size < idsMax) ids.add(id)
+  }
+
+  private warn(refusal: string): void {
+    const { flights, ids } = this
+    this.warnedAt = flights.now()
+    this.quietUntil = Infinity
+    ids.clear()
     flights.fork(logWarning(`Stale results are served without a refresh until Redis accepts writes again: ${refusal}`))
   }
 }

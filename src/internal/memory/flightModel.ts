@@ -280,7 +280,8 @@ export const leave = (flight: FlightRecord, call: FlightCall, { returnsRevalidat
 
 export const readCached = (flight: FlightRecord, { nowMillis }: FlightCall, request: CacheRequest): CacheAnswer => {
   const cache = readCache(flight, nowMillis)
-  if (cache === undefined || (cache.isFailure && !isFresh(cache, request))) return { _tag: "Gone" }
+  if (cache === undefined || cache.ageMillis > request.maxAgeMillis) return { _tag: "Gone" }
+  if (cache.isFailure && !isFresh(cache, request)) return { _tag: "Gone" }
   const found = { run: cache.run, payload: cache.payload, ageMillis: cache.ageMillis, keepMillis: cache.keepMillis }
   if (servedAs(cache, request) !== "stale") return { _tag: "Found", ...found }
   const keepMillis = Math.min(request.keepMillis, cache.keepMillis)

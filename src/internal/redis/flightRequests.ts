@@ -47,8 +47,8 @@ export class ReadCached implements BatchRequest<Lua.ReadCachedInput, CacheAnswer
   }
 
   input(): Lua.ReadCachedInput {
-    const { acceptsFailure, keepMillis, staleMillis } = this.request
-    return { flight: this.keys[0], keepMillis, staleMillis, acceptsFailure }
+    const { acceptsFailure, keepMillis, maxAgeMillis, staleMillis } = this.request
+    return { flight: this.keys[0], keepMillis, staleMillis, acceptsFailure, maxAgeMillis }
   }
 
   terms(input: Lua.ReadCachedInput): Terms {

@@ -431,6 +431,7 @@ export const suite = (name: string, make: Backend["make"], { elapse, theorem }: 
         assert.closeTo((yield* b.store.inspect(id)).cached?.ageMillis ?? 0, 1.5 * long, long / 3)
         // The outcome is too old for these reads, so they leave the revalidation to the next.
         for (const stale of [0, long / 10]) {
+          gone(yield* b.readCached({ stale }))
           const found = yield* b.readCached({ keep: 2 * long, stale })
           assert(found._tag === "Found")
           assert.closeTo(found.ageMillis, 1.5 * long, long / 3)

@@ -99,6 +99,7 @@ const run = (client: Client, id: string, step: Step): Effect.Effect<unknown, unk
         id,
         keepMillis: 60_000,
         staleMillis: step.stale,
+        maxAgeMillis: 60_000 + step.stale,
         acceptsFailure: step.failure,
         waitsForConnection: true
       })

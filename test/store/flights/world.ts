@@ -80,7 +80,7 @@ export class Client {
 
   readCached({ failure = false, keep = long, stale = 0 }: Terms = {}) {
     const terms = { keepMillis: keep, staleMillis: stale, acceptsFailure: failure, waitsForConnection: true }
-    return this.store.readCached({ id: this.id, ttlMillis: long, ...terms })
+    return this.store.readCached({ id: this.id, ttlMillis: long, maxAgeMillis: keep + stale, ...terms })
   }
 
   leave(token: string, id = this.id) {

@@ -207,6 +207,7 @@ const step = FastCheck.oneof(
       flight: one.map(flightKeys).map(([state, , , outcomes]) => [state, outcomes] as const),
       keepMillis: FastCheck.constantFrom(1, 60_000),
       staleMillis: FastCheck.constantFrom(0, 60_000),
+      maxAgeMillis: FastCheck.constantFrom(1, 120_000),
       acceptsFailure: FastCheck.boolean()
     }).map((given) => () => given)
   ),

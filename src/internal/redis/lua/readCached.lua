@@ -3,7 +3,7 @@
 ---@field state key
 ---@field outcomes key
 
---- A cached outcome of any age, with the `keep` of its run. Each caller that shares the read judges it by these.
+--- A cached outcome, with its age and the `keep` of its run. Each caller that shares the read judges it by these.
 ---@class Found
 ---@field ageMillis integer
 ---@field keepMillis integer
@@ -39,12 +39,13 @@ end
 ---@param keepMillis integer
 ---@param staleMillis integer
 ---@param acceptsFailure boolean
+---@param maxAgeMillis integer
 ---@return Found | Stale | Gone
 ---@label fetchCached
-return function(flight, keepMillis, staleMillis, acceptsFailure)
+return function(flight, keepMillis, staleMillis, acceptsFailure, maxAgeMillis)
   flight.cached = call("HGET", flight.state, "#kept")
   local cache = readCache(flight)
-  if not cache then return "Gone" end
+  if not cache or cache.age > maxAgeMillis then return "Gone" end
   local isUsable, keep = isFresh(cache, keepMillis, acceptsFailure), math.min(keepMillis, cache.keep)
   local payload = (isUsable or not cache.isFailure) and call("HGET", flight.outcomes, flight.cached)
   if not payload then return "Gone" end

@@ -3,6 +3,7 @@
 ---@field keepMillis integer
 ---@field staleMillis integer
 ---@field acceptsFailure boolean
+---@field maxAgeMillis integer
 
 --- Runs a batch of cache reads. The arguments are groups of requests with the same terms, as in runFlights.lua, but
 --- their tokens are empty.
@@ -20,8 +21,9 @@ return function()
     local terms, after = readLookupTerms(at + 3)
     for _ = 1, tonumber(ARGV[at + 1]) do
       flight.state, flight.outcomes = KEYS[key], KEYS[key + 1]
-      answers[#answers + 1] =
-        answerOf(pcall(readCached, flight, terms.keepMillis, terms.staleMillis, terms.acceptsFailure))
+      answers[#answers + 1] = answerOf(
+        pcall(readCached, flight, terms.keepMillis, terms.staleMillis, terms.acceptsFailure, terms.maxAgeMillis)
+      )
       key = key + 2
     end
     at = after
