@@ -11,14 +11,7 @@ import * as Predicate from "effect/Predicate"
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import { isNativeError } from "node:util/types"
-import {
-  BackendError,
-  FanoutError,
-  InvalidKeyError,
-  LockAcquisitionError,
-  LockLostError,
-  MultiLockError
-} from "../DlockError.js"
+import { isDlockError, LockAcquisitionError, MultiLockError } from "../DlockError.js"
 import { truncateJson } from "./truncateJson.js"
 
 /**
@@ -28,10 +21,6 @@ import { truncateJson } from "./truncateJson.js"
 export class Thrown {
   constructor(readonly error: unknown) {}
 }
-
-export const isDlockError = (error: unknown): error is Error =>
-  error instanceof LockAcquisitionError || error instanceof MultiLockError || error instanceof LockLostError ||
-  error instanceof BackendError || error instanceof InvalidKeyError || error instanceof FanoutError
 
 /** The message of anything that was thrown. Some objects cannot be converted to text. */
 export const messageOf = (thrown: unknown): string => {

@@ -4,7 +4,7 @@
  */
 import { assert } from "@effect/vitest"
 import type { DlockPromise } from "../../src/index.js"
-import { isDlockError } from "../../src/internal/foreignErrors.js"
+import { isDlockError } from "../../src/DlockError.js"
 import * as FastCheck from "../support/fastCheck.js"
 import { search, ttl, World } from "./world.js"
 

@@ -10,7 +10,7 @@ import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import { MultiLockError } from "../../DlockError.js"
-import { isDlockError } from "../foreignErrors.js"
+import { isDlockError } from "../../DlockError.js"
 import { lazy } from "../helpers.js"
 
 /** The runtime formats `stack` only when it is read. */
