@@ -453,7 +453,14 @@ export type DlockError =
   | FanoutError
   | InvalidKeyError
 
-const classes = [LockAcquisitionError, MultiLockError, LockLostError, BackendError, FanoutError, InvalidKeyError] as const
+const classes = [
+  LockAcquisitionError,
+  MultiLockError,
+  LockLostError,
+  BackendError,
+  FanoutError,
+  InvalidKeyError
+] as const
 
 /**
  * The schema of any error of this library. These errors name hosts, so do not send them to the clients of your API.

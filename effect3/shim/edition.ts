@@ -153,6 +153,8 @@ export const optionalElement = Schema.optionalElement
 /** The encoding of a schema must already be JSON. */
 export const jsonCodec = (schema: AnyCodec): AnyCodec => schema
 
+export const encodesOnlyInstances: boolean = false
+
 export interface Series {
   readonly name: string
   readonly help: string

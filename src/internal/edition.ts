@@ -178,6 +178,9 @@ export const optionalElement = <S extends Schema.Top>(schema: S): Schema.optiona
 /** The JSON encoding of a schema. */
 export const jsonCodec = (schema: AnyCodec): AnyCodec => Schema.toCodecJson(schema)
 
+/** Whether the schema of a class refuses to encode a plain object with the same fields. */
+export const encodesOnlyInstances: boolean = true
+
 /** A counter, a gauge or a histogram, with its labels. */
 export interface Series {
   readonly name: string

@@ -51,6 +51,17 @@ const codeOf = (error: object): { readonly code?: unknown } => {
   return typeof code === "string" || Number.isFinite(code) ? { code } : {}
 }
 
+const headlineLengthMax = 500
+
+/** The tag or name of a failure, and its message. */
+export const headlineOf = (error: unknown): string => {
+  const quote = (text: string) => JSON.stringify(text.slice(0, headlineLengthMax))
+  if (typeof error !== "object" || error === null) return quote(messageOf(error))
+  const name = readText(error, "_tag") ?? readText(error, "name") ?? "an object"
+  const message = readText(error, "message")
+  return message ? `${name} ${quote(message)}` : name
+}
+
 /** The name, message, code and stack of an error, and the same of its causes. */
 const summaryOf = (error: object, cause: unknown): Error => {
   const name = readText(error, "name") ?? readText(error, "_tag") ?? "Error"

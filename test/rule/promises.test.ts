@@ -3,8 +3,8 @@
  * their signal or `close`. Their work may overlap only as docs/guarantees.md says.
  */
 import { assert } from "@effect/vitest"
-import type { DlockPromise } from "../../src/index.js"
 import { isDlockError } from "../../src/DlockError.js"
+import type { DlockPromise } from "../../src/index.js"
 import * as FastCheck from "../support/fastCheck.js"
 import { search, ttl, World } from "./world.js"
 

@@ -41,12 +41,16 @@ export const guardIn = <A, E, R>(
   Effect.flatMap(canInterruptInPlace, (inPlace) => {
     const { env: { engine }, lease } = bound
     const lost = engine.lossOf(lease)
-    if (lost !== undefined) return Effect.fail(lost)
+    if (lost !== undefined) {
+      bound.isLossKnown = true
+      return Effect.fail(lost)
+    }
     if (inPlace) forks.running = Edition.Internals.trackForks(fiber)
     let mustInterrupt = inPlace
     let withdraw = Effect.void
     let cancelWarning: (() => void) | undefined
     const unwatch = engine.watch(lease, () => {
+      bound.isLossKnown = true
       cancelWarning?.()
       cancelWarning = warnOfOverrun(Edition.starter(fiber), lease)
       // The fiber goes first, so that it does not react to the end of a fork. It can resume on this stack and fork more.

@@ -42,8 +42,16 @@ export abstract class Handle extends Inspectable.Class implements Lock.Lease {
     return this.#bound.lease
   }
 
+  /** For an effect from which the program can learn of a loss. */
+  protected showingLoss<A, E extends LockLostError | BackendError>(effect: Effect.Effect<A, E>): Effect.Effect<A, E> {
+    return Effect.tapError(
+      effect,
+      ({ _tag }) => Effect.sync(() => this.#bound.isLossKnown ||= _tag === "LockLostError")
+    )
+  }
+
   get remaining(): Effect.Effect<Duration.Duration> {
-    return Effect.match(this.#engine.remaining(this.#lease), {
+    return Effect.match(this.showingLoss(this.#engine.remaining(this.#lease)), {
       onFailure: () => Duration.zero,
       onSuccess: Duration.millis
     })
@@ -66,7 +74,7 @@ export abstract class Handle extends Inspectable.Class implements Lock.Lease {
   }
 
   get check(): Effect.Effect<void, LockLostError> {
-    return operationOf("check", callSite(), Effect.asVoid(this.#engine.remaining(this.#lease)))
+    return operationOf("check", callSite(), Effect.asVoid(this.showingLoss(this.#engine.remaining(this.#lease))))
   }
 
   get lost(): Effect.Effect<never, LockLostError> {
@@ -74,7 +82,7 @@ export abstract class Handle extends Inspectable.Class implements Lock.Lease {
       this.#bound.isLossAwaited = true
       return this.#engine.lost(this.#lease)
     })
-    return operationOf("lost", callSite(), lost)
+    return operationOf("lost", callSite(), this.showingLoss(lost))
   }
 
   get extend() {
@@ -84,7 +92,7 @@ export abstract class Handle extends Inspectable.Class implements Lock.Lease {
         if (ttl === undefined) return this.#engine.extend(this.#lease, this.#lease.terms.ttlMillis)
         return this.#engine.extend(this.#lease, finiteMillis("ttl", ttl))
       })
-      return operationOf("extend", site, extended)
+      return operationOf("extend", site, this.showingLoss(extended))
     }
   }
 

@@ -18,6 +18,8 @@ export interface BoundLease {
   leaveScope?: Effect.Effect<void>
   /** Whether the program has used `lost`, so that a loss stops work although no guard may run. */
   isLossAwaited?: boolean
+  /** Whether the program has been told that the lease is over, so that the log need not say it. */
+  isLossKnown?: boolean
   /** Whether a writer has become a reader, or may have. */
   isLowered?: boolean
   /** Whether only an async context says that the code runs under it. A socket or a queue can have inherited that. */
@@ -59,11 +61,17 @@ export class HoldIndex {
 
   find(realm: Realm, claim: Claim, counts: (hold: Hold) => boolean): Hold | undefined {
     for (const hold of this.#byKey.get(claim.key) ?? []) {
-      const { env, lease } = hold.bound
-      // All claims of a lease have the same kind.
-      const isSame = env.realm === realm && lease.claims[0]?.kind === claim.kind
-      if (isSame && lease.state._tag !== "Ended" && counts(hold)) return hold
+      if (isFor(hold, realm, claim) && hold.bound.lease.state._tag !== "Ended" && counts(hold)) return hold
     }
     return undefined
   }
+
+  ended(realm: Realm, claim: Claim): ReadonlyArray<Hold> {
+    const holds = [...this.#byKey.get(claim.key) ?? []]
+    return holds.filter((hold) => isFor(hold, realm, claim) && hold.bound.lease.state._tag === "Ended")
+  }
 }
+
+/** All claims of a lease have the same kind. */
+const isFor = ({ bound: { env, lease } }: Hold, realm: Realm, { kind }: Claim): boolean =>
+  env.realm === realm && lease.claims[0]?.kind === kind

@@ -13,6 +13,7 @@ import { logError } from "../log.js"
 import { metrics } from "../telemetry.js"
 import { showFrames } from "./callSite.js"
 import * as Options from "./options.js"
+import { warnOfLostClass } from "./plainErrors.js"
 import { appendSpan } from "./spanLinks.js"
 
 export interface FanoutTerms extends CallerTerms, Options.FanoutDecoded {}
@@ -39,7 +40,7 @@ export const runJob = <R>(
 export const encodeResult = (request: FanoutRequest, exit: Exit.Exit<unknown, unknown>): Effect.Effect<JobResult> => {
   const { schemas, terms } = request
   const { maxPayloadBytes, staleMillis } = terms
-  return Effect.flatMap(
+  const encoded = Effect.flatMap(
     Effect.flatMap(Payload.write(exit, schemas, maxPayloadBytes), appendSpan),
     (payload) =>
       Effect.map(keepMillisOf(request, exit, payload), (keepMillis) => ({
@@ -49,6 +50,7 @@ export const encodeResult = (request: FanoutRequest, exit: Exit.Exit<unknown, un
         endsCache: terms.keepMillis > 0 && Payload.isSuccess(payload)
       }))
   )
+  return schemas || Exit.isSuccess(exit) ? encoded : Effect.andThen(warnOfLostClass(request.id, exit.cause), encoded)
 }
 
 /** Only a success or a typed failure is cached, and only if it could be encoded. */

@@ -1,4 +1,4 @@
-/** Warns of work that goes on after it was told to stop (G99, a lock outlasts its work). */
+/** Warns of work that goes on after it should have stopped (G99, a lock outlasts its work). */
 import type * as Edition from "#edition"
 import * as Effect from "effect/Effect"
 import { overrunMillis } from "../engine/limits.js"
@@ -6,6 +6,7 @@ import { startAfter } from "../helpers.js"
 import { isLost } from "../lease/leaseMachine.js"
 import type { LiveLease } from "../lease/leaseScheduler.js"
 import { logWarning, quoted } from "../log.js"
+import type { BoundLease } from "./holdIndex.js"
 
 /** The last warning about each lease, which can guard many effects. */
 const warned = new WeakMap<LiveLease, string>()
@@ -30,4 +31,29 @@ export const warnOfOverrun = (start: Edition.Start<never>, lease: LiveLease): ((
   return isLost(state)
     ? warnAfter(overrunMillis, `The work under ${keys} is still running although its lock is lost`)
     : undefined
+}
+
+/** Without renewal, a lock is often meant to expire while its holder goes on. */
+export const wasLeftToExpire = ({ state, terms }: LiveLease): boolean =>
+  !terms.renew && isLost(state) && state.reason === "Expired"
+
+/** The loss of a scoped lock stops nothing by itself. Call the returned function when the lock leaves its scope. */
+export const warnOfUnnoticedLoss = (start: Edition.Start<never>, bound: BoundLease): () => void => {
+  const { env: { engine }, lease } = bound
+  let cancel: (() => void) | undefined
+  const unwatch = engine.watch(lease, () => {
+    const { claims, state } = lease
+    if (!isLost(state) || wasLeftToExpire(lease)) return
+    const warn = logWarning(
+      `The lock on ${
+        quoted(claims.map(({ key }) => key))
+      } is lost (${state.reason}), but its scope is still open, so ` +
+        "its work can run beside the next holder. Run that work in `lock.guard`, or use `withLock`"
+    )
+    cancel ??= startAfter(start, overrunMillis, Effect.suspend(() => bound.isLossKnown ? Effect.void : warn))
+  })
+  return () => {
+    unwatch()
+    cancel?.()
+  }
 }

@@ -183,6 +183,6 @@ class WriteLockImpl extends LockImpl implements ReadWriteLock.WriteLock {
   }
 
   get downgrade(): Effect.Effect<void, LockLostError | BackendError> {
-    return operationOf("downgrade", callSite(), this.#lowered)
+    return operationOf("downgrade", callSite(), this.showingLoss(this.#lowered))
   }
 }

@@ -16,7 +16,7 @@ import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import { FanoutError } from "../../DlockError.js"
 import { flattenDefect, flattenFailure, restoreDefect, restoreFailure } from "../foreignErrors.js"
-import { messageOf } from "../foreignErrors.js"
+import { headlineOf, messageOf } from "../foreignErrors.js"
 import { lazy, parseJson } from "../helpers.js"
 import { stacklessError } from "../port/errors.js"
 import { whyNotJson } from "./jsonCheck.js"
@@ -84,7 +84,12 @@ const encodeExit = (
   if (Exit.isSuccess(exit)) return encodeValue("success", exit.value, schemas)
   const failure = Cause.findErrorOption(exit.cause)
   if (Option.isSome(failure)) {
-    return encodeValue("failure", schemas ? failure.value : flattenFailure(failure.value), schemas)
+    if (schemas === undefined) return encodeValue("failure", flattenFailure(failure.value), schemas)
+    // This is all that is left of the failure, in every process.
+    return Effect.mapError(
+      encodeValue("failure", failure.value, schemas),
+      (why) => `the job failed with ${headlineOf(failure.value)}. Add that to \`schema.error\`: ${messageOf(why)}`
+    )
   }
   const defects = Edition.errorsIn(exit.cause)
   return Effect.sync(() => defects.length === 0 ? interrupted : toPayload("defect", flattenDefect(defects[0]), schemas))

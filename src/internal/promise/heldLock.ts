@@ -9,7 +9,7 @@ import { LockLostError } from "../../DlockError.js"
 import type { HeldLock, LockContext } from "../../DlockPromise.js"
 import type * as Lock from "../../Lock.js"
 import type { BoundLease } from "../api/holds.js"
-import { warnOfOverrun } from "../api/overrun.js"
+import { warnOfOverrun, wasLeftToExpire } from "../api/overrun.js"
 import { enclosureOfLock } from "../api/reentrancy.js"
 import { sleep } from "../engine/clock.js"
 import { isLost } from "../lease/leaseMachine.js"
@@ -67,8 +67,7 @@ export class HandleJob {
     return Edition.callback<void>((resume) =>
       Effect.sync(engine.watch(lease, () => {
         if (!isLost(lease.state)) return
-        const wasLeftToExpire = !lease.terms.renew && lease.state.reason === "Expired"
-        if (!this.#isReleased && !wasLeftToExpire) this.#cancelWarning = warnOfOverrun(start, lease)
+        if (!this.#isReleased && !wasLeftToExpire(lease)) this.#cancelWarning = warnOfOverrun(start, lease)
         resume(Effect.void)
       }))
     )
