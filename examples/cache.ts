@@ -1,4 +1,4 @@
-import { Context, Effect, Schema } from "effect"
+import { Context, Effect, Schedule, Schema } from "effect"
 import { Dlock } from "effect-dlock"
 
 export const Product = Schema.Struct({ sku: Schema.String, price: Schema.Number })
@@ -9,6 +9,7 @@ export class Catalog extends Context.Service<Catalog, {
   readonly save: (product: Product) => Effect.Effect<void>
 }>()("shop/Catalog") {}
 
+/** Call this and `update` outside of any transaction, or an uncommitted or outdated price can be cached. */
 export const product = (sku: string) =>
   Effect.flatMap(Catalog, ({ load }) => load(sku)).pipe(
     Dlock.fanout(`product:${sku}`, {
@@ -24,4 +25,8 @@ export const product = (sku: string) =>
 
 /** When this has succeeded, `product` returns the new price in every process. */
 export const update = (changed: Product) =>
-  Effect.flatMap(Catalog, ({ save }) => save(changed)).pipe(Effect.andThen(Dlock.forget(`product:${changed.sku}`)))
+  Effect.flatMap(Catalog, ({ save }) => save(changed)).pipe(
+    Effect.andThen(
+      Effect.retry(Dlock.forget(`product:${changed.sku}`), { times: 3, schedule: Schedule.exponential("200 millis") })
+    )
+  )

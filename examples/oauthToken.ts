@@ -28,7 +28,10 @@ const refresh = (account: string) =>
     return { accessToken, expiresInSeconds }
   }).pipe(Effect.uninterruptible) // a shutdown must not come between the exchange and the save
 
-/** After a 401, call this again with the token that the API has rejected. */
+/**
+ * Call this outside of any transaction, because a rollback would lose the new refresh token.
+ * After a 401, call it again with the token that the API has rejected.
+ */
 export const accessToken = (account: string, rejected?: string) =>
   refresh(account).pipe(
     Dlock.fanout(`oauth:${account}`, {

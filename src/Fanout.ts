@@ -209,15 +209,17 @@ type Sharable<A, E> = [A] extends [Json<A>] ? [E] extends [JsonError<E>] ? unkno
  * Runs the job, or waits for it if it already runs for the same id in any process. Succeeds, fails or dies with the
  * outcome of the job.
  *
+ * **Pass `schema` if the job can fail**, as in the example. Without it, errors arrive as plain objects despite their
+ * type: `catchTag` works, but `instanceof` and `yield* error` do not, and `HttpApi` answers 500. On Effect 4, that logs
+ * one warning for each schema class.
+ *
  * All callers get equal values, read from the same bytes. Callers of one process share the value, so do not mutate it.
- * With `schema` all values are decoded by the schema, and errors are instances again.
  *
  * Without `schema` the outcome must be JSON. The compiler rejects types that are not JSON. Some values are not JSON
  * despite their type: `NaN`, a getter of a class, bytes behind an interface. They fail all callers with `FanoutError`,
  * reason `Encode`, which names the path, such as `$.user.photo`. Three changes are accepted: an undefined field is left
- * out, -0 arrives as 0, and an object arrives without its class, including Effect's `Data`. A failure arrives as a
- * plain object with its own fields, `_tag`, `name` and `message`. Its `cause` has the names and messages of the chain
- * of causes.
+ * out, -0 arrives as 0, and an object arrives without its class, including Effect's `Data`. A failure keeps its own
+ * fields, `_tag`, `name` and `message`. Its `cause` has the names and messages of the chain of causes.
  *
  * A defect arrives with its name, message and causes, and without the stack of the other process. Undefined and falsy
  * failures arrive unchanged.
@@ -235,7 +237,8 @@ type Sharable<A, E> = [A] extends [Json<A>] ? [E] extends [JsonError<E>] ? unkno
  * The job runs in a fiber of the service and in a scope of its own, which closes before any caller gets the outcome. It
  * inherits the services, log annotations, parent span and all other references (Effect 3: fiber refs) of the first
  * caller in its process. It does not inherit the scope, an interruption, or the locks of that caller. Do not use
- * anything in the job that ends with that caller, such as an open transaction, because others can wait longer.
+ * anything in the job that ends with that caller, because others can wait longer. Do not call `fanout` inside a SQL
+ * transaction: the job would join it, and share uncommitted data.
  *
  * If the process of the job dies, another waiting process runs its own job within `ttl`. If its lease is lost, the job
  * is interrupted, and its callers wait for the job that runs instead.

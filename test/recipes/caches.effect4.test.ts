@@ -5,6 +5,7 @@ import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import { Catalog, product } from "../../examples/cache.js"
+import { forgetPages, page } from "../../examples/cacheGroup.js"
 import { accessToken, OAuth, RefreshFailed } from "../../examples/oauthToken.js"
 import { onPayment, Orders } from "../../examples/webhook.js"
 import { makeJob } from "../fanout/sharing.suite.js"
@@ -80,6 +81,17 @@ const caches = (world: World) => {
         const ask = provideService(product(sku), Catalog, { load, save: () => Effect.void })
         assert.deepStrictEqual(yield* onBoth(ask), [{ sku, price: 1 }, { sku, price: 1 }])
         assert.deepStrictEqual<unknown>([yield* previous, loads], [{ sku, price: 1 }, 1])
+      }))
+
+    test("group: one forget renews all pages of a site on both hosts, and none of another site", () =>
+      gen(function*() {
+        const [{ a, onBoth }, site, other] = [yield* twoHosts, yield* newKey, yield* newKey]
+        let renders = 0
+        const render = sync(() => `${++renders}`)
+        const ask = onBoth(Effect.all([page(site, "/a", render), page(site, "/b", render), page(other, "/a", render)]))
+        assert.deepStrictEqual(yield* ask, [["1", "2", "3"], ["1", "2", "3"]])
+        yield* provideService(forgetPages(site), Dlock.Dlock, a)
+        assert.deepStrictEqual(yield* ask, [["4", "5", "3"], ["4", "5", "3"]])
       }))
 
     test("OAuth: an exchange that hangs fails its callers, and its late end does not replace the next token", () =>

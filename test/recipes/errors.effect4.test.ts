@@ -1,0 +1,59 @@
+/** What the clients of an HttpApi see of a failure, with and without the advice of the guide and the recipes. */
+import { assert, it } from "@effect/vitest"
+import { Effect, Layer, Schema } from "effect"
+import { Dlock, DlockError } from "effect-dlock"
+import { HttpRouter, HttpServer } from "effect/http"
+import { HttpApi, HttpApiBuilder, HttpApiEndpoint, HttpApiGroup } from "effect/http-api"
+import { hostname } from "node:os"
+import { inject } from "vitest"
+import { exclusively, Unavailable } from "../../examples/errors.js"
+import { newKey } from "../support/world.js"
+
+class NotFound extends Schema.TaggedError<NotFound>()("NotFound", {}, { httpApiStatus: 404 }) {}
+
+const Api = HttpApi.make("api").add(
+  HttpApiGroup.make("all").add(
+    HttpApiEndpoint.get("get", "/", { error: [NotFound, Unavailable, DlockError.DlockError] })
+  )
+)
+
+const DlockLive = Dlock.layerRedis({ url: inject("redisUrl") })
+const missing = Effect.fail(new NotFound())
+
+const respond = (work: Effect.Effect<void, NotFound | Unavailable | DlockError.DlockError, Dlock.Dlock>) =>
+  Effect.gen(function*() {
+    const provided = Effect.provideService(work, Dlock.Dlock, yield* Dlock.Dlock)
+    const { dispose, handler } = HttpRouter.toWebHandler(
+      HttpApiBuilder.layer(Api).pipe(
+        Layer.provide(HttpApiBuilder.group(Api, "all", (handlers) => handlers.handle("get", () => provided))),
+        Layer.provide(HttpServer.layerServices)
+      )
+    )
+    yield* Effect.addFinalizer(() => Effect.promise(dispose))
+    const response = yield* Effect.promise(() => handler(new Request("http://localhost/")))
+    return { status: response.status, body: yield* Effect.promise(() => response.text()) }
+  })
+
+it.live("An error of the library shows a host to the client, unless it is mapped", () =>
+  Effect.gen(function*() {
+    const key = yield* newKey
+    const losing = exclusively(key, Effect.andThen(Dlock.forceRelease(key), Effect.never))
+    assert.deepStrictEqual(yield* respond(losing), { status: 503, body: `{"_tag":"Unavailable"}` })
+    assert.strictEqual((yield* respond(exclusively(key, missing))).status, 404)
+    yield* Dlock.lock(key)
+    assert.include((yield* respond(Dlock.withLock(Effect.void, key, { wait: 0 }))).body, hostname())
+  }).pipe(Effect.scoped, Effect.provide(DlockLive)))
+
+it.live("The error of a shared job keeps its status only with a schema", () =>
+  Effect.gen(function*() {
+    const schema = { success: Schema.Void, error: NotFound }
+    assert.strictEqual((yield* respond(Dlock.fanout("with", missing, { schema }))).status, 404)
+    assert.strictEqual((yield* respond(Dlock.fanout("without", missing))).status, 500)
+  }).pipe(Effect.provide(Dlock.layerMemory)))
+
+it.live("catchReasons does not match a reason that is a string", () =>
+  Effect.gen(function*() {
+    const invalid = Dlock.withLock(Effect.void, "")
+    const error = yield* Effect.flip(Effect.catchReasons(invalid, "InvalidKeyError", { Empty: () => Effect.void }))
+    assert.propertyVal(error, "reason", "Empty")
+  }).pipe(Effect.provide(Dlock.layerMemory)))
