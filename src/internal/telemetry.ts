@@ -9,6 +9,7 @@ import * as Effect from "effect/Effect"
 import * as Metric from "effect/Metric"
 import type * as Scope from "effect/Scope"
 import { lazy } from "./helpers.js"
+import { logWarning, quoted } from "./log.js"
 
 type Add = ReturnType<typeof Edition.adderOf>
 type Tags = Readonly<Record<string, string>>
@@ -128,17 +129,32 @@ const maxJobs = 100
 
 const jobs = new Map<string, { readonly add: Add; at: number }>()
 
-/** Records when the effect of a singleton succeeded last. */
-export const recordSingletonSuccess = (key: string, millis: number): void => {
-  let job = jobs.get(key)
-  if (job === undefined) {
-    if (jobs.size === maxJobs) return
-    const help = "Unix time at which the effect of a singleton last succeeded in this process, by key"
-    job = { add: gauge("dlock_singleton_success_timestamp_seconds", help, { key }), at: 0 }
-    jobs.set(key, job)
-  }
-  job.add(millis / 1000 - job.at)
-  job.at = millis / 1000
+let hasWarnedOfJobs = false
+
+/** Records that the effect of a singleton has just succeeded. */
+export const recordSingletonSuccess = (key: string): Effect.Effect<void> =>
+  Effect.clockWith((clock) => {
+    let job = jobs.get(key)
+    if (job === undefined) {
+      if (jobs.size === maxJobs) return warnOfJobsOnce(key)
+      const help = "Unix time at which the effect of a singleton last succeeded in this process, by key"
+      job = { add: gauge("dlock_singleton_success_timestamp_seconds", help, { key }), at: 0 }
+      jobs.set(key, job)
+    }
+    const seconds = Edition.wallMillis(clock) / 1000
+    job.add(seconds - job.at)
+    job.at = seconds
+    return Effect.void
+  })
+
+const warnOfJobsOnce = (key: string): Effect.Effect<void> => {
+  if (hasWarnedOfJobs) return Effect.void
+  hasWarnedOfJobs = true
+  return logWarning(
+    `A singleton gets no success metric: ${quoted([key])}. dlock_singleton_success_timestamp_seconds covers only the ` +
+      `first ${maxJobs} keys of a process, so no alert sees this key or later ones. ` +
+      "Run jobs that need an alert in a process with fewer singleton keys"
+  )
 }
 
 /** Counts a message for a token that is not registered. */

@@ -23,6 +23,19 @@ export const singleton = ({ elapse, makeServer, name, test, ttlMillis }: World):
     const untilHeld = (dlock: Parameters<typeof untilFree>[0], key: string) =>
       Effect.repeat(Effect.orDie(dlock.inspect(key)), { until: (found) => found.holders.length === 1 })
 
+    test("G100: With `wait: 0`, the third run in a row that reaches `maxHold` fails the call", () =>
+      Effect.gen(function*() {
+        const { a, key } = yield* setup
+        let runs = 0
+        const job = Effect.suspend(() => ++runs > 3 ? Effect.die("a fourth run") : Effect.never)
+        // The type has no `maxHold`, but options that are shared with `withLock` can bring it along.
+        const options = { wait: 0, maxHold: ttlMillis / 4 }
+        const tick = yield* Effect.forkChild(Effect.flip(a.dlock.singleton(key, job, options)))
+        yield* elapse(1)
+        assert.match(String(yield* Fiber.join(tick)), /^BackendError.*3 runs.*`maxHold`/)
+        assert.strictEqual(runs, 3)
+      }))
+
     test("One process runs the effect, and another takes over when that one is interrupted", () =>
       Effect.gen(function*() {
         const { a, b, key } = yield* setup

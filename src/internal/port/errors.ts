@@ -3,6 +3,7 @@ import * as Cause from "effect/Cause"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
+import type { LockLostError } from "../../DlockError.js"
 import { BackendError, LockAcquisitionError } from "../../DlockError.js"
 import { messageOf } from "../foreignErrors.js"
 import type { Answer, Holder } from "./store.js"
@@ -63,13 +64,15 @@ export const ttlTooShort = (ttlMillis: number, what: string, tookMillis: number,
       }), so each lease ends before it can be used. Use a longer \`ttl\``
   )
 
-export const keepsExpiring = (key: string, runs: number): BackendError =>
+export const keepsExpiring = (key: string, runs: number, lastReason: LockLostError["reason"]): BackendError =>
   backendError(
     "acquire",
     "Timeout",
     "Unknown",
-    `the lease on "${key}" ran out in ${runs} runs of the job in a row. If the job blocks the event loop, use a \`ttl\` ` +
-      "longer than its longest step"
+    `the lease on "${key}" ran out in ${runs} runs of the job in a row. ` +
+      (lastReason === "MaxHold"
+        ? "The job takes longer than `maxHold`, so raise that limit or shorten the job"
+        : "If the job blocks the event loop, use a `ttl` longer than its longest step")
   )
 
 /** A copy of the error with some other fields. */
