@@ -6,9 +6,13 @@
  */
 import type * as Edition from "#edition"
 import type * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
 import type * as Option from "effect/Option"
+import type * as Scope from "effect/Scope"
 import type * as SubscriptionRef from "effect/SubscriptionRef"
 import type { BackendError, InvalidKeyError, LockAcquisitionError } from "./DlockError.js"
+import { callSite } from "./internal/api/callSite.js"
+import { startDaemon } from "./internal/api/daemon.js"
 import { keyFirst } from "./internal/api/overloads.js"
 import type { Dlock } from "./internal/api/tag.js"
 import { withDlock } from "./internal/api/tag.js"
@@ -55,7 +59,10 @@ export interface Options
  * Queues for the key and runs the effect, in one process at a time. Pass a function of the handle instead of an effect
  * if you need the fencing token. If the lease is lost, the effect is interrupted before another process can start it,
  * and this call queues again. The call ends with the result of the effect. Another waiting process then runs its own
- * copy, so an effect that should always run must not end.
+ * copy, so an effect that should always run must not end. For such a daemon, prefer `Singleton.layer`.
+ *
+ * **Put the scope inside**: `singleton(key, Effect.scoped(work))`. Otherwise what the work opens with `acquireRelease`
+ * or `forkScoped` belongs to the caller's scope, and keeps running after another process has taken over.
  *
  * It keeps waiting while Redis is down or refuses temporarily (`RefusedForNow`). It fails with `BackendError` only if
  * Redis refuses permanently, if there is a `wait`, or within some seconds after the layer was closed. Every loss is
@@ -75,23 +82,31 @@ export interface Options
  * - Every host has the schedule. The later ones find the key held (`wait: 0`), for as long as their clocks can differ
  *   (`hold`).
  *
- * A failure ends a schedule, so handle failures inside it.
+ * A failure ends a schedule, so handle failures inside it. Give the job a time limit, because one that hangs keeps the
+ * key, and no host runs the later ticks.
  *
  * @example
  * ```ts
  * import { Effect, Schedule } from "effect"
  * import { Dlock } from "effect-dlock"
  *
- * const report = Effect.log("the nightly report")
+ * const work = Effect.log("the nightly report")
+ * const report = Effect.scoped(work).pipe(Effect.timeout("1 hour"))
  * const nightly = Schedule.cron("0 3 * * *")
  *
  * // The leader runs the schedule. Another host takes over when it dies.
- * export const byLeader = Dlock.singleton("nightly", Effect.schedule(report, nightly))
+ * export const byLeader = report.pipe(
+ *   Effect.tapError(Effect.logError),
+ *   Effect.ignore,
+ *   Effect.schedule(nightly),
+ *   Dlock.singleton("nightly")
+ * )
  *
  * // Every host has the schedule. The first of each night runs the report.
  * export const byFirst = Dlock.singleton("nightly", report, { wait: 0, hold: "1 minute" }).pipe(
  *   Effect.catchTag("LockAcquisitionError", () => Effect.void),
- *   Effect.catchTag("BackendError", (error) => Effect.logWarning(error.message)),
+ *   Effect.tapError(Effect.logError),
+ *   Effect.ignore,
  *   Effect.schedule(nightly)
  * )
  * ```
@@ -111,3 +126,35 @@ export const singleton: {
 } = keyFirst((site, key, self: Lock.Body<Lock.Lock, unknown, unknown, unknown>, options: Options | undefined) =>
   withDlock("singleton", site, (dlock) => dlock.singleton(key, self, options))
 )
+
+/**
+ * Runs a daemon in one of the processes that have this layer. The layer queues in the background, so it does not delay
+ * the start of the application. An invalid key or option fails it at once.
+ *
+ * Each term as leader has its own scope. When the term ends, that scope closes and the child fibers stop, before the
+ * key is released. Work that returns keeps leading, so it can simply open a consumer. A term ends in three ways:
+ *
+ * - The lock is lost or released, or `askRelease` asks for it. This process queues again at once.
+ * - The work fails. The failure is logged, and this process queues again after 5 seconds. The failure of a forked fiber
+ *   counts only if the work joins that fiber.
+ * - The layer closes.
+ *
+ * @example
+ * ```ts
+ * import { Effect } from "effect"
+ * import { Singleton } from "effect-dlock"
+ *
+ * const consumer = Effect.acquireRelease(Effect.log("subscribed"), () => Effect.log("unsubscribed"))
+ *
+ * export const layerConsumer = Singleton.layer("consumer", consumer)
+ * ```
+ *
+ * @since 4.5.0
+ * @category Layers
+ */
+export const layer = <A, E, R>(
+  key: string,
+  work: Lock.Body<Lock.Lock, A, E, R>,
+  options?: Omit<Options, "wait" | "reentrant">
+): Layer.Layer<never, InvalidKeyError, Exclude<R, Scope.Scope> | Dlock> =>
+  Layer.effectDiscard(withDlock("singleton", callSite(), (dlock) => startDaemon(dlock, key, work, options)))

@@ -1,0 +1,57 @@
+/** Runs a singleton in the background for as long as a scope is open. Nothing of a term as leader outlasts its lock. */
+import * as Edition from "#edition"
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import type * as Scope from "effect/Scope"
+import type { Service } from "../../Dlock.js"
+import type { InvalidKeyError } from "../../DlockError.js"
+import type * as Lock from "../../Lock.js"
+import type * as Singleton from "../../Singleton.js"
+import { canInterruptInPlace } from "../assumptions.js"
+import { logError, quoted } from "../log.js"
+import * as Key from "../port/key.js"
+import { effectOf } from "./acquire.js"
+import { interruptFamily } from "./forks.js"
+import * as Options from "./options.js"
+
+/** Keeps work that always fails from flooding Redis and the log. */
+const pauseAfterFailure = "5 seconds"
+
+export const startDaemon = <A, E, R>(
+  dlock: Service,
+  key: string,
+  work: Lock.Body<Lock.Lock, A, E, R>,
+  options: Singleton.Options | undefined
+): Effect.Effect<void, InvalidKeyError, Exclude<R, Scope.Scope> | Scope.Scope> =>
+  Effect.gen(function*() {
+    // No retry can cure an invalid argument, so it stops the program at its start.
+    yield* Effect.fromResult(Key.validate(key))
+    Options.decode(options, { ttlMillis: Infinity, delayMillis: 0 })
+    Options.holdMillis(options?.hold)
+
+    const term = (lock: Lock.Lock) =>
+      stoppingForks(Effect.scoped(Effect.andThen(effectOf(work, () => lock), Effect.never)))
+    yield* dlock.singleton(key, term, options).pipe(
+      Effect.catchCause((cause) =>
+        logError(`A singleton failed, and queues again in ${pauseAfterFailure}: ${quoted([key])}`, cause)
+      ),
+      Effect.andThen(Effect.sleep(pauseAfterFailure)),
+      Effect.forever,
+      Effect.interruptible,
+      Effect.forkScoped
+    )
+  })
+
+/** `guard` stops the child fibers only after a loss. After a failure they would run on beside the next leader. */
+const stoppingForks = <A, E, R>(effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
+  Effect.flatMap(canInterruptInPlace, (inPlace) =>
+    Effect.withFiber<A, E, R>((fiber) => {
+      // `guard` has then given the effect a fiber of its own, whose children end with it.
+      if (!inPlace) return effect
+      const running = Edition.Internals.trackForks(fiber)
+      return Effect.onExit(effect, () => {
+        const forks = running()
+        forks.forEach(Edition.interruptsChildrenAtOnce ? interruptFamily : Edition.interrupt)
+        return Effect.forEach(forks, Fiber.await, { discard: true })
+      })
+    }))
