@@ -4,7 +4,7 @@ import { Dlock } from "effect-dlock"
 /** Every host runs this. At each tick the first host runs the job. The others find the key held and skip the tick. */
 export const cronJob = <E, R>(name: string, cron: string, job: Effect.Effect<void, E, R>) => {
   // Turn failures into defects, so that a LockAcquisitionError inside the job is not mistaken for a skipped tick.
-  const tick = Dlock.singleton(name, Effect.orDie(job), { wait: 0, hold: "30 seconds" }).pipe(
+  const tick = Dlock.singleton(name, Effect.orDie(Effect.scoped(job)), { wait: 0, hold: "30 seconds" }).pipe(
     // A job that hangs would keep the key, and every later tick would be skipped.
     Effect.timeout("1 hour"),
     Effect.catchTag("LockAcquisitionError", () => Effect.void),

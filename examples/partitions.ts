@@ -18,8 +18,8 @@ export const spread = <E, R>(
           const { holders } = yield* Dlock.inspect(members.key, "semaphore")
           const rank = holders.filter(({ fencingToken }) => fencingToken < ownToken).length
           for (let partition = 0; partition < partitions; partition++) {
-            // The singleton waits until the previous owner has stopped.
-            const owned = keepRunning(Dlock.singleton(`${name}:${partition}`, work(partition)))
+            // The singleton waits until the previous owner has stopped and closed its scope.
+            const owned = keepRunning(Dlock.singleton(`${name}:${partition}`, Effect.scoped(work(partition))))
             if (partition % holders.length !== rank) yield* FiberMap.remove(running, partition)
             else yield* FiberMap.run(running, partition, owned, { onlyIfMissing: true })
           }

@@ -22,7 +22,9 @@ export const rate = Effect.flatMap(
 
 /** Every process runs this schedule. Each night, the first to get the lock runs the job. */
 export const nightly = Effect.log("cleaning up").pipe(
+  Effect.scoped,
   Dlock.singleton("nightly", { wait: 0, hold: "1 minute" }),
+  Effect.timeout("1 hour"),
   Effect.catchTag("LockAcquisitionError", () => Effect.void),
   Effect.ignoreCause({ log: "Error", message: "nightly failed" }),
   Effect.schedule(Schedule.cron("0 3 * * *", "UTC"))

@@ -13,7 +13,7 @@ import * as TestClock from "effect/testing/TestClock"
 import { Catalog, product, update } from "../../examples/cache.js"
 import { cronJob } from "../../examples/cron.js"
 import { accept, complete } from "../../examples/handOver.js"
-import { layerLeader } from "../../examples/leader.js"
+import { layerConsumer } from "../../examples/leader.js"
 import { Printer } from "../../examples/service.js"
 import { geocode } from "../../examples/upstream.js"
 import { onPayment, Orders } from "../../examples/webhook.js"
@@ -89,14 +89,16 @@ const recipes = (world: World) => {
         const [a, b] = yield* twoHosts
         const key = yield* newKey
         const leaders: Array<string> = []
+        const closed: Array<string> = []
         const start = (host: Dlock.Service, name: string) =>
           gen(function*() {
-            const work = Effect.andThen(
-              sync(() => leaders.push(name)),
-              leaders.length === 0 ? Effect.andThen(untilWaiting(b, key, 1), Effect.fail("no disk")) : Effect.never
-            )
+            const subscribe = gen(function*() {
+              leaders.push(name)
+              if (leaders.length === 1) yield* Effect.andThen(untilWaiting(b, key, 1), Effect.fail("no disk"))
+              return { close: sync(() => void closed.push(name)) }
+            })
             const scope = yield* Effect.acquireRelease(Scope.make(), (scope) => Scope.close(scope, Exit.void))
-            yield* Layer.buildWithScope(layerLeader(key, work), scope).pipe(provideService(Dlock.Dlock, host))
+            yield* Layer.buildWithScope(layerConsumer(key, subscribe), scope).pipe(provideService(Dlock.Dlock, host))
             return Scope.close(scope, Exit.void)
           })
         const untilLed = (count: number) => Effect.repeat(Effect.yieldNow, { until: () => leaders.length === count })
@@ -110,6 +112,7 @@ const recipes = (world: World) => {
         yield* stop
         yield* untilLed(3)
         assert.deepStrictEqual(leaders, ["a", "b", "a"])
+        assert.deepStrictEqual(closed, ["b"])
       }))
 
     test("cache: a product is loaded once for all, refreshed in the background, and new after an update", () =>
