@@ -7,6 +7,7 @@ import * as Deferred from "effect/Deferred"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
+import * as Schedule from "effect/Schedule"
 import * as Stdio from "effect/Stdio"
 import assert from "node:assert/strict"
 import { hostname } from "node:os"
@@ -111,6 +112,37 @@ const underLock = <A, E>(
 }
 
 /**
+ * Like `underLock`, but a wait without a limit continues through an outage. The first attempt does not wait, so that a
+ * server that fails from the start is reported at once.
+ */
+const throughOutages = (
+  input: Input,
+  ttl: Duration.Duration,
+  command: ReturnType<typeof runGuarded>,
+  hasStarted: () => boolean
+) => {
+  if (Option.exists(input.wait, Duration.isFinite)) return underLock(input, ttl, command)
+  let hasQueued = false
+  const attempt = underLock(input, ttl, (lock) => {
+    hasQueued = true
+    return command(lock)
+  })
+  const retried = Effect.retry(attempt, {
+    schedule: Schedule.jittered(Schedule.spaced("1 second")),
+    while: (error) => {
+      if (error._tag !== "BackendError") return false
+      // A failure in the queue has an unknown outcome. A read-only server reports a holder too, but queues nobody.
+      hasQueued ||= error.outcome === "Unknown"
+      return hasQueued && error.reason !== "Refused" && !hasStarted()
+    }
+  })
+  // `--hold` uses a singleton, which retries even its first request.
+  if (!Duration.isZero(input.hold)) return retried
+  const first = underLock({ ...input, wait: Option.some(Duration.zero) }, ttl, command)
+  return Effect.catchTag(first, "LockAcquisitionError", () => retried)
+}
+
+/**
  * The command without the `--` before it. `undefined` if that is missing. A key that starts with a dash needs its own
  * `--`: `dlock run -- -key -- command`.
  */
@@ -150,7 +182,8 @@ const runWith = (input: Input, ttl: Duration.Duration) =>
     const { key } = input
     const command = commandIn(yield* (yield* Stdio.Stdio).args, input)
     assert(command !== undefined, "the arguments were validated")
-    process.exitCode = yield* underLock(input, ttl, runGuarded({ command, ttl, watchdog, onStart })).pipe(
+    const guarded = runGuarded({ command, ttl, watchdog, onStart })
+    process.exitCode = yield* throughOutages(input, ttl, guarded, () => hasStarted).pipe(
       Effect.catchTag("LockLostError", ({ reason }) =>
         hasStarted ? lockLost(key, reason) : notStarted("its lock was lost"))
     )

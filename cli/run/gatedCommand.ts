@@ -1,4 +1,4 @@
-/** Starts a command in a shell that waits at a gate, so that its process group is known before it runs. */
+/** Starts a command in a shell that waits at a gate, so that its session is known before it runs. */
 import * as Effect from "effect/Effect"
 import assert from "node:assert/strict"
 import { spawn } from "node:child_process"
@@ -6,11 +6,11 @@ import type { Writable } from "node:stream"
 import type { CommandError } from "../shared/errors.js"
 import { exitCode, started } from "./child.js"
 import { bytesOfArguments, bytesOfVariables, inheritedDescriptors } from "./inheritance.js"
-import type { ProcessGroup } from "./processGroup.js"
-import { groupOf } from "./processGroup.js"
+import type { Session } from "./session.js"
+import { sessionOf } from "./session.js"
 
 export interface Gated {
-  readonly group: ProcessGroup
+  readonly session: Session
   /** Lets the command run. */
   readonly open: Effect.Effect<void>
   readonly exitCode: Effect.Effect<number>
@@ -86,7 +86,7 @@ export const startGated = (
       // A command that was ended while it waited reads nothing.
       pipe.on("error", () => {})
       return {
-        group: groupOf(child.pid),
+        session: sessionOf(child.pid),
         open: Effect.sync(() => void pipe.end(execScript(command), "latin1")),
         exitCode: exitCode(child)
       }

@@ -1,4 +1,5 @@
 /** Runs a command only while a lease lasts. */
+import * as Console from "effect/Console"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
@@ -6,8 +7,8 @@ import type { BackendError, LockLostError } from "../../src/DlockError.js"
 import type * as Lock from "../../src/Lock.js"
 import { CommandError, lockLost, notStarted } from "../shared/errors.js"
 import { startGated } from "./gatedCommand.js"
-import type { ProcessGroup } from "./processGroup.js"
-import { signalGroup } from "./processGroup.js"
+import type { Session } from "./session.js"
+import { isRunning, killingMillis, signalSession } from "./session.js"
 import type { Deadlines } from "./watchdog.js"
 import { monotonicMillis, stoppedCode } from "./watchdog.js"
 import type { Watchdog } from "./watchdogProcess.js"
@@ -41,28 +42,54 @@ const forwardedSignals: ReadonlyArray<NodeJS.Signals> = [
   "SIGWINCH"
 ]
 
-const forwardSignals = (group: ProcessGroup): Effect.Effect<void, never, Scope.Scope> => {
-  const forward = (signal: NodeJS.Signals) => void signalGroup(group, signal)
+const forwardSignals = (session: Session, onStop: () => void): Effect.Effect<void, never, Scope.Scope> => {
+  const forward = (signal: NodeJS.Signals) => {
+    if (signal === "SIGINT" || signal === "SIGTERM") onStop()
+    signalSession(session, signal)
+  }
   return Effect.acquireRelease(
     Effect.sync(() => forwardedSignals.forEach((signal) => process.on(signal, forward))),
     () => Effect.sync(() => forwardedSignals.forEach((signal) => process.off(signal, forward)))
   )
 }
 
-/** Ends the rest of the process group: with SIGTERM now, and with SIGKILL at `killAt`. */
-const endGroup = (group: ProcessGroup, killAt: number): Effect.Effect<void> =>
+const pause = Effect.sleep("10 millis")
+
+/** Ends the rest of the session: with SIGTERM now, and with SIGKILL at `killAt`. */
+const endSession = (session: Session, killAt: number): Effect.Effect<void> =>
   Effect.gen(function*() {
-    const awaitExitUntil = (time: number) =>
-      Effect.repeat(Effect.sleep("10 millis"), {
-        while: () => signalGroup(group, 0) && monotonicMillis() < time
-      })
-    if (monotonicMillis() < killAt) {
-      if (!signalGroup(group, "SIGTERM")) return
-      yield* awaitExitUntil(killAt)
+    if (monotonicMillis() < killAt) signalSession(session, "SIGTERM")
+    while (monotonicMillis() < killAt) {
+      if (!isRunning(session)) return
+      yield* pause
     }
-    if (!signalGroup(group, "SIGKILL")) return
-    // The wait is bounded because zombies stay until their parent reaps them. They are harmless.
-    yield* awaitExitUntil(monotonicMillis() + 1000)
+    const giveUpAt = monotonicMillis() + killingMillis
+    do {
+      signalSession(session, "SIGKILL")
+      yield* pause
+    } while (isRunning(session) && monotonicMillis() < giveUpAt)
+  })
+
+/** How long processes can outlive the first one if the command was not asked to stop. */
+const defaultDrainMillis = 3000
+
+/**
+ * Gives the processes that outlive the first one time to end by themselves. A signal would cut off the output of
+ * `>(gzip)`, or kill a worker behind `npm start` that is already shutting down.
+ */
+const drain = (session: Session, limitMillis: () => number): Effect.Effect<void> =>
+  Effect.gen(function*() {
+    const startedAt = monotonicMillis()
+    while (isRunning(session)) {
+      const limit = limitMillis()
+      if (monotonicMillis() >= startedAt + limit) {
+        return yield* Console.error(
+          `dlock: warning: stopping the processes that still run ${limit / 1000}s after the command ended. ` +
+            "To let them finish, make the command wait for them."
+        )
+      }
+      yield* pause
+    }
   })
 
 interface Guarded {
@@ -74,7 +101,7 @@ interface Guarded {
 }
 
 /**
- * Runs the command under the lock and returns its exit code. Processes that it leaves behind in its group end with it.
+ * Runs the command under the lock and returns its exit code. The lock is held until its whole session has ended.
  */
 export const runGuarded =
   ({ command, onStart, ttl, watchdog }: Guarded) =>
@@ -87,11 +114,15 @@ export const runGuarded =
       // The latest deadline for the watchdog. This process enforces it too, in case the watchdog is frozen. The command
       // starts only after the watchdog has confirmed it.
       let killAt = 0
-      const end = (group: ProcessGroup) =>
-        Effect.suspend(() => endGroup(group, Math.min(killAt, monotonicMillis() + margins.stop - margins.kill)))
-      const gated = yield* Effect.acquireRelease(startGated(command, env), ({ group }) => end(group))
-      const { group } = gated
-      yield* forwardSignals(group)
+      const end = (session: Session) =>
+        Effect.suspend(() => endSession(session, Math.min(killAt, monotonicMillis() + margins.stop - margins.kill)))
+      const gated = yield* Effect.acquireRelease(startGated(command, env), ({ session }) => end(session))
+      const { session } = gated
+      let drainMillis = defaultDrainMillis
+      yield* forwardSignals(session, () => {
+        drainMillis = Math.max(defaultDrainMillis, Duration.toMillis(ttl))
+      })
+      let stopAt = 0
       const nextDeadlines = Effect.suspend(() => {
         // The time is read first. If this process is frozen in between, the lease seems shorter than it is, never
         // longer.
@@ -99,7 +130,8 @@ export const runGuarded =
         return Effect.map(lock.remaining, (remaining): Deadlines => {
           const end = now + Duration.toMillis(remaining)
           killAt = end - margins.kill
-          return { group, stopAt: end - margins.stop, killAt }
+          stopAt = end - margins.stop
+          return { session, stopAt, killAt }
         })
       })
       if (!(yield* Effect.flatMap(nextDeadlines, watchdog.watch))) {
@@ -108,7 +140,12 @@ export const runGuarded =
       }
       onStart()
       yield* gated.open
-      const ended = Effect.tap(Effect.raceFirst(gated.exitCode, watchdog.exitCode), () => end(group))
+      // From `stopAt` on, the watchdog is ending the processes, and they must not get a second SIGTERM.
+      const drained = Effect.tap(
+        gated.exitCode,
+        drain(session, () => monotonicMillis() < stopAt ? drainMillis : Infinity)
+      )
+      const ended = Effect.tap(Effect.raceFirst(drained, watchdog.exitCode), () => end(session))
       const updateDeadlines = Effect.suspend(() =>
         Effect.sleep(Math.min(margins.updateEvery, killAt - monotonicMillis()))
       ).pipe(
@@ -117,7 +154,7 @@ export const runGuarded =
       )
       // The watchdog has stopped the command by then, unless the watchdog is frozen.
       const expired = Effect.repeat(updateDeadlines, { while: () => monotonicMillis() < killAt }).pipe(
-        Effect.andThen(end(group)),
+        Effect.andThen(end(session)),
         Effect.as("expired" as const)
       )
       const code = yield* Effect.raceFirst(ended, expired)

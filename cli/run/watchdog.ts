@@ -3,12 +3,12 @@
  * off from Redis. It does not use Redis. `dlock run` regularly sends it the end of the lease.
  */
 import { createInterface } from "node:readline"
-import type { ProcessGroup } from "./processGroup.js"
-import { signalGroup } from "./processGroup.js"
+import type { Session } from "./session.js"
+import { isRunning, killingMillis, signalSession } from "./session.js"
 
 /** One line of JSON on standard input. Times are those of `monotonicMillis`. */
 export interface Deadlines {
-  readonly group: ProcessGroup
+  readonly session: Session
   /** When the command gets SIGTERM. */
   readonly stopAt: number
   /** When it gets SIGKILL. */
@@ -39,6 +39,7 @@ const maxPauseMillis = 60_000
 class Watchdog {
   private deadlines: Deadlines | undefined
   private hasStopped = false
+  private killedAt: number | undefined
   private timer: NodeJS.Timeout | undefined
 
   onLine(line: string): void {
@@ -62,18 +63,18 @@ class Watchdog {
   private enforce(): void {
     clearTimeout(this.timer)
     if (this.deadlines === undefined) return
-    const { group, killAt, stopAt } = this.deadlines
+    const { session, killAt, stopAt } = this.deadlines
     const now = monotonicMillis()
     if (now >= killAt) {
-      signalGroup(group, "SIGKILL")
+      signalSession(session, "SIGKILL")
       this.hasStopped = true
-      this.end()
-    }
-    if (now >= stopAt) {
-      const isRunning = signalGroup(group, this.hasStopped ? 0 : "SIGTERM")
+      this.killedAt ??= now
+      if (now >= this.killedAt + killingMillis) this.end()
+    } else if (now >= stopAt && !this.hasStopped) {
+      signalSession(session, "SIGTERM")
       this.hasStopped = true
-      if (!isRunning) this.end()
     }
+    if (this.hasStopped && !isRunning(session)) this.end()
     // This process may have been paused. Read newer deadlines from the pipe before acting on the old ones.
     const enforceAfterReading = () => setImmediate(() => this.enforce())
     this.timer = setTimeout(enforceAfterReading, this.hasStopped ? pollMillis : Math.min(stopAt - now, maxPauseMillis))
