@@ -40,7 +40,9 @@ app.addHook("onSend", async (_, reply) => {
   if (!app.server.listening) reply.header("connection", "close")
 })
 
-process.once("SIGTERM", async () => {
+// PM2 sends SIGINT. Use `on` rather than `once`, because npm and `timeout` can repeat a signal.
+const stopping = new Promise((resolve) => process.on("SIGINT", resolve).on("SIGTERM", resolve))
+void stopping.then(async () => {
   await app.close() // first, because the requests in flight still need `locks`
   await locks.close()
   await redis.quit()

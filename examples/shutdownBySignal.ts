@@ -8,9 +8,10 @@ const program = work.pipe(
   Effect.provide(Dlock.layerRedisConfig({ url: Config.Redacted("REDIS_URL") }))
 )
 
-// Without this, SIGTERM ends the process at once, and the lock stays held until its ttl has passed.
+// Without this, a signal ends the process at once, and the lock stays held until its ttl has passed.
 const stop = new AbortController()
-process.once("SIGTERM", () => stop.abort())
+// PM2 sends SIGINT. Use `on` rather than `once`, because npm and `timeout` can repeat a signal.
+for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => stop.abort())
 
 const exit = await Effect.runPromiseExit(program, { signal: stop.signal })
 if (Exit.isFailure(exit) && !Cause.hasInterruptsOnly(exit.cause)) throw Cause.squash(exit.cause)

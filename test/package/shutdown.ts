@@ -59,12 +59,13 @@ export const startStalled = async (file: string | URL, url: string) => {
         const { holders, waiting } = await dlock.runPromise(Dlock.inspect(key))
         assert.deepStrictEqual({ holders: holders.length, waiting }, expected)
       }),
-    /** Sends SIGTERM, and waits until the port is closed, or until a waiter for the key has been turned away. */
-    terminate: async (key: string) => {
+    /** Sends the signal, and repeats it once the port is closed or a waiter for the key has been turned away. */
+    terminate: async (key: string, signal: NodeJS.Signals = "SIGTERM") => {
       const inspect = () => dlock.runPromise(Dlock.inspect(key))
       const { waiting } = await inspect()
-      void worker.kill("SIGTERM")
+      void worker.kill(signal)
       await eventually(async () => assert.isTrue(!await isListening(port) || (await inspect()).waiting < waiting))
+      void worker.kill(signal)
       assert.lengthOf((await inspect()).holders, 1)
     },
     resumePayments: () => {
@@ -80,8 +81,13 @@ export const startStalled = async (file: string | URL, url: string) => {
   }
 }
 
-/** At SIGTERM, one request holds a lock, nine wait for it, one has yet to ask for it, and one has yet to `forget`. */
-export const assertNoRequestFails = async (file: string | URL, url: string, postStatus: number): Promise<void> => {
+/** At the signal, one request holds a lock, nine wait for it, one has yet to ask for it, and one has yet to `forget`. */
+export const assertNoRequestFails = async (
+  file: string | URL,
+  url: string,
+  postStatus: number,
+  signal?: NodeJS.Signals
+): Promise<void> => {
   const server = await startStalled(file, url)
   const id = randomUUID()
   const key = `customer:${id}`
@@ -97,7 +103,7 @@ export const assertNoRequestFails = async (file: string | URL, url: string, post
   await server.untilLock(key, { holders: 1, waiting: 9 })
   assert.strictEqual(await cachedPrice("new"), "old")
 
-  await server.terminate(key)
+  await server.terminate(key, signal)
   server.resumePayments()
   assert.deepStrictEqual({
     charges: await Promise.all(charges),

@@ -95,3 +95,8 @@ describe("the Express recipe", () => {
 
   it("SIGTERM under load fails no request, and ends the process", () => assertNoRequestFails(example, url, 200))
 })
+
+it.each(["express", "fastify"])(
+  "A repeated SIGINT fails no request of examples/%s.ts, and ends the process",
+  (name) => assertNoRequestFails(new URL(`../../examples/${name}.ts`, import.meta.url), url, 200, "SIGINT")
+)

@@ -34,17 +34,21 @@ const request = (port: number, path: string, method = "GET") =>
     return [response.status, await response.text()] as const
   })
 
-describe("a process that gets SIGTERM", () => {
-  it.live("examples/shutdownBySignal.ts releases its lock before it exits on SIGTERM", () =>
-    Effect.gen(function*() {
-      const { exited, kill, output } = yield* start("shutdownBySignal")
-      const isWorking = Effect.sync(() => output().includes("working"))
-      yield* Effect.repeat(Effect.delay(isWorking, "10 millis"), { until: (is) => is })
-      assert.deepStrictEqual(yield* Effect.promise(() => kill("SIGTERM")), { code: 0, signal: null })
-      yield* Effect.promise(() => exited)
-      // Its ttl is 10 seconds, so a lock that was not released is still held.
-      yield* Effect.scoped(Dlock.once("worker"))
-    }).pipe(Effect.provide(Dlock.layerRedis({ url: redisUrl }))), 60_000)
+describe("a process that gets a signal", () => {
+  it.live.each(["SIGTERM", "SIGINT"] as const)(
+    "examples/shutdownBySignal.ts releases its lock before it exits on %s",
+    (signal) =>
+      Effect.gen(function*() {
+        const { exited, kill, output } = yield* start("shutdownBySignal")
+        const isWorking = Effect.sync(() => output().includes("working"))
+        yield* Effect.repeat(Effect.delay(isWorking, "10 millis"), { until: (is) => is })
+        assert.deepStrictEqual(yield* Effect.promise(() => kill(signal)), { code: 0, signal: null })
+        yield* Effect.promise(() => exited)
+        // Its ttl is 10 seconds, so a lock that was not released is still held.
+        yield* Effect.scoped(Dlock.once("worker"))
+      }).pipe(Effect.provide(Dlock.layerRedis({ url: redisUrl }))),
+    60_000
+  )
 })
 
 describe("the service of docs/guide.md, in two processes", () => {

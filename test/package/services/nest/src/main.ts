@@ -95,7 +95,8 @@ const main = async () => {
     next()
   })
   const locking = app.get(Locking)
-  process.once("SIGTERM", async () => {
+  const stopping = new Promise((resolve) => process.on("SIGINT", resolve).on("SIGTERM", resolve))
+  void stopping.then(async () => {
     await app.close()
     await locking.close()
   })
