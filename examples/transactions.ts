@@ -25,7 +25,7 @@ export const deposit = (id: string, amount: number) =>
     yield* read(id).pipe(
       Effect.flatMap((cents) => sql`update accounts set cents = ${cents + amount} where id = ${id}`),
       sql.withTransaction,
-      Dlock.withLock(`account:${id}`),
-      Effect.ensuring(forgetBalance(id)) // a call that fails or is interrupted may still have committed
+      Effect.ensuring(forgetBalance(id)), // a transaction that is interrupted may still have committed
+      Dlock.withLock(`account:${id}`)
     )
   })

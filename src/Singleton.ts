@@ -134,10 +134,13 @@ export const singleton: {
  * Each term as leader has its own scope. When the term ends, that scope closes and the child fibers stop, before the
  * key is released. Work that returns keeps leading, so it can simply open a consumer. A term ends in three ways:
  *
- * - The lock is lost or released, or `askRelease` asks for it. This process queues again at once.
+ * - The lock is lost, or `askRelease` asks for it. This process queues again at once.
  * - The work fails. The failure is logged, and this process queues again after 5 seconds. The failure of a forked fiber
  *   counts only if the work joins that fiber.
  * - The layer closes.
+ *
+ * **Gotchas**: step down with `askRelease`, because `lock.release` frees the key before the scope closes. Run forked
+ * workers in `lock.guard`, or a slow finalizer keeps them running after a loss. Pass a layer as `Layer.launch(layer)`.
  *
  * @example
  * ```ts

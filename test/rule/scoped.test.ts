@@ -1,7 +1,9 @@
 /** The loss of a scoped lock stops nothing, so the log speaks unless the program knows. */
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import type { Dlock, Lock } from "../../src/index.js"
+import * as Layer from "effect/Layer"
+import type { Lock } from "../../src/index.js"
+import { Dlock, Singleton } from "../../src/index.js"
 import { ttl, World } from "./world.js"
 
 type Work = (lock: Lock.Lock, dlock: Dlock.Service) => Effect.Effect<unknown, unknown>
@@ -55,4 +57,21 @@ it.each<[string, Event, Work, Lock.Options?]>([
 it("G99: The warning of `guard` is not repeated", async () => {
   const { world } = await play("forceRelease", (lock) => lock.guard(Effect.uninterruptible(Effect.never)))
   assert.deepStrictEqual([world.logs.length, world.logged("is still running").length], [1, 1])
+})
+
+it("G99: A leader that is a launched layer stops its guarded worker before a slow finalizer has ended", async () => {
+  const world = new World()
+  const log: Array<string> = []
+  for (const name of ["a", "b"]) {
+    const note = (what: string) => Effect.sync(() => log.push(`${name} ${what}`))
+    const worker = Effect.ensuring(Effect.andThen(note("starts"), Effect.never), note("stops"))
+    const slowFinalizer = Effect.addFinalizer(() => Effect.sleep(10 * ttl))
+    const daemon = (lock: Lock.Lock) =>
+      Layer.launch(Layer.effectDiscard(Effect.andThen(Effect.forkScoped(lock.guard(worker)), slowFinalizer)))
+    world.fork(Effect.provideService(Layer.launch(Singleton.layer("k", daemon)), Dlock.Dlock, await world.process(name)))
+    await world.elapse(100)
+  }
+  world.offline.add("a")
+  await world.elapse(2 * ttl)
+  assert.deepStrictEqual(log, ["a starts", "a stops", "b starts"])
 })

@@ -88,7 +88,7 @@ const encodeExit = (
     // This is all that is left of the failure, in every process.
     return Effect.mapError(
       encodeValue("failure", failure.value, schemas),
-      (why) => `the job failed with ${headlineOf(failure.value)}. Add that to \`schema.error\`: ${messageOf(why)}`
+      (why) => `the job failed with ${headlineOf(failure.value)}, which \`schema.error\` must accept: ${messageOf(why)}`
     )
   }
   const defects = Edition.errorsIn(exit.cause)
