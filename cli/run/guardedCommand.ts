@@ -42,9 +42,20 @@ const forwardedSignals: ReadonlyArray<NodeJS.Signals> = [
   "SIGWINCH"
 ]
 
-const forwardSignals = (session: Session, onStop: () => void): Effect.Effect<void, never, Scope.Scope> => {
+/** npm and `timeout` repeat a signal at once. A SIGINT that comes later than this is a person's second Ctrl-C. */
+const echoMillis = 500
+
+const forwardSignals = (
+  session: Session,
+  onStop: (isUrgent: boolean) => void
+): Effect.Effect<void, never, Scope.Scope> => {
+  let interruptedAt: number | undefined
   const forward = (signal: NodeJS.Signals) => {
-    if (signal === "SIGINT" || signal === "SIGTERM") onStop()
+    if (signal === "SIGTERM") onStop(false)
+    if (signal === "SIGINT") {
+      interruptedAt ??= monotonicMillis()
+      onStop(monotonicMillis() > interruptedAt + echoMillis)
+    }
     signalSession(session, signal)
   }
   return Effect.acquireRelease(
@@ -119,8 +130,8 @@ export const runGuarded =
       const gated = yield* Effect.acquireRelease(startGated(command, env), ({ session }) => end(session))
       const { session } = gated
       let drainMillis = defaultDrainMillis
-      yield* forwardSignals(session, () => {
-        drainMillis = Math.max(defaultDrainMillis, Duration.toMillis(ttl))
+      yield* forwardSignals(session, (isUrgent) => {
+        drainMillis = isUrgent ? 0 : Math.max(defaultDrainMillis, Duration.toMillis(ttl))
       })
       let stopAt = 0
       const nextDeadlines = Effect.suspend(() => {

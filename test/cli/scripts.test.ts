@@ -140,6 +140,16 @@ describe("processes that outlive the first one", () => {
     }
   )
 
+  it("A second Ctrl-C ends a background job, which ignores SIGINT", async () => {
+    const run = await start("sh step left & wait", { ttl: "5m" })
+    const pressing = setInterval(() => run.cli.kill("SIGINT"), 300)
+    onTestFinished(() => clearInterval(pressing))
+    await until("the step is told to stop", () => run.stepsWith("signal").length > 0)
+    clearInterval(pressing)
+    run.finishSteps()
+    assert.include((await run.cli.ended).stderr, "stopping the processes")
+  })
+
   it.for([release, forcedRelease, deadWatchdog])(
     "The time to drain ends at once with %s",
     async ([, code, end], { skip }) => {
