@@ -16,6 +16,7 @@
  * @since 4.2.0
  */
 import type * as Edition from "#edition"
+import type * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Dlock from "./Dlock.js"
@@ -29,6 +30,7 @@ import { checkBesideLayer, checkOptions, driverOf } from "./internal/promise/opt
 import type { AnyClient } from "./internal/redis/driver/clients.js"
 import type { NodeRedisClient } from "./internal/redis/driver/otherClients.js"
 import type * as Lock from "./Lock.js"
+import type * as Operations from "./Operations.js"
 import * as PubSubLayer from "./PubSubLayer.js"
 import * as RedisLayer from "./RedisLayer.js"
 import type * as Singleton from "./Singleton.js"
@@ -273,7 +275,7 @@ export interface HeldLock extends LockContext, AsyncDisposable {
 }
 
 /**
- * What `make` returns. `await using` closes it. `Locks` has fewer members, so that a mock of it keeps compiling.
+ * The part of `FullInstance` that never gains members, so that a test double keeps compiling. `await using` closes it.
  *
  * @since 4.3.0
  * @category Models
@@ -291,6 +293,110 @@ export interface Instance extends Locks, AsyncDisposable {
   readonly tryAcquire: (key: string, options?: LockOptions) => Promise<HeldLock | undefined>
   /** Returns the metrics of all instances of this process in the text format of Prometheus. Sends no command. */
   readonly metrics: () => Promise<string>
+}
+
+/**
+ * The handle of a lock, of permits, or of a read or write lock. It can gain members.
+ *
+ * @since 4.5.0
+ * @category Models
+ */
+export interface LockHandle extends HeldLock {
+  /**
+   * Renews the lease now, for `ttl` from now (default: that of the lock). Never shortens it. Rejects with
+   * `LockLostError` once `signal` is aborted or the lock is released.
+   */
+  readonly extend: (ttl?: Edition.DurationInput) => Promise<void>
+  /**
+   * Ends this lease, and returns a ticket. Redis keeps the lock for a whole `ttl` for the process that passes the ticket
+   * to `adopt`. `signal` is then aborted, and `release` does nothing. After a failure, a lock that is still held stays
+   * renewed until its release.
+   *
+   * The ticket is the JSON text of `Ticket.Ticket`. It is a secret, because whoever has it can take the lock.
+   */
+  readonly handOver: () => Promise<string>
+}
+
+/**
+ * The handle of a lock on several keys, which cannot be handed over. It can gain members.
+ *
+ * @since 4.5.0
+ * @category Models
+ */
+export interface MultiLockHandle extends MultiLockContext, AsyncDisposable, Pick<LockHandle, "extend" | "release"> {
+  /** The keys without duplicates, in the order of their names. */
+  readonly keys: ReadonlyArray<string>
+}
+
+/**
+ * A `Semaphore` that also returns handles. It can gain members.
+ *
+ * @since 4.5.0
+ * @category Models
+ */
+export interface FullSemaphore extends Semaphore {
+  /** Waits for that many permits (default: 1), and holds them until they are released. */
+  readonly acquire: (permits?: number, options?: LockOptions) => Promise<LockHandle>
+  /** Like `acquire`, but returns `undefined` unless the permits are free and nobody is waiting. */
+  readonly tryAcquire: (permits?: number, options?: LockOptions) => Promise<LockHandle | undefined>
+  /** The number of permits that a call could take now. Zero while there are waiters. */
+  readonly available: () => Promise<number>
+}
+
+/**
+ * A `ReadWriteLock` that also returns handles. It can gain members.
+ *
+ * @since 4.5.0
+ * @category Models
+ */
+export interface FullReadWriteLock extends ReadWriteLock {
+  /** Waits like `withRead`, and holds the lock until it is released. */
+  readonly acquireRead: (options?: LockOptions) => Promise<LockHandle>
+  /** Waits like `withWrite`, and holds the lock until it is released. */
+  readonly acquireWrite: (options?: LockOptions) => Promise<LockHandle>
+}
+
+/**
+ * A result of the Effect API, with a number of milliseconds in place of each duration.
+ *
+ * @since 4.5.0
+ * @category Models
+ */
+export type InMillis<A> = A extends Duration.Duration ? number : { readonly [K in keyof A]: InMillis<A[K]> }
+
+/**
+ * What `make` returns. It can gain members, so a test double should `Pick` the ones it uses.
+ *
+ * @since 4.5.0
+ * @category Models
+ */
+export interface FullInstance extends Instance {
+  readonly acquire: (key: string, options?: LockOptions) => Promise<LockHandle>
+  readonly tryAcquire: (key: string, options?: LockOptions) => Promise<LockHandle | undefined>
+  readonly semaphore: (key: string, options: Lock.Options & { readonly permits: number }) => FullSemaphore
+  readonly readWriteLock: (key: string, options?: Lock.Options) => FullReadWriteLock
+  /** Waits for several keys like `withMulti`, and holds them until they are released. */
+  readonly acquireMulti: (keys: ReadonlyArray<string>, options?: LockOptions) => Promise<MultiLockHandle>
+  /** Like `acquireMulti`, but returns `undefined` unless all keys are free and nobody is waiting. */
+  readonly tryAcquireMulti: (keys: ReadonlyArray<string>, options?: LockOptions) => Promise<MultiLockHandle | undefined>
+  /**
+   * Takes over a lock from `handOver`, before all waiters and with a new fencing token. Rejects with
+   * `LockAcquisitionError`, reason `TicketOver`, if the ticket was used before or has expired.
+   */
+  readonly adopt: (ticket: string, options?: LockOptions) => Promise<LockHandle>
+  /** Returns the holders and the number of waiters, without taking the lock. The kind defaults to `"lock"`. */
+  readonly inspect: <K extends Operations.Kind | "flight" = "lock">(
+    key: string,
+    kind?: K
+  ) => Promise<InMillis<Operations.Inspection<K>>>
+  /** Yields every lock that is held or waited for, and every running shared job. It scans the whole database. */
+  readonly list: (
+    options?: Operations.ListOptions
+  ) => AsyncIterable<InMillis<Operations.Inspection<Operations.Kind | "flight">>>
+  /** Aborts the signals of the holders, and returns their number. The key passes on when they have released it. */
+  readonly askRelease: (key: string, kind?: Operations.Kind, options?: Operations.ReleaseOptions) => Promise<number>
+  /** Takes the key from its holders, and returns their number. The next holder does not wait for them to stop. */
+  readonly forceRelease: (key: string, kind?: Operations.Kind, options?: Operations.ReleaseOptions) => Promise<number>
 }
 
 /**
@@ -376,18 +482,29 @@ export interface Options<L = Logger> extends NonNullable<Parameters<typeof Dlock
  * @category Constructors
  */
 export const make: {
-  <L extends AnyLogger>(layer: Layer.Layer<Dlock.Dlock, unknown>, options: InstanceOptions<L>): Instance
-  <L extends AnyLogger>(source?: Options<L> | Layer.Layer<Dlock.Dlock, unknown>): Instance
+  // Every call returns `FullInstance`. `I` lets a wrapper or a mock that returns only an `Instance` have this type.
+  <L extends AnyLogger, I extends FullInstance = FullInstance>(
+    layer: Layer.Layer<Dlock.Dlock, unknown>,
+    options: InstanceOptions<L>
+  ): NoInfer<I>
+  <L extends AnyLogger, I extends FullInstance = FullInstance>(
+    source?: Options<L> | Layer.Layer<Dlock.Dlock, unknown>
+  ): NoInfer<I>
   // For a choice between two sets of options, where `L` is inferred from only one. `L` is still needed, so that a
   // wrapper that takes only a `Logger` can have this type.
-  <L extends AnyLogger>(layer: Layer.Layer<Dlock.Dlock, unknown>, options: InstanceOptions<L | AnyLogger>): Instance
-  <L extends AnyLogger>(source?: Options<L | AnyLogger> | Layer.Layer<Dlock.Dlock, unknown>): Instance
-  // `Parameters<typeof make>` reads the last signature, and a program may call the logger that it finds there.
+  <L extends AnyLogger, I extends FullInstance = FullInstance>(
+    layer: Layer.Layer<Dlock.Dlock, unknown>,
+    options: InstanceOptions<L | AnyLogger>
+  ): NoInfer<I>
+  <L extends AnyLogger, I extends FullInstance = FullInstance>(
+    source?: Options<L | AnyLogger> | Layer.Layer<Dlock.Dlock, unknown>
+  ): NoInfer<I>
+  // `Parameters<typeof make>` and `ReturnType` read the last signature, so it never changes.
   (source?: Options | Layer.Layer<Dlock.Dlock, unknown>): Instance
 } = (
   source: Options<AnyLogger> | Layer.Layer<Dlock.Dlock, unknown> = {},
   options: InstanceOptions<AnyLogger> = {}
-): Instance => {
+): FullInstance => {
   if (isLayer(source)) return makeInstance(source, options, checkBesideLayer(options))
   const unknown = checkOptions(source)
   const { client } = source

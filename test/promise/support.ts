@@ -9,8 +9,8 @@ import type { World } from "../support/world.js"
 import { memory, redis, untilFollowers, untilWaiting } from "../support/world.js"
 
 export interface Setup {
-  readonly a: DlockPromise.Instance
-  readonly b: DlockPromise.Instance
+  readonly a: DlockPromise.FullInstance
+  readonly b: DlockPromise.FullInstance
   readonly key: string
   /** A third process, which watches and takes locks away. */
   readonly operator: Dlock.Service

@@ -10,9 +10,28 @@ import { search, ttl, World } from "./world.js"
 
 const optional = <const A>(...values: ReadonlyArray<A>) => FastCheck.constantFrom(undefined, ...values)
 
+type Locks = DlockPromise.FullInstance
+type Handle = DlockPromise.LockHandle | DlockPromise.MultiLockHandle
+
+/** The calls that return a handle. */
+const acquirers = {
+  acquire: (locks, key, options) => locks.acquire(key, options),
+  tryAcquire: (locks, key, options) => locks.tryAcquire(key, options),
+  acquireMulti: (locks, key, options) => locks.acquireMulti([key, "other"], options),
+  tryAcquireMulti: (locks, key, options) => locks.tryAcquireMulti([key, "other"], options),
+  acquirePermits: (locks, key, options) => locks.semaphore(key, { permits: 3 }).acquire(2, options),
+  tryAcquirePermits: (locks, key, options) => locks.semaphore(key, { permits: 3 }).tryAcquire(2, options),
+  acquireRead: (locks, key, options) => locks.readWriteLock(key).acquireRead(options),
+  acquireWrite: (locks, key, options) => locks.readWriteLock(key).acquireWrite(options)
+} satisfies Record<
+  string,
+  (locks: Locks, key: string, options: DlockPromise.LockOptions) => Promise<Handle | undefined>
+>
+
 const calls = FastCheck.record({
   form: FastCheck.constantFrom(
-    ...["withLock", "acquire", "acquire", "tryAcquire", "withMulti", "withPermits", "singleton", "fanout"] as const
+    ...["withLock", "acquire", "withMulti", "withPermits", "singleton", "fanout", "fanout"] as const,
+    ...Object.keys(acquirers) as ReadonlyArray<keyof typeof acquirers>
   ),
   instance: FastCheck.nat(2),
   at: FastCheck.nat(4_000),
@@ -22,6 +41,10 @@ const calls = FastCheck.record({
   abortAfter: optional(undefined, 0, 1_000),
   /** Whether its work takes another lock. */
   nests: FastCheck.boolean(),
+  /** When a handle is extended, and which instance adopts it after its work, how much later. */
+  extendAfter: optional(0, 1_500),
+  heir: optional(0, 1, 2),
+  adoptAfter: FastCheck.constantFrom(0, 1_000, 2 * ttl),
   options: FastCheck.record({
     wait: optional(undefined, 0, 2_000),
     lockDelay: optional(1_000),
@@ -42,7 +65,9 @@ const cases = FastCheck.record({
   calls: FastCheck.array(calls, { minLength: 1, maxLength: 8 }),
   events: FastCheck.array(
     FastCheck.record({
-      is: FastCheck.constantFrom(...["askRelease", "askRelease", "close", "close", "outage", "forceRelease"] as const),
+      is: FastCheck.constantFrom(
+        ...["askRelease", "askRelease", "close", "close", "outage", "forceRelease", "look"] as const
+      ),
       at: FastCheck.nat(8_000),
       instance: FastCheck.nat(2)
     }),
@@ -60,11 +85,32 @@ interface Work {
   toldAt: number
 }
 
-const keyOf = ({ form }: Call) => form === "withPermits" ? "permits" : form === "fanout" ? "id" : "key"
+const kinds = { key: "lock", permits: "semaphore", pages: "readWriteLock" } as const
 
-const isHandle = ({ form }: Call) => form === "acquire" || form === "tryAcquire"
+const keyOf = ({ form }: Call) =>
+  /Permits/.test(form) ? "permits" : /Read|Write/.test(form) ? "pages" : form === "fanout" ? "id" : "key"
 
-const make = async (world: World, locks: DlockPromise.Instance, call: Call, log: Array<Work>): Promise<unknown> => {
+const isHandle = ({ form }: Call) => form in acquirers
+
+const excludes = (one: Call, other: Call) =>
+  keyOf(one) === keyOf(other) && (one.form !== "acquireRead" || other.form !== "acquireRead")
+
+const onlyOurs = (error: unknown): undefined => void assert(isDlockError(error), String(error))
+
+const look = async (locks: Locks): Promise<void> => {
+  assert.isAtMost((await locks.inspect("key")).holders.length, 1)
+  assert.include([0, 1, 3], await locks.semaphore("permits", { permits: 3 }).available())
+  for await (const seen of locks.list()) assert.notInclude(JSON.stringify(seen), "Duration")
+}
+
+const make = async (
+  world: World,
+  instances: ReadonlyArray<Locks>,
+  call: Call,
+  log: Array<Work>,
+  ticket?: string
+): Promise<unknown> => {
+  const locks = instances[call.instance]!
   const job = async ({ signal }: { readonly signal: AbortSignal }) => {
     const work = { call, from: world.now, to: Infinity, toldAt: Infinity }
     const number = log.push(work)
@@ -83,13 +129,9 @@ const make = async (world: World, locks: DlockPromise.Instance, call: Call, log:
   }
   const request = new AbortController()
   if (call.abortAfter !== undefined) world.timer(call.abortAfter, () => request.abort("cancelled"))
-  const [key, options] = [keyOf(call), { ...call.options, signal: request.signal }]
+  const hold = call.form === "singleton" ? call.options.hold : undefined
+  const [key, options] = [keyOf(call), { ...call.options, hold, signal: request.signal }]
   switch (call.form) {
-    case "acquire":
-    case "tryAcquire": {
-      await using lock = await locks[call.form](key, options)
-      return lock && await job(lock)
-    }
     case "withMulti":
       return locks.withMulti([key, "other"], job, options)
     case "withPermits":
@@ -99,8 +141,21 @@ const make = async (world: World, locks: DlockPromise.Instance, call: Call, log:
       const cache = shared.keep && { stale, accept: () => !rejects }
       return locks.fanout(key, job, { ...shared, ...cache, signal: request.signal })
     }
-    default:
+    case "withLock":
+    case "singleton":
       return locks[call.form](key, job, options)
+    default: {
+      const { adoptAfter, extendAfter, form, heir } = call
+      await using lock = await (ticket ? locks.adopt(ticket, options) : acquirers[form](locks, key, options))
+      if (lock === undefined) return
+      if (extendAfter !== undefined) world.timer(extendAfter, () => lock.extend().catch(onlyOurs))
+      await job(lock)
+      const next = heir !== undefined && "handOver" in lock && await lock.handOver().catch(onlyOurs)
+      if (!next) return
+      assert.isTrue(lock.signal.aborted, "a lock that is handed over is no longer held")
+      await Promise.all([lock.release(), world.sleep(adoptAfter)])
+      return make(world, instances, { ...call, instance: heir, heir: undefined }, log, next)
+    }
   }
 }
 
@@ -134,13 +189,13 @@ const judgeOverlap = (world: World, { calls, events }: Case, work: Work, next: W
   assert.isAtLeast(next.from, abandonedAt + ttl + (call.options.lockDelay ?? 0), "the key of a handle stays reserved")
 }
 
-search("G99: A lock outlasts the work of any promise", 300, cases, async ({ calls, events: all }) => {
+search("G99: A lock outlasts the work of any promise", 500, cases, async ({ calls, events: all }) => {
   // A process that is offline cannot learn of a forced release.
   const events = all.filter(({ at, is }) =>
     is !== "forceRelease" || !all.some((other) => other.is === "outage" && other.at <= at + 1)
   )
   const world = new World()
-  const operator = await world.process("operator")
+  const operator = await world.instance("operator")
   const instances = [await world.instance("0"), await world.instance("1"), await world.instance("2")]
   const log: Array<Work> = []
   const errors: Array<unknown> = []
@@ -149,13 +204,12 @@ search("G99: A lock outlasts the work of any promise", 300, cases, async ({ call
     pending++
     void promise.catch((error) => errors.push(error)).finally(() => pending--)
   }
-  for (const call of calls) world.timer(call.at, () => track(make(world, instances[call.instance]!, call, log)))
+  for (const call of calls) world.timer(call.at, () => track(make(world, instances, call, log)))
   for (const { at, instance, is } of events) {
     world.timer(at, () => {
       if (is === "close") return track(instances[instance]!.close())
-      if (is !== "outage") {
-        return [operator[is]("key"), operator[is]("permits", "semaphore")].map((one) => world.fork(one))
-      }
+      if (is === "look") return track(look(instances[instance]!))
+      if (is !== "outage") return Object.entries(kinds).forEach(([key, kind]) => track(operator[is](key, kind)))
       world.offline.add(`${instance}`)
       world.timer(15_000, () => world.offline.delete(`${instance}`))
     })
@@ -167,7 +221,7 @@ search("G99: A lock outlasts the work of any promise", 300, cases, async ({ call
   assert.strictEqual(pending, 0, "an idle instance closes at once")
   assert.deepStrictEqual(errors.filter((error) => error !== "cancelled" && !isDlockError(error)), [])
   log.forEach((work, i) => {
-    const next = log.slice(i + 1).find(({ call }) => keyOf(call) === keyOf(work.call))
+    const next = log.slice(i + 1).find(({ call }) => excludes(call, work.call))
     if (next !== undefined && next.from < work.to) judgeOverlap(world, { calls, events }, work, next)
   })
 })

@@ -75,7 +75,7 @@ export class World {
     return this.run(Effect.flatMap(Scope.make(), (scope) => Scope.provide(service, scope)))
   }
 
-  async instance(name: string, options: DlockPromise.InstanceOptions = {}): Promise<DlockPromise.Instance> {
+  async instance(name: string, options: DlockPromise.InstanceOptions = {}): Promise<DlockPromise.FullInstance> {
     const service = Layer.effect(Dlock.Dlock, await this.serviceOf(name))
     return DlockPromise.make(Layer.provideMerge(service, await this.run(TestEdition.layerOfFiber)), options)
   }

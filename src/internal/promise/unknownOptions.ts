@@ -2,12 +2,13 @@
 import * as Effect from "effect/Effect"
 import type * as Layer from "effect/Layer"
 import type { FanoutOptions, InstanceOptions, LockOptions, Options } from "../../DlockPromise.js"
+import type { ListOptions, ReleaseOptions } from "../../Operations.js"
 import type * as Singleton from "../../Singleton.js"
 import { logWarning } from "../log.js"
 
 export const instanceOptions = { logger: true, reentrant: true } satisfies Record<keyof InstanceOptions, true>
 
-/** `retry` applies only to `tryLock` and `multi`, which have no promise version. */
+/** `retry` applies only to `tryLock` and `multi`, which no promise call uses. */
 export const connectionOptions = {
   ...{ ...instanceOptions, client: true, url: true, redis: true, prefix: true, ttl: true, lockDelay: true },
   ...{ graceAfterRestart: true, metadata: true, awaitRelease: true, commandTimeout: true, replicas: true, fanout: true }
@@ -20,11 +21,18 @@ const lockOptions = {
 
 const semaphoreOptions = { ...lockOptions, permits: true }
 
+const releaseOptions = { fencingToken: true } satisfies Record<keyof ReleaseOptions, true>
+
 /** The calls that take other options than a lock. Some are missing from the types, but do reach the service. */
 const optionsByCall: Readonly<Record<string, object>> = {
   semaphore: semaphoreOptions,
   withPermits: semaphoreOptions,
   withPermitsIfAvailable: semaphoreOptions,
+  "semaphore.acquire": semaphoreOptions,
+  "semaphore.tryAcquire": semaphoreOptions,
+  askRelease: releaseOptions,
+  forceRelease: releaseOptions,
+  list: { startsWith: true, kinds: true } satisfies Record<keyof ListOptions, true>,
   singleton: { ...lockOptions, hold: true, leader: true } satisfies Record<keyof Singleton.Options, true>,
   fanout: {
     ...{ ttl: true, keep: true, stale: true, linger: true, maxRun: true, onBackendError: true, maxPayloadBytes: true },

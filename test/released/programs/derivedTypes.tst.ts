@@ -64,3 +64,6 @@ if ("logger" in source) source.logger?.info("Starting")
 
 declare const wrapper: (from?: typeof source, options?: DlockPromise.InstanceOptions) => DlockPromise.Instance
 export const wrapped: typeof DlockPromise.make = wrapper
+
+// 4.4: a test double has the type of what `make` returns.
+export const double: ReturnType<typeof DlockPromise.make> = wrapper()

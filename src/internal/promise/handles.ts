@@ -1,0 +1,90 @@
+/** Acquires the handles of `DlockPromise`. They differ only in their fields, and heldLock.ts has their behaviour. */
+import * as Effect from "effect/Effect"
+import type * as Scope from "effect/Scope"
+import type { Service } from "../../Dlock.js"
+import type { LockHandle, MultiLockHandle } from "../../DlockPromise.js"
+import type * as Lock from "../../Lock.js"
+import { renameInMessage } from "../api/errorNames.js"
+import { Forks } from "../api/forks.js"
+import { checkObject } from "../api/options.js"
+import { enclosureOfLock } from "../api/reentrancy.js"
+import { releaseAfter } from "../api/release.js"
+import type { Thrown } from "../foreignErrors.js"
+import { currentFiber } from "../helpers.js"
+import { namingBadArguments } from "./badArguments.js"
+import type { Calls } from "./calls.js"
+import type { LockName } from "./heldLock.js"
+import { asyncDispose, HandleJob } from "./heldLock.js"
+import type { LockCall } from "./underLock.js"
+import { underLock } from "./underLock.js"
+
+type Body<L> = (lock: L) => Effect.Effect<void, Thrown>
+
+type HandleCall = Pick<LockCall<never, never, never>, "key" | "operation" | "options" | "site">
+
+/** Passes the body to a `with…` function of the service. */
+type Acquire<L> = (dlock: Service, body: Body<L>) => Effect.Effect<unknown, unknown>
+
+interface Kind<L extends Lock.Lease, H> {
+  readonly nameOf: (lock: L) => LockName
+  readonly handleOf: (lock: L, signal: AbortSignal, job: HandleJob<L>) => H
+}
+
+export const oneKey: Kind<Lock.Lock, LockHandle> = {
+  nameOf: ({ fencingToken, key }) => ({ keys: [key], fencingToken }),
+  handleOf: (lock, signal, job) => {
+    const [{ fencingToken, key }, { extend, release }] = [lock, job]
+    return { key, signal, fencingToken, extend, handOver: () => job.handOver(lock), release, [asyncDispose]: release }
+  }
+}
+
+export const severalKeys: Kind<Lock.MultiLock, MultiLockHandle> = {
+  nameOf: ({ fencingTokens, keys }) => ({ keys, fencingToken: [...fencingTokens.values()][0] ?? 0 }),
+  handleOf: ({ fencingTokens, keys }, signal, { extend, release }) => {
+    return { keys, signal, fencingTokens, extend, release, [asyncDispose]: release }
+  }
+}
+
+export class Handles<L extends Lock.Lease, H> {
+  constructor(private readonly calls: Calls, private readonly kind: Kind<L, H>) {}
+
+  acquire(call: HandleCall, acquire: Acquire<L>): Promise<H> {
+    // SAFETY: this `acquire` succeeds only after it has run the body.
+    return this.tryAcquire(call, acquire) as Promise<H>
+  }
+
+  /** Resolves to `undefined` if `acquire` succeeds without running the body. */
+  tryAcquire(call: HandleCall, acquire: Acquire<L>): Promise<H | undefined> {
+    const { calls, kind: { handleOf, nameOf } } = this
+    const held = new HandleJob<L>(calls)
+    const handle = held.handle<H, undefined>((job) => {
+      if (call.options !== undefined) checkObject(call.options, "{ ttl }")
+      const contextOf = (lock: L, signal: AbortSignal) => handleOf(lock, signal, held)
+      return underLock(calls, { job, contextOf, ...call }, (dlock, body, running) => {
+        const rename = (error: unknown) =>
+          renameInMessage(error, running.phase === "Waiting" ? call.operation : "release")
+        return acquire(dlock, (lock) => held.watch(running, lock, nameOf(lock), body(lock))).pipe(
+          Effect.tapError((error) => Effect.sync(() => rename(error))),
+          Effect.as(undefined)
+        )
+      })
+    })
+    return namingBadArguments(call.operation, handle)
+  }
+}
+
+/** Like `withLock`, for a lock that the service offers only for a scope. A scope would only log a loss that it finds. */
+export const withScoped = <E>(scoped: Effect.Effect<Lock.Lock, E, Scope.Scope>, body: Body<Lock.Lock>) =>
+  Effect.scoped(Effect.flatMap(scoped, (lock) => {
+    const guarded = lock.guard(Effect.suspend(() => body(lock)))
+    const { bound } = enclosureOfLock(lock)
+    if (bound === undefined) return guarded
+    return Effect.uninterruptibleMask((restore) =>
+      Effect.exit(restore(guarded)).pipe(
+        Effect.flatMap((exit) =>
+          Effect.flatMap(currentFiber, (fiber) => releaseAfter(fiber, bound, exit, new Forks(bound.lease)))
+        ),
+        Effect.ensuring(bound.leaveScope ?? Effect.void)
+      )
+    )
+  }))

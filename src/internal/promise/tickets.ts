@@ -1,0 +1,16 @@
+/** A ticket as JSON text, which the Effect API can read and write too. */
+import * as Option from "effect/Option"
+import * as Redacted from "effect/Redacted"
+import * as Schema from "effect/Schema"
+import { Ticket } from "../../Ticket.js"
+import { parseJson } from "../helpers.js"
+
+export const encode = (ticket: Ticket): string => JSON.stringify(Schema.encodeSync(Ticket)(ticket))
+
+/** The errors of JSON and of the schema are dropped, because they quote the secret. */
+export const decode = (text: unknown): Ticket => {
+  const json = typeof text === "string" ? parseJson(text) : Option.none()
+  const ticket = Option.getOrUndefined(Option.flatMap(json, Schema.decodeUnknownOption(Ticket)))
+  if (ticket !== undefined && Redacted.value(ticket.token) !== "") return ticket
+  throw new TypeError("effect-dlock: `adopt` needs the text that `handOver` has returned, unchanged")
+}
