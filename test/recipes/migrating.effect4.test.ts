@@ -5,7 +5,7 @@ import { once } from "node:events"
 import { afterEach, beforeEach, expect, it, vi } from "vitest"
 import { bothLocks } from "../../examples/bothLocks.js"
 
-let locks: DlockPromise.Instance
+let locks: DlockPromise.FullInstance
 
 beforeEach(() => {
   vi.useFakeTimers()
@@ -60,10 +60,11 @@ it.each([[undefined, false], [1_000, true]])(
   }
 )
 
-it.each(["", undefined, null, 0])("`withMulti` refuses the falsy key %j", async (key) => {
+it.each(["", undefined, null, 0])("`withMulti` and `acquireMulti` refuse the falsy key %j", async (key) => {
   // SAFETY: dlock 12 has no types, so its callers pass anything.
   const keys = ["a", key as string]
   expect(await settled(locks.withMulti(keys, async () => "ran"))).toBeInstanceOf(DlockPromise.InvalidKeyError)
+  expect(await settled(locks.acquireMulti(keys, { wait: 0 }))).toBeInstanceOf(DlockPromise.InvalidKeyError)
 })
 
 it("A `Date` in a shared result is a `FanoutError`", async () => {

@@ -1,4 +1,4 @@
-/** The cron job, the cache, the token and the worker of docs/promises.md, on several instances that share a Redis. */
+/** The recipes of docs/promises.md, on several instances that share a Redis. */
 import { assert, describe, it } from "@effect/vitest"
 import { Dlock, DlockPromise } from "effect-dlock"
 import * as Context from "effect/Context"
@@ -6,9 +6,10 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { Redis } from "ioredis"
 import { randomUUID } from "node:crypto"
-import { inject, onTestFinished, vi } from "vitest"
+import { expect, inject, onTestFinished, vi } from "vitest"
 import { cachedCatalog } from "../../examples/promiseCache.js"
 import { onTick } from "../../examples/promiseCron.js"
+import { orders } from "../../examples/promiseHandOver.js"
 import { accessToken } from "../../examples/promiseToken.js"
 import { redis } from "../support/redisServer.js"
 import { spawnWorker } from "../support/workers.js"
@@ -146,4 +147,38 @@ describe("the worker for promises", () => {
       assert.isTrue(yield* isFree(dlock, "customer:b"))
       assert.strictEqual(worker.output(), "")
     }))
+})
+
+describe("the queue job for promises", () => {
+  const makeShop = () => ({
+    reserve: vi.fn(async () => {}),
+    enqueue: vi.fn(async (_: { order: string; ticket: string }) => {}),
+    ship: vi.fn(async () => {})
+  })
+
+  it("The job gets the lock once, ahead of a waiter, after the request's instance has closed", async () => {
+    const [api, worker, rival] = threeReplicas()
+    const shop = makeShop()
+    await orders(api, shop).onRequest("1")
+    await api.close()
+    const shippedBefore = rival.withLock("order:1", () => shop.ship.mock.calls.length)
+    await vi.waitUntil(async () => (await rival.inspect("order:1")).waiting, 20_000)
+    const [job] = shop.enqueue.mock.lastCall!
+    await orders(worker, shop).onJob(job)
+    assert.strictEqual(await shippedBefore, 1)
+    await expect(orders(worker, shop).onJob(job)).rejects.toMatchObject({ reason: "TicketOver" })
+  })
+
+  it.each([["reserve", 0], ["enqueue", 1]] as const)("If `%s` fails, `used` is %i for the TTL", async (step, used) => {
+    vi.useFakeTimers()
+    onTestFinished(() => void vi.useRealTimers())
+    await using locks = DlockPromise.make(Dlock.layerMemory)
+    const shop = makeShop()
+    shop[step].mockRejectedValue(new Error("down"))
+    await expect(orders(locks, shop).onRequest("1")).rejects.toThrow("down")
+    await vi.advanceTimersByTimeAsync(59_000)
+    assert.strictEqual((await locks.inspect("order:1")).used, used)
+    await vi.advanceTimersByTimeAsync(2_000)
+    assert.strictEqual((await locks.inspect("order:1")).used, 0)
+  })
 })
