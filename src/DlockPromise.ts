@@ -310,7 +310,7 @@ export interface LockHandle extends HeldLock {
   /**
    * Ends this lease, and returns a ticket. Redis keeps the lock for a whole `ttl` for the process that passes the ticket
    * to `adopt`. `signal` is then aborted, and `release` does nothing. After a failure, a lock that is still held stays
-   * renewed until its release.
+   * renewed until its release. An earlier `extend` does not lengthen the life of the ticket.
    *
    * The ticket is the JSON text of `Ticket.Ticket`. It is a secret, because whoever has it can take the lock.
    */
@@ -381,7 +381,8 @@ export interface FullInstance extends Instance {
   readonly tryAcquireMulti: (keys: ReadonlyArray<string>, options?: LockOptions) => Promise<MultiLockHandle | undefined>
   /**
    * Takes over a lock from `handOver`, before all waiters and with a new fencing token. Rejects with
-   * `LockAcquisitionError`, reason `TicketOver`, if the ticket was used before or has expired.
+   * `LockAcquisitionError`, reason `TicketOver`, if the ticket was used before or has expired. Options such as `ttl`
+   * do not travel with the ticket.
    */
   readonly adopt: (ticket: string, options?: LockOptions) => Promise<LockHandle>
   /** Returns the holders and the number of waiters, without taking the lock. The kind defaults to `"lock"`. */
