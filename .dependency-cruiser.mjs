@@ -2,7 +2,7 @@
 
 /** From the lowest layer to the highest. The members of one layer, such as the stores, do not import each other. */
 const layers = [
-  ["^src/(DlockError|internal/(?!service\\.)[^/]+)\\.ts$"],
+  ["^src/(DlockError\\.ts$|internal/(edition\\.ts$|runtime/|diagnostics/))"],
   ["^src/internal/port/"],
   ["^src/internal/engine/"],
   ["lease", "flight", "memory", "redis", "quorum"].map((folder) => `^src/internal/${folder}/`),

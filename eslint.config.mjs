@@ -76,7 +76,7 @@ export default defineConfig(
   },
   {
     // Effect has no function that waits until Node has read its sockets.
-    files: ["src/internal/eventLoop.ts"],
+    files: ["src/internal/runtime/eventLoop.ts"],
     rules: { "no-restricted-globals": hostGlobals("setInterval", "setTimeout") }
   },
   {

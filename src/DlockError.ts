@@ -320,7 +320,7 @@ export class BackendError extends ordinary(
   }
 }
 
-/** As in `internal/foreignErrors.ts`, which this module does not load, because many programs load only errors. */
+/** As in `internal/diagnostics/foreignErrors.ts`, which this module does not load, because many programs load only errors. */
 const messageOf = (cause: unknown): string => {
   if (cause instanceof Error) return cause.message
   try {

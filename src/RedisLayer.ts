@@ -15,8 +15,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Redacted from "effect/Redacted"
 import type { BackendError } from "./DlockError.js"
-import { outsideRequest } from "./internal/background.js"
-import { logWarning } from "./internal/log.js"
+import { logWarning } from "./internal/diagnostics/log.js"
 import type { Destination } from "./internal/redis/driver/address.js"
 import { destinationOf } from "./internal/redis/driver/address.js"
 import type { AnyClient, ClientOptions, Connection } from "./internal/redis/driver/clients.js"
@@ -27,6 +26,7 @@ import * as LentIoredis from "./internal/redis/driver/lentIoredis.js"
 import * as NodeRedis from "./internal/redis/driver/nodeRedis.js"
 import type { EffectRedis, NodeRedisClient } from "./internal/redis/driver/otherClients.js"
 import { checkClient } from "./internal/redis/driver/wrongClient.js"
+import { outsideRequest } from "./internal/runtime/background.js"
 
 /**
  * The command connection, as `Dlock.layer` needs it.

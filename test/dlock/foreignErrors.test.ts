@@ -9,7 +9,7 @@ import * as Layer from "effect/Layer"
 import * as TestClock from "effect/testing/TestClock"
 import { inspect } from "node:util"
 import { Dlock, DlockPromise } from "../../src/index.js"
-import { redact } from "../../src/internal/foreignErrors.js"
+import { redact } from "../../src/internal/diagnostics/foreignErrors.js"
 import { until } from "../support/world.js"
 
 /** Like the error of an HTTP client. */

@@ -8,8 +8,8 @@ import * as Fiber from "effect/Fiber"
 import * as Scope from "effect/Scope"
 import * as TestClock from "effect/testing/TestClock"
 import { Dlock } from "../../src/index.js"
-import { currentFiber } from "../../src/internal/helpers.js"
 import { isHeldInProcess } from "../../src/internal/lease/heldKeys.js"
+import { currentFiber } from "../../src/internal/runtime/helpers.js"
 import { newKey } from "../support/world.js"
 
 /** Counts how often it is copied or searched. */

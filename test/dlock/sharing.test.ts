@@ -8,7 +8,7 @@ import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
 import * as Scope from "effect/Scope"
 import { Dlock } from "../../src/index.js"
-import { Sharing } from "../../src/internal/sharing.js"
+import { Sharing } from "../../src/internal/runtime/sharing.js"
 
 const setup = () => {
   const events: Array<string> = []

@@ -8,7 +8,7 @@ import * as Fiber from "effect/Fiber"
 import * as Scope from "effect/Scope"
 import * as TestClock from "effect/testing/TestClock"
 import { BackendError } from "../../src/DlockError.js"
-import { AssertionError } from "../../src/internal/assert.js"
+import { AssertionError } from "../../src/internal/diagnostics/assert.js"
 import { givenUp } from "../../src/internal/port/errors.js"
 import type { Left } from "../../src/internal/port/store.js"
 import {

@@ -1,6 +1,6 @@
 /** The limit on the size of a shared cause. */
 import { assert, it } from "@effect/vitest"
-import { truncateJson } from "../../src/internal/truncateJson.js"
+import { truncateJson } from "../../src/internal/flight/truncateJson.js"
 
 const long = "\u0000\"é".repeat(3_000)
 const fields = (count: number, value: unknown) =>

@@ -18,13 +18,13 @@ describe("the mutations", () => {
   }, 300_000)
 
   it("One whose text is missing, ambiguous or unchanged is rejected", () => {
-    assertVerdicts("src/internal/tokens.ts", "no such text", [["", /occurs 0 times/]])
-    assertVerdicts("src/internal/tokens.ts", "const", [["let", /occurs [1-9]\d* times/]])
-    assertVerdicts("src/internal/tokens.ts", "startsWith", [["startsWith", /changes nothing/]])
+    assertVerdicts("src/internal/runtime/tokens.ts", "no such text", [["", /occurs 0 times/]])
+    assertVerdicts("src/internal/runtime/tokens.ts", "const", [["let", /occurs [1-9]\d* times/]])
+    assertVerdicts("src/internal/runtime/tokens.ts", "startsWith", [["startsWith", /changes nothing/]])
   })
 
   it("TypeScript that does not compile is rejected, but unused names and dead code are not", () =>
-    assertVerdicts("src/internal/tokens.ts", "token.startsWith(prefix)", [
+    assertVerdicts("src/internal/runtime/tokens.ts", "token.startsWith(prefix)", [
       ["token.startsWith(prefix", /',' expected/],
       ["token === mark", /Cannot find name 'mark'/],
       ["token.beginsWith(prefix)", /'beginsWith' does not exist/],

@@ -856,7 +856,7 @@ const sharing = [
   ...inFile("src/internal/api/fanout.ts", [
     ["a job is in the scope of its caller", "R31", "Effect.scoped(restore(job))", "restore(job) as Effect.Effect<A, E>"]
   ]),
-  ...inFile("src/internal/tokens.ts", [
+  ...inFile("src/internal/runtime/tokens.ts", [
     ["a late message is malformed", "R19", "token.startsWith(prefix)", "token === prefix"],
     ["a forged message is late", "R19", "token.startsWith(prefix)", "token.length >= prefix.length"]
   ]),

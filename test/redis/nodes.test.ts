@@ -3,12 +3,12 @@ import * as Edition from "#edition"
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
-import { currentFiber } from "../../src/internal/helpers.js"
 import type { Call } from "../../src/internal/redis/connection/call.js"
 import type { Failure } from "../../src/internal/redis/connection/failure.js"
 import { layerClosed } from "../../src/internal/redis/connection/failure.js"
 import type { Link } from "../../src/internal/redis/connection/link.js"
 import { Confirmer } from "../../src/internal/redis/replicas.js"
+import { currentFiber } from "../../src/internal/runtime/helpers.js"
 import { playStore } from "./playedLink.js"
 
 const redirected: Failure = { reason: "Refused", outcome: "NotApplied", cause: new Error("ASK 1 host:1") }

@@ -4,7 +4,7 @@
  * that it works on both editions.
  */
 import * as Cause from "effect/Cause"
-import { AssertionError } from "../../src/internal/assert.js"
+import { AssertionError } from "../../src/internal/diagnostics/assert.js"
 
 let watcher: ((defect: unknown) => void) | undefined
 

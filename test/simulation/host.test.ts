@@ -2,7 +2,7 @@
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
-import { defined } from "../../src/internal/assert.js"
+import { defined } from "../../src/internal/diagnostics/assert.js"
 import { Host } from "./host.js"
 import { World } from "./world.js"
 

@@ -9,8 +9,8 @@ import * as Effect from "effect3/Effect"
 import type * as Exit from "effect3/Exit"
 import * as FiberRef from "effect3/FiberRef"
 import * as Option from "effect3/Option"
-import { warnOfEffect } from "../../../src/internal/assumptions.js"
 import type { Redaction } from "../../../src/internal/http/redaction.js"
+import { warnOfEffect } from "../../../src/internal/runtime/assumptions.js"
 
 /** Every client has the member that sends a request, but its type does not declare it. */
 export const senderOf = <E, R>(

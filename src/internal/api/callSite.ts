@@ -9,9 +9,8 @@ import * as Edition from "#edition"
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
-import { MultiLockError } from "../../DlockError.js"
-import { isDlockError } from "../../DlockError.js"
-import { lazy } from "../helpers.js"
+import { isDlockError, MultiLockError } from "../../DlockError.js"
+import { lazy } from "../runtime/helpers.js"
 
 /** The runtime formats `stack` only when it is read. */
 export interface CallSite {

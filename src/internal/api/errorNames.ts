@@ -2,8 +2,8 @@
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import { BackendError } from "../../DlockError.js"
+import { metrics } from "../diagnostics/telemetry.js"
 import { amend } from "../port/errors.js"
-import { metrics } from "../telemetry.js"
 import { showFrames } from "./callSite.js"
 
 /**

@@ -1,11 +1,11 @@
 /** Warns of work that goes on after it should have stopped (G99, a lock outlasts its work). */
 import type * as Edition from "#edition"
 import * as Effect from "effect/Effect"
+import { logWarning, quoted } from "../diagnostics/log.js"
 import { overrunMillis } from "../engine/limits.js"
-import { startAfter } from "../helpers.js"
 import { isLost } from "../lease/leaseMachine.js"
 import type { LiveLease } from "../lease/leaseScheduler.js"
-import { logWarning, quoted } from "../log.js"
+import { startAfter } from "../runtime/helpers.js"
 import type { BoundLease } from "./holdIndex.js"
 
 /** The last warning about each lease, which can guard many effects. */

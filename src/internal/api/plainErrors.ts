@@ -5,7 +5,7 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import { isDlockError } from "../../DlockError.js"
-import { logWarning, quoted } from "../log.js"
+import { logWarning, quoted } from "../diagnostics/log.js"
 
 const warned = new WeakSet<object>()
 

@@ -2,7 +2,7 @@
 import * as Edition from "#edition"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
-import { canAwaitInterruptible } from "../assumptions.js"
+import { canAwaitInterruptible } from "../runtime/assumptions.js"
 import type { Caller } from "./caller.js"
 import type { JobResult } from "./flightMachine.js"
 import { fanoutError } from "./payload.js"

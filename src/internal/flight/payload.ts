@@ -15,11 +15,11 @@ import * as Option from "effect/Option"
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import { FanoutError } from "../../DlockError.js"
-import { flattenDefect, flattenFailure, restoreDefect, restoreFailure } from "../foreignErrors.js"
-import { headlineOf, messageOf } from "../foreignErrors.js"
-import { lazy, parseJson } from "../helpers.js"
+import { headlineOf, messageOf } from "../diagnostics/foreignErrors.js"
 import { stacklessError } from "../port/errors.js"
+import { lazy, parseJson } from "../runtime/helpers.js"
 import { whyNotJson } from "./jsonCheck.js"
+import { flattenDefect, flattenFailure, restoreDefect, restoreFailure } from "./storedErrors.js"
 
 /** How to encode and decode values. Without schemas, values must be JSON. */
 export interface Schemas {

@@ -1,5 +1,5 @@
 /** Warns once for each outage in which the store serves stale outcomes, but refuses writes (R56, stale outcomes). */
-import { logWarning } from "../log.js"
+import { logWarning } from "../diagnostics/log.js"
 import type { Stale } from "../port/flightStore.js"
 import type { Flights } from "./flightEngine.js"
 

@@ -6,7 +6,7 @@
  */
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
-import { messageOf } from "../foreignErrors.js"
+import { messageOf } from "../diagnostics/foreignErrors.js"
 import { directivesOf, isCacheable } from "./freshness.js"
 import { Redaction } from "./redaction.js"
 import { type FlightId, listed, valueOf } from "./request.js"

@@ -1,5 +1,5 @@
 import type * as Effect from "effect/Effect"
-import { logWarning } from "../log.js"
+import { logWarning } from "../diagnostics/log.js"
 import { nameOf } from "../port/key.js"
 import type { Acquired } from "../port/store.js"
 

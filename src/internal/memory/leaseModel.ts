@@ -6,7 +6,7 @@
  * semaphore limits). Waiters are in order of arrival. A waiter that is not `queued` was passed over, and keeps its
  * place (R7, unreachable waiters).
  */
-import { defined } from "../assert.js"
+import { defined } from "../diagnostics/assert.js"
 import type {
   Acquired,
   AcquireRequest,

@@ -5,7 +5,7 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import type { LockLostError } from "../../DlockError.js"
 import { BackendError, LockAcquisitionError } from "../../DlockError.js"
-import { messageOf } from "../foreignErrors.js"
+import { messageOf } from "../diagnostics/foreignErrors.js"
 import type { Answer, Holder } from "./store.js"
 
 /** Creates an error without stack frames. It is returned as a value, so its stack would not help anyone. */

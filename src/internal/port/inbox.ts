@@ -1,7 +1,7 @@
 /** Carries the messages of a store to an engine. */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
-import { makeReportDefect } from "../defects.js"
+import { makeReportDefect } from "../diagnostics/defects.js"
 
 /** Reports a change of the connection or the server. */
 export type Notice =

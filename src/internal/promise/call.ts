@@ -5,7 +5,7 @@ import type * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import { BackendError } from "../../DlockError.js"
 import type { Dlock } from "../api/tag.js"
-import { Thrown } from "../foreignErrors.js"
+import { Thrown } from "../diagnostics/foreignErrors.js"
 import { stacklessError } from "../port/errors.js"
 import type { Run } from "./jobs.js"
 

@@ -5,8 +5,8 @@ import * as Predicate from "effect/Predicate"
 import { AsyncLocalStorage, AsyncResource } from "node:async_hooks"
 import type { Job } from "../../DlockPromise.js"
 import type { Enclosure } from "../api/reentrancy.js"
-import { Thrown } from "../foreignErrors.js"
-import { lazy } from "../helpers.js"
+import { Thrown } from "../diagnostics/foreignErrors.js"
+import { lazy } from "../runtime/helpers.js"
 
 /** One run of a job. */
 export class Run implements Enclosure {

@@ -1,8 +1,8 @@
 /** The metrics of the library in the text format of Prometheus. */
 import * as Edition from "#edition"
 import * as Effect from "effect/Effect"
-import { groupBy } from "../helpers.js"
-import { metrics } from "../telemetry.js"
+import { metrics } from "../diagnostics/telemetry.js"
+import { groupBy } from "../runtime/helpers.js"
 
 /** The label of a singleton is a key of the user. */
 const escaped = (text: string): string => text.replace(/[\\"]/g, "\\$&").replaceAll("\n", "\\n")

@@ -1,8 +1,8 @@
 /** Rebuilds the exception of a shared job for the callers that did not run it, in any process. */
 import * as Predicate from "effect/Predicate"
 import { BackendError, FanoutError } from "../../DlockError.js"
+import { messageOf } from "../diagnostics/foreignErrors.js"
 import { schemaAdvice } from "../flight/payload.js"
-import { messageOf } from "../foreignErrors.js"
 import { amend, stacklessError } from "../port/errors.js"
 import { copyOf } from "./copy.js"
 

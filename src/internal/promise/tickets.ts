@@ -3,7 +3,7 @@ import * as Option from "effect/Option"
 import * as Redacted from "effect/Redacted"
 import * as Schema from "effect/Schema"
 import { Ticket } from "../../Ticket.js"
-import { parseJson } from "../helpers.js"
+import { parseJson } from "../runtime/helpers.js"
 
 export const encode = (ticket: Ticket): string => JSON.stringify(Schema.encodeSync(Ticket)(ticket))
 

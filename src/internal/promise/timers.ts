@@ -7,9 +7,9 @@ import * as Edition from "#edition"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import { detached } from "../background.js"
 import { timerMillisMax } from "../engine/clock.js"
-import { afterTurn } from "../eventLoop.js"
+import { detached } from "../runtime/background.js"
+import { afterTurn } from "../runtime/eventLoop.js"
 
 /** A monotonic clock. When a read finds that a test has swapped `hrtime`, it re-arms pending sleeps on the new timers. */
 class FollowingClock {

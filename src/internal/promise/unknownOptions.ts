@@ -4,7 +4,7 @@ import type * as Layer from "effect/Layer"
 import type { FanoutOptions, InstanceOptions, LockOptions, Options } from "../../DlockPromise.js"
 import type { ListOptions, ReleaseOptions } from "../../Operations.js"
 import type * as Singleton from "../../Singleton.js"
-import { logWarning } from "../log.js"
+import { logWarning } from "../diagnostics/log.js"
 
 export const instanceOptions = { logger: true, reentrant: true } satisfies Record<keyof InstanceOptions, true>
 

@@ -1,5 +1,5 @@
 /** What this process knows about one token: where it queues, and which members have voted for it. */
-import { defined } from "../assert.js"
+import { defined } from "../diagnostics/assert.js"
 import type { AcquireRequest, Claim, InboxEvent, Target } from "../port/store.js"
 
 /**

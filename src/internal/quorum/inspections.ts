@@ -1,5 +1,5 @@
 /** Merges what the members of a quorum report about one lock or flight. */
-import { defined } from "../assert.js"
+import { defined } from "../diagnostics/assert.js"
 import type { FlightInspection } from "../port/flightStore.js"
 import type { Inspection, Target } from "../port/store.js"
 import type { Members } from "./members.js"

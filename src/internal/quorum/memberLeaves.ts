@@ -1,7 +1,7 @@
 /** Releases on a quorum. The caller waits for a majority, and the other members follow in the background. */
 import * as Effect from "effect/Effect"
 import type { BackendError } from "../../DlockError.js"
-import { defined } from "../assert.js"
+import { defined } from "../diagnostics/assert.js"
 import type { RetriedRequest, RetryQueue } from "../engine/retryQueue.js"
 import { confirmEach } from "../engine/retryQueue.js"
 import type { Failed, LeaveItem, Left } from "../port/store.js"

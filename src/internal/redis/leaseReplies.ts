@@ -1,6 +1,6 @@
 /** Turns the replies of the scripts for leases into the answers of the store port. */
 import * as Arr from "effect/Array"
-import { defined } from "../assert.js"
+import { defined } from "../diagnostics/assert.js"
 import type {
   AcquireAnswer,
   Acquired,

@@ -4,9 +4,9 @@
  */
 import * as Effect from "effect/Effect"
 import type { BackendError } from "../../DlockError.js"
-import type { Fork } from "../helpers.js"
 import * as Key from "../port/key.js"
 import type { Store, Target } from "../port/store.js"
+import type { Fork } from "../runtime/helpers.js"
 import type { Subscriber } from "./connection/subscriber.js"
 import type { InspectionParts } from "./leaseReplies.js"
 import { answerOf, inspectionOf, notesOf, targetAt, withoutNotes } from "./leaseReplies.js"

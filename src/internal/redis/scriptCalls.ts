@@ -1,6 +1,6 @@
 /** The two forms in which requests travel on a link: one with its own script, or several in a batch. */
 import * as Result from "effect/Result"
-import { recordCommand } from "../telemetry.js"
+import { recordCommand } from "../diagnostics/telemetry.js"
 import type { BatchKind, BatchReply } from "./batch.js"
 import { Batch, batchScripts, readBatchReply, resendAlone, succeeded } from "./batch.js"
 import type { Call, Command } from "./connection/call.js"

@@ -5,10 +5,10 @@
  */
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
-import { lazy } from "../../helpers.js"
 import type { FlightEvent } from "../../port/flightStore.js"
 import type { Notice } from "../../port/inbox.js"
 import type { InboxEvent } from "../../port/store.js"
+import { lazy } from "../../runtime/helpers.js"
 
 /**
  * The longest message is an outcome of 65,536 bytes (redis/lua/flight.lua). One with 64 grants, the most that a script

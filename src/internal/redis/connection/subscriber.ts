@@ -19,7 +19,9 @@ import * as Latch from "effect/Latch"
 import * as Option from "effect/Option"
 import type * as Scope from "effect/Scope"
 import { BackendError } from "../../../DlockError.js"
-import { logIfDefect } from "../../defects.js"
+import { logIfDefect } from "../../diagnostics/defects.js"
+import { annotated } from "../../diagnostics/log.js"
+import { metrics } from "../../diagnostics/telemetry.js"
 import { monotonic } from "../../engine/clock.js"
 import {
   closeWithin,
@@ -28,12 +30,10 @@ import {
   suspectAfterMillis,
   suspectAfterRoundTrips
 } from "../../engine/limits.js"
-import { annotated } from "../../log.js"
 import type { FlightEvent } from "../../port/flightStore.js"
 import type { Notice } from "../../port/inbox.js"
 import { Inbox } from "../../port/inbox.js"
 import type { InboxEvent } from "../../port/store.js"
-import { metrics } from "../../telemetry.js"
 import type { Client, Connection } from "../driver/driver.js"
 import { listen } from "../driver/events.js"
 import { replaceable } from "../driver/lentIoredis.js"

@@ -7,7 +7,7 @@
 import type * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import type { BackendError } from "../../../DlockError.js"
-import { defined } from "../../assert.js"
+import { defined } from "../../diagnostics/assert.js"
 import type { Server } from "../connection/server.js"
 
 /** The driver's object for a socket. A reconnect creates a new one. */

@@ -1,8 +1,8 @@
 /** The common part of the adapters that replace a connection by a duplicate of the caller's client. */
 import * as Edition from "#edition"
 import * as Effect from "effect/Effect"
-import { detached } from "../../background.js"
-import { startAfter } from "../../helpers.js"
+import { detached } from "../../runtime/background.js"
+import { startAfter } from "../../runtime/helpers.js"
 import { isRefusal } from "../connection/failure.js"
 import type { ReplacementPolicy } from "../connection/replacementPolicy.js"
 import * as Servers from "../connection/server.js"

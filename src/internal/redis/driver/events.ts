@@ -1,7 +1,7 @@
 /** Listens to the events of a client, which several layers may share. */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
-import { detached } from "../../background.js"
+import { detached } from "../../runtime/background.js"
 import type { Client, Handler } from "./driver.js"
 
 /** The events of a client, and what each one passes. */

@@ -1,10 +1,10 @@
 /** Uses a caller's ioredis client, and a duplicate of it once its connection is of no use (R53, verified replacements). */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
+import { logWarning } from "../../diagnostics/log.js"
 import { silentMillis } from "../../engine/limits.js"
-import { currentFiber, startAfter } from "../../helpers.js"
-import { logWarning } from "../../log.js"
 import { stacklessError } from "../../port/errors.js"
+import { currentFiber, startAfter } from "../../runtime/helpers.js"
 import { RecordedDatabaseCheck } from "../connection/databaseCheck.js"
 import * as Distrust from "../connection/distrust.js"
 import { ReplacementPolicy } from "../connection/replacementPolicy.js"

@@ -9,7 +9,7 @@ import * as Scheduler from "effect/Scheduler"
 import type { Redis } from "ioredis"
 // Importing `createRequire` by name would clash with the banner that ES module bundles need for ioredis.
 import * as NodeModule from "node:module"
-import { messageOf } from "../../foreignErrors.js"
+import { messageOf } from "../../diagnostics/foreignErrors.js"
 
 interface Ioredis {
   readonly Redis: typeof Redis

@@ -2,7 +2,7 @@
 import * as Edition from "#edition"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
-import { annotated } from "../../log.js"
+import { annotated } from "../../diagnostics/log.js"
 import * as Failures from "../connection/failure.js"
 import { sendWithKey } from "../connection/probeKey.js"
 import type { Client } from "./driver.js"

@@ -1,5 +1,5 @@
 /** How the library's own ioredis clients open and close their sockets. */
-import { detached } from "../../background.js"
+import { detached } from "../../runtime/background.js"
 import type { Client, ClientOptions } from "./clients.js"
 
 /**

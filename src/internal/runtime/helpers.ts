@@ -4,8 +4,8 @@ import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
 import * as Option from "effect/Option"
 import type * as Scope from "effect/Scope"
+import { logIfDefect } from "../diagnostics/defects.js"
 import { detached } from "./background.js"
-import { logIfDefect } from "./defects.js"
 
 /** Creates a value at its first use. Imports stay cheap, because few programs use everything. */
 export const lazy = <A extends object | string>(make: () => A): () => A => {
