@@ -296,7 +296,7 @@ const model = [
     [
       "the sets of a flight go before its state",
       "R21",
-      "ipairs({ flight.followers, flight.marks, flight.outcomes }) do call",
+      "ipairs({ flight.followers, flight.expiries, flight.outcomes }) do call",
       "ipairs({ flight.outcomes }) do call"
     ]
   ]),
@@ -557,7 +557,7 @@ const lua = [
   ...inFile("src/internal/redis/lua/grace.lua", [
     ["another process counts as the same server", "R42", "~= run then return false end", "~= run then end"],
     ["a promoted replica counts as the server that it was", "R42", "present == former or ", "true or "],
-    ["a server of a quorum that was emptied grants at once", "R42", "if isKnown and mark", "if false and mark"]
+    ["a server of a quorum that was emptied grants at once", "R42", "if isKnown and createdAt", "if false and createdAt"]
   ]),
   ...inFile("src/internal/redis/lua/age.lua", [
     ["the shortest time counts", "R42", "math.max(noted, watchedMillis)", "math.min(noted, watchedMillis)"]

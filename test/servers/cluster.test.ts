@@ -198,8 +198,8 @@ describe.each(ways)("a cluster, through $way", ({ isLent, way }) => {
         ask(server, async (client) => {
           const [key = "", ...others] = await client.keys("dlock:server:*")
           assert.lengthOf(others, 0)
-          const [run, former, mark] = (await client.hget(key, "age"))!.split(" ")
-          await client.hset(key, "age", `${run} ${former} ${mark} 99999999`)
+          const [run, former, createdAt] = (await client.hget(key, "age"))!.split(" ")
+          await client.hset(key, "age", `${run} ${former} ${createdAt} 99999999`)
         }))
       const later = yield* serveCold("", { cluster: clusterOf(world), isLent, graceAfterRestart: "1 minute" })
       yield* later.dlock.withMulti(Effect.void, keys, { wait: 0 })

@@ -23,8 +23,8 @@ const setup = Effect.gen(function*() {
     Effect.map(connectRedis(url, { prefix, ...graceMillis && { graceMillis } }), (one) => new Client(one, "k"))
   const young = yield* connect(long)
   const noted = Effect.promise(() => redis.hget(`${prefix}:server`, "age"))
-  const [run, former, mark] = ((yield* Effect.repeat(noted, { until: (text) => text !== null })) ?? "").split(" ")
-  yield* Effect.promise(() => redis.hset(`${prefix}:server`, "age", `${run} ${former} ${mark} ${2 * long}`))
+  const [run, former, createdAt] = ((yield* Effect.repeat(noted, { until: (text) => text !== null })) ?? "").split(" ")
+  yield* Effect.promise(() => redis.hset(`${prefix}:server`, "age", `${run} ${former} ${createdAt} ${2 * long}`))
   const [plain, old] = [yield* connect(), yield* connect(long)]
   yield* old.store.ready!([target("k")])
   return { young, old, plain }
@@ -89,7 +89,7 @@ describe("a server that may have started anew", () => {
     }))
 })
 
-const unknown = { run: "", former: "", history: "", mark: "", watchedMillis: 0, uptimeMillis: 0 }
+const unknown = { run: "", former: "", history: "", createdAt: "", watchedMillis: 0, uptimeMillis: 0 }
 
 describe("the note about how long a server was watched", () => {
   const make = () => {

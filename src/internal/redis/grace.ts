@@ -100,7 +100,7 @@ export const make = (
     return grace
   })
 
-const unknown: Omit<Lua.Age, "_tag"> = { run: "", former: "", history: "", mark: "", watchedMillis: 0, uptimeMillis: 0 }
+const unknown: Omit<Lua.Age, "_tag"> = { run: "", former: "", history: "", createdAt: "", watchedMillis: 0, uptimeMillis: 0 }
 
 const foreign = "it holds another program's data. Use another `prefix`, or remove the key"
 
@@ -164,7 +164,7 @@ export class Watch {
         this.refusal = server._tag === "Foreign" ? unusableNote(noteKey, foreign) : undefined
         if (server._tag === "Foreign") return
         const isSame = server.run === this.server.run && server.former === this.server.former &&
-          (server.mark === this.server.mark || !losesWithData)
+          (server.createdAt === this.server.createdAt || !losesWithData)
         // The reply dates from when the poll was sent, and this process has continued to watch the server since.
         const watchedMillis = Math.max(server.watchedMillis, isSame ? this.watchedMillis() : 0)
         this.server = { ...server, watchedMillis }
@@ -240,8 +240,8 @@ export class Watch {
 
   /** Tells a script how long the server was watched, in the form that grace.lua reads. */
   addTo(keys: Array<string>, args: Array<string | number>): void {
-    const { grace: { losesWithData, millis }, server: { former, history, mark, run } } = this
+    const { grace: { losesWithData, millis }, server: { former, history, createdAt, run } } = this
     if (losesWithData) keys.push(defined(this.noteKey(), "a server of a quorum has a note"))
-    args.push(`grace ${millis} ${this.watchedMillis()} ${run} ${former} ${history} ${losesWithData ? mark : ""}`)
+    args.push(`grace ${millis} ${this.watchedMillis()} ${run} ${former} ${history} ${losesWithData ? createdAt : ""}`)
   }
 }

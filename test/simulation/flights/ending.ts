@@ -1,4 +1,4 @@
-/** Checks that flights leave nothing behind once all callers have finished and all marks have expired. */
+/** Checks that flights leave nothing behind once all callers have finished and all entries have expired. */
 import type { World } from "../world.js"
 
 export const checkNothingLeft = (world: World): void => {

@@ -187,7 +187,7 @@ describe("the keys of a flight", () => {
       leads(yield* a.join("A"))
       follows(yield* b.join("B"))
       yield* a.finish("A", "x", { retention: short })
-      // A mark lasts as long as a copy can arrive.
+      // An entry lasts as long as a copy can arrive.
       yield* Effect.sleep(5_100)
       assert.deepStrictEqual(yield* left, [])
     }))

@@ -1,13 +1,13 @@
 --- The note in which processes share how long they have watched a server (R42, restart grace).
 ---@class ServerKeys
----@field note key hash; its field `age` is `run former mark watched`. It never expires
+---@field note key hash; its field `age` is `run former createdAt watched`. It never expires
 
 --- Identifies the server, and says how long at least one process has watched it.
 ---@class Age
 ---@field run string identifies the server process
 ---@field former string identifies the history of another primary that it has taken over, if any
 ---@field history string identifies the history of its data
----@field mark string when the note was created. After a loss of all data there is another mark
+---@field createdAt string when the note was created. After a loss of all data it is another time
 ---@field watchedMillis integer
 ---@field uptimeMillis integer by the server's own clock, which can step
 
@@ -20,27 +20,27 @@
 ---@param run string from an earlier answer, or empty
 ---@param former string
 ---@param history string
----@param mark string
+---@param createdAt string
 ---@param watchedMillis integer
 ---@param losesWithData boolean whether a missing note means that leases are missing too, as in a quorum
 ---@return Age | Foreign
-return function(keys, run, former, history, mark, watchedMillis, losesWithData)
+return function(keys, run, former, history, createdAt, watchedMillis, losesWithData)
   local isWatched = isWatchedServer(run, former, history)
   local info, replication = call("INFO", "server"), call("INFO", "replication")
-  local notedRun, notedFormer, notedMark, noted = readNote(keys.note)
+  local notedRun, notedFormer, notedCreatedAt, noted = readNote(keys.note)
   if not notedRun and call("EXISTS", keys.note) == 1 then return "Foreign" end
   if notedRun and isWatchedServer(notedRun, notedFormer, "") then
-    if not isWatched or losesWithData and mark ~= notedMark then watchedMillis = 0 end
-    run, former, mark, watchedMillis = notedRun, notedFormer, notedMark, math.max(noted, watchedMillis)
+    if not isWatched or losesWithData and createdAt ~= notedCreatedAt then watchedMillis = 0 end
+    run, former, createdAt, watchedMillis = notedRun, notedFormer, notedCreatedAt, math.max(noted, watchedMillis)
   else
     if not isWatched or losesWithData then watchedMillis = 0 end
     run = string.match(info, "run_id:(%w+)")
     former = string.match(replication, "master_replid2:(%w+)") or "0"
-    mark = microDigits
+    createdAt = microDigits
   end
   -- A full Redis refuses this, but it also grants nothing new. A later call writes the note.
-  redis.pcall("HSET", keys.note, "age", run .. " " .. former .. " " .. mark .. " " .. text(watchedMillis))
+  redis.pcall("HSET", keys.note, "age", run .. " " .. former .. " " .. createdAt .. " " .. text(watchedMillis))
   local uptime = string.match(info, "uptime_in_seconds:(%-?%d+)") or 0
   history = string.match(replication, "master_replid:(%w+)") or ""
-  return "Age", run, former, history, mark, watchedMillis, math.max(0, 1000 * uptime)
+  return "Age", run, former, history, createdAt, watchedMillis, math.max(0, 1000 * uptime)
 end

@@ -44,5 +44,5 @@ function dropCache(flight)
   call("HDEL", flight.state, "#kept", "#keep", "#cache", "#retry")
   if not neededUntil then return end
   if readableUntil <= now then call("HDEL", flight.outcomes, flight.cached) end
-  call("ZADD", flight.marks, "XX", neededUntil, flight.cached)
+  call("ZADD", flight.expiries, "XX", neededUntil, flight.cached)
 end

@@ -1,10 +1,10 @@
 --- R21 (everything expires): how long the keys of a lock stay. `till` in the record is never later than the expiry of
 --- either key, because the scripts of all releases trust it.
 
--- A record outlives its entries and its last fence by at least MARGIN. It gets LINGER, so that not every renewal must
+-- A record outlives its entries and its last fence by at least MARGIN. It gets HEADROOM, so that not every renewal must
 -- change its expiry.
 MARGIN = 10000
-LINGER = 30000
+HEADROOM = 30000
 -- Without the high-water mark, it outlives its entries by a day, so that fences grow, and gets an hour more.
 DAY = 86400000
 HOUR = 3600000
@@ -12,7 +12,7 @@ HOUR = 3600000
 -- The expiry of a record with this last fence, whose latest entry ends then. Raises the mark to that fence.
 function expiryFor(ends, last)
   if not raiseHighWater(last) then return text(ends + DAY + HOUR) end
-  return text(math.max(ends, math.ceil(last / 1000)) + LINGER)
+  return text(math.max(ends, math.ceil(last / 1000)) + HEADROOM)
 end
 
 -- Whether a record that expires at `till` may get an entry that ends then.
@@ -54,8 +54,8 @@ function extendLockExpiry(lock, ends, isGrant)
   expireLock(lock, lock.till)
 end
 
--- Whether a record has the expiry of a lease of more than a minute, or a day that the mark may make needless.
-function mayExpireSooner(till) return mayRaiseHighWater and till - now > 60000 + LINGER end
+-- Whether a record expires more than a minute later than a released one needs to, now that the mark keeps its fence.
+function mayExpireSooner(till) return mayRaiseHighWater and till - now > 60000 + HEADROOM end
 
 -- When the last entry ends in the part of the order that begins at this score, or a time in the past if it has none.
 function lastEndIn(lock, part)
@@ -79,7 +79,7 @@ end
 -- second.
 function isHotKey(till, ends, fence)
   local spare = till - ends
-  return spare ~= LINGER and spare ~= DAY + HOUR and nowMicros - fence < 1000000
+  return spare ~= HEADROOM and spare ~= DAY + HOUR and nowMicros - fence < 1000000
 end
 
 -- Rewrites the record of a lock that has no token left. A new hash takes less than half the memory of one that had

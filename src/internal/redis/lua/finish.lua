@@ -1,15 +1,15 @@
 -- The most arguments in one call, because Lua has a limit.
 MAX_ARGUMENTS = 1000
 
--- Lets followers read the outcome until `readableUntil`, and notifies them. Adds their marks and entries to the lists.
-function serveFollowers(flight, living, run, readableUntil, payload, marks, entries)
+-- Lets followers read the outcome until `readableUntil`, and notifies them. Adds their expiries and entries to the lists.
+function serveFollowers(flight, living, run, readableUntil, payload, expiries, entries)
   local rest, ends = (flight.forgottenAt or nowDigits) .. " " .. run, text(readableUntil)
   for from = 1, #living, MAX_ARGUMENTS do
     local some = { unpack(living, from, math.min(#living, from + MAX_ARGUMENTS - 1)) }
     for i, value in ipairs(call("HMGET", flight.state, unpack(some))) do
       local hasEntry, notAfter, inbox = parseEntry(value)
       if hasEntry then
-        marks[#marks + 1], marks[#marks + 2] = ends, some[i]
+        expiries[#expiries + 1], expiries[#expiries + 2] = ends, some[i]
         entries[#entries + 1], entries[#entries + 2] = some[i], "o " .. notAfter .. " " .. rest
         addOutcomeMessage(flight, inbox, some[i], payload)
       end
@@ -49,7 +49,7 @@ end
 --- Another token has led since.
 ---@class Superseded
 
---- Ends the flight, and notifies the followers, which can read the payload for a while. A copy finds the mark of the
+--- Ends the flight, and notifies the followers, which can read the payload for a while. A copy finds the entry of the
 --- first command, and has the same answer (R33, late finishes).
 ---@param flight FlightKeys
 ---@param token string
@@ -71,8 +71,8 @@ return function(flight, token, notAfter, retentionMillis, keepMillis, staleMilli
   endedAt = endedAt > 0 and math.min(endedAt, now) or now
   local cachedUntil = endedAt + keepMillis + staleMillis
   local isCached = keepMillis > 0 and cachedUntil > now and mayCache(flight, isFailure)
-  local expiredMarks, deadFollowers, outcomeCount = findExpired(flight)
-  if #expiredMarks + #deadFollowers > 0 then sweepFlight(flight, expiredMarks, deadFollowers) end
+  local expired, deadFollowers, outcomeCount = findExpired(flight)
+  if #expired + #deadFollowers > 0 then sweepFlight(flight, expired, deadFollowers) end
   local living = livingFollowers(flight)
   -- R8 (failure isolation): the first write is a delete, so a full Redis accepts the writes that follow.
   call("HDEL", flight.state, "#leader", "#ends", "#ttl", "#about")
@@ -86,21 +86,21 @@ return function(flight, token, notAfter, retentionMillis, keepMillis, staleMilli
   local till = text(ends)
   times = endedAt < now and text(endedAt) or nowDigits
   if flight.forgottenAt then times = times .. " " .. flight.forgottenAt end
-  local marks, entries = { till, token }, { token, "d " .. joinNotAfter .. " " .. times }
-  if #living > 0 then serveFollowers(flight, living, token, readableUntil, payload, marks, entries) end
+  local expiries, entries = { till, token }, { token, "d " .. joinNotAfter .. " " .. times }
+  if #living > 0 then serveFollowers(flight, living, token, readableUntil, payload, expiries, entries) end
   if flight.cached and (isCached or endsCache) then dropCache(flight) end
   if isCached then
     local terms = { token, text(keepMillis), text(staleMillis), text(readableUntil), text(neededUntil) }
     local keep = isFailure and "0" or text(keepMillis)
     call("HSET", flight.state, "#kept", token, "#keep", keep, "#cache", table.concat(terms, " "))
   end
-  for from = 1, #marks, MAX_ARGUMENTS do
-    local to = math.min(#marks, from + MAX_ARGUMENTS - 1)
-    till = addDeadlines(flight.marks, till, unpack(marks, from, to))
+  for from = 1, #expiries, MAX_ARGUMENTS do
+    local to = math.min(#expiries, from + MAX_ARGUMENTS - 1)
+    till = addDeadlines(flight.expiries, till, unpack(expiries, from, to))
     call("HSET", flight.state, unpack(entries, from, to))
   end
   -- R21 (everything expires): there is no leader and no follower any more, so the keys must last only as long as the
-  -- marks.
+  -- expiries.
   call("PEXPIREAT", flight.state, till)
   if hasReaders or outcomeCount > 0 then call("PEXPIREAT", flight.outcomes, till) end
   if #living > 0 then publish() end

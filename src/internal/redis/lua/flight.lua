@@ -20,7 +20,7 @@
 ---@class FlightKeys
 ---@field state key hash
 ---@field followers key sorted set: token by the end of its liveness
----@field marks key sorted set: the expiry index of the entries d, o and x
+---@field expiries key sorted set, `marks` in Redis: the expiry index of the entries d, o and x
 ---@field outcomes key hash: payload by the token that led the run
 
 ---@class Leads
@@ -68,11 +68,11 @@ function openFlight(flight, token)
 end
 
 -- R8 (failure isolation): fails for a hash of another program, before the first write. In a flight without a leader,
--- each mark and each follower has an entry in the hash. If Redis has evicted the sets, the format of one field shows
+-- each expiry and each follower has an entry in the hash. If Redis has evicted the sets, the format of one field shows
 -- whose hash it is.
 function refuseForeign(flight)
   if flight.leader or flight.cached or call("HLEN", flight.state) == 0 then return end
-  local token = call("ZRANGE", flight.marks, "-1", "-1")[1] or call("ZRANGE", flight.followers, "-1", "-1")[1]
+  local token = call("ZRANGE", flight.expiries, "-1", "-1")[1] or call("ZRANGE", flight.followers, "-1", "-1")[1]
   if token and call("HGET", flight.state, token) then return end
   local fields = redis.pcall("HSCAN", flight.state, "0", "COUNT", "10")[2] or {}
   if fields[1] and string.sub(fields[1], 1, 1) ~= "#" and not parseEntry(fields[2]) then
@@ -102,9 +102,9 @@ function extendExpiry(flight, deadline)
   if deadline <= flight.till then return false end
   -- R8 (failure isolation): a key of another program fails here, before the first write.
   call("HLEN", flight.outcomes)
-  flight.till = math.max(deadline, lastOf(flight.followers), lastOf(flight.marks))
+  flight.till = math.max(deadline, lastOf(flight.followers), lastOf(flight.expiries))
   local till = text(flight.till)
-  for _, key in ipairs({ flight.followers, flight.marks, flight.outcomes }) do call("PEXPIREAT", key, till) end
+  for _, key in ipairs({ flight.followers, flight.expiries, flight.outcomes }) do call("PEXPIREAT", key, till) end
   return call("PEXPIREAT", flight.state, till) == 0
 end
 
@@ -113,7 +113,7 @@ function writeTombstone(flight, token, notAfter)
   if notAfter > now then
     local isNew = extendExpiry(flight, notAfter)
     local digits = text(notAfter)
-    addDeadlines(flight.marks, text(flight.till), digits, token)
+    addDeadlines(flight.expiries, text(flight.till), digits, token)
     call("HSET", flight.state, token, "x " .. digits .. " ")
     if isNew then call("PEXPIREAT", flight.state, text(flight.till)) end
   else
@@ -137,19 +137,19 @@ end
 -- because converting a number takes longer.
 MAX_SWEPT = "64"
 
--- Returns expired marks, expired followers, and the number of outcomes. R8 (failure isolation): after this the script
+-- Returns expired entries, expired followers, and the number of outcomes. R8 (failure isolation): after this the script
 -- has read each key, so a key of another type has made it fail before the first write.
 function findExpired(flight)
   local outcomes = call("HLEN", flight.outcomes)
-  return call("ZRANGEBYSCORE", flight.marks, "-inf", nowDigits, "LIMIT", "0", MAX_SWEPT),
+  return call("ZRANGEBYSCORE", flight.expiries, "-inf", nowDigits, "LIMIT", "0", MAX_SWEPT),
     call("ZRANGEBYSCORE", flight.followers, "-inf", nowDigits, "LIMIT", "0", MAX_SWEPT), outcomes
 end
 
-function sweepFlight(flight, marks, followers)
-  if #marks > 0 then
-    call("ZREM", flight.marks, unpack(marks))
-    call("HDEL", flight.outcomes, unpack(marks))
-    call("HDEL", flight.state, unpack(marks))
+function sweepFlight(flight, expired, followers)
+  if #expired > 0 then
+    call("ZREM", flight.expiries, unpack(expired))
+    call("HDEL", flight.outcomes, unpack(expired))
+    call("HDEL", flight.state, unpack(expired))
   end
   for _, token in ipairs(followers) do
     local _, notAfter = readEntry(flight, token)
@@ -217,8 +217,8 @@ end
 
 -- R21 (everything expires): makes all keys expire with the latest deadline in them.
 function closeFlight(flight)
-  local till = math.max(flight.leader and flight.till or 0, lastOf(flight.followers), lastOf(flight.marks))
-  for _, key in ipairs({ flight.state, flight.followers, flight.marks, flight.outcomes }) do
+  local till = math.max(flight.leader and flight.till or 0, lastOf(flight.followers), lastOf(flight.expiries))
+  for _, key in ipairs({ flight.state, flight.followers, flight.expiries, flight.outcomes }) do
     if till > now then call("PEXPIREAT", key, text(till)) else call("DEL", key) end
   end
 end

@@ -17,7 +17,7 @@ function isWatchedServer(run, former, history)
   return present == former or not string.find(present, "[^0]")
 end
 
--- Reads the note of age.lua: run, former, mark, and how long the server was watched. Other data is no note.
+-- Reads the note of age.lua: run, former, createdAt, and how long the server was watched. Other data is no note.
 function readNote(note)
   local age = redis.pcall("HGET", note, "age")
   if type(age) == "table" and not string.find(age.err, "WRONGTYPE") then error(age.err) end
@@ -26,10 +26,10 @@ end
 
 -- The end of the grace, or 0.
 graceUntil = string.sub(ARGV[#ARGV], 1, 6) == "grace " and (function()
-  local grace, watched, run, former, history, mark =
+  local grace, watched, run, former, history, createdAt =
     string.match(ARGV[#ARGV], "^grace (%d+) (%d+) (%w*) (%w*) (%w*) (%S*)$")
   local isKnown = isWatchedServer(run, former, history)
   -- In a quorum, this server can have lost its data without a restart, while the other servers still have theirs.
-  if isKnown and mark ~= "" then isKnown = select(3, readNote(KEYS[#KEYS])) == mark end
+  if isKnown and createdAt ~= "" then isKnown = select(3, readNote(KEYS[#KEYS])) == createdAt end
   return now + grace - (isKnown and watched or 0)
 end)() or 0

@@ -37,7 +37,7 @@ return function(flight, token, ttlMillis, notAfter, inbox, replaces, keepMillis,
     return "Follows", ttlMillis, flight.ends - now, flight.forgottenAt and 1 or 0
   end
   -- Usually there is no key yet.
-  local isNew = call("EXISTS", flight.state, flight.followers, flight.marks, flight.outcomes) == 0
+  local isNew = call("EXISTS", flight.state, flight.followers, flight.expiries, flight.outcomes) == 0
   if not isNew then
     refuseForeign(flight)
     if flight.leader then forgetLeader(flight) end

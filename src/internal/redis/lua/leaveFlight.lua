@@ -8,9 +8,9 @@ return function(flight, token, tombstoneUntil, returnsRevalidation)
   local kind, notAfter = openFlight(flight, token)
   -- R8 (failure isolation): a delete that deletes nothing. After it, a full Redis accepts writes.
   call("HDEL", flight.state, "#")
-  local marks, followers = findExpired(flight)
-  if #marks + #followers > 0 then
-    sweepFlight(flight, marks, followers)
+  local expired, followers = findExpired(flight)
+  if #expired + #followers > 0 then
+    sweepFlight(flight, expired, followers)
     kind, notAfter = openFlight(flight, token)
   end
   if returnsRevalidation then call("HDEL", flight.state, "#retry") end

@@ -12,9 +12,9 @@ function refreshEntry(item, metadata)
   local kind, notAfter, rest = openFlight(flight, item.token)
   -- R8 (failure isolation): a delete that deletes nothing. After it, a full Redis accepts writes.
   call("HDEL", flight.state, "#")
-  local marks, followers = findExpired(flight)
-  if #marks + #followers > 0 then
-    sweepFlight(flight, marks, followers)
+  local expired, followers = findExpired(flight)
+  if #expired + #followers > 0 then
+    sweepFlight(flight, expired, followers)
     kind, notAfter, rest = openFlight(flight, item.token)
   end
   local answer = { renewEntry(flight, item.token, item.ttlMillis, metadata, kind, notAfter, rest) }
