@@ -4,15 +4,15 @@
  * @module
  * @since 0.1.0
  */
-import * as Edition from "#edition"
+import type * as Edition from "#edition"
 import type * as Effect from "effect/Effect"
-import * as Schema from "effect/Schema"
 import type * as Scope from "effect/Scope"
 import type { BackendError, InvalidKeyError, LockAcquisitionError } from "./DlockError.js"
 import { callSite } from "./internal/api/callSite.js"
 import type { Dlock } from "./internal/api/tag.js"
 import { withDlock } from "./internal/api/tag.js"
 import type { TicketFields } from "./internal/api/ticket.js"
+import { schema } from "./internal/api/ticket.js"
 import type * as Lock from "./Lock.js"
 
 /**
@@ -56,11 +56,7 @@ export interface Ticket extends TicketFields {}
 export const Ticket: Edition.Codec<
   Ticket,
   { readonly kind: Ticket["kind"]; readonly key: string; readonly token: string }
-> = Schema.Struct({
-  kind: Schema.Literals(["lock", "semaphore", "readWriteLock"]),
-  key: Schema.String,
-  token: Edition.secret
-})
+> = schema
 
 /**
  * Takes over a lock that another process handed over (`lock.handOver`), before all waiters and with a new fencing
