@@ -34,9 +34,14 @@ export const release = (
       (error) => isAwaited ? Effect.fail(error) : logFailure(engine, error)
     )
     if (Edition.hasEnded(releasing)) return void releasing.addObserver(resume)
-    // The loss of a scoped lock stops nothing by itself, and a scope that takes further locks after it is not stopping.
-    const stopsWork = ({ bound, scope }: Hold, lostAt: number): boolean =>
-      scope === undefined || (lostAt > lease.requestedAt && (closing !== undefined || bound.isLossAwaited === true))
+    const stopsWork = ({ bound, scope }: Hold, lostAt: number): boolean => {
+      const isGuarded = scope === undefined
+      // A scope that takes further locks after a loss is not stopping.
+      const isNewLoss = lostAt > lease.requestedAt
+      // The loss of a scoped lock stops nothing by itself.
+      const isScopeStopping = closing !== undefined || bound.isLossAwaited === true
+      return isGuarded || (isNewLoss && isScopeStopping)
+    }
     const interests = () =>
       Holds.surroundingsOf(fiber, closing).map(({ encloses, holds }): LostHolds.Interest => ({
         holds,

@@ -35,28 +35,34 @@ const cells = lazy(() =>
   )
 )
 
-const add = (inherited: Context.Context<never>, snapshot: Snapshot) => Edition.addByKey(inherited, snapshot.key, snapshot)
+const add = (inherited: Context.Context<never>, snapshot: Snapshot) =>
+  Edition.addByKey(inherited, snapshot.key, snapshot)
 
 /** Adds the snapshot, or replaces the one with the same key. */
 export const withSnapshot = (inherited: Context.Context<never>, snapshot: Snapshot): Context.Context<never> => {
   for (const cell of cells()) {
     const present = Context.get(inherited, cell)
     if (present === snapshot) return inherited
-    if (present === undefined || present.key === snapshot.key) return add(Context.add(inherited, cell, snapshot), snapshot)
+    if (present === undefined || present.key === snapshot.key) {
+      return add(Context.add(inherited, cell, snapshot), snapshot)
+    }
   }
   const needed = snapshotsIn(inherited).filter(({ holds }) => !holds.isEmpty).sort((a, b) => a.number - b.number)
   return withSnapshot(needed.reduce(add, Context.add(withoutSnapshots(inherited), cells()[0], needed[0])), snapshot)
 }
 
 /** The first cell has it, so that a fiber can tell cheaply whether it has inherited any snapshot. */
-export const oldestSnapshotIn = (inherited: Context.Context<never>): Snapshot | undefined => Context.get(inherited, cells()[0])
+export const oldestSnapshotIn = (inherited: Context.Context<never>): Snapshot | undefined =>
+  Context.get(inherited, cells()[0])
 
 /** The latest snapshot of each fiber. */
 export const snapshotsIn = (inherited: Context.Context<never>): ReadonlyArray<Snapshot> => {
   if (oldestSnapshotIn(inherited) === undefined) return []
   const latest = new Map<HoldIndex, Snapshot>()
   for (const value of Edition.servicesOf(inherited).values()) {
-    if (value instanceof Snapshot && value.number > (latest.get(value.holds)?.number ?? 0)) latest.set(value.holds, value)
+    if (value instanceof Snapshot && value.number > (latest.get(value.holds)?.number ?? 0)) {
+      latest.set(value.holds, value)
+    }
   }
   return [...latest.values()]
 }

@@ -100,7 +100,14 @@ export const make = (
     return grace
   })
 
-const unknown: Omit<Lua.Age, "_tag"> = { run: "", former: "", history: "", createdAt: "", watchedMillis: 0, uptimeMillis: 0 }
+const unknown: Omit<Lua.Age, "_tag"> = {
+  run: "",
+  former: "",
+  history: "",
+  createdAt: "",
+  watchedMillis: 0,
+  uptimeMillis: 0
+}
 
 const foreign = "it holds another program's data. Use another `prefix`, or remove the key"
 

@@ -40,7 +40,11 @@ end
 -- R44 (expiries first): makes the lock outlive a deadline, before that deadline is written. `isGrant` says that
 -- `lock.last` is new.
 function extendLockExpiry(lock, ends, isGrant)
-  if (isGrant and prepareGrant or lastsFor)(lock.till, ends, lock.last) then return end
+  if isGrant then
+    if prepareGrant(lock.till, ends, lock.last) then return end
+  elseif lastsFor(lock.till, ends) then
+    return
+  end
   if lock.isVersion1 then
     call("DEL", lock.record)
     lock.isVersion1 = false

@@ -1,7 +1,7 @@
 -- The most arguments in one call, because Lua has a limit.
 MAX_ARGUMENTS = 1000
 
--- Lets followers read the outcome until `readableUntil`, and notifies them. Adds their expiries and entries to the lists.
+-- Lets followers read the outcome until `readableUntil`, and notifies them. Adds them to both lists.
 function serveFollowers(flight, living, run, readableUntil, payload, expiries, entries)
   local rest, ends = (flight.forgottenAt or nowDigits) .. " " .. run, text(readableUntil)
   for from = 1, #living, MAX_ARGUMENTS do
@@ -100,7 +100,7 @@ return function(flight, token, notAfter, retentionMillis, keepMillis, staleMilli
     call("HSET", flight.state, unpack(entries, from, to))
   end
   -- R21 (everything expires): there is no leader and no follower any more, so the keys must last only as long as the
-  -- expiries.
+  -- entries.
   call("PEXPIREAT", flight.state, till)
   if hasReaders or outcomeCount > 0 then call("PEXPIREAT", flight.outcomes, till) end
   if #living > 0 then publish() end

@@ -56,6 +56,8 @@ function raiseHighWater(fence)
   readHighWater()
   local number = fence + 0
   if not highWater or isFarAhead(number) then return false end
-  if number > highWater then highWater = writeHighWater(fence) and number end
-  return highWater ~= false
+  if number <= highWater then return true end
+  local isWritten = writeHighWater(fence)
+  highWater = isWritten and number
+  return isWritten
 end
