@@ -1,8 +1,8 @@
 /**
  * Tells a fork which locks it was forked under (G88, re-entrancy).
  *
- * On Effect 4 the snapshots are in the fiber's context, beside all services of the program. Adding an entry is cheap there,
- * but listing or removing entries visits every service. So an outdated snapshot stays until several have piled up.
+ * On Effect 4 the snapshots are in the fiber's context, beside all services of the program. Adding an entry is cheap
+ * there, but listing or removing entries visits every service. So outdated snapshots stay until several have piled up.
  */
 import * as Edition from "#edition"
 import * as Arr from "effect/Array"
@@ -25,8 +25,8 @@ export class Snapshot {
 }
 
 /**
- * Each new snapshot also fills a cell, and the snapshots are pruned when none is free. A counter would not do, because a
- * `provide` of a captured context would set it back.
+ * Each new snapshot also fills a cell, and the snapshots are pruned when none is free. A counter would not do,
+ * because a `provide` of a captured context would set it back.
  */
 const cells = lazy(() =>
   Arr.makeBy(
