@@ -4,6 +4,7 @@ import type { BuildOptions } from "esbuild"
 import { build } from "esbuild"
 import * as fs from "node:fs"
 import * as path from "node:path"
+import ts from "typescript"
 import type { RedisServer } from "../support/redisServer.js"
 import { ensureRedisServer, startRedis } from "../support/redisServer.js"
 import type { Edition } from "./consumers.js"
@@ -115,7 +116,12 @@ const suite = ({ formats, major, peers }: Edition): void => {
     await pnpm(full, tarball, ...peers, "iovalkey", "@types/node@22")
     // Many projects have an old node-redis for something else, and npm checks optional peers too.
     await npm(bare, tarball, `effect@${major}`, "redis@4", "@types/node@22")
-    first = write(full, "first.js", readmePrograms(server.url)[0]!.replace(/"\d+ seconds"/, `"10 millis"`))
+    const readme = readmePrograms(server.url)[0]!.replace(/sleep\("\d+ seconds"\)/, "sleep(10)")
+    first = write(
+      full,
+      "first.js",
+      ts.transpile(readme, { module: ts.ModuleKind.ESNext, target: ts.ScriptTarget.ES2022 })
+    )
   })
 
   for (const [name, bundler] of Object.entries(bundlers)) {

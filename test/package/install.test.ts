@@ -78,7 +78,7 @@ afterAll(async () => {
   fs.rmSync(workspace, { recursive: true, force: true })
 })
 
-/** Runs each of README's programs in a project. Its key is taken at first, so it must show up in the queue. */
+/** Runs each of README's programs in a project. Its key is taken at first, so it must give up or show up in the queue. */
 const runReadme = (folder: string): Promise<void> =>
   Effect.gen(function*() {
     const dlock = yield* Dlock.Dlock
@@ -86,13 +86,16 @@ const runReadme = (folder: string): Promise<void> =>
     const blocks = readmePrograms(server.url)
     assert.isNotEmpty(blocks)
     for (const block of blocks) {
-      const { outputText } = ts.transpileModule(block, { compilerOptions: { module: ts.ModuleKind.ESNext } })
-      fs.writeFileSync(path.join(folder, "readme.js"), outputText)
+      const code = ts.transpile(block, { module: ts.ModuleKind.ESNext, target: ts.ScriptTarget.ES2022 })
+      fs.writeFileSync(path.join(folder, "readme.js"), code)
       const lock = yield* Dlock.lock(key)
-      const [printed] = yield* Effect.all([
-        Effect.promise(() => run(folder, process.execPath, "readme.js")),
-        Effect.andThen(untilWaiting(dlock, key, 1), lock.release)
-      ], { concurrency: 2 })
+      const program = Effect.promise(() => run(folder, process.execPath, "readme.js"))
+      if (block.includes("Dlock.once")) {
+        assert.include(yield* program, "another process is charging")
+        yield* lock.release
+      }
+      const releasing = Effect.andThen(untilWaiting(dlock, key, block.includes("withLock") ? 1 : 0), lock.release)
+      const [printed] = yield* Effect.all([program, releasing], { concurrency: 2 })
       assert.isNotEmpty(logged(block))
       for (const words of logged(block)) assert.include(printed, words)
       assert.isTrue(yield* isFree(dlock, key))
