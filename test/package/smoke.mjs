@@ -2,16 +2,25 @@
  * Uses what is public since versions 4.0.0 and 3.0.0, after all that was public then: `released.mjs` does that. Plain
  * JavaScript: it is run where the package is installed.
  */
+import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as Schema from "effect/Schema"
 import { Redis } from "ioredis"
 import assert from "node:assert/strict"
 import { Dlock, modules, RedisLayer, run, url, used } from "./released.mjs"
+
+const { DlockError, isDlockError } = modules.DlockError
 
 const later = Effect.gen(function*() {
   yield* Dlock.tryLock("tried")
   const held = yield* Effect.flip(Effect.scoped(Dlock.tryLock("tried")))
   assert.equal(held.reason, "Held")
+  assert.ok(isDlockError(held) && Schema.is(DlockError)(held))
+  const leads = yield* Deferred.make()
+  yield* Layer.build(modules.Singleton.layer("daemon", (lock) => Deferred.succeed(leads, lock.key)))
+  assert.equal(yield* Deferred.await(leads), "daemon")
+  used.add(DlockError).add(isDlockError).add(modules.Singleton.layer)
   // Another edition may have cached its outcome on this server.
   yield* Dlock.forget("kept")
   let runs = 0
