@@ -1,3 +1,10 @@
+/**
+ * A cache. While it is cold, one caller loads the product and all others wait for that result.
+ *
+ * Give the layer a `commandTimeout` well below the callers' timeout, such as 500 ms. Otherwise they time out before the
+ * library notices that Redis does not answer. docs/guide.md has the limits of the cache, and says how to change the
+ * shape of `Product`.
+ */
 import { Context, Effect, Schedule, Schema } from "effect"
 import { Dlock } from "effect-dlock"
 

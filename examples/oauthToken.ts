@@ -1,3 +1,9 @@
+/**
+ * Refreshes a single-use OAuth token. Read the warnings in docs/recipes.md before you change it.
+ *
+ * All requests that saw the same 401 share one exchange. If that fails, the old token stays cached, so the next 401
+ * tries again. Redis stores the access token as plain text, but not the refresh token, which the job does not return.
+ */
 import { Context, Duration, Effect, Exit, Schema } from "effect"
 import { Dlock } from "effect-dlock"
 

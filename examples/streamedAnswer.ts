@@ -1,3 +1,10 @@
+/**
+ * `fanout` shares only the final result. To let every caller watch a long answer grow, this job also appends each chunk
+ * to a Redis Stream, through an ioredis client of your own.
+ *
+ * Each element is the whole text so far, because a new run after a crash may produce different text. Callers poll the
+ * stream, since a blocking read would need a connection for each of them.
+ */
 import { Effect, Fiber, Schedule, Stream } from "effect"
 import { Dlock } from "effect-dlock"
 import type { Redis } from "ioredis"

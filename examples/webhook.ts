@@ -1,3 +1,11 @@
+/**
+ * Deliveries of a webhook that arrive together share one run, and later ones get its result from Redis. A failure is
+ * not cached, so the sender's next attempt runs the handler again. Answer the sender after `onPayment` has succeeded.
+ * If your job's result is not JSON, end the job with `Effect.asVoid`.
+ *
+ * The handler can still run twice if it exceeds `maxRun`, its process dies, or Redis loses its data. Where that would
+ * do harm, record the event id in the same transaction as the payment.
+ */
 import { Context, Effect } from "effect"
 import { Dlock } from "effect-dlock"
 

@@ -257,6 +257,9 @@ export interface Locks {
    * and can still make calls. When they, all calls of `fanout` and the refreshes of `stale` have ended, the connections
    * are closed.
    *
+   * A call that a job has made waits for a lock only until that job has ended. A handle that is not released delays the
+   * shutdown by its `ttl`, even with `renew: false`. After 5 seconds, the keys that it waits for are logged.
+   *
    * Inside a job it only begins the shutdown, because it would otherwise wait for that job.
    */
   readonly close: () => Promise<void>

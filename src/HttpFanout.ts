@@ -80,6 +80,11 @@ export interface Options<Request> {
    * not 302 and 500), and sends them with their `Age`. It stores a response to a request with `Authorization` only if
    * the response has `Cache-Control: public`, `must-revalidate` or `s-maxage`. Defaults to none.
    *
+   * A response is fresh for its `s-maxage`, `max-age` or `Expires`, in that order, less its `Age`. One with `no-cache`
+   * or an invalid lifetime is not cached. A request bypasses the cache with `no-cache`, or with a `max-age` or
+   * `min-fresh` that is not met. `stale-while-revalidate`, `must-understand`, `max-stale`, `only-if-cached` and `Pragma`
+   * are ignored, and requests that differ only in `Cache-Control` or `Pragma` count as identical.
+   *
    * A successful `PUT`, `POST`, `DELETE` or `PATCH` through a client or middleware with `keep` removes the cached
    * responses for its URL in all processes.
    */
@@ -188,6 +193,9 @@ export const client: {
  *
  * **Interruption**: a client that disconnects does not affect the others. The handler is interrupted when no client is
  * left.
+ *
+ * What a route hides from the access log and the span stays hidden for all requests that share its response. A request
+ * that is cancelled while it waits never reaches its route, so its path is logged as `/REDACTED`.
  *
  * Behind a proxy that adds the address of the client (`X-Forwarded-For`), nothing is shared until you put that header
  * into `ignore`, or set a `key`.

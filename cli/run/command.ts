@@ -189,15 +189,26 @@ const runWith = (input: Input, ttl: Duration.Duration) =>
     )
   }).pipe(Effect.scoped, Effect.provide(connected({ ttl, commandTimeout: Duration.seconds(5) })))
 
+/** The help text indents only the first line of a description. */
+const description = `Run a command while holding a lock. It gets the variables DLOCK_KEY and DLOCK_FENCING_TOKEN, and is
+  stopped before its lease can expire. Exits with the exit code of the command, or with 75 if the lock
+  was not available. A plain lock, a semaphore (--permits) and a read-write lock (--read, --write) do
+  not exclude each other, even with the same key.
+
+  The command inherits the environment and standard streams, but has no controlling terminal. Ctrl-C is
+  forwarded, Ctrl-Z suspends only dlock, and /dev/tty cannot be opened. For a password prompt on Linux,
+  use: script -qec "git push" /dev/null. If the lock is lost, a program under script gets only SIGHUP,
+  which it can ignore. To keep dlock running after you log out, use setsid rather than nohup.
+
+  Each signal is forwarded once, but timeout and npm repeat it. Background jobs ignore SIGINT, so press
+  Ctrl-C again to stop them. Processes that the command leaves behind get 3 seconds, or after SIGTERM or
+  SIGINT --ttl if that is longer. Then they get SIGTERM, and SIGKILL a fifth of --ttl later. The exit
+  code is still that of the command, or 76 if the lock is lost or released meanwhile.`
+
 export const run = Command.make("run", input, (input) => Effect.flatMap(ttlOf(input), (ttl) => runWith(input, ttl)))
   .pipe(
     Command.validate(validate),
-    Command.withDescription(
-      "Run a command while holding a lock. It gets the variables DLOCK_KEY and DLOCK_FENCING_TOKEN, and is stopped " +
-        "before its lease can expire. Exits with the exit code of the command, or with 75 if the lock was not available. " +
-        "A plain lock, a semaphore (--permits) and a read-write lock (--read, --write) do not exclude each other, even " +
-        "with the same key."
-    ),
+    Command.withDescription(description),
     Command.withShortDescription("Run a command while holding a lock"),
     Command.withExamples([
       { command: "dlock run deploy -- ./deploy.sh --all", description: "Wait for the lock, then run" },

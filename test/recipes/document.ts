@@ -5,12 +5,9 @@ import { generated } from "../support/generated.js"
 
 const root = new URL("../../", import.meta.url)
 
-/** The pages link to these instead of showing them. */
-const onlyLinked = ["express.ts"]
-
-/** The examples that the pages show, as they name them. */
+/** The examples, as the pages name them. */
 export const examples = fs.readdirSync(new URL("examples", root))
-  .filter((file) => file.endsWith(".ts") && !onlyLinked.includes(file))
+  .filter((file) => file.endsWith(".ts"))
   .map((file) => `examples/${file}`)
 
 export const documents = ["docs/guide.md", "docs/migrating.md", "docs/promises.md", "docs/recipes.md"].map((page) =>
