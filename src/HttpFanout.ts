@@ -82,8 +82,8 @@ export interface Options<Request> {
    *
    * A response is fresh for its `s-maxage`, `max-age` or `Expires`, in that order, less its `Age`. One with `no-cache`
    * or an invalid lifetime is not cached. A request bypasses the cache with `no-cache`, or with a `max-age` or
-   * `min-fresh` that is not met. `stale-while-revalidate`, `must-understand`, `max-stale`, `only-if-cached` and `Pragma`
-   * are ignored, and requests that differ only in `Cache-Control` or `Pragma` count as identical.
+   * `min-fresh` that is not met. `stale-while-revalidate`, `must-understand`, `max-stale`, `only-if-cached` and
+   * `Pragma` are ignored, and requests that differ only in `Cache-Control` or `Pragma` count as identical.
    *
    * A successful `PUT`, `POST`, `DELETE` or `PATCH` through a client or middleware with `keep` removes the cached
    * responses for its URL in all processes.
