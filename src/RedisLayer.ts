@@ -100,9 +100,9 @@ const layerAt = (destination: () => Destination): Layer.Layer<Redis, BackendErro
 /**
  * Opens a connection and closes it with the scope of the layer. Fails only if ioredis rejects the options.
  *
- * Three defaults differ from ioredis: `connectTimeout` (5 seconds), `keepAlive` (10 seconds) and `retryStrategy` (50
- * ms, doubling up to 1 second, with jitter, without end). If a command exceeds `commandTimeout` of `Dlock.Options`, the
- * connection counts as dead, and is replaced by a new one.
+ * Its defaults for timeouts and reconnecting differ from those of ioredis, notably `connectTimeout` (5 seconds),
+ * `keepAlive` (10 seconds) and `retryStrategy` (50 ms, doubling up to 1 second, with jitter, without end). A connection
+ * that owes an answer and receives nothing for `commandTimeout` of `Dlock.Options` counts as dead, and is replaced.
  *
  * @since 0.1.0
  * @category Layers
