@@ -4,7 +4,6 @@ import * as fs from "node:fs"
 import * as os from "node:os"
 import * as path from "node:path"
 import { fileURLToPath } from "node:url"
-import ts from "typescript"
 import { readSources } from "../../scripts/lua/contract.mjs"
 import { typescriptOf } from "../../scripts/lua/typescript.mjs"
 import type { Mutation } from "./mutations.js"
@@ -34,32 +33,6 @@ const roundsOf = (mutations: ReadonlyArray<Mutation>): ReadonlyArray<ReadonlyMap
     else round.set(file, mutation)
   }
   return rounds
-}
-
-const typescriptProblemsOf = (mutations: ReadonlyArray<Mutation>): ReadonlyArray<string> => {
-  const { config } = ts.readConfigFile(path.join(root, "tsconfig.json"), read)
-  // Leaving a step out often leaves a name unused or a branch dead, and such code still runs.
-  const tolerated = { noUnusedLocals: false, allowUnreachableCode: true }
-  const { options } = ts.parseJsonConfigFileContent(config, ts.sys, root, tolerated)
-  const host = { ...ts.createCompilerHost(options), jsDocParsingMode: ts.JSDocParsingMode.ParseNone }
-  const files = mutations.map(({ file }) => path.join(root, file))
-  const original = ts.createProgram(files, options, host)
-  let previous = original
-  return roundsOf(mutations).flatMap((round) => {
-    const getSourceFile: typeof host.getSourceFile = (file, version) => {
-      const mutation = round.get(file)
-      return mutation === undefined
-        ? original.getSourceFile(file) ?? host.getSourceFile(file, version)
-        : ts.createSourceFile(file, mutated(mutation), version)
-    }
-    const program = ts.createProgram(files, options, { ...host, getSourceFile }, previous)
-    previous = program
-    return [...round].flatMap(([file, mutation]) => {
-      const source = program.getSourceFile(file)
-      const error = program.getSyntacticDiagnostics(source)[0] ?? program.getSemanticDiagnostics(source)[0]
-      return error === undefined ? [] : [problem(mutation, ts.flattenDiagnosticMessageText(error.messageText, " "))]
-    })
-  })
 }
 
 const luaFolder = path.join(root, "src/internal/redis/lua")
@@ -116,9 +89,5 @@ const luaProblemsOf = (mutations: ReadonlyArray<Mutation>): ReadonlyArray<string
 /** One line for each mutation that cannot be made, or does not compile. */
 export const problemsOf = (mutations: ReadonlyArray<Mutation>): ReadonlyArray<string> => {
   const placed = mutations.filter((mutation) => misplacementOf(mutation).length === 0)
-  return [
-    ...mutations.flatMap(misplacementOf),
-    ...typescriptProblemsOf(placed.filter(({ file }) => !file.endsWith(".lua"))),
-    ...luaProblemsOf(placed.filter(({ file }) => file.endsWith(".lua")))
-  ]
+  return [...mutations.flatMap(misplacementOf), ...luaProblemsOf(placed)]
 }

@@ -75,17 +75,12 @@ const run = async (...args: ReadonlyArray<string>) => {
   return { status, stdout, timedOut }
 }
 
-/** A quorum has a simulation of its own. */
-const isOfQuorum = ({ file }: Mutation): boolean => /quorum/.test(file)
-
 /** Most are found by the first seeds. If not, a suite that is close to it is quicker than many more. */
-const firstSeeds = (mutation: Mutation): number =>
-  // A world of a quorum takes a fifth of the time, and its suites take minutes.
-  isOfQuorum(mutation) ? 10 * seeds : Math.min(20, seeds)
+const firstSeeds = Math.min(20, seeds)
 
 /** What the simulation has against it, if anything. */
-const bySimulation = async (seeds: number, isOfQuorum = false): Promise<string | undefined> => {
-  const args = ["--seeds", String(seeds), "--bail", ...(isOfQuorum ? ["--quorum"] : [])]
+const bySimulation = async (seeds: number): Promise<string | undefined> => {
+  const args = ["--seeds", String(seeds), "--bail"]
   const { status, stdout, timedOut } = await run("--import", "tsx", "test/simulation/main.ts", ...args)
   if (status === 0) return undefined
   if (timedOut) return "simulation: does not end"
@@ -141,47 +136,33 @@ const bySuites = async (suites: ReadonlyArray<string>): Promise<string | undefin
   return undefined
 }
 
-/** The simulation runs the engine, singletons, flights, and the Redis store with its scripts. */
-const isSimulated = ({ file }: Mutation): boolean => !/internal\/(api|http|memory|tokens)\b|driver/.test(file)
-
 const inStore = (...names: ReadonlyArray<string>): ReadonlyArray<string> => names.map((name) => `test/store/${name}`)
 
 const ofBatches = ["test/redis", ...inStore("batches")]
 const ofScripts = ["test/redis", ...inStore("batches", "expiry", "scripts", "refusals", "copies", "traces")]
 
-/** The first pattern that matches a file names its suites. Quick and close ones come first. */
-const suitesByFile: ReadonlyArray<readonly [RegExp, ReadonlyArray<ReadonlyArray<string>>]> = [
-  [/quorum/, [["test/quorum"], ["test/servers/quorum"]]],
-  [/http/, [["test/http"]]],
-  [/replicas/, [["test/engine/confirmed"], ["test/servers/confirming"]]],
-  [/outbox|flushPolicy|batch\.ts|lua\/run|driver/, [ofBatches, ["test/store", "test/cost", "test/servers/oneSlot"]]],
-  [/light|fanout|lua\/(join|finish)/, [["test/engine/flights"], ["test/store/flights", "test/fanout"], [
-    "test/faults/fanout"
-  ]]],
-  [/redis/, [ofScripts, ["test/store", "test/released/records"], ["test/dlock", ".isolated."], ["test/faults"]]],
-  [/memory/, [inStore("memory.test.ts"), inStore("model.test.ts"), ["test/dlock", ".isolated."]]],
-  [/reentrancy/, [["test/dlock", ".isolated.", "test/fanout"], ["test/faults"]]]
-]
-
-const suitesOf = ({ file }: Mutation): ReadonlyArray<ReadonlyArray<string>> =>
-  suitesByFile.find(([pattern]) => pattern.test(file))?.[1] ??
-    [["test/engine"], ["test/dlock", ".isolated."], ["test/faults"]]
+/** Quick and close suites come first. */
+const suitesOf = ({ file }: Mutation): ReadonlyArray<ReadonlyArray<string>> => {
+  if (/lua\/run/.test(file)) return [ofBatches, ["test/store", "test/cost", "test/servers/oneSlot"]]
+  if (/lua\/(flight|join|finish)/.test(file)) return [["test/store/flights", "test/fanout"], ["test/faults/fanout"]]
+  return [ofScripts, ["test/store", "test/released/records"], ["test/dlock", ".isolated."], ["test/faults"]]
+}
 
 const finds = async (mutation: Mutation): Promise<string | Crash | undefined> => {
   const file = path.join(copy, mutation.file)
   const text = fs.readFileSync(file, "utf8")
   const write = async (text: string) => {
     fs.writeFileSync(file, text)
-    if (file.endsWith(".lua")) await run("scripts/lua.mjs")
+    await run("scripts/lua.mjs")
   }
   await write(text.split(mutation.find).join(mutation.replace))
   try {
     // A test that loads the library in a child process would report this crash as its own failure.
     const loaded = await run("--import", "tsx", "--import", "./src/HttpFanout.ts", "src/index.ts")
     if (loaded.status !== 0) return new Crash("the library does not load")
-    let found = isSimulated(mutation) ? await bySimulation(firstSeeds(mutation), isOfQuorum(mutation)) : undefined
+    let found = await bySimulation(firstSeeds)
     for (const suites of suitesOf(mutation)) found ??= await bySuites(suites)
-    return found ?? (isSimulated(mutation) ? await bySimulation(seeds, isOfQuorum(mutation)) : undefined)
+    return found ?? await bySimulation(seeds)
   } catch (error) {
     if (error instanceof Crash) return error
     throw error
