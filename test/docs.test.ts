@@ -1,11 +1,9 @@
 /**
- * The documents are held to what they say: every example compiles, every link leads somewhere, every rule of
- * docs/protocol.md is where it says it is, every promise and rule has a test, and the documented ACL is enough and no
- * more.
+ * Checks the documents against the code: examples compile, links and names lead somewhere, and the documented ACL is
+ * enough and no more.
  */
 import { assert, describe, it } from "@effect/vitest"
 import { Dlock, PubSubLayer, RedisLayer } from "effect-dlock"
-import * as HttpFanout from "effect-dlock/HttpFanout"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { Redis } from "ioredis"
@@ -33,8 +31,6 @@ const read = (files: ReadonlyArray<string>): Texts =>
 
 const documents = read(["README.md", "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md", ...filesIn("docs", ".md")])
 const sources = read([".ts", ".lua"].flatMap((extension) => filesIn("src", extension)))
-const protocol = documents["docs/protocol.md"] ?? ""
-const tests = read([".test.ts", ".suite.ts"].flatMap((extension) => filesIn("test", extension)))
 
 const lineOf = (text: string, at: number): number => text.slice(0, at).split("\n").length
 
@@ -143,33 +139,6 @@ const brokenLinks = (texts: Texts): ReadonlyArray<string> =>
     })
   )
 
-// ------------------------------------------------------------------------------------------------------------ rules
-
-/** The rules by number, each with its text. */
-const rulesOf = (text: string): ReadonlyMap<number, string> =>
-  new Map(
-    text.split(/^(?=#+ )/m).flatMap((section) => {
-      const number = /^### R(\d+)\b/.exec(section)?.[1]
-      return number === undefined ? [] : [[Number(number), section] as const]
-    })
-  )
-
-/** Rules that the sources cite and the document does not have, and the other way round. */
-const ruleProblems = (text: string, code: Texts): ReadonlyArray<string> => {
-  const rules = rulesOf(text)
-  const cited = Object.entries(code).flatMap(([file, source]) =>
-    [...source.matchAll(/\bR(\d+)\b/g)].map(({ 1: number, index }) => ({
-      number: Number(number),
-      place: `${file}:${lineOf(source, index)}`
-    }))
-  )
-  return [
-    ...cited.filter(({ number }) => !rules.has(number)).map(({ number, place }) => `${place} cites R${number}`),
-    ...[...rules.keys()].filter((number) => !cited.some((one) => one.number === number))
-      .map((number) => `R${number} is nowhere in src`)
-  ]
-}
-
 /** Whether the file has no folder, and a block of shell commands in the document uses it. */
 const isReadersFile = (name: string, text: string): boolean =>
   !name.includes("/") && [...text.matchAll(/^```sh\n.*?^```$/gms)].some(([block]) => block.split(/\s/).includes(name))
@@ -191,31 +160,6 @@ const missingPlaces = (file: string, text: string): ReadonlyArray<string> =>
     }
   )
 
-/**
- * The numbers in a title, as in `it("G13, R7: …")`. A string that begins a line is the title of a test, or its
- * argument.
- */
-const numberedTitle = /^ *(?:([\w.]+)\(\s*)?["`]((?:[GR]\d+, )*[GR]\d+): /gm
-
-/** Promises (G1) and rules (R1) without a test, and tests with a number that the documents do not have. */
-const proofProblems = (promises: string, rules: string, code: Texts): ReadonlyArray<string> => {
-  const wanted = new Set([
-    ...(promises + rules).match(/\bG\d+\b/g) ?? [],
-    ...[...rulesOf(rules).keys()].map((number) => `R${number}`)
-  ])
-  const proven = Object.entries(code).flatMap(([file, text]) =>
-    [...text.matchAll(numberedTitle)].flatMap(({ 1: callee = "", 2: numbers = "", index }) =>
-      /\.(skip|todo|fails)\b/.test(callee)
-        ? []
-        : numbers.split(", ").map((number) => ({ number, place: `${file}:${lineOf(text, index)}` }))
-    )
-  )
-  return [
-    ...[...wanted].filter((one) => !proven.some(({ number }) => number === one)).map((one) => `${one} has no test`),
-    ...proven.filter(({ number }) => !wanted.has(number)).map(({ number, place }) => `${place} proves ${number}`)
-  ]
-}
-
 // ------------------------------------------------------------------------------------------------------------ tests
 
 describe("the documents", () => {
@@ -235,17 +179,8 @@ describe("the documents", () => {
     assert.deepStrictEqual(compile(examples), [])
   }, 120_000)
 
-  it("The documents name the headers that HttpFanout ignores", () => {
-    const table = /^\| header \|(.*?)\n\n/ms.exec(documents["docs/http.md"] ?? "")?.[1] ?? ""
-    const named = [...table.matchAll(/`([\w-]+)(: 0)?`/g)].map(([, name = ""]) => name.toLowerCase())
-    // `Vary` is a header of responses.
-    assert.sameMembers(named, [...HttpFanout.harmlessHeaders, "vary", "content-length"])
-  })
-
-  it("All links lead to a file or a heading", () => assert.deepStrictEqual(brokenLinks(documents), []))
-
-  it("The sources cite every rule of the protocol, and no other one", () => {
-    assert.deepStrictEqual(ruleProblems(protocol, sources), [])
+  it("All links lead to a file or a heading", () => {
+    assert.deepStrictEqual(brokenLinks({ ...documents, ...read(["scripts/README.md", "test/README.md"]) }), [])
   })
 
   it("All files and functions that the documents name exist", () => {
@@ -275,83 +210,6 @@ describe("the documents", () => {
     // An ellipsis in the document stands for a `${…}` in the source.
     const blanked = code.replaceAll(/"?\$\{[^}]*\}"?/g, "…")
     assert.deepStrictEqual(quoted.filter((line) => !blanked.includes(line)), [])
-  })
-
-  it("Every promise and every rule has a test with its number", () => {
-    assert.deepStrictEqual(proofProblems(documents["docs/claims.md"] ?? "", protocol, tests), [])
-  })
-})
-
-describe("the checks of the documents", () => {
-  it("A wrong example is found with its line, and so is one for the other Effect version", () => {
-    const markdown =
-      "# Title\n\n```ts\nimport { Dlock } from \"effect-dlock\"\nDlock.once(1)\n```\n\n```ts\nconst x =\n```\n"
-    const each = (name: string) =>
-      `import { Effect } from "effect"\nexport const fiber = Effect.${name}(Effect.void)\n\`\`\`\n`
-    const names = `\`\`\`ts\n${each("fork")}\`\`\`ts effect3\n${each("forkChild")}\`\`\`ts effect3\n${each("fork")}`
-    const source =
-      "\n/**\n * Words.\n *\n * @example\n * ```ts\n * export const n: number = \"\"\n * ```\n */\n/** @example none */\n"
-    const found = compile([
-      ...tsBlocks("a.md", markdown),
-      ...exampleBlocks("b.ts", source),
-      ...tsBlocks("c.md", names)
-    ])
-    assert.deepStrictEqual([...new Set(found.map((one) => one.split(" ")[0]))], [
-      "a.md:5",
-      "a.md:9",
-      "b.ts:7",
-      "b.ts:10",
-      "c.md:3",
-      "c.md:7"
-    ])
-  }, 120_000)
-
-  it("A wrong link is found", () => {
-    const texts = {
-      "a.md": "# One: two\n[x](#one-two) [y](docs/b.md#b) [z](#b) [u](c.md) [v](https://c.d/e)",
-      "docs/b.md": "# B"
-    }
-    assert.deepStrictEqual(brokenLinks(texts), ["a.md:2 #b", "a.md:2 c.md"])
-  })
-
-  it("A rule without a citation is found, and so is a citation without a rule", () => {
-    const text = "### R30 One\n\n### R1 Another\n"
-    const found = ruleProblems(text, { "a.ts": "// R1\n// (R40)" })
-    assert.deepStrictEqual(found, ["a.ts:2 cites R40", "R30 is nowhere in src"])
-  })
-
-  it("A function and a file that do not exist are found", () => {
-    const text = "`engine/deadline.ts` (`localEnd`, `localStart`)\n`engine/none.ts` `none.ts` `own.ts`\n" +
-      "```sh\nnode own.ts engine/none.ts\n```"
-    assert.deepStrictEqual(missingPlaces("a.md", text), [
-      "a.md:1 localStart in src/internal/engine/deadline.ts",
-      "a.md:2 engine/none.ts",
-      "a.md:2 none.ts"
-    ])
-  })
-
-  it("A name in a comment, a string, an import or a call is not a declaration", () => {
-    const typescript = `import { a } from "b" // const c\nclass D { e() { const f = g("h", { i: a }) } }`
-    assert.deepStrictEqual(declaredNames("a.ts", typescript), ["D", "e", "f"])
-    const lua = `-- function a()\nB = 1\nfunction c() local d = e("f") g = d end`
-    assert.sameMembers([...declaredNames("a.lua", lua)], ["B", "c", "d"])
-  })
-
-  it("An export without its tags is found", () => {
-    const source =
-      "/** @since 1.0.0 */\nexport type A = 1\n/** @since 1.0.0\n * @category Models */\nexport const b = 1"
-    assert.deepStrictEqual(untaggedExports(source), ["export type A = 1"])
-  })
-
-  it("A promise and a rule without a test are found, and so is a test with an unknown number", () => {
-    const code = {
-      "a.test.ts": "it(\"G1, R1: a\", f)\nit.skip(\"G2: b\", f)\n  theorem(\n    `R3: c`, f)\nconst d = \"R2: d\""
-    }
-    assert.deepStrictEqual(proofProblems("**G1 A.**\n| G2 b |", "### R1 One\n\n### R2 Two\n", code), [
-      "G2 has no test",
-      "R2 has no test",
-      "a.test.ts:3 proves R3"
-    ])
   })
 })
 

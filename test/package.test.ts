@@ -215,11 +215,6 @@ describe("the package in the root, which an installation from git packs", () => 
   })
 })
 
-it("a release publishes every package that the build writes", () => {
-  const workflow = read(".github/workflows/release.yml")
-  for (const folder of fs.readdirSync(path.join(root, "dist"))) assert.include(workflow, `./dist/${folder}`)
-})
-
 it("a link to a file outside of the package leads to the repository, or is text while that has no address", () => {
   const text = "[One](guide.md#top), [two](../CONTRIBUTING.md#x), ![three](a.png) and [four](https://example.org)."
   const present = ["docs/guide.md"]

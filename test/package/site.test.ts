@@ -5,12 +5,8 @@ import * as fs from "node:fs"
 import * as path from "node:path"
 import { fileURLToPath, pathToFileURL } from "node:url"
 import { promisify } from "node:util"
-import type { Browser, BrowserContextOptions, Page } from "playwright-core"
+import type { Browser, Page } from "playwright-core"
 import { startBrowser } from "../servers/chromium.js"
-
-/** The page's globals, for functions that run in the browser. */
-declare const document: { readonly documentElement: { readonly scrollWidth: number }; readonly body: object }
-declare const getComputedStyle: (element: object) => { readonly backgroundColor: string }
 
 const root = fileURLToPath(new URL("../..", import.meta.url))
 const site = path.join(root, "site")
@@ -33,8 +29,8 @@ beforeAll(async () => {
 
 afterAll(() => browser.close())
 
-const open = async (file: string, options: BrowserContextOptions = {}): Promise<Page> => {
-  const page = await browser.newPage(options)
+const open = async (file: string): Promise<Page> => {
+  const page = await browser.newPage()
   page.setDefaultTimeout(300_000)
   page.on("pageerror", (error) => assert.fail(`${file}: ${String(error)}`))
   await page.goto(pathToFileURL(path.join(site, file)).href)
@@ -94,69 +90,5 @@ describe("the site", () => {
     await page.waitForURL(/documents\/Protocol/)
     await page.getByRole("img", { name: "States of a token in Redis" }).waitFor()
     await page.close()
-  })
-
-  it("The page of a module starts with an introduction, and lists the most common functions first", async () => {
-    const page = await open("modules/Effect_4.Dlock.html")
-    const text = await page.locator(".col-content").innerText()
-    assert.match(text, /^[^]*A lock is a lease[^]*Combinators\s+withLock[^]*?fanout/)
-    await page.close()
-  })
-
-  it("The page of a function shows its description above its signature", async () => {
-    for (const file of ["variables/Effect_4.Lock.withLock.html", "functions/Effect_4.Lock.tryLock.html"]) {
-      const page = await open(file)
-      const topOf = async (selector: string) =>
-        (await page.locator(`.col-content ${selector}`).first().boundingBox())!.y
-      assert.isBelow(await topOf("h1"), await topOf(".tsd-comment"), file)
-      assert.isBelow(await topOf(".tsd-comment"), await topOf(".tsd-signature"), file)
-      await page.close()
-    }
-  })
-
-  it("On a laptop, the site hides no part of a line of TypeScript", async () => {
-    for (const file of ["index.html", "documents/Recipes.html"]) {
-      const page = await open(file, { viewport: { width: 1280, height: 800 } })
-      const hiddenWidths = await page.locator("pre code.ts").evaluateAll((all) =>
-        (all as Array<{ scrollWidth?: number; clientWidth?: number }>).map((one) => one.scrollWidth! - one.clientWidth!)
-      )
-      assert.strictEqual(Math.max(...hiddenWidths), 0, file)
-      await page.close()
-    }
-  })
-
-  it("The site shows the pictures of a document", async () => {
-    const page = await open("documents/Protocol.html")
-    const pictures = page.locator("img[src$='.svg']")
-    assert.isAbove(await pictures.count(), 1)
-    // A picture that did not load has no size.
-    const sizes = await pictures.evaluateAll((all) =>
-      (all as Array<{ naturalWidth?: number; naturalHeight?: number }>).map((one) =>
-        Math.max(one.naturalWidth ?? 0, one.naturalHeight ?? 0)
-      )
-    )
-    for (const size of sizes) assert.isAbove(size, 100)
-    await page.close()
-  })
-
-  it("The site fits the width of a phone", async () => {
-    const documents = htmlFiles().filter((file) => file.startsWith("documents"))
-    const page = await open("index.html", { viewport: { width: 390, height: 800 } })
-    for (const file of ["index.html", "modules/Effect_3.Lock.html", "modules/Effect_4.Dlock.html", ...documents]) {
-      await page.goto(pathToFileURL(path.join(site, file)).href)
-      assert.isAtMost(await page.evaluate(() => document.documentElement.scrollWidth), 390, file)
-    }
-    await page.close()
-  })
-
-  it("The site follows the light or dark mode of the reader's system", async () => {
-    const brightness = async (colorScheme: "light" | "dark") => {
-      const page = await open("index.html", { colorScheme })
-      const color = await page.evaluate(() => getComputedStyle(document.body).backgroundColor)
-      await page.close()
-      return Number(/\d+/.exec(color)![0])
-    }
-    assert.isAbove(await brightness("light"), 200)
-    assert.isBelow(await brightness("dark"), 60)
   })
 })

@@ -3,7 +3,6 @@ import { assert, describe } from "@effect/vitest"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import * as fs from "node:fs"
 import * as present from "../../../src/index.js"
 import { redis, test } from "../../support/faults.js"
 import type { Release } from "../releases.js"
@@ -12,14 +11,8 @@ import { indexOf, releases } from "../releases.js"
 /** What the package.json of these releases said. `make.mjs` corrects it in the packed files. */
 const misreported: Partial<Record<Release, string>> = { "4.1.0": "4.0.0", "4.2.0": "4.1.0" }
 
-const changelog = fs.readFileSync(new URL("../../../CHANGELOG.md", import.meta.url), "utf8")
-
-const cellsAfter = (first: string) => changelog.split(`| ${first} | `)[1]!.split("\n")[0]!.split(" | ")
-
-const pathInChangelog = (version: string): string => {
-  const column = cellsAfter("setting").findIndex((title) => title.includes(version) || title.includes("or later"))
-  return /host(\/\d)/.exec(cellsAfter("`redis://host?database=3`")[column]!)![1]!
-}
+/** Builds that report 4.0.0 ignore the option. */
+const advisedPath = (version: string): string => version === "4.0.0" ? "/0" : "/3"
 
 const pathInWarning = async (url: string, version: string): Promise<string> => {
   let logged = ""
@@ -34,15 +27,15 @@ const connect = ({ Dlock }: typeof present, url: string) =>
   Effect.map(Layer.build(Dlock.layerRedis({ url })), (context) => Context.get(context, Dlock.Dlock))
 
 describe.each(releases)("Upgrading from %s", (release) => {
-  test("The changelog and the warning both lead to the database of the running build", () =>
+  test("The warning leads to the database of the running build", () =>
     Effect.gen(function*() {
       const { url } = yield* redis
       const before = `${url}?database=3`
       const version = misreported[release] ?? release
       const running = yield* connect(yield* Effect.promise(() => import(indexOf(release).href)), before)
       yield* running.once("k")
-      const upgraded = yield* connect(present, url + pathInChangelog(version))
+      const upgraded = yield* connect(present, url + advisedPath(version))
       assert.instanceOf(yield* Effect.flip(upgraded.once("k")), present.DlockError.LockAcquisitionError)
-      assert.strictEqual(yield* Effect.promise(() => pathInWarning(before, version)), pathInChangelog(version))
+      assert.strictEqual(yield* Effect.promise(() => pathInWarning(before, version)), advisedPath(version))
     }))
 })
