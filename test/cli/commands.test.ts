@@ -4,6 +4,7 @@ import { execFileSync, spawn } from "node:child_process"
 import * as fs from "node:fs"
 import { inject } from "vitest"
 import { killOnExit } from "../support/children.js"
+import { needsLinux } from "../support/needs.js"
 import { makeJournal, runCli, startCli, until } from "./support.js"
 
 const url = inject("redisUrl")
@@ -67,7 +68,8 @@ describe("dlock run", () => {
     assert.deepStrictEqual(journal.lines(), ["go", "hup", "term"])
   })
 
-  it("Ctrl-C in a terminal ends `dlock run` and the script that called it", async () => {
+  it("Ctrl-C in a terminal ends `dlock run` and the script that called it", async (context) => {
+    needsLinux(context, "the options of `script`")
     const script = `"${process.execPath}" "${
       inject("cli")
     }" run cli/ctrl-c -- sh -c "echo go; exec sleep 60"; echo next`

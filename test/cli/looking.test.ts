@@ -14,6 +14,7 @@ import * as fs from "node:fs"
 import { inject, onTestFinished } from "vitest"
 import { killOnExit } from "../support/children.js"
 import { refusedBy } from "../support/everything.js"
+import { needsLinux } from "../support/needs.js"
 import type { RedisServer } from "../support/redisServer.js"
 import { startRedis } from "../support/redisServer.js"
 import { countCommands } from "../support/redisSpy.js"
@@ -192,7 +193,8 @@ describe("dlock top", () => {
     assert.sameMembers(rows.map((row) => row.split(" ")[0]), ["lock", "lock", "semaphore", "flight"])
   })
 
-  it("`dlock top` updates live in a terminal, survives a restart of Redis, and quits on q", async () => {
+  it("`dlock top` updates live in a terminal, survives a restart of Redis, and quits on q", async (context) => {
+    needsLinux(context, "the options of `script`")
     const own = await startRedis()
     onTestFinished(() => own.stop())
     const command = `stty cols 90 rows 12; exec "${process.execPath}" "${inject("cli")}" top`

@@ -7,6 +7,7 @@ import * as ManagedRuntime from "effect/ManagedRuntime"
 import * as fs from "node:fs"
 import { onTestFinished } from "vitest"
 import { freezeProcess, thawProcess } from "../support/children.js"
+import { needsLinux } from "../support/needs.js"
 import { startProxy } from "../support/proxy.js"
 import type { RedisServer } from "../support/redisServer.js"
 import { startRedis } from "../support/redisServer.js"
@@ -87,7 +88,8 @@ describe("a command that ignores SIGTERM never overlaps with the next holder", (
     assert.strictEqual((await holders.first.ended).code, 76)
   })
 
-  it("G7: A command stops before the next holder starts when Redis is silent and the watchdog frozen", async () => {
+  it("G7: A command stops before the next holder starts when Redis is silent and the watchdog frozen", async (context) => {
+    needsLinux(context, "/proc")
     const proxy = await startProxy(server.port)
     const holders = await twoHolders("both", proxy.url)
     const watchdog = watchdogOf(holders.first)
@@ -106,7 +108,8 @@ describe("a command that ignores SIGTERM never overlaps with the next holder", (
     await judge(holders)
   })
 
-  it("G7: A command stops before the next holder starts when the watchdog is killed first", async () => {
+  it("G7: A command stops before the next holder starts when the watchdog is killed first", async (context) => {
+    needsLinux(context, "/proc")
     const holders = await twoHolders("unwatched")
     process.kill(watchdogOf(holders.first), "SIGKILL")
     await judge(holders)

@@ -7,12 +7,11 @@ import * as fs from "node:fs"
 import * as path from "node:path"
 import { inject, onTestFinished } from "vitest"
 import { freezeProcess, thawProcess } from "../support/children.js"
+import { needsLinux } from "../support/needs.js"
 import { startProxy } from "../support/proxy.js"
 import { makeJournal, startCli, until, watchdogOf } from "./support.js"
 
 const url = inject("redisUrl")
-const lacksProc = process.platform !== "linux"
-const needsProc = "Only Linux lists processes and their sessions in /proc"
 
 const withDlock = <A, E>(effect: Effect.Effect<A, E, Dlock.Dlock>) =>
   Effect.runPromise(Effect.provide(effect, Dlock.layerRedis({ url })))
@@ -91,8 +90,8 @@ describe("each kind of script", () => {
     ["a freeze of `dlock run`", 76, ({ cli }) => freezeProcess(cli.pid)]
   ])(
     "G7: After %s, every step is signalled, and ends before the next holder starts",
-    async ([, code, end], { skip }) => {
-      skip(lacksProc, needsProc)
+    async ([, code, end], context) => {
+      needsLinux(context, "/proc")
       const run = await start(all, { steps: names.length })
       assert.sameMembers(run.runningSteps(), names)
       const besideNextHolder = withDlock(Dlock.withLock(Effect.sync(run.runningSteps), run.key))
@@ -122,8 +121,8 @@ describe("processes that outlive the first one", () => {
 
   it.for(["SIGTERM", "SIGINT"] as const)(
     "Workers get %s once, and a ttl to drain under the lock",
-    async (signal, { skip }) => {
-      skip(lacksProc, needsProc)
+    async (signal, context) => {
+      needsLinux(context, "/proc")
       const run = await start(`set -m; sh step direct & ${scripts.npm} & trap "exit 5" TERM INT; wait`, {
         steps: 2,
         ttl: "1m"
@@ -152,8 +151,8 @@ describe("processes that outlive the first one", () => {
 
   it.for([release, forcedRelease, deadWatchdog])(
     "The time to drain ends at once with %s",
-    async ([, code, end], { skip }) => {
-      skip(lacksProc, needsProc)
+    async ([, code, end], context) => {
+      needsLinux(context, "/proc")
       const run = await start(scripts.jobControl, { ttl: "5m" })
       run.cli.kill("SIGTERM")
       await until("the step drains", () => !runs(run.firstPid) && run.stepsWith("signal").length === 1)

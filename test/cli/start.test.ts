@@ -3,6 +3,7 @@ import { assert, describe, it } from "@effect/vitest"
 import * as fs from "node:fs"
 import * as path from "node:path"
 import { inject, onTestFinished } from "vitest"
+import { needsLinux } from "../support/needs.js"
 import type { Cli } from "./support.js"
 import { makeJournal, runCli, startCli, until, watchdogOf } from "./support.js"
 
@@ -39,7 +40,8 @@ describe("a command that waited in the queue", () => {
     assert.deepStrictEqual(await waiter.ended, { code: 0, stdout: "ran\n", stderr: "" })
   })
 
-  it("A queued command does not start if its watchdog has died, and the exit code is 126", async () => {
+  it("A queued command does not start if its watchdog has died, and the exit code is 126", async (context) => {
+    needsLinux(context, "/proc")
     const holder = await startHolder("start/unwatched")
     const waiter = startCli(url, ["run", "start/unwatched", "--", "echo", "ran"])
     await until("it waits", async () => await waitingFor("start/unwatched") === 1)
@@ -54,7 +56,8 @@ describe("a command that waited in the queue", () => {
 })
 
 describe("a command that has ended", () => {
-  it("`dlock run` releases its lock at once, even if a zombie remains in the command's process group", async () => {
+  it("`dlock run` releases its lock at once, even if a zombie remains in the command's process group", async (context) => {
+    needsLinux(context, "`setsid`")
     const { file, lines } = makeJournal()
     onTestFinished(() => lines().forEach((pid) => process.kill(Number(pid), "SIGKILL")))
     // `true` stays in the group. Its parent leaves the group, and never asks for its exit code.

@@ -10,6 +10,7 @@ import { inject } from "vitest"
 import { Dlock, PubSubLayer, RedisLayer } from "../../src/index.js"
 import { explain } from "../../src/internal/redis/connection/failure.js"
 import { redis, redisWith, serveLogged, test, until } from "../support/faults.js"
+import { needsLinux } from "../support/needs.js"
 import { freePort } from "../support/redisServer.js"
 
 const listening = (server: net.Server) =>
@@ -72,8 +73,9 @@ test("Every TLS connection to a server or a cluster sends the name of its host",
     }
   }))
 
-test("The reason names each address of a host that has several", () =>
+test("The reason names each address of a host that has several", (context) =>
   Effect.gen(function*() {
+    needsLinux(context, "a second loopback address")
     const port = yield* Effect.promise(freePort)
     const addresses = ["127.0.0.1", "127.0.0.2"].map((address) => ({ address, family: 4 }))
     const lookup: net.LookupFunction = (_host, _options, done) => done(null, addresses)

@@ -6,7 +6,7 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as path from "node:path"
-import { beforeAll, inject } from "vitest"
+import { beforeEach, inject } from "vitest"
 import type { Lock } from "../../src/index.js"
 import type { Verdict } from "../soak/judge.js"
 import type { Loss, Turn } from "../soak/record.js"
@@ -32,6 +32,7 @@ import {
   untilWaiting,
   workerOf
 } from "../support/faults.js"
+import { needsLinux } from "../support/needs.js"
 import { buildSteppedClock, steppedClock } from "../support/steppedClock.js"
 import { monotonicMicros } from "../support/workers.js"
 import { heardOf, judged } from "./judged.js"
@@ -220,10 +221,10 @@ const isFlownAgain = (
     assert.lengthOf(runs, 2)
   })
 
-/** The stepped clock is a preloaded library, which requires Linux. */
-describe.skipIf(process.platform !== "linux")("the server's clock", () => {
-  beforeAll(() => {
-    library = buildSteppedClock(path.dirname(inject("faultWorker")))
+describe("the server's clock", () => {
+  beforeEach((context) => {
+    needsLinux(context, "LD_PRELOAD")
+    library ||= buildSteppedClock(path.dirname(inject("faultWorker")))
   })
 
   test(

@@ -3,7 +3,7 @@ import { assert, describe } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as path from "node:path"
-import { beforeAll, inject } from "vitest"
+import { beforeEach, inject } from "vitest"
 import { Dlock, RedisLayer } from "../../src/index.js"
 import type { ServiceOptions } from "../support/faults.js"
 import {
@@ -18,6 +18,7 @@ import {
   test,
   timed
 } from "../support/faults.js"
+import { needsLinux } from "../support/needs.js"
 import { buildSteppedClock, steppedClock } from "../support/steppedClock.js"
 
 const ttl = 3_000
@@ -88,8 +89,9 @@ let library = ""
 const hour = 3_600_000
 
 describe.concurrent("a server whose wall clock steps, with graceAfterRestart", () => {
-  beforeAll(() => {
-    library = buildSteppedClock(path.dirname(inject("faultWorker")))
+  beforeEach((context) => {
+    needsLinux(context, "LD_PRELOAD")
+    library ||= buildSteppedClock(path.dirname(inject("faultWorker")))
   })
 
   const setup = Effect.gen(function*() {

@@ -1,22 +1,17 @@
 /** The primary changes behind one address, as with a managed Redis. The old primary continues as a replica. */
-import { beforeAll, describe } from "@effect/vitest"
+import { describe } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as path from "node:path"
 import { inject } from "vitest"
 import type { Service } from "../support/faults.js"
 import { atMost, nothingUnhandled, proxyTo, serve, slack, test, timed, until, untilWaiting } from "../support/faults.js"
+import { needsLinux } from "../support/needs.js"
 import type { RedisServer } from "../support/redisServer.js"
 import { allKeys } from "../support/redisSpy.js"
 import { buildSteppedClock, steppedClock } from "../support/steppedClock.js"
 import { ask, replicated } from "./topologies.js"
 import { underLoad } from "./underLoad.js"
-
-let clockLibrary = ""
-
-beforeAll(() => {
-  clockLibrary = buildSteppedClock(path.dirname(inject("faultWorker")))
-})
 
 const promote = (server: RedisServer) => ask(server, (client) => client.replicaof("NO", "ONE"))
 
@@ -103,9 +98,10 @@ describe("an endpoint that moves to another primary", () => {
       yield* next.check
     }))
 
-  test("R41: A holder learns within a round trip that its lease has expired by the new primary's clock", () =>
+  test("R41: A holder learns within a round trip that its lease has expired by the new primary's clock", (context) =>
     Effect.gen(function*() {
-      const clock = yield* steppedClock(clockLibrary)
+      needsLinux(context, "LD_PRELOAD")
+      const clock = yield* steppedClock(buildSteppedClock(path.dirname(inject("faultWorker"))))
       clock.setAhead(5_000)
       const { endpoint, failOver, replica } = yield* setup({ env: clock.env })
       const { dlock } = yield* serve(endpoint.url)

@@ -10,6 +10,7 @@ import { Redis as Client } from "ioredis"
 import { appendFileSync } from "node:fs"
 import { inject } from "vitest"
 import type { Dlock } from "../../src/index.js"
+import type { Skippable } from "./needs.js"
 import type { Proxy } from "./proxy.js"
 import { startProxy } from "./proxy.js"
 import type { RedisServer } from "./redisServer.js"
@@ -22,8 +23,11 @@ export { redis, redisWith } from "./redisServer.js"
 export * from "./services.js"
 
 /** A test on servers of its own, by the real clock. Its services and its own fibers log nothing. */
-export const test = (name: string, body: () => Effect.Effect<void, unknown, Scope.Scope>, timeout?: number) =>
-  it.live(name, () => TestEdition.silent(body()), timeout)
+export const test = (
+  name: string,
+  body: (context: Skippable) => Effect.Effect<void, unknown, Scope.Scope>,
+  timeout?: number
+) => it.live(name, (context) => TestEdition.silent(body(context)), timeout)
 
 /** The delay to allow for on a machine with two busy cores. */
 export const slack = 500
