@@ -1,7 +1,7 @@
 /**
  * Writes `dist`: a package for Effect 4, one for Effect 3 and one with only the command line, each in a folder that is
  * ready for `npm pack`. Given the name of an edition, such as `effect4`, it writes only that edition and the command
- * line. It lists anything that is missing for a release. With `--release`, a missing item fails the build.
+ * line.
  */
 import * as fs from "node:fs"
 import * as path from "node:path"
@@ -11,13 +11,9 @@ import { writeCode } from "./build/code.mjs"
 import { writeDeclarations } from "./build/declarations.mjs"
 import { editions, folderOf, root } from "./build/editions.mjs"
 import { writeCliManifest, writeManifest } from "./build/manifest.mjs"
-import { missing } from "./build/release.mjs"
 import "./lua.mjs"
 
-const { positionals, values: { release } } = parseArgs({
-  allowPositionals: true,
-  options: { release: { type: "boolean", default: false } }
-})
+const { positionals } = parseArgs({ allowPositionals: true })
 const built = editions.filter(({ name }) => positionals.length === 0 || positionals.includes(name))
 const cli = path.join(root, "dist/cli")
 
@@ -32,10 +28,4 @@ writeCliManifest(cli)
 for (const edition of built) {
   writeManifest(edition)
   fs.cpSync(path.join(cli, "bin"), path.join(folderOf(edition), "bin"), { recursive: true })
-}
-
-const todo = missing()
-if (built.length === editions.length && todo.length > 0) {
-  console.warn(["Missing for a release:", ...todo].join("\n- "))
-  if (release) process.exitCode = 1
 }

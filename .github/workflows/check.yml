@@ -4,34 +4,26 @@ on:
   push:
     branches: [main]
   pull_request:
+  workflow_call:
 
 permissions:
   contents: read
 
 jobs:
   test:
-    name: Node ${{ matrix.node }}, ioredis ${{ matrix.ioredis }}
     runs-on: ubuntu-latest
     # Above the limits in .ci/run, with time for the last step.
-    timeout-minutes: 120
-    strategy:
-      fail-fast: false
-      matrix:
-        node: [20, 22, 24, 26]
-        ioredis: [5, 6]
+    timeout-minutes: 100
     steps:
       - uses: actions/checkout@v4
+        with:
+          # `test:released` takes the last release's tests from the history.
+          fetch-depth: 0
       - uses: actions/setup-node@v4
         with:
-          node-version: ${{ matrix.node }}
+          node-version: 24
           cache: npm
           cache-dependency-path: "**/package-lock.json"
       - run: sudo apt-get update && sudo apt-get install -y redis-server lua-check
       - run: .ci/run
-        env:
-          IOREDIS: ${{ matrix.ioredis }}
-      # What of the edition for Effect 3 is not in `.ci/run`.
-      - run: npm run test:effect3 -- --project rest --project faults
-        env:
-          CI: true
-          IOREDIS: ${{ matrix.ioredis }}
+      - run: npm run test:released

@@ -11,10 +11,30 @@ permissions:
 concurrency: release
 
 jobs:
-  publish:
+  build:
     runs-on: ubuntu-latest
-    # Above the limits in .ci/run.
-    timeout-minutes: 90
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 24
+      - run: npm run release:check -- "$GITHUB_REF_NAME"
+      - uses: actions/upload-artifact@v4
+        with:
+          name: dist
+          path: dist
+          if-no-files-found: error
+
+  test:
+    needs: build
+    uses: ./.github/workflows/check.yml
+
+  # Only this job has the token, so it installs no packages.
+  publish:
+    needs: [build, test]
+    runs-on: ubuntu-latest
+    timeout-minutes: 10
     environment: npm
     permissions:
       contents: read
@@ -25,23 +45,12 @@ jobs:
       - uses: actions/setup-node@v4
         with:
           node-version: 24
-      - run: sudo apt-get update && sudo apt-get install -y redis-server lua-check
-      - run: npm ci
-      - run: .ci/run
-      # Fails when an address or a section of the changelog is missing.
-      - run: npm run build -- --release
+      - uses: actions/download-artifact@v4
+        with:
+          name: dist
+          path: dist
       - run: |
-          npm config set "$(npm config get registry | cut -d: -f2-):_authToken" '${NODE_AUTH_TOKEN}'
-      # Effect 4 first: npm makes the first version of all `latest`, whatever its tag.
-      - run: |
-          for package in ./dist/effect4 ./dist/effect3 ./dist/cli; do
-            name=$(node -p "require('$package/package.json').name")
-            version=$(node -p "require('$package/package.json').version")
-            if npm view "$name" versions --json | grep -qF "\"$version\""; then
-              echo "$name $version is published"
-            else
-              npm publish "$package" --provenance --access public
-            fi
-          done
+          npm config set "$(npm config get registry | cut -d: -f2-):_authToken" "\${NODE_AUTH_TOKEN}"
+      - run: node scripts/release.mjs "$GITHUB_REF_NAME" --publish
         env:
           NODE_AUTH_TOKEN: ${{ secrets.NPM_TOKEN }}

@@ -17,7 +17,9 @@ export const addressesOf = (repository) => {
   }
 }
 
-export const addresses = addressesOf(JSON.parse(read("package.json")).repository)
+const { repository } = JSON.parse(read("package.json"))
+
+export const addresses = addressesOf(repository)
 
 const majorOf = ({ version }) => version.split(".")[0]
 
@@ -40,15 +42,29 @@ export const changesOf = (edition, changelog) => {
 
 export const changelog = (edition) => changesOf(edition, read("CHANGELOG.md"))
 
-/** The tasks that remain before a release. */
-export const missing = () => {
-  const unnamed = editions.filter((edition) => !changelog(edition).includes(`\n## ${edition.version} - `))
-  const todo = []
-  if (addresses.repository === undefined) {
-    todo.push(`package.json: "repository" should be "github:owner/name". Homepage and bugs follow from it.`)
+/** Why a release must be refused. Its tag names the version of either edition, because one can be released alone. */
+export const obstaclesOf = ({ changelog, readme, repository, tag, versions }) => {
+  const obstacles = []
+  const tags = versions.map((version) => `v${version}`)
+  if (!tags.includes(tag)) {
+    obstacles.push(`The tag ${tag} differs from the version. Use ${tags.join(" or ")}, or change the version.`)
   }
-  if (unnamed.length > 0) {
-    todo.push(`CHANGELOG.md: a section "## ${unnamed.map(({ version }) => version).join(" and ")} - date"`)
+  if (/not\s+on\s+npm\s+yet/i.test(readme)) {
+    obstacles.push(`README.md still says "not on npm yet". Replace that and the build steps with npm install.`)
   }
-  return todo
+  if (addressesOf(repository).repository === undefined) {
+    obstacles.push(`package.json needs "repository": "github:owner/name", for links and provenance.`)
+  }
+  const unnamed = versions.filter((version) => !changesOf({ version }, changelog).includes(`\n## ${version} - `))
+  if (unnamed.length > 0) obstacles.push(`CHANGELOG.md needs a section "## ${unnamed.join(" and ")} - YYYY-MM-DD".`)
+  return obstacles
 }
+
+/** The release that this working tree would be. */
+export const candidate = (tag) => ({
+  changelog: read("CHANGELOG.md"),
+  readme: read("README.md"),
+  repository,
+  tag,
+  versions: editions.map(({ version }) => version)
+})

@@ -1,6 +1,7 @@
-/** The metadata of a package: its changelog and its urls. */
+/** A release's changelog, its urls, and the reasons to refuse it. */
 import { assert, it } from "@effect/vitest"
-import { addressesOf, changesOf } from "../../scripts/build/release.mjs"
+import { spawnSync } from "node:child_process"
+import { addressesOf, changesOf, obstaclesOf } from "../../scripts/build/release.mjs"
 
 const changelog = `# Changelog
 
@@ -55,4 +56,39 @@ it("the homepage, repository and bugs urls of a package derive from one address"
     bugs: { url: "https://github.com/owner/name/issues" }
   })
   assert.deepStrictEqual(addressesOf(""), {})
+})
+
+const ready = {
+  changelog,
+  readme: "npm install effect-dlock",
+  repository: "github:owner/name",
+  tag: "v4.1.0",
+  versions: ["4.1.0", "3.1.0"]
+}
+
+it.each(["v4.1.0", "v3.1.0"])("a complete release can have the tag %s", (tag) => {
+  assert.deepStrictEqual(obstaclesOf({ ...ready, tag }), [])
+})
+
+it.each([
+  [{ tag: "v4.1.1" }, "v4.1.1 differs from the version"],
+  [{ tag: "v4.1.0-rc.1" }, "differs from the version"],
+  [{ tag: "4.1.0" }, "Use v4.1.0"],
+  [{ readme: "The package is not on npm yet." }, "README.md"],
+  [{ readme: "Not on\nnpm yet." }, "README.md"],
+  [{ repository: "" }, "package.json"],
+  [{ versions: ["4.1.0", "3.1.1"] }, "## 3.1.1 - "]
+])("a release with %j is refused", (change, reason) => {
+  const obstacles = obstaclesOf({ ...ready, ...change })
+  assert.lengthOf(obstacles, 1)
+  assert.include(obstacles[0], reason)
+})
+
+it("the release check fails with its reasons before it builds anything", () => {
+  const { status, stderr, stdout } = spawnSync(process.execPath, ["scripts/release.mjs", "v0.0.0"], {
+    cwd: new URL("../..", import.meta.url),
+    encoding: "utf8"
+  })
+  assert.deepStrictEqual([status, stdout], [1, ""])
+  assert.include(stderr, "v0.0.0 differs from the version")
 })

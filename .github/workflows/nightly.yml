@@ -1,0 +1,63 @@
+name: Nightly
+
+on:
+  schedule:
+    - cron: "43 2 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  clients:
+    name: Node ${{ matrix.node }}, ioredis ${{ matrix.ioredis }}
+    runs-on: ubuntu-latest
+    # Above the limits in .ci/run, with time for the last step.
+    timeout-minutes: 120
+    strategy:
+      fail-fast: false
+      matrix:
+        node: [20, 22, 24, 26]
+        ioredis: [5, 6]
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-node@v4
+        with:
+          node-version: ${{ matrix.node }}
+          cache: npm
+          cache-dependency-path: "**/package-lock.json"
+      - run: sudo apt-get update && sudo apt-get install -y redis-server lua-check
+      - run: .ci/run
+        env:
+          IOREDIS: ${{ matrix.ioredis }}
+      # The tests of Effect 3 that `.ci/run` leaves out.
+      - run: npm run test:effect3 -- --project rest --project alerts --project faults
+        env:
+          CI: true
+          IOREDIS: ${{ matrix.ioredis }}
+
+  servers:
+    name: ${{ matrix.program }} ${{ matrix.version }}
+    runs-on: ubuntu-latest
+    timeout-minutes: 45
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - { program: redis-server, version: "6.2" }
+          - { program: redis-server, version: "8" }
+          - { program: valkey-server, version: "9" }
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 24
+          cache: npm
+          cache-dependency-path: "**/package-lock.json"
+      # The tests start and kill servers of their own, so a service container would not do.
+      - run: >-
+          "$CONDA/bin/conda" create --yes --prefix "$RUNNER_TEMP/server" --override-channels --channel conda-forge
+          "${{ matrix.program }}=${{ matrix.version }}"
+      - run: npm run test:redis
+        env:
+          REDIS_SERVER: ${{ runner.temp }}/server/bin/${{ matrix.program }}
