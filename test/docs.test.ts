@@ -13,6 +13,7 @@ import { fileURLToPath } from "node:url"
 import ts from "typescript"
 import { declaredNames, untaggedExports } from "./support/declarations.js"
 import { documentedRules, refusedBy, useEverything } from "./support/everything.js"
+import { needsRedis7 } from "./support/needs.js"
 import { redis } from "./support/redisServer.js"
 import { countCommands } from "./support/redisSpy.js"
 
@@ -219,8 +220,9 @@ const client = (url: string) =>
   Effect.acquireRelease(Effect.sync(() => new Redis(url)), (client) => Effect.sync(() => client.disconnect()))
 
 describe("the ACL of docs/operations.md", () => {
-  it.live("The documented permissions are sufficient, and all of them are needed", () =>
+  it.live("The documented permissions are sufficient, and all of them are needed", (context) =>
     Effect.gen(function*() {
+      needsRedis7(context, "statistics of subcommands")
       const rules = yield* documentedRules
       const { port, url } = yield* redis
       const admin = yield* client(url)

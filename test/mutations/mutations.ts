@@ -84,7 +84,12 @@ export const mutations: ReadonlyArray<Mutation> = [
   ...inFile("grace.lua", [
     ["another process counts as the same server", "R42", "~= run then return false end", "~= run then end"],
     ["a promoted replica counts as the server that it was", "R42", "present == former or ", "true or "],
-    ["a server of a quorum that was emptied grants at once", "R42", "if isKnown and createdAt", "if false and createdAt"]
+    [
+      "a server of a quorum that was emptied grants at once",
+      "R42",
+      "if isKnown and createdAt",
+      "if false and createdAt"
+    ]
   ]),
   ...inFile("age.lua", [
     ["the shortest time counts", "R42", "math.max(noted, watchedMillis)", "math.min(noted, watchedMillis)"]

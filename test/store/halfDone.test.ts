@@ -2,7 +2,7 @@
  * Scripts that stop half-way, at any of their calls, as when a permission is removed; and keys that Redis evicts one by
  * one. A judge checks that the keys justify every answer, and that no lock has too many holders (R44, R46).
  */
-import { assert, describe, it } from "@effect/vitest"
+import { assert, beforeEach, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import type { Redis } from "ioredis"
 import { randomUUID } from "node:crypto"
@@ -11,6 +11,7 @@ import * as Lua from "../../src/internal/redis/lua/generated.js"
 import { enoughAfter } from "../support/enough.js"
 import * as FastCheck from "../support/fastCheck.js"
 import { plainRelease } from "../support/leaving.js"
+import { needsRedis7 } from "../support/needs.js"
 import { openClient } from "./backends.js"
 import type { Look } from "./stopping.js"
 import { expiryOf, millis, pairs, refusedAt, Stage, token, verb } from "./stopping.js"
@@ -285,6 +286,8 @@ class Walk extends Stage {
 }
 
 describe("lock scripts that stop half-way, and evicted keys", () => {
+  beforeEach((context) => needsRedis7(context, "PEXPIRETIME"))
+
   it.live("R8: A batch answers for a waiter whose lock fails for the next token", () =>
     Effect.gen(function*() {
       const client = yield* openClient(inject("redisUrl"))

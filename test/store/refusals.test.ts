@@ -7,6 +7,7 @@ import { inject } from "vitest"
 import type { BackendError } from "../../src/DlockError.js"
 import * as Lua from "../../src/internal/redis/lua/generated.js"
 import { plainRelease } from "../support/leaving.js"
+import { needsRedis7 } from "../support/needs.js"
 import type { RedisServerOptions } from "../support/redisServer.js"
 import { redisWith } from "../support/redisServer.js"
 import { allKeys } from "../support/redisSpy.js"
@@ -236,8 +237,9 @@ describe("a Redis that accepts no writes", () => {
   ] as const
 
   for (const [words, begin, end] of ways) {
-    it.live(`A Redis that accepts no writes refuses with ${words}, and changes nothing`, () =>
+    it.live(`A Redis that accepts no writes refuses with ${words}, and changes nothing`, (context) =>
       Effect.gen(function*() {
+        if (words === "NOREPLICAS") needsRedis7(context, "min-replicas-to-write in scripts")
         // R40: a connection of our own would look for another server.
         const { a, admin, b, everything } = yield* ownServer({}, { owned: false })
         const refusal = new RegExp(words)

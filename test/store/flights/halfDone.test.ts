@@ -1,5 +1,5 @@
 /** As test/store/halfDone.test.ts, for flights: scripts that stop at any of their calls, and keys that Redis evicts. */
-import { assert, describe, it } from "@effect/vitest"
+import { assert, beforeEach, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import type { Redis } from "ioredis"
 import { randomUUID } from "node:crypto"
@@ -7,6 +7,7 @@ import { inject } from "vitest"
 import * as Flights from "../../../src/internal/redis/lua/generated.js"
 import { enoughAfter } from "../../support/enough.js"
 import * as FastCheck from "../../support/fastCheck.js"
+import { needsRedis7 } from "../../support/needs.js"
 import { openClient } from "../backends.js"
 import { expiryOf, millis, pairs, refusedAt, Stage, token, verb } from "../stopping.js"
 
@@ -174,6 +175,8 @@ class Walk extends Stage {
 }
 
 describe("flight scripts that stop half-way, and evicted keys", () => {
+  beforeEach((context) => needsRedis7(context, "PEXPIRETIME"))
+
   it.live(
     "R44: Answers stay true, one process leads, and later joins work, wherever a script stops",
     () =>
