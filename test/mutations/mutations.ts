@@ -228,8 +228,8 @@ export const mutations: ReadonlyArray<Mutation> = [
     [
       "a deadline is written before what bears it",
       "R44",
-      "(isGrant and prepareGrant or lastsFor)(lock.till, ends, lock.last)",
-      "lock.till ~= \"0\""
+      "function extendLockExpiry(lock, ends, isGrant)",
+      "function extendLockExpiry(lock, ends, isGrant) if lock.till ~= \"0\" then return end"
     ],
     ["a grant does not raise the mark", "R65", " and raiseHighWater(fence)", ""],
     ["a record expires before its last fence", "R65", "math.max(ends, math.ceil(last / 1000))", "ends"],
