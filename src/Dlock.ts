@@ -18,6 +18,7 @@ import type * as Exit from "effect/Exit"
 import * as Layer from "effect/Layer"
 import type * as Option from "effect/Option"
 import type * as Schedule from "effect/Schedule"
+import * as Schema from "effect/Schema"
 import type * as Scope from "effect/Scope"
 import type * as Stream from "effect/Stream"
 import type {
@@ -30,6 +31,7 @@ import type {
 } from "./DlockError.js"
 import type * as Fanout from "./Fanout.js"
 import { complete, Dlock } from "./internal/api/tag.js"
+import * as OwnErrors from "./internal/diagnostics/ownErrors.js"
 import { outsideRequest } from "./internal/runtime/background.js"
 import { lazy } from "./internal/runtime/helpers.js"
 import { Sharing } from "./internal/runtime/sharing.js"
@@ -75,6 +77,46 @@ export {
    */
   MultiLockError
 } from "./DlockError.js"
+
+/**
+ * Any error of this library.
+ *
+ * @since 4.5.0
+ * @category Errors
+ */
+export type DlockError =
+  | LockAcquisitionError
+  | MultiLockError
+  | LockLostError
+  | BackendError
+  | FanoutError
+  | InvalidKeyError
+
+/**
+ * The schema of any error of this library. These errors name hosts, so do not send them to the clients of your API.
+ *
+ * @since 4.5.0
+ * @category Schemas
+ */
+export const DlockError: Schema.Union<
+  readonly [
+    typeof LockAcquisitionError,
+    typeof MultiLockError,
+    typeof LockLostError,
+    typeof BackendError,
+    typeof FanoutError,
+    typeof InvalidKeyError
+  ]
+> = Schema.Union(OwnErrors.classes)
+
+/**
+ * Whether the value is an error of this library, or of another copy of it. Your own error with the same tag is not, and
+ * neither is the plain object that a failure becomes in a `fanout` without `schema`.
+ *
+ * @since 4.5.0
+ * @category Guards
+ */
+export const isDlockError: (value: unknown) => value is DlockError = OwnErrors.isDlockError
 
 /**
  * The options of a layer. An invalid option is a defect, a `TypeError` that names it. Durations must be from 10 ms to

@@ -15,6 +15,8 @@
  *
  * `message` is writable, and `instanceof` also recognizes errors from another copy of this library.
  *
+ * This module exports only the classes. `Dlock.DlockError` is their union, and `Dlock.isDlockError` its guard.
+ *
  * @module
  * @since 0.1.0
  */
@@ -438,55 +440,6 @@ const keyBecause: Record<Exclude<InvalidKeyError["reason"], "NotAString">, strin
   TooLong: "it is longer than 1024 bytes in UTF-8. Use a hash of it",
   NotWellFormed: "it contains a lone surrogate, which UTF-8 cannot encode. Encode the key first"
 }
-
-/**
- * Any error of this library.
- *
- * @since 4.5.0
- * @category Errors
- */
-export type DlockError =
-  | LockAcquisitionError
-  | MultiLockError
-  | LockLostError
-  | BackendError
-  | FanoutError
-  | InvalidKeyError
-
-const classes = [
-  LockAcquisitionError,
-  MultiLockError,
-  LockLostError,
-  BackendError,
-  FanoutError,
-  InvalidKeyError
-] as const
-
-/**
- * The schema of any error of this library. These errors name hosts, so do not send them to the clients of your API.
- *
- * @since 4.5.0
- * @category Schemas
- */
-export const DlockError: Schema.Union<
-  readonly [
-    typeof LockAcquisitionError,
-    typeof MultiLockError,
-    typeof LockLostError,
-    typeof BackendError,
-    typeof FanoutError,
-    typeof InvalidKeyError
-  ]
-> = Schema.Union(classes)
-
-/**
- * Whether the value is an error of this library, or of another copy of it. Your own error with the same tag is not, and
- * neither is the plain object that a failure becomes in a `fanout` without `schema`.
- *
- * @since 4.5.0
- * @category Guards
- */
-export const isDlockError = (value: unknown): value is DlockError => classes.some((type) => value instanceof type)
 
 /** The form of an error in logs. A logger prints nothing for an Error inside. */
 const messageFirst = (error: Error): unknown => {

@@ -6,14 +6,14 @@ import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
-import { Dlock, DlockError } from "../../src/index.js"
+import { Dlock } from "../../src/index.js"
 
 class NotFound extends Schema.TaggedError<NotFound>()("NotFound", { id: Schema.Number }) {}
 class Forbidden extends Schema.TaggedError<Forbidden>()("Forbidden", {}) {}
 class Slow extends Data.TaggedError("Slow")<{ readonly message: string }> {}
 
 const held = new Dlock.LockAcquisitionError({ key: "k", reason: "Held", waited: Duration.millis(5) })
-const ours: ReadonlyArray<DlockError.DlockError> = [
+const ours: ReadonlyArray<Dlock.DlockError> = [
   held,
   new Dlock.MultiLockError({ keys: ["k"], failed: [held] }),
   new Dlock.LockLostError({ keys: ["k"], reason: "Expired", fencingToken: 1 }),
@@ -58,12 +58,12 @@ it.live("A failure that the schema lacks is named in the `FanoutError`", () =>
 
 it.live("The schema and the guard of `DlockError` cover each of our errors, and no other with its tag", () =>
   Effect.gen(function*() {
-    const schema = { success: Schema.String, error: DlockError.DlockError }
+    const schema = { success: Schema.String, error: Dlock.DlockError }
     for (const error of ours) {
       const shared = yield* Effect.flip(Dlock.fanout("id", Effect.fail(error), { schema }))
-      assert.isTrue(DlockError.isDlockError(shared))
+      assert.isTrue(Dlock.isDlockError(shared))
       assert.strictEqual(shared.message, error.message)
-      assert.isFalse(DlockError.isDlockError(Object.assign(new Error(), { _tag: error._tag })))
+      assert.isFalse(Dlock.isDlockError(Object.assign(new Error(), { _tag: error._tag })))
     }
-    assert.isFalse(DlockError.isDlockError(null))
+    assert.isFalse(Dlock.isDlockError(null))
   }).pipe(Effect.provide(Dlock.layerMemory)))

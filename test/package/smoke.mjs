@@ -10,7 +10,7 @@ import { Redis } from "ioredis"
 import assert from "node:assert/strict"
 import { Dlock, modules, RedisLayer, run, url, used } from "./released.mjs"
 
-const { DlockError, isDlockError } = modules.DlockError
+const { DlockError, isDlockError } = modules.Dlock
 
 const later = Effect.gen(function*() {
   yield* Dlock.tryLock("tried")

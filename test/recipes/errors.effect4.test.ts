@@ -1,7 +1,7 @@
 /** What the clients of an HttpApi see of a failure, with and without the advice of the guide and the recipes. */
 import { assert, it } from "@effect/vitest"
 import { Effect, Layer, Schema } from "effect"
-import { Dlock, DlockError } from "effect-dlock"
+import { Dlock } from "effect-dlock"
 import { HttpRouter, HttpServer } from "effect/http"
 import { HttpApi, HttpApiBuilder, HttpApiEndpoint, HttpApiGroup } from "effect/http-api"
 import { hostname } from "node:os"
@@ -13,14 +13,14 @@ class NotFound extends Schema.TaggedError<NotFound>()("NotFound", {}, { httpApiS
 
 const Api = HttpApi.make("api").add(
   HttpApiGroup.make("all").add(
-    HttpApiEndpoint.get("get", "/", { error: [NotFound, Unavailable, DlockError.DlockError] })
+    HttpApiEndpoint.get("get", "/", { error: [NotFound, Unavailable, Dlock.DlockError] })
   )
 )
 
 const DlockLive = Dlock.layerRedis({ url: inject("redisUrl") })
 const missing = Effect.fail(new NotFound())
 
-const respond = (work: Effect.Effect<void, NotFound | Unavailable | DlockError.DlockError, Dlock.Dlock>) =>
+const respond = (work: Effect.Effect<void, NotFound | Unavailable | Dlock.DlockError, Dlock.Dlock>) =>
   Effect.gen(function*() {
     const provided = Effect.provideService(work, Dlock.Dlock, yield* Dlock.Dlock)
     const { dispose, handler } = HttpRouter.toWebHandler(

@@ -3,7 +3,7 @@
  * their signal or `close`. Their work may overlap only as docs/guarantees.md says.
  */
 import { assert } from "@effect/vitest"
-import { isDlockError } from "../../src/DlockError.js"
+import { isDlockError } from "../../src/Dlock.js"
 import type { DlockPromise } from "../../src/index.js"
 import * as FastCheck from "../support/fastCheck.js"
 import { search, ttl, World } from "./world.js"

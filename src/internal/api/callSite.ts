@@ -9,7 +9,8 @@ import * as Edition from "#edition"
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
-import { isDlockError, MultiLockError } from "../../DlockError.js"
+import { MultiLockError } from "../../DlockError.js"
+import { isDlockError } from "../diagnostics/ownErrors.js"
 import { lazy } from "../runtime/helpers.js"
 
 /** The runtime formats `stack` only when it is read. */

@@ -4,7 +4,7 @@
  */
 import * as Edition from "#edition"
 import type * as Cause from "effect/Cause"
-import { isDlockError } from "../../DlockError.js"
+import { isDlockError } from "./ownErrors.js"
 
 /**
  * An exception of a promise job. Effect 3 would replace a bare error by a proxy, and a job can throw our own errors

@@ -103,7 +103,7 @@ export const faults = {
 /** The documents say "about a second". That is a second, the pause before the next call, and one more attempt. */
 const aboutASecond = 1_900
 
-/** The times of docs/guarantees.md, of "Connections" in docs/operations.md, and of R53. */
+/** The times of docs/guarantees.md, of "Connections" in docs/clients.md, and of R53. */
 const recoveryMillis = (process: Process, damage: Damage): number => {
   const { driver, world: { judge } } = process
   if (damage === "shifted" && judge.hasMissedReconnect(process)) return commandTimeoutMillis + 2 * aboutASecond
