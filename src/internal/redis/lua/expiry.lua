@@ -33,7 +33,9 @@ end
 -- behind. The lock must have an entry that has not ended, because a `till` in the past would delete its keys.
 function restoreLockExpiry(lock)
   if lock.isExpiryRestored then return end
-  expireLock(lock, lock.till)
+  call("PEXPIREAT", lock.record, lock.till)
+  -- R8 (failure isolation): another program's value in place of the order must not get an expiry.
+  if redis.pcall("ZRANGE", lock.order, "0", "0")[1] then call("PEXPIREAT", lock.order, lock.till) end
   lock.isExpiryRestored = true
 end
 
