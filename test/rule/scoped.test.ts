@@ -68,7 +68,9 @@ it("G99: A leader that is a launched layer stops its guarded worker before a slo
     const slowFinalizer = Effect.addFinalizer(() => Effect.sleep(10 * ttl))
     const daemon = (lock: Lock.Lock) =>
       Layer.launch(Layer.effectDiscard(Effect.andThen(Effect.forkScoped(lock.guard(worker)), slowFinalizer)))
-    world.fork(Effect.provideService(Layer.launch(Singleton.layer("k", daemon)), Dlock.Dlock, await world.process(name)))
+    world.fork(
+      Effect.provideService(Layer.launch(Singleton.layer("k", daemon)), Dlock.Dlock, await world.process(name))
+    )
     await world.elapse(100)
   }
   world.offline.add("a")
