@@ -207,3 +207,15 @@ test("R53: A later raw SELECT, which ioredis 6 records, stops the locks", () =>
     yield* Effect.promise(() => client.call("SELECT", 3))
     assert.match(yield* Effect.promise(attempt), /BackendError.*database/)
   }))
+
+test("R64: Dead sentinels outvote the last one only for a while", () =>
+  Effect.gen(function*() {
+    const { first, next, sentinels } = yield* worldOf(3)
+    const { attempt, reaches } = yield* start(RedisLayer.layerSentinel(through(sentinels)))
+    yield* Effect.andThen(reaches("granted"), untilHeard(sentinels))
+    for (const sentinel of sentinels) sentinel.kill()
+    first.monitor(next)
+    first.restart()
+    const [, took] = yield* timed(until(attempt, (found) => found === "busy", 20_000))
+    assert.isAbove(took, 9_000)
+  }))
