@@ -44,8 +44,8 @@ export const habitsOf = (random: Random): FlightHabits => ({
   forgets: random.pick([0, 0.1, 0.3]),
   runsAlone: random.chance(0.4),
   limits: random.pick([0, 0.3, 0.8]),
-  accepts: random.pick([0, 0.3, 0.8]),
-  rejectsAll: random.pick([0.2, 0.9]),
+  accepts: random.pick([0, 0.7, 1]),
+  rejectsAll: random.pick([0.5, 0.9]),
   lateFinishes: random.pick([0, 0.1, 0.4])
 })
 
