@@ -16,6 +16,9 @@ const setupOf = (...folders: ReadonlyArray<string>) => folders.map((folder) => `
 /** A file in any folder can choose its runner by a suffix: a process of its own, or the project `servers`. */
 const [isolated, onServers] = ["test/**/*.isolated{,.effect4}.test.ts", "test/**/*.servers.test.ts"]
 
+/** Long searches in code that few changes touch. With them, `npm test` can take more than three minutes. */
+const searches = testsIn("machines/connections", "simulation/connections", "simulation/quorum")
+
 /** `npm test` runs the projects whose names begin with `core`, and `npm run test:all` runs the others. */
 const projects = [
   {
@@ -25,12 +28,13 @@ const projects = [
       // The contract of the store ports. The rest of that folder is too slow for `npm test`.
       "test/store/{memory,redis,grace,flights/flights}.test.ts"
     ],
-    exclude: [isolated, onServers],
+    exclude: [isolated, onServers, ...searches],
     globalSetup: setupOf("support"),
     // Files share a process, because loading Effect takes longer than most of them run.
     isolate: false
   },
   { name: "core-isolated", include: [isolated], globalSetup: setupOf("support") },
+  { name: "searches", include: searches },
   { name: "alerts", include: testsIn("alerts"), globalSetup: setupOf("support", "alerts") },
   {
     name: "package",
