@@ -25,27 +25,6 @@ for (const modules of ["node_modules", "effect3/node_modules"]) {
   fs.symlinkSync(path.join(root, modules), path.join(checkout, modules))
 }
 
-/** The files of `src/internal` that have moved since the release, by their new folder. Its tests import the old paths. */
-const moved = {
-  runtime: [
-    "assumptions",
-    "background",
-    "effectInternals",
-    "eventLoop",
-    "helpers",
-    "keepingContext",
-    "sharing",
-    "tokens"
-  ],
-  diagnostics: ["assert", "defects", "foreignErrors", "log", "processName", "telemetry"],
-  flight: ["truncateJson"]
-}
-for (const [folder, names] of Object.entries(moved)) {
-  for (const name of names) {
-    fs.writeFileSync(path.join(checkout, `src/internal/${name}.ts`), `export * from "./${folder}/${name}.js"\n`)
-  }
-}
-
 const publicApi = ["test/dlock/", "test/fanout/", "test/http/", "test/promise/", "isolated"]
 const editions = {
   4: ["node_modules/vitest/vitest.mjs", "run"],
