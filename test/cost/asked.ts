@@ -10,7 +10,8 @@ const asShown = (lua: string): string => lua.replaceAll("\\", "\\\\").replaceAll
 const names = new Map(
   [
     ...[Lua.acquire, Lua.leave, Lua.refresh, Lua.lower, Lua.raiseFence, Lua.inspect, Lua.run, Lua.runReads],
-    ...[Lua.join, Lua.refreshFlights, Lua.finish, Lua.leaveFlight, Lua.fetch, Lua.readCached, Lua.refuse]
+    ...[Lua.join, Lua.refreshFlights, Lua.finish, Lua.leaveFlight, Lua.fetch, Lua.readCached, Lua.refuse],
+    Lua.confirm
   ].flatMap(({ lua, name, sha }) => [[sha, name], [asShown(wrap(lua)), name]] as const)
 )
 

@@ -35,6 +35,80 @@ it.effect("R47: A join is no longer wanted once its last caller has left", () =>
     assert.isFalse(input.isWanted())
   }))
 
+describe.each([false, true])("R36: A token leaves only if its join was sent (sent: %s)", (isSent) => {
+  const waiting = Effect.gen(function*() {
+    const { call, connection, flights, join, leave } = yield* setup
+    connection.isUp = false
+    const { fiber } = yield* call()
+    const asked = yield* join.next
+    if (isSent) asked.input.onSend?.()
+    const check = Effect.map(settleFibers, () => assert.lengthOf(leave.calls, isSent ? 1 : 0))
+    return { asked, check, fiber, flights }
+  })
+
+  it.effect("when the join fails", () =>
+    Effect.flatMap(waiting, ({ asked, check }) => Effect.andThen(Effect.sync(() => asked.fail()), check)))
+
+  it.effect("when its caller leaves", () =>
+    Effect.flatMap(waiting, ({ check, fiber }) => Effect.andThen(Fiber.interrupt(fiber), check)))
+
+  it.effect("when the service closes", () =>
+    Effect.flatMap(waiting, ({ check, flights }) => Effect.andThen(flights.close, check)))
+})
+
+describe("the confirmations of a follower", () => {
+  const following = Effect.map(setup, (hands) => ({
+    ...hands,
+    /** Follows runs that end with this payload, and returns their tokens. */
+    follow: (runs: number, payload: string) =>
+      Effect.replicateEffect(
+        Effect.gen(function*() {
+          const { fiber } = yield* hands.call()
+          const { input: { token }, reply } = yield* hands.join.next
+          reply(follows())
+          yield* hands.send({ ...outcome(payload, Infinity), token })
+          assert.strictEqual(yield* payloadOf(fiber), payload)
+          return token
+        }),
+        runs
+      )
+  }))
+
+  it.effect("R67: They are sent once they stand for 128 KB: not by a timer, not again, and not on closing", () =>
+    Effect.gen(function*() {
+      const { confirm, flights, follow } = yield* following
+      const tokens = yield* follow(3, "x".repeat(32_768))
+      yield* TestClock.adjust("1 minute")
+      assert.isEmpty(confirm.calls)
+      tokens.push(...yield* follow(1, "x".repeat(32_768)))
+      const { fail, input } = yield* confirm.next
+      assert.deepStrictEqual(input, tokens.map((token) => ({ id: "id", token })))
+      fail()
+      yield* follow(3, "x".repeat(32_768))
+      yield* TestClock.adjust("1 minute")
+      yield* flights.close
+      assert.isEmpty(confirm.calls)
+    }))
+
+  it.effect("R67: Only outcomes of more than 4 KB in UTF-8 are confirmed", () =>
+    Effect.gen(function*() {
+      const { confirm, follow } = yield* following
+      yield* follow(40, "x".repeat(4_096))
+      const tokens = yield* follow(32, "日".repeat(1_366))
+      assert.deepStrictEqual((yield* confirm.next).input.map(({ token }) => token), tokens)
+    }))
+
+  it.effect("R67: A fetched outcome is confirmed only when its reply has arrived", () =>
+    Effect.gen(function*() {
+      const { confirm, fetch, send, token } = yield* joined(follows())
+      yield* send({ _tag: "Stored", token, finishedAt: 0 })
+      const { reply } = yield* fetch.next
+      assert.isEmpty(confirm.calls)
+      reply(outcome("x".repeat(131_072)))
+      assert.deepStrictEqual((yield* confirm.next).input, [{ id: "id", token }])
+    }))
+})
+
 describe("a process that leads a flight", () => {
   it.effect("R51: Flights in different slots are renewed separately, so that none waits for another slot", () =>
     Effect.gen(function*() {

@@ -31,6 +31,8 @@ interface Part {
 
 /** An engine on a hand-driven store, subscribed. The server's clock shows `serverMillis` more than the local one. */
 export const setup = Effect.gen(function*() {
+  /** While it is down, a join waits without being sent. */
+  const connection = { isUp: true }
   const inbox = new Inbox<FlightEvent>()
   const join = verb<JoinRequest, JoinAnswer>()
   const refresh = verb<ReadonlyArray<FlightItem>, ReadonlyArray<FlightAnswer>>()
@@ -38,11 +40,16 @@ export const setup = Effect.gen(function*() {
   const refuse = verb<Part, void>()
   const leave = verb<Part, void>()
   const fetch = verb<Part, Outcome | Gone>()
+  const confirm = verb<ReadonlyArray<Part>, void>()
   let ahead = 0
   const store: FlightStore = {
     inbox,
     probe: Effect.void,
-    join: join.call,
+    join: (request) => {
+      if (connection.isUp) request.onSend?.()
+      return join.call(request)
+    },
+    confirm: confirm.call,
     refresh: refresh.call,
     finish: finish.call,
     refuse: refuse.call,
@@ -69,7 +76,7 @@ export const setup = Effect.gen(function*() {
     toPublicError: (error) => error
   })
   yield* Effect.addFinalizer(() =>
-    Effect.sync(() => [join, refresh, finish, refuse, leave, fetch].forEach((verb) => verb.hangUp()))
+    Effect.sync(() => [join, refresh, finish, refuse, leave, fetch, confirm].forEach((verb) => verb.hangUp()))
   )
   /** Sends a message, and lets it arrive. */
   const send = (event: FlightEvent) => Effect.andThen(Effect.sync(() => inbox.offer(event)), settleFibers)
@@ -139,7 +146,7 @@ export const setup = Effect.gen(function*() {
           )
       }
     })
-  return { flights, join, refresh, finish, refuse, leave, fetch, send, call, clock }
+  return { flights, join, refresh, finish, refuse, leave, fetch, confirm, send, call, clock, connection }
 })
 
 export const accepted = { _tag: "Accepted" } as const

@@ -30,6 +30,7 @@ export const wrapStore = (
       refuse: (part) => wrap(flights.refuse(part)),
       leave: (part) => wrap(flights.leave(part)),
       fetch: (part) => wrap(flights.fetch(part)),
+      confirm: (items) => wrap(flights.confirm(items)),
       readCached: (request) => wrap(flights.readCached(request)),
       forget: (id) => wrap(flights.forget(id)),
       inspect: (id) => wrap(flights.inspect(id))

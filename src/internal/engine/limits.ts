@@ -35,6 +35,12 @@ export const retryRefreshMillis = (ttlMillis: number): number => Math.min(1_000,
 export const retryDelayMillis = 100
 export const retryDelayMillisMax = 2_000
 
+/** A follower confirms larger outcomes than this. Smaller ones are not worth the command (R67, confirmed outcomes). */
+export const unconfirmedBytesMax = 4_096
+
+/** A process sends its confirmations once their outcomes add up to this size. */
+export const confirmationBatchBytes = 131_072
+
 /** How long closing waits for pending requests. A dead connection must not delay it more. */
 export const closeWithin = "1 second"
 

@@ -63,7 +63,7 @@ export const isFailure = (payload: string): boolean => payload.startsWith(`["fai
 /** Whether the job succeeded, and its value could be encoded. */
 export const isSuccess = (payload: string): boolean => payload.startsWith(`["success"`)
 
-const isLonger = (payload: string, bytes: number): boolean =>
+export const isLonger = (payload: string, bytes: number): boolean =>
   // UTF-8 needs at most 3 bytes for a UTF-16 unit.
   payload.length * 3 > bytes && (payload.length > bytes || new TextEncoder().encode(payload).length > bytes)
 

@@ -51,8 +51,8 @@ export interface FlightRecord {
   leader: LeaderRecord | undefined
   /** Each follower with its inbox, the end of its liveness, and the latest time for a late copy of its join. */
   readonly followers: Map<string, { until: number; readonly inbox: string; readonly notAfter: number }>
-  /** Each former follower with the outcome that it may read, and until when. */
-  readonly served: Map<string, { readonly outcome: Finished; readonly until: number }>
+  /** Each former follower with the outcome that it may read, until when, and its `notAfter`. */
+  readonly served: Map<string, { readonly outcome: Finished; readonly until: number; readonly notAfter: number }>
   /** Tokens that have left, and the latest time for a late copy of their join (R36, flight tombstones). */
   readonly tombstones: Map<string, number>
   /** Tokens whose finish was accepted, with the answer for a late copy of it (R33, late finishes). */
@@ -257,8 +257,8 @@ export const finish = (flight: FlightRecord, call: FlightCall, request: FinishRe
   if (keepMillis > 0 && until > call.nowMillis && forgottenAt === undefined && !wouldReplaceSuccess) {
     flight.cached = { run: token, payload, endedAt, keepMillis, staleMillis, isFailure, until, retryAt: -Infinity }
   }
-  for (const [follower, { inbox }] of flight.followers) {
-    flight.served.set(follower, { outcome, until: call.nowMillis + Math.ceil(retentionMillis) })
+  for (const [follower, { inbox, notAfter }] of flight.followers) {
+    flight.served.set(follower, { outcome, notAfter, until: call.nowMillis + Math.ceil(retentionMillis) })
     call.messages.push({ what, inbox, token: follower, outcome })
   }
   flight.followers.clear()
@@ -276,6 +276,14 @@ export const leave = (flight: FlightRecord, call: FlightCall, { returnsRevalidat
   for (const [follower, { inbox }] of flight.followers) {
     call.messages.push({ what: "moved", inbox, token: follower, outcome: undefined })
   }
+}
+
+/** R67 (confirmed outcomes): the payload goes with the last entry that refers to it. */
+export const confirm = (flight: FlightRecord, token: string): void => {
+  const served = flight.served.get(token)
+  if (served === undefined) return
+  flight.served.delete(token)
+  flight.tombstones.set(token, Math.min(served.notAfter, served.until))
 }
 
 export const readCached = (flight: FlightRecord, { nowMillis }: FlightCall, request: CacheRequest): CacheAnswer => {

@@ -3,7 +3,7 @@ import type * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import { monotonic } from "../engine/clock.js"
-import type { FlightEvent, FlightStore } from "../port/flightStore.js"
+import type { FlightEvent, FlightStore, JoinAnswer } from "../port/flightStore.js"
 import { forgetOldest } from "./expiry.js"
 import * as FlightModel from "./flightModel.js"
 import type { Inboxes } from "./inboxes.js"
@@ -49,7 +49,11 @@ export const makeFlightServer = (clock: Clock.Clock): FlightServer => {
         inbox,
         probe: Effect.void,
         join: (request) =>
-          step(request.id, (flight, call) => FlightModel.join(flight, call, request, inboxId), metadata),
+          step(request.id, (flight, call): JoinAnswer => {
+            if (!request.isWanted()) return { _tag: "Gone" }
+            request.onSend?.()
+            return FlightModel.join(flight, call, request, inboxId)
+          }, metadata),
         refresh: (items) =>
           Effect.forEach(
             items,
@@ -59,6 +63,10 @@ export const makeFlightServer = (clock: Clock.Clock): FlightServer => {
         // The memory store refuses no outcome.
         refuse: () => Effect.void,
         leave: (request) => step(request.id, (flight, call) => FlightModel.leave(flight, call, request)),
+        confirm: (items) =>
+          Effect.forEach(items, ({ id, token }) => step(id, (flight) => FlightModel.confirm(flight, token)), {
+            discard: true
+          }),
         readCached: (request) => step(request.id, (flight, call) => FlightModel.readCached(flight, call, request)),
         forget: (id) => step(id, FlightModel.forget),
         inspect: (id) => step(id, FlightModel.inspect),

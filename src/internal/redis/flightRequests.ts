@@ -85,6 +85,7 @@ export class Join implements BatchRequest<Lua.JoinInput, JoinReply, JoinAnswer> 
   input(serverMillis: number): Lua.JoinInput {
     const { context, keys, request, token } = this
     this.firstEpoch ??= context.epoch()
+    request.onSend?.()
     return {
       flight: keys[0],
       token,

@@ -41,6 +41,7 @@ const step = FastCheck.oneof(
     })
   },
   { weight: 1, arbitrary: FastCheck.record({ verb: verb("refuse"), token, refusedAt: refusedAt(40) }) },
+  { weight: 3, arbitrary: FastCheck.record({ verb: verb("confirm"), token, refusedAt: refusedAt(12) }) },
   { weight: 3, arbitrary: FastCheck.record({ verb: verb("leave"), token, refusedAt: refusedAt(40) }) },
   {
     weight: 2,
@@ -117,6 +118,9 @@ class Walk extends Stage {
         }, one.refusedAt)
         return
       }
+      case "confirm":
+        await this.run(Flights.confirm, { items: [{ flight, token: this.tokenOf(one.token) }] }, one.refusedAt)
+        return
       case "refuse":
       case "leave": {
         const token = this.tokenOf(one.token)

@@ -10,7 +10,8 @@ import { Client, localMillis } from "./world.js"
 
 const clients = 3
 
-const token = FastCheck.integer({ min: 0, max: 5 }).map((n) => `token-${n}`)
+const tokens = Array.from({ length: 6 }, (_, n) => `token-${n}`)
+const token = FastCheck.constantFrom(...tokens)
 const replaces = FastCheck.option(token, { nil: undefined, freq: 3 })
 const payload = FastCheck.constantFrom("", "x", "y".repeat(65_537), "\"\\/é\u007f日本")
 const keep = FastCheck.constantFrom(0, 60_000, 60_000)
@@ -45,6 +46,7 @@ const step = FastCheck.oneof(
   },
   { weight: 6, arbitrary: FastCheck.record({ verb: verb("leave"), client, token, returnsRevalidation }) },
   { weight: 6, arbitrary: FastCheck.record({ verb: verb("fetch"), client, token }) },
+  { weight: 6, arbitrary: FastCheck.record({ verb: verb("confirm"), client, token }) },
   { weight: 9, arbitrary: FastCheck.record({ verb: verb("readCached"), client, token, stale, failure }) },
   { weight: 3, arbitrary: FastCheck.record({ verb: verb("forget"), client, token }) }
 )
@@ -93,6 +95,10 @@ const run = (client: Client, id: string, step: Step): Effect.Effect<unknown, unk
       return Effect.all([client.store.leave({ ...part, returnsRevalidation: step.returnsRevalidation }), read()])
     case "fetch":
       return client.store.fetch(part)
+    case "confirm": {
+      const fetchAll = Effect.forEach(tokens, (token) => client.store.fetch({ id, token }))
+      return Effect.all([client.store.fetch(part), client.store.confirm([part]), fetchAll, read()])
+    }
     case "readCached":
       return client.store.readCached({
         ttlMillis: 60_000,
@@ -164,7 +170,7 @@ describe("flights in memory and on Redis", () => {
         ...["Outcome", "Gone"].map((tag) => `fetch ${tag}`),
         ...["Accepted", "Forgotten", "Superseded"].map((tag) => `finish ${tag}`),
         ...["Found", "Gone"].map((tag) => `readCached ${tag}`),
-        ...["run Found", "run Stale", "leave Stale"],
+        ...["run Found", "run Stale", "leave Stale", "confirm Outcome"],
         ...["Outcome", "Stored", "Moved"]
       ]
       for (const what of usual) assert.isAbove(seen.get(what) ?? 0, 0, what)

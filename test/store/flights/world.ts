@@ -99,6 +99,10 @@ export class Client {
     return this.store.fetch({ id: this.id, token })
   }
 
+  confirm(...tokens: ReadonlyArray<string>) {
+    return this.store.confirm(tokens.map((token) => ({ id: this.id, token })))
+  }
+
   /** All messages since the last call. A probe returns after all earlier messages. */
   get events(): Effect.Effect<ReadonlyArray<FlightEvent>> {
     const isMessage = ({ _tag }: FlightEvent) => _tag !== "Subscribed" && _tag !== "Unsubscribed"

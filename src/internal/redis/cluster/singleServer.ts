@@ -1,7 +1,7 @@
 /**
  * The store on a single server. Some servers run a script only if all of its keys are in one slot: the only server of a
  * cluster, or the proxy of a managed service. After the first such refusal, each slot has commands of its own.
- * Other proxies never refuse, so refreshes and leaves are also split if the server has not identified itself.
+ * Other proxies never refuse, so commands for many tokens are also split if the server has not identified itself.
  */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
@@ -37,6 +37,7 @@ export const make = (options: RedisStore.Options): Effect.Effect<Stores, never, 
     const [acquire, leave] = [withFallback(store.acquire, split.acquire), withFallback(store.leave, split.leave)]
     const refresh = withFallback(store.refresh, split.refresh)
     const refreshFlights = withFallback(flights.refresh, split.flights.refresh)
+    const confirm = withFallback(flights.confirm, split.flights.confirm)
     return {
       ...store,
       // One key is always in one slot.
@@ -50,7 +51,8 @@ export const make = (options: RedisStore.Options): Effect.Effect<Stores, never, 
       },
       flights: {
         ...flights,
-        refresh: (...args) => server.separatesHashTags ? split.flights.refresh(...args) : refreshFlights(...args)
+        refresh: (...args) => server.separatesHashTags ? split.flights.refresh(...args) : refreshFlights(...args),
+        confirm: (items) => server.separatesHashTags ? split.flights.confirm(items) : confirm(items)
       }
     }
   })

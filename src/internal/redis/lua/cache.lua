@@ -14,6 +14,10 @@
 -- 365 days, the longest `keep`. It stands in for that of a version that did not record its own.
 MAX_KEEP = 31536000000
 
+function formatCacheTerms(run, keep, stale, readableUntil, neededUntil)
+  return table.concat({ run, text(keep), text(stale), text(readableUntil), text(neededUntil) }, " ")
+end
+
 -- Returns the four numbers of #cache, or nothing if they belong to another run.
 function parseCacheTerms(flight, terms)
   local run, keep, stale, readableUntil, neededUntil = string.match(terms or "", "^(%S+) (%d+) (%d+) (%d+) (%d+)$")
@@ -36,6 +40,12 @@ end
 -- Whether the outcome is fresh for a caller with these terms.
 function isFresh(cache, keepMillis, acceptsFailure)
   return cache.age < cache.keep and cache.age <= keepMillis and (acceptsFailure or not cache.isFailure)
+end
+
+-- Records that no follower needs the cached outcome any more, so that `dropCache` deletes its payload.
+function endRetention(flight)
+  local keep, stale, _, neededUntil = parseCacheTerms(flight, call("HGET", flight.state, "#cache"))
+  if keep then call("HSET", flight.state, "#cache", formatCacheTerms(flight.cached, keep, stale, 0, neededUntil)) end
 end
 
 -- Removes the outcome from the cache. The followers of its run can still read it (R39, outcome retention).

@@ -11,20 +11,61 @@ function serveFollowers(flight, living, run, readableUntil, payload, expiries, e
       if hasEntry then
         expiries[#expiries + 1], expiries[#expiries + 2] = ends, some[i]
         entries[#entries + 1], entries[#entries + 2] = some[i], "o " .. notAfter .. " " .. rest
-        addOutcomeMessage(flight, inbox, some[i], payload)
+        addOutcomeMessage(flight, inbox, some[i], payload, #living)
       end
     end
     call("ZREM", flight.followers, unpack(some))
   end
 end
 
+-- R68 (copies of an outcome): a cluster sends each message to all of its servers. Above these sizes of a payload and of
+-- its copies for all followers, that costs more than a round trip for each follower.
+MAX_CLUSTER_INLINE_BYTES = 8192
+MAX_CLUSTER_COPIES_BYTES = 262144
+
+function fitsMessage(inbox, bytes, copies)
+  if bytes > MAX_INLINE_BYTES then return false end
+  return bytes <= MAX_CLUSTER_INLINE_BYTES or bytes * copies <= MAX_CLUSTER_COPIES_BYTES or not isInCluster(inbox)
+end
+
 -- Adds a message with an outcome. The payload follows the first line unchanged. As a string inside JSON it would have
 -- to be escaped. JSON has no line breaks, so the first one ends the header.
-function addOutcomeMessage(flight, inbox, token, payload)
+function addOutcomeMessage(flight, inbox, token, payload, copies)
   -- R55 (read your writes): an outcome in a message would count for all callers that came before their process joined.
   if flight.forgottenAt then return addFlightEvent(inbox, "moved", token) end
-  if #payload > MAX_INLINE_BYTES then return addFlightEvent(inbox, "stored", token, nowDigits) end
+  if not fitsMessage(inbox, #payload, copies) then return addFlightEvent(inbox, "stored", token, nowDigits) end
   messages[#messages + 1] = { inbox, '{"v":1,"ended":["' .. token .. '","' .. nowDigits .. '"]}\n' .. payload }
+end
+
+-- The longest payload whose messages are worth a copy on each replica.
+MAX_REPLICATED_BYTES = 1024
+
+-- R68 (copies of an outcome): sends the messages without replicating them, if the server allows that. Those that have
+-- no receiver here are left for `publish`, because their subscribers may be on a replica.
+function publishLocally()
+  if not pcall(function() redis.set_repl(redis.REPL_NONE) end) then return end
+  local unsent = {}
+  for _, message in ipairs(messages) do
+    -- A cluster does not replicate messages, and counts only the receivers on this server.
+    local receivers = not isInCluster(message[1]) and redis.pcall("PUBLISH", message[1], message[2])
+    if type(receivers) ~= "number" or receivers == 0 then unsent[#unsent + 1] = message end
+  end
+  -- Nothing above can throw, so the writes of the next request in a batch are always replicated.
+  redis.set_repl(redis.REPL_ALL)
+  messages = unsent
+end
+
+-- R21 (everything expires): the keys of a busy id never expire, so a finish sweeps up to twice as many entries as it
+-- adds. Returns the number of outcomes, as `findExpired` does.
+function sweepBeforeAdding(flight, count)
+  local limit = tonumber(MAX_SWEPT)
+  local expired, deadFollowers, outcomeCount
+  for _ = 1, 2 * count, limit do
+    expired, deadFollowers, outcomeCount = findExpired(flight)
+    if #expired + #deadFollowers > 0 then sweepFlight(flight, expired, deadFollowers) end
+    if #expired < limit and #deadFollowers < limit then break end
+  end
+  return outcomeCount
 end
 
 -- Whether the run may replace the cached outcome. A failure never replaces a success that can still be served.
@@ -71,9 +112,8 @@ return function(flight, token, notAfter, retentionMillis, keepMillis, staleMilli
   endedAt = endedAt > 0 and math.min(endedAt, now) or now
   local cachedUntil = endedAt + keepMillis + staleMillis
   local isCached = keepMillis > 0 and cachedUntil > now and mayCache(flight, isFailure)
-  local expired, deadFollowers, outcomeCount = findExpired(flight)
-  if #expired + #deadFollowers > 0 then sweepFlight(flight, expired, deadFollowers) end
   local living = livingFollowers(flight)
+  local outcomeCount = sweepBeforeAdding(flight, 1 + #living)
   -- R8 (failure isolation): the first write is a delete, so a full Redis accepts the writes that follow.
   call("HDEL", flight.state, "#leader", "#ends", "#ttl", "#about")
 
@@ -90,9 +130,9 @@ return function(flight, token, notAfter, retentionMillis, keepMillis, staleMilli
   if #living > 0 then serveFollowers(flight, living, token, readableUntil, payload, expiries, entries) end
   if flight.cached and (isCached or endsCache) then dropCache(flight) end
   if isCached then
-    local terms = { token, text(keepMillis), text(staleMillis), text(readableUntil), text(neededUntil) }
+    local terms = formatCacheTerms(token, keepMillis, staleMillis, readableUntil, neededUntil)
     local keep = isFailure and "0" or text(keepMillis)
-    call("HSET", flight.state, "#kept", token, "#keep", keep, "#cache", table.concat(terms, " "))
+    call("HSET", flight.state, "#kept", token, "#keep", keep, "#cache", terms)
   end
   for from = 1, #expiries, MAX_ARGUMENTS do
     local to = math.min(#expiries, from + MAX_ARGUMENTS - 1)
@@ -103,6 +143,7 @@ return function(flight, token, notAfter, retentionMillis, keepMillis, staleMilli
   -- entries.
   call("PEXPIREAT", flight.state, till)
   if hasReaders or outcomeCount > 0 then call("PEXPIREAT", flight.outcomes, till) end
+  if #living > 0 and #payload > MAX_REPLICATED_BYTES then publishLocally() end
   if #living > 0 then publish() end
   return acceptance(flight.forgottenAt)
 end

@@ -180,9 +180,12 @@ function countFollowers(flight) return call("ZCOUNT", flight.followers, "(" .. n
 -- The longest payload that is sent without a request for it.
 MAX_INLINE_BYTES = 65536
 
+-- Parses the rest of an entry of the kind o: the time of the finish, and the run.
+function parseFollowed(rest) return string.match(rest, "^(%d+) (.*)$") end
+
 -- Reads the outcome for a token that has followed.
 function readOutcome(flight, rest)
-  local finishedAt, run = string.match(rest, "^(%d+) (.*)$")
+  local finishedAt, run = parseFollowed(rest)
   local payload = call("HGET", flight.outcomes, run)
   if payload then return "Outcome", finishedAt, payload end
   return "Gone"

@@ -22,6 +22,9 @@ end
 microDigits = stamp[1] .. string.sub("00000" .. stamp[2], -6)
 nowDigits = string.sub(microDigits, 1, -4)
 
+-- A process that uses a cluster ends the name of its inbox with `~`.
+function isInCluster(inbox) return string.sub(inbox, -1) == "~" end
+
 --- This item of a batch failed. `message` is the error of Redis.
 ---@class Failed
 ---@field message string

@@ -4,12 +4,12 @@
 MAX_STEPS = 64
 
 -- Whether an inbox has a subscriber. Asks Redis once for each inbox (R22, short scripts). If Redis refuses the command,
--- the inbox counts as reachable, because a heartbeat also brings the grant. So do inboxes on a cluster, whose names end
--- in `~`: a server there knows only its own subscribers.
+-- the inbox counts as reachable, because a heartbeat also brings the grant. So do inboxes on a cluster, because a
+-- server there knows only its own subscribers.
 reached = {}
 function isReachable(inbox)
   if reached[inbox] == nil then
-    local reply = string.sub(inbox, -1) == "~" or redis.pcall("PUBSUB", "NUMSUB", inbox)
+    local reply = isInCluster(inbox) or redis.pcall("PUBSUB", "NUMSUB", inbox)
     reached[inbox] = type(reply) ~= "table" or reply.err ~= nil or reply[2] > 0
   end
   return reached[inbox]
