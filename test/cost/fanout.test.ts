@@ -73,15 +73,17 @@ describe("a flight", () => {
       }))
   }
 
-  it("G38: An outcome over 64 KB is not pushed to followers, and costs each of them one more command", () =>
+  it("G38: An outcome over 64 KB is not pushed to followers, and costs each a fetch and a confirmation", () =>
     withServices(4, async (admin, url, services) => {
       const large = () => flight(admin, services, "large", "x".repeat(100_000))
       // The script that fetches is known from then on.
       await large()
       const { asked, value } = await watchAsked(url, large)
       assert.isTrue(value.flat().every((result) => result.length === 100_000))
-      const { message = 0, ...commands } = others(asked)
+      const { confirmOutcomes = 0, message = 0, ...commands } = others(asked)
       assert.deepStrictEqual(commands, { join: 4, finish: 1, fetch: 3 })
+      // No caller waits for these, so they may not all have arrived.
+      assert.isAtMost(confirmOutcomes, 3)
       assert.strictEqual(message, 3)
     }))
 

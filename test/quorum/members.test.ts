@@ -42,7 +42,10 @@ const setupWith = (takes: Array<number>) =>
       })
     const flightsOf = (member: number): Partial<FlightStore> => ({
       probe: Effect.void,
-      join: ({ token }) => answer(member, `join ${token}`, joined),
+      join: ({ onSend, token }) => {
+        onSend?.()
+        return answer(member, `join ${token}`, joined)
+      },
       readCached: () => answer(member, "readCached", { _tag: "Gone" } as const),
       // A silent member can still receive it.
       leave: ({ token }) => Effect.sync(() => void asked.push(`leave ${token} at ${member}`)),

@@ -3,7 +3,7 @@ import type * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import { monotonic } from "../engine/clock.js"
-import type { FlightEvent, FlightStore, JoinAnswer } from "../port/flightStore.js"
+import type { FlightEvent, FlightStore } from "../port/flightStore.js"
 import { forgetOldest } from "./expiry.js"
 import * as FlightModel from "./flightModel.js"
 import type { Inboxes } from "./inboxes.js"
@@ -48,12 +48,10 @@ export const makeFlightServer = (clock: Clock.Clock): FlightServer => {
       return {
         inbox,
         probe: Effect.void,
-        join: (request) =>
-          step(request.id, (flight, call): JoinAnswer => {
-            if (!request.isWanted()) return { _tag: "Gone" }
-            request.onSend?.()
-            return FlightModel.join(flight, call, request, inboxId)
-          }, metadata),
+        join: (request) => {
+          request.onSend?.()
+          return step(request.id, (flight, call) => FlightModel.join(flight, call, request, inboxId), metadata)
+        },
         refresh: (items) =>
           Effect.forEach(
             items,
