@@ -15,6 +15,7 @@ import { flattenException } from "../flight/storedErrors.js"
 import type { Calls } from "./calls.js"
 import { copyOf } from "./copy.js"
 import { awaitJob, bindJob, Run } from "./jobs.js"
+import { pacedCopyOf } from "./pacedCopy.js"
 import { fromShared } from "./sharedErrors.js"
 
 export const fanout = <A>(
@@ -45,7 +46,10 @@ export const fanout = <A>(
       dlock.fanout(id, shared, adapted).pipe(
         Effect.provideService(TrackWork, () => trackWork(calls, id)),
         outerJob === undefined ? identity : Effect.provideService(JobWaits, jobWaits),
-        Effect.mapBoth({ onSuccess: copyOf, onFailure: (failure) => ownException ?? ownError(failure) })
+        Effect.matchEffect({
+          onSuccess: pacedCopyOf,
+          onFailure: (failure) => Effect.fail(ownException ?? ownError(failure))
+        })
       ))
   })
 

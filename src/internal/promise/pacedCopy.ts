@@ -1,0 +1,42 @@
+/**
+ * Spreads the copies of a large result over turns of the event loop. Its callers get it at the same time, so all
+ * copies would otherwise be in memory before the first caller could drop its own, and no lease would be renewed
+ * meanwhile. Work is counted in values and not in time, because a test may have stopped the clock.
+ */
+import * as Effect from "effect/Effect"
+import { afterTurn } from "../runtime/eventLoop.js"
+import { copyOf, isNested, measuredCopyOf } from "./copy.js"
+
+/** Copying this many values costs about as much as the rest of a call, so such a result never waits. */
+const smallSizeMax = 256
+
+/** Copying this many values takes a few milliseconds. */
+const sizePerTurn = 100_000
+
+interface Pace {
+  readonly copiesPerTurn: number
+  callers: number
+  /** The turn of the latest caller, unless that is the first turn. */
+  turn?: Promise<void>
+}
+
+const paces = new WeakMap<object, Pace>()
+
+/** The first caller of a result never waits, and its copy tells the size. */
+export const pacedCopyOf = <A>(result: A): Effect.Effect<A> => {
+  if (!isNested(result)) return Effect.succeed(result)
+  const pace = paces.get(result)
+  if (pace === undefined) {
+    const { copy, size } = measuredCopyOf(result)
+    if (size > smallSizeMax) paces.set(result, { copiesPerTurn: Math.ceil(sizePerTurn / size), callers: 1 })
+    return Effect.succeed(copy)
+  }
+  if (pace.callers++ % pace.copiesPerTurn === 0) pace.turn = turnAfter(pace.turn)
+  const { turn } = pace
+  return Effect.map(turn === undefined ? Effect.void : Effect.promise(() => turn), () => copyOf(result))
+}
+
+const turnAfter = async (previous: Promise<void> | undefined): Promise<void> => {
+  await previous
+  await new Promise<void>((resolve) => afterTurn(resolve))
+}
