@@ -218,6 +218,9 @@ export const health: Effect.Effect<Health, BackendError, Dlock> = withDlock("hea
  * Returns the holders of the key, their remaining time, and the number of waiters. This can change before you read it.
  * The kind defaults to `"lock"`; `"flight"` is for the ids of `fanout` and `push`.
  *
+ * Redis lists more than 50 holders in several steps. `used` still describes one moment, but `holders` can lack those
+ * that leave meanwhile.
+ *
  * @since 0.1.0
  * @category Operations
  */

@@ -115,6 +115,16 @@ describe("a singleton with hold", () => {
   }
 })
 
+it("`available` is one command, however many hold and wait", () =>
+  withServices(1, ([service]) =>
+    service!.runPromise(Effect.scoped(Effect.gen(function*() {
+      const semaphore = yield* Dlock.semaphore("crowded", { permits: 120 })
+      yield* Effect.forEach(times(240), () => Effect.forkScoped(semaphore.withPermits(1)(Effect.never)))
+      yield* Effect.promise(() => waitFor(async () => await waitingFor(service!, "crowded", "semaphore") === 120))
+      const { asked, value } = yield* Effect.promise(() => watchAsked(server.url, semaphore.available))
+      assert.deepStrictEqual([value, asked["inspect"]], [0, 1])
+    })))))
+
 describe("a contended lock", () => {
   for (const [waiters, rounds] of [[32, 10], [1_000, 2]] as const) {
     it(

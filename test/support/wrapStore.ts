@@ -18,7 +18,7 @@ export const wrapStore = (
     raiseFence: (target, token, fence) => wrap(store.raiseFence(target, token, fence)),
     revoke: (...input) => wrap(store.revoke(...input)),
     servers: wrap(store.servers),
-    inspect: (target) => wrap(store.inspect(target)),
+    inspect: (target, extent) => wrap(store.inspect(target, extent)),
     names: (from) => wrap(store.names(from)),
     flights: {
       inbox: flights.inbox,

@@ -104,7 +104,7 @@ class SemaphoreImpl extends Inspectable.Class implements Semaphore.Semaphore {
 
   get available(): Semaphore.Semaphore["available"] {
     return Effect.map(
-      this.#env.engine.store.inspect({ kind: "semaphore", key: this.key }),
+      this.#env.engine.store.inspect({ kind: "semaphore", key: this.key }, "brief"),
       ({ limit, used, waiting }) =>
         used === 0 && waiting === 0 ? this.permits : waiting > 0 ? 0 : Math.max(0, limit - used)
     ).pipe(publicOperation("semaphore.available", this.key), atCallSite("semaphore.available", callSite()))

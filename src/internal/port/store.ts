@@ -290,8 +290,13 @@ export interface Store {
   ) => Effect.Effect<number, BackendError>
   /** Queries each server that keeps leases. */
   readonly servers: Effect.Effect<ReadonlyArray<ServerReport>, BackendError>
-  /** Reads the holders and the number of waiters. Never returns a token (R19, secret tokens). */
-  readonly inspect: (target: Target) => Effect.Effect<Inspection, BackendError>
+  /**
+   * Reads the holders and the number of waiters. Never returns a token (R19, secret tokens). `used` describes one
+   * moment. `holders` has none that came after the start, and can lack those that have left since.
+   *
+   * A `brief` inspection may leave out any holder, and may stop counting at the first waiter.
+   */
+  readonly inspect: (target: Target, extent?: "brief") => Effect.Effect<Inspection, BackendError>
   /** Messages for this process. They arrive until the store's scope closes. */
   readonly inbox: Inbox<InboxEvent>
   /** Checks that messages still arrive. If they do not, the inbox gets an `Unsubscribed`. */

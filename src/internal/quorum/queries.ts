@@ -63,7 +63,7 @@ export const isMajorityWith = (
   const isMajority = (received: ReadonlyMap<number, unknown>) => 1 + received.size >= members.majority
   const sent = members.broadcast({
     members: members.indices.filter((member) => member !== answered),
-    send: (store) => store.inspect(target),
+    send: (store) => store.inspect(target, "brief"),
     withinMillis: members.memberTimeoutMillis(ttlMillis),
     isEnough: isMajority
   })

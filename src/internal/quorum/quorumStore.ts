@@ -363,9 +363,9 @@ class QuorumStore implements Stores {
 
   readonly servers: Store["servers"] = Effect.suspend(() => reports(this.members))
 
-  readonly inspect: Store["inspect"] = (target) =>
+  readonly inspect: Store["inspect"] = (target, extent) =>
     Effect.map(
-      queryMajority(this.members, target, (store) => store.inspect(target)),
+      queryMajority(this.members, target, (store) => store.inspect(target, extent)),
       (got) => mergeInspections(this.members, target, got)
     )
 

@@ -1,19 +1,7 @@
 /** Turns the replies of the scripts for leases into the answers of the store port. */
 import * as Arr from "effect/Array"
 import { defined } from "../diagnostics/assert.js"
-import type {
-  AcquireAnswer,
-  Acquired,
-  Answer,
-  Claim,
-  Failed,
-  Holder,
-  Inspection,
-  Left,
-  Target,
-  Waiting
-} from "../port/store.js"
-import { heldMillis } from "../port/store.js"
+import type { AcquireAnswer, Acquired, Answer, Claim, Failed, Holder, Left, Target, Waiting } from "../port/store.js"
 import * as Lua from "./lua/generated.js"
 import { refusal } from "./request.js"
 
@@ -69,36 +57,6 @@ export const leftOf = (reply: Lua.Holder | Lua.Waiter | Lua.Absent | Lua.Failed,
   reply._tag === "Failed"
     ? { _tag: "Failed", error: refusal(Lua.leave, reply.message) }
     : { _tag: "Left", was: isSure ? reply._tag : "Unsure" }
-
-export type InspectionParts = Arr.NonEmptyReadonlyArray<readonly [serverMillis: number, Lua.Seen]>
-
-/** Joins the parts of an inspection. A holder that was renewed between two parts is in both. */
-export const inspectionOf = (parts: InspectionParts): Inspection => {
-  const holders = new Map(
-    parts.flatMap(([serverMillis, seen]) =>
-      seen.holders.map(({ delayMillis, fence, isReserved, limit, metadata, permits, remainingMillis }) =>
-        [fence, {
-          fence,
-          permits,
-          limit,
-          heldMillis: heldMillis(fence, serverMillis),
-          remainingMillis,
-          delayMillis,
-          isReserved: isReserved === 1,
-          metadata
-        }] as const
-      )
-    )
-  )
-  const [, last] = Arr.lastNonEmpty(parts)
-  return {
-    limit: last.limit,
-    used: [...holders.values()].reduce((used, { permits }) => used + permits, 0),
-    waiting: parts.reduce((waiting, [, seen]) => waiting + seen.waiting, 0),
-    lastFence: last.lastFence,
-    holders: [...holders.values()]
-  }
-}
 
 /** Follows the answers in the reply to a batch. */
 export type Note = Lua.Unsettled | Lua.Told

@@ -3,13 +3,12 @@
  * an answer means. redisFlights.ts does the same for flights.
  */
 import * as Effect from "effect/Effect"
-import type { BackendError } from "../../DlockError.js"
 import * as Key from "../port/key.js"
 import type { Store, Target } from "../port/store.js"
 import type { Fork } from "../runtime/helpers.js"
 import type { Subscriber } from "./connection/subscriber.js"
-import type { InspectionParts } from "./leaseReplies.js"
-import { answerOf, inspectionOf, notesOf, targetAt, withoutNotes } from "./leaseReplies.js"
+import { inspect } from "./inspection.js"
+import { answerOf, notesOf, targetAt, withoutNotes } from "./leaseReplies.js"
 import type { Context } from "./leaseRequests.js"
 import { Acquire, DistinctLocks, Leave, TakeOver } from "./leaseRequests.js"
 import * as Lua from "./lua/generated.js"
@@ -102,17 +101,6 @@ export const make = (options: Options): Omit<Store, "servers"> => {
       read: (reply) => Effect.succeed(answerOf(reply))
     })
 
-  /** Reads a lock's state in as many parts as it takes, from the cursor `from` on. */
-  const inspectFrom = (target: Target, from: string): Effect.Effect<InspectionParts, BackendError> =>
-    sender.send({
-      script: Lua.inspect,
-      input: () => ({ keys: keysOf(target), from }),
-      read: (seen, serverMillis) =>
-        seen.next === ""
-          ? Effect.succeed<InspectionParts>([[serverMillis, seen]])
-          : Effect.map(inspectFrom(target, seen.next), (parts): InspectionParts => [[serverMillis, seen], ...parts])
-    })
-
   return {
     inbox: subscriber.inbox,
     probe: subscriber.probe,
@@ -123,6 +111,6 @@ export const make = (options: Options): Omit<Store, "servers"> => {
     revoke,
     lower,
     raiseFence,
-    inspect: (target) => Effect.map(inspectFrom(target, ""), inspectionOf)
+    inspect: (target, extent) => inspect(sender, keysOf(target), extent === "brief")
   }
 }

@@ -174,7 +174,7 @@ export class Wire implements Member {
       raiseFence: (target, token, fence) =>
         this.call(`raise ${token} to ${fence}`, () => run(raw.raiseFence(target, token, fence))),
       revoke: (target, fence, asks) => this.call("revoke", () => run(raw.revoke(target, fence, asks))),
-      inspect: (target) => this.call("inspect", () => run(raw.inspect(target))),
+      inspect: (target, extent) => this.call("inspect", () => run(raw.inspect(target, extent))),
       servers: this.call("info", () => run(raw.servers)),
       names: (from) => this.call("names", () => run(raw.names(from)))
     }

@@ -160,7 +160,7 @@ const step = FastCheck.oneof(
       })
     )
   ),
-  script(1, Lua.inspect, one.map((n) => () => ({ keys: lockKeys(n), from: "" }))),
+  script(1, Lua.inspect, one.map((n) => () => ({ keys: lockKeys(n), from: "", count: 2, isBrief: false }))),
   script(
     9,
     Lua.join,
