@@ -57,6 +57,12 @@ export interface Reads {
   readonly landed: (result: Products) => void
 }
 
+/** Single calls, as the handler of an HTTP request makes them. Each resolves with the result of its job. */
+export type Calls = Partial<Record<CallKind, (id: string, job: Reads["job"]) => PromiseLike<Products>>>
+
+/** Whether the job runs under a lock, behind a cache, or is shared without one. */
+export type CallKind = "lock" | "cached" | "fanout"
+
 /** A contender in one process. It omits the kinds of work that it cannot do. */
 export interface Session {
   readonly cycle?: ((work: Cycles) => Promise<unknown>) | undefined
@@ -65,6 +71,7 @@ export interface Session {
   readonly semaphore?: ((work: Contention) => Promise<unknown>) | undefined
   readonly fanout?: ((work: Flights) => Promise<unknown>) | undefined
   readonly read?: ((work: Reads) => Promise<unknown>) | undefined
+  readonly calls?: Calls | undefined
   /** Acquires the locks and renews them. Resolves with a function that releases them. */
   readonly hold?: ((keys: ReadonlyArray<string>, ttlMillis: number) => Promise<() => Promise<unknown>>) | undefined
 }

@@ -19,9 +19,11 @@ import { fanout } from "./scenarios/fanout.js"
 import { services, several, uncontended } from "./scenarios/free.js"
 import { held } from "./scenarios/held.js"
 import { hits } from "./scenarios/hits.js"
+import { http } from "./scenarios/http.js"
 import { newKeys, released } from "./scenarios/newKeys.js"
 import { quorum } from "./scenarios/quorum.js"
 import { sizes } from "./scenarios/sizes.js"
+import { steady } from "./scenarios/steady.js"
 import { bundleWorkers } from "./support/bundle.js"
 import { buildProxy, startProxy } from "./support/network.js"
 import { play, stopGroups } from "./support/play.js"
@@ -35,12 +37,14 @@ const parts: Record<string, ReadonlyArray<Scenario>> = {
   contended: routes.flatMap((route) => [handover(route), contended(route)]),
   semaphore: routes.map(semaphore),
   fanout: routes.flatMap(fanout),
+  steady: [4, 40].map(steady),
   quorum,
   held: [held],
   hits,
   sizes: [sizes],
-  // This comes late, because Redis would expire its many keys during the rounds of other parts.
+  // These come late, because Redis would expire their many keys during the rounds of other parts.
   keys: [newKeys],
+  http,
   released: [released]
 }
 

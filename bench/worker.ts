@@ -1,6 +1,7 @@
 /**
  * A process that plays one contender. Its argument is the id of that. It sends "open", and then carries out
- * each `Order`. It answers "prepare" with "ready", "go" with "done", and "report" with "report".
+ * each `Order`. It answers "prepare" with "ready", "go" with "done", and "report" with "report". An HTTP server also
+ * sends "listening" after "go".
  */
 import { monitorEventLoopDelay } from "node:perf_hooks"
 import { setTimeout as sleep } from "node:timers/promises"
@@ -10,8 +11,22 @@ import type { Products, Session, Turn } from "./contender.js"
 import type { ContenderId } from "./contenders/index.js"
 import { contenders } from "./contenders/index.js"
 import { sentSoFar } from "./support/counting.js"
+import { serveHttp } from "./support/http.js"
 import { orderKey } from "./support/memory.js"
-import type { ContendWork, CycleWork, Done, FanoutWork, HoldWork, Order, ReadWork, Run, Work } from "./support/work.js"
+import { sum } from "./support/stats.js"
+import type {
+  ContendWork,
+  CycleWork,
+  Done,
+  FanoutWork,
+  HoldWork,
+  Order,
+  ReadWork,
+  Run,
+  ServeWork,
+  SteadyWork,
+  Work
+} from "./support/work.js"
 
 const contender = await contenders[process.argv[2] as ContenderId]()
 
@@ -30,7 +45,9 @@ const forMillis = (millis: number): () => boolean => {
   return () => performance.now() < until
 }
 
-type Report = Partial<Pick<Done, "executions" | "landed" | "turns" | "runs">>
+const sleepUntil = (micros: number) => sleep(Math.max(0, (micros - monotonicMicros()) / 1000))
+
+type Report = Partial<Pick<Done, "executions" | "landed" | "turns" | "runs" | "callMillis">>
 
 let orders = 0
 
@@ -55,7 +72,7 @@ const contend = async ({ millis, ...work }: ContendWork): Promise<Report> => {
   return { turns, executions: turns.length }
 }
 
-const fanout = async ({ callers, ids, jobMillis, payloadBytes }: FanoutWork): Promise<Report> => {
+const fanout = async ({ callers, ids, jobMillis, payloadBytes }: FanoutWork) => {
   const runs: Array<Run> = []
   let landed = 0
   await can(session.fanout)({
@@ -73,6 +90,20 @@ const fanout = async ({ callers, ids, jobMillis, payloadBytes }: FanoutWork): Pr
     }
   })
   return { executions: runs.length, landed, runs }
+}
+
+const steady = async ({ ids, intervalMillis, ...work }: SteadyWork, startAt: number): Promise<Report> => {
+  const calls = await Promise.all(ids.map(async (id, turn) => {
+    const dueAt = startAt + 1000 * turn * intervalMillis
+    await sleepUntil(dueAt)
+    const report = await fanout({ ...work, kind: "fanout", ids: [id], callers: 1 })
+    return { ...report, millis: (monotonicMicros() - dueAt) / 1000 }
+  }))
+  return {
+    executions: sum(calls.map(({ executions }) => executions)),
+    landed: sum(calls.map(({ landed }) => landed)),
+    callMillis: calls.map(({ millis }) => millis)
+  }
 }
 
 /** Each product takes about 100 bytes of JSON. */
@@ -97,6 +128,23 @@ const read = async ({ callers, ids, millis, payloadBytes }: ReadWork): Promise<R
     }
   })
   if (landed !== calls) throw new Error(`${calls - landed} calls got something else`)
+  return { executions, landed }
+}
+
+const serve = async ({ call: kind, connections, ids, payloadBytes }: ServeWork): Promise<Report> => {
+  const call = can(session.calls?.[kind])
+  const products = productsOf(payloadBytes)
+  let executions = 0
+  let landed = 0
+  const job = async () => {
+    executions++
+    return products
+  }
+  await serveHttp(connections, (port) => process.send!({ type: "listening", port }), async () => {
+    const result = await call(orderKey(orders++ % (ids ?? Infinity)), job)
+    if (result.length !== products.length) throw new Error("a call got something else")
+    landed++
+  })
   return { executions, landed }
 }
 
@@ -132,27 +180,37 @@ const prepare = async (work: Work, url: string) => {
   heapBefore = await heapBytes()
 }
 
-const play = (work: Work): Promise<Report> =>
-  work.kind === "hold"
-    ? hold(work)
-    : work.kind === "fanout"
-    ? fanout(work)
-    : work.kind === "read"
-    ? read(work)
-    : "key" in work
-    ? contend(work)
-    : cycle(work)
+const play = (work: Work, startAt: number): Promise<Report> => {
+  switch (work.kind) {
+    case "cycle":
+    case "multi":
+      return cycle(work)
+    case "contend":
+    case "semaphore":
+      return contend(work)
+    case "fanout":
+      return fanout(work)
+    case "steady":
+      return steady(work, startAt)
+    case "read":
+      return read(work)
+    case "serve":
+      return serve(work)
+    case "hold":
+      return hold(work)
+  }
+}
 
-const measured = async (work: Work): Promise<Done> => {
+const measured = async (work: Work, startAt: number): Promise<Done> => {
   const earlier = sentSoFar()
   const cpu = process.cpuUsage()
   const startedAt = monotonicMicros()
-  const report = await play(work)
+  const report = await play(work, startAt)
   const endedAt = monotonicMicros()
   const { system, user } = process.cpuUsage(cpu)
   const sent = Object.entries(sentSoFar()).map(([name, count]) => [name, count - (earlier[name] ?? 0)] as const)
   return {
-    ...{ executions: 0, landed: 0, turns: [], runs: [], ...report },
+    ...{ executions: 0, landed: 0, turns: [], runs: [], callMillis: [], ...report },
     startedAt,
     endedAt,
     cpuMicros: user + system,
@@ -168,8 +226,8 @@ const obey = async (order: Order) => {
     await prepare(work, order.url)
     process.send!({ type: "ready" })
   } else if (order.type === "go") {
-    await sleep(Math.max(0, (order.startAt - monotonicMicros()) / 1000))
-    const done = await measured(work!)
+    await sleepUntil(order.startAt)
+    const done = await measured(work!, order.startAt)
     process.send!({ type: "done", done })
   } else {
     const at = monotonicMicros()

@@ -47,7 +47,8 @@ const withEffect = (lifetimes: Lifetimes): Contender => ({
         const call = () => Effect.map(Dlock.fanout(nextId(), Effect.promise(job), { ...lifetimes }), landed)
         const loop = () => whilst(Effect, again, call)
         return runtime.runPromise(Effect.forEach(indices(callers), loop, { concurrency: "unbounded", discard: true }))
-      }
+      },
+      calls: { cached: (id, job) => runtime.runPromise(Dlock.fanout(id, Effect.promise(job), { ...lifetimes })) }
     }
   }
 })
@@ -58,7 +59,8 @@ const withPromises = (lifetimes: Lifetimes): Contender => ({
   open: async (url) => {
     counted(Redis)
     const locks = DlockPromise.make({ url })
-    return { read: reads((id, job) => locks.fanout(id, job, { ...lifetimes })) }
+    const cached = (id: string, job: Reads["job"]) => locks.fanout(id, job, { ...lifetimes })
+    return { read: reads(cached), calls: { cached } }
   }
 })
 
@@ -91,6 +93,7 @@ export const bentocache: Contender = {
     const { redisDriver } = await loadPeer<BentoDriverModule>("bentocache/drivers/redis")
     const redis = bentostore().useL2Layer(redisDriver({ connection: new (counted(Redis))(url) }))
     const cache = new BentoCache({ default: "redis", stores: { redis } })
-    return { read: reads((key, factory) => cache.getOrSet({ key, factory, ttl: "1h" })) }
+    const cached = (key: string, factory: Reads["job"]) => cache.getOrSet({ key, factory, ttl: "1h" })
+    return { read: reads(cached), calls: { cached } }
   }
 }

@@ -18,7 +18,7 @@ interface Queue {
   readonly once: (key: string) => PromiseLike<Lock>
   readonly multi: (keys: ReadonlyArray<string>) => PromiseLike<Lock>
   readonly semaphore: (key: string) => Semaphore
-  readonly fanout: (id: string, timeoutMillis: number, job: () => Promise<string>) => PromiseLike<string>
+  readonly fanout: <A>(id: string, timeoutMillis: number, job: () => Promise<A>) => PromiseLike<A>
 }
 
 interface Options {
@@ -73,7 +73,8 @@ export const dlock12: Contender = {
           ids.flatMap((id) =>
             Array.from({ length: callers }, () => queue.fanout(id, 15_000, () => job(id)).then(landed))
           )
-        )
+        ),
+      calls: { fanout: (id, job) => queue.fanout(id, 15_000, job) }
     }
   }
 }

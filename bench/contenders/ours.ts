@@ -45,6 +45,10 @@ export const openOn = async (layer: DlockLayer): Promise<Session> => {
     fanout: ({ callers, ids, job, landed }) => {
       const ask = (id: string) => Effect.map(Dlock.fanout(id, Effect.promise(() => job(id))), landed)
       return fiberEach(fork, ids.flatMap((id) => Array.from({ length: callers }, () => ask(id))))
+    },
+    calls: {
+      lock: (key, job) => runtime.runPromise(Dlock.withLock(Effect.promise(job), key)),
+      fanout: (id, job) => runtime.runPromise(Dlock.fanout(id, Effect.promise(job)))
     }
   }
 }
@@ -80,7 +84,8 @@ export const oursWithPromises: Contender = {
         Promise.all(keys.map(async (key) => {
           do await locks.withLock(nextKey(key), async () => body())
           while (again())
-        }))
+        })),
+      calls: { lock: (key, job) => locks.withLock(key, job), fanout: (id, job) => locks.fanout(id, job) }
     }
   }
 }

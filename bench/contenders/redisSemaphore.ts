@@ -43,6 +43,12 @@ export const redisSemaphore: Contender = {
       cycle: cycles(mutex),
       contend: contentions(mutex),
       semaphore: (work) => contentions((key) => take(new Semaphore(client, key, work.permits, options)))(work),
+      calls: {
+        lock: async (key, job) => {
+          const release = await mutex(key)
+          return job().finally(release)
+        }
+      },
       hold: async (keys, ttlMillis) => {
         const releases = await Promise.all(
           keys.map((key) => take(new Mutex(client, key, { ...options, lockTimeout: ttlMillis })))

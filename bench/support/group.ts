@@ -8,6 +8,7 @@ import type { ContenderId } from "../contenders/index.js"
 import { contenders } from "../contenders/index.js"
 import type { Route } from "../scenario.js"
 import { workerFiles } from "./bundle.js"
+import { sendRequests } from "./http.js"
 import type { Proxy } from "./network.js"
 import { startProxy } from "./network.js"
 import { sum } from "./stats.js"
@@ -98,8 +99,20 @@ const close = async ({ admin, proxies, servers, workers }: Members) => {
   await Promise.all(servers.map((server) => server.stop()))
 }
 
-/** How long a round may take. */
+/** How long a round may take, beyond the schedule of steady work. */
 const timeoutMillis = 15_000
+
+const untilDone = async (worker: Worker, work: Work): Promise<Done> => {
+  const scheduledMillis = work.kind === "steady" ? work.ids.length * work.intervalMillis : 0
+  const requests = work.kind === "serve"
+    ? sendRequests((await answer<{ readonly port: number }>(worker, "listening", timeoutMillis)).port, work)
+    : undefined
+  const [{ done }] = await Promise.all([
+    answer<{ readonly done: Done }>(worker, "done", scheduledMillis + timeoutMillis),
+    requests
+  ])
+  return done
+}
 
 const play = async ({ admin, proxies, servers, workers }: Members, route: Route, work: Work): Promise<Outcome> => {
   const url = (route === "network" ? proxies : servers).map(({ url }) => url).join(" ")
@@ -108,11 +121,8 @@ const play = async ({ admin, proxies, servers, workers }: Members, route: Route,
   const before = await cpuMicrosOf(admin)
   const startAt = monotonicMicros() + (workers.length === 1 ? 0 : 20_000)
   for (const worker of workers) order(worker, { type: "go", startAt })
-  const answers = await Promise.all(
-    workers.map((worker) => answer<{ readonly done: Done }>(worker, "done", timeoutMillis))
-  )
+  const processes = await Promise.all(workers.map((worker) => untilDone(worker, work)))
   const after = await cpuMicrosOf(admin)
-  const processes = answers.map(({ done }) => done)
   const sent = sentBy(processes)
   const endedAt = Math.max(...processes.map((done) => done.endedAt))
   return {

@@ -1,5 +1,5 @@
 /** The messages between the benchmark and its worker processes. */
-import type { Turn } from "../contender.js"
+import type { CallKind, Turn } from "../contender.js"
 
 export interface CycleWork {
   readonly kind: "cycle" | "multi"
@@ -29,6 +29,27 @@ export interface FanoutWork {
   readonly payloadBytes: number
 }
 
+/** All processes ask for the same id at each interval, whether or not their earlier calls have ended. */
+export interface SteadyWork {
+  readonly kind: "steady"
+  /** One for each interval. */
+  readonly ids: ReadonlyArray<string>
+  readonly intervalMillis: number
+  readonly jobMillis: number
+  readonly payloadBytes: number
+}
+
+/** An HTTP server makes one call for each request. */
+export interface ServeWork {
+  readonly kind: "serve"
+  readonly call: CallKind
+  /** The number of ids that the requests take in turn. With `undefined`, each takes a new one. */
+  readonly ids: number | undefined
+  readonly payloadBytes: number
+  readonly connections: number
+  readonly millis: number
+}
+
 export interface ReadWork {
   readonly kind: "read"
   /** Each call takes the next one, whichever caller makes it. */
@@ -45,7 +66,7 @@ export interface HoldWork {
   readonly ttlMillis: number
 }
 
-export type Work = CycleWork | ContendWork | FanoutWork | ReadWork | HoldWork
+export type Work = CycleWork | ContendWork | FanoutWork | SteadyWork | ServeWork | ReadWork | HoldWork
 
 export type Order =
   /** `url` is that of the server, or of the proxy before it. */
@@ -71,6 +92,8 @@ export interface Done {
   readonly turns: ReadonlyArray<Turn>
   /** The runs of shared jobs. */
   readonly runs: ReadonlyArray<Run>
+  /** How long each call of a `SteadyWork` took, from the time at which it was due. */
+  readonly callMillis: ReadonlyArray<number>
   /** The processor time of this process. A busy machine hardly changes it. */
   readonly cpuMicros: number
   /** The commands that this process has sent, by name. */
