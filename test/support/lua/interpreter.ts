@@ -7,7 +7,8 @@ import { LuaApi } from "wasmoon-lua5.1"
 /** The reply of a command or script. Strings hold one byte per character. `null` is the nil reply. */
 export type Reply = string | number | null | { readonly ok: string } | { readonly err: string } | ReadonlyArray<Reply>
 
-export type Call = (args: ReadonlyArray<string>) => Reply
+/** `isReplicated` is false while the script has limited replication with `redis.set_repl`. */
+export type Call = (args: ReadonlyArray<string>, isReplicated: boolean) => Reply
 
 /** The functions of the C API that are used here. */
 interface Api {
@@ -46,6 +47,7 @@ interface Api {
 const type = { boolean: 1, number: 3, string: 4, table: 5 }
 const globals = -10_002
 const registry = -10_000
+const replicateAll = "3"
 
 /** The size of the reusable string buffer. Longer scripts and payloads get their own allocation. */
 const smallBytes = 65_536
@@ -54,8 +56,8 @@ const smallBytes = 65_536
 const sandbox = `
 local forbidden = { "dofile", "loadfile", "load", "loadstring", "print", "newproxy", "getfenv", "setfenv", "module", "require" }
 for _, name in ipairs(forbidden) do _G[name] = nil end
-redis = { call = call, pcall = pcallRedis }
-call, pcallRedis = nil, nil
+redis = { call = call, pcall = pcallRedis, set_repl = setRepl, REPL_NONE = 0, REPL_ALL = ${replicateAll} }
+call, pcallRedis, setRepl = nil, nil, nil
 KEYS, ARGV = {}, {}
 
 -- As Redis has it, where an empty list is an object. There a number loses what it has beyond 14 digits (R1).
@@ -111,6 +113,7 @@ class Interpreter {
   private readonly size: number
   private bytes: Buffer = Buffer.alloc(0)
   private onCall: Call = () => null
+  private isReplicated = true
 
   constructor(readonly api: Api) {
     this.small = api._malloc(smallBytes)
@@ -121,15 +124,20 @@ class Interpreter {
       api._lua_pushcclosure(state, api.addFunction(open, "ii"), 0)
       api._lua_call(state, 0, 0)
     }
-    this.define("call", (args) => this.onCall(args), (reply) => isError(reply) ? api._lua_error(state) : 1)
-    this.define("pcallRedis", (args) => this.onCall(args), () => 1)
+    const call = (args: ReadonlyArray<string>) => this.onCall(args, this.isReplicated)
+    this.define("call", call, (reply) => isError(reply) ? api._lua_error(state) : 1)
+    this.define("pcallRedis", call, () => 1)
+    this.define("setRepl", ([targets]) => {
+      this.isReplicated = targets === replicateAll
+      return null
+    }, () => 0)
     this.define("decode", ([text = ""]) => JSON.parse(text), () => 1)
     this.load(sandbox)
     api._lua_call(state, 0, 0)
   }
 
   /** Defines a Lua function that passes its arguments to `answer` and pushes the reply onto the stack. */
-  private define(name: string, answer: Call, end: (reply: Reply) => number): void {
+  private define(name: string, answer: (args: ReadonlyArray<string>) => Reply, end: (reply: Reply) => number): void {
     const run = (state: number): number => {
       const args: Array<string> = []
       const count = this.api._lua_gettop(state)
@@ -161,6 +169,7 @@ class Interpreter {
     const { api, state } = this
     const before = this.onCall
     this.onCall = call
+    this.isReplicated = true
     try {
       this.pushScript(lua)
       for (const [name, values] of [["KEYS", keys], ["ARGV", args]] as const) {

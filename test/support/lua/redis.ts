@@ -96,7 +96,11 @@ export class Redis {
     const keys = Number(count)
     const context = this.context()
     const state = { hasWritten: false }
-    const call: Call = (args) => this.run(context, args, state, " from script")
+    // Redis would accept such a write, and its replicas would silently differ from then on.
+    const call: Call = (args, isReplicated) =>
+      !isReplicated && commands[args[0]!.toUpperCase()]?.writes
+        ? { err: "ERR Script attempted to write without replication" }
+        : this.run(context, args, state, " from script")
     return interpreter.run(lua, rest.slice(0, keys), rest.slice(keys), call, `script: ${sha}, on @user_script:1.`)
   }
 

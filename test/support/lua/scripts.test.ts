@@ -22,7 +22,7 @@ const [clock, ears, log] = ["test:clock", "test:ears", "test:log"]
 const scripts = [
   ...[Lua.acquire, Lua.refresh, Lua.leave, Lua.lower, Lua.raiseFence, Lua.revoke, Lua.inspect],
   ...[Lua.join, Lua.refreshFlights, Lua.finish, Lua.refuse, Lua.leaveFlight, Lua.fetch, Lua.forget],
-  Lua.readCached
+  ...[Lua.readCached, Lua.confirm]
 ] as ReadonlyArray<Script<any, unknown>>
 
 const lockKeys = (n: number): Lua.LockKeys => {
@@ -40,9 +40,9 @@ const one = FastCheck.constantFrom(0, 0, 0, 1)
 const millis = FastCheck.constantFrom(50, 1_000, 30_000, 30_000)
 const few = FastCheck.integer({ min: 1, max: 3 })
 const subscribed = FastCheck.boolean()
-const inbox = FastCheck.constantFrom("ear", "ear", "deaf")
+const inbox = FastCheck.constantFrom("ear", "ear", "deaf", "cluster~")
 const ahead = FastCheck.constantFrom(1_000, 1_000, 1_000, 1_000, 60, -1)
-const payload = FastCheck.constantFrom("{}", "{\"a\":\"é\"}", `"${"x".repeat(70_000)}"`)
+const payload = FastCheck.constantFrom("{}", "{\"a\":\"é\"}", ...[5_000, 70_000].map((size) => `"${"x".repeat(size)}"`))
 /** The fault during a script: none, full memory, or one refused command. */
 const trouble = FastCheck.oneof(
   { weight: 10, arbitrary: FastCheck.constant("") },
@@ -220,6 +220,12 @@ const step = FastCheck.oneof(
     )
   ),
   script(1, Lua.fetch, FastCheck.record({ flight: one.map(flightKeys), token }).map((given) => () => given)),
+  script(
+    3,
+    Lua.confirm,
+    FastCheck.array(FastCheck.record({ flight: one.map(flightKeys), token }), { minLength: 1, maxLength: 4 })
+      .map((items) => () => ({ items }))
+  ),
   script(1, Lua.forget, one.map((n) => () => ({ flight: flightKeys(n) }))),
   {
     weight: 6,
