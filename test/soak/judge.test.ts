@@ -97,6 +97,11 @@ const only = (violations: ReadonlyArray<string>, words: RegExp) => {
 const loss = { losses: [{ from: ms(100), to: ms(200), fence: 200 }] }
 
 describe("a round of the soak", () => {
+  it("is good when a process enters between the stamp of its death and the signal", () => {
+    const killed = heard("b", leased(101, 102, 1).slice(0, 2), { diedAt: ms(100), closed: undefined })
+    assert.deepStrictEqual(judge(recordOf([living("a", 11_000), killed])).violations, [])
+  })
+
   it("is good when leases follow each other, with growing fences", () => {
     assert.deepStrictEqual(judged(leased(0, 10, 1), leased(10, 20, 2)), [])
   })

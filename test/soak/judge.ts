@@ -35,7 +35,8 @@ interface Held {
 }
 
 const heldIn = ({ asked, entered, leaving, left, process, renewed }: Turn): ReadonlyArray<Held> => {
-  if (entered === undefined) return []
+  // A death is stamped before the signal is sent, so the process can still enter afterwards.
+  if (entered === undefined || entered.at > (process.diedAt ?? Infinity)) return []
   const isDead = process.diedAt !== undefined
   const until = renewed?.until ?? entered.until
   const to = left?.at ?? leaving?.at ?? (isDead ? Math.min(until, process.diedAt) : Infinity)
