@@ -204,24 +204,33 @@ export const takeKeys = ({ count, key }: ContenderOptions) =>
     return contend(count, call)
   })
 
-/** Calls `fanout` repeatedly. Each job reports its start and its end, and returns its name. */
-export const askOn = (
-  { count, jobMillis, key }: Pick<ContenderOptions, "count" | "key"> & { readonly jobMillis: number }
-) => {
+interface JobOptions {
+  readonly jobMillis: number
+  /** The sizes that results have in turn, in bytes. By default they are small. */
+  readonly sizes?: ReadonlyArray<number>
+}
+
+/** A result follows from the name of its run, so that any process can check all its bytes. */
+const resultOf = (name: string, sizes: ReadonlyArray<number>): string =>
+  name.padEnd(sizes[Number(name.split("/")[1]) % sizes.length]!, ` ${name}`)
+
+/** Calls `fanout` repeatedly. Each job reports its start and its end, and its result begins with its name. */
+export const askOn = ({ count, jobMillis, key, sizes = [0] }: Pick<ContenderOptions, "count" | "key"> & JobOptions) => {
   let jobs = 0
   const job = Effect.suspend(() => {
     const name = `${process.pid}/${++jobs}`
     return Effect.acquireUseRelease(
       Effect.sync(() => send({ type: "began", at: monotonicMicros(), name })),
-      () => Effect.as(Effect.sleep(jobMillis), name),
+      () => Effect.as(Effect.sleep(jobMillis), resultOf(name, sizes)),
       () => Effect.sync(() => send({ type: "ended", at: monotonicMicros(), name }))
     )
   })
   const ask = Effect.suspend(() => {
     const askedAt = monotonicMicros()
     return Effect.flatMap(Effect.exit(Dlock.fanout(key, job)), (exit) => {
-      const told = tagOf(exit)
-      const name = Exit.isSuccess(exit) ? exit.value : undefined
+      const result = Exit.isSuccess(exit) ? exit.value : undefined
+      const name = result?.split(" ", 1)[0]
+      const told = name === undefined || result === resultOf(name, sizes) ? tagOf(exit) : `a damaged result of ${name}`
       send({ type: "answered", at: monotonicMicros(), askedAt, told, name })
       return told === "success" ? Effect.void : Effect.sleep(restMillis)
     })
@@ -247,12 +256,12 @@ export const contendOnQuorum = ({ count, key, ttl, ...rest }: ContenderOptions &
   )
 
 /** Contends for locks, permits, multi-locks and flights at once. */
-export const contendForAll = ({ key, ttl, ...rest }: ContenderOptions & { readonly jobMillis: number }) =>
+export const contendForAll = ({ key, ttl, ...rest }: ContenderOptions & JobOptions) =>
   Effect.all([
     takeLock({ key: `${key}:0`, count: 2, ttl }),
     takeLock({ key: `${key}:lock`, count: 3, ttl }),
     takePermits({ key, permits: 3, count: 3, ttl }),
     tryKeys({ key, count: 1, ttl }),
     takeKeys({ key, count: 2, ttl }),
-    askOn({ key, count: rest.count, jobMillis: rest.jobMillis })
+    askOn({ key, ...rest })
   ], { concurrency: "unbounded", discard: true })

@@ -13,6 +13,11 @@ export const ttl = 1_000
 export const commandTimeout = 400
 export const permits = 3
 const key = "k"
+/**
+ * The sizes of results. One over 1 KB is published without replication, one over 4 KB is confirmed, and one over 64 KB
+ * is fetched. In a cluster, one of 60 KB is fetched too if at least five processes follow.
+ */
+const sizes = [0, 60_000, 2_000, 5_000, 100_000, 10_000]
 
 export interface Process {
   readonly name: string
@@ -45,7 +50,7 @@ export const aWhile = ({ random }: World): Effect.Effect<void> =>
 export const start = (world: World, name: string, program: Program): Effect.Effect<Process, never, Scope.Scope> =>
   Effect.gen(function*() {
     const network = yield* world.servers.network
-    const options = { ...network.options, key, ttl, commandTimeout, count: 4, jobMillis: 30, cold: true }
+    const options = { ...network.options, key, ttl, commandTimeout, count: 4, jobMillis: 30, sizes, cold: true }
     const args = ["all", JSON.stringify({ ...options, isLent: program.isLent })]
     const worker = yield* Effect.acquireRelease(
       Effect.sync(() => spawnWorker(program.file, { env: program.env, args })),
