@@ -55,6 +55,7 @@ export type Asked =
   | { readonly verb: "refuse"; readonly part: Part }
   | { readonly verb: "leaveFlight"; readonly part: Part; readonly buriedUntil: number }
   | { readonly verb: "fetch"; readonly part: Part }
+  | { readonly verb: "confirm"; readonly items: ReadonlyArray<Part> }
   | { readonly verb: "readCached" | "forget"; readonly id: string }
 
 export const parseKey = (redisKey: string): RedisKey => {
@@ -214,6 +215,10 @@ const parsers = {
     buriedUntil: Number(args[1])
   }),
   fetch: (keys, args) => ({ verb: "fetch", part: partOf(keys, args) }),
+  confirmOutcomes: (keys, [items]) => ({
+    verb: "confirm",
+    items: listOf(items).map(([token], i) => ({ id: parseKey(keys[4 * i]!).key, token: String(token) }))
+  }),
   fetchCached: ([key]) => ({ verb: "readCached", id: parseKey(key!).key }),
   dropKept: ([key]) => ({ verb: "forget", id: parseKey(key!).key })
 } satisfies Record<string, Parser>
@@ -316,7 +321,7 @@ export const targetsOf = (asked: Asked): ReadonlyArray<Target> =>
     : []
 
 /** The answers in a script's reply: one for each item, followed by notes about locks. */
-const answersOf = (reply: Reply): ReadonlyArray<ReadonlyArray<Reply>> =>
+export const answersOf = (reply: Reply): ReadonlyArray<ReadonlyArray<Reply>> =>
   // SAFETY: scripts that take several items reply with a list of lists.
   Array.isArray(reply) && Array.isArray(reply[1]) ? reply[1] as ReadonlyArray<ReadonlyArray<Reply>> : []
 
@@ -383,6 +388,8 @@ export const describe = (asked: Asked): string => {
     }
     case "refreshFlights":
       return `refresh flights ${tokens(asked.items)}`
+    case "confirm":
+      return `confirm ${tokens(asked.items)}`
     case "finish":
       return `finish ${asked.request.token} of ${asked.request.id}`
     case "leaveFlight":

@@ -50,9 +50,13 @@ export interface LockView {
 
 export interface FlightView {
   readonly leader: { readonly token: string; readonly ends: number } | undefined
-  readonly followers: ReadonlyMap<string, unknown>
+  /** The end of the liveness of each follower. */
+  readonly followers: ReadonlyMap<string, number>
   readonly hasEntry: (token: string) => boolean
   readonly hasCache: boolean
+  /** The number of stored payloads. */
+  readonly payloads: number
+  readonly hasOutcomeFor: (follower: string) => boolean
   /** Tokens whose finish was accepted. */
   readonly done: { readonly has: (token: string) => boolean }
 }
@@ -262,8 +266,9 @@ export class Backend {
   flight(id: string): FlightView | undefined {
     const base = this.flights.get(id)
     if (base === undefined) return undefined
-    const [state, followers] = partsOfFlights.map((part) => this.entryAt(`${base}:${part}`)?.value)
+    const [state, followers, , outcomes] = partsOfFlights.map((part) => this.entryAt(`${base}:${part}`)?.value)
     const fields = state instanceof Map ? state : new Map<string, string>()
+    const payloads = outcomes instanceof Map ? outcomes : new Map<string, string>()
     const token = fields.get("#leader")
     return {
       leader: token === undefined ? undefined : { token, ends: Number(fields.get("#ends") ?? 0) },
@@ -272,6 +277,8 @@ export class Backend {
         : new Map(),
       hasEntry: (token) => fields.has(token),
       hasCache: fields.has("#kept"),
+      payloads: payloads.size,
+      hasOutcomeFor: (follower) => payloads.has(/^o \d+ \d+ (.*)$/.exec(fields.get(follower) ?? "")?.[1] ?? ""),
       done: { has: (token) => fields.get(token)?.startsWith("d ") === true }
     }
   }

@@ -6,7 +6,7 @@ import type { Reply } from "../support/lua/interpreter.js"
 import { isError } from "../support/lua/interpreter.js"
 import * as Asked from "./asked.js"
 import type { Library } from "./library.js"
-import { isAtLeast, libraries, present } from "./library.js"
+import { isAtLeast, libraries } from "./library.js"
 
 /** One request. */
 export interface Part {
@@ -96,7 +96,7 @@ const kindsBefore42: typeof kinds = {
 }
 
 const kindsOf = (library: Library): typeof kinds => {
-  if (library === present) return kinds
+  if (isAtLeast(library, "4.5.0")) return kinds
   return isAtLeast(library, "4.3.0") ? kindsBefore45 : isAtLeast(library, "4.2.0") ? kindsOf42 : kindsBefore42
 }
 

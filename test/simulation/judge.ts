@@ -325,7 +325,7 @@ export class Judge {
       case "revoke":
         return this.revoke(asked, run)
       case "join":
-        return this.world.flights.join(run)
+        return this.world.flights.join(asked.request.token, run)
       case "finish":
         return this.world.flights.finish(asked.request, this.world.server.backend, run)
       default:
@@ -517,6 +517,7 @@ export class Judge {
    * includes every lease that replicas confirmed, with the confirmed expiry.
    */
   onDataLost(isRestart: boolean, isReplica = false): void {
+    this.world.flights.retention.onLost()
     const confirmed = [...this.tokens].filter(([token, known]) => isReplica && this.isConfirmed(known, token))
     const hasGrace = isRestart && this.world.graceMillis !== undefined
     const graced = hasGrace ? [...this.tokens.values()].filter(({ isGraced, tainted }) => isGraced || !tainted) : []

@@ -241,7 +241,7 @@ export class Server {
       return refusal("OOM command not allowed when used memory > 'maxmemory'.")
     }
     const run = () => {
-      const reply = play(command)
+      const reply = this.world.flights.retention.onCommand(this, asked, () => play(command))
       if (mayGrant.has(asked.verb)) this.checkGrace()
       return reply
     }

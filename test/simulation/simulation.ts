@@ -14,7 +14,7 @@ import type { Violation } from "./baseWorld.js"
 import { Connection } from "./connection.js"
 import { checkNothingLeft } from "./flights/ending.js"
 import type { FlightHabits } from "./flights/habits.js"
-import { habitsOf } from "./flights/habits.js"
+import { busyCache, habitsOf, staleCache } from "./flights/habits.js"
 import { FlightCaller } from "./flights/workload.js"
 import { Host } from "./host.js"
 import { present, released } from "./library.js"
@@ -63,6 +63,10 @@ const isMixed = (seed: number): boolean => seed % 3 === 0 && !isGraced(seed)
 /** Covers worlds with and without the released version, whose processes have only one layer. */
 const hasSecondLayers = (seed: number): boolean => seed % 6 === 3 || seed % 6 === 4
 
+/** Covers worlds with and without faults. */
+const hasBusyCache = (seed: number): boolean => seed % 32 === 11 || seed % 32 === 19
+const hasStaleCache = (seed: number): boolean => seed % 32 === 27
+
 interface Running {
   readonly member: Member
   readonly scope: Scope.Closeable
@@ -90,7 +94,11 @@ class Simulation {
       holdMillis: random.pick([50, 400, 1_500]),
       limits: random.pick([[2], [3], [3, 3, 2]])
     }
-    this.flightHabits = habitsOf(random)
+    this.flightHabits = {
+      ...habitsOf(random),
+      ...hasBusyCache(seed) && busyCache,
+      ...hasStaleCache(seed) && staleCache
+    }
     this.does = workloadOf(seed)
     this.commandTimeoutMillis = random.pick([300, 1_000])
     this.world.latencyMillisMax = random.pick([1, 5, 40, 200])
@@ -101,6 +109,7 @@ class Simulation {
     this.world.isMixed = isMixed(seed)
     this.world.hasReplicas = seed % 8 === 1
     this.world.hasSecondLayers = hasSecondLayers(seed)
+    if (seed % 32 === 7) this.beCluster()
     if (seed % 16 === 5 || seed % 16 === 11) this.beCalm()
   }
 
@@ -115,6 +124,12 @@ class Simulation {
     Object.assign(this.flightHabits, { ttls: this.habits.ttls })
     // A first command can take three round trips: the handshake, the hash of its script, and the text.
     this.commandTimeoutMillis = 1_100
+  }
+
+  /** Configures a world in which the copies of a result can be too many for a cluster's messages. */
+  private beCluster(): void {
+    this.world.isCluster = true
+    Object.assign(this.flightHabits, { ids: 1, idleMillis: 200, keeps: 0, forgets: 0, sizes: [8_300, 65_000, 65_000] })
   }
 
   start(): void {
@@ -281,7 +296,7 @@ class Simulation {
 
   run(): void {
     const { world } = this
-    const count = 2 + world.random.index(3)
+    const count = world.isCluster ? membersMax : 2 + world.random.index(3)
     for (let i = 0; i < count; i++) this.start()
     if (!world.isCalm) Nemesis.unleash(world, this.hands)
     this.go(troubleMillis)

@@ -27,7 +27,7 @@ export const make = (
       prefix: "dlock",
       graceMillis: world.graceMillis,
       commandTimeout: Duration.millis(commandTimeoutMillis),
-      inboxId: process.name,
+      inboxId: world.isCluster ? `${process.name}~` : process.name,
       soon: { next: (run) => process.defer(run), afterTurn: (run) => process.defer(run) }
     }),
     (made) => {
@@ -148,7 +148,9 @@ const judgedFlights = (world: World, process: Process, store: FlightStore): Flig
         judge.onJoinSent(process, { ...request, replaces })
         const sent = world.prompt.onSent(process, request.token)
         const sentAt = process.now()
-        return Effect.map(store.join(request), (answer) => {
+        const { onSend } = request
+        const watched = onSend === undefined ? request : { ...request, onSend: judge.watchSends(request, onSend) }
+        return Effect.map(store.join(watched), (answer) => {
           onAnswered(process, sent, [answer])
           judge.onAnswer(process, request, sentAt, answer)
           judge.onLeft(replaces)
@@ -179,6 +181,11 @@ const judgedFlights = (world: World, process: Process, store: FlightStore): Flig
     readCached: (request) =>
       Effect.tap(store.readCached(request), (answer) => Effect.sync(() => judge.onCacheRead(process, answer))),
     forget: store.forget,
+    confirm: (items) =>
+      Effect.suspend(() => {
+        judge.retention.onConfirmSent(items)
+        return store.confirm(items)
+      }),
     fetch: (part) =>
       Effect.suspend(() => {
         const sent = world.prompt.onSent(process, part.token)

@@ -44,6 +44,8 @@ export class World extends BaseWorld {
   hasReplicas = false
   /** Some processes run the released version. */
   isMixed = false
+  /** The inboxes tell the scripts that they run in a cluster, and there are enough processes for that to matter (R68). */
+  isCluster = false
   /** Some processes have a second layer. */
   hasSecondLayers = false
   /** Locks that were handed over, and that no process has adopted yet. */

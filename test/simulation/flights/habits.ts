@@ -30,7 +30,17 @@ export interface FlightHabits {
   readonly rejectsAll: number
   /** The probability that the requests of a process stall just as one of its jobs ends. */
   readonly lateFinishes: number
+  /** The sizes of results, in bytes. */
+  readonly sizes: ReadonlyArray<number>
 }
+
+/**
+ * A result over 1 KB is published without replication, one over 4 KB is confirmed, one over 8 KB may have to be fetched
+ * in a cluster, and one over 64 KB always.
+ */
+const sizes = [0, 1_100, 4_200, 8_300, 60_000, 66_000]
+/** A process confirms 128 KB at a time, so only with results like these does it often do so within the retention. */
+const largeSizes = [4_200, 60_000, 60_000, 66_000, 132_000]
 
 export const habitsOf = (random: Random): FlightHabits => ({
   ids: random.pick([1, 1, 2]),
@@ -46,8 +56,24 @@ export const habitsOf = (random: Random): FlightHabits => ({
   limits: random.pick([0, 0.3, 0.8]),
   accepts: random.pick([0, 0.7, 1]),
   rejectsAll: random.pick([0.5, 0.9]),
-  lateFinishes: random.pick([0, 0.1, 0.4])
+  lateFinishes: random.pick([0, 0.1, 0.4]),
+  sizes: random.pick([[0, 0, 0, 66_000], sizes, largeSizes])
 })
+
+/** Races around a cached outcome need all of these at once, which random habits rarely have. */
+export const busyCache: Partial<FlightHabits> = {
+  ...{ ids: 1, idleMillis: 200, endless: false, forgets: 0, limits: 0, lateFinishes: 0.4 },
+  ...{ keeps: 1, keepMillisMax: 1_000, stales: 0.9, accepts: 0.7, rejectsAll: 0.9 }
+}
+
+/** Most jobs revalidate a stale outcome, and often no caller of their own process waits for them. */
+export const staleCache: Partial<FlightHabits> = {
+  ...busyCache,
+  idleMillis: 1_000,
+  keepMillisMax: 150,
+  accepts: 0.3,
+  endless: true
+}
 
 /** The `keep` of one call, or 0. */
 export const keepOf = ({ random }: World, { keepMillisMax, keeps }: FlightHabits): number =>

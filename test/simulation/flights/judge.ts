@@ -21,6 +21,7 @@ import { CacheJudge } from "./cacheJudge.js"
 import { ForgetJudge } from "./forgetJudge.js"
 import type { Limits, Work } from "./limitJudge.js"
 import { hasReached, isOverdue, LimitJudge } from "./limitJudge.js"
+import { RetentionJudge } from "./retentionJudge.js"
 
 /** One participation in a flight, as leader or follower. */
 interface Token {
@@ -121,6 +122,8 @@ export class FlightJudge {
   readonly askers = new Set<Asker>()
   /** The token that last became the leader, by process name and flight id. */
   private readonly leads = new Map<string, Token>()
+  /** Tokens whose engine knows of no join on the wire. */
+  private readonly unsent = new Set<string>()
   private readonly suspended = new Set<Host>()
   private isSteppedAt = Infinity
   private lookAt = 0
@@ -128,11 +131,13 @@ export class FlightJudge {
   readonly forgets: ForgetJudge
   readonly cache: CacheJudge
   readonly limits: LimitJudge
+  readonly retention: RetentionJudge
 
   constructor(readonly world: World) {
     this.forgets = new ForgetJudge(world)
     this.cache = new CacheJudge(world)
     this.limits = new LimitJudge(world)
+    this.retention = new RetentionJudge(world)
   }
 
   /** Taints the tokens of one process, or of all processes. */
@@ -146,11 +151,13 @@ export class FlightJudge {
 
   /** Records a step of the server's clock. */
   onStep(): void {
+    this.retention.expire()
     this.isSteppedAt = Math.min(this.isSteppedAt, this.world.now)
   }
 
   /** Only the `state` key records the leader, so only its eviction taints tokens. */
   onEvicted(id: string, part: string): void {
+    if (part !== "followers") this.retention.onLost(id)
     if (part !== "state") return
     for (const token of this.tokens.values()) if (token.id === id) token.tainted = true
   }
@@ -250,17 +257,30 @@ export class FlightJudge {
     if (run && typeof answer === "object" && answer._tag !== "Superseded") run.isConfirmed = true
   }
 
-  join(run: () => Reply): Reply {
+  /** Wraps the `onSend` of a join. The engine relies on it to skip the leave of a token that was never sent. */
+  watchSends({ isWanted, token }: JoinRequest, onSend: () => void): () => void {
+    this.unsent.add(token)
+    return () => {
+      // If the engine has already given up the token, it is too late.
+      if (isWanted()) this.unsent.delete(token)
+      onSend()
+    }
+  }
+
+  join(token: string, run: () => Reply): Reply {
+    if (this.unsent.has(token)) this.world.violate("R36: a join that counts as unsent never arrives", token)
     const reply = run()
     if (Array.isArray(reply) && reply[1] === "Late") this.world.count("joins too late")
     return reply
   }
 
   /** Observes a finish as a server executes it. */
-  finish({ id, payload, token }: FinishRequest, backend: Backend, run: () => Reply): Reply {
+  finish(request: FinishRequest, backend: Backend, run: () => Reply): Reply {
+    const { id, payload, token } = request
     const flight = backend.flight(id)
     // A join that failed halfway leaves its token in the set, but without an entry it follows nobody.
     const followers = [...flight?.followers.keys() ?? []].filter((token) => flight?.hasEntry(token))
+    const living = followers.filter((token) => flight!.followers.get(token)! > backend.server.nowMillis())
     const before = flight?.done.has(token)
     const reply = run()
     if (backend.server.isHalfDone) {
@@ -277,6 +297,10 @@ export class FlightJudge {
         this.cache.onStored(run, flight?.hasCache === true)
       }
       for (const follower of followers) this.tokens.get(follower)?.outcomes.add(payload)
+      this.retention.onServed(backend.server, request, living)
+      if (this.world.isCluster && payload.length <= 65_536 && payload.length * living.length > 262_144) {
+        this.world.count("outcomes with too many copies for a cluster")
+      }
     }
     return reply
   }
@@ -329,6 +353,7 @@ export class FlightJudge {
 
   onOutcome(token: string, payload: string, how: string): void {
     this.world.count(`outcomes ${how}`)
+    this.retention.onReceived(token)
     const known = this.tokens.get(token)
     if (known && isInterrupted(payload)) this.limits.onInterruptedHeard(known.process, known.id)
     if (known === undefined || known.halfDone.has(payload)) return

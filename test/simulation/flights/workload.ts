@@ -19,8 +19,6 @@ import { push, pushId } from "./pushes.js"
 const slackMillis = 400
 /** Like `Effect.never`, but without a real timer. */
 const endless = Effect.callback<never>(() => {})
-/** Too large to be sent in a notification, so followers must fetch it. */
-const large = "x".repeat(66_000)
 
 type Said = { readonly run: string; readonly pad?: string }
 
@@ -169,7 +167,8 @@ export class FlightCaller {
     const { habits, world } = this
     const { random } = world
     const length = random.pick(["instant", "short", "short", "long", habits.endless ? "endless" : "short"])
-    const way = random.pick(["success", "success", "success", "large", "failure", "defect"])
+    const way = random.pick(["success", "success", "success", "success", "failure", "defect"])
+    const pad = "x".repeat(random.pick(habits.sizes))
     const wait = length === "instant"
       ? Effect.void
       : length === "short"
@@ -193,7 +192,7 @@ export class FlightCaller {
         ? Effect.fail(name)
         : way === "defect"
         ? Effect.die(new Error(name.run))
-        : Effect.succeed(way === "large" ? { ...name, pad: large } : name)
+        : Effect.succeed({ ...name, pad })
       const work = Effect.andThen(hangs ? endless : isUninterruptible ? Effect.uninterruptible(wait) : slowly, end)
       return Effect.ensuring(work, Effect.sync(() => this.onEnd(run)))
     })
