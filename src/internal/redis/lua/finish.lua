@@ -112,8 +112,10 @@ return function(flight, token, notAfter, retentionMillis, keepMillis, staleMilli
   endedAt = endedAt > 0 and math.min(endedAt, now) or now
   local cachedUntil = endedAt + keepMillis + staleMillis
   local isCached = keepMillis > 0 and cachedUntil > now and mayCache(flight, isFailure)
-  local living = livingFollowers(flight)
-  local outcomeCount = sweepBeforeAdding(flight, 1 + #living)
+  -- Dead followers count too, because they become tombstones.
+  local followerCount = call("ZCARD", flight.followers)
+  local outcomeCount = sweepBeforeAdding(flight, 1 + followerCount)
+  local living = followerCount > 0 and livingFollowers(flight) or {}
   -- R8 (failure isolation): the first write is a delete, so a full Redis accepts the writes that follow.
   call("HDEL", flight.state, "#leader", "#ends", "#ttl", "#about")
 
