@@ -7,7 +7,8 @@ import { inject, vi } from "vitest"
 import { pacedCopyOf } from "../../src/internal/promise/pacedCopy.js"
 import { rejectionOf } from "./support.js"
 
-const large = () => Array.from({ length: 100_000 }, () => 0)
+/** Two copies fill a turn. */
+const large = () => Array.from({ length: 500_000 }, () => 0)
 const times = <A>(length: number, make: () => A) => Array.from({ length }, make)
 
 afterEach(() => void vi.useRealTimers())
@@ -15,7 +16,7 @@ afterEach(() => void vi.useRealTimers())
 it("A copy of a large result is made only when the previous caller has resumed", async () => {
   let copies = 0
   const result = {
-    rows: large(),
+    rows: [large(), large()],
     get number() {
       return ++copies
     }
@@ -45,8 +46,7 @@ it.each(["new", "cached"])("The event loop turns between the callers of a large 
   assert.deepStrictEqual(seen, times(10, () => 0))
 })
 
-it("`close` waits for callers that have no copy yet, even under fake timers, and a signal cancels one", async () => {
-  vi.useFakeTimers()
+it("`close` waits for callers that have no copy yet, and a signal cancels one", async () => {
   const [locks, controller] = [DlockPromise.make(Dlock.layerMemory), new AbortController()]
   let resumed = 0
   const calls = times(10, () => locks.fanout("k", large).then(() => resumed++))
@@ -57,4 +57,15 @@ it("`close` waits for callers that have no copy yet, even under fake timers, and
   assert.isBelow(resumed, 10)
   await locks.close()
   assert.strictEqual(resumed, 10)
+})
+
+it("Under fake timers, all callers have their copies as soon as the job's time has passed", async () => {
+  vi.useFakeTimers()
+  await using locks = DlockPromise.make(Dlock.layerMemory)
+  const job = () => new Promise((resolve) => setTimeout(resolve, 100)).then(large)
+  let resumed = 0
+  times(20, () => locks.fanout("k", job).then(() => resumed++))
+  await vi.advanceTimersByTimeAsync(0)
+  await vi.advanceTimersByTimeAsync(100)
+  assert.strictEqual(resumed, 20)
 })

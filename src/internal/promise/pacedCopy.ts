@@ -1,17 +1,20 @@
 /**
  * Spreads the copies of a large result over turns of the event loop. Its callers get it at the same time, so all
  * copies would otherwise be in memory before the first caller could drop its own, and no lease would be renewed
- * meanwhile. Work is counted in values and not in time, because a test may have stopped the clock.
+ * meanwhile.
  */
 import * as Effect from "effect/Effect"
-import { afterTurn } from "../runtime/eventLoop.js"
+import { afterTurn, hasFakeTimers } from "../runtime/eventLoop.js"
 import { copyOf, isNested, measuredCopyOf } from "./copy.js"
 
 /** Copying this many values costs about as much as the rest of a call, so such a result never waits. */
 const smallSizeMax = 256
 
-/** Copying this many values takes a few milliseconds. */
-const sizePerTurn = 100_000
+/**
+ * Copying this many values takes some tens of milliseconds. With less, callers in a loop would drift apart, and share
+ * fewer runs.
+ */
+const sizePerTurn = 1_000_000
 
 interface Pace {
   readonly copiesPerTurn: number
@@ -28,7 +31,10 @@ export const pacedCopyOf = <A>(result: A): Effect.Effect<A> => {
   const pace = paces.get(result)
   if (pace === undefined) {
     const { copy, size } = measuredCopyOf(result)
-    if (size > smallSizeMax) paces.set(result, { copiesPerTurn: Math.ceil(sizePerTurn / size), callers: 1 })
+    // A fake clock would run ahead of the turns, and callers would time out.
+    if (size > smallSizeMax && !hasFakeTimers()) {
+      paces.set(result, { copiesPerTurn: Math.ceil(sizePerTurn / size), callers: 1 })
+    }
     return Effect.succeed(copy)
   }
   if (pace.callers++ % pace.copiesPerTurn === 0) pace.turn = turnAfter(pace.turn)

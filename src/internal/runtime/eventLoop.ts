@@ -7,6 +7,9 @@ type Defer = (run: () => void) => void
 /** Jest, Vitest and Sinon mark their fakes like this. They may have been installed before this module was loaded. */
 const isFake = (defer: Defer): boolean => "clock" in defer
 
+// eslint-disable-next-line no-restricted-globals -- It is not called.
+export const hasFakeTimers = (): boolean => isFake(setTimeout)
+
 export const inMicrotask: Defer = isFake(queueMicrotask) ? (run) => void Promise.resolve().then(run) : queueMicrotask
 
 /** Fake timers also replace the `setImmediate` of `node:timers`, but leave its `scheduler` alone. */
