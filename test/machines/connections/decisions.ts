@@ -25,7 +25,7 @@ export const shipped: Decisions = {
 export const released: Decisions = {
   // Any new answer of one sentinel is followed, and so is any lookup.
   hear: (state, event) =>
-    event._tag === "Gone" || state.answers[event.sentinel]?.server === event.answer.server
+    !("answer" in event) || state.answers[event.sentinel]?.server === event.answer.server
       ? state
       : Sentinels.step(state, { ...event, _tag: "Changed" }),
   opinionOf: Sentinels.opinionOf,

@@ -44,7 +44,8 @@ export const begin = (sentinels: number): World => ({
   duplicate: undefined,
   isOpen: false,
   isAsked: false,
-  heard: Sentinels.initial,
+  // strangers.test.ts explores the sentinels that are not configured.
+  heard: { ...Sentinels.initial, configured: ["0", "1", "2"] },
   policy: Replacement.initial,
   hasArrived: false,
   isHasty: false

@@ -17,13 +17,15 @@ import type * as Driver from "./driver.js"
 import { listen } from "./events.js"
 import { leadsTo } from "./leadsTo.js"
 import * as Machine from "./sentinelMachine.js"
-import type { Options as WatchOptions, SentinelAddress } from "./sentinelWatch.js"
+import type { Options as WatchOptions, Peer, SentinelAddress } from "./sentinelWatch.js"
 import { SentinelWatch } from "./sentinelWatch.js"
 
 export interface Options extends Pick<WatchOptions, "template"> {
   /** What the connection is for. */
   readonly name: string
   readonly client: Driver.Client
+  /** The sentinels that the program has named. The client may also have inherited discovered ones. */
+  readonly configured: ClientOptions["sentinels"]
   readonly socket: () => Client["stream"] | undefined
   /** Gives up the present connection, if there is one. The next asks the sentinels again. */
   readonly leave: () => void
@@ -50,7 +52,13 @@ const withDefaults = (address: SentinelAddress) => ({
   port: address.port ?? 26_379
 })
 
-const nameOf = ({ host, port }: Driver.Address): string => `${host}:${port}`
+const nameOf = (address: SentinelAddress): string => {
+  const { host, port } = withDefaults(address)
+  return `${host}:${port}`
+}
+
+/** How long the others have to list a suspect. One that has restarted learns its peers within two seconds. */
+const suspectSecondsMax = 10
 
 export class FailoverDetector {
   /** By the address of the sentinel. */
@@ -58,29 +66,55 @@ export class FailoverDetector {
   /** What the sentinels call the server of a socket, once that is known. */
   private readonly servers = new WeakMap<Client["stream"], string>()
   private readonly settings: ClientOptions
-  private state = Machine.initial
+  private readonly configured: ReadonlyArray<SentinelAddress>
+  /** For each suspect, the fiber that will drop it. */
+  private readonly inquiries = new Map<string, Edition.AnyFiber>()
+  private state: Machine.State
+  private lookups = 0
   private hasWarned = false
   private isClosed = false
 
   constructor(private readonly options: Options, private readonly start: Edition.Start<never>) {
     this.settings = options.template().options
+    this.configured = options.configured ?? []
+    this.state = { ...Machine.initial, configured: this.configured.map(nameOf) }
   }
 
   close(): void {
     this.isClosed = true
     for (const name of this.watches.keys()) this.drop(name)
+    for (const inquiry of this.inquiries.values()) Edition.interrupt(inquiry)
   }
 
   onConnect(): void {
     void this.leaveIfDeposed()
-    for (const address of this.settings.sentinels ?? []) this.watch(address)
+    // The next lookup forgets the sentinels that this one has found, so the watches must find them too.
+    this.askAgain()
+    for (const address of this.seeds()) {
+      const name = nameOf(address)
+      this.watch(address)
+      // An inherited address is no fresh discovery, and may have changed hands.
+      if (this.watches.has(name) && !this.state.configured.includes(name)) this.apply({ _tag: "Closed", sentinel: name })
+    }
+  }
+
+  /** Inherited sentinels serve only to begin with, so that one that was dropped does not return. */
+  private seeds(): ReadonlyArray<SentinelAddress> {
+    return this.watches.size > 0 ? this.configured : this.settings.sentinels ?? []
   }
 
   /** The configured and the discovered sentinels, in the order in which a new client should ask them. */
   sentinels(): Array<SentinelAddress> {
-    const all = [...this.settings.sentinels ?? [], ...[...this.watches.values()].map(({ address }) => address)]
-    const byName = new Map(all.map((address) => [nameOf(withDefaults(address)), address]))
-    return Machine.lookupOrder(this.state, [...byName.keys()]).flatMap((name) => byName.get(name) ?? [])
+    const all = [...this.seeds(), ...[...this.watches.values()].map(({ address }) => address)]
+    const byName = new Map(all.map((address) => [nameOf(address), address]))
+    return Machine.lookupOrder(this.state, [...byName.keys()], this.lookups).flatMap((name) => byName.get(name) ?? [])
+  }
+
+  /** The same for the next lookup of an existing client. Until there are watches, that client knows more. */
+  nextLookup(): Array<SentinelAddress> | undefined {
+    if (this.watches.size === 0) return undefined
+    this.lookups++
+    return this.sentinels()
   }
 
   /** See `Connection`. A slow name server must not keep every connection from opening, so the wait is limited. */
@@ -92,7 +126,7 @@ export class FailoverDetector {
 
   async opinionOf(socket: Client["stream"]): Promise<Machine.Opinion> {
     const opinion = await this.judge(socket)
-    if (opinion === "Contradicted") this.watches.forEach((watch) => watch.doubt())
+    if (opinion === "Contradicted") this.askAgain()
     return opinion
   }
 
@@ -105,7 +139,7 @@ export class FailoverDetector {
     const matches = await Promise.all(candidates.map((server) => leadsTo(socket, server, settings)))
     const server = candidates[matches.indexOf(true)]
     if (server !== undefined) servers.set(socket, server)
-    if (server !== undefined || this.state !== state) return this.judge(socket)
+    if (server !== undefined || this.state.answers !== state.answers) return this.judge(socket)
     // If the host is unknown, a new connection would fail too.
     return matches.includes(undefined) ? "Undecided" : Machine.opinionOf(state, undefined)
   }
@@ -122,9 +156,36 @@ export class FailoverDetector {
     if (this.isClosed) return
     const { client, leave } = this.options
     const outdatesLookups = Machine.outdatesLookups(this.state, event)
+    const { answers } = this.state
     this.state = Machine.step(this.state, event)
+    this.updateInquiries()
+    if (this.state.answers === answers) return
     if (isConnected(client)) void this.leaveIfDeposed()
     else if (outdatesLookups && client.status !== "end") leave()
+  }
+
+  private askAgain(): void {
+    for (const watch of this.watches.values()) watch.doubt()
+  }
+
+  private updateInquiries(): void {
+    const { inquiries, state, watches } = this
+    for (const [name, inquiry] of inquiries) {
+      if (Machine.isSuspect(state, name)) continue
+      inquiries.delete(name)
+      Edition.interrupt(inquiry)
+      // Its peers were ignored while it was a suspect.
+      watches.get(name)?.doubt()
+    }
+    for (const name of watches.keys()) {
+      if (Machine.isSuspect(state, name) && !inquiries.has(name)) inquiries.set(name, this.start(this.inquire(name)))
+    }
+  }
+
+  /** Asks the others for their peers every second, until the time of the suspect is over. */
+  private inquire(name: string): Effect.Effect<void> {
+    const round = Effect.andThen(Effect.sync(() => this.askAgain()), Effect.sleep("1 second"))
+    return Effect.map(Effect.replicateEffect(round, suspectSecondsMax), () => this.drop(name))
   }
 
   /** All connections of a layer have the same user, so one of them is enough to say this. */
@@ -137,19 +198,31 @@ export class FailoverDetector {
     ))
   }
 
-  private readonly watch = (sentinel: SentinelAddress): void => {
-    const address = withDefaults(sentinel)
-    const name = nameOf(address)
+  private onPeers(by: string, peers: ReadonlyArray<Peer>): void {
+    if (!Machine.isLive(this.state, by)) return
+    for (const { address } of peers) this.apply({ _tag: "Listed", sentinel: nameOf(address), by })
+    for (const { address, isDown } of peers) if (!isDown) this.watch(address)
+    for (const { address, isDown } of peers) if (isDown && this.hasRoom()) this.watch(address)
+  }
+
+  private watch(sentinel: SentinelAddress): void {
+    const name = nameOf(sentinel)
     if (this.watches.get(name)?.status === "end") this.drop(name)
     if (this.isClosed || this.watches.has(name) || !this.makeRoom()) return
-    const { apply: onEvent, onRefusal, options: { template }, start, watch: onSentinel } = this
-    this.watches.set(name, new SentinelWatch(address, { name, template, start, onEvent, onSentinel, onRefusal }))
+    const { apply: onEvent, onRefusal, options: { template }, start } = this
+    const onPeers = (peers: ReadonlyArray<Peer>) => this.onPeers(name, peers)
+    const options = { name, template, start, onEvent, onPeers, onRefusal }
+    this.watches.set(name, new SentinelWatch(withDefaults(sentinel), options))
+  }
+
+  private hasRoom(): boolean {
+    return this.watches.size < (this.settings.sentinelMaxConnections ?? Infinity)
   }
 
   /** Whether another sentinel may be watched. At the limit, one that is down makes way, because it may be gone. */
   private makeRoom(): boolean {
-    if (this.watches.size < (this.settings.sentinelMaxConnections ?? Infinity)) return true
-    const [down] = [...this.watches].find(([, { status }]) => status === "reconnecting" || status === "end") ?? []
+    if (this.hasRoom()) return true
+    const down = Machine.mostDispensable(this.state, [...this.watches.keys()])
     if (down !== undefined) this.drop(down)
     return down !== undefined
   }
@@ -157,6 +230,6 @@ export class FailoverDetector {
   private drop(name: string): void {
     this.watches.get(name)?.close()
     this.watches.delete(name)
-    this.apply({ _tag: "Gone", sentinel: name })
+    this.apply({ _tag: "Dropped", sentinel: name })
   }
 }

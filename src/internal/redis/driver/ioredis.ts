@@ -15,7 +15,7 @@ import { nodeAddress } from "./driver.js"
 import { detectFailovers } from "./failoverDetector.js"
 import { load } from "./loadIoredis.js"
 import { connectMillisMax, logStateChanges, reconnectDelay, untilResponsive } from "./opening.js"
-import { beforeConnecting, destroy } from "./sockets.js"
+import { beforeConnecting, destroy, orderLookups } from "./sockets.js"
 
 const withoutTimeout = { commandTimeout: undefined }
 
@@ -133,6 +133,8 @@ export interface Discovery {
   readonly lentOptions?: () => ClientOptions
   /** All sentinels that are known by now. The options of a client have only those that it began with. */
   readonly sentinels?: () => ClientOptions["sentinels"]
+  /** Those among them that the program has named. Defaults to those of the client. */
+  readonly configured?: ClientOptions["sentinels"]
 }
 
 const limits = {
@@ -208,17 +210,20 @@ export const open = (
       (client) => Effect.sync(() => destroy(client))
     )
     beforeConnecting(client, () => credentialsOf(discovery))
+    const { configured = client.options.sentinels } = discovery
     const detector = usesSentinels && detectsFailovers
       ? yield* detectFailovers({
         name,
         client,
+        configured,
         template: () => duplicate(client, { ...credentialsOf(discovery), lazyConnect: true }),
         socket: () => client.stream,
         leave: () => client.stream?.destroy()
       })
       : undefined
     if (usesSentinels && !detectsFailovers && name === "commands") yield* logWarning(noDetector)
-    const known: Discovery = { ...discovery, sentinels: () => detector?.sentinels() }
+    if (detector) orderLookups(client, () => detector.nextLookup())
+    const known: Discovery = { ...discovery, configured, sentinels: () => detector?.sentinels() }
     if (addresses) reconnectToAnotherNode(client, addresses, random)
     return {
       client,

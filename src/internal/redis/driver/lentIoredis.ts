@@ -17,7 +17,7 @@ import type { FailoverDetector } from "./failoverDetector.js"
 import { detectFailovers } from "./failoverDetector.js"
 import * as Ioredis from "./ioredis.js"
 import type { Opinion } from "./sentinelMachine.js"
-import { destroy } from "./sockets.js"
+import { destroy, orderLookups } from "./sockets.js"
 
 /** For `RedisLayer`. */
 export const fromClient = (client: Client | ClusterClient): Effect.Effect<Connection> => {
@@ -66,6 +66,7 @@ const adapt = (connection: Connection, name: string): Effect.Effect<Driver.Conne
       adapter.detector = yield* detectFailovers({
         name,
         client: adapter,
+        configured: client.options.sentinels,
         // The detector only reads and copies its options, so this duplicate opens no socket that would need closing.
         template: () => adapter.newDuplicate().client,
         socket: () => adapter.socket,
@@ -132,6 +133,7 @@ class LentIoredis extends DuplicatingAdapter<Client> {
   newDuplicate(): Duplicate<Client> {
     const { database = this.recorded } = this.databases
     const client = Ioredis.replacementOf(this.original, database, this.discovery, this.random)
+    orderLookups(client, () => this.detector?.nextLookup())
     return { client, destroy: () => destroy(client) }
   }
 

@@ -1,8 +1,8 @@
 /**
- * R64 (following the sentinels): learns from one sentinel which server is the primary.
+ * R64 (following the sentinels): learns from one sentinel which server is the primary, and which peers it has.
  *
  * Its announcements only speed that up, because they can be missed or forbidden. It is asked after each subscription,
- * when a client has found another server, and regularly while it refuses one.
+ * when the detector has doubts, and regularly while it refuses a subscription.
  */
 import * as Edition from "#edition"
 import * as Effect from "effect/Effect"
@@ -16,6 +16,12 @@ import { beforeConnecting, destroy } from "./sockets.js"
 
 export type SentinelAddress = NonNullable<ClientOptions["sentinels"]>[number]
 
+export interface Peer {
+  readonly address: Address
+  /** A dead sentinel stays listed until `SENTINEL RESET`. */
+  readonly isDown: boolean
+}
+
 export interface Options {
   /** Identifies the sentinel in events. */
   readonly name: string
@@ -23,7 +29,8 @@ export interface Options {
   readonly template: () => Client
   readonly start: Edition.Start<never>
   readonly onEvent: (event: Event) => void
-  readonly onSentinel: (other: Address) => void
+  /** Called after the answer that came with this list. */
+  readonly onPeers: (peers: ReadonlyArray<Peer>) => void
   readonly onRefusal: (error: unknown) => void
 }
 
@@ -50,6 +57,7 @@ export class SentinelWatch {
   /** The primary that the sentinel has named on the present connection. */
   private primary: string | undefined
   private isDoubted = false
+  private isClosed = false
   private cancelGone: (() => void) | undefined
   /** Follows the present connection. */
   private follower: Edition.AnyFiber | undefined
@@ -68,21 +76,24 @@ export class SentinelWatch {
     return this.sentinel.status
   }
 
-  /** Asks again with the next check. A sentinel announces nothing when an operator gives it another primary. */
+  /** Asks again with the next check. A sentinel announces nothing when it gets another peer or is given a primary. */
   doubt(): void {
     this.isDoubted = true
   }
 
   close(): void {
+    this.isClosed = true
     this.stopFollowing()
     this.cancelGone?.()
     destroy(this.sentinel)
   }
 
   private onClose(): void {
+    if (this.isClosed) return
     const forget = Effect.sync(() => this.forget())
     if (this.primary !== undefined) this.cancelGone = startAfter(this.options.start, goneAfterMillis, forget)
     this.stopFollowing()
+    this.options.onEvent({ _tag: "Closed", sentinel: this.options.name })
   }
 
   private forget(): void {
@@ -97,8 +108,7 @@ export class SentinelWatch {
 
   private follow(): Effect.Effect<void> {
     const { sentinel, sentinel: { stream } } = this
-    // A subscribed connection accepts no other commands, so this one goes first, and the question needs another one.
-    this.discover().catch(() => {})
+    // A subscribed connection accepts no other commands, so the questions need another one.
     const askBeside = Effect.acquireUseRelease(
       Effect.sync(() => this.connect({ retryStrategy: () => null, lazyConnect: true })),
       // It connects first, because a slow name server would use up the time for the answer.
@@ -119,8 +129,15 @@ export class SentinelWatch {
 
   private ask(sentinel: Client): Effect.Effect<void, unknown> {
     return Effect.suspend(() => {
-      const before = this.primary
+      const discovers = this.isDoubted && this.settings.updateSentinels
       this.isDoubted = false
+      return Effect.andThen(this.askForPrimary(sentinel), discovers ? this.askForPeers(sentinel) : Effect.void)
+    })
+  }
+
+  private askForPrimary(sentinel: Client): Effect.Effect<void, unknown> {
+    return Effect.suspend(() => {
+      const before = this.primary
       const answer = attempt(() => sentinel.call("sentinel", "get-master-addr-by-name", String(this.settings.name)))
       return Effect.map(answer, (reply) => {
         this.attempts = 0
@@ -150,14 +167,18 @@ export class SentinelWatch {
   }
 
   /** Reports the other sentinels that this one knows, even those that it cannot reach at the moment. */
-  private async discover(): Promise<void> {
-    const { name, natMap, updateSentinels } = this.settings
-    if (!updateSentinels) return
-    const others = await this.sentinel.call("sentinel", "sentinels", String(name))
-    for (const fields of Array.isArray(others) ? others.filter(Array.isArray) : []) {
+  private askForPeers(sentinel: Client): Effect.Effect<void> {
+    const { name, natMap } = this.settings
+    const peerOf = (fields: ReadonlyArray<unknown>): Peer => {
       const field = (key: string) => String(fields[fields.findIndex((word, i) => i % 2 === 0 && word === key) + 1])
-      this.options.onSentinel(translate({ host: field("ip"), port: Number(field("port")) }, natMap))
+      const address = translate({ host: field("ip"), port: Number(field("port")) }, natMap)
+      return { address, isDown: /disconnected|s_down/.test(field("flags")) }
     }
+    const peers = attempt(async () => {
+      const reply = await sentinel.call("sentinel", "sentinels", String(name))
+      return Array.isArray(reply) ? reply.filter(Array.isArray).map(peerOf) : []
+    })
+    return Effect.ignore(Effect.map(peers, this.options.onPeers))
   }
 
   /** Uses `duplicate`, because a caller's client may come from a fork of ioredis. */
