@@ -70,6 +70,8 @@ export class FailoverDetector {
   /** For each suspect, the fiber that will drop it. */
   private readonly inquiries = new Map<string, Edition.AnyFiber>()
   private state: Machine.State
+  /** The live peers in the latest list. `sentinelMaxConnections` limits the watches, but lookups may need them all. */
+  private peers: ReadonlyArray<SentinelAddress> = []
   private lookups = 0
   private hasWarned = false
   private isClosed = false
@@ -105,7 +107,8 @@ export class FailoverDetector {
 
   /** The configured and the discovered sentinels, in the order in which a new client should ask them. */
   sentinels(): Array<SentinelAddress> {
-    const all = [...this.seeds(), ...[...this.watches.values()].map(({ address }) => address)]
+    const watched = Array.from(this.watches.values(), ({ address }) => address)
+    const all = [...this.seeds(), ...this.peers, ...watched]
     const byName = new Map(all.map((address) => [nameOf(address), address]))
     return Machine.lookupOrder(this.state, [...byName.keys()], this.lookups).flatMap((name) => byName.get(name) ?? [])
   }
@@ -201,7 +204,8 @@ export class FailoverDetector {
   private onPeers(by: string, peers: ReadonlyArray<Peer>): void {
     if (!Machine.isLive(this.state, by)) return
     for (const { address } of peers) this.apply({ _tag: "Listed", sentinel: nameOf(address), by })
-    for (const { address, isDown } of peers) if (!isDown) this.watch(address)
+    this.peers = peers.flatMap(({ address, isDown }) => isDown ? [] : address)
+    for (const address of this.peers) this.watch(address)
     for (const { address, isDown } of peers) if (isDown && this.hasRoom()) this.watch(address)
   }
 
