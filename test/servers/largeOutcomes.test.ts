@@ -17,8 +17,11 @@ const payload = "x".repeat(50_000)
 
 /** Adds up what `count` says about each key that ends with `suffix`. */
 const total = (servers: ReadonlyArray<RedisServer>, suffix: string, count: "hlen" | "zcard"): Promise<number> =>
-  Effect.forEach(servers, (server) =>
-    ask(server, async (client) => Promise.all((await client.keys(`*${suffix}`)).map((key) => client[count](key)))))
+  Effect.forEach(
+    servers,
+    (server) =>
+      ask(server, async (client) => Promise.all((await client.keys(`*${suffix}`)).map((key) => client[count](key))))
+  )
     .pipe(Effect.map((counts) => counts.flat().reduce((a, b) => a + b, 0)), Effect.runPromise)
 
 describe("R67: Outcomes that all processes have are deleted long before their retention ends", () => {

@@ -56,7 +56,12 @@ const keyOf = ({ heard: { ahead, answers, standings }, named, strangers }: World
 
 /** All worlds, breadth first, except where a stranger is connected while none of ours counts. That is a limit of R64. */
 const explore = (step: typeof Machine.step): ReadonlyArray<World> => {
-  const first: World = { heard: heardAll, strangers: [], named: { configured: "A", second: "A", third: "A" }, trace: [] }
+  const first: World = {
+    heard: heardAll,
+    strangers: [],
+    named: { configured: "A", second: "A", third: "A" },
+    trace: []
+  }
   const worlds = new Map([[keyOf(first), first]])
   for (const world of worlds.values()) {
     for (const next of successors(world, step)) {

@@ -59,31 +59,37 @@ export const suite = (name: string, make: Backend["make"], { elapse, theorem }: 
         leads(yield* c.join("C"))
       }))
 
-    theorem("R67: A confirmation ends only its own token's access, however often it arrives", () =>
-      Effect.gen(function*() {
-        const { a, b, c, id } = yield* world(make)
-        yield* a.join("A")
-        yield* b.join("B")
-        yield* c.join("C")
-        yield* a.finish("A", "x", { keep: long })
-        yield* b.confirm("B", "B")
-        yield* b.confirm("B")
-        for (const ask of [b.fetch("B"), b.refresh("B"), b.join("B")]) gone(yield* ask)
-        yield* a.store.forget(id)
-        assert.strictEqual(outcome(yield* c.fetch("C")), "x")
-        assert.strictEqual(outcome(yield* c.fetch("C")), "x")
-      }))
+    theorem(
+      "R67: A confirmation ends only its own token's access, however often it arrives",
+      () =>
+        Effect.gen(function*() {
+          const { a, b, c, id } = yield* world(make)
+          yield* a.join("A")
+          yield* b.join("B")
+          yield* c.join("C")
+          yield* a.finish("A", "x", { keep: long })
+          yield* b.confirm("B", "B")
+          yield* b.confirm("B")
+          for (const ask of [b.fetch("B"), b.refresh("B"), b.join("B")]) gone(yield* ask)
+          yield* a.store.forget(id)
+          assert.strictEqual(outcome(yield* c.fetch("C")), "x")
+          assert.strictEqual(outcome(yield* c.fetch("C")), "x")
+        })
+    )
 
-    theorem("R67: The last confirmation leaves the cached outcome, and the answer to a repeated finish", () =>
-      Effect.gen(function*() {
-        const { a, b } = yield* world(make)
-        yield* a.join("A")
-        yield* b.join("B")
-        yield* a.finish("A", "x", { keep: long })
-        yield* b.confirm("B")
-        assert.deepInclude(yield* b.readCached(), { _tag: "Found", payload: "x" })
-        assert.isTrue(yield* a.finish("A", "x", { keep: long }))
-      }))
+    theorem(
+      "R67: The last confirmation leaves the cached outcome, and the answer to a repeated finish",
+      () =>
+        Effect.gen(function*() {
+          const { a, b } = yield* world(make)
+          yield* a.join("A")
+          yield* b.join("B")
+          yield* a.finish("A", "x", { keep: long })
+          yield* b.confirm("B")
+          assert.deepInclude(yield* b.readCached(), { _tag: "Found", payload: "x" })
+          assert.isTrue(yield* a.finish("A", "x", { keep: long }))
+        })
+    )
 
     theorem("R67: The confirmation of a token without an outcome changes nothing", () =>
       Effect.gen(function*() {

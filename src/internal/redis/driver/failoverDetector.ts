@@ -96,7 +96,9 @@ export class FailoverDetector {
       const name = nameOf(address)
       this.watch(address)
       // An inherited address is no fresh discovery, and may have changed hands.
-      if (this.watches.has(name) && !this.state.configured.includes(name)) this.apply({ _tag: "Closed", sentinel: name })
+      if (this.watches.has(name) && !this.state.configured.includes(name)) {
+        this.apply({ _tag: "Closed", sentinel: name })
+      }
     }
   }
 
