@@ -5,7 +5,7 @@ import * as Latch from "effect/Latch"
 import * as Scope from "effect/Scope"
 import { BackendError } from "../../../DlockError.js"
 import { monotonic } from "../../engine/clock.js"
-import { clusterRetryMillis, clusterRetryMillisMax } from "../../engine/limits.js"
+import { clusterRetryMillis, clusterRetryMillisMax, silenceSampleMillis, silentMillis } from "../../engine/limits.js"
 import type { Stores } from "../../port/stores.js"
 import { makeFork } from "../../runtime/helpers.js"
 import { sendPlain } from "../connection/call.js"
@@ -55,6 +55,8 @@ class OwnNodes extends Router {
   /** Opens when the cluster has reported its slots, or has refused to. */
   private readonly known = Latch.makeUnsafe(false)
   private isRefreshing = false
+  /** When silence last caused a refresh. */
+  private silentAt = -Infinity
   /** Why the cluster has not reported its slots. */
   private failure: BackendError | undefined
 
@@ -96,6 +98,14 @@ class OwnNodes extends Router {
       this.isRefreshing = false
     })
     this.fork(Effect.ensuring(Effect.asVoid(Effect.repeat(queryTopology, { until: isSettled })), done))
+  }
+
+  /** R54 (silent connections): a host that vanishes closes no connection, and refuses no command. */
+  private readonly onSilence = (): void => {
+    // Each silent server reports once a second. The margin keeps a report that is slightly early from being skipped.
+    if (this.now() < this.silentAt + silentMillis - silenceSampleMillis) return
+    this.silentAt = this.now()
+    this.refreshTopology()
   }
 
   private readonly queryTopology = Effect.suspend(() => {
@@ -140,7 +150,7 @@ class OwnNodes extends Router {
         connection.client.on("close", () => this.refreshTopology())
         // A server that gets slots again has another connection and store.
         const hashTag = () => this.nodes.get(name)?.connection === connection ? this.hashTagIn(name) : undefined
-        return Effect.map(this.options.storeOn(connection, { hashTag }), (store) => {
+        return Effect.map(this.options.storeOn(connection, { hashTag, onSilence: this.onSilence }), (store) => {
           this.nodes.set(name, { connection, store, close: Scope.close(scope, Exit.void) })
         })
       })

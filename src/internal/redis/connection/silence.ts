@@ -41,6 +41,8 @@ export interface Options {
   readonly gate: Gate
   /** Succeeds when the server answers on a new connection. */
   readonly reach: Effect.Effect<void, unknown>
+  /** Runs when a check begins. */
+  readonly onSilence?: (() => void) | undefined
   /** How long a command such as `WAIT` may block the connection. */
   readonly blocksMillis: number
   /** How long a transfer may take. */
@@ -95,6 +97,7 @@ class Watchdog implements Silence {
     if (now < this.checkAt || this.isTransferring()) return
     this.checkAt = now + silentMillis
     this.fork(this.check())
+    this.options.onSilence?.()
   }
 
   isReceiving(): boolean {

@@ -78,10 +78,12 @@ const probeNewConnection = async (
   client: Client,
   discovery: Discovery,
   key: string | undefined,
-  signal: AbortSignal
+  signal: AbortSignal,
+  address?: Address
 ): Promise<void> => {
   const retryStrategy = () => null
   const another = duplicate(client, {
+    ...address,
     ...likeOwn(client, limits, discovery),
     retryStrategy,
     sentinelRetryStrategy: retryStrategy,
@@ -224,13 +226,13 @@ export const open = (
     if (usesSentinels && !detectsFailovers && name === "commands") yield* logWarning(noDetector)
     if (detector) orderLookups(client, () => detector.nextLookup())
     const known: Discovery = { ...discovery, configured, sentinels: () => detector?.sentinels() }
-    if (addresses) reconnectToAnotherNode(client, addresses, random)
+    const reachServer = addresses ? roam(client, known, random) : reach(client, known)
     return {
       client,
       owned: true,
       isNode: addresses !== undefined,
       opener: { onOpen: logStateChanges(client, name, fiber), ...backOffFromReplicas(client) },
-      reach: reach(client, known),
+      reach: reachServer,
       isDeposed: detector?.isDeposed,
       openAnother: (purpose) => openAnother(client, purpose, known)
     }
@@ -316,21 +318,33 @@ const untilReady = (client: ClusterClient): Effect.Effect<void> =>
 const anyOf = (addresses: ReadonlyArray<Address>, random: () => number): Address | undefined =>
   addresses[Math.floor(random() * addresses.length)]
 
-/** Makes each attempt to connect avoid the server that has just failed, because each failure lengthens the backoff. */
-const reconnectToAnotherNode = (
-  client: Client,
-  addresses: () => ReadonlyArray<Address>,
-  random: () => number
-): void => {
-  const { retryStrategy } = client.options
-  if (!retryStrategy) return
-  client.options.retryStrategy = (times) => {
-    const all = addresses()
+/**
+ * Lets a client move between the servers of a cluster, and returns its `reach`. Each attempt to connect avoids the
+ * server that has just failed, because each failure lengthens the backoff. Silence is checked against another server
+ * too (R54, silent connections). The client then goes to the one that has answered, because others may be on the same
+ * vanished host.
+ */
+const roam = (client: Client, discovery: Discovery, random: () => number): Effect.Effect<void, unknown> => {
+  let answered: Address | undefined
+  const choose = (preferred?: Address): Address | undefined => {
+    const all = discovery.addresses?.() ?? []
     const others = all.filter(({ host, port }) => host !== client.options.host || port !== client.options.port)
-    const next = anyOf(others, random) ?? all[0]
+    return others.find(({ host, port }) => host === preferred?.host && port === preferred.port) ??
+      anyOf(others, random) ?? all[0]
+  }
+  const { retryStrategy } = client.options
+  if (!retryStrategy) return reach(client, discovery)
+  client.options.retryStrategy = (times) => {
+    const next = choose(answered)
+    answered = undefined
     if (next !== undefined) moveTo(client, next)
     return retryStrategy(times)
   }
+  return makeReach(async (key, signal) => {
+    const address = choose()
+    await probeNewConnection(client, discovery, key, signal, address)
+    answered = address
+  })
 }
 
 /** Keeps the backoff growing while the connection leads to a replica. ioredis counts such an attempt as a success. */
