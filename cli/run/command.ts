@@ -200,6 +200,9 @@ const description = `Run a command while holding a lock. It gets the variables D
   use: script -qec "git push" /dev/null. If the lock is lost, a program under script gets only SIGHUP,
   which it can ignore. To keep dlock running after you log out, use setsid rather than nohup.
 
+  SIGINT, SIGCONT and SIGWINCH reach all of the command's processes. Other signals go to its first
+  process group, so a supervisor, or a script with set -m and a trap, must signal its own children.
+
   Each signal is forwarded once, but timeout and npm repeat it. Background jobs ignore SIGINT, so press
   Ctrl-C again to stop them. Processes that the command leaves behind get 3 seconds, or after SIGTERM or
   SIGINT --ttl if that is longer. Then they get SIGTERM, and SIGKILL a fifth of --ttl later. The exit

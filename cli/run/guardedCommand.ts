@@ -2,13 +2,13 @@
 import * as Console from "effect/Console"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
-import type * as Scope from "effect/Scope"
 import type { BackendError, LockLostError } from "../../src/DlockError.js"
 import type * as Lock from "../../src/Lock.js"
 import { CommandError, lockLost, notStarted } from "../shared/errors.js"
+import { forwardSignals } from "./forwarding.js"
 import { startGated } from "./gatedCommand.js"
 import type { Session } from "./session.js"
-import { isRunning, killingMillis, signalSession } from "./session.js"
+import { isRunning, killingMillis, membersOf, signalSession } from "./session.js"
 import type { Deadlines } from "./watchdog.js"
 import { monotonicMillis, stoppedCode } from "./watchdog.js"
 import type { Watchdog } from "./watchdogProcess.js"
@@ -30,39 +30,8 @@ const marginsOf = (ttl: Duration.Duration) => {
   }
 }
 
-/** Signals that are forwarded to the command. */
-const forwardedSignals: ReadonlyArray<NodeJS.Signals> = [
-  "SIGHUP",
-  "SIGINT",
-  "SIGQUIT",
-  "SIGTERM",
-  "SIGCONT",
-  "SIGUSR1",
-  "SIGUSR2",
-  "SIGWINCH"
-]
-
 /** npm and `timeout` repeat a signal at once. A SIGINT that comes later than this is a person's second Ctrl-C. */
 const echoMillis = 500
-
-const forwardSignals = (
-  session: Session,
-  onStop: (isUrgent: boolean) => void
-): Effect.Effect<void, never, Scope.Scope> => {
-  let interruptedAt: number | undefined
-  const forward = (signal: NodeJS.Signals) => {
-    if (signal === "SIGTERM") onStop(false)
-    if (signal === "SIGINT") {
-      interruptedAt ??= monotonicMillis()
-      onStop(monotonicMillis() > interruptedAt + echoMillis)
-    }
-    signalSession(session, signal)
-  }
-  return Effect.acquireRelease(
-    Effect.sync(() => forwardedSignals.forEach((signal) => process.on(signal, forward))),
-    () => Effect.sync(() => forwardedSignals.forEach((signal) => process.off(signal, forward)))
-  )
-}
 
 const pause = Effect.sleep("10 millis")
 
@@ -84,13 +53,29 @@ const endSession = (session: Session, killAt: number): Effect.Effect<void> =>
 /** How long processes can outlive the first one if the command was not asked to stop. */
 const defaultDrainMillis = 3000
 
+/** How long after Ctrl-C a drain says what it waits for. */
+const explainAfterMillis = 1000
+
+const explainWait = (session: Session): Effect.Effect<void> => {
+  const names = new Set(membersOf(session)?.filter(({ runs }) => runs).map(({ name }) => JSON.stringify(name)))
+  const list = names.size > 0 ? ` (${[...names].join(", ")})` : ""
+  return Console.error(
+    `dlock: waiting for the processes that the command left behind${list}. Press Ctrl-C again to stop them.`
+  )
+}
+
 /**
  * Gives the processes that outlive the first one time to end by themselves. A signal would cut off the output of
  * `>(gzip)`, or kill a worker behind `npm start` that is already shutting down.
  */
-const drain = (session: Session, limitMillis: () => number): Effect.Effect<void> =>
+const drain = (
+  session: Session,
+  limitMillis: () => number,
+  sinceInterrupt: () => number
+): Effect.Effect<void> =>
   Effect.gen(function*() {
     const startedAt = monotonicMillis()
+    let hasExplained = false
     while (isRunning(session)) {
       const limit = limitMillis()
       if (monotonicMillis() >= startedAt + limit) {
@@ -98,6 +83,10 @@ const drain = (session: Session, limitMillis: () => number): Effect.Effect<void>
           `dlock: warning: stopping the processes that still run ${limit / 1000}s after the command ended. ` +
             "To let them finish, make the command wait for them."
         )
+      }
+      if (!hasExplained && sinceInterrupt() >= explainAfterMillis) {
+        hasExplained = true
+        yield* explainWait(session)
       }
       yield* pause
     }
@@ -125,15 +114,27 @@ export const runGuarded =
       // The latest deadline for the watchdog. This process enforces it too, in case the watchdog is frozen. The command
       // starts only after the watchdog has confirmed it.
       let killAt = 0
+      let hasStopped = false
       const end = (session: Session) =>
-        Effect.suspend(() => endSession(session, Math.min(killAt, monotonicMillis() + margins.stop - margins.kill)))
+        Effect.suspend(() => {
+          hasStopped = true
+          return endSession(session, Math.min(killAt, monotonicMillis() + margins.stop - margins.kill))
+        })
       const gated = yield* Effect.acquireRelease(startGated(command, env), ({ session }) => end(session))
       const { session } = gated
       let drainMillis = defaultDrainMillis
-      yield* forwardSignals(session, (isUrgent) => {
-        drainMillis = isUrgent ? 0 : Math.max(defaultDrainMillis, Duration.toMillis(ttl))
-      })
       let stopAt = 0
+      // From `stopAt` on, the watchdog is ending the processes, and they must not get a second SIGTERM.
+      const isEnding = () => hasStopped || monotonicMillis() >= stopAt
+      let interruptedAt: number | undefined
+      const sinceInterrupt = () => interruptedAt === undefined ? 0 : monotonicMillis() - interruptedAt
+      const onSignal = (signal: NodeJS.Signals) => {
+        if (signal !== "SIGINT" && signal !== "SIGTERM") return
+        if (signal === "SIGINT") interruptedAt ??= monotonicMillis()
+        const isUrgent = signal === "SIGINT" && sinceInterrupt() > echoMillis
+        drainMillis = isUrgent ? 0 : Math.max(defaultDrainMillis, Duration.toMillis(ttl))
+      }
+      yield* forwardSignals(session, { isEnding, onSignal })
       const nextDeadlines = Effect.suspend(() => {
         // The time is read first. If this process is frozen in between, the lease seems shorter than it is, never
         // longer.
@@ -151,10 +152,9 @@ export const runGuarded =
       }
       onStart()
       yield* gated.open
-      // From `stopAt` on, the watchdog is ending the processes, and they must not get a second SIGTERM.
       const drained = Effect.tap(
         gated.exitCode,
-        drain(session, () => monotonicMillis() < stopAt ? drainMillis : Infinity)
+        drain(session, () => isEnding() ? Infinity : drainMillis, sinceInterrupt)
       )
       const ended = Effect.tap(Effect.raceFirst(drained, watchdog.exitCode), () => end(session))
       const updateDeadlines = Effect.suspend(() =>

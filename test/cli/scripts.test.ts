@@ -133,7 +133,9 @@ describe("processes that outlive the first one", () => {
       await new Promise((resolve) => setTimeout(resolve, 3500))
       assert.lengthOf((await withDlock(Dlock.inspect(run.key))).holders, 1)
       run.finishSteps()
-      assert.include(await run.cli.ended, { code: 5, stderr: "" })
+      const { code, stderr } = await run.cli.ended
+      assert.strictEqual(code, 5)
+      assert.match(stderr, signal === "SIGINT" ? /^dlock: waiting for .*"sh".* Ctrl-C again to stop them\.\n$/ : /^$/)
       assert.sameMembers(run.stepsWith("signal"), ["direct", "npm"])
       assert.sameMembers(run.stepsWith("finish"), ["direct", "npm"])
     }
