@@ -2,7 +2,6 @@
 import * as Effect from "effect/Effect"
 import { once } from "node:events"
 import * as net from "node:net"
-import { freePort } from "../support/redisServer.js"
 
 export const [host, name] = ["127.0.0.1", "locks"]
 
@@ -19,11 +18,15 @@ export class ScriptedSentinel {
   answers = 0
   /** How it spells the host of the primary. */
   primaryHost = host
+  /** How many connections it has accepted. */
+  connections = 0
+  /** Like a host that has vanished, it then neither answers nor closes a connection. */
+  isSilent = false
   private isUp = true
   private readonly sockets = new Set<net.Socket>()
   private readonly subscribers = new WeakSet<net.Socket>()
 
-  constructor(readonly port: number, private primary: number, private readonly all: ReadonlyArray<ScriptedSentinel>) {}
+  constructor(readonly port: number, private primary: number, public peers: ReadonlyArray<ScriptedSentinel>) {}
 
   announce({ port }: { readonly port: number }): void {
     const message = encode(["message", "+switch-master", `${name} ${host} ${this.primary} ${host} ${port}`])
@@ -38,6 +41,10 @@ export class ScriptedSentinel {
 
   kill(): void {
     this.isUp = false
+    this.cut()
+  }
+
+  cut(): void {
     for (const socket of this.sockets) socket.destroy()
   }
 
@@ -48,9 +55,11 @@ export class ScriptedSentinel {
 
   serve(socket: net.Socket): void {
     if (!this.isUp) return void socket.destroy()
+    this.connections++
     this.sockets.add(socket)
     let unread = ""
     socket.on("error", () => {}).on("close", () => this.sockets.delete(socket)).on("data", (chunk) => {
+      if (this.isSilent) return
       const lines = (unread + String(chunk)).toLowerCase().split("\r\n")
       const size = () => 1 + 2 * Number(lines[0]!.slice(1))
       while (lines.length > size()) {
@@ -60,14 +69,18 @@ export class ScriptedSentinel {
     })
   }
 
+  private get flags(): string {
+    return this.isUp && !this.isSilent ? "sentinel" : "s_down,sentinel,disconnected"
+  }
+
   private answer(socket: net.Socket, [command, argument = ""]: ReadonlyArray<string>): string {
     switch (command === "sentinel" ? argument : command) {
       case "get-master-addr-by-name":
         this.answers++
         return encode([this.primaryHost, String(this.primary)])
       case "sentinels": {
-        const others = this.all.filter((other) => other !== this)
-        return encode(others.map(({ port }) => ["ip", host, "port", String(port), "flags", "sentinel"]))
+        const others = this.peers.filter((other) => other !== this)
+        return encode(others.map(({ flags, port }) => ["ip", host, "port", String(port), "flags", flags]))
       }
       case "subscribe":
         this.subscribers.add(socket)
@@ -83,9 +96,10 @@ export const scriptedSentinels = (count: number, primary: { readonly port: numbe
   Effect.gen(function*() {
     const all: Array<ScriptedSentinel> = []
     while (all.length < count) {
-      const sentinel = new ScriptedSentinel(yield* Effect.promise(freePort), primary.port, all)
-      const server = net.createServer((socket) => sentinel.serve(socket))
-      yield* Effect.promise(() => once(server.listen(sentinel.port, host), "listening"))
+      const server: net.Server = net.createServer((socket) => sentinel.serve(socket))
+      yield* Effect.promise(() => once(server.listen(0, host), "listening"))
+      // SAFETY: a server that listens on TCP has such an address.
+      const sentinel = new ScriptedSentinel((server.address() as net.AddressInfo).port, primary.port, all)
       yield* Effect.addFinalizer(() => Effect.sync(() => (sentinel.kill(), void server.close())))
       all.push(sentinel)
     }
