@@ -4,6 +4,7 @@ import * as Exit from "effect/Exit"
 import * as Scope from "effect/Scope"
 import { ask, follow, watched } from "../servers/topologies.js"
 import { waitFor } from "../support/redisSpy.js"
+import { movable } from "./movingSentinels.js"
 import { killed, processFaults, sentinelFaults } from "./processFaults.js"
 import type { ServerFault } from "./serverFaults.js"
 import { frozen, serverFaults, unshardedFaults } from "./serverFaults.js"
@@ -21,6 +22,7 @@ const start: Topology["start"] = Effect.gen(function*() {
   const { name, sentinels, ...servers } = yield* watched({ args: durable(rights), downAfterMillis })
   let [primary, replica] = [servers.primary, servers.replicas[0]!]
   const all = [primary, replica]
+  const { addresses, inUse, rollingRestart } = yield* movable(name, sentinels)
 
   const downAfter = (millis: number, living = sentinels) =>
     Effect.forEach(
@@ -125,9 +127,10 @@ const start: Topology["start"] = Effect.gen(function*() {
     rights,
     network: Effect.gen(function*() {
       const toRedis = yield* Effect.forEach(all, proxyTo)
-      const toSentinels = yield* Effect.forEach(sentinels, proxyTo)
-      const natMap = natMapOf([...all, ...sentinels], [...toRedis, ...toSentinels])
-      const sentinel = { ...user, name, sentinels: toSentinels.map(addressOf), natMap }
+      const toSentinels = yield* Effect.forEach(addresses, ({ entrance }) => proxyTo(entrance))
+      const natMap = natMapOf([...all, ...addresses], [...toRedis, ...toSentinels])
+      const configured = inUse.map((address) => toSentinels[addresses.indexOf(address)]!)
+      const sentinel = { ...user, name, sentinels: configured.map(addressOf), natMap }
       return { toRedis, toSentinels, options: { sentinel } }
     }),
     serverFaults: {
@@ -136,6 +139,7 @@ const start: Topology["start"] = Effect.gen(function*() {
       "Sentinel: replaces a killed primary": replaced,
       "Sentinel: planned failover": planned,
       "Sentinel: a host dies and returns with its files": rebooted,
+      "Sentinel: rolling restart with new addresses": () => rollingRestart,
       "Sentinel: stopped (SIGSTOP)": (world) => frozen(world, world.random.pick(sentinels)),
       "Sentinel: killed and started": (world) =>
         Effect.gen(function*() {

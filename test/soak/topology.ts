@@ -48,11 +48,11 @@ export const durable = (rights: ReadonlyArray<string>): ReadonlyArray<string> =>
   ...rights
 ]
 
-export const proxyTo = ({ port }: RedisServer): Effect.Effect<Proxy, never, Scope.Scope> =>
+export const proxyTo = ({ port }: Pick<RedisServer, "port">): Effect.Effect<Proxy, never, Scope.Scope> =>
   Effect.acquireRelease(Effect.promise(() => startProxy(port)), (proxy) => Effect.promise(() => proxy.close()))
 
 export const addressOf = ({ port }: { readonly port: number }) => ({ host: "127.0.0.1", port })
 
 /** Leads the addresses that servers announce to their proxies, which are in the same order. */
-export const natMapOf = (servers: ReadonlyArray<RedisServer>, proxies: ReadonlyArray<Proxy>) =>
+export const natMapOf = (servers: ReadonlyArray<Pick<RedisServer, "port">>, proxies: ReadonlyArray<Proxy>) =>
   Object.fromEntries(servers.map(({ port }, i) => [`127.0.0.1:${port}`, addressOf(proxies[i]!)]))
