@@ -6,16 +6,12 @@ import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
 import { Redis } from "ioredis"
 import { Redis as Redis5 } from "ioredis5"
-import { vi } from "vitest"
 import { Dlock, PubSubLayer, RedisLayer } from "../../src/index.js"
 import { atMost, redis, serve, test, timed, until } from "../support/faults.js"
 import type { RedisServer } from "../support/redisServer.js"
 import type { ScriptedSentinel } from "./scriptedSentinels.js"
 import { host, name, scriptedSentinels } from "./scriptedSentinels.js"
 import { ask } from "./topologies.js"
-
-// These tests mostly wait.
-vi.setConfig({ maxConcurrency: 16 })
 
 type Sentinels = ReadonlyArray<ScriptedSentinel>
 
