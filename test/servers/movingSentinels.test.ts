@@ -108,6 +108,8 @@ describe.concurrent.each([["its own client", undefined], ...lent] as const)("a p
       let pods = others
       const failOver = (to: RedisServer) =>
         Effect.gen(function*() {
+          // The last failover can have overtaken a release, and no replication removes that lock here.
+          if (to === old) yield* ask(old, (admin) => admin.flushall())
           for (const one of [first, ...pods]) one.announce(to)
           atMost("following a failover", (yield* timed(reaches(to === next ? /^busy$/ : /^granted$/)))[1], lookupMillis)
         })
