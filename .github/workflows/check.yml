@@ -24,6 +24,6 @@ jobs:
           node-version: 24
           cache: npm
           cache-dependency-path: "**/package-lock.json"
-      - run: sudo apt-get update && sudo apt-get install -y redis-server lua-check
+      - run: sudo apt-get update && sudo apt-get install -y redis-server lua-check supervisor
       - run: .ci/run
       - run: npm run test:released
