@@ -12,6 +12,9 @@ const forAllGroups: ReadonlyArray<NodeJS.Signals> = ["SIGINT", "SIGCONT", "SIGWI
 const forSteps: ReadonlyArray<NodeJS.Signals> = ["SIGTERM", "SIGHUP", "SIGQUIT"]
 const forwarded: ReadonlyArray<NodeJS.Signals> = [...forAllGroups, ...forSteps, "SIGUSR1", "SIGUSR2"]
 
+/** Some systems install the GNU tools with a prefix. */
+const timeoutName = /^(g|gnu)?timeout$/
+
 const orphanPollMillis = 50
 
 /** One signal on its way to the groups that existed when it came. Each gets it at most once. */
@@ -37,7 +40,7 @@ class Delivery {
     this.pending.delete(group)
     signalGroup(group, this.signal)
     if (!forSteps.includes(this.signal)) return
-    for (const step of this.members.filter(({ name, group, pid }) => name === "timeout" && pid === group)) {
+    for (const step of this.members.filter(({ name, group, pid }) => timeoutName.test(name) && pid === group)) {
       if (this.pending.get(step.group)?.some((parent) => parent.group === group)) this.toGroup(step.group)
     }
   }

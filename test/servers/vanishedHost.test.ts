@@ -1,10 +1,10 @@
 /** A host of a cluster that vanishes without closing its connections. A frozen server plays it. */
 import { assert } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import { atMost, serveCold, slack, test, timed, until } from "../support/faults.js"
+import { atMost, proxyTo, serveCold, slack, test, timed, until } from "../support/faults.js"
 import type { RedisServer } from "../support/redisServer.js"
 import { waitFor } from "../support/redisSpy.js"
-import { ask, clustered } from "./topologies.js"
+import { ask, clustered, oneEndpoint } from "./topologies.js"
 
 /** No call times out during a test, so only silence can reveal the host. */
 const connectTo = ({ port }: RedisServer) =>
@@ -17,6 +17,14 @@ const untilSubscribedOn = (servers: ReadonlyArray<RedisServer>) => {
   const inboxes = Effect.forEach(servers, (server) => ask(server, (client) => client.pubsub("CHANNELS", "*:inbox:*")))
   return until(() => Effect.runPromise(inboxes), (found) => found.flat().length > 0, 10_000)
 }
+
+/** A waiter begins to send PING once its subscription is verified. */
+const untilPinged = (server: RedisServer) =>
+  ask(
+    server,
+    (client) =>
+      waitFor(async () => /cmd=ping/.test(String(await client.call("CLIENT", "LIST", "TYPE", "pubsub"))), 10_000)
+  )
 
 // The hash tags `b`, `c` and `a` belong to the first, second and third primary.
 
@@ -44,10 +52,7 @@ test("R54: The connection for messages of a waiter leaves a vanished host", () =
     const { dlock } = yield* connectTo(primaries[0]!)
     yield* Effect.flatMap(connectTo(primaries[0]!), (holder) => holder.dlock.once("c"))
     yield* Effect.forkScoped(dlock.withLock(Effect.void, "c"))
-    // A waiter begins to send PING once its subscription is verified.
-    yield* ask(primaries[0]!, (client) =>
-      waitFor(async () =>
-        /cmd=ping/.test(String(await client.call("CLIENT", "LIST", "TYPE", "pubsub"))), 10_000))
+    yield* untilPinged(primaries[0]!)
     yield* vanish(primaries[0]!)
     const [, took] = yield* timed(untilSubscribedOn([...primaries.slice(1), ...replicas]))
     atMost("until messages come from another host", took, 2_000 + slack)
@@ -76,4 +81,21 @@ test("R54: Silence refreshes the slots about once a second, however many primari
         return Number(calls?.[1]) >= queries
       }, 10_000))
     assert.isAtLeast(performance.now() - from, queries * 750)
+  }))
+
+test("R54: A silent connection for messages returns to its own server if no other can be reached", () =>
+  Effect.gen(function*() {
+    const server = yield* oneEndpoint
+    const [proxy, unreachable] = [yield* proxyTo(server), yield* proxyTo(server)]
+    unreachable.refuse()
+    const nodes = [proxy, unreachable].map(({ port }) => ({ host: "127.0.0.1", port }))
+    const cluster = { nodes, natMap: { [`127.0.0.1:${server.port}`]: nodes[0]! } }
+    const { dlock, messages } = yield* serveCold("", { cluster, ttl: 120_000, commandTimeout: 60_000 })
+    yield* Effect.flatMap(connectTo(server), (holder) => holder.dlock.once("c"))
+    yield* Effect.forkScoped(dlock.withLock(Effect.void, "c"))
+    yield* untilPinged(server)
+    const silent = messages.stream
+    proxy.stall()
+    proxy.heal({ leaveDead: true })
+    yield* until(() => messages.stream !== silent && messages.status === "ready", undefined, 15_000)
   }))

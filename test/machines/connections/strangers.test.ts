@@ -111,3 +111,14 @@ it("R64: Lookups begin with the live sentinels in turn, and a discovered one wit
   assert.strictEqual(Machine.mostDispensable(events.reduce(Machine.step, heard), addresses), "third")
   assert.isUndefined(Machine.mostDispensable(heardAll, addresses))
 })
+
+it("R64: A sentinel that lists no peers cannot keep ours out, but only a list from after their return shows that", () => {
+  const blank: Machine.Event = { _tag: "Blank", sentinel: "configured" }
+  const away = ["second", "third"].map((sentinel): Machine.Event => ({ _tag: "Closed", sentinel }))
+  const back = ["second", "third"].map((sentinel) => report("Answered", sentinel, "B"))
+  const primaryAfter = (...events: Array<Machine.Event>) => Machine.candidates(events.reduce(Machine.step, heardAll))
+  assert.deepStrictEqual(primaryAfter(...away, ...back, blank), ["B"])
+  assert.deepStrictEqual(primaryAfter(...away, blank, ...back), ["A"])
+  // The third still lives and knows its peers.
+  assert.deepStrictEqual(primaryAfter(away[0]!, report("Changed", "second", "X"), blank), ["A"])
+})

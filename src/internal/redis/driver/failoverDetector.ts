@@ -205,6 +205,7 @@ export class FailoverDetector {
 
   private onPeers(by: string, peers: ReadonlyArray<Peer>): void {
     if (!Machine.isLive(this.state, by)) return
+    if (peers.length === 0) return this.apply({ _tag: "Blank", sentinel: by })
     for (const { address } of peers) this.apply({ _tag: "Listed", sentinel: nameOf(address), by })
     this.peers = peers.flatMap(({ address, isDown }) => isDown ? [] : address)
     for (const address of this.peers) this.watch(address)

@@ -318,6 +318,11 @@ const untilReady = (client: ClusterClient): Effect.Effect<void> =>
 const anyOf = (addresses: ReadonlyArray<Address>, random: () => number): Address | undefined =>
   addresses[Math.floor(random() * addresses.length)]
 
+type Place = Pick<ClientOptions, "host" | "port">
+
+const isSame = ({ host, port }: Address, other: Place | undefined): boolean =>
+  host === other?.host && port === other.port
+
 /**
  * Lets a client move between the servers of a cluster, and returns its `reach`. Each attempt to connect avoids the
  * server that has just failed, because each failure lengthens the backoff. Silence is checked against another server
@@ -325,25 +330,24 @@ const anyOf = (addresses: ReadonlyArray<Address>, random: () => number): Address
  * vanished host.
  */
 const roam = (client: Client, discovery: Discovery, random: () => number): Effect.Effect<void, unknown> => {
-  let answered: Address | undefined
-  const choose = (preferred?: Address): Address | undefined => {
-    const all = discovery.addresses?.() ?? []
-    const others = all.filter(({ host, port }) => host !== client.options.host || port !== client.options.port)
-    return others.find(({ host, port }) => host === preferred?.host && port === preferred.port) ??
-      anyOf(others, random) ?? all[0]
-  }
+  let answered: Place | undefined
+  const all = () => discovery.addresses?.() ?? []
+  const anotherServer = () => anyOf(all().filter((address) => !isSame(address, client.options)), random)
   const { retryStrategy } = client.options
   if (!retryStrategy) return reach(client, discovery)
   client.options.retryStrategy = (times) => {
-    const next = choose(answered)
+    const next = all().find((address) => isSame(address, answered)) ?? anotherServer() ?? all()[0]
     answered = undefined
     if (next !== undefined) moveTo(client, next)
     return retryStrategy(times)
   }
   return makeReach(async (key, signal) => {
-    const address = choose()
-    await probeNewConnection(client, discovery, key, signal, address)
-    answered = address
+    const [{ host, port }, another, probes] = [client.options, anotherServer(), new AbortController()]
+    signal.addEventListener("abort", () => probes.abort())
+    const probe = (address?: Address) =>
+      probeNewConnection(client, discovery, key, probes.signal, address).then(() => address ?? { host, port })
+    // The present server is checked too, because this process may be unable to reach the others.
+    answered = await Promise.any(another ? [probe(another), probe()] : [probe()]).finally(() => probes.abort())
   })
 }
 

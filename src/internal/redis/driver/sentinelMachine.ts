@@ -2,6 +2,7 @@
  * R64 (following the sentinels): decides which sentinels count, and from their answers which server is the primary. It
  * is pure, so that a test can visit all of its states. failoverDetector.ts feeds it, and acts on it.
  */
+import { map as mapRecord } from "effect/Record"
 
 export interface Answer {
   /** Where the answer came from. A sentinel that is watched by host name and by address has only one vote. */
@@ -24,7 +25,13 @@ type Standing =
   | { readonly _tag: "Live"; readonly server: string }
   | { readonly _tag: "Away"; readonly server: string | undefined }
   /** It has returned with an unknown primary. Its latest report is held back until something speaks for it. */
-  | { readonly _tag: "Suspect"; readonly server: string | undefined; readonly report: Report }
+  | {
+    readonly _tag: "Suspect"
+    readonly server: string | undefined
+    readonly report: Report
+    /** The sentinels that have listed no peers at all since that report, and so cannot tell who is ours. */
+    readonly blank: ReadonlyArray<string>
+  }
 
 export interface State extends Votes {
   /** The sentinels that the program has named. They always count. */
@@ -47,6 +54,8 @@ export type Event =
   | { readonly _tag: "Gone"; readonly sentinel: string }
   /** Another sentinel has just listed it as a peer. */
   | { readonly _tag: "Listed"; readonly sentinel: string; readonly by: string }
+  /** It has just listed no peers, as after a restart from a template. */
+  | { readonly _tag: "Blank"; readonly sentinel: string }
   /** It is no longer watched. */
   | { readonly _tag: "Dropped"; readonly sentinel: string }
 
@@ -66,7 +75,7 @@ const hear = (state: State, event: Event): State => {
     case "Changed":
       return isCredible(state, event)
         ? admit(state, event)
-        : withStanding(vote(state, sentinel), sentinel, { _tag: "Suspect", server, report: event })
+        : withStanding(vote(state, sentinel), sentinel, { _tag: "Suspect", server, report: event, blank: [] })
     case "Closed":
       return withStanding(state, sentinel, { _tag: "Away", server })
     case "Gone":
@@ -74,6 +83,8 @@ const hear = (state: State, event: Event): State => {
     case "Listed":
       // A list from before its return says nothing about who has the address now.
       return standing?._tag === "Suspect" && isLive(state, event.by) ? admit(state, standing.report) : state
+    case "Blank":
+      return { ...state, standings: mapRecord(state.standings, (other) => withBlank(other, sentinel)) }
     case "Dropped":
       return withStanding(vote(state, sentinel), sentinel, undefined)
   }
@@ -83,8 +94,12 @@ const isCredible = ({ answers, configured, standings }: State, { answer: { serve
   const standing = standings[sentinel]
   if (standing === undefined || standing._tag === "Live" || configured.includes(sentinel)) return true
   const isKnown = standing.server === server || Object.values(answers).some((answer) => answer.server === server)
-  return isKnown || Object.values(standings).every(({ _tag }) => _tag !== "Live")
+  const blank = standing._tag === "Suspect" ? standing.blank : []
+  return isKnown || Object.entries(standings).every(([other, { _tag }]) => _tag !== "Live" || blank.includes(other))
 }
+
+const withBlank = (standing: Standing, sentinel: string): Standing =>
+  standing._tag === "Suspect" ? { ...standing, blank: [...new Set([...standing.blank, sentinel])] } : standing
 
 const admit = (state: State, report: Report): State =>
   withStanding(vote(state, report.sentinel, report), report.sentinel, { _tag: "Live", server: report.answer.server })
