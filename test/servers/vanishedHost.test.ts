@@ -4,7 +4,7 @@ import * as Effect from "effect/Effect"
 import { atMost, proxyTo, serveCold, slack, test, timed, until } from "../support/faults.js"
 import type { RedisServer } from "../support/redisServer.js"
 import { waitFor } from "../support/redisSpy.js"
-import { ask, clustered, oneEndpoint } from "./topologies.js"
+import { ask, clustered } from "./topologies.js"
 
 /** No call times out during a test, so only silence can reveal the host. */
 const connectTo = ({ port }: RedisServer) =>
@@ -85,14 +85,19 @@ test("R54: Silence refreshes the slots about once a second, however many primari
 
 test("R54: A silent connection for messages returns to its own server if no other can be reached", () =>
   Effect.gen(function*() {
-    const server = yield* oneEndpoint
+    const { primaries, replicas } = yield* clustered()
+    const server = primaries[0]!
     const [proxy, unreachable] = [yield* proxyTo(server), yield* proxyTo(server)]
     unreachable.refuse()
-    const nodes = [proxy, unreachable].map(({ port }) => ({ host: "127.0.0.1", port }))
-    const cluster = { nodes, natMap: { [`127.0.0.1:${server.port}`]: nodes[0]! } }
+    const host = "127.0.0.1"
+    const natMap = Object.fromEntries([...primaries, ...replicas].map((one) => [
+      `${host}:${one.port}`,
+      { host, port: one === server ? proxy.port : unreachable.port }
+    ]))
+    const cluster = { nodes: [{ host, port: proxy.port }], natMap }
     const { dlock, messages } = yield* serveCold("", { cluster, ttl: 120_000, commandTimeout: 60_000 })
-    yield* Effect.flatMap(connectTo(server), (holder) => holder.dlock.once("c"))
-    yield* Effect.forkScoped(dlock.withLock(Effect.void, "c"))
+    yield* Effect.flatMap(connectTo(server), (holder) => holder.dlock.once("b"))
+    yield* Effect.forkScoped(dlock.withLock(Effect.void, "b"))
     yield* untilPinged(server)
     const silent = messages.stream
     proxy.stall()
