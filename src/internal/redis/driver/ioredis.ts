@@ -318,7 +318,10 @@ const untilReady = (client: ClusterClient): Effect.Effect<void> =>
 const anyOf = (addresses: ReadonlyArray<Address>, random: () => number): Address | undefined =>
   addresses[Math.floor(random() * addresses.length)]
 
-type Place = Pick<ClientOptions, "host" | "port">
+interface Place {
+  readonly host?: string | undefined
+  readonly port?: number | undefined
+}
 
 const isSame = ({ host, port }: Address, other: Place | undefined): boolean =>
   host === other?.host && port === other.port
