@@ -10,10 +10,13 @@ import { makeJournal, runCli, startCli, until } from "./support.js"
 
 const url = inject("redisUrl")
 
-/** Records the first signal that it gets, and ends. With a name, it does that after the given time. */
+/**
+ * Records the first signal that it gets, and ends. With a name, it does that after the given time. `timeout` repeats
+ * each signal and adds SIGCONT, so the step listens for that only on request, and its exit code means nothing.
+ */
 const step = `const [name, millis = 0] = process.argv.slice(2)
 const record = (line) => require("node:fs").appendFileSync("journal", line + "\\n")
-for (const signal of ["SIGTERM", "SIGHUP", "SIGQUIT", "SIGINT", "SIGCONT", "SIGWINCH"]) {
+for (const signal of name === "SIGCONT" ? [name] : ["SIGTERM", "SIGHUP", "SIGQUIT", "SIGINT", "SIGWINCH"]) {
   process.on(signal, () => setTimeout(() => { record(name ?? signal); process.exit() }, millis))
 }
 record("up " + process.pid)
@@ -76,7 +79,7 @@ describe("a script", () => {
   })
 
   it("SIGCONT resumes a step under timeout", async () => {
-    const run = await start(`${timed}; echo next`)
+    const run = await start(`${timed} SIGCONT; echo next`)
     freezeProcess(run.stepPid)
     run.cli.kill("SIGCONT")
     assert.deepStrictEqual(await run.outcome(), ["SIGCONT", "next"])
@@ -89,9 +92,9 @@ describe("a script", () => {
   })
 
   it("SIGUSR1 does not end a step under timeout", async () => {
-    const run = await start(`trap 'kill -HUP $!; wait $!; echo "code $?"' USR1; ${timed} & wait`)
+    const run = await start(`trap 'kill -HUP $!; wait $!; echo trapped' USR1; ${timed} & wait`)
     run.cli.kill("SIGUSR1")
-    assert.deepStrictEqual(await run.outcome(), ["SIGHUP", "code 0"])
+    assert.deepStrictEqual(await run.outcome(), ["SIGHUP", "trapped"])
   })
 
   it("With job control and a trap, it signals its own jobs", async () => {
