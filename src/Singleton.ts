@@ -135,12 +135,15 @@ export const singleton: {
  * key is released. Work that returns keeps leading, so it can simply open a consumer. A term ends in three ways:
  *
  * - The lock is lost, or `askRelease` asks for it. This process queues again at once.
- * - The work fails. The failure is logged, and this process queues again after 5 seconds. The failure of a forked fiber
- *   counts only if the work joins that fiber.
+ * - The work fails. The failure is logged, and this process queues again after 5 seconds.
  * - The layer closes.
  *
- * **Gotchas**: step down with `askRelease`, because `lock.release` frees the key before the scope closes. Run forked
- * workers in `lock.guard`, or a slow finalizer keeps them running after a loss. Pass a layer as `Layer.launch(layer)`.
+ * Pass a worker without forking it, and several as `Effect.all(workers, { concurrency: "unbounded" })`. The failure of
+ * a forked fiber does not end the term. It is logged if the work returns that fiber, alone or in an array. Other forks
+ * fail unseen, including those of a layer.
+ *
+ * **Gotchas**: step down with `askRelease`, because `lock.release` frees the key before the scope closes. Pass a layer
+ * as `Layer.launch(layer)`.
  *
  * @example
  * ```ts

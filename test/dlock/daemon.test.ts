@@ -95,6 +95,57 @@ describe("Singleton.layer", () => {
       assert.match(String(lines), /^ERROR A singleton failed.*"k".*no disk/s)
     }))
 
+  /** Starts the work, and collects the errors that are logged. */
+  const startLogged = (work: Parameters<typeof start>[1]) =>
+    Effect.gen(function*() {
+      const [process, errors] = [yield* Effect.flatten(makeServer), new Array<string>()]
+      const close = yield* start(process, work).pipe(
+        TestEdition.loggedTo(({ cause, level, message }) => level === "ERROR" && errors.push(`${String(message)} ${cause}`))
+      )
+      return { close, dlock: process.dlock, errors }
+    })
+
+  it.effect("If one of several unforked workers throws, all of them start again", () =>
+    Effect.gen(function*() {
+      let starts = 0
+      const workers = [Effect.andThen(Effect.sync(() => starts++), Effect.never), Effect.delay(Effect.die("bug"), 1)]
+      const { errors } = yield* startLogged(Effect.all(workers, { concurrency: "unbounded" }))
+      yield* until(() => starts === 1)
+      yield* elapse(0.6)
+      yield* until(() => starts === 2)
+      assert.match(String(errors), /^A singleton failed.*bug/s)
+    }))
+
+  for (const returned of ["a fiber", "an array of fibers"]) {
+    it.effect(`If the work returns ${returned}, a failure is logged once, and the term goes on`, () =>
+      Effect.gen(function*() {
+        let terms = 0
+        const { dlock, errors } = yield* startLogged((lock) => {
+          const fork = (worker: Effect.Effect<never, string>) => Effect.forkScoped(lock.guard(worker))
+          terms++
+          return returned === "a fiber"
+            ? fork(Effect.die("no disk"))
+            : Effect.all([fork(Effect.never), fork(Effect.fail("no disk"))])
+        })
+        yield* until(() => errors.length > 0)
+        yield* elapse(2)
+        assert.deepStrictEqual([errors.length, terms, (yield* dlock.inspect("k")).used], [1, 1, 1])
+        assert.match(String(errors), /^A forked worker.*"k".*no disk/s)
+      }))
+  }
+
+  it.effect("A returned worker that ends with its term logs no error", () =>
+    Effect.gen(function*() {
+      let terms = 0
+      const worker = Effect.andThen(Effect.sync(() => terms++), Effect.never)
+      const { close, dlock, errors } = yield* startLogged((lock) => Effect.forkScoped(lock.guard(worker)))
+      for (const [i, end] of [dlock.askRelease("k"), dlock.forceRelease("k"), close].entries()) {
+        yield* until(() => terms === i + 1)
+        yield* end
+      }
+      assert.isEmpty(errors)
+    }))
+
   it.effect("An invalid key or option fails the layer", () =>
     Effect.gen(function*() {
       const failureOf = (key: string, options?: Singleton.Options) =>

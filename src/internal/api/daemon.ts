@@ -1,10 +1,13 @@
 /** Runs a singleton in the background for as long as a scope is open. Nothing of a term as leader outlasts its lock. */
 import * as Edition from "#edition"
+import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import type * as Scope from "effect/Scope"
 import type { Service } from "../../Dlock.js"
 import type { InvalidKeyError } from "../../DlockError.js"
+import { LockLostError } from "../../DlockError.js"
 import type * as Lock from "../../Lock.js"
 import type * as Singleton from "../../Singleton.js"
 import { logError, quoted } from "../diagnostics/log.js"
@@ -30,7 +33,12 @@ export const startDaemon = <A, E, R>(
     Options.holdMillis(options?.hold)
 
     const term = (lock: Lock.Lock) =>
-      stoppingForks(Effect.scoped(Effect.andThen(effectOf(work, () => lock), Effect.never)))
+      effectOf(work, () => lock).pipe(
+        Effect.flatMap((result) => logFailedWorkers(key, result)),
+        Effect.andThen(Effect.never),
+        Effect.scoped,
+        stoppingForks
+      )
     yield* dlock.singleton(key, term, options).pipe(
       Effect.catchCause((cause) =>
         logError(`A singleton failed, and queues again in ${pauseAfterFailure}: ${quoted([key])}`, cause)
@@ -41,6 +49,23 @@ export const startDaemon = <A, E, R>(
       Effect.forkScoped
     )
   })
+
+/** Nobody else can join the fibers that the work has returned. The term goes on, because others may still be working. */
+const logFailedWorkers = (key: string, result: unknown): Effect.Effect<void> => {
+  const results: ReadonlyArray<unknown> = Array.isArray(result) ? result : [result]
+  const message = `A forked worker of a singleton failed, and this process keeps leading without it: ${quoted([key])}. ` +
+    "To have it restarted, pass the worker to `Singleton.layer` without a fork"
+  // A guarded worker fails when its term ends, which `singleton` logs itself.
+  const isEndOfTerm = (error: unknown) => error instanceof LockLostError && error.keys.includes(key)
+  const logFailure = (exit: Exit.Exit<unknown, unknown>) =>
+    Exit.isFailure(exit) && (Cause.hasDies(exit.cause) || !Edition.errorsIn(exit.cause).every(isEndOfTerm))
+      ? logError(message, exit.cause)
+      : Effect.void
+  return Effect.forEach(results.filter(Fiber.isFiber), (worker) => Effect.flatMap(Fiber.await(worker), logFailure), {
+    concurrency: "unbounded",
+    discard: true
+  })
+}
 
 /** `guard` stops the child fibers only after a loss. After a failure they would run on beside the next leader. */
 const stoppingForks = <A, E, R>(effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
