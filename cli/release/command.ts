@@ -30,25 +30,39 @@ const input = {
   kinds: kindFlag(lockKinds)
 }
 
-const summary = (key: string, force: boolean, holders: number): string => {
-  if (holders === 0) return `"${printable(key)}" has no holder.`
-  const all = holders === 1 ? "1 holder" : `${holders} holders`
-  return force ? `Took "${printable(key)}" from ${all}.` : `Asked ${all} of "${printable(key)}" to stop.`
+const count = (number: number, noun: string): string => `${number} ${noun}${number === 1 ? "" : "s"}`
+
+/** `reserved` of the holders were reservations. No process works under these, so they end at once. */
+const summary = (key: string, force: boolean, holders: number, reserved: number): string => {
+  const name = `"${printable(key)}"`
+  if (holders === 0) return `${name} has no holder.`
+  if (force) return `Took ${name} from ${count(holders, "holder")}.`
+  return [
+    ...holders > reserved ? [`Asked ${count(holders - reserved, "holder")} of ${name} to stop.`] : [],
+    ...reserved > 0 ? [`Ended ${count(reserved, "reservation")} of ${name} (a hold or a ticket).`] : []
+  ].join(" ")
 }
+
+const countReserved = (key: string, kinds: ReadonlyArray<typeof lockKinds[number]>, token: number | undefined) =>
+  Effect.map(
+    Effect.forEach(kinds, (kind) => Dlock.inspect(key, kind)),
+    (found) =>
+      found.flatMap(({ holders }) => holders)
+        .filter(({ fencingToken, isKept }) => isKept && (token === undefined || fencingToken === token)).length
+  )
 
 export const release = Command.make("release", input, ({ force, key, kinds, token }) =>
   Effect.gen(function*() {
     const { json } = yield* dlock
     const free = force ? Dlock.forceRelease : Dlock.askRelease
-    const counts = yield* Effect.forEach(
-      kinds,
-      (kind) => free(key, kind, { fencingToken: Option.getOrUndefined(token) })
-    )
-    const holders = counts.reduce((sum, count) => sum + count, 0)
-    yield* Console.log(json ? toJson({ key, force, holders }) : summary(key, force, holders))
+    const fencingToken = Option.getOrUndefined(token)
+    const reserved = json || force ? 0 : yield* countReserved(key, kinds, fencingToken)
+    const counts = yield* Effect.forEach(kinds, (kind) => free(key, kind, { fencingToken }))
+    const holders = counts.reduce((sum, one) => sum + one, 0)
+    yield* Console.log(json ? toJson({ key, force, holders }) : summary(key, force, holders, Math.min(reserved, holders)))
   }).pipe(Effect.provide(connected()))).pipe(
     Command.withDescription(
-      "Ask all holders of a lock to stop. The next waiter gets the lock when they have stopped, or immediately with --force."
+      "Ask all holders of a lock to stop. The next waiter gets the lock when they have stopped, or immediately with --force. A hold or a ticket ends at once."
     ),
     Command.withShortDescription("Release a lock that another process holds"),
     Command.withExamples([
