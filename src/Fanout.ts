@@ -221,6 +221,9 @@ type Sharable<A, E> = [A] extends [Json<A>] ? [E] extends [JsonError<E>] ? unkno
  * out, -0 arrives as 0, and an object arrives without its class, including Effect's `Data`. A failure keeps its own
  * fields, `_tag`, `name` and `message`. Its `cause` has the names and messages of the chain of causes.
  *
+ * Properties that are not enumerable, such as the request id in the answer of an API client, are left out too, and so
+ * is Node's inspect symbol. No caller gets them, not even the one whose job ran.
+ *
  * A defect arrives with its name, message and causes, and without the stack of the other process. Undefined and falsy
  * failures arrive unchanged.
  *

@@ -25,6 +25,10 @@ for (const modules of ["node_modules", "effect3/node_modules"]) {
   fs.symlinkSync(path.join(root, modules), path.join(checkout, modules))
 }
 
+// The release expects `fanout` to refuse a hidden property. docs/upgrading.md names this correction.
+const sharing = path.join(checkout, "test/fanout/sharing.suite.ts")
+fs.writeFileSync(sharing, fs.readFileSync(sharing, "utf8").replace(/^.*symbols or not enumerable.*\n/m, ""))
+
 const publicApi = ["test/dlock/", "test/fanout/", "test/http/", "test/promise/", "isolated"]
 const editions = {
   4: ["node_modules/vitest/vitest.mjs", "run"],

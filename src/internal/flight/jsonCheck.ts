@@ -3,8 +3,8 @@
  * leaves out getters.
  *
  * Allowed are null, booleans, strings, finite numbers, and arrays and objects of these. A class can add nothing but
- * fields, so Effect's `Data` is allowed. JSON still makes three changes: -0 becomes 0, undefined fields disappear, and
- * objects lose their class.
+ * fields, so Effect's `Data` is allowed. JSON still makes three changes: -0 becomes 0, fields that are undefined or hidden
+ * disappear, and objects lose their class.
  */
 
 /** A value that is not JSON, with the keys that lead to it. The innermost key comes first. */
@@ -67,14 +67,25 @@ const flawOfArray = (values: ReadonlyArray<unknown>, parents: Array<object>): Fl
 
 const flawOfFields = (fields: object, parents: Array<object>): Flaw | undefined => {
   const keys = Object.keys(fields)
-  if (Reflect.ownKeys(fields).length !== keys.length) {
-    return flaw("has properties that are symbols or not enumerable, which JSON leaves out")
-  }
+  const hidden = Reflect.ownKeys(fields).length === keys.length ? undefined : flawOfHidden(fields)
+  if (hidden !== undefined) return hidden
   for (const key of keys) {
     const found = flawOf(Reflect.get(fields, key), parents)
     if (found !== undefined) return inside(key, found)
   }
   return undefined
+}
+
+const inspectSymbol = Symbol.for("nodejs.util.inspect.custom")
+
+/** API clients hide a request id or the raw response in their answers. That is not data, but an enumerable symbol can be. */
+const flawOfHidden = (fields: object): Flaw | undefined => {
+  if (typeof Reflect.get(fields, "toJSON") === "function") return inside("toJSON", flaw("is a function, which is not JSON"))
+  const symbols = Object.getOwnPropertySymbols(fields)
+    .filter((symbol) => symbol !== inspectSymbol && Object.getOwnPropertyDescriptor(fields, symbol)?.enumerable)
+  return symbols.length === 0
+    ? undefined
+    : flaw(`has properties that are symbols, which JSON leaves out: ${symbols.map(String).join(", ")}`)
 }
 
 const inside = (key: string | number, found: Flaw): Flaw => {
