@@ -71,7 +71,8 @@ const setMessage = (error: Error, value: string): void =>
  *   - `Timeout`: another caller still held the lock after `wait`. An outage is a `BackendError` instead.
  *   - `OverLimit`: the call requests more permits than the semaphore has. Do not retry it.
  *   - `Reentrant`: the code around the call already holds the lock (see `Lock.lock`). Do not retry it.
- *   - `TicketOver`: the ticket was adopted before, or not in time. Do not retry it.
+ *   - `TicketOver`: the ticket was adopted before, has expired or was revoked, or Redis is in its grace after a
+ *     restart. Try the key without waiting, and otherwise delay the job (see `Ticket.adopt`).
  * - `holder`: the `metadata` of the holder whose lease ends first, if it set one.
  * - `retryAfter`: the time until that lease ends unless it is renewed. A hint, not a promise. Absent if unknown.
  * - `shutBy`: the option that keeps the key unavailable for `retryAfter`, although it has no holder. With
@@ -153,7 +154,8 @@ const whyNot = (error: LockAcquisitionError): string => {
     case "Reentrant":
       return `The code around this call already holds ${key}.`
     case "TicketOver":
-      return `The ticket for ${key} is no longer valid: it was adopted before, or not in time.`
+      return `The ticket for ${key} is no longer valid (adopted before, expired or revoked), or Redis ` +
+        "grants no locks yet because of `graceAfterRestart`."
   }
 }
 
@@ -164,7 +166,7 @@ const whatToDo: Record<LockAcquisitionError["reason"], string> = {
   Reentrant:
     "Acquire it once, in the outer code, or release it first. If the holder does not wait for this call, use " +
     "`reentrant: \"wait\"`.",
-  TicketOver: "Acquire the lock without a ticket."
+  TicketOver: "Try the key without waiting. If it is unavailable, delay the job, because waiting can block its queue."
 }
 
 /**

@@ -66,6 +66,11 @@ export const Ticket: Edition.Codec<
  * process asked for the release of the lock, or Redis is in its grace after a restart (`graceAfterRestart`). A call
  * that failed with `BackendError`, outcome `Unknown`, may have used the ticket.
  *
+ * After `TicketOver`, a queue job should use `withLockIfAvailable`, and delay itself if the key is unavailable. It must
+ * not wait, because the key may be reserved for a job further back in its own queue.
+ *
+ * Options such as `ttl` do not travel with the ticket.
+ *
  * **Interruption**: as for `tryLock`.
  *
  * @since 0.1.0
