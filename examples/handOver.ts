@@ -1,4 +1,4 @@
-import { Effect, Schema } from "effect"
+import { Effect, Option, Schema } from "effect"
 import { Dlock, Ticket } from "effect-dlock"
 
 const Message = Schema.fromJsonString(Schema.Struct({ order: Schema.String, ticket: Ticket.Ticket }))
@@ -12,10 +12,19 @@ export const accept = <E, R>(order: string, reserve: Effect.Effect<void, E, R>) 
     return yield* Schema.encodeEffect(Message)({ order, ticket })
   }).pipe(Effect.scoped)
 
-/** In the worker: takes over the lock, so no other process can have touched the order in the meantime. */
+/** In the worker: ships under the lock. If this returns "busy", delay the job. */
 export const complete = <A, E, R>(message: string, ship: (order: string) => Effect.Effect<A, E, R>) =>
   Effect.gen(function*() {
     const { order, ticket } = yield* Schema.decodeEffect(Message)(message)
-    const lock = yield* Dlock.adopt(ticket)
-    return yield* lock.guard(ship(order))
+    const adopted = yield* Dlock.adopt(ticket).pipe(
+      Effect.asSome,
+      Effect.catchTag("LockAcquisitionError", () => Effect.succeedNone)
+    )
+    if (Option.isSome(adopted)) {
+      yield* adopted.value.guard(ship(order))
+      return "done" as const
+    }
+    // Do not wait: the key may be reserved for a job further back in this queue.
+    const shipped = yield* Dlock.withLockIfAvailable(ship(order), ticket.key)
+    return Option.isSome(shipped) ? "done" as const : "busy" as const
   }).pipe(Effect.scoped)

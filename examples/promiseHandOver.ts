@@ -1,4 +1,4 @@
-import type { DlockPromise } from "effect-dlock"
+import { DlockError, type DlockPromise } from "effect-dlock"
 
 interface Shop {
   readonly reserve: (order: string, signal: AbortSignal) => Promise<void>
@@ -12,8 +12,19 @@ export const orders = (locks: DlockPromise.FullInstance, shop: Shop) => ({
     await shop.reserve(order, lock.signal)
     await shop.enqueue({ order, ticket: await lock.handOver() }) // the key stays locked, even if `enqueue` fails
   },
-  onJob: async (job: { order: string; ticket: string }) => {
-    await using lock = await locks.adopt(job.ticket) // ahead of all waiters
-    await shop.ship(job.order, lock.signal)
+  /** If this returns "busy", delay the job. */
+  onJob: async (job: { order: string; ticket: string }): Promise<"done" | "busy"> => {
+    const lock = await locks.adopt(job.ticket).catch((error: unknown) => {
+      if (!(error instanceof DlockError.LockAcquisitionError && error.reason === "TicketOver")) throw error
+      // Do not wait: the key may be reserved for a job further back in this queue.
+      return locks.tryAcquire(`order:${job.order}`)
+    })
+    if (lock === undefined) return "busy"
+    try {
+      await shop.ship(job.order, lock.signal)
+      return "done"
+    } finally {
+      await lock.release()
+    }
   }
 })

@@ -235,6 +235,9 @@ export interface Locks {
    * Runs the job in one process at a time. If the lock is lost, the job's signal is aborted. Once the job has settled,
    * the call queues again, and runs the job anew when it gets the lock back. With `wait: 0`, a job that succeeded
    * before its signal was aborted returns its value, and the third expiry in a row rejects with `BackendError`.
+   *
+   * **The lock ends when the job returns.** A job that starts a consumer must await the abort of its signal, and then
+   * stop the consumer. If the job throws while it holds the lock, the call rejects and does not queue again.
    */
   readonly singleton: <A>(key: string, job: Job<LockContext, A>, options?: SingletonOptions) => Promise<A>
   /**
@@ -384,8 +387,11 @@ export interface FullInstance extends Instance {
   readonly tryAcquireMulti: (keys: ReadonlyArray<string>, options?: LockOptions) => Promise<MultiLockHandle | undefined>
   /**
    * Takes over a lock from `handOver`, before all waiters and with a new fencing token. Rejects with
-   * `LockAcquisitionError`, reason `TicketOver`, if the ticket was used before or has expired. Options such as `ttl`
-   * do not travel with the ticket.
+   * `LockAcquisitionError`, reason `TicketOver`, if the ticket was adopted before, has expired or was revoked, and
+   * during `graceAfterRestart`. Options such as `ttl` do not travel with the ticket.
+   *
+   * After `TicketOver`, a queue job should use `tryAcquire`, and delay itself if the key is unavailable. It must not
+   * wait, because the key may be reserved for a job further back in its own queue.
    */
   readonly adopt: (ticket: string, options?: LockOptions) => Promise<LockHandle>
   /** Returns the holders and the number of waiters, without taking the lock. The kind defaults to `"lock"`. */

@@ -166,7 +166,7 @@ describe("the queue job for promises", () => {
     const [job] = shop.enqueue.mock.lastCall!
     await orders(worker, shop).onJob(job)
     assert.strictEqual(await shippedBefore, 1)
-    await expect(orders(worker, shop).onJob(job)).rejects.toMatchObject({ reason: "TicketOver" })
+    await expect(worker.adopt(job.ticket)).rejects.toMatchObject({ reason: "TicketOver" })
   })
 
   it.each([["reserve", 0], ["enqueue", 1]] as const)("If `%s` fails, `used` is %i for the TTL", async (step, used) => {

@@ -1,0 +1,43 @@
+import type { DlockPromise } from "effect-dlock"
+import { once } from "node:events"
+import { setTimeout } from "node:timers/promises"
+
+/** A BullMQ `Worker` with `autorun: false` fits. */
+interface Consumer {
+  /** Stays pending while it consumes. */
+  readonly run: () => Promise<void>
+  /** Resolves when the work in progress has ended. */
+  readonly close: () => Promise<void>
+}
+
+/** Runs a consumer in one replica at a time. Await `stop()` before `locks.close()`. */
+export const lead = (locks: DlockPromise.Instance, key: string, makeConsumer: () => Consumer) => {
+  const shutdown = new AbortController()
+
+  const term = async ({ signal }: DlockPromise.LockContext) => {
+    signal.throwIfAborted()
+    const consumer = makeConsumer()
+    try {
+      await Promise.race([consumer.run(), once(signal, "abort")]) // the lock ends when this function returns
+    } finally {
+      await consumer.close()
+    }
+  }
+
+  const campaign = async ({ signal }: AbortController) => {
+    while (!signal.aborted) {
+      await locks.singleton(key, term, { signal }).catch((error: unknown) => {
+        if (error !== signal.reason) console.error(`The leader of "${key}" failed`, error)
+      })
+      await setTimeout(1000, undefined, { signal }).catch(() => {}) // rejects only at shutdown
+    }
+  }
+
+  const ended = campaign(shutdown)
+  return {
+    stop: () => {
+      shutdown.abort()
+      return ended
+    }
+  }
+}

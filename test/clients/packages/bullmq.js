@@ -1,0 +1,1 @@
+export { DelayedError, Queue, Worker } from "bullmq"

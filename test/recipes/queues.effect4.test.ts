@@ -1,0 +1,236 @@
+/** The recipes for a hand-over and for a leader, with real BullMQ. */
+import { assert, describe, it } from "@effect/vitest"
+import { Dlock, DlockPromise } from "effect-dlock"
+import * as Effect from "effect/Effect"
+import * as ManagedRuntime from "effect/ManagedRuntime"
+import { randomUUID } from "node:crypto"
+import { once } from "node:events"
+import { expect, inject, onTestFinished, vi } from "vitest"
+import { accept, complete } from "../../examples/handOver.js"
+import { orders } from "../../examples/promiseHandOver.js"
+import { lead } from "../../examples/promiseLeader.js"
+import { DelayedError, Queue, Worker } from "../clients/packages/bullmq.js"
+import { startRedis } from "../support/redisServer.js"
+
+const url = inject("redisUrl")
+const connection = { url }
+
+/** Gives up before a ticket expires, so that a worker that waits for one fails its test. */
+const until = (condition: () => boolean | Promise<boolean>) => vi.waitUntil(condition, 30_000)
+
+const closing = <A extends { close(): Promise<void> }>(resource: A): A => {
+  onTestFinished(() => resource.close())
+  return resource
+}
+
+const makeGate = () => {
+  const controller = new AbortController()
+  return { opened: once(controller.signal, "abort"), open: () => controller.abort() }
+}
+
+const makeQueue = () => {
+  const name = randomUUID()
+  const queue = closing(new Queue<string>(name, { connection }))
+  return {
+    name,
+    locks: closing(DlockPromise.make({ url, prefix: name })),
+    add: (message: string, attempts = 1) => queue.add("job", message, { attempts }),
+    untilCompleted: (count: number) => until(async () => await queue.getCompletedCount() === count)
+  }
+}
+
+type Ship = (order: string, signal: AbortSignal) => Promise<void>
+
+type Recipe = (prefix: string, ship: Ship) => {
+  readonly accept: (order: string) => Promise<string>
+  readonly complete: (message: string) => Promise<"done" | "busy">
+  readonly close: () => Promise<void>
+}
+
+const withEffect: Recipe = (prefix, ship) => {
+  const runtime = ManagedRuntime.make(Dlock.layerRedis({ url, prefix }))
+  return {
+    accept: (order) => runtime.runPromise(accept(order, Effect.void)),
+    complete: (message) =>
+      runtime.runPromise(complete(message, (order) => Effect.promise((signal) => ship(order, signal)))),
+    close: () => runtime.dispose()
+  }
+}
+
+const withPromises: Recipe = (prefix, ship) => {
+  const locks = DlockPromise.make({ url, prefix })
+  const enqueue = vi.fn(async (_: object) => {})
+  const { onJob, onRequest } = orders(locks, { reserve: async () => {}, enqueue, ship })
+  return {
+    accept: (order) => onRequest(order).then(() => JSON.stringify(enqueue.mock.lastCall?.[0])),
+    complete: (message) => onJob(JSON.parse(message) as Parameters<typeof onJob>[0]),
+    close: () => locks.close()
+  }
+}
+
+describe.each([["Effect", withEffect], ["promises", withPromises]] as const)("the hand-over for %s", (_, recipe) => {
+  const makeShop = () => {
+    const queue = makeQueue()
+    const ship = vi.fn<Ship>(async () => {})
+    const outcomes: Array<string> = []
+    const startWorker = () => {
+      const app = recipe(queue.name, ship)
+      const worker = new Worker<string>(queue.name, async (job, token) => {
+        const outcome = await app.complete(job.data)
+        outcomes.push(outcome)
+        if (outcome === "done") return
+        await job.moveToDelayed(Date.now() + 1000, token)
+        throw new DelayedError()
+      }, { connection })
+      worker.on("failed", (_, error) => outcomes.push(error.name))
+      return closing({ close: () => worker.close().then(app.close) })
+    }
+    return { ...queue, api: closing(recipe(queue.name, ship)), outcomes, ship, startWorker }
+  }
+
+  it("A job whose step throws is retried under the lock, although its ticket is used", async () => {
+    const { add, api, locks, outcomes, ship, startWorker, untilCompleted } = makeShop()
+    ship.mockRejectedValueOnce(new RangeError("down"))
+    ship.mockImplementation(async () => assert.strictEqual((await locks.inspect("order:1")).used, 1))
+    await add(await api.accept("1"), 2)
+    startWorker()
+    await untilCompleted(1)
+    assert.deepStrictEqual(outcomes, ["RangeError", "done"])
+    assert.strictEqual(ship.mock.calls.length, 2)
+    assert.strictEqual((await locks.inspect("order:1")).used, 0)
+  })
+
+  it("A backlog drains with one attempt per job, although its keys are reserved for jobs further back", async () => {
+    const { add, api, locks, outcomes, ship, startWorker, untilCompleted } = makeShop()
+    const ids = ["1", "2", "3", "4", "5"]
+    for (const id of ids) {
+      await add(await api.accept(id))
+      await locks.forceRelease(`order:${id}`)
+    }
+    for (const id of ids) await add(await api.accept(id))
+    startWorker()
+    await untilCompleted(10)
+    assert.deepStrictEqual(outcomes.slice(0, 5), ids.map(() => "busy"))
+    assert.sameMembers(ship.mock.calls.map(([id]) => id), [...ids, ...ids])
+  })
+
+  it("A lost lock stops the step, and fails the attempt with `LockLostError`", async () => {
+    const { add, api, locks, outcomes, ship, startWorker, untilCompleted } = makeShop()
+    ship.mockImplementationOnce((_, signal) => once(signal, "abort").then(() => signal.throwIfAborted()))
+    await add(await api.accept("1"), 2)
+    startWorker()
+    await until(() => ship.mock.calls.length === 1)
+    await locks.forceRelease("order:1")
+    await untilCompleted(1)
+    assert.isTrue(ship.mock.calls[0]?.[1].aborted)
+    assert.deepStrictEqual(outcomes, ["LockLostError", "done"])
+  })
+
+  it("A shutdown finishes the running job, and leaves the next ticket to another worker", async () => {
+    const { add, api, locks, outcomes, ship, startWorker, untilCompleted } = makeShop()
+    const gate = makeGate()
+    ship.mockImplementationOnce(async () => void await gate.opened)
+    for (const id of ["1", "2"]) await add(await api.accept(id))
+    const worker = startWorker()
+    await until(() => ship.mock.calls.length === 1)
+    const closed = worker.close()
+    gate.open()
+    await closed
+    assert.strictEqual((await locks.inspect("order:1")).used, 0)
+    assert.strictEqual((await locks.inspect("order:2")).used, 1)
+    startWorker()
+    await untilCompleted(2)
+    assert.deepStrictEqual(outcomes, ["done", "done"])
+  })
+})
+
+it("The refusal of a good ticket names `graceAfterRestart`, and has no further fields", async () => {
+  const server = await startRedis()
+  onTestFinished(() => server.stop())
+  const api = closing(DlockPromise.make({ url: server.url }))
+  const ticket = await (await api.acquire("order", { ttl: "1 minute" })).handOver()
+  const worker = closing(DlockPromise.make({ url: server.url, graceAfterRestart: "1 hour" }))
+  await expect(worker.adopt(ticket)).rejects.toThrow(/`graceAfterRestart`\. Try the key without waiting/)
+  const error = await worker.adopt(ticket).catch((error: unknown) => error)
+  assert.propertyVal(error, "reason", "TicketOver")
+  assert.hasAllKeys(JSON.parse(JSON.stringify(error)), ["_tag", "key", "message", "reason", "waited"])
+  await (await api.adopt(ticket)).release()
+})
+
+describe("the leader for promises", () => {
+  const makeFleet = () => {
+    const queue = makeQueue()
+    const errors = vi.spyOn(console, "error").mockImplementation(() => {})
+    onTestFinished(() => errors.mockRestore())
+    const handle = vi.fn(async (_replica: string) => {})
+    const makeWorker = vi.fn((replica: string) =>
+      new Worker<string>(queue.name, () => handle(replica), { connection, autorun: false })
+    )
+    const start = (replica: string) => {
+      const locks = closing(DlockPromise.make({ url, prefix: queue.name }))
+      const leader = lead(locks, "leader", () => makeWorker(replica))
+      onTestFinished(leader.stop)
+      return leader
+    }
+    const untilStandby = () => until(async () => (await queue.locks.inspect("leader")).waiting === 1)
+    const startTwo = async () => {
+      const leader = start("a")
+      await until(() => makeWorker.mock.calls.length === 1)
+      start("b")
+      await untilStandby()
+      return leader
+    }
+    return { ...queue, errors, handle, makeWorker, start, startTwo, untilStandby }
+  }
+
+  it("One replica works through a backlog, and retries a job that throws", async () => {
+    const { add, handle, makeWorker, startTwo, untilCompleted } = makeFleet()
+    handle.mockRejectedValueOnce(new Error("down"))
+    for (let i = 0; i < 10; i++) await add("", 2)
+    await startTwo()
+    await untilCompleted(10)
+    assert.deepStrictEqual(makeWorker.mock.calls, [["a"]])
+  })
+
+  it("A consumer that fails is reported and closed, and the replica leads again", async () => {
+    const { add, errors, makeWorker, start, untilCompleted } = makeFleet()
+    const [broken, error] = [makeWorker("a"), new Error("down")]
+    vi.spyOn(broken, "run").mockRejectedValue(error)
+    const close = vi.spyOn(broken, "close")
+    makeWorker.mockReturnValueOnce(broken)
+    await add("")
+    start("a")
+    await untilCompleted(1)
+    expect(close).toHaveBeenCalledOnce()
+    assert.deepStrictEqual(errors.mock.calls, [["The leader of \"leader\" failed", error]])
+  })
+
+  it("A leader that loses its lock stops consuming, and queues again", async () => {
+    const { add, handle, locks, makeWorker, startTwo, untilCompleted, untilStandby } = makeFleet()
+    await startTwo()
+    await locks.forceRelease("leader")
+    await until(() => makeWorker.mock.calls.length === 2)
+    await untilStandby()
+    for (let i = 0; i < 4; i++) await add("")
+    await untilCompleted(4)
+    assert.deepStrictEqual(handle.mock.calls.flat(), ["b", "b", "b", "b"])
+  })
+
+  it("A shutdown keeps the lock until the running job has ended, and logs nothing", async () => {
+    const { add, errors, handle, locks, startTwo, untilCompleted } = makeFleet()
+    const gate = makeGate()
+    handle.mockImplementationOnce(async () => void await gate.opened)
+    const leader = await startTwo()
+    await add("")
+    await until(() => handle.mock.calls.length === 1)
+    const stopped = leader.stop()
+    await add("")
+    const { waiting } = await locks.inspect("leader")
+    gate.open()
+    await stopped
+    await untilCompleted(2)
+    assert.strictEqual(waiting, 1)
+    assert.deepStrictEqual(handle.mock.calls.flat(), ["a", "b"])
+    assert.deepStrictEqual(errors.mock.calls, [])
+  })
+})
