@@ -12,7 +12,10 @@ const post = async (resource: string, id: string, body: unknown, signal: AbortSi
 }
 
 const app = Fastify({ logger: true }) // pino
-const redis = new Redis(process.env["REDIS_URL"] ?? "redis://localhost:6379", { socketTimeout: 15_000 })
+const redis = new Redis(process.env["REDIS_URL"] ?? "redis://localhost:6379", {
+  socketTimeout: 15_000,
+  retryStrategy: (attempt) => Math.min(attempt * 100, 1_000)
+})
 const locks = DlockPromise.make({ client: redis, logger: app.log })
 
 app.post<{ Params: { id: string } }>("/customers/:id/charge", (request, reply) => {
