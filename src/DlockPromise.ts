@@ -540,7 +540,7 @@ const isLayer = (source: unknown): source is Layer.Layer<Dlock.Dlock, unknown> =
  * import { DlockPromise } from "effect-dlock"
  * import { Redis } from "ioredis"
  *
- * const client = new Redis({ socketTimeout: 15_000 })
+ * const client = new Redis({ socketTimeout: 15_000, retryStrategy: (attempt) => Math.min(attempt * 100, 1_000) })
  * const locks = DlockPromise.make({ client })
  *
  * await locks.withLock("report", (lock) => DlockPromise.fencedWrite(client, lock, "report:latest", "SET", "All is well"))

@@ -77,7 +77,7 @@ const fenceKeysOf = (client: Evaluating, key: string): { readonly first: string;
  * import { Dlock, Fencing } from "effect-dlock"
  * import { Redis } from "ioredis"
  *
- * const redis = new Redis({ socketTimeout: 15_000 })
+ * const redis = new Redis({ socketTimeout: 15_000, retryStrategy: (attempt) => Math.min(attempt * 100, 1_000) })
  *
  * const publish = (report: string) =>
  *   Dlock.withLock((lock) => Fencing.write(redis, lock, "report:latest", "SET", report), "report")

@@ -192,7 +192,7 @@ export const layerConfig = (
  * Uses your own client of ioredis or iovalkey, for one server or a cluster. Any other client is a defect, a `TypeError`
  * that names the right layer. The library never closes or reconfigures the client. If its connection is dead, blocked
  * or no longer at the primary, the library logs a warning and moves to a duplicate, provided that this sees the same
- * data. It cannot do that for a `Cluster`, so give that a `socketTimeout` in its `redisOptions`.
+ * data. It cannot do that for a `Cluster`, so give that a `redisOptions.socketTimeout` well below the `ttl`.
  *
  * The locks are in the database that the client has selected when the layer is built. Calls fail with `BackendError`,
  * reason `RefusedForNow`, while other code has selected another database or has a transaction open on the client.
