@@ -19,6 +19,7 @@ export class Catalog extends Context.Service<Catalog, {
 /** Call this and `update` outside of any transaction, or an uncommitted or outdated price can be cached. */
 export const product = (sku: string) =>
   Effect.flatMap(Catalog, ({ load }) => load(sku)).pipe(
+    Effect.tapCause((cause) => Effect.logError(`loading ${sku} failed`, cause)), // its callers may have left
     Dlock.fanout(`product:${sku}`, {
       schema: { success: Product, error: Schema.Never }, // a cached product of another shape is loaded again
       keep: "1 minute", // fresh for a minute
@@ -33,7 +34,8 @@ export const product = (sku: string) =>
 /** When this has succeeded, `product` returns the new price in every process. */
 export const update = (changed: Product) =>
   Effect.flatMap(Catalog, ({ save }) => save(changed)).pipe(
-    Effect.andThen(
+    // A save that fails or is interrupted may still have committed.
+    Effect.onExit(() =>
       Effect.retry(Dlock.forget(`product:${changed.sku}`), { times: 3, schedule: Schedule.exponential("200 millis") })
     )
   )

@@ -4,7 +4,7 @@
  * All requests that saw the same 401 share one exchange. If that fails, the old token stays cached, so the next 401
  * tries again. Redis stores the access token as plain text, but not the refresh token, which the job does not return.
  */
-import { Context, Duration, Effect, Exit, Schema } from "effect"
+import { Context, Duration, Effect, Exit, Schedule, Schema } from "effect"
 import { Dlock } from "effect-dlock"
 
 export interface Tokens {
@@ -30,9 +30,17 @@ const refresh = (account: string) =>
     // Load it inside the job, because another process may have replaced it.
     const current = yield* oauth.loadRefreshToken(account)
     const { accessToken, expiresInSeconds, refreshToken } = yield* oauth.exchange(current)
-    yield* oauth.saveRefreshToken(account, refreshToken)
+    // The old refresh token is spent, and this is the only copy of the new one.
+    yield* oauth.saveRefreshToken(account, refreshToken).pipe(
+      Effect.catchDefect((defect) => Effect.fail(defect)),
+      Effect.retry({ times: 3, schedule: Schedule.exponential("200 millis") }),
+      Effect.orDie
+    )
     return { accessToken, expiresInSeconds }
-  }).pipe(Effect.uninterruptible) // a shutdown must not come between the exchange and the save
+  }).pipe(
+    Effect.tapCause((cause) => Effect.logError(`refreshing ${account} failed`, cause)), // its callers may have left
+    Effect.uninterruptible // a shutdown must not come between the exchange and the save
+  )
 
 /**
  * Call this outside of any transaction, because a rollback would lose the new refresh token.

@@ -6,16 +6,21 @@ interface Catalog {
 }
 
 export const cachedCatalog = (locks: DlockPromise.Instance, catalog: Catalog) => ({
-  product: (sku: string) =>
-    locks.fanout(`product:${sku}`, ({ signal }) => catalog.load(sku, signal), {
+  product: (sku: string) => {
+    const report = (error: unknown) => {
+      console.error("loading failed", sku, error) // its callers may have left
+      throw error
+    }
+    return locks.fanout(`product:${sku}`, ({ signal }) => catalog.load(sku, signal).catch(report), {
       keep: "1 minute", // fresh for a minute
       stale: "1 hour", // then still served, while one process refreshes it
       linger: "10 seconds", // a slow load fills the cache even if its callers have left
       maxRun: "10 seconds", // a load that hangs is given up, so that the next call can try again
       signal: AbortSignal.timeout(2_000) // this caller waits for at most 2 seconds
-    }),
+    })
+  },
   setPrice: async (sku: string, price: number) => {
-    await catalog.save(sku, price)
-    await locks.forget(`product:${sku}`) // from now on, every process gets the new price
+    // After `forget`, every process gets the new price. A save that throws may still have committed.
+    await catalog.save(sku, price).finally(() => locks.forget(`product:${sku}`))
   }
 })

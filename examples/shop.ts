@@ -5,7 +5,8 @@ import { Dlock } from "effect-dlock"
 const slowly = <A>(answer: A) => Effect.delay(Effect.succeed(answer), "500 millis")
 
 /** Keeps running if the client disconnects. The downstream call is still in progress, so the lock must stay held. */
-const toTheEnd = <A, E, R>(effect: Effect.Effect<A, E, R>) => Effect.flatMap(Effect.forkDetach(effect), Fiber.join)
+const toTheEnd = <A, E, R>(effect: Effect.Effect<A, E, R>) =>
+  Effect.flatMap(Effect.forkDetach(Effect.tapCause(effect, (cause) => Effect.logWarning(cause))), Fiber.join)
 
 /** One charge at a time for each customer. */
 export const charge = (customer: string) =>

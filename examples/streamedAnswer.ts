@@ -14,7 +14,10 @@ import { randomUUID } from "node:crypto"
 export const sharedAnswer = <R>(redis: Redis, id: string, generate: Stream.Stream<string, never, R>) =>
   Stream.unwrap(Effect.gen(function*() {
     const key = `answer:${id}`
-    const answer = yield* Effect.forkScoped(Dlock.fanout(key, publish(redis, key, generate), { keep: "10 minutes" }))
+    const answer = yield* Effect.forkScoped(Dlock.fanout(key, publish(redis, key, generate), {
+      keep: "10 minutes",
+      maxRun: "5 minutes" // an answer that hangs is given up, so that the next call can try again
+    }))
     return follow(redis, key).pipe(
       Stream.interruptWhen(Fiber.await(answer)),
       Stream.concat(Stream.fromEffect(Fiber.join(answer)))
