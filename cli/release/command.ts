@@ -59,7 +59,9 @@ export const release = Command.make("release", input, ({ force, key, kinds, toke
     const reserved = json || force ? 0 : yield* countReserved(key, kinds, fencingToken)
     const counts = yield* Effect.forEach(kinds, (kind) => free(key, kind, { fencingToken }))
     const holders = counts.reduce((sum, one) => sum + one, 0)
-    yield* Console.log(json ? toJson({ key, force, holders }) : summary(key, force, holders, Math.min(reserved, holders)))
+    yield* Console.log(
+      json ? toJson({ key, force, holders }) : summary(key, force, holders, Math.min(reserved, holders))
+    )
   }).pipe(Effect.provide(connected()))).pipe(
     Command.withDescription(
       "Ask all holders of a lock to stop. The next waiter gets the lock when they have stopped, or immediately with --force. A hold or a ticket ends at once."

@@ -146,7 +146,9 @@ describe("dlock inspect", () => {
 describe("dlock release", () => {
   it("`dlock release` says that it has ended a hold or a ticket", async () => {
     await locks.runPromise(Dlock.singleton("hold", Effect.void, { wait: 0, hold: "1 hour" }))
-    await locks.runPromise(Effect.scoped(Effect.flatMap(Dlock.once("ticket", { ttl: "1 hour" }), (lock) => lock.handOver)))
+    await locks.runPromise(
+      Effect.scoped(Effect.flatMap(Dlock.once("ticket", { ttl: "1 hour" }), (lock) => lock.handOver))
+    )
     for (const key of ["hold", "ticket"]) {
       const { code, stdout } = await runCli(server.url, ["release", key])
       assert.deepStrictEqual([code, stdout], [0, `Ended 1 reservation of "${key}" (a hold or a ticket).\n`])

@@ -100,7 +100,9 @@ describe("Singleton.layer", () => {
     Effect.gen(function*() {
       const [process, errors] = [yield* Effect.flatten(makeServer), new Array<string>()]
       const close = yield* start(process, work).pipe(
-        TestEdition.loggedTo(({ cause, level, message }) => level === "ERROR" && errors.push(`${String(message)} ${cause}`))
+        TestEdition.loggedTo(({ cause, level, message }) =>
+          level === "ERROR" && errors.push(`${String(message)} ${cause}`)
+        )
       )
       return { close, dlock: process.dlock, errors }
     })

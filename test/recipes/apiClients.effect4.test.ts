@@ -9,8 +9,15 @@ it("An answer of the OpenAI client is cached after a failed attempt, and no call
   const answer = { id: "model", created: 1, object: "model", owned_by: "us" } as const
   let requests = 0
   await using api = Fastify({ forceCloseConnections: true })
-  api.get("/models/model", (_, reply) => reply.code(++requests === 1 ? 500 : 200).header("x-request-id", "r").send(answer))
-  const client = new OpenAI({ baseURL: await api.listen({ host: "127.0.0.1", port: 0 }), apiKey: "none", maxRetries: 0 })
+  api.get(
+    "/models/model",
+    (_, reply) => reply.code(++requests === 1 ? 500 : 200).header("x-request-id", "r").send(answer)
+  )
+  const client = new OpenAI({
+    baseURL: await api.listen({ host: "127.0.0.1", port: 0 }),
+    apiKey: "none",
+    maxRetries: 0
+  })
   await using locks = DlockPromise.make(Dlock.layerMemory)
   const ask = () =>
     locks.fanout("model", async ({ signal }) => {

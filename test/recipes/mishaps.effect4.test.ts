@@ -186,7 +186,10 @@ describe("shared jobs", () => {
       const ask = provideService(product("a"), Catalog, { load, save: () => Effect.void })
       yield* ask
       const { caller } = yield* startStuck((step) =>
-        provideService(update({ sku: "a", price: 2 }), Catalog, { load, save: () => andThen(sync(() => price++), step) })
+        provideService(update({ sku: "a", price: 2 }), Catalog, {
+          load,
+          save: () => andThen(sync(() => price++), step)
+        })
       )
       yield* Fiber.interrupt(caller)
       assert.strictEqual((yield* ask).price, 2)
@@ -214,25 +217,31 @@ describe("work in the background", () => {
       ["partitions", partitions, "orders:members", "semaphore"]
     ] as const
   ) {
-    onRedis(`${name}: the work starts again after the loss of ${key}, and an interruption ends it`, (log) =>
-      gen(function*() {
-        const { caller, steps } = yield* startStuck(recipe)
-        yield* Dlock.forceRelease(key, kind)
-        yield* until(() => steps.started === 2)
-        assert.include(log(), key)
-        yield* Fiber.interrupt(caller)
-        assert.deepStrictEqual(steps, { started: 2, ended: 2 })
-      }))
+    onRedis(
+      `${name}: the work starts again after the loss of ${key}, and an interruption ends it`,
+      (log) =>
+        gen(function*() {
+          const { caller, steps } = yield* startStuck(recipe)
+          yield* Dlock.forceRelease(key, kind)
+          yield* until(() => steps.started === 2)
+          assert.include(log(), key)
+          yield* Fiber.interrupt(caller)
+          assert.deepStrictEqual(steps, { started: 2, ended: 2 })
+        })
+    )
   }
 
-  onRedis("partitions: work that throws is logged and starts again, and an interruption leaves the group", (log) =>
-    gen(function*() {
-      const { caller, resume, steps } = yield* startStuck(partitions)
-      yield* andThen(resume, until(() => steps.started > 1))
-      assert.include(log(), "out of order")
-      yield* Fiber.interrupt(caller)
-      yield* untilFree(yield* Dlock.service, "orders:members", "semaphore")
-    }))
+  onRedis(
+    "partitions: work that throws is logged and starts again, and an interruption leaves the group",
+    (log) =>
+      gen(function*() {
+        const { caller, resume, steps } = yield* startStuck(partitions)
+        yield* andThen(resume, until(() => steps.started > 1))
+        assert.include(log(), "out of order")
+        yield* Fiber.interrupt(caller)
+        yield* untilFree(yield* Dlock.service, "orders:members", "semaphore")
+      })
+  )
 })
 
 layer(PgliteClient.layer(), { excludeTestServices: true, timeout: "2 minutes" })("Postgres", (it) => {
@@ -288,7 +297,9 @@ describe("promises", () => {
     const log = spyOnErrors()
     await using locks = DlockPromise.make(Dlock.layerMemory)
     const load = (): Promise<never> => asked.then(fail, fail)
-    const asked: Promise<unknown> = Promise.resolve().then(() => cachedCatalog(locks, { load, save: fail }).product("a"))
+    const asked: Promise<unknown> = Promise.resolve().then(() =>
+      cachedCatalog(locks, { load, save: fail }).product("a")
+    )
     await expect(asked).rejects.toMatchObject({ name: "TimeoutError" })
     await expect.poll(log).toContain("out of order")
   })

@@ -53,7 +53,8 @@ export const startDaemon = <A, E, R>(
 /** Nobody else can join the fibers that the work has returned. The term goes on, because others may still be working. */
 const logFailedWorkers = (key: string, result: unknown): Effect.Effect<void> => {
   const results: ReadonlyArray<unknown> = Array.isArray(result) ? result : [result]
-  const message = `A forked worker of a singleton failed, and this process keeps leading without it: ${quoted([key])}. ` +
+  const message =
+    `A forked worker of a singleton failed, and this process keeps leading without it: ${quoted([key])}. ` +
     "To have it restarted, pass the worker to `Singleton.layer` without a fork"
   // A guarded worker fails when its term ends, which `singleton` logs itself.
   const isEndOfTerm = (error: unknown) => error instanceof LockLostError && error.keys.includes(key)

@@ -80,7 +80,9 @@ const inspectSymbol = Symbol.for("nodejs.util.inspect.custom")
 
 /** API clients hide a request id or the raw response in their answers. That is not data, but an enumerable symbol can be. */
 const flawOfHidden = (fields: object): Flaw | undefined => {
-  if (typeof Reflect.get(fields, "toJSON") === "function") return inside("toJSON", flaw("is a function, which is not JSON"))
+  if (typeof Reflect.get(fields, "toJSON") === "function") {
+    return inside("toJSON", flaw("is a function, which is not JSON"))
+  }
   const symbols = Object.getOwnPropertySymbols(fields)
     .filter((symbol) => symbol !== inspectSymbol && Object.getOwnPropertyDescriptor(fields, symbol)?.enumerable)
   return symbols.length === 0
