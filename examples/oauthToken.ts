@@ -4,7 +4,7 @@
  * All requests that saw the same 401 share one exchange. If that fails, the old token stays cached, so the next 401
  * tries again. Redis stores the access token as plain text, but not the refresh token, which the job does not return.
  */
-import { Context, Duration, Effect, Exit, Schedule, Schema } from "effect"
+import { Cause, Context, Duration, Effect, Exit, Schedule, Schema } from "effect"
 import { Dlock } from "effect-dlock"
 
 export interface Tokens {
@@ -38,7 +38,8 @@ const refresh = (account: string) =>
     )
     return { accessToken, expiresInSeconds }
   }).pipe(
-    Effect.tapCause((cause) => Effect.logError(`refreshing ${account} failed`, cause)), // its callers may have left
+    // Its callers may have left. Only text is logged, because the fields of an error can hold the token.
+    Effect.tapCause((cause) => Effect.logError(`refreshing ${account} failed: ${Cause.pretty(cause)}`)),
     Effect.uninterruptible // a shutdown must not come between the exchange and the save
   )
 
