@@ -6,7 +6,7 @@ const Message = Schema.fromJsonString(Schema.Struct({ order: Schema.String, tick
 /** In the API: reserves the goods, and returns the message that lets a worker continue under the same lock. */
 export const accept = <E, R>(order: string, reserve: Effect.Effect<void, E, R>) =>
   Effect.gen(function*() {
-    const lock = yield* Dlock.lock(`order:${order}`, { ttl: "1 minute" })
+    const lock = yield* Dlock.lock(`order:${order}`, { ttl: "1 minute", wait: "5 seconds" })
     yield* lock.guard(reserve)
     const ticket = yield* lock.handOver
     return yield* Schema.encodeEffect(Message)({ order, ticket })

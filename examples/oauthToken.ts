@@ -38,8 +38,13 @@ const refresh = (account: string) =>
     )
     return { accessToken, expiresInSeconds }
   }).pipe(
-    // Its callers may have left. Only text is logged, because the fields of an error can hold the token.
-    Effect.tapCause((cause) => Effect.logError(`refreshing ${account} failed: ${Cause.pretty(cause)}`)),
+    // Its callers may have left. Only the message is logged, because the fields of an error can hold the token.
+    Effect.tapCause((cause) => {
+      const error = Cause.squash(cause)
+      return Effect.logError(
+        `refreshing ${account} failed: ${error instanceof Error ? error.message : "unknown error"}`
+      )
+    }),
     Effect.uninterruptible // a shutdown must not come between the exchange and the save
   )
 

@@ -20,7 +20,10 @@ export const cachedCatalog = (locks: DlockPromise.Instance, catalog: Catalog) =>
     })
   },
   setPrice: async (sku: string, price: number) => {
-    // After `forget`, every process gets the new price. A save that throws may still have committed.
-    await catalog.save(sku, price).finally(() => locks.forget(`product:${sku}`))
+    await catalog.save(sku, price).catch(async (error: unknown) => {
+      await locks.forget(`product:${sku}`).catch(console.error) // a save that throws may still have committed
+      throw error
+    })
+    await locks.forget(`product:${sku}`) // from now on, every process gets the new price
   }
 })

@@ -19,8 +19,9 @@ export const lead = (locks: DlockPromise.Instance, key: string, makeConsumer: ()
     const consumer = makeConsumer()
     try {
       await Promise.race([consumer.run(), once(signal, "abort")]) // the lock ends when this function returns
+      if (!signal.aborted) throw new Error("The consumer has stopped by itself")
     } finally {
-      await consumer.close()
+      await consumer.close().catch((error: unknown) => console.error(`The consumer of "${key}" did not close`, error))
     }
   }
 

@@ -26,6 +26,7 @@ export const streamWithPermit = async (
     // It is too late for a status, so only a broken connection tells the client that its answer is incomplete.
     if (response.headersSent) return void response.destroy()
     const canRetry = error instanceof DlockPromise.LockAcquisitionError || error instanceof DlockPromise.BackendError
+    for (const name of ["content-length", "content-encoding", "cache-control"]) response.removeHeader(name)
     response.writeHead(canRetry ? 503 : 500).end()
   }
 }
