@@ -154,8 +154,7 @@ const whyNot = (error: LockAcquisitionError): string => {
     case "Reentrant":
       return `The code around this call already holds ${key}.`
     case "TicketOver":
-      return `The ticket for ${key} is no longer valid (adopted before, expired or revoked), or Redis ` +
-        "grants no locks yet because of `graceAfterRestart`."
+      return `The ticket for ${key} is no longer valid: it was adopted before, has expired or was revoked.`
   }
 }
 

@@ -264,7 +264,7 @@ export const mutations: ReadonlyArray<Mutation> = [
   ]),
   ...inFile("takeOver.lua", [
     ["a lock that is worked under can be adopted", "R50", " and itsInbox == \"-\"", ""],
-    ["a ticket is good in the grace", "R50", " or graceUntil > now", ""],
+    ["a ticket is good in the grace", "R50", "if graceUntil > now", "if false"],
     ["permits are counted twice when they are handed over", "R50", "lock.others = lock.others - permits", ""]
   ]),
   ...inFile("revoke.lua", [

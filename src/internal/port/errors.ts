@@ -1,4 +1,5 @@
 /** Creates errors, and adds to the errors of a store what they mean for the caller. */
+import type { NonEmptyReadonlyArray } from "effect/Array"
 import * as Cause from "effect/Cause"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
@@ -35,6 +36,19 @@ export const notAcquired = (
     ...(holder ? { retryAfter: Duration.millis(holder.endsMillis) } : {}),
     ...(holder?.shutBy ? { shutBy: holder.shutBy } : {})
   })
+
+/** The refusal of a ticket. Its fields are the same for every cause, so only the message tells a grace apart. */
+export const ticketOver = (
+  [{ key, retryAfter, shutBy }]: NonEmptyReadonlyArray<LockAcquisitionError>
+): LockAcquisitionError => {
+  const error = notAcquired(key, "TicketOver", Duration.zero)
+  if (shutBy === "graceAfterRestart" && retryAfter !== undefined) {
+    error.message = `The ticket for "${key}" is unused, but Redis grants no locks for another ${
+      Duration.format(retryAfter)
+    } because of \`graceAfterRestart\`. Delay the job.`
+  }
+  return error
+}
 
 export const overLimit = (
   key: string,

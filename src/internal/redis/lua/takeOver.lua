@@ -23,7 +23,8 @@ return function(keys, reservation, token, notAfter, ttlMillis, subscribed, inbox
   local kind, ends, _, permits, about = findToken(lock, reservation)
   local limit, _, itsInbox = parseEntryTail(about or "0 0 - ")
   local isReserved = kind == "h" and itsInbox == "-" and ends > now
-  if not isReserved or graceUntil > now then return "Refused", { { "Blocker", 0, -1, 0, "" } } end
+  if not isReserved then return "Refused", { { "Blocker", 0, -1, 0, "" } } end
+  if graceUntil > now then return "Refused", { { "Blocker", 0, graceUntil - now, 0, "" } } end
   -- R15 (tombstones): no copy of its acquire can restore the reservation.
   placeToken(lock, reservation, ASIDE + notAfter, notAfter)
   if reservation == lock.holder then lock.held = 0 else lock.others = lock.others - permits end
