@@ -11,8 +11,14 @@ interface Consumer {
 }
 
 /** Runs a consumer in one replica at a time. Await `stop()` before `locks.close()`. */
-export const lead = (locks: DlockPromise.Instance, key: string, makeConsumer: () => Consumer) => {
+export const lead = (locks: DlockPromise.Instance, key: string, makeConsumer: () => Consumer, closeMillis = 30_000) => {
   const shutdown = new AbortController()
+
+  // A consumer cannot close while a job hangs or its broker is down, so it gets a deadline.
+  const close = async (consumer: Consumer) => {
+    const late = setTimeout(closeMillis, "late", { ref: false })
+    if (await Promise.race([consumer.close(), late]) === "late") throw new Error(`Still busy after ${closeMillis} ms`)
+  }
 
   const term = async ({ signal }: DlockPromise.LockContext) => {
     signal.throwIfAborted()
@@ -21,7 +27,7 @@ export const lead = (locks: DlockPromise.Instance, key: string, makeConsumer: ()
       await Promise.race([consumer.run(), once(signal, "abort")]) // the lock ends when this function returns
       if (!signal.aborted) throw new Error("The consumer has stopped by itself")
     } finally {
-      await consumer.close().catch((error: unknown) => console.error(`The consumer of "${key}" did not close`, error))
+      await close(consumer).catch((error: unknown) => console.error(`The consumer of "${key}" did not close`, error))
     }
   }
 

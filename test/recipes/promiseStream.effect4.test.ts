@@ -70,11 +70,15 @@ it("A client that leaves stops its source, and no source is opened for one that 
   expect(sources).toHaveLength(2)
 })
 
-it("A source that cannot be opened is logged, and the client gets 500", async () => {
-  const { get, open, recover } = await start()
+it("A source that cannot be opened is logged, and the client gets 500 without the headers of a success", async () => {
+  const { get, open, recover, responses } = await start()
   const error = new Error("refused")
-  open.mockRejectedValueOnce(error)
-  expect((await get()).status).toBe(500)
+  open.mockImplementationOnce(async () => {
+    responses[0]!.setHeader("content-length", 100).setHeader("cache-control", "max-age=60")
+    throw error
+  })
+  const response = await get()
+  expect([response.status, response.headers.get("cache-control"), await response.text()]).toEqual([500, null, ""])
   expect(await recover()).toEqual([error])
 })
 

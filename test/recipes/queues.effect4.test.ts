@@ -5,6 +5,7 @@ import * as Effect from "effect/Effect"
 import * as ManagedRuntime from "effect/ManagedRuntime"
 import { randomUUID } from "node:crypto"
 import { once } from "node:events"
+import { inspect } from "node:util"
 import { expect, inject, onTestFinished, vi } from "vitest"
 import { accept, complete } from "../../examples/handOver.js"
 import { orders } from "../../examples/promiseHandOver.js"
@@ -150,11 +151,13 @@ it("The refusal of a good ticket names `graceAfterRestart`, and has no further f
   const api = closing(DlockPromise.make({ url: server.url }))
   const ticket = await (await api.acquire("order", { ttl: "1 minute" })).handOver()
   const worker = closing(DlockPromise.make({ url: server.url, graceAfterRestart: "1 hour" }))
-  await expect(worker.adopt(ticket)).rejects.toThrow(/`graceAfterRestart`\. Try the key without waiting/)
+  await expect(worker.adopt(ticket)).rejects.toThrow(/is unused, but Redis grants no locks for .* `graceAfterRestart`/)
   const error = await worker.adopt(ticket).catch((error: unknown) => error)
   assert.propertyVal(error, "reason", "TicketOver")
   assert.hasAllKeys(JSON.parse(JSON.stringify(error)), ["_tag", "key", "message", "reason", "waited"])
+  assert.notInclude(inspect(error), "no longer valid")
   await (await api.adopt(ticket)).release()
+  await expect(worker.adopt(ticket)).rejects.toThrow(/is no longer valid: it was adopted before/)
 })
 
 describe("the leader for promises", () => {
@@ -203,6 +206,41 @@ describe("the leader for promises", () => {
     await untilCompleted(1)
     expect(close).toHaveBeenCalledOnce()
     assert.deepStrictEqual(errors.mock.calls, [["The leader of \"leader\" failed", error]])
+  })
+
+  it("A consumer that stops by itself and then fails to close is reported twice, and replaced", async () => {
+    const { add, errors, makeWorker, start, untilCompleted } = makeFleet()
+    const broken = closing(makeWorker("a"))
+    vi.spyOn(broken, "run").mockResolvedValue()
+    vi.spyOn(broken, "close").mockRejectedValueOnce(new Error("stuck"))
+    makeWorker.mockReturnValueOnce(broken)
+    await add("")
+    start("a")
+    await untilCompleted(1)
+    assert.deepStrictEqual(errors.mock.calls.map(([, error]) => String(error)), [
+      "Error: stuck",
+      "Error: The consumer has stopped by itself"
+    ])
+  })
+
+  it("A shutdown gives up on a consumer that does not close, reports it, and lets another replica lead", async () => {
+    const { add, errors, handle, locks, makeWorker, start, untilCompleted } = makeFleet()
+    const gate = makeGate()
+    handle.mockImplementationOnce(async () => void await gate.opened)
+    const leader = lead(locks, "leader", () => makeWorker("a"), 100)
+    await add("")
+    await until(() => handle.mock.calls.length === 1)
+    await leader.stop()
+    assert.strictEqual((await locks.inspect("leader")).used, 0)
+    expect(errors.mock.calls).toEqual([[
+      expect.stringContaining("did not close"),
+      new Error("Still busy after 100 ms")
+    ]])
+    start("b")
+    await add("")
+    gate.open()
+    await untilCompleted(2)
+    assert.deepStrictEqual(handle.mock.calls.flat(), ["a", "b"])
   })
 
   it("A leader that loses its lock stops consuming, and queues again", async () => {
