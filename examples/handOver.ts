@@ -16,7 +16,8 @@ export const accept = <E, R>(order: string, reserve: Effect.Effect<void, E, R>) 
 export const complete = <A, E, R>(message: string, ship: (order: string) => Effect.Effect<A, E, R>) =>
   Effect.gen(function*() {
     const { order, ticket } = yield* Schema.decodeEffect(Message)(message)
-    const adopted = yield* Dlock.adopt(ticket).pipe(
+    const options = { maxHold: "10 minutes" } as const // a step that hangs would otherwise keep the key
+    const adopted = yield* Dlock.adopt(ticket, options).pipe(
       Effect.asSome,
       Effect.catchTag("LockAcquisitionError", () => Effect.succeedNone)
     )
@@ -25,6 +26,6 @@ export const complete = <A, E, R>(message: string, ship: (order: string) => Effe
       return "done" as const
     }
     // Do not wait: the key may be reserved for a job further back in this queue.
-    const shipped = yield* Dlock.withLockIfAvailable(ship(order), ticket.key)
+    const shipped = yield* Dlock.withLockIfAvailable(ship(order), ticket.key, options)
     return Option.isSome(shipped) ? "done" as const : "busy" as const
   }).pipe(Effect.scoped)

@@ -14,10 +14,11 @@ export const orders = (locks: DlockPromise.FullInstance, shop: Shop) => ({
   },
   /** If this returns "busy", delay the job. */
   onJob: async (job: { order: string; ticket: string }): Promise<"done" | "busy"> => {
-    const lock = await locks.adopt(job.ticket).catch((error: unknown) => {
+    const options = { maxHold: "10 minutes" } as const // a step that hangs would otherwise keep the key
+    const lock = await locks.adopt(job.ticket, options).catch((error: unknown) => {
       if (!(error instanceof DlockError.LockAcquisitionError && error.reason === "TicketOver")) throw error
       // Do not wait: the key may be reserved for a job further back in this queue.
-      return locks.tryAcquire(`order:${job.order}`)
+      return locks.tryAcquire(`order:${job.order}`, options)
     })
     if (lock === undefined) return "busy"
     try {

@@ -31,5 +31,5 @@ try {
   }
 } finally {
   await locks.close() // first, because it needs the client to release locks
-  await redis.quit()
+  redis.disconnect()
 }

@@ -71,8 +71,8 @@ const setMessage = (error: Error, value: string): void =>
  *   - `Timeout`: another caller still held the lock after `wait`. An outage is a `BackendError` instead.
  *   - `OverLimit`: the call requests more permits than the semaphore has. Do not retry it.
  *   - `Reentrant`: the code around the call already holds the lock (see `Lock.lock`). Do not retry it.
- *   - `TicketOver`: the ticket was adopted before, has expired or was revoked, or Redis is in its grace after a
- *     restart. Try the key without waiting, and otherwise delay the job (see `Ticket.adopt`).
+ *   - `TicketOver`: the ticket was adopted before, has expired or was revoked, or Redis has lost it or is in its grace
+ *     after a restart. Try the key without waiting, and otherwise delay the job (see `Ticket.adopt`).
  * - `holder`: the `metadata` of the holder whose lease ends first, if it set one.
  * - `retryAfter`: the time until that lease ends unless it is renewed. A hint, not a promise. Absent if unknown.
  * - `shutBy`: the option that keeps the key unavailable for `retryAfter`, although it has no holder. With
@@ -154,7 +154,8 @@ const whyNot = (error: LockAcquisitionError): string => {
     case "Reentrant":
       return `The code around this call already holds ${key}.`
     case "TicketOver":
-      return `The ticket for ${key} is no longer valid: it was adopted before, has expired or was revoked.`
+      return `The ticket for ${key} is no longer valid: it was adopted before, has expired or was revoked, or Redis ` +
+        "has lost it."
   }
 }
 

@@ -1,13 +1,18 @@
 /** The recipes for a hand-over and for a leader, with real BullMQ. */
+import * as TestEdition from "#test-edition"
 import { assert, describe, it } from "@effect/vitest"
 import { Dlock, DlockPromise } from "effect-dlock"
 import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import * as Layer from "effect/Layer"
 import * as ManagedRuntime from "effect/ManagedRuntime"
+import * as TestClock from "effect/testing/TestClock"
 import { randomUUID } from "node:crypto"
 import { once } from "node:events"
 import { inspect } from "node:util"
 import { expect, inject, onTestFinished, vi } from "vitest"
 import { accept, complete } from "../../examples/handOver.js"
+import { layerConsumer } from "../../examples/leader.js"
 import { orders } from "../../examples/promiseHandOver.js"
 import { lead } from "../../examples/promiseLeader.js"
 import { DelayedError, Queue, Worker } from "../clients/packages/bullmq.js"
@@ -42,14 +47,14 @@ const makeQueue = () => {
 
 type Ship = (order: string, signal: AbortSignal) => Promise<void>
 
-type Recipe = (prefix: string, ship: Ship) => {
+type Recipe = (layer: Layer.Layer<Dlock.Dlock, Dlock.BackendError>, ship: Ship) => {
   readonly accept: (order: string) => Promise<string>
   readonly complete: (message: string) => Promise<"done" | "busy">
   readonly close: () => Promise<void>
 }
 
-const withEffect: Recipe = (prefix, ship) => {
-  const runtime = ManagedRuntime.make(Dlock.layerRedis({ url, prefix }))
+const withEffect: Recipe = (layer, ship) => {
+  const runtime = ManagedRuntime.make(layer)
   return {
     accept: (order) => runtime.runPromise(accept(order, Effect.void)),
     complete: (message) =>
@@ -58,8 +63,8 @@ const withEffect: Recipe = (prefix, ship) => {
   }
 }
 
-const withPromises: Recipe = (prefix, ship) => {
-  const locks = DlockPromise.make({ url, prefix })
+const withPromises: Recipe = (layer, ship) => {
+  const locks = DlockPromise.make(layer)
   const enqueue = vi.fn(async (_: object) => {})
   const { onJob, onRequest } = orders(locks, { reserve: async () => {}, enqueue, ship })
   return {
@@ -74,8 +79,9 @@ describe.each([["Effect", withEffect], ["promises", withPromises]] as const)("th
     const queue = makeQueue()
     const ship = vi.fn<Ship>(async () => {})
     const outcomes: Array<string> = []
+    const startApp = () => recipe(Dlock.layerRedis({ url, prefix: queue.name }), ship)
     const startWorker = () => {
-      const app = recipe(queue.name, ship)
+      const app = startApp()
       const worker = new Worker<string>(queue.name, async (job, token) => {
         const outcome = await app.complete(job.data)
         outcomes.push(outcome)
@@ -86,7 +92,7 @@ describe.each([["Effect", withEffect], ["promises", withPromises]] as const)("th
       worker.on("failed", (_, error) => outcomes.push(error.name))
       return closing({ close: () => worker.close().then(app.close) })
     }
-    return { ...queue, api: closing(recipe(queue.name, ship)), outcomes, ship, startWorker }
+    return { ...queue, api: closing(startApp()), outcomes, ship, startWorker }
   }
 
   it("A job whose step throws is retried under the lock, although its ticket is used", async () => {
@@ -143,6 +149,29 @@ describe.each([["Effect", withEffect], ["promises", withPromises]] as const)("th
     await untilCompleted(2)
     assert.deepStrictEqual(outcomes, ["done", "done"])
   })
+})
+
+it.effect("The hand-over for Effect stops a step that hangs, with a ticket and in a retry", () =>
+  Effect.gen(function*() {
+    const message = yield* accept("1", Effect.void)
+    for (let attempt = 0; attempt < 2; attempt++) {
+      const job = yield* Effect.forkChild(Effect.flip(complete(message, () => Effect.never)))
+      yield* TestClock.adjust("11 minutes")
+      assert.propertyVal(yield* Fiber.join(job), "reason", "MaxHold")
+    }
+  }).pipe(Effect.provide(Dlock.layerMemory)))
+
+it("The hand-over for promises stops a step that hangs, with a ticket and in a retry", async () => {
+  vi.useFakeTimers()
+  onTestFinished(() => void vi.useRealTimers())
+  const app = closing(withPromises(Dlock.layerMemory, async (_, signal) => void await once(signal, "abort")))
+  const message = await app.accept("1")
+  for (let attempt = 0; attempt < 2; attempt++) {
+    await Promise.all([
+      expect(app.complete(message)).rejects.toMatchObject({ reason: "MaxHold" }),
+      vi.advanceTimersByTimeAsync(11 * 60_000)
+    ])
+  }
 })
 
 it("The refusal of a good ticket names `graceAfterRestart`, and has no further fields", async () => {
@@ -271,4 +300,53 @@ describe("the leader for promises", () => {
     assert.deepStrictEqual(handle.mock.calls.flat(), ["a", "b"])
     assert.deepStrictEqual(errors.mock.calls, [])
   })
+})
+
+describe("the leader for Effect", () => {
+  /** Two replicas, of which the first leads. Their locks are in memory, so that the test moves their time. */
+  const startFleet = (handle: () => Promise<void>) =>
+    Effect.gen(function*() {
+      const queue = makeQueue()
+      const workers: Array<Worker<string>> = []
+      const log: Array<string> = []
+      const makeConsumer = Effect.sync(() => {
+        const worker = new Worker<string>(queue.name, handle, { connection, autorun: false })
+        workers.push(worker)
+        return { run: Effect.promise(() => worker.run()), close: Effect.promise(() => worker.close()) }
+      })
+      const start = Layer.launch(layerConsumer("leader", makeConsumer)).pipe(
+        TestEdition.loggedTo(({ cause, message }) => void log.push(`${String(message)} ${cause}`)),
+        Effect.forkScoped
+      )
+      const leader = yield* start
+      yield* Effect.promise(() => until(() => workers.length === 1))
+      yield* start
+      return { ...queue, leader, log, workers }
+    })
+
+  it.effect("A consumer that stops by itself is reported, and another replica takes the backlog", () =>
+    Effect.gen(function*() {
+      const { add, log, untilCompleted, workers } = yield* startFleet(async () => {})
+      yield* Effect.promise(() => add("").then(() => untilCompleted(1)))
+      yield* Effect.promise(() => workers[0]!.close())
+      yield* Effect.promise(() => Promise.all([add(""), add(""), untilCompleted(3)]))
+      assert.include(log.join(), "The consumer has stopped by itself")
+    }).pipe(Effect.scoped, Effect.provide(Dlock.layerMemory)))
+
+  it.effect("A shutdown keeps the lock for a job that hangs, and gives up with an error after 30 seconds", () =>
+    Effect.gen(function*() {
+      const gate = makeGate()
+      const handle = vi.fn(async () => {}).mockImplementationOnce(async () => void await gate.opened)
+      const { add, leader, log, untilCompleted, workers } = yield* startFleet(handle)
+      yield* Effect.promise(() => add("").then(() => until(() => handle.mock.calls.length === 1)))
+      const stopping = yield* Effect.forkChild(Fiber.interrupt(leader), { startImmediately: true })
+      yield* TestClock.adjust("29 seconds")
+      assert.lengthOf(workers, 1)
+      yield* TestClock.adjust("10 seconds")
+      yield* Fiber.join(stopping)
+      yield* Effect.promise(() => add("").then(() => untilCompleted(1)))
+      assert.include(log.join(), "did not close")
+      gate.open()
+      yield* Effect.promise(() => workers[0]!.close())
+    }).pipe(Effect.scoped, Effect.provide(Dlock.layerMemory)))
 })

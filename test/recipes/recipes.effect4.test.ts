@@ -95,7 +95,7 @@ const recipes = (world: World) => {
             const subscribe = gen(function*() {
               leaders.push(name)
               if (leaders.length === 1) yield* Effect.andThen(untilWaiting(b, key, 1), Effect.fail("no disk"))
-              return { close: sync(() => void closed.push(name)) }
+              return { run: Effect.never, close: sync(() => void closed.push(name)) }
             })
             const scope = yield* Effect.acquireRelease(Scope.make(), (scope) => Scope.close(scope, Exit.void))
             yield* Layer.buildWithScope(layerConsumer(key, subscribe), scope).pipe(provideService(Dlock.Dlock, host))
