@@ -13,11 +13,19 @@ export interface Tokens {
   readonly expiresInSeconds: number
 }
 
-export class RefreshFailed extends Schema.TaggedError<RefreshFailed>()("RefreshFailed", { reason: Schema.String }) {}
+/** The reason is logged, and stored in Redis, so it must not contain a token. */
+export class RefreshFailed extends Schema.TaggedError<RefreshFailed>()("RefreshFailed", { reason: Schema.String }) {
+  override get message() {
+    return this.reason
+  }
+}
 
 const Access = Schema.Struct({ accessToken: Schema.String, expiresInSeconds: Schema.Number })
 
-/** Your database, and the token endpoint of the provider. */
+/**
+ * Your database, and the token endpoint of the provider. Provide their layers to the layer of `Dlock`, with
+ * `Layer.provideMerge`, so that a shutdown closes them only after the new refresh token is saved.
+ */
 export class OAuth extends Context.Service<OAuth, {
   readonly loadRefreshToken: (account: string) => Effect.Effect<string>
   readonly saveRefreshToken: (account: string, refreshToken: string) => Effect.Effect<void>
