@@ -1,20 +1,22 @@
 /**
- * `fanout` shares only the final result. To let every caller watch a long answer grow, this job also appends each chunk
- * to a Redis Stream, through an ioredis client of your own.
+ * `fanout` shares only the final result. To let every caller watch a long answer grow, this job also saves a preview,
+ * through an ioredis client of your own. If that client fails, the preview stops, but the answer still arrives.
  *
- * Each element is the whole text so far, because a new run after a crash may produce different text. Callers poll the
- * stream, since a blocking read would need a connection for each of them.
+ * The preview is the whole text so far, because a new run after a crash may produce different text. Each caller reads
+ * it ten times a second, so choose a longer interval for very long answers.
  */
 import { Effect, Fiber, Schedule, Stream } from "effect"
 import { Dlock } from "effect-dlock"
 import type { Redis } from "ioredis"
-import { randomUUID } from "node:crypto"
+
+const interval = Schedule.spaced("100 millis")
+const warn = (error: unknown) => Effect.logWarning("The preview failed", error)
 
 /** Emits the text so far whenever it has grown. The last element is the complete answer. */
 export const sharedAnswer = <R>(redis: Redis, id: string, generate: Stream.Stream<string, never, R>) =>
   Stream.unwrap(Effect.gen(function*() {
-    const key = `answer:${id}`
-    const answer = yield* Effect.forkScoped(Dlock.fanout(key, publish(redis, key, generate), {
+    const key = `preview:${id}`
+    const answer = yield* Effect.forkScoped(Dlock.fanout(`answer:${id}`, publish(redis, key, generate), {
       keep: "10 minutes",
       maxRun: "5 minutes" // an answer that hangs is given up, so that the next call can try again
     }))
@@ -24,27 +26,23 @@ export const sharedAnswer = <R>(redis: Redis, id: string, generate: Stream.Strea
     )
   }))
 
-/** Runs in one process. Appends each chunk to a Redis Stream, and returns the whole text. */
+/** Runs in one process. Saves the preview in the background, and returns the whole text. */
 const publish = <R>(redis: Redis, key: string, generate: Stream.Stream<string, never, R>) =>
-  Effect.gen(function*() {
-    const run = randomUUID()
-    const append = (chunk: string) =>
-      Effect.tryPromise(() => redis.multi().xadd(key, "*", "run", run, "chunk", chunk).expire(key, 60).exec())
-    return yield* Stream.mkString(Stream.tap(generate, append))
-  })
+  Effect.scoped(Effect.gen(function*() {
+    let text = ""
+    // A retry must not show the text of this run. After a crash, the key expires instead.
+    const remove = Effect.tryPromise(() => redis.del(key))
+    yield* Effect.addFinalizer(() => remove.pipe(Effect.timeout("1 second"), Effect.catch(warn)))
+    const save = Effect.tryPromise(() => redis.set(key, text, "EX", 5))
+    yield* save.pipe(Effect.repeat(interval), Effect.catch(warn), Effect.forkScoped)
+    yield* Stream.runForEach(generate, (chunk) => Effect.sync(() => text += chunk))
+    return text
+  }))
 
-/** Runs for every caller. Reads the chunks from the beginning, so that a late caller misses none. */
+/** Runs for every caller. */
 const follow = (redis: Redis, key: string) =>
-  Stream.suspend(() => {
-    let [from, currentRun, text] = ["-", "", ""]
-    const read = Effect.map(Effect.tryPromise(() => redis.xrange(key, from, "+")), (entries) => {
-      for (const [entryId, [, run = "", , chunk = ""]] of entries) {
-        // If the producing process dies, another one starts over.
-        text = run === currentRun ? text + chunk : chunk
-        currentRun = run
-        from = `(${entryId}`
-      }
-      return text
-    })
-    return Stream.fromEffectSchedule(read, Schedule.spaced("50 millis")).pipe(Stream.changes)
-  })
+  Stream.fromEffectSchedule(Effect.tryPromise(async () => await redis.get(key) ?? ""), interval).pipe(
+    Stream.filter((text) => text !== ""),
+    Stream.changes,
+    Stream.catch((error) => Stream.fromEffectDrain(warn(error)))
+  )
