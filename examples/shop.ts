@@ -17,7 +17,7 @@ export const report = slowly({ visits: 42 }).pipe(Dlock.fanout("report"))
 
 /** At most three calls to the API at once, in all processes together. */
 export const rate = Effect.flatMap(
-  Dlock.semaphore("rates-api", { permits: 3 }),
+  Dlock.semaphore("rates-api", { permits: 3, wait: "5 seconds" }),
   (api) => toTheEnd(api.withPermits(1)(slowly({ rate: 1.07 })))
 )
 
