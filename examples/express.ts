@@ -37,19 +37,23 @@ app.post("/customers/:id/charge", express.json(), async (request, response) => {
     )
     response.json(receipt)
   } catch (error) {
+    if (error === disconnected.signal.reason) return
+    console.error(error)
     if (error instanceof DlockPromise.LockAcquisitionError || error instanceof DlockPromise.BackendError) {
       response.status(503).send("Nothing was charged. Try again.")
-    } else if (error instanceof DlockPromise.LockLostError) {
+    } else { // the lock was lost, or the work threw
       response.status(500).send("The charge may have been made. Check before you try again.")
-    } else if (error !== disconnected.signal.reason) {
-      throw error
     }
   }
 })
 
 app.put("/prices/:sku", express.json(), async (request, response) => {
-  await post("prices", request.params.sku, request.body)
-  await locks.forget(`price:${request.params.sku}`) // for readers that cache it with `fanout`
+  const forget = () => locks.forget(`price:${request.params.sku}`) // for readers that cache it with `fanout`
+  await post("prices", request.params.sku, request.body).catch(async (error: unknown) => {
+    await forget().catch(console.error) // a write that throws may still have committed
+    throw error
+  })
+  await forget()
   response.sendStatus(204)
 })
 

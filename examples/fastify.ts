@@ -18,20 +18,39 @@ const redis = new Redis(process.env["REDIS_URL"] ?? "redis://localhost:6379", {
 })
 const locks = DlockPromise.make({ client: redis, logger: app.log })
 
-app.post<{ Params: { id: string } }>("/customers/:id/charge", (request, reply) => {
+// By default, Fastify sends an error's message to the client, and this one can include the address of Redis.
+app.setErrorHandler((error, request, reply) => {
+  if (!(error instanceof DlockPromise.BackendError)) throw error
+  request.log.error(error)
+  return reply.code(500).send()
+})
+
+app.post<{ Params: { id: string } }>("/customers/:id/charge", async (request, reply) => {
   // Not `request.signal`, which Fastify aborts as soon as it has read the body.
   const disconnected = new AbortController()
   reply.raw.on("close", () => disconnected.abort())
-  return locks.withLock(
-    `customer:${request.params.id}`,
-    ({ signal }) => post("charges", request.params.id, request.body, signal),
-    { wait: "5 seconds", signal: disconnected.signal }
-  )
+  try {
+    return await locks.withLock(
+      `customer:${request.params.id}`,
+      ({ signal }) => post("charges", request.params.id, request.body, signal),
+      { wait: "5 seconds", signal: disconnected.signal }
+    )
+  } catch (error) {
+    if (error === disconnected.signal.reason) return
+    request.log.error(error)
+    return error instanceof DlockPromise.LockAcquisitionError || error instanceof DlockPromise.BackendError
+      ? reply.code(503).send("Nothing was charged. Try again.")
+      : reply.code(500).send("The charge may have been made. Check before you try again.")
+  }
 })
 
 app.put<{ Params: { sku: string } }>("/prices/:sku", async (request, reply) => {
-  await post("prices", request.params.sku, request.body)
-  await locks.forget(`price:${request.params.sku}`) // for readers that cache it with `fanout`
+  const forget = () => locks.forget(`price:${request.params.sku}`) // for readers that cache it with `fanout`
+  await post("prices", request.params.sku, request.body).catch(async (error: unknown) => {
+    await forget().catch((cause) => request.log.error(cause)) // a write that throws may still have committed
+    throw error
+  })
+  await forget()
   return reply.code(204).send()
 })
 
@@ -48,7 +67,7 @@ const stopping = new Promise((resolve) => process.on("SIGINT", resolve).on("SIGT
 void stopping.then(async () => {
   await app.close() // first, because the requests in flight still need `locks`
   await locks.close()
-  await redis.quit()
+  redis.disconnect() // `quit()` would wait and then reject while Redis is down
 })
 
 // The default host, `localhost`, can have two addresses, and `app.close()` waits only for the requests to the first.

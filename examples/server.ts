@@ -1,33 +1,32 @@
 import { NodeHttpServer, NodeRuntime } from "@effect/platform-node"
 import { Config, Effect, Layer } from "effect"
-import { Dlock } from "effect-dlock"
+import { Dlock, DlockError } from "effect-dlock"
 import { HttpRouter, HttpServerResponse } from "effect/http"
 import { PrometheusMetrics } from "effect/observability"
 import { createServer } from "node:http"
 import { charge, nightly, rate, report } from "./shop.js"
 
-const busy = Effect.succeed(HttpServerResponse.empty({ status: 503 }))
+const busy = (error: unknown) => Effect.as(Effect.logWarning(error), HttpServerResponse.empty({ status: 503 }))
+
+/** Answers 503 for a busy key or an outage. The router logs other errors, such as a lost lock, and answers 500. */
+const respond = <A, E, R>(work: Effect.Effect<A, E, R>) =>
+  work.pipe(
+    Effect.flatMap((result) => HttpServerResponse.json(result)),
+    Effect.catchIf(
+      (error) => error instanceof DlockError.LockAcquisitionError || error instanceof DlockError.BackendError,
+      busy
+    )
+  )
 
 const Routes = Layer.mergeAll(
   HttpRouter.add(
     "POST",
     "/customers/:id/charge",
-    HttpRouter.params.pipe(
-      Effect.flatMap(({ id = "" }) => charge(id)),
-      Effect.flatMap((charged) => HttpServerResponse.json(charged)),
-      Effect.catchTags({ LockAcquisitionError: () => busy, BackendError: () => busy })
-    )
+    Effect.flatMap(HttpRouter.params, ({ id = "" }) => respond(charge(id)))
   ),
-  HttpRouter.add("GET", "/report", Effect.flatMap(report, (found) => HttpServerResponse.json(found))),
-  HttpRouter.add("GET", "/rate", Effect.flatMap(rate, (found) => HttpServerResponse.json(found))),
-  HttpRouter.add(
-    "GET",
-    "/ready",
-    Effect.matchEffect(Dlock.health, {
-      onFailure: () => busy,
-      onSuccess: () => Effect.succeed(HttpServerResponse.empty())
-    })
-  ),
+  HttpRouter.add("GET", "/report", respond(report)),
+  HttpRouter.add("GET", "/rate", respond(rate)),
+  HttpRouter.add("GET", "/ready", Dlock.health.pipe(Effect.as(HttpServerResponse.empty()), Effect.catch(busy))),
   PrometheusMetrics.layerHttp()
 )
 

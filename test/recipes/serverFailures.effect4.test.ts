@@ -10,9 +10,9 @@ import { waitFor } from "../support/redisSpy.js"
 import { spawnWorker } from "../support/workers.js"
 
 it.each([
-  ["express", 503],
-  ["fastify", 500]
-])("examples/%s.ts logs a failed charge, answers %i for a busy key, and serves the retry", async (name, busy) => {
+  "express",
+  "fastify"
+])("examples/%s.ts logs a failed charge, answers 503 for a busy key, and serves the retry", async (name) => {
   let charges = 0
   const payments = createServer((_, response) => response.writeHead(++charges === 1 ? 502 : 200).end("{}"))
   await once(payments.listen(0, "127.0.0.1"), "listening")
@@ -33,7 +33,7 @@ it.each([
   expect(await charge()).toBe(500)
   await waitFor(() => worker.output().includes("The payment service answered 502"))
   await using locks = DlockPromise.make({ url: env.REDIS_URL })
-  expect(await locks.withLock(`customer:${id}`, charge)).toBe(busy)
+  expect(await locks.withLock(`customer:${id}`, charge)).toBe(503)
   expect(await charge()).toBe(200)
   expect(charges).toBe(2)
 }, 90_000)
