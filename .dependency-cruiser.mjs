@@ -42,7 +42,7 @@ const rules = [
   {
     name: "ioredis-stays-in-the-driver",
     comment: "ioredis is an optional peer.",
-    from: { path: "^src/", pathNot: "^src/internal/redis/driver/" },
+    from: { path: "^src/", pathNot: "^src/internal/redis/(driver|own)/" },
     to: { path: "node_modules/ioredis" }
   },
   {

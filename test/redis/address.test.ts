@@ -8,7 +8,7 @@ import * as FastCheck from "fast-check"
 import { Cluster, Redis } from "ioredis"
 import { Redis as Redis5 } from "ioredis5"
 import { Dlock, PubSubLayer, RedisLayer } from "../../src/index.js"
-import { destinationOf } from "../../src/internal/redis/driver/address.js"
+import { destinationOf } from "../../src/internal/redis/address/address.js"
 
 const secret = "s3cret"
 

@@ -1,8 +1,8 @@
 /** What the exploration in test/machines/connections leaves out: the names of sentinels and servers. */
 import { assert, it } from "@effect/vitest"
 import type { ClientOptions } from "../../src/internal/redis/driver/clients.js"
-import { leadsTo } from "../../src/internal/redis/driver/leadsTo.js"
-import * as Machine from "../../src/internal/redis/driver/sentinelMachine.js"
+import { leadsTo } from "../../src/internal/redis/sentinel/leadsTo.js"
+import * as Machine from "../../src/internal/redis/sentinel/sentinelMachine.js"
 
 it("R64: A sentinel with two names has one vote, and is asked last if it is outvoted", () => {
   const answers = [["first", "1", "old"], ["1", "1", "old"], ["2", "2", "new"], ["3", "3", "new"]] as const

@@ -3,7 +3,7 @@ import { assert, describe, it } from "@effect/vitest"
 import * as FastCheck from "fast-check"
 import { Redis } from "ioredis"
 import type { RedisLayer } from "../../src/index.js"
-import { destinationOf } from "../../src/internal/redis/driver/address.js"
+import { destinationOf } from "../../src/internal/redis/address/address.js"
 
 const secret = "s3cret"
 

@@ -41,7 +41,7 @@ export { passOn } from "../../src/internal/lease/keep.js"
 export { acquire } from "../../src/internal/lease/multi.js"
 export { make as makeEngine } from "../../src/internal/lease/startLeases.js"
 export { make as makeConfirmedStore } from "../../src/internal/redis/confirmedStore.js"
-export { publish } from "../../src/internal/redis/connection/subscriber.js"
+export { publish } from "../../src/internal/redis/pubsub/subscriber.js"
 export * as Lua from "../../src/internal/redis/lua/generated.js"
 export { make as makeStores } from "../../src/internal/redis/redisLeaseStore.js"
 `

@@ -1,8 +1,8 @@
 /** Whether the options of `DlockPromise.make` ask for TLS, and whether its connection uses it. */
 import * as Redacted from "effect/Redacted"
 import type { Options } from "../../DlockPromise.js"
-import { readUrl } from "../redis/driver/url.js"
-import { asksForTls } from "../redis/driver/urlQuery.js"
+import { readUrl } from "../redis/address/url.js"
+import { asksForTls } from "../redis/address/urlQuery.js"
 
 const isTlsSwitch = (name: string, value: unknown): boolean =>
   asksForTls(

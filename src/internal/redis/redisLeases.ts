@@ -6,12 +6,12 @@ import * as Effect from "effect/Effect"
 import * as Key from "../port/key.js"
 import type { Store, Target } from "../port/store.js"
 import type { Fork } from "../runtime/helpers.js"
-import type { Subscriber } from "./connection/subscriber.js"
 import { inspect } from "./inspection.js"
 import { answerOf, notesOf, targetAt, withoutNotes } from "./leaseReplies.js"
 import type { Context } from "./leaseRequests.js"
 import { Acquire, DistinctLocks, Leave, TakeOver } from "./leaseRequests.js"
 import * as Lua from "./lua/generated.js"
+import type { Subscriber } from "./pubsub/subscriber.js"
 
 export interface Options extends Omit<Context, "keysOf" | "settle" | "onNotes"> {
   readonly subscriber: Pick<Subscriber, "inbox" | "probe" | "onMessage">

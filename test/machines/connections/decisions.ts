@@ -1,6 +1,6 @@
 /** The decisions that the exploration runs: the shipped ones, and faulty ones that it must reject. */
-import * as Replacement from "../../../src/internal/redis/connection/replacementMachine.js"
-import * as Sentinels from "../../../src/internal/redis/driver/sentinelMachine.js"
+import * as Replacement from "../../../src/internal/redis/lent/replacementMachine.js"
+import * as Sentinels from "../../../src/internal/redis/sentinel/sentinelMachine.js"
 
 export interface Decisions {
   readonly hear: typeof Sentinels.step

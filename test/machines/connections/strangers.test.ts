@@ -3,7 +3,7 @@
  * stranger that gets a discovered address names X or Y.
  */
 import { assert, it } from "@effect/vitest"
-import * as Machine from "../../../src/internal/redis/driver/sentinelMachine.js"
+import * as Machine from "../../../src/internal/redis/sentinel/sentinelMachine.js"
 
 const addresses = ["configured", "second", "third"]
 

@@ -2,9 +2,9 @@
  * A small world around one process: two servers, up to three sentinels, the caller's client and a duplicate. Without
  * sentinels, an address moves to the new primary. `Play` stands for the adapter and the gate, and decides nothing.
  */
-import * as Replacement from "../../../src/internal/redis/connection/replacementMachine.js"
-import type { Identity } from "../../../src/internal/redis/connection/server.js"
-import * as Sentinels from "../../../src/internal/redis/driver/sentinelMachine.js"
+import type { Identity } from "../../../src/internal/redis/driver/server.js"
+import * as Replacement from "../../../src/internal/redis/lent/replacementMachine.js"
+import * as Sentinels from "../../../src/internal/redis/sentinel/sentinelMachine.js"
 import type { Decisions } from "./decisions.js"
 
 export type Server = "A" | "B"

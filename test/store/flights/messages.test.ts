@@ -3,7 +3,7 @@ import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { inject } from "vitest"
-import { decode } from "../../../src/internal/redis/connection/messages.js"
+import { decode } from "../../../src/internal/redis/pubsub/messages.js"
 import { redis } from "../backends.js"
 import { outcome, world as worldOf } from "./world.js"
 

@@ -6,11 +6,11 @@
  */
 import type { Client, Connection } from "../driver/driver.js"
 import { databaseOf } from "../driver/driver.js"
+import type { Server } from "../driver/server.js"
+import * as Servers from "../driver/server.js"
 import * as Distrust from "./distrust.js"
 import type { Failure } from "./failure.js"
 import * as Failures from "./failure.js"
-import type { Server } from "./server.js"
-import * as Servers from "./server.js"
 import * as Tags from "./tags.js"
 
 export interface Subject {

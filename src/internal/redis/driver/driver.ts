@@ -8,7 +8,7 @@ import type * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import type { BackendError } from "../../../DlockError.js"
 import { defined } from "../../diagnostics/assert.js"
-import type { Server } from "../connection/server.js"
+import type { Server } from "./server.js"
 
 /** The driver's object for a socket. A reconnect creates a new one. */
 export interface Stream {

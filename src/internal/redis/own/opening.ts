@@ -5,8 +5,8 @@ import * as Effect from "effect/Effect"
 import { annotated } from "../../diagnostics/log.js"
 import * as Failures from "../connection/failure.js"
 import { sendWithKey } from "../connection/probeKey.js"
-import type { Client } from "./driver.js"
-import { addressOf } from "./driver.js"
+import type { Client } from "../driver/driver.js"
+import { addressOf } from "../driver/driver.js"
 
 /** The time limit of an attempt to connect, unless the program has set another. */
 export const connectMillisMax = Duration.toMillis("5 seconds")

@@ -2,14 +2,14 @@
  * Runs replacementMachine.ts for a caller's client: turns what the gate and the adapter report into its events, and
  * keeps the times and texts that go with them.
  */
+import * as Distrust from "../connection/distrust.js"
+import type { Failure } from "../connection/failure.js"
+import { probeKeyOf } from "../connection/probeKey.js"
 import type { Client, Policy } from "../driver/driver.js"
+import type { Server } from "../driver/server.js"
 import type { DatabaseCheck } from "./databaseCheck.js"
 import { watchConnection } from "./databaseCheck.js"
-import * as Distrust from "./distrust.js"
-import type { Failure } from "./failure.js"
-import { probeKeyOf } from "./probeKey.js"
 import * as Machine from "./replacementMachine.js"
-import type { Server } from "./server.js"
 
 export class ReplacementPolicy implements Policy {
   reason = "the previous one could not be used"

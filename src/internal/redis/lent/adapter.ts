@@ -1,6 +1,6 @@
 /** Gives a caller's client the shape that driver.ts describes. */
-import { abandoned } from "./driver.js"
-import type { Client, Endpoint, Handler, Stream } from "./driver.js"
+import { abandoned } from "../driver/driver.js"
+import type { Client, Endpoint, Handler, Stream } from "../driver/driver.js"
 
 /** Stands for a socket that the client does not reveal. */
 export interface AdaptedStream extends Stream {

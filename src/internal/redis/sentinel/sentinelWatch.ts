@@ -8,11 +8,11 @@ import * as Edition from "#edition"
 import * as Effect from "effect/Effect"
 import { startAfter } from "../../runtime/helpers.js"
 import * as Failures from "../connection/failure.js"
-import type { Client, ClientOptions } from "./clients.js"
-import type { Address } from "./driver.js"
-import { translate } from "./natMap.js"
+import type { Client, ClientOptions } from "../driver/clients.js"
+import type { Address } from "../driver/driver.js"
+import { translate } from "../driver/natMap.js"
+import { beforeConnecting, destroy } from "../driver/sockets.js"
 import type { Event } from "./sentinelMachine.js"
-import { beforeConnecting, destroy } from "./sockets.js"
 
 export type SentinelAddress = NonNullable<ClientOptions["sentinels"]>[number]
 

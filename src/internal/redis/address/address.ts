@@ -5,8 +5,8 @@
  */
 import { isIP } from "node:net"
 import type { ConnectionOptions } from "node:tls"
-import type { ClientOptions } from "./clients.js"
-import type { Address } from "./driver.js"
+import type { ClientOptions } from "../driver/clients.js"
+import type { Address } from "../driver/driver.js"
 import type { HostAndPort, Url } from "./url.js"
 import { isHost, isIntegerIn, isPort, readUrl, refuse, refuseUrl } from "./url.js"
 import { warningsOf } from "./urlWarnings.js"

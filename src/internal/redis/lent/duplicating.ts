@@ -4,11 +4,11 @@ import * as Effect from "effect/Effect"
 import { detached } from "../../runtime/background.js"
 import { startAfter } from "../../runtime/helpers.js"
 import { isRefusal } from "../connection/failure.js"
-import type { ReplacementPolicy } from "../connection/replacementPolicy.js"
-import * as Servers from "../connection/server.js"
+import * as Servers from "../driver/server.js"
+import { reconnectDelay } from "../own/opening.js"
+import type { Opinion } from "../sentinel/sentinelMachine.js"
 import { Adapter } from "./adapter.js"
-import { reconnectDelay } from "./opening.js"
-import type { Opinion } from "./sentinelMachine.js"
+import type { ReplacementPolicy } from "./replacementPolicy.js"
 
 export interface Duplicate<C> {
   readonly client: C

@@ -1,5 +1,5 @@
 /** What to tell the user about a URL that works, but perhaps not as its author expects. */
-import type { ClientOptions } from "./clients.js"
+import type { ClientOptions } from "../driver/clients.js"
 import type { Url } from "./url.js"
 
 /** `dlock` prints the log lines that begin with these words. */

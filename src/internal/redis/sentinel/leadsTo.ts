@@ -1,8 +1,8 @@
 /** Compares the other end of a socket with a server that a sentinel names. */
 import { lookup } from "node:dns/promises"
 import { BlockList, isIP, isIPv6 } from "node:net"
-import type { Client, ClientOptions } from "./clients.js"
-import { translate } from "./natMap.js"
+import type { Client, ClientOptions } from "../driver/clients.js"
+import { translate } from "../driver/natMap.js"
 
 /** `server` is `host:port`, as the sentinel has it. Resolves to undefined if the host is unknown. */
 export const leadsTo = async (

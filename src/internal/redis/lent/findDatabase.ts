@@ -1,7 +1,7 @@
 /** Finds the database of a client that does not know it (R53, verified replacements). */
+import { probeKeyOf } from "../connection/probeKey.js"
+import * as Tags from "../connection/tags.js"
 import type { Client } from "../driver/driver.js"
-import { probeKeyOf } from "./probeKey.js"
-import * as Tags from "./tags.js"
 
 /**
  * Returns the database of the connection: the one whose size changes when the script adds a key. This needs only the

@@ -6,9 +6,9 @@
  *     ^           |            |              |
  *     +------ Returning <------+--------- Rejected
  */
-import type { Opinion } from "../driver/sentinelMachine.js"
-import type { Identity } from "./server.js"
-import * as Servers from "./server.js"
+import type { Identity } from "../driver/server.js"
+import * as Servers from "../driver/server.js"
+import type { Opinion } from "../sentinel/sentinelMachine.js"
 
 export type Phase =
   | "Client"

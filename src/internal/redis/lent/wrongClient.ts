@@ -1,7 +1,7 @@
 /** Checks the client that a caller passes to a layer. If it is the wrong kind, the error names the layer to use. */
 import * as Effect from "effect/Effect"
 import * as Predicate from "effect/Predicate"
-import { mayHoldPassword } from "./address.js"
+import { mayHoldPassword } from "../address/address.js"
 
 type Kind =
   | "promise"

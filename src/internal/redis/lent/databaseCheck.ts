@@ -1,13 +1,13 @@
 /** Keeps the connections of a caller's client in one database (R53, verified replacements). */
+import * as Distrust from "../connection/distrust.js"
+import type { Failure } from "../connection/failure.js"
+import * as Failures from "../connection/failure.js"
+import { probeKeyOf } from "../connection/probeKey.js"
+import * as Tags from "../connection/tags.js"
 import type { Client } from "../driver/driver.js"
 import { databaseOf } from "../driver/driver.js"
-import * as Distrust from "./distrust.js"
-import type { Failure } from "./failure.js"
-import * as Failures from "./failure.js"
 import type { Found } from "./findDatabase.js"
 import { findDatabase } from "./findDatabase.js"
-import { probeKeyOf } from "./probeKey.js"
-import * as Tags from "./tags.js"
 
 /** Selects a database on the replacement. */
 export type MoveTo = (database: number) => Promise<unknown>
