@@ -30,7 +30,7 @@ execFileSync(process.execPath, ["scripts/build.mjs"], { cwd: checkout })
 /** The simulation of 4.0.0 had no list of what it needs from the library. */
 const ofFirstRelease = `
 export { BackendError } from "../../src/DlockError.js"
-export * as Fanout from "../../src/internal/api/fanout.js"
+export * as Fanout from "../../src/internal/api/fanout/fanout.js"
 export { guard } from "../../src/internal/api/guard.js"
 export { Handle } from "../../src/internal/api/handle.js"
 export { decode as decodeOptions } from "../../src/internal/api/options.js"

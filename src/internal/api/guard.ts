@@ -7,8 +7,8 @@ import type { LockLostError } from "../../DlockError.js"
 import type { Restore } from "../lease/leaseEngine.js"
 import { canInterruptInPlace } from "../runtime/assumptions.js"
 import { Forks, interruptFamily } from "./forks.js"
-import type { BoundLease } from "./holds.js"
-import * as Holds from "./holds.js"
+import type { BoundLease } from "./holds/holds.js"
+import * as Holds from "./holds/holds.js"
 import { warnOfOverrun } from "./overrun.js"
 
 /**

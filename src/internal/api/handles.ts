@@ -16,7 +16,7 @@ import { atCallSite, callSite } from "./callSite.js"
 import type { CallSite } from "./callSite.js"
 import { withErrorsNamed } from "./errorNames.js"
 import { guard } from "./guard.js"
-import type { BoundLease } from "./holds.js"
+import type { BoundLease } from "./holds/holds.js"
 import { finiteMillis } from "./options.js"
 import { release } from "./release.js"
 

@@ -6,7 +6,7 @@ import { overrunMillis } from "../engine/limits.js"
 import { isLost } from "../lease/leaseMachine.js"
 import type { LiveLease } from "../lease/leaseScheduler.js"
 import { startAfter } from "../runtime/helpers.js"
-import type { BoundLease } from "./holdIndex.js"
+import type { BoundLease } from "./holds/holdIndex.js"
 
 /** The last warning about each lease, which can guard many effects. */
 const warned = new WeakMap<LiveLease, string>()

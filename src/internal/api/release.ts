@@ -10,9 +10,9 @@ import type { Engine } from "../lease/leaseEngine.js"
 import { renameError } from "./errorNames.js"
 import type { Forks } from "./forks.js"
 import { failWithLoss } from "./guard.js"
-import type { BoundLease, Hold } from "./holds.js"
-import * as Holds from "./holds.js"
-import * as LostHolds from "./lostHolds.js"
+import type { BoundLease, Hold } from "./holds/holds.js"
+import * as Holds from "./holds/holds.js"
+import * as LostHolds from "./holds/lostHolds.js"
 
 type ReleaseError = LockLostError | BackendError
 

@@ -4,7 +4,7 @@
  * Finding the locks around a fiber visits all of its services, and losses are rare. So a listener finds them only once
  * this process has a lost lock.
  */
-import { isLost } from "../lease/leaseMachine.js"
+import { isLost } from "../../lease/leaseMachine.js"
 import type { Hold, HoldIndex } from "./holdIndex.js"
 
 /** The holds of one fiber, and which of their losses concern the listener. */

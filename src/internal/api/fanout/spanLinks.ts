@@ -2,7 +2,7 @@
 import * as Edition from "#edition"
 import * as Effect from "effect/Effect"
 import * as Tracer from "effect/Tracer"
-import { lengthOf } from "../flight/payload.js"
+import { lengthOf } from "../../flight/payload.js"
 
 /** The trace id, the span id, and whether the span is sampled. Version 4.0 separates them with dashes. */
 const spanPattern = /^([0-9a-f]{32})-?([0-9a-f]{16})-?([01])$/

@@ -3,11 +3,11 @@ import * as Edition from "#edition"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import { identity } from "effect/Function"
-import { FanoutError } from "../../DlockError.js"
-import { sleep } from "../engine/clock.js"
-import { stacklessError } from "../port/errors.js"
-import type { FlightName, SharedJob, Wait } from "./sharedJob.js"
-import { ByFlight, jobOf, running } from "./sharedJob.js"
+import { FanoutError } from "../../../DlockError.js"
+import { sleep } from "../../engine/clock.js"
+import { stacklessError } from "../../port/errors.js"
+import type { FlightName, SharedJob, Wait } from "../holds/sharedJob.js"
+import { ByFlight, jobOf, running } from "../holds/sharedJob.js"
 
 /**
  * Whether the current job waits for a call, if the call's fiber cannot show that. `inferred`: the call has only

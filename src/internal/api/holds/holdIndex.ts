@@ -1,8 +1,8 @@
 /** The leases that one fiber or one scope holds. */
 import type * as Effect from "effect/Effect"
-import type { Engine } from "../lease/leaseEngine.js"
-import type { LiveLease } from "../lease/leaseScheduler.js"
-import type { Claim } from "../port/store.js"
+import type { Engine } from "../../lease/leaseEngine.js"
+import type { LiveLease } from "../../lease/leaseScheduler.js"
+import type { Claim } from "../../port/store.js"
 
 /** Identifies the store and the prefix of a service. Services with the same realm wait for each other. */
 export type Realm = string | object

@@ -3,8 +3,8 @@ import * as Edition from "#edition"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Iterable from "effect/Iterable"
-import type { Flight } from "../flight/flight.js"
-import type { Flights } from "../flight/flightEngine.js"
+import type { Flight } from "../../flight/flight.js"
+import type { Flights } from "../../flight/flightEngine.js"
 import type { Realm } from "./holds.js"
 
 /** An id, and the store and prefix in which it counts. */

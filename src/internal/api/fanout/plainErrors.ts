@@ -4,8 +4,8 @@ import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
-import { logWarning, quoted } from "../diagnostics/log.js"
-import { isDlockError } from "../diagnostics/ownErrors.js"
+import { logWarning, quoted } from "../../diagnostics/log.js"
+import { isDlockError } from "../../diagnostics/ownErrors.js"
 
 const warned = new WeakSet<object>()
 
