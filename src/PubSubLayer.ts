@@ -16,8 +16,8 @@ import { asDeclared, asIoredis } from "./internal/redis/driver/clients.js"
 import { lend } from "./internal/redis/lent/lentIoredis.js"
 import { checkClient } from "./internal/redis/lent/wrongClient.js"
 import { outsideRequest } from "./internal/runtime/background.js"
-import { lazy } from "./internal/runtime/helpers.js"
 import { Sharing } from "./internal/runtime/sharing.js"
+import { lazy } from "./internal/util/values.js"
 import { Redis } from "./RedisLayer.js"
 
 /**

@@ -1,4 +1,4 @@
-/** The counterpart of `src/internal/runtime/effectInternals.ts` for Effect 3. */
+/** The counterpart of `src/internal/effectInternals.ts` for Effect 3. */
 import * as Cause from "effect3/Cause"
 import type * as Context from "effect3/Context"
 import type * as Effect from "effect3/Effect"

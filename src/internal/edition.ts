@@ -21,7 +21,7 @@ import * as Schema from "effect/Schema"
 import type * as Scope from "effect/Scope"
 
 /** @internal */
-export * as Internals from "./runtime/effectInternals.js"
+export * as Internals from "./effectInternals.js"
 
 export type DurationInput = Duration.Input
 export type ConfigError = Config.ConfigError

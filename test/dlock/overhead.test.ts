@@ -9,7 +9,7 @@ import * as Scope from "effect/Scope"
 import * as TestClock from "effect/testing/TestClock"
 import { Dlock } from "../../src/index.js"
 import { isHeldInProcess } from "../../src/internal/lease/heldKeys.js"
-import { currentFiber } from "../../src/internal/runtime/helpers.js"
+import { currentFiber } from "../../src/internal/runtime/fibers.js"
 import { newKey } from "../support/world.js"
 
 /** Counts how often it is copied or searched. */

@@ -3,7 +3,7 @@ import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { setImmediate as nextTurn } from "node:timers/promises"
 import { Dlock } from "../../src/index.js"
-import { currentFiber } from "../../src/internal/runtime/helpers.js"
+import { currentFiber } from "../../src/internal/runtime/fibers.js"
 import { collectGarbage } from "../support/garbage.js"
 
 it.live("Locks in a long-lived scope do not keep the ended fibers that acquired them", () =>

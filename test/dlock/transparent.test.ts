@@ -9,7 +9,7 @@ import * as Fiber from "effect/Fiber"
 import * as Scope from "effect/Scope"
 import * as TestClock from "effect/testing/TestClock"
 import { Dlock } from "../../src/index.js"
-import { currentFiber } from "../../src/internal/runtime/helpers.js"
+import { currentFiber } from "../../src/internal/runtime/fibers.js"
 import * as FastCheck from "../support/fastCheck.js"
 
 const leaves = ["observe", "sleep", "annotate", "set", "fail", "die", "closeOwnScope", "interruptSelf"] as const

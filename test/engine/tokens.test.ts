@@ -1,5 +1,5 @@
 import { assert, it } from "@effect/vitest"
-import * as Tokens from "../../src/internal/runtime/tokens.js"
+import * as Tokens from "../../src/internal/util/tokens.js"
 
 it("R11, R19: Tokens are different UUIDs with 22 random digits, and only their service recognizes them", () => {
   const [own, other] = [Tokens.make("-"), Tokens.make("")]

@@ -8,7 +8,7 @@ import type { Failure } from "../../src/internal/redis/connection/failure.js"
 import { layerClosed } from "../../src/internal/redis/connection/failure.js"
 import type { Link } from "../../src/internal/redis/connection/link.js"
 import { Confirmer } from "../../src/internal/redis/replicas.js"
-import { currentFiber } from "../../src/internal/runtime/helpers.js"
+import { currentFiber } from "../../src/internal/runtime/fibers.js"
 import { playStore } from "./playedLink.js"
 
 const redirected: Failure = { reason: "Refused", outcome: "NotApplied", cause: new Error("ASK 1 host:1") }

@@ -11,7 +11,7 @@ import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import { MultiLockError } from "../../DlockError.js"
 import { isDlockError } from "../diagnostics/ownErrors.js"
-import { lazy } from "../runtime/helpers.js"
+import { lazy } from "../util/values.js"
 
 /** The runtime formats `stack` only when it is read. */
 export interface CallSite {

@@ -5,7 +5,7 @@ import { logWarning, quoted } from "../diagnostics/log.js"
 import { overrunMillis } from "../engine/limits.js"
 import { isLost } from "../lease/leaseMachine.js"
 import type { LiveLease } from "../lease/leaseScheduler.js"
-import { startAfter } from "../runtime/helpers.js"
+import { startAfter } from "../runtime/fibers.js"
 import type { BoundLease } from "./holds/holdIndex.js"
 
 /** The last warning about each lease, which can guard many effects. */

@@ -8,7 +8,7 @@ import * as Edition from "#edition"
 import * as Effect from "effect/Effect"
 import * as Metric from "effect/Metric"
 import type * as Scope from "effect/Scope"
-import { lazy } from "../runtime/helpers.js"
+import { lazy } from "../util/values.js"
 import { logWarning, quoted } from "./log.js"
 
 type Add = ReturnType<typeof Edition.adderOf>

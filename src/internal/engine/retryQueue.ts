@@ -13,7 +13,7 @@ import type { BackendError } from "../../DlockError.js"
 import { logIfDefect } from "../diagnostics/defects.js"
 import type { Failed } from "../port/store.js"
 import { detached } from "../runtime/background.js"
-import { makeFork } from "../runtime/helpers.js"
+import { makeFork } from "../runtime/fibers.js"
 import { monotonic } from "./clock.js"
 import { closeWithin, retryDelayMillis, retryDelayMillisMax } from "./limits.js"
 

@@ -17,7 +17,7 @@ import * as Schema from "effect/Schema"
 import { FanoutError } from "../../DlockError.js"
 import { headlineOf, messageOf } from "../diagnostics/foreignErrors.js"
 import { stacklessError } from "../port/errors.js"
-import { lazy, parseJson } from "../runtime/helpers.js"
+import { lazy, parseJson } from "../util/values.js"
 import { whyNotJson } from "./jsonCheck.js"
 import { flattenDefect, flattenFailure, restoreDefect, restoreFailure } from "./storedErrors.js"
 

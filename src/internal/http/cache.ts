@@ -14,7 +14,7 @@ import type * as Dlock from "../../Dlock.js"
 import type { BackendError, FanoutError, InvalidKeyError } from "../../DlockError.js"
 import type * as Fanout from "../../Fanout.js"
 import { logWarning } from "../diagnostics/log.js"
-import { makeSecret } from "../runtime/tokens.js"
+import { makeSecret } from "../util/tokens.js"
 import * as Freshness from "./freshness.js"
 import * as Outcome from "./storedResponse.js"
 

@@ -11,7 +11,7 @@ import * as HttpEffect from "effect/http/HttpEffect"
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import { assumption, warnOfEffect } from "../runtime/assumptions.js"
-import { lazy } from "../runtime/helpers.js"
+import { lazy } from "../util/values.js"
 import type { Redaction } from "./redaction.js"
 import { fromNames, toNames } from "./redaction.js"
 

@@ -6,7 +6,7 @@ import { AsyncLocalStorage, AsyncResource } from "node:async_hooks"
 import type { Job } from "../../DlockPromise.js"
 import type { Enclosure } from "../api/reentrancy.js"
 import { Thrown } from "../diagnostics/foreignErrors.js"
-import { lazy } from "../runtime/helpers.js"
+import { lazy } from "../util/values.js"
 
 /** One run of a job. */
 export class Run implements Enclosure {

@@ -2,7 +2,7 @@
 import * as Edition from "#edition"
 import * as Effect from "effect/Effect"
 import { metrics } from "../diagnostics/telemetry.js"
-import { groupBy } from "../runtime/helpers.js"
+import { groupBy } from "../util/values.js"
 
 /** The label of a singleton is a key of the user. */
 const escaped = (text: string): string => text.replace(/[\\"]/g, "\\$&").replaceAll("\n", "\\n")

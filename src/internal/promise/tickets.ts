@@ -4,7 +4,7 @@ import * as Redacted from "effect/Redacted"
 import * as Schema from "effect/Schema"
 import type { Ticket } from "../../Ticket.js"
 import { schema } from "../api/ticket.js"
-import { parseJson } from "../runtime/helpers.js"
+import { parseJson } from "../util/values.js"
 
 export const encode = (ticket: Ticket): string => JSON.stringify(Schema.encodeSync(schema)(ticket))
 

@@ -16,8 +16,8 @@ import * as Limits from "../engine/limits.js"
 import * as Errors from "../port/errors.js"
 import { stacklessError } from "../port/errors.js"
 import type { Stores } from "../port/stores.js"
-import type { Fork } from "../runtime/helpers.js"
-import { lazy } from "../runtime/helpers.js"
+import type { Fork } from "../runtime/fibers.js"
+import { lazy } from "../util/values.js"
 import { Refusals } from "./refusals.js"
 
 export interface Member {

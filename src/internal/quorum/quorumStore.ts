@@ -29,7 +29,7 @@ import type {
   Waiting
 } from "../port/store.js"
 import type { Stores } from "../port/stores.js"
-import { currentFiber, makeFork } from "../runtime/helpers.js"
+import { currentFiber, makeFork } from "../runtime/fibers.js"
 import { Ballot, firstClaim, voteOf } from "./ballot.js"
 import type { ElectionContext, MemberAnswers, Verdict } from "./election.js"
 import { answerOf, countVotes, elect, electWithoutQueue } from "./election.js"

@@ -1,6 +1,6 @@
 /** The wire format of a batch: the arguments that run.lua, runFlights.lua and runReads.lua read, and their reply. */
 import * as Option from "effect/Option"
-import { parseJson } from "../runtime/helpers.js"
+import { parseJson } from "../util/values.js"
 import * as Lua from "./lua/generated.js"
 import { toWhole } from "./script.js"
 

@@ -5,7 +5,7 @@
 import * as Effect from "effect/Effect"
 import * as Key from "../port/key.js"
 import type { Store, Target } from "../port/store.js"
-import type { Fork } from "../runtime/helpers.js"
+import type { Fork } from "../runtime/fibers.js"
 import { inspect } from "./inspection.js"
 import { answerOf, notesOf, targetAt, withoutNotes } from "./leaseReplies.js"
 import type { Context } from "./leaseRequests.js"

@@ -7,7 +7,7 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import { logWarning } from "../diagnostics/log.js"
-import { currentFiber } from "./helpers.js"
+import { currentFiber } from "./fibers.js"
 
 /** Runs the synchronous `check` at the first use. If it does not succeed with `true`, logs the consequence once. */
 export const assumption = (check: Effect.Effect<boolean, unknown>, consequence: string): Effect.Effect<boolean> => {

@@ -7,8 +7,8 @@
 import * as Edition from "#edition"
 import * as Arr from "effect/Array"
 import * as Context from "effect/Context"
-import { lazy } from "../../runtime/helpers.js"
-import { makeSecret } from "../../runtime/tokens.js"
+import { makeSecret } from "../../util/tokens.js"
+import { lazy } from "../../util/values.js"
 import type { HoldIndex } from "./holdIndex.js"
 
 /** A program can load two copies of the library, whose keys in a context must differ. */

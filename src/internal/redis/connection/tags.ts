@@ -3,8 +3,8 @@
  * one lost or extra reply each command gets that of another. A request therefore carries a tag, which the server
  * returns with the reply.
  */
-import { lazy } from "../../runtime/helpers.js"
-import { makeSecret } from "../../runtime/tokens.js"
+import { makeSecret } from "../../util/tokens.js"
+import { lazy } from "../../util/values.js"
 import type { Client } from "../driver/driver.js"
 import { sendWithKey } from "./probeKey.js"
 

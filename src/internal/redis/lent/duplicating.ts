@@ -2,7 +2,7 @@
 import * as Edition from "#edition"
 import * as Effect from "effect/Effect"
 import { detached } from "../../runtime/background.js"
-import { startAfter } from "../../runtime/helpers.js"
+import { startAfter } from "../../runtime/fibers.js"
 import { isRefusal } from "../connection/failure.js"
 import * as Servers from "../driver/server.js"
 import { reconnectDelay } from "../own/opening.js"

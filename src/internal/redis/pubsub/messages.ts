@@ -8,7 +8,7 @@ import * as Schema from "effect/Schema"
 import type { FlightEvent } from "../../port/flightStore.js"
 import type { Notice } from "../../port/inbox.js"
 import type { InboxEvent } from "../../port/store.js"
-import { lazy } from "../../runtime/helpers.js"
+import { lazy } from "../../util/values.js"
 
 /**
  * The longest message is an outcome of 65,536 bytes (redis/lua/flight.lua). One with 64 grants, the most that a script

@@ -6,7 +6,7 @@
  */
 import * as Edition from "#edition"
 import * as Effect from "effect/Effect"
-import { startAfter } from "../../runtime/helpers.js"
+import { startAfter } from "../../runtime/fibers.js"
 import * as Failures from "../connection/failure.js"
 import type { Client, ClientOptions } from "../driver/clients.js"
 import type { Address } from "../driver/driver.js"

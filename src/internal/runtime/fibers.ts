@@ -1,34 +1,10 @@
-/** Small utilities that Effect does not have. */
+/** Starts fibers in the background, and finds the current one. */
 import * as Edition from "#edition"
 import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
-import * as Option from "effect/Option"
 import type * as Scope from "effect/Scope"
 import { logIfDefect } from "../diagnostics/defects.js"
 import { detached } from "./background.js"
-
-/** Creates a value at its first use. Imports stay cheap, because few programs use everything. */
-export const lazy = <A extends object | string>(make: () => A): () => A => {
-  let made: A | undefined
-  return () => made ??= make()
-}
-
-/** Groups items in their order. Node 20 lacks `Map.groupBy`. */
-export const groupBy = <A, K>(items: Iterable<A>, keyOf: (item: A) => K): Map<K, Array<A>> => {
-  const groups = new Map<K, Array<A>>()
-  for (const item of items) {
-    const key = keyOf(item)
-    const group = groups.get(key)
-    if (group === undefined) groups.set(key, [item])
-    else group.push(item)
-  }
-  return groups
-}
-
-/** Leaves out the options that are `undefined`, so that they do not override a default in a spread. */
-export const withoutUndefined = <O extends object>(options: O | undefined): Partial<O> =>
-  // SAFETY: these are some of the entries of O.
-  Object.fromEntries(Object.entries(options ?? {}).filter(([, value]) => value !== undefined)) as Partial<O>
 
 /** The fiber that runs the effect. */
 export const currentFiber = Effect.withFiber<Edition.AnyFiber>((fiber) => Effect.succeed(fiber))
@@ -52,6 +28,3 @@ export const startAfter = (start: Edition.Start<never>, millis: number, effect: 
   const timer = start(Effect.delay(effect, millis))
   return () => Edition.interrupt(timer)
 }
-
-/** `None` if the text is not JSON. */
-export const parseJson = Option.liftThrowable((text: string): unknown => JSON.parse(text))

@@ -7,7 +7,7 @@ import * as Cause from "effect/Cause"
 import type * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
-import { makeSecret } from "./tokens.js"
+import { makeSecret } from "./util/tokens.js"
 
 type AnyFiber = Fiber.Fiber<unknown, unknown> & { readonly _children?: ReadonlySet<AnyFiber> | undefined }
 
