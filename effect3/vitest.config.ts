@@ -25,7 +25,7 @@ const projects = [
   {
     name: "core",
     include: [
-      ...testsIn("dlock", "fanout", "http", "promise", "rule"),
+      ...testsIn("dlock", "fanout", "http", "promise", "lockLifetime"),
       "test/redis/{address,sharedUrl}.test.ts",
       "test/released/handWritten.test.ts"
     ],

@@ -7,7 +7,7 @@ import { Flights } from "../../src/internal/flight/flightEngine.js"
 import * as FlightMachine from "../../src/internal/flight/flightMachine.js"
 import * as LeaseMachine from "../../src/internal/lease/leaseMachine.js"
 import { LeaseScheduler } from "../../src/internal/lease/leaseScheduler.js"
-import { ttl, World } from "../rule/world.js"
+import { ttl, World } from "../lockLifetime/world.js"
 
 afterEach(() => void vi.restoreAllMocks())
 

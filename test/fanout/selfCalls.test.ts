@@ -6,7 +6,7 @@ import * as Fiber from "effect/Fiber"
 import { vi } from "vitest"
 import type { DlockPromise } from "../../src/index.js"
 import { ByFlight } from "../../src/internal/api/holds/sharedJob.js"
-import { ttl, World } from "../rule/world.js"
+import { ttl, World } from "../lockLifetime/world.js"
 
 /** How and when a call ends that a promise job makes for its own id after 100 ms. */
 const innerCall = async (jobMillis: number, maxRun?: number, options?: DlockPromise.InstanceOptions) => {

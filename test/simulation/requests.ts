@@ -15,7 +15,7 @@ const semaphore = ({ limits }: Habits, { random }: World): Claim => {
   return { kind: "semaphore", key: "permits", permits: random.chance(0.3) ? limit : 1 + random.index(limit), limit }
 }
 
-/** Matches the claims in src/internal/api/readWriteLock.ts. */
+/** Matches the claims in src/internal/api/semaphore.ts. */
 const readWrite = ({ random }: World): Claim => ({
   kind: "readWriteLock",
   key: "rw",

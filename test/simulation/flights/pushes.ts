@@ -7,8 +7,8 @@ import * as Option from "effect/Option"
 import type * as Dlock from "../../../src/Dlock.js"
 import type { Process } from "../process.js"
 import type { World } from "../world.js"
-import type { FlightHabits } from "./habits.js"
-import { keepOf, maxRunOf } from "./habits.js"
+import type { FlightHabits } from "./profile.js"
+import { keepOf, maxRunOf } from "./profile.js"
 
 type Said = { readonly run: string }
 

@@ -9,10 +9,10 @@ import type { Flights } from "../../../src/internal/flight/flightEngine.js"
 import type { FlightStore } from "../../../src/internal/port/flightStore.js"
 import { isAtLeast } from "../library.js"
 import type { Member, World } from "../world.js"
-import type { FlightHabits } from "./habits.js"
-import { keepOf, maxRunOf } from "./habits.js"
 import type { Asker, Run } from "./judge.js"
 import type { Limits, Refresh } from "./limitJudge.js"
+import type { FlightHabits } from "./profile.js"
+import { keepOf, maxRunOf } from "./profile.js"
 import { push, pushId } from "./pushes.js"
 
 /** How late a caller can receive its result. Allows for late timers and the work queued behind them. */

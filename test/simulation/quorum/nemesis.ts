@@ -2,8 +2,8 @@
 import type { Process } from "../process.js"
 import type { World } from "../world.js"
 import type { Node } from "./node.js"
-import type { Weather } from "./weather.js"
-import { mayHappen } from "./weather.js"
+import type { Weather } from "./scenario.js"
+import { mayHappen } from "./scenario.js"
 import type { Wire } from "./wire.js"
 
 export interface Running {
