@@ -30,7 +30,7 @@ execFileSync(process.execPath, ["scripts/build.mjs"], { cwd: checkout })
 /** The simulation of 4.0.0 had no list of what it needs from the library. */
 const ofFirstRelease = `
 export { BackendError } from "../../src/DlockError.js"
-export * as Fanout from "../../src/internal/api/fanout/fanout.js"
+export * as Fanout from "../../src/internal/api/fanout.js"
 export { guard } from "../../src/internal/api/guard.js"
 export { Handle } from "../../src/internal/api/handle.js"
 export { decode as decodeOptions } from "../../src/internal/api/options.js"
@@ -41,7 +41,7 @@ export { passOn } from "../../src/internal/lease/keep.js"
 export { acquire } from "../../src/internal/lease/multi.js"
 export { make as makeEngine } from "../../src/internal/lease/startLeases.js"
 export { make as makeConfirmedStore } from "../../src/internal/redis/confirmedStore.js"
-export { publish } from "../../src/internal/redis/pubsub/subscriber.js"
+export { publish } from "../../src/internal/redis/connection/subscriber.js"
 export * as Lua from "../../src/internal/redis/lua/generated.js"
 export { make as makeStores } from "../../src/internal/redis/redisLeaseStore.js"
 `
