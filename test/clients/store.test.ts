@@ -15,7 +15,7 @@ import { keysOf, openClient } from "../store/backends.js"
 import * as FlightSuite from "../store/flights/flights.suite.js"
 import { suite } from "../store/leases.suite.js"
 import type { Server } from "../store/world.js"
-import { patiently } from "../store/world.js"
+import { restartIfSlow } from "../store/world.js"
 import { elapse } from "../support/elapse.js"
 import { nextTold } from "../support/inbox.js"
 import { waitFor } from "../support/redisSpy.js"
@@ -54,7 +54,7 @@ const serverOn = (layer: Layer.Layer<RedisLayer.Redis>): Effect.Effect<Server, n
 
 const options = {
   theorem: (name: string, body: () => Effect.Effect<void, unknown, Scope.Scope>) =>
-    it.live(name, () => patiently(body())),
+    it.live(name, () => restartIfSlow(body())),
   elapse
 }
 

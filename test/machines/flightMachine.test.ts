@@ -337,7 +337,7 @@ describe("a follower", () => {
 
   it("An alarm that rings too early changes nothing", () => becomes(following(), at(2_999, "Due"), following()))
 
-  it("A patient follower repeats a refresh that failed", () =>
+  it("A follower that waits for the connection repeats a refresh that failed", () =>
     becomes(
       following({ refreshAt: Infinity, lastRefreshAt: 3_000 }),
       at(3_100, heard(3_000, failed)),

@@ -1,4 +1,4 @@
-/** Which members of a quorum get the `leave` of a flight, when the first member for its id is not the keeper. */
+/** Which members of a quorum get the `leave` of a flight, when the first member for its id does not store it. */
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import type { RetryQueue } from "../../src/internal/engine/retryQueue.js"
@@ -23,14 +23,14 @@ const setup = () => {
 
 const returning = { id: "id", token: "A", returnsRevalidation: true }
 
-it.effect("R56: On a quorum, a token that never joined returns a refresh to the keeper", () =>
+it.effect("R56: On a quorum, a token that never joined gives up its revalidation at the member that stores the flight", () =>
   Effect.gen(function*() {
     const { flights, quorum } = setup()
     yield* flights.leave(returning)
     assert.deepStrictEqual(quorum.left, [1])
   }))
 
-it.effect("R56: On a quorum, a token returns a refresh to the keeper, and leaves the member where it has joined", () =>
+it.effect("R56: On a quorum, a token gives up its revalidation at the member that stores the flight, and also leaves where it joined", () =>
   Effect.gen(function*() {
     const { flights, quorum } = setup()
     const terms = { ttlMillis: 1_000, keepMillis: 0, acceptsFailure: false, waitsForConnection: true }

@@ -22,7 +22,7 @@ import { queue } from "../store/suites/queue.suite.js"
 import { refreshing } from "../store/suites/refreshing.suite.js"
 import { steps } from "../store/suites/stepLimits.suite.js"
 import type { Backend, Server } from "../store/world.js"
-import { patiently } from "../store/world.js"
+import { restartIfSlow } from "../store/world.js"
 import { elapse } from "../support/elapse.js"
 import { nextTold } from "../support/inbox.js"
 import type { Clustered } from "./topologies.js"
@@ -94,7 +94,7 @@ for (const [name, connect] of Object.entries(clients)) {
   const backend: Backend = {
     make,
     theorem: (name, body, exceptOn) => {
-      if (exceptOn !== "a cluster") it.live(name, () => patiently(body()))
+      if (exceptOn !== "a cluster") it.live(name, () => restartIfSlow(body()))
     },
     elapse
   }

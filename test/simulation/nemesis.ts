@@ -13,19 +13,19 @@ export interface Hands {
   readonly close: (member: Member) => void
 }
 
-type Trouble = (world: World, hands: Hands) => void
+type Fault = (world: World, hands: Hands) => void
 
 const someone = (world: World): Member | undefined => {
   const running = world.members.filter(({ process }) => process.state === "running")
   return running.length === 0 ? undefined : world.random.pick(running)
 }
 
-const toSomeone = (act: (member: Member, world: World, hands: Hands) => void): Trouble => (world, hands) => {
+const toSomeone = (act: (member: Member, world: World, hands: Hands) => void): Fault => (world, hands) => {
   const member = someone(world)
   if (member) act(member, world, hands)
 }
 
-const pause = (millisMax: number, frozen: boolean): Trouble =>
+const pause = (millisMax: number, frozen: boolean): Fault =>
   toSomeone((member, world) => {
     const { process } = member
     process.host.pause()
@@ -39,7 +39,7 @@ const pause = (millisMax: number, frozen: boolean): Trouble =>
   })
 
 /** Stops the server for a while. Before it restarts, `change` can alter its data or replace it. */
-const outage = (change: (world: World) => void): Trouble => (world) => {
+const outage = (change: (world: World) => void): Fault => (world) => {
   const { server } = world
   if (!server.isUp) return
   server.stop()
@@ -74,7 +74,7 @@ const aheadMillis = ({ random }: World): number => random.chance(0.5) ? 0 : Math
 /** How long an old primary keeps serving. Short enough that its grants expire within a grace period. */
 const oldPrimaryMillis = 2_000
 
-export const troubles: Readonly<Record<string, Trouble>> = {
+export const faults: Readonly<Record<string, Fault>> = {
   "requests stall": toSomeone(({ process, redis }, world) => {
     world.log(process.name, () => "is not heard")
     redis.toServer.heldUntil = world.now + world.random.between(50, 3_000)
@@ -204,7 +204,7 @@ const ofScripts = new Set(["calls refused", "memory full", "key evicted"])
 /** Injects faults until the world closes. */
 export const unleash = (world: World, hands: Hands): void => {
   const { random } = world
-  const all = Object.keys(troubles).filter((kind) => world.seed % 2 === 0 || !ofScripts.has(kind))
+  const all = Object.keys(faults).filter((kind) => world.seed % 2 === 0 || !ofScripts.has(kind))
   const kinds = all.filter(() => random.chance(0.25))
   if (kinds.length === 0) kinds.push(random.pick(all))
   if (random.chance(0.4)) world.rates.messageLost = random.pick([0.02, 0.2, 1])
@@ -213,14 +213,14 @@ export const unleash = (world: World, hands: Hands): void => {
   if (world.seed % 5 === 0) world.rates.replyStray = 0.03
   if (random.chance(0.3)) world.lateTimers = 0.05
   world.hadLateTimers = world.lateTimers > 0
-  world.log("", () => `troubles: ${kinds.join(", ")}; ${JSON.stringify(world.rates)}`)
+  world.log("", () => `faults: ${kinds.join(", ")}; ${JSON.stringify(world.rates)}`)
   const everyMillis = random.pick([300, 1_000, 2_500])
   const next = (): void => {
     world.after(random.between(0, 2 * everyMillis), () => {
       if (world.isClosing) return
       const kind = random.pick(kinds)
       world.count(kind)
-      troubles[kind]!(world, hands)
+      faults[kind]!(world, hands)
       next()
     })
   }

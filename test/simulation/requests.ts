@@ -5,12 +5,12 @@ import type { LeaseRequest } from "../../src/internal/lease/leaseEngine.js"
 import * as Key from "../../src/internal/port/key.js"
 import type { Claim, Target } from "../../src/internal/port/store.js"
 import * as Singletons from "./singletons.js"
-import type { Habits } from "./workload.js"
+import type { Profile } from "./workload.js"
 import type { World } from "./world.js"
 
 const lock = (key: string): Claim => ({ kind: "lock", key, permits: 1, limit: 1 })
 
-const semaphore = ({ limits }: Habits, { random }: World): Claim => {
+const semaphore = ({ limits }: Profile, { random }: World): Claim => {
   const limit = random.pick(limits)
   return { kind: "semaphore", key: "permits", permits: random.chance(0.3) ? limit : 1 + random.index(limit), limit }
 }
@@ -24,12 +24,12 @@ const readWrite = ({ random }: World): Claim => ({
 })
 
 /** Two or three claims, in the global key order. */
-const several = (habits: Habits, world: World): ReadonlyArray<Claim> => {
+const several = (profile: Profile, world: World): ReadonlyArray<Claim> => {
   const { random } = world
   const pool = [
-    ...Array.from({ length: habits.keys }, (_, i) => lock(`k${i}`)),
+    ...Array.from({ length: profile.keys }, (_, i) => lock(`k${i}`)),
     lock("other"),
-    semaphore(habits, world),
+    semaphore(profile, world),
     readWrite(world)
   ]
   const count = random.pick([2, 2, 3])
@@ -38,23 +38,23 @@ const several = (habits: Habits, world: World): ReadonlyArray<Claim> => {
   return pool.sort((a, b) => order.indexOf(a.key) - order.indexOf(b.key))
 }
 
-const claimsOf = (habits: Habits, world: World): ReadonlyArray<Claim> => {
+const claimsOf = (profile: Profile, world: World): ReadonlyArray<Claim> => {
   const { random } = world
   const roll = random.next()
-  if (roll < 0.4) return [lock(`k${random.index(habits.keys)}`)]
-  if (roll < 0.6) return [semaphore(habits, world)]
-  return roll < 0.75 ? [readWrite(world)] : several(habits, world)
+  if (roll < 0.4) return [lock(`k${random.index(profile.keys)}`)]
+  if (roll < 0.6) return [semaphore(profile, world)]
+  return roll < 0.75 ? [readWrite(world)] : several(profile, world)
 }
 
-export const make = (habits: Habits, world: World, processName: string): LeaseRequest<LockAcquisitionError> => {
+export const make = (profile: Profile, world: World, processName: string): LeaseRequest<LockAcquisitionError> => {
   const { random } = world
-  const claims = claimsOf(habits, world)
+  const claims = claimsOf(profile, world)
   const waits = random.chance(0.75)
   return {
     claims,
     terms: {
       // The lease on the first key must outlast the round trips that acquire two more.
-      ttlMillis: Math.max(random.pick(habits.ttls), claims.length > 1 ? 5 * world.latencyMillisMax : 0),
+      ttlMillis: Math.max(random.pick(profile.ttls), claims.length > 1 ? 5 * world.latencyMillisMax : 0),
       delayMillis: random.chance(0.2) ? random.between(20, 1_500) : 0,
       renew: !random.chance(0.15),
       maxHoldMillis: random.chance(0.15) ? random.between(50, 1_500) : Infinity,
@@ -69,7 +69,7 @@ export const make = (habits: Habits, world: World, processName: string): LeaseRe
 }
 
 /** A random target for a stop request or a revoke. */
-export const anyTarget = ({ keys }: Habits, { random }: World): Target =>
+export const anyTarget = ({ keys }: Profile, { random }: World): Target =>
   random.pick<Target>([
     lock(`k${random.index(keys)}`),
     lock("other"),

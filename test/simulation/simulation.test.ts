@@ -2,7 +2,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import { setImmediate } from "node:timers/promises"
 import { releases } from "../released/releases.js"
-import { troubles } from "./nemesis.js"
+import { faults } from "./nemesis.js"
 import { report, run } from "./simulation.js"
 
 const seeds = 60
@@ -78,7 +78,7 @@ describe("a simulated world", () => {
         "told LockAcquisitionError Timeout",
         "told LockAcquisitionError OverLimit"
       ]
-      const unseen = new Set([...Object.keys(troubles), ...events, ...leases, ...flightEvents])
+      const unseen = new Set([...Object.keys(faults), ...events, ...leases, ...flightEvents])
       // Some events are rare, and a change of the library moves them to other seeds.
       for (let seed = 1; seed <= seeds || (unseen.size > 0 && seed <= 4 * seeds); seed++) {
         const outcome = run(seed)

@@ -13,15 +13,15 @@ import { releases } from "../released/releases.js"
 import type { Violation } from "./baseWorld.js"
 import { Connection } from "./connection.js"
 import { checkNothingLeft } from "./flights/ending.js"
-import type { FlightHabits } from "./flights/profile.js"
-import { busyCache, habitsOf, staleCache } from "./flights/profile.js"
+import type { FlightProfile } from "./flights/profile.js"
+import { busyCache, profileOf, staleCache } from "./flights/profile.js"
 import { FlightCaller } from "./flights/workload.js"
 import { Host } from "./host.js"
 import { present, released } from "./library.js"
 import * as Nemesis from "./nemesis.js"
 import { Process } from "./process.js"
 import * as Stores from "./stores.js"
-import type { Habits } from "./workload.js"
+import type { Profile } from "./workload.js"
 import { Caller } from "./workload.js"
 import type { Member } from "./world.js"
 import { World } from "./world.js"
@@ -36,7 +36,7 @@ export interface Outcome {
 }
 
 /** The duration of the phase with faults. */
-const troubleMillis = 12_000
+const faultsMillis = 12_000
 /** Every caller must finish within this time after the faults end. */
 const closingMillis = 60_000
 /** How long a fault can still have effects after the faults end. */
@@ -77,8 +77,8 @@ interface Running {
 class Simulation {
   readonly world: World
   readonly running: Array<Running> = []
-  readonly habits: Habits
-  readonly flightHabits: FlightHabits
+  readonly profile: Profile
+  readonly flightProfile: FlightProfile
   readonly does: "locks" | "flights" | "both"
   commandTimeoutMillis: number
   steps = 0
@@ -87,15 +87,15 @@ class Simulation {
   constructor(readonly seed: number, isTraced: boolean) {
     this.world = new World(seed, isTraced)
     const { random } = this.world
-    this.habits = {
+    this.profile = {
       keys: random.pick([1, 1, 2]),
       ttls: random.pick([[300], [300, 900, 3_000], [900, 3_000], [3_000]]),
       idleMillis: random.pick([20, 300, 1_000]),
       holdMillis: random.pick([50, 400, 1_500]),
       limits: random.pick([[2], [3], [3, 3, 2]])
     }
-    this.flightHabits = {
-      ...habitsOf(random),
+    this.flightProfile = {
+      ...profileOf(random),
       ...hasBusyCache(seed) && busyCache,
       ...hasStaleCache(seed) && staleCache
     }
@@ -120,8 +120,8 @@ class Simulation {
     const way = random.pick([20, 60, 170])
     this.world.latencyMillisMin = 0.9 * way
     this.world.latencyMillisMax = way
-    Object.assign(this.habits, { ttls: random.pick([[100], [100, 3_000], [3_000]]) })
-    Object.assign(this.flightHabits, { ttls: this.habits.ttls })
+    Object.assign(this.profile, { ttls: random.pick([[100], [100, 3_000], [3_000]]) })
+    Object.assign(this.flightProfile, { ttls: this.profile.ttls })
     // A first command can take three round trips: the handshake, the hash of its script, and the text.
     this.commandTimeoutMillis = 1_100
   }
@@ -129,7 +129,7 @@ class Simulation {
   /** Configures a world in which the copies of a result can be too many for a cluster's messages. */
   private beCluster(): void {
     this.world.isCluster = true
-    Object.assign(this.flightHabits, { ids: 1, idleMillis: 200, keeps: 0, forgets: 0, sizes: [8_300, 65_000, 65_000] })
+    Object.assign(this.flightProfile, { ids: 1, idleMillis: 200, keeps: 0, forgets: 0, sizes: [8_300, 65_000, 65_000] })
   }
 
   start(): void {
@@ -184,7 +184,7 @@ class Simulation {
       member.engine = engine
       const running: Running = { member, scope, fibers: [], closing: undefined }
       this.running.push(running)
-      const caller = new Caller(this.world, member, engine, this.habits, this.commandTimeoutMillis)
+      const caller = new Caller(this.world, member, engine, this.profile, this.commandTimeoutMillis)
       const callers = 1 + random.index(3)
       for (let i = 0; i < callers && this.does !== "flights"; i++) {
         running.fibers.push(yield* Effect.forkDetach(caller.program))
@@ -222,7 +222,7 @@ class Simulation {
           member,
           flights,
           { ...service, forget: store.forget },
-          this.flightHabits,
+          this.flightProfile,
           commandTimeoutMillis
         )
       })
@@ -299,11 +299,11 @@ class Simulation {
     const count = world.isCluster ? membersMax : 2 + world.random.index(3)
     for (let i = 0; i < count; i++) this.start()
     if (!world.isCalm) Nemesis.unleash(world, this.hands)
-    this.go(troubleMillis)
+    this.go(faultsMillis)
 
     world.isClosing = true
     this.healedAt = world.now
-    world.log("", () => "no more trouble")
+    world.log("", () => "no more faults")
     Nemesis.heal(world)
     const isIdle = () => this.living.every(({ fibers }) => fibers.every((fiber) => Edition.hasEnded(fiber)))
     // Backward clock steps extend the leases of dead processes by the size of the steps.

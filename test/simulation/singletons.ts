@@ -6,7 +6,7 @@ import type { Engine } from "../../src/internal/lease/leaseEngine.js"
 import type { LiveLease } from "../../src/internal/lease/leaseScheduler.js"
 import type * as Lock from "../../src/Lock.js"
 import type { Process } from "./process.js"
-import type { Habits } from "./workload.js"
+import type { Profile } from "./workload.js"
 import type { World } from "./world.js"
 
 export const key = "single"
@@ -62,10 +62,10 @@ const isInForce = ({ lease: { state }, process }: Run): boolean =>
   state._tag === "Held" && state.deadline.at > process.now()
 
 /** Competes for the singleton with a timeout. Without one, the candidate would wait until its turn comes. */
-export const stand = (world: World, process: Process, engine: Engine, habits: Habits): Effect.Effect<void> => {
+export const stand = (world: World, process: Process, engine: Engine, profile: Profile): Effect.Effect<void> => {
   const { random, singletons } = world
   const { decodeOptions, leaseOf, runSingleton } = process.library
-  const ttl = random.pick(habits.ttls)
+  const ttl = random.pick(profile.ttls)
   const hold = random.pick([0, 200, 1_500, 2 * ttl])
   const delayMillis = random.chance(0.2) ? random.between(20, 1_500) : 0
   const env = {
@@ -73,7 +73,7 @@ export const stand = (world: World, process: Process, engine: Engine, habits: Ha
     realm: engine,
     defaults: Result.getOrThrow(decodeOptions(undefined, { ttlMillis: ttl, delayMillis }))
   }
-  const work = Effect.suspend(() => Effect.sleep(Duration.millis(random.between(0, habits.holdMillis))))
+  const work = Effect.suspend(() => Effect.sleep(Duration.millis(random.between(0, profile.holdMillis))))
   const body = (handle: Lock.Lock) =>
     Effect.suspend(() => {
       const run = singletons.onBegin(process, leaseOf(handle), hold)

@@ -17,7 +17,7 @@ import * as Singletons from "./singletons.js"
 import type { Member, World } from "./world.js"
 
 /** The parameters that vary by seed. */
-export interface Habits {
+export interface Profile {
   readonly keys: number
   readonly ttls: ReadonlyArray<number>
   /** The longest pause between two actions of a caller. */
@@ -35,13 +35,13 @@ export class Caller {
     readonly world: World,
     readonly member: Member,
     readonly engine: Engine,
-    readonly habits: Habits,
+    readonly profile: Profile,
     readonly commandTimeoutMillis: number
   ) {}
 
   readonly program: Effect.Effect<void> = Effect.suspend(() => {
     if (this.world.isClosing || this.engine.closed) return Effect.void
-    return this.sleep(this.habits.idleMillis).pipe(
+    return this.sleep(this.profile.idleMillis).pipe(
       Effect.andThen(Effect.suspend(() => this.once)),
       Effect.andThen(this.program)
     )
@@ -55,8 +55,8 @@ export class Caller {
   get once(): Effect.Effect<void> {
     const { random } = this.world
     if (random.chance(0.1)) return this.revoke(random.chance(0.5))
-    if (random.chance(0.15)) return Singletons.stand(this.world, this.member.process, this.engine, this.habits)
-    const made = Requests.make(this.habits, this.world, this.member.process.name)
+    if (random.chance(0.15)) return Singletons.stand(this.world, this.member.process, this.engine, this.profile)
+    const made = Requests.make(this.profile, this.world, this.member.process.name)
     const ticket = this.world.tickets.shift()
     const request = ticket ? { ...made, claims: [ticket.claim], waits: false, adopts: ticket.token } : made
     return this.call(request)
@@ -96,7 +96,7 @@ export class Caller {
       Effect.forkChild(use),
       (fiber) =>
         Effect.andThen(
-          this.sleep(2 * this.habits.holdMillis),
+          this.sleep(2 * this.profile.holdMillis),
           this.timely("interrupt", this.boundOf(undefined), Fiber.interrupt(fiber))
         )
     )
@@ -269,9 +269,9 @@ export class Caller {
       ? write(false)
       : Effect.andThen(this.engine.remaining(lease), write(true))
     const work: Effect.Effect<void, unknown> = Effect.suspend(() =>
-      Effect.andThen(this.sleep(this.habits.holdMillis / 3), step)
+      Effect.andThen(this.sleep(this.profile.holdMillis / 3), step)
     )
-    const extend = Effect.suspend(() => this.extend(this.engine.extend(lease, random.pick(this.habits.ttls))))
+    const extend = Effect.suspend(() => this.extend(this.engine.extend(lease, random.pick(this.profile.ttls))))
     const steps = Array.from({ length: random.index(4) }, () => work)
     if (random.chance(0.2)) steps.splice(random.index(steps.length + 1), 0, Effect.asVoid(extend))
     const [permits, ...others] = lease.claims.map((claim) => claim.permits)
@@ -311,7 +311,7 @@ export class Caller {
           case "check":
             return Effect.map(lock.check, () => judge.onWrite(process, lease, fences, true))
           case "extend":
-            return Effect.asVoid(this.extend(lock.extend(random.pick(this.habits.ttls))))
+            return Effect.asVoid(this.extend(lock.extend(random.pick(this.profile.ttls))))
           case "release":
             return this.release(lease, lock.release)
           default:
@@ -339,7 +339,7 @@ export class Caller {
 
   /** Inspects a lock, then requests a stop or forces a release, as src/internal/service.ts does. */
   private revoke(asks: boolean): Effect.Effect<void> {
-    const target = Requests.anyTarget(this.habits, this.world)
+    const target = Requests.anyTarget(this.profile, this.world)
     const { store } = this.engine
     return store.inspect(target).pipe(
       Effect.flatMap(({ holders }) => store.revoke(target, Math.max(0, ...holders.map(({ fence }) => fence)), asks)),

@@ -28,23 +28,23 @@ const stopped: ProcessFault = (world, process) =>
   })
 
 /** A fault of the connections through one proxy. */
-type Trouble = (world: World, faults: Faults) => Effect.Effect<unknown>
+type NetworkFault = (world: World, faults: Faults) => Effect.Effect<unknown>
 
-const stalled = (how: "stall" | "stallUp" | "stallDown", duration = aWhile): Trouble => (world, faults) =>
+const stalled = (how: "stall" | "stallUp" | "stallDown", duration = aWhile): NetworkFault => (world, faults) =>
   Effect.gen(function*() {
     faults[how]()
     yield* duration(world)
     faults.heal(world.random.pick([{ deliver: true }, { leaveDead: true }, {}]))
   })
 
-const delayed = (most: number): Trouble => (world, faults) =>
+const delayed = (most: number): NetworkFault => (world, faults) =>
   Effect.gen(function*() {
     faults.delay(world.random.between(40, most))
     yield* Effect.sleep(2 * ttl)
     faults.delay(0)
   })
 
-const cut = (when: "request-forwarded" | "mid-reply"): Trouble => (_, faults) =>
+const cut = (when: "request-forwarded" | "mid-reply"): NetworkFault => (_, faults) =>
   Effect.promise(async () => {
     // A cut that matched no request in time must not fire later.
     let isOn = true
@@ -53,9 +53,9 @@ const cut = (when: "request-forwarded" | "mid-reply"): Trouble => (_, faults) =>
     isOn = false
   }).pipe(Effect.andThen(Effect.sleep(100)), Effect.repeat({ times: 3 }))
 
-const reset: Trouble = (_, faults) => Effect.sync(() => faults.killAll())
+const reset: NetworkFault = (_, faults) => Effect.sync(() => faults.killAll())
 
-const refused: Trouble = (world, faults) =>
+const refused: NetworkFault = (world, faults) =>
   Effect.gen(function*() {
     faults.refuse()
     faults.killAll({ fin: true })
@@ -66,17 +66,18 @@ const refused: Trouble = (world, faults) =>
 /** Outlasts a handshake and the next command, for each of which a client gives a sentinel three seconds. */
 const twoTimeouts = ({ random }: World) => Effect.sleep(random.between(7_500, 8_500))
 
-const resetAndSilent: Trouble = (world, faults) =>
+const resetAndSilent: NetworkFault = (world, faults) =>
   Effect.andThen(reset(world, faults), stalled("stall", twoTimeouts)(world, faults))
 
-/** Troubles all of these proxies, or one that is in use. */
-const on = (of: (process: Process) => ReadonlyArray<Faults>) => (trouble: Trouble): ProcessFault => (world, process) =>
-  Effect.suspend(() => {
-    const all = of(process)
-    const used = all.filter((faults) => faults.connections() > 0)
-    const chosen = world.random.chance(0.5) || used.length === 0 ? all : [world.random.pick(used)]
-    return Effect.forEach(chosen, (faults) => trouble(world, faults), { concurrency: "unbounded" })
-  })
+/** Injects a fault into all of these proxies, or into one that is in use. */
+const on =
+  (of: (process: Process) => ReadonlyArray<Faults>) => (inject: NetworkFault): ProcessFault => (world, process) =>
+    Effect.suspend(() => {
+      const all = of(process)
+      const used = all.filter((faults) => faults.connections() > 0)
+      const chosen = world.random.chance(0.5) || used.length === 0 ? all : [world.random.pick(used)]
+      return Effect.forEach(chosen, (faults) => inject(world, faults), { concurrency: "unbounded" })
+    })
 
 const onNetwork = on(({ network }) => network.toRedis)
 const onMessages = on(({ network }) => network.toRedis.map((proxy) => proxy.onlySubscribers()))

@@ -15,7 +15,19 @@ import { redis } from "../support/redisServer.js"
 import { waitFor } from "../support/redisSpy.js"
 import { recordScripts } from "../support/scripts.js"
 import { connectRedis, keysOf, openClient, send } from "./backends.js"
-import { Client, gone, granted, held, long, patiently, refused, target, together, waiting, within } from "./world.js"
+import {
+  Client,
+  gone,
+  granted,
+  held,
+  long,
+  refused,
+  restartIfSlow,
+  target,
+  together,
+  waiting,
+  within
+} from "./world.js"
 
 const url = inject("redisUrl")
 
@@ -272,7 +284,7 @@ const breakable = (url: string) =>
 
 describe("a join that the network delivers again", () => {
   it.live("A late copy of a join does not lead when a cached outcome answered the join on a later connection", () =>
-    patiently(Effect.gen(function*() {
+    restartIfSlow(Effect.gen(function*() {
       const { a, answeredLater, lateCopy } = yield* breakable(url)
       const { store: { flights } } = yield* connectRedis(url)
       const common = { id: a.key, waitsForConnection: true }

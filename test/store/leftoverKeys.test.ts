@@ -12,8 +12,8 @@ import {
   held,
   long,
   pastShort,
-  patiently,
   refused,
+  restartIfSlow,
   short,
   target,
   together,
@@ -212,7 +212,7 @@ describe("what stays in Redis", () => {
     }))
 
   it.live("Expired holders and dead waiters are removed by the next request", () =>
-    patiently(Effect.gen(function*() {
+    restartIfSlow(Effect.gen(function*() {
       const { a, client, lock: [record, order] } = yield* world
       yield* within(
         short,

@@ -160,7 +160,7 @@ export const within = <A, E, R>(deadlineMillis: number, stage: Effect.Effect<A, 
   )
 
 /** Restarts the test if its setup was too slow. A failed assertion is never retried. */
-export const patiently = (body: Effect.Effect<void, unknown, Scope.Scope>): Effect.Effect<void, unknown> =>
+export const restartIfSlow = (body: Effect.Effect<void, unknown, Scope.Scope>): Effect.Effect<void, unknown> =>
   Effect.retry(Effect.scoped(body), { while: (error) => error instanceof TooSlow, times: 100 })
 
 // What an answer must be.

@@ -22,7 +22,7 @@ import { reach } from "../../store/suites/reach.suite.js"
 import { refreshing } from "../../store/suites/refreshing.suite.js"
 import { steps } from "../../store/suites/stepLimits.suite.js"
 import type { Backend, Server } from "../../store/world.js"
-import { patiently } from "../../store/world.js"
+import { restartIfSlow } from "../../store/world.js"
 import { elapse } from "../../support/elapse.js"
 import { told } from "../../support/inbox.js"
 import type { RedisServer } from "../../support/redisServer.js"
@@ -163,7 +163,7 @@ const make: Effect.Effect<Server> = Effect.sync(() => ({
 const backend: Backend = {
   make,
   theorem: (name, body, exceptOn) => {
-    if (exceptOn !== "a quorum") it.live(name, () => patiently(body()))
+    if (exceptOn !== "a quorum") it.live(name, () => restartIfSlow(body()))
   },
   elapse
 }

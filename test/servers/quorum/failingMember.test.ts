@@ -1,4 +1,4 @@
-/** One of three servers is in trouble, while processes contend for everything that a quorum offers. */
+/** One of three servers fails, while processes contend for everything that a quorum offers. */
 import { assert, describe } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
@@ -37,12 +37,12 @@ const untilServed = (heard: ReadonlyArray<Heard>) => {
   )
 }
 
-const trial = (what: string, trouble?: (server: RedisServer) => Effect.Effect<unknown>) =>
+const trial = (what: string, fault?: (server: RedisServer) => Effect.Effect<unknown>) =>
   Effect.gen(function*() {
     const servers = yield* Effect.all([redis, redis, redis])
-    // Without trouble, jobs outlast the judge's slack, so that any overlap shows. The longer ttl keeps a hiccup of the
+    // Without a fault, jobs outlast the judge's slack, so that any overlap shows. The longer ttl keeps a hiccup of the
     // machine from counting as a frozen server.
-    const [ttl, jobMillis] = trouble === undefined ? [4 * shortTtl, 400] : [shortTtl, 20]
+    const [ttl, jobMillis] = fault === undefined ? [4 * shortTtl, 400] : [shortTtl, 20]
     const settings = {
       ...{ url: servers[0].url, quorum: servers.map(({ url }) => url) },
       ...{ key: "all", ttl, commandTimeout, count: contenders, jobMillis }
@@ -55,12 +55,12 @@ const trial = (what: string, trouble?: (server: RedisServer) => Effect.Effect<un
     }))
     yield* untilServed(heard)
     const from = monotonicMicros()
-    const troubled = yield* Effect.forkChild(trouble?.(servers[0]) ?? Effect.void)
+    const injecting = yield* Effect.forkChild(fault?.(servers[0]) ?? Effect.void)
     yield* Effect.sleep(soakMillis(2))
     const took = (monotonicMicros() - from) / 1e6
     // Every process must also be served with the server in its current state.
     yield* untilServed(heard)
-    yield* Fiber.interrupt(troubled)
+    yield* Fiber.interrupt(injecting)
     const healedAt = monotonicMicros()
     servers[0].thaw()
     yield* untilServed(heard)
@@ -75,7 +75,7 @@ const trial = (what: string, trouble?: (server: RedisServer) => Effect.Effect<un
     }
     const { counts, longest, violations } = judge({
       ...{ processes: ended, faults: [], losses: [], healedAt, permits: 1, ttl, commandTimeout, left: [] },
-      disagreements: trouble === undefined ? [] : [{ from, to: healedAt + 1_000 * (ttl + commandTimeout) }]
+      disagreements: fault === undefined ? [] : [{ from, to: healedAt + 1_000 * (ttl + commandTimeout) }]
     })
     note(`quorum, a server ${what}: locks a second`, (counts["locks"] ?? 0) / took)
     for (const [of, millis] of Object.entries(longest)) note(`quorum, a server ${what}: longest ${of}`, millis)
@@ -89,7 +89,7 @@ const again = (millis: number, effect: Effect.Effect<unknown>) =>
 describe("a quorum serves 32 contenders in 4 processes while one of its three servers", () => {
   const timeout = 180_000 + soakMillis(2)
 
-  const troubles: Readonly<Record<string, (server: RedisServer) => Effect.Effect<unknown>>> = {
+  const faults: Readonly<Record<string, (server: RedisServer) => Effect.Effect<unknown>>> = {
     "is dead": (server) => Effect.promise(() => server.kill()),
     "is frozen": (server) => Effect.sync(() => server.freeze()),
     "freezes again and again, and comes back with what it knew": (server) =>
@@ -105,5 +105,5 @@ describe("a quorum serves 32 contenders in 4 processes while one of its three se
   }
 
   test("is as healthy as the others", () => trial("is healthy"), timeout)
-  for (const [what, trouble] of Object.entries(troubles)) test(what, () => trial(what, trouble), timeout)
+  for (const [what, fault] of Object.entries(faults)) test(what, () => trial(what, fault), timeout)
 })

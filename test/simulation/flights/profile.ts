@@ -5,7 +5,7 @@ import type { Random } from "../random.js"
 import type { World } from "../world.js"
 
 /** The parameters that vary by seed. */
-export interface FlightHabits {
+export interface FlightProfile {
   readonly ids: number
   readonly ttls: ReadonlyArray<number>
   /** The longest pause between two calls. */
@@ -42,7 +42,7 @@ const sizes = [0, 1_100, 4_200, 8_300, 60_000, 66_000]
 /** A process confirms 128 KB at a time, so only with results like these does it often do so within the retention. */
 const largeSizes = [4_200, 60_000, 60_000, 66_000, 132_000]
 
-export const habitsOf = (random: Random): FlightHabits => ({
+export const profileOf = (random: Random): FlightProfile => ({
   ids: random.pick([1, 1, 2]),
   ttls: random.pick([[300], [300, 900], [900, 3_000], [3_000]]),
   idleMillis: random.pick([5, 200, 1_000]),
@@ -60,14 +60,14 @@ export const habitsOf = (random: Random): FlightHabits => ({
   sizes: random.pick([[0, 0, 0, 66_000], sizes, largeSizes])
 })
 
-/** Races around a cached outcome need all of these at once, which random habits rarely have. */
-export const busyCache: Partial<FlightHabits> = {
+/** Races around a cached outcome need all of these at once, which random profiles rarely have. */
+export const busyCache: Partial<FlightProfile> = {
   ...{ ids: 1, idleMillis: 200, endless: false, forgets: 0, limits: 0, lateFinishes: 0.4 },
   ...{ keeps: 1, keepMillisMax: 1_000, stales: 0.9, accepts: 0.7, rejectsAll: 0.9 }
 }
 
 /** Most jobs revalidate a stale outcome, and often no caller of their own process waits for them. */
-export const staleCache: Partial<FlightHabits> = {
+export const staleCache: Partial<FlightProfile> = {
   ...busyCache,
   idleMillis: 1_000,
   keepMillisMax: 150,
@@ -76,9 +76,9 @@ export const staleCache: Partial<FlightHabits> = {
 }
 
 /** The `keep` of one call, or 0. */
-export const keepOf = ({ random }: World, { keepMillisMax, keeps }: FlightHabits): number =>
+export const keepOf = ({ random }: World, { keepMillisMax, keeps }: FlightProfile): number =>
   random.chance(keeps) ? random.between(50, keepMillisMax) : 0
 
 /** The `maxRun` of one call, or `Infinity`. */
-export const maxRunOf = ({ random }: World, { library }: Process, { limits }: FlightHabits): number =>
+export const maxRunOf = ({ random }: World, { library }: Process, { limits }: FlightProfile): number =>
   isAtLeast(library, "4.3.0") && random.chance(limits) ? random.between(20, random.pick([300, 3_000])) : Infinity

@@ -7,7 +7,7 @@ import * as Option from "effect/Option"
 import type * as Dlock from "../../../src/Dlock.js"
 import type { Process } from "../process.js"
 import type { World } from "../world.js"
-import type { FlightHabits } from "./profile.js"
+import type { FlightProfile } from "./profile.js"
 import { keepOf, maxRunOf } from "./profile.js"
 
 type Said = { readonly run: string }
@@ -19,13 +19,13 @@ export const push = (
   world: World,
   process: Process,
   service: Pick<Dlock.Service, "push">,
-  habits: FlightHabits,
+  profile: FlightProfile,
   slackMillis: () => number
 ): Effect.Effect<void> => {
   const { random } = world
   const judge = world.flights
-  const ttl = random.pick(habits.ttls)
-  const keep = keepOf(world, habits)
+  const ttl = random.pick(profile.ttls)
+  const keep = keepOf(world, profile)
   const asker = judge.onAsk(process, pushId, {
     keepMillis: keep,
     acceptsFailure: false,
@@ -33,7 +33,7 @@ export const push = (
     isPush: true,
     hasAccept: false
   })
-  const maxRunMillis = maxRunOf(world, process, habits)
+  const maxRunMillis = maxRunOf(world, process, profile)
 
   const told = (exit: Exit.Exit<Said, unknown>) =>
     Effect.sync(() => {

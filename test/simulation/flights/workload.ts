@@ -11,7 +11,7 @@ import { isAtLeast } from "../library.js"
 import type { Member, World } from "../world.js"
 import type { Asker, Run } from "./judge.js"
 import type { Limits, Refresh } from "./limitJudge.js"
-import type { FlightHabits } from "./profile.js"
+import type { FlightProfile } from "./profile.js"
 import { keepOf, maxRunOf } from "./profile.js"
 import { push, pushId } from "./pushes.js"
 
@@ -31,13 +31,13 @@ export class FlightCaller {
     readonly member: Member,
     readonly flights: Flights,
     readonly service: Pick<Dlock.Service, "fanout" | "push"> & Partial<Pick<FlightStore, "forget">>,
-    readonly habits: FlightHabits,
+    readonly profile: FlightProfile,
     readonly commandTimeoutMillis: number
   ) {}
 
   readonly program: Effect.Effect<void> = Effect.suspend(() => {
     if (this.world.isClosing || this.flights.closed) return Effect.void
-    return this.sleep(this.habits.idleMillis).pipe(
+    return this.sleep(this.profile.idleMillis).pipe(
       Effect.andThen(Effect.suspend(() => this.once)),
       Effect.andThen(this.program)
     )
@@ -48,17 +48,19 @@ export class FlightCaller {
   }
 
   get once(): Effect.Effect<void> {
-    const { habits, member: { process }, world } = this
+    const { profile, member: { process }, world } = this
     const { random } = world
     const ageSlackMillis = () => this.commandTimeoutMillis + slackMillis + process.pausedMillis
-    if (random.chance(habits.forgets)) return this.forget(random.chance(0.2) ? pushId : `f${random.index(habits.ids)}`)
-    if (random.chance(0.15)) return push(world, process, this.service, habits, ageSlackMillis)
-    const id = `f${random.index(habits.ids)}`
-    const ttl = random.pick(habits.ttls)
+    if (random.chance(profile.forgets)) {
+      return this.forget(random.chance(0.2) ? pushId : `f${random.index(profile.ids)}`)
+    }
+    if (random.chance(0.15)) return push(world, process, this.service, profile, ageSlackMillis)
+    const id = `f${random.index(profile.ids)}`
+    const ttl = random.pick(profile.ttls)
     const { acceptsFailure, declines, hasAccept, keep, linger, stale } = this.cacheOptions()
-    const maxRunMillis = maxRunOf(world, process, habits)
-    const timeout = habits.endless || random.chance(0.4) ? random.between(1, random.pick([100, 4_000])) : Infinity
-    const runsAlone = habits.runsAlone && random.chance(0.7)
+    const maxRunMillis = maxRunOf(world, process, profile)
+    const timeout = profile.endless || random.chance(0.4) ? random.between(1, random.pick([100, 4_000])) : Infinity
+    const runsAlone = profile.runsAlone && random.chance(0.7)
     const keepMillis = acceptsFailure ? Infinity : keep + stale
     const asker = world.flights.onAsk(process, id, { keepMillis, acceptsFailure, runsAlone, isPush: false, hasAccept })
     const pausedBefore = process.pausedMillis
@@ -102,16 +104,16 @@ export class FlightCaller {
 
   /** Releases before 4.2 have only a `keep` that is a duration. */
   private cacheOptions() {
-    const { habits, member: { process }, world: { random } } = this
+    const { profile, member: { process }, world: { random } } = this
     const hasOptions = isAtLeast(process.library, "4.2.0")
-    const keep = keepOf(this.world, habits)
+    const keep = keepOf(this.world, profile)
     const acceptsFailure = hasOptions && keep > 0 && random.chance(0.3)
     return {
       keep,
       acceptsFailure,
       declines: acceptsFailure && random.chance(0.4),
-      hasAccept: isAtLeast(process.library, "4.3.0") && keep > 0 && random.chance(habits.accepts),
-      stale: hasOptions && keep > 0 && random.chance(habits.stales) ? random.between(50, 2_000) : 0,
+      hasAccept: isAtLeast(process.library, "4.3.0") && keep > 0 && random.chance(profile.accepts),
+      stale: hasOptions && keep > 0 && random.chance(profile.stales) ? random.between(50, 2_000) : 0,
       linger: hasOptions && random.chance(0.2) ? random.between(50, 2_000) : 0
     }
   }
@@ -119,7 +121,7 @@ export class FlightCaller {
   /** Rejects the last result, like a token that an API has refused, or else every result. */
   private accept(asker: Asker, onAsked: () => void): (result: Said) => boolean {
     const { flights, random } = this.world
-    const [rejected, rejectsAll] = [this.last.get(asker.id), random.chance(this.habits.rejectsAll)]
+    const [rejected, rejectsAll] = [this.last.get(asker.id), random.chance(this.profile.rejectsAll)]
     return ({ run }) => {
       const isAccepted = !rejectsAll && run !== rejected
       onAsked()
@@ -164,11 +166,11 @@ export class FlightCaller {
     cachedMillis: (isFailure: boolean) => number,
     limits: () => Limits
   ): Effect.Effect<Said, Said> {
-    const { habits, world } = this
+    const { profile, world } = this
     const { random } = world
-    const length = random.pick(["instant", "short", "short", "long", habits.endless ? "endless" : "short"])
+    const length = random.pick(["instant", "short", "short", "long", profile.endless ? "endless" : "short"])
     const way = random.pick(["success", "success", "success", "success", "failure", "defect"])
-    const pad = "x".repeat(random.pick(habits.sizes))
+    const pad = "x".repeat(random.pick(profile.sizes))
     const wait = length === "instant"
       ? Effect.void
       : length === "short"
@@ -177,7 +179,7 @@ export class FlightCaller {
       ? Effect.sleep(Duration.millis(ttl * random.between(0.8, 1.5)))
       : endless
     const isUninterruptible = length !== "endless" && random.chance(0.15)
-    const isSlow = random.chance(habits.slow)
+    const isSlow = random.chance(profile.slow)
     const slowly = isSlow ? Effect.onInterrupt(wait, () => this.sleep(ttl * random.pick([0.5, 2]))) : wait
     return Effect.suspend(() => {
       // A refresh can hang in any world, because it has a limit of its own.
@@ -199,10 +201,10 @@ export class FlightCaller {
   }
 
   private onEnd(run: Run): void {
-    const { habits, member: { process, redis }, world } = this
+    const { profile, member: { process, redis }, world } = this
     world.flights.onEnd(run)
     // The faults of the nemesis rarely hit this moment.
-    if (run.cachedMillis === 0 || world.isCalm || world.isClosing || !world.random.chance(habits.lateFinishes)) return
+    if (run.cachedMillis === 0 || world.isCalm || world.isClosing || !world.random.chance(profile.lateFinishes)) return
     world.log(process.name, () => "is not heard")
     redis.toServer.heldUntil = world.now + world.random.between(50, 1_000)
   }

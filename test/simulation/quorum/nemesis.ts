@@ -2,7 +2,7 @@
 import type { Process } from "../process.js"
 import type { World } from "../world.js"
 import type { Node } from "./node.js"
-import type { Weather } from "./scenario.js"
+import type { Scenario } from "./scenario.js"
 import { mayHappen } from "./scenario.js"
 import type { Wire } from "./wire.js"
 
@@ -11,12 +11,12 @@ export interface Running {
   readonly wires: ReadonlyArray<Wire>
 }
 
-export class Trouble {
+export class Nemesis {
   private lostAt = -Infinity
 
   constructor(
     readonly world: World,
-    readonly weather: Weather,
+    readonly scenario: Scenario,
     readonly nodes: ReadonlyArray<Node>,
     readonly running: ReadonlyArray<Running>,
     /** The minimum time between two data losses. */
@@ -24,7 +24,7 @@ export class Trouble {
     readonly start: () => void
   ) {}
 
-  readonly troubles: Readonly<Record<string, () => void>> = {
+  readonly faults: Readonly<Record<string, () => void>> = {
     "servers frozen": () => this.away("frozen"),
     "servers dead": () => this.away("dead"),
     "servers that refuse": () => {
@@ -95,14 +95,14 @@ export class Trouble {
 
   unleash(): void {
     const { random } = this.world
-    const possible = Object.entries(this.troubles).filter(([name]) => mayHappen[this.weather].test(name))
+    const possible = Object.entries(this.faults).filter(([name]) => mayHappen[this.scenario].test(name))
     if (possible.length === 0) return
     const happen = (): void => {
       if (this.world.isClosing) return
-      const [name, trouble] = random.pick(possible)
+      const [name, fault] = random.pick(possible)
       this.world.count(name)
       this.world.log("", () => name)
-      trouble()
+      fault()
       this.world.after(random.between(10, 1_500), happen)
     }
     this.world.after(random.between(10, 1_500), happen)

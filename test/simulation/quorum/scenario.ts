@@ -8,9 +8,9 @@
  * - `one slow`: one server is slow and connections are cut. Abandoned tokens are removed before they expire.
  * - `restarts`: the servers restart without data, one at a time. A sole holder does not lose its lock.
  */
-export type Weather = "storm" | "one away" | "one refuses" | "majority lost" | "one slow" | "restarts"
+export type Scenario = "storm" | "one away" | "one refuses" | "majority lost" | "one slow" | "restarts"
 
-export const weatherOf = (seed: number): Weather => {
+export const scenarioOf = (seed: number): Scenario => {
   switch (seed % 8) {
     case 1:
       return "one refuses"
@@ -27,8 +27,8 @@ export const weatherOf = (seed: number): Weather => {
   }
 }
 
-/** Matches the names of the faults that each weather allows. */
-export const mayHappen: Readonly<Record<Weather, RegExp>> = {
+/** Matches the names of the faults that each scenario allows. */
+export const mayHappen: Readonly<Record<Scenario, RegExp>> = {
   storm: /./,
   "one away": /^$/,
   "one refuses": /^$/,

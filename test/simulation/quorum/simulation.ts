@@ -29,13 +29,13 @@ import type { Outcome } from "../simulation.js"
 import { World } from "../world.js"
 import { GhostJudge, HeldJudge, PromptJudge, QuorumJudge } from "./judge.js"
 import type { Running as Part } from "./nemesis.js"
-import { Trouble } from "./nemesis.js"
+import { Nemesis } from "./nemesis.js"
 import { Node } from "./node.js"
-import type { Weather } from "./scenario.js"
-import { weatherOf } from "./scenario.js"
+import type { Scenario } from "./scenario.js"
+import { scenarioOf } from "./scenario.js"
 import { Wire } from "./wire.js"
 
-const troubleMillis = 15_000
+const faultsMillis = 15_000
 const closingMillis = 60_000
 const echoMillis = 15_000
 const stepsMax = 400_000
@@ -58,8 +58,8 @@ class Simulation {
   readonly heldJudge: HeldJudge
   readonly nodes: ReadonlyArray<Node>
   readonly running: Array<Running> = []
-  readonly weather: Weather
-  readonly trouble: Trouble
+  readonly scenario: Scenario
+  readonly nemesis: Nemesis
   steps = 0
 
   constructor(readonly seed: number, isTraced: boolean) {
@@ -69,8 +69,8 @@ class Simulation {
     this.prompt = new PromptJudge(this.world)
     this.ghosts = new GhostJudge(this.world)
     this.heldJudge = new HeldJudge(this.world)
-    this.weather = weatherOf(seed)
-    const isStorm = this.weather === "storm"
+    this.scenario = scenarioOf(seed)
+    const isStorm = this.scenario === "storm"
     this.world.latencyMillisMax = isStorm ? random.pick([1, 5, 30]) : 5
     this.world.rates.messageLost = isStorm ? random.pick([0, 0.1]) : 0
     const count = seed % 4 === 2 ? 5 : 3
@@ -89,9 +89,9 @@ class Simulation {
         )
     )
     // Allows for the grace period after the previous loss, and for renewals after that.
-    const betweenLossesMillis = graceMillis + (this.weather === "restarts" ? 4 * ttls[0]! : 2 * Math.max(...ttls))
+    const betweenLossesMillis = graceMillis + (this.scenario === "restarts" ? 4 * ttls[0]! : 2 * Math.max(...ttls))
     const start = () => this.start()
-    this.trouble = new Trouble(this.world, this.weather, this.nodes, this.running, betweenLossesMillis, start)
+    this.nemesis = new Nemesis(this.world, this.scenario, this.nodes, this.running, betweenLossesMillis, start)
   }
 
   private start(): void {
@@ -118,7 +118,7 @@ class Simulation {
       }).pipe(Scope.provide(scope))
       const running: Running = { process, wires, scope, engine, fibers: [] }
       this.running.push(running)
-      const callers = this.weather === "restarts" ? 1 : 1 + random.index(3)
+      const callers = this.scenario === "restarts" ? 1 : 1 + random.index(3)
       for (let i = callers; i > 0; i--) running.fibers.push(yield* Effect.forkDetach(this.caller(running)))
     }.bind(this)))
     fiber.addObserver((exit) => {
@@ -142,13 +142,13 @@ class Simulation {
 
   private request(process: Process): LeaseRequest<LockAcquisitionError> {
     const { random } = this.world
-    const waits = random.chance(this.weather === "one away" ? 0.3 : 0.8)
+    const waits = random.chance(this.scenario === "one away" ? 0.3 : 0.8)
     return {
       claims: this.claims(),
       terms: {
-        ttlMillis: this.weather === "restarts" ? ttls[0]! : random.pick(ttls),
+        ttlMillis: this.scenario === "restarts" ? ttls[0]! : random.pick(ttls),
         delayMillis: random.chance(0.1) ? 300 : 0,
-        renew: this.weather === "restarts" || !random.chance(0.1),
+        renew: this.scenario === "restarts" || !random.chance(0.1),
         maxHoldMillis: Infinity,
         metadata: process.name,
         awaitRelease: true,
@@ -216,10 +216,10 @@ class Simulation {
       hold.isLowered = writes
       return writes ? Effect.ignore(engine.lower(lease, 1)) : Effect.void
     })
-    const longest = this.weather === "restarts" ? troubleMillis : 2_500
+    const longest = this.scenario === "restarts" ? faultsMillis : 2_500
     const work = Effect.andThen(this.sleep(world.random.pick([20, 400, longest])), lowered)
     return Effect.flatMap(Effect.exit(restore(Effect.raceFirst(work, engine.lost(lease)))), () => {
-      if (this.weather === "restarts" && isLost(lease.state)) {
+      if (this.scenario === "restarts" && isLost(lease.state)) {
         world.violate(
           "servers that restart one after the other lose no lock",
           `${process.name} has lost ${lease.token}`
@@ -256,41 +256,41 @@ class Simulation {
 
   run(): void {
     const { world } = this
-    for (let i = this.weather === "restarts" ? 1 : 2 + world.random.index(3); i > 0; i--) this.start()
+    for (let i = this.scenario === "restarts" ? 1 : 2 + world.random.index(3); i > 0; i--) this.start()
     const node = world.random.pick(this.nodes)
-    if (this.weather === "one away") {
+    if (this.scenario === "one away") {
       world.after(world.random.between(1_000, 4_000), () => {
-        this.trouble.leave(node, world.random.pick(["dead", "frozen"]))
+        this.nemesis.leave(node, world.random.pick(["dead", "frozen"]))
         this.prompt.begin()
       })
     }
-    if (this.weather === "one refuses") {
+    if (this.scenario === "one refuses") {
       world.after(world.random.between(1_000, 4_000), () => {
         node.isRefusing = true
         this.prompt.begin()
       })
     }
-    if (this.weather === "majority lost") {
+    if (this.scenario === "majority lost") {
       world.after(world.random.between(1_000, 8_000), () => {
         const state = world.random.pick(["dead", "frozen"] as const)
-        for (const lost of this.nodes.slice(0, Math.ceil(this.nodes.length / 2))) this.trouble.leave(lost, state)
+        for (const lost of this.nodes.slice(0, Math.ceil(this.nodes.length / 2))) this.nemesis.leave(lost, state)
         this.heldJudge.begin()
       })
     }
-    if (this.weather === "one slow") {
+    if (this.scenario === "one slow") {
       node.slowMillis = world.random.between(5, 300)
       this.lookForGhosts()
     }
-    this.trouble.unleash()
-    this.go(troubleMillis)
+    this.nemesis.unleash()
+    this.go(faultsMillis)
     world.isClosing = true
     for (const node of this.nodes) {
       node.isRefusing = false
       node.thaw()
     }
-    for (const wire of this.trouble.wires()) wire.isParted = false
+    for (const wire of this.nemesis.wires()) wire.isParted = false
     for (const { process } of this.running) process.host.resume(false)
-    world.log("", () => "no more trouble")
+    world.log("", () => "no more faults")
     const living = this.running.filter(({ process }) => process.state !== "dead")
     this.go(world.now + closingMillis, () => living.every(({ fibers }) => fibers.every(Edition.hasEnded)))
     for (const { fibers, process } of living) {

@@ -3,7 +3,7 @@ import * as TestClock from "effect/testing/TestClock"
 import { inject } from "vitest"
 import { elapse } from "../../support/elapse.js"
 import { memory, redis } from "../backends.js"
-import { patiently } from "../world.js"
+import { restartIfSlow } from "../world.js"
 import { suite } from "./flights.suite.js"
 
 suite("memory", memory, {
@@ -13,6 +13,6 @@ suite("memory", memory, {
 
 describe.concurrent("side by side", () =>
   suite("Redis", redis(inject("redisUrl")), {
-    theorem: (name, body) => it.live(name, () => patiently(body())),
+    theorem: (name, body) => it.live(name, () => restartIfSlow(body())),
     elapse
   }))

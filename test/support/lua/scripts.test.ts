@@ -44,7 +44,7 @@ const inbox = FastCheck.constantFrom("ear", "ear", "deaf", "cluster~")
 const ahead = FastCheck.constantFrom(1_000, 1_000, 1_000, 1_000, 60, -1)
 const payload = FastCheck.constantFrom("{}", "{\"a\":\"é\"}", ...[5_000, 70_000].map((size) => `"${"x".repeat(size)}"`))
 /** The fault during a script: none, full memory, or one refused command. */
-const trouble = FastCheck.oneof(
+const fault = FastCheck.oneof(
   { weight: 10, arbitrary: FastCheck.constant("") },
   { weight: 1, arbitrary: FastCheck.constant("full") },
   {
@@ -55,9 +55,9 @@ const trouble = FastCheck.oneof(
 
 const script = <In>(weight: number, script: Script<In, unknown>, input: FastCheck.Arbitrary<(now: number) => In>) => ({
   weight,
-  arbitrary: FastCheck.tuple(input, trouble).map(([make, trouble]) => ({
+  arbitrary: FastCheck.tuple(input, fault).map(([make, fault]) => ({
     verb: "run" as const,
-    trouble,
+    fault,
     name: script.name,
     shown: JSON.stringify(make(0)).slice(0, 300),
     make: (now: number) => {
@@ -282,13 +282,13 @@ class Trace {
     this.seen.set(what, (this.seen.get(what) ?? 0) + 1)
   }
 
-  private async run({ make, name, trouble }: Extract<Step, { readonly verb: "run" }>): Promise<void> {
+  private async run({ make, name, fault }: Extract<Step, { readonly verb: "run" }>): Promise<void> {
     const { lua } = scripts.find((script) => script.name === name)!
     const { args, keys } = make(this.now)
-    const [isFull, isDenied] = [trouble === "full", trouble !== "" && trouble !== "full"]
+    const [isFull, isDenied] = [fault === "full", fault !== "" && fault !== "full"]
     this.told.length = 0
     this.fake.isFull = isFull
-    this.fake.guard = (name) => isDenied && name === trouble ? denied : undefined
+    this.fake.guard = (name) => isDenied && name === fault ? denied : undefined
     const count = String(keys.length)
     const fake = own(this.fake.call("EVAL", lua, count, ...keys, ...args))
 
@@ -296,11 +296,11 @@ class Trace {
     const [clockNow, bytes] = [stampOf(this.now), args.map((arg) => Buffer.from(arg, "latin1"))]
     await admin.pipeline().del(log, clock).rpush(clock, ...clockNow).exec()
     if (isFull) await admin.config("SET", "maxmemory", "1")
-    if (isDenied) await admin.acl("SETUSER", "app", `-${trouble}`)
+    if (isDenied) await admin.acl("SETUSER", "app", `-${fault}`)
     const real = await this.client.callBuffer("EVALSHA", this.shas.get(name)!, count, ...keys, ...bytes)
       .then(toText, shown)
     if (isFull) await admin.config("SET", "maxmemory", "0")
-    if (isDenied) await admin.acl("SETUSER", "app", `+${trouble}`)
+    if (isDenied) await admin.acl("SETUSER", "app", `+${fault}`)
 
     const plain = (reply: unknown) =>
       // Drop the script's sha and the line number.
