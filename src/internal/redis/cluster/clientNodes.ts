@@ -10,11 +10,11 @@ import { listen } from "../driver/events.js"
 import type { Transport } from "../redisStore.js"
 import type { ServerClock } from "../serverClock.js"
 import { makeServerClock } from "../serverClock.js"
+import { slotsCount } from "../slots.js"
 import type { Unanswered } from "../unanswered.js"
 import { makeUnanswered } from "../unanswered.js"
 import type { Options } from "./router.js"
 import { Router } from "./router.js"
-import { slotsCount } from "./slots.js"
 
 interface ClientOptions extends Options {
   readonly storeWith: (transport: Transport) => Stores

@@ -14,10 +14,10 @@ import type { Address, Client, ClusterAccess, Connection } from "../driver/drive
 import type * as Driver from "../driver/driver.js"
 import type { NatMap } from "../driver/natMap.js"
 import type { ClusterNode } from "../redisStore.js"
+import type { Topology } from "../slots.js"
+import { readTopology } from "../slots.js"
 import type { Options } from "./router.js"
 import { Router } from "./router.js"
-import type { Topology } from "./slots.js"
-import { readTopology } from "./slots.js"
 
 interface OwnNode {
   readonly connection: Connection
