@@ -2,7 +2,10 @@
 
 /** From the lowest layer to the highest. The members of one layer, such as the stores, do not import each other. */
 const layers = [
-  ["^src/(DlockError\\.ts$|internal/(edition\\.ts$|runtime/|diagnostics/))"],
+  ["^src/DlockError\\.ts$", "^src/internal/util/"],
+  ["^src/internal/(edition|effectInternals)\\.ts$"],
+  ["^src/internal/diagnostics/"],
+  ["^src/internal/runtime/"],
   ["^src/internal/port/"],
   ["^src/internal/engine/"],
   ["lease", "flight", "memory", "redis", "quorum"].map((folder) => `^src/internal/${folder}/`),
@@ -11,6 +14,14 @@ const layers = [
   ["^src/(?!DlockError\\.)[A-Z]\\w*\\.ts$"],
   ["^src/index\\.ts$"]
 ]
+
+/** The subfolders of a folder, from the lowest to the highest. "" stands for the files directly in it. */
+const subfolders = {
+  redis: ["driver", "address", "connection", "sentinel", "own", "lent", "pubsub", "", "cluster"],
+  api: ["holds", "", "fanout"]
+}
+
+const filesOf = (folder, subfolder) => `^src/internal/${folder}/${subfolder === "" ? "[^/]+$" : `${subfolder}/`}`
 
 const http = "^src/(HttpFanout\\.ts$|internal/http/)"
 const atRunTime = { dependencyTypesNot: ["type-only", "type-import"] }
@@ -21,6 +32,14 @@ const rules = [
       name: "values-come-from-lower-layers",
       from: { path: member },
       to: { path: "^src/", pathNot: [member, ...layers.slice(0, level).flat()], ...atRunTime }
+    }))
+  ),
+  ...Object.entries(subfolders).flatMap(([folder, names]) =>
+    names.slice(0, -1).map((name, level) => ({
+      name: "subfolders-import-one-way",
+      comment: "This includes types.",
+      from: { path: filesOf(folder, name) },
+      to: { path: names.slice(level + 1).map((higher) => filesOf(folder, higher)) }
     }))
   ),
   {
