@@ -116,7 +116,8 @@ const suite = ({ formats, major, peers }: Edition): void => {
     await pnpm(full, tarball, ...peers, "iovalkey", "@types/node@22")
     // Many projects have an old node-redis for something else, and npm checks optional peers too.
     await npm(bare, tarball, `effect@${major}`, "redis@4", "@types/node@22")
-    const readme = readmePrograms(server.url)[0]!.replace(/sleep\("\d+ seconds"\)/, "sleep(10)")
+    const readme = readmePrograms(server.url).find((code) => code.includes("Dlock.fanout"))!
+      .replace(/sleep\("\d+ seconds"\)/, "sleep(10)")
     first = write(
       full,
       "first.js",
@@ -125,7 +126,7 @@ const suite = ({ formats, major, peers }: Edition): void => {
   })
 
   for (const [name, bundler] of Object.entries(bundlers)) {
-    it(`README's first program takes its lock when bundled by ${name}`, async () => {
+    it(`README's whole program takes its lock when bundled by ${name}`, async () => {
       assert.include(await runBundled(bundler, first), "charging customer 42")
     })
 
