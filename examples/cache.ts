@@ -1,10 +1,3 @@
-/**
- * A cache. While it is cold, one caller loads the product and all others wait for that result.
- *
- * Give the layer a `commandTimeout` well below the callers' timeout, such as 500 ms. Otherwise they time out before the
- * library notices that Redis does not answer. docs/guide.md has the limits of the cache, and says how to change the
- * shape of `Product`.
- */
 import { Context, Effect, Schedule, Schema } from "effect"
 import { Dlock } from "effect-dlock"
 
@@ -19,7 +12,7 @@ export class Catalog extends Context.Service<Catalog, {
 /** Call this and `update` outside of any transaction, or an uncommitted or outdated price can be cached. */
 export const product = (sku: string) =>
   Effect.flatMap(Catalog, ({ load }) => load(sku)).pipe(
-    Effect.tapCause((cause) => Effect.logError(`loading ${sku} failed`, cause)), // its callers may have left
+    Effect.tapCause((cause) => Effect.logError(`loading ${sku} failed`, cause)), // its callers may have timed out
     Dlock.fanout(`product:${sku}`, {
       schema: { success: Product, error: Schema.Never }, // a cached product of another shape is loaded again
       keep: "1 minute", // fresh for a minute

@@ -1,7 +1,7 @@
 import { Clock, Cron, Effect } from "effect"
 import { Dlock } from "effect-dlock"
 
-/** Every host runs this. At each tick the first host runs the job. The others find the key held and skip the tick. */
+/** Runs the job on a schedule such as "0 3 * * *". Never returns. */
 export const cronJob = <E, R>(name: string, cron: string, job: Effect.Effect<void, E, R>) => {
   // Turn failures into defects, so that a LockAcquisitionError inside the job is not mistaken for a skipped tick.
   const tick = Dlock.singleton(name, Effect.orDie(Effect.scoped(job)), { wait: 0, hold: "30 seconds" }).pipe(
@@ -21,7 +21,7 @@ export const cronJob = <E, R>(name: string, cron: string, job: Effect.Effect<voi
   })
 }
 
-/** Sleeps for a day at a time: Effect 3 has no timer for more than 24.8 days. */
+/** Sleeps for at most a day at a time, because a sleep of over 24.8 days never ends on Effect 3. */
 const untilNext = (times: Cron.Cron) =>
   Effect.gen(function*() {
     let now = yield* Clock.currentTimeMillis

@@ -1,10 +1,3 @@
-/**
- * An Express server that drains before it closes its locks.
- *
- * In Nest, copy the first middleware and the signal handler: get your provider with `app.get`, and call `close()` after
- * `await app.close()`. Do not call it, or close its Redis client, in a lifecycle hook, which can run before BullMQ
- * stops its workers. Leave out `app.enableShutdownHooks()`, which would kill the process right after the hooks.
- */
 import { DlockPromise } from "effect-dlock"
 import express from "express"
 

@@ -1,9 +1,4 @@
-/**
- * Refreshes a single-use OAuth token. Read the warnings in docs/recipes.md before you change it.
- *
- * All requests that saw the same 401 share one exchange. If that fails, the old token stays cached, so the next 401
- * tries again. Redis stores the access token as plain text, but not the refresh token, which the job does not return.
- */
+/** Read "Refreshing an OAuth token" in docs/recipes.md before you change this. */
 import { Cause, Context, Duration, Effect, Exit, Schedule, Schema } from "effect"
 import { Dlock } from "effect-dlock"
 
@@ -22,10 +17,7 @@ export class RefreshFailed extends Schema.TaggedError<RefreshFailed>()("RefreshF
 
 const Access = Schema.Struct({ accessToken: Schema.String, expiresInSeconds: Schema.Number })
 
-/**
- * Your database, and the token endpoint of the provider. Provide their layers to the layer of `Dlock`, with
- * `Layer.provideMerge`, so that a shutdown closes them only after the new refresh token is saved.
- */
+/** Your database, and the token endpoint of the provider. */
 export class OAuth extends Context.Service<OAuth, {
   readonly loadRefreshToken: (account: string) => Effect.Effect<string>
   readonly saveRefreshToken: (account: string, refreshToken: string) => Effect.Effect<void>
@@ -46,7 +38,8 @@ const refresh = (account: string) =>
     )
     return { accessToken, expiresInSeconds }
   }).pipe(
-    // Its callers may have left. Only the message is logged, because the fields of an error can hold the token.
+    // All callers may have timed out, so the job logs its failure. The fields of an error can hold the token, so it
+    // logs only the message.
     Effect.tapCause((cause) => {
       const error = Cause.squash(cause)
       return Effect.logError(

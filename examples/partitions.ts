@@ -1,9 +1,3 @@
-/**
- * Spreads partitions over processes. With only a `singleton` for each, the first process to start would take them all.
- *
- * A new process gets its share within a few seconds, and the partitions of a crashed one resume about a `ttl` later.
- * Each change moves many partitions, so `work` should be cheap to interrupt and to resume.
- */
 import { Effect, FiberMap, Schedule } from "effect"
 import { Dlock } from "effect-dlock"
 

@@ -8,7 +8,7 @@ interface Catalog {
 export const cachedCatalog = (locks: DlockPromise.Instance, catalog: Catalog) => ({
   product: (sku: string) => {
     const report = (error: unknown) => {
-      console.error("loading failed", sku, error) // its callers may have left
+      console.error("loading failed", sku, error) // its callers may have timed out
       throw error
     }
     return locks.fanout(`product:${sku}`, ({ signal }) => catalog.load(sku, signal).catch(report), {

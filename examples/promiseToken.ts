@@ -1,7 +1,3 @@
-/**
- * Shares an access token until shortly before it expires. Redis stores the result as plain text, so do not return a
- * refresh token from the job.
- */
 import type { DlockPromise } from "effect-dlock"
 
 type FetchToken = (signal: AbortSignal) => Promise<{ accessToken: string; expiresInSeconds: number }>

@@ -1,7 +1,3 @@
-/**
- * Uses `Dlock.service` while the layer is built, so that the methods of your service do not require `Dlock`. In a test,
- * provide `Dlock.layerMemory` to `Printer.layer`.
- */
 import { Context, Effect, Layer } from "effect"
 import { Dlock } from "effect-dlock"
 

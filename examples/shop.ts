@@ -4,7 +4,7 @@ import { Dlock } from "effect-dlock"
 /** Simulates a call to a slow service. */
 const slowly = <A>(answer: A) => Effect.delay(Effect.succeed(answer), "500 millis")
 
-/** Keeps running if the client disconnects. The downstream call is still in progress, so the lock must stay held. */
+/** Lets the effect run to its end, even if its caller is interrupted. */
 const toTheEnd = <A, E, R>(effect: Effect.Effect<A, E, R>) =>
   Effect.flatMap(Effect.forkDetach(Effect.tapCause(effect, (cause) => Effect.logWarning(cause))), Fiber.join)
 

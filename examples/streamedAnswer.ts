@@ -1,10 +1,3 @@
-/**
- * `fanout` shares only the final result. To let every caller watch a long answer grow, this job also saves a preview,
- * through an ioredis client of your own. If that client fails, the preview stops, but the answer still arrives.
- *
- * The preview is the whole text so far, because a new run after a crash may produce different text. Each caller reads
- * it ten times a second, so choose a longer interval for very long answers.
- */
 import { Effect, Fiber, Schedule, Stream } from "effect"
 import { Dlock } from "effect-dlock"
 import type { Redis } from "ioredis"

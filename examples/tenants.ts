@@ -1,8 +1,3 @@
-/**
- * A semaphore serves its waiters in order, so one tenant with a thousand jobs would keep all others waiting. A second
- * semaphore limits how many of its jobs enter the shared queue. Take that one first, or a job ties up a shared permit
- * while it waits.
- */
 import { Effect } from "effect"
 import { Dlock } from "effect-dlock"
 

@@ -22,12 +22,12 @@ const forgetBalance = (id: string) =>
 export const deposit = (id: string, amount: number) =>
   Effect.gen(function*() {
     const sql = yield* SqlClient.SqlClient
-    // A transaction that is interrupted may still have committed.
+    // A finalizer calls `forget`, because a transaction that is interrupted may still have committed.
     yield* Effect.addFinalizer(() => forgetBalance(id)).pipe(
       Effect.andThen(read(id)),
       Effect.flatMap((cents) => sql`update accounts set cents = ${cents + amount} where id = ${id}`),
       sql.withTransaction,
       Dlock.withLock(`account:${id}`),
-      Effect.scoped // forgets after the release, because a lock lost meanwhile would fail a committed deposit
+      Effect.scoped // outside the lock, so that losing the lock during a slow `forget` cannot fail the deposit
     )
   })

@@ -1,7 +1,3 @@
-/**
- * A rate limit. A key for each user works too, but only the first 100 `singleton` keys of a process get a success
- * metric, so run jobs that need its alert in another process.
- */
 import { Effect } from "effect"
 import { Dlock } from "effect-dlock"
 

@@ -1,11 +1,3 @@
-/**
- * Deliveries of a webhook that arrive together share one run, and later ones get its result from Redis. A failure is
- * not cached, so the sender's next attempt runs the handler again. Answer the sender after `onPayment` has succeeded.
- * If your job's result is not JSON, end the job with `Effect.asVoid`.
- *
- * The handler can still run twice if it exceeds `maxRun`, its process dies, or Redis loses its data. Where that would
- * do harm, record the event id in the same transaction as the payment.
- */
 import { Context, Effect } from "effect"
 import { Dlock } from "effect-dlock"
 
@@ -21,7 +13,7 @@ export class Orders extends Context.Service<Orders, {
 /** Handles each event once, however often and in however many processes it is delivered. */
 export const onPayment = (event: PaymentEvent) =>
   Effect.flatMap(Orders, ({ markPaid }) => markPaid(event.order)).pipe(
-    Effect.tapCause((cause) => Effect.logError(`event ${event.id} failed`, cause)), // the sender may have left
+    Effect.tapCause((cause) => Effect.logError(`event ${event.id} failed`, cause)), // the sender may have hung up
     Dlock.fanout(`payment-event:${event.id}`, {
       keep: "3 days", // longer than the sender retries an event
       linger: "1 minute", // the handler continues if the sender disconnects

@@ -10,8 +10,11 @@ export const examples = fs.readdirSync(new URL("examples", root))
   .filter((file) => file.endsWith(".ts"))
   .map((file) => `examples/${file}`)
 
+const show = (example: string): string =>
+  `[${example}](../${example})\n\n\`\`\`ts\n${fs.readFileSync(new URL(example, root), "utf8")}\`\`\``
+
 export const documents = ["docs/guide.md", "docs/migrating.md", "docs/promises.md", "docs/recipes.md"].map((page) =>
-  generated(page, (example) => `\`\`\`ts\n${fs.readFileSync(new URL(example, root), "utf8")}\`\`\``)
+  generated(page, show)
 )
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
