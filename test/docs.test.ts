@@ -161,6 +161,25 @@ const missingPlaces = (file: string, text: string): ReadonlyArray<string> =>
     }
   )
 
+// ------------------------------------------------------------------------------------------------------------ rules
+
+/** The rules of the protocol. `page` and `link` are relative to `docs`. */
+const definedRules = Object.entries(documents).flatMap(([file, text]) =>
+  [...text.matchAll(/^#+ ((R\d+) .+)$/gm)].map(([, heading = "", rule = ""]) => {
+    const page = path.posix.relative("docs", file)
+    return { rule, page, link: `${page}#${slug(heading)}` }
+  })
+)
+
+/** A row of the index begins with a link to a page, and ends with links to its rules. */
+const indexedRules = (text: string): typeof definedRules =>
+  [...text.matchAll(/^\| \[.+?\]\((.+?)\) \|(.+)$/gm)].flatMap(([, page = "", cells = ""]) =>
+    [...cells.matchAll(/\b(R\d+)(?:\]\((.+?)\))?/g)].map(([, rule = "", link = ""]) => ({ rule, page, link }))
+  )
+
+const citedRules = (texts: Texts) =>
+  Object.entries(texts).flatMap(([file, text]) => [...text.matchAll(/\bR\d+\b/g)].map(([rule]) => ({ file, rule })))
+
 // ------------------------------------------------------------------------------------------------------------ tests
 
 describe("the documents", () => {
@@ -211,6 +230,25 @@ describe("the documents", () => {
     // An ellipsis in the document stands for a `${…}` in the source.
     const blanked = code.replaceAll(/"?\$\{[^}]*\}"?/g, "…")
     assert.deepStrictEqual(quoted.filter((line) => !blanked.includes(line)), [])
+  })
+})
+
+describe("the rules of the protocol", () => {
+  const numbers = definedRules.map(({ rule }) => rule)
+
+  it("Every rule is defined exactly once", () => {
+    assert.isAbove(numbers.length, 60)
+    assert.deepStrictEqual(numbers.filter((rule, at) => numbers.indexOf(rule) !== at), [])
+  })
+
+  it("The index lists every rule under its page, and links to its heading", () => {
+    assert.sameDeepMembers(indexedRules(documents["docs/protocol.md"] ?? ""), definedRules)
+  })
+
+  it("Every rule that the sources or the documents cite exists", () => {
+    const cited = citedRules({ ...sources, ...read(filesIn("cli", ".ts")), ...documents })
+    assert.isAbove(cited.length, numbers.length)
+    assert.deepStrictEqual(cited.filter(({ rule }) => !numbers.includes(rule)), [])
   })
 })
 
