@@ -1,5 +1,6 @@
 name: Check
 
+# Runs `npm test`, the parts of `npm run test:all`, and `npm run test:released` in parallel.
 on:
   push:
     branches: [main]
@@ -9,11 +10,46 @@ on:
 permissions:
   contents: read
 
+env:
+  NO_COLOR: 1
+
 jobs:
-  test:
+  # Vitest lists the projects that `npm test` leaves out, so a new project gets a job without a change here.
+  projects:
+    name: List the test projects
     runs-on: ubuntu-latest
-    # Above the limits in .ci/run, with time for the last step.
-    timeout-minutes: 100
+    timeout-minutes: 10
+    outputs:
+      names: ${{ steps.list.outputs.names }}
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 24
+          cache: npm
+          cache-dependency-path: "**/package-lock.json"
+      - run: node scripts/setup.mjs
+      - id: list
+        run: |
+          npx vitest list --filesOnly --project '!core*' --json="$RUNNER_TEMP/files.json"
+          names=$(jq --compact-output 'map(.projectName) | unique' "$RUNNER_TEMP/files.json")
+          echo "names=$names" >> "$GITHUB_OUTPUT"
+
+  # Each job has a machine of its own, so nothing runs beside the tests that measure time.
+  part:
+    name: Test ${{ matrix.name }}
+    needs: projects
+    runs-on: ubuntu-latest
+    timeout-minutes: 45
+    strategy:
+      fail-fast: false
+      matrix:
+        name: ${{ fromJSON(needs.projects.outputs.names) }}
+        include:
+          - { name: "core, types and lint", run: "npm test" }
+          - { name: "types with other clients", run: "npm run test-types" }
+          - { name: "core on Effect 3", run: "npm run test:effect3:core" }
+          - { name: "with the last release's tests", run: "npm run test:released" }
     steps:
       - uses: actions/checkout@v4
         with:
@@ -25,5 +61,16 @@ jobs:
           cache: npm
           cache-dependency-path: "**/package-lock.json"
       - run: sudo apt-get update && sudo apt-get install -y redis-server lua-check supervisor
-      - run: .ci/run
-      - run: npm run test:released
+      - run: node scripts/setup.mjs . effect3 test/clients/packages
+      - run: ${{ matrix.run || format('npx vitest run --project {0}', matrix.name) }}
+
+  # The one status to require. It must run after a failure too, because GitHub counts a skipped job as passed.
+  test:
+    needs: part
+    if: always()
+    runs-on: ubuntu-latest
+    timeout-minutes: 5
+    steps:
+      - run: test "$RESULT" = success
+        env:
+          RESULT: ${{ needs.part.result }}
