@@ -14,7 +14,7 @@ export const product = (sku: string) =>
   Effect.flatMap(Catalog, ({ load }) => load(sku)).pipe(
     Effect.tapCause((cause) => Effect.logError(`loading ${sku} failed`, cause)), // its callers may have timed out
     Dlock.fanout(`product:${sku}`, {
-      schema: { success: Product, error: Schema.Never }, // a cached product of another shape is loaded again
+      schema: { success: Product, error: Schema.Never },
       keep: "1 minute", // fresh for a minute
       stale: "1 hour", // then still served, while one process refreshes it
       linger: "10 seconds", // a slow load fills the cache even if its callers have timed out

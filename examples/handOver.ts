@@ -25,7 +25,7 @@ export const complete = <A, E, R>(message: string, ship: (order: string) => Effe
       yield* adopted.value.guard(ship(order))
       return "done" as const
     }
-    // Do not wait: the key may be reserved for a job further back in this queue.
+    // The ticket is no longer valid. Try the key once, because waiting for it could block this worker.
     const shipped = yield* Dlock.withLockIfAvailable(ship(order), ticket.key, options)
     return Option.isSome(shipped) ? "done" as const : "busy" as const
   }).pipe(Effect.scoped)

@@ -17,7 +17,7 @@ export class RefreshFailed extends Schema.TaggedError<RefreshFailed>()("RefreshF
 
 const Access = Schema.Struct({ accessToken: Schema.String, expiresInSeconds: Schema.Number })
 
-/** Your database, and the token endpoint of the provider. */
+/** Your database, and the token endpoint of the provider. Give each function a timeout, such as 3 seconds. */
 export class OAuth extends Context.Service<OAuth, {
   readonly loadRefreshToken: (account: string) => Effect.Effect<string>
   readonly saveRefreshToken: (account: string, refreshToken: string) => Effect.Effect<void>
@@ -57,7 +57,7 @@ export const accessToken = (account: string, rejected?: string) =>
   refresh(account).pipe(
     Dlock.fanout(`oauth:${account}`, {
       schema: { success: Access, error: RefreshFailed },
-      // A failure is cached briefly, so that callers do not flood a provider that is down.
+      // If there is no cached token, a failure is cached briefly, so that callers do not flood a provider that is down.
       keep: (exit) => Exit.isSuccess(exit) ? Duration.seconds(exit.value.expiresInSeconds * 0.8) : "5 seconds",
       accept: ({ accessToken }) => accessToken !== rejected,
       linger: "30 seconds",

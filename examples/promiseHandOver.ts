@@ -17,7 +17,7 @@ export const orders = (locks: DlockPromise.FullInstance, shop: Shop) => ({
     const options = { maxHold: "10 minutes" } as const // a step that hangs would otherwise keep the key
     const lock = await locks.adopt(job.ticket, options).catch((error: unknown) => {
       if (!(error instanceof DlockError.LockAcquisitionError && error.reason === "TicketOver")) throw error
-      // Do not wait: the key may be reserved for a job further back in this queue.
+      // The ticket is no longer valid. Try the key once, because waiting for it could block this worker.
       return locks.tryAcquire(`order:${job.order}`, options)
     })
     if (lock === undefined) return "busy"

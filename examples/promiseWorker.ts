@@ -15,7 +15,8 @@ const updateTotal = (customer: string) =>
     await DlockPromise.fencedWrite(redis, lock, `total:${customer}`, "SET", total)
   }, { wait: "30 seconds" })
 
-const stopping = new AbortController() // the current customer is finished first, because it has left the list
+// On a signal, the loop below finishes its current customer, and then stops.
+const stopping = new AbortController()
 process.on("SIGINT", () => stopping.abort()).on("SIGTERM", () => stopping.abort())
 
 try {

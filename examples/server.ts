@@ -35,7 +35,7 @@ const Server = HttpRouter.serve(Routes).pipe(
 )
 const Jobs = Layer.effectDiscard(Effect.forkScoped(nightly))
 
-// Outside of `serve`, so that the routes and the jobs share two connections. SIGTERM releases all locks.
+// One `Dlock` layer serves both the routes and the jobs. On SIGTERM, `runMain` closes it, which releases all locks.
 Layer.merge(Server, Jobs).pipe(
   Layer.provide(Dlock.layerRedisConfig({ url: Config.Redacted("REDIS_URL") })),
   Layer.launch,

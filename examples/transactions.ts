@@ -28,6 +28,6 @@ export const deposit = (id: string, amount: number) =>
       Effect.flatMap((cents) => sql`update accounts set cents = ${cents + amount} where id = ${id}`),
       sql.withTransaction,
       Dlock.withLock(`account:${id}`),
-      Effect.scoped // outside the lock, so that losing the lock during a slow `forget` cannot fail the deposit
+      Effect.scoped // runs that finalizer, after the lock is released
     )
   })

@@ -10,7 +10,7 @@ export class Orders extends Context.Service<Orders, {
   readonly markPaid: (order: string) => Effect.Effect<void>
 }>()("shop/Orders") {}
 
-/** Handles each event once, however often and in however many processes it is delivered. */
+/** Call this for every delivery, in any process. */
 export const onPayment = (event: PaymentEvent) =>
   Effect.flatMap(Orders, ({ markPaid }) => markPaid(event.order)).pipe(
     Effect.tapCause((cause) => Effect.logError(`event ${event.id} failed`, cause)), // the sender may have hung up

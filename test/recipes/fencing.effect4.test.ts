@@ -1,9 +1,10 @@
-/** The recipes of docs/recipes.md that need a database. */
+/** The fencing of docs/recipes.md and docs/guarantees.md, on Postgres. */
 import { PgliteClient } from "@effect/sql-pglite"
 import { assert, layer } from "@effect/vitest"
 import { Dlock } from "effect-dlock"
 import * as Effect from "effect/Effect"
 import { SqlClient } from "effect/sql"
+import { readFileSync } from "node:fs"
 import { inject } from "vitest"
 import { publish, save } from "../../examples/fencingPostgres.js"
 
@@ -28,4 +29,17 @@ layer(PgliteClient.layer(), { excludeTestServices: true, timeout: "2 minutes" })
         assert.deepStrictEqual(yield* sql`select body from reports where day = ${day}`, [{ body: "second" }])
       }).pipe(Effect.provide(DlockLive)))
   }
+
+  it.effect("The statements of the guarantees let no former holder write between a read and a write", () =>
+    Effect.gen(function*() {
+      const sql = yield* SqlClient.SqlClient
+      const [write = "", read = ""] = readFileSync("docs/guarantees.md", "utf8").match(/update accounts [^`\n]+/g) ?? []
+      const [former, present] = [1, 2]
+      yield* sql`create table accounts as select 'a' as id, 10 as balance, 0::bigint as fence`
+      assert.deepStrictEqual(yield* sql.unsafe(read, [present, "a"]), [{ balance: 10 }])
+      yield* sql.unsafe(write, [99, former, "a"])
+      assert.deepStrictEqual(yield* sql`select balance from accounts`, [{ balance: 10 }])
+      yield* sql.unsafe(write, [15, present, "a"])
+      assert.deepStrictEqual(yield* sql`select balance from accounts`, [{ balance: 15 }])
+    }))
 })
