@@ -9,7 +9,7 @@ import * as fs from "node:fs"
 import * as path from "node:path"
 import { parseArgs } from "node:util"
 import { editions, folderOf, root } from "./build/editions.mjs"
-import { candidate, obstaclesOf } from "./build/release.mjs"
+import { candidate, obstaclesOf, publishOptionsOf } from "./build/release.mjs"
 
 const fail = (message) => {
   console.error(message)
@@ -41,10 +41,11 @@ if (!publish) npm("run", "build")
 
 // Effect 4 comes first, because npm makes a package's first version `latest`, whatever its tag.
 for (const folder of [...editions.map(folderOf), path.join(root, "dist/cli")]) {
-  const { name, version } = JSON.parse(fs.readFileSync(path.join(folder, "package.json"), "utf8"))
+  const manifest = JSON.parse(fs.readFileSync(path.join(folder, "package.json"), "utf8"))
+  const { name, version } = manifest
   // A release can be of one edition only, and one that failed half-way can be repeated.
   if (publishedVersionsOf(name).includes(version)) console.log(`Skipping ${name}@${version}, which npm already has.`)
-  else npm("publish", folder, "--access", "public", publish ? "--provenance" : "--dry-run")
+  else npm("publish", folder, ...publishOptionsOf(manifest), publish ? "--provenance" : "--dry-run")
 }
 
 if (!publish) console.log(`${tag} passed the check. Nothing was published.`)

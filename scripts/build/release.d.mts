@@ -10,3 +10,6 @@ export declare const obstaclesOf: (candidate: {
   readonly tag: string
   readonly versions: ReadonlyArray<string>
 }) => ReadonlyArray<string>
+export declare const publishOptionsOf: (manifest: {
+  readonly publishConfig?: { readonly tag: string }
+}) => ReadonlyArray<string>

@@ -60,6 +60,16 @@ export const obstaclesOf = ({ changelog, readme, repository, tag, versions }) =>
   return obstacles
 }
 
+/**
+ * The options of `npm publish` for a package. npm obeys the tag in `publishConfig`, but reports "latest" unless it also
+ * gets `--tag`.
+ */
+export const publishOptionsOf = ({ publishConfig }) => [
+  "--access",
+  "public",
+  ...publishConfig === undefined ? [] : ["--tag", publishConfig.tag]
+]
+
 /** The release that this working tree would be. */
 export const candidate = (tag) => ({
   changelog: read("CHANGELOG.md"),

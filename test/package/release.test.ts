@@ -1,7 +1,7 @@
 /** A release's changelog, its urls, and the reasons to refuse it. */
 import { assert, it } from "@effect/vitest"
 import { spawnSync } from "node:child_process"
-import { addressesOf, changesOf, obstaclesOf } from "../../scripts/build/release.mjs"
+import { addressesOf, changesOf, obstaclesOf, publishOptionsOf } from "../../scripts/build/release.mjs"
 
 const changelog = `# Changelog
 
@@ -82,6 +82,12 @@ it.each([
   const obstacles = obstaclesOf({ ...ready, ...change })
   assert.lengthOf(obstacles, 1)
   assert.include(obstacles[0], reason)
+})
+
+it("npm is told the dist-tag of a package that has its own", () => {
+  const tagged = { publishConfig: { tag: "effect3" } }
+  assert.deepStrictEqual(publishOptionsOf(tagged), ["--access", "public", "--tag", "effect3"])
+  assert.deepStrictEqual(publishOptionsOf({}), ["--access", "public"])
 })
 
 it("the release check fails with its reasons before it builds anything", () => {
