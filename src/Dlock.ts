@@ -1,14 +1,18 @@
 /**
- * Distributed locks for effects, backed by Redis.
+ * Distributed locks, semaphores and shared jobs for Effect, backed by Redis. Most programs need only this module.
+ *
+ * Start with {@link Lock.withLock withLock} to run an effect under a lock, or with {@link Fanout.fanout fanout} to
+ * share one run of a job. Provide {@link layerRedis} once, or {@link layerMemory} in tests.
  *
  * A lock is a lease. It is renewed while it is held, and ends by itself `ttl` after its holder died. If it ends early,
- * its holder is notified. Waiters queue in Redis in order of arrival, and a release grants the lock to the next one.
- * `fencingToken` of `Lock` covers what a lease cannot guarantee.
+ * its holder is notified. Waiters queue in Redis in order of arrival, and a release grants the lock to the next one. A
+ * lease cannot stop a paused process from writing late, so each lock also has a
+ * {@link Lock.Lock.fencingToken fencing token}.
  *
- * `DlockError` has the errors, with what to do about each.
+ * The module `DlockError` has the errors, with what to do about each.
  *
  * @module
- * @since 0.1.0
+ * @since 4.0.0
  */
 import * as Edition from "#edition"
 import * as Config from "effect/Config"
@@ -47,32 +51,32 @@ import type * as Ticket from "./Ticket.js"
 
 export {
   /**
-   * @since 0.1.0
+   * @since 4.0.0
    * @category Errors
    */
   BackendError,
   /**
-   * @since 0.1.0
+   * @since 4.0.0
    * @category Errors
    */
   FanoutError,
   /**
-   * @since 0.1.0
+   * @since 4.0.0
    * @category Errors
    */
   InvalidKeyError,
   /**
-   * @since 0.1.0
+   * @since 4.0.0
    * @category Errors
    */
   LockAcquisitionError,
   /**
-   * @since 0.1.0
+   * @since 4.0.0
    * @category Errors
    */
   LockLostError,
   /**
-   * @since 0.1.0
+   * @since 4.0.0
    * @category Errors
    */
   MultiLockError
@@ -110,19 +114,23 @@ export const DlockError: Schema.Union<
 > = Schema.Union(OwnErrors.classes)
 
 /**
- * Whether the value is an error of this library, or of another copy of it. Your own error with the same tag is not, and
- * neither is the plain object that a failure becomes in a `fanout` without `schema`.
+ * Whether the value is an error of this library, or of another copy of it.
+ *
+ * It returns `false` for your own error with the same tag, and for the plain object that a failure becomes in a
+ * {@link Fanout.fanout fanout} without `schema`.
  *
  * @since 4.5.0
  * @category Guards
+ * @function
  */
 export const isDlockError: (value: unknown) => value is DlockError = OwnErrors.isDlockError
 
 /**
- * The options of a layer. An invalid option is a defect, a `TypeError` that names it. Durations must be from 10 ms to
- * 365 days.
+ * The options of a layer.
  *
- * @since 0.1.0
+ * An invalid option is a defect, a `TypeError` that names it. Durations must be from 10 ms to 365 days.
+ *
+ * @since 4.0.0
  * @category Models
  */
 export interface Options {
@@ -130,40 +138,46 @@ export interface Options {
   readonly prefix?: string | undefined
   /** How long a crashed holder can block others. Defaults to `"10 seconds"`. */
   readonly ttl?: Edition.DurationInput | undefined
-  /** How long a key stays unavailable after its lease was lost: see `lockDelay` of `Lock.Options`. Defaults to none. */
+  /**
+   * How long a key stays unavailable after its lease was lost: see `lockDelay` of {@link Lock.Options}. Defaults to
+   * none.
+   */
   readonly lockDelay?: Edition.DurationInput | undefined
   /**
-   * For that long after a restart or a failover, Redis grants nothing new. Leases that the server
-   * forgot have ended by then. Renewals, releases and the queue continue. Set it in all processes, to at least the
-   * longest `ttl` in use plus its `lockDelay`, and the longest time passed to `extend` or `hold`. Has no effect on
-   * `fanout` and in memory. Defaults to none.
+   * How long Redis grants nothing new after a restart or a failover, so that the leases which it forgot can end first.
+   * Renewals, releases and the queue continue. Set it in all processes, to at least the longest `ttl` in use plus its
+   * `lockDelay`, and the longest time passed to `extend` or `hold`. It has no effect on {@link Fanout.fanout fanout},
+   * or with {@link layerMemory}. Defaults to none.
    */
   readonly graceAfterRestart?: Edition.DurationInput | undefined
   /**
-   * The `metadata` of holders whose call sets none: see `Lock.Options`. Defaults to the host name and the process id,
-   * such as `"web-1 pid 4711"`, and in memory to none.
+   * The `metadata` of holders whose call sets none: see {@link Lock.Options}. Defaults to the host name and the process
+   * id, such as `"web-1 pid 4711"`, and in memory to none.
    */
   readonly metadata?: string | undefined
-  /** Whether calls wait for their releases: see `awaitRelease` of `Lock.Options`. Defaults to `true`. */
+  /** Whether calls wait for their releases: see `awaitRelease` of {@link Lock.Options}. Defaults to `true`. */
   readonly awaitRelease?: boolean | undefined
-  /** Retries `tryLock` and `multi` by this schedule when a key is held. Defaults to none. */
+  /**
+   * Retries {@link Lock.tryLock tryLock} and {@link Lock.multi multi} by this schedule when a key is held. Defaults to
+   * none.
+   */
   readonly retry?: Schedule.Schedule<unknown, LockAcquisitionError> | undefined
-  /** The time limit of a command. After that the call fails with `BackendError`. Defaults to `"5 seconds"`. */
+  /** The time limit of a command. After that the call fails with {@link BackendError}. Defaults to `"5 seconds"`. */
   readonly commandTimeout?: Edition.DurationInput | undefined
   /**
    * Makes replicas confirm every grant and every renewal, so that a failover forgets none of them. Defaults to none,
-   * which is faster. After a failover, the next primary can then grant a lock again that was granted just before.
+   * which is faster, but lets a new primary grant a lock a second time if the first grant had not reached it.
    *
-   * If `count` replicas do not confirm a grant within `timeout`, the call fails with `BackendError`, reason
-   * `Unconfirmed`, and the lock is released. `timeout` must be less than a third of `ttl`. `fanout` and `push` do not
-   * ask replicas. Has no effect in memory.
+   * If `count` replicas do not confirm a grant within `timeout`, the call fails with {@link BackendError}, reason
+   * `Unconfirmed`, and the lock is released. `timeout` must be less than a third of `ttl`. {@link Fanout.fanout fanout}
+   * and {@link Fanout.push push} do not ask replicas. Has no effect in memory.
    */
   readonly replicas?: {
-    /** How many replicas must confirm. If every promotable replica must, a failover forgets no lock. */
+    /** How many replicas must confirm. Count every replica that can be promoted, so that a failover forgets no lock. */
     readonly count: number
     readonly timeout: Edition.DurationInput
   } | undefined
-  /** The defaults of `fanout` and `push`. */
+  /** The defaults of `fanout` and {@link Fanout.push push}. */
   readonly fanout?: {
     /**
      * How long an outcome stays available for callers that missed the message. Never less than `ttl` +
@@ -171,77 +185,118 @@ export interface Options {
      */
     readonly retention?: Edition.DurationInput | undefined
     /**
-     * The size limit of an outcome in bytes of JSON. Larger ones fail with `FanoutError`. Keep it below the server's
-     * `proto-max-bulk-len`, because Redis closes a connection that sends more. Defaults to 1,048,576.
+     * The size limit of an outcome in bytes of JSON. Larger ones fail with {@link FanoutError}. Keep it below the
+     * server's `proto-max-bulk-len`, because Redis closes a connection that sends more. Defaults to 1,048,576.
      */
     readonly maxPayloadBytes?: number | undefined
   } | undefined
 }
 
 /**
- * All operations as members of the service. The functions of this module get the service from the context, and their
- * errors show the line of the call. The types of `fanout` and `push` in this module also ensure that an outcome without
- * a schema is JSON.
+ * The operations of this module as members of a service, which you get with {@link service}.
  *
- * @since 0.1.0
+ * Prefer the functions of the module, because their errors show the line of the call. Their types also check that an
+ * outcome of {@link Fanout.fanout fanout} or {@link Fanout.push push} is JSON if it has no schema.
+ *
+ * @since 4.0.0
  * @category Models
  */
 export interface Service {
-  /** Optional, like `forget`, because a service that was written by hand for 4.0 lacks it. See `Dlock.service`. */
+  /**
+   * Acquires the lock without waiting, and holds it until the scope closes. See {@link Lock.tryLock}.
+   *
+   * It is optional because a service that was written by hand for 4.0 lacks it. {@link service} always has it.
+   */
   readonly tryLock?: Service["once"]
+  /**
+   * Acquires the lock without waiting, and holds it until the scope closes. Fails with {@link LockAcquisitionError} if
+   * the lock is held or has waiters. See {@link Lock.once}.
+   */
   readonly once: (
     key: string,
     options?: Lock.Options
   ) => Effect.Effect<Lock.Lock, LockAcquisitionError | BackendError | InvalidKeyError, Scope.Scope>
+  /** Waits for the lock, and holds it until the scope closes. See {@link Lock.lock}. */
   readonly lock: (
     key: string,
     options?: Lock.Options
   ) => Effect.Effect<Lock.Lock, LockAcquisitionError | BackendError | InvalidKeyError, Scope.Scope>
+  /**
+   * Waits for the lock, runs the effect, and releases the lock. Interrupts the effect if the lock is lost. See
+   * {@link Lock.withLock}.
+   */
   readonly withLock: <A, E, R>(
     self: Lock.Body<Lock.Lock, A, E, R>,
     key: string,
     options?: Lock.Options
   ) => Effect.Effect<A, E | LockAcquisitionError | LockLostError | BackendError | InvalidKeyError, R>
+  /**
+   * Runs the effect under the lock if that is free and has no waiters, and otherwise returns `None`. See
+   * {@link Lock.withLockIfAvailable}.
+   */
   readonly withLockIfAvailable: <A, E, R>(
     self: Lock.Body<Lock.Lock, A, E, R>,
     key: string,
     options?: Lock.Options
   ) => Effect.Effect<Option.Option<A>, E | LockLostError | BackendError | InvalidKeyError, R>
+  /**
+   * Acquires all keys or none, and holds them until the scope closes. It waits only with the option `wait`. See
+   * {@link Lock.multi}.
+   */
   readonly multi: (
     keys: ReadonlyArray<string | ReadonlyArray<string>>,
     options?: Lock.Options
   ) => Effect.Effect<Lock.MultiLock, MultiLockError | BackendError | InvalidKeyError, Scope.Scope>
+  /** Waits for all keys, runs the effect, and releases them. See {@link Lock.withMulti}. */
   readonly withMulti: <A, E, R>(
     self: Lock.Body<Lock.MultiLock, A, E, R>,
     keys: string | ReadonlyArray<string>,
     options?: Lock.Options
   ) => Effect.Effect<A, E | MultiLockError | LockLostError | BackendError | InvalidKeyError, R>
+  /** Takes over a lock that another process handed over, until the scope closes. See {@link Ticket.adopt}. */
   readonly adopt: (
     ticket: Ticket.Ticket,
     options?: Lock.Options
   ) => Effect.Effect<Lock.Lock, LockAcquisitionError | BackendError | InvalidKeyError, Scope.Scope>
+  /** Returns the lock on the key that is held around this call, if any. See {@link Operations.current}. */
   readonly current: (key: string) => Effect.Effect<Option.Option<Lock.Lock>, InvalidKeyError>
+  /** Fails unless the lock on the key is held around this call. See {@link Operations.assertHeld}. */
   readonly assertHeld: (key: string) => Effect.Effect<void, LockLostError | InvalidKeyError>
+  /**
+   * Creates a handle on a semaphore, which limits concurrency across all processes. See {@link Semaphore.semaphore}.
+   */
   readonly semaphore: (
     key: string,
     options?: Semaphore.Options
   ) => Effect.Effect<Semaphore.Semaphore, InvalidKeyError>
+  /** Creates a handle on a lock that admits many readers or one writer. See {@link ReadWriteLock.readWriteLock}. */
   readonly readWriteLock: (
     key: string,
     options?: Lock.Options
   ) => Effect.Effect<ReadWriteLock.ReadWriteLock, InvalidKeyError>
+  /**
+   * Runs the effect in one process at a time, and queues again if the lock is lost. See {@link Singleton.singleton}.
+   */
   readonly singleton: <A, E, R>(
     key: string,
     self: Lock.Body<Lock.Lock, A, E, R>,
     options?: Singleton.Options
   ) => Effect.Effect<A, E | LockAcquisitionError | BackendError | InvalidKeyError, R>
   // These two are methods, so that one that was written by hand for a `keep` without a function still fits.
+  /**
+   * Shares one run of the job among all concurrent calls with this id, in all processes. Without `schema`, the outcome
+   * must be JSON, and errors arrive as plain objects. See {@link Fanout.fanout}.
+   */
   fanout<A, E, R>(
     this: void,
     id: string,
     job: Effect.Effect<A, E, R>,
     options?: Fanout.WithKeep<Fanout.AnyOptions, NoInfer<A>, NoInfer<E>>
   ): Effect.Effect<A, E | BackendError | FanoutError | InvalidKeyError, Exclude<R, Scope.Scope>>
+  /**
+   * Registers a callback for a shared result. It succeeds for the first caller, which must call `complete`, and fails
+   * with {@link LockAcquisitionError} for the others. See {@link Fanout.push}.
+   */
   push<A, E, R>(
     this: void,
     id: string,
@@ -252,18 +307,31 @@ export interface Service {
     LockAcquisitionError | BackendError | InvalidKeyError,
     Exclude<R, Scope.Scope> | Scope.Scope
   >
+  /**
+   * Deletes the cached outcome of the id, for all processes. See {@link Fanout.forget}.
+   *
+   * It is optional for the same reason as {@link Service.tryLock}.
+   */
   readonly forget?: (id: string) => Effect.Effect<void, BackendError>
+  /** Returns the state of each server, for a readiness probe. See {@link Operations.health}. */
   readonly health: Effect.Effect<Health, BackendError>
+  /** Returns the holders of the key and the number of waiters. See {@link Operations.inspect}. */
   readonly inspect: <K extends Kind | "flight" = "lock">(
     key: string,
     kind?: K
   ) => Effect.Effect<Inspection<K>, BackendError | InvalidKeyError>
+  /** Streams every lock that is held or waited for, and every running shared job. See {@link Operations.list}. */
   readonly list: (options?: ListOptions) => Stream.Stream<Inspection<Kind | "flight">, BackendError>
+  /**
+   * Takes the key from its holders without waiting for them to stop, and returns their number. See
+   * {@link Operations.forceRelease}.
+   */
   readonly forceRelease: (
     key: string,
     kind?: Kind,
     options?: ReleaseOptions
   ) => Effect.Effect<number, BackendError | InvalidKeyError>
+  /** Asks the holders to stop and release the key, and returns their number. See {@link Operations.askRelease}. */
   readonly askRelease: (
     key: string,
     kind?: Kind,
@@ -273,17 +341,19 @@ export interface Service {
 
 export {
   /**
-   * The service. Provide it with one of the layers below, once in the runtime of an application.
+   * The tag of the service. Provide it once for the whole application, with a layer such as {@link layerRedis}.
    *
-   * @since 0.1.0
+   * @since 4.0.0
    * @category Tags
    */
   Dlock
 } from "./internal/api/tag.js"
 
 /**
- * Gets the service from the context, for a layer that builds a service of your own on it. Unlike with the tag `Dlock`,
- * no member is optional.
+ * Gets the service from the context, for a layer that builds a service of your own on it.
+ *
+ * Its {@link Lock.tryLock tryLock} and {@link Fanout.forget forget} are always defined, whereas the tag `Dlock` types
+ * them as optional.
  *
  * @since 4.2.0
  * @category Tags
@@ -323,10 +393,13 @@ const layerOf = <E>(
 }
 
 /**
- * Creates the service with default options on the two connections. Within one graph of layers there is one service for
- * each pair of connections.
+ * Creates the service with default options, on connections that you provide.
  *
- * @since 0.1.0
+ * It needs one for commands, such as {@link RedisLayer.layerClient}, and one for messages, such as
+ * {@link PubSubLayer.layer}. Use {@link layerRedis} to get all three from a URL, or {@link layerOptions} to set
+ * options. Within one graph of layers there is one service for each pair of connections.
+ *
+ * @since 4.0.0
  * @category Layers
  */
 export const layer: Layer.Layer<Dlock, never, RedisLayer.Redis | PubSubLayer.PubSub> = Layer.fresh(
@@ -334,19 +407,20 @@ export const layer: Layer.Layer<Dlock, never, RedisLayer.Redis | PubSubLayer.Pub
 )
 
 /**
- * Creates the service on the two connections. Within one graph of layers there is one service for each pair of
- * connections.
+ * Like {@link layer}, with options.
  *
- * @since 0.1.0
+ * Within one graph of layers there is one service for each pair of connections.
+ *
+ * @since 4.0.0
  * @category Layers
  */
 export const layerOptions = (options: Options): Layer.Layer<Dlock, never, RedisLayer.Redis | PubSubLayer.PubSub> =>
   layerOf(Effect.succeed(options))
 
 /**
- * Like `layerOptions`, with options from `Config`.
+ * Like {@link layerOptions}, with options from `Config`.
  *
- * @since 0.1.0
+ * @since 4.0.0
  * @category Layers
  */
 export const layerConfig = (
@@ -354,8 +428,9 @@ export const layerConfig = (
 ): Layer.Layer<Dlock, Edition.ConfigError, RedisLayer.Redis | PubSubLayer.PubSub> => layerOf(Config.unwrap(options))
 
 /**
- * Creates the service and both of its connections. An application needs no other layer. Without `url` it connects to
- * localhost:6379. `redis` has the ioredis options of both connections.
+ * Creates the service and both of its connections. An application needs no other layer.
+ *
+ * Without `url` it connects to localhost:6379. `redis` has the ioredis options of both connections.
  *
  * @example
  * ```ts
@@ -370,7 +445,11 @@ export const layerConfig = (
  * )
  * ```
  *
- * @since 0.1.0
+ * @see {@link layerRedisConfig} to read the options from `Config`
+ * @see {@link layer} to use your own client
+ * @see {@link layerMemory} for tests
+ *
+ * @since 4.0.0
  * @category Layers
  */
 export const layerRedis = (
@@ -384,7 +463,7 @@ export const layerRedis = (
   )
 
 /**
- * Like `layerRedis`, with options from `Config`.
+ * Like {@link layerRedis}, with options from `Config`.
  *
  * @example
  * ```ts
@@ -397,7 +476,7 @@ export const layerRedis = (
  * })
  * ```
  *
- * @since 0.1.0
+ * @since 4.0.0
  * @category Layers
  */
 export const layerRedisConfig = (
@@ -406,16 +485,18 @@ export const layerRedisConfig = (
   Layer.unwrap(Effect.map(Config.unwrap<Options & Pick<RedisLayer.Options, "url">>(options), layerRedis))
 
 /**
- * Creates the service on several independent servers. A lock is held while a majority of them has it. So a server can
- * be lost with its data, and no lock is granted twice. Three servers tolerate the loss of one within a `ttl`, and five
- * the loss of two.
+ * Creates the service on several independent servers. A lock is held while a majority of them has it.
  *
- * List only primaries, no replicas, and pass the same list in every process. `semaphore` with more than one permit is
- * refused, because majorities cannot limit it. A server that has lost its data grants nothing new for
- * `graceAfterRestart`, which defaults to `ttl` plus `lockDelay`. So does each server on the first use of a `prefix`.
+ * No lock is granted twice when a minority of the servers loses its data. Three servers tolerate the loss of one within
+ * a `ttl`, and five the loss of two.
  *
- * It costs three times the commands, and each lock one more round trip. If a lock that is granted twice after failover
- * is only waste, use one server. docs/quorum.md lists the limits.
+ * List only primaries, no replicas, and pass the same list in every process. {@link Semaphore.semaphore semaphore} with
+ * more than one permit is refused, because majorities cannot limit it. A server that has lost its data grants nothing
+ * new for `graceAfterRestart`, which defaults to `ttl` plus `lockDelay`. The same delay applies the first time that a
+ * server sees a `prefix`.
+ *
+ * Three servers cost three times the commands, and each lock takes one more round trip. If a second holder after a
+ * failover would only waste work, use one server. [Quorum](../docs/quorum.md#limits) lists the limits.
  *
  * @example
  * ```ts
@@ -428,7 +509,7 @@ export const layerRedisConfig = (
  * ])
  * ```
  *
- * @since 0.1.0
+ * @since 4.0.0
  * @category Layers
  */
 export const layerQuorum = <E>(
@@ -452,19 +533,22 @@ export const layerQuorum = <E>(
   )
 
 /**
- * Creates the service without Redis, for tests (with `TestClock`) and single processes. It has the same semantics
- * within this process, and runs on Effect's `Clock`. Each `Effect.provide` creates a separate store, even a nested one.
- * Within one graph of layers there is one store.
+ * Creates the service without Redis, for tests (with `TestClock`) and single processes.
  *
- * @since 0.1.0
+ * It has the same semantics within this process, and runs on Effect's `Clock`. Each `Effect.provide` creates a separate
+ * store, even a nested one. Within one graph of layers there is one store.
+ *
+ * @see {@link layerMemoryOptions} to set options
+ *
+ * @since 4.0.0
  * @category Layers
  */
 export const layerMemory: Layer.Layer<Dlock> = Edition.perProvide(() => memory({}))
 
 /**
- * Like `layerMemory`, with options.
+ * Like {@link layerMemory}, with options.
  *
- * @since 0.1.0
+ * @since 4.0.0
  * @category Layers
  */
 export const layerMemoryOptions = (options: Options): Layer.Layer<Dlock> => Edition.perProvide(() => memory(options))

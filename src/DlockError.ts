@@ -1,24 +1,27 @@
 /**
- * The errors of this library. Each tag has its own remedy:
+ * The errors of this library, and what to do about each.
  *
- * - `LockAcquisitionError`: another caller holds the lock. Retry later, but see its reasons.
- * - `MultiLockError`: at least one of several keys was unavailable, and none are held. Retry later.
- * - `LockLostError`: the lease ended before the work did. Stop, and write nothing more.
- * - `BackendError`: Redis is down, silent or refuses. Retry unless its reason is `Refused`. The library cleans up after
- *   the failed call.
- * - `InvalidKeyError`: the key is invalid. Fix the call.
- * - `FanoutError`: the outcome of a job cannot be shared. Pass a schema, or shrink the outcome.
+ * Each tag has its own remedy:
  *
- * A printed error shows the line of the failed call, like a span, and no frames of this library. Calls read the stack
- * for that at most 1,000 times a second, so a program with more calls has some errors without the line. As JSON, and so
- * in a log, an error consists of its message and its fields.
+ * - {@link LockAcquisitionError}: another caller holds the lock. Retry later, but see its reasons.
+ * - {@link MultiLockError}: at least one of several keys was unavailable, and none are held. Retry later.
+ * - {@link LockLostError}: the lease ended before the work did. Stop, and write nothing more.
+ * - {@link BackendError}: Redis is down, silent or refuses. Retry unless its reason is `Refused`. The library cleans up
+ *   after the failed call.
+ * - {@link InvalidKeyError}: the key is invalid. Fix the call.
+ * - {@link FanoutError}: the outcome of a job cannot be shared. Pass a schema, or shrink the outcome.
+ *
+ * A printed error shows the line of the failed call, like a span, and no frames of this library. Reading the stack is
+ * slow, so the library does it at most 1,000 times a second. Above that rate, some errors lack the line. As JSON, and
+ * so in a log, an error consists of its message and its fields.
  *
  * `message` is writable, and `instanceof` also recognizes errors from another copy of this library.
  *
- * This module exports only the classes. `Dlock.DlockError` is their union, and `Dlock.isDlockError` its guard.
+ * This module exports only the classes. {@link Dlock.DlockError} is their union, and {@link Dlock.isDlockError} its
+ * guard.
  *
  * @module
- * @since 0.1.0
+ * @since 4.0.0
  */
 import * as Duration from "effect/Duration"
 import * as Schema from "effect/Schema"
@@ -68,11 +71,11 @@ const setMessage = (error: Error, value: string): void =>
  *
  * - `reason`:
  *   - `Held`: another caller holds the lock, and this call does not wait.
- *   - `Timeout`: another caller still held the lock after `wait`. An outage is a `BackendError` instead.
+ *   - `Timeout`: another caller still held the lock after `wait`. An outage is a {@link BackendError} instead.
  *   - `OverLimit`: the call requests more permits than the semaphore has. Do not retry it.
- *   - `Reentrant`: the code around the call already holds the lock (see `Lock.lock`). Do not retry it.
+ *   - `Reentrant`: the code around the call already holds the lock (see {@link Lock.lock}). Do not retry it.
  *   - `TicketOver`: the ticket was adopted before, has expired or was revoked, or Redis has lost it or is in its grace
- *     after a restart. Try the key without waiting, and otherwise delay the job (see `Ticket.adopt`).
+ *     period after a restart. Try the key without waiting, and otherwise delay the job (see {@link Ticket.adopt}).
  * - `holder`: the `metadata` of the holder whose lease ends first, if it set one.
  * - `retryAfter`: the time until that lease ends unless it is renewed. A hint, not a promise. Absent if unknown.
  * - `shutBy`: the option that keeps the key unavailable for `retryAfter`, although it has no holder. With
@@ -81,7 +84,7 @@ const setMessage = (error: Error, value: string): void =>
  * - `permits`, `requested`: the number of permits, and the number that the call requests. Only with `OverLimit`.
  * - `waited`: how long this call waited.
  *
- * @since 0.1.0
+ * @since 4.0.0
  * @category Errors
  */
 export class LockAcquisitionError extends ordinary(
@@ -113,7 +116,7 @@ export class LockAcquisitionError extends ordinary(
   }
 
   /**
-   * @since 0.1.0
+   * @since 4.0.0
    */
   override get message(): string {
     return orEmpty(() => `${whyNot(this)} ${whatToDo[this.reason]}`.trimEnd())
@@ -124,7 +127,7 @@ export class LockAcquisitionError extends ordinary(
   }
 
   /**
-   * @since 0.1.0
+   * @since 4.0.0
    */
   override toJSON(): unknown {
     return messageFirst(this)
@@ -175,7 +178,7 @@ const whatToDo: Record<LockAcquisitionError["reason"], string> = {
  * - `keys`: all requested keys, without duplicates.
  * - `failed`: the reason for each unavailable key. With `wait`, only for the key that the call waited for last.
  *
- * @since 0.1.0
+ * @since 4.0.0
  * @category Errors
  */
 export class MultiLockError extends ordinary(
@@ -185,7 +188,7 @@ export class MultiLockError extends ordinary(
   })
 ) {
   /**
-   * @since 0.1.0
+   * @since 4.0.0
    */
   override get message(): string {
     return orEmpty(() => {
@@ -202,7 +205,7 @@ export class MultiLockError extends ordinary(
   }
 
   /**
-   * @since 0.1.0
+   * @since 4.0.0
    */
   override toJSON(): unknown {
     return messageFirst(this)
@@ -216,16 +219,16 @@ export class MultiLockError extends ordinary(
  * - `Expired`: the lease was not renewed in time. `renew` was off, this process was paused, its event loop was blocked,
  *   or the layer was closed.
  * - `Unreachable`: Redis did not confirm a renewal in time.
- * - `Revoked`: another caller used `forceRelease` or `askRelease`.
- * - `Superseded`: Redis no longer knows the lease. It lost its data, or the lock passed on. Also after
- *   `forceRelease`, if a renewal is answered before the message arrives.
+ * - `Revoked`: another caller used {@link Dlock.forceRelease} or {@link Dlock.askRelease}.
+ * - `Superseded`: Redis no longer knows the lease. It lost its data, or the lock passed on. `forceRelease` has this
+ *   reason too, if a renewal notices it first.
  * - `MaxHold`: the lock was held for `maxHold`.
  * - `Released`: the holder itself released the lock.
- * - `NotHeld`: `assertHeld` found no lock around the call.
+ * - `NotHeld`: {@link Dlock.assertHeld} found no lock around the call.
  *
  * `keys` are all keys of the lease, even if only one of them was lost. `fencingToken` is that of the first.
  *
- * @since 0.1.0
+ * @since 4.0.0
  * @category Errors
  */
 export class LockLostError extends ordinary(
@@ -236,7 +239,7 @@ export class LockLostError extends ordinary(
   })
 ) {
   /**
-   * @since 0.1.0
+   * @since 4.0.0
    */
   override get message(): string {
     return orEmpty(() => {
@@ -258,7 +261,7 @@ export class LockLostError extends ordinary(
   }
 
   /**
-   * @since 0.1.0
+   * @since 4.0.0
    */
   override toJSON(): unknown {
     return messageFirst(this)
@@ -279,20 +282,21 @@ const lostBecause: Record<Exclude<LockLostError["reason"], "Released" | "NotHeld
  * - `reason`:
  *   - `Unreachable`: there is no connection, or the layer is closed.
  *   - `Timeout`: Redis did not answer within `commandTimeout`.
- *   - `RefusedForNow`: Redis answered with an error that passes by itself. Retry with back-off. Redis is read-only
- *     (`READONLY`), full (`OOM`), loading its data (`LOADING`) or busy with a slow script (`BUSY`). Or it lacks its
- *     primary (`MASTERDOWN`) or its replicas (`NOREPLICAS`), cannot save (`MISCONF`), and the like.
+ *   - `RefusedForNow`: Redis answered with a temporary error. Retry with back-off. Redis is read-only (`READONLY`),
+ *     full (`OOM`), loading its data (`LOADING`) or busy with a slow script (`BUSY`). Or it lacks its primary
+ *     (`MASTERDOWN`) or its replicas (`NOREPLICAS`), cannot save (`MISCONF`), and the like.
  *   - `Refused`: Redis answered with any other error: a missing permission (`NOPERM`), a password (`NOAUTH`,
  *     `WRONGPASS`), a key of another type (`WRONGTYPE`). A retry is refused too.
- *   - `Unconfirmed`: too few replicas confirmed a grant or a renewal in time (`replicas` of `Dlock.Options`). A grant
- *     is released, and a held lock lasts until its last confirmed end. Retry with back-off, and check the replicas.
+ *   - `Unconfirmed`: too few replicas confirmed a grant or a renewal in time (`replicas` of {@link Dlock.Options}). A
+ *     grant is released, and a held lock lasts until its last confirmed end. Retry with back-off, and check the
+ *     replicas.
  * - `outcome`: `NotApplied` if nothing was changed, `Unknown` if the command may have run. A retry is safe in both
  *   cases, because the library releases a possible grant in the background.
  * - `operation`: the function that was called.
  * - `cause`: the reason in words, without secrets. Its own `cause` has the original message of the driver or Redis, if
  *   that differs.
  *
- * @since 0.1.0
+ * @since 4.0.0
  * @category Errors
  */
 export class BackendError extends ordinary(
@@ -304,7 +308,7 @@ export class BackendError extends ordinary(
   })
 ) {
   /**
-   * @since 0.1.0
+   * @since 4.0.0
    */
   override get message(): string {
     return orEmpty(() =>
@@ -317,7 +321,7 @@ export class BackendError extends ordinary(
   }
 
   /**
-   * @since 0.1.0
+   * @since 4.0.0
    */
   override toJSON(): unknown {
     return messageFirst(this)
@@ -356,11 +360,11 @@ const backendAdvice: Record<BackendError["outcome"], string> = {
  * - `Decode`: the `schema` of this process rejects the outcome. Check whether two versions of the program are running.
  * - `TooLarge`: the outcome is larger than `maxPayloadBytes`. Shrink it, or store it elsewhere and share its name.
  * - `Interrupted`: the job ran longer than `maxRun`, or interrupted itself.
- * - `Abandoned`: the first caller of `push` closed its scope or died without `complete`. Or the call is inside the job
- *   that it would wait for, and only this call fails.
+ * - `Abandoned`: the first caller of {@link Dlock.push} closed its scope or died without `complete`. Or the call is
+ *   inside the job that it would wait for, and only this call fails.
  * - `Refused`: Redis refused to store the outcome.
  *
- * @since 0.1.0
+ * @since 4.0.0
  * @category Errors
  */
 export class FanoutError extends ordinary(
@@ -371,7 +375,7 @@ export class FanoutError extends ordinary(
   })
 ) {
   /**
-   * @since 0.1.0
+   * @since 4.0.0
    */
   override get message(): string {
     return orEmpty(() => {
@@ -385,7 +389,7 @@ export class FanoutError extends ordinary(
   }
 
   /**
-   * @since 0.1.0
+   * @since 4.0.0
    */
   override toJSON(): unknown {
     return messageFirst(this)
@@ -402,10 +406,11 @@ const fanoutBecause: Record<FanoutError["reason"], string> = {
 }
 
 /**
- * The key is invalid: it is not a string, is empty, exceeds 1024 bytes, or is not well-formed Unicode. Redis would
- * store two different malformed strings under one name.
+ * The key is invalid: it is not a string, is empty, exceeds 1024 bytes, or is not well-formed Unicode.
  *
- * @since 0.1.0
+ * Malformed strings are refused because Redis would store two different ones under one name.
+ *
+ * @since 4.0.0
  * @category Errors
  */
 export class InvalidKeyError extends ordinary(
@@ -415,7 +420,7 @@ export class InvalidKeyError extends ordinary(
   })
 ) {
   /**
-   * @since 0.1.0
+   * @since 4.0.0
    */
   override get message(): string {
     return orEmpty(() =>
@@ -430,7 +435,7 @@ export class InvalidKeyError extends ordinary(
   }
 
   /**
-   * @since 0.1.0
+   * @since 4.0.0
    */
   override toJSON(): unknown {
     return messageFirst(this)

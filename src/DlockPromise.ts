@@ -1,14 +1,16 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 /**
- * Locks, semaphores and shared results for code that is written with promises. It uses the same service as the rest of
- * the library, so it shares its locks with Effect programs, and its caller imports nothing from `effect`.
+ * Locks, semaphores and shared results for code that is written with promises.
+ *
+ * Start with {@link make}. It uses the same service as the rest of the library, so it shares its locks with Effect
+ * programs, and its caller imports nothing from `effect`.
  *
  * - A lock is held until the promise of its job has settled.
  * - If the lock is lost, the job's `signal` is aborted, and the call rejects with `LockLostError` once the job has
  *   settled. A job that ignores the signal continues without the lock.
  * - An exception of the job reaches the caller unchanged.
- * - A call that would wait for a key inside a job that holds it rejects with `LockAcquisitionError`, reason
- *   `Reentrant`. Permits that are free are granted there.
+ * - Locks are not re-entrant. If a job waits for a key that it already holds, that call rejects with
+ *   `LockAcquisitionError`, reason `Reentrant`. A job can take further permits of a semaphore only if they are free.
  *
  * Durations are milliseconds, or strings such as `"5 seconds"`. An invalid argument rejects with a `TypeError`.
  *
@@ -103,7 +105,7 @@ export interface MultiLockContext {
 }
 
 /**
- * What the job of `fanout` receives.
+ * What the job of {@link Locks.fanout fanout} receives.
  *
  * @since 4.2.0
  * @category Models
@@ -132,7 +134,7 @@ export interface LockOptions extends Lock.Options {
 }
 
 /**
- * The options of `singleton`.
+ * The options of {@link Locks.singleton singleton}.
  *
  * @since 4.2.0
  * @category Models
@@ -146,20 +148,20 @@ export interface SingletonOptions extends Omit<Singleton.Options, "leader"> {
 }
 
 /**
- * The options of `fanout`.
+ * The options of {@link Locks.fanout fanout}.
  *
  * @since 4.2.0
  * @category Models
  */
 export interface FanoutOptions<A> extends Omit<Fanout.Options, "keep"> {
   /**
-   * How long later callers get the same result: a duration, or a function that computes one from the result.
-   * Exceptions are never cached. Redis stores the result as plain text.
+   * How long later callers that also pass `keep` get the same result: a duration, or a function that computes one from
+   * the result. Exceptions are never cached. Redis stores the result as plain text.
    */
   readonly keep?: Edition.DurationInput | ((result: A) => Edition.DurationInput | undefined) | undefined
   /**
-   * Decides whether this call takes a cached result. If not, one job runs across all processes, and replaces it. A
-   * result that the call has waited for is returned without asking.
+   * Decides whether this call takes a cached result. If not, one job runs across all processes, and replaces it. The
+   * function is not called for the result of a job that this call has waited for.
    *
    * @since 4.3.0
    */
@@ -213,7 +215,12 @@ export interface ReadWriteLock {
  * @category Models
  */
 export interface Locks {
-  /** Waits for the key, runs the job, and releases the key when the job has settled. */
+  /**
+   * Waits for the key, runs the job, and releases the key when the job has settled.
+   *
+   * If the lock is lost, the job's `signal` is aborted, and the call rejects with `LockLostError` once the job has
+   * settled. To skip the job if the key is held, use {@link withLockIfAvailable}.
+   */
   readonly withLock: <A>(key: string, job: Job<LockContext, A>, options?: LockOptions) => Promise<A>
   /** Runs the job only if the key is free and nobody is waiting. */
   readonly withLockIfAvailable: <A>(
@@ -221,7 +228,10 @@ export interface Locks {
     job: Job<LockContext, A>,
     options?: LockOptions
   ) => Promise<Attempt<A>>
-  /** Like `withLock`, for several keys. Calls with overlapping keys cannot deadlock, whatever their order. */
+  /**
+   * Waits for 1 to 256 keys, and holds them while the job runs, like {@link Locks.withLock withLock}. Calls with
+   * overlapping keys cannot deadlock, whatever their order.
+   */
   readonly withMulti: <A>(
     keys: ReadonlyArray<string>,
     job: Job<MultiLockContext, A>,
@@ -245,23 +255,27 @@ export interface Locks {
    * all callers reject with `FanoutError`. Each caller gets a copy of its own.
    *
    * If the job throws, the call whose job ran rejects with that exception. The other calls reject with an `Error` that
-   * has the same name, message and primitive fields such as `code`, and the same of its causes, but not the same class.
+   * has the same name, message and primitive fields such as `code`, but not the same class. Its causes are copied in
+   * the same way.
    */
   readonly fanout: <A>(id: string, job: Job<FanoutContext, A>, options?: FanoutOptions<NoInfer<A>>) => Promise<A>
-  /** Deletes the result that `keep` has cached. A call of `fanout` that starts afterwards gets a new one. */
+  /**
+   * Deletes the result that `keep` has cached. A call of {@link Locks.fanout fanout} that starts afterwards gets a new
+   * one.
+   */
   readonly forget: (id: string) => Promise<void>
   /** Returns the state of each server, for a readiness probe. Rejects with `BackendError` if one does not answer. */
   readonly health: () => Promise<Dlock.Health>
   /**
    * Shuts down gracefully. Call it after your server and your workers have drained.
    *
-   * New calls and those that wait for a lock reject with `BackendError`, and the jobs of
-   * singletons get their signal aborted: one that then returns resolves its call. Other running jobs keep their locks,
-   * and can still make calls. When they, all calls of `fanout` and the refreshes of `stale` have ended, the connections
-   * are closed.
+   * New calls and those that wait for a lock reject with `BackendError`, so a worker that still runs would fail its
+   * whole backlog. Running jobs keep their locks, and can still make calls. Only the job of a singleton gets its signal
+   * aborted, and its call resolves if it then returns. The connections close when all jobs, calls of
+   * {@link Locks.fanout fanout} and background refreshes have ended.
    *
    * A call that a job has made waits for a lock only until that job has ended. A handle that is not released delays the
-   * shutdown by its `ttl`, even with `renew: false`. After 5 seconds, the keys that it waits for are logged.
+   * shutdown by its `ttl`, even with `renew: false`. After 5 seconds, `close` logs the keys that it still waits for.
    *
    * Inside a job it only begins the shutdown, because it would otherwise wait for that job.
    */
@@ -275,27 +289,33 @@ export interface Locks {
  * @category Models
  */
 export interface HeldLock extends LockContext, AsyncDisposable {
+  /** The key, as passed to the call. */
   readonly key: string
   /** Releases the lock. Rejects with `LockLostError` if it was lost before. Further calls have the same result. */
   readonly release: () => Promise<void>
 }
 
 /**
- * The part of `FullInstance` that never gains members, so that a test double keeps compiling. `await using` closes it.
+ * The part of {@link FullInstance} that never gains members, so that a test double keeps compiling. `await using`
+ * closes it.
  *
  * @since 4.3.0
  * @category Models
  */
 export interface Instance extends Locks, AsyncDisposable {
   /**
-   * Waits for the key, and holds it until it is released. Prefer `withLock`, which cannot be forgotten, and notices a
-   * call that would wait for itself.
+   * Waits for the key, and holds it until it is released. Prefer {@link Locks.withLock withLock}, which always releases
+   * the key, and notices a call that would wait for itself.
    *
-   * `close` waits for the release for at most the lock's `ttl`. It then aborts the `signal`, and leaves the key
-   * reserved for another `ttl` (at most 10 seconds) plus `lockDelay`. `askRelease` only aborts the `signal`.
+   * {@link Locks.close close} waits for the release for at most the lock's `ttl`. It then aborts the `signal`, and
+   * leaves the key reserved for another `ttl` (at most 10 seconds) plus `lockDelay`. `askRelease` only aborts the
+   * `signal`.
    */
   readonly acquire: (key: string, options?: LockOptions) => Promise<HeldLock>
-  /** Like `acquire`, but returns `undefined` unless the key is free and nobody is waiting. */
+  /**
+   * Acquires the key without waiting, and otherwise behaves like `acquire`. Returns `undefined` if the key is held or
+   * has waiters.
+   */
   readonly tryAcquire: (key: string, options?: LockOptions) => Promise<HeldLock | undefined>
   /** Returns the metrics of all instances of this process in the text format of Prometheus. Sends no command. */
   readonly metrics: () => Promise<string>
@@ -314,11 +334,12 @@ export interface LockHandle extends HeldLock {
    */
   readonly extend: (ttl?: Edition.DurationInput) => Promise<void>
   /**
-   * Ends this lease, and returns a ticket. Redis keeps the lock for a whole `ttl` for the process that passes the ticket
-   * to `adopt`. `signal` is then aborted, and `release` does nothing. After a failure, a lock that is still held stays
-   * renewed until its release. An earlier `extend` does not lengthen the life of the ticket.
+   * Ends this lease, and returns a ticket. Redis keeps the lock for a whole `ttl` for the process that passes the
+   * ticket to {@link FullInstance.adopt adopt}. `signal` is then aborted, and `release` does nothing. After a failure,
+   * a lock that is still held stays renewed until its release. An earlier `extend` does not lengthen the life of the
+   * ticket.
    *
-   * The ticket is the JSON text of `Ticket.Ticket`. It is a secret, because whoever has it can take the lock.
+   * The ticket is the JSON text of {@link Ticket.Ticket}. It is a secret, because whoever has it can take the lock.
    */
   readonly handOver: () => Promise<string>
 }
@@ -335,7 +356,7 @@ export interface MultiLockHandle extends MultiLockContext, AsyncDisposable, Pick
 }
 
 /**
- * A `Semaphore` that also returns handles. It can gain members.
+ * A {@link Semaphore} that also returns handles. It can gain members.
  *
  * @since 4.5.0
  * @category Models
@@ -350,15 +371,15 @@ export interface FullSemaphore extends Semaphore {
 }
 
 /**
- * A `ReadWriteLock` that also returns handles. It can gain members.
+ * A {@link ReadWriteLock} that also returns handles. It can gain members.
  *
  * @since 4.5.0
  * @category Models
  */
 export interface FullReadWriteLock extends ReadWriteLock {
-  /** Waits like `withRead`, and holds the lock until it is released. */
+  /** Waits like {@link ReadWriteLock.withRead withRead}, and holds the lock until it is released. */
   readonly acquireRead: (options?: LockOptions) => Promise<LockHandle>
-  /** Waits like `withWrite`, and holds the lock until it is released. */
+  /** Waits like {@link ReadWriteLock.withWrite withWrite}, and holds the lock until it is released. */
   readonly acquireWrite: (options?: LockOptions) => Promise<LockHandle>
 }
 
@@ -371,7 +392,7 @@ export interface FullReadWriteLock extends ReadWriteLock {
 export type InMillis<A> = A extends Duration.Duration ? number : { readonly [K in keyof A]: InMillis<A[K]> }
 
 /**
- * What `make` returns. It can gain members, so a test double should `Pick` the ones it uses.
+ * What {@link make} returns. It can gain members, so a test double should `Pick` the ones it uses.
  *
  * @since 4.5.0
  * @category Models
@@ -381,14 +402,17 @@ export interface FullInstance extends Instance {
   readonly tryAcquire: (key: string, options?: LockOptions) => Promise<LockHandle | undefined>
   readonly semaphore: (key: string, options: Lock.Options & { readonly permits: number }) => FullSemaphore
   readonly readWriteLock: (key: string, options?: Lock.Options) => FullReadWriteLock
-  /** Waits for several keys like `withMulti`, and holds them until they are released. */
+  /** Waits for several keys like {@link Locks.withMulti withMulti}, and holds them until they are released. */
   readonly acquireMulti: (keys: ReadonlyArray<string>, options?: LockOptions) => Promise<MultiLockHandle>
-  /** Like `acquireMulti`, but returns `undefined` unless all keys are free and nobody is waiting. */
+  /**
+   * Like {@link FullInstance.acquireMulti acquireMulti}, but returns `undefined` unless all keys are free and nobody is
+   * waiting.
+   */
   readonly tryAcquireMulti: (keys: ReadonlyArray<string>, options?: LockOptions) => Promise<MultiLockHandle | undefined>
   /**
-   * Takes over a lock from `handOver`, before all waiters and with a new fencing token. Rejects with
-   * `LockAcquisitionError`, reason `TicketOver`, if the ticket was adopted before, has expired or was revoked, and
-   * during `graceAfterRestart`. Options such as `ttl` do not travel with the ticket.
+   * Takes over a lock from {@link LockHandle.handOver handOver}, before all waiters and with a new fencing token.
+   * Rejects with `LockAcquisitionError`, reason `TicketOver`, if the ticket was adopted before, has expired or was
+   * revoked, and during `graceAfterRestart`. Options such as `ttl` do not travel with the ticket.
    *
    * After `TicketOver`, a queue job should use `tryAcquire`, and delay itself if the key is unavailable. It must not
    * wait, because the key may be reserved for a job further back in its own queue.
@@ -403,7 +427,10 @@ export interface FullInstance extends Instance {
   readonly list: (
     options?: Operations.ListOptions
   ) => AsyncIterable<InMillis<Operations.Inspection<Operations.Kind | "flight">>>
-  /** Aborts the signals of the holders, and returns their number. The key passes on when they have released it. */
+  /**
+   * Aborts the signals of the holders, and returns their number. The key passes on when they have released it. A `hold`
+   * or a ticket has no work under it, and ends at once.
+   */
   readonly askRelease: (key: string, kind?: Operations.Kind, options?: Operations.ReleaseOptions) => Promise<number>
   /** Takes the key from its holders, and returns their number. The next holder does not wait for them to stop. */
   readonly forceRelease: (key: string, kind?: Operations.Kind, options?: Operations.ReleaseOptions) => Promise<number>
@@ -422,8 +449,8 @@ export interface Logger {
 }
 
 /**
- * Every logger that `make` accepts: `console`, pino, winston, Nest's `Logger`, or any other object whose methods take a
- * message first. To declare options that hold one, write `Options<AnyLogger>`.
+ * Every logger that {@link make} accepts: `console`, pino, winston, Nest's {@link Logger}, or any other object whose
+ * methods take a message first. To declare options that hold one, write `Options<AnyLogger>`.
  *
  * @since 4.4.0
  * @category Models
@@ -435,7 +462,7 @@ export type AnyLogger =
   | { log(message: string): unknown; warn: CallableFunction; error: CallableFunction }
 
 /**
- * The options of `make` that do not concern the connection.
+ * The options of {@link make} that do not concern the connection.
  *
  * @since 4.3.0
  * @category Models
@@ -444,14 +471,14 @@ export interface InstanceOptions<L = Logger> {
   /** Receives the library's log lines, which are printed by default. If it throws or rejects, the line is dropped. */
   readonly logger?: L | undefined
   /**
-   * The `reentrant` of calls that set none. Defaults to `"fail"`. With `"wait"`, a call of `fanout` in the async context
-   * of its own job keeps waiting too.
+   * The `reentrant` of calls that set none. Defaults to `"fail"`. With `"wait"`, a call of {@link Locks.fanout fanout}
+   * in the async context of its own job keeps waiting too.
    */
   readonly reentrant?: Lock.Options["reentrant"]
 }
 
 /**
- * The options of `make`. Without `url` and `client` it connects to localhost:6379.
+ * The options of {@link make}. Without `url` and `client` it connects to localhost:6379.
  *
  * @since 4.3.0
  * @category Models
@@ -465,8 +492,10 @@ export interface Options<L = Logger> extends NonNullable<Parameters<typeof Dlock
 }
 
 /**
- * Creates the locks of an application, from options or from any layer of `Dlock`, such as `Dlock.layerMemory` in tests.
- * Create them once, and `close` them at the end, or the process does not exit.
+ * Creates the locks of an application, from options or from any layer of `Dlock`, such as {@link Dlock.layerMemory} in
+ * tests.
+ *
+ * Create them once, and {@link Locks.close close} them at the end, or the process does not exit.
  *
  * The first call connects. If the layer fails, that call rejects, and the next one tries again.
  *
@@ -490,6 +519,7 @@ export interface Options<L = Logger> extends NonNullable<Parameters<typeof Dlock
  *
  * @since 4.2.0
  * @category Constructors
+ * @function
  */
 export const make: {
   // Every call returns `FullInstance`. `I` lets a wrapper or a mock that returns only an `Instance` have this type.
@@ -530,8 +560,10 @@ export const make: {
 const isLayer = (source: unknown): source is Layer.Layer<Dlock.Dlock, unknown> => Layer.isLayer(source)
 
 /**
- * Runs a command on your own key in Redis, unless a later holder of the lock has written that key before. Then it
- * rejects with `LockLostError`, and changes nothing. This is `Fencing.write` for promises, which has the details.
+ * Runs a command on your own key in Redis, unless a later holder of the lock has written that key before.
+ *
+ * In that case it rejects with `LockLostError`, and changes nothing. This is {@link Fencing.write} for promises, which
+ * has the details.
  *
  * `lock` is what the job of a lock receives, or the result of `acquire`.
  *

@@ -7,7 +7,7 @@
  * its data or a process is paused. Jobs that must not run twice need a lock and a fencing token.
  *
  * @module
- * @since 0.1.0
+ * @since 4.0.0
  */
 import type * as Edition from "#edition"
 import type * as Cause from "effect/Cause"
@@ -25,46 +25,47 @@ import * as Key from "./internal/port/key.js"
 export { FanoutError } from "./DlockError.js"
 
 /**
- * The options of `fanout` and `push`.
+ * The options of {@link fanout} and {@link push}.
  *
- * @since 0.1.0
+ * @since 4.0.0
  * @category Models
  */
 export interface Options {
   /**
    * How long a process that died during its job can block the others. The lease is renewed every third of that time.
-   * Defaults to the layer's `ttl`. Within one process, the call that starts a flight sets it.
+   * Defaults to the layer's `ttl`. Within one process, the first of the concurrent calls sets it.
    */
   readonly ttl?: Edition.DurationInput | undefined
   /**
    * Caches a successful outcome for that long after the end of its job. A later call with `keep` returns it if it is
    * not older than its own `keep`. Defaults to none. A cached outcome costs one command. `keep` can also be a function
-   * of the outcome: see `Keep`.
+   * of the outcome: see {@link Keep}.
    *
-   * When the job of a later call with `keep` succeeds, the cached outcome ends, even if the new one is not cached. An
-   * outcome that `schema` cannot decode counts as missing.
+   * If a later call with `keep` runs the job again and it succeeds, the old outcome is removed, even if the new one is
+   * not cached. An outcome that `schema` cannot decode counts as missing.
    *
    * Redis has the outcome as plain text, even if its schema uses `Schema.Redacted`.
    */
   readonly keep?: Edition.DurationInput | undefined
   /**
    * How long a cached success is still served after `keep` has passed. Callers get it at once, while one process
-   * refreshes it in the background. Needs `keep`, and is not an option of `push`. Defaults to none.
+   * refreshes it in the background. Needs `keep`, and is not an option of {@link push}. Defaults to none.
    *
-   * A failed refresh is logged and counted, and leaves the old result. Refreshes begin at most once per `keep`, but
-   * between 1 and 30 seconds apart. One that takes longer than both `stale` and `linger` is interrupted, and callers
-   * that wait for it by then share a new run. A layer that closes leaves its refresh to the next caller.
+   * A failed refresh is logged and counted, and leaves the old result. The next one can begin after `keep`, but that
+   * interval is at least 1 second and at most 30. A refresh that takes longer than both `stale` and `linger` is
+   * interrupted, and callers that wait for it by then share a new run. A layer that closes leaves its refresh to the
+   * next caller.
    */
   readonly stale?: Edition.DurationInput | undefined
   /**
    * How long the job continues after this caller was interrupted or timed out. Later callers join it, and `keep` caches
-   * its outcome. Not an option of `push`. Defaults to none.
+   * its outcome. Not an option of {@link push}. Defaults to none.
    */
   readonly linger?: Edition.DurationInput | undefined
   /**
-   * How long the job may run. It is then interrupted, all callers fail with `FanoutError`, reason `Interrupted`, and
-   * the id is free. The call whose job runs sets it. Defaults to no limit. Set it with `linger` or `stale`, or a job
-   * that hangs can be kept alive forever.
+   * How long the job may run. It is then interrupted, all callers fail with {@link FanoutError}, reason `Interrupted`,
+   * and the id is free. The call whose job runs sets it. Defaults to no limit. Set it with `linger` or `stale`, or a
+   * job that hangs can be kept alive forever.
    *
    * **Gotchas**: nothing waits for a job that ignores this interruption, so it can overlap the next one. Its result is
    * discarded.
@@ -73,20 +74,23 @@ export interface Options {
    */
   readonly maxRun?: Edition.DurationInput | undefined
   /**
-   * The behaviour while Redis is down. `"fail"` fails with `BackendError`. `"run"` runs the job for the callers of this
-   * process alone, without delay if the connection is known to be down. All calls during that run share it, even if
-   * Redis returns meanwhile. Defaults to `"fail"`.
+   * The behaviour while Redis is down. `"fail"` fails with {@link BackendError}. `"run"` runs the job for the callers
+   * of this process alone, without delay if the connection is known to be down. All calls during that run share it,
+   * even if Redis returns meanwhile. Defaults to `"fail"`.
    */
   readonly onBackendError?: "fail" | "run" | undefined
   /**
-   * The size limit of an outcome in bytes of JSON. Larger ones fail with `FanoutError`. Defaults to the layer's, 1 MiB.
+   * The size limit of an outcome in bytes of JSON. Larger ones fail with {@link FanoutError}. Defaults to the layer's,
+   * 1 MiB.
    */
   readonly maxPayloadBytes?: number | undefined
 }
 
 /**
- * A `keep` that depends on the outcome, as for a token that says when it expires. It returns how long to cache the
- * outcome, from the end of the job. With `undefined`, or a time that is not positive, the outcome is not cached.
+ * A `keep` that depends on the outcome, as for a token that says when it expires.
+ *
+ * It returns how long to cache the outcome, from the end of the job. With `undefined`, or a time that is not positive,
+ * the outcome is not cached.
  *
  * It gets successes and typed failures, never defects or interruptions, and runs in the process that ran the job. If it
  * throws, that is logged, and the callers get the outcome anyway.
@@ -118,7 +122,7 @@ export interface Options {
 export type Keep<A, E> = (exit: Exit.Exit<A, E>) => Edition.DurationInput | undefined
 
 /**
- * Options with those that depend on the outcome: `accept`, and a function as `keep`.
+ * Adds the options that depend on the outcome: `accept`, and a function as `keep`.
  *
  * @since 4.2.0
  * @category Models
@@ -126,11 +130,12 @@ export type Keep<A, E> = (exit: Exit.Exit<A, E>) => Edition.DurationInput | unde
 export type WithKeep<O extends Options, A, E> = Omit<O, "keep"> & {
   // The empty field lets the function pass for a duration object of Effect 4, so that code which was written when
   // `keep` was always a duration still compiles.
+  /** How long to cache the outcome: a duration as in {@link Options.keep}, or a {@link Keep} function. */
   readonly keep?: Edition.DurationInput | (Keep<A, E> & { readonly milliseconds?: never }) | undefined
   /**
    * Decides whether this call takes a cached success, fresh or stale. If not, that is a miss: one job runs across all
-   * processes, and replaces it. A result that the call has waited for is returned without asking. If the function
-   * throws, the call dies.
+   * processes, and replaces it. The function is not called for the result of a job that this call has waited for. If
+   * the function throws, the call dies.
    *
    * @since 4.3.0
    */
@@ -138,14 +143,16 @@ export type WithKeep<O extends Options, A, E> = Omit<O, "keep"> & {
 }
 
 /**
- * Options with a schema for the outcome. Outcomes are sent as the JSON of `Schema.toCodecJson`. On Effect 3 the
- * schema's own encoding must be JSON. All callers of one id should use the same schema. For a job that cannot fail,
- * `error` is `Schema.Never`.
+ * Options with a schema for the outcome.
  *
- * @since 0.1.0
+ * Outcomes are sent as the JSON of `Schema.toCodecJson`. On Effect 3 the schema's own encoding must be JSON. All
+ * callers of one id should use the same schema. For a job that cannot fail, `error` is `Schema.Never`.
+ *
+ * @since 4.0.0
  * @category Models
  */
 export interface SchemaOptions<A, IA, E, IE> extends Options {
+  /** The schemas of the result and the error, for values that are not JSON and errors that must keep their class. */
   readonly schema: {
     readonly success: Edition.Codec<A, IA>
     readonly error: Edition.Codec<E, IE>
@@ -155,10 +162,11 @@ export interface SchemaOptions<A, IA, E, IE> extends Options {
 /**
  * The options of the service, with or without a schema.
  *
- * @since 0.1.0
+ * @since 4.0.0
  * @category Models
  */
 export interface AnyOptions extends Options {
+  /** The schemas of the result and the error, for values that are not JSON and errors that must keep their class. */
   readonly schema?: {
     readonly success: Edition.AnyCodec
     readonly error: Edition.AnyCodec
@@ -167,10 +175,12 @@ export interface AnyOptions extends Options {
 
 /**
  * The type itself if its values survive JSON unchanged: strings, numbers, booleans, null, arrays and objects. Otherwise
- * `never`. Values with methods do not survive (a `Date`, a `Map`, an `Option`, bytes). Those of type `unknown` and
- * `any` might not.
+ * `never`.
  *
- * @since 0.1.0
+ * Values with methods do not survive (a `Date`, a `Map`, an `Option`, bytes). Those of type `unknown` and `any` might
+ * not.
+ *
+ * @since 4.0.0
  * @category Models
  */
 export type Json<A> = unknown extends A ? never
@@ -179,11 +189,13 @@ export type Json<A> = unknown extends A ? never
   : { readonly [K in keyof A]: Json<A[K]> }
 
 /**
- * Like `Json`, for failures. A tagged error counts by its own fields. It arrives as a plain object with these fields,
- * `name` and `message`, so `catchTag` works and `instanceof` does not. For `instanceof`, pass a schema. All errors of
- * this library are allowed, so a job can take a lock, and so is the error of `Effect.tryPromise`.
+ * Like {@link Json}, for failures.
  *
- * @since 0.1.0
+ * A tagged error is accepted if its own fields are JSON. It arrives as a plain object with these fields, `name` and
+ * `message`, so `catchTag` works and `instanceof` does not. For `instanceof`, pass a schema. All errors of this library
+ * are allowed, so a job can take a lock, and so is the error of `Effect.tryPromise`.
+ *
+ * @since 4.0.0
  * @category Models
  */
 export type JsonError<E> = unknown extends E ? never
@@ -196,7 +208,7 @@ type Fields<E> = Omit<E, keyof Cause.YieldableError>
 /**
  * The compiler error for a job whose outcome is not JSON.
  *
- * @since 0.1.0
+ * @since 4.0.0
  * @category Models
  */
 export interface NotJson<A> {
@@ -206,8 +218,11 @@ export interface NotJson<A> {
 type Sharable<A, E> = [A] extends [Json<A>] ? [E] extends [JsonError<E>] ? unknown : NotJson<E> : NotJson<A>
 
 /**
- * Runs the job, or waits for it if it already runs for the same id in any process. Succeeds, fails or dies with the
- * outcome of the job.
+ * Shares one run of the job among all concurrent calls with this id, in all processes.
+ *
+ * The first caller runs the job, and the others wait for it. All of them succeed, fail or die with its outcome. A later
+ * call runs the job again, unless both use {@link Options.keep keep} to cache the outcome. An id has at most 1,024
+ * bytes, so hash a URL or a prompt.
  *
  * **Pass `schema` if the job can fail**, as in the example. Without it, errors arrive as plain objects despite their
  * type: `catchTag` works, but `instanceof` and `yield* error` do not, and `HttpApi` answers 500. On Effect 4, that logs
@@ -216,10 +231,11 @@ type Sharable<A, E> = [A] extends [Json<A>] ? [E] extends [JsonError<E>] ? unkno
  * All callers get equal values, read from the same bytes. Callers of one process share the value, so do not mutate it.
  *
  * Without `schema` the outcome must be JSON. The compiler rejects types that are not JSON. Some values are not JSON
- * despite their type: `NaN`, a getter of a class, bytes behind an interface. They fail all callers with `FanoutError`,
- * reason `Encode`, which names the path, such as `$.user.photo`. Three changes are accepted: an undefined field is left
- * out, -0 arrives as 0, and an object arrives without its class, including Effect's `Data`. A failure keeps its own
- * fields, `_tag`, `name` and `message`. Its `cause` has the names and messages of the chain of causes.
+ * despite their type: `NaN`, a getter of a class, bytes behind an interface. They fail all callers with
+ * {@link FanoutError}, reason `Encode`, which names the path, such as `$.user.photo`. Three changes are accepted: an
+ * undefined field is left out, -0 arrives as 0, and an object arrives without its class, including Effect's `Data`. A
+ * failure keeps its own fields, `_tag`, `name` and `message`. Its `cause` has the names and messages of the chain of
+ * causes.
  *
  * Properties that are not enumerable, such as the request id in the answer of an API client, are left out too, and so
  * is Node's inspect symbol. No caller gets them, not even the one whose job ran.
@@ -235,7 +251,7 @@ type Sharable<A, E> = [A] extends [Json<A>] ? [E] extends [JsonError<E>] ? unkno
  *
  * - `FanoutError` if the outcome cannot be shared: see its reasons. All callers fail, including the one that ran the
  *   job.
- * - `BackendError` if Redis did not answer or refused. See `onBackendError`.
+ * - {@link BackendError} if Redis did not answer or refused. See `onBackendError`.
  *
  * The job runs in a fiber of the service and in a scope of its own, which closes before any caller gets the outcome. It
  * inherits the services, log annotations, parent span and all other references (Effect 3: fiber refs) of the first
@@ -248,16 +264,21 @@ type Sharable<A, E> = [A] extends [Json<A>] ? [E] extends [JsonError<E>] ? unkno
  *
  * **Interruption**: a caller that is interrupted or times out does not affect the others. The job is interrupted when
  * no caller is left in any process: immediately if no other process was waiting, otherwise within a third of `ttl`.
- * `linger` delays that. With `keep`, a job that succeeds anyway, because it is uninterruptible, is cached. Otherwise a
- * call that comes before the interrupted job has ended waits for its end, and then for a new run.
+ * `linger` delays that. A call that arrives while the job is being interrupted waits for its end, and then for a new
+ * run. The exception is an uninterruptible job that still succeeds, because `keep` caches its outcome.
  *
- * **Ordering**: a caller gets only the outcome of a job that had not ended when it called, and had not been forgotten.
+ * **Ordering**: without `keep`, a caller gets only the outcome of a job that had not ended when it called. After
+ * {@link forget}, it gets the outcome of a new run.
  *
- * **Gotchas**: all calls with one id must mean the same job. If a job calls `fanout` with its own id, directly or
- * through other jobs of its process, that call fails with `FanoutError`, reason `Abandoned`: at once if the job
- * evidently waits for it, and otherwise if the job still runs after at most a `ttl`. Only `maxRun` ends
- * such a cycle across processes. A job that needs a lock of one of its callers waits until that caller leaves. If every
- * caller holds such a lock and only waits for the job, the lock fails with reason `Reentrant`.
+ * **Gotchas**: all calls with one id must mean the same job.
+ *
+ * A job must not call `fanout` with its own id, directly or through other jobs, because it would wait for itself.
+ * Within one process, such a call fails with `FanoutError`, reason `Abandoned`. It fails at once if the library can
+ * tell that the job waits for it, and otherwise within a `ttl` if the job is still running. Only `maxRun` ends such a
+ * cycle across processes.
+ *
+ * A job that needs a lock of one of its callers waits until that caller leaves. If every caller holds such a lock and
+ * only waits for the job, the lock fails with reason `Reentrant`.
  *
  * @example
  * ```ts
@@ -278,8 +299,12 @@ type Sharable<A, E> = [A] extends [Json<A>] ? [E] extends [JsonError<E>] ? unkno
  * Effect.runPromise(weather("Oslo").pipe(Effect.provide(Dlock.layerMemory)))
  * ```
  *
- * @since 0.1.0
+ * @see {@link forget} to delete a cached outcome
+ * @see {@link push} for work that is not an Effect
+ *
+ * @since 4.0.0
  * @category Combinators
+ * @function
  */
 export const fanout: {
   <A, IA, E, IE>(
@@ -320,14 +345,15 @@ export const fanout: {
 )
 
 /**
- * Deletes the cached outcome of the id, fresh or stale, for all processes. Call it when the data has changed. One
- * command, for each server of a quorum.
+ * Deletes the cached outcome of the id, fresh or stale, for all processes. Call it when the data has changed.
+ *
+ * It sends one command, or one to each server of a quorum.
  *
  * A call that starts after `forget` has returned gets the outcome of a job that started after `forget` was called. A
  * job that runs at that moment continues for its earlier callers, and is not cached. Later callers wait for its end,
- * and then share a new run. docs/guarantees.md has the limits while Redis is down.
+ * and then share a new run. [Guarantees](../docs/guarantees.md#cached-results) has the limits while Redis is down.
  *
- * Succeeds if nothing was cached. After a `BackendError` the outcome can still be cached, so call it again. On a
+ * Succeeds if nothing was cached. After a {@link BackendError} the outcome can still be cached, so call it again. On a
  * quorum it fails unless all servers answer, because any of them may have the outcome. An invalid id is a defect.
  *
  * @example
@@ -354,9 +380,9 @@ export const forget = (id: string): Effect.Effect<void, BackendError, Dlock> =>
   withDlock("forget", callSite(), (dlock) => complete(dlock).forget(id))
 
 /**
- * The handle for the first caller of `push`.
+ * The handle for the first caller of {@link push}.
  *
- * @since 0.1.0
+ * @since 4.0.0
  * @category Models
  */
 export interface Completion<A, E> {
@@ -368,17 +394,19 @@ export interface Completion<A, E> {
 }
 
 /**
- * `fanout` for work that is not an Effect. Registers the callback for the id. `push` succeeds for the first caller in
- * all processes, which must call `complete`. It fails immediately for all others with `LockAcquisitionError`, reason
- * `Held`. In both cases the callback runs exactly once, with the exit that was passed to `complete`, read from the same
- * bytes everywhere. The callback gets a failure instead:
+ * Shares one result among all concurrent callers, like {@link fanout}, for work that is not an Effect.
  *
- * - `FanoutError` `Abandoned` if the scope of the first caller closes, or its process dies, without `complete`;
- * - `BackendError` if Redis was silent for too long, or the layer was closed.
+ * Every caller registers a callback for the id. `push` succeeds for the first caller in all processes, which must call
+ * `complete`. It fails immediately for all others with {@link LockAcquisitionError}, reason `Held`. In both cases the
+ * callback runs exactly once, with the exit that was passed to `complete`, read from the same bytes everywhere. The
+ * callback gets a failure instead:
+ *
+ * - {@link FanoutError} `Abandoned` if the scope of the first caller closes, or its process dies, without `complete`;
+ * - {@link BackendError} if Redis was silent for too long, or the layer was closed.
  *
  * The callback belongs to the service, not to the scope. It runs in a fiber and a scope of its own, and inherits the
- * same context as a `fanout` job. If `push` is interrupted or fails with another error than `Held`, the callback is not
- * registered and does not run.
+ * same context as a `fanout` job. If `push` is interrupted or fails for any reason other than `Held`, the callback is
+ * not registered and does not run.
  *
  * **Interruption**: interrupting `push` before it returns leaves nothing behind.
  *
@@ -403,8 +431,9 @@ export interface Completion<A, E> {
  * ).pipe(Effect.catchTag("LockAcquisitionError", () => Effect.log("another caller has started it")))
  * ```
  *
- * @since 0.1.0
+ * @since 4.0.0
  * @category Constructors
+ * @function
  */
 export const push: {
   <A, IA, E, IE, R>(

@@ -2,7 +2,7 @@
  * Writes to Redis that reject a late holder.
  *
  * @module
- * @since 0.1.0
+ * @since 4.0.0
  */
 import * as Effect from "effect/Effect"
 import { BackendError, LockLostError } from "./DlockError.js"
@@ -55,21 +55,22 @@ const fenceKeysOf = (client: Evaluating, key: string): { readonly first: string;
 }
 
 /**
- * Runs a command on your own key, unless a later holder of the lock has written that key before. Use it where a process
- * can be paused and continue writing after its lease has ended. Returns the reply of Redis.
+ * Runs a command on your own key, unless a later holder of the lock has written that key before.
+ *
+ * Use it where a process can be paused and continue writing after its lease has ended. Returns the reply of Redis.
  *
  * `client` is your own ioredis client, a single one or a `Cluster`. The command must take the key as its first
  * argument, as `SET`, `HSET` and `LPUSH` do. It can have any number of arguments that Redis accepts. The highest
  * fencing token is kept in `{key}:fence` for a day after the last write. All writers of the key must use this function,
  * under the same lock.
  *
- * On one endpoint in front of shards, a client with a `keyPrefix` needs two round trips, unless the key or the prefix
- * has a hash tag.
+ * Behind a sharding proxy, a client with a `keyPrefix` needs two round trips, unless the key or the prefix has a hash
+ * tag.
  *
  * The command and the token are stored in one step: both, or neither if Redis refuses the command.
  *
- * Fails with `LockLostError` (`Superseded`) if a later holder has written, and changes nothing. The `outcome` of a
- * `BackendError` says whether the command may have run.
+ * Fails with {@link LockLostError} (`Superseded`) if a later holder has written, and changes nothing. The `outcome` of
+ * a {@link BackendError} says whether the command may have run.
  *
  * @example
  * ```ts
@@ -85,7 +86,9 @@ const fenceKeysOf = (client: Evaluating, key: string): { readonly first: string;
  * Effect.runPromise(publish("All is well").pipe(Effect.provide(Dlock.layerRedis())))
  * ```
  *
- * @since 0.1.0
+ * @see {@link DlockPromise.fencedWrite} for promises
+ *
+ * @since 4.0.0
  * @category Operations
  */
 export const write = (

@@ -1,11 +1,13 @@
 /**
  * Request coalescing for Effect's HTTP client and server: while one process waits for a response, identical requests of
- * all processes wait for the same response. `client` protects an upstream, `middleware` the routes of a server.
- * Responses are not cached, unless you set `keep`.
+ * all processes wait for the same response.
+ *
+ * {@link client} protects an upstream, {@link middleware} the routes of a server. Responses are not cached, unless you
+ * set `keep`.
  *
  * `GET` and `HEAD` requests share a response if they have the same method, URL and headers. All headers count, except
- * `harmlessHeaders` and those in the option `ignore`. So two users, two tenants and two languages never share, and two
- * callers with the same token do. The option `vary` lists the headers that count instead. The
+ * {@link harmlessHeaders} and those in the option `ignore`. So two users, two tenants and two languages never share,
+ * and two callers with the same token do. The option `vary` lists the headers that count instead. The
  * `FetchHttpClient.RequestInit` of a caller counts too. These requests are never shared:
  *
  * - with a body, with `Range`, `Upgrade` or `Cache-Control: no-store`;
@@ -27,7 +29,7 @@
  * This module has its own subpath, `effect-dlock/HttpFanout`, because no other module needs HTTP.
  *
  * @module
- * @since 0.1.0
+ * @since 4.0.0
  */
 import type * as Edition from "#edition"
 import type * as Effect from "effect/Effect"
@@ -42,22 +44,22 @@ import type { Dlock } from "./internal/api/tag.js"
 import * as internal from "./internal/http/httpFanout.js"
 
 /**
- * The options of `client` and `middleware`. All processes that share responses should use the same ones.
+ * The options of {@link client} and {@link middleware}. All processes that share responses should use the same ones.
  *
- * @since 0.1.0
+ * @since 4.0.0
  * @category Models
  */
 export interface Options<Request> {
   /**
-   * Further request headers that do not affect the response, in addition to `harmlessHeaders`: names in any case, or
-   * patterns for lower-case names. Ignoring a header that identifies the user gives one user's response to another.
+   * Further request headers that do not affect the response, in addition to {@link harmlessHeaders}: names in any case,
+   * or patterns for lower-case names. Ignoring a header that identifies the user gives one user's response to another.
    * Defaults to none.
    */
   readonly ignore?: ReadonlyArray<string | RegExp> | undefined
   /**
    * The only request headers that affect the response: names in any case, or patterns for lower-case names. All others
    * do not count, so **a header that identifies the user must be in this list**. Defaults to all headers except
-   * `harmlessHeaders` and those in `ignore`.
+   * {@link harmlessHeaders} and those in `ignore`.
    *
    * A request with credentials or conditions is not shared, unless `vary` or `ignore` mentions that header. These are
    * `Authorization`, `Cookie`, `Proxy-Authorization`, those that Effect keeps out of logs, `If-None-Match` and similar.
@@ -70,8 +72,8 @@ export interface Options<Request> {
    */
   readonly key?: ((request: Request) => string | Option.Option<string>) | undefined
   /**
-   * As for `fanout`: how long a process that died during its request can block the others. Defaults to the layer's
-   * `ttl`.
+   * As for {@link Dlock.fanout}: how long a process that died during its request can block the others. Defaults to the
+   * layer's `ttl`.
    */
   readonly ttl?: Edition.DurationInput | undefined
   /**
@@ -95,27 +97,29 @@ export interface Options<Request> {
   readonly maxBodyTime?: Edition.DurationInput | undefined
   /**
    * The behaviour while Redis is down. `"run"` shares responses within this process. `"fail"` fails with
-   * `BackendError`, or with `FanoutError` if an outcome cannot be read. A connection that is known to be down does not
-   * delay a request. A Redis that accepts connections but does not answer delays it by the layer's `commandTimeout`.
-   * Defaults to `"run"`.
+   * {@link BackendError}, or with {@link FanoutError} if an outcome cannot be read. A connection that is known to be
+   * down does not delay a request. A Redis that accepts connections but does not answer delays it by the layer's
+   * `commandTimeout`. Defaults to `"run"`.
    */
   readonly onBackendError?: "run" | "fail" | undefined
 }
 
 /**
- * The request headers that do not count: those of one connection, those of tracing, `User-Agent` and `Accept-Encoding`.
+ * The request headers that are ignored when requests are compared: those of one connection, those of tracing,
+ * `User-Agent` and `Accept-Encoding`.
+ *
  * A `Content-Length` of 0 does not count either. A response that names one of them in `Vary`, or is encoded, is shared
  * only by requests with the same value.
  *
- * @since 0.1.0
+ * @since 4.0.0
  * @category Models
  */
 export const harmlessHeaders: ReadonlyArray<string> = internal.harmlessHeaders
 
 /**
- * Like `Options`, for callers that never see an error of Redis.
+ * Like {@link Options}, for callers that never see an error of Redis.
  *
- * @since 0.1.0
+ * @since 4.0.0
  * @category Models
  */
 export interface RunOptions<Request> extends Options<Request> {
@@ -124,15 +128,17 @@ export interface RunOptions<Request> extends Options<Request> {
 
 /**
  * Returns a client that shares responses. Of all identical requests in all processes, only one at a time reaches the
- * upstream. Each caller gets its own response with the same status, headers and body. Headers about the connection are
- * left out, and so are those about the encoding of a body that the client has decoded.
+ * upstream.
+ *
+ * Each caller gets its own response with the same status, headers and body. Headers about the connection are left out,
+ * and so are those about the encoding of a body that the client has decoded.
  *
  * Requests are compared as they are sent, after `HttpClient.mapRequest` and similar functions, whether you apply these
  * before or after. The query string is compared as written, because only the upstream knows whether its order matters.
  *
- * Earlier behaviour of the client (`retry`, `filterStatus`, `followRedirects`) runs once for all callers. An error
- * status is a value, not an error. All callers share a client error: it has the same tag, reason and message, and the
- * caller's own request. An error while the body is read fails the request.
+ * Whatever you applied to the client before (`retry`, `filterStatus`, `followRedirects`) runs once for all callers. An
+ * error status is a value, not an error. All callers share a client error: it has the same tag, reason and message, and
+ * the caller's own request. An error while the body is read fails the request.
  *
  * **Interruption**: a caller that is interrupted or times out does not affect the others. The request is interrupted
  * when no caller is left.
@@ -165,8 +171,11 @@ export interface RunOptions<Request> extends Options<Request> {
  * )
  * ```
  *
- * @since 0.1.0
+ * @see {@link middleware} for the routes of a server
+ *
+ * @since 4.0.0
  * @category Combinators
+ * @function
  */
 export const client: {
   (options?: RunOptions<HttpClientRequest.HttpClientRequest>): <E extends HttpClientError.HttpClientError, R>(
@@ -184,8 +193,10 @@ export const client: {
 
 /**
  * Protects the routes of a server against stampedes. While a handler runs for a request in any process, identical
- * requests wait for its response. The host of the request is part of its URL. Use it with `HttpRouter.middleware`, a
- * single handler, or `HttpServer.serve`.
+ * requests wait for its response.
+ *
+ * The host of the request is part of its URL. Use it with `HttpRouter.middleware`, a single handler, or
+ * `HttpServer.serve`.
  *
  * The handler runs for the first request, in a scope of its own. If it fails, all callers get the response that the
  * server would have made of the failure. The cause is logged once if the status is 500 or more. So handle errors inside
@@ -220,8 +231,11 @@ export const client: {
  * export const ServerLive = HttpRouter.serve(Layer.merge(Report, Shared))
  * ```
  *
- * @since 0.1.0
+ * @see {@link client} for outgoing requests
+ *
+ * @since 4.0.0
  * @category Combinators
+ * @function
  */
 export const middleware: {
   (options?: RunOptions<HttpServerRequest.HttpServerRequest>): <E, R>(

@@ -1,12 +1,12 @@
 /**
- * A held lock: a lease on a key, renewed until its scope closes.
+ * Locks on one or several keys. A lock is a lease, which is renewed until its work ends or its scope closes.
  *
- * A lease can end before the work does, because Redis was unreachable or this process was paused. `lost` and `guard`
- * report this in time, by a local clock that does not depend on Redis. No lease can stop a paused process from writing
- * when it resumes. For that case, `fencingToken` lets a resource refuse a late writer.
+ * A lease can end before the work does, because Redis was unreachable or this process was paused. {@link Lease.lost}
+ * and {@link Lease.guard} report this by a local clock that does not depend on Redis. No lease can stop a paused
+ * process from writing when it resumes. For that case, {@link Lock.fencingToken} lets a resource refuse a late writer.
  *
  * @module
- * @since 0.1.0
+ * @since 4.0.0
  */
 import type * as Edition from "#edition"
 import type * as Duration from "effect/Duration"
@@ -29,7 +29,7 @@ import type { TicketFields } from "./internal/api/ticket.js"
 /**
  * A lease on one or several keys.
  *
- * @since 0.1.0
+ * @since 4.0.0
  * @category Models
  */
 export interface Lease {
@@ -38,16 +38,19 @@ export interface Lease {
   /**
    * Renews the lease now, for `ttl` from now (default: the `ttl` of the lock). Never shortens it. One round trip.
    *
-   * Fails with `LockLostError` if the lease has ended. Fails with `BackendError` if the outcome is unknown. The lease
-   * then continues as before, and its renewals too.
+   * Fails with {@link LockLostError} if the lease has ended. Fails with {@link BackendError} if the outcome is unknown.
+   * The lease then continues as before, and its renewals too.
    */
   readonly extend: (ttl?: Edition.DurationInput) => Effect.Effect<void, LockLostError | BackendError>
   /**
    * Releases the lock before the scope closes. Idempotent. It never affects the lock of a later owner.
    *
-   * Fails with `LockLostError` if the lease had ended before, or if Redis no longer knew it (reason `Superseded`). The
-   * work under it can then have overlapped with another holder. On `BackendError` it continues in the background.
-   * While the loss of a lock around it stops the caller, it does not wait, and only logs what Redis answers.
+   * Fails with {@link LockLostError} if the lease had ended before, or if Redis no longer knew it (reason
+   * `Superseded`). The work under it can then have overlapped with another holder. After a {@link BackendError}, the
+   * release is retried in the background.
+   *
+   * If the caller is being interrupted because an enclosing lock was lost, the release does not wait for Redis, and
+   * only logs its answer.
    *
    * **Interruption**: an interrupted release still waits for the answer, at most `commandTimeout`.
    */
@@ -57,9 +60,9 @@ export interface Lease {
   /** Suspends until the lease has ended, then fails. */
   readonly lost: Effect.Effect<never, LockLostError>
   /**
-   * Runs the effect under the lease. If the lease ends, `guard` interrupts the effect and fails with `LockLostError`.
-   * It also fails if the effect succeeded too late, because it blocked the event loop for longer than the lease. The
-   * cause contains the effect's own failure, after the loss.
+   * Runs the effect under the lease. If the lease ends, `guard` interrupts the effect and fails with
+   * {@link LockLostError}. It also fails if the effect succeeded too late, because it blocked the event loop for longer
+   * than the lease. If the effect failed too, the cause contains the loss first and then that failure.
    *
    * A loss also interrupts the child fibers that the effect has forked, and `guard` waits for them to end. It does not
    * reach detached fibers, or those of a scope that outlives the effect. Without a loss, forks live until the fiber
@@ -74,7 +77,7 @@ export interface Lease {
 /**
  * A lease on one key.
  *
- * @since 0.1.0
+ * @since 4.0.0
  * @category Models
  */
 export interface Lock extends Lease {
@@ -84,18 +87,20 @@ export interface Lock extends Lease {
   readonly token: string
   /**
    * Grows with every grant of the key, across all processes and even after Redis lost its data. A resource that
-   * remembers the highest token can refuse a lower one. A safe integer: the server's time in microseconds, or more.
+   * remembers the highest token can refuse a lower one. The token is a safe integer that comes from the server's clock,
+   * so it can fall if that clock steps back: see [Fencing](../docs/guarantees.md#fencing).
    */
   readonly fencingToken: number
   /**
    * Hands the lock over to another process. It ends this lease and returns a ticket. Redis keeps the lock for a whole
-   * `ttl` for the process that adopts the ticket (`Dlock.adopt`), before all waiters. After that the lock is free. It
-   * is free earlier if another process asks for its release. Two round trips.
+   * `ttl` for the process that adopts the ticket ({@link Dlock.adopt}), before all waiters. After that the lock is
+   * free. It is free earlier if another process asks for its release. Two round trips.
    *
-   * Fails like `release`. On `BackendError` there is no ticket, and the message says whether the lock is still held.
+   * Fails like `release`. On {@link BackendError} there is no ticket, and the message says whether the lock is still
+   * held.
    *
-   * **Gotchas**: it ends the lease, like a release. Call it on a lock of a scope, because it interrupts an effect under
-   * `guard`, such as the body of `withLock`. A `MultiLock` cannot be handed over.
+   * **Gotchas**: it ends the lease, like a release. Use it with {@link lock} or {@link tryLock}, because it would
+   * interrupt an effect under `guard`, such as the body of {@link withLock}. A {@link MultiLock} cannot be handed over.
    */
   readonly handOver: Effect.Effect<TicketFields, LockLostError | BackendError>
 }
@@ -103,7 +108,7 @@ export interface Lock extends Lease {
 /**
  * A lease on several keys. They are renewed together, and losing one key loses all of them.
  *
- * @since 0.1.0
+ * @since 4.0.0
  * @category Models
  */
 export interface MultiLock extends Lease {
@@ -116,33 +121,38 @@ export interface MultiLock extends Lease {
 /**
  * An effect that runs under a lock, or a function from the handle to such an effect.
  *
- * @since 0.1.0
+ * @since 4.0.0
  * @category Models
  */
 export type Body<L, A, E, R> = Effect.Effect<A, E, R> | ((lock: L) => Effect.Effect<A, E, R>)
 
 /**
- * The options of a lock. An invalid option is a defect, a `TypeError` that names it. `ttl` and `maxHold` must be from
- * 10 ms to 365 days. `metadata` must be well-formed Unicode of at most 256 characters.
+ * The options of a lock.
  *
- * @since 0.1.0
+ * An invalid option is a defect, a `TypeError` that names it. `ttl` and `maxHold` must be from 10 ms to 365 days.
+ * `metadata` must be well-formed Unicode of at most 256 characters.
+ *
+ * @since 4.0.0
  * @category Models
  */
 export interface Options {
-  /** How long a holder that died can block others. Renewed after a third of it. Defaults to the layer's `ttl`. */
+  /**
+   * How long a holder that died can block others. The lease is renewed every third of that time. Defaults to the
+   * layer's `ttl`.
+   */
   readonly ttl?: Edition.DurationInput | undefined
   /**
    * Keeps the key unavailable for that long after a lease that was lost, or whose holder died. The last write of that
-   * holder can then arrive before the next holder starts. A release in time has no delay, and `forceRelease` ends the
-   * delay. Defaults to the layer's `lockDelay`.
+   * holder can then arrive before the next holder starts. A release in time has no delay, and
+   * {@link Dlock.forceRelease} ends the delay. Defaults to the layer's `lockDelay`.
    *
    * **Gotchas**: it makes a late write unlikely, not impossible. `fencingToken` makes it harmless.
    */
   readonly lockDelay?: Edition.DurationInput | undefined
   /**
-   * The longest time to stay in the queue. With 0 the call does not queue, like `tryLock`. Defaults to no limit. The
-   * call always awaits the first answer of Redis, for at most `commandTimeout`. So it takes a free lock even with a
-   * short `wait`, and an outage is a `BackendError`.
+   * The longest time to stay in the queue. With 0 the call does not queue, like {@link tryLock}. Defaults to no limit.
+   * The call always awaits the first answer of Redis, for at most `commandTimeout`. So it takes a free lock even with a
+   * short `wait`, and an outage is a {@link BackendError}.
    */
   readonly wait?: Edition.DurationInput | undefined
   /** Whether to renew the lease while it is held. Defaults to `true`. */
@@ -150,13 +160,14 @@ export interface Options {
   /** The lease is lost after that time (reason `MaxHold`), even if it was renewed. Defaults to no limit. */
   readonly maxHold?: Edition.DurationInput | undefined
   /**
-   * The behaviour of a waiting call inside its own lock (see `lock`): `"fail"` fails immediately with reason
-   * `Reentrant`, and `"wait"` waits. Use `"wait"` in a daemon that the holder does not wait for. Defaults to `"fail"`.
+   * What happens when code waits for a lock that it already holds (see {@link lock}): `"fail"` fails immediately with
+   * reason `Reentrant`, and `"wait"` waits. Use `"wait"` in a daemon that the holder does not wait for. Defaults to
+   * `"fail"`.
    */
   readonly reentrant?: "fail" | "wait" | undefined
   /**
-   * Text for callers that find the lock held, and for `Dlock.inspect`. At most 256 characters. No secrets. Defaults to
-   * the layer's, which is the host name and the process id.
+   * Text for callers that find the lock held, and for {@link Dlock.inspect}. At most 256 characters. No secrets.
+   * Defaults to the layer's, which is the host name and the process id.
    */
   readonly metadata?: string | undefined
   /**
@@ -175,11 +186,16 @@ export interface Options {
 }
 
 /**
- * Acquires the lock if it is free and has no waiters, or fails immediately. It ignores `options.wait`. The lock is held
- * until the scope closes.
+ * Acquires the lock without waiting, and holds it until the scope closes.
+ *
+ * If the lock is held or has waiters, it fails at once with {@link LockAcquisitionError}, reason `Held`, unless the
+ * layer has a `retry` schedule. It ignores `options.wait`: to queue for the lock, use {@link lock}.
+ *
+ * Losing the lock does not interrupt the scope. Run the work in {@link Lease.guard}, or use
+ * {@link withLockIfAvailable}.
  *
  * It does not limit how often something runs: the lock is free again when the scope closes. For a job that one of many
- * hosts runs at a certain time, use `Dlock.singleton` with `hold`.
+ * hosts runs at a certain time, use {@link Dlock.singleton} with `hold`.
  *
  * **Interruption**: interrupting the acquisition leaves nothing behind. Closing the scope releases the lock before the
  * close completes. A silent Redis delays this by at most `commandTimeout`.
@@ -209,9 +225,18 @@ export const tryLock = (
   withDlock("tryLock", callSite(), (dlock) => complete(dlock).tryLock(key, options))
 
 /**
- * Another name for `tryLock`.
+ * Acquires the lock without waiting, and holds it until the scope closes. This is another name for {@link tryLock}.
  *
- * @since 0.1.0
+ * If the lock is held or has waiters, it fails at once with {@link LockAcquisitionError}, reason `Held`, unless the
+ * layer has a `retry` schedule. It ignores `options.wait`: to queue for the lock, use {@link lock}.
+ *
+ * Losing the lock does not interrupt the scope. Run the work in {@link Lease.guard}, or use
+ * {@link withLockIfAvailable}.
+ *
+ * Despite its name, it does not limit how often something runs: the lock is free again when the scope closes. For a job
+ * that one of many hosts runs at a certain time, use {@link Dlock.singleton} with `hold`.
+ *
+ * @since 4.0.0
  * @category Constructors
  */
 export const once = (
@@ -223,19 +248,24 @@ export const once = (
 /**
  * Acquires the lock, and queues for it if it is held. The lock is held until the scope closes.
  *
- * Locks are not re-entrant. A call that waits for a key fails immediately with reason `Reentrant` if the key is held
- * by the calling fiber, or was held where that fiber was forked. A lock that was acquired under `Effect.timeout` is
- * held by another fiber, so prefer the option `wait`. See `reentrant`, and docs/guarantees.md for the limits.
+ * Losing the lock does not interrupt the scope. Run the work in {@link Lease.guard}, or use {@link withLock}.
+ *
+ * Locks are not re-entrant. A call that waits for a key fails immediately with reason `Reentrant` if the key is held by
+ * the calling fiber, or was held where that fiber was forked. This check misses a lock that was acquired under
+ * `Effect.timeout`, because another fiber acquired it, so prefer the option `wait`.
+ * [Guarantees](../docs/guarantees.md#re-entrancy) lists the limits of the check.
  *
  * Fails with reason `Timeout` if `options.wait` has passed and Redis has confirmed that the lock is held or has
- * waiters. Fails with `BackendError` if Redis was silent until the place in the queue must have expired, or if `ttl` is
- * shorter than the round trip to Redis.
+ * waiters. Fails with {@link BackendError} if Redis was silent until the place in the queue must have expired, or if
+ * `ttl` is shorter than the round trip to Redis.
  *
  * **Interruption**: interrupting a waiter removes it from the queue, and releases a grant that is under way.
  *
  * **Ordering**: first in, first out, by arrival at Redis, among the waiters that are alive.
  *
- * @since 0.1.0
+ * @see {@link tryLock} to fail instead of waiting
+ *
+ * @since 4.0.0
  * @category Constructors
  */
 export const lock = (
@@ -245,14 +275,17 @@ export const lock = (
   withDlock("lock", callSite(), (dlock) => dlock.lock(key, options))
 
 /**
- * Acquires the lock, queuing for it if it is held, runs the effect, and releases the lock. Pass a function of the
- * handle instead of an effect if you need the fencing token.
+ * Waits for the lock, runs the effect, and releases the lock.
  *
- * If the lease is lost, the effect is interrupted and the result fails with `LockLostError`. This happens before
- * another process can get the lock, unless this process was paused.
+ * Pass a function of the handle instead of an effect if you need the fencing token.
  *
- * A loss also interrupts the child fibers that the effect has forked, as with `guard`. A release does not, so fork them
- * in a scope inside the effect if they must not outlive the lock.
+ * If the lease is lost, the effect is interrupted and the result fails with {@link LockLostError}. Normally this
+ * happens before another process can get the lock. The holder finds out late if its process was paused, or if Redis
+ * lost the lock, as in a restart or a failover. [Guarantees](../docs/guarantees.md#when-two-processes-can-hold-a-lock)
+ * lists all cases. Where an overlap would do damage, use the {@link Lock.fencingToken fencing token}.
+ *
+ * A loss also interrupts the child fibers that the effect has forked, as with {@link Lease.guard}. A release does not,
+ * so fork them in a scope inside the effect if they must not outlive the lock.
  *
  * **Interruption**: interrupting a waiting call leaves no key and no place in the queue. Interrupting a running call
  * interrupts the effect, then releases the lock.
@@ -272,8 +305,13 @@ export const lock = (
  * Effect.runPromise(Effect.andThen(charge("42"), write).pipe(Effect.provide(Dlock.layerMemory)))
  * ```
  *
- * @since 0.1.0
+ * @see {@link withLockIfAvailable} to skip the effect if the lock is held
+ * @see {@link withMulti} to lock several keys
+ * @see {@link lock} to hold a lock until a scope closes
+ *
+ * @since 4.0.0
  * @category Combinators
+ * @function
  */
 export const withLock: {
   (key: string, options?: Options): <A, E, R>(
@@ -289,10 +327,12 @@ export const withLock: {
 )
 
 /**
- * Like `withLock`, if the lock is free and has no waiters. Otherwise the result is `None`, and the effect does not run.
- * It ignores `options.wait`.
+ * Runs the effect under the lock if that is free and has no waiters. Otherwise it returns `None` without running the
+ * effect.
  *
- * For a job that one of many hosts runs at a certain time, use `Dlock.singleton` with `hold`.
+ * It ignores `options.wait`. Once it has the lock, it behaves like {@link withLock}.
+ *
+ * For a job that one of many hosts runs at a certain time, use {@link Dlock.singleton} with `hold`.
  *
  * @example
  * ```ts
@@ -307,8 +347,9 @@ export const withLock: {
  * Effect.runPromise(program.pipe(Effect.provide(Dlock.layerMemory)))
  * ```
  *
- * @since 0.1.0
+ * @since 4.0.0
  * @category Combinators
+ * @function
  */
 export const withLockIfAvailable: {
   (key: string, options?: Options): <A, E, R>(
@@ -325,15 +366,17 @@ export const withLockIfAvailable: {
 
 /**
  * Acquires all keys if all are free and have no waiters, or fails immediately and holds none. The keys are held until
- * the scope closes. One round trip. You can mix strings and arrays, and duplicates count once. Passing no keys, or more
- * than 256, is a defect.
+ * the scope closes.
+ *
+ * It takes one round trip. You can mix strings and arrays, and duplicates count once. Passing no keys, or more than
+ * 256, is a defect.
  *
  * To set options, pass the keys as one array: `multi([a, b], { ttl: "1 minute" })`. With the option `wait`, the call
- * queues for the keys for that long, as `withMulti` does.
+ * queues for the keys for that long, as {@link withMulti} does.
  *
  * `MultiLockError.failed` names every unavailable key, with its holder and the end of its lease.
  *
- * **Interruption**: as for `tryLock`.
+ * **Interruption**: as for {@link tryLock}.
  *
  * @example
  * ```ts
@@ -351,8 +394,9 @@ export const withLockIfAvailable: {
  * Effect.runPromise(transfer("1", "2").pipe(Effect.provide(Dlock.layerMemory)))
  * ```
  *
- * @since 0.1.0
+ * @since 4.0.0
  * @category Constructors
+ * @function
  */
 export const multi: {
   (
@@ -374,17 +418,23 @@ const hasOptions = (args: MultiArguments): args is WithOptions =>
   !Array.isArray(args[1])
 
 /**
- * Acquires all keys, queuing for them if necessary, runs the effect, and releases them. Pass a function of the handle
- * instead of an effect if you need the fencing tokens. `options.wait` is one limit for all keys.
+ * Acquires all keys, queuing for them if necessary, runs the effect, and releases them.
+ *
+ * It takes 1 to 256 keys. Pass a function of the handle instead of an effect if you need the fencing tokens.
+ * `options.wait` is one limit for all keys.
  *
  * If the keys are not all free, the call queues for one after the other, in an order that is the same in all processes.
  * So two calls with overlapping keys never wait for each other forever, and both keep their places in each queue.
  *
  * If the lease on one key is lost, the effect is interrupted and all keys are released.
- * **Interruption**: as for `withLock`.
  *
- * @since 0.1.0
+ * **Interruption**: as for {@link withLock}.
+ *
+ * @see {@link multi} to hold several keys until a scope closes
+ *
+ * @since 4.0.0
  * @category Combinators
+ * @function
  */
 export const withMulti: {
   (keys: string | ReadonlyArray<string>, options?: Options): <A, E, R>(

@@ -2,7 +2,7 @@
  * Inspecting and revoking locks.
  *
  * @module
- * @since 0.1.0
+ * @since 4.0.0
  */
 import type * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
@@ -17,43 +17,46 @@ import type * as Lock from "./Lock.js"
 /**
  * The kind of lock. Locks of different kinds are independent, even with the same key.
  *
- * @since 0.1.0
+ * @since 4.0.0
  * @category Models
  */
 export type Kind = "lock" | "semaphore" | "readWriteLock"
 
 /**
- * A holder of a key. `heldFor` is the time since its grant, by the server's clock. `remaining` is the time until its
- * lease ends, unless it is renewed. `metadata` is empty if the holder set none. `lockDelay` is how long the key stays
- * unavailable after the lease, unless it is released in time. When `remaining` is zero, the lease has ended and only
- * the delay is left. `heldFor` comes from the fencing token, so it is too short after that clock has stepped back.
+ * A holder of a key, as {@link inspect} reports it.
  *
- * @since 0.1.0
+ * @since 4.0.0
  * @category Models
  */
 export interface Holder {
   readonly fencingToken: number
+  /** The time since the grant, by the server's clock. It is too short if that clock has stepped back. */
   readonly heldFor: Duration.Duration
+  /** The time until the lease ends, unless it is renewed. Zero if it has ended and only `lockDelay` is left. */
   readonly remaining: Duration.Duration
+  /** How long the key stays unavailable after the lease, unless it is released in time. */
   readonly lockDelay: Duration.Duration
-  /** Whether its work is done, and only the `hold` of a `singleton` or a ticket keeps the key. */
+  /** Whether its work is done, and only the `hold` of a {@link Dlock.singleton} or a ticket keeps the key. */
   readonly isKept: boolean
+  /** The holder's `metadata` option, or empty if it has none. */
   readonly metadata: string
-  /** Only with `Dlock.layerQuorum`: which servers know it. It holds the key when they are a majority. */
+  /** Only with {@link Dlock.layerQuorum}: which servers know it. It holds the key when they are a majority. */
   readonly servers?: ReadonlyArray<string> | undefined
 }
 
 /**
- * The fields that a lock, a semaphore and a read-write lock share. A lock has one permit. A writer holds all permits of
- * a read-write lock, and a reader holds one.
+ * The fields that a lock, a semaphore and a read-write lock share.
+ *
+ * A lock has one permit. A writer holds all permits of a read-write lock, and a reader holds one.
  *
  * @since 4.1.0
  * @category Models
  */
 export interface LeaseInspection {
   readonly key: string
-  /** The number of permits, as set by the latest request or 1 once an idle key is forgotten, and the number in use. */
+  /** The number of permits, as set by the latest request. It is 1 once Redis has forgotten an idle key. */
   readonly permits: number
+  /** The number of permits in use. */
   readonly used: number
   /**
    * The holders in the order of their grants. `permits` is the number that a holder has, and `of` the total configured
@@ -69,7 +72,7 @@ export interface LeaseInspection {
 /**
  * A lock, which has one permit, or a semaphore, at one moment.
  *
- * @since 0.1.0
+ * @since 4.0.0
  * @category Models
  */
 export interface PermitsInspection extends LeaseInspection {
@@ -79,7 +82,7 @@ export interface PermitsInspection extends LeaseInspection {
 /**
  * A read-write lock at one moment.
  *
- * @since 0.1.0
+ * @since 4.0.0
  * @category Models
  */
 export interface ReadWriteInspection extends LeaseInspection {
@@ -90,9 +93,9 @@ export interface ReadWriteInspection extends LeaseInspection {
 }
 
 /**
- * A flight of `fanout` or `push` at one moment.
+ * A flight, which is one run of a shared job of {@link Dlock.fanout} or {@link Dlock.push}, at one moment.
  *
- * @since 0.1.0
+ * @since 4.0.0
  * @category Models
  */
 export interface FlightInspection {
@@ -124,9 +127,9 @@ export interface FlightInspection {
 }
 
 /**
- * A key at one moment.
+ * The state of a key at one moment, as {@link inspect} and {@link list} return it.
  *
- * @since 0.1.0
+ * @since 4.0.0
  * @category Models
  */
 export type Inspection<K extends Kind | "flight" = Kind> = K extends "flight" ? FlightInspection
@@ -134,9 +137,9 @@ export type Inspection<K extends Kind | "flight" = Kind> = K extends "flight" ? 
   : PermitsInspection
 
 /**
- * Filters for `list`.
+ * Filters for {@link list}.
  *
- * @since 0.1.0
+ * @since 4.0.0
  * @category Models
  */
 export interface ListOptions {
@@ -147,14 +150,14 @@ export interface ListOptions {
 }
 
 /**
- * Which holders `askRelease` and `forceRelease` stop.
+ * Which holders {@link askRelease} and {@link forceRelease} stop.
  *
  * @since 4.1.0
  * @category Models
  */
 export interface ReleaseOptions {
   /**
-   * Only the holder with this fencing token, as `inspect` shows it. Defaults to all holders. Anything but a safe
+   * Only the holder with this fencing token, as {@link inspect} shows it. Defaults to all holders. Anything but a safe
    * integer or `undefined` is a defect, a `TypeError`, and stops no holder.
    */
   readonly fencingToken?: number | undefined
@@ -163,7 +166,7 @@ export interface ReleaseOptions {
 /**
  * A server that stores the locks.
  *
- * @since 0.1.0
+ * @since 4.0.0
  * @category Models
  */
 export interface Server {
@@ -182,7 +185,7 @@ export interface Server {
 /**
  * The state of this process and its Redis.
  *
- * @since 0.1.0
+ * @since 4.0.0
  * @category Models
  */
 export interface Health {
@@ -193,8 +196,9 @@ export interface Health {
 }
 
 /**
- * Returns the state of each server, for a readiness probe. Fails with `BackendError` if a server does not answer within
- * `commandTimeout`. One command for each server.
+ * Returns the state of each server, for a readiness probe.
+ *
+ * Fails with {@link BackendError} if a server does not answer within `commandTimeout`. One command for each server.
  *
  * @example
  * ```ts
@@ -209,19 +213,23 @@ export interface Health {
  * Effect.runPromise(isReady.pipe(Effect.provide(Dlock.layerMemory)))
  * ```
  *
- * @since 0.1.0
+ * @since 4.0.0
  * @category Operations
  */
 export const health: Effect.Effect<Health, BackendError, Dlock> = withDlock("health", undefined, ({ health }) => health)
 
 /**
- * Returns the holders of the key, their remaining time, and the number of waiters. This can change before you read it.
- * The kind defaults to `"lock"`; `"flight"` is for the ids of `fanout` and `push`.
+ * Returns the holders of the key, their remaining time, and the number of waiters.
+ *
+ * The result can be out of date by the time you read it. The kind defaults to `"lock"`; `"flight"` is for the ids of
+ * {@link Dlock.fanout} and {@link Dlock.push}.
  *
  * Redis lists more than 50 holders in several steps. `used` still describes one moment, but `holders` can lack those
  * that leave meanwhile.
  *
- * @since 0.1.0
+ * @see {@link list} to find the keys that are in use
+ *
+ * @since 4.0.0
  * @category Operations
  */
 export const inspect = <K extends Kind | "flight" = "lock">(
@@ -231,10 +239,12 @@ export const inspect = <K extends Kind | "flight" = "lock">(
   withDlock("inspect", callSite(), (dlock) => dlock.inspect(key, kind))
 
 /**
- * Streams every lock that is held or waited for under the service's prefix, and every running flight, in no order. Each
- * element is a result of `inspect`. It scans the names of all keys in the database, on every primary of a cluster. It
- * does so in small steps and does not block Redis. Fails with `BackendError`. A lock that is held from the beginning to
- * the end is always included, unless a server of a cluster is replaced or moves slots meanwhile.
+ * Streams every lock that is held or waited for under the service's prefix, and every running shared job, in no
+ * particular order.
+ *
+ * Each element is a result of {@link inspect}. It scans the names of all keys in the database, on every primary of a
+ * cluster. It does so in small steps and does not block Redis. Fails with {@link BackendError}. A lock that is held
+ * from the beginning to the end is always included, unless a server of a cluster is replaced or moves slots meanwhile.
  *
  * @example
  * ```ts
@@ -248,7 +258,7 @@ export const inspect = <K extends Kind | "flight" = "lock">(
  * Effect.runPromise(busy.pipe(Effect.provide(Dlock.layerMemory)))
  * ```
  *
- * @since 0.1.0
+ * @since 4.0.0
  * @category Operations
  */
 export const list = (options: ListOptions = {}): Stream.Stream<Inspection<Kind | "flight">, BackendError, Dlock> =>
@@ -258,10 +268,13 @@ export const list = (options: ListOptions = {}): Stream.Stream<Inspection<Kind |
 
 /**
  * Takes the key from all current holders, or only one (`fencingToken`), and returns their number. Use it only in an
- * emergency. The holder is notified immediately and its guarded effect is interrupted, but the next waiter does not
- * wait for that. A holder that gets the lock during the call is not affected.
+ * emergency.
  *
- * @since 0.1.0
+ * The holder is notified immediately and its guarded effect is interrupted, but the next waiter does not wait for that,
+ * so their work can overlap. {@link askRelease} avoids this. A holder that gets the lock during the call is not
+ * affected.
+ *
+ * @since 4.0.0
  * @category Operations
  */
 export const forceRelease = (
@@ -272,13 +285,17 @@ export const forceRelease = (
   withDlock("forceRelease", callSite(), (dlock) => dlock.forceRelease(key, kind, options))
 
 /**
- * Asks all current holders of the key to release it, or only one (`fencingToken`), and returns their number. This is
- * the gentle form of `forceRelease`. Guarded effects are interrupted, and `lost` and `check` fail with reason
- * `Revoked`. The key passes on when the holders have released it, so nothing overlaps. A holder that does not receive
- * the message, or ignores it, keeps the key. A `withMulti` that still waits for other keys keeps it until it has them
- * all.
+ * Asks all current holders of the key to release it, or only one (`fencingToken`), and returns their number.
  *
- * @since 0.1.0
+ * This is the gentle form of {@link forceRelease}. Guarded effects are interrupted, and `lost` and `check` fail with
+ * reason `Revoked`. The key passes on when the holders have released it, so nothing overlaps. A holder that does not
+ * receive the message, or ignores it, keeps the key. A {@link Lock.withMulti withMulti} that still waits for other keys
+ * keeps it until it has them all.
+ *
+ * The `hold` of a finished {@link Dlock.singleton} and a ticket have no work under them, so they end at once. A
+ * scheduled job can then run again.
+ *
+ * @since 4.0.0
  * @category Operations
  */
 export const askRelease = (
@@ -290,8 +307,9 @@ export const askRelease = (
 
 /**
  * Returns the lock on the key that is held around this call, by a `with...` form, by `guard`, or for the current scope.
- * Returns `None` if there is none, or if it was lost. Use it in nested code that needs the fencing token, or more time.
- * No round trip.
+ *
+ * Returns `None` if there is none, or if it was lost. Use it in nested code that needs the fencing token, or has to
+ * extend the lease. No round trip.
  *
  * @example
  * ```ts
@@ -304,17 +322,21 @@ export const askRelease = (
  * Effect.runPromise(write.pipe(Dlock.withLock("prices"), Effect.provide(Dlock.layerMemory)))
  * ```
  *
- * @since 0.1.0
+ * @see {@link assertHeld} to fail if the lock is not held
+ *
+ * @since 4.0.0
  * @category Operations
  */
 export const current = (key: string): Effect.Effect<Option.Option<Lock.Lock>, InvalidKeyError, Dlock> =>
   withDlock("current", callSite(), (dlock) => dlock.current(key))
 
 /**
- * Fails with `LockLostError`, reason `NotHeld`, unless the lock on the key is held around this call, as for `current`.
+ * Fails with {@link LockLostError}, reason `NotHeld`, unless the lock on the key is held around this call, as for
+ * {@link current}.
+ *
  * Call it first in code that must never run without the lock. No round trip.
  *
- * @since 0.1.0
+ * @since 4.0.0
  * @category Operations
  */
 export const assertHeld = (key: string): Effect.Effect<void, LockLostError | InvalidKeyError, Dlock> =>

@@ -5,7 +5,7 @@
  * heartbeat, within a second.
  *
  * @module
- * @since 0.1.0
+ * @since 4.0.0
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -21,18 +21,19 @@ import { lazy } from "./internal/util/values.js"
 import { Redis } from "./RedisLayer.js"
 
 /**
- * The subscriber connection, as `Dlock.layer` needs it.
+ * The subscriber connection, as {@link Dlock.layer} needs it.
  *
- * @since 0.1.0
+ * @since 4.0.0
  * @category Tags
  */
 export class PubSub extends Context.Service<PubSub, Connection>()("effect-dlock/PubSub") {}
 
 /**
  * Opens a second connection with the options of the command connection, and closes it with the scope of the layer.
+ *
  * Fails only if ioredis rejects the options. Within one graph of layers there is one for each command connection.
  *
- * @since 0.1.0
+ * @since 4.0.0
  * @category Layers
  */
 export const layer: Layer.Layer<PubSub, BackendError, Redis> = Layer.fresh(Layer.effect(
@@ -51,11 +52,12 @@ const subscriberOf = ({ openAnother }: Connection) =>
 const onlyOne = "effect-dlock: the `RedisLayer.Redis` of this program cannot open a connection for messages"
 
 /**
- * Uses your own client for the subscription. The library never closes or reconfigures it. It must be a separate
- * connection, because a subscribed connection cannot send other commands. Passing the client of
- * `RedisLayer.layerClient` is a defect.
+ * Uses your own client for the subscription. The library never closes or reconfigures it.
  *
- * @since 0.1.0
+ * It must be a separate connection, because a subscribed connection cannot send other commands. Passing the client of
+ * {@link RedisLayer.layerClient} is a defect.
+ *
+ * @since 4.0.0
  * @category Layers
  */
 export const layerClient = (client: SingleClient): Layer.Layer<PubSub> =>

@@ -4,7 +4,7 @@
  * It is fair. Readers that arrive after a waiting writer wait behind it. Adjacent readers in the queue enter together.
  *
  * @module
- * @since 0.1.0
+ * @since 4.0.0
  */
 import type * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
@@ -17,7 +17,7 @@ import type * as Lock from "./Lock.js"
 /**
  * The lock of a writer.
  *
- * @since 0.1.0
+ * @since 4.0.0
  * @category Models
  */
 export interface WriteLock extends Lock.Lock {
@@ -25,22 +25,25 @@ export interface WriteLock extends Lock.Lock {
    * Turns the write lock into a read lock, without a gap in which another writer could enter. Readers that are next in
    * the queue enter. The lock is released with the same scope. One round trip.
    *
-   * Fails with `LockLostError` if the lease had ended. After a `BackendError` the downgrade may have happened, so do
-   * not write any more. A read lock cannot be upgraded, because two readers would wait for each other forever. Release
-   * it first, then take the write lock.
+   * Fails with {@link LockLostError} if the lease had ended. After a {@link BackendError} the downgrade may have
+   * happened, so do not write any more. A read lock cannot be upgraded, because two readers would wait for each other
+   * forever. Release it first, then take the write lock.
    */
   readonly downgrade: Effect.Effect<void, LockLostError | BackendError>
 }
 
 /**
- * A handle on a distributed read-write lock. Readers and writers queue in order of arrival, for at most `wait` of the
- * options. A call fails with `LockAcquisitionError` (`Reentrant`) if the code around it already holds the lock to read
- * or to write, as with `Lock.lock`.
+ * A handle on a distributed read-write lock.
  *
- * @since 0.1.0
+ * Readers and writers queue in order of arrival, for at most `wait` of the options. A call fails with
+ * {@link LockAcquisitionError} (`Reentrant`) if the code around it already holds the lock to read or to write, as with
+ * {@link Lock.lock}.
+ *
+ * @since 4.0.0
  * @category Models
  */
 export interface ReadWriteLock {
+  /** The key, as passed to the call. */
   readonly key: string
   /**
    * Acquires the lock as a reader, and holds it until the scope closes.
@@ -61,11 +64,13 @@ export interface ReadWriteLock {
 }
 
 /**
- * Creates a handle on the read-write lock with that key. Sends no command: only acquiring the lock does. The options
- * apply to every acquisition.
+ * Creates a handle on the read-write lock with that key, which admits many readers or one writer.
+ *
+ * Nothing is sent to Redis until you acquire the lock, as with {@link ReadWriteLock.withRead} or
+ * {@link ReadWriteLock.withWrite}. The options apply to every acquisition.
  *
  * A read-write lock does not exclude a lock or a semaphore with the same key. To keep readers out, use its `write`, not
- * `Dlock.lock`.
+ * {@link Dlock.lock}.
  *
  * @example
  * ```ts
@@ -85,7 +90,7 @@ export interface ReadWriteLock {
  * Effect.runPromise(refresh.pipe(Effect.provide(Dlock.layerMemory)))
  * ```
  *
- * @since 0.1.0
+ * @since 4.0.0
  * @category Constructors
  */
 export const readWriteLock = (

@@ -1,12 +1,12 @@
 /**
  * The command connection to Redis.
  *
- * `layer` opens a connection and closes it with its scope. `layerClient` uses your own client, which is never closed or
- * reconfigured. Opening does not wait for Redis. While Redis is down, calls fail with `BackendError`, and they work
- * again as soon as it is back.
+ * {@link layer} opens a connection and closes it with its scope. {@link layerClient} uses your own client, which is
+ * never closed or reconfigured. Opening does not wait for Redis. While Redis is down, calls fail with
+ * {@link BackendError}, and they work again as soon as it is back.
  *
  * @module
- * @since 0.1.0
+ * @since 4.0.0
  */
 import type * as Edition from "#edition"
 import * as ConfigModule from "effect/Config"
@@ -29,16 +29,18 @@ import * as Ioredis from "./internal/redis/own/ioredis.js"
 import { outsideRequest } from "./internal/runtime/background.js"
 
 /**
- * The command connection, as `Dlock.layer` needs it.
+ * The command connection, as {@link Dlock.layer} needs it.
  *
- * @since 0.1.0
+ * @since 4.0.0
  * @category Tags
  */
 export class Redis extends Context.Service<Redis, Connection>()("effect-dlock/Redis") {}
 
 /**
- * The ioredis options, and a `url`, whose parts take precedence over them. Pass a `Redacted` URL if it contains a
- * password. The time limit of a command is `commandTimeout` of `Dlock.Options`, not that of ioredis.
+ * The ioredis options, and a `url`, whose parts take precedence over them.
+ *
+ * Pass a `Redacted` URL if it contains a password. The time limit of a command is `commandTimeout` of
+ * {@link Dlock.Options}, not that of ioredis.
  *
  * ```text
  * redis://user:password@host:6379/0                            one server
@@ -55,19 +57,21 @@ export class Redis extends Context.Service<Redis, Connection>()("effect-dlock/Re
  * An invalid address is a defect: a `TypeError` that names the option and never contains a password. So is a URL that
  * asks for TLS and would not get it, such as `redis://host?sslmode=require`.
  *
- * @since 0.1.0
+ * @since 4.0.0
  * @category Models
  */
 export interface Options extends ClientOptions {
+  /** The address of Redis, such as `redis://localhost:6379`. */
   readonly url?: string | Redacted.Redacted<string> | undefined
 }
 
 /**
- * The ioredis options for a primary that sentinels monitor. `username`, `password` and `tls` are for the servers.
- * `sentinelUsername`, `sentinelPassword` and `sentinelTLS` are for the sentinels. Their hosts are discovered, so SNI is
- * sent only if `tls` or `sentinelTLS` has a `servername`.
+ * The ioredis options for a primary that sentinels monitor.
  *
- * @since 0.1.0
+ * `username`, `password` and `tls` are for the servers. `sentinelUsername`, `sentinelPassword` and `sentinelTLS` are
+ * for the sentinels. Their hosts are discovered, so SNI is sent only if `tls` or `sentinelTLS` has a `servername`.
+ *
+ * @since 4.0.0
  * @category Models
  */
 export interface SentinelOptions extends
@@ -101,18 +105,23 @@ const layerAt = (destination: () => Destination): Layer.Layer<Redis, BackendErro
  * Opens a connection and closes it with the scope of the layer. Fails only if ioredis rejects the options.
  *
  * Its defaults for timeouts and reconnecting differ from those of ioredis, notably `connectTimeout` (5 seconds),
- * `keepAlive` (10 seconds) and `retryStrategy` (50 ms, doubling up to 1 second, with jitter, without end). A connection
- * that owes an answer and receives nothing for `commandTimeout` of `Dlock.Options` counts as dead, and is replaced.
+ * `keepAlive` (10 seconds) and `retryStrategy` (50 ms, doubling up to 1 second, with jitter, without end). If a reply
+ * is outstanding and nothing arrives for `commandTimeout` of {@link Dlock.Options}, the connection counts as dead, and
+ * is replaced.
  *
- * @since 0.1.0
+ * @see {@link layerSentinel} for Redis Sentinel
+ * @see {@link layerCluster} for Redis Cluster
+ * @see {@link layerClient} to use your own client
+ *
+ * @since 4.0.0
  * @category Layers
  */
 export const layer = ({ url, ...options }: Options = {}): Layer.Layer<Redis, BackendError> =>
   layerAt(() => destinationOf(reveal(url), options))
 
 /**
- * Like `layer`, for a primary that Redis Sentinel monitors. After a failover it connects to the new primary by itself.
- * It skips a sentinel that does not answer for a second.
+ * Like {@link layer}, for a primary that Redis Sentinel monitors. After a failover it connects to the new primary by
+ * itself. It skips a sentinel that does not answer for a second.
  *
  * @example
  * ```ts
@@ -128,7 +137,7 @@ export const layer = ({ url, ...options }: Options = {}): Layer.Layer<Redis, Bac
  * )
  * ```
  *
- * @since 0.1.0
+ * @since 4.0.0
  * @category Layers
  */
 export const layerSentinel = (
@@ -145,7 +154,7 @@ export const layerSentinel = (
  * The ioredis options for each server of a cluster. `natMap` translates the addresses that the servers announce into
  * those at which this process reaches them.
  *
- * @since 0.1.0
+ * @since 4.0.0
  * @category Models
  */
 export interface ClusterOptions
@@ -157,8 +166,10 @@ export interface ClusterOptions
 }
 
 /**
- * Connects to every primary of a Redis Cluster, and follows slots that move. The keys of a `multi` can be in several
- * slots. They are taken slot by slot, and released if one of them is unavailable.
+ * Connects to every primary of a Redis Cluster, and follows slots that move.
+ *
+ * The keys of a {@link Dlock.multi} can be in several slots. They are taken slot by slot, and released if one of them
+ * is unavailable.
  *
  * @example
  * ```ts
@@ -171,16 +182,16 @@ export interface ClusterOptions
  * )
  * ```
  *
- * @since 0.1.0
+ * @since 4.0.0
  * @category Layers
  */
 export const layerCluster = ({ nodes, password, ...options }: ClusterOptions): Layer.Layer<Redis, BackendError> =>
   layerAt(() => destinationOf(undefined, { ...options, password: reveal(password) }, nodes))
 
 /**
- * Like `layer`, with options from `Config`.
+ * Like {@link layer}, with options from `Config`.
  *
- * @since 0.1.0
+ * @since 4.0.0
  * @category Layers
  */
 export const layerConfig = (
@@ -189,15 +200,18 @@ export const layerConfig = (
   Layer.unwrap(Effect.map(ConfigModule.unwrap<Options>(options), layer))
 
 /**
- * Uses your own client of ioredis or iovalkey, for one server or a cluster. Any other client is a defect, a `TypeError`
- * that names the right layer. The library never closes or reconfigures the client. If its connection is dead, blocked
- * or no longer at the primary, the library logs a warning and moves to a duplicate, provided that this sees the same
- * data. It cannot do that for a `Cluster`, so give that a `redisOptions.socketTimeout` well below the `ttl`.
+ * Uses your own client of ioredis or iovalkey, for one server or a cluster.
  *
- * The locks are in the database that the client has selected when the layer is built. Calls fail with `BackendError`,
- * reason `RefusedForNow`, while other code has selected another database or has a transaction open on the client.
+ * Any other client is a defect, a `TypeError` that names the right layer. The library never closes or reconfigures the
+ * client. If its connection is dead, blocked or no longer at the primary, the library logs a warning and moves to a
+ * duplicate, provided that the duplicate sees the same data. It cannot do that for a `Cluster`, so give a cluster
+ * client a `redisOptions.socketTimeout` well below the `ttl`.
  *
- * @since 0.1.0
+ * The locks are in the database that the client has selected when the layer is built. Calls fail with
+ * {@link BackendError}, reason `RefusedForNow`, while other code has selected another database or has a transaction
+ * open on the client.
+ *
+ * @since 4.0.0
  * @category Layers
  */
 export const layerClient = (client: AnyClient): Layer.Layer<Redis> =>
@@ -207,10 +221,12 @@ export const layerClient = (client: AnyClient): Layer.Layer<Redis> =>
   )
 
 /**
- * Uses your own client of node-redis (the package `redis`, 5 or 6) for one server. Connect it first. The library never
- * closes or reconfigures it, and `PubSubLayer.layer` opens a duplicate for messages. If the client's connection is
- * dead, blocked or returns the replies of other commands, the library logs a warning and moves to another duplicate,
- * provided that this sees the same data. If the client gives up reconnecting, calls fail until you connect it again.
+ * Uses your own client of node-redis (the package `redis`, 5 or 6) for one server. Connect it first.
+ *
+ * The library never closes or reconfigures it, and {@link PubSubLayer.layer} opens a duplicate for messages. If the
+ * client's connection is dead, blocked or returns the replies of other commands, the library logs a warning and moves
+ * to another duplicate, provided that the duplicate sees the same data. If the client gives up reconnecting, calls fail
+ * until you connect it again.
  *
  * The locks are in the database that the client has selected when the layer is built. Do not call `select` later: the
  * library cannot notice that, and two processes could then hold one lock.

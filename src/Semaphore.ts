@@ -6,7 +6,7 @@
  * it fits.
  *
  * @module
- * @since 0.1.0
+ * @since 4.0.0
  */
 import type * as Effect from "effect/Effect"
 import type * as Option from "effect/Option"
@@ -20,10 +20,11 @@ import type * as Lock from "./Lock.js"
 /**
  * A handle on a distributed semaphore.
  *
- * @since 0.1.0
+ * @since 4.0.0
  * @category Models
  */
 export interface Semaphore {
+  /** The key, as passed to the call. */
   readonly key: string
   /**
    * The number of permits, as configured in this process. If processes disagree, the latest request sets the limit.
@@ -32,7 +33,7 @@ export interface Semaphore {
   /**
    * Takes permits (default: 1), and queues for them if necessary. They are held until the scope closes.
    *
-   * Fails with `LockAcquisitionError`:
+   * Fails with {@link LockAcquisitionError}:
    *
    * - `OverLimit` if the call requests more permits than the semaphore has;
    * - `Timeout` if `wait` has passed;
@@ -57,7 +58,7 @@ export interface Semaphore {
     self: Lock.Body<Lock.Lock, A, E, R>
   ) => Effect.Effect<A, E | LockAcquisitionError | BackendError | LockLostError, R>
   /**
-   * Like `withPermits`, if the permits are free and there are no waiters. Otherwise the result is `None`, and the
+   * Like {@link withPermits}, if the permits are free and there are no waiters. Otherwise the result is `None`, and the
    * effect does not run.
    */
   readonly withPermitsIfAvailable: (permits: number) => <A, E, R>(
@@ -72,21 +73,23 @@ export interface Semaphore {
 /**
  * The options of a semaphore.
  *
- * @since 0.1.0
+ * @since 4.0.0
  * @category Models
  */
 export interface Options extends Lock.Options {
   /**
    * The number of permits, from 1 to 2^31. Defaults to 1. All processes should use the same number. If they disagree,
-   * the latest request sets the limit, each process logs a warning once, and `Dlock.inspect` shows the number of each
-   * holder.
+   * the latest request sets the limit, each process logs a warning once, and {@link Dlock.inspect} shows the number of
+   * each holder.
    */
   readonly permits?: number | undefined
 }
 
 /**
- * Creates a handle on the semaphore with that key. Sends no command: only taking permits does. `wait`, `ttl`,
- * `maxHold`, `renew` and `metadata` apply to every take.
+ * Creates a handle on the semaphore with that key, which limits concurrency across all processes.
+ *
+ * Nothing is sent to Redis until you take permits, as with {@link Semaphore.withPermits}. `wait`, `ttl`, `maxHold`,
+ * `renew` and `metadata` apply to every take.
  *
  * A semaphore does not exclude a lock or a read-write lock with the same key.
  *
@@ -104,8 +107,9 @@ export interface Options extends Lock.Options {
  * Effect.runPromise(report("42").pipe(Effect.provide(Dlock.layerMemory)))
  * ```
  *
- * @since 0.1.0
+ * @since 4.0.0
  * @category Constructors
+ * @function
  */
 export const semaphore: {
   /** @deprecated Without `permits` it has one permit, like a lock. Pass `permits`, or use `Dlock.lock`. */

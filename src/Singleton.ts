@@ -2,7 +2,7 @@
  * Leader election: one copy of an effect across all processes.
  *
  * @module
- * @since 0.1.0
+ * @since 4.0.0
  */
 import type * as Edition from "#edition"
 import type * as Effect from "effect/Effect"
@@ -21,55 +21,60 @@ import type * as Lock from "./Lock.js"
 /**
  * The process that runs the effect.
  *
- * @since 0.1.0
+ * @since 4.0.0
  * @category Models
  */
 export interface Leader {
   readonly fencingToken: number
-  /** Its option `metadata`. */
+  /** The leader's `metadata` option, which defaults to its host name and process id. */
   readonly metadata: string
   /** Whether this call is the leader. */
   readonly isSelf: boolean
 }
 
 /**
- * The options of `singleton`.
+ * The options of {@link singleton}.
  *
- * @since 0.1.0
+ * @since 4.0.0
  * @category Models
  */
 export interface Options
   extends Pick<Lock.Options, "ttl" | "lockDelay" | "wait" | "reentrant" | "metadata" | "awaitRelease">
 {
   /**
-   * Keeps the key for at least that long after the grant, and until the effect has ended. This holds even if the effect
-   * ends, the layer closes or this process dies before, whatever the `ttl`. So hosts whose clocks differ by less do not
-   * run a short job twice. `askRelease` and `forceRelease` end it sooner. A `hold` longer than the lease costs one
+   * The minimum time that the key stays locked, counted from the grant. Set it above the clock skew between your hosts,
+   * so that a host whose clock is behind does not run a short job again.
+   *
+   * The key stays locked even if the effect ends, the layer closes or this process dies, whatever the `ttl`.
+   * {@link Dlock.askRelease} and {@link Dlock.forceRelease} end it sooner. A `hold` longer than the lease costs one
    * command before the effect starts. If Redis does not confirm that command, the effect does not start.
    */
   readonly hold?: Edition.DurationInput | undefined
   /**
-   * Is updated with the current leader: immediately for this process, and with each heartbeat (every third of `ttl`)
-   * for others. It is `None` while no leader is known, and after the end of this call. Follow it with `changes`.
+   * Receives the current leader: immediately for this process, and with each heartbeat (every third of `ttl`) for
+   * others. It is `None` while no leader is known, and after the end of this call. Follow it with `changes`.
    */
   readonly leader?: SubscriptionRef.SubscriptionRef<Option.Option<Leader>> | undefined
 }
 
 /**
- * Queues for the key and runs the effect, in one process at a time. Pass a function of the handle instead of an effect
- * if you need the fencing token. If the lease is lost, the effect is interrupted before another process can start it,
- * and this call queues again. The call ends with the result of the effect. Another waiting process then runs its own
- * copy, so an effect that should always run must not end. For such a daemon, prefer `Singleton.layer`.
+ * Queues for the key and runs the effect, in one process at a time.
+ *
+ * Pass a function of the handle instead of an effect if you need the fencing token. If the lease is lost, the effect is
+ * interrupted as with {@link Lock.withLock withLock}, and this call queues again. The call ends with the result of the
+ * effect. Another waiting process then runs its own copy, so an effect that should always run must not end. For such a
+ * daemon, prefer {@link layer Singleton.layer}.
  *
  * **Put the scope inside**: `singleton(key, Effect.scoped(work))`. Otherwise what the work opens with `acquireRelease`
  * or `forkScoped` belongs to the caller's scope, and keeps running after another process has taken over.
  *
- * It keeps waiting while Redis is down or refuses temporarily (`RefusedForNow`). It fails with `BackendError` only if
- * Redis refuses permanently, if there is a `wait`, or within some seconds after the layer was closed. Every loss is
- * logged and counted in `dlock_lost_total`. A failure of the effect during a loss is logged too.
+ * It keeps waiting while Redis is down or refuses temporarily (`RefusedForNow`). It fails with {@link BackendError}
+ * only if Redis refuses permanently, if there is a `wait`, or within some seconds after the layer was closed. Every
+ * loss is logged and counted in `dlock_lost_total`. A failure of the effect during a loss is logged too.
  *
- * With `wait: 0`, an effect that succeeded before it was interrupted does not run again, even if it has blocked the event
- * loop past its lease. If the lease runs out in three runs in a row, such a call fails with `BackendError`.
+ * With `wait: 0`, an effect that succeeds returns its value, even if it has blocked the event loop past its lease. If
+ * it is interrupted first, it can run again. If the lease runs out in three runs in a row, such a call fails with
+ * `BackendError`.
  *
  * An effect that releases its lock (`release` of the handle) steps down: it is interrupted, and this call queues again.
  *
@@ -79,8 +84,8 @@ export interface Options
  * Use it for a cron job that many hosts start. There are two ways to run it once for each tick:
  *
  * - One host at a time runs the whole schedule.
- * - Every host has the schedule. The later ones find the key held (`wait: 0`), for as long as their clocks can differ
- *   (`hold`).
+ * - Every host has the schedule. With `wait: 0`, all but the first fail to get the key. `hold` keeps it locked for the
+ *   hosts whose clocks are behind.
  *
  * A failure ends a schedule, so handle failures inside it. Give the job a time limit, because one that hangs keeps the
  * key, and no host runs the later ticks.
@@ -111,8 +116,9 @@ export interface Options
  * )
  * ```
  *
- * @since 0.1.0
+ * @since 4.0.0
  * @category Combinators
+ * @function
  */
 export const singleton: {
   (key: string, options?: Options): <A, E, R>(
@@ -128,13 +134,16 @@ export const singleton: {
 )
 
 /**
- * Runs a daemon in one of the processes that have this layer. The layer queues in the background, so it does not delay
- * the start of the application. An invalid key or option fails it at once.
+ * Runs a daemon in one of the processes that have this layer.
+ *
+ * The layer queues in the background, so it does not delay the start of the application. An invalid key or option fails
+ * it at once.
  *
  * Each term as leader has its own scope. When the term ends, that scope closes and the child fibers stop, before the
- * key is released. Work that returns keeps leading, so it can simply open a consumer. A term ends in three ways:
+ * key is released. The process stays leader after the work has returned, so the work can simply open a consumer. A term
+ * ends in three ways:
  *
- * - The lock is lost, or `askRelease` asks for it. This process queues again at once.
+ * - The lock is lost, or {@link Dlock.askRelease} asks for it. This process queues again at once.
  * - The work fails. The failure is logged, and this process queues again after 5 seconds.
  * - The layer closes.
  *

@@ -2,7 +2,7 @@
  * Handing a lock over to another process.
  *
  * @module
- * @since 0.1.0
+ * @since 4.0.0
  */
 import type * as Edition from "#edition"
 import type * as Effect from "effect/Effect"
@@ -21,7 +21,7 @@ import type * as Lock from "./Lock.js"
  * `token` is a secret: any process that knows it can take the lock. `Ticket` is also the schema that encodes a ticket
  * as JSON.
  *
- * @since 0.1.0
+ * @since 4.0.0
  * @category Models
  */
 export interface Ticket extends TicketFields {}
@@ -50,7 +50,7 @@ export interface Ticket extends TicketFields {}
  * Effect.runPromise(program.pipe(Effect.provide(Dlock.layerMemory)))
  * ```
  *
- * @since 0.1.0
+ * @since 4.0.0
  * @category Schemas
  */
 export const Ticket: Edition.Codec<
@@ -59,21 +59,21 @@ export const Ticket: Edition.Codec<
 > = schema
 
 /**
- * Takes over a lock that another process handed over (`lock.handOver`), before all waiters and with a new fencing
- * token. The lock is held until the scope closes.
+ * Takes over a lock that another process handed over with {@link Lock.Lock.handOver handOver}, ahead of all waiters and
+ * with a new fencing token. The lock is held until the scope closes.
  *
  * Fails with reason `TicketOver` if the ticket is no longer valid: it was adopted before, its `ttl` has passed, another
- * process asked for the release of the lock, or Redis is in its grace after a restart (`graceAfterRestart`). A call
- * that failed with `BackendError`, outcome `Unknown`, may have used the ticket.
+ * process asked for the release of the lock, or Redis is in its grace period after a restart (`graceAfterRestart`). A
+ * call that failed with {@link BackendError}, outcome `Unknown`, may have used the ticket.
  *
- * After `TicketOver`, a queue job should use `withLockIfAvailable`, and delay itself if the key is unavailable. It must
- * not wait, because the key may be reserved for a job further back in its own queue.
+ * After `TicketOver`, a queue job should use {@link Lock.withLockIfAvailable withLockIfAvailable}, and delay itself if
+ * the key is unavailable. It must not wait, because the key may be reserved for a job further back in its own queue.
  *
  * Options such as `ttl` do not travel with the ticket.
  *
- * **Interruption**: as for `tryLock`.
+ * **Interruption**: as for {@link Lock.tryLock tryLock}.
  *
- * @since 0.1.0
+ * @since 4.0.0
  * @category Constructors
  */
 export const adopt = (
