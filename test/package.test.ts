@@ -8,8 +8,9 @@ import { rollup } from "rollup"
 import ts from "typescript"
 import { linked } from "../scripts/build/documents.mjs"
 import type { Edition } from "./package/consumers.js"
-import { declarationsIn, editions, evaluate, filesIn, link, root, run, workspace } from "./package/consumers.js"
+import { bin, declarationsIn, editions, evaluate, filesIn, link, root, run, workspace } from "./package/consumers.js"
 import { apiOf } from "./package/contents.js"
+import { hoversIn } from "./package/editor.js"
 
 const modules = fs.readdirSync(path.join(root, "src")).flatMap((file) => /^([A-Z]\w*)\.ts$/.exec(file)?.[1] ?? [])
 
@@ -90,14 +91,19 @@ const suite = (edition: Edition): void => {
     assert.deepStrictEqual(messages, [])
   })
 
-  it("contains the build, the licence and the documents of users, and nothing else", () => {
+  it("contains the build, the licence, the manual and the examples, and nothing else", () => {
     assert.sameMembers(
       fs.readdirSync(installed),
-      ["CHANGELOG.md", "LICENSE", "README.md", "bin", "docs", built, "package.json"]
+      ["CHANGELOG.md", "LICENSE", "README.md", "bin", "docs", "examples", built, "package.json"]
     )
     assert.match(manifestOf(folder).version, new RegExp(`^${major}\\.`))
     assert.match(read(folder, "CHANGELOG.md"), new RegExp(`^# Changelog for Effect ${major}\n`))
-    assert.deepStrictEqual(filesIn(installed, /claims\.md|protocol|testing|\.map$/), [])
+    assert.deepStrictEqual(filesIn(installed, /examples.demo|\.(d2|map)$/), [])
+  })
+
+  it("is packed with all its files", async () => {
+    const [{ entryCount }] = JSON.parse(await run(installed, "npm", "pack", "--dry-run", "--json"))
+    assert.lengthOf(filesIn(installed, /./).filter((file) => fs.statSync(file).isFile()), entryCount)
   })
 
   it("has documents whose links lead to files of the package", () => {
@@ -108,6 +114,45 @@ const suite = (edition: Edition): void => {
         assert.isTrue(fs.existsSync(path.join(path.dirname(file), target!)), `${file}: ${target}`)
       }
     }
+  })
+
+  it("keeps every link to a page, a picture or an example", () => {
+    const pages = ["README.md", ...filesIn(path.join(root, "docs"), /\.md$/).map((file) => path.relative(root, file))]
+    const linksIn = (base: string) =>
+      pages.flatMap((page) =>
+        [...read(base, page).matchAll(/\]\((?!\w+:|#)([^)#\s]+)/g)]
+          .map(([, target]) => path.posix.join(path.dirname(page), target!))
+          .filter((target) => /^(docs|examples(?!\/demo))/.test(target))
+          .map((target) => `${page}: ${target}`)
+      )
+    assert.isAbove(linksIn(".").filter((one) => one.includes(": examples/")).length, 10)
+    assert.deepStrictEqual(linksIn(folder), linksIn("."))
+  })
+
+  it("has examples that a project's compiler and test runner do not pick up", async () => {
+    assert.isNotEmpty(filesIn(installed, /examples.*\.test\.ts$/))
+    fs.writeFileSync(path.join(consumer, "own.test.ts"), `import "effect-dlock"`)
+    fs.writeFileSync(path.join(consumer, "tsconfig.json"), JSON.stringify({ compilerOptions: { module: "NodeNext" } }))
+    const compiled = await run(consumer, process.execPath, `${root}node_modules/typescript7/bin/tsc`, "--listFilesOnly")
+    assert.include(compiled, `effect-dlock/${built}/`)
+    assert.notInclude(compiled, "effect-dlock/examples/")
+    assert.strictEqual(await run(consumer, bin("vitest"), "list", "--filesOnly"), "own.test.ts\n")
+  })
+
+  it("explains every function in an editor: its name, a call, and each overload", () => {
+    const hovers = hoversIn(consumer, modules)
+    assert.deepStrictEqual([...hovers].filter(([, text]) => text === "").map(([place]) => place), [])
+    for (const place of ["Dlock.once()", "service.once()"]) assert.match(hovers.get(place)!, /^Acquires the lock/)
+    for (const place of ["Dlock.fanout()", "Dlock.fanout, overload 5", "service.fanout()", "instance.fanout()"]) {
+      assert.match(hovers.get(place)!, /^Shares one run of the job/)
+    }
+  })
+
+  it("names in @since only its own version, and those of its changelog", () => {
+    const versions = [manifestOf(folder).version, ...read(folder, "CHANGELOG.md").match(/(?<=^## )[\d.]+/gm)!]
+    const since = declarations().flatMap((file) => fs.readFileSync(file, "utf8").match(/(?<=@since )\S+/g) ?? [])
+    assert.isNotEmpty(since)
+    assert.includeMembers(versions, [...new Set(since)])
   })
 
   // Node requires ES modules, too.

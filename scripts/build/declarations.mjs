@@ -3,14 +3,15 @@ import { execFile } from "node:child_process"
 import * as fs from "node:fs"
 import * as path from "node:path"
 import { promisify } from "node:util"
+import { forEditors } from "./comments.mjs"
 import { folderOf, root } from "./editions.mjs"
 
 const specifiers = /((?:from |import\()")([^"\n]+)"/g
 
 const isEdition = (specifier) => specifier.startsWith("#")
 
-/** Users never see the comments of these files. They do see those on the types of their clients. */
-const isForContributors = (target) => target.startsWith("internal") && !target.endsWith("clients.d.ts")
+/** Users never see the comments of these files. They do see those on the types of their clients and of tickets. */
+const isForContributors = (target) => target.startsWith("internal") && !/(clients|ticket)\.d\.ts$/i.test(target)
 
 /** The declaration files of the public modules, and all project files that they import transitively. */
 const reached = (edition, made) => {
@@ -18,7 +19,7 @@ const reached = (edition, made) => {
   const visit = (source, target) => {
     if (files.has(source)) return
     const whole = fs.readFileSync(source, "utf8")
-    const text = isForContributors(target) ? whole.replace(/^ *\/\*\*[^]*?\*\/\n/gm, "") : whole
+    const text = isForContributors(target) ? whole.replace(/^ *\/\*\*[^]*?\*\/\n/gm, "") : forEditors(edition, whole)
     files.set(source, { target, text })
     for (const [, , specifier] of text.matchAll(specifiers)) {
       const file = specifier.replace(/js$/, "d.ts")

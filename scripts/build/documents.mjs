@@ -1,22 +1,26 @@
-/** Copies the user documentation into a package. Pictures and documents for contributors stay in the repository. */
+/** Copies the manual, its pictures and the examples into a package. */
 import * as fs from "node:fs"
 import * as path from "node:path"
 import { root } from "./editions.mjs"
 import { addresses } from "./release.mjs"
 
-const forContributors = ["docs/claims.md", "docs/protocol.md", "docs/testing.md"]
-
 const filesBelow = (folder) =>
   fs.readdirSync(path.join(root, folder), { recursive: true, encoding: "utf8" })
     .map((file) => path.posix.join(folder, file.replaceAll("\\", "/")))
 
-/** The packaged documents, by their paths in the repository. */
+/** The demo is left out, because it runs only in the repository. */
+export const examples = fs.readdirSync(path.join(root, "examples")).filter((file) => file.endsWith(".ts"))
+  .map((file) => `examples/${file}`)
+
+/** The packaged files, by their paths in the repository. */
 const packed = [
   "README.md",
-  ...filesBelow("docs").filter((file) => /\.(md|json|yml)$/.test(file) && !forContributors.includes(file))
+  ...filesBelow("docs").filter((file) => /\.(md|json|yml|svg|png)$/.test(file)),
+  ...examples
 ]
 
-const link = /(!?)\[((?:[^\][]|\[[^\]]*\])*)\]\((?!\w+:|#)([^)#\s]+)(#[^)\s]*)?\)/g
+/** A relative link: the mark of a picture, the text, which can contain brackets, the target and its anchor. */
+export const link = /(!?)\[((?:[^\][]|\[[^\]]*\])*)\]\((?!\w+:|#)([^)#\s]+)(#[^)\s]*)?\)/g
 
 /**
  * Rewrites the links of a document so that none is broken. `present` lists the files that ship with it, by their paths
@@ -26,7 +30,7 @@ const link = /(!?)\[((?:[^\][]|\[[^\]]*\])*)\]\((?!\w+:|#)([^)#\s]+)(#[^)\s]*)?\
 export const linked = (file, text, present, repository) =>
   text.replace(link, (whole, mark, words, to, anchor = "") => {
     const target = path.posix.join(path.posix.dirname(file), to)
-    if (present.includes(target)) return whole
+    if (present.includes(target.replace(/\/$/, ""))) return whole
     if (repository === undefined) return words
     return `${mark}[${words}](${repository}/${mark === "" ? "blob" : "raw"}/HEAD/${target}${anchor})`
   })
@@ -41,11 +45,11 @@ export const writeCliReadme = (folder) => {
 }
 
 export const writeDocuments = (folder) => {
+  const present = [...packed, ...packed.map(path.posix.dirname), "CHANGELOG.md"]
   for (const file of packed) {
     const target = path.join(folder, file)
     fs.mkdirSync(path.dirname(target), { recursive: true })
-    const text = fs.readFileSync(path.join(root, file), "utf8")
-    const present = [...packed, "CHANGELOG.md"]
-    fs.writeFileSync(target, file.endsWith(".md") ? linked(file, text, present, repository) : text)
+    const content = fs.readFileSync(path.join(root, file))
+    fs.writeFileSync(target, file.endsWith(".md") ? linked(file, content.toString(), present, repository) : content)
   }
 }

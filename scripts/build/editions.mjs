@@ -47,3 +47,6 @@ export const editions = [
 ]
 
 export const folderOf = ({ name }) => path.join(root, "dist", name)
+
+/** The `@since` of the sources names a release for Effect 4. This returns the same release of the edition. */
+export const sinceIn = ({ version }, since) => since.replace(/^\d+/, version.split(".")[0])

@@ -43,6 +43,7 @@ const manifest = (edition) => {
     // Whoever publishes it, and however: an edition with a tag of its own never becomes `latest`.
     ...tag === undefined ? {} : { publishConfig: { tag } },
     type: "module",
+    files: [edition.out, "bin", "docs", "examples", "CHANGELOG.md"],
     sideEffects: [],
     engines,
     // The second, so that `npx effect-dlock` is ours.
