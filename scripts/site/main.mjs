@@ -1,9 +1,10 @@
-// Draws the pictures and writes `site`: the documents and the API of both editions, with a search.
+// Draws the pictures and writes `site`: the documents, the examples and the API of both editions, with a search.
 import * as fs from "node:fs"
 import * as path from "node:path"
 import { Application } from "typedoc"
 import { editions, root } from "../build/editions.mjs"
 import { addresses } from "../build/release.mjs"
+import { arrange } from "./api.mjs"
 import { writePages } from "./pages.mjs"
 import { drawPictures } from "./pictures.mjs"
 
@@ -23,33 +24,6 @@ const run = async (options, write) => {
 
 const modules = fs.readdirSync(path.join(root, "src")).filter((file) => /^[A-Z]/.test(file))
 
-/** The members that most programs use first. */
-const first = ["withLock", "fanout", "semaphore", "singleton", "layerRedis", "layerMemory"]
-
-/**
- * Moves the re-exports of `Dlock` into the categories that they have in their own modules. typedoc would list them
- * under "Other".
- */
-const arrange = (project) => {
-  const categories = new Map(
-    project.children.flatMap((module) =>
-      (module.categories ?? []).flatMap(({ children, title }) =>
-        title === "Other" ? [] : children.map((id) => [id, title])
-      )
-    )
-  )
-  const dlock = project.children.find(({ name }) => name === "Dlock")
-  const rank = ({ name }) => first.includes(name) ? first.indexOf(name) : first.length
-  const members = [...dlock.children].sort((a, b) => rank(a) - rank(b) || a.name.localeCompare(b.name))
-  const titles = ["Combinators", "Constructors", "Layers", "Operations", "Errors", "Models", "Services"]
-  dlock.categories = titles.map((title) => ({
-    title,
-    children: members.filter(({ id, target }) => (categories.get(target ?? id) ?? "Services") === title).map(({ id }) =>
-      id
-    )
-  })).filter(({ children }) => children.length > 0)
-}
-
 /** Writes the API of one edition as JSON. The site merges both editions. */
 const readApi = async (edition) => {
   const file = path.join(made, `${edition.name}.json`)
@@ -57,18 +31,17 @@ const readApi = async (edition) => {
     name: `Effect ${edition.version.charAt(0)}`,
     entryPoints: modules.map((file) => path.join(root, "src", file)),
     tsconfig: path.join(root, edition.tsconfig),
+    readme: "none",
     // `npm run check` already checks the types.
     skipErrorChecking: true,
     excludeExternals: true,
     disableSources: true,
     // The internal parts of a public type have no pages of their own.
-    validation: { notExported: false },
-    // Comments from dependencies link to symbols that this site does not have.
-    externalSymbolLinkMappings: { "*": { "*": "#" } }
-  }, (app, project) => app.generateJson(project, file))
-  const project = JSON.parse(fs.readFileSync(file, "utf8"))
-  arrange(project)
-  fs.writeFileSync(file, JSON.stringify(project))
+    validation: { notExported: false }
+  }, (app, project) => {
+    arrange(project, edition, made)
+    return app.generateJson(project, file)
+  })
   return file
 }
 
@@ -85,10 +58,14 @@ await run({
   sort: ["kind"],
   readme,
   projectDocuments,
+  useFirstParagraphOfCommentAsSummary: true,
   searchInComments: true,
   searchInDocuments: true,
   highlightLanguages: ["bash", "javascript", "json", "lua", "sql", "typescript", "yaml"],
   customCss: path.join(root, "scripts/site/style.css"),
+  customJs: path.join(root, "scripts/site/tables.js"),
+  // Only the categories of a module have its re-exports.
+  navigation: { includeCategories: true },
   navigationLinks: addresses.repository === undefined ? {} : { GitHub: addresses.bugs.url.replace("/issues", "") },
   hideGenerator: true
 }, (app, project) => app.generateDocs(project, path.join(root, "site")))

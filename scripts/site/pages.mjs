@@ -1,48 +1,83 @@
-/** Adapts the documents for the site. */
+/** Adapts the documents and the examples for the site. */
 import * as fs from "node:fs"
 import * as path from "node:path"
+import { examples, link } from "../build/documents.mjs"
 import { root } from "../build/editions.mjs"
 import { addresses } from "../build/release.mjs"
 
-const read = (page) => fs.readFileSync(path.join(root, page), "utf8")
+const read = (file) => fs.readFileSync(path.join(root, file), "utf8")
 
-/** The page titles, in the order of the links in README's table of contents. Unlisted pages come last. */
-const titles = () => {
-  const linked = [
-    ...read("README.md").split("## Documentation")[1].matchAll(/\[([^\]]+)\]\((docs\/[\w-]+\.md|[A-Z]+\.md)\)/g)
-  ]
-  const others = fs.readdirSync(path.join(root, "docs")).filter((file) => file.endsWith(".md"))
-    .map((file) => [`docs/${file}`, path.parse(file).name])
-  const all = new Map([["README.md", "effect-dlock"]])
-  for (const [page, title] of [...linked.map(([, title, page]) => [page, title]), ...others]) {
-    if (!all.has(page)) all.set(page, title.charAt(0).toUpperCase() + title.slice(1))
-  }
-  return all
+const resolve = (file, target) => path.posix.join(path.posix.dirname(file), target).replace(/\/$/, "")
+
+const documentsIn = (folder) =>
+  fs.existsSync(path.join(root, folder))
+    ? fs.readdirSync(path.join(root, folder)).filter((file) => file.endsWith(".md")).map((file) => `${folder}/${file}`)
+    : []
+
+/** The page of a document. The children of `a.md` are in the folder `a`, and follow the order of its links to them. */
+const documentPage = (file, title) => {
+  const text = read(file)
+  const below = documentsIn(file.replace(/\.md$/, ""))
+  const linked = [...text.matchAll(link)].flatMap(([, , , to, anchor]) => anchor === undefined ? resolve(file, to) : [])
+  const children = [...new Set([...linked.filter((one) => below.includes(one)), ...below])]
+  return { file, text, title: title ?? /^# (.*)/m.exec(text)[1], children: children.map((one) => documentPage(one)) }
 }
+
+/** The manual, with the titles and the order of README's table of contents. Unlisted pages come last. */
+const manual = () => {
+  const contents = read("README.md").split("## Documentation")[1]
+  const titles = new Map()
+  for (const [, title, file] of contents.matchAll(/\[([^\]]+)\]\((docs\/[\w-]+\.md|[A-Z]+\.md)\)/g)) {
+    if (!titles.has(file)) titles.set(file, title.charAt(0).toUpperCase() + title.slice(1))
+  }
+  return [...new Set([...titles.keys(), ...documentsIn("docs")])].map((file) => documentPage(file, titles.get(file)))
+}
+
+const examplesPage = () => ({
+  file: "examples",
+  title: "Examples",
+  text: "# Examples\n\nThe manual explains these files, mostly in [Recipes](docs/recipes.md) and " +
+    `[Promises](docs/promises.md).\n\n${examples.map((file) => `- [${path.basename(file)}](${file})\n`).join("")}`,
+  children: examples.map((file) => ({
+    file,
+    title: path.basename(file),
+    text: `# ${path.basename(file)}\n\n\`\`\`ts\n${read(file)}\`\`\`\n`,
+    children: []
+  }))
+})
+
+const withDescendants = (page) => [page, ...page.children.flatMap(withDescendants)]
 
 const source = addresses.repository?.url.replace(/^git\+(.*)\.git$/, "$1/blob/main/")
 
-/** The text of a link can contain brackets. */
-const links = /(!?\[((?:[^\][]|\[[^\]]*\])*)\])\((?!\w+:|#)([^)#\s]+)(#[^)]*)?\)/g
-
 /**
- * Writes each page into the folder and returns the files. A link points to another page or to the repository. If the
- * repository has no address, a link to it becomes plain text.
+ * Writes each page into the folder, and returns the files of the top level, README first. A link points to another
+ * page, to the API reference or to the repository. If the repository has no address, a link to it becomes plain text.
  */
 export const writePages = (folder) => {
-  const all = titles()
-  return [...all].map(([page, title]) => {
-    const file = path.join(folder, page)
-    // The site adds the title of the first page itself.
-    const text = page === "README.md" ? read(page).replace(/^# .*\n/, "") : read(page)
-    const adapted = text.replace(links, (link, label, words, target, hash = "") => {
-      const linked = path.posix.join(path.posix.dirname(page), target)
-      if (all.has(linked)) return link
-      if (label.startsWith("!")) return `${label}(${path.relative(path.dirname(file), path.join(root, linked))})`
-      return source === undefined ? words : `${label}(${source}${linked}${hash})`
+  // The site adds the title of the first page itself.
+  const home = { ...documentPage("README.md"), text: read("README.md").replace(/^# .*\n/, "") }
+  const top = [home, ...manual(), examplesPage()]
+  const pages = top.flatMap(withDescendants)
+  const written = new Map(pages.map(({ file }) => [file, path.join(folder, file.replace(/(\.md)?$/, ".md"))]))
+  for (const { children, file, text, title } of pages) {
+    const here = path.dirname(written.get(file))
+    const adapted = text.replace(link, (_, mark, words, to, anchor = "") => {
+      const target = resolve(file, to)
+      if (written.has(target)) return `[${words}](${path.relative(here, written.get(target))}${anchor})`
+      if (mark === "!") {
+        // A picture links to itself, because a wide one is too small to read on the page.
+        const picture = path.relative(here, path.join(root, target))
+        return `<a href="${picture}">![${words}](${picture})</a>`
+      }
+      const [, module] = /^src\/([A-Z]\w*)\.ts$/.exec(target) ?? []
+      if (module !== undefined) return `{@link "Effect 4".${module} | ${words.replaceAll("`", "")}}`
+      return source === undefined ? words : `[${words}](${source}${target}${anchor})`
     })
-    fs.mkdirSync(path.dirname(file), { recursive: true })
-    fs.writeFileSync(file, `---\ntitle: ${JSON.stringify(title)}\n---\n\n${adapted}`)
-    return file
-  })
+    const below = children.map(({ file }) => path.relative(here, written.get(file)))
+    const frontMatter = `title: ${JSON.stringify(title)}\nchildren: ${JSON.stringify(below)}`
+    fs.mkdirSync(here, { recursive: true })
+    fs.writeFileSync(written.get(file), `---\n${frontMatter}\n---\n\n${adapted}`)
+  }
+  return top.map(({ file }) => written.get(file))
 }

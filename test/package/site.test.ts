@@ -1,11 +1,13 @@
 /** Checks the output of `npm run docs`: its pictures, its links, and the site in a real browser. */
 import { afterAll, assert, beforeAll, describe, it } from "@effect/vitest"
+import * as Schema from "effect/Schema"
 import { execFile } from "node:child_process"
 import * as fs from "node:fs"
 import * as path from "node:path"
 import { fileURLToPath, pathToFileURL } from "node:url"
 import { promisify } from "node:util"
 import type { Browser, Page } from "playwright-core"
+import ts from "typescript"
 import { startBrowser } from "../servers/chromium.js"
 
 const root = fileURLToPath(new URL("../..", import.meta.url))
@@ -62,6 +64,65 @@ const brokenLinks = (): ReadonlyArray<string> => {
   )
 }
 
+const read = (...file: ReadonlyArray<string>): string => fs.readFileSync(path.join(root, ...file), "utf8")
+
+const manual = fs.readdirSync(path.join(root, "docs"), { recursive: true, encoding: "utf8" })
+  .filter((file) => file.endsWith(".md"))
+
+/** All pages of the manual as one text, as written and as rendered. */
+const wholeManual = () => ({
+  markdown: ["README.md", "CHANGELOG.md", "CONTRIBUTING.md", ...manual.map((file) => `docs/${file}`)]
+    .map((file) => read(file)).join(""),
+  html: htmlFiles().filter((file) => /^(index|documents.(?!Examples))/.test(file))
+    .map((file) => read("site", file)).join("")
+})
+
+/** The names of the values and types that each public module exports. */
+const exportsByModule = (): ReadonlyArray<readonly [string, ReadonlyArray<string>]> => {
+  const files = fs.readdirSync(path.join(root, "src")).filter((file) => /^[A-Z]/.test(file))
+  const program = ts.createProgram(files.map((file) => path.join(root, "src", file)), { noResolve: true, noLib: true })
+  const checker = program.getTypeChecker()
+  return program.getRootFileNames().map((file) => [
+    path.basename(file, ".ts"),
+    checker.getExportsOfModule(checker.getSymbolAtLocation(program.getSourceFile(file)!)!).map(({ name }) => name)
+  ])
+}
+
+describe.each([4, 3])("the API reference for Effect %i", (major) => {
+  it("The page of a module lists every export by its name, with a short summary", async () => {
+    const modules = exportsByModule()
+    assert.isAbove(modules.length, 10)
+    for (const [module, exported] of modules) {
+      const page = await open(`modules/Effect_${major}.${module}.html`)
+      const names = await page.locator(".tsd-member-summary-name > a:first-of-type").allTextContents()
+      const summaries = await page.locator("dd.tsd-member-summary").allTextContents()
+      assert.sameMembers([...new Set(names)], [...exported], module)
+      assert.deepStrictEqual(names.filter((_, index) => !/^.{10,240}$/s.test(summaries[index] ?? "")), [], module)
+      assert.notInclude(await page.locator(".col-content").innerText(), "→")
+      await page.close()
+    }
+  })
+
+  it("No function is listed as a variable", async () => {
+    const variables = fs.readdirSync(path.join(site, "variables")).filter((file) => file.startsWith(`Effect_${major}`))
+    assert.isNotEmpty(variables)
+    for (const file of variables) {
+      const [, module, name = ""] = file.split(".")
+      const { [name]: value } = await import(`../../src/${module}.ts`)
+      assert.isTrue(typeof value === "object" || Schema.isSchema(value), file)
+    }
+  })
+
+  it("A function is described once, and links to the manual and to related functions of its own edition", async () => {
+    const page = await open(`functions/Effect_${major}.Lock.withLock.html`)
+    assert.deepStrictEqual(await page.locator(".tsd-tag-since p").allTextContents(), [`${major}.0.0`])
+    const targetOf = (name: string) => page.locator(".col-content").getByRole("link", { name }).getAttribute("href")
+    assert.strictEqual(await targetOf("withMulti"), `Effect_${major}.Lock.withMulti.html`)
+    assert.strictEqual(await targetOf("Guarantees"), "../documents/Guarantees.html#when-two-processes-can-hold-a-lock")
+    await page.close()
+  })
+})
+
 describe("the site", () => {
   it("The committed pictures are up to date; if not, commit what npm run docs has drawn", () => {
     assert.isAtLeast(Object.keys(committed).length, 6)
@@ -72,6 +133,35 @@ describe("the site", () => {
   it("The site has no broken internal links", () => {
     assert.isAbove(htmlFiles().length, 100)
     assert.deepStrictEqual(brokenLinks(), [])
+  })
+
+  it("No link leads to a file that is not rendered", () => {
+    const targets = htmlFiles().flatMap((file) => targetsIn(read("site", file)))
+    assert.deepStrictEqual(targets.filter((target) => /media\/.*\.(md|ts)\b/.test(target)), [])
+  })
+
+  it("Every link to an example leads to its highlighted code", async () => {
+    const { html, markdown } = wholeManual()
+    const linked = markdown.match(/(?<=\]\([./]*examples\/)[\w.]+\.ts/g) ?? []
+    const pageOf = (example: string) => `Examples.${example}.html`
+    assert.isAbove(linked.length, 10)
+    assert.sameMembers(html.match(/(?<=href="[^"]*)Examples\.[\w.]+\.html/g) ?? [], linked.map(pageOf))
+    const page = await open("documents/Examples.html")
+    for (const example of new Set(linked)) {
+      await page.goto(new URL(pageOf(example), page.url()).href)
+      const code = page.locator("pre code", { has: page.locator("[class^=hl-]") })
+      assert.strictEqual((await code.innerText()).trim(), read("examples", example).trim())
+    }
+    await page.close()
+  })
+
+  it("The site shows every picture, and has each page of docs/protocol under Protocol", () => {
+    const { html, markdown } = wholeManual()
+    assert.lengthOf(html.match(/<img /g)!, markdown.match(/!\[/g)!.length)
+    assert.lengthOf(
+      htmlFiles().filter((file) => /^documents.Protocol\./.test(file)),
+      manual.filter((file) => file.startsWith("protocol")).length
+    )
   })
 
   it("The search of the site finds words in a page, and a function in both editions", async () => {
@@ -88,7 +178,7 @@ describe("the site", () => {
     await page.keyboard.press("Escape")
     await (await search("tombstone")).filter({ hasText: "Protocol" }).first().click()
     await page.waitForURL(/documents\/Protocol/)
-    await page.getByRole("img", { name: "States of a token in Redis" }).waitFor()
+    assert.match(await page.locator(".col-content").innerText(), /tombstone/i)
     await page.close()
   })
 })
