@@ -19,7 +19,7 @@ export const product = (sku: string) =>
       stale: "1 hour", // then still served, while one process refreshes it
       linger: "10 seconds", // a slow load fills the cache even if its callers have timed out
       maxRun: "10 seconds", // a load that hangs is given up, so that the next call can try again
-      onBackendError: "run" // while Redis is down, each process loads for itself
+      onBackendError: "run" // while Redis is down, each process loads for itself (needs a short `commandTimeout`)
     }),
     Effect.timeout("2 seconds")
   )

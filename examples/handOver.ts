@@ -16,7 +16,7 @@ export const accept = <E, R>(order: string, reserve: Effect.Effect<void, E, R>) 
 export const complete = <A, E, R>(message: string, ship: (order: string) => Effect.Effect<A, E, R>) =>
   Effect.gen(function*() {
     const { order, ticket } = yield* Schema.decodeEffect(Message)(message)
-    const options = { maxHold: "10 minutes" } as const // a step that hangs would otherwise keep the key
+    const options = { maxHold: "10 minutes" } as const // a last resort: give `ship` a shorter timeout of its own
     const adopted = yield* Dlock.adopt(ticket, options).pipe(
       Effect.asSome,
       Effect.catchTag("LockAcquisitionError", () => Effect.succeedNone)

@@ -19,7 +19,7 @@ export const layerConsumer = <E, R>(topic: string, makeConsumer: Effect.Effect<C
       Effect.ignoreCause({ log: "Error", message: `The consumer of "${topic}" did not close` })
     )
   const term = Effect.gen(function*() {
-    const consumer = yield* Effect.acquireRelease(makeConsumer, close)
+    const consumer = yield* Effect.acquireRelease(Effect.timeout(makeConsumer, "30 seconds"), close)
     yield* consumer.run
     // If the work simply returned, this process would stay leader without consuming.
     return yield* Effect.die(new Error("The consumer has stopped by itself"))

@@ -14,7 +14,7 @@ export const orders = (locks: DlockPromise.FullInstance, shop: Shop) => ({
   },
   /** If this returns "busy", delay the job. */
   onJob: async (job: { order: string; ticket: string }): Promise<"done" | "busy"> => {
-    const options = { maxHold: "10 minutes" } as const // a step that hangs would otherwise keep the key
+    const options = { maxHold: "10 minutes" } as const // a last resort: give `ship` a shorter timeout of its own
     const lock = await locks.adopt(job.ticket, options).catch((error: unknown) => {
       if (!(error instanceof DlockError.LockAcquisitionError && error.reason === "TicketOver")) throw error
       // The ticket is no longer valid. Try the key once, because waiting for it could block this worker.
@@ -23,9 +23,11 @@ export const orders = (locks: DlockPromise.FullInstance, shop: Shop) => ({
     if (lock === undefined) return "busy"
     try {
       await shop.ship(job.order, lock.signal)
-      return "done"
-    } finally {
-      await lock.release()
+    } catch (error) {
+      await lock.release().catch(console.error) // a lost lock must not hide this error
+      throw error
     }
+    await lock.release()
+    return "done"
   }
 })

@@ -174,6 +174,18 @@ it("The hand-over for promises stops a step that hangs, with a ticket and in a r
   }
 })
 
+it("The hand-over for promises keeps the error of a step that throws after its lock was lost", async () => {
+  const { locks, name } = makeQueue()
+  const logged = vi.spyOn(console, "error").mockImplementation(() => {})
+  onTestFinished(() => logged.mockRestore())
+  const app = closing(withPromises(Dlock.layerRedis({ url, prefix: name }), async (_, signal) => {
+    await Promise.all([once(signal, "abort"), locks.forceRelease("order:1")])
+    throw new RangeError("down")
+  }))
+  await expect(app.complete(await app.accept("1"))).rejects.toThrow(RangeError)
+  expect(logged).toHaveBeenCalledWith(expect.any(DlockPromise.LockLostError))
+})
+
 it("The refusal of a good ticket names `graceAfterRestart`, and has no further fields", async () => {
   const server = await startRedis()
   onTestFinished(() => server.stop())
@@ -323,6 +335,17 @@ describe("the leader for Effect", () => {
       yield* start
       return { ...queue, leader, log, workers }
     })
+
+  it.effect("A consumer that hangs at its start is reported, and gives up the lock", () =>
+    Effect.gen(function*() {
+      const log: Array<string> = []
+      yield* Layer.build(layerConsumer("leader", Effect.never)).pipe(
+        TestEdition.loggedTo(({ cause, message }) => void log.push(`${String(message)} ${cause}`))
+      )
+      yield* TestClock.adjust("32 seconds")
+      assert.strictEqual((yield* Dlock.inspect("leader")).used, 0)
+      assert.include(log.join(), "TimeoutError")
+    }).pipe(Effect.scoped, Effect.provide(Dlock.layerMemory)))
 
   it.effect("A consumer that stops by itself is reported, and another replica takes the backlog", () =>
     Effect.gen(function*() {
