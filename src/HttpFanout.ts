@@ -217,18 +217,16 @@ export const client: {
  *
  * @example
  * ```ts
- * import { Effect, Layer } from "effect"
+ * import { Effect } from "effect"
  * import { HttpRouter, HttpServerResponse } from "effect/http"
  * import * as HttpFanout from "effect-dlock/HttpFanout"
  *
- * const Report = HttpRouter.add("GET", "/report", Effect.delay(HttpServerResponse.json({ total: 42 }), "2 seconds"))
+ * const report = Effect.delay(HttpServerResponse.json({ total: 42 }), "2 seconds")
  *
- * const Shared = HttpRouter.middleware(
- *   HttpFanout.middleware({ ignore: ["cookie", "x-forwarded-for"], keep: "1 second" }),
- *   { global: true }
- * )
+ * // This ignores cookies, so use it only for routes that give all users the same response.
+ * const sharedByAll = HttpFanout.middleware({ ignore: ["cookie", "x-forwarded-for"], keep: "1 second" })
  *
- * export const ServerLive = HttpRouter.serve(Layer.merge(Report, Shared))
+ * export const ServerLive = HttpRouter.serve(HttpRouter.add("GET", "/report", sharedByAll(report)))
  * ```
  *
  * @see {@link client} for outgoing requests
