@@ -13,7 +13,10 @@ for (const name of ["node-redis 6", "Effect's service"]) {
   test(`G1: every guarantee holds under faults on ${name}`, () =>
     Effect.gen(function*() {
       const options = { clients: [name], seed: 1, millis: 7_000, processes: 2, enough }
-      const { violations } = yield* runRound({ topology: "single", ...options })
+      const { counts, faults, violations } = yield* runRound({ topology: "single", ...options })
       assert.deepStrictEqual(violations, [])
+      assert.isAtLeast(faults.length, enough.faults)
+      assert.isAbove(counts["acquisitions"]!, enough.acquisitions)
+      assert.isAbove(counts["fanout answers"]!, enough.answers)
     }), 150_000)
 }

@@ -53,7 +53,10 @@ const handOver = (from: Dlock.Service, to: Dlock.Service, key: string) =>
 const untilQuick = (from: Dlock.Service, to: Dlock.Service) =>
   Effect.map(
     timed(Effect.repeat(handOver(from, to, "k"), { until: (took) => took < 50, times: 20 })),
-    ([, took]) => took
+    ([last, took]) => {
+      assert.isBelow(last, 50, "the quickest hand-over")
+      return took
+    }
   )
 
 /** Makes every kind of call that needs Redis, each on a free key. */

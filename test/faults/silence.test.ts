@@ -62,10 +62,11 @@ describe.concurrent("open connections that fall silent while new ones work", () 
       const leader = yield* Effect.forkChild(first.fanout("f", job))
       yield* leads.await
       const follower = yield* Effect.forkChild(second.fanout("f", Effect.succeed(0)))
-      yield* Effect.sleep(300)
+      yield* until(() => Effect.runPromise(second.inspect("f", "flight")), ({ followers }) => followers === 1)
       forget()
       yield* ends.open
-      const [, took] = yield* timed(Effect.all([Fiber.join(leader), Fiber.join(follower)]))
+      const [values, took] = yield* timed(Effect.all([Fiber.join(leader), Fiber.join(follower)]))
+      assert.deepStrictEqual(values, [42, 42])
       atMost("forgotten connections: outcome", took, 2_500)
     }))
 })

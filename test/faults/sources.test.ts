@@ -12,6 +12,7 @@ const play = (role: string, isEnough: (source: Effect.Success<typeof sources>) =
     const options = { url, key: source.url, count: 50, ttl: 10_000, commandTimeout: 5_000 }
     const workers = yield* Effect.replicateEffect(workerOf(role, options), 3, { concurrency: 3 })
     yield* untilEnough(millis, () => isEnough(source))
+    assert.isTrue(isEnough(source), "the source was asked often enough")
     for (const worker of workers) worker.send("stop")
     const figures = yield* Effect.promise(() => Promise.all(workers.map((worker) => worker.next(is("figures")))))
     const all = (name: string): ReadonlyArray<number> => figures.map((one) => one[name])
