@@ -1,12 +1,14 @@
 /** `once` and `lock`: which caller gets the lock, in which order, and what is left behind. */
 import { assert, describe } from "@effect/vitest"
 import * as Deferred from "effect/Deferred"
+import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as Scope from "effect/Scope"
+import { livenessMillisMax } from "../../src/internal/engine/limits.js"
 import type { World } from "../support/world.js"
-import { hasEnded, isFree, newKey, untilFree, untilWaiting } from "../support/world.js"
+import { hasEnded, isFree, newKey, untilFree, untilWaiting, withShortTtl } from "../support/world.js"
 
 export const acquiring = ({ elapse, makeServer, name, test, ttlMillis }: World): void => {
   describe(`acquiring a lock on ${name}`, () => {
@@ -101,6 +103,25 @@ export const acquiring = ({ elapse, makeServer, name, test, ttlMillis }: World):
         yield* untilFree(a.dlock, key)
       }))
 
+    test("A waiter gets a released lock before its first heartbeat, in the holder's process and in another", () =>
+      Effect.gen(function*() {
+        const { a, b, key } = yield* setup
+        // No ttl delays a waiter's heartbeat beyond a third of its liveness, so this test has to measure.
+        const limit = livenessMillisMax / 4
+        for (const { dlock } of [a, b]) {
+          const handOver = Effect.gen(function*() {
+            const holder = yield* a.dlock.once(key)
+            const waiter = yield* Effect.forkChild(dlock.withLock(Effect.void, key, { reentrant: "wait" }))
+            yield* untilWaiting(a.dlock, key, 1)
+            yield* holder.release
+            yield* Fiber.join(waiter)
+          })
+          const millis = Effect.map(Effect.timed(handOver), ([took]) => Duration.toMillis(took))
+          // A busy machine makes some rounds slow, and a missing message all of them.
+          assert.isBelow(yield* Effect.repeat(millis, { until: (took) => took < limit, times: 10 }), limit)
+        }
+      }))
+
     test("G16: A wait that reaches its limit fails with Timeout, and leaves no place in the queue", () =>
       Effect.gen(function*() {
         const { a, b, key } = yield* setup
@@ -193,7 +214,7 @@ export const acquiring = ({ elapse, makeServer, name, test, ttlMillis }: World):
 
     test("A crashed holder blocks other callers for no longer than its ttl", () =>
       Effect.gen(function*() {
-        const { a, b, key } = yield* setup
+        const { a, b, key } = yield* withShortTtl(setup)
         yield* a.dlock.once(key)
         const waiter = yield* Effect.forkChild(b.dlock.lock(key))
         yield* untilWaiting(b.dlock, key, 1)
@@ -205,8 +226,8 @@ export const acquiring = ({ elapse, makeServer, name, test, ttlMillis }: World):
 
     test("A crashed waiter does not keep later ones from the lock", () =>
       Effect.gen(function*() {
-        const { a, b, key, process } = yield* setup
-        const c = yield* process
+        const { a, b, key, process } = yield* withShortTtl(setup)
+        const c = yield* withShortTtl(process)
         const holder = yield* a.dlock.once(key)
         yield* Effect.forkChild(b.dlock.lock(key))
         yield* untilWaiting(a.dlock, key, 1)

@@ -8,7 +8,7 @@ import { newKey, until, untilFree } from "../support/world.js"
 
 const awaitRelease = false
 
-export const backgroundRelease = ({ makeServer, name, test, ttlMillis }: World): void => {
+export const backgroundRelease = ({ makeServer, name, test }: World): void => {
   describe(`a release in the background on ${name}`, () => {
     const setup = Effect.gen(function*() {
       const process = yield* makeServer
@@ -34,8 +34,7 @@ export const backgroundRelease = ({ makeServer, name, test, ttlMillis }: World):
     test("G96: A loss that only the release reveals is logged for its caller, unless the handle releases", () =>
       Effect.gen(function*() {
         const { a, key } = yield* setup
-        // A renewal would find the loss before the effect ends, if the machine is busy.
-        const options = { ttl: 20 * ttlMillis, awaitRelease }
+        const options = { awaitRelease }
         const lines: Array<TestEdition.Logged> = []
         const result = yield* a.dlock.withLock(Effect.as(a.lose(key), "done"), key, options).pipe(
           Effect.annotateLogs({ request: 7 }),

@@ -10,7 +10,7 @@ import * as Scope from "effect/Scope"
 import type { Lock } from "../../src/index.js"
 import { Dlock, Singleton } from "../../src/index.js"
 import type { Process } from "../support/world.js"
-import { memory, runForkedFibers, until, untilWaiting } from "../support/world.js"
+import { memory, runForkedFibers, until, untilWaiting, withShortTtl } from "../support/world.js"
 
 const { elapse, makeServer } = memory
 
@@ -27,7 +27,7 @@ describe("Singleton.layer", () => {
     it.effect(`After ${end}, resources and forks have ended before the next leader starts`, () =>
       Effect.gen(function*() {
         const process = yield* makeServer
-        const [a, b] = [yield* process, yield* process]
+        const [a, b] = [yield* end === "an outage" ? withShortTtl(process) : process, yield* process]
         const open = new Set<string>()
         const resource = (name: string) =>
           Effect.acquireRelease(
@@ -65,7 +65,7 @@ describe("Singleton.layer", () => {
 
   it.effect("Work that returns keeps its lock and its resources, and starts again after a loss", () =>
     Effect.gen(function*() {
-      const a = yield* Effect.flatten(makeServer)
+      const a = yield* Effect.flatMap(makeServer, withShortTtl)
       const events: Array<string> = []
       const note = (event: string) => Effect.sync(() => events.push(event))
       yield* start(a, ({ key }) => Effect.acquireRelease(note(`open ${key}`), () => note("close")))

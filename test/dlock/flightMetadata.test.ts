@@ -7,6 +7,7 @@ import * as Layer from "effect/Layer"
 import * as Scope from "effect/Scope"
 import { inject } from "vitest"
 import { Dlock } from "../../src/index.js"
+import { longTtl } from "../support/longTtl.js"
 import { newKey } from "../support/world.js"
 
 const metadataOf = (dlock: Dlock.Service, id: string, followers: number) =>
@@ -18,7 +19,10 @@ const metadataOf = (dlock: Dlock.Service, id: string, followers: number) =>
   )
 
 const serve = (metadata: string) =>
-  Effect.map(Layer.build(Dlock.layerRedis({ url: inject("redisUrl"), metadata })), Context.get(Dlock.Dlock))
+  Effect.map(
+    Layer.build(Dlock.layerRedis({ url: inject("redisUrl"), ttl: longTtl, metadata })),
+    Context.get(Dlock.Dlock)
+  )
 
 it.live("`inspect` shows the metadata of the process that runs a shared job, also after another one has taken over", () =>
   Effect.gen(function*() {

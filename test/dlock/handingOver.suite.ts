@@ -9,7 +9,7 @@ import * as Schema from "effect/Schema"
 import { inspect } from "node:util"
 import { Ticket } from "../../src/index.js"
 import type { World } from "../support/world.js"
-import { isFree, newKey, untilFree, untilWaiting } from "../support/world.js"
+import { isFree, newKey, untilFree, untilWaiting, withShortTtl } from "../support/world.js"
 
 const { decodeUnknownSync, encodeSync } = Schema
 
@@ -22,7 +22,7 @@ export const handingOver = ({ elapse, makeServer, name, test, ttlMillis }: World
 
     test("R50: A process that adopts a ticket gets the lock before all waiters, once, with a higher fence and its own terms", () =>
       Effect.gen(function*() {
-        const { a, b, key } = yield* setup
+        const { a, b, key } = yield* withShortTtl(setup)
         const waiter = yield* Effect.forkChild(Effect.scoped(Effect.gen(function*() {
           yield* Effect.repeat(isFree(b, key), { until: (free) => !free })
           return (yield* b.lock(key)).fencingToken
@@ -51,8 +51,7 @@ export const handingOver = ({ elapse, makeServer, name, test, ttlMillis }: World
       Effect.gen(function*() {
         const { a, b, key } = yield* setup
         for (const isAsked of [false, true]) {
-          // The ttl of the second one does not end during the test, however busy the machine is.
-          const ticket = yield* (yield* a.once(key, { ttl: isAsked ? 20 * ttlMillis : ttlMillis })).handOver
+          const ticket = yield* (yield* a.once(key, isAsked ? {} : { ttl: ttlMillis })).handOver
           if (isAsked) {
             assert.isFalse(yield* isFree(b, key))
             assert.strictEqual(yield* b.askRelease(key), 1)

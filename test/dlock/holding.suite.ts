@@ -12,7 +12,7 @@ import * as Scope from "effect/Scope"
 import { inspect } from "node:util"
 import { Dlock } from "../../src/index.js"
 import type { World } from "../support/world.js"
-import { hasEnded, isFree, newKey, untilFree, untilWaiting } from "../support/world.js"
+import { hasEnded, isFree, newKey, untilFree, untilWaiting, withShortTtl } from "../support/world.js"
 
 export const holding = ({ elapse, makeServer, name, servers: count, test, ttlMillis }: World): void => {
   describe(`holding a lock on ${name}`, () => {
@@ -28,14 +28,12 @@ export const holding = ({ elapse, makeServer, name, servers: count, test, ttlMil
     test("G47: An effect fails if the server had lost its lock, or had granted it to another caller, by the end", () =>
       Effect.gen(function*() {
         const { a, b, key } = yield* setup
-        // A renewal would find the loss before the effect ends, if the machine is busy.
-        const ttl = 20 * ttlMillis
-        const semaphore = yield* a.dlock.semaphore(key, { permits: 2, ttl })
-        const readWrite = yield* a.dlock.readWriteLock(key, { ttl })
+        const semaphore = yield* a.dlock.semaphore(key, { permits: 2 })
+        const readWrite = yield* a.dlock.readWriteLock(key)
         type Form = (body: Effect.Effect<string>) => Effect.Effect<unknown, unknown>
         const forms: ReadonlyArray<readonly [Form, Dlock.Kind]> = [
-          [(body) => a.dlock.withLock(body, key, { ttl }), "lock"],
-          [(body) => a.dlock.withMulti(body, [key, `${key}-2`], { ttl }), "lock"],
+          [(body) => a.dlock.withLock(body, key), "lock"],
+          [(body) => a.dlock.withMulti(body, [key, `${key}-2`]), "lock"],
           [semaphore.withPermits(1), "semaphore"],
           [semaphore.withPermitsIfAvailable(1), "semaphore"],
           [readWrite.withRead, "readWriteLock"],
@@ -123,7 +121,7 @@ export const holding = ({ elapse, makeServer, name, servers: count, test, ttlMil
 
     test("R43: A lock that was extended to many ttls learns of its loss as soon as any other", () =>
       Effect.gen(function*() {
-        const { a, key } = yield* setup
+        const { a, key } = yield* withShortTtl(setup)
         const lock = yield* a.dlock.once(key)
         yield* lock.extend(ttlMillis * 12)
         const lost = yield* Effect.forkChild(Effect.flip(lock.lost))
@@ -140,7 +138,7 @@ export const holding = ({ elapse, makeServer, name, servers: count, test, ttlMil
         yield* a.lose(key)
         assert.strictEqual(lostReason(yield* Effect.exit(lock.release)), "Superseded")
         assert.strictEqual(lostReason(yield* Effect.exit(lock.check)), "Superseded")
-        const second = yield* a.dlock.once(key, { renew: false })
+        const second = yield* a.dlock.once(key, { ttl: ttlMillis, renew: false })
         yield* elapse(1.1)
         assert.strictEqual(lostReason(yield* Effect.exit(second.release)), "Expired")
         const third = yield* a.dlock.once(key)
@@ -151,7 +149,7 @@ export const holding = ({ elapse, makeServer, name, servers: count, test, ttlMil
 
     test("A lock is renewed for as long as its scope is open", () =>
       Effect.gen(function*() {
-        const { a, b, key } = yield* setup
+        const { a, b, key } = yield* withShortTtl(setup)
         const lock = yield* a.dlock.once(key)
         yield* elapse(3)
         yield* lock.check
@@ -161,7 +159,7 @@ export const holding = ({ elapse, makeServer, name, servers: count, test, ttlMil
 
     test("A lock without renewal ends after its ttl, and its holder learns it before the next grant", () =>
       Effect.gen(function*() {
-        const { a, b, key } = yield* setup
+        const { a, b, key } = yield* withShortTtl(setup)
         const lock = yield* a.dlock.once(key, { renew: false })
         const told: Array<string> = []
         yield* Effect.forkChild(Effect.catch(lock.lost, () => Effect.sync(() => told.push("lost"))))
@@ -175,7 +173,7 @@ export const holding = ({ elapse, makeServer, name, servers: count, test, ttlMil
 
     test("G12: A lock whose holder died stays unavailable for its `lockDelay`, and a refusal says why and until when", () =>
       Effect.gen(function*() {
-        const { a, b, key } = yield* setup
+        const { a, b, key } = yield* withShortTtl(setup)
         yield* a.dlock.once(key, { lockDelay: ttlMillis * 3, metadata: "host 1" })
         yield* a.crash
         yield* elapse(1.2)
@@ -200,7 +198,7 @@ export const holding = ({ elapse, makeServer, name, servers: count, test, ttlMil
 
     test("G12: A lost lock stays unavailable for its `lockDelay`, and a released one does not", () =>
       Effect.gen(function*() {
-        const { a, b, key } = yield* setup
+        const { a, b, key } = yield* withShortTtl(setup)
         const options = { lockDelay: ttlMillis * 2, maxHold: ttlMillis / 2 }
         yield* a.dlock.withLock(Effect.void, key, options)
         const lock = yield* a.dlock.once(key, options)
@@ -215,7 +213,7 @@ export const holding = ({ elapse, makeServer, name, servers: count, test, ttlMil
 
     test("G12: `forceRelease` ends a `lockDelay`, and `askRelease` does not", () =>
       Effect.gen(function*() {
-        const { a, b, key } = yield* setup
+        const { a, b, key } = yield* withShortTtl(setup)
         const lock = yield* a.dlock.once(key, { lockDelay: ttlMillis * 60, renew: false })
         yield* elapse(1.2)
         assert.strictEqual(lostReason(yield* Effect.exit(lock.check)), "Expired")
@@ -227,7 +225,7 @@ export const holding = ({ elapse, makeServer, name, servers: count, test, ttlMil
 
     test("A lock without renewal that comes out of the queue lasts for a whole ttl", () =>
       Effect.gen(function*() {
-        const { a, b, key } = yield* setup
+        const { a, b, key } = yield* withShortTtl(setup)
         const holder = yield* a.dlock.once(key)
         const waiter = yield* Effect.forkChild(b.dlock.lock(key, { renew: false }))
         yield* untilWaiting(a.dlock, key, 1)
@@ -240,7 +238,7 @@ export const holding = ({ elapse, makeServer, name, servers: count, test, ttlMil
 
     test("G52: `maxHold` ends a lease however often it was renewed", () =>
       Effect.gen(function*() {
-        const { a, key } = yield* setup
+        const { a, key } = yield* withShortTtl(setup)
         const lock = yield* a.dlock.once(key, { maxHold: ttlMillis * 1.5 })
         yield* elapse(1)
         yield* lock.check
@@ -251,7 +249,7 @@ export const holding = ({ elapse, makeServer, name, servers: count, test, ttlMil
 
     test("`extend` lengthens a lease, and never shortens it", () =>
       Effect.gen(function*() {
-        const { a, key } = yield* setup
+        const { a, key } = yield* withShortTtl(setup)
         const lock = yield* a.dlock.once(key, { renew: false })
         yield* lock.extend(ttlMillis * 3)
         const long = Duration.toMillis(yield* lock.remaining)
@@ -295,8 +293,7 @@ export const holding = ({ elapse, makeServer, name, servers: count, test, ttlMil
         const body = Effect.andThen(Deferred.succeed(inside, void 0), Effect.never).pipe(
           Effect.onInterrupt(() => Deferred.succeed(interrupted, void 0))
         )
-        // No renewal can report it before the message does.
-        const holder = yield* Effect.forkChild(Effect.exit(a.dlock.withLock(body, key, { ttl: ttlMillis * 60 })))
+        const holder = yield* Effect.forkChild(Effect.exit(a.dlock.withLock(body, key)))
         yield* Deferred.await(inside)
         assert.strictEqual(yield* b.dlock.forceRelease(key), 1)
         yield* Deferred.await(interrupted)
@@ -332,7 +329,7 @@ export const holding = ({ elapse, makeServer, name, servers: count, test, ttlMil
 
     test("G48: A holder that ignores `askRelease` keeps the lock", () =>
       Effect.gen(function*() {
-        const { a, b, key } = yield* setup
+        const { a, b, key } = yield* withShortTtl(setup)
         const lock = yield* a.dlock.once(key)
         assert.strictEqual(yield* b.dlock.askRelease(key), 1)
         assert.strictEqual((yield* Effect.flip(lock.lost)).reason, "Revoked")

@@ -86,7 +86,7 @@ export const listing = ({ elapse, makeServer, name, test, ttlMillis }: World): v
         const { dlock } = yield* yield* makeServer
         const under = yield* newKey
         const keys = Array.from({ length: 1_200 }, (_, i) => `${under}/${10_000 + i}`)
-        yield* Effect.forEach(keys, (key) => dlock.once(key, { ttl: "1 minute" }), {
+        yield* Effect.forEach(keys, (key) => dlock.once(key), {
           concurrency: "unbounded",
           discard: true
         })

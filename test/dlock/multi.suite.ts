@@ -10,7 +10,7 @@ import * as Scope from "effect/Scope"
 import type { Lock } from "../../src/index.js"
 import { Dlock } from "../../src/index.js"
 import type { World } from "../support/world.js"
-import { isFree, newKey, untilFree, untilWaiting } from "../support/world.js"
+import { isFree, newKey, untilFree, untilWaiting, withShortTtl } from "../support/world.js"
 
 export const multi = ({ elapse, makeServer, name, test, ttlMillis }: World): void => {
   describe(`several keys on ${name}`, () => {
@@ -61,7 +61,7 @@ export const multi = ({ elapse, makeServer, name, test, ttlMillis }: World): voi
 
     test("G5: A call for several keys gets all or none, and its error names every held key with its holder", () =>
       Effect.gen(function*() {
-        const { a, b, keys: names } = yield* setup
+        const { a, b, keys: names } = yield* withShortTtl(setup)
         // In one slot of a cluster, because the first slot that refuses ends the call.
         const keys = names.map((name) => `{slot}${name}`)
         const [x = "", y = "", z = ""] = keys
@@ -125,11 +125,11 @@ export const multi = ({ elapse, makeServer, name, test, ttlMillis }: World): voi
         const [x = "", y = "", z = ""] = keys
         yield* a.dlock.once(z, { metadata: "holder of z" })
         const fiber = yield* Effect.forkChild(
-          Effect.flip(b.dlock.withMulti(Effect.void, keys, { wait: ttlMillis / 5 }))
+          Effect.flip(b.dlock.withMulti(Effect.void, keys, { wait: ttlMillis }))
         )
         // On a busy machine, the wait can end before it is seen.
         yield* Effect.raceFirst(untilWaiting(a.dlock, z, 1), Fiber.await(fiber))
-        yield* elapse(0.3)
+        yield* elapse(1.1)
         const error = yield* Fiber.join(fiber)
         assert(error._tag === "MultiLockError")
         assert.deepStrictEqual(error.failed.map(({ holder, key, reason }) => [key, reason, holder]), [
@@ -168,7 +168,7 @@ export const multi = ({ elapse, makeServer, name, test, ttlMillis }: World): voi
 
     test("`extend` renews all keys", () =>
       Effect.gen(function*() {
-        const { a, b, keys } = yield* setup
+        const { a, b, keys } = yield* withShortTtl(setup)
         const lock = yield* a.dlock.multi(keys)
         yield* lock.extend(ttlMillis * 5)
         for (const key of keys) {
@@ -182,12 +182,10 @@ export const multi = ({ elapse, makeServer, name, test, ttlMillis }: World): voi
       Effect.gen(function*() {
         const { a, b, keys } = yield* setup
         const [x = "", y = "", z = ""] = keys
-        // No renewal can report it before the message does.
-        const options = { ttl: ttlMillis * 60 }
         // A cluster needs a command for each key.
         const inside = yield* Deferred.make<void>()
         const body = Effect.andThen(Deferred.succeed(inside, void 0), Effect.never)
-        const fiber = yield* Effect.forkChild(Effect.flip(a.dlock.withMulti(body, keys, options)))
+        const fiber = yield* Effect.forkChild(Effect.flip(a.dlock.withMulti(body, keys)))
         yield* Deferred.await(inside)
         assert.strictEqual(yield* b.dlock.forceRelease(y), 1)
         const error = yield* Fiber.join(fiber)
@@ -202,20 +200,32 @@ export const multi = ({ elapse, makeServer, name, test, ttlMillis }: World): voi
         const { a, b, keys } = yield* setup
         const [x = "", y = "", z = ""] = keys
         const first = yield* b.dlock.once(y)
-        const fiber = yield* Effect.forkChild(Effect.flip(a.dlock.withMulti(Effect.never, keys)))
+        const inside = yield* Deferred.make<void>()
+        const body = Effect.andThen(Deferred.succeed(inside, void 0), Effect.never)
+        const fiber = yield* Effect.forkChild(Effect.flip(a.dlock.withMulti(body, keys)))
         yield* untilWaiting(b.dlock, y, 1)
         yield* first.release
-        yield* Effect.repeat(b.dlock.inspect(z), { until: (found) => found.holders.length === 1 })
-        yield* elapse(1.5)
+        yield* Deferred.await(inside)
         assert.strictEqual((yield* b.dlock.inspect(x)).holders.length, 1)
         assert.strictEqual(yield* b.dlock.forceRelease(z), 1)
         assert.strictEqual((yield* Fiber.join(fiber))._tag, "LockLostError")
         for (const key of keys) yield* untilFree(b.dlock, key)
       }))
 
+    test("Keys that were acquired one after the other are all renewed", () =>
+      Effect.gen(function*() {
+        const { a, b, keys } = yield* withShortTtl(setup)
+        const [, y = ""] = keys
+        const first = yield* b.dlock.once(y)
+        const fiber = yield* Effect.forkChild(a.dlock.withMulti(elapse(1.5), keys))
+        yield* untilWaiting(b.dlock, y, 1)
+        yield* first.release
+        assert.isTrue(Exit.isSuccess(yield* Fiber.await(fiber)))
+      }))
+
     test("All keys are renewed while they are held, and are free a ttl after their holder died", () =>
       Effect.gen(function*() {
-        const { a, b, keys } = yield* setup
+        const { a, b, keys } = yield* withShortTtl(setup)
         const scope = yield* Scope.make()
         yield* Scope.provide(a.dlock.multi(keys), scope)
         yield* elapse(2.5)

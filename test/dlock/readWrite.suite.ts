@@ -6,7 +6,7 @@ import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as Scope from "effect/Scope"
 import type { World } from "../support/world.js"
-import { newKey, untilFree, untilWaiting } from "../support/world.js"
+import { newKey, untilFree, untilWaiting, withShortTtl } from "../support/world.js"
 
 const kind = "readWriteLock"
 
@@ -98,7 +98,7 @@ export const readWrite = ({ elapse, makeServer, name, test }: World): void => {
 
     test("A writer that downgrades lets readers in, and no other writer before them", () =>
       Effect.gen(function*() {
-        const { a, key, one, two } = yield* setup
+        const { a, key, one, two } = yield* withShortTtl(setup)
         const scope = yield* Scope.make()
         const lock = yield* Scope.provide(one.write, scope)
         const reader = yield* Effect.forkChild(two.withRead(Effect.succeed("read")))

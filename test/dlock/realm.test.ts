@@ -9,10 +9,14 @@ import { inject } from "vitest"
 import { Dlock } from "../../src/index.js"
 import * as Memory from "../../src/internal/memory/memoryStore.js"
 import * as Assembly from "../../src/internal/service.js"
+import { longTtl } from "../support/longTtl.js"
 import { newKey } from "../support/world.js"
 
 const overRedis = (options: Dlock.Options) =>
-  Effect.map(Layer.build(Dlock.layerRedis({ ...options, url: inject("redisUrl") })), Context.get(Dlock.Dlock))
+  Effect.map(
+    Layer.build(Dlock.layerRedis({ ttl: longTtl, ...options, url: inject("redisUrl") })),
+    Context.get(Dlock.Dlock)
+  )
 
 const inMemory = Effect.map(
   Memory.makeServer(),

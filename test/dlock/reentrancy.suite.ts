@@ -9,7 +9,7 @@ import * as Fiber from "effect/Fiber"
 import * as Scope from "effect/Scope"
 import { Dlock } from "../../src/index.js"
 import type { World } from "../support/world.js"
-import { isFree, newKey, until, untilFound, untilWaiting } from "../support/world.js"
+import { isFree, newKey, until, untilFound, untilWaiting, withShortTtl } from "../support/world.js"
 
 export const reentrancy = ({ elapse, makeServer, name, test, ttlMillis }: World): void => {
   describe(`a call inside its own lock on ${name}`, () => {
@@ -61,7 +61,7 @@ export const reentrancy = ({ elapse, makeServer, name, test, ttlMillis }: World)
 
     test("G90: A call that has waited a ttl for a key of its own scope logs one warning with the key and the remedy", () =>
       Effect.gen(function*() {
-        const { a, b, key, other } = yield* setup
+        const { a, b, key, other } = yield* withShortTtl(setup)
         const logged: Array<string> = []
         yield* Effect.timeout(a.lock(key), "1 minute")
         yield* Effect.forkScoped(b.withLock(Effect.never, other))

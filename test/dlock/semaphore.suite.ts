@@ -8,7 +8,7 @@ import * as Fiber from "effect/Fiber"
 import * as Option from "effect/Option"
 import * as Scope from "effect/Scope"
 import type { World } from "../support/world.js"
-import { isFree, newKey, untilFree, untilWaiting } from "../support/world.js"
+import { isFree, newKey, untilFree, untilWaiting, withShortTtl } from "../support/world.js"
 
 export const semaphore = ({ elapse, makeServer, name, test }: World): void => {
   describe(`semaphores on ${name}`, () => {
@@ -163,7 +163,7 @@ export const semaphore = ({ elapse, makeServer, name, test }: World): void => {
 
     test("A crashed holder loses its own permits after its ttl, and no other permits", () =>
       Effect.gen(function*() {
-        const { a, key, make } = yield* setup
+        const { a, key, make } = yield* withShortTtl(setup)
         const [one, two] = yield* make(3)
         const scope = yield* Scope.make()
         yield* Scope.provide(one.take(2), scope)

@@ -12,7 +12,7 @@ import * as Scope from "effect/Scope"
 import * as SubscriptionRef from "effect/SubscriptionRef"
 import type { Singleton } from "../../src/index.js"
 import type { World } from "../support/world.js"
-import { newKey, untilFree, untilWaiting } from "../support/world.js"
+import { newKey, untilFree, untilWaiting, withShortTtl } from "../support/world.js"
 
 export const singleton = ({ elapse, makeServer, name, test, ttlMillis }: World): void => {
   describe(`singletons on ${name}`, () => {
@@ -145,7 +145,7 @@ export const singleton = ({ elapse, makeServer, name, test, ttlMillis }: World):
 
     test("Another process takes over within a ttl after a process died", () =>
       Effect.gen(function*() {
-        const { a, b, key } = yield* setup
+        const { a, b, key } = yield* withShortTtl(setup)
         const one = yield* Effect.forkChild(a.dlock.singleton(key, Effect.never))
         yield* untilHeld(b.dlock, key)
         const took = yield* Deferred.make<void>()
@@ -185,7 +185,7 @@ export const singleton = ({ elapse, makeServer, name, test, ttlMillis }: World):
 
     test("G11: `hold` keeps the key unavailable for that long after a short job", () =>
       Effect.gen(function*() {
-        const { a, b, key } = yield* setup
+        const { a, b, key } = yield* withShortTtl(setup)
         const options = { hold: ttlMillis * 2, wait: 0 }
         assert.strictEqual(yield* a.dlock.singleton(key, Effect.succeed("ran"), options), "ran")
         yield* elapse(1.5)
@@ -197,7 +197,7 @@ export const singleton = ({ elapse, makeServer, name, test, ttlMillis }: World):
 
     test("`hold` lasts when the process stops before its end", () =>
       Effect.gen(function*() {
-        const { a, b, key } = yield* setup
+        const { a, b, key } = yield* withShortTtl(setup)
         yield* a.dlock.singleton(key, Effect.void, { hold: ttlMillis * 2 })
         yield* a.crash
         yield* elapse(1.5)
@@ -209,7 +209,7 @@ export const singleton = ({ elapse, makeServer, name, test, ttlMillis }: World):
 
     test("G11: `hold` lasts when the process dies during its job, however short the ttl is", () =>
       Effect.gen(function*() {
-        const { a, b, key } = yield* setup
+        const { a, b, key } = yield* withShortTtl(setup)
         const one = yield* Effect.forkChild(a.dlock.singleton(key, Effect.never, { hold: ttlMillis * 3 }))
         // It is held for that long before the job starts.
         yield* Effect.repeat(Effect.orDie(b.dlock.inspect(key)), {
@@ -226,7 +226,7 @@ export const singleton = ({ elapse, makeServer, name, test, ttlMillis }: World):
 
     test("G11: A job that outlasts `hold` releases its key at its end", () =>
       Effect.gen(function*() {
-        const { a, b, key } = yield* setup
+        const { a, b, key } = yield* withShortTtl(setup)
         const gate = yield* Deferred.make<void>()
         const one = yield* Effect.forkChild(a.dlock.singleton(key, Deferred.await(gate), { hold: ttlMillis * 1.5 }))
         yield* untilHeld(b.dlock, key)

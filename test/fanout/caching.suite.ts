@@ -10,7 +10,7 @@ import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import { LockAcquisitionError } from "../../src/DlockError.js"
 import type { Process, World } from "../support/world.js"
-import { newKey, runForkedFibers, until, untilFollowers, untilFound } from "../support/world.js"
+import { newKey, runForkedFibers, until, untilFollowers, untilFound, withShortTtl } from "../support/world.js"
 import { makeJob } from "./sharing.suite.js"
 
 const long = "1 hour"
@@ -186,7 +186,7 @@ export const caching = (world: World) => {
   describe(`\`linger\` on ${world.name}`, () => {
     test("G94, R35: A job outlives its last caller, later callers join it, and it is cached", () =>
       Effect.gen(function*() {
-        const { a, b, id } = yield* setup
+        const { a, b, id } = yield* withShortTtl(setup)
         const job = makeJob<number>()
         const options = { keep: long, linger: long } as const
         const first = yield* Effect.forkChild(a.dlock.fanout(id, job.effect, options))
@@ -205,7 +205,9 @@ export const caching = (world: World) => {
 
     test("G94, R35: `linger` counts from the last caller of any process, and the job is interrupted after it", () =>
       Effect.gen(function*() {
-        const { a, b, id } = yield* setup
+        const start = yield* world.makeServer
+        // The leader counts its followers at each renewal.
+        const [a, b, id] = [yield* withShortTtl(start), yield* start, yield* newKey]
         const job = makeJob<number>()
         const ask = ({ dlock }: Process) => Effect.forkChild(dlock.fanout(id, job.effect, { linger: 2 * ttlMillis }))
         const first = yield* ask(a)
@@ -258,7 +260,7 @@ export const caching = (world: World) => {
 
     test("G95, R56: Callers of all processes get the old result at once, while one process refreshes it", () =>
       Effect.gen(function*() {
-        const { a, b, id } = yield* setup
+        const { a, b, id } = yield* withShortTtl(setup)
         yield* a.dlock.fanout(id, Effect.succeed("old"), options)
         yield* elapse(0.55)
         const refresh = makeJob<string>()

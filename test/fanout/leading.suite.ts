@@ -9,7 +9,7 @@ import * as Fiber from "effect/Fiber"
 import * as Scope from "effect/Scope"
 import { Dlock } from "../../src/index.js"
 import type { Process, World } from "../support/world.js"
-import { newKey, runForkedFibers, until, untilFollowers } from "../support/world.js"
+import { newKey, runForkedFibers, until, untilFollowers, withShortTtl } from "../support/world.js"
 import { makeJob } from "./sharing.suite.js"
 
 export const leading = (world: World) => {
@@ -37,7 +37,7 @@ export const leading = (world: World) => {
 
     test("A leader without callers continues while another process follows", () =>
       Effect.gen(function*() {
-        const [a, b] = yield* two
+        const [a, b] = yield* withShortTtl(two)
         const id = yield* newKey
         const job = makeJob<number>()
         const leader = yield* ask(a, id, job.effect)
@@ -54,7 +54,8 @@ export const leading = (world: World) => {
 
     test("G30: A leader without callers stops within a third of its ttl when the last follower has left", () =>
       Effect.gen(function*() {
-        const [a, b] = yield* two
+        const start = yield* world.makeServer
+        const [a, b] = [yield* withShortTtl(start), yield* start]
         const id = yield* newKey
         const job = makeJob<number>()
         const leader = yield* ask(a, id, job.effect)
@@ -62,7 +63,9 @@ export const leading = (world: World) => {
         const follower = yield* ask(b, id, job.effect)
         yield* untilFollowers(a.dlock, id, 1)
         yield* Fiber.interrupt(leader)
-        yield* untilFollowers(a.dlock, id, 1)
+        // The lease is being renewed, so its expiry is not what stops the job.
+        yield* world.elapse(1.1)
+        assert.strictEqual(job.interrupted(), 0)
         yield* Fiber.interrupt(follower)
         yield* world.elapse(0.5)
         yield* until(() => job.interrupted() === 1)
@@ -71,7 +74,7 @@ export const leading = (world: World) => {
 
     test("G28: Callers that time out one after the other do not stop a job that others still wait for", () =>
       Effect.gen(function*() {
-        const [a, b] = yield* two
+        const [a, b] = yield* withShortTtl(two)
         const id = yield* newKey
         const job = makeJob<number>()
         const starter = yield* ask(a, id, job.effect)
@@ -93,7 +96,7 @@ export const leading = (world: World) => {
 
     test("G18, R31: A stopped job has ended before the next one of its id starts in any process", () =>
       Effect.gen(function*() {
-        const [a, b] = yield* two
+        const [a, b] = yield* withShortTtl(two)
         const id = yield* newKey
         const cleaned = yield* Deferred.make<void>()
         const stopping = yield* Deferred.make<void>()
@@ -129,7 +132,7 @@ export const leading = (world: World) => {
     test("G27: A follower runs its own job within a ttl after the leader crashed, and the others follow it", () =>
       Effect.gen(function*() {
         const start = yield* world.makeServer
-        const [a, b, c] = yield* Effect.all([start, start, start])
+        const [a, b, c] = yield* withShortTtl(Effect.all([start, start, start]))
         const id = yield* newKey
         const lost = makeJob<string>()
         const next = makeJob<string>()
@@ -185,6 +188,7 @@ export const leading = (world: World) => {
         yield* Fiber.interrupt(leaving)
         yield* Scope.close(scope, Exit.void)
         assert.strictEqual((yield* Effect.flip(Fiber.join(closed)))._tag, "BackendError")
+        yield* untilFollowers(a.dlock, id, 0)
         yield* Deferred.succeed(job.outcome, 1)
         assert.strictEqual(yield* Fiber.join(leader), 1)
         assert.strictEqual(job.runs(), 1)
@@ -192,7 +196,7 @@ export const leading = (world: World) => {
 
     test("G44: Callers wait for a job that never ends until their own timeouts", () =>
       Effect.gen(function*() {
-        const [a, b] = yield* two
+        const [a, b] = yield* withShortTtl(two)
         const id = yield* newKey
         const job = makeJob<number>()
         const timedOut = (process: Process, ttls: number) =>
@@ -233,7 +237,7 @@ export const leading = (world: World) => {
 
     test("G32: A job whose lease is lost is interrupted, and its callers follow the next leader", () =>
       Effect.gen(function*() {
-        const [a, b] = yield* two
+        const [a, b] = yield* withShortTtl(two)
         const id = yield* newKey
         const lost = makeJob<string>()
         const next = makeJob<string>()
@@ -325,7 +329,7 @@ export const leading = (world: World) => {
 
     test("G45: Callbacks get FanoutError Abandoned within a ttl after the first caller died", () =>
       Effect.gen(function*() {
-        const [a, b] = yield* two
+        const [a, b] = yield* withShortTtl(two)
         const id = yield* newKey
         const exits: Exits = []
         yield* a.dlock.push(id, () => Effect.void)

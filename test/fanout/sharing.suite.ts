@@ -30,8 +30,11 @@ export const makeJob = <A, E = never>() => {
     Effect.onInterrupt(() => Effect.sync(() => interrupted++)),
     Effect.ensuring(Effect.sync(() => running--))
   )
+  const mustNotRun: typeof effect = Effect.die(new Error("The follower ran its own job"))
   return {
     effect,
+    /** For a follower, which could otherwise miss the outcome and get an equal one from a second run. */
+    mustNotRun,
     outcome,
     started: Deferred.await(started),
     runs: () => runs,
@@ -187,7 +190,7 @@ export const sharing = (world: World) => {
         const job = makeJob<number, Sold>()
         const first = yield* ask(a, id, job.effect)
         yield* job.started
-        const second = yield* ask(b, id, job.effect)
+        const second = yield* ask(b, id, job.mustNotRun)
         yield* untilFollowers(a.dlock, id, 1)
         yield* Deferred.fail(job.outcome, new Sold({ left: 0, at: new Date(0) }))
           .pipe(Effect.ignore)
@@ -214,7 +217,7 @@ export const sharing = (world: World) => {
         const job = makeJob<typeof value, Sold>()
         const first = yield* ask(a, id, job.effect, { schema })
         yield* job.started
-        const second = yield* ask(b, id, job.effect, { schema })
+        const second = yield* ask(b, id, job.mustNotRun, { schema })
         yield* untilFollowers(a.dlock, id, 1)
         yield* Deferred.succeed(job.outcome, value)
         assert.deepStrictEqual(yield* Fiber.join(first), value)
@@ -223,7 +226,7 @@ export const sharing = (world: World) => {
         const failing = makeJob<typeof value, Sold>()
         const third = yield* ask(a, id, failing.effect, { schema })
         yield* failing.started
-        const fourth = yield* ask(b, id, failing.effect, { schema })
+        const fourth = yield* ask(b, id, failing.mustNotRun, { schema })
         yield* untilFollowers(a.dlock, id, 1)
         yield* Deferred.fail(failing.outcome, new Sold({ left: 3, at: new Date(9) }))
         for (const fiber of [third, fourth]) {
@@ -252,7 +255,7 @@ export const sharing = (world: World) => {
           const job = makeJob<unknown, unknown>()
           const first = yield* ask(a, id, job.effect)
           yield* job.started
-          const second = yield* ask(b, id, job.effect)
+          const second = yield* ask(b, id, job.mustNotRun)
           yield* untilFollowers(a.dlock, id, 1)
           yield* Deferred.done(job.outcome, exit)
           assert.deepStrictEqual(yield* Fiber.await(first), exit)
@@ -267,7 +270,7 @@ export const sharing = (world: World) => {
         const job = makeJob<number>()
         const first = yield* ask(a, id, job.effect)
         yield* job.started
-        const second = yield* ask(b, id, job.effect)
+        const second = yield* ask(b, id, job.mustNotRun)
         yield* untilFollowers(a.dlock, id, 1)
         const thrown = new RangeError("out of seats")
         thrown.stack = "RangeError: out of seats\n    at secret.ts:1"
@@ -315,7 +318,7 @@ export const sharing = (world: World) => {
           const job = makeJob<unknown>()
           const first = yield* ask(a, id, job.effect)
           yield* job.started
-          const second = yield* ask(b, id, job.effect)
+          const second = yield* ask(b, id, job.mustNotRun)
           yield* untilFollowers(a.dlock, id, 1)
           yield* Deferred.succeed(job.outcome, value)
           for (const fiber of [first, second]) {
@@ -389,7 +392,7 @@ export const sharing = (world: World) => {
         const strict = { success: Schema.Struct({ seat: Schema.String }), error: Schema.Never }
         const first = yield* ask(a, id, job.effect)
         yield* job.started
-        const second = yield* ask(b, id, job.effect, { schema: strict })
+        const second = yield* ask(b, id, job.mustNotRun, { schema: strict })
         const third = yield* ask(a, id, job.effect, { schema: strict })
         yield* untilFollowers(a.dlock, id, 1)
         yield* Deferred.succeed(job.outcome, { seat: 1 })
@@ -411,7 +414,7 @@ export const sharing = (world: World) => {
           const job = makeJob<string>()
           const first = yield* ask(a, id, job.effect)
           yield* job.started
-          const second = yield* ask(b, id, job.effect)
+          const second = yield* ask(b, id, job.mustNotRun)
           yield* untilFollowers(a.dlock, id, 1)
           const value = "é\"/\u007f".repeat(length / 4)
           const bytes = new TextEncoder().encode(JSON.stringify(value)).length
@@ -433,9 +436,7 @@ export const sharing = (world: World) => {
         const [a] = yield* two
         const id = yield* newKey
         const job = makeJob<number>()
-        // A busy machine can need as long as a lease of this suite to start so many callers.
-        const options = { ttl: "1 minute" }
-        const fibers = yield* Effect.forEach(Array.from({ length: 10_000 }), () => ask(a, id, job.effect, options))
+        const fibers = yield* Effect.forEach(Array.from({ length: 10_000 }), () => ask(a, id, job.effect))
         yield* job.started
         for (const fiber of fibers.slice(0, 5_000)) yield* TestEdition.interruptFork(fiber)
         yield* Effect.forEach(fibers.slice(0, 5_000), Fiber.await)

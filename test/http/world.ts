@@ -20,6 +20,7 @@ import * as Memory from "../../src/internal/memory/memoryStore.js"
 import type { Stores } from "../../src/internal/port/stores.js"
 import * as RedisStore from "../../src/internal/redis/redisStore.js"
 import * as Assembly from "../../src/internal/service.js"
+import { longTtl } from "../support/longTtl.js"
 
 /** The calls of `fanout` that were observed in all processes of one server. */
 export interface Seen {
@@ -42,7 +43,7 @@ const serviceOf = (store: Stores, seen: Seen): Effect.Effect<Dlock.Service, neve
       join: (request) => Effect.tap(flights.join(request), () => Effect.sync(() => void seen.joins++))
     }
   }
-  return Effect.map(Assembly.make(watched, {}), (dlock) => watch(dlock, seen))
+  return Effect.map(Assembly.make(watched, { ttl: longTtl }), (dlock) => watch(dlock, seen))
 }
 
 export const watch = (dlock: Dlock.Service, { ids }: Pick<Seen, "ids">): Dlock.Service => ({

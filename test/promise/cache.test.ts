@@ -6,9 +6,10 @@ import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promi
 import { inject } from "vitest"
 import { copyOf } from "../../src/internal/promise/copy.js"
 import { collectGarbage } from "../support/garbage.js"
+import { longTtl } from "../support/longTtl.js"
 import { manualJob, rejectionOf, test } from "./support.js"
 
-const connect = () => DlockPromise.make({ url: inject("redisUrl") })
+const connect = () => DlockPromise.make({ url: inject("redisUrl"), ttl: longTtl })
 
 describe("the cache for promises", () => {
   test("G97: After `maxRun`, neither the id nor `close` waits for a job that ignores its signal", async ({ a, key }) => {

@@ -18,7 +18,7 @@ import { Printer } from "../../examples/service.js"
 import { geocode } from "../../examples/upstream.js"
 import { onPayment, Orders } from "../../examples/webhook.js"
 import type { World } from "../support/world.js"
-import { memory, newKey, redis, runForkedFibers, untilWaiting } from "../support/world.js"
+import { memory, newKey, redis, runForkedFibers, untilWaiting, withShortTtl } from "../support/world.js"
 
 const { forkChild, gen, provideService, sync } = Effect
 
@@ -48,7 +48,7 @@ const recipes = (world: World) => {
         const job = Effect.andThen(sync(() => ++runs), Effect.fail("the job's own failure"))
         // On Redis, several ticks pass while the key of the first one is reserved.
         const cron = isMemory ? "* * * * *" : "* * * * * *"
-        yield* forkChild(onAll(yield* twoHosts, 1, cronJob(yield* newKey, cron, job)))
+        yield* forkChild(onAll(yield* withShortTtl(twoHosts), 1, cronJob(yield* newKey, cron, job)))
         yield* elapse(isMemory ? 3 * 60_000 / ttlMillis : 2.5)
         assert.strictEqual(runs, isMemory ? 3 : 1)
       }))

@@ -3,10 +3,12 @@
  * Everything is observed through the public service.
  */
 import { it } from "@effect/vitest"
+import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
+import * as Option from "effect/Option"
 import * as Scope from "effect/Scope"
 import * as TestClock from "effect/testing/TestClock"
 import { Redis } from "ioredis"
@@ -21,6 +23,7 @@ import type { LeaseKind } from "../../src/internal/port/key.js"
 import type { Stores } from "../../src/internal/port/stores.js"
 import * as Assembly from "../../src/internal/service.js"
 import { keysOf } from "../store/backends.js"
+import { longTtl } from "./longTtl.js"
 import * as Separate from "./process.js"
 import { wrapStore } from "./wrapStore.js"
 
@@ -38,7 +41,7 @@ export interface Process {
 
 export interface World {
   readonly name: string
-  /** The ttl of every process's layer. */
+  /** The unit of `elapse`, and the ttl of a process that starts under `withShortTtl`. Others have `longTtl`. */
   readonly ttlMillis: number
   /** The number of servers. */
   readonly servers: number
@@ -72,6 +75,27 @@ const mortal = (store: Stores) => {
   }
 }
 
+class ShortTtl extends Context.Service<ShortTtl, true>()("test/ShortTtl") {}
+
+/** For a test of expiry or renewal: the processes that this effect starts have the `ttlMillis` of their world. */
+export const withShortTtl = <A, E, R>(start: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
+  Effect.provideService(start, ShortTtl, true)
+
+/** Keeps waiters for a whole ttl. They would otherwise expire after 10 seconds, which looks as if they had left. */
+const keepingWaiters = (store: Stores): Stores => {
+  const send = store.acquire.bind(store)
+  const acquire: Stores["acquire"] = (request) => send({ ...request, livenessMillis: request.ttlMillis })
+  // A copy would lose the methods of a store that is a class.
+  return Object.assign(store, { acquire })
+}
+
+/** The service of a process, in a world with that `ttlMillis`. */
+export const serviceOn = (store: Stores, ttlMillis: number): Effect.Effect<Dlock.Service, never, Scope.Scope> =>
+  Effect.flatMap(Effect.serviceOption(ShortTtl), (short) =>
+    Option.isSome(short)
+      ? Assembly.make(store, { ttl: ttlMillis })
+      : Assembly.make(keepingWaiters(store), { ttl: longTtl }))
+
 const memoryTtlMillis = 10_000
 
 export const memory: World = {
@@ -83,7 +107,7 @@ export const memory: World = {
     Effect.gen(function*() {
       const connection = yield* Effect.acquireRelease(Scope.make(), (scope) => Scope.close(scope, Exit.void))
       const { die, store } = mortal(yield* Scope.provide(server.connect(randomUUID()), connection))
-      const dlock = yield* Assembly.make(store, { ttl: memoryTtlMillis })
+      const dlock = yield* serviceOn(store, memoryTtlMillis)
       return {
         dlock,
         crash: Effect.andThen(die, Scope.close(connection, Exit.void)),
@@ -111,10 +135,9 @@ export const onRedis = (
     Effect.gen(function*() {
       const scope = yield* Effect.acquireRelease(Scope.make(), (scope) => Scope.close(scope, Exit.void))
       const context = yield* Effect.orDie(Layer.build(PubSubLayer.layer.pipe(Layer.provideMerge(connection()))))
-      const options = { ttl: redisTtlMillis }
-      const stores = Effect.provide(Separate.makeStores(options), context)
+      const stores = Effect.provide(Separate.makeStores({}), context)
       const { die, store } = mortal(yield* Scope.provide(stores, scope))
-      const dlock = yield* Assembly.make(store, options)
+      const dlock = yield* serviceOn(store, redisTtlMillis)
       // An earlier message would be lost, and an `askRelease` is only a message.
       yield* Effect.orDie(Effect.repeat(dlock.health, { until: ({ isSubscribed }) => isSubscribed }))
       return {

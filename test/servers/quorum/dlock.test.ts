@@ -18,6 +18,7 @@ import { keysOf, open } from "../../store/backends.js"
 import type { RedisServer } from "../../support/redisServer.js"
 import { redis } from "../../support/redisServer.js"
 import type { World } from "../../support/world.js"
+import { serviceOn } from "../../support/world.js"
 import { ask } from "../topologies.js"
 
 const scope = Effect.runSync(Scope.make())
@@ -33,7 +34,7 @@ const connect = Effect.gen(function*() {
     commandTimeout: Duration.seconds(5),
     graceMillis: 1
   })
-  const dlock = yield* Assembly.make(store, { ttl: ttlMillis })
+  const dlock = yield* serviceOn(store, ttlMillis)
   // A server whose grace has not ended for this process gives out a fence of its own.
   const isEverywhere = Effect.map(dlock.inspect("any"), ({ holders: [holder] }) => holder?.servers?.length === 3)
   yield* Effect.repeat(dlock.withLock(isEverywhere, "any"), { until: (done) => done })
