@@ -68,5 +68,6 @@ describe("a command that has ended", () => {
     assert.strictEqual(code, 0)
     // A living process would get a fifth of the ttl to stop.
     assert.isBelow(Date.now() - startedAt, 30_000)
+    assert.strictEqual((await runCli(url, ["run", "start/zombie", "--wait", "0s", "--", "true"])).code, 0)
   })
 })

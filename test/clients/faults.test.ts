@@ -27,6 +27,7 @@ import {
   untilOnlyFences,
   untilWaiting
 } from "../support/faults.js"
+import { longTtl } from "../support/longTtl.js"
 import * as Separate from "../support/process.js"
 import { keysInUse } from "../support/redisSpy.js"
 import { callOf } from "../support/scripts.js"
@@ -40,6 +41,9 @@ const ttl = 3_000
 
 /** How long a waiter can take without messages: one heartbeat and its reply. */
 const withoutMessages = 1_000 + slack
+
+/** Sooner than a heartbeat or a failed probe can make a waiter ask. */
+const byMessage = 200
 
 for (const [name, layer] of Object.entries(clients)) {
   /** One process of an application. Its messages can use a different url than its commands. */
@@ -92,7 +96,7 @@ for (const [name, layer] of Object.entries(clients)) {
       Effect.gen(function*() {
         const { server } = yield* setup
         const dlock = yield* connect(server.url)
-        const lock = yield* dlock.once("k")
+        const lock = yield* dlock.once("k", { ttl: longTtl })
         const waiter = yield* Effect.forkChild(Effect.scoped(dlock.lock("k", { reentrant: "wait" })))
         yield* untilWaiting(dlock, "k", 1)
         yield* Effect.promise(() => server.restart({ keepData: true }))
@@ -115,10 +119,12 @@ for (const [name, layer] of Object.entries(clients)) {
         })
         const use = Effect.andThen(enter, Effect.ensuring(Effect.sleep(5), Effect.sync(() => inside--)))
         const contend = (from: Dlock.Service) =>
-          Effect.forkChild(Effect.forever(Effect.catchTags(Effect.scoped(Effect.andThen(from.lock("k"), use)), {
-            BackendError: () => Effect.void,
-            LockAcquisitionError: () => Effect.void
-          })))
+          Effect.forkChild(
+            Effect.forever(Effect.catchTags(Effect.scoped(Effect.andThen(from.lock("k", { ttl: longTtl }), use)), {
+              BackendError: () => Effect.void,
+              LockAcquisitionError: () => Effect.void
+            }))
+          )
         const fibers = yield* Effect.forEach([dlock, dlock, other], contend)
         for (let round = 0; round < 10; round++) {
           yield* Effect.sleep(100)
@@ -172,7 +178,8 @@ for (const [name, layer] of Object.entries(clients)) {
         proxy.onlySubscribers().stall()
         atMost(`${name}: hand-over without messages`, yield* handOver(other, dlock), withoutMessages)
         proxy.onlySubscribers().heal({ leaveDead: true })
-        yield* Effect.repeat(handOver(other, dlock), { until: (took) => took < 50, times: 20 })
+        const took = yield* Effect.repeat(handOver(other, dlock), { until: (took) => took <= byMessage, times: 20 })
+        atMost(`${name}: hand-over after the subscriber was replaced`, took, byMessage)
       }))
 
     test("G1, R15: a copy of an acquire that Redis gets after the leave does nothing", () =>
@@ -182,7 +189,7 @@ for (const [name, layer] of Object.entries(clients)) {
         yield* Effect.scoped(dlock.once("k"))
         const acquires = proxy.filter(callOf(Lua.acquire))
         acquires.stallUp()
-        const exit = yield* Effect.exit(Effect.timeout(Effect.scoped(dlock.once("k")), 200))
+        const exit = yield* Effect.exit(Effect.timeout(Effect.scoped(dlock.once("k", { ttl: longTtl })), 200))
         assert.isTrue(Exit.isFailure(exit))
         // The client considers the connection dead, and sends the leave on the next one.
         yield* Effect.retry(dlock.inspect("k"), { times: 100 })

@@ -6,12 +6,13 @@ import { randomUUID } from "node:crypto"
 import { inject } from "vitest"
 import { rejectionOf } from "../promise/support.js"
 import { oneEndpoint } from "../servers/topologies.js"
+import { longTtl } from "../support/longTtl.js"
 import { load } from "./clients.js"
 
 it.each(["redis", "redis5"] as const)("`fencedWrite` writes with %s, and refuses a former holder", async (name) => {
   const [client, key] = [(await load(name)).createClient({ url: inject("redisUrl") }), randomUUID()]
   await client.connect()
-  const locks = DlockPromise.make({ client })
+  const locks = DlockPromise.make({ client, ttl: longTtl })
   const former = await locks.withLock(key, (lock) => lock)
   assert.strictEqual(await locks.withLock(key, (lock) => DlockPromise.fencedWrite(client, lock, key, "SET", 7)), "OK")
   const late = DlockPromise.fencedWrite(client, former, key, "SET", 1)

@@ -22,7 +22,6 @@ import {
   redisWith,
   serve,
   serveClients,
-  slack,
   test,
   timed,
   ttl,
@@ -30,6 +29,7 @@ import {
   untilOnlyFences,
   untilWaiting
 } from "../support/faults.js"
+import { longTtl } from "../support/longTtl.js"
 import { freePort } from "../support/redisServer.js"
 import { allKeys } from "../support/redisSpy.js"
 
@@ -80,7 +80,7 @@ const ways: ReadonlyArray<readonly [string, Build]> = [
 
 /** Returns the error of a call, which must be a BackendError. */
 const failureOf = (dlock: Dlock.Service): Effect.Effect<BackendError> =>
-  Effect.flatMap(Effect.exit(Effect.scoped(dlock.once("k"))), (exit) => {
+  Effect.flatMap(Effect.exit(Effect.scoped(dlock.once("k", { ttl: longTtl }))), (exit) => {
     const failure = Exit.isFailure(exit) ? Cause.findErrorOption(exit.cause) : undefined
     return failure?._tag === "Some" && failure.value._tag === "BackendError"
       ? Effect.succeed(failure.value)
@@ -167,7 +167,7 @@ describe.concurrent.each(ways)("%s", (_, build) => {
         assert.deepInclude({ ...error }, { reason: "RefusedForNow", outcome: "Unknown" })
         assert.include(error.message, "transaction")
         yield* Effect.promise(() => client.exec())
-        yield* untilOnlyFences(url, ttl + slack)
+        yield* untilOnlyFences(url)
         yield* Effect.retry(Effect.scoped(dlock.once("k")), { times: 10 })
       }
     }))

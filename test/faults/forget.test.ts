@@ -7,6 +7,7 @@ import * as Fiber from "effect/Fiber"
 import type { Dlock } from "../../src/index.js"
 import { makeJob } from "../fanout/sharing.suite.js"
 import { clientOf, proxyTo, redis, serve, tagOf, test, until } from "../support/faults.js"
+import { longTtl } from "../support/longTtl.js"
 import { runForkedFibers, untilFollowers } from "../support/world.js"
 
 const keep = "1 hour"
@@ -70,7 +71,7 @@ describe.concurrent("forget", () => {
     Effect.gen(function*() {
       const { far, near, proxy } = yield* setup
       const large = "x".repeat(100_000)
-      const { complete } = yield* near.push<string, never, never>("id", () => Effect.void, { keep })
+      const { complete } = yield* near.push<string, never, never>("id", () => Effect.void, { keep, ttl: longTtl })
       const completed = yield* Deferred.make<Exit.Exit<string, unknown>>()
       yield* Effect.flip(
         far.push("id", (exit: Exit.Exit<string, unknown>) => Effect.asVoid(Deferred.succeed(completed, exit)), { keep })

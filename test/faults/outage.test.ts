@@ -25,6 +25,7 @@ import {
   untilOnlyFences,
   untilWaiting
 } from "../support/faults.js"
+import { longTtl } from "../support/longTtl.js"
 import { freePort } from "../support/redisServer.js"
 
 /** The longest pause between two attempts to reconnect, 1.25 seconds, and the attempt. */
@@ -198,11 +199,11 @@ describe.concurrent("a Redis that is down", () => {
       })
       const all = Array.from({ length: 10 }, (_, i) => services[i % 2]!)
       const [, took] = yield* timed(
-        Effect.forEach(all, ({ dlock }) => dlock.withLock(body, "k"), { concurrency: "unbounded" })
+        Effect.forEach(all, ({ dlock }) => dlock.withLock(body, "k", { ttl: longTtl }), { concurrency: "unbounded" })
       )
       atMost("CLIENT KILL at every hand-over: 10 hand-overs", took, all.length * 1_000)
-      // A release that failed on a killed connection is retried.
-      yield* untilOnlyFences(server.url, ttl + slack)
+      // A release that failed on a killed connection is retried. A grant from the queue would expire in 10 seconds.
+      yield* untilOnlyFences(server.url, 6_000)
     }))
 })
 

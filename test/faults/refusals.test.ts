@@ -26,6 +26,7 @@ import {
   untilOnlyFences,
   untilWaiting
 } from "../support/faults.js"
+import { longTtl } from "../support/longTtl.js"
 import { allKeys } from "../support/redisSpy.js"
 
 interface Refusal {
@@ -126,7 +127,7 @@ describe.concurrent.each(refusals)("$name", (refusal) => {
       const { dlock } = yield* serve(url)
       yield* Effect.scoped(dlock.lock("k"))
       yield* Effect.promise(() => admin.flushall())
-      const lock = yield* dlock.once("other")
+      const lock = yield* dlock.once("other", { ttl: longTtl })
       yield* Effect.promise(() => make(admin))
       yield* Effect.exit(lock.extend())
       yield* settles(`release under ${words}`, patienceUnder(refusal), lock.release)
@@ -231,7 +232,7 @@ test("A command that an ACL forbids in mid-script leaves the outcome unknown, an
     yield* nothingUnhandled
     const { url } = yield* redis
     const admin = yield* clientOf(url)
-    const { dlock } = yield* serve(url)
+    const { dlock } = yield* serve(url, { ttl: longTtl })
     yield* Effect.scoped(dlock.lock("k"))
     yield* Effect.promise(() => user("-hset")(admin))
     const error = yield* Effect.flip(Effect.scoped(dlock.once("k")))

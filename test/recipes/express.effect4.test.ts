@@ -67,7 +67,8 @@ describe("the Express recipe", () => {
       void a.charge(secondTab.signal)
       yield* untilWaiting(dlock, key, 1)
       secondTab.abort()
-      yield* untilWaiting(dlock, key, 0)
+      // A waiter that sends nothing expires after 10 seconds, whatever its ttl is.
+      yield* Effect.timeout(untilWaiting(dlock, key, 0), "8 seconds")
       const reloaded = b.charge()
       yield* untilWaiting(dlock, key, 1)
       assert.deepStrictEqual(charges.map(({ destroyed }) => destroyed), [false])

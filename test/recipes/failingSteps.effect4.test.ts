@@ -30,6 +30,7 @@ import { fairly } from "../../examples/tenants.js"
 import { balance, deposit } from "../../examples/transactions.js"
 import { geocode } from "../../examples/upstream.js"
 import { onPayment, Orders } from "../../examples/webhook.js"
+import { longTtl } from "../support/longTtl.js"
 import { isFree, until, untilFree } from "../support/world.js"
 
 const { andThen, as, forkChild, gen, provide, provideService, succeed, suspend, sync } = Effect
@@ -49,7 +50,7 @@ const withLog = <R = never>(locks: Layer.Layer<Dlock.Dlock, unknown>, body: (log
     TestEdition.loggedTo(({ cause, message }) => void lines.push(`${String(message)} ${cause}`))
   )
 }
-const ownRedis = () => Dlock.layerRedis({ url, prefix: randomUUID() })
+const ownRedis = () => Dlock.layerRedis({ url, prefix: randomUUID(), ttl: longTtl })
 const onRedis = (name: string, body: (log: () => string) => Call) => it.live(name, () => withLog(ownRedis(), body))
 const inMemory = (name: string, body: (log: () => string) => Call) =>
   it.effect(name, () => withLog(Dlock.layerMemory, body))
@@ -272,7 +273,7 @@ layer(PgliteClient.layer(), { excludeTestServices: true, timeout: "2 minutes" })
 })
 
 describe("promises", () => {
-  const makeLocks = () => DlockPromise.make({ url, prefix: randomUUID() })
+  const makeLocks = () => DlockPromise.make({ url, prefix: randomUUID(), ttl: longTtl })
   const fail = () => Promise.reject(new Error("out of order"))
   const spyOnErrors = () => {
     const errors = vi.spyOn(console, "error").mockImplementation(() => {})

@@ -7,8 +7,9 @@ import { SqlClient } from "effect/sql"
 import { readFileSync } from "node:fs"
 import { inject } from "vitest"
 import { publish, save } from "../../examples/fencingPostgres.js"
+import { longTtl } from "../support/longTtl.js"
 
-const DlockLive = Dlock.layerRedis({ url: inject("redisUrl") })
+const DlockLive = Dlock.layerRedis({ url: inject("redisUrl"), ttl: longTtl })
 const stores = [["memory", Dlock.layerMemory], ["Redis", DlockLive]] as const
 
 /** The token of a former holder. */

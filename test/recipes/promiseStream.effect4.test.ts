@@ -7,10 +7,11 @@ import type { AddressInfo } from "node:net"
 import { PassThrough } from "node:stream"
 import { expect, inject, it, onTestFinished, vi } from "vitest"
 import { streamWithPermit } from "../../examples/promiseStream.js"
+import { longTtl } from "../support/longTtl.js"
 import { waitFor } from "../support/redisSpy.js"
 
 const start = async () => {
-  const locks = DlockPromise.make({ url: inject("redisUrl"), prefix: randomUUID() })
+  const locks = DlockPromise.make({ url: inject("redisUrl"), prefix: randomUUID(), ttl: longTtl })
   const semaphore = locks.semaphore("streams", { permits: 1 })
   const logged = vi.spyOn(console, "error").mockImplementation(() => {})
   const sources: Array<PassThrough> = []

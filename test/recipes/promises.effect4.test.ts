@@ -11,12 +11,13 @@ import { cachedCatalog } from "../../examples/promiseCache.js"
 import { onTick } from "../../examples/promiseCron.js"
 import { orders } from "../../examples/promiseHandOver.js"
 import { accessToken } from "../../examples/promiseToken.js"
+import { longTtl } from "../support/longTtl.js"
 import { redis } from "../support/redisServer.js"
 import { spawnWorker } from "../support/workers.js"
 import { isFree, untilWaiting } from "../support/world.js"
 
 const threeReplicas = () => {
-  const options = { url: inject("redisUrl"), prefix: randomUUID() }
+  const options = { url: inject("redisUrl"), prefix: randomUUID(), ttl: longTtl }
   const replicas = [DlockPromise.make(options), DlockPromise.make(options), DlockPromise.make(options)] as const
   onTestFinished(async () => {
     await Promise.all(replicas.map((locks) => locks.close()))
@@ -126,7 +127,7 @@ describe("the worker for promises", () => {
         (client) => Effect.sync(() => client.disconnect())
       )
       const locks = yield* Effect.acquireRelease(
-        Effect.sync(() => DlockPromise.make({ url })),
+        Effect.sync(() => DlockPromise.make({ url, ttl: longTtl })),
         (locks) => Effect.promise(() => locks.close())
       )
       const dlock = Context.get(yield* Layer.build(Dlock.layerRedis({ url })), Dlock.Dlock)

@@ -16,6 +16,7 @@ import { layerConsumer } from "../../examples/leader.js"
 import { orders } from "../../examples/promiseHandOver.js"
 import { lead } from "../../examples/promiseLeader.js"
 import { DelayedError, Queue, Worker } from "../clients/packages/bullmq.js"
+import { longTtl } from "../support/longTtl.js"
 import { startRedis } from "../support/redisServer.js"
 
 const url = inject("redisUrl")
@@ -39,7 +40,7 @@ const makeQueue = () => {
   const queue = closing(new Queue<string>(name, { connection }))
   return {
     name,
-    locks: closing(DlockPromise.make({ url, prefix: name })),
+    locks: closing(DlockPromise.make({ url, prefix: name, ttl: longTtl })),
     add: (message: string, attempts = 1) => queue.add("job", message, { attempts }),
     untilCompleted: (count: number) => until(async () => await queue.getCompletedCount() === count)
   }
@@ -79,7 +80,7 @@ describe.each([["Effect", withEffect], ["promises", withPromises]] as const)("th
     const queue = makeQueue()
     const ship = vi.fn<Ship>(async () => {})
     const outcomes: Array<string> = []
-    const startApp = () => recipe(Dlock.layerRedis({ url, prefix: queue.name }), ship)
+    const startApp = () => recipe(Dlock.layerRedis({ url, prefix: queue.name, ttl: longTtl }), ship)
     const startWorker = () => {
       const app = startApp()
       const worker = new Worker<string>(queue.name, async (job, token) => {
@@ -211,7 +212,7 @@ describe("the leader for promises", () => {
       new Worker<string>(queue.name, () => handle(replica), { connection, autorun: false })
     )
     const start = (replica: string) => {
-      const locks = closing(DlockPromise.make({ url, prefix: queue.name }))
+      const locks = closing(DlockPromise.make({ url, prefix: queue.name, ttl: longTtl }))
       const leader = lead(locks, "leader", () => makeWorker(replica))
       onTestFinished(leader.stop)
       return leader

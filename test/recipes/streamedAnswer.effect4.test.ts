@@ -7,12 +7,13 @@ import { Redis } from "ioredis"
 import { randomUUID } from "node:crypto"
 import { inject, onTestFinished } from "vitest"
 import { sharedAnswer } from "../../examples/streamedAnswer.js"
+import { longTtl } from "../support/longTtl.js"
 import { until } from "../support/world.js"
 
 const url = inject("redisUrl")
 
 /** A caller with its own connections, as in another process. The test feeds its generator through `chunks`. */
-const ask = Effect.fnUntraced(function*(id: string, first: string) {
+const ask = Effect.fnUntraced(function*(id: string, first: string, ttl: number = longTtl) {
   const redis = new Redis(url)
   onTestFinished(() => redis.disconnect())
   yield* Effect.promise(() => redis.ping())
@@ -24,7 +25,7 @@ const ask = Effect.fnUntraced(function*(id: string, first: string) {
   const generate = Stream.ensuring(Stream.fromQueue(chunks), Effect.sync(() => runs.ended++))
   const caller = yield* sharedAnswer(redis, id, generate).pipe(
     Stream.runForEach((text) => Effect.sync(() => texts.push(text))),
-    Effect.provide(Dlock.layerRedis({ url })),
+    Effect.provide(Dlock.layerRedis({ url, ttl })),
     TestEdition.loggedTo(({ cause, message }) => void logs.push(`${String(message)} ${cause}`)),
     Effect.forkChild
   )
@@ -60,7 +61,8 @@ it.live("After a shutdown of the generating process, a retry never shows its tex
 it.live("A lost lease stops the generator, and the text starts over", () =>
   Effect.gen(function*() {
     const id = randomUUID()
-    const { finish, redis, runs, texts } = yield* ask(id, "old")
+    // Only a renewal reveals the loss.
+    const { finish, redis, runs, texts } = yield* ask(id, "old", 10_000)
     yield* Effect.promise(async () => redis.del(await redis.keys(`dlock*${id}*`)))
     yield* until(() => runs.ended === 1)
     yield* finish("new")

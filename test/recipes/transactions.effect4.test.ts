@@ -8,6 +8,7 @@ import { inject } from "vitest"
 import { Catalog, product, update } from "../../examples/cache.js"
 import { accessToken, OAuth } from "../../examples/oauthToken.js"
 import { balance, deposit } from "../../examples/transactions.js"
+import { longTtl } from "../support/longTtl.js"
 import { isFree, newKey } from "../support/world.js"
 
 const { andThen, gen, map, orDie, provideService } = Effect
@@ -36,7 +37,7 @@ const failingForget = (times: number) =>
     }))
   )
 
-const Live = Layer.merge(PgliteClient.layer(), Dlock.layerRedis({ url: inject("redisUrl") }))
+const Live = Layer.merge(PgliteClient.layer(), Dlock.layerRedis({ url: inject("redisUrl"), ttl: longTtl }))
 
 layer(Live, { excludeTestServices: true, timeout: "2 minutes" })("transactions", (it) => {
   // PGlite runs one transaction at a time, so concurrent deposits would add up even without a lock.

@@ -23,6 +23,7 @@ import {
   untilOnlyFences,
   untilWaiting
 } from "../support/faults.js"
+import { longTtl } from "../support/longTtl.js"
 import type { RedisServer } from "../support/redisServer.js"
 import { commandCounts, waitFor } from "../support/redisSpy.js"
 import { ask, clustered, follow, replicated, watched } from "./topologies.js"
@@ -81,10 +82,10 @@ describe.concurrent("a lock that replicas have to confirm", () => {
       const { careful, careless, freeze, primary, thaw } = yield* setup
       yield* untilAcknowledged(primary)
       yield* freeze
-      const [error, took] = yield* timed(Effect.flip(Effect.scoped(careful.dlock.once("k"))))
+      const [error, took] = yield* timed(Effect.flip(Effect.scoped(careful.dlock.once("k", { ttl: longTtl }))))
       assert.deepInclude(error, { _tag: "BackendError", operation: "once", reason: "Unconfirmed" })
       atMost("replicas frozen: who asks is told", took, timeout + slack)
-      const [, free] = yield* timed(Effect.scoped(careless.dlock.lock("k")))
+      const [, free] = yield* timed(Effect.scoped(careless.dlock.lock("k", { ttl: longTtl })))
       atMost("replicas frozen: the next has it", free, slack)
       yield* untilOnlyFences(primary.url)
       yield* thaw

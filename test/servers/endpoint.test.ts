@@ -6,6 +6,7 @@ import * as path from "node:path"
 import { inject } from "vitest"
 import type { Service } from "../support/faults.js"
 import { atMost, nothingUnhandled, proxyTo, serve, slack, test, timed, until, untilWaiting } from "../support/faults.js"
+import { longTtl } from "../support/longTtl.js"
 import { needsLinux } from "../support/needs.js"
 import type { RedisServer } from "../support/redisServer.js"
 import { allKeys } from "../support/redisSpy.js"
@@ -20,9 +21,6 @@ const usedAgain = ({ dlock }: Pick<Service, "dlock">) => Effect.scoped(dlock.onc
 
 /** A pause before the driver connects again, the handshake, and a round trip. */
 const reconnect = 100 + slack
-
-/** Longer than a test, so no renewal can be what notifies a holder. */
-const longTtl = 30_000
 
 const setup = (replicaOptions = {}) =>
   Effect.gen(function*() {

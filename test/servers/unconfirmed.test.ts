@@ -3,6 +3,7 @@ import { assert, describe } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { Dlock } from "../../src/index.js"
 import { nothingUnhandled, serve, test } from "../support/faults.js"
+import { longTtl } from "../support/longTtl.js"
 import { waitFor } from "../support/redisSpy.js"
 import { ask, replicated } from "./topologies.js"
 
@@ -16,7 +17,7 @@ describe("a call that replicas do not confirm", () => {
         return client.wait(1, 100)
       }, 10_000))
     yield* confirmed
-    const options = { ttl: 3_000, replicas: { count: 1, timeout: 300 } }
+    const options = { ttl: longTtl, replicas: { count: 1, timeout: 300 } }
     const { dlock } = yield* serve(primary.url, options)
     const unconfirmed = <A, E, R>(call: Effect.Effect<A, E, R>, means: string) =>
       Effect.gen(function*() {

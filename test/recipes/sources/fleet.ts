@@ -5,6 +5,7 @@ import { Dlock, DlockPromise } from "effect-dlock"
 import type { SqlClient } from "effect/sql"
 import { randomUUID } from "node:crypto"
 import { inject } from "vitest"
+import { longTtl } from "../../support/longTtl.js"
 import { allKeys, withClient } from "../../support/redisSpy.js"
 import { until, untilFound } from "../../support/world.js"
 
@@ -21,8 +22,7 @@ const url = inject("redisUrl")
 /** A job notices a lost lease at its next renewal, after a third of this. */
 export const shortTtl = 3_000
 
-/** The default `ttl` outlasts any test, so that an expiry cannot stand in for a release. */
-export const makeFleet = (ttl = 600_000) => {
+export const makeFleet = (ttl = longTtl) => {
   const options = { url, prefix: randomUUID(), ttl }
   const lines: Array<string> = []
   const logged = TestEdition.loggedAsJson((line) => void lines.push(line))
