@@ -1,7 +1,7 @@
 /**
- * Everything that the core needs from Effect 4 beyond its public API. `assumptions.ts` checks once that each function
- * works, and says what happens otherwise. The edition for Effect 3 has `effect3/shim/effectInternals.ts` instead, and
- * HTTP has `http/effectInternals.ts`.
+ * Everything that the core needs from Effect 4 beyond its public API. `runtime/assumptions.ts` checks once that each
+ * function works, and says what happens otherwise. The edition for Effect 3 has `effect3/shim/effectInternals.ts`
+ * instead, and HTTP has `http/effectInternals.ts`.
  */
 import * as Cause from "effect/Cause"
 import type * as Context from "effect/Context"

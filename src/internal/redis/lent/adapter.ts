@@ -1,4 +1,4 @@
-/** Gives a caller's client the shape that driver.ts describes. */
+/** Gives a caller's client the shape that driver/driver.ts describes. */
 import { abandoned } from "../driver/driver.js"
 import type { Client, Endpoint, Handler, Stream } from "../driver/driver.js"
 

@@ -68,7 +68,7 @@ export class DatabaseCheck {
 
 /**
  * For ioredis, whose record of its database can miss a raw `SELECT`. That matters only if the record says 0, because
- * verification.ts selects any other database itself. If the server does not tell, the record is trusted.
+ * connection/verification.ts selects any other database itself. If the server does not tell, the record is trusted.
  */
 export class RecordedDatabaseCheck extends DatabaseCheck {
   constructor(client: Client, moveTo: MoveTo, private readonly recorded: number) {
@@ -86,7 +86,7 @@ export class RecordedDatabaseCheck extends DatabaseCheck {
   }
 
   protected override async find(prefix: string): Promise<Found> {
-    // verification.ts deals with a switch that the client has recorded.
+    // connection/verification.ts deals with a switch that the client has recorded.
     const saysZero = () => this.recorded === 0 && databaseOf(this.client) === 0
     if (!saysZero()) return this.echo(prefix).catch(() => "Unknown")
     const found = await super.find(prefix)

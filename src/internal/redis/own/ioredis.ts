@@ -26,7 +26,7 @@ const withoutTimeout = { commandTimeout: undefined }
  */
 const withoutHandoff = { maintNotifications: "disabled" } as const
 
-/** The detector of ioredis can end the process, so the library has its own: see failoverDetector.ts. */
+/** The detector of ioredis can end the process, so the library has its own: see sentinel/failoverDetector.ts. */
 const withoutDetector = { failoverDetector: false }
 
 /**
