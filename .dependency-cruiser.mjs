@@ -59,7 +59,7 @@ const rules = [
     to: { circular: true, viaOnly: { path: "^(src/internal|cli)/" } }
   },
   {
-    name: "ioredis-stays-in-the-driver",
+    name: "ioredis-stays-optional",
     comment: "ioredis is an optional peer.",
     from: { path: "^src/", pathNot: "^src/internal/redis/(driver|own)/" },
     to: { path: "node_modules/ioredis" }

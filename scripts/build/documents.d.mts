@@ -4,3 +4,4 @@ export declare const linked: (
   present: ReadonlyArray<string>,
   repository: string | undefined
 ) => string
+export declare const examples: Array<string>

@@ -107,7 +107,7 @@ const suite = ({ formats, major, peers }: Edition): void => {
   let tarball: string
   let full: string
   let bare: string
-  let first: string
+  let wholeProgram: string
 
   beforeAll(async () => {
     tarball = await pack(`./dist/effect${major}`)
@@ -118,16 +118,16 @@ const suite = ({ formats, major, peers }: Edition): void => {
     await npm(bare, tarball, `effect@${major}`, "redis@4", "@types/node@22")
     const readme = readmePrograms(server.url).find((code) => code.includes("Dlock.fanout"))!
       .replace(/sleep\("\d+ seconds"\)/, "sleep(10)")
-    first = write(
+    wholeProgram = write(
       full,
-      "first.js",
+      "wholeProgram.js",
       ts.transpile(readme, { module: ts.ModuleKind.ESNext, target: ts.ScriptTarget.ES2022 })
     )
   })
 
   for (const [name, bundler] of Object.entries(bundlers)) {
     it(`README's whole program takes its lock when bundled by ${name}`, async () => {
-      assert.include(await runBundled(bundler, first), "charging customer 42")
+      assert.include(await runBundled(bundler, wholeProgram), "charging customer 42")
     })
 
     it(`A project without ioredis can be bundled by ${name}, and only a layer that needs it says so`, async () => {
@@ -158,8 +158,8 @@ const suite = ({ formats, major, peers }: Edition): void => {
 
   it("An ES module bundle without `require` uses an installed ioredis, or else names the banner", async () => {
     const bundler = esbuild({ format: "esm" })
-    assert.include(await runBundled(bundler, first, full), "charging customer 42")
-    const error = await failure(runBundled(bundler, first))
+    assert.include(await runBundled(bundler, wholeProgram, full), "charging customer 42")
+    const error = await failure(runBundled(bundler, wholeProgram))
     assert.include(error, "effect-dlock: ioredis calls `require`, which this ES module bundle lacks")
   })
 

@@ -1,5 +1,6 @@
 import { assert, it } from "@effect/vitest"
-import { documents, examples } from "./document.js"
+import { examples } from "../../scripts/build/documents.mjs"
+import { documents } from "./document.js"
 
 it("The pages show each file of `examples` as npm run generate writes it", () => {
   const pages = documents.map(({ read }) => read())

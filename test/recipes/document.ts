@@ -5,11 +5,6 @@ import { generated } from "../support/generated.js"
 
 const root = new URL("../../", import.meta.url)
 
-/** The examples, as the pages name them. */
-export const examples = fs.readdirSync(new URL("examples", root))
-  .filter((file) => file.endsWith(".ts"))
-  .map((file) => `examples/${file}`)
-
 const show = (example: string): string =>
   `[${example}](../${example})\n\n\`\`\`ts\n${fs.readFileSync(new URL(example, root), "utf8")}\`\`\``
 

@@ -3,14 +3,14 @@ import * as TestEdition from "#test-edition"
 import { PgliteClient } from "@effect/sql-pglite"
 import { assert, describe, it, layer } from "@effect/vitest"
 import type { Scope } from "effect"
-import { Cause, Deferred, Effect, Exit, Fiber, Layer, Stream } from "effect"
+import { Deferred, Effect, Fiber, Layer, Stream } from "effect"
 import { Dlock, DlockPromise } from "effect-dlock"
 import { SqlClient } from "effect/sql"
 import { TestClock } from "effect/testing"
 import { Redis } from "ioredis"
 import { randomUUID } from "node:crypto"
 import { once } from "node:events"
-import { expect, inject, onTestFinished, vi } from "vitest"
+import { expect, inject, vi } from "vitest"
 import { bothLocks } from "../../examples/bothLocks.js"
 import { Catalog, product, update } from "../../examples/cache.js"
 import { page } from "../../examples/cacheGroup.js"
@@ -32,6 +32,7 @@ import { geocode } from "../../examples/upstream.js"
 import { onPayment, Orders } from "../../examples/webhook.js"
 import { longTtl } from "../support/longTtl.js"
 import { isFree, until, untilFree } from "../support/world.js"
+import { failureOf, spyOnErrors } from "./support.js"
 
 const { andThen, as, forkChild, gen, provide, provideService, succeed, suspend, sync } = Effect
 
@@ -54,9 +55,6 @@ const ownRedis = () => Dlock.layerRedis({ url, prefix: randomUUID(), ttl: longTt
 const onRedis = (name: string, body: (log: () => string) => Call) => it.live(name, () => withLog(ownRedis(), body))
 const inMemory = (name: string, body: (log: () => string) => Call) =>
   it.effect(name, () => withLog(Dlock.layerMemory, body))
-
-const failureOf = <A, E, R>(call: Effect.Effect<A, E, R>) =>
-  Effect.map(Effect.exit(call), (exit) => Exit.isFailure(exit) ? Cause.pretty(exit.cause) : "")
 
 /** Starts a recipe, and returns once it is in a step that waits for `resume`, and then throws. */
 const startStuck = <R = never>(recipe: (step: Step) => Call<R>) =>
@@ -275,11 +273,6 @@ layer(PgliteClient.layer(), { excludeTestServices: true, timeout: "2 minutes" })
 describe("promises", () => {
   const makeLocks = () => DlockPromise.make({ url, prefix: randomUUID(), ttl: longTtl })
   const fail = () => Promise.reject(new Error("out of order"))
-  const spyOnErrors = () => {
-    const errors = vi.spyOn(console, "error").mockImplementation(() => {})
-    onTestFinished(() => errors.mockRestore())
-    return () => errors.mock.calls.join()
-  }
 
   it("bothLocks: the new lock is released if the old lock or the job throws", async () => {
     await using locks = makeLocks()
@@ -295,14 +288,14 @@ describe("promises", () => {
   })
 
   it("promiseCache: a load that throws after its caller has timed out is logged", async () => {
-    const log = spyOnErrors()
+    const errors = spyOnErrors()
     await using locks = DlockPromise.make(Dlock.layerMemory)
     const load = (): Promise<never> => asked.then(fail, fail)
     const asked: Promise<unknown> = Promise.resolve().then(() =>
       cachedCatalog(locks, { load, save: fail }).product("a")
     )
     await expect(asked).rejects.toMatchObject({ name: "TimeoutError" })
-    await expect.poll(log).toContain("out of order")
+    await expect.poll(() => errors.join()).toContain("out of order")
   })
 
   it("promiseCache: a save that throws after its commit still forgets the old price", async () => {
@@ -315,7 +308,7 @@ describe("promises", () => {
   })
 
   it("promiseCron: a job starts again after a lost lock, and is stopped and reported at a shutdown", async () => {
-    const log = spyOnErrors()
+    const errors = spyOnErrors()
     await using locks = makeLocks()
     let runs = 0
     const tick = onTick(locks, "report", async (signal) => {
@@ -327,6 +320,6 @@ describe("promises", () => {
     await locks.forceRelease("report")
     await vi.waitUntil(() => runs === 2, 20_000)
     await Promise.all([locks.close(), tick])
-    assert.include(log(), "report failed")
+    assert.include(errors.join(), "report failed")
   })
 })

@@ -9,11 +9,12 @@ import { expect, inject, it, onTestFinished, vi } from "vitest"
 import { streamWithPermit } from "../../examples/promiseStream.js"
 import { longTtl } from "../support/longTtl.js"
 import { waitFor } from "../support/redisSpy.js"
+import { spyOnErrors } from "./support.js"
 
 const start = async () => {
   const locks = DlockPromise.make({ url: inject("redisUrl"), prefix: randomUUID(), ttl: longTtl })
   const semaphore = locks.semaphore("streams", { permits: 1 })
-  const logged = vi.spyOn(console, "error").mockImplementation(() => {})
+  const logged = spyOnErrors()
   const sources: Array<PassThrough> = []
   const responses: Array<ServerResponse> = []
   const handlers: Array<Promise<void>> = []
@@ -32,7 +33,6 @@ const start = async () => {
   onTestFinished(async () => {
     server.close().closeAllConnections()
     await locks.close()
-    logged.mockRestore()
   })
   const get = (signal: AbortSignal | null = null) => fetch(url, { signal })
   const waiting = (count: number) =>
@@ -43,7 +43,7 @@ const start = async () => {
     const next = await get()
     sources.at(-1)!.end("last")
     expect(await next.text()).toBe("first last")
-    return logged.mock.calls.filter(([line]) => line === "The stream failed").map(([, error]): unknown => error)
+    return logged.filter(([line]) => line === "The stream failed").map(([, error]): unknown => error)
   }
   return { get, locks, open, recover, responses, semaphore, sources, waiting }
 }

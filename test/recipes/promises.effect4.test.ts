@@ -15,6 +15,7 @@ import { longTtl } from "../support/longTtl.js"
 import { redis } from "../support/redisServer.js"
 import { spawnWorker } from "../support/workers.js"
 import { isFree, untilWaiting } from "../support/world.js"
+import { spyOnErrors } from "./support.js"
 
 const threeReplicas = () => {
   const options = { url: inject("redisUrl"), prefix: randomUUID(), ttl: longTtl }
@@ -23,12 +24,6 @@ const threeReplicas = () => {
     await Promise.all(replicas.map((locks) => locks.close()))
   })
   return replicas
-}
-
-const spyOnErrors = () => {
-  const errors = vi.spyOn(console, "error").mockImplementation(() => {})
-  onTestFinished(() => errors.mockRestore())
-  return errors.mock.calls
 }
 
 describe("the cron job for promises", () => {

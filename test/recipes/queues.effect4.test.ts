@@ -18,6 +18,7 @@ import { lead } from "../../examples/promiseLeader.js"
 import { DelayedError, Queue, Worker } from "../clients/packages/bullmq.js"
 import { longTtl } from "../support/longTtl.js"
 import { startRedis } from "../support/redisServer.js"
+import { spyOnErrors } from "./support.js"
 
 const url = inject("redisUrl")
 const connection = { url }
@@ -177,14 +178,13 @@ it("The hand-over for promises stops a step that hangs, with a ticket and in a r
 
 it("The hand-over for promises keeps the error of a step that throws after its lock was lost", async () => {
   const { locks, name } = makeQueue()
-  const logged = vi.spyOn(console, "error").mockImplementation(() => {})
-  onTestFinished(() => logged.mockRestore())
+  const logged = spyOnErrors()
   const app = closing(withPromises(Dlock.layerRedis({ url, prefix: name }), async (_, signal) => {
     await Promise.all([once(signal, "abort"), locks.forceRelease("order:1")])
     throw new RangeError("down")
   }))
   await expect(app.complete(await app.accept("1"))).rejects.toThrow(RangeError)
-  expect(logged).toHaveBeenCalledWith(expect.any(DlockPromise.LockLostError))
+  expect(logged).toContainEqual([expect.any(DlockPromise.LockLostError)])
 })
 
 it("The refusal of a good ticket names `graceAfterRestart`, and has no further fields", async () => {
@@ -205,8 +205,7 @@ it("The refusal of a good ticket names `graceAfterRestart`, and has no further f
 describe("the leader for promises", () => {
   const makeFleet = () => {
     const queue = makeQueue()
-    const errors = vi.spyOn(console, "error").mockImplementation(() => {})
-    onTestFinished(() => errors.mockRestore())
+    const errors = spyOnErrors()
     const handle = vi.fn(async (_replica: string) => {})
     const makeWorker = vi.fn((replica: string) =>
       new Worker<string>(queue.name, () => handle(replica), { connection, autorun: false })
@@ -247,7 +246,7 @@ describe("the leader for promises", () => {
     start("a")
     await untilCompleted(1)
     expect(close).toHaveBeenCalledOnce()
-    assert.deepStrictEqual(errors.mock.calls, [["The leader of \"leader\" failed", error]])
+    assert.deepStrictEqual(errors, [["The leader of \"leader\" failed", error]])
   })
 
   it("A consumer that stops by itself and then fails to close is reported twice, and replaced", async () => {
@@ -259,7 +258,7 @@ describe("the leader for promises", () => {
     await add("")
     start("a")
     await untilCompleted(1)
-    assert.deepStrictEqual(errors.mock.calls.map(([, error]) => String(error)), [
+    assert.deepStrictEqual(errors.map(([, error]) => String(error)), [
       "Error: stuck",
       "Error: The consumer has stopped by itself"
     ])
@@ -274,7 +273,7 @@ describe("the leader for promises", () => {
     await until(() => handle.mock.calls.length === 1)
     await leader.stop()
     assert.strictEqual((await locks.inspect("leader")).used, 0)
-    expect(errors.mock.calls).toEqual([[
+    expect(errors).toEqual([[
       expect.stringContaining("did not close"),
       new Error("Still busy after 100 ms")
     ]])
@@ -311,7 +310,7 @@ describe("the leader for promises", () => {
     await untilCompleted(2)
     assert.strictEqual(waiting, 1)
     assert.deepStrictEqual(handle.mock.calls.flat(), ["a", "b"])
-    assert.deepStrictEqual(errors.mock.calls, [])
+    assert.deepStrictEqual(errors, [])
   })
 })
 

@@ -1,4 +1,4 @@
-/** The programs of `examples` as processes, each with a Redis of its own that loses a lock or goes down. */
+/** The programs of `examples` as processes, each with a Redis of its own, when their work, a lock or Redis fails. */
 import { DlockPromise } from "effect-dlock"
 import { Redis } from "ioredis"
 import { once } from "node:events"
@@ -170,3 +170,19 @@ describe.concurrent("examples/server.ts", () => {
     })
   })
 })
+
+it.for(["express", "fastify"])(
+  "examples/%s.ts logs a failed charge, answers 503 for a busy key, and serves the retry",
+  { timeout: 90_000 },
+  async (name, context) => {
+    const { charge, locks, payments, untilLogged } = await startServer(name, context)
+    let charges = 0
+    payments.on("request", (_, response) => response.writeHead(++charges === 1 ? 502 : 200).end("{}"))
+    const status = async () => Number.parseInt(await charge())
+    expect(await status()).toBe(500)
+    await untilLogged("The payment service answered 502")
+    expect(await locks.withLock("customer:7", status)).toBe(503)
+    expect(await status()).toBe(200)
+    expect(charges).toBe(2)
+  }
+)

@@ -1,6 +1,6 @@
 /** Hosts that share a prefix in Redis, and the means to stop them in the middle of a recipe. */
 import * as TestEdition from "#test-edition"
-import { Cause, Context, Deferred, Effect, Exit, Layer, Scope } from "effect"
+import { Context, Deferred, Effect, Exit, Layer, Scope } from "effect"
 import { Dlock, DlockPromise } from "effect-dlock"
 import type { SqlClient } from "effect/sql"
 import { randomUUID } from "node:crypto"
@@ -65,9 +65,6 @@ export const makeGate = Effect.gen(function*() {
   const step = Effect.suspend(() => ++counts.runs === 1 ? wait : Effect.void)
   return { counts, open, reached: until(() => counts.runs > 0), step }
 })
-
-export const failureOf = <A, E, R>(call: Effect.Effect<A, E, R>) =>
-  Effect.map(Effect.exit(call), (exit) => Exit.isFailure(exit) ? Cause.pretty(exit.cause) : "")
 
 /** The first column of a query's result. */
 export const column = <E>(query: Effect.Effect<ReadonlyArray<object>, E>) =>

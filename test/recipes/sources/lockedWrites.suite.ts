@@ -6,8 +6,9 @@ import { SqlClient } from "effect/sql"
 import { Database, layerMigrations } from "../../../examples/migrations.js"
 import { balance, deposit } from "../../../examples/transactions.js"
 import { isFree, untilWaiting } from "../../support/world.js"
+import { failureOf } from "../support.js"
 import type { Test } from "./fleet.js"
-import { column, failureOf, makeFleet, makeGate } from "./fleet.js"
+import { column, makeFleet, makeGate } from "./fleet.js"
 
 const { andThen, gen, map, orDie, provideService, tap } = Effect
 

@@ -9,8 +9,9 @@ import { page } from "../../../examples/cacheGroup.js"
 import { cachedCatalog } from "../../../examples/promiseCache.js"
 import { onPayment, Orders } from "../../../examples/webhook.js"
 import { untilFollowers, untilFound } from "../../support/world.js"
+import { failureOf } from "../support.js"
 import type { Test } from "./fleet.js"
-import { column, failureOf, makeFleet, makeGate, shortTtl } from "./fleet.js"
+import { column, makeFleet, makeGate, shortTtl } from "./fleet.js"
 
 const { andThen, forkChild, gen, map, orDie, promise, provideService, runPromise, sync, tap } = Effect
 

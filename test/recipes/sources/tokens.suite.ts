@@ -6,9 +6,10 @@ import type { SqlClient } from "effect/sql"
 import { vi } from "vitest"
 import { accessToken, OAuth, RefreshFailed } from "../../../examples/oauthToken.js"
 import { accessToken as promisedToken } from "../../../examples/promiseToken.js"
-import { hasEnded, until, untilFollowers } from "../../support/world.js"
+import { hasEnded, until, untilFollowers, untilFound } from "../../support/world.js"
+import { failureOf } from "../support.js"
 import type { Test } from "./fleet.js"
-import { column, failureOf, makeFleet, makeGate, shortTtl } from "./fleet.js"
+import { column, makeFleet, makeGate, shortTtl } from "./fleet.js"
 import { startOAuthServer } from "./oauthServer.js"
 
 const { andThen, forkChild, gen, map, orDie, promise, provideService, tap } = Effect
@@ -68,6 +69,28 @@ export const tokens = (test: Test) => {
     assert.isTrue(yield* accepts(yield* backlog(hosts.map(({ run }) => run(ask(rejected))))))
     assert.deepStrictEqual(statuses, [200, 200])
   })
+
+  test(
+    "With promises and `linger`, a refresh outlasts its only caller, and the next caller gets its token",
+    function*(sql) {
+      const [locks, gate] = [yield* makeFleet().startPromises, yield* makeGate]
+      const { accepts, oauth, statuses } = yield* makeAccount(sql, gate.step)
+      const refresh = oauth.loadRefreshToken("a").pipe(
+        Effect.flatMap(oauth.exchange),
+        tap(({ refreshToken }) => oauth.saveRefreshToken("a", refreshToken)),
+        map(({ accessToken }) => accessToken)
+      )
+      const ask = promise((signal) =>
+        locks.fanout("oauth:a", () => Effect.runPromise(refresh), { keep: "1 hour", linger: "1 hour", signal })
+      )
+      const caller = yield* tap(forkChild(ask), gate.reached)
+      yield* andThen(Fiber.interrupt(caller), gate.open)
+      yield* untilFound(promise(() => locks.list()[Symbol.asyncIterator]().next()), ({ done }) => done === true)
+      assert.isTrue(yield* accepts(yield* ask))
+      assert.deepStrictEqual(statuses, [200])
+      assert.isTrue(yield* accepts(yield* refresh), "the saved refresh token works")
+    }
+  )
 
   test("oauthToken: the log says why the provider refused", function*(sql) {
     const { log, start } = makeFleet()

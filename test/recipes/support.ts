@@ -1,0 +1,14 @@
+/** Lets a test see how a recipe has failed. */
+import { Cause, Effect, Exit } from "effect"
+import { onTestFinished, vi } from "vitest"
+
+/** The text of the call's failure, or "" if it succeeds. */
+export const failureOf = <A, E, R>(call: Effect.Effect<A, E, R>) =>
+  Effect.map(Effect.exit(call), (exit) => Exit.isFailure(exit) ? Cause.pretty(exit.cause) : "")
+
+/** Collects the arguments of each `console.error` until the test ends. */
+export const spyOnErrors = () => {
+  const errors = vi.spyOn(console, "error").mockImplementation(() => {})
+  onTestFinished(() => errors.mockRestore())
+  return errors.mock.calls
+}
