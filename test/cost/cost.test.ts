@@ -326,9 +326,9 @@ describe("ten thousand held locks", () => {
 
         holder.send("report")
         const { report }: { report: HolderReport } = await holder.next(({ type }) => type === "report", 60_000)
-        // The benchmark measures the heap per lock, because it varies too much during renewals.
-        assert.isAtMost(report.fibers, 2)
-        assert.isAtMost(report.timers, 1)
+        // All leases share one timer, and all commands another. Each timer has a fiber, and so has the subscriber.
+        assert.isAtMost(report.timers, 2)
+        assert.isAtMost(report.fibers, 3)
       } finally {
         await holder.kill()
       }
