@@ -25,36 +25,6 @@ for (const modules of ["node_modules", "effect3/node_modules"]) {
   fs.symlinkSync(path.join(root, modules), path.join(checkout, modules))
 }
 
-/** The modules of `src/internal` that the release's tests import, and that have moved since. */
-const moved: Readonly<Record<string, string>> = {
-  "api/holds": "api/holds/holds",
-  "api/sharedJob": "api/holds/sharedJob",
-  "api/fanout": "api/fanout/fanout",
-  "redis/connection/messages": "redis/pubsub/messages",
-  "redis/connection/replacementMachine": "redis/lent/replacementMachine",
-  "redis/connection/server": "redis/driver/server",
-  "redis/connection/subscriber": "redis/pubsub/subscriber",
-  "redis/driver/address": "redis/address/address",
-  "redis/driver/ioredis": "redis/own/ioredis",
-  "redis/driver/leadsTo": "redis/sentinel/leadsTo",
-  "redis/driver/lentIoredis": "redis/lent/lentIoredis",
-  "redis/driver/otherClients": "redis/lent/otherClients",
-  "redis/driver/sentinelMachine": "redis/sentinel/sentinelMachine",
-  "runtime/effectInternals": "effectInternals",
-  "runtime/helpers": "runtime/fibers",
-  "runtime/tokens": "util/tokens"
-}
-for (const name of fs.readdirSync(path.join(checkout, "test"), { recursive: true, encoding: "utf8" })) {
-  if (!name.endsWith(".ts")) continue
-  const file = path.join(checkout, "test", name)
-  const text = fs.readFileSync(file, "utf8")
-  fs.writeFileSync(file, text.replaceAll(/(?<=src\/internal\/)[\w/]+(?=\.js)/g, (module) => moved[module] ?? module))
-}
-
-// The release expects `fanout` to refuse a hidden property. docs/upgrading.md names this correction.
-const sharing = path.join(checkout, "test/fanout/sharing.suite.ts")
-fs.writeFileSync(sharing, fs.readFileSync(sharing, "utf8").replace(/^.*symbols or not enumerable.*\n/m, ""))
-
 const publicApi = ["test/dlock/", "test/fanout/", "test/http/", "test/promise/", "isolated"]
 const editions = {
   4: ["node_modules/vitest/vitest.mjs", "run"],
