@@ -4,11 +4,12 @@ import { slotOf } from "../../src/internal/redis/slots.js"
 import { ask, clustered, moveSlots } from "../servers/topologies.js"
 import type { RedisServer } from "../support/redisServer.js"
 import { waitFor } from "../support/redisSpy.js"
+import { movable } from "./movingNodes.js"
 import { processFaults } from "./processFaults.js"
 import type { ServerFault } from "./serverFaults.js"
 import { serverFaults } from "./serverFaults.js"
 import type { Topology } from "./topology.js"
-import { addressOf, durable, natMapOf, proxyTo, rights as common, user } from "./topology.js"
+import { durable, rights as common } from "./topology.js"
 import { aWhile, forgetting } from "./world.js"
 
 const rights = [...common, "+cluster|slots"]
@@ -32,13 +33,14 @@ const ownersBy = (node: RedisServer): Promise<string> =>
 const start: Topology["start"] = Effect.gen(function*() {
   const servers = yield* clustered({ args: [...durable(rights), "--cluster-replica-no-failover", "yes"] })
   const [primaries, replicas] = [[...servers.primaries], [...servers.replicas]]
-  const all = [...primaries, ...replicas]
+  const { announced, move, network } = yield* movable([...primaries, ...replicas], rights)
 
   /** Waits until all nodes agree on the roles and the slots, and the replicas are in sync. */
   const untilWell = Effect.gen(function*() {
+    const all = [...primaries, ...replicas]
     for (const node of all) {
-      for (const { port } of primaries) yield* until(node, "CLUSTER NODES", hasRole(port, "master"))
-      for (const { port } of replicas) yield* until(node, "CLUSTER NODES", hasRole(port, "slave"))
+      for (const one of primaries) yield* until(node, "CLUSTER NODES", hasRole(announced(one), "master"))
+      for (const one of replicas) yield* until(node, "CLUSTER NODES", hasRole(announced(one), "slave"))
       yield* until(node, "CLUSTER INFO", /cluster_state:ok/)
     }
     // If a replica is promoted before it has heard of its primary's new slot, that slot has no owner for good.
@@ -73,22 +75,26 @@ const start: Topology["start"] = Effect.gen(function*() {
       yield* moveSlots(from, random.pick(primaries.filter((to) => to !== from)), slots)
     })
 
+  const moved: ServerFault = (world, primary) =>
+    Effect.gen(function*() {
+      const shard = primaries.indexOf(primary)
+      const nodes = world.random.chance(0.25) ? replicas : primaries
+      nodes[shard] = yield* move(world, nodes[shard]!)
+    })
+
   const faults: Record<string, ServerFault> = {
     ...serverFaults,
     "Cluster: replaces a killed primary": replaced,
-    // These two lose no data, so the judge excuses nothing.
+    // These lose no data, so the judge excuses nothing.
     "Cluster: planned failover": (_, primary) => promote(primary),
-    "Cluster: slots move": resharded
+    "Cluster: slots move": resharded,
+    "Cluster: a node returns at a new address, and a stranger has the old one": moved
   }
 
   return {
     primaries: () => primaries,
     rights,
-    network: Effect.map(Effect.forEach(all, proxyTo), (toRedis) => ({
-      toRedis,
-      toSentinels: [],
-      options: { cluster: { ...user, nodes: toRedis.map(addressOf), natMap: natMapOf(all, toRedis) } }
-    })),
+    network,
     serverFaults: Object.fromEntries(
       Object.entries(faults).map(([kind, fault]): [string, ServerFault] => [
         kind,

@@ -1,6 +1,7 @@
 /**
- * `npm run soak -- --minutes 30 [--topology single|sentinel|cluster] [--release 4.2.0] [--seed 1] [--processes 4]
- * [--report FILE]`: runs one-minute rounds, each with its own servers. `CLIENT` puts all processes on one client.
+ * `npm run soak -- --minutes 30 [--topology single|sentinel|cluster] [--release 4.2.0] [--beside 4.6.0] [--seed 1]
+ * [--processes 4] [--report FILE]`: runs one-minute rounds, each with its own servers. `CLIENT` puts all processes on
+ * one client.
  */
 import * as Effect from "effect/Effect"
 import { writeFileSync } from "node:fs"
@@ -16,6 +17,7 @@ const { values } = parseArgs({
     minutes: { type: "string", default: "1" },
     topology: { type: "string", default: "single" },
     release: { type: "string" },
+    beside: { type: "string" },
     seed: { type: "string", default: String(Math.floor(1_000_000 * Math.random())) },
     processes: { type: "string", default: "4" },
     report: { type: "string" }
@@ -26,17 +28,22 @@ const roundMillis = 60_000
 
 const isTopology = (name: string): name is keyof typeof topologies => Object.hasOwn(topologies, name)
 
+const releaseNamed = (name: string | undefined) => {
+  const release = releases.find((one) => one === name)
+  if (release !== name) {
+    console.error(`There is no release "${name}". Use one of: ${releases.join(", ")}.`)
+    process.exit(2)
+  }
+  return release
+}
+
 const main = async () => {
   const { topology } = values
   if (!isTopology(topology)) {
     console.error(`There is no topology "${topology}". Use one of: ${Object.keys(topologies).join(", ")}.`)
     process.exit(2)
   }
-  const release = releases.find((one) => one === values.release)
-  if (release !== values.release) {
-    console.error(`There is no release "${values.release}". Use one of: ${releases.join(", ")}.`)
-    process.exit(2)
-  }
+  const [release, beside] = [releaseNamed(values.release), releaseNamed(values.beside)]
   const { CLIENT } = process.env
   const clients = CLIENT === undefined ? undefined : [CLIENT]
   // Each process is told its client when it starts.
@@ -52,7 +59,7 @@ const main = async () => {
   while (performance.now() < endsAt) {
     const millis = Math.max(10_000, Math.min(roundMillis, endsAt - performance.now()))
     const roundSeed = seed + rounds.length + broken
-    const options = { topology, clients, release, seed: roundSeed, millis, processes }
+    const options = { topology, clients, release, beside, seed: roundSeed, millis, processes }
     const round = await Effect.runPromise(runRound(options)).catch((error: unknown) => {
       console.error(`The round with seed ${roundSeed} broke off:`, error)
     })

@@ -13,6 +13,8 @@ export interface Program {
   readonly client: string
   /** The worker creates the client itself, and lends it to the library. */
   readonly isLent: boolean
+  /** Where a stranger answers the other processes, this one is refused. */
+  readonly avoidsStrangers: boolean
   readonly file: URL
   readonly env: Readonly<Record<string, string>>
 }
@@ -55,7 +57,8 @@ export const programFor = (client: string, release?: Release): Effect.Effect<Pro
     Effect.promise(async (): Promise<Program> => {
       fs.writeFileSync(new URL("package.json", folder), JSON.stringify({ type: "module" }))
       const plugins = [packagesOf(client), ...release === undefined ? [] : [libraryOf(release)]]
-      await bundle(new URL("../faults/worker.ts", import.meta.url), folder, undefined, ...plugins)
+      const edition = release === undefined ? undefined : "4"
+      await bundle(new URL("../faults/worker.ts", import.meta.url), folder, edition, ...plugins)
       const env = client in ioredis ? {} : { CLIENT: client }
-      return { client, isLent: client in lent, file: new URL("worker.js", folder), env }
+      return { client, isLent: client in lent, avoidsStrangers: false, file: new URL("worker.js", folder), env }
     }))

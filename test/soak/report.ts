@@ -17,6 +17,9 @@ const merged = (
 const table = (head: ReadonlyArray<string>, rows: ReadonlyArray<ReadonlyArray<string | number>>): string =>
   [head, head.map(() => "---"), ...rows].map((row) => `| ${row.join(" | ")} |`).join("\n")
 
+const versionsOf = ({ beside, release }: Pick<Round, "beside" | "release"> = {}): string =>
+  `${release ?? "the sources"}${beside === undefined ? "" : ` beside ${beside}`}`
+
 export const report = (rounds: ReadonlyArray<Round>, seed: number, seconds: number): string => {
   const violations = rounds.flatMap((round) => round.violations.map((what) => `- seed ${round.seed}: ${what}`))
   const faults = rounds.flatMap((round) => round.faults)
@@ -30,7 +33,7 @@ export const report = (rounds: ReadonlyArray<Round>, seed: number, seconds: numb
   return [
     "# Soak",
     `${violations.length} violations in ${rounds.length} rounds, ${(seconds / 60).toFixed(1)} minutes. Seed ${seed}, ` +
-    `${rounds[0]?.processes ?? 0} processes at a time, topology ${rounds[0]?.topology}.`,
+    `${rounds[0]?.processes ?? 0} processes at a time, topology ${rounds[0]?.topology}, ${versionsOf(rounds[0])}.`,
     ...(violations.length === 0 ? [] : [violations.join("\n")]),
     table(["what", "how many"], [...merged(rounds.map(({ counts }) => counts), add), ["faults", faults.length]]),
     table(

@@ -26,6 +26,8 @@ export interface RoundOptions {
   readonly clients?: ReadonlyArray<string> | undefined
   /** The release that the processes run, in its edition for Effect 4. By default they run the sources. */
   readonly release?: Release | undefined
+  /** The release that every other process runs instead, also on Effect 4. */
+  readonly beside?: Release | undefined
   readonly seed: number
   readonly millis: number
   readonly processes: number
@@ -78,14 +80,23 @@ const isEnough = ({ faults, processes }: World, enough: Enough | undefined): boo
     successes.filter(({ type }) => type === "answered").length > enough.answers
 }
 
+/** The program of each process. */
+const programsOf = (clients: ReadonlyArray<string>, { beside, processes, release, seed }: RoundOptions) =>
+  Effect.gen(function*() {
+    const usual = yield* Effect.forEach(clients, (client) => programFor(client, release))
+    const others = beside === undefined ? usual : yield* Effect.forEach(clients, (client) =>
+      // Releases up to 4.6.0 trust strangers, which would hide whether the versions work together.
+      Effect.map(programFor(client, beside), (program) => ({ ...program, avoidsStrangers: true })))
+    // The versions change places with each seed. Otherwise each would always get the same clients.
+    return Array.from({ length: processes }, (_, i) => ((i + seed) % 2 === 0 ? usual : others)[i % clients.length]!)
+  })
+
 export const runRound = (options: RoundOptions): Effect.Effect<Round> =>
   Effect.scoped(Effect.gen(function*() {
     const topology = topologies[options.topology]
-    const { clients = topology.clients } = options
     const servers = yield* topology.start
-    const programs = yield* Effect.forEach(clients, (client) => programFor(client, options.release))
-    const inTurn = Array.from({ length: options.processes }, (_, i) => programs[i % programs.length]!)
-    const world = yield* make(Random.make(options.seed), servers, inTurn)
+    const programs = yield* programsOf(options.clients ?? topology.clients, options)
+    const world = yield* make(Random.make(options.seed), servers, programs)
     yield* injectFaults(world, options.millis, () => isEnough(world, options.enough))
     const healedAt = monotonicMicros()
     yield* untilAllHaveAll(world, healedAt)

@@ -125,14 +125,15 @@ const start: Topology["start"] = Effect.gen(function*() {
   return {
     primaries: () => [primary],
     rights,
-    network: Effect.gen(function*() {
-      const toRedis = yield* Effect.forEach(all, proxyTo)
-      const toSentinels = yield* Effect.forEach(addresses, ({ entrance }) => proxyTo(entrance))
-      const natMap = natMapOf([...all, ...addresses], [...toRedis, ...toSentinels])
-      const configured = inUse.map((address) => toSentinels[addresses.indexOf(address)]!)
-      const sentinel = { ...user, name, sentinels: configured.map(addressOf), natMap }
-      return { toRedis, toSentinels, options: { sentinel } }
-    }),
+    network: () =>
+      Effect.gen(function*() {
+        const toRedis = yield* Effect.forEach(all, proxyTo)
+        const toSentinels = yield* Effect.forEach(addresses, ({ entrance }) => proxyTo(entrance))
+        const natMap = natMapOf([...all, ...addresses], [...toRedis, ...toSentinels])
+        const configured = inUse.map((address) => toSentinels[addresses.indexOf(address)]!)
+        const sentinel = { ...user, name, sentinels: configured.map(addressOf), natMap }
+        return { toRedis, toSentinels, options: { sentinel } }
+      }),
     serverFaults: {
       ...serverFaults,
       ...unshardedFaults,

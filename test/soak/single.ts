@@ -37,14 +37,15 @@ const start: Topology["start"] = Effect.gen(function*() {
   return {
     primaries: () => [primary],
     rights,
-    network: Effect.gen(function*() {
-      const proxy = yield* proxyTo(primary)
-      // A failover may have ended while the proxy started.
-      proxy.retarget(primary.port)
-      proxies.push(proxy)
-      const url = proxy.url.replace("//", `//${user.username}:${user.password}@`)
-      return { toRedis: [proxy], toSentinels: [], options: { url } }
-    }),
+    network: () =>
+      Effect.gen(function*() {
+        const proxy = yield* proxyTo(primary)
+        // A failover may have ended while the proxy started.
+        proxy.retarget(primary.port)
+        proxies.push(proxy)
+        const url = proxy.url.replace("//", `//${user.username}:${user.password}@`)
+        return { toRedis: [proxy], toSentinels: [], options: { url } }
+      }),
     serverFaults: { ...serverFaults, ...unshardedFaults, "Redis: failover to a replica that lags": failover },
     processFaults
   }

@@ -5,6 +5,7 @@ import type { Proxy } from "../support/proxy.js"
 import { startProxy } from "../support/proxy.js"
 import type { RedisServer } from "../support/redisServer.js"
 import type { ProcessFault } from "./processFaults.js"
+import type { Program } from "./programs.js"
 import type { ServerFault } from "./serverFaults.js"
 
 export interface Topology {
@@ -19,7 +20,7 @@ export interface Servers {
   /** The ACL rules of the application. */
   readonly rights: ReadonlyArray<string>
   /** Makes the network of one more process. */
-  readonly network: Effect.Effect<Network, never, Scope.Scope>
+  readonly network: (program: Program) => Effect.Effect<Network, never, Scope.Scope>
   readonly serverFaults: { readonly [kind: string]: ServerFault }
   readonly processFaults: { readonly [kind: string]: ProcessFault }
 }

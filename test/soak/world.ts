@@ -49,7 +49,7 @@ export const aWhile = ({ random }: World): Effect.Effect<void> =>
 /** A process that contends until it is told to stop. */
 export const start = (world: World, name: string, program: Program): Effect.Effect<Process, never, Scope.Scope> =>
   Effect.gen(function*() {
-    const network = yield* world.servers.network
+    const network = yield* world.servers.network(program)
     const options = { ...network.options, key, ttl, commandTimeout, count: 4, jobMillis: 30, sizes, cold: true }
     const args = ["all", JSON.stringify({ ...options, isLent: program.isLent })]
     const worker = yield* Effect.acquireRelease(
