@@ -86,6 +86,10 @@ export const socketReadMillis = 5
 export const clusterRetryMillis = 50
 /** The longest interval between two `CLUSTER SLOTS` queries while a server is down. */
 export const clusterRetryMillisMax = 500
+/** After this long without a map of the cluster, the configured addresses are asked too (R69, cluster membership). */
+export const askSeedsAfterMillis = 1_000
+/** After this long, any cluster at those addresses counts. It is far longer than a stall or a failover. */
+export const startAfreshAfterMillis = 30_000
 
 // ------------------------------------------------------------------------------------------------------------- quorums
 

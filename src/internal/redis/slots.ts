@@ -40,6 +40,8 @@ export interface Topology {
   readonly owners: ReadonlyArray<string | undefined>
   /** All servers, by name. */
   readonly addresses: ReadonlyMap<string, Address>
+  /** The node IDs of all servers, as far as the reply has them. */
+  readonly ids: ReadonlySet<string>
 }
 
 /**
@@ -51,11 +53,13 @@ export const readTopology = (reply: unknown, queriedHost: string, natMap?: NatMa
   if (!Array.isArray(reply)) return undefined
   const owners = Array<string | undefined>(slotsCount).fill(undefined)
   const addresses = new Map<string, Address>()
+  const ids = new Set<string>()
   for (const range of reply) {
     if (!Array.isArray(range)) return undefined
     const [from, to, ...servers] = range
     const names = servers.map((server: unknown) => {
-      const [host, port] = Array.isArray(server) ? server : []
+      const [host, port, id] = Array.isArray(server) ? server : []
+      if (typeof id === "string" && id !== "") ids.add(id)
       if (host === "?") return undefined
       const announced = { host: typeof host === "string" && host !== "" ? host : queriedHost, port: Number(port) }
       const address = translate(announced, natMap)
@@ -65,5 +69,5 @@ export const readTopology = (reply: unknown, queriedHost: string, natMap?: NatMa
     })
     owners.fill(names[0], Number(from), Number(to) + 1)
   }
-  return { owners, addresses }
+  return { owners, addresses, ids }
 }

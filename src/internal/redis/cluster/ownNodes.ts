@@ -4,18 +4,16 @@ import * as Exit from "effect/Exit"
 import * as Latch from "effect/Latch"
 import * as Scope from "effect/Scope"
 import { BackendError } from "../../../DlockError.js"
+import { logWarning } from "../../diagnostics/log.js"
 import { monotonic } from "../../engine/clock.js"
 import { clusterRetryMillis, clusterRetryMillisMax, silenceSampleMillis, silentMillis } from "../../engine/limits.js"
 import type { Stores } from "../../port/stores.js"
 import { makeFork } from "../../runtime/fibers.js"
-import { sendPlain } from "../connection/call.js"
 import * as Failures from "../connection/failure.js"
 import type { Address, Client, ClusterAccess, Connection } from "../driver/driver.js"
-import type * as Driver from "../driver/driver.js"
-import type { NatMap } from "../driver/natMap.js"
 import type { ClusterNode } from "../redisStore.js"
 import type { Topology } from "../slots.js"
-import { readTopology } from "../slots.js"
+import { findMap, onlyMembers } from "./discovery.js"
 import type { Options } from "./router.js"
 import { Router } from "./router.js"
 
@@ -49,6 +47,9 @@ export const openNodes = (
     nodes.refreshTopology()
     return nodes
   })
+
+const startsAfresh = "The cluster has been gone for 30 seconds, and its configured address leads to another one. " +
+  "This process starts afresh there, and the locks that it held are lost"
 
 class OwnNodes extends Router {
   private readonly nodes = new Map<string, OwnNode>()
@@ -109,33 +110,45 @@ class OwnNodes extends Router {
   }
 
   private readonly queryTopology = Effect.suspend(() => {
-    const slots = sendPlain(this.options.link, "cluster", {
-      send: (client) => client.call("cluster", "SLOTS"),
-      read: Effect.succeed
-    })
-    return Effect.matchEffect(slots, {
-      onFailure: (error) =>
-        Effect.sync(() => {
-          this.failure = error
-          if (error.reason === "Refused") Latch.openUnsafe(this.known)
-        }),
-      onSuccess: (reply) => {
-        const { host = "127.0.0.1", natMap }: Driver.Endpoint & { readonly natMap?: NatMap } = this.client.options
-        const topology = readTopology(reply, host, natMap)
-        return topology === undefined ? Effect.void : this.applyTopology(topology)
-      }
-    })
+    const { client, cluster, commandTimeout, now, options: { link } } = this
+    const onFailure = (error: BackendError): void => {
+      this.failure = error
+      if (error.reason === "Refused") Latch.openUnsafe(this.known)
+    }
+    return Effect.flatMap(
+      findMap({ cluster, client, link, commandTimeout, now, onFailure }),
+      ({ isAfresh, map }) => isAfresh ? this.startAfresh(map) : this.applyTopology(map)
+    )
   })
 
+  /** R69 (cluster membership): gives up the former cluster. Its sockets go too, even if their addresses stay. */
+  private startAfresh(map: Topology): Effect.Effect<void> {
+    const { cluster: { addresses, seeds }, nodes, options: { link, onGone, onMoved } } = this
+    const [formerAddresses, formerNodes] = [[...addresses, ...seeds], [...nodes.values()]]
+    nodes.clear()
+    const leaveFormer = Effect.suspend(() => {
+      link.leaveServer(Failures.slotUnassigned.cause)
+      formerAddresses.forEach(onGone)
+      onMoved()
+      return Effect.forEach(formerNodes, ({ close }) => close, { discard: true })
+    })
+    return logWarning(startsAfresh).pipe(Effect.andThen(this.applyTopology(map)), Effect.ensuring(leaveFormer))
+  }
+
   private applyTopology({ addresses, owners }: Topology): Effect.Effect<void> {
+    const { cluster, options: { onGone } } = this
     const primaries = new Set(owners)
     const isNew = ([name]: readonly [string, Address]): boolean => primaries.has(name) && !this.nodes.has(name)
     const isGone = ({ host, port }: Address): boolean => !addresses.has(`${host}:${port}`)
-    this.cluster.addresses.splice(0, Infinity, ...addresses.values()).filter(isGone).forEach(this.options.onGone)
+    // The first map takes the place of the configured addresses, which is no sign that a server has gone.
+    const departed = cluster.addresses.splice(0, Infinity, ...addresses.values())
+      .filter((address) => isGone(address) && !cluster.seeds.includes(address))
+    // A configured host name is on no map, and may have led to the server that has gone.
+    if (departed.length > 0) [...departed, ...cluster.seeds.filter(isGone)].forEach(onGone)
+    this.failure = undefined
     const open = Effect.forEach([...addresses].filter(isNew), ([name, address]) => this.open(name, address))
     return Effect.flatMap(open, () => {
       this.setOwners(owners)
-      this.failure = undefined
       Latch.openUnsafe(this.known)
       // Closing a server without slots makes its waiting commands go to the server that has their slots now.
       const gone = [...this.nodes].filter(([name]) => !primaries.has(name))
@@ -150,7 +163,8 @@ class OwnNodes extends Router {
         connection.client.on("close", () => this.refreshTopology())
         // A server that gets slots again has another connection and store.
         const hashTag = () => this.nodes.get(name)?.connection === connection ? this.hashTagIn(name) : undefined
-        return Effect.map(this.options.storeOn(connection, { hashTag, onSilence: this.onSilence }), (store) => {
+        const node = { hashTag, onSilence: this.onSilence }
+        return Effect.map(this.options.storeOn(onlyMembers(this.cluster, connection), node), (store) => {
           this.nodes.set(name, { connection, store, close: Scope.close(scope, Exit.void) })
         })
       })

@@ -25,6 +25,10 @@ export const outOfSync = (client: Client) =>
 export const unverified = (client: Client, why: string) =>
   unreachable(`the library does not use a new connection to Redis at ${addressOf(client)}, because ${why}`)
 
+/** R69 (cluster membership). If the server has refused to say, calls fail at once with its words. */
+export const stranger = (client: Client, why: Error): Failure =>
+  Failures.isRefusal(why) ? Failures.cannotConnect(client, why, true) : unverified(client, why.message)
+
 /**
  * The client makes no further attempt to connect. Its last error is only the cause, because it says nothing about the
  * current state of the server.

@@ -210,6 +210,7 @@ export class Gate {
       prefix,
       needsPrimary: needsPrimary && !this.mayBeMeantForReplica(),
       isDeposed: this.options.connection.isDeposed,
+      whyStranger: this.options.connection.whyStranger,
       now,
       wasOutOfSync: current.isOutOfSync,
       hasEnded: () => current.hasEnded,
@@ -258,6 +259,9 @@ export class Gate {
         return this.lookForPrimary(stacklessError("READONLY it is a replica"))
       case "Deposed":
         return this.lookForPrimary(Distrust.deposed())
+      case "Stranger":
+        options.connection.opener?.onDetour()
+        return this.destroy({ _tag: "Down", failure: Distrust.stranger(client, verdict.why) }, verdict.why)
       case "OtherData":
         client.policy?.onUnusable(current.connectedAt)
         this.warn(`Cannot use Redis: ${messageOf(verdict.failure.cause)}`)

@@ -1,6 +1,7 @@
 /**
  * Checks a socket before it gets any command: its replies match their commands (R52, tagged replies), it leads to a
- * primary (R40, primaries only), and it is in the right database (R53, verified replacements).
+ * primary (R40, primaries only) or to a member of the cluster (R69, cluster membership), and it is in the right database
+ * (R53, verified replacements).
  *
  * A check that needs no command ends at once, so the checks take callbacks instead of returning promises.
  */
@@ -21,6 +22,7 @@ export interface Subject {
   readonly prefix: string | undefined
   readonly needsPrimary: boolean
   readonly isDeposed: Connection["isDeposed"]
+  readonly whyStranger: Connection["whyStranger"]
   readonly wasOutOfSync: boolean
   /** Gets the answer to `INFO` of a server that may be used. If undefined, `INFO` is not sent. */
   readonly onServer: ((server: Server | undefined, sentAt: number) => void) | undefined
@@ -34,6 +36,8 @@ export type Verdict =
   | { readonly _tag: "Replica"; readonly server: Server }
   /** The sentinels name another primary. */
   | { readonly _tag: "Deposed" }
+  /** The server does not belong to the cluster. */
+  | { readonly _tag: "Stranger"; readonly why: Error }
   /** It is not certain that the socket sees the data that the caller's client saw. */
   | { readonly _tag: "OtherData"; readonly failure: Failure }
   /** Other code that shares the client has switched its database, and may switch it back. */
@@ -54,7 +58,7 @@ export const verify = (subject: Subject, onVerdict: (verdict: Verdict) => void):
     })
   }
   // `SELECT` must not undo a switch by other code, and that code can also switch while `SELECT` is under way.
-  run([checkSync, checkNotDeposed, identify, checkNotSwitched, select, checkNotSwitched])
+  run([checkSync, checkNotDeposed, checkMember, identify, checkNotSwitched, select, checkNotSwitched])
 }
 
 /** A `PING` must echo a fresh tag. The mismatch may have been a single altered reply. */
@@ -70,6 +74,11 @@ const checkSync: Check = ({ client, wasOutOfSync }, done) => {
 const checkNotDeposed: Check = ({ isDeposed }, done) => {
   if (isDeposed === undefined) return done()
   isDeposed().then((deposed) => done(deposed ? { _tag: "Deposed" } : undefined))
+}
+
+const checkMember: Check = ({ whyStranger }, done) => {
+  if (whyStranger === undefined) return done()
+  whyStranger().then((why) => done(why && { _tag: "Stranger", why }))
 }
 
 /** R41 (server changes): asks the server who it is. One that does not say is used anyway. */

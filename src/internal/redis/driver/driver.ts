@@ -163,6 +163,12 @@ export interface Connection {
    * @internal
    */
   readonly isDeposed?: (() => Promise<boolean>) | undefined
+  /**
+   * Why the server of the present socket does not count as a member of the cluster (R69, cluster membership).
+   *
+   * @internal
+   */
+  readonly whyStranger?: (() => Promise<Error | undefined>) | undefined
   /** Opens another connection to the same place. Absent if the driver cannot do that. */
   readonly openAnother?: (purpose: Purpose) => Effect.Effect<Connection, BackendError, Scope.Scope>
 }

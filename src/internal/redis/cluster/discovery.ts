@@ -1,0 +1,113 @@
+/** Asks servers for their map of the cluster, and acts on what membership.ts decides (R69, cluster membership). */
+import type * as Duration from "effect/Duration"
+import * as Effect from "effect/Effect"
+import * as Schedule from "effect/Schedule"
+import { BackendError } from "../../../DlockError.js"
+import * as Limits from "../../engine/limits.js"
+import { stacklessError } from "../../port/errors.js"
+import { sendPlain } from "../connection/call.js"
+import * as Failures from "../connection/failure.js"
+import * as Link from "../connection/link.js"
+import type { Address, Client, ClusterAccess, Connection, Endpoint } from "../driver/driver.js"
+import type { NatMap } from "../driver/natMap.js"
+import type { Topology } from "../slots.js"
+import { readTopology } from "../slots.js"
+import type { Standing } from "./membership.js"
+import { standingOf } from "./membership.js"
+
+/** The last map that counted. It belongs to the connection, because several layers can share that. */
+const lastMaps = new WeakMap<ClusterAccess, Topology>()
+
+const objections = {
+  Member: undefined,
+  Foreign: stacklessError("it does not belong to the cluster that this process uses"),
+  Empty: stacklessError("it knows no slots, so it has left its cluster or has not joined one yet")
+} satisfies Record<Standing, Error | undefined>
+
+const query = (client: Client): Promise<unknown> => client.call("cluster", "SLOTS")
+
+const read = ({ options }: Client, reply: unknown): Topology | undefined => {
+  const { host = "127.0.0.1", natMap }: Endpoint & { readonly natMap?: NatMap } = options
+  return readTopology(reply, host, natMap)
+}
+
+/** Makes the gate compare the server of each new socket with a map. One that does not say is used anyway. */
+const checkedAgainst = (connection: Connection, last: () => Topology | undefined): Connection => {
+  const { client } = connection
+  const onReply = (reply: unknown): Error | undefined => {
+    const map = read(client, reply)
+    return map && objections[standingOf(map, last())]
+  }
+  const onError = (error: unknown): Error | undefined => {
+    if (!Failures.isNoCluster(error)) return undefined
+    // Before the first map this is a mistake in the configuration, and calls should say so.
+    return last() === undefined ? error : objections.Foreign
+  }
+  return { ...connection, whyStranger: () => query(client).then(onReply, onError) }
+}
+
+/** The same connection, which now uses only members of the cluster. */
+export const onlyMembers = (cluster: ClusterAccess, connection: Connection): Connection =>
+  checkedAgainst(connection, () => lastMaps.get(cluster))
+
+/** Asks once. A socket that has counted goes on counting, until its server knows no slots. */
+const ask = (link: Link.Link, client: Client): Effect.Effect<Topology, BackendError> =>
+  sendPlain(link, "cluster", {
+    send: query,
+    read: (reply) => {
+      const map = read(client, reply)
+      if (map !== undefined && standingOf(map, undefined) === "Member") return Effect.succeed(map)
+      if (map !== undefined) link.leaveServer(objections.Empty)
+      return Effect.fail(new BackendError({ operation: "cluster", ...Failures.slotUnassigned }))
+    }
+  })
+
+const backoff = Schedule.min([
+  Schedule.exponential(2 * Limits.clusterRetryMillis),
+  Schedule.spaced(Limits.clusterRetryMillisMax)
+])
+
+export interface Search {
+  readonly cluster: ClusterAccess
+  /** The connection for slots, and its link. */
+  readonly client: Client
+  readonly link: Link.Link
+  readonly commandTimeout: Duration.Duration
+  readonly now: () => number
+  /** Runs each time that this connection has failed to get a map. */
+  readonly onFailure: (error: BackendError) => void
+}
+
+export interface Found {
+  readonly map: Topology
+  /** Whether it is the map of another cluster, which takes the place of the former one. */
+  readonly isAfresh: boolean
+}
+
+/** Asks each configured address on a connection of its own. In the end any map counts, as for a new process. */
+const askSeeds = ({ cluster, commandTimeout, now }: Search): Effect.Effect<Found, BackendError> => {
+  const afreshAt = now() + Limits.startAfreshAfterMillis
+  const last = () => now() < afreshAt ? lastMaps.get(cluster) : undefined
+  const askSeed = (seed: Address) =>
+    Effect.scoped(Effect.gen(function*() {
+      const connection = checkedAgainst(yield* cluster.open("cluster", seed), last)
+      const link = yield* Link.make(connection, commandTimeout, { purpose: "slots" })
+      const map = yield* Effect.retry(ask(link, connection.client), backoff)
+      return { map, isAfresh: standingOf(map, lastMaps.get(cluster)) === "Foreign" }
+    }))
+  return Effect.delay(Effect.raceAll(cluster.seeds.map(askSeed)), Limits.askSeedsAfterMillis)
+}
+
+/** Searches until it has a map that counts. The former map and its addresses stay in use until then. */
+export const findMap = (search: Search): Effect.Effect<Found> =>
+  Effect.suspend(() => {
+    const { client, cluster, link, onFailure } = search
+    const askLink = ask(link, client).pipe(
+      Effect.tapError((error) => Effect.sync(() => onFailure(error))),
+      Effect.retry(backoff),
+      Effect.map((map): Found => ({ map, isAfresh: false }))
+    )
+    // Before the first map, the link tries the configured addresses by itself.
+    const found = lastMaps.has(cluster) ? Effect.race(askLink, askSeeds(search)) : askLink
+    return Effect.tap(Effect.orDie(found), ({ map }) => Effect.sync(() => lastMaps.set(cluster, map)))
+  })
