@@ -1,5 +1,6 @@
 /** A replica replaces its primary, and may lack the latest writes. */
 import { assert, describe } from "@effect/vitest"
+import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import {
@@ -18,6 +19,7 @@ import {
   until,
   untilWaiting
 } from "../support/faults.js"
+import { longTtl } from "../support/longTtl.js"
 import { allKeys } from "../support/redisSpy.js"
 
 /** The longest pause between two attempts to reconnect, 1.25 seconds, and the attempt. */
@@ -81,6 +83,27 @@ describe.concurrent("a failover", () => {
       // If its subscriber has not reconnected yet, the waiter learns of the grant by polling.
       atMost("failover: hand-over", took, reconnect)
       assert.isAbove(next.fencingToken, held.fencingToken)
+    }))
+
+  test("R38: The followers get an outcome that was first sent to a demoted primary", () =>
+    Effect.gen(function*() {
+      const { atPrimary, atReplica, follow, promote, proxy, replica } = yield* setup
+      const options = { ttl: longTtl, commandTimeout: 20_000 }
+      const [leader, follower] = [yield* serve(proxy.url, options), yield* serve(proxy.url, options)]
+      yield* follow
+      const result = yield* Deferred.make<string>()
+      const led = yield* Effect.forkChild(leader.dlock.fanout("job", Deferred.await(result)))
+      yield* until(() => atReplica.hexists("dlock:flight:{job}:state", "#leader"))
+      const followed = yield* Effect.forkChild(follower.dlock.fanout("job", Effect.succeed("a second run")))
+      yield* until(() => atReplica.zcard("dlock:flight:{job}:followers"))
+      yield* promote
+      yield* Effect.promise(() => atPrimary.replicaof("127.0.0.1", replica.port))
+      yield* Deferred.succeed(result, "the first run")
+      // The leader's caller continues when the first attempt has failed.
+      assert.strictEqual(yield* Fiber.join(led), "the first run")
+      proxy.retarget(replica.port)
+      proxy.killAll()
+      assert.strictEqual(yield* Fiber.join(followed), "the first run")
     }))
 
   test("G17, G53: Calls fail and leases expire while the address points to a demoted primary, then recover", () =>

@@ -3,8 +3,11 @@
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as fs from "node:fs"
-import { classify, needsOneSlot } from "../../src/internal/redis/connection/failure.js"
+import { inspect } from "node:util"
+import { classify, explain, needsOneSlot } from "../../src/internal/redis/connection/failure.js"
 import * as Generated from "../../src/internal/redis/lua/generated.js"
+import { inboxOf } from "../../src/internal/redis/redisStore.js"
+import { makeSecret } from "../../src/internal/util/tokens.js"
 import { scriptsOf } from "../support/scripts.js"
 
 const refusal = (words: string) => {
@@ -164,4 +167,21 @@ it("A command of a lost connection does not point to an option that the library 
     )
   )
   assert.deepStrictEqual([outcome, String(cause)], ["Unknown", "Error: the connection was lost before Redis answered"])
+})
+
+it("R19: The text of a driver's error has neither the name of the inbox nor a message", () => {
+  const [id, token] = [makeSecret(), makeSecret()]
+  const inbox = inboxOf("app", id)
+  const unexpected = "Command queue state error. If you can reproduce this, please report it"
+  const texts = {
+    [`${unexpected}. Last reply: message,${inbox},{"v":1,"events":[["granted","${token}","7"]]}`]: unexpected,
+    [`NOPERM No permissions to access the '${inbox}~' channel`]:
+      "NOPERM No permissions to access the 'app:inbox:…~' channel",
+    "NOPERM No permissions to access the 'app:lock:{user:inbox:5}:fence' key":
+      "NOPERM No permissions to access the 'app:lock:{user:inbox:5}:fence' key"
+  }
+  for (const [text, expected] of Object.entries(texts)) {
+    assert.strictEqual(explain(new Error(text)), expected)
+    assert.notInclude(inspect(classify(new Error(text))), id)
+  }
 })

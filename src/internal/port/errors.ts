@@ -22,6 +22,21 @@ export const stacklessError = (message: string, cause?: Error): Error => {
  */
 export const givenUp: Error = stacklessError("the call was abandoned before Redis could run it")
 
+const causesOfFullStores = new WeakSet<object>()
+
+/** Marks the cause of a refusal by a store that is full. Its `reason` is that of other transient refusals. */
+export const outOfMemory = (cause: Error): Error => {
+  causesOfFullStores.add(cause)
+  return cause
+}
+
+/**
+ * Whether the store has refused to keep what a request carries, and may still accept one that only deletes. After any
+ * other failure it takes no writes at all, as a former primary does, and the next attempt may reach one that does.
+ */
+export const refusesData = ({ cause, reason }: BackendError): boolean =>
+  reason === "Refused" || (cause instanceof Error && causesOfFullStores.has(cause))
+
 export const notAcquired = (
   key: string,
   reason: LockAcquisitionError["reason"],

@@ -1,7 +1,7 @@
 /** Classifies the errors of connections, commands and replies, and explains them without revealing secrets. */
 import * as Duration from "effect/Duration"
 import { BackendError } from "../../../DlockError.js"
-import { givenUp as givenUpCause, stacklessError } from "../../port/errors.js"
+import { givenUp as givenUpCause, outOfMemory, stacklessError } from "../../port/errors.js"
 import type { Client } from "../driver/driver.js"
 import { addressOf } from "../driver/driver.js"
 
@@ -72,17 +72,33 @@ const messageOf = (error: unknown): string => {
 }
 
 /**
- * Returns only the text of the driver's error, because its property `command` contains the arguments, and so tokens and
- * passwords. Redis repeats the arguments of an unknown command in its text, so they are removed there too.
+ * Where a text can repeat secrets. Redis lists the arguments of an unknown command, and ioredis quotes a reply that it
+ * did not expect, such as a message with its tokens.
+ */
+const quotedData = /(?:,? with args beginning with|\.? Last reply):.*$/s
+
+/** The secret part of the name of an inbox (R19, secret tokens). Redis repeats it when an ACL forbids the channel. */
+const inboxId = /(?<=:inbox:)[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}/g
+
+/**
+ * Returns only the text of the driver's error, without secrets. Its property `command` contains the arguments, and so
+ * tokens and passwords.
  */
 const safeMessageOf = (given: unknown): string =>
-  messageOf(unwrap(given)).replace(tooManyRedirections, "").replace(/,? with args beginning with:.*$/s, "").replace(
-    /\.\s*$/,
-    ""
-  )
+  messageOf(unwrap(given))
+    .replace(tooManyRedirections, "")
+    .replace(quotedData, "")
+    .replace(inboxId, "…")
+    .replace(/\.\s*$/, "")
+
+const lacksCluster = (message: string): boolean => serverWordsOf(message).includes("cluster support disabled")
+
+/** Whether the server has refused a command because it does not belong to any cluster. */
+export const isNoCluster = (error: unknown): error is Error =>
+  error instanceof Error && lacksCluster(safeMessageOf(error))
 
 const clearerMessage = (message: string): string | undefined =>
-  serverWordsOf(message).includes("cluster support disabled")
+  lacksCluster(message)
     ? "the server does not belong to a cluster. Use RedisLayer.layer, or a url that begins with redis://"
     : message.startsWith("Reached the max retries per request limit")
     ? "the connection was lost before Redis answered"
@@ -173,7 +189,7 @@ export const classify = (error: unknown, locate = (message: string): string => m
     return { reason: "Unreachable", outcome: "Unknown", cause }
   }
   if (transientCodes.has(code) || transientMessages.test(serverWordsOf(message))) {
-    return { reason: "RefusedForNow", outcome: "NotApplied", cause }
+    return { reason: "RefusedForNow", outcome: "NotApplied", cause: code === "OOM" ? outOfMemory(cause) : cause }
   }
   const line = scriptLineOf(error)
   if (line !== undefined && locate(`user_script:${line}`) === placeOfTime) {
