@@ -9,6 +9,7 @@ import * as Fiber from "effect/Fiber"
 import * as TestClock from "effect/testing/TestClock"
 import * as Fanout from "../../src/internal/api/fanout/fanout.js"
 import { Deadline } from "../../src/internal/engine/deadline.js"
+import { classify } from "../../src/internal/redis/connection/failure.js"
 import { follows, isWaiting, leads, outcome, payloadOf, setup } from "./handFlights.js"
 import { commandTimeoutMillis, settleFibers, ttlMillis } from "./handStore.js"
 
@@ -170,6 +171,21 @@ describe("a process that leads a flight", () => {
       assert.strictEqual(finish.calls.length, 0)
     }))
 
+  for (const code of ["READONLY", "LOADING", "CLUSTERDOWN", "TRYAGAIN", "BUSY", "NOREPLICAS", "MISCONF", "OOM"]) {
+    const isFull = code === "OOM"
+    it.effect(`R38: After ${code}, a leader ${isFull ? "gives its outcome up" : "sends its outcome again"}`, () =>
+      Effect.gen(function*() {
+        const { a, finish, refuse } = yield* joined(leads())
+        const { cause, reason } = classify(new Error(`${code} not now`))
+        assert.strictEqual(reason, "RefusedForNow")
+        yield* a.end("x")
+        ;(yield* finish.next).fail(reason, cause instanceof Error ? cause : undefined)
+        assert.strictEqual(yield* payloadOf(a.fiber), "x")
+        yield* TestClock.adjust("1 second")
+        assert.deepStrictEqual([refuse.calls.length, finish.calls.length], isFull ? [1, 0] : [0, 1])
+      }))
+  }
+
   it.effect("G32, R31, R37: A job whose lease is lost has ended before its callers join again", () =>
     Effect.gen(function*() {
       const { call, join } = yield* setup
@@ -290,6 +306,42 @@ describe("a process that follows a flight", () => {
         yield* join.next
       }))
   }
+
+  for (const when of ["before", "after"]) {
+    it.effect(`R32, R58: The clock of a new server does not date a caller that came just ${when} the failover`, () =>
+      Effect.gen(function*() {
+        const { a, call, clock, join, send, token } = yield* joined(follows())
+        // The job ends at 1,000, and its message is lost. The next server's clock is 113 ms behind.
+        const failOver = Effect.suspend(() => {
+          clock.serverIsAhead(-113)
+          return send({ _tag: "ServerChanged" })
+        })
+        yield* TestClock.adjust(1_020)
+        if (when === "after") yield* failOver
+        yield* TestClock.adjust(35)
+        const late = yield* call()
+        yield* TestClock.adjust(100)
+        if (when === "before") yield* failOver
+        yield* send({ ...outcome("x", 1_000), token })
+        assert.strictEqual(yield* payloadOf(a.fiber), "x")
+        assert.isTrue(yield* isWaiting(late.fiber))
+        yield* join.next
+      }))
+  }
+
+  it.effect("R32: The clock of a new server counts once the job has been found running there", () =>
+    Effect.gen(function*() {
+      const { call, refresh, send, token } = yield* joined(follows())
+      const early = yield* call()
+      yield* TestClock.adjust(100)
+      yield* send({ _tag: "ServerChanged" })
+      ;(yield* refresh.next).reply([follows()])
+      yield* TestClock.adjust(100)
+      const later = yield* call()
+      yield* TestClock.adjust(100)
+      yield* send({ ...outcome("x", 250), token })
+      assert.deepStrictEqual([yield* payloadOf(early.fiber), yield* payloadOf(later.fiber)], ["x", "x"])
+    }))
 
   it.effect("R58: A caller does not get the outcome that it has rejected from a flight that still follows that run", () =>
     Effect.gen(function*() {
