@@ -265,3 +265,12 @@ test("A repeated message, or one for a call that has left, counts as late and no
     )
     assert.isAtLeast(after.late, before.late + tokens.length)
   }))
+
+test("R25: A tool that subscribes to a pattern does not hide that the subscriber is on another server", () =>
+  Effect.gen(function*() {
+    const [server, other] = [yield* redis, yield* redis]
+    const tool = yield* clientOf(server.url)
+    yield* Effect.promise(() => tool.psubscribe("*"))
+    const { lines } = yield* serveLogged(server.url, { messagesUrl: other.url })
+    yield* until(() => lines.some(({ text }) => text.includes("do not reach the subscriber")), undefined, 10_000)
+  }))

@@ -119,6 +119,16 @@ describe("the copies of an outcome", () => {
       yield* until(() => messages.some((message) => message.endsWith(payload)))
     }))
 
+  test("R68: A tool that subscribes to a pattern on the primary does not count as the follower", () =>
+    Effect.gen(function*() {
+      const { primary, replicas } = yield* replicated()
+      const [admin, tool] = [yield* clientOf(primary.url), yield* clientOf(primary.url)]
+      yield* Effect.promise(() => tool.psubscribe("*"))
+      const messages = yield* joinAs(admin, yield* clientOf(replicas[0]!.url), "inbox", 1)
+      yield* Effect.promise(() => send(admin, Lua.finish, finish))
+      yield* until(() => messages.some((message) => message.endsWith(payload)), undefined, 10_000)
+    }))
+
   for (const [what, setRepl] of [["lacks", "redis.missing"], ["refuses", "error"]] as const) {
     test(`R68: A server that ${what} \`redis.set_repl\` sends each message once`, () =>
       Effect.gen(function*() {

@@ -46,8 +46,10 @@ function publishLocally()
   if not pcall(function() redis.set_repl(redis.REPL_NONE) end) then return end
   local unsent = {}
   for _, message in ipairs(messages) do
-    -- A cluster does not replicate messages, and counts only the receivers on this server.
-    local receivers = not isInCluster(message[1]) and redis.pcall("PUBLISH", message[1], message[2])
+    -- A cluster does not replicate messages. The count of PUBLISH includes tools that subscribe to a pattern, so it
+    -- decides alone only if the ACL forbids the question.
+    local mayBeHere = not isInCluster(message[1]) and isReachable(message[1])
+    local receivers = mayBeHere and redis.pcall("PUBLISH", message[1], message[2])
     if type(receivers) ~= "number" or receivers == 0 then unsent[#unsent + 1] = message end
   end
   -- Nothing above can throw, so the writes of the next request in a batch are always replicated.

@@ -43,8 +43,12 @@ import { listen } from "../driver/events.js"
 import { replaceable } from "../lent/lentIoredis.js"
 import { decode, isFlight } from "./messages.js"
 
-/** Publishes a message, and returns how many subscribers received it. */
-export const publish = `return redis.call("PUBLISH", ARGV[1], ARGV[2])`
+/**
+ * Publishes a message, and returns how many subscribers its channel has. The count of `PUBLISH` includes tools that
+ * subscribe to a pattern, so it is only the fallback.
+ */
+export const publish = `local receivers = redis.call("PUBLISH", ARGV[1], ARGV[2])
+return redis.pcall("PUBSUB", "NUMSUB", ARGV[1])[2] or receivers`
 
 const noEvents = JSON.stringify({ v: 1, events: [] })
 
@@ -198,10 +202,7 @@ export class Subscriber {
     publishTest: Effect.Effect<unknown, BackendError>,
     within: Duration.Duration
   ): Effect.Effect<void, BackendError> {
-    const arrival = Effect.timeoutOrElse(this.testEnded.await, {
-      duration: within,
-      orElse: () => Effect.fail(new BackendError({ operation: "publish", ...Failures.undelivered }))
-    })
+    const arrival = Effect.timeoutOrElse(this.testEnded.await, { duration: within, orElse: () => this.onUndelivered() })
     return Effect.suspend(() => {
       Latch.closeUnsafe(this.testEnded)
       return Effect.andThen(publishTest, arrival)
@@ -210,12 +211,17 @@ export class Subscriber {
 
   /** Fails unless this connection receives what scripts publish on a single server. */
   verifyDelivery(commands: Link.Link, key: string): Effect.Effect<void, BackendError> {
-    return Effect.flatMap(this.publishTest(commands, key), (hasReceiver) => {
-      if (hasReceiver) return Effect.void
-      if (this.mayBeOnOtherServer) this.link.leaveServer(Failures.undelivered.cause)
-      this.mayBeOnOtherServer = false
-      return Effect.fail(new BackendError({ operation: "publish", ...Failures.undelivered }))
-    })
+    return Effect.flatMap(
+      this.publishTest(commands, key),
+      (hasReceiver) => hasReceiver ? Effect.void : this.onUndelivered()
+    )
+  }
+
+  /** Tries another connection, but only once, because a proxy may lose the messages of every connection. */
+  private onUndelivered(): Effect.Effect<never, BackendError> {
+    if (this.mayBeOnOtherServer) this.link.leaveServer(Failures.undelivered.cause)
+    this.mayBeOnOtherServer = false
+    return Effect.fail(new BackendError({ operation: "publish", ...Failures.undelivered }))
   }
 
   /** Logs a warning only for the first of several failures in a row. */
