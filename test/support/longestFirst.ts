@@ -3,6 +3,8 @@ const longest = [
   "test/package/install",
   "test/servers/cluster",
   "test/servers/quorum/failingMember",
+  "test/servers/membership/newAddresses",
+  "test/servers/membership/sameCluster",
   "test/package/site",
   "test/simulation/simulation",
   "test/simulation/quorum/simulation",

@@ -26,11 +26,18 @@ const newNodesAt = (old: Members, args: ReadonlyArray<string> = []) =>
 const changes = {
   "is rebuilt at the same addresses": (old: Members) =>
     Effect.andThen(Clusters.kill(old), Effect.flatMap(newNodesAt(old), (nodes) => Clusters.form(nodes))),
-  "is reset and formed again": (old: Members) =>
+  "is reset node by node, and formed again": (old: Members) =>
     Effect.gen(function*() {
-      const nodes = yield* Effect.forEach(old, (node) => Clusters.reset(node, "HARD"))
-      // Long enough for the processes to ask their configured addresses, too.
-      yield* Effect.sleep(2_000)
+      const nodes: Array<Clusters.Node> = []
+      for (const [index, node] of old.entries()) {
+        nodes.push(yield* Clusters.reset(node, "HARD"))
+        // The others find a new ID at its address, and from then on their maps give the former ID the port 0.
+        const hasNoAddress = new RegExp(`^${node.id} .*noaddr`, "m")
+        const rest = old.slice(index + 1)
+        yield* Clusters.untilAll(rest, async (client) => hasNoAddress.test(String(await client.cluster("NODES"))))
+        // Long enough for the processes to get that map, and in the end to ask their configured addresses.
+        yield* Effect.sleep(1_500)
+      }
       return yield* Clusters.form(nodes)
     }),
   "replaces each node, until the URL names none": (old: Members) =>
