@@ -1,10 +1,11 @@
-/** R42: the key in which processes note the age of a server belongs to another program, or is forbidden. */
+/** R42: processes cannot note the age of a server, because the key is taken or forbidden, or it has no `run_id`. */
 import { assert, describe } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import type * as Scope from "effect/Scope"
 import type { Redis as Client } from "ioredis"
 import { Dlock } from "../../src/index.js"
+import { commandProxy } from "../support/commandProxy.js"
 import { redis, serve, serveCold, serveLogged, test, until, untilWaiting } from "../support/faults.js"
 import { ask, clustered } from "./topologies.js"
 
@@ -96,5 +97,27 @@ describe.concurrent("foreign data at the key of the note", () => {
       for (const isLent of [false, true]) {
         yield* assertRefused((yield* serveCold("", { ...options, cluster, isLent })).dlock, `"${note}:{`)
       }
+    }))
+})
+
+describe.concurrent("a server without `run_id`", () => {
+  /** Scripts look for a field that `INFO` does not have. */
+  const unidentified = Effect.flatMap(
+    redis,
+    (server) => commandProxy(server, (command) => command.map((arg) => arg.replaceAll("run_id:", "absent_id:")))
+  )
+  const cause = "its `INFO` has no `run_id`. Use a server that reports one"
+
+  test("R42: Calls with `graceAfterRestart` are refused with the cause and a remedy, and work without it", () =>
+    Effect.gen(function*() {
+      const { url } = yield* unidentified
+      yield* assertRefused((yield* serveCold(url, options)).dlock, cause)
+      yield* (yield* serveCold(url, { commandTimeout: options.commandTimeout })).dlock.once("d")
+    }))
+
+  test("R42: A quorum of such servers is refused alike, although the option is not set", () =>
+    Effect.gen(function*() {
+      const quorum = (yield* Effect.all([unidentified, unidentified, unidentified])).map(({ url }) => url)
+      yield* assertRefused((yield* serve(quorum[0]!, { quorum, commandTimeout: options.commandTimeout })).dlock, cause)
     }))
 })

@@ -111,13 +111,14 @@ const unknown: Omit<Lua.Age, "_tag"> = {
 
 const foreign = "it holds another program's data. Use another `prefix`, or remove the key"
 
+const unidentified = "`graceAfterRestart` cannot tell when this server restarts, because its `INFO` has no `run_id`. " +
+  "Use a server that reports one, such as Redis or Valkey, or remove the option. A quorum always needs such servers"
+
+const refused = (message: string): BackendError =>
+  new BackendError({ operation: "acquire", reason: "Refused", outcome: "NotApplied", cause: stacklessError(message) })
+
 const unusableNote = (noteKey: string, why: string): BackendError =>
-  new BackendError({
-    operation: "acquire",
-    reason: "Refused",
-    outcome: "NotApplied",
-    cause: stacklessError(`\`graceAfterRestart\` cannot use the Redis key "${noteKey}": ${why}`)
-  })
+  refused(`\`graceAfterRestart\` cannot use the Redis key "${noteKey}": ${why}`)
 
 /** The holder that keeps a request from being granted. */
 const holderIn = (answer: Extract<AcquireAnswer, { readonly _tag: "Waiting" | "Refused" }>): Holder | undefined =>
@@ -129,7 +130,7 @@ export class Watch {
   /** When the server last answered. */
   private polledAt = 0
   private isPolling = false
-  /** Why the note cannot be used, until someone fixes that. Meanwhile a grace never ends. */
+  /** Why the server cannot be watched, until someone fixes that. Meanwhile a grace never ends. */
   private refusal: BackendError | undefined
   /** Opens after the first poll of the server, even if that failed. */
   private readonly firstPoll = Latch.makeUnsafe(false)
@@ -166,10 +167,13 @@ export class Watch {
       watchedMillis: this.watchedMillis(),
       losesWithData
     })
-    const read = (server: Lua.Age | Lua.Foreign): Effect.Effect<void> =>
+    const read = (server: Lua.Age | Lua.Foreign | Lua.Unidentified): Effect.Effect<void> =>
       Effect.sync(() => {
-        this.refusal = server._tag === "Foreign" ? unusableNote(noteKey, foreign) : undefined
-        if (server._tag === "Foreign") return
+        if (server._tag !== "Age") {
+          this.refusal = server._tag === "Foreign" ? unusableNote(noteKey, foreign) : refused(unidentified)
+          return
+        }
+        this.refusal = undefined
         const isSame = server.run === this.server.run && server.former === this.server.former &&
           (server.createdAt === this.server.createdAt || !losesWithData)
         // The reply dates from when the poll was sent, and this process has continued to watch the server since.

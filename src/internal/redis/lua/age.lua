@@ -14,6 +14,9 @@
 --- The key of the note has the data of another program, which stays as it is.
 ---@class Foreign
 
+--- The server has no `run_id`, so its restarts cannot be noticed.
+---@class Unidentified
+
 --- Notes how long a process has watched this server, unless another process has watched it for longer. Returns the
 --- note.
 ---@param keys ServerKeys
@@ -23,10 +26,12 @@
 ---@param createdAt string
 ---@param watchedMillis integer
 ---@param losesWithData boolean whether a missing note means that leases are missing too, as in a quorum
----@return Age | Foreign
+---@return Age | Foreign | Unidentified
 return function(keys, run, former, history, createdAt, watchedMillis, losesWithData)
   local isWatched = isWatchedServer(run, former, history)
   local info, replication = call("INFO", "server"), call("INFO", "replication")
+  local ownRun = string.match(info, "run_id:(%w+)")
+  if not ownRun then return "Unidentified" end
   local notedRun, notedFormer, notedCreatedAt, noted = readNote(keys.note)
   if not notedRun and call("EXISTS", keys.note) == 1 then return "Foreign" end
   if notedRun and isWatchedServer(notedRun, notedFormer, "") then
@@ -34,7 +39,7 @@ return function(keys, run, former, history, createdAt, watchedMillis, losesWithD
     run, former, createdAt, watchedMillis = notedRun, notedFormer, notedCreatedAt, math.max(noted, watchedMillis)
   else
     if not isWatched or losesWithData then watchedMillis = 0 end
-    run = string.match(info, "run_id:(%w+)")
+    run = ownRun
     former = string.match(replication, "master_replid2:(%w+)") or "0"
     createdAt = microDigits
   end
