@@ -112,6 +112,20 @@ it.each([
   }
 })
 
+it.each<[string, RedisLayer.Options, ReadonlyArray<string>]>([
+  ["redis+cluster://h", { db: 3 }, ["the option `db` was ignored and the locks are in database 0"]],
+  ["valkeys+cluster://h/0", { db: 3 }, ["the option `db` was ignored"]],
+  ["redis+cluster://h/3", {}, ["ignored: the end of the path"]],
+  ["redis+cluster://h?db=3", {}, ["ignored: `db`"]],
+  ["redis+cluster://h?database=3", {}, ["ignored: `database`"]],
+  ["redis+cluster://h/0?db=0", { db: 0 }, []]
+])("The cluster %s with %j uses database 0, and warns of any other number", (url, own, wanted) => {
+  const { options, warnings } = destinationOf(url, own)
+  assert.strictEqual(options.db, 0)
+  assert.lengthOf(warnings, wanted.length)
+  wanted.forEach((words, index) => assert.include(warnings[index], words))
+})
+
 it("A URL gets a warning about its database exactly if 4.1 used another, and both advised paths end that", () => {
   const option = FastCheck.constantFrom("db=", "db=0", "db=2", "database=", "database=0", "database=3", "keyPrefix=a:")
   const query = FastCheck.array(option, { maxLength: 3 }).map((options) => options.join("&"))

@@ -18,10 +18,13 @@ const aboutIgnored = ({ ignored, ignoresPath }: Url, { tls }: ClientOptions): Re
   return [`${subject} has unknown, invalid or overruled parts, which were ignored: ${all.join(", ")}${aboutTls}`]
 }
 
-/** The releases before 4.2.0, as a user can recognize them: 4.1.0 reports 4.0.0, and 4.2.0 reports 4.1.0. */
+/** Names the releases before 4.2.0 by the version that they report, because that is what a user can look up. */
 export const earlyBuilds = "builds that report version 4.0.0 or 3.0.0"
 
-/** Version 4.1 took only these schemes. It ignored `database`, and read an empty `db` as 0. */
+/**
+ * Processes that read one URL as different databases share no locks. To `earlyBuilds`, which accept only `redis` and
+ * `rediss`, `database` means nothing and an empty `db` means 0.
+ */
 const aboutDatabase = (url: Url, own: ClientOptions, { db = 0 }: ClientOptions): ReadonlyArray<string> => {
   const query = new URLSearchParams(url.query)
   const former = Number(url.databaseInPath ?? query.getAll("db").at(-1) ?? own.db ?? 0)
@@ -32,8 +35,19 @@ const aboutDatabase = (url: Url, own: ClientOptions, { db = 0 }: ClientOptions):
   ]
 }
 
+/**
+ * The URL of a cluster overrules the option `db`. Using the number would move the keys away from running processes. A
+ * number in the URL itself is among its ignored parts.
+ */
+const aboutClusterDatabase = ({ parts }: Url, { db }: ClientOptions): ReadonlyArray<string> =>
+  !("nodes" in parts) || !db ? [] : [
+    `${subject} names a cluster, so the option \`db\` was ignored and the locks are in database 0. A client that ` +
+    "uses another database does not share them. Remove `db`, and use `prefix` to keep applications apart"
+  ]
+
 /** `own` are the options beside the URL, and `options` those in effect. */
 export const warningsOf = (url: Url, own: ClientOptions, options: ClientOptions): ReadonlyArray<string> => [
   ...aboutIgnored(url, options),
-  ...aboutDatabase(url, own, options)
+  ...aboutDatabase(url, own, options),
+  ...aboutClusterDatabase(url, own)
 ]
