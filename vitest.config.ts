@@ -55,7 +55,7 @@ const projects = [
     name: "servers",
     include: [...testsIn("servers", "cli"), onServers],
     exclude: testsIn("servers/quorum"),
-    globalSetup: setupOf("support", "faults", "cli", "package"),
+    globalSetup: setupOf("support", "faults", "cli", "package", "servers"),
     sequence: { groupOrder: 1 }
   },
   {

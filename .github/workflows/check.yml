@@ -60,7 +60,7 @@ jobs:
           node-version: 24
           cache: npm
           cache-dependency-path: "**/package-lock.json"
-      - run: sudo apt-get update && sudo apt-get install -y redis-server lua-check supervisor
+      - run: sudo apt-get update && sudo apt-get install -y redis-server lua-check supervisor haproxy
       - run: node scripts/setup.mjs . effect3 test/clients/packages
       - run: ${{ matrix.run || format('npx vitest run --project {0}', matrix.name) }}
 

@@ -20,7 +20,7 @@ jobs:
       - uses: actions/setup-node@v4
         with:
           node-version: 24
-      - run: sudo apt-get update && sudo apt-get install -y redis-server lua-check supervisor
+      - run: sudo apt-get update && sudo apt-get install -y redis-server lua-check supervisor haproxy
       - name: Update the lockfiles
         run: |
           npm pkg set 'devDependencies.@effect/platform-node-shared=^4' 'devDependencies.@effect/sql-pglite=^4'

@@ -26,7 +26,7 @@ jobs:
           node-version: ${{ matrix.node }}
           cache: npm
           cache-dependency-path: "**/package-lock.json"
-      - run: sudo apt-get update && sudo apt-get install -y redis-server lua-check supervisor
+      - run: sudo apt-get update && sudo apt-get install -y redis-server lua-check supervisor haproxy
       - run: .ci/run
         env:
           IOREDIS: ${{ matrix.ioredis }}

@@ -82,7 +82,7 @@ export const certificate: Effect.Effect<Certificate, never, Scope.Scope> = Effec
 )
 
 /** A temporary folder. It is removed when the scope closes or this process exits. */
-const folder: Effect.Effect<string, never, Scope.Scope> = Effect.map(
+export const folder: Effect.Effect<string, never, Scope.Scope> = Effect.map(
   Effect.acquireRelease(
     Effect.sync(() => {
       const dir = fs.mkdtempSync(path.join(os.tmpdir(), "dlock-files-"))
