@@ -11,6 +11,11 @@ describe("the reply to CLUSTER SLOTS", () => {
     }
   })
 
+  it("A server with the port 0 has no address, but keeps its ID", () => {
+    const found = readTopology([[0, 16_383, ["", 0, "moved"]]], "redis.test")
+    assert.deepStrictEqual([found?.owners[5], found?.addresses.size, found?.ids.has("moved")], [undefined, 0, true])
+  })
+
   it("A server with the host `?` has no address", () => {
     const found = readTopology([
       [0, 99, ["?", 7_001, "unknown"], ["10.0.0.2", 7_002, "replica"]],

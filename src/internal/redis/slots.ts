@@ -47,7 +47,7 @@ export interface Topology {
 /**
  * Reads the reply to `CLUSTER SLOTS`. Returns undefined if it is not one. If the host of a server is null or empty, it
  * is the host that was queried. A server with the host `?` cannot be reached, because `cluster-announce-hostname` is
- * not set.
+ * not set. Nor can one with the port 0, whose address the cluster has found in other hands.
  */
 export const readTopology = (reply: unknown, queriedHost: string, natMap?: NatMap): Topology | undefined => {
   if (!Array.isArray(reply)) return undefined
@@ -63,6 +63,7 @@ export const readTopology = (reply: unknown, queriedHost: string, natMap?: NatMa
       if (host === "?") return undefined
       const announced = { host: typeof host === "string" && host !== "" ? host : queriedHost, port: Number(port) }
       const address = translate(announced, natMap)
+      if (address.port === 0) return undefined
       const name = `${address.host}:${address.port}`
       addresses.set(name, address)
       return name
