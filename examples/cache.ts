@@ -12,7 +12,6 @@ export class Catalog extends Context.Service<Catalog, {
 /** Call this and `update` outside of any transaction, or an uncommitted or outdated price can be cached. */
 export const product = (sku: string) =>
   Effect.flatMap(Catalog, ({ load }) => load(sku)).pipe(
-    Effect.tapCause((cause) => Effect.logError(`loading ${sku} failed`, cause)), // its callers may have timed out
     Dlock.fanout(`product:${sku}`, {
       schema: { success: Product, error: Schema.Never },
       keep: "1 minute", // fresh for a minute

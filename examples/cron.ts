@@ -2,23 +2,34 @@ import { Clock, Cron, Effect } from "effect"
 import { Dlock } from "effect-dlock"
 
 /** Runs the job on a schedule such as "0 3 * * *". Never returns. */
-export const cronJob = <E, R>(name: string, cron: string, job: Effect.Effect<void, E, R>) => {
-  // Turn failures into defects, so that a LockAcquisitionError inside the job is not mistaken for a skipped tick.
-  const tick = Dlock.singleton(name, Effect.orDie(Effect.scoped(job)), { wait: 0, hold: "30 seconds" }).pipe(
-    // A job that hangs would keep the key, and every later tick would be skipped.
-    Effect.timeout("1 hour"),
-    Effect.catchTag("LockAcquisitionError", () => Effect.void),
-    // A failure would end the loop.
-    Effect.ignoreCause({ log: "Error", message: `${name} failed` })
-  )
-  return Effect.gen(function*() {
+export const cronJob = <E, R>(name: string, cron: string, job: Effect.Effect<void, E, R>) =>
+  Effect.gen(function*() {
     // All hosts use the same time zone.
     const times = yield* Effect.fromResult(Cron.parse(cron, "UTC"))
     while (true) {
       yield* untilNext(times)
-      yield* tick
+      yield* tick(name, job)
     }
   })
+
+const tick = <E, R>(name: string, job: Effect.Effect<void, E, R>) => {
+  let isUnfinished = false
+  const run = Effect.gen(function*() {
+    isUnfinished = true
+    yield* Effect.scoped(job)
+    isUnfinished = false
+  })
+  const dropped = Effect.logError(`A scheduled job was interrupted: ${name} failed to finish before the shutdown`)
+  // Turn failures into defects, so that a LockAcquisitionError inside the job is not mistaken for a skipped tick.
+  return Dlock.singleton(name, Effect.orDie(run), { wait: 0, hold: "30 seconds" }).pipe(
+    // A job that hangs would keep the key, and every later tick would be skipped.
+    Effect.timeout("1 hour"),
+    Effect.catchTag("LockAcquisitionError", () => Effect.void),
+    // The other hosts have skipped this tick, so none of them makes up for it.
+    Effect.onInterrupt(() => isUnfinished ? dropped : Effect.void),
+    // A failure would end the loop.
+    Effect.ignoreCause({ log: "Error", message: `${name} failed` })
+  )
 }
 
 /** Sleeps for at most a day at a time, because a sleep of over 24.8 days never ends on Effect 3. */

@@ -38,8 +38,8 @@ const refresh = (account: string) =>
     )
     return { accessToken, expiresInSeconds }
   }).pipe(
-    // All callers may have timed out, so the job logs its failure. The fields of an error can hold the token, so it
-    // logs only the message.
+    // Log every failure, because it can lock the account out. Log only the message, because the fields of an error can
+    // hold the token.
     Effect.tapCause((cause) => {
       const error = Cause.squash(cause)
       return Effect.logError(

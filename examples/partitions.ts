@@ -1,4 +1,4 @@
-import { Effect, FiberMap, Schedule } from "effect"
+import { Context, Effect, FiberMap, Schedule, Tracer } from "effect"
 import { Dlock } from "effect-dlock"
 
 /** Every process runs this. Each partition is worked on by one process, and all processes get an equal share. */
@@ -19,16 +19,20 @@ export const spread = <E, R>(
           const rank = holders.filter(({ fencingToken }) => fencingToken < ownToken).length
           for (let partition = 0; partition < partitions; partition++) {
             // The singleton waits until the previous owner has stopped and closed its scope.
-            const owned = keepRunning(Dlock.singleton(`${name}:${partition}`, Effect.scoped(work(partition))))
+            const owned = keepRunning(Dlock.singleton(`${name}:${partition}`, endless(Effect.scoped(work(partition)))))
             if (partition % holders.length !== rank) yield* FiberMap.remove(running, partition)
             else yield* FiberMap.run(running, partition, owned, { onlyIfMissing: true })
           }
         })
         yield* keepRunning(rebalance)
-      }).pipe(Effect.scoped)
+      }).pipe(Effect.scoped, endless)
 
     yield* keepRunning(members.withPermits(1)(({ fencingToken }) => participate(fencingToken)))
   })
+
+/** Keeps the spans and log lines of endless work out of the span of its lock, which never ends either. */
+const endless = <A, E, R>(work: Effect.Effect<A, E, R>) =>
+  Effect.withSpan(work, "endless", { root: true, annotations: Context.make(Tracer.DisablePropagation, true) })
 
 /** Runs the effect again a second after it has ended or failed. */
 const keepRunning = <A, E, R>(effect: Effect.Effect<A, E, R>) =>

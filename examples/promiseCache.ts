@@ -6,19 +6,14 @@ interface Catalog {
 }
 
 export const cachedCatalog = (locks: DlockPromise.Instance, catalog: Catalog) => ({
-  product: (sku: string) => {
-    const report = (error: unknown) => {
-      console.error("loading failed", sku, error) // its callers may have timed out
-      throw error
-    }
-    return locks.fanout(`product:${sku}`, ({ signal }) => catalog.load(sku, signal).catch(report), {
+  product: (sku: string) =>
+    locks.fanout(`product:${sku}`, ({ signal }) => catalog.load(sku, signal), {
       keep: "1 minute", // fresh for a minute
       stale: "1 hour", // then still served, while one process refreshes it
       linger: "10 seconds", // a slow load fills the cache even if its callers have left
       maxRun: "10 seconds", // a load that hangs is given up, so that the next call can try again
       signal: AbortSignal.timeout(2_000) // this caller waits for at most 2 seconds
-    })
-  },
+    }),
   setPrice: async (sku: string, price: number) => {
     await catalog.save(sku, price).catch(async (error: unknown) => {
       await locks.forget(`product:${sku}`).catch(console.error) // a save that throws may still have committed

@@ -1,4 +1,5 @@
 import type { DlockPromise } from "effect-dlock"
+import { AsyncLocalStorage } from "node:async_hooks"
 import { once } from "node:events"
 import { setTimeout } from "node:timers/promises"
 
@@ -9,6 +10,9 @@ interface Consumer {
   /** Resolves when the work in progress has ended. */
   readonly close: () => Promise<void>
 }
+
+/** Leaves the async context of the caller, whose span would otherwise be the parent of all the consumer's work. */
+const detached = AsyncLocalStorage.snapshot()
 
 /** Runs a consumer in one replica at a time. Await `stop()` before `locks.close()`. */
 export const lead = (locks: DlockPromise.Instance, key: string, makeConsumer: () => Consumer, closeMillis = 30_000) => {
@@ -40,7 +44,7 @@ export const lead = (locks: DlockPromise.Instance, key: string, makeConsumer: ()
     }
   }
 
-  const ended = campaign(shutdown)
+  const ended = detached(campaign, shutdown)
   return {
     stop: () => {
       shutdown.abort()

@@ -24,6 +24,8 @@ export const rate = Effect.flatMap(
 /** Every process runs this schedule. Each night, the first to get the lock runs the job. */
 export const nightly = Effect.log("cleaning up").pipe(
   Effect.scoped,
+  Effect.onInterrupt(() => Effect.logError("A scheduled job was interrupted: nightly")),
+  Effect.orDie, // so that a LockAcquisitionError inside the job is not mistaken for a skipped run
   Dlock.singleton("nightly", { wait: 0, hold: "1 minute" }),
   Effect.timeout("1 hour"),
   Effect.catchTag("LockAcquisitionError", () => Effect.void),

@@ -1,9 +1,11 @@
-import { Cause, Config, Effect, Exit } from "effect"
+import { Cause, Config, Context, Effect, Exit, Tracer } from "effect"
 import { Dlock } from "effect-dlock"
 
 const work = Effect.log("working").pipe(Effect.andThen(Effect.never))
 
 const program = work.pipe(
+  // Keeps the spans and log lines of endless work out of the span of its lock, which never ends either.
+  Effect.withSpan("endless", { root: true, annotations: Context.make(Tracer.DisablePropagation, true) }),
   Dlock.withLock("worker"),
   Effect.provide(Dlock.layerRedisConfig({ url: Config.Redacted("REDIS_URL") }))
 )

@@ -55,11 +55,15 @@ export interface Options {
    * interval is at least 1 second and at most 30. A refresh that takes longer than both `stale` and `linger` is
    * interrupted, and callers that wait for it by then share a new run. A layer that closes leaves its refresh to the
    * next caller.
+   *
+   * **Gotchas**: a stale call returns before its refresh ends, so a caller's limit on concurrency does not limit the
+   * refreshes. Leave `stale` out in a batch.
    */
   readonly stale?: Edition.DurationInput | undefined
   /**
    * How long the job continues after this caller was interrupted or timed out. Later callers join it, and `keep` caches
-   * its outcome. Not an option of {@link push}. Defaults to none.
+   * its outcome. If it fails with no caller left, the failure is logged with the id. Not an option of {@link push}.
+   * Defaults to none.
    */
   readonly linger?: Edition.DurationInput | undefined
   /**

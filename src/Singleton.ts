@@ -76,7 +76,11 @@ export interface Options
  * it is interrupted first, it can run again. If the lease runs out in three runs in a row, such a call fails with
  * `BackendError`.
  *
- * An effect that releases its lock (`release` of the handle) steps down: it is interrupted, and this call queues again.
+ * To step down, call {@link Dlock.askRelease}: the effect is interrupted, the key is freed, and this call queues again.
+ * The handle's `release` also ends the term, but frees the key before the effect has stopped.
+ *
+ * The effect runs in the span of this call, so endless work would be one trace that keeps growing. `Singleton.layer`
+ * avoids that.
  *
  * **Interruption**: interrupts the effect, waits for its end, and passes the key on immediately, unless `hold` keeps
  * it.
@@ -88,27 +92,33 @@ export interface Options
  *   hosts whose clocks are behind.
  *
  * A failure ends a schedule, so handle failures inside it. Give the job a time limit, because one that hangs keeps the
- * key, and no host runs the later ticks.
+ * key, and no host runs the later ticks. Retry inside the job, because a retry of this call meets its own `hold` and
+ * looks like a skipped tick. Log an interruption yourself, because the library does not report a job that a shutdown
+ * has stopped.
  *
  * @example
  * ```ts
  * import { Effect, Schedule } from "effect"
- * import { Dlock } from "effect-dlock"
+ * import { Dlock, Singleton } from "effect-dlock"
  *
- * const work = Effect.log("the nightly report")
- * const report = Effect.scoped(work).pipe(Effect.timeout("1 hour"))
+ * const report = Effect.log("the nightly report").pipe(
+ *   Effect.scoped,
+ *   Effect.timeout("1 hour"),
+ *   Effect.onInterrupt(() => Effect.logError("A scheduled job was interrupted: nightly"))
+ * )
  * const nightly = Schedule.cron("0 3 * * *")
  *
  * // The leader runs the schedule. Another host takes over when it dies.
- * export const byLeader = report.pipe(
- *   Effect.tapError(Effect.logError),
- *   Effect.ignore,
- *   Effect.schedule(nightly),
- *   Dlock.singleton("nightly")
+ * export const byLeader = Singleton.layer(
+ *   "nightly",
+ *   report.pipe(Effect.tapError(Effect.logError), Effect.ignore, Effect.schedule(nightly))
  * )
  *
  * // Every host has the schedule. The first of each night runs the report.
- * export const byFirst = Dlock.singleton("nightly", report, { wait: 0, hold: "1 minute" }).pipe(
+ * export const byFirst = report.pipe(
+ *   // Wrap the job's errors, so that a LockAcquisitionError among them is not mistaken for a skipped tick.
+ *   Effect.mapError((cause) => ({ _tag: "ReportFailed" as const, cause })),
+ *   Dlock.singleton("nightly", { wait: 0, hold: "1 minute" }),
  *   Effect.catchTag("LockAcquisitionError", () => Effect.void),
  *   Effect.tapError(Effect.logError),
  *   Effect.ignore,
@@ -150,6 +160,8 @@ export const singleton: {
  * Pass a worker without forking it, and several as `Effect.all(workers, { concurrency: "unbounded" })`. The failure of
  * a forked fiber does not end the term. It is logged if the work returns that fiber, alone or in an array. Other forks
  * fail unseen, including those of a layer.
+ *
+ * The work runs in a span that records nothing, so each span that the work opens begins a trace of its own.
  *
  * **Gotchas**: step down with `askRelease`, because `lock.release` frees the key before the scope closes. Pass a layer
  * as `Layer.launch(layer)`.

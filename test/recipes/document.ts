@@ -8,8 +8,8 @@ const root = new URL("../../", import.meta.url)
 const show = (example: string): string =>
   `[${example}](../${example})\n\n\`\`\`ts\n${fs.readFileSync(new URL(example, root), "utf8")}\`\`\``
 
-export const documents = ["docs/guide.md", "docs/migrating.md", "docs/promises.md", "docs/recipes.md"].map((page) =>
-  generated(page, show)
+export const documents = ["effect", "guide", "migrating", "promises", "recipes"].map((page) =>
+  generated(`docs/${page}.md`, show)
 )
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {

@@ -1,0 +1,55 @@
+/** What docs/guide.md and docs/http.md say of hung holders, batches and the headers of tracers. */
+import { assert, it } from "@effect/vitest"
+import { Effect, Fiber, Option } from "effect"
+import { Dlock } from "effect-dlock"
+import * as HttpFanout from "effect-dlock/HttpFanout"
+import { HttpClient, HttpClientResponse } from "effect/http"
+import { TestClock } from "effect/testing"
+
+it.effect("With `maxHold`, a holder that hangs does not make the others skip forever", () =>
+  Effect.gen(function*() {
+    yield* Dlock.once("import", { maxHold: "1 minute" })
+    const isRun = Effect.map(Dlock.withLockIfAvailable(Effect.void, "import"), Option.isSome)
+    yield* TestClock.adjust("59 seconds")
+    assert.isFalse(yield* isRun)
+    yield* TestClock.adjust("2 seconds")
+    assert.isTrue(yield* isRun)
+  }).pipe(Effect.provide(Dlock.layerMemory)))
+
+it.effect.each([["1 hour", 200], [undefined, 5]] as const)(
+  "With `stale` %s, a batch that reads five ids at a time has %i loads running",
+  ([stale, expected]) =>
+    Effect.gen(function*() {
+      const ids = Array.from({ length: 200 }, (_, id) => `id:${id}`)
+      for (const id of ids) yield* Dlock.fanout(id, Effect.succeed(1), { keep: "1 second", stale: "1 hour" })
+      yield* TestClock.adjust("2 seconds")
+      let loads = 0
+      const load = Effect.andThen(Effect.sync(() => loads++), Effect.never)
+      const read = (id: string) => Dlock.fanout(id, load, { keep: "1 second", stale })
+      yield* Effect.forkChild(Effect.forEach(ids, read, { concurrency: 5 }))
+      for (let step = 0; step < 200; step++) yield* TestClock.adjust(1)
+      assert.strictEqual(loads, expected)
+    }).pipe(Effect.provide(Dlock.layerMemory))
+)
+
+it.effect.each(["baggage", "x-datadog-tags"])(
+  "Requests that differ in %s share only if it is ignored",
+  (header) =>
+    Effect.gen(function*() {
+      const sent = (ignore: ReadonlyArray<string>) =>
+        Effect.gen(function*() {
+          let requests = 0
+          const upstream = HttpClient.make((request) => {
+            requests++
+            return Effect.delay(Effect.succeed(HttpClientResponse.fromWeb(request, new Response(null))), "1 second")
+          })
+          const client = yield* HttpFanout.client({ ignore })(upstream)
+          const get = (value: string) => client.get("https://rates.example/", { headers: { [header]: value } })
+          const calls = yield* Effect.forkChild(Effect.forEach(["a", "b"], get, { concurrency: 2 }))
+          yield* TestClock.adjust("1 second")
+          yield* Fiber.join(calls)
+          return requests
+        })
+      assert.deepStrictEqual([yield* sent([]), yield* sent([header])], [2, 1])
+    }).pipe(Effect.provide(Dlock.layerMemory))
+)
