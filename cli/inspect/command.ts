@@ -9,7 +9,7 @@ import { kindFlag, kinds } from "../shared/flags.js"
 import { toJson } from "../shared/json.js"
 import { connected, dlock } from "../shared/settings.js"
 import type { Inspection } from "../shared/view.js"
-import { formatDuration, holdersOf, printable, waitingIn } from "../shared/view.js"
+import { count, delayOf, formatDuration, holdersOf, isExpired, printable, waitingIn } from "../shared/view.js"
 
 const cacheOf = (inspection: Inspection) => inspection.kind === "flight" ? inspection.cached : undefined
 
@@ -28,22 +28,31 @@ const describeCache = ({ age, expiresIn, freshFor, isFailure }: NonNullable<Retu
     `expires in ${formatDuration(expiresIn)}`
   ].join(", ")
 
+const describeHolder = (holder: ReturnType<typeof holdersOf>[number]): string => {
+  const { fencingToken, heldFor, isKept, metadata, remaining } = holder
+  return [
+    `  since ${formatDuration(heldFor)}`,
+    isExpired(holder)
+      ? `lease expired, lockDelay ends in ${formatDuration(delayOf([holder]))}`
+      : `${formatDuration(remaining)} left`,
+    ...fencingToken === undefined ? [] : [`fencing token ${fencingToken}`],
+    ...isKept ? ["finished, key reserved"] : [],
+    ...metadata === "" ? [] : [printable(metadata)]
+  ].join(", ")
+}
+
 const describe = (inspection: Inspection): string => {
   const holders = holdersOf(inspection)
+  const expired = holders.filter(isExpired).length
   const cache = cacheOf(inspection)
   const idle = cache === undefined ? "free" : "cached"
-  const what = holders.length === 0 ? idle : holders.length === 1 ? "1 holder" : `${holders.length} holders`
+  const what = [
+    ...holders.length > expired ? [count(holders.length - expired, "holder")] : [],
+    ...expired > 0 ? [count(expired, "expired lease")] : []
+  ].join(", ") || idle
   return [
     `${inspection.kind} "${printable(inspection.key)}": ${what}, ${waitingIn(inspection)} waiting`,
-    ...holders.map(({ fencingToken, heldFor, isKept, metadata, remaining }) =>
-      [
-        `  since ${formatDuration(heldFor)}`,
-        `${formatDuration(remaining)} left`,
-        ...fencingToken === undefined ? [] : [`fencing token ${fencingToken}`],
-        ...isKept ? ["finished, key reserved"] : [],
-        ...metadata === "" ? [] : [printable(metadata)]
-      ].join(", ")
-    ),
+    ...holders.map(describeHolder),
     ...cache === undefined ? [] : [describeCache(cache)]
   ].join("\n")
 }

@@ -6,12 +6,19 @@ import { printList, startsWith } from "../shared/listing.js"
 import { connected, dlock } from "../shared/settings.js"
 import { keepHeapSmall } from "../shared/smallHeap.js"
 import { printable } from "../shared/view.js"
+import type { Place } from "./otherPrefixes.js"
 import { findPrefixes } from "./otherPrefixes.js"
+
+const describePlace = ({ keyPrefix, prefix }: Place): string => {
+  const name = `"${printable(prefix)}"`
+  if (keyPrefix === undefined) return name
+  return `${name} (${keyPrefix === "" ? "without keyPrefix" : `with keyPrefix=${printable(keyPrefix)}`} in the URL)`
+}
 
 /** A wrong prefix looks like an idle system. */
 const explainEmptyList = (prefix: string, startsWith = "") =>
-  Effect.map(findPrefixes, (prefixes) => {
-    const others = prefixes.filter((other) => other !== prefix).map((other) => `"${printable(other)}"`)
+  Effect.map(findPrefixes, (places) => {
+    const others = places.filter((place) => place.prefix !== prefix || place.keyPrefix !== undefined).map(describePlace)
     const advice = others.length === 0 ? "" : ` This database has locks under ${others.slice(0, 10).join(", ")}.`
     const what = startsWith === "" ? "nothing" : `no key that starts with "${printable(startsWith)}"`
     process.stderr.write(`dlock: Found ${what} under the prefix "${printable(prefix)}".${advice}\n`)

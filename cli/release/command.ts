@@ -6,10 +6,11 @@ import * as Console from "effect/Console"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Dlock from "../../src/Dlock.js"
+import type { Holder, Kind } from "../../src/Operations.js"
 import { kindFlag, lockKinds } from "../shared/flags.js"
 import { toJson } from "../shared/json.js"
 import { connected, dlock } from "../shared/settings.js"
-import { printable } from "../shared/view.js"
+import { count, delayOf, formatDuration, isExpired, printable } from "../shared/view.js"
 
 /** Accepts only digits, because an empty variable in a script must not become the number 0. */
 const parseToken = (text: string): Option.Option<number> =>
@@ -30,37 +31,78 @@ const input = {
   kinds: kindFlag(lockKinds)
 }
 
-const count = (number: number, noun: string): string => `${number} ${noun}${number === 1 ? "" : "s"}`
-
-/** `reserved` of the holders were reservations. No process works under these, so they end at once. */
-const summary = (key: string, force: boolean, holders: number, reserved: number): string => {
-  const name = `"${printable(key)}"`
-  if (holders === 0) return `${name} has no holder.`
-  if (force) return `Took ${name} from ${count(holders, "holder")}.`
-  return [
-    ...holders > reserved ? [`Asked ${count(holders - reserved, "holder")} of ${name} to stop.`] : [],
-    ...reserved > 0 ? [`Ended ${count(reserved, "reservation")} of ${name} (a hold or a ticket).`] : []
-  ].join(" ")
+/** The holders that the command is about. */
+interface Target {
+  readonly key: string
+  readonly kinds: ReadonlyArray<Kind>
+  readonly fencingToken: number | undefined
 }
 
-const countReserved = (key: string, kinds: ReadonlyArray<typeof lockKinds[number]>, token: number | undefined) =>
+const quote = (key: string): string => `"${printable(key)}"`
+
+const findHolders = ({ fencingToken, key, kinds }: Target) =>
   Effect.map(
     Effect.forEach(kinds, (kind) => Dlock.inspect(key, kind)),
     (found) =>
       found.flatMap(({ holders }) => holders)
-        .filter(({ fencingToken, isKept }) => isKept && (token === undefined || fencingToken === token)).length
+        .filter((holder) => fencingToken === undefined || holder.fencingToken === fencingToken)
   )
+
+/**
+ * Redis only counts the holders that it has `reached`, so those `seen` just before tell what they were. A reservation
+ * ends at once, because no process works under it. An expired lease stays until its `lockDelay` ends.
+ */
+const describeRequest = (key: string, reached: number, seen: ReadonlyArray<Holder>): string => {
+  const reserved = Math.min(reached, seen.filter(({ isKept }) => isKept).length)
+  const expired = seen.filter((holder) => !holder.isKept && isExpired(holder)).slice(0, reached - reserved)
+  const asked = reached - reserved - expired.length
+  return [
+    ...asked > 0 ? [`Asked ${count(asked, "holder")} of ${quote(key)} to stop.`] : [],
+    ...reserved > 0 ? [`Ended ${count(reserved, "reservation")} of ${quote(key)} (a hold or a ticket).`] : [],
+    ...expired.length === 0 ? [] : [
+      `${quote(key)} has ${count(expired.length, "expired lease")}, whose lockDelay ends in`,
+      `${formatDuration(delayOf(expired))}. If the work has certainly stopped, end the delay with`,
+      // Without a token, --force would also take the key from the holders that still work.
+      asked > 0 ? "--force and the --token that dlock inspect shows." : "--force."
+    ]
+  ].join(" ")
+}
+
+/** `dlock inspect` and `dlock ls` also show shared jobs, so users try to release them. */
+const describeFlight = (key: string) =>
+  Dlock.inspect(key, "flight").pipe(
+    Effect.map(({ cached, leader }) => {
+      if (leader !== undefined) {
+        const by = leader.metadata === "" ? "" : ` (${printable(leader.metadata)})`
+        return `${quote(key)} is a running shared job, which cannot be released. To end it, stop its process${by}.`
+      }
+      return cached && `${quote(key)} is the cached result of a shared job. To delete it, use dlock forget.`
+    }),
+    // This is only advice, and the user may have no permission for the keys of shared jobs.
+    Effect.orElseSucceed(() => undefined)
+  )
+
+/** Names the flags that have narrowed the search, because the key can have other holders. */
+const describeNoHolder = ({ fencingToken, key, kinds }: Target): string =>
+  [
+    `${quote(key)} has no holder`,
+    ...lockKinds.every((kind) => kinds.includes(kind)) ? [] : [`of the kind ${kinds.join(" or ")}`],
+    ...fencingToken === undefined ? [] : [`with the fencing token ${fencingToken}`]
+  ].join(" ") + "."
 
 export const release = Command.make("release", input, ({ force, key, kinds, token }) =>
   Effect.gen(function*() {
     const { json } = yield* dlock
     const free = force ? Dlock.forceRelease : Dlock.askRelease
     const fencingToken = Option.getOrUndefined(token)
-    const reserved = json || force ? 0 : yield* countReserved(key, kinds, fencingToken)
+    const target = { key, kinds, fencingToken }
+    const seen = json || force ? [] : yield* findHolders(target)
     const counts = yield* Effect.forEach(kinds, (kind) => free(key, kind, { fencingToken }))
     const holders = counts.reduce((sum, one) => sum + one, 0)
+    if (json) return yield* Console.log(toJson({ key, force, holders }))
+    if (holders === 0) return yield* Console.log((yield* describeFlight(key)) ?? describeNoHolder(target))
     yield* Console.log(
-      json ? toJson({ key, force, holders }) : summary(key, force, holders, Math.min(reserved, holders))
+      force ? `Took ${quote(key)} from ${count(holders, "holder")}.` : describeRequest(key, holders, seen)
     )
   }).pipe(Effect.provide(connected()))).pipe(
     Command.withDescription(

@@ -10,7 +10,6 @@ import * as Option from "effect/Option"
 import * as Schedule from "effect/Schedule"
 import * as Stdio from "effect/Stdio"
 import assert from "node:assert/strict"
-import { hostname } from "node:os"
 import * as Dlock from "../../src/Dlock.js"
 import type { LockLostError } from "../../src/DlockError.js"
 import type * as Lock from "../../src/Lock.js"
@@ -93,11 +92,7 @@ const underLock = <A, E>(
   command: (lock: Lock.Lock) => Effect.Effect<A, E>
 ) => {
   const bodyFor = (kind: Kind) => (lock: Lock.Lock) => Effect.andThen(warnOfOtherKinds(key, kind), () => command(lock))
-  const options = {
-    ttl,
-    wait: Option.getOrUndefined(wait),
-    metadata: `${hostname()} pid ${process.pid}`.slice(0, 256)
-  }
+  const options = { ttl, wait: Option.getOrUndefined(wait) }
   if (Option.isSome(permits)) {
     const semaphore = Dlock.semaphore(key, { ...options, permits: permits.value })
     return Effect.flatMap(semaphore, ({ withPermits }) => withPermits(1)(bodyFor("semaphore")))

@@ -7,6 +7,7 @@ export type Inspection = Operations.Inspection<Operations.Kind | "flight">
 interface Holder {
   readonly heldFor: Duration.Duration
   readonly remaining: Duration.Duration
+  readonly lockDelay?: Duration.Duration
   readonly fencingToken?: number
   readonly isKept?: boolean
   readonly metadata: string
@@ -25,6 +26,16 @@ export const holdersOf = (inspection: Inspection): ReadonlyArray<Holder> => {
   }
 }
 
+/** Redis lists a holder whose lease has expired for as long as its `lockDelay` blocks the key. */
+export const isExpired = ({ lockDelay = Duration.zero, remaining }: Holder): boolean =>
+  Duration.isZero(remaining) && !Duration.isZero(lockDelay)
+
+/** The time until the last `lockDelay` of these expired holders ends. */
+export const delayOf = (expired: ReadonlyArray<Holder>): Duration.Duration =>
+  expired.reduce((longest, { lockDelay = Duration.zero }) => Duration.max(longest, lockDelay), Duration.zero)
+
+export const count = (number: number, noun: string): string => `${number} ${noun}${number === 1 ? "" : "s"}`
+
 /** The permits in use of a semaphore, such as "1 of 4". */
 export const usageOf = (inspection: Inspection): string | undefined =>
   inspection.kind === "semaphore" ? `${inspection.used} of ${inspection.permits}` : undefined
@@ -41,7 +52,9 @@ export const formatDuration = (duration: Duration.Duration): string => {
 export interface Row {
   readonly key: string
   readonly kind: Inspection["kind"]
+  /** Those whose lease is still valid. */
   readonly holders: number
+  readonly expired: ReadonlyArray<Holder>
   readonly usage: string | undefined
   readonly waiting: number
   /** How long the first holder has had the key, and when the first lease ends, in milliseconds. */
@@ -51,16 +64,18 @@ export interface Row {
 }
 
 export const rowOf = (inspection: Inspection): Row => {
-  const holders = holdersOf(inspection)
+  const all = holdersOf(inspection)
+  const [holders, expired] = [all.filter((holder) => !isExpired(holder)), all.filter(isExpired)]
   return {
     key: inspection.key,
     kind: inspection.kind,
     holders: holders.length,
+    expired,
     usage: usageOf(inspection),
     waiting: waitingIn(inspection),
     heldFor: Math.max(0, ...holders.map(({ heldFor }) => Duration.toMillis(heldFor))),
     remaining: Math.min(...holders.map(({ remaining }) => Duration.toMillis(remaining))),
-    metadata: holders[0]?.metadata ?? ""
+    metadata: (holders[0] ?? expired[0])?.metadata ?? ""
   }
 }
 
@@ -71,7 +86,12 @@ const columns = (kind: string, holders: string, waiting: string, since: string, 
 
 export const header = columns("KIND", "HOLDERS", "WAITING", "SINCE", "LEFT", "KEY")
 
-export const formatRow = ({ heldFor, holders, key, kind, metadata, remaining, usage, waiting }: Row): string =>
+const delayNote = (expired: Row["expired"]): string =>
+  expired.length === 0
+    ? ""
+    : `  ${count(expired.length, "expired lease")}, lockDelay ends in ${formatDuration(delayOf(expired))}`
+
+export const formatRow = ({ expired, heldFor, holders, key, kind, metadata, remaining, usage, waiting }: Row): string =>
   columns(
     kind,
     usage ?? String(holders),
@@ -80,7 +100,7 @@ export const formatRow = ({ heldFor, holders, key, kind, metadata, remaining, us
     holders === 0 ? "-" : formatDuration(Duration.millis(remaining)),
     printable(key),
     printable(metadata)
-  )
+  ) + delayNote(expired)
 
 /** Escapes characters that would control a terminal. Keys and metadata come from other programs. */
 export const printable = (text: string): string =>

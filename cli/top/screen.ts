@@ -85,9 +85,11 @@ const truncate = (line: string, columns: number): string => {
 
 const summary = ({ filter, isTyping, problem, rows, sort }: Screen): string => {
   const held = rows.filter(({ holders }) => holders > 0).length
+  const delayed = rows.filter(({ expired }) => expired.length > 0).length
+  const keys = delayed === 0 ? `${held} held` : `${held} held, ${delayed} in lockDelay`
   const waiting = rows.reduce((sum, row) => sum + row.waiting, 0)
   const filtered = isTyping || filter !== "" ? `filter: ${filter}${isTyping ? "_" : ""}` : "/ filters"
-  return problem ?? `${held} held, ${waiting} waiting   sorted by ${sort}, s changes it   ${filtered}   q quits`
+  return problem ?? `${keys}, ${waiting} waiting   sorted by ${sort}, s changes it   ${filtered}   q quits`
 }
 
 /** The rows that match the filter, in order, below the column names. */
