@@ -468,7 +468,10 @@ export type AnyLogger =
  * @category Models
  */
 export interface InstanceOptions<L = Logger> {
-  /** Receives the library's log lines, which are printed by default. If it throws or rejects, the line is dropped. */
+  /**
+   * Receives the library's log lines. If it throws or rejects, the line is dropped. Without it, the lines go to standard
+   * error, or to the Effect logger of a layer that you pass to {@link make}.
+   */
   readonly logger?: L | undefined
   /**
    * The `reentrant` of calls that set none. Defaults to `"fail"`. With `"wait"`, a call of {@link Locks.fanout fanout}

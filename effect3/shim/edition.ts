@@ -3,13 +3,16 @@ import * as Cause from "effect3/Cause"
 import * as Clock from "effect3/Clock"
 import type * as Config from "effect3/Config"
 import type * as ConfigErrors from "effect3/ConfigError"
+import * as Console from "effect3/Console"
 import * as Context from "effect3/Context"
 import * as DefaultServices from "effect3/DefaultServices"
 import type * as Duration from "effect3/Duration"
 import * as Effect from "effect3/Effect"
-import type * as Fiber from "effect3/Fiber"
+import * as Fiber from "effect3/Fiber"
 import * as FiberId from "effect3/FiberId"
 import * as FiberRef from "effect3/FiberRef"
+import * as FiberRefs from "effect3/FiberRefs"
+import * as HashSet from "effect3/HashSet"
 import * as Layer from "effect3/Layer"
 import * as Logger from "effect3/Logger"
 import type * as Mailbox from "effect3/Mailbox"
@@ -203,6 +206,22 @@ export const layerLogger = (log: (line: LogLine) => void): Layer.Layer<never> =>
       })
     )
   )
+
+const hasDefaultLogger = (): boolean =>
+  Option.exists(
+    Fiber.getCurrentFiber(),
+    (fiber) => HashSet.has(FiberRefs.getOrDefault(fiber.getFiberRefs(), FiberRef.currentLoggers), Logger.defaultLogger)
+  )
+
+/**
+ * A program sets its logger by removing `defaultLogger`, so a substitute for that would go on printing. This changes the
+ * console instead, and only for fibers that still have the default.
+ */
+export const layerStandardError: Layer.Layer<never> = Layer.unwrapEffect(Effect.consoleWith((original) => {
+  const { unsafe } = original
+  const log = (...args: ReadonlyArray<unknown>) => hasDefaultLogger() ? unsafe.error(...args) : unsafe.log(...args)
+  return Effect.succeed(Console.setConsole({ ...original, unsafe: Object.create(unsafe, { log: { value: log } }) }))
+}))
 
 /** Effect 3 runs its fibers in microtasks anyway. It has one clock for deadlines and for the times of spans. */
 export const layerTimers = (

@@ -225,6 +225,16 @@ export const layerLogger = (log: (line: LogLine) => void): Layer.Layer<never> =>
     })
   )])
 
+/** The reference `LogToStderr` would also redirect a program's own `consolePretty`, so only this logger sees it set. */
+const standardErrorLogger = Logger.make((options) => {
+  const getRef = (reference: Context.Reference<unknown>) =>
+    reference === Logger.LogToStderr || options.fiber.getRef(reference)
+  Logger.defaultLogger.log({ ...options, fiber: Object.create(options.fiber, { getRef: { value: getRef } }) })
+})
+
+/** Makes the default logger print to standard error. A layer that is built on this one can still replace it. */
+export const layerStandardError: Layer.Layer<never> = Logger.layer([standardErrorLogger, Logger.tracerLogger])
+
 /** Measures deadlines with `nanos`, tries `sleep` before the usual one, and runs fibers that have yielded with `soon`. */
 export const layerTimers = (
   { nanos, sleep }: {

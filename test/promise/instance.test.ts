@@ -201,7 +201,7 @@ describe("the logger", () => {
   })
 
   it("Without one, the lines go to the console", ({ onTestFinished }) => {
-    const log = vi.spyOn(console, "log").mockImplementation(() => {})
+    const log = vi.spyOn(console, "error").mockImplementation(() => {})
     onTestFinished(() => log.mockRestore())
     DlockPromise.make({ retryCount: 3 } as DlockPromise.Options)
     assert.include(log.mock.calls.join(), "retryCount")

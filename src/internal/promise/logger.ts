@@ -1,6 +1,6 @@
 /** Sends the log lines of the library to a logger like `console` or pino. */
 import * as Edition from "#edition"
-import * as Layer from "effect/Layer"
+import type * as Layer from "effect/Layer"
 import { inspect } from "node:util"
 import type { AnyLogger } from "../../DlockPromise.js"
 
@@ -13,9 +13,9 @@ const methodOf = (logger: unknown, level: Edition.LogLine["level"]): unknown =>
 export const isLogger = (input: unknown): boolean =>
   levels.every((level) => typeof methodOf(input, level) === "function")
 
-/** Without a logger, the lines go to Effect's, which prints to the console. */
+/** Without a logger, the lines go to standard error, because the standard output of a script is often its result. */
 export const layerOf = (logger: AnyLogger | undefined): Layer.Layer<never> =>
-  logger === undefined ? Layer.empty : Edition.layerLogger(async (line) => {
+  logger === undefined ? Edition.layerStandardError : Edition.layerLogger(async (line) => {
     try {
       const method = methodOf(logger, line.level)
       if (typeof method === "function") await method.apply(logger, argumentsFor(logger, line))
