@@ -27,6 +27,9 @@ const commandOptions = { typeMapping: { [bulkString]: Buffer }, timeout: undefin
 const decode = (reply: unknown): unknown =>
   Buffer.isBuffer(reply) ? reply.toString() : Array.isArray(reply) ? reply.map(decode) : reply
 
+/** Compares the message, because the library does not import node-redis, and the error has no name or code. */
+const isOrderlyClose = (error: unknown): boolean => Object(error).message === "Socket closed unexpectedly"
+
 export const keyPrefixOf = ({ options }: NodeRedisClient): string =>
   options !== undefined && "keyPrefix" in options ? String(options.keyPrefix ?? "") : ""
 
@@ -88,7 +91,9 @@ export class NodeRedis extends DuplicatingAdapter<NodeRedisClient> {
   private readonly onError = (error: unknown) => {
     // The connection still works.
     if (this.current.isReady) return
-    this.emit("error", error)
+    // ioredis reports no error either when the other side closes a connection, as proxies do with idle ones. If Redis is
+    // down, the next attempt to connect fails. A client that has given up makes none, so its error is the only reason.
+    if (!isOrderlyClose(error) || !this.current.isOpen) this.emit("error", error)
     this.onClose()
   }
 
