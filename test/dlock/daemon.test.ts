@@ -148,6 +148,18 @@ describe("Singleton.layer", () => {
       assert.isEmpty(errors)
     }))
 
+  it.effect("A returned worker that fails from the loss of another lock is logged", () =>
+    Effect.gen(function*() {
+      const { dlock: other } = yield* Effect.flatten(makeServer)
+      const holds = yield* Deferred.make<void>()
+      const worker = other.withLock(Effect.andThen(Deferred.succeed(holds, void 0), Effect.never), "another")
+      const { errors } = yield* startLogged(Effect.forkScoped(worker))
+      yield* Deferred.await(holds)
+      yield* other.forceRelease("another")
+      yield* until(() => errors.length > 0)
+      assert.match(String(errors), /^A forked worker.*"k".*LockLostError.*"another"/s)
+    }))
+
   it.effect("An invalid key or option fails the layer", () =>
     Effect.gen(function*() {
       const failureOf = (key: string, options?: Singleton.Options) =>

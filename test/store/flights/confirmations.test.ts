@@ -35,6 +35,19 @@ describe("the payload of a confirmed outcome", () => {
       assert.strictEqual(outcome(yield* b.fetch("A2")), "A")
     }))
 
+  it.live("R22, R67: It stays for a follower that the limited search does not reach", () =>
+    Effect.gen(function*() {
+      const { admin, assertStored, b, marks, run } = yield* setup()
+      // Entries with the same expiry are ordered by token, so these come before the last follower.
+      const others = Array.from({ length: 300 }, (_, i) => `A1-${i}`)
+      yield* run("A")
+      const score = yield* Effect.promise(() => admin.zscore(marks, "A2"))
+      yield* Effect.promise(() => admin.zadd(marks, ...others.flatMap((token) => [score!, token])))
+      yield* b.confirm("A1")
+      yield* assertStored("A")
+      assert.strictEqual(outcome(yield* b.fetch("A2")), "A")
+    }))
+
   it.live("R67: A cached one goes once it is both confirmed and replaced or forgotten, in either order", () =>
     Effect.gen(function*() {
       const { assertStored, b, forget, run } = yield* setup()
