@@ -1,11 +1,11 @@
 /** An address that the processes remember leads to a stranger, as when the IP of a pod is reused. */
-import { describe } from "@effect/vitest"
+import { assert, describe } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { redisWith } from "../../support/faults.js"
 import type { RedisServer } from "../../support/redisServer.js"
 import * as Clusters from "./clusters.js"
 import type { Fleet } from "./fleet.js"
-import { assertUnited, assertUnused, clusterTest, fleetOf, holdLocks, tryToWork } from "./fleet.js"
+import { assertUnited, assertUnused, byName, clusterTest, fleetOf, holdLocks, tryToWork } from "./fleet.js"
 
 /** A connection picks one of at most three addresses at random. With so many, some pick the stranger. */
 const size = 16
@@ -81,6 +81,25 @@ describe.concurrent("a stranger at a known address", () => {
         yield* assertUnited(fleet, members)
         yield* renew
         yield* assertUnused(removed)
+      })
+  )
+
+  clusterTest(
+    "R69: A subscriber behind a host name leaves only if its own node is the one that was removed",
+    () =>
+      Effect.gen(function*() {
+        const old = yield* Clusters.cluster(2, 1)
+        const [removed, members] = [old[2]!, old.slice(0, 2)]
+        const [affected, others] = [
+          yield* fleetOf(1, [removed], byName(removed)),
+          yield* fleetOf(1, members, byName(members[1]!))
+        ]
+        const socket = others[0]!.messages.stream
+        yield* Clusters.remove(members, removed)
+        yield* Clusters.closeConnections(members[0]!, "normal")
+        yield* assertUnited([...affected, ...others], members)
+        assert.strictEqual(others[0]!.messages.stream, socket)
+        assert.deepStrictEqual(others[0]!.lines, [])
       })
   )
 })

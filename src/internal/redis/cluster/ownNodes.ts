@@ -141,10 +141,9 @@ class OwnNodes extends Router {
     const isNew = ([name]: readonly [string, Address]): boolean => primaries.has(name) && !this.nodes.has(name)
     const isGone = ({ host, port }: Address): boolean => !addresses.has(`${host}:${port}`)
     // The first map takes the place of the configured addresses, which is no sign that a server has gone.
-    const departed = cluster.addresses.splice(0, Infinity, ...addresses.values())
+    cluster.addresses.splice(0, Infinity, ...addresses.values())
       .filter((address) => isGone(address) && !cluster.seeds.includes(address))
-    // A configured host name is on no map, and may have led to the server that has gone.
-    if (departed.length > 0) [...departed, ...cluster.seeds.filter(isGone)].forEach(onGone)
+      .forEach(onGone)
     this.failure = undefined
     const open = Effect.forEach([...addresses].filter(isNew), ([name, address]) => this.open(name, address))
     return Effect.flatMap(open, () => {

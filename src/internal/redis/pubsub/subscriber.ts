@@ -45,10 +45,10 @@ import { decode, isFlight } from "./messages.js"
 
 /**
  * Publishes a message, and returns how many subscribers its channel has. The count of `PUBLISH` includes tools that
- * subscribe to a pattern, so it is only the fallback.
+ * subscribe to a pattern, so it is only the fallback. In a cluster, where an inbox ends with `~`, neither counts.
  */
 export const publish = `local receivers = redis.call("PUBLISH", ARGV[1], ARGV[2])
-return redis.pcall("PUBSUB", "NUMSUB", ARGV[1])[2] or receivers`
+return string.sub(ARGV[1], -1) ~= "~" and redis.pcall("PUBSUB", "NUMSUB", ARGV[1])[2] or receivers`
 
 const noEvents = JSON.stringify({ v: 1, events: [] })
 
@@ -146,6 +146,11 @@ export class Subscriber {
    */
   onServerChanged(): void {
     this.notify({ _tag: "ServerChanged" })
+    this.verifyAgain()
+  }
+
+  /** Repeats the test message, and tries another connection if that is lost. */
+  verifyAgain(): void {
     this.mayBeOnOtherServer = true
     Latch.openUnsafe(this.resubscribe)
   }
