@@ -1,4 +1,5 @@
 /** Makes an error name the function that the user called, and not the command of the store that failed. */
+import * as Edition from "#edition"
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import { BackendError } from "../../DlockError.js"
@@ -6,17 +7,18 @@ import { metrics } from "../diagnostics/telemetry.js"
 import { amend } from "../port/errors.js"
 import { showFrames } from "./callSite.js"
 
-/**
- * The commands of a store. An error that names one of these gets the name of the public function instead. Any other
- * name comes from a call inside the caller's own effect.
- */
-const storeCommands: ReadonlySet<string> = new Set([
-  ...["acquire", "takeOver", "refresh", "leave", "lower", "raise", "revoke", "look"],
-  ...["join", "refreshFlights", "finish", "refuse", "leaveFlight", "fetch", "fetchCached", "dropKept", "lookFlight"]
-])
+/** Marks an error that is neither renamed nor counted again. It is a property, because Effect 3 wraps errors in proxies. */
+const named = Symbol.for("effect-dlock/named")
 
-export const renameError = (error: BackendError, operation: string): BackendError =>
-  storeCommands.has(error.operation) ? amend(error, { operation }) : error
+export const asNamed = (error: BackendError): BackendError => {
+  Reflect.defineProperty(error, named, { value: true })
+  return error
+}
+
+/** For a failure of the user's own effect, which passes through the call around it unchanged. */
+export const keepNames = (cause: Cause.Cause<unknown>): void => {
+  for (const error of Edition.errorsIn(cause)) if (error instanceof BackendError) asNamed(error)
+}
 
 /**
  * For a function that is built on another public one. Only the message changes, because programs may compare
@@ -30,9 +32,9 @@ export const renameInMessage = (error: unknown, name: string): void => {
 
 /** Names an error after the function that the user called, and counts it. */
 const toPublicError = (operation: string, error: BackendError): BackendError => {
-  const renamed = renameError(error, operation)
-  if (renamed !== error) metrics().backendErrors[error.reason](1)
-  return renamed
+  if (named in error) return error
+  metrics().backendErrors[error.reason](1)
+  return asNamed(amend(error, { operation }))
 }
 
 /** Names an error that many callers share. */

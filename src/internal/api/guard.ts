@@ -6,6 +6,7 @@ import * as Exit from "effect/Exit"
 import type { LockLostError } from "../../DlockError.js"
 import type { Restore } from "../lease/leaseEngine.js"
 import { canInterruptInPlace } from "../runtime/assumptions.js"
+import { keepNames } from "./errorNames.js"
 import { Forks, interruptFamily } from "./forks.js"
 import type { BoundLease } from "./holds/holds.js"
 import * as Holds from "./holds/holds.js"
@@ -65,6 +66,7 @@ export const guardIn = <A, E, R>(
     })
     return Holds.during(fiber, bound, restore(inPlace ? effect : runInFork(bound, effect)), (exit, removeHold) => {
       mustInterrupt = false
+      if (Exit.isFailure(exit)) keepNames(exit.cause)
       const lost = engine.lossOf(lease)
       // The work includes the forks, and the lease can be lost while they stop.
       const afterWork = (): Effect.Effect<A, E | LockLostError> => {

@@ -18,6 +18,7 @@ import type { Flights } from "../../flight/flightEngine.js"
 import type { JobResult } from "../../flight/flightMachine.js"
 import * as Payload from "../../flight/payload.js"
 import { amend } from "../../port/errors.js"
+import { asNamed } from "../errorNames.js"
 import * as Reentrancy from "../reentrancy.js"
 import type { FanoutRequest } from "./outcomes.js"
 import { encodeResult, runJob, serve, untilAccepted } from "./outcomes.js"
@@ -101,7 +102,7 @@ const onlyForFanout = (option: string): TypeError =>
   )
 
 /** All callers of a flight get errors that name `fanout`. */
-const asPush = (error: BackendError): BackendError => amend(error, { operation: "push" })
+const asPush = (error: BackendError): BackendError => asNamed(amend(error, { operation: "push" }))
 
 const abandoned: JobResult = {
   payload: Payload.fanoutError("Abandoned", "its first caller closed its scope or died without `complete`"),
