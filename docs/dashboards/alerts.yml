@@ -11,6 +11,7 @@ groups:
             Superseded means that Redis restarted, failed over or evicted keys, and that two holders may have overlapped.
             Unreachable means that no renewal was confirmed for a whole ttl.
             The LockLostError of the call names the keys. If no caller gets one, the log does: search it for "lock was lost".
+            If neither does, a call that waited for several keys has lost one and started over, which is harmless.
       # Leave this rule out if you let locks with `renew: false` expire on purpose.
       - alert: DlockLockExpired
         expr: sum by (job) (increase(dlock_lost_total{reason="Expired"}[15m])) > 0
@@ -40,7 +41,7 @@ groups:
         annotations:
           summary: "Callers of {{ $labels.job }} wait for more than 30 seconds for a lock"
           description: Find the key with `dlock top`, sorted by who waits.
-      # Singletons on standby do not count. `or` covers older versions, which do not report them, and `offset` skips new processes.
+      # Singletons on standby do not count. `or` covers processes that lack their gauge, and `offset` skips new processes.
       - alert: DlockQueueNeverEmpty
         expr: sum by (job) (min_over_time((dlock_waiting - dlock_singletons_waiting or dlock_waiting)[10m:15s]) > 0 and dlock_waiting offset 10m)
         labels: { severity: warning }
@@ -55,13 +56,39 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has no connection to Redis"
           description: It can neither acquire nor renew locks.
+      # The short window keeps the failovers of a planned upgrade from adding up. It needs two scrapes and a call in every two minutes.
+      - alert: DlockRefused
+        expr: sum by (job, reason) (rate(dlock_backend_errors_total{reason=~"Refused|RefusedForNow|Unconfirmed"}[2m])) > 0 or sum by (job, reason) (rate(dlock_singleton_retries_total{reason=~"RefusedForNow|Unconfirmed"}[2m])) > 0
+        for: 10m
+        labels: { severity: critical }
+        annotations:
+          summary: "Redis has refused requests of {{ $labels.job }} for 10 minutes: {{ $labels.reason }}"
+          description: >-
+            It is full or read-only, lacks replicas, or denies a permission. Its reply is in the errors of the calls, or in the log
+            line "A singleton cannot lead". See docs/on-call.md.
+      # A job with `maxRun` does not count, so set that on a job or a `push` that may take longer.
+      - alert: DlockSharedJobHangs
+        expr: (dlock_fanout_oldest_job_timestamp_seconds > 0) == dlock_fanout_oldest_job_timestamp_seconds offset 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "A shared job has run for 10 minutes in {{ $labels.instance }}"
+          description: Every call with its id waits for it. Find the id with `dlock ls`, restart the process, and set maxRun.
+      - alert: DlockLeaderKeepsFailing
+        expr: sum by (job) (rate(dlock_leader_failures_total[2m])) > 0
+        for: 10m
+        labels: { severity: critical }
+        annotations:
+          summary: "The work of a leader in {{ $labels.job }} has kept failing for 10 minutes"
+          description: Search the log for "A singleton failed", or for the error of your own call of singleton.
       - alert: DlockNoMessages
         expr: sum by (job, instance) (dlock_subscribed) == 0 unless sum by (job, instance) (dlock_redis_layers) == 0
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} gets no messages from Redis"
-          description: Locks are safe, but waiters learn of their turn up to a second late. Check that its user may subscribe.
+          description: >-
+            Waiters learn of their turn up to a second late. Check that its user may subscribe.
+            On a quorum it can also mean that most servers are down, and then every call fails.
       - alert: DlockForeignMessages
         expr: sum by (job) (increase(dlock_messages_malformed_total[1h])) > 0
         labels: { severity: warning }

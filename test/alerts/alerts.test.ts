@@ -1,38 +1,13 @@
-/** Runs docs/dashboards/alerts.yml through `promtool test rules`, on real metrics where a test can produce them. */
+/** Each rule of docs/dashboards/alerts.yml on its own. faults.test.ts runs them on the metrics of real faults. */
 import { Dlock, DlockPromise } from "effect-dlock"
-import { spawnSync } from "node:child_process"
 import { randomUUID } from "node:crypto"
 import * as fs from "node:fs"
-import * as os from "node:os"
-import * as path from "node:path"
-import { assert, describe, inject, it, onTestFinished, vi } from "vitest"
+import { assert, describe, inject, it, vi } from "vitest"
 import { startRedis } from "../support/redisServer.js"
+import type { Series } from "./promtool.js"
+import { assertFiring, rules } from "./promtool.js"
 
-const rules = path.resolve("docs/dashboards/alerts.yml")
 const url = inject("redisUrl")
-
-/** The values of each series in promtool's notation, one for each minute. */
-type Series = Readonly<Record<string, string>>
-
-/** Asserts that exactly these alerts fire at some time within an hour. */
-const assertFiring = (series: Series, alerts: ReadonlyArray<string>): void => {
-  const promtool = inject("promtool") ?? assert.fail("No promtool on the PATH. On macOS: brew install prometheus")
-  const folder = fs.mkdtempSync(path.join(os.tmpdir(), "alerts-"))
-  onTestFinished(() => fs.rmSync(folder, { recursive: true }))
-  const test = {
-    interval: "1m",
-    input_series: Object.entries(series).map(([series, values]) => ({ series, values })),
-    promql_expr_test: [{
-      expr: `group by (alertname) (count_over_time(ALERTS{alertstate="firing"}[2h]))`,
-      eval_time: "1h",
-      exp_samples: alerts.map((name) => ({ labels: `{alertname="${name}"}`, value: 1 }))
-    }]
-  }
-  const file = path.join(folder, "test.json")
-  fs.writeFileSync(file, JSON.stringify({ rule_files: [rules], tests: [test] }))
-  const { error, status, stderr, stdout } = spawnSync(promtool, ["test", "rules", file], { encoding: "utf8" })
-  assert.strictEqual(status, 0, error?.message ?? stdout + stderr)
-}
 
 /** Waits until the process exports these lines, and returns its metrics as if they stayed the same for an hour. */
 const scrape = (locks: DlockPromise.Instance, ...expected: Array<string>): Promise<Series> =>
@@ -103,6 +78,9 @@ describe("alerts fire", () => {
     DlockWaitsLong: histogram("dlock_wait_seconds", 30, 60, "0+1x60"),
     DlockQueueNeverEmpty: { dlock_waiting: "0 1+0x15 0" },
     DlockDisconnected: { [`dlock_connected{connection="commands"}`]: "1 0 0 0 1" },
+    DlockRefused: { [`dlock_backend_errors_total{reason="Unconfirmed"}`]: "0+1x60" },
+    DlockSharedJobHangs: { dlock_fanout_oldest_job_timestamp_seconds: "0 60+0x15 0" },
+    DlockLeaderKeepsFailing: { dlock_leader_failures_total: "0+12x60" },
     DlockNoMessages: { dlock_subscribed: "1 0+0x10 1" },
     DlockForeignMessages: { dlock_messages_malformed_total: "0 0 1" }
   }

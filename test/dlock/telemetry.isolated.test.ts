@@ -83,6 +83,7 @@ describe("metrics", () => {
         "dlock_acquire_total lock Held": 1,
         "dlock_wait_seconds": 2,
         "dlock_hold_seconds": 2,
+        "dlock_leader_failures_total": 1,
         "dlock_singleton_success_timestamp_seconds nightly": 90
       })
     }).pipe(Effect.provide(Dlock.layerMemory)))

@@ -25,6 +25,11 @@ for (const modules of ["node_modules", "effect3/node_modules"]) {
   fs.symlinkSync(path.join(root, modules), path.join(checkout, modules))
 }
 
+// The release lists every series that a failed singleton moves. docs/upgrading.md names the new one.
+const telemetry = path.join(checkout, "test/dlock/telemetry.isolated.test.ts")
+const listed = /(?="dlock_singleton_success_timestamp_seconds nightly": 90)/
+fs.writeFileSync(telemetry, fs.readFileSync(telemetry, "utf8").replace(listed, `"dlock_leader_failures_total": 1, `))
+
 const publicApi = ["test/dlock/", "test/fanout/", "test/http/", "test/promise/", "isolated"]
 const editions = {
   4: ["node_modules/vitest/vitest.mjs", "run"],

@@ -11,11 +11,14 @@ import { LockLostError } from "../../DlockError.js"
 import type * as Lock from "../../Lock.js"
 import type * as Singleton from "../../Singleton.js"
 import { logError, quoted } from "../diagnostics/log.js"
+import { metrics } from "../diagnostics/telemetry.js"
 import * as Key from "../port/key.js"
 import { canInterruptInPlace } from "../runtime/assumptions.js"
 import { effectOf } from "./acquire.js"
 import { interruptFamily } from "./forks.js"
 import * as Options from "./options.js"
+import { daemonTerms } from "./singletonReports.js"
+import { outsideSpans } from "./spans.js"
 
 /** Keeps work that always fails from flooding Redis and the log. */
 const pauseAfterFailure = "5 seconds"
@@ -37,8 +40,10 @@ export const startDaemon = <A, E, R>(
         Effect.flatMap((result) => logFailedWorkers(key, result)),
         Effect.andThen(Effect.never),
         Effect.scoped,
+        (term) => outsideSpans("Dlock.singleton", term),
         stoppingForks
       )
+    daemonTerms.add(term)
     yield* dlock.singleton(key, term, options).pipe(
       Effect.catchCause((cause) =>
         logError(`A singleton failed, and queues again in ${pauseAfterFailure}: ${quoted([key])}`, cause)
@@ -60,7 +65,7 @@ const logFailedWorkers = (key: string, result: unknown): Effect.Effect<void> => 
   const isEndOfTerm = (error: unknown) => error instanceof LockLostError && error.keys.includes(key)
   const logFailure = (exit: Exit.Exit<unknown, unknown>) =>
     Exit.isFailure(exit) && (Cause.hasDies(exit.cause) || !Edition.errorsIn(exit.cause).every(isEndOfTerm))
-      ? logError(message, exit.cause)
+      ? Effect.andThen(Effect.sync(() => metrics().leaderFailures(1)), logError(message, exit.cause))
       : Effect.void
   return Effect.forEach(results.filter(Fiber.isFiber), (worker) => Effect.flatMap(Fiber.await(worker), logFailure), {
     concurrency: "unbounded",

@@ -44,11 +44,14 @@ export const warnOfUnnoticedLoss = (start: Edition.Start<never>, bound: BoundLea
   const unwatch = engine.watch(lease, () => {
     const { claims, state } = lease
     if (!isLost(state) || wasLeftToExpire(lease)) return
-    const warn = logWarning(
-      `The lock on ${
-        quoted(claims.map(({ key }) => key))
-      } is lost (${state.reason}), but its scope is still open, so ` +
-        "its work can run beside the next holder. Run that work in `lock.guard`, or use `withLock`"
+    const keys = claims.map(({ key }) => key)
+    const warn = engine.logLimit.logOrGather(
+      "A lock was lost, but its scope is still open",
+      keys,
+      logWarning(
+        `The lock on ${quoted(keys)} is lost (${state.reason}), but its scope is still open, so its work can run ` +
+          "beside the next holder. Run that work in `lock.guard`, or use `withLock`"
+      )
     )
     cancel ??= startAfter(start, overrunMillis, Effect.suspend(() => bound.isLossKnown ? Effect.void : warn))
   })

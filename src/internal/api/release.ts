@@ -4,10 +4,9 @@ import * as Effect from "effect/Effect"
 import type * as Exit from "effect/Exit"
 import type { BackendError, LockLostError } from "../../DlockError.js"
 import { messageOf } from "../diagnostics/foreignErrors.js"
-import { logWarning } from "../diagnostics/log.js"
+import { logWarning, quoted } from "../diagnostics/log.js"
 import { metrics } from "../diagnostics/telemetry.js"
-import type { Engine } from "../lease/leaseEngine.js"
-import { renameError } from "./errorNames.js"
+import { amend } from "../port/errors.js"
 import type { Forks } from "./forks.js"
 import { failWithLoss } from "./guard.js"
 import type { BoundLease, Hold } from "./holds/holds.js"
@@ -22,16 +21,17 @@ type ReleaseError = LockLostError | BackendError
  */
 export const release = (
   fiber: Edition.AnyFiber,
-  { env: { engine }, lease }: BoundLease,
+  bound: BoundLease,
   closing?: Hold
 ): Effect.Effect<void, ReleaseError> => {
+  const { env: { engine }, lease } = bound
   if (!Holds.mayBeInsideAny(fiber) || !engine.scheduler.isHeld(lease)) return engine.release(lease)
   return Edition.callback<void, ReleaseError>((resume) => {
     let isAwaited = true
     const releasing = engine.startRelease(
       fiber,
       lease,
-      (error) => isAwaited ? Effect.fail(error) : logFailure(engine, error)
+      (error) => isAwaited ? Effect.fail(error) : logFailure(bound, error)
     )
     if (Edition.hasEnded(releasing)) return void releasing.addObserver(resume)
     const stopsWork = ({ bound, scope }: Hold, lostAt: number): boolean => {
@@ -69,7 +69,7 @@ export const releaseAfter = <A, E>(
   exit: Exit.Exit<A, E>,
   forks: Forks
 ): Effect.Effect<A, E | LockLostError> => {
-  const { env: { engine }, lease } = bound
+  const { lease } = bound
   // `guardIn` has already reported a loss that was known before.
   if (lease.state._tag !== "Held") return exit
   if (!lease.terms.awaitRelease) return Effect.andThen(releaseOrLog(bound), exit)
@@ -77,7 +77,7 @@ export const releaseAfter = <A, E>(
     onSuccess: () => exit,
     onFailure: (error) =>
       error._tag === "BackendError"
-        ? Effect.andThen(logFailure(engine, error), exit)
+        ? Effect.andThen(logFailure(bound, error), exit)
         : Effect.andThen(forks.stop(), failWithLoss(exit, error))
   })
 }
@@ -85,19 +85,27 @@ export const releaseAfter = <A, E>(
 /** Releases where no caller can get a failure: at the end of a scope, or in the background. */
 export const releaseOrLog = (bound: BoundLease, closing?: Hold): Effect.Effect<void> => {
   const { env: { engine }, lease } = bound
-  const log = (error: ReleaseError) => logFailure(engine, error)
+  const log = (error: ReleaseError) => logFailure(bound, error)
   return lease.terms.awaitRelease
     ? Effect.withFiber((fiber) => Effect.catch(release(fiber, bound, closing), log))
     : engine.releaseInBackground(lease, log)
 }
 
 /** If Redis has not confirmed a release, the engine repeats it until it closes, and the lease expires anyway. */
-const logFailure = (engine: Engine, error: ReleaseError): Effect.Effect<void> => {
-  if (error._tag === "LockLostError") return logWarning("A lock was lost before its scope closed", error)
+const logFailure = ({ env: { engine }, lease }: BoundLease, error: ReleaseError): Effect.Effect<void> => {
+  const keys = lease.claims.map(({ key }) => key)
+  const warn = (subject: string, details: string, cause?: ReleaseError) =>
+    engine.logLimit.logOrGather(subject, keys, logWarning(`${subject}${details}`, cause))
+  if (error._tag === "LockLostError") return warn("A lock was lost before its scope closed", "", error)
   metrics().releaseFailures(1)
   return engine.closed
-    ? logWarning(
-      `A lock was not released before its layer closed, and may stay until its lease ends: ${messageOf(error.cause)}`
+    ? warn(
+      "A lock was not released before its layer closed, and may stay until its lease ends",
+      `: ${quoted(keys)}: ${messageOf(error.cause)}`
     )
-    : logWarning("A lock was not released at once; trying again in the background", renameError(error, "release"))
+    : warn(
+      "A lock was not released at once; trying again in the background",
+      `: ${quoted(keys)}`,
+      amend(error, { operation: "release" })
+    )
 }

@@ -2,7 +2,8 @@
  * The metrics. Keys are attributes of spans and not labels, so that there are few series. Only the keys of singletons
  * are labels, because an alert must name the job that did not run. Times are in seconds.
  *
- * The first service creates all series, so that an event that has not happened yet reads 0.
+ * The series of `metrics` are created together, so that an event that has not happened yet reads 0. Those of a script, of
+ * a singleton's key, and of the connections for `replicas` and `slots` appear with their first value.
  */
 import * as Edition from "#edition"
 import * as Effect from "effect/Effect"
@@ -52,6 +53,14 @@ export const metrics = lazy(() => ({
   held: gauge("dlock_held", "Leases that this process holds"),
   waiting: gauge("dlock_waiting", "Requests of this process that wait in a queue"),
   standby: gauge("dlock_singletons_waiting", "Singletons in this process that are waiting to lead"),
+  leaderFailures: counter("dlock_leader_failures_total", "Failures of the work of a singleton that leads without end"),
+  singletonRetries: by(
+    ["Unreachable", "Timeout", "RefusedForNow", "Unconfirmed"],
+    (reason) =>
+      counter("dlock_singleton_retries_total", "Failed requests that a singleton on standby repeats, by reason", {
+        reason
+      })
+  ),
   heldFor: histogram("dlock_hold_seconds", "How long leases were held"),
   renewMargin: histogram("dlock_renew_margin_seconds", "Time left on a lease when its renewal was confirmed"),
   lost: by(
@@ -81,6 +90,14 @@ export const metrics = lazy(() => ({
   revalidationFailures: counter(
     "dlock_fanout_refresh_failures_total",
     "Background refreshes of stale results that failed"
+  ),
+  dropped: by(
+    ["Lost", "MaxRun", "Failed", "NotStored", "Cancelled"],
+    (reason) => counter("dlock_fanout_dropped_total", "Runs of shared jobs that were in vain, by reason", { reason })
+  ),
+  oldestJob: gauge(
+    "dlock_fanout_oldest_job_timestamp_seconds",
+    "Unix time at which the oldest running shared job without maxRun began, or 0"
   ),
   callers: histogram("dlock_fanout_callers", "Callers of this process that got the outcome of one job of fanout"),
   backendErrors: by(
@@ -155,6 +172,20 @@ const warnOfJobsOnce = (key: string): Effect.Effect<void> => {
       `first ${maxJobs} keys of a process, so no alert sees this key or later ones. ` +
       "Run jobs that need an alert in a process with fewer singleton keys"
   )
+}
+
+/** How many running jobs of all services began in each second, oldest first. */
+const jobStarts = new Map<number, number>()
+let oldestJobStart = 0
+
+/** Adds a running shared job, or removes it. With whole seconds, the changes of the gauge add up without rounding. */
+export const countRunningJob = (startSeconds: number, change: 1 | -1): void => {
+  const count = (jobStarts.get(startSeconds) ?? 0) + change
+  if (count > 0) jobStarts.set(startSeconds, count)
+  else jobStarts.delete(startSeconds)
+  const [oldest = 0] = jobStarts.keys()
+  if (oldest !== oldestJobStart) metrics().oldestJob(oldest - oldestJobStart)
+  oldestJobStart = oldest
 }
 
 /** Counts a message for a token that is not registered. */

@@ -9,6 +9,7 @@ import { Forks } from "../api/forks.js"
 import { checkObject } from "../api/options.js"
 import { enclosureOfLock } from "../api/reentrancy.js"
 import { releaseAfter } from "../api/release.js"
+import { EndsByRelease } from "../api/spans.js"
 import type { Thrown } from "../diagnostics/foreignErrors.js"
 import { currentFiber } from "../runtime/fibers.js"
 import { namingBadArguments } from "./badArguments.js"
@@ -65,7 +66,8 @@ export class Handles<L extends Lock.Lease, H> {
           renameInMessage(error, running.phase === "Waiting" ? call.operation : "release")
         return acquire(dlock, (lock) => held.watch(running, lock, nameOf(lock), body(lock))).pipe(
           Effect.tapError((error) => Effect.sync(() => rename(error))),
-          Effect.as(undefined)
+          Effect.as(undefined),
+          Effect.provideService(EndsByRelease, true)
         )
       })
     })

@@ -129,7 +129,7 @@ class FanoutCaller<A, E, R> implements Caller, FanoutRequest {
 
   read(delivery: Delivery): Effect.Effect<A, E> {
     const decoded = serve<A, E>(this, delivery)
-    return Edition.isTraced(this.fiber) ? Effect.andThen(linkToLeader(delivery.outcome.payload), decoded) : decoded
+    return Edition.isTraced(this.fiber) ? Effect.andThen(linkToLeader(delivery), decoded) : decoded
   }
 
   onLeave(): void {

@@ -2,6 +2,7 @@
 import * as Edition from "#edition"
 import * as Effect from "effect/Effect"
 import * as Tracer from "effect/Tracer"
+import type { Delivery } from "../../flight/flight.js"
 import { lengthOf } from "../../flight/payload.js"
 
 /** The trace id, the span id, and whether the span is sampled. Version 4.0 separates them with dashes. */
@@ -40,12 +41,13 @@ export const appendSpan = (payload: string): Effect.Effect<string> =>
   )
 
 /** Marks the caller's span as that of the leader, or links it to the leader's. */
-export const linkToLeader = (payload: string): Effect.Effect<void> =>
+export const linkToLeader = ({ outcome: { payload }, served }: Delivery): Effect.Effect<void> =>
   Effect.match(Effect.currentSpan, {
     onFailure: () => {},
     onSuccess: (span) => {
       const [, traceId, spanId, sampled] = spanPattern.exec(fromWhitespace(payload.slice(lengthOf(payload)))) ?? []
-      const isLeader = spanId === span.spanId
+      // The payload of a job that was stopped has no span.
+      const isLeader = served === "ran" || spanId === span.spanId
       span.attribute("dlock.role", isLeader ? "leader" : "follower")
       if (isLeader || traceId === undefined || spanId === undefined) return
       const leader = Tracer.externalSpan({ traceId, spanId, sampled: sampled === "1" })

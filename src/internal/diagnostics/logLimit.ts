@@ -1,0 +1,63 @@
+/** Keeps one outage, or one key that always fails, from flooding the log. */
+import * as Edition from "#edition"
+import * as Effect from "effect/Effect"
+import { logWarning, quoted } from "./log.js"
+
+/** In each window, this many keys get a line of their own for each subject. */
+const keysMax = 20
+const windowMillis = 60_000
+
+/** Further keys wait this long for others, with which they share a line. */
+const gatherMillis = 250
+const keysPerLine = 100
+
+interface Window {
+  readonly until: number
+  readonly keys: Set<string>
+}
+
+/** The lines of one service. A `subject` is a constant text that stands for one kind of line. */
+export class LogLimit {
+  private readonly windows = new Map<string, Window>()
+  private readonly gathered = new Map<string, Array<string>>()
+
+  constructor(private readonly now: () => number) {}
+
+  /** Whether the key gets a line now. If so, it gets no other in this window. */
+  admits(subject: string, key: string): boolean {
+    let window = this.windows.get(subject)
+    if (window === undefined || this.now() >= window.until) {
+      window = { until: this.now() + windowMillis, keys: new Set() }
+      this.windows.set(subject, window)
+    }
+    if (window.keys.size === keysMax || window.keys.has(key)) return false
+    window.keys.add(key)
+    return true
+  }
+
+  /** Logs the line. Beyond the limit, the keys follow `subject` in a shared line, because none may be left out. */
+  logOrGather(subject: string, keys: ReadonlyArray<string>, line: Effect.Effect<void>): Effect.Effect<void> {
+    return Effect.withFiber((fiber) => {
+      if (this.admits(subject, quoted(keys))) return line
+      const gathered = this.gathered.get(subject) ?? []
+      if (gathered.length === 0) {
+        this.gathered.set(subject, gathered)
+        const flush = Effect.suspend(() => this.gathered.get(subject) === gathered ? this.flush(subject) : Effect.void)
+        Edition.starter<never>(fiber)(Effect.delay(flush, gatherMillis))
+      }
+      for (const key of keys) gathered.push(key)
+      return gathered.length < keysPerLine ? Effect.void : this.flush(subject)
+    })
+  }
+
+  /** Logs what was gathered, because the process may be about to exit. */
+  readonly flushAll: Effect.Effect<void> = Effect.suspend(() =>
+    Effect.forEach([...this.gathered.keys()], (subject) => this.flush(subject), { discard: true })
+  )
+
+  private flush(subject: string): Effect.Effect<void> {
+    const keys = this.gathered.get(subject)
+    this.gathered.delete(subject)
+    return keys === undefined ? Effect.void : logWarning(`${subject}. This also applies to: ${quoted(keys)}`)
+  }
+}

@@ -1,0 +1,98 @@
+/** Tells operators what callers may never learn: that a run of a shared job was in vain, or that it does not end. */
+import * as Edition from "#edition"
+import type * as Clock from "effect/Clock"
+import * as Effect from "effect/Effect"
+import type { BackendError } from "../../DlockError.js"
+import { logWarning, quoted } from "../diagnostics/log.js"
+import type { LogLimit } from "../diagnostics/logLimit.js"
+import { countRunningJob, metrics } from "../diagnostics/telemetry.js"
+import { isSuccess, read } from "./payload.js"
+
+type Reason = keyof ReturnType<typeof metrics>["dropped"]
+
+export interface Reporter {
+  readonly clock: Clock.Clock
+  readonly logLimit: LogLimit
+  readonly fork: (effect: Effect.Effect<void>) => void
+}
+
+/** Who was waiting in this process when a job ended. `Revalidation` logs a failure by itself. */
+export type Audience = "Callers" | "Linger" | "Revalidation" | "Nobody"
+
+/** The report of one run. Only the first thing that goes wrong with it counts. */
+export class RunReport {
+  private isDropped = false
+  /** Unix time. A job with `maxRun` cannot hang, so it has none. */
+  private readonly startSeconds: number | undefined
+
+  constructor(private readonly reporter: Reporter, private readonly id: string, maxRunMillis: number) {
+    if (maxRunMillis !== Infinity) return
+    this.startSeconds = Math.floor(Edition.wallMillis(reporter.clock) / 1000)
+    countRunningJob(this.startSeconds, 1)
+  }
+
+  onLost(wasInTime: boolean): void {
+    const why = wasInTime ? "Redis no longer knows it" : "it was not renewed in time"
+    if (this.drop("Lost")) this.warn("Lost", `lost its lease, because ${why}. It may run twice`)
+  }
+
+  onMaxRun(audience: Audience): void {
+    if (this.drop("MaxRun") && audience !== "Revalidation") {
+      this.warn("MaxRun", "exceeded `maxRun`, and was told to stop")
+    }
+  }
+
+  onNotStored(error: BackendError): void {
+    if (!this.drop("NotStored")) return
+    // The words of Redis can name the key.
+    const details = isOfHttp(this.id) ? undefined : error
+    this.warn(
+      "NotStored",
+      `has ended, but Redis may not have stored its result (${error.reason}). It may run again`,
+      details
+    )
+  }
+
+  /**
+   * What a job throws after it was told to stop is usually a cancellation under another name. One that has nobody here
+   * runs for callers in other processes, and they get its failure.
+   */
+  onEnd(
+    result: { readonly payload: string; readonly keepMillis: number },
+    wasStopped: boolean,
+    audience: Audience
+  ): void {
+    if (this.startSeconds !== undefined) countRunningJob(this.startSeconds, -1)
+    if (result.keepMillis > 0) return
+    if (wasStopped) return void this.drop("Cancelled")
+    if (audience === "Callers" || audience === "Nobody" || isSuccess(result.payload)) return
+    if (this.drop("Failed") && audience === "Linger") this.warnOfFailure(result.payload)
+  }
+
+  private drop(reason: Reason): boolean {
+    if (this.isDropped) return false
+    this.isDropped = true
+    metrics().dropped[reason](1)
+    return true
+  }
+
+  private warn(reason: Reason, what: string, error?: BackendError): void {
+    const { id, reporter } = this
+    if (reporter.logLimit.admits(reason, id)) reporter.fork(logWarning(`The shared job ${nameOf(id)} ${what}`, error))
+  }
+
+  /** The payload also tells of a result that could not be encoded. */
+  private warnOfFailure(payload: string): void {
+    const { id, reporter } = this
+    if (!reporter.logLimit.admits("Failed", id)) return
+    const message = `The shared job ${nameOf(id)} failed after its callers in this process had left`
+    reporter.fork(Effect.catchCause(Effect.asVoid(read(id, payload, undefined)), (cause) => logWarning(message, cause)))
+  }
+}
+
+const httpPrefix = /^http-(?:client|server)\/\d+(?:\/key)? (?:[A-Z]+ )?/
+
+const isOfHttp = (id: string): boolean => httpPrefix.test(id)
+
+/** An id of `HttpFanout` contains a URL, any part of which can be a secret. */
+const nameOf = (id: string): string => quoted([isOfHttp(id) ? `${httpPrefix.exec(id)?.[0]}…` : id])
