@@ -56,7 +56,8 @@ export type Asked =
   | { readonly verb: "leaveFlight"; readonly part: Part; readonly buriedUntil: number }
   | { readonly verb: "fetch"; readonly part: Part }
   | { readonly verb: "confirm"; readonly items: ReadonlyArray<Part> }
-  | { readonly verb: "readCached" | "forget"; readonly id: string }
+  | { readonly verb: "readCached"; readonly id: string }
+  | { readonly verb: "forget"; readonly id: string; readonly ignoresFollowers?: true }
 
 export const parseKey = (redisKey: string): RedisKey => {
   const [, kind, encoded, part] = /^[^:]*:(\w+):(.*):(\w+)$/s.exec(redisKey)!
@@ -233,10 +234,11 @@ const parsersOf42: Record<keyof typeof parsers, Parser> = {
 
 /**
  * Releases before 4.2 send the delay as a part of `subscribed`, and one number for all that a token leaves behind. They
- * cache neither failures nor stale outcomes.
+ * cache neither failures nor stale outcomes, and their `forget` deletes a payload that followers may still need.
  */
 const parsersBefore42: Record<keyof typeof parsers, Parser> = {
   ...parsers,
+  dropKept: ([key]) => ({ verb: "forget", id: parseKey(key!).key, ignoresFollowers: true }),
   join: (keys, args) => join(keys, args.slice(0, 6)),
   finish: (keys, args) => finish(keys, [...args.slice(0, 4), "0", "0", "0", "0", ...args.slice(4)]),
   acquire: (keys, args) => {
