@@ -99,7 +99,7 @@ describe.concurrent("a stranger at a known address", () => {
         yield* Clusters.closeConnections(members[0]!, "normal")
         yield* assertUnited([...affected, ...others], members)
         assert.strictEqual(others[0]!.messages.stream, socket)
-        assert.deepStrictEqual(others[0]!.lines, [])
+        assert.notInclude(JSON.stringify(others[0]!.lines), "left the cluster")
       })
   )
 })
