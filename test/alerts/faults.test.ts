@@ -131,6 +131,22 @@ const faults: Readonly<Record<string, Fault>> = {
     counts: { dlock_leader_failures_total: 1 },
     alerts: ["DlockLeaderKeepsFailing"]
   },
+  "One of a leader's concurrent workers fails": {
+    play: ({ start }) =>
+      Effect.flatMap(
+        start(),
+        ({ dlock }) => Effect.flip(dlock.singleton(key, Effect.all([Effect.never, boom], { concurrency: 2 })))
+      ),
+    counts: { dlock_leader_failures_total: 1 },
+    alerts: ["DlockLeaderKeepsFailing"]
+  },
+  "The work of `Singleton.layer` ends by an interruption of its own": {
+    play: ({ start, untilLogged }) =>
+      Effect.andThen(Effect.flatMap(start(), ({ run }) => run(Singleton.layer(key, Effect.interrupt))), untilLogged),
+    line: /A singleton failed, and queues again/,
+    counts: { dlock_leader_failures_total: 1 },
+    alerts: ["DlockLeaderKeepsFailing"]
+  },
   "A worker that a leader has returned dies": {
     play: ({ start, untilLogged }) =>
       Effect.andThen(
@@ -178,7 +194,12 @@ const faults: Readonly<Record<string, Fault>> = {
     alerts: ["DlockRefused"]
   },
   "The ACL denies the keys, so every call fails": {
-    play: callsFailAfter(({ send }) => send("ACL", "SETUSER", "default", "resetkeys", "~other:*")),
+    play: (world) =>
+      Effect.gen(function*() {
+        yield* callsFailAfter(({ send }) => send("ACL", "SETUSER", "default", "resetkeys", "~other:*"))(world)
+        // The manual looks for the key there.
+        assert.include(JSON.stringify(yield* world.send("ACL", "LOG")), key)
+      }),
     counts: { "dlock_backend_errors_total Refused": 1 },
     alerts: ["DlockRefused"]
   },

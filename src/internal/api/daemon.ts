@@ -40,7 +40,7 @@ export const startDaemon = <A, E, R>(
         Effect.flatMap((result) => logFailedWorkers(key, result)),
         Effect.andThen(Effect.never),
         Effect.scoped,
-        (term) => outsideSpans("Dlock.singleton", term),
+        outsideSpans,
         stoppingForks
       )
     daemonTerms.add(term)
