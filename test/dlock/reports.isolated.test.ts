@@ -61,6 +61,23 @@ describe("the limit on log lines", () => {
       }
     }))
 
+  it.effect("Below the limit, each loss of the same lock has its own line", () =>
+    Effect.gen(function*() {
+      const lose = Effect.scoped(Effect.andThen(Dlock.once("k"), Dlock.forceRelease("k")))
+      const lines = yield* linesOf(Effect.all([lose, lose, lose]))
+      assert.deepStrictEqual(lines.map((line) => line.includes("LockLostError")), [true, true, true])
+    }))
+
+  it.effect("Failed refreshes are limited too", () =>
+    Effect.gen(function*() {
+      const askAll = (job: Effect.Effect<void, string>) =>
+        Effect.forEach(names(50), (id) => Dlock.fanout(id, job, { keep: 10, stale: "1 hour" }))
+      const lines = yield* linesOf(
+        Effect.all([askAll(Effect.void), TestClock.adjust(20), askAll(Effect.fail("boom")), runForkedFibers])
+      )
+      assert.lengthOf(lines, 20)
+    }))
+
   it.effect("The log has neither the URL nor the key in an id of `HttpFanout`", () =>
     Effect.gen(function*() {
       const ids = ["http-client/2 GET https://hunter2.test/bot-hunter2", `http-server/3/key GET "hunter2"`]
@@ -100,6 +117,8 @@ describe("spans", () => {
           const [own, message] = [yield* Effect.currentSpan, yield* Effect.withSpan(Effect.currentSpan, "message")]
           assert.isEmpty(Reflect.get(own, "events") ?? [])
           assert.isTrue(Option.isNone(message.parent))
+          // A logger exports these.
+          assert.match(`${own.traceId} ${own.spanId}`, /^\w{32} \w{16}$/)
         })
         const leader = Singleton.layer(
           "k",

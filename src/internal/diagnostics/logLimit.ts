@@ -3,8 +3,8 @@ import * as Edition from "#edition"
 import * as Effect from "effect/Effect"
 import { logWarning, quoted } from "./log.js"
 
-/** In each window, this many keys get a line of their own for each subject. */
-const keysMax = 20
+/** In each window, each subject gets this many lines that are about one key. */
+const linesMax = 20
 const windowMillis = 60_000
 
 /** Further keys wait this long for others, with which they share a line. */
@@ -13,40 +13,34 @@ const keysPerLine = 100
 
 interface Window {
   readonly until: number
-  readonly keys: Set<string>
+  /** The key of each line so far. */
+  readonly keys: Array<string>
 }
 
 /** The lines of one service. A `subject` is a constant text that stands for one kind of line. */
 export class LogLimit {
   private readonly windows = new Map<string, Window>()
-  private readonly gathered = new Map<string, Array<string>>()
+  private readonly gathered = new Map<string, Set<string>>()
 
   constructor(private readonly now: () => number) {}
 
   /** Whether the key gets a line now. If so, it gets no other in this window. */
   admits(subject: string, key: string): boolean {
-    let window = this.windows.get(subject)
-    if (window === undefined || this.now() >= window.until) {
-      window = { until: this.now() + windowMillis, keys: new Set() }
-      this.windows.set(subject, window)
-    }
-    if (window.keys.size === keysMax || window.keys.has(key)) return false
-    window.keys.add(key)
-    return true
+    return !this.windowOf(subject).keys.includes(key) && this.takeLine(subject, key)
   }
 
   /** Logs the line. Beyond the limit, the keys follow `subject` in a shared line, because none may be left out. */
   logOrGather(subject: string, keys: ReadonlyArray<string>, line: Effect.Effect<void>): Effect.Effect<void> {
     return Effect.withFiber((fiber) => {
-      if (this.admits(subject, quoted(keys))) return line
-      const gathered = this.gathered.get(subject) ?? []
-      if (gathered.length === 0) {
+      if (this.takeLine(subject, quoted(keys))) return line
+      const gathered = this.gathered.get(subject) ?? new Set()
+      if (gathered.size === 0) {
         this.gathered.set(subject, gathered)
         const flush = Effect.suspend(() => this.gathered.get(subject) === gathered ? this.flush(subject) : Effect.void)
         Edition.starter<never>(fiber)(Effect.delay(flush, gatherMillis))
       }
-      for (const key of keys) gathered.push(key)
-      return gathered.length < keysPerLine ? Effect.void : this.flush(subject)
+      for (const key of keys) gathered.add(key)
+      return gathered.size < keysPerLine ? Effect.void : this.flush(subject)
     })
   }
 
@@ -55,9 +49,24 @@ export class LogLimit {
     Effect.forEach([...this.gathered.keys()], (subject) => this.flush(subject), { discard: true })
   )
 
+  private takeLine(subject: string, key: string): boolean {
+    const { keys } = this.windowOf(subject)
+    if (keys.length === linesMax) return false
+    keys.push(key)
+    return true
+  }
+
+  private windowOf(subject: string): Window {
+    const current = this.windows.get(subject)
+    if (current !== undefined && this.now() < current.until) return current
+    const window = { until: this.now() + windowMillis, keys: [] }
+    this.windows.set(subject, window)
+    return window
+  }
+
   private flush(subject: string): Effect.Effect<void> {
     const keys = this.gathered.get(subject)
     this.gathered.delete(subject)
-    return keys === undefined ? Effect.void : logWarning(`${subject}. This also applies to: ${quoted(keys)}`)
+    return keys === undefined ? Effect.void : logWarning(`${subject}. This also applies to: ${quoted([...keys])}`)
   }
 }

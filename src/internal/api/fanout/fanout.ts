@@ -151,7 +151,7 @@ class FanoutCaller<A, E, R> implements Caller, FanoutRequest {
     const start = Edition.starter<never>(fiber)
     const onDone = Context.get(Edition.contextOf(fiber), TrackWork)()
     flights.revalidate({ ...this.standIn(), revalidates: true }, Math.max(staleMillis, lingerMillis), (end) => {
-      if (!flights.closed) start(reportRevalidation(this, end))
+      if (!flights.closed) start(reportRevalidation(flights, this, end))
       onDone()
     })
   }
@@ -200,11 +200,12 @@ const cacheFirst = <A, E, R, Cyclic>(
 }
 
 /** No caller waits for a revalidation, so its failure is logged and counted. */
-const reportRevalidation = (request: FanoutRequest, end: FlightEnd): Effect.Effect<void> => {
+const reportRevalidation = (flights: Flights, request: FanoutRequest, end: FlightEnd): Effect.Effect<void> => {
   if (end._tag === "Rejoin") return Effect.void
   const revalidated = end._tag === "Failed" ? Effect.fail(end.error) : decode(request, end.outcome)
   return Effect.catchCause(Effect.asVoid(revalidated), (cause) => {
     metrics().revalidationFailures(1)
+    if (!flights.logLimit.admits("Revalidation", request.id)) return Effect.void
     return logWarning(`The refresh of ${JSON.stringify(request.id)} failed, so its stale result stays`, cause)
   })
 }
