@@ -8,7 +8,7 @@ groups:
         annotations:
           summary: "{{ $labels.job }} lost locks: {{ $labels.reason }}"
           description: >-
-            Superseded means that Redis restarted, failed over or evicted keys, and that two holders may have overlapped.
+            Superseded means that Redis restarted, failed over, or lost keys to eviction or deletion. Two holders may have overlapped.
             Unreachable means that no renewal was confirmed for a whole ttl.
             The LockLostError of the call names the keys. If no caller gets one, the log does: search it for "lock was lost".
             If neither does, a call that waited for several keys has lost one and started over, which is harmless.
