@@ -2,8 +2,9 @@
  * Shows in an error the line of the program that called a public function, instead of the frames inside this library.
  * The stack of a failure no longer contains that line, so each call records it, as Effect's spans do.
  *
- * Capturing a stack takes about 2 µs, so it is rate-limited: a burst of 100 calls, and then one call per millisecond.
- * That covers every call of a quiet program, and costs a busy one 0.2 % of its time.
+ * Capturing a stack takes 15 to 25 µs in an HTTP server under load, much more than in a tight loop, and hardly less
+ * with fewer frames or with `new Error`. So it is rate-limited: a burst of 100 calls, and then one call per
+ * millisecond. That covers every call of a quiet program, and costs a busy one about 2 % of a core.
  */
 import * as Edition from "#edition"
 import * as Cause from "effect/Cause"
