@@ -16,6 +16,7 @@ import type { Scenario } from "./scenario.js"
 import { routes } from "./scenario.js"
 import { contended, handover, semaphore } from "./scenarios/contended.js"
 import { fanout } from "./scenarios/fanout.js"
+import { fleet } from "./scenarios/fleet.js"
 import { services, several, uncontended } from "./scenarios/free.js"
 import { held } from "./scenarios/held.js"
 import { hits } from "./scenarios/hits.js"
@@ -45,6 +46,8 @@ const parts: Record<string, ReadonlyArray<Scenario>> = {
   // These come late, because Redis would expire their many keys during the rounds of other parts.
   keys: [newKeys],
   http,
+  // Its many connections stay open, so no part that shares its servers may follow.
+  fleet,
   released: [released]
 }
 

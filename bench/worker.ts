@@ -19,6 +19,7 @@ import type {
   CycleWork,
   Done,
   FanoutWork,
+  FleetWork,
   HoldWork,
   Order,
   ReadWork,
@@ -131,21 +132,39 @@ const read = async ({ callers, ids, millis, payloadBytes }: ReadWork): Promise<R
   return { executions, landed }
 }
 
-const serve = async ({ call: kind, connections, ids, payloadBytes }: ServeWork): Promise<Report> => {
-  const call = can(session.calls?.[kind])
+/** Makes single calls on any session, and counts them and their jobs. */
+const countedCalls = ({ call, ids, payloadBytes }: ServeWork | FleetWork) => {
   const products = productsOf(payloadBytes)
-  let executions = 0
-  let landed = 0
+  const counts = { executions: 0, landed: 0 }
   const job = async () => {
-    executions++
+    counts.executions++
     return products
   }
-  await serveHttp(connections, (port) => process.send!({ type: "listening", port }), async () => {
-    const result = await call(orderKey(orders++ % (ids ?? Infinity)), job)
+  const callOn = async ({ calls }: Session) => {
+    const result = await can(calls?.[call])(orderKey(orders++ % (ids ?? Infinity)), job)
     if (result.length !== products.length) throw new Error("a call got something else")
-    landed++
-  })
-  return { executions, landed }
+    counts.landed++
+  }
+  return { callOn, counts }
+}
+
+const serve = async (work: ServeWork): Promise<Report> => {
+  const { callOn, counts } = countedCalls(work)
+  await serveHttp(work.connections, (port) => process.send!({ type: "listening", port }), () => callOn(session))
+  return counts
+}
+
+/** The sessions of a `FleetWork`. Redis sees each as a process of its own. */
+const services: Array<Session> = []
+
+const fleet = async (work: FleetWork): Promise<Report> => {
+  const { callOn, counts } = countedCalls(work)
+  const again = forMillis(work.millis)
+  await Promise.all(services.map(async (service) => {
+    do await callOn(service)
+    while (again())
+  }))
+  return counts
 }
 
 /** Measures the memory after a pause, so that the remains of earlier work are already garbage. */
@@ -172,6 +191,10 @@ const hold = async ({ keys, ttlMillis }: HoldWork): Promise<Report> => {
 }
 
 const prepare = async (work: Work, url: string) => {
+  if (work.kind === "fleet") {
+    while (services.length < work.services) services.push(await contender.open(url))
+    return
+  }
   session = sessions.get(url) ?? await contender.open(url)
   sessions.set(url, session)
   if (work.kind !== "hold") return
@@ -196,6 +219,8 @@ const play = (work: Work, startAt: number): Promise<Report> => {
       return read(work)
     case "serve":
       return serve(work)
+    case "fleet":
+      return fleet(work)
     case "hold":
       return hold(work)
   }

@@ -5,16 +5,16 @@
 import type { ContenderId } from "../contenders/index.js"
 import type { Sample, Scenario } from "../scenario.js"
 import { titled } from "../scenario.js"
-import type { Group } from "../support/group.js"
+import type { Group, Outcome } from "../support/group.js"
 import type { ServeWork } from "../support/work.js"
 
-interface Shape extends Pick<ServeWork, "call" | "ids"> {
+export interface Shape extends Pick<ServeWork, "call" | "ids"> {
   readonly title: string
   readonly ours: ReadonlyArray<ContenderId>
   readonly peer: { readonly id: ContenderId; readonly name: string }
 }
 
-const shapes: ReadonlyArray<Shape> = [
+export const shapes: ReadonlyArray<Shape> = [
   {
     title: "a cache hit of 1 KB",
     call: "cached",
@@ -41,8 +41,9 @@ const shapes: ReadonlyArray<Shape> = [
 const serve = (group: Group, { call, ids }: Shape, connections: number) =>
   group.run(1, "local", { kind: "serve", call, ids, payloadBytes: 1_000, connections, millis: 300 })
 
-const play = async (group: Group, shape: Shape, connections: number): Promise<Sample> => {
-  const { commands, cpuMicros, executions, landed, redisMicros, seconds } = await serve(group, shape, connections)
+/** The speed of single calls, and the cost of each. */
+export const ofCalls = (outcome: Outcome, shape: Shape): Sample => {
+  const { commands, cpuMicros, executions, landed, redisMicros, seconds } = outcome
   const expected = shape.call === "cached" ? 0 : landed
   return {
     figures: {
@@ -72,7 +73,7 @@ export const http: ReadonlyArray<Scenario> = shapes.flatMap((shape) => {
     contenders: [...shape.ours, shape.peer.id],
     rounds: 5,
     warmUp,
-    play: (group) => play(group, shape, connections),
+    play: async (group) => ofCalls(await serve(group, shape, connections), shape),
     columns: [
       { figure: "speed", title: "requests per second" },
       { figure: "speed", title: `relative to ${shape.peer.name}`, of: shape.peer.id },

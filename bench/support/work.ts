@@ -50,6 +50,14 @@ export interface ServeWork {
   readonly millis: number
 }
 
+/** Services with their own connections, each making one call at a time, so that no call is batched with another. */
+export interface FleetWork extends Pick<ServeWork, "call" | "ids" | "payloadBytes"> {
+  readonly kind: "fleet"
+  readonly services: number
+  /** How long the services repeat their calls. With 0 each makes one. */
+  readonly millis: number
+}
+
 export interface ReadWork {
   readonly kind: "read"
   /** Each call takes the next one, whichever caller makes it. */
@@ -66,7 +74,7 @@ export interface HoldWork {
   readonly ttlMillis: number
 }
 
-export type Work = CycleWork | ContendWork | FanoutWork | SteadyWork | ServeWork | ReadWork | HoldWork
+export type Work = CycleWork | ContendWork | FanoutWork | SteadyWork | ServeWork | FleetWork | ReadWork | HoldWork
 
 export type Order =
   /** `url` is that of the server, or of the proxy before it. */
