@@ -1,1 +1,8 @@
-export function readSources(folder: string): object
+import type { Piece } from "./syntax.mjs"
+
+/** A part with `names` defines shared functions or values. */
+type Parts = ReadonlyArray<Piece & { readonly names?: ReadonlyArray<string> }>
+
+export function readSources(folder: string): {
+  readonly scripts: ReadonlyArray<{ readonly first: Parts; readonly parts: Parts }>
+}

@@ -7,7 +7,8 @@
 import luaparse from "luaparse"
 import * as fs from "node:fs"
 import * as path from "node:path"
-import { scalars } from "./scalars.mjs"
+import { isConstant, makeInliner } from "./inlining.mjs"
+import { edited, fail, unindented } from "./syntax.mjs"
 
 /** Parses `Leads | Follows` into `{ names: ["Leads", "Follows"], isList: false }`. `(A | B)[]` is a list. */
 const typeOf = (text) => {
@@ -32,13 +33,6 @@ const readClasses = (file, lines) =>
     return [{ name, fields, doc: docAbove(lines, i), file, line: i + 1, isTerms: name.endsWith("Terms") }]
   })
 
-/** The shared function that reads terms from `ARGV[at]` on. It also returns the index that follows them. */
-const readerOf = ({ fields, file, line, name }) => {
-  const values = fields.map(({ name, type }, i) => `${name}=${scalars[type.names[0]].unpack(`ARGV[at+${i}]`)}`)
-  const lua = `function read${name}(at) return {${values.join(",")}},at+${fields.length} end`
-  return { file, line, lua, names: [`read${name}`], isFunction: true, uses: new Set() }
-}
-
 /** The comment that ends right above a line. */
 const docAbove = (lines, end) => {
   let start = end
@@ -61,48 +55,18 @@ const readContract = (file, lines, main) => {
   return { doc, label, params, result: result && typeOf(result.slice("---@return ".length)) }
 }
 
-const fail = (file, message) => {
-  throw new Error(`${file}: ${message}`)
-}
-
-/** All occurrences of variables in a statement, with their positions. Field names are excluded. */
-const variablesOf = (node) => {
-  const found = []
-  const visit = (value) => {
-    if (Array.isArray(value)) value.forEach(visit)
-    else if (typeof value === "object" && value !== null) {
-      if (value.type === "Identifier" && value.isLocal !== undefined) found.push(value)
-      Object.values(value).forEach(visit)
-    }
-  }
-  visit(node)
-  return found
-}
-
-/** All occurrences of non-local variables in a statement, with their positions. */
-const mentionsOf = (node) => variablesOf(node).filter(({ isLocal }) => !isLocal)
-
-const globalsOf = (node) => new Set(mentionsOf(node).map(({ name }) => name))
-
 const namesOf = (file, statement) => {
   if (statement.type === "AssignmentStatement") return statement.variables.map(({ name }) => name)
   if (statement.type === "FunctionDeclaration" && !statement.isLocal) return [statement.identifier.name]
   return fail(file, `line ${statement.loc.start.line} defines nothing that a script could use`)
 }
 
-/** Removes the indentation. Line breaks stay, so that errors report the right line. */
-const unindented = (lua) => lua.split("\n").map((line) => line.trim()).join("\n")
-
 /** The source between two offsets, with the edits applied. */
-const partAt = ({ edits, file, source }, from, to) => {
-  const line = source.slice(0, from).split("\n").length
-  let lua = ""
-  for (const { range, text } of edits.filter(({ range }) => range[0] >= from && range[1] <= to)) {
-    lua += source.slice(from, range[0]) + text
-    from = range[1]
-  }
-  return { file, line, lua: unindented(lua + source.slice(from, to)) }
-}
+const partAt = ({ edits, file, source }, from, to) => ({
+  file,
+  line: source.slice(0, from).split("\n").length,
+  lua: unindented(edited(source, edits, [from, to]))
+})
 
 /**
  * The text around a returned value, because Lua runs a script as a chunk and not as a function. The reply has the
@@ -129,47 +93,34 @@ const parseFile = (folder, file) => {
   return { file, source, ...luaparse.parse(source, { luaVersion: "5.1", locations: true, ranges: true, scope: true }) }
 }
 
-const isConstant = ({ type, variables }) => type === "AssignmentStatement" && /^[A-Z_]+$/.test(variables[0].name)
-
-/** The shared upper-case constants, each with the source text of its number or string. */
-const constantsOf = ({ body, file }) =>
-  body.filter(isConstant).map(({ init: [{ raw }], variables: [{ name }, ...others] }) => {
-    if (raw === undefined || others.length > 0) fail(file, `${name} must be one number or string, on a line of its own`)
-    return [name, raw]
-  })
-
 /** A script's function, named after its file, so that another script can call it. */
-const functionOf = (name, main, text) => {
+const functionOf = (name, main, text, uses) => {
   const part = partAt(text, ...main.range)
   return {
     ...part,
     lua: part.lua.replace("function", `function ${name}`),
     names: [name],
     isFunction: true,
-    uses: globalsOf(main)
+    uses
   }
 }
 
-const readFile = ({ body, comments, file, source }, constants, classes) => {
+const readFile = (parsed, { editsOf, usesOf }, classes) => {
+  const { body, file, source } = parsed
   const lines = source.split("\n")
   const last = body.at(-1)
   const main = last?.type === "ReturnStatement" ? last.arguments[0] : undefined
   const contract = main && readContract(file, lines, main)
   const reply = replyOf(contract?.result !== undefined && hasPayload(classes, contract.result))
-  // Constants are inlined. As variables, they would cost Lua time in each function that uses them.
-  const inlined = variablesOf(body).filter(({ name }) => constants.has(name))
-    .map(({ name, range }) => ({ range, text: constants.get(name) }))
-  const textWith = (more) => {
-    const edits = [...comments.map(({ range }) => ({ range, text: "" })), ...inlined, ...more]
-    return { edits: edits.sort((a, b) => a.range[0] - b.range[0]), file, source }
-  }
+  const edits = editsOf(parsed)
+  const textWith = (more) => ({ edits: [...edits, ...more], file, source })
   const text = textWith(contract?.isRaw ? [] : replies(main?.body ?? [], reply))
   return {
     shared: body.filter((one) => !isConstant(one) && (one !== last || main === undefined)).map((statement) => ({
       ...partAt(text, ...statement.range),
       names: namesOf(file, statement),
       isFunction: statement.type === "FunctionDeclaration",
-      uses: globalsOf(statement)
+      uses: usesOf(statement)
     })),
     scripts: main === undefined ? [] : [{
       name: path.parse(file).name,
@@ -179,7 +130,7 @@ const readFile = ({ body, comments, file, source }, constants, classes) => {
       line: main.loc.start.line,
       body: main.body,
       text,
-      asFunction: functionOf(path.parse(file).name, main, textWith([]))
+      asFunction: functionOf(path.parse(file).name, main, textWith([]), usesOf(main))
     }]
   }
 }
@@ -216,28 +167,26 @@ const branchesOf = (statement) => {
 
 /**
  * Decides where each shared part is defined. A function is defined in the branch or local function that needs it, so a
- * script that returns early skips the rest. Creating ten functions takes Lua as long as one Redis command. Values are
- * defined once.
+ * script that returns early skips the rest. Values are defined once.
  */
-const placesOf = (shared, body, made, places = new Map()) => {
+const placesOf = (shared, usesOf, body, made, places = new Map()) => {
   for (const statement of body) {
     const [place] = statement.range
     const [always, inner] = branchesOf(statement)
     const isValue = ({ isFunction }) => !isFunction
-    const values = [...linked(shared, globalsOf(statement))].filter(isValue).flatMap(({ names }) => names)
-    const own = globalsOf(always)
-    const missing = [...linked(shared, [...values, ...own])].filter((part) => !made.has(part))
+    const values = [...linked(shared, usesOf(statement))].filter(isValue).flatMap(({ names }) => names)
+    const missing = [...linked(shared, [...values, ...usesOf(always)])].filter((part) => !made.has(part))
     places.set(place, missing)
     made = new Set([...made, ...missing])
-    for (const { body } of inner) placesOf(shared, body, made, places)
+    for (const { body } of inner) placesOf(shared, usesOf, body, made, places)
   }
   return places
 }
 
 /** The parts of a script in source order: its own text, interleaved with the shared parts that it uses. */
-const partsOf = (shared, { body, reply, text }) => {
-  const first = linked(shared, ["nowDigits"])
-  const places = [...placesOf(shared, body, first)].filter(([, parts]) => parts.length > 0)
+const partsOf = (shared, usesOf, { body, isRaw, reply, text }) => {
+  const first = linked(shared, [isRaw ? "stamp" : "nowDigits"])
+  const places = [...placesOf(shared, usesOf, body, first)].filter(([, parts]) => parts.length > 0)
   const cuts = [body[0].range[0], ...places.map(([place]) => place), body.at(-1).range[1]]
   const parts = cuts.slice(1).flatMap((to, i) => [partAt(text, cuts[i], to), ...places[i]?.[1] ?? []])
   const end = body.at(-1).type === "ReturnStatement" ? [] : [{ ...parts.at(-1), lua: `return ${reply.join("")}` }]
@@ -247,11 +196,11 @@ const partsOf = (shared, { body, reply, text }) => {
 export const readSources = (folder) => {
   const parsed = fs.readdirSync(folder).filter((file) => file.endsWith(".lua")).sort()
     .map((file) => parseFile(folder, file))
-  const constants = new Map(parsed.flatMap(constantsOf))
   const classes = parsed.flatMap(({ file, source }) => readClasses(file, source.split("\n")))
-  const files = parsed.map((file) => readFile(file, constants, classes))
+  const inliner = makeInliner(parsed, classes)
+  const files = parsed.map((file) => readFile(file, inliner, classes))
   const scripts = files.flatMap((file) => file.scripts)
-  const own = [...files.flatMap((file) => file.shared), ...classes.filter(({ isTerms }) => isTerms).map(readerOf)]
+  const own = files.flatMap((file) => file.shared)
   const names = own.flatMap((part) => part.names)
   const double = names.find((name, i) => names.indexOf(name) !== i)
   if (double !== undefined) fail(folder, `two files define ${double}`)
@@ -259,5 +208,5 @@ export const readSources = (folder) => {
     ...own,
     ...scripts.map(({ asFunction }) => asFunction).filter((part) => !names.includes(part.names[0]))
   ]
-  return { classes, shared, scripts: scripts.map((script) => ({ ...script, ...partsOf(shared, script) })) }
+  return { classes, scripts: scripts.map((script) => ({ ...script, ...partsOf(shared, inliner.usesOf, script) })) }
 }

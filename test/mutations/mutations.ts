@@ -197,7 +197,8 @@ export const mutations: ReadonlyArray<Mutation> = [
   ]),
   ...inFile("server.lua", [
     ["a script hides that its server is a replica", "R40", "string.find(message, \"READONLY \")", "message == \"\""],
-    ["fences lose digits", "R1", "string.format(\"%.0f\", number)", "tostring(number)"],
+    ["fences lose digits", "R1", "texts[number] or digitsOf(number)", "texts[number] or tostring(number)"],
+    ["a number loses the zeros in its middle", "R1", "%d%09d", "%d%d"],
     ["one bad key spoils the batch", "R8", "local ok, result = pcall(step, ...)", "local ok, result = true, step(...)"]
   ]),
   ...inFile("queue.lua", [
@@ -232,20 +233,22 @@ export const mutations: ReadonlyArray<Mutation> = [
       "function extendLockExpiry(lock, ends, isGrant) if lock.till ~= \"0\" then return end"
     ],
     ["a grant does not raise the mark", "R65", " and raiseHighWater(fence)", ""],
-    ["a record expires before its last fence", "R65", "math.max(ends, math.ceil(last / 1000))", "ends"],
+    ["a record expires before its last fence", "R65", "numberOf(last) > ends * 1000", "false"],
     ["a record claims the expiry that it had", "R21", "  lock.till = till\n", ""]
   ]),
   ...inFile("free.lua", [
-    ["a lock counts as free that somebody holds", "order", "found[1] and not found[2]", "found[1]"],
-    ["a free lock is forgotten while it is held", "R44", "not prepareGrant(till, ends, fence)", "till == \"0\""],
-    ["a lock whose record was evicted is new", "R46", "call(\"EXISTS\", keys.record, keys.order) == 0 and ", ""],
-    ["several locks reuse a fence", "R51", " and last - fence < 0", ""],
-    ["a new lock stays for ever", "R21", " else call(\"PEXPIREAT\", keys.record, till)", ""],
-    ["a new lock ignores the mark", "R65", " and readHighWater() - fence < 0", ""],
-    ["a late release ends a delay where nobody waits", "R48", "parsedEnds - parsedDelay > now", "parsedEnds > now"]
+    ["a lock counts as free that somebody holds", "order", "not found[2] and found[1]", "found[1]"],
+    ["a free lock is forgotten while it is held", "R44", "state and prepareGrant(expiry, ends, fence)", "expiry"],
+    ["a lock whose record was evicted is new", "R46", "\"EXISTS\", record, order)", "\"EXISTS\", record)"],
+    ["several locks reuse a fence", "R51", " or last - fenceNumber >= 0", ""],
+    ["a new lock stays for ever", "R21", "      call(\"PEXPIREAT\", record, till)\n", ""],
+    ["a new lock ignores the mark", "R65", "readHighWater() >= fenceNumber", "false"],
+    ["a release frees the lock of another token", "R2", " or state .. token ~= found[1]", ""],
+    ["a late release ends a delay where nobody waits", "R48", "(delay == \"\" and ends or ends - delay)", "ends"]
   ]),
   ...inFile("refresh.lua", [
     ["a reservation is renewed together with leases", "R50", "[^-].*", ".*"],
+    ["an expired lease is renewed together with others", "R2", " or ends <= now", ""],
     ["leases that are renewed together get shorter", "R6", "if wanted > ends and", "if ends and"],
     ["leases that are renewed together outlive their records", "R44", "not lastsFor(till, wanted)", "false"],
     ["a full Redis refuses a renewal", "R8", "  call(\"HDEL\", lock.record, \"\")\n", ""],
@@ -281,30 +284,31 @@ export const mutations: ReadonlyArray<Mutation> = [
   ...inFile("run.lua", [
     ["a full Redis grants a lock after a release", "R8", "isFull = isRedisFull(KEYS[2])", "isFull = false"],
     ["a full Redis grants a free lock after a release", "R8", "not isFull and ", ""],
-    ["a free lock is granted to a late request", "R3", "terms.notAfter <= now or ", ""],
-    ["a free lock is granted during the grace", "R42", " or graceUntil > now", ""],
-    ["a free lock is granted without its delay", "R48", " + terms.delayMillis", ""],
+    ["a full Redis grants a lock on the general path", "R8", "isFull and acquireTerms and 0", "false"],
+    ["a free lock is granted to a late request", "R3", "acquireTerms.notAfter > now and ", ""],
+    ["a free lock is granted during the grace", "R42", " and graceUntil <= now", ""],
+    ["a free lock is granted without its delay", "R48", " + delayMillis", ""],
     [
       "a free lock is granted without the fence that was asked for",
       "R24",
-      "terms.fence == \"0\" and microDigits or terms.fence",
+      "acquireTerms.fence == \"0\" and microDigits or acquireTerms.fence",
       "microDigits"
     ],
-    ["a free lock takes over a fence from before the grace", "R24", "graceUntil > fence / 1000", "fence + 0 < 0"],
-    ["a free semaphore grants more permits than it has", "R12", " or terms.permits - limit > 0", ""],
-    ["a release forgets its reservation or tombstone", "R15", "isPlainRelease(terms) and ", ""],
+    ["a free lock takes over a fence from before the grace", "R24", "graceUntil <= acquireTerms.fence / 1000", "true"],
     [
-      "an error of a shortcut fails the whole call",
-      "R8",
-      "pcall(shortcut, locks, token)",
-      "true, shortcut(locks, token)"
+      "a free semaphore grants more permits than it has",
+      "R12",
+      "acquireTerms.permits - acquireTerms.limit < 0",
+      "true"
     ],
-    ["a request sends the messages of the one before", "R25", "events, callerInbox = {}, \"\"", "callerInbox = \"\""],
-    ["a request counts as the leaver of the one before", "R7", "events, callerInbox = {}, \"\"", "events = {}"]
+    ["a release forgets its reservation or tombstone", "R15", "isPlainRelease(leaveTerms) and ", ""],
+    ["an error of a shortcut fails the whole call", "R8", "pcall(shortcut, ", "true, shortcut("],
+    ["a request sends the messages of the one before", "R25", "events, callerInbox = nil, \"\"", "callerInbox = \"\""],
+    ["a request counts as the leaver of the one before", "R7", "events, callerInbox = nil, \"\"", "events = nil"]
   ]),
   ...inFile("runFlights.lua", [
     ["a full Redis accepts a join after a finish", "R8", "if isFull then return 0 end", ""],
     ["a leader does not learn of its followers", "R34", " and second == 0", ""],
-    ["a finish sends the messages of the one before", "R25", "      messages = {}\n", ""]
+    ["a finish sends the messages of the one before", "R25", "          messages = {}\n", ""]
   ])
 ]

@@ -50,13 +50,13 @@ end
 
 -- Tries the shortcut `grantFree`, which needs the same terms for all claims, and has the same results.
 function grantFreeClaims(claims, token, ends, owner, fence)
-  local permits, limit, locks = claims[1].permits, claims[1].limit, {}
+  local permits, limit, keys = claims[1].permits, claims[1].limit, {}
   if permits - limit > 0 then return false end
   for i, claim in ipairs(claims) do
     if claim.permits ~= permits or claim.limit ~= limit then return false end
-    locks[i] = claim.keys
+    keys[2 * i - 1], keys[2 * i] = claim.keys.record, claim.keys.order
   end
-  return grantFree(locks, token, ends, limit, formatEntry(ends, fence, permits, limit .. owner), fence)
+  return grantFree(keys, 1, #keys, token, ends, limit, formatEntry(ends, fence, permits, limit .. owner), fence)
 end
 
 -- R12 (semaphore limits): the latest acquire sets the limit. The reply reports a former limit that holders still use.

@@ -3,11 +3,11 @@
 ---@field lock integer its place in the request, from 0
 
 -- Reads the locks of a batch, each with the entry of one of its items. A lock that cannot be read is replaced by its
--- failure. For a batch of one lock, `found` is what the caller has read already.
-function openAll(keys, items, found)
+-- failure.
+function openAll(keys, items)
   local tokens, locks = {}, {}
   for _, item in ipairs(items) do tokens[item.lock + 1] = item.token end
-  for i, one in ipairs(keys) do locks[i] = attempt(openLock, one, tokens[i] or "", found) end
+  for i, one in ipairs(keys) do locks[i] = attempt(openLock, one, tokens[i] or "") end
   return locks
 end
 
@@ -33,6 +33,7 @@ end
 -- fail, and its messages are dropped. Returns the locks that must be settled again.
 function settleAll(locks, items, replies, answered)
   local notes = {}
+  events = events or {}
   for i, lock in ipairs(locks) do
     if lock.sweepAt then
       local before, left = #events, attempt(settleLock, lock, answered)

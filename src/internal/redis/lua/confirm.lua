@@ -3,12 +3,12 @@
 ---@field token string
 
 -- How many entries to search for another reader (R22, short scripts). The first or second is usually one.
-MAX_SEARCHED = 64
+MAX_READERS_SEARCHED = 64
 
 -- Whether a follower may still read the outcome of the run. The entries of all its followers expire at `readableUntil`,
 -- so the expiry index finds them, whichever version has finished the run.
 function mayHaveReader(flight, run, readableUntil)
-  for offset = 0, MAX_SEARCHED - 1 do
+  for offset = 0, MAX_READERS_SEARCHED - 1 do
     local token = call("ZRANGEBYSCORE", flight.expiries, readableUntil, readableUntil, "LIMIT", text(offset), "1")[1]
     if not token then return false end
     local kind, _, rest = readEntry(flight, token)

@@ -11,8 +11,8 @@ HOUR = 3600000
 
 -- The expiry of a record with this last fence, whose latest entry ends then. Raises the mark to that fence.
 function expiryFor(ends, last)
-  if not raiseHighWater(last) then return text(ends + DAY + HOUR) end
-  return text(math.max(ends, math.ceil(last / 1000)) + HEADROOM)
+  return raiseHighWater(last) and (numberOf(last) > ends * 1000 and math.ceil(last / 1000) or ends) + HEADROOM
+    or ends + DAY + HOUR
 end
 
 -- Whether a record that expires at `till` may get an entry that ends then.
@@ -20,8 +20,8 @@ function lastsFor(till, ends) return till - ends >= (mayRaiseHighWater and MARGI
 
 -- The same for a grant with this fence. Raises the mark, unless the record itself remembers the fence for a day.
 function prepareGrant(till, ends, fence)
-  local spare = till - ends
-  return spare >= DAY or spare >= MARGIN and till - fence / 1000 >= MARGIN and raiseHighWater(fence)
+  return till - ends >= DAY
+    or till - ends >= MARGIN and till - numberOf(fence) / 1000 >= MARGIN and raiseHighWater(fence)
 end
 
 function expireLock(keys, till)
@@ -56,7 +56,7 @@ function extendLockExpiry(lock, ends, isGrant)
   -- An expiry needs an existing key. A full Redis refuses this write, before anything has changed (R8, failure
   -- isolation).
   writeLock(lock)
-  lock.till = expiryFor(ends, lock.last)
+  lock.till = text(expiryFor(ends, lock.last))
   expireLock(lock, lock.till)
 end
 
@@ -74,7 +74,7 @@ function shortenLockExpiry(lock)
   if not mayExpireSooner(lock.till) or isQueued(lock) then return end
   local ends = lock.held > 0 and lock.ends or now
   if firstInOrder(lock) then ends = math.max(ends, lastEndIn(lock, LEASES), lastEndIn(lock, ASIDE)) end
-  local till = expiryFor(ends, lock.last)
+  local till = text(expiryFor(ends, lock.last))
   if till - lock.till >= 0 then return end
   lock.till = till
   writeLock(lock)
@@ -84,8 +84,7 @@ end
 -- Whether a lock will probably be used again soon: an earlier lease has set its expiry, and this one took less than a
 -- second.
 function isHotKey(till, ends, fence)
-  local spare = till - ends
-  return spare ~= HEADROOM and spare ~= DAY + HOUR and nowMicros - fence < 1000000
+  return till - ends ~= HEADROOM and till - ends ~= DAY + HOUR and nowMicros - fence < 1000000
 end
 
 -- Rewrites the record of a lock that has no token left. A new hash takes less than half the memory of one that had

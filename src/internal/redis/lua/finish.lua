@@ -64,6 +64,7 @@ function sweepBeforeAdding(flight, count)
   local expired, deadFollowers, outcomeCount
   for _ = 1, 2 * count, limit do
     expired, deadFollowers, outcomeCount = findExpired(flight)
+    ---@rare
     if #expired + #deadFollowers > 0 then sweepFlight(flight, expired, deadFollowers) end
     if #expired < limit and #deadFollowers < limit then break end
   end
@@ -108,6 +109,7 @@ end
 return function(flight, token, notAfter, retentionMillis, keepMillis, staleMillis, isFailure, endsCache, endedAt,
   payload)
   local kind, joinNotAfter, times = openFlight(flight, token)
+  ---@rare
   if kind == "d" then return acceptance(string.match(times, " (%d+)$")) end
   if kind ~= "l" or flight.leader ~= token then return "Superseded" end
   -- R59 (the age of an outcome): the time that this command has waited counts. The process only estimates this clock.
@@ -132,6 +134,7 @@ return function(flight, token, notAfter, retentionMillis, keepMillis, staleMilli
   if flight.forgottenAt then times = times .. " " .. flight.forgottenAt end
   local expiries, entries = { till, token }, { token, "d " .. joinNotAfter .. " " .. times }
   if #living > 0 then serveFollowers(flight, living, token, readableUntil, payload, expiries, entries) end
+  ---@rare
   if flight.cached and (isCached or endsCache) then dropCache(flight) end
   if isCached then
     local terms = formatCacheTerms(token, keepMillis, staleMillis, readableUntil, neededUntil)
@@ -147,6 +150,7 @@ return function(flight, token, notAfter, retentionMillis, keepMillis, staleMilli
   -- entries.
   call("PEXPIREAT", flight.state, till)
   if hasReaders or outcomeCount > 0 then call("PEXPIREAT", flight.outcomes, till) end
+  ---@rare
   if #living > 0 and #payload > MAX_REPLICATED_BYTES then publishLocally() end
   if #living > 0 then publish() end
   return acceptance(flight.forgottenAt)

@@ -63,6 +63,7 @@ end
 -- Reads the flight before a write, and fails if the hash belongs to another program.
 function openFlight(flight, token)
   local kind, notAfter, rest = readFlight(flight, token)
+  ---@rare
   if not kind then refuseForeign(flight) end
   return kind, notAfter, rest
 end
@@ -151,6 +152,7 @@ function sweepFlight(flight, expired, followers)
     call("HDEL", flight.outcomes, unpack(expired))
     call("HDEL", flight.state, unpack(expired))
   end
+  ---@rare
   for _, token in ipairs(followers) do
     local _, notAfter = readEntry(flight, token)
     removeEntry(flight, token, tonumber(notAfter) or 0)

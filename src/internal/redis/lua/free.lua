@@ -1,109 +1,101 @@
 --- Shortcuts for the most frequent requests: acquiring free locks, and releasing locks that have no waiter. They write
---- what the general path would, and save about half of Redis's time for a request with several locks.
+--- what the general path would, for the record that lock.lua describes.
 ---
---- They read the record that lock.lua describes. `found` is a reply with its fields #, #1 and that of the token. They
---- return the reply for the first lock, so that a caller that must take another path need not read it again.
+--- Both check all locks before they write to any. `keys[from]` to `keys[to]` are the record and the order of each lock,
+--- because a table for each would cost as much as a command. The second result is what they have read of the first
+--- lock, if anything, so that a caller that must take another path need not read it again.
 
--- Checks that the lock has this limit, that it has no holder, waiter or tombstone, and that the fence is higher than
--- its last one. Returns the expiry of its record and the last place in its queue; or nothing.
-function readFree(keys, found, limit, fence)
-  if found[1] == false then
-    if call("EXISTS", keys.record, keys.order) == 0 and readHighWater() - fence < 0 then return "0", "0" end
-  elseif found[1] and not found[2] then
-    -- A record that has no fence yet does not match, because the mark applies to it.
-    local itsLimit, till, last, place = string.match(found[1], "^2 0 0 (%d+) (%d+) ([1-9]%d*) (%d+) ")
-    if itsLimit == limit and last - fence < 0 then return till, place end
-  end
-end
-
--- R44 (expiries first): does what `extendLockExpiry` would, for a record with this description or a new one. Returns
--- the expiry.
-function extendRecord(keys, state, ends, fence)
-  call("HSET", keys.record, "#", state or NEW)
-  local till = expiryFor(ends, fence)
-  if state then expireLock(keys, till) else call("PEXPIREAT", keys.record, till) end
-  return till
-end
-
--- Grants all locks with this fence and this entry if all are free. Returns whether it did.
-function grantFree(locks, token, ends, limit, entry, fence)
-  local all = {}
-  for i = 1, #locks do
-    local lock = locks[i]
-    local found = redis.pcall("HMGET", lock.record, "#", "#1", token)
-    found.till, found.place = readFree(lock, found, limit, fence)
-    all[i] = found
-    if not found.till then return false, all[1] end
-  end
-  for i = 1, #locks do
-    local lock, till, place = locks[i], all[i].till, all[i].place
-    if not prepareGrant(till, ends, fence) then till = extendRecord(lock, all[i][1], ends, fence) end
-    local state = "2 0 0 " .. limit .. " " .. till .. " " .. fence .. " " .. place .. " " .. token
-    call("HSET", lock.record, "#", state, "#1", entry)
-  end
-  return true, all[1]
-end
-
--- Locks that were granted together have the same entry, so a script remembers the last one that it has parsed.
-parsed, parsedEnds, parsedFence, parsedDelay = "", 0, 0, 0
-
--- Checks that the token holds the lock, with no other holder, waiter or tombstone. Returns the expiry of the record,
--- and the end and the fence of the entry; or nothing.
-function readSoleHolder(token, found)
-  local till, holder = string.match(found[2] and found[1] or "", "^2 0 0 %d+ (%d+) %d+ %d+ (.*)$")
-  if holder ~= token then return nil end
-  if found[2] ~= parsed then
-    local ends, fence, delay = string.match(found[2], "^(%d+) (%d+) %d+ %d+ %d%+?(%d*) ")
-    if not ends then return nil end
-    parsed, parsedEnds, parsedFence, parsedDelay = found[2], ends + 0, fence + 0, delay == "" and 0 or delay + 0
-  end
-  -- R48 (lock delay): the lease ends before its entry.
-  if parsedEnds - parsedDelay > now then return till, parsedEnds, parsedFence end
-end
-
--- The description and the expiry of a released lock's record, if that is to be compacted.
-function idleRecord(state, till, ends, fence)
-  local isHot, isLong = isHotKey(till, ends, fence), mayExpireSooner(till)
-  if isHot and not isLong then return nil end
-  local before, after, last = string.match(state, "^(2 0 0 %d+ )%d+( (%d+) %d+ )")
-  if isLong and raiseHighWater(last) then
-    till = text(math.min(till, expiryFor(now, last)))
-  elseif isHot then
-    return nil
-  end
-  return { state = before .. till .. after, till = till }
-end
-
-function removeSoleHolder(record, token, idle)
-  if idle then compactRecord(record, idle.state, idle.till) else call("HDEL", record, "#1", token) end
-end
-
--- Releases all locks if the token is the sole holder of each. Returns whether it was. The third result has the
--- replies of the locks whose release has failed (R8, failure isolation), if there are any.
-function releaseSole(locks, token)
-  local idle, first = {}, nil
-  for i = 1, #locks do
-    local lock = locks[i]
-    local found = redis.pcall("HMGET", lock.record, "#", "#1", token)
-    first = first or found
-    local till, ends, fence = readSoleHolder(token, found)
-    if not till then return false, first end
-    idle[i] = idleRecord(found[1], till, ends, fence)
-  end
-  local failures
-  for i = 1, #locks do
-    local ok, thrown = pcall(removeSoleHolder, locks[i].record, token, idle[i])
-    if not ok then
-      failures = failures or {}
-      failures[i] = { "Failed", messageOf(thrown) }
+-- Grants all locks with this fence and this entry if all are free: they have this limit, a lower last fence, and no
+-- holder, waiter or tombstone. Returns whether it did.
+function grantFree(keys, from, to, token, ends, limit, entry, fence)
+  local fenceNumber, first, existing = numberOf(fence), nil, nil
+  for at = from, to, 2 do
+    local record, order = keys[at], keys[at + 1]
+    if redis.pcall("EXISTS", record, order) == 0 then
+      if readHighWater() >= fenceNumber then return false, first end
+    else
+      local found = redis.pcall("HMGET", record, "#", "#1", token)
+      if at == from then first = found end
+      -- A record that has no fence yet does not match, because the mark applies to it.
+      local itsLimit, till, last, place =
+        string.match(not found[2] and found[1] or "", "^2 0 0 (%d+) (%d+) ([1-9]%d*) (%d+) ")
+      if itsLimit ~= limit or last - fenceNumber >= 0 then return false, first end
+      existing = existing or {}
+      existing[at] = { found[1], till, place }
     end
   end
-  return true, first, failures
+  for at = from, to, 2 do
+    local record, order, state, till, place = keys[at], keys[at + 1], nil, nil, "0"
+    if existing and existing[at] then state, till, place = unpack(existing[at]) end
+    -- R44 (expiries first): this does what `extendLockExpiry` would.
+    local expiry = state and till + 0
+    if not (state and prepareGrant(expiry, ends, fence)) then
+      call("HSET", record, "#", state or NEW)
+      expiry = expiryFor(ends, fence)
+      till = digitsOf(expiry)
+      call("PEXPIREAT", record, till)
+      if state then call("PEXPIREAT", order, till) end
+    end
+    state = "2 0 0 " .. limit .. " " .. till .. " " .. fence .. " " .. place .. " " .. token
+    call("HSET", record, "#", state, "#1", entry)
+  end
+  return true, first
+end
+
+-- Returns the description and the expiry of a released record that expires as soon as it may; or nothing.
+function shortenRecord(state, till)
+  local before, after, last = string.match(state, "^(2 0 0 %d+ )%d+( (%d+) %d+ )")
+  if not raiseHighWater(last) then return nil end
+  till = digitsOf(math.min(till, expiryFor(now, last)))
+  return before .. till .. after, till
+end
+
+-- Releases all locks if the token holds each, with no other holder, waiter or tombstone. Returns whether it did. The
+-- third result has the errors of the locks whose release has failed (R8, failure isolation), if there are any.
+function releaseSole(keys, from, to, token)
+  local first, idle, errors
+  for at = from, to, 2 do
+    local record = keys[at]
+    local found = redis.pcall("HMGET", record, "#", "#1")
+    first = first or found
+    local state, till = string.match(found[1] or "", "^(2 0 0 %d+ (%d+) %d+ %d+ )")
+    if not state or state .. token ~= found[1] then return false, first end
+    local entryEnds, fence, delay = string.match(found[2] or "", "^(%d+) (%d+) %d+ %d+ %d%+?(%d*) ")
+    if not entryEnds then return false, first end
+    local ends, expiry = entryEnds + 0, till + 0
+    -- R48 (lock delay): the lease ends before its entry.
+    if (delay == "" and ends or ends - delay) <= now then return false, first end
+    local isIdle = not isHotKey(expiry, ends, fence)
+    ---@rare
+    if mayExpireSooner(expiry) then
+      local shortened, sooner = shortenRecord(state, expiry)
+      if shortened then isIdle, state, till = true, shortened, sooner end
+    end
+    if isIdle then
+      idle = idle or { false, false }
+      idle[at - from + 1], idle[at - from + 2] = state, till
+    end
+  end
+  for at = from, to, 2 do
+    local record = keys[at]
+    local ok, thrown
+    if idle and idle[at - from + 1] then
+      ok, thrown = pcall(compactRecord, record, idle[at - from + 1], idle[at - from + 2])
+    else
+      ok, thrown = pcall(call, "HDEL", record, "#1", token)
+    end
+    ---@rare
+    if not ok then
+      errors = errors or {}
+      errors[at] = messageOf(thrown)
+    end
+  end
+  return true, first, errors
 end
 
 -- The reply of `leave` after `releaseSole`.
-function releasedReplies(locks, failures)
+function releasedReplies(from, to, errors)
   local replies = {}
-  for i = 1, #locks do replies[i] = failures and failures[i] or { "Holder" } end
+  for at = from, to, 2 do replies[#replies + 1] = errors and errors[at] and { "Failed", errors[at] } or { "Holder" } end
   return replies
 end

@@ -24,8 +24,11 @@ function readNote(note)
   return string.match(type(age) == "string" and age or "", "^(%w+) (%w+) (%d+) (%d+)$")
 end
 
+hasGraceArgument = string.find(ARGV[#ARGV], "^grace ")
+
 -- The end of the grace, or 0.
-graceUntil = string.sub(ARGV[#ARGV], 1, 6) == "grace " and (function()
+---@rare
+graceUntil = hasGraceArgument and (function()
   local grace, watched, run, former, history, createdAt =
     string.match(ARGV[#ARGV], "^grace (%d+) (%d+) (%w*) (%w*) (%w*) (%S*)$")
   local isKnown = isWatchedServer(run, former, history)

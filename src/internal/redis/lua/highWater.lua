@@ -4,12 +4,14 @@
 --- name is not among the KEYS, because an ACL or a proxy that refuses it would then refuse the whole script. For the
 --- same reason, every command on it uses pcall.
 
--- The name of the mark, if there is one, and whether it may stand for the records that this script writes.
-highWaterKey, mayRaiseHighWater = (function()
-  local at = string.sub(ARGV[#ARGV], 1, 6) == "grace " and #ARGV - 1 or #ARGV
-  local access, name = string.match(ARGV[at], "^highwater (rw?) (.+)$")
-  return name, access == "rw"
-end)()
+highWaterArgument = ARGV[hasGraceArgument and #ARGV - 1 or #ARGV]
+
+-- Whether the mark may stand for the records that this script writes.
+mayRaiseHighWater = string.sub(highWaterArgument, 1, 13) == "highwater rw "
+
+-- The name of the mark, if there is one.
+highWaterKey = mayRaiseHighWater and string.sub(highWaterArgument, 14)
+  or string.match(highWaterArgument, "^highwater r (.+)$")
 
 -- The mark as this script found it, and as it is now. Both are nil until it is read, and false if it is refused.
 highWaterFound, highWater = nil, nil
@@ -34,18 +36,14 @@ function mayCreateHighWater()
   return redis.pcall("EXISTS", highWaterKey) == 0 and type(redis.pcall("EXISTS", highWaterKey, KEYS[1])) == "number"
 end
 
--- The first fence of each hour sets the expiry, to a day after that hour. Returns whether Redis has accepted it all.
-function writeHighWater(fence)
-  if highWater == 0 and not mayCreateHighWater() then return false end
-  if type(redis.pcall("HSET", highWaterKey, "fence", fence)) == "table" then return false end
-  local hour = math.floor(fence / 1000 / HOUR) * HOUR
-  if highWater / 1000 >= hour then return true end
-  if redis.pcall("PEXPIREAT", highWaterKey, text(math.max(now, hour) + HOUR + DAY)) == 1 then return true end
+-- Sets the expiry, to a day after this hour. Returns whether Redis has accepted it.
+function expireHighWater(hour)
+  if redis.pcall("PEXPIREAT", highWaterKey, digitsOf(math.max(now, hour) + HOUR + DAY)) == 1 then return true end
   -- R21 (everything expires): the next script must set the expiry, so it must not find this hour's fence.
   if highWater == 0 then
     redis.pcall("DEL", highWaterKey)
   else
-    redis.pcall("HSET", highWaterKey, "fence", text(highWater))
+    redis.pcall("HSET", highWaterKey, "fence", digitsOf(highWater))
   end
   return false
 end
@@ -53,11 +51,18 @@ end
 -- Raises the mark to a fence, given as text. Returns whether the mark stands for that fence now.
 function raiseHighWater(fence)
   if not mayRaiseHighWater then return false end
-  readHighWater()
-  local number = fence + 0
+  if highWater == nil then readHighWater() end
+  local number = numberOf(fence)
   if not highWater or isFarAhead(number) then return false end
   if number <= highWater then return true end
-  local isWritten = writeHighWater(fence)
+  local mayWrite = true
+  ---@rare
+  if highWater == 0 then mayWrite = mayCreateHighWater() end
+  local isWritten = mayWrite and type(redis.pcall("HSET", highWaterKey, "fence", fence)) ~= "table"
+  -- The first fence of each hour sets the expiry.
+  local hour = (number - number % (HOUR * 1000)) / 1000
+  ---@rare
+  if isWritten and highWater / 1000 < hour then isWritten = expireHighWater(hour) end
   highWater = isWritten and number
   return isWritten
 end

@@ -16,12 +16,14 @@
 ---@return Leads | Follows | Outcome | Cached | Gone | Late
 return function(flight, token, ttlMillis, notAfter, inbox, replaces, keepMillis, acceptsFailure, rejects, metadata)
   if notAfter - now <= 0 then return "Late" end
+  ---@rare
   if replaces ~= "" then
     -- R37 (never following oneself): no process should follow a token that its own process has given up.
     local kind, joinNotAfter = openFlight(flight, replaces)
     if kind == "l" or kind == "f" then removeEntry(flight, replaces, tonumber(joinNotAfter)) end
   end
   local kind, joinNotAfter, rest = readFlight(flight, token)
+  ---@rare
   if kind then return renewEntry(flight, token, ttlMillis, metadata, kind, joinNotAfter, rest) end
   local cache = keepMillis > 0 and flight.cached ~= rejects and readCache(flight)
   local payload = cache and isFresh(cache, keepMillis, acceptsFailure) and call("HGET", flight.outcomes, flight.cached)
@@ -38,6 +40,7 @@ return function(flight, token, ttlMillis, notAfter, inbox, replaces, keepMillis,
   end
   -- Usually there is no key yet.
   local isNew = call("EXISTS", flight.state, flight.followers, flight.expiries, flight.outcomes) == 0
+  ---@rare
   if not isNew then
     refuseForeign(flight)
     if flight.leader then forgetLeader(flight) end

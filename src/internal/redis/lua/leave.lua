@@ -66,15 +66,15 @@ end
 ---@param items LeavingToken[]
 ---@return (Holder | Waiter | Absent | Failed | Unsettled | Told)[]
 return function(locks, inbox, items)
-  local found
   if isOneRelease(items) then
-    local isReleased, first, failures = releaseSole(locks, items[1].token)
-    if isReleased then return releasedReplies(locks, failures) end
-    found = #locks == 1 and first
-    local replies = found and handOff(locks[1], inbox, items[1].token, found)
+    local keys = {}
+    for i, lock in ipairs(locks) do keys[2 * i - 1], keys[2 * i] = lock.record, lock.order end
+    local isReleased, found, errors = releaseSole(keys, 1, #keys, items[1].token)
+    if isReleased then return releasedReplies(1, #keys, errors) end
+    local replies = #locks == 1 and handOff(locks[1], inbox, items[1].token, found)
     if replies then return replies end
   end
-  local opened, replies, isSettled = openAll(locks, items, found), {}, true
+  local opened, replies, isSettled = openAll(locks, items), {}, true
   for i, item in ipairs(items) do
     replies[i] = stepOn(opened, item, leaveLock, item)
     -- R7 (unreachable waiters): if this is a copy that finds nothing, the process may never read the reply.

@@ -47,7 +47,7 @@ function version1Key(keys, part) return string.sub(keys.record, 1, -6) .. part e
 
 -- Returns up to `count` holders of a lock of version 1, in the format of `#1`. The lease that ends first comes first.
 function version1Holders(keys, count)
-  local after, holders = "(" .. nowDigits, {}
+  local after, holders = "(" .. text(now), {}
   local found = call("ZRANGEBYSCORE", version1Key(keys, "held"), after, "+inf", "WITHSCORES", "LIMIT", "0", count)
   for at = 1, #found, 2 do
     local entry = call("HGET", version1Key(keys, "state"), found[at]) or ""
@@ -153,8 +153,8 @@ end
 
 -- The end of an entry, after its limit: `subscribed inbox metadata`, with a leading space.
 function formatOwner(subscribed, delayMillis, inbox, metadata)
-  return (subscribed and " 1" or " 0") .. (delayMillis > 0 and "+" .. text(delayMillis) or "") .. " " .. inbox .. " "
-    .. metadata
+  return (subscribed and " 1" or " 0") .. (delayMillis > 0 and "+" .. digitsOf(delayMillis) or "")
+    .. " " .. inbox .. " " .. metadata
 end
 
 -- R48 (lock delay): the end of a holder's lease. From then until the end of its entry, the key only stays unavailable.
@@ -178,7 +178,7 @@ end
 
 -- The entry of a token, without its kind.
 function formatEntry(ends, number, permits, about)
-  return text(ends) .. " " .. number .. " " .. permits .. " " .. about
+  return digitsOf(ends) .. " " .. number .. " " .. permits .. " " .. about
 end
 
 -- Writes the entry of a token, and the description of the lock with it.

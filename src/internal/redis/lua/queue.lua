@@ -1,5 +1,5 @@
 --- Shortcuts for a lock that has a queue: one more waiter, and the handoff to the first. They read the record that
---- lock.lua describes. `found` is a reply with its fields #, #1 and that of the token.
+--- lock.lua describes. `found` is a reply with its fields # and #1, and for a waiter that of its token.
 
 -- Checks that the lock has one permit and a holder, and that nothing has expired. Returns the fields of # that can
 -- change, and the end, the fence and the metadata of the lease; or nothing.

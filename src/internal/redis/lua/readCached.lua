@@ -50,9 +50,12 @@ return function(flight, keepMillis, staleMillis, acceptsFailure, maxAgeMillis)
   local payload = (isUsable or not cache.isFailure) and call("HGET", flight.outcomes, flight.cached)
   if not payload then return "Gone" end
   local isStale = not isUsable and staleMillis > 0 and cache.age <= keep + staleMillis
-  if not isStale then return "Found", cache.age, cache.keep, flight.cached, payload end
-  -- A primary that refuses writes can still serve the outcome. On a replica, `messageOf` fails the script.
-  local ok, result = pcall(claimRevalidation, flight, keep)
-  local refusal = ok and "" or messageOf(result)
-  return "Stale", ok and result and 1 or 0, refusal, cache.age, cache.keep, flight.cached, payload
+  ---@rare
+  if isStale then
+    -- A primary that refuses writes can still serve the outcome. On a replica, `messageOf` fails the script.
+    local ok, result = pcall(claimRevalidation, flight, keep)
+    local refusal = ok and "" or messageOf(result)
+    return "Stale", ok and result and 1 or 0, refusal, cache.age, cache.keep, flight.cached, payload
+  end
+  return "Found", cache.age, cache.keep, flight.cached, payload
 end

@@ -11,10 +11,9 @@ function refreshToken(lock, item, subscribed)
   return renewToken(lock, item.token, item.ttlMillis, item.livenessMillis, subscribed)
 end
 
--- Makes the record of a sole holder outlive a deadline.
-function extendSole(keys, state, ends)
-  local before, after, last = string.match(state, "^(2 0 0 %d+ )%d+( (%d+) .*)$")
-  local till = expiryFor(ends, last)
+-- Makes the record of a sole holder outlive a deadline. Its description is `before`, the expiry, and `after`.
+function extendSole(keys, before, after, last, ends)
+  local till = text(expiryFor(ends, last))
   expireLock(keys, till)
   call("HSET", keys.record, "#", before .. till .. after)
 end
@@ -27,12 +26,13 @@ function renewSole(locks, items)
     if item.lock ~= i - 1 then return nil end
     local record, wanted = locks[i].record, now + item.ttlMillis
     local found = redis.pcall("HMGET", record, "#", "#1")
-    local till, ends = readSoleHolder(item.token, found)
+    local before, till, after, last, holder = string.match(found[1] or "", "^(2 0 0 %d+ )(%d+)( (%d+) %d+ (.*))$")
     -- A reservation does not match, and neither does a lease with a delay.
-    local rest, fence = string.match(till and found[2] or "", "^%d+( (%d+) %d+ %d+ %d [^-].*)$")
-    if not rest then return nil end
+    local digits, rest, fence = string.match(found[2] or "", "^(%d+)( (%d+) %d+ %d+ %d [^-].*)$")
+    local ends = holder == item.token and digits and digits + 0
+    if not ends or ends <= now then return nil end
     if not lastsFor(till, wanted) then
-      if not pcall(extendSole, locks[i], found[1], wanted) then return nil end
+      if not pcall(extendSole, locks[i], before, after, last, wanted) then return nil end
     else
       -- See `restoreLockExpiry`. The lock of a sole holder has no order.
       if redis.pcall("PEXPIREAT", record, till) ~= 1 then return nil end

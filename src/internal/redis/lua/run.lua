@@ -44,26 +44,36 @@ end
 ---@field reserveMillis integer
 ---@field wasLost boolean
 
--- The next two return the shortcut for requests with these terms, if there is one. A shortcut returns the answer to a
--- request, or nothing if the request must take the general path.
-
-function leaveShortcut(terms)
-  return isPlainRelease(terms) and function(locks, token)
-    local isReleased, _, failures = releaseSole(locks, token)
-    if failures then return { nowDigits, releasedReplies(locks, failures) } end
-    return isReleased and 1
-  end
+-- Whether `grantFree` may answer a request with these terms. R24 (majorities): `acquire` handles a fence from before
+-- the end of the grace, and a proven one.
+function isPlainAcquire(acquireTerms)
+  return acquireTerms.notAfter > now and graceUntil <= now and not acquireTerms.isProven
+    and (acquireTerms.fence == "0" or graceUntil <= acquireTerms.fence / 1000)
+    and (acquireTerms.permits == acquireTerms.limit or acquireTerms.permits - acquireTerms.limit < 0)
 end
 
-function acquireShortcut(terms, inbox)
-  local fence, limit = terms.fence == "0" and microDigits or terms.fence, terms.limit
-  if terms.notAfter <= now or graceUntil > now or terms.permits - limit > 0 then return nil end
-  -- R24 (majorities): `acquire` handles a fence from before the end of the grace, and a proven one.
-  if graceUntil > fence / 1000 or terms.isProven then return nil end
-  local ends = now + terms.ttlMillis + terms.delayMillis
-  local owner = formatOwner(terms.subscribed, terms.delayMillis, inbox, terms.metadata)
-  local entry = formatEntry(ends, fence, terms.permits, limit .. owner)
-  return function(locks, token) return grantFree(locks, token, ends, limit, entry, fence) and 1 end
+-- Runs a request as its own script would, and returns its answer. It has either of the two kinds of terms.
+function runAlone(inbox, from, to, token, acquireTerms, leaveTerms)
+  local locks, items, result = {}, {}
+  for at = from, to, 2 do locks[#locks + 1] = { record = KEYS[at], order = KEYS[at + 1] } end
+  if leaveTerms then
+    for i = 1, #locks do
+      items[i] = {
+        lock = i - 1, token = token, tombstoneUntil = leaveTerms.tombstoneUntil,
+        reserveMillis = leaveTerms.reserveMillis, wasLost = leaveTerms.wasLost
+      }
+    end
+    result = { pcall(leave, locks, inbox, items) }
+  else
+    for i = 1, #locks do items[i] = { keys = locks[i], permits = acquireTerms.permits, limit = acquireTerms.limit } end
+    result = { pcall(acquire, items, token, acquireTerms.notAfter, acquireTerms.ttlMillis, acquireTerms.livenessMillis,
+      acquireTerms.wait, acquireTerms.subscribed, inbox, acquireTerms.metadata, acquireTerms.fence,
+      acquireTerms.isProven, acquireTerms.delayMillis) }
+  end
+  events, callerInbox = nil, ""
+  if not result[1] then return messageOf(result[2]) end
+  result[1] = text(now)
+  return result
 end
 
 ---@param inbox string
@@ -72,66 +82,53 @@ return function(inbox)
   -- A full Redis refuses the first write by itself, so only a batch with more keys than its first request (ARGV[5]
   -- locks, two keys each) needs this check.
   local isFull = false
-  if #KEYS > 2 * ARGV[5] + 1 then isFull = isRedisFull(KEYS[2]) end
+  if #KEYS > 3 and #KEYS > 2 * ARGV[5] + 1 then isFull = isRedisFull(KEYS[2]) end
 
-  -- The generator defines a shared function inside the function that uses it. Defining all those of the general path
-  -- takes long, so this waits until a request needs them.
-  local generalPath
-  local function loadGeneralPath()
-    return function(locks, token, isLeave, terms)
-      local items, result = {}
-      if isLeave then
-        for i = 1, #locks do
-          items[i] = {
-            lock = i - 1, token = token,
-            tombstoneUntil = terms.tombstoneUntil, reserveMillis = terms.reserveMillis, wasLost = terms.wasLost
-          }
-        end
-        result = { pcall(leave, locks, inbox, items) }
-      elseif isFull then
-        return 0
-      else
-        for i = 1, #locks do items[i] = { keys = locks[i], permits = terms.permits, limit = terms.limit } end
-        result = { pcall(acquire, items, token, terms.notAfter, terms.ttlMillis, terms.livenessMillis, terms.wait,
-          terms.subscribed, inbox, terms.metadata, terms.fence, terms.isProven, terms.delayMillis) }
-      end
-      events, callerInbox = {}, ""
-      if not result[1] then return messageOf(result[2]) end
-      result[1] = nowDigits
-      return result
-    end
-  end
-
-  local answers, haveAllSucceeded, at, key = {}, true, 2, 1
+  -- `answers` has only those that are not 1.
+  local answers, count, at, key, generalPath = nil, 0, 2, 1, nil
   -- Up to two arguments follow the groups: see highWater.lua.
   while at + 2 <= #ARGV do
-    local isLeave, count, tokens = ARGV[at] == "leave", ARGV[at + 1], ARGV[at + 2]
-    local terms, shortcut
-    if isLeave then
-      terms, at = readLeaveTerms(at + 3)
-      shortcut = leaveShortcut(terms)
+    local tokens, width = ARGV[at + 2], #ARGV[at + 2] / ARGV[at + 1]
+    local acquireTerms, leaveTerms, size, shortcut, ends, limit, entry, fence
+    if ARGV[at] == "leave" then
+      leaveTerms, at = readLeaveTerms(at + 3)
+      size, shortcut = leaveTerms.size, isPlainRelease(leaveTerms) and releaseSole
     else
-      terms, at = readAcquireTerms(at + 3)
-      shortcut = not isFull and acquireShortcut(terms, inbox)
+      acquireTerms, at = readAcquireTerms(at + 3)
+      size, shortcut = acquireTerms.size, not isFull and isPlainAcquire(acquireTerms) and grantFree
+      local delayMillis = acquireTerms.delayMillis
+      ends, limit = now + acquireTerms.ttlMillis + delayMillis, acquireTerms.limit
+      fence = acquireTerms.fence == "0" and microDigits or acquireTerms.fence
+      local about = limit .. formatOwner(acquireTerms.subscribed, delayMillis, inbox, acquireTerms.metadata)
+      entry = formatEntry(ends, fence, acquireTerms.permits, about)
     end
-    -- The requests of a group reuse these tables.
-    local locks, size, width = {}, terms.size, #tokens / count
-    for i = 1, size do locks[i] = {} end
-    for from = 1, #tokens, width do
-      local token, answer = string.sub(tokens, from, from + width - 1), nil
-      for i = 1, size do locks[i].record, locks[i].order, key = KEYS[key], KEYS[key + 1], key + 2 end
+    local from = 1
+    while from <= #tokens do
+      local token = width == #tokens and tokens or string.sub(tokens, from, from + width - 1)
+      local lastKey, answer = key + 2 * size - 1, isFull and acquireTerms and 0
       if shortcut then
-        local ok, result = pcall(shortcut, locks, token)
-        if ok then answer = result else answer = messageOf(result) end
+        local ok, result, _, errors = pcall(shortcut, KEYS, key, lastKey, token, ends, limit, entry, fence)
+        if not ok then
+          answer = messageOf(result)
+        elseif errors then
+          answer = { text(now), releasedReplies(key, lastKey, errors) }
+        else
+          answer = result and 1
+        end
       end
       if not answer then
-        generalPath = generalPath or loadGeneralPath()
-        answer = generalPath(locks, token, isLeave, terms)
+        -- The generator defines the many functions of the general path here, so only once, and only if they are needed.
+        if not generalPath then generalPath = runAlone end
+        answer = generalPath(inbox, key, lastKey, token, acquireTerms, leaveTerms)
       end
-      answers[#answers + 1] = answer
-      haveAllSucceeded = haveAllSucceeded and answer == 1
+      from, key, count = from + width, lastKey + 1, count + 1
+      if answer ~= 1 then
+        answers = answers or {}
+        answers[count] = answer
+      end
     end
   end
-  if haveAllSucceeded then return nowMicros end
-  return cjson.encode({ nowDigits, microDigits, answers })
+  if not answers then return nowMicros end
+  for i = 1, count do answers[i] = answers[i] or 1 end
+  return cjson.encode({ text(now), microDigits, answers })
 end

@@ -16,14 +16,15 @@ return function()
     if ok then return { 0, kind, ... } end
     return messageOf(kind)
   end
-  local answers, flight, at, key = {}, {}, 1, 1
+  -- One table is reused for all flights. It is cheaper to create with its fields than to let it grow.
+  local flight = { state = "", outcomes = "", cached = false }
+  local answers, at, key = {}, 1, 1
   while at < #ARGV do
-    local terms, after = readLookupTerms(at + 3)
-    for _ = 1, tonumber(ARGV[at + 1]) do
+    local lookupTerms, after = readLookupTerms(at + 3)
+    local keep, stale, maxAge = lookupTerms.keepMillis, lookupTerms.staleMillis, lookupTerms.maxAgeMillis
+    for _ = 1, ARGV[at + 1] + 0 do
       flight.state, flight.outcomes = KEYS[key], KEYS[key + 1]
-      answers[#answers + 1] = answerOf(
-        pcall(readCached, flight, terms.keepMillis, terms.staleMillis, terms.acceptsFailure, terms.maxAgeMillis)
-      )
+      answers[#answers + 1] = answerOf(pcall(readCached, flight, keep, stale, lookupTerms.acceptsFailure, maxAge))
       key = key + 2
     end
     at = after

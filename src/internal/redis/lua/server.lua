@@ -5,22 +5,32 @@ call = redis.call
 
 -- R23 (monotonic clocks): a script reads the time once, and compares all deadlines with it.
 stamp = call("TIME")
-nowMicros = stamp[1] * 1000000 + stamp[2]
+-- The present time as text comes from the digits of the reply. Printing the numbers would take longer.
+microDigits = stamp[1] .. (#stamp[2] == 6 and stamp[2] or string.sub("00000" .. stamp[2], -6))
+nowDigits = string.sub(microDigits, 1, -4)
+nowMicros = microDigits + 0
 now = (nowMicros - nowMicros % 1000) / 1000
 
--- The requests of a batch have the same deadlines, so a script prints each number once.
-texts = {}
+-- R1 (fences as text): converts a whole number to text with all of its digits. `..` and `tostring` lose some, `%.0f`
+-- takes as long as a command, and `%d` has only 32 bits on some servers.
+function digitsOf(number)
+  return number >= 1e9 and string.format("%d%09d", (number - number % 1e9) / 1e9, number % 1e9)
+    or string.format("%d", number)
+end
 
--- R1 (fences as text): converts a number to text with all of its digits. `..` and `tostring` lose some.
-function text(number)
-  local digits = texts[number] or string.format("%.0f", number)
+-- The same for a number that may come again, as the deadlines of a batch do: a script prints it only once. Like other
+-- tables that most calls do without, this one is created when it is needed.
+texts = nil
+function text(value)
+  local number = value + 0
+  texts = texts or {}
+  local digits = texts[number] or digitsOf(number)
   texts[number] = digits
   return digits
 end
 
--- The present time as text, from the digits of the reply. Converting the numbers would take longer.
-microDigits = stamp[1] .. string.sub("00000" .. stamp[2], -6)
-nowDigits = string.sub(microDigits, 1, -4)
+-- Converts a fence to a number. Usually it is the present time, whose digits need not be read again.
+function numberOf(fence) return fence == microDigits and nowMicros or fence + 0 end
 
 -- A process that uses a cluster ends the name of its inbox with `~`.
 function isInCluster(inbox) return string.sub(inbox, -1) == "~" end

@@ -6,8 +6,9 @@ MAX_STEPS = 64
 -- Whether an inbox has a subscriber. Asks Redis once for each inbox (R22, short scripts). If Redis refuses the command,
 -- the inbox counts as reachable, because a heartbeat also brings the grant. So do inboxes on a cluster, because a
 -- server there knows only its own subscribers.
-reached = {}
+reached = nil
 function isReachable(inbox)
+  reached = reached or {}
   if reached[inbox] == nil then
     local reply = isInCluster(inbox) or redis.pcall("PUBSUB", "NUMSUB", inbox)
     reached[inbox] = type(reply) ~= "table" or reply.err ~= nil or reply[2] > 0
@@ -22,9 +23,10 @@ callerInbox = ""
 ---@class Told
 ---@field message string
 
--- The events to send: inbox, event, inbox, event and so on.
-events = {}
+-- The events to send: inbox, event, inbox, event and so on. Nil until there is one.
+events = nil
 function addEvent(inbox, what, token, digits)
+  events = events or {}
   events[#events + 1] = inbox
   events[#events + 1] = '["' .. what .. '","' .. token .. '","' .. digits .. '"]'
 end
@@ -33,7 +35,7 @@ end
 -- inbox gets its events in one message. More than MAX_STEPS are split, because receivers drop messages that are too
 -- long. Messages for `callerInbox` are added to `notes`, which only the script `leave` must pass.
 function publishEvents(notes)
-  if #events == 0 then return end
+  if not events then return end
   local latest, boxes = {}, {}
   for at = 1, #events, 2 do
     local inbox, box = events[at], latest[events[at]]
