@@ -58,7 +58,8 @@ function raiseHighWater(fence)
   local mayWrite = true
   ---@rare
   if highWater == 0 then mayWrite = mayCreateHighWater() end
-  local isWritten = mayWrite and type(redis.pcall("HSET", highWaterKey, "fence", fence)) ~= "table"
+  local added = mayWrite and redis.pcall("HSET", highWaterKey, "fence", fence)
+  local isWritten = added == 0 or added == 1
   -- The first fence of each hour sets the expiry.
   local hour = (number - number % (HOUR * 1000)) / 1000
   ---@rare

@@ -88,7 +88,8 @@ return function(inbox)
   local answers, count, at, key, generalPath = nil, 0, 2, 1, nil
   -- Up to two arguments follow the groups: see highWater.lua.
   while at + 2 <= #ARGV do
-    local tokens, width = ARGV[at + 2], #ARGV[at + 2] / ARGV[at + 1]
+    local isLone, tokens = ARGV[at + 1] == "1", ARGV[at + 2]
+    local width = isLone and #tokens or #tokens / ARGV[at + 1]
     local acquireTerms, leaveTerms, size, shortcut, ends, limit, entry, fence
     if ARGV[at] == "leave" then
       leaveTerms, at = readLeaveTerms(at + 3)
@@ -104,7 +105,7 @@ return function(inbox)
     end
     local from = 1
     while from <= #tokens do
-      local token = width == #tokens and tokens or string.sub(tokens, from, from + width - 1)
+      local token = isLone and tokens or string.sub(tokens, from, from + width - 1)
       local lastKey, answer = key + 2 * size - 1, isFull and acquireTerms and 0
       if shortcut then
         local ok, result, _, errors = pcall(shortcut, KEYS, key, lastKey, token, ends, limit, entry, fence)
