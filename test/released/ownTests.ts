@@ -32,7 +32,10 @@ fs.writeFileSync(telemetry, fs.readFileSync(telemetry, "utf8").replace(listed, `
 
 // The release expects the promise API to log to standard output. docs/upgrading.md names this change.
 const instance = path.join(checkout, "test/promise/instance.test.ts")
-fs.writeFileSync(instance, fs.readFileSync(instance, "utf8").replace(`spyOn(console, "log")`, `spyOn(console, "error")`))
+fs.writeFileSync(
+  instance,
+  fs.readFileSync(instance, "utf8").replace(`spyOn(console, "log")`, `spyOn(console, "error")`)
+)
 
 const publicApi = ["test/dlock/", "test/fanout/", "test/http/", "test/promise/", "isolated"]
 const editions = {
