@@ -96,7 +96,9 @@ export class CacheJudge {
     if (asker.hasAccept && !run.isFailure && !this.verdicts.get(asker)?.some((one) => one.run === run)) {
       world.violate("R58: a caller is asked about each cached success", what)
     }
-    if (this.successes.get(run.id)?.some((at) => acceptedAt < at && at < asker.arrivedAt)) {
+    // R55 (read your writes): before 4.2.0, a caller shares the answer to a join that was sent before it came.
+    const isEnded = this.successes.get(run.id)?.some((at) => acceptedAt < at && at < asker.arrivedAt)
+    if (isEnded && isAtLeast(asker.process.library, "4.2.0")) {
       world.violate("a success ends the cached outcome", what)
     }
     const clockError = this.clockErrors.get(run)
