@@ -169,7 +169,8 @@ const branchesOf = (statement) => {
  * Decides where each shared part is defined. A function is defined in the branch or local function that needs it, so a
  * script that returns early skips the rest. Values are defined once.
  */
-const placesOf = (shared, usesOf, body, made, places = new Map()) => {
+const placesOf = (shared, inliner, body, made, places = new Map()) => {
+  const { isRare, usesOf } = inliner
   for (const statement of body) {
     const [place] = statement.range
     const [always, inner] = branchesOf(statement)
@@ -178,15 +179,15 @@ const placesOf = (shared, usesOf, body, made, places = new Map()) => {
     const missing = [...linked(shared, [...values, ...usesOf(always)])].filter((part) => !made.has(part))
     places.set(place, missing)
     made = new Set([...made, ...missing])
-    for (const { body } of inner) placesOf(shared, usesOf, body, made, places)
+    for (const { body } of inner) if (!isRare(body)) placesOf(shared, inliner, body, made, places)
   }
   return places
 }
 
 /** The parts of a script in source order: its own text, interleaved with the shared parts that it uses. */
-const partsOf = (shared, usesOf, { body, isRaw, reply, text }) => {
+const partsOf = (shared, inliner, { body, isRaw, reply, text }) => {
   const first = linked(shared, [isRaw ? "stamp" : "nowDigits"])
-  const places = [...placesOf(shared, usesOf, body, first)].filter(([, parts]) => parts.length > 0)
+  const places = [...placesOf(shared, inliner, body, first)].filter(([, parts]) => parts.length > 0)
   const cuts = [body[0].range[0], ...places.map(([place]) => place), body.at(-1).range[1]]
   const parts = cuts.slice(1).flatMap((to, i) => [partAt(text, cuts[i], to), ...places[i]?.[1] ?? []])
   const end = body.at(-1).type === "ReturnStatement" ? [] : [{ ...parts.at(-1), lua: `return ${reply.join("")}` }]
@@ -208,5 +209,5 @@ export const readSources = (folder) => {
     ...own,
     ...scripts.map(({ asFunction }) => asFunction).filter((part) => !names.includes(part.names[0]))
   ]
-  return { classes, scripts: scripts.map((script) => ({ ...script, ...partsOf(shared, inliner.usesOf, script) })) }
+  return { classes, scripts: scripts.map((script) => ({ ...script, ...partsOf(shared, inliner, script) })) }
 }

@@ -68,9 +68,13 @@ const operationOf = ({ body: [first] }) =>
     ? first.arguments[0]
     : undefined
 
-/** Whether it makes no difference how often an argument is evaluated. */
-const isPlain = (node) =>
-  node.type === "MemberExpression" ? isPlain(node.base) : /^Identifier$|Literal$/.test(node.type)
+/** The shared values that a function changes. */
+const changingOf = (functions) =>
+  new Set(
+    [...functions.values()].flatMap(({ node }) => nodesOf(node.body))
+      .flatMap(({ node }) => node.type === "AssignmentStatement" ? node.variables : [])
+      .filter(({ isLocal }) => isLocal === false).map(nameOf)
+  )
 
 const inOneLine = (lua) => lua.replaceAll(/\s*\n\s*/g, " ")
 
@@ -82,12 +86,12 @@ const contains = (block, { range }) => block[0].range[0] <= range[0] && range[1]
  * The edits for terms. `readJoinTerms(at)` gives the terms, and the position that follows them. A variable that holds
  * them must be named `joinTerms`.
  */
-const termsEditsIn = (classes, { file, source }, tree, given) =>
+const termsEditsIn = (classes, { file, source }, tree, given, edits) =>
   nodesOf(tree).flatMap(({ node: { arguments: values, base, identifier, range, type } }) => {
     const name = given.get(base?.name) ?? base?.name
     if (type === "CallExpression") {
       const terms = classes.find((one) => one.isTerms && `read${one.name}` === name)
-      const at = terms && source.slice(...values[0].range)
+      const at = terms && edited(source, edits, values[0].range)
       return terms ? [{ range, text: `${at}, ${at} + ${terms.fields.length}` }] : []
     }
     const terms = classes.find((one) => one.isTerms && one.name[0].toLowerCase() + one.name.slice(1) === name)
@@ -97,11 +101,19 @@ const termsEditsIn = (classes, { file, source }, tree, given) =>
     return [{ range, text: `(${scalars[terms.fields[index].type.names[0]].unpack(`ARGV[${name}+${index}]`)})` }]
   })
 
-/** Returns `editsOf`, the edits for a file, and `usesOf`, the shared names that a part of its tree needs after them. */
+/** `editsOf` returns the edits for a file, and `usesOf` the shared names that a part of its tree needs after them. */
 export const makeInliner = (files, classes) => {
   refuseHiding(files)
   const [constants, functions] = [constantsOf(files), functionsOf(files)]
   const rareBlocks = new Set(files.flatMap(rareBlocksOf))
+
+  const changing = changingOf(functions)
+
+  /** Whether it makes no difference when and how often an argument is evaluated. */
+  const isPlain = (node) =>
+    node.type === "MemberExpression"
+      ? isPlain(node.base)
+      : node.type.endsWith("Literal") || node.type === "Identifier" && !changing.has(node.name)
 
   const inlinedCallsIn = (tree) =>
     nodesOf(tree).filter(({ node, statement }) => {
@@ -135,13 +147,11 @@ export const makeInliner = (files, classes) => {
   /** `given` has the texts of the arguments, by the names of the parameters. */
   const editsIn = (parsed, tree, given = new Map()) => {
     const { comments, source } = parsed
-    const replaced = [
-      ...termsEditsIn(classes, parsed, tree, given),
-      ...variablesOf(tree).flatMap(({ isLocal, name, range }) => {
-        const text = (isLocal ? given : constants).get(name)
-        return text === undefined ? [] : [{ range, text }]
-      })
-    ]
+    const named = variablesOf(tree).flatMap(({ isLocal, name, range }) => {
+      const text = (isLocal ? given : constants).get(name)
+      return text === undefined ? [] : [{ range, text }]
+    })
+    const replaced = [...named, ...termsEditsIn(classes, parsed, tree, given, named)]
     const inlined = inlinedCallsIn(tree).map(({ arguments: values, base, range }) => {
       const { file, node } = functions.get(base.name)
       const texts = node.parameters.map(({ name }, i) => [name, edited(source, replaced, values[i].range)])
@@ -159,5 +169,5 @@ export const makeInliner = (files, classes) => {
 
   const textOf = (file, node, given) => edited(file.source, editsIn(file, node, given), node.range)
 
-  return { editsOf: (file) => editsIn(file, file.body), usesOf }
+  return { editsOf: (file) => editsIn(file, file.body), isRare: (block) => rareBlocks.has(block), usesOf }
 }

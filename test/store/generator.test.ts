@@ -32,6 +32,13 @@ it("An inlined operation keeps its precedence, and an argument with an effect is
   ])
 })
 
+it("An operation is not inlined if its argument could change before it is used", () => {
+  const shared = `counter = 0
+function bump() counter = counter + 1 return true end
+function differs(before) return bump() and counter ~= before end`
+  assert.strictEqual(run(compile(shared, "return differs(counter)")), 1)
+})
+
 it("A rare block defines its functions only when it runs, and shares their values with the rest", () => {
   const shared = `total = 0
 function add(x) total = total + x end
@@ -48,8 +55,8 @@ const terms = "---@class SomeTerms\n---@field size integer\n---@field isOn boole
 
 it("Terms are read from their arguments, also inside an inlined operation", () => {
   const lua = compile(
-    `${terms}function sizeOf(item) return item.isOn and item.size end`,
-    "local someTerms, after = readSomeTerms(2) return { sizeOf(someTerms), after }"
+    `${terms}FIRST = 2\nfunction sizeOf(item) return item.isOn and item.size end`,
+    "local someTerms, after = readSomeTerms(FIRST) return { sizeOf(someTerms), after }"
   )
   assert.deepStrictEqual(run(lua, "other", "7", "1"), [7, 4])
 })
