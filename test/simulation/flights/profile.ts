@@ -71,7 +71,7 @@ export const staleCache: Partial<FlightProfile> = {
   ...busyCache,
   idleMillis: 1_000,
   keepMillisMax: 150,
-  accepts: 0.3,
+  slow: 0.6,
   endless: true
 }
 
