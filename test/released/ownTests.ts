@@ -25,6 +25,10 @@ for (const modules of ["node_modules", "effect3/node_modules"]) {
   fs.symlinkSync(path.join(root, modules), path.join(checkout, modules))
 }
 
+// A test compares the metrics with the manual. With both manuals, it accepts new metrics and misses none of the old.
+const onCall = "docs/on-call.md"
+fs.appendFileSync(path.join(checkout, onCall), fs.readFileSync(path.join(root, onCall)))
+
 // The release lists every series that a failed singleton moves. docs/upgrading.md names the new one.
 const telemetry = path.join(checkout, "test/dlock/telemetry.isolated.test.ts")
 const listed = /(?="dlock_singleton_success_timestamp_seconds nightly": 90)/
