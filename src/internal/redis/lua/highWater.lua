@@ -22,9 +22,9 @@ function isFarAhead(fence) return fence / 1000 > now + DAY + HOUR end
 -- Returns the highest fence that an expired record can have had, as far as that is known.
 function readHighWater()
   if highWaterFound == nil then
-    highWaterFound = highWaterKey and tonumber(redis.pcall("HGET", highWaterKey, "fence") or 0) or false
+    local found = highWaterKey and tonumber(redis.pcall("HGET", highWaterKey, "fence") or 0) or false
     -- 0 would mean that the mark does not exist.
-    if highWaterFound and isFarAhead(highWaterFound) then highWaterFound = 1 end
+    highWaterFound = found and isFarAhead(found) and 1 or found
     highWater = highWaterFound
   end
   return highWaterFound or 0
