@@ -126,7 +126,7 @@ export const traced =
             links: all,
             kind,
             spanId,
-            traceId: randomBytes(16).toString("hex"),
+            traceId: parent._tag === "Some" ? parent.value.traceId : randomBytes(16).toString("hex"),
             sampled: true,
             status: { _tag: "Started", startTime },
             attributes,
