@@ -122,3 +122,16 @@ it("R44, R51: A batch answers and writes what it did in 4.6.0, also if Redis ref
   }
   assert.isAbove(refused, 100)
 })
+
+it("Without the permission for HMGET, a lock on a new key is granted, and its release is refused", () => {
+  const redis = new Redis({ micros: () => 1.7e15 })
+  redis.guard = (name) => name === "HMGET" ? "NOPERM" : undefined
+  const answerTo = (...request: Parameters<Batch["add"]>): unknown => {
+    const batch = new Batch([inbox])
+    batch.add(...request)
+    return answersOf(redis.call("EVAL", Lua.run.lua, "2", ...batch.keys, ...batch.args.map(String), "highwater"), 1)[0]
+  }
+  assert.strictEqual(answerTo("acquire", [keysOf("a")], "A", [1, 2e12, 300, 200, 0, 1, "who", 0, 1, 1, 0, 0]), 1)
+  assert.include(JSON.stringify(answerTo("leave", [keysOf("a")], "A", [1, 0, 0, 0])), "NOPERM")
+  assert.isString(redis.call("HGET", keysOf("a")[0], "#1"))
+})

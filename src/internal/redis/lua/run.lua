@@ -53,7 +53,7 @@ function isPlainAcquire(acquireTerms)
 end
 
 -- Runs a request as its own script would, and returns its answer. It has either of the two kinds of terms.
-function runAlone(inbox, from, to, token, acquireTerms, leaveTerms)
+function runGeneralPath(inbox, from, to, token, acquireTerms, leaveTerms)
   local locks, items, result = {}, {}
   for at = from, to, 2 do locks[#locks + 1] = { record = KEYS[at], order = KEYS[at + 1] } end
   if leaveTerms then
@@ -119,7 +119,7 @@ return function(inbox)
       end
       if not answer then
         -- The generator defines the many functions of the general path here, so only once, and only if they are needed.
-        if not generalPath then generalPath = runAlone end
+        if not generalPath then generalPath = runGeneralPath end
         answer = generalPath(inbox, key, lastKey, token, acquireTerms, leaveTerms)
       end
       from, key, count = from + width, lastKey + 1, count + 1
