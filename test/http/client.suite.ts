@@ -105,6 +105,7 @@ const tellingApart = [
   "If-None-Match",
   "Cache-Control",
   "Baggage",
+  "X-Datadog-Tags",
   "Anything-Else"
 ]
 
@@ -182,6 +183,12 @@ const same: ReadonlyArray<readonly [string, (url: string) => Request, (url: stri
     (url) => get(url).pipe(setHeader("X-Seen", "a"), setHeader("Cookie", "a"), setHeader("X-Forwarded-For", "a")),
     (url) => get(url).pipe(setHeader("x-seen", "b"), setHeader("X-Forwarded-Port", "b")),
     { ignore: ["x-SEEN", "cookie", /^x-forwarded-/g] }
+  ],
+  [
+    "other data of tracers, if `ignore` has those headers,",
+    (url) => get(url).pipe(setHeader("Baggage", "a"), setHeader("X-Datadog-Tags", "a")),
+    (url) => get(url).pipe(setHeader("Baggage", "b"), setHeader("X-Datadog-Tags", "b")),
+    { ignore: ["baggage", "x-datadog-tags"] }
   ],
   [
     "another value of a header that `vary` does not list",

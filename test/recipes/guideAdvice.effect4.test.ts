@@ -1,9 +1,7 @@
-/** What docs/guide.md and docs/http.md say of hung holders, batches and the headers of tracers. */
+/** What docs/guide.md says of hung holders and batches. */
 import { assert, it } from "@effect/vitest"
-import { Effect, Fiber, Option } from "effect"
+import { Effect, Option } from "effect"
 import { Dlock } from "effect-dlock"
-import * as HttpFanout from "effect-dlock/HttpFanout"
-import { HttpClient, HttpClientResponse } from "effect/http"
 import { TestClock } from "effect/testing"
 
 it.effect("With `maxHold`, a holder that hangs does not make the others skip forever", () =>
@@ -29,27 +27,5 @@ it.effect.each([["1 hour", 200], [undefined, 5]] as const)(
       yield* Effect.forkChild(Effect.forEach(ids, read, { concurrency: 5 }))
       for (let step = 0; step < 200; step++) yield* TestClock.adjust(1)
       assert.strictEqual(loads, expected)
-    }).pipe(Effect.provide(Dlock.layerMemory))
-)
-
-it.effect.each(["baggage", "x-datadog-tags"])(
-  "Requests that differ in %s share only if it is ignored",
-  (header) =>
-    Effect.gen(function*() {
-      const sent = (ignore: ReadonlyArray<string>) =>
-        Effect.gen(function*() {
-          let requests = 0
-          const upstream = HttpClient.make((request) => {
-            requests++
-            return Effect.delay(Effect.succeed(HttpClientResponse.fromWeb(request, new Response(null))), "1 second")
-          })
-          const client = yield* HttpFanout.client({ ignore })(upstream)
-          const get = (value: string) => client.get("https://rates.example/", { headers: { [header]: value } })
-          const calls = yield* Effect.forkChild(Effect.forEach(["a", "b"], get, { concurrency: 2 }))
-          yield* TestClock.adjust("1 second")
-          yield* Fiber.join(calls)
-          return requests
-        })
-      assert.deepStrictEqual([yield* sent([]), yield* sent([header])], [2, 1])
     }).pipe(Effect.provide(Dlock.layerMemory))
 )
