@@ -90,6 +90,23 @@ const nativeTracer = Context.get(DefaultServices.liveServices, Tracer.Tracer)
 
 export const isTraced = (fiber: AnyFiber): boolean => fiber.currentTracer !== nativeTracer
 
+/** With `DisablePropagation`, `currentOtelSpan` would fail on Effect 3. So the span is hidden from the tracer instead. */
+export const withChildlessSpan = <A, E, R>(effect: Effect.Effect<A, E, R>, span: Tracer.Span): Effect.Effect<A, E, R> =>
+  Effect.withFiberRuntime((fiber) => {
+    const inSpan = Effect.withParentSpan(effect, span)
+    return isTraced(fiber) ? Effect.withTracer(inSpan, hiding(span, fiber.currentTracer)) : inSpan
+  })
+
+const hiding = (hidden: Tracer.Span, tracer: Tracer.Tracer): Tracer.Tracer =>
+  Tracer.make({
+    span: (name, parent, context, links, startTime, kind, options) =>
+      Option.getOrUndefined(parent) === hidden
+        // Without `root`, OpenTelemetry would take its own active span as the parent.
+        ? tracer.span(name, Option.none(), context, links, startTime, kind, { ...options, root: true })
+        : tracer.span(name, parent, context, links, startTime, kind, options),
+    context: (run, fiber) => fiber.currentSpan === hidden ? run() : tracer.context(run, fiber)
+  })
+
 export type Start<R> = <A, E>(effect: Effect.Effect<A, E, R>) => Fiber.RuntimeFiber<A, E>
 
 export const starter = <R>(fiber: AnyFiber, context = contextOf(fiber)): Start<R> => {

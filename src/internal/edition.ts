@@ -19,6 +19,7 @@ import * as References from "effect/References"
 import * as Scheduler from "effect/Scheduler"
 import * as Schema from "effect/Schema"
 import type * as Scope from "effect/Scope"
+import * as Tracer from "effect/Tracer"
 
 /** @internal */
 export * as Internals from "./effectInternals.js"
@@ -101,6 +102,10 @@ export const interruptsChildrenAtOnce: boolean = false
 
 /** Whether a tracer collects spans. Effect's own tracer keeps spans, but exports none. */
 export const isTraced = (fiber: AnyFiber): boolean => fiber.cache.tracer !== undefined
+
+/** Makes the span the current one, but nobody's parent. */
+export const withChildlessSpan = <A, E, R>(effect: Effect.Effect<A, E, R>, span: Tracer.Span): Effect.Effect<A, E, R> =>
+  Effect.withParentSpan(effect, { ...span, annotations: Context.make(Tracer.DisablePropagation, true) })
 
 /** Starts an effect at once in a fiber without a parent. */
 export type Start<R> = <A, E>(effect: Effect.Effect<A, E, R>) => Fiber.Fiber<A, E>
