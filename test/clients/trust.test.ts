@@ -267,6 +267,25 @@ for (const name of ["redis", "redis5"] as const) {
       assert.isTrue(yield* isFree("other"))
     }))
 
+  test(`R53: while the first handshake of the client hangs, calls fail until it connects again (${name})`, () =>
+    Effect.gen(function*() {
+      const proxy = yield* proxyTo(yield* redis)
+      proxy.stall()
+      const client = (yield* Effect.promise(() => load(name))).createClient({ url: proxy.url })
+      client.on("error", () => {})
+      client.connect().catch(() => {})
+      yield* Effect.addFinalizer(() => Effect.sync(() => client.destroy()))
+      const { isFree, logged } = yield* start(RedisLayer.layerNodeRedis(client), 400)
+      yield* until(() => proxy.connections() >= 2)
+      proxy.heal({ leaveDead: true })
+      yield* until(() => logged.some((line) => line.includes("has not shown that it is in your client's database")))
+      const messageOfCall = () => Effect.runPromise(Effect.map(Effect.flip(isFree("k")), ({ message }) => message))
+      yield* until(messageOfCall, (message) => message.includes("your client is still connecting"))
+      proxy.killAll()
+      yield* until(() => client.isReady)
+      assert.isTrue(yield* isFree("k"))
+    }))
+
   test(`G17: the subscriber logs in with the present password of the client (${name})`, () =>
     Effect.gen(function*() {
       const { port, url } = yield* redis

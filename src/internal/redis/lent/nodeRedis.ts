@@ -3,6 +3,7 @@ import type * as Edition from "#edition"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import { getEventListeners } from "node:events"
+import { stacklessError } from "../../port/errors.js"
 import { currentFiber } from "../../runtime/fibers.js"
 import { makeReach } from "../connection/probeKey.js"
 import type { Connection, Endpoint } from "../driver/driver.js"
@@ -129,7 +130,10 @@ export class NodeRedis extends DuplicatingAdapter<NodeRedisClient> {
   }
 
   protected catchUp(): void {
-    if (!this.original.isReady) return this.onClose()
+    const { isOpen, isReady } = this.original
+    // A client that hangs in its handshake reports nothing, and calls would blame a Redis that works.
+    if (isOpen && !isReady) this.emit("error", stacklessError("your client is still connecting"))
+    if (!isReady) return this.onClose()
     this.onConnect()
     this.onReady()
   }
