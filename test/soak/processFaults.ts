@@ -4,7 +4,7 @@ import type * as Scope from "effect/Scope"
 import type { Faults } from "../support/proxy.js"
 import { monotonicMicros } from "../support/workers.js"
 import type { Process, World } from "./world.js"
-import { aWhile, start, ttl } from "./world.js"
+import { aWhile, hasHadGrant, start, ttl } from "./world.js"
 
 export type ProcessFault = (world: World, process: Process) => Effect.Effect<unknown, never, Scope.Scope>
 
@@ -28,13 +28,16 @@ const stopped: ProcessFault = (world, process) =>
   })
 
 /** A fault of the connections through one proxy. */
-type NetworkFault = (world: World, faults: Faults) => Effect.Effect<unknown>
+type NetworkFault = (world: World, faults: Faults, process: Process) => Effect.Effect<unknown>
 
-const stalled = (how: "stall" | "stallUp" | "stallDown", duration = aWhile): NetworkFault => (world, faults) =>
+/** R53: the connection of another client is replaced only after the library has learned its database. */
+const survivesDeadConnection = (process: Process): boolean => process.program.isIoredis || hasHadGrant(process)
+
+const stalled = (how: "stall" | "stallUp" | "stallDown", duration = aWhile): NetworkFault => (world, faults, process) =>
   Effect.gen(function*() {
     faults[how]()
     yield* duration(world)
-    faults.heal(world.random.pick([{ deliver: true }, { leaveDead: true }, {}]))
+    faults.heal(world.random.pick([{ deliver: true }, { leaveDead: survivesDeadConnection(process) }, {}]))
   })
 
 const delayed = (most: number): NetworkFault => (world, faults) =>
@@ -66,8 +69,7 @@ const refused: NetworkFault = (world, faults) =>
 /** Outlasts a handshake and the next command, for each of which a client gives a sentinel three seconds. */
 const twoTimeouts = ({ random }: World) => Effect.sleep(random.between(7_500, 8_500))
 
-const resetAndSilent: NetworkFault = (world, faults) =>
-  Effect.andThen(reset(world, faults), stalled("stall", twoTimeouts)(world, faults))
+const resetAndSilent: NetworkFault = (...args) => Effect.andThen(reset(...args), stalled("stall", twoTimeouts)(...args))
 
 /** Injects a fault into all of these proxies, or into one that is in use. */
 const on =
@@ -76,7 +78,7 @@ const on =
       const all = of(process)
       const used = all.filter((faults) => faults.connections() > 0)
       const chosen = world.random.chance(0.5) || used.length === 0 ? all : [world.random.pick(used)]
-      return Effect.forEach(chosen, (faults) => inject(world, faults), { concurrency: "unbounded" })
+      return Effect.forEach(chosen, (faults) => inject(world, faults, process), { concurrency: "unbounded" })
     })
 
 const onNetwork = on(({ network }) => network.toRedis)

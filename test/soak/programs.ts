@@ -11,6 +11,7 @@ import { bundle } from "../support/bundle.js"
 export interface Program {
   /** A version of ioredis, or a client of test/clients. */
   readonly client: string
+  readonly isIoredis: boolean
   /** The worker creates the client itself, and lends it to the library. */
   readonly isLent: boolean
   /** Where a stranger answers the other processes, this one is refused. */
@@ -59,6 +60,7 @@ export const programFor = (client: string, release?: Release): Effect.Effect<Pro
       const plugins = [packagesOf(client), ...release === undefined ? [] : [libraryOf(release)]]
       const edition = release === undefined ? undefined : "4"
       await bundle(new URL("../faults/worker.ts", import.meta.url), folder, edition, ...plugins)
-      const env = client in ioredis ? {} : { CLIENT: client }
-      return { client, isLent: client in lent, avoidsStrangers: false, file: new URL("worker.js", folder), env }
+      const [isIoredis, file] = [client in ioredis, new URL("worker.js", folder)]
+      const env = isIoredis ? {} : { CLIENT: client }
+      return { client, isIoredis, isLent: client in lent, avoidsStrangers: false, file, env }
     }))

@@ -2,11 +2,10 @@
 import * as Effect from "effect/Effect"
 import type { Proxy } from "../support/proxy.js"
 import type { RedisServer } from "../support/redisServer.js"
-import { turnsOf } from "./record.js"
 import type { Network, Servers } from "./topology.js"
 import { addressOf, natMapOf, proxyTo, user } from "./topology.js"
 import type { World } from "./world.js"
-import { heard } from "./world.js"
+import { hasHadGrant } from "./world.js"
 
 /** The addresses of one process. */
 interface View {
@@ -18,7 +17,7 @@ interface View {
 
 /** Only a grant proves that a process has a map of our cluster. */
 const hasMap = ({ processes }: World, { network }: View): boolean =>
-  processes.some((one) => one.network === network && turnsOf(heard(one)).some(({ entered }) => entered !== undefined))
+  processes.some((one) => one.network === network && hasHadGrant(one))
 
 /** A process gets its `natMap` when it starts, so the spare addresses exist beforehand. */
 export const routes = (nodes: ReadonlyArray<RedisServer>, spares: ReadonlyArray<number>) =>

@@ -7,6 +7,7 @@ import type { Worker } from "../support/workers.js"
 import { monotonicMicros, spawnWorker } from "../support/workers.js"
 import type { Program } from "./programs.js"
 import type { Fault, Heard, Loss, Span } from "./record.js"
+import { turnsOf } from "./record.js"
 import type { Network, Servers } from "./topology.js"
 
 export const ttl = 1_000
@@ -153,3 +154,6 @@ export const heard = ({ closed, diedAt, name, program, stops, worker }: Process)
   messages: worker.messages,
   details: () => `on ${program.client}. Output:\n${worker.output().slice(-2_000)}`
 })
+
+export const hasHadGrant = (process: Process): boolean =>
+  turnsOf(heard(process)).some(({ entered }) => entered !== undefined)
