@@ -1,6 +1,7 @@
 /** `dlock ls`: lists everything that is held or waited for. */
 import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"
+import type * as Dlock from "../../src/Dlock.js"
 import { kindFlag, kinds } from "../shared/flags.js"
 import { printList, startsWith } from "../shared/listing.js"
 import { connected, dlock } from "../shared/settings.js"
@@ -16,12 +17,13 @@ const describePlace = ({ keyPrefix, prefix }: Place): string => {
 }
 
 /** A wrong prefix looks like an idle system. */
-const explainEmptyList = (prefix: string, startsWith = "") =>
+const explainEmptyList = (prefix: string, { kinds = [], startsWith = "" }: Dlock.ListOptions) =>
   Effect.map(findPrefixes, (places) => {
     const others = places.filter((place) => place.prefix !== prefix || place.keyPrefix !== undefined).map(describePlace)
     const advice = others.length === 0 ? "" : ` This database has locks under ${others.slice(0, 10).join(", ")}.`
     const what = startsWith === "" ? "nothing" : `no key that starts with "${printable(startsWith)}"`
-    process.stderr.write(`dlock: Found ${what} under the prefix "${printable(prefix)}".${advice}\n`)
+    const ofKind = kinds.length === 1 ? ` with --kind ${kinds[0]}` : ""
+    process.stderr.write(`dlock: Found ${what}${ofKind} under the prefix "${printable(prefix)}".${advice}\n`)
   })
 
 export const ls = Command.make("ls", { startsWith, kinds: kindFlag(kinds) }, (options) =>
@@ -29,7 +31,7 @@ export const ls = Command.make("ls", { startsWith, kinds: kindFlag(kinds) }, (op
     keepHeapSmall()
     const { json, prefix } = yield* dlock
     const isFound = yield* printList(options, json)
-    if (!isFound && !json) yield* explainEmptyList(prefix, options.startsWith)
+    if (!isFound && !json) yield* explainEmptyList(prefix, options)
   }).pipe(Effect.provide(connected()))).pipe(
     Command.withDescription(
       "List all keys that are held or waited for, in no particular order. SINCE is how long the first holder has held " +

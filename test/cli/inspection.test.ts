@@ -93,6 +93,14 @@ describe("dlock ls", () => {
     ])
   })
 
+  it("`dlock ls` does not say that nothing is held when only its filters match nothing", async () => {
+    const { stderr } = await runCli(server.url, ["ls", "orders/", "--kind", "flight"])
+    assert.strictEqual(
+      stderr,
+      "dlock: Found no key that starts with \"orders/\" with --kind flight under the prefix \"dlock\".\n"
+    )
+  })
+
   it("`dlock ls --json` prints durations in milliseconds, and no owner tokens", async () => {
     const { stdout } = await runCli(server.url, ["ls", "orders/1", "--json"])
     const { holders: [{ fencingToken, heldForMillis, remainingMillis, ...holder }], lastFencingToken, ...lock } = JSON
