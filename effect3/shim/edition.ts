@@ -97,15 +97,27 @@ export const withChildlessSpan = <A, E, R>(effect: Effect.Effect<A, E, R>, span:
     return isTraced(fiber) ? Effect.withTracer(inSpan, hiding(span, fiber.currentTracer)) : inSpan
   })
 
-const hiding = (hidden: Tracer.Span, tracer: Tracer.Tracer): Tracer.Tracer =>
-  Tracer.make({
+/** OpenTelemetry's ids for "no span". They displace the active span of whatever woke the fiber. */
+const noSpan = Tracer.externalSpan({ traceId: "0".repeat(32), spanId: "0".repeat(16) })
+
+const hiding = (hidden: Tracer.Span, tracer: Tracer.Tracer): Tracer.Tracer => {
+  // An unnamed `Effect.fn` has a span that passes on its parent.
+  const isHidden = (span: Tracer.AnySpan | undefined): boolean =>
+    span === hidden ||
+    span?._tag === "Span" && Context.get(span.context, Tracer.DisablePropagation) &&
+      Option.exists(span.parent, isHidden)
+  return Tracer.make({
     span: (name, parent, context, links, startTime, kind, options) =>
-      Option.getOrUndefined(parent) === hidden
-        // Without `root`, OpenTelemetry would take its own active span as the parent.
+      Option.exists(parent, isHidden)
         ? tracer.span(name, Option.none(), context, links, startTime, kind, { ...options, root: true })
         : tracer.span(name, parent, context, links, startTime, kind, options),
-    context: (run, fiber) => fiber.currentSpan === hidden ? run() : tracer.context(run, fiber)
+    context: (run, fiber) =>
+      tracer.context(
+        run,
+        isHidden(fiber.currentSpan) ? Object.create(fiber, { currentSpan: { value: noSpan } }) : fiber
+      )
   })
+}
 
 export type Start<R> = <A, E>(effect: Effect.Effect<A, E, R>) => Fiber.RuntimeFiber<A, E>
 

@@ -45,11 +45,28 @@ const underLock = (work) =>
     Dlock.withLock("key")
   )
 
+const asLeader = (work) =>
+  Effect.flatMap(
+    Deferred.make(),
+    (done) => Effect.scoped(Effect.andThen(Layer.build(Singleton.layer("key", Effect.intoDeferred(work, done))), done))
+  )
+
+/** As an instrumented library does. The effect's own spans leave an active span behind. */
+const stepsOfSdk = Effect.gen(function*() {
+  for (let step = 0; step < 3; step++) {
+    yield* Effect.withSpan(Effect.sleep(1), "before")
+    yield* Effect.sync(() => trace.getTracer("library").startSpan("step").end())
+  }
+})
+
 const programs = {
-  leader: Effect.flatMap(Deferred.make(), (done) => {
-    const work = Effect.intoDeferred(Effect.andThen(OtelTracer.currentOtelSpan, threeSteps()), done)
-    return Effect.scoped(Effect.andThen(Layer.build(Singleton.layer("key", work)), done))
-  }),
+  leader: asLeader(Effect.andThen(OtelTracer.currentOtelSpan, threeSteps())),
+  leaderWithSdk: asLeader(stepsOfSdk),
+  leaderInFn: asLeader(
+    Effect.fn(function*() {
+      yield* stepsOfSdk
+    })()
+  ),
   lock: underLock(threeSteps()),
   lockWithRoots: underLock(threeSteps({ root: true }))
 }
@@ -61,7 +78,7 @@ const steps = started.filter(({ name }) => name === "step")
 const invalid = records.filter(({ traceId }) => !/^[\da-f]{32}$/.test(traceId))
 console.log(JSON.stringify({
   ...seen,
-  traces: new Set(steps.map((span) => span.spanContext().traceId)).size,
+  roots: steps.filter(({ parentSpanContext }) => parentSpanContext === undefined).length,
   lines: records.length,
   invalidIds: [...new Set(invalid.map(({ body, traceId }) => `${body.stringValue}: ${traceId}`))]
 }))

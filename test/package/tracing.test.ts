@@ -16,11 +16,17 @@ beforeAll(async () => {
 
 afterAll(() => fs.rmSync(workspace, { recursive: true, force: true }))
 
+const seenIn = async (program: string): Promise<unknown> =>
+  JSON.parse(await run(folder, process.execPath, "tracing.mjs", program))
+
 it.each([
-  ["Each step of a leader is a trace, and `currentOtelSpan` works between them", "leader", 3, []],
-  ["Under a lock, each step with `root` is a trace", "lockWithRoots", 3, ["between steps: noop"]],
-  ["Under a lock, steps without `root` are one trace", "lock", 1, ["between steps: noop"]]
-])("%s", async (_, program, traces, invalidIds) => {
-  const seen: unknown = JSON.parse(await run(folder, process.execPath, "tracing.mjs", program))
-  assert.deepStrictEqual(seen, { linesInOpenSpans: 0, traces, lines: 6, invalidIds })
+  ["Each step of a leader begins a trace, and `currentOtelSpan` works between them", "leader", 3, []],
+  ["Under a lock, each step with `root` begins a trace", "lockWithRoots", 3, ["between steps: noop"]],
+  ["Under a lock, only the first step without `root` begins a trace", "lock", 1, ["between steps: noop"]]
+])("%s", async (_, program, roots, invalidIds) => {
+  assert.deepStrictEqual(await seenIn(program), { linesInOpenSpans: 0, roots, lines: 6, invalidIds })
+})
+
+it.each(["leaderWithSdk", "leaderInFn"])("Each step that the SDK traces begins a trace too: %s", async (program) => {
+  assert.deepInclude(await seenIn(program), { roots: 3 })
 })
