@@ -75,14 +75,15 @@ const canListen = (port: number): Promise<boolean> =>
 /**
  * Finds a free port outside the ephemeral range, which listening on port 0 would use. In that range, a client that
  * reconnects to a dead server can be assigned the server's own port. It then connects to itself, and the server cannot
- * restart.
+ * restart. Each worker of vitest has a range of its own, so that none takes a port that another is about to use.
  */
 export const freePort = async (): Promise<number> => {
+  const from = 20_000 + 3_000 * (Number(process.env["VITEST_POOL_ID"] ?? 0) % 4)
   for (let attempt = 0; attempt < 1000; attempt++) {
-    const port = 20_000 + Math.floor(Math.random() * 12_000)
+    const port = from + Math.floor(Math.random() * 3_000)
     if (await canListen(port)) return port
   }
-  throw new Error("No free port between 20000 and 32000")
+  throw new Error(`No free port between ${from} and ${from + 3_000}`)
 }
 
 /** Sends inline commands. Resolves with the reply when it matches `until`, the server closes or a second passes. */
