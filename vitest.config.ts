@@ -19,6 +19,9 @@ const [isolated, onServers] = ["test/**/*.isolated{,.effect4}.test.ts", "test/**
 /** Long searches in code that few changes touch. With them, `npm test` can take more than three minutes. */
 const searches = testsIn("machines/connections", "simulation/connections", "simulation/quorum")
 
+/** These measure times. A quorum gives up on a server after 100 ms, so its tests need a quiet machine too. */
+const timed = [...testsIn("cost", "servers/quorum"), "test/servers/membership/scaleIn.test.ts"]
+
 /** `npm test` runs the projects whose names begin with `core`, and `npm run test:all` runs the others. */
 const projects = [
   {
@@ -54,14 +57,13 @@ const projects = [
   {
     name: "servers",
     include: [...testsIn("servers", "cli"), onServers],
-    exclude: testsIn("servers/quorum"),
+    exclude: timed,
     globalSetup: setupOf("support", "faults", "cli", "package", "servers"),
     sequence: { groupOrder: 1 }
   },
   {
     name: "timed",
-    // A quorum gives up on a server after 100 ms, so its tests need a quiet machine too.
-    include: testsIn("cost", "servers/quorum"),
+    include: timed,
     globalSetup: setupOf("support", "faults", "cli"),
     maxWorkers: 1,
     sequence: { groupOrder: 2 }

@@ -86,7 +86,7 @@ const faults: Readonly<Record<string, Fault>> = {
       Effect.gen(function*() {
         const { close, dlock } = yield* world.start()
         const { caller, proceed } = yield* running(dlock, Effect.void, { keep: "1 hour" })
-        yield* world.send("CLIENT", "PAUSE", 3_000, "WRITE")
+        yield* world.send("CLIENT", "PAUSE", 600_000, "WRITE")
         yield* Effect.all([proceed, Effect.yieldNow, close, Fiber.await(caller)])
       }),
     line: /The shared job .* may not have stored its result/,

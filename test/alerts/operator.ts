@@ -86,7 +86,7 @@ const isCounter = (name: string): boolean => /_total|_bucket|_sum|_count/.test(n
 const countsFailures = /^dlock_\w*(?:failures|dropped|lost|errors|retries)_total/
 
 /** The counters of failures that have moved, with how much. */
-export const failuresIn = ({ after, before }: Seen): Readonly<Record<string, number>> =>
+export const failuresIn = ({ after, before }: Omit<Seen, "lines">): Readonly<Record<string, number>> =>
   Object.fromEntries(
     Array.from(after, ([name, value]) => [name, value - (before.get(name) ?? 0)] as const)
       .filter(([name, change]) => countsFailures.test(name) && change > 0)

@@ -170,6 +170,8 @@ it.live("A rolling deploy fires no alert, although a request outlives its layer 
     (seen) => assertFiring(hourOf(seen), [])
   ))
 
+const refusals = ["dlock_backend_errors_total RefusedForNow", "dlock_singleton_retries_total RefusedForNow"]
+
 it.live("Planned failovers three minutes apart fire no alert", () =>
   Effect.map(
     watch(({ send, server, start }) =>
@@ -187,17 +189,20 @@ it.live("Planned failovers three minutes apart fire no alert", () =>
             )
           )
         yield* failOver(server)
+        const before = yield* scrape
         const standby = yield* Effect.forkChild(dlock.singleton("standby", Effect.void))
-        for (const key of ["first", "second"]) yield* Effect.flip(dlock.withLock(Effect.void, key))
+        const areRefused = Effect.map(
+          scrape,
+          (after) => refusals.every((name) => name in failuresIn({ after, before }))
+        )
+        const calls = Effect.forEach(["first", "second"], (key) => Effect.flip(dlock.withLock(Effect.void, key)))
+        yield* Effect.repeat(calls, { until: () => areRefused })
         yield* Effect.andThen(failOver(heir), Fiber.join(standby))
-        yield* Effect.repeat(dlock.health, { until: ({ isSubscribed }) => isSubscribed })
+        yield* until(() => Effect.runPromise(dlock.health), ({ isSubscribed }) => isSubscribed)
       })
     ),
     (seen) => {
-      assert.containsAllKeys(failuresIn(seen), [
-        "dlock_backend_errors_total RefusedForNow",
-        "dlock_singleton_retries_total RefusedForNow"
-      ])
+      assert.containsAllKeys(failuresIn(seen), refusals)
       assertFiring(hourOf(seen, [10, 13, 16, 19, 22, 25]), [])
     }
   ))

@@ -82,7 +82,7 @@ describe("`dlock release` without a holder to stop", () => {
 
 describe("a dead holder whose `lockDelay` runs", () => {
   const die = async (key: string, kind: "lock" | "semaphore", ...flags: ReadonlyArray<string>) => {
-    const args = ["run", key, "--ttl", "2s", "--lock-delay", "1h", ...flags, "--", "sh", "-c", "echo; sleep 60"]
+    const args = ["run", key, "--ttl", "6s", "--lock-delay", "1h", ...flags, "--", "sh", "-c", "echo; sleep 60"]
     const holder = startCli(server.url, args)
     await holder.printed
     // The watchdog stops the command, and nobody releases the lock.

@@ -282,8 +282,7 @@ for (const name of ["redis", "redis5"] as const) {
       const messageOfCall = () => Effect.runPromise(Effect.map(Effect.flip(isFree("k")), ({ message }) => message))
       yield* until(messageOfCall, (message) => message.includes("your client is still connecting"))
       proxy.killAll()
-      yield* until(() => client.isReady)
-      assert.isTrue(yield* isFree("k"))
+      yield* until(() => Effect.runPromise(isFree("k")))
     }))
 
   test(`G17: the subscriber logs in with the present password of the client (${name})`, () =>

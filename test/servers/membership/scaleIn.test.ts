@@ -18,7 +18,7 @@ const firstSlot = "3560"
 /** Less than the second after which a process asks its configured addresses. */
 const limit = 900
 
-describe.concurrent("a cluster that shrinks", () => {
+describe("a cluster that shrinks", () => {
   for (const { from, hasName = false, isSilent = false, to, what } of shrinks) {
     clusterTest(
       `R69: Processes keep their locks and get new ones at once after a scale-in ${what}`,
