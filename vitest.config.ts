@@ -20,7 +20,7 @@ const [isolated, onServers] = ["test/**/*.isolated{,.effect4}.test.ts", "test/**
 const searches = testsIn("machines/connections", "simulation/connections", "simulation/quorum")
 
 /** These measure times. A quorum gives up on a server after 100 ms, so its tests need a quiet machine too. */
-const timed = [...testsIn("cost", "servers/quorum"), "test/servers/membership/scaleIn.test.ts"]
+const timed = [...testsIn("cost", "servers/quorum"), "test/servers/{membership/scaleIn,withoutReplicas}.test.ts"]
 
 /** `npm test` runs the projects whose names begin with `core`, and `npm run test:all` runs the others. */
 const projects = [
