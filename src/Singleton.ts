@@ -161,7 +161,7 @@ export const singleton: {
  * a forked fiber does not end the term. It is logged if the work returns that fiber, alone or in an array. Other forks
  * fail unseen, including those of a layer.
  *
- * With a tracer, the work runs in a span that records nothing, so each span that it opens begins a trace of its own.
+ * With a tracer, each span that the work opens begins a trace of its own. The span around the work records nothing.
  *
  * **Gotchas**: step down with `askRelease`, because `lock.release` frees the key before the scope closes. Pass a layer
  * as `Layer.launch(layer)`.

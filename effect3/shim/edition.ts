@@ -109,6 +109,7 @@ const hiding = (hidden: Tracer.Span, tracer: Tracer.Tracer): Tracer.Tracer => {
   return Tracer.make({
     span: (name, parent, context, links, startTime, kind, options) =>
       Option.exists(parent, isHidden)
+        // Without `root`, OpenTelemetry would take its active span as the parent.
         ? tracer.span(name, Option.none(), context, links, startTime, kind, { ...options, root: true })
         : tracer.span(name, parent, context, links, startTime, kind, options),
     context: (run, fiber) =>

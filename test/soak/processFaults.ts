@@ -30,7 +30,7 @@ const stopped: ProcessFault = (world, process) =>
 /** A fault of the connections through one proxy. */
 type NetworkFault = (world: World, faults: Faults, process: Process) => Effect.Effect<unknown>
 
-/** R53: the connection of another client is replaced only after the library has learned its database. */
+/** R53: for a client other than ioredis, the library replaces a connection only after it has learned the database. */
 const survivesDeadConnection = (process: Process): boolean => process.program.isIoredis || hasHadGrant(process)
 
 const stalled = (how: "stall" | "stallUp" | "stallDown", duration = aWhile): NetworkFault => (world, faults, process) =>
