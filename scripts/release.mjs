@@ -1,5 +1,5 @@
 /**
- * `npm run release:check -- v4.7.0` checks a release, builds it and runs `npm publish --dry-run`.
+ * `npm run release:check -- v4.8.0` checks a release, builds it and runs `npm publish --dry-run`.
  *
  * With `--publish`, it publishes the `dist` that such a check has built. It then runs beside npm's token, so it must
  * work without any installed package.

@@ -29,18 +29,6 @@ for (const modules of ["node_modules", "effect3/node_modules"]) {
 const onCall = "docs/on-call.md"
 fs.appendFileSync(path.join(checkout, onCall), fs.readFileSync(path.join(root, onCall)))
 
-// The release lists every series that a failed singleton moves. docs/upgrading.md names the new one.
-const telemetry = path.join(checkout, "test/dlock/telemetry.isolated.test.ts")
-const listed = /(?="dlock_singleton_success_timestamp_seconds nightly": 90)/
-fs.writeFileSync(telemetry, fs.readFileSync(telemetry, "utf8").replace(listed, `"dlock_leader_failures_total": 1, `))
-
-// The release expects the promise API to log to standard output. docs/upgrading.md names this change.
-const instance = path.join(checkout, "test/promise/instance.test.ts")
-fs.writeFileSync(
-  instance,
-  fs.readFileSync(instance, "utf8").replace(`spyOn(console, "log")`, `spyOn(console, "error")`)
-)
-
 const publicApi = ["test/dlock/", "test/fanout/", "test/http/", "test/promise/", "isolated"]
 const editions = {
   4: ["node_modules/vitest/vitest.mjs", "run"],
