@@ -17,8 +17,22 @@ const layers = [
 
 /** The subfolders of a folder, from the lowest to the highest. "" stands for the files directly in it. */
 const subfolders = {
-  redis: ["driver", "address", "connection", "sentinel", "own", "lent", "pubsub", "", "cluster"],
-  api: ["holds", "", "fanout"]
+  redis: [
+    "lua",
+    "driver",
+    "address",
+    "connection",
+    "sentinel",
+    "own",
+    "lent",
+    "pubsub",
+    "sending",
+    "leases",
+    "flights",
+    "",
+    "cluster"
+  ],
+  api: ["holds", "", "singleton", "fanout"]
 }
 
 const filesOf = (folder, subfolder) => `^src/internal/${folder}/${subfolder === "" ? "[^/]+$" : `${subfolder}/`}`

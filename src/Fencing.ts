@@ -9,7 +9,7 @@ import { BackendError, LockLostError } from "./DlockError.js"
 import { hasHashTag } from "./internal/port/key.js"
 import * as Failures from "./internal/redis/connection/failure.js"
 import type { Client, Evaluating } from "./internal/redis/driver/clients.js"
-import { slotOf, tagOf } from "./internal/redis/slots.js"
+import { slotOf, tagOf } from "./internal/redis/driver/slots.js"
 import type * as Lock from "./Lock.js"
 
 /** How many arguments a Lua expression can name. */

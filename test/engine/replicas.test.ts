@@ -6,7 +6,7 @@ import * as Fiber from "effect/Fiber"
 import * as TestClock from "effect/testing/TestClock"
 import { BackendError } from "../../src/DlockError.js"
 import type { Stores } from "../../src/internal/port/stores.js"
-import * as ConfirmedStore from "../../src/internal/redis/replicas.js"
+import * as ConfirmedStore from "../../src/internal/redis/leases/replicas.js"
 import { heldFor, holding, left, settleFibers, setup, ttlMillis, waiting, wasHeld } from "./handStore.js"
 
 const confirming = Effect.tap(setup, ({ store }) => Effect.sync(() => Object.assign(store, { confirms: true })))

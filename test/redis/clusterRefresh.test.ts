@@ -4,7 +4,7 @@ import * as Effect from "effect/Effect"
 import { Inbox } from "../../src/internal/port/inbox.js"
 import type { Stores } from "../../src/internal/port/stores.js"
 import { ClusterStore } from "../../src/internal/redis/cluster/clusterStore.js"
-import * as ConfirmedStore from "../../src/internal/redis/replicas.js"
+import * as ConfirmedStore from "../../src/internal/redis/leases/replicas.js"
 import { heldFor, settleFibers, setup, ttlMillis, waiting } from "../engine/handStore.js"
 
 it.effect("R49, R51: On a cluster, answers that need no confirmation do not wait for a lease in their slot", () =>

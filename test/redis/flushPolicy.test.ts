@@ -1,7 +1,7 @@
 /** When the outbox sends its queue, and how large its batches are. */
 import { assert, it } from "@effect/vitest"
-import type { BatchKind } from "../../src/internal/redis/batch.js"
-import { FlushPolicy } from "../../src/internal/redis/flushPolicy.js"
+import type { BatchKind } from "../../src/internal/redis/sending/batch.js"
+import { FlushPolicy } from "../../src/internal/redis/sending/flushPolicy.js"
 
 const flushed = (policy: FlushPolicy): FlushPolicy => {
   policy.onFlush()

@@ -2,7 +2,7 @@
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
-import type { Unanswered } from "../../src/internal/redis/unanswered.js"
+import type { Unanswered } from "../../src/internal/redis/leases/unanswered.js"
 import { playStore } from "./playedLink.js"
 
 /** Releases the holder "A", whose acquire was first sent in the epoch 0. `meanwhile` runs before the first answer. */

@@ -1,7 +1,7 @@
 /** Which servers count as members of a cluster. test/servers has the same questions on real ones. */
 import { assert, describe, it } from "@effect/vitest"
 import { standingOf } from "../../src/internal/redis/cluster/membership.js"
-import { readTopology } from "../../src/internal/redis/slots.js"
+import { readTopology } from "../../src/internal/redis/driver/slots.js"
 
 /** Each shard lists its servers as `port:id`, the primary first. */
 const mapOf = (...shards: ReadonlyArray<string>) => {

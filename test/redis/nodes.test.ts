@@ -7,7 +7,7 @@ import type { Call } from "../../src/internal/redis/connection/call.js"
 import type { Failure } from "../../src/internal/redis/connection/failure.js"
 import { layerClosed } from "../../src/internal/redis/connection/failure.js"
 import type { Link } from "../../src/internal/redis/connection/link.js"
-import { Confirmer } from "../../src/internal/redis/replicas.js"
+import { Confirmer } from "../../src/internal/redis/leases/replicas.js"
 import { currentFiber } from "../../src/internal/runtime/fibers.js"
 import { playStore } from "./playedLink.js"
 

@@ -6,10 +6,10 @@ import { isWanted } from "../../src/internal/redis/connection/call.js"
 import * as Failures from "../../src/internal/redis/connection/failure.js"
 import type { Link } from "../../src/internal/redis/connection/link.js"
 import * as Servers from "../../src/internal/redis/driver/server.js"
+import { makeUnanswered } from "../../src/internal/redis/leases/unanswered.js"
 import * as Lua from "../../src/internal/redis/lua/generated.js"
 import * as RedisStore from "../../src/internal/redis/redisStore.js"
-import { makeServerClock } from "../../src/internal/redis/serverClock.js"
-import { makeUnanswered } from "../../src/internal/redis/unanswered.js"
+import { makeServerClock } from "../../src/internal/redis/sending/serverClock.js"
 import { scriptsOf } from "../support/scripts.js"
 
 export interface Sent {

@@ -1,6 +1,6 @@
 /** The upper bound of the server's time that R3 and R32 rely on. */
 import { assert, describe, it } from "@effect/vitest"
-import { makeServerClock } from "../../src/internal/redis/serverClock.js"
+import { makeServerClock } from "../../src/internal/redis/sending/serverClock.js"
 import * as FastCheck from "../support/fastCheck.js"
 
 describe("the server's clock as a process knows it", () => {

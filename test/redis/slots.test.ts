@@ -1,6 +1,6 @@
 /** What a cluster says of its slots. */
 import { assert, describe, it } from "@effect/vitest"
-import { readTopology } from "../../src/internal/redis/slots.js"
+import { readTopology } from "../../src/internal/redis/driver/slots.js"
 
 describe("the reply to CLUSTER SLOTS", () => {
   it("A server without a host has the host that was asked", () => {

@@ -9,7 +9,7 @@ import type { Redis } from "ioredis"
 import { Cluster } from "ioredis"
 import { Cluster as Cluster5 } from "ioredis5"
 import { Dlock, DlockPromise, PubSubLayer, RedisLayer } from "../../src/index.js"
-import { slotOf } from "../../src/internal/redis/slots.js"
+import { slotOf } from "../../src/internal/redis/driver/slots.js"
 import { useEverything } from "../support/everything.js"
 import {
   atMost,

@@ -2,7 +2,7 @@
 import { assert } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { DlockPromise } from "../../src/index.js"
-import { slotOf, tagOf } from "../../src/internal/redis/slots.js"
+import { slotOf, tagOf } from "../../src/internal/redis/driver/slots.js"
 import { clientOf, redis, serveCold, test } from "../support/faults.js"
 import type { RedisServer } from "../support/redisServer.js"
 import { ask, clustered, moveSlots, oneEndpoint } from "./topologies.js"

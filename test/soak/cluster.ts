@@ -1,6 +1,6 @@
 /** A cluster of three primaries with a replica each. */
 import * as Effect from "effect/Effect"
-import { slotOf } from "../../src/internal/redis/slots.js"
+import { slotOf } from "../../src/internal/redis/driver/slots.js"
 import { ask, clustered, moveSlots } from "../servers/topologies.js"
 import type { RedisServer } from "../support/redisServer.js"
 import { waitFor } from "../support/redisSpy.js"

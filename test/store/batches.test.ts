@@ -1,9 +1,9 @@
 /** Batches and shortcuts, compared with the single requests that they stand for, on Redis in memory. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Result from "effect/Result"
-import { Batch } from "../../src/internal/redis/batch.js"
 import * as Lua from "../../src/internal/redis/lua/generated.js"
-import type { Script } from "../../src/internal/redis/script.js"
+import type { Script } from "../../src/internal/redis/lua/script.js"
+import { Batch } from "../../src/internal/redis/sending/batch.js"
 import { releasedScripts } from "../released/scripts.js"
 import { inFull, ownReply, partsOf } from "../simulation/batches.js"
 import { released } from "../simulation/library.js"

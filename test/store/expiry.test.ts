@@ -2,7 +2,7 @@
 import { assert, it } from "@effect/vitest"
 import * as Result from "effect/Result"
 import * as Lua from "../../src/internal/redis/lua/generated.js"
-import type { Script } from "../../src/internal/redis/script.js"
+import type { Script } from "../../src/internal/redis/lua/script.js"
 import { released } from "../simulation/library.js"
 import * as Random from "../simulation/random.js"
 import { plainRelease } from "../support/leaving.js"

@@ -1,7 +1,7 @@
 /** Scripts of which Redis refuses one call and accepts the next, on a Redis in memory. */
 import { assert, it } from "@effect/vitest"
 import * as Lua from "../../src/internal/redis/lua/generated.js"
-import type { Script } from "../../src/internal/redis/script.js"
+import type { Script } from "../../src/internal/redis/lua/script.js"
 import { plainRelease } from "../support/leaving.js"
 import { Redis } from "../support/lua/redis.js"
 

@@ -1,7 +1,7 @@
 /** The shortcuts of free.lua on generated states: beside the general path, and beside the last release. */
 import { assert, it } from "@effect/vitest"
-import { Batch } from "../../src/internal/redis/batch.js"
 import * as Lua from "../../src/internal/redis/lua/generated.js"
+import { Batch } from "../../src/internal/redis/sending/batch.js"
 import { released } from "../simulation/library.js"
 import * as Random from "../simulation/random.js"
 import type { Reply } from "../support/lua/interpreter.js"

@@ -6,7 +6,7 @@
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as Lua from "../../src/internal/redis/lua/generated.js"
-import type { Script } from "../../src/internal/redis/script.js"
+import type { Script } from "../../src/internal/redis/lua/script.js"
 import type { Value } from "../support/lua/database.js"
 import { isError } from "../support/lua/interpreter.js"
 import { Redis } from "../support/lua/redis.js"

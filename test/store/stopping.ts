@@ -5,7 +5,7 @@ import { assert } from "@effect/vitest"
 import * as Result from "effect/Result"
 import * as FastCheck from "fast-check"
 import type { Redis } from "ioredis"
-import type { Script } from "../../src/internal/redis/script.js"
+import type { Script } from "../../src/internal/redis/lua/script.js"
 import type { Names } from "./onKeys.js"
 import { onKeys } from "./onKeys.js"
 

@@ -1,7 +1,7 @@
 /** A connection sends the text of a script once, and then its hash. These helpers treat both as the same call. */
 import type { Redis } from "ioredis"
 import type * as Lua from "../../src/internal/redis/lua/generated.js"
-import type { Script } from "../../src/internal/redis/script.js"
+import type { Script } from "../../src/internal/redis/lua/script.js"
 
 /** The scripts among the exports of a generated module. */
 export const scriptsOf = (generated: typeof Lua) => Object.values(generated).filter((one) => typeof one === "object")

@@ -11,7 +11,7 @@ import type * as Lock from "../../Lock.js"
 import type * as Operations from "../../Operations.js"
 import type { LeaseTerms } from "../lease/leaseMachine.js"
 import * as Key from "../port/key.js"
-import type { Replicas } from "../redis/replicas.js"
+import type { Replicas } from "../redis/leases/replicas.js"
 
 const metadataLengthMax = 256
 

@@ -2,7 +2,7 @@
  * R69 (cluster membership): decides whether a server belongs to our cluster, as a pure function. An address can outlive
  * its server, because a node is removed and keeps running, or another pod gets its IP.
  */
-import type { Topology } from "../slots.js"
+import type { Topology } from "../driver/slots.js"
 
 export type Standing =
   | "Member"

@@ -11,8 +11,8 @@ import type { Stores } from "../../port/stores.js"
 import * as Failures from "../connection/failure.js"
 import type { Link } from "../connection/link.js"
 import type { Address } from "../driver/driver.js"
-import type { Topology } from "../slots.js"
-import { tagOf } from "../slots.js"
+import type { Topology } from "../driver/slots.js"
+import { tagOf } from "../driver/slots.js"
 
 export interface Options {
   /** Sends commands to any server of the cluster. */

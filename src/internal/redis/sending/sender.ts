@@ -4,7 +4,7 @@
  */
 import * as Edition from "#edition"
 import * as Effect from "effect/Effect"
-import type { BackendError } from "../../DlockError.js"
+import type { BackendError } from "../../../DlockError.js"
 import type { BatchKind } from "./batch.js"
 import type { Options as OutboxOptions } from "./outbox.js"
 import { Outbox } from "./outbox.js"

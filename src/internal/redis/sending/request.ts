@@ -1,13 +1,13 @@
 /** What the stores for leases and flights give to the sender (sender.ts). */
 import * as Effect from "effect/Effect"
-import { BackendError } from "../../DlockError.js"
-import * as Errors from "../port/errors.js"
+import { BackendError } from "../../../DlockError.js"
+import * as Errors from "../../port/errors.js"
+import type { CallOptions } from "../connection/call.js"
+import { isWanted } from "../connection/call.js"
+import type { Failure } from "../connection/failure.js"
+import { refusedItem } from "../connection/failure.js"
+import type { Script } from "../lua/script.js"
 import type { BatchKind, Terms } from "./batch.js"
-import type { CallOptions } from "./connection/call.js"
-import { isWanted } from "./connection/call.js"
-import type { Failure } from "./connection/failure.js"
-import { refusedItem } from "./connection/failure.js"
-import type { Script } from "./script.js"
 
 /** A script to run, its input, and what its answer means. */
 export interface Request<In = unknown, Answer = unknown, A = unknown> extends CallOptions {

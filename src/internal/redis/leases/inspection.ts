@@ -1,11 +1,11 @@
 /** Reads a lock in parts (R22, short scripts), while holders and waiters come and go between them. */
 import * as Arr from "effect/Array"
 import * as Effect from "effect/Effect"
-import type { BackendError } from "../../DlockError.js"
-import type { Inspection } from "../port/store.js"
-import { heldMillis } from "../port/store.js"
-import * as Lua from "./lua/generated.js"
-import type { Sender } from "./sender.js"
+import type { BackendError } from "../../../DlockError.js"
+import type { Inspection } from "../../port/store.js"
+import { heldMillis } from "../../port/store.js"
+import * as Lua from "../lua/generated.js"
+import type { Sender } from "../sending/sender.js"
 
 const partSize = 50
 

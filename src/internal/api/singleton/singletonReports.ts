@@ -1,9 +1,9 @@
 /** Tells operators about failures of a singleton that would otherwise leave a key without a leader, unnoticed. */
 import * as Effect from "effect/Effect"
-import type { BackendError, LockAcquisitionError } from "../../DlockError.js"
-import { logWarning, quoted } from "../diagnostics/log.js"
-import { metrics } from "../diagnostics/telemetry.js"
-import type { Engine } from "../lease/leaseEngine.js"
+import type { BackendError, LockAcquisitionError } from "../../../DlockError.js"
+import { logWarning, quoted } from "../../diagnostics/log.js"
+import { metrics } from "../../diagnostics/telemetry.js"
+import type { Engine } from "../../lease/leaseEngine.js"
 
 /** The terms of `Singleton.layer`, which lead without end whatever their options are. */
 export const daemonTerms = new WeakSet<object>()

@@ -1,6 +1,6 @@
 /** Names the mark that stands for the expired records of a server, or of a slot (R65, the high-water mark). */
-import type { Connection } from "./driver/driver.js"
-import { slotOf, tagOf } from "./slots.js"
+import type { Connection } from "../driver/driver.js"
+import { slotOf, tagOf } from "../driver/slots.js"
 
 export interface HighWaterKeys {
   readonly ofServer: string

@@ -1,6 +1,6 @@
 /** The requests for flights that can be part of a batch. Each knows its input, and what its answer means. */
 import * as Effect from "effect/Effect"
-import type { BackendError } from "../../DlockError.js"
+import type { BackendError } from "../../../DlockError.js"
 import type {
   CacheAnswer,
   CacheRequest,
@@ -9,15 +9,15 @@ import type {
   FlightStore,
   JoinAnswer,
   JoinRequest
-} from "../port/flightStore.js"
-import type { BatchKind, Terms } from "./batch.js"
-import { longPayloadLength } from "./batch.js"
-import * as Lua from "./lua/generated.js"
-import type { BatchRequest } from "./request.js"
-import { tooLate } from "./request.js"
-import type { AnswerOf } from "./script.js"
-import type { ScriptServer } from "./scriptServer.js"
-import type { Sender } from "./sender.js"
+} from "../../port/flightStore.js"
+import * as Lua from "../lua/generated.js"
+import type { AnswerOf } from "../lua/script.js"
+import type { BatchKind, Terms } from "../sending/batch.js"
+import { longPayloadLength } from "../sending/batch.js"
+import type { BatchRequest } from "../sending/request.js"
+import { tooLate } from "../sending/request.js"
+import type { ScriptServer } from "../sending/scriptServer.js"
+import type { Sender } from "../sending/sender.js"
 
 /** What these requests need of their store. */
 export interface Context {

@@ -3,15 +3,15 @@
  * an answer means. redisFlights.ts does the same for flights.
  */
 import * as Effect from "effect/Effect"
-import * as Key from "../port/key.js"
-import type { Store, Target } from "../port/store.js"
-import type { Fork } from "../runtime/fibers.js"
+import * as Key from "../../port/key.js"
+import type { Store, Target } from "../../port/store.js"
+import type { Fork } from "../../runtime/fibers.js"
+import * as Lua from "../lua/generated.js"
+import type { Subscriber } from "../pubsub/subscriber.js"
 import { inspect } from "./inspection.js"
 import { answerOf, notesOf, targetAt, withoutNotes } from "./leaseReplies.js"
 import type { Context } from "./leaseRequests.js"
 import { Acquire, DistinctLocks, Leave, TakeOver } from "./leaseRequests.js"
-import * as Lua from "./lua/generated.js"
-import type { Subscriber } from "./pubsub/subscriber.js"
 
 export interface Options extends Omit<Context, "keysOf" | "settle" | "onNotes"> {
   readonly subscriber: Pick<Subscriber, "inbox" | "probe" | "onMessage">

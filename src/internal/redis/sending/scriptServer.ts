@@ -1,11 +1,11 @@
 /** What the process knows about the server that runs its scripts, and the commands that follow from that. */
-import type { Command } from "./connection/call.js"
-import type { Failure } from "./connection/failure.js"
-import * as Failures from "./connection/failure.js"
-import * as Tags from "./connection/tags.js"
-import type { Server } from "./driver/server.js"
+import type { Command } from "../connection/call.js"
+import type { Failure } from "../connection/failure.js"
+import * as Failures from "../connection/failure.js"
+import * as Tags from "../connection/tags.js"
+import type { Server } from "../driver/server.js"
+import type { Script } from "../lua/script.js"
 import type { HighWaterKeys } from "./highWater.js"
-import type { Script } from "./script.js"
 import type { ServerClock } from "./serverClock.js"
 
 type AnyScript = Script<never, unknown>

@@ -1,12 +1,12 @@
 /** Implements the flight port on Redis. It shares the connections, the inbox and the server's time with the leases. */
 import * as Effect from "effect/Effect"
-import type { FlightStore } from "../port/flightStore.js"
-import * as Key from "../port/key.js"
+import type { FlightStore } from "../../port/flightStore.js"
+import * as Key from "../../port/key.js"
+import * as Lua from "../lua/generated.js"
+import type { Subscriber } from "../pubsub/subscriber.js"
+import { refusal } from "../sending/request.js"
 import type { Context } from "./flightRequests.js"
 import { agesFrom, Finish, Join, ReadCached } from "./flightRequests.js"
-import * as Lua from "./lua/generated.js"
-import type { Subscriber } from "./pubsub/subscriber.js"
-import { refusal } from "./request.js"
 
 export interface Options extends Omit<Context, "keysOf" | "leave"> {
   readonly subscriber: Pick<Subscriber, "flightInbox" | "probe">

@@ -2,11 +2,11 @@
  * Queues the requests of one turn of the event loop, and sends them in order, as batches (R51, batching).
  * flushPolicy.ts decides when the queue is sent.
  */
-import { hashTagOf } from "../port/key.js"
-import { afterTurn, inMicrotask } from "../runtime/eventLoop.js"
-import { groupBy } from "../util/values.js"
+import { hashTagOf } from "../../port/key.js"
+import { afterTurn, inMicrotask } from "../../runtime/eventLoop.js"
+import { groupBy } from "../../util/values.js"
+import type { Carrier } from "../connection/call.js"
 import type { BatchKind, BatchReply } from "./batch.js"
-import type { Carrier } from "./connection/call.js"
 import { FlushPolicy } from "./flushPolicy.js"
 import type { BatchMember, BatchOwner } from "./scriptCalls.js"
 import { BatchCall, SingleCall } from "./scriptCalls.js"

@@ -1,13 +1,13 @@
 /** The two forms in which requests travel on a link: one with its own script, or several in a batch. */
 import * as Result from "effect/Result"
-import { recordCommand } from "../diagnostics/telemetry.js"
+import { recordCommand } from "../../diagnostics/telemetry.js"
+import type { Call, Command } from "../connection/call.js"
+import type { Failure } from "../connection/failure.js"
+import * as Failures from "../connection/failure.js"
+import { toWhole } from "../lua/script.js"
 import type { BatchKind, BatchReply } from "./batch.js"
 import { Batch, batchScripts, readBatchReply, resendAlone, succeeded } from "./batch.js"
-import type { Call, Command } from "./connection/call.js"
-import type { Failure } from "./connection/failure.js"
-import * as Failures from "./connection/failure.js"
 import type { BatchRequest, PendingRequest } from "./request.js"
-import { toWhole } from "./script.js"
 import type { ScriptServer } from "./scriptServer.js"
 
 export class SingleCall implements Call {

@@ -1,8 +1,8 @@
 /** The wire format of a batch: the arguments that run.lua, runFlights.lua and runReads.lua read, and their reply. */
 import * as Option from "effect/Option"
-import { parseJson } from "../util/values.js"
-import * as Lua from "./lua/generated.js"
-import { toWhole } from "./script.js"
+import { parseJson } from "../../util/values.js"
+import * as Lua from "../lua/generated.js"
+import { toWhole } from "../lua/script.js"
 
 export type BatchKind = "locks" | "flights" | "reads"
 

@@ -1,7 +1,7 @@
 /** A Lua script as TypeScript sees it: its keys and arguments, and the decoder of its reply. */
 import * as Option from "effect/Option"
 import * as Result from "effect/Result"
-import { lazy, parseJson } from "../util/values.js"
+import { lazy, parseJson } from "../../util/values.js"
 
 export interface Script<In, Reply> {
   /** Its label in the metric `dlock_command_seconds`, and the `operation` of its errors. */

@@ -1,9 +1,9 @@
 /** Turns the replies of the scripts for leases into the answers of the store port. */
 import * as Arr from "effect/Array"
-import { defined } from "../diagnostics/assert.js"
-import type { AcquireAnswer, Acquired, Answer, Claim, Failed, Holder, Left, Target, Waiting } from "../port/store.js"
-import * as Lua from "./lua/generated.js"
-import { refusal } from "./request.js"
+import { defined } from "../../diagnostics/assert.js"
+import type { AcquireAnswer, Acquired, Answer, Claim, Failed, Holder, Left, Target, Waiting } from "../../port/store.js"
+import * as Lua from "../lua/generated.js"
+import { refusal } from "../sending/request.js"
 
 /** The lock of a request that its reply names by an index. */
 export const targetAt = <A extends Target>(targets: ReadonlyArray<A>, index: number): A =>

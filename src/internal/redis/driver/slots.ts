@@ -1,8 +1,8 @@
 /** Finds the slot of a key, one of 16,384, and reads which server has each slot. */
-import { hashTagOf } from "../port/key.js"
-import type { Address } from "./driver/driver.js"
-import type { NatMap } from "./driver/natMap.js"
-import { translate } from "./driver/natMap.js"
+import { hashTagOf } from "../../port/key.js"
+import type { Address } from "./driver.js"
+import type { NatMap } from "./natMap.js"
+import { translate } from "./natMap.js"
 
 export const slotsCount = 16_384
 
