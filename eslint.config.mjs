@@ -11,6 +11,7 @@ const hostGlobals = (...names) => ["error", {
 export default defineConfig(
   {
     ignores: [
+      ".tools",
       "dist",
       "site",
       "bench/.build",

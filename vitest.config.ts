@@ -16,13 +16,20 @@ const setupOf = (...folders: ReadonlyArray<string>) => folders.map((folder) => `
 /** A file in any folder can choose its runner by a suffix: a process of its own, or the project `servers`. */
 const [isolated, onServers] = ["test/**/*.isolated{,.effect4}.test.ts", "test/**/*.servers.test.ts"]
 
-/** Long searches in code that few changes touch. With them, `npm test` can take more than three minutes. */
+/** Long searches in code that few changes touch. */
 const searches = testsIn("machines/connections", "simulation/connections", "simulation/quorum")
 
-/** These measure times. A quorum gives up on a server after 100 ms, so its tests need a quiet machine too. */
-const timed = [...testsIn("cost", "servers/quorum"), "test/servers/{membership/scaleIn,withoutReplicas}.test.ts"]
+const fullSimulation = "test/simulation/simulation.test.ts"
 
-/** `npm test` runs the projects whose names begin with `core`, and `npm run test:all` runs the others. */
+/** These measure times. A quorum gives up on a server after 100 ms, so its tests need a quiet machine too. */
+const timed = [
+  ...testsIn("cost", "servers/quorum"),
+  "test/servers/{membership/scaleIn,withoutReplicas}.test.ts",
+  // This one runs `npm test`, which would starve its neighbours.
+  "test/freshClone.effect4.test.ts"
+]
+
+/** `npm test` runs `core`, `npm run verify` all whose names begin with `core`, and `npm run test:all` the others. */
 const projects = [
   {
     name: "core",
@@ -31,12 +38,14 @@ const projects = [
       // The contract of the store ports. The rest of that folder is too slow for `npm test`.
       "test/store/{memory,redis,grace,flights/flights}.test.ts"
     ],
-    exclude: [isolated, onServers, ...searches],
-    globalSetup: setupOf("support"),
+    exclude: [isolated, onServers, fullSimulation, ...searches],
+    globalSetup: setupOf("support/optionalRedis"),
+    setupFiles: ["./test/support/optionalRedis/eachFile.ts"],
     // Files share a process, because loading Effect takes longer than most of them run.
     isolate: false
   },
   { name: "core-isolated", include: [isolated], globalSetup: setupOf("support") },
+  { name: "core-simulation", include: [fullSimulation] },
   { name: "searches", include: searches },
   { name: "alerts", include: testsIn("alerts"), globalSetup: setupOf("support", "alerts") },
   {

@@ -12,22 +12,21 @@ import * as os from "node:os"
 import * as path from "node:path"
 import { DlockPromise } from "../src/index.js"
 import { killOnExit, onProcessEnd } from "../test/support/children.js"
-import { ensureRedisServer, findProgram, freePort } from "../test/support/redisServer.js"
+import { ensureRedisServer, freePort } from "../test/support/redisServer.js"
+import { ensureTool } from "../test/support/tools.js"
 import { redisSemaphore } from "./contenders/redisSemaphore.js"
 import { orderKey } from "./support/memory.js"
 
 const warmUpCalls = 100
 const countedCalls = 500
 
-if (findProgram("valgrind") === undefined) {
-  console.error("No valgrind found. Install it (Debian: apt-get install valgrind).")
-  process.exit(1)
-}
-
+const valgrind = ensureTool("valgrind")
 const dir = fs.mkdtempSync(path.join(os.tmpdir(), "dlock-instructions-"))
 const port = await freePort()
 const url = `redis://127.0.0.1:${port}`
-const server = spawn("valgrind", [
+const server = spawn(valgrind, [
+  // An unpacked Redis is started by a script.
+  "--trace-children=yes",
   ...["--quiet", "--tool=callgrind", `--callgrind-out-file=${dir}/dump`, ensureRedisServer()],
   // The periodic work of Redis would count too, so it runs as rarely as it can.
   ...["--bind", "127.0.0.1", "--port", String(port), "--save", "", "--dir", dir, "--hz", "1"]

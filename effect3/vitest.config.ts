@@ -18,7 +18,7 @@ const setupOf = (...folders: ReadonlyArray<string>) => folders.map((folder) => f
 const [isolated, onServers] = ["test/**/*.isolated.test.ts", "test/**/*.servers.test.ts"]
 
 /**
- * `npm run test:all` runs the projects whose names begin with `core`: the public API on memory and on Redis, which is
+ * `npm run verify` runs the projects whose names begin with `core`: the public API on memory and on Redis, which is
  * where the editions differ. `npm run test:effect3` runs all projects.
  */
 const projects = [

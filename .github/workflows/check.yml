@@ -1,6 +1,6 @@
 name: Check
 
-# Runs `npm test`, the parts of `npm run test:all`, and `npm run test:released` in parallel.
+# Runs the parts of `npm run verify` and `npm run test:all`, and `npm run test:released` in parallel.
 on:
   push:
     branches: [main]
@@ -14,7 +14,7 @@ env:
   NO_COLOR: 1
 
 jobs:
-  # Vitest lists the projects that `npm test` leaves out, so a new project gets a job without a change here.
+  # Vitest lists the projects that `npm run verify` leaves out, so a new project gets a job without a change here.
   projects:
     name: List the test projects
     runs-on: ubuntu-latest
@@ -46,9 +46,9 @@ jobs:
       matrix:
         name: ${{ fromJSON(needs.projects.outputs.names) }}
         include:
-          - { name: "core, types and lint", run: "npm test" }
+          - { name: "core", run: "npm test" }
           - { name: "types with other clients", run: "npm run test-types" }
-          - { name: "core on Effect 3", run: "npm run test:effect3:core" }
+          - { name: "types, lint, the simulation and Effect 3", run: "npm run verify:rest" }
           - { name: "with the last release's tests", run: "npm run test:released" }
     steps:
       - uses: actions/checkout@v4

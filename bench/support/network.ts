@@ -10,7 +10,7 @@ const delayMicros = 400
 const source = fileURLToPath(new URL("delay.c", import.meta.url))
 const program = fileURLToPath(new URL("../.build/delay", import.meta.url))
 
-export const buildProxy = (): void => compileC("The network of the benchmark", "-o", program, source)
+export const buildProxy = (): void => compileC("-o", program, source)
 
 export interface Proxy {
   readonly url: string

@@ -119,7 +119,7 @@ const started = <A, R>(start: Effect.Effect<A, never, R>) =>
     (defect) => new DemoError({ message: defect instanceof Error ? defect.message : String(defect) })
   )
 
-/** Finds or installs a server, as the tests do. */
+/** Finds or unpacks a server, as the tests do. */
 const redisBinary = started(Effect.sync(ensureRedisServer))
 
 const topologies: Readonly<Record<string, typeof Failover.startCluster>> = {

@@ -2,12 +2,13 @@
 import { Dlock, DlockPromise } from "effect-dlock"
 import { randomUUID } from "node:crypto"
 import * as fs from "node:fs"
-import { assert, describe, inject, it, vi } from "vitest"
+import { assert, describe, it, vi } from "vitest"
+import { redisUrl } from "../support/needs.js"
 import { startRedis } from "../support/redisServer.js"
 import type { Series } from "./promtool.js"
 import { assertFiring, rules } from "./promtool.js"
 
-const url = inject("redisUrl")
+const url = redisUrl()
 
 /** Waits until the process exports these lines, and returns its metrics as if they stayed the same for an hour. */
 const scrape = (locks: DlockPromise.Instance, ...expected: Array<string>): Promise<Series> =>

@@ -3,7 +3,8 @@ import { spawnSync } from "node:child_process"
 import * as fs from "node:fs"
 import * as os from "node:os"
 import * as path from "node:path"
-import { assert, inject } from "vitest"
+import { assert } from "vitest"
+import { ensureTool } from "../support/tools.js"
 
 export const rules = path.resolve("docs/dashboards/alerts.yml")
 
@@ -12,7 +13,7 @@ export type Series = Readonly<Record<string, string>>
 
 /** Asserts that exactly these alerts fire at some time within an hour. */
 export const assertFiring = (series: Series, alerts: ReadonlyArray<string>): void => {
-  const promtool = inject("promtool") ?? assert.fail("No promtool on the PATH. On macOS: brew install prometheus")
+  const promtool = ensureTool("promtool")
   const folder = fs.mkdtempSync(path.join(os.tmpdir(), "alerts-"))
   const test = {
     interval: "1m",

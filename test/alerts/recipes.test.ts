@@ -5,8 +5,9 @@ import { spawnSync } from "node:child_process"
 import * as fs from "node:fs"
 import * as os from "node:os"
 import * as path from "node:path"
-import { assert, inject, it, onTestFinished, vi } from "vitest"
+import { assert, it, onTestFinished, vi } from "vitest"
 import { startRedis } from "../support/redisServer.js"
+import { ensureTool } from "../support/tools.js"
 
 const [, rules = ""] = /^```yaml\n(.*?)^```$/ms.exec(fs.readFileSync("docs/recipes.md", "utf8")) ?? []
 
@@ -15,7 +16,7 @@ const samplesOf = (text: string) =>
 
 /** Asserts that exactly these alerts fire when the metrics change from one scrape to the other. */
 const assertFiring = (before: string, after: string, alerts: ReadonlyArray<string>): void => {
-  const promtool = inject("promtool") ?? assert.fail("No promtool on the PATH. On macOS: brew install prometheus")
+  const promtool = ensureTool("promtool")
   const folder = fs.mkdtempSync(path.join(os.tmpdir(), "alerts-"))
   onTestFinished(() => fs.rmSync(folder, { recursive: true }))
   const earlier = samplesOf(before)

@@ -4,10 +4,10 @@ import { execFileSync, spawn } from "node:child_process"
 import * as fs from "node:fs"
 import { inject } from "vitest"
 import { killOnExit } from "../support/children.js"
-import { needsLinux } from "../support/needs.js"
+import { needsLinux, redisUrl } from "../support/needs.js"
 import { makeJournal, runCli, startCli, until } from "./support.js"
 
-const url = inject("redisUrl")
+const url = redisUrl()
 
 const sh = (script: string, ...args: ReadonlyArray<string>) => ["--", "sh", "-c", script, ...args]
 

@@ -2,10 +2,10 @@
 import { assert, it } from "@effect/vitest"
 import { Dlock } from "effect-dlock"
 import * as Effect from "effect/Effect"
-import { inject } from "vitest"
+import { redisUrl } from "../support/needs.js"
 import { runCli } from "./support.js"
 
-const url = inject("redisUrl")
+const url = redisUrl()
 
 const run = <A, E>(effect: Effect.Effect<A, E, Dlock.Dlock>) =>
   Effect.runPromise(Effect.provide(effect, Dlock.layerRedis({ url })))

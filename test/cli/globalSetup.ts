@@ -1,11 +1,11 @@
-/** Builds the command line as it is packaged, and installs the supervisor that it is tested with. */
+/** Builds the command line as it is packaged, and gets the supervisor that it is tested with. */
 import * as fs from "node:fs"
 import * as os from "node:os"
 import * as path from "node:path"
 import type {} from "vitest"
 import type { TestProject } from "vitest/node"
 import { cliFile, writeCli } from "../../scripts/build/cli.mjs"
-import { findProgram, installOnDebian } from "../support/redisServer.js"
+import { prepareTool } from "../support/tools.js"
 
 declare module "vitest" {
   interface ProvidedContext {
@@ -14,7 +14,7 @@ declare module "vitest" {
 }
 
 export default async function setup(project: TestProject): Promise<() => void> {
-  if (findProgram("supervisord") === undefined) installOnDebian("supervisor")
+  prepareTool("supervisord")
   const folder = fs.mkdtempSync(path.join(os.tmpdir(), "dlock-cli-"))
   await writeCli(folder)
   fs.writeFileSync(path.join(folder, "package.json"), JSON.stringify({ version: "1.2.3" }))

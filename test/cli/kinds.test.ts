@@ -1,9 +1,9 @@
 /** One key in use as several kinds of lock. */
 import { assert, it } from "@effect/vitest"
-import { inject } from "vitest"
+import { redisUrl } from "../support/needs.js"
 import { runCli, startCli } from "./support.js"
 
-const url = inject("redisUrl")
+const url = redisUrl()
 
 it("`dlock run` warns when its key is in use as another kind, and runs anyway", async () => {
   const reader = startCli(url, ["run", "cli/kinds", "--read", "--", "sh", "-c", "echo reading; exec sleep 60"])

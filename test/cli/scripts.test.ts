@@ -5,13 +5,13 @@ import * as Effect from "effect/Effect"
 import { randomUUID } from "node:crypto"
 import * as fs from "node:fs"
 import * as path from "node:path"
-import { inject, onTestFinished } from "vitest"
+import { onTestFinished } from "vitest"
 import { freezeProcess, thawProcess } from "../support/children.js"
-import { needsLinux } from "../support/needs.js"
+import { needsLinux, redisUrl } from "../support/needs.js"
 import { startProxy } from "../support/proxy.js"
 import { makeJournal, startCli, until, watchdogOf } from "./support.js"
 
-const url = inject("redisUrl")
+const url = redisUrl()
 
 const withDlock = <A, E>(effect: Effect.Effect<A, E, Dlock.Dlock>) =>
   Effect.runPromise(Effect.provide(effect, Dlock.layerRedis({ url })))

@@ -3,12 +3,13 @@ import { assert, describe, it } from "@effect/vitest"
 import { randomUUID } from "node:crypto"
 import * as fs from "node:fs"
 import * as path from "node:path"
-import { beforeEach, inject } from "vitest"
+import { beforeEach } from "vitest"
 import { freezeProcess } from "../support/children.js"
-import { needsLinux } from "../support/needs.js"
+import { needsLinux, redisUrl } from "../support/needs.js"
+import { ensureTool } from "../support/tools.js"
 import { makeJournal, runCli, startCli, until } from "./support.js"
 
-const url = inject("redisUrl")
+const url = redisUrl()
 
 /**
  * Records the first signal that it gets, and ends. With a name, it does that after the given time. `timeout` repeats
@@ -105,7 +106,7 @@ describe("a script", () => {
 })
 
 it("supervisord keeps its children at SIGUSR2, and stops them in order at SIGTERM", async () => {
-  const run = await start("exec supervisord -c supervisord.conf > log", 2)
+  const run = await start(`exec "${ensureTool("supervisord")}" -c supervisord.conf > log`, 2)
   run.cli.kill("SIGUSR2")
   await until("it reopens its logs", () => fs.readFileSync(path.join(run.folder, "log"), "utf8").includes("SIGUSR2"))
   run.cli.kill("SIGTERM")

@@ -3,11 +3,11 @@ import { assert, describe, it } from "@effect/vitest"
 import * as fs from "node:fs"
 import * as path from "node:path"
 import { inject, onTestFinished } from "vitest"
-import { needsLinux } from "../support/needs.js"
+import { needsLinux, redisUrl } from "../support/needs.js"
 import type { Cli } from "./support.js"
 import { makeJournal, runCli, startCli, until, watchdogOf } from "./support.js"
 
-const url = inject("redisUrl")
+const url = redisUrl()
 
 const waitingFor = async (key: string): Promise<number> =>
   JSON.parse((await runCli(url, ["inspect", key, "--json"])).stdout).waiting

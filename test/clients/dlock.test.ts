@@ -1,11 +1,11 @@
 /** The guarantees of the public modules, on each client. */
 import { Redis } from "ioredis"
-import { inject } from "vitest"
 import { locks } from "../dlock/suites.js"
+import { redisUrl } from "../support/needs.js"
 import { onRedis } from "../support/world.js"
 import { clients } from "./clients.js"
 
-const url = inject("redisUrl")
+const url = redisUrl()
 
 const forget = async (keys: ReadonlyArray<string>) => {
   const client = new Redis(url)

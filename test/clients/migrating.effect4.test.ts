@@ -3,7 +3,8 @@ import { DlockPromise } from "effect-dlock"
 import { Redis } from "ioredis"
 import { randomUUID } from "node:crypto"
 import { setTimeout as sleep } from "node:timers/promises"
-import { afterEach, beforeEach, describe, expect, inject, it, vi } from "vitest"
+import { afterEach, beforeEach, describe, expect, it, vi } from "vitest"
+import { redisUrl } from "../support/needs.js"
 import * as Old from "./packages/lockLibraries.js"
 
 const { BackendError, LockAcquisitionError, LockLostError, MultiLockError } = DlockPromise
@@ -13,7 +14,7 @@ let locks: DlockPromise.FullInstance
 let elsewhere: DlockPromise.FullInstance
 
 beforeEach(() => {
-  const options = { url: inject("redisUrl"), prefix: randomUUID() }
+  const options = { url: redisUrl(), prefix: randomUUID() }
   redis = new Redis(options.url, { keyPrefix: randomUUID() })
   locks = DlockPromise.make(options)
   elsewhere = DlockPromise.make(options)

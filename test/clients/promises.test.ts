@@ -3,14 +3,14 @@ import { assert, it } from "@effect/vitest"
 import { DlockPromise } from "effect-dlock"
 import * as Effect from "effect/Effect"
 import { randomUUID } from "node:crypto"
-import { inject } from "vitest"
 import { rejectionOf } from "../promise/support.js"
 import { oneEndpoint } from "../servers/topologies.js"
 import { longTtl } from "../support/longTtl.js"
+import { redisUrl } from "../support/needs.js"
 import { load } from "./clients.js"
 
 it.each(["redis", "redis5"] as const)("`fencedWrite` writes with %s, and refuses a former holder", async (name) => {
-  const [client, key] = [(await load(name)).createClient({ url: inject("redisUrl") }), randomUUID()]
+  const [client, key] = [(await load(name)).createClient({ url: redisUrl() }), randomUUID()]
   await client.connect()
   const locks = DlockPromise.make({ client, ttl: longTtl })
   const former = await locks.withLock(key, (lock) => lock)
@@ -23,7 +23,7 @@ it.each(["redis", "redis5"] as const)("`fencedWrite` writes with %s, and refuses
 })
 
 it("`fencedWrite` puts the `keyPrefix` of node-redis before the key, and not before the value", async () => {
-  const [options, key] = [{ url: inject("redisUrl"), keyPrefix: "app:" }, randomUUID()]
+  const [options, key] = [{ url: redisUrl(), keyPrefix: "app:" }, randomUUID()]
   const client = (await load("redis")).createClient(options)
   await client.connect()
   await DlockPromise.fencedWrite(client, { fencingToken: 1 }, key, "SET", "value")
@@ -33,7 +33,7 @@ it("`fencedWrite` puts the `keyPrefix` of node-redis before the key, and not bef
 
 it("`fencedWrite` works with a client of node-redis that maps numbers to text", async () => {
   const integer = ":".charCodeAt(0)
-  const options = { url: inject("redisUrl"), commandOptions: { typeMapping: { [integer]: String } } }
+  const options = { url: redisUrl(), commandOptions: { typeMapping: { [integer]: String } } }
   const client = (await load("redis")).createClient(options)
   await client.connect()
   assert.strictEqual(await DlockPromise.fencedWrite(client, { fencingToken: 1 }, randomUUID(), "INCR"), "1")

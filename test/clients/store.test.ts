@@ -8,7 +8,6 @@ import * as Exit from "effect/Exit"
 import * as Layer from "effect/Layer"
 import * as Scope from "effect/Scope"
 import { randomUUID } from "node:crypto"
-import { inject } from "vitest"
 import { PubSubLayer, RedisLayer } from "../../src/index.js"
 import { inboxOf, make } from "../../src/internal/redis/redisStore.js"
 import { keysOf, openClient } from "../store/backends.js"
@@ -18,10 +17,11 @@ import type { Server } from "../store/world.js"
 import { restartIfSlow } from "../store/world.js"
 import { elapse } from "../support/elapse.js"
 import { nextTold } from "../support/inbox.js"
+import { redisUrl } from "../support/needs.js"
 import { waitFor } from "../support/redisSpy.js"
 import { clients } from "./clients.js"
 
-const url = inject("redisUrl")
+const url = redisUrl()
 
 const serverOn = (layer: Layer.Layer<RedisLayer.Redis>): Effect.Effect<Server, never, Scope.Scope> =>
   Effect.gen(function*() {

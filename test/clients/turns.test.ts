@@ -3,8 +3,9 @@ import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { randomUUID } from "node:crypto"
-import { inject, vi } from "vitest"
+import { vi } from "vitest"
 import { Dlock, PubSubLayer, RedisLayer } from "../../src/index.js"
+import { redisUrl } from "../support/needs.js"
 import { load } from "./clients.js"
 
 it.live.each(["redis", "redis5"] as const)(
@@ -12,7 +13,7 @@ it.live.each(["redis", "redis5"] as const)(
   (name) =>
     Effect.gen(function*() {
       const { createClient } = yield* Effect.promise(() => load(name))
-      const client = createClient({ url: inject("redisUrl") })
+      const client = createClient({ url: redisUrl() })
       yield* Effect.acquireRelease(Effect.promise(() => client.connect()), () => Effect.sync(() => client.destroy()))
       const dlock = yield* Layer.build(
         Dlock.layer.pipe(Layer.provide(PubSubLayer.layer), Layer.provide(RedisLayer.layerNodeRedis(client)))

@@ -14,6 +14,7 @@ import { AsyncLocalStorage } from "node:async_hooks"
 import { Dlock, PubSubLayer, RedisLayer } from "../../src/index.js"
 import { outsideRequest } from "../../src/internal/runtime/background.js"
 import { makeFork } from "../../src/internal/runtime/fibers.js"
+import { needsRedis } from "../support/needs.js"
 import { redisWith } from "../support/redisServer.js"
 import { waitFor } from "../support/redisSpy.js"
 import { newKey, redis } from "../support/world.js"
@@ -52,6 +53,7 @@ redis.test("A job has the AsyncLocalStorage of its own caller, although another 
 for (const lazyConnect of [false, true]) {
   it.live(`Renewals, heartbeats and reconnects run outside every request, with lazyConnect: ${lazyConnect}`, () =>
     Effect.gen(function*() {
+      needsRedis()
       const { url } = yield* redisWith({})
       const scope = yield* Effect.scope
       const storage = new AsyncLocalStorage<string>()

@@ -1,14 +1,14 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { randomUUID } from "node:crypto"
-import { inject } from "vitest"
 import { Fencing } from "../../src/index.js"
 import { openClient } from "../store/backends.js"
 import { clientOf } from "../support/faults.js"
+import { redisUrl } from "../support/needs.js"
 
 describe("a write that compares fencing tokens", () => {
   const setup = Effect.gen(function*() {
-    const client = yield* openClient(inject("redisUrl"))
+    const client = yield* openClient(redisUrl())
     return { client, key: randomUUID(), first: { key: "k", fencingToken: 7 }, second: { key: "k", fencingToken: 8 } }
   })
 
@@ -34,7 +34,7 @@ describe("a write that compares fencing tokens", () => {
   it.live("A client with `stringNumbers` is told whether its write was applied", () =>
     Effect.gen(function*() {
       const { first, key, second } = yield* setup
-      const client = yield* clientOf(inject("redisUrl"), { stringNumbers: true })
+      const client = yield* clientOf(redisUrl(), { stringNumbers: true })
       assert.strictEqual(yield* Fencing.write(client, second, key, "INCR"), "1")
       assert.deepInclude(yield* Effect.flip(Fencing.write(client, first, key, "INCR")), { reason: "Superseded" })
     }))
@@ -102,7 +102,7 @@ describe("a write that compares fencing tokens", () => {
         Effect.promise(() => client.acl("SETUSER", user, ...rules)),
         () => Effect.promise(() => client.acl("DELUSER", user))
       )
-      const limited = yield* openClient(inject("redisUrl").replace("//", `//${user}:any@`))
+      const limited = yield* openClient(redisUrl().replace("//", `//${user}:any@`))
       const error = yield* Effect.flip(Fencing.write(limited, first, key, "RPUSH", "one"))
       assert.deepInclude(error, { _tag: "BackendError", reason: "Refused" })
       assert.strictEqual(yield* Effect.promise(() => client.exists(key)), 0)

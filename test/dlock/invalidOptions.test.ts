@@ -8,9 +8,9 @@ import * as HttpClient from "effect/http/HttpClient"
 import * as Layer from "effect/Layer"
 import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
-import { inject } from "vitest"
 import * as HttpFanout from "../../src/HttpFanout.js"
 import { Dlock, DlockPromise, RedisLayer } from "../../src/index.js"
+import { redisUrl } from "../support/needs.js"
 
 /** Effect reads most of these as zero. */
 const noDurations = [
@@ -73,7 +73,7 @@ const job = () => 1
 const body = Effect.sync(job)
 
 const table: Record<string, readonly [Call, Record<string, ReadonlyArray<unknown>>]> = {
-  layerRedis: [(o) => Effect.scoped(Layer.build(Dlock.layerRedis({ ...o, url: inject("redisUrl") }))), ofLayer],
+  layerRedis: [(o) => Effect.scoped(Layer.build(Dlock.layerRedis({ ...o, url: redisUrl() }))), ofLayer],
   tryLock: [inMemory((o) => Dlock.tryLock("k", o)), ofLock],
   lock: [inMemory((o) => Dlock.lock("k", o)), ofLock],
   withLock: [inMemory((o) => Dlock.withLock(body, "k", o)), ofLock],
@@ -150,7 +150,7 @@ describe("the limits of options", () => {
   const fanout: Call = (o) => Dlock.fanout("k", Effect.succeed("result"), o)
   const list: Call = (o) => Stream.runDrain(Dlock.list(o))
   const http: Call = (o) => HttpFanout.client(o)(HttpClient.make(() => Effect.never))
-  const layer: Call = (o) => Effect.scoped(Layer.build(Dlock.layerRedis({ ...o, ttl: 3_000, url: inject("redisUrl") })))
+  const layer: Call = (o) => Effect.scoped(Layer.build(Dlock.layerRedis({ ...o, ttl: 3_000, url: redisUrl() })))
 
   const verdictOf = (call: Call, options: {}) =>
     Effect.map(

@@ -3,8 +3,8 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as PrometheusMetrics from "effect/observability/PrometheusMetrics"
 import { readFileSync } from "node:fs"
-import { inject } from "vitest"
 import { Dlock } from "../../src/index.js"
+import { redisUrl } from "../support/needs.js"
 
 /** Parses the text format of Prometheus into the labels of each metric, and the values of each label. */
 const read = (text: string) => {
@@ -46,5 +46,5 @@ describe("metrics for Prometheus", () => {
           }
         }
       }
-    }).pipe(Effect.provide(Dlock.layerRedis({ url: inject("redisUrl") }))))
+    }).pipe(Effect.provide(Dlock.layerRedis({ url: redisUrl() }))))
 })

@@ -11,13 +11,13 @@ import * as Layer from "effect/Layer"
 import * as Redacted from "effect/Redacted"
 import { randomUUID } from "node:crypto"
 import { hostname } from "node:os"
-import { inject } from "vitest"
 import { Dlock, RedisLayer } from "../../src/index.js"
 import * as Memory from "../../src/internal/memory/memoryStore.js"
 import type { FinishRequest } from "../../src/internal/port/flightStore.js"
 import type { AcquireRequest } from "../../src/internal/port/store.js"
 import type { Stores } from "../../src/internal/port/stores.js"
 import * as Assembly from "../../src/internal/service.js"
+import { redisUrl } from "../support/needs.js"
 
 /** A service in memory, and the requests that it sends to its store. */
 const watched = (options: Dlock.Options = {}) =>
@@ -193,7 +193,7 @@ describe("layers", () => {
 
   it.live("A holder on Redis names its host and process, unless the layer or the call sets other metadata", () =>
     Effect.gen(function*() {
-      const url = inject("redisUrl")
+      const url = redisUrl()
       const layers = [Dlock.layerRedis({ url }), Dlock.layerRedis({ url, metadata: "billing" }), Dlock.layerMemory]
       const shown = yield* Effect.forEach(layers, (layer) =>
         Effect.gen(function*() {
@@ -219,11 +219,11 @@ describe("layers", () => {
       const configured = (entries: ReadonlyArray<readonly [string, string]>) =>
         Layer.provide(layer, TestEdition.configured(Object.fromEntries(entries)))
       const context = yield* Layer.build(
-        configured([["REDIS_URL", inject("redisUrl")], ["TTL", "2 seconds"], ["PREFIX", "configured"]])
+        configured([["REDIS_URL", redisUrl()], ["TTL", "2 seconds"], ["PREFIX", "configured"]])
       )
       const lock = yield* Effect.provide(Dlock.once("layerRedisConfig"), context)
       assert.isAtMost(Duration.toMillis(yield* lock.remaining), 2_000)
-      const error = yield* Effect.flip(Layer.build(configured([["REDIS_URL", inject("redisUrl")]])))
+      const error = yield* Effect.flip(Layer.build(configured([["REDIS_URL", redisUrl()]])))
       assert.include(String(error), "TTL")
     }))
 })

@@ -5,16 +5,16 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
 import * as Schedule from "effect/Schedule"
-import { inject } from "vitest"
 import { Dlock } from "../../src/index.js"
 import * as Memory from "../../src/internal/memory/memoryStore.js"
 import * as Assembly from "../../src/internal/service.js"
 import { longTtl } from "../support/longTtl.js"
+import { redisUrl } from "../support/needs.js"
 import { newKey } from "../support/world.js"
 
 const overRedis = (options: Dlock.Options) =>
   Effect.map(
-    Layer.build(Dlock.layerRedis({ ttl: longTtl, ...options, url: inject("redisUrl") })),
+    Layer.build(Dlock.layerRedis({ ttl: longTtl, ...options, url: redisUrl() })),
     Context.get(Dlock.Dlock)
   )
 
@@ -39,7 +39,7 @@ for (const [name, makeServer] of [["memory", inMemory], ["Redis", Effect.succeed
         assert.strictEqual(reasonOf(yield* Effect.flip(two.lock(key))), "Reentrant")
         if (name === "Redis") {
           yield* elsewhere.withLock(Effect.void, key)
-          const otherDb = yield* Layer.build(Dlock.layerRedis({ url: `${inject("redisUrl")}/1` }))
+          const otherDb = yield* Layer.build(Dlock.layerRedis({ url: `${redisUrl()}/1` }))
           yield* Effect.provide(Dlock.withLock(Effect.void, key), otherDb)
         }
       }))

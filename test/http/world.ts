@@ -13,7 +13,6 @@ import type * as Scope from "effect/Scope"
 import { randomUUID } from "node:crypto"
 import * as http from "node:http"
 import type { AddressInfo } from "node:net"
-import { inject } from "vitest"
 import type { Dlock } from "../../src/index.js"
 import { PubSubLayer, RedisLayer } from "../../src/index.js"
 import * as Memory from "../../src/internal/memory/memoryStore.js"
@@ -21,6 +20,7 @@ import type { Stores } from "../../src/internal/port/stores.js"
 import * as RedisStore from "../../src/internal/redis/redisStore.js"
 import * as Assembly from "../../src/internal/service.js"
 import { longTtl } from "../support/longTtl.js"
+import { redisUrl } from "../support/needs.js"
 
 /** The calls of `fanout` that were observed in all processes of one server. */
 export interface Seen {
@@ -70,7 +70,7 @@ const redis: World = {
   start: (seen) =>
     Effect.succeed(
       Effect.gen(function*() {
-        const layers = Layer.provideMerge(PubSubLayer.layer, RedisLayer.layer({ url: inject("redisUrl") }))
+        const layers = Layer.provideMerge(PubSubLayer.layer, RedisLayer.layer({ url: redisUrl() }))
         const context = yield* Effect.orDie(Layer.build(layers))
         const { store } = yield* RedisStore.make({
           redis: Context.get(context, RedisLayer.Redis),

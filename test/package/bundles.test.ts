@@ -6,7 +6,7 @@ import * as fs from "node:fs"
 import * as path from "node:path"
 import ts from "typescript"
 import type { RedisServer } from "../support/redisServer.js"
-import { ensureRedisServer, startRedis } from "../support/redisServer.js"
+import { startRedis } from "../support/redisServer.js"
 import type { Edition } from "./consumers.js"
 import { bin, editions, evaluate, failure, project, run, workspace } from "./consumers.js"
 import { npm, pack, pnpm, readmePrograms } from "./installed.js"
@@ -15,7 +15,6 @@ let server: RedisServer
 let webpackFolder: string
 
 beforeAll(async () => {
-  ensureRedisServer()
   server = await startRedis()
   webpackFolder = project("webpack")
   await pnpm(webpackFolder, "webpack@5")

@@ -9,7 +9,7 @@ import * as path from "node:path"
 import ts from "typescript"
 import { vi } from "vitest"
 import type { RedisServer } from "../support/redisServer.js"
-import { ensureRedisServer, startRedis } from "../support/redisServer.js"
+import { startRedis } from "../support/redisServer.js"
 import { spawnWorker } from "../support/workers.js"
 import { isFree, untilWaiting } from "../support/world.js"
 import type { Edition } from "./consumers.js"
@@ -64,7 +64,6 @@ let consumers: ReadonlyMap<Edition, Installed>
 let server: RedisServer
 
 beforeAll(async () => {
-  ensureRedisServer()
   server = await startRedis()
   const readme = Object.fromEntries(readmePrograms(server.url).map((text, i) => [`readme${i}.ts`, text]))
   const programs = { "consumer.ts": program, "consumer.cts": program, ...readme }

@@ -6,7 +6,7 @@ import * as path from "node:path"
 import ts from "typescript"
 import { ask, clustered } from "../servers/topologies.js"
 import { test } from "../support/faults.js"
-import { ensureRedisServer, redis } from "../support/redisServer.js"
+import { redis } from "../support/redisServer.js"
 import type { Worker } from "../support/workers.js"
 import { spawnWorker } from "../support/workers.js"
 import { project, root, run, workspace } from "./consumers.js"
@@ -16,7 +16,6 @@ const folder = project("migrating")
 const read = (file: string) => fs.readFileSync(path.join(root, file), "utf8")
 
 beforeAll(async () => {
-  ensureRedisServer()
   await npm(folder, "--prefer-offline", "dlock@12.1.1", "ioredis@4.28.5", "redlock@5.0.0-beta.2")
   await run(folder, "sh", "-c", /^npm pkg set .*/m.exec(read("docs/migrating.md"))![0])
   await npm(folder, "--prefer-offline", await pack("./dist/effect4"), "effect@4")

@@ -3,14 +3,13 @@ import { afterAll, assert, beforeAll, it } from "@effect/vitest"
 import * as fs from "node:fs"
 import * as path from "node:path"
 import type { RedisServer } from "../support/redisServer.js"
-import { ensureRedisServer, startRedis } from "../support/redisServer.js"
+import { startRedis } from "../support/redisServer.js"
 import { editions, project, root, run, workspace } from "./consumers.js"
 import { pack, pnpm } from "./installed.js"
 
 let server: RedisServer
 
 beforeAll(async () => {
-  ensureRedisServer()
   server = await startRedis()
 })
 

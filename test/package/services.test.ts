@@ -18,7 +18,7 @@ import { json } from "node:stream/consumers"
 import ts from "typescript"
 import { onTestFinished } from "vitest"
 import type { RedisServer } from "../support/redisServer.js"
-import { ensureRedisServer, freePort, startRedis } from "../support/redisServer.js"
+import { freePort, startRedis } from "../support/redisServer.js"
 import { spawnWorker } from "../support/workers.js"
 import { bin, failure, filesIn, root, run, workspace } from "./consumers.js"
 import { npm, pack } from "./installed.js"
@@ -72,7 +72,6 @@ let server: RedisServer
 const typeErrors = new Map<Service, string>()
 
 beforeAll(async () => {
-  ensureRedisServer()
   // The library warns about this policy, so that each service has something to log.
   server = await startRedis({ args: ["--maxmemory", "1gb", "--maxmemory-policy", "allkeys-lru"] })
   await Promise.all([nest, fastify].map(async (service) => typeErrors.set(service, await build(service))))

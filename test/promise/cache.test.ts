@@ -3,13 +3,13 @@ import { assert, describe, it } from "@effect/vitest"
 import { DlockPromise } from "effect-dlock"
 import { randomUUID } from "node:crypto"
 import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises"
-import { inject } from "vitest"
 import { copyOf } from "../../src/internal/promise/copy.js"
 import { collectGarbage } from "../support/garbage.js"
 import { longTtl } from "../support/longTtl.js"
+import { redisUrl } from "../support/needs.js"
 import { manualJob, rejectionOf, test } from "./support.js"
 
-const connect = () => DlockPromise.make({ url: inject("redisUrl"), ttl: longTtl })
+const connect = () => DlockPromise.make({ url: redisUrl(), ttl: longTtl })
 
 describe("the cache for promises", () => {
   test("G97: After `maxRun`, neither the id nor `close` waits for a job that ignores its signal", async ({ a, key }) => {

@@ -1,6 +1,7 @@
 /** One instance for many tests, each with its own fake timers. Others were installed when the library was loaded. */
 import { scheduler } from "node:timers/promises"
-import { afterAll, afterEach, assert, describe, inject, it, vi } from "vitest"
+import { afterAll, afterEach, assert, describe, it, vi } from "vitest"
+import { redisUrl } from "../support/needs.js"
 import { assertFollowsFakeClock } from "./fakeClock.js"
 
 /** Jest fakes all of these by default. */
@@ -63,7 +64,7 @@ describe("a shared instance", { timeout: 20_000 }, () => {
 
 it("Calls reach Redis, and the instance closes, while the fake clock stands still", { timeout: 20_000 }, async () => {
   useFakeTimers()
-  await using locks = DlockPromise.make({ url: inject("redisUrl"), prefix: crypto.randomUUID() })
+  await using locks = DlockPromise.make({ url: redisUrl(), prefix: crypto.randomUUID() })
   const turns = Array.from({ length: 50 }, (_, i) => i)
   assert.deepStrictEqual(await Promise.all(turns.map((i) => locks.withLock(`${i}`, () => i))), turns)
 })

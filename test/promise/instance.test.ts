@@ -7,11 +7,9 @@ import * as Metric from "effect/Metric"
 import * as Redacted from "effect/Redacted"
 import { Cluster, Redis } from "ioredis"
 import { randomUUID } from "node:crypto"
-import { inject } from "vitest"
+import { redisUrl } from "../support/needs.js"
 import { assertFollowsFakeClock } from "./fakeClock.js"
 import { isHeld, manualJob, rejectionOf, untilAborted } from "./support.js"
-
-const url = inject("redisUrl")
 
 const recorder = () => {
   const lines: Array<ReadonlyArray<unknown>> = []
@@ -21,6 +19,7 @@ const recorder = () => {
 
 describe("the options of `make`", () => {
   it("It locks on the program's client, and leaves that open", async () => {
+    const url = redisUrl()
     const [client, key] = [new Redis(url, { db: 5 }), randomUUID()]
     await using other = DlockPromise.make({ url, redis: { db: 5 } })
     {
@@ -32,6 +31,7 @@ describe("the options of `make`", () => {
   })
 
   it("A connection setting that it would ignore is refused, without its value", () => {
+    const url = redisUrl()
     const client = new Redis({ lazyConnect: true })
     const settings = [
       "host",
@@ -74,6 +74,7 @@ describe("the options of `make`", () => {
   }
 
   it("Beside `url` or `client`, a connection setting or `retry` is only a warning", () => {
+    const url = redisUrl()
     const ignores = "effect-dlock: `DlockPromise.make` ignores unknown options:"
     for (const server of [{ url }, { client: new Redis(url, { lazyConnect: true }) }]) {
       assert.deepStrictEqual(
@@ -92,6 +93,7 @@ describe("the options of `make`", () => {
   })
 
   it("A request for TLS is refused only if the connection would not be encrypted", () => {
+    const url = redisUrl()
     const [secure, lazyConnect] = [url.replace("redis:", "rediss:"), true]
     const plain = [{ url }, { url: Redacted.make(url) }, { client: new Redis(url, { lazyConnect }) }]
     const encrypted = [
@@ -139,6 +141,7 @@ describe("the options of `make`", () => {
   })
 
   it("`make` accepts null-prototype options", async () => {
+    const url = redisUrl()
     await using locks = DlockPromise.make(Object.assign(Object.create(null) as object, { url }))
     assert.isFalse(await isHeld(locks, randomUUID()))
   })
@@ -278,6 +281,7 @@ it("`metrics` returns Prometheus text, with one header for each metric and escap
 })
 
 it("`fencedWrite` writes, and refuses a former holder", async () => {
+  const url = redisUrl()
   const [client, key] = [new Redis(url), randomUUID()]
   await using locks = DlockPromise.make({ client })
   const former = await locks.withLock(key, (lock) => lock)

@@ -5,7 +5,7 @@ import * as Layer from "effect/Layer"
 import { Redis } from "ioredis"
 import { AsyncResource } from "node:async_hooks"
 import { randomUUID } from "node:crypto"
-import { inject } from "vitest"
+import { redisUrl } from "../support/needs.js"
 import { isHeld, manualJob, rejectionOf, test, untilAborted } from "./support.js"
 
 const assertClosed = (error: unknown) => {
@@ -15,7 +15,7 @@ const assertClosed = (error: unknown) => {
 
 describe("making and closing locks for promises", () => {
   it("Two instances on one Redis exclude each other, and notice a call of one inside the other", async () => {
-    const [url, key] = [inject("redisUrl"), randomUUID()]
+    const [url, key] = [redisUrl(), randomUUID()]
     const [a, b] = [DlockPromise.make({ url }), DlockPromise.make({ url })]
     assert.isTrue(await a.withLock(key, () => isHeld(b, key)))
     assert.deepInclude(await rejectionOf(a.withLock(key, () => b.withLock(key, () => {}))), { reason: "Reentrant" })
@@ -92,7 +92,7 @@ describe("making and closing locks for promises", () => {
   })
 
   it("The result of a job that ends during `close` reaches Redis before the connections close", async () => {
-    const [url, key] = [inject("redisUrl"), randomUUID()]
+    const [url, key] = [redisUrl(), randomUUID()]
     const [a, b] = [DlockPromise.make({ url }), DlockPromise.make({ url })]
     const [job, request] = [manualJob<number>(), new AbortController()]
     const left = rejectionOf(a.fanout(key, job.run, { signal: request.signal, linger: "1 hour", keep: "1 hour" }))

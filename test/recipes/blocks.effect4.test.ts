@@ -7,10 +7,10 @@ import { Dlock } from "effect-dlock"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as fs from "node:fs"
-import { afterAll, beforeAll, inject, vi } from "vitest"
+import { afterAll, beforeAll, vi } from "vitest"
+import { redisUrl } from "../support/needs.js"
 
 const root = new URL("../../", import.meta.url)
-const redisUrl = inject("redisUrl")
 
 // The compiler ignores a folder whose name starts with a dot.
 const folder = new URL(`test/recipes/.blocks-${process.pid}/`, root)
@@ -30,12 +30,12 @@ const blocksOf = (page: string) => {
   )
   return [...text.matchAll(/^```ts\n(.*?)^```$/gms)].map(({ 1: code = "", index }) => ({
     place: `${page}:${text.slice(0, index).split("\n").length}`,
-    code: code.replaceAll("redis://localhost:6379", redisUrl).replaceAll(/^Effect\.runPromise/gm, "await $&")
+    code: code.replaceAll("redis://localhost:6379", redisUrl()).replaceAll(/^Effect\.runPromise/gm, "await $&")
   }))
 }
 
 beforeAll(() => {
-  vi.stubEnv("REDIS_URL", redisUrl)
+  vi.stubEnv("REDIS_URL", redisUrl())
   vi.stubEnv("LOCK_TTL", "10 seconds")
   // No example leaves this machine.
   vi.stubGlobal("fetch", () => Promise.resolve(Response.json({ answer: 42 })))
@@ -57,7 +57,7 @@ for (const page of pages) {
         } else if (Effect.isEffect(value)) {
           // SAFETY: the compiler has checked in test/docs.test.ts that nothing else is needed.
           const program = value as Effect.Effect<unknown, unknown, Dlock.Dlock>
-          await Effect.runPromise(Effect.provide(program, Dlock.layerRedis({ url: redisUrl })))
+          await Effect.runPromise(Effect.provide(program, Dlock.layerRedis({ url: redisUrl() })))
         }
       }
     })

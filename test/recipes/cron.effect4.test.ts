@@ -6,10 +6,11 @@ import { Dlock, DlockPromise } from "effect-dlock"
 import { TestClock } from "effect/testing"
 import { randomUUID } from "node:crypto"
 import { once } from "node:events"
-import { inject, vi } from "vitest"
+import { vi } from "vitest"
 import { cronJob } from "../../examples/cron.js"
 import { onTick } from "../../examples/promiseCron.js"
 import { longTtl } from "../support/longTtl.js"
+import { redisUrl } from "../support/needs.js"
 import { spyOnErrors } from "./support.js"
 
 const dropped = "A scheduled job was interrupted: report failed to finish before the shutdown"
@@ -59,7 +60,7 @@ describe("with Effect", () => {
 })
 
 describe("with promises", () => {
-  const makeLocks = () => DlockPromise.make({ url: inject("redisUrl"), prefix: randomUUID(), ttl: longTtl })
+  const makeLocks = () => DlockPromise.make({ url: redisUrl(), prefix: randomUUID(), ttl: longTtl })
 
   it.each(["returns", "throws"])("A shutdown logs a running job once, if it then %s", async (ending) => {
     const errors = spyOnErrors()

@@ -5,9 +5,9 @@ import { Dlock } from "effect-dlock"
 import { HttpRouter, HttpServer } from "effect/http"
 import { HttpApi, HttpApiBuilder, HttpApiEndpoint, HttpApiGroup } from "effect/http-api"
 import { hostname } from "node:os"
-import { inject } from "vitest"
 import { exclusively, Unavailable } from "../../examples/errors.js"
 import { longTtl } from "../support/longTtl.js"
+import { redisUrl } from "../support/needs.js"
 import { newKey } from "../support/world.js"
 
 class NotFound extends Schema.TaggedError<NotFound>()("NotFound", {}, { httpApiStatus: 404 }) {}
@@ -18,7 +18,7 @@ const Api = HttpApi.make("api").add(
   )
 )
 
-const DlockLive = Dlock.layerRedis({ url: inject("redisUrl"), ttl: longTtl })
+const DlockLive = Dlock.layerRedis({ url: redisUrl(), ttl: longTtl })
 const missing = Effect.fail(new NotFound())
 
 const respond = (work: Effect.Effect<void, NotFound | Unavailable | Dlock.DlockError, Dlock.Dlock>) =>

@@ -10,13 +10,13 @@ import type { ServerResponse } from "node:http"
 import { createServer } from "node:http"
 import type { AddressInfo } from "node:net"
 import { json } from "node:stream/consumers"
-import { inject } from "vitest"
 import { assertNoRequestFails } from "../package/shutdown.js"
+import { redisUrl } from "../support/needs.js"
 import { freePort } from "../support/redisServer.js"
 import { spawnWorker } from "../support/workers.js"
 import { until, untilFound, untilWaiting } from "../support/world.js"
 
-const url = inject("redisUrl")
+const url = redisUrl()
 const example = new URL("../../examples/express.ts", import.meta.url)
 
 const setUp = Effect.gen(function*() {

@@ -10,7 +10,7 @@ import { TestClock } from "effect/testing"
 import { Redis } from "ioredis"
 import { randomUUID } from "node:crypto"
 import { once } from "node:events"
-import { expect, inject, vi } from "vitest"
+import { expect, vi } from "vitest"
 import { bothLocks } from "../../examples/bothLocks.js"
 import { Catalog, product, update } from "../../examples/cache.js"
 import { page } from "../../examples/cacheGroup.js"
@@ -31,6 +31,7 @@ import { balance, deposit } from "../../examples/transactions.js"
 import { geocode } from "../../examples/upstream.js"
 import { onPayment, Orders } from "../../examples/webhook.js"
 import { longTtl } from "../support/longTtl.js"
+import { redisUrl } from "../support/needs.js"
 import { isFree, until, untilFree } from "../support/world.js"
 import { failureOf, spyOnErrors } from "./support.js"
 
@@ -40,7 +41,7 @@ type Step = Effect.Effect<void>
 type Call<R = never> = Effect.Effect<unknown, unknown, Dlock.Dlock | Scope.Scope | R>
 type Recipe = (step: Step) => Call
 
-const url = inject("redisUrl")
+const url = redisUrl()
 const broken = Effect.die(new Error("out of order"))
 
 const withLog = <R = never>(locks: Layer.Layer<Dlock.Dlock, unknown>, body: (log: () => string) => Call<R>) => {

@@ -5,11 +5,11 @@ import { Dlock } from "effect-dlock"
 import * as Effect from "effect/Effect"
 import { SqlClient } from "effect/sql"
 import { readFileSync } from "node:fs"
-import { inject } from "vitest"
 import { publish, save } from "../../examples/fencingPostgres.js"
 import { longTtl } from "../support/longTtl.js"
+import { redisUrl } from "../support/needs.js"
 
-const DlockLive = Dlock.layerRedis({ url: inject("redisUrl"), ttl: longTtl })
+const DlockLive = Dlock.layerRedis({ url: redisUrl(), ttl: longTtl })
 const stores = [["memory", Dlock.layerMemory], ["Redis", DlockLive]] as const
 
 /** The token of a former holder. */

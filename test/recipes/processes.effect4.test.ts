@@ -6,12 +6,12 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { Redis } from "ioredis"
 import { randomUUID } from "node:crypto"
-import { inject } from "vitest"
+import { redisUrl } from "../support/needs.js"
 import type { Worker } from "../support/workers.js"
 import { spawnWorker } from "../support/workers.js"
 import { until, untilFound, untilWaiting } from "../support/world.js"
 
-const url = inject("redisUrl")
+const url = redisUrl()
 
 /** Starts one process for each name. They wait for `go`. */
 const setUp = <const Names extends ReadonlyArray<string>>(recipe: string, names: Names) =>

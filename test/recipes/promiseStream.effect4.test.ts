@@ -5,14 +5,15 @@ import { once } from "node:events"
 import { createServer, type ServerResponse } from "node:http"
 import type { AddressInfo } from "node:net"
 import { PassThrough } from "node:stream"
-import { expect, inject, it, onTestFinished, vi } from "vitest"
+import { expect, it, onTestFinished, vi } from "vitest"
 import { streamWithPermit } from "../../examples/promiseStream.js"
 import { longTtl } from "../support/longTtl.js"
+import { redisUrl } from "../support/needs.js"
 import { waitFor } from "../support/redisSpy.js"
 import { spyOnErrors } from "./support.js"
 
 const start = async () => {
-  const locks = DlockPromise.make({ url: inject("redisUrl"), prefix: randomUUID(), ttl: longTtl })
+  const locks = DlockPromise.make({ url: redisUrl(), prefix: randomUUID(), ttl: longTtl })
   const semaphore = locks.semaphore("streams", { permits: 1 })
   const logged = spyOnErrors()
   const sources: Array<PassThrough> = []

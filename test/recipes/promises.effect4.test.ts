@@ -6,19 +6,20 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { Redis } from "ioredis"
 import { randomUUID } from "node:crypto"
-import { expect, inject, onTestFinished, vi } from "vitest"
+import { expect, onTestFinished, vi } from "vitest"
 import { cachedCatalog } from "../../examples/promiseCache.js"
 import { onTick } from "../../examples/promiseCron.js"
 import { orders } from "../../examples/promiseHandOver.js"
 import { accessToken } from "../../examples/promiseToken.js"
 import { longTtl } from "../support/longTtl.js"
+import { redisUrl } from "../support/needs.js"
 import { redis } from "../support/redisServer.js"
 import { spawnWorker } from "../support/workers.js"
 import { isFree, untilWaiting } from "../support/world.js"
 import { spyOnErrors } from "./support.js"
 
 const threeReplicas = () => {
-  const options = { url: inject("redisUrl"), prefix: randomUUID(), ttl: longTtl }
+  const options = { url: redisUrl(), prefix: randomUUID(), ttl: longTtl }
   const replicas = [DlockPromise.make(options), DlockPromise.make(options), DlockPromise.make(options)] as const
   onTestFinished(async () => {
     await Promise.all(replicas.map((locks) => locks.close()))

@@ -10,17 +10,18 @@ import * as TestClock from "effect/testing/TestClock"
 import { randomUUID } from "node:crypto"
 import { once } from "node:events"
 import { inspect } from "node:util"
-import { expect, inject, onTestFinished, vi } from "vitest"
+import { expect, onTestFinished, vi } from "vitest"
 import { accept, complete } from "../../examples/handOver.js"
 import { layerConsumer } from "../../examples/leader.js"
 import { orders } from "../../examples/promiseHandOver.js"
 import { lead } from "../../examples/promiseLeader.js"
 import { DelayedError, Queue, Worker } from "../clients/packages/bullmq.js"
 import { longTtl } from "../support/longTtl.js"
+import { redisUrl } from "../support/needs.js"
 import { startRedis } from "../support/redisServer.js"
 import { spyOnErrors } from "./support.js"
 
-const url = inject("redisUrl")
+const url = redisUrl()
 const connection = { url }
 
 /** Gives up before a ticket expires, so that a worker that waits for one fails its test. */

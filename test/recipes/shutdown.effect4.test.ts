@@ -6,16 +6,14 @@ import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import { createServer } from "node:net"
 import type { AddressInfo } from "node:net"
-import { inject } from "vitest"
+import { redisUrl } from "../support/needs.js"
 import type { Worker } from "../support/workers.js"
 import { spawnWorker } from "../support/workers.js"
-
-const redisUrl = inject("redisUrl")
 
 const start = (example: string, env: NodeJS.ProcessEnv = {}): Effect.Effect<Worker, never, Scope.Scope> =>
   Effect.acquireRelease(
     Effect.sync(() =>
-      spawnWorker(new URL(`../../examples/${example}.ts`, import.meta.url), { env: { REDIS_URL: redisUrl, ...env } })
+      spawnWorker(new URL(`../../examples/${example}.ts`, import.meta.url), { env: { REDIS_URL: redisUrl(), ...env } })
     ),
     ({ kill }) => Effect.promise(() => kill())
   )
@@ -46,7 +44,7 @@ describe("a process that gets a signal", () => {
         yield* Effect.promise(() => exited)
         // Its ttl is 10 seconds, so a lock that was not released is still held.
         yield* Effect.scoped(Dlock.once("worker"))
-      }).pipe(Effect.provide(Dlock.layerRedis({ url: redisUrl }))),
+      }).pipe(Effect.provide(Dlock.layerRedis({ url: redisUrl() }))),
     60_000
   )
 })
@@ -79,7 +77,7 @@ describe("the service of docs/guide.md, in two processes", () => {
         const exit = yield* Effect.promise(() => first!.kill("SIGTERM"))
         assert.deepStrictEqual(exit, { code: 130, signal: null })
         yield* Effect.scoped(Dlock.once("customer:8"))
-      }).pipe(Effect.provide(Dlock.layerRedis({ url: redisUrl }))),
+      }).pipe(Effect.provide(Dlock.layerRedis({ url: redisUrl() }))),
     120_000
   )
 })

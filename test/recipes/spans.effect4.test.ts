@@ -12,9 +12,10 @@ import { randomUUID } from "node:crypto"
 import { once } from "node:events"
 import { createServer } from "node:http"
 import { text } from "node:stream/consumers"
-import { beforeEach, inject, onTestFinished, vi } from "vitest"
+import { beforeEach, onTestFinished, vi } from "vitest"
 import { spread } from "../../examples/partitions.js"
 import { lead } from "../../examples/promiseLeader.js"
+import { redisUrl } from "../support/needs.js"
 
 const started: Array<ReadableSpan> = []
 const done = () => Promise.resolve()
@@ -26,7 +27,7 @@ trace.setGlobalTracerProvider(
 )
 beforeEach(() => void (started.length = 0))
 
-const url = inject("redisUrl")
+const url = redisUrl()
 const named = (name: string) => started.filter((span) => span.name === name)
 const tracesOf = (name: string) => new Set(named(name).map((span) => span.spanContext().traceId)).size
 const linesInOpenSpans = () => started.filter(({ ended }) => !ended).flatMap(({ events }) => events).length

@@ -5,12 +5,13 @@ import { Cause, Effect, Fiber, Queue, Stream } from "effect"
 import { Dlock } from "effect-dlock"
 import { Redis } from "ioredis"
 import { randomUUID } from "node:crypto"
-import { inject, onTestFinished } from "vitest"
+import { onTestFinished } from "vitest"
 import { sharedAnswer } from "../../examples/streamedAnswer.js"
 import { longTtl } from "../support/longTtl.js"
+import { redisUrl } from "../support/needs.js"
 import { until } from "../support/world.js"
 
-const url = inject("redisUrl")
+const url = redisUrl()
 
 /** A caller with its own connections, as in another process. The test feeds its generator through `chunks`. */
 const ask = Effect.fnUntraced(function*(id: string, first: string, ttl: number = longTtl) {

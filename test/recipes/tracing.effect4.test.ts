@@ -5,7 +5,8 @@ import { AsyncLocalStorageContextManager } from "@opentelemetry/context-async-ho
 import type { ReadableSpan } from "@opentelemetry/sdk-trace"
 import { TracerProvider } from "@opentelemetry/sdk-trace"
 import { randomUUID } from "node:crypto"
-import { afterAll, beforeEach, expect, inject, vi } from "vitest"
+import { afterAll, beforeEach, expect, vi } from "vitest"
+import { redisUrl } from "../support/needs.js"
 
 const ended: Array<ReadableSpan> = []
 const started: Array<string> = []
@@ -21,7 +22,7 @@ trace.setGlobalTracerProvider(
     }]
   })
 )
-vi.stubEnv("REDIS_URL", inject("redisUrl"))
+vi.stubEnv("REDIS_URL", redisUrl())
 const { locks } = await import("../../examples/tracing.js")
 afterAll(() => locks.close())
 beforeEach(() => {

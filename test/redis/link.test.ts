@@ -13,7 +13,6 @@ import * as Scope from "effect/Scope"
 import * as TestClock from "effect/testing/TestClock"
 import { Redis } from "ioredis"
 import { EventEmitter } from "node:events"
-import { inject } from "vitest"
 import type { BackendError } from "../../src/DlockError.js"
 import { Dlock, PubSubLayer, RedisLayer } from "../../src/index.js"
 import { messageOf } from "../../src/internal/diagnostics/foreignErrors.js"
@@ -23,6 +22,7 @@ import type { CallOptions } from "../../src/internal/redis/connection/call.js"
 import { sendPlain } from "../../src/internal/redis/connection/call.js"
 import * as Link from "../../src/internal/redis/connection/link.js"
 import type { Client } from "../../src/internal/redis/driver/clients.js"
+import { redisUrl } from "../support/needs.js"
 
 const commandTimeout = Duration.seconds(5)
 
@@ -853,10 +853,10 @@ it.live("Both connections of `layerRedis` have the ioredis options of the caller
   Effect.gen(function*() {
     const connectionName = "both-of-layerRedis"
     const theirs = yield* Effect.acquireRelease(
-      Effect.sync(() => new Redis(inject("redisUrl"))),
+      Effect.sync(() => new Redis(redisUrl())),
       (client) => Effect.sync(() => client.disconnect())
     )
-    const context = yield* Layer.build(Dlock.layerRedis({ url: inject("redisUrl"), redis: { connectionName } }))
+    const context = yield* Layer.build(Dlock.layerRedis({ url: redisUrl(), redis: { connectionName } }))
     const { health } = Context.get(context, Dlock.Dlock)
     yield* Effect.repeat(health, { until: ({ isSubscribed }) => isSubscribed })
     const clients = String(yield* Effect.promise(() => theirs.client("LIST")))
@@ -866,10 +866,10 @@ it.live("Both connections of `layerRedis` have the ioredis options of the caller
 it.live("The driver never changes a connection of the library without an event", () =>
   Effect.gen(function*() {
     const theirs = yield* Effect.acquireRelease(
-      Effect.sync(() => new Redis(inject("redisUrl"), { lazyConnect: true })),
+      Effect.sync(() => new Redis(redisUrl(), { lazyConnect: true })),
       (client) => Effect.sync(() => client.disconnect())
     )
-    const own = yield* Layer.build(Layer.provideMerge(PubSubLayer.layer, RedisLayer.layer({ url: inject("redisUrl") })))
+    const own = yield* Layer.build(Layer.provideMerge(PubSubLayer.layer, RedisLayer.layer({ url: redisUrl() })))
     const beside = yield* Layer.build(Layer.provide(PubSubLayer.layer, RedisLayer.layerClient(theirs)))
     const { PubSub } = PubSubLayer
     for (
@@ -882,9 +882,9 @@ it.live("The driver never changes a connection of the library without an event",
 it.live("The time limit of the driver is off, because it would fail commands and keep a dead connection", () =>
   Effect.gen(function*() {
     // SAFETY: the type does not have it, but a program can pass it.
-    const options = { url: inject("redisUrl"), commandTimeout: 1 } as RedisLayer.Options
+    const options = { url: redisUrl(), commandTimeout: 1 } as RedisLayer.Options
     const theirs = yield* Effect.acquireRelease(
-      Effect.sync(() => new Redis(inject("redisUrl"), { commandTimeout: 1, lazyConnect: true })),
+      Effect.sync(() => new Redis(redisUrl(), { commandTimeout: 1, lazyConnect: true })),
       (client) => Effect.sync(() => client.disconnect())
     )
     for (const layer of [RedisLayer.layer(options), RedisLayer.layerClient(theirs)]) {

@@ -4,18 +4,17 @@ import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Queue from "effect/Queue"
 import { randomUUID } from "node:crypto"
-import { inject } from "vitest"
 import * as RedisStore from "../../src/internal/redis/redisStore.js"
 import { open } from "../store/backends.js"
 import { nextTold, told } from "../support/inbox.js"
+import { redisUrl } from "../support/needs.js"
 import { startProxy } from "../support/proxy.js"
 import { redis } from "../support/redisServer.js"
 import { waitFor } from "../support/redisSpy.js"
 
-const url = inject("redisUrl")
-
 it.live("R25: The subscription counts after the acknowledgement of SUBSCRIBE, and not before", () =>
   Effect.gen(function*() {
+    const url = redisUrl()
     const proxy = yield* Effect.acquireRelease(
       Effect.promise(() => startProxy(Number(new URL(url).port))),
       (proxy) => Effect.promise(() => proxy.close())
@@ -51,6 +50,7 @@ it.live("R25: The subscription counts after the acknowledgement of SUBSCRIBE, an
 
 it.live("R41: A subscriber connection that leads to another server is replaced by one to the server of the commands", () =>
   Effect.gen(function*() {
+    const url = redisUrl()
     const former = yield* redis
     const proxy = yield* Effect.acquireRelease(
       Effect.promise(() => startProxy(former.port)),

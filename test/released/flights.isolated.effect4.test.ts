@@ -10,8 +10,8 @@ import * as Layer from "effect/Layer"
 import * as Schema from "effect/Schema"
 import { Redis } from "ioredis"
 import { randomUUID } from "node:crypto"
-import { inject } from "vitest"
 import { makeJob } from "../fanout/sharing.suite.js"
+import { redisUrl } from "../support/needs.js"
 import { newKey, untilFollowers, untilFound } from "../support/world.js"
 import type { Release } from "./releases.js"
 import { indexOf, releases } from "./releases.js"
@@ -19,7 +19,7 @@ import { indexOf, releases } from "./releases.js"
 const both = (release: Release) =>
   Effect.gen(function*() {
     const released: { readonly Dlock: typeof Dlock } = yield* Effect.promise(() => import(indexOf(release).href))
-    const options = { url: inject("redisUrl"), prefix: randomUUID() }
+    const options = { url: redisUrl(), prefix: randomUUID() }
     const open = Effect.sync(() => new Redis(options.url))
     return {
       prefix: options.prefix,
@@ -78,7 +78,7 @@ describe.each(releases)("fenced writes next to processes of %s", (release) => {
     Effect.gen(function*() {
       const released: { readonly Fencing: typeof Fencing } = yield* Effect.promise(() => import(indexOf(release).href))
       for (const keyPrefix of ["", "app:"]) {
-        const open = Effect.sync(() => new Redis(inject("redisUrl"), { keyPrefix }))
+        const open = Effect.sync(() => new Redis(redisUrl(), { keyPrefix }))
         const client = yield* Effect.acquireRelease(open, (client) => Effect.sync(() => client.disconnect()))
         for (const [later, earlier] of [[Fencing, released.Fencing], [released.Fencing, Fencing]] as const) {
           const key = randomUUID()

@@ -8,13 +8,13 @@ import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
 import { randomUUID } from "node:crypto"
 import * as fs from "node:fs"
-import { inject } from "vitest"
 import type { Dlock } from "../../src/index.js"
 import { released } from "../simulation/library.js"
 import { connectRedis, flightKeysOf, keysOf, send } from "../store/backends.js"
 import { Client as FlightClient, localMillis } from "../store/flights/world.js"
 import { Client, granted, refused, target } from "../store/world.js"
 import { plainRelease } from "../support/leaving.js"
+import { redisUrl } from "../support/needs.js"
 import { serve } from "../support/services.js"
 import { releasedScripts } from "./scripts.js"
 
@@ -25,7 +25,7 @@ const long = 20_000
 
 const worldOf = (kind: Dlock.Kind) =>
   Effect.gen(function*() {
-    const process = yield* connectRedis(inject("redisUrl"))
+    const process = yield* connectRedis(redisUrl())
     const a = new Client(process, randomUUID())
     const name = keysOf({ kind, key: a.key })[0].replace(/:fence$/, "")
     const keys = ["fence", "state", "held", "queue", "alive"].map((part) => `${name}:${part}`)
@@ -46,7 +46,7 @@ const worldOf = (kind: Dlock.Kind) =>
       a,
       old,
       client: process.client,
-      dlock: (yield* serve(inject("redisUrl"), { ttl: 900, prefix: "test" })).dlock
+      dlock: (yield* serve(redisUrl(), { ttl: 900, prefix: "test" })).dlock
     }
   })
 
@@ -187,7 +187,7 @@ describe("the released version", () => {
 
   it.live("The released version does not read unknown fields of the record, and most of its releases delete them", () =>
     Effect.gen(function*() {
-      const { client } = yield* connectRedis(inject("redisUrl"))
+      const { client } = yield* connectRedis(redisUrl())
       const keys = keysOf(target(randomUUID()))
       const input = { ...acquire, claims: [{ keys, permits: 1, limit: 1 }] }
       const Lua = { ...released["4.0.0"].Lua, ...releasedScripts }
@@ -212,7 +212,7 @@ describe("the released version", () => {
 
   it.live("The released version refuses a record of a later version, and changes nothing", () =>
     Effect.gen(function*() {
-      const { client } = yield* connectRedis(inject("redisUrl"))
+      const { client } = yield* connectRedis(redisUrl())
       const keys = keysOf(target(randomUUID()))
       const input = { ...acquire, claims: [{ keys, permits: 1, limit: 1 }] }
       yield* Effect.promise(async () => {
@@ -230,7 +230,7 @@ describe("a cached outcome of the present version", () => {
   for (const [release, { Lua }] of Object.entries(released)) {
     it.live(`R59: ${release} counts the age from the end of the job, and gets no outcome that a success has ended`, () =>
       Effect.gen(function*() {
-        const process = yield* connectRedis(inject("redisUrl"))
+        const process = yield* connectRedis(redisUrl())
         const a = new FlightClient(process, randomUUID())
         const terms = { flight: flightKeysOf(a.id), notAfter: 1e15, ttlMillis: long, inbox: "inbox", metadata: "" }
         const isServed = (keepMillis: number) =>

@@ -1,7 +1,6 @@
-/** Installs HAProxy before any test runs, because apt allows only one caller at a time. */
-import { installOnDebian } from "../support/redisServer.js"
-import { findHaproxy } from "./haproxy.js"
+/** Gets haproxy before any test runs, so that no test's time goes to the download. */
+import { prepareTool } from "../support/tools.js"
 
 export default function setup(): void {
-  if (findHaproxy() === undefined) installOnDebian("haproxy")
+  prepareTool("haproxy")
 }

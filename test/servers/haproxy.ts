@@ -7,13 +7,11 @@ import * as fs from "node:fs"
 import * as path from "node:path"
 import { isAlive, killOnExit } from "../support/children.js"
 import type { RedisServer } from "../support/redisServer.js"
-import { findProgram, freePort } from "../support/redisServer.js"
+import { freePort } from "../support/redisServer.js"
 import { waitFor } from "../support/redisSpy.js"
+import { ensureTool } from "../support/tools.js"
 import type { Watched } from "./topologies.js"
 import { ask, folder } from "./topologies.js"
-
-/** Debian has `/usr/sbin` only on the PATH of root. */
-export const findHaproxy = (): string | undefined => findProgram("haproxy", "/usr/sbin/haproxy")
 
 export interface Haproxy {
   readonly url: string
@@ -57,8 +55,7 @@ const configuration = ({ name, primary, replicas, sentinels }: Watched, port: nu
 /** Starts HAProxy on a free port, and waits until it leads to the primary. It is killed with the scope. */
 export const haproxyFor = (world: Watched): Effect.Effect<Haproxy, never, Scope.Scope> =>
   Effect.gen(function*() {
-    const program = findHaproxy()
-    if (program === undefined) throw new Error("No haproxy on the PATH. On Debian: apt-get install haproxy")
+    const program = ensureTool("haproxy")
     const port = yield* Effect.promise(freePort)
     const file = path.join(yield* folder, "haproxy.cfg")
     fs.writeFileSync(file, `${configuration(world, port).join("\n")}\n`)

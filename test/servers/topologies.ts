@@ -14,6 +14,7 @@ import { onProcessEnd } from "../support/children.js"
 import type { Certificate, RedisServer, RedisServerOptions } from "../support/redisServer.js"
 import { redisWith } from "../support/redisServer.js"
 import { waitFor } from "../support/redisSpy.js"
+import { ensureTool } from "../support/tools.js"
 
 /** Queries one server, whatever its role. An error reply becomes a defect. */
 export const ask = <A>(
@@ -73,7 +74,7 @@ export const replicated = (
 export const certificate: Effect.Effect<Certificate, never, Scope.Scope> = Effect.suspend(() =>
   Effect.map(folder, (dir) => {
     const [file, keyFile] = [path.join(dir, "certificate.pem"), path.join(dir, "key.pem")]
-    execFileSync("openssl", [
+    execFileSync(ensureTool("openssl"), [
       ...["req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes", "-days", "2"],
       ...["-subj", "/CN=test", "-addext", "subjectAltName=IP:127.0.0.1", "-keyout", keyFile, "-out", file]
     ], { stdio: "pipe" })

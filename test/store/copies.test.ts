@@ -6,10 +6,10 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import { randomUUID } from "node:crypto"
-import { inject } from "vitest"
 import type { AcquireInput } from "../../src/internal/redis/lua/generated.js"
 import * as Lua from "../../src/internal/redis/lua/generated.js"
 import { plainRelease } from "../support/leaving.js"
+import { redisUrl } from "../support/needs.js"
 import { startProxy } from "../support/proxy.js"
 import { redis } from "../support/redisServer.js"
 import { waitFor } from "../support/redisSpy.js"
@@ -29,7 +29,7 @@ import {
   within
 } from "./world.js"
 
-const url = inject("redisUrl")
+const url = redisUrl()
 
 /** The duration of a tombstone that ends during a test. */
 const brief = 150

@@ -2,21 +2,20 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { randomUUID } from "node:crypto"
-import { inject } from "vitest"
 import { slotOf, tagOf } from "../../src/internal/redis/driver/slots.js"
 import type { Age } from "../../src/internal/redis/lua/generated.js"
 import { age } from "../../src/internal/redis/lua/generated.js"
 import { Redis } from "../support/lua/redis.js"
+import { redisUrl } from "../support/needs.js"
 import { connectRedis, openClient } from "./backends.js"
 import { almost, Client, granted, held, long, refused, target, waiting } from "./world.js"
-
-const url = inject("redisUrl")
 
 /**
  * Processes on one prefix. For `young` the server is in its grace, for `old` another process has watched it for longer,
  * and `plain` has no grace.
  */
 const setup = Effect.gen(function*() {
+  const url = redisUrl()
   const redis = yield* openClient(url)
   const prefix = randomUUID()
   const connect = (graceMillis?: number) =>

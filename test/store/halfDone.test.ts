@@ -6,12 +6,11 @@ import { assert, beforeEach, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import type { Redis } from "ioredis"
 import { randomUUID } from "node:crypto"
-import { inject } from "vitest"
 import * as Lua from "../../src/internal/redis/lua/generated.js"
 import { enoughAfter } from "../support/enough.js"
 import * as FastCheck from "../support/fastCheck.js"
 import { plainRelease } from "../support/leaving.js"
-import { needsRedis7 } from "../support/needs.js"
+import { needsRedis7, redisUrl } from "../support/needs.js"
 import { openClient } from "./backends.js"
 import type { Look } from "./stopping.js"
 import { expiryOf, millis, pairs, refusedAt, Stage, token, verb } from "./stopping.js"
@@ -290,7 +289,7 @@ describe("lock scripts that stop half-way, and evicted keys", () => {
 
   it.live("R8: A batch answers for a waiter whose lock fails for the next token", () =>
     Effect.gen(function*() {
-      const client = yield* openClient(inject("redisUrl"))
+      const client = yield* openClient(redisUrl())
       const key = `${id}:${randomUUID()}`
       const walk = new Walk(client, [`${key}:fence`, `${key}:order`], 1)
       const asking = { permits: 1, ttl: 1_000, liveness: 1_000, subscribed: true, refusedAt: 0 }
@@ -307,7 +306,7 @@ describe("lock scripts that stop half-way, and evicted keys", () => {
 
   it.live("R21: An adoption that stops half-way leaves no key without an expiry", () =>
     Effect.gen(function*() {
-      const client = yield* openClient(inject("redisUrl"))
+      const client = yield* openClient(redisUrl())
       const asking = { permits: 1, ttl: 50, liveness: 50, subscribed: true, refusedAt: 0 }
       for (let refusedAt = 1; refusedAt <= 12; refusedAt++) {
         const key = `${id}:${randomUUID()}`
@@ -326,7 +325,7 @@ describe("lock scripts that stop half-way, and evicted keys", () => {
     "R44, R46: Answers stay true, no lock has too many holders, and all end free, wherever a script stops",
     () =>
       Effect.gen(function*() {
-        const client = yield* openClient(inject("redisUrl"))
+        const client = yield* openClient(redisUrl())
         yield* Effect.promise(() => client.sadd(world.ears, "ear"))
         let refusals = 0
         const isOver = enoughAfter(20_000, () => refusals > 20)

@@ -2,9 +2,9 @@
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { randomUUID } from "node:crypto"
-import { inject } from "vitest"
 import { inspect } from "../../src/internal/redis/leases/inspection.js"
 import type { Sender } from "../../src/internal/redis/sending/sender.js"
+import { redisUrl } from "../support/needs.js"
 import { connectRedis, keysOf, send } from "./backends.js"
 import type { Terms } from "./world.js"
 import { Client, granted, long, target, together } from "./world.js"
@@ -13,7 +13,7 @@ const tokens = (name: string, length: number) => Array.from({ length }, (_, i) =
 
 const semaphore = (limit: number) =>
   Effect.gen(function*() {
-    const process = yield* connectRedis(inject("redisUrl"))
+    const process = yield* connectRedis(redisUrl())
     const [a, redis] = [new Client(process, randomUUID()), process.client]
     const keys = keysOf(target(a.key))
     const take = (all: ReadonlyArray<string>, terms?: Terms) =>

@@ -3,9 +3,9 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import type { Redis } from "ioredis"
 import { randomUUID } from "node:crypto"
-import { inject } from "vitest"
 import * as Lua from "../../src/internal/redis/lua/generated.js"
 import * as FastCheck from "../support/fastCheck.js"
+import { redisUrl } from "../support/needs.js"
 import type { RedisProcess } from "./backends.js"
 import { connectRedis, keysOf, send } from "./backends.js"
 import { Client, long, target } from "./world.js"
@@ -127,7 +127,7 @@ const checkInvariants = async (client: Redis, key: string): Promise<void> => {
 describe("the keys of a lock on random walks", () => {
   it.live("The entries, places and sums of a lock agree after every step, and no deadline is later than the expiry of its key", () =>
     Effect.gen(function*() {
-      const process: RedisProcess = yield* connectRedis(inject("redisUrl"))
+      const process: RedisProcess = yield* connectRedis(redisUrl())
       const steps = FastCheck.array(step, { minLength: 10, maxLength: 60 })
       const walk = FastCheck.asyncProperty(steps, async (steps) => {
         const a = new Client(process, randomUUID())

@@ -3,7 +3,7 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import type { Redis } from "ioredis"
 import { randomUUID } from "node:crypto"
-import { inject } from "vitest"
+import { redisUrl } from "../support/needs.js"
 import { connectRedis, keysOf } from "./backends.js"
 import {
   Client,
@@ -21,7 +21,7 @@ import {
   within
 } from "./world.js"
 
-const url = inject("redisUrl")
+const url = redisUrl()
 const day = 86_400_000
 const hour = 3_600_000
 

@@ -2,10 +2,11 @@
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { randomUUID } from "node:crypto"
-import { inject, vi } from "vitest"
+import { vi } from "vitest"
 import * as Memory from "../../src/internal/memory/memoryStore.js"
 import type { Store, Target } from "../../src/internal/port/store.js"
 import * as Lua from "../../src/internal/redis/lua/generated.js"
+import { redisUrl } from "../support/needs.js"
 import { connectRedis, keysOf, send } from "./backends.js"
 
 const fill = (store: Store, count: number) =>
@@ -34,7 +35,7 @@ const fill = (store: Store, count: number) =>
 
 it.live("R17, R22: Redis searches for one fence in short steps, and revokes no other holder", () =>
   Effect.scoped(Effect.gen(function*() {
-    const { client, store } = yield* connectRedis(inject("redisUrl"))
+    const { client, store } = yield* connectRedis(redisUrl())
     const { fences, target } = yield* fill(store, 1_000)
     const last = Math.max(...fences)
     const input = { keys: keysOf(target), fence: last, from: last, asks: false, after: "" }

@@ -2,9 +2,9 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
-import { inject } from "vitest"
 import { enoughAfter } from "../support/enough.js"
 import * as FastCheck from "../support/fastCheck.js"
+import { redisUrl } from "../support/needs.js"
 import { memory, redis } from "./backends.js"
 import { makeSide, Walker, walks } from "./model.js"
 
@@ -21,7 +21,7 @@ describe("locks in memory and on Redis", () => {
     "Both stores give the same answers and messages on random walks without expiries",
     () =>
       Effect.gen(function*() {
-        const left = yield* makeSide(redis(inject("redisUrl")))
+        const left = yield* makeSide(redis(redisUrl()))
         const right = yield* makeSide(memory)
         const seen = new Map<string, number>()
         const isOver = enoughAfter(25_000, () => usual.every((what) => seen.has(what)))
@@ -41,7 +41,7 @@ describe("locks in memory and on Redis", () => {
 
   it.live("Both stores give the same answers and messages on random walks with expiries", () =>
     Effect.gen(function*() {
-      const left = yield* makeSide(redis(inject("redisUrl")))
+      const left = yield* makeSide(redis(redisUrl()))
       const right = yield* makeSide(memory)
       const seen = new Map<string, number>()
       const short = 300

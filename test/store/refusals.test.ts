@@ -3,11 +3,10 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import type { Redis } from "ioredis"
 import { randomUUID } from "node:crypto"
-import { inject } from "vitest"
 import type { BackendError } from "../../src/DlockError.js"
 import * as Lua from "../../src/internal/redis/lua/generated.js"
 import { plainRelease } from "../support/leaving.js"
-import { needsRedis7 } from "../support/needs.js"
+import { needsRedis7, redisUrl } from "../support/needs.js"
 import type { RedisServerOptions } from "../support/redisServer.js"
 import { redisWith } from "../support/redisServer.js"
 import { allKeys } from "../support/redisSpy.js"
@@ -70,7 +69,7 @@ const dumpOf = (client: Redis, key: string) =>
   )
 
 describe("a value of another program under a key of the lock", () => {
-  const url = inject("redisUrl")
+  const url = redisUrl()
 
   for (const name of Object.keys(foreign) as ReadonlyArray<Foreign>) {
     it.live(`G6, G53: A value of another program stays unchanged, and every command fails with the error of Redis (${name})`, () =>

@@ -3,10 +3,10 @@ import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import { randomUUID } from "node:crypto"
 import * as fs from "node:fs"
-import { inject } from "vitest"
 import { wrap } from "../../src/internal/redis/connection/tags.js"
 import * as Lua from "../../src/internal/redis/lua/generated.js"
 import * as RedisStore from "../../src/internal/redis/redisStore.js"
+import { redisUrl } from "../support/needs.js"
 import { redis as ownServer } from "../support/redisServer.js"
 import { commandCounts, watchCommands } from "../support/redisSpy.js"
 import { recordScripts, scriptsOf, scriptsRun } from "../support/scripts.js"
@@ -14,7 +14,7 @@ import type { RedisOptions } from "./backends.js"
 import { connectRedis, keysOf, openClient } from "./backends.js"
 import { Client, granted, held, long, refused, target, together, waiting } from "./world.js"
 
-const url = inject("redisUrl")
+const url = redisUrl()
 
 const connect = (options?: RedisOptions, key: string = randomUUID()) =>
   Effect.map(

@@ -1,8 +1,8 @@
-/** `npm test` looks for Redis first, so that nobody waits for the types and the linter to learn that it is missing. */
-import { ensureRedisServer } from "./redisServer.js"
+/** If `npm test` must have a server and finds none, it says so in one line, which vitest would bury in a stack trace. */
+import { ensureRedisServer, isRedisRequired } from "./redisServer.js"
 
 try {
-  ensureRedisServer()
+  if (isRedisRequired()) ensureRedisServer()
 } catch (error) {
   console.error(error instanceof Error ? error.message : error)
   process.exitCode = 1

@@ -1,16 +1,11 @@
-/** `npm run lint`: runs luacheck on the Lua scripts. If luacheck cannot be installed, the check is left to CI. */
+/** `npm run lint`: runs luacheck on the Lua scripts. Where there is no luacheck, the check is left to CI. */
 import { spawnSync } from "node:child_process"
-import { installOnDebian } from "./redisServer.js"
+import { ensureTool, isCI } from "./tools.js"
 
-const isMissing = () => spawnSync("luacheck", ["--version"]).error !== undefined
-
-if (isMissing()) installOnDebian("lua-check")
-if (!isMissing()) {
-  process.exitCode = spawnSync("luacheck", ["--quiet", "src/internal/redis/lua"], { stdio: "inherit" }).status ?? 1
-} else {
-  console.error(
-    "The Lua scripts were not checked: there is no luacheck. Install it (Debian: apt-get install lua-check; macOS: "
-      + "brew install luacheck), or leave it to CI."
-  )
-  if (process.env["CI"] !== undefined) process.exitCode = 1
+try {
+  const { status } = spawnSync(ensureTool("luacheck"), ["--quiet", "src/internal/redis/lua"], { stdio: "inherit" })
+  process.exitCode = status ?? 1
+} catch (error) {
+  console.error(`The Lua scripts were not checked. ${error instanceof Error ? error.message : error}`)
+  if (isCI()) process.exitCode = 1
 }

@@ -7,7 +7,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type * as Scope from "effect/Scope"
 import type { ChildProcess } from "node:child_process"
-import { execFileSync, spawn } from "node:child_process"
+import { spawn } from "node:child_process"
 import { once } from "node:events"
 import * as fs from "node:fs"
 import * as net from "node:net"
@@ -16,54 +16,27 @@ import * as path from "node:path"
 import { setTimeout as sleep } from "node:timers/promises"
 import * as tls from "node:tls"
 import { freezeProcess, isAlive, killOnExit, onProcessEnd, thawProcess } from "./children.js"
+import { ensureTool, findProgram, findTool, isCI } from "./tools.js"
 
 const startTimeoutMillis = 10_000
 const stopTimeoutMillis = 3_000
 
-const howToGetRedis = process.env["REDIS_SERVER"] === undefined
-  ? "No redis-server found. Install it (Debian: apt-get install redis-server; macOS: brew install redis; or valkey), "
-    + "or set REDIS_SERVER to the path of a redis-server or valkey-server binary."
-  : `REDIS_SERVER is ${process.env["REDIS_SERVER"]}, which is not an executable file.`
-
-/** Finds the first of these programs on the PATH. A name that contains a path is looked up at that path. */
-export const findProgram = (...names: ReadonlyArray<string>): string | undefined => {
-  const folders = (process.env["PATH"] ?? "").split(path.delimiter)
-  const candidates = names.flatMap((name) =>
-    name.includes(path.sep) ? [path.resolve(name)] : folders.map((folder) => path.join(folder, name))
-  )
-  return candidates.find((file) => {
-    try {
-      fs.accessSync(file, fs.constants.X_OK)
-      return fs.statSync(file).isFile()
-    } catch {
-      return false
-    }
-  })
-}
-
-/** The server binary: `REDIS_SERVER` when set, else `redis-server`, else `valkey-server` on the PATH. */
+/** The server binary: `REDIS_SERVER` when set, else `redis-server`, else `valkey-server`. */
 export const findRedisServer = (): string | undefined => {
   const chosen = process.env["REDIS_SERVER"]
-  return chosen === undefined ? findProgram("redis-server", "valkey-server") : findProgram(chosen)
+  return chosen === undefined ? findTool("redis-server") : findProgram(chosen)
 }
 
-/** Installs packages with apt when running as root on Debian. Does nothing elsewhere. */
-export const installOnDebian = (...packages: ReadonlyArray<string>): void => {
-  if (!fs.existsSync("/etc/debian_version") || process.getuid?.() !== 0) return
-  console.log(`Installing ${packages.join(" ")} with apt-get`)
-  // If apt-get fails, the error contains its output.
-  const options = { env: { ...process.env, DEBIAN_FRONTEND: "noninteractive" }, stdio: "pipe" } as const
-  execFileSync("apt-get", ["update", "-qq"], options)
-  execFileSync("apt-get", ["install", "-y", "-qq", "--no-install-recommends", ...packages], options)
-}
-
-/** Finds the server binary, and installs a missing one as root on Debian. Otherwise throws with instructions. */
+/** Finds the server binary, or unpacks one. Otherwise throws with instructions. */
 export const ensureRedisServer = (): string => {
-  if (findRedisServer() === undefined && process.env["REDIS_SERVER"] === undefined) installOnDebian("redis-server")
-  const found = findRedisServer()
-  if (found === undefined) throw new Error(howToGetRedis)
-  return found
+  const [found, chosen] = [findRedisServer(), process.env["REDIS_SERVER"]]
+  if (found !== undefined) return found
+  if (chosen !== undefined) throw new Error(`REDIS_SERVER is ${chosen}, which is not an executable file.`)
+  return ensureTool("redis-server")
 }
+
+/** Whether `npm test` fails without a server, instead of leaving out the tests that need one. */
+export const isRedisRequired = (): boolean => isCI() || process.env["REDIS_SERVER"] !== undefined
 
 const canListen = (port: number): Promise<boolean> =>
   new Promise((resolve) => {
@@ -200,8 +173,7 @@ export interface RedisServer {
 
 /** Starts a server without persistence, and waits until it answers PING. */
 export const startRedis = async (options: RedisServerOptions = {}): Promise<RedisServer> => {
-  const binary = findRedisServer()
-  if (binary === undefined) throw new Error(howToGetRedis)
+  const binary = ensureRedisServer()
   const dir = options.dir ?? fs.mkdtempSync(path.join(os.tmpdir(), "dlock-redis-"))
   const extra = [...options.args ?? []]
   const configFile = extra[0] === undefined || extra[0].startsWith("-") ? [] : extra.splice(0, 1)

@@ -15,7 +15,7 @@ const source = fileURLToPath(new URL("./steppedClock.c", import.meta.url))
 /** Compiles the library into the folder and returns its path. */
 export const buildSteppedClock = (folder: string): string => {
   const library = path.join(folder, "steppedClock.so")
-  compileC("Stepping the clock of a server", "-shared", "-fPIC", "-o", library, source)
+  compileC("-shared", "-fPIC", "-o", library, source)
   return library
 }
 

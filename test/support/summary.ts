@@ -4,6 +4,18 @@
  */
 import type { Reporter, SerializedError, TestModule } from "vitest/node"
 
+/** Says how many tests `needsRedis` has left out, and how to get a server. */
+const leftOut = (modules: ReadonlyArray<TestModule>): string => {
+  const reasons = modules.flatMap(({ children, project }) => {
+    const { whyNoRedis } = project.getProvidedContext()
+    return [...children.allTests()].map((test) => test.result()).flatMap((result) =>
+      whyNoRedis !== undefined && result.state === "skipped" && result.note === whyNoRedis ? [whyNoRedis] : []
+    )
+  })
+  return reasons.length === 0 ? "" : `${reasons.length} tests were left out, because they need Redis.\n${reasons[0]}\n`
+    + "You can also set REDIS_SERVER to the path of a redis-server or valkey-server.\n"
+}
+
 export default class Summary implements Reporter {
   private line: string | undefined
 
@@ -23,6 +35,7 @@ export default class Summary implements Reporter {
     }
     // A test is still pending when the run was cancelled: it has not passed.
     const skipped = count.skipped + count.pending
-    this.line = `${count.passed} passed, ${count.failed} failed${skipped > 0 ? `, ${skipped} skipped` : ""}`
+    this.line = leftOut(modules) +
+      `${count.passed} passed, ${count.failed} failed${skipped > 0 ? `, ${skipped} skipped` : ""}`
   }
 }

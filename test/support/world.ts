@@ -14,7 +14,7 @@ import * as TestClock from "effect/testing/TestClock"
 import { Redis } from "ioredis"
 import { randomUUID } from "node:crypto"
 import { setTimeout } from "node:timers/promises"
-import { inject, vi } from "vitest"
+import { vi } from "vitest"
 import { BackendError } from "../../src/DlockError.js"
 import type { Dlock } from "../../src/index.js"
 import { PubSubLayer, RedisLayer } from "../../src/index.js"
@@ -24,6 +24,7 @@ import type { Stores } from "../../src/internal/port/stores.js"
 import * as Assembly from "../../src/internal/service.js"
 import { keysOf } from "../store/backends.js"
 import { longTtl } from "./longTtl.js"
+import { redisUrl } from "./needs.js"
 import * as Separate from "./process.js"
 import { wrapStore } from "./wrapStore.js"
 
@@ -150,13 +151,11 @@ export const onRedis = (
   elapse: (ttls) => Effect.sleep(ttls * redisTtlMillis)
 })
 
-const redisUrl = inject("redisUrl")
-
 export const redis: World = onRedis(
   { name: "Redis", servers: 1 },
-  () => RedisLayer.layer({ url: redisUrl }),
+  () => RedisLayer.layer({ url: redisUrl() }),
   async (keys) => {
-    const client = new Redis(redisUrl)
+    const client = new Redis(redisUrl())
     await client.del(...keys).finally(() => client.disconnect())
   }
 )

@@ -4,8 +4,8 @@ import { Context, Deferred, Effect, Exit, Layer, Scope } from "effect"
 import { Dlock, DlockPromise } from "effect-dlock"
 import type { SqlClient } from "effect/sql"
 import { randomUUID } from "node:crypto"
-import { inject } from "vitest"
 import { longTtl } from "../../support/longTtl.js"
+import { redisUrl } from "../../support/needs.js"
 import { allKeys, withClient } from "../../support/redisSpy.js"
 import { until, untilFound } from "../../support/world.js"
 
@@ -17,7 +17,7 @@ export type Test = (
   ) => Generator<Effect.Effect<unknown, unknown, Scope.Scope | SqlClient.SqlClient>, void, never>
 ) => void
 
-const url = inject("redisUrl")
+const url = redisUrl()
 
 /** A job notices a lost lease at its next renewal, after a third of this. */
 export const shortTtl = 3_000

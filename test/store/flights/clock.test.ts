@@ -2,13 +2,13 @@
 import * as TestEdition from "#test-edition"
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import { inject } from "vitest"
 import * as Memory from "../../../src/internal/memory/memoryStore.js"
+import { redisUrl } from "../../support/needs.js"
 import { flightKeysOf, openClient, redis } from "../backends.js"
 import { Client, leads, world as worldOf } from "./world.js"
 
 const long = 60_000
-const url = inject("redisUrl")
+const url = redisUrl()
 
 describe("a cached outcome from the future", () => {
   it.effect("G84: The store in memory does not use a cached outcome that lies in the future after a step of the clock", () =>

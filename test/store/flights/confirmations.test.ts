@@ -1,14 +1,14 @@
 /** When Redis deletes a payload (R67, confirmed outcomes). The contract suite has what followers see of that. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import { inject } from "vitest"
+import { redisUrl } from "../../support/needs.js"
 import { redis as ownServer } from "../../support/redisServer.js"
 import { flightKeysOf, openClient, redis } from "../backends.js"
 import { long } from "../world.js"
 import type { Terms } from "./world.js"
 import { outcome, world } from "./world.js"
 
-const setup = (url = inject("redisUrl")) =>
+const setup = (url = redisUrl()) =>
   Effect.gen(function*() {
     const { a, b, id } = yield* world(redis(url))
     const admin = yield* openClient(url)

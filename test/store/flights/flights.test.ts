@@ -1,7 +1,8 @@
 import { describe, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
 import * as TestClock from "effect/testing/TestClock"
-import { inject } from "vitest"
 import { elapse } from "../../support/elapse.js"
+import { redisUrl } from "../../support/needs.js"
 import { memory, redis } from "../backends.js"
 import { restartIfSlow } from "../world.js"
 import { suite } from "./flights.suite.js"
@@ -12,7 +13,7 @@ suite("memory", memory, {
 })
 
 describe.concurrent("side by side", () =>
-  suite("Redis", redis(inject("redisUrl")), {
+  suite("Redis", Effect.suspend(() => redis(redisUrl())), {
     theorem: (name, body) => it.live(name, () => restartIfSlow(body())),
     elapse
   }))

@@ -3,11 +3,10 @@ import { assert, beforeEach, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import type { Redis } from "ioredis"
 import { randomUUID } from "node:crypto"
-import { inject } from "vitest"
 import * as Flights from "../../../src/internal/redis/lua/generated.js"
 import { enoughAfter } from "../../support/enough.js"
 import * as FastCheck from "../../support/fastCheck.js"
-import { needsRedis7 } from "../../support/needs.js"
+import { needsRedis7, redisUrl } from "../../support/needs.js"
 import { openClient } from "../backends.js"
 import { expiryOf, millis, pairs, refusedAt, Stage, token, verb } from "../stopping.js"
 
@@ -185,7 +184,7 @@ describe("flight scripts that stop half-way, and evicted keys", () => {
     "R44: Answers stay true, one process leads, and later joins work, wherever a script stops",
     () =>
       Effect.gen(function*() {
-        const client = yield* openClient(inject("redisUrl"))
+        const client = yield* openClient(redisUrl())
         yield* Effect.promise(() => client.sadd(world.ears, "ear"))
         let refusals = 0
         const isOver = enoughAfter(20_000, () => refusals > 20)

@@ -2,12 +2,12 @@
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import { inject } from "vitest"
 import { decode } from "../../../src/internal/redis/pubsub/messages.js"
+import { redisUrl } from "../../support/needs.js"
 import { redis } from "../backends.js"
 import { outcome, world as worldOf } from "./world.js"
 
-const url = inject("redisUrl")
+const url = redisUrl()
 
 const world = worldOf(redis(url))
 

@@ -2,8 +2,8 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { randomUUID } from "node:crypto"
-import { inject } from "vitest"
 import * as FastCheck from "../../support/fastCheck.js"
+import { redisUrl } from "../../support/needs.js"
 import { memory, redis } from "../backends.js"
 import type { Backend } from "../world.js"
 import { Client, localMillis } from "./world.js"
@@ -140,7 +140,7 @@ const makeSide = (make: Backend["make"]) =>
 describe("flights in memory and on Redis", () => {
   it.live("Both stores give the same answers and messages about flights on random walks", () =>
     Effect.gen(function*() {
-      const left = yield* makeSide(redis(inject("redisUrl")))
+      const left = yield* makeSide(redis(redisUrl()))
       const right = yield* makeSide(memory)
       const seen = new Map<string, number>()
       const property = FastCheck.asyncProperty(

@@ -3,16 +3,16 @@
  */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import { inject } from "vitest"
 import type { BackendError } from "../../../src/DlockError.js"
 import * as Scripts from "../../../src/internal/redis/lua/generated.js"
+import { redisUrl } from "../../support/needs.js"
 import { redis as ownServer } from "../../support/redisServer.js"
 import { watchCommands } from "../../support/redisSpy.js"
 import { connectRedis, flightKeysOf, openClient, redis, send } from "../backends.js"
 import { pastShort, short } from "../world.js"
 import { Client, follows, gone, leads, localMillis, outcome, world as worldOf } from "./world.js"
 
-const url = inject("redisUrl")
+const url = redisUrl()
 
 /** A client of the server itself, that sends what any process may have sent before. */
 const world = Effect.gen(function*() {
