@@ -292,7 +292,8 @@ const lostBecause: Record<Exclude<LockLostError["reason"], "Released" | "NotHeld
  *     replicas.
  * - `outcome`: `NotApplied` if nothing was changed, `Unknown` if the command may have run. A retry is safe in both
  *   cases, because the library releases a possible grant in the background.
- * - `operation`: the function that was called.
+ * - `operation`: the function that was called, or the one that it is built on. For example, `acquire` of the promise
+ *   API reports `withLock`.
  * - `cause`: the reason in words, without secrets. Its own `cause` has the original message of the driver or Redis, if
  *   that differs.
  *
