@@ -1,4 +1,21 @@
-/** Checks the record of a round against the invariants that must hold under any fault. */
+/**
+ * Checks the record of a round against the invariants that must hold under any fault.
+ *
+ * Mutual exclusion has these exceptions:
+ *
+ * - If Redis has lost a lease, its holder counts only until that loss. The time of each grant, by the server's clock,
+ *   is read from its fencing token.
+ * - After a planned failover of Sentinel, the old primary keeps accepting writes. Two holders are excused for only 2
+ *   seconds, counted from when all sentinels have switched and no process has a fault.
+ *
+ * Nothing is excused for a stranger or a dead connection. Instead, these processes are spared the fault:
+ *
+ * - Those of the release under `--beside` are refused at a stranger's address, because releases up to 4.6.0 trust
+ *   strangers. Under `--release` they meet it.
+ * - Those that have that address as a seed are refused until their first grant, because a new process trusts its seeds.
+ * - With a client other than ioredis, a silent connection stays dead only after the first grant, because R53 (verified
+ *   replacements) promises no recovery before the library has learned the database.
+ */
 import type { LockEvent } from "../support/history.js"
 import { checkFencing, checkMutualExclusion, untilDeath } from "../support/history.js"
 import type { Answer, Call, Heard, Loss, Record, Run, Span, Turn } from "./record.js"
