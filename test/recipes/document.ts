@@ -5,8 +5,22 @@ import { generated } from "../support/generated.js"
 
 const root = new URL("../../", import.meta.url)
 
-const show = (example: string): string =>
-  `[${example}](../${example})\n\n\`\`\`ts\n${fs.readFileSync(new URL(example, root), "utf8")}\`\`\``
+/** The parts of a file that its page has already shown in another example, each with the comment that replaces it. */
+const repeatedParts: Readonly<Record<string, ReadonlyArray<readonly [RegExp, string]>>> = {
+  "examples/fastify.ts": [
+    [/^\/\*\* Calls a payment service.*?^\}$/ms, "// … `post`, as in Express"],
+    [/^ {2}try \{$.*?^ {2}\}$/ms, "  // … `locks.withLock` and the handling of its errors, as in Express"],
+    [/^app\.put<.*?^\}\)$/ms, "// … the `/prices` route, as in Express"]
+  ]
+}
+
+const codeOf = (example: string): string =>
+  (repeatedParts[example] ?? []).reduce(
+    (code, [part, comment]) => code.replace(part, comment),
+    fs.readFileSync(new URL(example, root), "utf8")
+  )
+
+const show = (example: string): string => `[${example}](../${example})\n\n\`\`\`ts\n${codeOf(example)}\`\`\``
 
 export const documents = ["effect", "guide", "migrating", "promises", "recipes"].map((page) =>
   generated(`docs/${page}.md`, show)
