@@ -14,7 +14,7 @@ import { startRedis } from "../test/support/redisServer.js"
 import { contenders } from "./contenders/index.js"
 import type { Scenario } from "./scenario.js"
 import { routes } from "./scenario.js"
-import { contended, handover, semaphore } from "./scenarios/contended.js"
+import { contended, handoff, semaphore } from "./scenarios/contended.js"
 import { fanout } from "./scenarios/fanout.js"
 import { fleet } from "./scenarios/fleet.js"
 import { services, several, uncontended } from "./scenarios/free.js"
@@ -35,7 +35,7 @@ const parts: Record<string, ReadonlyArray<Scenario>> = {
   uncontended: routes.flatMap((route) => [1, 16, 64].map((callers) => uncontended(callers, route))),
   services: [services],
   several: routes.map(several),
-  contended: routes.flatMap((route) => [handover(route), contended(route)]),
+  contended: routes.flatMap((route) => [handoff(route), contended(route)]),
   semaphore: routes.map(semaphore),
   fanout: routes.flatMap(fanout),
   steady: [4, 40].map(steady),

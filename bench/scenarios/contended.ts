@@ -49,18 +49,18 @@ export const turnColumns: Scenario["columns"] = [
 
 const warmUp = (group: Group) => contend(group, "local", { holdMillis: 0, millis: 4_000 })
 
-export const handover = (route: Route): Scenario => ({
-  title: titled("Handover: 32 waiters in 4 processes each hold a lock once, for 1 ms", route),
+export const handoff = (route: Route): Scenario => ({
+  title: titled("Handoff: 32 waiters in 4 processes each hold a lock once, for 1 ms", route),
   contenders,
   rounds: 9,
   warmUp,
   play: (group) => contend(group, route, { millis: 0 }),
   columns: [
-    { figure: "idle", title: "handover latency (ms)" },
+    { figure: "idle", title: "handoff latency (ms)" },
     { figure: "waitMax", title: "longest wait (ms)" },
     { figure: "commands", title: "commands per turn" }
   ],
-  notes: "The handover latency is the mean time for which the lock is idle between two holders."
+  notes: "The handoff latency is the mean time for which the lock is idle between two holders."
 })
 
 export const contended = (route: Route): Scenario => ({
