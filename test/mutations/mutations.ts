@@ -301,7 +301,7 @@ export const mutations: ReadonlyArray<Mutation> = [
       "acquireTerms.permits - acquireTerms.limit < 0",
       "true"
     ],
-    ["a release forgets its reservation or tombstone", "R15", "isPlainRelease(leaveTerms) and ", ""],
+    ["a release forgets its reservation or tombstone", "R15", "isPlain and ", ""],
     ["an error of a shortcut fails the whole call", "R8", "pcall(shortcut, ", "true, shortcut("],
     ["a request sends the messages of the one before", "R25", "events, callerInbox = nil, \"\"", "callerInbox = \"\""],
     ["a request counts as the leaver of the one before", "R7", "events, callerInbox = nil, \"\"", "events = nil"]

@@ -48,12 +48,15 @@ function leaveLock(lock, item)
 end
 
 -- Whether a token leaves nothing behind: no tombstone, no reservation, and no delay.
-function isPlainRelease(item) return item.tombstoneUntil == 0 and item.reserveMillis == 0 and not item.wasLost end
+function isPlainRelease(tombstoneUntil, reserveMillis, wasLost)
+  return tombstoneUntil == 0 and reserveMillis == 0 and not wasLost
+end
 
 -- Whether the items release one token from each of the locks.
 function isOneRelease(items)
   for i, item in ipairs(items) do
-    if not isPlainRelease(item) or item.lock ~= i - 1 or item.token ~= items[1].token then return false end
+    if not isPlainRelease(item.tombstoneUntil, item.reserveMillis, item.wasLost) then return false end
+    if item.lock ~= i - 1 or item.token ~= items[1].token then return false end
   end
   return #items > 0
 end

@@ -93,7 +93,8 @@ return function(inbox)
     local acquireTerms, leaveTerms, size, shortcut, ends, limit, entry, fence
     if ARGV[at] == "leave" then
       leaveTerms, at = readLeaveTerms(at + 3)
-      size, shortcut = leaveTerms.size, isPlainRelease(leaveTerms) and releaseSole
+      local isPlain = isPlainRelease(leaveTerms.tombstoneUntil, leaveTerms.reserveMillis, leaveTerms.wasLost)
+      size, shortcut = leaveTerms.size, isPlain and releaseSole
     else
       acquireTerms, at = readAcquireTerms(at + 3)
       size, shortcut = acquireTerms.size, not isFull and isPlainAcquire(acquireTerms) and grantFree

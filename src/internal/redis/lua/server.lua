@@ -40,8 +40,8 @@ function isInCluster(inbox) return string.sub(inbox, -1) == "~" end
 ---@field message string
 
 -- Returns the text of an error, of a command or of Lua.
-function messageOf(error)
-  local message = type(error) == "table" and error.err or tostring(error)
+function messageOf(thrown)
+  local message = type(thrown) == "table" and thrown.err or tostring(thrown)
   -- R40 (primaries only): on a replica the whole script must fail, or the client would not look for the primary. This
   -- write is refused too, and nothing catches its error.
   if string.find(message, "READONLY ") then call("HDEL", KEYS[1], "") end
