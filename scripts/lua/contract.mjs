@@ -7,8 +7,9 @@
 import luaparse from "luaparse"
 import * as fs from "node:fs"
 import * as path from "node:path"
-import { isConstant, makeInliner } from "./inlining.mjs"
+import { makeInliner, noInliner } from "./inlining.mjs"
 import { edited, fail, unindented } from "./syntax.mjs"
+import { readerOf } from "./terms.mjs"
 
 /** Parses `Leads | Follows` into `{ names: ["Leads", "Follows"], isList: false }`. `(A | B)[]` is a list. */
 const typeOf = (text) => {
@@ -105,7 +106,7 @@ const functionOf = (name, main, text, uses) => {
   }
 }
 
-const readFile = (parsed, { editsOf, usesOf }, classes) => {
+const readFile = (parsed, { editsOf, isInlined, usesOf }, classes) => {
   const { body, file, source } = parsed
   const lines = source.split("\n")
   const last = body.at(-1)
@@ -116,7 +117,7 @@ const readFile = (parsed, { editsOf, usesOf }, classes) => {
   const textWith = (more) => ({ edits: [...edits, ...more], file, source })
   const text = textWith(contract?.isRaw ? [] : replies(main?.body ?? [], reply))
   return {
-    shared: body.filter((one) => !isConstant(one) && (one !== last || main === undefined)).map((statement) => ({
+    shared: body.filter((one) => !isInlined(one) && (one !== last || main === undefined)).map((statement) => ({
       ...partAt(text, ...statement.range),
       names: namesOf(file, statement),
       isFunction: statement.type === "FunctionDeclaration",
@@ -184,21 +185,26 @@ const placesOf = (shared, inliner, body, made, places = new Map()) => {
   return places
 }
 
+/** Without optimisations, a script begins with all the shared parts that it uses. */
+const placesAtTop = (shared, { usesOf }, body, made) =>
+  new Map([[body[0].range[0], [...linked(shared, usesOf(body))].filter((part) => !made.has(part))]])
+
 /** The parts of a script in source order: its own text, interleaved with the shared parts that it uses. */
-const partsOf = (shared, inliner, { body, isRaw, reply, text }) => {
+const partsOf = (shared, inliner, place, { body, isRaw, reply, text }) => {
   const first = linked(shared, [isRaw ? "stamp" : "nowDigits"])
-  const places = [...placesOf(shared, inliner, body, first)].filter(([, parts]) => parts.length > 0)
-  const cuts = [body[0].range[0], ...places.map(([place]) => place), body.at(-1).range[1]]
+  const places = [...place(shared, inliner, body, first)].filter(([, parts]) => parts.length > 0)
+  const cuts = [body[0].range[0], ...places.map(([at]) => at), body.at(-1).range[1]]
   const parts = cuts.slice(1).flatMap((to, i) => [partAt(text, cuts[i], to), ...places[i]?.[1] ?? []])
   const end = body.at(-1).type === "ReturnStatement" ? [] : [{ ...parts.at(-1), lua: `return ${reply.join("")}` }]
   return { first: [...first], parts: [...parts.filter(({ lua }) => lua !== ""), ...end] }
 }
 
-export const readSources = (folder) => {
+/** With `optimise: false` the scripts stay as they are written, so that tests can show that they mean the same. */
+export const readSources = (folder, { optimise = true } = {}) => {
   const parsed = fs.readdirSync(folder).filter((file) => file.endsWith(".lua")).sort()
     .map((file) => parseFile(folder, file))
   const classes = parsed.flatMap(({ file, source }) => readClasses(file, source.split("\n")))
-  const inliner = makeInliner(parsed, classes)
+  const [inliner, place] = optimise ? [makeInliner(parsed, classes), placesOf] : [noInliner, placesAtTop]
   const files = parsed.map((file) => readFile(file, inliner, classes))
   const scripts = files.flatMap((file) => file.scripts)
   const own = files.flatMap((file) => file.shared)
@@ -207,7 +213,8 @@ export const readSources = (folder) => {
   if (double !== undefined) fail(folder, `two files define ${double}`)
   const shared = [
     ...own,
+    ...optimise ? [] : classes.filter(({ isTerms }) => isTerms).map(readerOf),
     ...scripts.map(({ asFunction }) => asFunction).filter((part) => !names.includes(part.names[0]))
   ]
-  return { classes, scripts: scripts.map((script) => ({ ...script, ...partsOf(shared, inliner, script) })) }
+  return { classes, scripts: scripts.map((script) => ({ ...script, ...partsOf(shared, inliner, place, script) })) }
 }

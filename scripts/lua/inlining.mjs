@@ -7,12 +7,13 @@
  * - Terms are only the position of their first argument, and each of their fields is replaced by its argument.
  * - The blocks of a statement below `---@rare` define the functions that they need, each time they run.
  *
- * Each command keeps its file and line, which errors name.
+ * None of this may change what a script does. A call stays unless inlining it is plainly safe, and sources that the
+ * other rewrites would get wrong are refused. Each command keeps its file and line, which errors name.
  */
-import { scalars } from "./scalars.mjs"
-import { edited, fail, nodesOf, originOf, variablesOf } from "./syntax.mjs"
+import { beginsStatement, edited, fail, nameOf, nodesOf, originOf, targetsOf, variablesOf } from "./syntax.mjs"
+import { isFieldOfTerms, refuseMisusedTerms, termsEditsIn } from "./terms.mjs"
 
-export const isConstant = ({ type, variables }) => type === "AssignmentStatement" && /^[A-Z_]+$/.test(variables[0].name)
+const isConstant = ({ type, variables }) => type === "AssignmentStatement" && /^[A-Z_]+$/.test(variables[0].name)
 
 /** The shared constants, each with the source text of its number or string. */
 const constantsOf = (files) => {
@@ -21,7 +22,7 @@ const constantsOf = (files) => {
     for (const { init: [{ raw }], variables: [{ name }, ...others] } of body.filter(isConstant)) {
       if (raw === undefined || others.length > 0) fail(file, `${name} must be one number or string, on its own line`)
       if (constants.has(name)) fail(file, `another file defines ${name} too`)
-      constants.set(name, raw)
+      constants.set(name, `(${raw})`)
     }
   }
   return constants
@@ -36,10 +37,17 @@ const functionsOf = (files) =>
     )
   )
 
-/** What is moved into another function must mean the same there. */
+const globalsOf = (tree) => variablesOf(tree).filter(({ isLocal }) => !isLocal).map(nameOf)
+
+/** The bodies of all functions in a tree. */
+const bodiesIn = (tree) => nodesOf(tree).flatMap(({ node }) => node.type === "FunctionDeclaration" ? node.body : [])
+
+/**
+ * What is moved into another function must mean the same there, so no local may have the name of a global that the
+ * sources or the generated code use. Leaving a call would not help, because its function is defined next to it.
+ */
 const refuseHiding = (files) => {
-  const statements = files.flatMap(({ body }) => body)
-  const shared = new Set(statements.flatMap(({ identifier, variables }) => variables ?? identifier ?? []).map(nameOf))
+  const shared = new Set(["ARGV", "KEYS", "cjson", "ipairs", ...files.flatMap(({ body }) => globalsOf(body))])
   for (const { body, file } of files) {
     const hiding = variablesOf(body).find(({ isLocal, name }) => isLocal && shared.has(name))
     if (hiding !== undefined) {
@@ -48,7 +56,17 @@ const refuseHiding = (files) => {
   }
 }
 
-const nameOf = ({ name }) => name
+/** Constants and functions are copied to where they are used, so an assignment would miss the other copies. */
+const refuseAssigning = ({ body, file }, isCopied) => {
+  const target = targetsOf(bodiesIn(body)).find(({ name }) => isCopied(name))
+  if (target) fail(file, `line ${target.loc.start.line} assigns to ${target.name}, which must not change`)
+}
+
+/** Indentation and line breaks are removed without regard to strings. */
+const refuseLongStrings = ({ body, file }) => {
+  const found = nodesOf(body).find(({ node }) => node.type === "StringLiteral" && node.raw.includes("\n"))
+  if (found) fail(file, `the string in line ${found.node.loc.start.line} has a line break: write \\n`)
+}
 
 const blocksIn = (node) =>
   nodesOf(node).filter(({ node: { body }, statement }) => body !== undefined && statement === undefined)
@@ -57,24 +75,28 @@ const blocksIn = (node) =>
 const rareBlocksOf = ({ body, source }) =>
   nodesOf(body).map(({ node }) => node)
     .filter(({ range, type }) => type.endsWith("Statement") && /---@rare\n *$/.test(source.slice(0, range[0])))
-    .flatMap(blocksIn)
+    .flatMap(blocksIn).filter((block) => block.length > 0)
 
-const isCommand = ({ node }) => node.type === "Identifier" && /^p?call$/.test(node.name)
-
-/** Such an expression has exactly one value, unlike a call. */
-const operationOf = ({ body: [first] }) =>
-  first?.type === "ReturnStatement" && first.arguments.length === 1 &&
-    /^(Binary|Logical|Unary)Expression$/.test(first.arguments[0].type) && !nodesOf(first).some(isCommand)
-    ? first.arguments[0]
-    : undefined
-
-/** The shared values that a function changes. */
-const changingOf = (functions) =>
-  new Set(
-    [...functions.values()].flatMap(({ node }) => nodesOf(node.body))
-      .flatMap(({ node }) => node.type === "AssignmentStatement" ? node.variables : [])
-      .filter(({ isLocal }) => isLocal === false).map(nameOf)
+/**
+ * The operation that a function returns, if it can replace a call. Such an expression has exactly one value, unlike a
+ * call. It must have no command, no variables of its own, and no recursion.
+ */
+const operationOf = ({ body: [first], identifier, parameters }) => {
+  if (first?.type !== "ReturnStatement" || first.arguments.length !== 1) return undefined
+  const [operation] = first.arguments
+  const mustStay = nodesOf([parameters, operation]).some(({ node: { name, type } }) =>
+    ["call", "pcall", identifier.name].includes(name) || ["FunctionDeclaration", "VarargLiteral"].includes(type)
   )
+  return /^(Binary|Logical|Unary)Expression$/.test(operation.type) && !mustStay ? operation : undefined
+}
+
+/** The names of the variables that a call could change: shared values, and locals that a closure assigns. */
+const changingOf = (files) => {
+  const bodies = files.flatMap(({ body }) => bodiesIn(body))
+  return new Set([...targetsOf(bodies).filter(({ isLocal }) => !isLocal), ...targetsOf(bodiesIn(bodies))].map(nameOf))
+}
+
+const isLiteral = ({ type }) => /^(String|Numeric|Boolean|Nil)Literal$/.test(type)
 
 const inOneLine = (lua) => lua.replaceAll(/\s*\n\s*/g, " ")
 
@@ -82,50 +104,47 @@ const lineBreaksIn = (lua) => lua.replaceAll(/[^\n]/g, "")
 
 const contains = (block, { range }) => block[0].range[0] <= range[0] && range[1] <= block.at(-1).range[1]
 
-/**
- * The edits for terms. `readJoinTerms(at)` gives the terms, and the position that follows them. A variable that holds
- * them must be named `joinTerms`.
- */
-const termsEditsIn = (classes, { file, source }, tree, given, edits) =>
-  nodesOf(tree).flatMap(({ node: { arguments: values, base, identifier, range, type } }) => {
-    const name = given.get(base?.name) ?? base?.name
-    if (type === "CallExpression") {
-      const terms = classes.find((one) => one.isTerms && `read${one.name}` === name)
-      const at = terms && edited(source, edits, values[0].range)
-      return terms ? [{ range, text: `${at}, ${at} + ${terms.fields.length}` }] : []
-    }
-    const terms = classes.find((one) => one.isTerms && one.name[0].toLowerCase() + one.name.slice(1) === name)
-    if (type !== "MemberExpression" || terms === undefined) return []
-    const index = terms.fields.map(nameOf).indexOf(identifier.name)
-    if (index === -1) fail(file, `${terms.name} has no field ${identifier.name}`)
-    return [{ range, text: `(${scalars[terms.fields[index].type.names[0]].unpack(`ARGV[${name}+${index}]`)})` }]
-  })
+const withoutComments = ({ comments }) => comments.map(({ range }) => ({ range, text: "" }))
+
+/** Stands in for the inliner where the scripts must run as they are written. */
+export const noInliner = { editsOf: withoutComments, isInlined: () => false, usesOf: globalsOf }
 
 /** `editsOf` returns the edits for a file, and `usesOf` the shared names that a part of its tree needs after them. */
 export const makeInliner = (files, classes) => {
   refuseHiding(files)
   const [constants, functions] = [constantsOf(files), functionsOf(files)]
   const rareBlocks = new Set(files.flatMap(rareBlocksOf))
+  const changing = changingOf(files)
+  for (const file of files) {
+    refuseAssigning(file, (name) => constants.has(name) || functions.has(name))
+    refuseLongStrings(file)
+    refuseMisusedTerms(classes, functions, file)
+  }
 
-  const changing = changingOf(functions)
-
-  /** Whether it makes no difference when and how often an argument is evaluated. */
+  /**
+   * Whether it makes no difference when and how often an argument is evaluated. That is not so for the field of a
+   * table, which the operation could change.
+   */
   const isPlain = (node) =>
-    node.type === "MemberExpression"
-      ? isPlain(node.base)
-      : node.type.endsWith("Literal") || node.type === "Identifier" && !changing.has(node.name)
+    isLiteral(node) || isFieldOfTerms(classes, node) && isPlain(node.base) ||
+    node.type === "Identifier" && !changing.has(node.name)
 
-  const inlinedCallsIn = (tree) =>
-    nodesOf(tree).filter(({ node, statement }) => {
-      const callee = node.type === "CallExpression" && node !== statement?.expression && functions.get(node.base.name)
+  const inlinedCalls = new Set(
+    nodesOf(files.map(({ body }) => ({ body }))).filter((found) => {
+      const { node } = found
+      const callee = node.type === "CallExpression" && !beginsStatement(found) && functions.get(node.base.name)
       return callee && operationOf(callee.node) !== undefined && node.arguments.every(isPlain) &&
         node.arguments.length === callee.node.parameters.length
     }).map(({ node }) => node)
+  )
+
+  const inlinedCallsIn = (tree) => nodesOf(tree).map(({ node }) => node).filter((node) => inlinedCalls.has(node))
 
   const rareBlocksIn = (tree) => nodesOf(tree).map(({ node }) => node.body).filter((body) => rareBlocks.has(body))
 
-  const valuesBelow = (name) =>
-    functions.has(name) ? usesOf(functions.get(name).node.body).flatMap(valuesBelow) : [name]
+  const usesBelow = (name) => usesOf(functions.get(name).node.body).filter((used) => used !== name)
+
+  const valuesBelow = (name) => functions.has(name) ? usesBelow(name).flatMap(valuesBelow) : [name]
 
   const usesOf = (tree) => {
     const [inlined, rare] = [new Set(inlinedCallsIn(tree).map(({ base }) => base)), rareBlocksIn(tree)]
@@ -136,38 +155,43 @@ export const makeInliner = (files, classes) => {
     return [...new Set(names)]
   }
 
-  /** The functions that a block needs, each after those that it uses. */
-  const functionsFor = (block) => [
-    ...new Set(
-      usesOf(block).filter((name) => functions.has(name))
-        .flatMap((name) => [...functionsFor(functions.get(name).node.body), name])
-    )
+  /** The functions among these names, each after those that it uses. */
+  const functionsFor = (names) => [
+    ...new Set(names.filter((name) => functions.has(name)).flatMap((name) => [...functionsFor(usesBelow(name)), name]))
   ]
 
   /** `given` has the texts of the arguments, by the names of the parameters. */
   const editsIn = (parsed, tree, given = new Map()) => {
-    const { comments, source } = parsed
+    const { source } = parsed
     const named = variablesOf(tree).flatMap(({ isLocal, name, range }) => {
       const text = (isLocal ? given : constants).get(name)
       return text === undefined ? [] : [{ range, text }]
     })
-    const replaced = [...named, ...termsEditsIn(classes, parsed, tree, given, named)]
+    const replaced = [...named, ...termsEditsIn(classes, parsed, tree, named)]
     const inlined = inlinedCallsIn(tree).map(({ arguments: values, base, range }) => {
       const { file, node } = functions.get(base.name)
-      const texts = node.parameters.map(({ name }, i) => [name, edited(source, replaced, values[i].range)])
+      const texts = node.parameters.map(({ name }, i) => {
+        const text = edited(source, replaced, values[i].range)
+        return [name, isLiteral(values[i]) ? `(${text})` : text]
+      })
       const operation = inOneLine(textOf(file, operationOf(node), new Map(texts)))
       return { range, text: `(${operation})${lineBreaksIn(source.slice(...range))}` }
     })
     const defined = rareBlocksIn(tree).map((block) => ({
       range: [block[0].range[0], block[0].range[0]],
-      text: functionsFor(block).map((name) => functions.get(name))
+      text: functionsFor(usesOf(block)).map((name) => functions.get(name))
         .map(({ file, node }) => `${originOf(file.file, node)}local ${textOf(file, node)}`).join("") +
         originOf(parsed.file, block[0])
     }))
-    return [...comments.map(({ range }) => ({ range, text: "" })), ...replaced, ...inlined, ...defined]
+    return [...withoutComments(parsed), ...replaced, ...inlined, ...defined]
   }
 
   const textOf = (file, node, given) => edited(file.source, editsIn(file, node, given), node.range)
 
-  return { editsOf: (file) => editsIn(file, file.body), isRare: (block) => rareBlocks.has(block), usesOf }
+  return {
+    editsOf: (file) => editsIn(file, file.body),
+    isInlined: isConstant,
+    isRare: (block) => rareBlocks.has(block),
+    usesOf
+  }
 }

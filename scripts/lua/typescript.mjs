@@ -72,7 +72,7 @@ ${fields.map(({ name, type }, i) => `  const ${name} = ${readerOf(type)}(input[a
 `
   }
 
-  /** The counterpart of `termsEditsIn` in inlining.mjs. */
+  /** The counterpart of terms.mjs. */
   const packerOf = ({ fields, name }) =>
     `\nexport const pack${name} = (terms: ${name}): Array<string | number> => [${
       fields.map(({ name, type }) => scalars[type.names[0]].pack(`terms.${name}`)).join(", ")

@@ -80,7 +80,9 @@ const luaProblemsOf = (mutations: ReadonlyArray<Mutation>): ReadonlyArray<string
   return roundsOf(mutations).flatMap((round) => {
     const generates = generatorErrorOf(round.values()) === undefined
     return [...round.values()].flatMap((mutation) => {
-      const error = (generates ? undefined : generatorErrorOf([mutation])) ?? variableErrorOf(mutation)
+      const refusal = generates ? undefined : generatorErrorOf([mutation])
+      // The generator takes an undefined variable for a global, and would blame the locals of the same name.
+      const error = refusal?.startsWith("SyntaxError") ? refusal : variableErrorOf(mutation) ?? refusal
       return error === undefined ? [] : [problem(mutation, error)]
     })
   })

@@ -10,12 +10,12 @@ import { Redis } from "../support/lua/redis.js"
 const server = new URL("../../src/internal/redis/lua/server.lua", import.meta.url)
 
 /** The text of a script with this body, beside server.lua and these shared definitions. */
-const compile = (shared: string, body: string): string => {
+const compile = (shared: string, body: string, optimise = true): string => {
   const folder = fs.mkdtempSync(path.join(os.tmpdir(), "lua-"))
   onTestFinished(() => fs.rmSync(folder, { recursive: true }))
   fs.copyFileSync(server, path.join(folder, "server.lua"))
   fs.writeFileSync(path.join(folder, "script.lua"), `${shared}\n---@return string\nreturn function()\n${body}\nend\n`)
-  return readSources(folder).scripts.flatMap(({ first, parts }) => [...first, ...parts])
+  return readSources(folder, { optimise }).scripts.flatMap(({ first, parts }) => [...first, ...parts])
     .flatMap(piecesOf).map(({ lua }) => lua).join("\n")
 }
 
@@ -55,13 +55,77 @@ const terms = "---@class SomeTerms\n---@field size integer\n---@field isOn boole
 
 it("Terms are read from their arguments, also inside an inlined operation", () => {
   const lua = compile(
-    `${terms}FIRST = 2\nfunction sizeOf(item) return item.isOn and item.size end`,
+    `${terms}FIRST = 2\nfunction sizeOf(someTerms) return someTerms.isOn and someTerms.size end`,
     "local someTerms, after = readSomeTerms(FIRST) return { sizeOf(someTerms), after }"
   )
   assert.deepStrictEqual(run(lua, "other", "7", "1"), [7, 4])
 })
 
+const isEmpty = "function isEmpty(t) return next(t) == nil end"
+const isOom = "function isOom(message) return message:sub(1, 3) == 'OOM' end"
+const grew = "function grew(step, before) return step() > before end"
+const sum = "function sum(n) return n > 0 and n + sum(n - 1) or 0 end"
+
 it.each([
+  [
+    "a field that the operation changes",
+    `function grant(lock) lock.used = lock.used + 1 return true end
+function grew(lock, before) return grant(lock) and lock.used > before end`,
+    "local lock = { used = 0 } return grew(lock, lock.used)",
+    1
+  ],
+  ["a local that a closure changes", grew, "local n = 0 local function up() n = 1 return n end return grew(up, n)", 1],
+  ["a value that a closure changes", `n = 0\n${grew}`, "local function up() n = 1 return n end return grew(up, n)", 1],
+  ["a method of a literal", isOom, "return isOom('OOM x')", 1],
+  ["a method of a constant", `FULL = 'OOM x'\n${isOom}`, "return { isOom(FULL), FULL:len() }", [1, 5]],
+  ["a number before two dots", "ONE = 1\nfunction ms(n) return n..'ms' end", "return ONE..ms(2)", "12ms"],
+  ["`...` as a parameter", "function count(...) return select('#', ...) + 0 end", "return count(7)", 1],
+  [
+    "`...` as an argument",
+    "function size(x) return #{ x } end\nfunction pass(...) return size(...) end",
+    "return pass(7, 8)",
+    1
+  ],
+  [
+    "a closure in the operation",
+    "function adder(x) return x and function(y) return x + y end end",
+    "local y = 1 return adder(y)(2)",
+    3
+  ],
+  [
+    "a call that begins a statement",
+    "function either(a, b) return a or b end",
+    "local t = {} local u = t either(t, u).x = 1 return t.x",
+    1
+  ],
+  ["recursion", sum, "return sum(3)", 6],
+  ["recursion in a rare block", sum, "local n = 3\n---@rare\nif n == 0 then else return sum(n) end", 6],
+  [
+    "an operation as the position of terms",
+    terms,
+    "local someTerms, after = readSomeTerms(1 or 2) return { someTerms.size, after }",
+    [7, 3]
+  ]
+])("A script means the same with and without optimisations: %s", (_, shared, body, expected) => {
+  for (const optimise of [false, true]) assert.deepStrictEqual(run(compile(shared, body, optimise), "7", "1"), expected)
+})
+
+const read = "local someTerms = readSomeTerms(1)"
+
+it.each([
+  [isEmpty, "local queue, next = {}, 1 return isEmpty(queue)", /the local next in line 4 hides/],
+  [isEmpty, "local next = 1\n---@rare\nif next then return isEmpty({}) end", /the local next in line 4 hides/],
+  [terms, `local ARGV = {} ${read} return someTerms.size`, /the local ARGV/],
+  ["LIMIT = 1", "LIMIT = 2", /assigns to LIMIT/],
+  [isEmpty, "function isEmpty() end", /assigns to isEmpty/],
+  ["", "return [[a\n  b]]", /has a line break/],
+  [terms, `${read} someTerms.size = 1`, /terms can only be read/],
+  [terms, "local other = readSomeTerms(1)", /must end an assignment to someTerms/],
+  [terms, "local someTerms, other = readSomeTerms(1), 2", /must end an assignment to someTerms/],
+  [terms, "local someTerms = readSomeTerms(tonumber('1'))", /one argument, without a call/],
+  [`${terms}function sizeOf(item) return item.size + 0 end`, `${read} return sizeOf(someTerms)`, /keep their name/],
+  [terms, `${read} local other = someTerms`, /keep their name/],
+  [terms, "local someTerms = { size = 1 }", /keep their name/],
   ["LIMIT = 1\nLIMIT = 2", "return LIMIT", /defines LIMIT too/],
   ["", "local now = 1 return now", /the local now in line 4 hides a shared name/],
   [terms, "local someTerms = readSomeTerms(1) return someTerms.length", /SomeTerms has no field length/]
