@@ -3,6 +3,7 @@ import { defineConfig } from "vitest/config"
 import type { TestSpecification } from "vitest/node"
 import { BaseSequencer } from "vitest/node"
 import "./scripts/lua.mjs"
+import { plainLuaPlugin } from "./test/plainLua/plugin.js"
 import { longestFirst } from "./test/support/longestFirst.js"
 
 const file = (path: string) => fileURLToPath(new URL(path, import.meta.url))
@@ -79,11 +80,18 @@ const projects = [
   }
 ]
 
+/** The Lua scripts without optimisations. The tests of the store also run in their own projects, on the shipped ones. */
+const plainLua = {
+  name: "plain-lua",
+  include: [...testsIn("plainLua"), "test/store/{redis,grace,batches,flights/flights}.test.ts"],
+  globalSetup: setupOf("support")
+}
+
 /** Every other test, so that a new folder is never left out. */
 const rest = {
   name: "rest",
   include: ["test/**/*.test.ts", "examples/*.test.ts"],
-  exclude: ["**/node_modules/**", ...projects.flatMap(({ include }) => include)],
+  exclude: ["**/node_modules/**", ...testsIn("plainLua"), ...projects.flatMap(({ include }) => include)],
   globalSetup: setupOf("support")
 }
 
@@ -124,6 +132,9 @@ export default defineConfig({
         }
       }
       : {}),
-    projects: [...projects, rest].map((test) => ({ extends: true, test }))
+    projects: [
+      ...[...projects, rest].map((test) => ({ extends: true as const, test })),
+      { extends: true, plugins: [plainLuaPlugin], test: plainLua }
+    ]
   }
 })
