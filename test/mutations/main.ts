@@ -11,6 +11,7 @@ import * as path from "node:path"
 import { text as textOf } from "node:stream/consumers"
 import { fileURLToPath } from "node:url"
 import { parseArgs } from "node:util"
+import { ensureRedisServer } from "../support/redisServer.js"
 import { problemsOf } from "./check.js"
 import type { Mutation } from "./mutations.js"
 import { mutations } from "./mutations.js"
@@ -38,6 +39,8 @@ const testTimeoutMillis = 45_000
 class Crash extends Error {}
 
 const prepare = (): void => {
+  // The copy has no `.tools`.
+  process.env["REDIS_SERVER"] = ensureRedisServer()
   // The workers of the faults are bundled for both editions, and the tests of the servers use the command line.
   const folders = ["src", "test", "docs", "scripts", "cli", "effect3"]
   for (const name of [...folders, "package.json", "tsconfig.json", "vitest.config.ts"]) {

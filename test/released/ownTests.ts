@@ -7,6 +7,7 @@ import * as fs from "node:fs"
 import * as os from "node:os"
 import * as path from "node:path"
 import { fileURLToPath } from "node:url"
+import { ensureRedisServer } from "../support/redisServer.js"
 import { releases, unpacked } from "./releases.js"
 
 const root = fileURLToPath(new URL("../..", import.meta.url))
@@ -28,6 +29,9 @@ for (const modules of ["node_modules", "effect3/node_modules"]) {
 // A test compares the metrics with the manual. With both manuals, it accepts new metrics and misses none of the old.
 const onCall = "docs/on-call.md"
 fs.appendFileSync(path.join(checkout, onCall), fs.readFileSync(path.join(root, onCall)))
+
+// The copy has no `.tools`, and 4.7 would install a missing Redis into the system.
+process.env["REDIS_SERVER"] = ensureRedisServer()
 
 const publicApi = ["test/dlock/", "test/fanout/", "test/http/", "test/promise/", "isolated"]
 const editions = {

@@ -23,8 +23,9 @@ interface Tool {
 interface Unpacked {
   /** The arguments of `env` that start it. `$root` is the folder of its files, and `$lib` that of its libraries. */
   readonly command: string
-  /** A flag that prints its version, and the versions that will do. */
-  readonly version: readonly [flag: string, accepted?: RegExp]
+  /** The flag that prints its version, which shows that it runs. */
+  readonly versionFlag: string
+  readonly oldest?: string
 }
 
 const tools = {
@@ -32,8 +33,8 @@ const tools = {
     programs: ["redis-server", "valkey-server"],
     debian: "redis-server redis-tools",
     macOS: "brew install redis",
-    // The library needs 6.2, and Ubuntu 22.04 has 6.0.
-    unpacked: { command: `"$root/usr/bin/redis-server"`, version: ["--version", / v=(6\.2|[7-9]|\d\d)/] }
+    // Ubuntu 22.04 has 6.0.
+    unpacked: { command: `"$root/usr/bin/redis-server"`, versionFlag: "--version", oldest: "6.2" }
   },
   luacheck: {
     programs: ["luacheck"],
@@ -42,7 +43,7 @@ const tools = {
     unpacked: {
       command: `LUA_PATH="$root/usr/share/lua/5.1/?.lua;$root/usr/share/lua/5.1/?/init.lua;;" `
         + `LUA_CPATH="$lib/lua/5.1/?.so;;" "$root/usr/bin/lua5.1" "$root/usr/bin/luacheck"`,
-      version: ["--version"]
+      versionFlag: "--version"
     }
   },
   promtool: {
@@ -50,13 +51,13 @@ const tools = {
     debian: "promtool",
     olderDebian: "prometheus",
     macOS: "brew install prometheus",
-    unpacked: { command: `"$root/usr/bin/promtool"`, version: ["--version"] }
+    unpacked: { command: `"$root/usr/bin/promtool"`, versionFlag: "--version" }
   },
   haproxy: {
     programs: ["haproxy", "/usr/sbin/haproxy"],
     debian: "haproxy",
     macOS: "brew install haproxy",
-    unpacked: { command: `"$root/usr/sbin/haproxy"`, version: ["-v"] }
+    unpacked: { command: `"$root/usr/sbin/haproxy"`, versionFlag: "-v" }
   },
   supervisord: {
     programs: ["supervisord"],
@@ -65,7 +66,7 @@ const tools = {
     unpacked: {
       command: `PYTHONPATH="$root/usr/lib/python3/dist-packages" `
         + `"$(PATH="$root/usr/bin:/usr/bin" command -v python3)" "$root/usr/bin/supervisord"`,
-      version: ["--version"]
+      versionFlag: "--version"
     }
   },
   chromium: {
@@ -81,7 +82,7 @@ const tools = {
 
 type Name = keyof typeof tools
 
-export const isCI = (): boolean => Boolean(process.env["CI"])
+export const isCI = (): boolean => !["", "0", "false"].includes(process.env["CI"] ?? "")
 
 const folder = fileURLToPath(new URL("../../.tools", import.meta.url))
 
@@ -157,7 +158,7 @@ done
 exec /usr/bin/env ${command} "$@"
 `
 
-const unpack = (name: Name, { command, version: [flag, accepted] }: Unpacked): void => {
+const unpack = (name: Name, { command, oldest, versionFlag }: Unpacked): void => {
   console.log(`Unpacking ${name} into .tools, without changing the system`)
   fs.mkdirSync(folder, { recursive: true })
   const work = fs.mkdtempSync(path.join(folder, "partial-"))
@@ -165,8 +166,10 @@ const unpack = (name: Name, { command, version: [flag, accepted] }: Unpacked): v
     const root = path.join(work, "root")
     for (const file of download(tools[name], work)) run("dpkg-deb", "--extract", file, root)
     fs.writeFileSync(path.join(root, name), launcher(command), { mode: 0o755 })
-    const version = run(path.join(root, name), flag)
-    if (accepted?.test(version) === false) throw new Error(`its version is too old: ${version}`)
+    const [version = ""] = /\d+\.[\d.]+/.exec(run(path.join(root, name), versionFlag)) ?? []
+    if (oldest !== undefined && version.localeCompare(oldest, "en", { numeric: true }) < 0) {
+      throw new Error(`it has ${version}, so first add a source of ${oldest} or later`)
+    }
     // The folder appears whole or not at all. If this fails because another process was faster, its copy is found.
     fs.renameSync(root, path.join(folder, name))
   } finally {
