@@ -18,7 +18,7 @@ import { effectOf } from "../acquire.js"
 import { interruptFamily } from "../forks.js"
 import * as Options from "../options.js"
 import { outsideSpans } from "../spans.js"
-import { daemonTerms } from "./singletonReports.js"
+import { isLeaderFailure } from "./singletonReports.js"
 
 /** Keeps work that always fails from flooding Redis and the log. */
 const pauseAfterFailure = "5 seconds"
@@ -32,8 +32,14 @@ export const startDaemon = <A, E, R>(
   Effect.gen(function*() {
     // No retry can cure an invalid argument, so it stops the program at its start.
     yield* Effect.fromResult(Key.validate(key))
-    Options.decode(options, { ttlMillis: Infinity, delayMillis: 0 })
-    Options.holdMillis(options?.hold)
+    const { waitMillis } = Options.decode(options, { ttlMillis: Infinity, delayMillis: 0 })
+    const hold = Options.holdMillis(options?.hold)
+
+    // A daemon leads without end whatever its options are, so it counts the failures that `singleton` leaves out.
+    const countFailure = (cause: Cause.Cause<unknown>) =>
+      isLeaderFailure(waitMillis === Infinity, hold, cause)
+        ? Effect.void
+        : Effect.sync(() => metrics().leaderFailures(1))
 
     const term = (lock: Lock.Lock) =>
       effectOf(work, () => lock).pipe(
@@ -41,9 +47,9 @@ export const startDaemon = <A, E, R>(
         Effect.andThen(Effect.never),
         Effect.scoped,
         outsideSpans,
-        stoppingForks
+        stoppingForks,
+        Effect.tapCause(countFailure)
       )
-    daemonTerms.add(term)
     yield* dlock.singleton(key, term, options).pipe(
       Effect.catchCause((cause) =>
         logError(`A singleton failed, and queues again in ${pauseAfterFailure}: ${quoted([key])}`, cause)

@@ -6,7 +6,7 @@
  *                           +--the effect has ended, or the caller was interrupted--> done. `hold` reserves the key
  */
 import * as Edition from "#edition"
-import * as Cause from "effect/Cause"
+import type * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Option from "effect/Option"
@@ -35,7 +35,7 @@ import { unlessReentrant } from "../reentrancy.js"
 import { releaseOrLog } from "../release.js"
 import type { Env } from "../request.js"
 import { lockClaim, requestOf, withRequest } from "../request.js"
-import { daemonTerms, reportRetries } from "./singletonReports.js"
+import { isLeaderFailure, reportRetries } from "./singletonReports.js"
 
 export const run = <A, E, R>(
   env: Env,
@@ -49,11 +49,6 @@ export const run = <A, E, R>(
     const request = yield* withRequest(requestOf(env, lockClaim(key), options, "wait"), Effect.succeed)
     const watching: typeof request = { ...request, terms: { ...request.terms, onHolder: leader.onHolder } }
     const waitsForever = request.waits && request.waitMillis === Infinity
-    // With `wait` or `hold` it is a scheduled job or a rate limit, whose failures are its caller's business.
-    const isLeader = waitsForever && hold === 0
-    // On Effect 3, a failure of concurrent work also holds the interruptions of its siblings.
-    const isFailedTerm = (exit: Exit.Exit<A, E>): boolean =>
-      Exit.isFailure(exit) && (daemonTerms.has(body) || isLeader && !Cause.hasInterruptsOnly(exit.cause))
     const campaign = (
       request: typeof watching,
       hasRun = false,
@@ -77,8 +72,9 @@ export const run = <A, E, R>(
         Effect.onError(hasRun ? Effect.mapError(retried, mayHaveRun) : retried, waitMetrics.onFailure),
         (ended) => {
           if (ended._tag === "Finished") {
-            if (isFailedTerm(ended.exit)) metrics().leaderFailures(1)
-            return ended.exit
+            const { exit } = ended
+            if (Exit.isFailure(exit) && isLeaderFailure(waitsForever, hold, exit.cause)) metrics().leaderFailures(1)
+            return exit
           }
           const inARow = !request.waits && hasRunOut(ended.reason) ? expiries + 1 : 0
           return inARow < expiriesMax

@@ -1,12 +1,18 @@
 /** Tells operators about failures of a singleton that would otherwise leave a key without a leader, unnoticed. */
+import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import type { BackendError, LockAcquisitionError } from "../../../DlockError.js"
 import { logWarning, quoted } from "../../diagnostics/log.js"
 import { metrics } from "../../diagnostics/telemetry.js"
 import type { Engine } from "../../lease/leaseEngine.js"
 
-/** The terms of `Singleton.layer`, which lead without end whatever their options are. */
-export const daemonTerms = new WeakSet<object>()
+/**
+ * Whether `singleton` counts this failure of its effect as that of a leader. With `wait` or `hold` it is a scheduled job
+ * or a rate limit, whose failures are its caller's business. On Effect 3, a failure of concurrent work also holds the
+ * interruptions of its siblings.
+ */
+export const isLeaderFailure = (waitsForever: boolean, holdMillis: number, cause: Cause.Cause<unknown>): boolean =>
+  waitsForever && holdMillis === 0 && !Cause.hasInterruptsOnly(cause)
 
 /** A failover is over by then. */
 const warnAfterMillis = 10_000
