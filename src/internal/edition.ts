@@ -232,9 +232,8 @@ export const layerLogger = (log: (line: LogLine) => void): Layer.Layer<never> =>
 
 /** The reference `LogToStderr` would also redirect a program's own `consolePretty`, so only this logger sees it set. */
 const standardErrorLogger = Logger.make((options) => {
-  const getRef = (reference: Context.Reference<unknown>) =>
-    reference === Logger.LogToStderr || options.fiber.getRef(reference)
-  Logger.defaultLogger.log({ ...options, fiber: Object.create(options.fiber, { getRef: { value: getRef } }) })
+  const log = Effect.withFiber((fiber) => Effect.sync(() => Logger.defaultLogger.log({ ...options, fiber })))
+  Effect.runSyncWith(Context.add(options.fiber.context, Logger.LogToStderr, true))(log)
 })
 
 /** Makes the default logger print to standard error. A layer that is built on this one can still replace it. */
