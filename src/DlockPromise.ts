@@ -550,14 +550,16 @@ export const make: {
 ): FullInstance => {
   if (isLayer(source)) return makeInstance(source, options, checkBesideLayer(options))
   const unknown = checkOptions(source)
-  const { client } = source
-  if (client === undefined) return makeInstance(Dlock.layerRedis(source), source, unknown)
+  const layer = Dlock.layerOptions(source).pipe(Layer.provide(PubSubLayer.layer), Layer.provide(connectionOf(source)))
+  return makeInstance(layer, source, unknown)
+}
+
+const connectionOf = ({ client, redis, url }: Options<AnyLogger>): Layer.Layer<RedisLayer.Redis, unknown> => {
+  if (client === undefined) return RedisLayer.layer({ ...redis, url })
   // SAFETY: `driverOf` checks the shape of the client.
-  const connection = driverOf(client) === "ioredis"
+  return driverOf(client) === "ioredis"
     ? RedisLayer.layerClient(client as AnyClient)
     : RedisLayer.layerNodeRedis(client as NodeRedisClient)
-  const layer = Dlock.layerOptions(source).pipe(Layer.provide(PubSubLayer.layer), Layer.provide(connection))
-  return makeInstance(layer, source, unknown)
 }
 
 const isLayer = (source: unknown): source is Layer.Layer<Dlock.Dlock, unknown> => Layer.isLayer(source)

@@ -322,8 +322,10 @@ export const withLock: {
     key: string,
     options?: Options
   ): Effect.Effect<A, E | LockAcquisitionError | LockLostError | BackendError | InvalidKeyError, R | Dlock>
-} = bodyFirst((site, self: Body<Lock, unknown, unknown, unknown>, key: string, options: Options | undefined) =>
-  withDlock("withLock", site, (dlock) => dlock.withLock(self, key, options))
+} = bodyFirst(
+  "withLock",
+  (site, self: Body<Lock, unknown, unknown, unknown>, key: string, options: Options | undefined) =>
+    withDlock("withLock", site, (dlock) => dlock.withLock(self, key, options))
 )
 
 /**
@@ -360,8 +362,10 @@ export const withLockIfAvailable: {
     key: string,
     options?: Options
   ): Effect.Effect<Option.Option<A>, E | LockLostError | BackendError | InvalidKeyError, R | Dlock>
-} = bodyFirst((site, self: Body<Lock, unknown, unknown, unknown>, key: string, options: Options | undefined) =>
-  withDlock("withLockIfAvailable", site, (dlock) => dlock.withLockIfAvailable(self, key, options))
+} = bodyFirst(
+  "withLockIfAvailable",
+  (site, self: Body<Lock, unknown, unknown, unknown>, key: string, options: Options | undefined) =>
+    withDlock("withLockIfAvailable", site, (dlock) => dlock.withLockIfAvailable(self, key, options))
 )
 
 /**
@@ -445,7 +449,7 @@ export const withMulti: {
     keys: string | ReadonlyArray<string>,
     options?: Options
   ): Effect.Effect<A, E | MultiLockError | LockLostError | BackendError | InvalidKeyError, R | Dlock>
-} = bodyFirst((
+} = bodyFirst("withMulti", (
   site,
   self: Body<MultiLock, unknown, unknown, unknown>,
   keys: string | ReadonlyArray<string>,

@@ -11,11 +11,20 @@ const isBody = (u: unknown): boolean => Effect.isEffect(u) || typeof u === "func
 
 type Result = Effect.Effect<unknown, unknown, unknown>
 
+const wrongOrder = (name: string, key: string): TypeError =>
+  new TypeError(
+    `effect-dlock: the effect comes first. Write \`Dlock.${name}(effect, ${key})\` or ` +
+      `\`effect.pipe(Dlock.${name}(${key}))\`. For an async function, use \`locks.${name}(${key}, job)\` of DlockPromise`
+  )
+
 /** For `f(body, key, options)` and `body.pipe(f(key, options))`. */
 export const bodyFirst = <Overloads, Body, Key, Options>(
+  name: string,
   run: (site: CallSite | undefined, body: Body, key: Key, options: Options | undefined) => Result
 ): Overloads => {
   const either = (first: Body & Key, second: Key & Options, third?: Options) => {
+    // The effect would pass for options, and the call would return a function that runs nothing.
+    if (!isBody(first) && isBody(second)) throw wrongOrder(name, Array.isArray(first) ? "keys" : "key")
     const site = callSite()
     return isBody(first) ? run(site, first, second, third) : (body: Body) => run(site, body, first, second)
   }
