@@ -61,6 +61,16 @@ describe("the limit on log lines", () => {
       }
     }))
 
+  it.effect("The keys that are logged at closing reach a logger that the layer was built without", () =>
+    Effect.gen(function*() {
+      const lines: Array<unknown> = []
+      yield* Effect.forEach(names(50), (key) => Effect.andThen(Dlock.once(key), Dlock.forceRelease(key))).pipe(
+        Effect.scoped,
+        Effect.provide(Layer.merge(Dlock.layerMemory, TestEdition.layerLogger((message) => lines.push(message))))
+      )
+      assert.lengthOf(String(lines.at(-1)).match(/key \d+/g) ?? [], 30)
+    }))
+
   it.effect("Below the limit, each loss of the same lock has its own line", () =>
     Effect.gen(function*() {
       const lose = Effect.scoped(Effect.andThen(Dlock.once("k"), Dlock.forceRelease("k")))

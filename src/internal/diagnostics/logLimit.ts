@@ -1,6 +1,7 @@
 /** Keeps one outage, or one key that always fails, from flooding the log. */
 import * as Edition from "#edition"
 import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
 import { logWarning, quoted } from "./log.js"
 
 /** In each window, each subject gets this many lines that are about one key. */
@@ -17,10 +18,17 @@ interface Window {
   readonly keys: Array<string>
 }
 
+interface Gathered {
+  readonly keys: Set<string>
+  /** Has the logger of the call that brought the first key. The layer may have been built without that logger. */
+  readonly start: Edition.Start<never>
+}
+
 /** The lines of one service. A `subject` is a constant text that stands for one kind of line. */
 export class LogLimit {
   private readonly windows = new Map<string, Window>()
-  private readonly gathered = new Map<string, Set<string>>()
+  private readonly gathered = new Map<string, Gathered>()
+  private readonly warned = new Set<string>()
 
   constructor(private readonly now: () => number) {}
 
@@ -29,24 +37,33 @@ export class LogLimit {
     return !this.windowOf(subject).keys.includes(key) && this.takeLine(subject, key)
   }
 
+  /** For a mistake in the program, which would otherwise be reported on every call. */
+  warnOnce(subject: string, details: string): Effect.Effect<void> {
+    if (this.warned.has(subject)) return Effect.void
+    this.warned.add(subject)
+    return logWarning(`${subject}: ${details}`)
+  }
+
   /** Logs the line. Beyond the limit, the keys follow `subject` in a shared line, because none may be left out. */
   logOrGather(subject: string, keys: ReadonlyArray<string>, line: Effect.Effect<void>): Effect.Effect<void> {
     return Effect.withFiber((fiber) => {
       if (this.takeLine(subject, quoted(keys))) return line
-      const gathered = this.gathered.get(subject) ?? new Set()
-      if (gathered.size === 0) {
+      const gathered = this.gathered.get(subject) ?? { keys: new Set<string>(), start: Edition.starter<never>(fiber) }
+      if (gathered.keys.size === 0) {
         this.gathered.set(subject, gathered)
         const flush = Effect.suspend(() => this.gathered.get(subject) === gathered ? this.flush(subject) : Effect.void)
-        Edition.starter<never>(fiber)(Effect.delay(flush, gatherMillis))
+        gathered.start(Effect.delay(flush, gatherMillis))
       }
-      for (const key of keys) gathered.add(key)
-      return gathered.size < keysPerLine ? Effect.void : this.flush(subject)
+      for (const key of keys) gathered.keys.add(key)
+      return gathered.keys.size < keysPerLine ? Effect.void : this.flush(subject)
     })
   }
 
   /** Logs what was gathered, because the process may be about to exit. */
   readonly flushAll: Effect.Effect<void> = Effect.suspend(() =>
-    Effect.forEach([...this.gathered.keys()], (subject) => this.flush(subject), { discard: true })
+    Effect.forEach([...this.gathered], ([subject, { start }]) => Fiber.await(start(this.flush(subject))), {
+      discard: true
+    })
   )
 
   private takeLine(subject: string, key: string): boolean {
@@ -65,7 +82,7 @@ export class LogLimit {
   }
 
   private flush(subject: string): Effect.Effect<void> {
-    const keys = this.gathered.get(subject)
+    const keys = this.gathered.get(subject)?.keys
     this.gathered.delete(subject)
     return keys === undefined ? Effect.void : logWarning(`${subject}. This also applies to: ${quoted([...keys])}`)
   }
