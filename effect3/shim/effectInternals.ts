@@ -1,8 +1,9 @@
 /** The counterpart of `src/internal/effectInternals.ts` for Effect 3. */
 import * as Cause from "effect3/Cause"
 import type * as Context from "effect3/Context"
-import type * as Effect from "effect3/Effect"
+import * as Effect from "effect3/Effect"
 import * as Equal from "effect3/Equal"
+import * as Exit from "effect3/Exit"
 import type * as Fiber from "effect3/Fiber"
 import * as FiberId from "effect3/FiberId"
 import * as FiberRef from "effect3/FiberRef"
@@ -13,6 +14,8 @@ import type * as Scope from "effect3/Scope"
 
 type AnyFiber = Fiber.RuntimeFiber<unknown, unknown> & {
   _children?: Set<AnyFiber> | null
+  /** One entry for each `Effect.step` that the fiber is in. */
+  _steps?: ReadonlyArray<unknown>
   setFiberRef?: (ref: unknown, value: unknown) => void
 }
 
@@ -65,7 +68,13 @@ interface ForkScope {
   readonly parent?: AnyFiber
   readonly add: (flags: RuntimeFlags.RuntimeFlags, fork: AnyFiber) => void
   /** Only in the scopes that `transplantedFrom` makes. */
-  readonly record?: { readonly worker: AnyFiber; readonly forks: ReadonlySet<AnyFiber> }
+  readonly record?: {
+    readonly worker: AnyFiber
+    /** In a batch each item has its own record, which moves with it to other workers. */
+    readonly item: unknown
+    readonly forks: ReadonlySet<AnyFiber>
+    readonly outer: ForkScope
+  }
 }
 
 const forkScopeKey = Symbol.for("effect/FiberRef/currentForkScopeOverride")
@@ -79,14 +88,19 @@ const transplantedFrom = (worker: AnyFiber): ReadonlySet<AnyFiber> | undefined =
   const ref = globalValue(forkScopeKey, () => FiberRef.unsafeMake(Option.none<ForkScope>()))
   const scope = Option.getOrUndefined(worker.getFiberRef(ref))
   if (scope?.parent === undefined) return undefined
-  if (scope.record?.worker === worker) return scope.record.forks
+  const [item, own] = [worker._steps?.[0], scope.record?.worker === worker ? scope.record : undefined]
+  if (own !== undefined && own.item === item) return own.forks
+  const outer = own?.outer ?? scope
   const forks = new Set<AnyFiber>()
   const add: ForkScope["add"] = (flags, fork) => {
     forks.add(fork)
     fork.addObserver(() => forks.delete(fork))
-    scope.add(flags, fork)
+    outer.add(flags, fork)
   }
-  worker.setFiberRef?.(ref, Option.some<ForkScope>({ parent: scope.parent, add, record: { worker, forks } }))
+  worker.setFiberRef?.(
+    ref,
+    Option.some<ForkScope>({ parent: scope.parent, add, record: { worker, item, forks, outer } })
+  )
   return forks
 }
 
@@ -128,3 +142,32 @@ export const onInterruptible = (
 /** Only Effect 3 hides this. If the field is missing, the answer is `true`, which costs memory and nothing else. */
 export const hasFinalizers = (scope: Scope.Scope & { state?: { finalizers?: unknown } }): boolean =>
   !(scope.state?.finalizers instanceof Map) || scope.state.finalizers.size > 0
+
+const isInBatch = (fiber: AnyFiber): boolean => Boolean(fiber._steps?.length)
+
+export const recognizesBatches: Effect.Effect<boolean> = Effect.suspend(() => {
+  const look = Effect.withFiberRuntime<boolean>((fiber) => Effect.succeed(isInBatch(fiber)))
+  return Effect.zipWith(look, Effect.all([look, look], { batching: true }), (alone, [item]) => !alone && item)
+})
+
+/**
+ * Under `batching`, an effect leaves its fiber at each request, and goes on in another once the batch has run. Outside a
+ * batch this must do nothing, because `step` would hide the effect's services and references from its resolvers.
+ */
+export const followInBatch = <A, E, R>(
+  fiber: AnyFiber,
+  effect: Effect.Effect<A, E, R>,
+  onMove: (next: AnyFiber | undefined) => void
+): Effect.Effect<A, E, R> =>
+  !isInBatch(fiber) ? effect : Effect.flatMap(Effect.step(effect), (stepped) => {
+    if (Exit.isExit(stepped)) return stepped
+    const { effect_instruction_i0: requests, effect_instruction_i1: rest } = stepped
+    onMove(undefined)
+    return Effect.blocked(
+      requests,
+      Effect.withFiberRuntime<A, E>((next) => {
+        onMove(next)
+        return followInBatch(next, rest, onMove)
+      })
+    )
+  })

@@ -83,3 +83,13 @@ export const onInterruptible = (fiber: AnyFiber & { interruptible?: boolean }, c
   })
   return true
 }
+
+/** Whether `followInBatch` can tell that a fiber is in a batch. Only Effect 3 has the option `batching`. */
+export const recognizesBatches: Effect.Effect<boolean> = Effect.succeed(true)
+
+/** Reports when a batch moves the effect to another fiber. Run it uninterruptibly. */
+export const followInBatch = <A, E, R>(
+  _fiber: AnyFiber,
+  effect: Effect.Effect<A, E, R>,
+  _onMove: (next: AnyFiber | undefined) => void
+): Effect.Effect<A, E, R> => effect

@@ -47,8 +47,7 @@ export const guardIn = <A, E, R>(
       return Effect.fail(lost)
     }
     if (inPlace) forks.running = Edition.Internals.trackForks(fiber)
-    let mustInterrupt = inPlace
-    let withdraw = Effect.void
+    const work = new Work(inPlace ? fiber : undefined)
     let cancelWarning: (() => void) | undefined
     const unwatch = engine.watch(lease, () => {
       bound.isLossKnown = true
@@ -56,16 +55,15 @@ export const guardIn = <A, E, R>(
       cancelWarning = warnOfOverrun(Edition.starter(fiber), lease)
       // The fiber goes first, so that it does not react to the end of a fork. It can resume on this stack and fork more.
       const forked = forks.stopAtOnce ? forks.running() : []
-      if (mustInterrupt) {
-        mustInterrupt = false
-        const interrupter = Edition.Internals.interrupterOf(fiber)
-        withdraw = interrupter.withdraw
-        Edition.callIsolatingThrows(interrupter.interrupt, undefined)
-      }
+      work.interrupt()
       forked.forEach(interruptFamily)
     })
-    return Holds.during(fiber, bound, restore(inPlace ? effect : runInFork(bound, effect)), (exit, removeHold) => {
-      mustInterrupt = false
+    const body = inPlace
+      ? Edition.Internals.followInBatch(fiber, restore(effect), (next) => work.moveTo(next))
+      : restore(runInFork(bound, effect))
+    return Holds.during(fiber, bound, body, (exit, removeHold) => {
+      work.moveTo(undefined)
+      bound.hasWorkFailed = Exit.isFailure(exit) && !Cause.hasInterruptsOnly(exit.cause)
       if (Exit.isFailure(exit)) keepNames(exit.cause)
       const lost = engine.lossOf(lease)
       // The work includes the forks, and the lease can be lost while they stop.
@@ -75,9 +73,34 @@ export const guardIn = <A, E, R>(
         cancelWarning?.()
         return lost === undefined ? exit : failWithLoss(exit, lost)
       }
-      return lost === undefined ? afterWork() : Effect.flatMap(Effect.andThen(withdraw, forks.stop()), afterWork)
+      return lost === undefined ? afterWork() : Effect.flatMap(Effect.andThen(work.withdraw, forks.stop()), afterWork)
     })
   })
+
+/** Interrupts a guarded effect at most once, in the fiber that runs it. In a batch of Effect 3, that fiber changes. */
+class Work {
+  private mustStop = false
+  private interrupter: Edition.Internals.Interrupter | undefined
+
+  constructor(private fiber: Edition.AnyFiber | undefined) {}
+
+  /** `undefined` while no fiber runs the effect. */
+  moveTo(fiber: Edition.AnyFiber | undefined): void {
+    this.fiber = fiber
+    if (this.mustStop) this.interrupt()
+  }
+
+  interrupt(): void {
+    this.mustStop = true
+    if (this.fiber === undefined || this.interrupter !== undefined) return
+    this.interrupter = Edition.Internals.interrupterOf(this.fiber)
+    Edition.callIsolatingThrows(this.interrupter.interrupt, undefined)
+  }
+
+  get withdraw(): Effect.Effect<void> {
+    return this.interrupter?.withdraw ?? Effect.void
+  }
+}
 
 /** The fallback without Effect's internals: races the effect against the loss of the lease. */
 const runInFork = <A, E, R>(

@@ -46,12 +46,16 @@ const interruptPart = Effect.gen(function*() {
 
 /**
  * Whether an interruption can be withdrawn and the forks of an effect can be found, also in a concurrent worker, whose
- * forks can belong to another fiber.
+ * forks can belong to another fiber, and in a batch.
  */
 export const canInterruptInPlace: Effect.Effect<boolean> = assumption(
   Effect.map(
-    Effect.zip(interruptPart, Effect.all([interruptPart, interruptPart], { concurrency: 2 })),
-    ([alone, workers]) => alone && workers.every(Boolean)
+    Effect.all([
+      interruptPart,
+      Effect.all([interruptPart, interruptPart], { concurrency: 2 }),
+      Edition.Internals.recognizesBatches
+    ]),
+    (results) => results.flat().every(Boolean)
   ),
   "the effect under a lock runs in a fiber of its own, so the fibers that it forks end with it"
 )

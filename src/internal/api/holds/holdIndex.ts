@@ -20,6 +20,8 @@ export interface BoundLease {
   isLossAwaited?: boolean
   /** Whether the program has been told that the lease is over, so that the log need not say it. */
   isLossKnown?: boolean
+  /** Whether the last effect under its `guard` has failed. */
+  hasWorkFailed?: boolean
   /** Whether a writer has become a reader, or may have. */
   isLowered?: boolean
   /** Whether only an async context says that the code runs under it. A socket or a queue can have inherited that. */

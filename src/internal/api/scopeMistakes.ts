@@ -1,0 +1,61 @@
+/**
+ * Tells of a scope that is too short or too long for its lock. Healthy programs come close to both mistakes, so the
+ * result of a call never changes, and a warning needs further evidence.
+ */
+import * as Edition from "#edition"
+import type * as Cause from "effect/Cause"
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import { quoted } from "../diagnostics/log.js"
+import { overrunMillis } from "../engine/limits.js"
+import { isHeldInProcess } from "../lease/heldKeys.js"
+import type { Claim } from "../port/store.js"
+import type { BoundLease } from "./holds/holds.js"
+import * as Holds from "./holds/holds.js"
+import type { Env } from "./request.js"
+import { refusalOf } from "./spans.js"
+
+/**
+ * For a lease whose scope had closed before the grant. That also happens in a shutdown, but then the fiber is about to
+ * be interrupted, or `guard` refuses to run its work.
+ */
+export const warnOfClosedScope = (fiber: Edition.AnyFiber, bound: BoundLease): void => {
+  const { env: { engine }, lease: { claims } } = bound
+  const warn = () =>
+    bound.isLossKnown ? Effect.void : engine.logLimit.warnOnce(
+      "A lock was released at once, because its scope had already closed",
+      `${
+        quoted(claims.map(({ key }) => key))
+      }. Its caller goes on without it. Put \`Effect.scoped\` around that work, ` +
+        "inside any fork, or use `withLock` or `withPermits`"
+    )
+  Edition.starter<never>(fiber)(Effect.timeoutOrElse(Fiber.await(fiber), { duration: overrunMillis, orElse: warn }))
+}
+
+const oneScopeEach = "Give each attempt its own `Effect.scoped`"
+
+/**
+ * Adds to a refusal that the caller's own scope holds the key. Programs rely on such refusals to skip duplicates and to
+ * throttle, so only the retry of failed work under a renewed lock gets a warning.
+ */
+export const explainOwnScope = (
+  fiber: Edition.AnyFiber,
+  { engine, realm }: Env,
+  claims: ReadonlyArray<Claim>,
+  cause: Cause.Cause<unknown>
+): Effect.Effect<void> => {
+  const own = claims.flatMap((claim) => {
+    const hold = claim.kind === "lock" && isHeldInProcess(claim) && Holds.inScope(fiber, realm, claim)
+    return hold ? [{ key: claim.key, bound: hold.bound }] : []
+  })
+  if (own.length === 0) return Effect.void
+  const [error] = Edition.errorsIn(cause)
+  if (!(error instanceof Error) || refusalOf(error) !== "Held") return Effect.void
+  const what = claims.length === 1 ? "the key" : `${own.length} of the keys`
+  error.message += ` The caller's own scope holds ${what}. ${oneScopeEach}.`
+  const retried = own.find(({ bound }) => bound.hasWorkFailed && bound.lease.terms.renew)
+  return retried === undefined ? Effect.void : engine.logLimit.warnOnce(
+    "The work under a lock failed, and cannot be retried while its own scope holds the key",
+    `${quoted([retried.key])}. ${oneScopeEach}, inside \`Effect.retry\``
+  )
+}
