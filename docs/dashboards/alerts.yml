@@ -1,4 +1,7 @@
 # Alert rules for Prometheus. The thresholds fit the default ttl of 10 seconds.
+#
+# Prometheus appends `_ratio` to a gauge that arrives over OTLP with the unit 1, so the rules match both names. A process
+# that changes its exporter has both for a while, which would fail a query unless `max without ()` merged them.
 groups:
   - name: effect-dlock
     rules:
@@ -20,8 +23,9 @@ groups:
           summary: "{{ $labels.job }} did not renew a lock in time"
           description: A process was paused or its event loop was blocked, or a layer closed while it held locks.
       # `key` is the singleton's key. Repeat the rule for each job. A job that has never succeeded has no series.
+      # `max_over_time` drops the name, so a label keeps the series of the two names apart.
       - alert: DlockNightlyJobMissed
-        expr: time() - max by (job, key) (max_over_time(dlock_singleton_success_timestamp_seconds{key="nightly"}[7d])) > 90000
+        expr: time() - max by (job, key) (max_over_time(dlock_singleton_success_timestamp_seconds{key="nightly"}[7d]) or label_replace(max_over_time(dlock_singleton_success_timestamp_seconds_ratio{key="nightly"}[7d]), "via", "otlp", "", "")) > 90000
         labels: { severity: critical }
         annotations:
           summary: "The job {{ $labels.key }} of {{ $labels.job }} has not succeeded for 25 hours"
@@ -43,20 +47,21 @@ groups:
           description: Find the key with `dlock top`, sorted by who waits.
       # Singletons on standby do not count. `or` covers processes that lack their gauge, and `offset` skips new processes.
       - alert: DlockQueueNeverEmpty
-        expr: sum by (job) (min_over_time((dlock_waiting - dlock_singletons_waiting or dlock_waiting)[10m:15s]) > 0 and dlock_waiting offset 10m)
+        expr: sum by (job) (min_over_time((max without () ({__name__=~"dlock_waiting(_ratio)?"}) - max without () ({__name__=~"dlock_singletons_waiting(_ratio)?"}) or max without () ({__name__=~"dlock_waiting(_ratio)?"}))[10m:15s]) > 0 and max without () ({__name__=~"dlock_waiting(_ratio)?"} offset 10m))
         labels: { severity: warning }
         annotations:
           summary: "Callers of {{ $labels.job }} have waited for locks for 10 minutes without a break"
           description: A holder may hang. Find the key with `dlock top`, and see docs/on-call.md.
       # A process needs no connection before its first call, after closing, or with the memory store.
       - alert: DlockDisconnected
-        expr: sum by (job, instance) (dlock_connected{connection="commands"}) == 0 unless sum by (job, instance) (dlock_redis_layers) == 0
+        expr: sum by (job, instance) ({__name__=~"dlock_connected(_ratio)?", connection="commands"}) == 0 unless sum by (job, instance) ({__name__=~"dlock_redis_layers(_ratio)?"}) == 0
         for: 1m
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.instance }} has no connection to Redis"
           description: It can neither acquire nor renew locks.
-      # The short window keeps the failovers of a planned upgrade from adding up. It needs two scrapes and a call in every two minutes.
+      # The short window keeps the failovers of a planned upgrade from adding up.
+      # Refusals must be at most two minutes less one scrape interval apart: at one scrape a minute, one in every minute.
       - alert: DlockRefused
         expr: sum by (job, reason) (rate(dlock_backend_errors_total{reason=~"Refused|RefusedForNow|Unconfirmed"}[2m])) > 0 or sum by (job, reason) (rate(dlock_singleton_retries_total{reason=~"RefusedForNow|Unconfirmed"}[2m])) > 0
         for: 10m
@@ -68,20 +73,21 @@ groups:
             line "A singleton cannot lead". See docs/on-call.md.
       # A job with `maxRun` does not count, so set that on a job or a `push` that may take longer.
       - alert: DlockSharedJobHangs
-        expr: (dlock_fanout_oldest_job_timestamp_seconds > 0) == dlock_fanout_oldest_job_timestamp_seconds offset 10m
+        expr: (max without () ({__name__=~"dlock_fanout_oldest_job_timestamp_seconds(_ratio)?"}) > 0) == max without () ({__name__=~"dlock_fanout_oldest_job_timestamp_seconds(_ratio)?"} offset 10m)
         labels: { severity: warning }
         annotations:
           summary: "A shared job has run for 10 minutes in {{ $labels.instance }}"
           description: Every call with its id waits for it. Find the id with `dlock ls`, restart the process, and set maxRun.
+      # The window also covers terms that fail only after a few minutes. `for` outlasts it by 10 minutes.
       - alert: DlockLeaderKeepsFailing
-        expr: sum by (job) (rate(dlock_leader_failures_total[2m])) > 0
-        for: 10m
+        expr: sum by (job) (rate(dlock_leader_failures_total[5m])) > 0
+        for: 15m
         labels: { severity: critical }
         annotations:
-          summary: "The work of a leader in {{ $labels.job }} has kept failing for 10 minutes"
+          summary: "The work of a leader in {{ $labels.job }} has kept failing for over 10 minutes"
           description: Search the log for "A singleton failed", or for the error of your own call of singleton.
       - alert: DlockNoMessages
-        expr: sum by (job, instance) (dlock_subscribed) == 0 unless sum by (job, instance) (dlock_redis_layers) == 0
+        expr: sum by (job, instance) ({__name__=~"dlock_subscribed(_ratio)?"}) == 0 unless sum by (job, instance) ({__name__=~"dlock_redis_layers(_ratio)?"}) == 0
         for: 5m
         labels: { severity: warning }
         annotations:

@@ -2,6 +2,7 @@
 import { Dlock, DlockPromise } from "effect-dlock"
 import { randomUUID } from "node:crypto"
 import * as fs from "node:fs"
+import { isDeepStrictEqual } from "node:util"
 import { assert, describe, it, vi } from "vitest"
 import { redisUrl } from "../support/needs.js"
 import { startRedis } from "../support/redisServer.js"
@@ -24,6 +25,28 @@ const histogram = (name: string, from: number, to: number, counts: string): Seri
   [`${name}_bucket{le="${from}"}`]: "0+0x60",
   [`${name}_bucket{le="${to}"}`]: counts,
   [`${name}_bucket{le="+Inf"}`]: counts
+})
+
+/** A counter that grows by one in every so many minutes. */
+const every = (minutes: number): string => Array.from({ length: 61 }, (_, now) => Math.floor(now / minutes)).join(" ")
+
+/** Another test compares this table of the manual with the exported metrics, so a new gauge is in it. */
+const gauges = fs.readFileSync("docs/on-call.md", "utf8").match(/dlock_\w+(?=` \| gauge)/g) ?? assert.fail("no gauges")
+const anyGauge = new RegExp(`\\b(?:${gauges.join("|")})\\b`, "g")
+
+/** The series under the names that Prometheus gives them if they arrive over OTLP with the unit 1. */
+const overOtlp = (series: Series): Series =>
+  Object.fromEntries(Object.entries(series).map(([name, values]) => [name.replace(anyGauge, "$&_ratio"), values]))
+
+it.for(["alerts.yml", "grafana.json"])("Every query of %s matches both names of each gauge", (file) => {
+  const queries = fs.readFileSync(`docs/dashboards/${file}`, "utf8").match(/\b(?:expr|query)"?: .*/g) ?? []
+  assert.isNotEmpty(queries)
+  for (const query of queries) {
+    const count = (pattern: string) => query.match(new RegExp(pattern, "g"))?.length ?? 0
+    for (const gauge of gauges) {
+      assert.strictEqual(count(`${gauge}(_ratio|\\(_ratio\\)\\?)`), count(`${gauge}\\b`), `${gauge} in ${query}`)
+    }
+  }
 })
 
 describe("no alert fires", () => {
@@ -58,6 +81,30 @@ describe("no alert fires", () => {
 
   it("For a new process whose first scrape finds a waiter", () => assertFiring({ dlock_waiting: "1 0+0x60" }, []))
 
+  it("For a leader that fails for five minutes", () =>
+    assertFiring({ dlock_leader_failures_total: "0+12x5 60+0x55" }, []))
+
+  it("For a refusal in every second minute, at one scrape a minute", () =>
+    assertFiring({ [`dlock_backend_errors_total{reason="Refused"}`]: every(2) }, []))
+
+  it("Over OTLP, for a singleton on standby in a process that needs no connection", () =>
+    assertFiring(
+      overOtlp({
+        dlock_waiting: "1+0x60",
+        dlock_singletons_waiting: "1+0x60",
+        dlock_redis_layers: "0+0x60",
+        dlock_subscribed: "0+0x60",
+        [`dlock_connected{connection="commands"}`]: "0+0x60"
+      }),
+      []
+    ))
+
+  it("For a nightly job whose latest success has the other name", () => {
+    const success = (values: string) => ({ [`dlock_singleton_success_timestamp_seconds{key="nightly"}`]: values })
+    assertFiring({ ...success("-88000"), ...overOtlp(success("_ 60")) }, [])
+    assertFiring({ ...overOtlp(success("-88000")), ...success("_ 60") }, [])
+  })
+
   it("For timely renewals", () => assertFiring(histogram("dlock_renew_margin_seconds", 5, 10, "0+18x60"), []))
 })
 
@@ -69,6 +116,11 @@ describe("alerts fire", () => {
     assert.instanceOf(await locks.health().catch((error) => error), DlockPromise.BackendError)
     assertFiring(await scrape(locks), ["DlockDisconnected", "DlockNoMessages"])
   })
+
+  it.for([2, 4])(
+    "If each term of a leader fails after %i minutes",
+    (minutes) => assertFiring({ dlock_leader_failures_total: every(minutes) }, ["DlockLeaderKeepsFailing"])
+  )
 
   /** Like the metrics of 4.3.0, these lack `dlock_redis_layers` and `dlock_singletons_waiting`. */
   const faults: Readonly<Record<string, Series>> = {
@@ -87,6 +139,11 @@ describe("alerts fire", () => {
   }
 
   for (const [, name = ""] of fs.readFileSync(rules, "utf8").matchAll(/- alert: (\w+)/g)) {
-    it(`${name} fires for its fault, and no other alert does`, () => assertFiring(faults[name] ?? {}, [name]))
+    it(`${name} fires for its fault, and no other alert does, under either name of a gauge or both`, () => {
+      const fault = faults[name] ?? {}
+      const renamed = overOtlp(fault)
+      const variants = isDeepStrictEqual(renamed, fault) ? [fault] : [fault, renamed, { ...fault, ...renamed }]
+      for (const series of variants) assertFiring(series, [name])
+    })
   }
 })

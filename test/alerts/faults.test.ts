@@ -1,6 +1,6 @@
 /**
  * Nothing fails in silence: a failure that reaches no caller gets one log line with its key, and moves a metric. What
- * stops a service for ten minutes fires a shipped alert. A new kind of failure needs a row here, and quiet.test.ts has
+ * stops a service for 15 minutes fires a shipped alert. A new kind of failure needs a row here, and quiet.test.ts has
  * the healthy programs.
  */
 import { assert, it } from "@effect/vitest"

@@ -25,7 +25,8 @@ export const assertFiring = (series: Series, alerts: ReadonlyArray<string>): voi
     }]
   }
   const file = path.join(folder, "test.json")
-  fs.writeFileSync(file, JSON.stringify({ rule_files: [rules], tests: [test] }))
+  // Out of step with the scrapes, as on a real server. In step, Prometheus 2 has one more sample in each window.
+  fs.writeFileSync(file, JSON.stringify({ rule_files: [rules], evaluation_interval: "45s", tests: [test] }))
   const { error, status, stderr, stdout } = spawnSync(promtool, ["test", "rules", file], { encoding: "utf8" })
   fs.rmSync(folder, { recursive: true })
   assert.strictEqual(status, 0, error?.message ?? stdout + stderr)

@@ -27,6 +27,10 @@ const expressions = {
   "alerts.yml": (text: string) => Array.from(text.matchAll(/expr: (.*)/g), ([, expr = ""]) => expr)
 }
 
+/** Leaves out the second name that a gauge can have over OTLP, which test/alerts checks. */
+const asScraped = (expression: string): string =>
+  expression.replaceAll(/\{__name__=~"(\w+)\(_ratio\)\?"/g, "$1{").replaceAll("_ratio", "")
+
 describe("metrics for Prometheus", () => {
   it.live("The exported metrics have every series and label that the dashboard and the alerts use", () =>
     Effect.gen(function*() {
@@ -36,12 +40,12 @@ describe("metrics for Prometheus", () => {
       for (const [file, expressionsOf] of Object.entries(expressions)) {
         const found = expressionsOf(readFileSync(`docs/dashboards/${file}`, "utf8"))
         assert.isAbove(found.length, 5, file)
-        for (const expression of found) {
+        for (const expression of found.map(asScraped)) {
           const names: ReadonlyArray<string> = expression.match(/\bdlock_\w+/g) ?? []
           assert.isNotEmpty(names, expression)
           for (const name of names) assert(series.has(name), `${file}: there is no ${name}`)
           const labels = series.get(names[0]!)!
-          for (const [, label = "", value] of expression.matchAll(/(\w+)=~?"([^"$]*)"/g)) {
+          for (const [, label = "", value = ""] of expression.matchAll(/(\w+)=~?"([^"$]*)"/g)) {
             for (const one of value.split("|")) assert(labels.get(label)?.has(one), `${file}: no ${label}="${one}"`)
           }
         }
