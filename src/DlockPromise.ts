@@ -230,7 +230,8 @@ export interface Locks {
   ) => Promise<Attempt<A>>
   /**
    * Waits for 1 to 256 keys, and holds them while the job runs, like {@link Locks.withLock withLock}. Calls with
-   * overlapping keys cannot deadlock, whatever their order.
+   * overlapping keys cannot deadlock, whatever their order. But a waiting call holds the keys that it already has, so
+   * set `wait`, and do not take the same keys with nested locks elsewhere.
    */
   readonly withMulti: <A>(
     keys: ReadonlyArray<string>,

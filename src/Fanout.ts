@@ -68,8 +68,8 @@ export interface Options {
   readonly linger?: Edition.DurationInput | undefined
   /**
    * How long the job may run. It is then interrupted, all callers fail with {@link FanoutError}, reason `Interrupted`,
-   * and the id is free. The call whose job runs sets it. Defaults to no limit. Set it with `linger` or `stale`, or a
-   * job that hangs can be kept alive forever.
+   * and the id is free. The call whose job runs sets it. Defaults to no limit. Set it on every job that can hang,
+   * because new callers and retries can keep such a job alive forever.
    *
    * **Gotchas**: nothing waits for a job that ignores this interruption, so it can overlap the next one. Its result is
    * discarded.
@@ -267,14 +267,17 @@ type Sharable<A, E> = [A] extends [Json<A>] ? [E] extends [JsonError<E>] ? unkno
  * is interrupted, and its callers wait for the job that runs instead.
  *
  * **Interruption**: a caller that is interrupted or times out does not affect the others. The job is interrupted when
- * no caller is left in any process: immediately if no other process was waiting, otherwise within a third of `ttl`.
- * `linger` delays that. A call that arrives while the job is being interrupted waits for its end, and then for a new
- * run. The exception is an uninterruptible job that still succeeds, because `keep` caches its outcome.
+ * no caller is left in any process: after a round trip if no other process was waiting, otherwise within a third of
+ * `ttl`. `linger` delays that. Until then a retry joins the same run, so set `maxRun` on every job that can hang. A call
+ * that arrives while the job is being interrupted waits for its end, and then for a new run. The exception is an
+ * uninterruptible job that still succeeds, because `keep` caches its outcome.
  *
  * **Ordering**: without `keep`, a caller gets only the outcome of a job that had not ended when it called. After
- * {@link forget}, it gets the outcome of a new run.
+ * {@link forget}, it gets the outcome of a new run. So a call under a lock can join a read from before the last
+ * holder's write, unless that holder has called `forget` inside the lock.
  *
- * **Gotchas**: all calls with one id must mean the same job.
+ * **Gotchas**: all calls with one id must mean the same job. A permit around the call does not limit how many jobs
+ * run, so take it inside the job.
  *
  * A job must not call `fanout` with its own id, directly or through other jobs, because it would wait for itself.
  * Within one process, such a call fails with `FanoutError`, reason `Abandoned`. It fails at once if the library can

@@ -200,6 +200,9 @@ export interface Options {
  * **Interruption**: interrupting the acquisition leaves nothing behind. Closing the scope releases the lock before the
  * close completes. A silent Redis delays this by at most `commandTimeout`.
  *
+ * **Gotchas**: use one scope for each attempt of a retry or a poller, or the next attempt finds the key held. Detached
+ * work needs its own scope too, because a scope that has closed releases the lock at once.
+ *
  * @example
  * ```ts
  * import { Effect } from "effect"
@@ -235,6 +238,9 @@ export const tryLock = (
  *
  * Despite its name, it does not limit how often something runs: the lock is free again when the scope closes. For a job
  * that one of many hosts runs at a certain time, use {@link Dlock.singleton} with `hold`.
+ *
+ * **Gotchas**: use one scope for each attempt of a retry or a poller, or the next attempt finds the key held. Detached
+ * work needs its own scope too, because a scope that has closed releases the lock at once.
  *
  * @since 4.0.0
  * @category Constructors
@@ -289,6 +295,9 @@ export const lock = (
  *
  * **Interruption**: interrupting a waiting call leaves no key and no place in the queue. Interrupting a running call
  * interrupts the effect, then releases the lock.
+ *
+ * **Gotchas**: resources of an outer scope close after the release, so put `Effect.scoped` inside the lock. A timeout
+ * around the call includes the release, so finished work can time out unless `awaitRelease` is `false`.
  *
  * @example
  * ```ts
@@ -433,6 +442,9 @@ const hasOptions = (args: MultiArguments): args is WithOptions =>
  * If the lease on one key is lost, the effect is interrupted and all keys are released.
  *
  * **Interruption**: as for {@link withLock}.
+ *
+ * **Gotchas**: a waiting call holds the keys that it already has, so set `wait`. It can deadlock with nested locks on
+ * the same keys.
  *
  * @see {@link multi} to hold several keys until a scope closes
  *

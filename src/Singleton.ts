@@ -161,7 +161,9 @@ export const singleton: {
  * a forked fiber does not end the term. It is logged if the work returns that fiber, alone or in an array. Other forks
  * fail unseen, including those of a layer.
  *
- * With a tracer, each span that the work opens begins a trace of its own. The span around the work records nothing.
+ * With a tracer, the span around the work records nothing, so wrap each round in
+ * `Effect.withSpan(name, { root: true })`. Without `root`, a round on Effect 4 joins the OpenTelemetry trace that was
+ * active when the layer was built, if there was one.
  *
  * **Gotchas**: step down with `askRelease`, because `lock.release` frees the key before the scope closes. Pass a layer
  * as `Layer.launch(layer)`.

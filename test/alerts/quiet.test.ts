@@ -141,6 +141,14 @@ const programs: Readonly<Record<string, Program>> = {
         const [{ dlock }, { job, started }] = [yield* start(), yield* gated(Effect.void)]
         yield* Effect.andThen(Effect.forkScoped(dlock.fanout("export", job, { maxRun: "2 hours" })), started)
       })
+  },
+  "Short jobs whose failures are handled, under `withLock` or a `singleton` with `wait`": {
+    play: ({ start }) =>
+      Effect.gen(function*() {
+        const [{ dlock }, job] = [yield* start(), Effect.fail("declined")]
+        assert.strictEqual(yield* Effect.flip(dlock.withLock(job, "job")), "declined")
+        assert.strictEqual(yield* Effect.flip(dlock.singleton("job", job, { wait: "1 minute" })), "declined")
+      })
   }
 }
 

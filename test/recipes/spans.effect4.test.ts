@@ -5,8 +5,8 @@ import { context, trace } from "@opentelemetry/api"
 import { AsyncLocalStorageContextManager } from "@opentelemetry/context-async-hooks"
 import type { ReadableSpan } from "@opentelemetry/sdk-trace"
 import { TracerProvider } from "@opentelemetry/sdk-trace"
-import { Effect, Layer, Logger } from "effect"
-import { Dlock, DlockPromise } from "effect-dlock"
+import { Effect, Layer, Logger, ManagedRuntime } from "effect"
+import { Dlock, DlockPromise, Singleton } from "effect-dlock"
 import { TestClock } from "effect/testing"
 import { randomUUID } from "node:crypto"
 import { once } from "node:events"
@@ -56,6 +56,23 @@ describe("endless work", () => {
       const children = started.filter(({ parentSpanContext }) => parentSpanContext !== undefined)
       assert.sameMembers(children.map(({ name }) => name), ["Dlock.wait", "Dlock.hold"])
     }))
+
+  it.for([[false, 1], [true, 3]] as const)(
+    "With `root` %s, three rounds of a leader that a traced request has started are in %i traces",
+    async ([root, traces]) => {
+      const tracer = trace.getTracer("shop")
+      // Like the instrumentation of ioredis, this needs an active span.
+      const command = Effect.sync(() => trace.getActiveSpan()?.isRecording() && tracer.startSpan("command").end())
+      const rounds = Effect.repeat(Effect.withSpan(command, "round", { root }), { times: 2 })
+      const runtime = ManagedRuntime.make(
+        Singleton.layer("leader", rounds).pipe(Layer.provide(Dlock.layerMemory), Layer.provide(OtelTracer.layerGlobal))
+      )
+      onTestFinished(() => runtime.dispose())
+      await tracer.startActiveSpan("request", () => runtime.runPromise(Effect.void))
+      await vi.waitUntil(() => named("command").length === 3, 20_000)
+      assert.deepStrictEqual([tracesOf("round"), tracesOf("command")], [traces, traces])
+    }
+  )
 
   it("promiseLeader: each step is a trace, even if a span was active at the start", async () => {
     const layer = Dlock.layerRedis({ url, prefix: randomUUID() })
