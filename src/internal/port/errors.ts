@@ -22,12 +22,12 @@ export const stacklessError = (message: string, cause?: Error): Error => {
  */
 export const givenUp: Error = stacklessError("the call was abandoned before Redis could run it")
 
-const causesOfFullStores = new WeakSet<object>()
-
-/** Marks the cause of a refusal by a store that is full. Its `reason` is that of other transient refusals. */
-export const outOfMemory = (cause: Error): Error => {
-  causesOfFullStores.add(cause)
-  return cause
+/** The cause of a refusal by a store that is full. Its `reason` is that of other transient refusals. */
+export class OutOfMemory extends Error {
+  constructor({ cause, message }: Error) {
+    super(message, cause === undefined ? {} : { cause })
+    this.stack = `Error: ${message}`
+  }
 }
 
 /**
@@ -35,7 +35,7 @@ export const outOfMemory = (cause: Error): Error => {
  * other failure it takes no writes at all, as a former primary does, and the next attempt may reach one that does.
  */
 export const refusesData = ({ cause, reason }: BackendError): boolean =>
-  reason === "Refused" || (cause instanceof Error && causesOfFullStores.has(cause))
+  reason === "Refused" || cause instanceof OutOfMemory
 
 export const notAcquired = (
   key: string,

@@ -1,7 +1,7 @@
 /** Classifies the errors of connections, commands and replies, and explains them without revealing secrets. */
 import * as Duration from "effect/Duration"
 import { BackendError } from "../../../DlockError.js"
-import { givenUp as givenUpCause, outOfMemory, stacklessError } from "../../port/errors.js"
+import { givenUp as givenUpCause, OutOfMemory, stacklessError } from "../../port/errors.js"
 import type { Client } from "../driver/driver.js"
 import { addressOf } from "../driver/driver.js"
 
@@ -189,7 +189,7 @@ export const classify = (error: unknown, locate = (message: string): string => m
     return { reason: "Unreachable", outcome: "Unknown", cause }
   }
   if (transientCodes.has(code) || transientMessages.test(serverWordsOf(message))) {
-    return { reason: "RefusedForNow", outcome: "NotApplied", cause: code === "OOM" ? outOfMemory(cause) : cause }
+    return { reason: "RefusedForNow", outcome: "NotApplied", cause: code === "OOM" ? new OutOfMemory(cause) : cause }
   }
   const line = scriptLineOf(error)
   if (line !== undefined && locate(`user_script:${line}`) === placeOfTime) {
