@@ -87,17 +87,6 @@ describe("the limit on log lines", () => {
       )
       assert.lengthOf(lines, 20)
     }))
-
-  it.effect("The log has neither the URL nor the key in an id of `HttpFanout`", () =>
-    Effect.gen(function*() {
-      const ids = ["http-client/2 GET https://hunter2.test/bot-hunter2", `http-server/3/key GET "hunter2"`]
-      const lines = yield* linesOf(exceedMaxRun(ids))
-      assert.deepStrictEqual(lines.map((line) => /"(.*?)"/.exec(line)?.[1]), [
-        "http-client/2 GET …",
-        "http-server/3/key GET …"
-      ])
-      assert.notInclude(lines.join(), "hunter2")
-    }))
 })
 
 it.effect("The gauge of the oldest shared job moves on as jobs end, and returns to 0", () =>

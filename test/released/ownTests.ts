@@ -33,6 +33,16 @@ fs.appendFileSync(path.join(checkout, onCall), fs.readFileSync(path.join(root, o
 // The copy has no `.tools`, and 4.7 would install a missing Redis into the system.
 process.env["REDIS_SERVER"] = ensureRedisServer()
 
+/** Patterns for the titles of the release's tests that no longer apply. Each has a successor among today's tests. */
+const outdated = [
+  // It passes imitations of such ids to `fanout`. `HttpFanout` now says itself how the log names its requests.
+  "The log has neither the URL nor the key in an id of `HttpFanout`"
+]
+const unlessOutdated = `^(?!.*(?:${outdated.join("|")}))`
+const given = process.argv.slice(2)
+// Vitest refuses a second pattern.
+const titles = given.some((arg) => /^(-t|--testNamePattern)\b/.test(arg)) ? [] : ["-t", unlessOutdated]
+
 const publicApi = ["test/dlock/", "test/fanout/", "test/http/", "test/promise/", "isolated"]
 const editions = {
   4: ["node_modules/vitest/vitest.mjs", "run"],
@@ -40,6 +50,6 @@ const editions = {
 }
 for (const [major, vitest] of Object.entries(editions)) {
   console.log(`The tests of ${release}, on Effect ${major}`)
-  const args = [...vitest, ...publicApi, ...process.argv.slice(2)]
+  const args = [...vitest, ...publicApi, ...titles, ...given]
   if (spawnSync(process.execPath, args, { cwd: checkout, stdio: "inherit" }).status !== 0) process.exitCode = 1
 }

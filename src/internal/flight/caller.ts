@@ -33,6 +33,8 @@ export interface CallerTerms extends Freshness {
   readonly maxRunMillis: number
   /** Whether to run the job for this process alone if the store is down. Otherwise the call waits for the store. */
   readonly runsAlone: boolean
+  /** What the log shows instead of an id that can contain a secret. */
+  readonly logName?: string | undefined
 }
 
 export interface JobHooks {

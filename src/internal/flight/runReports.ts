@@ -6,6 +6,7 @@ import type { BackendError } from "../../DlockError.js"
 import { logWarning, quoted } from "../diagnostics/log.js"
 import type { LogLimit } from "../diagnostics/logLimit.js"
 import { countRunningJob, metrics } from "../diagnostics/telemetry.js"
+import type { CallerTerms } from "./caller.js"
 import { isSuccess, read } from "./payload.js"
 
 type Reason = keyof ReturnType<typeof metrics>["dropped"]
@@ -25,8 +26,8 @@ export class RunReport {
   /** Unix time. A job with `maxRun` cannot hang, so it has none. */
   private readonly startSeconds: number | undefined
 
-  constructor(private readonly reporter: Reporter, private readonly id: string, maxRunMillis: number) {
-    if (maxRunMillis !== Infinity) return
+  constructor(private readonly reporter: Reporter, private readonly id: string, private readonly terms: CallerTerms) {
+    if (terms.maxRunMillis !== Infinity) return
     this.startSeconds = Math.floor(Edition.wallMillis(reporter.clock) / 1000)
     countRunningJob(this.startSeconds, 1)
   }
@@ -45,7 +46,7 @@ export class RunReport {
   onNotStored(error: BackendError): void {
     if (!this.drop("NotStored")) return
     // The words of Redis can name the key.
-    const details = isOfHttp(this.id) ? undefined : error
+    const details = this.terms.logName === undefined ? error : undefined
     this.warn(
       "NotStored",
       `has ended, but Redis may not have stored its result (${error.reason}). It may run again`,
@@ -76,23 +77,20 @@ export class RunReport {
     return true
   }
 
+  private line(what: string): string {
+    return `The shared job ${quoted([this.terms.logName ?? this.id])} ${what}`
+  }
+
   private warn(reason: Reason, what: string, error?: BackendError): void {
     const { id, reporter } = this
-    if (reporter.logLimit.admits(reason, id)) reporter.fork(logWarning(`The shared job ${nameOf(id)} ${what}`, error))
+    if (reporter.logLimit.admits(reason, id)) reporter.fork(logWarning(this.line(what), error))
   }
 
   /** The payload also tells of a result that could not be encoded. */
   private warnOfFailure(payload: string): void {
     const { id, reporter } = this
     if (!reporter.logLimit.admits("Failed", id)) return
-    const message = `The shared job ${nameOf(id)} failed after its callers in this process had left`
+    const message = this.line("failed after its callers in this process had left")
     reporter.fork(Effect.catchCause(Effect.asVoid(read(id, payload, undefined)), (cause) => logWarning(message, cause)))
   }
 }
-
-const httpPrefix = /^http-(?:client|server)\/\d+(?:\/key)? (?:[A-Z]+ )?/
-
-const isOfHttp = (id: string): boolean => httpPrefix.test(id)
-
-/** An id of `HttpFanout` contains a URL, any part of which can be a secret. */
-const nameOf = (id: string): string => quoted([isOfHttp(id) ? `${httpPrefix.exec(id)?.[0]}…` : id])

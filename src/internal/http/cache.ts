@@ -27,6 +27,8 @@ export interface CacheSettings {
 /** A request that can share its response. */
 export interface ShareableRequest {
   readonly id: string
+  /** What the log shows instead of the id. */
+  readonly logName: string
   /** The flight id under which the generation of its url is cached. */
   readonly generationId: Effect.Effect<string>
   readonly headers: Readonly<Record<string, string>>
@@ -114,8 +116,9 @@ export const share = <R>(
   request: ShareableRequest,
   job: Effect.Effect<Outcome.HttpOutcome, never, R>
 ): Effect.Effect<Outcome.HttpOutcome, Outcome.HttpOutcome | SharingError, R> => {
-  const { fanout, keepMillis } = settings
-  const { headers, id } = request
+  const { keepMillis } = settings
+  const { headers, id, logName } = request
+  const fanout = { logName, ...settings.fanout }
   if (keepMillis === 0) return dlock.fanout(id, Effect.flatMap(job, Outcome.toExit), fanout)
   const generationKeep = Duration.millis(Math.min(generationMillis(keepMillis), Duration.toMillis("365 days")))
   return Effect.gen(function*() {

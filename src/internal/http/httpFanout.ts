@@ -148,13 +148,14 @@ export const client =
               ? Client.executeUnsafe(alone, Cache.invalidate(dlock, settings, generationId))
               : alone
           }
+          const logName = Request.logNameOf(namespace, facts)
           const sent = { method: request.method, headers: facts.headers }
           return joinFlight<
             HttpClientResponse.HttpClientResponse,
             HttpClientError.HttpClientError,
             R,
             HttpClientRequest.HttpClientRequest
-          >(dlock, settings, { id: shared.value.id, generationId, headers: facts.headers, isOrigin: false }, {
+          >(dlock, settings, { id: shared.value.id, logName, generationId, headers: facts.headers, isOrigin: false }, {
             produce: Client.produce(Edition.sendOutside(scope, send, request), sent, shared.value, settings.limits),
             replay: (outcome) => Client.replay(request, sent, outcome),
             alone,
@@ -202,10 +203,11 @@ const handle = <E, R>(
       hasReachedApp = true
       return app
     })
+    const logName = Request.logNameOf(namespace, facts)
     const result = yield* joinFlight<Server.HandlerResult, E, R | ServerRequest, ServerRequest>(
       yield* Tag,
       settings,
-      { id: shared.value.id, generationId, headers: request.headers, isOrigin: true },
+      { id: shared.value.id, logName, generationId, headers: request.headers, isOrigin: true },
       {
         produce: Server.produce(handler, request, shared.value, settings.limits),
         replay: (outcome) => Server.replay(request, outcome),

@@ -159,6 +159,10 @@ export const generationIdOf = (namespace: Namespace, { key, url = "" }: RequestF
     (hash) => `${namespace}/mark ${hash}`
   )
 
+/** The beginning of a request's id. Any part of the url or the key that follows it can be a secret. */
+export const logNameOf = (namespace: Namespace, { key, method }: RequestFacts): string =>
+  `${namespace}${key === undefined ? "" : "/key"} ${method} …`
+
 /** The id of a request that can share its response. `None` for all others. */
 export const share = (
   namespace: Namespace,

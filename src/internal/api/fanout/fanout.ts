@@ -13,7 +13,7 @@ import { logWarning } from "../../diagnostics/log.js"
 import { metrics } from "../../diagnostics/telemetry.js"
 import { awaitOutcome, leaveFlight } from "../../flight/awaitOutcome.js"
 import { CacheReads } from "../../flight/cacheReads.js"
-import type { Caller, JobHooks } from "../../flight/caller.js"
+import type { Caller, CallerTerms, JobHooks } from "../../flight/caller.js"
 import type { Delivery, FlightEnd } from "../../flight/flight.js"
 import type { Flights } from "../../flight/flightEngine.js"
 import type * as Payload from "../../flight/payload.js"
@@ -37,6 +37,9 @@ export interface Defaults {
   readonly maxPayloadBytes: number
 }
 
+/** Only `HttpFanout` passes a `logName`. */
+type InternalOptions = Options.FanoutOptions & Pick<CallerTerms, "logName">
+
 /**
  * Called when work begins that can outlive the call: its job, or a revalidation. Returns what to call at the end of
  * that work. With this, `DlockPromise` knows what to wait for when it closes.
@@ -52,11 +55,11 @@ export const make = (
 ): Pick<Dlock.Service, "fanout" | "push"> => {
   const cache = new CacheReads(flights)
 
-  const termsOf = (options: Options.FanoutOptions | undefined): FanoutTerms => {
+  const termsOf = (options: InternalOptions | undefined): FanoutTerms => {
     const decoded = Options.decodeFanout(options, defaults)
     // R39 (outcome retention): a follower that missed the message can take that long to fetch the outcome.
     const retentionMillis = Math.max(defaults.retentionMillis, decoded.ttlMillis + defaults.commandTimeoutMillis)
-    return Object.assign(decoded, { retentionMillis })
+    return Object.assign(decoded, { retentionMillis, logName: options?.logName })
   }
   const defaultTerms = termsOf(undefined)
 
