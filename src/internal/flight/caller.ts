@@ -1,6 +1,7 @@
 /** A call that waits for the outcome of a flight, as the engine sees it. */
 import * as Edition from "#edition"
 import * as Deferred from "effect/Deferred"
+import type * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import type { BackendError } from "../../DlockError.js"
 import type { Freshness } from "../port/flightStore.js"
@@ -44,6 +45,8 @@ export interface JobHooks {
   readonly onResult: (result: JobResult) => void
   /** Calls back when the job has ended or was abandoned, before its flight goes on. */
   readonly addObserver: (observer: () => void) => void
+  /** Waits until the job has ended or was abandoned, and its flight has the result. */
+  readonly awaitEnd: () => Effect.Effect<void>
 }
 
 /** Whether a call of `push` leads, and so completes the outcome itself. */

@@ -38,7 +38,8 @@ export class Job {
     adopt(this.caller.startJob({
       onStart: adopt,
       onResult: (result) => void (this.isAbandoned || (this.result = result)),
-      addObserver: (observer) => void this.observers.push(observer)
+      addObserver: (observer) => void this.observers.push(observer),
+      awaitEnd: () => this.ended
     }))
   }
 

@@ -40,6 +40,10 @@ export const push = <A, E, R>(
       const produced = Deferred.makeUnsafe<JobResult>()
       const role: Role = { is: undefined, assigned: Deferred.makeUnsafe() }
       const job = Effect.suspend(() => role.is === "follows" ? Effect.succeed(abandoned) : Deferred.await(produced))
+      let jobEnded: Effect.Effect<void> = Effect.void
+      // The layer may close next, and would stop a job that has not passed on its result yet. This waits neither for
+      // the store, which may be down, nor for the callback, which may need a lock that the scope holds.
+      const endJob = Effect.flatMap(Deferred.succeed(produced, abandoned), () => jobEnded)
       const caller: Caller = {
         id,
         // A push has nothing to run alone, so it always waits for the store.
@@ -47,7 +51,10 @@ export const push = <A, E, R>(
         arrivedAt: flights.now(),
         number: ++flights.calls,
         rejected: [],
-        startJob: (hooks) => start(runJob(hooks, (restore) => restore(job))),
+        startJob: (hooks) => {
+          jobEnded = hooks.awaitEnd()
+          return start(runJob(hooks, (restore) => restore(job)))
+        },
         role
       }
       const joined = awaitOutcome(flights, caller)
@@ -71,10 +78,7 @@ export const push = <A, E, R>(
           Effect.onInterrupt(() => Effect.andThen(Fiber.interrupt(waiting), Deferred.succeed(produced, abandoned))),
           Effect.flatMap((is) =>
             is === "leads"
-              ? Effect.as(
-                Scope.addFinalizer(scope, Deferred.succeed(produced, abandoned)),
-                completion<A, E>(flights, request, produced)
-              )
+              ? Effect.as(Scope.addFinalizer(scope, endJob), completion<A, E>(flights, request, produced))
               : Effect.fail(alreadyRunning(id, flights.now() - caller.arrivedAt))
           )
         )
