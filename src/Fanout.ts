@@ -244,8 +244,8 @@ type Sharable<A, E> = [A] extends [Json<A>] ? [E] extends [JsonError<E>] ? unkno
  * Properties that are not enumerable, such as the request id in the answer of an API client, are left out too, and so
  * is Node's inspect symbol. No caller gets them, not even the one whose job ran.
  *
- * A defect arrives with its name, message and causes, and without the stack of the other process. Undefined and falsy
- * failures arrive unchanged.
+ * A defect arrives with its name, message and causes, and has the job's stack frames only in the process that ran it.
+ * Undefined and falsy failures arrive unchanged.
  *
  * Errors of other libraries are often not JSON by their type. Map them first (`Effect.mapError`), turn them into
  * defects (`Effect.orDie`), or pass a schema. The errors of this library are schemas. A timeout around `fanout`

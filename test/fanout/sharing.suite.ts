@@ -263,7 +263,7 @@ export const sharing = (world: World) => {
         }))
     }
 
-    test("G42: A defect arrives as a defect with its name and message, and without the stack of another process", () =>
+    test("G42: A defect arrives as a defect with its name and message, and with its frames only where the job ran", () =>
       Effect.gen(function*() {
         const [a, b] = yield* two
         const id = yield* newKey
@@ -281,7 +281,7 @@ export const sharing = (world: World) => {
           const defect = Cause.squash(exit.cause) as Error
           assert.strictEqual(defect.name, "RangeError")
           assert.strictEqual(defect.message, "out of seats")
-          assert.notInclude(String(defect.stack), "secret.ts")
+          assert.strictEqual(String(defect.stack).includes("secret.ts"), fiber === first)
         }
       }))
 

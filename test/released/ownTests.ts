@@ -35,6 +35,8 @@ process.env["REDIS_SERVER"] = ensureRedisServer()
 
 /** Patterns for the titles of the release's tests that no longer apply. Each has a successor among today's tests. */
 const outdated = [
+  // It forbids the job's frames in the process that ran the job too. See "To 4.8" in docs/upgrading.md.
+  "G42: A defect arrives as a defect with its name and message, and without the stack of another process",
   // It passes imitations of such ids to `fanout`. `HttpFanout` now says itself how the log names its requests.
   "The log has neither the URL nor the key in an id of `HttpFanout`"
 ]

@@ -25,7 +25,7 @@ export const messageOf = (thrown: unknown): string => {
 }
 
 /** Reads a property of anything. A getter or a proxy can throw. */
-export const read = (error: object, name: string): unknown => {
+export const read = (error: object, name: PropertyKey): unknown => {
   try {
     return Reflect.get(error, name)
   } catch {
@@ -43,6 +43,20 @@ export const codeOf = (error: object): { readonly code?: unknown } => {
   return typeof code === "string" || Number.isFinite(code) ? { code } : {}
 }
 
+export const nameOf = (error: object): string => readText(error, "name") ?? readText(error, "_tag") ?? "Error"
+
+const framePattern = /^ {4}at .*(?::\d+|<anonymous>|\(native|\(index \d+)\)?$/
+
+/**
+ * The frames of an error, each after a line break. The rest of its `stack` is the message that it was created with,
+ * which the program may have scrubbed since.
+ */
+export const framesOf = (error: object): string => {
+  const linesOf = (name: string) => readText(error, name)?.split("\n") ?? []
+  const message = new Set(linesOf("message"))
+  return ["", ...linesOf("stack").filter((line) => framePattern.test(line) && !message.has(line))].join("\n")
+}
+
 const headlineLengthMax = 500
 
 /** The tag or name of a failure, and its message. */
@@ -56,7 +70,7 @@ export const headlineOf = (error: unknown): string => {
 
 /** The name, message, code and stack of an error, and the same of its causes. */
 const summaryOf = (error: object, cause: unknown): Error => {
-  const name = readText(error, "name") ?? readText(error, "_tag") ?? "Error"
+  const name = nameOf(error)
   const message = readText(error, "message") ?? ""
   const stack = readText(error, "stack") ?? `${name}: ${message}`
   const code = codeOf(error)
@@ -69,7 +83,7 @@ const summaryOf = (error: object, cause: unknown): Error => {
 }
 
 /** Also ends a cycle of causes. */
-const causesMax = 8
+export const causesMax = 8
 
 /** Returns what may be shown of anything that was thrown. */
 export const redact = (thrown: unknown, causes = causesMax): unknown => {

@@ -47,11 +47,18 @@ export const fanoutError = (reason: Reason, message: string): string => JSON.str
 export const interrupted: string = fanoutError("Interrupted", "it was interrupted")
 
 export const schemaAdvice = "Pass the option `schema`. Or make the job return JSON."
+const encodingAdvice = "The schema must encode it."
+const malformed = "the stored result is malformed"
+
+/** Whether an error can quote the complaint of a schema, which on Effect 3 shows the whole value. */
+export const mayQuoteSchema = ({ cause, reason }: FanoutError): boolean =>
+  (reason === "Encode" || reason === "Decode") &&
+  ![schemaAdvice, encodingAdvice, malformed].some((ownWords) => messageOf(cause).endsWith(ownWords))
 
 const toPayload = (kind: "success" | "failure" | "defect", value: unknown, schemas: Schemas | undefined): string => {
   const flaw = whyNotJson(value)
   if (flaw !== undefined) {
-    const advice = schemas ? "The schema must encode it." : schemaAdvice
+    const advice = schemas ? encodingAdvice : schemaAdvice
     return fanoutError("Encode", `${flaw}. ${advice}`)
   }
   return value === undefined ? JSON.stringify([kind]) : `["${kind}",${JSON.stringify(value)}]`
@@ -125,7 +132,7 @@ export const read = (
   // Nearly every cache hit is such a success, which is not worth a pass through the schema of the envelope.
   if (!schemas && Array.isArray(json) && json.length === 2 && json[0] === "success") return Effect.succeed(json[1])
   const envelope = readEnvelope()(json)
-  if (Result.isFailure(envelope)) return failed("Decode", "the stored result is malformed")
+  if (Result.isFailure(envelope)) return failed("Decode", malformed)
   const [kind, value, fanoutMessage] = envelope.success
   const decode = (schema: Edition.AnyCodec | undefined): Effect.Effect<unknown, FanoutError> =>
     schema === undefined ? Effect.succeed(value) : Schema.decodeUnknownEffect(Edition.jsonCodec(schema))(value).pipe(

@@ -7,6 +7,8 @@ import { logWarning, quoted } from "../diagnostics/log.js"
 import type { LogLimit } from "../diagnostics/logLimit.js"
 import { countRunningJob, metrics } from "../diagnostics/telemetry.js"
 import type { CallerTerms } from "./caller.js"
+import type { JobExit, JobResult } from "./flightMachine.js"
+import { causeForLog, droppedDefects } from "./ownCause.js"
 import { isSuccess, read } from "./payload.js"
 
 type Reason = keyof ReturnType<typeof metrics>["dropped"]
@@ -58,16 +60,13 @@ export class RunReport {
    * What a job throws after it was told to stop is usually a cancellation under another name. One that has nobody here
    * runs for callers in other processes, and they get its failure.
    */
-  onEnd(
-    result: { readonly payload: string; readonly keepMillis: number },
-    wasStopped: boolean,
-    audience: Audience
-  ): void {
+  onEnd(result: JobResult, wasStopped: boolean, audience: Audience): void {
     if (this.startSeconds !== undefined) countRunningJob(this.startSeconds, -1)
     if (result.keepMillis > 0) return
     if (wasStopped) return void this.drop("Cancelled")
-    if (audience === "Callers" || audience === "Nobody" || isSuccess(result.payload)) return
-    if (this.drop("Failed") && audience === "Linger") this.warnOfFailure(result.payload)
+    if (audience === "Callers" || audience === "Nobody") return this.warnOfDroppedDefects(result)
+    if (isSuccess(result.payload)) return
+    if (this.drop("Failed") && audience === "Linger") this.warnOfFailure(result)
   }
 
   private drop(reason: Reason): boolean {
@@ -81,16 +80,22 @@ export class RunReport {
     return `The shared job ${quoted([this.terms.logName ?? this.id])} ${what}`
   }
 
-  private warn(reason: Reason, what: string, error?: BackendError): void {
+  private warn(subject: Reason | "Defect", what: string, error?: unknown): void {
     const { id, reporter } = this
-    if (reporter.logLimit.admits(reason, id)) reporter.fork(logWarning(this.line(what), error))
+    if (reporter.logLimit.admits(subject, id)) reporter.fork(logWarning(this.line(what), error))
+  }
+
+  private warnOfDroppedDefects({ cause }: JobExit): void {
+    const defects = cause && droppedDefects(cause)
+    if (defects !== undefined) this.warn("Defect", "also had a defect that its callers do not get", defects)
   }
 
   /** The payload also tells of a result that could not be encoded. */
-  private warnOfFailure(payload: string): void {
+  private warnOfFailure({ cause, payload }: JobExit): void {
     const { id, reporter } = this
     if (!reporter.logLimit.admits("Failed", id)) return
     const message = this.line("failed after its callers in this process had left")
-    reporter.fork(Effect.catchCause(Effect.asVoid(read(id, payload, undefined)), (cause) => logWarning(message, cause)))
+    const decoded = Effect.asVoid(read(id, payload, undefined))
+    reporter.fork(Effect.catchCause(decoded, (copy) => logWarning(message, causeForLog(cause, copy))))
   }
 }

@@ -11,7 +11,7 @@ import { codeOf, messageOf, read, readText } from "../diagnostics/foreignErrors.
 import { truncateJson } from "./truncateJson.js"
 
 /** `instanceof` misses errors from another realm, such as Node's own errors inside Jest. */
-const isError = (thrown: unknown): thrown is Error => thrown instanceof Error || isNativeError(thrown)
+export const isError = (thrown: unknown): thrown is Error => thrown instanceof Error || isNativeError(thrown)
 
 const isPrimitive = (value: unknown): boolean =>
   typeof value === "string" || typeof value === "boolean" || value === null || Number.isFinite(value)
@@ -87,11 +87,18 @@ const encodeAcquisitionError = (error: Error): object | undefined =>
     ? Result.getOrElse(Result.try(() => Schema.encodeSync(AcquisitionError)(error)), () => undefined)
     : undefined
 
+/** The hidden field in which a flattened exception keeps the original. JSON leaves it out. */
+const original = Symbol.for("effect-dlock/original")
+
+/** The exception behind a failure that `flattenException` has made. Any other error is its own original. */
+export const originalOf = (error: unknown): unknown => read(Object(error), original) ?? error
+
 /** Turns the exception of a promise job into a failure, which keeps its primitive fields and those of its causes. */
 export const flattenException = (thrown: unknown): unknown => {
   if (!isError(thrown) || encodeAcquisitionError(thrown) !== undefined) return thrown
   const json = flattenChain(promiseLink, thrown)
-  return Predicate.hasProperty(json, "cause") ? { ...json, cause: truncateCause(json.cause) } : json
+  const flat = Predicate.hasProperty(json, "cause") ? { ...json, cause: truncateCause(json.cause) } : json
+  return Object.defineProperty(flat, original, { value: thrown })
 }
 
 /** A failure without a schema keeps all its own fields, because its type promises them. */

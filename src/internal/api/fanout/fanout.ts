@@ -16,6 +16,7 @@ import { CacheReads } from "../../flight/cacheReads.js"
 import type { Caller, CallerTerms, JobHooks } from "../../flight/caller.js"
 import type { Delivery, FlightEnd } from "../../flight/flight.js"
 import type { Flights } from "../../flight/flightEngine.js"
+import { causeForLog } from "../../flight/ownCause.js"
 import type * as Payload from "../../flight/payload.js"
 import * as Key from "../../port/key.js"
 import { withErrorsNamed } from "../errorNames.js"
@@ -209,6 +210,7 @@ const reportRevalidation = (flights: Flights, request: FanoutRequest, end: Fligh
   return Effect.catchCause(Effect.asVoid(revalidated), (cause) => {
     metrics().revalidationFailures(1)
     if (!flights.logLimit.admits("Revalidation", request.id)) return Effect.void
-    return logWarning(`The refresh of ${JSON.stringify(request.id)} failed, so its stale result stays`, cause)
+    const shown = end._tag === "Failed" ? cause : causeForLog(end.outcome.cause, cause)
+    return logWarning(`The refresh of ${JSON.stringify(request.id)} failed, so its stale result stays`, shown)
   })
 }

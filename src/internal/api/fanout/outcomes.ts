@@ -9,7 +9,8 @@ import type { Caller, CallerTerms, JobHooks } from "../../flight/caller.js"
 import type { Delivery } from "../../flight/flight.js"
 import type { Flights } from "../../flight/flightEngine.js"
 import { onShallowStack } from "../../flight/flightEngine.js"
-import type { JobResult } from "../../flight/flightMachine.js"
+import type { JobExit, JobResult } from "../../flight/flightMachine.js"
+import { restoreFrames } from "../../flight/ownCause.js"
 import * as Payload from "../../flight/payload.js"
 import { showFrames } from "../callSite.js"
 import * as Options from "../options.js"
@@ -45,6 +46,7 @@ export const encodeResult = (request: FanoutRequest, exit: Exit.Exit<unknown, un
     (payload) =>
       Effect.map(keepMillisOf(request, exit, payload), (keepMillis) => ({
         payload,
+        cause: Exit.isFailure(exit) ? exit.cause : undefined,
         keepMillis,
         staleMillis: Exit.isSuccess(exit) ? staleMillis : 0,
         endsCache: terms.keepMillis > 0 && Payload.isSuccess(payload)
@@ -74,8 +76,7 @@ const keepMillisOf = (
 }
 
 /** An outcome with its decoded value. All callers with the same schemas share that value. */
-interface Outcome {
-  readonly payload: string
+interface Outcome extends JobExit {
   decoded?: { readonly schemas: Payload.Schemas | undefined; readonly exit: Exit.Exit<unknown, unknown> }
 }
 
@@ -123,7 +124,9 @@ export const decode = ({ id, schemas }: FanoutRequest, outcome: Outcome): Effect
   }
   const remember = (exit: Exit.Exit<unknown, unknown>) => {
     outcome.decoded = { schemas, exit }
-    if (Exit.isFailure(exit)) showFrames(exit.cause, "", true)
+    if (Exit.isSuccess(exit)) return exit
+    if (outcome.cause !== undefined) restoreFrames(Cause.squash(outcome.cause), Cause.squash(exit.cause))
+    showFrames(exit.cause, "", true)
     return exit
   }
   const read = Payload.read(id, outcome.payload, schemas)

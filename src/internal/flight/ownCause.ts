@@ -1,0 +1,74 @@
+/**
+ * What the process that ran a job shows of the job's own cause. The copy in the payload is no substitute: it has no
+ * frames and only one error, and on Effect 3 it has objects as text, which `redact` cannot take apart.
+ */
+import * as Edition from "#edition"
+import * as Cause from "effect/Cause"
+import { FanoutError } from "../../DlockError.js"
+import { causesMax, codeOf, framesOf, nameOf, read, readText } from "../diagnostics/foreignErrors.js"
+import { isDlockError } from "../diagnostics/ownErrors.js"
+import { mayQuoteSchema } from "./payload.js"
+import { isError, originalOf } from "./storedErrors.js"
+
+const leftOut = "(the text is left out, because it can show values)"
+
+/**
+ * The message of an error, unless Effect has made it from values, as Effect 3 does for a `ParseError`, and by default
+ * for a `Schema.TaggedError`. Their classes would not tell, because an inner `fanout` fails with a copy.
+ */
+const messageWithoutValues = (error: object): string => {
+  if (error instanceof FanoutError && mayQuoteSchema(error)) {
+    return new FanoutError({ id: error.id, reason: error.reason, cause: leftOut }).message
+  }
+  const message = readText(error, "message") ?? ""
+  const isParseError = nameOf(error).endsWith("ParseError") &&
+    (read(error, "issue") !== undefined || /└─|, actual /.test(message))
+  return isParseError || /^\{ .* \}$/s.test(message) ? leftOut : message
+}
+
+/** The name, message, code and frames of an error, and the same of its causes. */
+const withoutValues = (thrown: unknown, causes = causesMax): unknown => {
+  const error = originalOf(thrown)
+  // On Effect 3, this is how an inner `fanout` passes on an object.
+  if (typeof error === "string" && /^\[?\{.*\}\]?$/s.test(error)) return leftOut
+  if (typeof error !== "object" || error === null) return error
+  const [name, message] = [nameOf(error), messageWithoutValues(error)]
+  if (isDlockError(error) && message === error.message) return error
+  const cause = causes === 0 || isDlockError(error) ? undefined : withoutValues(read(error, "cause"), causes - 1)
+  return { name, message, ...codeOf(error), stack: `${name}: ${message}${framesOf(error)}`, cause }
+}
+
+/**
+ * What to log of a failure that no caller gets. Unless the job has failed in this process, there is only the `copy`,
+ * of which only a `FanoutError` is shown.
+ */
+export const causeForLog = (own: Cause.Cause<unknown> | undefined, copy: Cause.Cause<unknown>): Cause.Cause<unknown> =>
+  own !== undefined && Edition.errorsIn(own).length > 0
+    ? Edition.mapErrors(own, (error) => withoutValues(error))
+    : Edition.mapErrors(
+      copy,
+      (error) => error instanceof FanoutError ? withoutValues(error) : "the job failed in another process"
+    )
+
+/** What to log of the defects beside the one error that callers get, if there are any. */
+export const droppedDefects = (own: Cause.Cause<unknown>): Cause.Cause<unknown> | undefined => {
+  const shared = Cause.squash(own)
+  // Further typed failures are normal in concurrent work, so they all count as the shared error.
+  const defects = Edition.errorsIn(Cause.map(own, () => shared)).filter((error) => !Object.is(error, shared))
+  if (defects.length === 0) return undefined
+  return defects.map((defect) => Cause.die(withoutValues(defect))).reduce((all, next) => Cause.combine(all, next))
+}
+
+/**
+ * Gives the copy of an error the frames of the original, and likewise its causes. A plain object stays as it is,
+ * because even a hidden `stack` would change its equality on Effect 4.
+ */
+export const restoreFrames = (original: unknown, copy: unknown, causes = causesMax): void => {
+  if (!isError(original) || !isError(copy) || isDlockError(copy)) return
+  // An enumerable `stack` is a field of the schema.
+  if (!Object.keys(copy).includes("stack")) {
+    const value = `${nameOf(copy)}: ${readText(copy, "message") ?? ""}${framesOf(original)}`
+    Reflect.defineProperty(copy, "stack", { value, writable: true, configurable: true })
+  }
+  if (causes > 0) restoreFrames(read(original, "cause"), read(copy, "cause"), causes - 1)
+}
