@@ -13,6 +13,8 @@ export class Orders extends Context.Service<Orders, {
 /** Call this for every delivery, in any process. */
 export const onPayment = (event: PaymentEvent) =>
   Effect.flatMap(Orders, ({ markPaid }) => markPaid(event.order)).pipe(
+    // The sender may have hung up, and the library's own log names only 20 ids a minute.
+    Effect.tapCause((cause) => Effect.logError(`event ${event.id} failed`, cause)),
     Dlock.fanout(`payment-event:${event.id}`, {
       keep: "3 days", // longer than the sender retries an event
       linger: "1 minute", // the handler continues if the sender disconnects

@@ -172,6 +172,14 @@ describe("shared jobs", () => {
       }))
   }
 
+  inMemory("webhook: the log names every event that fails", (log) =>
+    gen(function*() {
+      for (let id = 0; id < 30; id++) {
+        yield* Effect.exit(provideService(onPayment({ id: `${id}`, order: "7" }), Orders, { markPaid: () => broken }))
+        assert.include(log(), `event ${id} failed`)
+      }
+    }))
+
   onRedis("oauthToken: a save that throws is repeated, so the new refresh token is not lost", () =>
     gen(function*() {
       let saves = 0
