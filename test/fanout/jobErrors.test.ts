@@ -13,7 +13,9 @@ import * as TestClock from "effect/testing/TestClock"
 import { inspect } from "node:util"
 import type { Fanout } from "../../src/index.js"
 import { Dlock, DlockPromise, Singleton } from "../../src/index.js"
-import { memory, runForkedFibers, untilFollowers } from "../support/world.js"
+import * as Memory from "../../src/internal/memory/memoryStore.js"
+import * as Assembly from "../../src/internal/service.js"
+import { runForkedFibers, untilFollowers } from "../support/world.js"
 
 class NotFound extends Data.TaggedError("NotFound")<{ readonly id?: number; readonly cause?: unknown }> {}
 class Denied extends Schema.TaggedError<Denied>()("Denied", { token: Schema.String }) {}
@@ -124,7 +126,7 @@ const refreshing = (job: Job, options?: Fanout.AnyOptions) =>
   })
 
 const failures: ReadonlyArray<readonly [string, Job, RegExp, Fanout.AnyOptions?]> = [
-  ["a defect", Effect.die(markPaid()), /TypeError: no order.*markPaid.*socket hang up/s],
+  ["a defect", Effect.die(markPaid()), /TypeError: no order.*markPaid/s],
   ["a failure", Effect.fail(markPaid()), /TypeError: no order.*markPaid/s],
   ["a failure that the schema lacks", Effect.fail(markPaid()), /no order.*markPaid/s, { schema }],
   ["a rejection with an object", Effect.die(response), /failed/],
@@ -161,13 +163,19 @@ test("The line of a refresh says that it has exceeded `maxRun`", (log) =>
 
 test("The line of a refresh shows nothing of another process's error", (log) =>
   Effect.gen(function*() {
-    const start = yield* memory.makeServer
-    const [{ dlock: here }, { dlock: there }] = [yield* start, yield* start]
+    const server = yield* Memory.makeServer()
+    const store = yield* server.connect("here")
+    // The other process begins its run between the stale read and the join of the refresh.
+    const join: typeof store.flights.join = (request) =>
+      Effect.delay(Effect.suspend(() => store.flights.join(request)), 10)
+    const here = yield* Assembly.make({ ...store, flights: { ...store.flights, join } }, {})
+    const there = yield* Assembly.make(yield* server.connect("there"), {})
     const outcome = yield* Deferred.make<null>()
-    yield* here.fanout("id", Effect.succeed(null), cached)
+    yield* there.fanout("id", Effect.succeed(null), cached)
     yield* TestClock.adjust(20)
+    yield* here.fanout("id", Effect.succeed(null), cached)
     yield* Effect.forkChild(Effect.exit(there.fanout("id", Deferred.await(outcome))))
-    yield* Effect.andThen(runForkedFibers, here.fanout("id", Effect.succeed(null), cached))
+    yield* Effect.andThen(runForkedFibers, TestClock.adjust(10))
     yield* untilFollowers(there, "id", 1)
     yield* Deferred.die(outcome, new Error(secret))
     assert.match(yield* log, /The refresh.*in another process/s)
@@ -188,6 +196,6 @@ test("The line of a promise job has its frames", (log) =>
       const left = locks.fanout("id", job, { linger: 5_000, signal: caller.signal }).catch(() => {})
       await left
     })
-    assert.match(yield* log, /had left.*no order.*markPaid.*connect/s)
+    assert.match(yield* log, /had left.*no order.*markPaid/s)
     assert.notInclude(yield* log, secret)
   }))

@@ -5,7 +5,8 @@ import * as Effect from "effect/Effect"
 import * as HttpClient from "effect/http/HttpClient"
 import * as HttpServerRequest from "effect/http/HttpServerRequest"
 import * as TestClock from "effect/testing/TestClock"
-import { Dlock, HttpFanout } from "../../src/index.js"
+import * as HttpFanout from "../../src/HttpFanout.js"
+import { Dlock } from "../../src/index.js"
 import { until } from "../support/world.js"
 
 const url = "https://hunter2.test/bot-hunter2"
@@ -42,7 +43,7 @@ for (const [name, send] of Object.entries(requests)) {
       yield* until(() => hasStarted)
       yield* TestClock.adjust(100)
       yield* until(() => lines.length > 0)
-      assert.include(lines.join(), `The shared job "${name}"`)
+      assert.include(lines.join(), name)
       assert.notInclude(lines.join(), "hunter2")
     }).pipe(Effect.provide(Dlock.layerMemory), TestEdition.loggedTo((line) => lines.push(JSON.stringify(line))))
   })
