@@ -1,6 +1,6 @@
 /** Which servers count as members of a cluster. test/servers has the same questions on real ones. */
 import { assert, describe, it } from "@effect/vitest"
-import { standingOf } from "../../src/internal/redis/cluster/membership.js"
+import { adopt, standingOf } from "../../src/internal/redis/cluster/membership.js"
 import { readTopology } from "../../src/internal/redis/driver/slots.js"
 
 /** Each shard lists its servers as `port:id`, the primary first. */
@@ -10,7 +10,7 @@ const mapOf = (...shards: ReadonlyArray<string>) => {
 }
 
 describe("R69: The standing of a server, by its map", () => {
-  const last = mapOf("1:a 4:d", "2:b 5:e", "3:c 6:f")
+  const last = adopt(mapOf("1:a 4:d", "2:b 5:e", "3:c 6:f"))
 
   it.each([
     ["the same cluster", "Member", mapOf("1:a 4:d", "2:b 5:e", "3:c 6:f")],
@@ -24,12 +24,29 @@ describe("R69: The standing of a server, by its map", () => {
   ])("%s is %s", (_, standing, map) => assert.strictEqual(standingOf(map, last), standing))
 
   it("Half of the addresses are not enough", () => {
-    assert.strictEqual(standingOf(mapOf("1:x"), mapOf("1:a", "2:b")), "Foreign")
+    assert.strictEqual(standingOf(mapOf("1:x"), adopt(mapOf("1:a", "2:b"))), "Foreign")
   })
 
   it("Without a former map or its IDs, every map counts unless it is empty", () => {
-    for (const former of [undefined, mapOf("1", "2")]) {
+    for (const former of [undefined, adopt(mapOf("1", "2"))]) {
       assert.deepStrictEqual([standingOf(mapOf("9:x"), former), standingOf(mapOf(), former)], ["Member", "Empty"])
     }
+  })
+})
+
+describe("R69: The standing of a server with unknown node IDs, by its replication IDs", () => {
+  const last = { ...mapOf("1:a 2:b"), replicationIds: new Map([["host:1", ["ours"]]]) }
+
+  it.each([
+    ["a new replica that has taken over", "Member", mapOf("2:x"), ["new", "ours"]],
+    ["a stranger at the address of the replica", "Foreign", mapOf("2:x"), ["theirs"]],
+    ["a server there that refuses INFO", "Foreign", mapOf("2:x"), undefined],
+    ["a copy of our data at another address", "Foreign", mapOf("9:x"), ["new", "ours"]],
+    ["such a copy whose replica has a known address", "Foreign", mapOf("9:x 2:y"), ["new", "ours"]]
+  ])("%s is %s", (_, standing, map, ids) => assert.strictEqual(standingOf(map, last, ids), standing))
+
+  it("They count for as long as their server is on the map", () => {
+    const standingAfter = (shard: string) => standingOf(mapOf("2:x"), adopt(mapOf(shard), last), ["ours"])
+    assert.deepStrictEqual(["1:a 2:b", "3:c 2:b"].map(standingAfter), ["Member", "Foreign"])
   })
 })

@@ -86,6 +86,8 @@ export const socketReadMillis = 5
 export const clusterRetryMillis = 50
 /** The longest interval between two `CLUSTER SLOTS` queries while a server is down. */
 export const clusterRetryMillisMax = 500
+/** The map of a healthy cluster is reloaded after one to two times this interval (R69, cluster membership). */
+export const reloadMapMillis = 30_000
 /** After this long without a map of the cluster, the configured addresses are asked too (R69, cluster membership). */
 export const askSeedsAfterMillis = 1_000
 /** After this long, any cluster at those addresses counts. It is far longer than a stall or a failover. */

@@ -145,9 +145,9 @@ export const giveSlots = (members: ReadonlyArray<Node>, from: Node, to: Node) =>
   })
 
 /** Adds a new node as a replica of the primary. */
-export const heirOf = (members: ReadonlyArray<Node>, primary: Node) =>
+export const heirOf = (members: ReadonlyArray<Node>, primary: Node, options?: RedisServerOptions) =>
   Effect.gen(function*() {
-    const heir = yield* node()
+    const heir = yield* node(options)
     // A takeover loses unless its epoch is the highest, so the heir must know every member.
     yield* meet([...members, heir])
     yield* replicate(heir, primary)

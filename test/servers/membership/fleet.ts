@@ -1,12 +1,14 @@
 /** Several processes on one cluster, and what must hold for them after the cluster has changed. */
+import * as Edition from "#edition"
 import { assert } from "@effect/vitest"
+import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Schedule from "effect/Schedule"
 import type * as Scope from "effect/Scope"
 import { randomUUID } from "node:crypto"
 import type { Logged, Service } from "../../support/faults.js"
-import { serveLogged, test } from "../../support/faults.js"
+import { serveLogged, test, until } from "../../support/faults.js"
 import { needsRedis7 } from "../../support/needs.js"
 import type { RedisServer } from "../../support/redisServer.js"
 import { ask } from "../topologies.js"
@@ -82,6 +84,30 @@ export const fleetOf = (size: number, members: ReadonlyArray<RedisServer>, ...se
     yield* untilWorking(fleet)
     yield* untilSubscribed(fleet, members)
     return fleet
+  })
+
+/** Processes that reload their maps only when the test says so. `timers` has the delay of each pending reload. */
+export const idleFleetOf = (...args: Parameters<typeof fleetOf>) =>
+  Effect.gen(function*() {
+    const timers = new Map<() => void, number>()
+    const untilFired = (millis: number) =>
+      Edition.callback<void>((resume) => {
+        const fire = () => {
+          timers.delete(fire)
+          resume(Effect.void)
+        }
+        timers.set(fire, millis)
+        return Effect.sync(() => timers.delete(fire))
+      })
+    // The longest other timer is that of a renewal, after 20 seconds.
+    const sleep = (delay: Duration.Duration) =>
+      Duration.toMillis(delay) > 25_000 ? untilFired(Duration.toMillis(delay)) : undefined
+    const clock = Edition.layerTimers({ nanos: process.hrtime.bigint, sleep }, setImmediate)
+    const fleet = yield* Effect.provide(fleetOf(...args), clock)
+    const untilIdle = until(() => timers.size === fleet.length)
+    yield* untilIdle
+    const reload = Effect.andThen(Effect.sync(() => [...timers.keys()].forEach((fire) => fire())), untilIdle)
+    return { fleet, reload, timers }
   })
 
 /** An address in the form that no map has. In front of a proxy, it plays a name that can lead elsewhere later. */

@@ -6,7 +6,7 @@ import * as path from "node:path"
 import { atMost, proxyTo, timed, until } from "../../support/faults.js"
 import * as Clusters from "./clusters.js"
 import type { Fleet } from "./fleet.js"
-import { assertUnited, assertUnused, byName, clusterTest, each, fleetOf, freshStarts, whileBusy } from "./fleet.js"
+import { assertUnited, assertUnused, byName, clusterTest, each, freshStarts, idleFleetOf, whileBusy } from "./fleet.js"
 
 type Members = ReadonlyArray<Clusters.Node>
 
@@ -15,7 +15,8 @@ const afreshMillis = 30_000
 const behindName = Effect.gen(function*() {
   const old = yield* Clusters.cluster(3)
   const name = yield* proxyTo(old[0]!)
-  return { old, name, fleet: yield* fleetOf(3, old, byName(name)) }
+  const { fleet } = yield* idleFleetOf(3, old, byName(name))
+  return { old, name, fleet }
 })
 
 /** Waits until every process has started afresh. None had a reason to miss a map before `from`. */

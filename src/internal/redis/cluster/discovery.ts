@@ -1,8 +1,10 @@
 /** Asks servers for their map of the cluster, and acts on what membership.ts decides (R69, cluster membership). */
 import type * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
+import { constVoid } from "effect/Function"
 import * as Schedule from "effect/Schedule"
 import { BackendError } from "../../../DlockError.js"
+import { defined } from "../../diagnostics/assert.js"
 import * as Limits from "../../engine/limits.js"
 import { stacklessError } from "../../port/errors.js"
 import { sendPlain } from "../connection/call.js"
@@ -10,13 +12,20 @@ import * as Failures from "../connection/failure.js"
 import * as Link from "../connection/link.js"
 import type { Address, Client, ClusterAccess, Connection, Endpoint } from "../driver/driver.js"
 import type { NatMap } from "../driver/natMap.js"
+import * as Servers from "../driver/server.js"
 import type { Topology } from "../driver/slots.js"
 import { readTopology } from "../driver/slots.js"
-import type { Standing } from "./membership.js"
-import { standingOf } from "./membership.js"
+import type { Known, Standing } from "./membership.js"
+import { adopt, standingOf } from "./membership.js"
 
 /** The last map that counted. It belongs to the connection, because several layers can share that. */
-const lastMaps = new WeakMap<ClusterAccess, Topology>()
+const lastMaps = new WeakMap<ClusterAccess, Known>()
+
+/** Keeps the replication IDs of a primary whose socket has counted. */
+export const rememberPrimary = (cluster: ClusterAccess, name: string, { replicationIds }: Servers.Server): void => {
+  const last = defined(lastMaps.get(cluster), "a primary is known from a map")
+  lastMaps.set(cluster, { ...last, replicationIds: new Map(last.replicationIds).set(name, replicationIds) })
+}
 
 const objections = {
   Member: undefined,
@@ -32,11 +41,14 @@ const read = ({ options }: Client, reply: unknown): Topology | undefined => {
 }
 
 /** Makes the gate compare the server of each new socket with a map. One that does not say is used anyway. */
-const checkedAgainst = (connection: Connection, last: () => Topology | undefined): Connection => {
+const checkedAgainst = (connection: Connection, last: () => Known | undefined): Connection => {
   const { client } = connection
-  const onReply = (reply: unknown): Error | undefined => {
+  const onReply = async (reply: unknown): Promise<Error | undefined> => {
     const map = read(client, reply)
-    return map && objections[standingOf(map, last())]
+    if (map === undefined) return undefined
+    const isInDoubt = standingOf(map, last()) === "Foreign"
+    const server = isInDoubt ? await client.info().then(Servers.read, () => undefined) : undefined
+    return objections[standingOf(map, last(), server?.replicationIds)]
   }
   const onError = (error: unknown): Error | undefined => {
     if (!Failures.isNoCluster(error)) return undefined
@@ -91,9 +103,10 @@ const askSeeds = ({ cluster, commandTimeout, now }: Search): Effect.Effect<Found
   const askSeed = (seed: Address) =>
     Effect.scoped(Effect.gen(function*() {
       const connection = checkedAgainst(yield* cluster.open("cluster", seed), last)
-      const link = yield* Link.make(connection, commandTimeout, { purpose: "slots" })
+      // With `onServer`, the link asks for the replication IDs.
+      const link = yield* Link.make(connection, commandTimeout, { purpose: "slots", onServer: constVoid })
       const map = yield* Effect.retry(ask(link, connection.client), backoff)
-      return { map, isAfresh: standingOf(map, lastMaps.get(cluster)) === "Foreign" }
+      return { map, isAfresh: standingOf(map, lastMaps.get(cluster), link.server()?.replicationIds) === "Foreign" }
     }))
   return Effect.delay(Effect.raceAll(cluster.seeds.map(askSeed)), Limits.askSeedsAfterMillis)
 }
@@ -109,5 +122,7 @@ export const findMap = (search: Search): Effect.Effect<Found> =>
     )
     // Before the first map, the link tries the configured addresses by itself.
     const found = lastMaps.has(cluster) ? Effect.race(askLink, askSeeds(search)) : askLink
-    return Effect.tap(Effect.orDie(found), ({ map }) => Effect.sync(() => lastMaps.set(cluster, map)))
+    const remember = ({ isAfresh, map }: Found) =>
+      Effect.sync(() => lastMaps.set(cluster, adopt(map, isAfresh ? undefined : lastMaps.get(cluster))))
+    return Effect.tap(Effect.orDie(found), remember)
   })

@@ -1,19 +1,27 @@
 /** Routes commands over connections that the library opens to the primaries of a cluster. */
+import * as Edition from "#edition"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Latch from "effect/Latch"
 import * as Scope from "effect/Scope"
 import { BackendError } from "../../../DlockError.js"
 import { logWarning } from "../../diagnostics/log.js"
+import { makeAlarm } from "../../engine/alarm.js"
 import { monotonic } from "../../engine/clock.js"
-import { clusterRetryMillis, clusterRetryMillisMax, silenceSampleMillis, silentMillis } from "../../engine/limits.js"
+import {
+  clusterRetryMillis,
+  clusterRetryMillisMax,
+  reloadMapMillis,
+  silenceSampleMillis,
+  silentMillis
+} from "../../engine/limits.js"
 import type { Stores } from "../../port/stores.js"
-import { makeFork } from "../../runtime/fibers.js"
+import { currentFiber, makeFork } from "../../runtime/fibers.js"
 import * as Failures from "../connection/failure.js"
 import type { Address, Client, ClusterAccess, Connection } from "../driver/driver.js"
 import type { Topology } from "../driver/slots.js"
 import type { ClusterNode } from "../redisStore.js"
-import { findMap, onlyMembers } from "./discovery.js"
+import { findMap, onlyMembers, rememberPrimary } from "./discovery.js"
 import type { Options } from "./router.js"
 import { Router } from "./router.js"
 
@@ -41,8 +49,15 @@ export const openNodes = (
 ): Effect.Effect<Router, never, Scope.Scope> =>
   Effect.gen(function*() {
     const clock = yield* Effect.clockWith(Effect.succeed)
-    const fork = yield* makeFork
-    const nodes = new OwnNodes(cluster, client, options, () => monotonic(clock), fork)
+    const now = () => monotonic(clock)
+    const random = Edition.randomOf(yield* currentFiber)
+    // R69 (cluster membership): no event tells of a new replica, which may be the only node left after a failover.
+    const reload = yield* makeAlarm(() => {
+      nodes.refreshTopology()
+      return Infinity
+    })
+    const reloadLater = () => reload.notLaterThan(now() + reloadMapMillis * (1 + random()))
+    const nodes: OwnNodes = new OwnNodes(cluster, client, options, now, yield* makeFork, reloadLater)
     yield* Effect.addFinalizer(() => nodes.close)
     nodes.refreshTopology()
     return nodes
@@ -66,7 +81,8 @@ class OwnNodes extends Router {
     readonly client: Client,
     readonly options: OwnOptions,
     now: () => number,
-    readonly fork: (effect: Effect.Effect<void>) => void
+    readonly fork: (effect: Effect.Effect<void>) => void,
+    readonly reloadLater: () => void
   ) {
     super(options.commandTimeout, now, options.onMoved)
   }
@@ -97,6 +113,7 @@ class OwnNodes extends Router {
       this.nodes.size > 0 && [...this.nodes.values()].every(({ connection: { client } }) => client.status === "ready")
     const done = Effect.sync(() => {
       this.isRefreshing = false
+      this.reloadLater()
     })
     this.fork(Effect.ensuring(Effect.asVoid(Effect.repeat(queryTopology, { until: isSettled })), done))
   }
@@ -162,7 +179,11 @@ class OwnNodes extends Router {
         connection.client.on("close", () => this.refreshTopology())
         // A server that gets slots again has another connection and store.
         const hashTag = () => this.nodes.get(name)?.connection === connection ? this.hashTagIn(name) : undefined
-        const node = { hashTag, onSilence: this.onSilence }
+        const node: ClusterNode = {
+          hashTag,
+          onSilence: this.onSilence,
+          onServer: (server) => rememberPrimary(this.cluster, name, server)
+        }
         return Effect.map(this.options.storeOn(onlyMembers(this.cluster, connection), node), (store) => {
           this.nodes.set(name, { connection, store, close: Scope.close(scope, Exit.void) })
         })
