@@ -40,7 +40,17 @@ const read = ({ options }: Client, reply: unknown): Topology | undefined => {
   return readTopology(reply, host, natMap)
 }
 
-/** Makes the gate compare the server of each new socket with a map. One that does not say is used anyway. */
+/** A socket is checked only once, so a server that can answer later must get a new one. */
+const ifOccupied = (error: unknown): Error | undefined => Failures.isOccupied(error) ? error : undefined
+
+/** Judges a server that has refused to report its map. If nothing speaks against it, it is used anyway. */
+const objectionAfter = async (refusal: unknown, client: Client): Promise<Error | undefined> => {
+  if (Failures.isNoCluster(refusal)) return objections.Foreign
+  if (!Failures.isForbidden(refusal)) return ifOccupied(refusal)
+  return client.info().then((info) => Servers.isStandalone(info) ? objections.Foreign : undefined, ifOccupied)
+}
+
+/** Makes the gate compare the server of each new socket with a map. */
 const checkedAgainst = (connection: Connection, last: () => Known | undefined): Connection => {
   const { client } = connection
   const onReply = async (reply: unknown): Promise<Error | undefined> => {
@@ -50,10 +60,10 @@ const checkedAgainst = (connection: Connection, last: () => Known | undefined): 
     const server = isInDoubt ? await client.info().then(Servers.read, () => undefined) : undefined
     return objections[standingOf(map, last(), server?.replicationIds)]
   }
-  const onError = (error: unknown): Error | undefined => {
-    if (!Failures.isNoCluster(error)) return undefined
+  const onError = async (error: unknown): Promise<Error | undefined> => {
+    if (last() !== undefined) return objectionAfter(error, client)
     // Before the first map this is a mistake in the configuration, and calls should say so.
-    return last() === undefined ? error : objections.Foreign
+    return Failures.isNoCluster(error) ? error : undefined
   }
   return { ...connection, whyStranger: () => query(client).then(onReply, onError) }
 }

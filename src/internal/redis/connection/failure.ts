@@ -139,6 +139,10 @@ export const isRefusal = (given: unknown): boolean => {
 /** Whether the error shows that the server is not a primary. */
 export const isNoPrimary = (error: unknown): boolean => notPrimary.has(codeOf(safeMessageOf(error)))
 
+/** Whether the server refuses nearly all commands until it has loaded its data, or finished a script. */
+export const isOccupied = (error: unknown): error is Error =>
+  error instanceof Error && ["LOADING", "BUSY"].includes(codeOf(safeMessageOf(error)))
+
 /** Whether the server runs a script only if all of its keys are in one slot. */
 export const needsOneSlot = ({ cause }: Pick<Failure, "cause">): boolean =>
   cause instanceof Error && codeOf(cause.message) === "CROSSSLOT"

@@ -43,6 +43,10 @@ export const read = (info: unknown): Server | undefined => {
   }
 }
 
+/** Whether the server says that it belongs to no cluster. A proxy may report no mode at all. */
+export const isStandalone = (info: unknown): boolean =>
+  typeof info === "string" && /^(?:redis|server)_mode:standalone/m.test(info)
+
 /** Whether `server` is the same process as `former`, or has replicated its data. False if either is unknown. */
 export const hasDataOf = (former: Identity | undefined, server: Identity | undefined): boolean =>
   former !== undefined && server !== undefined &&
