@@ -30,3 +30,10 @@ it.each<[string | undefined, string, ClientOptions, boolean]>([
 ])("R64: A socket to %s leads to %s with %j: %s", async (remoteAddress, server, options, expected) => {
   assert.strictEqual(await leadsTo({ remoteAddress, remotePort: 6379 }, server, options), expected)
 })
+
+it("R64: A server for which `natMap` throws is like an unknown host", async () => {
+  const natMap = () => {
+    throw new Error("no route")
+  }
+  assert.isUndefined(await leadsTo({ remoteAddress: "10.0.0.1", remotePort: 6379 }, "10.0.0.1:6379", { natMap }))
+})

@@ -75,6 +75,7 @@ class OwnNodes extends Router {
   private silentAt = -Infinity
   /** Why the cluster has not reported its slots. */
   private failure: BackendError | undefined
+  private hasWarnedOfNatMap = false
 
   constructor(
     readonly cluster: ClusterAccess,
@@ -134,9 +135,20 @@ class OwnNodes extends Router {
     }
     return Effect.flatMap(
       findMap({ cluster, client, link, commandTimeout, now, onFailure }),
-      ({ isAfresh, map }) => isAfresh ? this.startAfresh(map) : this.applyTopology(map)
+      ({ isAfresh, map }) => {
+        this.warnOfNatMap(map)
+        return isAfresh ? this.startAfresh(map) : this.applyTopology(map)
+      }
     )
   })
+
+  /** Warns once, until `natMap` has translated a whole map again. */
+  private warnOfNatMap({ natMapError }: Topology): void {
+    if (natMapError !== undefined && !this.hasWarnedOfNatMap) {
+      this.fork(logWarning(`${natMapError.message}. That server is not used until the function returns an address or null`))
+    }
+    this.hasWarnedOfNatMap = natMapError !== undefined
+  }
 
   /** R69 (cluster membership): gives up the former cluster. Its sockets go too, even if their addresses stay. */
   private startAfresh(map: Topology): Effect.Effect<void> {

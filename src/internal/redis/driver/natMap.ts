@@ -1,11 +1,18 @@
 /** The option `natMap`, for the addresses that sentinels and the servers of a cluster announce. */
+import { messageOf } from "../../diagnostics/foreignErrors.js"
+import { stacklessError } from "../../port/errors.js"
 import type { Address } from "./driver.js"
 
 /** Translates the addresses that servers announce, by `host:port`, into those that this process can reach. */
 export type NatMap = Readonly<Record<string, Address>> | ((announced: string) => Address | null)
 
-export const translate = (address: Address, natMap: NatMap | undefined): Address => {
+/** Returns an error if the function throws. The announced address is no substitute, because a stranger may have it. */
+export const translate = (address: Address, natMap: NatMap | undefined): Address | Error => {
   const announced = `${address.host}:${address.port}`
-  const { host, port } = (typeof natMap === "function" ? natMap(announced) : natMap?.[announced]) ?? address
-  return { host, port }
+  try {
+    const { host, port } = (typeof natMap === "function" ? natMap(announced) : natMap?.[announced]) ?? address
+    return { host, port }
+  } catch (error) {
+    return stacklessError(`\`natMap\` threw for ${announced}: ${messageOf(error)}`)
+  }
 }

@@ -42,6 +42,8 @@ export interface Topology {
   readonly addresses: ReadonlyMap<string, Address>
   /** The node IDs of all servers, as far as the reply has them. */
   readonly ids: ReadonlySet<string>
+  /** Why `natMap` gave no address for a server, which therefore cannot be reached. Only the first error is kept. */
+  readonly natMapError: Error | undefined
 }
 
 /**
@@ -54,6 +56,7 @@ export const readTopology = (reply: unknown, queriedHost: string, natMap?: NatMa
   const owners = Array<string | undefined>(slotsCount).fill(undefined)
   const addresses = new Map<string, Address>()
   const ids = new Set<string>()
+  let natMapError: Error | undefined
   for (const range of reply) {
     if (!Array.isArray(range)) return undefined
     const [from, to, ...servers] = range
@@ -63,6 +66,10 @@ export const readTopology = (reply: unknown, queriedHost: string, natMap?: NatMa
       if (host === "?") return undefined
       const announced = { host: typeof host === "string" && host !== "" ? host : queriedHost, port: Number(port) }
       const address = translate(announced, natMap)
+      if (address instanceof Error) {
+        natMapError ??= address
+        return undefined
+      }
       if (address.port === 0) return undefined
       const name = `${address.host}:${address.port}`
       addresses.set(name, address)
@@ -70,5 +77,5 @@ export const readTopology = (reply: unknown, queriedHost: string, natMap?: NatMa
     })
     owners.fill(names[0], Number(from), Number(to) + 1)
   }
-  return { owners, addresses, ids }
+  return { owners, addresses, ids, natMapError }
 }

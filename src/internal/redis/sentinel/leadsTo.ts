@@ -4,7 +4,7 @@ import { BlockList, isIP, isIPv6 } from "node:net"
 import type { Client, ClientOptions } from "../driver/clients.js"
 import { translate } from "../driver/natMap.js"
 
-/** `server` is `host:port`, as the sentinel has it. Resolves to undefined if the host is unknown. */
+/** `server` is `host:port`, as the sentinel has it. Resolves to undefined if the host is unknown, also to `natMap`. */
 export const leadsTo = async (
   { remoteAddress, remotePort }: Pick<Client["stream"], "remoteAddress" | "remotePort">,
   server: string,
@@ -14,6 +14,7 @@ export const leadsTo = async (
   if (Connector || remoteAddress === undefined) return true
   const colon = server.lastIndexOf(":")
   const named = translate({ host: server.slice(0, colon), port: Number(server.slice(colon + 1)) }, natMap)
+  if (named instanceof Error) return undefined
   // ioredis prefers an address in the TLS options.
   const { host = named.host, port = named.port } = enableTLSForSentinelMode && typeof tls === "object" ? { ...tls } : {}
   if (remotePort !== Number(port)) return false

@@ -169,14 +169,14 @@ export class SentinelWatch {
   /** Reports the other sentinels that this one knows, even those that it cannot reach at the moment. */
   private askForPeers(sentinel: Client): Effect.Effect<void> {
     const { name, natMap } = this.settings
-    const peerOf = (fields: ReadonlyArray<unknown>): Peer => {
+    const peerOf = (fields: ReadonlyArray<unknown>): ReadonlyArray<Peer> => {
       const field = (key: string) => String(fields[fields.findIndex((word, i) => i % 2 === 0 && word === key) + 1])
       const address = translate({ host: field("ip"), port: Number(field("port")) }, natMap)
-      return { address, isDown: /disconnected|s_down/.test(field("flags")) }
+      return address instanceof Error ? [] : [{ address, isDown: /disconnected|s_down/.test(field("flags")) }]
     }
     const peers = attempt(async () => {
       const reply = await sentinel.call("sentinel", "sentinels", String(name))
-      return Array.isArray(reply) ? reply.filter(Array.isArray).map(peerOf) : []
+      return Array.isArray(reply) ? reply.filter(Array.isArray).flatMap(peerOf) : []
     })
     return Effect.ignore(Effect.map(peers, this.options.onPeers))
   }
