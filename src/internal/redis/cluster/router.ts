@@ -105,7 +105,8 @@ export abstract class Router {
       const retry = (error: BackendError): Effect.Effect<A, BackendError> => {
         mayHaveRun ||= error.outcome === "Unknown"
         if (!Failures.isRetryableInCluster(error)) return fail(error)
-        if (this.isClosed || this.now() >= until || !isWanted()) return fail(Failures.asSlotUnassigned(error))
+        if (this.isClosed) return fail(Errors.closed(error.operation))
+        if (this.now() >= until || !isWanted()) return fail(Failures.asSlotUnassigned(error))
         this.refreshTopology()
         return Effect.delay(Effect.suspend(() => attempt(error)), clusterRetryMillis)
       }
@@ -117,7 +118,7 @@ export abstract class Router {
           duration: Math.max(0, until - this.now()),
           orElse: () => {
             mayHaveRun = true
-            return fail(previousError)
+            return fail(Failures.asSlotUnassigned(previousError))
           }
         })
       }

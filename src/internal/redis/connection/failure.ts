@@ -269,9 +269,14 @@ export const layerClosed: Failure = unreachable("the Dlock layer is closed")
 /** The cluster has just lost a server, or has slots without one. */
 export const slotUnassigned = unreachable("no cluster node currently serves the key's slot")
 
-/** Replaces the last redirection when a command times out without having found the owner of its slot. */
+/**
+ * Replaces the last error of a command that has not found the owner of its slot, if that would mislead: a redirection,
+ * or the closing of the former owner's store.
+ */
 export const asSlotUnassigned = (error: BackendError): BackendError =>
-  error.reason === "Refused" ? new BackendError({ operation: error.operation, ...slotUnassigned }) : error
+  error.reason === "Refused" || error.cause === layerClosed.cause
+    ? new BackendError({ operation: error.operation, ...slotUnassigned })
+    : error
 
 /** Whether the slot of a key is moving, or has moved. */
 export const isRedirection = ({ cause }: Failure): boolean =>

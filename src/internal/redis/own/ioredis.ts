@@ -101,11 +101,11 @@ const probeNewConnection = async (
   }
 }
 
-/** Makes the client use this address, with its TLS options, from its next attempt to connect. */
-const moveTo = (client: Client, address: Address): void => {
+/** The options that lead the client to this address, with its TLS options. */
+const optionsAt = (client: Client, address: Address): ClientOptions => {
   // Only the constructor of ioredis resolves `tls.profile` into certificates. This client never connects.
   const { tls } = duplicate(client, { ...address, lazyConnect: true }).options
-  Object.assign(client.options, address, { tls })
+  return { ...address, tls }
 }
 
 /**
@@ -301,7 +301,8 @@ export const openClusterSubscriber = (cluster: ClusterClient): Effect.Effect<Con
   return Effect.map(opened, (connection) => {
     const locate = Effect.sync(() => {
       const [first] = addresses()
-      if (first !== undefined && connection.client.status === "wait") moveTo(connection.client, first)
+      const { client } = connection
+      if (first !== undefined && client.status === "wait") Object.assign(client.options, optionsAt(client, first))
     })
     return { ...connection, locate: Effect.andThen(untilReady(cluster), locate) }
   })
@@ -337,14 +338,14 @@ const roam = (client: Client, discovery: Discovery, random: () => number): Effec
   let answered: Place | undefined
   const all = () => discovery.addresses?.() ?? []
   const anotherServer = () => anyOf(all().filter((address) => !isSame(address, client.options)), random)
-  const { retryStrategy } = client.options
-  if (!retryStrategy) return reach(client, discovery)
-  client.options.retryStrategy = (times) => {
+  if (!client.options.retryStrategy) return reach(client, discovery)
+  // The client moves only after its backoff, because errors and logs read the failed address from its options.
+  beforeConnecting(client, () => {
+    if (client.status !== "reconnecting") return {}
     const next = all().find((address) => isSame(address, answered)) ?? anotherServer() ?? all()[0]
     answered = undefined
-    if (next !== undefined) moveTo(client, next)
-    return retryStrategy(times)
-  }
+    return next === undefined ? {} : optionsAt(client, next)
+  })
   return makeReach(async (key, signal) => {
     const [{ host, port }, another, probes] = [client.options, anotherServer(), new AbortController()]
     signal.addEventListener("abort", () => probes.abort())
