@@ -4,9 +4,13 @@ import * as Effect from "effect/Effect"
 import { proxyTo, until } from "../../support/faults.js"
 import type { RedisServerOptions } from "../../support/redisServer.js"
 import * as Clusters from "./clusters.js"
+import type { Fleet } from "./fleet.js"
 import { assertUnited, assertUnused, byName, clusterTest, each, holdLocks, idleFleetOf } from "./fleet.js"
 
 const shard = Effect.map(Clusters.cluster(1, 1), (old) => ({ old, primary: old[0]!, replica: old[1]! }))
+
+/** The test's scope would stop an heir first, and each release would then wait for it. */
+const closeAll = (fleet: Fleet) => each(fleet, ({ close }) => close)
 
 const replace = (replica: Clusters.Node, primary: Clusters.Node, options?: RedisServerOptions) =>
   Effect.gen(function*() {
@@ -15,7 +19,7 @@ const replace = (replica: Clusters.Node, primary: Clusters.Node, options?: Redis
     return yield* Clusters.heirOf([primary], primary, options)
   })
 
-/** The heir forgets the old primary before a process can ask it, so no map has both. */
+/** The processes notice nothing until the old primary dies, and by then no map lists it. */
 const failovers = {
   "a crash": (primary: Clusters.Node, heir: Clusters.Node) =>
     Effect.gen(function*() {
@@ -44,6 +48,7 @@ describe.concurrent("a cluster of one shard", () => {
           yield* failOver(primary, heir)
           yield* assertUnited(fleet, [heir])
           yield* renew
+          yield* closeAll(fleet)
         })
     )
   }
@@ -63,6 +68,7 @@ describe.concurrent("a cluster of one shard", () => {
         name.retarget(heir.port)
         yield* assertUnited(fleet, [heir])
         yield* renew
+        yield* closeAll(fleet)
       })
   )
 
@@ -89,6 +95,7 @@ describe.concurrent("a cluster of one shard", () => {
       yield* failovers["a crash"](primary, heir)
       yield* assertUnited(fleet, [heir])
       yield* renew
+      yield* closeAll(fleet)
     }))
 
   clusterTest(
@@ -107,7 +114,7 @@ describe.concurrent("a cluster of one shard", () => {
         assert.isAtMost(longest, 60_000)
         assert.isAbove(longest - shortest, 1_000)
         assert.deepStrictEqual(fleet.flatMap(({ lines }) => lines), [])
-        yield* each(fleet, ({ close }) => close)
+        yield* closeAll(fleet)
         assert.strictEqual(timers.size, 0)
       })
   )

@@ -7,23 +7,26 @@ import { clusterTest, untilWorking } from "./fleet.js"
 
 const host = "127.0.0.1"
 
-clusterTest("A `natMap` that throws for one server causes one warning, and spares the others", () =>
-  Effect.gen(function*() {
-    const members = yield* Clusters.cluster(2)
-    const unknown = new Set([`${host}:${members[1]!.port}`])
-    const natMap = (announced: string) => {
-      if (unknown.has(announced)) throw new Error("no route")
-      return null
-    }
-    const process = yield* serveLogged("", { cluster: { nodes: [{ host, port: members[0]!.port }], natMap } })
-    const gets = (key: string) => Effect.isSuccess(process.dlock.withLock(Effect.void, key))
-    yield* until(() => Effect.runPromise(gets("{b}key")))
-    assert.isFalse(yield* gets("{a}key"))
-    unknown.clear()
-    yield* untilWorking([process])
-    const warning = `\`natMap\` threw for ${host}:${members[1]!.port}: no route`
-    assert.lengthOf(process.lines.filter(({ text }) => text.includes(warning)), 1)
-  }))
+clusterTest(
+  "A `natMap` that throws for one server causes one warning, and spares the others",
+  () =>
+    Effect.gen(function*() {
+      const members = yield* Clusters.cluster(2)
+      const unknown = new Set([`${host}:${members[1]!.port}`])
+      const natMap = (announced: string) => {
+        if (unknown.has(announced)) throw new Error("no route")
+        return null
+      }
+      const process = yield* serveLogged("", { cluster: { nodes: [{ host, port: members[0]!.port }], natMap } })
+      const gets = (key: string) => Effect.isSuccess(process.dlock.withLock(Effect.void, key))
+      yield* until(() => Effect.runPromise(gets("{b}key")))
+      assert.isFalse(yield* gets("{a}key"))
+      unknown.clear()
+      yield* untilWorking([process])
+      const warning = `\`natMap\` threw for ${host}:${members[1]!.port}: no route`
+      assert.lengthOf(process.lines.filter(({ text }) => text.includes(warning)), 1)
+    })
+)
 
 test("The error of a failed connection names the server that failed, and not the next one", () =>
   Effect.gen(function*() {

@@ -145,7 +145,9 @@ class OwnNodes extends Router {
   /** Warns once, until `natMap` has translated a whole map again. */
   private warnOfNatMap({ natMapError }: Topology): void {
     if (natMapError !== undefined && !this.hasWarnedOfNatMap) {
-      this.fork(logWarning(`${natMapError.message}. That server is not used until the function returns an address or null`))
+      this.fork(
+        logWarning(`${natMapError.message}. That server is not used until the function returns an address or null`)
+      )
     }
     this.hasWarnedOfNatMap = natMapError !== undefined
   }
