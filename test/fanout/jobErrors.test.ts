@@ -92,6 +92,16 @@ describe("the log", () => {
       }))
   }
 
+  test("has each further defect once, and at most three", (log) =>
+    Effect.gen(function*() {
+      const dieOf = (...messages: ReadonlyArray<string>) =>
+        Effect.failCause(messages.map((message) => Cause.die(new Error(message))).reduce((a, b) => Cause.combine(a, b)))
+      yield* Effect.exit(share(dieOf("same", "same", "same")))
+      assert.isEmpty(yield* log)
+      yield* Effect.exit(share(dieOf("row 1", "row 2", "row 2", "row 3", "row 4", "row 5")))
+      assert.deepStrictEqual([...new Set((yield* log).match(/row \d/g))], ["row 2", "row 3", "row 4"])
+    }))
+
   test("has nothing that callers get, or have cancelled", (log) =>
     Effect.gen(function*() {
       yield* Effect.exit(share(Effect.die(markPaid())))
@@ -130,6 +140,7 @@ const failures: ReadonlyArray<readonly [string, Job, RegExp, Fanout.AnyOptions?]
   ["a failure", Effect.fail(markPaid()), /TypeError: no order.*markPaid/s],
   ["a failure that the schema lacks", Effect.fail(markPaid()), /no order.*markPaid/s, { schema }],
   ["a rejection with an object", Effect.die(response), /failed/],
+  ["an object from an inner runtime", Effect.sync(() => Effect.runSync(Effect.fail(response))), /failed/],
   ["an object as a cause", Effect.fail(new NotFound({ cause: response })), /NotFound/],
   ["a schema's error", Effect.fail(logIn()), /Denied.*logIn/s, { schema }],
   ["a result that is not JSON", Effect.succeed({ secret, createdAt: new Date() }), /createdAt/],

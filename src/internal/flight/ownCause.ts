@@ -5,16 +5,20 @@
 import * as Edition from "#edition"
 import * as Cause from "effect/Cause"
 import { FanoutError } from "../../DlockError.js"
-import { causesMax, codeOf, framesOf, nameOf, read, readText } from "../diagnostics/foreignErrors.js"
+import { causesMax, codeOf, framesOf, headlineOf, nameOf, read, readText } from "../diagnostics/foreignErrors.js"
 import { isDlockError } from "../diagnostics/ownErrors.js"
 import { mayQuoteSchema } from "./payload.js"
 import { isError, originalOf } from "./storedErrors.js"
 
 const leftOut = "(the text is left out, because it can show values)"
 
+/** An object or a list, as Effect 3 prints it. */
+const isPrintedValue = (text: string): boolean => /^(\{.*\}|\[.*\])$/s.test(text)
+
 /**
- * The message of an error, unless Effect has made it from values, as Effect 3 does for a `ParseError`, and by default
- * for a `Schema.TaggedError`. Their classes would not tell, because an inner `fanout` fails with a copy.
+ * The message of an error, unless Effect has made it from values, as Effect 3 does for a `ParseError`, for an object
+ * that `runPromise` rejects with, and by default for a `Schema.TaggedError`. Their classes would not tell, because an
+ * inner `fanout` fails with a copy.
  */
 const messageWithoutValues = (error: object): string => {
   if (error instanceof FanoutError && mayQuoteSchema(error)) {
@@ -23,14 +27,14 @@ const messageWithoutValues = (error: object): string => {
   const message = readText(error, "message") ?? ""
   const isParseError = nameOf(error).endsWith("ParseError") &&
     (read(error, "issue") !== undefined || /└─|, actual /.test(message))
-  return isParseError || /^\{ .* \}$/s.test(message) ? leftOut : message
+  return isParseError || isPrintedValue(message) ? leftOut : message
 }
 
 /** The name, message, code and frames of an error, and the same of its causes. */
 const withoutValues = (thrown: unknown, causes = causesMax): unknown => {
   const error = originalOf(thrown)
   // On Effect 3, this is how an inner `fanout` passes on an object.
-  if (typeof error === "string" && /^\[?\{.*\}\]?$/s.test(error)) return leftOut
+  if (typeof error === "string" && isPrintedValue(error)) return leftOut
   if (typeof error !== "object" || error === null) return error
   const [name, message] = [nameOf(error), messageWithoutValues(error)]
   if (isDlockError(error) && message === error.message) return error
@@ -50,13 +54,19 @@ export const causeForLog = (own: Cause.Cause<unknown> | undefined, copy: Cause.C
       (error) => error instanceof FanoutError ? withoutValues(error) : "the job failed in another process"
     )
 
+const defectsMax = 3
+
 /** What to log of the defects beside the one error that callers get, if there are any. */
 export const droppedDefects = (own: Cause.Cause<unknown>): Cause.Cause<unknown> | undefined => {
   const shared = Cause.squash(own)
   // Further typed failures are normal in concurrent work, so they all count as the shared error.
-  const defects = Edition.errorsIn(Cause.map(own, () => shared)).filter((error) => !Object.is(error, shared))
+  const all = Edition.errorsIn(Cause.map(own, () => shared))
+  // Concurrent steps often die of one cause, each with an error object of its own.
+  const distinct = new Map(all.map((error) => [headlineOf(error), error]))
+  distinct.delete(headlineOf(shared))
+  const defects = [...distinct.values()].slice(0, defectsMax)
   if (defects.length === 0) return undefined
-  return defects.map((defect) => Cause.die(withoutValues(defect))).reduce((all, next) => Cause.combine(all, next))
+  return defects.map((defect) => Cause.die(withoutValues(defect))).reduce((first, next) => Cause.combine(first, next))
 }
 
 /**
