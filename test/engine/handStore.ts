@@ -76,6 +76,7 @@ const makeHands = Effect.gen(function*() {
     refresh: refresh.call,
     leave: leave.call,
     lower: (target, token, permits) => lower.call({ target, token, permits }),
+    advance: () => Effect.die("not used here"),
     raiseFence: () => Effect.die("not used here"),
     revoke: () => Effect.die("not used here"),
     servers: Effect.die("not used here"),

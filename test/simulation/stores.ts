@@ -98,6 +98,7 @@ const judgedLeases = (world: World, process: Process, store: Store): Store => {
         })
       }),
     raiseFence: store.raiseFence,
+    advance: store.advance,
     revoke: store.revoke,
     servers: store.servers,
     inspect: store.inspect,

@@ -16,6 +16,7 @@ export const wrapStore = (
     leave: (items) => wrap(store.leave(items)),
     lower: (target, token, permits) => wrap(store.lower(target, token, permits)),
     raiseFence: (target, token, fence) => wrap(store.raiseFence(target, token, fence)),
+    advance: (key, offer) => wrap(store.advance(key, offer)),
     revoke: (...input) => wrap(store.revoke(...input)),
     servers: wrap(store.servers),
     inspect: (target, extent) => wrap(store.inspect(target, extent)),

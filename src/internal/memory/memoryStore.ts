@@ -9,9 +9,11 @@ import type * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import { monotonic } from "../engine/clock.js"
+import type { CronOffer } from "../port/cronRecord.js"
 import { nameOf } from "../port/key.js"
 import type { AcquireAnswer, Acquired, AcquireRequest, Claim, InboxEvent, Left, Store, Target } from "../port/store.js"
 import type { Name, Page, Stores } from "../port/stores.js"
+import { advance } from "./cronModel.js"
 import { forgetOldest } from "./expiry.js"
 import type { Inboxes } from "./inboxes.js"
 import { openInbox } from "./inboxes.js"
@@ -36,6 +38,7 @@ export const makeServer = (rememberMillis = 0): Effect.Effect<MemoryServer> =>
 
 class ServerImpl implements MemoryServer {
   readonly locks = new Map<string, LeaseModel.LockRecord>()
+  readonly cronRecords = new Map<string, CronOffer>()
   readonly inboxes: Inboxes<InboxEvent> = new Map()
   readonly flights: FlightServer["flights"]
   readonly flightInboxes: FlightServer["inboxes"]
@@ -164,6 +167,7 @@ const commandsOf = (server: ServerImpl, inboxId: string): Omit<Store, "inbox" | 
       server.settleAll([target], call)
       return answer
     }),
+  advance: (key, offer) => server.step([], ({ nowMillis }) => advance(server.cronRecords, nowMillis, key, offer)),
   servers: Effect.succeed([{ address: "", version: "memory", isReplica: false, evictsBy: undefined }]),
   inspect: (target) => server.step([target], (call) => LeaseModel.inspect(server.lockOf(target), call))
 })

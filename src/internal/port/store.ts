@@ -15,6 +15,7 @@
 import type { NonEmptyReadonlyArray } from "effect/Array"
 import type * as Effect from "effect/Effect"
 import type { BackendError } from "../../DlockError.js"
+import type { CronAnswer, CronOffer } from "./cronRecord.js"
 import type { Inbox, Notice } from "./inbox.js"
 import type { Kind, LeaseKind } from "./key.js"
 
@@ -288,6 +289,12 @@ export interface Store {
     /** Defaults to 0. */
     from?: number
   ) => Effect.Effect<number, BackendError>
+  /**
+   * Keeps the further of the stored record of a cron job and the offered one, and returns it (R70, cron records). It
+   * needs no lock, and a late or repeated copy does no harm. Without an offer it only reads. A record that was written
+   * more than `aheadMillisMax` ahead of the store's clock counts as absent, and an offer for such a tick is ignored.
+   */
+  readonly advance: (key: string, offer?: CronOffer) => Effect.Effect<CronAnswer, BackendError>
   /** Queries each server that keeps leases. */
   readonly servers: Effect.Effect<ReadonlyArray<ServerReport>, BackendError>
   /**

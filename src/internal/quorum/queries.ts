@@ -2,6 +2,8 @@
 import * as Effect from "effect/Effect"
 import type { BackendError } from "../../DlockError.js"
 import * as Limits from "../engine/limits.js"
+import type { CronAnswer, CronOffer } from "../port/cronRecord.js"
+import { further } from "../port/cronRecord.js"
 import type { ServerReport, Target } from "../port/store.js"
 import type { Page, Stores } from "../port/stores.js"
 import type { Answers, Members } from "./members.js"
@@ -32,6 +34,19 @@ export const queryMajority = <A>(
   send: (store: Stores) => Effect.Effect<A, BackendError>
 ): Effect.Effect<ReadonlyMap<number, A>, BackendError> =>
   Effect.map(queryAll(members, key, send), ({ received }) => received)
+
+/**
+ * R70 (cron records): any two majorities share a member, so the furthest answer includes every offer that counted. The
+ * time is one that a majority has reached, so that a single fast clock starts no tick.
+ */
+export const advance = (members: Members, key: string, offer?: CronOffer): Effect.Effect<CronAnswer, BackendError> =>
+  Effect.map(queryMajority(members, { key }, (store) => store.advance(key, offer)), (received) => {
+    const answers = [...received.values()]
+    const now = Math.min(...answers.map(({ now }) => now).sort((a, b) => b - a).slice(0, members.majority))
+    const accepted = answers.filter(({ isOffered }) => isOffered).length >= members.majority ? offer?.record : undefined
+    const record = answers.map(({ record }) => record).reduce(further, accepted)
+    return { now, record, isOffered: accepted !== undefined && record === accepted }
+  })
 
 /** What each member reports about itself, or why it does not. */
 export const reports = (members: Members): Effect.Effect<ReadonlyArray<ServerReport>, BackendError> =>

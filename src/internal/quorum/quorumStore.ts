@@ -39,7 +39,7 @@ import type { MemberMessages } from "./memberMessages.js"
 import { readMessages } from "./memberMessages.js"
 import type { Member } from "./members.js"
 import { Members } from "./members.js"
-import { isMajorityWith, namesOf, queryMajority, reports } from "./queries.js"
+import { advance, isMajorityWith, namesOf, queryMajority, reports } from "./queries.js"
 import { QuorumFlights } from "./quorumFlights.js"
 import { MemberRepairs } from "./repairs.js"
 
@@ -360,6 +360,8 @@ class QuorumStore implements Stores {
       queryMajority(this.members, target, (store) => store.revoke(target, fence, onlyRequest, from)),
       (got) => Math.max(...got.values())
     )
+
+  readonly advance: Store["advance"] = (key, offer) => advance(this.members, key, offer)
 
   readonly servers: Store["servers"] = Effect.suspend(() => reports(this.members))
 

@@ -101,6 +101,7 @@ const withTokens = (store: Stores, inbox: Stores["inbox"], tokens: Tokens): Stor
       inbox,
       revoke: store.revoke,
       raiseFence: store.raiseFence,
+      advance: store.advance,
       servers: store.servers,
       names: store.names
     },

@@ -171,6 +171,7 @@ export class Wire implements Member {
           return isCopy ? answers.map((): Left => ({ _tag: "Left", was: "Unsure" })) : answers
         }),
       lower: (target, token, permits) => this.call(`lower ${token}`, () => run(raw.lower(target, token, permits))),
+      advance: (key, offer) => this.call(`advance ${key}`, () => run(raw.advance(key, offer))),
       raiseFence: (target, token, fence) =>
         this.call(`raise ${token} to ${fence}`, () => run(raw.raiseFence(target, token, fence))),
       revoke: (target, fence, asks) => this.call("revoke", () => run(raw.revoke(target, fence, asks))),

@@ -8,6 +8,7 @@ import type { Store, Target } from "../../port/store.js"
 import type { Fork } from "../../runtime/fibers.js"
 import * as Lua from "../lua/generated.js"
 import type { Subscriber } from "../pubsub/subscriber.js"
+import { makeAdvance } from "./cronRecords.js"
 import { inspect } from "./inspection.js"
 import { answerOf, notesOf, targetAt, withoutNotes } from "./leaseReplies.js"
 import type { Context } from "./leaseRequests.js"
@@ -111,6 +112,7 @@ export const make = (options: Options): Omit<Store, "servers"> => {
     revoke,
     lower,
     raiseFence,
+    advance: makeAdvance(sender, prefix),
     inspect: (target, extent) => inspect(sender, keysOf(target), extent === "brief")
   }
 }

@@ -201,6 +201,7 @@ const unconfirmed = (operation: string, cause: unknown): BackendError =>
  * - `leave` with a reservation: it fails, and is repeated until replicas have it, because a ticket must stay valid.
  * - Other calls of `leave`, and `revoke`, need no confirmation. After a failover the leave is repeated, or the lease
  *   ends by itself.
+ * - `advance` with an offer: the primary has the record. The call is repeated until replicas have it too.
  * - `raiseFence`: only a quorum sends it, and its servers have no replicas.
  *
  * `keyOf` returns a further key in the slot of a target. Flights need no confirmation, because a job that runs twice
@@ -258,5 +259,11 @@ export const make = (
         Effect.map(confirmed("lower", target, [answer]), ([verdict]) => defined(verdict, "each answer has a verdict"))
     )
 
-  return { ...stores, confirms: true, acquire, refresh, leave, lower }
+  const advance: Store["advance"] = (key, offer) =>
+    Effect.tap(
+      stores.advance(key, offer),
+      ({ isOffered }) => isOffered ? confirmer.confirm("advance", keyOf({ kind: "lock", key })) : Effect.void
+    )
+
+  return { ...stores, confirms: true, acquire, refresh, leave, lower, advance }
 }

@@ -1,0 +1,81 @@
+/** What a store keeps about a cron job, and the order of such records (R70, cron records). Times are Unix milliseconds. */
+
+/**
+ * - `New`: no tick has come yet.
+ * - `Running`: an attempt has started. It stays so if that attempt loses its process or its lock.
+ * - `Stopped`: a shutdown has stopped the attempt.
+ * - `Cancelled`: `askRelease` or `forceRelease` has stopped it.
+ * - `TimedOut`: it has exceeded `maxRun`.
+ * - `Unfinished`: it was lost or stopped, and is not repeated.
+ * - `Missed`: no attempt has started within `maxDelay`.
+ */
+export const tickStates = [
+  ...["New", "Running", "Stopped"] as const,
+  ...["Succeeded", "Failed", "Cancelled", "TimedOut", "Unfinished", "Missed"] as const
+] as const
+
+export type TickState = typeof tickStates[number]
+
+export interface CronRecord {
+  /** The expression and the time zone. */
+  readonly schedule: string
+  /** The latest tick, or 0. */
+  readonly tick: number
+  readonly state: TickState
+  /** From 1, or 0 if none has started. */
+  readonly attempt: number
+  /** How many earlier attempts at this tick have lost their process or their lock. */
+  readonly losses: number
+  /** The fence of the attempt's lock, by which a holder recognizes its own start. */
+  readonly fence: number
+  /** How the tick before has ended. */
+  readonly before: TickState
+  /** The tick that follows on that schedule. */
+  readonly next: number
+}
+
+export interface CronOffer {
+  readonly record: CronRecord
+  readonly expiresAt: number
+}
+
+export interface CronAnswer {
+  /** By the store's clock. */
+  readonly now: number
+  readonly record: CronRecord | undefined
+  /** Whether the record is the one that was offered, by this request or by an earlier copy. */
+  readonly isOffered: boolean
+}
+
+/** Whatever is further ahead of the store's clock comes from a wrong clock. `redis/lua/advance.lua` has it too. */
+export const aheadMillisMax = 3_600_000
+
+/** Whether the tick can still be repeated. */
+export const isOpen = ({ state }: CronRecord): boolean => state === "Running" || state === "Stopped"
+
+const finalStep = 1e9
+
+/** Orders the records of one tick: each attempt's start, then its shutdown; any final end; success. */
+export const stepOf = ({ attempt, state }: CronRecord): number => {
+  switch (state) {
+    case "New":
+    case "Running":
+      return 2 * attempt
+    case "Stopped":
+      return 2 * attempt + 1
+    case "Succeeded":
+      return finalStep + 1
+    default:
+      return finalStep
+  }
+}
+
+/** The first wins a tie. */
+export const further = (first: CronRecord | undefined, second: CronRecord | undefined): CronRecord | undefined =>
+  first === undefined || second !== undefined && (second.tick - first.tick || stepOf(second) - stepOf(first)) > 0
+    ? second
+    : first
+
+/** Equal records have the same text. */
+export const textOf = ({ attempt, before, fence, losses, next, schedule, state, tick }: CronRecord): string =>
+  JSON.stringify({ schedule, tick, state, attempt, losses, fence, before, next })

@@ -1,0 +1,45 @@
+/** Keeps the record of a cron job beside its lock (R70, cron records). */
+import * as Effect from "effect/Effect"
+import * as Result from "effect/Result"
+import * as Schema from "effect/Schema"
+import { BackendError } from "../../../DlockError.js"
+import { stepOf, textOf, tickStates } from "../../port/cronRecord.js"
+import { stacklessError } from "../../port/errors.js"
+import * as Key from "../../port/key.js"
+import type { Store } from "../../port/store.js"
+import { lazy } from "../../util/values.js"
+import * as Lua from "../lua/generated.js"
+import type { Sender } from "../sending/sender.js"
+
+const decode = lazy(() =>
+  Schema.decodeUnknownResult(Schema.fromJsonString(Schema.Struct({
+    schedule: Schema.String,
+    tick: Schema.Int,
+    state: Schema.Literals(tickStates),
+    attempt: Schema.Int,
+    losses: Schema.Int,
+    fence: Schema.Int,
+    before: Schema.Literals(tickStates),
+    next: Schema.Int
+  })))
+)
+
+export const makeAdvance = (sender: Pick<Sender, "send">, prefix: string): Store["advance"] => (key, offer) => {
+  const name = `${Key.redisName(prefix, "lock", key)}:cron`
+  const input = offer === undefined
+    ? { offer: "", tick: 0, step: 0, expiresAt: 0 }
+    : { offer: textOf(offer.record), tick: offer.record.tick, step: stepOf(offer.record), expiresAt: offer.expiresAt }
+  return sender.send({
+    script: Lua.advance,
+    input: () => ({ keys: [name] as const, ...input }),
+    read: ({ record: text }, now): ReturnType<Store["advance"]> => {
+      if (text === "") return Effect.succeed({ now, record: undefined, isOffered: false })
+      const record = decode()(text)
+      if (Result.isSuccess(record)) {
+        return Effect.succeed({ now, record: record.success, isOffered: text === input.offer })
+      }
+      const cause = stacklessError(`the key ${JSON.stringify(name)} is not the record of a cron job. Delete it`)
+      return Effect.fail(new BackendError({ operation: "advance", reason: "Refused", outcome: "NotApplied", cause }))
+    }
+  })
+}
