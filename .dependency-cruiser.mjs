@@ -10,6 +10,7 @@ const layers = [
   ["^src/internal/engine/"],
   ["lease", "flight", "memory", "redis", "quorum"].map((folder) => `^src/internal/${folder}/`),
   ["^src/internal/api/"],
+  ["^src/internal/cron/"],
   ["^src/internal/service\\.ts$", "^src/internal/http/", "^src/internal/promise/"],
   ["^src/(?!DlockError\\.)[A-Z]\\w*\\.ts$"],
   ["^src/index\\.ts$"]
@@ -32,7 +33,8 @@ const subfolders = {
     "",
     "cluster"
   ],
-  api: ["holds", "", "singleton", "fanout"]
+  api: ["holds", "", "singleton", "fanout"],
+  cron: ["rules", ""]
 }
 
 const filesOf = (folder, subfolder) => `^src/internal/${folder}/${subfolder === "" ? "[^/]+$" : `${subfolder}/`}`
@@ -86,8 +88,9 @@ const rules = [
   },
   {
     name: "cli-uses-the-public-api",
+    comment: "The record of a cron job has no public type.",
     from: { path: "^cli/" },
-    to: { path: "^src/internal/" }
+    to: { path: "^src/internal/", pathNot: "^src/internal/cron/access\\.ts$" }
   },
   {
     name: "every-import-resolves",

@@ -35,7 +35,18 @@ const projects = [
   {
     name: "core",
     include: [
-      ...testsIn("dlock", "engine", "fanout", "machines", "promise", "quorum", "redis", "lockLifetime", "simulation"),
+      ...testsIn(
+        "cron",
+        "dlock",
+        "engine",
+        "fanout",
+        "machines",
+        "promise",
+        "quorum",
+        "redis",
+        "lockLifetime",
+        "simulation"
+      ),
       // The contract of the store ports. The rest of that folder is too slow for `npm test`.
       "test/store/{memory,redis,grace,flights/flights}.test.ts"
     ],

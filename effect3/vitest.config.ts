@@ -25,7 +25,7 @@ const projects = [
   {
     name: "core",
     include: [
-      ...testsIn("dlock", "fanout", "http", "promise", "lockLifetime"),
+      ...testsIn("cron", "dlock", "fanout", "http", "promise", "lockLifetime"),
       "effect3/test/*.test.ts",
       "test/redis/{address,sharedUrl}.test.ts",
       "test/released/handWritten.test.ts"

@@ -393,6 +393,34 @@ export interface FullReadWriteLock extends ReadWriteLock {
 export type InMillis<A> = A extends Duration.Duration ? number : { readonly [K in keyof A]: InMillis<A[K]> }
 
 /**
+ * What the job of {@link FullInstance.cron cron} receives.
+ *
+ * @since 4.8.0
+ * @category Models
+ */
+export interface CronContext extends Singleton.CronContext {
+  /**
+   * Aborted when the run must stop. Its reason is a `LockLostError`, a `TimeoutError` after `maxRun`, or an `AbortError`
+   * at a shutdown.
+   */
+  readonly signal: AbortSignal
+}
+
+/**
+ * A job that {@link FullInstance.cron cron} has scheduled.
+ *
+ * @since 4.8.0
+ * @category Models
+ */
+export interface CronHandle {
+  /**
+   * Shuts this job down in this process, as {@link Locks.close close} does for all jobs. It aborts the signal of a run,
+   * and waits until that run ends or `maxRun` frees the key. Inside the job it does not wait. It never rejects.
+   */
+  readonly stop: () => Promise<void>
+}
+
+/**
  * What {@link make} returns. It can gain members, so a test double should `Pick` the ones it uses.
  *
  * @since 4.5.0
@@ -419,6 +447,24 @@ export interface FullInstance extends Instance {
    * wait, because the key may be reserved for a job further back in its own queue.
    */
   readonly adopt: (ticket: string, options?: LockOptions) => Promise<LockHandle>
+  /**
+   * Runs the job at each tick of a cron expression, in one of the processes that make this call. This is
+   * {@link Singleton.cron} for promises, which has the rules.
+   *
+   * A job that resolves counts as done, even after its signal was aborted. To leave its tick to another process, it must
+   * throw, for example with `signal.throwIfAborted()`.
+   *
+   * The call connects at once, and keeps the process alive. If the layer fails, it logs that and tries again every 5
+   * seconds. It throws for an invalid argument, and after `close`.
+   *
+   * @since 4.8.0
+   */
+  readonly cron: (
+    key: string,
+    expression: string,
+    job: Job<CronContext, unknown>,
+    options?: Singleton.CronOptions
+  ) => CronHandle
   /** Returns the holders and the number of waiters, without taking the lock. The kind defaults to `"lock"`. */
   readonly inspect: <K extends Operations.Kind | "flight" = "lock">(
     key: string,

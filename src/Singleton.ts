@@ -1,5 +1,5 @@
 /**
- * Leader election: one copy of an effect across all processes.
+ * Leader election and cron jobs: one copy of an effect across all processes.
  *
  * @module
  * @since 4.0.0
@@ -16,6 +16,7 @@ import { keyFirst } from "./internal/api/overloads.js"
 import { startDaemon } from "./internal/api/singleton/daemon.js"
 import type { Dlock } from "./internal/api/tag.js"
 import { withDlock } from "./internal/api/tag.js"
+import { startCron } from "./internal/cron/startCron.js"
 import type * as Lock from "./Lock.js"
 
 /**
@@ -187,3 +188,84 @@ export const layer = <A, E, R>(
   options?: Omit<Options, "wait" | "reentrant">
 ): Layer.Layer<never, InvalidKeyError, Exclude<R, Scope.Scope> | Dlock> =>
   Layer.effectDiscard(withDlock("singleton", callSite(), (dlock) => startDaemon(dlock, key, work, options)))
+
+/**
+ * What the job of {@link cron} receives.
+ *
+ * @since 4.8.0
+ * @category Models
+ */
+export interface CronContext {
+  /** The tick that this run is for. A run can start up to `maxDelay` later. */
+  readonly scheduledAt: Date
+  /** 1 for the first run of a tick. Only `recover` causes further attempts. */
+  readonly attempt: number
+  /** The fencing token of the lock that this run holds. */
+  readonly fencingToken: number
+}
+
+/**
+ * The options of {@link cron}.
+ *
+ * @since 4.8.0
+ * @category Models
+ */
+export interface CronOptions extends Pick<Lock.Options, "ttl" | "lockDelay" | "metadata"> {
+  /** The time zone of the expression, such as `"Europe/Berlin"`. Defaults to UTC, whatever zone the host has. */
+  readonly timeZone?: string | undefined
+  /**
+   * How long after its tick a run or a repeat may still start. Defaults to 1 hour, and must be from 1 second to 365 days.
+   */
+  readonly maxDelay?: Edition.DurationInput | undefined
+  /**
+   * Interrupts a run after this time. Its key is freed at most one `ttl` later, even if the job goes on. There is no
+   * default, and without it a job that hangs stops its schedule.
+   */
+  readonly maxRun?: Edition.DurationInput | undefined
+  /**
+   * Starts a run again if a shutdown has stopped it, and once for each tick if it has lost its process or its lock. Set it
+   * for a job that is safe to repeat. Defaults to false.
+   */
+  readonly recover?: boolean | undefined
+}
+
+/**
+ * Runs a job at each tick of a cron expression, in one of the processes that have this layer.
+ *
+ * The expression has five fields, or six with the second first. Redis's clock decides when a tick is due, and Redis keeps
+ * a record of the latest one. So a tick that falls into a deploy, an outage or a long run starts as soon as it can, within
+ * `maxDelay`. Of several such ticks, only the latest runs.
+ *
+ * Each run holds the lock of the key, and has its own scope and its own root span, `Dlock.cron`. A run that fails,
+ * exceeds `maxRun` or is stopped by {@link Dlock.askRelease} is not repeated. A tick that does not succeed is logged, and
+ * shows in the gauge `dlock_cron_failing`. An invalid key, expression or option fails the layer at once.
+ *
+ * **Interruption**: closing the layer interrupts a run, and waits until it ends or `maxRun` frees the key. A run that
+ * succeeds all the same counts as done.
+ *
+ * **Gotchas**: a tick can run twice, and a job that ignores its interruption can overlap the next run.
+ * [The guide](../docs/guide.md#a-cron-job) lists the limits.
+ *
+ * @example
+ * ```ts
+ * import { Effect } from "effect"
+ * import { Singleton } from "effect-dlock"
+ *
+ * export const layerReport = Singleton.cron(
+ *   "nightly",
+ *   "0 3 * * *",
+ *   ({ scheduledAt }) => Effect.log("the report for", scheduledAt),
+ *   { timeZone: "Europe/Berlin", maxRun: "30 minutes", recover: true }
+ * )
+ * ```
+ *
+ * @since 4.8.0
+ * @category Layers
+ */
+export const cron = <A, E, R>(
+  key: string,
+  expression: string,
+  job: Lock.Body<CronContext, A, E, R>,
+  options?: CronOptions
+): Layer.Layer<never, InvalidKeyError, Exclude<R, Scope.Scope> | Dlock> =>
+  Layer.effectDiscard(withDlock("cron", callSite(), (dlock) => startCron(dlock, key, expression, job, options)))

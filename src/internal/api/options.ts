@@ -21,7 +21,7 @@ const millisMax = Duration.toMillis("365 days")
 /** A shorter lease expires before its caller can use it, because clocks differ and a round trip takes time. */
 const millisMin = 10
 
-const invalid = (name: string, expected: string, got: unknown): TypeError =>
+export const invalid = (name: string, expected: string, got: unknown): TypeError =>
   new TypeError(`effect-dlock: option \`${name}\` must be ${expected}, not ${show(got)}`)
 
 const show = (value: unknown): string =>
@@ -68,7 +68,7 @@ export const millisOrZero = (name: string, input: Duration.Input | undefined): n
   return millis === 0 ? 0 : inRange(name, input, millis)
 }
 
-const millisOrInfinity = (name: string, input: Duration.Input | undefined): number =>
+export const millisOrInfinity = (name: string, input: Duration.Input | undefined): number =>
   input === undefined || toMillis(input) === Infinity ? Infinity : finiteMillis(name, input)
 
 /** Any short time is valid, because a caller may pass what is left of a time limit. */
@@ -80,6 +80,13 @@ const waitMillisOf = (input: Duration.Input | undefined): number => {
 
 /** How long to reserve the key of a singleton. */
 export const holdMillis = (input: Duration.Input | undefined): number => millisOrZero("hold", input)
+
+/** How long after its tick a cron job may start. Timers and round trips take a while, so less would lose ticks. */
+export const maxDelayMillis = (input: Duration.Input): number => {
+  const millis = toMillis(input)
+  if (millis !== undefined && millis >= 1_000 && millis <= millisMax) return millis
+  throw invalid("maxDelay", `a duration of at least 1 second and at most 365 days, such as "1 hour"`, input)
+}
 
 /** How long a lost lease keeps its key unavailable. */
 export const delayMillis = (input: Duration.Input | undefined): number => millisOrZero("lockDelay", input)

@@ -1,6 +1,6 @@
 /**
  * The metrics. Keys are attributes of spans and not labels, so that there are few series. Only the keys of singletons
- * are labels, because an alert must name the job that did not run. Times are in seconds.
+ * and cron jobs are labels, because an alert must name the job that did not run. Times are in seconds.
  *
  * The series of `metrics` are created together, so that an event that has not happened yet reads 0. Those of a script, of
  * a singleton's key, and of the connections for `replicas` and `slots` appear with their first value.
@@ -172,6 +172,18 @@ const warnOfJobsOnce = (key: string): Effect.Effect<void> => {
       `first ${maxJobs} keys of a process, so no alert sees this key or later ones. ` +
       "Run jobs that need an alert in a process with fewer singleton keys"
   )
+}
+
+/** A process can register a key several times. These keys have no limit, because each must reach the alert. */
+const crons = new Map<string, { readonly add: Add; failing: number }>()
+
+/** Changes the number of failing schedules of a key. The gauge is 1 while there are any. */
+export const countFailingCron = (key: string, change: number): void => {
+  const help = "1 while a tick of a cron job is overdue, or its last settled tick did not succeed, by key"
+  const cron = crons.get(key) ?? { add: gauge("dlock_cron_failing", help, { key }), failing: 0 }
+  crons.set(key, cron)
+  cron.add(Math.sign(cron.failing + change) - Math.sign(cron.failing))
+  cron.failing += change
 }
 
 /** How many running jobs of all services began in each second, oldest first. */

@@ -61,6 +61,17 @@ export const reconnectBackoff = Schedule.jittered(
   Schedule.min([Schedule.exponential("100 millis"), Schedule.spaced("5 seconds")])
 )
 
+// ---------------------------------------------------------------------------------------------------------------- cron
+
+/** How often a process reads the record between two ticks, to notice that it was lost or that a clock has jumped. */
+export const cronIdleMillis = 600_000
+
+/** How often it looks again while another process holds the key. */
+export const cronPollMillis = 5_000
+
+/** The pause after a failed request. It is half of the shortest `maxDelay`. */
+export const cronRetryMillis = 500
+
 // --------------------------------------------------------------------------------------------------------- connections
 
 /** A subscription counts as broken when a PING has gone unanswered for both this time and this many round trips. */

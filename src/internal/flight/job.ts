@@ -2,7 +2,7 @@
 import * as Edition from "#edition"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
-import { canAwaitInterruptible } from "../runtime/assumptions.js"
+import { interruptWhenInterruptible } from "../runtime/interruption.js"
 import type { Caller } from "./caller.js"
 import type { JobResult } from "./flightMachine.js"
 import { fanoutError } from "./payload.js"
@@ -47,18 +47,8 @@ export class Job {
     if (this.fiber !== undefined) Edition.interrupt(this.fiber)
   }
 
-  /**
-   * Interrupts the job without losing a result that it is about to produce. In an uninterruptible region it runs on
-   * anyway, but a pending interruption would discard its result. So such a job is interrupted one turn after the
-   * region.
-   */
   get interruptWhenInterruptible(): Effect.Effect<void> {
-    return Effect.flatMap(canAwaitInterruptible, (canAwait) =>
-      Edition.callback<void>((resume) => {
-        const interrupt = Effect.sync(() => this.interrupt())
-        const afterRegion = () => resume(Effect.andThen(Effect.yieldNow, interrupt))
-        if (!canAwait || !this.fiber || !Edition.Internals.onInterruptible(this.fiber, afterRegion)) resume(interrupt)
-      }))
+    return Effect.suspend(() => this.fiber === undefined ? Effect.void : interruptWhenInterruptible(this.fiber))
   }
 
   /** R60 (abandoned jobs): interrupts the job, and ends it with a failure although its fiber may go on. */

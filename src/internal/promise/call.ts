@@ -61,13 +61,7 @@ export class PromiseCall {
   }
 
   closedError(): BackendError {
-    const { operation } = this
-    const outcome = this.phase === "Waiting" ? "NotApplied" : "Unknown"
-    const cause = stacklessError("the locks are closed, because `close` was called")
-    const error = new BackendError({ operation, reason: "Unreachable", outcome, cause })
-    // The usual advice, that a retry is safe, holds for a command but not for a job.
-    if (outcome === "Unknown") error.message = `${operation} failed: ${cause.message}. The job may have partly run.`
-    return error
+    return closedError(this.operation, this.phase === "Waiting" ? "NotApplied" : "Unknown")
   }
 
   /** Cancels the call, unless it is committed. */
@@ -91,6 +85,14 @@ export class PromiseCall {
     if (this.cancelled) stop(this.cancelled.reason)
     else this.#stop = stop
   }
+}
+
+export const closedError = (operation: string, outcome: BackendError["outcome"]): BackendError => {
+  const cause = stacklessError("the locks are closed, because `close` was called")
+  const error = new BackendError({ operation, reason: "Unreachable", outcome, cause })
+  // The usual advice, that a retry is safe, holds for a command but not for a job.
+  if (outcome === "Unknown") error.message = `${operation} failed: ${cause.message}. The job may have partly run.`
+  return error
 }
 
 /** Returns the value, or throws the first error. The loss of a lock comes before the exception of its job. */

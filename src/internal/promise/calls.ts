@@ -74,6 +74,10 @@ export class Calls {
     }
   }
 
+  get isClosed(): boolean {
+    return this.#closed !== undefined
+  }
+
   /** Makes `close` wait until the returned function is called, which must happen once. */
   delayClose(key: Keys): () => void {
     const pending = { key }

@@ -89,5 +89,5 @@ export const awaitJob = <A>(start: StartJob<A>, abortReason: Effect.Effect<unkno
   })
 
 /** Whether the job threw only because its signal was aborted. */
-const isAbort = (error: unknown, signal: AbortSignal): boolean =>
+export const isAbort = (error: unknown, signal: AbortSignal): boolean =>
   error === signal.reason || (Predicate.hasProperty(error, "name") && error.name === "AbortError")

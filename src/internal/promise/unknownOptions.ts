@@ -34,6 +34,15 @@ const optionsByCall: Readonly<Record<string, object>> = {
   forceRelease: releaseOptions,
   list: { startsWith: true, kinds: true } satisfies Record<keyof ListOptions, true>,
   singleton: { ...lockOptions, hold: true, leader: true } satisfies Record<keyof Singleton.Options, true>,
+  cron: {
+    timeZone: true,
+    maxDelay: true,
+    maxRun: true,
+    recover: true,
+    ttl: true,
+    lockDelay: true,
+    metadata: true
+  } satisfies Record<keyof Singleton.CronOptions, true>,
   fanout: {
     ...{ ttl: true, keep: true, stale: true, linger: true, maxRun: true, onBackendError: true, maxPayloadBytes: true },
     ...{ accept: true, signal: true, schema: true }

@@ -70,7 +70,8 @@ export const canAwaitInterruptible: Effect.Effect<boolean> = assumption(
     yield* Effect.uninterruptible(Effect.andThen(watch, Effect.sync(() => events.push("inside"))))
     return events.join() === "false,true,inside,left"
   }),
-  "an uninterruptible job of `fanout` is not cached if all its callers have left, unless it has the option `linger`"
+  "an uninterruptible job of `fanout` is not cached if all its callers have left, unless it has the option `linger`, " +
+    "and one of `cron` counts as stopped although it has finished"
 )
 
 const Probe = Context.Reference<string>("effect-dlock/Probe", { defaultValue: () => "default" })

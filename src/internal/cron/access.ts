@@ -1,0 +1,31 @@
+/**
+ * How `cron` and `dlock inspect` reach the engine behind a service. Programs implement `Dlock.Service` by hand, so that
+ * type has no member for it.
+ */
+import * as Effect from "effect/Effect"
+import type * as Scope from "effect/Scope"
+import type { Service } from "../../Dlock.js"
+import type { BackendError } from "../../DlockError.js"
+import type { CronRecord } from "../port/cronRecord.js"
+import type { Job } from "./attempt.js"
+import type { Definition } from "./definition.js"
+
+export type { CronRecord }
+
+export interface Crons {
+  readonly start: <R>(definition: Definition, job: Job<R>) => Effect.Effect<void, never, R | Scope.Scope>
+  readonly inspect: (key: string) => Effect.Effect<CronRecord | undefined, BackendError>
+}
+
+/** A property, so that a copy of the service has it too. */
+export const crons = Symbol.for("effect-dlock/crons")
+
+export const cronsOf = (dlock: Service & { readonly [crons]?: Crons }): Effect.Effect<Crons> => {
+  const found = dlock[crons]
+  // A mock can have a function for every name.
+  return typeof found === "object" ? Effect.succeed(found) : Effect.die(
+    new TypeError(
+      "effect-dlock: this Dlock service was written by hand, and cannot run `cron`. In tests, use `Dlock.layerMemory`"
+    )
+  )
+}

@@ -1,0 +1,206 @@
+/**
+ * One attempt at a tick, from its stored start until its end is stored (R72, cron runs).
+ *
+ * The job has a fiber of its own, because its success must count after it was told to stop, and because `maxRun` must be
+ * able to leave it behind.
+ */
+import * as Edition from "#edition"
+import * as Cause from "effect/Cause"
+import * as Deferred from "effect/Deferred"
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import type * as Scope from "effect/Scope"
+import type { BackendError, LockLostError } from "../../DlockError.js"
+import type { CronContext } from "../../Singleton.js"
+import { interruptFamily } from "../api/forks.js"
+import type { BoundLease } from "../api/holds/holds.js"
+import * as Holds from "../api/holds/holds.js"
+import { warnOfOverrun } from "../api/overrun.js"
+import { releaseOrLog } from "../api/release.js"
+import { redactCause } from "../diagnostics/foreignErrors.js"
+import { recordSingletonSuccess } from "../diagnostics/telemetry.js"
+import { sleep } from "../engine/clock.js"
+import type { Restore } from "../lease/leaseEngine.js"
+import type { CronRecord } from "../port/cronRecord.js"
+import type { Fork } from "../runtime/fibers.js"
+import { interruptWhenInterruptible } from "../runtime/interruption.js"
+import type { Definition } from "./definition.js"
+import type { Ledger } from "./ledger.js"
+import { persistently } from "./ledger.js"
+import { logFailure, logIfCutShort, stoppedBecause } from "./reports.js"
+import type { Ending, StopReason } from "./rules/endings.js"
+import { endingAfter, isFinal, recordAfter, stopReasonOf } from "./rules/endings.js"
+
+/** It runs uninterruptibly. An effect stops through `restore`, and a promise through the attempt's `signal`. */
+export type Job<R> = (
+  context: CronContext,
+  attempt: Pick<Attempt<never>, "bound" | "signal" | "stop">,
+  restore: Restore
+) => Effect.Effect<unknown, unknown, R | Scope.Scope>
+
+/** What all attempts of one job share. */
+export interface Setting<R> {
+  readonly definition: Definition
+  readonly job: Job<R>
+  readonly ledger: Ledger
+  readonly start: Edition.Start<R>
+  /** For work that ends with the schedule. */
+  readonly fork: Fork
+}
+
+export class Attempt<R> {
+  private ending: Ending | undefined
+  private logged: Ending | undefined
+  private stored: Ending | undefined
+  /** Set while the job runs. */
+  private fiber: Edition.AnyFiber | undefined
+  private isAbandoned = false
+  private readonly controller = new AbortController()
+  /** There is an end to store. */
+  private readonly decided = Deferred.makeUnsafe<void>()
+  /** The job has ended, or was abandoned. */
+  private readonly over = Deferred.makeUnsafe<void>()
+
+  constructor(private readonly setting: Setting<R>, readonly bound: BoundLease, private readonly record: CronRecord) {}
+
+  get signal(): AbortSignal {
+    return this.controller.signal
+  }
+
+  /** Run it uninterruptibly. An interruption of the parts under `restore` is a shutdown. */
+  run(restore: Restore): Effect.Effect<void> {
+    const storeAfter = (event: Deferred.Deferred<void>) =>
+      Effect.andThen(Deferred.await(event), persistently(this.storeEnd))
+    const shutDown = Effect.suspend(() => {
+      this.stop("Stopped")
+      return Effect.andThen(Deferred.await(this.over), Effect.ignore(this.storeEnd))
+    })
+    return Effect.andThen(
+      Effect.sync(() => this.startJob()),
+      Effect.onError(restore(Effect.andThen(storeAfter(this.decided), storeAfter(this.over))), () => shutDown)
+    )
+  }
+
+  stop(reason: StopReason, lost?: LockLostError): void {
+    const { bound: { lease }, fiber, setting: { start } } = this
+    if (this.signal.aborted || this.ending === "Succeeded") return
+    this.end(reason)
+    const name = reason === "TimedOut" ? "TimeoutError" : "AbortError"
+    this.controller.abort(lost ?? new DOMException(`The cron job must stop, because ${stoppedBecause[reason]}`, name))
+    // Without its lease, the forks of a job must not wait for its finalizers.
+    if (fiber) {
+      start(interruptWhenInterruptible(fiber, lease.state._tag === "Ended" ? interruptFamily : Edition.interrupt))
+    }
+  }
+
+  private end(ending: Ending): void {
+    this.ending = endingAfter(this.ending, ending)
+    if (isFinal(this.ending)) Deferred.doneUnsafe(this.decided, Exit.void)
+  }
+
+  private finish(): void {
+    for (const event of [this.over, this.decided]) Deferred.doneUnsafe(event, Exit.void)
+  }
+
+  /** Logs the ending, and then tries once to store it. */
+  private readonly storeEnd: Effect.Effect<void, BackendError> = Effect.suspend(() => {
+    const { ending, record, setting: { definition, ledger } } = this
+    if (ending === undefined || ending === this.stored) return Effect.void
+    const log = ending === this.logged ? Effect.void : logIfCutShort(definition.key, record.tick, ending)
+    const end = recordAfter(record, ending)
+    return log.pipe(
+      Effect.map(() => this.logged = ending),
+      Effect.andThen(end === undefined ? Effect.void : ledger.advance(end)),
+      Effect.map(() => void (this.stored = ending))
+    )
+  })
+
+  private startJob(): void {
+    const { definition: { maxRunMillis }, fork, start } = this.setting
+    const unwatch = this.watchLease()
+    const limit = maxRunMillis < Infinity ? start(this.enforceMaxRun()) : undefined
+    start(this.runJob()).addObserver(() => {
+      this.fiber = undefined
+      unwatch()
+      if (limit !== undefined) Edition.interrupt(limit)
+      if (this.isAbandoned) fork(persistently(this.storeEnd))
+      this.finish()
+    })
+  }
+
+  /** Returns a function that ends the watch. */
+  private watchLease(): () => void {
+    const { env: { engine }, lease } = this.bound
+    let cancelWarning: (() => void) | undefined
+    const stopIfLost = () => {
+      const lost = engine.lossOf(lease)
+      if (lost === undefined) return
+      cancelWarning?.()
+      cancelWarning = warnOfOverrun(this.setting.start, lease)
+      this.stop(engine.closed ? "Stopped" : stopReasonOf(lost), lost)
+    }
+    const unwatch = engine.watch(lease, stopIfLost)
+    stopIfLost()
+    return () => {
+      unwatch()
+      cancelWarning?.()
+    }
+  }
+
+  /** The job gets one ttl to stop, which is as long as the key of a dead holder stays locked. */
+  private enforceMaxRun(): Effect.Effect<void> {
+    const { bound, setting: { definition } } = this
+    const abandon = Effect.suspend(() => {
+      this.isAbandoned = true
+      return Effect.map(releaseIfHeld(bound), () => this.finish())
+    })
+    return sleep(definition.maxRunMillis).pipe(
+      Effect.map(() => this.stop("TimedOut")),
+      Effect.andThen(sleep(bound.lease.terms.ttlMillis)),
+      Effect.andThen(Effect.uninterruptible(abandon))
+    )
+  }
+
+  private runJob(): Effect.Effect<unknown, unknown, R> {
+    const { bound, record: { attempt, fence, tick }, setting: { definition: { key }, job } } = this
+    const context = { scheduledAt: new Date(tick), attempt, fencingToken: fence }
+    const attributes = { "dlock.key": key, "dlock.tick": context.scheduledAt.toISOString(), "dlock.attempt": attempt }
+    // The result is taken inside this region, because a pending interruption would replace it at the end.
+    return Effect.uninterruptibleMask((restore) =>
+      Effect.withFiber<unknown, unknown, R>((fiber) => {
+        let reported: Cause.Cause<unknown> | undefined
+        const work = Effect.suspend(() => {
+          if (this.signal.aborted) return Effect.interrupt
+          this.fiber = fiber
+          return job(context, this, restore)
+        }).pipe(
+          // A failure comes before whatever happens while its scope closes.
+          Effect.onError((cause) => this.onFailure(reported = cause)),
+          Effect.scoped,
+          Effect.catchCause((cause) => Effect.failCause(redactCause(cause))),
+          (self) => Effect.withSpan(self, "Dlock.cron", { root: true, attributes, captureStackTrace: false })
+        )
+        return Holds.during(fiber, bound, work, (exit, removeHold) => {
+          removeHold()
+          if (Exit.isSuccess(exit)) return Effect.map(recordSingletonSuccess(key), () => this.end("Succeeded"))
+          // A finalizer or a tracer can fail too.
+          const isNews = reported === undefined ||
+            Edition.errorsIn(exit.cause).length > Edition.errorsIn(reported).length
+          return isNews ? this.onFailure(exit.cause) : Effect.void
+        })
+      })
+    )
+  }
+
+  private onFailure(cause: Cause.Cause<unknown>): Effect.Effect<void> {
+    if (this.signal.aborted && Cause.hasInterruptsOnly(cause)) return Effect.void
+    return Effect.ensuring(
+      logFailure(this.setting.definition.key, this.record.tick, cause),
+      Effect.sync(() => this.end("Failed"))
+    )
+  }
+}
+
+/** A lost lease has left the store already. */
+export const releaseIfHeld = (bound: BoundLease): Effect.Effect<void> =>
+  Effect.suspend(() => bound.lease.state._tag === "Held" ? releaseOrLog(bound) : Effect.void)

@@ -1,0 +1,56 @@
+/** Checks the arguments of `cron`. No retry can cure an invalid one, so it throws a `TypeError`. */
+import * as DateTime from "effect/DateTime"
+import * as Option from "effect/Option"
+import * as Result from "effect/Result"
+import type * as Lock from "../../Lock.js"
+import type { CronOptions } from "../../Singleton.js"
+import * as Options from "../api/options.js"
+import { messageOf } from "../diagnostics/foreignErrors.js"
+import type { Plan } from "./rules/due.js"
+import type { Ticks } from "./rules/ticks.js"
+import { ticksOf } from "./rules/ticks.js"
+
+export interface Definition extends Plan {
+  readonly key: string
+  readonly maxRunMillis: number
+  readonly lockOptions: Lock.Options
+}
+
+/** The key must be valid. */
+export const define = (key: string, expression: string, options: CronOptions = {}): Definition => {
+  Options.checkObject(options, `{ maxRun: "1 hour" }`)
+  const { lockDelay, maxDelay = "1 hour", maxRun, metadata, recover = false, timeZone = "UTC", ttl } = options
+  const lockOptions = { ttl, lockDelay, metadata, awaitRelease: true }
+  Options.decode(lockOptions, { ttlMillis: Infinity, delayMillis: 0 })
+  if (typeof recover !== "boolean") throw Options.invalid("recover", "true or false", recover)
+  return {
+    key,
+    ticks: parse(expression, zoneOf(timeZone)),
+    schedule: [...expression.trim().split(/\s+/), timeZone].join(" "),
+    maxDelayMillis: Options.maxDelayMillis(maxDelay),
+    maxRunMillis: Options.millisOrInfinity("maxRun", maxRun),
+    recovers: recover,
+    lockOptions
+  }
+}
+
+const zoneOf = (name: unknown): DateTime.TimeZone =>
+  Option.getOrThrowWith(
+    typeof name === "string" ? DateTime.zoneFromString(name) : Option.none(),
+    () => Options.invalid("timeZone", `the name of a time zone, such as "Europe/Berlin"`, name)
+  )
+
+const parse = (expression: unknown, zone: DateTime.TimeZone): Ticks => {
+  const invalid = (problem: string) =>
+    new TypeError(
+      `effect-dlock: the cron expression ${problem}. Write the minute, hour, day, month and weekday, such as ` +
+        `"0 3 * * *" or "*/15 8-18 * * mon-fri". With six fields, the second comes first`
+    )
+  if (typeof expression !== "string") throw invalid(`must be a string, not a value of type ${typeof expression}`)
+  const ticks = Result.try(() => ticksOf(expression, zone))
+  if (Result.isFailure(ticks)) throw invalid(`${JSON.stringify(expression)} is invalid (${messageOf(ticks.failure)})`)
+  if (Result.isFailure(Result.try(() => ticks.success.after(0)))) {
+    throw invalid(`${JSON.stringify(expression)} names no date that exists`)
+  }
+  return ticks.success
+}

@@ -1,0 +1,70 @@
+/** Reads and writes the record of one job, and keeps what this process has learned from it. */
+import * as Effect from "effect/Effect"
+import * as Schedule from "effect/Schedule"
+import type { BackendError } from "../../DlockError.js"
+import { withErrorsNamed } from "../api/errorNames.js"
+import { cronRetryMillis } from "../engine/limits.js"
+import type { Engine } from "../lease/leaseEngine.js"
+import type { CronRecord } from "../port/cronRecord.js"
+import { isOpen } from "../port/cronRecord.js"
+import type { Definition } from "./definition.js"
+import type { Watchdog } from "./reports.js"
+import type { Memory, View } from "./rules/due.js"
+import { expiryOf, newRecord, pendingTick, remember } from "./rules/due.js"
+
+export interface Answer extends View {
+  /** Whether the store has the record that was offered. */
+  readonly isOffered: boolean
+  /** Whether the store has none. `record` is then the one to create. */
+  readonly isMissing: boolean
+}
+
+export class Ledger {
+  private memory: Memory | undefined
+  /** When the last answer said that there is work, by the monotonic clock. */
+  workAt = -Infinity
+
+  constructor(
+    private readonly engine: Engine,
+    private readonly definition: Definition,
+    private readonly watchdog: Watchdog
+  ) {}
+
+  /** Whoever finds no record creates it, so that a process that starts later knows which ticks it has missed. */
+  get read(): Effect.Effect<View, BackendError> {
+    return Effect.flatMap(
+      this.advance(),
+      (answer) => answer.isMissing ? this.advance(answer.record) : Effect.succeed(answer)
+    )
+  }
+
+  advance(offered?: CronRecord): Effect.Effect<Answer, BackendError> {
+    const { definition, engine } = this
+    const offer = offered && { record: offered, expiresAt: expiryOf(definition, offered) }
+    return Effect.map(
+      this.reporting(engine.store.advance(definition.key, offer)),
+      ({ isOffered, now, record: found }) => {
+        const memory = this.memory = remember(this.memory, now, found?.tick ?? 0)
+        const record = found ?? newRecord(definition, memory)
+        const pending = pendingTick(definition, memory, record)
+        this.workAt = isOpen(record) ? -Infinity : engine.scheduler.now() + pending - now
+        this.watchdog.onView({ now, pending, record })
+        return { now, pending, record, isOffered, isMissing: found === undefined }
+      }
+    )
+  }
+
+  /** The holder of the key may be running this tick. */
+  onLocked(tick: number, now: number): void {
+    this.memory = remember(this.memory, now, tick)
+  }
+
+  /** Counts and logs the errors of the store. */
+  reporting<A>(request: Effect.Effect<A, BackendError>): Effect.Effect<A, BackendError> {
+    return Effect.tapError(withErrorsNamed("cron")(request), this.watchdog.onError)
+  }
+}
+
+/** Repeats a write until the store has answered it. */
+export const persistently = <A>(write: Effect.Effect<A, BackendError>): Effect.Effect<A> =>
+  Effect.orDie(Effect.retry(write, Schedule.spaced(cronRetryMillis)))

@@ -1,0 +1,113 @@
+/** What operators learn about a cron job: its log lines, and its share of the gauge `dlock_cron_failing`. */
+import * as Edition from "#edition"
+import type * as Cause from "effect/Cause"
+import * as Effect from "effect/Effect"
+import type * as Scope from "effect/Scope"
+import type { BackendError } from "../../DlockError.js"
+import { logError, logWarning, quoted } from "../diagnostics/log.js"
+import { countFailingCron } from "../diagnostics/telemetry.js"
+import { makeAlarm } from "../engine/alarm.js"
+import { monotonic } from "../engine/clock.js"
+import { cronIdleMillis, cronPollMillis } from "../engine/limits.js"
+import type { CronRecord } from "../port/cronRecord.js"
+import { makeFork } from "../runtime/fibers.js"
+import type { Definition } from "./definition.js"
+import type { View } from "./rules/due.js"
+import type { Ending, StopReason } from "./rules/endings.js"
+import { isFailing } from "./rules/endings.js"
+
+const iso = (tick: number): string => new Date(tick).toISOString()
+
+const about = (key: string, tick: number): string => `${quoted([key])}, tick ${iso(tick)}`
+
+export const logFailure = (key: string, tick: number, cause: Cause.Cause<unknown>): Effect.Effect<void> =>
+  logError(`A cron job failed: ${about(key, tick)}`, cause)
+
+export const stoppedBecause: Readonly<Record<StopReason, string>> = {
+  Cancelled: "its lock was released on request",
+  TimedOut: "it exceeded `maxRun`",
+  Stopped: "it is shutting down",
+  Lost: "its lock was lost"
+}
+
+export const logIfCutShort = (key: string, tick: number, ending: Ending): Effect.Effect<void> => {
+  if (ending === "Succeeded" || ending === "Failed") return Effect.void
+  const log = ending === "TimedOut" ? logError : logWarning
+  return log(`A cron job was cut short, because ${stoppedBecause[ending]}: ${about(key, tick)}`)
+}
+
+/** Logs what the record is about to settle. After the write, no process would. `pending` is where a gap begins. */
+export const logSkipped = (key: string, pending: number, { state, tick }: CronRecord): Effect.Effect<void> => {
+  if (state === "Unfinished") return logError(`A cron job did not finish, and is not repeated: ${about(key, tick)}`)
+  if (state === "Missed") {
+    const earlier = pending < tick ? `, and all since ${iso(pending)}` : ""
+    return logError(`A cron job missed a tick by more than \`maxDelay\`: ${about(key, tick)}${earlier}`)
+  }
+  return pending < tick
+    ? logWarning(`A cron job drops ticks for a later one: ${about(key, tick)} replaces all since ${iso(pending)}`)
+    : Effect.void
+}
+
+export const logRepeat = (key: string, { attempt, tick }: CronRecord): Effect.Effect<void> =>
+  logWarning(`A cron job starts again: ${about(key, tick)}, attempt ${attempt}`)
+
+/** Follows the store's answers, and reports a tick that has not started in time, whatever the cause is. */
+export interface Watchdog {
+  readonly onView: (view: View) => void
+  readonly onError: (error: BackendError) => Effect.Effect<void>
+}
+
+const refusalLogMillis = 3_600_000
+
+export const makeWatchdog = ({ key, maxDelayMillis, ticks }: Definition): Effect.Effect<Watchdog, never, Scope.Scope> =>
+  Effect.gen(function*() {
+    const clock = yield* Effect.clockWith(Effect.succeed)
+    const deadlineOf = (tick: number, now: number) => ({ tick, at: monotonic(clock) + tick + maxDelayMillis - now })
+    // Until the store answers, the clock of this host says which tick is next.
+    let deadline = deadlineOf(ticks.after(Edition.wallMillis(clock)), Edition.wallMillis(clock))
+    let [isOverdue, isCounted] = [false, false]
+    let refusedAt = -Infinity
+
+    const setGauge = (isSet: boolean): void => {
+      countFailingCron(key, Number(isSet) - Number(isCounted))
+      isCounted = isSet
+    }
+    yield* Effect.acquireRelease(Effect.sync(() => setGauge(false)), () => Effect.sync(() => setGauge(false)))
+
+    const fork = yield* makeFork
+    const nextCheck = () => Math.min(deadline.at, monotonic(clock) + cronIdleMillis)
+    const alarm = yield* makeAlarm(() => {
+      if (monotonic(clock) < deadline.at) return nextCheck()
+      isOverdue = true
+      setGauge(true)
+      fork(logError(
+        `A cron job has waited for \`maxDelay\`: ${
+          about(key, deadline.tick)
+        }. Its key is still held, or this process ` +
+          "cannot use Redis"
+      ))
+      return Infinity
+    })
+    alarm.notLaterThan(nextCheck())
+
+    return {
+      onView: ({ now, pending, record }) => {
+        if (now < pending + maxDelayMillis) {
+          deadline = deadlineOf(pending, now)
+          isOverdue = false
+        } else {
+          // This process is about to settle such a tick and to log it, unless the key is held.
+          deadline = { tick: pending, at: Math.min(deadline.at, monotonic(clock) + cronPollMillis) }
+        }
+        setGauge(isOverdue || isFailing(record))
+        if (!isOverdue) alarm.notLaterThan(nextCheck())
+      },
+      onError: (error) => {
+        // A lost connection has its own line.
+        if (error.reason === "Unreachable" || error.reason === "Timeout") return Effect.void
+        if (monotonic(clock) < refusedAt + refusalLogMillis) return Effect.void
+        refusedAt = monotonic(clock)
+        return logWarning(`A cron job cannot run while Redis refuses it, and keeps trying: ${quoted([key])}`, error)
+      }
+    }
+  })

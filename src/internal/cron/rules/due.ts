@@ -1,0 +1,86 @@
+/** What is due, given the record and the store's time (R71, due ticks). These functions are pure. */
+import type { CronRecord } from "../../port/cronRecord.js"
+import { aheadMillisMax, isOpen } from "../../port/cronRecord.js"
+import type { Ticks } from "./ticks.js"
+import { latestTick } from "./ticks.js"
+
+export interface Plan {
+  /** The expression and the time zone, as the record has them. */
+  readonly schedule: string
+  readonly ticks: Ticks
+  readonly maxDelayMillis: number
+  readonly recovers: boolean
+}
+
+/** What a process knows without the record. Earlier ticks may have run, and their record may be gone. */
+export interface Memory {
+  /** The time of the store's first answer. */
+  readonly since: number
+  /** That time, or the latest tick that the process has seen stored or found locked. */
+  readonly taken: number
+}
+
+/** Adds a tick that is taken. What a process has learned from a wrong clock would stop it until that time. */
+export const remember = (memory: Memory | undefined, now: number, tick: number): Memory => {
+  const { since, taken } = memory === undefined || memory.taken > now + aheadMillisMax
+    ? { since: now, taken: now }
+    : memory
+  return { since, taken: Math.max(taken, tick) }
+}
+
+const noAttempt = { attempt: 0, losses: 0, fence: 0 }
+
+/** The record for a job that has none. */
+export const newRecord = ({ schedule, ticks }: Plan, { taken }: Memory): CronRecord => (
+  { ...noAttempt, schedule, tick: 0, state: "New", before: "New", next: ticks.after(taken) }
+)
+
+/**
+ * The earliest tick that the record has not dealt with. A tick of another schedule proves that no later one has started,
+ * so a tick that has only waited for that run is still pending.
+ */
+export const pendingTick = ({ schedule, ticks }: Plan, { since, taken }: Memory, record: CronRecord): number =>
+  record.schedule === schedule
+    ? record.next
+    : ticks.after(record.state === "New" ? taken : Math.max(since, record.tick))
+
+/** One answer of the store. */
+export interface View {
+  readonly now: number
+  readonly record: CronRecord
+  /** See `pendingTick`. */
+  readonly pending: number
+}
+
+export const isTooLate = ({ maxDelayMillis }: Plan, tick: number, now: number): boolean => now > tick + maxDelayMillis
+
+/** A job that kills its process must not kill them all. */
+const lossesMax = 1
+
+/**
+ * What the holder of the lock must write next: a start, or the end of a tick that will not run. To that holder, a record
+ * that is `Running` means a lost attempt.
+ */
+export const nextRecord = (plan: Plan, { now, pending, record }: View): CronRecord | undefined => {
+  if (isOpen(record)) {
+    const losses = record.losses + (record.state === "Running" ? 1 : 0)
+    return plan.recovers && losses <= lossesMax && now < pending && !isTooLate(plan, record.tick, now)
+      ? { ...record, state: "Running", attempt: record.attempt + 1, losses }
+      : { ...record, state: "Unfinished" }
+  }
+  if (now < pending) return undefined
+  const tick = latestTick(plan.ticks, pending, now)
+  const ofTick = { ...noAttempt, schedule: plan.schedule, tick, before: record.state, next: plan.ticks.after(tick) }
+  return isTooLate(plan, tick, now) ? { ...ofTick, state: "Missed" } : { ...ofTick, state: "Running", attempt: 1 }
+}
+
+/** Ends a tick whose start was stored too late. */
+export const givenUp = (start: CronRecord): CronRecord => (
+  { ...start, state: start.attempt === 1 ? "Missed" : "Unfinished", attempt: start.attempt - 1 }
+)
+
+const retentionMillis = 30 * 86_400_000
+
+/** Until then, a process that starts can still report the ticks that were missed. */
+export const expiryOf = ({ maxDelayMillis }: Plan, { next }: CronRecord): number =>
+  next + maxDelayMillis + retentionMillis

@@ -1,0 +1,30 @@
+/** What the end of an attempt means (R72, cron runs). These functions are pure. */
+import type { LockLostError } from "../../../DlockError.js"
+import type { CronRecord } from "../../port/cronRecord.js"
+import { isOpen } from "../../port/cronRecord.js"
+
+/** Why a job is told to stop. */
+export type StopReason = "Cancelled" | "TimedOut" | "Stopped" | "Lost"
+
+export type Ending = "Succeeded" | "Failed" | StopReason
+
+/** Success always counts. Otherwise it is what happened first. */
+export const endingAfter = (first: Ending | undefined, next: Ending): Ending =>
+  next === "Succeeded" ? next : first ?? next
+
+/** Whether it rules out a repeat. Such an end is stored at once, because the key can be free before the job has stopped. */
+export const isFinal = (ending: Ending): boolean => ending !== "Stopped" && ending !== "Lost"
+
+/** A job can also release its own lock, through `Dlock.current`. */
+export const stopReasonOf = ({ reason }: LockLostError): StopReason =>
+  reason === "Revoked" || reason === "Released" ? "Cancelled" : "Lost"
+
+/** A lost lock leaves the record as a crash does. */
+export const recordAfter = (start: CronRecord, ending: Ending): CronRecord | undefined =>
+  ending === "Lost" ? undefined : { ...start, state: ending }
+
+/** Whether the last settled tick did not succeed. */
+export const isFailing = (record: CronRecord): boolean => {
+  const settled = isOpen(record) ? record.before : record.state
+  return settled !== "Succeeded" && settled !== "New"
+}

@@ -1,0 +1,64 @@
+/**
+ * The ticks of a cron expression in a time zone, in Unix milliseconds.
+ *
+ * Around a change of the clocks, the answer of `Cron.next` depends on when it is asked, but all processes must agree.
+ * So `Cron` only steps through local times, as if they were UTC, and this module says when each of them occurs.
+ */
+import * as Cron from "effect/Cron"
+import * as DateTime from "effect/DateTime"
+import * as Option from "effect/Option"
+
+export interface Ticks {
+  /** The first tick that is later than the time. */
+  readonly after: (time: number) => number
+}
+
+const hour = 3_600_000
+const day = 24 * hour
+
+/** Clocks change on a quarter of an hour, and by two hours at most. */
+const quarter = hour / 4
+const changeMax = 2 * hour
+
+/** Throws for an invalid expression. For one that never matches, `after` throws. */
+export const ticksOf = (expression: string, timeZone: DateTime.TimeZone): Ticks => {
+  const cron = Cron.parseUnsafe(expression, DateTime.zoneMakeOffset(0))
+
+  const offsetAt = (time: number): number =>
+    DateTime.zonedOffset(Option.getOrThrow(DateTime.makeZoned(time, { timeZone })))
+
+  /** A local time that autumn repeats counts the first time. One that spring skips is moved along with the clocks. */
+  const timeOf = (local: number): number => {
+    const [before, after] = [offsetAt(local - day), offsetAt(local + day)]
+    const occursWith = (offset: number) => offsetAt(local - offset) === offset
+    return local - (before === after || occursWith(before) || !occursWith(after) ? before : after)
+  }
+
+  const afterLocal = (local: number): number => timeOf(Cron.next(cron, new Date(local)).getTime())
+
+  return {
+    after: (time) => {
+      const [offset, earlier] = [offsetAt(time), offsetAt(time - changeMax)]
+      let tick = afterLocal(time + offset)
+      // In the repeated hour, the next local times have already had their ticks.
+      for (let from = time - time % quarter + quarter; tick <= time; from += quarter) {
+        tick = afterLocal(from - 1 + offset)
+      }
+      // Just after the skipped hour, its ticks are still to come.
+      const moved = earlier < offset ? afterLocal(time + earlier) : tick
+      return moved > time ? Math.min(moved, tick) : tick
+    }
+  }
+}
+
+/** The last tick from `first` until `now`. It bisects, because a gap can have millions of ticks. */
+export const latestTick = ({ after }: Ticks, first: number, now: number): number => {
+  let [latest, limit] = [first, now]
+  for (let next = after(latest); next <= limit; next = after(latest)) {
+    const middle = Math.floor((next + limit) / 2)
+    const later = after(middle)
+    latest = later <= limit ? later : next
+    if (later > limit) limit = middle
+  }
+  return latest
+}

@@ -1,0 +1,102 @@
+/**
+ * Runs the schedule of one job in this process. Nobody queues (R71, due ticks):
+ *
+ *   read the record --no work--> sleep until the next tick
+ *         |
+ *   try the lock --held--> look again soon
+ *         |
+ *   read again, store the start, run the attempt, store its end, release
+ */
+import * as Effect from "effect/Effect"
+import type * as Scope from "effect/Scope"
+import type { BackendError } from "../../DlockError.js"
+import type { BoundLease } from "../api/holds/holds.js"
+import { outsideLocks } from "../api/reentrancy.js"
+import type { Env } from "../api/request.js"
+import { lockClaim, requestForClaim } from "../api/request.js"
+import { logIfDefect } from "../diagnostics/defects.js"
+import { cronIdleMillis, cronPollMillis, cronRetryMillis } from "../engine/limits.js"
+import type { Restore } from "../lease/leaseEngine.js"
+import { fenceOf } from "../lease/leaseMachine.js"
+import type { CronRecord } from "../port/cronRecord.js"
+import { outsideRequest } from "../runtime/background.js"
+import { currentFiber, makeFork } from "../runtime/fibers.js"
+import type { Job, Setting } from "./attempt.js"
+import { Attempt, releaseIfHeld } from "./attempt.js"
+import type { Definition } from "./definition.js"
+import type { Answer } from "./ledger.js"
+import { Ledger, persistently } from "./ledger.js"
+import { logRepeat, logSkipped, makeWatchdog } from "./reports.js"
+import { givenUp, isTooLate, nextRecord } from "./rules/due.js"
+
+/** Closing the scope is the job's shutdown. */
+export const startSchedule = <R>(
+  env: Env,
+  definition: Definition,
+  job: Job<R>
+): Effect.Effect<void, never, R | Scope.Scope> =>
+  Effect.uninterruptible(outsideRequest(Effect.gen(function*() {
+    const { engine } = env
+    const { key, lockOptions, maxDelayMillis, ticks } = definition
+    const request = requestForClaim(env, lockClaim(key), lockOptions, "try")
+    const ledger = new Ledger(engine, definition, yield* makeWatchdog(definition))
+    const setting = { definition, job, ledger, start: outsideLocks<R>(yield* currentFiber), fork: yield* makeFork }
+    const pollMillis = Math.min(cronPollMillis, maxDelayMillis / 2)
+
+    /** Returns false if the key is held. */
+    const tryTurn = Effect.uninterruptibleMask((restore) =>
+      engine.acquire(request, restore).pipe(
+        Effect.catchTag("LockAcquisitionError", () => Effect.succeed(undefined)),
+        (acquired) => ledger.reporting(acquired),
+        Effect.flatMap((lease) => {
+          if (lease === undefined) return Effect.succeed(false)
+          const bound = { env, lease }
+          return takeTurn(setting, bound, restore).pipe(Effect.ensuring(releaseIfHeld(bound)), Effect.as(true))
+        })
+      )
+    )
+
+    /** Returns how long to wait until the next round. */
+    const round: Effect.Effect<number, BackendError> = Effect.gen(function*() {
+      const view = yield* ledger.read
+      const due = nextRecord(definition, view)
+      if (due === undefined || (yield* tryTurn)) return Math.min(ledger.workAt - engine.scheduler.now(), cronIdleMillis)
+      ledger.onLocked(due.tick, view.now)
+      return Math.min(ticks.after(view.now) - view.now, pollMillis)
+    })
+
+    setting.fork(round.pipe(
+      Effect.catch(({ reason }) => Effect.succeed(reason === "Refused" ? pollMillis : cronRetryMillis)),
+      Effect.catchCause((cause) => Effect.as(logIfDefect(cause), cronPollMillis)),
+      Effect.flatMap((millis) => millis > 0 ? Effect.sleep(Math.ceil(millis)) : Effect.void),
+      Effect.forever
+    ))
+  })))
+
+/** What the holder of the lock does. Another process may have done the work since the record was read. */
+const takeTurn = <R>(setting: Setting<R>, bound: BoundLease, restore: Restore): Effect.Effect<void, BackendError> =>
+  Effect.gen(function*() {
+    const { definition, definition: { key }, ledger } = setting
+    const { env: { engine }, lease } = bound
+    const isHeld = () => engine.lossOf(lease) === undefined
+
+    /** Returns nothing if the lock is lost first. */
+    const logAndStore = (pending: number, record: CronRecord): Effect.Effect<Answer | undefined> =>
+      Effect.andThen(
+        logSkipped(key, pending, record),
+        restore(persistently(Effect.suspend(() => isHeld() ? ledger.advance(record) : Effect.succeed(undefined))))
+      )
+
+    const view = yield* restore(ledger.read)
+    const due = nextRecord(definition, view)
+    // Without the lock, an open record may belong to an attempt that is running.
+    if (due === undefined || !isHeld()) return
+    if (due.state !== "Running") return void (yield* logAndStore(view.pending, due))
+
+    const start = { ...due, fence: fenceOf(lease.state) }
+    const answer = yield* logAndStore(view.pending, start)
+    if (!answer?.isOffered) return
+    if (isTooLate(definition, start.tick, answer.now)) return void (yield* logAndStore(start.tick, givenUp(start)))
+    if (start.attempt > 1) yield* logRepeat(key, start)
+    yield* new Attempt(setting, bound, start).run(restore)
+  })

@@ -1,0 +1,74 @@
+/** `cron` for promises: one call that lasts until the job's shutdown. */
+import * as Effect from "effect/Effect"
+import type * as Layer from "effect/Layer"
+import * as Result from "effect/Result"
+import type { FullInstance } from "../../DlockPromise.js"
+import { withDlock } from "../api/tag.js"
+import { cronsOf } from "../cron/access.js"
+import type { Job } from "../cron/attempt.js"
+import { define } from "../cron/definition.js"
+import { logError, quoted } from "../diagnostics/log.js"
+import * as Key from "../port/key.js"
+import { closedError } from "./call.js"
+import type { Calls } from "./calls.js"
+import { bindJob, enclosingRuns, isAbort, Run } from "./jobs.js"
+import type { UnknownOptions } from "./unknownOptions.js"
+
+const pauseAfterFailure = "5 seconds"
+
+export const makeCron =
+  (calls: Calls, unknownOptions: UnknownOptions, logging: Layer.Layer<never>): FullInstance["cron"] =>
+  (key, expression, userJob, options) => {
+    const definition = define(Result.getOrThrow(Key.validate(key)), expression, options)
+    const runJob = bindJob("cron", userJob)
+    if (calls.isClosed) throw closedError("cron", "NotApplied")
+    unknownOptions.onCall("cron", options)
+
+    /** Each unfinished run, with the function that shuts it down. After `maxRun` there can be several. */
+    const running = new Map<Run, () => void>()
+    const job: Job<never> = (context, attempt) => {
+      const { bound, signal } = attempt
+      const run = new Run(calls, { bound })
+      running.set(run, () => attempt.stop("Stopped"))
+      return Effect.flatMap(Effect.promise(() => runJob({ ...context, signal }, [], run)), (exit) => {
+        running.delete(run)
+        return Effect.catchIf(exit, ({ error }) => signal.aborted && isAbort(error, signal), () => Effect.interrupt)
+      })
+    }
+    const schedule = withDlock("cron", undefined, cronsOf).pipe(
+      Effect.flatMap(({ start }) => start(definition, job)),
+      Effect.andThen(Effect.never),
+      Effect.scoped
+    )
+
+    const controller = new AbortController()
+    const { signal } = controller
+    const isStopped = () => signal.aborted || calls.isClosed
+    const pause = (error: unknown) =>
+      logError(`A cron job cannot start, and tries again in ${pauseAfterFailure}: ${quoted([key])}`, error).pipe(
+        Effect.andThen(Effect.raceFirst(Effect.sleep(pauseAfterFailure), calls.closing)),
+        Effect.provide(logging)
+      )
+    const runUntilStopped = async (): Promise<void> => {
+      while (!isStopped()) {
+        try {
+          await calls.run(
+            { operation: "cron schedule", key, onClose: "cancelAlways", options: { signal } },
+            () => schedule
+          )
+        } catch (error) {
+          if (!isStopped()) await Effect.runPromiseExit(pause(error), { signal })
+        }
+      }
+    }
+    const stopped = runUntilStopped()
+
+    return {
+      stop: () => {
+        // An interruption can take a turn, and a job that threw meanwhile would count as failed.
+        for (const shutDown of running.values()) shutDown()
+        controller.abort()
+        return enclosingRuns().some((run) => running.has(run)) ? Promise.resolve() : stopped
+      }
+    }
+  }
