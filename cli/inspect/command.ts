@@ -10,6 +10,7 @@ import { toJson } from "../shared/json.js"
 import { connected, dlock } from "../shared/settings.js"
 import type { Inspection } from "../shared/view.js"
 import { count, delayOf, formatDuration, holdersOf, isExpired, printable, waitingIn } from "../shared/view.js"
+import { showCron } from "./cron.js"
 
 const cacheOf = (inspection: Inspection) => inspection.kind === "flight" ? inspection.cached : undefined
 
@@ -70,9 +71,11 @@ export const inspect = Command.make("inspect", input, ({ key, kinds }) =>
     for (const inspection of inUse.length > 0 ? inUse : all.slice(0, 1)) {
       yield* Console.log(json ? toJson(inspection) : describe(inspection))
     }
+    if (!json && kinds.includes("lock")) yield* showCron(key)
   }).pipe(Effect.provide(connected()))).pipe(
     Command.withDescription(
-      "Show the holders of a key, their remaining time, the number of waiters, and the age of a cached result."
+      "Show the holders of a key, their remaining time, the number of waiters, the age of a cached result, and " +
+        "the latest ticks of a cron job."
     ),
     Command.withShortDescription("Show who holds a key"),
     Command.withExamples([
