@@ -1,5 +1,6 @@
 /** The guarantees of the lock modules, in any world. */
 import { describe } from "@effect/vitest"
+import { cron } from "../cron/cron.suite.js"
 import type { World } from "../support/world.js"
 import { acquiring } from "./acquiring.suite.js"
 import { backgroundRelease } from "./backgroundRelease.suite.js"
@@ -26,6 +27,7 @@ export const locks = (world: World): void => {
     readWrite(world)
     reentrancy(world)
     singleton(world)
+    cron(world)
   })
   listing(world)
 }

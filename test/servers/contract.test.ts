@@ -15,6 +15,7 @@ import * as Connections from "../../src/internal/redis/own/ioredis.js"
 import { makeStores } from "../../src/internal/service.js"
 import { keysOf } from "../store/backends.js"
 import * as FlightSuite from "../store/flights/flights.suite.js"
+import { cronRecords } from "../store/suites/cronRecords.suite.js"
 import { granting } from "../store/suites/granting.suite.js"
 import { leaving } from "../store/suites/leaving.suite.js"
 import { permits } from "../store/suites/permits.suite.js"
@@ -100,7 +101,9 @@ for (const [name, connect] of Object.entries(clients)) {
   }
 
   // `reach` is left out. A server of a cluster cannot see all subscribers, so waiters are never passed over.
-  for (const [theme, theorems] of Object.entries({ granting, refreshing, leaving, queue, permits, steps })) {
+  for (
+    const [theme, theorems] of Object.entries({ granting, refreshing, leaving, queue, permits, steps, cronRecords })
+  ) {
     describe(`the store on ${name}: ${theme}`, () => theorems(backend))
   }
 

@@ -6,6 +6,7 @@
  *     TestClock.adjust(millis) })
  */
 import { describe } from "@effect/vitest"
+import { cronRecords } from "./suites/cronRecords.suite.js"
 import { granting } from "./suites/granting.suite.js"
 import { leaving } from "./suites/leaving.suite.js"
 import { permits } from "./suites/permits.suite.js"
@@ -15,7 +16,7 @@ import { refreshing } from "./suites/refreshing.suite.js"
 import { steps } from "./suites/stepLimits.suite.js"
 import type { Backend } from "./world.js"
 
-const suites = { granting, refreshing, leaving, queue, reach, permits, steps }
+const suites = { granting, refreshing, leaving, queue, reach, permits, steps, cronRecords }
 
 export const suite = (name: string, make: Backend["make"], options: Omit<Backend, "make">): void => {
   describe(`the store: ${name}`, () => {

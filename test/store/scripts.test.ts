@@ -260,7 +260,17 @@ describe("the keys of a script", () => {
     }))
 
   it("Lua builds no key names, except for locks of an earlier version", () => {
-    const scripts = [Lua.run, Lua.acquire, Lua.refresh, Lua.leave, Lua.lower, Lua.raiseFence, Lua.revoke, Lua.inspect]
+    const scripts = [
+      Lua.run,
+      Lua.acquire,
+      Lua.refresh,
+      Lua.leave,
+      Lua.lower,
+      Lua.raiseFence,
+      Lua.revoke,
+      Lua.inspect,
+      Lua.advance
+    ]
     const files = new Set(
       scripts.flatMap(({ locate, lua }) =>
         lua.split("\n").map((_, i) => locate(`@user_script: ${i + 1}`).replace(/:\d+$/, ""))

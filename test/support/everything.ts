@@ -6,7 +6,7 @@ import * as Latch from "effect/Latch"
 import * as Stream from "effect/Stream"
 import type { Redis } from "ioredis"
 import * as fs from "node:fs"
-import { Dlock } from "../../src/index.js"
+import { Dlock, Singleton } from "../../src/index.js"
 
 const operations = new URL("../../docs/operations.md", import.meta.url)
 
@@ -69,6 +69,8 @@ export const useEverything = Effect.gen(function*() {
     assert.strictEqual((yield* Effect.flip(lock.lost)).reason, "Revoked")
   }))
   yield* Fiber.join(next)
+  const hasTicked = yield* Latch.make()
+  yield* Effect.provide(hasTicked.await, Singleton.cron("scheduled", "* * * * * *", hasTicked.open))
 })
 
 /** The refusals in a server's ACL log. Refused `CLIENT` commands are acceptable and left out. */

@@ -4,7 +4,7 @@ import type * as Edition from "#edition"
  * Nothing here runs: `npm run check` compiles it with ioredis 6, `npm run test-types` with ioredis 5.
  */
 import type { DlockError, Lock, Operations, ReadWriteLock, Semaphore } from "effect-dlock"
-import { Dlock } from "effect-dlock"
+import { Dlock, Singleton } from "effect-dlock"
 import * as Config from "effect/Config"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -154,3 +154,11 @@ expectTypeOf(Dlock.layerRedisConfig({
 })).toEqualTypeOf<Layer.Layer<Dlock.Dlock, DlockError.BackendError | Edition.ConfigError>>()
 
 expectTypeOf(Dlock.layerMemoryOptions({ ttl: "1 second" })).toEqualTypeOf<Layer.Layer<Dlock.Dlock>>()
+
+// A cron job needs its services, but no scope, and its errors do not reach the layer.
+class Mailer extends Context.Service<Mailer, string>()("Mailer") {}
+const mailing = Effect.all([Effect.scope, Mailer, Effect.fail("bounced")])
+type CronLayer = Layer.Layer<never, DlockError.InvalidKeyError, Mailer | Dlock.Dlock>
+expectTypeOf(Singleton.cron("k", "0 3 * * *", mailing)).toEqualTypeOf<CronLayer>()
+expectTypeOf(Singleton.cron("k", "0 3 * * *", ({ scheduledAt }) => Effect.as(mailing, scheduledAt.getTime())))
+  .toEqualTypeOf<CronLayer>()

@@ -14,6 +14,7 @@ import type { Stores } from "../../../src/internal/port/stores.js"
 import { makeQuorumStores } from "../../../src/internal/service.js"
 import { keysOf, open } from "../../store/backends.js"
 import * as FlightSuite from "../../store/flights/flights.suite.js"
+import { cronRecords } from "../../store/suites/cronRecords.suite.js"
 import { granting } from "../../store/suites/granting.suite.js"
 import { leaving } from "../../store/suites/leaving.suite.js"
 import { permits } from "../../store/suites/permits.suite.js"
@@ -169,7 +170,18 @@ const backend: Backend = {
   elapse
 }
 
-for (const [theme, theorems] of Object.entries({ granting, refreshing, leaving, queue, reach, permits, steps })) {
+for (
+  const [theme, theorems] of Object.entries({
+    granting,
+    refreshing,
+    leaving,
+    queue,
+    reach,
+    permits,
+    steps,
+    cronRecords
+  })
+) {
   describe(`the store on a quorum: ${theme}`, () => theorems(backend))
 }
 

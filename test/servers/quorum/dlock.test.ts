@@ -5,6 +5,7 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Scope from "effect/Scope"
 import * as Assembly from "../../../src/internal/service.js"
+import { cron } from "../../cron/cron.suite.js"
 import { acquiring } from "../../dlock/acquiring.suite.js"
 import { bodies } from "../../dlock/bodies.suite.js"
 import { holding } from "../../dlock/holding.suite.js"
@@ -83,7 +84,9 @@ const quorum: World = {
 }
 
 describe.concurrent("side by side", () => {
-  for (const suite of [acquiring, bodies, holding, multi, readWrite, reentrancy, singleton, caching]) suite(quorum)
+  for (const suite of [acquiring, bodies, holding, multi, readWrite, reentrancy, singleton, cron, caching]) {
+    suite(quorum)
+  }
 })
 listing(quorum)
 

@@ -1,0 +1,65 @@
+import { assert } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import type { CronOffer, CronRecord } from "../../../src/internal/port/cronRecord.js"
+import type { Backend } from "../world.js"
+import { pastShort, short, world } from "../world.js"
+
+export const offerOf = (fields: Partial<CronRecord> = {}, expiresAt = 2 ** 45): CronOffer => ({
+  record: {
+    ...{ schedule: "0 3 * * * Europe/Berlin", tick: 9_000, state: "Running", attempt: 1, losses: 0 },
+    ...{ fence: 1_798_000_000_000_007, before: "New", next: 20_000, ...fields }
+  },
+  expiresAt
+})
+
+const inOrder = [
+  offerOf({ tick: 0, state: "New", attempt: 0 }),
+  offerOf(),
+  offerOf({ state: "Stopped" }),
+  offerOf({ attempt: 2 }),
+  offerOf({ attempt: 10, state: "Stopped" }),
+  offerOf({ state: "Failed" }),
+  offerOf({ state: "Succeeded" }),
+  offerOf({ tick: 10_000 })
+]
+
+export const cronRecords = ({ elapse, make, theorem }: Backend): void => {
+  theorem(
+    "R70: The further record stays, in whatever order and however often the offers arrive",
+    () =>
+      Effect.gen(function*() {
+        const { a, b, key } = yield* world(make)
+        assert.isUndefined((yield* a.store.advance(key)).record)
+        for (const [i, offer] of inOrder.entries()) {
+          const { record } = offer
+          for (const again of [offer, ...inOrder.slice(0, i + 1)]) {
+            assert.deepInclude(yield* a.store.advance(key, again), { record, isOffered: again === offer })
+          }
+          assert.deepInclude(yield* b.store.advance(key), { record, isOffered: false })
+        }
+      })
+  )
+
+  theorem("R70: Of two starts, and of two final ends, the first wins", () =>
+    Effect.gen(function*() {
+      const { a, key } = yield* world(make)
+      const ties = [[{}, { fence: 1 }], [{ state: "Cancelled" }, { state: "Unfinished", attempt: 2 }]] as const
+      for (const [first, second] of ties) {
+        yield* a.store.advance(key, offerOf(first))
+        assert.deepInclude(yield* a.store.advance(key, offerOf(second)), {
+          record: offerOf(first).record,
+          isOffered: false
+        })
+      }
+    }))
+
+  theorem("R70: A tick from a wrong clock is not stored, and a record expires", () =>
+    Effect.gen(function*() {
+      const { a, key } = yield* world(make)
+      const { now } = yield* a.store.advance(key)
+      assert.isUndefined((yield* a.store.advance(key, offerOf({ tick: now + 4_000_000 }))).record)
+      assert.isTrue((yield* a.store.advance(key, offerOf({}, now + short))).isOffered)
+      yield* elapse(pastShort)
+      assert.isUndefined((yield* a.store.advance(key)).record)
+    }))
+}
