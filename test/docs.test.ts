@@ -221,8 +221,8 @@ describe("the documents", () => {
   })
 
   it("The log lines that the documents quote are in the sources", () => {
-    const [, table = ""] = /^\| line \|(.*?)\n\n/ms.exec(documents["docs/on-call.md"] ?? "") ?? []
-    const quoted = [...table.matchAll(/^\| (`.*?`) \|/gm)].flatMap(([, cell = ""]) =>
+    const tables = documents["docs/on-call.md"]?.match(/^\| line \|.*\n(?:\|.*\n)+/gm) ?? []
+    const quoted = [...tables.join("").matchAll(/^\| (`.*?`) \|/gm)].flatMap(([, cell = ""]) =>
       [...cell.matchAll(/`([^`]+)`/g)].map(([, line = ""]) => line)
     )
     const code = Object.values(sources).join("\n")

@@ -22,7 +22,17 @@ groups:
         annotations:
           summary: "{{ $labels.job }} did not renew a lock in time"
           description: A process was paused or its event loop was blocked, or a layer closed while it held locks.
-      # `key` is the singleton's key. Repeat the rule for each job. A job that has never succeeded has no series.
+      # Only live processes report this gauge. The next rule also notices a job that no process runs any more.
+      - alert: DlockCronFailing
+        expr: max by (job, key) ({__name__=~"dlock_cron_failing(_ratio)?"}) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "The cron job {{ $labels.key }} of {{ $labels.job }} is overdue, or its last tick did not succeed"
+          description: >-
+            Run `dlock inspect` with its key, and search the log for "A cron job". The alert lasts until a tick succeeds, so
+            silence it after a repair by hand.
+      # `key` is the key of a cron job or a singleton. Repeat the rule for each job. A job that has never succeeded has no series.
       # `max_over_time` drops the name, so a label keeps the series of the two names apart.
       - alert: DlockNightlyJobMissed
         expr: time() - max by (job, key) (max_over_time(dlock_singleton_success_timestamp_seconds{key="nightly"}[7d]) or label_replace(max_over_time(dlock_singleton_success_timestamp_seconds_ratio{key="nightly"}[7d]), "via", "otlp", "", "")) > 90000
@@ -70,7 +80,7 @@ groups:
           summary: "Redis has refused requests of {{ $labels.job }} for 10 minutes: {{ $labels.reason }}"
           description: >-
             It is full or read-only, lacks replicas, or denies a permission. Its reply is in the errors of the calls, or in the log
-            line "A singleton cannot lead". See docs/on-call.md.
+            lines "A singleton cannot lead" and "A cron job cannot run". See docs/on-call.md.
       # A job with `maxRun` does not count, so set that on a job or a `push` that may take longer.
       - alert: DlockSharedJobHangs
         expr: (max without () ({__name__=~"dlock_fanout_oldest_job_timestamp_seconds(_ratio)?"}) > 0) == max without () ({__name__=~"dlock_fanout_oldest_job_timestamp_seconds(_ratio)?"} offset 10m)

@@ -105,6 +105,12 @@ describe("no alert fires", () => {
     assertFiring({ ...overOtlp(success("-88000")), ...success("_ 60") }, [])
   })
 
+  it("For two cron jobs that fail one after the other, each for 14 minutes", () =>
+    assertFiring(
+      { [`dlock_cron_failing{key="a"}`]: "1+0x13 0", [`dlock_cron_failing{key="b"}`]: "0+0x13 1+0x13 0" },
+      []
+    ))
+
   it("For timely renewals", () => assertFiring(histogram("dlock_renew_margin_seconds", 5, 10, "0+18x60"), []))
 })
 
@@ -122,10 +128,17 @@ describe("alerts fire", () => {
     (minutes) => assertFiring({ dlock_leader_failures_total: every(minutes) }, ["DlockLeaderKeepsFailing"])
   )
 
+  it("If a cron job keeps failing while its processes are replaced", () =>
+    assertFiring({
+      [`dlock_cron_failing{key="report",instance="old"}`]: "1+0x9 0",
+      [`dlock_cron_failing{key="report",instance="new"}`]: "0+0x9 1+0x9 0"
+    }, ["DlockCronFailing"]))
+
   /** Like the metrics of 4.3.0, these lack `dlock_redis_layers` and `dlock_singletons_waiting`. */
   const faults: Readonly<Record<string, Series>> = {
     DlockLockLost: { [`dlock_lost_total{reason="Superseded"}`]: "0 0 1" },
     DlockLockExpired: { [`dlock_lost_total{reason="Expired"}`]: "0 0 1" },
+    DlockCronFailing: { [`dlock_cron_failing{key="report"}`]: "0 1+0x17 0" },
     DlockNightlyJobMissed: { [`dlock_singleton_success_timestamp_seconds{key="nightly"}`]: "-88000" },
     DlockRenewalsSlow: histogram("dlock_renew_margin_seconds", 0.5, 1, "0+18x60"),
     DlockWaitsLong: histogram("dlock_wait_seconds", 30, 60, "0+1x60"),

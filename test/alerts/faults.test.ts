@@ -9,8 +9,10 @@ import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import type { Dlock, Fanout } from "../../src/index.js"
+import type { CronRecord } from "../../src/internal/port/cronRecord.js"
+import { dueTick } from "../support/dueTick.js"
 import { until } from "../support/faults.js"
-import type { Scenario, World } from "./operator.js"
+import type { Process, Scenario, World } from "./operator.js"
 import { failuresIn, hourOf, scrape, watch } from "./operator.js"
 import { assertFiring } from "./promtool.js"
 
@@ -64,6 +66,36 @@ const callsFailAfter = (fault: Scenario): Scenario => (world) =>
   })
 
 const dropped = (reason: string) => ({ [`dlock_fanout_dropped_total ${reason}`]: 1 })
+
+interface CronCase extends Singleton.CronOptions {
+  readonly job?: Effect.Effect<unknown, unknown>
+  readonly record?: (tick: number) => Partial<CronRecord>
+  readonly beforeStart?: (world: World & Process) => ReturnType<Scenario>
+  readonly duringRun?: (world: World & Process) => ReturnType<Scenario>
+}
+
+/** A cron job whose tick is due, until its first log line. */
+const cron = ({ beforeStart, duringRun, job = Effect.never, record, ...options }: CronCase): Scenario => (world) =>
+  Effect.gen(function*() {
+    const [host, started] = [{ ...world, ...yield* world.start() }, yield* Deferred.make<void>()]
+    const expression = yield* dueTick(world.server, key, record)
+    if (beforeStart) yield* beforeStart(host)
+    yield* host.run(Singleton.cron(key, expression, Effect.andThen(Deferred.succeed(started, undefined), job), options))
+    if (duringRun) yield* Effect.andThen(Deferred.await(started), duringRun(host))
+    yield* world.untilLogged
+  })
+
+const untilCronFails = until(
+  () => Effect.runPromise(scrape),
+  (all) => all.get(`dlock_cron_failing{key="${key}"}`) === 1
+)
+
+const failingCron = (play: Scenario, line: RegExp, counts: Fault["counts"] = {}): Fault => (
+  { play: (world) => Effect.andThen(play(world), untilCronFails), line, counts, alerts: ["DlockCronFailing"] }
+)
+
+const day = 86_400_000
+const crashed = (tick: number): Partial<CronRecord> => ({ tick, state: "Running", attempt: 1, next: tick + day })
 
 const faults: Readonly<Record<string, Fault>> = {
   "A shared job loses its lease, which a renewal finds": {
@@ -165,6 +197,49 @@ const faults: Readonly<Record<string, Fault>> = {
       ),
     counts: { dlock_leader_failures_total: 1 },
     alerts: ["DlockLeaderKeepsFailing"]
+  },
+  "A cron job fails": failingCron(cron({ job: boom }), /A cron job failed.*boom/s),
+  "A promise cron job throws": failingCron(
+    ({ promises, server }) =>
+      Effect.zipWith(
+        promises,
+        dueTick(server, key),
+        (locks, expression) => locks.cron(key, expression, () => Effect.runPromise(boom))
+      ),
+    /A cron job failed.*boom/s
+  ),
+  "A cron job exceeds `maxRun`": failingCron(cron({ maxRun: 50 }), /cut short, because it exceeded `maxRun`/),
+  "An operator stops a cron job": failingCron(
+    cron({ duringRun: ({ dlock }) => dlock.forceRelease(key) }),
+    /cut short, because its lock was released on request/,
+    { "dlock_lost_total Revoked": 1 }
+  ),
+  "No process was there for a tick": failingCron(cron({ maxDelay: "30 seconds" }), /A cron job missed a tick/),
+  "The key of a cron job stays held": failingCron(
+    cron({ maxDelay: "30 seconds", beforeStart: ({ dlock }) => dlock.once(key) }),
+    /A cron job has waited for `maxDelay`/
+  ),
+  "The process of a cron job has died": failingCron(cron({ record: crashed }), /A cron job did not finish/),
+  "The process of a cron job with `recover` has died": {
+    play: cron({ record: crashed, recover: true }),
+    line: /A cron job starts again.*attempt 2/,
+    counts: {}
+  },
+  "The last process shuts down during a cron job": {
+    play: cron({ duringRun: ({ close }) => close }),
+    line: /cut short, because it is shutting down/,
+    counts: {}
+  },
+  "A cron job is three ticks behind": {
+    play: cron({ record: (tick) => ({ next: tick - 3 * day }) }),
+    line: /A cron job drops ticks for a later one/,
+    counts: {}
+  },
+  "Redis is full, so no cron job starts": {
+    play: cron({ beforeStart: fill }),
+    line: /A cron job cannot run while Redis refuses it.*OOM/s,
+    counts: { "dlock_backend_errors_total RefusedForNow": "some" },
+    alerts: ["DlockRefused"]
   },
   "Redis is full, so nobody leads": {
     play: (world) =>

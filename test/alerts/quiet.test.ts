@@ -5,6 +5,7 @@ import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import { ask, follow } from "../servers/topologies.js"
+import { dueTick } from "../support/dueTick.js"
 import { redisWith, until, untilWaiting } from "../support/faults.js"
 import { untilFollowers } from "../support/world.js"
 import type { Scenario } from "./operator.js"
@@ -134,6 +135,26 @@ const programs: Readonly<Record<string, Program>> = {
           Effect.flip(dlock.singleton("tick", notFound, { wait: 0 })),
           Effect.flip(dlock.singleton("limit", notFound, { hold: 20 }))
         ]))
+  },
+  "Three processes have a cron job that has ended, and one that runs for the whole hour": {
+    play: ({ server, start }) =>
+      Effect.gen(function*() {
+        const fleet = [yield* start(), yield* start(), yield* start()]
+        const series = (name: string) => () => Effect.runPromise(Effect.map(scrape, (all) => all.get(name) ?? 0))
+        const tries = series(`dlock_command_seconds_count{script="acquire"}`)
+        const startEverywhere = (key: string) =>
+          Effect.gen(function*() {
+            const [expression, { job, proceed, started }] = [yield* dueTick(server, key), yield* gated(Effect.void)]
+            const before = yield* Effect.promise(tries)
+            for (const { run } of fleet) yield* run(Singleton.cron(key, expression, job, { maxRun: "2 hours" }))
+            yield* Effect.andThen(started, until(tries, (count) => count >= before + fleet.length))
+            return proceed
+          })
+        yield* Effect.flatten(startEverywhere("short"))
+        yield* until(series(`dlock_singleton_success_timestamp_seconds{key="short"}`), (time) => time > 0)
+        yield* startEverywhere("long")
+        assert.strictEqual((yield* scrape).get(`dlock_cron_failing{key="long"}`), 0)
+      })
   },
   "A long job has `maxRun`": {
     play: ({ start }) =>

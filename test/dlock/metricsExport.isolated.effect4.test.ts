@@ -3,7 +3,7 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as PrometheusMetrics from "effect/observability/PrometheusMetrics"
 import { readFileSync } from "node:fs"
-import { Dlock } from "../../src/index.js"
+import { Dlock, Singleton } from "../../src/index.js"
 import { redisUrl } from "../support/needs.js"
 
 /** Parses the text format of Prometheus into the labels of each metric, and the values of each label. */
@@ -36,6 +36,7 @@ describe("metrics for Prometheus", () => {
     Effect.gen(function*() {
       yield* Dlock.withLock(Effect.void, "k")
       yield* Dlock.singleton("nightly", Effect.void)
+      yield* Effect.provide(Effect.void, Singleton.cron("report", "0 3 * * *", Effect.void))
       const series = read(yield* PrometheusMetrics.format())
       for (const [file, expressionsOf] of Object.entries(expressions)) {
         const found = expressionsOf(readFileSync(`docs/dashboards/${file}`, "utf8"))

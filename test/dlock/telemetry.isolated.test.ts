@@ -31,7 +31,9 @@ describe("metrics", () => {
         Array.from(documents.matchAll(/^\| (`dlock_.*?) \|/gm), ([, names = ""]) => names.match(/dlock_\w+/g) ?? [])
           .flat()
       )
-      for (const later of ["dlock_command_seconds", "dlock_singleton_success_timestamp_seconds"]) {
+      for (
+        const later of ["dlock_command_seconds", "dlock_cron_failing", "dlock_singleton_success_timestamp_seconds"]
+      ) {
         documented.delete(later)
       }
       assert.deepStrictEqual(
