@@ -4,7 +4,7 @@ import { Dlock, DlockError } from "effect-dlock"
 import { HttpRouter, HttpServerResponse } from "effect/http"
 import { PrometheusMetrics } from "effect/observability"
 import { createServer } from "node:http"
-import { charge, nightly, rate, report } from "./shop.js"
+import { charge, Nightly, rate, report } from "./shop.js"
 
 const busy = (error: unknown) => Effect.as(Effect.logWarning(error), HttpServerResponse.empty({ status: 503 }))
 
@@ -33,10 +33,9 @@ const Routes = Layer.mergeAll(
 const Server = HttpRouter.serve(Routes).pipe(
   Layer.provide(NodeHttpServer.layerConfig(createServer, { port: Config.Port("PORT") }))
 )
-const Jobs = Layer.effectDiscard(Effect.forkScoped(nightly))
 
-// One `Dlock` layer serves both the routes and the jobs. On SIGTERM, `runMain` closes it, which releases all locks.
-Layer.merge(Server, Jobs).pipe(
+// One `Dlock` layer serves both the routes and the job. On SIGTERM, `runMain` closes it, which releases all locks.
+Layer.merge(Server, Nightly).pipe(
   Layer.provide(Dlock.layerRedisConfig({ url: Config.Redacted("REDIS_URL") })),
   Layer.launch,
   NodeRuntime.runMain

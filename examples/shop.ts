@@ -1,5 +1,5 @@
-import { Effect, Fiber, Schedule } from "effect"
-import { Dlock } from "effect-dlock"
+import { Effect, Fiber } from "effect"
+import { Dlock, Singleton } from "effect-dlock"
 
 /** Simulates a call to a slow service. */
 const slowly = <A>(answer: A) => Effect.delay(Effect.succeed(answer), "500 millis")
@@ -21,14 +21,8 @@ export const rate = Effect.flatMap(
   (api) => toTheEnd(api.withPermits(1)(slowly({ rate: 1.07 })))
 )
 
-/** Every process runs this schedule. Each night, the first to get the lock runs the job. */
-export const nightly = Effect.log("cleaning up").pipe(
-  Effect.scoped,
-  Effect.onInterrupt(() => Effect.logError("A scheduled job was interrupted: nightly")),
-  Effect.orDie, // so that a LockAcquisitionError inside the job is not mistaken for a skipped run
-  Dlock.singleton("nightly", { wait: 0, hold: "1 minute" }),
-  Effect.timeout("1 hour"),
-  Effect.catchTag("LockAcquisitionError", () => Effect.void),
-  Effect.ignoreCause({ log: "Error", message: "nightly failed" }),
-  Effect.schedule(Schedule.cron("0 3 * * *", "UTC"))
-)
+/** Each night, one of the processes runs the job. */
+export const Nightly = Singleton.cron("nightly", "0 3 * * *", Effect.log("cleaning up"), {
+  maxRun: "30 minutes",
+  recover: true
+})

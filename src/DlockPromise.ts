@@ -271,9 +271,9 @@ export interface Locks {
    * Shuts down gracefully. Call it after your server and your workers have drained.
    *
    * New calls and those that wait for a lock reject with `BackendError`, so a worker that still runs would fail its
-   * whole backlog. Running jobs keep their locks, and can still make calls. Only the job of a singleton gets its signal
-   * aborted, and its call resolves if it then returns. The connections close when all jobs, calls of
-   * {@link Locks.fanout fanout} and background refreshes have ended.
+   * whole backlog. Running jobs keep their locks, and can still make calls. Only singletons and cron jobs get their
+   * signals aborted, and the call of a singleton resolves if its job then returns. The connections close when all jobs,
+   * calls of {@link Locks.fanout fanout} and background refreshes have ended.
    *
    * A call that a job has made waits for a lock only until that job has ended. A handle that is not released delays the
    * shutdown by its `ttl`, even with `renew: false`. After 5 seconds, `close` logs the keys that it still waits for.

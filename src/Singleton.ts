@@ -86,45 +86,18 @@ export interface Options
  * **Interruption**: interrupts the effect, waits for its end, and passes the key on immediately, unless `hold` keeps
  * it.
  *
- * Use it for a cron job that many hosts start. There are two ways to run it once for each tick:
- *
- * - One host at a time runs the whole schedule.
- * - Every host has the schedule. With `wait: 0`, all but the first fail to get the key. `hold` keeps it locked for the
- *   hosts whose clocks are behind.
- *
- * A failure ends a schedule, so handle failures inside it. Give the job a time limit, because one that hangs keeps the
- * key, and no host runs the later ticks. Retry inside the job, because a retry of this call meets its own `hold` and
- * looks like a skipped tick. Log an interruption yourself, because the library does not report a job that a shutdown
- * has stopped.
+ * For a job on a schedule, use {@link cron Singleton.cron}. If another scheduler starts the job on every host, pass
+ * `wait: 0` so that all but the first fail to get the key, and `hold` for the hosts whose clocks are behind.
  *
  * @example
  * ```ts
  * import { Effect, Schedule } from "effect"
- * import { Dlock, Singleton } from "effect-dlock"
+ * import { Dlock } from "effect-dlock"
  *
- * const report = Effect.log("the nightly report").pipe(
- *   Effect.scoped,
- *   Effect.timeout("1 hour"),
- *   Effect.onInterrupt(() => Effect.logError("A scheduled job was interrupted: nightly"))
- * )
- * const nightly = Schedule.cron("0 3 * * *")
+ * const poll = Effect.log("polling the outbox").pipe(Effect.repeat(Schedule.spaced("1 second")))
  *
- * // The leader runs the schedule. Another host takes over when it dies.
- * export const byLeader = Singleton.layer(
- *   "nightly",
- *   report.pipe(Effect.tapError(Effect.logError), Effect.ignore, Effect.schedule(nightly))
- * )
- *
- * // Every host has the schedule. The first of each night runs the report.
- * export const byFirst = report.pipe(
- *   // Wrap the job's errors, so that a LockAcquisitionError among them is not mistaken for a skipped tick.
- *   Effect.mapError((cause) => ({ _tag: "ReportFailed" as const, cause })),
- *   Dlock.singleton("nightly", { wait: 0, hold: "1 minute" }),
- *   Effect.catchTag("LockAcquisitionError", () => Effect.void),
- *   Effect.tapError(Effect.logError),
- *   Effect.ignore,
- *   Effect.schedule(nightly)
- * )
+ * // One process polls. Another takes over when it dies.
+ * export const relay = Dlock.singleton("outbox", poll)
  * ```
  *
  * @since 4.0.0

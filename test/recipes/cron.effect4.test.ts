@@ -1,101 +1,123 @@
-/** What the cron recipes log at a shutdown, and where a retry belongs. */
+/** The cron jobs of the guide and of docs/promises.md do what those pages say. test/cron has the rules in detail. */
 import * as TestEdition from "#test-edition"
 import { assert, describe, it } from "@effect/vitest"
-import { Effect, Fiber } from "effect"
-import { Dlock, DlockPromise } from "effect-dlock"
+import { Clock, Duration, Effect, Fiber, Layer } from "effect"
+import { Dlock, Singleton } from "effect-dlock"
 import { TestClock } from "effect/testing"
-import { randomUUID } from "node:crypto"
-import { once } from "node:events"
-import { vi } from "vitest"
-import { cronJob } from "../../examples/cron.js"
-import { onTick } from "../../examples/promiseCron.js"
-import { longTtl } from "../support/longTtl.js"
-import { redisUrl } from "../support/needs.js"
-import { spyOnErrors } from "./support.js"
-
-const dropped = "A scheduled job was interrupted: report failed to finish before the shutdown"
+import { layerReport } from "../../examples/cron.js"
+import { dueTick } from "../support/dueTick.js"
+import { redis, until } from "../support/faults.js"
+import { spawnWorker } from "../support/workers.js"
 
 describe("with Effect", () => {
-  /** Two hosts reach their first tick, and shut down after that time. Returns their log. */
-  const logOf = (job: Effect.Effect<void, unknown>, minutes: number) =>
-    Effect.gen(function*() {
+  interface Hosts {
+    readonly start: (work: Effect.Effect<void, unknown, Dlock.Dlock>) => Effect.Effect<Host, never, Dlock.Dlock>
+    /** One for each run that has started. */
+    readonly files: ReadonlyArray<string>
+    readonly lines: ReadonlyArray<string>
+  }
+  type Host = Fiber.Fiber<never, unknown>
+
+  const test = (name: string, body: (hosts: Hosts) => Effect.Effect<void, unknown, Dlock.Dlock>) =>
+    it.effect(name, () => {
+      const files: Array<string> = []
       const lines: Array<string> = []
-      const host = cronJob("report", "1 0 * * *", job).pipe(
-        TestEdition.loggedTo(({ message }) => void lines.push(String(message)))
+      const start: Hosts["start"] = (work) =>
+        Effect.forkChild(Layer.launch(layerReport((file) => Effect.andThen(Effect.sync(() => files.push(file)), work))))
+      return body({ files, lines, start }).pipe(
+        Effect.provide(Dlock.layerMemoryOptions({ ttl: "10 minutes" })),
+        TestEdition.loggedTo(({ cause, message }) => void lines.push(`${String(message)} ${cause}`))
       )
-      const hosts = yield* Effect.forkChild(Effect.all([host, host], { concurrency: 2 }))
-      yield* TestClock.adjust((1 + minutes) * 60_000)
-      yield* Fiber.interrupt(hosts)
-      return lines
-    }).pipe(Effect.provide(Dlock.layerMemory))
+    })
 
-  it.effect.each(
-    [
-      ["during the job logs it once", Effect.never, 1, [dropped]],
-      ["after the job logs nothing", Effect.sleep("1 second"), 1, []],
-      ["after a failure adds nothing to its line", Effect.fail("down"), 1, ["report failed"]],
-      ["after a timeout adds nothing to its line", Effect.never, 61, ["report failed"]]
-    ] as const
-  )(
-    "A shutdown %s",
-    ([, job, minutes, expected]) =>
-      Effect.map(logOf(job, minutes), (lines) => assert.deepStrictEqual(lines, [...expected]))
-  )
+  // 03:00 in Berlin is two hours after the start of the test clock.
+  const [first, second] = ["1970-01-01T02:00:00.000Z.csv", "1970-01-02T02:00:00.000Z.csv"]
 
-  it.effect("A retry inside the job runs it again", () =>
+  test("G103, G105: One host runs each tick, and a lock error in the job is logged", ({ files, lines, start }) =>
     Effect.gen(function*() {
-      let runs = 0
-      const job = Effect.suspend(() => ++runs < 3 ? Effect.fail("down") : Effect.void)
-      assert.deepStrictEqual([yield* logOf(Effect.retry(job, { times: 3 }), 1), runs], [[], 3])
+      yield* Effect.forkChild(Dlock.withLock(Effect.never, "table"))
+      yield* Effect.replicateEffect(start(Dlock.withLock(Effect.void, "table", { wait: 0 })), 3)
+      yield* TestClock.adjust("27 hours")
+      assert.deepStrictEqual(files, [first, second])
+      assert.deepStrictEqual(lines.map((line) => /failed: "report".*LockAcquisitionError/s.test(line)), [true, true])
     }))
 
-  it.effect("A retry around the singleton meets its own hold, and fails like a skipped tick", () =>
+  for (const [minutes, expected] of [[59, [first]], [61, []]] as const) {
+    test(`G104: A host that is back ${minutes} minutes late starts ${expected.length} runs`, ({ files, start }) =>
+      Effect.gen(function*() {
+        const old = yield* start(Effect.void)
+        yield* Effect.andThen(TestClock.adjust("1 hour"), Fiber.interrupt(old))
+        yield* TestClock.adjust(Duration.minutes(60 + minutes))
+        yield* Effect.andThen(start(Effect.void), TestClock.adjust("1 hour"))
+        assert.deepStrictEqual(files, expected)
+      }))
+  }
+
+  test("G103: A run that a deploy stops starts again, with the same file", ({ files, start }) =>
+    Effect.gen(function*() {
+      const old = yield* start(Effect.never)
+      yield* Effect.andThen(TestClock.adjust("121 minutes"), Fiber.interrupt(old))
+      yield* Effect.andThen(start(Effect.void), TestClock.adjust("1 hour"))
+      assert.deepStrictEqual(files, [first, first])
+    }))
+
+  test("G106: A job that ignores `maxRun` loses its key, and the next tick runs", ({ files, lines, start }) =>
+    Effect.gen(function*() {
+      yield* start(Effect.uninterruptible(Effect.never))
+      yield* TestClock.adjust("161 minutes")
+      assert.include(yield* Dlock.inspect("report"), { used: 0 })
+      yield* TestClock.adjust("1 day")
+      assert.deepStrictEqual(files, [first, second])
+      assert.include(lines[0], "exceeded `maxRun`")
+    }))
+
+  test("A retry inside the job runs it again", ({ lines, start }) =>
     Effect.gen(function*() {
       let runs = 0
-      const job = Effect.suspend(() => Effect.fail({ _tag: "Down", run: ++runs }))
-      const tick = Dlock.singleton("report", job, { wait: 0, hold: "30 seconds" })
-      const { _tag } = yield* Effect.flip(Effect.retry(tick, { times: 3 }))
-      assert.deepStrictEqual([_tag, runs], ["LockAcquisitionError", 1])
-    }).pipe(Effect.provide(Dlock.layerMemory)))
+      yield* start(Effect.retry(Effect.suspend(() => ++runs < 3 ? Effect.fail("down") : Effect.void), { times: 3 }))
+      yield* TestClock.adjust("3 hours")
+      assert.deepStrictEqual([lines, runs], [[], 3])
+    }))
+
+  test("A monthly job runs on a clock that has no timer for a month, like that of Effect 3", () =>
+    Effect.gen(function*() {
+      const clock = yield* Effect.clockWith(Effect.succeed)
+      const sleep = (time: Duration.Duration) => Duration.toMillis(time) < 2 ** 31 ? clock.sleep(time) : Effect.never
+      let runs = 0
+      const monthly = Layer.launch(Singleton.cron("report", "0 0 1 * *", Effect.sync(() => runs++)))
+      yield* Effect.forkChild(Effect.provideService(monthly, Clock.Clock, { ...clock, sleep }))
+      yield* TestClock.adjust("30 days")
+      assert.strictEqual(runs, 0)
+      yield* TestClock.adjust("2 days")
+      assert.strictEqual(runs, 1)
+    }))
 })
 
-describe("with promises", () => {
-  const makeLocks = () => DlockPromise.make({ url: redisUrl(), prefix: randomUUID(), ttl: longTtl })
+describe("with promises, in processes", () => {
+  const start = (env: { readonly REDIS_URL: string; readonly SCHEDULE: string }) =>
+    Effect.acquireRelease(
+      Effect.sync(() => spawnWorker(new URL("../../examples/promiseCron.ts", import.meta.url), { env })),
+      ({ kill }) => Effect.promise(() => kill())
+    )
 
-  it.each(["returns", "throws"])("A shutdown logs a running job once, if it then %s", async (ending) => {
-    const errors = spyOnErrors()
-    await using locks = makeLocks()
-    const job = vi.fn(async (signal: AbortSignal) => {
-      await once(signal, "abort")
-      if (ending === "throws") signal.throwIfAborted()
-    })
-    const tick = onTick(locks, "report", job)
-    await vi.waitUntil(() => job.mock.calls.length === 1, 20_000)
-    await onTick(locks, "report", job)
-    await Promise.all([locks.close(), tick])
-    assert.deepStrictEqual(errors, [[dropped]])
-  })
+  it.live("`locks.cron` alone keeps a process alive until its tick, and `close` lets it end", () =>
+    Effect.gen(function*() {
+      const { kill, output } = yield* start({ REDIS_URL: (yield* redis).url, SCHEDULE: "*/2 * * * * *" })
+      yield* until(output, (text) => text.includes("attempt 1"))
+      assert.deepStrictEqual(yield* Effect.promise(() => kill("SIGTERM")), { code: 0, signal: null })
+    }))
 
-  it("A lost lock and a shutdown after the job are not logged as a dropped job", async () => {
-    const errors = spyOnErrors()
-    const locks = makeLocks()
-    let runs = 0
-    await onTick(locks, "report", async (signal) => {
-      if (++runs > 1) return
-      await Promise.all([once(signal, "abort"), locks.forceRelease("report")])
-      signal.throwIfAborted()
-    })
-    await locks.close()
-    assert.strictEqual(runs, 2)
-    assert.notInclude(errors.join(), "A scheduled job")
-  })
-
-  it("A second call after a failure skips the job", async () => {
-    const errors = spyOnErrors()
-    await using locks = makeLocks()
-    const job = vi.fn(() => Promise.reject(new Error("down")))
-    await onTick(locks, "report", job)
-    await onTick(locks, "report", job)
-    assert.deepStrictEqual([job.mock.calls.length, errors.length], [1, 1])
-  })
+  it.live("G103: The next replica repeats a run after a shutdown, and after a crash", () =>
+    Effect.gen(function*() {
+      const server = yield* redis
+      const env = { REDIS_URL: server.url, SCHEDULE: yield* dueTick(server, "report") }
+      for (const [attempt, signal] of [[1, "SIGTERM"], [2, "SIGKILL"], [3, "SIGTERM"]] as const) {
+        const { kill, output } = yield* start(env)
+        yield* until(output, (text) => new RegExp(`report for .*, attempt ${attempt}`).test(text))
+        yield* Effect.promise(() => kill(signal))
+        if (signal === "SIGTERM") yield* until(output, (text) => text.includes("because it is shutting down"))
+        // This saves the wait for the lease of the dead process.
+        else yield* Effect.provide(Dlock.forceRelease("report"), Dlock.layerRedis({ url: server.url }))
+      }
+    }))
 })

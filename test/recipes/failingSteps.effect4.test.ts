@@ -14,14 +14,13 @@ import { expect, vi } from "vitest"
 import { bothLocks } from "../../examples/bothLocks.js"
 import { Catalog, product, update } from "../../examples/cache.js"
 import { page } from "../../examples/cacheGroup.js"
-import { cronJob } from "../../examples/cron.js"
 import { exclusively } from "../../examples/errors.js"
 import { publish } from "../../examples/fencingPostgres.js"
 import { Database, layerMigrations } from "../../examples/migrations.js"
 import { accessToken, OAuth } from "../../examples/oauthToken.js"
 import { spread } from "../../examples/partitions.js"
 import { cachedCatalog } from "../../examples/promiseCache.js"
-import { onTick } from "../../examples/promiseCron.js"
+import { onTick } from "../../examples/promiseScheduler.js"
 import { accessToken as promisedToken } from "../../examples/promiseToken.js"
 import { Printer } from "../../examples/service.js"
 import { charge } from "../../examples/shop.js"
@@ -215,12 +214,10 @@ describe("work in the background", () => {
       assert.include(log(), "LockLostError")
     }))
 
-  const cron: Recipe = (step) => cronJob("report", "* * * * * *", step)
   const partitions: Recipe = (step) => spread("orders", 1, () => andThen(step, Effect.never))
 
   for (
     const [name, recipe, key, kind] of [
-      ["cron", cron, "report", "lock"],
       ["partitions", partitions, "orders:0", "lock"],
       ["partitions", partitions, "orders:members", "semaphore"]
     ] as const
@@ -316,11 +313,11 @@ describe("promises", () => {
     assert.deepStrictEqual(await catalog.product("a"), { price: 2 })
   })
 
-  it("promiseCron: a job starts again after a lost lock, and is stopped and reported at a shutdown", async () => {
+  it("promiseScheduler: a job starts again after a lost lock, and is stopped and reported at a shutdown", async () => {
     const errors = spyOnErrors()
     await using locks = makeLocks()
     let runs = 0
-    const tick = onTick(locks, "report", async (signal) => {
+    const tick = onTick(locks, "report", async ({ signal }) => {
       runs++
       await once(signal, "abort")
       signal.throwIfAborted()

@@ -8,8 +8,8 @@ import { Redis } from "ioredis"
 import { randomUUID } from "node:crypto"
 import { expect, onTestFinished, vi } from "vitest"
 import { cachedCatalog } from "../../examples/promiseCache.js"
-import { onTick } from "../../examples/promiseCron.js"
 import { orders } from "../../examples/promiseHandOver.js"
+import { onTick } from "../../examples/promiseScheduler.js"
 import { accessToken } from "../../examples/promiseToken.js"
 import { longTtl } from "../support/longTtl.js"
 import { redisUrl } from "../support/needs.js"
@@ -27,7 +27,7 @@ const threeReplicas = () => {
   return replicas
 }
 
-describe("the cron job for promises", () => {
+describe("a job that another scheduler starts", () => {
   it("Three replicas with skewed clocks run the job once per tick", async () => {
     const errors = spyOnErrors()
     // A store in memory has only one instance, which stands for all replicas. The fake clock lets the `hold` pass.
@@ -46,19 +46,6 @@ describe("the cron job for promises", () => {
     await locks.close()
     assert.deepStrictEqual(runs, ["1a", "2a", "3a"])
     assert.deepStrictEqual(errors, [])
-  })
-
-  it("A job that hangs is told to stop, given up and reported, and a later tick runs", async () => {
-    const errors = spyOnErrors()
-    vi.useFakeTimers()
-    onTestFinished(() => void vi.useRealTimers())
-    await using locks = DlockPromise.make(Dlock.layerMemory)
-    const signals: Array<AbortSignal> = []
-    const hung = onTick(locks, "report", (signal) => new Promise(() => signals.push(signal)))
-    await Promise.all([hung, vi.advanceTimersByTimeAsync(62 * 60_000)])
-    await onTick(locks, "report", async (signal) => void signals.push(signal))
-    assert.deepStrictEqual(signals.map(({ aborted }) => aborted), [true, false])
-    assert.strictEqual(errors.join(), "report failed,Error: The job took too long")
   })
 
   it("On Redis, late replicas skip the tick even if the first one has shut down", async () => {

@@ -1,24 +1,20 @@
 /** The recipes of docs/recipes.md do what the page says: on two hosts, in memory and on Redis. */
-import * as TestEdition from "#test-edition"
-import { assert, describe, it } from "@effect/vitest"
+import { assert, describe } from "@effect/vitest"
 import { Dlock } from "effect-dlock"
 import * as Clock from "effect/Clock"
-import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
 import * as Scope from "effect/Scope"
-import * as TestClock from "effect/testing/TestClock"
 import { Catalog, product, update } from "../../examples/cache.js"
-import { cronJob } from "../../examples/cron.js"
 import { accept, complete } from "../../examples/handOver.js"
 import { layerConsumer } from "../../examples/leader.js"
 import { Printer } from "../../examples/service.js"
 import { geocode } from "../../examples/upstream.js"
 import { onPayment, Orders } from "../../examples/webhook.js"
 import type { World } from "../support/world.js"
-import { memory, newKey, redis, runForkedFibers, untilWaiting, withShortTtl } from "../support/world.js"
+import { memory, newKey, redis, runForkedFibers, untilWaiting } from "../support/world.js"
 
 const { forkChild, gen, provideService, sync } = Effect
 
@@ -42,34 +38,6 @@ const recipes = (world: World) => {
     )
 
   describe(`recipes on ${name}`, () => {
-    test("cron: one host runs the job at each tick, also after a failure", () =>
-      gen(function*() {
-        let runs = 0
-        const job = Effect.andThen(sync(() => ++runs), Effect.fail("the job's own failure"))
-        // On Redis, several ticks pass while the key of the first one is reserved.
-        const cron = isMemory ? "* * * * *" : "* * * * * *"
-        yield* forkChild(onAll(yield* withShortTtl(twoHosts), 1, cronJob(yield* newKey, cron, job)))
-        yield* elapse(isMemory ? 3 * 60_000 / ttlMillis : 2.5)
-        assert.strictEqual(runs, isMemory ? 3 : 1)
-      }))
-
-    test("cron: a lock error inside the job is logged, and not mistaken for a tick that another host runs", () =>
-      gen(function*() {
-        const [host] = yield* twoHosts
-        const taken = yield* newKey
-        yield* host.once(taken)
-        const logged: Array<string> = []
-        const job = Effect.asVoid(Effect.scoped(Dlock.once(taken)))
-        yield* forkChild(
-          onAll([host], 1, cronJob(yield* newKey, isMemory ? "* * * * *" : "* * * * * *", job)).pipe(
-            TestEdition.loggedTo(({ cause }) => void logged.push(cause))
-          )
-        )
-        yield* elapse(isMemory ? 60_000 / ttlMillis : 2.5)
-        assert.lengthOf(logged, 1)
-        assert.include(logged[0], "LockAcquisitionError")
-      }))
-
     test("your own service: one host prints at a time", () =>
       gen(function*() {
         const printed: Array<string> = []
@@ -190,24 +158,3 @@ const recipes = (world: World) => {
 }
 
 for (const world of [memory, redis]) recipes(world)
-
-it.effect("The cron recipe runs a monthly job on a clock that has no timer for a month, like that of Effect 3", () =>
-  gen(function*() {
-    const clock = yield* Effect.clockWith(Effect.succeed)
-    const sleep = (time: Duration.Duration) => Duration.toMillis(time) < 2 ** 31 ? clock.sleep(time) : Effect.never
-    let runs = 0
-    const monthly = cronJob("report", "0 0 1 * *", sync(() => void runs++))
-    yield* forkChild(provideService(monthly, Clock.Clock, { ...clock, sleep }))
-    yield* TestClock.adjust("30 days")
-    assert.strictEqual(runs, 0)
-    yield* TestClock.adjust("2 days")
-    assert.strictEqual(runs, 1)
-  }).pipe(Effect.provide(Dlock.layerMemory)))
-
-it.effect("cron: a job that hangs is interrupted, and a later tick runs", () =>
-  gen(function*() {
-    let runs = 0
-    yield* forkChild(cronJob("report", "0 */2 * * *", Effect.andThen(sync(() => runs++), Effect.never)))
-    yield* TestClock.adjust("270 minutes")
-    assert.strictEqual(runs, 2)
-  }).pipe(Effect.provide(Dlock.layerMemoryOptions({ ttl: "10 minutes" })), TestEdition.silent))

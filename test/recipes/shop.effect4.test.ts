@@ -4,7 +4,7 @@ import { assert, it } from "@effect/vitest"
 import { Effect, Fiber, Layer } from "effect"
 import { Dlock } from "effect-dlock"
 import { TestClock } from "effect/testing"
-import { nightly, rate, report } from "../../examples/shop.js"
+import { Nightly, rate, report } from "../../examples/shop.js"
 
 const test = (name: string, body: (count: (text: string) => number) => Effect.Effect<void, unknown, Dlock.Dlock>) =>
   it.effect(name, () => {
@@ -48,19 +48,11 @@ test("report: a backlog shares the first run, even if the caller that started it
     assert.deepStrictEqual(yield* Fiber.join(backlog), Array(100).fill({ visits: 42 }))
   }))
 
-test("nightly: three replicas run it once a night, without errors, until they shut down", (count) =>
+test("Nightly: three replicas run it once a night, without errors, until they shut down", (count) =>
   Effect.gen(function*() {
-    const replicas = yield* forkMany(3, nightly)
+    const replicas = yield* forkMany(3, Layer.launch(Layer.fresh(Nightly)))
     yield* TestClock.adjust("2 days")
     yield* Fiber.interrupt(replicas)
     yield* TestClock.adjust("1 day")
-    assert.deepStrictEqual([count("cleaning up"), count("nightly failed")], [2, 0])
-  }))
-
-test("nightly: an outage is logged, and the schedule continues", (count) =>
-  Effect.gen(function*() {
-    const closed = yield* Effect.provide(Dlock.service, Layer.fresh(Dlock.layerMemory))
-    yield* Effect.forkChild(Effect.provideService(nightly, Dlock.Dlock, closed))
-    yield* TestClock.adjust("2 days")
-    assert.deepStrictEqual([count("cleaning up"), count("nightly failed")], [0, 2])
+    assert.deepStrictEqual([count("cleaning up"), count("A cron job")], [2, 0])
   }))
