@@ -407,6 +407,14 @@ export interface CronContext extends Singleton.CronContext {
 }
 
 /**
+ * The options of {@link FullInstance.cron cron}.
+ *
+ * @since 4.8.0
+ * @category Models
+ */
+export interface CronOptions extends Singleton.CronOptions {}
+
+/**
  * A job that {@link FullInstance.cron cron} has scheduled.
  *
  * @since 4.8.0
@@ -463,7 +471,7 @@ export interface FullInstance extends Instance {
     key: string,
     expression: string,
     job: Job<CronContext, unknown>,
-    options?: Singleton.CronOptions
+    options?: CronOptions
   ) => CronHandle
   /** Returns the holders and the number of waiters, without taking the lock. The kind defaults to `"lock"`. */
   readonly inspect: <K extends Operations.Kind | "flight" = "lock">(

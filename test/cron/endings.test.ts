@@ -1,4 +1,5 @@
 /** Each way in which a run ends. Its tick is at second 60. */
+import * as Edition from "#edition"
 import { assert, describe } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
@@ -28,6 +29,9 @@ const slowFinalizer = Effect.addFinalizer(() => Effect.sleep("10 seconds"))
 describe("R72: success always counts", () => {
   const works = {
     "an uninterruptible job": deaf(10),
+    "an uninterruptible job with concurrent steps": Effect.uninterruptible(
+      Effect.all([deaf(9), deaf(10)], { concurrency: 2 })
+    ),
     "a job with a slow finalizer": slowFinalizer,
     "a job in its own slow scope": Effect.scoped(slowFinalizer),
     "an uninterruptible job with a slow finalizer": Effect.andThen(slowFinalizer, deaf(10))
@@ -45,9 +49,10 @@ describe("R72: success always counts", () => {
 })
 
 describe("R72: a run that is not repeated", () => {
-  const failures = {
+  const failures: Record<string, NonNullable<HostOptions["work"]>> = {
     "fails": Effect.fail("broken"),
     "dies": Effect.die("broken"),
+    "has a step that is no effect": Effect.suspend(() => Object(Promise.resolve())),
     "interrupts itself": Effect.interrupt,
     "fails in a finalizer": Effect.addFinalizer(() => Effect.die("broken")),
     "fails, and is then shut down in a slow finalizer": Effect.andThen(slowFinalizer, Effect.fail("broken"))
@@ -150,7 +155,39 @@ describe("R72: `recover`", () => {
     }))
 })
 
+test("After a loss in an uninterruptible step, the forks stop at once, and `assertHeld` stops the next step", (fleet) =>
+  Effect.gen(function*() {
+    const written: Array<string> = []
+    const write = (what: string) => Effect.sync(() => written.push(what))
+    const fork = Effect.forkChild(Effect.delay(write("fork"), "5 seconds"))
+    yield* running(fleet, { work: Effect.all([fork, deaf(10), Dlock.assertHeld(fleet.key), write("next")]) })
+    yield* Effect.all([fleet.loseLock, fleet.at(80)])
+    assert.deepStrictEqual([written, fleet.starts], [[], ["60/1", "60/2"]])
+  }))
+
 describe("storing the end", () => {
+  test("A shutdown while the start is being stored is no loss, and the job does not begin", (fleet) =>
+    Effect.gen(function*() {
+      const { shutDown } = yield* fleet.host({
+        onAdvance: (send, offer) => offer?.state === "Running" ? Effect.tap(send, () => Effect.sleep(2_000)) : send
+      })
+      yield* Effect.all([fleet.at(61), shutDown, fleet.at(63)])
+      assert.deepStrictEqual([fleet.starts, yield* fleet.state, yield* fleet.isLocked], [[], "Stopped", false])
+      assert.deepStrictEqual(fleet.lines(), ["was cut short, because it is shutting down: tick 00:01:00"])
+    }))
+
+  test("A shutdown in an outage waits for one timeout", ({ at, host }) =>
+    Effect.gen(function*() {
+      const { link, shutDown } = yield* host({ work: Effect.never, ttl: "1 minute" })
+      yield* at(61)
+      Object.assign(link, { isCut: true, timeoutMillis: 5_000 })
+      const closing = yield* Effect.tap(shutDown, () => at(66))
+      const hasClosed = Edition.hasEnded(closing)
+      link.isCut = false
+      yield* at(80)
+      assert.isTrue(hasClosed)
+    }))
+
   test("The lock is kept until it is stored, and a shutdown tries once more", (fleet) =>
     Effect.gen(function*() {
       let tries = 0

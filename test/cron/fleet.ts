@@ -45,10 +45,11 @@ const makeFleet = (lines: Array<string>) =>
       { isCut = false, onAdvance = (send) => send, when = "* * * * *", work, ...options }: HostOptions = {}
     ) =>
       Effect.gen(function*() {
-        const link = { isCut }
+        const link = { isCut, timeoutMillis: 0 }
+        const failure = () => link.timeoutMillis > 0 ? Effect.delay(storeError(), link.timeoutMillis) : storeError()
         const wrapped = wrapStore(
           yield* server.connect(randomUUID()),
-          (command) => Effect.suspend(() => link.isCut ? storeError() : command)
+          (command) => Effect.suspend(() => link.isCut ? failure() : command)
         )
         const advance: Stores["advance"] = (key, offer) =>
           Effect.suspend(() => onAdvance(wrapped.advance(key + generation, offer), offer?.record))

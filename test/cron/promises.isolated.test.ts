@@ -77,6 +77,26 @@ it("`close` waits for a job that hangs until `maxRun` frees its key", async () =
   assert.deepStrictEqual([reason, Math.floor(closedAt / 1000)], ["TimeoutError", 68])
 })
 
+it("`close` cancels the call for which an abandoned run waits", async () => {
+  const { locks } = setup()
+  const other = await locks.acquire("other", { ttl: "1 hour" })
+  let result: unknown
+  const job = () => locks.withLock("other", () => result = "ran").catch((error) => result = error)
+  locks.cron("k", each, job, { maxRun: 5_000, ttl: 3_000 })
+  await pass(61)
+  await Promise.all([locks.close(), pass(10).then(() => other.release()).then(() => pass(1))])
+  assert.instanceOf(result, DlockPromise.BackendError)
+})
+
+it("A job that returns an effect fails, and one that returns an `Exit` does not", async () => {
+  const { lines, locks } = setup()
+  locks.cron("unrun", each, () => Effect.log("never"))
+  locks.cron("run", each, () => Effect.runPromiseExit(Effect.void))
+  await pass(61)
+  await locks.close()
+  assert.deepStrictEqual(lines.map((line) => /failed: "unrun".*has returned an effect/s.test(line)), [true])
+})
+
 it.for(["stop", "close"])("Inside the job, `%s` does not wait", async (how) => {
   const { locks } = setup()
   let runs = 0

@@ -9,6 +9,7 @@ import * as Cause from "effect/Cause"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
+import * as Schedule from "effect/Schedule"
 import type * as Scope from "effect/Scope"
 import type { BackendError, LockLostError } from "../../DlockError.js"
 import type { CronContext } from "../../Singleton.js"
@@ -20,13 +21,13 @@ import { releaseOrLog } from "../api/release.js"
 import { redactCause } from "../diagnostics/foreignErrors.js"
 import { recordSingletonSuccess } from "../diagnostics/telemetry.js"
 import { sleep } from "../engine/clock.js"
+import { cronRetryMillis } from "../engine/limits.js"
 import type { Restore } from "../lease/leaseEngine.js"
 import type { CronRecord } from "../port/cronRecord.js"
 import type { Fork } from "../runtime/fibers.js"
 import { interruptWhenInterruptible } from "../runtime/interruption.js"
 import type { Definition } from "./definition.js"
 import type { Ledger } from "./ledger.js"
-import { persistently } from "./ledger.js"
 import { logFailure, logIfCutShort, stoppedBecause } from "./reports.js"
 import type { Ending, StopReason } from "./rules/endings.js"
 import { endingAfter, isFinal, recordAfter, stopReasonOf } from "./rules/endings.js"
@@ -34,7 +35,7 @@ import { endingAfter, isFinal, recordAfter, stopReasonOf } from "./rules/endings
 /** It runs uninterruptibly. An effect stops through `restore`, and a promise through the attempt's `signal`. */
 export type Job<R> = (
   context: CronContext,
-  attempt: Pick<Attempt<never>, "bound" | "signal" | "stop">,
+  attempt: Pick<Attempt<never>, "bound" | "signal" | "stop" | "onAbandon">,
   restore: Restore
 ) => Effect.Effect<unknown, unknown, R | Scope.Scope>
 
@@ -49,11 +50,14 @@ export interface Setting<R> {
 }
 
 export class Attempt<R> {
+  /** Called when `maxRun` leaves the job behind. */
+  onAbandon: (() => void) | undefined
   private ending: Ending | undefined
   private logged: Ending | undefined
   private stored: Ending | undefined
   /** Set while the job runs. */
   private fiber: Edition.AnyFiber | undefined
+  private forks: () => ReadonlyArray<Edition.AnyFiber> = () => []
   private isAbandoned = false
   private readonly controller = new AbortController()
   /** There is an end to store. */
@@ -71,26 +75,31 @@ export class Attempt<R> {
   run(restore: Restore): Effect.Effect<void> {
     const storeAfter = (event: Deferred.Deferred<void>) =>
       Effect.andThen(Deferred.await(event), persistently(this.storeEnd))
-    const shutDown = Effect.suspend(() => {
-      this.stop("Stopped")
-      return Effect.andThen(Deferred.await(this.over), Effect.ignore(this.storeEnd))
-    })
-    return Effect.andThen(
-      Effect.sync(() => this.startJob()),
-      Effect.onError(restore(Effect.andThen(storeAfter(this.decided), storeAfter(this.over))), () => shutDown)
+    const stop = Effect.sync(() => this.stop("Stopped"))
+    // If the store does not answer, a shutdown must not wait a second time for the release.
+    const storeOnce = Effect.catch(
+      this.storeEnd,
+      () => Effect.sync(() => this.bound.env.engine.leave(this.bound.lease))
+    )
+    const untilStored = Effect.onError(
+      restore(Effect.andThen(storeAfter(this.decided), storeAfter(this.over))),
+      () => Effect.all([stop, Deferred.await(this.over), storeOnce], { discard: true })
+    )
+    return restore(Effect.void).pipe(
+      // The shutdown has come while the start was being stored, so the job does not begin.
+      Effect.catchCause(() => stop),
+      Effect.map(() => this.startJob()),
+      Effect.andThen(untilStored)
     )
   }
 
   stop(reason: StopReason, lost?: LockLostError): void {
-    const { bound: { lease }, fiber, setting: { start } } = this
+    const { fiber, setting: { start } } = this
     if (this.signal.aborted || this.ending === "Succeeded") return
     this.end(reason)
     const name = reason === "TimedOut" ? "TimeoutError" : "AbortError"
     this.controller.abort(lost ?? new DOMException(`The cron job must stop, because ${stoppedBecause[reason]}`, name))
-    // Without its lease, the forks of a job must not wait for its finalizers.
-    if (fiber) {
-      start(interruptWhenInterruptible(fiber, lease.state._tag === "Ended" ? interruptFamily : Edition.interrupt))
-    }
+    if (fiber !== undefined) start(interruptWhenInterruptible(fiber))
   }
 
   private end(ending: Ending): void {
@@ -119,12 +128,14 @@ export class Attempt<R> {
     const { definition: { maxRunMillis }, fork, start } = this.setting
     const unwatch = this.watchLease()
     const limit = maxRunMillis < Infinity ? start(this.enforceMaxRun()) : undefined
-    start(this.runJob()).addObserver(() => {
+    start(this.runJob()).addObserver((exit) => {
       this.fiber = undefined
       unwatch()
       if (limit !== undefined) Edition.interrupt(limit)
       if (this.isAbandoned) fork(persistently(this.storeEnd))
-      this.finish()
+      // If a step of the job is no effect, Effect 4 ends the fiber without running any handler.
+      const report = this.ending === undefined && Exit.isFailure(exit) ? this.onFailure(exit.cause) : Effect.void
+      start(report).addObserver(() => this.finish())
     })
   }
 
@@ -137,7 +148,10 @@ export class Attempt<R> {
       if (lost === undefined) return
       cancelWarning?.()
       cancelWarning = warnOfOverrun(this.setting.start, lease)
+      // Without the lease, the forks must not wait for an uninterruptible step or a finalizer of the job.
+      const forked = lease.state._tag === "Ended" ? this.forks() : []
       this.stop(engine.closed ? "Stopped" : stopReasonOf(lost), lost)
+      forked.forEach(interruptFamily)
     }
     const unwatch = engine.watch(lease, stopIfLost)
     stopIfLost()
@@ -152,6 +166,7 @@ export class Attempt<R> {
     const { bound, setting: { definition } } = this
     const abandon = Effect.suspend(() => {
       this.isAbandoned = true
+      this.onAbandon?.()
       return Effect.map(releaseIfHeld(bound), () => this.finish())
     })
     return sleep(definition.maxRunMillis).pipe(
@@ -172,6 +187,7 @@ export class Attempt<R> {
         const work = Effect.suspend(() => {
           if (this.signal.aborted) return Effect.interrupt
           this.fiber = fiber
+          this.forks = Edition.Internals.trackForks(fiber)
           return job(context, this, restore)
         }).pipe(
           // A failure comes before whatever happens while its scope closes.
@@ -204,3 +220,7 @@ export class Attempt<R> {
 /** A lost lease has left the store already. */
 export const releaseIfHeld = (bound: BoundLease): Effect.Effect<void> =>
   Effect.suspend(() => bound.lease.state._tag === "Held" ? releaseOrLog(bound) : Effect.void)
+
+/** Repeats a write until the store has answered it. */
+const persistently = <A>(write: Effect.Effect<A, BackendError>): Effect.Effect<A> =>
+  Effect.orDie(Effect.retry(write, Schedule.spaced(cronRetryMillis)))

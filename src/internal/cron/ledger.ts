@@ -1,9 +1,7 @@
 /** Reads and writes the record of one job, and keeps what this process has learned from it. */
 import * as Effect from "effect/Effect"
-import * as Schedule from "effect/Schedule"
 import type { BackendError } from "../../DlockError.js"
 import { withErrorsNamed } from "../api/errorNames.js"
-import { cronRetryMillis } from "../engine/limits.js"
 import type { Engine } from "../lease/leaseEngine.js"
 import type { CronRecord } from "../port/cronRecord.js"
 import { isOpen } from "../port/cronRecord.js"
@@ -64,7 +62,3 @@ export class Ledger {
     return Effect.tapError(withErrorsNamed("cron")(request), this.watchdog.onError)
   }
 }
-
-/** Repeats a write until the store has answered it. */
-export const persistently = <A>(write: Effect.Effect<A, BackendError>): Effect.Effect<A> =>
-  Effect.orDie(Effect.retry(write, Schedule.spaced(cronRetryMillis)))

@@ -25,7 +25,7 @@ import type { Job, Setting } from "./attempt.js"
 import { Attempt, releaseIfHeld } from "./attempt.js"
 import type { Definition } from "./definition.js"
 import type { Answer } from "./ledger.js"
-import { Ledger, persistently } from "./ledger.js"
+import { Ledger } from "./ledger.js"
 import { logRepeat, logSkipped, makeWatchdog } from "./reports.js"
 import { givenUp, isTooLate, nextRecord } from "./rules/due.js"
 
@@ -80,12 +80,13 @@ const takeTurn = <R>(setting: Setting<R>, bound: BoundLease, restore: Restore): 
     const { env: { engine }, lease } = bound
     const isHeld = () => engine.lossOf(lease) === undefined
 
-    /** Returns nothing if the lock is lost first. */
-    const logAndStore = (pending: number, record: CronRecord): Effect.Effect<Answer | undefined> =>
-      Effect.andThen(
-        logSkipped(key, pending, record),
-        restore(persistently(Effect.suspend(() => isHeld() ? ledger.advance(record) : Effect.succeed(undefined))))
+    /** Returns nothing if the lock is lost first. A shutdown waits for the reply, because a stored start needs an end. */
+    const store = (record: CronRecord): Effect.Effect<Answer | undefined> =>
+      Effect.suspend(() => isHeld() ? ledger.advance(record) : Effect.succeed(undefined)).pipe(
+        Effect.catch(() => Effect.andThen(restore(Effect.sleep(cronRetryMillis)), store(record)))
       )
+    const logAndStore = (pending: number, record: CronRecord) =>
+      Effect.andThen(logSkipped(key, pending, record), store(record))
 
     const view = yield* restore(ledger.read)
     const due = nextRecord(definition, view)

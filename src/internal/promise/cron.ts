@@ -1,5 +1,6 @@
 /** `cron` for promises: one call that lasts until the job's shutdown. */
 import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
 import type * as Layer from "effect/Layer"
 import * as Result from "effect/Result"
 import type { FullInstance } from "../../DlockPromise.js"
@@ -16,6 +17,12 @@ import type { UnknownOptions } from "./unknownOptions.js"
 
 const pauseAfterFailure = "5 seconds"
 
+/** Such a job would succeed at every tick without doing anything. Results such as `Exit` are effects too, but have a tag. */
+const isUnrun = (result: unknown): boolean => Effect.isEffect(result) && !("_tag" in result)
+
+const returnedEffect =
+  "effect-dlock: the job of `locks.cron` has returned an effect, which nothing runs. Use `Singleton.cron` for effects"
+
 export const makeCron =
   (calls: Calls, unknownOptions: UnknownOptions, logging: Layer.Layer<never>): FullInstance["cron"] =>
   (key, expression, userJob, options) => {
@@ -29,9 +36,12 @@ export const makeCron =
     const job: Job<never> = (context, attempt) => {
       const { bound, signal } = attempt
       const run = new Run(calls, { bound })
+      // `close` then cancels the calls that this run still waits for.
+      attempt.onAbandon = () => run.settle()
       running.set(run, () => attempt.stop("Stopped"))
       return Effect.flatMap(Effect.promise(() => runJob({ ...context, signal }, [], run)), (exit) => {
         running.delete(run)
+        if (Exit.isSuccess(exit) && isUnrun(exit.value)) return Effect.die(new TypeError(returnedEffect))
         return Effect.catchIf(exit, ({ error }) => signal.aborted && isAbort(error, signal), () => Effect.interrupt)
       })
     }

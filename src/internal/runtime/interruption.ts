@@ -7,13 +7,10 @@ import { canAwaitInterruptible } from "./assumptions.js"
  * In an uninterruptible region a job runs on anyway, but a pending interruption would discard its result. So such a job
  * is interrupted one turn after the region.
  */
-export const interruptWhenInterruptible = (
-  fiber: Edition.AnyFiber,
-  interrupt: (fiber: Edition.AnyFiber) => void = Edition.interrupt
-): Effect.Effect<void> =>
+export const interruptWhenInterruptible = (fiber: Edition.AnyFiber): Effect.Effect<void> =>
   Effect.flatMap(canAwaitInterruptible, (canAwait) =>
     Edition.callback<void>((resume) => {
-      const now = Effect.sync(() => interrupt(fiber))
+      const now = Effect.sync(() => Edition.interrupt(fiber))
       const afterRegion = () => resume(Effect.andThen(Effect.yieldNow, now))
       if (!canAwait || !Edition.Internals.onInterruptible(fiber, afterRegion)) resume(now)
     }))
