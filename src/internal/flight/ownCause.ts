@@ -5,7 +5,16 @@
 import * as Edition from "#edition"
 import * as Cause from "effect/Cause"
 import { FanoutError } from "../../DlockError.js"
-import { causesMax, codeOf, framesOf, headlineOf, nameOf, read, readText } from "../diagnostics/foreignErrors.js"
+import {
+  causesMax,
+  codeOf,
+  framesOf,
+  headlineOf,
+  nameOf,
+  read,
+  readText,
+  redact
+} from "../diagnostics/foreignErrors.js"
 import { isDlockError } from "../diagnostics/ownErrors.js"
 import { mayQuoteSchema } from "./payload.js"
 import { isError, originalOf } from "./storedErrors.js"
@@ -39,20 +48,23 @@ const withoutValues = (thrown: unknown, causes = causesMax): unknown => {
   const [name, message] = [nameOf(error), messageWithoutValues(error)]
   if (isDlockError(error) && message === error.message) return error
   const cause = causes === 0 || isDlockError(error) ? undefined : withoutValues(read(error, "cause"), causes - 1)
-  return { name, message, ...codeOf(error), stack: `${name}: ${message}${framesOf(error)}`, cause }
+  return redact({ name, message, ...codeOf(error), stack: `${name}: ${message}${framesOf(error)}`, cause })
 }
 
 /**
  * What to log of a failure that no caller gets. Unless the job has failed in this process, there is only the `copy`,
  * of which only a `FanoutError` is shown.
  */
-export const causeForLog = (own: Cause.Cause<unknown> | undefined, copy: Cause.Cause<unknown>): Cause.Cause<unknown> =>
-  own !== undefined && Edition.errorsIn(own).length > 0
-    ? Edition.mapErrors(own, (error) => withoutValues(error))
-    : Edition.mapErrors(
-      copy,
-      (error) => error instanceof FanoutError ? withoutValues(error) : "the job failed in another process"
-    )
+export const causeForLog = (
+  own: Cause.Cause<unknown> | undefined,
+  copy: Cause.Cause<unknown>
+): Cause.Cause<unknown> => {
+  if (own !== undefined && Edition.errorsIn(own).length > 0) {
+    return Edition.mapErrors(own, (error) => withoutValues(error))
+  }
+  const error = Cause.squash(copy)
+  return Cause.fail(error instanceof FanoutError ? withoutValues(error) : "the job failed in another process")
+}
 
 const defectsMax = 3
 
