@@ -18,7 +18,7 @@ const setupOf = (...folders: ReadonlyArray<string>) => folders.map((folder) => `
 const [isolated, onServers] = ["test/**/*.isolated{,.effect4}.test.ts", "test/**/*.servers.test.ts"]
 
 /** Long searches in code that few changes touch. */
-const searches = testsIn("machines/connections", "simulation/connections", "simulation/quorum")
+const searches = testsIn("machines/connections", "simulation/connections", "simulation/cron", "simulation/quorum")
 
 const fullSimulation = "test/simulation/simulation.test.ts"
 

@@ -274,7 +274,9 @@ const textOf = (script: Script<any, unknown>): string => tagged.has(script) ? wr
 /** The scripts of all versions, by hash and by text. */
 const byText = new Map<string, Known>([
   ...libraries.filter((library) => isAtLeast(library, "4.1.0"))
-    .flatMap(({ Lua }) => [Lua.age, Lua.run, Lua.runFlights, ...Lua.runReads ? [Lua.runReads] : []])
+    .flatMap(({ Lua }) => [Lua.age, Lua.run, Lua.runFlights, Lua.runReads, Lua.advance])
+    // A release lacks the newer scripts.
+    .filter((script) => script !== undefined)
     .flatMap((script): Array<[string, Known]> => [[script.sha, { script }], [textOf(script), { script }]]),
   ...libraries.flatMap((library) =>
     // SAFETY: the names of scripts are the keys of the parsers.

@@ -33,7 +33,7 @@ import { unpacked } from "../released/releases.js"
 /** All engines of a world keep their leases on one server. */
 const realm = "world"
 
-const envOf = (engine: Engine) => ({
+export const envOf = (engine: Engine) => ({
   engine,
   realm,
   defaults: decode(undefined, { ttlMillis: 1_000, delayMillis: 0 })

@@ -1,9 +1,10 @@
 /**
- * `npm run simulate -- --seeds 10000 [--from 1] [--quorum | --connections | --flights] [--bail]` runs many seeds.
- * `--flights` skips those without `fanout`. `-- --seed 7` runs one and prints what happened.
+ * `npm run simulate -- --seeds 10000 [--from 1] [--quorum | --connections | --flights | --cron] [--bail]` runs many
+ * seeds. `--flights` skips those without `fanout`. `-- --seed 7` runs one and prints what happened.
  */
 import { parseArgs } from "node:util"
 import * as Connections from "./connections/simulation.js"
+import * as Cron from "./cron/simulation.js"
 import * as Quorum from "./quorum/simulation.js"
 import { report, run, workloadOf } from "./simulation.js"
 
@@ -15,6 +16,7 @@ const { values } = parseArgs({
     quorum: { type: "boolean", default: false },
     connections: { type: "boolean", default: false },
     flights: { type: "boolean", default: false },
+    cron: { type: "boolean", default: false },
     bail: { type: "boolean", default: false }
   }
 })
@@ -23,6 +25,8 @@ const [play, option] = values.quorum
   ? [Quorum.run, " --quorum"]
   : values.connections
   ? [Connections.run, " --connections"]
+  : values.cron
+  ? [Cron.run, " --cron"]
   : [run, ""]
 
 if (values.seed !== undefined) {

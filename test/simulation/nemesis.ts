@@ -2,6 +2,7 @@
  * Injects faults. Each seed uses only a few kinds, because some bugs appear only when other faults are absent.
  */
 import { parseKey } from "./asked.js"
+import type { Host } from "./host.js"
 import * as Refusals from "./refusals.js"
 import type { Server } from "./server.js"
 import type { Member, World } from "./world.js"
@@ -14,6 +15,18 @@ export interface Hands {
 }
 
 type Fault = (world: World, hands: Hands) => void
+
+export const kill = (world: World, host: Host): void => {
+  world.log(host.name, () => "is killed")
+  host.kill()
+  // Either the kernel closes the sockets, or the server does not notice for a while.
+  const { random } = world
+  for (const { process, pubSub, redis } of world.members) {
+    if (process.host !== host) continue
+    pubSub.cut(random.between(0, random.pick([1, 2_000])))
+    if (random.chance(0.5)) redis.cut()
+  }
+}
 
 const someone = (world: World): Member | undefined => {
   const running = world.members.filter(({ process }) => process.state === "running")
@@ -202,9 +215,11 @@ export const faults: Readonly<Record<string, Fault>> = {
 const ofScripts = new Set(["calls refused", "memory full", "key evicted"])
 
 /** Injects faults until the world closes. */
-export const unleash = (world: World, hands: Hands): void => {
+export const unleash = (world: World, hands: Hands, omitted: ReadonlyArray<string> = []): void => {
   const { random } = world
-  const all = Object.keys(faults).filter((kind) => world.seed % 2 === 0 || !ofScripts.has(kind))
+  const all = Object.keys(faults).filter((kind) =>
+    !omitted.includes(kind) && (world.seed % 2 === 0 || !ofScripts.has(kind))
+  )
   const kinds = all.filter(() => random.chance(0.25))
   if (kinds.length === 0) kinds.push(random.pick(all))
   if (random.chance(0.4)) world.rates.messageLost = random.pick([0.02, 0.2, 1])

@@ -251,7 +251,10 @@ export class Server {
   describe(command: ReadonlyArray<string>): string {
     if (Batches.isBatch(command)) return Batches.partsOf(command).map(({ own }) => this.describe(own)).join(", and ")
     const asked = Asked.parse(command)
-    return asked === undefined ? command.join(" ") : `${Asked.describe(asked)}${command[0] === "EVAL" ? ", whole" : ""}`
+    const script = Asked.scriptOf(command)
+    if (script === undefined) return command.join(" ")
+    const request = asked === undefined ? [script.name, ...command.slice(3)].join(" ") : Asked.describe(asked)
+    return `${request}${command[0] === "EVAL" ? ", whole" : ""}`
   }
 
   // ------------------------------------------------------------------------------------------------------- faults

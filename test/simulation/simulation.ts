@@ -231,15 +231,7 @@ class Simulation {
 
   readonly hands: Nemesis.Hands = {
     kill: ({ process: { host } }) => {
-      this.world.log(host.name, () => "is killed")
-      host.kill()
-      // Either the kernel closes the sockets, or the server does not notice for a while.
-      const { random } = this.world
-      for (const { process, pubSub, redis } of this.world.members) {
-        if (process.host !== host) continue
-        pubSub.cut(random.between(0, random.pick([1, 2_000])))
-        if (random.chance(0.5)) redis.cut()
-      }
+      Nemesis.kill(this.world, host)
       this.replace()
     },
     close: (member) => {

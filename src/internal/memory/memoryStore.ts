@@ -26,6 +26,8 @@ export interface MemoryServer {
   readonly locks: Map<string, LeaseModel.LockRecord>
   /** By id. */
   readonly flights: FlightServer["flights"]
+  /** By key. */
+  readonly cronRecords: Map<string, CronOffer>
   readonly inboxes: Inboxes<InboxEvent>
   readonly flightInboxes: FlightServer["inboxes"]
   /** `metadata` appears in the inspection of a flight that the client leads. */

@@ -93,9 +93,20 @@ export class Nemesis {
     how(node)
   }
 
-  unleash(): void {
+  heal(): void {
+    for (const node of this.nodes) {
+      node.isRefusing = false
+      node.thaw()
+    }
+    for (const wire of this.wires()) wire.isParted = false
+    for (const { process } of this.running) process.host.resume(false)
+  }
+
+  unleash(omitted: ReadonlyArray<string> = []): void {
     const { random } = this.world
-    const possible = Object.entries(this.faults).filter(([name]) => mayHappen[this.scenario].test(name))
+    const possible = Object.entries(this.faults).filter(([name]) =>
+      mayHappen[this.scenario].test(name) && !omitted.includes(name)
+    )
     if (possible.length === 0) return
     const happen = (): void => {
       if (this.world.isClosing) return

@@ -86,6 +86,7 @@ export class Node {
   empty(): void {
     this.world.count("servers emptied")
     this.server.locks.clear()
+    this.server.cronRecords.clear()
     this.buried.clear()
     this.shutUntil = this.now() + this.graceMillis
     if (this.state === "dead") this.lives++
@@ -151,6 +152,10 @@ export class Node {
     if (answer._tag === "Waiting") return { ...answer, holder: holderOf(answer.holder) }
     if (answer._tag !== "Refused") return answer
     return { ...answer, blockers: answer.blockers.map(({ holder, key }) => ({ key, holder: holderOf(holder) })) }
+  }
+
+  hasCronRecord(key: string): boolean {
+    return this.server.cronRecords.has(key)
   }
 
   bury(tokens: ReadonlyArray<string>): void {

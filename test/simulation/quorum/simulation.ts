@@ -284,12 +284,7 @@ class Simulation {
     this.nemesis.unleash()
     this.go(faultsMillis)
     world.isClosing = true
-    for (const node of this.nodes) {
-      node.isRefusing = false
-      node.thaw()
-    }
-    for (const wire of this.nemesis.wires()) wire.isParted = false
-    for (const { process } of this.running) process.host.resume(false)
+    this.nemesis.heal()
     world.log("", () => "no more faults")
     const living = this.running.filter(({ process }) => process.state !== "dead")
     this.go(world.now + closingMillis, () => living.every(({ fibers }) => fibers.every(Edition.hasEnded)))

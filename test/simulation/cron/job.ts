@@ -1,0 +1,47 @@
+/** The simulated job. Each run behaves at random until the faults end, and succeeds from then on. */
+import * as Effect from "effect/Effect"
+import type { Job } from "../../../src/internal/cron/attempt.js"
+import type { Process } from "../process.js"
+import type { World } from "../world.js"
+import type { CronJudge } from "./judge.js"
+import type { Profile } from "./profile.js"
+
+const workOf = (world: World, { options, period }: Profile): Effect.Effect<void, string> => {
+  const { random } = world
+  if (world.isClosing) return Effect.sleep(10)
+  const busy = Effect.sleep(random.between(0, random.pick([20, 1_500, 1.5 * period])))
+  const untilHealed: Effect.Effect<void> = Effect.suspend(() =>
+    world.isClosing ? Effect.void : Effect.andThen(Effect.sleep(1_000), untilHealed)
+  )
+  const roll = random.next()
+  if (roll < 0.7) return busy
+  if (roll < 0.8) return Effect.andThen(busy, Effect.fail("failed"))
+  // A host tolerates a defect with this message.
+  if (roll < 0.88) return Effect.andThen(busy, Effect.die(new Error(`run ${world.nextNumber()}`)))
+  world.count("runs that hang")
+  // Without `maxRun`, a hung job may stop its schedule.
+  return options.maxRun === undefined ? untilHealed : Effect.sleep("1 day")
+}
+
+export const jobOf =
+  (world: World, profile: Profile, judge: CronJudge, process: Process): Job<never> =>
+  (context, { bound: { env: { engine }, lease } }, restore) =>
+    Effect.gen(function*() {
+      const { random } = world
+      const run = judge.onStart(process, context, lease)
+      const noteLoss = () => {
+        const lost = engine.lossOf(lease)
+        if (lost !== undefined) judge.onEvent(run, lost.reason === "Revoked" ? "revoked" : "lost")
+      }
+      const unwatch = engine.watch(lease, noteLoss)
+      const cleanUp = random.chance(0.2) ? Effect.sleep(random.between(0, 2_000)) : Effect.void
+      const work = workOf(world, profile)
+      const ignoresInterruption = random.chance(0.25)
+      const exit = yield* Effect.exit(ignoresInterruption ? work : restore(work))
+      // The engine's own watcher comes first, and can end the job on its stack.
+      noteLoss()
+      unwatch()
+      yield* Effect.addFinalizer(() => cleanUp)
+      judge.onExit(run, exit)
+      return yield* exit
+    })

@@ -1,0 +1,209 @@
+/**
+ * Judges a cron job by its runs, its log and the answers of its store. It uses none of the engine's rules, and computes
+ * the ticks by itself.
+ */
+import * as Cause from "effect/Cause"
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import { isLost } from "../../../src/internal/lease/leaseMachine.js"
+import type { LiveLease } from "../../../src/internal/lease/leaseScheduler.js"
+import type { CronRecord } from "../../../src/internal/port/cronRecord.js"
+import type { Stores } from "../../../src/internal/port/stores.js"
+import type { CronContext } from "../../../src/Singleton.js"
+import type { Process } from "../process.js"
+import type { World } from "../world.js"
+import type { Profile } from "./profile.js"
+import { key } from "./profile.js"
+import type { Topology } from "./topologies.js"
+import { lossyFaults } from "./topologies.js"
+
+type RunEvent = "succeeded" | "failed" | "revoked" | "lost" | "shut down"
+
+/** A write that the store has answered. `storeTime` is by the store's clock, and the others by the world's. */
+interface Write {
+  readonly process: Process
+  readonly record: CronRecord
+  readonly sentAt: number
+  readonly answeredAt: number
+  readonly storeTime: number
+}
+
+export interface Run {
+  readonly process: Process
+  readonly lease: LiveLease
+  readonly tick: number
+  readonly attempt: number
+  /** After lost writes, one process can run the same attempt twice. */
+  readonly fence: number
+  /** By the clock of its process. */
+  readonly startedAt: number
+  /** When its start was sent to the store, by the world's clock. */
+  readonly claimedAt: number
+  readonly events: Array<RunEvent>
+  hasExited: boolean
+  /** When its process released the lock without being forced to, by the world's clock. */
+  releasedAt: number
+}
+
+const iso = (tick: number): string => new Date(tick).toISOString()
+
+const nameOf = ({ attempt, process, tick }: Run): string => `attempt ${attempt} at ${iso(tick)} in ${process.name}`
+
+export class CronJudge {
+  /** The first tick that came after the faults and has succeeded. */
+  healedTick: number | undefined
+  private readonly runs: Array<Run> = []
+  private readonly writes: Array<Write> = []
+  /** The ticks of which the log says that they did not succeed. */
+  private readonly reported = new Set<number>()
+  private readonly announcedRepeats = new Set<string>()
+  /** The latest time that the store's clock has shown: so far, at the first record, and at the end of the faults. */
+  private latest = 0
+  private recordedAt = Infinity
+  private healedAt = Infinity
+
+  constructor(private readonly world: World, private readonly profile: Profile, private readonly topology: Topology) {}
+
+  afterStep(): void {
+    this.latest = Math.max(this.latest, this.topology.now())
+    if (this.recordedAt === Infinity && this.topology.hasRecord()) this.recordedAt = this.latest
+    if (this.healedAt === Infinity && this.world.isClosing) this.healedAt = this.latest
+  }
+
+  watch(process: Process, store: Stores): Stores {
+    const advance: Stores["advance"] = (key, offer) =>
+      Effect.suspend(() => {
+        const sentAt = this.world.now
+        return Effect.map(store.advance(key, offer), (answer) => {
+          const times = { sentAt, answeredAt: this.world.now, storeTime: answer.now }
+          if (offer !== undefined) this.writes.push({ process, record: offer.record, ...times })
+          return answer
+        })
+      })
+    const leave: Stores["leave"] = (items) =>
+      Effect.suspend(() => {
+        for (const run of this.runs) if (items.some(({ token }) => token === run.lease.token)) this.onLeave(run)
+        return store.leave(items)
+      })
+    return { ...store, advance, leave }
+  }
+
+  onStart(process: Process, { attempt, fencingToken: fence, scheduledAt }: CronContext, lease: LiveLease): Run {
+    const { profile: { options, period }, world } = this
+    const tick = scheduledAt.getTime()
+    const start = this.writes.findLast((write) => write.process === process && write.record.state === "Running")
+    const times = { startedAt: process.now(), claimedAt: start?.sentAt ?? world.now, releasedAt: Infinity }
+    const run: Run = { process, lease, tick, attempt, fence, events: [], hasExited: false, ...times }
+    const name = nameOf(run)
+    this.runs.push(run)
+    world.count("runs")
+    world.log(process.name, () => `starts ${name}`)
+    if (tick % period !== 0 || tick > this.latest) world.violate("only a tick that has come starts", name)
+    if (start?.answeredAt !== world.now) world.violate("a run begins when its start is stored", name)
+    else if (start.storeTime > tick + options.maxDelay) world.violate("nothing starts later than maxDelay", name)
+    if (attempt > 1 && !this.announcedRepeats.has(`${process.name} ${tick}`)) world.violate("a repeat is logged", name)
+    return run
+  }
+
+  onEvent(run: Run, event: RunEvent): void {
+    if (run.events.includes(event)) return
+    if (run.events.length === 0) this.world.count(`runs ${event}`)
+    else if (event === "succeeded") this.world.count("runs succeeded though told to stop")
+    run.events.push(event)
+    this.world.log(run.process.name, () => `${nameOf(run)}: ${event}`)
+  }
+
+  onExit(run: Run, exit: Exit.Exit<unknown, unknown>): void {
+    run.hasExited = true
+    if (Exit.isSuccess(exit)) {
+      this.onEvent(run, "succeeded")
+      if (run.tick > this.healedAt) this.healedTick ??= run.tick
+    } else if (!Cause.hasInterruptsOnly(exit.cause)) this.onEvent(run, "failed")
+  }
+
+  onShutdown(process: Process): void {
+    for (const run of this.runs) {
+      if (run.process === process && run.releasedAt === Infinity) this.onEvent(run, "shut down")
+    }
+  }
+
+  private onLeave(run: Run): void {
+    const { maxRun = Infinity, ttl } = this.profile.options
+    // A timer can fire a fraction of a millisecond early.
+    const isAbandoned = run.process.now() + 1 >= run.startedAt + maxRun + ttl
+    if (isLost(run.lease.state) || run.events.includes("shut down")) return
+    if (isAbandoned) this.world.count("keys freed by maxRun")
+    else run.releasedAt = Math.min(run.releasedAt, this.world.now)
+  }
+
+  onLog(process: Process, line: string): void {
+    const { profile: { period }, world } = this
+    world.log(process.name, () => `logs: ${line}`)
+    const [, what, tickText] = new RegExp(`^A cron job (.*): "${key}", tick (\\S+Z)`).exec(line) ?? []
+    if (what === undefined || tickText === undefined) return
+    world.count(`logged: ${what}`)
+    const tick = Date.parse(tickText)
+    if (what === "starts again") this.announcedRepeats.add(`${process.name} ${tick}`)
+    // "Has waited" does not count, because it leaves open what became of the tick.
+    if (/^(failed|was cut short|did not finish|missed)/.test(what)) this.reported.add(tick)
+    const since = Date.parse(/all since (\S+Z)/.exec(line)?.[1] ?? tickText)
+    for (let earlier = since; earlier < tick; earlier += period) this.reported.add(earlier)
+  }
+
+  /** Returns a check of the runs that have ended by now. Only a crash or a shutdown may keep their ends from the store. */
+  expectEnds(): () => void {
+    const ended = this.runs.filter(({ hasExited }) => hasExited)
+    return () => this.checkEnds(ended)
+  }
+
+  private checkEnds(runs: ReadonlyArray<Run>): void {
+    for (const run of runs) {
+      const { events, process } = run
+      if (process.state === "dead" || events.includes("shut down")) continue
+      const ends = this.endsOf(run).map(({ record }) => record.state)
+      if (events.includes("succeeded") !== ends.includes("Succeeded")) {
+        this.world.violate("success always counts, and nothing else does", nameOf(run))
+      }
+      if ((events[0] === "failed" || events[0] === "revoked") && ends.length === 0) {
+        this.world.violate("a final end is stored", nameOf(run))
+      }
+    }
+  }
+
+  checkTicks(): void {
+    const { healedTick = 0, profile: { period }, recordedAt, world } = this
+    if (lossyFaults.some((fault) => world.counts.has(fault))) return world.count("worlds that can lose writes")
+    for (const run of this.runs) this.checkRepeat(run)
+    for (let tick = recordedAt - recordedAt % period + period; tick < healedTick; tick += period) {
+      const isDone = this.runs.some((run) => run.tick === tick && run.events.includes("succeeded"))
+      world.count(isDone ? "ticks done" : "ticks reported")
+      if (!isDone && !this.reported.has(tick)) world.violate("a tick is done, or somebody is told", iso(tick))
+    }
+  }
+
+  /** Attempts give the order, because a paused process can begin its run after the repeat. */
+  private checkRepeat(run: Run): void {
+    const { profile, world } = this
+    const earlier = this.runs.filter((other) =>
+      other !== run && other.tick === run.tick && other.attempt <= run.attempt
+    )
+    if (earlier.length === 0) return
+    const name = nameOf(run)
+    const losses = earlier.filter(({ events }) => events[0] !== "shut down").length
+    world.count(losses > 0 ? "repeats after a loss" : "repeats after a shutdown")
+    if (!profile.options.recover) world.violate("without recover, a tick starts once", name)
+    if (losses > 1) world.violate("a tick is repeated after one loss only", name)
+    for (const other of earlier) {
+      if (other.attempt === run.attempt) world.violate("an attempt starts once", name)
+      const endedAt = Math.min(other.releasedAt, ...this.endsOf(other).map(({ answeredAt }) => answeredAt))
+      if (endedAt < run.claimedAt) world.violate("a run that has ended is not repeated", name)
+    }
+  }
+
+  private endsOf({ fence, process, tick }: Run): ReadonlyArray<Write> {
+    return this.writes.filter(({ process: writer, record }) =>
+      writer === process && record.tick === tick && record.fence === fence &&
+      ["Succeeded", "Failed", "Cancelled", "TimedOut"].includes(record.state)
+    )
+  }
+}

@@ -1,0 +1,36 @@
+/** The job that all processes of a world share. Durations are in milliseconds. */
+import type { Random } from "../random.js"
+
+/** The fault "foreign key" hits this one. */
+export const key = "k0"
+
+export interface Profile {
+  /** It divides a minute, so the ticks are its multiples. */
+  readonly period: number
+  /** The probability that a process crashes or shuts down just after it has started a run. */
+  readonly hitRate: number
+  /** The probability that a request for the record is late, and that its reply is. */
+  readonly delayRate: number
+  readonly options: {
+    readonly ttl: number
+    readonly lockDelay: number
+    readonly maxDelay: number
+    readonly maxRun: number | undefined
+    readonly recover: boolean
+  }
+}
+
+export const ttlMax = 3_000
+
+export const profileOf = (random: Random): Profile => ({
+  period: random.pick([1_000, 3_000, 6_000, 10_000, 10_000]),
+  hitRate: random.pick([0, 0.3, 0.9]),
+  delayRate: random.pick([0, 0, 0.15]),
+  options: {
+    ttl: random.pick([600, 1_000, ttlMax]),
+    lockDelay: random.pick([0, 0, 300]),
+    maxDelay: random.pick([1_000, 2_500, 6_000, 3_600_000]),
+    maxRun: random.pick([undefined, undefined, 800, 4_000]),
+    recover: random.chance(0.7)
+  }
+})

@@ -1,0 +1,40 @@
+import { assert, describe, it } from "@effect/vitest"
+import { setImmediate } from "node:timers/promises"
+import { report } from "../simulation.js"
+import { run } from "./simulation.js"
+
+const seeds = 50
+
+/** The seeds prove little unless all of these occur. */
+const events = [
+  ...["crash", "pause", "restart", "failover", "refusals", "server clock back", "late copies", "servers dead"],
+  ...["not confirmed: advance", "runs that hang", "runs succeeded though told to stop", "keys freed by maxRun"],
+  ...["runs failed", "runs revoked", "runs lost", "runs shut down"],
+  ...["repeats after a loss", "repeats after a shutdown", "ticks done", "ticks reported"],
+  "logged: did not finish, and is not repeated",
+  "logged: drops ticks for a later one",
+  "logged: missed a tick by more than `maxDelay`"
+]
+
+describe("a simulated cron job", () => {
+  it(
+    "R71, R72: Each tick is done or reported, and starts no more often than allowed, whatever goes wrong",
+    async () => {
+      const seen = new Set<string>()
+      for (let seed = 1; seed <= seeds; seed++) {
+        const outcome = run(seed)
+        if (outcome.violation) assert.fail(report(outcome, " --cron"))
+        for (const what of outcome.counts.keys()) seen.add(what)
+        await setImmediate()
+      }
+      assert.deepStrictEqual(events.filter((what) => !seen.has(what)), [])
+    },
+    120_000
+  )
+
+  it.each([6, 7])("The seed %i gives the same trace each time", (seed) => {
+    const { trace } = run(seed, true)
+    assert.isAbove(trace.length, 100)
+    assert.deepStrictEqual(run(seed, true).trace, trace)
+  })
+})

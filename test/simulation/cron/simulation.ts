@@ -1,0 +1,191 @@
+/**
+ * Simulates processes that share one cron job, on a server or a quorum with faults, while an operator deploys and
+ * releases its lock. Then the faults end, and a tick must succeed. The seed determines the whole run.
+ */
+import * as Edition from "#edition"
+import * as TestEdition from "#test-edition"
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import { revoke } from "../../../src/internal/api/operations.js"
+import { define } from "../../../src/internal/cron/definition.js"
+import { startSchedule } from "../../../src/internal/cron/scheduler.js"
+import type { Stores } from "../../../src/internal/port/stores.js"
+import { Host } from "../host.js"
+import { envOf } from "../library.js"
+import { kill } from "../nemesis.js"
+import { Process } from "../process.js"
+import type { Outcome } from "../simulation.js"
+import { World } from "../world.js"
+import { jobOf } from "./job.js"
+import { CronJudge } from "./judge.js"
+import type { Profile } from "./profile.js"
+import { key, profileOf } from "./profile.js"
+import type { Fleet, Topology } from "./topologies.js"
+import { lossyFaults, quorum, singleServer } from "./topologies.js"
+
+const faultsMillis = 30_000
+/** Allows for the last fault, the longest run, the lease of a dead holder and the wait for a tick. */
+const closingMillis = 50_000
+/** Allows for the last fault and a slow finalizer. */
+const storingMillis = 7_000
+const processesMax = 4
+const stepsMax = 300_000
+
+class Simulation implements Fleet {
+  steps = 0
+  private readonly profile: Profile
+  private readonly topology: Topology
+  private readonly judge: CronJudge
+  private readonly programs = new Map<Process, Fiber.Fiber<void>>()
+  /** Of the processes that were not told to shut down. */
+  private readonly stores = new Map<Process, Stores>()
+
+  constructor(private readonly world: World) {
+    world.latencyMillisMax = world.random.pick([1, 5, 30])
+    world.hasReplicas = world.seed % 8 === 1
+    this.profile = profileOf(world.random)
+    this.topology = (world.seed % 4 === 3 ? quorum : singleServer)(world, this)
+    this.judge = new CronJudge(world, this.profile, this.topology)
+    world.log("", () => JSON.stringify(this.profile))
+  }
+
+  private get serving(): ReadonlyArray<readonly [Process, Stores]> {
+    return [...this.stores].filter(([{ state }]) => state !== "dead")
+  }
+
+  private start(): void {
+    const { judge, profile, programs, stores, topology, world, world: { random } } = this
+    const [rate, startMillis] = [random.between(0.995, 1.005), random.between(1, 1e6)]
+    const process = new Process(new Host(world, `P${programs.size + 1}`, rate, startMillis))
+    world.log(process.name, () => "starts")
+    const watch = (store: Stores) => {
+      stores.set(process, store)
+      return judge.watch(process, this.delayed(store))
+    }
+    const aim = Effect.sync(() => this.aimAt(process))
+    const program = Effect.gen(function*() {
+      const engine = yield* topology.connect(process, watch)
+      const definition = define(key, `*/${profile.period / 1_000} * * * * *`, profile.options)
+      const job = jobOf(world, profile, judge, process)
+      yield* startSchedule(envOf(engine), definition, (...input) => Effect.andThen(aim, job(...input)))
+      // `Effect.never` would set a real timer.
+      yield* Effect.sleep("1 day")
+    })
+    const logged = TestEdition.loggedTo(({ message }) => judge.onLog(process, String([message].flat()[0])))
+    programs.set(process, process.run(logged(Effect.scoped(program))))
+  }
+
+  readonly startSoon = (): void => {
+    const { world, world: { random } } = this
+    world.after(random.between(1, random.pick([500, 500, 8_000])), () => {
+      if (!world.isClosing && this.serving.length < processesMax) this.start()
+    })
+  }
+
+  readonly kill = ({ host }: Process): void => {
+    kill(this.world, host)
+    this.startSoon()
+  }
+
+  readonly shutDown = (process: Process): void => {
+    const program = this.programs.get(process)
+    if (program === undefined || !this.stores.delete(process)) return
+    process.arrive(() => {
+      this.world.log(process.name, () => "shuts down")
+      this.judge.onShutdown(process)
+      process.run(Fiber.interrupt(program))
+    })
+    this.startSoon()
+  }
+
+  /** A random stall would seldom begin between the holder's read of the record and its write. */
+  private delayed(store: Stores): Stores {
+    const { profile, world } = this
+    const delay = Effect.suspend(() =>
+      !world.isClosing && world.random.chance(profile.delayRate) ? Effect.sleep(world.lateMillis()) : Effect.void
+    )
+    return {
+      ...store,
+      advance: (key, offer) => delay.pipe(Effect.flatMap(() => store.advance(key, offer)), Effect.tap(() => delay))
+    }
+  }
+
+  /** Random faults would seldom hit several attempts at one tick. */
+  private aimAt(process: Process): void {
+    const { world, world: { random } } = this
+    if (!random.chance(this.profile.hitRate)) return
+    world.after(random.between(0, random.pick([20, 300])), () => {
+      if (world.isClosing) return
+      // The faults of a quorum need a living process.
+      if (random.chance(0.5) && this.serving.length > 1) this.kill(process)
+      else this.shutDown(process)
+    })
+  }
+
+  /** Each world has only some kinds of operations, so that they do not hide each other. */
+  private operate(): void {
+    const { world, world: { random } } = this
+    const release = (asks: boolean) => (process: Process, store: Stores) =>
+      process.arrive(() => process.run(Effect.ignore(revoke(store, key, "lock", asks, undefined))))
+    const operations = {
+      "shutdown": this.shutDown,
+      "new process": this.startSoon,
+      "askRelease": release(true),
+      "forceRelease": release(false)
+    }
+    for (const [name, operation] of Object.entries(operations).filter(() => random.chance(0.5))) {
+      for (let times = random.pick([3, 12]); times > 0; times--) {
+        world.after(random.between(0, faultsMillis), () => {
+          if (this.serving.length === 0) return
+          world.count(name)
+          operation(...random.pick(this.serving))
+        })
+      }
+    }
+  }
+
+  private go(millis: number, isEnough: () => boolean = () => false): void {
+    const { world } = this
+    const end = world.after(millis, () => {})
+    while (world.now < end.at && world.violation === undefined && !isEnough() && world.step()) {
+      this.judge.afterStep()
+      if (++this.steps > stepsMax) world.violate("no endless loop", `${stepsMax} steps`)
+    }
+  }
+
+  run(): void {
+    const { judge, topology, world } = this
+    for (let i = world.random.index(processesMax); i >= 0; i--) this.start()
+    topology.unleash(world.random.chance(0.3) ? [] : lossyFaults)
+    this.operate()
+    this.go(faultsMillis)
+
+    world.isClosing = true
+    world.log("", () => "no more faults")
+    topology.heal()
+    // Otherwise a new process could hide that the old ones are stuck.
+    if (this.serving.length === 0) this.start()
+    const checkEnds = judge.expectEnds()
+    this.go(storingMillis)
+    checkEnds()
+    this.go(closingMillis + world.server.backMillis, () => judge.healedTick !== undefined)
+    if (judge.healedTick === undefined) world.violate("a tick succeeds after the healing", "none has")
+
+    for (const [process] of this.serving) this.shutDown(process)
+    const left = () => [...this.programs].filter(([{ state }, fiber]) => state !== "dead" && !Edition.hasEnded(fiber))
+    this.go(closingMillis, () => left().length === 0)
+    for (const [{ name }] of left()) world.violate("a shutdown ends", name)
+    judge.checkTicks()
+  }
+}
+
+/** Runs one world. A failing world runs again to record its trace. */
+export const run = (seed: number, isTraced = false): Outcome => {
+  const world = new World(seed, isTraced)
+  const simulation = new Simulation(world)
+  simulation.run()
+  const { counts, now, trace, violation } = world
+  const outcome: Outcome = { seed, violation, steps: simulation.steps, virtualMillis: now, counts, trace: [...trace] }
+  world.forget()
+  return violation !== undefined && !isTraced ? run(seed, true) : outcome
+}
