@@ -64,7 +64,8 @@ export const makeWatchdog = ({ key, maxDelayMillis, ticks }: Definition): Effect
     const clock = yield* Effect.clockWith(Effect.succeed)
     const deadlineOf = (tick: number, now: number) => ({ tick, at: monotonic(clock) + tick + maxDelayMillis - now })
     // Until the store answers, the clock of this host says which tick is next.
-    let deadline = deadlineOf(ticks.after(Edition.wallMillis(clock)), Edition.wallMillis(clock))
+    const startedAt = Edition.wallMillis(clock)
+    let deadline = deadlineOf(ticks.after(startedAt), startedAt)
     let [isOverdue, isCounted] = [false, false]
     let refusedAt = -Infinity
 
