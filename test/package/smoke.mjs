@@ -20,7 +20,11 @@ const later = Effect.gen(function*() {
   const leads = yield* Deferred.make()
   yield* Layer.build(modules.Singleton.layer("daemon", (lock) => Deferred.succeed(leads, lock.key)))
   assert.equal(yield* Deferred.await(leads), "daemon")
-  used.add(DlockError).add(isDlockError).add(modules.Singleton.layer)
+  const ticked = yield* Deferred.make()
+  const job = ({ attempt }) => Deferred.succeed(ticked, attempt)
+  yield* Layer.build(modules.Singleton.cron(`cron ${process.pid}`, "* * * * * *", job, { timeZone: "Asia/Tokyo" }))
+  assert.equal(yield* Deferred.await(ticked), 1)
+  used.add(DlockError).add(isDlockError).add(modules.Singleton.layer).add(modules.Singleton.cron)
   // Another edition may have cached its outcome on this server.
   yield* Dlock.forget("kept")
   let runs = 0
@@ -40,6 +44,10 @@ for (const source of [Dlock.layerMemory, { url }]) {
   const nested = await locks.withLock("promised", () => locks.withLock("promised", () => {})).catch((error) => error)
   assert.ok(nested instanceof modules.DlockPromise.LockAcquisitionError)
   assert.equal(await locks.fanout("promised", async () => 1), 1)
+  assert.equal(
+    (await new Promise((resolve) => locks.cron(`promised ${process.pid}`, "* * * * * *", resolve))).attempt,
+    1
+  )
   await locks.close()
 }
 used.add(modules.DlockPromise.make)
