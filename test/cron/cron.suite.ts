@@ -23,7 +23,7 @@ export const cron = ({ elapse, makeServer, name, test }: World): void =>
           dlock
         )
       }
-      const untilRuns = (count: number) => Effect.repeat(elapse(0.05), { until: () => runs.length >= count })
+      const untilRuns = (count: number) => Effect.repeat(elapse(0.1), { until: () => runs.length >= count })
       yield* untilRuns(1)
       yield* Scope.close(runs[0]!.host, Exit.void)
       yield* untilRuns(4)
