@@ -2,7 +2,7 @@
  * `node test/released/make.mjs <commit> <version for Effect 4> <version for Effect 3>` packs a release for the tests that
  * run it beside the present sources. It writes one file for each edition, `<version>.tgz`, which is never edited:
  *
- * - `package` has the code and the declarations from the build of that commit.
+ * - `package` has the declarations from the build of that commit. For Effect 4 it also has the code, which tests run.
  * - `simulated.js` has the internal modules that a simulated process runs.
  */
 import { build } from "esbuild"
@@ -86,7 +86,7 @@ for (const version of versions) {
   const code = `needs-effect-${major}`
   fs.cpSync(path.join(checkout, `dist/effect${major}`, code), path.join(folder, "package", code), {
     recursive: true,
-    filter: (file) => !file.endsWith(".map")
+    filter: (file) => major === "4" ? !file.endsWith(".map") : file.endsWith(".d.cts") || fs.statSync(file).isDirectory()
   })
   const manifest = { ...JSON.parse(read(`dist/effect${major}/package.json`)), version, gitHead: commit }
   fs.writeFileSync(path.join(folder, "package/package.json"), JSON.stringify(manifest, null, 2))

@@ -27,27 +27,20 @@ for (const modules of ["node_modules", "effect3/node_modules"]) {
 }
 
 // A test compares the metrics with the manual. With both manuals, it accepts new metrics and misses none of the old.
-// It expects each new one from the start, but the gauge of cron jobs has no series before the first job.
 const onCall = "docs/on-call.md"
-const manual = fs.readFileSync(path.join(root, onCall), "utf8")
-fs.appendFileSync(path.join(checkout, onCall), manual.replace(/^\| `dlock_cron_failing` .*\n/m, ""))
+fs.appendFileSync(path.join(checkout, onCall), fs.readFileSync(path.join(root, onCall)))
 
-// The copy has no `.tools`, and 4.7 would install a missing Redis into the system.
+// The copy has no `.tools`, so it would unpack a missing Redis again.
 process.env["REDIS_SERVER"] = ensureRedisServer()
 
 /** Patterns for the titles of the release's tests that no longer apply. Each has a successor among today's tests. */
-const outdated = [
-  // It forbids the job's frames in the process that ran the job too. See "To 4.8" in docs/upgrading.md.
-  "G42: A defect arrives as a defect with its name and message, and without the stack of another process",
-  // It passes imitations of such ids to `fanout`. `HttpFanout` now says itself how the log names its requests.
-  "The log has neither the URL nor the key in an id of `HttpFanout`"
-]
-const unlessOutdated = `^(?!.*(?:${outdated.join("|")}))`
+const outdated: ReadonlyArray<string> = []
+const unlessOutdated = `^${outdated.map((title) => `(?!.*${title})`).join("")}`
 const given = process.argv.slice(2)
 // Vitest refuses a second pattern.
 const titles = given.some((arg) => /^(-t|--testNamePattern)\b/.test(arg)) ? [] : ["-t", unlessOutdated]
 
-const publicApi = ["test/dlock/", "test/fanout/", "test/http/", "test/promise/", "isolated"]
+const publicApi = ["test/cron/", "test/dlock/", "test/fanout/", "test/http/", "test/promise/", "isolated"]
 const editions = {
   4: ["node_modules/vitest/vitest.mjs", "run"],
   3: ["effect3/node_modules/vitest/vitest.mjs", "run", "--config", "effect3/vitest.config.ts"]
