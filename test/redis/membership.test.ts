@@ -45,6 +45,12 @@ describe("R69: The standing of a server with unknown node IDs, by its replicatio
     ["such a copy whose replica has a known address", "Foreign", mapOf("9:x 2:y"), ["new", "ours"]]
   ])("%s is %s", (_, standing, map, ids) => assert.strictEqual(standingOf(map, last, ids), standing))
 
+  it("They do not count with several shards, where a removed replica keeps them", () => {
+    const sharded = { ...last, ...mapOf("1:a 2:b", "3:c") }
+    assert.strictEqual(standingOf(mapOf("2:x"), sharded, ["new", "ours"]), "Foreign")
+    assert.strictEqual(standingOf(mapOf("2:x", "3:c"), sharded, ["new", "ours"]), "Member")
+  })
+
   it("They count for as long as their server is on the map", () => {
     const standingAfter = (shard: string) => standingOf(mapOf("2:x"), adopt(mapOf(shard), last), ["ours"])
     assert.deepStrictEqual(["1:a 2:b", "3:c 2:b"].map(standingAfter), ["Member", "Foreign"])

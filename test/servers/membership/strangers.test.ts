@@ -67,6 +67,26 @@ describe.concurrent("a stranger at a known address", () => {
   }
 
   clusterTest(
+    "R69: No process moves to another cluster on a removed replica, which still has our replication ID",
+    () =>
+      Effect.gen(function*() {
+        const old = yield* Clusters.cluster(3, 1)
+        const [seed, replica, members] = [old[0]!, old[3]!, old.slice(0, 3)]
+        const fleet = yield* fleetOf(2 * size, old, seed)
+        const renew = yield* holdLocks(fleet, "a")
+        const [, ours] = /master_replid:(\w+)/.exec(String(yield* Clusters.send(seed, "INFO", "replication")))!
+        yield* Clusters.remove(members, replica)
+        const stranger = yield* Clusters.reset(replica, "HARD")
+        yield* Clusters.form([stranger])
+        assert.include(String(yield* Clusters.send(stranger, "INFO", "replication")), ours)
+        yield* departures["the seed closes all connections"](seed)
+        yield* assertUnited(fleet, members)
+        yield* renew
+        yield* assertUnused(stranger)
+      })
+  )
+
+  clusterTest(
     "R69: Processes leave a removed node that keeps running, and do not adopt its empty map",
     () =>
       Effect.gen(function*() {
