@@ -135,6 +135,20 @@ const refreshing = (job: Job, options?: Fanout.AnyOptions) =>
     yield* share(job, { ...options, ...cached })
   })
 
+const inInnerRuntime = (job: Effect.Effect<unknown, unknown>): Job => Effect.promise(() => Effect.runPromise(job))
+
+/** Keeps only the message of the job's error, so that neither a class nor a name shows where it comes from. */
+const wrapped = (job: Job, label = ""): Job =>
+  Effect.flatMap(errorOf(job), ({ message }) => Effect.die(new Error(`${label}${message}`)))
+
+const throwing = (message: string): Job => Effect.die(new Error(message))
+
+const parseName = (surname: unknown): Job =>
+  Effect.sync(() => Schema.decodeUnknownSync(Schema.Struct({ surname: Schema.String }))({ surname }))
+
+/** As Zod prints them. */
+const issues = JSON.stringify([{ code: "invalid_type", path: ["surname"], message: "Required" }], null, 2)
+
 const failures: ReadonlyArray<readonly [string, Job, RegExp, Fanout.AnyOptions?]> = [
   ["a defect", Effect.die(markPaid()), /TypeError: no order.*markPaid/s],
   ["a failure", Effect.fail(markPaid()), /TypeError: no order.*markPaid/s],
@@ -151,7 +165,20 @@ const failures: ReadonlyArray<readonly [string, Job, RegExp, Fanout.AnyOptions?]
   ["an inner job's bad row", share(Effect.succeed(badRow), { schema }, "inner"), /"inner" cannot be sent/],
   ["an inner job's parse error", share(Effect.orDie(parse(badRow)), {}, "inner"), /ParseError|SchemaError/],
   ["an inner job's schema error", share(Effect.die(logIn()), {}, "inner"), /Denied/],
-  ["an inner job's rejection", share(Effect.die(response), {}, "inner"), /failed/]
+  ["an inner job's rejection", share(Effect.die(response), {}, "inner"), /failed/],
+  ["an inner runtime's rejection", inInnerRuntime(Effect.fail(response)), /failed/],
+  ["an inner runtime's list", inInnerRuntime(Effect.fail([[1], secret])), /failed/],
+  ["a schema's error as a defect", Effect.die(logIn()), /Denied/],
+  ["an object from `prettyErrors`", Effect.die(Cause.prettyErrors(Cause.fail(response))[0]), /failed/],
+  ["the wrapped message of an object", wrapped(inInnerRuntime(Effect.fail(response))), /failed/],
+  ["the wrapped message of a list", wrapped(inInnerRuntime(Effect.fail([{ path: [secret] }]))), /failed/],
+  ["the wrapped message of a schema", wrapped(parseName(response)), /failed/],
+  ["the message of a schema behind a label", wrapped(parseName([secret]), "[billing] "), /failed/],
+  ["a message that is a JSON object", throwing(JSON.stringify(response)), /the text is left out/],
+  ["a JSON object behind words", throwing(`Billing replied ${JSON.stringify({ code: "quota" })}`), /quota/],
+  ["a message between labels", throwing("[billing] quota exceeded [429]"), /\[billing\] quota exceeded \[429\]/],
+  ["Zod's list of issues", throwing(issues), /invalid_type.*surname/s],
+  ["indented rows that have a path", throwing(JSON.stringify([{ path: ["a"], secret }], null, 2)), /failed/]
 ]
 
 describe.each(Object.entries({ lingering, refreshing }))("the line of a %s job", (_, run) => {
