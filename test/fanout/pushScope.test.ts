@@ -4,12 +4,14 @@ import { assert, it } from "@effect/vitest"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
+import * as ManagedRuntime from "effect/ManagedRuntime"
+import * as Scope from "effect/Scope"
 import * as TestClock from "effect/testing/TestClock"
 import { Dlock } from "../../src/index.js"
 import * as Memory from "../../src/internal/memory/memoryStore.js"
 import { closed } from "../../src/internal/port/errors.js"
 import * as Assembly from "../../src/internal/service.js"
-import { memory, until } from "../support/world.js"
+import { memory, runForkedFibers, until } from "../support/world.js"
 import { wrapStore } from "../support/wrapStore.js"
 
 const pushTo = (dlock: Dlock.Service, exits: Array<unknown> = []) =>
@@ -66,3 +68,28 @@ it.effect("The callback of a push can wait for a lock that the scope of the push
     }))
     yield* Deferred.await(called)
   }).pipe(Effect.provide(Dlock.layerMemory)))
+
+for (const end of ["completed", "abandoned"]) {
+  it.live(`\`runSync\` can close the scope of a push that is ${end}`, () =>
+    Effect.gen(function*() {
+      const exits: Array<Exit.Exit<number, unknown>> = []
+      const scope = yield* Scope.make()
+      const { complete } = yield* Scope.provide(pushTo(yield* Dlock.Dlock, exits), scope)
+      yield* runForkedFibers
+      const last = end === "completed" ? complete(Exit.succeed(7)) : Effect.void
+      Effect.runSync(Effect.andThen(last, Scope.close(scope, Exit.void)))
+      yield* until(() => exits.length === 1)
+      assert.strictEqual(Exit.isSuccess(exits[0]!), end === "completed")
+    }).pipe(Effect.provide(Dlock.layerMemory)))
+}
+
+it("In memory, the callback of a push has run when its scope has closed", async ({ onTestFinished }) => {
+  const runtime = ManagedRuntime.make(Dlock.layerMemory)
+  onTestFinished(() => runtime.dispose())
+  await runtime.runPromise(Effect.gen(function*() {
+    const exits: Array<unknown> = []
+    const push = pushTo(yield* Dlock.Dlock, exits)
+    yield* Effect.scoped(Effect.flatMap(push, ({ complete }) => complete(Exit.succeed(7))))
+    assert.deepStrictEqual(exits, [Exit.succeed(7)])
+  }))
+})
