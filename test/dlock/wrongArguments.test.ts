@@ -53,6 +53,12 @@ describe("connection settings outside `redis`", () => {
     [{ url, env: "production", port: 3000, db: 0, tls: false, retry: Schedule.recurs(1) }],
     [{ port: 3000, redis: { host: "host" } }],
     [{ host: "localhost", port: 6379 }],
+    [{ url: "redis://:hunter2@host", username: "default" }],
+    [{ url: "redis://app:hunter2@host", username: "default" }, "`username`"],
+    [{ url, username: "app", db: Redacted.make("3") }, "`db`, `username`"],
+    [{ url, db: "shop" }],
+    [{ url, db: { host: "sql", name: "shop" } }],
+    [{ url, db: Object.create(null), tls: true }, "`tls`"],
     [{ url: "invalid", db: 3 }]
   ]
   it.effect("The warning names those that are set and not repeated, and shows no value", () =>
