@@ -17,3 +17,6 @@ export const logError = logWith(Effect.logError)
 
 /** Keys for a log line, with their line breaks escaped. */
 export const quoted = (keys: ReadonlyArray<string>): string => keys.map((key) => JSON.stringify(key)).join(", ")
+
+/** Names of options for a log line. */
+export const inBackticks = (names: ReadonlyArray<string>): string => names.map((name) => `\`${name}\``).join(", ")

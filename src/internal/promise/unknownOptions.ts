@@ -4,7 +4,7 @@ import type * as Layer from "effect/Layer"
 import type { FanoutOptions, InstanceOptions, LockOptions, Options } from "../../DlockPromise.js"
 import type { ListOptions, ReleaseOptions } from "../../Operations.js"
 import type * as Singleton from "../../Singleton.js"
-import { logWarning } from "../diagnostics/log.js"
+import { inBackticks, logWarning } from "../diagnostics/log.js"
 
 export const instanceOptions = { logger: true, reentrant: true } satisfies Record<keyof InstanceOptions, true>
 
@@ -52,12 +52,12 @@ const optionsByCall: Readonly<Record<string, object>> = {
 export const unknownIn = (options: object, known: object): ReadonlyArray<string> =>
   Object.keys(options).filter((name) => !Object.hasOwn(known, name) && Reflect.get(options, name) !== undefined)
 
-const listed = (names: ReadonlyArray<string>): string => names.map((name) => `\`${name}\``).join(", ")
-
 /** The obvious fix for these options would give a lock two holders during a rolling deploy. */
 const aboutKeys = (names: ReadonlyArray<string>): string => {
   const risky = names.filter((name) => ["db", "database", "keyPrefix"].includes(name))
-  return risky.length === 0 ? "" : `. Moving ${listed(risky)} into the connection settings changes the Redis keys, ` +
+  return risky.length === 0 ?
+    "" :
+    `. Moving ${inBackticks(risky)} into the connection settings changes the Redis keys, ` +
     "so old and new processes would not share their locks"
 }
 
@@ -83,7 +83,7 @@ export class UnknownOptions {
 
   #warn(operation: string, names: ReadonlyArray<string>, advice = ""): void {
     if (names.length === 0) return
-    const message = `\`${operation}\` ignores unknown options: ${listed(names)}${advice}`
+    const message = `\`${operation}\` ignores unknown options: ${inBackticks(names)}${advice}`
     Effect.runSync(Effect.provide(logWarning(message), this.logging))
   }
 }
