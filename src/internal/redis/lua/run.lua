@@ -7,13 +7,16 @@
 --- A group is `acquire` or `leave`, the number of its requests, their tokens, and their terms. The tokens are one
 --- string, because each argument takes time.
 ---
---- The reply is JSON: the time in milliseconds, the time in microseconds, and the answers. If all answers are 1, it is
---- only the time in microseconds, as an integer (R1, fences as text). The answer to a request is one of these:
+--- The reply is JSON: the time in milliseconds, the time in microseconds, and the answers. If all answers are `DONE`,
+--- it is only the time in microseconds, as an integer (R1, fences as text). A request has one of these answers:
 ---
---- - 1: free locks were granted, with the fence of the request or else the present time; or the only holder has left,
----   and there was no waiter.
---- - 0: the process must send the request again, with its own script.
+--- - `DONE`: free locks were granted, with the fence of the request or else the present time; or the only holder has
+---   left, and there was no waiter.
+--- - `SEND_ALONE`: the process must send the request again, with its own script.
 --- - The reply of the request's own script, or the text of an error.
+
+DONE = 1
+SEND_ALONE = 0
 
 -- R8 (failure isolation): a full Redis must grant nothing, but it lets a script continue that has already written. So
 -- this checks first, with a command that changes nothing.
@@ -84,7 +87,7 @@ return function(inbox)
   local isFull = false
   if #KEYS > 3 and #KEYS > 2 * ARGV[5] + 1 then isFull = isRedisFull(KEYS[2]) end
 
-  -- `answers` has only those that are not 1.
+  -- `answers` has only those that are not `DONE`.
   local answers, count, at, key, generalPath = nil, 0, 2, 1, nil
   -- Up to two arguments follow the groups: see highWater.lua.
   while at + 2 <= #ARGV do
@@ -107,7 +110,7 @@ return function(inbox)
     local from = 1
     while from <= #tokens do
       local token = isLone and tokens or string.sub(tokens, from, from + width - 1)
-      local lastKey, answer = key + 2 * size - 1, isFull and acquireTerms and 0
+      local lastKey, answer = key + 2 * size - 1, isFull and acquireTerms and SEND_ALONE
       if shortcut then
         local ok, result, _, errors = pcall(shortcut, KEYS, key, lastKey, token, ends, limit, entry, fence)
         if not ok then
@@ -115,7 +118,7 @@ return function(inbox)
         elseif errors then
           answer = { text(now), releasedReplies(key, lastKey, errors) }
         else
-          answer = result and 1
+          answer = result and DONE
         end
       end
       if not answer then
@@ -124,13 +127,13 @@ return function(inbox)
         answer = generalPath(inbox, key, lastKey, token, acquireTerms, leaveTerms)
       end
       from, key, count = from + width, lastKey + 1, count + 1
-      if answer ~= 1 then
+      if answer ~= DONE then
         answers = answers or {}
         answers[count] = answer
       end
     end
   end
   if not answers then return nowMicros end
-  for i = 1, count do answers[i] = answers[i] or 1 end
+  for i = 1, count do answers[i] = answers[i] or DONE end
   return cjson.encode({ text(now), microDigits, answers })
 end

@@ -19,6 +19,7 @@ const few = 4
 /**
  * Only the reply to a batch shows that contention has ended, so after this many unbatched sends, every request is
  * batched until a batch finds contention. With three callers on free locks, this saves a seventh of the processor time.
+ * A single caller gains too, because the script of a batch takes Redis a fifth fewer instructions for a free lock.
  */
 const unbatchedMax = 32
 
