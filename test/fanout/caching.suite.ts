@@ -308,7 +308,8 @@ export const caching = (world: World) => {
         yield* elapse(1.05)
         const before = runs
         yield* ask(b)
-        yield* until(() => lines.length === before + 1)
+        yield* until(() => runs > before)
+        yield* untilIdle(b, id)
         assert.strictEqual(runs, before + 1)
       }))
 

@@ -431,23 +431,6 @@ export const sharing = (world: World) => {
         }
       }))
 
-    test("G28: A job runs once for 10,000 callers of one process, and a caller that leaves does not affect the others", () =>
-      Effect.gen(function*() {
-        const [a] = yield* two
-        const id = yield* newKey
-        const job = makeJob<number>()
-        const fibers = yield* Effect.forEach(Array.from({ length: 10_000 }), () => ask(a, id, job.effect))
-        yield* job.started
-        for (const fiber of fibers.slice(0, 5_000)) yield* TestEdition.interruptFork(fiber)
-        yield* Effect.forEach(fibers.slice(0, 5_000), Fiber.await)
-        yield* runForkedFibers
-        yield* Deferred.succeed(job.outcome, 1)
-        const exits = yield* Effect.forEach(fibers, Fiber.await)
-        assert.strictEqual(exits.filter(Exit.isSuccess).length, 5_000)
-        assert.strictEqual(job.runs(), 1)
-        assert.strictEqual(job.interrupted(), 0)
-      }))
-
     test("`forget` makes the next call of any process run the job, and keeps earlier runs out of the cache", () =>
       Effect.gen(function*() {
         const process = yield* world.makeServer
@@ -519,6 +502,26 @@ export const sharing = (world: World) => {
         const inside = Effect.flatMap(Effect.scoped(a.dlock.once(id)), () => Effect.succeed(1))
         assert.strictEqual(yield* a.dlock.fanout(id, inside), 1)
         assert.strictEqual((yield* Effect.flip(a.dlock.fanout("", Effect.succeed(1))))._tag, "InvalidKeyError")
+      }))
+  })
+
+  // These fibers would stall the event loop for the tests beside them, whose leases and commands have time limits.
+  describe(`many callers on ${world.name}`, { concurrent: false }, () => {
+    test("G28: A job runs once for 10,000 callers of one process, and a caller that leaves does not affect the others", () =>
+      Effect.gen(function*() {
+        const [a] = yield* two
+        const id = yield* newKey
+        const job = makeJob<number>()
+        const fibers = yield* Effect.forEach(Array.from({ length: 10_000 }), () => ask(a, id, job.effect))
+        yield* job.started
+        for (const fiber of fibers.slice(0, 5_000)) yield* TestEdition.interruptFork(fiber)
+        yield* Effect.forEach(fibers.slice(0, 5_000), Fiber.await)
+        yield* runForkedFibers
+        yield* Deferred.succeed(job.outcome, 1)
+        const exits = yield* Effect.forEach(fibers, Fiber.await)
+        assert.strictEqual(exits.filter(Exit.isSuccess).length, 5_000)
+        assert.strictEqual(job.runs(), 1)
+        assert.strictEqual(job.interrupted(), 0)
       }))
   })
 }
