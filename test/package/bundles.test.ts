@@ -10,6 +10,7 @@ import { startRedis } from "../support/redisServer.js"
 import type { Edition } from "./consumers.js"
 import { bin, editions, evaluate, failure, project, run, workspace } from "./consumers.js"
 import { npm, pack, pnpm, readmePrograms } from "./installed.js"
+import { effect, locked, pinned } from "./versions.js"
 
 let server: RedisServer
 let webpackFolder: string
@@ -17,7 +18,7 @@ let webpackFolder: string
 beforeAll(async () => {
   server = await startRedis()
   webpackFolder = project("webpack")
-  await pnpm(webpackFolder, "webpack@5")
+  await pnpm(webpackFolder, pinned("webpack", "5.114.5"))
 })
 
 afterAll(async () => {
@@ -112,9 +113,9 @@ const suite = ({ formats, major, peers }: Edition): void => {
     tarball = await pack(`./dist/effect${major}`)
     full = project(`with-ioredis-${major}`)
     bare = project(`without-ioredis-${major}`)
-    await pnpm(full, tarball, ...peers, "iovalkey", "@types/node@22")
+    await pnpm(full, tarball, ...peers, pinned("iovalkey", "0.4.0"), locked("@types/node"))
     // Many projects have an old node-redis for something else, and npm checks optional peers too.
-    await npm(bare, tarball, `effect@${major}`, "redis@4", "@types/node@22")
+    await npm(bare, tarball, effect[major], "redis@4.7.1", locked("@types/node"))
     const readme = readmePrograms(server.url).find((code) => code.includes("Dlock.fanout"))!
       .replace(/sleep\("\d+ seconds"\)/, "sleep(10)")
     wholeProgram = write(

@@ -5,6 +5,7 @@ import * as os from "node:os"
 import * as path from "node:path"
 import { fileURLToPath } from "node:url"
 import { promisify } from "node:util"
+import { effect, locked } from "./versions.js"
 
 export const root = fileURLToPath(new URL("../..", import.meta.url))
 export const workspace = fs.realpathSync(fs.mkdtempSync(path.join(os.tmpdir(), "effect-dlock-package-")))
@@ -15,7 +16,7 @@ export interface Edition {
   readonly formats: ReadonlyArray<"module" | "commonjs">
   /** The module with Effect's HTTP. */
   readonly http: string
-  /** The newest of each. */
+  /** With their versions. */
   readonly peers: ReadonlyArray<string>
   readonly optionalPeers: ReadonlyArray<string>
   /** Where the repository has the peers, by their names. */
@@ -26,8 +27,8 @@ export interface Edition {
 }
 
 const [ioredis, ioredisFolder] = process.env["IOREDIS"] === "5"
-  ? ["ioredis@5", "node_modules/ioredis5"]
-  : ["ioredis@6", "node_modules/ioredis"]
+  ? [locked("ioredis5"), "node_modules/ioredis5"]
+  : [locked("ioredis"), "node_modules/ioredis"]
 
 export const editions: ReadonlyArray<Edition> = [
   {
@@ -35,7 +36,7 @@ export const editions: ReadonlyArray<Edition> = [
     other: 3,
     formats: ["module"],
     http: "effect/http",
-    peers: ["effect@4", ioredis],
+    peers: [effect[4], ioredis],
     optionalPeers: [],
     links: { effect: "node_modules/effect", ioredis: ioredisFolder },
     attw: "esm-only",
@@ -46,7 +47,7 @@ export const editions: ReadonlyArray<Edition> = [
     other: 4,
     formats: ["module", "commonjs"],
     http: "@effect/platform",
-    peers: ["effect@3", ioredis],
+    peers: [effect[3], ioredis],
     optionalPeers: ["@effect/platform"],
     links: {
       "@effect/platform": "effect3/node_modules/@effect/platform",

@@ -17,6 +17,7 @@ import { bin, editions, evaluate, project, root, run, workspace } from "./consum
 import { publish } from "./contents.js"
 import type { Installed } from "./installed.js"
 import { install, npm, pack, pnpm, readmePrograms } from "./installed.js"
+import { effect, locked } from "./versions.js"
 
 const modules = fs.readdirSync(path.join(root, "src")).flatMap((file) => /^([A-Z]\w*)\.ts$/.exec(file)?.[1] ?? [])
 
@@ -143,7 +144,7 @@ const suite = (edition: Edition): void => {
   })
 
   for (const manager of ["npm", "pnpm"] as const) {
-    it(`README's programs take their lock when ${manager} installs it with the newest Effect ${major}`, async () => {
+    it(`README's programs take their lock when ${manager} installs it with Effect ${major}`, async () => {
       const folder = made[manager]
       const effect = JSON.parse(fs.readFileSync(path.join(folder, "node_modules/effect/package.json"), "utf8"))
       assert.match(effect.version, new RegExp(`^${major}\\.`))
@@ -217,7 +218,8 @@ for (const edition of editions) describe(`the package for Effect ${edition.major
 
 it("the service of docs/guide.md runs on the package and the real @effect/platform-node", async () => {
   const folder = project("service")
-  await pnpm(folder, await pack("./dist/effect4"), "effect@4", "ioredis", "@effect/platform-node@^4.1")
+  const platform = ["node", "node-shared"].map((name) => locked(`@effect/platform-${name}`, "test/clients/packages"))
+  await pnpm(folder, await pack("./dist/effect4"), effect[4], locked("ioredis"), ...platform)
   copyExamples(folder, "shop", "server")
   const port = await freePort()
   const { kill, output } = spawnWorker(path.join(folder, "server.js"), {
@@ -245,7 +247,7 @@ it("the command line is installed alone, without any other package", async () =>
 // npm packs the clone after its build, with the package.json of the root.
 it("A package that is installed from git runs README's programs", async () => {
   const folder = project("git")
-  await pnpm(folder, await pack("."), "effect@4", "ioredis")
+  await pnpm(folder, await pack("."), effect[4], locked("ioredis"))
   await runReadme(folder)
   assert.match(await run(folder, "node_modules/.bin/dlock", "--version"), /v4\./)
 })

@@ -3,6 +3,7 @@ import * as fs from "node:fs"
 import * as path from "node:path"
 import type { Edition } from "./consumers.js"
 import { bin, declarationsIn, failure, project, root, run, workspace } from "./consumers.js"
+import { effect, locked } from "./versions.js"
 
 export const npm = (cwd: string, ...args: ReadonlyArray<string>) =>
   run(cwd, "npm", "install", "--no-audit", "--no-fund", "--loglevel=error", ...args)
@@ -74,9 +75,9 @@ export const install = async (edition: Edition, programs: Programs): Promise<Ins
   const byPnpm = project(`pnpm-${major}`)
   const wrongByNpm = project(`wrong-npm-${major}`)
   const wrongByPnpm = project(`wrong-pnpm-${major}`)
-  const wrong = [tarball, `effect@${other}`, peers.at(-1)!]
+  const wrong = [tarball, effect[other], peers.at(-1)!]
   // One after the other: tests that keep time may run beside them.
-  await npm(byNpm, tarball, ...peers, ...optionalPeers, "@types/node@22")
+  await npm(byNpm, tarball, ...peers, ...optionalPeers.map((name) => locked(name, "effect3")), locked("@types/node"))
   const compileErrors = await compile(byNpm, programs)
   await pnpm(byPnpm, tarball, ...peers)
   const refusal = await failure(npm(wrongByNpm, ...wrong))

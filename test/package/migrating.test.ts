@@ -11,6 +11,7 @@ import type { Worker } from "../support/workers.js"
 import { spawnWorker } from "../support/workers.js"
 import { project, root, run, workspace } from "./consumers.js"
 import { npm, pack } from "./installed.js"
+import { effect } from "./versions.js"
 
 const folder = project("migrating")
 const read = (file: string) => fs.readFileSync(path.join(root, file), "utf8")
@@ -18,7 +19,7 @@ const read = (file: string) => fs.readFileSync(path.join(root, file), "utf8")
 beforeAll(async () => {
   await npm(folder, "--prefer-offline", "dlock@12.1.1", "ioredis@4.28.5", "redlock@5.0.0-beta.2")
   await run(folder, "sh", "-c", /^npm pkg set .*/m.exec(read("docs/migrating.md"))![0])
-  await npm(folder, "--prefer-offline", await pack("./dist/effect4"), "effect@4")
+  await npm(folder, "--prefer-offline", await pack("./dist/effect4"), effect[4])
   assert.include(await run(folder, "npm", "ls", "ioredis", "--depth=0"), "ioredis@4.28.5")
   const example = ts.transpile(read("examples/bothLocks.ts"), { target: ts.ScriptTarget.ES2022 })
   fs.writeFileSync(path.join(folder, "bothLocks.js"), example)

@@ -4,13 +4,18 @@ import * as fs from "node:fs"
 import * as path from "node:path"
 import { project, root, run, workspace } from "./consumers.js"
 import { pack, pnpm } from "./installed.js"
+import { effect, locked, pinned } from "./versions.js"
 
 const folder = project("tracing")
 
 beforeAll(async () => {
-  const effect = ["effect@3", "@effect/platform@0.97", "@effect/opentelemetry@0.64"]
-  const sdk = ["api@1", "context-async-hooks@2", "resources@2", "sdk-trace-base@2", "semantic-conventions@1"]
-  await pnpm(folder, await pack("./dist/effect3"), ...effect, ...sdk.map((name) => `@opentelemetry/${name}`))
+  const peers = [effect[3], locked("@effect/platform", "effect3"), pinned("@effect/opentelemetry", "0.64.1")]
+  const sdk = [
+    locked("@opentelemetry/api"),
+    pinned("@opentelemetry/semantic-conventions", "1.45.0"),
+    ...["context-async-hooks", "resources", "sdk-trace-base"].map((name) => pinned(`@opentelemetry/${name}`, "2.12.2"))
+  ]
+  await pnpm(folder, await pack("./dist/effect3"), ...peers, ...sdk)
   fs.copyFileSync(path.join(root, "test/package/tracing.mjs"), path.join(folder, "tracing.mjs"))
 })
 
