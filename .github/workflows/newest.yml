@@ -13,10 +13,12 @@ permissions:
 jobs:
   test:
     runs-on: ubuntu-latest
-    # Above the limits in .ci/run.
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v4
+        with:
+          # `test:released` takes the last release's tests from the history.
+          fetch-depth: 0
       - uses: actions/setup-node@v4
         with:
           node-version: 24
@@ -31,3 +33,6 @@ jobs:
           npm update --package-lock-only
       - run: git diff -- '*package-lock.json'
       - run: .ci/run
+        env:
+          # For what test/package installs without a lockfile.
+          NEWEST: 1

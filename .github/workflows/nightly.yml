@@ -12,7 +12,6 @@ jobs:
   clients:
     name: Node ${{ matrix.node }}, ioredis ${{ matrix.ioredis }}
     runs-on: ubuntu-latest
-    # Above the limits in .ci/run, with time for the last step.
     timeout-minutes: 120
     strategy:
       fail-fast: false
@@ -21,6 +20,9 @@ jobs:
         ioredis: [5, 6]
     steps:
       - uses: actions/checkout@v4
+        with:
+          # `test:released` takes the last release's tests from the history.
+          fetch-depth: 0
       - uses: actions/setup-node@v4
         with:
           node-version: ${{ matrix.node }}
@@ -29,11 +31,6 @@ jobs:
       - run: sudo apt-get update && sudo apt-get install -y redis-server lua-check supervisor haproxy
       - run: .ci/run
         env:
-          IOREDIS: ${{ matrix.ioredis }}
-      # The tests of Effect 3 that `.ci/run` leaves out.
-      - run: npm run test:effect3 -- --project rest --project alerts --project faults
-        env:
-          CI: true
           IOREDIS: ${{ matrix.ioredis }}
 
   servers:

@@ -1,0 +1,31 @@
+/** `.ci/run`, with a stand-in for npm. */
+import { assert, it, onTestFinished } from "@effect/vitest"
+import { spawnSync } from "node:child_process"
+import * as fs from "node:fs"
+import * as os from "node:os"
+import * as path from "node:path"
+import { needsLinux } from "./support/needs.js"
+
+/** Only `npm test` fails. */
+const run = (...args: ReadonlyArray<string>) => {
+  const folder = fs.mkdtempSync(path.join(os.tmpdir(), "dlock-ci-"))
+  onTestFinished(() => fs.rmSync(folder, { recursive: true }))
+  fs.writeFileSync(path.join(folder, "npm"), `#!/bin/sh\necho "npm $*"\n[ "$1" != test ]\n`, { mode: 0o755 })
+  const env = { ...process.env, PATH: `${folder}:${process.env["PATH"]}` }
+  return spawnSync(".ci/run", args, { env, encoding: "utf8" })
+}
+
+it("CI goes on after a failure, ends with each part's result and time, and fails", (context) => {
+  needsLinux(context, "timeout")
+  const { status, stdout } = run()
+  assert.match(stdout, /\ntest +FAILED +\d+ s\n(\S+ +passed +\d+ s\n){4,}$/)
+  assert.strictEqual(status, 1)
+})
+
+it("CI runs the one part that is named, and lists the parts if there is no such part", (context) => {
+  needsLinux(context, "timeout")
+  const [one, none] = [run("released"), run("relased")]
+  assert.deepStrictEqual([one.status, one.stdout.match(/^npm .*/gm)], [0, ["npm run test:released"]])
+  assert.deepStrictEqual([none.status, none.stdout], [2, ""])
+  assert.include(none.stderr, "test verify released")
+})
