@@ -5,5 +5,3 @@ export declare const linked: (
   repository: string | undefined
 ) => string
 export declare const examples: Array<string>
-export declare const link: RegExp
-export declare const writeDocuments: (folder: string) => void

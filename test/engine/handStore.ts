@@ -23,6 +23,7 @@ import type {
   Store,
   Target
 } from "../../src/internal/port/store.js"
+import { leaseTerms } from "../support/leaseTerms.js"
 
 /** A call that waits for its answer. */
 export interface Asked<In, Out> {
@@ -100,15 +101,7 @@ export const commandTimeoutMillis = 5_000
 
 const request: LeaseRequest<LockAcquisitionError> = {
   claims: [{ kind: "lock", key: "k", permits: 1, limit: 1 }],
-  terms: {
-    ttlMillis,
-    delayMillis: 0,
-    renew: true,
-    maxHoldMillis: Infinity,
-    awaitRelease: true,
-    metadata: "",
-    onHolder: undefined
-  },
+  terms: leaseTerms({ ttlMillis }),
   waits: true,
   waitMillis: Infinity,
   refuse: ([first]) => first

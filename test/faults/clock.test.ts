@@ -16,7 +16,6 @@ import {
   atMost,
   clientOf,
   is,
-  note,
   nothingUnhandled,
   now,
   redisWith,
@@ -95,8 +94,7 @@ const setup = Effect.gen(function*() {
 
 type World = Effect.Success<typeof setup>
 
-const notes = (scenario: string, { counts, longest }: Verdict) => {
-  for (const [what, value] of Object.entries({ ...counts, ...longest })) note(`clock, ${scenario}: ${what}`, value)
+const assertEnoughWork = ({ counts }: Verdict) => {
   assert.isAbove(counts["acquisitions"]!, enough)
   assert.isAbove(counts["fanout answers"]!, enough)
 }
@@ -260,7 +258,7 @@ describe("the server's clock", () => {
         assert.strictEqual(yield* holder.leave, "success")
         yield* waiter.entered
         assert.strictEqual(yield* waiter.leave, "success")
-        notes("ahead", yield* verdict)
+        assertEnoughWork(yield* verdict)
       }),
     60_000
   )
@@ -308,7 +306,7 @@ describe("the server's clock", () => {
         atMost("clock, set right: the heir of the dead is in", inherited.at - rightAt, toldMillis)
         assert.strictEqual(yield* heir.leave, "success")
         assert.strictEqual(yield* last.leave, "success")
-        notes("back", yield* verdict)
+        assertEnoughWork(yield* verdict)
       }),
     60_000
   )
@@ -337,7 +335,7 @@ describe("the server's clock", () => {
         assert.isAbove(next.lock.fencingToken, lock.fencingToken)
         assert.strictEqual(yield* waiter.leave, "success")
         const found = yield* verdict
-        notes("small steps", found)
+        assertEnoughWork(found)
         for (const tag of ["LockLostError", "BackendError", "FanoutError"]) {
           assert.strictEqual(found.counts[`told ${tag}`], 0, tag)
         }

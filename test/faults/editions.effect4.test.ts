@@ -7,7 +7,6 @@ import { answersOf, runsOf, turnsOf } from "../soak/record.js"
 import {
   commandTimeout,
   is,
-  note,
   patience,
   redis,
   soakMillis,
@@ -69,8 +68,6 @@ test(
       })
       const { processes } = yield* judged(contention)
       const { passedOn, shared } = between(processes)
-      note("editions: locks passed on from one to the other", passedOn)
-      note("editions: outcomes shared with the other", shared)
       assert.isAbove(passedOn, 10)
       assert.isAbove(shared, 10)
     }),

@@ -1,7 +1,7 @@
 /** Flights, while leaders are killed and subscribers lose their connections. */
 import { assert } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import { atMost, clientOf, is, note, patience, redis, slack, soakMillis, test, workerOf } from "../support/faults.js"
+import { atMost, clientOf, is, patience, redis, slack, soakMillis, test, workerOf } from "../support/faults.js"
 import type { Worker } from "../support/workers.js"
 import { monotonicMicros } from "../support/workers.js"
 
@@ -54,8 +54,6 @@ test(
       )
       const all = yield* Effect.forEach([1, 2, 3, 4], () => start, { concurrency: processes })
       const endsAt = performance.now() + millis
-      let kills = 0
-      let cuts = 0
       const answersOf = ({ worker }: Process) => worker.messages.filter(is("answered"))
       const isEnough = () => all.flatMap(answersOf).length > enough
       while (performance.now() < endsAt || (!isEnough() && performance.now() < endsAt + patience)) {
@@ -66,9 +64,8 @@ test(
         const leader = living.reduce((a, b) => latest(a) >= latest(b) ? a : b)
         leader.diedAt = monotonicMicros()
         yield* Effect.promise(() => leader.worker.kill())
-        kills++
         all.push(yield* start)
-        cuts += Number(yield* Effect.promise(() => admin.client("KILL", "TYPE", "PUBSUB") as Promise<unknown>))
+        yield* Effect.promise(() => admin.client("KILL", "TYPE", "PUBSUB"))
       }
       // Gives the callers that are already waiting time to get their answer.
       const asked = monotonicMicros()
@@ -99,11 +96,6 @@ test(
         Math.max(...answers.map(({ askedAt, at }) => at - askedAt)) / 1_000,
         bound + slack
       )
-      note("flights: runs", runs.length)
-      note("flights: answers", answers.length)
-      note("flights: leaders killed", kills)
-      note("flights: subscribers cut", cuts)
-      note("flights: typed errors", failed.length)
       assert.isAbove(answers.length, enough)
     }),
   millis + patience + 60_000

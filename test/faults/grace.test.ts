@@ -6,18 +6,7 @@ import * as path from "node:path"
 import { beforeEach, inject } from "vitest"
 import { Dlock, RedisLayer } from "../../src/index.js"
 import type { ServiceOptions } from "../support/faults.js"
-import {
-  atMost,
-  note,
-  nothingUnhandled,
-  proxyTo,
-  redis,
-  redisWith,
-  serve,
-  slack,
-  test,
-  timed
-} from "../support/faults.js"
+import { atMost, nothingUnhandled, proxyTo, redis, redisWith, serve, slack, test, timed } from "../support/faults.js"
 import { needsLinux } from "../support/needs.js"
 import { buildSteppedClock, steppedClock } from "../support/steppedClock.js"
 
@@ -64,8 +53,7 @@ describe.concurrent("a server that restarts empty while a holder keeps working u
       yield* held.extend()
       proxy.stall()
       yield* Effect.promise(() => server.restart())
-      const [next, took] = yield* timed(Effect.retry(b.dlock.lock("k"), retry))
-      note("without graceAfterRestart: the next holder", took)
+      const next = yield* Effect.retry(b.dlock.lock("k"), retry)
       yield* Effect.andThen(held.check, next.check)
     }))
 })

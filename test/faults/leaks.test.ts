@@ -2,7 +2,7 @@
 import { assert } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { Redis as Client } from "ioredis"
-import { is, note, patience, proxyTo, redis, test, ttl, until, untilOnlyFences } from "../support/faults.js"
+import { is, patience, proxyTo, redis, test, ttl, until, untilOnlyFences } from "../support/faults.js"
 import { allKeys } from "../support/redisSpy.js"
 import { spawnWorker } from "../support/workers.js"
 import type { Left } from "./cycling.js"
@@ -80,7 +80,6 @@ test(
       assert.deepStrictEqual(Object.keys(told).filter((kind) => kind.startsWith("DEFECT")), [])
       for (const kind of usual) assert.isAbove(told[kind] ?? 0, 100, `${kind} of ${JSON.stringify(told)}`)
       assert.strictEqual(after.alive, atRest)
-      note("heap growth in 10,000 cycles of everything, bytes", after.heap - before.heap, heapNoise)
       assert.isBelow(after.heap - before.heap, heapNoise)
       // Runs the first nine cycles, one per kind of lock, without faults. The last fault may have deleted all keys.
       assert.strictEqual((yield* run(9, Effect.never)).alive, atRest)

@@ -4,7 +4,6 @@ import * as Effect from "effect/Effect"
 import {
   atMost,
   is,
-  note,
   nothingUnhandled,
   patience,
   redis,
@@ -78,9 +77,6 @@ test(
         most(interrupted.map(({ at, interruptedAt }) => at - interruptedAt!)),
         1_000
       )
-      note("multis: done", done.length)
-      note("multis: interrupted while waiting", interrupted.filter(({ enteredAt }) => enteredAt === undefined).length)
-      note("multis: interrupted inside", interrupted.filter(({ enteredAt }) => enteredAt !== undefined).length)
       assert.isAbove(done.length, enough.done)
       assert.isAbove(interrupted.length, enough.interrupted)
     }),

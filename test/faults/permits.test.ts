@@ -5,7 +5,6 @@ import * as Fiber from "effect/Fiber"
 import {
   atMost,
   is,
-  note,
   nothingUnhandled,
   patience,
   redis,
@@ -176,10 +175,6 @@ test(
       const lateness = latenessOverFifo(told.flatMap(turnOf), permits).map(({ micros }) => micros / 1_000)
       atMost("permits: longest wait over FIFO", Math.max(...lateness), ttl + 1_000)
       const stops = all.flatMap((process) => process.stops)
-      note("permits: acquisitions", lateness.length)
-      note("permits: kills", deaths.size)
-      note("permits: stops", stops.length)
-      note("permits: held when stopped, and lost", failed.filter(({ left }) => left?.told === "LockLostError").length)
       assert.isAtLeast(deaths.size + stops.length, enough.faults)
       assert.isAbove(lateness.length, enough.acquisitions)
     }),

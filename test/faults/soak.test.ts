@@ -2,7 +2,7 @@
 import { assert } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { runRound } from "../soak/round.js"
-import { note, test } from "../support/faults.js"
+import { test } from "../support/faults.js"
 
 const seed = Number(process.env["SOAK_SEED"] ?? 1)
 
@@ -14,10 +14,8 @@ for (const topology of ["single", "sentinel", "cluster"] as const) {
     () =>
       Effect.gen(function*() {
         const options = { topology, clients: ["ioredis 5", "ioredis 6"], seed, millis: 7_000, processes: 3, enough }
-        const { counts, faults, longest, violations } = yield* runRound(options)
+        const { counts, faults, violations } = yield* runRound(options)
         assert.deepStrictEqual(violations, [], `seed ${seed}`)
-        for (const [what, value] of Object.entries({ ...counts, ...longest })) note(`soak, ${topology}: ${what}`, value)
-        note(`soak, ${topology}: faults`, faults.length)
         assert.isAtLeast(faults.length, enough.faults)
         assert.isAbove(counts["acquisitions"]!, enough.acquisitions)
         assert.isAbove(counts["fanout answers"]!, enough.answers)

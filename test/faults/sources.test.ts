@@ -1,7 +1,7 @@
 /** Three processes with 50 callers each share a token and a slow report. `SOAK_SECONDS=60` runs each for a minute. */
 import { assert } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import { is, note, redis, soakMillis, test, untilEnough, workerOf } from "../support/faults.js"
+import { is, redis, soakMillis, test, untilEnough, workerOf } from "../support/faults.js"
 import { sourceMillis, sources, tokenMillis, usedShare } from "./sources.js"
 
 const millis = soakMillis(3)
@@ -25,9 +25,6 @@ test(
     Effect.gen(function*() {
       const { all, counts, issuedAt, sum } = yield* play("token", ({ issuedAt }) => issuedAt.length >= 4)
       const shortest = Math.min(...issuedAt.slice(1).map((at, i) => at - issuedAt[i]!))
-      note("tokens", issuedAt.length)
-      for (const name of ["served", "timedOut", "expired"]) note(`token calls ${name}`, sum(name))
-      note("shortest time between two tokens", shortest)
       assert.isAtLeast(issuedAt.length, 4)
       assert.deepStrictEqual([counts.refused, sum("expired")], [0, 0])
       assert.isAtLeast(shortest, usedShare * tokenMillis)
@@ -38,10 +35,7 @@ test(
 
 test("G95: With `stale`, no caller waits for the source after the first result", () =>
   Effect.gen(function*() {
-    const { all, counts, sum } = yield* play("report", ({ counts }) => counts.reports >= 5)
-    note("reports", counts.reports)
-    note("report calls", sum("served"))
-    note("longest call with stale", Math.max(...all("longestMillis")), sourceMillis)
+    const { all } = yield* play("report", ({ counts }) => counts.reports >= 5)
     assert.isAtLeast(Math.min(...all("latest")), 3)
     assert.isBelow(Math.max(...all("longestMillis")), 0.8 * sourceMillis)
   }), millis + 90_000)

@@ -21,6 +21,7 @@ import type {
 } from "../../src/internal/lease/leaseMachine.js"
 import * as Errors from "../../src/internal/port/errors.js"
 import type { Answer, Holder } from "../../src/internal/port/store.js"
+import { leaseTerms } from "../support/leaseTerms.js"
 
 const ttl = 9_000
 const fence = 101
@@ -102,18 +103,7 @@ const at = (
   attempt: {
     token: "t",
     claims: [{ kind: "lock", key: "k", permits: 1, limit: 1 }],
-    terms: {
-      ...{
-        ttlMillis: ttl,
-        delayMillis: 0,
-        renew: true,
-        maxHoldMillis: Infinity,
-        metadata: "",
-        awaitRelease: true,
-        onHolder: undefined
-      },
-      ...terms
-    },
+    terms: leaseTerms({ ttlMillis: ttl, ...terms }),
     waitUntil,
     requestedAt: 0
   }

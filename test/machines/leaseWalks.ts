@@ -4,6 +4,7 @@ import * as Machine from "../../src/internal/lease/leaseMachine.js"
 import type { Attempt, LeaseAction, LeaseInput, LeaseState } from "../../src/internal/lease/leaseMachine.js"
 import * as Errors from "../../src/internal/port/errors.js"
 import type { Answer } from "../../src/internal/port/store.js"
+import { leaseTerms } from "../support/leaseTerms.js"
 
 export const states: ReadonlyArray<LeaseState["_tag"]> = ["Acquiring", "Waiting", "Held", "Ended"]
 
@@ -15,7 +16,7 @@ const attempt = FastCheck.record({
 }).map(({ maxHoldMillis, renew, waitUntil }): Attempt => ({
   token: "t",
   claims: [{ kind: "lock", key: "k", permits: 1, limit: 1 }],
-  terms: { ttlMillis, delayMillis: 0, renew, maxHoldMillis, metadata: "", awaitRelease: true, onHolder: undefined },
+  terms: leaseTerms({ ttlMillis, renew, maxHoldMillis }),
   waitUntil,
   requestedAt: 0
 }))

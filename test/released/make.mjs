@@ -86,7 +86,8 @@ for (const version of versions) {
   const code = `needs-effect-${major}`
   fs.cpSync(path.join(checkout, `dist/effect${major}`, code), path.join(folder, "package", code), {
     recursive: true,
-    filter: (file) => major === "4" ? !file.endsWith(".map") : file.endsWith(".d.cts") || fs.statSync(file).isDirectory()
+    filter: (file) =>
+      major === "4" ? !file.endsWith(".map") : file.endsWith(".d.cts") || fs.statSync(file).isDirectory()
   })
   const manifest = { ...JSON.parse(read(`dist/effect${major}/package.json`)), version, gitHead: commit }
   fs.writeFileSync(path.join(folder, "package/package.json"), JSON.stringify(manifest, null, 2))

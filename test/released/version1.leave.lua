@@ -1,4 +1,4 @@
--- From the sources of commit a0fa7e6: a frozen fixture. It is never edited. version1.mjs wrote it.
+-- From the sources of commit a0fa7e6: a frozen fixture. It is never edited.
 
 local call = redis.call
 local stamp = call("TIME")

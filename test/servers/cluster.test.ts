@@ -14,7 +14,6 @@ import { useEverything } from "../support/everything.js"
 import {
   atMost,
   connected,
-  note,
   nothingUnhandled,
   proxyTo,
   redis,
@@ -263,7 +262,6 @@ describe.each(ways)("a cluster, through $way", ({ isLent, way }) => {
       yield* moveSlots(from!, to!, [...busy, ...others])
       isOver = true
       yield* Fiber.join(using)
-      note(`cluster by ${way}, slots moved: calls`, calls)
       atMost(`cluster by ${way}, slots moved: slowest lock`, longest, 1_000)
     }))
 

@@ -4,6 +4,7 @@ import { permitsMax } from "../../src/internal/api/options.js"
 import type { LeaseRequest } from "../../src/internal/lease/leaseEngine.js"
 import * as Key from "../../src/internal/port/key.js"
 import type { Claim, Target } from "../../src/internal/port/store.js"
+import { leaseTerms } from "../support/leaseTerms.js"
 import * as Singletons from "./singletons.js"
 import type { Profile } from "./workload.js"
 import type { World } from "./world.js"
@@ -52,16 +53,15 @@ export const make = (profile: Profile, world: World, processName: string): Lease
   const waits = random.chance(0.75)
   return {
     claims,
-    terms: {
+    terms: leaseTerms({
       // The lease on the first key must outlast the round trips that acquire two more.
       ttlMillis: Math.max(random.pick(profile.ttls), claims.length > 1 ? 5 * world.latencyMillisMax : 0),
       delayMillis: random.chance(0.2) ? random.between(20, 1_500) : 0,
       renew: !random.chance(0.15),
       maxHoldMillis: random.chance(0.15) ? random.between(50, 1_500) : Infinity,
       awaitRelease: !random.chance(0.3),
-      metadata: `${processName} call ${world.nextNumber()}`,
-      onHolder: undefined
-    },
+      metadata: `${processName} call ${world.nextNumber()}`
+    }),
     waits,
     waitMillis: !waits || random.chance(0.5) ? Infinity : random.between(1, 3_000),
     refuse: ([first]) => first

@@ -7,7 +7,6 @@ import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import { Redis as Client } from "ioredis"
-import { appendFileSync } from "node:fs"
 import { inject } from "vitest"
 import type { Dlock } from "../../src/index.js"
 import type { Skippable } from "./needs.js"
@@ -155,17 +154,7 @@ export const unexpected = Effect.map(TestEdition.metrics, (metrics) => ({
   malformed: metrics.get("dlock_messages_malformed_total") ?? 0
 }))
 
-/** Records a measurement. `FAULT_FIGURES=file` collects them all. */
-export const note = (what: string, value: number, limit: number | "" = ""): void => {
-  const file = process.env["FAULT_FIGURES"]
-  if (file !== undefined) appendFileSync(file, `${what}\t${value.toFixed(1)}\t${limit}\n`)
-}
-
-/** Records a measurement, and asserts that it does not exceed the limit. */
-export const atMost = (what: string, millis: number, limit: number): void => {
-  note(what, millis, limit)
-  assert.isAtMost(millis, limit, what)
-}
+export const atMost = (what: string, millis: number, limit: number): void => assert.isAtMost(millis, limit, what)
 
 /** Asserts that the effect succeeds or fails within the limit. Returns the tag of its exit. */
 export const settles = <A, E extends { readonly _tag: string }, R>(

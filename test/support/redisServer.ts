@@ -4,7 +4,6 @@
  * test/servers/topologies.ts combines them into replicas, sentinels and clusters.
  */
 import * as Effect from "effect/Effect"
-import * as Layer from "effect/Layer"
 import type * as Scope from "effect/Scope"
 import type { ChildProcess } from "node:child_process"
 import { spawn } from "node:child_process"
@@ -278,9 +277,3 @@ export const redisWith = (options?: RedisServerOptions): Effect.Effect<RedisServ
 
 /** A dedicated server with default options for one scope. */
 export const redis: Effect.Effect<RedisServer, never, Scope.Scope> = redisWith()
-
-/** Builds a layer on a server that lives as long as the layer: `layerUrl((url) => RedisLayer.layer({ url }))`. */
-export const layerUrl = <A, E, R>(
-  make: (url: string, server: RedisServer) => Layer.Layer<A, E, R>,
-  options?: RedisServerOptions
-): Layer.Layer<A, E, R> => Layer.unwrap(Effect.map(redisWith(options), (server) => make(server.url, server)))

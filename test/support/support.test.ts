@@ -1,11 +1,9 @@
 import { afterAll, assert, beforeAll, describe, it } from "@effect/vitest"
-import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
-import * as Layer from "effect/Layer"
 import { Redis } from "ioredis"
 import * as fs from "node:fs"
 import type { RedisServer, RedisServerOptions } from "./redisServer.js"
-import { findRedisServer, layerUrl, redis, startRedis } from "./redisServer.js"
+import { findRedisServer, redis, startRedis } from "./redisServer.js"
 import { allKeys, commandCounts, countCommands, waitFor, watchCommands } from "./redisSpy.js"
 import type { Worker } from "./workers.js"
 import { monotonicMicros, spawnWorker } from "./workers.js"
@@ -126,12 +124,6 @@ describe("startRedis", () => {
       const pid = yield* Effect.scoped(Effect.map(redis, (server) => server.pid))
       assert.isFalse(isRunning(pid))
     }))
-
-  it.effect("the server of a layer lives as long as the layer", () => {
-    class Pong extends Context.Service<Pong, string>()("Pong") {}
-    const ping = (url: string) => Layer.effect(Pong, Effect.promise(() => withClient(url, (client) => client.ping())))
-    return Effect.map(Pong, (pong) => assert.strictEqual(pong, "PONG")).pipe(Effect.provide(layerUrl(ping)))
-  })
 
   it("findRedisServer finds REDIS_SERVER and nothing else when it is set", () => {
     const found = findRedisServer()

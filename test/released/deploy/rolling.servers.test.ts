@@ -3,7 +3,7 @@ import { assert, beforeAll } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { fileURLToPath } from "node:url"
 import { bundle, libraryAt } from "../../support/bundle.js"
-import { is, note, patience, redis, test, until, untilEnough, untilOnlyFences, workerOf } from "../../support/faults.js"
+import { is, patience, redis, test, until, untilEnough, untilOnlyFences, workerOf } from "../../support/faults.js"
 import type { LockEvent } from "../../support/history.js"
 import { checkFencing, checkMutualExclusion } from "../../support/history.js"
 import type { Worker } from "../../support/workers.js"
@@ -110,7 +110,6 @@ const rollingDeploy = (release: Release) =>
     }
 
     for (const { count, key, version } of fromTheOther()) {
-      note(`rolling deploy from ${release}: ${key} had from the other version by the ${version} one`, count)
       assert.isAbove(count, 0, `${key}, ${version}`)
     }
   })

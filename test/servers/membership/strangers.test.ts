@@ -78,7 +78,7 @@ describe.concurrent("a stranger at a known address", () => {
         yield* Clusters.remove(members, replica)
         const stranger = yield* Clusters.reset(replica, "HARD")
         yield* Clusters.form([stranger])
-        assert.include(String(yield* Clusters.send(stranger, "INFO", "replication")), ours)
+        assert.include(String(yield* Clusters.send(stranger, "INFO", "replication")), ours!)
         yield* departures["the seed closes all connections"](seed)
         yield* assertUnited(fleet, members)
         yield* renew

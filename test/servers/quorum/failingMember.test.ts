@@ -8,7 +8,6 @@ import { answersOf, callsOf, turnsOf } from "../../soak/record.js"
 import {
   commandTimeout,
   is,
-  note,
   redis,
   slack,
   soakMillis,
@@ -57,7 +56,6 @@ const trial = (what: string, fault?: (server: RedisServer) => Effect.Effect<unkn
     const from = monotonicMicros()
     const injecting = yield* Effect.forkChild(fault?.(servers[0]) ?? Effect.void)
     yield* Effect.sleep(soakMillis(2))
-    const took = (monotonicMicros() - from) / 1e6
     // Every process must also be served with the server in its current state.
     yield* untilServed(heard)
     yield* Fiber.interrupt(injecting)
@@ -73,12 +71,10 @@ const trial = (what: string, fault?: (server: RedisServer) => Effect.Effect<unkn
     for (const { url } of servers.slice(1)) {
       yield* until(() => keysInUse(url), isEmpty, 2 * ttl + commandTimeout + slack)
     }
-    const { counts, longest, violations } = judge({
+    const { violations } = judge({
       ...{ processes: ended, faults: [], losses: [], healedAt, permits: 1, ttl, commandTimeout, left: [] },
       disagreements: fault === undefined ? [] : [{ from, to: healedAt + 1_000 * (ttl + commandTimeout) }]
     })
-    note(`quorum, a server ${what}: locks a second`, (counts["locks"] ?? 0) / took)
-    for (const [of, millis] of Object.entries(longest)) note(`quorum, a server ${what}: longest ${of}`, millis)
     // A quorum has no semaphores.
     assert.deepStrictEqual(violations.filter((one) => !one.startsWith("no permit after the last fault")), [])
   })

@@ -22,6 +22,7 @@ import { Inbox } from "../../../src/internal/port/inbox.js"
 import * as Key from "../../../src/internal/port/key.js"
 import type { Claim, InboxEvent } from "../../../src/internal/port/store.js"
 import * as QuorumStore from "../../../src/internal/quorum/quorumStore.js"
+import { leaseTerms } from "../../support/leaseTerms.js"
 import { Host } from "../host.js"
 import { present } from "../library.js"
 import { Process } from "../process.js"
@@ -145,15 +146,12 @@ class Simulation {
     const waits = random.chance(this.scenario === "one away" ? 0.3 : 0.8)
     return {
       claims: this.claims(),
-      terms: {
+      terms: leaseTerms({
         ttlMillis: this.scenario === "restarts" ? ttls[0]! : random.pick(ttls),
         delayMillis: random.chance(0.1) ? 300 : 0,
         renew: this.scenario === "restarts" || !random.chance(0.1),
-        maxHoldMillis: Infinity,
-        metadata: process.name,
-        awaitRelease: true,
-        onHolder: undefined
-      },
+        metadata: process.name
+      }),
       waits,
       waitMillis: !waits || random.chance(0.5) ? Infinity : random.between(1, 3_000),
       refuse: ([first]) => first
