@@ -147,7 +147,11 @@ const parseName = (surname: unknown): Job =>
   Effect.sync(() => Schema.decodeUnknownSync(Schema.Struct({ surname: Schema.String }))({ surname }))
 
 /** As Zod prints them. */
-const issues = JSON.stringify([{ code: "invalid_type", path: ["surname"], message: "Required" }], null, 2)
+const issues = JSON.stringify(
+  [{ code: "invalid_type", path: ["surname"], message: "Required", input: secret }],
+  null,
+  2
+)
 
 const failures: ReadonlyArray<readonly [string, Job, RegExp, Fanout.AnyOptions?]> = [
   ["a defect", Effect.die(markPaid()), /TypeError: no order.*markPaid/s],
@@ -177,6 +181,9 @@ const failures: ReadonlyArray<readonly [string, Job, RegExp, Fanout.AnyOptions?]
   ["a message that is a JSON object", throwing(JSON.stringify(response)), /the text is left out/],
   ["a JSON object behind words", throwing(`Billing replied ${JSON.stringify({ code: "quota" })}`), /quota/],
   ["a message between labels", throwing("[billing] quota exceeded [429]"), /\[billing\] quota exceeded \[429\]/],
+  ["quotes and lines between labels", throwing(`[billing] plan "pro"\nexceeded [429]`), /exceeded/],
+  ["a JSON object with a line break", throwing(`${JSON.stringify(response)}\n`), /the text is left out/],
+  ["a list that Node has printed", throwing(inspect([[secret], [1]])), /the text is left out/],
   ["Zod's list of issues", throwing(issues), /invalid_type.*surname/s],
   ["indented rows that have a path", throwing(JSON.stringify([{ path: ["a"], secret }], null, 2)), /failed/]
 ]
