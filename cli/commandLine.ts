@@ -21,6 +21,7 @@ import { constants } from "node:os"
 import * as path from "node:path"
 import { isatty } from "node:tty"
 import { board } from "./board/command.js"
+import { cron } from "./cron/command.js"
 import { forget } from "./forget/command.js"
 import { inspect } from "./inspect/command.js"
 import { ls } from "./ls/command.js"
@@ -33,7 +34,7 @@ import { top } from "./top/command.js"
 
 const root = dlock.pipe(
   Command.withDescription("Run commands under distributed locks, and inspect and release those locks."),
-  Command.withSubcommands([run, ls, inspect, release, forget, top, board])
+  Command.withSubcommands([run, ls, cron, inspect, release, forget, top, board])
 )
 
 /** Arguments after `--` belong to the command that `dlock run` starts. */

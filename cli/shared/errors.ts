@@ -51,11 +51,12 @@ const backendAdvice: Record<BackendError["reason"], string> = {
   Unconfirmed: "Try again later"
 }
 
+export const causeOf = ({ cause }: BackendError): string => cause instanceof Error ? cause.message : String(cause)
+
 const messageOf = (error: unknown): string => {
   if (!(error instanceof Error)) return String(error)
   if (!(error instanceof BackendError)) return error.message
-  const what = error.cause instanceof Error ? error.cause.message : String(error.cause)
-  return `${what}. ${backendAdvice[error.reason]}.`
+  return `${causeOf(error)}. ${backendAdvice[error.reason]}.`
 }
 
 /** Describes an error on one line, naming flags instead of API options. */

@@ -13,6 +13,7 @@ import { spawn } from "node:child_process"
 import * as fs from "node:fs"
 import { inject, onTestFinished } from "vitest"
 import { killOnExit } from "../support/children.js"
+import { dueTick } from "../support/dueTick.js"
 import { refusedBy } from "../support/everything.js"
 import { needsLinux } from "../support/needs.js"
 import type { RedisServer } from "../support/redisServer.js"
@@ -265,13 +266,15 @@ describe("the read-only user of docs/cli.md", () => {
   it("The read-only user can inspect everything, needs each of its permissions, and can change nothing", async () => {
     const document = fs.readFileSync(new URL("../../docs/cli.md", import.meta.url), "utf8")
     const [, , , ...rules] = /^ACL SETUSER viewer .*?(?=^```)/ms.exec(document)![0].trim().split(/\s+/)
-    const { url } = await startCopy()
+    const copy = await startCopy()
+    const { url } = copy
+    await Effect.runPromise(dueTick(copy, "visits"))
     const owner = new Redis(url)
     onTestFinished(() => owner.disconnect())
     await owner.call("ACL", "SETUSER", "viewer", ...rules.map((rule) => rule.replace(/^>.*/, ">secret")))
     const viewer = url.replace("//", "//viewer:secret@")
     const { counts } = await countCommands(owner, async () => {
-      for (const command of [["ls"], ["top"], ["inspect", "orders/1"], ["inspect", "visits"]]) {
+      for (const command of [["ls"], ["cron"], ["top"], ["inspect", "orders/1"], ["inspect", "visits"]]) {
         const { code, stderr, stdout } = await runCli(viewer, command)
         assert.deepStrictEqual([code, stderr], [0, ""])
         assert.match(stdout, /orders\/1|visits/)

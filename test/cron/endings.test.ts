@@ -146,6 +146,13 @@ describe("R72: `recover`", () => {
       assert.deepStrictEqual([starts, yield* state], [["60/1", "60/2", "60/3", "60/4", "60/5"], "Unfinished"])
     }))
 
+  test("A run starts again although the deploy that stops it also moves the job", ({ at, host, starts }) =>
+    Effect.gen(function*() {
+      const { shutDown } = yield* host({ work: Effect.never, recover: true })
+      yield* Effect.all([at(61), shutDown, host({ when: "0 3 * * *", recover: true }), at(70)])
+      assert.deepStrictEqual(starts, ["60/1", "60/2"])
+    }))
+
   test("A newer tick replaces a repeat", (fleet) =>
     Effect.gen(function*() {
       const { shutDown } = yield* running(fleet, { work: Effect.never })
@@ -166,14 +173,15 @@ test("After a loss in an uninterruptible step, the forks stop at once, and `asse
   }))
 
 describe("storing the end", () => {
-  test("A shutdown while the start is being stored is no loss, and the job does not begin", (fleet) =>
+  test("A shutdown while the start is being stored leaves the tick to the next process", (fleet) =>
     Effect.gen(function*() {
       const { shutDown } = yield* fleet.host({
         onAdvance: (send, offer) => offer?.state === "Running" ? Effect.tap(send, () => Effect.sleep(2_000)) : send
       })
       yield* Effect.all([fleet.at(61), shutDown, fleet.at(63)])
       assert.deepStrictEqual([fleet.starts, yield* fleet.state, yield* fleet.isLocked], [[], "Stopped", false])
-      assert.deepStrictEqual(fleet.lines(), ["was cut short, because it is shutting down: tick 00:01:00"])
+      yield* Effect.all([fleet.host(), fleet.at(65)])
+      assert.deepStrictEqual([fleet.starts, fleet.lines()], [["60/1"], []])
     }))
 
   test("A shutdown in an outage waits for one timeout", ({ at, host }) =>

@@ -10,6 +10,7 @@ import * as TestClock from "effect/testing/TestClock"
 import { randomUUID } from "node:crypto"
 import { BackendError } from "../../src/DlockError.js"
 import { Dlock, Singleton } from "../../src/index.js"
+import type { Admit } from "../../src/internal/cron/admission.js"
 import * as Memory from "../../src/internal/memory/memoryStore.js"
 import type { CronAnswer, CronRecord } from "../../src/internal/port/cronRecord.js"
 import type { Stores } from "../../src/internal/port/stores.js"
@@ -26,6 +27,7 @@ export interface HostOptions extends Singleton.CronOptions {
   readonly when?: string
   readonly work?: Effect.Effect<unknown, unknown, Dlock.Dlock | Scope.Scope>
   readonly isCut?: boolean
+  readonly admit?: Admit
   /** Stands between the host and the record. */
   readonly onAdvance?: (send: Advance, offer: CronRecord | undefined) => Advance
 }
@@ -42,7 +44,7 @@ const makeFleet = (lines: Array<string>) =>
     let [seconds, generation] = [0, 0]
 
     const host = (
-      { isCut = false, onAdvance = (send) => send, when = "* * * * *", work, ...options }: HostOptions = {}
+      { admit, isCut = false, onAdvance = (send) => send, when = "* * * * *", work, ...options }: HostOptions = {}
     ) =>
       Effect.gen(function*() {
         const link = { isCut, timeoutMillis: 0 }
@@ -53,7 +55,7 @@ const makeFleet = (lines: Array<string>) =>
         )
         const advance: Stores["advance"] = (key, offer) =>
           Effect.suspend(() => onAdvance(wrapped.advance(key + generation, offer), offer?.record))
-        const dlock = yield* Assembly.make({ ...wrapped, advance }, { ttl: "3 seconds" })
+        const dlock = yield* Assembly.make({ ...wrapped, advance }, { ttl: "3 seconds" }, undefined, admit)
         const scope = yield* Scope.fork(yield* Effect.scope)
         const job = ({ attempt, scheduledAt }: Singleton.CronContext) => {
           starts.push(`${scheduledAt.getTime() / 1000}/${attempt}`)
@@ -72,14 +74,15 @@ const makeFleet = (lines: Array<string>) =>
       })
 
     const metric = (name: string) => Effect.map(TestEdition.metrics, (all) => all.get(`${name} ${key}`))
+    const record = Effect.map(Effect.suspend(() => direct.advance(key + generation)), ({ record }) => record)
     return {
-      ...{ at, host, key, operator, starts },
+      ...{ at, host, key, operator, record, starts },
       /** The lines about cron jobs, without their common beginning and their key. */
       lines: () =>
         lines.filter((line) => line.startsWith("A cron job")).map((line) =>
           line.replace("A cron job ", "").replace(`"${key}", `, "").replaceAll(/1970-01-01T|\.000Z/g, "")
         ),
-      state: Effect.map(Effect.suspend(() => direct.advance(key + generation)), ({ record }) => record?.state),
+      state: Effect.map(record, (found) => found?.state),
       loseRecord: Effect.sync(() => generation++),
       loseLock: Effect.sync(() => server.locks.clear()),
       isLocked: Effect.map(operator.inspect(key), ({ holders }) => holders.length > 0),

@@ -143,3 +143,83 @@ it("It throws for an invalid argument and after `close`, and warns of an unknown
   assert.deepStrictEqual(lines, ["effect-dlock: `cron` ignores unknown options: `timezone`"])
   assert.throws(() => locks.cron("k", each, job), DlockPromise.BackendError, /closed/)
 })
+
+it.for([[1, 60], [100, 1]] as const)("%i jobs run in the very millisecond of their tick", async ([jobs, rounds]) => {
+  for (let round = 0; round < rounds; round++) {
+    // The error of a float grows with the date, and differs with each start of the monotonic clock.
+    vi.useRealTimers().useFakeTimers({ now: new Date("2030-01-01T02:59:00Z") })
+    const { locks } = setup()
+    let runs = 0
+    for (let i = 0; i < jobs; i++) locks.cron(`job-${i}`, "0 3 * * *", () => runs++)
+    await vi.advanceTimersByTimeAsync(59_999)
+    assert.strictEqual(runs, 0)
+    await vi.advanceTimersByTimeAsync(1)
+    assert.strictEqual(runs, jobs)
+    await locks.close()
+  }
+})
+
+it("A job keeps its schedule where only `Date` is frozen", async () => {
+  vi.useRealTimers().useFakeTimers({ now: 900, toFake: ["Date"] })
+  await using locks = setup().locks
+  const ticks: Array<number> = []
+  await new Promise<void>((done) =>
+    locks.cron("k", "* * * * * *", ({ scheduledAt }) => ticks.push(+scheduledAt) > 1 && done())
+  )
+  assert.isAbove(ticks[1]!, ticks[0]!)
+})
+
+it("A job that runs by hand under `withLock` delays the tick, and does not replace it", async () => {
+  await using locks = setup().locks
+  const events: Array<string> = []
+  locks.cron("k", each, () => events.push("tick"))
+  const byHand = () => new Promise((resolve) => setTimeout(resolve, 70_000)).then(() => events.push("by hand"))
+  await Promise.all([locks.withLock("k", byHand), pass(80)])
+  assert.deepStrictEqual(events, ["by hand", "tick"])
+})
+
+it("After `stop`, the same key catches up on its tick, and a new key does not", async () => {
+  await using locks = setup().locks
+  const { stop } = locks.cron("k", each, () => {})
+  await pass(1).then(stop).then(() => pass(70))
+  const ran: Array<string> = []
+  for (const key of ["k", "renamed"]) locks.cron(key, each, () => ran.push(key))
+  await pass(10)
+  assert.deepStrictEqual(ran, ["k"])
+})
+
+it("Jobs of one instance that share a key get one warning, after a second", async () => {
+  const [{ lines, locks }, other] = [setup(), setup()]
+  for (const hour of [1, 2, 3]) locks.cron("backup", `0 ${hour} * * *`, () => {})
+  other.locks.cron("backup", each, () => {})
+  await pass(0.9)
+  assert.isEmpty(lines)
+  await pass(5)
+  await Promise.all([locks.close(), other.locks.close()])
+  assert.deepStrictEqual([lines.map((line) => /Two cron jobs.*"backup"/.test(line)), other.lines], [[true], []])
+})
+
+const replacements: Record<string, (old: DlockPromise.CronHandle, add: () => DlockPromise.CronHandle) => unknown> = {
+  "after `stop`": (old, add) => void old.stop().then(add),
+  "without awaiting `stop`": (old, add) => [old.stop(), add()],
+  "twice": (old, add) => [old.stop(), add().stop(), add()],
+  "before `stop`, again and again": async (old, add) => {
+    for (let i = 0; i < 4; i++) {
+      const next = add()
+      await pass(0.7)
+      void old.stop()
+      old = next
+    }
+  }
+}
+
+it.for(Object.entries(replacements))("A running job that is replaced %s gets no such warning", async ([, replace]) => {
+  const { lines, locks } = setup()
+  const add = () => locks.cron("k", each, () => new Promise((resolve) => setTimeout(resolve, 5_000)))
+  const old = add()
+  await pass(61)
+  await replace(old, add)
+  await pass(10)
+  await locks.close()
+  assert.notInclude(lines.join(), "Two cron jobs")
+})

@@ -1,11 +1,15 @@
 /** Earlier releases beside the record of a cron job. */
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
 import * as Stream from "effect/Stream"
 import { randomUUID } from "node:crypto"
-import type * as Present from "../../src/index.js"
+import * as Present from "../../src/index.js"
+import { asUncalled } from "../../src/internal/port/cronRecord.js"
 import { connectRedis } from "../store/backends.js"
 import { offerOf } from "../store/suites/cronRecords.suite.js"
+import { dueTick } from "../support/dueTick.js"
+import { redis, test, until } from "../support/faults.js"
 import { redisUrl } from "../support/needs.js"
 import { indexOf, releases } from "./releases.js"
 
@@ -22,3 +26,53 @@ for (const release of releases) {
       assert.deepStrictEqual((yield* store.advance("nightly")).record, offerOf().record)
     }))
 }
+
+const first: typeof Present = await import(indexOf("4.8.0").href)
+
+const setup = Effect.gen(function*() {
+  const server = yield* redis
+  const { store } = yield* connectRedis(server.url, { prefix: "dlock" })
+  const attempts: Array<number> = []
+  const start = ({ Dlock, Singleton }: typeof Present, expression: string, recover = false, work = Effect.void) =>
+    Singleton.cron("k", expression, ({ attempt }) => (attempts.push(attempt), work), { recover }).pipe(
+      Layer.provide(Dlock.layerRedis({ url: server.url })),
+      Layer.build
+    )
+  const untilState = (state: string) =>
+    until(() => Effect.runPromise(store.advance("k")), ({ record }) => record?.state === state)
+  return { attempts, server, start, untilState }
+})
+
+for (
+  const [name, library, recover, state, expected] of [
+    ["4.8 does not start it", first, false, "Unfinished", []],
+    ["4.8 starts it with `recover`", first, true, "Succeeded", [2]],
+    ["this release starts it", Present, false, "Succeeded", [1]]
+  ] as const
+) {
+  test(`R72: If a tick was never called, ${name}`, () =>
+    Effect.gen(function*() {
+      const { attempts, server, start, untilState } = yield* setup
+      const uncalled = (tick: number) => asUncalled(offerOf({ tick, next: tick + 86_400_000 }).record)
+      yield* start(library, yield* dueTick(server, "k", uncalled), recover)
+      yield* untilState(state)
+      assert.deepStrictEqual(attempts, [...expected])
+    }))
+}
+
+test("R72: A run that 4.8 has stopped is not taken for one that was never called", () =>
+  Effect.gen(function*() {
+    const { attempts, server, start, untilState } = yield* setup
+    const expression = yield* dueTick(server, "k")
+    yield* Effect.scoped(Effect.andThen(start(first, expression, false, Effect.never), until(() => attempts.length)))
+    yield* Effect.all([untilState("Stopped"), start(Present, expression), untilState("Unfinished")])
+    assert.deepStrictEqual(attempts, [1])
+  }))
+
+test("R71: After a rollback, 4.8 runs a job whose record has a schedule that it cannot parse", () =>
+  Effect.gen(function*() {
+    const { attempts, start, untilState } = yield* setup
+    yield* Effect.scoped(Effect.andThen(start(Present, "0 3 L * *"), untilState("New")))
+    yield* Effect.andThen(start(first, "* * * * * *"), untilState("Succeeded"))
+    assert.strictEqual(attempts[0], 1)
+  }))

@@ -2,7 +2,9 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { inject } from "vitest"
+import { DlockPromise } from "../../src/index.js"
 import { runCli } from "../cli/support.js"
+import { until } from "../support/faults.js"
 import type { RedisServer } from "../support/redisServer.js"
 import { certificate, clustered, watched } from "./topologies.js"
 
@@ -39,6 +41,15 @@ const warns = (url: string, words: RegExp, unambiguous: string) =>
     assert.match(warnings.join(), words)
   })
 
+/** Starts cron jobs, whose keys are on all primaries of a cluster, and waits until `dlock cron` lists them. */
+const listCronJobs = (url: string) =>
+  Effect.gen(function*() {
+    const locks = DlockPromise.make({ url })
+    yield* Effect.addFinalizer(() => Effect.promise(() => locks.close()))
+    for (const key of "cba") locks.cron(key, "@yearly", () => {})
+    yield* until(() => runCli(url, ["cron"]), ({ stdout }) => /^KEY.*\na .*\nb .*\nc .*\n$/.test(stdout))
+  })
+
 describe("dlock", () => {
   it.live("`dlock` warns of what a sentinel URL means since 4.2, and the advised URL has the same keys", () =>
     Effect.gen(function*() {
@@ -58,6 +69,13 @@ describe("dlock", () => {
       const prefixed = `${url}?keyPrefix=app:`
       yield* warns(prefixed, /`keyPrefix`.*valkey\+cluster:/, prefixed.replace("redis", "valkey"))
       yield* warns(`${url}/1?db=2`, /ignored: `db`, the end of the path/, url)
+    }))
+
+  it.live("`dlock cron` works through sentinels, and on a cluster with a `keyPrefix`", () =>
+    Effect.gen(function*() {
+      const { name, sentinels } = yield* watched({})
+      yield* listCronJobs(`redis+sentinel://${addressesOf(sentinels)}/${name}/1`)
+      yield* listCronJobs(`valkey+cluster://${addressesOf((yield* clustered()).primaries)}?keyPrefix=app:`)
     }))
 
   it.live("`dlock` finds the primary through its sentinels", () =>

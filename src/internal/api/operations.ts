@@ -9,7 +9,7 @@ import type { Engine } from "../lease/leaseEngine.js"
 import type { FlightInspection } from "../port/flightStore.js"
 import * as Key from "../port/key.js"
 import type { Inspection, Target } from "../port/store.js"
-import type { Name, Stores } from "../port/stores.js"
+import type { CronName, Name, Stores } from "../port/stores.js"
 import { withErrorsNamed } from "./errorNames.js"
 import * as Options from "./options.js"
 
@@ -110,8 +110,9 @@ export const list = (
   Stream.suspend(() => {
     const { kinds, startsWith } = Options.decodeList(options)
     const listed = new Set<string>()
-    const isWanted = (name: Name): boolean =>
-      name.key.startsWith(startsWith) && kinds.includes(name.kind) && !listed.has(Key.nameOf(name))
+    const isWanted = (name: Name | CronName): name is Name =>
+      name.kind !== "cron" && name.key.startsWith(startsWith) && kinds.includes(name.kind) &&
+      !listed.has(Key.nameOf(name))
     return Stream.paginate("", (from) =>
       Effect.flatMap(stores.names(from), ({ names, next }) => {
         const looks = Effect.forEach(names.filter(isWanted), (name) => look(stores, name), { concurrency: "unbounded" })

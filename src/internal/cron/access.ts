@@ -1,20 +1,22 @@
 /**
- * How `cron` and `dlock inspect` reach the engine behind a service. Programs implement `Dlock.Service` by hand, so that
+ * How `cron` and the command line reach the engine behind a service. Programs implement `Dlock.Service` by hand, so that
  * type has no member for it.
  */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import type { Service } from "../../Dlock.js"
 import type { BackendError } from "../../DlockError.js"
-import type { CronRecord } from "../port/cronRecord.js"
+import type { CronAnswer } from "../port/cronRecord.js"
 import type { Job } from "./attempt.js"
 import type { Definition } from "./definition.js"
 
-export type { CronRecord }
+export { type CronRecord, isUncalled } from "../port/cronRecord.js"
 
 export interface Crons {
   readonly start: <R>(definition: Definition, job: Job<R>) => Effect.Effect<void, never, R | Scope.Scope>
-  readonly inspect: (key: string) => Effect.Effect<CronRecord | undefined, BackendError>
+  readonly inspect: (key: string) => Effect.Effect<CronAnswer, BackendError>
+  /** The keys that have a record, sorted. */
+  readonly keys: Effect.Effect<ReadonlyArray<string>, BackendError>
 }
 
 /** A property, so that a copy of the service has it too. */

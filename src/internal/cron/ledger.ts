@@ -28,6 +28,10 @@ export class Ledger {
     private readonly watchdog: Watchdog
   ) {}
 
+  get hasRead(): boolean {
+    return this.memory !== undefined
+  }
+
   /** Whoever finds no record creates it, so that a process that starts later knows which ticks it has missed. */
   get read(): Effect.Effect<View, BackendError> {
     return Effect.flatMap(

@@ -11,10 +11,16 @@ export interface Name {
   readonly key: string
 }
 
+/** Names the record of a cron job. */
+export interface CronName {
+  readonly kind: "cron"
+  readonly key: string
+}
+
 /** One page of the names in a store. */
 export interface Page {
   /** May repeat names from an earlier page, and include locks that are free. */
-  readonly names: ReadonlyArray<Name>
+  readonly names: ReadonlyArray<Name | CronName>
   /** Where the next page begins. Undefined on the last page. */
   readonly next: string | undefined
 }

@@ -57,6 +57,7 @@ export class CronJudge {
   /** The ticks of which the log says that they did not succeed. */
   private readonly reported = new Set<number>()
   private readonly announcedRepeats = new Set<string>()
+  private readonly admittedAt = new Map<Process, number>()
   /** The latest time that the store's clock has shown: so far, at the first record, and at the end of the faults. */
   private latest = 0
   private recordedAt = Infinity
@@ -88,6 +89,10 @@ export class CronJudge {
     return { ...store, advance, leave }
   }
 
+  onAdmitted(process: Process): void {
+    this.admittedAt.set(process, this.world.now)
+  }
+
   onStart(process: Process, { attempt, fencingToken: fence, scheduledAt }: CronContext, lease: LiveLease): Run {
     const { profile: { options, period }, world } = this
     const tick = scheduledAt.getTime()
@@ -99,8 +104,11 @@ export class CronJudge {
     world.count("runs")
     world.log(process.name, () => `starts ${name}`)
     if (tick % period !== 0 || tick > this.latest) world.violate("only a tick that has come starts", name)
-    if (start?.answeredAt !== world.now) world.violate("a run begins when its start is stored", name)
+    if (this.admittedAt.get(process) !== world.now) world.violate("a run begins when it is admitted", name)
+    if (start?.record.tick !== tick || start.record.fence !== fence) world.violate("a run has a stored start", name)
     else if (start.storeTime > tick + options.maxDelay) world.violate("nothing starts later than maxDelay", name)
+    else if (!options.recover && start.record.attempt > 1) world.count("runs of a tick that stayed due")
+    if (attempt > 1 && !options.recover) world.violate("without recover, a job sees the first attempt", name)
     if (attempt > 1 && !this.announcedRepeats.has(`${process.name} ${tick}`)) world.violate("a repeat is logged", name)
     return run
   }

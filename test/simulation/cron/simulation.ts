@@ -7,9 +7,11 @@ import * as TestEdition from "#test-edition"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import { revoke } from "../../../src/internal/api/operations.js"
+import type { Admit } from "../../../src/internal/cron/admission.js"
 import { define } from "../../../src/internal/cron/definition.js"
 import { startSchedule } from "../../../src/internal/cron/scheduler.js"
 import type { Stores } from "../../../src/internal/port/stores.js"
+import { admitAfter } from "../../support/admitAfter.js"
 import { Host } from "../host.js"
 import { envOf } from "../library.js"
 import { kill } from "../nemesis.js"
@@ -63,11 +65,12 @@ class Simulation implements Fleet {
       return judge.watch(process, this.delayed(store))
     }
     const aim = Effect.sync(() => this.aimAt(process))
+    const admit = this.admitIn(process)
     const program = Effect.gen(function*() {
       const engine = yield* topology.connect(process, watch)
       const definition = define(key, `*/${profile.period / 1_000} * * * * *`, profile.options)
       const job = jobOf(world, profile, judge, process)
-      yield* startSchedule(envOf(engine), definition, (...input) => Effect.andThen(aim, job(...input)))
+      yield* startSchedule(envOf(engine), definition, (...input) => Effect.andThen(aim, job(...input)), admit)
       // `Effect.never` would set a real timer.
       yield* Effect.sleep("1 day")
     })
@@ -108,6 +111,19 @@ class Simulation implements Fleet {
       ...store,
       advance: (key, offer) => delay.pipe(Effect.flatMap(() => store.advance(key, offer)), Effect.tap(() => delay))
     }
+  }
+
+  /** Stands for the other jobs of a busy process. */
+  private admitIn(process: Process): Admit {
+    const { judge, world, world: { random } } = this
+    const admit = admitAfter(() => {
+      this.aimAt(process)
+      return random.between(1, random.pick([5, 300, 2_000]))
+    })
+    return (signal) =>
+      Effect.suspend(() => world.isClosing || random.chance(0.5) ? Effect.void : admit(signal)).pipe(
+        Effect.map(() => judge.onAdmitted(process))
+      )
   }
 
   /** Random faults would seldom hit several attempts at one tick. */

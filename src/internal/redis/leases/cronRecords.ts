@@ -24,6 +24,8 @@ const decode = lazy(() =>
   })))
 )
 
+const isDate = (millis: number): boolean => !Number.isNaN(new Date(millis).getTime())
+
 export const makeAdvance = (sender: Pick<Sender, "send">, prefix: string): Store["advance"] => (key, offer) => {
   const name = `${Key.redisName(prefix, "lock", key)}:cron`
   const input = offer === undefined
@@ -35,7 +37,7 @@ export const makeAdvance = (sender: Pick<Sender, "send">, prefix: string): Store
     read: ({ record: text }, now): ReturnType<Store["advance"]> => {
       if (text === "") return Effect.succeed({ now, record: undefined, isOffered: false })
       const record = decode()(text)
-      if (Result.isSuccess(record)) {
+      if (Result.isSuccess(record) && isDate(record.success.tick) && isDate(record.success.next)) {
         return Effect.succeed({ now, record: record.success, isOffered: text === input.offer })
       }
       const cause = stacklessError(`the key ${JSON.stringify(name)} is not the record of a cron job. Delete it`)

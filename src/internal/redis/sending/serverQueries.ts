@@ -4,7 +4,7 @@ import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import { BackendError } from "../../../DlockError.js"
 import * as Key from "../../port/key.js"
-import type { Stores } from "../../port/stores.js"
+import type { Page, Stores } from "../../port/stores.js"
 import { lazy } from "../../util/values.js"
 import type { Carrier } from "../connection/call.js"
 import { sendPlain } from "../connection/call.js"
@@ -51,7 +51,13 @@ const decodeScanned = lazy(() => Schema.decodeUnknownResult(Schema.Tuple([Schema
 /** Names the Redis key that exists for as long as a lock is held. A lock of version 1 calls it `state`. */
 const mainParts: ReadonlySet<string> = new Set(["fence", "state"])
 
-/** Scans for locks and flights. `clientOfServer` selects the server if the link leads to several. */
+const namesIn = (prefix: string, redisKey: string): Page["names"] => {
+  const name = Key.parseRedisKey(prefix, redisKey)
+  if (name?.kind === "lock" && name.part === "cron") return [{ kind: "cron", key: name.key }]
+  return name !== undefined && mainParts.has(name.part) ? [name] : []
+}
+
+/** Scans for locks, flights and cron jobs. `clientOfServer` selects the server if the link leads to several. */
 export const names =
   (link: Carrier, prefix: string, probeKey: () => string, clientOfServer?: () => Client | undefined): Stores["names"] =>
   (from) =>
@@ -69,7 +75,7 @@ export const names =
         const [cursor, keys] = scanned.success
         return Effect.succeed({
           next: cursor === "0" ? undefined : cursor,
-          names: keys.flatMap((key) => Key.parseRedisKey(prefix, key) ?? []).filter(({ part }) => mainParts.has(part))
+          names: keys.flatMap((key) => namesIn(prefix, key))
         })
       }
     })

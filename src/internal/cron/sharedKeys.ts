@@ -1,0 +1,46 @@
+/** Warns of two jobs with one key in a layer. They share a record, so either can run in place of the other. */
+import * as Effect from "effect/Effect"
+import type * as Scope from "effect/Scope"
+import { logWarning, quoted } from "../diagnostics/log.js"
+import { cronSwapMillis } from "../engine/limits.js"
+import { makeFork } from "../runtime/fibers.js"
+
+interface Sharers {
+  /** The oldest first. */
+  readonly jobs: Set<symbol>
+  hasWarned: boolean
+}
+
+export class SharedKeys {
+  private readonly byKey = new Map<string, Sharers>()
+
+  /** Counts a job until the scope closes. */
+  add(key: string): Effect.Effect<void, never, Scope.Scope> {
+    const { byKey } = this
+    return Effect.uninterruptible(Effect.gen(function*() {
+      const [job, sharers] = [Symbol(), byKey.get(key) ?? { jobs: new Set<symbol>(), hasWarned: false }]
+      byKey.set(key, sharers)
+      if (sharers.jobs.add(job).size > 1) {
+        const fork = yield* makeFork
+        fork(Effect.delay(warnUnlessOldest(key, sharers, job), cronSwapMillis))
+      }
+      yield* Effect.addFinalizer(() =>
+        Effect.sync(() => {
+          sharers.jobs.delete(job)
+          if (sharers.jobs.size === 0) byKey.delete(key)
+        })
+      )
+    }))
+  }
+}
+
+const warnUnlessOldest = (key: string, sharers: Sharers, job: symbol): Effect.Effect<void> =>
+  Effect.suspend(() => {
+    const [oldest] = sharers.jobs
+    if (oldest === job || sharers.hasWarned) return Effect.void
+    sharers.hasWarned = true
+    return logWarning(
+      `Two cron jobs have the key ${quoted([key])}, so either can run in place of the other. If they do different ` +
+        "work, give each its own key. To replace a job, stop the old one"
+    )
+  })

@@ -1,0 +1,120 @@
+/** The queue that spreads jobs over turns of the event loop, and what happens to a job that waits in it. */
+import * as Edition from "#edition"
+import { assert, describe, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import { setImmediate } from "node:timers/promises"
+import { makeAdmit } from "../../src/internal/cron/admission.js"
+import { admitAfter } from "../support/admitAfter.js"
+import type { Fleet } from "./fleet.js"
+import { storeError, test } from "./fleet.js"
+
+describe("R73: the queue", () => {
+  it.for([[0, [16, 16, 8]], [5, [10, 10, 10, 10]], [50, Array<number>(40).fill(1)]] as const)(
+    "It admits 40 jobs of %i ms in order, and a limited number in each turn",
+    async ([millis, expected]) => {
+      let now = 0
+      const [admit, order, turns] = [makeAdmit(() => now), Array<number>(), Array<number>()]
+      const all = Array.from({ length: 40 }, (_, i) => i)
+      for (const i of all) void Effect.runPromise(admit()).then(() => (now += millis, order.push(i)))
+      for (let seen = 0; seen < 40; seen = order.length) {
+        // What else the process does between two turns must not use up their time.
+        now += 1_000
+        await setImmediate()
+        turns.push(order.length - seen)
+      }
+      assert.deepStrictEqual([order, turns], [all, [...expected]])
+    }
+  )
+
+  it("A job that is interrupted or told to stop leaves it, and uses up no place", async () => {
+    const [admit, stop] = [makeAdmit(() => 0), new AbortController()]
+    const interrupted = Array.from({ length: 100 }, () => Effect.runFork(admit()))
+    const stopped = Effect.runPromise(admit(stop.signal))
+    const others = Array.from({ length: 16 }, () => Effect.runFork(admit()))
+    interrupted.forEach(Edition.interrupt)
+    stop.abort()
+    await Promise.all([stopped, Effect.runPromise(admit(stop.signal))])
+    assert.isFalse(others.some(Edition.hasEnded))
+    await setImmediate()
+    assert.isTrue(others.every(Edition.hasEnded))
+  })
+})
+
+/** With this `maxDelay`, the start is stored at second 60, and the job waits until second 70. */
+const slow = { admit: admitAfter(() => 10_000), maxDelay: 59_000 }
+
+describe("R73: a job that waits for admission", () => {
+  test("`maxRun` begins after the wait, and `maxDelay` is not checked again", ({ at, host, starts, state }) =>
+    Effect.gen(function*() {
+      yield* Effect.all([host({ ...slow, maxDelay: 1_000, maxRun: 5_000, work: Effect.sleep(4_000) }), at(69)])
+      assert.deepStrictEqual([starts, yield* state], [[], "Running"])
+      yield* at(75)
+      assert.deepStrictEqual([starts, yield* state], [["60/1"], "Succeeded"])
+    }))
+
+  test("With a `maxDelay` of a minute it also waits when it wakes up, but not for its first read", (fleet) =>
+    Effect.gen(function*() {
+      const { link } = yield* Effect.tap(fleet.host({ ...slow, maxDelay: 60_000, isCut: true }), () => fleet.at(1))
+      link.isCut = false
+      for (const [second, state] of [[2, "New"], [69, "New"], [71, "Running"], [81, "Succeeded"]] as const) {
+        assert.strictEqual(yield* Effect.andThen(fleet.at(second), fleet.state), state)
+      }
+    }))
+
+  test("A release on request ends its tick without waiting", ({ at, host, key, operator, starts, state }) =>
+    Effect.gen(function*() {
+      yield* Effect.all([host(slow), at(61), operator.askRelease(key), at(62)])
+      assert.strictEqual(yield* state, "Cancelled")
+      yield* at(90)
+      assert.isEmpty(starts)
+    }))
+})
+
+describe("R72: a tick whose job was never called", () => {
+  const stopWhileWaiting = ({ at, host }: Fleet, second: number, recover = false) =>
+    Effect.gen(function*() {
+      const { shutDown } = yield* host({ ...slow, recover })
+      yield* at(second)
+      yield* Fiber.join(yield* shutDown)
+    })
+
+  test("It stays due through shutdowns, and its job sees a first attempt", (fleet) =>
+    Effect.gen(function*() {
+      yield* Effect.all([stopWhileWaiting(fleet, 61), stopWhileWaiting(fleet, 62)])
+      assert.include(yield* fleet.record, { state: "Stopped", attempt: 2, fence: 0 })
+      yield* Effect.all([fleet.host(), fleet.at(90)])
+      assert.deepStrictEqual([fleet.starts, yield* fleet.state, fleet.lines()], [["60/1"], "Succeeded", []])
+    }))
+
+  test("It stays due after the loss of its lock", ({ at, host, lines, loseLock, starts }) =>
+    Effect.gen(function*() {
+      yield* Effect.all([host(slow), at(61), loseLock, at(90)])
+      assert.deepStrictEqual([starts, lines()], [["60/1"], []])
+    }))
+
+  test("It is missed after `maxDelay`", (fleet) =>
+    Effect.gen(function*() {
+      yield* Effect.all([stopWhileWaiting(fleet, 65), fleet.host({ maxDelay: 1_000 }), fleet.at(90)])
+      assert.deepStrictEqual([fleet.starts, fleet.lines()], [[], [
+        "missed a tick by more than `maxDelay`: tick 00:01:00"
+      ]])
+    }))
+
+  test("An unconfirmed start is not marked, because it may be that of another process", (fleet) =>
+    Effect.gen(function*() {
+      const { shutDown } = yield* fleet.host({
+        onAdvance: (send, offer) => offer?.state === "Running" ? Effect.andThen(send, storeError()) : send
+      })
+      yield* Effect.all([fleet.at(61), shutDown, fleet.at(63)])
+      assert.deepStrictEqual([fleet.starts, yield* fleet.state], [[], "Running"])
+    }))
+
+  test("A repeat is not marked, so a deploy that turns `recover` off does not call the job again", (fleet) =>
+    Effect.gen(function*() {
+      const { shutDown } = yield* fleet.host({ recover: true, work: Effect.never })
+      yield* Effect.all([fleet.at(61), shutDown, stopWhileWaiting(fleet, 63, true), fleet.host(), fleet.at(90)])
+      assert.deepStrictEqual(fleet.starts, ["60/1"])
+      assert.include(yield* fleet.record, { state: "Unfinished", attempt: 2 })
+    }))
+})
