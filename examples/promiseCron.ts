@@ -4,9 +4,14 @@ import { setTimeout } from "node:timers/promises"
 const { REDIS_URL = "redis://localhost:6379", SCHEDULE = "0 3 * * *" } = process.env
 const locks = DlockPromise.make({ url: REDIS_URL })
 
-locks.cron("report", SCHEDULE, async ({ attempt, scheduledAt, signal }) => {
+const job = locks.cron("report", SCHEDULE, async ({ attempt, scheduledAt, signal }) => {
   console.log(`report for ${scheduledAt.toISOString()}, attempt ${attempt}`)
   await setTimeout(60_000, undefined, { signal }) // stands for your work, and throws if the signal is aborted
 }, { maxRun: "30 minutes", recover: true })
 
-process.once("SIGTERM", () => void locks.close())
+// Use `on` rather than `once`, because npm and `timeout` can repeat a signal.
+const stopping = new Promise((resolve) => process.on("SIGINT", resolve).on("SIGTERM", resolve))
+void stopping.then(async () => {
+  await job.stop() // first, before your server and your database close
+  await locks.close()
+})

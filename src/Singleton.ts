@@ -169,7 +169,7 @@ export const layer = <A, E, R>(
  * @category Models
  */
 export interface CronContext {
-  /** The tick that this run is for. A run can start up to `maxDelay` later. */
+  /** The tick that this run is for. The run itself can start later. */
   readonly scheduledAt: Date
   /** 1 for the first run of a tick. Only `recover` causes further attempts. */
   readonly attempt: number
@@ -187,7 +187,8 @@ export interface CronOptions extends Pick<Lock.Options, "ttl" | "lockDelay" | "m
   /** The time zone of the expression, such as `"Europe/Berlin"`. Defaults to UTC, whatever zone the host has. */
   readonly timeZone?: string | undefined
   /**
-   * How long after its tick a run or a repeat may still start. Defaults to 1 hour, and must be from 1 second to 365 days.
+   * How long after its tick Redis may still record the start or restart of a run. Defaults to 1 hour, and must be from 1
+   * second to 365 days. If many jobs share a tick, the call of the job can come later.
    */
   readonly maxDelay?: Edition.DurationInput | undefined
   /**
@@ -217,7 +218,7 @@ export interface CronOptions extends Pick<Lock.Options, "ttl" | "lockDelay" | "m
  * succeeds all the same counts as done.
  *
  * **Gotchas**: a tick can run twice, and a job that ignores its interruption can overlap the next run.
- * [The guide](../docs/guide.md#a-cron-job) lists the limits.
+ * [Cron jobs](../docs/cron.md) has the syntax and the limits.
  *
  * @example
  * ```ts

@@ -1,12 +1,14 @@
 /**
  * Every example in a document runs, as a module of its own. The effects that it exports run on Redis, and its `DlockLive`
- * is built. Examples that are files of `examples` have tests of their own.
+ * is built. One that keeps running exports its `fiber` or a `shutDown`. Examples that are files of `examples` have tests of their own.
  */
 import { assert, it } from "@effect/vitest"
 import { Dlock } from "effect-dlock"
 import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
 import * as fs from "node:fs"
+import { setTimeout } from "node:timers/promises"
 import { afterAll, beforeAll, vi } from "vitest"
 import { redisUrl } from "../support/needs.js"
 
@@ -18,7 +20,9 @@ const folder = new URL(`test/recipes/.blocks-${process.pid}/`, root)
 /** Matches code that needs a sentinel, a quorum or Effect's own service. Such a layer is created but not built. */
 const needsMore = /(sentinel|redis)-\d|effect\/persistence\/Redis/
 
-/** The pages. */
+/** How long an example runs if it never ends by itself. */
+const runMillis = 300
+
 const pages = ["README.md", ...fs.readdirSync(new URL("docs", root)).map((file) => `docs/${file}`)].filter((file) =>
   file.endsWith(".md")
 )
@@ -54,6 +58,13 @@ for (const page of pages) {
         if (name === "DlockLive" && !needsMore.test(code)) {
           // SAFETY: its name marks it as a layer of the service, and the examples provide all its dependencies.
           await Effect.runPromise(Effect.scoped(Layer.build(value as Layer.Layer<unknown, unknown>)))
+        } else if (Fiber.isFiber(value)) {
+          const ended = Effect.runPromise(Fiber.await(value))
+          assert.strictEqual(await Promise.race([ended, setTimeout(runMillis, "running")]), "running")
+          await Effect.runPromise(Fiber.interrupt(value))
+        } else if (name === "shutDown" && typeof value === "function") {
+          await setTimeout(runMillis)
+          await value()
         } else if (Effect.isEffect(value)) {
           // SAFETY: the compiler has checked in test/docs.test.ts that nothing else is needed.
           const program = value as Effect.Effect<unknown, unknown, Dlock.Dlock>

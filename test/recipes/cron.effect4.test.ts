@@ -1,13 +1,19 @@
-/** The cron jobs of the guide and of docs/promises.md do what those pages say. test/cron has the rules in detail. */
+/** The cron jobs of docs/cron.md do what that page says. test/cron has the rules in detail. */
 import * as TestEdition from "#test-edition"
 import { assert, describe, it } from "@effect/vitest"
 import { Clock, Duration, Effect, Fiber, Layer } from "effect"
 import { Dlock, Singleton } from "effect-dlock"
 import { TestClock } from "effect/testing"
+import express from "express"
+import { once } from "node:events"
+import type { AddressInfo } from "node:net"
 import { layerReport } from "../../examples/cron.js"
+import { shutDownExpress } from "../../examples/cronShutdown.js"
 import { dueTick } from "../support/dueTick.js"
-import { redis, until } from "../support/faults.js"
+import { proxyTo, redis, until } from "../support/faults.js"
+import { startRedis } from "../support/redisServer.js"
 import { spawnWorker } from "../support/workers.js"
+import { startCronHost } from "./cronHost.js"
 
 describe("with Effect", () => {
   interface Hosts {
@@ -39,7 +45,9 @@ describe("with Effect", () => {
       yield* Effect.replicateEffect(start(Dlock.withLock(Effect.void, "table", { wait: 0 })), 3)
       yield* TestClock.adjust("27 hours")
       assert.deepStrictEqual(files, [first, second])
-      assert.deepStrictEqual(lines.map((line) => /failed: "report".*LockAcquisitionError/s.test(line)), [true, true])
+      const [warning, ...rest] = lines
+      assert.include(warning, "Two cron jobs", "these hosts share one layer")
+      assert.deepStrictEqual(rest.map((line) => /failed: "report".*LockAcquisitionError/s.test(line)), [true, true])
     }))
 
   for (const [minutes, expected] of [[59, [first]], [61, []]] as const) {
@@ -79,6 +87,15 @@ describe("with Effect", () => {
       assert.deepStrictEqual([lines, runs], [[], 3])
     }))
 
+  test("A database whose layer is provided to the job closes after the job has stopped", () =>
+    Effect.gen(function*() {
+      const events: Array<string> = []
+      const database = Layer.effectDiscard(Effect.addFinalizer(() => Effect.sync(() => events.push("closed"))))
+      const report = layerReport(() => Effect.ensuring(Effect.never, Effect.sync(() => events.push("stopped"))))
+      yield* Effect.provide(TestClock.adjust("121 minutes"), Layer.provide(report, database))
+      assert.deepStrictEqual(events, ["stopped", "closed"])
+    }))
+
   test("A monthly job runs on a clock that has no timer for a month, like that of Effect 3", () =>
     Effect.gen(function*() {
       const clock = yield* Effect.clockWith(Effect.succeed)
@@ -107,6 +124,22 @@ describe("with promises, in processes", () => {
       assert.deepStrictEqual(yield* Effect.promise(() => kill("SIGTERM")), { code: 0, signal: null })
     }))
 
+  for (const signal of ["SIGINT", "SIGTERM"] as const) {
+    it.live(`It finishes its shutdown although ${signal} comes twice`, () =>
+      Effect.gen(function*() {
+        const server = yield* redis
+        const proxy = yield* proxyTo(server)
+        const { kill, output } = yield* start({ REDIS_URL: proxy.url, SCHEDULE: yield* dueTick(server, "report") })
+        yield* until(output, (text) => text.includes("attempt 1"))
+        proxy.stall()
+        void kill(signal)
+        yield* until(output, (text) => text.includes("because it is shutting down"))
+        const exited = kill(signal)
+        proxy.heal({ deliver: true })
+        assert.deepStrictEqual(yield* Effect.promise(() => exited), { code: 0, signal: null })
+      }))
+  }
+
   it.live("G103: The next replica repeats a run after a shutdown, and after a crash", () =>
     Effect.gen(function*() {
       const server = yield* redis
@@ -120,4 +153,20 @@ describe("with promises, in processes", () => {
         else yield* Effect.provide(Dlock.forceRelease("report"), Dlock.layerRedis({ url: server.url }))
       }
     }))
+})
+
+it("While Express drains, its cron job has already moved to the next process", async ({ onTestFinished }) => {
+  const redisServer = await startRedis()
+  onTestFinished(() => redisServer.stop())
+  const { attemptOfSuccessor, database, jobs, locks } = await startCronHost(redisServer)
+  let closed: Promise<void> | undefined
+  const server = express().get("/", async (_, response) => {
+    closed = shutDownExpress(jobs, server, locks, database)
+    const attempt = await attemptOfSuccessor()
+    response.set("connection", "close").json(await locks.withLock("request", () => attempt))
+  }).listen(0, "127.0.0.1")
+  await once(server, "listening")
+  const response = await fetch(`http://127.0.0.1:${(server.address() as AddressInfo).port}`)
+  assert.strictEqual(await response.json(), 2)
+  await closed
 })

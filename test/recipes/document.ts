@@ -22,7 +22,7 @@ const codeOf = (example: string): string =>
 
 const show = (example: string): string => `[${example}](../${example})\n\n\`\`\`ts\n${codeOf(example)}\`\`\``
 
-export const documents = ["effect", "guide", "migrating", "promises", "recipes"].map((page) =>
+export const documents = ["cron", "effect", "guide", "migrating", "promises", "recipes"].map((page) =>
   generated(`docs/${page}.md`, show)
 )
 
