@@ -27,6 +27,16 @@ describe("R73: the queue", () => {
     }
   )
 
+  it("Jobs whose start is stored go first, but each turn also admits one that wakes up", async () => {
+    const admit = makeAdmit(() => 0)
+    const waking = Array.from({ length: 40 }, () => Effect.runFork(admit()))
+    const started = Array.from({ length: 20 }, () => Effect.runFork(admit(new AbortController().signal)))
+    for (const expected of [[1, 15], [12, 20], [28, 20]]) {
+      await setImmediate()
+      assert.deepStrictEqual([waking, started].map((fibers) => fibers.filter(Edition.hasEnded).length), expected)
+    }
+  })
+
   it("A job that is interrupted or told to stop leaves it, and uses up no place", async () => {
     const [admit, stop] = [makeAdmit(() => 0), new AbortController()]
     const interrupted = Array.from({ length: 100 }, () => Effect.runFork(admit()))

@@ -13,7 +13,7 @@ export const startCronHost = async (server: RedisServer) => {
   const key = randomUUID()
   const expression = await Effect.runPromise(dueTick(server, key))
   const lines: Array<string> = []
-  const log = (line: string) => void (line.startsWith("A cron job") && lines.push(line))
+  const log = (line: string) => void (line.includes("A cron job") && lines.push(line))
   const open = () => {
     const locks = DlockPromise.make({ url: server.url, logger: { info: log, warn: log, error: log } })
     onTestFinished(() => locks.close())

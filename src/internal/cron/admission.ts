@@ -7,8 +7,8 @@ import { detached } from "../runtime/background.js"
 import { afterTurn } from "../runtime/eventLoop.js"
 
 /**
- * Waits until a job may go on, or the signal is aborted. There is nothing to give back, so a slow job or server keeps
- * nobody waiting.
+ * Waits until a job may go on. There is nothing to give back, so a slow job or server keeps nobody waiting. A job whose
+ * start is stored passes the signal of its attempt, which also ends the wait.
  */
 export type Admit = (signal?: AbortSignal) => Effect.Effect<void>
 
@@ -16,13 +16,21 @@ export type Admit = (signal?: AbortSignal) => Effect.Effect<void>
 export const admitImmediately: Admit = () => Effect.void
 
 export const makeAdmit = (now: () => number): Admit => {
-  const queue = new Set<() => void>()
+  const [started, waking] = [new Set<() => void>(), new Set<() => void>()]
   let isScheduled = false
 
+  /** Stored starts go first, because a crash would cost their ticks. One other job leads, so that none starves. */
+  function* inOrder(): Generator<() => void, undefined> {
+    const [oldest] = waking
+    if (oldest !== undefined) yield oldest
+    yield* started
+    yield* waking
+  }
+
   const scheduleTurn = (): void => {
-    isScheduled = queue.size > 0
+    isScheduled = started.size + waking.size > 0
     if (!isScheduled) return
-    const waiters = queue.values()
+    const waiters = inOrder()
     let endsAt: number | undefined
     const admitNext = () => {
       endsAt ??= now() + cronTurnMillis
@@ -35,6 +43,7 @@ export const makeAdmit = (now: () => number): Admit => {
 
   return (signal) =>
     Edition.callback((resume) => {
+      const queue = signal === undefined ? waking : started
       const leave = () => {
         queue.delete(proceed)
         signal?.removeEventListener("abort", proceed)

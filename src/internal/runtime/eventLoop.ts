@@ -12,5 +12,8 @@ export const hasFakeTimers = (): boolean => isFake(setTimeout)
 
 export const inMicrotask: Defer = isFake(queueMicrotask) ? (run) => void Promise.resolve().then(run) : queueMicrotask
 
+/** The fakes of `node:test` have no mark, but are bound methods. Mistaking a real one for them only costs a promise. */
+const mayBeFake = (defer: Defer): boolean => isFake(defer) || defer.name.startsWith("bound ")
+
 /** Fake timers also replace the `setImmediate` of `node:timers`, but leave its `scheduler` alone. */
-export const afterTurn: Defer = isFake(setImmediate) ? (run) => void scheduler.yield().then(run) : setImmediate
+export const afterTurn: Defer = mayBeFake(setImmediate) ? (run) => void scheduler.yield().then(run) : setImmediate
