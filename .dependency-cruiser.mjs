@@ -1,4 +1,4 @@
-// Which module may import which. `npm run lint:imports` checks it, and docs/architecture.md explains the layers.
+// Which module may import which. `npm run lint:imports` checks it, and docs/internals/architecture.md explains the layers.
 
 /** From the lowest layer to the highest. The members of one layer, such as the stores, do not import each other. */
 const layers = [

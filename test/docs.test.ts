@@ -163,10 +163,10 @@ const missingPlaces = (file: string, text: string): ReadonlyArray<string> =>
 
 // ------------------------------------------------------------------------------------------------------------ rules
 
-/** The rules of the protocol. `page` and `link` are relative to `docs`. */
+/** The rules of the protocol. `page` and `link` are relative to `docs/internals`. */
 const definedRules = Object.entries(documents).flatMap(([file, text]) =>
   [...text.matchAll(/^#+ ((R\d+) .+)$/gm)].map(([, heading = "", rule = ""]) => {
-    const page = path.posix.relative("docs", file)
+    const page = path.posix.relative("docs/internals", file)
     return { rule, page, link: `${page}#${slug(heading)}` }
   })
 )
@@ -242,7 +242,7 @@ describe("the rules of the protocol", () => {
   })
 
   it("The index lists every rule under its page, and links to its heading", () => {
-    assert.sameDeepMembers(indexedRules(documents["docs/protocol.md"] ?? ""), definedRules)
+    assert.sameDeepMembers(indexedRules(documents["docs/internals/protocol.md"] ?? ""), definedRules)
   })
 
   it("Every rule that the sources or the documents cite exists", () => {

@@ -27,7 +27,7 @@ const documentPage = (file, title) => {
 const manual = () => {
   const contents = read("README.md").split("## Documentation")[1]
   const titles = new Map()
-  for (const [, title, file] of contents.matchAll(/\[([^\]]+)\]\((docs\/[\w-]+\.md|[A-Z]+\.md)\)/g)) {
+  for (const [, title, file] of contents.matchAll(/\[([^\]]+)\]\((docs\/[\w/-]+\.md|[A-Z]+\.md)\)/g)) {
     if (!titles.has(file)) titles.set(file, title.charAt(0).toUpperCase() + title.slice(1))
   }
   return [...new Set([...titles.keys(), ...documentsIn("docs")])].map((file) => documentPage(file, titles.get(file)))

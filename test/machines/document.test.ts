@@ -1,7 +1,7 @@
 import { assert, it } from "@effect/vitest"
 import { read } from "./document.js"
 
-it("docs/protocol/process.md and its pictures show what the machines do; if not, npm run generate writes it", () => {
+it("docs/internals/protocol/process.md and its pictures show what the machines do; if not, npm run generate writes it", () => {
   const files = read()
   for (const { present, right } of files) assert.strictEqual(present, right)
   const [document, leaseMachine] = files.map(({ right }) => right)

@@ -1,4 +1,4 @@
-/** Writes what both machines do into docs/protocol/process.md and its pictures. Part of `npm run generate`. */
+/** Writes what both machines do into docs/internals/protocol/process.md and its pictures. Part of `npm run generate`. */
 import * as fs from "node:fs"
 import { fileURLToPath } from "node:url"
 import { generated } from "../support/generated.js"
@@ -24,7 +24,7 @@ const flights = () =>
 export const read = () => {
   const [ofLeases, ofFlights] = [leases(), flights()]
   const document = generated(
-    "docs/protocol/process.md",
+    "docs/internals/protocol/process.md",
     (name) => name === "leases" ? table(Leases.states, ofLeases) : table(Flights.states, ofFlights)
   )
   const picture = (name: string, right: string) => {

@@ -1,5 +1,5 @@
 /**
- * Random walks through a pure machine, and the table of what was seen on them. docs/protocol/process.md shows that
+ * Random walks through a pure machine, and the table of what was seen on them. docs/internals/protocol/process.md shows that
  * table, so it says what the code does. `npm run generate` writes it anew.
  */
 import * as FastCheck from "fast-check"

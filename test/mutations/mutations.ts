@@ -4,7 +4,7 @@
  */
 export interface Mutation {
   readonly name: string
-  /** The rule of docs/protocol.md that it breaks, or a word for what it is about. `--only` finds it by this. */
+  /** The rule of docs/internals/protocol.md that it breaks, or a word for what it is about. `--only` finds it by this. */
   readonly rule: string
   /** From the root of the project. */
   readonly file: string

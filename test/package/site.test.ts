@@ -155,12 +155,12 @@ describe("the site", () => {
     await page.close()
   })
 
-  it("The site shows every picture, and has each page of docs/protocol under Protocol", () => {
+  it("The site shows every picture, and has each page of docs/internals/protocol under Protocol", () => {
     const { html, markdown } = wholeManual()
     assert.lengthOf(html.match(/<img /g)!, markdown.match(/!\[/g)!.length)
     assert.lengthOf(
       htmlFiles().filter((file) => /^documents.Protocol\./.test(file)),
-      manual.filter((file) => file.startsWith("protocol")).length
+      manual.filter((file) => file.startsWith("internals/protocol")).length
     )
   })
 

@@ -11,6 +11,7 @@ import * as fs from "node:fs"
 import { setTimeout } from "node:timers/promises"
 import { afterAll, beforeAll, vi } from "vitest"
 import { redisUrl } from "../support/needs.js"
+import { pages } from "./document.js"
 
 const root = new URL("../../", import.meta.url)
 
@@ -22,10 +23,6 @@ const needsMore = /(sentinel|redis)-\d|effect\/persistence\/Redis/
 
 /** How long an example runs if it never ends by itself. */
 const runMillis = 300
-
-const pages = ["README.md", ...fs.readdirSync(new URL("docs", root)).map((file) => `docs/${file}`)].filter((file) =>
-  file.endsWith(".md")
-)
 
 const blocksOf = (page: string) => {
   const text = fs.readFileSync(new URL(page, root), "utf8").replaceAll(
@@ -51,7 +48,7 @@ afterAll(() => fs.rmSync(folder, { recursive: true }))
 for (const page of pages) {
   for (const [i, { code, place }] of blocksOf(page).entries()) {
     it(place, async () => {
-      const file = new URL(`${page.replace("/", "-")}-${i}.ts`, folder)
+      const file = new URL(`${page.replaceAll("/", "-")}-${i}.ts`, folder)
       fs.writeFileSync(file, code)
       const module: Record<string, unknown> = await import(file.pathname)
       for (const [name, value] of Object.entries(module)) {

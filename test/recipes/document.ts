@@ -22,9 +22,13 @@ const codeOf = (example: string): string =>
 
 const show = (example: string): string => `[${example}](../${example})\n\n\`\`\`ts\n${codeOf(example)}\`\`\``
 
-export const documents = ["cron", "effect", "guide", "migrating", "promises", "recipes"].map((page) =>
-  generated(`docs/${page}.md`, show)
-)
+export const pages = [
+  "README.md",
+  ...fs.readdirSync(new URL("docs", root), { recursive: true, encoding: "utf8" })
+    .filter((file) => file.endsWith(".md")).map((file) => `docs/${file}`)
+]
+
+export const documents = pages.filter((page) => /^docs\/[^/]+$/.test(page)).map((page) => generated(page, show))
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
   for (const { file, read } of documents) fs.writeFileSync(file, read().right)

@@ -534,7 +534,7 @@ export class Judge {
     }
   }
 
-  /** One key of a lock or flight is about to be evicted. The other keys still count: docs/claims.md, G74. */
+  /** One key of a lock or flight is about to be evicted. The other keys still count: docs/internals/claims.md, G74. */
   onEvicted({ key, kind, part }: RedisKey): void {
     if (kind === "flight") return this.world.flights.onEvicted(key, part)
     const name = nameOf({ kind, key })
@@ -627,7 +627,7 @@ export class Judge {
     watched.arrivals = watched.arrivals.filter((one) => lock.waiters.has(one.token))
   }
 
-  /** The server has lost the last fence, and its clock is behind that fence: docs/claims.md, "Clocks". */
+  /** The server has lost the last fence, and its clock is behind that fence: docs/internals/claims.md, "Clocks". */
   private startAnew(name: string, watched: Watched): void {
     this.world.count("fences that began anew")
     this.excuse(name, watched.fences.keys())

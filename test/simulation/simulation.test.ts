@@ -1,4 +1,4 @@
-/** `npm run simulate` runs more seeds. docs/testing.md explains how to read a trace. */
+/** `npm run simulate` runs more seeds. docs/internals/testing.md explains how to read a trace. */
 import { assert, describe, it } from "@effect/vitest"
 import { setImmediate } from "node:timers/promises"
 import { releases } from "../released/releases.js"
