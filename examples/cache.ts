@@ -17,8 +17,9 @@ export const product = (sku: string) =>
       keep: "1 minute", // fresh for a minute
       stale: "1 hour", // then still served, while one process refreshes it
       linger: "10 seconds", // a slow load fills the cache even if its callers have timed out
-      maxRun: "10 seconds", // a load that hangs is given up, so that the next call can try again
-      onBackendError: "run" // while Redis is down, each process loads for itself (needs a short `commandTimeout`)
+      maxRun: "10 seconds", // a load that hangs is cancelled, so that the next call can try again
+      // While Redis is down, each process loads for itself. Give the layer a `commandTimeout` such as "500 millis".
+      onBackendError: "run"
     }),
     Effect.timeout("2 seconds")
   )

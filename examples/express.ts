@@ -54,5 +54,5 @@ const server = app.listen(process.env["PORT"] ?? 3000)
 
 // PM2 sends SIGINT. Use `on` rather than `once`, because npm and `timeout` can repeat a signal.
 const stopping = new Promise((resolve) => process.on("SIGINT", resolve).on("SIGTERM", resolve))
-// The requests in flight still need `locks`, so it is closed after them. Then the process exits by itself.
+// The requests in flight still need `locks`, so it is closed after them. Then the process exits.
 void stopping.then(() => server.close(() => locks.close()))

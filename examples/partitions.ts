@@ -30,7 +30,10 @@ export const spread = <E, R>(
     yield* keepRunning(members.withPermits(1)(({ fencingToken }) => participate(fencingToken)))
   })
 
-/** Keeps the spans and log lines of endless work out of the span of its lock, which never ends either. */
+/**
+ * Keeps the spans and log lines of work that never ends out of its lock's span, which is never exported. On Effect 3
+ * and 4.1, a log line directly in this span has the trace id `noop`.
+ */
 const endless = <A, E, R>(work: Effect.Effect<A, E, R>) =>
   Effect.withSpan(work, "endless", { root: true, annotations: Context.make(Tracer.DisablePropagation, true) })
 

@@ -10,8 +10,8 @@ export const cachedCatalog = (locks: DlockPromise.Instance, catalog: Catalog) =>
     locks.fanout(`product:${sku}`, ({ signal }) => catalog.load(sku, signal), {
       keep: "1 minute", // fresh for a minute
       stale: "1 hour", // then still served, while one process refreshes it
-      linger: "10 seconds", // a slow load fills the cache even if its callers have left
-      maxRun: "10 seconds", // a load that hangs is given up, so that the next call can try again
+      linger: "10 seconds", // a slow load fills the cache even if its callers have given up
+      maxRun: "10 seconds", // a load that hangs is cancelled, so that the next call can try again
       signal: AbortSignal.timeout(2_000) // this caller waits for at most 2 seconds
     }),
   setPrice: async (sku: string, price: number) => {

@@ -14,7 +14,7 @@ interface Consumer {
 /** Leaves the async context of the caller, whose span would otherwise be the parent of all the consumer's work. */
 const detached = AsyncLocalStorage.snapshot()
 
-/** Runs a consumer in one replica at a time. Await `stop()` before `locks.close()`. */
+/** Runs a consumer in one process at a time. Await `stop()` before `locks.close()`. */
 export const lead = (locks: DlockPromise.Instance, key: string, makeConsumer: () => Consumer, closeMillis = 30_000) => {
   const shutdown = new AbortController()
 

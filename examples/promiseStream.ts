@@ -8,7 +8,7 @@ export const streamWithPermit = async (
   response: ServerResponse,
   open: (signal: AbortSignal) => Promise<AsyncIterable<string | Uint8Array>>
 ) => {
-  if (response.destroyed) return // the client left during an earlier step of the handler
+  if (response.destroyed) return // the client disconnected during an earlier step of the handler
   const disconnected = new AbortController()
   response.on("close", () => disconnected.abort())
   try {
@@ -21,9 +21,9 @@ export const streamWithPermit = async (
       signal: disconnected.signal // a client that disconnects leaves the queue
     })
   } catch (error) {
-    if (response.destroyed && !response.errored) return // the client left
+    if (response.destroyed && !response.errored) return // the client disconnected
     console.error("The stream failed", error)
-    // It is too late for a status, so only a broken connection tells the client that its answer is incomplete.
+    // It is too late for a status, so only a broken connection tells the client that its response is incomplete.
     if (response.headersSent) return void response.destroy()
     const canRetry = error instanceof DlockPromise.LockAcquisitionError || error instanceof DlockPromise.BackendError
     for (const name of ["content-length", "content-encoding", "cache-control"]) response.removeHeader(name)

@@ -11,7 +11,7 @@ const updateTotal = (customer: string) =>
   locks.withLock(`customer:${customer}`, async (lock) => {
     const amounts = await redis.lrange(`orders:${customer}`, 0, -1)
     const total = amounts.reduce((sum, amount) => sum + Number(amount), 0)
-    // If this process froze after its read, and a later holder has written meanwhile, the old total is refused.
+    // If this process froze after its read, and a later holder has written meanwhile, the old total is rejected.
     await DlockPromise.fencedWrite(redis, lock, `total:${customer}`, "SET", total)
   }, { wait: "30 seconds" })
 

@@ -15,7 +15,7 @@ export const charge = (customer: string) =>
 /** Callers that arrive while a report is being generated share that report, across all processes. */
 export const report = slowly({ visits: 42 }).pipe(Dlock.fanout("report"))
 
-/** At most three calls to the API at once, in all processes together. */
+/** At most three concurrent calls to the API, in all processes together. */
 export const rate = Effect.flatMap(
   Dlock.semaphore("rates-api", { permits: 3, wait: "5 seconds" }),
   (api) => toTheEnd(api.withPermits(1)(slowly({ rate: 1.07 })))

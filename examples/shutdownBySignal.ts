@@ -4,13 +4,13 @@ import { Dlock } from "effect-dlock"
 const work = Effect.log("working").pipe(Effect.andThen(Effect.never))
 
 const program = work.pipe(
-  // Keeps the spans and log lines of endless work out of the span of its lock, which never ends either.
+  // Keeps the spans and log lines of work that never ends out of its lock's span, which is never exported.
   Effect.withSpan("endless", { root: true, annotations: Context.make(Tracer.DisablePropagation, true) }),
   Dlock.withLock("worker"),
   Effect.provide(Dlock.layerRedisConfig({ url: Config.Redacted("REDIS_URL") }))
 )
 
-// Without this, a signal ends the process at once, and the lock stays held until its ttl has passed.
+// Without this, a signal ends the process immediately, and the lock stays held until its ttl has passed.
 const stop = new AbortController()
 // PM2 sends SIGINT. Use `on` rather than `once`, because npm and `timeout` can repeat a signal.
 for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => stop.abort())

@@ -11,7 +11,7 @@ export const sharedAnswer = <R>(redis: Redis, id: string, generate: Stream.Strea
     const key = `preview:${id}`
     const answer = yield* Effect.forkScoped(Dlock.fanout(`answer:${id}`, publish(redis, key, generate), {
       keep: "10 minutes",
-      maxRun: "5 minutes" // an answer that hangs is given up, so that the next call can try again
+      maxRun: "5 minutes" // an answer that hangs is cancelled, so that the next call can try again
     }))
     return follow(redis, key).pipe(
       Stream.interruptWhen(Fiber.await(answer)),

@@ -15,7 +15,7 @@ export const balance = (id: string) => Dlock.fanout(`balance:${id}`, Effect.orDi
 const forgetBalance = (id: string) =>
   Dlock.forget(`balance:${id}`).pipe(
     Effect.retry({ times: 3, schedule: Schedule.exponential("200 millis") }),
-    // Failing here would make the client repeat a deposit that is already committed.
+    // Failing here would make the client retry a deposit that is already committed.
     Effect.catch((error) => Effect.logError("the cached balance may be outdated", error))
   )
 

@@ -4,7 +4,7 @@
  * Start with {@link Lock.withLock withLock} to run an effect under a lock, or with {@link Fanout.fanout fanout} to
  * share one run of a job. Provide {@link layerRedis} once, or {@link layerMemory} in tests.
  *
- * A lock is a lease. It is renewed while it is held, and ends by itself `ttl` after its holder died. If it ends early,
+ * A lock is a lease. It is renewed while it is held, and expires `ttl` after its holder died. If it ends early,
  * its holder is notified. Waiters queue in Redis in order of arrival, and a release grants the lock to the next one. A
  * lease cannot stop a paused process from writing late, so each lock also has a
  * {@link Lock.Lock.fencingToken fencing token}.
@@ -181,13 +181,13 @@ export interface Options {
   /** The defaults of `fanout` and {@link Fanout.push push}. */
   readonly fanout?: {
     /**
-     * How long an outcome stays available for callers that missed the message. Never less than `ttl` +
+     * How long a result stays available for callers that missed the message. Never less than `ttl` +
      * `commandTimeout`, which is also the default.
      */
     readonly retention?: Edition.DurationInput | undefined
     /**
-     * The size limit of an outcome in bytes of JSON. Larger ones fail with {@link FanoutError}. Keep it below the
-     * server's `proto-max-bulk-len`, because Redis closes a connection that sends more. Defaults to 1,048,576.
+     * The size limit of a result or error in bytes of JSON. Larger ones fail with {@link FanoutError}. Keep it below
+     * the server's `proto-max-bulk-len`, because Redis closes a connection that sends more. Defaults to 1,048,576.
      */
     readonly maxPayloadBytes?: number | undefined
   } | undefined
@@ -196,8 +196,8 @@ export interface Options {
 /**
  * The operations of this module as members of a service, which you get with {@link service}.
  *
- * Prefer the functions of the module, because their errors show the line of the call. Their types also check that an
- * outcome of {@link Fanout.fanout fanout} or {@link Fanout.push push} is JSON if it has no schema.
+ * Prefer the functions of the module, because their errors show the line of the call. Their types also check that the
+ * result or error of {@link Fanout.fanout fanout} or {@link Fanout.push push} is JSON if it has no schema.
  *
  * @since 4.0.0
  * @category Models
@@ -285,8 +285,8 @@ export interface Service {
   ) => Effect.Effect<A, E | LockAcquisitionError | BackendError | InvalidKeyError, R>
   // These two are methods, so that one that was written by hand for a `keep` without a function still fits.
   /**
-   * Shares one run of the job among all concurrent calls with this id, in all processes. Without `schema`, the outcome
-   * must be JSON, and errors arrive as plain objects. See {@link Fanout.fanout}.
+   * Shares one run of the job among all concurrent calls with this id, in all processes. Without `schema`, the result
+   * or error must be JSON, and errors arrive as plain objects. See {@link Fanout.fanout}.
    */
   fanout<A, E, R>(
     this: void,
@@ -309,7 +309,7 @@ export interface Service {
     Exclude<R, Scope.Scope> | Scope.Scope
   >
   /**
-   * Deletes the cached outcome of the id, for all processes. See {@link Fanout.forget}.
+   * Deletes the cached result of the id, for all processes. See {@link Fanout.forget}.
    *
    * It is optional for the same reason as {@link Service.tryLock}.
    */
@@ -324,7 +324,7 @@ export interface Service {
   /** Streams every lock that is held or waited for, and every running shared job. See {@link Operations.list}. */
   readonly list: (options?: ListOptions) => Stream.Stream<Inspection<Kind | "flight">, BackendError>
   /**
-   * Takes the key from its holders without waiting for them to stop, and returns their number. See
+   * Revokes the key from its holders without waiting for them to stop, and returns their number. See
    * {@link Operations.forceRelease}.
    */
   readonly forceRelease: (
@@ -494,7 +494,7 @@ export const layerRedisConfig = (
  * a `ttl`, and five the loss of two.
  *
  * List only primaries, no replicas, and pass the same list in every process. {@link Semaphore.semaphore semaphore} with
- * more than one permit is refused, because majorities cannot limit it. A server that has lost its data grants nothing
+ * more than one permit is rejected, because majorities cannot limit it. A server that has lost its data grants nothing
  * new for `graceAfterRestart`, which defaults to `ttl` plus `lockDelay`. The same delay applies the first time that a
  * server sees a `prefix`.
  *

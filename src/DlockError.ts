@@ -6,10 +6,10 @@
  * - {@link LockAcquisitionError}: another caller holds the lock. Retry later, but see its reasons.
  * - {@link MultiLockError}: at least one of several keys was unavailable, and none are held. Retry later.
  * - {@link LockLostError}: the lease ended before the work did. Stop, and write nothing more.
- * - {@link BackendError}: Redis is down, silent or refuses. Retry unless its reason is `Refused`. The library cleans up
- *   after the failed call.
+ * - {@link BackendError}: Redis is down, is unresponsive or rejects a command. Retry unless its reason is `Refused`.
+ *   The library cleans up after the failed call.
  * - {@link InvalidKeyError}: the key is invalid. Fix the call.
- * - {@link FanoutError}: the outcome of a job cannot be shared. Pass a schema, or shrink the outcome.
+ * - {@link FanoutError}: the result of a job cannot be shared. Pass a schema, or shrink the result.
  *
  * A printed error shows the line of the failed call, like a span, and no frames of this library. Reading the stack is
  * slow, so the library does it at most 1,000 times a second. Above that rate, some errors lack the line. As JSON, and
@@ -226,7 +226,7 @@ export class MultiLockError extends ordinary(
  * - `Released`: the holder itself released the lock.
  * - `NotHeld`: {@link Dlock.assertHeld} found no lock around the call.
  *
- * `keys` are all keys of the lease, even if only one of them was lost. `fencingToken` is that of the first.
+ * `keys` are all keys of the lease, even if only one of them was lost. `fencingToken` belongs to the first.
  *
  * @since 4.0.0
  * @category Errors
@@ -277,16 +277,16 @@ const lostBecause: Record<Exclude<LockLostError["reason"], "Released" | "NotHeld
 }
 
 /**
- * Redis was unreachable, did not answer in time, or refused.
+ * Redis was unreachable, did not respond in time, or rejected the command.
  *
  * - `reason`:
  *   - `Unreachable`: there is no connection, or the layer is closed.
- *   - `Timeout`: Redis did not answer within `commandTimeout`.
- *   - `RefusedForNow`: Redis answered with a temporary error. Retry with back-off. Redis is read-only (`READONLY`),
+ *   - `Timeout`: Redis did not respond within `commandTimeout`.
+ *   - `RefusedForNow`: Redis replied with a temporary error. Retry with back-off. Redis is read-only (`READONLY`),
  *     full (`OOM`), loading its data (`LOADING`) or busy with a slow script (`BUSY`). Or it lacks its primary
  *     (`MASTERDOWN`) or its replicas (`NOREPLICAS`), cannot save (`MISCONF`), and the like.
- *   - `Refused`: Redis answered with any other error: a missing permission (`NOPERM`), a password (`NOAUTH`,
- *     `WRONGPASS`), a key of another type (`WRONGTYPE`). A retry is refused too.
+ *   - `Refused`: Redis replied with any other error: a missing permission (`NOPERM`), a password (`NOAUTH`,
+ *     `WRONGPASS`), a key of another type (`WRONGTYPE`). A retry is rejected too.
  *   - `Unconfirmed`: too few replicas confirmed a grant or a renewal in time (`replicas` of {@link Dlock.Options}). A
  *     grant is released, and a held lock lasts until its last confirmed end. Retry with back-off, and check the
  *     replicas.
@@ -329,7 +329,10 @@ export class BackendError extends ordinary(
   }
 }
 
-/** As in `internal/diagnostics/foreignErrors.ts`, which this module does not load, because many programs load only errors. */
+/**
+ * As in `internal/diagnostics/foreignErrors.ts`, which this module does not load, because many programs load only
+ * errors.
+ */
 const messageOf = (cause: unknown): string => {
   if (cause instanceof Error) return cause.message
   try {
@@ -353,17 +356,17 @@ const backendAdvice: Record<BackendError["outcome"], string> = {
 }
 
 /**
- * The outcome of a job cannot be shared. All callers fail in the same way, in every process. The job itself may have
- * run to its end.
+ * The result or error of a job cannot be shared. All callers fail in the same way, in every process. The job itself may
+ * have run to its end.
  *
- * - `Encode`: JSON would change the outcome, at the path in the message, or `schema` rejects it. Fix the schema, or
+ * - `Encode`: JSON would change the value, at the path in the message, or `schema` rejects it. Fix the schema, or
  *   pass one.
- * - `Decode`: the `schema` of this process rejects the outcome. Check whether two versions of the program are running.
- * - `TooLarge`: the outcome is larger than `maxPayloadBytes`. Shrink it, or store it elsewhere and share its name.
+ * - `Decode`: the `schema` of this process rejects the value. Check whether two versions of the program are running.
+ * - `TooLarge`: the value is larger than `maxPayloadBytes`. Shrink it, or store it elsewhere and share its name.
  * - `Interrupted`: the job ran longer than `maxRun`, or interrupted itself.
  * - `Abandoned`: the first caller of {@link Dlock.push} closed its scope or died without `complete`. Or the call is
  *   inside the job that it would wait for, and only this call fails.
- * - `Refused`: Redis refused to store the outcome.
+ * - `Refused`: Redis did not accept the value.
  *
  * @since 4.0.0
  * @category Errors
@@ -409,7 +412,7 @@ const fanoutBecause: Record<FanoutError["reason"], string> = {
 /**
  * The key is invalid: it is not a string, is empty, exceeds 1024 bytes, or is not well-formed Unicode.
  *
- * Malformed strings are refused because Redis would store two different ones under one name.
+ * Malformed strings are rejected because Redis would store two different ones under one name.
  *
  * @since 4.0.0
  * @category Errors

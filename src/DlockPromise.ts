@@ -5,12 +5,13 @@
  * Start with {@link make}. It uses the same service as the rest of the library, so it shares its locks with Effect
  * programs, and its caller imports nothing from `effect`.
  *
- * - A lock is held until the promise of its job has settled.
+ * - A lock is held until the promise of its job has settled. So consume a lazy result, such as a response body or a
+ *   generator, inside the job.
  * - If the lock is lost, the job's `signal` is aborted, and the call rejects with `LockLostError` once the job has
  *   settled. A job that ignores the signal continues without the lock.
  * - An exception of the job reaches the caller unchanged.
  * - Locks are not re-entrant. If a job waits for a key that it already holds, that call rejects with
- *   `LockAcquisitionError`, reason `Reentrant`. A job can take further permits of a semaphore only if they are free.
+ *   `LockAcquisitionError`, reason `Reentrant`. A job can acquire further permits of a semaphore only if they are free.
  *
  * Durations are milliseconds, or strings such as `"5 seconds"`. An invalid argument rejects with a `TypeError`.
  *
@@ -85,9 +86,13 @@ export type Job<Context, A> = (context: Context) => A | PromiseLike<A>
  * @category Models
  */
 export interface LockContext {
-  /** Aborted when the lock is lost, with the `LockLostError` as its reason. Pass it to `fetch` and the like. */
+  /**
+   * Aborted when the lock is lost, with the `LockLostError` as its reason. Pass it to `fetch` and the like. Renewal and
+   * abort both need the event loop, so between steps without asynchronous I/O, await `setImmediate` from
+   * `node:timers/promises` before you check it.
+   */
   readonly signal: AbortSignal
-  /** Grows with every grant of the key, so that a resource can refuse the write of a former holder. */
+  /** Grows with every grant of the key, so that a resource can reject the write of a former holder. */
   readonly fencingToken: number
 }
 
@@ -119,7 +124,7 @@ export interface FanoutContext {
 }
 
 /**
- * The options of a call that takes a lock.
+ * The options of a call that acquires a lock.
  *
  * @since 4.2.0
  * @category Models
@@ -179,7 +184,7 @@ export interface FanoutOptions<A> extends Omit<Fanout.Options, "keep"> {
 export type Attempt<A> = { readonly acquired: true; readonly value: A } | { readonly acquired: false }
 
 /**
- * A distributed semaphore. The options of a call override those of the semaphore.
+ * A distributed semaphore. The options of a call override the semaphore's.
  *
  * @since 4.2.0
  * @category Models
@@ -196,7 +201,7 @@ export interface Semaphore {
 }
 
 /**
- * A distributed read-write lock. The options of a call override those of the lock.
+ * A distributed read-write lock. The options of a call override the lock's.
  *
  * @since 4.2.0
  * @category Models
@@ -231,7 +236,7 @@ export interface Locks {
   /**
    * Waits for 1 to 256 keys, and holds them while the job runs, like {@link Locks.withLock withLock}. Calls with
    * overlapping keys cannot deadlock, whatever their order. But a waiting call holds the keys that it already has, so
-   * set `wait`, and do not take the same keys with nested locks elsewhere.
+   * set `wait`, and do not acquire the same keys with nested locks elsewhere.
    */
   readonly withMulti: <A>(
     keys: ReadonlyArray<string>,
@@ -244,7 +249,7 @@ export interface Locks {
   readonly readWriteLock: (key: string, options?: Lock.Options) => ReadWriteLock
   /**
    * Runs the job in one process at a time. If the lock is lost, the job's signal is aborted. Once the job has settled,
-   * the call queues again, and runs the job anew when it gets the lock back. With `wait: 0`, a job that succeeded
+   * the call queues again, and restarts the job when it gets the lock back. With `wait: 0`, a job that succeeded
    * before its signal was aborted returns its value, and the third expiry in a row rejects with `BackendError`.
    *
    * **The lock ends when the job returns.** A job that starts a consumer must await the abort of its signal, and then
@@ -253,11 +258,12 @@ export interface Locks {
   readonly singleton: <A>(key: string, job: Job<LockContext, A>, options?: SingletonOptions) => Promise<A>
   /**
    * Shares one run of the job among all concurrent calls with this id, in all processes. The result must be JSON, or
-   * all callers reject with `FanoutError`. Each caller gets a copy of its own.
+   * all callers reject with `FanoutError`. Each caller gets a copy of its own. Many callers of a large result get their
+   * copies a few at a time, so that the copying does not block the event loop.
    *
    * If the job throws, the call whose job ran rejects with that exception. The other calls reject with an `Error` that
    * has the same name, message and primitive fields such as `code`, but not the same class. Its causes are copied in
-   * the same way.
+   * the same way. The stack of such a copy does not show the job, even in the same process.
    */
   readonly fanout: <A>(id: string, job: Job<FanoutContext, A>, options?: FanoutOptions<NoInfer<A>>) => Promise<A>
   /**
@@ -265,7 +271,7 @@ export interface Locks {
    * one.
    */
   readonly forget: (id: string) => Promise<void>
-  /** Returns the state of each server, for a readiness probe. Rejects with `BackendError` if one does not answer. */
+  /** Returns the state of each server, for a readiness probe. Rejects with `BackendError` if one does not respond. */
   readonly health: () => Promise<Dlock.Health>
   /**
    * Shuts down gracefully. Call it after your server and your workers have drained.
@@ -330,7 +336,7 @@ export interface Instance extends Locks, AsyncDisposable {
  */
 export interface LockHandle extends HeldLock {
   /**
-   * Renews the lease now, for `ttl` from now (default: that of the lock). Never shortens it. Rejects with
+   * Renews the lease now, for `ttl` from now (default: the lock's `ttl`). Never shortens it. Rejects with
    * `LockLostError` once `signal` is aborted or the lock is released.
    */
   readonly extend: (ttl?: Edition.DurationInput) => Promise<void>
@@ -340,7 +346,7 @@ export interface LockHandle extends HeldLock {
    * a lock that is still held stays renewed until its release. An earlier `extend` does not lengthen the life of the
    * ticket.
    *
-   * The ticket is the JSON text of {@link Ticket.Ticket}. It is a secret, because whoever has it can take the lock.
+   * The ticket is the JSON text of {@link Ticket.Ticket}. It is a secret, because whoever has it can adopt the lock.
    */
   readonly handOver: () => Promise<string>
 }
@@ -367,7 +373,7 @@ export interface FullSemaphore extends Semaphore {
   readonly acquire: (permits?: number, options?: LockOptions) => Promise<LockHandle>
   /** Like `acquire`, but returns `undefined` unless the permits are free and nobody is waiting. */
   readonly tryAcquire: (permits?: number, options?: LockOptions) => Promise<LockHandle | undefined>
-  /** The number of permits that a call could take now. Zero while there are waiters. */
+  /** The number of permits that a call could acquire now. Zero while there are waiters. */
   readonly available: () => Promise<number>
 }
 
@@ -400,8 +406,8 @@ export type InMillis<A> = A extends Duration.Duration ? number : { readonly [K i
  */
 export interface CronContext extends Singleton.CronContext {
   /**
-   * Aborted when the run must stop. Its reason is a `LockLostError`, a `TimeoutError` after `maxRun`, or an `AbortError`
-   * at a shutdown.
+   * Aborted when the run must stop. Its reason is a `LockLostError`, a `TimeoutError` after `maxRun`, or an
+   * `AbortError` at a shutdown.
    */
   readonly signal: AbortSignal
 }
@@ -423,7 +429,7 @@ export interface CronOptions extends Singleton.CronOptions {}
 export interface CronHandle {
   /**
    * Shuts this job down in this process, as {@link Locks.close close} does for all jobs. It aborts the signal of a run,
-   * and waits until that run ends or `maxRun` frees the key. Inside the job it does not wait. It never rejects.
+   * and waits until that run ends or `maxRun` releases the key. Inside the job it does not wait. It never rejects.
    */
   readonly stop: () => Promise<void>
 }
@@ -459,15 +465,15 @@ export interface FullInstance extends Instance {
    * Runs the job at each tick of a cron expression, in one of the processes that make this call. This is
    * {@link Singleton.cron} for promises, which has the rules.
    *
-   * A job that resolves counts as done, even after its signal was aborted. To leave its tick to another process, it must
-   * throw, for example with `signal.throwIfAborted()`.
+   * A job that resolves counts as done, even after its signal was aborted. To leave its tick to another process, it
+   * must throw, for example with `signal.throwIfAborted()`.
    *
-   * **At shutdown, first await `stop()` of each job**, before your server drains and your database closes. In Nest, that
-   * is before `app.close()`. A job whose database closes under it counts as failed, despite `recover`. The cost is that a
-   * run which would have finished during the drain is aborted, and is lost without `recover`.
+   * **At shutdown, first await `stop()` of each job**, before your server drains and your database closes. In Nest,
+   * that is before `app.close()`. A job whose database closes under it counts as failed, despite `recover`. The cost is
+   * that a run which would have finished during the drain is aborted, and is lost without `recover`.
    *
-   * The call connects at once, and keeps the process alive. If the layer fails, it logs that and tries again every 5
-   * seconds. It throws for an invalid argument, and after `close`.
+   * The call connects immediately, and keeps the process alive. If the layer fails, it logs that and tries again every
+   * 5 seconds. It throws for an invalid argument, and after `close`.
    *
    * @since 4.8.0
    */
@@ -477,7 +483,7 @@ export interface FullInstance extends Instance {
     job: Job<CronContext, unknown>,
     options?: CronOptions
   ) => CronHandle
-  /** Returns the holders and the number of waiters, without taking the lock. The kind defaults to `"lock"`. */
+  /** Returns the holders and the number of waiters, without acquiring the lock. The kind defaults to `"lock"`. */
   readonly inspect: <K extends Operations.Kind | "flight" = "lock">(
     key: string,
     kind?: K
@@ -488,10 +494,10 @@ export interface FullInstance extends Instance {
   ) => AsyncIterable<InMillis<Operations.Inspection<Operations.Kind | "flight">>>
   /**
    * Aborts the signals of the holders, and returns their number. The key passes on when they have released it. A `hold`
-   * or a ticket has no work under it, and ends at once.
+   * or a ticket has no work under it, and ends immediately.
    */
   readonly askRelease: (key: string, kind?: Operations.Kind, options?: Operations.ReleaseOptions) => Promise<number>
-  /** Takes the key from its holders, and returns their number. The next holder does not wait for them to stop. */
+  /** Revokes the key from its holders, and returns their number. The next holder does not wait for them to stop. */
   readonly forceRelease: (key: string, kind?: Operations.Kind, options?: Operations.ReleaseOptions) => Promise<number>
 }
 
@@ -528,8 +534,8 @@ export type AnyLogger =
  */
 export interface InstanceOptions<L = Logger> {
   /**
-   * Receives the library's log lines. If it throws or rejects, the line is dropped. Without it, the lines go to standard
-   * error, or to the Effect logger of a layer that you pass to {@link make}.
+   * Receives the library's log lines. If it throws or rejects, the line is dropped. Without it, the lines go to
+   * standard error, or to the Effect logger of a layer that you pass to {@link make}.
    */
   readonly logger?: L | undefined
   /**
@@ -573,7 +579,10 @@ export interface Options<L = Logger> extends NonNullable<Parameters<typeof Dlock
  *
  * await locks.withLock(
  *   "customer:42",
- *   ({ signal }) => fetch("https://payments.example.com/charge", { method: "POST", signal }),
+ *   async ({ signal }) => {
+ *     const response = await fetch("https://payments.example.com/charge", { method: "POST", signal })
+ *     return response.json()
+ *   },
  *   { wait: "5 seconds" }
  * )
  * await locks.close()

@@ -1,8 +1,8 @@
 /**
- * Request coalescing: while a job runs for an id, in any process, all callers with that id wait for its outcome instead
+ * Request coalescing: while a job runs for an id, in any process, all callers with that id wait for its result instead
  * of running it again.
  *
- * A call after the end of the job starts the next one, unless both cache the outcome with `keep`. The process that runs
+ * A call after the end of the job starts the next one, unless both cache the result with `keep`. The process that runs
  * the job holds a lease, and if it loses the lease, the job is interrupted. Two jobs can still overlap when Redis loses
  * its data or a process is paused. Jobs that must not run twice need a lock and a fencing token.
  *
@@ -37,18 +37,18 @@ export interface Options {
    */
   readonly ttl?: Edition.DurationInput | undefined
   /**
-   * Caches a successful outcome for that long after the end of its job. A later call with `keep` returns it if it is
-   * not older than its own `keep`. Defaults to none. A cached outcome costs one command. `keep` can also be a function
-   * of the outcome: see {@link Keep}.
+   * Caches a successful result for that long after the end of its job. A later call with `keep` returns it if it is
+   * not older than its own `keep`. Defaults to none. A cached result costs one command. `keep` can also be a function
+   * of the result: see {@link Keep}.
    *
-   * If a later call with `keep` runs the job again and it succeeds, the old outcome is removed, even if the new one is
-   * not cached. An outcome that `schema` cannot decode counts as missing.
+   * If a later call with `keep` runs the job again and it succeeds, the old result is removed, even if the new one is
+   * not cached. A result that `schema` cannot decode counts as missing.
    *
-   * Redis has the outcome as plain text, even if its schema uses `Schema.Redacted`.
+   * Redis has the result as plain text, even if its schema uses `Schema.Redacted`.
    */
   readonly keep?: Edition.DurationInput | undefined
   /**
-   * How long a cached success is still served after `keep` has passed. Callers get it at once, while one process
+   * How long a cached success is still served after `keep` has passed. Callers get it immediately, while one process
    * refreshes it in the background. Needs `keep`, and is not an option of {@link push}. Defaults to none.
    *
    * A failed refresh is logged and counted, and leaves the old result. The next one can begin after `keep`, but that
@@ -62,7 +62,7 @@ export interface Options {
   readonly stale?: Edition.DurationInput | undefined
   /**
    * How long the job continues after this caller was interrupted or timed out. Later callers join it, and `keep` caches
-   * its outcome. If it fails with no caller left, the failure is logged with the id. Not an option of {@link push}.
+   * its result. If it fails with no caller left, the failure is logged with the id. Not an option of {@link push}.
    * Defaults to none.
    */
   readonly linger?: Edition.DurationInput | undefined
@@ -84,20 +84,20 @@ export interface Options {
    */
   readonly onBackendError?: "fail" | "run" | undefined
   /**
-   * The size limit of an outcome in bytes of JSON. Larger ones fail with {@link FanoutError}. Defaults to the layer's,
-   * 1 MiB.
+   * The size limit of a result or error in bytes of JSON. Larger ones fail with {@link FanoutError}. Defaults to the
+   * layer's, 1 MiB.
    */
   readonly maxPayloadBytes?: number | undefined
 }
 
 /**
- * A `keep` that depends on the outcome, as for a token that says when it expires.
+ * A `keep` that depends on the job's `Exit`, as for a token that says when it expires.
  *
- * It returns how long to cache the outcome, from the end of the job. With `undefined`, or a time that is not positive,
- * the outcome is not cached.
+ * It returns how long to cache the result or failure, from the end of the job. With `undefined`, or a time that is not
+ * positive, nothing is cached.
  *
  * It gets successes and typed failures, never defects or interruptions, and runs in the process that ran the job. If it
- * throws, that is logged, and the callers get the outcome anyway.
+ * throws, that is logged, and the callers get the result anyway.
  *
  * A call with such a function accepts whatever is still cached. Only these calls get a cached failure, and a failure
  * does not replace a success that can still be served.
@@ -126,7 +126,7 @@ export interface Options {
 export type Keep<A, E> = (exit: Exit.Exit<A, E>) => Edition.DurationInput | undefined
 
 /**
- * Adds the options that depend on the outcome: `accept`, and a function as `keep`.
+ * Adds the options that depend on the result: `accept`, and a function as `keep`.
  *
  * @since 4.2.0
  * @category Models
@@ -134,7 +134,7 @@ export type Keep<A, E> = (exit: Exit.Exit<A, E>) => Edition.DurationInput | unde
 export type WithKeep<O extends Options, A, E> = Omit<O, "keep"> & {
   // The empty field lets the function pass for a duration object of Effect 4, so that code which was written when
   // `keep` was always a duration still compiles.
-  /** How long to cache the outcome: a duration as in {@link Options.keep}, or a {@link Keep} function. */
+  /** How long to cache the result: a duration as in {@link Options.keep}, or a {@link Keep} function. */
   readonly keep?: Edition.DurationInput | (Keep<A, E> & { readonly milliseconds?: never }) | undefined
   /**
    * Decides whether this call takes a cached success, fresh or stale. If not, that is a miss: one job runs across all
@@ -147,9 +147,9 @@ export type WithKeep<O extends Options, A, E> = Omit<O, "keep"> & {
 }
 
 /**
- * Options with a schema for the outcome.
+ * Options with schemas for the result and the error.
  *
- * Outcomes are sent as the JSON of `Schema.toCodecJson`. On Effect 3 the schema's own encoding must be JSON. All
+ * Both are sent as the JSON of `Schema.toCodecJson`. On Effect 3 the schema's own encoding must be JSON. All
  * callers of one id should use the same schema. For a job that cannot fail, `error` is `Schema.Never`.
  *
  * @since 4.0.0
@@ -197,7 +197,7 @@ export type Json<A> = unknown extends A ? never
  *
  * A tagged error is accepted if its own fields are JSON. It arrives as a plain object with these fields, `name` and
  * `message`, so `catchTag` works and `instanceof` does not. For `instanceof`, pass a schema. All errors of this library
- * are allowed, so a job can take a lock, and so is the error of `Effect.tryPromise`.
+ * are allowed, so a job can acquire a lock, and so is the error of `Effect.tryPromise`.
  *
  * @since 4.0.0
  * @category Models
@@ -210,7 +210,7 @@ export type JsonError<E> = unknown extends E ? never
 type Fields<E> = Omit<E, keyof Cause.YieldableError>
 
 /**
- * The compiler error for a job whose outcome is not JSON.
+ * The compiler error for a job whose result or error is not JSON.
  *
  * @since 4.0.0
  * @category Models
@@ -224,28 +224,28 @@ type Sharable<A, E> = [A] extends [Json<A>] ? [E] extends [JsonError<E>] ? unkno
 /**
  * Shares one run of the job among all concurrent calls with this id, in all processes.
  *
- * The first caller runs the job, and the others wait for it. All of them succeed, fail or die with its outcome. A later
- * call runs the job again, unless both use {@link Options.keep keep} to cache the outcome. An id has at most 1,024
+ * The first caller runs the job, and the others wait for it. All of them succeed, fail or die as the job does. A later
+ * call runs the job again, unless both use {@link Options.keep keep} to cache the result. An id has at most 1,024
  * bytes, so hash a URL or a prompt.
  *
  * **Pass `schema` if the job can fail**, as in the example. Without it, errors arrive as plain objects despite their
- * type: `catchTag` works, but `instanceof` and `yield* error` do not, and `HttpApi` answers 500. On Effect 4, that logs
- * one warning for each schema class.
+ * type: `catchTag` works, but `instanceof` and `yield* error` do not, and `HttpApi` responds with 500. On Effect 4,
+ * that logs one warning for each schema class.
  *
  * All callers get equal values, read from the same bytes. Callers of one process share the value, so do not mutate it.
  *
- * Without `schema` the outcome must be JSON. The compiler rejects types that are not JSON. Some values are not JSON
- * despite their type: `NaN`, a getter of a class, bytes behind an interface. They fail all callers with
+ * Without `schema` the result and the error must be JSON. The compiler rejects types that are not JSON. Some values are
+ * not JSON despite their type: `NaN`, a getter of a class, bytes behind an interface. They fail all callers with
  * {@link FanoutError}, reason `Encode`, which names the path, such as `$.user.photo`. Three changes are accepted: an
  * undefined field is left out, -0 arrives as 0, and an object arrives without its class, including Effect's `Data`. A
  * failure keeps its own fields, `_tag`, `name` and `message`. Its `cause` has the names and messages of the chain of
  * causes.
  *
- * Properties that are not enumerable, such as the request id in the answer of an API client, are left out too, and so
+ * Properties that are not enumerable, such as the request id in the response of an API client, are left out too, and so
  * is Node's inspect symbol. No caller gets them, not even the one whose job ran.
  *
  * A defect arrives with its name, message and causes, and has the job's stack frames only in the process that ran it.
- * Undefined and falsy failures arrive unchanged.
+ * The same goes for a typed failure that `schema` decodes to an `Error`. Undefined and falsy failures arrive unchanged.
  *
  * Errors of other libraries are often not JSON by their type. Map them first (`Effect.mapError`), turn them into
  * defects (`Effect.orDie`), or pass a schema. The errors of this library are schemas. A timeout around `fanout`
@@ -253,11 +253,11 @@ type Sharable<A, E> = [A] extends [Json<A>] ? [E] extends [JsonError<E>] ? unkno
  *
  * Also fails with
  *
- * - `FanoutError` if the outcome cannot be shared: see its reasons. All callers fail, including the one that ran the
+ * - `FanoutError` if the result cannot be shared: see its reasons. All callers fail, including the one that ran the
  *   job.
- * - {@link BackendError} if Redis did not answer or refused. See `onBackendError`.
+ * - {@link BackendError} if Redis did not respond, or rejected a command. See `onBackendError`.
  *
- * The job runs in a fiber of the service and in a scope of its own, which closes before any caller gets the outcome. It
+ * The job runs in a fiber of the service and in a scope of its own, which closes before any caller gets the result. It
  * inherits the services, log annotations, parent span and all other references (Effect 3: fiber refs) of the first
  * caller in its process. It does not inherit the scope, an interruption, or the locks of that caller. Do not use
  * anything in the job that ends with that caller, because others can wait longer. Do not call `fanout` inside a SQL
@@ -268,23 +268,23 @@ type Sharable<A, E> = [A] extends [Json<A>] ? [E] extends [JsonError<E>] ? unkno
  *
  * **Interruption**: a caller that is interrupted or times out does not affect the others. The job is interrupted when
  * no caller is left in any process: after a round trip if no other process was waiting, otherwise within a third of
- * `ttl`. `linger` delays that. Until then a retry joins the same run, so set `maxRun` on every job that can hang. A call
- * that arrives while the job is being interrupted waits for its end, and then for a new run. The exception is an
- * uninterruptible job that still succeeds, because `keep` caches its outcome.
+ * `ttl`. `linger` delays that. Until then a retry joins the same run, so set `maxRun` on every job that can hang. A
+ * call that arrives while the job is being interrupted waits for its end, and then for a new run. The exception is an
+ * uninterruptible job that still succeeds, because `keep` caches its result.
  *
- * **Ordering**: without `keep`, a caller gets only the outcome of a job that had not ended when it called. After
- * {@link forget}, it gets the outcome of a new run. So a call under a lock can join a read from before the last
+ * **Ordering**: without `keep`, a caller gets only the result of a job that had not ended when it called. After
+ * {@link forget}, it gets the result of a new run. So a call under a lock can join a read from before the last
  * holder's write, unless that holder has called `forget` inside the lock.
  *
  * **Gotchas**: all calls with one id must mean the same job. A permit around the call does not limit how many jobs
  * run, so take it inside the job.
  *
  * A job must not call `fanout` with its own id, directly or through other jobs, because it would wait for itself.
- * Within one process, such a call fails with `FanoutError`, reason `Abandoned`. It fails at once if the library can
+ * Within one process, such a call fails with `FanoutError`, reason `Abandoned`. It fails immediately if the library can
  * tell that the job waits for it, and otherwise within a `ttl` if the job is still running. Only `maxRun` ends such a
  * cycle across processes.
  *
- * A job that needs a lock of one of its callers waits until that caller leaves. If every caller holds such a lock and
+ * A job that needs a lock of one of its callers waits until that caller gives up. If every caller holds such a lock and
  * only waits for the job, the lock fails with reason `Reentrant`.
  *
  * @example
@@ -306,7 +306,7 @@ type Sharable<A, E> = [A] extends [Json<A>] ? [E] extends [JsonError<E>] ? unkno
  * Effect.runPromise(weather("Oslo").pipe(Effect.provide(Dlock.layerMemory)))
  * ```
  *
- * @see {@link forget} to delete a cached outcome
+ * @see {@link forget} to delete a cached result
  * @see {@link push} for work that is not an Effect
  *
  * @since 4.0.0
@@ -352,16 +352,16 @@ export const fanout: {
 )
 
 /**
- * Deletes the cached outcome of the id, fresh or stale, for all processes. Call it when the data has changed.
+ * Deletes the cached result of the id, fresh or stale, for all processes. Call it when the data has changed.
  *
  * It sends one command, or one to each server of a quorum.
  *
- * A call that starts after `forget` has returned gets the outcome of a job that started after `forget` was called. A
+ * A call that starts after `forget` has returned gets the result of a job that started after `forget` was called. A
  * job that runs at that moment continues for its earlier callers, and is not cached. Later callers wait for its end,
  * and then share a new run. [Guarantees](../docs/guarantees.md#cached-results) has the limits while Redis is down.
  *
- * Succeeds if nothing was cached. After a {@link BackendError} the outcome can still be cached, so call it again. On a
- * quorum it fails unless all servers answer, because any of them may have the outcome. An invalid id is a defect.
+ * Succeeds if nothing was cached. After a {@link BackendError} the result can still be cached, so call it again. On a
+ * quorum it fails unless all servers respond, because any of them may have the result. An invalid id is a defect.
  *
  * @example
  * ```ts
@@ -409,7 +409,7 @@ export interface Completion<A, E> {
  * callback gets a failure instead:
  *
  * - {@link FanoutError} `Abandoned` if the scope of the first caller closes, or its process dies, without `complete`;
- * - {@link BackendError} if Redis was silent for too long, or the layer was closed.
+ * - {@link BackendError} if Redis was unresponsive for too long, or the layer was closed.
  *
  * The callback belongs to the service, not to the scope. It runs in a fiber and a scope of its own, and inherits the
  * same context as a `fanout` job. If `push` is interrupted or fails for any reason other than `Held`, the callback is

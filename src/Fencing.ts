@@ -17,7 +17,7 @@ const step = 200
 
 /**
  * Runs the command unless a later holder has written. Stores the fencing token last, so a command that fails leaves no
- * trace. The first `SET` changes nothing: it fails if the server would refuse the last one, before the command runs.
+ * trace. The first `SET` changes nothing: it fails if the server would reject the last one, before the command runs.
  *
  * `unpack` fails for more than about 8,000 values. A call that passes on `...` does not, so `run` collects them there.
  */
@@ -38,7 +38,7 @@ return { 1, reply }
 `
 
 /**
- * The name of the fence, and another to use if the server refuses keys in two slots. The usual name can be in another
+ * The name of the fence, and another to use if the server rejects keys in two slots. The usual name can be in another
  * slot than the key if that contains a brace, or if the client has a `keyPrefix`. It still comes first unless the
  * client is a `Cluster`, because earlier releases use it wherever the server accepts it.
  */
@@ -67,7 +67,7 @@ const fenceKeysOf = (client: Evaluating, key: string): { readonly first: string;
  * Behind a sharding proxy, a client with a `keyPrefix` needs two round trips, unless the key or the prefix has a hash
  * tag.
  *
- * The command and the token are stored in one step: both, or neither if Redis refuses the command.
+ * The command and the token are stored in one step: both, or neither if Redis rejects the command.
  *
  * Fails with {@link LockLostError} (`Superseded`) if a later holder has written, and changes nothing. The `outcome` of
  * a {@link BackendError} says whether the command may have run.

@@ -97,15 +97,15 @@ export interface Options<Request> {
   readonly maxBodyTime?: Edition.DurationInput | undefined
   /**
    * The behaviour while Redis is down. `"run"` shares responses within this process. `"fail"` fails with
-   * {@link BackendError}, or with {@link FanoutError} if an outcome cannot be read. A connection that is known to be
-   * down does not delay a request. A Redis that accepts connections but does not answer delays it by the layer's
+   * {@link BackendError}, or with {@link FanoutError} if a result cannot be read. A connection that is known to be
+   * down does not delay a request. A Redis that accepts connections but does not respond delays it by the layer's
    * `commandTimeout`. Defaults to `"run"`.
    */
   readonly onBackendError?: "run" | "fail" | undefined
 }
 
 /**
- * The request headers that are ignored when requests are compared: those of one connection, those of tracing,
+ * The request headers that are ignored when requests are compared: connection headers, tracing headers,
  * `User-Agent` and `Accept-Encoding`.
  *
  * A `Content-Length` of 0 does not count either. A response that names one of them in `Vary`, or is encoded, is shared
@@ -146,7 +146,7 @@ export interface RunOptions<Request> extends Options<Request> {
  * **Gotchas**: `client` does not see what the layer of the client adds, such as its own `FetchHttpClient.RequestInit`
  * or `Fetch`. If that identifies the user, put the user into `key`. Put a timeout around the call, not into the client,
  * where it would limit all callers. A response that turns out to be a stream after a part was read keeps its connection
- * until it is read or its scope closes. The `url` of a shared response is that of the request, even after `fetch`
+ * until it is read or its scope closes. The `url` of a shared response is the request's, even after `fetch`
  * followed a redirect.
  *
  * @example
@@ -212,8 +212,8 @@ export const client: {
  * into `ignore`, or set a `key`.
  *
  * **Gotchas**: if a handler uses more than the URL and the headers, such as the address of the client, put it into
- * `key`. As the middleware of `HttpServer.serve` it sees only responses, so a failure is answered but its cause is not
- * logged. Apply it to the app if you need the log.
+ * `key`. As the middleware of `HttpServer.serve` it sees only responses, so clients see a failure, but its cause is
+ * not logged. Apply it to the app if you need the log.
  *
  * @example
  * ```ts

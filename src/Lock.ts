@@ -3,7 +3,7 @@
  *
  * A lease can end before the work does, because Redis was unreachable or this process was paused. {@link Lease.lost}
  * and {@link Lease.guard} report this by a local clock that does not depend on Redis. No lease can stop a paused
- * process from writing when it resumes. For that case, {@link Lock.fencingToken} lets a resource refuse a late writer.
+ * process from writing when it resumes. For that case, {@link Lock.fencingToken} lets a resource reject a late writer.
  *
  * @module
  * @since 4.0.0
@@ -38,8 +38,8 @@ export interface Lease {
   /**
    * Renews the lease now, for `ttl` from now (default: the `ttl` of the lock). Never shortens it. One round trip.
    *
-   * Fails with {@link LockLostError} if the lease has ended. Fails with {@link BackendError} if the outcome is unknown.
-   * The lease then continues as before, and its renewals too.
+   * Fails with {@link LockLostError} if the lease has ended. Fails with {@link BackendError} if it is unknown whether
+   * Redis has extended it. The lease then continues as before, and its renewals too.
    */
   readonly extend: (ttl?: Edition.DurationInput) => Effect.Effect<void, LockLostError | BackendError>
   /**
@@ -50,9 +50,9 @@ export interface Lease {
    * release is retried in the background.
    *
    * If the caller is being interrupted because an enclosing lock was lost, the release does not wait for Redis, and
-   * only logs its answer.
+   * only logs its reply.
    *
-   * **Interruption**: an interrupted release still waits for the answer, at most `commandTimeout`.
+   * **Interruption**: an interrupted release still waits for the reply, at most `commandTimeout`.
    */
   readonly release: Effect.Effect<void, LockLostError | BackendError>
   /** Fails if the lease has ended. Reads the clock and does not rely on timers. No round trip. */
@@ -87,8 +87,8 @@ export interface Lock extends Lease {
   readonly token: string
   /**
    * Grows with every grant of the key, across all processes and even after Redis lost its data. A resource that
-   * remembers the highest token can refuse a lower one. The token is a safe integer that comes from the server's clock,
-   * so it can fall if that clock steps back: see [Fencing](../docs/guarantees.md#fencing).
+   * remembers the highest token can reject a lower one. The token is a safe integer that comes from the server's clock,
+   * so it can fall if that clock steps back: see [Fencing](../docs/fencing.md).
    */
   readonly fencingToken: number
   /**
@@ -151,7 +151,7 @@ export interface Options {
   readonly lockDelay?: Edition.DurationInput | undefined
   /**
    * The longest time to stay in the queue. With 0 the call does not queue, like {@link tryLock}. Defaults to no limit.
-   * The call always awaits the first answer of Redis, for at most `commandTimeout`. So it takes a free lock even with a
+   * The call always awaits Redis's first reply, for at most `commandTimeout`. So it acquires a free lock even with a
    * short `wait`, and an outage is a {@link BackendError}.
    */
   readonly wait?: Edition.DurationInput | undefined
@@ -173,8 +173,8 @@ export interface Options {
   /**
    * Whether the end of the call or of the scope waits until Redis has confirmed the release. With `false`, a lock adds
    * one round trip to a request instead of two. The release is retried until it is confirmed, and closing the layer
-   * waits for it as long as the call would have. This layer can take the key again immediately. `release` of the handle
-   * still waits. Defaults to the layer's `awaitRelease`.
+   * waits for it as long as the call would have. This layer can acquire the key again immediately. `release` of the
+   * handle still waits. Defaults to the layer's `awaitRelease`.
    *
    * **Gotchas**: with `false`, another process can find the key held after the call has returned: for a round trip,
    * and for as long as synchronous work after the call keeps the release from being sent. A loss that only the release
@@ -188,20 +188,20 @@ export interface Options {
 /**
  * Acquires the lock without waiting, and holds it until the scope closes.
  *
- * If the lock is held or has waiters, it fails at once with {@link LockAcquisitionError}, reason `Held`, unless the
+ * If the lock is held or has waiters, it fails immediately with {@link LockAcquisitionError}, reason `Held`, unless the
  * layer has a `retry` schedule. It ignores `options.wait`: to queue for the lock, use {@link lock}.
  *
  * Losing the lock does not interrupt the scope. Run the work in {@link Lease.guard}, or use
  * {@link withLockIfAvailable}.
  *
  * It does not limit how often something runs: the lock is free again when the scope closes. For a job that one of many
- * hosts runs at a certain time, use {@link Dlock.singleton} with `hold`.
+ * hosts runs at a certain time, use {@link Singleton.cron}.
  *
  * **Interruption**: interrupting the acquisition leaves nothing behind. Closing the scope releases the lock before the
- * close completes. A silent Redis delays this by at most `commandTimeout`.
+ * close completes. An unresponsive Redis delays this by at most `commandTimeout`.
  *
  * **Gotchas**: use one scope for each attempt of a retry or a poller, or the next attempt finds the key held. Detached
- * work needs its own scope too, because a scope that has closed releases the lock at once.
+ * work needs its own scope too, because a scope that has closed releases the lock immediately.
  *
  * @example
  * ```ts
@@ -230,17 +230,17 @@ export const tryLock = (
 /**
  * Acquires the lock without waiting, and holds it until the scope closes. This is another name for {@link tryLock}.
  *
- * If the lock is held or has waiters, it fails at once with {@link LockAcquisitionError}, reason `Held`, unless the
+ * If the lock is held or has waiters, it fails immediately with {@link LockAcquisitionError}, reason `Held`, unless the
  * layer has a `retry` schedule. It ignores `options.wait`: to queue for the lock, use {@link lock}.
  *
  * Losing the lock does not interrupt the scope. Run the work in {@link Lease.guard}, or use
  * {@link withLockIfAvailable}.
  *
  * Despite its name, it does not limit how often something runs: the lock is free again when the scope closes. For a job
- * that one of many hosts runs at a certain time, use {@link Dlock.singleton} with `hold`.
+ * that one of many hosts runs at a certain time, use {@link Singleton.cron}.
  *
  * **Gotchas**: use one scope for each attempt of a retry or a poller, or the next attempt finds the key held. Detached
- * work needs its own scope too, because a scope that has closed releases the lock at once.
+ * work needs its own scope too, because a scope that has closed releases the lock immediately.
  *
  * @since 4.0.0
  * @category Constructors
@@ -259,11 +259,11 @@ export const once = (
  * Locks are not re-entrant. A call that waits for a key fails immediately with reason `Reentrant` if the key is held by
  * the calling fiber, or was held where that fiber was forked. This check misses a lock that was acquired under
  * `Effect.timeout`, because another fiber acquired it, so prefer the option `wait`.
- * [Guarantees](../docs/guarantees.md#re-entrancy) lists the limits of the check.
+ * [Locks](../docs/locks.md#re-entrancy) lists the limits of the check.
  *
  * Fails with reason `Timeout` if `options.wait` has passed and Redis has confirmed that the lock is held or has
- * waiters. Fails with {@link BackendError} if Redis was silent until the place in the queue must have expired, or if
- * `ttl` is shorter than the round trip to Redis.
+ * waiters. Fails with {@link BackendError} if Redis was unresponsive until the place in the queue must have expired, or
+ * if `ttl` is shorter than the round trip to Redis.
  *
  * **Interruption**: interrupting a waiter removes it from the queue, and releases a grant that is under way.
  *
@@ -296,8 +296,10 @@ export const lock = (
  * **Interruption**: interrupting a waiting call leaves no key and no place in the queue. Interrupting a running call
  * interrupts the effect, then releases the lock.
  *
- * **Gotchas**: resources of an outer scope close after the release, so put `Effect.scoped` inside the lock. A timeout
- * around the call includes the release, so finished work can time out unless `awaitRelease` is `false`.
+ * **Gotchas**: consume a lazy result, such as the body of an HTTP response, inside the effect. Put `Effect.sleep(1)`
+ * between long synchronous steps, or no timer fires to renew the lock. Resources of an outer scope close after the
+ * release, so put `Effect.scoped` inside the lock. A timeout around the call includes the release, so finished work can
+ * time out unless `awaitRelease` is `false`.
  *
  * @example
  * ```ts
@@ -343,7 +345,7 @@ export const withLock: {
  *
  * It ignores `options.wait`. Once it has the lock, it behaves like {@link withLock}.
  *
- * For a job that one of many hosts runs at a certain time, use {@link Dlock.singleton} with `hold`.
+ * For a job that one of many hosts runs at a certain time, use {@link Singleton.cron}.
  *
  * @example
  * ```ts

@@ -113,9 +113,9 @@ export interface FlightInspection {
       readonly metadata: string
     }
     | undefined
-  /** The number of other processes that wait for the outcome. */
+  /** The number of other processes that wait for the result. */
   readonly followers: number
-  /** The outcome that `keep` has cached, without its value. Absent if there is none. */
+  /** The result that `keep` has cached, without its value. Absent if there is none. */
   readonly cached?: {
     readonly age: Duration.Duration
     /** Zero once it is stale. */
@@ -178,7 +178,7 @@ export interface Server {
   readonly isReplica: boolean
   /** The `maxmemory-policy` by which a full server can evict held locks. `undefined` if it never evicts them. */
   readonly evictsBy: string | undefined
-  /** Why a server of a quorum does not answer, while a majority does. Nothing else is known of it then. */
+  /** Why a server of a quorum does not respond, while a majority does. Nothing else is known of it then. */
   readonly failure?: string
 }
 
@@ -198,7 +198,7 @@ export interface Health {
 /**
  * Returns the state of each server, for a readiness probe.
  *
- * Fails with {@link BackendError} if a server does not answer within `commandTimeout`. One command for each server.
+ * Fails with {@link BackendError} if a server does not respond within `commandTimeout`. One command for each server.
  *
  * @example
  * ```ts
@@ -267,7 +267,7 @@ export const list = (options: ListOptions = {}): Stream.Stream<Inspection<Kind |
   )
 
 /**
- * Takes the key from all current holders, or only one (`fencingToken`), and returns their number. Use it only in an
+ * Revokes the key from all current holders, or only one (`fencingToken`), and returns their number. Use it only in an
  * emergency.
  *
  * The holder is notified immediately and its guarded effect is interrupted, but the next waiter does not wait for that,
@@ -292,7 +292,7 @@ export const forceRelease = (
  * receive the message, or ignores it, keeps the key. A {@link Lock.withMulti withMulti} that still waits for other keys
  * keeps it until it has them all.
  *
- * The `hold` of a finished {@link Dlock.singleton} and a ticket have no work under them, so they end at once. A
+ * The `hold` of a finished {@link Dlock.singleton} and a ticket have no work under them, so they end immediately. A
  * scheduled job can then run again.
  *
  * @since 4.0.0

@@ -1,7 +1,7 @@
 /**
  * The subscriber connection to Redis. A process needs one, however many locks it waits for.
  *
- * Messages only reduce latency. Without them (a refused SUBSCRIBE, a lost connection) waiters learn of their grant by
+ * Messages only reduce latency. Without them (a rejected SUBSCRIBE, a lost connection) waiters learn of their grant by
  * heartbeat, within a second.
  *
  * @module

@@ -27,7 +27,7 @@ export interface WriteLock extends Lock.Lock {
    *
    * Fails with {@link LockLostError} if the lease had ended. After a {@link BackendError} the downgrade may have
    * happened, so do not write any more. A read lock cannot be upgraded, because two readers would wait for each other
-   * forever. Release it first, then take the write lock.
+   * forever. Release it first, then acquire the write lock.
    */
   readonly downgrade: Effect.Effect<void, LockLostError | BackendError>
 }
@@ -48,7 +48,7 @@ export interface ReadWriteLock {
   /**
    * Acquires the lock as a reader, and holds it until the scope closes.
    *
-   * **Gotchas**: readers overlap, so their fencing tokens do not order their work. Do not refuse lower tokens.
+   * **Gotchas**: readers overlap, so their fencing tokens do not order their work. Do not reject lower tokens.
    */
   readonly read: Effect.Effect<Lock.Lock, LockAcquisitionError | BackendError, Scope.Scope>
   /** Acquires the lock as the writer, and holds it until the scope closes. */

@@ -40,7 +40,7 @@ export class Redis extends Context.Service<Redis, Connection>()("effect-dlock/Re
  * The ioredis options, and a `url`, whose parts take precedence over them.
  *
  * Pass a `Redacted` URL if it contains a password. The time limit of a command is `commandTimeout` of
- * {@link Dlock.Options}, not that of ioredis.
+ * {@link Dlock.Options}, not the ioredis option.
  *
  * ```text
  * redis://user:password@host:6379/0                            one server
@@ -104,7 +104,7 @@ const layerAt = (destination: () => Destination): Layer.Layer<Redis, BackendErro
 /**
  * Opens a connection and closes it with the scope of the layer. Fails only if ioredis rejects the options.
  *
- * Its defaults for timeouts and reconnecting differ from those of ioredis, notably `connectTimeout` (5 seconds),
+ * Its defaults for timeouts and reconnecting differ from ioredis's, notably `connectTimeout` (5 seconds),
  * `keepAlive` (10 seconds) and `retryStrategy` (50 ms, doubling up to 1 second, with jitter, without end). If a reply
  * is outstanding and nothing arrives for `commandTimeout` of {@link Dlock.Options}, the connection counts as dead, and
  * is replaced.
@@ -121,7 +121,7 @@ export const layer = ({ url, ...options }: Options = {}): Layer.Layer<Redis, Bac
 
 /**
  * Like {@link layer}, for a primary that Redis Sentinel monitors. After a failover it connects to the new primary by
- * itself. It skips a sentinel that does not answer for a second.
+ * itself. It skips a sentinel that does not respond for a second.
  *
  * @example
  * ```ts
@@ -238,15 +238,15 @@ export const layerNodeRedis = (client: NodeRedisClient): Layer.Layer<Redis> =>
   Layer.effect(Redis, Effect.map(outsideRequest(Effect.suspend(() => NodeRedis.fromClient(client))), asDeclared))
 
 /**
- * Uses the service `Redis` of `effect/persistence/Redis`, such as that of `NodeRedis.layer` or `BunRedis.layer`. Then a
- * program needs no other client of Redis.
+ * Uses the service `Redis` of `effect/persistence/Redis`, such as the one from `NodeRedis.layer` or `BunRedis.layer`.
+ * Then a program needs no other client of Redis.
  *
  * **Warning:** processes share a lock only if they use the same key prefix. The `keyPrefix` of `NodeRedis.layer`
  * applies if this layer gets both of its services, as with `Layer.provide(NodeRedis.layer(…))`. Otherwise pass it as
  * the option `keyPrefix`.
  *
  * Choose the database in the client's options, not with `SELECT`. With node-redis use 5.9 or later, because earlier
- * versions corrupt long non-ASCII outcomes on their way through the service.
+ * versions corrupt long non-ASCII results on their way through the service.
  *
  * The service does not report a lost connection. So this process notices a failover only by the next command. If a
  * message is lost with its connection, a waiter learns of its grant some seconds late. The option `replicas` does not

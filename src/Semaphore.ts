@@ -31,27 +31,27 @@ export interface Semaphore {
    */
   readonly permits: number
   /**
-   * Takes permits (default: 1), and queues for them if necessary. They are held until the scope closes.
+   * Acquires permits (default: 1), and queues for them if necessary. They are held until the scope closes.
    *
    * Fails with {@link LockAcquisitionError}:
    *
    * - `OverLimit` if the call requests more permits than the semaphore has;
    * - `Timeout` if `wait` has passed;
-   * - `Reentrant` if the code around the call holds permits of it. Take all permits in one call instead.
+   * - `Reentrant` if the code around the call holds permits of it. Acquire all permits in one call instead.
    *
    * **Interruption**: interrupting the call leaves nothing behind.
    *
-   * **Gotchas**: holders overlap, so their fencing tokens do not order their work. Do not refuse lower tokens.
+   * **Gotchas**: holders overlap, so their fencing tokens do not order their work. Do not reject lower tokens.
    */
   readonly take: (
     permits?: number
   ) => Effect.Effect<Lock.Lock, LockAcquisitionError | BackendError, Scope.Scope>
-  /** Takes permits if they are free and there are no waiters. Never waits. */
+  /** Acquires permits if they are free and there are no waiters. Never waits. */
   readonly tryTake: (
     permits?: number
   ) => Effect.Effect<Option.Option<Lock.Lock>, LockAcquisitionError | BackendError, Scope.Scope>
   /**
-   * Takes permits, queuing for them if necessary, runs the effect, and releases them. Interrupts the effect if their
+   * Acquires permits, queuing for them if necessary, runs the effect, and releases them. Interrupts the effect if their
    * lease is lost.
    */
   readonly withPermits: (permits: number) => <A, E, R>(
@@ -65,7 +65,8 @@ export interface Semaphore {
     self: Lock.Body<Lock.Lock, A, E, R>
   ) => Effect.Effect<Option.Option<A>, E | LockAcquisitionError | BackendError | LockLostError, R>
   /**
-   * The number of permits that a call could take now. Zero while there are waiters. It can change before you read it.
+   * The number of permits that a call could acquire now. Zero while there are waiters. It can change before you read
+   * it.
    */
   readonly available: Effect.Effect<number, BackendError>
 }
@@ -88,8 +89,8 @@ export interface Options extends Lock.Options {
 /**
  * Creates a handle on the semaphore with that key, which limits concurrency across all processes.
  *
- * Nothing is sent to Redis until you take permits, as with {@link Semaphore.withPermits}. `wait`, `ttl`, `maxHold`,
- * `renew` and `metadata` apply to every take.
+ * Nothing is sent to Redis until you acquire permits, as with {@link Semaphore.withPermits}. `wait`, `ttl`, `maxHold`,
+ * `renew` and `metadata` apply to every acquisition.
  *
  * A semaphore does not exclude a lock or a read-write lock with the same key.
  *

@@ -69,19 +69,20 @@ export interface Options
  * **Put the scope inside**: `singleton(key, Effect.scoped(work))`. Otherwise what the work opens with `acquireRelease`
  * or `forkScoped` belongs to the caller's scope, and keeps running after another process has taken over.
  *
- * It keeps waiting while Redis is down or refuses temporarily (`RefusedForNow`). It fails with {@link BackendError}
- * only if Redis refuses permanently, if there is a `wait`, or within some seconds after the layer was closed. Every
- * loss is logged and counted in `dlock_lost_total`. A failure of the effect during a loss is logged too.
+ * It keeps waiting while Redis is down or rejects commands temporarily (`RefusedForNow`). It fails with
+ * {@link BackendError} only if Redis rejects them permanently, if there is a `wait`, or within some seconds after the
+ * layer was closed. Every loss is logged and counted in `dlock_lost_total`. A failure of the effect during a loss is
+ * logged too.
  *
  * With `wait: 0`, an effect that succeeds returns its value, even if it has blocked the event loop past its lease. If
  * it is interrupted first, it can run again. If the lease runs out in three runs in a row, such a call fails with
  * `BackendError`.
  *
- * To step down, call {@link Dlock.askRelease}: the effect is interrupted, the key is freed, and this call queues again.
- * The handle's `release` also ends the term, but frees the key before the effect has stopped.
+ * To step down, call {@link Dlock.askRelease}: the effect is interrupted, the key is released, and this call queues
+ * again. The handle's `release` also ends the term, but gives up the key before the effect has stopped.
  *
- * The effect runs in the span of this call, so endless work would be one trace that keeps growing. `Singleton.layer`
- * avoids that.
+ * The effect runs in the span of this call, so long-running work would be one trace that keeps growing.
+ * `Singleton.layer` avoids that.
  *
  * **Interruption**: interrupts the effect, waits for its end, and passes the key on immediately, unless `hold` keeps
  * it.
@@ -121,26 +122,26 @@ export const singleton: {
  * Runs a daemon in one of the processes that have this layer.
  *
  * The layer queues in the background, so it does not delay the start of the application. An invalid key or option fails
- * it at once.
+ * it immediately.
  *
  * Each term as leader has its own scope. When the term ends, that scope closes and the child fibers stop, before the
  * key is released. The process stays leader after the work has returned, so the work can simply open a consumer. A term
  * ends in three ways:
  *
- * - The lock is lost, or {@link Dlock.askRelease} asks for it. This process queues again at once.
+ * - The lock is lost, or {@link Dlock.askRelease} asks for it. This process queues again immediately.
  * - The work fails. The failure is logged, and this process queues again after 5 seconds.
  * - The layer closes.
  *
  * Pass a worker without forking it, and several as `Effect.all(workers, { concurrency: "unbounded" })`. The failure of
  * a forked fiber does not end the term. It is logged if the work returns that fiber, alone or in an array. Other forks
- * fail unseen, including those of a layer.
+ * fail unseen, including the forks inside a layer.
  *
  * With a tracer, the span around the work records nothing, so wrap each round in
  * `Effect.withSpan(name, { root: true })`. Without `root`, a round on Effect 4 joins the OpenTelemetry trace that was
  * active when the layer was built, if there was one.
  *
- * **Gotchas**: step down with `askRelease`, because `lock.release` frees the key before the scope closes. Pass a layer
- * as `Layer.launch(layer)`.
+ * **Gotchas**: step down with `askRelease`, because `lock.release` gives up the key before the scope closes. Pass a
+ * layer as `Layer.launch(layer)`.
  *
  * @example
  * ```ts
@@ -187,18 +188,18 @@ export interface CronOptions extends Pick<Lock.Options, "ttl" | "lockDelay" | "m
   /** The time zone of the expression, such as `"Europe/Berlin"`. Defaults to UTC, whatever zone the host has. */
   readonly timeZone?: string | undefined
   /**
-   * How long after its tick Redis may still record the start or restart of a run. Defaults to 1 hour, and must be from 1
-   * second to 365 days. If many jobs share a tick, the call of the job can come later.
+   * How long after its tick Redis may still record the start or restart of a run. Defaults to 1 hour, and must be from
+   * 1 second to 365 days. If many jobs share a tick, the call of the job can come later.
    */
   readonly maxDelay?: Edition.DurationInput | undefined
   /**
-   * Interrupts a run after this time. Its key is freed at most one `ttl` later, even if the job goes on. There is no
-   * default, and without it a job that hangs stops its schedule.
+   * Interrupts a run after this time. Its key is released at most one `ttl` later, even if the job continues. There is
+   * no default, and without it a job that hangs stops its schedule.
    */
   readonly maxRun?: Edition.DurationInput | undefined
   /**
-   * Starts a run again if a shutdown has stopped it, and once for each tick if it has lost its process or its lock. Set it
-   * for a job that is safe to repeat. Defaults to false.
+   * Starts a run again if a shutdown has stopped it, and once for each tick if it has lost its process or its lock. Set
+   * it for a job that is idempotent. Defaults to false.
    */
   readonly recover?: boolean | undefined
 }
@@ -206,16 +207,16 @@ export interface CronOptions extends Pick<Lock.Options, "ttl" | "lockDelay" | "m
 /**
  * Runs a job at each tick of a cron expression, in one of the processes that have this layer.
  *
- * The expression has five fields, or six with the second first. Redis's clock decides when a tick is due, and Redis keeps
- * a record of the latest one. So a tick that falls into a deploy, an outage or a long run starts as soon as it can, within
- * `maxDelay`. Of several such ticks, only the latest runs.
+ * The expression has five fields, and an optional leading seconds field. Redis's clock decides when a tick is due, and
+ * Redis keeps a record of the latest one. So a tick that is due during a deploy, an outage or a long run starts as soon
+ * as it can, within `maxDelay`. Of several such ticks, only the latest runs.
  *
  * Each run holds the lock of the key, and has its own scope and its own root span, `Dlock.cron`. A run that fails,
- * exceeds `maxRun` or is stopped by {@link Dlock.askRelease} is not repeated. A tick that does not succeed is logged, and
- * shows in the gauge `dlock_cron_failing`. An invalid key, expression or option fails the layer at once.
+ * exceeds `maxRun` or is stopped by {@link Dlock.askRelease} is not retried. A tick that does not succeed is logged,
+ * and shows in the gauge `dlock_cron_failing`. An invalid key, expression or option fails the layer immediately.
  *
- * **Interruption**: closing the layer interrupts a run, and waits until it ends or `maxRun` frees the key. A run that
- * succeeds all the same counts as done.
+ * **Interruption**: closing the layer interrupts a run, and waits until it ends or `maxRun` releases the key. A run
+ * that succeeds anyway counts as done.
  *
  * **Gotchas**: a tick can run twice, and a job that ignores its interruption can overlap the next run.
  * [Cron jobs](../docs/cron.md) has the syntax and the limits.

@@ -18,8 +18,8 @@ import type * as Lock from "./Lock.js"
 /**
  * The right to take over a lock from another process. Valid for one adoption, until its `ttl` has passed.
  *
- * `token` is a secret: any process that knows it can take the lock. `Ticket` is also the schema that encodes a ticket
- * as JSON.
+ * `token` is a secret: any process that knows it can adopt the lock. `Ticket` is also the schema that encodes a
+ * ticket as JSON.
  *
  * @since 4.0.0
  * @category Models

@@ -106,7 +106,7 @@ export const release = Command.make("release", input, ({ force, key, kinds, toke
     )
   }).pipe(Effect.provide(connected()))).pipe(
     Command.withDescription(
-      "Ask all holders of a lock to stop. The next waiter gets the lock when they have stopped, or immediately with --force. A hold or a ticket ends at once."
+      "Ask all holders of a lock to stop. The next waiter gets the lock when they have stopped, or immediately with --force. A hold or a ticket ends immediately."
     ),
     Command.withShortDescription("Release a lock that another process holds"),
     Command.withExamples([

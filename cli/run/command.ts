@@ -46,7 +46,7 @@ const input = {
     Flag.withDefault(Duration.zero)
   ),
   permits: Flag.Int("permits").pipe(
-    Flag.withDescription("Run up to this many commands at once. Excludes only commands that also use --permits"),
+    Flag.withDescription("Run up to this many commands concurrently. Excludes only commands that also use --permits"),
     Flag.filter((permits) => permits >= 1, () => "at least 1 permit"),
     Flag.optional
   ),
@@ -195,8 +195,17 @@ const description = `Run a command while holding a lock. It gets the variables D
   use: script -qec "git push" /dev/null. If the lock is lost, a program under script gets only SIGHUP,
   which it can ignore. To keep dlock running after you log out, use setsid rather than nohup.
 
-  SIGINT, SIGCONT and SIGWINCH reach all of the command's processes. Other signals go to its first
-  process group, so a supervisor, or a script with set -m and a trap, must signal its own children.
+  On Linux, signals reach these processes:
+
+    SIGINT, SIGCONT, SIGWINCH  all
+    SIGUSR1, SIGUSR2           the command's first process group
+    SIGHUP, SIGQUIT            that group, and the steps that it runs under timeout
+    SIGTERM                    the same, and each other group that was running then, once the process
+                               that started it has ended. That gives a supervisor time to stop it
+    those that dlock sends     all, after a lost or released lock, or to stop leftover processes
+
+  So a supervisor, or a script with set -m and a trap, must signal its own children. Such a script should
+  run long steps as "step & wait", because the shell defers its trap until a foreground step has ended.
 
   Each signal is forwarded once, but timeout and npm repeat it. Background jobs ignore SIGINT, so press
   Ctrl-C again to stop them. Processes that the command leaves behind get 3 seconds, or after SIGTERM or
@@ -215,6 +224,6 @@ export const run = Command.make("run", input, (input) => Effect.flatMap(ttlOf(in
         command: "dlock run nightly-report --wait 0s --hold 5m -- ./report.sh",
         description: "Run a cron job on only one of many hosts. Their clocks can differ by up to 5 minutes"
       },
-      { command: "dlock run encoding --permits 4 -- ffmpeg -i in.mov out.mp4", description: "Run four at once" }
+      { command: "dlock run encoding --permits 4 -- ffmpeg -i in.mov out.mp4", description: "Run four concurrently" }
     ])
   )
