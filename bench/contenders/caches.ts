@@ -28,7 +28,7 @@ export const plainGet: Contender = {
   }
 }
 
-/** Durations are texts, as in the guide, because parsing them is part of the cost. */
+/** Durations are texts, as in the manual, because parsing them is part of the cost. */
 interface Lifetimes {
   readonly keep: "1 hour"
   readonly stale?: "1 hour"

@@ -5,7 +5,7 @@ import { Application } from "typedoc"
 import { editions, root } from "../build/editions.mjs"
 import { addresses } from "../build/release.mjs"
 import { arrange } from "./api.mjs"
-import { writePages } from "./pages.mjs"
+import { groups, reference, writePages } from "./pages.mjs"
 import { drawPictures } from "./pictures.mjs"
 
 const made = path.join(root, "scripts/site/.build")
@@ -58,6 +58,8 @@ await run({
   sort: ["kind"],
   readme,
   projectDocuments,
+  categoryOrder: groups,
+  defaultCategory: reference,
   useFirstParagraphOfCommentAsSummary: true,
   searchInComments: true,
   searchInDocuments: true,

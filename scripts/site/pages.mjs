@@ -23,21 +23,26 @@ const documentPage = (file, title) => {
   return { file, text, title: title ?? /^# (.*)/m.exec(text)[1], children: children.map((one) => documentPage(one)) }
 }
 
-/** The manual, with the titles and the order of README's table of contents. Unlisted pages come last. */
-const manual = () => {
-  const contents = read("README.md").split("## Documentation")[1]
-  const titles = new Map()
-  for (const [, title, file] of contents.matchAll(/\[([^\]]+)\]\((docs\/[\w/-]+\.md|[A-Z]+\.md)\)/g)) {
-    if (!titles.has(file)) titles.set(file, title.charAt(0).toUpperCase() + title.slice(1))
-  }
-  return [...new Set([...titles.keys(), ...documentsIn("docs")])].map((file) => documentPage(file, titles.get(file)))
-}
+/** The manual, with the groups, the titles and the order of README's table of contents. */
+const manual = () =>
+  read("README.md").split("## Documentation")[1].split("\n### ").slice(1).flatMap((section) =>
+    [...section.matchAll(link)].map(([, , title, file]) => ({
+      ...documentPage(file, title),
+      group: section.split("\n")[0]
+    }))
+  )
+
+/** The group of the examples and the API. */
+export const reference = "Reference"
+
+/** The groups of the sidebar. The last one has the internals. */
+export const groups = [...new Set(manual().map(({ group }) => group))].toSpliced(-1, 0, reference)
 
 const examplesPage = () => ({
   file: "examples",
   title: "Examples",
-  text: "# Examples\n\nThe manual explains these files, mostly in [Recipes](docs/recipes.md) and " +
-    `[Promises](docs/promises.md).\n\n${examples.map((file) => `- [${path.basename(file)}](${file})\n`).join("")}`,
+  group: reference,
+  text: `# Examples\n\n${examples.map((file) => `- [${path.basename(file)}](${file})\n`).join("")}`,
   children: examples.map((file) => ({
     file,
     title: path.basename(file),
@@ -60,7 +65,7 @@ export const writePages = (folder) => {
   const top = [home, ...manual(), examplesPage()]
   const pages = top.flatMap(withDescendants)
   const written = new Map(pages.map(({ file }) => [file, path.join(folder, file.replace(/(\.md)?$/, ".md"))]))
-  for (const { children, file, text, title } of pages) {
+  for (const { children, file, group, text, title } of pages) {
     const here = path.dirname(written.get(file))
     const adapted = text.replace(link, (_, mark, words, to, anchor = "") => {
       const target = resolve(file, to)
@@ -75,7 +80,8 @@ export const writePages = (folder) => {
       return source === undefined ? words : `[${words}](${source}${target}${anchor})`
     })
     const below = children.map(({ file }) => path.relative(here, written.get(file)))
-    const frontMatter = `title: ${JSON.stringify(title)}\nchildren: ${JSON.stringify(below)}`
+    // JSON is valid YAML.
+    const frontMatter = JSON.stringify({ title, category: group, children: below })
     fs.mkdirSync(here, { recursive: true })
     fs.writeFileSync(written.get(file), `---\n${frontMatter}\n---\n\n${adapted}`)
   }

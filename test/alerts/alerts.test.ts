@@ -31,7 +31,8 @@ const histogram = (name: string, from: number, to: number, counts: string): Seri
 const every = (minutes: number): string => Array.from({ length: 61 }, (_, now) => Math.floor(now / minutes)).join(" ")
 
 /** Another test compares this table of the manual with the exported metrics, so a new gauge is in it. */
-const gauges = fs.readFileSync("docs/on-call.md", "utf8").match(/dlock_\w+(?=` \| gauge)/g) ?? assert.fail("no gauges")
+const gauges = fs.readFileSync("docs/monitoring.md", "utf8").match(/dlock_\w+(?=` \| gauge)/g) ??
+  assert.fail("no gauges")
 const anyGauge = new RegExp(`\\b(?:${gauges.join("|")})\\b`, "g")
 
 /** The series under the names that Prometheus gives them if they arrive over OTLP with the unit 1. */
@@ -57,6 +58,10 @@ describe("no alert fires", () => {
     assertFiring(await scrape(locks, "dlock_subscribed 1"), [])
     await locks.close()
     assertFiring(await scrape(locks), [])
+  })
+
+  it("For a loss before the first scrape, as docs/monitoring.md warns", () => {
+    assertFiring({ [`dlock_lost_total{reason="Superseded"}`]: "1+0x60" }, [])
   })
 
   it("With the memory store", async () => {

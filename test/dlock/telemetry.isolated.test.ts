@@ -26,7 +26,7 @@ describe("metrics", () => {
   it.effect("All metrics exist from the start, and are those of the documents", () =>
     Effect.gen(function*() {
       const names = new Set(Array.from((yield* TestEdition.metrics).keys(), (name) => name.split(" ")[0]))
-      const documents = readFileSync("docs/on-call.md", "utf8")
+      const documents = readFileSync("docs/monitoring.md", "utf8")
       const documented = new Set(
         Array.from(documents.matchAll(/^\| (`dlock_.*?) \|/gm), ([, names = ""]) => names.match(/dlock_\w+/g) ?? [])
           .flat()

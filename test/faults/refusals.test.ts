@@ -291,7 +291,7 @@ describe.concurrent.each(passing)("$name", (refusal) => {
       yield* Effect.promise(() => refusal.make(admin))
       yield* isRefused(service, refusal)
       const ran: Array<string> = []
-      // The retry policy from docs/operations.md.
+      // The retry policy from docs/errors.md.
       const retrying = yield* Effect.forkChild(
         service.dlock.withLock(Effect.void, "other").pipe(
           Effect.retry({

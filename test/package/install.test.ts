@@ -216,7 +216,7 @@ const suite = (edition: Edition): void => {
 
 for (const edition of editions) describe(`the package for Effect ${edition.major}`, () => suite(edition))
 
-it("the service of docs/guide.md runs on the package and the real @effect/platform-node", async () => {
+it("the service of docs/web-servers.md runs on the package and the real @effect/platform-node", async () => {
   const folder = project("service")
   const platform = ["node", "node-shared"].map((name) => locked(`@effect/platform-${name}`, "test/clients/packages"))
   await pnpm(folder, await pack("./dist/effect4"), effect[4], locked("ioredis"), ...platform)

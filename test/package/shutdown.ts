@@ -1,4 +1,4 @@
-/** SIGTERM under load, for each web server of docs/promises.md. They all have the same routes. */
+/** SIGTERM under load, for each web server of docs/web-servers.md. They all have the same routes. */
 import { assert } from "@effect/vitest"
 import { Dlock, DlockPromise } from "effect-dlock"
 import * as ManagedRuntime from "effect/ManagedRuntime"

@@ -164,6 +164,19 @@ describe("the site", () => {
     )
   })
 
+  it("The sidebar has the groups of the README with the internals last, and every page is in the site", async () => {
+    const page = await open("index.html")
+    const groups = page.locator("#tsd-nav-container > li > details > summary")
+    await groups.first().waitFor()
+    const expected = ["Start", "Features", "Production", "Versions", "Reference", "Internals"]
+    assert.deepStrictEqual(await groups.allTextContents(), expected)
+    assert.lengthOf(
+      htmlFiles().filter((file) => /^documents.(?!Examples|Changelog|Contributing)/.test(file)),
+      manual.length
+    )
+    await page.close()
+  })
+
   it("The search of the site finds words in a page, and a function in both editions", async () => {
     const page = await open("index.html")
     const search = async (words: string) => {

@@ -1,9 +1,10 @@
 /**
- * Every example in a document runs, as a module of its own. The effects that it exports run on Redis, and its `DlockLive`
- * is built. One that keeps running exports its `fiber` or a `shutDown`. Examples that are files of `examples` have tests of their own.
+ * Every example in a document runs, as a module of its own. The effects that it exports run on Redis, as do its
+ * functions of `locks`, and its `DlockLive` is built. One that keeps running exports its `fiber` or a `shutDown`.
+ * Examples that are files of `examples` have tests of their own.
  */
 import { assert, it } from "@effect/vitest"
-import { Dlock } from "effect-dlock"
+import { Dlock, DlockPromise } from "effect-dlock"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
@@ -20,6 +21,9 @@ const folder = new URL(`test/recipes/.blocks-${process.pid}/`, root)
 
 /** Matches code that needs a sentinel, a quorum or Effect's own service. Such a layer is created but not built. */
 const needsMore = /(sentinel|redis)-\d|effect\/persistence\/Redis/
+
+/** The second argument of the one example that has any. */
+const fetchToken = async () => ({ value: "token", expiresInSeconds: 60 })
 
 /** How long an example runs if it never ends by itself. */
 const runMillis = 300
@@ -62,6 +66,9 @@ for (const page of pages) {
         } else if (name === "shutDown" && typeof value === "function") {
           await setTimeout(runMillis)
           await value()
+        } else if (typeof value === "function" && code.includes("(locks: DlockPromise.FullInstance")) {
+          await using locks = DlockPromise.make({ url: redisUrl() })
+          await value(locks, fetchToken)
         } else if (Effect.isEffect(value)) {
           // SAFETY: the compiler has checked in test/docs.test.ts that nothing else is needed.
           const program = value as Effect.Effect<unknown, unknown, Dlock.Dlock>

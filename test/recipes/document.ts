@@ -5,20 +5,17 @@ import { generated } from "../support/generated.js"
 
 const root = new URL("../../", import.meta.url)
 
-/** The parts of a file that its page has already shown in another example, each with the comment that replaces it. */
-const repeatedParts: Readonly<Record<string, ReadonlyArray<readonly [RegExp, string]>>> = {
-  "examples/fastify.ts": [
-    [/^\/\*\* Calls a payment service.*?^\}$/ms, "// … `post`, as in Express"],
-    [/^ {2}try \{$.*?^ {2}\}$/ms, "  // … `locks.withLock` and the handling of its errors, as in Express"],
-    [/^app\.put<.*?^\}\)$/ms, "// … the `/prices` route, as in Express"]
-  ]
+/** A page shows only this part of a long file, below a link to all of it. */
+const excerpts: Readonly<Record<string, RegExp>> = {
+  "examples/express.ts": /^app\.post\(.*?^\}\)\n/ms,
+  "examples/oauthToken.ts": /^\/\*\*\n \* Call this outside.*/ms
 }
 
-const codeOf = (example: string): string =>
-  (repeatedParts[example] ?? []).reduce(
-    (code, [part, comment]) => code.replace(part, comment),
-    fs.readFileSync(new URL(example, root), "utf8")
-  )
+const codeOf = (example: string): string => {
+  const [code] = (excerpts[example] ?? /.*/s).exec(fs.readFileSync(new URL(example, root), "utf8")) ?? []
+  if (code === undefined) throw new Error(`${example} no longer has the part that the manual shows`)
+  return code
+}
 
 const show = (example: string): string => `[${example}](../${example})\n\n\`\`\`ts\n${codeOf(example)}\`\`\``
 

@@ -1,4 +1,4 @@
-/** What the clients of an HttpApi see of a failure, with and without the advice of the guide and the recipes. */
+/** What the clients of an HttpApi see of a failure, with and without the advice of the manual. */
 import { assert, it } from "@effect/vitest"
 import { Effect, Layer, Schema } from "effect"
 import { Dlock } from "effect-dlock"

@@ -1,4 +1,4 @@
-/** The Express server of docs/promises.md, in two processes that call one payment service. */
+/** The Express server of docs/web-servers.md, in two processes that call one payment service. */
 import { assert, describe, it } from "@effect/vitest"
 import { Dlock } from "effect-dlock"
 import * as Context from "effect/Context"

@@ -1,4 +1,4 @@
-/** The fencing of docs/recipes.md and docs/guarantees.md, on Postgres. */
+/** The fencing of docs/fencing.md, on Postgres. */
 import { PgliteClient } from "@effect/sql-pglite"
 import { assert, layer } from "@effect/vitest"
 import { Dlock } from "effect-dlock"
@@ -34,7 +34,7 @@ layer(PgliteClient.layer(), { excludeTestServices: true, timeout: "2 minutes" })
   it.effect("The statements of the guarantees let no former holder write between a read and a write", () =>
     Effect.gen(function*() {
       const sql = yield* SqlClient.SqlClient
-      const [write = "", read = ""] = readFileSync("docs/guarantees.md", "utf8").match(/update accounts [^`\n]+/g) ?? []
+      const [write = "", read = ""] = readFileSync("docs/fencing.md", "utf8").match(/update accounts [^`\n]+/g) ?? []
       const [former, present] = [1, 2]
       yield* sql`create table accounts as select 'a' as id, 10 as balance, 0::bigint as fence`
       assert.deepStrictEqual(yield* sql.unsafe(read, [present, "a"]), [{ balance: 10 }])

@@ -1,5 +1,5 @@
 /** What the manual says about parallel steps, handles and a new limit, and the worker when it fails or is stopped. */
-import { DlockPromise } from "effect-dlock"
+import { Dlock, DlockPromise } from "effect-dlock"
 import { Redis } from "ioredis"
 import { setTimeout } from "node:timers/promises"
 import { expect, it, onTestFinished } from "vitest"
@@ -82,3 +82,10 @@ it("The worker continues after a failure, and finishes only its current customer
   expect(await client.lrange("failed-customers", 0, -1)).toEqual(["a"])
   expect(await client.lrange("changed-customers", 0, -1)).toEqual(["c"])
 }, 90_000)
+
+it("A unit test simulates a lost lock with `forceRelease`, and an outage with `close`", async () => {
+  const locks = DlockPromise.make(Dlock.layerMemory)
+  await expect(locks.withLock("k", () => locks.forceRelease("k"))).rejects.toBeInstanceOf(DlockPromise.LockLostError)
+  await locks.close()
+  await expect(locks.withLock("k", () => {})).rejects.toBeInstanceOf(DlockPromise.BackendError)
+})

@@ -1,4 +1,4 @@
-/** The recipes of docs/promises.md, on several instances that share a Redis. */
+/** The examples for promises, on several instances that share a Redis. */
 import { assert, describe, it } from "@effect/vitest"
 import { Dlock, DlockPromise } from "effect-dlock"
 import * as Context from "effect/Context"

@@ -1,4 +1,4 @@
-/** The advice of docs/recipes.md for a rate limit per user. */
+/** The advice of docs/semaphores.md for a rate limit per user. */
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as RateLimiter from "effect/persistence/RateLimiter"

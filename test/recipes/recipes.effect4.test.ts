@@ -1,4 +1,4 @@
-/** The recipes of docs/recipes.md do what the page says: on two hosts, in memory and on Redis. */
+/** The examples do what the manual says: on two hosts, in memory and on Redis. */
 import { assert, describe } from "@effect/vitest"
 import { Dlock } from "effect-dlock"
 import * as Clock from "effect/Clock"

@@ -1,4 +1,4 @@
-/** The programs of the guide and the recipes that SIGTERM ends, as processes. */
+/** The examples that SIGTERM ends, as processes. */
 import { assert, describe, it } from "@effect/vitest"
 import { Dlock } from "effect-dlock"
 import * as Duration from "effect/Duration"
@@ -49,7 +49,7 @@ describe("a process that gets a signal", () => {
   )
 })
 
-describe("the service of docs/guide.md, in two processes", () => {
+describe("the service of docs/web-servers.md, in two processes", () => {
   it.live(
     "The service serializes charges, shares reports, limits calls, and releases its locks on SIGTERM",
     () =>

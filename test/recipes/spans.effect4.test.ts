@@ -1,4 +1,4 @@
-/** "Exporting spans" and "Tracing endless work" of docs/effect.md, and the recipes that follow the latter. */
+/** "Spans" and "Tracing long-running work" of docs/monitoring.md, and the recipes that follow the latter. */
 import * as OtelTracer from "@effect/opentelemetry/OtelTracer"
 import { assert, describe, it } from "@effect/vitest"
 import { context, trace } from "@opentelemetry/api"

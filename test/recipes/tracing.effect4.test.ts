@@ -1,4 +1,4 @@
-/** The tracing example of docs/promises.md, in a program that has registered the SDK of OpenTelemetry. */
+/** The tracing example of docs/monitoring.md, in a program that has registered the SDK of OpenTelemetry. */
 import { assert, it } from "@effect/vitest"
 import { context, SpanStatusCode, trace } from "@opentelemetry/api"
 import { AsyncLocalStorageContextManager } from "@opentelemetry/context-async-hooks"

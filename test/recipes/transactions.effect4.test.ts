@@ -1,4 +1,4 @@
-/** The rules of docs/recipes.md for transactions, on Postgres. */
+/** The rules of the manual for transactions, on Postgres. */
 import { PgliteClient } from "@effect/sql-pglite"
 import { assert, layer } from "@effect/vitest"
 import { Effect, Layer } from "effect"

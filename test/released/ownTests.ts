@@ -27,8 +27,7 @@ for (const modules of ["node_modules", "effect3/node_modules"]) {
 }
 
 // A test compares the metrics with the manual. With both manuals, it accepts new metrics and misses none of the old.
-const onCall = "docs/on-call.md"
-fs.appendFileSync(path.join(checkout, onCall), fs.readFileSync(path.join(root, onCall)))
+fs.appendFileSync(path.join(checkout, "docs/on-call.md"), fs.readFileSync(path.join(root, "docs/monitoring.md")))
 
 // The copy has no `.tools`, so it would unpack a missing Redis again.
 process.env["REDIS_SERVER"] = ensureRedisServer()

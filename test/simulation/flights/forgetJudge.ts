@@ -31,7 +31,7 @@ export class ForgetJudge {
   }
 }
 
-/** The limit in R55 or in docs/upgrading.md that applies, if any. */
+/** The limit in R55 or in docs/upgrading/earlier.md that applies, if any. */
 const limitFor = ({ isPush, keepMillis, process, runsAlone }: Asker, run: Run): string | undefined => {
   if (!isAtLeast(process.library, "4.2.0") || !isAtLeast(run.process.library, "4.2.0")) return "an earlier version"
   if (run.isResumed && run.cachedMillis === 0) return "a push without keep that has lost its lease"

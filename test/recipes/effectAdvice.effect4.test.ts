@@ -1,4 +1,4 @@
-/** What docs/guide.md says of hung holders and batches. */
+/** What the manual says of hung holders and batches. */
 import { assert, it } from "@effect/vitest"
 import { Effect, Option } from "effect"
 import { Dlock } from "effect-dlock"
