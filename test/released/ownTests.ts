@@ -45,12 +45,15 @@ const given = process.argv.slice(2)
 const titles = given.some((arg) => /^(-t|--testNamePattern)\b/.test(arg)) ? [] : ["-t", unlessOutdated]
 
 const publicApi = ["test/cron/", "test/dlock/", "test/fanout/", "test/http/", "test/promise/", "isolated"]
-const editions = {
-  4: ["node_modules/vitest/vitest.mjs", "run"],
-  3: ["effect3/node_modules/vitest/vitest.mjs", "run", "--config", "effect3/vitest.config.ts"]
+const vitest3 = ["effect3/node_modules/vitest/vitest.mjs", "run", "--config", "effect3/vitest.config.ts"]
+const runs = {
+  "Effect 4": ["node_modules/vitest/vitest.mjs", "run"],
+  // As in `test:effect3:core`, because loading Effect 3 for each file takes as long as the tests.
+  "Effect 3": [...vitest3, "--project", "core", "--no-isolate"],
+  "Effect 3, in processes of their own": [...vitest3, "--project", "core-isolated"]
 }
-for (const [major, vitest] of Object.entries(editions)) {
-  console.log(`The tests of ${release}, on Effect ${major}`)
+for (const [name, vitest] of Object.entries(runs)) {
+  console.log(`The tests of ${release}, on ${name}`)
   const args = [...vitest, ...publicApi, ...titles, ...given]
   if (spawnSync(process.execPath, args, { cwd: checkout, stdio: "inherit" }).status !== 0) process.exitCode = 1
 }
