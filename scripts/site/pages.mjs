@@ -80,8 +80,8 @@ export const writePages = (folder) => {
       return source === undefined ? words : `[${words}](${source}${target}${anchor})`
     })
     const below = children.map(({ file }) => path.relative(here, written.get(file)))
-    // JSON is valid YAML.
-    const frontMatter = JSON.stringify({ title, category: group, children: below })
+    const frontMatter = Object.entries({ title, ...group && { category: group }, children: below })
+      .map(([name, value]) => `${name}: ${JSON.stringify(value)}`).join("\n")
     fs.mkdirSync(here, { recursive: true })
     fs.writeFileSync(written.get(file), `---\n${frontMatter}\n---\n\n${adapted}`)
   }
