@@ -47,7 +47,11 @@ beforeAll(() => {
   fs.mkdirSync(folder, { recursive: true })
 })
 
-afterAll(() => fs.rmSync(folder, { recursive: true }))
+afterAll(() => {
+  fs.rmSync(folder, { recursive: true })
+  // An example handles these, and would keep this process from being stopped.
+  process.removeAllListeners("SIGINT").removeAllListeners("SIGTERM")
+})
 
 for (const page of pages) {
   for (const [i, { code, place }] of blocksOf(page).entries()) {
