@@ -120,8 +120,8 @@ export const layer = ({ url, ...options }: Options = {}): Layer.Layer<Redis, Bac
   layerAt(() => destinationOf(reveal(url), options))
 
 /**
- * Like {@link layer}, for a primary that Redis Sentinel monitors. After a failover it connects to the new primary by
- * itself. It skips a sentinel that does not respond for a second.
+ * Like {@link layer}, for a primary that Redis Sentinel monitors. After a failover it connects to the new primary
+ * automatically. It skips a sentinel that does not respond for a second.
  *
  * @example
  * ```ts

@@ -1,11 +1,12 @@
 /** The fencing of docs/fencing.md, on Postgres. */
 import { PgliteClient } from "@effect/sql-pglite"
-import { assert, layer } from "@effect/vitest"
-import { Dlock } from "effect-dlock"
+import { assert, expect, layer } from "@effect/vitest"
+import { Dlock, DlockPromise } from "effect-dlock"
 import * as Effect from "effect/Effect"
 import { SqlClient } from "effect/sql"
 import { readFileSync } from "node:fs"
 import { publish, save } from "../../examples/fencingPostgres.js"
+import { setBalance } from "../../examples/promiseFencing.js"
 import { longTtl } from "../support/longTtl.js"
 import { redisUrl } from "../support/needs.js"
 
@@ -31,7 +32,7 @@ layer(PgliteClient.layer(), { excludeTestServices: true, timeout: "2 minutes" })
       }).pipe(Effect.provide(DlockLive)))
   }
 
-  it.effect("The statements of the guarantees let no former holder write between a read and a write", () =>
+  it.effect("The statements of the manual let no former holder write between a read and a write", () =>
     Effect.gen(function*() {
       const sql = yield* SqlClient.SqlClient
       const [write = "", read = ""] = readFileSync("docs/fencing.md", "utf8").match(/update accounts [^`\n]+/g) ?? []
@@ -42,5 +43,23 @@ layer(PgliteClient.layer(), { excludeTestServices: true, timeout: "2 minutes" })
       assert.deepStrictEqual(yield* sql`select balance from accounts`, [{ balance: 10 }])
       yield* sql.unsafe(write, [15, present, "a"])
       assert.deepStrictEqual(yield* sql`select balance from accounts`, [{ balance: 15 }])
+      yield* sql`drop table accounts`
+    }))
+
+  it.effect("With promises, a write fails if a later holder has written", () =>
+    Effect.gen(function*() {
+      const sql = yield* SqlClient.SqlClient
+      yield* sql`create table accounts (id text, balance integer, fence bigint not null default 0)`
+      yield* sql`insert into accounts values ('a', 10, default), ('b', 10, 9000000000000000)`
+      const query = async (text: string, values: Array<unknown>) => ({
+        rows: await Effect.runPromise(sql.unsafe(text, values))
+      })
+      yield* Effect.promise(async () => {
+        await using locks = DlockPromise.make(Dlock.layerMemory)
+        await setBalance(locks, { query }, "a", 15)
+        await expect(setBalance(locks, { query }, "b", 15)).rejects.toThrow("A later holder")
+      })
+      assert.deepStrictEqual(yield* sql`select balance from accounts order by id`, [{ balance: 15 }, { balance: 10 }])
+      yield* sql`drop table accounts`
     }))
 })
