@@ -284,7 +284,7 @@ export const mutations: ReadonlyArray<Mutation> = [
   ...inFile("run.lua", [
     ["a full Redis grants a lock after a release", "R8", "isFull = isRedisFull(KEYS[2])", "isFull = false"],
     ["a full Redis grants a free lock after a release", "R8", "not isFull and ", ""],
-    ["a full Redis grants a lock on the general path", "R8", "isFull and acquireTerms and 0", "false"],
+    ["a full Redis grants a lock on the general path", "R8", "isFull and acquireTerms and SEND_ALONE", "false"],
     ["a free lock is granted to a late request", "R3", "acquireTerms.notAfter > now and ", ""],
     ["a free lock is granted during the grace", "R42", " and graceUntil <= now", ""],
     ["a free lock is granted without its delay", "R48", " + delayMillis", ""],
