@@ -32,6 +32,11 @@ jobs:
       - run: .ci/run
         env:
           IOREDIS: ${{ matrix.ioredis }}
+      # The tests of Effect 3 that `.ci/run` leaves out.
+      - run: npm run test:effect3 -- --project rest --project alerts --project cost
+        env:
+          CI: true
+          IOREDIS: ${{ matrix.ioredis }}
 
   servers:
     name: ${{ matrix.program }} ${{ matrix.version }}
