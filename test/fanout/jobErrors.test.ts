@@ -178,6 +178,7 @@ const failures: ReadonlyArray<readonly [string, Job, RegExp, Fanout.AnyOptions?]
   ["the wrapped message of a list", wrapped(inInnerRuntime(Effect.fail([{ path: [secret] }]))), /failed/],
   ["the wrapped message of a schema", wrapped(parseName(response)), /failed/],
   ["the message of a schema behind a label", wrapped(parseName([secret]), "[billing] "), /failed/],
+  ["a schema's text between labels", throwing(`[billing] Expected number, actual "${secret}" [429]`), /left out/],
   ["a message that is a JSON object", throwing(JSON.stringify(response)), /the text is left out/],
   ["a JSON object behind words", throwing(`Billing replied ${JSON.stringify({ code: "quota" })}`), /quota/],
   ["a message between labels", throwing("[billing] quota exceeded [429]"), /\[billing\] quota exceeded \[429\]/],

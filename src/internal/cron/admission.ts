@@ -19,7 +19,7 @@ export const makeAdmit = (now: () => number): Admit => {
   const [started, waking] = [new Set<() => void>(), new Set<() => void>()]
   let isScheduled = false
 
-  /** Stored starts go first, because a crash would cost their ticks. One other job leads, so that none starves. */
+  /** Stored starts have priority, because a crash would cost their ticks. One wake-up precedes them, or it could starve. */
   function* inOrder(): Generator<() => void, undefined> {
     const [oldest] = waking
     if (oldest !== undefined) yield oldest
