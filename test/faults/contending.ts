@@ -18,7 +18,11 @@ export interface ContenderOptions {
   /** The number of contenders in this process. */
   readonly count: number
   readonly ttl: number
+  /** No long hold begins after this time of the shared clock. By default, any number of them can follow each other. */
+  readonly longHoldsUntil?: number
 }
+
+type HoldOptions = Pick<ContenderOptions, "ttl" | "longHoldsUntil">
 
 /** An event in one turn of a contender, sent at once because the process may die. `turn` is unique per process. */
 export type TurnMessage =
@@ -79,7 +83,8 @@ const outcomeOf = <A, E extends { readonly _tag: string }>(exit: Exit.Exit<A, E>
 const writeEveryMillis = 3
 
 /** Mostly short; now and then so long that the lease has to be renewed. */
-const holdMillis = (ttl: number): number => Math.random() < 0.02 ? 1.5 * ttl : 15 * Math.random()
+const holdMillis = ({ longHoldsUntil = Infinity, ttl }: HoldOptions): number =>
+  monotonicMicros() < longHoldsUntil && Math.random() < 0.02 ? 1.5 * ttl : 15 * Math.random()
 
 /** The pause after a failure, so that workers do not flood a Redis that refuses at once. */
 const restMillis = 20
@@ -89,7 +94,7 @@ let turns = 0
 /** Acquires a lease, and writes while the lease is valid. */
 const turnOf = <L extends Lock.Lease, E extends { readonly _tag: string }, R>(
   what: string,
-  ttl: number,
+  holds: HoldOptions,
   take: Effect.Effect<L, E, R>,
   fencesOf: (lease: L) => ReadonlyArray<readonly [string, number]>
 ) =>
@@ -117,7 +122,7 @@ const turnOf = <L extends Lock.Lease, E extends { readonly _tag: string }, R>(
       const write = Effect.map(mark, (at) => void writes.push(at))
       const enter = Effect.map(mark, (at) =>
         send({ type: "entered", turn, at, fences: fencesOf(lease), until: untilTold = until }))
-      const end = monotonicMicros() + 1000 * holdMillis(ttl)
+      const end = monotonicMicros() + 1000 * holdMillis(holds)
       const work = Effect.repeat(Effect.andThen(write, Effect.sleep(writeEveryMillis)), {
         while: () =>
           monotonicMicros() < end
@@ -137,14 +142,14 @@ const turnOf = <L extends Lock.Lease, E extends { readonly _tag: string }, R>(
   })
 
 /** Contends for the lock. */
-export const takeLock = ({ count, key, ttl }: ContenderOptions) =>
-  contend(count, turnOf("lock", ttl, Dlock.lock(key), (lock) => [[key, lock.fencingToken]]))
+export const takeLock = ({ count, key, ...holds }: ContenderOptions) =>
+  contend(count, turnOf("lock", holds, Dlock.lock(key), (lock) => [[key, lock.fencingToken]]))
 
 /** Contends for a permit. */
-export const takePermits = ({ count, key, permits, ttl }: ContenderOptions & { readonly permits: number }) =>
+export const takePermits = ({ count, key, permits, ...holds }: ContenderOptions & { readonly permits: number }) =>
   Effect.flatMap(
     Dlock.semaphore(key, { permits }),
-    (semaphore) => contend(count, turnOf("permit", ttl, semaphore.take(), (lock) => [[key, lock.fencingToken]]))
+    (semaphore) => contend(count, turnOf("permit", holds, semaphore.take(), (lock) => [[key, lock.fencingToken]]))
   )
 
 /** Picks `count` of the items, in random order. */
@@ -154,11 +159,11 @@ const sample = <A>(items: ReadonlyArray<A>, count: number): ReadonlyArray<A> =>
 const sixKeys = (key: string) => Array.from({ length: 6 }, (_, i) => `${key}:${i}`)
 
 /** Acquires 2 of 6 keys if both are free. */
-export const tryKeys = ({ count, key, ttl }: ContenderOptions) =>
+export const tryKeys = ({ count, key, ...holds }: ContenderOptions) =>
   contend(
     count,
     Effect.suspend(() =>
-      turnOf("multi", ttl, Dlock.multi(sample(sixKeys(key), 2)), ({ fencingTokens }) => [...fencingTokens])
+      turnOf("multi", holds, Dlock.multi(sample(sixKeys(key), 2)), ({ fencingTokens }) => [...fencingTokens])
     )
   )
 
@@ -244,14 +249,16 @@ const untilAllAnswer = Effect.repeat(Effect.delay(Effect.exit(Dlock.health), 10)
 })
 
 /** Contends for everything that a quorum supports, once all its servers answer. */
-export const contendOnQuorum = ({ count, key, ttl, ...rest }: ContenderOptions & { readonly jobMillis: number }) =>
+export const contendOnQuorum = (
+  { count, jobMillis, key, ...holds }: ContenderOptions & { readonly jobMillis: number }
+) =>
   Effect.andThen(
     untilAllAnswer,
     Effect.all([
-      takeLock({ key: `${key}:0`, count: count - 3, ttl }),
-      tryKeys({ key, count: 1, ttl }),
-      takeKeys({ key, count: 1, ttl }),
-      askOn({ key, count: 1, jobMillis: rest.jobMillis })
+      takeLock({ key: `${key}:0`, count: count - 3, ...holds }),
+      tryKeys({ key, count: 1, ...holds }),
+      takeKeys({ key, count: 1, ...holds }),
+      askOn({ key, count: 1, jobMillis })
     ], { concurrency: "unbounded", discard: true })
   )
 

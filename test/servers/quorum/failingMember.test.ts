@@ -36,7 +36,7 @@ const untilServed = (heard: ReadonlyArray<Heard>) => {
   )
 }
 
-const trial = (what: string, fault?: (server: RedisServer) => Effect.Effect<unknown>) =>
+const trial = (fault?: (server: RedisServer) => Effect.Effect<unknown>) =>
   Effect.gen(function*() {
     const servers = yield* Effect.all([redis, redis, redis])
     // Without a fault, jobs outlast the judge's slack, so that any overlap shows. The longer ttl keeps a hiccup of the
@@ -44,7 +44,9 @@ const trial = (what: string, fault?: (server: RedisServer) => Effect.Effect<unkn
     const [ttl, jobMillis] = fault === undefined ? [4 * shortTtl, 400] : [shortTtl, 20]
     const settings = {
       ...{ url: servers[0].url, quorum: servers.map(({ url }) => url) },
-      ...{ key: "all", ttl, commandTimeout, count: contenders, jobMillis }
+      ...{ key: "all", ttl, commandTimeout, count: contenders, jobMillis },
+      // With the longer ttl, a long hold takes 9 seconds, and three in a row would outlast the wait for the workers' end.
+      ...(fault === undefined ? { longHoldsUntil: monotonicMicros() + 10_000_000 } : {})
     }
     const workers = yield* Effect.all(Array.from({ length: processes }, () => workerOf("quorum", settings)), {
       concurrency: processes
@@ -100,6 +102,6 @@ describe("a quorum serves 32 contenders in 4 processes while one of its three se
     "restarts again and again, without its data": (server) => again(700, Effect.promise(() => server.restart()))
   }
 
-  test("is as healthy as the others", () => trial("is healthy"), timeout)
-  for (const [what, fault] of Object.entries(faults)) test(what, () => trial(what, fault), timeout)
+  test("is as healthy as the others", () => trial(), timeout)
+  for (const [what, fault] of Object.entries(faults)) test(what, () => trial(fault), timeout)
 })
