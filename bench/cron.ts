@@ -40,6 +40,7 @@ await play("1,000 with a `maxDelay` of 5 s, 20 ms from Redis", { jobs: 1_000, ma
 await play("200 each second, 20 ms from Redis", { jobs: 200, ticks: 4 }, 20)
 await play("100 each second, 80 ms from Redis", { jobs: 100, ticks: 4 }, 80)
 await play("60 each second, in a process whose turns take 25 ms", { jobs: 60, ticks: 4, busyMillis: 25 })
+await play("200 each second, in a process whose turns take 50 ms", { jobs: 200, ticks: 4, busyMillis: 50 })
 
 if (many.stallMillis >= 1_000) missed.push("10,000 jobs stalled the process for a second")
 if (many.cpuMillis > 15 * few.cpuMillis) missed.push("10,000 jobs took over 15 times the CPU time of 1,000")

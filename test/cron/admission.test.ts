@@ -10,27 +10,34 @@ import type { Fleet } from "./fleet.js"
 import { storeError, test } from "./fleet.js"
 
 describe("R73: the queue", () => {
-  it.for([[0, [16, 16, 8]], [5, [10, 10, 10, 10]], [50, Array<number>(40).fill(1)]] as const)(
-    "It admits 40 jobs of %i ms in order, and a limited number in each turn",
-    async ([millis, expected]) => {
+  it.for([
+    { millis: 0, patience: Infinity, expected: [16, 16, 8] },
+    { millis: 5, patience: Infinity, expected: [10, 10, 10, 10] },
+    { millis: 50, patience: Infinity, expected: Array<number>(40).fill(1) },
+    { millis: 0, patience: 0, expected: [40] },
+    { millis: 0, patience: 1_000, expected: [16, 24] },
+    { millis: 50, patience: 2_000, expected: [1, 1, 10, 10, 10, 8] }
+  ])(
+    "It spreads 40 jobs of $millis ms over turns, in order, if they are overdue after $patience ms",
+    async ({ expected, millis, patience }) => {
       let now = 0
       const [admit, order, turns] = [makeAdmit(() => now), Array<number>(), Array<number>()]
       const all = Array.from({ length: 40 }, (_, i) => i)
-      for (const i of all) void Effect.runPromise(admit()).then(() => (now += millis, order.push(i)))
+      for (const i of all) void Effect.runPromise(admit(patience)).then(() => (now += millis, order.push(i)))
       for (let seen = 0; seen < 40; seen = order.length) {
         // What else the process does between two turns must not use up their time.
         now += 1_000
         await setImmediate()
         turns.push(order.length - seen)
       }
-      assert.deepStrictEqual([order, turns], [all, [...expected]])
+      assert.deepStrictEqual([order, turns], [all, expected])
     }
   )
 
   it("Jobs whose start is stored go first, but each turn also admits one that wakes up", async () => {
     const admit = makeAdmit(() => 0)
-    const waking = Array.from({ length: 40 }, () => Effect.runFork(admit()))
-    const started = Array.from({ length: 20 }, () => Effect.runFork(admit(new AbortController().signal)))
+    const waking = Array.from({ length: 40 }, () => Effect.runFork(admit(Infinity)))
+    const started = Array.from({ length: 20 }, () => Effect.runFork(admit(Infinity, new AbortController().signal)))
     for (const expected of [[1, 15], [12, 20], [28, 20]]) {
       await setImmediate()
       assert.deepStrictEqual([waking, started].map((fibers) => fibers.filter(Edition.hasEnded).length), expected)
@@ -39,12 +46,12 @@ describe("R73: the queue", () => {
 
   it("A job that is interrupted or told to stop leaves it, and uses up no place", async () => {
     const [admit, stop] = [makeAdmit(() => 0), new AbortController()]
-    const interrupted = Array.from({ length: 100 }, () => Effect.runFork(admit()))
-    const stopped = Effect.runPromise(admit(stop.signal))
-    const others = Array.from({ length: 16 }, () => Effect.runFork(admit()))
+    const interrupted = Array.from({ length: 100 }, () => Effect.runFork(admit(Infinity)))
+    const stopped = Effect.runPromise(admit(Infinity, stop.signal))
+    const others = Array.from({ length: 16 }, () => Effect.runFork(admit(Infinity)))
     interrupted.forEach(Edition.interrupt)
     stop.abort()
-    await Promise.all([stopped, Effect.runPromise(admit(stop.signal))])
+    await Promise.all([stopped, Effect.runPromise(admit(Infinity, stop.signal))])
     assert.isFalse(others.some(Edition.hasEnded))
     await setImmediate()
     assert.isTrue(others.every(Edition.hasEnded))
@@ -71,6 +78,22 @@ describe("R73: a job that waits for admission", () => {
         assert.strictEqual(yield* Effect.andThen(fleet.at(second), fleet.state), state)
       }
     }))
+
+  const patiences = [
+    ["half the time between its ticks, counted over both waits", {}, [30, 27, 30, 27]],
+    ["half the time between frequent ticks, and then waits only once", { when: "*/20 * * * * *" }, [10, 10, 10, 10]],
+    ["half its `maxDelay`, until its start is stored", { when: "1 * * * *", maxDelay: 80_000 }, [40, 1_797]],
+    ["no time at all if its last run has made it late", { work: Effect.sleep(55_000) }, [30, 27, -31]]
+  ] as const
+  for (const [title, options, seconds] of patiences) {
+    test(`It is overdue after ${title}`, ({ at, host }) =>
+      Effect.gen(function*() {
+        const seen: Array<number> = []
+        const admit = (millis: number) => (seen.push(Math.round(millis / 1_000)), Effect.sleep(3_000))
+        yield* Effect.all([host({ ...options, admit }), at(124)])
+        assert.deepStrictEqual(seen.slice(0, 4), [...seconds])
+      }))
+  }
 
   test("A release on request ends its tick without waiting", ({ at, host, key, operator, starts, state }) =>
     Effect.gen(function*() {

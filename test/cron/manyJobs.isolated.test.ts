@@ -14,18 +14,18 @@ import { waitFor } from "../support/redisSpy.js"
 const logger = { info: () => {}, warn: () => {}, error: () => {} }
 const until = (question: () => unknown) => waitFor(question, 60_000)
 
-/** An instance with that many jobs, which tick each second. */
-const host = (count: number, job: (index: number, signal: AbortSignal) => unknown) => {
+/** An instance with that many jobs, whose ticks are `seconds` apart. */
+const host = (count: number, seconds: number, job: (index: number, signal: AbortSignal) => unknown) => {
   const locks = DlockPromise.make({ url: redisUrl(), logger, prefix: randomUUID() })
   onTestFinished(() => locks.close())
-  for (let i = 0; i < count; i++) locks.cron(`job:${i}`, "* * * * * *", ({ signal }) => job(i, signal))
+  for (let i = 0; i < count; i++) locks.cron(`job:${i}`, `*/${seconds} * * * * *`, ({ signal }) => job(i, signal))
   return locks
 }
 
 it("R73: Timers run between jobs that compute", async () => {
   const called = new Set<number>()
   let [inARow, most] = [0, 0]
-  host(12, (index) => {
+  host(12, 10, (index) => {
     called.add(index)
     most = Math.max(most, ++inARow)
     setTimeout(() => inARow = 0)
@@ -38,7 +38,7 @@ it("R73: Timers run between jobs that compute", async () => {
 
 it("R73: Jobs that are still running keep no other job waiting", async () => {
   const running = new Set<number>()
-  const locks = host(100, (index, signal) => running.add(index) && once(signal, "abort"))
+  const locks = host(100, 1, (index, signal) => running.add(index) && once(signal, "abort"))
   await until(() => running.size === 100)
   assert.strictEqual((await locks.inspect("job:99")).used, 1)
 })

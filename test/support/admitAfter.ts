@@ -9,7 +9,7 @@ const untilAborted = (signal: AbortSignal) =>
   })
 
 /** Admits a cron job by Effect's clock, which a test controls, and not by turns of the event loop. */
-export const admitAfter = (millis: () => number): Admit => (signal) =>
+export const admitAfter = (millis: () => number): Admit => (_patience, signal) =>
   Effect.suspend(() => {
     const wait = Effect.sleep(millis())
     return signal === undefined ? wait : Effect.raceFirst(wait, untilAborted(signal))

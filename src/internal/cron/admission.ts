@@ -2,61 +2,73 @@
 import * as Edition from "#edition"
 import * as Effect from "effect/Effect"
 import { monotonic } from "../engine/clock.js"
-import { cronTurnJobs, cronTurnMillis } from "../engine/limits.js"
+import { cronOverdueTurnMillis, cronTurnJobs, cronTurnMillis } from "../engine/limits.js"
 import { detached } from "../runtime/background.js"
 import { afterTurn } from "../runtime/eventLoop.js"
 
 /**
- * Waits until a job may go on. There is nothing to give back, so a slow job or server keeps nobody waiting. A job whose
- * start is stored passes the signal of its attempt, which also ends the wait.
+ * Waits until a job may go on. There is nothing to give back, so a slow job or server keeps nobody waiting. After
+ * `patienceMillis` the job is overdue, and no longer waits for its place. A job whose start is stored passes the
+ * signal of its attempt, which also ends the wait.
  */
-export type Admit = (signal?: AbortSignal) => Effect.Effect<void>
+export type Admit = (patienceMillis: number, signal?: AbortSignal) => Effect.Effect<void>
 
 /** For the store in memory, because a test clock does not wait for turns of the event loop. */
 export const admitImmediately: Admit = () => Effect.void
 
+interface Waiter {
+  readonly overdueAt: number
+  readonly proceed: () => void
+}
+
 export const makeAdmit = (now: () => number): Admit => {
-  const [started, waking] = [new Set<() => void>(), new Set<() => void>()]
+  const [started, waking] = [new Set<Waiter>(), new Set<Waiter>()]
   let isScheduled = false
+  let turnBeganAt = -Infinity
 
   /** Stored starts have priority, because a crash would cost their ticks. One wake-up precedes them, or it could starve. */
-  function* inOrder(): Generator<() => void, undefined> {
+  function* inOrder(): Generator<Waiter, undefined> {
     const [oldest] = waking
     if (oldest !== undefined) yield oldest
     yield* started
     yield* waking
   }
 
+  /** Each job gets a callback of its own, so that its microtasks have run when the next one reads the clock. */
+  const ifWithin = (millis: number, admit: () => void): void =>
+    afterTurn(() => {
+      if (now() < turnBeganAt + millis) admit()
+    })
+
   const scheduleTurn = (): void => {
     isScheduled = started.size + waking.size > 0
     if (!isScheduled) return
-    const waiters = inOrder()
-    let endsAt: number | undefined
-    const admitNext = () => {
-      endsAt ??= now() + cronTurnMillis
-      if (now() < endsAt) waiters.next().value?.()
+    const [waiters, time] = [inOrder(), now()]
+    afterTurn(() => turnBeganAt = now())
+    for (let i = 0; i < cronTurnJobs; i++) ifWithin(cronTurnMillis, () => waiters.next().value?.proceed())
+    for (const queue of [started, waking]) {
+      for (const { overdueAt, proceed } of queue) if (overdueAt <= time) ifWithin(cronOverdueTurnMillis, proceed)
     }
-    // Each job gets a callback of its own, so that its microtasks have run when the next one reads the clock.
-    for (let i = 0; i < cronTurnJobs; i++) afterTurn(admitNext)
     afterTurn(scheduleTurn)
   }
 
-  return (signal) =>
+  return (patienceMillis, signal) =>
     Edition.callback((resume) => {
+      if (signal?.aborted) return resume(Effect.void)
       const queue = signal === undefined ? waking : started
       const leave = () => {
-        queue.delete(proceed)
         signal?.removeEventListener("abort", proceed)
+        return queue.delete(waiter)
       }
       const proceed = () => {
-        leave()
-        resume(Effect.void)
+        if (leave()) resume(Effect.void)
       }
-      if (signal?.aborted) return proceed()
+      const waiter = { overdueAt: now() + patienceMillis, proceed }
       signal?.addEventListener("abort", proceed)
-      queue.add(proceed)
+      queue.add(waiter)
       if (!isScheduled) detached(scheduleTurn)
-      return Effect.sync(leave)
+      else if (patienceMillis <= 0) detached(() => ifWithin(cronOverdueTurnMillis, proceed))
+      return Effect.sync(() => void leave())
     })
 }
 

@@ -21,16 +21,14 @@ export class Ledger {
   private memory: Memory | undefined
   /** When the last answer said that there is work, by the monotonic clock. */
   workAt = -Infinity
+  /** The pending tick of the last answer, if there was one. */
+  pending: number | undefined
 
   constructor(
     private readonly engine: Engine,
     private readonly definition: Definition,
     private readonly watchdog: Watchdog
   ) {}
-
-  get hasRead(): boolean {
-    return this.memory !== undefined
-  }
 
   /** Whoever finds no record creates it, so that a process that starts later knows which ticks it has missed. */
   get read(): Effect.Effect<View, BackendError> {
@@ -48,7 +46,7 @@ export class Ledger {
       ({ isOffered, now, record: found }) => {
         const memory = this.memory = remember(this.memory, now, found?.tick ?? 0)
         const record = found ?? newRecord(definition, memory)
-        const pending = pendingTick(definition, memory, record)
+        const pending = this.pending = pendingTick(definition, memory, record)
         this.workAt = isOpen(record) ? -Infinity : engine.scheduler.now() + pending - now
         this.watchdog.onView({ now, pending, record })
         return { now, pending, record, isOffered, isMissing: found === undefined }
