@@ -61,6 +61,12 @@ describe("R73: the queue", () => {
 /** With this `maxDelay`, the start is stored at second 60, and the job waits until second 70. */
 const slow = { admit: admitAfter(() => 10_000), maxDelay: 59_000 }
 
+/** Notes the patience of each wait in seconds, and admits the job after three. */
+const noting = (seen: Array<number>) => (patienceMillis: number) => {
+  seen.push(Math.round(patienceMillis / 1_000))
+  return Effect.sleep(3_000)
+}
+
 describe("R73: a job that waits for admission", () => {
   test("`maxRun` begins after the wait, and `maxDelay` is not checked again", ({ at, host, starts, state }) =>
     Effect.gen(function*() {
@@ -89,11 +95,20 @@ describe("R73: a job that waits for admission", () => {
     test(`It is overdue after ${title}`, ({ at, host }) =>
       Effect.gen(function*() {
         const seen: Array<number> = []
-        const admit = (millis: number) => (seen.push(Math.round(millis / 1_000)), Effect.sleep(3_000))
-        yield* Effect.all([host({ ...options, admit }), at(124)])
+        yield* Effect.all([host({ ...options, admit: noting(seen) }), at(124)])
         assert.deepStrictEqual(seen.slice(0, 4), [...seconds])
       }))
   }
+
+  test("A new process queues before it stores a due start, for the time that the tick has left", (fleet) =>
+    Effect.gen(function*() {
+      const { shutDown } = yield* fleet.host()
+      const seen: Array<number> = []
+      yield* Effect.all([fleet.at(1), shutDown, fleet.at(80), fleet.host({ admit: noting(seen) }), fleet.at(82)])
+      assert.deepStrictEqual([seen, yield* fleet.state], [[10], "New"])
+      yield* fleet.at(90)
+      assert.deepStrictEqual([seen, fleet.starts], [[10, 27], ["60/1"]])
+    }))
 
   test("A release on request ends its tick without waiting", ({ at, host, key, operator, starts, state }) =>
     Effect.gen(function*() {

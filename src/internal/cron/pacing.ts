@@ -2,26 +2,33 @@
 import * as Effect from "effect/Effect"
 import { cronPatientMillis } from "../engine/limits.js"
 import type { Admit } from "./admission.js"
+import type { Ledger } from "./ledger.js"
 import type { Plan } from "./rules/due.js"
 
 export interface Pacing {
-  /** There is no pending tick before the first read of the record. */
-  readonly onWakeUp: (pending: number | undefined) => Effect.Effect<void>
+  readonly onWakeUp: Effect.Effect<void>
   readonly beforeCall: (next: number, signal: AbortSignal) => Effect.Effect<void>
 }
 
-export const makePacing = ({ maxDelayMillis, ticks }: Plan, admit: Admit, now: () => number): Pacing => {
+export const makePacing = (
+  { maxDelayMillis, ticks }: Plan,
+  ledger: Ledger,
+  admit: Admit,
+  now: () => number
+): Pacing => {
   let wokeAt = now()
   /** A tick that has not started is dropped when the one after it is due. */
-  const untilDropped = (tick: number) => ticks.after(tick) - tick
+  const periodOf = (tick: number) => ticks.after(tick) - tick
   return {
-    onWakeUp: (pending) => {
+    onWakeUp: Effect.suspend(() => {
       wokeAt = now()
-      // A new job loses the ticks before its first read.
-      const slack = pending === undefined ? 0 : Math.min(untilDropped(pending), maxDelayMillis)
-      return slack < cronPatientMillis ? Effect.void : admit(slack / 2)
-    },
+      const { pending, workAt } = ledger
+      // The first read must not wait, because a new job loses the ticks before it.
+      if (pending === undefined) return Effect.void
+      const slack = Math.min(periodOf(pending), maxDelayMillis)
+      return slack < cronPatientMillis ? Effect.void : admit(workAt + slack / 2 - wokeAt)
+    }),
     // A job that is behind does not sleep, so it stays overdue until it has caught up.
-    beforeCall: (next, signal) => admit(wokeAt + untilDropped(next) / 2 - now(), signal)
+    beforeCall: (next, signal) => admit(wokeAt + periodOf(next) / 2 - now(), signal)
   }
 }
