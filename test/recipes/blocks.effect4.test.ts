@@ -12,6 +12,7 @@ import * as fs from "node:fs"
 import { setTimeout } from "node:timers/promises"
 import { afterAll, beforeAll, vi } from "vitest"
 import { redisUrl } from "../support/needs.js"
+import { spawnWorker } from "../support/workers.js"
 import { pages } from "./document.js"
 
 const root = new URL("../../", import.meta.url)
@@ -82,5 +83,17 @@ for (const page of pages) {
     })
   }
 }
+
+it("The deadline of the shutdown in setup.md ends a process whose job hangs", async ({ onTestFinished }) => {
+  const { code } = blocksOf("docs/setup.md").find(({ code }) => code.includes("const deadline"))!
+  const hangs = `await locks.withLock("hangs:${process.pid}", () => new Promise(() => process.send("held")))`
+  const file = new URL("hangs.ts", folder)
+  fs.writeFileSync(file, code.replace("20_000", "200").replace(`"effect-dlock"`, `"../../../src/index.js"`) + hangs)
+  const worker = spawnWorker(file)
+  onTestFinished(async () => void await worker.kill())
+  await worker.next((message) => message === "held", 90_000)
+  assert.deepStrictEqual(await worker.kill("SIGTERM"), { code: 1, signal: null })
+  assert.notInclude(worker.output(), "Error")
+})
 
 it("The pages contain more than 15 examples", () => assert.isAbove(pages.flatMap(blocksOf).length, 15))
