@@ -226,6 +226,13 @@ describe("storing the end", () => {
       yield* Effect.all([fleet.at(68), Fiber.join(closing)])
       assert.deepStrictEqual([yield* fleet.state, yield* fleet.isLocked], ["Stopped", false])
     }))
+
+  test("A run whose finalizer outlasts that wait has not succeeded, so `recover` repeats it", (fleet) =>
+    Effect.gen(function*() {
+      yield* (yield* running(fleet, { work: slowFinalizer, maxRun: "5 seconds" })).shutDown
+      yield* fleet.at(90)
+      assert.deepStrictEqual(fleet.starts, ["60/1", "60/2"])
+    }))
 })
 
 test("A job runs inside its lock, and its scope and its forks end before the release", (fleet) =>

@@ -1,5 +1,6 @@
 /** The simulated job. Each run behaves at random until the faults end, and succeeds from then on. */
 import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
 import type { Job } from "../../../src/internal/cron/attempt.js"
 import type { Process } from "../process.js"
 import type { World } from "../world.js"
@@ -41,7 +42,9 @@ export const jobOf =
       // The engine's own watcher comes first, and can end the job on its stack.
       noteLoss()
       unwatch()
+      const report = Effect.sync(() => judge.onExit(run, exit))
+      // A failure counts immediately. A success counts when the scope has closed, because `maxRun` covers finalizers too.
+      yield* Exit.isSuccess(exit) ? Effect.addFinalizer(() => report) : report
       yield* Effect.addFinalizer(() => cleanUp)
-      judge.onExit(run, exit)
       return yield* exit
     })

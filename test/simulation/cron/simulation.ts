@@ -120,8 +120,8 @@ class Simulation implements Fleet {
       this.aimAt(process)
       return random.between(1, random.pick([5, 300, 2_000]))
     })
-    return (signal) =>
-      Effect.suspend(() => world.isClosing || random.chance(0.5) ? Effect.void : admit(signal)).pipe(
+    return (patience, signal) =>
+      Effect.suspend(() => world.isClosing || random.chance(0.5) ? Effect.void : admit(patience, signal)).pipe(
         Effect.map(() => judge.onAdmitted(process))
       )
   }
