@@ -4,6 +4,7 @@ import { locks } from "../dlock/suites.js"
 import { redisUrl } from "../support/needs.js"
 import { onRedis } from "../support/world.js"
 import { clients } from "./clients.js"
+import "./preload.js"
 
 const url = redisUrl()
 

@@ -4,10 +4,8 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { Dlock, PubSubLayer, RedisLayer } from "../../src/index.js"
 import * as Separate from "../support/process.js"
-import { clients, effectRedisWith, load } from "./clients.js"
-
-// Loading a client blocks the event loop, which must not happen while the test of another driver measures time.
-await Promise.all([load("redis"), load("redis5"), load("@effect/platform-node/NodeRedis")])
+import { clients, effectRedisWith } from "./clients.js"
+import "./preload.js"
 
 /** No client has a timeout of its own here, so only the library can notice a dead connection. */
 export const drivers = Object.entries({

@@ -20,6 +20,7 @@ import { nextTold } from "../support/inbox.js"
 import { redisUrl } from "../support/needs.js"
 import { waitFor } from "../support/redisSpy.js"
 import { clients } from "./clients.js"
+import "./preload.js"
 
 const url = redisUrl()
 

@@ -13,6 +13,7 @@ import { Dlock, PubSubLayer, RedisLayer } from "../../src/index.js"
 import { atMost, clientOf, proxyTo, redis, serve, slack, test, timed, until } from "../support/faults.js"
 import { load } from "./clients.js"
 import type { Client, Options } from "./packages/load.js"
+import "./preload.js"
 
 const isTimeout = ({ reason }: { readonly reason: string }) => reason === "Timeout"
 

@@ -5,16 +5,14 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as present from "../../../src/index.js"
 import { redis, test } from "../../support/faults.js"
-import type { Release } from "../releases.js"
 import { indexOf, releases } from "../releases.js"
 
 type Library = Pick<typeof present, "Dlock" | "RedisLayer">
 
 const options = { ttl: 3_000, graceAfterRestart: 3_000 }
 
-const takeTurns = (release: Release, layerOf: (library: Library) => Layer.Layer<present.Dlock.Dlock, unknown>) =>
+const takeTurns = (released: Library, layerOf: (library: Library) => Layer.Layer<present.Dlock.Dlock, unknown>) =>
   Effect.gen(function*() {
-    const released: Library = yield* Effect.promise(() => import(indexOf(release).href))
     let isHeld = false
     let lastFence = 0
     const hold = ({ fencingToken }: present.Lock.Lock) =>
@@ -37,15 +35,18 @@ const takeTurns = (release: Release, layerOf: (library: Library) => Layer.Layer<
     }
   })
 
-describe.concurrent.each(releases)("%s and the present version", (release) => {
+describe.concurrent.each(releases)("%s and the present version", async (release) => {
+  // Loading blocks the event loop, so it must not happen while the quorum of another test waits for votes.
+  const released: Library = await import(indexOf(release).href)
+
   test("Both versions take turns with growing fences on a server with graceAfterRestart", () =>
-    Effect.flatMap(redis, ({ url }) => takeTurns(release, ({ Dlock }) => Dlock.layerRedis({ url, ...options }))))
+    Effect.flatMap(redis, ({ url }) => takeTurns(released, ({ Dlock }) => Dlock.layerRedis({ url, ...options }))))
 
   test("Both versions take turns with growing fences in a quorum", () =>
     Effect.flatMap(
       Effect.replicateEffect(redis, 3),
       (servers) =>
-        takeTurns(release, ({ Dlock, RedisLayer }) =>
+        takeTurns(released, ({ Dlock, RedisLayer }) =>
           Dlock.layerQuorum(servers.map(({ url }) => RedisLayer.layer({ url })), options))
     ))
 })
