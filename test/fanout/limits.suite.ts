@@ -41,7 +41,8 @@ export const limits = (world: World) => {
   const { elapse, test, ttlMillis } = world
   const setup = Effect.flatMap(world.makeServer, (start) => Effect.all({ a: start, b: start, id: newKey }))
 
-  describe(`\`maxRun\` on ${world.name}`, () => {
+  // A follower must join before `maxRun` has passed, so these tests do not share the event loop with others.
+  describe(`\`maxRun\` on ${world.name}`, { concurrent: false }, () => {
     for (const kind of ["interruptible", "uninterruptible"] as const) {
       test(`G97, R60: All callers of a hung job fail, and the id is free: ${kind}`, () =>
         Effect.gen(function*() {

@@ -47,7 +47,8 @@ const makeJob = <A>() => {
   }
 }
 
-describe.concurrent("flights", () => {
+// Starting processes takes both cores, so these tests must not run beside the others, whose timeouts are short.
+describe("flights in several processes", () => {
   test(
     "G27: A follower starts its job within a ttl after the leader is killed, and all callers get its value",
     () =>
@@ -79,8 +80,7 @@ describe.concurrent("flights", () => {
           atMost("take-over after SIGKILL of the leader", startedAt - killedAt, ttl + 100 + slack)
           assert.deepStrictEqual(values, ["run 1", "run 1", "run 1", "run 1"])
         }
-      }),
-    30_000
+      })
   )
 
   test(
@@ -103,10 +103,11 @@ describe.concurrent("flights", () => {
           const runs = workers.flatMap((worker) => worker.messages.filter(is("ran")))
           assert.strictEqual(runs.length, round + 1)
         }
-      }),
-    30_000
+      })
   )
+})
 
+describe.concurrent("flights", () => {
   test("G35: A follower whose subscriber is killed as the outcome is published gets it after reconnecting", () =>
     Effect.gen(function*() {
       const server = yield* redis

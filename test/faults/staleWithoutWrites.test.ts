@@ -9,10 +9,13 @@ import { clientOf, redis, serveLogged, test, until } from "../support/faults.js"
 const ids = Array.from({ length: 20 }, (_, i) => `id ${i}`)
 const keep = 10
 
+/** These tests are about refusals, so a slow start of the server must not end in a timeout. */
+const times = { ttl: 10_000, commandTimeout: 5_000 }
+
 const setup = Effect.gen(function*() {
   const { dir, url } = yield* redis
   const admin = yield* clientOf(url)
-  const { dlock, lines } = yield* serveLogged(url)
+  const { dlock, lines } = yield* serveLogged(url, times)
   let runs = 0
   const read = (id: string, value: string) =>
     dlock.fanout(id, Effect.as(Effect.sync(() => runs++), value), { keep, stale: "1 hour" })
@@ -51,7 +54,8 @@ describe.concurrent("stale results on a server that refuses writes", () => {
     Effect.gen(function*() {
       const servers = yield* Effect.all([redis, redis, redis])
       const admin = yield* clientOf(servers[0].url)
-      const { dlock } = yield* serveLogged(servers[0].url, { quorum: servers.map(({ url }) => url), ttl: 3_000 })
+      const quorum = servers.map(({ url }) => url)
+      const { dlock } = yield* serveLogged(servers[0].url, { ...times, quorum, ttl: 3_000 })
       const read = (id: string, value: string) => dlock.fanout(id, Effect.succeed(value), { keep, stale: "1 hour" })
       const readAll = (value: string) => Effect.forEach(ids, (id) => read(id, value), { concurrency: "unbounded" })
       yield* dlock.withLock(Effect.void, "first")
