@@ -6,18 +6,26 @@ import * as os from "node:os"
 import * as path from "node:path"
 import { needsLinux } from "./support/needs.js"
 
+const failure = " FAIL  |core| a.test.ts > A title\nAssertionError: a reason"
+
 /** Only `npm test` fails. */
+const npm = `#!/bin/sh
+echo "npm $*"
+[ "$1" != test ] || { echo "${failure}\n at a.test.ts:1" >&2; exit 1; }
+`
+
 const run = (...args: ReadonlyArray<string>) => {
   const folder = fs.mkdtempSync(path.join(os.tmpdir(), "dlock-ci-"))
   onTestFinished(() => fs.rmSync(folder, { recursive: true }))
-  fs.writeFileSync(path.join(folder, "npm"), `#!/bin/sh\necho "npm $*"\n[ "$1" != test ]\n`, { mode: 0o755 })
+  fs.writeFileSync(path.join(folder, "npm"), npm, { mode: 0o755 })
   const env = { ...process.env, PATH: `${folder}:${process.env["PATH"]}` }
   return spawnSync(".ci/run", args, { env, encoding: "utf8" })
 }
 
-it("CI goes on after a failure, ends with each part's result and time, and fails", (context) => {
+it("CI goes on after a failure, ends with the failed tests and each part's result and time, and fails", (context) => {
   needsLinux(context, "timeout")
   const { status, stdout } = run()
+  assert.include(stdout, `--project faults\n${failure}\n\ntest `)
   assert.match(stdout, /\ntest +FAILED +\d+ s\n(\S+ +passed +\d+ s\n){4,}$/)
   assert.strictEqual(status, 1)
 })
