@@ -359,9 +359,10 @@ const backendAdvice: Record<BackendError["outcome"], string> = {
  * The result or error of a job cannot be shared. All callers fail in the same way, in every process. The job itself may
  * have run to its end.
  *
- * - `Encode`: JSON would change the value, at the path in the message, or `schema` rejects it. Fix the schema, or
- *   pass one.
- * - `Decode`: the `schema` of this process rejects the value. Check whether two versions of the program are running.
+ * - `Encode`: the value at the path in the message cannot be stored, or `schema` rejects it. Convert it in the job, or
+ *   pass a schema that encodes it.
+ * - `Decode`: this process cannot read the stored value, or its `schema` rejects it. Check whether two versions of the
+ *   program are running.
  * - `TooLarge`: the value is larger than `maxPayloadBytes`. Shrink it, or store it elsewhere and share its name.
  * - `Interrupted`: the job ran longer than `maxRun`, or interrupted itself.
  * - `Abandoned`: the first caller of {@link Dlock.push} closed its scope or died without `complete`. Or the call is

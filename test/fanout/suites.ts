@@ -5,9 +5,11 @@ import { jobs } from "./jobs.suite.js"
 import { leading } from "./leading.suite.js"
 import { limits } from "./limits.suite.js"
 import { sharing } from "./sharing.suite.js"
+import { values } from "./values.suite.js"
 
 export const fanout = (world: World): void => {
   sharing(world)
+  values(world)
   leading(world)
   jobs(world)
   caching(world)

@@ -15,7 +15,7 @@ afterAll(() => fs.rmSync(workspace, { recursive: true, force: true }))
 
 // With `skipLibCheck`, a type that the compiler does not understand silently becomes `any`.
 const program = `
-import { Dlock, DlockPromise } from "effect-dlock"
+import { Dlock, DlockPromise, type Fanout } from "effect-dlock"
 
 const locks = DlockPromise.make(Dlock.layerMemory)
 export const token: Promise<number> = locks.withLock("k", async (lock) => lock.fencingToken, { wait: "5 seconds" })
@@ -24,6 +24,11 @@ export const keyOf = (error: unknown) => error instanceof DlockPromise.LockAcqui
 locks.acquire("k", { wait: true })
 // @ts-expect-error the result is a number
 locks.fanout("id", async () => 1, { keep: (result) => result.length })
+
+interface Row { id: bigint; at: Date | null; photo?: Buffer; tags: Set<string>; children: Map<string, Array<Row>> }
+export const storable = (row: Row): Fanout.Storable<Row> => row
+// @ts-expect-error another typed array
+export const floats = (row: { all: Float32Array }): Fanout.Storable<typeof row> => row
 `
 
 for (const edition of editions) {

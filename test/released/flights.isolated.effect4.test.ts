@@ -73,6 +73,41 @@ describe.each(releases)("the cache next to processes of %s", (release) => {
     }))
 })
 
+describe.each(releases)("a result with a date next to processes of %s", (release) => {
+  const at = new Date(5)
+  const [keep, text] = ["1 hour", at.toISOString()] as const
+  const settled = (call: Effect.Effect<unknown, object>) =>
+    Effect.catch(call, (error) => Effect.succeed(Reflect.get(error, "reason")))
+  const since = (first: Release) => releases.indexOf(release) >= releases.indexOf(first)
+
+  it.live("A follower of the released version gets `Decode`, and its leader gives everyone `Encode`", () =>
+    Effect.gen(function*() {
+      const { now, then } = yield* both(release)
+      for (
+        const [leads, follows, expected] of [[now, then, [at, "Decode"]], [then, now, ["Encode", "Encode"]]] as const
+      ) {
+        const [id, job] = [yield* newKey, makeJob<Date>()]
+        const leader = yield* Effect.forkChild(settled(leads.fanout(id, job.effect)))
+        yield* job.started
+        const follower = yield* Effect.forkChild(settled(follows.fanout(id, job.mustNotRun)))
+        yield* untilFollowers(now, id, 1)
+        yield* Deferred.succeed(job.outcome, at)
+        assert.deepStrictEqual([yield* Fiber.join(leader), yield* Fiber.join(follower)], [...expected])
+      }
+    }))
+
+  it.live("After a rollback, its cache entry is a miss since 4.3, and the text that replaces it stays text", () =>
+    Effect.gen(function*() {
+      const { now, then } = yield* both(release)
+      yield* now.fanout("id", Effect.succeed(at), { keep })
+      yield* untilEnded(now, "id")
+      const old = yield* settled(then.fanout("id", Effect.succeed(text), { keep }))
+      yield* untilEnded(now, "id")
+      const upgraded = yield* settled(now.fanout("id", Effect.die("It is cached"), { keep }))
+      assert.deepStrictEqual([old, upgraded], since("4.3.0") ? [text, text] : ["Decode", at])
+    }))
+})
+
 describe.each(releases)("fenced writes next to processes of %s", (release) => {
   it.live("Each version refuses a holder that the other has superseded, also with a `keyPrefix`", () =>
     Effect.gen(function*() {
