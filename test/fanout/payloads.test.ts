@@ -101,7 +101,7 @@ describe("rejected values", () => {
     assert.ok(message?.endsWith(". Pass the option `schema`. Or make the job return JSON."), message)
   })
 
-  it.each([...Object.values(row()), [undefined]].map((value) => ({ value })))(
+  it.each([...Object.values(row()), [undefined], runInNewContext(`${postgresList}.of(1)`)].map((value) => ({ value })))(
     "A failure cannot contain $value, and a schema must encode it",
     (fields) => {
       assert.equal(reasonOf(read(writeExit(Exit.fail(fields)))), "Encode")

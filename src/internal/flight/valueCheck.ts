@@ -7,14 +7,14 @@
  * objects lose their class.
  */
 import * as Predicate from "effect/Predicate"
-import { addsNothing, builtInOf } from "./builtIns.js"
+import { addsNothing, builtInOf, isDriverList } from "./builtIns.js"
 
 /** Explains why a value is not JSON, such as `$.user.link is an instance of URL, which is not JSON`. */
 export const whyNotJson = (value: unknown): string | undefined => explain(value, () => false)
 
 /** Like `whyNotJson`, but allows the types of `builtIns.ts` too. */
 export const whyNotStorable = (value: unknown): string | undefined =>
-  explain(value, (part) => builtInOf(part) !== undefined)
+  explain(value, (part) => builtInOf(part) !== undefined || isDriverList(part))
 
 interface Walk {
   /** The values that are allowed besides JSON. */
@@ -57,8 +57,9 @@ const flawOfObject = (value: object, walk: Walk): Flaw | undefined => {
   if (walk.parents.includes(value)) {
     return flaw("is an object that contains itself (a circular reference), which is not JSON")
   }
-  if (walk.allows(value)) return flawOfBuiltIn(value, walk)
-  if (!isPlainPrototype(Object.getPrototypeOf(value), Array.isArray(value))) {
+  const isAllowed = walk.allows(value)
+  if (isAllowed && !Array.isArray(value)) return flawOfBuiltIn(value, walk)
+  if (!isAllowed && !isPlainPrototype(Object.getPrototypeOf(value), Array.isArray(value))) {
     return flaw(`is ${kindOf(value)}, which is not JSON`)
   }
   walk.parents.push(value)
@@ -129,15 +130,7 @@ const inside = (key: string | number, found: Flaw): Flaw => {
 const isPlainPrototype = (prototype: object | null, isArray: boolean): boolean =>
   prototype === null || prototype === Object.prototype ||
   (isArray ? Array.isArray(prototype) : isObjectPrototype(prototype)) ||
-  ((addsNothing(prototype) || (isArray && addsOnlyMetadata(prototype))) &&
-    isPlainPrototype(Object.getPrototypeOf(prototype), isArray))
-
-/** The lists of postgres.js 4 have accessors such as `count`. Their class declares that its copies are plain arrays. */
-const addsOnlyMetadata = (prototype: object): boolean =>
-  // `Array.prototype` is an array in every realm, and the prototype of a subclass is not.
-  Array.isArray(Reflect.get(Object(prototype.constructor), Symbol.species)?.prototype) &&
-  Object.entries(Object.getOwnPropertyDescriptors(prototype))
-    .every(([name, field]) => name === "constructor" || (name !== "toJSON" && !("value" in field)))
+  (addsNothing(prototype) && isPlainPrototype(Object.getPrototypeOf(prototype), isArray))
 
 /** `Object.prototype` of another realm, such as that of a value from `fetch` in a test with its own realm. */
 const isObjectPrototype = (prototype: object): boolean =>
