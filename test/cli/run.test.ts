@@ -5,7 +5,7 @@ import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as ManagedRuntime from "effect/ManagedRuntime"
 import * as fs from "node:fs"
-import { onTestFinished } from "vitest"
+import { inject, onTestFinished } from "vitest"
 import { freezeProcess, thawProcess } from "../support/children.js"
 import { needsLinux } from "../support/needs.js"
 import { startProxy } from "../support/proxy.js"
@@ -39,9 +39,9 @@ const writeWhenGranted = (key: string, { file }: Journal) =>
   }).pipe(Effect.scoped)
 
 /** The first holder writes while the second waits. The fault that follows must let the second one in. */
-const twoHolders = async (key: string, urlOfFirst = server.url) => {
+const twoHolders = async (key: string, urlOfFirst = server.url, file = inject("cli")) => {
   const journal = makeJournal()
-  const first = startCli(urlOfFirst, ["run", key, ...ttl, "--", ...stubbornWriter(journal)])
+  const first = startCli(urlOfFirst, ["run", key, ...ttl, "--", ...stubbornWriter(journal)], { file })
   const firstToken = await until("the first writes", () => journal.lines()[0])
   const secondHasWritten = locks.runPromise(writeWhenGranted(key, journal))
   await until("the second waits", async () => (await locks.runPromise(Dlock.inspect(key))).waiting === 1)
@@ -104,6 +104,17 @@ describe("a command that ignores SIGTERM never overlaps with the next holder", (
 
   it("G7: A command stops before the next holder starts when `dlock run` is killed", async () => {
     const holders = await twoHolders("killed")
+    holders.first.kill("SIGKILL")
+    await judge(holders)
+  })
+
+  it.each(["bun", "deno"])("G7: That also holds with the clock of %s, which begins with each process", async (name) => {
+    // `dlock run` seems to have taken five seconds to start its watchdog.
+    const runtime = `process.versions.${name} = "1"
+      process.hrtime.bigint = () => BigInt(Math.round((performance.now() + (process.argv[2] === "run" ? 5e3 : 0)) * 1e6));`
+    const file = inject("cli").replace(/cjs$/, `${name}.cjs`)
+    fs.writeFileSync(file, runtime + fs.readFileSync(inject("cli"), "utf8").replace(/^#!.*/, ""))
+    const holders = await twoHolders(name, server.url, file)
     holders.first.kill("SIGKILL")
     await judge(holders)
   })
