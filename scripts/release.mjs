@@ -1,8 +1,8 @@
 /**
  * `npm run release:check -- v4.8.0` checks a release, builds it and runs `npm publish --dry-run`.
  *
- * With `--publish`, it publishes the `dist` that such a check has built. It then runs beside npm's token, so it must
- * work without any installed package.
+ * With `--publish`, it publishes the `dist` that such a check has built. It then has the right to publish, so it
+ * must work without any installed package.
  */
 import { spawnSync } from "node:child_process"
 import * as fs from "node:fs"
@@ -45,7 +45,7 @@ for (const folder of [...editions.map(folderOf), path.join(root, "dist/cli")]) {
   const { name, version } = manifest
   // A release can be of one edition only, and one that failed half-way can be repeated.
   if (publishedVersionsOf(name).includes(version)) console.log(`Skipping ${name}@${version}, which npm already has.`)
-  else npm("publish", folder, ...publishOptionsOf(manifest), publish ? "--provenance" : "--dry-run")
+  else npm("publish", folder, ...publishOptionsOf(manifest), ...publish ? [] : ["--dry-run"])
 }
 
 if (!publish) console.log(`${tag} passed the check. Nothing was published.`)
