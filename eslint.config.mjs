@@ -15,6 +15,7 @@ export default defineConfig(
       "dist",
       "site",
       "bench/.build",
+      "examples/next/{.next,next-env.d.ts}",
       "scripts/.build",
       "test/faults/.build",
       "src/internal/redis/lua/generated.ts",

@@ -22,21 +22,18 @@ app.use((_, response, next) => {
 app.post("/customers/:id/charge", express.json(), async (request, response) => {
   const disconnected = new AbortController()
   response.on("close", () => disconnected.abort())
+  let hasStarted = false
   try {
-    const receipt = await locks.withLock(
-      `customer:${request.params.id}`,
-      ({ signal }) => post("charges", request.params.id, request.body, signal), // aborted if the lock is lost
-      { wait: "5 seconds", signal: disconnected.signal } // this signal only cancels the wait
-    )
+    const receipt = await locks.withLock(`customer:${request.params.id}`, ({ signal }) => {
+      hasStarted = true
+      return post("charges", request.params.id, request.body, signal) // aborted if the lock is lost
+    }, { wait: "5 seconds", signal: disconnected.signal }) // this signal only cancels the wait
     response.json(receipt)
   } catch (error) {
     if (error === disconnected.signal.reason) return
     console.error(error)
-    if (error instanceof DlockPromise.LockAcquisitionError || error instanceof DlockPromise.BackendError) {
-      response.status(503).send("Nothing was charged. Try again.")
-    } else { // the lock was lost, or the work threw
-      response.status(500).send("The charge may have been made. Check before you try again.")
-    }
+    if (hasStarted) response.status(500).send("The charge may have been made. Check before you try again.")
+    else response.status(503).send("Nothing was charged. Try again.")
   }
 })
 

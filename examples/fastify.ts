@@ -29,18 +29,18 @@ app.post<{ Params: { id: string } }>("/customers/:id/charge", async (request, re
   // Not `request.signal`, which Fastify aborts as soon as it has read the body.
   const disconnected = new AbortController()
   reply.raw.on("close", () => disconnected.abort())
+  let hasStarted = false
   try {
-    return await locks.withLock(
-      `customer:${request.params.id}`,
-      ({ signal }) => post("charges", request.params.id, request.body, signal),
-      { wait: "5 seconds", signal: disconnected.signal }
-    )
+    return await locks.withLock(`customer:${request.params.id}`, ({ signal }) => {
+      hasStarted = true
+      return post("charges", request.params.id, request.body, signal) // aborted if the lock is lost
+    }, { wait: "5 seconds", signal: disconnected.signal }) // this signal only cancels the wait
   } catch (error) {
     if (error === disconnected.signal.reason) return
     request.log.error(error)
-    return error instanceof DlockPromise.LockAcquisitionError || error instanceof DlockPromise.BackendError
-      ? reply.code(503).send("Nothing was charged. Try again.")
-      : reply.code(500).send("The charge may have been made. Check before you try again.")
+    return hasStarted
+      ? reply.code(500).send("The charge may have been made. Check before you try again.")
+      : reply.code(503).send("Nothing was charged. Try again.")
   }
 })
 

@@ -8,7 +8,10 @@ import { charge, Nightly, rate, report } from "./shop.js"
 
 const busy = (error: unknown) => Effect.as(Effect.logWarning(error), HttpServerResponse.empty({ status: 503 }))
 
-/** Responds with 503 for a busy key or an outage. The router logs other errors, such as a lost lock, and sends 500. */
+/**
+ * Responds with 503 for a busy key or an outage. The router logs other errors, such as a lost lock, and sends 500. Wrap
+ * a call of the library inside a job in `Effect.orDie`, or work that has started can get a 503.
+ */
 const respond = <A, E, R>(work: Effect.Effect<A, E, R>) =>
   work.pipe(
     Effect.flatMap((result) => HttpServerResponse.json(result)),

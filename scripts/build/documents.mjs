@@ -12,11 +12,18 @@ const filesBelow = (folder) =>
 export const examples = fs.readdirSync(path.join(root, "examples")).filter((file) => file.endsWith(".ts"))
   .map((file) => `examples/${file}`)
 
+/** The sources of the Next.js application, without what installing and running it leaves in its folder. */
+export const nextApp = [
+  ...["lib", "app"].flatMap((folder) => filesBelow(`examples/next/${folder}`)).filter((file) => /\.tsx?$/.test(file)),
+  ...["instrumentation.ts", "package.json", "tsconfig.json"].map((file) => `examples/next/${file}`)
+]
+
 /** The packaged files, by their paths in the repository. */
 const packed = [
   "README.md",
   ...filesBelow("docs").filter((file) => /\.(md|json|yml|svg|png)$/.test(file)),
-  ...examples
+  ...examples,
+  ...nextApp
 ]
 
 /** A relative link: the mark of a picture, the text, which can contain brackets, the target and its anchor. */

@@ -177,6 +177,21 @@ describe("the site", () => {
     await page.close()
   })
 
+  it.each([
+    ["cron", "Cron jobs"],
+    ["semaphore", "Semaphores"],
+    ["cache", "Shared results and caching"],
+    ["fanout", "Shared results and caching"]
+  ])("A search for %s finds the page %s", async (word, title) => {
+    const page = await open("index.html")
+    await page.getByRole("button", { name: "Search" }).click()
+    await page.getByRole("combobox").fill(word)
+    const results = page.getByRole("listbox").getByRole("option")
+    await results.first().waitFor()
+    assert.include((await results.allInnerTexts()).map((text) => text.trim()), title)
+    await page.close()
+  })
+
   it("The search of the site finds words in a page, and a function in both editions", async () => {
     const page = await open("index.html")
     const search = async (words: string) => {

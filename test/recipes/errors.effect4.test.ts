@@ -39,7 +39,11 @@ it.live("An error of the library shows a host to the client, unless it is mapped
   Effect.gen(function*() {
     const key = yield* newKey
     const losing = exclusively(key, Effect.andThen(Dlock.forceRelease(key), Effect.never))
-    assert.deepStrictEqual(yield* respond(losing), { status: 503, body: `{"_tag":"Unavailable"}` })
+    assert.deepStrictEqual(yield* respond(losing), { status: 500, body: "" })
+    const closed = yield* Effect.provide(Dlock.service, Dlock.layerRedis({ url: redisUrl() }))
+    assert.deepStrictEqual(yield* respond(exclusively(key, closed.forget(key))), { status: 500, body: "" })
+    const notStarted = Effect.provideService(exclusively(key, Effect.void), Dlock.Dlock, closed)
+    assert.deepStrictEqual(yield* respond(notStarted), { status: 503, body: `{"_tag":"Unavailable"}` })
     assert.strictEqual((yield* respond(exclusively(key, missing))).status, 404)
     yield* Dlock.lock(key)
     assert.include((yield* respond(Dlock.withLock(Effect.void, key, { wait: 0 }))).body, hostname())

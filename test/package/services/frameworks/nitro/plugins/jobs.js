@@ -1,0 +1,9 @@
+export default defineNitroPlugin((app) => {
+  if (import.meta.prerender) return
+  const job = locks.cron("report", "* * * * * *", () => console.log("ticked"))
+  app.hooks.hook("close", async () => {
+    await job.stop()
+    await locks.close()
+    console.log("closed")
+  })
+})

@@ -1,0 +1,1 @@
+export default defineEventHandler(() => locks.withLock("pay", () => "paid"))
