@@ -177,18 +177,19 @@ describe("the site", () => {
     await page.close()
   })
 
-  it.each([
-    ["cron", "Cron jobs"],
-    ["semaphore", "Semaphores"],
-    ["cache", "Shared results and caching"],
-    ["fanout", "Shared results and caching"]
-  ])("A search for %s finds the page %s", async (word, title) => {
+  it("A search for a feature finds its page", async () => {
+    const shared = "Shared results and caching"
     const page = await open("index.html")
     await page.getByRole("button", { name: "Search" }).click()
-    await page.getByRole("combobox").fill(word)
     const results = page.getByRole("listbox").getByRole("option")
-    await results.first().waitFor()
-    assert.include((await results.allInnerTexts()).map((text) => text.trim()), title)
+    const pages = { cron: "Cron jobs", semaphore: "Semaphores", cache: shared, fanout: shared }
+    for (const [word, title] of Object.entries(pages)) {
+      await page.getByRole("combobox").fill(word)
+      await results.first().waitFor()
+      assert.include((await results.allInnerTexts()).map((text) => text.trim()), title, word)
+      await page.getByRole("combobox").clear()
+      await results.first().waitFor({ state: "detached" })
+    }
     await page.close()
   })
 
