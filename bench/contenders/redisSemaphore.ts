@@ -15,7 +15,7 @@ interface Options {
   readonly acquireTimeout?: number
 }
 
-interface RedisSemaphore {
+export interface RedisSemaphore {
   readonly Mutex: new(client: PeerRedis, key: string, options?: Options) => Lock
   readonly Semaphore: new(client: PeerRedis, key: string, limit: number, options?: Options) => Lock
 }

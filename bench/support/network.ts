@@ -5,7 +5,7 @@ import { fileURLToPath } from "node:url"
 import { compileC } from "../../test/support/compiler.js"
 
 /** With the time of the proxy and the kernel, a round trip takes about a millisecond, as between availability zones. */
-const delayMicros = 400
+const zoneDelayMicros = 400
 
 const source = fileURLToPath(new URL("delay.c", import.meta.url))
 const program = fileURLToPath(new URL("../.build/delay", import.meta.url))
@@ -17,7 +17,7 @@ export interface Proxy {
   readonly stop: () => void
 }
 
-export const startProxy = async (serverPort: number): Promise<Proxy> => {
+export const startProxy = async (serverPort: number, delayMicros = zoneDelayMicros): Promise<Proxy> => {
   const child = spawn(program, [String(serverPort), String(delayMicros)], { stdio: ["pipe", "pipe", "inherit"] })
   const [port] = await once(child.stdout, "data")
   return { url: `redis://127.0.0.1:${Number(String(port))}`, stop: () => void child.stdin.end() }

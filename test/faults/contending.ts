@@ -152,6 +152,14 @@ export const takePermits = ({ count, key, permits, ...holds }: ContenderOptions 
     (semaphore) => contend(count, turnOf("permit", holds, semaphore.take(), (lock) => [[key, lock.fencingToken]]))
   )
 
+/** Contends for the lock with a `wait` so short that many grants cross a timeout (R74). It then queues again. */
+const takeLockImpatiently = ({ count, key, ...holds }: ContenderOptions) => {
+  const take = Effect.suspend(() => Dlock.lock(key, { wait: 1 + 60 * Math.random() })).pipe(
+    Effect.retry({ while: (error) => error._tag === "LockAcquisitionError" && error.reason === "Timeout" })
+  )
+  return contend(count, turnOf("lock", holds, take, (lock) => [[key, lock.fencingToken]]))
+}
+
 /** Picks `count` of the items, in random order. */
 const sample = <A>(items: ReadonlyArray<A>, count: number): ReadonlyArray<A> =>
   items.map((item) => [Math.random(), item] as const).sort(([a], [b]) => a - b).slice(0, count).map(([, item]) => item)
@@ -267,6 +275,7 @@ export const contendForAll = ({ key, ttl, ...rest }: ContenderOptions & JobOptio
   Effect.all([
     takeLock({ key: `${key}:0`, count: 2, ttl }),
     takeLock({ key: `${key}:lock`, count: 3, ttl }),
+    takeLockImpatiently({ key: `${key}:impatient`, count: 1, ttl }),
     takePermits({ key, permits: 3, count: 3, ttl }),
     tryKeys({ key, count: 1, ttl }),
     takeKeys({ key, count: 2, ttl }),

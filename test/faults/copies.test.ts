@@ -145,6 +145,24 @@ test("R15: a copy of an acquire that was answered on a later connection does not
     yield* Effect.scoped(direct.once("k"))
   }))
 
+test("R74, R15: a copy of an acquire that was answered on a later connection does nothing after the withdrawal", () =>
+  Effect.gen(function*() {
+    const { admin, direct, proxy } = yield* setup
+    const { commands, dlock } = yield* serve(proxy.url, { ttl, commandTimeout: 30_000 })
+    yield* direct.once("k")
+    yield* dlock.inspect("k")
+    const first = holdFirst(proxy, Lua.acquire)
+    const waiter = yield* Effect.forkChild(Effect.flip(dlock.withLock(Effect.void, "k", { wait: 500 })))
+    yield* until(() => first.connections() === 1)
+    commands.stream.destroy()
+    assert.propertyVal(yield* Fiber.join(waiter), "reason", "Timeout")
+    yield* dlock.inspect("k")
+    const before = yield* Effect.promise(() => scriptsRun(admin))
+    first.heal({ deliver: true })
+    yield* until(async () => await scriptsRun(admin) > before)
+    assert.strictEqual((yield* direct.inspect("k")).waiting, 0)
+  }))
+
 test("G1, R15: a copy of an acquire that timed out does nothing after its leave", () =>
   Effect.gen(function*() {
     const { admin, direct, proxy } = yield* setup

@@ -31,7 +31,8 @@ describe("the lease machine on random walks", () => {
     (moves) => {
       for (const { actions, after, before, event } of moves) {
         const ends = before._tag !== "Ended" && after._tag === "Ended"
-        const isLeft = ends && event._tag !== "Released" && event._tag !== "Discarded"
+        const isWithdrawn = before._tag === "Waiting" && event._tag === "Withdrawn"
+        const isLeft = ends && !isWithdrawn && event._tag !== "Released" && event._tag !== "Discarded"
         assert.strictEqual(actions.filter((action) => action === "Leave").length, isLeft ? 1 : 0)
       }
     }

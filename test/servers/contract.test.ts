@@ -22,6 +22,7 @@ import { permits } from "../store/suites/permits.suite.js"
 import { queue } from "../store/suites/queue.suite.js"
 import { refreshing } from "../store/suites/refreshing.suite.js"
 import { steps } from "../store/suites/stepLimits.suite.js"
+import { withdrawing } from "../store/suites/withdrawing.suite.js"
 import type { Backend, Server } from "../store/world.js"
 import { restartIfSlow } from "../store/world.js"
 import { elapse } from "../support/elapse.js"
@@ -102,7 +103,16 @@ for (const [name, connect] of Object.entries(clients)) {
 
   // `reach` is left out. A server of a cluster cannot see all subscribers, so waiters are never passed over.
   for (
-    const [theme, theorems] of Object.entries({ granting, refreshing, leaving, queue, permits, steps, cronRecords })
+    const [theme, theorems] of Object.entries({
+      granting,
+      refreshing,
+      leaving,
+      queue,
+      permits,
+      steps,
+      cronRecords,
+      withdrawing
+    })
   ) {
     describe(`the store on ${name}: ${theme}`, () => theorems(backend))
   }

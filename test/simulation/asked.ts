@@ -46,6 +46,7 @@ export type Asked =
     readonly token: string
     readonly notAfter: number
   }
+  | { readonly verb: "withdraw"; readonly items: ReadonlyArray<LeaveItem>; readonly targets: ReadonlyArray<Target> }
   | { readonly verb: "lower"; readonly target: Target; readonly token: string; readonly permits: number }
   | { readonly verb: "revoke"; readonly target: Target; readonly fence: number; readonly asks: boolean }
   | { readonly verb: "inspect"; readonly target: Target }
@@ -131,6 +132,12 @@ const leave = (keys: ReadonlyArray<string>, [inbox = "", items]: ReadonlyArray<s
   }
 }
 
+const withdraw = (keys: ReadonlyArray<string>, [list]: ReadonlyArray<string>): Asked => {
+  const targets = every(2, keys).map(([first]) => targetOf(first!))
+  const items = listOf(list).map(([lock, token]) => ({ target: targets[Number(lock)]!, token: String(token) }))
+  return { verb: "withdraw", targets, items }
+}
+
 const partOf = ([first]: ReadonlyArray<string>, [token = ""]: ReadonlyArray<string>): Part => ({
   id: parseKey(first!).key,
   token
@@ -179,6 +186,7 @@ const parsers = {
   acquire,
   refresh,
   leave,
+  withdraw,
   takeOver: ([key], [kept = "", token = "", notAfter]) => ({
     verb: "adopt",
     target: targetOf(key!),
@@ -345,6 +353,7 @@ export const unsettledOf = (asked: Asked, reply: ReadonlyArray<Reply>): Readonly
         ? reply[2].map((claim) => asked.request.claims[Number(claim)]!)
         : []
     case "refresh":
+    case "withdraw":
     case "leave":
       return answersOf(reply).flatMap(([tag, lock]) => tag === "Unsettled" ? [asked.targets[Number(lock)]!] : [])
     case "lower":
@@ -392,8 +401,9 @@ export const describe = (asked: Asked): string => {
     }
     case "refreshFlights":
       return `refresh flights ${tokens(asked.items)}`
+    case "withdraw":
     case "confirm":
-      return `confirm ${tokens(asked.items)}`
+      return `${asked.verb} ${tokens(asked.items)}`
     case "finish":
       return `finish ${asked.request.token} of ${asked.request.id}`
     case "leaveFlight":

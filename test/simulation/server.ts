@@ -313,7 +313,7 @@ export class Server {
 }
 
 /** The verbs of the scripts that can grant a lease. */
-const mayGrant: ReadonlySet<string> = new Set(["acquire", "refresh", "leave", "lower", "revoke"])
+const mayGrant: ReadonlySet<string> = new Set(["acquire", "refresh", "leave", "withdraw", "lower", "revoke"])
 
 /** Formats a reply for the trace. */
 export const show = (reply: Reply): string =>

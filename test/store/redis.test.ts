@@ -4,10 +4,17 @@ import { elapse } from "../support/elapse.js"
 import { redisUrl } from "../support/needs.js"
 import { redis } from "./backends.js"
 import { suite } from "./leases.suite.js"
+import { withdrawing } from "./suites/withdrawing.suite.js"
+import type { Backend } from "./world.js"
 import { restartIfSlow } from "./world.js"
 
-describe.concurrent("side by side", () =>
-  suite("Redis", Effect.suspend(() => redis(redisUrl())), {
-    theorem: (name, body) => it.live(name, () => restartIfSlow(body())),
-    elapse
-  }))
+const backend: Backend = {
+  make: Effect.suspend(() => redis(redisUrl())),
+  theorem: (name, body) => it.live(name, () => restartIfSlow(body())),
+  elapse
+}
+
+describe.concurrent("side by side", () => {
+  suite("Redis", backend.make, backend)
+  describe("withdrawing", () => withdrawing(backend))
+})

@@ -265,6 +265,7 @@ describe("the keys of a script", () => {
       Lua.acquire,
       Lua.refresh,
       Lua.leave,
+      Lua.withdraw,
       Lua.lower,
       Lua.raiseFence,
       Lua.revoke,

@@ -7,13 +7,14 @@ export const wrapStore = (
   store: Stores,
   wrap: <A>(command: Effect.Effect<A, BackendError>) => Effect.Effect<A, BackendError>
 ): Stores => {
-  const { flights } = store
+  const { flights, withdraw } = store
   return {
     inbox: store.inbox,
     probe: store.probe,
     acquire: (request) => wrap(store.acquire(request)),
     refresh: (request) => wrap(store.refresh(request)),
     leave: (items) => wrap(store.leave(items)),
+    withdraw: withdraw && ((request) => wrap(withdraw(request))),
     lower: (target, token, permits) => wrap(store.lower(target, token, permits)),
     raiseFence: (target, token, fence) => wrap(store.raiseFence(target, token, fence)),
     advance: (key, offer) => wrap(store.advance(key, offer)),

@@ -7,6 +7,7 @@ import * as Key from "../../port/key.js"
 import type { Store, Target } from "../../port/store.js"
 import type { Fork } from "../../runtime/fibers.js"
 import * as Lua from "../lua/generated.js"
+import type { AnswerOf } from "../lua/script.js"
 import type { Subscriber } from "../pubsub/subscriber.js"
 import { makeAdvance } from "./cronRecords.js"
 import { inspect } from "./inspection.js"
@@ -21,7 +22,7 @@ export interface Options extends Omit<Context, "keysOf" | "settle" | "onNotes"> 
 }
 
 export const make = (options: Options): Omit<Store, "servers"> => {
-  const { fork, inbox, prefix, sender, subscriber, watch } = options
+  const { fork, inbox, prefix, sender, subscriber, unanswered, watch } = options
 
   /**
    * All keys of one lock share its hash tag (see internal/port/key.ts). `:fence` is the lock's whole record, a hash,
@@ -50,6 +51,11 @@ export const make = (options: Options): Omit<Store, "servers"> => {
       ? sender.send(new Acquire(context, request))
       : sender.send(new TakeOver(context, request, request.adopts))
 
+  const readAnswers = ({ locks }: DistinctLocks) => (replies: AnswerOf<typeof Lua.refresh>) => {
+    onNotes(notesOf(replies), locks)
+    return Effect.succeed(withoutNotes(replies).map(answerOf))
+  }
+
   const refresh: Store["refresh"] = ({ also = [], items, subscribed }) => {
     const distinct = new DistinctLocks([...items.map((item) => item.target), ...also])
     return sender.send({
@@ -64,10 +70,24 @@ export const make = (options: Options): Omit<Store, "servers"> => {
           livenessMillis
         }))
       }),
-      read: (replies) => {
-        onNotes(notesOf(replies), distinct.locks)
-        return Effect.succeed(withoutNotes(replies).map(answerOf))
-      }
+      read: readAnswers(distinct)
+    })
+  }
+
+  const withdraw: Store["refresh"] = ({ items }) => {
+    const distinct = new DistinctLocks(items.map((item) => item.target))
+    return sender.send({
+      script: Lua.withdraw,
+      input: () => ({
+        locks: distinct.locks.map(keysOf),
+        items: items.map(({ target, token, ttlMillis }) => ({
+          lock: distinct.indexOf(target),
+          token,
+          ttlMillis,
+          tombstoneUntil: unanswered.tombstoneUntil(token)
+        }))
+      }),
+      read: readAnswers(distinct)
     })
   }
 
@@ -109,6 +129,7 @@ export const make = (options: Options): Omit<Store, "servers"> => {
     acquire,
     refresh,
     leave: (items) => sender.send(new Leave(context, items)),
+    withdraw,
     revoke,
     lower,
     raiseFence,

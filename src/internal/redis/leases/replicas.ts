@@ -196,7 +196,7 @@ const unconfirmed = (operation: string, cause: unknown): BackendError =>
  *
  * - `acquire`: the token holds the lock, and must leave. This includes a token that has adopted a ticket. The ticket is
  *   used up.
- * - `refresh`: a holder relies on its last confirmed end. A waiter that was granted the lock leaves.
+ * - `refresh` and `withdraw`: a holder relies on its last confirmed end. A waiter that was granted the lock leaves.
  * - `lower`: the holder has fewer permits, and others may have entered. The call can be repeated.
  * - `leave` with a reservation: it fails, and is repeated until replicas have it, because a ticket must stay valid.
  * - Other calls of `leave`, and `revoke`, need no confirmation. After a failover the leave is repeated, or the lease
@@ -231,13 +231,16 @@ export const make = (
       })
       : Effect.succeed(answers)
 
-  const refresh: Store["refresh"] = (options) =>
-    Effect.flatMap(stores.refresh(options), (answers) => {
+  const confirming = (operation: string, send: Store["refresh"]): Store["refresh"] => (options) =>
+    Effect.flatMap(send(options), (answers) => {
       const [item] = options.items
       // Frozen replicas must not cost a waiter its place, or delay the report of a lost lease.
       options.onEarly?.(answers.map((one) => one._tag === "Held" ? undefined : one))
-      return item === undefined ? Effect.succeed(answers) : confirmed("refresh", item.target, answers)
+      return item === undefined ? Effect.succeed(answers) : confirmed(operation, item.target, answers)
     })
+
+  const refresh = confirming("refresh", stores.refresh)
+  const withdraw = stores.withdraw && confirming("withdraw", stores.withdraw)
 
   const leave: Store["leave"] = (items) =>
     Effect.flatMap(stores.leave(items), (answers) => {
@@ -265,5 +268,5 @@ export const make = (
       ({ isOffered }) => isOffered ? confirmer.confirm("advance", keyOf({ kind: "lock", key })) : Effect.void
     )
 
-  return { ...stores, confirms: true, acquire, refresh, leave, lower, advance }
+  return { ...stores, confirms: true, acquire, refresh, withdraw, leave, lower, advance }
 }
