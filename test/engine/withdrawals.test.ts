@@ -163,3 +163,11 @@ it.effect("R74, R20: The answer `Gone` also ends a lease into which the grant wa
     withdrawal.reply([gone])
     assert.propertyVal(yield* Effect.flip(engine.lost(merged)), "reason", "Superseded")
   }))
+
+it.effect("R74: A process whose event loop was blocked reads the answer before it gives up", () =>
+  Effect.gen(function*() {
+    const { call, engine: { scheduler }, withdrawal } = yield* withdrawing()
+    scheduler.apply(scheduler.leases.get(token)!, { _tag: "Due" }, scheduler.now() + 300)
+    withdrawal.reply([grant])
+    assert.strictEqual((yield* Fiber.join(call)).state._tag, "Held")
+  }))
