@@ -121,8 +121,8 @@ for (const answer of [waiting({ holder }), gone]) {
 for (const how of ["interrupted", "closed"]) {
   it.effect(`G16, R74: A call that is ${how} meanwhile ends immediately, and its leave releases the grant`, () =>
     Effect.gen(function*() {
-      const { assertLeaves, call, engine, withdrawal } = yield* withdrawing()
-      if (how === "closed") engine.close()
+      const { assertLeaves, call, engine, timesOut, withdrawal } = yield* withdrawing()
+      if (how === "closed") yield* Effect.andThen(Effect.sync(() => engine.close()), timesOut)
       else Edition.interrupt(call)
       assert.strictEqual((yield* Fiber.await(call))._tag, "Failure")
       withdrawal.reply([grant])
@@ -146,12 +146,14 @@ it.effect("R74: An attempt that begins after `wait` leaves, so that no call is d
     assert.isEmpty(withdraw.calls)
   }))
 
-it.effect("R74, R14: A withdrawal asks for a liveness, unless the lease will not be renewed", () =>
+it.effect("R74, R14: A withdrawal asks only for a liveness, so a longer lease without renewal leaves instead", () =>
   Effect.gen(function*() {
-    for (const [renew, expected] of [[true, 10_000], [false, 60_000]] as const) {
-      const { withdrawal } = yield* withdrawing({ renew, ttlMillis: 60_000 })
-      assert.strictEqual(withdrawal.input.items[0]?.ttlMillis, expected)
-    }
+    const { queue, withdraw, withdrawal } = yield* withdrawing({ ttlMillis: 60_000 })
+    assert.strictEqual(withdrawal.input.items[0]?.ttlMillis, 10_000)
+    const call = yield* queue(500, { renew: false, ttlMillis: 60_000 })
+    yield* elapse(500)
+    assert.propertyVal(yield* Effect.flip(Fiber.join(call)), "reason", "Timeout")
+    assert.isEmpty(withdraw.calls)
   }))
 
 it.effect("R74, R20: The answer `Gone` also ends a lease into which the grant was merged", () =>
