@@ -53,6 +53,16 @@ export default defineConfig(
     rules: { "@typescript-eslint/no-explicit-any": "off" }
   },
   {
+    files: ["test/**", "effect3/test/**"],
+    rules: {
+      "no-restricted-properties": ["error", {
+        object: "Math",
+        property: "random",
+        message: "Use `random` of test/support/random.ts, which has a fixed seed"
+      }]
+    }
+  },
+  {
     files: ["src/**"],
     rules: {
       "no-console": "error",

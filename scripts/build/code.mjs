@@ -46,20 +46,23 @@ const resolving = ({ named, own }) => ({
 const { useDefineForClassFields } = ts.readConfigFile(path.join(root, "tsconfig.json"), ts.sys.readFile).config
   .compilerOptions
 
+const compilerOptions = {
+  target: ts.ScriptTarget.ES2022,
+  module: ts.ModuleKind.ESNext,
+  verbatimModuleSyntax: true,
+  useDefineForClassFields
+}
+
+/** By file, because both editions and the command line have most of their sources in common. */
+const transpiled = new Map()
+
 export const typescript = {
   name: "typescript",
-  transform: (code, fileName) => {
-    const { outputText } = ts.transpileModule(code, {
-      fileName,
-      compilerOptions: {
-        target: ts.ScriptTarget.ES2022,
-        module: ts.ModuleKind.ESNext,
-        verbatimModuleSyntax: true,
-        useDefineForClassFields
-      },
-      transformers: { before: [shaken] }
-    })
-    return { code: outputText, map: null }
+  transform: (source, fileName) => {
+    const code = transpiled.get(fileName) ??
+      ts.transpileModule(source, { fileName, compilerOptions, transformers: { before: [shaken] } }).outputText
+    transpiled.set(fileName, code)
+    return { code, map: null }
   }
 }
 

@@ -5,6 +5,7 @@ import * as Layer from "effect/Layer"
 import * as Scope from "effect/Scope"
 import { pathToFileURL } from "node:url"
 import { RedisLayer } from "../../src/index.js"
+import { random } from "../support/random.js"
 import type * as Packages from "./packages/load.js"
 import type { Options } from "./packages/load.js"
 
@@ -17,7 +18,7 @@ export const load: typeof Packages.load = async (name) => {
 /** Connects again soon, because the processes of these tests have short leases. */
 const optionsOf = (url: string): Options => ({
   url,
-  socket: { reconnectStrategy: () => 50 + 100 * Math.random() }
+  socket: { reconnectStrategy: () => 50 + 100 * random() }
 })
 
 /** Connects a caller's client, and closes it with the scope. Does not wait for the connection. */

@@ -32,6 +32,7 @@ import * as Separate from "../support/process.js"
 import { keysInUse } from "../support/redisSpy.js"
 import { callOf } from "../support/scripts.js"
 import { clients, load } from "./clients.js"
+import "./preload.js"
 import type { Client } from "./packages/load.js"
 
 const commandTimeout = 1_000

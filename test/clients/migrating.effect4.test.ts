@@ -4,7 +4,7 @@ import { Redis } from "ioredis"
 import { randomUUID } from "node:crypto"
 import { setTimeout as sleep } from "node:timers/promises"
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest"
-import { redisUrl } from "../support/needs.js"
+import { sharedRedis } from "../support/needs.js"
 import * as Old from "./packages/lockLibraries.js"
 
 const { BackendError, LockAcquisitionError, LockLostError, MultiLockError } = DlockPromise
@@ -14,7 +14,7 @@ let locks: DlockPromise.FullInstance
 let elsewhere: DlockPromise.FullInstance
 
 beforeEach(() => {
-  const options = { url: redisUrl(), prefix: randomUUID() }
+  const options = { ...sharedRedis(), prefix: randomUUID() }
   redis = new Redis(options.url, { keyPrefix: randomUUID() })
   locks = DlockPromise.make(options)
   elsewhere = DlockPromise.make(options)

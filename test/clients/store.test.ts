@@ -17,6 +17,7 @@ import type { Server } from "../store/world.js"
 import { restartIfSlow } from "../store/world.js"
 import { elapse } from "../support/elapse.js"
 import { nextTold } from "../support/inbox.js"
+import { longLimit } from "../support/longLimit.js"
 import { redisUrl } from "../support/needs.js"
 import { waitFor } from "../support/redisSpy.js"
 import { clients } from "./clients.js"
@@ -39,7 +40,7 @@ const serverOn = (layer: Layer.Layer<RedisLayer.Redis>): Effect.Effect<Server, n
         redis: Context.get(commands, RedisLayer.Redis),
         pubSub: Context.get(messages, PubSubLayer.PubSub),
         prefix: "test",
-        commandTimeout: Duration.seconds(5),
+        commandTimeout: Duration.millis(longLimit),
         inboxId
       })
       assert.deepStrictEqual(yield* nextTold(store.inbox), { _tag: "Subscribed" })

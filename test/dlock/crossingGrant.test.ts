@@ -3,6 +3,7 @@ import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as TestClock from "effect/testing/TestClock"
+import { longLimit } from "../support/longLimit.js"
 import { longTtl } from "../support/longTtl.js"
 import { redisUrl } from "../support/needs.js"
 import { startProxy } from "../support/proxy.js"
@@ -13,7 +14,7 @@ it.effect("R74: Of two calls whose `wait` passes, the one that Redis has just gr
   Effect.gen(function*() {
     const [key, port] = [yield* newKey, Number(new URL(redisUrl()).port)]
     const proxy = yield* Effect.acquireRelease(Effect.promise(() => startProxy(port)), (it) => Effect.promise(it.close))
-    const options = { ttl: longTtl, commandTimeout: 60_000 }
+    const options = { ttl: longTtl, commandTimeout: longLimit }
     const { dlock: holder } = yield* serve(redisUrl(), options)
     const { dlock } = yield* serve(proxy.url, options)
     yield* untilFound(Effect.orDie(dlock.health), ({ isSubscribed }) => isSubscribed)

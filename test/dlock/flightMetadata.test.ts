@@ -7,7 +7,7 @@ import * as Layer from "effect/Layer"
 import * as Scope from "effect/Scope"
 import { Dlock } from "../../src/index.js"
 import { longTtl } from "../support/longTtl.js"
-import { redisUrl } from "../support/needs.js"
+import { sharedRedis } from "../support/needs.js"
 import { newKey } from "../support/world.js"
 
 const metadataOf = (dlock: Dlock.Service, id: string, followers: number) =>
@@ -20,7 +20,7 @@ const metadataOf = (dlock: Dlock.Service, id: string, followers: number) =>
 
 const serve = (metadata: string) =>
   Effect.map(
-    Layer.build(Dlock.layerRedis({ url: redisUrl(), ttl: longTtl, metadata })),
+    Layer.build(Dlock.layerRedis({ ...sharedRedis(), ttl: longTtl, metadata })),
     Context.get(Dlock.Dlock)
   )
 

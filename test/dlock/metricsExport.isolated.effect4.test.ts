@@ -4,7 +4,7 @@ import * as Effect from "effect/Effect"
 import * as PrometheusMetrics from "effect/observability/PrometheusMetrics"
 import { readFileSync } from "node:fs"
 import { Dlock, Singleton } from "../../src/index.js"
-import { redisUrl } from "../support/needs.js"
+import { sharedRedis } from "../support/needs.js"
 
 /** Parses the text format of Prometheus into the labels of each metric, and the values of each label. */
 const read = (text: string) => {
@@ -51,5 +51,5 @@ describe("metrics for Prometheus", () => {
           }
         }
       }
-    }).pipe(Effect.provide(Dlock.layerRedis({ url: redisUrl() }))))
+    }).pipe(Effect.provide(Dlock.layerRedis(sharedRedis()))))
 })

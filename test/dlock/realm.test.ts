@@ -5,23 +5,24 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
 import * as Schedule from "effect/Schedule"
+import { randomUUID } from "node:crypto"
 import { Dlock } from "../../src/index.js"
 import * as Memory from "../../src/internal/memory/memoryStore.js"
 import * as Assembly from "../../src/internal/service.js"
 import { longTtl } from "../support/longTtl.js"
-import { redisUrl } from "../support/needs.js"
+import { redisUrl, sharedRedis } from "../support/needs.js"
 import { newKey } from "../support/world.js"
 
 const overRedis = (options: Dlock.Options) =>
   Effect.map(
-    Layer.build(Dlock.layerRedis({ ttl: longTtl, ...options, url: redisUrl() })),
+    Layer.build(Dlock.layerRedis({ ttl: longTtl, ...options, ...sharedRedis() })),
     Context.get(Dlock.Dlock)
   )
 
 const inMemory = Effect.map(
   Memory.makeServer(),
   (server) => (options: Dlock.Options) =>
-    Effect.flatMap(server.connect(`${Math.random()}`), (store) => Assembly.make(store, options, server))
+    Effect.flatMap(server.connect(randomUUID()), (store) => Assembly.make(store, options, server))
 )
 
 for (const [name, makeServer] of [["memory", inMemory], ["Redis", Effect.succeed(overRedis)]] as const) {

@@ -9,7 +9,7 @@ import * as TestClock from "effect/testing/TestClock"
 import { randomUUID } from "node:crypto"
 import { vi } from "vitest"
 import * as Dlock from "../../src/Dlock.js"
-import { redisUrl } from "../support/needs.js"
+import { sharedRedis } from "../support/needs.js"
 import { granted, settleFibers, setup, ttlMillis, waiting } from "./handStore.js"
 
 /** The errors that were thrown outside of the engine. */
@@ -95,5 +95,5 @@ describe("an observer that throws", () => {
       assert.strictEqual((yield* Fiber.join(yield* call("b"))).key, "b")
       yield* Effect.yieldNow
       assert.deepStrictEqual(errors, [failure])
-    }).pipe(Effect.scoped, Effect.provide(Dlock.layerRedis({ url: redisUrl(), prefix: randomUUID() }))))
+    }).pipe(Effect.scoped, Effect.provide(Dlock.layerRedis({ ...sharedRedis(), prefix: randomUUID() }))))
 })

@@ -4,9 +4,9 @@ import { assert } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as net from "node:net"
+import * as os from "node:os"
 import * as path from "node:path"
 import * as tls from "node:tls"
-import { inject } from "vitest"
 import { Dlock, PubSubLayer, RedisLayer } from "../../src/index.js"
 import { explain } from "../../src/internal/redis/connection/failure.js"
 import { redis, redisWith, serveLogged, test, until } from "../support/faults.js"
@@ -25,7 +25,7 @@ const listening = (server: net.Server) =>
 
 test("A Unix socket, a user with the password as an option, and options in the query all connect", () =>
   Effect.gen(function*() {
-    const socket = path.join(path.dirname(inject("faultWorker")), `${process.pid}.sock`)
+    const socket = path.join(os.tmpdir(), `dlock-${process.pid}.sock`)
     const { port } = yield* redisWith({
       args: ["--unixsocket", socket, "--user", "app", "on", ">pass", "~*", "&*", "+@all"]
     })

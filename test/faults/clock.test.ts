@@ -5,7 +5,6 @@ import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
-import * as path from "node:path"
 import { beforeEach, inject } from "vitest"
 import type { Lock } from "../../src/index.js"
 import type { Verdict } from "../soak/judge.js"
@@ -32,7 +31,8 @@ import {
   workerOf
 } from "../support/faults.js"
 import { needsLinux } from "../support/needs.js"
-import { buildSteppedClock, steppedClock } from "../support/steppedClock.js"
+import { random } from "../support/random.js"
+import { steppedClock } from "../support/steppedClock.js"
 import { monotonicMicros } from "../support/workers.js"
 import { heardOf, judged } from "./judged.js"
 
@@ -45,7 +45,7 @@ const toldMillis = ttl / 3 + slack
 /** The minimum number of acquisitions, and of flight outcomes, in each scenario. */
 const enough = 100
 
-let library = ""
+const library = inject("steppedClock")
 
 /** Whether a holder still relied on its lease after a clock step had ended it and the next renewal was due. */
 const believesTooLong = (losses: ReadonlyArray<Loss>) => ({ entered, left }: Turn): boolean =>
@@ -222,7 +222,6 @@ const isFlownAgain = (
 describe("the server's clock", () => {
   beforeEach((context) => {
     needsLinux(context, "LD_PRELOAD")
-    library ||= buildSteppedClock(path.dirname(inject("faultWorker")))
   })
 
   test(
@@ -324,8 +323,8 @@ describe("the server's clock", () => {
         const endsAt = performance.now() + soakMillis(2.5)
         while (performance.now() < endsAt) {
           // The steps are too small to end a lease, which is renewed every third of its ttl.
-          yield* setAhead((Math.random() - 0.5) * ttl / 5, false)
-          yield* Effect.sleep(20 + 60 * Math.random())
+          yield* setAhead((random() - 0.5) * ttl / 5, false)
+          yield* Effect.sleep(20 + 60 * random())
         }
         assert.deepStrictEqual(yield* flight.values, [0, 0, 0])
         assert.lengthOf(flight.runs, 1)

@@ -10,6 +10,7 @@ import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import type { Lock } from "../../src/index.js"
 import { Dlock } from "../../src/index.js"
+import { random } from "../support/random.js"
 import { tagOf } from "../support/services.js"
 import { monotonicMicros } from "../support/workers.js"
 
@@ -84,7 +85,7 @@ const writeEveryMillis = 3
 
 /** Mostly short; now and then so long that the lease has to be renewed. */
 const holdMillis = ({ longHoldsUntil = Infinity, ttl }: HoldOptions): number =>
-  monotonicMicros() < longHoldsUntil && Math.random() < 0.02 ? 1.5 * ttl : 15 * Math.random()
+  monotonicMicros() < longHoldsUntil && random() < 0.02 ? 1.5 * ttl : 15 * random()
 
 /** The pause after a failure, so that workers do not flood a Redis that refuses at once. */
 const restMillis = 20
@@ -154,7 +155,7 @@ export const takePermits = ({ count, key, permits, ...holds }: ContenderOptions 
 
 /** Contends for the lock with a `wait` so short that many grants cross a timeout (R74). It then queues again. */
 const takeLockImpatiently = ({ count, key, ...holds }: ContenderOptions) => {
-  const take = Effect.suspend(() => Dlock.lock(key, { wait: 1 + 60 * Math.random() })).pipe(
+  const take = Effect.suspend(() => Dlock.lock(key, { wait: 1 + 60 * random() })).pipe(
     Effect.retry({ while: (error) => error._tag === "LockAcquisitionError" && error.reason === "Timeout" })
   )
   return contend(count, turnOf("lock", holds, take, (lock) => [[key, lock.fencingToken]]))
@@ -162,7 +163,7 @@ const takeLockImpatiently = ({ count, key, ...holds }: ContenderOptions) => {
 
 /** Picks `count` of the items, in random order. */
 const sample = <A>(items: ReadonlyArray<A>, count: number): ReadonlyArray<A> =>
-  items.map((item) => [Math.random(), item] as const).sort(([a], [b]) => a - b).slice(0, count).map(([, item]) => item)
+  items.map((item) => [random(), item] as const).sort(([a], [b]) => a - b).slice(0, count).map(([, item]) => item)
 
 const sixKeys = (key: string) => Array.from({ length: 6 }, (_, i) => `${key}:${i}`)
 
@@ -182,21 +183,21 @@ export const takeKeys = ({ count, key }: ContenderOptions) =>
   Effect.flatMap(Dlock.Dlock, (dlock) => {
     const all = sixKeys(key)
     const call = Effect.gen(function*() {
-      const keys = sample(all, 2 + Math.floor(3 * Math.random()))
+      const keys = sample(all, 2 + Math.floor(3 * random()))
       let enteredAt: number | undefined
       let leftAt: number | undefined
       let interruptedAt: number | undefined
       const work = Effect.suspend(() => {
         enteredAt = monotonicMicros()
-        return Effect.sleep(6 * Math.random())
+        return Effect.sleep(6 * random())
       }).pipe(Effect.ensuring(Effect.sync(() => {
         leftAt = monotonicMicros()
       })))
       const askedAt = monotonicMicros()
       const fiber = yield* Effect.forkChild(dlock.withMulti(work, keys))
-      if (Math.random() < interruptedShare) {
+      if (random() < interruptedShare) {
         // Most calls are interrupted early. Some already hold a few of their keys, or all of them.
-        yield* Effect.sleep(200 * Math.random() ** 4)
+        yield* Effect.sleep(200 * random() ** 4)
         interruptedAt = monotonicMicros()
         yield* TestEdition.interruptFork(fiber)
       }

@@ -12,6 +12,7 @@ import { once } from "node:events"
 import { setTimeout as sleep } from "node:timers/promises"
 import type { Dlock } from "../../src/index.js"
 import { collectGarbage } from "../support/garbage.js"
+import { random } from "../support/random.js"
 import type { Service } from "../support/services.js"
 import { commandTimeout, serve, tagOf, ttl } from "../support/services.js"
 
@@ -25,7 +26,7 @@ export interface Left {
   readonly told: Record<string, number>
 }
 
-const pause = Effect.suspend(() => Effect.sleep(Math.random() * 3))
+const pause = Effect.suspend(() => Effect.sleep(random() * 3))
 const options = { wait: 100 }
 
 type Cycle = (
@@ -62,7 +63,7 @@ const cycles: ReadonlyArray<Cycle> = [
       one.fanout(key, Effect.andThen(pause, Effect.fail({ _tag: "Failed" })))
     ),
   // The job outlasts its caller's timeout. It still ends, because other callers may follow it.
-  (one, _, key) => Effect.timeout(one.fanout(key, Effect.sleep(200)), Math.random() * 10),
+  (one, _, key) => Effect.timeout(one.fanout(key, Effect.sleep(200)), random() * 10),
   (one, _, key) =>
     Effect.scoped(
       Effect.flatMap(one.push<string, never, never>(key, () => Effect.void), ({ complete }) =>
@@ -85,10 +86,10 @@ const told = (exit: Exit.Exit<unknown, { readonly _tag: string }>): string =>
 const cycle = (services: ReadonlyArray<Service>, i: number): Effect.Effect<string> =>
   Effect.gen(function*() {
     const [one, other] = i % 2 === 0 ? services : services.slice().reverse()
-    const key = `k${Math.floor(Math.random() * 16)}`
+    const key = `k${Math.floor(random() * 16)}`
     const fiber = yield* Effect.forkChild(cycles[i % cycles.length]!(one!.dlock, other!.dlock, key))
-    if (Math.random() < 0.3) {
-      yield* Effect.sleep(Math.random() * 5).pipe(Effect.andThen(TestEdition.interruptFork(fiber)))
+    if (random() < 0.3) {
+      yield* Effect.sleep(random() * 5).pipe(Effect.andThen(TestEdition.interruptFork(fiber)))
     }
     return told(yield* Fiber.await(fiber))
   })

@@ -2,13 +2,12 @@
 import { assert, describe } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import * as path from "node:path"
 import { beforeEach, inject } from "vitest"
 import { Dlock, RedisLayer } from "../../src/index.js"
 import type { ServiceOptions } from "../support/faults.js"
 import { atMost, nothingUnhandled, proxyTo, redis, redisWith, serve, slack, test, timed } from "../support/faults.js"
 import { needsLinux } from "../support/needs.js"
-import { buildSteppedClock, steppedClock } from "../support/steppedClock.js"
+import { steppedClock } from "../support/steppedClock.js"
 
 const ttl = 3_000
 const grace = 3_500
@@ -72,14 +71,13 @@ describe.concurrent("a server that restarts with its data, with graceAfterRestar
     }))
 })
 
-let library = ""
+const library = inject("steppedClock")
 
 const hour = 3_600_000
 
 describe.concurrent("a server whose wall clock steps, with graceAfterRestart", () => {
   beforeEach((context) => {
     needsLinux(context, "LD_PRELOAD")
-    library ||= buildSteppedClock(path.dirname(inject("faultWorker")))
   })
 
   const setup = Effect.gen(function*() {

@@ -7,6 +7,7 @@ import * as Fiber from "effect/Fiber"
 import * as Scope from "effect/Scope"
 import type { ServiceOptions } from "../support/faults.js"
 import { atMost, now, redis, serve, slack, test, timed, until, untilOnlyFences } from "../support/faults.js"
+import { random } from "../support/random.js"
 import { allKeys, watchCommands } from "../support/redisSpy.js"
 
 const count = 10_000
@@ -39,7 +40,7 @@ test(
         Effect.gen(function*() {
           const fiber = yield* Effect.forkChild(services[i % 2 as 0 | 1].dlock.withLock(body, "k"))
           // Most waiters are interrupted at once. Some are first in the queue by then, or hold the lock.
-          yield* Effect.sleep(Math.random() ** 12 * 1_000)
+          yield* Effect.sleep(random() ** 12 * 1_000)
           const exit = yield* TestEdition.interrupted(fiber)
           if (Exit.hasInterrupts(exit)) outcomes.interrupted++
           else if (Exit.isSuccess(exit)) outcomes.done++

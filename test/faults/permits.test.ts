@@ -18,6 +18,7 @@ import {
 } from "../support/faults.js"
 import type { LockEvent, Turn } from "../support/history.js"
 import { checkMutualExclusion, latenessOverFifo, untilDeath } from "../support/history.js"
+import { random } from "../support/random.js"
 import type { Worker } from "../support/workers.js"
 import { monotonicMicros } from "../support/workers.js"
 import type { TurnMessage } from "./contending.js"
@@ -49,7 +50,7 @@ const start = (url: string, name: string) =>
     (worker): Process => ({ name, worker, stops: [], isRunning: true, diedAt: undefined })
   )
 
-const pick = <A>(items: ReadonlyArray<A>): A => items[Math.floor(Math.random() * items.length)]!
+const pick = <A>(items: ReadonlyArray<A>): A => items[Math.floor(random() * items.length)]!
 
 /** Injects random faults until the time is up and there were enough. Ends when all frozen processes have resumed. */
 const injectFaults = (url: string, all: Array<Process>, millis: number) =>
@@ -71,7 +72,7 @@ const injectFaults = (url: string, all: Array<Process>, millis: number) =>
         victim.isRunning = false
         victim.worker.freeze()
         const from = monotonicMicros()
-        yield* Effect.sleep(ttl * (1.1 + Math.random()))
+        yield* Effect.sleep(ttl * (1.1 + random()))
         victim.stops.push({ from, to: monotonicMicros() })
         victim.worker.thaw()
         victim.isRunning = true
@@ -86,7 +87,7 @@ const injectFaults = (url: string, all: Array<Process>, millis: number) =>
     const one = Effect.suspend(() => {
       const running = all.filter(({ isRunning }) => isRunning)
       return running.length > 2 ? Effect.forkScoped(pick([kill, stop])(pick(running))) : Effect.forkChild(Effect.void)
-    }).pipe(Effect.tap(Effect.sleep(ttl * (1.2 + Math.random()))), Effect.tap(untilServed))
+    }).pipe(Effect.tap(Effect.sleep(ttl * (1.2 + random()))), Effect.tap(untilServed))
     const fibers: Array<Fiber.Fiber<void>> = []
     while (performance.now() < endsAt || (!isEnough() && performance.now() < endsAt + patience)) fibers.push(yield* one)
     yield* Fiber.joinAll(fibers)

@@ -7,6 +7,7 @@ import { createServer } from "node:http"
 import type { AddressInfo } from "node:net"
 import { setTimeout as sleep } from "node:timers/promises"
 import { Dlock } from "../../src/index.js"
+import { random } from "../support/random.js"
 import { monotonicMicros } from "../support/workers.js"
 
 const nowMillis = () => monotonicMicros() / 1_000
@@ -69,7 +70,7 @@ const askUntilStopped = (count: number, ask: Effect.Effect<unknown, unknown, Dlo
   Effect.suspend(() => {
     let isStopped = false
     process.once("message", () => isStopped = true)
-    const paced = Effect.andThen(ask, Effect.suspend(() => Effect.sleep(100 * Math.random())))
+    const paced = Effect.andThen(ask, Effect.suspend(() => Effect.sleep(100 * random())))
     const all = Effect.replicateEffect(Effect.repeat(paced, { until: () => isStopped }), count, { concurrency: count })
     return Effect.map(all, () => process.send!({ type: "figures", ...figures }))
   })

@@ -19,6 +19,7 @@ import * as Memory from "../../src/internal/memory/memoryStore.js"
 import type { Stores } from "../../src/internal/port/stores.js"
 import * as RedisStore from "../../src/internal/redis/redisStore.js"
 import * as Assembly from "../../src/internal/service.js"
+import { longLimit } from "../support/longLimit.js"
 import { longTtl } from "../support/longTtl.js"
 import { redisUrl } from "../support/needs.js"
 
@@ -70,13 +71,16 @@ const redis: World = {
   start: (seen) =>
     Effect.succeed(
       Effect.gen(function*() {
-        const layers = Layer.provideMerge(PubSubLayer.layer, RedisLayer.layer({ url: redisUrl() }))
+        const layers = Layer.provideMerge(
+          PubSubLayer.layer,
+          RedisLayer.layer({ url: redisUrl(), connectTimeout: longLimit })
+        )
         const context = yield* Effect.orDie(Layer.build(layers))
         const { store } = yield* RedisStore.make({
           redis: Context.get(context, RedisLayer.Redis),
           pubSub: Context.get(context, PubSubLayer.PubSub),
           prefix: "dlock",
-          commandTimeout: Duration.seconds(5),
+          commandTimeout: Duration.millis(longLimit),
           inboxId: randomUUID()
         })
         return yield* serviceOf(store, seen)

@@ -6,10 +6,10 @@ import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promi
 import { copyOf } from "../../src/internal/promise/copy.js"
 import { collectGarbage } from "../support/garbage.js"
 import { longTtl } from "../support/longTtl.js"
-import { redisUrl } from "../support/needs.js"
+import { sharedRedis } from "../support/needs.js"
 import { manualJob, rejectionOf, test } from "./support.js"
 
-const connect = () => DlockPromise.make({ url: redisUrl(), ttl: longTtl })
+const connect = () => DlockPromise.make({ ...sharedRedis(), ttl: longTtl })
 
 describe("the cache for promises", () => {
   test("G97: After `maxRun`, neither the id nor `close` waits for a job that ignores its signal", async ({ a, key }) => {

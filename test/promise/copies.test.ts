@@ -6,7 +6,7 @@ import { randomUUID } from "node:crypto"
 import { vi } from "vitest"
 import { pacedCopyOf } from "../../src/internal/promise/pacedCopy.js"
 import { longTtl } from "../support/longTtl.js"
-import { redisUrl } from "../support/needs.js"
+import { sharedRedis } from "../support/needs.js"
 import { rejectionOf } from "./support.js"
 
 /** Two copies fill a turn. */
@@ -35,7 +35,7 @@ it("A small result is copied at once, however many callers it has, and while tho
 })
 
 it.each(["new", "cached"])("The event loop turns between the callers of a large %s result", async (age) => {
-  await using locks = DlockPromise.make({ url: redisUrl(), prefix: randomUUID(), ttl: longTtl })
+  await using locks = DlockPromise.make({ ...sharedRedis(), prefix: randomUUID(), ttl: longTtl })
   const load = () => locks.fanout("k", large, { keep: "1 minute", accept: (rows) => rows[0]!++ === 0 })
   if (age === "cached") await load()
   const seen: Array<number> = []

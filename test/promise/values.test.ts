@@ -6,7 +6,7 @@ import assert from "node:assert/strict"
 import { randomUUID } from "node:crypto"
 import { copyOf, measuredCopyOf } from "../../src/internal/promise/copy.js"
 import { row } from "../fanout/values.suite.js"
-import { redisUrl } from "../support/needs.js"
+import { sharedRedis } from "../support/needs.js"
 import { test } from "./support.js"
 
 test("Each caller has its own dates, bytes and collections", async ({ a, key }) => {
@@ -45,7 +45,7 @@ it.each([
   ["an unknown tag", `["Temporal",5]`],
   ["too many levels", `${`["Set",`.repeat(50_000)}1${"]".repeat(50_000)}`]
 ])("A cached result with %s is a miss, and other ids are still hits", async (_, damaged) => {
-  const options = { url: redisUrl(), prefix: randomUUID() }
+  const options = { ...sharedRedis(), prefix: randomUUID() }
   const cached = async (time: number) => {
     await using locks = DlockPromise.make(options)
     return await Promise.all(["a", "b"].map((id) => locks.fanout(id, () => new Date(time), { keep: "1 hour" })))

@@ -11,7 +11,7 @@ import * as Layer from "effect/Layer"
 import * as fs from "node:fs"
 import { setTimeout } from "node:timers/promises"
 import { afterAll, beforeAll, vi } from "vitest"
-import { redisUrl } from "../support/needs.js"
+import { redisUrl, sharedRedis } from "../support/needs.js"
 import { spawnWorker } from "../support/workers.js"
 import { pages } from "./document.js"
 
@@ -72,12 +72,12 @@ for (const page of pages) {
           await setTimeout(runMillis)
           await value()
         } else if (typeof value === "function" && code.includes("(locks: DlockPromise.FullInstance")) {
-          await using locks = DlockPromise.make({ url: redisUrl() })
+          await using locks = DlockPromise.make(sharedRedis())
           await value(locks, fetchToken)
         } else if (Effect.isEffect(value)) {
           // SAFETY: the compiler has checked in test/docs.test.ts that nothing else is needed.
           const program = value as Effect.Effect<unknown, unknown, Dlock.Dlock>
-          await Effect.runPromise(Effect.provide(program, Dlock.layerRedis({ url: redisUrl() })))
+          await Effect.runPromise(Effect.provide(program, Dlock.layerRedis(sharedRedis())))
         }
       }
     })

@@ -7,7 +7,7 @@ import { HttpApi, HttpApiBuilder, HttpApiEndpoint, HttpApiGroup } from "effect/h
 import { hostname } from "node:os"
 import { exclusively, Unavailable } from "../../examples/errors.js"
 import { longTtl } from "../support/longTtl.js"
-import { redisUrl } from "../support/needs.js"
+import { sharedRedis } from "../support/needs.js"
 import { newKey } from "../support/world.js"
 
 class NotFound extends Schema.TaggedError<NotFound>()("NotFound", {}, { httpApiStatus: 404 }) {}
@@ -18,7 +18,7 @@ const Api = HttpApi.make("api").add(
   )
 )
 
-const DlockLive = Dlock.layerRedis({ url: redisUrl(), ttl: longTtl })
+const DlockLive = Dlock.layerRedis({ ...sharedRedis(), ttl: longTtl })
 const missing = Effect.fail(new NotFound())
 
 const respond = (work: Effect.Effect<void, NotFound | Unavailable | Dlock.DlockError, Dlock.Dlock>) =>
@@ -40,7 +40,7 @@ it.live("An error of the library shows a host to the client, unless it is mapped
     const key = yield* newKey
     const losing = exclusively(key, Effect.andThen(Dlock.forceRelease(key), Effect.never))
     assert.deepStrictEqual(yield* respond(losing), { status: 500, body: "" })
-    const closed = yield* Effect.provide(Dlock.service, Dlock.layerRedis({ url: redisUrl() }))
+    const closed = yield* Effect.provide(Dlock.service, Dlock.layerRedis(sharedRedis()))
     assert.deepStrictEqual(yield* respond(exclusively(key, closed.forget(key))), { status: 500, body: "" })
     const notStarted = Effect.provideService(exclusively(key, Effect.void), Dlock.Dlock, closed)
     assert.deepStrictEqual(yield* respond(notStarted), { status: 503, body: `{"_tag":"Unavailable"}` })

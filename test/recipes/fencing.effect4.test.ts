@@ -8,9 +8,9 @@ import { readFileSync } from "node:fs"
 import { publish, save } from "../../examples/fencingPostgres.js"
 import { setBalance } from "../../examples/promiseFencing.js"
 import { longTtl } from "../support/longTtl.js"
-import { redisUrl } from "../support/needs.js"
+import { sharedRedis } from "../support/needs.js"
 
-const DlockLive = Dlock.layerRedis({ url: redisUrl(), ttl: longTtl })
+const DlockLive = Dlock.layerRedis({ ...sharedRedis(), ttl: longTtl })
 const stores = [["memory", Dlock.layerMemory], ["Redis", DlockLive]] as const
 
 /** The token of a former holder. */

@@ -4,7 +4,7 @@ import { Dlock } from "effect-dlock"
 import { FetchHttpClient } from "effect/http"
 import { OtlpMetrics, OtlpSerialization } from "effect/observability"
 import { assert, it } from "vitest"
-import { redisUrl } from "../support/needs.js"
+import { sharedRedis } from "../support/needs.js"
 
 it("The last export shows a closed layer only if the exporter is provided to it", async () => {
   let last = ""
@@ -20,7 +20,7 @@ it("The last export shows a closed layer only if the exporter is provided to it"
     await Effect.runPromise(Effect.provide(Dlock.health, layer))
     return /"dlock_redis_layers".*?"asDouble":(\d+)/.exec(last)?.[1]
   }
-  const dlock = Dlock.layerRedis({ url: redisUrl() })
+  const dlock = Dlock.layerRedis(sharedRedis())
   assert.strictEqual(await openLayersAfter(Layer.provideMerge(exporter, dlock)), "1")
   assert.strictEqual(await openLayersAfter(Layer.provide(dlock, exporter)), "0")
 })

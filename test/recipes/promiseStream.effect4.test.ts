@@ -8,12 +8,12 @@ import { PassThrough } from "node:stream"
 import { expect, it, onTestFinished, vi } from "vitest"
 import { streamWithPermit } from "../../examples/promiseStream.js"
 import { longTtl } from "../support/longTtl.js"
-import { redisUrl } from "../support/needs.js"
+import { sharedRedis } from "../support/needs.js"
 import { waitFor } from "../support/redisSpy.js"
 import { spyOnErrors } from "./support.js"
 
 const start = async () => {
-  const locks = DlockPromise.make({ url: redisUrl(), prefix: randomUUID(), ttl: longTtl })
+  const locks = DlockPromise.make({ ...sharedRedis(), prefix: randomUUID(), ttl: longTtl })
   const semaphore = locks.semaphore("streams", { permits: 1 })
   const logged = spyOnErrors()
   const sources: Array<PassThrough> = []

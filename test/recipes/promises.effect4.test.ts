@@ -12,14 +12,14 @@ import { orders } from "../../examples/promiseHandOver.js"
 import { onTick } from "../../examples/promiseScheduler.js"
 import { accessToken } from "../../examples/promiseToken.js"
 import { longTtl } from "../support/longTtl.js"
-import { redisUrl } from "../support/needs.js"
+import { sharedRedis } from "../support/needs.js"
 import { redis } from "../support/redisServer.js"
 import { spawnWorker } from "../support/workers.js"
 import { isFree, untilWaiting } from "../support/world.js"
 import { spyOnErrors } from "./support.js"
 
 const threeReplicas = () => {
-  const options = { url: redisUrl(), prefix: randomUUID(), ttl: longTtl }
+  const options = { ...sharedRedis(), prefix: randomUUID(), ttl: longTtl }
   const replicas = [DlockPromise.make(options), DlockPromise.make(options), DlockPromise.make(options)] as const
   onTestFinished(async () => {
     await Promise.all(replicas.map((locks) => locks.close()))

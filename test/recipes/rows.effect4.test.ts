@@ -7,7 +7,7 @@ import { runInNewContext } from "node:vm"
 import { it } from "vitest"
 import { memberSince } from "../../examples/promiseRow.js"
 import { Decimal, mongooseDocument, openDrizzle, sequelizeModel } from "../clients/packages/orms.js"
-import { redisUrl } from "../support/needs.js"
+import { sharedRedis } from "../support/needs.js"
 
 const at = new Date("2020-06-01T12:00:00.123Z")
 
@@ -19,7 +19,7 @@ it("Rows of Drizzle on Postgres reach another instance unchanged", async ({ onTe
   ]
   const users = await openDrizzle(rows)
   onTestFinished(users.close)
-  const options = { url: redisUrl(), prefix: randomUUID() }
+  const options = { ...sharedRedis(), prefix: randomUUID() }
   await using first = DlockPromise.make(options)
   await using second = DlockPromise.make(options)
   const mustNotRun = () => assert.fail("The result was not cached")

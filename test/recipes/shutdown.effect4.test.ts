@@ -6,7 +6,7 @@ import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import { createServer } from "node:net"
 import type { AddressInfo } from "node:net"
-import { redisUrl } from "../support/needs.js"
+import { redisUrl, sharedRedis } from "../support/needs.js"
 import type { Worker } from "../support/workers.js"
 import { spawnWorker } from "../support/workers.js"
 
@@ -44,7 +44,7 @@ describe("a process that gets a signal", () => {
         yield* Effect.promise(() => exited)
         // Its ttl is 10 seconds, so a lock that was not released is still held.
         yield* Effect.scoped(Dlock.once("worker"))
-      }).pipe(Effect.provide(Dlock.layerRedis({ url: redisUrl() }))),
+      }).pipe(Effect.provide(Dlock.layerRedis(sharedRedis()))),
     60_000
   )
 })
@@ -77,7 +77,7 @@ describe("the service of docs/web-servers.md, in two processes", () => {
         const exit = yield* Effect.promise(() => first!.kill("SIGTERM"))
         assert.deepStrictEqual(exit, { code: 130, signal: null })
         yield* Effect.scoped(Dlock.once("customer:8"))
-      }).pipe(Effect.provide(Dlock.layerRedis({ url: redisUrl() }))),
+      }).pipe(Effect.provide(Dlock.layerRedis(sharedRedis()))),
     120_000
   )
 })

@@ -8,7 +8,7 @@ import { Catalog, product, update } from "../../examples/cache.js"
 import { accessToken, OAuth } from "../../examples/oauthToken.js"
 import { balance, deposit } from "../../examples/transactions.js"
 import { longTtl } from "../support/longTtl.js"
-import { redisUrl } from "../support/needs.js"
+import { sharedRedis } from "../support/needs.js"
 import { isFree, newKey } from "../support/world.js"
 
 const { andThen, gen, map, orDie, provideService } = Effect
@@ -37,7 +37,7 @@ const failingForget = (times: number) =>
     }))
   )
 
-const Live = Layer.merge(PgliteClient.layer(), Dlock.layerRedis({ url: redisUrl(), ttl: longTtl }))
+const Live = Layer.merge(PgliteClient.layer(), Dlock.layerRedis({ ...sharedRedis(), ttl: longTtl }))
 
 layer(Live, { excludeTestServices: true, timeout: "2 minutes" })("transactions", (it) => {
   // PGlite runs one transaction at a time, so concurrent deposits would add up even without a lock.

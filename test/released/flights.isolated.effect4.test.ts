@@ -11,7 +11,7 @@ import * as Schema from "effect/Schema"
 import { Redis } from "ioredis"
 import { randomUUID } from "node:crypto"
 import { makeJob } from "../fanout/sharing.suite.js"
-import { redisUrl } from "../support/needs.js"
+import { redisUrl, sharedRedis } from "../support/needs.js"
 import { newKey, untilFollowers, untilFound } from "../support/world.js"
 import type { Release } from "./releases.js"
 import { indexOf, releases } from "./releases.js"
@@ -19,7 +19,7 @@ import { indexOf, releases } from "./releases.js"
 const both = (release: Release) =>
   Effect.gen(function*() {
     const released: { readonly Dlock: typeof Dlock } = yield* Effect.promise(() => import(indexOf(release).href))
-    const options = { url: redisUrl(), prefix: randomUUID() }
+    const options = { ...sharedRedis(), prefix: randomUUID() }
     const open = Effect.sync(() => new Redis(options.url))
     return {
       prefix: options.prefix,

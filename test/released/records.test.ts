@@ -14,6 +14,7 @@ import { connectRedis, flightKeysOf, keysOf, send } from "../store/backends.js"
 import { Client as FlightClient, localMillis } from "../store/flights/world.js"
 import { Client, granted, refused, target } from "../store/world.js"
 import { plainRelease } from "../support/leaving.js"
+import { longLimit } from "../support/longLimit.js"
 import { redisUrl } from "../support/needs.js"
 import { serve } from "../support/services.js"
 import { releasedScripts } from "./scripts.js"
@@ -46,7 +47,7 @@ const worldOf = (kind: Dlock.Kind) =>
       a,
       old,
       client: process.client,
-      dlock: (yield* serve(redisUrl(), { ttl: 900, prefix: "test" })).dlock
+      dlock: (yield* serve(redisUrl(), { ttl: 900, commandTimeout: longLimit, prefix: "test" })).dlock
     }
   })
 

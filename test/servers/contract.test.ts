@@ -27,6 +27,7 @@ import type { Backend, Server } from "../store/world.js"
 import { restartIfSlow } from "../store/world.js"
 import { elapse } from "../support/elapse.js"
 import { nextTold } from "../support/inbox.js"
+import { longLimit } from "../support/longLimit.js"
 import type { Clustered } from "./topologies.js"
 import { ask, clustered, forget } from "./topologies.js"
 
@@ -66,7 +67,7 @@ const processOn = (open: Connect, listen: (redis: Connection) => Connect): Serve
       redis,
       pubSub,
       prefix: "test",
-      commandTimeout: Duration.seconds(5),
+      commandTimeout: Duration.millis(longLimit),
       inboxId: randomUUID()
     })
     assert.deepStrictEqual(yield* nextTold(store.inbox), { _tag: "Subscribed" })

@@ -5,10 +5,11 @@
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import { Redis as Client } from "ioredis"
-import { execFileSync } from "node:child_process"
+import { execFile } from "node:child_process"
 import * as fs from "node:fs"
 import * as os from "node:os"
 import * as path from "node:path"
+import { promisify } from "node:util"
 import { slotOf } from "../../src/internal/redis/driver/slots.js"
 import { onProcessEnd } from "../support/children.js"
 import type { Certificate, RedisServer, RedisServerOptions } from "../support/redisServer.js"
@@ -72,14 +73,15 @@ export const replicated = (
 
 /** For servers that speak TLS. */
 export const certificate: Effect.Effect<Certificate, never, Scope.Scope> = Effect.suspend(() =>
-  Effect.map(folder, (dir) => {
-    const [file, keyFile] = [path.join(dir, "certificate.pem"), path.join(dir, "key.pem")]
-    execFileSync(ensureTool("openssl"), [
-      ...["req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes", "-days", "2"],
-      ...["-subj", "/CN=test", "-addext", "subjectAltName=IP:127.0.0.1", "-keyout", keyFile, "-out", file]
-    ], { stdio: "pipe" })
-    return { file, keyFile, ca: fs.readFileSync(file, "utf8") }
-  })
+  Effect.flatMap(folder, (dir) =>
+    Effect.promise(async () => {
+      const [file, keyFile] = [path.join(dir, "certificate.pem"), path.join(dir, "key.pem")]
+      await promisify(execFile)(ensureTool("openssl"), [
+        ...["req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes", "-days", "2"],
+        ...["-subj", "/CN=test", "-addext", "subjectAltName=IP:127.0.0.1", "-keyout", keyFile, "-out", file]
+      ])
+      return { file, keyFile, ca: fs.readFileSync(file, "utf8") }
+    }))
 )
 
 /** A temporary folder. It is removed when the scope closes or this process exits. */

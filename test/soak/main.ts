@@ -4,6 +4,7 @@
  * one client.
  */
 import * as Effect from "effect/Effect"
+import { randomInt } from "node:crypto"
 import { writeFileSync } from "node:fs"
 import { parseArgs } from "node:util"
 import { releases } from "../released/releases.js"
@@ -18,7 +19,7 @@ const { values } = parseArgs({
     topology: { type: "string", default: "single" },
     release: { type: "string" },
     beside: { type: "string" },
-    seed: { type: "string", default: String(Math.floor(1_000_000 * Math.random())) },
+    seed: { type: "string", default: String(randomInt(1_000_000)) },
     processes: { type: "string", default: "4" },
     report: { type: "string" }
   }
@@ -50,6 +51,8 @@ const main = async () => {
   delete process.env["CLIENT"]
   ensureRedisServer()
   const seed = Number(values.seed)
+  // For the choices of the workers.
+  process.env["SEED"] = values.seed
   const processes = Number(values.processes)
   const startedAt = performance.now()
   const endsAt = startedAt + 60_000 * Number(values.minutes)

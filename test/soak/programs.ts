@@ -6,7 +6,7 @@ import * as fs from "node:fs"
 import { fileURLToPath, pathToFileURL } from "node:url"
 import type { Release } from "../released/releases.js"
 import { indexOf } from "../released/releases.js"
-import { bundle } from "../support/bundle.js"
+import { bundle, libraryAt, tested, withEffect } from "../support/bundle.js"
 
 export interface Program {
   /** A version of ioredis, or a client of test/clients. */
@@ -33,16 +33,6 @@ const packagesOf = (client: string): Plugin => ({
   }
 })
 
-/** Bundles a release in place of the sources. If it stayed outside the bundle, it would always import ioredis 6. */
-const libraryOf = (release: Release): Plugin => ({
-  name: "release",
-  setup: ({ initialOptions, onResolve }) => {
-    // The package has imports without names, and rightly says that they have no side effects.
-    initialOptions.logOverride = { "ignored-bare-import": "silent" }
-    onResolve({ filter: /\/src\/index\.js$/ }, () => ({ path: fileURLToPath(indexOf(release)) }))
-  }
-})
-
 /** A folder from which the project's packages resolve. */
 const folder = Effect.acquireRelease(
   Effect.sync(() => {
@@ -57,8 +47,9 @@ export const programFor = (client: string, release?: Release): Effect.Effect<Pro
   Effect.flatMap(folder, (folder) =>
     Effect.promise(async (): Promise<Program> => {
       fs.writeFileSync(new URL("package.json", folder), JSON.stringify({ type: "module" }))
-      const plugins = [packagesOf(client), ...release === undefined ? [] : [libraryOf(release)]]
-      const edition = release === undefined ? undefined : "4"
+      const plugins = [packagesOf(client), ...release === undefined ? [] : [libraryAt(indexOf(release))]]
+      const edition = release === undefined ? tested : "4"
+      if (client in ioredis) plugins.push(withEffect(edition))
       await bundle(new URL("../faults/worker.ts", import.meta.url), folder, edition, ...plugins)
       const [isIoredis, file] = [client in ioredis, new URL("worker.js", folder)]
       const env = isIoredis ? {} : { CLIENT: client }

@@ -16,6 +16,7 @@ import type { Script } from "../../src/internal/redis/lua/script.js"
 import * as Connection from "../../src/internal/redis/own/ioredis.js"
 import * as RedisStore from "../../src/internal/redis/redisStore.js"
 import { nextTold } from "../support/inbox.js"
+import { longLimit } from "../support/longLimit.js"
 import { waitFor } from "../support/redisSpy.js"
 import type { Process, Server } from "./world.js"
 
@@ -103,7 +104,7 @@ export const redis = (url: string): Effect.Effect<Server, never, Scope.Scope> =>
   Effect.gen(function*() {
     const client = yield* openClient(url)
     return {
-      connect: connectRedis(url),
+      connect: connectRedis(url, { commandTimeout: longLimit }),
       lose: (target) => Effect.promise(() => client.del(...keysOf(target)))
     }
   })

@@ -27,6 +27,10 @@ export type { Host, Logged }
 export const silent = <A, E, R>(effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
   Effect.provideService(effect, References.MinimumLogLevel, "None")
 
+/** The test clock logs a warning after a second of real time without progress, which a busy machine can cause. */
+const isTestClockWarning = (message: unknown): boolean =>
+  /^A (test is using|fiber woken by the test)/.test(String(message))
+
 /** Sends the effect's logs only to `log`. */
 export const loggedTo =
   (log: (line: Logged) => void) => <A, E, R>(effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
@@ -35,7 +39,7 @@ export const loggedTo =
         References.CurrentLoggers,
         new Set([
           Logger.make(({ cause, fiber, logLevel, message }) =>
-            log({
+            isTestClockWarning(message) ? undefined : log({
               level: logLevel.toUpperCase(),
               message,
               cause: cause.reasons.length === 0 ? "" : Cause.pretty(cause),

@@ -1,6 +1,7 @@
-/** fast-check with a fixed seed, so that each run tries the same cases. `SEED=7` tries others. */
+/** fast-check with the seed of random.ts, so that each run tries the same cases. */
 import { configureGlobal } from "fast-check"
+import { seed } from "./random.js"
 
-configureGlobal({ seed: Number(process.env["SEED"] ?? 1) })
+configureGlobal({ seed: seed() })
 
 export * from "fast-check"

@@ -78,7 +78,7 @@ export const workerOf = (
       const worker = spawnWorker(file, {
         args: [role, JSON.stringify({ ttl, commandTimeout, ...options })]
       })
-      await worker.next(is("ready"), 25_000)
+      await worker.next(is("ready"), patience)
       return worker
     }),
     (worker) => Effect.promise(() => worker.kill())

@@ -109,7 +109,14 @@ export const serveCold = (url: string, options?: ServiceOptions): Effect.Effect<
 
 /** A service that logs nothing, and is connected. */
 export const serve = (url: string, options?: ServiceOptions): Effect.Effect<Service, never, Scope.Scope> =>
-  Effect.tap(serveCold(url, options), ({ commands, messages }) => untilConnected(commands, messages))
+  Effect.tap(
+    serveCold(url, options),
+    ({ commands, dlock, messages }) => Effect.andThen(untilConnected(commands, messages), untilAnswered(dlock))
+  )
+
+/** The library has a handshake of its own, which must not count towards the short time limit of a test's first call. */
+const untilAnswered = (dlock: Dlock.Service): Effect.Effect<unknown> =>
+  Effect.exit(Effect.retry(dlock.health, { while: ({ reason }) => reason === "Timeout", times: 10 }))
 
 export const untilConnected = (...clients: ReadonlyArray<Client>): Effect.Effect<unknown> =>
   Effect.promise(() => waitFor(() => clients.every(({ status }) => status === "ready")))

@@ -23,6 +23,7 @@ import type { LeaseKind } from "../../src/internal/port/key.js"
 import type { Stores } from "../../src/internal/port/stores.js"
 import * as Assembly from "../../src/internal/service.js"
 import { keysOf } from "../store/backends.js"
+import { longLimit } from "./longLimit.js"
 import { longTtl } from "./longTtl.js"
 import { redisUrl } from "./needs.js"
 import * as Separate from "./process.js"
@@ -136,7 +137,7 @@ export const onRedis = (
     Effect.gen(function*() {
       const scope = yield* Effect.acquireRelease(Scope.make(), (scope) => Scope.close(scope, Exit.void))
       const context = yield* Effect.orDie(Layer.build(PubSubLayer.layer.pipe(Layer.provideMerge(connection()))))
-      const stores = Effect.provide(Separate.makeStores({}), context)
+      const stores = Effect.provide(Separate.makeStores({ commandTimeout: longLimit }), context)
       const { die, store } = mortal(yield* Scope.provide(stores, scope))
       const dlock = yield* serviceOn(store, redisTtlMillis)
       // An earlier message would be lost, and an `askRelease` is only a message.
@@ -153,7 +154,7 @@ export const onRedis = (
 
 export const redis: World = onRedis(
   { name: "Redis", servers: 1 },
-  () => RedisLayer.layer({ url: redisUrl() }),
+  () => RedisLayer.layer({ url: redisUrl(), connectTimeout: longLimit }),
   async (keys) => {
     const client = new Redis(redisUrl())
     await client.del(...keys).finally(() => client.disconnect())

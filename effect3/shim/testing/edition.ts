@@ -28,11 +28,14 @@ export const silent = <A, E, R>(effect: Effect.Effect<A, E, R>): Effect.Effect<A
 const withLogger = (logger: Logger.Logger<unknown, void>) =>
   Effect.provide(Logger.replace(Logger.defaultLogger, logger))
 
+/** As in test/support/edition.ts. */
+const isTestClockWarning = (message: unknown): boolean => String(message).startsWith("Warning: A test is ")
+
 export const loggedTo =
   (log: (line: Logged) => void) => <A, E, R>(effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
     effect.pipe(
       withLogger(Logger.make(({ annotations, cause, logLevel, message }) =>
-        log({
+        isTestClockWarning(message) ? undefined : log({
           level: logLevel.label,
           message,
           cause: Cause.isEmpty(cause) ? "" : Cause.pretty(cause),

@@ -2,7 +2,7 @@
 import { assert, beforeAll } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { fileURLToPath } from "node:url"
-import { bundle, libraryAt } from "../../support/bundle.js"
+import { bundle, libraryAt, withEffect } from "../../support/bundle.js"
 import { is, patience, redis, test, until, untilEnough, untilOnlyFences, workerOf } from "../../support/faults.js"
 import type { LockEvent } from "../../support/history.js"
 import { checkFencing, checkMutualExclusion } from "../../support/history.js"
@@ -33,7 +33,7 @@ const folderOf = (name: string) => new URL(`../../faults/.build/${name}/`, impor
 /** All versions run from their packages. */
 beforeAll(async () => {
   const build = (name: string, index: URL) =>
-    bundle(new URL("worker.ts", import.meta.url), folderOf(name), "4", libraryAt(index))
+    bundle(new URL("worker.ts", import.meta.url), folderOf(name), "4", libraryAt(index), withEffect("4"))
   await build("present", new URL("../../../dist/effect4/needs-effect-4/index.js", import.meta.url))
   for (const release of releases) await build(release, indexOf(release))
 })

@@ -12,6 +12,7 @@ import * as Schema from "effect/Schema"
 import type { Lock } from "../../../src/index.js"
 import { Dlock, PubSubLayer, RedisLayer, Ticket } from "../../../src/index.js"
 import type { LockEvent } from "../../support/history.js"
+import { random } from "../../support/random.js"
 import { monotonicMicros } from "../../support/workers.js"
 import { limits } from "./limits.js"
 
@@ -29,7 +30,7 @@ const use = (key: string, fence: number, weight = 1): Effect.Effect<void> =>
     const hold = { key, fence, weight, token: `${++holds}`, process: `${process.pid}` }
     const stamp = (type: LockEvent["type"]) =>
       Effect.sync(() => send({ ...hold, type, at: monotonicMicros() } satisfies LockEvent))
-    return Effect.acquireUseRelease(stamp("enter"), () => Effect.sleep(10 * Math.random()), () => stamp("leave"))
+    return Effect.acquireUseRelease(stamp("enter"), () => Effect.sleep(10 * random()), () => stamp("leave"))
   })
 
 /** The pause before retrying a key that another process holds. */
