@@ -1,11 +1,10 @@
-/** Copies the packaged command line, and gets the supervisor that it is tested with. */
+/** Builds the command line as it is packaged, and gets the supervisor that it is tested with. */
 import * as fs from "node:fs"
 import * as os from "node:os"
 import * as path from "node:path"
 import type {} from "vitest"
 import type { TestProject } from "vitest/node"
-import { cliFile } from "../../scripts/build/cli.mjs"
-import buildPackages from "../package/globalSetup.js"
+import { cliFile, writeCli } from "../../scripts/build/cli.mjs"
 import { prepareTool } from "../support/tools.js"
 
 declare module "vitest" {
@@ -17,8 +16,7 @@ declare module "vitest" {
 export default async function setup(project: TestProject): Promise<() => void> {
   prepareTool("supervisord")
   const folder = fs.mkdtempSync(path.join(os.tmpdir(), "dlock-cli-"))
-  await buildPackages()
-  fs.cpSync(new URL(`../../dist/cli/${cliFile}`, import.meta.url), path.join(folder, cliFile))
+  await writeCli(folder)
   fs.writeFileSync(path.join(folder, "package.json"), JSON.stringify({ version: "1.2.3" }))
   project.provide("cli", path.join(folder, cliFile))
   return () => fs.rmSync(folder, { recursive: true, force: true })

@@ -117,7 +117,7 @@ export const memory: World = {
       }
     })),
   // In steps, as time passes: a timer that is set at the end of one step must find its own time still ahead.
-  elapse: (ttls) => TestClock.adjust(memoryTtlMillis / 20).pipe(Effect.repeat({ times: Math.ceil(ttls * 20) - 1 }))
+  elapse: (ttls) => Effect.replicateEffect(TestClock.adjust(memoryTtlMillis / 20), Math.ceil(ttls * 20), { discard: true })
 }
 
 // Long enough for a process that a busy machine keeps waiting.
