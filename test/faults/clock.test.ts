@@ -5,7 +5,7 @@ import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
-import { beforeEach, inject } from "vitest"
+import { beforeEach } from "vitest"
 import type { Lock } from "../../src/index.js"
 import type { Verdict } from "../soak/judge.js"
 import type { Loss, Turn } from "../soak/record.js"
@@ -32,7 +32,7 @@ import {
 } from "../support/faults.js"
 import { needsLinux } from "../support/needs.js"
 import { random } from "../support/random.js"
-import { steppedClock } from "../support/steppedClock.js"
+import { buildSteppedClock, steppedClock } from "../support/steppedClock.js"
 import { monotonicMicros } from "../support/workers.js"
 import { heardOf, judged } from "./judged.js"
 
@@ -45,7 +45,7 @@ const toldMillis = ttl / 3 + slack
 /** The minimum number of acquisitions, and of flight outcomes, in each scenario. */
 const enough = 100
 
-const library = inject("steppedClock")
+const library = buildSteppedClock()
 
 /** Whether a holder still relied on its lease after a clock step had ended it and the next renewal was due. */
 const believesTooLong = (losses: ReadonlyArray<Loss>) => ({ entered, left }: Turn): boolean =>

@@ -2,12 +2,13 @@
 import { assert, describe } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import { beforeEach, inject } from "vitest"
+import { beforeEach } from "vitest"
 import { Dlock, RedisLayer } from "../../src/index.js"
 import type { ServiceOptions } from "../support/faults.js"
 import { atMost, nothingUnhandled, proxyTo, redis, redisWith, serve, slack, test, timed } from "../support/faults.js"
 import { needsLinux } from "../support/needs.js"
-import { steppedClock } from "../support/steppedClock.js"
+import { serveCold, untilConnected } from "../support/services.js"
+import { buildSteppedClock, steppedClock } from "../support/steppedClock.js"
 
 const ttl = 3_000
 const grace = 3_500
@@ -71,7 +72,7 @@ describe.concurrent("a server that restarts with its data, with graceAfterRestar
     }))
 })
 
-const library = inject("steppedClock")
+const library = buildSteppedClock()
 
 const hour = 3_600_000
 
@@ -160,10 +161,15 @@ test("A call that does not wait gets a free lock on a long-running server that n
     yield* nothingUnhandled
     const server = yield* redis
     yield* Effect.sleep(grace + 1_000)
-    const first = yield* serve(server.url, { commandTimeout, graceAfterRestart: grace })
+    // `serve` would make the first call itself.
+    const start = Effect.tap(
+      serveCold(server.url, { commandTimeout, graceAfterRestart: grace }),
+      ({ commands, messages }) => untilConnected(commands, messages)
+    )
+    const first = yield* start
     const [, took] = yield* timed(first.dlock.once("a"))
     atMost("graceAfterRestart: the first call on a server that no process has watched", took, 1.01 * grace + slack)
-    const second = yield* serve(server.url, { commandTimeout, graceAfterRestart: grace })
+    const second = yield* start
     const [, next] = yield* timed(second.dlock.once("b"))
     atMost("graceAfterRestart: the first call of the next process", next, slack)
   }))

@@ -42,7 +42,7 @@ const prepare = (): void => {
   // The copy has no `.tools`.
   process.env["REDIS_SERVER"] = ensureRedisServer()
   // The workers of the faults are bundled for both editions, and the tests of the servers use the command line.
-  const folders = ["src", "test", "docs", "scripts", "cli", "effect3"]
+  const folders = ["src", "test", "docs", "scripts", "cli", "effect3", "examples"]
   for (const name of [...folders, "package.json", "tsconfig.json", "vitest.config.ts"]) {
     fs.cpSync(path.join(root, name), path.join(copy, name), {
       recursive: true,

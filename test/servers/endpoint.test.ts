@@ -2,16 +2,17 @@
 import { describe } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
-import { inject } from "vitest"
 import type { Service } from "../support/faults.js"
 import { atMost, nothingUnhandled, proxyTo, serve, slack, test, timed, until, untilWaiting } from "../support/faults.js"
 import { longTtl } from "../support/longTtl.js"
 import { needsLinux } from "../support/needs.js"
 import type { RedisServer } from "../support/redisServer.js"
 import { allKeys } from "../support/redisSpy.js"
-import { steppedClock } from "../support/steppedClock.js"
+import { buildSteppedClock, steppedClock } from "../support/steppedClock.js"
 import { ask, replicated } from "./topologies.js"
 import { underLoad } from "./underLoad.js"
+
+const library = buildSteppedClock()
 
 const promote = (server: RedisServer) => ask(server, (client) => client.replicaof("NO", "ONE"))
 
@@ -98,7 +99,7 @@ describe("an endpoint that moves to another primary", () => {
   test("R41: A holder learns within a round trip that its lease has expired by the new primary's clock", (context) =>
     Effect.gen(function*() {
       needsLinux(context, "LD_PRELOAD")
-      const clock = yield* steppedClock(inject("steppedClock"))
+      const clock = yield* steppedClock(library)
       clock.setAhead(5_000)
       const { endpoint, failOver, replica } = yield* setup({ env: clock.env })
       const { dlock } = yield* serve(endpoint.url)

@@ -1,7 +1,8 @@
 /** Processes of a release and of the present version share a Redis during an upgrade and a rollback. */
 import { assert, beforeAll } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import { fileURLToPath } from "node:url"
+import { fileURLToPath, pathToFileURL } from "node:url"
+import { inject } from "vitest"
 import { bundle, libraryAt, withEffect } from "../../support/bundle.js"
 import { is, patience, redis, test, until, untilEnough, untilOnlyFences, workerOf } from "../../support/faults.js"
 import type { LockEvent } from "../../support/history.js"
@@ -28,7 +29,7 @@ const locks = ["lock", "one", "two", "single", "order"]
 const flights = ["flight", "kept", "push"]
 const keys = [...locks, ...flights, ...Object.keys(limits)]
 
-const folderOf = (name: string) => new URL(`../../faults/.build/${name}/`, import.meta.url)
+const folderOf = (name: string) => new URL(`${name}/`, pathToFileURL(inject("faultWorker")))
 
 /** All versions run from their packages. */
 beforeAll(async () => {
