@@ -5,6 +5,8 @@ import * as path from "node:path"
 import type {} from "vitest"
 import type { TestProject } from "vitest/node"
 import { cliFile, writeCli } from "../../scripts/build/cli.mjs"
+import { onProcessEnd } from "../support/children.js"
+import { oncePerRun } from "../support/oncePerRun.js"
 import { prepareTool } from "../support/tools.js"
 
 declare module "vitest" {
@@ -13,11 +15,13 @@ declare module "vitest" {
   }
 }
 
-export default async function setup(project: TestProject): Promise<() => void> {
+export default async function setup(project: TestProject): Promise<void> {
   prepareTool("supervisord")
-  const folder = fs.mkdtempSync(path.join(os.tmpdir(), "dlock-cli-"))
-  await writeCli(folder)
-  fs.writeFileSync(path.join(folder, "package.json"), JSON.stringify({ version: "1.2.3" }))
+  const folder = path.join(os.tmpdir(), `dlock-cli-${process.pid}`)
+  await oncePerRun("cli", async () => {
+    onProcessEnd(() => fs.rmSync(folder, { recursive: true, force: true }))
+    await writeCli(folder)
+    fs.writeFileSync(path.join(folder, "package.json"), JSON.stringify({ version: "1.2.3" }))
+  })
   project.provide("cli", path.join(folder, cliFile))
-  return () => fs.rmSync(folder, { recursive: true, force: true })
 }
