@@ -100,11 +100,11 @@ export const flightKeysOf = (id: string, prefix = "test"): Lua.FlightKeys => {
   return [`${name}:state`, `${name}:followers`, `${name}:marks`, `${name}:outcomes`]
 }
 
-export const redis = (url: string): Effect.Effect<Server, never, Scope.Scope> =>
+export const redis = (url: string, commandTimeout: number = longLimit): Effect.Effect<Server, never, Scope.Scope> =>
   Effect.gen(function*() {
     const client = yield* openClient(url)
     return {
-      connect: connectRedis(url, { commandTimeout: longLimit }),
+      connect: connectRedis(url, { commandTimeout }),
       lose: (target) => Effect.promise(() => client.del(...keysOf(target)))
     }
   })

@@ -17,7 +17,8 @@ const url = redisUrl()
 /** A client of the server itself, that sends what any process may have sent before. */
 const world = Effect.gen(function*() {
   const client = yield* openClient(url)
-  const { a, b, id } = yield* worldOf(redis(url))
+  // The time limit of a command decides how long its traces last.
+  const { a, b, id } = yield* worldOf(redis(url, 5_000))
   const keys = flightKeysOf(id)
   const now = Effect.promise(() =>
     client.time().then(([s, micros]) => Number(s) * 1000 + Math.floor(Number(micros) / 1000))
