@@ -69,8 +69,8 @@ test(
         for (const [kind, times] of Object.entries(left.told)) told[kind] = (told[kind] ?? 0) + times
         return left
       })
-      // Effect 3 takes a round longer to warm up: its heap still grows by 1.3 to 1.5 MB in the second.
-      if (process.env["EFFECT"] === "3") yield* round
+      // Warming up takes two rounds: the heap still grows by 1.2 to 1.5 MB in the second.
+      yield* round
       let before = yield* round
       let after = yield* round
       // A fast machine finishes before every fault has been injected.

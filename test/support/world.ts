@@ -117,7 +117,8 @@ export const memory: World = {
       }
     })),
   // In steps, as time passes: a timer that is set at the end of one step must find its own time still ahead.
-  elapse: (ttls) => Effect.replicateEffect(TestClock.adjust(memoryTtlMillis / 20), Math.ceil(ttls * 20), { discard: true })
+  elapse: (ttls) =>
+    Effect.replicateEffect(TestClock.adjust(memoryTtlMillis / 20), Math.ceil(ttls * 20), { discard: true })
 }
 
 // Long enough for a process that a busy machine keeps waiting.
