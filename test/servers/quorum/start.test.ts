@@ -4,6 +4,7 @@ import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Latch from "effect/Latch"
 import { proxyTo, redis, serve, test, until } from "../../support/faults.js"
+import { serveCold, untilConnected } from "../../support/services.js"
 import { ask } from "../topologies.js"
 
 const ttl = 60_000
@@ -19,7 +20,9 @@ const startsBesideLeader = Effect.gen(function*() {
   const keys = yield* Effect.forEach(servers, (server) => ask(server, (client) => client.keys("*{k}*")))
   const slow = proxies[keys.findIndex(({ length }) => length > 0)]!
   slow.stall()
-  const { dlock } = yield* serve(urls[0]!, { quorum: proxies.map(({ url }) => url), ttl })
+  // `serve` would make the first call itself.
+  const { commands, dlock, messages } = yield* serveCold(urls[0]!, { quorum: proxies.map(({ url }) => url), ttl })
+  yield* untilConnected(commands, messages)
   return { dlock, leader: leader.dlock, over, slow }
 })
 
