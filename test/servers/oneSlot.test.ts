@@ -2,11 +2,15 @@
  * A server that runs a script only if all of its keys are in one slot: here the only server of a cluster, elsewhere the
  * proxy of a managed service. Programs connect to it with a plain `layer`.
  */
-import { assert, describe } from "@effect/vitest"
+import { assert, describe, it } from "@effect/vitest"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
-import { nothingUnhandled, serve, test, ttl } from "../support/faults.js"
+import * as TestClock from "effect/testing/TestClock"
+import { nothingUnhandled, proxyTo, serve, test, ttl } from "../support/faults.js"
+import { longLimit } from "../support/longLimit.js"
+import { longTtl } from "../support/longTtl.js"
+import { untilFound, untilWaiting } from "../support/world.js"
 import { oneEndpoint } from "./topologies.js"
 
 const keys = ["a", "b", "c"]
@@ -43,6 +47,26 @@ describe("a server that requires all keys of a script in one slot", () => {
       yield* Effect.forEach(keys, (id) => dlock.fanout(id, Effect.succeed(id), options))
       const hit = (id: string) => dlock.fanout(id, Effect.succeed("missed"), options)
       assert.deepStrictEqual(yield* Effect.forEach(keys, hit, { concurrency: 3 }), keys)
+    }))
+
+  it.effect("R51, R74: Waiters of different slots whose `wait` passes together get the grants that were under way", () =>
+    Effect.gen(function*() {
+      const server = yield* oneEndpoint
+      const proxy = yield* proxyTo(server)
+      const options = { ttl: longTtl, commandTimeout: longLimit }
+      const [{ dlock: holder }, { dlock }] = [yield* serve(server.url, options), yield* serve(proxy.url, options)]
+      yield* untilFound(Effect.orDie(dlock.health), ({ isSubscribed }) => isSubscribed)
+      const held = yield* holder.multi(keys)
+      const waiters = yield* Effect.forkChild(
+        Effect.forEach(keys, (key) => dlock.withLock(Effect.succeed(key), key, { wait: 200 }), { concurrency: 3 })
+      )
+      for (const key of keys) yield* untilWaiting(dlock, key, 1)
+      proxy.onlySubscribers().stall()
+      yield* held.release
+      yield* TestClock.adjust(200)
+      const ran = yield* Effect.exit(Fiber.join(waiters))
+      proxy.onlySubscribers().heal({ deliver: true })
+      assert.deepStrictEqual(yield* ran, keys)
     }))
 
   test("R51: a multi-lock holds keys of different slots, and releases them", () =>

@@ -35,14 +35,15 @@ export const make = (options: RedisStore.Options): Effect.Effect<Stores, never, 
         ? perSlot(...args)
         : Effect.catchIf(batched(...args), Failures.needsOneSlot, () => perSlot(...args))
     const [acquire, leave] = [withFallback(store.acquire, split.acquire), withFallback(store.leave, split.leave)]
-    const refresh = withFallback(store.refresh, split.refresh)
-    const refreshFlights = withFallback(flights.refresh, split.flights.refresh)
-    const confirm = withFallback(flights.confirm, split.flights.confirm)
+    /** For a request whose keys have nothing to do with each other. */
+    const byHashTag: typeof withFallback = (batched, perSlot) => (...args) =>
+      (server.separatesHashTags ? perSlot : withFallback(batched, perSlot))(...args)
     return {
       ...store,
       // One key is always in one slot.
       acquire: (request) => request.claims.length === 1 ? store.acquire(request) : acquire(request),
-      refresh: (request) => server.separatesHashTags ? split.refresh(request) : refresh(request),
+      refresh: byHashTag(store.refresh, split.refresh),
+      withdraw: store.withdraw && byHashTag(store.withdraw, split.withdraw),
       leave: (items) => {
         if (items.length === 1) return store.leave(items)
         // The keys of one token were acquired by one script, and are released in the same way.
@@ -51,8 +52,8 @@ export const make = (options: RedisStore.Options): Effect.Effect<Stores, never, 
       },
       flights: {
         ...flights,
-        refresh: (...args) => server.separatesHashTags ? split.flights.refresh(...args) : refreshFlights(...args),
-        confirm: (items) => server.separatesHashTags ? split.flights.confirm(items) : confirm(items)
+        refresh: byHashTag(flights.refresh, split.flights.refresh),
+        confirm: byHashTag(flights.confirm, split.flights.confirm)
       }
     }
   })
