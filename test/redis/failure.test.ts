@@ -4,7 +4,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as fs from "node:fs"
 import { inspect } from "node:util"
-import { classify, explain, needsOneSlot } from "../../src/internal/redis/connection/failure.js"
+import { classify, explain, isRetryableInCluster, needsOneSlot } from "../../src/internal/redis/connection/failure.js"
 import * as Generated from "../../src/internal/redis/lua/generated.js"
 import { inboxOf } from "../../src/internal/redis/redisStore.js"
 import { makeSecret } from "../../src/internal/util/tokens.js"
@@ -64,6 +64,16 @@ describe("a refusal by Redis", () => {
         "SOMETHING new"
       ]
     ) assert.deepStrictEqual(refusal(words), { reason: "Refused", outcome: "NotApplied" }, words)
+  })
+
+  it("A script that a moving slot has stopped is repeated, and a key cannot imitate that", () => {
+    const isRepeated = (words: string) =>
+      isRetryableInCluster(classify(Object.assign(new Error(words), { name: "ReplyError" }), Generated.run.locate))
+    const attempt = "attempted to access a non local key in a cluster node"
+    for (const words of [`ERR Script ${attempt}`, `Lua script ${attempt}`].flatMap(inScript)) {
+      assert.isTrue(isRepeated(words), words)
+    }
+    assert.isFalse(isRepeated(`NOPERM No permissions to access the 'Script ${attempt}' key`))
   })
 
   it("A refusal in the middle of a script leaves the outcome unknown", () => {

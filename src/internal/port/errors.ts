@@ -7,7 +7,7 @@ import * as Option from "effect/Option"
 import type { LockLostError } from "../../DlockError.js"
 import { BackendError, LockAcquisitionError } from "../../DlockError.js"
 import { messageOf } from "../diagnostics/foreignErrors.js"
-import type { Answer, Holder } from "./store.js"
+import type { Answer, Failed, Holder } from "./store.js"
 
 /** Creates an error without stack frames. It is returned as a value, so its stack would not help anyone. */
 export const stacklessError = (message: string, cause?: Error): Error => {
@@ -147,8 +147,10 @@ export const ofCause = (cause: Cause.Cause<BackendError>, operation = "join"): B
     () => backendError(operation, "Unreachable", "Unknown", Cause.pretty(cause))
   )
 
+export const isFailed = (answer: { readonly _tag: string } | undefined): answer is Failed => answer?._tag === "Failed"
+
 /** Fails if the store could not process one of the items. */
 export const failureOf = (answers: ReadonlyArray<Answer>): Effect.Effect<void, BackendError> => {
-  const failed = answers.find((one) => one._tag === "Failed")
+  const failed = answers.find(isFailed)
   return failed ? Effect.fail(failed.error) : Effect.void
 }
