@@ -26,6 +26,8 @@ export interface Process {
   readonly program: Program
   readonly network: Network
   readonly stops: Array<Span>
+  /** On a starved machine, its first successes take about as long again, which can exceed the time for a recovery. */
+  startMillis: number
   /** The process is running and ready, and its network has no fault. */
   isWell: boolean
   hasExited: boolean
@@ -63,6 +65,7 @@ export const start = (world: World, name: string, program: Program): Effect.Effe
       program,
       network,
       stops: [],
+      startMillis: Infinity,
       isWell: false,
       hasExited: false,
       diedAt: undefined,
@@ -72,7 +75,9 @@ export const start = (world: World, name: string, program: Program): Effect.Effe
       process.hasExited = true
     })
     world.processes.push(process)
+    const spawnedAt = performance.now()
     yield* Effect.promise(() => worker.next(({ type }) => type === "ready", 30_000))
+    process.startMillis = Math.round(performance.now() - spawnedAt)
     process.isWell = true
     return process
   })
@@ -146,13 +151,14 @@ export const stop = ({ processes }: World): Effect.Effect<void> =>
       process.closed = await end(process)
     }), { concurrency: "unbounded", discard: true })
 
-export const heard = ({ closed, diedAt, name, program, stops, worker }: Process): Heard => ({
+export const heard = ({ closed, diedAt, name, program, startMillis, stops, worker }: Process): Heard => ({
   closed,
   diedAt,
   name,
   stops,
   messages: worker.messages,
-  details: () => `on ${program.client}. Output:\n${worker.output().slice(-2_000)}`
+  details: () =>
+    `on ${program.client}, which took ${startMillis} ms to start. Output:\n${worker.output().slice(-2_000)}`
 })
 
 export const hasHadGrant = (process: Process): boolean =>
