@@ -13,11 +13,11 @@ import { startRedis } from "../support/redisServer.js"
 import { spawnWorker } from "../support/workers.js"
 import { isFree, untilWaiting } from "../support/world.js"
 import type { Edition } from "./consumers.js"
-import { bin, editions, evaluate, project, root, run, workspace } from "./consumers.js"
+import { bin, editions, evaluate, failure, project, root, run, workspace } from "./consumers.js"
 import { publish } from "./contents.js"
 import type { Installed } from "./installed.js"
 import { install, npm, pack, pnpm, readmePrograms } from "./installed.js"
-import { effect, locked } from "./versions.js"
+import { effect, locked, pinned } from "./versions.js"
 
 const modules = fs.readdirSync(path.join(root, "src")).flatMap((file) => /^([A-Z]\w*)\.ts$/.exec(file)?.[1] ?? [])
 
@@ -250,4 +250,28 @@ it("A package that is installed from git runs README's programs", async () => {
   await pnpm(folder, await pack("."), effect[4], locked("ioredis"))
   await runReadme(folder)
   assert.match(await run(folder, "node_modules/.bin/dlock", "--version"), /v4\./)
+})
+
+it("npm 12 installs from git only with README's options, and runs the `prepare` script", async () => {
+  const [tools, repository, folder] = [project("npm-12"), project("repository"), project("by-npm-12")]
+  await pnpm(tools, pinned("npm", "12.2.3"))
+  // A stand-in, because a clone of the library would install all of its tools.
+  const manifest = { name: "stand-in", version: "1.0.0", scripts: { prepare: "echo > built.js" } }
+  fs.writeFileSync(path.join(repository, "package.json"), JSON.stringify(manifest))
+  const author = ["-c", "user.name=test", "-c", "user.email=test@example.com"]
+  for (const args of [["init"], ["add", "."], [...author, "commit", "-m", "Add"]]) await run(repository, "git", ...args)
+  const installWith = (...options: ReadonlyArray<string>) =>
+    run(
+      folder,
+      path.join(tools, "node_modules/.bin/npm"),
+      "install",
+      "--no-audit",
+      ...options,
+      `git+file://${repository}`
+    )
+
+  assert.include(await failure(installWith()), "EALLOWGIT")
+  const [, options = ""] = /npm install (.*) git\+/.exec(fs.readFileSync(path.join(root, "README.md"), "utf8")) ?? []
+  await installWith(...options.split(" "))
+  assert.isTrue(fs.existsSync(path.join(folder, "node_modules/stand-in/built.js")))
 })
