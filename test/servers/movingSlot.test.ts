@@ -8,6 +8,7 @@ import * as Fiber from "effect/Fiber"
 import * as Latch from "effect/Latch"
 import { slotOf } from "../../src/internal/redis/driver/slots.js"
 import { clientOf, patience, serveCold, test, until } from "../support/faults.js"
+import { untilFound } from "../support/world.js"
 import { clustered, moveSlots, stallSlot } from "./topologies.js"
 
 /** The first primary has its slot. */
@@ -66,6 +67,17 @@ test("A release that serves the last waiter succeeds, and the waiter gets its pe
     yield* until(keysInSlot, (names) => names.some((name) => name.endsWith(":order")))
     yield* whileMoving(both.release)
     assert.strictEqual(yield* Fiber.join(waiter), "ran")
+  }))
+
+test("A forced release of the last holders notifies them, and returns their number", () =>
+  Effect.gen(function*() {
+    const { a, b, whileMoving } = yield* setup()
+    // No renewal comes before the test's time is up.
+    const semaphore = yield* a.dlock.semaphore(key, { permits: 2, ttl: "10 minutes", reentrant: "wait" })
+    yield* untilFound(Effect.orDie(a.dlock.health), ({ isSubscribed }) => isSubscribed)
+    const permits = [yield* semaphore.take(), yield* semaphore.take()]
+    assert.strictEqual(yield* whileMoving(b.dlock.forceRelease(key, "semaphore")), 2)
+    for (const { lost } of permits) assert.strictEqual((yield* Effect.flip(lost)).reason, "Revoked")
   }))
 
 test("A finish that removes an expired result fails neither the leader nor its follower", () =>
