@@ -26,7 +26,7 @@ export interface Process {
   readonly program: Program
   readonly network: Network
   readonly stops: Array<Span>
-  /** On a starved machine, its first successes take about as long again, which can exceed the time for a recovery. */
+  /** How long it took to start. Many seconds mean that it lacked CPU time, which can explain a missed recovery. */
   startMillis: number
   /** The process is running and ready, and its network has no fault. */
   isWell: boolean
