@@ -1,6 +1,6 @@
 /** `.ci/run`, with a stand-in for npm. */
 import { assert, it, onTestFinished } from "@effect/vitest"
-import { spawnSync } from "node:child_process"
+import { execSync, spawnSync } from "node:child_process"
 import * as fs from "node:fs"
 import * as os from "node:os"
 import * as path from "node:path"
@@ -36,4 +36,21 @@ it("CI runs the one part that is named, and lists the parts if there is no such 
   assert.deepStrictEqual([one.status, one.stdout.match(/^npm .*/gm)], [0, ["npm run test:released"]])
   assert.deepStrictEqual([none.status, none.stdout], [2, ""])
   assert.include(none.stderr, "test verify released")
+})
+
+it("The extended part runs only by name", (context) => {
+  needsLinux(context, "timeout")
+  assert.notInclude(run().stdout, "extended")
+  assert.deepStrictEqual(run("extended").stdout.match(/^npm .*/gm), ["npm run test:extended"])
+})
+
+it("Every test file belongs to a part, and none to both the default run and the extended part", (context) => {
+  needsLinux(context, "sh")
+  const { scripts } = JSON.parse(fs.readFileSync("package.json", "utf8"))
+  const filesOf = (command: string): ReadonlyArray<string> =>
+    execSync(command, { encoding: "utf8" }).match(/\S+\.test\.ts/g) ?? []
+  const runBy = (script: string) => filesOf(`npx vitest list --filesOnly ${/vitest run ([^&]*)/.exec(scripts[script])![1]}`)
+  const usual = new Set(["test", "verify:rest", "test:all"].flatMap(runBy))
+  const all = filesOf("find test examples -name node_modules -prune -o -name '.*' -prune -o -name '*.test.ts' -print")
+  assert.sameMembers([...usual, ...runBy("test:extended")], [...all])
 })

@@ -32,7 +32,7 @@ jobs:
           npm pkg set 'dependencies.@effect/platform-node=^4' 'dependencies.@effect/platform-node-shared=^4'
           npm update --package-lock-only
       - run: git diff -- '*package-lock.json'
-      - run: .ci/run
+      - run: .ci/run && .ci/run extended
         env:
           # For what test/package installs without a lockfile.
           NEWEST: 1
