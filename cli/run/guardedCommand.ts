@@ -2,7 +2,7 @@
 import * as Console from "effect/Console"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
-import type { BackendError, LockLostError } from "../../src/DlockError.js"
+import type { LockLostError } from "../../src/DlockError.js"
 import type * as Lock from "../../src/Lock.js"
 import { CommandError, lockLost, notStarted } from "../shared/errors.js"
 import { forwardSignals } from "./forwarding.js"
@@ -105,10 +105,8 @@ interface Guarded {
  */
 export const runGuarded =
   ({ command, onStart, ttl, watchdog }: Guarded) =>
-  (lock: Lock.Lock): Effect.Effect<number, BackendError | CommandError | LockLostError> =>
+  (lock: Lock.Lock): Effect.Effect<number, CommandError | LockLostError> =>
     Effect.scoped(Effect.gen(function*() {
-      // The first lease of a former waiter can be short.
-      yield* lock.extend()
       const margins = marginsOf(ttl)
       const env = { DLOCK_KEY: lock.key, DLOCK_FENCING_TOKEN: String(lock.fencingToken) }
       // The latest deadline for the watchdog. This process enforces it too, in case the watchdog is frozen. The command

@@ -146,15 +146,18 @@ it.effect("R74: An attempt that begins after `wait` leaves, so that no call is d
     assert.isEmpty(withdraw.calls)
   }))
 
-it.effect("R74, R14: A withdrawal asks only for a liveness, so a longer lease without renewal leaves instead", () =>
-  Effect.gen(function*() {
-    const { queue, withdraw, withdrawal } = yield* withdrawing({ ttlMillis: 60_000 })
-    assert.strictEqual(withdrawal.input.items[0]?.ttlMillis, 10_000)
-    const call = yield* queue(500, { renew: false, ttlMillis: 60_000 })
-    yield* elapse(500)
-    assert.propertyVal(yield* Effect.flip(Fiber.join(call)), "reason", "Timeout")
-    assert.isEmpty(withdraw.calls)
-  }))
+for (const renew of [true, false]) {
+  it.effect(`G107, R74: A long ttl comes from the withdrawal, and not from a message, with renew: ${renew}`, () =>
+    Effect.gen(function*() {
+      const { assertLeaves, call, engine, send, withdrawal } = yield* withdrawing({ renew, ttlMillis: 60_000 })
+      assert.strictEqual(withdrawal.input.items[0]?.ttlMillis, 60_000)
+      yield* send({ _tag: "Granted", token, fence: 101 })
+      assert.isFalse(Edition.hasEnded(call))
+      withdrawal.reply([heldFor(60_000, 101)])
+      assert.isAbove(yield* left(engine, yield* Fiber.join(call)), 59_000)
+      assertLeaves(0)
+    }))
+}
 
 it.effect("R74, R20: The answer `Gone` also ends a lease into which the grant was merged", () =>
   Effect.gen(function*() {

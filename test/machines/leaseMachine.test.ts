@@ -267,21 +267,21 @@ describe("a waiter", () => {
   it("R2: A waiter ignores a grant that is not newer than the last one it knows", () =>
     becomes(waiting({ lastFence: fence }), at(1_000, grantTold(fence)), waiting({ lastFence: fence })))
 
-  it("R14: A grant with a third of the liveness left is used without a question", () =>
-    becomes(waiting(), at(5_908, grantTold(fence)), held({ grantedAt: 5_908, deliveredAt: 5_908 }), "Wake"))
+  it("R14: A grant with three fifths of the ttl left is used without a question", () =>
+    becomes(waiting(), at(3_508, grantTold(fence)), held({ grantedAt: 3_508, deliveredAt: 3_508 }), "Wake"))
 
-  it("R14: A grant with less than a third of the liveness left is refreshed first", () =>
-    becomes(waiting({ refreshingSince: 3_000 }), at(5_909, grantTold(fence)), waiting({ refreshAt: 5_909 })))
+  it("R14: A grant with less than three fifths of the ttl left is refreshed first", () =>
+    becomes(waiting({ refreshingSince: 3_000 }), at(3_509, grantTold(fence)), waiting({ refreshAt: 3_509, isGranted: true })))
 
   it("R43: A grant is refreshed first when the newest answer, after a step of the server's clock, leaves little time", () =>
     becomes(
       waiting({ grantDeadline: until().after(10, 1_000, ttl) }),
       at(100, grantTold(fence)),
-      waiting({ grantDeadline: until().after(10, 1_000, ttl), refreshAt: 100 })
+      waiting({ grantDeadline: until().after(10, 1_000, ttl), refreshAt: 100, isGranted: true })
     ))
 
   it("A grant is refreshed first if the lease has no renewal, because a grant lasts only for the waiter's liveness", () =>
-    becomes(waiting(), at(100, grantTold(fence), { renew: false }), waiting({ refreshAt: 100 })))
+    becomes(waiting(), at(100, grantTold(fence), { renew: false }), waiting({ refreshAt: 100, isGranted: true })))
 
   it("R12: A waiter that wants more than a lowered limit allows stops waiting", () =>
     becomes(waiting(), at(100, overLimit), ended({ waitEnd: overLimit }), "Leave", "Wake"))
@@ -318,7 +318,7 @@ describe("a waiter", () => {
     ))
 
   it("A grant without renewal that lasts for less than the ttl is refreshed once more", () =>
-    becomes(waiting(), at(3_100, answered(3_000, heldFor(ttl - 1)), { renew: false }), waiting({ refreshAt: 3_100 })))
+    becomes(waiting(), at(3_100, answered(3_000, heldFor(ttl - 1)), { renew: false }), waiting({ refreshAt: 3_100, isGranted: true })))
 
   it("A grant without renewal that lasts for the ttl is accepted", () =>
     becomes(

@@ -101,7 +101,7 @@ export const keepsExpiring = (key: string, runs: number, lastReason: LockLostErr
     `the lease on "${key}" ran out in ${runs} runs of the job in a row. ` +
       (lastReason === "MaxHold"
         ? "The job takes longer than `maxHold`, so raise that limit or shorten the job"
-        : "If the job blocks the event loop, use a `ttl` longer than its longest step")
+        : "If the job blocks the event loop, use a `ttl` of at least twice its longest step")
   )
 
 /** A copy of the error with some other fields. */

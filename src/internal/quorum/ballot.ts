@@ -102,7 +102,9 @@ export class Ballot {
 /** How long a majority of the votes lasts, counted from `sentAt`. */
 export const remainingOf = (votes: ReadonlyArray<Vote>, majority: number, sentAt: number): number => {
   const last = defined([...votes].sort((a, b) => b.endsAt - a.endsAt)[majority - 1], "a lease has a majority")
-  return Math.floor(Math.min(last.endsAt - sentAt, Math.max(...votes.map(({ remainingMillis }) => remainingMillis))))
+  // In this order, no rounding error makes a whole ttl look short, which would cost the engine another refresh.
+  const leftMillis = last.remainingMillis + (last.endsAt - (sentAt + last.remainingMillis))
+  return Math.floor(Math.min(leftMillis, Math.max(...votes.map(({ remainingMillis }) => remainingMillis))))
 }
 
 export const voteOf = (
