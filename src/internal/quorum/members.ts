@@ -136,9 +136,13 @@ export class Members {
     return monotonic(this.clock)
   }
 
-  /** How long a member can be silent before that may count as a no. It is longer if a majority is slow. */
+  /**
+   * How long a member can be silent before that may count as a no. It is longer if a majority is slow. A call can meet
+   * each member of a silent minority in turn, and must reach the next one before its `commandTimeout` ends.
+   */
   memberTimeoutMillis(ttlMillis: number): number {
-    return Math.min(this.commandTimeoutMillis, Limits.silentMemberMillis(ttlMillis, this.majorityLatencyMillis()))
+    const shareMillis = this.commandTimeoutMillis / this.majority
+    return Math.min(shareMillis, Limits.silentMemberMillis(ttlMillis, this.majorityLatencyMillis()))
   }
 
   /** The recent latency of the fastest majority. */
