@@ -288,12 +288,14 @@ export class Server {
   /** Takes over from `before`, which can keep running. `aheadMillis` is the clock offset and can be negative. */
   takeOver(before: Server, aheadMillis: number): void {
     const { judge } = this.world
+    // Up to now, keys have expired by the clock of the primary, with all its steps.
+    this.offsetMillis = before.offsetMillis
     if (aheadMillis < 0) {
       this.backend.expire()
       judge.onStepBack()
     }
     this.runs = before.runs + 1
-    this.offsetMillis = before.offsetMillis + aheadMillis
+    this.offsetMillis += aheadMillis
     this.startedAt = this.world.now
     this.startedAtMillis = this.nowMillis()
     this.backMillis = before.backMillis + Math.max(0, -aheadMillis)
