@@ -1,12 +1,14 @@
 /**
  * `npm run simulate -- --seeds 10000 [--from 1] [--quorum | --connections | --flights | --cron] [--bail]` runs many
- * seeds. `--flights` skips those without `fanout`. `-- --seed 7` runs one and prints what happened.
+ * seeds. `--flights` skips those without `fanout`, and `--real-times` those at short times.
+ * `-- --seed 7` runs one and prints what happened.
  */
 import { parseArgs } from "node:util"
 import * as Connections from "./connections/simulation.js"
 import * as Cron from "./cron/simulation.js"
 import * as Quorum from "./quorum/simulation.js"
 import { report, run, workloadOf } from "./simulation.js"
+import { hasRealTimes } from "./times.js"
 
 const { values } = parseArgs({
   options: {
@@ -17,6 +19,7 @@ const { values } = parseArgs({
     connections: { type: "boolean", default: false },
     flights: { type: "boolean", default: false },
     cron: { type: "boolean", default: false },
+    "real-times": { type: "boolean", default: false },
     bail: { type: "boolean", default: false }
   }
 })
@@ -47,6 +50,7 @@ if (values.seed !== undefined) {
   let virtualMillis = 0
   for (let seed = from, played = 0; played < seeds && !(values.bail && failed.length > 0); seed++) {
     if (values.flights && workloadOf(seed) === "locks") continue
+    if (values["real-times"] && !hasRealTimes(seed)) continue
     played++
     const outcome = await play(seed)
     steps += outcome.steps
@@ -59,8 +63,9 @@ if (values.seed !== undefined) {
     console.log(`${String(count).padStart(9)} ${what}`)
   }
   for (const failure of failed) console.log(failure)
+  const atRealTimes = counts.get("worlds at real times") ?? 0
   console.log(
-    `${seeds} seeds from ${from}: ${failed.length} failed. ${steps} steps, ${
+    `${seeds} seeds from ${from}, ${atRealTimes} at real times: ${failed.length} failed. ${steps} steps, ${
       (virtualMillis / 3_600_000).toFixed(1)
     } virtual hours, ` +
       `${seconds.toFixed(1)} s`

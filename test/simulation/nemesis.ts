@@ -23,7 +23,7 @@ export const kill = (world: World, host: Host): void => {
   const { random } = world
   for (const { process, pubSub, redis } of world.members) {
     if (process.host !== host) continue
-    pubSub.cut(random.between(0, random.pick([1, 2_000])))
+    pubSub.cut(world.duration(0, random.pick([1, 2_000])))
     if (random.chance(0.5)) redis.cut()
   }
 }
@@ -44,7 +44,7 @@ const pause = (millisMax: number, frozen: boolean): Fault =>
     process.host.pause()
     world.log(process.name, () => frozen ? "is suspended" : "is paused")
     if (frozen) world.judge.taint(process)
-    world.after(world.random.between(10, millisMax), () => {
+    world.after(world.duration(10, millisMax), () => {
       if (process.state !== "paused") return
       world.log(process.name, () => "goes on")
       process.host.resume(frozen)
@@ -61,7 +61,7 @@ const outage = (change: (world: World) => void): Fault => (world) => {
     redis.cut()
     pubSub.cut()
   }
-  world.after(world.random.between(10, 1_500), () => {
+  world.after(world.duration(10, 1_500), () => {
     change(world)
     world.server.start()
     world.log("server", () => "is up")
@@ -90,21 +90,21 @@ const oldPrimaryMillis = 2_000
 export const faults: Readonly<Record<string, Fault>> = {
   "requests stall": toSomeone(({ process, redis }, world) => {
     world.log(process.name, () => "is not heard")
-    redis.toServer.heldUntil = world.now + world.random.between(50, 3_000)
+    redis.toServer.heldUntil = world.now + world.duration(50, 3_000)
   }),
   "replies stall": toSomeone(({ process, redis }, world) => {
     world.log(process.name, () => "hears no replies")
-    redis.toClient.heldUntil = world.now + world.random.between(50, 3_000)
+    redis.toClient.heldUntil = world.now + world.duration(50, 3_000)
   }),
   "messages stall": toSomeone(({ process, pubSub }, world) => {
     world.log(process.name, () => "hears no messages")
-    pubSub.toClient.heldUntil = world.now + world.random.between(50, 3_000)
+    pubSub.toClient.heldUntil = world.now + world.duration(50, 3_000)
   }),
   "connection cut": toSomeone(({ redis }) => redis.cut()),
   "subscriber lost": toSomeone(({ pubSub }) => pubSub.cut()),
   "subscriber half-open": toSomeone(({ process, pubSub }, world) => {
     world.log(process.name, () => "loses its subscription, and the server does not know")
-    pubSub.cut(world.random.between(50, 2_000))
+    pubSub.cut(world.duration(50, 2_000))
   }),
   "subscriber silent": toSomeone(({ process, pubSub }, world) => {
     world.log(process.name, () => "has a silent subscription")
@@ -116,7 +116,7 @@ export const faults: Readonly<Record<string, Fault>> = {
   "hiccup": pause(150, false),
   "suspend": pause(4_000, true),
   "server stall": (world) => {
-    world.server.stall(world.random.between(50, 3_000))
+    world.server.stall(world.duration(50, 3_000))
     world.log("server", () => "is paused")
   },
   "restart": outage(() => {}),
@@ -124,16 +124,16 @@ export const faults: Readonly<Record<string, Fault>> = {
   "failover": (world, hands) => {
     const { random, server } = world
     const follow = (replica: Server) => outage(() => replica.takeOver(server, aheadMillis(world)))(world, hands)
-    server.fallBehind(random.between(1, random.pick([50, 1_000])), follow)
+    server.fallBehind(world.duration(1, random.pick([50, 1_000])), follow)
   },
   "old primary": (world) => {
     // The old primary keeps renewing, granting and notifying until each command connection moves. Subscriber
     // connections are not cut here: a process must move its own when it learns of the new primary (R41).
     const { members, random, server } = world
-    server.fallBehind(random.between(1, random.pick([50, 1_000])), (replica) => {
+    server.fallBehind(world.duration(1, random.pick([50, 1_000])), (replica) => {
       replica.takeOver(server, aheadMillis(world))
       for (const { redis } of members) {
-        world.after(random.between(0, oldPrimaryMillis), () => redis.server === server && redis.cut())
+        world.after(world.duration(0, oldPrimaryMillis), () => redis.server === server && redis.cut())
       }
     })
   },
@@ -151,7 +151,7 @@ export const faults: Readonly<Record<string, Fault>> = {
     world.server.stall(1)
   },
   "server clock step": (world) => {
-    const millis = world.random.between(100, 3_000)
+    const millis = world.duration(100, 3_000)
     stepForward(world, millis)
   },
   "server clock back": (world) => {
@@ -159,11 +159,11 @@ export const faults: Readonly<Record<string, Fault>> = {
     const millis = random.between(1, random.pick([20, 3_000, 30_000]))
     server.stepBack(millis)
     // Half of the time, the clock is corrected later.
-    if (random.chance(0.5)) world.after(random.between(50, 6_000), () => stepForward(world, millis))
+    if (random.chance(0.5)) world.after(world.duration(50, 6_000), () => stepForward(world, millis))
   },
   "refusals": (world) => {
     const { server } = world
-    server.refusesUntil = world.now + world.random.between(50, 2_000)
+    server.refusesUntil = world.now + world.duration(50, 2_000)
     server.refusesWith = Refusals.anyWords(world.random)
     world.log("server", () => `refuses everything: ${server.refusesWith}`)
   },
@@ -171,12 +171,12 @@ export const faults: Readonly<Record<string, Fault>> = {
     const refusal = Refusals.anyCallRefusal(random)
     server.callRefusal = refusal
     server.world.log("server", () => `refuses calls of scripts: ${refusal.words}`)
-    server.world.after(random.between(50, 2_000), () => {
+    server.world.after(server.world.duration(50, 2_000), () => {
       if (server.callRefusal === refusal) server.callRefusal = undefined
     })
   },
   "memory full": (world) => {
-    world.server.fullUntil = world.now + world.random.between(50, 2_000)
+    world.server.fullUntil = world.now + world.duration(50, 2_000)
     world.log("server", () => "has no memory left")
   },
   "key evicted": (world) => {
@@ -198,7 +198,7 @@ export const faults: Readonly<Record<string, Fault>> = {
     server.world.log("server", () => `has forgotten ${shas.length - server.scripts.size} scripts`)
   },
   "outcomes refused": (world) => {
-    world.server.refusesOutcomesUntil = world.now + world.random.between(50, 2_000)
+    world.server.refusesOutcomesUntil = world.now + world.duration(50, 2_000)
     world.log("server", () => "has no memory for outcomes")
   },
   "foreign key": (world) => {
@@ -207,7 +207,7 @@ export const faults: Readonly<Record<string, Fault>> = {
     backend.unspoil()
     backend.spoil({ kind, key })
     world.log("server", () => `has a foreign key at ${kind}:${key}`)
-    world.after(world.random.between(50, 2_000), () => backend.unspoil())
+    world.after(world.duration(50, 2_000), () => backend.unspoil())
   }
 }
 
@@ -231,7 +231,7 @@ export const unleash = (world: World, hands: Hands, omitted: ReadonlyArray<strin
   world.log("", () => `faults: ${kinds.join(", ")}; ${JSON.stringify(world.rates)}`)
   const everyMillis = random.pick([300, 1_000, 2_500])
   const next = (): void => {
-    world.after(random.between(0, 2 * everyMillis), () => {
+    world.after(world.duration(0, 2 * everyMillis), () => {
       if (world.isClosing) return
       const kind = random.pick(kinds)
       world.count(kind)

@@ -56,14 +56,14 @@ export const make = (profile: Profile, world: World, processName: string): Lease
     terms: leaseTerms({
       // The lease on the first key must outlast the round trips that acquire two more.
       ttlMillis: Math.max(random.pick(profile.ttls), claims.length > 1 ? 5 * world.latencyMillisMax : 0),
-      delayMillis: random.chance(0.2) ? random.between(20, 1_500) : 0,
+      delayMillis: random.chance(0.2) ? world.duration(20, 1_500) : 0,
       renew: !random.chance(0.15),
-      maxHoldMillis: random.chance(0.15) ? random.between(50, 1_500) : Infinity,
+      maxHoldMillis: random.chance(0.15) ? world.duration(50, 1_500) : Infinity,
       awaitRelease: !random.chance(0.3),
       metadata: `${processName} call ${world.nextNumber()}`
     }),
     waits,
-    waitMillis: !waits || random.chance(0.5) ? Infinity : random.between(1, 3_000),
+    waitMillis: !waits || random.chance(0.5) ? Infinity : world.duration(1, 3_000),
     refuse: ([first]) => first
   }
 }

@@ -17,10 +17,12 @@ import type { FlightProfile } from "./flights/profile.js"
 import { busyCache, profileOf, staleCache } from "./flights/profile.js"
 import { FlightCaller } from "./flights/workload.js"
 import { Host } from "./host.js"
-import { present, released } from "./library.js"
+import type { Library } from "./library.js"
+import { released } from "./library.js"
 import * as Nemesis from "./nemesis.js"
 import { Process } from "./process.js"
 import * as Stores from "./stores.js"
+import { defaultCommandTimeoutMillis, hasRealTimes, realTtls, scaleOf } from "./times.js"
 import type { Profile } from "./workload.js"
 import { Caller } from "./workload.js"
 import type { Member } from "./world.js"
@@ -35,7 +37,7 @@ export interface Outcome {
   readonly counts: ReadonlyMap<string, number>
 }
 
-/** The duration of the phase with faults. */
+/** The duration of the phase with faults. The scale of the world stretches it, and the times below. */
 const faultsMillis = 12_000
 /** Every caller must finish within this time after the faults end. */
 const closingMillis = 60_000
@@ -84,8 +86,8 @@ class Simulation {
   steps = 0
   healedAt = Infinity
 
-  constructor(readonly seed: number, isTraced: boolean) {
-    this.world = new World(seed, isTraced)
+  constructor(readonly seed: number, isTraced: boolean, library?: Library) {
+    this.world = new World(seed, isTraced, scaleOf(seed), library)
     const { random } = this.world
     this.profile = {
       keys: random.pick([1, 1, 2]),
@@ -103,7 +105,7 @@ class Simulation {
     this.commandTimeoutMillis = random.pick([300, 1_000])
     this.world.latencyMillisMax = random.pick([1, 5, 40, 200])
     if (isGraced(seed)) {
-      this.world.graceMillis = graceMillis
+      this.world.graceMillis = graceMillis * this.world.scale
       if (random.chance(0.8)) this.world.server.backend.beWatched()
     }
     this.world.isMixed = isMixed(seed)
@@ -111,6 +113,13 @@ class Simulation {
     this.world.hasSecondLayers = hasSecondLayers(seed)
     if (seed % 32 === 7) this.beCluster()
     if (seed % 16 === 5 || seed % 16 === 11) this.beCalm()
+    if (hasRealTimes(seed)) this.useRealTimes()
+  }
+
+  private useRealTimes(): void {
+    Object.assign(this.profile, { ttls: realTtls(this.world) })
+    Object.assign(this.flightProfile, { ttls: this.profile.ttls })
+    this.commandTimeoutMillis = defaultCommandTimeoutMillis
   }
 
   /** Configures a world without faults but with high latency. A ttl can be shorter than a round trip. */
@@ -141,17 +150,17 @@ class Simulation {
     // The guarantees assume a clock drift of less than 1%.
     const [rate, startMillis] = [random.between(0.992, 1.008), random.between(1, 1e6)]
     const host = new Host(this.world, `P${number}`, rate, startMillis)
-    const process = new Process(host, isReleased ? released[release] : present)
+    const process = new Process(host, isReleased ? released[release] : this.world.library)
     this.startLayer(process)
     if (!this.world.hasSecondLayers || isReleased || random.chance(0.3)) return
-    this.world.after(random.between(0, 2_000), () =>
+    this.world.after(this.world.duration(0, 2_000), () =>
       process.arrive(() => {
         if (this.world.isClosing) return
         this.world.count("second layers")
         this.world.log(process.name, () => "builds a second layer")
         const second = this.startLayer(process.beside())
         if (!this.world.isCalm && random.chance(0.3)) {
-          this.world.after(random.between(100, 6_000), () => process.arrive(() => this.closeEarly(second)))
+          this.world.after(this.world.duration(100, 6_000), () => process.arrive(() => this.closeEarly(second)))
         }
       }))
   }
@@ -215,7 +224,8 @@ class Simulation {
       Scope.provide(scope),
       Effect.map((flights) => {
         member.flights = flights
-        const defaults = { ttlMillis: 3_000, commandTimeoutMillis, retentionMillis: 1_000, maxPayloadBytes: 2 ** 20 }
+        const retentionMillis = 1_000 * world.scale
+        const defaults = { ttlMillis: 3_000, commandTimeoutMillis, retentionMillis, maxPayloadBytes: 2 ** 20 }
         const service = Fanout.make(flights, defaults)
         return new FlightCaller(
           world,
@@ -249,7 +259,7 @@ class Simulation {
 
   replace(): void {
     if (this.world.members.length < membersMax) {
-      this.world.after(this.world.random.between(1, 1_000), () => this.world.isClosing || this.start())
+      this.world.after(this.world.duration(1, 1_000), () => this.world.isClosing || this.start())
     }
   }
 
@@ -263,6 +273,10 @@ class Simulation {
     return this.world.violation !== undefined
   }
 
+  /** Without faults: one round trip, one more if the server lacks the script, and one for the replicas. */
+  private readonly answerMillisOf = (process: Process): number =>
+    (this.world.engineOf(process)?.store.confirms ? 6 : 4) * this.world.latencyMillisMax
+
   /** Runs the simulation until the given time, or until `isEnough` returns true. */
   go(until: number, isEnough: () => boolean = () => false): void {
     while (this.world.now < until && !this.failed && !isEnough()) {
@@ -274,11 +288,12 @@ class Simulation {
       this.world.judge.afterStep()
       this.world.flights.afterStep()
       this.world.prompt.afterStep()
-      if (this.world.now > this.healedAt + afterMillis) {
+      this.world.ttls.afterStep(this.answerMillisOf)
+      if (this.world.now > this.healedAt + afterMillis * this.world.scale) {
         this.world.judge.checkIdle()
         this.world.flights.checkIdle(this.healedAt)
       }
-      if (++this.steps > stepsMax) this.world.violate("no endless loop", `${stepsMax} steps`)
+      if (++this.steps > stepsMax * this.world.scale) this.world.violate("no endless loop", `${this.steps} steps`)
     }
   }
 
@@ -291,7 +306,7 @@ class Simulation {
     const count = world.isCluster ? membersMax : 2 + world.random.index(3)
     for (let i = 0; i < count; i++) this.start()
     if (!world.isCalm) Nemesis.unleash(world, this.hands)
-    this.go(faultsMillis)
+    this.go(faultsMillis * world.scale)
 
     world.isClosing = true
     this.healedAt = world.now
@@ -300,14 +315,14 @@ class Simulation {
     const isIdle = () => this.living.every(({ fibers }) => fibers.every((fiber) => Edition.hasEnded(fiber)))
     // Backward clock steps extend the leases of dead processes by the size of the steps.
     const { backMillis } = world.server
-    this.go(world.now + closingMillis + backMillis, isIdle)
+    this.go(world.now + closingMillis * world.scale + backMillis, isIdle)
     for (const { fibers, member } of this.living) {
       const left = fibers.filter((fiber) => !Edition.hasEnded(fiber)).length
       if (left > 0) world.violate("every caller settles", `${left} of ${member.process.name} have not`)
     }
     if (this.failed) return
-    world.after(echoMillis + backMillis, () => {})
-    this.go(world.now + echoMillis + backMillis)
+    world.after(echoMillis * world.scale + backMillis, () => {})
+    this.go(world.now + echoMillis * world.scale + backMillis)
     world.log("", () => "everybody is through")
     world.judge.checkEmpty()
     world.moves.checkMessages()
@@ -328,8 +343,8 @@ class Simulation {
   }
 }
 
-const play = (seed: number, isTraced: boolean): Outcome => {
-  const simulation = new Simulation(seed, isTraced)
+const play = (seed: number, isTraced: boolean, library?: Library): Outcome => {
+  const simulation = new Simulation(seed, isTraced, library)
   simulation.run()
   const { steps, world } = simulation
   const { counts, now, violation } = world
@@ -339,9 +354,9 @@ const play = (seed: number, isTraced: boolean): Outcome => {
 }
 
 /** Runs one world. A failing world runs again to record its trace. */
-export const run = (seed: number, isTraced = false): Outcome => {
-  const outcome = play(seed, isTraced)
-  return outcome.violation !== undefined && !isTraced ? play(seed, true) : outcome
+export const run = (seed: number, isTraced = false, library?: Library): Outcome => {
+  const outcome = play(seed, isTraced, library)
+  return outcome.violation !== undefined && !isTraced ? play(seed, true, library) : outcome
 }
 
 export const report = ({ seed, trace, violation }: Outcome, options = ""): string =>

@@ -48,6 +48,7 @@ export class SingletonJudge {
     }
     this.world.count(holdMillis > 0 ? "singletons with hold" : "singletons")
     this.world.log(process.name, () => `runs the singleton ${token}`)
+    this.world.ttls.onGiven(process, lease)
     this.runs.push(run)
     return run
   }
@@ -67,13 +68,13 @@ export const stand = (world: World, process: Process, engine: Engine, profile: P
   const { decodeOptions, leaseOf, runSingleton } = process.library
   const ttl = random.pick(profile.ttls)
   const hold = random.pick([0, 200, 1_500, 2 * ttl])
-  const delayMillis = random.chance(0.2) ? random.between(20, 1_500) : 0
+  const delayMillis = random.chance(0.2) ? world.duration(20, 1_500) : 0
   const env = {
     engine,
     realm: engine,
     defaults: Result.getOrThrow(decodeOptions(undefined, { ttlMillis: ttl, delayMillis }))
   }
-  const work = Effect.suspend(() => Effect.sleep(Duration.millis(random.between(0, profile.holdMillis))))
+  const work = Effect.suspend(() => Effect.sleep(Duration.millis(world.duration(0, profile.holdMillis))))
   const body = (handle: Lock.Lock) =>
     Effect.suspend(() => {
       const run = singletons.onBegin(process, leaseOf(handle), hold)
@@ -86,7 +87,7 @@ export const stand = (world: World, process: Process, engine: Engine, profile: P
     wait: random.chance(0.4) ? 0 : undefined
   }
   return runSingleton(env, key, body, options).pipe(
-    Effect.timeoutOption(Duration.millis(random.between(1, 5_000))),
+    Effect.timeoutOption(Duration.millis(world.duration(1, 5_000))),
     Effect.catch(({ _tag, reason }) =>
       Effect.sync(() => {
         world.count(`singletons told ${_tag} ${reason}`)

@@ -16,7 +16,7 @@ import * as Requests from "./requests.js"
 import * as Singletons from "./singletons.js"
 import type { Member, World } from "./world.js"
 
-/** The parameters that vary by seed. */
+/** The parameters that vary by seed. The scale of the world stretches the pauses and holds. */
 export interface Profile {
   readonly keys: number
   readonly ttls: ReadonlyArray<number>
@@ -48,7 +48,7 @@ export class Caller {
   })
 
   sleep(millisMax: number): Effect.Effect<void> {
-    return Effect.suspend(() => Effect.sleep(Duration.millis(this.world.random.between(0, millisMax))))
+    return Effect.suspend(() => Effect.sleep(Duration.millis(this.world.duration(0, millisMax))))
   }
 
   /** One random action of a caller. */
@@ -196,6 +196,7 @@ export class Caller {
   ): Effect.Effect<void> {
     const { member: { process }, world } = this
     world.judge.onGiven(process, lease)
+    world.ttls.onGiven(process, lease)
     world.count("holds")
     const fences = lease.state._tag === "Held" ? lease.state.fences : []
     world.log(process.name, () => `holds ${lease.token} with ${fences.join()}`)

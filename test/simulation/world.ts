@@ -6,11 +6,14 @@ import { BaseWorld } from "./baseWorld.js"
 import type { Connection } from "./connection.js"
 import { FlightJudge } from "./flights/judge.js"
 import { Judge } from "./judge.js"
+import type { Library } from "./library.js"
+import { present } from "./library.js"
 import { MoveJudge } from "./moveJudge.js"
 import type { Process } from "./process.js"
 import { PromptJudge } from "./promptJudge.js"
 import { Server } from "./server.js"
 import { SingletonJudge } from "./singletons.js"
+import { TtlJudge } from "./ttlJudge.js"
 
 export interface Member {
   readonly process: Process
@@ -33,6 +36,7 @@ export class World extends BaseWorld {
   readonly prompt: PromptJudge
   readonly moves: MoveJudge
   readonly singletons: SingletonJudge
+  readonly ttls: TtlJudge
   /** The primary. */
   server: Server
   readonly members: Array<Member> = []
@@ -50,7 +54,7 @@ export class World extends BaseWorld {
   hasSecondLayers = false
   /** Locks that were handed over, and that no process has adopted yet. */
   readonly tickets: Array<Ticket> = []
-  /** The world has no faults at all. */
+  /** The world has no faults at all. In a quorum: it has had none yet. */
   isCalm = false
   /** The probability of each fault per message. */
   rates = { messageLost: 0, messageDoubled: 0, messageLate: 0, replyStray: 0 }
@@ -63,14 +67,33 @@ export class World extends BaseWorld {
   hadLateTimers = false
   private numbers = 0
 
-  constructor(seed: number, isTraced: boolean) {
+  constructor(
+    seed: number,
+    isTraced: boolean,
+    /** Stretches ttls, jobs and faults, but not the latency. See times.ts. */
+    readonly scale = 1,
+    /** The library under test. A release stands in to show that a judge finds its fault. */
+    readonly library: Library = present
+  ) {
     super(seed, isTraced)
     this.judge = new Judge(this)
     this.flights = new FlightJudge(this)
     this.singletons = new SingletonJudge(this)
     this.prompt = new PromptJudge(this)
     this.moves = new MoveJudge(this)
+    this.ttls = new TtlJudge(this)
     this.server = new Server(this)
+    if (scale > 1) this.count("worlds at real times")
+  }
+
+  /** The longest ttl that a caller sets. */
+  get ttlMillisMax(): number {
+    return 3_000 * this.scale
+  }
+
+  /** A random duration. Only its maximum grows with the scale, so that short ones still occur. */
+  duration(millisMin: number, millisMax: number): number {
+    return this.random.between(millisMin, millisMax * this.scale)
   }
 
   nextNumber(): number {
@@ -87,7 +110,7 @@ export class World extends BaseWorld {
 
   /** The delay of a late message or copy: up to about a short ttl, or up to more than the longest. */
   lateMillis(): number {
-    return this.random.between(0, this.random.chance(0.5) ? 500 : 4_000)
+    return this.duration(0, this.random.chance(0.5) ? 500 : 4_000)
   }
 
   reconnectMillis(): number {

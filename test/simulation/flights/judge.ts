@@ -107,10 +107,14 @@ const isInterrupted = (payload: string): boolean => payload.includes("Interrupte
  */
 const rememberedMin = 128
 
-/** Allows for late leaves, dead followers and a job that is slow to stop. */
-const unwantedMillisMax = 16_000
-/** Allows for a dead leader's lease, a running job that is slow to stop, and the caller's own job. */
-const settleMillisMax = 25_000
+/**
+ * A dead follower counts for a ttl, the leader learns of its end with a renewal a third of a ttl later (R35, R43), and a
+ * slow job takes two ttls to stop. The longest delay of a request and the longest `linger` come on top.
+ */
+const unwantedMillisMax = ({ scale, ttlMillisMax }: World): number =>
+  ttlMillisMax + ttlMillisMax / 3 + 2 * ttlMillisMax + (4_000 + 2_000) * scale
+/** Allows for a dead leader's lease, a running job that is slow to stop, and the caller's own job. All grow with the ttl. */
+const settleMillisMax = ({ scale }: World): number => 25_000 * scale
 const lookEveryMillis = 100
 
 export class FlightJudge {
@@ -583,7 +587,7 @@ export class FlightJudge {
     for (const run of this.running) {
       if (run.process.state !== "running" || wanted.has(run.id)) run.unwantedSince = undefined
       else run.unwantedSince ??= now
-      if (now - (run.unwantedSince ?? now) > unwantedMillisMax + backMillis) {
+      if (now - (run.unwantedSince ?? now) > unwantedMillisMax(this.world) + backMillis) {
         this.world.violate("a job that nobody wants stops", `run ${run.name} of ${run.id}`)
       }
     }
@@ -593,7 +597,9 @@ export class FlightJudge {
   checkIdle(healedAt: number): void {
     const { now, server: { backMillis } } = this.world
     for (const { arrivedAt, id, process } of this.askers) {
-      if (process.state === "running" && now - Math.max(arrivedAt, healedAt) > settleMillisMax + backMillis) {
+      if (
+        process.state === "running" && now - Math.max(arrivedAt, healedAt) > settleMillisMax(this.world) + backMillis
+      ) {
         this.world.violate("every caller of a flight settles", `${process.name} waits for ${id} since ${arrivedAt}`)
       }
     }

@@ -76,9 +76,11 @@ export const staleCache: Partial<FlightProfile> = {
 }
 
 /** The `keep` of one call, or 0. */
-export const keepOf = ({ random }: World, { keepMillisMax, keeps }: FlightProfile): number =>
-  random.chance(keeps) ? random.between(50, keepMillisMax) : 0
+export const keepOf = ({ random, scale }: World, { keepMillisMax, keeps }: FlightProfile): number =>
+  random.chance(keeps) ? random.between(50, keepMillisMax * scale) : 0
 
 /** The `maxRun` of one call, or `Infinity`. */
-export const maxRunOf = ({ random }: World, { library }: Process, { limits }: FlightProfile): number =>
-  isAtLeast(library, "4.3.0") && random.chance(limits) ? random.between(20, random.pick([300, 3_000])) : Infinity
+export const maxRunOf = ({ random, scale }: World, { library }: Process, { limits }: FlightProfile): number =>
+  isAtLeast(library, "4.3.0") && random.chance(limits)
+    ? random.between(20, random.pick([300, 3_000]) * scale)
+    : Infinity

@@ -37,7 +37,7 @@ export class FlightCaller {
 
   readonly program: Effect.Effect<void> = Effect.suspend(() => {
     if (this.world.isClosing || this.flights.closed) return Effect.void
-    return this.sleep(this.profile.idleMillis).pipe(
+    return this.sleep(this.profile.idleMillis * this.world.scale).pipe(
       Effect.andThen(Effect.suspend(() => this.once)),
       Effect.andThen(this.program)
     )
@@ -59,7 +59,7 @@ export class FlightCaller {
     const ttl = random.pick(profile.ttls)
     const { acceptsFailure, declines, hasAccept, keep, linger, stale } = this.cacheOptions()
     const maxRunMillis = maxRunOf(world, process, profile)
-    const timeout = profile.endless || random.chance(0.4) ? random.between(1, random.pick([100, 4_000])) : Infinity
+    const timeout = profile.endless || random.chance(0.4) ? world.duration(1, random.pick([100, 4_000])) : Infinity
     const runsAlone = profile.runsAlone && random.chance(0.7)
     const keepMillis = acceptsFailure ? Infinity : keep + stale
     const asker = world.flights.onAsk(process, id, { keepMillis, acceptsFailure, runsAlone, isPush: false, hasAccept })
@@ -113,8 +113,8 @@ export class FlightCaller {
       acceptsFailure,
       declines: acceptsFailure && random.chance(0.4),
       hasAccept: isAtLeast(process.library, "4.3.0") && keep > 0 && random.chance(profile.accepts),
-      stale: hasOptions && keep > 0 && random.chance(profile.stales) ? random.between(50, 2_000) : 0,
-      linger: hasOptions && random.chance(0.2) ? random.between(50, 2_000) : 0
+      stale: hasOptions && keep > 0 && random.chance(profile.stales) ? this.world.duration(50, 2_000) : 0,
+      linger: hasOptions && random.chance(0.2) ? this.world.duration(50, 2_000) : 0
     }
   }
 
@@ -174,7 +174,7 @@ export class FlightCaller {
     const wait = length === "instant"
       ? Effect.void
       : length === "short"
-      ? this.sleep(250)
+      ? this.sleep(250 * world.scale)
       : length === "long"
       ? Effect.sleep(Duration.millis(ttl * random.between(0.8, 1.5)))
       : endless
@@ -206,6 +206,6 @@ export class FlightCaller {
     // The faults of the nemesis rarely hit this moment.
     if (run.cachedMillis === 0 || world.isCalm || world.isClosing || !world.random.chance(profile.lateFinishes)) return
     world.log(process.name, () => "is not heard")
-    redis.toServer.heldUntil = world.now + world.random.between(50, 1_000)
+    redis.toServer.heldUntil = world.now + world.duration(50, 1_000)
   }
 }

@@ -75,8 +75,11 @@ export class QuorumJudge {
   }
 }
 
-/** Longer than a process needs to count a silent server as a refusal. */
-const patienceMillis = 200
+/** How long a request takes, with its election, while no server keeps it waiting. */
+export const answerMillisMax = ({ latencyMillisMax }: World): number => 12 * latencyMillisMax + 10
+
+/** Longer than a process needs to count a silent server as a refusal, which is a twentieth of the ttl. */
+const patienceMillis = ({ ttlMillisMax }: World): number => ttlMillisMax / 20 + 50
 
 /** Judges a world in which one server becomes unavailable and stays so. */
 export class PromptJudge {
@@ -96,12 +99,12 @@ export class PromptJudge {
 
   /** Checks the response time of a call that does not wait for other holders. */
   onAnswer(process: Process, beganAt: number): void {
-    const { isClosing, latencyMillisMax, now } = this.world
-    const lateMillis = now - beganAt - 12 * latencyMillisMax - 10
+    const { isClosing, now } = this.world
+    const lateMillis = now - beganAt - answerMillisMax(this.world)
     if (!this.isOneAway || isClosing || lateMillis <= 0) return
     const learnedAt = this.learnedAt.get(process)
     this.learnedAt.set(process, learnedAt ?? now)
-    if (lateMillis > patienceMillis || (learnedAt !== undefined && beganAt > learnedAt)) {
+    if (lateMillis > patienceMillis(this.world) || (learnedAt !== undefined && beganAt > learnedAt)) {
       this.world.violate("nobody waits twice for a server that is away", `${process.name} did for ${now - beganAt} ms`)
     }
   }

@@ -31,7 +31,7 @@ export class Nemesis {
       const { random } = this.world
       const node = random.pick(this.nodes)
       node.isRefusing = true
-      this.world.after(random.between(20, 4_000), () => {
+      this.world.after(this.world.duration(20, 4_000), () => {
         node.isRefusing = false
       })
     },
@@ -39,7 +39,7 @@ export class Nemesis {
       this.lose((node) => {
         node.state = "dead"
         for (const { wires } of this.running) for (const wire of wires) if (wire.node === node) wire.cut()
-        this.world.after(this.world.random.between(10, 1_500), () => {
+        this.world.after(this.world.duration(10, 1_500), () => {
           node.empty()
           node.thaw()
         })
@@ -50,14 +50,14 @@ export class Nemesis {
       const { random } = this.world
       const wire = random.pick(this.wires())
       wire.isParted = true
-      this.world.after(random.between(50, 6_000), () => {
+      this.world.after(this.world.duration(50, 6_000), () => {
         wire.isParted = false
       })
     },
     "processes paused": () => {
       const { process } = this.world.random.pick(this.running)
       process.host.pause()
-      this.world.after(this.world.random.between(10, 4_000), () => process.host.resume(false))
+      this.world.after(this.world.duration(10, 4_000), () => process.host.resume(false))
     },
     "processes killed": () => {
       const alive = this.running.filter(({ process }) => process.state !== "dead")
@@ -76,7 +76,7 @@ export class Nemesis {
     const node = random.pick(this.nodes)
     if (node.state !== "up") return
     this.leave(node, state)
-    this.world.after(random.between(20, 4_000), () => node.state === state && node.thaw())
+    this.world.after(this.world.duration(20, 4_000), () => node.state === state && node.thaw())
   }
 
   leave(node: Node, state: "frozen" | "dead"): void {
@@ -114,8 +114,8 @@ export class Nemesis {
       this.world.count(name)
       this.world.log("", () => name)
       fault()
-      this.world.after(random.between(10, 1_500), happen)
+      this.world.after(this.world.duration(10, 1_500), happen)
     }
-    this.world.after(random.between(10, 1_500), happen)
+    this.world.after(this.world.duration(10, 1_500), happen)
   }
 }

@@ -2,6 +2,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import { setImmediate } from "node:timers/promises"
 import { report } from "../simulation.js"
+import { hasRealTimes } from "../times.js"
 import { run } from "./simulation.js"
 
 const seeds = 80
@@ -26,4 +27,10 @@ describe("a simulated quorum", () => {
     },
     120_000
   )
+
+  it.for([153, 170, 205])("G107: A simulated quorum keeps every invariant at real times: seed %i", (seed) => {
+    assert.isTrue(hasRealTimes(seed))
+    const outcome = run(seed)
+    if (outcome.violation) assert.fail(report(outcome, " --quorum"))
+  })
 })

@@ -13,7 +13,6 @@ import * as Option from "effect/Option"
 import * as Scope from "effect/Scope"
 import type { LockAcquisitionError } from "../../../src/DlockError.js"
 import { permitsMax } from "../../../src/internal/api/options.js"
-import * as EngineModule from "../../../src/internal/lease/leaseEngine.js"
 import type { Engine, LeaseRequest } from "../../../src/internal/lease/leaseEngine.js"
 import { isLost } from "../../../src/internal/lease/leaseMachine.js"
 import type { LiveLease } from "../../../src/internal/lease/leaseScheduler.js"
@@ -27,8 +26,9 @@ import { Host } from "../host.js"
 import { present } from "../library.js"
 import { Process } from "../process.js"
 import type { Outcome } from "../simulation.js"
+import { defaultCommandTimeoutMillis, defaultTtlMillis, hasRealTimes, scaleOf } from "../times.js"
 import { World } from "../world.js"
-import { GhostJudge, HeldJudge, PromptJudge, QuorumJudge } from "./judge.js"
+import { answerMillisMax, GhostJudge, HeldJudge, PromptJudge, QuorumJudge } from "./judge.js"
 import type { Running as Part } from "./nemesis.js"
 import { Nemesis } from "./nemesis.js"
 import { Node } from "./node.js"
@@ -36,14 +36,11 @@ import type { Scenario } from "./scenario.js"
 import { scenarioOf } from "./scenario.js"
 import { Wire } from "./wire.js"
 
+/** The scale of the world stretches these. */
 const faultsMillis = 15_000
 const closingMillis = 60_000
 const echoMillis = 15_000
 const stepsMax = 400_000
-const commandTimeoutMillis = 1_000
-const ttls = [600, 1_500, 3_000]
-/** As long as the longest ttl. */
-const graceMillis = 3_000
 
 interface Running extends Part {
   readonly scope: Scope.Closeable
@@ -61,16 +58,23 @@ class Simulation {
   readonly running: Array<Running> = []
   readonly scenario: Scenario
   readonly nemesis: Nemesis
+  /** In ascending order. */
+  readonly ttls: ReadonlyArray<number>
+  readonly commandTimeoutMillis: number
   steps = 0
 
   constructor(readonly seed: number, isTraced: boolean) {
-    this.world = new World(seed, isTraced)
-    const { random } = this.world
+    this.world = new World(seed, isTraced, scaleOf(seed))
+    const { random, ttlMillisMax } = this.world
+    this.ttls = hasRealTimes(seed) ? [defaultTtlMillis, ttlMillisMax] : [600, 1_500, ttlMillisMax]
+    this.commandTimeoutMillis = hasRealTimes(seed) ? defaultCommandTimeoutMillis : 1_000
+    const graceMillis = ttlMillisMax
     this.judge = new QuorumJudge(this.world)
     this.prompt = new PromptJudge(this.world)
     this.ghosts = new GhostJudge(this.world)
     this.heldJudge = new HeldJudge(this.world)
     this.scenario = scenarioOf(seed)
+    this.world.isCalm = ["one away", "one refuses", "majority lost"].includes(this.scenario)
     const isStorm = this.scenario === "storm"
     this.world.latencyMillisMax = isStorm ? random.pick([1, 5, 30]) : 5
     this.world.rates.messageLost = isStorm ? random.pick([0, 0.1]) : 0
@@ -90,7 +94,7 @@ class Simulation {
         )
     )
     // Allows for the grace period after the previous loss, and for renewals after that.
-    const betweenLossesMillis = graceMillis + (this.scenario === "restarts" ? 4 * ttls[0]! : 2 * Math.max(...ttls))
+    const betweenLossesMillis = graceMillis + (this.scenario === "restarts" ? 4 * this.ttls[0]! : 2 * ttlMillisMax)
     const start = () => this.start()
     this.nemesis = new Nemesis(this.world, this.scenario, this.nodes, this.running, betweenLossesMillis, start)
   }
@@ -105,14 +109,14 @@ class Simulation {
       const wires: Array<Wire> = []
       for (const node of this.nodes) {
         const [inbox, flightInbox] = [new Inbox<InboxEvent>(), new Inbox<FlightEvent>()]
-        wires.push(new Wire(this.world, process, node, inbox, flightInbox, commandTimeoutMillis))
+        wires.push(new Wire(this.world, process, node, inbox, flightInbox, this.commandTimeoutMillis))
       }
-      const commandTimeout = Duration.millis(commandTimeoutMillis)
+      const commandTimeout = Duration.millis(this.commandTimeoutMillis)
       const store = yield* Scope.provide(
         QuorumStore.make({ members: wires, commandTimeout, whyNotIndependent: () => undefined }),
         scope
       )
-      const engine = yield* EngineModule.make({
+      const engine = yield* present.makeEngine({
         store,
         commandTimeout,
         tokens: { make: () => `${process.name}.${++tokens}`, isOwn: (token) => token.startsWith(`${process.name}.`) }
@@ -147,19 +151,19 @@ class Simulation {
     return {
       claims: this.claims(),
       terms: leaseTerms({
-        ttlMillis: this.scenario === "restarts" ? ttls[0]! : random.pick(ttls),
-        delayMillis: random.chance(0.1) ? 300 : 0,
+        ttlMillis: this.scenario === "restarts" ? this.ttls[0]! : random.pick(this.ttls),
+        delayMillis: random.chance(0.1) ? 300 * this.world.scale : 0,
         renew: this.scenario === "restarts" || !random.chance(0.1),
         metadata: process.name
       }),
       waits,
-      waitMillis: !waits || random.chance(0.5) ? Infinity : random.between(1, 3_000),
+      waitMillis: !waits || random.chance(0.5) ? Infinity : this.world.duration(1, 3_000),
       refuse: ([first]) => first
     }
   }
 
   private sleep(millisMax: number): Effect.Effect<void> {
-    return Effect.suspend(() => Effect.sleep(Duration.millis(this.world.random.between(0, millisMax))))
+    return Effect.suspend(() => Effect.sleep(Duration.millis(this.world.duration(0, millisMax))))
   }
 
   private caller(running: Running): Effect.Effect<void> {
@@ -209,6 +213,7 @@ class Simulation {
       () => `holds ${lease.token} ${lease.state._tag === "Held" ? lease.state.fences.join() : ""}`
     )
     const hold = this.judge.onHeld(process, lease)
+    world.ttls.onGiven(process, lease)
     const writes = lease.claims[0]?.permits === permitsMax && world.random.chance(0.5)
     const lowered = Effect.suspend(() => {
       hold.isLowered = writes
@@ -248,8 +253,17 @@ class Simulation {
         return
       }
       this.judge.afterStep()
-      if (++this.steps > stepsMax) world.violate("no endless loop", `${stepsMax} steps`)
+      world.ttls.afterStep(() => answerMillisMax(world))
+      if (++this.steps > stepsMax * world.scale) world.violate("no endless loop", `${this.steps} steps`)
     }
+  }
+
+  /** Schedules the only fault of a world, which is calm until then. */
+  private failWithin(millisMax: number, fail: () => void): void {
+    this.world.after(this.world.duration(1_000, millisMax), () => {
+      this.world.isCalm = false
+      fail()
+    })
   }
 
   run(): void {
@@ -257,19 +271,19 @@ class Simulation {
     for (let i = this.scenario === "restarts" ? 1 : 2 + world.random.index(3); i > 0; i--) this.start()
     const node = world.random.pick(this.nodes)
     if (this.scenario === "one away") {
-      world.after(world.random.between(1_000, 4_000), () => {
+      this.failWithin(4_000, () => {
         this.nemesis.leave(node, world.random.pick(["dead", "frozen"]))
         this.prompt.begin()
       })
     }
     if (this.scenario === "one refuses") {
-      world.after(world.random.between(1_000, 4_000), () => {
+      this.failWithin(4_000, () => {
         node.isRefusing = true
         this.prompt.begin()
       })
     }
     if (this.scenario === "majority lost") {
-      world.after(world.random.between(1_000, 8_000), () => {
+      this.failWithin(8_000, () => {
         const state = world.random.pick(["dead", "frozen"] as const)
         for (const lost of this.nodes.slice(0, Math.ceil(this.nodes.length / 2))) this.nemesis.leave(lost, state)
         this.heldJudge.begin()
@@ -280,17 +294,17 @@ class Simulation {
       this.lookForGhosts()
     }
     this.nemesis.unleash()
-    this.go(faultsMillis)
+    this.go(faultsMillis * world.scale)
     world.isClosing = true
     this.nemesis.heal()
     world.log("", () => "no more faults")
     const living = this.running.filter(({ process }) => process.state !== "dead")
-    this.go(world.now + closingMillis, () => living.every(({ fibers }) => fibers.every(Edition.hasEnded)))
+    this.go(world.now + closingMillis * world.scale, () => living.every(({ fibers }) => fibers.every(Edition.hasEnded)))
     for (const { fibers, process } of living) {
       const left = fibers.filter((fiber) => !Edition.hasEnded(fiber)).length
       if (left > 0) world.violate("every caller settles", `${left} of ${process.name} have not`)
     }
-    this.go(world.now + echoMillis)
+    this.go(world.now + echoMillis * world.scale)
     for (const node of this.nodes) for (const left of node.left()) world.violate("nothing is left", left)
   }
 }
