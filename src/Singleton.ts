@@ -52,8 +52,8 @@ export interface Options
    */
   readonly hold?: Edition.DurationInput | undefined
   /**
-   * Receives the current leader: immediately for this process, and with each heartbeat (every third of `ttl`) for
-   * others. It is `None` while no leader is known, and after the end of this call. Follow it with `changes`.
+   * Receives the current leader: immediately for this process, and with each heartbeat (at least every 3.3 seconds)
+   * for others. It is `None` while no leader is known, and after the end of this call. Follow it with `changes`.
    */
   readonly leader?: SubscriptionRef.SubscriptionRef<Option.Option<Leader>> | undefined
 }

@@ -19,7 +19,7 @@ const unwatched = new CommandError({
 })
 
 /** The safety margins for a lease with this ttl, in milliseconds. */
-const marginsOf = (ttl: Duration.Duration) => {
+export const marginsOf = (ttl: Duration.Duration) => {
   const millis = Duration.toMillis(ttl)
   return {
     /** What is left of the lease when the command gets SIGTERM, and when it gets SIGKILL. */
