@@ -360,7 +360,7 @@ const backendAdvice: Record<BackendError["outcome"], string> = {
  * have run to its end.
  *
  * - `Encode`: the value at the path in the message cannot be stored, or `schema` rejects it. Convert it in the job, or
- *   pass a schema that encodes it.
+ *   pass a schema that encodes it. For an error, `localErrors: true` works too.
  * - `Decode`: this process cannot read the stored value, or its `schema` rejects it. Check whether two versions of the
  *   program are running.
  * - `TooLarge`: the value is larger than `maxPayloadBytes`. Shrink it, or store it elsewhere and share its name.

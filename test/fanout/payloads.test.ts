@@ -102,15 +102,17 @@ describe("rejected values", () => {
   })
 
   it.each([...Object.values(row()), [undefined], runInNewContext(`${postgresList}.of(1)`)].map((value) => ({ value })))(
-    "A failure cannot contain $value, and a schema must encode it",
+    "A failure cannot contain $value, but a schema can encode a success to it",
     (fields) => {
       assert.equal(reasonOf(read(writeExit(Exit.fail(fields)))), "Encode")
-      assert.equal(reasonOf(read(write(fields, anything))), "Encode")
+      assert.equal(reasonOf(read(writeExit(Exit.fail(fields), anything))), "Encode")
+      assert.equal(write(fields, anything), write(fields))
     }
   )
 
-  it("A caller with a schema does not read a tagged value", () => {
-    assert.equal(reasonOf(read(write(at), anything)), "Decode")
+  it("The schema of a caller decides about a tagged value", () => {
+    assert.deepEqual(read(write(at), anything), at)
+    assert.equal(reasonOf(read(write(at), { success: Schema.String })), "Decode")
   })
 
   it.each([

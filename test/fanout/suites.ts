@@ -4,6 +4,7 @@ import { caching } from "./caching.suite.js"
 import { jobs } from "./jobs.suite.js"
 import { leading } from "./leading.suite.js"
 import { limits } from "./limits.suite.js"
+import { localErrors } from "./localErrors.suite.js"
 import { sharing } from "./sharing.suite.js"
 import { values } from "./values.suite.js"
 
@@ -14,4 +15,5 @@ export const fanout = (world: World): void => {
   jobs(world)
   caching(world)
   limits(world)
+  localErrors(world)
 }

@@ -10,6 +10,7 @@ import * as Layer from "effect/Layer"
 import * as Schema from "effect/Schema"
 import { Redis } from "ioredis"
 import { randomUUID } from "node:crypto"
+import { down, failFor, local, NotFound } from "../fanout/localErrors.suite.js"
 import { makeJob } from "../fanout/sharing.suite.js"
 import { redisUrl, sharedRedis } from "../support/needs.js"
 import { newKey, untilFollowers, untilFound } from "../support/world.js"
@@ -276,4 +277,18 @@ describe.each(releases)("what a version after %s adds", (release) => {
       assert.strictEqual(yield* Effect.promise(() => client.publish(inbox, JSON.stringify(message))), 1)
       assert.deepInclude({ ...yield* Fiber.join(holder) }, { _tag: "LockLostError", reason: "Revoked" })
     }).pipe(Effect.scoped))
+})
+
+describe.each(releases)("`localErrors` next to processes of %s", (release) => {
+  it.live("R75: The released version gets what it always got, and its failure leads to a private run", () =>
+    Effect.gen(function*() {
+      const { now, then } = yield* both(release)
+      for (const [error, expected] of [[new NotFound(), { _tag: "NotFound" }], [down, { reason: "Encode" }]] as const) {
+        const { follower } = yield* failFor({ a: now, id: "id" }, error, Effect.flip(then.fanout("id", Effect.void)))
+        assert.deepInclude<object>(yield* Fiber.join(follower), expected)
+      }
+      const own = Effect.flip(now.fanout("id", Effect.fail(down), local))
+      const { follower } = yield* failFor({ a: now, id: "id" }, new NotFound(), own, (job) => then.fanout("id", job))
+      assert.strictEqual(yield* Fiber.join(follower), down)
+    }))
 })

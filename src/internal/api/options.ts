@@ -217,9 +217,15 @@ export interface FanoutDecoded {
   readonly lingerMillis: number
   readonly maxPayloadBytes: number
   readonly runsAlone: boolean
+  readonly localErrors: boolean
 }
 
 export type FanoutOptions = Fanout.WithKeep<Fanout.AnyOptions, unknown, unknown>
+
+/** `success: undefined` is more likely a circular import than a result without a schema. */
+const areSchemas = (schema: NonNullable<FanoutOptions["schema"]>, localErrors: boolean): boolean =>
+  (Schema.isSchema(schema.success) || !Reflect.has(schema, "success")) &&
+  (Schema.isSchema(schema.error) || localErrors && Schema.isSchema(schema.success) && schema.error === undefined)
 
 /** Decodes the options of one call of `fanout` or `push`. */
 export const decodeFanout = (
@@ -227,10 +233,12 @@ export const decodeFanout = (
   layer: Pick<FanoutDecoded, "ttlMillis" | "maxPayloadBytes">
 ): FanoutDecoded => {
   const { accept, keep, linger, maxRun, onBackendError = "fail", schema, stale, ttl } = options ?? {}
-  const { maxPayloadBytes = layer.maxPayloadBytes } = options ?? {}
+  const { localErrors = false, maxPayloadBytes = layer.maxPayloadBytes } = options ?? {}
   if (accept !== undefined && typeof accept !== "function") throw invalid("accept", "a function of the result", accept)
-  if (schema !== undefined && !(Schema.isSchema(schema.success) && Schema.isSchema(schema.error))) {
-    throw invalid("schema", "`{ success, error }`, both of them schemas", Object.keys(schema))
+  if (typeof localErrors !== "boolean") throw invalid("localErrors", "true or false", localErrors)
+  if (schema !== undefined && !areSchemas(schema, localErrors)) {
+    const expected = "`{ success, error }` or `{ error }`, or with `localErrors: true` also `{ success }`, each a schema"
+    throw invalid("schema", expected, Object.keys(schema))
   }
   if (onBackendError !== "fail" && onBackendError !== "run") {
     throw invalid("onBackendError", `"fail" or "run"`, onBackendError)
@@ -244,13 +252,14 @@ export const decodeFanout = (
     ttlMillis: ttl === undefined ? layer.ttlMillis : finiteMillis("ttl", ttl),
     keepMillis,
     keepOf: typeof keep === "function" ? synchronous("keep", keep) : undefined,
-    acceptsFailure: typeof keep === "function",
+    acceptsFailure: typeof keep === "function" && (!localErrors || schema?.error !== undefined),
     accept: accept && synchronous("accept", accept),
     maxRunMillis: millisOrInfinity("maxRun", maxRun),
     staleMillis: keepMillis > 0 ? staleMillis : 0,
     lingerMillis: millisOrZero("linger", linger),
     maxPayloadBytes: payloadBytes("maxPayloadBytes", maxPayloadBytes),
-    runsAlone: onBackendError === "run"
+    runsAlone: onBackendError === "run",
+    localErrors
   }
 }
 

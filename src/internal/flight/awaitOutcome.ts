@@ -19,6 +19,8 @@ export const awaitOutcome = (flights: Flights, caller: Caller, alone = false, st
   // eslint-disable-next-line no-restricted-syntax -- This calls `callIsolatingThrows` itself, which saves two closures.
   Effect.callback((resume) => {
     if (flights.closed) return resume(Effect.fail(flights.options.toPublicError(Errors.closed("join"))))
+    const outcome = caller.privateRun?.outcome
+    if (outcome) return resume(Effect.succeed({ _tag: "Delivery", outcome, served: "shared", cachedRun: undefined }))
     const flight = flights.attach(caller, alone, (end) => {
       Edition.callIsolatingThrows(resume, onShallowStack(afterFlight(flights, caller, alone, startOver, end)))
     })
@@ -26,7 +28,7 @@ export const awaitOutcome = (flights: Flights, caller: Caller, alone = false, st
   })
 
 export const leaveFlight = (flights: Flights, flight: Flight, caller: Caller): void => {
-  if (flights.open.get(caller.id) === flight && flight.callers.has(caller)) caller.onLeave?.()
+  if (flights.open.get(flight.key) === flight && flight.callers.has(caller)) caller.onLeave?.()
   flights.detach(flight, caller)
 }
 

@@ -8,8 +8,8 @@ import type { LogLimit } from "../diagnostics/logLimit.js"
 import { countRunningJob, metrics } from "../diagnostics/telemetry.js"
 import type { CallerTerms } from "./caller.js"
 import type { JobExit, JobResult } from "./flightMachine.js"
-import { causeForLog, droppedDefects } from "./ownCause.js"
-import { isSuccess, read } from "./payload.js"
+import { causeForLog, droppedDefects, hasFailure } from "./ownCause.js"
+import { isReplaced, isSuccess, read } from "./payload.js"
 
 type Reason = keyof ReturnType<typeof metrics>["dropped"]
 
@@ -58,13 +58,14 @@ export class RunReport {
 
   /**
    * What a job throws after it was told to stop is usually a cancellation under another name. One that has nobody here
-   * runs for callers in other processes, and they get its failure.
+   * runs for callers in other processes, and they get its failure unless that is local.
    */
-  onEnd(result: JobResult, wasStopped: boolean, audience: Audience): void {
+  onEnd(result: JobResult, wasStopped: boolean, audience: Audience, takesLocalErrors: () => boolean): void {
     if (this.startSeconds !== undefined) countRunningJob(this.startSeconds, -1)
     if (result.keepMillis > 0) return
     if (wasStopped) return void this.drop("Cancelled")
-    if (audience === "Callers" || audience === "Nobody") return this.warnOfDroppedDefects(result)
+    if (audience === "Nobody" && result.isLocal) return this.warnOfFailure(result)
+    if (audience === "Callers" || audience === "Nobody") return this.warnOfDroppedErrors(result, takesLocalErrors)
     if (isSuccess(result.payload)) return
     if (this.drop("Failed") && audience === "Linger") this.warnOfFailure(result)
   }
@@ -85,8 +86,12 @@ export class RunReport {
     if (reporter.logLimit.admits(subject, id)) reporter.fork(logWarning(this.line(what), error))
   }
 
-  private warnOfDroppedDefects({ cause }: JobExit): void {
-    const defects = cause && droppedDefects(cause)
+  private warnOfDroppedErrors({ cause, payload }: JobExit, takesLocalErrors: () => boolean): void {
+    if (cause === undefined) return
+    if (isReplaced(payload) && !(hasFailure(cause) && takesLocalErrors())) {
+      return this.warn("Failed", "failed with an error that cannot be stored", causeForLog(cause, cause))
+    }
+    const defects = droppedDefects(cause)
     if (defects !== undefined) this.warn("Defect", "also had a defect that its callers do not get", defects)
   }
 

@@ -78,6 +78,8 @@ const causeLengthMax = 4_000
 const truncateCause = (json: unknown): unknown =>
   truncateJson(json, causeLengthMax, ["name", "code", "message", "cause"])
 
+const flattenCause = (cause: unknown): unknown => truncateCause(flattenChain(effectLink, cause))
+
 /** These errors contain durations, which are not JSON. Their own schema encodes those as milliseconds. */
 const AcquisitionError = Schema.Union([LockAcquisitionError, MultiLockError])
 
@@ -109,9 +111,16 @@ export const flattenFailure = (error: unknown): unknown => {
   const { stack: _, ...fields } = Object.fromEntries(Object.entries(encodeAcquisitionError(error) ?? error))
   const flat = { ...fields, name, message, ...codeOf(error) }
   if (cause === undefined) return flat
-  const json = truncateCause(flattenChain(effectLink, cause))
+  const json = flattenCause(cause)
   // The `UnknownException` of Effect 3 has its cause in `error` too.
   return { ...flat, ...fields["error"] === cause && { error: json }, cause: json }
+}
+
+/** A copy of the same class, whose cause is JSON as it would be without a schema. Undefined without a cause. */
+export const withFlatCause = (error: unknown): unknown => {
+  if (!Predicate.hasProperty(error, "cause") || error.cause === undefined) return undefined
+  const cause = { value: flattenCause(error.cause), enumerable: true }
+  return Object.create(Object.getPrototypeOf(error), { ...Object.getOwnPropertyDescriptors(error), cause })
 }
 
 export const restoreFailure = (json: unknown): unknown => {

@@ -69,12 +69,14 @@ const ownError = (failure: unknown): unknown => {
 }
 
 /** The functions of the service get an exit, and a value that other callers share. */
-const adapt = <A>(options: FanoutOptions<A>): Fanout.WithKeep<Fanout.Options, A, unknown> => {
+const adapt = <A>(options: FanoutOptions<A>): Fanout.WithKeep<Fanout.AnyOptions, A, unknown> => {
   const { accept, keep } = options
   if (typeof keep === "function") synchronous("keep", keep)
   if (typeof accept === "function") synchronous("accept", accept)
   return {
     ...options,
+    // It is not an option for promises, whose exceptions can always be shared.
+    localErrors: false,
     keep: typeof keep === "function" ? (exit) => Exit.isSuccess(exit) ? keep(exit.value) : undefined : keep,
     accept: typeof accept === "function" ? (result) => accept(copyOf(result)) : accept
   }

@@ -2,7 +2,7 @@
 import * as Predicate from "effect/Predicate"
 import { BackendError, FanoutError } from "../../DlockError.js"
 import { messageOf } from "../diagnostics/foreignErrors.js"
-import { schemaAdvice } from "../flight/payload.js"
+import { errorAdvice, schemaAdvice } from "../flight/payload.js"
 import { amend, stacklessError } from "../port/errors.js"
 import { copyOf } from "./copy.js"
 
@@ -10,7 +10,7 @@ import { copyOf } from "./copy.js"
 export const fromShared = (failure: unknown): unknown => {
   if (failure instanceof BackendError) return amend(failure, {})
   if (failure instanceof FanoutError) {
-    const why = messageOf(failure.cause).replace(schemaAdvice, "Make the job return JSON.")
+    const why = messageOf(failure.cause).replace(errorAdvice, "").replace(schemaAdvice, "Make the job return JSON.")
     return new FanoutError({ id: failure.id, reason: failure.reason, cause: stacklessError(why) })
   }
   if (failure instanceof Error) return failure

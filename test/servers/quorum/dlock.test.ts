@@ -15,6 +15,7 @@ import { readWrite } from "../../dlock/readWrite.suite.js"
 import { reentrancy } from "../../dlock/reentrancy.suite.js"
 import { singleton } from "../../dlock/singleton.suite.js"
 import { caching } from "../../fanout/caching.suite.js"
+import { localErrors } from "../../fanout/localErrors.suite.js"
 import { keysOf, open } from "../../store/backends.js"
 import type { RedisServer } from "../../support/redisServer.js"
 import { redis } from "../../support/redisServer.js"
@@ -84,7 +85,7 @@ const quorum: World = {
 }
 
 describe.concurrent("side by side", () => {
-  for (const suite of [acquiring, bodies, holding, multi, readWrite, reentrancy, singleton, cron, caching]) {
+  for (const suite of [acquiring, bodies, holding, multi, readWrite, reentrancy, singleton, cron, caching, localErrors]) {
     suite(quorum)
   }
 })

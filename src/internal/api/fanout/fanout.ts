@@ -1,5 +1,6 @@
 /** The functions `fanout` and `push` of the service. Decodes their options, and runs the jobs of `fanout`. */
 import * as Edition from "#edition"
+import type * as Cause from "effect/Cause"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import { identity } from "effect/Function"
@@ -13,7 +14,8 @@ import { logWarning } from "../../diagnostics/log.js"
 import { metrics } from "../../diagnostics/telemetry.js"
 import { awaitOutcome, leaveFlight } from "../../flight/awaitOutcome.js"
 import { CacheReads } from "../../flight/cacheReads.js"
-import type { Caller, CallerTerms, JobHooks } from "../../flight/caller.js"
+import type { Caller, CallerTerms, JobHooks, PrivateRun } from "../../flight/caller.js"
+import { keyOf } from "../../flight/caller.js"
 import type { Delivery, FlightEnd } from "../../flight/flight.js"
 import type { Flights } from "../../flight/flightEngine.js"
 import { causeForLog } from "../../flight/ownCause.js"
@@ -25,8 +27,9 @@ import { SharedJob } from "../holds/sharedJob.js"
 import * as Options from "../options.js"
 import * as Reentrancy from "../reentrancy.js"
 import type { FanoutRequest, FanoutTerms } from "./outcomes.js"
-import { decode, encodeResult, runJob, serve, untilAccepted } from "./outcomes.js"
+import { decode, encodeResult, isLocalFailure, runJob, serve, untilAccepted } from "./outcomes.js"
 import { push } from "./push.js"
+import type { CycleGuard } from "./selfCalls.js"
 import { unlessCyclic } from "./selfCalls.js"
 import { linkToLeader } from "./spanLinks.js"
 
@@ -90,7 +93,7 @@ export const make = (
         const joined = guard(awaitOutcome(flights, caller))
         const first = caller.terms.keepMillis > 0 ? cacheFirst(cache, caller, guard) : cache.afterReaders(id, joined)
         const accepted = untilAccepted(flights, caller, caller, first, joined)
-        return Effect.flatMap(accepted, (delivery) => caller.read(delivery))
+        return Effect.flatMap(accepted, (delivery) => caller.terms.localErrors ? readOrRun(caller, guard, delivery) : caller.read(delivery))
       }),
     push: (id, onCompleted, options) =>
       Effect.flatMap(
@@ -110,6 +113,7 @@ class FanoutCaller<A, E, R> implements Caller, FanoutRequest {
   arrivedAt: number
   readonly number: number
   rejected: ReadonlyArray<string> = none
+  privateRun: PrivateRun | undefined = undefined
   /** Keeps the caller's `AsyncLocalStorage` for its job, which a reply to another caller can start. */
   private readonly resource = new AsyncResource("effect-dlock")
 
@@ -131,8 +135,8 @@ class FanoutCaller<A, E, R> implements Caller, FanoutRequest {
     return this.jobStarter()(hooks)
   }
 
-  read(delivery: Delivery): Effect.Effect<A, E> {
-    const decoded = serve<A, E>(this, delivery)
+  read(delivery: Delivery, local?: Cause.Cause<unknown>): Effect.Effect<A, E> {
+    const decoded = serve<A, E>(this, delivery, local)
     return Edition.isTraced(this.fiber) ? Effect.andThen(linkToLeader(delivery), decoded) : decoded
   }
 
@@ -162,14 +166,14 @@ class FanoutCaller<A, E, R> implements Caller, FanoutRequest {
 
   /** A caller that can run this job after the fiber has moved on. */
   private standIn(): Caller {
-    const { arrivedAt, id, number, rejected, terms } = this
-    return { id, terms, arrivedAt, number, rejected, startJob: this.jobStarter() }
+    const { arrivedAt, id, number, privateRun, rejected, terms } = this
+    return { id, terms, arrivedAt, number, privateRun, rejected, startJob: this.jobStarter() }
   }
 
   /** Captures the services that the fiber has now. */
   private jobStarter(): Caller["startJob"] {
     const { fiber, flights, id, job, realm, resource } = this
-    const shared = new SharedJob(flights, realm, id)
+    const [key, shared] = [keyOf(this), new SharedJob(flights, realm, id)]
     const start = Reentrancy.outsideLocks<Exclude<R, Scope.Scope>>(fiber, shared)
     const trackWork = Context.get(Edition.contextOf(fiber), TrackWork)
     return (hooks) => {
@@ -179,7 +183,7 @@ class FanoutCaller<A, E, R> implements Caller, FanoutRequest {
         hooks,
         (restore) => Effect.flatMap(Effect.exit(Effect.scoped(restore(job))), (exit) => encodeResult(this, exit))
       )
-      return shared.begin(() => resource.runInAsyncScope(() => start(run)))
+      return shared.begin(key, () => resource.runInAsyncScope(() => start(run)))
     }
   }
 }
@@ -202,6 +206,23 @@ const cacheFirst = <A, E, R, Cyclic>(
     onSuccess: (hit) => hit === undefined ? join() : Effect.succeed(hit)
   })
 }
+
+/**
+ * R75 (private runs): serves a call with `localErrors`. If the error is in another process, the callers that have waited
+ * for it share one run of their own. Their outcome is the same object, so they find that run there.
+ */
+const readOrRun = <A, E, R>(
+  caller: FanoutCaller<A, E, R>,
+  guard: CycleGuard,
+  delivery: Delivery
+): Effect.Effect<A, E | BackendError | FanoutError> =>
+  Effect.flatMap(isLocalFailure(caller, delivery.outcome), (isLocal) => {
+    const outcome: Delivery["outcome"] & { privateRun?: PrivateRun } = delivery.outcome
+    if (!isLocal) return caller.read(delivery)
+    if (outcome.cause !== undefined) return caller.read(delivery, outcome.cause)
+    caller.privateRun = outcome.privateRun ??= {}
+    return Effect.flatMap(guard(awaitOutcome(caller.flights, caller, true)), (own) => readOrRun(caller, guard, own))
+  })
 
 /** No caller waits for a revalidation, so its failure is logged and counted. */
 const reportRevalidation = (flights: Flights, request: FanoutRequest, end: FlightEnd): Effect.Effect<void> => {

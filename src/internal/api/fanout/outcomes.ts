@@ -10,17 +10,17 @@ import type { Delivery } from "../../flight/flight.js"
 import type { Flights } from "../../flight/flightEngine.js"
 import { onShallowStack } from "../../flight/flightEngine.js"
 import type { JobExit, JobResult } from "../../flight/flightMachine.js"
-import { restoreFrames } from "../../flight/ownCause.js"
+import { hasFailure, restoreFrames } from "../../flight/ownCause.js"
 import * as Payload from "../../flight/payload.js"
 import { showFrames } from "../callSite.js"
 import * as Options from "../options.js"
 import { warnOfLostClass } from "./plainErrors.js"
 import { appendSpan } from "./spanLinks.js"
 
-export interface FanoutTerms extends CallerTerms, Options.FanoutDecoded {}
+export type FanoutTerms = CallerTerms & Options.FanoutDecoded
 
 /** A call whose id and options are valid. */
-export interface FanoutRequest {
+export interface FanoutRequest extends Pick<Caller, "privateRun"> {
   readonly id: string
   readonly schemas: Payload.Schemas | undefined
   readonly terms: FanoutTerms
@@ -39,20 +39,28 @@ export const runJob = <R>(
   })
 
 export const encodeResult = (request: FanoutRequest, exit: Exit.Exit<unknown, unknown>): Effect.Effect<JobResult> => {
-  const { schemas, terms } = request
-  const { maxPayloadBytes, staleMillis } = terms
-  const encoded = Effect.flatMap(
-    Effect.flatMap(Payload.write(exit, schemas, maxPayloadBytes), appendSpan),
-    (payload) =>
-      Effect.map(keepMillisOf(request, exit, payload), (keepMillis) => ({
-        payload,
-        cause: Exit.isFailure(exit) ? exit.cause : undefined,
-        keepMillis,
-        staleMillis: Exit.isSuccess(exit) ? staleMillis : 0,
-        endsCache: terms.keepMillis > 0 && Payload.isSuccess(payload)
-      }))
-  )
-  return schemas || Exit.isSuccess(exit) ? encoded : Effect.andThen(warnOfLostClass(request.id, exit.cause), encoded)
+  const { privateRun, schemas, terms } = request
+  const { localErrors, maxPayloadBytes, staleMillis } = terms
+  const cause = Exit.isFailure(exit) ? exit.cause : undefined
+  const encoded = Effect.flatMap(Payload.write(exit, schemas, maxPayloadBytes), (written) => {
+    const isLocal = localErrors && cause !== undefined && hasFailure(cause) &&
+      (schemas?.error === undefined || Payload.isReplaced(written))
+    // Callers without `localErrors`, as during a deploy, still get every failure that can be encoded.
+    return Effect.flatMap(
+      appendSpan(isLocal ? Payload.markLocal(written) : written),
+      (payload) =>
+        Effect.map(isLocal || privateRun ? Effect.succeed(0) : keepMillisOf(request, exit, payload), (keepMillis) => ({
+          payload,
+          cause,
+          isLocal,
+          keepMillis,
+          staleMillis: Exit.isSuccess(exit) ? staleMillis : 0,
+          endsCache: terms.keepMillis > 0 && Payload.isSuccess(payload)
+        }))
+    )
+  })
+  if (schemas || localErrors || cause === undefined) return encoded
+  return Effect.andThen(warnOfLostClass(request.id, cause), encoded)
 }
 
 /** Only a success or a typed failure is cached, and only if it could be encoded. */
@@ -107,14 +115,28 @@ export const untilAccepted = <E>(
 const accepts = (request: FanoutRequest, outcome: Outcome): Effect.Effect<boolean> =>
   Effect.match(decode(request, outcome), {
     onSuccess: (value) => request.terms.accept === undefined || Options.isAccepted(request.terms.accept(value)),
-    onFailure: (error) => !(error instanceof FanoutError && error.reason === "Decode" && error.id === request.id)
+    onFailure: (error) => !isUndecodable(request, error)
   })
 
-/** The leader decodes the payload too, so that all callers get equal values. */
-export const serve = <A, E>(request: FanoutRequest, { outcome, served }: Delivery): Effect.Effect<A, E> => {
+const isUndecodable = ({ id }: FanoutRequest, error: unknown): boolean =>
+  error instanceof FanoutError && error.reason === "Decode" && error.id === id
+
+/** For a call with `localErrors`: whether the outcome is a typed failure that its `schema.error` does not restore. */
+export const isLocalFailure = (request: FanoutRequest, outcome: Outcome): Effect.Effect<boolean> => {
+  const { cause, payload } = outcome
+  if (!Payload.isFailure(payload)) return Effect.succeed(cause ? hasFailure(cause) : Payload.isMarkedLocal(payload))
+  if (request.schemas?.error === undefined) return Effect.succeed(true)
+  return Effect.match(decode(request, outcome), {
+    onSuccess: () => false,
+    onFailure: (error) => isUndecodable(request, error)
+  })
+}
+
+/** The leader decodes the payload too, so that all callers get equal values. Only a `local` failure bypasses it. */
+export const serve = <A, E>(request: FanoutRequest, { outcome, served }: Delivery, local?: Cause.Cause<unknown>): Effect.Effect<A, E> => {
   metrics().served[served](1)
   // SAFETY: the payload is the outcome of this job, or of another job with the same id.
-  return decode(request, outcome) as Effect.Effect<A, E>
+  return (local === undefined ? decode(request, outcome) : Effect.fail(Cause.squash(local))) as Effect.Effect<A, E>
 }
 
 export const decode = ({ id, schemas }: FanoutRequest, outcome: Outcome): Effect.Effect<unknown, unknown> => {

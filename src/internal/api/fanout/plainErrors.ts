@@ -18,6 +18,6 @@ export const warnOfLostClass = (id: string, cause: Cause.Cause<unknown>): Effect
   warned.add(type)
   return logWarning(
     `The job ${quoted([id])} failed with ${type.name}, but its callers get a plain object, which HttpApi, Rpc and ` +
-      `\`yield*\` refuse. Pass the option \`schema: { success, error }\`, with ${type.name} in \`error\``
+      `\`yield*\` refuse. Pass the option \`schema: { error: ${type.name} }\`, or \`localErrors: true\``
   )
 }

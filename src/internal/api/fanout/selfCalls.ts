@@ -19,7 +19,7 @@ export const JobWaits = Context.Reference<"evidently" | "inferred" | "no" | unde
 
 const waits = new ByFlight<Wait>()
 
-type CycleGuard = <A, E>(outcome: Effect.Effect<A, E>) => Effect.Effect<A, E | FanoutError>
+export type CycleGuard = <A, E>(outcome: Effect.Effect<A, E>) => Effect.Effect<A, E | FanoutError>
 
 /**
  * Waits for a flight, unless that flight waits for the job in which the fiber runs. A call makes its guard before it

@@ -3,6 +3,7 @@ import * as Edition from "#edition"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Iterable from "effect/Iterable"
+import type { FlightKey } from "../../flight/caller.js"
 import type { Flight } from "../../flight/flight.js"
 import type { Flights } from "../../flight/flightEngine.js"
 import type { Realm } from "./holds.js"
@@ -52,8 +53,8 @@ export class SharedJob implements FlightName {
 
   constructor(private readonly flights: Flights, readonly realm: Realm, readonly id: string) {}
 
-  begin(start: () => Edition.AnyFiber): Edition.AnyFiber {
-    this.flight = this.flights.open.get(this.id)
+  begin(key: FlightKey, start: () => Edition.AnyFiber): Edition.AnyFiber {
+    this.flight = this.flights.open.get(key)
     running.add(this, this)
     this.isStarting = true
     const fiber = start()
@@ -82,6 +83,8 @@ export class SharedJob implements FlightName {
 
   /** Whether callers in other processes wait for the job. If the store does not answer, they are assumed to. */
   get hasFollowers(): Effect.Effect<boolean> {
+    // The followers of the id wait for another run (R75, private runs).
+    if (this.flight?.leader?.privateRun !== undefined) return Effect.succeed(false)
     return Effect.match(this.flights.store.inspect(this.id), {
       onFailure: () => true,
       onSuccess: ({ followers }) => followers > 0
