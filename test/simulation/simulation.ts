@@ -22,7 +22,7 @@ import { released } from "./library.js"
 import * as Nemesis from "./nemesis.js"
 import { Process } from "./process.js"
 import * as Stores from "./stores.js"
-import { defaultCommandTimeoutMillis, hasRealTimes, realTtls, scaleOf } from "./times.js"
+import { defaultCommandTimeoutMillis, hasRealTimes, lastShortSeed, realTtls, scaleOf } from "./times.js"
 import type { Profile } from "./workload.js"
 import { Caller } from "./workload.js"
 import type { Member } from "./world.js"
@@ -69,6 +69,9 @@ const hasSecondLayers = (seed: number): boolean => seed % 6 === 3 || seed % 6 ==
 const hasBusyCache = (seed: number): boolean => seed % 32 === 11 || seed % 32 === 19
 const hasStaleCache = (seed: number): boolean => seed % 32 === 27
 
+/** 5 shares no factor with the other choices by seed. The seeds that other tests rely on have no such callers. */
+const hasLocalErrors = (seed: number): boolean => seed > lastShortSeed && (seed % 5 === 2 || seed % 5 === 4)
+
 interface Running {
   readonly member: Member
   readonly scope: Scope.Closeable
@@ -99,7 +102,8 @@ class Simulation {
     this.flightProfile = {
       ...profileOf(random),
       ...hasBusyCache(seed) && busyCache,
-      ...hasStaleCache(seed) && staleCache
+      ...hasStaleCache(seed) && staleCache,
+      ...hasLocalErrors(seed) && { localErrors: 0.7 }
     }
     this.does = workloadOf(seed)
     this.commandTimeoutMillis = random.pick([300, 1_000])

@@ -5,7 +5,7 @@
 import type { World } from "./world.js"
 
 /** The seeds up to this one stay short, because the tests and `npm run mutations` rely on what they find. */
-const lastShortSeed = 150
+export const lastShortSeed = 150
 
 /** 17 shares no factor with the other choices by seed, so every kind of world gets every scale. */
 export const scaleOf = (seed: number): number => seed <= lastShortSeed ? 1 : [10, 10, 10, 20][seed % 17] ?? 1

@@ -21,6 +21,7 @@ export class ForgetJudge {
     const before = this.returned.filter(({ id, returnedAt }) => id === asker.id && returnedAt < asker.arrivedAt)
     if (before.length === 0) return
     const calledAt = Math.max(...before.map((forget) => forget.calledAt))
+    if (run.isPrivate) this.world.count("private outcomes after a forget")
     if (run.beganAt >= calledAt) return this.world.count("outcomes from after a forget")
     const limit = limitFor(asker, run)
     if (limit !== undefined) return this.world.count(`outcomes from before a forget: ${limit}`)
@@ -33,6 +34,7 @@ export class ForgetJudge {
 
 /** The limit in R55 or in docs/upgrading/earlier.md that applies, if any. */
 const limitFor = ({ isPush, keepMillis, process, runsAlone }: Asker, run: Run): string | undefined => {
+  if (run.isPrivate) return undefined
   if (!isAtLeast(process.library, "4.2.0") || !isAtLeast(run.process.library, "4.2.0")) return "an earlier version"
   if (run.isResumed && run.cachedMillis === 0) return "a push without keep that has lost its lease"
   if (run.process !== process) return undefined

@@ -2,6 +2,7 @@
  * Checks the invariants of flights under any fault. Jobs report when they begin and end. Callers report their calls and
  * their outcomes. The store reports every command. Each run of a job produces a unique value.
  */
+import type { Flight } from "../../../src/internal/flight/flight.js"
 import type { LeaderLease, Leading, Stopping } from "../../../src/internal/flight/flightMachine.js"
 import type {
   CacheAnswer,
@@ -21,6 +22,7 @@ import { CacheJudge } from "./cacheJudge.js"
 import { ForgetJudge } from "./forgetJudge.js"
 import type { Limits, Work } from "./limitJudge.js"
 import { hasReached, isOverdue, LimitJudge } from "./limitJudge.js"
+import { PrivateJudge } from "./privateJudge.js"
 import { RetentionJudge } from "./retentionJudge.js"
 
 /** One participation in a flight, as leader or follower. */
@@ -62,6 +64,8 @@ export interface Run {
   readonly token: Token | undefined
   /** The outcome was produced outside the flight and pushed. */
   readonly isPushed: boolean
+  /** R75 (private runs): it has no lease, and can overlap any other run. */
+  readonly isPrivate: boolean
   readonly beganAt: number
   readonly work: Work
   /** A push whose outcome belongs to a later lease than the one under which it began. */
@@ -71,6 +75,9 @@ export interface Run {
   /** Whether its call has the option `keep`, even if that declines to cache the outcome. */
   hasKeep: boolean
   isFailure: boolean
+  /** The typed error that the job fails with. */
+  error?: object
+  isUnencodable?: boolean
   /** Whether its process has learned from the store that the outcome was accepted. */
   isConfirmed: boolean
   /** When the job ended, or the push was completed. The flight of a push can be open for longer, until `endedAt`. */
@@ -88,6 +95,7 @@ export interface Asking {
   readonly runsAlone: boolean
   readonly isPush: boolean
   readonly hasAccept: boolean
+  readonly localErrors?: boolean
 }
 
 export interface Asker extends Asking {
@@ -101,6 +109,12 @@ const runOf = (payload: string): number => Number(/run\D{1,3}(\d+)/.exec(payload
 
 /** Whether the payload is the failure of a job that has exceeded `maxRun`. Nothing else interrupts a job here. */
 const isInterrupted = (payload: string): boolean => payload.includes("Interrupted")
+
+/** Whether the payload replaces an error that could not be encoded. It names no run. */
+const isUnencoded = (payload: string): boolean => payload.includes(`"Encode"`)
+
+const isPayloadOf = (run: Run, payload: string): boolean =>
+  run.isUnencodable ? isUnencoded(payload) : run.name === runOf(payload)
 
 /**
  * R41: a process remembers 256 leaves of flights. A token takes two of them if a join gives it up during its finish.
@@ -135,12 +149,14 @@ export class FlightJudge {
   readonly forgets: ForgetJudge
   readonly cache: CacheJudge
   readonly limits: LimitJudge
+  readonly privates: PrivateJudge
   readonly retention: RetentionJudge
 
   constructor(readonly world: World) {
     this.forgets = new ForgetJudge(world)
     this.cache = new CacheJudge(world)
     this.limits = new LimitJudge(world)
+    this.privates = new PrivateJudge(world)
     this.retention = new RetentionJudge(world)
   }
 
@@ -235,6 +251,7 @@ export class FlightJudge {
 
   onFinishSent(process: Process, { id, payload, token }: FinishRequest): void {
     this.onLeaveSent(token)
+    this.privates.onPayloadSent(this.runs[runOf(payload)])
     // A push leader can close its scope without an outcome.
     if (payload.includes("Abandoned")) return
     const known = this.tokens.get(token)
@@ -251,7 +268,9 @@ export class FlightJudge {
     }
     const run = this.tokens.get(token)?.run
     if (run?.endedAt === undefined) this.world.violate("R32: only what has ended is finished", token)
-    if (run?.name !== runOf(payload)) this.world.violate("an outcome is what the job produced", `${token}: ${payload}`)
+    if (run === undefined || !isPayloadOf(run, payload)) {
+      this.world.violate("an outcome is what the job produced", `${token}: ${payload}`)
+    }
   }
 
   /** The releases answer with a boolean. */
@@ -296,7 +315,7 @@ export class FlightJudge {
       this.world.count("outcomes that came too late")
     } else if (!before) {
       const run = this.tokens.get(token)?.run
-      if (run?.name === runOf(payload)) {
+      if (run && isPayloadOf(run, payload)) {
         run.acceptedAt = this.world.now
         this.cache.onStored(run, flight?.hasCache === true)
       }
@@ -360,6 +379,7 @@ export class FlightJudge {
     this.retention.onReceived(token)
     const known = this.tokens.get(token)
     if (known && isInterrupted(payload)) this.limits.onInterruptedHeard(known.process, known.id)
+    if (known && isUnencoded(payload)) this.privates.onUnencodedHeard(known.process, known.id)
     if (known === undefined || known.halfDone.has(payload)) return
     // A late copy of its join can count again when the server's clock was set back (R3).
     const mayFollowAgain = known.tainted || this.world.now >= this.isSteppedAt
@@ -370,7 +390,7 @@ export class FlightJudge {
   // ----------------------------------------------------------------------------------------------- jobs and callers
 
   /** Records the start of a job. `alone`: it runs for this process only and can overlap other runs. */
-  onBegin(process: Process, id: string, alone: boolean, limits: Limits): Run {
+  onBegin(process: Process, id: string, alone: boolean, limits: Limits, privateFlight?: Flight): Run {
     this.noteAbandoned()
     const token = alone ? undefined : this.leads.get(`${process.name} ${id}`)
     const run: Run = {
@@ -379,8 +399,9 @@ export class FlightJudge {
       process,
       token,
       isPushed: false,
+      isPrivate: privateFlight !== undefined,
       beganAt: this.world.now,
-      work: this.limits.onBegin(process, id, limits),
+      work: this.limits.onBegin(process, id, limits, privateFlight),
       cachedMillis: 0,
       hasKeep: false,
       isFailure: false,
@@ -391,15 +412,19 @@ export class FlightJudge {
       acceptedAt: undefined,
       unwantedSince: undefined
     }
-    this.world.log(process.name, () => `begins run ${run.name} of ${id}${alone ? ", alone" : ""}`)
-    if (alone) this.world.count("jobs that run alone")
+    const how = run.isPrivate ? ", in private" : alone ? ", alone" : ""
+    this.world.log(process.name, () => `begins run ${run.name} of ${id}${how}`)
+    if (run.isPrivate) this.privates.onBegin(run, this.askers)
+    else if (alone) this.world.count("jobs that run alone")
     else if (token === undefined) this.world.violate("a job runs only where it leads", `run ${run.name} of ${id}`)
     else if (token.run) this.world.violate("a flight runs one job", `runs ${token.run.name} and ${run.name} of ${id}`)
     else token.run = run
     for (const other of this.running) {
       if (other.id !== id || other.process.state === "dead") continue
       const both = `runs ${other.name} and ${run.name} of ${id}`
-      if (other.process === process) {
+      if (run.isPrivate || other.isPrivate) {
+        this.world.count("overlaps with a private run")
+      } else if (other.process === process) {
         this.world.violate("R31: a process awaits its job's end", both)
       } else if (
         !alone && !other.token?.tainted && !token?.tainted && other.process.now() < (other.token?.deadline ?? 0)
@@ -439,6 +464,7 @@ export class FlightJudge {
         ...{ name: this.runs.length, id, process, token, beganAt, work, cachedMillis, endedAt: this.world.now },
         ...{
           isPushed: true,
+          isPrivate: false,
           hasKeep: cachedMillis > 0,
           isFailure: false,
           isConfirmed: false,
@@ -477,7 +503,7 @@ export class FlightJudge {
     else this.world.violate("an outcome is what the job produced", result)
   }
 
-  onTold(asker: Asker, told: string, slackMillis: number): void {
+  onTold(asker: Asker, told: string, slackMillis: number, error?: unknown): void {
     const { world } = this
     const run = this.runs[runOf(told)]
     world.log(asker.process.name, () => `is told ${told.slice(0, 60)}`)
@@ -488,6 +514,7 @@ export class FlightJudge {
     // Lost data can include a `forget`, and the time of one proves nothing after a clock has stood still or was
     // stepped.
     if (this.isSteppedAt > world.now && !this.suspended.has(asker.process.host)) this.forgets.onTold(asker, run)
+    this.privates.onTold(asker, run, error)
     this.cache.onTold(asker, run)
     const keepMillis = run.isFailure && !asker.acceptsFailure ? 0 : Math.min(asker.keepMillis, run.cachedMillis)
     if (keepMillis > 0) {
@@ -523,8 +550,10 @@ export class FlightJudge {
       if (process.state !== "running" || flights === undefined) continue
       for (const flight of flights.live) {
         const { state } = flight
+        // A private run has no lease, and its state says nothing about the shared run of its id.
+        if (typeof flight.key === "object") continue
         if (state._tag !== "Leading" && state._tag !== "Stopping") continue
-        const run = [...this.running].find((one) => one.process === process && one.id === flight.id)
+        const run = [...this.running].find((one) => one.process === process && one.id === flight.id && !one.isPrivate)
         if (state.lease) this.checkLease(flight.id, process, state.lease)
         if (run?.token) this.checkState(run.token, state, flights.closed)
       }
@@ -552,7 +581,8 @@ export class FlightJudge {
   private checkStopNow(token: Token): void {
     const flights = this.world.members.find(({ process }) => process === token.process)?.flights
     if (flights === undefined || token.run === undefined || !this.running.has(token.run)) return
-    for (const { id, state } of flights.live) {
+    for (const { id, key, state } of flights.live) {
+      if (typeof key === "object") continue
       if (id === token.id && state._tag === "Stopping") this.checkState(token, state, flights.closed)
     }
   }

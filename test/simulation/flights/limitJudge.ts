@@ -1,4 +1,5 @@
 /** Checks the two limits on the time of a job: `maxRun`, and that of a refresh (R56). */
+import type { Flight } from "../../../src/internal/flight/flight.js"
 import type { FlightState } from "../../../src/internal/flight/flightMachine.js"
 import type { Process } from "../process.js"
 import type { World } from "../world.js"
@@ -49,8 +50,9 @@ export class LimitJudge {
 
   constructor(private readonly world: World) {}
 
-  onBegin(process: Process, id: string, { maxRunMillis, refresh }: Limits): Work {
-    const flight = this.world.members.find((member) => member.process === process)?.flights?.open.get(id)
+  onBegin(process: Process, id: string, { maxRunMillis, refresh }: Limits, privateFlight?: Flight): Work {
+    const flight = privateFlight ??
+      this.world.members.find((member) => member.process === process)?.flights?.open.get(id)
     const job = flight?.job
     const { claimedAt = Infinity, isCertain = false, millis = Infinity } = refresh ?? {}
     const work: Work = {

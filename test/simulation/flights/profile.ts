@@ -30,6 +30,8 @@ export interface FlightProfile {
   readonly rejectsAll: number
   /** The probability that the requests of a process stall just as one of its jobs ends. */
   readonly lateFinishes: number
+  /** The probability that a caller of the present library sets `localErrors`. */
+  readonly localErrors: number
   /** The sizes of results, in bytes. */
   readonly sizes: ReadonlyArray<number>
 }
@@ -57,6 +59,7 @@ export const profileOf = (random: Random): FlightProfile => ({
   accepts: random.pick([0, 0.7, 1]),
   rejectsAll: random.pick([0.5, 0.9]),
   lateFinishes: random.pick([0, 0.1, 0.4]),
+  localErrors: 0,
   sizes: random.pick([[0, 0, 0, 66_000], sizes, largeSizes])
 })
 

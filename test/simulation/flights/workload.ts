@@ -1,13 +1,15 @@
 /** The workload for `fanout`: random calls on one or two ids until the world closes. */
+import type * as Edition from "#edition"
 import * as Cause from "effect/Cause"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Option from "effect/Option"
 import type * as Dlock from "../../../src/Dlock.js"
+import type { Flight } from "../../../src/internal/flight/flight.js"
 import type { Flights } from "../../../src/internal/flight/flightEngine.js"
 import type { FlightStore } from "../../../src/internal/port/flightStore.js"
-import { isAtLeast } from "../library.js"
+import { isAtLeast, present } from "../library.js"
 import type { Member, World } from "../world.js"
 import type { Asker, Run } from "./judge.js"
 import type { Limits, Refresh } from "./limitJudge.js"
@@ -62,13 +64,17 @@ export class FlightCaller {
     const timeout = profile.endless || random.chance(0.4) ? world.duration(1, random.pick([100, 4_000])) : Infinity
     const runsAlone = profile.runsAlone && random.chance(0.7)
     const keepMillis = acceptsFailure ? Infinity : keep + stale
-    const asker = world.flights.onAsk(process, id, { keepMillis, acceptsFailure, runsAlone, isPush: false, hasAccept })
+    // Other worlds draw no number here, so that their seeds keep their traces.
+    const localErrors = profile.localErrors > 0 && process.library === present && random.chance(profile.localErrors)
+    const asking = { keepMillis, acceptsFailure, runsAlone, isPush: false, hasAccept, localErrors }
+    const asker = world.flights.onAsk(process, id, asking)
     const pausedBefore = process.pausedMillis
     world.count("fanouts")
     world.log(
       process.name,
       () => `asks for ${id}, ${JSON.stringify({ keep, stale, linger, acceptsFailure, runsAlone, maxRunMillis })}`
     )
+    if (localErrors) world.log(process.name, () => "takes local errors")
     let refresh: Refresh | undefined
     const onResult = (isReturned: boolean): void => {
       if (!isAtLeast(process.library, "4.3.0") || stale === 0) return
@@ -79,10 +85,11 @@ export class FlightCaller {
       }
     }
     const cachedMillis = (isFailure: boolean) => declines ? 0 : isFailure ? acceptsFailure ? keep : 0 : keep + stale
-    const job = this.job(id, ttl, keep > 0, cachedMillis, () => ({ maxRunMillis, refresh }))
+    const job = this.job(asker, ttl, keep > 0, cachedMillis, () => ({ maxRunMillis, refresh }))
     const asked = this.service.fanout(id, job, {
       ...{ ttl, stale, linger, onBackendError: runsAlone ? "run" : "fail" },
       ...maxRunMillis < Infinity && { maxRun: maxRunMillis },
+      ...localErrors && { localErrors },
       ...hasAccept && { accept: this.accept(asker, () => onResult(false)) },
       keep: acceptsFailure ? () => declines ? undefined : keep : keep
     })
@@ -98,7 +105,7 @@ export class FlightCaller {
         if (told === undefined) return
         onResult(true)
         this.last.set(id, told)
-        world.flights.onTold(asker, told, ageSlackMillis())
+        world.flights.onTold(asker, told, ageSlackMillis(), Exit.isFailure(exit) && Cause.squash(exit.cause))
       }))
   }
 
@@ -153,14 +160,17 @@ export class FlightCaller {
     world.count(`${error?._tag} of fanouts`)
     const isInterrupted = error?._tag === "FanoutError" && error.reason === "Interrupted"
     if (isInterrupted) world.flights.limits.onToldInterrupted(asker)
-    const isFine = isInterrupted || (error?._tag === "BackendError" && (!asker.runsAlone || this.flights.closed)) ||
+    const isUnencoded = error?._tag === "FanoutError" && error.reason === "Encode"
+    if (isUnencoded) world.flights.privates.onToldUnencoded(asker, world.flights.runs)
+    const isFine = isInterrupted || isUnencoded ||
+      (error?._tag === "BackendError" && (!asker.runsAlone || this.flights.closed)) ||
       (error?._tag === "FanoutError" && error.reason === "Refused")
     if (!isFine) world.violate("no defect", `${process.name}: ${String(exit.cause)}`)
     return undefined
   }
 
   private job(
-    id: string,
+    { id, localErrors }: Asker,
     ttl: number,
     hasKeep: boolean,
     cachedMillis: (isFailure: boolean) => number,
@@ -169,7 +179,8 @@ export class FlightCaller {
     const { profile, world } = this
     const { random } = world
     const length = random.pick(["instant", "short", "short", "long", profile.endless ? "endless" : "short"])
-    const way = random.pick(["success", "success", "success", "success", "failure", "defect"])
+    const often = profile.localErrors > 0 ? "failure" : "success"
+    const way = random.pick(["success", "success", often, often, "failure", "defect"])
     const pad = "x".repeat(random.pick(profile.sizes))
     const wait = length === "instant"
       ? Effect.void
@@ -181,23 +192,35 @@ export class FlightCaller {
     const isUninterruptible = length !== "endless" && random.chance(0.15)
     const isSlow = random.chance(profile.slow)
     const slowly = isSlow ? Effect.onInterrupt(wait, () => this.sleep(ttl * random.pick([0.5, 2]))) : wait
-    return Effect.suspend(() => {
+    return Effect.withFiber((fiber) => {
       // A refresh can hang in any world, because it has a limit of its own.
       const hangs = limits().refresh?.isCertain === true && random.chance(0.3)
-      const isAlone = this.flights.open.get(id)?.state._tag === "Alone"
-      const run = world.flights.onBegin(this.member.process, id, isAlone, limits())
+      const privateFlight = localErrors ? this.privateFlightOf(fiber) : undefined
+      const isAlone = privateFlight !== undefined || this.flights.open.get(id)?.state._tag === "Alone"
+      const run = world.flights.onBegin(this.member.process, id, isAlone, limits(), privateFlight)
       run.isFailure = way === "failure" || way === "defect"
       run.hasKeep = hasKeep
-      run.cachedMillis = way === "defect" ? 0 : cachedMillis(run.isFailure)
+      const staysHere = run.isPrivate || (localErrors && run.isFailure)
+      run.cachedMillis = way === "defect" || staysHere ? 0 : cachedMillis(run.isFailure)
       const name = { run: `run ${run.name}` }
+      run.isUnencodable = localErrors === true && way === "failure" && random.chance(0.5)
+      const error = run.isUnencodable ? { ...name, handle: new WeakMap() } : name
+      if (way === "failure") run.error = error
       const end = way === "failure"
-        ? Effect.fail(name)
+        ? Effect.fail(error)
         : way === "defect"
         ? Effect.die(new Error(name.run))
         : Effect.succeed({ ...name, pad })
       const work = Effect.andThen(hangs ? endless : isUninterruptible ? Effect.uninterruptible(wait) : slowly, end)
       return Effect.ensuring(work, Effect.sync(() => this.onEnd(run)))
     })
+  }
+
+  /** The flight of the job in this fiber, if it is a private run. This does not trust the key, which is under test. */
+  private privateFlightOf(fiber: Edition.AnyFiber): Flight | undefined {
+    return [...this.flights.live].find(({ job, leader, state }) =>
+      job?.fiber === fiber && state._tag === "Alone" && leader?.privateRun !== undefined
+    )
   }
 
   private onEnd(run: Run): void {
