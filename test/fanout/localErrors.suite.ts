@@ -80,7 +80,7 @@ export const localErrors = (world: World): void => {
         const call = (job: Effect.Effect<string>) => b.fanout(id, job, { ...local, keep: "1 hour" })
         const slow = Effect.andThen(Deferred.succeed(began, undefined), Deferred.await(end))
         const { follower } = yield* failFor({ a, id }, down, call(slow))
-        yield* Effect.andThen(Deferred.await(began), a.forget(id))
+        yield* Effect.andThen(Deferred.await(began), on(a)(Dlock.forget(id)))
         assert.strictEqual(yield* call(Effect.succeed("new")), "new")
         yield* Deferred.succeed(end, "old")
         assert.strictEqual(yield* Fiber.join(follower), "old")

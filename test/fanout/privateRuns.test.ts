@@ -1,6 +1,7 @@
 /** R75 (private runs) on the test clock, and who learns of an error that cannot be stored. */
 import * as TestEdition from "#test-edition"
 import { assert, it } from "@effect/vitest"
+import * as Cause from "effect/Cause"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -146,6 +147,18 @@ it.effect("An error with `cause: Schema.Unknown` arrives as its class, without t
     assert.instanceOf(error, Failed)
     assert.deepStrictEqual(error.cause, { name: "Error", message: "HTTP 429" })
     assert.strictEqual(original.cause, limited)
+    const cause = new Error("outer", { cause: { status: 401, headers: { authorization: "SECRET" } } })
+    const nested = Dlock.fanout(id, Effect.fail(new Failed({ cause })), { schema: { error: Failed } })
+    assert.deepPropertyVal((yield* Effect.flip(on(a)(nested))).cause, "cause", { status: 401 })
+  }))
+
+it.effect("An error that is too large is logged in part", () =>
+  Effect.gen(function*() {
+    const lengths: Array<number> = []
+    const logging = TestEdition.loggedTo(({ cause }) => void lengths.push(String(Cause.squash(cause)).length))
+    const { a, id } = yield* logging(twoProcesses(memory))
+    yield* Effect.andThen(Effect.flip(a.fanout(id, Effect.fail(new Error("x".repeat(2e6))))), runForkedFibers)
+    assert.deepStrictEqual(lengths, ["Error: ".length + 10_000])
   }))
 
 it.effect("`push` rejects `localErrors`", () =>

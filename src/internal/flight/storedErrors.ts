@@ -72,13 +72,14 @@ const promiseLink: FlattenLink = (thrown, rest) => {
   return { ...primitivesOf(thrown), ...isError(thrown) && essentialsOf(thrown), ...rest() }
 }
 
+/** Like `effectLink`, but a cause that is not an error, such as a response, loses its nested objects too. */
+const schemaLink: FlattenLink = (thrown, rest) => (isError(thrown) ? effectLink : promiseLink)(thrown, rest)
+
 /** A cause only explains a failure, so it must not make the outcome too large. */
 const causeLengthMax = 4_000
 
 const truncateCause = (json: unknown): unknown =>
   truncateJson(json, causeLengthMax, ["name", "code", "message", "cause"])
-
-const flattenCause = (cause: unknown): unknown => truncateCause(flattenChain(effectLink, cause))
 
 /** These errors contain durations, which are not JSON. Their own schema encodes those as milliseconds. */
 const AcquisitionError = Schema.Union([LockAcquisitionError, MultiLockError])
@@ -111,15 +112,15 @@ export const flattenFailure = (error: unknown): unknown => {
   const { stack: _, ...fields } = Object.fromEntries(Object.entries(encodeAcquisitionError(error) ?? error))
   const flat = { ...fields, name, message, ...codeOf(error) }
   if (cause === undefined) return flat
-  const json = flattenCause(cause)
+  const json = truncateCause(flattenChain(effectLink, cause))
   // The `UnknownException` of Effect 3 has its cause in `error` too.
   return { ...flat, ...fields["error"] === cause && { error: json }, cause: json }
 }
 
-/** A copy of the same class, whose cause is JSON as it would be without a schema. Undefined without a cause. */
+/** A copy of the same class, whose cause is flattened to JSON. Undefined without a cause. */
 export const withFlatCause = (error: unknown): unknown => {
   if (!Predicate.hasProperty(error, "cause") || error.cause === undefined) return undefined
-  const cause = { value: flattenCause(error.cause), enumerable: true }
+  const cause = { value: truncateCause(flattenChain(schemaLink, error.cause)), enumerable: true }
   return Object.create(Object.getPrototypeOf(error), { ...Object.getOwnPropertyDescriptors(error), cause })
 }
 
