@@ -125,6 +125,41 @@ describe("when the server has changed", () => {
       assert.deepStrictEqual((yield* leave.next).input.map(({ target }) => target.key), ["a"])
     }))
 
+  it.effect("R41: A move concerns only its own leases, and the other releases stay for a later failover", () =>
+    Effect.gen(function*() {
+      const { acquire, engine, leave, refresh, send, start } = yield* setup
+      for (const key of ["a", "b"]) {
+        const target = { kind: "lock", key } as const
+        yield* start({ claims: [{ ...target, permits: 1, limit: 1 }] })
+        ;(yield* acquire.next).reply(granted(7))
+        engine.leaves.recent.add({ target, token: key, delayMillis: 0, reservedUntil: -Infinity, until: ttlMillis })
+      }
+      yield* settleFibers
+      for (const moved of ["a", "b"]) {
+        yield* send({ _tag: "ServerChanged", concerns: ({ key }) => key === moved })
+        for (const items of [(yield* leave.next).input, (yield* refresh.next).input.items]) {
+          assert.deepStrictEqual(items.map(({ target }) => target.key), [moved])
+        }
+      }
+    }))
+
+  it.effect("R41: A move concerns only its own flights", () =>
+    Effect.gen(function*() {
+      const { call, finish, join, leave, refresh, send } = yield* HandFlights.setup
+      const first = yield* call()
+      ;(yield* join.next).reply(HandFlights.leads())
+      yield* Effect.andThen(settleFibers, first.end("x"))
+      ;(yield* finish.next).reply({ _tag: "Accepted" })
+      yield* Effect.andThen(settleFibers, call())
+      const { input: { id }, reply } = yield* join.next
+      reply(HandFlights.follows())
+      yield* settleFibers
+      for (const [moved, commands] of [["other", 0], [id, 1]] as const) {
+        yield* send({ _tag: "ServerChanged", concerns: ({ key, kind }) => kind === "flight" && key === moved })
+        assert.deepStrictEqual([leave.calls.length, refresh.calls.length], [commands, commands])
+      }
+    }))
+
   it.effect("R41: A process reserves a key at a new server for the rest of its time", () =>
     Effect.gen(function*() {
       const { acquire, engine, leave, send, start } = yield* setup

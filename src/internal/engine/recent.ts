@@ -6,7 +6,7 @@ import type * as Clock from "effect/Clock"
 import { monotonic } from "./clock.js"
 
 export class Recent<Item extends { readonly until: number }> {
-  private readonly items: Array<Item> = []
+  private items: Array<Item> = []
   private added = 0
 
   constructor(private readonly clock: Clock.Clock, private readonly max: number) {}
@@ -22,11 +22,13 @@ export class Recent<Item extends { readonly until: number }> {
     return this.items.filter(({ until }) => until > now)
   }
 
-  /** Returns these items and clears the list. An item is added again when the store confirms it again. */
-  take(): ReadonlyArray<Item> {
-    const items = this.unforgotten
-    this.items.length = 0
-    this.added = 0
-    return items
+  /** Removes and returns those that are wanted. An item is added again when the store confirms it again. */
+  take(isWanted: (item: Item) => boolean): ReadonlyArray<Item> {
+    const taken = new Set(this.unforgotten.filter(isWanted))
+    // The oldest of the others comes first, so that it is still the first to be overwritten.
+    const oldest = this.added % this.max
+    this.items = [...this.items.slice(oldest), ...this.items.slice(0, oldest)].filter((item) => !taken.has(item))
+    this.added = this.items.length
+    return [...taken]
   }
 }

@@ -2,6 +2,9 @@
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import { makeReportDefect } from "../diagnostics/defects.js"
+import type { Kind } from "./key.js"
+
+type KeyTest = (target: { readonly kind: Kind; readonly key: string }) => boolean
 
 /** Reports a change of the connection or the server. */
 export type Notice =
@@ -10,9 +13,9 @@ export type Notice =
   | { readonly _tag: "Unsubscribed" }
   /**
    * Another server keeps the leases from now on. It may lack the latest changes, and has its own clock (R41, server
-   * changes).
+   * changes). In a cluster this `concerns` only the keys of the slots that have moved. It defaults to all.
    */
-  | { readonly _tag: "ServerChanged" }
+  | { readonly _tag: "ServerChanged"; readonly concerns?: KeyTest }
 
 /**
  * Delivers events synchronously, so that a waiter which is granted a lock continues in the same turn of the event loop.

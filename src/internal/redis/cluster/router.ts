@@ -20,8 +20,8 @@ export interface Options {
   readonly commandTimeout: Duration.Duration
   /** Runs when a server has left the cluster, or cannot be reached any more. */
   readonly onGone: (address: Address) => void
-  /** Runs when slots have moved to another server. */
-  readonly onMoved: () => void
+  /** Runs when slots have moved to another server. Without `hasMoved`, all of them have. */
+  readonly onMoved: (hasMoved?: (slot: number) => boolean) => void
 }
 
 /**
@@ -38,8 +38,7 @@ export abstract class Router {
   constructor(
     readonly commandTimeout: Duration.Duration,
     readonly now: () => number,
-    /** Runs when slots have moved to another server. */
-    readonly onMoved: () => void
+    readonly onMoved: Options["onMoved"]
   ) {}
 
   /** The store of the server that has the slot, as far as this is known. */
@@ -84,9 +83,10 @@ export abstract class Router {
   protected refreshTopology(): void {}
 
   protected setOwners(owners: Topology["owners"]): void {
-    const hasMoved = this.owners.length > 0 && owners.some((owner, slot) => owner !== this.owners[slot])
+    const former = this.owners
+    const hasMoved = (slot: number): boolean => owners[slot] !== former[slot]
     this.owners = owners
-    if (hasMoved) this.onMoved()
+    if (former.length > 0 && owners.some((_, slot) => hasMoved(slot))) this.onMoved(hasMoved)
   }
 
   /**
