@@ -193,7 +193,7 @@ export const mutations: ReadonlyArray<Mutation> = [
     ["who was passed over does not come back, on Redis", "R7", "    placeToken(lock, token, number, ends)\n", ""]
   ]),
   ...inFile("batch.lua", [
-    ["what a step did not finish is told", "R44", "for at = #events, before + 1, -1 do events[at] = nil end", ""]
+    ["the grants of a batch are not announced", "R9", "  publishEvents(notes)\n", ""]
   ]),
   ...inFile("server.lua", [
     ["a script hides that its server is a replica", "R40", "string.find(message, \"READONLY \")", "message == \"\""],

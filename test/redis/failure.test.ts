@@ -70,7 +70,13 @@ describe("a refusal by Redis", () => {
     const isRepeated = (words: string) =>
       isRetryableInCluster(classify(Object.assign(new Error(words), { name: "ReplyError" }), Generated.run.locate))
     const attempt = "attempted to access a non local key in a cluster node"
-    for (const words of [`ERR Script ${attempt}`, `Lua script ${attempt}`].flatMap(inScript)) {
+    const wordings = [
+      `ERR Script ${attempt}`,
+      `Lua script ${attempt}`,
+      "ERR Attempted to access a non local key in a cluster node",
+      "ERR Unable to execute command 'exists' in script because undeclared keys were accessed during rehashing of the slot"
+    ]
+    for (const words of wordings.flatMap(inScript)) {
       assert.isTrue(isRepeated(words), words)
     }
     assert.isFalse(isRepeated(`NOPERM No permissions to access the 'Script ${attempt}' key`))

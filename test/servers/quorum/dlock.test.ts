@@ -85,7 +85,9 @@ const quorum: World = {
 }
 
 describe.concurrent("side by side", () => {
-  for (const suite of [acquiring, bodies, holding, multi, readWrite, reentrancy, singleton, cron, caching, localErrors]) {
+  for (
+    const suite of [acquiring, bodies, holding, multi, readWrite, reentrancy, singleton, cron, caching, localErrors]
+  ) {
     suite(quorum)
   }
 })

@@ -36,7 +36,7 @@ function acquireAgain(locks, token, ttlMillis, livenessMillis, subscribed, unset
   local answer = { "Granted", math.huge, {} }
   for i, lock in ipairs(locks) do
     renewToken(lock, token, ttlMillis, livenessMillis, subscribed)
-    settleLock(lock, { [token] = true })
+    settleOrFail(lock, { [token] = true })
     if lock.isUnsettled then unsettled[#unsettled + 1] = i - 1 end
     local one = answer[1] == "Granted" and answerToken(lock, token)
     if one and one[1] == "Held" then
@@ -126,7 +126,7 @@ return function(claims, token, notAfter, ttlMillis, livenessMillis, wait, subscr
   end
   if not isSettled then
     for i, lock in ipairs(locks) do
-      lock.free = settleLock(lock, {})
+      lock.free = settleOrFail(lock, {})
       if lock.isUnsettled then unsettled[#unsettled + 1] = i - 1 end
     end
     publishEvents()

@@ -30,18 +30,16 @@ function areUnsettled(locks)
 end
 
 -- Settles the locks of a batch. An error affects only its own lock (R8, failure isolation): the items of that lock
--- fail, and its messages are dropped. Returns the locks that must be settled again.
+-- fail, but the grants that it has written are announced. Returns the locks that must be settled again.
 function settleAll(locks, items, replies, answered)
   local notes = {}
-  events = events or {}
   for i, lock in ipairs(locks) do
     if lock.sweepAt then
-      local before, left = #events, attempt(settleLock, lock, answered)
+      local left = attempt(settleLock, lock, answered)
       if type(left) == "table" then
         for at, item in ipairs(items) do
           if item.lock == i - 1 then replies[at] = left end
         end
-        for at = #events, before + 1, -1 do events[at] = nil end
       elseif lock.isUnsettled then
         notes[#notes + 1] = { "Unsettled", i - 1 }
       end

@@ -151,6 +151,9 @@ function sweepFlight(flight, expired, followers)
     call("ZREM", flight.expiries, unpack(expired))
     call("HDEL", flight.outcomes, unpack(expired))
     call("HDEL", flight.state, unpack(expired))
+    -- If this has emptied the outcomes, a moving slot stops the script at its next use of them. That must be here,
+    -- because a finish cannot be retried once it has removed the leader.
+    call("HLEN", flight.outcomes)
   end
   ---@rare
   for _, token in ipairs(followers) do

@@ -167,3 +167,12 @@ function settleLock(lock, answered)
   end
   return free
 end
+
+-- For a script that fails as a whole if settling does, as while its slot moves. It first announces the grants that it
+-- has written, because its retry would find nothing left to grant (R44, expiries first).
+function settleOrFail(lock, answered)
+  local isDone, result = pcall(settleLock, lock, answered)
+  if isDone then return result end
+  publishEvents()
+  error(messageOf(result), 0)
+end
