@@ -2,7 +2,7 @@
  * A distributed semaphore: at most `permits` are in use at a time, across all processes.
  *
  * Permits are leases, like locks. They are renewed while they are held, and free again a `ttl` after their holder died.
- * Requests queue in order of arrival. A large request is not starved by small ones, because later requests wait until
+ * Requests queue in order of arrival. A large request is not overtaken by small ones: later requests wait until
  * it fits.
  *
  * @module
