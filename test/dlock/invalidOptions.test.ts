@@ -168,7 +168,10 @@ describe("the limits of options", () => {
     metadata: [lock, ["x".repeat(256)], ["x".repeat(257)]],
     permits: [semaphore, [1, 2 ** 31], [0, 1.5, 2 ** 31 + 1]],
     maxPayloadBytes: [fanout, [2 ** 29], [2 ** 29 + 1]],
-    schema: [fanout, [{ success: text, error: text }, { error: text }], [{}, { success: text }, { success: undefined, error: text }]],
+    schema: [fanout, [{ success: text, error: text }, { error: text }], [{}, { success: text }, {
+      success: undefined,
+      error: text
+    }]],
     localErrors: [fanout, [true, false], [1, "yes"]],
     kinds: [list, [["lock", "flight"]], [["lock", "door"]]],
     key: [http, [() => "id"], ["id"]],

@@ -30,7 +30,9 @@ export const failFor = <A, E>(
 ) =>
   Effect.gen(function*() {
     const [began, end] = [yield* Deferred.make<void>(), yield* Deferred.make<never, unknown>()]
-    const leader = yield* Effect.forkChild(lead(Effect.andThen(Deferred.succeed(began, undefined), Deferred.await(end))))
+    const leader = yield* Effect.forkChild(
+      lead(Effect.andThen(Deferred.succeed(began, undefined), Deferred.await(end)))
+    )
     yield* Deferred.await(began)
     const follower = yield* Effect.forkChild(follow)
     yield* untilFollowers(a, id, 1)

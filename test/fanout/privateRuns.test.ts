@@ -22,6 +22,12 @@ const setup = Effect.suspend(() => {
   return Effect.map(logging(twoProcesses(memory)), (processes) => ({ ...processes, lines }))
 })
 
+const defectOf = <A, E, R>(effect: Effect.Effect<A, E, R>) =>
+  Effect.map(
+    Effect.exit(effect),
+    (exit) => Exit.isFailure(exit) && Cause.hasDies(exit.cause) && Cause.squash(exit.cause)
+  )
+
 const limited = Object.assign(new Error("HTTP 429"), { headers: new Map([["authorization", "SECRET"]]) })
 
 it.effect("G108: All callers that waited share one private run, even if it ends immediately", () =>
@@ -99,7 +105,9 @@ it.effect("R61, R75: A private run cannot wait for its own id, or for the lock o
 it.effect("R75: A caller without the option gets a plain object or the usual reason, and runs nothing", () =>
   Effect.gen(function*() {
     const { a, b, id } = yield* setup
-    const cases = [[1, { _tag: "Down" }], [/x/, { reason: "Encode" }], ["x".repeat(2e6), { reason: "TooLarge" }]] as const
+    const cases = [[1, { _tag: "Down" }], [/x/, { reason: "Encode" }], ["x".repeat(2e6), {
+      reason: "TooLarge"
+    }]] as const
     for (const [detail, expected] of cases) {
       const { follower } = yield* failFor({ a, id }, new Down({ detail }), Effect.flip(b.fanout(id, Effect.void)))
       assert.deepInclude<object>(yield* Fiber.join(follower), expected)
@@ -112,7 +120,7 @@ it.effect("R75: A shared failure that the caller's own schema rejects is local t
     const call = on(b)(Dlock.fanout(id, Effect.succeed("own"), { ...local, schema: { error: NotFound } }))
     assert.strictEqual(yield* Fiber.join((yield* failFor({ a, id }, "other", call)).follower), "own")
     const dies = (job: Effect.Effect<never, unknown>) => Effect.sandbox(a.fanout(id, Effect.orDie(job), local))
-    const { follower } = yield* failFor({ a, id }, "bug", Effect.catchDefect(call, Effect.succeed), dies)
+    const { follower } = yield* failFor({ a, id }, "bug", defectOf(call), dies)
     assert.strictEqual(yield* Fiber.join(follower), "bug")
   }))
 
@@ -120,13 +128,18 @@ it.effect("A local error that no caller gets is logged", () =>
   Effect.gen(function*() {
     const { a, b, id, lines } = yield* setup
     const leader = yield* Effect.forkChild(a.fanout(id, Effect.delay(Effect.fail(limited), 1_000), local))
-    const follower = yield* Effect.andThen(runForkedFibers, Effect.forkChild(b.fanout(id, Effect.succeed("own"), local)))
+    const follower = yield* Effect.andThen(
+      runForkedFibers,
+      Effect.forkChild(b.fanout(id, Effect.succeed("own"), local))
+    )
     yield* Effect.all([runForkedFibers, Fiber.interrupt(leader), elapse(1_000)])
     assert.strictEqual(yield* Fiber.join(follower), "own")
     assert.include(lines.join(), "HTTP 429")
   }))
 
-for (const schema of [undefined, { success: Schema.Void, error: Schema.Any }, { success: Schema.Void, error: NotFound }]) {
+for (
+  const schema of [undefined, { success: Schema.Void, error: Schema.Any }, { success: Schema.Void, error: NotFound }]
+) {
   it.effect(`A replaced error is logged once, and \`Encode\` names both options, with ${schema?.error.ast._tag}`, () =>
     Effect.gen(function*() {
       const { a, id, lines } = yield* setup
@@ -155,15 +168,15 @@ it.effect("An error with `cause: Schema.Unknown` arrives as its class, without t
 it.effect("An error that is too large is logged in part", () =>
   Effect.gen(function*() {
     const lengths: Array<number> = []
-    const logging = TestEdition.loggedTo(({ cause }) => void lengths.push(String(Cause.squash(cause)).length))
+    const logging = TestEdition.loggedTo(({ cause }) => void lengths.push(/x{100,}/.exec(cause)?.[0].length ?? 0))
     const { a, id } = yield* logging(twoProcesses(memory))
     yield* Effect.andThen(Effect.flip(a.fanout(id, Effect.fail(new Error("x".repeat(2e6))))), runForkedFibers)
-    assert.deepStrictEqual(lengths, ["Error: ".length + 10_000])
+    assert.deepStrictEqual(lengths, [10_000])
   }))
 
 it.effect("`push` rejects `localErrors`", () =>
   Effect.gen(function*() {
     const { a, id } = yield* setup
-    const defect = yield* Effect.catchDefect(a.push(id, () => Effect.void, local), Effect.succeed)
+    const defect = yield* defectOf(a.push(id, () => Effect.void, local))
     assert.match(String(defect), /^TypeError.*`localErrors`.*Use `fanout`/)
   }))

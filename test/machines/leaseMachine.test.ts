@@ -271,7 +271,11 @@ describe("a waiter", () => {
     becomes(waiting(), at(3_508, grantTold(fence)), held({ grantedAt: 3_508, deliveredAt: 3_508 }), "Wake"))
 
   it("R14: A grant with less than three fifths of the ttl left is refreshed first", () =>
-    becomes(waiting({ refreshingSince: 3_000 }), at(3_509, grantTold(fence)), waiting({ refreshAt: 3_509, isGranted: true })))
+    becomes(
+      waiting({ refreshingSince: 3_000 }),
+      at(3_509, grantTold(fence)),
+      waiting({ refreshAt: 3_509, isGranted: true })
+    ))
 
   it("R43: A grant is refreshed first when the newest answer, after a step of the server's clock, leaves little time", () =>
     becomes(
@@ -318,7 +322,11 @@ describe("a waiter", () => {
     ))
 
   it("A grant without renewal that lasts for less than the ttl is refreshed once more", () =>
-    becomes(waiting(), at(3_100, answered(3_000, heldFor(ttl - 1)), { renew: false }), waiting({ refreshAt: 3_100, isGranted: true })))
+    becomes(
+      waiting(),
+      at(3_100, answered(3_000, heldFor(ttl - 1)), { renew: false }),
+      waiting({ refreshAt: 3_100, isGranted: true })
+    ))
 
   it("A grant without renewal that lasts for the ttl is accepted", () =>
     becomes(

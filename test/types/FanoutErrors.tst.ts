@@ -47,12 +47,14 @@ expectTypeOf(Dlock.fanout("k", job<Date, Down | NotFound>(), {
   accept: (at) => at.getTime() > 0,
   keep: (exit) => Exit.isSuccess(exit) ? exit.value.getTime() : 0
 })).toEqualTypeOf<Shared<Date, Down | NotFound>>()
-expectTypeOf(job<Date, Down | NotFound>().pipe(Dlock.fanout("k", {
-  localErrors: true,
-  schema: { error: NotFound },
-  accept: (at) => at.getTime() > 0,
-  keep: (exit) => Exit.isSuccess(exit) ? exit.value.getTime() : 0
-}))).toEqualTypeOf<Shared<Date, Down | NotFound>>()
+expectTypeOf(
+  job<Date, Down | NotFound>().pipe(Dlock.fanout("k", {
+    localErrors: true,
+    schema: { error: NotFound },
+    accept: (at) => at.getTime() > 0,
+    keep: (exit) => Exit.isSuccess(exit) ? exit.value.getTime() : 0
+  }))
+).toEqualTypeOf<Shared<Date, Down | NotFound>>()
 
 expectTypeOf(Dlock.fanout("k", job<Maybe, Down>(), { ...local, schema: { success } }))
   .toEqualTypeOf<Shared<Maybe, Down>>()

@@ -237,7 +237,8 @@ export const decodeFanout = (
   if (accept !== undefined && typeof accept !== "function") throw invalid("accept", "a function of the result", accept)
   if (typeof localErrors !== "boolean") throw invalid("localErrors", "true or false", localErrors)
   if (schema !== undefined && !areSchemas(schema, localErrors)) {
-    const expected = "`{ success, error }` or `{ error }`, or with `localErrors: true` also `{ success }`, each a schema"
+    const expected =
+      "`{ success, error }` or `{ error }`, or with `localErrors: true` also `{ success }`, each a schema"
     throw invalid("schema", expected, Object.keys(schema))
   }
   if (onBackendError !== "fail" && onBackendError !== "run") {

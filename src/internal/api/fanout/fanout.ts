@@ -93,7 +93,10 @@ export const make = (
         const joined = guard(awaitOutcome(flights, caller))
         const first = caller.terms.keepMillis > 0 ? cacheFirst(cache, caller, guard) : cache.afterReaders(id, joined)
         const accepted = untilAccepted(flights, caller, caller, first, joined)
-        return Effect.flatMap(accepted, (delivery) => caller.terms.localErrors ? readOrRun(caller, guard, delivery) : caller.read(delivery))
+        return Effect.flatMap(
+          accepted,
+          (delivery) => caller.terms.localErrors ? readOrRun(caller, guard, delivery) : caller.read(delivery)
+        )
       }),
     push: (id, onCompleted, options) =>
       Effect.flatMap(

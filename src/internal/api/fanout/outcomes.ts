@@ -133,7 +133,11 @@ export const isLocalFailure = (request: FanoutRequest, outcome: Outcome): Effect
 }
 
 /** The leader decodes the payload too, so that all callers get equal values. Only a `local` failure bypasses it. */
-export const serve = <A, E>(request: FanoutRequest, { outcome, served }: Delivery, local?: Cause.Cause<unknown>): Effect.Effect<A, E> => {
+export const serve = <A, E>(
+  request: FanoutRequest,
+  { outcome, served }: Delivery,
+  local?: Cause.Cause<unknown>
+): Effect.Effect<A, E> => {
   metrics().served[served](1)
   // SAFETY: the payload is the outcome of this job, or of another job with the same id.
   return (local === undefined ? decode(request, outcome) : Effect.fail(Cause.squash(local))) as Effect.Effect<A, E>
