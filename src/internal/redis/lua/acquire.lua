@@ -36,7 +36,8 @@ function acquireAgain(locks, token, ttlMillis, livenessMillis, subscribed, unset
   local answer = { "Granted", math.huge, {} }
   for i, lock in ipairs(locks) do
     renewToken(lock, token, ttlMillis, livenessMillis, subscribed)
-    settleOrFail(lock, { [token] = true })
+    settleLock(lock, { [token] = true })
+    publishEvents()
     if lock.isUnsettled then unsettled[#unsettled + 1] = i - 1 end
     local one = answer[1] == "Granted" and answerToken(lock, token)
     if one and one[1] == "Held" then
@@ -112,7 +113,6 @@ return function(claims, token, notAfter, ttlMillis, livenessMillis, wait, subscr
 
   if isKnown then
     local answer = acquireAgain(locks, token, ttlMillis, livenessMillis, subscribed, unsettled)
-    publishEvents()
     if #unsettled > 0 then return "Noted", unsettled, formers, answer end
     return unpack(answer)
   end
@@ -126,10 +126,11 @@ return function(claims, token, notAfter, ttlMillis, livenessMillis, wait, subscr
   end
   if not isSettled then
     for i, lock in ipairs(locks) do
-      lock.free = settleOrFail(lock, {})
+      lock.free = settleLock(lock, {})
       if lock.isUnsettled then unsettled[#unsettled + 1] = i - 1 end
+      -- The next lock can stop the script.
+      publishEvents()
     end
-    publishEvents()
   end
   if isProven then
     -- A majority has the lease, so no waiter can get it, and the grace after a restart does not apply (R42, restart

@@ -53,6 +53,14 @@ function publishEvents(notes)
       redis.pcall("PUBLISH", box.inbox, message)
     end
   end
+  events = nil
+end
+
+-- If a grant has emptied the order of a moving slot, the next read of it stops the script, whose retry would find
+-- nothing to announce. So this tries that read, and publishes if it fails. Catching the error would lose its line.
+function publishIfStopping(lock)
+  local found = redis.pcall("ZRANGE", lock.order, "0", "0", "WITHSCORES")
+  if found.err then publishEvents() else lock.first = found end
 end
 
 -- Removes expired entries from the order. Returns how many leases and waiters these were, and whether there are more
@@ -147,6 +155,8 @@ function settleLock(lock, answered)
   if lock.sweepAt ~= "0" and tonumber(lock.sweepAt) <= now then steps, lock.isUnsettled = sweepOrder(lock) end
   local free = freePermits(lock)
   while free > 0 and lock.sweepAt ~= "0" do
+    -- A leave has messages for its own reply, and `settleAll` sends those after a failure too.
+    if events and callerInbox == "" then publishIfStopping(lock) end
     local first, score = firstInOrder(lock)
     if not first then
       -- R46 (evicted data): Redis has evicted the order, and with it all leases except that of the first holder.
@@ -166,13 +176,4 @@ function settleLock(lock, answered)
     end
   end
   return free
-end
-
--- For a script that fails as a whole if settling does, as while its slot moves. It first announces the grants that it
--- has written, because its retry would find nothing left to grant (R44, expiries first).
-function settleOrFail(lock, answered)
-  local isDone, result = pcall(settleLock, lock, answered)
-  if isDone then return result end
-  publishEvents()
-  error(messageOf(result), 0)
 end
