@@ -160,7 +160,8 @@ it.effect("An error with `cause: Schema.Unknown` arrives as its class, without t
     assert.instanceOf(error, Failed)
     assert.deepStrictEqual(error.cause, { name: "Error", message: "HTTP 429" })
     assert.strictEqual(original.cause, limited)
-    const cause = new Error("outer", { cause: { status: 401, headers: { authorization: "SECRET" } } })
+    const response = { token: "SECRET", toJSON: () => ({ status: 401, headers: { authorization: "SECRET" } }) }
+    const cause = new Error("outer", { cause: response })
     const nested = Dlock.fanout(id, Effect.fail(new Failed({ cause })), { schema: { error: Failed } })
     assert.deepPropertyVal((yield* Effect.flip(on(a)(nested))).cause, "cause", { status: 401 })
   }))

@@ -73,7 +73,11 @@ const promiseLink: FlattenLink = (thrown, rest) => {
 }
 
 /** Like `effectLink`, but a cause that is not an error, such as a response, loses its nested objects too. */
-const schemaLink: FlattenLink = (thrown, rest) => (isError(thrown) ? effectLink : promiseLink)(thrown, rest)
+const schemaLink: FlattenLink = (thrown, rest) => {
+  if (isError(thrown)) return effectLink(thrown, rest)
+  const toJSON = read(Object(thrown), "toJSON")
+  return promiseLink(typeof toJSON === "function" ? toJSON.call(thrown) : thrown, rest)
+}
 
 /** A cause only explains a failure, so it must not make the outcome too large. */
 const causeLengthMax = 4_000
