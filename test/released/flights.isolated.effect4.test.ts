@@ -81,7 +81,7 @@ describe.each(releases)("a result with a date next to processes of %s", (release
     Effect.catch(call, (error) => Effect.succeed(Reflect.get(error, "reason")))
   const since = (first: Release) => releases.indexOf(release) >= releases.indexOf(first)
 
-  it.live("A follower of the released version gets `Decode`, and its leader gives everyone `Encode`", () =>
+  it.live("Before 4.10, a follower gets `Decode`, and a leader gives everyone `Encode`", () =>
     Effect.gen(function*() {
       const { now, then } = yield* both(release)
       for (
@@ -93,11 +93,12 @@ describe.each(releases)("a result with a date next to processes of %s", (release
         const follower = yield* Effect.forkChild(settled(follows.fanout(id, job.mustNotRun)))
         yield* untilFollowers(now, id, 1)
         yield* Deferred.succeed(job.outcome, at)
-        assert.deepStrictEqual([yield* Fiber.join(leader), yield* Fiber.join(follower)], [...expected])
+        const got = [yield* Fiber.join(leader), yield* Fiber.join(follower)]
+        assert.deepStrictEqual(got, since("4.10.0") ? [at, at] : [...expected])
       }
     }))
 
-  it.live("After a rollback, its cache entry is a miss since 4.3, and the text that replaces it stays text", () =>
+  it.live("After a rollback, its cache entry is a miss from 4.3 to 4.9, and the text that replaces it stays text", () =>
     Effect.gen(function*() {
       const { now, then } = yield* both(release)
       yield* now.fanout("id", Effect.succeed(at), { keep })
@@ -105,7 +106,7 @@ describe.each(releases)("a result with a date next to processes of %s", (release
       const old = yield* settled(then.fanout("id", Effect.succeed(text), { keep }))
       yield* untilEnded(now, "id")
       const upgraded = yield* settled(now.fanout("id", Effect.die("It is cached"), { keep }))
-      assert.deepStrictEqual([old, upgraded], since("4.3.0") ? [text, text] : ["Decode", at])
+      assert.deepStrictEqual([old, upgraded], since("4.10.0") ? [at, at] : since("4.3.0") ? [text, text] : ["Decode", at])
     }))
 })
 
