@@ -106,7 +106,10 @@ describe.each(releases)("a result with a date next to processes of %s", (release
       const old = yield* settled(then.fanout("id", Effect.succeed(text), { keep }))
       yield* untilEnded(now, "id")
       const upgraded = yield* settled(now.fanout("id", Effect.die("It is cached"), { keep }))
-      assert.deepStrictEqual([old, upgraded], since("4.10.0") ? [at, at] : since("4.3.0") ? [text, text] : ["Decode", at])
+      assert.deepStrictEqual(
+        [old, upgraded],
+        since("4.10.0") ? [at, at] : since("4.3.0") ? [text, text] : ["Decode", at]
+      )
     }))
 })
 

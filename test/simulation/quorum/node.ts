@@ -6,7 +6,7 @@ import * as TestEdition from "#test-edition"
 import * as Effect from "effect/Effect"
 import * as Scope from "effect/Scope"
 import type { LockRecord } from "../../../src/internal/memory/leaseModel.js"
-import { emptyLock } from "../../../src/internal/memory/leaseModel.js"
+import { emptyLock, leaseEnd } from "../../../src/internal/memory/leaseModel.js"
 import * as Memory from "../../../src/internal/memory/memoryStore.js"
 import type {
   AcquireAnswer,
@@ -162,11 +162,12 @@ export class Node {
     for (const token of tokens) this.buried.add(token)
   }
 
-  /** The tokens of all unexpired holders and waiters. */
+  /** The tokens of all unexpired leases and waiters. No leave can end the delay after a lost lease (R48, lock delay). */
   tokens(): ReadonlyArray<string> {
-    return [...this.server.locks.values()].flatMap(({ holders, waiters }) =>
-      [...holders, ...waiters].flatMap(([token, { until }]) => until > this.now() ? [token] : [])
-    )
+    return [...this.server.locks.values()].flatMap(({ holders, waiters }) => [
+      ...[...holders].flatMap(([token, holder]) => leaseEnd(holder) > this.now() ? [token] : []),
+      ...[...waiters].flatMap(([token, { until }]) => until > this.now() ? [token] : [])
+    ])
   }
 
   /** Describes each unexpired holder and waiter. */

@@ -28,7 +28,7 @@ describe("a simulated quorum", () => {
     120_000
   )
 
-  it.for([153, 170, 205])("G107: A simulated quorum keeps every invariant at real times: seed %i", (seed) => {
+  it.for([153, 170, 205, 830_163])("G107: A simulated quorum keeps every invariant at real times: seed %i", (seed) => {
     assert.isTrue(hasRealTimes(seed))
     const outcome = run(seed)
     if (outcome.violation) assert.fail(report(outcome, " --quorum"))
