@@ -73,9 +73,11 @@ const trial = (fault?: (server: RedisServer) => Effect.Effect<unknown>) =>
     for (const { url } of servers.slice(1)) {
       yield* until(() => keysInUse(url), isEmpty, 2 * ttl + commandTimeout + slack)
     }
+    // R33: a leader does not wait for a failing server to confirm its finish, so others can still join the run there.
+    const faults = fault === undefined ? [] : [{ kind: "failure", from, to: healedAt }]
     const { violations } = judge({
-      ...{ processes: ended, faults: [], losses: [], healedAt, permits: 1, ttl, commandTimeout, left: [] },
-      disagreements: fault === undefined ? [] : [{ from, to: healedAt + 1_000 * (ttl + commandTimeout) }]
+      ...{ processes: ended, faults, losses: [], healedAt, permits: 1, ttl, commandTimeout, left: [] },
+      disagreements: faults.map(({ from, to }) => ({ from, to: to + 1_000 * (ttl + commandTimeout) }))
     })
     // A quorum has no semaphores.
     assert.deepStrictEqual(violations.filter((one) => !one.startsWith("no permit after the last fault")), [])
