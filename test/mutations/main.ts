@@ -31,8 +31,8 @@ const root = fileURLToPath(new URL("../../", import.meta.url))
 const copy = fs.mkdtempSync(path.join(os.tmpdir(), "mutations-"))
 const result = path.join(copy, "result.json")
 
-/** A mistake may be an endless loop, or leave a test waiting for ever. */
-const timeoutMillis = 240_000
+/** A mistake may be an endless loop, or leave a test waiting for ever. The slowest healthy run takes five minutes. */
+const timeoutMillis = 900_000
 const testTimeoutMillis = 45_000
 
 /** A run has ended without the verdict of a seed or a test, so it has found nothing. */
