@@ -3,6 +3,7 @@ import { Redis } from "ioredis"
 import { setTimeout as sleep } from "node:timers/promises"
 import { DlockPromise } from "../src/index.js"
 import type { RedisSemaphore } from "./contenders/redisSemaphore.js"
+import { startArrivals } from "./support/arrivals.js"
 import { indices } from "./support/loops.js"
 import { loadPeer } from "./support/peers.js"
 
@@ -37,17 +38,13 @@ const capacityOf = async (key: string, calls: ReadonlyArray<Call>): Promise<numb
   return capacity
 }
 
-/** Calls arrive at random times, whether or not earlier ones have ended. */
 const servedAt = async (rate: number, key: string, calls: ReadonlyArray<Call>): Promise<number> => {
   const made: Array<Promise<unknown>> = []
-  let dueAt = performance.now()
-  const arrivals = setInterval(() => {
-    for (const now = performance.now(); dueAt < now; dueAt -= Math.log(1 - Math.random()) * 1_000 / rate) {
-      made.push(calls[made.length % calls.length]!(key, job, waitMillis).catch(() => {}))
-    }
-  }, 1)
+  const stop = startArrivals(rate, () => {
+    made.push(calls[made.length % calls.length]!(key, job, waitMillis).catch(() => {}))
+  })
   const served = await jobsPerSecond()
-  clearInterval(arrivals)
+  stop()
   await Promise.all(made)
   return served
 }

@@ -13,6 +13,7 @@ interface Lock {
 interface Options {
   readonly lockTimeout?: number
   readonly acquireTimeout?: number
+  readonly onLockLost?: () => void
 }
 
 export interface RedisSemaphore {

@@ -51,7 +51,7 @@ const processOf = (server: Memory.MemoryServer) => (options: Dlock.Options = {})
 
 export const test = (
   title: string,
-  body: (start: ReturnType<typeof processOf>) => Effect.Effect<unknown, unknown, Scope.Scope>
+  body: (start: ReturnType<typeof processOf>, timeline: Timeline) => Effect.Effect<unknown, unknown, Scope.Scope>
 ): void =>
   it(title, async () => {
     const timeline = new Timeline()
@@ -68,7 +68,7 @@ export const test = (
       }
     }, { size: () => 0, watch: (effect) => effect })
     let hasEnded = false
-    const fiber = Effect.flatMap(Memory.makeServer(), (server) => body(processOf(server))).pipe(
+    const fiber = Effect.flatMap(Memory.makeServer(), (server) => body(processOf(server), timeline)).pipe(
       Effect.scoped,
       Effect.ensuring(Effect.sync(() => hasEnded = true)),
       run

@@ -277,6 +277,19 @@ describe("a connection that is silent for a second", () => {
       assert.strictEqual(destroyed(), 1)
     }))
 
+  it.effect("R54: A timeout spares a connection whose replies come seconds apart, until a call gets none at all", () =>
+    Effect.gen(function*() {
+      const { ask, destroyed, link, trickle } = yield* setup
+      const call = yield* ask(link, "behind many others")
+      yield* Effect.andThen(TestClock.adjust("2 seconds"), trickle)
+      yield* TestClock.adjust("1 second")
+      yield* ask(link, "next")
+      yield* TestClock.adjust("2 seconds")
+      assert.deepStrictEqual([(yield* failureOf(call)).reason, destroyed()], ["Timeout", 0])
+      yield* TestClock.adjust("3 seconds")
+      assert.strictEqual(destroyed(), 1)
+    }))
+
   it.effect("A connection that replaced a silent one and was never used is replaced when a new call gets no answer", () =>
     Effect.gen(function*() {
       const { answers, ask, become, destroyed, link } = yield* setup

@@ -1,6 +1,7 @@
 /** How the sender batches requests and delivers their answers, on a fake server. */
 import { assert, it } from "@effect/vitest"
 import * as Cause from "effect/Cause"
+import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import type { BackendError } from "../../src/DlockError.js"
@@ -8,6 +9,8 @@ import type { Call } from "../../src/internal/redis/connection/call.js"
 import * as Failures from "../../src/internal/redis/connection/failure.js"
 import * as Lua from "../../src/internal/redis/lua/generated.js"
 import type { AnswerOf } from "../../src/internal/redis/lua/script.js"
+import { Backlog } from "../../src/internal/redis/sending/backlog.js"
+import { Backpressure } from "../../src/internal/redis/sending/backpressure.js"
 import { Batch, readBatchReply } from "../../src/internal/redis/sending/batch.js"
 import * as Outbox from "../../src/internal/redis/sending/outbox.js"
 import type { BatchRequest } from "../../src/internal/redis/sending/request.js"
@@ -53,6 +56,7 @@ const setup = ({ isClusterNode = false, routesItself = false, writesLate = false
   const server = new ScriptServer({
     clock,
     now: () => 0,
+    onReply: () => {},
     epoch: () => 0,
     isClusterNode,
     identity: () => ({ isClustered: false, evictsBy: undefined }),
@@ -60,7 +64,11 @@ const setup = ({ isClusterNode = false, routesItself = false, writesLate = false
     addGrace: () => {}
   })
   const options = { link: { send }, server, soon, writesLate }
-  const sender = new Sender({ ...options, inbox: "inbox", metadata: "", routesItself })
+  const backlog = new Backlog({
+    ...{ policy: new Backpressure(1_000), commandTimeout: Duration.seconds(1) },
+    ...{ link: played.link, now: () => 0, fork: () => {} }
+  })
+  const sender = new Sender({ ...options, backlog, inbox: "inbox", metadata: "", routesItself })
   const outbox = new Outbox.Outbox("locks", ["inbox"], options)
   const add = (request: Release, resume: (result: Effect.Effect<unknown, BackendError>) => void = () => {}) =>
     outbox.add(new PendingRequest(request, { resume }))

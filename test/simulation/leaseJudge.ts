@@ -36,6 +36,9 @@ export class LeaseJudge {
   private readonly calls = new Map<string, Call>()
   /** Tokens that the server refused. They need no leave, and no later copy of their acquire is allowed to succeed. */
   private readonly refused = new Set<string>()
+  private readonly progress = new Map<string, AcquireRequest["progress"]>()
+  /** Tokens whose calls have ended without a leave, because they were only queued. */
+  private readonly excused = new Set<string>()
   private readonly groups = new Map<string, Group>()
   /** The last seen number of permits of each holder, by lock, token and fence. */
   private readonly permits = new Map<string, number>()
@@ -54,12 +57,18 @@ export class LeaseJudge {
 
   // ------------------------------------------------------------------------------------------------------ requests
 
-  onAcquireSent({ claims, metadata, token }: AcquireRequest): void {
+  onAcquireSent({ claims, metadata, progress, token }: AcquireRequest): void {
+    this.progress.set(token, progress)
     const call = this.calls.get(metadata) ?? { isTaken: false, tokens: new Set(), inTurn: false }
     this.calls.set(metadata, call)
     if (claims.length > 1 && call.inTurn) this.world.count("multis that started again")
     call.inTurn = claims.length === 1 && call.tokens.size > 0
     call.tokens.add(token)
+  }
+
+  /** R76: such a token needs no leave, so its request must never arrive. */
+  wasOnlyQueued(token: string): boolean {
+    return this.progress.get(token)?.wasOnlyQueued === true || this.excused.has(token)
   }
 
   onAnswered({ claims, metadata, token }: AcquireRequest, { _tag }: AcquireAnswer): void {
@@ -244,7 +253,10 @@ export class LeaseJudge {
     for (const token of this.calls.get(request.terms.metadata)?.tokens ?? []) {
       if (kept.has(token)) continue
       if (leases?.has(token)) this.world.violate("what a call does not give it does not keep", token)
-      if (!this.refused.has(token) && this.judge.tokens.get(token)?.left !== true) {
+      if (this.wasOnlyQueued(token)) {
+        this.excused.add(token)
+        this.world.count("acquires that were only queued")
+      } else if (!this.refused.has(token) && this.judge.tokens.get(token)?.left !== true) {
         this.world.violate("what a call does not give it gives back", token)
       }
     }

@@ -72,6 +72,9 @@ const hasStaleCache = (seed: number): boolean => seed % 32 === 27
 /** 5 shares no factor with the other choices by seed. The seeds that other tests rely on have no such callers. */
 const hasLocalErrors = (seed: number): boolean => seed > lastShortSeed && (seed % 5 === 2 || seed % 5 === 4)
 
+/** A few callers never reach the real limit (R76). Calls may be shed, so these worlds all have faults. */
+const hasLimitOfOne = (seed: number): boolean => seed > lastShortSeed && seed % 7 === 1
+
 interface Running {
   readonly member: Member
   readonly scope: Scope.Closeable
@@ -117,6 +120,7 @@ class Simulation {
     this.world.hasSecondLayers = hasSecondLayers(seed)
     if (seed % 32 === 7) this.beCluster()
     if (seed % 16 === 5 || seed % 16 === 11) this.beCalm()
+    else if (hasLimitOfOne(seed)) this.world.unansweredMax = 1
     if (hasRealTimes(seed)) this.useRealTimes()
   }
 

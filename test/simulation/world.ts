@@ -44,6 +44,8 @@ export class World extends BaseWorld {
   isClosing = false
   /** How long a restarted server grants nothing new (R42). */
   graceMillis: number | undefined
+  /** A fixed limit of unanswered requests (R76). */
+  unansweredMax: number | undefined
   /** All processes wait for replicas (R49). Otherwise only one does. */
   hasReplicas = false
   /** Some processes run the released version. */

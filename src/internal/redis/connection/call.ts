@@ -32,6 +32,8 @@ export interface Call<Reply = unknown> extends CallOptions {
   /** Called for each attempt, because a command can contain the time. */
   encode(sentAt: number): Command<Reply>
   onReply(reply: Reply, sentAt: number): void
+  /** A reply has arrived after `onFailure`. */
+  onOverdueReply?(reply: Reply, sentAt: number): void
   /** The failure describes the last attempt only. */
   onFailure(failure: Failure): void
   /** An attempt may have run unnoticed, so the call must not report that nothing was changed, whatever follows. */

@@ -23,8 +23,8 @@ export interface Silence {
   /** When to call `tick` next. */
   readonly dueAt: () => number
   readonly tick: () => void
-  /** Whether something has arrived within the last second, so that the connection is slow and not dead. */
-  readonly isReceiving: () => boolean
+  /** Whether something has arrived since that time, or within the last second, so that the connection is only slow. */
+  readonly isReceiving: (since: number) => boolean
   /** Sends a command, and takes care that its transfer does not count as silence. */
   readonly transfer: <A>(command: Transfers.Size, send: () => Promise<A>) => Promise<A>
 }
@@ -100,8 +100,8 @@ class Watchdog implements Silence {
     this.options.onSilence?.()
   }
 
-  isReceiving(): boolean {
-    return this.options.now() < this.receivedAt + silentMillis
+  isReceiving(since: number): boolean {
+    return this.receivedAt > since || this.options.now() < this.receivedAt + silentMillis
   }
 
   transfer<A>(command: Transfers.Size, send: () => Promise<A>): Promise<A> {

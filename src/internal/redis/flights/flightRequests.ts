@@ -35,6 +35,7 @@ export interface Context {
 
 export class ReadCached implements BatchRequest<Lua.ReadCachedInput, CacheAnswer, CacheAnswer> {
   readonly script = Lua.readCached
+  readonly isNewWork = true
   readonly batch = "reads"
   readonly token = ""
   readonly keys: readonly [Lua.CacheKeys]
@@ -64,6 +65,7 @@ type JoinReply = AnswerOf<typeof Lua.join>
 
 export class Join implements BatchRequest<Lua.JoinInput, JoinReply, JoinAnswer> {
   readonly script = Lua.join
+  readonly isNewWork = true
   readonly needsServerTime = true
   readonly batch = "flights"
   readonly token: string

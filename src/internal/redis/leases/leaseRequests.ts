@@ -72,11 +72,16 @@ abstract class GrantRequest<In> implements Request<In, AcquireReply, Acquired> {
     return this.request.isWanted()
   }
 
+  onQueued(): void {
+    this.request.progress?.onQueued()
+  }
+
   abstract input(serverMillis: number): In
 
   /** Notes that the request is being sent. Returns the time from which the server refuses it (R3, late requests). */
   protected onSend(serverMillis: number): number {
     const notAfter = serverMillis + this.context.commandTimeoutMillis
+    this.request.progress?.onSend()
     this.context.unanswered.sent(this.token, notAfter)
     return notAfter
   }
@@ -119,6 +124,11 @@ export class Acquire extends GrantRequest<AcquireInput> implements BatchRequest<
     this.keys = this.claims.map(({ keys }) => keys)
     // In a batch, all locks of a request have the same terms.
     this.batch = this.claims.every((one) => one.limit === limit && one.permits === permits) ? "locks" : undefined
+  }
+
+  /** A retry, or the next slot of a request for several keys, has had its turn. */
+  get isNewWork(): boolean {
+    return this.request.progress?.wasSent !== true
   }
 
   input(serverMillis: number): AcquireInput {

@@ -14,6 +14,9 @@ export interface Request<In = unknown, Answer = unknown, A = unknown> extends Ca
   readonly script: Script<In, readonly [serverMillis: number, answer: Answer]>
   /** Whether the input has a time by the server's clock, so that the sender must learn that clock first. */
   readonly needsServerTime?: boolean
+  /** Whether it begins the work of a caller, so that it waits while the server is overloaded (R76, backpressure). */
+  readonly isNewWork?: boolean
+  onQueued?(): void
   /** Called each time the request is sent. The server's clock then shows `serverMillis` at most. */
   input(serverMillis: number): In
   /** Called as the reply arrives, even if the caller was interrupted. */

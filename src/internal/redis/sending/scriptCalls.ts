@@ -42,6 +42,11 @@ export class SingleCall implements Call {
     this.pending.answer(answer, serverMillis)
   }
 
+  onOverdueReply(raw: unknown, sentAt: number): void {
+    const reply = this.pending.request.script.decode(raw)
+    if (Result.isSuccess(reply)) this.server.onOverdueReply(reply.success[0], sentAt)
+  }
+
   onFailure(failure: Failure): void {
     this.server.onFailure(failure)
     this.onEnd?.()
@@ -118,9 +123,14 @@ export class BatchCall implements Call {
     }
     // The garbage collector finds an ended call late, and would move all of its requests to the old generation.
     this.members = []
-    const millis = this.server.onReply(reply.serverMillis, sentAt)
+    const millis = this.server.onReply(reply.serverMillis, sentAt, members.length)
     for (const { request } of members) recordCommand(request.script.name, millis)
     owner.onBatchEnd(size, reply, () => members.forEach((member, index) => this.deliver(member, reply, index)))
+  }
+
+  onOverdueReply(raw: unknown, sentAt: number): void {
+    const reply = readBatchReply(this.owner.kind, raw)
+    if (reply !== undefined) this.server.onOverdueReply(reply.serverMillis, sentAt)
   }
 
   private deliver(member: BatchMember, { answers, serverMicros, serverMillis }: BatchReply, index: number): void {

@@ -5,6 +5,7 @@ import * as Failures from "../connection/failure.js"
 import * as Tags from "../connection/tags.js"
 import type { Server } from "../driver/server.js"
 import type { Script } from "../lua/script.js"
+import type { Reply } from "./backpressure.js"
 import type { HighWaterKeys } from "./highWater.js"
 import type { ServerClock } from "./serverClock.js"
 
@@ -14,6 +15,7 @@ export interface Options {
   readonly clock: ServerClock
   /** The monotonic time of this process. */
   readonly now: () => number
+  readonly onReply: (reply: Reply) => void
   /** See `Link.epoch`. */
   readonly epoch: () => number
   readonly isClusterNode: boolean
@@ -57,10 +59,20 @@ export class ScriptServer {
   }
 
   /** Learns the server's time from a reply that has just arrived. Returns how long the round trip took. */
-  onReply(serverMillis: number, sentAt: number): number {
+  onReply(serverMillis: number, sentAt: number, requests = 1): number {
     const now = this.options.now()
     this.options.clock.learn(serverMillis, sentAt, now)
+    this.report(serverMillis, sentAt, now, requests)
     return now - sentAt
+  }
+
+  /** R76 (backpressure): if all calls time out, only such replies show that the server is overloaded, and not down. */
+  onOverdueReply(serverMillis: number, sentAt: number): void {
+    if (this.isClockKnown) this.report(serverMillis, sentAt, this.options.now(), 0)
+  }
+
+  private report(serverMillis: number, sentAt: number, receivedAt: number, requests: number): void {
+    this.options.onReply({ requests, sentAt, receivedAt, serverMillis, expectedMillis: this.millisAt(sentAt) })
   }
 
   onFailure(failure: Failure): void {

@@ -1,10 +1,12 @@
 /**
  * Takes every request for a script on one server. One that can be part of a batch waits in an outbox for others. Any
- * other goes to the link at once, behind those that wait.
+ * other goes to the link at once, behind those that wait. While the server is overloaded, new work first passes the
+ * backlog.
  */
 import * as Edition from "#edition"
 import * as Effect from "effect/Effect"
 import type { BackendError } from "../../../DlockError.js"
+import type { Backlog } from "./backlog.js"
 import type { BatchKind } from "./batch.js"
 import type { Options as OutboxOptions } from "./outbox.js"
 import { Outbox } from "./outbox.js"
@@ -14,6 +16,7 @@ import { SingleCall } from "./scriptCalls.js"
 import { learnTime } from "./serverQueries.js"
 
 export interface Options extends OutboxOptions {
+  readonly backlog: Backlog
   readonly inbox: string
   readonly metadata: string
   /**
@@ -22,6 +25,8 @@ export interface Options extends OutboxOptions {
    */
   readonly routesItself: boolean
 }
+
+type Resume<A> = (result: Effect.Effect<A, BackendError>) => void
 
 export class Sender {
   private readonly outboxes: Readonly<Record<BatchKind, Outbox>>
@@ -39,16 +44,33 @@ export class Sender {
   send<In, Answer, A>(request: Request<In, Answer, A>): Effect.Effect<A, BackendError> {
     const { link, routesItself, server } = this.options
     return Edition.callback((resume) => {
-      if (server.isClockKnown || !request.needsServerTime || routesItself) this.dispatch(request, resume)
+      if (server.isClockKnown || !request.needsServerTime || routesItself) this.admit(request, resume)
       else resume(Effect.andThen(learnTime(link, server, request), this.send(request)))
+    })
+  }
+
+  private admit<In, Answer, A>(request: Request<In, Answer, A>, resume: Resume<A>): void {
+    const { backlog } = this.options
+    if (!backlog.mustQueue(request)) return this.dispatch(request, resume)
+    backlog.add({
+      request,
+      send: (onEnd) => this.dispatch(request, resume, onEnd),
+      fail: (failure) => new PendingRequest(request, { resume }).fail(failure)
     })
   }
 
   private dispatch<In, Answer, A>(
     request: Request<In, Answer, A> | BatchRequest<In, Answer, A>,
-    resume: (result: Effect.Effect<A, BackendError>) => void
+    resumeCaller: Resume<A>,
+    onEnd?: () => void
   ): void {
-    const { options: { link, server }, outboxes } = this
+    const { options: { backlog, link, server }, outboxes } = this
+    backlog.onSend()
+    const resume: Resume<A> = (result) => {
+      onEnd?.()
+      resumeCaller(result)
+      backlog.onEnd()
+    }
     if ("batch" in request && request.batch !== undefined && this.mayBatch(request)) {
       // Reads and flights use the same keys, so neither may overtake the other.
       if (request.batch === "reads") outboxes.flights.flush()

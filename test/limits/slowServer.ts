@@ -1,0 +1,93 @@
+/** The real engines, sender and link, on a model of a server that takes its time. Every key is free there. */
+import * as TestEdition from "#test-edition"
+import * as Duration from "effect/Duration"
+import * as Effect from "effect/Effect"
+import { EventEmitter } from "node:events"
+import { Inbox } from "../../src/internal/port/inbox.js"
+import * as Link from "../../src/internal/redis/connection/link.js"
+import * as Tags from "../../src/internal/redis/connection/tags.js"
+import type { Client } from "../../src/internal/redis/driver/driver.js"
+import { makeUnanswered } from "../../src/internal/redis/leases/unanswered.js"
+import * as Lua from "../../src/internal/redis/lua/generated.js"
+import * as RedisStore from "../../src/internal/redis/redisStore.js"
+import { makeServerClock } from "../../src/internal/redis/sending/serverClock.js"
+import { makeFork } from "../../src/internal/runtime/fibers.js"
+import * as Assembly from "../../src/internal/service.js"
+import type { Timeline } from "../simulation/timeline.js"
+import { scriptsOf } from "../support/scripts.js"
+
+const names = new Map(scriptsOf(Lua).flatMap(({ lua, name, sha }) => [[sha, name], [Tags.wrap(lua), name]]))
+
+const answerOf = (script: string, keysCount: number): ReadonlyArray<unknown> => {
+  const forEachLock = (answer: ReadonlyArray<unknown>) => [Array.from({ length: keysCount / 2 }, () => answer)]
+  const answers: Record<string, ReadonlyArray<unknown>> = {
+    acquire: ["Granted", 10_000, [1]],
+    refresh: forEachLock(["Held", 10_000, 1]),
+    leave: forEachLock(["Holder"]),
+    fetchCached: ["Gone"],
+    join: ["Leads", 10_000, 0, 0],
+    finish: ["Accepted"]
+  }
+  return answers[script] ?? []
+}
+
+export class SlowServer extends EventEmitter {
+  /** The time that one command takes. */
+  costMillis = 0.01
+  oneWayMillis = 0.1
+  /** How far its clock is ahead. */
+  offsetMillis = 1e12
+  /** The script and the key of each command, in the order of sending. */
+  readonly commands: Array<string> = []
+  private busyUntil = 0
+
+  status = "ready"
+  readonly options = { host: "redis.test", port: 6379 }
+  readonly stream = { bytesRead: 0 }
+
+  constructor(private readonly timeline: Timeline) {
+    super()
+  }
+
+  pause(millis: number): void {
+    this.busyUntil = Math.max(this.busyUntil, this.timeline.now) + millis
+  }
+
+  /** The connection closes, and the next attempt fails. */
+  goDown(): void {
+    this.pause(1e9)
+    this.status = "reconnecting"
+    for (const event of ["close", "error", "close"]) this.emit(event, new Error("connect ECONNREFUSED"))
+  }
+
+  readonly eval = (script: string, keysCount: number, ...args: ReadonlyArray<string>): Promise<unknown> => {
+    const name = names.get(script)!
+    this.commands.push(`${name} ${/{(.*)}/.exec(args[0]!)?.[1]}`)
+    this.busyUntil = Math.max(this.busyUntil, this.timeline.now + this.oneWayMillis) + this.costMillis
+    const reply = [args.at(-1), [Math.floor(this.busyUntil + this.offsetMillis), ...answerOf(name, keysCount)]]
+    return new Promise((resolve) =>
+      this.timeline.at(this.busyUntil + this.oneWayMillis, () => resolve(reply))
+    )
+  }
+
+  readonly evalsha = this.eval
+}
+
+export const connect = (timeline: Timeline, unansweredMax?: number) =>
+  Effect.gen(function*() {
+    const server = new SlowServer(timeline)
+    const commandTimeout = Duration.seconds(5)
+    const logs: Array<string> = []
+    const fork = yield* TestEdition.loggedTo(({ message }) => void logs.push(String(message)))(makeFork)
+    // SAFETY: the link and the store use no other members of these two.
+    const link = yield* Link.make({ client: server as unknown as Client, owned: false }, commandTimeout)
+    const subscriber = { inbox: new Inbox(), flightInbox: new Inbox(), probe: Effect.void }
+    const common = { commandTimeout, fork, subscriber, unansweredMax, prefix: "dlock" } as RedisStore.Common
+    const { store } = RedisStore.makeWith(common, {
+      ...{ link, epoch: link.epoch, now: () => timeline.now, serverClock: makeServerClock() },
+      unanswered: makeUnanswered(link.epoch, () => 0, 0),
+      // Such a client gets no batches, which the model cannot read.
+      clusterClient: { clientOfServer: () => undefined }
+    })
+    return { dlock: yield* Assembly.make(store, {}), logs, server }
+  })
