@@ -17,15 +17,16 @@ interface Process {
   readonly close: Effect.Effect<void>
 }
 
-const onServer = (unansweredMax?: number) =>
-(title: string, body: (process: Process) => Effect.Effect<unknown, unknown, Dlock.Dlock | Scope.Scope>) =>
-  test(title, (_, timeline) =>
-    Effect.gen(function*() {
-      const scope = yield* Effect.acquireRelease(Scope.make(), Scope.close)
-      const { dlock, ...process } = yield* Scope.provide(connect(timeline, unansweredMax), scope)
-      const close = Scope.close(scope, Exit.void)
-      yield* Effect.provideService(Effect.scoped(body({ ...process, close })), Dlock.Dlock, dlock)
-    }))
+const onServer =
+  (unansweredMax?: number) =>
+  (title: string, body: (process: Process) => Effect.Effect<unknown, unknown, Dlock.Dlock | Scope.Scope>) =>
+    test(title, (_, timeline) =>
+      Effect.gen(function*() {
+        const scope = yield* Effect.acquireRelease(Scope.make(), Scope.close)
+        const { dlock, ...process } = yield* Scope.provide(connect(timeline, unansweredMax), scope)
+        const close = Scope.close(scope, Exit.void)
+        yield* Effect.provideService(Effect.scoped(body({ ...process, close })), Dlock.Dlock, dlock)
+      }))
 
 const resultOf = <R>(call: Effect.Effect<unknown, unknown, R>) =>
   Effect.match(call, {
@@ -59,7 +60,7 @@ const burst = (server: SlowServer) =>
     server.pause(5)
     const calls = Array.from({ length: 200 }, () => lock(`${keys++}`))
     const all = yield* start(Effect.all(calls, { concurrency: "unbounded" }))
-    const sent = server.commands.length - before
+    const sent = server.commands.slice(before).filter((command) => command.startsWith("acquire")).length
     yield* Fiber.join(all)
     return sent
   })
@@ -91,25 +92,34 @@ describe("a server that manages 20 calls a second", () => {
     )
   }
 
-  onServer()("R76: Callers that give up early do not overload it with their leaves", ({ server }) =>
-    Effect.map(peak(server, 30, impatient), ({ after, held }) => {
-      assert.deepStrictEqual([held, after], ["success", { success: 50 }])
-    }))
+  onServer()(
+    "R76: Callers that give up early do not overload it with their leaves",
+    ({ server }) =>
+      Effect.map(peak(server, 30, impatient), ({ after, held }) => {
+        assert.deepStrictEqual([held, after], ["success", { success: 50 }])
+      })
+  )
 
-  onServer(Infinity)("R76: Without a limit, the same peak loses the lock, and calls fail long after it", ({ server }) =>
-    Effect.map(peak(server, 30), ({ after, held }) => {
-      assert.match(held, /LockLostError/)
-      assert.isUndefined(after["success"])
-    }))
+  onServer(Infinity)(
+    "R76: Without a limit, the same peak loses the lock, and calls fail long after it",
+    ({ server }) =>
+      Effect.map(peak(server, 30), ({ after, held }) => {
+        assert.match(held, /LockLostError/)
+        assert.isUndefined(after["success"])
+      })
+  )
 
-  onServer()("R76: It recovers from a pause after which every reply is overdue", ({ server }) =>
-    Effect.gen(function*() {
-      yield* lock("first")
-      server.costMillis = 25
-      server.pause(15_000)
-      yield* offer(15, 60)
-      assert.deepStrictEqual(yield* offer(15, 2), { success: 30 })
-    }))
+  onServer()(
+    "R76: It recovers from a pause after which every reply is overdue",
+    ({ server }) =>
+      Effect.gen(function*() {
+        yield* lock("first")
+        server.costMillis = 25
+        server.pause(15_000)
+        yield* offer(15, 60)
+        assert.deepStrictEqual(yield* offer(15, 2), { success: 30 })
+      })
+  )
 
   onServer()("R76: The limit is lifted soon after the peak", ({ server }) =>
     Effect.gen(function*() {
@@ -135,14 +145,17 @@ describe("a healthy program", () => {
 
   for (const [what, event] of Object.entries(events)) {
     for (const oneWayMillis of [0.1, 400]) {
-      onServer()(`R76: A burst is sent at once after ${what}, ${oneWayMillis} ms from Redis`, ({ server }) =>
-        Effect.gen(function*() {
-          server.oneWayMillis = oneWayMillis
-          yield* lock("first")
-          yield* event(server)
-          yield* lock("last")
-          assert.strictEqual(yield* burst(server), 200)
-        }))
+      onServer()(
+        `R76: A burst is sent at once after ${what}, ${oneWayMillis} ms from Redis`,
+        ({ server }) =>
+          Effect.gen(function*() {
+            server.oneWayMillis = oneWayMillis
+            yield* lock("first")
+            yield* event(server)
+            yield* lock("last")
+            assert.strictEqual(yield* burst(server), 200)
+          })
+      )
     }
   }
 
@@ -155,16 +168,45 @@ describe("a healthy program", () => {
       assert.deepStrictEqual(results, { success: 2_000 })
     }))
 
-  it("R76: Commands that a blocked event loop has written late do not count", () => {
-    const limitWith = (blockMillis: number): number => {
-      const policy = new Backpressure(5_000)
-      for (let at = 600; at <= 3_000; at += 600) {
-        policy.onBlocked(blockMillis, at)
-        policy.onReply({ requests: 1, sentAt: at - 600, expectedMillis: at - 600, serverMillis: at, receivedAt: at })
-      }
-      return policy.limit(3_000)
+  onServer()("R76: A distant Redis has no limit soon after a slow phase", ({ server }) =>
+    Effect.gen(function*() {
+      server.oneWayMillis = 600
+      yield* lock("first")
+      server.costMillis = 200
+      yield* offer(10, 1)
+      server.costMillis = 0.01
+      yield* offer(20, 8)
+      assert.strictEqual(yield* burst(server), 200)
+    }))
+
+  onServer()("R76: The upload of long results does not count as an overload", ({ server }) =>
+    Effect.gen(function*() {
+      yield* lock("first")
+      server.uploadRate = 500
+      const job = Effect.delay(Effect.succeed("x".repeat(400_000)), 100)
+      for (const id of "abcde") yield* start(Dlock.fanout(id, job))
+      yield* Effect.sleep("2 seconds")
+      assert.strictEqual(yield* burst(server), 200)
+    }))
+
+  /** A client writes one command of its backlog in each turn of the event loop. */
+  const afterTurns = (blockMillis: number): Backpressure => {
+    const policy = new Backpressure(5_000)
+    for (let at = 300; at <= 3_000; at += 300) {
+      policy.onBlocked(blockMillis, at)
+      const reply = { requests: 1, sentAt: 0, expectedMillis: 0, serverMillis: at, receivedAt: at }
+      policy.onReply(reply, { hasQueue: false, uploadLength: 0 })
     }
-    assert.deepStrictEqual([limitWith(250), limitWith(0)], [Infinity, unansweredMin])
+    return policy
+  }
+
+  it("R76: Commands that a blocked event loop has written late do not count", () => {
+    assert.deepStrictEqual([afterTurns(250).limit(3_000), afterTurns(0).limit(3_000)], [Infinity, unansweredMin])
+  })
+
+  it("R76: A block of the event loop lets queued calls wait longer, up to `commandTimeout`", () => {
+    const waits = [0, 250, 3_000].map((millis) => afterTurns(millis).queuedMillisMax(3_000))
+    assert.deepStrictEqual(waits, [2_500, 3_000, 5_000])
   })
 })
 
@@ -173,57 +215,72 @@ describe("with a limit of one", () => {
   const occupy = (server: SlowServer, millis: number) =>
     Effect.andThen(Effect.sync(() => server.pause(millis)), start(Dlock.once("busy")))
 
-  onServer(1)("R55, R57, R76: New work waits in order, and everything else passes it", ({ server }) =>
-    Effect.gen(function*() {
-      const held = yield* Dlock.once("held")
-      yield* occupy(server, 1_000)
-      server.commands.length = 0
-      yield* start(Dlock.once("a"))
-      yield* start(Dlock.fanout("b", Effect.never))
-      yield* start(held.extend("10 seconds"))
-      yield* start(held.release)
-      yield* start(Dlock.once("held"))
-      yield* start(Dlock.forget("c"))
-      yield* start(Dlock.fanout("c", Effect.never, { keep: "1 second" }))
-      assert.deepStrictEqual(server.commands.splice(0), ["refresh held", "leave held", "dropKept c"])
-      yield* Effect.sleep("1 second")
-      assert.deepStrictEqual(server.commands, ["acquire a", "join b", "acquire held", "fetchCached c", "join c"])
-    }))
+  onServer(1)(
+    "R55, R57, R76: New work waits in order, and everything else passes it",
+    ({ server }) =>
+      Effect.gen(function*() {
+        const held = yield* Dlock.once("held")
+        yield* occupy(server, 1_000)
+        server.commands.length = 0
+        yield* start(Dlock.once("a"))
+        yield* start(Dlock.fanout("b", Effect.never))
+        yield* start(held.extend("10 seconds"))
+        yield* start(held.release)
+        yield* start(Dlock.once("held"))
+        yield* start(Dlock.forget("c"))
+        yield* start(Dlock.fanout("c", Effect.never, { keep: "1 second" }))
+        assert.deepStrictEqual(server.commands.splice(0), ["refresh held", "leave held", "dropKept c"])
+        yield* Effect.sleep("1 second")
+        assert.deepStrictEqual(server.commands, ["acquire a", "join b", "acquire held", "fetchCached c", "join c"])
+      })
+  )
 
-  onServer(1)("R47, R76: Nothing is sent for a queued call that is interrupted or shed", ({ server }) =>
-    Effect.gen(function*() {
-      yield* occupy(server, 3_000)
-      const multi = resultOf(Dlock.multi("x", "y"))
-      for (const call of [lock("a"), fanout("b"), multi]) yield* Fiber.interrupt(yield* start(call))
-      const shed = yield* Effect.all([lock("c"), fanout("d"), multi], { concurrency: "unbounded" })
-      assert.deepStrictEqual(new Set(shed), new Set(["Timeout NotApplied"]))
-      assert.closeTo(yield* now, 2_525, 30)
-      yield* Effect.sleep("700 millis")
-      assert.deepStrictEqual(server.commands, ["acquire busy"])
-    }))
+  onServer(1)(
+    "R47, R76: Nothing is sent for a queued call that is interrupted or shed",
+    ({ server }) =>
+      Effect.gen(function*() {
+        yield* occupy(server, 3_000)
+        const multi = resultOf(Dlock.multi("x", "y"))
+        for (const call of [lock("a"), fanout("b"), multi]) yield* Fiber.interrupt(yield* start(call))
+        const shed = yield* Effect.all([lock("c"), fanout("d"), multi], { concurrency: "unbounded" })
+        assert.deepStrictEqual(new Set(shed), new Set(["Timeout NotApplied"]))
+        assert.closeTo(yield* now, 2_525, 30)
+        yield* Effect.sleep("700 millis")
+        assert.deepStrictEqual(server.commands, ["acquire busy"])
+      })
+  )
 
-  onServer(1)("G54, R76: The time in the queue counts towards the timeout, after which the token leaves", ({ server }) =>
-    Effect.gen(function*() {
-      yield* occupy(server, 2_000)
-      server.pause(60_000)
-      assert.strictEqual(yield* lock("a"), "Timeout Unknown")
-      assert.closeTo(yield* now, 5_001, 1)
-      assert.deepStrictEqual(server.commands.filter((one) => one.endsWith(" a")), ["acquire a", "leave a"])
-    }))
+  onServer(1)(
+    "G54, R76: The time in the queue counts towards the timeout, after which the token leaves",
+    ({ server }) =>
+      Effect.gen(function*() {
+        yield* occupy(server, 2_000)
+        server.pause(60_000)
+        assert.strictEqual(yield* lock("a"), "Timeout Unknown")
+        assert.closeTo(yield* now, 5_001, 1)
+        assert.deepStrictEqual(server.commands.filter((one) => one.endsWith(" a")), ["acquire a", "leave a"])
+      })
+  )
 
   const runs = (id: string) => Dlock.fanout(id, now, { onBackendError: "run" })
 
-  onServer(1)("G109: A call with `onBackendError: \"run\"` runs its job when it is shed", ({ server }) =>
-    Effect.map(Effect.andThen(occupy(server, 3_000), runs("a")), (at) => assert.closeTo(at, 2_525, 30)))
+  onServer(1)(
+    "G109: A call with `onBackendError: \"run\"` runs its job when it is shed",
+    ({ server }) => Effect.map(Effect.andThen(occupy(server, 3_000), runs("a")), (at) => assert.closeTo(at, 2_525, 30))
+  )
 
-  onServer(1)("G36, R76: Such a call does not stay in the queue while Redis is down", ({ server }) =>
-    Effect.gen(function*() {
-      yield* occupy(server, 3_000)
-      const queued = yield* start(runs("a"))
-      server.goDown()
-      assert.strictEqual(yield* runs("b"), 2)
-      assert.isBelow(yield* Fiber.join(queued), 100)
-    }))
+  onServer(1)(
+    "G36, G55, R76: Queued calls end as in any outage when Redis goes down",
+    ({ server }) =>
+      Effect.gen(function*() {
+        yield* occupy(server, 3_000)
+        const queued = yield* start(runs("a"))
+        server.goDown()
+        assert.isBelow(yield* Fiber.join(queued), 100)
+        assert.strictEqual(yield* lock("b"), "Unreachable NotApplied")
+        assert.closeTo(yield* now, 5_050, 50)
+      })
+  )
 
   onServer(1)("G8, R76: Closing the layer ends a long queue", ({ close, server }) =>
     Effect.gen(function*() {

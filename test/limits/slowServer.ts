@@ -35,6 +35,8 @@ export class SlowServer extends EventEmitter {
   /** The time that one command takes. */
   costMillis = 0.01
   oneWayMillis = 0.1
+  /** Characters in a millisecond. */
+  uploadRate = Infinity
   /** How far its clock is ahead. */
   offsetMillis = 1e12
   /** The script and the key of each command, in the order of sending. */
@@ -63,11 +65,10 @@ export class SlowServer extends EventEmitter {
   readonly eval = (script: string, keysCount: number, ...args: ReadonlyArray<string>): Promise<unknown> => {
     const name = names.get(script)!
     this.commands.push(`${name} ${/{(.*)}/.exec(args[0]!)?.[1]}`)
-    this.busyUntil = Math.max(this.busyUntil, this.timeline.now + this.oneWayMillis) + this.costMillis
+    const millis = this.costMillis + args.join("").length / this.uploadRate
+    this.busyUntil = Math.max(this.busyUntil, this.timeline.now + this.oneWayMillis) + millis
     const reply = [args.at(-1), [Math.floor(this.busyUntil + this.offsetMillis), ...answerOf(name, keysCount)]]
-    return new Promise((resolve) =>
-      this.timeline.at(this.busyUntil + this.oneWayMillis, () => resolve(reply))
-    )
+    return new Promise((resolve) => this.timeline.at(this.busyUntil + this.oneWayMillis, () => resolve(reply)))
   }
 
   readonly evalsha = this.eval

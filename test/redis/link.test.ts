@@ -290,6 +290,16 @@ describe("a connection that is silent for a second", () => {
       assert.strictEqual(destroyed(), 1)
     }))
 
+  it.effect("R54: A server that is slow again and again is checked twice, and then only after a quiet time", () =>
+    Effect.gen(function*() {
+      const { ask, attempts, link, reply, trickle } = yield* setup
+      const slowCall = Effect.all([ask(link, "test"), TestClock.adjust("1500 millis"), trickle, reply("ok")])
+      for (let i = 0; i < 10; i++) yield* slowCall
+      assert.strictEqual(attempts(), 2)
+      yield* Effect.andThen(TestClock.adjust(commandTimeout), slowCall)
+      assert.strictEqual(attempts(), 3)
+    }))
+
   it.effect("A connection that replaced a silent one and was never used is replaced when a new call gets no answer", () =>
     Effect.gen(function*() {
       const { answers, ask, become, destroyed, link } = yield* setup

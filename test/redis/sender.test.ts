@@ -53,10 +53,12 @@ const setup = ({ isClusterNode = false, routesItself = false, writesLate = false
   }
   const soon = { next: waitFor("next"), afterTurn: waitFor("afterTurn") }
   const clock = makeServerClock()
+  /** What the backpressure learns of each reply. */
+  const answered: Array<number> = []
   const server = new ScriptServer({
     clock,
     now: () => 0,
-    onReply: () => {},
+    onReply: ({ requests }) => void answered.push(requests),
     epoch: () => 0,
     isClusterNode,
     identity: () => ({ isClustered: false, evictsBy: undefined }),
@@ -72,7 +74,7 @@ const setup = ({ isClusterNode = false, routesItself = false, writesLate = false
   const outbox = new Outbox.Outbox("locks", ["inbox"], options)
   const add = (request: Release, resume: (result: Effect.Effect<unknown, BackendError>) => void = () => {}) =>
     outbox.add(new PendingRequest(request, { resume }))
-  return { add, calls, carried, names, outbox, sender, server, waits }
+  return { add, answered, calls, carried, names, outbox, sender, server, waits }
 }
 
 type Release = BatchRequest<Lua.LeaveInput, AnswerOf<typeof Lua.leave>>
@@ -451,3 +453,12 @@ it("R51: For flights, only a reply with a payload counts as contention", () => {
   assert.isFalse(readBatchReply("flights", JSON.stringify(follows))?.isContended)
   assert.isTrue(readBatchReply("flights", [1_700_000_000_000, [["1700000000000", "Cached", "{}"]]])?.isContended)
 })
+
+it.effect("R76: The reply to a batch counts for each of its requests, and an overdue one for none", () =>
+  Effect.gen(function*() {
+    const played = setup()
+    yield* sendAll(played, [releaseOf("a"), releaseOf("b")])
+    played.calls[0]!([1, 1])
+    played.carried[0]!.onOverdueReply?.(JSON.stringify([1.7e12, now, [1, 1]]), 0)
+    assert.deepStrictEqual(played.answered, [2, 0])
+  }))

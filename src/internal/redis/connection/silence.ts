@@ -8,15 +8,25 @@
  * The second connection can be dead too. So another check begins each second while the silence lasts, and each has a
  * deadline. They overlap, because a check can take longer than a second on a link with high latency.
  *
+ * An overloaded server is silent again and again, and the checks of many processes would take the rest of its capacity.
+ * So they stop after a few false alarms, and only `commandTimeout` is left to detect a dead connection.
+ *
  * A command whose connection was replaced does not cause another replacement until the new connection has answered one.
  * Otherwise a slow command behind a proxy would destroy one connection after the other.
  */
 import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
 import type * as Scope from "effect/Scope"
-import { reachMillisMax, silenceSampleMillis, silentMillis, socketReadMillis } from "../../engine/limits.js"
+import {
+  falseAlarmsMax,
+  reachMillisMax,
+  silenceSampleMillis,
+  silentMillis,
+  socketReadMillis
+} from "../../engine/limits.js"
 import { stacklessError } from "../../port/errors.js"
 import type { Gate } from "./gate.js"
+import type { SocketView } from "./socket.js"
 import * as Transfers from "./transfers.js"
 
 export interface Silence {
@@ -55,6 +65,14 @@ export interface Options {
 export const make = (options: Options): Effect.Effect<Silence, never, Scope.Scope> =>
   Effect.map(Effect.interruptible(FiberSet.makeRuntime<never>()), (fork) => new Watchdog(options, fork))
 
+/** A moment at which a check was due. */
+interface Alarm {
+  readonly at: number
+  readonly socket: SocketView
+  readonly received: number
+  readonly falseAlarms: number
+}
+
 class Watchdog implements Silence {
   /** The socket's `bytesRead` at `sampledAt`. */
   private received = 0
@@ -64,6 +82,7 @@ class Watchdog implements Silence {
   /** When the next check may begin. */
   private checkAt = -Infinity
   private replacedAt = -Infinity
+  private lastAlarm: Alarm | undefined
 
   constructor(private readonly options: Options, private readonly fork: (check: Effect.Effect<void>) => unknown) {}
 
@@ -96,8 +115,17 @@ class Watchdog implements Silence {
     this.sampledAt = now
     if (now < this.checkAt || this.isTransferring()) return
     this.checkAt = now + silentMillis
-    this.fork(this.check())
+    if (this.countFalseAlarms(now) < falseAlarmsMax) this.fork(this.check())
     this.options.onSilence?.()
+  }
+
+  /** How many silences in a row have ended by themselves, shortly before this one. */
+  private countFalseAlarms(now: number): number {
+    const { lastAlarm: last, options: { gate: { socket }, timeoutMillis }, received } = this
+    const isRecent = last?.socket === socket && now < last.at + timeoutMillis
+    const falseAlarms = isRecent ? last.falseAlarms + Number(received !== last.received) : 0
+    this.lastAlarm = { at: now, socket, received, falseAlarms }
+    return falseAlarms
   }
 
   isReceiving(since: number): boolean {

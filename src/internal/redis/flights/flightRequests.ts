@@ -138,6 +138,7 @@ export class Finish implements BatchRequest<Lua.FinishInput, FinishAnswer, Finis
   /** It publishes a message to each follower. */
   readonly isSlow = true
   readonly batch: BatchKind | undefined
+  readonly uploadLength: number
   readonly token: string
   readonly keys: readonly [Lua.FlightKeys]
   readonly waitsForConnection: boolean
@@ -145,6 +146,7 @@ export class Finish implements BatchRequest<Lua.FinishInput, FinishAnswer, Finis
   constructor(private readonly context: Context, private readonly request: FinishRequest) {
     // A long payload is sent by itself, so that batches stay small.
     this.batch = request.payload.length <= longPayloadLength ? "flights" : undefined
+    this.uploadLength = this.batch === undefined ? request.payload.length : 0
     this.token = request.token
     this.keys = [context.keysOf(request.id)]
     this.waitsForConnection = request.waitsForConnection

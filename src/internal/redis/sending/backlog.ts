@@ -8,7 +8,7 @@ import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import { messageOf } from "../../diagnostics/foreignErrors.js"
 import { logWarning } from "../../diagnostics/log.js"
-import { overloadQuietMillis, timerLagMillis } from "../../engine/limits.js"
+import { overloadQuietMillis, shedBatchSize, timerLagMillis } from "../../engine/limits.js"
 import type { Fork } from "../../runtime/fibers.js"
 import { isWanted } from "../connection/call.js"
 import type { Failure } from "../connection/failure.js"
@@ -32,8 +32,11 @@ export interface Queued {
   readonly fail: (failure: Failure) => void
 }
 
+const oldestOf = (times: ReadonlyMap<Queued, number>): number => times.values().next().value ?? Infinity
+
 export class Backlog {
   private unanswered = 0
+  private uploadLength = 0
   /** Both have the times at which their requests were queued, the oldest first. */
   private readonly queued = new Map<Queued, number>()
   private readonly sent = new Map<Queued, number>()
@@ -47,7 +50,7 @@ export class Backlog {
   }
 
   mustQueue(request: Request): boolean {
-    return request.isNewWork === true && (this.queued.size > 0 || this.isFull()) && !this.failsFast(request)
+    return request.isNewWork === true && (this.queued.size > 0 || this.isFull())
   }
 
   add(entry: Queued): void {
@@ -57,29 +60,28 @@ export class Backlog {
   }
 
   /** Every request counts towards the limit, from this call until `onEnd`. */
-  onSend(): void {
+  onSend({ uploadLength = 0 }: Request): void {
     this.unanswered++
+    this.uploadLength += uploadLength
   }
 
-  onEnd(): void {
+  onEnd({ uploadLength = 0 }: Request): void {
     this.unanswered--
+    this.uploadLength -= uploadLength
     if (this.queued.size > 0) this.drain()
   }
 
   readonly onReply = (reply: Reply): void => {
     const { policy } = this.options
     this.noteBlock(reply.receivedAt)
-    policy.onReply(reply)
+    policy.onReply(reply, { hasQueue: this.queued.size > 0, uploadLength: this.uploadLength })
     if (policy.isSuspected(reply.receivedAt)) this.keepTicking()
   }
 
+  /** Without a connection, calls go to the link, which waits for one and knows what is wrong. */
   private isFull(): boolean {
-    return this.unanswered > 0 && this.unanswered >= this.options.policy.limit(this.options.now())
-  }
-
-  /** Such a request goes to the link, which knows what is wrong with the connection. */
-  private failsFast({ waitsForConnection }: Request): boolean {
-    return waitsForConnection === false && !this.options.link.isOpen()
+    const { link, now, policy } = this.options
+    return this.unanswered > 0 && this.unanswered >= policy.limit(now()) && link.isOpen()
   }
 
   private drain(): void {
@@ -87,33 +89,36 @@ export class Backlog {
     if (this.isDraining) return
     this.isDraining = true
     try {
-      for (const [entry, queuedAt] of this.queued) if (!this.tryTake(entry, queuedAt)) break
+      for (const [entry, queuedAt] of this.queued) {
+        if (this.isFull()) break
+        if (!this.takeIfWanted(entry)) continue
+        this.sent.set(entry, queuedAt)
+        entry.send(() => this.sent.delete(entry))
+      }
     } finally {
       this.isDraining = false
     }
   }
 
-  private tryTake(entry: Queued, queuedAt: number): boolean {
-    const now = this.options.now()
-    const hasExpired = now >= queuedAt + this.options.policy.queuedMillisMax(now)
-    if (!hasExpired && this.isFull() && !this.failsFast(entry.request)) return false
+  private takeIfWanted(entry: Queued): boolean {
     this.queued.delete(entry)
-    if (!isWanted(entry.request)) entry.fail(Failures.givenUp)
-    else if (hasExpired) this.shed(entry, now)
-    else {
-      this.sent.set(entry, queuedAt)
-      entry.send(() => this.sent.delete(entry))
-    }
-    return true
+    if (isWanted(entry.request)) return true
+    entry.fail(Failures.givenUp)
+    return false
   }
 
-  private shed(entry: Queued, now: number): void {
+  private shed(now: number): void {
     const { fork, link, policy } = this.options
-    const failure = Failures.overloaded(link.client)
-    if (now > this.shedAt + overloadQuietMillis) fork(logWarning(`Rejecting new calls: ${messageOf(failure.cause)}`))
-    this.shedAt = now
-    policy.onShed(now)
-    entry.fail(failure)
+    let count = 0
+    for (const [entry, queuedAt] of this.queued) {
+      if (now < queuedAt + policy.queuedMillisMax(now) || ++count > shedBatchSize) break
+      if (!this.takeIfWanted(entry)) continue
+      const failure = Failures.overloaded(link.client)
+      if (now > this.shedAt + overloadQuietMillis) fork(logWarning(`Rejecting new calls: ${messageOf(failure.cause)}`))
+      this.shedAt = now
+      policy.onShed(now)
+      entry.fail(failure)
+    }
   }
 
   // ------------------------------------------------------------------------------------------------------------ timer
@@ -122,10 +127,13 @@ export class Backlog {
   private keepTicking(): void {
     if (this.tickAt < Infinity) return
     const now = this.options.now()
-    const [oldestAt = now] = this.sent.values()
-    const millis = Math.max(1, Math.min(timerLagMillis, this.timeoutMillis / 4, oldestAt + this.timeoutMillis - now))
-    this.tickAt = now + millis
-    this.options.fork(Effect.delay(Effect.sync(() => this.tick()), Math.ceil(millis)))
+    const dueAt = Math.min(
+      now + timerLagMillis,
+      oldestOf(this.queued) + this.options.policy.queuedMillisMax(now),
+      oldestOf(this.sent) + this.timeoutMillis
+    )
+    this.tickAt = Math.max(dueAt, now + 1)
+    this.options.fork(Effect.delay(Effect.sync(() => this.tick()), Math.ceil(this.tickAt - now)))
   }
 
   private tick(): void {
@@ -140,6 +148,7 @@ export class Backlog {
       entry.fail(Failures.timedOut(link.client, commandTimeout))
     }
     this.drain()
+    this.shed(now)
     if (this.queued.size + this.sent.size > 0 || policy.isSuspected(now)) this.keepTicking()
   }
 

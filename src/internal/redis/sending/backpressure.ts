@@ -14,7 +14,7 @@ export const unansweredMin = 16
 const lateShare = 1 / 20
 const lateMillisMin = 50
 
-/** While the limit applies, a round trip of this share counts as late too. */
+/** While work is queued, a round trip that exceeds the quickest one by this share counts as late too. */
 const slowShare = 1 / 6
 
 /**
@@ -33,6 +33,9 @@ const scaleMillisMax = 7_500
 /** A client can take this many turns of the event loop to write a command. */
 const turnsToWrite = 2
 
+/** A slow link uploads this many characters in a millisecond. */
+const slowUploadRate = 100
+
 export interface Reply {
   /** How many requests it answers. 0 if they have timed out. */
   readonly requests: number
@@ -44,6 +47,13 @@ export interface Reply {
   readonly expectedMillis: number
 }
 
+/** What the process is waiting for when a reply arrives. */
+export interface Load {
+  readonly hasQueue: boolean
+  /** The total length of the long payloads in unanswered requests. */
+  readonly uploadLength: number
+}
+
 export class Backpressure {
   private readonly scaleMillis: number
   private readonly lateMillis: number
@@ -52,10 +62,12 @@ export class Backpressure {
   private answered = 0
   private busyMillis = 0
   private repliedAt = -Infinity
-  /** The longest recent block of the event loop. It fades too. */
-  private blockMillis = 0
+  private quickestMillis = Infinity
+  /** The longest recent delay that was not the server's fault. It fades too. */
+  private excusedMillis = 0
+  private excusedAt = -Infinity
   private blockedAt = -Infinity
-  /** The server's time in the first of the recent late replies. */
+  /** The server's time in the first of the recent late replies. Blocks of the event loop move it forward. */
   private lateSince = 0
   private lateAt = -Infinity
   private promptSince = Infinity
@@ -76,31 +88,36 @@ export class Backpressure {
   /** New work waits while this many requests are unanswered. */
   limit(now: number): number {
     if (this.fixedLimit !== undefined) return this.fixedLimit
-    if (!this.isLimited(now)) return Infinity
+    if (!this.isPersistent || !this.isSuspected(now)) return Infinity
     const perMilli = this.answered / Math.max(1, this.busyMillis)
     const { roundTrip } = this.isShedding(now) ? shedding : limited
-    return Math.max(unansweredMin, perMilli * roundTrip * this.scaleMillis)
+    return Math.max(unansweredMin, perMilli * (this.quickestMillis + roundTrip * this.scaleMillis))
   }
 
   /** A request that has been queued for longer is shed. */
   queuedMillisMax(now: number): number {
-    return this.isShedding(now) ? shedding.queued * this.scaleMillis : limited.queued * this.commandTimeoutMillis
+    const { commandTimeoutMillis, scaleMillis } = this
+    const millis = this.isShedding(now) ? shedding.queued * scaleMillis : limited.queued * commandTimeoutMillis
+    return Math.min(commandTimeoutMillis, millis + this.excusedMillisAt(now))
   }
 
-  onReply(reply: Reply): void {
+  onReply(reply: Reply, { hasQueue, uploadLength }: Load): void {
     if (this.fixedLimit !== undefined) return
     const { receivedAt: now, requests, sentAt, serverMillis } = reply
     const weight = this.weightOf(now - this.repliedAt)
     this.answered = weight * this.answered + requests
     this.busyMillis = weight * this.busyMillis + now - Math.max(sentAt, this.repliedAt)
     this.repliedAt = now
-    if (this.isLate(reply)) this.onLate(serverMillis, now)
+    this.quickestMillis = Math.min(this.quickestMillis, now - sentAt)
+    if (uploadLength > 0) this.excuse(Math.min(now - sentAt, uploadLength / slowUploadRate), now)
+    if (this.isLate(reply, hasQueue)) this.onLate(serverMillis, now)
     else this.onPrompt(sentAt, now)
   }
 
   /** The event loop was blocked until now, so commands may have been late before they left this process. */
   onBlocked(millis: number, now: number): void {
-    this.blockMillis = Math.max(millis, this.blockMillisAt(now))
+    this.excuse(turnsToWrite * millis, now)
+    this.lateSince += turnsToWrite * Math.min(millis, now - this.blockedAt)
     this.blockedAt = now
   }
 
@@ -108,15 +125,14 @@ export class Backpressure {
     this.shedAt = now
   }
 
-  private isLate({ expectedMillis, receivedAt: now, requests, sentAt, serverMillis }: Reply): boolean {
-    const ownMillis = turnsToWrite * this.blockMillisAt(now)
-    if (requests === 0 || serverMillis - expectedMillis - ownMillis > this.lateMillis) return true
+  private isLate(
+    { expectedMillis, receivedAt: now, requests, sentAt, serverMillis }: Reply,
+    hasQueue: boolean
+  ): boolean {
+    const excusedMillis = this.excusedMillisAt(now)
+    if (requests === 0 || serverMillis - expectedMillis - excusedMillis > this.lateMillis) return true
     // The estimate of the server's clock allows for drift, so it slowly accepts a standing delay as normal.
-    return this.isLimited(now) && now - sentAt - ownMillis > slowShare * this.scaleMillis
-  }
-
-  private isLimited(now: number): boolean {
-    return this.isPersistent && this.isSuspected(now)
+    return hasQueue && now - sentAt - this.quickestMillis - excusedMillis > slowShare * this.scaleMillis
   }
 
   /** Even an overloaded server runs some commands promptly, because it serves its connections in turn. */
@@ -132,7 +148,7 @@ export class Backpressure {
       this.lateSince = serverMillis
       this.isPersistent = false
     }
-    this.isPersistent ||= Math.abs(serverMillis - this.lateSince) >= this.lateMillis
+    this.isPersistent ||= serverMillis >= this.lateSince + this.lateMillis
     this.lateAt = now
     this.promptSince = Infinity
   }
@@ -141,8 +157,13 @@ export class Backpressure {
     return now < this.shedAt + this.scaleMillis
   }
 
-  private blockMillisAt(now: number): number {
-    return this.blockMillis * this.weightOf(now - this.blockedAt)
+  private excuse(millis: number, now: number): void {
+    this.excusedMillis = Math.max(millis, this.excusedMillisAt(now))
+    this.excusedAt = now
+  }
+
+  private excusedMillisAt(now: number): number {
+    return this.excusedMillis * this.weightOf(now - this.excusedAt)
   }
 
   private weightOf(ageMillis: number): number {

@@ -17,6 +17,8 @@ export interface Request<In = unknown, Answer = unknown, A = unknown> extends Ca
   /** Whether it begins the work of a caller, so that it waits while the server is overloaded (R76, backpressure). */
   readonly isNewWork?: boolean
   onQueued?(): void
+  /** The length of a long payload, whose upload makes commands late although the server is idle. Defaults to 0. */
+  readonly uploadLength?: number
   /** Called each time the request is sent. The server's clock then shows `serverMillis` at most. */
   input(serverMillis: number): In
   /** Called as the reply arrives, even if the caller was interrupted. */

@@ -65,11 +65,11 @@ export class Sender {
     onEnd?: () => void
   ): void {
     const { options: { backlog, link, server }, outboxes } = this
-    backlog.onSend()
+    backlog.onSend(request)
     const resume: Resume<A> = (result) => {
       onEnd?.()
       resumeCaller(result)
-      backlog.onEnd()
+      backlog.onEnd(request)
     }
     if ("batch" in request && request.batch !== undefined && this.mayBatch(request)) {
       // Reads and flights use the same keys, so neither may overtake the other.
