@@ -25,17 +25,20 @@ const url = redisUrl()
 const day = 86_400_000
 const hour = 3_600_000
 
+/** Other tests put the high-water mark of the usual prefix hours ahead, and every new record then lasts that long. */
+const prefix = "leftovers"
+
 const world = Effect.gen(function*() {
-  const process = yield* connectRedis(url)
+  const process = yield* connectRedis(url, { prefix })
   const key = randomUUID()
-  return { a: new Client(process, key), client: process.client, lock: keysOf(target(key)), key }
+  return { a: new Client(process, key), client: process.client, lock: keysOf(target(key), prefix), key }
 })
 
 /** The keys that exist, by their last part, and what is left of their time. */
 const ttlsOf = (client: Redis, key: string) =>
   Effect.promise(async () => {
     const found: Record<string, number> = {}
-    for (const name of keysOf(target(key))) {
+    for (const name of keysOf(target(key), prefix)) {
       const ttl = await client.pttl(name)
       if (ttl !== -2) found[name.slice(name.lastIndexOf(":") + 1)] = ttl
     }
