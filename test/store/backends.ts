@@ -41,6 +41,8 @@ export interface RedisOptions {
   readonly prefix?: string
   readonly commandTimeout?: Duration.Input
   readonly graceMillis?: number
+  /** As for a server of a quorum. */
+  readonly losesWithData?: boolean
   /** The url for the subscriber, if it differs from the url for commands. */
   readonly pubSubUrl?: string
   /** Sends nothing to the server before that. */
@@ -77,6 +79,7 @@ export const connectRedis = (
       prefix,
       commandTimeout: Duration.fromInputUnsafe(commandTimeout),
       graceMillis: options.graceMillis,
+      losesWithData: options.losesWithData,
       inboxId
     })
     if (!options.isDeaf) assert.deepStrictEqual(yield* nextTold(store.inbox), { _tag: "Subscribed" })

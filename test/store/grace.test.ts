@@ -18,15 +18,18 @@ const setup = Effect.gen(function*() {
   const url = redisUrl()
   const redis = yield* openClient(url)
   const prefix = randomUUID()
-  const connect = (graceMillis?: number) =>
-    Effect.map(connectRedis(url, { prefix, ...graceMillis && { graceMillis } }), (one) => new Client(one, "k"))
+  const connect = (graceMillis?: number, losesWithData = false) =>
+    Effect.map(
+      connectRedis(url, { prefix, losesWithData, ...graceMillis && { graceMillis } }),
+      (one) => new Client(one, "k")
+    )
   const young = yield* connect(long)
   const noted = Effect.promise(() => redis.hget(`${prefix}:server`, "age"))
   const [run, former, createdAt] = ((yield* Effect.repeat(noted, { until: (text) => text !== null })) ?? "").split(" ")
   yield* Effect.promise(() => redis.hset(`${prefix}:server`, "age", `${run} ${former} ${createdAt} ${2 * long}`))
   const [plain, old] = [yield* connect(), yield* connect(long)]
   yield* old.store.ready!([target("k")])
-  return { young, old, plain }
+  return { young, old, plain, connect, loseNote: Effect.promise(() => redis.del(`${prefix}:server`)) }
 })
 
 describe("a server that may have started anew", () => {
@@ -74,6 +77,17 @@ describe("a server that may have started anew", () => {
         Effect.map(by.store.acquire({ ...by.request("B", false), adopts: "A" }), ({ answer }) => answer)
       refused(yield* adopt(young))
       granted(yield* adopt(old))
+    }))
+
+  it.live("R42: A server of a quorum that has lost its data grants nothing, before any process has noticed", () =>
+    Effect.gen(function*() {
+      const { connect, loseNote, old } = yield* setup
+      const member = yield* connect(long, true)
+      yield* member.store.ready!([target("k")])
+      granted(yield* member.once("A", { key: "before" }))
+      yield* loseNote
+      assert.deepInclude(refused(yield* member.once("B"))[0].holder, { shutBy: "graceAfterRestart" })
+      granted(yield* old.once("C"))
     }))
 
   it("R42: Each server of a cluster has its own note about the grace, in a slot of its own", () => {

@@ -118,6 +118,15 @@ describe("what stays in Redis", () => {
       waiting(yield* a.refresh("W2"))
     }))
 
+  it.live("R46: A holder that is missing in an evicted order has lost its lease, and its permits are free", () =>
+    Effect.gen(function*() {
+      const { a, client, lock: [, order] } = yield* world
+      for (const token of ["A", "B"]) granted(yield* a.once(token, { limit: 2 }))
+      yield* Effect.promise(() => client.del(order))
+      gone(yield* a.refresh("B"))
+      granted(yield* a.once("C", { limit: 2 }))
+    }))
+
   it.live("R46: A forced release frees a lock with an evicted record", () =>
     Effect.gen(function*() {
       for (const evicted of [0, 1] as const) {
