@@ -66,7 +66,7 @@ export const make = (options: Options): Effect.Effect<Silence, never, Scope.Scop
   Effect.map(Effect.interruptible(FiberSet.makeRuntime<never>()), (fork) => new Watchdog(options, fork))
 
 /** A moment at which a check was due. */
-interface Alarm {
+interface Suspicion {
   readonly at: number
   readonly socket: SocketView
   readonly received: number
@@ -82,7 +82,7 @@ class Watchdog implements Silence {
   /** When the next check may begin. */
   private checkAt = -Infinity
   private replacedAt = -Infinity
-  private lastAlarm: Alarm | undefined
+  private lastSuspicion: Suspicion | undefined
 
   constructor(private readonly options: Options, private readonly fork: (check: Effect.Effect<void>) => unknown) {}
 
@@ -121,10 +121,10 @@ class Watchdog implements Silence {
 
   /** How many silences in a row have ended by themselves, shortly before this one. */
   private countFalseAlarms(now: number): number {
-    const { lastAlarm: last, options: { gate: { socket }, timeoutMillis }, received } = this
+    const { lastSuspicion: last, options: { gate: { socket }, timeoutMillis }, received } = this
     const isRecent = last?.socket === socket && now < last.at + timeoutMillis
     const falseAlarms = isRecent ? last.falseAlarms + Number(received !== last.received) : 0
-    this.lastAlarm = { at: now, socket, received, falseAlarms }
+    this.lastSuspicion = { at: now, socket, received, falseAlarms }
     return falseAlarms
   }
 

@@ -1,6 +1,6 @@
 /**
  * Takes every request for a script on one server. One that can be part of a batch waits in an outbox for others. Any
- * other goes to the link at once, behind those that wait. While the server is overloaded, new work first passes the
+ * other goes to the link at once, behind those that wait. While the server is overloaded, new work first waits in the
  * backlog.
  */
 import * as Edition from "#edition"
