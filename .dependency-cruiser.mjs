@@ -88,9 +88,9 @@ const rules = [
   },
   {
     name: "cli-uses-the-public-api",
-    comment: "The record of a cron job has no public type.",
+    comment: "The record of a cron job has no public type, and durations have one parser.",
     from: { path: "^cli/" },
-    to: { path: "^src/internal/", pathNot: "^src/internal/cron/access\\.ts$" }
+    to: { path: "^src/internal/", pathNot: "^src/internal/(cron/access|util/text)\\.ts$" }
   },
   {
     name: "every-import-resolves",

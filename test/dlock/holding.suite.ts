@@ -444,7 +444,7 @@ export const holding = ({ elapse, makeServer, name, servers: count, test, ttlMil
             metadata: "x".repeat(257)
           },
           { metadata: "half \ud83d" },
-          { awaitRelease: "false" as never },
+          { awaitRelease: "no" as never },
           { reentrant: "maybe" as "wait" }
         ]
         for (const options of bad) {

@@ -14,13 +14,14 @@ import { redisUrl } from "../support/needs.js"
 
 /** Effect reads most of these as zero. */
 const noDurations = [
-  ...[NaN, [NaN, 0], "soon", "", true, new Date(), {}, { minute: 1 }, { minutes: NaN }],
+  ...[NaN, [NaN, 0], "soon", "", "300", "1M", true, new Date(), {}, { minute: 1 }, { minutes: NaN }],
   ...[{ minutes: undefined }, { minutes: 1, second: 30 }, Promise.resolve(1_000), Effect.succeed(1_000), "366 days"]
 ]
 const durations = [...noDurations, 1, Infinity]
 const positiveDurations = [...durations, 0, -1]
-const flags = ["false", 0, NaN]
-const sizes = [0, -1, 1.5, NaN, "1"]
+const cacheTimes = [...noDurations, 1, Date.UTC(2026, 0)]
+const flags = ["no", "", 0, NaN]
+const sizes = [0, -1, 1.5, NaN, "0", "1.5", "1e3", ""]
 
 const ofLease = { ttl: positiveDurations, lockDelay: durations, metadata: [1, "\ud800"], awaitRelease: flags }
 const ofWaiting = { ...ofLease, wait: noDurations, reentrant: [true, "yes"] }
@@ -29,8 +30,8 @@ const ofSemaphore = { ...ofLock, permits: sizes }
 const ofSingleton = { ...ofWaiting, hold: durations }
 const ofFanout = {
   ttl: positiveDurations,
-  keep: [...durations, async () => 1_000],
-  stale: durations,
+  keep: [...cacheTimes, async () => 1_000],
+  stale: cacheTimes,
   linger: durations,
   maxRun: [...noDurations, 0],
   accept: [true, async () => true],
@@ -47,7 +48,7 @@ const ofLayer = {
 }
 const ofHttp = {
   ttl: positiveDurations,
-  keep: durations,
+  keep: cacheTimes,
   maxBodyTime: positiveDurations,
   maxBodyBytes: sizes,
   key: ["id"],
@@ -103,7 +104,7 @@ const table: Record<string, readonly [Call, Record<string, ReadonlyArray<unknown
 const optionsWith = (name: string, value: unknown): {} =>
   name.split(".").reduceRight((inner: unknown, part) => ({ [part]: inner }), value) ?? {}
 
-describe.each(Object.entries(table))("the options of %s", (_, [call, options]) => {
+describe.each(Object.entries(table))("the options of %s", (subject, [call, options]) => {
   it.live("An invalid option is a defect, a `TypeError` that names it", () =>
     Effect.gen(function*() {
       for (const [name, values] of Object.entries(options)) {
@@ -115,6 +116,14 @@ describe.each(Object.entries(table))("the options of %s", (_, [call, options]) =
           assert.include(String(defect), `option \`${name}\``)
         }
       }
+    }))
+
+  it.live("Each duration, count and flag can be text", () =>
+    Effect.forEach(Object.entries(options), ([name, wrong]) => {
+      const text = wrong === flags ? "true" : wrong === sizes ? "5000" : wrong.includes("1M") ? "1h30m" : undefined
+      // `push` has these two only to reject them.
+      const isRejected = subject === "push" && (name === "stale" || name === "linger")
+      return text === undefined || isRejected ? Effect.void : call(optionsWith(name, text))
     }))
 
   it.live("An option that is `undefined` is not set", () =>
@@ -172,12 +181,13 @@ describe("the limits of options", () => {
       success: undefined,
       error: text
     }]],
-    localErrors: [fanout, [true, false], [1, "yes"]],
+    localErrors: [fanout, [true, false, "true", "false"], [1, "yes"]],
     kinds: [list, [["lock", "flight"]], [["lock", "door"]]],
+    keep: [http, [year, Infinity, "Infinity"], [year + 1]],
     key: [http, [() => "id"], ["id"]],
     ignore: [http, [["x-trace", /^x-b3-/]], [["x-trace", 1]]],
     graceAfterRestart: [layer, [3_000, year], [2_999, year + 1]],
-    replicas: [layer, [{ count: 1, timeout: 999 }], [{ count: 1, timeout: 1_000 }]]
+    replicas: [layer, [{ count: 1, timeout: 999 }, { count: "1", timeout: "999ms" }], [{ count: 1, timeout: 1_000 }]]
   }
 
   for (const [name, [call, valid, invalid]] of Object.entries(table)) {

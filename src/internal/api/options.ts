@@ -12,6 +12,7 @@ import type * as Operations from "../../Operations.js"
 import type { LeaseTerms } from "../lease/leaseMachine.js"
 import * as Key from "../port/key.js"
 import type { Replicas } from "../redis/leases/replicas.js"
+import { clarificationOf, fromDigits, parseDuration } from "../util/text.js"
 
 const metadataLengthMax = 256
 
@@ -34,6 +35,13 @@ const show = (value: unknown): string =>
     ? String(value)
     : Result.getOrElse(Result.try(() => JSON.stringify(value) ?? String(value)), () => typeof value)
 
+export const flag = (name: string, input: unknown): boolean => {
+  if (typeof input === "boolean") return input
+  const text = typeof input === "string" && input.trim().toLowerCase()
+  if (text === "true" || text === "false") return text === "true"
+  throw invalid(name, "true or false", input)
+}
+
 // --------------------------------------------------------------------------------------------------------------- times
 
 /** The units of a duration that is written as an object, which Effect 4 accepts. */
@@ -52,20 +60,38 @@ const isMisread = (input: unknown): boolean => {
 }
 
 /** Undefined if the input is not a duration. */
-const toMillis = (input: Duration.Input): number | undefined =>
-  isMisread(input) ? undefined : Option.getOrUndefined(Option.map(Duration.fromInput(input), Duration.toMillis))
+const toMillis = (input: Duration.Input): number | undefined => {
+  if (isMisread(input)) return undefined
+  const duration = typeof input === "string" ? parseDuration(input) : Duration.fromInput(input)
+  return Option.getOrUndefined(Option.map(duration, Duration.toMillis))
+}
+
+const adviceOn = (input: unknown): string => {
+  const needed = typeof input === "string" ? clarificationOf(input) : undefined
+  return needed === undefined ? "" : `. Write ${needed}`
+}
+
+const invalidDuration = (name: string, range: string, input: unknown): TypeError =>
+  new TypeError(invalid(name, `a duration of ${range}`, input).message + adviceOn(input))
 
 export const finiteMillis = (name: string, input: Duration.Input): number => inRange(name, input, toMillis(input))
 
 const inRange = (name: string, input: Duration.Input, millis: number | undefined): number => {
   if (millis !== undefined && millis >= millisMin && millis <= millisMax) return millis
-  throw invalid(name, `a duration of at least ${millisMin} millis and at most 365 days, such as "10 seconds"`, input)
+  throw invalidDuration(name, `at least ${millisMin} millis and at most 365 days, such as "10 seconds"`, input)
 }
 
-export const millisOrZero = (name: string, input: Duration.Input | undefined): number => {
+const millisOrZero = (name: string, input: Duration.Input | undefined): number => {
   if (input === undefined) return 0
   const millis = toMillis(input)
   return millis === 0 ? 0 : inRange(name, input, millis)
+}
+
+/** Infinity means as long as possible. A huge number is an error, because it is probably a timestamp. */
+export const cacheMillis = (name: string, input: Duration.Input | undefined): number => {
+  if (input === undefined) return 0
+  const millis = toMillis(input)
+  return millis === 0 ? 0 : millis === Infinity ? millisMax : inRange(name, input, millis)
 }
 
 export const millisOrInfinity = (name: string, input: Duration.Input | undefined): number =>
@@ -75,7 +101,7 @@ export const millisOrInfinity = (name: string, input: Duration.Input | undefined
 const waitMillisOf = (input: Duration.Input | undefined): number => {
   const millis = input === undefined ? Infinity : toMillis(input)
   if (millis !== undefined && (millis <= millisMax || millis === Infinity)) return millis
-  throw invalid("wait", "a duration of at most 365 days, such as \"10 seconds\"", input)
+  throw invalidDuration("wait", "at most 365 days, such as \"10 seconds\"", input)
 }
 
 /** How long to reserve the key of a singleton. */
@@ -85,7 +111,7 @@ export const holdMillis = (input: Duration.Input | undefined): number => millisO
 export const maxDelayMillis = (input: Duration.Input): number => {
   const millis = toMillis(input)
   if (millis !== undefined && millis >= 1_000 && millis <= millisMax) return millis
-  throw invalid("maxDelay", `a duration of at least 1 second and at most 365 days, such as "1 hour"`, input)
+  throw invalidDuration("maxDelay", `at least 1 second and at most 365 days, such as "1 hour"`, input)
 }
 
 /** How long a lost lease keeps its key unavailable. */
@@ -96,7 +122,7 @@ export const graceMillis = (input: Duration.Input | undefined, ttlMillis: number
   if (input === undefined) return undefined
   const millis = toMillis(input)
   if (millis !== undefined && millis >= ttlMillis && millis <= millisMax) return millis
-  throw invalid("graceAfterRestart", "a duration of at least `ttl`, and at most 365 days", input)
+  throw invalidDuration("graceAfterRestart", "at least `ttl`, and at most 365 days", input)
 }
 
 // -------------------------------------------------------------------------------------------------------------- layers
@@ -114,7 +140,7 @@ const timeoutsPerTtl = 3
 
 export const replicas = (input: Dlock.Options["replicas"], ttlMillis: number): Replicas | undefined => {
   if (input === undefined) return undefined
-  const { count, timeout } = input
+  const [count, timeout] = [fromDigits(input.count), input.timeout]
   if (!Number.isSafeInteger(count) || count < 1) throw invalid("replicas.count", "an integer of at least 1", count)
   const timeoutMillis = finiteMillis("replicas.timeout", timeout)
   if (timeoutsPerTtl * timeoutMillis < ttlMillis) return { count, timeoutMillis }
@@ -127,7 +153,8 @@ export const replicas = (input: Dlock.Options["replicas"], ttlMillis: number): R
 export const permitsMax = 2 ** 31
 
 export const permits = (input: unknown): number => {
-  if (typeof input === "number" && Number.isInteger(input) && input >= 1 && input <= permitsMax) return input
+  const count = fromDigits(input)
+  if (typeof count === "number" && Number.isInteger(count) && count >= 1 && count <= permitsMax) return count
   throw invalid("permits", `an integer from 1 to ${permitsMax}`, input)
 }
 
@@ -164,8 +191,6 @@ export const decode = (options: Lock.Options | undefined, layer: LayerTerms, con
     throw invalid("metadata", expected, metadata)
   }
   checkReentrant(reentrant)
-  if (typeof renew !== "boolean") throw invalid("renew", "true or false", renew)
-  if (typeof awaitRelease !== "boolean") throw invalid("awaitRelease", "true or false", awaitRelease)
   const ttlMillis = ttl === undefined ? layer.ttlMillis : finiteMillis("ttl", ttl)
   const lockDelayMillis = lockDelay === undefined ? layer.delayMillis : delayMillis(lockDelay)
   if (ttlMillis <= timeoutsPerTtl * confirmMillis) {
@@ -178,8 +203,8 @@ export const decode = (options: Lock.Options | undefined, layer: LayerTerms, con
       ttlMillis,
       delayMillis: lockDelayMillis,
       maxHoldMillis,
-      renew,
-      awaitRelease,
+      renew: flag("renew", renew),
+      awaitRelease: flag("awaitRelease", awaitRelease),
       metadata,
       onHolder: undefined
     },
@@ -195,7 +220,8 @@ export const payloadBytesMax = 512 * 2 ** 20
 
 /** `max` is smaller for something that is only a part of a payload. */
 export const payloadBytes = (name: string, input: number, max = payloadBytesMax): number => {
-  if (Number.isSafeInteger(input) && input > 0 && input <= max) return input
+  const bytes = fromDigits(input)
+  if (Number.isSafeInteger(bytes) && bytes > 0 && bytes <= max) return bytes
   throw invalid(name, `an integer from 1 to ${max}`, input)
 }
 
@@ -233,9 +259,9 @@ export const decodeFanout = (
   layer: Pick<FanoutDecoded, "ttlMillis" | "maxPayloadBytes">
 ): FanoutDecoded => {
   const { accept, keep, linger, maxRun, onBackendError = "fail", schema, stale, ttl } = options ?? {}
-  const { localErrors = false, maxPayloadBytes = layer.maxPayloadBytes } = options ?? {}
+  const { localErrors: givenLocalErrors = false, maxPayloadBytes = layer.maxPayloadBytes } = options ?? {}
   if (accept !== undefined && typeof accept !== "function") throw invalid("accept", "a function of the result", accept)
-  if (typeof localErrors !== "boolean") throw invalid("localErrors", "true or false", localErrors)
+  const localErrors = flag("localErrors", givenLocalErrors)
   if (schema !== undefined && !areSchemas(schema, localErrors)) {
     const expected =
       "`{ success, error }` or `{ error }`, or with `localErrors: true` also `{ success }`, each a schema"
@@ -244,11 +270,11 @@ export const decodeFanout = (
   if (onBackendError !== "fail" && onBackendError !== "run") {
     throw invalid("onBackendError", `"fail" or "run"`, onBackendError)
   }
-  const staleMillis = millisOrZero("stale", stale)
+  const staleMillis = cacheMillis("stale", stale)
   if (staleMillis > 0 && keep === undefined) {
     throw new TypeError("effect-dlock: option `stale` needs the option `keep`, which says how long a result is fresh")
   }
-  const keepMillis = typeof keep === "function" ? millisMax : millisOrZero("keep", keep)
+  const keepMillis = typeof keep === "function" ? millisMax : cacheMillis("keep", keep)
   return {
     ttlMillis: ttl === undefined ? layer.ttlMillis : finiteMillis("ttl", ttl),
     keepMillis,
@@ -274,7 +300,9 @@ export const isAccepted = (input: unknown): boolean => {
 export const keepResultMillis = (input: Duration.Input | undefined): number => {
   const millis = input === undefined ? 0 : toMillis(input)
   if (millis !== undefined) return Math.max(0, Math.min(millis, millisMax))
-  throw new TypeError(`effect-dlock: the function \`keep\` must return a duration or undefined, not ${show(input)}`)
+  throw new TypeError(
+    `effect-dlock: the function \`keep\` must return a duration or undefined, not ${show(input)}${adviceOn(input)}`
+  )
 }
 
 // ---------------------------------------------------------------------------------------------------------- operations

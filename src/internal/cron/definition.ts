@@ -22,14 +22,13 @@ export const define = (key: string, expression: string, options: CronOptions = {
   const { lockDelay, maxDelay = "1 hour", maxRun, metadata, recover = false, timeZone = "UTC", ttl } = options
   const lockOptions = { ttl, lockDelay, metadata, awaitRelease: true }
   Options.decode(lockOptions, { ttlMillis: Infinity, delayMillis: 0 })
-  if (typeof recover !== "boolean") throw Options.invalid("recover", "true or false", recover)
   return {
     key,
     ticks: parse(expression, zoneOf(timeZone)),
     schedule: [...expression.trim().split(/\s+/), timeZone].join(" "),
     maxDelayMillis: Options.maxDelayMillis(maxDelay),
     maxRunMillis: Options.millisOrInfinity("maxRun", maxRun),
-    recovers: recover,
+    recovers: Options.flag("recover", recover),
     lockOptions
   }
 }

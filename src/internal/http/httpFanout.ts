@@ -56,7 +56,7 @@ const decode = <Req>(options: HttpFanout.Options<Req>): HttpSettings<Req> => {
   const fanout = { ttl, onBackendError, maxPayloadBytes }
   // This refuses invalid options now, and not at the first request.
   Options.decodeFanout(fanout, { ttlMillis: maxMillis, maxPayloadBytes })
-  const keepMillis = Options.millisOrZero("keep", keep)
+  const keepMillis = Options.cacheMillis("keep", keep)
   const byKey = Options.requestKey("key", key)
   const ignored = [...Options.headerNames("ignore", ignore), ...keepMillis > 0 ? cacheHeaders : []]
   return {

@@ -7,6 +7,7 @@ import { isIP } from "node:net"
 import type { ConnectionOptions } from "node:tls"
 import type { ClientOptions } from "../driver/clients.js"
 import type { Address } from "../driver/driver.js"
+import { aboutTls, checkCrashes, withNumbers } from "./textOptions.js"
 import type { HostAndPort, Url } from "./url.js"
 import { isHost, isIntegerIn, isPort, readUrl, refuse, refuseUrl } from "./url.js"
 import { warningsOf } from "./urlWarnings.js"
@@ -84,9 +85,10 @@ export const tlsFor = (given: ClientOptions["tls"], host = "localhost"): Connect
 /** The parts of the URL take precedence over the options. Throws a `TypeError` that names the invalid option. */
 export const destinationOf = (
   given: unknown,
-  own: ClientOptions,
+  givenOptions: ClientOptions,
   ownNodes?: ReadonlyArray<HostAndPort>
 ): Destination => {
+  const own = withNumbers(givenOptions)
   const url = given === undefined ? undefined : readUrl(given)
   // SAFETY: `readUrl` gives each part the type of its option.
   const { nodes = ownNodes, sentinelTLS, tls, ...parts } = (url?.parts ?? {}) as ClientOptions & {
@@ -101,8 +103,13 @@ export const destinationOf = (
   // A user who needs no password must still send one.
   if (parts.username !== undefined) options.password ??= ""
   check(options)
+  checkCrashes(options)
   if (url !== undefined && options.tls === undefined) checkPlaintext(url)
-  const warnings = url === undefined ? [] : warningsOf(url, own, options)
+  const warnings = [
+    ...url === undefined ? [] : warningsOf(url, own, options),
+    ...tls ? [] : aboutTls("tls", own.tls),
+    ...sentinelTLS || !options.sentinels ? [] : aboutTls("sentinelTLS", own.sentinelTLS)
+  ]
   if (nodes !== undefined) {
     checkAddresses("nodes", nodes, "redis-1")
     return { options, nodes: nodes.map(({ host = "localhost", port = 6379 }) => ({ host, port })), warnings }

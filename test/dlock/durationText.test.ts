@@ -1,12 +1,12 @@
-/** How `dlock` reads durations. */
+/** How options and the command line read durations. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Duration from "effect/Duration"
 import * as Option from "effect/Option"
-import { parseDuration } from "../../cli/shared/flags.js"
+import { parseDuration } from "../../src/internal/util/text.js"
 
 const millisOf = (text: string) => Option.getOrUndefined(Option.map(parseDuration(text), Duration.toMillis))
 
-describe("a duration on the command line", () => {
+describe("a duration as text", () => {
   it.each<[string, number]>([
     ["0", 0],
     ["0s", 0],
@@ -25,11 +25,34 @@ describe("a duration on the command line", () => {
     ["PT1M30S", 90_000],
     ["P1DT12H", 129_600_000],
     ["500 micros", 0.5],
+    ["1.1s", 1_100],
+    [" 5 Seconds\n", 5_000],
+    ["100MS", 100],
+    ["5 MIN", 300_000],
+    ["1H30M", 5_400_000],
+    ["pt1m", 60_000],
     ["Infinity", Infinity]
-  ])("`dlock` accepts the duration %s", (text, millis) => assert.strictEqual(millisOf(text), millis))
+  ])("The duration %s is accepted", (text, millis) => assert.strictEqual(millisOf(text), millis))
 
-  it.each(["", "90", "s", "soon", "30x", "1m30", "P", "PT", "P1M", "30s!", "1..5s"])(
-    "`dlock` rejects the duration \"%s\"",
+  it.each([
+    "",
+    "90",
+    "s",
+    "soon",
+    "30x",
+    "1m30",
+    "P",
+    "PT",
+    "P1M",
+    "30s!",
+    "1..5s",
+    "1M",
+    "1 M 2d",
+    "p1m",
+    "-5s",
+    "1,5s"
+  ])(
+    "The duration \"%s\" is rejected",
     (text) => assert.isUndefined(millisOf(text))
   )
 })

@@ -1,0 +1,32 @@
+/** Options of ioredis that arrive as text, as they do from the environment. A text that works keeps its meaning. */
+import { fromDigits } from "../../util/text.js"
+import type { ClientOptions } from "../driver/clients.js"
+import { refuse } from "./url.js"
+import { asksForTls } from "./urlQuery.js"
+
+export const withNumbers = (given: ClientOptions): ClientOptions => {
+  const options = { ...given }
+  for (const name of ["port", "db", "connectTimeout"] as const) {
+    const value = given[name]
+    if (value !== undefined) options[name] = fromDigits(value)
+  }
+  return options
+}
+
+/** With these values, ioredis would throw in a callback of its socket, which ends the process. */
+export const checkCrashes = (options: ClientOptions): void => {
+  const { connectTimeout } = options
+  if (connectTimeout && !(Number.isFinite(connectTimeout) && connectTimeout > 0)) {
+    refuse("connectTimeout", "be a number of milliseconds without a unit, such as 3000")
+  }
+  for (const name of ["retryStrategy", "reconnectOnError"] as const) {
+    if (options[name] && typeof options[name] !== "function") refuse(name, "be a function")
+  }
+}
+
+/** To ioredis, any text turns TLS on. Turning it off here would send the password of a working program in plaintext. */
+export const aboutTls = (name: string, value: unknown): ReadonlyArray<string> =>
+  typeof value !== "string" || value === "" || asksForTls(`tls=${value.trim()}`) ? [] : [
+    `effect-dlock: option \`${name}\` is the text ${JSON.stringify(value)}, but any text turns TLS on. Pass ` +
+    "`undefined` for a server without TLS, or `{}` for one with it"
+  ]
