@@ -7,7 +7,7 @@ export class Database extends Context.Service<Database, {
   readonly migrate: (name: string) => Effect.Effect<void>
 }>()("app/Database") {}
 
-/** Provide this layer to the server's layer, so that the server starts only after the migrations. */
+/** Provide this layer to your server, cron jobs and leaders, so that they start only after the migrations. */
 export const layerMigrations = (names: ReadonlyArray<string>) =>
   Effect.gen(function*() {
     const database = yield* Database

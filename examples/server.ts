@@ -38,7 +38,8 @@ const Server = HttpRouter.serve(Routes).pipe(
 )
 
 // One `Dlock` layer serves both the routes and the job. On SIGTERM, `runMain` closes it, which releases all locks.
-Layer.merge(Server, Nightly).pipe(
+Nightly.pipe(
+  Layer.provideMerge(Server), // the job starts last, and stops first
   Layer.provide(Dlock.layerRedisConfig({ url: Config.Redacted("REDIS_URL") })),
   Layer.launch,
   NodeRuntime.runMain

@@ -219,6 +219,7 @@ export interface CronOptions extends Pick<Lock.Options, "ttl" | "lockDelay" | "m
  * that succeeds anyway counts as done.
  *
  * **Gotchas**: a tick can run twice, and a job that ignores its interruption can overlap the next run.
+ * A missed tick runs as soon as this layer is built, so build it after your migrations.
  * [Cron jobs](../docs/cron.md) has the syntax and the limits.
  *
  * @example

@@ -186,6 +186,12 @@ export const optionalElement = Schema.optionalElement
 /** The encoding of a schema must already be JSON. */
 export const jsonCodec = (schema: AnyCodec): AnyCodec => schema
 
+/** Effect 3 has no error reporters. */
+export const reportErrors = (
+  _cause: Cause.Cause<unknown>,
+  _isChosen: (error: unknown) => boolean
+): Effect.Effect<void> => Effect.void
+
 export const encodesOnlyInstances: boolean = false
 
 export interface Series {

@@ -6,7 +6,6 @@ import * as HttpClientError from "@effect/platform/HttpClientError"
 import * as HttpClientRequest from "@effect/platform/HttpClientRequest"
 import type * as HttpClientResponse from "@effect/platform/HttpClientResponse"
 import * as UrlParams from "@effect/platform/UrlParams"
-import type * as Cause from "effect3/Cause"
 import * as Chunk from "effect3/Chunk"
 import * as Effect from "effect3/Effect"
 import * as Either from "effect3/Either"
@@ -72,9 +71,6 @@ const definedDetails = ({ cause, description }: ErrorDetails) => ({
 })
 
 // ----------------------------------------------------------------------------------------------------------- server
-
-/** Effect 3 does not report these failures. */
-export const report = (_cause: Cause.Cause<unknown>): Effect.Effect<void> => Effect.void
 
 export type PreResponseHandler = HttpApp.PreResponseHandler
 

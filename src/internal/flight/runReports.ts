@@ -6,6 +6,7 @@ import type { BackendError } from "../../DlockError.js"
 import { logWarning, quoted } from "../diagnostics/log.js"
 import type { LogLimit } from "../diagnostics/logLimit.js"
 import { countRunningJob, metrics } from "../diagnostics/telemetry.js"
+import { sendToTrackers } from "../diagnostics/trackers.js"
 import type { CallerTerms } from "./caller.js"
 import type { JobExit, JobResult } from "./flightMachine.js"
 import { causeForLog, droppedDefects, hasFailure } from "./ownCause.js"
@@ -22,16 +23,26 @@ export interface Reporter {
 /** Who was waiting in this process when a job ended. `Revalidation` logs a failure by itself. */
 export type Audience = "Callers" | "Linger" | "Revalidation" | "Nobody"
 
+/** Later callers get a failure that is cached, but that of a revalidation never replaces the stale result. */
+const reachesCallers = ({ isLocal, keepMillis }: JobResult, audience: Audience): boolean =>
+  audience === "Callers" || audience === "Nobody" && !isLocal || audience === "Linger" && keepMillis > 0
+
 /** The report of one run. Only the first thing that goes wrong with it counts. */
 export class RunReport {
   private isDropped = false
   /** Unix time. A job with `maxRun` cannot hang, so it has none. */
   private readonly startSeconds: number | undefined
+  /** Has the error reporters of the job's caller. The layer may have been built without them. */
+  private startAsJob: Edition.Start<never> | undefined
 
   constructor(private readonly reporter: Reporter, private readonly id: string, private readonly terms: CallerTerms) {
     if (terms.maxRunMillis !== Infinity) return
     this.startSeconds = Math.floor(Edition.wallMillis(reporter.clock) / 1000)
     countRunningJob(this.startSeconds, 1)
+  }
+
+  onStart(fiber: Edition.AnyFiber): void {
+    this.startAsJob = Edition.starter(fiber)
   }
 
   onLost(wasInTime: boolean): void {
@@ -62,12 +73,25 @@ export class RunReport {
    */
   onEnd(result: JobResult, wasStopped: boolean, audience: Audience, takesLocalErrors: () => boolean): void {
     if (this.startSeconds !== undefined) countRunningJob(this.startSeconds, -1)
+    if (!wasStopped) this.track(result, audience)
     if (result.keepMillis > 0) return
     if (wasStopped) return void this.drop("Cancelled")
     if (audience === "Nobody" && result.isLocal) return this.warnOfFailure(result)
     if (audience === "Callers" || audience === "Nobody") return this.warnOfDroppedErrors(result, takesLocalErrors)
     if (isSuccess(result.payload)) return
     if (this.drop("Failed") && audience === "Linger") this.warnOfFailure(result)
+  }
+
+  /** Unlike the log, trackers have no limit, and hear of a run only from the process that ran it. */
+  private track(result: JobResult, audience: Audience): void {
+    const { cause, payload } = result
+    const isSeen = reachesCallers(result, audience)
+    const unseen = isSeen ? cause && droppedDefects(cause) : cause
+    if (unseen !== undefined) this.startAsJob?.(sendToTrackers(unseen))
+    else if (!isSeen && isReplaced(payload)) {
+      // The job has succeeded, but its value cannot be stored.
+      this.startAsJob?.(Effect.catchCause(read(this.id, payload, undefined), (error) => sendToTrackers(error)))
+    }
   }
 
   private drop(reason: Reason): boolean {
@@ -92,7 +116,8 @@ export class RunReport {
       return this.warn("Failed", "failed with an error that cannot be stored", causeForLog(cause, cause))
     }
     const defects = droppedDefects(cause)
-    if (defects !== undefined) this.warn("Defect", "also had a defect that its callers do not get", defects)
+    if (defects === undefined) return
+    this.warn("Defect", "also had a defect that its callers do not get", causeForLog(defects, defects))
   }
 
   /** The payload also tells of a result that could not be encoded. */

@@ -6,7 +6,6 @@
 import * as Cause from "effect/Cause"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
-import * as ErrorReporter from "effect/ErrorReporter"
 import * as Headers from "effect/http/Headers"
 import type * as HttpClient from "effect/http/HttpClient"
 import * as HttpClientError from "effect/http/HttpClientError"
@@ -130,9 +129,6 @@ const definedDetails = ({ cause, description }: ErrorDetails) => ({
 })
 
 // -------------------------------------------------------------------------------------------------------------- server
-
-/** Reports a failure as the server does for one that it answers. */
-export const report: (cause: Cause.Cause<unknown>) => Effect.Effect<void> = ErrorReporter.report
 
 export type PreResponseHandler = HttpEffect.PreResponseHandler
 

@@ -13,6 +13,7 @@ import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import * as Option from "effect/Option"
 import type * as Scope from "effect/Scope"
 import { logError } from "../diagnostics/log.js"
+import { sendToTrackers } from "../diagnostics/trackers.js"
 import * as Body from "./body.js"
 import type { Redaction } from "./redaction.js"
 import type { FlightId, RequestFacts } from "./request.js"
@@ -88,7 +89,7 @@ const ofCause = (cause: Cause.Cause<unknown>): Effect.Effect<ServerResponse> => 
   return Effect.flatMap(
     HttpServerError.causeResponse(cause),
     ([response, reported]) =>
-      Edition.report(reported).pipe(
+      sendToTrackers(reported).pipe(
         Effect.andThen(response.status < 500 ? Effect.void : logError("A shared handler failed", cause)),
         Effect.as(response)
       )

@@ -5,6 +5,7 @@ import * as Exit from "effect/Exit"
 import { FanoutError } from "../../../DlockError.js"
 import { logError } from "../../diagnostics/log.js"
 import { metrics } from "../../diagnostics/telemetry.js"
+import { sendToTrackers } from "../../diagnostics/trackers.js"
 import type { Caller, CallerTerms, JobHooks } from "../../flight/caller.js"
 import type { Delivery } from "../../flight/flight.js"
 import type { Flights } from "../../flight/flightEngine.js"
@@ -79,7 +80,10 @@ const keepMillisOf = (
   return Effect.catchCause(
     Effect.sync(() => Options.keepResultMillis(keepOf(exit))),
     (cause) =>
-      Effect.as(logError(`The result of ${JSON.stringify(id)} is not cached, because \`keep\` failed`, cause), 0)
+      logError(`The result of ${JSON.stringify(id)} is not cached, because \`keep\` failed`, cause).pipe(
+        Effect.andThen(sendToTrackers(cause)),
+        Effect.as(0)
+      )
   )
 }
 
