@@ -172,6 +172,22 @@ export const steps = ({ elapse, make, theorem }: Backend): void => {
       })
   )
 
+  theorem(
+    "R9: A waiter that has died too far back in the queue to be removed is not granted when its turn comes",
+    () =>
+      Effect.gen(function*() {
+        const { a, b } = yield* world(make)
+        const ahead = numbers(100).map((i) => `B${i}`)
+        granted(yield* a.once("A"))
+        yield* together([...ahead.map((token) => b.lock(token)), b.lock("dead", { liveness: brief }), b.lock("last")])
+        yield* elapse(pastBrief)
+        waiting(yield* b.refresh("last"))
+        yield* together(ahead.map((token) => b.leave(token)))
+        yield* a.leave("A")
+        assert.deepInclude(yield* a.inspect(), { used: 1, waiting: 0 })
+      })
+  )
+
   theorem("A forced release of 1,000 holders of one process notifies each of them", () =>
     Effect.gen(function*() {
       const { a, b } = yield* world(make)
