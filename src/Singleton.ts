@@ -141,7 +141,7 @@ export const singleton: {
  * active when the layer was built, if there was one.
  *
  * **Gotchas**: step down with `askRelease`, because `lock.release` gives up the key before the scope closes. Pass a
- * layer as `Layer.launch(layer)`.
+ * layer as `Layer.launch(layer)`. The work can start as soon as this layer is built, so build it after your migrations.
  *
  * @example
  * ```ts

@@ -189,7 +189,7 @@ export const jsonCodec = (schema: AnyCodec): AnyCodec => schema
 /** Effect 3 has no error reporters. */
 export const reportErrors = (
   _cause: Cause.Cause<unknown>,
-  _isChosen: (error: unknown) => boolean
+  _isLeftOut: (error: unknown) => boolean
 ): Effect.Effect<void> => Effect.void
 
 export const encodesOnlyInstances: boolean = false

@@ -23,7 +23,9 @@ const guards: Record<string, Around> = {
   "once, under a timeout": (key, work) => Effect.timeout(guards["once"]!(key, work), "1 second"),
   multi: (key, work) => Effect.scoped(Effect.andThen(Dlock.multi(`also ${key}`, key), work)),
   withLock: (key, work) => Dlock.withLock(work, key, { wait: "1 second" }),
-  singleton: (key, work) => Dlock.singleton(key, work, { wait: 0 })
+  singleton: (key, work) => Dlock.singleton(key, work, { wait: 0 }),
+  "once, in a shared job": (key, work) =>
+    Effect.timeout(Dlock.fanout(key, Effect.ignore(guards["once"]!(key, work))), "1 second")
 }
 
 const warning = (key: string) => `A cron job or a leader tried to lock its own key "${key}"`

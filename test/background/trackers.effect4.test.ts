@@ -90,6 +90,7 @@ describe("a leader", () => {
     ["failure", bug],
     () => lead(Effect.andThen(badFinalizer, failure))
   )
+  reports("A finalizer's defect during a shutdown is reported", [bug], () => lead(badFinalizer))
   reports("A worker that it has returned is reported", ["failure"], () => lead(Effect.forkScoped(failure)))
   reports("A defect while it steps down is reported", [bug], () => Effect.andThen(lead(failsOnce()), stepDown))
   reports(
@@ -175,6 +176,17 @@ describe("a shared job", () => {
   )
 })
 
+test("An error with `ErrorReporter.ignore` stays out of the tracker", (start) =>
+  Effect.gen(function*() {
+    const heard: Array<string> = []
+    const ignored = Object.assign(new Error("ignored"), { [ErrorReporter.ignore]: true })
+    const jobs = Layer.merge(Singleton.layer("a", Effect.die(ignored)), Singleton.layer("b", Effect.die(bug))).pipe(
+      Layer.provide(ErrorReporter.layer([ErrorReporter.make(({ error }) => heard.push(error.message))]))
+    )
+    yield* Effect.provideService(Effect.provide(Effect.sleep("1 second"), jobs), Dlock.Dlock, (yield* start()).dlock)
+    assert.deepStrictEqual(heard, [bug.message])
+  }).pipe(TestEdition.silent))
+
 it("G110: A promise instance reports to the tracker in its layer", async ({ onTestFinished }) => {
   const heard = await new Promise<ReadonlyArray<unknown>>((resolve) => {
     const locks = DlockPromise.make(Layer.merge(Dlock.layerMemory, layerTracker(resolve)))
@@ -182,4 +194,19 @@ it("G110: A promise instance reports to the tracker in its layer", async ({ onTe
     locks.cron("k", "* * * * * *", () => Promise.reject(bug))
   })
   assert.sameMembers([...heard], [bug])
+})
+
+it("G110: What a promise throws to stop is a cancellation, whatever its name", async () => {
+  const heard: Array<unknown> = []
+  const locks = DlockPromise.make(Layer.merge(Dlock.layerMemory, layerTracker((errors) => heard.push(...errors))))
+  const untilAborted = (signal: AbortSignal, stop: () => unknown) =>
+    new Promise((_, reject) => {
+      signal.addEventListener("abort", () => reject(new Error("canceled")))
+      stop()
+    })
+  let terms = 0
+  await locks.singleton("a", ({ signal }) => ++terms === 1 ? untilAborted(signal, () => locks.askRelease("a")) : null)
+  await new Promise<void>((onStart) => locks.cron("b", "* * * * * *", ({ signal }) => untilAborted(signal, onStart)))
+  await locks.close()
+  assert.deepStrictEqual([heard, terms], [[], 2])
 })

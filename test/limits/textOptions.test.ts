@@ -2,10 +2,12 @@
 import * as TestEdition from "#test-edition"
 import { assert, describe, it } from "@effect/vitest"
 import * as Cause from "effect/Cause"
+import * as Config from "effect/Config"
 import * as Context from "effect/Context"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import { randomUUID } from "node:crypto"
 import { Dlock, RedisLayer } from "../../src/index.js"
 import { define } from "../../src/internal/cron/definition.js"
 import { destinationOf } from "../../src/internal/redis/address/address.js"
@@ -25,6 +27,16 @@ test("A lock with a `ttl` of \"1m30s\" and `renew: \"false\"` is free after 90 s
     // The holder allows a hundredth for the drift of its clock.
     assert.closeTo(yield* b.dlock.withLock(now, "k"), 0.99 * 90_000, 10)
   }).pipe(TestEdition.silent))
+
+it.live("A `ttl` can come from `Config.String`, as in docs/setup.md", () => {
+  const ttl = Config.String("LOCK_TTL") as Config.Config<Dlock.Options["ttl"]>
+  return Effect.flatMap(Dlock.lock(randomUUID()), (lock) => lock.remaining).pipe(
+    Effect.map((remaining) => assert.closeTo(Duration.toMinutes(remaining), 90, 2)),
+    Effect.scoped,
+    Effect.provide(Dlock.layerRedisConfig({ url: Config.succeed(redisUrl()), ttl })),
+    Effect.provide(TestEdition.configured({ LOCK_TTL: "1h30m" }))
+  )
+})
 
 test("Permits as text are added as numbers", (start) =>
   Effect.gen(function*() {
@@ -83,7 +95,8 @@ describe("the options of ioredis", () => {
   })
 
   const rejected = { connectTimeout: ["3s", "false", -1, Infinity], db: ["", "-1"], port: ["0", "tcp://host:6379"] }
-  for (const [name, values] of Object.entries({ ...rejected, retryStrategy: ["null"], reconnectOnError: ["true"] })) {
+  const functions = { retryStrategy: ["null"], reconnectOnError: ["true"], sentinelReconnectStrategy: ["1000"] }
+  for (const [name, values] of Object.entries({ ...rejected, ...functions })) {
     it.live(`An invalid \`${name}\` is a \`TypeError\` before the client connects`, () =>
       Effect.gen(function*() {
         for (const value of values) {

@@ -81,18 +81,15 @@ const inRange = (name: string, input: Duration.Input, millis: number | undefined
   throw invalidDuration(name, `at least ${millisMin} millis and at most 365 days, such as "10 seconds"`, input)
 }
 
-const millisOrZero = (name: string, input: Duration.Input | undefined): number => {
+const millisOrZero = (name: string, input: Duration.Input | undefined, ifInfinite = Infinity): number => {
   if (input === undefined) return 0
   const millis = toMillis(input)
-  return millis === 0 ? 0 : inRange(name, input, millis)
+  return millis === 0 ? 0 : inRange(name, input, millis === Infinity ? ifInfinite : millis)
 }
 
 /** Infinity means as long as possible. A huge number is an error, because it is probably a timestamp. */
-export const cacheMillis = (name: string, input: Duration.Input | undefined): number => {
-  if (input === undefined) return 0
-  const millis = toMillis(input)
-  return millis === 0 ? 0 : millis === Infinity ? millisMax : inRange(name, input, millis)
-}
+export const cacheMillis = (name: string, input: Duration.Input | undefined): number =>
+  millisOrZero(name, input, millisMax)
 
 export const millisOrInfinity = (name: string, input: Duration.Input | undefined): number =>
   input === undefined || toMillis(input) === Infinity ? Infinity : finiteMillis(name, input)

@@ -23,9 +23,13 @@ export interface Reporter {
 /** Who was waiting in this process when a job ended. `Revalidation` logs a failure by itself. */
 export type Audience = "Callers" | "Linger" | "Revalidation" | "Nobody"
 
-/** Later callers get a failure that is cached, but that of a revalidation never replaces the stale result. */
-const reachesCallers = ({ isLocal, keepMillis }: JobResult, audience: Audience): boolean =>
-  audience === "Callers" || audience === "Nobody" && !isLocal || audience === "Linger" && keepMillis > 0
+const reachesCallers = ({ isLocal, keepMillis }: JobResult, audience: Audience): boolean => {
+  // The job has run on for callers in other processes.
+  if (audience === "Nobody") return !isLocal
+  // Later callers get a cached failure. A revalidation has none, because a failure never replaces the stale result.
+  if (audience === "Linger") return keepMillis > 0
+  return audience === "Callers"
+}
 
 /** The report of one run. Only the first thing that goes wrong with it counts. */
 export class RunReport {

@@ -18,7 +18,7 @@ const units: ReadonlyArray<readonly [names: RegExp, millis: number]> = [
 /** ISO 8601, without units of variable length. */
 const iso = /^p(?!$)(?:[\d.]+w)?(?:[\d.]+d)?(?:t(?!$)(?:[\d.]+h)?(?:[\d.]+m)?(?:[\d.]+s)?)?$/
 
-/** An `M` can mean months, unless it follows a shorter unit. */
+/** As the first unit, an `M` can mean months. In `1H30M` it cannot. */
 const mayBeMonths = /^\s*[\d.]+\s*M(?![A-Za-z])/
 
 /** Parses `500ms`, `5 Min`, `1h30m`, `PT30S`, `0`, `Infinity`, and what Effect accepts, such as `30 seconds`. */

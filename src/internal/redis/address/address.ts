@@ -7,7 +7,7 @@ import { isIP } from "node:net"
 import type { ConnectionOptions } from "node:tls"
 import type { ClientOptions } from "../driver/clients.js"
 import type { Address } from "../driver/driver.js"
-import { aboutTls, checkCrashes, withNumbers } from "./textOptions.js"
+import { rejectFatalValues, tlsWarningsOf, withNumbers } from "./textOptions.js"
 import type { HostAndPort, Url } from "./url.js"
 import { isHost, isIntegerIn, isPort, readUrl, refuse, refuseUrl } from "./url.js"
 import { warningsOf } from "./urlWarnings.js"
@@ -103,12 +103,12 @@ export const destinationOf = (
   // A user who needs no password must still send one.
   if (parts.username !== undefined) options.password ??= ""
   check(options)
-  checkCrashes(options)
+  rejectFatalValues(options)
   if (url !== undefined && options.tls === undefined) checkPlaintext(url)
   const warnings = [
     ...url === undefined ? [] : warningsOf(url, own, options),
-    ...tls ? [] : aboutTls("tls", own.tls),
-    ...sentinelTLS || !options.sentinels ? [] : aboutTls("sentinelTLS", own.sentinelTLS)
+    ...tls ? [] : tlsWarningsOf("tls", own.tls),
+    ...sentinelTLS || !options.sentinels ? [] : tlsWarningsOf("sentinelTLS", own.sentinelTLS)
   ]
   if (nodes !== undefined) {
     checkAddresses("nodes", nodes, "redis-1")

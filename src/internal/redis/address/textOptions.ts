@@ -13,20 +13,20 @@ export const withNumbers = (given: ClientOptions): ClientOptions => {
   return options
 }
 
-/** With these values, ioredis would throw in a callback of its socket, which ends the process. */
-export const checkCrashes = (options: ClientOptions): void => {
+/** With these values, a callback of the socket would throw, which ends the process. */
+export const rejectFatalValues = (options: ClientOptions): void => {
   const { connectTimeout } = options
   if (connectTimeout && !(Number.isFinite(connectTimeout) && connectTimeout > 0)) {
     refuse("connectTimeout", "be a number of milliseconds without a unit, such as 3000")
   }
-  for (const name of ["retryStrategy", "reconnectOnError"] as const) {
+  for (const name of ["retryStrategy", "reconnectOnError", "sentinelReconnectStrategy"] as const) {
     if (options[name] && typeof options[name] !== "function") refuse(name, "be a function")
   }
 }
 
 /** To ioredis, any text turns TLS on. Turning it off here would send the password of a working program in plaintext. */
-export const aboutTls = (name: string, value: unknown): ReadonlyArray<string> =>
+export const tlsWarningsOf = (name: string, value: unknown): ReadonlyArray<string> =>
   typeof value !== "string" || value === "" || asksForTls(`tls=${value.trim()}`) ? [] : [
-    `effect-dlock: option \`${name}\` is the text ${JSON.stringify(value)}, but any text turns TLS on. Pass ` +
+    `The option \`${name}\` is the text ${JSON.stringify(value)}, but any text turns TLS on. Pass ` +
     "`undefined` for a server without TLS, or `{}` for one with it"
   ]

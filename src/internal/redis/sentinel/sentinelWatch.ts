@@ -66,7 +66,8 @@ export class SentinelWatch {
 
   constructor(readonly address: SentinelAddress, private readonly options: Options) {
     this.settings = options.template().options
-    this.sentinel = this.connect({ retryStrategy: () => this.settings.sentinelReconnectStrategy?.(++this.attempts) })
+    const { sentinelReconnectStrategy: backoff } = this.settings
+    this.sentinel = this.connect({ retryStrategy: () => backoff ? backoff(++this.attempts) : undefined })
     this.sentinel.on("message", (_, message) => this.onSwitch(message))
     this.sentinel.on("ready", () => this.follower = options.start(this.follow()))
     this.sentinel.on("close", () => this.onClose())
