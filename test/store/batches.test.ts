@@ -442,6 +442,25 @@ it("R15, R44: A holder that a stopped script has left in the queue does not get 
   assert.match(String(server.redis.call("HGET", keysOf("k")[0], "#")), / c$/)
 })
 
+it("R8, R25: The messages of a request that has failed are not sent with those of the next", () => {
+  let micros = 1.7e15
+  const servers = [makeServer(() => micros), makeServer(() => micros)] as const
+  const claims = (permits: number) => [{ keys: keysOf("a"), permits, limit: 2 }]
+  for (const server of servers) {
+    acquireOn(server, "a", "expired", { claims: claims(2), ttlMillis: 100 })
+    for (const token of ["first", "second"]) acquireOn(server, "a", token, { claims: claims(1) })
+    for (const token of ["B", "next"]) acquireOn(server, "b", token)
+    // The script then stops after its grant to the first waiter.
+    server.redis.guard = (name) => name === "ZADD" ? "NOPERM" : undefined
+  }
+  micros += 200_000
+  const batch = new Batch([inboxes[1]])
+  batch.add("acquire", [keysOf("a")], "A", [1, 2e12, 300, 200, 0, 1, "who", 0, 1, 2, 0, 0])
+  batch.add("leave", [keysOf("b")], "B", [1, 0, 0, 0])
+  compare(Lua.run, [batch.keys, batch.args.map(String)], "", ...servers)
+  assert.include(servers[0].published.at(-1), "next")
+})
+
 it("A release writes the record anew to save memory, unless the key is busy", () => {
   let micros = 1.7e15
   const server = makeServer(() => micros)
