@@ -7,6 +7,7 @@ import * as ErrorReporter from "effect/ErrorReporter"
 import * as Exit from "effect/Exit"
 import * as Layer from "effect/Layer"
 import * as Scope from "effect/Scope"
+import { setTimeout } from "node:timers/promises"
 import type { Fanout } from "../../src/index.js"
 import { Dlock, DlockPromise, Singleton } from "../../src/index.js"
 import { test } from "../limits/world.js"
@@ -187,14 +188,26 @@ test("An error with `ErrorReporter.ignore` stays out of the tracker", (start) =>
     assert.deepStrictEqual(heard, [bug.message])
   }).pipe(TestEdition.silent))
 
-it("G110: A promise instance reports to the tracker in its layer", async ({ onTestFinished }) => {
-  const heard = await new Promise<ReadonlyArray<unknown>>((resolve) => {
-    const locks = DlockPromise.make(Layer.merge(Dlock.layerMemory, layerTracker(resolve)))
-    onTestFinished(() => locks.close())
-    locks.cron("k", "* * * * * *", () => Promise.reject(bug))
+const promiseJobs: Record<string, (locks: DlockPromise.FullInstance, job: () => Promise<number>) => unknown> = {
+  "cron job": (locks, job) => locks.cron("k", "* * * * * *", job),
+  refresh: async (locks, job) => {
+    const options = { keep: 10, stale: "1 hour" } as const
+    await locks.fanout("k", () => 1, options)
+    await setTimeout(2 * options.keep)
+    await locks.fanout("k", job, options)
+  }
+}
+
+for (const [name, start] of Object.entries(promiseJobs)) {
+  it(`G110: The tracker in the layer of a promise instance gets the original error of a ${name}`, async ({ onTestFinished }) => {
+    const heard = await new Promise<ReadonlyArray<unknown>>((resolve) => {
+      const locks = DlockPromise.make(Layer.merge(Dlock.layerMemory, layerTracker(resolve)))
+      onTestFinished(() => locks.close())
+      start(locks, () => Promise.reject(bug))
+    })
+    assert.sameMembers([...heard], [bug])
   })
-  assert.sameMembers([...heard], [bug])
-})
+}
 
 it("G110: What a promise throws to stop is a cancellation, whatever its name", async () => {
   const heard: Array<unknown> = []

@@ -11,6 +11,7 @@ import type { CallerTerms } from "./caller.js"
 import type { JobExit, JobResult } from "./flightMachine.js"
 import { causeForLog, droppedDefects, hasFailure } from "./ownCause.js"
 import { isReplaced, isSuccess, read } from "./payload.js"
+import { originalOf } from "./storedErrors.js"
 
 type Reason = keyof ReturnType<typeof metrics>["dropped"]
 
@@ -91,7 +92,7 @@ export class RunReport {
     const { cause, payload } = result
     const isSeen = reachesCallers(result, audience)
     const unseen = isSeen ? cause && droppedDefects(cause) : cause
-    if (unseen !== undefined) this.startAsJob?.(sendToTrackers(unseen))
+    if (unseen !== undefined) this.startAsJob?.(sendToTrackers(Edition.mapErrors(unseen, originalOf)))
     else if (!isSeen && isReplaced(payload)) {
       // The job has succeeded, but its value cannot be stored.
       this.startAsJob?.(Effect.catchCause(read(this.id, payload, undefined), (error) => sendToTrackers(error)))
