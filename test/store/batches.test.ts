@@ -461,6 +461,33 @@ it("R8, R25: The messages of a request that has failed are not sent with those o
   assert.include(servers[0].published.at(-1), "next")
 })
 
+const refreshOn = (server: Server, token: string) => {
+  const items = [{ lock: 0, token, ttlMillis: 3_000, livenessMillis: 3_000 }]
+  return runOn(server, Lua.refresh, { locks: [keysOf("k")], subscribed: true, items }).map(({ _tag }) => _tag)
+}
+
+it("R8, R22: On a full Redis, the heartbeat of a lost token still grants what a release has left", () => {
+  const server = makeServer(() => 1.7e15)
+  const claims = (permits: number) => [{ keys: keysOf("k"), permits, limit: 70 }]
+  acquireOn(server, "k", "all", { claims: claims(70) })
+  for (let i = 1; i <= 70; i++) acquireOn(server, "k", `waiter${i}`, { claims: claims(1) })
+  assert.deepInclude(leaveOn(server, "k", "all"), { _tag: "Unsettled", lock: 0 })
+  server.redis.isFull = true
+  assert.deepStrictEqual(refreshOn(server, "lost"), ["Gone"])
+  assert.include(server.published.at(-1), "waiter70")
+})
+
+it("R22: A waiter that is granted during its own heartbeat learns it from the reply, and gets no message", () => {
+  for (const inbox of inboxes) {
+    let micros = 1.7e15
+    const server = makeServer(() => micros)
+    acquireOn(server, "k", "expired", { ttlMillis: 100 })
+    acquireOn(server, "k", "waiter", {}, inbox)
+    micros += 200_000
+    assert.deepStrictEqual([refreshOn(server, "waiter"), server.published], [["Held"], []])
+  }
+})
+
 it("A release writes the record anew to save memory, unless the key is busy", () => {
   let micros = 1.7e15
   const server = makeServer(() => micros)
