@@ -115,7 +115,7 @@ describe("a leader", () => {
 })
 
 describe("a shared job", () => {
-  type Options = Fanout.WithKeep<Fanout.Options, unknown, unknown>
+  type Options = Fanout.WithKeep<Fanout.AnyOptions, unknown, unknown>
 
   const call = (job: Work, options?: Options) =>
     Effect.flatMap(Dlock.service, (dlock) => dlock.fanout("k", Effect.delay(job, 1_000), options))
@@ -152,6 +152,11 @@ describe("a shared job", () => {
     [],
     () => leave(failure, { ...linger, keep: () => 5_000 })
   )
+  reports(
+    "A local error whose callers have left is reported, because no other process gets it",
+    [bug],
+    (other) => beside(other, leave(Effect.fail(bug), { localErrors: true }), call(Effect.void, { localErrors: true }))
+  )
   reports("The end of `linger` is not reported", [], () => leave(Effect.never, linger))
   reports("A failure that a caller gets is not reported", [], () => Effect.flip(call(failure, linger)))
   reports(
@@ -176,6 +181,21 @@ describe("a shared job", () => {
     () => Dlock.push<number, never, never>("k", () => Effect.die(bug))
   )
 })
+
+test("G110: A step of a cron job that is not an effect is reported, although no handler runs", (start) =>
+  Effect.gen(function*() {
+    const heard: Array<unknown> = []
+    // SAFETY: a JavaScript program can make this mistake.
+    const job = Singleton.cron(
+      "k",
+      "* * * * *",
+      Effect.flatMap(Effect.sleep(1), (): Effect.Effect<void> => Promise.resolve() as never)
+    )
+    const tracked = Layer.provide(job, layerTracker((errors) => heard.push(...errors)))
+    yield* Effect.provideService(Effect.provide(Effect.sleep(65_000), tracked), Dlock.Dlock, (yield* start()).dlock)
+    assert.lengthOf(heard, 1)
+    assert.include(String(heard[0]), "Not a valid effect")
+  }).pipe(TestEdition.silent))
 
 test("An error with `ErrorReporter.ignore` stays out of the tracker", (start) =>
   Effect.gen(function*() {
