@@ -29,7 +29,9 @@ it("The job runs at each tick, inside its lock, until `stop`. An exception is lo
   await stop()
   await pass(60)
   assert.deepStrictEqual(seen, [[60_000, 1, true], [120_000, 1, true]])
-  assert.deepStrictEqual(lines.map((line) => /A cron job failed.*already holds/s.test(line)), [true, true])
+  const [warning, ...failures] = lines
+  assert.include(warning, "tried to lock its own key")
+  assert.deepStrictEqual(failures.map((line) => /A cron job failed.*already holds/s.test(line)), [true, true])
   await locks.close()
   assert.strictEqual(vi.getTimerCount(), 0)
 })

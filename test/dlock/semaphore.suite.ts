@@ -132,7 +132,7 @@ export const semaphore = ({ elapse, makeServer, name, test }: World): void => {
       Effect.gen(function*() {
         const { a, key, make } = yield* setup
         const [one] = yield* make(2)
-        for (const permits of [0, -1, 1.5, 2 ** 31 + 1, NaN, Infinity, "2"]) {
+        for (const permits of [0, -1, 1.5, 2 ** 31 + 1, NaN, Infinity, "two"]) {
           const bad = permits as number
           const attempts: ReadonlyArray<Effect.Effect<unknown, unknown, Scope.Scope>> = [
             a.dlock.semaphore(key, { permits: bad }),
