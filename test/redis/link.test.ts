@@ -300,6 +300,53 @@ describe("a connection that is silent for a second", () => {
       assert.strictEqual(attempts(), 3)
     }))
 
+  /** A link whose server answers on neither connection during a stall, and on both afterwards. */
+  const stalling = (timeoutMillis: number) =>
+    Effect.gen(function*() {
+      const { ask, connection, destroyed, reply, trickle } = play("ready")
+      const answers = yield* Latch.make(true)
+      let checks = 0
+      const reach = Effect.andThen(Effect.sync(() => checks++), answers.await)
+      const link = yield* Link.make({ ...connection, reach }, Duration.millis(timeoutMillis))
+      const call = ask(link, "test")
+      const stall = (millis: number) =>
+        Effect.all([answers.close, call, TestClock.adjust(millis), trickle, reply("ok"), answers.open])
+      return { call, checks: () => checks, destroyed, stall }
+    })
+
+  for (const timeoutMillis of [5_000, 15_000, 120_000]) {
+    it.effect(`R54: A dead connection is replaced within three seconds after any stalls, with a timeout of ${timeoutMillis} ms`, () =>
+      Effect.gen(function*() {
+        for (const stalls of [0, 1, 2, 3, 4, 9]) {
+          for (const stallMillis of [1_100, 2_600, 4_900]) {
+            for (const apartMillis of [0, 1_100, timeoutMillis - 2_000, timeoutMillis]) {
+              yield* Effect.scoped(Effect.gen(function*() {
+                const { call, destroyed, stall } = yield* stalling(timeoutMillis)
+                const what = `${stalls} stalls of ${stallMillis} ms, ${apartMillis} ms apart`
+                for (let i = 0; i < stalls; i++) {
+                  yield* Effect.andThen(stall(stallMillis), TestClock.adjust(apartMillis))
+                }
+                assert.strictEqual(destroyed(), 0, what)
+                yield* Effect.andThen(call, TestClock.adjust(3_000 + socketReadMillis))
+                assert.strictEqual(destroyed(), 1, what)
+              }))
+            }
+          }
+        }
+      }))
+  }
+
+  it.effect("R54: A server that stalls again and again gets one check for every three seconds of a stall", () =>
+    Effect.gen(function*() {
+      for (const stallMillis of [1_500, 2_900, 4_900, 9_500]) {
+        const { checks, stall } = yield* stalling(15_000)
+        for (let i = 0; i < 3; i++) yield* stall(stallMillis)
+        const before = checks()
+        for (let i = 0; i < 10; i++) yield* stall(stallMillis)
+        assert.strictEqual(checks() - before, 10 * Math.floor(stallMillis / 3_000), `stalls of ${stallMillis} ms`)
+      }
+    }))
+
   it.effect("A connection that replaced a silent one and was never used is replaced when a new call gets no answer", () =>
     Effect.gen(function*() {
       const { answers, ask, become, destroyed, link } = yield* setup

@@ -9,7 +9,8 @@
  * deadline. They overlap, because a check can take longer than a second on a link with high latency.
  *
  * An overloaded server is silent again and again, and the checks of many processes would take the rest of its capacity.
- * So they stop after a few false alarms, and only `commandTimeout` is left to detect a dead connection.
+ * So after false alarms, a check needs two and then three seconds of silence. The checks never stop, because
+ * `commandTimeout` can be longer than a lease.
  *
  * A command whose connection was replaced does not cause another replacement until the new connection has answered one.
  * Otherwise a slow command behind a proxy would destroy one connection after the other.
@@ -18,10 +19,10 @@ import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
 import type * as Scope from "effect/Scope"
 import {
-  falseAlarmsMax,
   reachMillisMax,
   silenceSampleMillis,
   silentMillis,
+  silentPeriodsMax,
   socketReadMillis
 } from "../../engine/limits.js"
 import { stacklessError } from "../../port/errors.js"
@@ -51,7 +52,7 @@ export interface Options {
   readonly gate: Gate
   /** Succeeds when the server answers on a new connection. */
   readonly reach: Effect.Effect<void, unknown>
-  /** Runs when a check begins. */
+  /** Runs after each second of silence. */
   readonly onSilence?: (() => void) | undefined
   /** How long a command such as `WAIT` may block the connection. */
   readonly blocksMillis: number
@@ -65,12 +66,15 @@ export interface Options {
 export const make = (options: Options): Effect.Effect<Silence, never, Scope.Scope> =>
   Effect.map(Effect.interruptible(FiberSet.makeRuntime<never>()), (fork) => new Watchdog(options, fork))
 
-/** A moment at which a check was due. */
+/** A moment at which the connection had been silent for another `silentMillis`. */
 interface Suspicion {
   readonly at: number
   readonly socket: SocketView
   readonly received: number
+  /** How many silences in a row have ended by themselves, shortly before this one. */
   readonly falseAlarms: number
+  /** How many times `silentMillis` this silence has lasted. */
+  readonly periods: number
 }
 
 class Watchdog implements Silence {
@@ -115,17 +119,17 @@ class Watchdog implements Silence {
     this.sampledAt = now
     if (now < this.checkAt || this.isTransferring()) return
     this.checkAt = now + silentMillis
-    if (this.countFalseAlarms(now) < falseAlarmsMax) this.fork(this.check())
+    const { falseAlarms, periods } = this.lastSuspicion = this.suspicionAt(now)
+    const periodsPerCheck = Math.max(1, Math.min(falseAlarms, silentPeriodsMax))
+    if (periods % periodsPerCheck === 0) this.fork(this.check())
     this.options.onSilence?.()
   }
 
-  /** How many silences in a row have ended by themselves, shortly before this one. */
-  private countFalseAlarms(now: number): number {
+  private suspicionAt(at: number): Suspicion {
     const { lastSuspicion: last, options: { gate: { socket }, timeoutMillis }, received } = this
-    const isRecent = last?.socket === socket && now < last.at + timeoutMillis
-    const falseAlarms = isRecent ? last.falseAlarms + Number(received !== last.received) : 0
-    this.lastSuspicion = { at: now, socket, received, falseAlarms }
-    return falseAlarms
+    const isRecent = last?.socket === socket && at < last.at + timeoutMillis
+    if (isRecent && received === last.received) return { ...last, at, periods: last.periods + 1 }
+    return { at, socket, received, falseAlarms: isRecent ? last.falseAlarms + 1 : 0, periods: 1 }
   }
 
   isReceiving(since: number): boolean {
