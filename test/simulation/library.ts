@@ -125,7 +125,8 @@ export const released: Readonly<Record<Release, Library>> = {
   "4.8.0": (await simulated("4.8.0")).present,
   "4.9.0": (await simulated("4.9.0")).present,
   "4.10.0": (await simulated("4.10.0")).present,
-  "4.11.0": (await simulated("4.11.0")).present
+  "4.11.0": (await simulated("4.11.0")).present,
+  "4.12.0": (await simulated("4.12.0")).present
 }
 
 export const libraries: ReadonlyArray<Library> = [...Object.values(released), present]
