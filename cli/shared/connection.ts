@@ -10,7 +10,7 @@ import { formatError } from "./errors.js"
 
 const subject = "effect-dlock: option `url`"
 
-const warn = (text: string): void => void process.stderr.write(`dlock: warning: ${formatError(text)}.\n`)
+export const warn = (text: string): void => void process.stderr.write(`dlock: warning: ${formatError(text)}.\n`)
 
 /** Drops all other log lines, because problems with the connection are reported once, at the end. */
 const urlLogger = Layer.merge(

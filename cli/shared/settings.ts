@@ -8,8 +8,9 @@ import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
 import * as Redacted from "effect/Redacted"
 import * as Dlock from "../../src/Dlock.js"
+import { prefixWarning } from "../../src/internal/api/options.js"
 import * as PubSubLayer from "../../src/PubSubLayer.js"
-import { redisAt } from "./connection.js"
+import { redisAt, warn } from "./connection.js"
 import { toDuration } from "./flags.js"
 
 const url = Flag.Redacted("url").pipe(
@@ -79,8 +80,11 @@ interface Options {
 
 /** Provides the service that the flags describe. */
 export const connected = ({ commandTimeout = Duration.seconds(3), ttl = Duration.seconds(1) }: Options = {}) =>
-  Layer.unwrap(Effect.map(dlock, ({ graceAfterRestart, lockDelay, prefix, replicas, url }) =>
-    Dlock.layerOptions({
+  Layer.unwrap(Effect.map(dlock, ({ graceAfterRestart, lockDelay, prefix, replicas, url }) => {
+    // The library logs this too, but the command line has turned its log off.
+    const warning = prefixWarning(prefix)
+    if (warning !== undefined) warn(warning)
+    return Dlock.layerOptions({
       commandTimeout,
       lockDelay,
       prefix,
@@ -90,4 +94,5 @@ export const connected = ({ commandTimeout = Duration.seconds(3), ttl = Duration
     }).pipe(
       Layer.provide(PubSubLayer.layer),
       Layer.provideMerge(redisAt(url))
-    )))
+    )
+  }))

@@ -60,6 +60,18 @@ describe("dlock run", () => {
     await holder.ended
   })
 
+  it("`dlock run` and `dlock ls` warn once of a prefix with a line break, and do not trim it", async () => {
+    const env = { DLOCK_PREFIX: "crlf\r" }
+    const warning = /^dlock: warning: --prefix or DLOCK_PREFIX has [^\r\n]*: "crlf\\r"\.[^\r\n]*\n$/
+    const { code, stderr, stdout } = await tryRun("line break", ["--hold", "5m"], env)
+    assert.deepStrictEqual([code, stdout], [0, "ran\n"])
+    assert.match(stderr, warning)
+    const listed = await runCli(server.url, ["ls"], { env })
+    assert.include(listed.stdout, "line break")
+    assert.match(listed.stderr, warning)
+    assert.deepStrictEqual(await tryRun("line break", ["--prefix", "crlf"]), { code: 0, stdout: "ran\n", stderr: "" })
+  })
+
   it("`dlock run` names the environment variable that has an invalid value", async () => {
     const { code, stderr } = await tryRun("invalid", [], { DLOCK_LOCK_DELAY: "90" })
     assert.strictEqual(code, 2)
