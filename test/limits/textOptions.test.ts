@@ -11,6 +11,7 @@ import { randomUUID } from "node:crypto"
 import { Dlock, RedisLayer } from "../../src/index.js"
 import { define } from "../../src/internal/cron/definition.js"
 import { destinationOf } from "../../src/internal/redis/address/address.js"
+import { translate } from "../../src/internal/redis/driver/natMap.js"
 import { redisUrl } from "../support/needs.js"
 import { day, now, test } from "./world.js"
 
@@ -95,8 +96,7 @@ describe("the options of ioredis", () => {
   })
 
   const rejected = { connectTimeout: ["3s", "false", -1, Infinity], db: ["", "-1"], port: ["0", "tcp://host:6379"] }
-  const functions = { retryStrategy: ["null"], reconnectOnError: ["true"], sentinelReconnectStrategy: ["1000"] }
-  for (const [name, values] of Object.entries({ ...rejected, ...functions })) {
+  for (const [name, values] of Object.entries(rejected)) {
     it.live(`An invalid \`${name}\` is a \`TypeError\` before the client connects`, () =>
       Effect.gen(function*() {
         for (const value of values) {
@@ -105,6 +105,15 @@ describe("the options of ioredis", () => {
         }
       }))
   }
+
+  it("The ports of `sentinels`, `nodes` and `natMap` become numbers, like those that they are compared with", () => {
+    const [given, parsed] = [{ host: "host", port: text("7000\r") }, { host: "host", port: 7000 }]
+    assert.deepStrictEqual(destinationOf(undefined, { name: "main", sentinels: [given] }).options.sentinels, [parsed])
+    assert.deepStrictEqual(destinationOf(undefined, {}, [given]).nodes, [parsed])
+    for (const natMap of [{ "inner:6379": given }, () => given]) {
+      assert.deepStrictEqual(translate({ host: "inner", port: 6379 }, natMap), parsed)
+    }
+  })
 
   it.live("`tls: \"false\"` keeps TLS on, and the log says so", () =>
     Effect.gen(function*() {

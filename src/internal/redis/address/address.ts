@@ -7,7 +7,7 @@ import { isIP } from "node:net"
 import type { ConnectionOptions } from "node:tls"
 import type { ClientOptions } from "../driver/clients.js"
 import type { Address } from "../driver/driver.js"
-import { rejectFatalValues, tlsWarningsOf, withNumbers } from "./textOptions.js"
+import { dropInvalidStrategies, rejectFatalValues, tlsWarningsOf, withNumbers } from "./textOptions.js"
 import type { HostAndPort, Url } from "./url.js"
 import { isHost, isIntegerIn, isPort, readUrl, refuse, refuseUrl } from "./url.js"
 import { warningsOf } from "./urlWarnings.js"
@@ -105,17 +105,21 @@ export const destinationOf = (
   check(options)
   rejectFatalValues(options)
   if (url !== undefined && options.tls === undefined) checkPlaintext(url)
+  const strategyWarnings = dropInvalidStrategies(options)
   const warnings = [
     ...url === undefined ? [] : warningsOf(url, own, options),
     ...tls ? [] : tlsWarningsOf("tls", own.tls),
-    ...sentinelTLS || !options.sentinels ? [] : tlsWarningsOf("sentinelTLS", own.sentinelTLS)
+    ...sentinelTLS || !options.sentinels ? [] : tlsWarningsOf("sentinelTLS", own.sentinelTLS),
+    ...strategyWarnings
   ]
+  // The ports of members can be text too. They are compared with those that ioredis has parsed.
   if (nodes !== undefined) {
     checkAddresses("nodes", nodes, "redis-1")
-    return { options, nodes: nodes.map(({ host = "localhost", port = 6379 }) => ({ host, port })), warnings }
+    const seeds = nodes.map(({ host = "localhost", port = 6379 }) => ({ host, port: Number(port) }))
+    return { options, nodes: seeds, warnings }
   }
   const { host, path, sentinels } = options
-  if (sentinels) options.sentinels = sentinels.map((one) => ({ ...one, port: one.port ?? 26_379 }))
+  if (sentinels) options.sentinels = sentinels.map((one) => ({ ...one, port: Number(one.port ?? 26_379) }))
   else if (!path) options.tls = tlsFor(options.tls, host)
   return { options, warnings }
 }

@@ -360,7 +360,10 @@ const roam = (client: Client, discovery: Discovery, random: () => number): Effec
 const backOffFromReplicas = (client: Client): Pick<Opener, "onDetour" | "onAnswer"> => {
   const { retryStrategy } = client.options
   let replicaAttempts = 0
-  if (retryStrategy) client.options.retryStrategy = (times) => retryStrategy(times + replicaAttempts)
+  // ioredis calls a strategy as a method of the options.
+  if (retryStrategy) {
+    client.options.retryStrategy = (times) => retryStrategy.call(client.options, times + replicaAttempts)
+  }
   return {
     onDetour: () => void replicaAttempts++,
     onAnswer: () => {

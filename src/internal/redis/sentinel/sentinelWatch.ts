@@ -67,7 +67,9 @@ export class SentinelWatch {
   constructor(readonly address: SentinelAddress, private readonly options: Options) {
     this.settings = options.template().options
     const { sentinelReconnectStrategy: backoff } = this.settings
-    this.sentinel = this.connect({ retryStrategy: () => backoff ? backoff(++this.attempts) : undefined })
+    // ioredis calls a strategy as a method of its client's options.
+    const retryStrategy = () => backoff ? backoff.call(this.sentinel.options, ++this.attempts) : undefined
+    this.sentinel = this.connect({ retryStrategy })
     this.sentinel.on("message", (_, message) => this.onSwitch(message))
     this.sentinel.on("ready", () => this.follower = options.start(this.follow()))
     this.sentinel.on("close", () => this.onClose())
