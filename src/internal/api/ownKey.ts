@@ -1,7 +1,6 @@
 /** Warns of a cron job or a leader that locks its own key. If it skips its work then, nothing else would show that. */
 import type * as Edition from "#edition"
 import * as Effect from "effect/Effect"
-import { quoted } from "../diagnostics/log.js"
 import { isHeldInProcess } from "../lease/heldKeys.js"
 import type { Claim } from "../port/store.js"
 import * as Holds from "./holds/holds.js"
@@ -16,8 +15,9 @@ export const warnOfOwnKey = (
   claims: ReadonlyArray<Claim>
 ): Effect.Effect<void> => {
   const own = claims.find((one) => isHeldInProcess(one) && isOwnKey(fiber, realm, one, new Set()))
-  return own === undefined ? Effect.void : engine.logLimit.warnOnce(
-    `A cron job or a leader tried to lock its own key ${quoted([own.key])}`,
+  return own === undefined ? Effect.void : engine.logLimit.warnOncePerKey(
+    "A cron job or a leader tried to lock its own key",
+    own.key,
     "it already holds that lock, so the work under the inner one never runs. Remove the inner lock, or use two keys"
   )
 }
