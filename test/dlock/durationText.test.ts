@@ -1,5 +1,5 @@
 /** How options and the command line read durations. */
-import { assert, describe, it } from "@effect/vitest"
+import { assert, describe, it, vi } from "@effect/vitest"
 import * as Duration from "effect/Duration"
 import * as Option from "effect/Option"
 import { parseDuration } from "../../src/internal/util/text.js"
@@ -55,4 +55,28 @@ describe("a duration as text", () => {
     "The duration \"%s\" is rejected",
     (text) => assert.isUndefined(millisOf(text))
   )
+
+  it("A text in Effect's own syntax has the value that Effect gives it", () => {
+    const units = ["nano", "micro", "milli", "second", "minute", "hour", "day", "week"].flatMap((
+      one
+    ) => [one, `${one}s`])
+    const texts = ["2 ", "-2 ", "1.1 \t"].flatMap((amount) => units.map((unit) => amount + unit))
+    for (const text of [...texts, "-Infinity"]) {
+      // SAFETY: the result is `None` if the text is not a duration.
+      assert.deepStrictEqual(parseDuration(text), Duration.fromInput(text as Duration.Input), text)
+    }
+  })
+
+  it("Reading a duration creates no error, which would slow down every call", () => {
+    const construct = vi.fn(Reflect.construct)
+    vi.stubGlobal("Error", new Proxy(Error, { construct }))
+    try {
+      for (const text of ["1h", "1 h", "5 Min", "1h 30m", "1hour", "500 milliseconds", "1 hour 5 minutes", "PT30S"]) {
+        parseDuration(text)
+      }
+    } finally {
+      vi.unstubAllGlobals()
+    }
+    assert.isEmpty(construct.mock.calls)
+  })
 })

@@ -21,14 +21,16 @@ const iso = /^p(?!$)(?:[\d.]+w)?(?:[\d.]+d)?(?:t(?!$)(?:[\d.]+h)?(?:[\d.]+m)?(?:
 /** As the first unit, an `M` can mean months. In `1H30M` it cannot. */
 const mayBeMonths = /^\s*[\d.]+\s*M(?![A-Za-z])/
 
+/** What Effect accepts. For any other text its parser throws and catches, which is too slow to do on every call. */
+const effectSyntax = /^(?:-?\d+(?:\.\d+)?\s+(?:nano|micro|milli|second|minute|hour|day|week)s?|-infinity)$/
+
 /** Parses `500ms`, `5 Min`, `1h30m`, `PT30S`, `0`, `Infinity`, and what Effect accepts, such as `30 seconds`. */
 export const parseDuration = (given: string): Option.Option<Duration.Duration> => {
   const text = given.trim().toLowerCase()
   if (text === "0") return Option.some(Duration.zero)
   if (text === "infinity") return Option.some(Duration.infinity)
   // SAFETY: the result is `None` if the text is not a duration. Only `-Infinity` needs a capital letter.
-  const parsedByEffect = Duration.fromInput(text.replace("-infinity", "-Infinity") as Duration.Input)
-  if (Option.isSome(parsedByEffect)) return parsedByEffect
+  if (effectSyntax.test(text)) return Duration.fromInput(text.replace("-infinity", "-Infinity") as Duration.Input)
   const parts = (iso.test(text) ? text.replace(/[pt]/g, "") : text)
     .split(/(?<=[a-z])\s*(?=\d)/)
     .map((part) => {
