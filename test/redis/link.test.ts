@@ -22,6 +22,7 @@ import type { CallOptions } from "../../src/internal/redis/connection/call.js"
 import { sendPlain } from "../../src/internal/redis/connection/call.js"
 import * as Link from "../../src/internal/redis/connection/link.js"
 import type { Client } from "../../src/internal/redis/driver/clients.js"
+import { test } from "../limits/world.js"
 import { redisUrl } from "../support/needs.js"
 
 const commandTimeout = Duration.seconds(5)
@@ -65,6 +66,8 @@ const play = (status: string, { db = 0, owned = true } = {}) => {
       client.status = status === "close" ? "reconnecting" : status
       client.emit(status, ...args)
     })
+  /** Answers the last command that was sent. */
+  const answer = (reply: unknown) => Effect.sync(() => sent.at(-1)?.resolve(reply))
   let detours = 0
   const opener = { onOpen: () => {}, onDetour: () => void detours++, onAnswer: () => {} }
   return {
@@ -73,8 +76,9 @@ const play = (status: string, { db = 0, owned = true } = {}) => {
     detours: () => detours,
     destroyed: () => destroyed,
     commands: () => sent.map(({ command }) => command),
-    /** Replies to the last command that was sent. */
-    reply: (reply: unknown) => Effect.andThen(Effect.sync(() => sent.at(-1)?.resolve(reply)), nextTurn),
+    answer,
+    /** Answers, and lets the link read that. */
+    reply: (reply: unknown) => Effect.andThen(answer(reply), nextTurn),
     refuse: (words: string) =>
       Effect.andThen(
         Effect.sync(() => sent.at(-1)?.reject(Object.assign(new Error(words), { name: "ReplyError" }))),
@@ -300,22 +304,28 @@ describe("a connection that is silent for a second", () => {
       assert.strictEqual(attempts(), 3)
     }))
 
-  /** A link whose server answers on neither connection during a stall, and on both afterwards. */
+  /**
+   * A link whose server answers on neither connection during a stall, and on both afterwards. Its tests use the clock of
+   * `limits`, because `TestClock` is too slow for so many timers on Effect 3.
+   */
   const stalling = (timeoutMillis: number) =>
     Effect.gen(function*() {
-      const { ask, connection, destroyed, reply, trickle } = play("ready")
+      const { answer, ask, connection, destroyed, trickle } = play("ready")
       const answers = yield* Latch.make(true)
       let checks = 0
       const reach = Effect.andThen(Effect.sync(() => checks++), answers.await)
       const link = yield* Link.make({ ...connection, reach }, Duration.millis(timeoutMillis))
       const call = ask(link, "test")
       const stall = (millis: number) =>
-        Effect.all([answers.close, call, TestClock.adjust(millis), trickle, reply("ok"), answers.open])
+        Effect.gen(function*() {
+          const fiber = yield* Effect.andThen(answers.close, call)
+          yield* Effect.all([Effect.sleep(millis), trickle, answer("ok"), Fiber.join(fiber), answers.open])
+        })
       return { call, checks: () => checks, destroyed, stall }
     })
 
   for (const timeoutMillis of [5_000, 15_000, 120_000]) {
-    it.effect(`R54: A dead connection is replaced within three seconds after any stalls, with a timeout of ${timeoutMillis} ms`, () =>
+    test(`R54: A dead connection is replaced within three seconds after any stalls, with a timeout of ${timeoutMillis} ms`, () =>
       Effect.gen(function*() {
         for (const stalls of [0, 1, 2, 3, 4, 9]) {
           for (const stallMillis of [1_100, 2_600, 4_900]) {
@@ -324,10 +334,10 @@ describe("a connection that is silent for a second", () => {
                 const { call, destroyed, stall } = yield* stalling(timeoutMillis)
                 const what = `${stalls} stalls of ${stallMillis} ms, ${apartMillis} ms apart`
                 for (let i = 0; i < stalls; i++) {
-                  yield* Effect.andThen(stall(stallMillis), TestClock.adjust(apartMillis))
+                  yield* Effect.andThen(stall(stallMillis), Effect.sleep(apartMillis))
                 }
                 assert.strictEqual(destroyed(), 0, what)
-                yield* Effect.andThen(call, TestClock.adjust(3_000 + socketReadMillis))
+                yield* Effect.andThen(call, Effect.sleep(3_001 + socketReadMillis))
                 assert.strictEqual(destroyed(), 1, what)
               }))
             }
@@ -336,7 +346,7 @@ describe("a connection that is silent for a second", () => {
       }))
   }
 
-  it.effect("R54: A server that stalls again and again gets one check for every three seconds of a stall", () =>
+  test("R54: A server that stalls again and again gets one check for every three seconds of a stall", () =>
     Effect.gen(function*() {
       for (const stallMillis of [1_500, 2_900, 4_900, 9_500]) {
         const { checks, stall } = yield* stalling(15_000)
