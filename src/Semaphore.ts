@@ -46,7 +46,7 @@ export interface Semaphore {
   readonly take: (
     permits?: number
   ) => Effect.Effect<Lock.Lock, LockAcquisitionError | BackendError, Scope.Scope>
-  /** Acquires permits if they are free and there are no waiters. Never waits. */
+  /** Acquires permits if they are free and there are no waiters. Never queues. */
   readonly tryTake: (
     permits?: number
   ) => Effect.Effect<Option.Option<Lock.Lock>, LockAcquisitionError | BackendError, Scope.Scope>

@@ -63,6 +63,20 @@ describe("a cron job", () => {
     ["failure", bug],
     () => cron(Effect.andThen(badFinalizer, failure))
   )
+  for (
+    const [what, error, expected] of [["one error object", () => bug, 1], ["new errors", () => new Error(), 2]] as const
+  ) {
+    test(`G110: \`ErrorReporter.make\` passes on ${expected} of 2 ticks that fail with ${what}`, (start) =>
+      Effect.gen(function*() {
+        let heard = 0
+        yield* Effect.andThen(cron(Effect.failSync(error)), Effect.sleep(60_000)).pipe(
+          Effect.scoped,
+          Effect.provideService(Dlock.Dlock, (yield* start()).dlock),
+          Effect.provide(ErrorReporter.layer([ErrorReporter.make(() => void heard++)]))
+        )
+        assert.strictEqual(heard, expected)
+      }).pipe(TestEdition.silent))
+  }
   reports("A finalizer's defect after a success is reported", [bug], () => cron(badFinalizer))
   reports("A shutdown is not reported", [], () => cron(Effect.never))
   reports("`maxRun` is not reported", [], () => cron(Effect.never, { maxRun: "1 second" }))

@@ -3,6 +3,7 @@ import { assert, describe } from "@effect/vitest"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import { BackendError } from "../../src/DlockError.js"
+import { Dlock } from "../../src/index.js"
 import * as Memory from "../../src/internal/memory/memoryStore.js"
 import { Members } from "../../src/internal/quorum/members.js"
 import * as QuorumStore from "../../src/internal/quorum/quorumStore.js"
@@ -11,7 +12,7 @@ import type { Age } from "../../src/internal/redis/lua/generated.js"
 import type { Sender } from "../../src/internal/redis/sending/sender.js"
 import * as Assembly from "../../src/internal/service.js"
 import { wrapStore } from "../support/wrapStore.js"
-import { now, test } from "./world.js"
+import { day, now, test } from "./world.js"
 
 const timedOut = new BackendError({ operation: "any", reason: "Timeout", outcome: "Unknown", cause: "silent" })
 
@@ -106,28 +107,57 @@ describe("R24: the silent members of a quorum", () => {
   }
 })
 
+const unwatched: Age = {
+  _tag: "Age",
+  run: "a",
+  former: "",
+  history: "",
+  createdAt: "",
+  watchedMillis: 0,
+  uptimeMillis: 0
+}
+
 describe("R42: the polls of `graceAfterRestart`", () => {
   // A grace lasts one percent longer than the option, for the drift of clocks.
   for (const [graceMillis, during, after] of [[500, 100, 1_000], [30_000, 3_030, 30_300]] as const) {
     test(`They are ${during} ms apart during a grace of ${graceMillis} ms, and ${after} ms after it`, () =>
       Effect.gen(function*() {
         const polls: Array<number> = []
-        const age: Age = {
-          _tag: "Age",
-          run: "a",
-          former: "",
-          history: "",
-          createdAt: "",
-          watchedMillis: 0,
-          uptimeMillis: 0
-        }
         const send = ({ read }: { readonly read: (age: Age) => Effect.Effect<void> }) =>
-          Effect.andThen(Effect.map(now, (at) => polls.push(at)), read(age))
+          Effect.andThen(Effect.map(now, (at) => polls.push(at)), read(unwatched))
         const grace = yield* Grace.make({ graceMillis })
         // SAFETY: nothing else of it is used here.
         grace!.watch({ send } as unknown as Sender, () => "note")
         yield* Effect.sleep(graceMillis + 3 * after)
         assert.deepStrictEqual([polls[2]! - polls[1]!, polls.at(-1)! - polls.at(-2)!], [during, after])
+      }))
+  }
+})
+
+describe("R42: calls that do not queue, during a grace of 30 s", () => {
+  const delays = [["a restart", { run: "b", uptimeMillis: 0 }, 0], ["a failover", { former: "b" }, 30_300]] as const
+  for (const [event, change, delay] of delays) {
+    test(`After ${event} they ask Redis after ${delay} ms, and a call with a short \`wait\` asks immediately`, () =>
+      Effect.gen(function*() {
+        let age: Age = { ...unwatched, watchedMillis: day, uptimeMillis: day }
+        const send = ({ read }: { readonly read: (age: Age) => Effect.Effect<void> }) => Effect.suspend(() => read(age))
+        const grace = yield* Grace.make({ graceMillis: 30_000 })
+        // SAFETY: nothing else of it is used here.
+        const watch = grace!.watch({ send } as unknown as Sender, () => "note")
+        // The store in memory has no grace, so a job starts as soon as its call asks.
+        const store = wrapStore(yield* (yield* Memory.makeServer()).connect("a"), (command) => command)
+        const dlock = yield* Assembly.make({ ...store, ready: () => watch.ready }, {})
+        yield* watch.poll
+        age = { ...age, ...change, watchedMillis: 0 }
+        yield* watch.poll
+        const startedAt = yield* Effect.all([
+          Effect.andThen(dlock.once("a"), now),
+          Effect.andThen(Dlock.withLockIfAvailable(Effect.void, "b"), now),
+          Effect.andThen(Effect.flatMap(Dlock.semaphore("c", { permits: 2 }), ({ tryTake }) => tryTake()), now),
+          dlock.withLock(now, "d", { wait: 0 }),
+          dlock.withLock(now, "e", { wait: 1 })
+        ], { concurrency: "unbounded" }).pipe(Effect.provideService(Dlock.Dlock, dlock))
+        assert.deepStrictEqual(startedAt, [delay, delay, delay, delay, 0])
       }))
   }
 })

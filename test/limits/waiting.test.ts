@@ -45,6 +45,16 @@ describe("G63: heartbeats", () => {
         assert.deepInclude(yield* Effect.delay(holder.dlock.inspect("k"), 10), { waiting: 0 })
       }))
   }
+
+  for (const lockDelay of [0, 60_000]) {
+    test(`G10, G12: A dead waiter that gets the lock blocks it for 10 s plus its \`lockDelay\` of ${lockDelay} ms`, (start) =>
+      Effect.gen(function*() {
+        const [{ dlock }, dead] = [yield* start(), yield* start({ ttl: 100_000, lockDelay })]
+        const held = yield* dlock.lock("k")
+        yield* Effect.all([begin("withLock", dead), dead.cut, held.release])
+        assert.closeTo(yield* dlock.withLock(now, "k"), 10_000 + lockDelay, 25)
+      }))
+  }
 })
 
 describe("an outage", () => {
@@ -68,6 +78,31 @@ describe("an outage", () => {
         assert.closeTo(yield* now, patience, 2)
       }))
   }
+
+  for (const [commandTimeout, patience] of [[5_000, 6_667], [8_000, 6_667], [50_000, 46_667]] as const) {
+    test(`If it begins just before a heartbeat, a waiter fails after ${patience} ms (commandTimeout: ${commandTimeout})`, (start) =>
+      Effect.gen(function*() {
+        yield* begin("withLock", yield* start({ ttl: day }))
+        const waiter = yield* start({ commandTimeout })
+        const waiting = yield* begin("withLock", waiter)
+        const cutAt = yield* Effect.delay(Effect.andThen(waiter.cut, now), 3_330)
+        assert.instanceOf(yield* Fiber.join(waiting), Dlock.BackendError)
+        assert.closeTo((yield* now) - cutAt, patience, 5)
+      }))
+  }
+
+  const longestJitter = 0.9999
+  test("G17: A singleton leads at most 6 s after a long one has ended", (start) =>
+    Effect.gen(function*() {
+      const delays = yield* Effect.forEach(Array.from({ length: 60 }, (_, i) => 15_000 + 100 * i), (outage) =>
+        Effect.gen(function*() {
+          const { cut, dlock, heal } = yield* start()
+          yield* Effect.andThen(cut, Effect.forkScoped(Effect.delay(heal, outage)))
+          return (yield* dlock.singleton(`k${outage}`, now)) - outage
+        }), { concurrency: "unbounded" })
+      assert.isAbove(Math.max(...delays), 5_000)
+      assert.isAtMost(Math.max(...delays), 6_000)
+    }), longestJitter)
 
   for (const call of ["withLock", "fanout"] as const) {
     for (const [ttl, pause] of [[300, 50], [3_000, 300], [10_000, 1_000], [300_000, 1_000]] as const) {

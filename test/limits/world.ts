@@ -42,6 +42,7 @@ const processOf = (server: Memory.MemoryServer) => (options: Dlock.Options = {})
       lastPause: () => sentAt.at(-1)! - sentAt.at(-2)!,
       /** Its commands fail at once from now on. */
       cut: Effect.sync(() => void (isCut = true)),
+      heal: Effect.sync(() => void (isCut = false)),
       /** It learns that messages cannot reach it. */
       unsubscribe: Effect.sync(() => {
         for (const inboxes of [server.inboxes, server.flightInboxes]) inboxes.get(name)!({ _tag: "Unsubscribed" })
@@ -51,14 +52,15 @@ const processOf = (server: Memory.MemoryServer) => (options: Dlock.Options = {})
 
 export const test = (
   title: string,
-  body: (start: ReturnType<typeof processOf>, timeline: Timeline) => Effect.Effect<unknown, unknown, Scope.Scope>
+  body: (start: ReturnType<typeof processOf>, timeline: Timeline) => Effect.Effect<unknown, unknown, Scope.Scope>,
+  random = 0.5
 ): void =>
   it(title, async () => {
     const timeline = new Timeline()
     const run = TestEdition.runOn({
       now: () => timeline.now,
       wallMillis: () => timeline.now,
-      random: () => 0.5,
+      random: () => random,
       schedule: queueMicrotask,
       timer: (millis, wake) => {
         // As with the real clock of Effect 3, a longer sleep never ends.

@@ -1,5 +1,6 @@
 /** Locks that replicas must confirm, and what happens when they do not. */
 import { assert, describe } from "@effect/vitest"
+import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import type { Redis as Client } from "ioredis"
@@ -254,8 +255,7 @@ describe.concurrent("a lock that replicas have to confirm", () => {
 })
 
 describe.concurrent("a client that is cut off with the old primary, while a replica is promoted", () => {
-  /** The milliseconds for which the cut-off holder overlaps with the next one. Infinity if it is never notified. */
-  const overlap = (options: ServiceOptions, args: ReadonlyArray<string> = []) =>
+  const setup = (args: ReadonlyArray<string>) =>
     Effect.gen(function*() {
       yield* nothingUnhandled
       const primary = yield* redisWith({ args: ["--repl-diskless-sync-delay", "0", ...args] })
@@ -263,6 +263,13 @@ describe.concurrent("a client that is cut off with the old primary, while a repl
       const between = yield* proxyTo(primary)
       yield* follow(replica, { ...primary, port: between.port })
       yield* untilConfirmed(primary, 1)
+      return { between, primary, replica }
+    })
+
+  /** The milliseconds for which the cut-off holder overlaps with the next one. Infinity if it is never notified. */
+  const overlap = (options: ServiceOptions, args: ReadonlyArray<string> = []) =>
+    Effect.gen(function*() {
+      const { between, primary, replica } = yield* setup(args)
       const first = yield* serve(primary.url, { ttl, ...options })
       const held = yield* first.dlock.once("k")
       if (options.replicas === undefined) {
@@ -283,11 +290,34 @@ describe.concurrent("a client that is cut off with the old primary, while a repl
       atMost("cut off, `replicas`: overlap", yield* overlap(confirmed), 0)
     }))
 
-  test("With min-replicas-to-write, a cut-off holder overlaps for at most ttl / 3, the allowed lag and 2 seconds", () =>
+  test("With min-replicas-to-write, a lock from before the partition overlaps for at most ttl / 3, the allowed lag and 2 seconds", () =>
     Effect.gen(function*() {
       // Redis measures the lag in whole seconds, and checks it once a second.
       const args = ["--min-replicas-to-write", "1", "--min-replicas-max-lag", "1"]
       atMost("cut off, `min-replicas-max-lag 1`: overlap", yield* overlap({}, args), ttl / 3 + 3_000 + slack)
+    }))
+
+  test("With min-replicas-to-write, a primary stops within the lag and 2 seconds, but its last grants overlap for their ttl", () =>
+    Effect.gen(function*() {
+      const { between, primary, replica } = yield* setup([
+        "--min-replicas-to-write",
+        "1",
+        "--min-replicas-max-lag",
+        "3"
+      ])
+      const first = yield* serve(primary.url, { ttl: 100_000 })
+      between.stall()
+      const cutAt = now()
+      const held = yield* first.dlock.once("k")
+      yield* ask(replica, (client) => client.replicaof("NO", "ONE"))
+      yield* ask(
+        primary,
+        (client) => waitFor(async () => /min_slaves_good_slaves:0/.test(await client.info("replication")))
+      )
+      atMost("cut off, `min-replicas-max-lag 3`: the last write", now() - cutAt, 5_000 + slack)
+      const second = yield* serve(replica.url, { ttl })
+      yield* second.dlock.once("k")
+      assert.isAbove(Duration.toMillis(yield* held.remaining), 0.98 * 100_000 - (now() - cutAt))
     }))
 
   test("A holder on a cut-off primary keeps its lock indefinitely if no replica is required", () =>
