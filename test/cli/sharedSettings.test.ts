@@ -62,7 +62,7 @@ describe("dlock run", () => {
 
   it("`dlock run` and `dlock ls` warn once of a prefix with a line break, and do not trim it", async () => {
     const env = { DLOCK_PREFIX: "crlf\r" }
-    const warning = /^dlock: warning: --prefix or DLOCK_PREFIX has [^\r\n]*: "crlf\\r"\.[^\r\n]*\n$/
+    const warning = /^dlock: warning: The value of --prefix or DLOCK_PREFIX has [^\r\n]*: "crlf\\r"\.[^\r\n]*\n$/
     const { code, stderr, stdout } = await tryRun("line break", ["--hold", "5m"], env)
     assert.deepStrictEqual([code, stdout], [0, "ran\n"])
     assert.match(stderr, warning)

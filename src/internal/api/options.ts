@@ -146,7 +146,7 @@ const showInvisible = (text: string): string =>
 export const prefixWarning = (prefix: string): string | undefined =>
   prefix === prefix.trim() && !invisible.test(prefix)
     ? undefined
-    : `effect-dlock: option \`prefix\` has surrounding whitespace or an invisible character: ${
+    : `The value of option \`prefix\` has surrounding whitespace or an invisible character: ${
       showInvisible(prefix)
     }. ` +
       "It shares no locks with a prefix that only looks the same. Stop all processes that use it, then correct it"
