@@ -30,6 +30,7 @@ import { run } from "./run/command.js"
 import { exitCodeOf, formatError } from "./shared/errors.js"
 import { toJson } from "./shared/json.js"
 import { dlock } from "./shared/settings.js"
+import { afterOutput } from "./shared/streams.js"
 import { top } from "./top/command.js"
 
 const root = dlock.pipe(
@@ -88,14 +89,21 @@ const version = (): string => {
 /** Whether SIGINT has arrived. */
 let isInterrupted = false
 
+const dieBy = (signal: NodeJS.Signals): void => {
+  process.removeAllListeners(signal)
+  process.kill(process.pid, signal)
+}
+
+/** How long the last output can wait for a full pipe after a signal. */
+const lastOutputMillis = 1000
+
 /**
  * Ends this process. After Ctrl-C in a terminal it dies by SIGINT, because a script that runs `dlock` stops only then.
  * After any exit code it would continue with its next line.
  */
 const exitProcess = (): never => {
   if (isInterrupted && process.exitCode === 128 + constants.signals.SIGINT && (isatty(0) || isatty(2))) {
-    process.removeAllListeners("SIGINT")
-    process.kill(process.pid, "SIGINT")
+    dieBy("SIGINT")
   }
   process.exit()
 }
@@ -107,7 +115,7 @@ const onExit = (exit: Exit.Exit<void, unknown>): void => {
     if (!CliError.isCliError(error)) printError(error)
   }
   // The driver keeps a timer for two seconds after a lost connection.
-  process.stdout.write("", exitProcess)
+  afterOutput(exitProcess)
 }
 
 export const start = (): void => {
@@ -126,6 +134,8 @@ export const start = (): void => {
       if (process.listenerCount(signal) > 1) return
       process.exitCode = 128 + constants.signals[signal]
       Effect.runFork(Fiber.interrupt(fiber))
+      // `process.exit` would wait for the thread that writes.
+      fiber.addObserver(() => void setTimeout(() => dieBy(signal), lastOutputMillis))
     })
   }
   // The reader has stopped, as in `dlock ls | head`.

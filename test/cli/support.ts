@@ -73,7 +73,7 @@ export const until = async <A>(
 const childrenOf = (pid: number): ReadonlyArray<number> =>
   fs.readFileSync(`/proc/${pid}/task/${pid}/children`, "utf8").split(" ").filter(Boolean).map(Number)
 
-export const watchdogOf = ({ pid }: Cli): number => {
+export const watchdogOf = ({ pid }: Pick<Cli, "pid">): number => {
   const isWatchdog = (pid: number) => fs.readFileSync(`/proc/${pid}/cmdline`, "utf8").includes("--watchdog")
   const watchdog = childrenOf(pid).find(isWatchdog)
   assert(watchdog !== undefined)
