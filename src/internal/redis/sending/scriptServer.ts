@@ -5,7 +5,7 @@ import * as Failures from "../connection/failure.js"
 import * as Tags from "../connection/tags.js"
 import type { Server } from "../driver/server.js"
 import type { Script } from "../lua/script.js"
-import type { Reply } from "./backpressure.js"
+import type { Reply } from "./delayWatch.js"
 import type { HighWaterKeys } from "./highWater.js"
 import type { ServerClock } from "./serverClock.js"
 

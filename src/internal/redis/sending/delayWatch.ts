@@ -1,0 +1,102 @@
+/**
+ * Tells a queue at the server from other delays (R76, backpressure). A queue makes each command later than the last.
+ * Distance, a pause and the slow commands of other clients do not, and sending less would not shorten them.
+ * It has no timers and reads no clock.
+ */
+
+/** The delay has grown if it exceeds the usual one by this share of `lateMillis`. */
+const growthShare = 1 / 5
+
+/**
+ * The usual delay is at most this much above the latest one. More would tolerate more jitter, but a peak that follows a
+ * pause would be noticed too late for held locks.
+ */
+const jitterMillis = 500
+
+/** A client can take this many turns of the event loop to write a command. */
+const turnsToWrite = 2
+
+/** A slow link uploads this many characters in a millisecond. */
+const slowUploadRate = 100
+
+export interface Reply {
+  /** How many requests it answers. 0 if they have timed out. */
+  readonly requests: number
+  readonly sentAt: number
+  readonly receivedAt: number
+  /** When the server ran the command, by its own clock. */
+  readonly serverMillis: number
+  /** When an idle server would have run it, at the latest. */
+  readonly expectedMillis: number
+}
+
+export interface Times {
+  /** A command is late if it has waited at the server for this long. */
+  readonly lateMillis: number
+  /** How quickly an excuse fades. */
+  readonly memoryMillis: number
+  /** How long a late command is remembered. */
+  readonly scaleMillis: number
+}
+
+export class DelayWatch {
+  private lateAt = -Infinity
+  /** The server's time in the previous reply. */
+  private ranAt = -Infinity
+  /** The server's time when it was last up to date with our commands. Blocks of the event loop move it forward. */
+  private behindSince = 0
+  /** The longest recent delay that is no news: it had another cause, or has been reported as growth. */
+  private usualMillis = 0
+  /** The longest recent delay that arose in this process or in an upload. */
+  private excusedMillis = 0
+  private excusedAt = -Infinity
+  private blockedAt = -Infinity
+
+  constructor(private readonly times: Times) {}
+
+  /** Whether the server was late recently. `onBlocked` matters only then. */
+  isSuspected(now: number): boolean {
+    return now < this.lateAt + this.times.scaleMillis
+  }
+
+  /** Returns whether the reply shows a growing queue. `isLoaded` says whether our requests can be its cause. */
+  onReply({ expectedMillis, receivedAt: now, requests, serverMillis }: Reply, isLoaded: boolean): boolean {
+    const { lateMillis } = this.times
+    const dueAt = expectedMillis + this.excusedMillisAt(now)
+    const delayMillis = serverMillis - dueAt
+    if (!this.isSuspected(now)) this.usualMillis = 0
+    if (delayMillis > lateMillis) this.lateAt = now
+
+    // After a pause or a slow command, a server that keeps up runs all waiting commands at nearly the same time.
+    const isBehind = isLoaded && this.ranAt > dueAt + lateMillis
+    this.ranAt = serverMillis
+    if (!isBehind) this.behindSince = serverMillis
+    const hasGrown = serverMillis >= this.behindSince + lateMillis &&
+      (requests === 0 || delayMillis > this.usualMillis + growthShare * lateMillis)
+
+    if (!isBehind || hasGrown) this.usualMillis = Math.max(this.usualMillis, delayMillis)
+    this.usualMillis = Math.min(this.usualMillis, delayMillis + jitterMillis)
+    return hasGrown
+  }
+
+  /** The event loop was blocked until now, so commands may have been late before they left this process. */
+  onBlocked(millis: number, now: number): void {
+    this.excuse(turnsToWrite * millis, now)
+    this.behindSince += turnsToWrite * Math.min(millis, now - this.blockedAt)
+    this.blockedAt = now
+  }
+
+  /** Long payloads of this total length were unanswered when the reply arrived. */
+  onUpload(length: number, { receivedAt, sentAt }: Reply): void {
+    this.excuse(Math.min(receivedAt - sentAt, length / slowUploadRate), receivedAt)
+  }
+
+  excusedMillisAt(now: number): number {
+    return this.excusedMillis * Math.exp((this.excusedAt - now) / this.times.memoryMillis)
+  }
+
+  private excuse(millis: number, now: number): void {
+    this.excusedMillis = Math.max(millis, this.excusedMillisAt(now))
+    this.excusedAt = now
+  }
+}
