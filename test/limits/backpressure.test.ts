@@ -8,7 +8,7 @@ import { Dlock } from "../../src/index.js"
 import { Progress } from "../../src/internal/port/progress.js"
 import { Backpressure, unansweredMin } from "../../src/internal/redis/sending/backpressure.js"
 import type { SlowServer } from "./slowServer.js"
-import { connect } from "./slowServer.js"
+import { connect, fanout, lock, resultOf, slowCommands } from "./slowServer.js"
 import { now, test } from "./world.js"
 
 interface Process {
@@ -23,22 +23,16 @@ const onServer =
     test(title, (_, timeline) =>
       Effect.gen(function*() {
         const scope = yield* Effect.acquireRelease(Scope.make(), Scope.close)
-        const { dlock, ...process } = yield* Scope.provide(connect(timeline, unansweredMax), scope)
+        const { dlock, ...process } = yield* Scope.provide(connect(timeline, { unansweredMax }), scope)
         const close = Scope.close(scope, Exit.void)
         yield* Effect.provideService(Effect.scoped(body({ ...process, close })), Dlock.Dlock, dlock)
       }))
 
-const resultOf = <R>(call: Effect.Effect<unknown, unknown, R>) =>
-  Effect.match(call, {
-    onSuccess: () => "success",
-    onFailure: (error) => error instanceof Dlock.BackendError ? `${error.reason} ${error.outcome}` : String(error)
-  })
-
-const lock = (key: string) => resultOf(Dlock.withLock(Effect.void, key))
-const fanout = (id: string) => resultOf(Dlock.fanout(id, Effect.succeed(1)))
 const impatient = (key: string) => resultOf(Effect.timeout(Dlock.withLock(Effect.void, key), "500 millis"))
 
 const start = <A, E, R>(call: Effect.Effect<A, E, R>) => Effect.tap(Effect.forkScoped(call), () => Effect.sleep(1))
+
+type Environment = Dlock.Dlock | Scope.Scope
 
 let keys = 0
 
@@ -121,6 +115,69 @@ describe("a server that manages 20 calls a second", () => {
       })
   )
 
+  const keepsLock = (title: string, load: (server: SlowServer) => Effect.Effect<unknown, never, Environment>) =>
+    onServer()(`R76: A held lock survives ${title}`, ({ logs, server }) =>
+      Effect.gen(function*() {
+        server.costMillis = 25
+        const held = yield* Dlock.once("held")
+        yield* load(server)
+        yield* offer(10, 10)
+        assert.strictEqual(yield* resultOf(held.extend("10 seconds")), "success")
+        assert.match(logs.join(), /Rejecting new calls/)
+      }))
+
+  // A pause can begin at any point between two renewals.
+  for (const seconds of [0, 1, 2, 3]) {
+    keepsLock(
+      `a peak that begins with a pause, ${seconds} s after a renewal`,
+      (server) => Effect.all([offer(10, seconds), Effect.sync(() => server.pause(2_000)), offer(60, 20)])
+    )
+  }
+
+  keepsLock(
+    "a peak soon after a longer pause",
+    (server) => Effect.all([Effect.sync(() => server.pause(3_000)), offer(5, 5), offer(60, 20)])
+  )
+  keepsLock("ten times as many calls", () => offer(200, 10))
+  keepsLock("a tenth too many calls", () => offer(22, 120))
+  keepsLock("a second peak", () => Effect.all([offer(60, 10), offer(10, 7), offer(60, 10)]))
+
+  // Even at their lowest limits, the round trip is over 2 s. None of them may take that for a standing delay for good.
+  test("R76: A held lock survives a peak of six processes", (_, timeline) =>
+    Effect.gen(function*() {
+      const first = yield* connect(timeline)
+      const all = [first, ...yield* Effect.replicateEffect(connect(timeline, { server: first.server }), 5)]
+      first.server.costMillis = 25
+      const held = yield* Effect.provideService(Dlock.once("held"), Dlock.Dlock, first.dlock)
+      const inTurn = (key: string) => Effect.provideService(lock(key), Dlock.Dlock, all[Number(key) % 6]!.dlock)
+      const results = yield* Effect.provideService(offer(60, 90, inTurn), Dlock.Dlock, first.dlock)
+      assert.strictEqual(yield* resultOf(held.extend("10 seconds")), "success")
+      assert.isAbove(results["success"]!, 0.85 * 20 * 90)
+    }))
+
+  const standingDelays: Record<string, (server: SlowServer) => void> = {
+    "a round trip of 2 s": (server) => server.oneWayMillis = 1_000,
+    "a round trip of 3.5 s": (server) => server.oneWayMillis = 1_750,
+    "another client's commands of 2 s": (server) => server.freeAt = slowCommands(2_000, 0)
+  }
+
+  for (const [what, begin] of Object.entries(standingDelays)) {
+    onServer()(
+      `R76: The limit is lifted after a peak, although ${what} remains`,
+      ({ server }) =>
+        Effect.gen(function*() {
+          server.costMillis = 25
+          yield* offer(60, 10)
+          begin(server)
+          server.costMillis = 0.01
+          yield* offer(60, 40)
+          const results = yield* offer(60, 5)
+          assert.strictEqual(yield* burst(server), 200)
+          assert.deepStrictEqual(results, { success: 300 })
+        })
+    )
+  }
+
   onServer()("R76: The limit is lifted soon after the peak", ({ server }) =>
     Effect.gen(function*() {
       server.costMillis = 25
@@ -135,7 +192,7 @@ describe("a healthy program", () => {
   const pause = (server: SlowServer, millis: number) =>
     Effect.andThen(Effect.sync(() => server.pause(millis)), offer(10, millis / 1_000 + 0.1))
 
-  const events: Record<string, (server: SlowServer) => Effect.Effect<unknown, never, Dlock.Dlock | Scope.Scope>> = {
+  const events: Record<string, (server: SlowServer) => Effect.Effect<unknown, never, Environment>> = {
     "other bursts": (server) => Effect.andThen(burst(server), burst(server)),
     "a pause of Redis": (server) => pause(server, 3_000),
     "two pauses": (server) => Effect.all([pause(server, 400), lock("between"), pause(server, 400)]),
@@ -193,9 +250,9 @@ describe("a healthy program", () => {
   const afterTurns = (blockMillis: number): Backpressure => {
     const policy = new Backpressure(5_000)
     for (let at = 300; at <= 3_000; at += 300) {
-      policy.onBlocked(blockMillis, at)
+      policy.delay.onBlocked(blockMillis, at)
       const reply = { requests: 1, sentAt: 0, expectedMillis: 0, serverMillis: at, receivedAt: at }
-      policy.onReply(reply, { hasQueue: false, uploadLength: 0 })
+      policy.onReply(reply, { hasQueue: false, unanswered: 1_000, uploadLength: 0 })
     }
     return policy
   }

@@ -1,8 +1,12 @@
-/** The real engines, sender and link, on a model of a server that takes its time. Every key is free there. */
+/**
+ * The real engines, sender and link, on a model of a server that takes its time. Every key is free there, and
+ * ids that begin with "cached" have a result.
+ */
 import * as TestEdition from "#test-edition"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import { EventEmitter } from "node:events"
+import { Dlock } from "../../src/index.js"
 import { Inbox } from "../../src/internal/port/inbox.js"
 import * as Link from "../../src/internal/redis/connection/link.js"
 import * as Tags from "../../src/internal/redis/connection/tags.js"
@@ -18,13 +22,13 @@ import { scriptsOf } from "../support/scripts.js"
 
 const names = new Map(scriptsOf(Lua).flatMap(({ lua, name, sha }) => [[sha, name], [Tags.wrap(lua), name]]))
 
-const answerOf = (script: string, keysCount: number): ReadonlyArray<unknown> => {
+const answerOf = (script: string, keysCount: number, key: string | undefined): ReadonlyArray<unknown> => {
   const forEachLock = (answer: ReadonlyArray<unknown>) => [Array.from({ length: keysCount / 2 }, () => answer)]
   const answers: Record<string, ReadonlyArray<unknown>> = {
     acquire: ["Granted", 10_000, [1]],
     refresh: forEachLock(["Held", 10_000, 1]),
     leave: forEachLock(["Holder"]),
-    fetchCached: ["Gone"],
+    fetchCached: key?.startsWith("cached") ? ["Found", 0, 60_000, "run", "[\"success\",1]"] : ["Gone"],
     join: ["Leads", 10_000, 0, 0],
     finish: ["Accepted"]
   }
@@ -41,7 +45,12 @@ export class SlowServer extends EventEmitter {
   offsetMillis = 1e12
   /** The script and the key of each command, in the order of sending. */
   readonly commands: Array<string> = []
+  /** Further delays of the network, in each direction. Nothing overtakes on a connection. */
+  jitterMillis: (direction: "up" | "down", at: number) => number = () => 0
+  /** When other clients let it run a command that is due at that time. */
+  freeAt = (at: number): number => at
   private busyUntil = 0
+  private repliesAt = 0
 
   status = "ready"
   readonly options = { host: "redis.test", port: 6379 }
@@ -49,6 +58,7 @@ export class SlowServer extends EventEmitter {
 
   constructor(private readonly timeline: Timeline) {
     super()
+    this.setMaxListeners(Infinity)
   }
 
   pause(millis: number): void {
@@ -64,20 +74,34 @@ export class SlowServer extends EventEmitter {
 
   readonly eval = (script: string, keysCount: number, ...args: ReadonlyArray<string>): Promise<unknown> => {
     const name = names.get(script)!
-    this.commands.push(`${name} ${/{(.*)}/.exec(args[0]!)?.[1]}`)
+    const key = /{(.*)}/.exec(args[0]!)?.[1]
+    this.commands.push(`${name} ${key}`)
+    const { oneWayMillis, timeline } = this
+    const arrivesAt = timeline.now + oneWayMillis + this.jitterMillis("up", timeline.now)
     const millis = this.costMillis + args.join("").length / this.uploadRate
-    this.busyUntil = Math.max(this.busyUntil, this.timeline.now + this.oneWayMillis) + millis
-    const reply = [args.at(-1), [Math.floor(this.busyUntil + this.offsetMillis), ...answerOf(name, keysCount)]]
-    return new Promise((resolve) => this.timeline.at(this.busyUntil + this.oneWayMillis, () => resolve(reply)))
+    const ranAt = this.busyUntil = this.freeAt(Math.max(this.busyUntil, arrivesAt)) + millis
+    this.repliesAt = Math.max(this.repliesAt, ranAt + oneWayMillis + this.jitterMillis("down", ranAt))
+    const reply = [args.at(-1), [Math.floor(ranAt + this.offsetMillis), ...answerOf(name, keysCount, key)]]
+    return new Promise((resolve) => timeline.at(this.repliesAt, () => resolve(reply)))
   }
 
   readonly evalsha = this.eval
 }
 
-export const connect = (timeline: Timeline, unansweredMax?: number) =>
+export interface Settings {
+  /** A fixed limit. */
+  readonly unansweredMax?: number | undefined
+  readonly timeoutMillis?: number | undefined
+  /** Several processes can share one. */
+  readonly server?: SlowServer | undefined
+}
+
+export const connect = (
+  timeline: Timeline,
+  { server = new SlowServer(timeline), timeoutMillis = 5_000, unansweredMax }: Settings = {}
+) =>
   Effect.gen(function*() {
-    const server = new SlowServer(timeline)
-    const commandTimeout = Duration.seconds(5)
+    const commandTimeout = Duration.millis(timeoutMillis)
     const logs: Array<string> = []
     const fork = yield* TestEdition.loggedTo(({ message }) => void logs.push(String(message)))(makeFork)
     // SAFETY: the link and the store use no other members of these two.
@@ -90,5 +114,19 @@ export const connect = (timeline: Timeline, unansweredMax?: number) =>
       // Such a client gets no batches, which the model cannot read.
       clusterClient: { clientOfServer: () => undefined }
     })
-    return { dlock: yield* Assembly.make(store, {}), logs, server }
+    return { dlock: yield* Assembly.make(store, { commandTimeout }), logs, server }
   })
+
+export const resultOf = <R>(call: Effect.Effect<unknown, unknown, R>) =>
+  Effect.match(call, {
+    onSuccess: () => "success",
+    onFailure: (error) => error instanceof Dlock.BackendError ? `${error.reason} ${error.outcome}` : String(error)
+  })
+
+export const lock = (key: string) => resultOf(Dlock.withLock(Effect.void, key))
+export const fanout = (id: string) => resultOf(Dlock.fanout(id, Effect.succeed(1)))
+export const read = (id: string) => resultOf(Dlock.fanout(`cached ${id}`, Effect.die("A miss"), { keep: 60_000 }))
+
+/** For `freeAt`: another client repeats a slow command. The server serves its other clients in between. */
+export const slowCommands = (millis: number, gapMillis: number) => (at: number): number =>
+  at + Math.max(0, millis - at % (millis + gapMillis + 10))
