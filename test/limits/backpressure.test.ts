@@ -140,6 +140,12 @@ describe("a server that manages 20 calls a second", () => {
   )
   keepsLock("ten times as many calls", () => offer(200, 10))
   keepsLock("a tenth too many calls", () => offer(22, 120))
+  for (const seconds of [6, 7, 8]) {
+    keepsLock(
+      `a pause after ${seconds} s of a moderate peak`,
+      (server) => Effect.all([offer(32, seconds), Effect.sync(() => server.pause(2_500)), offer(32, 15)])
+    )
+  }
   keepsLock("a second peak", () => Effect.all([offer(60, 10), offer(10, 7), offer(60, 10)]))
 
   // Even at their lowest limits, the round trip is over 2 s. None of them may take that for a standing delay for good.
@@ -158,7 +164,8 @@ describe("a server that manages 20 calls a second", () => {
   const standingDelays: Record<string, (server: SlowServer) => void> = {
     "a round trip of 2 s": (server) => server.oneWayMillis = 1_000,
     "a round trip of 3.5 s": (server) => server.oneWayMillis = 1_750,
-    "another client's commands of 2 s": (server) => server.freeAt = slowCommands(2_000, 0)
+    "a client with commands of 2 s": (server) => server.freeAt = slowCommands(2_000, 0),
+    "a client with commands of 2 s and gaps": (server) => server.freeAt = slowCommands(2_000, 500)
   }
 
   for (const [what, begin] of Object.entries(standingDelays)) {

@@ -55,8 +55,8 @@ const failuresIn = (timeline: Timeline, { burst, call, delay, steady, timeoutMil
     return results.filter((result) => result !== "success")
   }).pipe(Effect.scoped)
 
-/** R76 names this limit: such jitter looks like growth, and a burst does not fit into the first target. */
-const jitterMillisMaxForBursts = (timeoutMillis: number): number => Math.max(450, timeoutMillis / 2)
+/** R76 names this limit: under heavy traffic, more jitter looks like growth, and exceeds the target. */
+const jitterMillisMax = (timeoutMillis: number): number => Math.max(450, 0.4 * timeoutMillis)
 
 const random = make(seed())
 
@@ -65,8 +65,7 @@ for (const [what, begin] of Object.entries(delays)) {
     for (const [load, { burst, steady }] of Object.entries(traffic)) {
       for (const [calls, call] of Object.entries({ locks: lock, joins: fanout, reads: read })) {
         for (const timeoutMillis of [500, 5_000]) {
-          const isLimited = what === "jitter" && steady > 5 && burst > 0
-          const max = isLimited ? jitterMillisMaxForBursts(timeoutMillis) : 0.95 * timeoutMillis
+          const max = what === "jitter" && steady > 5 ? jitterMillisMax(timeoutMillis) : 0.95 * timeoutMillis
           const [millis, shape] = [Math.round(random.between(max / 3, max)), make(random.index(1e6))]
           const delay = (server: SlowServer) => begin(server, millis, shape)
           test(

@@ -4,8 +4,8 @@
  * It has no timers and reads no clock.
  */
 
-/** The delay has grown if it exceeds the usual one by this share of `lateMillis`. */
-const growthShare = 1 / 5
+/** The delay has grown if it exceeds the usual one by this much. */
+const growthMillis = 50
 
 /**
  * The usual delay is at most this much above the latest one. More would tolerate more jitter, but a peak that follows a
@@ -72,11 +72,15 @@ export class DelayWatch {
     this.ranAt = serverMillis
     if (!isBehind) this.behindSince = serverMillis
     const hasGrown = serverMillis >= this.behindSince + lateMillis &&
-      (requests === 0 || delayMillis > this.usualMillis + growthShare * lateMillis)
+      (requests === 0 || delayMillis > this.usualMillis + growthMillis)
 
     if (!isBehind || hasGrown) this.usualMillis = Math.max(this.usualMillis, delayMillis)
     this.usualMillis = Math.min(this.usualMillis, delayMillis + jitterMillis)
     return hasGrown
+  }
+
+  forgetUsual(): void {
+    this.usualMillis = 0
   }
 
   /** The event loop was blocked until now, so commands may have been late before they left this process. */
