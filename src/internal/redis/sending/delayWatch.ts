@@ -79,8 +79,10 @@ export class DelayWatch {
     return hasGrown
   }
 
+  /** The delay of the next reply becomes the usual one. */
   forgetUsual(): void {
     this.usualMillis = 0
+    this.ranAt = -Infinity
   }
 
   /** The event loop was blocked until now, so commands may have been late before they left this process. */
