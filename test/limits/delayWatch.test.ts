@@ -1,8 +1,9 @@
 /** R76: a delay that our calls have not caused fails none of them. The worlds are seeded, and run on a virtual clock. */
-import { assert, describe } from "@effect/vitest"
+import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import { Dlock } from "../../src/index.js"
+import { DelayWatch } from "../../src/internal/redis/sending/delayWatch.js"
 import type { Random } from "../simulation/random.js"
 import { make } from "../simulation/random.js"
 import type { Timeline } from "../simulation/timeline.js"
@@ -81,3 +82,18 @@ for (const [what, begin] of Object.entries(delays)) {
     }
   })
 }
+
+it("R76: The first replies after a long pause raise the alarm, but those of a longer route do not", () => {
+  const alarmsOf = (ranAt: (sentAt: number) => number) => {
+    const watch = new DelayWatch({ lateMillis: 250, memoryMillis: 1_250, scaleMillis: 5_000 })
+    return [0, 40, 80].map((sentAt) => {
+      const serverMillis = ranAt(sentAt)
+      return watch.onReply(
+        { requests: 1, sentAt, expectedMillis: sentAt, serverMillis, receivedAt: serverMillis },
+        true
+      )
+    })
+  }
+  assert.deepStrictEqual(alarmsOf(() => 2_000), [false, false, true])
+  assert.deepStrictEqual(alarmsOf((sentAt) => sentAt + 2_000), [false, false, false])
+})

@@ -47,6 +47,8 @@ export class DelayWatch {
   private behindSince = 0
   /** The longest recent delay that is no news: it had another cause, or has been reported as growth. */
   private usualMillis = 0
+  /** The delay with which the server fell behind, if that was far above the usual one. */
+  private pauseMillis = -Infinity
   /** The longest recent delay that arose in this process or in an upload. */
   private excusedMillis = 0
   private excusedAt = -Infinity
@@ -59,7 +61,7 @@ export class DelayWatch {
     return now < this.lateAt + this.times.scaleMillis
   }
 
-  /** Returns whether the reply shows a growing queue. `isLoaded` says whether our requests can be its cause. */
+  /** Returns whether the reply shows a queue that is growing, or may be. `isLoaded` says whether our requests can be its cause. */
   onReply({ expectedMillis, receivedAt: now, requests, serverMillis }: Reply, isLoaded: boolean): boolean {
     const { lateMillis } = this.times
     const dueAt = expectedMillis + this.excusedMillisAt(now)
@@ -70,13 +72,19 @@ export class DelayWatch {
     // After a pause or a slow command, a server that keeps up runs all waiting commands at nearly the same time.
     const isBehind = isLoaded && this.ranAt > dueAt + lateMillis
     this.ranAt = serverMillis
-    if (!isBehind) this.behindSince = serverMillis
-    const hasGrown = serverMillis >= this.behindSince + lateMillis &&
-      (requests === 0 || delayMillis > this.usualMillis + growthMillis)
+    if (!isBehind) {
+      this.behindSince = serverMillis
+      this.pauseMillis = delayMillis > this.usualMillis + jitterMillis ? delayMillis : -Infinity
+    }
+    const isLasting = serverMillis >= this.behindSince + lateMillis
+    const hasGrown = isLasting && (requests === 0 || delayMillis > this.usualMillis + growthMillis)
+    // A peak can hide in a pause, and waiting for its growth would cost held locks. A server that catches up ends
+    // this alarm immediately. Unlike a pause, a longer route does not make the following delays shorter.
+    const isAfterPause = !isLasting && delayMillis < this.pauseMillis - growthMillis
 
     if (!isBehind || hasGrown) this.usualMillis = Math.max(this.usualMillis, delayMillis)
     this.usualMillis = Math.min(this.usualMillis, delayMillis + jitterMillis)
-    return hasGrown
+    return hasGrown || isAfterPause
   }
 
   /** The delay of the next reply becomes the usual one. */
