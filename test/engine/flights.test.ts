@@ -24,7 +24,13 @@ const joined = (answer: ReturnType<typeof leads> | ReturnType<typeof follows>) =
       return { ...hands, a, token: input.token }
     }))
 
-const retention = { ttlMillis, commandTimeoutMillis, retentionMillis: 1, maxPayloadBytes: 1_000 }
+const retention = {
+  ttlMillis,
+  commandTimeoutMillis,
+  retentionMillis: 1,
+  maxPayloadBytes: 1_000,
+  maxRunMillis: Infinity
+}
 
 it.effect("R47: A join is no longer wanted once its last caller has left", () =>
   Effect.gen(function*() {

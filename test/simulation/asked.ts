@@ -57,7 +57,7 @@ export type Asked =
   | { readonly verb: "leaveFlight"; readonly part: Part; readonly buriedUntil: number }
   | { readonly verb: "fetch"; readonly part: Part }
   | { readonly verb: "confirm"; readonly items: ReadonlyArray<Part> }
-  | { readonly verb: "readCached"; readonly id: string }
+  | { readonly verb: "readCached" | "inspectFlight"; readonly id: string }
   | { readonly verb: "forget"; readonly id: string; readonly ignoresFollowers?: true }
 
 export const parseKey = (redisKey: string): RedisKey => {
@@ -229,6 +229,7 @@ const parsers = {
     items: listOf(items).map(([token], i) => ({ id: parseKey(keys[4 * i]!).key, token: String(token) }))
   }),
   fetchCached: ([key]) => ({ verb: "readCached", id: parseKey(key!).key }),
+  lookFlight: ([key]) => ({ verb: "inspectFlight", id: parseKey(key!).key }),
   dropKept: ([key]) => ({ verb: "forget", id: parseKey(key!).key })
 } satisfies Record<string, Parser>
 
@@ -409,6 +410,7 @@ export const describe = (asked: Asked): string => {
     case "leaveFlight":
       return `leave flight ${asked.part.token} of ${asked.part.id}`
     case "readCached":
+    case "inspectFlight":
     case "forget":
       return `${asked.verb} ${asked.id}`
     default:

@@ -72,6 +72,9 @@ const hasStaleCache = (seed: number): boolean => seed % 32 === 27
 /** 5 shares no factor with the other choices by seed. The seeds that other tests rely on have no such callers. */
 const hasLocalErrors = (seed: number): boolean => seed > lastShortSeed && (seed % 5 === 2 || seed % 5 === 4)
 
+/** 11 shares no factor with the other choices by seed. The seeds that other tests rely on have no such limit. */
+const hasLayerLimit = (seed: number): boolean => seed > lastShortSeed && [2, 5, 7, 9].includes(seed % 11)
+
 /** A few callers never reach the real limit (R76). Calls may be shed, so these worlds all have faults. */
 const hasLimitOfOne = (seed: number): boolean => seed > lastShortSeed && seed % 7 === 1
 
@@ -106,7 +109,8 @@ class Simulation {
       ...profileOf(random),
       ...hasBusyCache(seed) && busyCache,
       ...hasStaleCache(seed) && staleCache,
-      ...hasLocalErrors(seed) && { localErrors: 0.7 }
+      ...hasLocalErrors(seed) && { localErrors: 0.7 },
+      ...hasLayerLimit(seed) && { layerMaxRunMillis: random.pick([200, 2_000]) * this.world.scale }
     }
     this.does = workloadOf(seed)
     this.commandTimeoutMillis = random.pick([300, 1_000])
@@ -234,7 +238,7 @@ class Simulation {
         member.flights = flights
         const retentionMillis = 1_000 * world.scale
         const defaults = { ttlMillis: 3_000, commandTimeoutMillis, retentionMillis, maxPayloadBytes: 2 ** 20 }
-        const service = Fanout.make(flights, defaults)
+        const service = Fanout.make(flights, { ...defaults, maxRunMillis: this.flightProfile.layerMaxRunMillis })
         return new FlightCaller(
           world,
           member,

@@ -21,6 +21,7 @@ export const awaitOutcome = (flights: Flights, caller: Caller, alone = false, st
     if (flights.closed) return resume(Effect.fail(flights.options.toPublicError(Errors.closed("join"))))
     const outcome = caller.privateRun?.outcome
     if (outcome) return resume(Effect.succeed({ _tag: "Delivery", outcome, served: "shared", cachedRun: undefined }))
+    if (alone) caller.terms.onAlone?.()
     const flight = flights.attach(caller, alone, (end) => {
       Edition.callIsolatingThrows(resume, onShallowStack(afterFlight(flights, caller, alone, startOver, end)))
     })
@@ -28,7 +29,10 @@ export const awaitOutcome = (flights: Flights, caller: Caller, alone = false, st
   })
 
 export const leaveFlight = (flights: Flights, flight: Flight, caller: Caller): void => {
-  if (flights.open.get(flight.key) === flight && flight.callers.has(caller)) caller.onLeave?.()
+  if (flights.open.get(flight.key) === flight && flight.callers.has(caller)) {
+    flights.hungJobs.onGiveUp(flight, caller)
+    caller.onLeave?.()
+  }
   flights.detach(flight, caller)
 }
 

@@ -55,7 +55,7 @@ const decode = <Req>(options: HttpFanout.Options<Req>): HttpSettings<Req> => {
   const maxPayloadBytes = Math.ceil(maxBytes / 3) * 4 + overheadBytes
   const fanout = { ttl, onBackendError, maxPayloadBytes }
   // This refuses invalid options now, and not at the first request.
-  Options.decodeFanout(fanout, { ttlMillis: maxMillis, maxPayloadBytes })
+  Options.decodeFanout(fanout, { ttlMillis: maxMillis, maxPayloadBytes, maxRunMillis: Infinity })
   const keepMillis = Options.cacheMillis("keep", keep)
   const byKey = Options.requestKey("key", key)
   const ignored = [...Options.headerNames("ignore", ignore), ...keepMillis > 0 ? cacheHeaders : []]
@@ -100,15 +100,8 @@ const joinFlight = <A, E, R, Req>(
     const shared = Cache.share(dlock, settings, request, job)
     return (isInterruptible ? Effect.interruptible(shared) : shared).pipe(
       Effect.catch((error): Effect.Effect<Outcome.HttpOutcome, BackendError | FanoutError> => {
-        switch (error._tag) {
-          case "BackendError":
-          case "FanoutError":
-            return settings.fanout.onBackendError === "fail" ? Effect.fail(error) : Effect.succeed(Outcome.alone)
-          case "InvalidKeyError":
-            return Effect.die(error)
-          default:
-            return Effect.succeed(error)
-        }
+        if (error._tag === "InvalidKeyError") return Effect.die(error)
+        return settings.fanout.onBackendError === "fail" ? Effect.fail(error) : Effect.succeed(Outcome.alone)
       }),
       Effect.flatMap((outcome) =>
         Effect.flatMap(outcome._tag === "Alone" ? unshared.take : Effect.succeedNone, (live) =>

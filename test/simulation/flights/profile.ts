@@ -1,5 +1,5 @@
 /** How the callers of `fanout` and `push` behave in one world. */
-import { isAtLeast } from "../library.js"
+import { isAtLeast, present } from "../library.js"
 import type { Process } from "../process.js"
 import type { Random } from "../random.js"
 import type { World } from "../world.js"
@@ -32,6 +32,8 @@ export interface FlightProfile {
   readonly lateFinishes: number
   /** The probability that a caller of the present library sets `localErrors`. */
   readonly localErrors: number
+  /** The `fanout.maxRun` of the present library's layers, or `Infinity`. */
+  readonly layerMaxRunMillis: number
   /** The sizes of results, in bytes. */
   readonly sizes: ReadonlyArray<number>
 }
@@ -60,6 +62,7 @@ export const profileOf = (random: Random): FlightProfile => ({
   rejectsAll: random.pick([0.5, 0.9]),
   lateFinishes: random.pick([0, 0.1, 0.4]),
   localErrors: 0,
+  layerMaxRunMillis: Infinity,
   sizes: random.pick([[0, 0, 0, 66_000], sizes, largeSizes])
 })
 
@@ -82,8 +85,15 @@ export const staleCache: Partial<FlightProfile> = {
 export const keepOf = ({ random, scale }: World, { keepMillisMax, keeps }: FlightProfile): number =>
   random.chance(keeps) ? random.between(50, keepMillisMax * scale) : 0
 
-/** The `maxRun` of one call, or `Infinity`. */
-export const maxRunOf = ({ random, scale }: World, { library }: Process, { limits }: FlightProfile): number =>
-  isAtLeast(library, "4.3.0") && random.chance(limits)
-    ? random.between(20, random.pick([300, 3_000]) * scale)
-    : Infinity
+/** The `maxRun` that one call passes, and the limit that then applies to its job. */
+export const limitOf = (world: World, { library }: Process, { layerMaxRunMillis, limits }: FlightProfile) => {
+  const { random, scale } = world
+  const own = (maxRun: number) => ({ limit: { maxRun }, maxRunMillis: maxRun })
+  if (isAtLeast(library, "4.3.0") && random.chance(limits)) {
+    return own(random.between(20, random.pick([300, 3_000]) * scale))
+  }
+  if (library !== present || layerMaxRunMillis === Infinity) return { limit: {}, maxRunMillis: Infinity }
+  if (random.chance(0.2)) return own(Infinity)
+  world.count("calls with the layer's maxRun")
+  return { limit: {}, maxRunMillis: layerMaxRunMillis }
+}

@@ -8,7 +8,7 @@ import type * as Dlock from "../../../src/Dlock.js"
 import type { Process } from "../process.js"
 import type { World } from "../world.js"
 import type { FlightProfile } from "./profile.js"
-import { keepOf, maxRunOf } from "./profile.js"
+import { keepOf, limitOf } from "./profile.js"
 
 type Said = { readonly run: string }
 
@@ -33,7 +33,7 @@ export const push = (
     isPush: true,
     hasAccept: false
   })
-  const maxRunMillis = maxRunOf(world, process, profile)
+  const { limit, maxRunMillis } = limitOf(world, process, profile)
 
   const told = (exit: Exit.Exit<Said, unknown>) =>
     Effect.sync(() => {
@@ -47,7 +47,7 @@ export const push = (
       if (!isFine) world.violate("no defect", `${process.name}: ${String(exit.cause)}`)
     })
   const wait = Effect.suspend(() => Effect.sleep(Duration.millis(random.between(0, 1.5 * ttl))))
-  const options = { ttl, keep, ...maxRunMillis < Infinity && { maxRun: maxRunMillis } }
+  const options = { ttl, keep, ...limit }
   const lead = Effect.flatMap(service.push<Said, never, never>(pushId, told, options), ({ complete }) => {
     const work = judge.limits.onBegin(process, pushId, { maxRunMillis })
     const onPushed = judge.onPush(work, keep)

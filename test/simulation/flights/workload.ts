@@ -14,7 +14,7 @@ import type { Member, World } from "../world.js"
 import type { Asker, Run } from "./judge.js"
 import type { Limits, Refresh } from "./limitJudge.js"
 import type { FlightProfile } from "./profile.js"
-import { keepOf, maxRunOf } from "./profile.js"
+import { keepOf, limitOf } from "./profile.js"
 import { push, pushId } from "./pushes.js"
 
 /** How late a caller can receive its result. Allows for late timers and the work queued behind them. */
@@ -60,7 +60,7 @@ export class FlightCaller {
     const id = `f${random.index(profile.ids)}`
     const ttl = random.pick(profile.ttls)
     const { acceptsFailure, declines, hasAccept, keep, linger, stale } = this.cacheOptions()
-    const maxRunMillis = maxRunOf(world, process, profile)
+    const { limit, maxRunMillis } = limitOf(world, process, profile)
     const timeout = profile.endless || random.chance(0.4) ? world.duration(1, random.pick([100, 4_000])) : Infinity
     const runsAlone = profile.runsAlone && random.chance(0.7)
     const keepMillis = acceptsFailure ? Infinity : keep + stale
@@ -88,7 +88,7 @@ export class FlightCaller {
     const job = this.job(asker, ttl, keep > 0, cachedMillis, () => ({ maxRunMillis, refresh }))
     const asked = this.service.fanout(id, job, {
       ...{ ttl, stale, linger, onBackendError: runsAlone ? "run" : "fail" },
-      ...maxRunMillis < Infinity && { maxRun: maxRunMillis },
+      ...limit,
       ...localErrors && { localErrors },
       ...hasAccept && { accept: this.accept(asker, () => onResult(false)) },
       keep: acceptsFailure ? () => declines ? undefined : keep : keep
