@@ -12,7 +12,8 @@ import type * as Scope from "effect/Scope"
 import { randomUUID } from "node:crypto"
 import * as HttpFanout from "../../src/HttpFanout.js"
 import { Dlock } from "../../src/index.js"
-import type { World } from "./world.js"
+import { untilFollowers } from "../support/world.js"
+import type { Seen, World } from "./world.js"
 import { bare, listen, processes, until, worlds } from "./world.js"
 
 type Headers = Readonly<Record<string, string>>
@@ -35,6 +36,8 @@ interface Answer {
 interface Site {
   readonly ask: (asked?: Asked) => Effect.Effect<Answer>
   readonly runs: () => number
+  /** Waits until the other process follows the first request. */
+  readonly followed: Effect.Effect<void>
 }
 
 type Options = Pick<HttpFanout.Options<never>, "ignore" | "vary" | "keep"> & { readonly key?: (url: string) => string }
@@ -53,10 +56,13 @@ const withKey = <Request>({ key, ...options }: Options, urlOf: (request: Request
   ...key === undefined ? {} : { key: (request: Request) => key(urlOf(request)) }
 })
 
+const followed = ([dlock]: ReadonlyArray<Dlock.Service>, { ids }: Seen) =>
+  Effect.suspend(() => untilFollowers(dlock!, ids.find((id) => id.includes(" GET "))!, 1))
+
 /** Two servers with the same handler. */
 const servers = (world: World, says: Says, options: Options = {}) =>
   Effect.gen(function*() {
-    const { services } = yield* processes(world, 2)
+    const { seen, services } = yield* processes(world, 2)
     let runs = 0
     const host = `http://${randomUUID()}.example`
     const app = Effect.flatMap(HttpServerRequest.HttpServerRequest, ({ method }) => {
@@ -81,7 +87,8 @@ const servers = (world: World, says: Says, options: Options = {}) =>
           const { status } = response
           return { status, headers: Object.fromEntries(response.headers), run: Number(await response.text()) }
         }),
-      runs: () => runs
+      runs: () => runs,
+      followed: followed(services, seen)
     }
     return site
   })
@@ -89,7 +96,7 @@ const servers = (world: World, says: Says, options: Options = {}) =>
 /** Two clients of the same upstream. */
 const clients = (world: World, says: Says, options: Options = {}) =>
   Effect.gen(function*() {
-    const { services } = yield* processes(world, 2)
+    const { seen, services } = yield* processes(world, 2)
     let runs = 0
     const upstream = yield* listen((request, response) => {
       const { headers = {}, sent = Effect.void, status = 200 } = says(request.method ?? "")
@@ -115,7 +122,8 @@ const clients = (world: World, says: Says, options: Options = {}) =>
           Effect.orDie
         ),
       runs: () =>
-        runs
+        runs,
+      followed: followed(services, seen)
     }
     return site
   })
@@ -142,6 +150,14 @@ const rows: ReadonlyArray<readonly [name: string, response: Headers, request: He
   ["with private", control("private, max-age=60"), {}, false],
   ["to a request with Authorization", control("max-age=60"), { authorization: "a" }, false],
   ["to a request with Authorization that is public", control("public"), { authorization: "a" }, true]
+]
+
+const overlapping: ReadonlyArray<readonly [name: string, status: number, response: Headers, request: Headers]> = [
+  ["that can be stored", 200, {}, {}],
+  ["with no-cache", 200, control("no-cache"), {}],
+  ["to a request with Authorization", 200, {}, { authorization: "a" }],
+  ["with the status 403", 403, {}, {}],
+  ["with the status 500", 500, {}, {}]
 ]
 
 for (const world of worlds) {
@@ -241,6 +257,43 @@ for (const world of worlds) {
           assert.strictEqual((yield* Fiber.join(first)).run, 1)
           assert.strictEqual((yield* Fiber.join(second)).run, 3)
           assert.strictEqual((yield* ask()).run, 3)
+        }))
+
+      for (const [name, status, response, headers] of overlapping) {
+        /** The second process asks while the request of the first is under way. Returns the run that it gets. */
+        const overlap = (hasWrite: boolean) =>
+          Effect.gen(function*() {
+            const gate = yield* Latch.make()
+            const site = yield* start(world, (method) =>
+              method === "GET" ? { status, headers: response, sent: gate.await } : {})
+            const first = yield* Effect.forkChild(site.ask({ headers }))
+            yield* until("it was made", () =>
+              site.runs() === 1)
+            if (hasWrite) yield* site.ask({ method: "PUT", process: 1 })
+            const second = yield* Effect.forkChild(site.ask({ headers, process: 1 }))
+            yield* Effect.andThen(site.followed, gate.open)
+            assert.strictEqual((yield* Fiber.join(first)).run, 1)
+            return (yield* Fiber.join(second)).run
+          })
+
+        it.live(`A read after a write does not join an earlier request for a response ${name}`, () =>
+          Effect.map(overlap(true), (run) => assert.strictEqual(run, 3)))
+
+        it.live(`Without a write, it shares a response ${name}`, () =>
+          Effect.map(overlap(false), (run) => assert.strictEqual(run, 1)))
+      }
+
+      it.live("A read that finds an outdated response does not join an earlier request to replace it", () =>
+        Effect.gen(function*() {
+          const gate = yield* Latch.make(true)
+          const site = yield* start(world, (method) => method === "GET" ? { sent: gate.await } : {})
+          yield* Effect.andThen(site.ask(), gate.close)
+          yield* Effect.forkChild(site.ask({ headers: control("no-cache") }))
+          yield* until("it was made", () => site.runs() === 2)
+          yield* site.ask({ method: "PUT", process: 1 })
+          const read = yield* Effect.forkChild(site.ask({ process: 1 }))
+          yield* Effect.andThen(site.followed, gate.open)
+          assert.strictEqual((yield* Fiber.join(read)).run, 4)
         }))
 
       it.live("The cache drops the response for all requests with the same `key`, whatever their queries", () =>

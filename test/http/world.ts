@@ -32,10 +32,17 @@ export interface Seen {
 
 export interface World {
   readonly name: string
-  readonly start: (seen: Seen) => Effect.Effect<Effect.Effect<Dlock.Service, never, Scope.Scope>>
+  readonly start: (
+    seen: Seen,
+    options?: Dlock.Options
+  ) => Effect.Effect<Effect.Effect<Dlock.Service, never, Scope.Scope>>
 }
 
-const serviceOf = (store: Stores, seen: Seen): Effect.Effect<Dlock.Service, never, Scope.Scope> => {
+const serviceOf = (
+  store: Stores,
+  seen: Seen,
+  options?: Dlock.Options
+): Effect.Effect<Dlock.Service, never, Scope.Scope> => {
   const { flights } = store
   const watched: Stores = {
     ...store,
@@ -44,7 +51,7 @@ const serviceOf = (store: Stores, seen: Seen): Effect.Effect<Dlock.Service, neve
       join: (request) => Effect.tap(flights.join(request), () => Effect.sync(() => void seen.joins++))
     }
   }
-  return Effect.map(Assembly.make(watched, { ttl: longTtl }), (dlock) => watch(dlock, seen))
+  return Effect.map(Assembly.make(watched, { ttl: longTtl, ...options }), (dlock) => watch(dlock, seen))
 }
 
 export const watch = (dlock: Dlock.Service, { ids }: Pick<Seen, "ids">): Dlock.Service => ({
@@ -58,17 +65,17 @@ export const watch = (dlock: Dlock.Service, { ids }: Pick<Seen, "ids">): Dlock.S
 
 const memory: World = {
   name: "memory",
-  start: (seen) =>
+  start: (seen, options) =>
     Effect.map(Memory.makeServer(), (server) =>
       Effect.flatMap(
         Effect.suspend(() => server.connect(randomUUID())),
-        (store) => serviceOf(store, seen)
+        (store) => serviceOf(store, seen, options)
       ))
 }
 
 const redis: World = {
   name: "Redis",
-  start: (seen) =>
+  start: (seen, options) =>
     Effect.succeed(
       Effect.gen(function*() {
         const layers = Layer.provideMerge(
@@ -83,7 +90,7 @@ const redis: World = {
           commandTimeout: Duration.millis(longLimit),
           inboxId: randomUUID()
         })
-        return yield* serviceOf(store, seen)
+        return yield* serviceOf(store, seen, options)
       })
     )
 }
@@ -157,10 +164,10 @@ export const listen = (
 export const bare: Effect.Effect<HttpClient.HttpClient> = Effect.provide(HttpClient.HttpClient, FetchHttpClient.layer)
 
 /** Several processes, each with its service. */
-export const processes = (world: World, count: number) =>
+export const processes = (world: World, count: number, options?: Dlock.Options) =>
   Effect.gen(function*() {
     const seen: Seen = { ids: [], joins: 0 }
-    const start = yield* world.start(seen)
+    const start = yield* world.start(seen, options)
     const services = yield* Effect.all(Array.from({ length: count }, () => start))
     return { seen, services }
   })

@@ -2,7 +2,8 @@
  * Stores responses for all processes, as a shared cache does (RFC 9111). `freshness.ts` says which, and for how long.
  *
  * Each url has a cache generation, a random value in the store. A response records the generation from before its
- * request was sent, and an unsafe request starts a new one. That invalidates all variants of the url in all processes.
+ * request was sent, and an unsafe request starts a new one. That invalidates all variants of the url in all processes,
+ * whether they are stored or still on their way.
  */
 import * as Clock from "effect/Clock"
 import * as Duration from "effect/Duration"
@@ -45,16 +46,23 @@ type SharingError = BackendError | FanoutError | InvalidKeyError
 const generationMillis = (keepMillis: number): number =>
   Math.min(10 * keepMillis, keepMillis + Duration.toMillis("1 day"))
 
-/** Reads the generation of a url. Starts a new one if there is none, or if `keep` is undefined. */
+/**
+ * Reads the generation of a url. Starts a new one if there is none, or if `keep` is undefined. The result is undefined
+ * while the store is down.
+ */
 const readGeneration = (
   dlock: Dlock.Service,
   { fanout: { onBackendError, ttl }, keepMillis }: CacheSettings,
   generationId: string,
   keep: Duration.Duration | undefined
-): Effect.Effect<string, SharingError> => {
-  const schema = { success: Schema.String, error: Schema.String, keepMillis: () => generationMillis(keepMillis) }
-  return dlock.fanout(generationId, Effect.sync(makeSecret), { onBackendError, ttl, keep, schema })
-}
+): Effect.Effect<string | undefined, SharingError> =>
+  Effect.suspend(() => {
+    let isKnown = true
+    const schema = { success: Schema.String, error: Schema.String, keepMillis: () => generationMillis(keepMillis) }
+    const options = { onBackendError, ttl, keep, schema, onAlone: () => isKnown = false }
+    const reading = dlock.fanout(generationId, Effect.sync(makeSecret), options)
+    return Effect.map(reading, (generation) => isKnown ? generation : undefined)
+  })
 
 /** Starts a new generation, so that no process serves a response that was requested before. */
 export const invalidate = (
@@ -69,37 +77,37 @@ export const invalidate = (
     (cause) => logWarning("Stored responses could not be invalidated, and can be sent until they are stale", cause)
   )
 
-/** Adds what the cache must know, if the response can be stored. */
+/** Adds what the cache must know. A response that cannot be stored needs its generation too, for callers that join. */
 const toStorable = (
   outcome: Outcome.HttpOutcome,
   { headers, isOrigin }: ShareableRequest,
   keepMillis: number,
-  times: { readonly requestedAt: number; readonly at: number },
-  generation: { readonly id: string; readonly value: string }
+  { at, requestedAt }: { readonly requestedAt: number; readonly at: number },
+  generation: { readonly mark: string; readonly since: string }
 ): Outcome.HttpOutcome => {
+  const notStored = { at, ageMillis: 0, keepMillis: 0, ...generation }
+  if (outcome._tag === "ResponseError") return { ...outcome, response: { ...outcome.response, stored: notStored } }
   if (outcome._tag !== "Response") return outcome
   const responseHeaders = Object.fromEntries(outcome.headers)
-  const { at } = times
   const received = {
     status: outcome.status,
     headers: responseHeaders,
     at,
     // An origin that forwards the response of another server shows that by the header `age`.
-    requestedAt: isOrigin && responseHeaders["age"] === undefined ? at : times.requestedAt
+    requestedAt: isOrigin && responseHeaders["age"] === undefined ? at : requestedAt
   }
   const millis = Freshness.storableMillis(headers, received, keepMillis)
-  return millis === 0 ? outcome : {
+  return millis === 0 ? { ...outcome, stored: notStored } : {
     ...outcome,
     headers: Object.entries(Freshness.dated(received)),
-    stored: {
-      at,
-      ageMillis: Freshness.ageMillisOf(received),
-      keepMillis: millis,
-      mark: generation.id,
-      since: generation.value
-    }
+    stored: { at, ageMillis: Freshness.ageMillisOf(received), keepMillis: millis, ...generation }
   }
 }
+
+type Stored = NonNullable<Outcome.StoredResponse["stored"]>
+
+const storedOf = (outcome: Outcome.HttpOutcome): Stored | undefined =>
+  outcome._tag === "Response" ? outcome.stored : outcome._tag === "ResponseError" ? outcome.response.stored : undefined
 
 const withAge = (response: Outcome.StoredResponse, ageMillis: number): Outcome.StoredResponse => ({
   ...response,
@@ -109,17 +117,29 @@ const withAge = (response: Outcome.StoredResponse, ageMillis: number): Outcome.S
   ]
 })
 
+/** An outcome that is never stored travels as a failure of its flight. */
+const withFailures = <R>(
+  shared: Effect.Effect<Outcome.HttpOutcome, Outcome.HttpOutcome | SharingError, R>
+): Effect.Effect<Outcome.HttpOutcome, SharingError, R> =>
+  Effect.catch(
+    shared,
+    (error) =>
+      error._tag === "BackendError" || error._tag === "FanoutError" || error._tag === "InvalidKeyError"
+        ? Effect.fail(error)
+        : Effect.succeed(error)
+  )
+
 /** Returns the outcome of the job for all callers, or a fresh stored response. */
 export const share = <R>(
   dlock: Dlock.Service,
   settings: CacheSettings,
   request: ShareableRequest,
   job: Effect.Effect<Outcome.HttpOutcome, never, R>
-): Effect.Effect<Outcome.HttpOutcome, Outcome.HttpOutcome | SharingError, R> => {
+): Effect.Effect<Outcome.HttpOutcome, SharingError, R> => {
   const { keepMillis } = settings
   const { headers, id, logName } = request
   const fanout = { logName, ...settings.fanout }
-  if (keepMillis === 0) return dlock.fanout(id, Effect.flatMap(job, Outcome.toExit), fanout)
+  if (keepMillis === 0) return withFailures(dlock.fanout(id, Effect.flatMap(job, Outcome.toExit), fanout))
   const generationKeep = Duration.millis(Math.min(generationMillis(keepMillis), Duration.toMillis("365 days")))
   return Effect.gen(function*() {
     const arrivedAt = yield* Clock.currentTimeMillis
@@ -132,29 +152,41 @@ export const share = <R>(
     const storableJob = Effect.gen(function*() {
       hasRunJob = true
       const exit = yield* Fiber.await(reading)
-      const generation = Exit.isSuccess(exit) ? exit.value : makeSecret()
+      // An unknown generation must match no other.
+      const since = Exit.isSuccess(exit) && exit.value || makeSecret()
       const requestedAt = yield* Clock.currentTimeMillis
       const outcome = yield* job
       const at = yield* Clock.currentTimeMillis
       return yield* Outcome.toExit(
-        toStorable(outcome, request, keepMillis, { requestedAt, at }, { id: generationId, value: generation })
+        toStorable(outcome, request, keepMillis, { requestedAt, at }, { mark: generationId, since })
       )
     })
-    const join = (keep: Duration.Duration | undefined) => dlock.fanout(id, storableJob, { ...fanout, keep })
+    const join = (keep?: Duration.Duration) => withFailures(dlock.fanout(id, storableJob, { ...fanout, keep }))
+    // With `key`, the response can belong to another url.
+    const currentOf = ({ mark }: Stored) =>
+      mark === generationId ? Fiber.join(reading) : readGeneration(dlock, settings, mark, generationKeep)
+
+    /** A request that was under way can precede a write. The next one is sent after this caller has arrived. */
+    const unlessOutdated = (outcome: Outcome.HttpOutcome) => {
+      const stored = storedOf(outcome)
+      if (hasRunJob || stored === undefined) return Effect.succeed(outcome)
+      return Effect.flatMap(
+        currentOf(stored),
+        (current) => current === undefined || current === stored.since ? Effect.succeed(outcome) : join()
+      )
+    }
 
     const outcome = yield* join(Freshness.wantsFresh(headers) ? undefined : Duration.millis(keepMillis))
-    if (hasRunJob || outcome._tag !== "Response" || outcome.stored === undefined) return outcome
+    if (hasRunJob || outcome._tag !== "Response" || !outcome.stored?.keepMillis) return yield* unlessOutdated(outcome)
     const { stored } = outcome
     const residentMillis = Math.max(0, (yield* Clock.currentTimeMillis) - stored.at)
     const ageMillis = stored.ageMillis + residentMillis
     const isFromStore = stored.at <= arrivedAt
     const isAccepted = !isFromStore || Freshness.accepts(headers, ageMillis, stored.keepMillis - residentMillis)
-    // With `key`, the response can belong to another url.
-    const current = stored.mark === generationId
-      ? Fiber.join(reading)
-      : readGeneration(dlock, settings, stored.mark, generationKeep)
-    if (isAccepted && (yield* current) === stored.since) return isFromStore ? withAge(outcome, ageMillis) : outcome
-    // A new response is requested in the current generation, and replaces the stored one.
-    return yield* join(undefined)
+    if (isAccepted && (yield* currentOf(stored)) === stored.since) {
+      return isFromStore ? withAge(outcome, ageMillis) : outcome
+    }
+    // A new response replaces the stored one.
+    return yield* Effect.flatMap(join(), unlessOutdated)
   })
 }

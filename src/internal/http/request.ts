@@ -118,11 +118,11 @@ export const ignoring = (ignore: Names, vary?: Names): Ignored => {
   }
 }
 
+/** These headers make a request conditional. */
+export const conditions = ["if-match", "if-modified-since", "if-none-match", "if-unmodified-since"]
+
 /** These headers identify the user, or make the request conditional. */
-const sensitiveHeaders: Names = [
-  ...["authorization", "cookie", "proxy-authorization"],
-  ...["if-match", "if-modified-since", "if-none-match", "if-unmodified-since"]
-]
+const sensitiveHeaders: Names = ["authorization", "cookie", "proxy-authorization", ...conditions]
 
 /** With `vary`, whether the request has such a header and neither option mentions it. */
 const hasUndeclaredHeader = (headers: Headers.Headers, { mentions }: Ignored): Effect.Effect<boolean> =>

@@ -9,7 +9,7 @@ import * as Schema from "effect/Schema"
 import { messageOf } from "../diagnostics/foreignErrors.js"
 import { directivesOf, isCacheable } from "./freshness.js"
 import { Redaction } from "./redaction.js"
-import { type FlightId, listed, valueOf } from "./request.js"
+import { conditions, type FlightId, listed, valueOf } from "./request.js"
 
 /** An error with its chain of causes. */
 interface Cause {
@@ -37,12 +37,12 @@ export const StoredResponse = Schema.TaggedStruct("Response", {
   /** Whether the handler was about to send the response itself. */
   served: Schema.optionalKey(Schema.Boolean),
   redaction: Schema.optionalKey(Redaction),
-  /** What the cache needs for a response that can be stored. See `cache.ts`. */
+  /** What the cache needs. Before 4.13, only responses that can be stored have it. See `cache.ts`. */
   stored: Schema.optionalKey(Schema.Struct({
     /** When the response was complete, by the wall clock, and its age then. */
     at: Schema.Number,
     ageMillis: Schema.Number,
-    /** How long the response can be sent after that. */
+    /** How long the response can be sent after that. 0 if it cannot be stored. */
     keepMillis: Schema.Number,
     /** The id of the url's cache generation, and its value before the request. Releases share these field names. */
     mark: Schema.String,
@@ -165,14 +165,15 @@ export const toExit = (outcome: HttpOutcome): Effect.Effect<HttpOutcome, HttpOut
 
 /** The values of the request headers that the response depends on and the id does not contain. */
 export const variants = (
-  response: Headers,
+  { headers, status }: { readonly headers: Headers; readonly status: number },
   request: Headers,
   isIgnoredHeader: FlightId["isIgnoredHeader"]
 ): Effect.Effect<StoredResponse["vary"]> => {
-  if (isIgnoredHeader === undefined) return Effect.succeed([])
   // A server that encodes a body has chosen the encoding, even without a `Vary` header.
-  const encoding = response["content-encoding"] === undefined ? [] : ["accept-encoding"]
-  const names = new Set([...listed(response["vary"]), ...encoding].filter(isIgnoredHeader))
+  const encoding = headers["content-encoding"] === undefined ? [] : ["accept-encoding"]
+  const ignored = [...listed(headers["vary"]), ...encoding].filter((name) => isIgnoredHeader?.(name))
+  // These statuses only answer a request's conditions, so not even a `key` makes them fit other requests.
+  const names = new Set(status === 304 || status === 412 ? [...ignored, ...conditions] : ignored)
   return Effect.forEach(names, (name) => Effect.map(valueOf(request, name), (value) => [name, value] as const))
 }
 
