@@ -117,8 +117,9 @@ export interface MultiLockContext {
  */
 export interface FanoutContext {
   /**
-   * Aborted when no caller in any process is left and `linger` has passed, after `maxRun`, or when the job's lease is
-   * lost. A result that comes after that is discarded, because it may be incomplete.
+   * Aborted when no caller in any process is left and `linger` has passed, after `maxRun` (by default the instance's
+   * `fanout.maxRun`), or when the job's lease is lost. A result that comes after that is discarded, because it may be
+   * incomplete.
    */
   readonly signal: AbortSignal
 }

@@ -23,8 +23,13 @@
  * others send their own request:
  *
  * - with `Set-Cookie`, or with `Cache-Control: private` or `no-store`;
- * - with a `Vary` that would have given another caller a different response;
+ * - with a `Vary` that would have given another caller a different response, unless there is a `key`;
+ * - a 304 or a 412, if the other caller has different conditions;
  * - bodies over `maxBodyBytes`, and streams: `text/event-stream`, and bodies that do not end within `maxBodyTime`.
+ *
+ * New callers keep a request that hangs alive, unless the layer has `fanout.maxRun`. After that time the request is
+ * cancelled, even a long poll, and its callers send their own, or fail under `onBackendError: "fail"`. A response that
+ * its caller already has, such as a stream, is not cut off.
  *
  * This module has its own subpath, `effect-dlock/HttpFanout`, because no other module needs HTTP.
  *
@@ -53,13 +58,13 @@ export interface Options<Request> {
   /**
    * Further request headers that do not affect the response, in addition to {@link harmlessHeaders}: names in any case,
    * or patterns for lower-case names. Ignoring a header that identifies the user gives one user's response to another.
-   * Defaults to none.
+   * The same goes for a tenant in `X-Forwarded-Host`. Defaults to none.
    */
   readonly ignore?: ReadonlyArray<string | RegExp> | undefined
   /**
    * The only request headers that affect the response: names in any case, or patterns for lower-case names. All others
-   * do not count, so **a header that identifies the user must be in this list**. Defaults to all headers except
-   * {@link harmlessHeaders} and those in `ignore`.
+   * do not count, so **a header that identifies the user or the tenant must be in this list**, such as
+   * `X-Forwarded-Host`. Defaults to all headers except {@link harmlessHeaders} and those in `ignore`.
    *
    * A request with credentials or conditions is not shared, unless `vary` or `ignore` mentions that header. These are
    * `Authorization`, `Cookie`, `Proxy-Authorization`, those that Effect keeps out of logs, `If-None-Match` and similar.
@@ -67,8 +72,8 @@ export interface Options<Request> {
   readonly vary?: ReadonlyArray<string | RegExp> | undefined
   /**
    * Identifies a request of one method, instead of its URL and headers. It must contain everything that a response
-   * depends on, such as the user. Redis and traces store it unchanged. Return `Option.none()` to leave a request
-   * unshared.
+   * depends on, such as the host and the user. It also overrides the response's `Vary`, so prefer `vary`. Redis and
+   * traces store it unchanged. Return `Option.none()` to leave a request unshared.
    */
   readonly key?: ((request: Request) => string | Option.Option<string>) | undefined
   /**
@@ -85,21 +90,26 @@ export interface Options<Request> {
    * A response is fresh for its `s-maxage`, `max-age` or `Expires`, in that order, less its `Age`. One with `no-cache`
    * or an invalid lifetime is not cached. A request bypasses the cache with `no-cache`, or with a `max-age` or
    * `min-fresh` that is not met. `stale-while-revalidate`, `must-understand`, `max-stale`, `only-if-cached` and
-   * `Pragma` are ignored, and requests that differ only in `Cache-Control` or `Pragma` count as identical.
+   * `Pragma` are ignored, and requests that differ only in `Cache-Control` or `Pragma` count as identical. The cache
+   * never revalidates, and stores no ranges. Of a response that varies on an ignored header, it stores one variant.
    *
-   * A successful `PUT`, `POST`, `DELETE` or `PATCH` through a client or middleware with `keep` removes the cached
-   * responses for its URL in all processes.
+   * A successful `PUT`, `POST`, `DELETE` or `PATCH` through a client or middleware with `keep` invalidates its URL in
+   * all processes, unless Redis is down. Once it has returned, no new caller gets a response that was requested before,
+   * whatever its status and headers. Without `keep`, send `Cache-Control: no-store` to read your own write.
    */
   readonly keep?: Edition.DurationInput | undefined
   /** The size limit of a shared body. Larger bodies are not read into memory. Defaults to 524,288. */
   readonly maxBodyBytes?: number | undefined
-  /** The time limit of a shared body, from its headers to its end. Defaults to `5 seconds`. */
+  /**
+   * The time limit of a shared body, from its headers to its end. A slow stream can be held back for that long, unless
+   * it is `text/event-stream` or its request has `Cache-Control: no-store`. Defaults to `5 seconds`.
+   */
   readonly maxBodyTime?: Edition.DurationInput | undefined
   /**
    * The behaviour while Redis is down. `"run"` shares responses within this process. `"fail"` fails with
    * {@link BackendError}, or with {@link FanoutError} if a result cannot be read. A connection that is known to be
    * down does not delay a request. A Redis that accepts connections but does not respond delays it by the layer's
-   * `commandTimeout`. Defaults to `"run"`.
+   * `commandTimeout`. `"fail"` also fails with `FanoutError` after the layer's `fanout.maxRun`. Defaults to `"run"`.
    */
   readonly onBackendError?: "run" | "fail" | undefined
 }
@@ -141,13 +151,12 @@ export interface RunOptions<Request> extends Options<Request> {
  * the caller's own request. An error while the body is read fails the request.
  *
  * **Interruption**: a caller that is interrupted or times out does not affect the others. The request is interrupted
- * when no caller is left.
+ * when no caller is left, or after the layer's `fanout.maxRun`. A timeout around the call does not replace that limit.
  *
  * **Gotchas**: `client` does not see what the layer of the client adds, such as its own `FetchHttpClient.RequestInit`
- * or `Fetch`. If that identifies the user, put the user into `key`. Put a timeout around the call, not into the client,
- * where it would limit all callers. A response that turns out to be a stream after a part was read keeps its connection
- * until it is read or its scope closes. The `url` of a shared response is the request's, even after `fetch`
- * followed a redirect.
+ * or `Fetch`. If that identifies the user, put the user into `key`. A response that turns out to be a stream after a
+ * part was read keeps its connection until it is read or its scope closes. The `url` of a shared response is the
+ * request's, even after `fetch` followed a redirect.
  *
  * @example
  * ```ts
@@ -161,7 +170,7 @@ export interface RunOptions<Request> extends Options<Request> {
  *   Effect.flatMap(HttpClient.HttpClient, HttpFanout.client({ keep: "1 minute" }))
  * ).pipe(
  *   Layer.provide(FetchHttpClient.layer),
- *   Layer.provide(Dlock.layerRedis({ url: "redis://localhost:6379" }))
+ *   Layer.provide(Dlock.layerRedis({ url: "redis://localhost:6379", fanout: { maxRun: "10 seconds" } }))
  * )
  *
  * export const rates = HttpClient.get("https://rates.example/today").pipe(
@@ -203,13 +212,13 @@ export const client: {
  * the handler.
  *
  * **Interruption**: a client that disconnects does not affect the others. The handler is interrupted when no client is
- * left.
+ * left, or after the layer's `fanout.maxRun`.
  *
  * What a route hides from the access log and the span stays hidden for all requests that share its response. A request
  * that is cancelled while it waits never reaches its route, so its path is logged as `/REDACTED`.
  *
  * Behind a proxy that adds the address of the client (`X-Forwarded-For`), nothing is shared until you put that header
- * into `ignore`, or set a `key`.
+ * into `ignore`, or set `vary`. Let `X-Forwarded-Host`, `-Port` and `-Proto` count, because they tell sites apart.
  *
  * **Gotchas**: if a handler uses more than the URL and the headers, such as the address of the client, put it into
  * `key`. As the middleware of `HttpServer.serve` it sees only responses, so clients see a failure, but its cause is
