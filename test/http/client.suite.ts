@@ -181,8 +181,8 @@ const same: ReadonlyArray<readonly [string, (url: string) => Request, (url: stri
   [
     "another value of headers in `ignore`",
     (url) => get(url).pipe(setHeader("X-Seen", "a"), setHeader("Cookie", "a"), setHeader("X-Forwarded-For", "a")),
-    (url) => get(url).pipe(setHeader("x-seen", "b"), setHeader("X-Forwarded-Port", "b")),
-    { ignore: ["x-SEEN", "cookie", /^x-forwarded-/g] }
+    (url) => get(url).pipe(setHeader("x-seen", "b"), setHeader("X-Real-IP", "b")),
+    { ignore: ["x-SEEN", "cookie", /^x-(forwarded-for|real-ip)$/g] }
   ],
   [
     "other data of tracers, if `ignore` has those headers,",

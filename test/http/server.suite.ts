@@ -117,7 +117,7 @@ export const serverSuite = (world: World): void => {
 
     test("Requests share a run if they differ only in their trace, their browser and the headers in `ignore`", () =>
       Effect.gen(function*() {
-        const { a, b, counts, gate, seen } = yield* twoServers(world, text("x"), { ignore: [/^x-forwarded-/] })
+        const { a, b, counts, gate, seen } = yield* twoServers(world, text("x"), { ignore: [/-for$/] })
         const from = (who: string) =>
           get("/", {
             headers: {
