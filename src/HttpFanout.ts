@@ -94,8 +94,9 @@ export interface Options<Request> {
    * never revalidates, and stores no ranges. Of a response that varies on an ignored header, it stores one variant.
    *
    * A successful `PUT`, `POST`, `DELETE` or `PATCH` through a client or middleware with `keep` invalidates its URL in
-   * all processes, unless Redis is down. Once it has returned, no new caller gets a response that was requested before,
-   * whatever its status and headers. Without `keep`, send `Cache-Control: no-store` to read your own write.
+   * all processes, unless Redis is down. Once it has returned, no new caller gets a response that was requested from
+   * that URL before, whatever its status and headers. Without `keep`, send `Cache-Control: no-store` to read your own
+   * write.
    */
   readonly keep?: Edition.DurationInput | undefined
   /** The size limit of a shared body. Larger bodies are not read into memory. Defaults to 524,288. */

@@ -283,6 +283,21 @@ for (const world of worlds) {
           Effect.map(overlap(false), (run) => assert.strictEqual(run, 1)))
       }
 
+      for (const hasWrite of [false, true]) {
+        it.live(`A request that outlasts its generation is ${hasWrite ? "not shared after a write" : "still shared"}`, () =>
+          Effect.gen(function*() {
+            const gate = yield* Latch.make()
+            const says: Says = (method) => method === "GET" ? { headers: control("no-cache"), sent: gate.await } : {}
+            const site = yield* start(world, says, { keep: 10 })
+            yield* Effect.forkChild(site.ask())
+            yield* until("it was made", () => site.runs() === 1)
+            if (hasWrite) yield* site.ask({ method: "PUT", process: 1 })
+            const read = yield* Effect.delay(Effect.forkChild(site.ask({ process: 1 })), 20 * 10)
+            yield* Effect.andThen(site.followed, gate.open)
+            assert.strictEqual((yield* Fiber.join(read)).run, hasWrite ? 3 : 1)
+          }))
+      }
+
       it.live("A read that finds an outdated response does not join an earlier request to replace it", () =>
         Effect.gen(function*() {
           const gate = yield* Latch.make(true)

@@ -20,6 +20,8 @@ const idsMax = 1_000
 interface Tally {
   /** When the latest callers gave up, the oldest first. */
   gaveUpAt: ReadonlyArray<number>
+  /** When the first caller gave up on the run. */
+  firstAt: number
   /** Before this, the run is too young or has just been reported. */
   checkAt: number
 }
@@ -53,18 +55,22 @@ export class HungJobs {
 
   private count(id: string, now: number): Tally {
     const { tallies } = this
-    const tally = tallies.get(id) ?? { gaveUpAt: [], checkAt: now }
+    const tally = tallies.get(id) ?? { gaveUpAt: [], firstAt: now, checkAt: now }
     tally.gaveUpAt = [...tally.gaveUpAt.slice(1 - hungCallers), now]
+    tally.firstAt = Math.min(tally.firstAt, now)
     tallies.delete(id)
     tallies.set(id, tally)
     if (tallies.size > idsMax) tallies.delete(tallies.keys().next().value ?? id)
     return tally
   }
 
-  private check(tally: Tally, { id, terms }: Caller, ageMillis: number): Effect.Effect<void> {
+  private check(tally: Tally, { arrivedAt, id, terms }: Caller, ageMillis: number): Effect.Effect<void> {
     const startedAt = this.engine.now() - ageMillis
     tally.gaveUpAt = tally.gaveUpAt.filter((at) => at >= startedAt)
-    if (ageMillis < hungMillis || tally.gaveUpAt.length < hungCallers) {
+    if (tally.firstAt < startedAt) tally.firstAt = tally.gaveUpAt[0] ?? Infinity
+    // Patient callers that are cancelled together, as in a shutdown, have not replaced any that gave up.
+    const isNew = arrivedAt > tally.firstAt
+    if (ageMillis < hungMillis || tally.gaveUpAt.length < hungCallers || !isNew) {
       tally.checkAt = startedAt + hungMillis
       return Effect.void
     }

@@ -46,22 +46,30 @@ type SharingError = BackendError | FanoutError | InvalidKeyError
 const generationMillis = (keepMillis: number): number =>
   Math.min(10 * keepMillis, keepMillis + Duration.toMillis("1 day"))
 
-/**
- * Reads the generation of a url. Starts a new one if there is none, or if `keep` is undefined. The result is undefined
- * while the store is down.
- */
-const readGeneration = (
+/** The generation of a write must also outlive the requests that were under way. */
+const writeMillis = (keepMillis: number): number =>
+  Math.max(generationMillis(keepMillis), Duration.toMillis("1 minute"))
+
+/** Marks a generation that a read has started, because there was none. Before 4.13, none has this mark. */
+const unwritten = "unwritten "
+
+const isUnwritten = (generation: unknown): boolean => String(generation).startsWith(unwritten)
+
+/** A read starts a generation if there is none, and a write always. The result is undefined while the store is down. */
+const generationFor = (
+  purpose: "read" | "write",
   dlock: Dlock.Service,
   { fanout: { onBackendError, ttl }, keepMillis }: CacheSettings,
-  generationId: string,
-  keep: Duration.Duration | undefined
+  generationId: string
 ): Effect.Effect<string | undefined, SharingError> =>
   Effect.suspend(() => {
     let isKnown = true
-    const schema = { success: Schema.String, error: Schema.String, keepMillis: () => generationMillis(keepMillis) }
+    const millisOf = (generation: unknown) => (isUnwritten(generation) ? generationMillis : writeMillis)(keepMillis)
+    const schema = { success: Schema.String, error: Schema.String, keepMillis: millisOf }
+    const keep = purpose === "read" ? Math.min(writeMillis(keepMillis), Duration.toMillis("365 days")) : undefined
     const options = { onBackendError, ttl, keep, schema, onAlone: () => isKnown = false }
-    const reading = dlock.fanout(generationId, Effect.sync(makeSecret), options)
-    return Effect.map(reading, (generation) => isKnown ? generation : undefined)
+    const start = Effect.sync(() => (purpose === "read" ? unwritten : "") + makeSecret())
+    return Effect.map(dlock.fanout(generationId, start, options), (generation) => isKnown ? generation : undefined)
   })
 
 /** Starts a new generation, so that no process serves a response that was requested before. */
@@ -70,11 +78,13 @@ export const invalidate = (
   settings: CacheSettings,
   generationId: Effect.Effect<string>
 ): Effect.Effect<void> =>
-  Effect.catchCause(
-    Effect.asVoid(
-      Effect.flatMap(generationId, (generationId) => readGeneration(dlock, settings, generationId, undefined))
-    ),
-    (cause) => logWarning("Stored responses could not be invalidated, and can be sent until they are stale", cause)
+  Effect.flatMap(generationId, (id) => generationFor("write", dlock, settings, id)).pipe(
+    // It can join a read that is just starting a generation.
+    Effect.repeat({ while: isUnwritten }),
+    Effect.asVoid,
+    Effect.catchCause((cause) =>
+      logWarning("Stored responses could not be invalidated, and can be sent until they are stale", cause)
+    )
   )
 
 /** Adds what the cache must know. A response that cannot be stored needs its generation too, for callers that join. */
@@ -85,7 +95,7 @@ const toStorable = (
   { at, requestedAt }: { readonly requestedAt: number; readonly at: number },
   generation: { readonly mark: string; readonly since: string }
 ): Outcome.HttpOutcome => {
-  const notStored = { at, ageMillis: 0, keepMillis: 0, ...generation }
+  const notStored = { at, ageMillis: at - requestedAt, keepMillis: 0, ...generation }
   if (outcome._tag === "ResponseError") return { ...outcome, response: { ...outcome.response, stored: notStored } }
   if (outcome._tag !== "Response") return outcome
   const responseHeaders = Object.fromEntries(outcome.headers)
@@ -108,6 +118,13 @@ type Stored = NonNullable<Outcome.StoredResponse["stored"]>
 
 const storedOf = (outcome: Outcome.HttpOutcome): Stored | undefined =>
   outcome._tag === "Response" ? outcome.stored : outcome._tag === "ResponseError" ? outcome.response.stored : undefined
+
+/** For a response that has just arrived. While the store is down, nothing is invalidated. */
+const mayPrecedeWrite = ({ ageMillis, since }: Stored, current: string | undefined, keepMillis: number): boolean => {
+  if (current === undefined || current === since) return false
+  // The generation has only expired, unless the request took so long that the one of a write could expire too.
+  return !isUnwritten(current) || ageMillis >= writeMillis(keepMillis)
+}
 
 const withAge = (response: Outcome.StoredResponse, ageMillis: number): Outcome.StoredResponse => ({
   ...response,
@@ -140,13 +157,12 @@ export const share = <R>(
   const { headers, id, logName } = request
   const fanout = { logName, ...settings.fanout }
   if (keepMillis === 0) return withFailures(dlock.fanout(id, Effect.flatMap(job, Outcome.toExit), fanout))
-  const generationKeep = Duration.millis(Math.min(generationMillis(keepMillis), Duration.toMillis("365 days")))
   return Effect.gen(function*() {
     const arrivedAt = yield* Clock.currentTimeMillis
     const generationId = yield* request.generationId
     // The generation is read while the response is requested, so a silent Redis delays a request only once.
     const reading = yield* Effect.forkChild(
-      Effect.interruptible(readGeneration(dlock, settings, generationId, generationKeep))
+      Effect.interruptible(generationFor("read", dlock, settings, generationId))
     )
     let hasRunJob = false
     const storableJob = Effect.gen(function*() {
@@ -164,7 +180,7 @@ export const share = <R>(
     const join = (keep?: Duration.Duration) => withFailures(dlock.fanout(id, storableJob, { ...fanout, keep }))
     // With `key`, the response can belong to another url.
     const currentOf = ({ mark }: Stored) =>
-      mark === generationId ? Fiber.join(reading) : readGeneration(dlock, settings, mark, generationKeep)
+      mark === generationId ? Fiber.join(reading) : generationFor("read", dlock, settings, mark)
 
     /** A request that was under way can precede a write. The next one is sent after this caller has arrived. */
     const unlessOutdated = (outcome: Outcome.HttpOutcome) => {
@@ -172,7 +188,7 @@ export const share = <R>(
       if (hasRunJob || stored === undefined) return Effect.succeed(outcome)
       return Effect.flatMap(
         currentOf(stored),
-        (current) => current === undefined || current === stored.since ? Effect.succeed(outcome) : join()
+        (current) => mayPrecedeWrite(stored, current, keepMillis) ? join() : Effect.succeed(outcome)
       )
     }
 
