@@ -6,9 +6,9 @@ std = {
   }
 }
 -- A script can call those of other files, and the generated readers of its terms.
-files["src/internal/redis/lua/run.lua"].read_globals = { "acquire", "leave", "readAcquireTerms", "readLeaveTerms" }
-files["src/internal/redis/lua/runFlights.lua"].read_globals = { "finish", "join", "readFinishTerms", "readJoinTerms" }
-files["src/internal/redis/lua/runReads.lua"].read_globals = { "readCached", "readLookupTerms" }
+files["src/internal/redis/lua/locks/run.lua"].read_globals = { "acquire", "leave", "readAcquireTerms", "readLeaveTerms" }
+files["src/internal/redis/lua/flights/runFlights.lua"].read_globals = { "finish", "join", "readFinishTerms", "readJoinTerms" }
+files["src/internal/redis/lua/flights/runReads.lua"].read_globals = { "readCached", "readLookupTerms" }
 -- What a file defines at its top is for all: scripts/lua.mjs makes it local, in the scripts that use it.
 allow_defined_top = true
 max_line_length = 120

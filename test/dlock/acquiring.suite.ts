@@ -6,7 +6,7 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as Scope from "effect/Scope"
-import { livenessMillisMax } from "../../src/internal/engine/limits.js"
+import { livenessMillisMax } from "../../src/internal/timing/limits.js"
 import type { World } from "../support/world.js"
 import { hasEnded, isFree, newKey, untilFree, untilWaiting, withShortTtl } from "../support/world.js"
 

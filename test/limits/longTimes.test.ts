@@ -1,7 +1,7 @@
 /** Options can last for 365 days, but a timer counts only 24.8. */
 import { assert } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import { sleep } from "../../src/internal/engine/clock.js"
+import { sleep } from "../../src/internal/timing/clock.js"
 import { day, now, test } from "./world.js"
 
 for (const days of [24, 25, 365]) {

@@ -2,7 +2,7 @@
 import { assert, it } from "@effect/vitest"
 import * as Duration from "effect/Duration"
 import { marginsOf } from "../../cli/run/guardedCommand.js"
-import { grantMillisMin, silentMemberMillis } from "../../src/internal/engine/limits.js"
+import { grantMillisMin, silentMemberMillis } from "../../src/internal/timing/limits.js"
 
 it.each([[1_000, 100, 50], [10_000, 500, 500], [300_000, 15_000, 1_000]])(
   "G7: With a ttl of %i ms, a command is killed %i ms early, and its watchdog is updated every %i ms",

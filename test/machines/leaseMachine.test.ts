@@ -4,7 +4,7 @@
  */
 import { assert, describe, it } from "vitest"
 import { BackendError } from "../../src/DlockError.js"
-import { Deadline } from "../../src/internal/engine/deadline.js"
+import { Deadline } from "../../src/internal/timing/deadline.js"
 import * as Machine from "../../src/internal/lease/leaseMachine.js"
 import type {
   AcquiringLease,

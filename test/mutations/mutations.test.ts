@@ -5,7 +5,7 @@ import { mutations } from "./mutations.js"
 /** A replacement, and what the check says about it. Nothing, if it accepts it. */
 type Example = readonly [replace: string, problem?: RegExp]
 
-const file = "src/internal/redis/lua/readCached.lua"
+const file = "src/internal/redis/lua/flights/readCached.lua"
 
 const assertVerdicts = (find: string, examples: ReadonlyArray<Example>): void => {
   const problems = problemsOf(examples.map(([replace], i) => ({ name: String(i), rule: "", file, find, replace })))

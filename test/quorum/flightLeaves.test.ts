@@ -1,7 +1,7 @@
 /** Which members of a quorum get the `leave` of a flight, when the first member for its id does not store it. */
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import type { RetryQueue } from "../../src/internal/engine/retryQueue.js"
+import type { RetryQueue } from "../../src/internal/timing/retryQueue.js"
 import type { Members } from "../../src/internal/quorum/members.js"
 import { QuorumFlights } from "../../src/internal/quorum/quorumFlights.js"
 

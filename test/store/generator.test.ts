@@ -7,7 +7,7 @@ import { readSources } from "../../scripts/lua/contract.mjs"
 import { piecesOf } from "../../scripts/lua/syntax.mjs"
 import { Redis } from "../support/lua/redis.js"
 
-const server = new URL("../../src/internal/redis/lua/server.lua", import.meta.url)
+const server = new URL("../../src/internal/redis/lua/lib/server.lua", import.meta.url)
 
 /** The text of a script with this body, beside server.lua and these shared definitions. */
 const compile = (shared: string, body: string, optimise = true): string => {

@@ -2,7 +2,7 @@
 import type * as Edition from "#edition"
 import * as Effect from "effect/Effect"
 import { logWarning, quoted } from "../diagnostics/log.js"
-import { overrunMillis } from "../engine/limits.js"
+import { overrunMillis } from "../timing/limits.js"
 import { isLost } from "../lease/leaseMachine.js"
 import type { LiveLease } from "../lease/leaseScheduler.js"
 import { startAfter } from "../runtime/fibers.js"

@@ -1,8 +1,8 @@
 /** Spreads the jobs of one tick over turns of the event loop, so that leases are renewed in between (R73, admission). */
 import * as Edition from "#edition"
 import * as Effect from "effect/Effect"
-import { monotonic } from "../engine/clock.js"
-import { cronOverdueTurnMillis, cronTurnJobs, cronTurnMillis } from "../engine/limits.js"
+import { monotonic } from "../timing/clock.js"
+import { cronOverdueTurnMillis, cronTurnJobs, cronTurnMillis } from "../timing/limits.js"
 import { detached } from "../runtime/background.js"
 import { afterTurn } from "../runtime/eventLoop.js"
 

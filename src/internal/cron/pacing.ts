@@ -1,6 +1,6 @@
 /** When one job waits for admission, and for how long it can without missing a tick (R73, admission). */
 import * as Effect from "effect/Effect"
-import { cronPatientMillis } from "../engine/limits.js"
+import { cronPatientMillis } from "../timing/limits.js"
 import type { Admit } from "./admission.js"
 import type { Ledger } from "./ledger.js"
 import type { Plan } from "./rules/due.js"

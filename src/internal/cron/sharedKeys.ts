@@ -2,7 +2,7 @@
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import { logWarning, quoted } from "../diagnostics/log.js"
-import { cronSwapMillis } from "../engine/limits.js"
+import { cronSwapMillis } from "../timing/limits.js"
 import { makeFork } from "../runtime/fibers.js"
 
 interface Sharers {

@@ -1,7 +1,7 @@
 /** Sends the result of a job to the store until that answers, and reports a result that others will not get. */
 import * as Effect from "effect/Effect"
 import type { BackendError } from "../../DlockError.js"
-import type { RetriedRequest } from "../engine/retryQueue.js"
+import type { RetriedRequest } from "../timing/retryQueue.js"
 import * as Errors from "../port/errors.js"
 import type { FinishAnswer, FlightStore } from "../port/flightStore.js"
 import type { Flight } from "./flight.js"

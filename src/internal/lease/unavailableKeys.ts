@@ -4,10 +4,10 @@
  */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
-import { makeAlarm } from "../engine/alarm.js"
-import { monotonic } from "../engine/clock.js"
-import type { Scheduled } from "../engine/heap.js"
-import { makeHeap } from "../engine/heap.js"
+import { makeAlarm } from "../timing/alarm.js"
+import { monotonic } from "../timing/clock.js"
+import type { Scheduled } from "../timing/heap.js"
+import { makeHeap } from "../timing/heap.js"
 
 /**
  * How many such leaves to remember. The oldest are forgotten, because a leave matters only at first: waiters learn the

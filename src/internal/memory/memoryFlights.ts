@@ -2,7 +2,7 @@
 import type * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
-import { monotonic } from "../engine/clock.js"
+import { monotonic } from "../timing/clock.js"
 import type { FlightEvent, FlightStore } from "../port/flightStore.js"
 import { forgetOldest } from "./expiry.js"
 import * as FlightModel from "./flightModel.js"

@@ -1,7 +1,7 @@
 /** Lets `Fencing.write` use a client of node-redis. */
 import type { Evaluating } from "../redis/driver/clients.js"
-import { keyPrefixOf } from "../redis/lent/nodeRedis.js"
-import type { NodeRedisClient } from "../redis/lent/otherClients.js"
+import { keyPrefixOf } from "../redis/userClients/nodeRedis.js"
+import type { NodeRedisClient } from "../redis/userClients/otherClients.js"
 import { driverOf } from "./options.js"
 
 export const toEvaluating = (client: unknown): Evaluating => {

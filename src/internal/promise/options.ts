@@ -1,7 +1,7 @@
 /** Checks the options of `DlockPromise.make`. Ignoring one could put the locks on another server. */
 import type { InstanceOptions, Options } from "../../DlockPromise.js"
 import { checkReentrant } from "../api/options.js"
-import { kindOf } from "../redis/lent/wrongClient.js"
+import { kindOf } from "../redis/userClients/wrongClient.js"
 import { isLogger } from "./logger.js"
 import { requestsTls, usesTls } from "./tls.js"
 import { connectionOptions, instanceOptions, unknownIn } from "./unknownOptions.js"

@@ -7,7 +7,7 @@ import * as Edition from "#edition"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import { timerMillisMax } from "../engine/clock.js"
+import { timerMillisMax } from "../timing/clock.js"
 import { detached } from "../runtime/background.js"
 import { afterTurn } from "../runtime/eventLoop.js"
 

@@ -1,7 +1,7 @@
 /** Requests to a quorum that need no election, such as inspections and listings. */
 import * as Effect from "effect/Effect"
 import type { BackendError } from "../../DlockError.js"
-import * as Limits from "../engine/limits.js"
+import * as Limits from "../timing/limits.js"
 import type { CronAnswer, CronOffer } from "../port/cronRecord.js"
 import { further } from "../port/cronRecord.js"
 import type { ServerReport, Target } from "../port/store.js"

@@ -6,7 +6,7 @@ import type * as Effect from "effect/Effect"
 import type { BackendError } from "../../DlockError.js"
 import { messageOf } from "../diagnostics/foreignErrors.js"
 import { logWarning } from "../diagnostics/log.js"
-import * as Limits from "../engine/limits.js"
+import * as Limits from "../timing/limits.js"
 
 /** The most refusals to remember. In practice there are fewer keys that a member refuses permanently. */
 const refusalsMax = 4_000

@@ -1,5 +1,5 @@
 /** The decisions that the exploration runs: the shipped ones, and faulty ones that it must reject. */
-import * as Replacement from "../../../src/internal/redis/lent/replacementMachine.js"
+import * as Replacement from "../../../src/internal/redis/userClients/replacementMachine.js"
 import * as Sentinels from "../../../src/internal/redis/sentinel/sentinelMachine.js"
 
 export interface Decisions {

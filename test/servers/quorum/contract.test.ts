@@ -31,7 +31,7 @@ import { redis } from "../../support/redisServer.js"
 import { ask } from "../topologies.js"
 
 // No server fails in these tests, so a busy machine must not make one count as silent.
-vi.mock("../../../src/internal/engine/limits.js", async (original) => ({
+vi.mock("../../../src/internal/timing/limits.js", async (original) => ({
   ...await original<object>(),
   minorityMillis: 60_000,
   silentMemberMillis: () => 60_000

@@ -3,7 +3,7 @@
  * only its options.
  */
 import { getEventListeners } from "node:events"
-import type { NodeRedisClient } from "../../../src/internal/redis/lent/otherClients.js"
+import type { NodeRedisClient } from "../../../src/internal/redis/userClients/otherClients.js"
 import { toText } from "../../support/lua/redis.js"
 import { Client } from "./client.js"
 import type { Process } from "./process.js"

@@ -2,7 +2,7 @@
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
-import { monotonic } from "../../engine/clock.js"
+import { monotonic } from "../../timing/clock.js"
 import type { Stores } from "../../port/stores.js"
 import type { Client, ClusterClient } from "../driver/driver.js"
 import * as Driver from "../driver/driver.js"

@@ -6,15 +6,15 @@ import * as Latch from "effect/Latch"
 import * as Scope from "effect/Scope"
 import { BackendError } from "../../../DlockError.js"
 import { logWarning } from "../../diagnostics/log.js"
-import { makeAlarm } from "../../engine/alarm.js"
-import { monotonic } from "../../engine/clock.js"
+import { makeAlarm } from "../../timing/alarm.js"
+import { monotonic } from "../../timing/clock.js"
 import {
   clusterRetryMillis,
   clusterRetryMillisMax,
   reloadMapMillis,
   silenceSampleMillis,
   silentMillis
-} from "../../engine/limits.js"
+} from "../../timing/limits.js"
 import type { Stores } from "../../port/stores.js"
 import { currentFiber, makeFork } from "../../runtime/fibers.js"
 import * as Failures from "../connection/failure.js"

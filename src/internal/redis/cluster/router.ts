@@ -5,7 +5,7 @@
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import { BackendError } from "../../../DlockError.js"
-import { clusterRetryMillis } from "../../engine/limits.js"
+import { clusterRetryMillis } from "../../timing/limits.js"
 import * as Errors from "../../port/errors.js"
 import type { Stores } from "../../port/stores.js"
 import * as Failures from "../connection/failure.js"

@@ -24,7 +24,7 @@ import {
   silentMillis,
   silentPeriodsMax,
   socketReadMillis
-} from "../../engine/limits.js"
+} from "../../timing/limits.js"
 import { stacklessError } from "../../port/errors.js"
 import type { Gate } from "./gate.js"
 import type { SocketView } from "./socket.js"

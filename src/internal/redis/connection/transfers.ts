@@ -3,7 +3,7 @@
  * once, and only ioredis shows how much of a reply has arrived. So a `PING` goes ahead of such a command. Its answer
  * shows that the connection was alive when the transfer began, and on a dead connection it never comes.
  */
-import { longRequestLength } from "../../engine/limits.js"
+import { longRequestLength } from "../../timing/limits.js"
 import type { Client } from "../driver/driver.js"
 
 /** What decides how long a command takes to travel. By default, it and its reply are short. */

@@ -22,14 +22,14 @@ import { BackendError } from "../../../DlockError.js"
 import { logIfDefect } from "../../diagnostics/defects.js"
 import { annotated } from "../../diagnostics/log.js"
 import { metrics } from "../../diagnostics/telemetry.js"
-import { monotonic } from "../../engine/clock.js"
+import { monotonic } from "../../timing/clock.js"
 import {
   closeWithin,
   reconnectBackoff,
   retryDelayMillisMax,
   suspectAfterMillis,
   suspectAfterRoundTrips
-} from "../../engine/limits.js"
+} from "../../timing/limits.js"
 import type { FlightEvent } from "../../port/flightStore.js"
 import type { Notice } from "../../port/inbox.js"
 import { Inbox } from "../../port/inbox.js"
@@ -40,7 +40,7 @@ import * as Link from "../connection/link.js"
 import { probeKeyOf, sendWithKey } from "../connection/probeKey.js"
 import type { Client, Connection } from "../driver/driver.js"
 import { listen } from "../driver/events.js"
-import { replaceable } from "../lent/lentIoredis.js"
+import { replaceable } from "../userClients/lentIoredis.js"
 import { decode, isFlight } from "./messages.js"
 
 /**
