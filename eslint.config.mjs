@@ -17,7 +17,7 @@ export default defineConfig(
       "bench/.build",
       "examples/next/{.next,next-env.d.ts}",
       "scripts/.build",
-      "test/faults/.build",
+      "test/system/faults/.build",
       "src/internal/redis/lua/generated.ts",
       "test/released/.unpacked"
     ]

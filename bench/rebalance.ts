@@ -6,7 +6,7 @@
  */
 import * as Effect from "effect/Effect"
 import { Cluster } from "ioredis"
-import { ask, clustered, moveSlots } from "../test/servers/topologies.js"
+import { ask, clustered, moveSlots } from "../test/system/servers/topologies.js"
 import type { RedisServer } from "../test/support/redisServer.js"
 import { startArrivals } from "./support/arrivals.js"
 import type { Locker } from "./support/lockers.js"

@@ -28,7 +28,7 @@ jobs:
           npm pkg set 'devDependencies.@effect/platform-node-shared=^4' 'devDependencies.@effect/sql-pglite=^4'
           npm update --package-lock-only --ignore-scripts effect @effect/platform-node-shared @effect/sql-pglite @effect/vitest ioredis ioredis5
           (cd effect3 && npm update --package-lock-only effect @effect/platform @effect/vitest)
-          cd test/clients/packages
+          cd test/system/clients/packages
           npm pkg set 'dependencies.@effect/platform-node=^4' 'dependencies.@effect/platform-node-shared=^4'
           npm update --package-lock-only
       - run: git diff -- '*package-lock.json'

@@ -3,7 +3,7 @@ import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import { Dlock } from "../../src/index.js"
-import { runForkedFibers, untilFree } from "../../test/support/world.js"
+import { runForkedFibers, untilFree } from "../../test/support/processes.js"
 
 const short = Stream.scoped(Effect.asVoid(Dlock.lock("short")))
 

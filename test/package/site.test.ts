@@ -8,7 +8,7 @@ import { fileURLToPath, pathToFileURL } from "node:url"
 import { promisify } from "node:util"
 import type { Browser, Page } from "playwright-core"
 import ts from "typescript"
-import { startBrowser } from "../servers/chromium.js"
+import { startBrowser } from "../system/servers/chromium.js"
 
 const root = fileURLToPath(new URL("../..", import.meta.url))
 const site = path.join(root, "site")

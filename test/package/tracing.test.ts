@@ -1,4 +1,4 @@
-/** "Tracing long-running work" of docs/monitoring.md on Effect 3. test/recipes/spans.effect4.test.ts has it on Effect 4. */
+/** "Tracing long-running work" of docs/monitoring.md on Effect 3. test/docs/recipes/spans.effect4.test.ts has it on Effect 4. */
 import { afterAll, assert, beforeAll, it } from "@effect/vitest"
 import * as fs from "node:fs"
 import * as path from "node:path"

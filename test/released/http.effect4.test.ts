@@ -6,9 +6,9 @@ import * as Layer from "effect/Layer"
 import { randomUUID } from "node:crypto"
 import * as PresentHttp from "../../src/HttpFanout.js"
 import * as Present from "../../src/index.js"
-import { bare, listen, until, watch } from "../http/world.js"
+import { bare, listen, until, watch } from "../api/http/processes.js"
 import { redisUrl } from "../support/needs.js"
-import { untilFollowers } from "../support/world.js"
+import { untilFollowers } from "../support/processes.js"
 import { indexOf } from "./releases.js"
 
 const { Dlock }: typeof Present = await import(indexOf("4.12.0").href)

@@ -18,7 +18,7 @@ import * as RedisStore from "../../src/internal/redis/redisStore.js"
 import { nextTold } from "../support/inbox.js"
 import { longLimit } from "../support/longLimit.js"
 import { waitFor } from "../support/redisSpy.js"
-import type { Process, Server } from "./world.js"
+import type { Process, Server } from "./clients.js"
 
 const dayMillis = 86_400_000
 

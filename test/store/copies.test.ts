@@ -27,7 +27,7 @@ import {
   together,
   waiting,
   within
-} from "./world.js"
+} from "./clients.js"
 
 const url = redisUrl()
 

@@ -8,7 +8,7 @@ import { age } from "../../src/internal/redis/lua/generated.js"
 import { Redis } from "../support/lua/redis.js"
 import { redisUrl } from "../support/needs.js"
 import { connectRedis, openClient } from "./backends.js"
-import { almost, Client, granted, held, long, refused, target, waiting } from "./world.js"
+import { almost, Client, granted, held, long, refused, target, waiting } from "./clients.js"
 
 /**
  * Processes on one prefix. For `young` the server is in its grace, for `old` another process has watched it for longer,

@@ -6,8 +6,8 @@ import { inspect } from "../../src/internal/redis/leases/inspection.js"
 import type { Sender } from "../../src/internal/redis/sending/sender.js"
 import { redisUrl } from "../support/needs.js"
 import { connectRedis, keysOf, send } from "./backends.js"
-import type { Terms } from "./world.js"
-import { Client, granted, long, target, together } from "./world.js"
+import type { Terms } from "./clients.js"
+import { Client, granted, long, target, together } from "./clients.js"
 
 const tokens = (name: string, length: number) => Array.from({ length }, (_, i) => `${name}:${i}`)
 

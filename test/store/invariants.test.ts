@@ -8,7 +8,7 @@ import * as FastCheck from "../support/fastCheck.js"
 import { redisUrl } from "../support/needs.js"
 import type { RedisProcess } from "./backends.js"
 import { connectRedis, keysOf, send } from "./backends.js"
-import { Client, long, target } from "./world.js"
+import { Client, long, target } from "./clients.js"
 
 const token = FastCheck.integer({ min: 0, max: 7 }).map((i) => `token-${i}`)
 const millis = FastCheck.constantFrom(1, 5, 20, 1000, long)

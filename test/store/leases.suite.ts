@@ -14,7 +14,7 @@ import { queue } from "./suites/queue.suite.js"
 import { reach } from "./suites/reach.suite.js"
 import { refreshing } from "./suites/refreshing.suite.js"
 import { steps } from "./suites/stepLimits.suite.js"
-import type { Backend } from "./world.js"
+import type { Backend } from "./clients.js"
 
 const suites = { granting, refreshing, leaving, queue, reach, permits, steps, cronRecords }
 

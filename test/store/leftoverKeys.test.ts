@@ -19,7 +19,7 @@ import {
   together,
   waiting,
   within
-} from "./world.js"
+} from "./clients.js"
 
 const url = redisUrl()
 const day = 86_400_000

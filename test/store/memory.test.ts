@@ -4,7 +4,7 @@ import * as TestClock from "effect/testing/TestClock"
 import * as Memory from "../../src/internal/memory/memoryStore.js"
 import { memory } from "./backends.js"
 import { suite } from "./leases.suite.js"
-import { granted, short, waiting, world } from "./world.js"
+import { granted, short, waiting, world } from "./clients.js"
 
 suite("memory", memory, {
   theorem: (name, body) => it.effect(name, body),

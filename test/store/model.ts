@@ -9,8 +9,8 @@ import * as FastCheck from "fast-check"
 import { randomUUID } from "node:crypto"
 import type { BackendError } from "../../src/DlockError.js"
 import type { InboxEvent, Inspection, Store, Target } from "../../src/internal/port/store.js"
-import type { Backend } from "./world.js"
-import { Client, target } from "./world.js"
+import type { Backend } from "./clients.js"
+import { Client, target } from "./clients.js"
 
 const clientCount = 3
 

@@ -4,7 +4,7 @@ import * as Effect from "effect/Effect"
 import { redis } from "../support/redisServer.js"
 import { allKeys } from "../support/redisSpy.js"
 import { connectRedis, keysOf } from "./backends.js"
-import { Client, granted, held, long, target, together, waiting } from "./world.js"
+import { Client, granted, held, long, target, together, waiting } from "./clients.js"
 
 /** Redis has another message for commands in scripts, which changed with version 7.2. */
 const noPermission = /NOPERM|The user executing the script can't run this command|ACL failure in script/

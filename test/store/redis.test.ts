@@ -5,8 +5,8 @@ import { redisUrl } from "../support/needs.js"
 import { redis } from "./backends.js"
 import { suite } from "./leases.suite.js"
 import { withdrawing } from "./suites/withdrawing.suite.js"
-import type { Backend } from "./world.js"
-import { restartIfSlow } from "./world.js"
+import type { Backend } from "./clients.js"
+import { restartIfSlow } from "./clients.js"
 
 const backend: Backend = {
   make: Effect.suspend(() => redis(redisUrl())),

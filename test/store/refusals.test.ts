@@ -12,7 +12,7 @@ import { redisWith } from "../support/redisServer.js"
 import { allKeys } from "../support/redisSpy.js"
 import type { RedisOptions } from "./backends.js"
 import { connectRedis, keysOf, send } from "./backends.js"
-import { almost, Client, gone, granted, held, long, target, waiting } from "./world.js"
+import { almost, Client, gone, granted, held, long, target, waiting } from "./clients.js"
 
 /**
  * Asserts that the error is a refusal with the message of Redis. Every refusal is temporary, except for a foreign key.

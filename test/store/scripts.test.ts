@@ -12,7 +12,7 @@ import { commandCounts, watchCommands } from "../support/redisSpy.js"
 import { recordScripts, scriptsOf, scriptsRun } from "../support/scripts.js"
 import type { RedisOptions } from "./backends.js"
 import { connectRedis, keysOf, openClient } from "./backends.js"
-import { Client, granted, held, long, refused, target, together, waiting } from "./world.js"
+import { Client, granted, held, long, refused, target, together, waiting } from "./clients.js"
 
 const url = redisUrl()
 

@@ -2,7 +2,7 @@
 import * as Effect from "effect/Effect"
 import type { CronRecord } from "../../src/internal/port/cronRecord.js"
 import { stepOf, textOf } from "../../src/internal/port/cronRecord.js"
-import { ask } from "../servers/topologies.js"
+import { ask } from "../system/servers/topologies.js"
 import type { RedisServer } from "./redisServer.js"
 
 /** Stores the record of a daily job whose tick was one to two minutes ago, and returns its expression. */

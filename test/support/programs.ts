@@ -13,7 +13,7 @@ import { oncePerRun } from "./oncePerRun.js"
 const root = new URL("../../", import.meta.url)
 
 /** Each run has its own, because two can share a checkout. */
-const folder = new URL(`test/faults/.build/${process.pid}/`, root)
+const folder = new URL(`test/system/faults/.build/${process.pid}/`, root)
 
 /** `name` is the path of the source without `.ts`. Returns the path of the bundle. */
 export const bundleProgram = async (edition: Major, name: string): Promise<string> => {

@@ -37,9 +37,9 @@ export interface Service {
   readonly close: Effect.Effect<void>
 }
 
-/** `CLIENT` names another client than ioredis: see test/clients. */
+/** `CLIENT` names another client than ioredis: see test/system/clients. */
 const { CLIENT } = process.env
-const connect = CLIENT === undefined ? RedisLayer.layer : (await import("../clients/clients.js")).clients[CLIENT]!
+const connect = CLIENT === undefined ? RedisLayer.layer : (await import("../system/clients/clients.js")).clients[CLIENT]!
 
 /** Uses a client that the application owns. */
 const layerLent = (create: () => Client | Cluster) =>

@@ -5,7 +5,7 @@ import * as Effect from "effect/Effect"
 import * as Memory from "../../../src/internal/memory/memoryStore.js"
 import { redisUrl } from "../../support/needs.js"
 import { flightKeysOf, openClient, redis } from "../backends.js"
-import { Client, leads, world as worldOf } from "./world.js"
+import { Client, leads, world as worldOf } from "./clients.js"
 
 const long = 60_000
 const url = redisUrl()

@@ -4,9 +4,9 @@ import * as Effect from "effect/Effect"
 import { redisUrl } from "../../support/needs.js"
 import { redis as ownServer } from "../../support/redisServer.js"
 import { flightKeysOf, openClient, redis } from "../backends.js"
-import { long } from "../world.js"
-import type { Terms } from "./world.js"
-import { outcome, world } from "./world.js"
+import { long } from "../clients.js"
+import type { Terms } from "./clients.js"
+import { outcome, world } from "./clients.js"
 
 const setup = (url = redisUrl()) =>
   Effect.gen(function*() {

@@ -4,9 +4,9 @@
  */
 import { assert, describe } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import type { Backend } from "../world.js"
-import { almost, inTurn, long, pastShort, short, within } from "../world.js"
-import { follows, gone, leads, localMillis, outcome, world } from "./world.js"
+import type { Backend } from "../clients.js"
+import { almost, inTurn, long, pastShort, short, within } from "../clients.js"
+import { follows, gone, leads, localMillis, outcome, world } from "./clients.js"
 
 export const suite = (name: string, make: Backend["make"], { elapse, theorem }: Omit<Backend, "make">): void => {
   describe(`flights in the store on ${name}`, () => {

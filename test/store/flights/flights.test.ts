@@ -4,7 +4,7 @@ import * as TestClock from "effect/testing/TestClock"
 import { elapse } from "../../support/elapse.js"
 import { redisUrl } from "../../support/needs.js"
 import { memory, redis } from "../backends.js"
-import { restartIfSlow } from "../world.js"
+import { restartIfSlow } from "../clients.js"
 import { suite } from "./flights.suite.js"
 
 suite("memory", memory, {

@@ -2,7 +2,7 @@
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
-import { playStore } from "../../redis/playedLink.js"
+import { playStore } from "../../internal/redis/playedLink.js"
 
 const request = {
   id: "id",

@@ -5,7 +5,7 @@ import * as Option from "effect/Option"
 import { decode } from "../../../src/internal/redis/pubsub/messages.js"
 import { redisUrl } from "../../support/needs.js"
 import { redis } from "../backends.js"
-import { outcome, world as worldOf } from "./world.js"
+import { outcome, world as worldOf } from "./clients.js"
 
 const url = redisUrl()
 

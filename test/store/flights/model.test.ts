@@ -5,8 +5,8 @@ import { randomUUID } from "node:crypto"
 import * as FastCheck from "../../support/fastCheck.js"
 import { redisUrl } from "../../support/needs.js"
 import { memory, redis } from "../backends.js"
-import type { Backend } from "../world.js"
-import { Client, localMillis } from "./world.js"
+import type { Backend } from "../clients.js"
+import { Client, localMillis } from "./clients.js"
 
 const clients = 3
 

@@ -9,8 +9,8 @@ import { redisUrl } from "../../support/needs.js"
 import { redis as ownServer } from "../../support/redisServer.js"
 import { watchCommands } from "../../support/redisSpy.js"
 import { connectRedis, flightKeysOf, openClient, redis, send } from "../backends.js"
-import { pastShort, short } from "../world.js"
-import { Client, follows, gone, leads, localMillis, outcome, world as worldOf } from "./world.js"
+import { pastShort, short } from "../clients.js"
+import { Client, follows, gone, leads, localMillis, outcome, world as worldOf } from "./clients.js"
 
 const url = redisUrl()
 

@@ -1,8 +1,8 @@
 import { assert } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import type { CronOffer, CronRecord } from "../../../src/internal/port/cronRecord.js"
-import type { Backend } from "../world.js"
-import { pastShort, short, world } from "../world.js"
+import type { Backend } from "../clients.js"
+import { pastShort, short, world } from "../clients.js"
 
 export const offerOf = (fields: Partial<CronRecord> = {}, expiresAt = 2 ** 45): CronOffer => ({
   record: {

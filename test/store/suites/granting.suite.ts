@@ -1,6 +1,6 @@
 import { assert } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import type { Backend } from "../world.js"
+import type { Backend } from "../clients.js"
 import {
   almost,
   gone,
@@ -15,7 +15,7 @@ import {
   waiting,
   within,
   world
-} from "../world.js"
+} from "../clients.js"
 
 export const granting = ({ elapse, make, theorem }: Backend): void => {
   theorem("A free lock is granted at once for the whole ttl", () =>

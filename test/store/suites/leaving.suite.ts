@@ -1,6 +1,6 @@
 import { assert } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import type { Backend, Client } from "../world.js"
+import type { Backend, Client } from "../clients.js"
 import {
   almost,
   gone,
@@ -15,7 +15,7 @@ import {
   waiting,
   within,
   world
-} from "../world.js"
+} from "../clients.js"
 
 export const leaving = ({ elapse, make, theorem }: Backend): void => {
   theorem("A lock is free after its holder has left", () =>

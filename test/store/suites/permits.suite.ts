@@ -1,6 +1,6 @@
 import { assert } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import type { Backend, Client } from "../world.js"
+import type { Backend, Client } from "../clients.js"
 import {
   almost,
   gone,
@@ -16,7 +16,7 @@ import {
   waiting,
   within,
   world
-} from "../world.js"
+} from "../clients.js"
 
 /** Claims the only permit of each key. */
 const multi = (client: Client, token: string, keys: ReadonlyArray<string>, ttl = long) =>

@@ -1,6 +1,6 @@
 import { assert } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import type { Backend } from "../world.js"
+import type { Backend } from "../clients.js"
 import {
   almost,
   gone,
@@ -16,7 +16,7 @@ import {
   waiting,
   within,
   world
-} from "../world.js"
+} from "../clients.js"
 
 export const queue = ({ elapse, make, theorem }: Backend): void => {
   theorem(

@@ -1,7 +1,7 @@
 import { assert } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import type { Backend } from "../world.js"
-import { granted, held, pastShort, refused, short, together, waiting, within, world } from "../world.js"
+import type { Backend } from "../clients.js"
+import { granted, held, pastShort, refused, short, together, waiting, within, world } from "../clients.js"
 
 export const reach = ({ elapse, make, theorem }: Backend): void => {
   theorem(

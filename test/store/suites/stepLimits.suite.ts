@@ -1,7 +1,7 @@
 import { assert } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import type { Backend, Client } from "../world.js"
-import { gone, granted, held, long, refused, target, together, waiting, within, world } from "../world.js"
+import type { Backend, Client } from "../clients.js"
+import { gone, granted, held, long, refused, target, together, waiting, within, world } from "../clients.js"
 
 /** Time enough to send some hundred commands together. */
 const brief = 250

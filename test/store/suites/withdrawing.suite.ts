@@ -1,8 +1,8 @@
 /** `withdraw`, which the stores on a single Redis and on a cluster have (R74). */
 import { assert } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import type { Backend, Client } from "../world.js"
-import { long, pastShort, short, target, world } from "../world.js"
+import type { Backend, Client } from "../clients.js"
+import { long, pastShort, short, target, world } from "../clients.js"
 
 const withdraw = ({ key, store }: Client, ...tokens: ReadonlyArray<string>) => {
   const items = tokens.map((token) => ({ target: target(key), token, ttlMillis: 2 * long, livenessMillis: long }))

@@ -1,0 +1,227 @@
+/** `locks.cron`, under fake timers. The first tick comes a minute after the start. */
+import { afterEach, assert, beforeEach, it, vi } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import { once } from "node:events"
+import { Dlock, DlockPromise } from "../../../src/index.js"
+
+beforeEach(() => void vi.useFakeTimers({ now: 0 }))
+afterEach(() => void vi.useRealTimers())
+
+const each = "* * * * *"
+const pass = (seconds: number) => vi.advanceTimersByTimeAsync(seconds * 1000)
+
+const setup = (layer: Layer.Layer<Dlock.Dlock, unknown> = Dlock.layerMemory) => {
+  const lines: Array<string> = []
+  const log = (line: string) => void lines.push(line)
+  return { lines, locks: DlockPromise.make(layer, { logger: { info: log, warn: log, error: log } }) }
+}
+
+it("The job runs at each tick, inside its lock, until `stop`. An exception is logged", async () => {
+  const { lines, locks } = setup()
+  const seen: Array<unknown> = []
+  const { stop } = locks.cron("k", each, async ({ attempt, fencingToken, scheduledAt }) => {
+    const { lastFencingToken } = await locks.inspect("k")
+    seen.push([scheduledAt.getTime(), attempt, fencingToken === lastFencingToken])
+    await locks.withLock("k", () => {})
+  })
+  await pass(130)
+  await stop()
+  await pass(60)
+  assert.deepStrictEqual(seen, [[60_000, 1, true], [120_000, 1, true]])
+  const [warning, ...failures] = lines
+  assert.include(warning, "tried to lock its own key")
+  assert.deepStrictEqual(failures.map((line) => /A cron job failed.*already holds/s.test(line)), [true, true])
+  await locks.close()
+  assert.strictEqual(vi.getTimerCount(), 0)
+})
+
+it.for([["returns", []], ["throws", [2]]] as const)(
+  "After `stop`, a job that %s has the repeats %j",
+  async ([end, repeats]) => {
+    const { lines, locks } = setup()
+    const { stop } = locks.cron("k", each, async ({ signal }) => {
+      await once(signal, "abort")
+      if (end === "throws") signal.throwIfAborted()
+    })
+    await pass(61)
+    await stop()
+    const attempts: Array<number> = []
+    locks.cron("k", each, ({ attempt }) => attempts.push(attempt), { recover: true })
+    await pass(10)
+    await locks.close()
+    assert.deepStrictEqual(attempts, [...repeats])
+    assert.notInclude(lines.join(), "failed")
+  }
+)
+
+it("`close` aborts the signal, and waits for the job, which can still make calls", async () => {
+  const { locks } = setup()
+  const events: Array<string> = []
+  locks.cron("k", each, async ({ signal }) => {
+    await once(signal, "abort")
+    await new Promise((resolve) => setTimeout(resolve, 2_000))
+    await locks.withLock("other", () => events.push(signal.reason.name))
+  })
+  await pass(61)
+  await Promise.all([locks.close().then(() => events.push("closed")), pass(3)])
+  assert.deepStrictEqual(events, ["AbortError", "closed"])
+})
+
+it("`close` waits for a job that hangs until `maxRun` frees its key", async () => {
+  const { locks } = setup()
+  let [reason, closedAt] = ["", 0]
+  const hangs = ({ signal }: DlockPromise.CronContext) =>
+    new Promise(() => signal.onabort = () => reason = signal.reason.name)
+  locks.cron("k", each, hangs, { maxRun: 5_000, ttl: 3_000 })
+  await pass(66)
+  await Promise.all([locks.close().then(() => closedAt = Date.now()), pass(10)])
+  assert.deepStrictEqual([reason, Math.floor(closedAt / 1000)], ["TimeoutError", 68])
+})
+
+it("`close` cancels the call for which an abandoned run waits", async () => {
+  const { locks } = setup()
+  const other = await locks.acquire("other", { ttl: "1 hour" })
+  let result: unknown
+  const job = () => locks.withLock("other", () => result = "ran").catch((error) => result = error)
+  locks.cron("k", each, job, { maxRun: 5_000, ttl: 3_000 })
+  await pass(61)
+  await Promise.all([locks.close(), pass(10).then(() => other.release()).then(() => pass(1))])
+  assert.instanceOf(result, DlockPromise.BackendError)
+})
+
+it("A job that returns an effect fails, and one that returns an `Exit` does not", async () => {
+  const { lines, locks } = setup()
+  locks.cron("unrun", each, () => Effect.log("never"))
+  locks.cron("run", each, () => Effect.runPromiseExit(Effect.void))
+  await pass(61)
+  await locks.close()
+  assert.deepStrictEqual(lines.map((line) => /failed: "unrun".*has returned an effect/s.test(line)), [true])
+})
+
+it.for(["stop", "close"])("Inside the job, `%s` does not wait", async (how) => {
+  const { locks } = setup()
+  let runs = 0
+  const handle: DlockPromise.CronHandle = locks.cron("k", each, async () => {
+    await (how === "stop" ? handle.stop() : locks.close())
+    runs++
+  })
+  await pass(130)
+  await locks.close()
+  assert.strictEqual(runs, 1)
+})
+
+it("A layer that fails is logged and built again every 5 seconds", async () => {
+  let [builds, runs] = [0, 0]
+  const flaky = Layer.effectDiscard(
+    Effect.suspend(() => ++builds < 4 ? Effect.fail(new Error("no secret yet")) : Effect.void)
+  )
+  const { lines, locks } = setup(Layer.provide(Dlock.layerMemory, flaky))
+  locks.cron("k", each, () => runs++)
+  await pass(11)
+  assert.deepStrictEqual(lines.map((line) => /cannot start.*"k".*no secret yet/s.test(line)), [true, true, true])
+  await pass(50)
+  await locks.close()
+  assert.deepStrictEqual([builds, runs], [4, 1])
+})
+
+it.for(["stop", "close"])("`%s` ends those retries at once", async (how) => {
+  const { locks } = setup(Layer.provide(Dlock.layerMemory, Layer.effectDiscard(Effect.fail("broken"))))
+  const { stop } = locks.cron("k", each, () => {})
+  await pass(1)
+  await Promise.all([how === "stop" ? stop() : locks.close(), pass(0.1)])
+  assert.strictEqual(vi.getTimerCount(), 0)
+})
+
+it("It throws for an invalid argument and after `close`, and warns of an unknown option", async () => {
+  const { lines, locks } = setup()
+  const job = () => {}
+  assert.throws(() => locks.cron("", each, job), DlockPromise.InvalidKeyError)
+  assert.throws(() => locks.cron("k", "0 3 30 2 *", job), TypeError, /no date/)
+  assert.throws(() => locks.cron("k", each, Object({})), TypeError, /must be a function/)
+  assert.throws(() => locks.cron("k", each, job, { ttl: 0 }), TypeError, /`ttl`/)
+  locks.cron("k", each, job, Object({ timezone: "Europe/Berlin" }))
+  await Promise.all([locks.close(), pass(1)])
+  assert.deepStrictEqual(lines, ["effect-dlock: `cron` ignores unknown options: `timezone`"])
+  assert.throws(() => locks.cron("k", each, job), DlockPromise.BackendError, /closed/)
+})
+
+it.for([[1, 60], [100, 1]] as const)("%i jobs run in the very millisecond of their tick", async ([jobs, rounds]) => {
+  for (let round = 0; round < rounds; round++) {
+    // The error of a float grows with the date, and differs with each start of the monotonic clock.
+    vi.useRealTimers().useFakeTimers({ now: new Date("2030-01-01T02:59:00Z") })
+    const { locks } = setup()
+    let runs = 0
+    for (let i = 0; i < jobs; i++) locks.cron(`job-${i}`, "0 3 * * *", () => runs++)
+    await vi.advanceTimersByTimeAsync(59_999)
+    assert.strictEqual(runs, 0)
+    await vi.advanceTimersByTimeAsync(1)
+    assert.strictEqual(runs, jobs)
+    await locks.close()
+  }
+})
+
+it("A job keeps its schedule where only `Date` is frozen", async () => {
+  vi.useRealTimers().useFakeTimers({ now: 900, toFake: ["Date"] })
+  await using locks = setup().locks
+  const ticks: Array<number> = []
+  await new Promise<void>((done) =>
+    locks.cron("k", "* * * * * *", ({ scheduledAt }) => ticks.push(+scheduledAt) > 1 && done())
+  )
+  assert.isAbove(ticks[1]!, ticks[0]!)
+})
+
+it("A job that runs by hand under `withLock` delays the tick, and does not replace it", async () => {
+  await using locks = setup().locks
+  const events: Array<string> = []
+  locks.cron("k", each, () => events.push("tick"))
+  const byHand = () => new Promise((resolve) => setTimeout(resolve, 70_000)).then(() => events.push("by hand"))
+  await Promise.all([locks.withLock("k", byHand), pass(80)])
+  assert.deepStrictEqual(events, ["by hand", "tick"])
+})
+
+it("After `stop`, the same key catches up on its tick, and a new key does not", async () => {
+  await using locks = setup().locks
+  const { stop } = locks.cron("k", each, () => {})
+  await pass(1).then(stop).then(() => pass(70))
+  const ran: Array<string> = []
+  for (const key of ["k", "renamed"]) locks.cron(key, each, () => ran.push(key))
+  await pass(10)
+  assert.deepStrictEqual(ran, ["k"])
+})
+
+it("Jobs of one instance that share a key get one warning, after a second", async () => {
+  const [{ lines, locks }, other] = [setup(), setup()]
+  for (const hour of [1, 2, 3]) locks.cron("backup", `0 ${hour} * * *`, () => {})
+  other.locks.cron("backup", each, () => {})
+  await pass(0.9)
+  assert.isEmpty(lines)
+  await pass(5)
+  await Promise.all([locks.close(), other.locks.close()])
+  assert.deepStrictEqual([lines.map((line) => /Two cron jobs.*"backup"/.test(line)), other.lines], [[true], []])
+})
+
+const replacements: Record<string, (old: DlockPromise.CronHandle, add: () => DlockPromise.CronHandle) => unknown> = {
+  "after `stop`": (old, add) => void old.stop().then(add),
+  "without awaiting `stop`": (old, add) => [old.stop(), add()],
+  "twice": (old, add) => [old.stop(), add().stop(), add()],
+  "before `stop`, again and again": async (old, add) => {
+    for (let i = 0; i < 4; i++) {
+      const next = add()
+      await pass(0.7)
+      void old.stop()
+      old = next
+    }
+  }
+}
+
+it.for(Object.entries(replacements))("A running job that is replaced %s gets no such warning", async ([, replace]) => {
+  const { lines, locks } = setup()
+  const add = () => locks.cron("k", each, () => new Promise((resolve) => setTimeout(resolve, 5_000)))
+  const old = add()
+  await pass(61)
+  await replace(old, add)
+  await pass(10)
+  await locks.close()
+  assert.notInclude(lines.join(), "Two cron jobs")
+})

@@ -1,0 +1,168 @@
+/** A hung request, a condition and an outage concern only the callers that they must. */
+import * as TestEdition from "#test-edition"
+import { assert, describe, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import * as HttpClient from "effect/http/HttpClient"
+import * as HttpEffect from "effect/http/HttpEffect"
+import * as HttpServerResponse from "effect/http/HttpServerResponse"
+import * as Latch from "effect/Latch"
+import * as Stream from "effect/Stream"
+import { randomUUID } from "node:crypto"
+import type { ServerResponse } from "node:http"
+import * as HttpFanout from "../../../src/HttpFanout.js"
+import { Dlock } from "../../../src/index.js"
+import { untilFollowers } from "../../support/processes.js"
+import { bare, listen, processes, until, watch, worlds } from "./processes.js"
+
+type ClientOptions = Parameters<typeof HttpFanout.client>[0]
+
+const clientOf = (dlock: Dlock.Service, options: ClientOptions = {}, inner = bare) =>
+  Effect.provideService(Effect.flatMap(inner, HttpFanout.client(options)), Dlock.Dlock, dlock)
+
+const textOf = <E>(client: HttpClient.HttpClient.With<E>, url: string, headers: Record<string, string> = {}) =>
+  Effect.flatMap(client.get(url, { headers }), (response) => response.text)
+
+const maxRun = 500
+const limited = { fanout: { maxRun } }
+
+for (const world of worlds) {
+  describe.concurrent(`the layer's \`fanout.maxRun\`: ${world.name}`, () => {
+    const hangsOnce = Effect.suspend(() => {
+      let requests = 0
+      return listen((_, response) => ++requests > 1 && response.end("fresh"), true)
+    })
+
+    it.live("The callers of a cancelled request send their own", () =>
+      Effect.gen(function*() {
+        const [{ services }, upstream] = [yield* processes(world, 2, limited), yield* hangsOnce]
+        const calls = services.map((dlock) => Effect.flatMap(clientOf(dlock), (client) => textOf(client, upstream.url)))
+        assert.deepStrictEqual(yield* Effect.all(calls, { concurrency: 2 }), ["fresh", "fresh"])
+        yield* until("the first is aborted", () => upstream.aborted() === 1)
+      }).pipe(TestEdition.silent))
+
+    it.live("They fail under `onBackendError: \"fail\"`", () =>
+      Effect.gen(function*() {
+        const [{ services: [dlock] }, upstream] = [yield* processes(world, 1, limited), yield* hangsOnce]
+        const error = yield* Effect.flip(textOf(yield* clientOf(dlock!, { onBackendError: "fail" }), upstream.url))
+        assert.include(error, { _tag: "FanoutError", reason: "Interrupted" })
+      }).pipe(TestEdition.silent))
+
+    it.live("A hung handler is cancelled, and runs again for its request", () =>
+      Effect.gen(function*() {
+        const { services: [dlock] } = yield* processes(world, 1, limited)
+        let runs = 0
+        const app = Effect.suspend(() => ++runs === 1 ? Effect.never : Effect.succeed(HttpServerResponse.text("fresh")))
+        const handle = HttpEffect.toWebHandler(Effect.provideService(HttpFanout.middleware()(app), Dlock.Dlock, dlock!))
+        const response = yield* Effect.promise(() => handle(new Request(`http://${randomUUID()}.example`)))
+        assert.strictEqual(yield* Effect.promise(() => response.text()), "fresh")
+      }).pipe(TestEdition.silent))
+
+    const streams = {
+      "an event stream": [{ "content-type": "text/event-stream" }, {}],
+      "a body that was handed over after `maxBodyTime`": [{}, { maxBodyTime: 20 }],
+      "a body that is still held back": [{}, { maxBodyTime: "1 minute" }]
+    } as const
+
+    for (const [name, [headers, options]] of Object.entries(streams)) {
+      it.live(`It does not cut off ${name} on a client`, () =>
+        Effect.gen(function*() {
+          const { services: [dlock] } = yield* processes(world, 1, limited)
+          const open: Array<ServerResponse> = []
+          const upstream = yield* listen((_, response) => {
+            open.push(response.writeHead(200, headers))
+            response.write("first, ")
+          }, true)
+          const response = yield* (yield* clientOf(dlock!, options)).get(upstream.url)
+          yield* Effect.sleep(2 * maxRun)
+          for (const one of open) one.end("last")
+          assert.strictEqual(yield* response.text, "first, last")
+        }).pipe(TestEdition.silent))
+
+      it.live(`It does not cut off ${name} on a server`, () =>
+        Effect.gen(function*() {
+          const { services: [dlock] } = yield* processes(world, 1, limited)
+          const gate = yield* Latch.make()
+          const parts = Stream.concat(Stream.make("first, "), Stream.fromEffect(Effect.as(gate.await, "last")))
+          const app = Effect.succeed(HttpServerResponse.stream(Stream.encodeText(parts), { headers }))
+          const shared = Effect.provideService(HttpFanout.middleware(options)(app), Dlock.Dlock, dlock!)
+          const request = new Request(`http://${randomUUID()}.example`)
+          const response = yield* Effect.promise(() => HttpEffect.toWebHandler(shared)(request))
+          yield* Effect.delay(gate.open, 2 * maxRun)
+          assert.strictEqual(yield* Effect.promise(() => response.text()), "first, last")
+        }).pipe(TestEdition.silent))
+    }
+  })
+
+  /** Two processes ask concurrently. Returns the status that the second gets, and the number of requests. */
+  const pair = (options: ClientOptions, status: number, first: Record<string, string>, second: typeof first) =>
+    Effect.gen(function*() {
+      const { seen, services } = yield* processes(world, 2)
+      const upstream = yield* listen(({ headers }, response) =>
+        response.writeHead(Object.keys(headers).some((name) => name.startsWith("if-")) ? status : 200).end()
+      )
+      const [a, b] = yield* Effect.forEach(services, (dlock) => clientOf(dlock, options))
+      yield* Effect.forkScoped(a!.get(upstream.url, { headers: first }))
+      yield* until("it was sent", () => upstream.requests.length === 1)
+      const follower = yield* Effect.forkScoped(b!.get(upstream.url, { headers: second }))
+      yield* Effect.andThen(untilFollowers(services[0]!, seen.ids[0]!, 1), upstream.open)
+      return [(yield* Fiber.join(follower)).status, upstream.requests.length]
+    })
+
+  describe.concurrent(`conditional requests: ${world.name}`, () => {
+    const conditions = [["if-none-match", 304], ["if-modified-since", 304], ["if-match", 412], [
+      "if-unmodified-since",
+      412
+    ]] as const
+    for (const [name, status] of conditions) {
+      for (
+        const [how, options] of Object.entries(
+          { key: { key: ({ url }) => url }, ignore: { ignore: [name] } } satisfies Record<string, ClientOptions>
+        )
+      ) {
+        it.live(`With \`${how}\`, a ${status} is shared only among callers with the same \`${name}\``, () =>
+          Effect.gen(function*() {
+            assert.deepStrictEqual(yield* pair(options, status, { [name]: "1" }, {}), [200, 2])
+            assert.deepStrictEqual(yield* pair(options, status, { [name]: "1" }, { [name]: "2" }), [status, 2])
+            assert.deepStrictEqual(yield* pair(options, status, { [name]: "1" }, { [name]: "1" }), [status, 1])
+          }))
+      }
+    }
+  })
+
+  it.live(`With \`keep\`, a read after a write does not get an earlier request's error: ${world.name}`, () =>
+    Effect.gen(function*() {
+      const { seen, services: [a, b] } = yield* processes(world, 2)
+      const gate = yield* Latch.make()
+      let status = 403
+      const upstream = yield* listen(({ method }, response) => {
+        if (method === "PUT") status = 200
+        response.statusCode = status
+        Effect.runFork(Effect.map(method === "PUT" ? Effect.void : gate.await, () => response.end("allowed")))
+      }, true)
+      const strict = (dlock: Dlock.Service) =>
+        clientOf(dlock, { keep: "1 minute" }, Effect.map(bare, HttpClient.filterStatusOk))
+      const [first, second] = [yield* strict(a!), yield* strict(b!)]
+      yield* Effect.forkScoped(Effect.ignore(first.get(upstream.url)))
+      yield* until("it was sent", () => upstream.requests.length === 1)
+      yield* second.put(upstream.url)
+      const read = yield* Effect.forkScoped(textOf(second, upstream.url))
+      yield* Effect.andThen(untilFollowers(a!, seen.ids.find((id) => id.includes(" GET "))!, 1), gate.open)
+      assert.strictEqual(yield* Fiber.join(read), "allowed")
+    }))
+}
+
+it.live("With `keep`, callers still share a request within their process while Redis is down", () =>
+  Effect.gen(function*() {
+    const seen = { ids: [] }
+    const upstream = yield* listen((_, response) => response.end("shared"))
+    const client = yield* clientOf(watch(yield* Dlock.Dlock, seen), { keep: "1 minute" })
+    const ask = Effect.forkScoped(textOf(client, upstream.url, { authorization: "a" }))
+    const first = yield* ask
+    yield* until("it was sent", () => upstream.requests.length === 1)
+    const second = yield* ask
+    yield* until("both take part", () => seen.ids.length === 4)
+    yield* upstream.open
+    assert.deepStrictEqual([yield* Fiber.join(first), yield* Fiber.join(second)], ["shared", "shared"])
+    assert.lengthOf(upstream.requests, 1)
+  }).pipe(Effect.provide(Dlock.layerRedis({ url: "redis://127.0.0.1:1" })), TestEdition.silent))

@@ -1,0 +1,34 @@
+/** How often a cron job asks the store, with options on both sides of the constants that limit that. */
+import { assert } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import { Dlock, Singleton } from "../../../src/index.js"
+import { day, now, test } from "../../support/virtualProcesses.js"
+
+/** Returns the times at which the job starts. */
+const schedule = (dlock: Dlock.Service, when: string, options?: Singleton.CronOptions) => {
+  const starts: Array<number> = []
+  const layer = Singleton.cron("k", when, Effect.map(now, (at) => starts.push(at)), options)
+  return Effect.as(Effect.provideService(Layer.build(layer), Dlock.Dlock, dlock), starts)
+}
+
+for (const [maxDelay, pause] of [[1_000, 500], [8_000, 4_000], [12_000, 5_000], [365 * day, 5_000]] as const) {
+  test(`R71: With a \`maxDelay\` of ${maxDelay} ms, a job whose key was held starts ${pause} ms after its tick`, (start) =>
+    Effect.gen(function*() {
+      const [holder, { dlock }] = [yield* start(), yield* start()]
+      const starts = yield* schedule(dlock, "* * * * *", { maxDelay })
+      yield* Effect.andThen(holder.dlock.withLock(Effect.sleep(60_100), "k"), Effect.sleep(30_000))
+      assert.deepStrictEqual(starts, [60_000 + pause])
+    }))
+}
+
+for (const [minutes, pause] of [[5, 5], [30, 10]] as const) {
+  test(`A job that runs every ${minutes} minutes reads its record after ${pause}`, (start) =>
+    Effect.gen(function*() {
+      const { cut, dlock, lastPause } = yield* start()
+      yield* schedule(dlock, `*/${minutes} * * * *`)
+      // The read fails, so no other command follows it at once.
+      yield* Effect.andThen(Effect.delay(cut, 1), Effect.sleep(pause * 60_000))
+      assert.strictEqual(lastPause(), pause * 60_000)
+    }))
+}

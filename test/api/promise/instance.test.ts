@@ -1,0 +1,361 @@
+/** What a program gives `DlockPromise.make`, and gets from it, without importing Effect. */
+import { afterEach, assert, describe, it, vi } from "@effect/vitest"
+import { Dlock, DlockPromise } from "effect-dlock"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import * as Metric from "effect/Metric"
+import * as Redacted from "effect/Redacted"
+import { Cluster, Redis } from "ioredis"
+import { randomUUID } from "node:crypto"
+import { redisUrl } from "../../support/needs.js"
+import { assertFollowsFakeClock } from "./fakeClock.js"
+import { isHeld, manualJob, rejectionOf, untilAborted } from "./support.js"
+
+const recorder = () => {
+  const lines: Array<ReadonlyArray<unknown>> = []
+  const log = (level: string) => (...args: ReadonlyArray<unknown>) => lines.push([level, ...args])
+  return { lines, logger: { info: log("info"), warn: log("warn"), error: log("error") } }
+}
+
+describe("the options of `make`", () => {
+  it("It locks on the program's client, and leaves that open", async () => {
+    const url = redisUrl()
+    const [client, key] = [new Redis(url, { db: 5 }), randomUUID()]
+    await using other = DlockPromise.make({ url, redis: { db: 5 } })
+    {
+      await using locks = DlockPromise.make({ client })
+      assert.isTrue(await locks.withLock(key, () => isHeld(other, key)))
+    }
+    assert.strictEqual(await client.ping(), "PONG")
+    client.disconnect()
+  })
+
+  it("A connection setting that it would ignore is refused, without its value", () => {
+    const url = redisUrl()
+    const client = new Redis({ lazyConnect: true })
+    const settings = [
+      "host",
+      "port",
+      "password",
+      "db",
+      "tls",
+      "keyPrefix",
+      "sentinels",
+      "connection",
+      "redisUrl",
+      "uri"
+    ]
+    for (const name of settings) {
+      assert.throws(() => DlockPromise.make({ [name]: "s3cret" }), TypeError, new RegExp(`^(?!.*s3cret).*\`${name}\``))
+    }
+    const mistakes = [{ client, url }, { redis: client }, { client: url }, { client: Promise.resolve(client) }]
+    for (const options of mistakes) assert.throws(() => DlockPromise.make(options as never), TypeError, /client/)
+    assert.throws(() => DlockPromise.make({ logger: {} as never }), TypeError, /`logger`/)
+    assert.throws(() => DlockPromise.make({ logger: { warn: () => {} } as never }), TypeError, /`logger`/)
+    assert.throws(() => DlockPromise.make({ client, redis: { db: 1 } } as never), TypeError, /leave out/)
+    assert.throws(() => DlockPromise.make({ client: Promise.resolve(client) as never }), TypeError, /Await it/)
+    assert.throws(() => DlockPromise.make({ client: url as never }), TypeError, /pass a `url`/)
+    assert.throws(() => DlockPromise.make({ reentrant: true as never }), TypeError, /`reentrant`/)
+  })
+
+  it("Any other unknown option is one warning", () => {
+    const { lines, logger } = recorder()
+    DlockPromise.make({ logger, retryCount: 3, lockTimeout: 1, host: undefined } as DlockPromise.Options)
+    assert.deepStrictEqual(lines, [[
+      "warn",
+      "effect-dlock: `DlockPromise.make` ignores unknown options: `retryCount`, `lockTimeout`"
+    ]])
+  })
+
+  const warningsOf = (options: object) => {
+    const { lines, logger } = recorder()
+    DlockPromise.make({ ...options, logger })
+    return lines.map(([, message]) => message)
+  }
+
+  it("Beside `url` or `client`, a connection setting or `retry` is only a warning", () => {
+    const url = redisUrl()
+    const ignores = "effect-dlock: `DlockPromise.make` ignores unknown options:"
+    for (const server of [{ url }, { client: new Redis(url, { lazyConnect: true }) }]) {
+      assert.deepStrictEqual(
+        warningsOf({ ...server, name: "shop", bypass: false, databaseUrl: "s3cret", retry: { attempts: 3 } }),
+        [`${ignores} \`name\`, \`bypass\`, \`databaseUrl\`, \`retry\``]
+      )
+      for (const name of ["db", "keyPrefix"]) {
+        assert.match(
+          warningsOf({ ...server, [name]: "3" }).join(),
+          new RegExp(`Moving \`${name}\` .* changes the Redis keys`)
+        )
+      }
+    }
+    assert.throws(() => warningsOf({ url: undefined, db: 3 }), TypeError, /`db`/)
+    assert.throws(() => DlockPromise.make(Dlock.layerMemory, { url } as never), TypeError, /`url`/)
+  })
+
+  it("A request for TLS is refused only if the connection would not be encrypted", () => {
+    const url = redisUrl()
+    const [secure, lazyConnect] = [url.replace("redis:", "rediss:"), true]
+    const plain = [{ url }, { url: Redacted.make(url) }, { client: new Redis(url, { lazyConnect }) }]
+    const encrypted = [
+      ...[{ url: secure }, { url: Redacted.make(secure) }, { url: `${url}?ssl=true` }, { url, redis: { tls: {} } }],
+      { client: new Redis(secure, { lazyConnect }) },
+      { client: new Cluster([url], { lazyConnect, redisOptions: { tls: {} } }) }
+    ]
+    for (
+      const request of [
+        { tls: {} },
+        { tlsOptions: {} },
+        { redisConfig: { tls: {} } },
+        { ssl: true },
+        { sslmode: "require" },
+        { REDIS_TLS: "1" },
+        {
+          socket: { tls: true }
+        }
+      ]
+    ) {
+      for (const server of plain) assert.throws(() => warningsOf({ ...server, ...request }), TypeError, /encrypted/)
+      for (const server of encrypted) assert.lengthOf(warningsOf({ ...server, ...request }), 1)
+    }
+    const others = { tls: null, ssl: "false", sslPort: 443, socket: {}, database: { ssl: true }, secure: true }
+    assert.lengthOf(warningsOf({ url, ...others }), 1)
+  })
+
+  it("An unknown option of a call is one warning, however often it is passed", async () => {
+    const { lines, logger } = recorder()
+    await using locks = DlockPromise.make(Dlock.layerMemory, { logger })
+    const job = () => 1
+    const having = (name: string) => ({ ttl: 60_000, unset: undefined, [name]: 1 })
+    for (let round = 0; round < 2; round++) {
+      await locks.withLock("k", job, having("acquireTimeout"))
+      await (await locks.acquire("k", having("retryCount"))).release()
+      await locks.semaphore("k", { ...having("limit"), permits: 2 }).withPermits(1, job, having("timeout"))
+      await locks.readWriteLock("k", having("permits")).withRead(job)
+      await locks.singleton("k", job, { ...having("keep"), hold: 0 })
+      await locks.fanout("k", job, { ...having("wait"), maxRun: 60_000 })
+    }
+    assert.deepStrictEqual(lines.map((line) => line.join().match(/(?<=`)\w+(?=`)/g)?.join(" ")), [
+      ...["withLock acquireTimeout", "acquire retryCount", "semaphore limit", "withPermits timeout"],
+      ...["readWriteLock permits", "singleton keep", "fanout wait"]
+    ])
+  })
+
+  it("`make` accepts null-prototype options", async () => {
+    const url = redisUrl()
+    await using locks = DlockPromise.make(Object.assign(Object.create(null) as object, { url }))
+    assert.isFalse(await isHeld(locks, randomUUID()))
+  })
+
+  it("A number in place of options is refused", async () => {
+    await using locks = DlockPromise.make(Dlock.layerMemory)
+    assert.throws(() => locks.semaphore("k", 3 as never), TypeError, /\{ permits: 3 \}/)
+    assert.instanceOf(await rejectionOf(locks.acquire("k", 5_000 as never)), TypeError)
+  })
+
+  it("`reentrant` is the default of its calls", async () => {
+    await using locks = DlockPromise.make(Dlock.layerMemory, { reentrant: "wait" })
+    const reasonOf = (options: DlockPromise.LockOptions) =>
+      locks.withLock("k", () => locks.withLock("k", () => {}, options).catch(({ reason }) => reason))
+    assert.strictEqual(await reasonOf({ wait: 10 }), "Timeout")
+    assert.strictEqual(await reasonOf({ wait: 10, reentrant: "fail" }), "Reentrant")
+  })
+})
+
+describe("the logger", () => {
+  afterEach(() => void vi.useRealTimers())
+
+  /** On a real clock, `maxHold` can pass before the job starts, and then it never runs. */
+  const exceedMaxHold = async (locks: DlockPromise.Locks, onAbort: (signal: AbortSignal) => void) => {
+    const job = async ({ signal }: DlockPromise.LockContext) => {
+      await Promise.all([untilAborted(signal), vi.advanceTimersByTimeAsync(11)])
+      onAbort(signal)
+    }
+    assert.instanceOf(await rejectionOf(locks.withLock("k", job, { maxHold: 10 })), DlockPromise.LockLostError)
+  }
+
+  const loseLock = async (logger: DlockPromise.AnyLogger) => {
+    vi.useFakeTimers()
+    await using locks = DlockPromise.make(Dlock.layerMemory, { logger })
+    await exceedMaxHold(locks, () => {
+      throw Object.assign(new Error("100%s broken"), { token: "s3cret" })
+    })
+  }
+
+  it("One like `console` gets one string", async () => {
+    const { lines, logger } = recorder()
+    await loseLock(logger)
+    assert.deepStrictEqual(lines.map((line) => line.length), [2])
+    assert.match(lines.join(), /^warn,effect-dlock: A job threw after it was told to stop\nError: 100%s broken\n/)
+    assert.notInclude(lines.join(), "s3cret")
+  })
+
+  it("pino gets fields, and then the message", async () => {
+    const { lines, logger } = recorder()
+    await loseLock({ ...logger, bindings: () => ({}) } as DlockPromise.Logger)
+    const [[, fields, message] = []] = lines
+    assert.strictEqual(message, "A job threw after it was told to stop")
+    assert.nestedInclude(fields, { package: "effect-dlock", "err.message": "100%s broken" })
+  })
+
+  it("pino gets no field `err` without an error", () => {
+    const { lines, logger } = recorder()
+    DlockPromise.make({ logger: { ...logger, bindings: () => ({}) }, retryCount: 3 } as DlockPromise.Options)
+    assert.deepStrictEqual(lines.map(([, fields]) => fields), [{ package: "effect-dlock" }])
+  })
+
+  it("Without one, the lines go to the console", ({ onTestFinished }) => {
+    const log = vi.spyOn(console, "error").mockImplementation(() => {})
+    onTestFinished(() => log.mockRestore())
+    DlockPromise.make({ retryCount: 3 } as DlockPromise.Options)
+    assert.include(log.mock.calls.join(), "retryCount")
+  })
+
+  it("It gets neither an exception that the caller gets, nor the reason of the job's signal", async () => {
+    vi.useFakeTimers()
+    const { lines, logger } = recorder()
+    await using locks = DlockPromise.make(Dlock.layerMemory, { logger })
+    assert.strictEqual(await rejectionOf(locks.withLock("k", () => Promise.reject("broken"))), "broken")
+    await exceedMaxHold(locks, (signal) => signal.throwIfAborted())
+    assert.deepStrictEqual(lines, [])
+  })
+
+  it("One that throws does not change a call", () => loseLock({ ...console, warn: () => assert.fail() }))
+
+  it("One that rejects causes no unhandled rejection", async ({ onTestFinished }) => {
+    const onUnhandled = vi.fn()
+    process.on("unhandledRejection", onUnhandled)
+    onTestFinished(() => void process.off("unhandledRejection", onUnhandled))
+    await loseLock({ ...console, warn: () => Promise.reject(new Error("the log server is down")) })
+    vi.useRealTimers()
+    await new Promise((resolve) => setImmediate(resolve))
+    assert.isEmpty(onUnhandled.mock.calls)
+  })
+
+  it("`log` is used only if there is no `info`", async () => {
+    const { lines, logger: { error, info, warn } } = recorder()
+    const log = (message: string) => lines.push(["log", message])
+    const layer = Layer.merge(Dlock.layerMemory, Layer.effectDiscard(Effect.logInfo("hello")))
+    for (const logger of [{ log, warn, error }, { log, info, warn, error }]) {
+      await using locks = DlockPromise.make(layer, { logger })
+      await locks.health()
+    }
+    assert.deepStrictEqual(lines, [["log", "effect-dlock: hello"], ["info", "effect-dlock: hello"]])
+  })
+
+  it("Its type accepts `(message, fields?)`, and infers the parameters of an inline logger", async () => {
+    const log = (message: string, fields?: Record<string, unknown>) => [message, fields]
+    await loseLock({ info: log, warn: log, error: log })
+    await loseLock({ info: (first) => first, warn: (_, message) => message?.length, error: (first) => first })
+  })
+
+  it("It gets the lines of the connections too", async () => {
+    const { lines, logger } = recorder()
+    await using locks = DlockPromise.make({ url: `unix:///${randomUUID()}`, commandTimeout: 100, logger })
+    await rejectionOf(locks.health())
+    assert.include(lines.join(), "Cannot connect to Redis")
+  })
+})
+
+it("`metrics` returns Prometheus text, with one header for each metric and escaped labels", async () => {
+  await using locks = DlockPromise.make(Dlock.layerMemory)
+  const valueOf = (text: string, series: string) =>
+    Number(text.split("\n").find((line) => line.startsWith(`${series} `))?.slice(series.length))
+  Effect.runSync(Metric.update(Metric.counter("of_the_program"), 1))
+  const before = await locks.metrics()
+  await locks.singleton(`a"b\\\nc`, () => {})
+  const after = await locks.metrics()
+  const grown = [
+    `dlock_acquire_total{kind="lock",outcome="Acquired"}`,
+    ...["_bucket{le=\"1800\"}", "_bucket{le=\"+Inf\"}", "_count"].map((part) => `dlock_wait_seconds${part}`)
+  ]
+  assert.deepStrictEqual(grown.map((series) => valueOf(after, series) - valueOf(before, series)), [1, 1, 1, 1])
+  assert.isAbove(valueOf(after, String.raw`dlock_singleton_success_timestamp_seconds{key="a\"b\\\nc"}`), 1e9)
+  assert.match(
+    after,
+    /^(?:(?:# HELP \w+ .+|# TYPE \w+ (?:counter|gauge|histogram)|dlock_\w+(?:\{.+\})? [-+.e\d]+)\n)+$/
+  )
+  const types = after.match(/^# TYPE .*/gm) ?? []
+  assert.includeMembers(types, ["# TYPE dlock_acquire_total counter", "# TYPE dlock_wait_seconds histogram"])
+  assert.notMatch(after, /Infinity|of_the_program/)
+  assert.lengthOf(new Set(types), types.length)
+})
+
+it("`fencedWrite` writes, and refuses a former holder", async () => {
+  const url = redisUrl()
+  const [client, key] = [new Redis(url), randomUUID()]
+  await using locks = DlockPromise.make({ client })
+  const former = await locks.withLock(key, (lock) => lock)
+  assert.strictEqual(
+    await locks.withLock(key, (lock) => DlockPromise.fencedWrite(client, lock, key, "SET", "new")),
+    "OK"
+  )
+  assert.instanceOf(
+    await rejectionOf(DlockPromise.fencedWrite(client, former, key, "SET", "old")),
+    DlockPromise.LockLostError
+  )
+  assert.instanceOf(await rejectionOf(DlockPromise.fencedWrite(client, {} as never, key, "SET", "old")), TypeError)
+  const refused = await rejectionOf(locks.withLock(key, (lock) => DlockPromise.fencedWrite(client, lock, key, "INCR")))
+  assert.match(String(refused), /^BackendError: fencedWrite failed/)
+  assert.strictEqual(await client.getdel(key), "new")
+  client.disconnect()
+})
+
+describe("with fake timers", () => {
+  afterEach(() => void vi.useRealTimers())
+
+  const fakely = (name: string, run: (locks: DlockPromise.Instance) => Promise<void>) =>
+    it(name, async () => {
+      vi.useFakeTimers()
+      await using locks = DlockPromise.make(Dlock.layerMemory)
+      await run(locks)
+    })
+
+  fakely("Calls on one key take turns without a timer, however many they are", async (locks) => {
+    const turns = Array.from({ length: 600 }, (_, i) => i)
+    assert.deepStrictEqual(await Promise.all(turns.map((i) => locks.withLock("k", async () => i))), turns)
+  })
+
+  fakely("`wait` ends by the fake clock, and a held lock is renewed by it", assertFollowsFakeClock)
+
+  fakely("`keep` and `maxRun` end by the fake clock", async (locks) => {
+    let runs = 0
+    const load = () => locks.fanout("k", () => ++runs, { keep: "1 minute" })
+    assert.deepStrictEqual([await load(), await load()], [1, 1])
+    await vi.advanceTimersByTimeAsync(61_000)
+    assert.strictEqual(await load(), 2)
+    const hung = rejectionOf(locks.fanout("hung", manualJob().run, { maxRun: "1 minute" }))
+    await vi.advanceTimersByTimeAsync(61_000)
+    assert.instanceOf(await hung, DlockPromise.FanoutError)
+  })
+
+  it("An instance that is older than the fake clock follows it, without a jump", async () => {
+    await using locks = DlockPromise.make(Dlock.layerMemory)
+    let runs = 0
+    const load = () => locks.fanout("k", () => ++runs, { keep: "1 hour" })
+    await load()
+    vi.useFakeTimers()
+    // The fake clock need not show zero when the library first reads it.
+    vi.advanceTimersByTime(60_000)
+    assert.strictEqual(await load(), 1)
+    await vi.advanceTimersByTimeAsync(3_500_000)
+    assert.strictEqual(await load(), 1)
+    await vi.advanceTimersByTimeAsync(100_100)
+    assert.strictEqual(await load(), 2)
+  })
+
+  it("`close` waits for a forgotten handle for one ttl, and then takes its lock away", async () => {
+    vi.useFakeTimers()
+    const { lines, logger } = recorder()
+    const locks = DlockPromise.make(Dlock.layerMemory, { logger })
+    const held = await locks.acquire("k", { ttl: "1 minute" })
+    const closed = locks.close()
+    await vi.advanceTimersByTimeAsync(55_000)
+    assert.isFalse(held.signal.aborted)
+    await vi.advanceTimersByTimeAsync(5_000)
+    await closed
+    assert.instanceOf(held.signal.reason, DlockPromise.LockLostError)
+    assert.deepInclude(held.signal.reason, { keys: ["k"], reason: "Expired" })
+    assert.strictEqual(await rejectionOf(held.release()), held.signal.reason)
+    assert.include(lines.join(), `"k" was not released`)
+  })
+})

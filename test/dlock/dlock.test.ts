@@ -1,4 +1,0 @@
-import { memory, redis } from "../support/world.js"
-import { locks } from "./suites.js"
-
-for (const world of [memory, redis]) locks(world)

@@ -1,0 +1,103 @@
+/** The Express server of docs/web-servers.md, in two processes that call one payment service. */
+import { assert, describe, it } from "@effect/vitest"
+import { Dlock } from "effect-dlock"
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import { randomUUID } from "node:crypto"
+import { once } from "node:events"
+import type { ServerResponse } from "node:http"
+import { createServer } from "node:http"
+import type { AddressInfo } from "node:net"
+import { json } from "node:stream/consumers"
+import { assertNoRequestFails } from "../../package/shutdown.js"
+import { redisUrl } from "../../support/needs.js"
+import { freePort } from "../../support/redisServer.js"
+import { spawnWorker } from "../../support/workers.js"
+import { until, untilFound, untilWaiting } from "../../support/processes.js"
+
+const url = redisUrl()
+const example = new URL("../../../examples/express.ts", import.meta.url)
+
+const setUp = Effect.gen(function*() {
+  /** The charges that the payment service has received. The test answers them. */
+  const charges: Array<ServerResponse> = []
+  const orders: Array<unknown> = []
+  const payments = createServer(async (request, response) => {
+    orders.push(await json(request))
+    charges.push(response)
+  }).listen(0, "127.0.0.1")
+  yield* Effect.addFinalizer(() => Effect.sync(() => payments.close().closeAllConnections()))
+  yield* Effect.promise(() => once(payments, "listening"))
+  const env = { REDIS_URL: url, PAYMENTS_URL: `http://127.0.0.1:${(payments.address() as AddressInfo).port}` }
+  const customer = randomUUID()
+
+  const start = Effect.gen(function*() {
+    const port = yield* Effect.promise(freePort)
+    const worker = yield* Effect.acquireRelease(
+      Effect.sync(() => spawnWorker(example, { env: { ...env, PORT: `${port}` } })),
+      ({ kill }) => Effect.promise(() => kill())
+    )
+    const origin = `http://127.0.0.1:${port}`
+    yield* untilFound(Effect.isSuccess(Effect.tryPromise(() => fetch(origin))), (isUp) => isUp)
+    const charge = (signal: AbortSignal | null = null) =>
+      fetch(`${origin}/customers/${customer}/charge`, {
+        method: "POST",
+        headers: { "content-type": "application/json" },
+        body: JSON.stringify({ amount: 5 }),
+        signal
+      }).then(({ status }) => status, () => 0)
+    return { worker, charge }
+  })
+  const [a, b] = yield* Effect.all([start, start], { concurrency: 2 })
+  const dlock = Context.get(yield* Layer.build(Dlock.layerRedis({ url })), Dlock.Dlock)
+  const untilCharges = (count: number) => until(() => charges.length === count)
+  return { a, b, charges, dlock, key: `customer:${customer}`, orders, untilCharges }
+})
+
+describe("the Express recipe", () => {
+  it.live("A page reload does not start a second charge while the first one runs, and a waiter leaves the queue", () =>
+    Effect.gen(function*() {
+      const { a, b, charges, dlock, key, orders, untilCharges } = yield* setUp
+      const [firstTab, secondTab] = [new AbortController(), new AbortController()]
+      void a.charge(firstTab.signal)
+      yield* untilCharges(1)
+      firstTab.abort()
+      // When the same server has noticed this disconnect, it has noticed the earlier one too.
+      void a.charge(secondTab.signal)
+      yield* untilWaiting(dlock, key, 1)
+      secondTab.abort()
+      // A waiter that sends nothing expires after 10 seconds, whatever its ttl is.
+      yield* Effect.timeout(untilWaiting(dlock, key, 0), "8 seconds")
+      const reloaded = b.charge()
+      yield* untilWaiting(dlock, key, 1)
+      assert.deepStrictEqual(charges.map(({ destroyed }) => destroyed), [false])
+      charges[0]?.end("{}")
+      yield* untilCharges(2)
+      charges[1]?.end("{}")
+      assert.strictEqual(yield* Effect.promise(() => reloaded), 200)
+      assert.deepStrictEqual(orders, [{ amount: 5 }, { amount: 5 }])
+      assert.strictEqual(a.worker.output(), "")
+    }))
+
+  it.live("A lost lock aborts the charge, and the server keeps serving", () =>
+    Effect.gen(function*() {
+      const { a, charges, dlock, key, untilCharges } = yield* setUp
+      const lost = a.charge()
+      yield* untilCharges(1)
+      yield* dlock.forceRelease(key)
+      assert.strictEqual(yield* Effect.promise(() => lost), 500)
+      yield* until(() => charges[0]?.destroyed === true)
+      const next = a.charge()
+      yield* untilCharges(2)
+      charges[1]?.end("{}")
+      assert.strictEqual(yield* Effect.promise(() => next), 200)
+    }))
+
+  it("SIGTERM under load fails no request, and ends the process", () => assertNoRequestFails(example, url, 200))
+})
+
+it.each(["express", "fastify"])(
+  "A repeated SIGINT fails no request of examples/%s.ts, and ends the process",
+  (name) => assertNoRequestFails(new URL(`../../../examples/${name}.ts`, import.meta.url), url, 200, "SIGINT")
+)

@@ -1,6 +1,0 @@
-import { describe } from "@effect/vitest"
-import { memory, redis } from "../support/world.js"
-import { fanout } from "./suites.js"
-
-fanout(memory)
-describe.concurrent("side by side", () => fanout(redis))

@@ -1,0 +1,48 @@
+/** The ticks of an expression are the same whenever a process asks, also around a change of the clocks. */
+import { assert, it } from "@effect/vitest"
+import { define } from "../../../../src/internal/cron/definition.js"
+import { latestTick } from "../../../../src/internal/cron/rules/ticks.js"
+
+const ticksOf = (expression: string, timeZone?: string) => define("k", expression, { timeZone }).ticks
+const utc = (text: string) => Date.parse(`2027-${text}Z`)
+
+it.for(
+  [
+    ["Europe/Berlin", "30 2 * * *", "03-27T01:30 03-28T01:30 03-29T00:30"],
+    ["Europe/Berlin", "30 2 * * *", "10-30T00:30 10-31T00:30 11-01T01:30"],
+    ["Europe/Berlin", "0 3 * * *", "10-30T01:00 10-31T02:00 11-01T02:00"],
+    ["Europe/Berlin", "15,45 2,4 * * *", "03-27T03:45 03-28T01:15 03-28T01:45 03-28T02:15"],
+    ["Europe/Berlin", "*/30 * * * *", "03-28T00:30 03-28T01:00 03-28T01:30 03-28T02:00"],
+    ["Europe/Berlin", "*/30 * * * *", "10-31T00:00 10-31T00:30 10-31T02:00 10-31T02:30"],
+    ["America/New_York", "30 2 * * *", "03-13T07:30 03-14T07:30 03-15T06:30"],
+    ["America/New_York", "30 1 * * *", "11-06T05:30 11-07T05:30 11-08T06:30"],
+    ["EST", "0 12 * * *", "03-13T17:00 03-14T17:00"],
+    ["BST", "0 12 * * *", "07-01T06:00 07-02T06:00"],
+    ["America/Santiago", "0 0 * * *", "09-04T04:00 09-05T04:00 09-06T03:00"],
+    ["Australia/Lord_Howe", "15 2 * * *", "10-01T15:45 10-02T15:45 10-03T15:15"],
+    ["Australia/Lord_Howe", "45 1 * * *", "04-02T14:45 04-03T14:45 04-04T15:15"]
+  ] as const
+)("R71: In %s, the ticks of %s are %s", ([zone, expression, listed]) => {
+  const [ticks, all] = [ticksOf(expression, zone), listed.split(" ").map(utc)]
+  for (let time = all[0]!; time < all.at(-1)!; time += 600_000) {
+    assert.strictEqual(ticks.after(time), all.find((tick) => tick > time), new Date(time).toISOString())
+  }
+  for (const tick of all) {
+    assert.deepStrictEqual([ticks.after(tick - 1), latestTick(ticks, all[0]!, tick)], [tick, tick])
+  }
+})
+
+it("A job that runs each second skips the repeated hour", () => {
+  assert.strictEqual(ticksOf("* * * * * *", "Europe/Berlin").after(utc("10-31T01:00:01")), utc("10-31T02:00"))
+})
+
+it.for([["* * * * * *", "06-01T12:00:07"], ["* * 2 * * *", "06-01T02:59:59"], ["0 2 1 1,3 *", "03-01T02:00"]] as const)(
+  "The latest tick of %s is found in few steps after months",
+  ([expression, latest]) => {
+    const { after } = ticksOf(expression)
+    let steps = 0
+    const counted = { after: (time: number) => (steps++, after(time)) }
+    assert.strictEqual(latestTick(counted, utc("01-01T02:00"), utc("06-01T12:00:07.900")), utc(latest))
+    assert.isBelow(steps, 70)
+  }
+)

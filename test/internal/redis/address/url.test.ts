@@ -1,0 +1,151 @@
+/** URLs that are shared with programs in other languages, and URLs that version 4.1 read differently. */
+import { assert, describe, it } from "@effect/vitest"
+import * as FastCheck from "fast-check"
+import { Redis } from "ioredis"
+import type { RedisLayer } from "../../../../src/index.js"
+import { destinationOf } from "../../../../src/internal/redis/address/address.js"
+
+const secret = "s3cret"
+
+const placeOf = ({ db = 0, host, keyPrefix = "", password, port = 6379, tls }: RedisLayer.Options) => ({
+  ...{ db: db || 0, host, keyPrefix, port },
+  ...{ password: password || undefined, tls: Boolean(tls) }
+})
+
+/** Version 4.1 gave the URL to ioredis. */
+const formerPlaceOf = (url: string, own: RedisLayer.Options = {}) =>
+  placeOf(new Redis(url, { ...own, lazyConnect: true }).options)
+
+const namesIn = (warning = "") => [...warning.matchAll(/`([^`]+)`/g)].map(([, name]) => name).slice(1)
+
+/** Queries that are ignored entirely, by the client that reads them. */
+const foreign = [
+  // redis-py, Celery and Heroku
+  "ssl_cert_reqs=none",
+  "ssl_cert_reqs=CERT_NONE&ssl_check_hostname=False",
+  "ssl_cert_reqs=optional&ssl_ca_certs=%2Fetc%2Fca.pem",
+  "socket_timeout=5&socket_connect_timeout=0.5&retry_on_timeout=True&health_check_interval=30",
+  "decode_responses=True&max_connections=50&client_name=web&visibility_timeout=3600",
+  // StackExchange.Redis
+  "abortConnect=False&syncTimeout=5000&defaultDatabase=2&allowAdmin=true&sslHost=cache&sslProtocols=Tls12",
+  "abortConnect=false,ssl=false",
+  // Lettuce
+  "timeout=10s&clientName=web&verifyPeer=NONE&libraryName=Lettuce",
+  // go-redis
+  "dial_timeout=3s&read_timeout=6s&pool_size=10&max_retries=-1&skip_verify=true&addr=other:6379",
+  // Others
+  "sslmode=disable&use_ssl=0&ssl-mode=preferred",
+  "protocol=resp3&keepAlive=true&connectTimeout=3s&family=ipv4&maxRetriesPerRequest=-1&database=main",
+  "constructor=1&__proto__=1&verbose"
+].flatMap((query) => [query, query.toUpperCase()])
+
+describe("A URL that connected in 4.1", () => {
+  it.each(foreign)("leads to the same place with %s, and one warning names each option", (query) => {
+    for (const start of [`redis://:${secret}@h:1/2`, "rediss://h"]) {
+      const url = `${start}?${query}`
+      const { options, warnings } = destinationOf(url, {})
+      assert.deepStrictEqual(placeOf(options), formerPlaceOf(url))
+      assert.deepStrictEqual(options, destinationOf(start, {}).options)
+      assert.deepStrictEqual(warnings.map(namesIn), [[...new URLSearchParams(query).keys()]])
+    }
+  })
+
+  it.each([
+    ["redis://h/0?database=3", "database"],
+    ["redis://h?db=2&database=3", "database"],
+    ["redis://h/2?db=5", "db"],
+    ["redis://h?DB=3", "DB"],
+    ["redis://h:1?port=none", "port"],
+    ["rediss://h?ssl=false", "ssl"],
+    ["redis://h?tls=true&ssl=false", "ssl"],
+    ["redis://h?tls=false&ssl=true", "tls"],
+    ["redis://h?tls=required", "tls"]
+  ])("leads to the same place as %s, with a warning about %s", (url, name) => {
+    const { options, warnings } = destinationOf(url, {})
+    assert.deepStrictEqual(placeOf(options), formerPlaceOf(url))
+    assert.deepStrictEqual(warnings.map(namesIn), [[name]])
+  })
+
+  it.each([
+    `client_name=${secret}&keepAlive=${secret}&tls=${secret}`,
+    `client_name=${secret}@web`,
+    `password=a&${secret}=b`,
+    `password=a@b&${secret}=`,
+    `password:${secret}`,
+    `PASSWORD=a&${secret}=b`
+  ])("gets a warning that quotes no value and no piece of a password: %s", (query) => {
+    const { options, warnings } = destinationOf(`redis://h?${query}`, {})
+    assert.deepStrictEqual(placeOf(options), formerPlaceOf(`redis://h?${query}`))
+    assert.lengthOf(warnings, 1)
+    assert.notInclude(warnings[0], secret)
+  })
+
+  it.each<[string, object, number]>([
+    ["redis+cluster://h/1", { db: 0 }, 1],
+    ["redis+cluster://h/0", { db: 0 }, 0],
+    ["redis+cluster://h/main?db=1&timeout=1", { db: 0 }, 1],
+    ["redis+cluster://:a#b@h", { password: "a#b" }, 0],
+    ["redis+sentinel://h/main/2/", { name: "main", db: 2 }, 0],
+    ["redis+sentinel://h/main/2/more?db=one", { name: "main", db: 2 }, 1],
+    ["redis+sentinel://:a#b@h/main?sentinelPassword=c#d", { password: "a#b", sentinelPassword: "c#d" }, 0]
+  ])("in `dlock` as %s gives %j, with %i warnings", (url, wanted, count) => {
+    const { options, warnings } = destinationOf(url, {})
+    assert.deepInclude(options, wanted)
+    assert.lengthOf(warnings, count)
+  })
+})
+
+it.each([
+  ...["ssl=required", "SSL=true", "Tls=True", "sslmode=require", "sslMode=verify-full", "ssl_mode=REQUIRED"],
+  ...["ssl_cert_reqs=required", "ssl_cert_reqs=CERT_REQUIRED", "useSsl=true", "use_tls=1", "tls_enabled=yes"],
+  ...["secure=true", "startTls=true", "scheme=tls", "ssl=true,abortConnect=false", "timeout=1;ssl=true", "SSL"]
+])("The query %s asks for TLS, and is refused unless something else turns TLS on", (query) => {
+  assert.throws(() => destinationOf(`redis://h?${query}`, {}), TypeError, /asks for TLS.*rediss/)
+  for (
+    const { options, warnings } of [
+      destinationOf(`rediss://h?${query}`, {}),
+      destinationOf(`redis://h?${query}`, { tls: {} })
+    ]
+  ) {
+    assert.deepStrictEqual(options.tls, { servername: "h" })
+    assert.lengthOf(warnings, 1)
+  }
+})
+
+it.each<[string, RedisLayer.Options, ReadonlyArray<string>]>([
+  ["redis+cluster://h", { db: 3 }, ["the option `db` was ignored and the locks are in database 0"]],
+  ["valkeys+cluster://h/0", { db: 3 }, ["the option `db` was ignored"]],
+  ["redis+cluster://h/3", {}, ["ignored: the end of the path"]],
+  ["redis+cluster://h?db=3", {}, ["ignored: `db`"]],
+  ["redis+cluster://h?database=3", {}, ["ignored: `database`"]],
+  ["redis+cluster://h/0?db=0", { db: 0 }, []]
+])("The cluster %s with %j uses database 0, and warns of any other number", (url, own, wanted) => {
+  const { options, warnings } = destinationOf(url, own)
+  assert.strictEqual(options.db, 0)
+  assert.lengthOf(warnings, wanted.length)
+  wanted.forEach((words, index) => assert.include(warnings[index], words))
+})
+
+it("A URL gets a warning about its database exactly if 4.1 used another, and both advised paths end that", () => {
+  const option = FastCheck.constantFrom("db=", "db=0", "db=2", "database=", "database=0", "database=3", "keyPrefix=a:")
+  const query = FastCheck.array(option, { maxLength: 3 }).map((options) => options.join("&"))
+  const owns = FastCheck.constantFrom<RedisLayer.Options>({}, { db: 3 }, { db: 4, keyPrefix: "b:" })
+  const isWarned = (path: string, query: string, own: RedisLayer.Options): void => {
+    const read = (path: string) => {
+      const url = `redis://h${path}?${query}`
+      const { options, warnings } = destinationOf(url, own)
+      const warned = warnings.filter((warning) => warning.includes("same lock"))
+      return { now: placeOf(options), then: formerPlaceOf(url, own), warned }
+    }
+    const { now, then, warned } = read(path)
+    if (warned.length === 0) return assert.deepStrictEqual(now, then)
+    assert.notStrictEqual(now.db, then.db)
+    assert.lengthOf(warned, 1)
+    assert.include(warned[0], `/${now.db} for the one in use, or /${then.db} for theirs`)
+    for (const place of [now, then]) {
+      assert.deepStrictEqual(read(`/${place.db}`), { now: place, then: place, warned: [] })
+    }
+  }
+  const path = FastCheck.constantFrom("", "/", "/0", "/3")
+  FastCheck.assert(FastCheck.property(path, query, owns, isWarned), { seed: 1, numRuns: 500 })
+})

@@ -1,0 +1,164 @@
+/** What `dlock` says about a key that is not simply held or free is true, and its advice works. */
+import { afterAll, assert, beforeAll, describe, it } from "@effect/vitest"
+import { DlockPromise } from "effect-dlock"
+import { Redis } from "ioredis"
+import { hostname } from "node:os"
+import { onTestFinished } from "vitest"
+import { manualJob } from "../../api/promise/support.js"
+import type { RedisServer } from "../../support/redisServer.js"
+import { startRedis } from "../../support/redisServer.js"
+import { runCli, startCli, until } from "./support.js"
+
+let server: RedisServer
+
+beforeAll(async () => {
+  server = await startRedis()
+})
+
+afterAll(() => server.stop())
+
+const connect = (options: DlockPromise.Options = {}) => {
+  const locks = DlockPromise.make({ url: server.url, ttl: "10 minutes", metadata: "web-1", ...options })
+  onTestFinished(() => locks.close())
+  return locks
+}
+
+const hold = async (locks: DlockPromise.FullInstance, key: string) => {
+  const lock = await locks.acquire(key)
+  onTestFinished(() => lock.release())
+}
+
+/** The output of a command that must succeed without a warning. */
+const output = async (...args: ReadonlyArray<string>) => {
+  const { code, stderr, stdout } = await runCli(server.url, args)
+  assert.deepStrictEqual([code, stderr], [0, ""])
+  return stdout.trimEnd()
+}
+
+describe("`dlock release` without a holder to stop", () => {
+  it("It names the process of a running shared job, and then its cached result", async () => {
+    const job = manualJob<number>()
+    const result = connect().fanout("prices", job.run, { keep: "10 minutes" })
+    onTestFinished(() => job.resolve(1))
+    await job.started
+    for (const flags of [[], ["--force"]]) {
+      assert.strictEqual(
+        await output("release", "prices", ...flags),
+        `"prices" is a running shared job, which cannot be released. To end it, stop its process (web-1).`
+      )
+    }
+    assert.strictEqual(await output("release", "prices", "--json"), `{"key":"prices","force":false,"holders":0}`)
+    job.resolve(1)
+    await result
+    assert.match(await output("release", "prices"), /^"prices" is the cached result .* dlock forget\.$/)
+  })
+
+  it("It works for a user who may not read shared jobs", async () => {
+    const admin = new Redis(server.url)
+    onTestFinished(() => admin.disconnect())
+    const keys = ["lock", "semaphore", "readWriteLock"].map((kind) => `~dlock:${kind}:*`)
+    await admin.call("ACL", "SETUSER", "locks", "on", ">secret", "+@all", "&*", ...keys)
+    const url = server.url.replace("//", "//locks:secret@")
+    assert.strictEqual((await runCli(url, ["inspect", "free", "--kind", "flight"])).code, 69)
+    assert.deepStrictEqual(await runCli(url, ["release", "free"]), {
+      code: 0,
+      stdout: `"free" has no holder.\n`,
+      stderr: ""
+    })
+  })
+
+  it("It names the flag that has excluded the holder", async () => {
+    await hold(connect(), "held")
+    assert.strictEqual(
+      await output("release", "held", "--token", "7"),
+      `"held" has no holder with the fencing token 7.`
+    )
+    assert.strictEqual(
+      await output("release", "held", "--kind", "semaphore"),
+      `"held" has no holder of the kind semaphore.`
+    )
+  })
+})
+
+describe("a dead holder whose `lockDelay` runs", () => {
+  const die = async (key: string, kind: "lock" | "semaphore", ...flags: ReadonlyArray<string>) => {
+    const args = ["run", key, "--ttl", "6s", "--lock-delay", "1h", ...flags, "--", "sh", "-c", "echo; sleep 60"]
+    const holder = startCli(server.url, args)
+    await holder.printed
+    // The watchdog stops the command, and nobody releases the lock.
+    holder.kill("SIGKILL")
+    const locks = connect()
+    await until("the lease has expired", async () => {
+      const { holders } = await locks.inspect(key, kind)
+      return holders.some(({ remaining }) => remaining === 0)
+    })
+    return `${hostname()} pid ${holder.pid}`
+  }
+
+  const withoutNumbers = (text: string) =>
+    text.replace(/59m( \d+s)?/g, "59m").replace(/since [^,]+/g, "since …").replace(/token \d+/g, "token …")
+      .replace(/ +/g, " ")
+
+  it("Every command shows the delay instead of a holder, and --force ends it", async () => {
+    const name = await die("order", "lock")
+    assert.strictEqual(
+      withoutNumbers(await output("inspect", "order")),
+      `lock "order": 1 expired lease, 0 waiting\n since …, lease expired, lockDelay ends in 59m, fencing token …, ${name}`
+    )
+    for (const command of ["ls", "top"]) {
+      assert.include(
+        withoutNumbers(await output(command)),
+        `\nlock 0 0 - - order (${name}) 1 expired lease, lockDelay ends in 59m`
+      )
+    }
+    assert.strictEqual(
+      withoutNumbers(await output("release", "order")),
+      `"order" has 1 expired lease, whose lockDelay ends in 59m. ` +
+        "If the work has certainly stopped, end the delay with --force."
+    )
+    assert.strictEqual(JSON.parse(await output("release", "order", "--json")).holders, 1)
+    await output("release", "order", "--force")
+    assert.strictEqual(await output("inspect", "order"), `lock "order": free, 0 waiting`)
+  })
+
+  it("It is told apart from a holder of the same semaphore that still works", async () => {
+    await die("encoding", "semaphore", "--permits", "2")
+    const permit = await connect().semaphore("encoding", { permits: 2 }).acquire()
+    onTestFinished(() => permit.release().catch(() => {}))
+    assert.match(await output("inspect", "encoding"), /^semaphore "encoding": 1 holder, 1 expired lease, 0 waiting\n/)
+    assert.match(await output("ls", "encoding"), /2 of 2 .* 9m.* encoding {2}\(web-1\) {2}1 expired lease/)
+    assert.match(
+      await output("release", "encoding"),
+      /^Asked 1 holder .* has 1 expired lease.* --force and the --token/
+    )
+  })
+})
+
+describe("the prefix that `dlock ls` advises", () => {
+  /** Each test has a database of its own, so that it sees only its own prefix. */
+  const urlOf = (database: number, query = "") => `${server.url}/${database}${query}`
+
+  const advice = async (url: string, prefix = "wrong") =>
+    /has locks under (.*)\.\n$/.exec((await runCli(url, ["ls", "none", "--prefix", prefix])).stderr)?.[1]
+
+  it.for([[1, "shop:prod", "k"], [2, "100% {é} %3A", "k"], [3, "tagged", "order{7}"]] as const)(
+    "In database %i, it is %s, and finds the key %s",
+    async ([database, prefix, key]) => {
+      const url = urlOf(database)
+      await hold(connect({ url, prefix }), key)
+      assert.strictEqual(await advice(url), `"${prefix}"`)
+      assert.isUndefined(await advice(url, prefix))
+      assert.include((await runCli(url, ["ls", "--prefix", prefix])).stdout, ` ${key}  (web-1)`)
+    }
+  )
+
+  it("It is told apart from the `keyPrefix` of a client", async () => {
+    const url = urlOf(4, "?keyPrefix=app:")
+    await hold(connect({ url, prefix: "shop:prod" }), "k")
+    assert.strictEqual(await advice(urlOf(4), "shop:prod"), `"shop:prod" (with keyPrefix=app: in the URL)`)
+    assert.strictEqual(await advice(url), `"shop:prod"`)
+    assert.include((await runCli(url, ["ls", "--prefix", "shop:prod"])).stdout, " k  (web-1)")
+    await hold(connect({ url: urlOf(5) }), "k")
+    assert.strictEqual(await advice(urlOf(5, "?keyPrefix=app:")), `"dlock" (without keyPrefix in the URL)`)
+  })
+})

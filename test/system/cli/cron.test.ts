@@ -1,0 +1,99 @@
+/** The record of a cron job on the command line. */
+import { assert, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import { randomUUID } from "node:crypto"
+import { connectRedis } from "../../store/backends.js"
+import { offerOf } from "../../store/suites/cronRecords.suite.js"
+import { clientOf, redis } from "../../support/faults.js"
+import { redisUrl } from "../../support/needs.js"
+import { runCli } from "./support.js"
+
+const footnote = "* The job was removed or rescheduled, is still running, or has no live process."
+
+it.live("`dlock inspect` shows the record in its text, and its JSON and `dlock ls` stay as they were", () =>
+  Effect.gen(function*() {
+    const prefix = randomUUID()
+    const { store } = yield* connectRedis(redisUrl(), { prefix })
+    const printed = (...args: ReadonlyArray<string>) =>
+      Effect.promise(async () => (await runCli(redisUrl(), [...args, "--prefix", prefix])).stdout)
+    const json = yield* printed("inspect", "nightly", "--json")
+    const head = `lock "nightly": free, 0 waiting\ncron "nightly": 0 3 * * * Europe/Berlin\n`
+    const next = `  next tick due since 1970-01-01T00:00:20.000Z *\n${footnote}\n`
+
+    yield* store.advance("nightly", offerOf({ tick: 0, state: "New", attempt: 0 }))
+    assert.strictEqual(yield* printed("inspect", "nightly"), head + next)
+    yield* store.advance("nightly", offerOf({ state: "Succeeded", attempt: 2, before: "Failed" }))
+    assert.strictEqual(
+      yield* printed("inspect", "nightly"),
+      `${head}  latest tick 1970-01-01T00:00:09.000Z: succeeded, attempt 2\n  the tick before: failed\n${next}`
+    )
+    assert.strictEqual(yield* printed("inspect", "nightly", "--json"), json)
+    assert.notInclude(yield* printed("ls"), "nightly")
+  }))
+
+const setup = Effect.gen(function*() {
+  const { url } = yield* redis
+  const { store } = yield* connectRedis(url, { prefix: "dlock" })
+  const cron = (...args: ReadonlyArray<string>) => Effect.promise(() => runCli(url, ["cron", ...args]))
+  return { client: yield* clientOf(url), cron, store }
+})
+
+const objectsIn = (text: string) => text.trim().split("\n").map((line) => JSON.parse(line))
+
+it.live("`dlock cron` prints a row for each record, sorted by key, with one footnote", () =>
+  Effect.gen(function*() {
+    const { cron, store } = yield* setup
+    assert.include((yield* cron()).stderr, `Found no cron job under the prefix "dlock"`)
+    assert.include(yield* cron("--json"), { code: 0, stdout: "", stderr: "" })
+    const next = Date.parse("2100-01-01")
+    yield* store.advance("{b}\n", offerOf({ state: "Stopped", fence: 0 }))
+    yield* store.advance("a/2", offerOf({ state: "Failed" }))
+    yield* store.advance("a/1", offerOf({ schedule: "@yearly UTC", tick: 0, state: "New", attempt: 0, next }))
+    assert.deepStrictEqual((yield* cron()).stdout.split("\n"), [
+      "KEY       SCHEDULE   ZONE           LATEST TICK               RESULT           NEXT TICK",
+      "a/1       @yearly    UTC            -                         no tick yet      2100-01-01T00:00:00.000Z",
+      "a/2       0 3 * * *  Europe/Berlin  1970-01-01T00:00:09.000Z  failed           due since 1970-01-01T00:00:20.000Z *",
+      "{b}\\u{a}  0 3 * * *  Europe/Berlin  1970-01-01T00:00:09.000Z  not started yet  due since 1970-01-01T00:00:20.000Z *",
+      ...["", footnote, ""]
+    ])
+    assert.notInclude((yield* cron("a/1")).stdout, footnote)
+    assert.deepStrictEqual(objectsIn((yield* cron("a/", "--json")).stdout), [
+      {
+        key: "a/1",
+        schedule: "@yearly",
+        timeZone: "UTC",
+        latestTick: null,
+        state: "New",
+        nextTick: "2100-01-01T00:00:00.000Z",
+        isDue: false
+      },
+      {
+        key: "a/2",
+        schedule: "0 3 * * *",
+        timeZone: "Europe/Berlin",
+        latestTick: "1970-01-01T00:00:09.000Z",
+        state: "Failed",
+        nextTick: "1970-01-01T00:00:20.000Z",
+        isDue: true
+      }
+    ])
+  }))
+
+it.live("It lists 1,000 jobs, goes on after unreadable records, and writes nothing", () =>
+  Effect.gen(function*() {
+    const { client, cron, store } = yield* setup
+    const keys = Array.from({ length: 1_000 }, (_, i) => `job:${i}`).sort()
+    yield* Effect.forEach(keys, (key) => store.advance(key, offerOf()), { concurrency: 50 })
+    yield* Effect.flip(store.advance("bad date", offerOf({ next: Number.MAX_SAFE_INTEGER })))
+    yield* Effect.promise(() => client.hset("dlock:lock:{bad fields}:cron", { record: "{}" }))
+    yield* Effect.promise(() => client.hset("dlock:lock:{bad text}:cron", { record: "?", tick: 1, step: 1, at: 1 }))
+    const writes = Effect.promise(async () => /changes_since_last_save:\d+/.exec(await client.info())![0])
+    const before = yield* writes
+    const { code, stderr, stdout } = yield* cron("--json")
+    assert.deepStrictEqual([code, objectsIn(stdout).map(({ key }) => key), yield* writes], [0, keys, before])
+    assert.sameMembers(objectsIn(stderr).map(({ key }) => key), ["bad date", "bad fields", "bad text"])
+    assert.match((yield* cron("bad t")).stderr, /^dlock: Cannot read the cron job "bad text": .*Delete it\.\n$/)
+
+    yield* Effect.promise(() => client.call("ACL", "SETUSER", "default", "-hmget"))
+    assert.include(yield* cron(), { code: 69, stdout: "" })
+  }))

@@ -1,0 +1,52 @@
+/** `DlockPromise` on a client of node-redis. */
+import { assert, it } from "@effect/vitest"
+import { DlockPromise } from "effect-dlock"
+import * as Effect from "effect/Effect"
+import { randomUUID } from "node:crypto"
+import { rejectionOf } from "../../api/promise/support.js"
+import { oneEndpoint } from "../servers/topologies.js"
+import { longTtl } from "../../support/longTtl.js"
+import { redisUrl } from "../../support/needs.js"
+import { load } from "./clients.js"
+
+it.each(["redis", "redis5"] as const)("`fencedWrite` writes with %s, and refuses a former holder", async (name) => {
+  const [client, key] = [(await load(name)).createClient({ url: redisUrl() }), randomUUID()]
+  await client.connect()
+  const locks = DlockPromise.make({ client, ttl: longTtl })
+  const former = await locks.withLock(key, (lock) => lock)
+  assert.strictEqual(await locks.withLock(key, (lock) => DlockPromise.fencedWrite(client, lock, key, "SET", 7)), "OK")
+  const late = DlockPromise.fencedWrite(client, former, key, "SET", 1)
+  assert.instanceOf(await rejectionOf(late), DlockPromise.LockLostError)
+  await locks.close()
+  assert.strictEqual(await client.sendCommand(["GETDEL", key]), "7")
+  client.destroy()
+})
+
+it("`fencedWrite` puts the `keyPrefix` of node-redis before the key, and not before the value", async () => {
+  const [options, key] = [{ url: redisUrl(), keyPrefix: "app:" }, randomUUID()]
+  const client = (await load("redis")).createClient(options)
+  await client.connect()
+  await DlockPromise.fencedWrite(client, { fencingToken: 1 }, key, "SET", "value")
+  assert.strictEqual(await client.sendCommand(["GETDEL", `app:${key}`]), "value")
+  client.destroy()
+})
+
+it("`fencedWrite` works with a client of node-redis that maps numbers to text", async () => {
+  const integer = ":".charCodeAt(0)
+  const options = { url: redisUrl(), commandOptions: { typeMapping: { [integer]: String } } }
+  const client = (await load("redis")).createClient(options)
+  await client.connect()
+  assert.strictEqual(await DlockPromise.fencedWrite(client, { fencingToken: 1 }, randomUUID(), "INCR"), "1")
+  client.destroy()
+})
+
+it.live("`fencedWrite` works with a `keyPrefix` of node-redis on one endpoint in front of shards", () =>
+  Effect.flatMap(oneEndpoint, ({ url }) =>
+    Effect.promise(async () => {
+      const client = (await load("redis")).createClient({ url, keyPrefix: "app:" })
+      await client.connect()
+      const write = (fencingToken: number) => DlockPromise.fencedWrite(client, { fencingToken }, "total", "INCR")
+      assert.strictEqual(await write(2), 1)
+      assert.instanceOf(await rejectionOf(write(1)), DlockPromise.LockLostError)
+      client.destroy()
+    })))

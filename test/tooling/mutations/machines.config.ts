@@ -1,0 +1,6 @@
+/** For the mutations of the machines: only their tables, without servers, in one process. */
+import { defineConfig } from "vitest/config"
+
+export default defineConfig({
+  test: { include: ["test/internal/engines/*Machine.test.ts"], isolate: false, fileParallelism: false }
+})
