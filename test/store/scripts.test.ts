@@ -13,6 +13,7 @@ import { recordScripts, scriptsOf, scriptsRun } from "../support/scripts.js"
 import type { RedisOptions } from "./backends.js"
 import { connectRedis, keysOf, openClient } from "./backends.js"
 import { Client, granted, held, long, refused, target, together, waiting } from "./clients.js"
+import { luaFileNamed } from "../support/luaFiles.js"
 
 const url = redisUrl()
 
@@ -279,7 +280,7 @@ describe("the keys of a script", () => {
     )
     assert.isAbove(files.size, scripts.length)
     for (const file of files) {
-      const lua = fs.readFileSync(new URL(`../../src/internal/redis/lua/${file}`, import.meta.url), "utf8")
+      const lua = fs.readFileSync(luaFileNamed(file), "utf8")
         .replaceAll(/--.*/g, "")
       assert.notMatch(lua, /(\.(record|order)|KEYS\[[^\]]*\])\s*\.\.|\.\.\s*(\S+\.(record|order)|KEYS)\b/, file)
       assert.notMatch(lua, /\bcall\([^)]*highWaterKey/, `${file}: a refusal of the mark must not stop the script`)

@@ -51,7 +51,7 @@ it("Every test file belongs to a part, and none to both the default run and the 
     execSync(command, { encoding: "utf8" }).match(/\S+\.test\.ts/g) ?? []
   const runBy = (script: string) =>
     filesOf(`npx vitest list --filesOnly ${/vitest run ([^&]*)/.exec(scripts[script])![1]}`)
-  const usual = new Set(["test", "verify:rest", "test:all"].flatMap(runBy))
+  const usual = new Set(["test", "verify:rest", "test:slow"].flatMap(runBy))
   const all = filesOf("find test examples -name node_modules -prune -o -name '.*' -prune -o -name '*.test.ts' -print")
   assert.sameMembers([...usual, ...runBy("test:extended")], [...all])
 })

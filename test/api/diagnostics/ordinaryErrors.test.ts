@@ -9,7 +9,7 @@ import { setTimeout as sleep } from "node:timers/promises"
 import { Dlock, DlockError, DlockPromise } from "../../../src/index.js"
 import { rejectionOf } from "../promise/support.js"
 
-const copyPath = "../../src/DlockError.ts?copy"
+const copyPath = "../../../src/DlockError.ts?copy"
 const Copy: typeof DlockError = await import(copyPath)
 
 const held = { key: "k", reason: "Held", waited: Duration.zero } as const

@@ -176,7 +176,7 @@ describe("the warning about a job that may hang", () => {
   test("Patient callers that are cancelled together cause no warning", (start) =>
     Effect.gen(function*() {
       const { dlock, lines } = yield* logged(start)
-      yield* impatient(dlock.fanout("k", Effect.never), 1)
+      yield* Effect.andThen(impatient(dlock.fanout("k", Effect.never), 1), Effect.sleep(10))
       const long = dlock.fanout("k", Effect.sleep("5 minutes"))
       yield* Effect.timeoutOption(Effect.replicateEffect(long, 20, { concurrency: 20 }), "2 minutes")
       yield* Effect.sleep(10)

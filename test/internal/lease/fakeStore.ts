@@ -1,6 +1,6 @@
 /**
  * A lease engine on a store whose answers and messages the test supplies. It tests only the engine's own work. See
- * test/internal/engines for the effects of an answer or a message.
+ * leaseMachine.test.ts for the effects of an answer or a message.
  */
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"

@@ -1,6 +1,6 @@
 /**
  * The lease machine as a table: in a state an event happens, and the next state and the actions follow. Times are in
- * milliseconds since the request was sent. `test/internal/engines` tests what the engine does with the actions.
+ * milliseconds since the request was sent. leaseEngine.test.ts tests what the engine does with the actions.
  */
 import { assert, describe, it } from "vitest"
 import { BackendError } from "../../../src/DlockError.js"

@@ -1,21 +1,8 @@
 /** What docs/cli.md says of the signals with which a service manager stops `dlock run`. */
 import { randomUUID } from "node:crypto"
-import * as fs from "node:fs"
-import * as os from "node:os"
-import * as path from "node:path"
-import { afterAll, beforeAll, expect, it } from "vitest"
-import { cliFile, writeCli } from "../../../scripts/build/cli.mjs"
+import { expect, it } from "vitest"
 import { makeJournal, startCli, until } from "./support.js"
 import { redisUrl } from "../../support/needs.js"
-
-const folder = path.join(os.tmpdir(), `dlock-service-managers-${process.pid}`)
-
-beforeAll(async () => {
-  await writeCli(folder)
-  fs.writeFileSync(path.join(folder, "package.json"), JSON.stringify({ version: "1.2.3" }))
-}, 120_000)
-
-afterAll(() => fs.rmSync(folder, { recursive: true, force: true }))
 
 /** Like many workers, it cleans up after the first signal, and has no handler for a second one. */
 const worker = `
@@ -30,7 +17,7 @@ const worker = `
 const start = async (signal: NodeJS.Signals) => {
   const { file, lines } = makeJournal()
   const command = [process.execPath, "-e", worker, file, signal]
-  const cli = startCli(redisUrl(), ["run", randomUUID(), "--", ...command], { file: path.join(folder, cliFile) })
+  const cli = startCli(redisUrl(), ["run", randomUUID(), "--", ...command])
   const pid = Number(await until("the worker runs", () => lines()[0]))
   return { cli, pid, untilCleaningUp: () => until("it cleans up", () => lines().includes("cleaning up")) }
 }

@@ -8,11 +8,12 @@ export default defineConfig({
     include: [
       "test/api/promise/*.test.ts",
       "test/api/fanout/fanout.test.ts",
-      "test/internal/engines/{flights,cacheReads}.test.ts",
-      "test/api/lock/{options,durationObjects.effect4,invalidOptions,foreignErrors}.test.ts"
+      "test/internal/flight/{flightEngine,cacheReads}.test.ts",
+      "test/api/options/{options,durationObjects.effect4,invalidOptions}.test.ts",
+      "test/internal/diagnostics/foreignErrors.test.ts"
     ],
     globalSetup: "./test/support/globalSetup.ts",
-    setupFiles: "./test/mutations/onlyMemory.ts",
+    setupFiles: "./test/tooling/mutations/onlyMemory.ts",
     // Many mutations leave a test waiting for ever.
     testTimeout: 5_000,
     isolate: false,

@@ -7,6 +7,7 @@ import { fileURLToPath } from "node:url"
 import { readSources } from "../../../scripts/lua/contract.mjs"
 import { typescriptOf } from "../../../scripts/lua/typescript.mjs"
 import type { Mutation } from "./mutations.js"
+import { luaFiles, luaFolder } from "../../support/luaFiles.js"
 
 const root = fileURLToPath(new URL("../../../", import.meta.url))
 
@@ -35,8 +36,6 @@ const roundsOf = (mutations: ReadonlyArray<Mutation>): ReadonlyArray<ReadonlyMap
   return rounds
 }
 
-const luaFolder = path.join(root, "src/internal/redis/lua")
-
 /** What Redis provides, and the scripts that others call. */
 const providedGlobals = read(".luacheckrc").match(/(?<=")\w+(?=")/g) ?? []
 
@@ -57,7 +56,7 @@ const globalsOf = (lua: string) => {
 const generatorErrorOf = (mutations: Iterable<Mutation>): string | undefined => {
   const copy = fs.mkdtempSync(path.join(os.tmpdir(), "mutated-lua-"))
   fs.cpSync(luaFolder, copy, { recursive: true })
-  for (const mutation of mutations) fs.writeFileSync(path.join(copy, path.basename(mutation.file)), mutated(mutation))
+  for (const mutation of mutations) fs.writeFileSync(path.join(copy, path.relative(luaFolder, path.join(root, mutation.file))), mutated(mutation))
   try {
     typescriptOf(readSources(copy))
     return undefined
@@ -69,8 +68,7 @@ const generatorErrorOf = (mutations: Iterable<Mutation>): string | undefined => 
 }
 
 const luaProblemsOf = (mutations: ReadonlyArray<Mutation>): ReadonlyArray<string> => {
-  const originals = fs.readdirSync(luaFolder).filter((file) => file.endsWith(".lua"))
-    .map((file) => ({ file, ...globalsOf(read(path.join(luaFolder, file))) }))
+  const originals = luaFiles.map((file) => ({ file: path.basename(file), ...globalsOf(read(file)) }))
   const variableErrorOf = (mutation: Mutation): string | undefined => {
     const all = originals.map((one) => one.file === path.basename(mutation.file) ? globalsOf(mutated(mutation)) : one)
     const defined = new Set([...providedGlobals, ...all.flatMap(({ defines }) => defines)])

@@ -84,11 +84,11 @@ const inStore = (...names: ReadonlyArray<string>): ReadonlyArray<string> => name
 
 /** Quick and close suites come first. */
 const suitesOf = ({ file }: Mutation): ReadonlyArray<ReadonlyArray<string>> => {
-  if (/lua\/(flight|join|finish|readCached)/.test(file)) return [inStore("flights"), ["test/api/fanout"]]
+  if (/\/(flight|join|finish|readCached)\w*\.lua/.test(file)) return [inStore("flights"), ["test/api/fanout"]]
   const general = [inStore("redis.", "grace"), inStore("copies", "refusals", "scripts", "leftoverKeys", "permissions")]
   const ofShortcuts = inStore("batches", "shortcuts")
   return [
-    .../lua\/(run|queue|free|refresh)/.test(file) ? [ofShortcuts, ...general] : [...general, ofShortcuts],
+    .../\/(run|queue|free|refresh)\w*\.lua/.test(file) ? [ofShortcuts, ...general] : [...general, ofShortcuts],
     inStore("expiry", "halfDone"),
     ["test/store", "test/internal/redis", "test/released/records", "test/system/cost/cost", "test/system/cost/fanout"]
   ]

@@ -2,5 +2,5 @@
 import { defineConfig } from "vitest/config"
 
 export default defineConfig({
-  test: { include: ["test/internal/engines/*Machine.test.ts"], isolate: false, fileParallelism: false }
+  test: { include: ["test/internal/**/{lease,flight,socket}Machine.test.ts"], isolate: false, fileParallelism: false }
 })

@@ -18,7 +18,7 @@ const inFile = (file: string, rows: ReadonlyArray<Row>): ReadonlyArray<Mutation>
   rows.map(([name, rule, find, replace]) => ({ name, rule, file: `src/internal/redis/lua/${file}`, find, replace }))
 
 export const mutations: ReadonlyArray<Mutation> = [
-  ...inFile("finish.lua", [
+  ...inFile("flights/finish.lua", [
     [
       "a forgotten outcome overtakes the answer to a join",
       "R55",
@@ -35,10 +35,10 @@ export const mutations: ReadonlyArray<Mutation> = [
       "if false then return acceptance"
     ]
   ]),
-  ...inFile("readCached.lua", [
+  ...inFile("flights/readCached.lua", [
     ["every call repeats a failed refresh", "R56", "or 0) > now then", "or 0) < 0 then"]
   ]),
-  ...inFile("flight.lua", [
+  ...inFile("flights/lib/flight.lua", [
     [
       "a copy of a join brings a part back that has left",
       "R36",
@@ -52,7 +52,7 @@ export const mutations: ReadonlyArray<Mutation> = [
       "ipairs({ flight.outcomes }) do call"
     ]
   ]),
-  ...inFile("join.lua", [
+  ...inFile("flights/join.lua", [
     [
       "a process follows the part that it gave up, on Redis",
       "R37",
@@ -62,7 +62,7 @@ export const mutations: ReadonlyArray<Mutation> = [
     ["the first follower leaves a set without expiry", "R21", "if not hasSet then", "if hasSet then"],
     ["a join leads in the hash of another program", "R8", "    refuseForeign(flight)\n", ""]
   ]),
-  ...inFile("acquire.lua", [
+  ...inFile("locks/acquire.lua", [
     [
       "the first who waits leaves an order without expiry",
       "R21",
@@ -81,7 +81,7 @@ export const mutations: ReadonlyArray<Mutation> = [
     ["a copy of an acquire acquires again", "copies", "isKnown or lock.entry or lock.holder == token", "isKnown"],
     ["one key of several is enough", "several keys", "fits = fits and lock.free >=", "fits = lock.free >="]
   ]),
-  ...inFile("grace.lua", [
+  ...inFile("locks/lib/grace.lua", [
     ["another process counts as the same server", "R42", "~= run then return false end", "~= run then end"],
     ["a promoted replica counts as the server that it was", "R42", "present == former or ", "true or "],
     [
@@ -91,10 +91,10 @@ export const mutations: ReadonlyArray<Mutation> = [
       "if false and createdAt"
     ]
   ]),
-  ...inFile("age.lua", [
+  ...inFile("locks/age.lua", [
     ["the shortest time counts", "R42", "math.max(noted, watchedMillis)", "math.min(noted, watchedMillis)"]
   ]),
-  ...inFile("lock.lua", [
+  ...inFile("locks/lib/lock.lua", [
     ["a server that has begun anew grants at once", "R42", "graceUntil > now and 0 or ", ""],
     ["fences only count", "fencing", "math.max(last + 1, fence or nowMicros)", "lock.last + 1"],
     [
@@ -138,7 +138,7 @@ export const mutations: ReadonlyArray<Mutation> = [
     ["who leaves frees no permit of others", "permits", "lock.others = lock.others - permits\n", "\n"],
     ["a full Redis refuses a release", "R8", "    call(\"HDEL\", lock.record, \"\")\n", ""]
   ]),
-  ...inFile("settle.lua", [
+  ...inFile("locks/lib/settle.lua", [
     ["a grant out of the queue has no delay", "R48", "ends + delay, permits, about", "ends, permits, about"],
     ["a refused PUBLISH undoes the answer", "R8", "redis.pcall(\"PUBLISH\"", "redis.call(\"PUBLISH\""],
     [
@@ -168,7 +168,7 @@ export const mutations: ReadonlyArray<Mutation> = [
     ],
     ["one call settles all there is", "R22", "MAX_STEPS = 64", "MAX_STEPS = 7000"]
   ]),
-  ...inFile("answer.lua", [
+  ...inFile("locks/lib/answer.lua", [
     ["a renewal trusts the expiry of a key that has moved", "R21", "  restoreLockExpiry(lock)\n", ""],
     ["a renewal shortens", "R6", "if inbox ~= \"-\" and now + ttlMillis + delay > ends then", "if inbox ~= \"-\" then"],
     [
@@ -192,22 +192,22 @@ export const mutations: ReadonlyArray<Mutation> = [
     ],
     ["who was passed over does not come back, on Redis", "R7", "    placeToken(lock, token, number, ends)\n", ""]
   ]),
-  ...inFile("batch.lua", [
+  ...inFile("locks/lib/batch.lua", [
     ["the grants of a batch are not announced", "R9", "  publishEvents(notes)\n", ""]
   ]),
-  ...inFile("server.lua", [
+  ...inFile("lib/server.lua", [
     ["a script hides that its server is a replica", "R40", "string.find(message, \"READONLY \")", "message == \"\""],
     ["fences lose digits", "R1", "texts[number] or digitsOf(number)", "texts[number] or tostring(number)"],
     ["a number loses the zeros in its middle", "R1", "%d%09d", "%d%d"],
     ["one bad key spoils the batch", "R8", "local ok, result = pcall(step, ...)", "local ok, result = true, step(...)"]
   ]),
-  ...inFile("queue.lua", [
+  ...inFile("locks/lib/queue.lua", [
     ["the shortcut queues a copy of an acquire again", "copies", "not ends or found[3] or", "not ends or"],
     ["the shortcut hands a lock to a dead waiter", "R14", " or aliveUntil - now <= 0", ""],
     ["the shortcut hands a lock to an unreachable waiter", "R7", "not isReachable(itsInbox)", "false"],
     ["the shortcut hands a lock back to its holder", "R44", " and next ~= token", ""]
   ]),
-  ...inFile("leave.lua", [
+  ...inFile("locks/leave.lua", [
     ["leave does not settle", "R9", "if not isSettled then", "if isSettled == 0 then"],
     ["no tombstone is written", "R15", "if tombstoneUntil > now then", "if tombstoneUntil > now * 2 then"],
     [
@@ -225,7 +225,7 @@ export const mutations: ReadonlyArray<Mutation> = [
     ],
     ["a late release ends a delay", "R48", "    if ends - delay <= now then return { \"Absent\" } end\n", ""]
   ]),
-  ...inFile("expiry.lua", [
+  ...inFile("locks/lib/expiry.lua", [
     [
       "a deadline is written before what bears it",
       "R44",
@@ -236,7 +236,7 @@ export const mutations: ReadonlyArray<Mutation> = [
     ["a record expires before its last fence", "R65", "numberOf(last) > ends * 1000", "false"],
     ["a record claims the expiry that it had", "R21", "  lock.till = till\n", ""]
   ]),
-  ...inFile("free.lua", [
+  ...inFile("locks/lib/free.lua", [
     ["a lock counts as free that somebody holds", "order", "not found[2] and found[1]", "found[1]"],
     ["a free lock is forgotten while it is held", "R44", "state and prepareGrant(expiry, ends, fence)", "expiry"],
     ["a lock whose record was evicted is new", "R46", "\"EXISTS\", record, order)", "\"EXISTS\", record)"],
@@ -246,7 +246,7 @@ export const mutations: ReadonlyArray<Mutation> = [
     ["a release frees the lock of another token", "R2", " or state .. token ~= found[1]", ""],
     ["a late release ends a delay where nobody waits", "R48", "(delay == \"\" and ends or ends - delay)", "ends"]
   ]),
-  ...inFile("refresh.lua", [
+  ...inFile("locks/refresh.lua", [
     ["a reservation is renewed together with leases", "R50", "[^-].*", ".*"],
     ["an expired lease is renewed together with others", "R2", " or ends <= now", ""],
     ["leases that are renewed together get shorter", "R6", "if wanted > ends and", "if ends and"],
@@ -265,15 +265,15 @@ export const mutations: ReadonlyArray<Mutation> = [
       "for i, item in ipairs(items) do replies[i] = replies[i] or areUnsettled(opened) and"
     ]
   ]),
-  ...inFile("takeOver.lua", [
+  ...inFile("locks/takeOver.lua", [
     ["a lock that is worked under can be adopted", "R50", " and itsInbox == \"-\"", ""],
     ["a ticket is good in the grace", "R50", "if graceUntil > now", "if false"],
     ["permits are counted twice when they are handed over", "R50", "lock.others = lock.others - permits", ""]
   ]),
-  ...inFile("revoke.lua", [
+  ...inFile("locks/revoke.lua", [
     ["a forced release takes later grants as well", "R17", " and tonumber(number) <= fence then", " then"]
   ]),
-  ...inFile("lower.lua", [
+  ...inFile("locks/lower.lua", [
     [
       "a downgrade frees nothing, on Redis",
       "permits",
@@ -281,7 +281,7 @@ export const mutations: ReadonlyArray<Mutation> = [
       "lock.others = lock.others + 0"
     ]
   ]),
-  ...inFile("run.lua", [
+  ...inFile("locks/run.lua", [
     ["a full Redis grants a lock after a release", "R8", "isFull = isRedisFull(KEYS[2])", "isFull = false"],
     ["a full Redis grants a free lock after a release", "R8", "not isFull and ", ""],
     ["a full Redis grants a lock on the general path", "R8", "isFull and acquireTerms and SEND_ALONE", "false"],
@@ -306,7 +306,7 @@ export const mutations: ReadonlyArray<Mutation> = [
     ["a request sends the messages of the one before", "R25", "events, callerInbox = nil, \"\"", "callerInbox = \"\""],
     ["a request counts as the leaver of the one before", "R7", "events, callerInbox = nil, \"\"", "events = nil"]
   ]),
-  ...inFile("runFlights.lua", [
+  ...inFile("flights/runFlights.lua", [
     ["a full Redis accepts a join after a finish", "R8", "if isFull then return 0 end", ""],
     ["a leader does not learn of its followers", "R34", " and second == 0", ""],
     ["a finish sends the messages of the one before", "R25", "          messages = {}\n", ""]

@@ -9,6 +9,7 @@ import * as Generated from "../../../../src/internal/redis/lua/generated.js"
 import { inboxOf } from "../../../../src/internal/redis/redisStore.js"
 import { makeSecret } from "../../../../src/internal/util/tokens.js"
 import { scriptsOf } from "../../../support/scripts.js"
+import { luaFileNamed } from "../../../support/luaFiles.js"
 
 const refusal = (words: string) => {
   const { outcome, reason } = classify(Object.assign(new Error(words), { name: "ReplyError" }))
@@ -141,10 +142,9 @@ it("A cause has only the message of the driver, because the driver's error inclu
 })
 
 describe("an error in a script", () => {
-  const lua = new URL("../../../../src/internal/redis/lua/", import.meta.url)
   const sourceAt = (place: string): string | undefined => {
     const [, file = "", line] = /^(\w+\.lua):(\d+)$/.exec(place) ?? []
-    return fs.readFileSync(new URL(file, lua), "utf8").split("\n")[Number(line) - 1]
+    return fs.readFileSync(luaFileNamed(file), "utf8").split("\n")[Number(line) - 1]
   }
 
   for (const { locate, lua, name } of scriptsOf(Generated)) {
