@@ -20,12 +20,12 @@ import type { Destination } from "./internal/redis/address/address.js"
 import { destinationOf } from "./internal/redis/address/address.js"
 import type { AnyClient, ClientOptions, Connection } from "./internal/redis/driver/clients.js"
 import { asDeclared, asIoredis } from "./internal/redis/driver/clients.js"
+import * as Ioredis from "./internal/redis/ownClients/ioredis.js"
 import * as EffectService from "./internal/redis/userClients/effectRedis.js"
 import * as LentIoredis from "./internal/redis/userClients/lentIoredis.js"
 import * as NodeRedis from "./internal/redis/userClients/nodeRedis.js"
 import type { EffectRedis, NodeRedisClient } from "./internal/redis/userClients/otherClients.js"
 import { checkClient } from "./internal/redis/userClients/wrongClient.js"
-import * as Ioredis from "./internal/redis/ownClients/ioredis.js"
 import { outsideRequest } from "./internal/runtime/background.js"
 
 /**

@@ -2,10 +2,10 @@
 import type * as Edition from "#edition"
 import * as Effect from "effect/Effect"
 import { logWarning, quoted } from "../diagnostics/log.js"
-import { overrunMillis } from "../timing/limits.js"
 import { isLost } from "../lease/leaseMachine.js"
 import type { LiveLease } from "../lease/leaseScheduler.js"
 import { startAfter } from "../runtime/fibers.js"
+import { overrunMillis } from "../timing/limits.js"
 import type { BoundLease } from "./holds/holdIndex.js"
 
 /** The last warning about each lease, which can guard many effects. */

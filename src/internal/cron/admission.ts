@@ -1,10 +1,10 @@
 /** Spreads the jobs of one tick over turns of the event loop, so that leases are renewed in between (R73, admission). */
 import * as Edition from "#edition"
 import * as Effect from "effect/Effect"
-import { monotonic } from "../timing/clock.js"
-import { cronOverdueTurnMillis, cronTurnJobs, cronTurnMillis } from "../timing/limits.js"
 import { detached } from "../runtime/background.js"
 import { afterTurn } from "../runtime/eventLoop.js"
+import { monotonic } from "../timing/clock.js"
+import { cronOverdueTurnMillis, cronTurnJobs, cronTurnMillis } from "../timing/limits.js"
 
 /**
  * Waits until a job may go on. There is nothing to give back, so a slow job or server keeps nobody waiting. After

@@ -2,8 +2,8 @@
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import { logWarning, quoted } from "../diagnostics/log.js"
-import { cronSwapMillis } from "../timing/limits.js"
 import { makeFork } from "../runtime/fibers.js"
+import { cronSwapMillis } from "../timing/limits.js"
 
 interface Sharers {
   /** The oldest first. */

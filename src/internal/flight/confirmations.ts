@@ -2,8 +2,8 @@
  * Collects the confirmations of a process, and sends them once they are worth a command (R67, confirmed outcomes). An
  * outcome expires without them, so there is no timer and no retry.
  */
-import { confirmationBatchBytes } from "../timing/limits.js"
 import type { Confirmation } from "../port/flightStore.js"
+import { confirmationBatchBytes } from "../timing/limits.js"
 
 export class Confirmations {
   private readonly unsent: Array<Confirmation> = []

@@ -1,9 +1,9 @@
 /** Sends the result of a job to the store until that answers, and reports a result that others will not get. */
 import * as Effect from "effect/Effect"
 import type { BackendError } from "../../DlockError.js"
-import type { RetriedRequest } from "../timing/retryQueue.js"
 import * as Errors from "../port/errors.js"
 import type { FinishAnswer, FlightStore } from "../port/flightStore.js"
+import type { RetriedRequest } from "../timing/retryQueue.js"
 import type { Flight } from "./flight.js"
 import { awaitingStore } from "./flight.js"
 import type { FlightInput, JobResult } from "./flightMachine.js"

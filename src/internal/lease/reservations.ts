@@ -1,8 +1,8 @@
 /** Keeps a key unavailable after its release: for `hold` of a singleton, for a ticket, and for an abandoned handle. */
 import * as Effect from "effect/Effect"
 import type { BackendError, LockLostError } from "../../DlockError.js"
-import { abandonedMillisMax } from "../timing/limits.js"
 import * as Errors from "../port/errors.js"
+import { abandonedMillisMax } from "../timing/limits.js"
 import type { Engine } from "./leaseEngine.js"
 import type { LiveLease } from "./leaseScheduler.js"
 

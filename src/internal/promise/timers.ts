@@ -7,9 +7,9 @@ import * as Edition from "#edition"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import { timerMillisMax } from "../timing/clock.js"
 import { detached } from "../runtime/background.js"
 import { afterTurn } from "../runtime/eventLoop.js"
+import { timerMillisMax } from "../timing/clock.js"
 
 /** A monotonic clock. When a read finds that a test has swapped `hrtime`, it re-arms pending sleeps on the new timers. */
 class FollowingClock {

@@ -2,10 +2,10 @@
 import * as Effect from "effect/Effect"
 import type { BackendError } from "../../DlockError.js"
 import { defined } from "../diagnostics/assert.js"
-import type { RetriedRequest, RetryQueue } from "../timing/retryQueue.js"
-import { confirmEach } from "../timing/retryQueue.js"
 import type { Failed, LeaveItem, Left } from "../port/store.js"
 import type { Stores } from "../port/stores.js"
+import type { RetriedRequest, RetryQueue } from "../timing/retryQueue.js"
+import { confirmEach } from "../timing/retryQueue.js"
 import type { Ballot } from "./ballot.js"
 import type { Members } from "./members.js"
 

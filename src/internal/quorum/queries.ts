@@ -1,11 +1,11 @@
 /** Requests to a quorum that need no election, such as inspections and listings. */
 import * as Effect from "effect/Effect"
 import type { BackendError } from "../../DlockError.js"
-import * as Limits from "../timing/limits.js"
 import type { CronAnswer, CronOffer } from "../port/cronRecord.js"
 import { further } from "../port/cronRecord.js"
 import type { ServerReport, Target } from "../port/store.js"
 import type { Page, Stores } from "../port/stores.js"
+import * as Limits from "../timing/limits.js"
 import type { Answers, Members } from "./members.js"
 import { tooFewAnswers } from "./members.js"
 

@@ -6,6 +6,8 @@ import * as Latch from "effect/Latch"
 import * as Scope from "effect/Scope"
 import { BackendError } from "../../../DlockError.js"
 import { logWarning } from "../../diagnostics/log.js"
+import type { Stores } from "../../port/stores.js"
+import { currentFiber, makeFork } from "../../runtime/fibers.js"
 import { makeAlarm } from "../../timing/alarm.js"
 import { monotonic } from "../../timing/clock.js"
 import {
@@ -15,8 +17,6 @@ import {
   silenceSampleMillis,
   silentMillis
 } from "../../timing/limits.js"
-import type { Stores } from "../../port/stores.js"
-import { currentFiber, makeFork } from "../../runtime/fibers.js"
 import * as Failures from "../connection/failure.js"
 import type { Address, Client, ClusterAccess, Connection } from "../driver/driver.js"
 import type { Topology } from "../driver/slots.js"

@@ -18,6 +18,7 @@
 import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
 import type * as Scope from "effect/Scope"
+import { stacklessError } from "../../port/errors.js"
 import {
   reachMillisMax,
   silenceSampleMillis,
@@ -25,7 +26,6 @@ import {
   silentPeriodsMax,
   socketReadMillis
 } from "../../timing/limits.js"
-import { stacklessError } from "../../port/errors.js"
 import type { Gate } from "./gate.js"
 import type { SocketView } from "./socket.js"
 import * as Transfers from "./transfers.js"

@@ -22,6 +22,10 @@ import { BackendError } from "../../../DlockError.js"
 import { logIfDefect } from "../../diagnostics/defects.js"
 import { annotated } from "../../diagnostics/log.js"
 import { metrics } from "../../diagnostics/telemetry.js"
+import type { FlightEvent } from "../../port/flightStore.js"
+import type { Notice } from "../../port/inbox.js"
+import { Inbox } from "../../port/inbox.js"
+import type { InboxEvent } from "../../port/store.js"
 import { monotonic } from "../../timing/clock.js"
 import {
   closeWithin,
@@ -30,10 +34,6 @@ import {
   suspectAfterMillis,
   suspectAfterRoundTrips
 } from "../../timing/limits.js"
-import type { FlightEvent } from "../../port/flightStore.js"
-import type { Notice } from "../../port/inbox.js"
-import { Inbox } from "../../port/inbox.js"
-import type { InboxEvent } from "../../port/store.js"
 import { sendPlain } from "../connection/call.js"
 import * as Failures from "../connection/failure.js"
 import * as Link from "../connection/link.js"
