@@ -6,8 +6,8 @@
  */
 import * as Effect from "effect/Effect"
 import { Cluster } from "ioredis"
-import { ask, clustered, moveSlots } from "../test/system/servers/topologies.js"
 import type { RedisServer } from "../test/support/redisServer.js"
+import { ask, clustered, moveSlots } from "../test/system/servers/topologies.js"
 import { startArrivals } from "./support/arrivals.js"
 import type { Locker } from "./support/lockers.js"
 import { ours, peer } from "./support/lockers.js"

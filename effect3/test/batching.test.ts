@@ -7,7 +7,7 @@ import * as Request from "effect/Request"
 import * as RequestResolver from "effect/RequestResolver"
 import * as TestClock from "effect/testing/TestClock"
 import { Dlock } from "../../src/index.js"
-import { runForkedFibers } from "../../test/support/processes.js"
+import { runForkedFibers } from "../../test/support/until.js"
 
 interface Load extends Request.Request<string> {
   readonly id: number

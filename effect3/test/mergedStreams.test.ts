@@ -3,7 +3,8 @@ import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import { Dlock } from "../../src/index.js"
-import { runForkedFibers, untilFree } from "../../test/support/processes.js"
+import { untilFree } from "../../test/support/processes.js"
+import { runForkedFibers } from "../../test/support/until.js"
 
 const short = Stream.scoped(Effect.asVoid(Dlock.lock("short")))
 

@@ -8,10 +8,10 @@ import type { AddressInfo } from "node:net"
 import * as path from "node:path"
 import ts from "typescript"
 import { vi } from "vitest"
+import { isFree, untilWaiting } from "../support/processes.js"
 import type { RedisServer } from "../support/redisServer.js"
 import { startRedis } from "../support/redisServer.js"
 import { spawnWorker } from "../support/workers.js"
-import { isFree, untilWaiting } from "../support/processes.js"
 import type { Edition } from "./consumers.js"
 import { bin, editions, evaluate, failure, project, root, run, workspace } from "./consumers.js"
 import { publish } from "./contents.js"
@@ -218,7 +218,9 @@ for (const edition of editions) describe(`the package for Effect ${edition.major
 
 it("the service of docs/web-servers.md runs on the package and the real @effect/platform-node", async () => {
   const folder = project("service")
-  const platform = ["node", "node-shared"].map((name) => locked(`@effect/platform-${name}`, "test/system/clients/packages"))
+  const platform = ["node", "node-shared"].map((name) =>
+    locked(`@effect/platform-${name}`, "test/system/clients/packages")
+  )
   await pnpm(folder, await pack("./dist/effect4"), effect[4], locked("ioredis"), ...platform)
   copyExamples(folder, "shop", "server")
   const port = await freePort()

@@ -9,8 +9,9 @@ import { asUncalled } from "../../src/internal/port/cronRecord.js"
 import { connectRedis } from "../store/backends.js"
 import { offerOf } from "../store/suites/cronRecords.suite.js"
 import { dueTick } from "../support/dueTick.js"
-import { redis, test, until } from "../support/faults.js"
+import { redis, test } from "../support/faults.js"
 import { redisUrl } from "../support/needs.js"
+import { until } from "../support/until.js"
 import { indexOf, releases } from "./releases.js"
 
 for (const release of releases) {

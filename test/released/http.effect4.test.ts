@@ -6,9 +6,11 @@ import * as Layer from "effect/Layer"
 import { randomUUID } from "node:crypto"
 import * as PresentHttp from "../../src/HttpFanout.js"
 import * as Present from "../../src/index.js"
-import { bare, listen, until, watch } from "../api/http/processes.js"
+import { watch } from "../api/http/processes.js"
+import { bare, listen } from "../api/http/upstream.js"
 import { redisUrl } from "../support/needs.js"
 import { untilFollowers } from "../support/processes.js"
+import { until } from "../support/until.js"
 import { indexOf } from "./releases.js"
 
 const { Dlock }: typeof Present = await import(indexOf("4.12.0").href)
@@ -31,7 +33,7 @@ for (const [leader, follower] of [["4.12", "this release"], ["this release", "4.
             return { dlock, response: yield* Effect.forkScoped(client.get(upstream.url, { headers })) }
           })
         yield* ask(libraries[leader])
-        yield* until("it was sent", () => upstream.requests.length === 1)
+        yield* until(() => upstream.requests.length === 1)
         const { dlock, response } = yield* ask(libraries[follower])
         yield* Effect.andThen(untilFollowers(dlock, ids.find((id) => id.includes(" GET "))!, 1), upstream.open)
         assert.strictEqual((yield* Fiber.join(response)).status, status)

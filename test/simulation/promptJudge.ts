@@ -2,11 +2,11 @@
  * Checks timing by each process's clock. Every holder, waiter, leader and follower must refresh in time (R43). A lease
  * must end by its own deadline, whether or not the server answers. Part of the judge.
  */
-import { retryRefreshMillis } from "../../src/internal/timing/limits.js"
 import type { Flights } from "../../src/internal/flight/flightEngine.js"
 import { livenessMillis } from "../../src/internal/lease/leaseMachine.js"
 import { leaveItemsOf } from "../../src/internal/lease/leaseScheduler.js"
 import type { LeaseScheduler } from "../../src/internal/lease/leaseScheduler.js"
+import { retryRefreshMillis } from "../../src/internal/timing/limits.js"
 import { deliveredAtOf } from "./library.js"
 import type { Process } from "./process.js"
 import type { World } from "./world.js"

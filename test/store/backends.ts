@@ -17,7 +17,7 @@ import * as Connection from "../../src/internal/redis/ownClients/ioredis.js"
 import * as RedisStore from "../../src/internal/redis/redisStore.js"
 import { nextTold } from "../support/inbox.js"
 import { longLimit } from "../support/longLimit.js"
-import { waitFor } from "../support/redisSpy.js"
+import { waitFor } from "../support/until.js"
 import type { Process, Server } from "./clients.js"
 
 const dayMillis = 86_400_000

@@ -12,8 +12,8 @@ import { plainRelease } from "../support/leaving.js"
 import { redisUrl } from "../support/needs.js"
 import { startProxy } from "../support/proxy.js"
 import { redis } from "../support/redisServer.js"
-import { waitFor } from "../support/redisSpy.js"
 import { recordScripts } from "../support/scripts.js"
+import { waitFor } from "../support/until.js"
 import { connectRedis, keysOf, openClient, send } from "./backends.js"
 import {
   Client,

@@ -6,6 +6,7 @@
  *     TestClock.adjust(millis) })
  */
 import { describe } from "@effect/vitest"
+import type { Backend } from "./clients.js"
 import { cronRecords } from "./suites/cronRecords.suite.js"
 import { granting } from "./suites/granting.suite.js"
 import { leaving } from "./suites/leaving.suite.js"
@@ -14,7 +15,6 @@ import { queue } from "./suites/queue.suite.js"
 import { reach } from "./suites/reach.suite.js"
 import { refreshing } from "./suites/refreshing.suite.js"
 import { steps } from "./suites/stepLimits.suite.js"
-import type { Backend } from "./clients.js"
 
 const suites = { granting, refreshing, leaving, queue, reach, permits, steps, cronRecords }
 

@@ -3,8 +3,8 @@ import * as Effect from "effect/Effect"
 import * as TestClock from "effect/testing/TestClock"
 import * as Memory from "../../src/internal/memory/memoryStore.js"
 import { memory } from "./backends.js"
-import { suite } from "./leases.suite.js"
 import { granted, short, waiting, world } from "./clients.js"
+import { suite } from "./leases.suite.js"
 
 suite("memory", memory, {
   theorem: (name, body) => it.effect(name, body),

@@ -3,10 +3,10 @@ import * as Effect from "effect/Effect"
 import { elapse } from "../support/elapse.js"
 import { redisUrl } from "../support/needs.js"
 import { redis } from "./backends.js"
-import { suite } from "./leases.suite.js"
-import { withdrawing } from "./suites/withdrawing.suite.js"
 import type { Backend } from "./clients.js"
 import { restartIfSlow } from "./clients.js"
+import { suite } from "./leases.suite.js"
+import { withdrawing } from "./suites/withdrawing.suite.js"
 
 const backend: Backend = {
   make: Effect.suspend(() => redis(redisUrl())),

@@ -6,6 +6,7 @@ import * as fs from "node:fs"
 import { wrap } from "../../src/internal/redis/connection/tags.js"
 import * as Lua from "../../src/internal/redis/lua/generated.js"
 import * as RedisStore from "../../src/internal/redis/redisStore.js"
+import { luaFileNamed } from "../support/luaFiles.js"
 import { redisUrl } from "../support/needs.js"
 import { redis as ownServer } from "../support/redisServer.js"
 import { commandCounts, watchCommands } from "../support/redisSpy.js"
@@ -13,7 +14,6 @@ import { recordScripts, scriptsOf, scriptsRun } from "../support/scripts.js"
 import type { RedisOptions } from "./backends.js"
 import { connectRedis, keysOf, openClient } from "./backends.js"
 import { Client, granted, held, long, refused, target, together, waiting } from "./clients.js"
-import { luaFileNamed } from "../support/luaFiles.js"
 
 const url = redisUrl()
 

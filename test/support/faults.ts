@@ -13,8 +13,9 @@ import type { Skippable } from "./needs.js"
 import type { Proxy } from "./proxy.js"
 import { startProxy } from "./proxy.js"
 import type { RedisServer } from "./redisServer.js"
-import { keysInUse, waitFor } from "./redisSpy.js"
+import { keysInUse } from "./redisSpy.js"
 import { commandTimeout, tagOf, ttl } from "./services.js"
+import { until } from "./until.js"
 import type { Worker } from "./workers.js"
 import { spawnWorker } from "./workers.js"
 
@@ -86,13 +87,6 @@ export const workerOf = (
 
 /** Matches the worker messages of this type. */
 export const is = (type: string) => (message: any): boolean => message.type === type
-
-/** Polls until the answer is accepted, by default until it is truthy. `millis` is the time limit. */
-export const until = <A>(
-  question: () => A | PromiseLike<A>,
-  accepts?: (answer: A) => boolean,
-  millis: number = patience
-) => Effect.promise(() => waitFor(question, millis, accepts))
 
 /** Waits until the key has that many waiters. */
 export const untilWaiting = (dlock: Dlock.Service, key: string, waiting: number) =>

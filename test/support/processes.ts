@@ -27,6 +27,7 @@ import { longLimit } from "./longLimit.js"
 import { longTtl } from "./longTtl.js"
 import { redisUrl } from "./needs.js"
 import * as Separate from "./process.js"
+import { runForkedFibers } from "./until.js"
 import { wrapStore } from "./wrapStore.js"
 
 // Where tests run side by side, they wait most of the time, for leases of seconds.
@@ -164,9 +165,6 @@ export const redis: World = onRedis(
 
 export const newKey: Effect.Effect<string> = Effect.sync(() => `key-${randomUUID()}`)
 
-/** Lets forked fibers run until they wait for something. It involves no clock, so the machine's load is irrelevant. */
-export const runForkedFibers: Effect.Effect<void> = Effect.asVoid(Effect.repeat(Effect.yieldNow, { times: 200 }))
-
 const pollLimitMillis = 60_000
 
 /**
@@ -190,8 +188,6 @@ const pollAtOnce = (isDone: Effect.Effect<boolean>): Effect.Effect<void> => {
 /** Lets forked fibers run first, in case the state holds already and they are about to change it. */
 const poll = (isDone: Effect.Effect<boolean>): Effect.Effect<void> =>
   Effect.andThen(runForkedFibers, pollAtOnce(isDone))
-
-export const until = (isDone: () => boolean): Effect.Effect<void> => poll(Effect.sync(isDone))
 
 export const untilFound = <A>(look: Effect.Effect<A>, isDone: (found: A) => boolean): Effect.Effect<void> =>
   poll(Effect.map(look, isDone))

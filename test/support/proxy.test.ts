@@ -4,7 +4,7 @@ import * as net from "node:net"
 import { buffer } from "node:stream/consumers"
 import { closed, isPendingAfter, outcome, proxied } from "./fixtures/proxied.js"
 import { startProxy } from "./proxy.js"
-import { waitFor } from "./redisSpy.js"
+import { waitFor } from "./until.js"
 
 const context = proxied()
 

@@ -1,7 +1,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import { once } from "node:events"
 import { closed, isPendingAfter, outcome, proxied } from "./fixtures/proxied.js"
-import { waitFor } from "./redisSpy.js"
+import { waitFor } from "./until.js"
 
 const context = proxied()
 

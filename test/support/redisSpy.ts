@@ -5,8 +5,6 @@
 import * as Effect from "effect/Effect"
 import { Redis } from "ioredis"
 import { randomUUID } from "node:crypto"
-import { setTimeout as sleep } from "node:timers/promises"
-import { inspect } from "node:util"
 
 /** Something to run while the server is watched. */
 export type Body<A> = Effect.Effect<A, unknown> | (() => PromiseLike<A> | A)
@@ -147,45 +145,4 @@ export const keysInUse = async (url: string): Promise<ReadonlyArray<string>> => 
     }
     return keys.filter((key) => !free.has(key) && !key.includes(":highwater"))
   })
-}
-
-/** The timeout for an event that must happen. Only a bug takes longer, however busy the machine is. */
-export const patienceMillis = 25_000
-
-/**
- * Polls `question` every few milliseconds and returns the first accepted answer, by default the first truthy one. After
- * the timeout, rejects with the last answer or error, even if `question` hangs.
- */
-export const waitFor = async <A>(
-  question: () => A | PromiseLike<A>,
-  timeoutMillis: number = patienceMillis,
-  accepts: (answer: A) => boolean = Boolean
-): Promise<A> => {
-  const expired = new AbortController()
-  const timer = setTimeout(() => expired.abort(), timeoutMillis)
-  const expiry = new Promise<"expired">((resolve) => {
-    expired.signal.addEventListener("abort", () => resolve("expired"))
-  })
-  let last: unknown = "no answer"
-  const ask = async () => {
-    while (!expired.signal.aborted) {
-      try {
-        const answer = await question()
-        if (accepts(answer)) return { answer }
-        last = answer
-      } catch (error) {
-        last = error
-      }
-      await sleep(5)
-    }
-    return "expired" as const
-  }
-  try {
-    const outcome = await Promise.race([ask(), expiry])
-    if (outcome !== "expired") return outcome.answer
-    throw new Error(`Still not so after ${timeoutMillis} ms. Last seen: ${inspect(last)}`, { cause: last })
-  } finally {
-    clearTimeout(timer)
-    expired.abort()
-  }
 }

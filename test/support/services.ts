@@ -10,7 +10,7 @@ import * as Scope from "effect/Scope"
 import { Cluster, Redis as Client } from "ioredis"
 import { Dlock, PubSubLayer, RedisLayer } from "../../src/index.js"
 import * as Separate from "./process.js"
-import { waitFor } from "./redisSpy.js"
+import { waitFor } from "./until.js"
 
 /** How long a crashed holder blocks others in these tests, unless a test overrides it. */
 export const ttl = 1_500
@@ -39,7 +39,9 @@ export interface Service {
 
 /** `CLIENT` names another client than ioredis: see test/system/clients. */
 const { CLIENT } = process.env
-const connect = CLIENT === undefined ? RedisLayer.layer : (await import("../system/clients/clients.js")).clients[CLIENT]!
+const connect = CLIENT === undefined
+  ? RedisLayer.layer
+  : (await import("../system/clients/clients.js")).clients[CLIENT]!
 
 /** Uses a client that the application owns. */
 const layerLent = (create: () => Client | Cluster) =>

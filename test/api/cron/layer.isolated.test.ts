@@ -8,7 +8,7 @@ import * as Option from "effect/Option"
 import * as TestClock from "effect/testing/TestClock"
 import { inspect } from "node:util"
 import { Dlock, Singleton } from "../../../src/index.js"
-import { runForkedFibers } from "../../support/processes.js"
+import { runForkedFibers } from "../../support/until.js"
 import { test } from "./fleet.js"
 
 const failureOf = <E, R>(layer: Layer.Layer<never, E, R>) =>

@@ -9,7 +9,7 @@ import { admitInTurns } from "../../../src/internal/cron/admission.js"
 import * as Memory from "../../../src/internal/memory/memoryStore.js"
 import * as Assembly from "../../../src/internal/service.js"
 import { redisUrl } from "../../support/needs.js"
-import { waitFor } from "../../support/redisSpy.js"
+import { waitFor } from "../../support/until.js"
 
 const logger = { info: () => {}, warn: () => {}, error: () => {} }
 const until = (question: () => unknown) => waitFor(question, 60_000)

@@ -9,7 +9,7 @@ import * as Option from "effect/Option"
 import * as TestClock from "effect/testing/TestClock"
 import { BackendError } from "../../../src/DlockError.js"
 import { Dlock, DlockPromise, Singleton } from "../../../src/index.js"
-import { runForkedFibers } from "../../support/processes.js"
+import { runForkedFibers } from "../../support/until.js"
 
 const linesOf = <E>(effect: Effect.Effect<unknown, E, Dlock.Dlock>) => {
   const lines: Array<string> = []

@@ -11,7 +11,7 @@ import * as Scope from "effect/Scope"
 import * as TestClock from "effect/testing/TestClock"
 import type { Lock } from "../../../src/index.js"
 import { Dlock } from "../../../src/index.js"
-import { runForkedFibers } from "../../support/processes.js"
+import { runForkedFibers } from "../../support/until.js"
 
 type Program<R = never> = Effect.Effect<unknown, unknown, Dlock.Dlock | R>
 

@@ -7,7 +7,8 @@ import * as Fiber from "effect/Fiber"
 import * as TestClock from "effect/testing/TestClock"
 import { readFileSync } from "node:fs"
 import { Dlock } from "../../../src/index.js"
-import { memory, runForkedFibers, untilFollowers } from "../../support/processes.js"
+import { memory, untilFollowers } from "../../support/processes.js"
+import { runForkedFibers } from "../../support/until.js"
 
 /** What an effect changes, by series. */
 const changes = <A, E, R>(effect: Effect.Effect<A, E, R>) =>

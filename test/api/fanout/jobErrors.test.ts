@@ -15,7 +15,8 @@ import type { Fanout } from "../../../src/index.js"
 import { Dlock, DlockPromise, Singleton } from "../../../src/index.js"
 import * as Memory from "../../../src/internal/memory/memoryStore.js"
 import * as Assembly from "../../../src/internal/service.js"
-import { runForkedFibers, untilFollowers } from "../../support/processes.js"
+import { untilFollowers } from "../../support/processes.js"
+import { runForkedFibers } from "../../support/until.js"
 
 class NotFound extends Data.TaggedError("NotFound")<{ readonly id?: number; readonly cause?: unknown }> {}
 class Denied extends Schema.TaggedError<Denied>()("Denied", { token: Schema.String }) {}

@@ -11,7 +11,8 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import type { World } from "../../support/processes.js"
-import { newKey, runForkedFibers, untilFollowers, untilWaiting } from "../../support/processes.js"
+import { newKey, untilFollowers, untilWaiting } from "../../support/processes.js"
+import { runForkedFibers } from "../../support/until.js"
 
 /** Something that a job acquires, which can be used only until its scope closes. */
 const makeResource = () => {

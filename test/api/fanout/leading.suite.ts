@@ -9,7 +9,8 @@ import * as Fiber from "effect/Fiber"
 import * as Scope from "effect/Scope"
 import { Dlock } from "../../../src/index.js"
 import type { Process, World } from "../../support/processes.js"
-import { newKey, runForkedFibers, until, untilFollowers, withShortTtl } from "../../support/processes.js"
+import { newKey, untilFollowers, withShortTtl } from "../../support/processes.js"
+import { runForkedFibers, until } from "../../support/until.js"
 import { makeJob } from "./sharing.suite.js"
 
 export const leading = (world: World) => {

@@ -8,7 +8,8 @@ import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as Schema from "effect/Schema"
 import type { Process, World } from "../../support/processes.js"
-import { newKey, runForkedFibers, until, untilFollowers, untilFound } from "../../support/processes.js"
+import { newKey, untilFollowers, untilFound } from "../../support/processes.js"
+import { runForkedFibers, until } from "../../support/until.js"
 
 const long = "1 hour" as const
 
@@ -56,6 +57,7 @@ export const limits = (world: World) => {
           yield* elapse(1.05)
           assertOverran(yield* Fiber.join(leader))
           assertOverran(yield* Fiber.join(follower))
+          yield* runForkedFibers
           yield* until(() => seen.interrupted === Number(kind === "interruptible"))
           assert.strictEqual(yield* a.dlock.fanout(id, Effect.succeed(2), options), 2)
           // The late result of the abandoned job is discarded.

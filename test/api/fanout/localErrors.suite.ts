@@ -7,7 +7,8 @@ import * as Fiber from "effect/Fiber"
 import * as Schema from "effect/Schema"
 import { Dlock } from "../../../src/index.js"
 import type { World } from "../../support/processes.js"
-import { newKey, runForkedFibers, until, untilFollowers } from "../../support/processes.js"
+import { newKey, untilFollowers } from "../../support/processes.js"
+import { runForkedFibers, until } from "../../support/until.js"
 
 export class NotFound extends Schema.TaggedError<NotFound>()("NotFound", {}) {}
 export class Down extends Data.TaggedError("Down")<{ readonly detail: unknown }> {}

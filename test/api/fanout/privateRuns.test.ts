@@ -11,7 +11,8 @@ import * as Scope from "effect/Scope"
 import * as TestClock from "effect/testing/TestClock"
 import { inspect } from "node:util"
 import { Dlock } from "../../../src/index.js"
-import { memory, runForkedFibers } from "../../support/processes.js"
+import { memory } from "../../support/processes.js"
+import { runForkedFibers } from "../../support/until.js"
 import { Down, down, failFor, local, NotFound, on, twoProcesses } from "./localErrors.suite.js"
 
 const elapse = (millis: number) => Effect.all([runForkedFibers, TestClock.adjust(millis), runForkedFibers])

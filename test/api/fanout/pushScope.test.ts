@@ -11,7 +11,8 @@ import { Dlock } from "../../../src/index.js"
 import * as Memory from "../../../src/internal/memory/memoryStore.js"
 import { closed } from "../../../src/internal/port/errors.js"
 import * as Assembly from "../../../src/internal/service.js"
-import { memory, runForkedFibers, until } from "../../support/processes.js"
+import { memory } from "../../support/processes.js"
+import { runForkedFibers, until } from "../../support/until.js"
 import { wrapStore } from "../../support/wrapStore.js"
 
 const pushTo = (dlock: Dlock.Service, exits: Array<unknown> = []) =>

@@ -12,7 +12,8 @@ import * as Schema from "effect/Schema"
 import { runInNewContext } from "node:vm"
 import { Dlock } from "../../../src/index.js"
 import type { Process, World } from "../../support/processes.js"
-import { newKey, runForkedFibers, untilFollowers } from "../../support/processes.js"
+import { newKey, untilFollowers } from "../../support/processes.js"
+import { runForkedFibers } from "../../support/until.js"
 
 /** A job that ends when the test completes it. */
 export const makeJob = <A, E = never>() => {

@@ -6,7 +6,8 @@ import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import assert from "node:assert/strict"
 import type { World } from "../../support/processes.js"
-import { newKey, until, untilFollowers } from "../../support/processes.js"
+import { newKey, untilFollowers } from "../../support/processes.js"
+import { until } from "../../support/until.js"
 import { makeJob } from "./sharing.suite.js"
 
 export const row = () => ({

@@ -11,7 +11,9 @@ import * as Stream from "effect/Stream"
 import * as fs from "node:fs"
 import * as HttpFanout from "../../../src/HttpFanout.js"
 import { Dlock } from "../../../src/index.js"
-import { bare, listen, processes, takePart, until, worlds } from "./processes.js"
+import { until } from "../../support/until.js"
+import { processes, takePart, worlds } from "./processes.js"
+import { bare, listen } from "./upstream.js"
 
 type Headers = Readonly<Record<string, string>>
 
@@ -126,10 +128,10 @@ describe("`Cache-Control: no-store`", () => {
         let value = "old"
         const { ask, counts, gate, seen } = yield* serve({}, () => value)
         yield* Effect.forkChild(ask(headers))
-        yield* until("the first read runs", () => counts.runs === 1)
+        yield* until(() => counts.runs === 1)
         value = "new"
         const reading = yield* Effect.forkChild(ask(headers))
-        yield* expected === "old" ? takePart(seen, 2, 1) : until("the second read runs", () => counts.runs === 2)
+        yield* expected === "old" ? takePart(seen, 2, 1) : until(() => counts.runs === 2)
         yield* gate.open
         assert.strictEqual(yield* Fiber.join(reading), expected)
       }))

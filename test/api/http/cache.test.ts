@@ -13,8 +13,10 @@ import { randomUUID } from "node:crypto"
 import * as HttpFanout from "../../../src/HttpFanout.js"
 import { Dlock } from "../../../src/index.js"
 import { untilFollowers } from "../../support/processes.js"
+import { until } from "../../support/until.js"
 import type { Seen, World } from "./processes.js"
-import { bare, listen, processes, until, worlds } from "./processes.js"
+import { processes, worlds } from "./processes.js"
+import { bare, listen } from "./upstream.js"
 
 type Headers = Readonly<Record<string, string>>
 
@@ -250,7 +252,7 @@ for (const world of worlds) {
           const gate = yield* Latch.make()
           const { ask, runs } = yield* start(world, (method) => method === "GET" ? { sent: gate.await } : {})
           const first = yield* Effect.forkChild(ask())
-          yield* until("it was made", () => runs() === 1)
+          yield* until(() => runs() === 1)
           yield* ask({ method: "PUT", process: 1 })
           const second = yield* Effect.forkChild(ask({ process: 1 }))
           yield* gate.open
@@ -267,8 +269,9 @@ for (const world of worlds) {
             const site = yield* start(world, (method) =>
               method === "GET" ? { status, headers: response, sent: gate.await } : {})
             const first = yield* Effect.forkChild(site.ask({ headers }))
-            yield* until("it was made", () =>
-              site.runs() === 1)
+            yield* until(() =>
+              site.runs() === 1
+            )
             if (hasWrite) yield* site.ask({ method: "PUT", process: 1 })
             const second = yield* Effect.forkChild(site.ask({ headers, process: 1 }))
             yield* Effect.andThen(site.followed, gate.open)
@@ -290,7 +293,7 @@ for (const world of worlds) {
             const says: Says = (method) => method === "GET" ? { headers: control("no-cache"), sent: gate.await } : {}
             const site = yield* start(world, says, { keep: 10 })
             yield* Effect.forkChild(site.ask())
-            yield* until("it was made", () => site.runs() === 1)
+            yield* until(() => site.runs() === 1)
             if (hasWrite) yield* site.ask({ method: "PUT", process: 1 })
             const read = yield* Effect.delay(Effect.forkChild(site.ask({ process: 1 })), 20 * 10)
             yield* Effect.andThen(site.followed, gate.open)
@@ -304,7 +307,7 @@ for (const world of worlds) {
           const site = yield* start(world, (method) => method === "GET" ? { sent: gate.await } : {})
           yield* Effect.andThen(site.ask(), gate.close)
           yield* Effect.forkChild(site.ask({ headers: control("no-cache") }))
-          yield* until("it was made", () => site.runs() === 2)
+          yield* until(() => site.runs() === 2)
           yield* site.ask({ method: "PUT", process: 1 })
           const read = yield* Effect.forkChild(site.ask({ process: 1 }))
           yield* Effect.andThen(site.followed, gate.open)

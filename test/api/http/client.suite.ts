@@ -16,8 +16,11 @@ import * as Stream from "effect/Stream"
 import * as zlib from "node:zlib"
 import * as HttpFanout from "../../../src/HttpFanout.js"
 import { Dlock } from "../../../src/index.js"
+import { until } from "../../support/until.js"
 import type { Seen, World } from "./processes.js"
-import { bare, listen, processes, takePart, until, type Upstream } from "./processes.js"
+import { processes, takePart } from "./processes.js"
+import { bare, listen } from "./upstream.js"
+import type { Upstream } from "./upstream.js"
 
 type Options = HttpFanout.RunOptions<HttpClientRequest.HttpClientRequest>
 type Request = HttpClientRequest.HttpClientRequest
@@ -65,7 +68,7 @@ const together = (
     const { a, b, seen } = clients
     const calls = seen.ids.length
     const first = yield* Effect.forkChild(a.execute(request))
-    yield* until("the leader asks", () => upstream.requests.length > 0)
+    yield* until(() => upstream.requests.length > 0)
     const here = yield* Effect.forEach(others, (one) => Effect.forkChild(a.execute(one)))
     const there = yield* Effect.forEach(others, (one) => Effect.forkChild(b.execute(one)))
     yield* takePart(seen, calls + 1 + 2 * others.length, 2)
@@ -79,9 +82,9 @@ const asksOf = (world: World, one: (url: string) => Request, other: (url: string
     const clients = yield* twoClients(world, options)
     const upstream = yield* listen((_, response) => void response.end("x"))
     const first = yield* Effect.forkChild(clients.a.execute(one(upstream.url)))
-    yield* until("the first asks", () => upstream.requests.length === 1)
+    yield* until(() => upstream.requests.length === 1)
     const second = yield* Effect.forkChild(clients.b.execute(other(upstream.url)))
-    yield* until("the second asks, or takes part", () => upstream.requests.length === 2 || clients.seen.joins === 2)
+    yield* until(() => upstream.requests.length === 2 || clients.seen.joins === 2)
     // Once its join is answered, the second request either leads and goes to the upstream, or follows.
     yield* upstream.open
     const responses = yield* Effect.forEach([first, second], Fiber.join)
@@ -674,9 +677,9 @@ export const clientSuite = (world: World) => {
             Effect.forkChild
           )
         const one = yield* inWords(a, "de")
-        yield* until("the first asks", () => upstream.requests.length === 1)
+        yield* until(() => upstream.requests.length === 1)
         const other = yield* inWords(b, "fr")
-        yield* until("both take part", () => seen.joins === 2)
+        yield* until(() => seen.joins === 2)
         yield* upstream.open
         assert.deepStrictEqual([yield* Fiber.join(one), yield* Fiber.join(other)], ["de", "fr"])
       }))
@@ -688,7 +691,7 @@ export const clientSuite = (world: World) => {
         let runs = false
         const forever = Effect.andThen(Effect.sync(() => void (runs = true)), Effect.never)
         const fiber = yield* Effect.forkChild(Effect.ensuring(forever, Effect.orDie(a.get(upstream.url))))
-        yield* until("it runs", () => runs)
+        yield* until(() => runs)
         yield* Fiber.interrupt(fiber)
         assert.strictEqual(upstream.requests.length, 1)
       }))
@@ -699,7 +702,7 @@ export const clientSuite = (world: World) => {
         const upstream = yield* listen((_, response) => void response.end("x"))
         const scoped = HttpClient.withScope(a)
         const first = yield* Effect.forkChild(Effect.scoped(scoped.get(upstream.url)))
-        yield* until("the leader asks", () => upstream.requests.length === 1)
+        yield* until(() => upstream.requests.length === 1)
         const others = [yield* Effect.forkChild(a.get(upstream.url)), yield* Effect.forkChild(b.get(upstream.url))]
         yield* takePart(seen, 3, 2)
         yield* Fiber.interrupt(first)
@@ -715,9 +718,9 @@ export const clientSuite = (world: World) => {
         const { a } = yield* twoClients(world)
         const upstream = yield* listen(() => {})
         const fiber = yield* Effect.forkChild(a.get(upstream.url))
-        yield* until("it asks", () => upstream.requests.length === 1)
+        yield* until(() => upstream.requests.length === 1)
         yield* Fiber.interrupt(fiber)
-        yield* until("it is cut off", () => upstream.aborted() === 1)
+        yield* until(() => upstream.aborted() === 1)
       }))
 
     test("A streamed response is aborted when its caller has left", () =>
@@ -727,13 +730,13 @@ export const clientSuite = (world: World) => {
           response.write("0".repeat(5000))
         })
         const first = yield* Effect.forkChild(a.get(upstream.url))
-        yield* until("the leader asks", () => upstream.requests.length === 1)
+        yield* until(() => upstream.requests.length === 1)
         const second = yield* Effect.forkChild(a.get(upstream.url))
         yield* takePart(seen, 2, 1)
         yield* Fiber.interrupt(first)
         yield* upstream.open
         yield* Fiber.join(second)
-        yield* until("the first is cut off", () => upstream.aborted() === 1)
+        yield* until(() => upstream.aborted() === 1)
       }))
   })
 }

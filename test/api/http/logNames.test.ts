@@ -7,7 +7,7 @@ import * as HttpServerRequest from "effect/http/HttpServerRequest"
 import * as TestClock from "effect/testing/TestClock"
 import * as HttpFanout from "../../../src/HttpFanout.js"
 import { Dlock } from "../../../src/index.js"
-import { until } from "../../support/processes.js"
+import { until } from "../../support/until.js"
 
 const url = "https://hunter2.test/bot-hunter2"
 

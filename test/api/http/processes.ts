@@ -1,18 +1,13 @@
 /**
- * Processes that share one lock server, and an upstream on a real socket, all in real time. Tests wait for events: the
- * stores report when a process has joined a flight, the services report each call, and the upstream holds its responses
- * until the test opens it.
+ * Processes that share one lock server, in real time. Tests wait for events: the stores report when a process has joined
+ * a flight, and the services report each call.
  */
 import * as Context from "effect/Context"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
-import * as FetchHttpClient from "effect/http/FetchHttpClient"
-import * as HttpClient from "effect/http/HttpClient"
 import * as Layer from "effect/Layer"
 import type * as Scope from "effect/Scope"
 import { randomUUID } from "node:crypto"
-import * as http from "node:http"
-import type { AddressInfo } from "node:net"
 import type { Dlock } from "../../../src/index.js"
 import { PubSubLayer, RedisLayer } from "../../../src/index.js"
 import * as Memory from "../../../src/internal/memory/memoryStore.js"
@@ -22,6 +17,7 @@ import * as Assembly from "../../../src/internal/service.js"
 import { longLimit } from "../../support/longLimit.js"
 import { longTtl } from "../../support/longTtl.js"
 import { redisUrl } from "../../support/needs.js"
+import { until } from "../../support/until.js"
 
 /** The calls of `fanout` that were observed in all processes of one server. */
 export interface Seen {
@@ -97,71 +93,12 @@ const redis: World = {
 
 export const worlds: ReadonlyArray<World> = [memory, redis]
 
-/** Waits for a condition that real I/O makes true. */
-export const until = (what: string, holds: () => boolean): Effect.Effect<void> =>
-  Effect.sleep(1).pipe(
-    Effect.repeat({ until: holds, times: 10_000 }),
-    Effect.flatMap(() => holds() ? Effect.void : Effect.die(new Error(`never: ${what}`)))
-  )
-
 /**
  * Waits until that many calls have started and that many processes have joined. Then lets the clock advance: a caller
  * that arrives in the millisecond in which the job ends may count as later, and run the job again (R32).
  */
 export const takePart = (seen: Seen, calls: number, joins: number): Effect.Effect<void> =>
-  Effect.andThen(until("all take part", () => seen.ids.length === calls && seen.joins >= joins), Effect.sleep(5))
-
-// --------------------------------------------------------------------------------------------------------- upstream
-
-export interface Upstream {
-  readonly url: string
-  /** "METHOD path" of the requests so far. */
-  readonly requests: Array<string>
-  /** How many of them were cut off before they were answered. */
-  readonly aborted: () => number
-  /** Answers the pending requests, and answers later ones at once. */
-  readonly open: Effect.Effect<void>
-}
-
-/** Each url is new, so that tests which run together share nothing. */
-export const listen = (
-  answer: (request: http.IncomingMessage, response: http.ServerResponse) => void,
-  isOpen = false
-): Effect.Effect<Upstream, never, Scope.Scope> =>
-  Effect.gen(function*() {
-    const requests: Array<string> = []
-    let aborted = 0
-    const held: Array<() => void> = []
-    const server = http.createServer((request, response) => {
-      requests.push(`${request.method} ${request.url}`)
-      response.on("close", () => {
-        if (!response.writableFinished) aborted++
-      })
-      if (isOpen) answer(request, response)
-      else held.push(() => answer(request, response))
-    })
-    yield* Effect.acquireRelease(
-      Effect.callback<void>((done) => void server.listen(0, "127.0.0.1", () => done(Effect.void))),
-      () =>
-        Effect.callback<void>((done) => {
-          server.close(() => done(Effect.void))
-          server.closeAllConnections()
-        })
-    )
-    const { port } = server.address() as AddressInfo
-    return {
-      url: `http://127.0.0.1:${port}`,
-      requests,
-      aborted: () => aborted,
-      open: Effect.sync(() => {
-        isOpen = true
-        for (const go of held.splice(0)) go()
-      })
-    }
-  })
-
-/** The platform's client on fetch, as it is without fanout. */
-export const bare: Effect.Effect<HttpClient.HttpClient> = Effect.provide(HttpClient.HttpClient, FetchHttpClient.layer)
+  Effect.andThen(until(() => seen.ids.length === calls && seen.joins >= joins), Effect.sleep(5))
 
 /** Several processes, each with its service. */
 export const processes = (world: World, count: number, options?: Dlock.Options) =>

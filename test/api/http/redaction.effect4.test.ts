@@ -17,7 +17,8 @@ import * as Layer from "effect/Layer"
 import * as Schema from "effect/Schema"
 import * as HttpFanout from "../../../src/HttpFanout.js"
 import { Dlock } from "../../../src/index.js"
-import { processes, takePart, until, worlds } from "./processes.js"
+import { until } from "../../support/until.js"
+import { processes, takePart, worlds } from "./processes.js"
 
 const Api = HttpApi.make("api").add(
   HttpApiGroup.make("all").add(
@@ -66,7 +67,7 @@ for (const world of worlds) {
       )
       const ask = (path: string, signal: AbortSignal | null = null) =>
         handlers.map((handle) => handle(new Request(`http://localhost${path}`, { signal })))
-      const ended = (count: number) => until("the requests have ended", () => out.urls.length === count)
+      const ended = (count: number) => until(() => out.urls.length === count)
       return { ask, ended, gate, out, seen }
     })
 
@@ -109,7 +110,7 @@ for (const world of worlds) {
       const controller = new AbortController()
       ask("/reset/SECRET", controller.signal)
       yield* takePart(seen, 2, 2)
-      yield* until("the handler runs", () => out.runs === 1)
+      yield* until(() => out.runs === 1)
       controller.abort()
       yield* ended(2)
       assert.notInclude(JSON.stringify(out), "SECRET")

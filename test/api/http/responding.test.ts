@@ -12,8 +12,9 @@ import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import * as HttpFanout from "../../../src/HttpFanout.js"
 import { Dlock } from "../../../src/index.js"
+import { until } from "../../support/until.js"
 import type { Seen, World } from "./processes.js"
-import { processes, takePart, until, worlds } from "./processes.js"
+import { processes, takePart, worlds } from "./processes.js"
 
 type App<E = never, R = never> = Effect.Effect<
   HttpServerResponse.HttpServerResponse,
@@ -91,7 +92,7 @@ const suite = (world: World, mode: keyof typeof modes) => {
       }
       yield* takePart(seen, 2, 2)
       yield* gate.open
-      yield* until("both have ended", () => ended === 2)
+      yield* until(() => ended === 2)
       assert.deepStrictEqual(logged, [])
     }).pipe(Effect.scoped))
 
@@ -99,7 +100,7 @@ const suite = (world: World, mode: keyof typeof modes) => {
   const together = ({ ask, counts, gate, seen }: Servers) =>
     Effect.gen(function*() {
       const first = yield* Effect.forkChild(ask(0, "a"))
-      yield* until("it runs", () => counts.runs === 1)
+      yield* until(() => counts.runs === 1)
       const others = [yield* Effect.forkChild(ask(0, "b")), yield* Effect.forkChild(ask(1, "c"))]
       yield* takePart(seen, 3, 2)
       yield* gate.open
@@ -139,7 +140,7 @@ const suite = (world: World, mode: keyof typeof modes) => {
         const { ask, counts, gate, seen } = servers
         const leaves = new AbortController()
         const first = yield* Effect.forkChild(ask(0, "a", { signal: leaves.signal }))
-        yield* until("it runs", () => counts.runs === 1)
+        yield* until(() => counts.runs === 1)
         const others = [yield* Effect.forkChild(ask(0, "b")), yield* Effect.forkChild(ask(1, "c"))]
         yield* takePart(seen, 3, 2)
         leaves.abort()
@@ -178,7 +179,7 @@ const suite = (world: World, mode: keyof typeof modes) => {
           assert.deepStrictEqual(yield* bodies(responses), Array(3).fill(chunks.join("")))
           assert.strictEqual(servers.counts.runs, name === "in parts" ? 1 : 3)
           assert.strictEqual(opened, servers.counts.runs)
-          yield* until("all is closed", () => closed === opened)
+          yield* until(() => closed === opened)
         }))
     }
   })

@@ -13,7 +13,8 @@ import * as HttpFanout from "../../../src/HttpFanout.js"
 import { Dlock } from "../../../src/index.js"
 import * as Request from "../../../src/internal/http/request.js"
 import * as Server from "../../../src/internal/http/server.js"
-import { bare, listen, processes, worlds } from "./processes.js"
+import { processes, worlds } from "./processes.js"
+import { bare, listen } from "./upstream.js"
 
 const { get } = HttpClientRequest
 const hush = Redacted.make("hush")

@@ -10,8 +10,9 @@ import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import * as Latch from "effect/Latch"
 import * as HttpFanout from "../../../src/HttpFanout.js"
 import { Dlock } from "../../../src/index.js"
+import { until } from "../../support/until.js"
 import type { World } from "./processes.js"
-import { processes, takePart, until, watch } from "./processes.js"
+import { processes, takePart, watch } from "./processes.js"
 
 type Options = HttpFanout.RunOptions<HttpServerRequest.HttpServerRequest>
 type Handler = Effect.Effect<HttpServerResponse.HttpServerResponse, unknown, HttpServerRequest.HttpServerRequest>
@@ -109,7 +110,7 @@ export const serverSuite = (world: World): void => {
         Effect.gen(function*() {
           const { a, b, counts, gate } = yield* twoServers(world, text("x"), options)
           const fiber = yield* Effect.forkChild(Effect.all([a(one), b(other)], { concurrency: 2 }))
-          yield* until("both run", () => counts.runs === 2)
+          yield* until(() => counts.runs === 2)
           yield* gate.open
           for (const response of yield* Fiber.join(fiber)) assert.strictEqual(response.status, 200)
         }))
@@ -194,7 +195,7 @@ export const serverSuite = (world: World): void => {
         const answer = Effect.flatMap(text("x"), HttpServerResponse.setCookie("session", "secret"))
         const { a, b, counts, gate, seen } = yield* twoServers(world, answer)
         const fiber = yield* Effect.forkChild(Effect.all([a(get()), b(get())], { concurrency: 2 }))
-        yield* until("both take part", () => seen.joins === 2)
+        yield* until(() => seen.joins === 2)
         yield* gate.open
         for (const response of yield* Fiber.join(fiber)) {
           assert.include(response.headers.get("set-cookie") ?? "", "session")
@@ -207,7 +208,7 @@ export const serverSuite = (world: World): void => {
         const { a, counts, gate, seen } = yield* twoServers(world, text("x"))
         const leaves = new AbortController()
         yield* Effect.forkChild(Effect.exit(a(get("/", { signal: leaves.signal }))))
-        yield* until("it runs", () => counts.runs === 1)
+        yield* until(() => counts.runs === 1)
         const stays = yield* Effect.forkChild(a(get()))
         yield* takePart(seen, 2, 1)
         leaves.abort()
@@ -217,9 +218,9 @@ export const serverSuite = (world: World): void => {
         yield* gate.close
         const last = new AbortController()
         yield* Effect.forkChild(Effect.exit(a(get("/", { signal: last.signal }))))
-        yield* until("it runs again", () => counts.runs === 2)
+        yield* until(() => counts.runs === 2)
         last.abort()
-        yield* until("it was ended", () => counts.ends === 2)
+        yield* until(() => counts.ends === 2)
       }))
   })
 }
@@ -232,7 +233,7 @@ export const withoutRedis = (): void => {
         let runs = 0
         const ids: Array<string> = []
         // Requests are hashed on other threads, so they arrive one by one.
-        const allArrived = until("all three have arrived", () => ids.length % 3 === 0)
+        const allArrived = until(() => ids.length % 3 === 0)
         const app = Effect.sync(() => void runs++).pipe(Effect.andThen(allArrived), Effect.andThen(text("x")))
         const guarded = HttpFanout.middleware()(app)
         const dlock = watch(yield* Dlock.Dlock, { ids })

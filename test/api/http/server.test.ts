@@ -9,8 +9,8 @@ import * as HttpFanout from "../../../src/HttpFanout.js"
 import * as Request from "../../../src/internal/http/request.js"
 import * as Server from "../../../src/internal/http/server.js"
 import * as Outcome from "../../../src/internal/http/storedResponse.js"
-import { serverSuite, withoutRedis } from "./server.suite.js"
 import { worlds } from "./processes.js"
+import { serverSuite, withoutRedis } from "./server.suite.js"
 
 const idOf = (host: string, originalUrl: string) => {
   // SAFETY: the code under test reads only these fields of a request.

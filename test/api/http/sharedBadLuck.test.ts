@@ -13,7 +13,9 @@ import type { ServerResponse } from "node:http"
 import * as HttpFanout from "../../../src/HttpFanout.js"
 import { Dlock } from "../../../src/index.js"
 import { untilFollowers } from "../../support/processes.js"
-import { bare, listen, processes, until, watch, worlds } from "./processes.js"
+import { until } from "../../support/until.js"
+import { processes, watch, worlds } from "./processes.js"
+import { bare, listen } from "./upstream.js"
 
 type ClientOptions = Parameters<typeof HttpFanout.client>[0]
 
@@ -38,7 +40,7 @@ for (const world of worlds) {
         const [{ services }, upstream] = [yield* processes(world, 2, limited), yield* hangsOnce]
         const calls = services.map((dlock) => Effect.flatMap(clientOf(dlock), (client) => textOf(client, upstream.url)))
         assert.deepStrictEqual(yield* Effect.all(calls, { concurrency: 2 }), ["fresh", "fresh"])
-        yield* until("the first is aborted", () => upstream.aborted() === 1)
+        yield* until(() => upstream.aborted() === 1)
       }).pipe(TestEdition.silent))
 
     it.live("They fail under `onBackendError: \"fail\"`", () =>
@@ -103,7 +105,7 @@ for (const world of worlds) {
       )
       const [a, b] = yield* Effect.forEach(services, (dlock) => clientOf(dlock, options))
       yield* Effect.forkScoped(a!.get(upstream.url, { headers: first }))
-      yield* until("it was sent", () => upstream.requests.length === 1)
+      yield* until(() => upstream.requests.length === 1)
       const follower = yield* Effect.forkScoped(b!.get(upstream.url, { headers: second }))
       yield* Effect.andThen(untilFollowers(services[0]!, seen.ids[0]!, 1), upstream.open)
       return [(yield* Fiber.join(follower)).status, upstream.requests.length]
@@ -144,7 +146,7 @@ for (const world of worlds) {
         clientOf(dlock, { keep: "1 minute" }, Effect.map(bare, HttpClient.filterStatusOk))
       const [first, second] = [yield* strict(a!), yield* strict(b!)]
       yield* Effect.forkScoped(Effect.ignore(first.get(upstream.url)))
-      yield* until("it was sent", () => upstream.requests.length === 1)
+      yield* until(() => upstream.requests.length === 1)
       yield* second.put(upstream.url)
       const read = yield* Effect.forkScoped(textOf(second, upstream.url))
       yield* Effect.andThen(untilFollowers(a!, seen.ids.find((id) => id.includes(" GET "))!, 1), gate.open)
@@ -159,9 +161,9 @@ it.live("With `keep`, callers still share a request within their process while R
     const client = yield* clientOf(watch(yield* Dlock.Dlock, seen), { keep: "1 minute" })
     const ask = Effect.forkScoped(textOf(client, upstream.url, { authorization: "a" }))
     const first = yield* ask
-    yield* until("it was sent", () => upstream.requests.length === 1)
+    yield* until(() => upstream.requests.length === 1)
     const second = yield* ask
-    yield* until("both take part", () => seen.ids.length === 4)
+    yield* until(() => seen.ids.length === 4)
     yield* upstream.open
     assert.deepStrictEqual([yield* Fiber.join(first), yield* Fiber.join(second)], ["shared", "shared"])
     assert.lengthOf(upstream.requests, 1)

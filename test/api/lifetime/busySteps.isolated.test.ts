@@ -4,8 +4,8 @@ import * as Effect from "effect/Effect"
 import { randomUUID } from "node:crypto"
 import { setImmediate } from "node:timers/promises"
 import { Dlock, DlockPromise } from "../../../src/index.js"
-import { rejectionOf } from "../promise/support.js"
 import { redisUrl } from "../../support/needs.js"
+import { rejectionOf } from "../promise/support.js"
 
 const ttl = 2_000
 const steps = Array.from({ length: 60 })

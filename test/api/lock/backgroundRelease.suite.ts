@@ -4,7 +4,8 @@ import { assert, describe } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import type { World } from "../../support/processes.js"
-import { newKey, until, untilFree } from "../../support/processes.js"
+import { newKey, untilFree } from "../../support/processes.js"
+import { until } from "../../support/until.js"
 
 const awaitRelease = false
 

@@ -6,9 +6,9 @@ import * as TestClock from "effect/testing/TestClock"
 import { longLimit } from "../../support/longLimit.js"
 import { longTtl } from "../../support/longTtl.js"
 import { redisUrl } from "../../support/needs.js"
+import { isFree, newKey, untilFound, untilWaiting } from "../../support/processes.js"
 import { startProxy } from "../../support/proxy.js"
 import { serve } from "../../support/services.js"
-import { isFree, newKey, untilFound, untilWaiting } from "../../support/processes.js"
 
 it.effect("R74: Of two calls whose `wait` passes, the one that Redis has just granted the lock runs its job", () =>
   Effect.gen(function*() {

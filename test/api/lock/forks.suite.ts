@@ -9,7 +9,7 @@ import * as Fiber from "effect/Fiber"
 import type * as Scope from "effect/Scope"
 import * as TestClock from "effect/testing/TestClock"
 import { Dlock } from "../../../src/index.js"
-import { runForkedFibers } from "../../support/processes.js"
+import { runForkedFibers } from "../../support/until.js"
 
 type Program<A = unknown> = Effect.Effect<A, unknown, Dlock.Dlock | Scope.Scope>
 

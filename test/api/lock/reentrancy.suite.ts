@@ -9,7 +9,8 @@ import * as Fiber from "effect/Fiber"
 import * as Scope from "effect/Scope"
 import { Dlock } from "../../../src/index.js"
 import type { World } from "../../support/processes.js"
-import { isFree, newKey, until, untilFound, untilWaiting, withShortTtl } from "../../support/processes.js"
+import { isFree, newKey, untilFound, untilWaiting, withShortTtl } from "../../support/processes.js"
+import { until } from "../../support/until.js"
 
 export const reentrancy = ({ elapse, makeServer, name, test, ttlMillis }: World): void => {
   describe(`a call inside its own lock on ${name}`, () => {

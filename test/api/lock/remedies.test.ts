@@ -11,7 +11,8 @@ import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
 import { Dlock } from "../../../src/index.js"
 import * as Memory from "../../../src/internal/memory/memoryStore.js"
-import { isFree, memory, runForkedFibers, serviceOn, until, untilFollowers, untilWaiting } from "../../support/processes.js"
+import { isFree, memory, serviceOn, untilFollowers, untilWaiting } from "../../support/processes.js"
+import { runForkedFibers, until } from "../../support/until.js"
 import { wrapStore } from "../../support/wrapStore.js"
 
 const start = Effect.flatten(memory.makeServer)

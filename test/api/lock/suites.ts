@@ -1,7 +1,8 @@
 /** The guarantees of the lock modules, in any world. */
 import { describe } from "@effect/vitest"
-import { cron } from "../cron/cron.suite.js"
 import type { World } from "../../support/processes.js"
+import { cron } from "../cron/cron.suite.js"
+import { singleton } from "../singleton/singleton.suite.js"
 import { acquiring } from "./acquiring.suite.js"
 import { backgroundRelease } from "./backgroundRelease.suite.js"
 import { bodies } from "./bodies.suite.js"
@@ -12,7 +13,6 @@ import { multi } from "./multi.suite.js"
 import { readWrite } from "./readWrite.suite.js"
 import { reentrancy } from "./reentrancy.suite.js"
 import { semaphore } from "./semaphore.suite.js"
-import { singleton } from "../singleton/singleton.suite.js"
 
 /** Most suites run concurrently: they mostly wait, and each test has its own keys. Listing many locks runs alone. */
 export const locks = (world: World): void => {

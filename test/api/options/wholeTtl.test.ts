@@ -18,8 +18,8 @@ import * as Assembly from "../../../src/internal/service.js"
 import { settleFibers } from "../../internal/lease/fakeStore.js"
 import { longLimit } from "../../support/longLimit.js"
 import { redisUrl } from "../../support/needs.js"
-import { serve } from "../../support/services.js"
 import { newKey, untilWaiting } from "../../support/processes.js"
+import { serve } from "../../support/services.js"
 import { wrapStore } from "../../support/wrapStore.js"
 
 type Step<A = unknown> = Effect.Effect<A, unknown, Scope.Scope>

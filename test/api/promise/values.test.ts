@@ -5,8 +5,8 @@ import { Redis } from "ioredis"
 import assert from "node:assert/strict"
 import { randomUUID } from "node:crypto"
 import { copyOf, measuredCopyOf } from "../../../src/internal/promise/copy.js"
-import { row } from "../fanout/values.suite.js"
 import { sharedRedis } from "../../support/needs.js"
+import { row } from "../fanout/values.suite.js"
 import { test } from "./support.js"
 
 test("Each caller has its own dates, bytes and collections", async ({ a, key }) => {

@@ -15,9 +15,9 @@ import { Dlock, PubSubLayer, RedisLayer } from "../../../src/index.js"
 import { outsideRequest } from "../../../src/internal/runtime/background.js"
 import { makeFork } from "../../../src/internal/runtime/fibers.js"
 import { needsRedis } from "../../support/needs.js"
-import { redisWith } from "../../support/redisServer.js"
-import { waitFor } from "../../support/redisSpy.js"
 import { newKey, redis } from "../../support/processes.js"
+import { redisWith } from "../../support/redisServer.js"
+import { waitFor } from "../../support/until.js"
 
 redis.test("Callers of `withLock` and `fanout` keep their own AsyncLocalStorage", () =>
   Effect.gen(function*() {

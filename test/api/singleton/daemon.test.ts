@@ -10,7 +10,8 @@ import * as Scope from "effect/Scope"
 import type { Lock } from "../../../src/index.js"
 import { Dlock, Singleton } from "../../../src/index.js"
 import type { Process } from "../../support/processes.js"
-import { memory, runForkedFibers, until, untilWaiting, withShortTtl } from "../../support/processes.js"
+import { memory, untilWaiting, withShortTtl } from "../../support/processes.js"
+import { runForkedFibers, until } from "../../support/until.js"
 
 const { elapse, makeServer } = memory
 

@@ -10,7 +10,8 @@ import { accessToken, OAuth, RefreshFailed } from "../../../examples/oauthToken.
 import { onPayment, Orders } from "../../../examples/webhook.js"
 import { makeJob } from "../../api/fanout/sharing.suite.js"
 import type { World } from "../../support/processes.js"
-import { memory, newKey, redis, until, untilFollowers, untilFound } from "../../support/processes.js"
+import { memory, newKey, redis, untilFollowers, untilFound } from "../../support/processes.js"
+import { until } from "../../support/until.js"
 
 const { forkChild, gen, provideService, succeed, suspend, sync } = Effect
 

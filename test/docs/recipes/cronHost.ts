@@ -6,7 +6,7 @@ import { setTimeout } from "node:timers/promises"
 import { onTestFinished } from "vitest"
 import { dueTick } from "../../support/dueTick.js"
 import type { RedisServer } from "../../support/redisServer.js"
-import { waitFor } from "../../support/redisSpy.js"
+import { waitFor } from "../../support/until.js"
 
 /** Resolves once the job is running. It queries until it is stopped, or the database has closed. */
 export const startCronHost = async (server: RedisServer) => {

@@ -12,9 +12,10 @@ import type { AddressInfo } from "node:net"
 import { json } from "node:stream/consumers"
 import { assertNoRequestFails } from "../../package/shutdown.js"
 import { redisUrl } from "../../support/needs.js"
+import { untilFound, untilWaiting } from "../../support/processes.js"
 import { freePort } from "../../support/redisServer.js"
+import { until } from "../../support/until.js"
 import { spawnWorker } from "../../support/workers.js"
-import { until, untilFound, untilWaiting } from "../../support/processes.js"
 
 const url = redisUrl()
 const example = new URL("../../../examples/express.ts", import.meta.url)

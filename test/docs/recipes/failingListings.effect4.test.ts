@@ -7,7 +7,7 @@ import { afterAll, expect, it, vi } from "vitest"
 import { bundle } from "../../support/bundle.js"
 import { startProxy } from "../../support/proxy.js"
 import { freePort, startRedis } from "../../support/redisServer.js"
-import { waitFor } from "../../support/redisSpy.js"
+import { waitFor } from "../../support/until.js"
 import { spawnWorker } from "../../support/workers.js"
 
 // They wait most of the time.

@@ -31,7 +31,8 @@ import { geocode } from "../../../examples/upstream.js"
 import { onPayment, Orders } from "../../../examples/webhook.js"
 import { longTtl } from "../../support/longTtl.js"
 import { redisUrl } from "../../support/needs.js"
-import { isFree, until, untilFree } from "../../support/processes.js"
+import { isFree, untilFree } from "../../support/processes.js"
+import { until } from "../../support/until.js"
 import { failureOf, spyOnErrors } from "./support.js"
 
 const { andThen, as, forkChild, gen, provide, provideService, succeed, suspend, sync } = Effect

@@ -7,9 +7,10 @@ import * as Layer from "effect/Layer"
 import { Redis } from "ioredis"
 import { randomUUID } from "node:crypto"
 import { redisUrl } from "../../support/needs.js"
+import { untilFound, untilWaiting } from "../../support/processes.js"
+import { until } from "../../support/until.js"
 import type { Worker } from "../../support/workers.js"
 import { spawnWorker } from "../../support/workers.js"
-import { until, untilFound, untilWaiting } from "../../support/processes.js"
 
 const url = redisUrl()
 

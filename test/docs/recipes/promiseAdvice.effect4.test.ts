@@ -7,7 +7,7 @@ import { isLockLost } from "../../../examples/promiseLostLock.js"
 import { finishAll } from "../../../examples/promiseSteps.js"
 import { isHeld, manualJob, rejectionOf, test } from "../../api/promise/support.js"
 import { startRedis } from "../../support/redisServer.js"
-import { waitFor } from "../../support/redisSpy.js"
+import { waitFor } from "../../support/until.js"
 import { spawnWorker } from "../../support/workers.js"
 
 const error = new Error("A step failed")

@@ -9,7 +9,7 @@ import { expect, it, onTestFinished, vi } from "vitest"
 import { streamWithPermit } from "../../../examples/promiseStream.js"
 import { longTtl } from "../../support/longTtl.js"
 import { sharedRedis } from "../../support/needs.js"
-import { waitFor } from "../../support/redisSpy.js"
+import { waitFor } from "../../support/until.js"
 import { spyOnErrors } from "./support.js"
 
 const start = async () => {

@@ -13,9 +13,9 @@ import { onTick } from "../../../examples/promiseScheduler.js"
 import { accessToken } from "../../../examples/promiseToken.js"
 import { longTtl } from "../../support/longTtl.js"
 import { sharedRedis } from "../../support/needs.js"
+import { isFree, untilWaiting } from "../../support/processes.js"
 import { redis } from "../../support/redisServer.js"
 import { spawnWorker } from "../../support/workers.js"
-import { isFree, untilWaiting } from "../../support/processes.js"
 import { spyOnErrors } from "./support.js"
 
 const threeReplicas = () => {

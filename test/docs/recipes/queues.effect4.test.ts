@@ -15,10 +15,10 @@ import { accept, complete } from "../../../examples/handOver.js"
 import { layerConsumer } from "../../../examples/leader.js"
 import { orders } from "../../../examples/promiseHandOver.js"
 import { lead } from "../../../examples/promiseLeader.js"
-import { DelayedError, Queue, Worker } from "../../system/clients/packages/bullmq.js"
 import { longTtl } from "../../support/longTtl.js"
 import { redisUrl } from "../../support/needs.js"
 import { startRedis } from "../../support/redisServer.js"
+import { DelayedError, Queue, Worker } from "../../system/clients/packages/bullmq.js"
 import { spyOnErrors } from "./support.js"
 
 const url = redisUrl()

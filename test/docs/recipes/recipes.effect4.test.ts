@@ -14,7 +14,8 @@ import { Printer } from "../../../examples/service.js"
 import { geocode } from "../../../examples/upstream.js"
 import { onPayment, Orders } from "../../../examples/webhook.js"
 import type { World } from "../../support/processes.js"
-import { memory, newKey, redis, runForkedFibers, untilWaiting } from "../../support/processes.js"
+import { memory, newKey, redis, untilWaiting } from "../../support/processes.js"
+import { runForkedFibers } from "../../support/until.js"
 
 const { forkChild, gen, provideService, sync } = Effect
 

@@ -6,8 +6,8 @@ import * as fs from "node:fs"
 import { runInNewContext } from "node:vm"
 import { it } from "vitest"
 import { memberSince } from "../../../examples/promiseRow.js"
-import { Decimal, mongooseDocument, openDrizzle, sequelizeModel } from "../../system/clients/packages/orms.js"
 import { sharedRedis } from "../../support/needs.js"
+import { Decimal, mongooseDocument, openDrizzle, sequelizeModel } from "../../system/clients/packages/orms.js"
 
 const at = new Date("2020-06-01T12:00:00.123Z")
 

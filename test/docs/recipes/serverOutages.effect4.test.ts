@@ -9,7 +9,7 @@ import type { TestContext } from "vitest"
 import { describe, expect, it, vi } from "vitest"
 import { startProxy } from "../../support/proxy.js"
 import { freePort, startRedis } from "../../support/redisServer.js"
-import { patienceMillis, waitFor } from "../../support/redisSpy.js"
+import { patienceMillis, waitFor } from "../../support/until.js"
 import { spawnWorker } from "../../support/workers.js"
 
 const realPlatform = { TSX_TSCONFIG_PATH: fileURLToPath(new URL("tsconfig.platformNode.json", import.meta.url)) }

@@ -13,7 +13,9 @@ import { spawnWorker } from "../../support/workers.js"
 const start = (example: string, env: NodeJS.ProcessEnv = {}): Effect.Effect<Worker, never, Scope.Scope> =>
   Effect.acquireRelease(
     Effect.sync(() =>
-      spawnWorker(new URL(`../../../examples/${example}.ts`, import.meta.url), { env: { REDIS_URL: redisUrl(), ...env } })
+      spawnWorker(new URL(`../../../examples/${example}.ts`, import.meta.url), {
+        env: { REDIS_URL: redisUrl(), ...env }
+      })
     ),
     ({ kill }) => Effect.promise(() => kill())
   )

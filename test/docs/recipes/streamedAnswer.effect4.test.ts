@@ -9,7 +9,7 @@ import { onTestFinished } from "vitest"
 import { sharedAnswer } from "../../../examples/streamedAnswer.js"
 import { longTtl } from "../../support/longTtl.js"
 import { redisUrl } from "../../support/needs.js"
-import { until } from "../../support/processes.js"
+import { until } from "../../support/until.js"
 
 const url = redisUrl()
 

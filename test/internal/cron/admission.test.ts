@@ -5,9 +5,9 @@ import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import { setImmediate } from "node:timers/promises"
 import { makeAdmit } from "../../../src/internal/cron/admission.js"
-import { admitAfter } from "../../support/admitAfter.js"
 import type { Fleet } from "../../api/cron/fleet.js"
 import { storeError, test } from "../../api/cron/fleet.js"
+import { admitAfter } from "../../support/admitAfter.js"
 
 describe("R73: the queue", () => {
   it.for([

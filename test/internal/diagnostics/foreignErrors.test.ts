@@ -10,7 +10,7 @@ import * as TestClock from "effect/testing/TestClock"
 import { inspect } from "node:util"
 import { Dlock, DlockPromise } from "../../../src/index.js"
 import { redact } from "../../../src/internal/diagnostics/foreignErrors.js"
-import { until } from "../../support/processes.js"
+import { until } from "../../support/until.js"
 
 /** Like the error of an HTTP client. */
 const clientError = () => {

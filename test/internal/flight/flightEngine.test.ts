@@ -8,10 +8,10 @@ import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as TestClock from "effect/testing/TestClock"
 import * as Fanout from "../../../src/internal/api/fanout/fanout.js"
-import { Deadline } from "../../../src/internal/timing/deadline.js"
 import { classify } from "../../../src/internal/redis/connection/failure.js"
-import { follows, isWaiting, leads, outcome, payloadOf, setup } from "./fakeFlights.js"
+import { Deadline } from "../../../src/internal/timing/deadline.js"
 import { commandTimeoutMillis, settleFibers, ttlMillis } from "../lease/fakeStore.js"
+import { follows, isWaiting, leads, outcome, payloadOf, setup } from "./fakeFlights.js"
 
 /** One caller, whose process leads or follows. */
 const joined = (answer: ReturnType<typeof leads> | ReturnType<typeof follows>) =>

@@ -4,7 +4,6 @@
  */
 import { assert, describe, it } from "vitest"
 import { BackendError } from "../../../src/DlockError.js"
-import { Deadline } from "../../../src/internal/timing/deadline.js"
 import type {
   Fetching,
   Finishing,
@@ -23,6 +22,7 @@ import type {
 import * as Machine from "../../../src/internal/flight/flightMachine.js"
 import * as Errors from "../../../src/internal/port/errors.js"
 import type { FlightAnswer, JoinAnswer } from "../../../src/internal/port/flightStore.js"
+import { Deadline } from "../../../src/internal/timing/deadline.js"
 
 const ttl = 9_000
 const commandTimeout = 5_000

@@ -9,9 +9,9 @@ import { vi } from "vitest"
 import { FanoutError } from "../../../src/DlockError.js"
 import * as Payload from "../../../src/internal/flight/payload.js"
 import { copyOf } from "../../../src/internal/promise/copy.js"
+import { row } from "../../api/fanout/values.suite.js"
 import * as FastCheck from "../../support/fastCheck.js"
 import { memory } from "../../support/processes.js"
-import { row } from "../../api/fanout/values.suite.js"
 
 const writeExit = (exit: Exit.Exit<unknown, unknown>, schemas?: Payload.Schemas) =>
   Effect.runSync(Payload.write(exit, schemas, 2 ** 20))

@@ -4,7 +4,6 @@
  */
 import { assert, describe, it } from "vitest"
 import { BackendError } from "../../../src/DlockError.js"
-import { Deadline } from "../../../src/internal/timing/deadline.js"
 import * as Machine from "../../../src/internal/lease/leaseMachine.js"
 import type {
   AcquiringLease,
@@ -21,6 +20,7 @@ import type {
 } from "../../../src/internal/lease/leaseMachine.js"
 import * as Errors from "../../../src/internal/port/errors.js"
 import type { Answer, Holder } from "../../../src/internal/port/store.js"
+import { Deadline } from "../../../src/internal/timing/deadline.js"
 import { leaseTerms } from "../../support/leaseTerms.js"
 
 const ttl = 9_000

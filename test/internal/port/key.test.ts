@@ -1,9 +1,9 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Result from "effect/Result"
 import * as Key from "../../../src/internal/port/key.js"
-import * as FastCheck from "../../support/fastCheck.js"
 import { keysOf } from "../../store/backends.js"
 import { target } from "../../store/clients.js"
+import * as FastCheck from "../../support/fastCheck.js"
 
 const legal = [
   "a",

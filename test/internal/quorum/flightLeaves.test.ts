@@ -1,9 +1,9 @@
 /** Which members of a quorum get the `leave` of a flight, when the first member for its id does not store it. */
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import type { RetryQueue } from "../../../src/internal/timing/retryQueue.js"
 import type { Members } from "../../../src/internal/quorum/members.js"
 import { QuorumFlights } from "../../../src/internal/quorum/quorumFlights.js"
+import type { RetryQueue } from "../../../src/internal/timing/retryQueue.js"
 
 const setup = () => {
   const quorum = { keeper: 1, left: new Array<number>() }

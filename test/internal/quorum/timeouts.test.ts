@@ -11,8 +11,8 @@ import * as Grace from "../../../src/internal/redis/leases/grace.js"
 import type { Age } from "../../../src/internal/redis/lua/generated.js"
 import type { Sender } from "../../../src/internal/redis/sending/sender.js"
 import * as Assembly from "../../../src/internal/service.js"
-import { wrapStore } from "../../support/wrapStore.js"
 import { day, now, test } from "../../support/virtualProcesses.js"
+import { wrapStore } from "../../support/wrapStore.js"
 
 const timedOut = new BackendError({ operation: "any", reason: "Timeout", outcome: "Unknown", cause: "silent" })
 

@@ -1,6 +1,6 @@
 /** The decisions that the exploration runs: the shipped ones, and faulty ones that it must reject. */
-import * as Replacement from "../../../src/internal/redis/userClients/replacementMachine.js"
 import * as Sentinels from "../../../src/internal/redis/sentinel/sentinelMachine.js"
+import * as Replacement from "../../../src/internal/redis/userClients/replacementMachine.js"
 
 export interface Decisions {
   readonly hear: typeof Sentinels.step

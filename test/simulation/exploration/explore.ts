@@ -1,8 +1,8 @@
 /** Visits every reachable state, breadth first, so the first failure has the shortest trace. */
 import type { Decisions } from "./decisions.js"
-import type { MoveRule, StateRule } from "./rules.js"
 import type { Move, World } from "./model.js"
 import { begin, keyOf, movesOf, Play, primaryOf } from "./model.js"
+import type { MoveRule, StateRule } from "./rules.js"
 
 interface Visit {
   readonly world: World

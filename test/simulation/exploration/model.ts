@@ -3,8 +3,8 @@
  * sentinels, an address moves to the new primary. `Play` stands for the adapter and the gate, and decides nothing.
  */
 import type { Identity } from "../../../src/internal/redis/driver/server.js"
-import * as Replacement from "../../../src/internal/redis/userClients/replacementMachine.js"
 import * as Sentinels from "../../../src/internal/redis/sentinel/sentinelMachine.js"
+import * as Replacement from "../../../src/internal/redis/userClients/replacementMachine.js"
 import type { Decisions } from "./decisions.js"
 
 export type Server = "A" | "B"

@@ -7,10 +7,11 @@ import * as Exit from "effect/Exit"
 import * as Layer from "effect/Layer"
 import * as Scope from "effect/Scope"
 import { inspect } from "node:util"
-import { ask } from "../servers/topologies.js"
-import { redis, until } from "../../support/faults.js"
+import { redis } from "../../support/faults.js"
 import { longTtl } from "../../support/longTtl.js"
 import type { RedisServer } from "../../support/redisServer.js"
+import { until } from "../../support/until.js"
+import { ask } from "../servers/topologies.js"
 import type { Series } from "./promtool.js"
 
 export interface Process {

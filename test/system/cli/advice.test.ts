@@ -7,7 +7,8 @@ import { onTestFinished } from "vitest"
 import { manualJob } from "../../api/promise/support.js"
 import type { RedisServer } from "../../support/redisServer.js"
 import { startRedis } from "../../support/redisServer.js"
-import { runCli, startCli, until } from "./support.js"
+import { waitFor } from "../../support/until.js"
+import { runCli, startCli } from "./support.js"
 
 let server: RedisServer
 
@@ -88,7 +89,7 @@ describe("a dead holder whose `lockDelay` runs", () => {
     // The watchdog stops the command, and nobody releases the lock.
     holder.kill("SIGKILL")
     const locks = connect()
-    await until("the lease has expired", async () => {
+    await waitFor(async () => {
       const { holders } = await locks.inspect(key, kind)
       return holders.some(({ remaining }) => remaining === 0)
     })

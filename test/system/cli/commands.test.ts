@@ -5,7 +5,8 @@ import * as fs from "node:fs"
 import { inject } from "vitest"
 import { killOnExit } from "../../support/children.js"
 import { needsLinux, redisUrl } from "../../support/needs.js"
-import { makeJournal, runCli, startCli, until } from "./support.js"
+import { waitFor } from "../../support/until.js"
+import { makeJournal, runCli, startCli } from "./support.js"
 
 const url = redisUrl()
 
@@ -60,9 +61,9 @@ describe("dlock run", () => {
     const script =
       `trap 'echo hup >> "$0"' HUP; trap 'echo term >> "$0"; exit 5' TERM; echo go >> "$0"; while :; do sleep 0.01; done`
     const cli = startCli(url, ["run", "cli/signals", ...sh(script, journal.file)])
-    await until("it runs", () => journal.lines().length === 1)
+    await waitFor(() => journal.lines().length === 1)
     cli.kill("SIGHUP")
-    await until("it hears SIGHUP", () => journal.lines().length === 2)
+    await waitFor(() => journal.lines().length === 2)
     cli.kill("SIGTERM")
     assert.strictEqual((await cli.ended).code, 5)
     assert.deepStrictEqual(journal.lines(), ["go", "hup", "term"])
@@ -82,7 +83,7 @@ describe("dlock run", () => {
       printed += text.toString()
     })
     const ended = new Promise((resolve) => terminal.once("close", resolve))
-    await until("the command runs", () => printed.includes("go"))
+    await waitFor(() => printed.includes("go"))
     terminal.stdin.write("\x03")
     await ended
     assert.notInclude(printed, "next")
@@ -102,12 +103,9 @@ describe("dlock run", () => {
   it("`dlock run` leaves the queue on a signal, and exits as a shell would", async () => {
     const holder = startCli(url, ["run", "cli/queue", "--", "sleep", "60"])
     const waiting = async () => JSON.parse((await runCli(url, ["inspect", "cli/queue", "--json"])).stdout).waiting
-    await until(
-      "it is held",
-      async () => (await runCli(url, ["run", "cli/queue", "--wait", "0s", "--", "true"])).code === 75
-    )
+    await waitFor(async () => (await runCli(url, ["run", "cli/queue", "--wait", "0s", "--", "true"])).code === 75)
     const waiter = startCli(url, ["run", "cli/queue", "--", "true"])
-    await until("it waits", async () => await waiting() === 1)
+    await waitFor(async () => await waiting() === 1)
     waiter.kill("SIGINT")
     assert.deepStrictEqual(await waiter.ended, { code: 130, stdout: "", stderr: "" })
     assert.strictEqual(await waiting(), 0)
@@ -122,7 +120,7 @@ describe("dlock run", () => {
       (await runCli(url, ["run", "cli/kinds", ...flags, "--wait", "0s", "--", "true"])).code
     startCli(url, ["run", "cli/kinds", "--permits", "2", ...stay])
     startCli(url, ["run", "cli/kinds", "--read", ...stay])
-    await until("both run", () => journal.lines().length === 2)
+    await waitFor(() => journal.lines().length === 2)
     assert.deepStrictEqual(
       await Promise.all([tryNow("--permits", "2"), tryNow("--permits", "1"), tryNow("--read"), tryNow("--write")]),
       [0, 75, 0, 75]

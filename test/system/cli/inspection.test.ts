@@ -19,7 +19,8 @@ import { needsLinux } from "../../support/needs.js"
 import type { RedisServer } from "../../support/redisServer.js"
 import { startRedis } from "../../support/redisServer.js"
 import { countCommands } from "../../support/redisSpy.js"
-import { makeJournal, runCli, startCli, until } from "./support.js"
+import { waitFor } from "../../support/until.js"
+import { makeJournal, runCli, startCli } from "./support.js"
 
 let server: RedisServer
 let admin: Redis
@@ -48,7 +49,7 @@ beforeAll(async () => {
       yield* Deferred.await(leads)
     }))
   )
-  await until("somebody waits", async () => (await locks.runPromise(Dlock.inspect("orders/1"))).waiting === 1)
+  await waitFor(async () => (await locks.runPromise(Dlock.inspect("orders/1"))).waiting === 1)
 })
 
 afterAll(async () => {
@@ -168,7 +169,7 @@ describe("dlock release", () => {
   it("`dlock release` asks the holder to stop, or revokes its lock with --force", async () => {
     for (const flags of [[], ["--force"]]) {
       const holder = locks.runPromise(Effect.flip(Dlock.withLock(Effect.never, "released")))
-      await until("it is held", async () => (await locks.runPromise(Dlock.inspect("released"))).used === 1)
+      await waitFor(async () => (await locks.runPromise(Dlock.inspect("released"))).used === 1)
       const { stdout } = await runCli(server.url, ["release", "released", ...flags])
       assert.match(stdout, flags.length === 0 ? /^Asked 1 holder of "released" to stop\.\n$/ : /^Took .* 1 holder\.\n$/)
       assert.strictEqual((await holder)._tag, "LockLostError")
@@ -187,11 +188,11 @@ describe("dlock release --token", () => {
     )
     const holders = await locks.runPromise(Effect.sync(() => [0, 1].map(() => locks.runFork(encode))))
     const inspect = () => locks.runPromise(Dlock.inspect(key, "semaphore"))
-    await until("both hold", async () => (await inspect()).used === 2)
+    await waitFor(async () => (await inspect()).used === 2)
     const [oldest, other] = (await inspect()).holders
     const { stdout } = await runCli(server.url, ["release", key, "--token", String(oldest?.fencingToken)])
     assert.strictEqual(stdout, "Asked 1 holder of \"videos\" to stop.\n")
-    await until("one is left", async () => (await inspect()).used === 1)
+    await waitFor(async () => (await inspect()).used === 1)
     assert.strictEqual((await inspect()).holders[0]?.fencingToken, other?.fencingToken)
     await locks.runPromise(Fiber.interruptAll(holders))
   })
@@ -200,7 +201,7 @@ describe("dlock release --token", () => {
 describe("dlock top", () => {
   it("`dlock top` prints one table, longest held first, when the output is not a terminal", async () => {
     // Each age is read by its own command, so the order is reliable only if the ages are far apart.
-    await until("the others are two seconds old", async () => {
+    await waitFor(async () => {
       const { leader } = await locks.runPromise(Dlock.inspect("visits", "flight"))
       return Duration.toMillis(leader!.runningFor) > 2_000
     })
@@ -227,7 +228,7 @@ describe("dlock top", () => {
     })
     /** Waits until the latest frame shows the words. Each frame begins in the upper left corner. */
     const shows = (what: string, words: RegExp) =>
-      until(what, () => words.test(printed.split("\x1b[H").at(-1) ?? "") && printed.endsWith("\x1b[?2026l"))
+      waitFor(() => words.test(printed.split("\x1b[H").at(-1) ?? "") && printed.endsWith("\x1b[?2026l"))
     await shows("nothing is held", /0 held, 0 waiting/)
     const service = ManagedRuntime.make(Dlock.layerRedis({ url: own.url }))
     onTestFinished(() => service.dispose())

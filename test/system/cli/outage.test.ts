@@ -6,7 +6,8 @@ import { Redis } from "ioredis"
 import { onTestFinished } from "vitest"
 import { startProxy } from "../../support/proxy.js"
 import { startRedis } from "../../support/redisServer.js"
-import { startCli, until } from "./support.js"
+import { waitFor } from "../../support/until.js"
+import { startCli } from "./support.js"
 
 const setUp = async () => {
   const server = await startRedis()
@@ -23,7 +24,7 @@ const setUp = async () => {
   await holder.printed
   const run = (...flags: ReadonlyArray<string>) => startCli(proxy.url, ["run", "key", ...flags, "--", "echo", "ran"])
   const untilWaiting = (count: number) =>
-    until(`${count} wait`, async () => (await locks.runPromise(Dlock.inspect("key"))).waiting === count)
+    waitFor(async () => (await locks.runPromise(Dlock.inspect("key"))).waiting === count)
   return { admin, holder, proxy, run, untilWaiting }
 }
 

@@ -8,7 +8,8 @@ import * as fs from "node:fs"
 import { inject, onTestFinished } from "vitest"
 import { isAlive, killOnExit } from "../../support/children.js"
 import { needsLinux, redisUrl } from "../../support/needs.js"
-import { makeJournal, startCli, until, watchdogOf } from "./support.js"
+import { waitFor } from "../../support/until.js"
+import { makeJournal, startCli, watchdogOf } from "./support.js"
 
 const url = redisUrl()
 /** Makes `dlock` print a warning before it asks for the lock. */
@@ -77,7 +78,7 @@ const makeJob = () => {
   const { file, lines } = makeJournal()
   return {
     command: ["sh", "-c", `echo started >> "$0"; while [ -s "$0" ]; do sleep 0.05; done; exit 7`, file],
-    started: () => until("the command runs", () => lines().length > 0),
+    started: () => waitFor(() => lines().length > 0),
     finish: () => fs.truncateSync(file)
   }
 }
@@ -99,8 +100,8 @@ describe("a pipe that other programs use too", () => {
       const holder = startCli(url, ["run", key, "--", "sh", "-c", "echo held; exec sleep 60"])
       await holder.printed
       const { child, ended } = startOn(pipe, [...argsFor(key), "--", ...job.command])
-      await until("it waits", async () => (await inspect(key)).waiting === 1)
-      await until("it has warned", () => pipe.read().includes("dlock: warning"))
+      await waitFor(async () => (await inspect(key)).waiting === 1)
+      await waitFor(() => pipe.read().includes("dlock: warning"))
       assert.deepStrictEqual(pipe.nonBlockingEnds(), [])
       const watchdog = watchdogOf({ pid: child.pid! })
       for (const fd of [0, 1, 2]) assert.notMatch(fs.readlinkSync(`/proc/${watchdog}/fd/${fd}`), /\.pipe$/)
@@ -145,8 +146,8 @@ describe("a pipe that nobody reads", () => {
     await outlastLease()
     assert.lengthOf((await inspect(key)).holders, 1)
     job.finish()
-    await until("the lock is free", async () => (await inspect(key)).holders.length === 0)
-    await until("the warning arrives", () => /^dlock: warning: .*\n$/.test(pipe.read()))
+    await waitFor(async () => (await inspect(key)).holders.length === 0)
+    await waitFor(() => /^dlock: warning: .*\n$/.test(pipe.read()))
     assert.strictEqual(await ended, 7)
   })
 
@@ -169,7 +170,7 @@ describe("a pipe that nobody reads", () => {
     await holder.printed
     pipe.fill()
     const { child, ended } = startOn(pipe, ["run", key, "--", "true"])
-    await until("it waits", async () => (await inspect(key)).waiting === 1)
+    await waitFor(async () => (await inspect(key)).waiting === 1)
     child.kill("SIGTERM")
     assert.strictEqual(await ended, "SIGTERM")
     assert.strictEqual((await inspect(key)).waiting, 0)

@@ -11,8 +11,9 @@ import { needsLinux } from "../../support/needs.js"
 import { startProxy } from "../../support/proxy.js"
 import type { RedisServer } from "../../support/redisServer.js"
 import { startRedis } from "../../support/redisServer.js"
+import { waitFor } from "../../support/until.js"
 import type { Journal } from "./support.js"
-import { makeJournal, startCli, stubbornWriter, until, watchdogOf } from "./support.js"
+import { makeJournal, startCli, stubbornWriter, watchdogOf } from "./support.js"
 
 const ttlMillis = 2000
 const ttl = ["--ttl", `${ttlMillis}ms`]
@@ -42,9 +43,9 @@ const writeWhenGranted = (key: string, { file }: Journal) =>
 const twoHolders = async (key: string, urlOfFirst = server.url, file = inject("cli")) => {
   const journal = makeJournal()
   const first = startCli(urlOfFirst, ["run", key, ...ttl, "--", ...stubbornWriter(journal)], { file })
-  const firstToken = await until("the first writes", () => journal.lines()[0])
+  const firstToken = await waitFor(() => journal.lines()[0])
   const secondHasWritten = locks.runPromise(writeWhenGranted(key, journal))
-  await until("the second waits", async () => (await locks.runPromise(Dlock.inspect(key))).waiting === 1)
+  await waitFor(async () => (await locks.runPromise(Dlock.inspect(key))).waiting === 1)
   return { journal, first, firstToken, secondHasWritten }
 }
 

@@ -9,7 +9,8 @@ import { onTestFinished } from "vitest"
 import { freezeProcess, thawProcess } from "../../support/children.js"
 import { needsLinux, redisUrl } from "../../support/needs.js"
 import { startProxy } from "../../support/proxy.js"
-import { makeJournal, startCli, until, watchdogOf } from "./support.js"
+import { waitFor } from "../../support/until.js"
+import { makeJournal, startCli, watchdogOf } from "./support.js"
 
 const url = redisUrl()
 
@@ -55,7 +56,7 @@ const start = async (script: string, { steps = 1, ttl = "3s" } = {}) => {
   const cli = startCli(proxy.url, ["run", key, "--ttl", ttl, "--", ...command])
   const firstPid = parseInt(await cli.printed)
   const entries = (event: string) => lines().map((line) => line.split(" ")).filter(([kind]) => kind === event)
-  await until("the steps run", () => entries("start").length === steps)
+  await waitFor(() => entries("start").length === steps)
   return {
     cli,
     firstPid,
@@ -128,7 +129,7 @@ describe("processes that outlive the first one", () => {
         ttl: "1m"
       })
       run.cli.kill(signal)
-      await until("the first process has ended", () => !runs(run.firstPid))
+      await waitFor(() => !runs(run.firstPid))
       // Longer than they would get without the signal.
       await new Promise((resolve) => setTimeout(resolve, 3500))
       assert.lengthOf((await withDlock(Dlock.inspect(run.key))).holders, 1)
@@ -145,7 +146,7 @@ describe("processes that outlive the first one", () => {
     const run = await start("sh step left & wait", { ttl: "5m" })
     const pressing = setInterval(() => run.cli.kill("SIGINT"), 300)
     onTestFinished(() => clearInterval(pressing))
-    await until("the step is told to stop", () => run.stepsWith("signal").length > 0)
+    await waitFor(() => run.stepsWith("signal").length > 0)
     clearInterval(pressing)
     run.finishSteps()
     assert.include((await run.cli.ended).stderr, "stopping the processes")
@@ -157,9 +158,9 @@ describe("processes that outlive the first one", () => {
       needsLinux(context, "/proc")
       const run = await start(scripts.jobControl, { ttl: "5m" })
       run.cli.kill("SIGTERM")
-      await until("the step drains", () => !runs(run.firstPid) && run.stepsWith("signal").length === 1)
+      await waitFor(() => !runs(run.firstPid) && run.stepsWith("signal").length === 1)
       await end(run)
-      await until("the step is told to stop", () => run.stepsWith("signal").length === 2)
+      await waitFor(() => run.stepsWith("signal").length === 2)
       run.finishSteps()
       assert.strictEqual((await run.cli.ended).code, code)
     }

@@ -1,8 +1,9 @@
 /** What docs/cli.md says of the signals with which a service manager stops `dlock run`. */
 import { randomUUID } from "node:crypto"
 import { expect, it } from "vitest"
-import { makeJournal, startCli, until } from "./support.js"
 import { redisUrl } from "../../support/needs.js"
+import { waitFor } from "../../support/until.js"
+import { makeJournal, startCli } from "./support.js"
 
 /** Like many workers, it cleans up after the first signal, and has no handler for a second one. */
 const worker = `
@@ -18,8 +19,8 @@ const start = async (signal: NodeJS.Signals) => {
   const { file, lines } = makeJournal()
   const command = [process.execPath, "-e", worker, file, signal]
   const cli = startCli(redisUrl(), ["run", randomUUID(), "--", ...command])
-  const pid = Number(await until("the worker runs", () => lines()[0]))
-  return { cli, pid, untilCleaningUp: () => until("it cleans up", () => lines().includes("cleaning up")) }
+  const pid = Number(await waitFor(() => lines()[0]))
+  return { cli, pid, untilCleaningUp: () => waitFor(() => lines().includes("cleaning up")) }
 }
 
 const signals = [["SIGTERM", 143], ["SIGINT", 130]] as const

@@ -7,7 +7,8 @@ import { beforeEach } from "vitest"
 import { freezeProcess } from "../../support/children.js"
 import { needsLinux, redisUrl } from "../../support/needs.js"
 import { ensureTool } from "../../support/tools.js"
-import { makeJournal, runCli, startCli, until } from "./support.js"
+import { waitFor } from "../../support/until.js"
+import { makeJournal, runCli, startCli } from "./support.js"
 
 const url = redisUrl()
 
@@ -42,7 +43,7 @@ const start = async (script: string, steps = 1) => {
   const key = randomUUID()
   const command = ["bash", "--norc", "-c", `cd "$0"; exec >> journal; ${script}`, folder]
   const cli = startCli(url, ["run", key, "--ttl", "10m", "--", ...command])
-  await until("the steps run", () => lines().length === steps)
+  await waitFor(() => lines().length === steps)
   const outcome = async () => {
     assert.notInclude((await cli.ended).stderr, "warning")
     return lines().slice(steps)
@@ -108,7 +109,7 @@ describe("a script", () => {
 it("supervisord keeps its children at SIGUSR2, and stops them in order at SIGTERM", async () => {
   const run = await start(`exec "${ensureTool("supervisord")}" -c supervisord.conf > log`, 2)
   run.cli.kill("SIGUSR2")
-  await until("it reopens its logs", () => fs.readFileSync(path.join(run.folder, "log"), "utf8").includes("SIGUSR2"))
+  await waitFor(() => fs.readFileSync(path.join(run.folder, "log"), "utf8").includes("SIGUSR2"))
   run.cli.kill("SIGTERM")
   assert.deepStrictEqual(await run.outcome(), ["worker", "proxy"])
 })

@@ -4,8 +4,9 @@ import * as fs from "node:fs"
 import * as path from "node:path"
 import { inject, onTestFinished } from "vitest"
 import { needsLinux, redisUrl } from "../../support/needs.js"
+import { waitFor } from "../../support/until.js"
 import type { Cli } from "./support.js"
-import { makeJournal, runCli, startCli, until, watchdogOf } from "./support.js"
+import { makeJournal, runCli, startCli, watchdogOf } from "./support.js"
 
 const url = redisUrl()
 
@@ -34,7 +35,7 @@ describe("a command that waited in the queue", () => {
     const holder = await startHolder("start/deleted")
     const file = copyProgram()
     const waiter = startCli(url, ["run", "start/deleted", "--", "echo", "ran"], { file })
-    await until("it waits", async () => await waitingFor("start/deleted") === 1)
+    await waitFor(async () => await waitingFor("start/deleted") === 1)
     fs.rmSync(path.dirname(path.dirname(file)), { recursive: true })
     holder.kill("SIGTERM")
     assert.deepStrictEqual(await waiter.ended, { code: 0, stdout: "ran\n", stderr: "" })
@@ -44,7 +45,7 @@ describe("a command that waited in the queue", () => {
     needsLinux(context, "/proc")
     const holder = await startHolder("start/unwatched")
     const waiter = startCli(url, ["run", "start/unwatched", "--", "echo", "ran"])
-    await until("it waits", async () => await waitingFor("start/unwatched") === 1)
+    await waitFor(async () => await waitingFor("start/unwatched") === 1)
     process.kill(watchdogOf(waiter), "SIGKILL")
     holder.kill("SIGTERM")
     assert.deepStrictEqual(await waiter.ended, {

@@ -55,20 +55,6 @@ export const startCli = (
 
 export const runCli = (...args: Parameters<typeof startCli>): Promise<Ended> => startCli(...args).ended
 
-/** Polls until `look` returns a value. Fails after 20 seconds. */
-export const until = async <A>(
-  what: string,
-  look: () => A | undefined | false | Promise<A | undefined | false>
-): Promise<A> => {
-  const deadline = Date.now() + 20_000
-  for (;;) {
-    const found = await look()
-    if (found !== undefined && found !== false) return found
-    if (Date.now() > deadline) throw new Error(`Waited in vain until ${what}`)
-    await new Promise((resolve) => setTimeout(resolve, 5))
-  }
-}
-
 /** Reads the children of a process from /proc. */
 const childrenOf = (pid: number): ReadonlyArray<number> =>
   fs.readFileSync(`/proc/${pid}/task/${pid}/children`, "utf8").split(" ").filter(Boolean).map(Number)

@@ -23,7 +23,6 @@ import {
   slack,
   test,
   timed,
-  until,
   untilOnlyFences,
   untilWaiting
 } from "../../support/faults.js"
@@ -31,6 +30,7 @@ import { longTtl } from "../../support/longTtl.js"
 import * as Separate from "../../support/process.js"
 import { keysInUse } from "../../support/redisSpy.js"
 import { callOf } from "../../support/scripts.js"
+import { until } from "../../support/until.js"
 import { clients, load } from "./clients.js"
 import "./preload.js"
 import type { Client } from "./packages/load.js"

@@ -5,7 +5,8 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
 import { Dlock, PubSubLayer, RedisLayer } from "../../../src/index.js"
-import { redis, serve, test, until } from "../../support/faults.js"
+import { redis, serve, test } from "../../support/faults.js"
+import { until } from "../../support/until.js"
 import { load } from "./clients.js"
 
 /** A process in database 3, where another one has the key "held". Its client has just begun to reject commands. */

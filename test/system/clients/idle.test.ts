@@ -6,7 +6,8 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { Redis } from "ioredis"
 import { Dlock, PubSubLayer, RedisLayer } from "../../../src/index.js"
-import { clientOf, proxyTo, redis, test, until } from "../../support/faults.js"
+import { clientOf, proxyTo, redis, test } from "../../support/faults.js"
+import { until } from "../../support/until.js"
 import { drivers } from "./drivers.js"
 
 const lentIoredis = {

@@ -4,9 +4,9 @@ import { DlockPromise } from "effect-dlock"
 import * as Effect from "effect/Effect"
 import { randomUUID } from "node:crypto"
 import { rejectionOf } from "../../api/promise/support.js"
-import { oneEndpoint } from "../servers/topologies.js"
 import { longTtl } from "../../support/longTtl.js"
 import { redisUrl } from "../../support/needs.js"
+import { oneEndpoint } from "../servers/topologies.js"
 import { load } from "./clients.js"
 
 it.each(["redis", "redis5"] as const)("`fencedWrite` writes with %s, and refuses a former holder", async (name) => {

@@ -1,7 +1,8 @@
 /** Faults while the connections that the library or a driver opens make their handshake and subscribe again. */
 import { describe } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import { clientOf, nothingUnhandled, proxyTo, redis, test, until } from "../../support/faults.js"
+import { clientOf, nothingUnhandled, proxyTo, redis, test } from "../../support/faults.js"
+import { until } from "../../support/until.js"
 import { drivers } from "./drivers.js"
 
 describe.each(drivers)("$name", ({ connect }) => {

@@ -4,8 +4,8 @@
  */
 import { assert } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import { runRound } from "../soak/round.js"
 import { test } from "../../support/faults.js"
+import { runRound } from "../soak/round.js"
 
 const enough = { faults: 10, acquisitions: 100, answers: 100 }
 

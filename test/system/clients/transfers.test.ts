@@ -3,7 +3,8 @@ import { assert, describe } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Latch from "effect/Latch"
-import { atMost, proxyTo, redis, serve, slack, test, timed, until } from "../../support/faults.js"
+import { atMost, proxyTo, redis, serve, slack, test, timed } from "../../support/faults.js"
+import { until } from "../../support/until.js"
 import { drivers } from "./drivers.js"
 
 const outcome = "x".repeat(500_000)

@@ -7,7 +7,7 @@ import { connectRedis } from "../../store/backends.js"
 import { offerOf } from "../../store/suites/cronRecords.suite.js"
 import { redis } from "../../support/redisServer.js"
 import { scriptsRun } from "../../support/scripts.js"
-import { until } from "../../support/processes.js"
+import { until } from "../../support/until.js"
 
 it.live("With 50 instances and 20 jobs, each costs three scripts a tick, and two more for every 5 seconds of the run", () =>
   Effect.gen(function*() {

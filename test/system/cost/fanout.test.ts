@@ -8,7 +8,7 @@ import { Redis } from "ioredis"
 import { setTimeout as sleep } from "node:timers/promises"
 import { Dlock } from "../../../src/index.js"
 import { startRedis } from "../../support/redisServer.js"
-import { waitFor } from "../../support/redisSpy.js"
+import { waitFor } from "../../support/until.js"
 import { watchAsked } from "./asked.js"
 
 type Service = ManagedRuntime.ManagedRuntime<Dlock.Dlock, unknown>

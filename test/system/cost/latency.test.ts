@@ -13,11 +13,11 @@ import {
   test,
   timed,
   ttl,
-  until,
   untilOnlyFences,
   untilWaiting
 } from "../../support/faults.js"
 import type { Proxy } from "../../support/proxy.js"
+import { until } from "../../support/until.js"
 import { watchAsked } from "./asked.js"
 
 const ways = [40, 120] as const

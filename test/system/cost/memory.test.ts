@@ -5,8 +5,8 @@ import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import { flightKeysOf, openClient } from "../../store/backends.js"
 import { redis } from "../../support/redisServer.js"
-import { waitFor } from "../../support/redisSpy.js"
 import { serve } from "../../support/services.js"
+import { waitFor } from "../../support/until.js"
 
 /** An id of 14 characters. */
 const idOf = (n: number) => `product:${String(n).padStart(6, "0")}`

@@ -9,9 +9,10 @@ import * as path from "node:path"
 import * as tls from "node:tls"
 import { Dlock, PubSubLayer, RedisLayer } from "../../../src/index.js"
 import { explain } from "../../../src/internal/redis/connection/failure.js"
-import { redis, redisWith, serveLogged, test, until } from "../../support/faults.js"
+import { redis, redisWith, serveLogged, test } from "../../support/faults.js"
 import { needsLinux } from "../../support/needs.js"
 import { freePort } from "../../support/redisServer.js"
+import { until } from "../../support/until.js"
 
 const listening = (server: net.Server) =>
   Effect.acquireRelease(

@@ -6,8 +6,9 @@ import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Option from "effect/Option"
 import type { Dlock } from "../../../src/index.js"
-import { clientOf, proxyTo, redis, serve, test, until } from "../../support/faults.js"
+import { clientOf, proxyTo, redis, serve, test } from "../../support/faults.js"
 import { countCommands } from "../../support/redisSpy.js"
+import { until } from "../../support/until.js"
 
 /** `far` reaches Redis through the proxy. Its leases outlast the test, so only a release can free a key. */
 const setup = Effect.gen(function*() {

@@ -7,9 +7,6 @@ import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import { beforeEach } from "vitest"
 import type { Lock } from "../../../src/index.js"
-import type { Verdict } from "../soak/judge.js"
-import type { Loss, Turn } from "../soak/record.js"
-import { answersOf, turnsOf } from "../soak/record.js"
 import type { Service } from "../../support/faults.js"
 import {
   atMost,
@@ -25,7 +22,6 @@ import {
   test,
   timed,
   ttl,
-  until,
   untilEnough,
   untilWaiting,
   workerOf
@@ -33,7 +29,11 @@ import {
 import { needsLinux } from "../../support/needs.js"
 import { random } from "../../support/random.js"
 import { buildSteppedClock, steppedClock } from "../../support/steppedClock.js"
+import { until } from "../../support/until.js"
 import { monotonicMicros } from "../../support/workers.js"
+import type { Verdict } from "../soak/judge.js"
+import type { Loss, Turn } from "../soak/record.js"
+import { answersOf, turnsOf } from "../soak/record.js"
 import { heardOf, judged } from "./judged.js"
 
 /** Long enough for a busy machine, but shorter than a clock step, so Redis refuses a command as late after a step. */

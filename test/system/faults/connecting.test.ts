@@ -25,13 +25,13 @@ import {
   test,
   timed,
   ttl,
-  until,
   untilOnlyFences,
   untilWaiting
 } from "../../support/faults.js"
 import { longTtl } from "../../support/longTtl.js"
 import { freePort } from "../../support/redisServer.js"
 import { allKeys } from "../../support/redisSpy.js"
+import { until } from "../../support/until.js"
 
 /** Longer than a machine with two busy cores takes to connect. */
 const patience = 3_000

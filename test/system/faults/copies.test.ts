@@ -21,10 +21,10 @@ import {
   slack,
   tagOf,
   test,
-  timed,
-  until
+  timed
 } from "../../support/faults.js"
 import { callOf, scriptsRun } from "../../support/scripts.js"
+import { until } from "../../support/until.js"
 
 /** Longer than any test, so an orphaned lease does not expire by itself. */
 const ttl = 30_000

@@ -15,11 +15,11 @@ import {
   test,
   timed,
   ttl,
-  until,
   untilOnlyFences,
   untilWaiting,
   workerOf
 } from "../../support/faults.js"
+import { until } from "../../support/until.js"
 import { monotonicMicros } from "../../support/workers.js"
 
 describe.concurrent("SIGKILL", () => {

@@ -2,19 +2,10 @@
 import { assert } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { inject } from "vitest"
+import { commandTimeout, is, patience, redis, soakMillis, test, untilEnough, workerOf } from "../../support/faults.js"
+import { until } from "../../support/until.js"
 import type { Heard } from "../soak/record.js"
 import { answersOf, runsOf, turnsOf } from "../soak/record.js"
-import {
-  commandTimeout,
-  is,
-  patience,
-  redis,
-  soakMillis,
-  test,
-  until,
-  untilEnough,
-  workerOf
-} from "../../support/faults.js"
 import { heardOf, judged } from "./judged.js"
 import { encodedAlike, kindsCount } from "./outcomes.js"
 import { followersOf, upstream } from "./upstream.js"

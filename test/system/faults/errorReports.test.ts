@@ -5,9 +5,10 @@ import * as Fiber from "effect/Fiber"
 import * as net from "node:net"
 import type { BackendError } from "../../../src/DlockError.js"
 import type { Dlock } from "../../../src/index.js"
-import { clientOf, nothingUnhandled, redis, redisWith, serveLogged, test, until } from "../../support/faults.js"
+import { clientOf, nothingUnhandled, redis, redisWith, serveLogged, test } from "../../support/faults.js"
 import type { RedisServer } from "../../support/redisServer.js"
 import { freePort } from "../../support/redisServer.js"
+import { until } from "../../support/until.js"
 
 const secret = "s3cret-pass"
 

@@ -16,11 +16,11 @@ import {
   test,
   timed,
   ttl,
-  until,
   untilWaiting
 } from "../../support/faults.js"
 import { longTtl } from "../../support/longTtl.js"
 import { allKeys } from "../../support/redisSpy.js"
+import { until } from "../../support/until.js"
 
 /** The longest pause between two attempts to reconnect, 1.25 seconds, and the attempt. */
 const reconnect = 1_250 + slack

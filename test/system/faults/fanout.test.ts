@@ -23,11 +23,11 @@ import {
   timed,
   ttl,
   unexpected,
-  until,
   untilConnected,
   workerOf
 } from "../../support/faults.js"
 import { freePort } from "../../support/redisServer.js"
+import { until } from "../../support/until.js"
 
 const flightKey = (id: string, part: string) => `dlock:flight:{${id}}:${part}`
 

@@ -6,9 +6,10 @@ import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import type { Dlock } from "../../../src/index.js"
 import { makeJob } from "../../api/fanout/sharing.suite.js"
-import { clientOf, proxyTo, redis, serve, tagOf, test, until } from "../../support/faults.js"
+import { clientOf, proxyTo, redis, serve, tagOf, test } from "../../support/faults.js"
 import { longTtl } from "../../support/longTtl.js"
-import { runForkedFibers, untilFollowers } from "../../support/processes.js"
+import { untilFollowers } from "../../support/processes.js"
+import { runForkedFibers, until } from "../../support/until.js"
 
 const keep = "1 hour"
 

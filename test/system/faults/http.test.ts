@@ -1,7 +1,8 @@
 /** HttpFanout between real processes and a real upstream. */
 import { assert, describe } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import { is, redis, test, ttl, until, workerOf } from "../../support/faults.js"
+import { is, redis, test, ttl, workerOf } from "../../support/faults.js"
+import { until } from "../../support/until.js"
 import { followersOf, upstream } from "./upstream.js"
 
 describe("HTTP requests of several processes", () => {

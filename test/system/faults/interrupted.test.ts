@@ -6,9 +6,10 @@ import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as Scope from "effect/Scope"
 import type { ServiceOptions } from "../../support/faults.js"
-import { atMost, now, redis, serve, slack, test, timed, until, untilOnlyFences } from "../../support/faults.js"
+import { atMost, now, redis, serve, slack, test, timed, untilOnlyFences } from "../../support/faults.js"
 import { random } from "../../support/random.js"
 import { allKeys, watchCommands } from "../../support/redisSpy.js"
+import { until } from "../../support/until.js"
 
 const count = 10_000
 

@@ -1,13 +1,14 @@
 /** Stops workers that contend for everything, and judges their history. */
 import { assert } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import { is, slack, ttl, untilOnlyFences } from "../../support/faults.js"
+import { until } from "../../support/until.js"
+import type { Worker } from "../../support/workers.js"
+import { monotonicMicros } from "../../support/workers.js"
 import type { Verdict } from "../soak/judge.js"
 import { judge } from "../soak/judge.js"
 import type { Heard, Loss } from "../soak/record.js"
 import { hasAll } from "../soak/record.js"
-import { is, slack, ttl, until, untilOnlyFences } from "../../support/faults.js"
-import type { Worker } from "../../support/workers.js"
-import { monotonicMicros } from "../../support/workers.js"
 
 export interface Contention {
   readonly workers: ReadonlyArray<Worker>

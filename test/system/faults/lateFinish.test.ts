@@ -5,8 +5,9 @@ import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import type { Fanout } from "../../../src/index.js"
 import { makeJob } from "../../api/fanout/sharing.suite.js"
-import { proxyTo, redis, serve, slack, test, until } from "../../support/faults.js"
+import { proxyTo, redis, serve, slack, test } from "../../support/faults.js"
 import type { Proxy } from "../../support/proxy.js"
+import { until } from "../../support/until.js"
 
 interface Fault {
   readonly begin: (proxy: Proxy) => void

@@ -2,8 +2,9 @@
 import { assert } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { Redis as Client } from "ioredis"
-import { is, patience, proxyTo, redis, test, ttl, until, untilOnlyFences } from "../../support/faults.js"
+import { is, patience, proxyTo, redis, test, ttl, untilOnlyFences } from "../../support/faults.js"
 import { allKeys } from "../../support/redisSpy.js"
+import { until } from "../../support/until.js"
 import { spawnWorker } from "../../support/workers.js"
 import type { Left } from "./cycling.js"
 

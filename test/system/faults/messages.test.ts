@@ -21,10 +21,10 @@ import {
   test,
   timed,
   unexpected,
-  until,
   untilConnected,
   untilWaiting
 } from "../../support/faults.js"
+import { until } from "../../support/until.js"
 
 /** Longer than any test, so no waiter is served because a lease expired or a heartbeat was due. */
 const ttl = 60_000

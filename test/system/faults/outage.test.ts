@@ -20,13 +20,13 @@ import {
   test,
   timed,
   ttl,
-  until,
   untilConnected,
   untilOnlyFences,
   untilWaiting
 } from "../../support/faults.js"
 import { longTtl } from "../../support/longTtl.js"
 import { freePort } from "../../support/redisServer.js"
+import { until } from "../../support/until.js"
 
 /** The longest pause between two attempts to reconnect, 1.25 seconds, and the attempt. */
 const reconnect = 1_250 + slack

@@ -18,11 +18,11 @@ import {
   slack,
   test,
   timed,
-  until,
   untilWaiting
 } from "../../support/faults.js"
 import type { Proxy } from "../../support/proxy.js"
 import { startProxy } from "../../support/proxy.js"
+import { until } from "../../support/until.js"
 
 type Connect = (url: string, options?: { readonly retryStrategy?: () => number }) => Redis6
 

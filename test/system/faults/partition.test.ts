@@ -12,12 +12,12 @@ import {
   slack,
   test,
   ttl,
-  until,
   untilWaiting,
   workerOf
 } from "../../support/faults.js"
 import type { LockEvent } from "../../support/history.js"
 import { checkFencing, checkMutualExclusion, holdsOf } from "../../support/history.js"
+import { until } from "../../support/until.js"
 import { monotonicMicros } from "../../support/workers.js"
 
 /** A worker of role `write`, with a proxy of its own. */

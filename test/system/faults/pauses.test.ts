@@ -11,10 +11,10 @@ import {
   serve,
   test,
   timed,
-  until,
   untilWaiting,
   workerOf
 } from "../../support/faults.js"
+import { until } from "../../support/until.js"
 import { monotonicMicros } from "../../support/workers.js"
 
 const ttl = 1_200

@@ -12,13 +12,13 @@ import {
   slack,
   soakMillis,
   test,
-  until,
   untilOnlyFences,
   workerOf
 } from "../../support/faults.js"
 import type { LockEvent, Turn } from "../../support/history.js"
 import { checkMutualExclusion, latenessOverFifo, untilDeath } from "../../support/history.js"
 import { random } from "../../support/random.js"
+import { until } from "../../support/until.js"
 import type { Worker } from "../../support/workers.js"
 import { monotonicMicros } from "../../support/workers.js"
 import type { TurnMessage } from "./contending.js"

@@ -22,12 +22,12 @@ import {
   test,
   timed,
   ttl,
-  until,
   untilOnlyFences,
   untilWaiting
 } from "../../support/faults.js"
 import { longTtl } from "../../support/longTtl.js"
 import { allKeys } from "../../support/redisSpy.js"
+import { until } from "../../support/until.js"
 
 interface Refusal {
   readonly name: string

@@ -13,11 +13,11 @@ import {
   serve,
   test,
   timed,
-  until,
   untilWaiting
 } from "../../support/faults.js"
 import type { RedisServer } from "../../support/redisServer.js"
 import { scriptsRun } from "../../support/scripts.js"
+import { until } from "../../support/until.js"
 
 const defaults = { ttl: "10 seconds", commandTimeout: "5 seconds" } as const
 

@@ -1,8 +1,8 @@
 /** A short round of the soak on each topology. `npm run soak -- --minutes 30` is the long one. */
 import { assert } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import { runRound } from "../soak/round.js"
 import { test } from "../../support/faults.js"
+import { runRound } from "../soak/round.js"
 
 const seed = Number(process.env["SOAK_SEED"] ?? 1)
 

@@ -3,7 +3,8 @@ import { assert, describe } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as fs from "node:fs"
 import * as path from "node:path"
-import { clientOf, redis, serveLogged, test, until } from "../../support/faults.js"
+import { clientOf, redis, serveLogged, test } from "../../support/faults.js"
+import { until } from "../../support/until.js"
 
 /** Enough for a batch. */
 const ids = Array.from({ length: 20 }, (_, i) => `id ${i}`)

@@ -1,6 +1,7 @@
 import { assert } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import { clientOf, redis, serve, test, until } from "../../support/faults.js"
+import { clientOf, redis, serve, test } from "../../support/faults.js"
+import { until } from "../../support/until.js"
 
 test("R36: Calls that ended while Redis was down send it nothing when it returns", () =>
   Effect.gen(function*() {

@@ -6,7 +6,8 @@ import { Cluster, Redis } from "ioredis"
 import { setTimeout } from "node:timers/promises"
 import { atMost, now, proxyTo } from "../../support/faults.js"
 import { redis } from "../../support/redisServer.js"
-import { waitFor, withClient } from "../../support/redisSpy.js"
+import { withClient } from "../../support/redisSpy.js"
+import { waitFor } from "../../support/until.js"
 import { clustered } from "./topologies.js"
 
 const logger = { info: () => {}, warn: () => {}, error: () => {} }

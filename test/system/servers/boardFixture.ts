@@ -6,9 +6,9 @@ import * as Exit from "effect/Exit"
 import * as ManagedRuntime from "effect/ManagedRuntime"
 import * as Scope from "effect/Scope"
 import type { Page } from "playwright-core"
+import { startRedis } from "../../support/redisServer.js"
 import type { Cli } from "../cli/support.js"
 import { startCli } from "../cli/support.js"
-import { startRedis } from "../../support/redisServer.js"
 import { startBrowser } from "./chromium.js"
 
 /** Call it at the top of a test file. Everything stops after the file's last test. */

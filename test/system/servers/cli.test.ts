@@ -3,9 +3,9 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { inject } from "vitest"
 import { DlockPromise } from "../../../src/index.js"
-import { runCli } from "../cli/support.js"
-import { until } from "../../support/faults.js"
 import type { RedisServer } from "../../support/redisServer.js"
+import { until } from "../../support/until.js"
+import { runCli } from "../cli/support.js"
 import { certificate, clustered, watched } from "./topologies.js"
 
 const args = ["--user", "app", "on", ">p@ss/%", "~*", "&*", "+@all"]

@@ -21,13 +21,13 @@ import {
   slack,
   test,
   timed,
-  until,
   untilWaiting
 } from "../../support/faults.js"
 import type { RedisServer } from "../../support/redisServer.js"
 import { freePort } from "../../support/redisServer.js"
-import { waitFor, withClient } from "../../support/redisSpy.js"
+import { withClient } from "../../support/redisSpy.js"
 import { scriptsRun } from "../../support/scripts.js"
+import { until, waitFor } from "../../support/until.js"
 import type { Clustered } from "./topologies.js"
 import { ask, clustered, moveSlots, stallSlot } from "./topologies.js"
 import { underLoad } from "./underLoad.js"

@@ -20,13 +20,13 @@ import {
   slack,
   test,
   timed,
-  until,
   untilOnlyFences,
   untilWaiting
 } from "../../support/faults.js"
 import { longTtl } from "../../support/longTtl.js"
 import type { RedisServer } from "../../support/redisServer.js"
-import { commandCounts, waitFor } from "../../support/redisSpy.js"
+import { commandCounts } from "../../support/redisSpy.js"
+import { until, waitFor } from "../../support/until.js"
 import { ask, clustered, follow, replicated, watched } from "./topologies.js"
 
 const ttl = 3_000

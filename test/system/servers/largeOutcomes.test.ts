@@ -8,9 +8,10 @@ import { connectRedis, flightKeysOf, send } from "../../store/backends.js"
 import { Client, outcome } from "../../store/flights/clients.js"
 import { documentedRules } from "../../support/everything.js"
 import type { ServiceOptions } from "../../support/faults.js"
-import { clientOf, redis, serve, test, until } from "../../support/faults.js"
+import { clientOf, redis, serve, test } from "../../support/faults.js"
 import { needsRedis7 } from "../../support/needs.js"
 import type { RedisServer } from "../../support/redisServer.js"
+import { until } from "../../support/until.js"
 import { ask, clustered, oneEndpoint, replicated } from "./topologies.js"
 
 const payload = "x".repeat(50_000)

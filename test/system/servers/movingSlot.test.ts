@@ -11,10 +11,11 @@ import { execFile, execFileSync } from "node:child_process"
 import { promisify } from "node:util"
 import { Dlock } from "../../../src/index.js"
 import { slotOf } from "../../../src/internal/redis/driver/slots.js"
-import { clientOf, patience, serveCold, test, until } from "../../support/faults.js"
+import { clientOf, patience, serveCold, test } from "../../support/faults.js"
+import { untilFound, untilFree, untilWaiting } from "../../support/processes.js"
 import { ensureRedisServer } from "../../support/redisServer.js"
 import { findProgram } from "../../support/tools.js"
-import { untilFound, untilFree, untilWaiting } from "../../support/processes.js"
+import { until } from "../../support/until.js"
 import { clustered, moveSlots, stallSlot } from "./topologies.js"
 
 /** The first primary has its slot. */

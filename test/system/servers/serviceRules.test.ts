@@ -16,9 +16,9 @@ import {
   serveCold,
   serveLogged,
   test,
-  until,
   untilWaiting
 } from "../../support/faults.js"
+import { until } from "../../support/until.js"
 
 const unbounded = { concurrency: "unbounded" } as const
 

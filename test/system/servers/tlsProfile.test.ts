@@ -1,7 +1,8 @@
 /** The named sets of TLS options of ioredis. */
 import { assert } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import { proxyTo, redis, serveCold, test, until } from "../../support/faults.js"
+import { proxyTo, redis, serveCold, test } from "../../support/faults.js"
+import { until } from "../../support/until.js"
 
 test("The connections to a cluster keep the certificates of `tls.profile` when they connect again", () =>
   Effect.gen(function*() {

@@ -2,7 +2,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { Cluster } from "ioredis"
-import { waitFor } from "../../support/redisSpy.js"
+import { waitFor } from "../../support/until.js"
 import { ask, clustered, replicated, watched } from "./topologies.js"
 
 describe("the test topologies", () => {

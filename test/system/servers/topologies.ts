@@ -14,8 +14,8 @@ import { slotOf } from "../../../src/internal/redis/driver/slots.js"
 import { onProcessEnd } from "../../support/children.js"
 import type { Certificate, RedisServer, RedisServerOptions } from "../../support/redisServer.js"
 import { redisWith } from "../../support/redisServer.js"
-import { waitFor } from "../../support/redisSpy.js"
 import { ensureTool } from "../../support/tools.js"
+import { waitFor } from "../../support/until.js"
 
 /** Queries one server, whatever its role. An error reply becomes a defect. */
 export const ask = <A>(

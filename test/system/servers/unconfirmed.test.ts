@@ -4,7 +4,7 @@ import * as Effect from "effect/Effect"
 import { Dlock } from "../../../src/index.js"
 import { nothingUnhandled, serve, test } from "../../support/faults.js"
 import { longTtl } from "../../support/longTtl.js"
-import { waitFor } from "../../support/redisSpy.js"
+import { waitFor } from "../../support/until.js"
 import { ask, replicated } from "./topologies.js"
 
 describe("a call that replicas do not confirm", () => {

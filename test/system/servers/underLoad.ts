@@ -1,9 +1,10 @@
 /** Processes that contend for everything while their server is replaced. */
 import * as Effect from "effect/Effect"
+import { atMost, is, ttl, workerOf } from "../../support/faults.js"
+import { until } from "../../support/until.js"
+import { monotonicMicros } from "../../support/workers.js"
 import type { TurnMessage } from "../faults/contending.js"
 import { judged } from "../faults/judged.js"
-import { atMost, is, ttl, until, workerOf } from "../../support/faults.js"
-import { monotonicMicros } from "../../support/workers.js"
 
 export const commandTimeout = 2_000
 

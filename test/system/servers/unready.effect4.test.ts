@@ -8,7 +8,7 @@ import * as Layer from "effect/Layer"
 import * as Scope from "effect/Scope"
 import { Dlock, RedisLayer } from "../../../src/index.js"
 import { proxyTo, redis, serveCold, test } from "../../support/faults.js"
-import { waitFor } from "../../support/redisSpy.js"
+import { waitFor } from "../../support/until.js"
 import { ask, clustered } from "./topologies.js"
 
 const graceAfterRestart = "1 minute"

@@ -1,9 +1,9 @@
 /** A host of a cluster that vanishes without closing its connections. A frozen server plays it. */
 import { assert } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import { atMost, proxyTo, serveCold, slack, test, timed, until } from "../../support/faults.js"
+import { atMost, proxyTo, serveCold, slack, test, timed } from "../../support/faults.js"
 import type { RedisServer } from "../../support/redisServer.js"
-import { waitFor } from "../../support/redisSpy.js"
+import { until, waitFor } from "../../support/until.js"
 import { ask, clustered } from "./topologies.js"
 
 /** No call times out during a test, so only silence can reveal the host. */

@@ -1,16 +1,16 @@
 /** A cluster of three primaries with a replica each. */
 import * as Effect from "effect/Effect"
 import { slotOf } from "../../../src/internal/redis/driver/slots.js"
-import { ask, clustered, moveSlots } from "../servers/topologies.js"
 import type { RedisServer } from "../../support/redisServer.js"
-import { waitFor } from "../../support/redisSpy.js"
+import { waitFor } from "../../support/until.js"
+import { ask, clustered, moveSlots } from "../servers/topologies.js"
+import { aWhile, forgetting } from "./deployment.js"
 import { movable } from "./movingNodes.js"
 import { processFaults } from "./processFaults.js"
 import type { ServerFault } from "./serverFaults.js"
 import { serverFaults } from "./serverFaults.js"
 import type { Topology } from "./topology.js"
 import { durable, rights as common } from "./topology.js"
-import { aWhile, forgetting } from "./deployment.js"
 
 const rights = [...common, "+cluster|slots"]
 

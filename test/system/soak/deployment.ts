@@ -2,7 +2,7 @@
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import type { Random } from "../../simulation/random.js"
-import { waitFor } from "../../support/redisSpy.js"
+import { waitFor } from "../../support/until.js"
 import type { Worker } from "../../support/workers.js"
 import { monotonicMicros, spawnWorker } from "../../support/workers.js"
 import type { Program } from "./programs.js"

@@ -3,11 +3,11 @@ import * as Effect from "effect/Effect"
 import type { Proxy } from "../../support/proxy.js"
 import type { RedisServer } from "../../support/redisServer.js"
 import { redisWith } from "../../support/redisServer.js"
+import type { World } from "./deployment.js"
+import { aWhile, ttl } from "./deployment.js"
 import { routes } from "./routes.js"
 import { strangers } from "./strangers.js"
 import { proxyTo } from "./topology.js"
-import type { World } from "./deployment.js"
-import { aWhile, ttl } from "./deployment.js"
 
 /** When all have been used, the one that has been vacant for longest is used again. */
 const sparesCount = 4

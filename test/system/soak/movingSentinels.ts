@@ -1,9 +1,9 @@
 /** Rolling restarts in which sentinels get new addresses, as pods do. A port stands for an address. */
 import * as Effect from "effect/Effect"
 import * as fs from "node:fs"
-import { ask } from "../servers/topologies.js"
 import type { RedisServer } from "../../support/redisServer.js"
-import { waitFor } from "../../support/redisSpy.js"
+import { waitFor } from "../../support/until.js"
+import { ask } from "../servers/topologies.js"
 import { proxyTo } from "./topology.js"
 
 /** A process gets its `natMap` when it starts, so all addresses exist beforehand. The oldest is then used again. */

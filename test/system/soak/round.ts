@@ -1,12 +1,15 @@
 /** Runs one round: processes contend under faults, recover and exit. The judge then checks the record. */
 import * as Effect from "effect/Effect"
 import type { Release } from "../../released/releases.js"
-import { ask } from "../servers/topologies.js"
 import * as Random from "../../simulation/random.js"
 import type { RedisServer } from "../../support/redisServer.js"
-import { allKeys, keysInUse, waitFor } from "../../support/redisSpy.js"
+import { allKeys, keysInUse } from "../../support/redisSpy.js"
+import { waitFor } from "../../support/until.js"
 import { monotonicMicros } from "../../support/workers.js"
+import { ask } from "../servers/topologies.js"
 import { cluster } from "./cluster.js"
+import type { World } from "./deployment.js"
+import { commandTimeout, heard, make, permits, stop, ttl } from "./deployment.js"
 import type { Verdict } from "./judge.js"
 import { judge } from "./judge.js"
 import { injectFaults } from "./nemesis.js"
@@ -15,8 +18,6 @@ import type { Fault } from "./record.js"
 import { hasAll } from "./record.js"
 import { sentinel } from "./sentinel.js"
 import { single } from "./single.js"
-import type { World } from "./deployment.js"
-import { commandTimeout, heard, make, permits, stop, ttl } from "./deployment.js"
 
 export const topologies = { single, sentinel, cluster }
 

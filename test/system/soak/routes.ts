@@ -2,10 +2,10 @@
 import * as Effect from "effect/Effect"
 import type { Proxy } from "../../support/proxy.js"
 import type { RedisServer } from "../../support/redisServer.js"
-import type { Network, Servers } from "./topology.js"
-import { addressOf, natMapOf, proxyTo, user } from "./topology.js"
 import type { World } from "./deployment.js"
 import { hasHadGrant } from "./deployment.js"
+import type { Network, Servers } from "./topology.js"
+import { addressOf, natMapOf, proxyTo, user } from "./topology.js"
 
 /** The addresses of one process. */
 interface View {

@@ -2,15 +2,15 @@
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Scope from "effect/Scope"
+import { waitFor } from "../../support/until.js"
 import { ask, follow, watched } from "../servers/topologies.js"
-import { waitFor } from "../../support/redisSpy.js"
+import { aWhile, calm, forgetting, ttl } from "./deployment.js"
 import { movable } from "./movingSentinels.js"
 import { killed, processFaults, sentinelFaults } from "./processFaults.js"
 import type { ServerFault } from "./serverFaults.js"
 import { frozen, serverFaults, unshardedFaults } from "./serverFaults.js"
 import type { Topology } from "./topology.js"
 import { addressOf, durable, natMapOf, proxyTo, rights, user } from "./topology.js"
-import { aWhile, calm, forgetting, ttl } from "./deployment.js"
 
 /** Longer than any fault, so that the sentinels begin no failover that the judge does not know of. */
 const downAfterMillis = 60_000

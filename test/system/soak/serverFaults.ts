@@ -2,11 +2,11 @@
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import type { Redis as Client } from "ioredis"
-import { ask } from "../servers/topologies.js"
 import type { RedisServer } from "../../support/redisServer.js"
-import { proxyTo, user } from "./topology.js"
+import { ask } from "../servers/topologies.js"
 import type { World } from "./deployment.js"
 import { aWhile, forgetting } from "./deployment.js"
+import { proxyTo, user } from "./topology.js"
 
 export type ServerFault = (world: World, primary: RedisServer) => Effect.Effect<unknown, never, Scope.Scope>
 

@@ -1,13 +1,13 @@
 /** A primary and a replica behind one address, which moves in a failover. */
 import * as Effect from "effect/Effect"
-import { ask, follow, replicated } from "../servers/topologies.js"
 import type { Proxy } from "../../support/proxy.js"
+import { ask, follow, replicated } from "../servers/topologies.js"
+import { forgetting } from "./deployment.js"
 import { processFaults } from "./processFaults.js"
 import type { ServerFault } from "./serverFaults.js"
 import { serverFaults, unshardedFaults } from "./serverFaults.js"
 import type { Topology } from "./topology.js"
 import { durable, proxyTo, rights, user } from "./topology.js"
-import { forgetting } from "./deployment.js"
 
 const start: Topology["start"] = Effect.gen(function*() {
   const servers = yield* replicated({ args: durable(rights) })

@@ -1,11 +1,11 @@
 /** Servers that belong to somebody else, but accept the application's user and would grant it every lock. */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
-import { ask } from "../servers/topologies.js"
 import type { Random } from "../../simulation/random.js"
 import type { RedisServer } from "../../support/redisServer.js"
 import { redisWith } from "../../support/redisServer.js"
-import { waitFor } from "../../support/redisSpy.js"
+import { waitFor } from "../../support/until.js"
+import { ask } from "../servers/topologies.js"
 import { user } from "./topology.js"
 
 /** Prepares one of the strangers to answer at the port. */

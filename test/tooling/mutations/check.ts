@@ -6,8 +6,8 @@ import * as path from "node:path"
 import { fileURLToPath } from "node:url"
 import { readSources } from "../../../scripts/lua/contract.mjs"
 import { typescriptOf } from "../../../scripts/lua/typescript.mjs"
-import type { Mutation } from "./mutations.js"
 import { luaFiles, luaFolder } from "../../support/luaFiles.js"
+import type { Mutation } from "./mutations.js"
 
 const root = fileURLToPath(new URL("../../../", import.meta.url))
 
@@ -56,7 +56,9 @@ const globalsOf = (lua: string) => {
 const generatorErrorOf = (mutations: Iterable<Mutation>): string | undefined => {
   const copy = fs.mkdtempSync(path.join(os.tmpdir(), "mutated-lua-"))
   fs.cpSync(luaFolder, copy, { recursive: true })
-  for (const mutation of mutations) fs.writeFileSync(path.join(copy, path.relative(luaFolder, path.join(root, mutation.file))), mutated(mutation))
+  for (const mutation of mutations) {
+    fs.writeFileSync(path.join(copy, path.relative(luaFolder, path.join(root, mutation.file))), mutated(mutation))
+  }
   try {
     typescriptOf(readSources(copy))
     return undefined

@@ -6,8 +6,9 @@ import type { SqlClient } from "effect/sql"
 import { randomUUID } from "node:crypto"
 import { longTtl } from "../../../support/longTtl.js"
 import { redisUrl } from "../../../support/needs.js"
+import { untilFound } from "../../../support/processes.js"
 import { allKeys, withClient } from "../../../support/redisSpy.js"
-import { until, untilFound } from "../../../support/processes.js"
+import { until } from "../../../support/until.js"
 
 /** A test that begins with an empty database. */
 export type Test = (

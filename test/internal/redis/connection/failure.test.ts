@@ -4,12 +4,17 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as fs from "node:fs"
 import { inspect } from "node:util"
-import { classify, explain, isRetryableInCluster, needsOneSlot } from "../../../../src/internal/redis/connection/failure.js"
+import {
+  classify,
+  explain,
+  isRetryableInCluster,
+  needsOneSlot
+} from "../../../../src/internal/redis/connection/failure.js"
 import * as Generated from "../../../../src/internal/redis/lua/generated.js"
 import { inboxOf } from "../../../../src/internal/redis/redisStore.js"
 import { makeSecret } from "../../../../src/internal/util/tokens.js"
-import { scriptsOf } from "../../../support/scripts.js"
 import { luaFileNamed } from "../../../support/luaFiles.js"
+import { scriptsOf } from "../../../support/scripts.js"
 
 const refusal = (words: string) => {
   const { outcome, reason } = classify(Object.assign(new Error(words), { name: "ReplyError" }))

@@ -16,14 +16,14 @@ import { EventEmitter } from "node:events"
 import type { BackendError } from "../../../../src/DlockError.js"
 import { Dlock, PubSubLayer, RedisLayer } from "../../../../src/index.js"
 import { messageOf } from "../../../../src/internal/diagnostics/foreignErrors.js"
-import { socketReadMillis } from "../../../../src/internal/timing/limits.js"
 import { givenUp } from "../../../../src/internal/port/errors.js"
 import type { CallOptions } from "../../../../src/internal/redis/connection/call.js"
 import { sendPlain } from "../../../../src/internal/redis/connection/call.js"
 import * as Link from "../../../../src/internal/redis/connection/link.js"
 import type { Client } from "../../../../src/internal/redis/driver/clients.js"
-import { test } from "../../../support/virtualProcesses.js"
+import { socketReadMillis } from "../../../../src/internal/timing/limits.js"
 import { redisUrl } from "../../../support/needs.js"
+import { test } from "../../../support/virtualProcesses.js"
 
 const commandTimeout = Duration.seconds(5)
 

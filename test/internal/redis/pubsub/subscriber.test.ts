@@ -10,7 +10,7 @@ import { nextTold, told } from "../../../support/inbox.js"
 import { redisUrl } from "../../../support/needs.js"
 import { startProxy } from "../../../support/proxy.js"
 import { redis } from "../../../support/redisServer.js"
-import { waitFor } from "../../../support/redisSpy.js"
+import { waitFor } from "../../../support/until.js"
 
 it.live("R25: The subscription counts after the acknowledgement of SUBSCRIBE, and not before", () =>
   Effect.gen(function*() {

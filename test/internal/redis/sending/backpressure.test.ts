@@ -7,9 +7,9 @@ import * as Scope from "effect/Scope"
 import { Dlock } from "../../../../src/index.js"
 import { Progress } from "../../../../src/internal/port/progress.js"
 import { Backpressure, unansweredMin } from "../../../../src/internal/redis/sending/backpressure.js"
+import { now, test } from "../../../support/virtualProcesses.js"
 import type { SlowServer } from "./slowServer.js"
 import { connect, fanout, lock, resultOf, slowCommands } from "./slowServer.js"
-import { now, test } from "../../../support/virtualProcesses.js"
 
 interface Process {
   readonly server: SlowServer

@@ -8,9 +8,9 @@ import type { Random } from "../../../simulation/random.js"
 import { make } from "../../../simulation/random.js"
 import type { Timeline } from "../../../simulation/timeline.js"
 import { seed } from "../../../support/random.js"
+import { test } from "../../../support/virtualProcesses.js"
 import type { SlowServer } from "./slowServer.js"
 import { connect, fanout, lock, read, slowCommands } from "./slowServer.js"
-import { test } from "../../../support/virtualProcesses.js"
 
 /** Each makes round trips take up to `millis` from now on. */
 const delays = {

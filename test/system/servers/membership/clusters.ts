@@ -8,7 +8,7 @@ import type { Redis as Client } from "ioredis"
 import { patience, redisWith } from "../../../support/faults.js"
 import type { RedisServer, RedisServerOptions } from "../../../support/redisServer.js"
 import { freePort } from "../../../support/redisServer.js"
-import { waitFor } from "../../../support/redisSpy.js"
+import { waitFor } from "../../../support/until.js"
 import { ask } from "../topologies.js"
 
 export interface Node extends RedisServer {

@@ -1,8 +1,9 @@
 /** A cluster of one shard can lose every node ID that a process knows in a single failover. */
 import { assert, describe } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import { proxyTo, until } from "../../../support/faults.js"
+import { proxyTo } from "../../../support/faults.js"
 import type { RedisServerOptions } from "../../../support/redisServer.js"
+import { until } from "../../../support/until.js"
 import * as Clusters from "./clusters.js"
 import type { Fleet } from "./fleet.js"
 import { assertUnited, assertUnused, byName, clusterTest, each, holdLocks, idleFleetOf } from "./fleet.js"

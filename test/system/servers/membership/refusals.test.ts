@@ -2,8 +2,9 @@
 import { assert, describe } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { commandProxy, refusal } from "../../../support/commandProxy.js"
-import { proxyTo, redis, serveLogged, until } from "../../../support/faults.js"
+import { proxyTo, redis, serveLogged } from "../../../support/faults.js"
 import type { RedisServer } from "../../../support/redisServer.js"
+import { until } from "../../../support/until.js"
 import * as Clusters from "./clusters.js"
 import { assertUnused, clusterTest, untilWorking } from "./fleet.js"
 

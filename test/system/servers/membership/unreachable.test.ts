@@ -1,7 +1,8 @@
 /** What a process says about servers of a cluster that it cannot reach. */
 import { assert } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import { serveCold, serveLogged, test, until } from "../../../support/faults.js"
+import { serveCold, serveLogged, test } from "../../../support/faults.js"
+import { until } from "../../../support/until.js"
 import * as Clusters from "./clusters.js"
 import { clusterTest, untilWorking } from "./fleet.js"
 

@@ -2,9 +2,6 @@
 import { assert, describe } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
-import { judge } from "../../soak/judge.js"
-import type { Heard } from "../../soak/record.js"
-import { answersOf, callsOf, turnsOf } from "../../soak/record.js"
 import {
   commandTimeout,
   is,
@@ -13,12 +10,15 @@ import {
   soakMillis,
   test,
   ttl as shortTtl,
-  until,
   workerOf
 } from "../../../support/faults.js"
 import type { RedisServer } from "../../../support/redisServer.js"
 import { keysInUse } from "../../../support/redisSpy.js"
+import { until } from "../../../support/until.js"
 import { monotonicMicros } from "../../../support/workers.js"
+import { judge } from "../../soak/judge.js"
+import type { Heard } from "../../soak/record.js"
+import { answersOf, callsOf, turnsOf } from "../../soak/record.js"
 import { ask } from "../topologies.js"
 
 const processes = 4

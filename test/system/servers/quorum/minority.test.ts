@@ -6,8 +6,9 @@ import * as Fiber from "effect/Fiber"
 import * as Stream from "effect/Stream"
 import type { Redis as Client } from "ioredis"
 import type { Dlock } from "../../../../src/index.js"
-import { nothingUnhandled, proxyTo, redis, serve, serveLogged, test, timed, until } from "../../../support/faults.js"
+import { nothingUnhandled, proxyTo, redis, serve, serveLogged, test, timed } from "../../../support/faults.js"
 import type { RedisServer } from "../../../support/redisServer.js"
+import { until } from "../../../support/until.js"
 import { ask } from "../topologies.js"
 
 // Long enough for a busy machine: the tests run side by side.

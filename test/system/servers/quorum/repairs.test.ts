@@ -3,7 +3,8 @@ import { assert, describe } from "@effect/vitest"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import type { Dlock } from "../../../../src/index.js"
-import { nothingUnhandled, proxyTo, redis, serve, test, until } from "../../../support/faults.js"
+import { nothingUnhandled, proxyTo, redis, serve, test } from "../../../support/faults.js"
+import { until } from "../../../support/until.js"
 
 const ttl = 3_000
 

@@ -3,8 +3,9 @@ import { assert } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Latch from "effect/Latch"
-import { proxyTo, redis, serve, test, until } from "../../../support/faults.js"
+import { proxyTo, redis, serve, test } from "../../../support/faults.js"
 import { serveCold, untilConnected } from "../../../support/services.js"
+import { until } from "../../../support/until.js"
 import { ask } from "../topologies.js"
 
 const ttl = 60_000
