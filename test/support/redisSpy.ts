@@ -126,7 +126,7 @@ export const allKeys = (url: string, pattern = "*"): Promise<ReadonlyArray<strin
     return [...keys].sort()
   })
 
-/** Whether a lock's record has an unexpired holder, waiter or tombstone (redis/lua/lock.lua). */
+/** Whether a lock's record has an unexpired holder, waiter or tombstone (lock.lua). */
 const isInUse = (record: Record<string, string>, now: number): boolean =>
   Object.entries(record).some(([field, value]) =>
     field !== "#" && Number(value.split(" ")[field === "#1" ? 0 : 1]) > now

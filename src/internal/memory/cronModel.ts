@@ -1,4 +1,4 @@
-/** The records of cron jobs in memory. This does what `redis/lua/advance.lua` does, on a clock that never goes back. */
+/** The records of cron jobs in memory. This does what `advance.lua` does, on a clock that never goes back. */
 import type { CronAnswer, CronOffer } from "../port/cronRecord.js"
 import { aheadMillisMax, further, textOf } from "../port/cronRecord.js"
 import { forgetOldest } from "./expiry.js"

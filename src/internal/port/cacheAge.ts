@@ -1,4 +1,4 @@
-/** What the age of a cached outcome means for a caller. `redis/lua/readCached.lua` has the same rule. */
+/** What the age of a cached outcome means for a caller. `redis/lua/flights/readCached.lua` has the same rule. */
 import type { CacheRequest, Found } from "./flightStore.js"
 
 /** `undefined` if the outcome is too old for a caller with these durations. */

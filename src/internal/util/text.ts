@@ -48,3 +48,22 @@ export const clarificationOf = (text: string): string | undefined =>
     : mayBeMonths.test(text)
     ? `"m" for minutes or "d" for days, because "M" can mean months`
     : undefined
+
+/** Characters that do not show, except those that belong to the spelling of some languages and of emoji. */
+const invisible = /(?!\p{Join_Control}|\p{Emoji_Component})[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/u
+
+/** JSON leaves most invisible characters as they are. */
+const showInvisible = (text: string): string =>
+  JSON.stringify(text).replace(/[^\S ]|[\p{Cc}\p{Cf}]/gu, (one) => `\\u{${one.codePointAt(0)?.toString(16)}}`)
+
+/**
+ * Warns of a prefix that is not what it looks like, as after a shell has read a file with Windows line ends. Correcting
+ * it would move the keys of running programs.
+ */
+export const prefixWarning = (prefix: string): string | undefined =>
+  prefix === prefix.trim() && !invisible.test(prefix)
+    ? undefined
+    : `The value of option \`prefix\` has surrounding whitespace or an invisible character: ${
+      showInvisible(prefix)
+    }. ` +
+      "It shares no locks with a prefix that only looks the same. Stop all processes that use it, then correct it"

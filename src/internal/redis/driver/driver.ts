@@ -1,6 +1,6 @@
 /**
  * What the library needs from a Redis client. The client of ioredis has this shape, so most programs need no adapter.
- * The adapters for other clients extend `Adapter` (lent/adapter.ts).
+ * The adapters for other clients extend `Adapter` (userClients/adapter.ts).
  *
  * The library sends nothing before the event `ready`, and nothing after `close`.
  */

@@ -11,7 +11,7 @@ import type { InboxEvent } from "../../port/store.js"
 import { lazy } from "../../util/values.js"
 
 /**
- * The longest message is an outcome of 65,536 bytes (redis/lua/flight.lua). One with 64 grants, the most that a script
+ * The longest message is an outcome of 65,536 bytes (flight.lua). One with 64 grants, the most that a script
  * publishes at once, is far shorter.
  */
 const maxLength = 65_536 + 1_024
