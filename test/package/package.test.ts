@@ -218,7 +218,7 @@ const suite = (edition: Edition): void => {
 
   // A change of this file is a change of the public API. `npx vitest run test/package/package.test.ts -u` writes it.
   it("declares what the report of its API says", async () => {
-    await expect(apiOf(path.join(installed, built))).toMatchFileSnapshot(`package/api/effect${major}.md`)
+    await expect(apiOf(path.join(installed, built))).toMatchFileSnapshot(`api/effect${major}.md`)
   })
 }
 

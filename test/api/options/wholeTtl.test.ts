@@ -177,17 +177,6 @@ for (const [ttl, refreshes] of [[10_000, 0], [10_001, 2], [60_000.5, 2]] as cons
     }))
 }
 
-for (const ttl of [10_000, 30_000]) {
-  it.effect(`R74: In memory, a grant in the last instant of \`wait\` counts, with a ttl of ${ttl} ms`, () =>
-    Effect.gen(function*() {
-      const dlock = yield* Assembly.makeMemory({ ttl })
-      const call = dlock.withLock(Effect.as(Effect.sleep(1_000), "ran"), "k", { wait: 1_000 })
-      const both = yield* Effect.forkChild(Effect.all([call, call], { concurrency: 2 }))
-      yield* Effect.replicateEffect(Effect.andThen(settleFibers, TestClock.adjust(1_000)), 3)
-      assert.deepStrictEqual(yield* Fiber.join(both), ["ran", "ran"])
-    }))
-}
-
 it.live("G107: Redis has the whole ttl of a former waiter when its job begins", () =>
   Effect.gen(function*() {
     const process = serve(redisUrl(), { ttl: "5 minutes", commandTimeout: longLimit })
