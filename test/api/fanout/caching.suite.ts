@@ -170,6 +170,7 @@ export const caching = (world: World) => {
           yield* elapse(0.1)
           yield* first.complete(Exit.succeed("old"))
           yield* (yield* Fiber.join(second)).complete(Exit.succeed("new"))
+          yield* runForkedFibers
           yield* until(() => got.length === 2)
           assert.sameDeepMembers(got, [Exit.succeed("old"), Exit.succeed("new")])
           yield* forget(a, id)

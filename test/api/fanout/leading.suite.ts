@@ -292,6 +292,7 @@ export const leading = (world: World) => {
           const { complete } = yield* leader!.dlock.push(id, into(exits))
           for (const process of others) yield* Effect.flip(process.dlock.push(id, into(exits)))
           yield* complete(Exit.succeed(round))
+          yield* runForkedFibers
           yield* until(() => exits.length === 4)
           assert.deepStrictEqual(exits, Array.from({ length: 4 }, () => Exit.succeed(round)))
         }
@@ -308,6 +309,7 @@ export const leading = (world: World) => {
         yield* Effect.flip(a.dlock.push(id, twice))
         yield* Effect.flip(a.dlock.push(id, twice))
         yield* complete(Exit.fail("no"))
+        yield* runForkedFibers
         yield* until(() => exits.length === 3)
         assert.deepStrictEqual(exits, Array.from({ length: 3 }, () => Exit.fail("no")))
       }))
@@ -321,6 +323,7 @@ export const leading = (world: World) => {
         yield* Scope.provide(a.dlock.push(id, into(exits)), scope)
         yield* Effect.flip(Effect.scoped(b.dlock.push(id, into(exits))))
         yield* Scope.close(scope, Exit.void)
+        yield* runForkedFibers
         yield* until(() => exits.length === 2)
         for (const exit of exits) {
           assert(Exit.isFailure(exit) && Cause.squash(exit.cause) instanceof Dlock.FanoutError)

@@ -28,6 +28,7 @@ it.effect("The result of a push arrives everywhere, although its process ends ri
       yield* Effect.flip(pushTo(other.dlock, exits))
       yield* complete(Exit.succeed(7))
     }))
+    yield* runForkedFibers
     yield* until(() => exits.length === 2)
     assert.deepStrictEqual(exits, [Exit.succeed(7), Exit.succeed(7)])
   }))
@@ -79,6 +80,7 @@ for (const end of ["completed", "abandoned"]) {
       yield* runForkedFibers
       const last = end === "completed" ? complete(Exit.succeed(7)) : Effect.void
       Effect.runSync(Effect.andThen(last, Scope.close(scope, Exit.void)))
+      yield* runForkedFibers
       yield* until(() => exits.length === 1)
       assert.strictEqual(Exit.isSuccess(exits[0]!), end === "completed")
     }).pipe(Effect.provide(Dlock.layerMemory)))

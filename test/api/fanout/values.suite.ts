@@ -7,7 +7,7 @@ import * as Fiber from "effect/Fiber"
 import assert from "node:assert/strict"
 import type { World } from "../../support/processes.js"
 import { newKey, untilFollowers } from "../../support/processes.js"
-import { until } from "../../support/until.js"
+import { runForkedFibers, until } from "../../support/until.js"
 import { makeJob } from "./sharing.suite.js"
 
 export const row = () => ({
@@ -59,6 +59,7 @@ export const values = (world: World) => {
         const { complete } = yield* a.dlock.push(id, callback)
         yield* Effect.flip(b.dlock.push(id, callback))
         yield* complete(Exit.succeed(row()))
+        yield* runForkedFibers
         yield* until(() => seen.length === 2)
         assert.deepEqual(seen, [row(), row()])
       }))

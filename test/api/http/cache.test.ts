@@ -1,4 +1,4 @@
-/** What `keep` stores, when it is served, and what invalidates it. `freshness.test.ts` has the table. */
+/** What `keep` stores, when it is served, and what invalidates it. `test/internal/http` has the table. */
 import * as TestEdition from "#test-edition"
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"

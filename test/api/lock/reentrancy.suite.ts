@@ -10,7 +10,7 @@ import * as Scope from "effect/Scope"
 import { Dlock } from "../../../src/index.js"
 import type { World } from "../../support/processes.js"
 import { isFree, newKey, untilFound, untilWaiting, withShortTtl } from "../../support/processes.js"
-import { until } from "../../support/until.js"
+import { runForkedFibers, until } from "../../support/until.js"
 
 export const reentrancy = ({ elapse, makeServer, name, test, ttlMillis }: World): void => {
   describe(`a call inside its own lock on ${name}`, () => {
@@ -75,6 +75,7 @@ export const reentrancy = ({ elapse, makeServer, name, test, ttlMillis }: World)
         yield* untilWaiting(a, key, 2)
         assert.isEmpty(logged)
         yield* elapse(2.5)
+        yield* runForkedFibers
         yield* until(() => logged.length > 0)
         assert.lengthOf(logged, 1)
         assert.include(logged[0], `"${key}", which its own scope holds`)

@@ -1,4 +1,4 @@
-/** A flight store that answers when the test says so, and an engine on it: see handStore.ts. */
+/** A flight store that answers when the test says so, and an engine on it: see ../lease/fakeStore.ts. */
 import * as Edition from "#edition"
 import * as TestEdition from "#test-edition"
 import * as Deferred from "effect/Deferred"

@@ -1,6 +1,6 @@
 /**
  * One process of an application that is deployed while others work. It uses every kind of lock and flight until its
- * parent sends "stop", and reports each hold and each run of a job. `rolling.test.ts` bundles it with the present library
+ * parent sends "stop", and reports each hold and each run of a job. `rolling.suite.ts` bundles it with the present library
  * and with the released one.
  */
 import * as Edition from "#edition"

@@ -227,21 +227,25 @@ describe("dlock top", () => {
       printed += text.toString()
     })
     /** Waits until the latest frame shows the words. Each frame begins in the upper left corner. */
-    const shows = (what: string, words: RegExp) =>
-      waitFor(() => words.test(printed.split("\x1b[H").at(-1) ?? "") && printed.endsWith("\x1b[?2026l"))
-    await shows("nothing is held", /0 held, 0 waiting/)
+    const shows = (words: RegExp) =>
+      waitFor(
+        () => printed.split("\x1b[H").at(-1) ?? "",
+        undefined,
+        (frame) => words.test(frame) && frame.endsWith("\x1b[?2026l")
+      )
+    await shows(/0 held, 0 waiting/)
     const service = ManagedRuntime.make(Dlock.layerRedis({ url: own.url }))
     onTestFinished(() => service.dispose())
     const holding = await service.runPromise(Effect.forkDetach(Dlock.withLock(Effect.never, "followed")))
-    await shows("a lock is held", /1 held[^]*followed/)
+    await shows(/1 held[^]*followed/)
     terminal.stdin.write("/other\r")
-    await shows("it is filtered away", /filter: other {3}(?![^]*followed)/)
+    await shows(/filter: other {3}(?![^]*followed)/)
     terminal.stdin.write("/\r")
-    await shows("it is back", /1 held[^]*followed/)
+    await shows(/1 held[^]*followed/)
     await own.kill()
-    await shows("Redis is down", /cannot connect[^]*followed/)
+    await shows(/cannot connect[^]*followed/)
     await own.restart()
-    await shows("Redis is back", /held, \d+ waiting/)
+    await shows(/held, \d+ waiting/)
     terminal.stdin.write("q")
     const code = await new Promise((resolve) => terminal.once("close", resolve))
     assert.strictEqual(code, 0)
