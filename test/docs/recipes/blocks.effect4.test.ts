@@ -88,7 +88,7 @@ it("The deadline of the shutdown in setup.md ends a process whose job hangs", as
   const { code } = blocksOf("docs/setup.md").find(({ code }) => code.includes("const deadline"))!
   const hangs = `await locks.withLock("hangs:${process.pid}", () => new Promise(() => process.send("held")))`
   const file = new URL("hangs.ts", folder)
-  fs.writeFileSync(file, code.replace("20_000", "200").replace(`"effect-dlock"`, `"../../../src/index.js"`) + hangs)
+  fs.writeFileSync(file, code.replace("20_000", "200").replace(`"effect-dlock"`, `"../../../../src/index.js"`) + hangs)
   const worker = spawnWorker(file)
   onTestFinished(async () => void await worker.kill())
   await worker.next((message) => message === "held", 90_000)
