@@ -4,6 +4,7 @@ import { Dlock } from "effect-dlock"
 import * as Effect from "effect/Effect"
 import { execFileSync, spawn } from "node:child_process"
 import { randomUUID } from "node:crypto"
+import { once } from "node:events"
 import * as fs from "node:fs"
 import { inject, onTestFinished } from "vitest"
 import { isAlive, killOnExit } from "../../support/children.js"
@@ -130,6 +131,23 @@ describe("a pipe that other programs use too", () => {
     assert.match(pipe.read(), text)
     const flags = lines().filter((line) => line.startsWith("flags:"))
     assert.deepStrictEqual(flags.map(isNonBlocking), [false, false, false])
+  })
+
+  it("`npx` makes it non-blocking before it starts any command, as docs/cli.md warns", async (context) => {
+    needsLinux(context, "/proc")
+    const [pipe, { file, lines }] = [makePipe(), makeJournal()]
+    fs.writeFileSync(
+      `${file}.cjs`,
+      `const fs = require("node:fs")
+      require("node:diagnostics_channel").subscribe("child_process", () =>
+        fs.writeFileSync(${JSON.stringify(file)}, fs.readFileSync("/proc/self/fdinfo/1")))`
+    )
+    const child = spawn("npx", ["--offline", "--call", "true"], {
+      env: { PATH: process.env["PATH"], NODE_OPTIONS: `--require ${JSON.stringify(`${file}.cjs`)}` },
+      stdio: ["ignore", pipe.shared, pipe.shared]
+    })
+    assert.deepStrictEqual(await once(child, "exit"), [0, null])
+    assert.isTrue(isNonBlocking(lines().join("\n")))
   })
 })
 
