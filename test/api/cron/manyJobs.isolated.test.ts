@@ -9,10 +9,9 @@ import { admitInTurns } from "../../../src/internal/cron/admission.js"
 import * as Memory from "../../../src/internal/memory/memoryStore.js"
 import * as Assembly from "../../../src/internal/service.js"
 import { redisUrl } from "../../support/needs.js"
-import { waitFor } from "../../support/until.js"
+import { until, waitFor } from "../../support/until.js"
 
 const logger = { info: () => {}, warn: () => {}, error: () => {} }
-const until = (question: () => unknown) => waitFor(question, 60_000)
 
 /** An instance with that many jobs, whose ticks are `seconds` apart. */
 const host = (count: number, seconds: number, job: (index: number, signal: AbortSignal) => unknown) => {
@@ -31,7 +30,7 @@ it("R73: Timers run between jobs that compute", async () => {
     setTimeout(() => inARow = 0)
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 51)
   })
-  await until(() => called.size === 12)
+  await waitFor(() => called.size === 12, 60_000)
   // Effect can defer an admitted job to the next turn.
   assert.isAtMost(most, 2)
 })
@@ -39,7 +38,7 @@ it("R73: Timers run between jobs that compute", async () => {
 it("R73: Jobs that are still running keep no other job waiting", async () => {
   const running = new Set<number>()
   const locks = host(100, 1, (index, signal) => running.add(index) && once(signal, "abort"))
-  await until(() => running.size === 100)
+  await waitFor(() => running.size === 100, 60_000)
   assert.strictEqual((await locks.inspect("job:99")).used, 1)
 })
 
@@ -58,9 +57,9 @@ it.live("R73: Jobs whose server does not respond delay neither another job nor t
     const add = (key: string) => Layer.build(Singleton.cron(key, "* * * * * *", Effect.sync(() => runs.push(key))))
     yield* Effect.gen(function*() {
       for (let i = 0; i < 100; i++) yield* add(`job:${i}`)
-      yield* Effect.promise(() => until(() => stuck.size === 100))
+      yield* until(() => stuck.size === 100)
       yield* add("healthy")
-      yield* Effect.promise(() => until(() => runs.length > 0))
+      yield* until(() => runs.length > 0)
     }).pipe(Effect.scoped, Effect.provideService(Dlock.Dlock, dlock))
     assert.deepStrictEqual([...new Set(runs)], ["healthy"])
   }))
