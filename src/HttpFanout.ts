@@ -110,7 +110,8 @@ export interface Options<Request> {
    * The behaviour while Redis is down. `"run"` shares responses within this process. `"fail"` fails with
    * {@link BackendError}, or with {@link FanoutError} if a result cannot be read. A connection that is known to be
    * down does not delay a request. A Redis that accepts connections but does not respond delays it by the layer's
-   * `commandTimeout`. `"fail"` also fails with `FanoutError` after the layer's `fanout.maxRun`. Defaults to `"run"`.
+   * `commandTimeout`. With `keep`, callers that joined a cacheable response wait again, and share a second request.
+   * `"fail"` also fails with `FanoutError` after the layer's `fanout.maxRun`. Defaults to `"run"`.
    */
   readonly onBackendError?: "run" | "fail" | undefined
 }

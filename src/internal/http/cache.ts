@@ -183,14 +183,14 @@ export const share = <R>(
       mark === generationId ? Fiber.join(reading) : generationFor("read", dlock, settings, mark)
 
     /** A request that was under way can precede a write. The next one is sent after this caller has arrived. */
-    const unlessOutdated = (outcome: Outcome.HttpOutcome) => {
-      const stored = storedOf(outcome)
-      if (hasRunJob || stored === undefined) return Effect.succeed(outcome)
-      return Effect.flatMap(
-        currentOf(stored),
-        (current) => mayPrecedeWrite(stored, current, keepMillis) ? join() : Effect.succeed(outcome)
-      )
-    }
+    const unlessOutdated = (outcome: Outcome.HttpOutcome) =>
+      Effect.gen(function*() {
+        const stored = storedOf(outcome)
+        if (hasRunJob || stored === undefined) return outcome
+        // If the store is down, the generation of another url would only take as long again.
+        if ((yield* Fiber.join(reading)) === undefined) return outcome
+        return mayPrecedeWrite(stored, yield* currentOf(stored), keepMillis) ? yield* join() : outcome
+      })
 
     const outcome = yield* join(Freshness.wantsFresh(headers) ? undefined : Duration.millis(keepMillis))
     if (hasRunJob || outcome._tag !== "Response" || !outcome.stored?.keepMillis) return yield* unlessOutdated(outcome)

@@ -154,17 +154,25 @@ for (const world of worlds) {
     }))
 }
 
-it.live("With `keep`, callers still share a request within their process while Redis is down", () =>
-  Effect.gen(function*() {
-    const seen = { ids: [] }
-    const upstream = yield* listen((_, response) => response.end("shared"))
-    const client = yield* clientOf(watch(yield* Dlock.Dlock, seen), { keep: "1 minute" })
-    const ask = Effect.forkScoped(textOf(client, upstream.url, { authorization: "a" }))
-    const first = yield* ask
-    yield* until(() => upstream.requests.length === 1)
-    const second = yield* ask
-    yield* until(() => seen.ids.length === 4)
-    yield* upstream.open
-    assert.deepStrictEqual([yield* Fiber.join(first), yield* Fiber.join(second)], ["shared", "shared"])
-    assert.lengthOf(upstream.requests, 1)
-  }).pipe(Effect.provide(Dlock.layerRedis({ url: "redis://127.0.0.1:1" })), TestEdition.silent))
+const outages = [
+  ["With `keep`, callers still share a request within their process while Redis is down", {}, ""],
+  ["With `key`, a caller with another URL does not ask Redis again while it is down", { key: () => "k" }, "/b"]
+] as const
+
+for (const [title, options, path] of outages) {
+  it.live(title, () =>
+    Effect.gen(function*() {
+      const seen = { ids: [] }
+      const upstream = yield* listen((_, response) => response.end("shared"))
+      const client = yield* clientOf(watch(yield* Dlock.Dlock, seen), { keep: "1 minute", ...options })
+      const ask = (url: string) => Effect.forkScoped(textOf(client, url, { authorization: "a" }))
+      const first = yield* ask(upstream.url)
+      yield* until(() => upstream.requests.length === 1)
+      const second = yield* ask(upstream.url + path)
+      // Each caller asks for the generation and the response, concurrently.
+      yield* until(() => seen.ids.length === 4)
+      yield* upstream.open
+      assert.deepStrictEqual([yield* Fiber.join(first), yield* Fiber.join(second)], ["shared", "shared"])
+      assert.deepStrictEqual([upstream.requests.length, seen.ids.length], [1, 4])
+    }).pipe(Effect.provide(Dlock.layerRedis({ url: "redis://127.0.0.1:1" })), TestEdition.silent))
+}
