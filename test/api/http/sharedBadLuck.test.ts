@@ -28,25 +28,31 @@ const textOf = <E>(client: HttpClient.HttpClient.With<E>, url: string, headers: 
 const maxRun = 500
 const limited = { fanout: { maxRun } }
 
+/** The client chooses the request that hangs, because on a busy machine it is cancelled before it reaches the server. */
+const hangsOnce = Effect.gen(function*() {
+  const { aborted, requests, url } = yield* listen(({ url }, response) => url === "/" && response.end("fresh"), true)
+  const client = yield* bare
+  let [sent, isCancelled] = [0, false]
+  const hung = Effect.onInterrupt(client.get(`${url}/hung`), () => Effect.sync(() => isCancelled = true))
+  const inner = HttpClient.transformResponse(client, (send) => Effect.suspend(() => ++sent === 1 ? hung : send))
+  const untilCancelled = until(() => isCancelled && aborted() === Number(requests.includes("GET /hung")))
+  return { inner: Effect.succeed(inner), untilCancelled, url }
+})
+
 for (const world of worlds) {
   describe.concurrent(`the layer's \`fanout.maxRun\`: ${world.name}`, () => {
-    const hangsOnce = Effect.suspend(() => {
-      let requests = 0
-      return listen((_, response) => ++requests > 1 && response.end("fresh"), true)
-    })
-
     it.live("The callers of a cancelled request send their own", () =>
       Effect.gen(function*() {
-        const [{ services }, upstream] = [yield* processes(world, 2, limited), yield* hangsOnce]
-        const calls = services.map((dlock) => Effect.flatMap(clientOf(dlock), (client) => textOf(client, upstream.url)))
+        const [{ services }, { inner, untilCancelled, url }] = [yield* processes(world, 2, limited), yield* hangsOnce]
+        const calls = services.map((one) => Effect.flatMap(clientOf(one, {}, inner), (client) => textOf(client, url)))
         assert.deepStrictEqual(yield* Effect.all(calls, { concurrency: 2 }), ["fresh", "fresh"])
-        yield* until(() => upstream.aborted() === 1)
+        yield* untilCancelled
       }).pipe(TestEdition.silent))
 
     it.live("They fail under `onBackendError: \"fail\"`", () =>
       Effect.gen(function*() {
-        const [{ services: [dlock] }, upstream] = [yield* processes(world, 1, limited), yield* hangsOnce]
-        const error = yield* Effect.flip(textOf(yield* clientOf(dlock!, { onBackendError: "fail" }), upstream.url))
+        const [{ services: [dlock] }, { inner, url }] = [yield* processes(world, 1, limited), yield* hangsOnce]
+        const error = yield* Effect.flip(textOf(yield* clientOf(dlock!, { onBackendError: "fail" }, inner), url))
         assert.include(error, { _tag: "FanoutError", reason: "Interrupted" })
       }).pipe(TestEdition.silent))
 
