@@ -182,3 +182,17 @@ for (const [title, options, path] of outages) {
       assert.deepStrictEqual([upstream.requests.length, seen.ids.length], [1, 4])
     }).pipe(Effect.provide(Dlock.layerRedis({ url: "redis://127.0.0.1:1" })), TestEdition.silent))
 }
+
+it.live("While Redis is down, callers that joined a cacheable response share a second request", () =>
+  Effect.gen(function*() {
+    const seen = { ids: [] }
+    const upstream = yield* listen((_, response) => response.writeHead(200, { "cache-control": "max-age=60" }).end())
+    const client = yield* clientOf(watch(yield* Dlock.Dlock, seen), { keep: "1 minute" })
+    const ask = Effect.forkScoped(client.get(upstream.url))
+    const first = yield* ask
+    yield* until(() => upstream.requests.length === 1)
+    const others = [yield* ask, yield* ask]
+    yield* until(() => seen.ids.length === 6)
+    yield* Effect.andThen(upstream.open, Effect.forEach([first, ...others], Fiber.join))
+    assert.lengthOf(upstream.requests, 2)
+  }).pipe(Effect.provide(Dlock.layerRedis({ url: "redis://127.0.0.1:1" })), TestEdition.silent))
