@@ -13,7 +13,7 @@ import { redisUrl } from "../support/needs.js"
 import { startProxy } from "../support/proxy.js"
 import { redis } from "../support/redisServer.js"
 import { recordScripts } from "../support/scripts.js"
-import { until } from "../support/until.js"
+import { waitFor } from "../support/until.js"
 import { connectRedis, keysOf, openClient, send } from "./backends.js"
 import {
   Client,
@@ -254,6 +254,7 @@ const breakable = (url: string) =>
     const a = new Client(process, randomUUID())
     const sent = recordScripts(client)
     const server = yield* openClient(url)
+    const until = (condition: () => boolean) => Effect.promise(() => waitFor(condition))
     const stall = Effect.sync(proxy.stall)
     const untilSent = (commands: number) => until(() => sent.length === commands)
     const lose = Effect.sync(() => {

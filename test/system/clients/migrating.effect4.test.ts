@@ -5,7 +5,6 @@ import { randomUUID } from "node:crypto"
 import { setTimeout as sleep } from "node:timers/promises"
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest"
 import { sharedRedis } from "../../support/needs.js"
-import { waitFor } from "../../support/until.js"
 import * as Old from "./packages/lockLibraries.js"
 
 const { BackendError, LockAcquisitionError, LockLostError, MultiLockError } = DlockPromise
@@ -29,6 +28,7 @@ afterEach(async () => {
 const job = async () => "done"
 const isLocked = async (key: string) => (await elsewhere.inspect(key)).used > 0
 const remaining = async (key: string) => (await elsewhere.inspect(key)).holders[0]?.remaining
+const until = <A>(condition: () => A | Promise<A>) => vi.waitUntil(condition, { timeout: 20_000, interval: 10 })
 
 describe("From redlock", () => {
   const redlock = (retryCount = 0) =>
@@ -75,20 +75,20 @@ describe("From redlock", () => {
     await expect(
       redlock().using(["k"], 1_600, async (signal) => {
         await redis.del("k")
-        causes.push(await waitFor(() => signal.error))
+        causes.push(await until(() => signal.error))
       })
     ).rejects.toThrow(Old.ExecutionError)
 
     await expect(locks.withLock("k", async ({ signal }) => {
       await elsewhere.forceRelease("k")
-      causes.push(await waitFor(() => signal.reason))
+      causes.push(await until(() => signal.reason))
     })).rejects.toThrow(LockLostError)
     expect(causes).toEqual([expect.any(Old.ExecutionError), expect.any(LockLostError)])
   })
 
   it("Without a connection, `ExecutionError` becomes `BackendError`", async () => {
     await redis.quit()
-    await waitFor(() => redis.status === "end")
+    await until(() => redis.status === "end")
     await expect(redlock().acquire(["k"], 10_000)).rejects.toThrow(Old.ExecutionError)
 
     await using offline = DlockPromise.make({ client: redis })
@@ -109,7 +109,7 @@ describe("From redis-semaphore", () => {
     await expect(elsewhere.acquire("k", { wait: 20 })).rejects.toThrow(LockAcquisitionError)
     expect(await elsewhere.tryAcquire("k")).toBeUndefined()
     const waiter = elsewhere.acquire("k", { wait: 10_000 })
-    await waitFor(async () => (await locks.inspect("k")).waiting)
+    await until(async () => (await locks.inspect("k")).waiting)
     await lock.release()
     await (await waiter).release()
   })
@@ -130,11 +130,11 @@ describe("From redis-semaphore", () => {
   it("Both expire without renewal, but only our `release` then rejects", async () => {
     const old = new Old.Mutex(redis, "k", { lockTimeout: 50, refreshInterval: 0 })
     await old.acquire()
-    await waitFor(async () => await redis.exists("mutex:k") === 0)
+    await until(async () => await redis.exists("mutex:k") === 0)
     await old.release()
 
     const lock = await locks.acquire("k", { ttl: 500, renew: false })
-    await waitFor(async () => !await isLocked("k"))
+    await until(async () => !await isLocked("k"))
     await expect(lock.release()).rejects.toThrow(LockLostError)
   })
 
@@ -142,11 +142,11 @@ describe("From redis-semaphore", () => {
     const onLockLost = vi.fn()
     await new Old.Mutex(redis, "k", { refreshInterval: 10, onLockLost }).acquire()
     await redis.del("mutex:k")
-    await waitFor(() => onLockLost.mock.calls.length)
+    await until(() => onLockLost.mock.calls.length)
 
     const lock = await locks.acquire("k")
     await elsewhere.forceRelease("k")
-    await waitFor(() => lock.signal.aborted)
+    await until(() => lock.signal.aborted)
     await expect(lock.release()).rejects.toThrow(LockLostError)
   })
 
