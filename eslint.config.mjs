@@ -19,7 +19,7 @@ export default defineConfig(
       "scripts/.build",
       "test/system/faults/.build",
       "src/internal/redis/lua/generated.ts",
-      "test/released/.unpacked"
+      "test/released/.built"
     ]
   },
   tseslint.configs.recommended,

@@ -28,7 +28,7 @@ import { publish } from "../../src/internal/redis/pubsub/subscriber.js"
 import * as RedisStore from "../../src/internal/redis/redisStore.js"
 import type * as Lock from "../../src/Lock.js"
 import type { Release } from "../released/releases.js"
-import { unpacked } from "../released/releases.js"
+import { folderOf, releases } from "../released/releases.js"
 
 /** All engines of a world keep their leases on one server. */
 const realm = "world"
@@ -100,34 +100,25 @@ export type Library = typeof present & {
   readonly acquireFor?: typeof acquireFor
 }
 
-const simulated = (release: Release) =>
-  import(new URL("simulated.js", unpacked(release, process.env["EFFECT"] === "3" ? 3 : 4)).href)
-
-const first = await simulated("4.0.0")
-
 /** SAFETY: the released exports have these types, except for those adapted here. */
-export const released: Readonly<Record<Release, Library>> = {
-  "4.0.0": {
-    ...first,
-    makeFlights: (options) => first.makeFlights({ ...options, told: options.toPublicError }),
-    guard: (engine, lease, effect) => first.guard({ engine, realm: engine }, lease, effect),
-    leaseOf: (handle) => first.Handle.leaseOf(handle),
+const load = async (release: Release): Promise<Library> => {
+  const loaded = await import(new URL(`simulated${process.env["EFFECT"] === "3" ? 3 : 4}.js`, folderOf(release)).href)
+  return release !== "4.0.0" ? loaded.present : {
+    ...loaded,
+    makeFlights: (options) => loaded.makeFlights({ ...options, told: options.toPublicError }),
+    guard: (engine, lease, effect) => loaded.guard({ engine, realm: engine }, lease, effect),
+    leaseOf: (handle) => loaded.Handle.leaseOf(handle),
     answerIn: (reply) => Object(reply).answer,
     afterRevoke: (engine, reply) => Object(engine.scheduler.options).settle(Object(reply).unsettled)
-  },
-  "4.1.0": (await simulated("4.1.0")).present,
-  "4.2.0": (await simulated("4.2.0")).present,
-  "4.3.0": (await simulated("4.3.0")).present,
-  "4.4.0": (await simulated("4.4.0")).present,
-  "4.5.0": (await simulated("4.5.0")).present,
-  "4.6.0": (await simulated("4.6.0")).present,
-  "4.7.0": (await simulated("4.7.0")).present,
-  "4.8.0": (await simulated("4.8.0")).present,
-  "4.9.0": (await simulated("4.9.0")).present,
-  "4.10.0": (await simulated("4.10.0")).present,
-  "4.11.0": (await simulated("4.11.0")).present,
-  "4.12.0": (await simulated("4.12.0")).present
+  }
 }
+
+/** The worlds of `npm test` have none. */
+export const hasReleases = process.env["RELEASES"] !== "none"
+
+/** SAFETY: the next line fills it, unless no world has a release. */
+export const released = {} as Record<Release, Library>
+for (const release of hasReleases ? releases : []) released[release] = await load(release)
 
 export const libraries: ReadonlyArray<Library> = [...Object.values(released), present]
 

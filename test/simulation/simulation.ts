@@ -18,7 +18,7 @@ import { busyCache, profileOf, staleCache } from "./flights/profile.js"
 import { FlightCaller } from "./flights/workload.js"
 import { Host } from "./host.js"
 import type { Library } from "./library.js"
-import { released } from "./library.js"
+import { hasReleases, released } from "./library.js"
 import * as Nemesis from "./nemesis.js"
 import { Process } from "./process.js"
 import * as Stores from "./stores.js"
@@ -60,7 +60,7 @@ const isGraced = (seed: number): boolean => seed % 8 === 2
  * In every third world, every other process runs one of the releases. Worlds with a grace period are excluded: that
  * version measures the period by the server's clock, which steps here.
  */
-const isMixed = (seed: number): boolean => seed % 3 === 0 && !isGraced(seed)
+const isMixed = (seed: number): boolean => hasReleases && seed % 3 === 0 && !isGraced(seed)
 
 /** Covers worlds with and without the released version, whose processes have only one layer. */
 const hasSecondLayers = (seed: number): boolean => seed % 6 === 3 || seed % 6 === 4

@@ -1,9 +1,10 @@
-/** A clone on a machine that has Node, and no Redis. */
+/** A copy without the Git history, on a machine that has Node, and no Redis. */
 import { assert, it, onTestFinished } from "@effect/vitest"
 import { spawnSync } from "node:child_process"
 import * as fs from "node:fs"
 import * as os from "node:os"
 import * as path from "node:path"
+import { missingHistory } from "../released/releases.js"
 import { findProgram } from "../support/tools.js"
 
 /** Copies the project. Its commands find only Node, npm, a shell and tar on their PATH. */
@@ -11,7 +12,7 @@ const clone = () => {
   const root = fs.mkdtempSync(path.join(os.tmpdir(), "dlock clone "))
   onTestFinished(() => fs.rmSync(root, { recursive: true }))
   for (const name of fs.readdirSync(".").filter((name) => !/^(\..*|dist|site)$/.test(name))) {
-    fs.cpSync(name, path.join(root, name), { recursive: true, filter: (file) => !file.endsWith("node_modules") })
+    fs.cpSync(name, path.join(root, name), { recursive: true, filter: (file) => !/node_modules$|\.built$/.test(file) })
   }
   fs.symlinkSync(path.resolve("node_modules"), path.join(root, "node_modules"))
   const bin = path.join(root, "bin")
@@ -50,6 +51,11 @@ it("In CI, `npm test` fails without a server", () => {
   const { status, stderr } = clone().run("CI=true npm test")
   assert.strictEqual(status, 1)
   assert.include(stderr, "No redis-server found")
+})
+
+it("Without the history, a command that needs earlier releases fails with one sentence", () => {
+  const { status, stderr, stdout } = clone().run("npm run -s simulate")
+  assert.deepStrictEqual({ status, stderr, stdout }, { status: 1, stderr: `${missingHistory}\n`, stdout: "" })
 })
 
 it("Outside CI, a tool that cannot be unpacked is named and not installed", () => {

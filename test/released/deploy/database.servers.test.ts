@@ -8,7 +8,7 @@ import { redis, test } from "../../support/faults.js"
 import type { Release } from "../releases.js"
 import { indexOf, releases } from "../releases.js"
 
-/** What the package.json of these releases said. `make.mjs` corrects it in the packed files. */
+/** What the package.json of these releases said. */
 const misreported: Partial<Record<Release, string>> = { "4.1.0": "4.0.0", "4.2.0": "4.1.0" }
 
 /** Builds that report 4.0.0 ignore the option. */

@@ -1,99 +1,74 @@
 /**
- * Every export of versions 4.0.0 and 3.0.0 with its type of then. Each must still exist and fit, for programs that were
- * written for them. The compiler names the export, option or error that does not. types.effect4.test.ts
- * compiles this file with each release in place of `#released`.
+ * The exports of a release with their types of then. Each must still exist and fit, for programs that were written for
+ * them. The compiler names the export, option or error that does not. ../types.suite.ts writes the two modules below, which
+ * export each public module of the release, and removes the lines that name a type of `DlockPromise` which it lacks.
  */
-import type * as Dlock from "#released/Dlock.js"
-import type * as Errors from "#released/DlockError.js"
-import type * as Fanout from "#released/Fanout.js"
-import type * as Fencing from "#released/Fencing.js"
-import type * as Http from "#released/HttpFanout.js"
-import type * as Lock from "#released/Lock.js"
-import type * as Operations from "#released/Operations.js"
-import type * as PubSubLayer from "#released/PubSubLayer.js"
-import type * as Quorum from "#released/Quorum.js"
-import type * as ReadWriteLock from "#released/ReadWriteLock.js"
-import type * as RedisLayer from "#released/RedisLayer.js"
-import type * as Semaphore from "#released/Semaphore.js"
-import type * as Singleton from "#released/Singleton.js"
-import type * as Ticket from "#released/Ticket.js"
-import type * as Now from "effect-dlock"
-import type * as HttpFanout from "effect-dlock/HttpFanout"
 import type { Redis } from "ioredis"
-
-/** The modules: then, and now. */
-interface Modules {
-  readonly Dlock: [typeof Dlock, typeof Now.Dlock]
-  readonly Fanout: [typeof Fanout, typeof Now.Fanout]
-  readonly Fencing: [typeof Fencing, typeof Now.Fencing]
-  readonly Lock: [typeof Lock, typeof Now.Lock]
-  readonly Operations: [typeof Operations, typeof Now.Operations]
-  readonly PubSubLayer: [typeof PubSubLayer, typeof Now.PubSubLayer]
-  readonly Quorum: [typeof Quorum, typeof Now.Quorum]
-  readonly ReadWriteLock: [typeof ReadWriteLock, typeof Now.ReadWriteLock]
-  readonly RedisLayer: [typeof RedisLayer, typeof Now.RedisLayer]
-  readonly Semaphore: [typeof Semaphore, typeof Now.Semaphore]
-  readonly Singleton: [typeof Singleton, typeof Now.Singleton]
-  readonly Ticket: [typeof Ticket, typeof Now.Ticket]
-  readonly HttpFanout: [typeof Http, typeof HttpFanout]
-}
+import type * as Now from "./now.js"
+import type * as Then from "./then.js"
 
 /** What programs pass: then, and now. */
 interface Inputs {
-  readonly "Dlock.Options": [Dlock.Options, Now.Dlock.Options]
-  readonly "Fanout.AnyOptions": [Fanout.AnyOptions, Now.Fanout.AnyOptions]
-  readonly "Fanout.Options": [Fanout.Options, Now.Fanout.Options]
+  readonly "Dlock.Options": [Then.Dlock.Options, Now.Dlock.Options]
+  readonly "DlockPromise.CronOptions": [Then.DlockPromise.CronOptions, Now.DlockPromise.CronOptions]
+  readonly "DlockPromise.FanoutOptions": [Then.DlockPromise.FanoutOptions<Date>, Now.DlockPromise.FanoutOptions<Date>]
+  readonly "DlockPromise.LockOptions": [Then.DlockPromise.LockOptions, Now.DlockPromise.LockOptions]
+  readonly "DlockPromise.Options": [Then.DlockPromise.Options, Now.DlockPromise.Options]
+  readonly "Fanout.AnyOptions": [Then.Fanout.AnyOptions, Now.Fanout.AnyOptions]
+  readonly "Fanout.Options": [Then.Fanout.Options, Now.Fanout.Options]
   readonly "Fanout.SchemaOptions": [
-    Fanout.SchemaOptions<Date, string, never, never>,
+    Then.Fanout.SchemaOptions<Date, string, never, never>,
     Now.Fanout.SchemaOptions<Date, string, never, never>
   ]
-  readonly "HttpFanout.Options": [Http.Options<Request>, HttpFanout.Options<Request>]
-  readonly "HttpFanout.RunOptions": [Http.RunOptions<Request>, HttpFanout.RunOptions<Request>]
-  readonly "Lock.Body": [Lock.Body<string, number, Error, never>, Now.Lock.Body<string, number, Error, never>]
-  readonly "Lock.Options": [Lock.Options, Now.Lock.Options]
-  readonly "Operations.Kind": [Operations.Kind, Now.Operations.Kind]
-  readonly "Operations.ListOptions": [Operations.ListOptions, Now.Operations.ListOptions]
-  readonly "Quorum.Options": [Quorum.Options, Now.Quorum.Options]
-  readonly "RedisLayer.ClusterOptions": [RedisLayer.ClusterOptions, Now.RedisLayer.ClusterOptions]
-  readonly "RedisLayer.Options": [RedisLayer.Options, Now.RedisLayer.Options]
-  readonly "RedisLayer.SentinelOptions": [RedisLayer.SentinelOptions, Now.RedisLayer.SentinelOptions]
+  readonly "HttpFanout.Options": [Then.HttpFanout.Options<Request>, Now.HttpFanout.Options<Request>]
+  readonly "HttpFanout.RunOptions": [Then.HttpFanout.RunOptions<Request>, Now.HttpFanout.RunOptions<Request>]
+  readonly "Lock.Body": [Then.Lock.Body<string, number, Error, never>, Now.Lock.Body<string, number, Error, never>]
+  readonly "Lock.Options": [Then.Lock.Options, Now.Lock.Options]
+  readonly "Operations.Kind": [Then.Operations.Kind, Now.Operations.Kind]
+  readonly "Operations.ListOptions": [Then.Operations.ListOptions, Now.Operations.ListOptions]
+  readonly "Quorum.Options": [Then.Quorum.Options, Now.Quorum.Options]
+  readonly "RedisLayer.ClusterOptions": [Then.RedisLayer.ClusterOptions, Now.RedisLayer.ClusterOptions]
+  readonly "RedisLayer.Options": [Then.RedisLayer.Options, Now.RedisLayer.Options]
+  readonly "RedisLayer.SentinelOptions": [Then.RedisLayer.SentinelOptions, Now.RedisLayer.SentinelOptions]
   readonly "RedisLayer.Redis": [
     { readonly client: Redis; readonly owned: boolean },
     (typeof Now.RedisLayer.Redis)["Service"]
   ]
-  readonly "Semaphore.Options": [Semaphore.Options, Now.Semaphore.Options]
-  readonly "Singleton.Options": [Singleton.Options, Now.Singleton.Options]
-  readonly "Ticket.Ticket": [Ticket.Ticket, Now.Ticket.Ticket]
+  readonly "Semaphore.Options": [Then.Semaphore.Options, Now.Semaphore.Options]
+  readonly "Singleton.Options": [Then.Singleton.Options, Now.Singleton.Options]
+  readonly "Ticket.Ticket": [Then.Ticket.Ticket, Now.Ticket.Ticket]
 }
 
 /** What programs get: then, and now. */
 interface Outputs {
-  readonly BackendError: [Errors.BackendError, Now.DlockError.BackendError]
-  readonly "Dlock.Service": [Dlock.Service, Now.Dlock.Service]
-  readonly "Fanout.Completion": [Fanout.Completion<string, Error>, Now.Fanout.Completion<string, Error>]
-  readonly "Fanout.Json": [Fanout.Json<{ a: Date; b: string }>, Now.Fanout.Json<{ a: Date; b: string }>]
-  readonly "Fanout.JsonError": [Fanout.JsonError<{ a: string }>, Now.Fanout.JsonError<{ a: string }>]
-  readonly "Fanout.NotJson": [Fanout.NotJson<Date>, Now.Fanout.NotJson<Date>]
-  readonly FanoutError: [Errors.FanoutError, Now.DlockError.FanoutError]
-  readonly InvalidKeyError: [Errors.InvalidKeyError, Now.DlockError.InvalidKeyError]
-  readonly "Lock.Lease": [Lock.Lease, Now.Lock.Lease]
-  readonly "Lock.Lock": [Lock.Lock, Now.Lock.Lock]
-  readonly "Lock.MultiLock": [Lock.MultiLock, Now.Lock.MultiLock]
-  readonly LockAcquisitionError: [Errors.LockAcquisitionError, Now.DlockError.LockAcquisitionError]
-  readonly LockLostError: [Errors.LockLostError, Now.DlockError.LockLostError]
-  readonly MultiLockError: [Errors.MultiLockError, Now.DlockError.MultiLockError]
-  readonly "Operations.FlightInspection": [Operations.FlightInspection, Now.Operations.FlightInspection]
-  readonly "Operations.Health": [Operations.Health, Now.Operations.Health]
-  readonly "Operations.Holder": [Operations.Holder, Now.Operations.Holder]
-  readonly "Operations.Inspection": [Operations.Inspection, Now.Operations.Inspection]
-  readonly "Operations.PermitsInspection": [Operations.PermitsInspection, Now.Operations.PermitsInspection]
-  readonly "Operations.ReadWriteInspection": [Operations.ReadWriteInspection, Now.Operations.ReadWriteInspection]
-  readonly "Operations.Server": [Operations.Server, Now.Operations.Server]
-  readonly "ReadWriteLock.ReadWriteLock": [ReadWriteLock.ReadWriteLock, Now.ReadWriteLock.ReadWriteLock]
-  readonly "ReadWriteLock.WriteLock": [ReadWriteLock.WriteLock, Now.ReadWriteLock.WriteLock]
-  readonly "Semaphore.Semaphore": [Semaphore.Semaphore, Now.Semaphore.Semaphore]
-  readonly "Singleton.Leader": [Singleton.Leader, Now.Singleton.Leader]
-  readonly "Ticket.Ticket": [Ticket.Ticket, Now.Ticket.Ticket]
+  readonly BackendError: [Then.DlockError.BackendError, Now.DlockError.BackendError]
+  readonly "Dlock.Service": [Then.Dlock.Service, Now.Dlock.Service]
+  readonly "DlockPromise.FullInstance": [Then.DlockPromise.FullInstance, Now.DlockPromise.FullInstance]
+  readonly "DlockPromise.Instance": [Then.DlockPromise.Instance, Now.DlockPromise.Instance]
+  readonly "Fanout.Completion": [Then.Fanout.Completion<string, Error>, Now.Fanout.Completion<string, Error>]
+  readonly "Fanout.Json": [Then.Fanout.Json<{ a: Date; b: string }>, Now.Fanout.Json<{ a: Date; b: string }>]
+  readonly "Fanout.JsonError": [Then.Fanout.JsonError<{ a: string }>, Now.Fanout.JsonError<{ a: string }>]
+  readonly "Fanout.NotJson": [Then.Fanout.NotJson<Date>, Now.Fanout.NotJson<Date>]
+  readonly FanoutError: [Then.DlockError.FanoutError, Now.DlockError.FanoutError]
+  readonly InvalidKeyError: [Then.DlockError.InvalidKeyError, Now.DlockError.InvalidKeyError]
+  readonly "Lock.Lease": [Then.Lock.Lease, Now.Lock.Lease]
+  readonly "Lock.Lock": [Then.Lock.Lock, Now.Lock.Lock]
+  readonly "Lock.MultiLock": [Then.Lock.MultiLock, Now.Lock.MultiLock]
+  readonly LockAcquisitionError: [Then.DlockError.LockAcquisitionError, Now.DlockError.LockAcquisitionError]
+  readonly LockLostError: [Then.DlockError.LockLostError, Now.DlockError.LockLostError]
+  readonly MultiLockError: [Then.DlockError.MultiLockError, Now.DlockError.MultiLockError]
+  readonly "Operations.FlightInspection": [Then.Operations.FlightInspection, Now.Operations.FlightInspection]
+  readonly "Operations.Health": [Then.Operations.Health, Now.Operations.Health]
+  readonly "Operations.Holder": [Then.Operations.Holder, Now.Operations.Holder]
+  readonly "Operations.Inspection": [Then.Operations.Inspection, Now.Operations.Inspection]
+  readonly "Operations.PermitsInspection": [Then.Operations.PermitsInspection, Now.Operations.PermitsInspection]
+  readonly "Operations.ReadWriteInspection": [Then.Operations.ReadWriteInspection, Now.Operations.ReadWriteInspection]
+  readonly "Operations.Server": [Then.Operations.Server, Now.Operations.Server]
+  readonly "ReadWriteLock.ReadWriteLock": [Then.ReadWriteLock.ReadWriteLock, Now.ReadWriteLock.ReadWriteLock]
+  readonly "ReadWriteLock.WriteLock": [Then.ReadWriteLock.WriteLock, Now.ReadWriteLock.WriteLock]
+  readonly "Semaphore.Semaphore": [Then.Semaphore.Semaphore, Now.Semaphore.Semaphore]
+  readonly "Singleton.Leader": [Then.Singleton.Leader, Now.Singleton.Leader]
+  readonly "Ticket.Ticket": [Then.Ticket.Ticket, Now.Ticket.Ticket]
 }
 
 type Pairs = Readonly<Record<string, readonly [then: unknown, now: unknown]>>
@@ -118,8 +93,8 @@ type Broken<Then, Now> = {
 }[keyof Then]
 
 type BrokenValues = {
-  [Module in keyof Modules]: `${Module}.${Broken<Modules[Module][0], Modules[Module][1]> & string}`
-}[keyof Modules]
+  [Module in keyof typeof Then]: `${Module}.${Broken<(typeof Then)[Module], (typeof Now)[Module]> & string}`
+}[keyof typeof Then]
 
 /** Each name with the reason why that is right. The compiler lists those that have none. */
 type Reasons<Names extends PropertyKey> = { readonly [Name in Names]: string }

@@ -1,5 +1,5 @@
 /** A copy of the project, in which mistakes can be made and commands run. */
-import { spawn } from "node:child_process"
+import { execFileSync, spawn } from "node:child_process"
 import { once } from "node:events"
 import * as fs from "node:fs"
 import * as os from "node:os"
@@ -20,6 +20,8 @@ export const prepare = (): void => {
   process.once("exit", () => fs.rmSync(copy, { recursive: true, force: true }))
   // The copy has no `.tools`.
   process.env["REDIS_SERVER"] = ensureRedisServer()
+  // Nor has it the history, from which the releases are built.
+  process.env["GIT_DIR"] = execFileSync("git", ["rev-parse", "--absolute-git-dir"], { cwd: root }).toString().trim()
   // The workers of the faults are bundled for both editions, and the tests of the servers use the command line.
   const folders = ["src", "test", "docs", "scripts", "cli", "effect3", "examples"]
   for (const name of [...folders, "package.json", "tsconfig.json", "vitest.config.ts"]) {
