@@ -121,7 +121,7 @@ const toOutcome = (
   isIgnoredHeader: FlightId["isIgnoredHeader"],
   body: Uint8Array | null
 ): Effect.Effect<{ readonly outcome: Outcome.StoredResponse }> =>
-  Effect.map(Outcome.variants(headers, request.headers, isIgnoredHeader, status), (vary) => ({
+  Effect.map(Outcome.variants({ headers, status }, request.headers, isIgnoredHeader), (vary) => ({
     outcome: {
       _tag: "Response",
       status,

@@ -176,7 +176,7 @@ const toOutcome = (
   isIgnoredHeader: FlightId["isIgnoredHeader"],
   body: Uint8Array | null
 ): Effect.Effect<{ readonly outcome: Outcome.StoredResponse }> =>
-  Effect.map(Outcome.variants(response.headers, request.headers, isIgnoredHeader, response.status), (vary) => ({
+  Effect.map(Outcome.variants(response, request.headers, isIgnoredHeader), (vary) => ({
     outcome: {
       _tag: "Response",
       status: response.status,

@@ -165,10 +165,9 @@ export const toExit = (outcome: HttpOutcome): Effect.Effect<HttpOutcome, HttpOut
 
 /** The values of the request headers that the response depends on and the id does not contain. */
 export const variants = (
-  headers: Headers,
+  { headers, status }: { readonly headers: Headers; readonly status: number },
   request: Headers,
-  isIgnoredHeader: FlightId["isIgnoredHeader"],
-  status = 200
+  isIgnoredHeader: FlightId["isIgnoredHeader"]
 ): Effect.Effect<StoredResponse["vary"]> => {
   // A server that encodes a body has chosen the encoding, even without a `Vary` header.
   const encoding = headers["content-encoding"] === undefined ? [] : ["accept-encoding"]

@@ -57,7 +57,7 @@ it.effect("Redis gets only a hash of an ignored header that the response varies 
   Effect.gen(function*() {
     const { has } = Request.ignoring(["Cookie"])
     const headers = { cookie: "hush", "user-agent": "x", accept: "y" }
-    const vary = yield* Outcome.variants({ vary: "Cookie, User-Agent, Accept" }, headers, has)
+    const vary = yield* Outcome.variants({ status: 200, headers: { vary: "Cookie, User-Agent, Accept" } }, headers, has)
     assert.deepStrictEqual(vary.map(([name]) => name), ["cookie", "user-agent"])
     assert.notInclude(JSON.stringify(vary), "hush")
     const response = { vary } as Outcome.StoredResponse
