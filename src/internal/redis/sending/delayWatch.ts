@@ -1,7 +1,7 @@
 /**
  * Tells a queue at the server from other delays (R76, backpressure). A queue makes each command later than the last.
  * Distance, a pause and the slow commands of other clients do not, and sending less would not shorten them.
- * It has no timers and reads no clock.
+ * It has no timers and reads no clock. Times whose names begin with `server` are by its clock, and the others by ours.
  */
 
 /** The delay has grown if it exceeds the usual one by this much. */
@@ -20,14 +20,16 @@ const turnsToWrite = 2
 const slowUploadRate = 100
 
 export interface Reply {
-  /** How many requests it answers. 0 if they have timed out. */
+  /** How many waiting requests it answers. */
   readonly requests: number
+  /** It came after its requests had timed out, so none of them is waiting. */
+  readonly isOverdue: boolean
   readonly sentAt: number
   readonly receivedAt: number
-  /** When the server ran the command, by its own clock. */
+  /** When the server ran the command. */
   readonly serverMillis: number
   /** When an idle server would have run it, at the latest. */
-  readonly expectedMillis: number
+  readonly serverExpectedMillis: number
 }
 
 export interface Times {
@@ -40,11 +42,12 @@ export interface Times {
 }
 
 export class DelayWatch {
-  private lateAt = -Infinity
-  /** The server's time in the previous reply. */
-  private ranAt = -Infinity
-  /** The server's time when it was last up to date with our commands. Blocks of the event loop move it forward. */
-  private behindSince = 0
+  /** When the last reply to a late command arrived. */
+  private lateReplyAt = -Infinity
+  /** When the server ran the previous command. */
+  private serverPreviousMillis = -Infinity
+  /** When the server was last up to date with our commands. Blocks of the event loop move it forward. */
+  private serverCaughtUpMillis = 0
   /** The longest recent delay that is no news: it had another cause, or has been reported as growth. */
   private usualMillis = 0
   /** The delay with which the server fell behind, if that was far above the usual one. */
@@ -58,26 +61,26 @@ export class DelayWatch {
 
   /** Whether the server was late recently. `onBlocked` matters only then. */
   isSuspected(now: number): boolean {
-    return now < this.lateAt + this.times.scaleMillis
+    return now < this.lateReplyAt + this.times.scaleMillis
   }
 
   /** Returns whether the reply shows a queue that is growing, or may be. `isLoaded` says whether our requests can be its cause. */
-  onReply({ expectedMillis, receivedAt: now, requests, serverMillis }: Reply, isLoaded: boolean): boolean {
+  onReply({ isOverdue, receivedAt: now, serverExpectedMillis, serverMillis }: Reply, isLoaded: boolean): boolean {
     const { lateMillis } = this.times
-    const dueAt = expectedMillis + this.excusedMillisAt(now)
-    const delayMillis = serverMillis - dueAt
+    const serverDueMillis = serverExpectedMillis + this.excusedMillisAt(now)
+    const delayMillis = serverMillis - serverDueMillis
     if (!this.isSuspected(now)) this.usualMillis = 0
-    if (delayMillis > lateMillis) this.lateAt = now
+    if (delayMillis > lateMillis) this.lateReplyAt = now
 
     // After a pause or a slow command, a server that keeps up runs all waiting commands at nearly the same time.
-    const isBehind = isLoaded && this.ranAt > dueAt + lateMillis
-    this.ranAt = serverMillis
+    const isBehind = isLoaded && this.serverPreviousMillis > serverDueMillis + lateMillis
+    this.serverPreviousMillis = serverMillis
     if (!isBehind) {
-      this.behindSince = serverMillis
+      this.serverCaughtUpMillis = serverMillis
       this.pauseMillis = delayMillis > this.usualMillis + jitterMillis ? delayMillis : -Infinity
     }
-    const isLasting = serverMillis >= this.behindSince + lateMillis
-    const hasGrown = isLasting && (requests === 0 || delayMillis > this.usualMillis + growthMillis)
+    const isLasting = serverMillis >= this.serverCaughtUpMillis + lateMillis
+    const hasGrown = isLasting && (isOverdue || delayMillis > this.usualMillis + growthMillis)
     // A peak can hide in a pause, and waiting for its growth would cost held locks. A server that catches up ends
     // this alarm immediately. Unlike a pause, a longer route does not make the following delays shorter.
     const isAfterPause = !isLasting && delayMillis < this.pauseMillis - growthMillis
@@ -90,13 +93,13 @@ export class DelayWatch {
   /** The delay of the next reply becomes the usual one. */
   forgetUsual(): void {
     this.usualMillis = 0
-    this.ranAt = -Infinity
+    this.serverPreviousMillis = -Infinity
   }
 
   /** The event loop was blocked until now, so commands may have been late before they left this process. */
   onBlocked(millis: number, now: number): void {
     this.excuse(turnsToWrite * millis, now)
-    this.behindSince += turnsToWrite * Math.min(millis, now - this.blockedAt)
+    this.serverCaughtUpMillis += turnsToWrite * Math.min(millis, now - this.blockedAt)
     this.blockedAt = now
   }
 

@@ -62,17 +62,16 @@ export class ScriptServer {
   onReply(serverMillis: number, sentAt: number, requests = 1): number {
     const now = this.options.now()
     this.options.clock.learn(serverMillis, sentAt, now)
-    this.report(serverMillis, sentAt, now, requests)
+    const serverExpectedMillis = this.millisAt(sentAt)
+    this.options.onReply({ requests, isOverdue: false, sentAt, receivedAt: now, serverMillis, serverExpectedMillis })
     return now - sentAt
   }
 
   /** R76 (backpressure): if all calls time out, only such replies show that the server is overloaded, and not down. */
   onOverdueReply(serverMillis: number, sentAt: number): void {
-    if (this.isClockKnown) this.report(serverMillis, sentAt, this.options.now(), 0)
-  }
-
-  private report(serverMillis: number, sentAt: number, receivedAt: number, requests: number): void {
-    this.options.onReply({ requests, sentAt, receivedAt, serverMillis, expectedMillis: this.millisAt(sentAt) })
+    if (!this.isClockKnown) return
+    const [receivedAt, serverExpectedMillis] = [this.options.now(), this.millisAt(sentAt)]
+    this.options.onReply({ requests: 0, isOverdue: true, sentAt, receivedAt, serverMillis, serverExpectedMillis })
   }
 
   onFailure(failure: Failure): void {

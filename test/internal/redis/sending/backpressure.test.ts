@@ -258,7 +258,14 @@ describe("a healthy program", () => {
     const policy = new Backpressure(5_000)
     for (let at = 300; at <= 3_000; at += 300) {
       policy.delay.onBlocked(blockMillis, at)
-      const reply = { requests: 1, sentAt: 0, expectedMillis: 0, serverMillis: at, receivedAt: at }
+      const reply = {
+        requests: 1,
+        isOverdue: false,
+        sentAt: 0,
+        serverExpectedMillis: 0,
+        serverMillis: at,
+        receivedAt: at
+      }
       policy.onReply(reply, { hasQueue: false, unanswered: 1_000, uploadLength: 0 })
     }
     return policy

@@ -89,7 +89,7 @@ it("R76: The first replies after a long pause raise the alarm, but those of a lo
     return [0, 40, 80].map((sentAt) => {
       const serverMillis = ranAt(sentAt)
       return watch.onReply(
-        { requests: 1, sentAt, expectedMillis: sentAt, serverMillis, receivedAt: serverMillis },
+        { requests: 1, isOverdue: false, sentAt, serverExpectedMillis: sentAt, serverMillis, receivedAt: serverMillis },
         true
       )
     })
