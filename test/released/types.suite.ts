@@ -54,7 +54,7 @@ const typesByModule = (declarations: string): ReadonlyMap<string, ReadonlyArray<
 const writePrograms = (folder: string, release: Release, major: 3 | 4): void => {
   writeDeclarations(path.join(folder, "released"), release, major)
   const modules = typesByModule(path.join(folder, "released/src"))
-  assert.include(modules.get("Dlock"), "Options")
+  assert.include(modules.get("Dlock") ?? [], "Options")
   const names = [...modules.keys()]
   // The last release has all of them, so a misspelled name is not taken for a newer type.
   const lacks = (type: string) => release !== releases.at(-1) && !modules.get("DlockPromise")?.includes(type)
