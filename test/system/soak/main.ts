@@ -7,7 +7,7 @@ import * as Effect from "effect/Effect"
 import { randomInt } from "node:crypto"
 import { writeFileSync } from "node:fs"
 import { parseArgs } from "node:util"
-import { releases } from "../../released/releases.js"
+import { hasHistory, missingHistory, releases } from "../../released/releases.js"
 import { ensureRedisServer } from "../../support/redisServer.js"
 import { report } from "./report.js"
 import type { Round } from "./round.js"
@@ -34,6 +34,10 @@ const releaseNamed = (name: string | undefined) => {
   if (release !== name) {
     console.error(`There is no release "${name}". Use one of: ${releases.join(", ")}.`)
     process.exit(2)
+  }
+  if (release !== undefined && !hasHistory()) {
+    console.error(missingHistory)
+    process.exit(1)
   }
   return release
 }
