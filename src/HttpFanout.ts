@@ -82,6 +82,13 @@ export interface Options<Request> {
    */
   readonly ttl?: Edition.DurationInput | undefined
   /**
+   * Cancels a shared request after this time, which includes the time for which its body is held back. Its callers then
+   * act on `onBackendError`. `Infinity` means no limit. Defaults to the layer's `fanout.maxRun`.
+   *
+   * @since 4.14.0
+   */
+  readonly maxRun?: Edition.DurationInput | undefined
+  /**
    * Caches responses for that long, or for as long as they are fresh if that is shorter. The cache keeps the rules of
    * HTTP for a shared cache (RFC 9111). It stores statuses that HTTP allows to cache by default (200, 301 and 404, but
    * not 302 and 500), and sends them with their `Age`. It stores a response to a request with `Authorization` only if

@@ -119,6 +119,11 @@ type Stored = NonNullable<Outcome.StoredResponse["stored"]>
 const storedOf = (outcome: Outcome.HttpOutcome): Stored | undefined =>
   outcome._tag === "Response" ? outcome.stored : outcome._tag === "ResponseError" ? outcome.response.stored : undefined
 
+type StorableResponse = Outcome.StoredResponse & { readonly stored: Stored }
+
+const isStorable = (outcome: Outcome.HttpOutcome): outcome is StorableResponse =>
+  outcome._tag === "Response" && (outcome.stored?.keepMillis ?? 0) > 0
+
 /** For a response that has just arrived. While the store is down, nothing is invalidated. */
 const mayPrecedeWrite = ({ ageMillis, since }: Stored, current: string | undefined, keepMillis: number): boolean => {
   if (current === undefined || current === since) return false
@@ -146,6 +151,105 @@ const withFailures = <R>(
         : Effect.succeed(error)
   )
 
+const joinFlight = <R>(
+  dlock: Dlock.Service,
+  { id, logName }: ShareableRequest,
+  job: Effect.Effect<Outcome.HttpOutcome, never, R>,
+  options: CacheSettings["fanout"] & { readonly accept?: () => boolean }
+): Effect.Effect<Outcome.HttpOutcome, SharingError, R> => {
+  const named = { logName, ...options }
+  return withFailures(dlock.fanout(id, Effect.flatMap(job, Outcome.toExit), named))
+}
+
+/** One caller's way through the cache. */
+class CachedRead<R> {
+  private hasRunJob = false
+  /** Whether the cache has served this caller, which has then not waited for a request. */
+  private wasCached = false
+
+  constructor(
+    private readonly dlock: Dlock.Service,
+    private readonly settings: CacheSettings,
+    private readonly request: ShareableRequest,
+    private readonly job: Effect.Effect<Outcome.HttpOutcome, never, R>,
+    private readonly arrivedAt: number,
+    private readonly generationId: string,
+    private readonly generation: Fiber.Fiber<string | undefined, SharingError>
+  ) {}
+
+  /** Waits for two requests at most: one that was under way, and the next, which is sent after this caller arrived. */
+  get outcome(): Effect.Effect<Outcome.HttpOutcome, SharingError, R> {
+    const { request: { headers }, settings: { keepMillis } } = this
+    return Effect.gen(function*(this: CachedRead<R>) {
+      let outcome = yield* this.join(Freshness.wantsFresh(headers) ? undefined : Duration.millis(keepMillis))
+      if (!this.hasRunJob && isStorable(outcome)) {
+        const valid = yield* this.ifValid(outcome)
+        if (valid !== undefined) return valid
+        // A new response replaces the stored one.
+        outcome = yield* this.join()
+        if (!this.wasCached) return outcome
+      }
+      return (yield* this.mayBeOutdated(outcome)) ? yield* this.join() : outcome
+    }.bind(this))
+  }
+
+  private join(keep?: Duration.Duration): Effect.Effect<Outcome.HttpOutcome, SharingError, R> {
+    // Only an outcome from the cache is offered to `accept`.
+    const accept = () => this.wasCached = true
+    return joinFlight(this.dlock, this.request, this.storableJob, { ...this.settings.fanout, keep, accept })
+  }
+
+  private get storableJob(): Effect.Effect<Outcome.HttpOutcome, never, R> {
+    const { generation, generationId: mark, job, request, settings: { keepMillis } } = this
+    const onStart = () => this.hasRunJob = true
+    return Effect.gen(function*() {
+      onStart()
+      const exit = yield* Fiber.await(generation)
+      // An unknown generation must match no other.
+      const since = Exit.isSuccess(exit) && exit.value || makeSecret()
+      const requestedAt = yield* Clock.currentTimeMillis
+      const outcome = yield* job
+      const at = yield* Clock.currentTimeMillis
+      return toStorable(outcome, request, keepMillis, { requestedAt, at }, { mark, since })
+    })
+  }
+
+  /** With `key`, the response can belong to another url. */
+  private currentGenerationOf({ mark }: Stored): Effect.Effect<string | undefined, SharingError> {
+    const { dlock, generation, generationId, settings } = this
+    return mark === generationId ? Fiber.join(generation) : generationFor("read", dlock, settings, mark)
+  }
+
+  /** The response as this caller gets it, unless it is too old for the caller or was invalidated. */
+  private ifValid(response: StorableResponse): Effect.Effect<Outcome.StoredResponse | undefined, SharingError> {
+    const { stored } = response
+    return Effect.flatMap(Clock.currentTimeMillis, (now) => {
+      const residentMillis = Math.max(0, now - stored.at)
+      const ageMillis = stored.ageMillis + residentMillis
+      const isFromStore = stored.at <= this.arrivedAt
+      if (isFromStore && !Freshness.accepts(this.request.headers, ageMillis, stored.keepMillis - residentMillis)) {
+        return Effect.succeed(undefined)
+      }
+      return Effect.map(this.currentGenerationOf(stored), (current) => {
+        if (current !== stored.since) return undefined
+        return isFromStore ? withAge(response, ageMillis) : response
+      })
+    })
+  }
+
+  /** Whether the outcome is that of a request which was under way, and can precede a write. */
+  private mayBeOutdated(outcome: Outcome.HttpOutcome): Effect.Effect<boolean, SharingError> {
+    const stored = storedOf(outcome)
+    if (this.hasRunJob || stored === undefined) return Effect.succeed(false)
+    const precedesWrite = (current: string | undefined) => mayPrecedeWrite(stored, current, this.settings.keepMillis)
+    // If the store is down, the generation of another url would only take as long again.
+    return Effect.flatMap(
+      Fiber.join(this.generation),
+      (own) => own === undefined ? Effect.succeed(false) : Effect.map(this.currentGenerationOf(stored), precedesWrite)
+    )
+  }
+}
+
 /** Returns the outcome of the job for all callers, or a fresh stored response. */
 export const share = <R>(
   dlock: Dlock.Service,
@@ -153,56 +257,14 @@ export const share = <R>(
   request: ShareableRequest,
   job: Effect.Effect<Outcome.HttpOutcome, never, R>
 ): Effect.Effect<Outcome.HttpOutcome, SharingError, R> => {
-  const { keepMillis } = settings
-  const { headers, id, logName } = request
-  const fanout = { logName, ...settings.fanout }
-  if (keepMillis === 0) return withFailures(dlock.fanout(id, Effect.flatMap(job, Outcome.toExit), fanout))
+  if (settings.keepMillis === 0) return joinFlight(dlock, request, job, settings.fanout)
   return Effect.gen(function*() {
     const arrivedAt = yield* Clock.currentTimeMillis
     const generationId = yield* request.generationId
     // The generation is read while the response is requested, so a silent Redis delays a request only once.
-    const reading = yield* Effect.forkChild(
+    const generation = yield* Effect.forkChild(
       Effect.interruptible(generationFor("read", dlock, settings, generationId))
     )
-    let hasRunJob = false
-    const storableJob = Effect.gen(function*() {
-      hasRunJob = true
-      const exit = yield* Fiber.await(reading)
-      // An unknown generation must match no other.
-      const since = Exit.isSuccess(exit) && exit.value || makeSecret()
-      const requestedAt = yield* Clock.currentTimeMillis
-      const outcome = yield* job
-      const at = yield* Clock.currentTimeMillis
-      return yield* Outcome.toExit(
-        toStorable(outcome, request, keepMillis, { requestedAt, at }, { mark: generationId, since })
-      )
-    })
-    const join = (keep?: Duration.Duration) => withFailures(dlock.fanout(id, storableJob, { ...fanout, keep }))
-    // With `key`, the response can belong to another url.
-    const currentOf = ({ mark }: Stored) =>
-      mark === generationId ? Fiber.join(reading) : generationFor("read", dlock, settings, mark)
-
-    /** A request that was under way can precede a write. The next one is sent after this caller has arrived. */
-    const unlessOutdated = (outcome: Outcome.HttpOutcome) =>
-      Effect.gen(function*() {
-        const stored = storedOf(outcome)
-        if (hasRunJob || stored === undefined) return outcome
-        // If the store is down, the generation of another url would only take as long again.
-        if ((yield* Fiber.join(reading)) === undefined) return outcome
-        return mayPrecedeWrite(stored, yield* currentOf(stored), keepMillis) ? yield* join() : outcome
-      })
-
-    const outcome = yield* join(Freshness.wantsFresh(headers) ? undefined : Duration.millis(keepMillis))
-    if (hasRunJob || outcome._tag !== "Response" || !outcome.stored?.keepMillis) return yield* unlessOutdated(outcome)
-    const { stored } = outcome
-    const residentMillis = Math.max(0, (yield* Clock.currentTimeMillis) - stored.at)
-    const ageMillis = stored.ageMillis + residentMillis
-    const isFromStore = stored.at <= arrivedAt
-    const isAccepted = !isFromStore || Freshness.accepts(headers, ageMillis, stored.keepMillis - residentMillis)
-    if (isAccepted && (yield* currentOf(stored)) === stored.since) {
-      return isFromStore ? withAge(outcome, ageMillis) : outcome
-    }
-    // A new response replaces the stored one.
-    return yield* Effect.flatMap(join(), unlessOutdated)
+    return yield* new CachedRead(dlock, settings, request, job, arrivedAt, generationId, generation).outcome
   })
 }

@@ -49,11 +49,11 @@ const overheadBytes = 131_072
 const maxBodyBytesMax = (Options.payloadBytesMax - overheadBytes) / 4 * 3
 
 const decode = <Req>(options: HttpFanout.Options<Req>): HttpSettings<Req> => {
-  const { ignore = [], keep, key, onBackendError = "run", ttl, vary } = options
+  const { ignore = [], keep, key, maxRun, onBackendError = "run", ttl, vary } = options
   const maxBytes = Options.payloadBytes("maxBodyBytes", options.maxBodyBytes ?? defaults.maxBodyBytes, maxBodyBytesMax)
   const maxMillis = Options.finiteMillis("maxBodyTime", options.maxBodyTime ?? defaults.maxBodyTime)
   const maxPayloadBytes = Math.ceil(maxBytes / 3) * 4 + overheadBytes
-  const fanout = { ttl, onBackendError, maxPayloadBytes }
+  const fanout = { ttl, maxRun, onBackendError, maxPayloadBytes }
   // This refuses invalid options now, and not at the first request.
   Options.decodeFanout(fanout, { ttlMillis: maxMillis, maxPayloadBytes, maxRunMillis: Infinity })
   const keepMillis = Options.cacheMillis("keep", keep)

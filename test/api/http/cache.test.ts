@@ -40,6 +40,8 @@ interface Site {
   readonly runs: () => number
   /** Waits until the other process follows the first request. */
   readonly followed: Effect.Effect<void>
+  /** How often a request has asked for a shared response. */
+  readonly joins: () => number
 }
 
 type Options = Pick<HttpFanout.Options<never>, "ignore" | "vary" | "keep"> & { readonly key?: (url: string) => string }
@@ -60,6 +62,8 @@ const withKey = <Request>({ key, ...options }: Options, urlOf: (request: Request
 
 const followed = ([dlock]: ReadonlyArray<Dlock.Service>, { ids }: Seen) =>
   Effect.suspend(() => untilFollowers(dlock!, ids.find((id) => id.includes(" GET "))!, 1))
+
+const joins = ({ ids }: Seen) => () => ids.filter((id) => id.includes(" GET ")).length
 
 /** Two servers with the same handler. */
 const servers = (world: World, says: Says, options: Options = {}) =>
@@ -90,7 +94,8 @@ const servers = (world: World, says: Says, options: Options = {}) =>
           return { status, headers: Object.fromEntries(response.headers), run: Number(await response.text()) }
         }),
       runs: () => runs,
-      followed: followed(services, seen)
+      followed: followed(services, seen),
+      joins: joins(seen)
     }
     return site
   })
@@ -125,7 +130,8 @@ const clients = (world: World, says: Says, options: Options = {}) =>
         ),
       runs: () =>
         runs,
-      followed: followed(services, seen)
+      followed: followed(services, seen),
+      joins: joins(seen)
     }
     return site
   })
@@ -300,6 +306,20 @@ for (const world of worlds) {
             assert.strictEqual((yield* Fiber.join(read)).run, hasWrite ? 3 : 1)
           }))
       }
+
+      it.live("A read waits for two requests at most, also among writes", () =>
+        Effect.gen(function*() {
+          const gate = yield* Latch.make()
+          const site = yield* start(world, (method) => method === "GET" ? { sent: gate.await } : {})
+          yield* Effect.andThen(Effect.forkChild(site.ask()), until(() => site.runs() === 1))
+          const reads = yield* Effect.forEach([2, 3], (joins) =>
+            site.ask({ method: "PUT" }).pipe(
+              Effect.andThen(Effect.forkChild(site.ask({ process: 1 }))),
+              Effect.tap(() => until(() => site.joins() === joins))
+            ))
+          yield* Effect.andThen(site.followed, gate.open)
+          assert.deepStrictEqual((yield* Effect.forEach(reads, Fiber.join)).map(({ run }) => run), [4, 4])
+        }))
 
       it.live("A read that finds an outdated response does not join an earlier request to replace it", () =>
         Effect.gen(function*() {

@@ -56,6 +56,27 @@ for (const world of worlds) {
         assert.include(error, { _tag: "FanoutError", reason: "Interrupted" })
       }).pipe(TestEdition.silent))
 
+    it.live("A client's own `maxRun` lets a slow request finish", () =>
+      Effect.gen(function*() {
+        const { services: [dlock] } = yield* processes(world, 1, limited)
+        const upstream = yield* listen((_, response) => response.end("slow"))
+        const client = yield* clientOf(dlock!, { maxRun: Infinity, onBackendError: "fail" })
+        const text = yield* Effect.forkScoped(textOf(client, upstream.url))
+        yield* Effect.andThen(until(() => upstream.requests.length === 1), Effect.delay(upstream.open, 2 * maxRun))
+        assert.deepStrictEqual([yield* Fiber.join(text), upstream.requests.length], ["slow", 1])
+      }))
+
+    it.live("A middleware's own `maxRun` applies without it", () =>
+      Effect.gen(function*() {
+        const { services: [dlock] } = yield* processes(world, 1)
+        let runs = 0
+        const app = Effect.suspend(() => ++runs === 1 ? Effect.never : Effect.succeed(HttpServerResponse.text("fresh")))
+        const shared = Effect.provideService(HttpFanout.middleware({ maxRun })(app), Dlock.Dlock, dlock!)
+        const request = new Request(`http://${randomUUID()}.example`)
+        const response = yield* Effect.promise(() => HttpEffect.toWebHandler(shared)(request))
+        assert.strictEqual(yield* Effect.promise(() => response.text()), "fresh")
+      }).pipe(TestEdition.silent))
+
     it.live("A hung handler is cancelled, and runs again for its request", () =>
       Effect.gen(function*() {
         const { services: [dlock] } = yield* processes(world, 1, limited)
