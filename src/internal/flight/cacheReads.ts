@@ -71,10 +71,13 @@ export class CacheReads {
    */
   afterReaders<A, E, R>(id: string, join: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> {
     if (!this.byId.has(id) || this.flights.open.has(id)) return join
-    const waiting = this.takeReaders(id, lacksStale)
+    // The join looks at the cache only for the first of them, so those with a longer `keep` go on reading.
+    const first = this.of(id).flatMap(({ next, sent }) => [...sent.keys(), ...next.keys()]).find(lacksStale)
+    if (first === undefined) return join
+    const waiting = this.takeReaders(id, (reader) => lacksStale(reader) && maxAgeOf(reader) <= maxAgeOf(first))
     for (const [, resume] of waiting) resume(miss)
     // Effect 3 puts resumed fibers into a queue.
-    return waiting.length === 0 ? join : Effect.andThen(Effect.yieldNow, join)
+    return Effect.andThen(Effect.yieldNow, join)
   }
 
   private of(id: string): ReadonlyArray<Reads> {

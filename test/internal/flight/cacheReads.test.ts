@@ -217,9 +217,18 @@ describe("reads of the cache", () => {
       yield* call({ keep: 0 }, "id", Effect.delay(Effect.succeed("forgotten"), 100))
       yield* Effect.provideService(Dlock.forget("id"), Dlock.Dlock, dlock)
       const late = yield* call({ stale: 0 })
-      assert.strictEqual(yield* answerAll, 0)
+      assert.strictEqual(yield* answerAll, 1)
       yield* Effect.andThen(TestClock.adjust(100), settleFibers)
       assert.deepStrictEqual([yield* answerAll, yield* Fiber.join(late)], [1, "new"])
+    }))
+
+  it.effect("G102, R66: A call without `keep` does not make a reader share the miss of one with a shorter `keep`", () =>
+    Effect.gen(function*() {
+      const { answerAll, call } = yield* setup
+      const job = Effect.delay(Effect.succeed("new"), 100)
+      const callers = yield* Effect.forEach([1_000, 60_000, 0], (keep) => call({ keep, stale: 0 }, "id", job))
+      yield* Effect.andThen(answerAll, TestClock.adjust(100))
+      assert.deepStrictEqual(yield* Effect.forEach(callers, Fiber.join), ["new", "old", "new"])
     }))
 
   it.effect("R66: Neither `push` nor a call without `keep` overtakes a caller that is still reading", () =>
