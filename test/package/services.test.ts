@@ -15,9 +15,11 @@ import { createRequire } from "node:module"
 import type { AddressInfo } from "node:net"
 import * as path from "node:path"
 import { json } from "node:stream/consumers"
+import { setTimeout as sleep } from "node:timers/promises"
 import ts from "typescript"
 import { onTestFinished } from "vitest"
 import { shutDownNest } from "../../examples/cronShutdown.js"
+import { findOr404 } from "../../examples/promiseNotFound.js"
 import { startCronHost } from "../docs/recipes/cronHost.js"
 import type { RedisServer } from "../support/redisServer.js"
 import { freePort, startRedis } from "../support/redisServer.js"
@@ -240,6 +242,46 @@ describe("a cron job in Nest, whose database closes in a lifecycle hook", () => 
     await shutDownNest([], await createApp(database, { onModuleDestroy: jobs[0]!.stop }), locks)
     assert.match(lines[0]!, /failed.*the pool has ended/s)
   })
+})
+
+it("Concurrent requests for a missing row all get Nest's 404, in two instances", async () => {
+  const load = createRequire(path.join(folderOf(nest), "package.json"))
+  const [{ Controller, Get, Module, NotFoundException }, { NestFactory }] = ["common", "core"]
+    .map((name) => load(`@nestjs/${name}`))
+  const instances = [1, 2].map(() => DlockPromise.make({ url: server.url }))
+  onTestFinished(async () => void await Promise.all(instances.map((locks) => locks.close())))
+
+  const statusesOf = async (
+    find: (locks: DlockPromise.Instance, query: () => Promise<undefined>) => Promise<unknown>
+  ) => {
+    let requests = 0
+    // The query ends when all requests are waiting for it.
+    const query = () => eventually(() => assert.strictEqual(requests, 6)).then(() => sleep(200, undefined))
+    class Users {
+      get() {
+        return find(instances[requests++ % 2]!, query)
+      }
+    }
+    Get()(Users.prototype, "get", Object.getOwnPropertyDescriptor(Users.prototype, "get"))
+    Controller()(Users)
+    class App {}
+    Module({ controllers: [Users] })(App)
+    const app = await NestFactory.create(App, { logger: false })
+    onTestFinished(() => app.close())
+    await app.listen(0, "127.0.0.1")
+    const url = await app.getUrl()
+    return new Set(await Promise.all(Array.from({ length: 6 }, async () => (await fetch(url)).status)))
+  }
+
+  const outside = await statusesOf((locks, query) => findOr404(locks, 1, query, () => new NotFoundException()))
+  const inside = (localErrors: boolean) =>
+    statusesOf((locks, query) =>
+      locks.fanout("user:2", () => query().then(() => Promise.reject(new NotFoundException())), { localErrors })
+    )
+  assert.deepStrictEqual(
+    [outside, await inside(true), await inside(false)],
+    [[404], [404], [404, 500]].map((one) => new Set(one))
+  )
 })
 
 it("An idle BullMQ that shares the client tolerates the `socketTimeout` of the examples", async () => {

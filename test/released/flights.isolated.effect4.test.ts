@@ -1,7 +1,7 @@
 /** Processes of the released version share flights and messages with present ones. */
 import * as TestEdition from "#test-edition"
 import { assert, describe, it } from "@effect/vitest"
-import { Dlock, Fencing } from "effect-dlock"
+import { Dlock, DlockPromise, Fencing } from "effect-dlock"
 import * as Context from "effect/Context"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
@@ -12,6 +12,7 @@ import { Redis } from "ioredis"
 import { randomUUID } from "node:crypto"
 import { down, failFor, local, NotFound } from "../api/fanout/localErrors.suite.js"
 import { makeJob } from "../api/fanout/sharing.suite.js"
+import { manualJob, rejectionOf } from "../api/promise/support.js"
 import { redisUrl, sharedRedis } from "../support/needs.js"
 import { newKey, untilFollowers, untilFound } from "../support/processes.js"
 import type { Release } from "./releases.js"
@@ -296,3 +297,32 @@ describe.each(releases)("`localErrors` next to processes of %s", (release) => {
       assert.strictEqual(yield* Fiber.join(follower), down)
     }))
 })
+
+it.live("R75: With promises, 4.13 gets a copy of a local error, and its exception leads to a private run", () =>
+  Effect.gen(function*() {
+    const released: { readonly DlockPromise: typeof DlockPromise } = yield* Effect.promise(() =>
+      import(indexOf("4.13.0").href)
+    )
+    const { now: operator, prefix } = yield* both("4.13.0")
+    const open = ({ make }: typeof DlockPromise) =>
+      Effect.acquireRelease(
+        Effect.sync(() => make({ ...sharedRedis(), prefix })),
+        (locks) => Effect.promise(locks.close)
+      )
+    const [now, then] = [[yield* open(DlockPromise), local], [yield* open(released.DlockPromise), {}]] as const
+    for (
+      const [[leader, leads], [follower, follows], expected] of [[now, then, "first"], [then, now, "own"]] as const
+    ) {
+      const job = manualJob()
+      const led = rejectionOf(leader.fanout(expected, job.run, leads))
+      yield* Effect.promise(() => job.started)
+      const followed = rejectionOf(follower.fanout(expected, () => Promise.reject(new RangeError("own")), follows))
+      yield* untilFollowers(operator, expected, 1)
+      job.reject(new RangeError("first"))
+      const [, error] = yield* Effect.promise(() => Promise.all([led, followed]))
+      assert.deepStrictEqual([String(error), error instanceof RangeError], [
+        `RangeError: ${expected}`,
+        expected === "own"
+      ])
+    }
+  }))

@@ -2,16 +2,17 @@
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import { identity } from "effect/Function"
+import { BackendError, FanoutError, InvalidKeyError } from "../../DlockError.js"
 import type { FanoutContext, FanoutOptions, InstanceOptions, Job } from "../../DlockPromise.js"
 import type * as Fanout from "../../Fanout.js"
 import type { CallSite } from "../api/callSite.js"
 import { TrackWork } from "../api/fanout/fanout.js"
 import { JobWaits } from "../api/fanout/selfCalls.js"
-import { synchronous } from "../api/options.js"
+import { flag, synchronous } from "../api/options.js"
 import * as Reentrancy from "../api/reentrancy.js"
 import { withDlock } from "../api/tag.js"
 import { Thrown } from "../diagnostics/foreignErrors.js"
-import { flattenException } from "../flight/storedErrors.js"
+import { flattenException, originalOf } from "../flight/storedErrors.js"
 import type { Calls } from "./calls.js"
 import { copyOf } from "./copy.js"
 import { awaitJob, bindJob, Run } from "./jobs.js"
@@ -48,7 +49,7 @@ export const fanout = <A>(
         outerJob === undefined ? identity : Effect.provideService(JobWaits, jobWaits),
         Effect.matchEffect({
           onSuccess: pacedCopyOf,
-          onFailure: (failure) => Effect.fail(ownException ?? ownError(failure))
+          onFailure: (failure) => Effect.fail(ownException ?? ownError(failure, adapted.localErrors === true))
         })
       ))
   })
@@ -63,20 +64,22 @@ const trackWork = (calls: Calls, id: string): () => void => {
 }
 
 /** Only the errors of the library itself get the line of the call. */
-const ownError = (failure: unknown): unknown => {
+const ownError = (failure: unknown, localErrors: boolean): unknown => {
+  // With `localErrors`, every other failure is what a job has thrown in this process.
+  const isOfLibrary = [BackendError, FanoutError, InvalidKeyError].some((type) => failure instanceof type)
+  if (localErrors && !isOfLibrary) return new Thrown(originalOf(failure))
   const error = fromShared(failure)
   return failure instanceof Error ? error : new Thrown(error)
 }
 
 /** The functions of the service get an exit, and a value that other callers share. */
 const adapt = <A>(options: FanoutOptions<A>): Fanout.WithKeep<Fanout.AnyOptions, A, unknown> => {
-  const { accept, keep } = options
+  const { accept, keep, localErrors = false } = options
   if (typeof keep === "function") synchronous("keep", keep)
   if (typeof accept === "function") synchronous("accept", accept)
   return {
     ...options,
-    // It is not an option for promises, whose exceptions can always be shared.
-    localErrors: false,
+    localErrors: flag("localErrors", localErrors),
     keep: typeof keep === "function" ? (exit) => Exit.isSuccess(exit) ? keep(exit.value) : undefined : keep,
     accept: typeof accept === "function" ? (result) => accept(copyOf(result)) : accept
   }

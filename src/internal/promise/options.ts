@@ -4,7 +4,7 @@ import { checkReentrant } from "../api/options.js"
 import { kindOf } from "../redis/userClients/wrongClient.js"
 import { isLogger } from "./logger.js"
 import { requestsTls, usesTls } from "./tls.js"
-import { connectionOptions, instanceOptions, unknownIn } from "./unknownOptions.js"
+import { connectionOptions, instanceOptions, unknownIn, unknownInGroups } from "./unknownOptions.js"
 
 /** The names under which Redis clients and other lock libraries take a server, a database or credentials. */
 const connectionSetting = new RegExp(
@@ -52,9 +52,10 @@ export const checkOptions = (options: Options<unknown>): ReadonlyArray<string> =
   }
   checkInstance(options)
   const unknown = unknownIn(options, connectionOptions)
+  const ignored = [...unknown, ...unknownInGroups(options)]
   if (url === undefined && client === undefined) {
     refuseSettings(unknown, "Pass a `url`, ioredis options in `redis`, or your own `client`")
-    return unknown
+    return ignored
   }
   // The server is known, but ignoring a request for TLS would send the password in plaintext.
   const tlsRequests = unknown.filter((name) => requestsTls(name, Reflect.get(options, name)))
@@ -62,7 +63,7 @@ export const checkOptions = (options: Options<unknown>): ReadonlyArray<string> =
     const advice = client === undefined ? "Use a rediss:// URL, or set `redis.tls`" : "Enable TLS on your client"
     refuseSettings(tlsRequests, `The connection would not be encrypted. ${advice}`)
   }
-  return unknown
+  return ignored
 }
 
 /** Which driver the option `client` needs. */

@@ -14,6 +14,12 @@ export const connectionOptions = {
   ...{ graceAfterRestart: true, metadata: true, awaitRelease: true, commandTimeout: true, replicas: true, fanout: true }
 } satisfies Record<Exclude<keyof Options, "retry">, true>
 
+/** The groups among them. ioredis owns the names in `redis`, and its newer versions have more. */
+const groups = {
+  fanout: { maxRun: true, retention: true, maxPayloadBytes: true },
+  replicas: { count: true, timeout: true }
+} satisfies { [Group in "fanout" | "replicas"]: Record<keyof NonNullable<Options[Group]>, true> }
+
 const lockOptions = {
   ...{ ttl: true, lockDelay: true, wait: true, renew: true, maxHold: true, reentrant: true, metadata: true },
   ...{ awaitRelease: true, signal: true }
@@ -45,12 +51,19 @@ const optionsByCall: Readonly<Record<string, object>> = {
   } satisfies Record<keyof Singleton.CronOptions, true>,
   fanout: {
     ...{ ttl: true, keep: true, stale: true, linger: true, maxRun: true, onBackendError: true, maxPayloadBytes: true },
-    ...{ accept: true, signal: true, schema: true }
+    ...{ accept: true, localErrors: true, signal: true, schema: true }
   } satisfies Record<keyof FanoutOptions<unknown> | "schema", true>
 }
 
 export const unknownIn = (options: object, known: object): ReadonlyArray<string> =>
   Object.keys(options).filter((name) => !Object.hasOwn(known, name) && Reflect.get(options, name) !== undefined)
+
+/** Names such as `fanout.max_run`. */
+export const unknownInGroups = (options: object): ReadonlyArray<string> =>
+  Object.entries(groups).flatMap(([group, known]) => {
+    const given: unknown = Reflect.get(options, group)
+    return typeof given === "object" && given !== null ? unknownIn(given, known).map((name) => `${group}.${name}`) : []
+  })
 
 /** The obvious fix for these options would give a lock two holders during a rolling deploy. */
 const aboutKeys = (names: ReadonlyArray<string>): string => {

@@ -66,6 +66,16 @@ describe("the options of `make`", () => {
     ]])
   })
 
+  it("So is one inside a group of options", () => {
+    const { lines, logger } = recorder()
+    const groups = { fanout: { max_run: 1, host: 1, maxRun: 1 }, replicas: { count: 1, timeout: 1, wait: 1 } }
+    DlockPromise.make({ logger, ...groups })
+    assert.deepStrictEqual(lines, [[
+      "warn",
+      "effect-dlock: `DlockPromise.make` ignores unknown options: `fanout.max_run`, `fanout.host`, `replicas.wait`"
+    ]])
+  })
+
   const warningsOf = (options: object) => {
     const { lines, logger } = recorder()
     DlockPromise.make({ ...options, logger })
