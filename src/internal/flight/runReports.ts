@@ -52,7 +52,8 @@ export class RunReport {
 
   onLost(wasInTime: boolean): void {
     const why = wasInTime ? "Redis no longer knows it" : "it was not renewed in time"
-    if (this.drop("Lost")) this.warn("Lost", `lost its lease, because ${why}. It may run twice`)
+    const advice = wasInTime ? "" : ". If the event loop was blocked, set `ttl` to twice the longest synchronous step"
+    if (this.drop("Lost")) this.warn("Lost", `lost its lease, because ${why}. It may run twice${advice}`)
   }
 
   onMaxRun(audience: Audience): void {

@@ -60,6 +60,11 @@ export class PromiseCall {
     this.cancel(this.closedError())
   }
 
+  /** The call fails because of `close`, so the shared job that has made it must not pass that on. */
+  confineJobs(): void {
+    for (const { job } of this.inside) job?.confine()
+  }
+
   closedError(): BackendError {
     return closedError(this.operation, this.phase === "Waiting" ? "NotApplied" : "Unknown")
   }

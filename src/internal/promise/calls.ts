@@ -58,7 +58,10 @@ export class Calls {
     const call = new PromiseCall(operation, enclosingRuns(), signal)
     const effect = Reentrancy.inside(call.inside, effectOf(call))
     const isPartOfJob = onClose !== "cancelAlways" && this.#isInOwnJob(call.inside)
-    if (this.#closed !== undefined && !isPartOfJob) throw call.closedError()
+    if (this.#closed !== undefined && !isPartOfJob) {
+      call.confineJobs()
+      throw call.closedError()
+    }
     if (signal !== undefined) checkSignal(signal)
 
     const removeListener = signal && onAbort(signal, () => call.cancel(reasonOf(signal)))
@@ -67,6 +70,9 @@ export class Calls {
     const onDone = this.delayClose(key)
     try {
       return call.resultOf(await call.run(this.#ready ??= this.#build(), effect))
+    } catch (error) {
+      if (this.#closed !== undefined && this.#closeListeners.has(call)) call.confineJobs()
+      throw error
     } finally {
       cancellable.delete(call)
       onDone()

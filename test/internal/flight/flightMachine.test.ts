@@ -55,6 +55,7 @@ const fetching = (more: Partial<Fetching> = {}): Fetching => ({
 const lease = (more: Partial<LeaderLease> = {}): LeaderLease => ({
   ...{ token: "t", since: 0, deadline: until(), refreshAt: ttl / 3, lastRefreshAt: -Infinity, failure: undefined },
   joined: { at: 0, streak: undefined },
+  isRenewalLate: false,
   ...more
 })
 
@@ -437,11 +438,14 @@ describe("a leader", () => {
 
   it("G32: A leader stops its job at its own deadline, and notes when its lease was too short", () =>
     becomes(
-      leading(),
+      leading({ refreshAt: Infinity, lastRefreshAt: 3_000 }),
       at(8_908, "Due"),
       stopping({ lease: undefined, wanted: true, streak: { since: 8_908, tookMillis: 8_908 } }),
       stopJob
     ))
+
+  it("R77: A lease that a blocked process has lost is no reason to give up", () =>
+    becomes(leading(), at(8_908, "Due"), stopping({ lease: undefined, wanted: true }), stopJob))
 
   it("A leader renews its lease when its alarm rings", () =>
     becomes(leading(), at(3_000, "Due"), leading({ refreshAt: Infinity, lastRefreshAt: 3_000 }), refresh))

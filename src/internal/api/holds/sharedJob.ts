@@ -62,7 +62,15 @@ export class SharedJob implements FlightName {
     return fiber
   }
 
+  /** R78 (closing): a call inside the job has failed because of a shutdown, so its outcome stays in this process. */
+  confine(): void {
+    if (this.flight?.job) this.flight.job.isConfined = true
+  }
+
   end(): void {
+    if (this.flight?.job?.isConfined) {
+      for (const fiber of this.callers) if (fiber !== undefined) jobOf(fiber)?.confine()
+    }
     this.flight = undefined
     running.delete(this, this)
   }

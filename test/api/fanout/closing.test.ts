@@ -1,0 +1,84 @@
+/** G31, R78 (closing): the shutdown of a process never becomes the result of a job that it runs. */
+import { assert, describe } from "@effect/vitest"
+import * as Deferred from "effect/Deferred"
+import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import * as Fiber from "effect/Fiber"
+import * as Scope from "effect/Scope"
+import type { Dlock } from "../../../src/index.js"
+import { test } from "../../support/virtualProcesses.js"
+
+type Call = Effect.Effect<unknown, unknown, Scope.Scope>
+
+const slow = Effect.sleep("1 minute")
+const keep = "1 hour"
+
+const pushed = (dlock: Dlock.Service): Call =>
+  Effect.gen(function*() {
+    const result = yield* Deferred.make<Exit.Exit<unknown, unknown>>()
+    yield* Effect.ignore(dlock.push("inner", (exit) => Effect.asVoid(Deferred.succeed(result, exit))))
+    return yield* Effect.flatten(Deferred.await(result))
+  })
+
+/** The calls in which a job can wait, each with what another process does to keep it waiting. */
+const calls: Readonly<Record<string, readonly [(dlock: Dlock.Service) => Call, ((other: Dlock.Service) => Call)?]>> = {
+  "a `fanout` that it leads": [(dlock) => dlock.fanout("inner", slow)],
+  "a cached `fanout`": [(dlock) => dlock.fanout("inner", slow, { keep, stale: keep, linger: keep })],
+  "a `fanout` that it follows": [(dlock) => dlock.fanout("inner", slow), (other) => other.fanout("inner", slow)],
+  "an uninterruptible `fanout`": [(dlock) => Effect.uninterruptible(dlock.fanout("inner", slow, { keep }))],
+  "a `fanout` in a `fanout`": [(dlock) => dlock.fanout("middle", Effect.ignore(dlock.fanout("inner", slow)), { keep })],
+  "a private run": [
+    (dlock) => dlock.fanout("inner", slow, { localErrors: true }),
+    (other) => other.fanout("inner", Effect.delay(Effect.fail(new Error()), 500), { localErrors: true })
+  ],
+  "a `push`": [pushed, (other) => other.fanout("inner", slow)],
+  "a lock that it holds": [(dlock) => dlock.withLock(slow, "inner")],
+  "the queue of a lock": [(dlock) => dlock.lock("inner"), (other) => other.withLock(slow, "inner")],
+  "several locks": [(dlock) => dlock.withMulti(slow, ["free", "inner"]), (other) => other.withLock(slow, "inner")],
+  "a semaphore": [
+    (dlock) => Effect.flatMap(dlock.semaphore("inner", { permits: 1 }), (one) => one.withPermits(1)(slow))
+  ],
+  "a `singleton`": [(dlock) => dlock.singleton("inner", slow)]
+}
+
+type Page = Effect.Effect<string, never, Scope.Scope>
+
+/** Why a process runs the job of a page. Each returns while that job is still running. */
+const reasons: Readonly<Record<string, (dlock: Dlock.Service, id: string, page: Page) => Call>> = {
+  "a caller": (dlock, id, page) => Effect.forkScoped(dlock.fanout(id, page, { keep })),
+  "`linger`": (dlock, id, page) => Effect.timeoutOption(dlock.fanout(id, page, { keep, linger: keep }), 1),
+  "a refresh": (dlock, id, page) =>
+    dlock.fanout(id, Effect.succeed("whole"), { keep: 10, stale: keep }).pipe(
+      Effect.andThen(Effect.sleep(20)),
+      Effect.andThen(dlock.fanout(id, page, { keep: 10, stale: keep }))
+    ),
+  "a `push`": (dlock, id, page) =>
+    Effect.flatMap(
+      dlock.push<string, never, never>(id, () => Effect.void, { keep }),
+      ({ complete }) => Effect.forkScoped(Effect.flatMap(Effect.exit(page), complete))
+    )
+}
+
+describe.each(Object.keys(reasons))("a job that runs for %s", (reason) => {
+  for (const [name, [call, block]] of Object.entries(calls)) {
+    test(`G31, R78: It shares nothing if its layer closes during ${name}`, (start) =>
+      Effect.gen(function*() {
+        const layer = yield* Scope.make()
+        const [{ dlock }, { dlock: other }] = [yield* Scope.provide(start(), layer), yield* start()]
+        if (block !== undefined) yield* Effect.forkScoped(block(other))
+        yield* Effect.sleep(10)
+        const page = Effect.matchCause(call(dlock), { onFailure: () => "degraded", onSuccess: () => "degraded" })
+        // The inner flight is newer than the first page's, and older than the second's.
+        const ids = ["first", "second"]
+        for (const id of ids) yield* Effect.andThen(reasons[reason]!(dlock, id, page), Effect.sleep(10))
+        const follow = (id: string) => other.fanout(id, Effect.succeed("whole"), { keep, accept: () => false })
+        const followers = yield* Effect.forkScoped(Effect.forEach(ids, follow, { concurrency: 2 }))
+        yield* Effect.sleep(1_000)
+        for (const id of ids) assert.strictEqual((yield* other.inspect(id, "flight")).followers, 1)
+
+        yield* Scope.close(layer, Exit.void)
+        assert.deepStrictEqual(yield* Fiber.join(followers), ["whole", "whole"])
+        for (const id of ids) assert.strictEqual(yield* other.fanout(id, Effect.die("cached"), { keep }), "whole")
+      }))
+  }
+})
