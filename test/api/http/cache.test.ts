@@ -314,10 +314,10 @@ for (const world of worlds) {
           yield* Effect.andThen(Effect.forkChild(site.ask()), until(() => site.runs() === 1))
           const reads = yield* Effect.forEach([2, 3], (joins) =>
             site.ask({ method: "PUT" }).pipe(
-              Effect.andThen(Effect.forkChild(site.ask({ process: 1 }))),
+              Effect.andThen(Effect.forkChild(site.ask())),
               Effect.tap(() => until(() => site.joins() === joins))
             ))
-          yield* Effect.andThen(site.followed, gate.open)
+          yield* gate.open
           assert.deepStrictEqual((yield* Effect.forEach(reads, Fiber.join)).map(({ run }) => run), [4, 4])
         }))
 

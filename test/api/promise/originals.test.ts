@@ -2,6 +2,7 @@
 import { assert } from "@effect/vitest"
 import { DlockPromise } from "effect-dlock"
 import * as Effect from "effect/Effect"
+import { randomUUID } from "node:crypto"
 import { setTimeout } from "node:timers/promises"
 import type { Setup } from "./support.js"
 import { manualJob, rejectionOf, test } from "./support.js"
@@ -38,7 +39,7 @@ const values: Readonly<Record<string, () => unknown>> = {
   "an error of the library": () => new DlockPromise.FanoutError({ id: "other", reason: "Refused", cause: "full" }),
   "a `Response`": () => new Response(null, { status: 404 }),
   "a plain object": () => ({ name: "NotFound", message: "no row" }),
-  "a string": () => String(Math.random()),
+  "a string": () => randomUUID(),
   "`undefined`": () => undefined
 }
 
