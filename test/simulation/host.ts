@@ -127,8 +127,8 @@ export class Host {
 
   flush(): void {
     let count = 0
-    for (let task = this.tasks.shift(); task !== undefined && this.state === "running"; task = this.tasks.shift()) {
-      this.enter(task)
+    while (this.hasTasks && this.state === "running") {
+      this.enter(this.tasks.shift()!)
       if (++count > tasksMax) {
         this.world.violate("no endless loop", `${this.name} does not come to rest`)
         this.state = "dead"
@@ -140,6 +140,19 @@ export class Host {
     if (this.state !== "running") return
     this.state = "paused"
     this.pausedAt = this.world.now
+  }
+
+  /** A synchronous step that takes that long. Unlike after a pause, `next` runs before anything that has arrived. */
+  block(millis: number, next: () => void): void {
+    // The code on the stack cannot be stopped, so the step is a task of its own.
+    this.defer(() => {
+      this.pause()
+      this.world.log(this.name, () => `is blocked for ${millis} ms`)
+      this.world.after(millis, () => {
+        this.resume(false)
+        this.arrive(next)
+      })
+    })
   }
 
   /** `frozen`: the clock stood still during the pause, as when a virtual machine is suspended. */

@@ -14,7 +14,7 @@ import type { Violation } from "./baseWorld.js"
 import { Connection } from "./connection.js"
 import { checkNothingLeft } from "./flights/ending.js"
 import type { FlightProfile } from "./flights/profile.js"
-import { busyCache, profileOf, staleCache } from "./flights/profile.js"
+import { blockingJobs, busyCache, nestedJobs, profileOf, staleCache } from "./flights/profile.js"
 import { FlightCaller } from "./flights/workload.js"
 import { Host } from "./host.js"
 import type { Library } from "./library.js"
@@ -78,6 +78,16 @@ const hasLayerLimit = (seed: number): boolean => seed > lastShortSeed && [2, 5, 
 /** A few callers never reach the real limit (R76). Calls may be shed, so these worlds all have faults. */
 const hasLimitOfOne = (seed: number): boolean => seed > lastShortSeed && seed % 7 === 1
 
+const isCalm = (seed: number): boolean => seed % 16 === 5 || seed % 16 === 11
+
+/** 13 shares no factor with the other choices by seed. Closings and blocks are faults, so calm worlds have none. */
+const jobsOf = (seed: number): "nested" | "blocking" | "plain" => {
+  if (seed <= lastShortSeed || isCalm(seed) || workloadOf(seed) === "locks") return "plain"
+  if ([0, 3, 8].includes(seed % 13)) return "nested"
+  // Jobs block after the faults too, when the judges of locks allow no pause.
+  return [1, 4, 10, 11].includes(seed % 13) && workloadOf(seed) === "flights" ? "blocking" : "plain"
+}
+
 interface Running {
   readonly member: Member
   readonly scope: Scope.Closeable
@@ -123,9 +133,12 @@ class Simulation {
     this.world.hasReplicas = seed % 8 === 1
     this.world.hasSecondLayers = hasSecondLayers(seed)
     if (seed % 32 === 7) this.beCluster()
-    if (seed % 16 === 5 || seed % 16 === 11) this.beCalm()
+    if (isCalm(seed)) this.beCalm()
     else if (hasLimitOfOne(seed)) this.world.unansweredMax = 1
     if (hasRealTimes(seed)) this.useRealTimes()
+    if (jobsOf(seed) === "nested") Object.assign(this.flightProfile, nestedJobs)
+    if (jobsOf(seed) === "blocking") Object.assign(this.flightProfile, blockingJobs(this.world))
+    if (jobsOf(seed) !== "plain") this.world.count(`worlds with ${jobsOf(seed)} jobs`)
   }
 
   private useRealTimes(): void {
@@ -212,7 +225,9 @@ class Simulation {
       }
       if (this.does === "locks") return
       const flightCaller = yield* this.startFlights(member, store.flights, scope)
-      for (let i = 0; i < callers; i++) running.fibers.push(yield* Effect.forkDetach(flightCaller.program))
+      // It takes several outer jobs in one process to share an inner one.
+      const flightCallers = callers + (this.flightProfile.nests > 0 ? 2 : 0)
+      for (let i = 0; i < flightCallers; i++) running.fibers.push(yield* Effect.forkDetach(flightCaller.program))
     }.bind(this)))
     fiber.addObserver((exit) => {
       if (Exit.isFailure(exit)) this.world.violate("no defect", String(exit.cause))
@@ -269,6 +284,16 @@ class Simulation {
     return true
   }
 
+  /** The nemesis closes layers in only a quarter of the worlds. */
+  private keepClosing(): void {
+    const { world } = this
+    world.after(world.duration(500, 4_000), () => {
+      if (world.isClosing) return
+      Nemesis.faults["close"]!(world, this.hands)
+      this.keepClosing()
+    })
+  }
+
   replace(): void {
     if (this.world.members.length < membersMax) {
       this.world.after(this.world.duration(1, 1_000), () => this.world.isClosing || this.start())
@@ -318,6 +343,7 @@ class Simulation {
     const count = world.isCluster ? membersMax : 2 + world.random.index(3)
     for (let i = 0; i < count; i++) this.start()
     if (!world.isCalm) Nemesis.unleash(world, this.hands)
+    if (this.flightProfile.nests > 0) this.keepClosing()
     this.go(faultsMillis * world.scale)
 
     world.isClosing = true

@@ -23,7 +23,10 @@ import { ForgetJudge } from "./forgetJudge.js"
 import type { Limits, Work } from "./limitJudge.js"
 import { hasReached, isOverdue, LimitJudge } from "./limitJudge.js"
 import { PrivateJudge } from "./privateJudge.js"
+import { ProgressJudge } from "./progressJudge.js"
 import { RetentionJudge } from "./retentionJudge.js"
+
+export const noSharedClosing = "R78: no outcome that reaches another process or the cache stems from a closing"
 
 /** One participation in a flight, as leader or follower. */
 interface Token {
@@ -78,6 +81,8 @@ export interface Run {
   /** The typed error that the job fails with. */
   error?: object
   isUnencodable?: boolean
+  /** A call inside the job has failed because its layer has closed. */
+  stemsFromClosing?: boolean
   /** Whether its process has learned from the store that the outcome was accepted. */
   isConfirmed: boolean
   /** When the job ended, or the push was completed. The flight of a push can be open for longer, until `endedAt`. */
@@ -125,10 +130,10 @@ const rememberedMin = 128
  * A dead follower counts for a ttl, the leader learns of its end with a renewal a third of a ttl later (R35, R43), and a
  * slow job takes two ttls to stop. The longest delay of a request and the longest `linger` come on top.
  */
-const unwantedMillisMax = ({ scale, ttlMillisMax }: World): number =>
-  ttlMillisMax + ttlMillisMax / 3 + 2 * ttlMillisMax + (4_000 + 2_000) * scale
+const unwantedMillisMax = ({ scale, ttlMillisMax }: World, leaseMillis: number): number =>
+  leaseMillis + leaseMillis / 3 + 2 * ttlMillisMax + (4_000 + 2_000) * scale
 /** Allows for a dead leader's lease, a running job that is slow to stop, and the caller's own job. All grow with the ttl. */
-const settleMillisMax = ({ scale }: World): number => 25_000 * scale
+const settleMillisMax = ({ scale }: World, leaseMillis: number): number => leaseMillis + 22_000 * scale
 const lookEveryMillis = 100
 
 export class FlightJudge {
@@ -145,12 +150,15 @@ export class FlightJudge {
   private readonly suspended = new Set<Host>()
   private isSteppedAt = Infinity
   private lookAt = 0
+  /** The longest ttl of a caller, unless a process has doubled a lease beyond that (R77, longer leases). */
+  private leaseMillisMax: number
 
   readonly forgets: ForgetJudge
   readonly cache: CacheJudge
   readonly limits: LimitJudge
   readonly privates: PrivateJudge
   readonly retention: RetentionJudge
+  private readonly progress: ProgressJudge
 
   constructor(readonly world: World) {
     this.forgets = new ForgetJudge(world)
@@ -158,6 +166,8 @@ export class FlightJudge {
     this.limits = new LimitJudge(world)
     this.privates = new PrivateJudge(world)
     this.retention = new RetentionJudge(world)
+    this.progress = new ProgressJudge(world)
+    this.leaseMillisMax = world.ttlMillisMax
   }
 
   /** Taints the tokens of one process, or of all processes. */
@@ -187,6 +197,10 @@ export class FlightJudge {
   onJoinSent(process: Process, { replaces, id, token, ttlMillis }: JoinRequest): void {
     if (this.tokens.has(token)) this.world.violate("R11: a token serves one attempt", token)
     if (replaces !== undefined) this.onGivenUp(replaces)
+    if (this.leads.get(`${process.name} ${id}`)?.ttlMillis === ttlMillis / 2) {
+      this.world.count("joins with twice the lease")
+      this.leaseMillisMax = Math.max(this.leaseMillisMax, ttlMillis)
+    }
     this.tokens.set(token, {
       id,
       process,
@@ -252,6 +266,10 @@ export class FlightJudge {
   onFinishSent(process: Process, { id, payload, token }: FinishRequest): void {
     this.onLeaveSent(token)
     this.privates.onPayloadSent(this.runs[runOf(payload)])
+    // The process cannot know who follows, so it must not even send such an outcome.
+    if (this.runs[runOf(payload)]?.stemsFromClosing) {
+      this.world.violate(noSharedClosing, `${token}: run ${runOf(payload)}`)
+    }
     // A push leader can close its scope without an outcome.
     if (payload.includes("Abandoned")) return
     const known = this.tokens.get(token)
@@ -437,6 +455,7 @@ export class FlightJudge {
     if ([...this.abandoned].some((other) => other.id === id && other.process.state !== "dead")) {
       this.world.count("jobs beside an abandoned one")
     }
+    this.progress.onBegin(run, this.askers)
     this.runs.push(run)
     this.running.add(run)
     return run
@@ -617,7 +636,7 @@ export class FlightJudge {
     for (const run of this.running) {
       if (run.process.state !== "running" || wanted.has(run.id)) run.unwantedSince = undefined
       else run.unwantedSince ??= now
-      if (now - (run.unwantedSince ?? now) > unwantedMillisMax(this.world) + backMillis) {
+      if (now - (run.unwantedSince ?? now) > unwantedMillisMax(this.world, this.leaseMillisMax) + backMillis) {
         this.world.violate("a job that nobody wants stops", `run ${run.name} of ${run.id}`)
       }
     }
@@ -626,10 +645,9 @@ export class FlightJudge {
   /** Checks that every caller settles in time. Valid only while there are no faults. */
   checkIdle(healedAt: number): void {
     const { now, server: { backMillis } } = this.world
+    const millisMax = settleMillisMax(this.world, this.leaseMillisMax) + backMillis
     for (const { arrivedAt, id, process } of this.askers) {
-      if (
-        process.state === "running" && now - Math.max(arrivedAt, healedAt) > settleMillisMax(this.world) + backMillis
-      ) {
+      if (process.state === "running" && now - Math.max(arrivedAt, healedAt) > millisMax) {
         this.world.violate("every caller of a flight settles", `${process.name} waits for ${id} since ${arrivedAt}`)
       }
     }

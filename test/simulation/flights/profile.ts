@@ -1,5 +1,5 @@
 /** How the callers of `fanout` and `push` behave in one world. */
-import { isAtLeast, present } from "../library.js"
+import { isAtLeast } from "../library.js"
 import type { Process } from "../process.js"
 import type { Random } from "../random.js"
 import type { World } from "../world.js"
@@ -32,8 +32,11 @@ export interface FlightProfile {
   readonly lateFinishes: number
   /** The probability that a caller of the present library sets `localErrors`. */
   readonly localErrors: number
-  /** The `fanout.maxRun` of the present library's layers, or `Infinity`. */
+  /** The `fanout.maxRun` of the layers of 4.13.0 or later, or `Infinity`. */
   readonly layerMaxRunMillis: number
+  /** The probabilities that a job of the library under test calls another id, and that it blocks its process. */
+  readonly nests: number
+  readonly blocks: number
   /** The sizes of results, in bytes. */
   readonly sizes: ReadonlyArray<number>
 }
@@ -62,6 +65,8 @@ export const profileOf = (random: Random): FlightProfile => ({
   rejectsAll: random.pick([0.5, 0.9]),
   lateFinishes: random.pick([0, 0.1, 0.4]),
   localErrors: 0,
+  nests: 0,
+  blocks: 0,
   layerMaxRunMillis: Infinity,
   sizes: random.pick([[0, 0, 0, 66_000], sizes, largeSizes])
 })
@@ -81,6 +86,23 @@ export const staleCache: Partial<FlightProfile> = {
   endless: true
 }
 
+/** Several jobs of a process wait for one inner id, and other processes wait for them. */
+export const nestedJobs: Partial<FlightProfile> = {
+  nests: 0.9,
+  ids: 5,
+  idleMillis: 400,
+  endless: false,
+  keeps: 0.6,
+  sizes: [0]
+}
+
+/** Most calls wait for as long as it takes. The leases are short, because a call needs several runs of several leases. */
+export const blockingJobs = ({ random, scale }: World): Partial<FlightProfile> => ({
+  blocks: random.pick([0.3, 1]),
+  ttls: [300 * scale, 500 * scale],
+  endless: false
+})
+
 /** The `keep` of one call, or 0. */
 export const keepOf = ({ random, scale }: World, { keepMillisMax, keeps }: FlightProfile): number =>
   random.chance(keeps) ? random.between(50, keepMillisMax * scale) : 0
@@ -92,7 +114,7 @@ export const limitOf = (world: World, { library }: Process, { layerMaxRunMillis,
   if (isAtLeast(library, "4.3.0") && random.chance(limits)) {
     return own(random.between(20, random.pick([300, 3_000]) * scale))
   }
-  if (library !== present || layerMaxRunMillis === Infinity) return { limit: {}, maxRunMillis: Infinity }
+  if (!isAtLeast(library, "4.13.0") || layerMaxRunMillis === Infinity) return { limit: {}, maxRunMillis: Infinity }
   if (random.chance(0.2)) return own(Infinity)
   world.count("calls with the layer's maxRun")
   return { limit: {}, maxRunMillis: layerMaxRunMillis }

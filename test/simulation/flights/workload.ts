@@ -1,16 +1,18 @@
-/** The workload for `fanout`: random calls on one or two ids until the world closes. */
+/** The workload for `fanout`: random calls on a few ids until the world closes. */
 import type * as Edition from "#edition"
 import * as Cause from "effect/Cause"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Option from "effect/Option"
+import * as Predicate from "effect/Predicate"
 import type * as Dlock from "../../../src/Dlock.js"
 import type { Flight } from "../../../src/internal/flight/flight.js"
 import type { Flights } from "../../../src/internal/flight/flightEngine.js"
 import type { FlightStore } from "../../../src/internal/port/flightStore.js"
 import { isAtLeast, present } from "../library.js"
 import type { Member, World } from "../world.js"
+import { withBlock } from "./blocks.js"
 import type { Asker, Run } from "./judge.js"
 import type { Limits, Refresh } from "./limitJudge.js"
 import type { FlightProfile } from "./profile.js"
@@ -52,12 +54,21 @@ export class FlightCaller {
   get once(): Effect.Effect<void> {
     const { profile, member: { process }, world } = this
     const { random } = world
-    const ageSlackMillis = () => this.commandTimeoutMillis + slackMillis + process.pausedMillis
     if (random.chance(profile.forgets)) {
       return this.forget(random.chance(0.2) ? pushId : `f${random.index(profile.ids)}`)
     }
-    if (random.chance(0.15)) return push(world, process, this.service, profile, ageSlackMillis)
-    const id = `f${random.index(profile.ids)}`
+    if (random.chance(0.15)) return push(world, process, this.service, profile, this.ageSlackMillis)
+    return Effect.asVoid(Effect.exit(this.call(random.index(profile.ids))))
+  }
+
+  private readonly ageSlackMillis = (): number =>
+    this.commandTimeoutMillis + slackMillis + this.member.process.pausedMillis
+
+  /** Calls `fanout` for the id of that number. `outer` is the run that makes the call, if it is nested. */
+  private call(number: number, outer?: Run): Effect.Effect<unknown, unknown> {
+    const { profile, member: { process }, world } = this
+    const { random } = world
+    const id = `f${number}`
     const ttl = random.pick(profile.ttls)
     const { acceptsFailure, declines, hasAccept, keep, linger, stale } = this.cacheOptions()
     const { limit, maxRunMillis } = limitOf(world, process, profile)
@@ -85,7 +96,7 @@ export class FlightCaller {
       }
     }
     const cachedMillis = (isFailure: boolean) => declines ? 0 : isFailure ? acceptsFailure ? keep : 0 : keep + stale
-    const job = this.job(asker, ttl, keep > 0, cachedMillis, () => ({ maxRunMillis, refresh }))
+    const job = this.job(asker, number, ttl, keep > 0, cachedMillis, () => ({ maxRunMillis, refresh }))
     const asked = this.service.fanout(id, job, {
       ...{ ttl, stale, linger, onBackendError: runsAlone ? "run" : "fail" },
       ...limit,
@@ -93,19 +104,27 @@ export class FlightCaller {
       ...hasAccept && { accept: this.accept(asker, () => onResult(false)) },
       keep: acceptsFailure ? () => declines ? undefined : keep : keep
     })
-    const timely = timeout === Infinity ? Effect.asSome(asked) : Effect.timeoutOption(asked, Duration.millis(timeout))
-    return Effect.flatMap(Effect.exit(timely), (exit) =>
+    const timely = timeout === Infinity
+      ? Effect.asSome(asked)
+      // On Effect 3, a timeout alone cannot end a call inside an uninterruptible job.
+      : Effect.timeoutOption(Effect.interruptible(asked), Duration.millis(timeout))
+    return Effect.onExit(timely, (exit) =>
       Effect.sync(() => {
         world.flights.onSettled(asker)
         const took = world.now - asker.arrivedAt - (process.pausedMillis - pausedBefore)
         if (took > timeout * 1.02 + slackMillis) {
           world.violate("every call settles in time", `${process.name}: fanout took ${took} of ${timeout}`)
         }
+        if (outer !== undefined && Exit.isFailure(exit)) {
+          if (this.flights.closed) world.count("nested calls that end as their layer closes")
+          if (Cause.hasInterrupts(exit.cause)) return
+          outer.stemsFromClosing = this.flights.closed && Predicate.isTagged(Cause.squash(exit.cause), "BackendError")
+        }
         const told = this.toldOf(exit, asker)
         if (told === undefined) return
         onResult(true)
         this.last.set(id, told)
-        world.flights.onTold(asker, told, ageSlackMillis(), Exit.isFailure(exit) && Cause.squash(exit.cause))
+        world.flights.onTold(asker, told, this.ageSlackMillis(), Exit.isFailure(exit) && Cause.squash(exit.cause))
       }))
   }
 
@@ -171,6 +190,7 @@ export class FlightCaller {
 
   private job(
     { id, localErrors }: Asker,
+    number: number,
     ttl: number,
     hasKeep: boolean,
     cachedMillis: (isFailure: boolean) => number,
@@ -182,38 +202,64 @@ export class FlightCaller {
     const often = profile.localErrors > 0 ? "failure" : "success"
     const way = random.pick(["success", "success", often, often, "failure", "defect"])
     const pad = "x".repeat(random.pick(profile.sizes))
-    const wait = length === "instant"
+    const sleep = length === "instant"
       ? Effect.void
       : length === "short"
       ? this.sleep(250 * world.scale)
       : length === "long"
       ? Effect.sleep(Duration.millis(ttl * random.between(0.8, 1.5)))
       : endless
+    const wait = this.does(profile.blocks) ? withBlock(world, this.member.process, ttl, sleep) : sleep
+    // A job calls only lower ids, so there is no cycle. Most call the same one.
+    const inner = number > 0 && this.does(profile.nests) ? random.pick([0, 0, 0, number - 1]) : undefined
+    const hasFallback = inner !== undefined && random.chance(0.5)
     const isUninterruptible = length !== "endless" && random.chance(0.15)
     const isSlow = random.chance(profile.slow)
-    const slowly = isSlow ? Effect.onInterrupt(wait, () => this.sleep(ttl * random.pick([0.5, 2]))) : wait
+    const stoppable = <A, E>(work: Effect.Effect<A, E>): Effect.Effect<A, E> =>
+      isUninterruptible
+        ? Effect.uninterruptible(work)
+        : isSlow
+        ? Effect.onInterrupt(work, () => this.sleep(ttl * random.pick([0.5, 2])))
+        : work
     return Effect.withFiber((fiber) => {
       // A refresh can hang in any world, because it has a limit of its own.
       const hangs = limits().refresh?.isCertain === true && random.chance(0.3)
       const privateFlight = localErrors ? this.privateFlightOf(fiber) : undefined
       const isAlone = privateFlight !== undefined || this.flights.open.get(id)?.state._tag === "Alone"
       const run = world.flights.onBegin(this.member.process, id, isAlone, limits(), privateFlight)
-      run.isFailure = way === "failure" || way === "defect"
       run.hasKeep = hasKeep
-      const staysHere = run.isPrivate || (localErrors && run.isFailure)
-      run.cachedMillis = way === "defect" || staysHere ? 0 : cachedMillis(run.isFailure)
-      const name = { run: `run ${run.name}` }
-      run.isUnencodable = localErrors === true && way === "failure" && random.chance(0.5)
-      const error = run.isUnencodable ? { ...name, handle: new WeakMap() } : name
-      if (way === "failure") run.error = error
-      const end = way === "failure"
-        ? Effect.fail(error)
-        : way === "defect"
-        ? Effect.die(new Error(name.run))
-        : Effect.succeed({ ...name, pad })
-      const work = Effect.andThen(hangs ? endless : isUninterruptible ? Effect.uninterruptible(wait) : slowly, end)
+      const endBy = (way: string): Effect.Effect<Said, Said> => {
+        run.isFailure = way === "failure" || way === "defect"
+        const staysHere = run.isPrivate || (localErrors && run.isFailure)
+        run.cachedMillis = way === "defect" || staysHere ? 0 : cachedMillis(run.isFailure)
+        const name = { run: `run ${run.name}` }
+        run.isUnencodable = localErrors === true && way === "failure" && random.chance(0.5)
+        if (way !== "failure") {
+          return way === "defect"
+            ? Effect.die(new Error(name.run))
+            : Effect.succeed({ ...name, pad })
+        }
+        const error = run.error = run.isUnencodable ? { ...name, handle: new WeakMap() } : name
+        return Effect.fail(error)
+      }
+      const work = hangs || inner === undefined
+        ? Effect.andThen(hangs ? endless : stoppable(wait), endBy(way))
+        : stoppable(Effect.matchCauseEffect(Effect.suspend(() => this.call(inner, run)), {
+          onSuccess: () => endBy(way),
+          // Without a fallback the job fails too, but with an error that names its own run.
+          onFailure: () => {
+            world.count(`failed nested calls ${hasFallback ? "with" : "without"} a fallback`)
+            return endBy(hasFallback ? "success" : "failure")
+          }
+        }))
       return Effect.ensuring(work, Effect.sync(() => this.onEnd(run)))
     })
+  }
+
+  /** Earlier releases have the faults that such jobs look for. Other worlds draw no number, and keep their traces. */
+  private does(probability: number): boolean {
+    const { member: { process }, world } = this
+    return probability > 0 && process.library === world.library && world.random.chance(probability)
   }
 
   /** The flight of the job in this fiber, if it is a private run. This does not trust the key, which is under test. */

@@ -1,4 +1,5 @@
 /** Rejects mutations that do not compile. Any test that reaches one fails, which says nothing about its rule. */
+import { transformSync } from "esbuild"
 import luaparse from "luaparse"
 import * as fs from "node:fs"
 import * as os from "node:os"
@@ -88,8 +89,22 @@ const luaProblemsOf = (mutations: ReadonlyArray<Mutation>): ReadonlyArray<string
   })
 }
 
+/** Checks only the syntax, because the tests run without a check of types. */
+const typescriptProblemsOf = (mutation: Mutation): ReadonlyArray<string> => {
+  try {
+    transformSync(mutated(mutation), { loader: "ts" })
+    return []
+  } catch (error) {
+    return [problem(mutation, String(error))]
+  }
+}
+
 /** One line for each mutation that cannot be made, or does not compile. */
 export const problemsOf = (mutations: ReadonlyArray<Mutation>): ReadonlyArray<string> => {
   const placed = mutations.filter((mutation) => misplacementOf(mutation).length === 0)
-  return [...mutations.flatMap(misplacementOf), ...luaProblemsOf(placed)]
+  return [
+    ...mutations.flatMap(misplacementOf),
+    ...luaProblemsOf(placed.filter(({ file }) => file.endsWith(".lua"))),
+    ...placed.filter(({ file }) => file.endsWith(".ts")).flatMap(typescriptProblemsOf)
+  ]
 }

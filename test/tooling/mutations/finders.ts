@@ -83,7 +83,8 @@ const failingTest = async (suites: ReadonlyArray<string>): Promise<Test | undefi
 const inStore = (...names: ReadonlyArray<string>): ReadonlyArray<string> => names.map((name) => `test/store/${name}`)
 
 /** Quick and close suites come first. */
-const suitesOf = ({ file }: Mutation): ReadonlyArray<ReadonlyArray<string>> => {
+const suitesOf = ({ file, rule }: Mutation): ReadonlyArray<ReadonlyArray<string>> => {
+  if (file.endsWith(".ts")) return [["test/simulation/simulation.test.ts", `--testNamePattern=${rule}`]]
   if (/\/(flight|join|finish|readCached)\w*\.lua/.test(file)) return [inStore("flights"), ["test/api/fanout"]]
   const general = [inStore("redis.", "grace"), inStore("copies", "refusals", "scripts", "leftoverKeys", "permissions")]
   const ofShortcuts = inStore("batches", "shortcuts")

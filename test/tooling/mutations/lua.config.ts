@@ -9,7 +9,7 @@ export default defineConfig({
   test: {
     ...test,
     globalSetup: ["./test/support/globalSetup.ts"],
-    // Only the generated scripts differ from one run to the next.
+    // Only the mutated file and the generated scripts differ from one run to the next.
     experimental: { fsModuleCache: true, fsModuleCachePath: ".modules" }
   }
 })

@@ -5,9 +5,9 @@ import { mutations } from "./mutations.js"
 /** A replacement, and what the check says about it. Nothing, if it accepts it. */
 type Example = readonly [replace: string, problem?: RegExp]
 
-const file = "src/internal/redis/lua/flights/readCached.lua"
+const luaFile = "src/internal/redis/lua/flights/readCached.lua"
 
-const assertVerdicts = (find: string, examples: ReadonlyArray<Example>): void => {
+const assertVerdicts = (find: string, examples: ReadonlyArray<Example>, file = luaFile): void => {
   const problems = problemsOf(examples.map(([replace], i) => ({ name: String(i), rule: "", file, find, replace })))
   for (const [i, [replace, expected = /^$/]] of examples.entries()) {
     assert.match(problems.filter((problem) => problem.startsWith(`${i},`)).join(), expected, replace)
@@ -33,5 +33,10 @@ describe("the mutations", () => {
       ["local cache, unused = nil, tostring(now)"]
     ])
     assertVerdicts("return function(", [["return function(extra, ", /the contract has the parameters/]])
+  })
+
+  it("TypeScript that does not parse is rejected", () => {
+    const examples: ReadonlyArray<Example> = [["export class {{", /Transform failed/], ["class LongerLeases {"]]
+    assertVerdicts("export class LongerLeases {", examples, "src/internal/flight/longerLeases.ts")
   })
 })

@@ -1,6 +1,7 @@
 /**
- * Deliberate mistakes in the Lua scripts, which Stryker cannot mutate. The simulation or a suite must find each one.
- * `find` occurs exactly once in its file, and the result compiles: see check.ts.
+ * Deliberate mistakes in the Lua scripts, which Stryker cannot mutate, and cures in the engine that are taken out again.
+ * The simulation or a suite must find each one. `find` occurs exactly once in its file, and the result compiles:
+ * see check.ts.
  */
 export interface Mutation {
   readonly name: string
@@ -310,5 +311,19 @@ export const mutations: ReadonlyArray<Mutation> = [
     ["a full Redis accepts a join after a finish", "R8", "if isFull then return 0 end", ""],
     ["a leader does not learn of its followers", "R34", " and second == 0", ""],
     ["a finish sends the messages of the one before", "R25", "          messages = {}\n", ""]
-  ])
+  ]),
+  {
+    name: "a closing fails an inner call before it stops the outer job",
+    rule: "R78",
+    file: "src/internal/flight/flightEngine.ts",
+    find: "holdCallers(flights)",
+    replace: "holdCallers([])"
+  },
+  {
+    name: "a blocked process asks for the same lease again",
+    rule: "R77",
+    file: "src/internal/flight/longerLeases.ts",
+    find: "2 * terms.ttlMillis",
+    replace: "terms.ttlMillis"
+  }
 ]
