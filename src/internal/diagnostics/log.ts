@@ -1,6 +1,7 @@
 /** Every log line of the library has the annotation `package`, by which users can filter it. */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
+import { listed } from "../util/listed.js"
 import { redact, redactCause } from "./foreignErrors.js"
 
 export const annotated = Effect.annotateLogs({ package: "effect-dlock" })
@@ -16,7 +17,7 @@ export const logWarning = logWith(Effect.logWarning)
 export const logError = logWith(Effect.logError)
 
 /** Keys for a log line, with their line breaks escaped. */
-export const quoted = (keys: ReadonlyArray<string>): string => keys.map((key) => JSON.stringify(key)).join(", ")
+export const quoted = (keys: ReadonlyArray<string>): string => listed(keys, (key) => JSON.stringify(key))
 
 /** Names of options for a log line. */
 export const inBackticks = (names: ReadonlyArray<string>): string => names.map((name) => `\`${name}\``).join(", ")

@@ -60,9 +60,9 @@ export class PromiseCall {
     this.cancel(this.closedError())
   }
 
-  /** The call fails because of `close`, so the shared job that has made it must not pass that on. */
+  /** `close` has cancelled the call. If the shared job that has made it is closing too, it must not pass that on. */
   confineJobs(): void {
-    for (const { job } of this.inside) job?.confine()
+    for (const { job, owner } of this.inside) if (owner.isClosed) job?.confine()
   }
 
   closedError(): BackendError {

@@ -70,10 +70,9 @@ export class Calls {
     const onDone = this.delayClose(key)
     try {
       return call.resultOf(await call.run(this.#ready ??= this.#build(), effect))
-    } catch (error) {
-      if (this.#closed !== undefined && this.#closeListeners.has(call)) call.confineJobs()
-      throw error
     } finally {
+      // A cancelled `singleton` can also resolve, with whatever its job returns when it is told to stop.
+      if (call.cancelled && this.#closed !== undefined && !isPartOfJob) call.confineJobs()
       cancellable.delete(call)
       onDone()
       removeListener?.()
@@ -147,8 +146,7 @@ export class Calls {
 
   #warnOfSlowClose(): Effect.Effect<void> {
     const keys = [...new Set([...this.#pending].flatMap(({ key }) => key))]
-    const more = keys.length > keysShownMax ? ` and ${keys.length - keysShownMax} more` : ""
-    return logWarning(`Closing still waits for the jobs or handles of ${quoted(keys.slice(0, keysShownMax))}${more}`)
+    return logWarning(`Closing still waits for the jobs or handles of ${quoted(keys)}`)
   }
 
   /** A shared job that was abandoned after `maxRun` counts as ended. */
@@ -156,8 +154,6 @@ export class Calls {
     return runs.some(({ hasSettled, job, owner }) => owner === this && !hasSettled && job?.isRunning !== false)
   }
 }
-
-const keysShownMax = 20
 
 const checkSignal = (signal: AbortSignal): void => {
   if (typeof signal?.addEventListener !== "function") {

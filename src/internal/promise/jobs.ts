@@ -17,7 +17,10 @@ export class Run implements Enclosure {
   isStarting = false
 
   /** `owner` is the `Calls` that it belongs to. */
-  constructor(readonly owner: { readonly onJobEnd: () => void }, { job, bound }: Enclosure) {
+  constructor(
+    readonly owner: { readonly isClosed: boolean; readonly onJobEnd: () => void },
+    { job, bound }: Enclosure
+  ) {
     this.bound = bound
     this.job = job
   }

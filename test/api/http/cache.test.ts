@@ -309,15 +309,22 @@ for (const world of worlds) {
 
       it.live("A read waits for two requests at most, also among writes", () =>
         Effect.gen(function*() {
-          const gate = yield* Latch.make()
-          const site = yield* start(world, (method) => method === "GET" ? { sent: gate.await } : {})
-          yield* Effect.andThen(Effect.forkChild(site.ask()), until(() => site.runs() === 1))
+          const [first, later] = [yield* Latch.make(), yield* Latch.make()]
+          let requests = 0
+          const site = yield* start(world, (method) =>
+            method === "GET" ? { sent: (++requests === 1 ? first : later).await } : {})
+          yield* Effect.andThen(
+            Effect.forkChild(site.ask()),
+            until(() =>
+              site.runs() === 1
+            )
+          )
           const reads = yield* Effect.forEach([2, 3], (joins) =>
             site.ask({ method: "PUT" }).pipe(
               Effect.andThen(Effect.forkChild(site.ask())),
               Effect.tap(() => until(() => site.joins() === joins))
             ))
-          yield* gate.open
+          yield* Effect.all([first.open, until(() => site.joins() === 5), later.open])
           assert.deepStrictEqual((yield* Effect.forEach(reads, Fiber.join)).map(({ run }) => run), [4, 4])
         }))
 

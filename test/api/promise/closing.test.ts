@@ -1,7 +1,7 @@
 /** G31, R78 (closing): `close()` cancels a `singleton` inside a shared job, and other processes do not learn of that. */
 import { assert } from "@effect/vitest"
 import { DlockPromise } from "effect-dlock"
-import { manualJob, rejectionOf, test } from "./support.js"
+import { manualJob, rejectionOf, test, untilAborted } from "./support.js"
 
 const cached = { keep: "1 hour" } as const
 
@@ -51,4 +51,21 @@ test("R78: A job that ends undisturbed during `close()` is shared and cached", a
   step.resolve()
   await Promise.all([own, closed])
   assert.strictEqual(await b.fanout(key, () => "another", cached), "token")
+})
+
+test("R78: So does what a `singleton` returns when it is told to stop", async ({ a, b, following, key }) => {
+  const step = manualJob<string>()
+  const own = a.fanout(key, () => a.singleton(key, step.run), cached)
+  void step.started.then(untilAborted).then(() => step.resolve("half"))
+  await step.started
+  const follower = b.fanout(key, () => "whole", cached)
+  await following(1)
+  await a.close()
+  assert.deepStrictEqual([await own, await follower], ["half", "whole"])
+})
+
+test("R78: The job of an open instance is cached although it has called a closed one", async ({ a, b, key }) => {
+  await b.close()
+  await a.fanout(key, () => b.withLock(key, () => {}).then(() => "locked", () => "first"), cached)
+  assert.strictEqual(await a.fanout(key, () => "second", cached), "first")
 })

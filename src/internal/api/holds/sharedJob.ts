@@ -62,7 +62,7 @@ export class SharedJob implements FlightName {
     return fiber
   }
 
-  /** R78 (closing): a call inside the job has failed because of a shutdown, so its outcome stays in this process. */
+  /** R78 (closing): a shutdown has cancelled a call inside the job, so its outcome stays in this process. */
   confine(): void {
     if (this.flight?.job) this.flight.job.isConfined = true
   }
