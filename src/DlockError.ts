@@ -25,6 +25,7 @@
  */
 import * as Duration from "effect/Duration"
 import * as Schema from "effect/Schema"
+import { listed } from "./internal/util/listed.js"
 
 const brand = Symbol.for("effect-dlock/error")
 
@@ -192,7 +193,7 @@ export class MultiLockError extends ordinary(
    */
   override get message(): string {
     return orEmpty(() => {
-      const why = this.failed.map(whyNot).join(" ")
+      const why = listed(this.failed, whyNot, " ", (count) => ` ${count} more were not available.`)
       const what = this.keys.length === 1
         ? "The key was not acquired."
         : `None of ${this.keys.length} keys were acquired.`
@@ -248,7 +249,7 @@ export class LockLostError extends ordinary(
           shorten(this.keys[0] ?? "")
         }" is not held around this call. Run it inside \`Dlock.withLock\`.`
       }
-      const lock = `The lock on ${this.keys.map((key) => `"${shorten(key)}"`).join(", ")}`
+      const lock = `The lock on ${listed(this.keys, (key) => `"${shorten(key)}"`)}`
       const stop = `Stop, and write nothing more (fencing token ${this.fencingToken}).`
       return this.reason === "Released"
         ? `${lock} is no longer held, because its holder released it. ${stop}`

@@ -89,7 +89,7 @@ const peersFirst = {
 const inSrc = (id) => path.relative(path.join(root, "src"), id)
 
 const isOfErrors = (id, getModuleInfo) =>
-  inSrc(id) === "DlockError.ts" ||
+  ["DlockError.ts", path.join("internal/util/listed.ts")].includes(inSrc(id)) ||
   inSrc(id).startsWith("..") && getModuleInfo(id).importers.some((importer) => isOfErrors(importer, getModuleInfo))
 
 /**
