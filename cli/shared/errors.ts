@@ -40,7 +40,9 @@ const names: ReadonlyArray<readonly [api: string, cli: string]> = [
   ["flag --lock-delay", "--lock-delay or DLOCK_LOCK_DELAY"],
   ["flag --replicas", "--replicas or DLOCK_REPLICAS"],
   ["at least `ttl`", "at least --ttl"],
-  ["`wait`", "--wait"]
+  ["`wait`", "--wait"],
+  [", or set `tls.servername`", ""],
+  [" or `tls.ca`", ""]
 ]
 
 const backendAdvice: Record<BackendError["reason"], string> = {
@@ -56,6 +58,8 @@ export const causeOf = ({ cause }: BackendError): string => cause instanceof Err
 const messageOf = (error: unknown): string => {
   if (!(error instanceof Error)) return String(error)
   if (!(error instanceof BackendError)) return error.message
+  // Redis is running, and the cause has the remedy.
+  if (/certificate|maxmemory-clients/.test(causeOf(error))) return `${causeOf(error)}.`
   return `${causeOf(error)}. ${backendAdvice[error.reason]}.`
 }
 

@@ -71,18 +71,19 @@ export const replicated = (
     return { primary, replicas }
   })
 
-/** For servers that speak TLS. */
-export const certificate: Effect.Effect<Certificate, never, Scope.Scope> = Effect.suspend(() =>
+export const certificateFor = (name: string): Effect.Effect<Certificate, never, Scope.Scope> =>
   Effect.flatMap(folder, (dir) =>
     Effect.promise(async () => {
       const [file, keyFile] = [path.join(dir, "certificate.pem"), path.join(dir, "key.pem")]
       await promisify(execFile)(ensureTool("openssl"), [
         ...["req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes", "-days", "2"],
-        ...["-subj", "/CN=test", "-addext", "subjectAltName=IP:127.0.0.1", "-keyout", keyFile, "-out", file]
+        ...["-subj", "/CN=test", "-addext", `subjectAltName=${name}`, "-keyout", keyFile, "-out", file]
       ])
       return { file, keyFile, ca: fs.readFileSync(file, "utf8") }
     }))
-)
+
+/** For servers that speak TLS. */
+export const certificate = Effect.suspend(() => certificateFor("IP:127.0.0.1"))
 
 /** A temporary folder. It is removed when the scope closes or this process exits. */
 export const folder: Effect.Effect<string, never, Scope.Scope> = Effect.map(

@@ -134,13 +134,14 @@ export const readUrl = (given: unknown): Url => {
   // A plus in a password of sentinels is a plus, as it is in the password before the host.
   const { ignored, parts: inQuery } = readQuery(kind === "sentinel" ? query.replaceAll("+", "%2B") : query)
   for (const option of ignored) checkIgnored(option, kind, place)
-  const { database, ssl, ...options } = inQuery
+  const { database, servername, ssl, ...options } = inQuery
   const db = place["db"] ?? options["db"] ?? database
   // Whatever asks for TLS wins. As for ioredis, a value of `tls` that is not understood turns it on.
   const tls = options["tls"] || ssl || secure !== undefined || ignored.some(({ name }) => name === "tls")
   const contradicted = [
     ...["db", "database"].filter((name) => name in inQuery && inQuery[name] !== db),
-    ...["tls", "ssl"].filter((name) => tls && inQuery[name] === false)
+    ...["tls", "ssl"].filter((name) => tls && inQuery[name] === false),
+    ...servername !== undefined && !tls ? ["servername"] : []
   ]
   return {
     scheme: scheme.replace("://", ""),
@@ -149,7 +150,12 @@ export const readUrl = (given: unknown): Url => {
       ...readCredentials(credentials ?? ""),
       ...place,
       ...db !== undefined && { db },
-      ...tls ? { tls, sentinelTLS: kind === "sentinel" } : {}
+      ...tls
+        ? {
+          tls: servername === undefined ? tls : { ...Object(options["tls"]), servername },
+          sentinelTLS: kind === "sentinel"
+        }
+        : {}
     },
     databaseInPath: typeof place["db"] === "number" ? place["db"] : undefined,
     query,

@@ -2,6 +2,7 @@
  * Reads the query of a URL. Programs in other languages often share the URL, so an option that means nothing here is
  * ignored, not refused.
  */
+import { isIP } from "node:net"
 
 export type Parts = Record<string, unknown>
 
@@ -15,7 +16,7 @@ export interface Ignored {
 }
 
 export interface Query {
-  /** The options of ioredis, and the synonyms `database` and `ssl`. */
+  /** The options of ioredis, the synonyms `database` and `ssl`, and `servername` of `tls`. */
   readonly parts: Parts
   /** The options that are unknown, or have an invalid value. */
   readonly ignored: ReadonlyArray<Ignored>
@@ -60,6 +61,8 @@ const conversions = new Map<string, Conversion>([
   ["family", oneOf({ 0: 0, 4: 4, 6: 6, IPv4: 4, IPv6: 6 })],
   ["protocol", oneOf({ 2: 2, 3: 3 })],
   ["maxRetriesPerRequest", (text) => text === "null" ? null : integer(text)],
+  // TLS forbids an IP address here.
+  ["servername", (text) => /^[\w.-]+$/.test(text) && isIP(text) === 0 ? text : undefined],
   // ioredis has named sets of TLS options.
   ["tls", (text) => /^RedisCloud(Fixed|Flexible)$/.test(text) ? { profile: text } : flag(text)]
 ])

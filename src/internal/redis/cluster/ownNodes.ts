@@ -17,7 +17,9 @@ import {
   silenceSampleMillis,
   silentMillis
 } from "../../timing/limits.js"
+import type { Failure } from "../connection/failure.js"
 import * as Failures from "../connection/failure.js"
+import type { Link } from "../connection/link.js"
 import type { Address, Client, ClusterAccess, Connection } from "../driver/driver.js"
 import type { Topology } from "../driver/slots.js"
 import type { ClusterNode } from "../redisStore.js"
@@ -28,6 +30,7 @@ import { Router } from "./router.js"
 interface OwnNode {
   readonly connection: Connection
   readonly store: Stores
+  readonly link: Link
   readonly close: Effect.Effect<void>
 }
 
@@ -35,7 +38,7 @@ interface OwnOptions extends Options {
   readonly storeOn: (
     connection: Connection,
     node: ClusterNode
-  ) => Effect.Effect<Stores, never, Scope.Scope>
+  ) => Effect.Effect<Pick<OwnNode, "link" | "store">, never, Scope.Scope>
 }
 
 /**
@@ -97,8 +100,14 @@ class OwnNodes extends Router {
   protected override whyUnknown(until: number): Effect.Effect<BackendError> {
     return Effect.map(
       Effect.timeoutOption(this.known.await, Math.max(0, until - this.now())),
-      () => this.failure ?? new BackendError({ operation: "cluster", ...Failures.slotUnassigned })
+      () =>
+        this.failure ??
+          new BackendError({ operation: "cluster", ...this.options.link.whyDown() ?? Failures.slotUnassigned })
     )
+  }
+
+  protected override whyDown(slot: number): Failure | undefined {
+    return this.nodes.get(this.owners[slot] ?? "")?.link.whyDown()
   }
 
   /** Queries the slots of the cluster until every server that has slots is connected. */
@@ -198,8 +207,8 @@ class OwnNodes extends Router {
           onSilence: this.onSilence,
           onServer: (server) => rememberPrimary(this.cluster, name, server)
         }
-        return Effect.map(this.options.storeOn(onlyMembers(this.cluster, connection), node), (store) => {
-          this.nodes.set(name, { connection, store, close: Scope.close(scope, Exit.void) })
+        return Effect.map(this.options.storeOn(onlyMembers(this.cluster, connection), node), ({ link, store }) => {
+          this.nodes.set(name, { connection, link, store, close: Scope.close(scope, Exit.void) })
         })
       })
       return Scope.provide(connect, scope)

@@ -8,6 +8,7 @@ import { BackendError } from "../../../DlockError.js"
 import * as Errors from "../../port/errors.js"
 import type { Stores } from "../../port/stores.js"
 import { clusterRetryMillis } from "../../timing/limits.js"
+import type { Failure } from "../connection/failure.js"
 import * as Failures from "../connection/failure.js"
 import type { Link } from "../connection/link.js"
 import type { Address } from "../driver/driver.js"
@@ -79,6 +80,11 @@ export abstract class Router {
     return Effect.succeed(new BackendError({ operation: "cluster", ...Failures.slotUnassigned }))
   }
 
+  /** Why the server of a slot cannot be reached, if that is known. */
+  protected whyDown(_slot: number): Failure | undefined {
+    return undefined
+  }
+
   /** Called when the known owners of the slots may be out of date. */
   protected refreshTopology(): void {}
 
@@ -118,7 +124,11 @@ export abstract class Router {
           duration: Math.max(0, until - this.now()),
           orElse: () => {
             mayHaveRun = true
-            return fail(Failures.asSlotUnassigned(previousError))
+            // The call has only waited for the map, and its server is the one to blame.
+            const down = previousError.cause === Failures.slotUnassigned.cause ? this.whyDown(slot) : undefined
+            return fail(
+              down ? new BackendError({ operation: "cluster", ...down }) : Failures.asSlotUnassigned(previousError)
+            )
           }
         })
       }

@@ -28,6 +28,10 @@ describe("a url", () => {
     ["rediss://h", { tls: { ca: "ca", servername: "h" } }, { tls: { ca: "ca" } }],
     ["rediss://h", { tls: { servername: "other" } }, { tls: { servername: "other" } }],
     ["rediss://10.0.0.1", { tls: {} }],
+    ["rediss://10.0.0.1?servername=h", { tls: { ca: "ca", servername: "h" } }, {
+      tls: { ca: "ca", servername: "own" }
+    }],
+    ["redis://h?tls=RedisCloudFixed&servername=other", { tls: { profile: "RedisCloudFixed", servername: "other" } }],
     ["rediss://h?tls=false", { tls: { servername: "h" } }],
     ["redis://h?tls=false", { tls: undefined }],
     ["redis://h?ssl=True", { tls: { servername: "h" } }],

@@ -57,6 +57,8 @@ describe("A URL that connected in 4.1", () => {
     ["redis://h?DB=3", "DB"],
     ["redis://h:1?port=none", "port"],
     ["rediss://h?ssl=false", "ssl"],
+    ["redis://h?servername=h", "servername"],
+    ["rediss://h?servername=10.0.0.1", "servername"],
     ["redis://h?tls=true&ssl=false", "ssl"],
     ["redis://h?tls=false&ssl=true", "tls"],
     ["redis://h?tls=required", "tls"]

@@ -1,0 +1,54 @@
+/** A cluster that announces IP addresses, and whose certificate names only its host, as Azure's default one does. */
+import { assert } from "@effect/vitest"
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import { once } from "node:events"
+import * as fs from "node:fs"
+import type { AddressInfo } from "node:net"
+import { connect } from "node:net"
+import { pipeline } from "node:stream"
+import { createServer } from "node:tls"
+import { Dlock } from "../../../src/index.js"
+import { test } from "../../support/faults.js"
+import { runCli } from "../cli/support.js"
+import { ask, certificateFor, oneEndpoint } from "./topologies.js"
+
+const cluster = Effect.gen(function*() {
+  const [node, { ca, file, keyFile }] = [yield* oneEndpoint, yield* certificateFor("DNS:localhost")]
+  const front = createServer({ cert: ca, key: fs.readFileSync(keyFile) }, (socket) => {
+    pipeline(socket, connect(node.port, "127.0.0.1"), socket, () => {})
+  })
+  yield* Effect.addFinalizer(() => Effect.sync(() => front.close()))
+  yield* Effect.promise(() => once(front.listen(0, "127.0.0.1"), "listening"))
+  const { port } = front.address() as AddressInfo
+  yield* ask(node, (client) => client.config("SET", "cluster-announce-port", port))
+  return { ca, file, url: `rediss+cluster://localhost:${port}?family=4` }
+})
+
+const lockAt = (url: string, ca?: string) =>
+  Layer.build(Dlock.layerRedis({ url, redis: { tls: { ca } }, commandTimeout: 2_000 })).pipe(
+    Effect.flatMap((context) => Context.get(context, Dlock.Dlock).withLock(Effect.void, "k")),
+    Effect.scoped
+  )
+
+test("`?servername=` connects, and the certificate is still verified", () =>
+  Effect.gen(function*() {
+    const { ca, url } = yield* cluster
+    yield* lockAt(`${url}&servername=localhost`, ca)
+    const failures = [lockAt(url, ca), lockAt(`${url}&servername=other`, ca), lockAt(`${url}&servername=localhost`)]
+    const [without, other, untrusted] = yield* Effect.forEach(failures, Effect.flip, { concurrency: 3 })
+    for (const error of [without, other]) assert.match(error!.message, /certificate's altnames.*`\?servername=`/)
+    assert.match(untrusted!.message, /self.signed certificate.*NODE_EXTRA_CA_CERTS/)
+  }))
+
+test("`dlock` names the certificate and the remedy, which works", () =>
+  Effect.gen(function*() {
+    const { file, url } = yield* cluster
+    const run = (url: string) =>
+      Effect.promise(() => runCli(url, ["run", "k", "--", "true"], { env: { NODE_EXTRA_CA_CERTS: file } }))
+    const { code, stderr } = yield* run(url)
+    assert.strictEqual(code, 69)
+    assert.match(stderr, /certificate's altnames.* to the URL as `\?servername=`\.\n$/)
+    assert.include(yield* run(`${url}&servername=localhost`), { code: 0, stderr: "" })
+  }))
