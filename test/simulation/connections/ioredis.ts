@@ -8,6 +8,7 @@ export interface Options {
   readonly port?: number | undefined
   readonly db?: number | undefined
   readonly lazyConnect?: boolean | undefined
+  readonly maxRetriesPerRequest?: number | null | undefined
   readonly connectTimeout?: number | undefined
   readonly retryStrategy?: ((times: number) => number | null | void) | null | undefined
 }
@@ -74,7 +75,10 @@ export class Ioredis extends Client {
     }
     this.setStatus("reconnecting")
     this.cancelRetry = this.process.host.timer(delay, () => this.connect())
-    if (this.attempts % 21 === 0) this.rejectAll(this.queued, "Reached the max retries per request limit")
+    const maxRetriesPerRequest = this.options.maxRetriesPerRequest ?? 20
+    if (this.attempts % (maxRetriesPerRequest + 1) === 0) {
+      this.rejectAll(this.queued, "Reached the max retries per request limit")
+    }
   }
 
   protected onMessage(channel: string, message: string): void {

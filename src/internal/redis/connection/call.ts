@@ -29,6 +29,8 @@ export const isWanted = (call: CallOptions): boolean => call.isWanted?.() ?? tru
 
 /** Ends with one call of `onReply` or `onFailure`, even if its caller was interrupted. Neither may throw. */
 export interface Call<Reply = unknown> extends CallOptions {
+  /** Whether the reply can be long, such as one with the outcome of a job. Defaults to false. */
+  readonly hasLongReply?: boolean
   /** Called for each attempt, because a command can contain the time. */
   encode(sentAt: number): Command<Reply>
   onReply(reply: Reply, sentAt: number): void
@@ -38,6 +40,8 @@ export interface Call<Reply = unknown> extends CallOptions {
   onFailure(failure: Failure): void
   /** An attempt may have run unnoticed, so the call must not report that nothing was changed, whatever follows. */
   onReplyLost(): void
+  /** Ends a batch without a reply or a failure, and sends each of its requests as a call of its own. */
+  split?(): void
 }
 
 export interface Carrier {

@@ -52,6 +52,8 @@ export interface Options extends Pick<Subject, "database" | "prefix"> {
    */
   readonly onServer: ((server: Server | undefined, sentAt: number, now: number) => void) | undefined
   readonly onOpen: () => void
+  /** Whether the driver has commands whose replies can be long. */
+  readonly awaitsLongReplies: () => boolean
   /** The connection cannot be used. Each waiting call either continues to wait or fails. */
   readonly onDown: (failure: Failure) => void
   /**
@@ -253,6 +255,7 @@ export class Gate {
         this.warnOfReplacement()
         this.warned.clear()
         options.connection.opener?.onOpen()
+        options.connection.resending?.onOpen()
         return options.onOpen()
       case "Replica":
         this.lastServer = verdict.server
@@ -373,9 +376,12 @@ export class Gate {
   /** What it means if the socket ends now, with this error. */
   private outageAfter(error: Error | undefined): Outage {
     const { client, current } = this
-    return this.isOpen
-      ? { _tag: "Lost", failure: Failures.lost(client, error) }
-      : { _tag: "Down", failure: Failures.cannotConnect(client, error, current.phase !== "Connecting") }
+    if (this.isOpen) return { _tag: "Lost", failure: Failures.lost(client, error) }
+    // The checks wait behind the commands that the driver has resent.
+    const failure = current.isVerifying && this.options.awaitsLongReplies()
+      ? Failures.closedBehindReplies(client, error)
+      : Failures.cannotConnect(client, error, current.phase !== "Connecting")
+    return { _tag: "Down", failure }
   }
 
   /** Ends the socket now, not when the driver reports it, so that later commands wait for the next one. */

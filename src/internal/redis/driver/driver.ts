@@ -169,6 +169,12 @@ export interface Connection {
    * @internal
    */
   readonly whyStranger?: (() => Promise<Error | undefined>) | undefined
+  /**
+   * Present if the library can keep the driver from resending its commands without end.
+   *
+   * @internal
+   */
+  readonly resending?: Resending | undefined
   /** Opens another connection to the same place. Absent if the driver cannot do that. */
   readonly openAnother?: (purpose: Purpose) => Effect.Effect<Connection, BackendError, Scope.Scope>
 }
@@ -191,6 +197,14 @@ export interface Opener {
   readonly onDetour: () => void
   /** The connection has answered its first command. */
   readonly onAnswer: () => void
+}
+
+/** @internal */
+export interface Resending {
+  /** The connection has passed its checks. */
+  readonly onOpen: () => void
+  /** Whether the driver has rejected the commands of the connection that closed last, for the link to send them. */
+  readonly hasGivenUp: () => boolean
 }
 
 /** The database that the driver uses, or will select when it connects. */

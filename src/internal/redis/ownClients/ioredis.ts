@@ -17,6 +17,7 @@ import { beforeConnecting, destroy, orderLookups } from "../driver/sockets.js"
 import { detectFailovers } from "../sentinel/failoverDetector.js"
 import { load } from "./loadIoredis.js"
 import { connectMillisMax, logStateChanges, reconnectDelay, untilResponsive } from "./opening.js"
+import { resendOnce } from "./resending.js"
 
 const withoutTimeout = { commandTimeout: undefined }
 
@@ -233,6 +234,8 @@ export const open = (
       owned: true,
       isNode: addresses !== undefined,
       opener: { onOpen: logStateChanges(client, name, fiber), ...backOffFromReplicas(client) },
+      // Such a client resends nothing, and its calls are meant to fail.
+      resending: client.options.maxRetriesPerRequest === 0 ? undefined : resendOnce(client),
       reach: reachServer,
       isDeposed: detector?.isDeposed,
       openAnother: (purpose) => openAnother(client, purpose, known)

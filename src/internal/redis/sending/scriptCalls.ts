@@ -9,9 +9,11 @@ import type { BatchKind, BatchReply } from "./batch.js"
 import { Batch, batchScripts, readBatchReply, resendAlone, succeeded } from "./batch.js"
 import type { BatchRequest, PendingRequest } from "./request.js"
 import type { ScriptServer } from "./scriptServer.js"
+import { hasLongReply } from "./scriptServer.js"
 
 export class SingleCall implements Call {
   readonly waitsForConnection: boolean | undefined
+  readonly hasLongReply: boolean
 
   /** `onEnd` runs before the caller continues. */
   constructor(
@@ -20,6 +22,7 @@ export class SingleCall implements Call {
     private readonly onEnd?: () => void
   ) {
     this.waitsForConnection = pending.request.waitsForConnection
+    this.hasLongReply = hasLongReply(pending.request.script)
   }
 
   isWanted(): boolean {
@@ -75,6 +78,7 @@ export interface BatchOwner {
 /** Each request has its own answer and its own failure (R8, failure isolation). */
 export class BatchCall implements Call {
   readonly waitsForConnection: boolean | undefined
+  readonly hasLongReply: boolean
   /** The number of its locks or flights. */
   readonly size: number
 
@@ -85,6 +89,7 @@ export class BatchCall implements Call {
     private readonly owner: BatchOwner
   ) {
     this.waitsForConnection = members[0]?.request.waitsForConnection
+    this.hasLongReply = hasLongReply(batchScripts[owner.kind])
     this.size = members.reduce((sum, { request }) => sum + request.keys.length, 0)
   }
 
@@ -149,8 +154,12 @@ export class BatchCall implements Call {
   onFailure(failure: Failure): void {
     this.server.onFailure(failure)
     // A key that the server refuses must fail only its own request.
-    const retriesEach = Failures.mayBeForOneKey(failure)
-    this.end((member) => retriesEach ? this.owner.sendAlone(member) : member.fail(failure))
+    if (Failures.mayBeForOneKey(failure)) this.split()
+    else this.end((member) => member.fail(failure))
+  }
+
+  split(): void {
+    this.end((member) => this.owner.sendAlone(member))
   }
 
   onReplyLost(): void {

@@ -92,7 +92,7 @@ export class ScriptServer {
     return {
       isTagged: true,
       args,
-      hasLongReply: longReplies.has(script.name),
+      hasLongReply: hasLongReply(script),
       locate: script.locate,
       recoversFrom: this.forgetScriptsIfMissing,
       // `defineCommand` would add a method to a client that may belong to the caller.
@@ -127,3 +127,5 @@ export class ScriptServer {
 
 /** The scripts whose replies can contain outcomes of jobs, or all holders of a key. */
 const longReplies = new Set(["fetch", "fetchCached", "join", "look", "refreshFlights", "runFlights", "runReads"])
+
+export const hasLongReply = ({ name }: AnyScript): boolean => longReplies.has(name)

@@ -11,6 +11,7 @@ import * as Driver from "../driver/driver.js"
 import { addListeners } from "../driver/events.js"
 import { destroy, orderLookups } from "../driver/sockets.js"
 import * as Ioredis from "../ownClients/ioredis.js"
+import { resendOnce } from "../ownClients/resending.js"
 import type { FailoverDetector } from "../sentinel/failoverDetector.js"
 import { detectFailovers } from "../sentinel/failoverDetector.js"
 import type { Opinion } from "../sentinel/sentinelMachine.js"
@@ -77,7 +78,8 @@ const adapt = (connection: Connection, name: string): Effect.Effect<Driver.Conne
       ...connection,
       client: adapter,
       reach: Ioredis.reach(client, discovery),
-      isDeposed: adapter.detector?.isDeposed
+      isDeposed: adapter.detector?.isDeposed,
+      resending: adapter.resending
     }
   })
 
@@ -99,6 +101,12 @@ class LentIoredis extends DuplicatingAdapter<Client> {
   private seen: { readonly socket: Client["stream"]; readonly stream: Driver.Stream } | undefined
   /** The inbox, if the caller's client has subscribed to it. */
   private channel: string | undefined
+  /** Of the latest duplicate. The caller's client is never reconfigured. */
+  private ofDuplicate: Driver.Resending | undefined
+  readonly resending: Driver.Resending = {
+    onOpen: () => this.ofDuplicate?.onOpen(),
+    hasGivenUp: () => this.duplicate !== undefined && this.ofDuplicate?.hasGivenUp() === true
+  }
 
   get options(): Driver.Endpoint {
     return this.original.options
@@ -147,6 +155,7 @@ class LentIoredis extends DuplicatingAdapter<Client> {
   }
 
   protected listenTo(client: Client): () => void {
+    if (client !== this.original) this.ofDuplicate = resendOnce(client)
     const pass = (event: string) => (...args: ReadonlyArray<unknown>) => this.emit(event, ...args)
     const events = ["connect", "ready", "end", "select", "message"].map((event) => [event, pass(event)])
     const unlisten = addListeners(client, {
