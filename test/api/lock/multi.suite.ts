@@ -81,10 +81,10 @@ export const multi = ({ elapse, makeServer, name, test, ttlMillis }: World): voi
         assert.isTrue(yield* isFree(a.dlock, y))
       }))
 
-    test("A call without keys is a defect that names the option, and an illegal key fails with InvalidKeyError", () =>
+    test("Too many keys are a defect that names the option, and an illegal key fails with InvalidKeyError", () =>
       Effect.gen(function*() {
         const { a, keys: [x = ""] } = yield* setup
-        const exit = yield* Effect.exit(a.dlock.multi([[], []]))
+        const exit = yield* Effect.exit(a.dlock.multi(Array.from({ length: 1_001 }, (_, i) => `${x}:${i}`)))
         assert(Exit.isFailure(exit))
         assert.include(String(Cause.squash(exit.cause)), "`keys`")
         const error = yield* Effect.flip(a.dlock.multi([x, ""]))

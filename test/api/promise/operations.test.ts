@@ -82,7 +82,7 @@ test("A bad argument names its function, and changes nothing", async ({ a, key }
   await using held = await a.acquire(key)
   const calls = {
     acquireMulti: () => a.acquireMulti([`${key}'`, ""]),
-    tryAcquireMulti: () => a.tryAcquireMulti([]),
+    tryAcquireMulti: () => a.tryAcquireMulti(Array.from({ length: 1_001 }, (_, i) => `${key}:${i}`)),
     "semaphore.acquire": () => a.semaphore(key, { permits: 1 }).acquire(0),
     "semaphore.tryAcquire": () => a.semaphore(key, { permits: 1 }).tryAcquire(2),
     "semaphore.available": () => a.semaphore("", { permits: 1 }).available(),
