@@ -131,6 +131,35 @@ test("R79: A proxy that drops each connection at its first script for two second
     assert.isAbove(proxy.totalConnections() - before, 4)
   }))
 
+test("R79: After a proxy has dropped a burst twice, its reads stay batched, and a shared job is renewed", () =>
+  Effect.gen(function*() {
+    const proxy = yield* proxyTo(yield* redis)
+    let [reads, drops] = [0, Infinity]
+    const { dlock } = yield* serve(proxy.url, defaults)
+    const hits = Effect.forEach(
+      Array.from({ length: 300 }, (_, i) => i),
+      (i) => dlock.fanout(`small:${i}`, Effect.succeed(i), { keep: "1 hour" }),
+      { concurrency: "unbounded" }
+    )
+    yield* Effect.andThen(hits, hits)
+    proxy.filter((chunk) => {
+      if (!chunk.includes("small:")) return false
+      if (drops < 2) return ++drops > 0
+      reads += chunk.toString("latin1").match(/eval/gi)?.length ?? 0
+      return false
+    }).refuse()
+    let runs = 0
+    const job = yield* Effect.forkChild(
+      dlock.fanout("job", Effect.sync(() => runs++).pipe(Effect.andThen(Effect.sleep(3_000))), { ttl: 3_000 })
+    )
+    yield* until(() => runs === 1)
+    proxy.delay(100)
+    drops = 0
+    yield* Effect.andThen(hits, Fiber.join(job))
+    assert.deepStrictEqual({ drops, runs }, { drops: 2, runs: 1 })
+    assert.isBelow(reads, 100)
+  }))
+
 describe("a caller's own ioredis", () => {
   const lend = (options: { readonly port: number; readonly autoResendUnfulfilledCommands?: boolean }) =>
     Effect.gen(function*() {

@@ -29,8 +29,8 @@ export const isWanted = (call: CallOptions): boolean => call.isWanted?.() ?? tru
 
 /** Ends with one call of `onReply` or `onFailure`, even if its caller was interrupted. Neither may throw. */
 export interface Call<Reply = unknown> extends CallOptions {
-  /** Whether the reply can be long, such as one with the outcome of a job. Defaults to false. */
-  readonly hasLongReply?: boolean
+  /** R79 (slow start): whether its reply can be long, and no lease depends on it. Defaults to false. */
+  readonly mayBePaced?: boolean
   /** Called for each attempt, because a command can contain the time. */
   encode(sentAt: number): Command<Reply>
   onReply(reply: Reply, sentAt: number): void

@@ -7,14 +7,13 @@ import type { Call } from "./call.js"
 /** A call can lose one connection by chance, as in a failover. */
 const lossesToStart = 2
 
-/** More would reach the server's limit again sooner, and less would take more round trips. */
-const growthPerReply = 0.5
-
-export class SlowStart {
+export class SlowStart<Pending extends { readonly call: Call; readonly losses: number }> {
   /** How many such calls may be unanswered. */
   private window = Infinity
   /** Those that the driver has, even if they have timed out. */
-  private readonly unanswered = new Set<Call>()
+  private readonly unanswered = new Set<Pending>()
+  /** Those that wait for their turn, in order. */
+  private readonly queued = new Set<Pending>()
 
   get isActive(): boolean {
     return this.window < Infinity
@@ -24,13 +23,9 @@ export class SlowStart {
     return this.unanswered.size > 0
   }
 
-  /** Whether a call that was lost this often may have caused that. */
-  suspects({ hasLongReply = false }: Call, losses: number): boolean {
-    return hasLongReply && losses >= lossesToStart
-  }
-
-  admits({ hasLongReply = false }: Call): boolean {
-    return !hasLongReply || this.unanswered.size + 1 <= this.window
+  /** Whether the call may have made its connections close. */
+  suspects({ call, losses }: Pending): boolean {
+    return call.mayBePaced === true && losses >= lossesToStart
   }
 
   start(): void {
@@ -39,18 +34,33 @@ export class SlowStart {
 
   stop(): void {
     this.window = Infinity
+    this.queued.clear()
+  }
+
+  /** Returns whether the call may be sent now. Otherwise `next` returns it later, even if it has ended by then. */
+  admit(pending: Pending): boolean {
+    if (!pending.call.mayBePaced || this.unanswered.size < this.window) return true
+    this.queued.add(pending)
+    return false
+  }
+
+  next(): Pending | undefined {
+    const [first] = this.queued
+    return first !== undefined && this.unanswered.size < this.window && this.queued.delete(first) ? first : undefined
   }
 
   /** The checks of a connection are answered last, so the driver has dropped what is still unanswered. */
   onOpen(): void {
     this.unanswered.clear()
+    this.queued.clear()
   }
 
-  onSend(call: Call): void {
-    if (call.hasLongReply) this.unanswered.add(call)
+  onSend(pending: Pending): void {
+    if (pending.call.mayBePaced) this.unanswered.add(pending)
   }
 
-  onSettled(call: Call, isAnswered: boolean): void {
-    if (call.hasLongReply && this.unanswered.delete(call) && isAnswered) this.window += growthPerReply
+  /** Each reply makes room for two calls, so the window doubles with each round trip. */
+  onSettled(pending: Pending, isAnswered: boolean): void {
+    if (pending.call.mayBePaced && this.unanswered.delete(pending) && isAnswered) this.window++
   }
 }

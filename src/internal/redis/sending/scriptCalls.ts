@@ -9,11 +9,11 @@ import type { BatchKind, BatchReply } from "./batch.js"
 import { Batch, batchScripts, readBatchReply, resendAlone, succeeded } from "./batch.js"
 import type { BatchRequest, PendingRequest } from "./request.js"
 import type { ScriptServer } from "./scriptServer.js"
-import { hasLongReply } from "./scriptServer.js"
+import { mayBePaced } from "./scriptServer.js"
 
 export class SingleCall implements Call {
   readonly waitsForConnection: boolean | undefined
-  readonly hasLongReply: boolean
+  readonly mayBePaced: boolean
 
   /** `onEnd` runs before the caller continues. */
   constructor(
@@ -22,7 +22,7 @@ export class SingleCall implements Call {
     private readonly onEnd?: () => void
   ) {
     this.waitsForConnection = pending.request.waitsForConnection
-    this.hasLongReply = hasLongReply(pending.request.script)
+    this.mayBePaced = mayBePaced(pending.request.script)
   }
 
   isWanted(): boolean {
@@ -78,7 +78,7 @@ export interface BatchOwner {
 /** Each request has its own answer and its own failure (R8, failure isolation). */
 export class BatchCall implements Call {
   readonly waitsForConnection: boolean | undefined
-  readonly hasLongReply: boolean
+  readonly mayBePaced: boolean
   /** The number of its locks or flights. */
   readonly size: number
 
@@ -89,7 +89,7 @@ export class BatchCall implements Call {
     private readonly owner: BatchOwner
   ) {
     this.waitsForConnection = members[0]?.request.waitsForConnection
-    this.hasLongReply = hasLongReply(batchScripts[owner.kind])
+    this.mayBePaced = mayBePaced(batchScripts[owner.kind])
     this.size = members.reduce((sum, { request }) => sum + request.keys.length, 0)
   }
 

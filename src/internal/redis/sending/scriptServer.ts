@@ -92,7 +92,7 @@ export class ScriptServer {
     return {
       isTagged: true,
       args,
-      hasLongReply: hasLongReply(script),
+      hasLongReply: longReplies.has(script.name),
       locate: script.locate,
       recoversFrom: this.forgetScriptsIfMissing,
       // `defineCommand` would add a method to a client that may belong to the caller.
@@ -128,4 +128,5 @@ export class ScriptServer {
 /** The scripts whose replies can contain outcomes of jobs, or all holders of a key. */
 const longReplies = new Set(["fetch", "fetchCached", "join", "look", "refreshFlights", "runFlights", "runReads"])
 
-export const hasLongReply = ({ name }: AnyScript): boolean => longReplies.has(name)
+/** R79 (slow start): the renewals of shared jobs must not wait. */
+export const mayBePaced = ({ name }: AnyScript): boolean => longReplies.has(name) && name !== "refreshFlights"
