@@ -455,7 +455,7 @@ export class FlightJudge {
     if ([...this.abandoned].some((other) => other.id === id && other.process.state !== "dead")) {
       this.world.count("jobs beside an abandoned one")
     }
-    this.progress.onBegin(run, this.askers)
+    this.progress.onBegin(run, this.leads.get(`${run.process.name} ${run.id}`)?.ttlMillis ?? Infinity, this.askers)
     this.runs.push(run)
     this.running.add(run)
     return run

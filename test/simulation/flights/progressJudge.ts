@@ -16,9 +16,11 @@ export class ProgressJudge {
 
   constructor(private readonly world: World) {}
 
-  onBegin(run: Run, askers: Iterable<Asker>): void {
+  onBegin(run: Run, leaseMillis: number, askers: Iterable<Asker>): void {
     const { world } = this
     if (!world.isClosing || run.process.library !== world.library) return
+    // A lease must cover two round trips. For a shorter one, the network is a fault that never stops.
+    if (leaseMillis < 4 * world.latencyMillisMax) return
     for (const asker of askers) {
       if (asker.id !== run.id || asker.process.state === "dead") continue
       const runs = [...this.runs.get(asker) ?? [], run]
