@@ -11,6 +11,21 @@ import type { BoundLease } from "./holds/holdIndex.js"
 /** The last warning about each lease, which can guard many effects. */
 const warned = new WeakMap<LiveLease, string>()
 
+/** The signals of the promise jobs that run inside the work under each lease. */
+const nestedJobs = new WeakMap<LiveLease, Set<AbortSignal>>()
+
+/** Call the returned function when that job has settled. */
+export const noteNestedJob = (outer: LiveLease, signal: AbortSignal): () => void => {
+  const signals = nestedJobs.get(outer) ?? new Set()
+  nestedJobs.set(outer, signals.add(signal))
+  return () => void signals.delete(signal)
+}
+
+const likelyCause = (lease: LiveLease): string =>
+  [...nestedJobs.get(lease) ?? []].some(({ aborted }) => !aborted)
+    ? "A job inside it was not told to stop. Pass the outer job's signal to that call as `{ signal, abortJob: true }`"
+    : "The usual causes are uninterruptible code, a slow finalizer, and an ignored signal"
+
 /** Call it when the lease has ended or its holder is asked to stop, and the returned function when the work ends. */
 export const warnOfOverrun = (start: Edition.Start<never>, lease: LiveLease): (() => void) | undefined => {
   const { claims, state, terms } = lease
@@ -19,9 +34,7 @@ export const warnOfOverrun = (start: Edition.Start<never>, lease: LiveLease): ((
     const warn = Effect.suspend(() => {
       if (warned.get(lease) === message) return Effect.void
       warned.set(lease, message)
-      return logWarning(
-        `${message}. The usual causes are uninterruptible code, a slow finalizer, and an ignored signal`
-      )
+      return logWarning(`${message}. ${likelyCause(lease)}`)
     })
     return startAfter(start, millis, warn)
   }

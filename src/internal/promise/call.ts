@@ -22,7 +22,7 @@ export class PromiseCall {
     private readonly operation: string,
     /** The jobs that it was made in. */
     readonly inside: ReadonlyArray<Run>,
-    private readonly signal: AbortSignal | undefined
+    readonly signal: AbortSignal | undefined
   ) {}
 
   /** Runs the effect once the layer is built, and never on the caller's stack. */

@@ -31,7 +31,6 @@ export interface CallOptions {
 
 export class Calls {
   readonly #layer: Layer.Layer<Dlock, unknown>
-  readonly #unknownOptions: UnknownOptions
   #ready: Promise<Edition.Start<Dlock>> | undefined
   /** Set once the layer is built. */
   #runtime: ManagedRuntime.ManagedRuntime<Dlock, unknown> | undefined
@@ -44,16 +43,15 @@ export class Calls {
   readonly #partsOfJobs = new Set<PromiseCall>()
   #closed: Promise<void> | undefined
 
-  constructor(layer: Layer.Layer<Dlock, unknown>, unknownOptions: UnknownOptions) {
+  constructor(layer: Layer.Layer<Dlock, unknown>, readonly unknownOptions: UnknownOptions) {
     this.#layer = layer
-    this.#unknownOptions = unknownOptions
   }
 
   async run<A>(
     { key, onClose, operation, options }: CallOptions,
     effectOf: (call: PromiseCall) => Effect.Effect<A, unknown, Dlock>
   ): Promise<A> {
-    this.#unknownOptions.onCall(operation, options)
+    this.unknownOptions.onCall(operation, options)
     const signal = options?.signal
     const call = new PromiseCall(operation, enclosingRuns(), signal)
     const effect = Reentrancy.inside(call.inside, effectOf(call))

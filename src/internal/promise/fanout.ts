@@ -36,7 +36,7 @@ export const fanout = <A>(
     const shared = Effect.withFiber<A, Thrown>((fiber) =>
       awaitJob(
         // The job belongs to all of its callers, so it does not run inside the locks of this one.
-        (signal) => runJob({ signal }, [], new Run(calls, Reentrancy.enclosureOfJob(fiber))),
+        ({ signal }) => runJob({ signal }, [], new Run(calls, Reentrancy.enclosureOfJob(fiber))),
         Effect.void
       )
     ).pipe(Effect.mapError((thrown) => {

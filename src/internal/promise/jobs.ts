@@ -68,8 +68,8 @@ export const bindJob = <Context, A>(operation: string, job: Job<Context, A>): Bo
     })
 }
 
-/** Starts a bound job with the signal that tells it to stop. */
-export type StartJob<A> = (signal: AbortSignal) => Promise<Exit.Exit<A, Thrown>>
+/** Starts a bound job with the controller of the signal that tells it to stop. */
+export type StartJob<A> = (controller: AbortController) => Promise<Exit.Exit<A, Thrown>>
 
 /**
  * Waits for a job. A promise cannot be interrupted, so an interruption aborts the job's signal and then keeps waiting,
@@ -78,7 +78,7 @@ export type StartJob<A> = (signal: AbortSignal) => Promise<Exit.Exit<A, Thrown>>
 export const awaitJob = <A>(start: StartJob<A>, abortReason: Effect.Effect<unknown>): Effect.Effect<A, Thrown> =>
   Effect.uninterruptibleMask((restore) => {
     const controller = new AbortController()
-    const promise = start(controller.signal)
+    const promise = start(controller)
     const settled = Effect.promise(() => promise)
     return Effect.matchCauseEffect(restore(settled), {
       onSuccess: (exit) => exit,

@@ -20,10 +20,13 @@ const groups = {
   replicas: { count: true, timeout: true }
 } satisfies { [Group in "fanout" | "replicas"]: Record<keyof NonNullable<Options[Group]>, true> }
 
-const lockOptions = {
+/** A singleton lacks `abortJob`, because its `signal` always aborts the job. */
+const leaseOptions = {
   ...{ ttl: true, lockDelay: true, wait: true, renew: true, maxHold: true, reentrant: true, metadata: true },
   ...{ awaitRelease: true, signal: true }
-} satisfies Record<keyof LockOptions, true>
+} satisfies Record<Exclude<keyof LockOptions, "abortJob">, true>
+
+const lockOptions = { ...leaseOptions, abortJob: true } satisfies Record<keyof LockOptions, true>
 
 const semaphoreOptions = { ...lockOptions, permits: true }
 
@@ -39,7 +42,7 @@ const optionsByCall: Readonly<Record<string, object>> = {
   askRelease: releaseOptions,
   forceRelease: releaseOptions,
   list: { startsWith: true, kinds: true } satisfies Record<keyof ListOptions, true>,
-  singleton: { ...lockOptions, hold: true, leader: true } satisfies Record<keyof Singleton.Options, true>,
+  singleton: { ...leaseOptions, hold: true, leader: true } satisfies Record<keyof Singleton.Options, true>,
   cron: {
     timeZone: true,
     maxDelay: true,
@@ -77,6 +80,7 @@ const aboutKeys = (names: ReadonlyArray<string>): string => {
 /** The warnings of one instance. They never show a value, which could be a password. */
 export class UnknownOptions {
   readonly #reported = new Set<string>()
+  #hasReportedAbortJob = false
 
   constructor(private readonly logging: Layer.Layer<never>) {}
 
@@ -94,9 +98,17 @@ export class UnknownOptions {
     this.#warn(operation, names)
   }
 
+  onAbortJobWithoutSignal(operation: string): void {
+    if (this.#hasReportedAbortJob) return
+    this.#hasReportedAbortJob = true
+    this.#log(`\`${operation}\` ignores \`abortJob\`, because the call has no \`signal\`. Pass the outer job's signal`)
+  }
+
   #warn(operation: string, names: ReadonlyArray<string>, advice = ""): void {
-    if (names.length === 0) return
-    const message = `\`${operation}\` ignores unknown options: ${inBackticks(names)}${advice}`
+    if (names.length > 0) this.#log(`\`${operation}\` ignores unknown options: ${inBackticks(names)}${advice}`)
+  }
+
+  #log(message: string): void {
     Effect.runSync(Effect.provide(logWarning(message), this.logging))
   }
 }

@@ -2,11 +2,14 @@
 
 const listedMax = 20
 
-/** Joins the first items for a message, and counts the others. A lock can have 1,000 keys. */
+/** Joins the first items for a message, and counts the others. A lock can have 1,000 keys, or none. */
 export const listed = <A>(
   items: ReadonlyArray<A>,
   show: (item: A) => string,
   separator = ", ",
   more = (count: number) => ` and ${count} more`
-): string =>
-  items.slice(0, listedMax).map(show).join(separator) + (items.length > listedMax ? more(items.length - listedMax) : "")
+): string => {
+  if (items.length === 0) return "an empty list of keys"
+  const shown = items.slice(0, listedMax).map(show).join(separator)
+  return items.length > listedMax ? shown + more(items.length - listedMax) : shown
+}

@@ -92,3 +92,14 @@ it("`close` cancels a waiting call once the job that made it has ended, or was a
     assert.include(String(error), "closed")
   }
 })
+
+it("The messages about a forgotten handle without keys say that it has none", async () => {
+  const world = new World()
+  const locks = await world.instance("a")
+  const held = await locks.acquireMulti([], { ttl: "10 seconds" })
+  await Promise.all([locks.close(), world.elapse(11_000)])
+  const [closing, takenAway] = world.logs
+  assert.include(closing, "the jobs or handles of an empty list of keys")
+  assert.include(takenAway, "The handle for an empty list of keys was not released")
+  assert.include(held.signal.reason.message, "The lock on an empty list of keys was lost")
+})

@@ -41,6 +41,8 @@ const calls = FastCheck.record({
   abortAfter: optional(undefined, 0, 1_000),
   /** Whether its work takes another lock. */
   nests: FastCheck.boolean(),
+  /** Further locks around its work, from the outside in, which it acquires with `abortJob`. */
+  levels: FastCheck.array(FastCheck.constantFrom("permit", "job", "handle"), { maxLength: 3 }),
   /** When a handle is extended, and which instance adopts it after its work, how much later. */
   extendAfter: optional(0, 1_500),
   heir: optional(0, 1, 2),
@@ -66,7 +68,7 @@ const cases = FastCheck.record({
   events: FastCheck.array(
     FastCheck.record({
       is: FastCheck.constantFrom(
-        ...["askRelease", "askRelease", "close", "close", "outage", "forceRelease", "look"] as const
+        ...["askRelease", "askRelease", "close", "close", "outage", "forceRelease", "look", "loseLevel"] as const
       ),
       at: FastCheck.nat(8_000),
       instance: FastCheck.nat(2)
@@ -83,6 +85,8 @@ interface Work {
   readonly from: number
   to: number
   toldAt: number
+  /** When the signal of each of its levels was aborted while the innermost job ran, from the outside in. */
+  readonly levelsToldAt: Array<number>
 }
 
 const kinds = { key: "lock", permits: "semaphore", pages: "readWriteLock" } as const
@@ -103,6 +107,25 @@ const look = async (locks: Locks): Promise<void> => {
   for await (const seen of locks.list()) assert.notInclude(JSON.stringify(seen), "Duration")
 }
 
+/** Runs `work` under those levels. It gets the signals of all, beginning with the given ones. */
+const under = async (
+  locks: Locks,
+  [level, ...inner]: Call["levels"],
+  signals: ReadonlyArray<AbortSignal>,
+  name: string,
+  work: (signals: ReadonlyArray<AbortSignal>) => Promise<void>
+): Promise<void> => {
+  if (level === undefined) return work(signals)
+  const [key, options] = [`${name}.${signals.length}`, { signal: signals.at(-1), abortJob: true }]
+  const job = ({ signal }: DlockPromise.LockContext) => under(locks, inner, [...signals, signal], name, work)
+  if (level === "job") return locks.withLock(key, job, options)
+  if (level === "permit") {
+    return locks.semaphore("level", { permits: 1_000 }).withPermits(1, job, { ...options, reentrant: "wait" })
+  }
+  await using lock = await locks.acquire(key, options)
+  await job(lock)
+}
+
 const make = async (
   world: World,
   instances: ReadonlyArray<Locks>,
@@ -112,7 +135,7 @@ const make = async (
 ): Promise<unknown> => {
   const locks = instances[call.instance]!
   const job = async ({ signal }: { readonly signal: AbortSignal }) => {
-    const work = { call, from: world.now, to: Infinity, toldAt: Infinity }
+    const work: Work = { call, from: world.now, to: Infinity, toldAt: Infinity, levelsToldAt: [] }
     const number = log.push(work)
     const done = new Promise<void>((resolve) => {
       const stop = () => {
@@ -123,6 +146,13 @@ const make = async (
       if (signal.aborted) stop()
       else signal.addEventListener("abort", stop)
     })
+    // Its releases must not count as work of the outer job.
+    void under(locks, call.levels, [signal], `level ${number}`, async (signals) => {
+      const toldAt = signals.map(({ aborted }) => aborted ? world.now : Infinity)
+      signals.forEach((one, i) => one.addEventListener("abort", () => toldAt[i] = world.now))
+      await done
+      work.levelsToldAt.push(...toldAt)
+    }).catch(() => {})
     if (call.nests) await locks.withLock(`inner ${number}`, () => done, { signal }).catch(() => {})
     await done
     work.to = world.now
@@ -209,6 +239,7 @@ search("G99: A lock outlasts the work of any promise", 500, cases, async ({ call
     world.timer(at, () => {
       if (is === "close") return track(instances[instance]!.close())
       if (is === "look") return track(look(instances[instance]!))
+      if (is === "loseLevel") return track(operator.forceRelease("level", "semaphore"))
       if (is !== "outage") return Object.entries(kinds).forEach(([key, kind]) => track(operator[is](key, kind)))
       world.offline.add(`${instance}`)
       world.timer(15_000, () => world.offline.delete(`${instance}`))
@@ -221,6 +252,9 @@ search("G99: A lock outlasts the work of any promise", 500, cases, async ({ call
   assert.strictEqual(pending, 0, "an idle instance closes at once")
   assert.deepStrictEqual(errors.filter((error) => error !== "cancelled" && !isDlockError(error)), [])
   log.forEach((work, i) => {
+    const { levelsToldAt } = work
+    const innermost = levelsToldAt.at(-1) ?? Infinity
+    assert.strictEqual(innermost, Math.min(...levelsToldAt), "with `abortJob`, work is told of any loss around it")
     const next = log.slice(i + 1).find(({ call }) => excludes(call, work.call))
     if (next !== undefined && next.from < work.to) judgeOverlap(world, { calls, events }, work, next)
   })

@@ -1,4 +1,4 @@
-/** G31, R78 (closing): `close()` cancels a `singleton` inside a shared job, and other processes do not learn of that. */
+/** G31, R78 (closing): `close()` cancels a `singleton` or a handle in a shared job, and no other process learns of it. */
 import { assert } from "@effect/vitest"
 import { DlockPromise } from "effect-dlock"
 import { manualJob, rejectionOf, test, untilAborted } from "./support.js"
@@ -69,3 +69,24 @@ test("R78: The job of an open instance is cached although it has called a closed
   await a.fanout(key, () => b.withLock(key, () => {}).then(() => "locked", () => "first"), cached)
   assert.strictEqual(await a.fanout(key, () => "second", cached), "first")
 })
+
+for (const end of ["fails", "falls back"] as const) {
+  test(`R78: A job that ${end} because \`close()\` has taken its handle away is not shared`, async (setup) => {
+    const { a, b, following, key } = setup
+    const step = manualJob<string>()
+    const job = async () => {
+      const lock = await a.acquire(key, { ttl: "1 second" })
+      void step.run(lock)
+      await untilAborted(lock.signal)
+      if (end === "fails") lock.signal.throwIfAborted()
+      return "degraded"
+    }
+    const own = a.fanout(key, job, cached).catch(({ name }: Error) => name)
+    await step.started
+    const follower = b.fanout(key, () => "whole", cached)
+    await following(1)
+    await a.close()
+    assert.deepStrictEqual([await own, await follower], [end === "fails" ? "LockLostError" : "degraded", "whole"])
+    assert.strictEqual(await b.fanout(key, () => "another", cached), "whole")
+  })
+}
