@@ -198,8 +198,8 @@ export interface CronOptions extends Pick<Lock.Options, "ttl" | "lockDelay" | "m
    */
   readonly maxRun?: Edition.DurationInput | undefined
   /**
-   * Starts a run again if a shutdown has stopped it, and once for each tick if it has lost its process or its lock. Set
-   * it for a job that is idempotent. Defaults to false.
+   * Starts a run again if a shutdown has stopped it, and once for each tick if it has lost its process or its lock, or
+   * has failed with this library's error about an outage. Set it for a job that is idempotent. Defaults to false.
    */
   readonly recover?: boolean | undefined
 }

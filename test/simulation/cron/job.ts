@@ -1,13 +1,17 @@
 /** The simulated job. Each run behaves at random until the faults end, and succeeds from then on. */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
+import { BackendError } from "../../../src/DlockError.js"
 import type { Job } from "../../../src/internal/cron/attempt.js"
 import type { Process } from "../process.js"
 import type { World } from "../world.js"
 import type { CronJudge } from "./judge.js"
 import type { Profile } from "./profile.js"
 
-const workOf = (world: World, { options, period }: Profile): Effect.Effect<void, string> => {
+/** What the job's own call of the library fails with. */
+const outage = new BackendError({ operation: "fanout", reason: "Timeout", outcome: "Unknown", cause: "simulated" })
+
+const workOf = (world: World, { options, period }: Profile): Effect.Effect<void, string | BackendError> => {
   const { random } = world
   if (world.isClosing) return Effect.sleep(10)
   const busy = Effect.sleep(random.between(0, random.pick([20, 1_500, 1.5 * period])))
@@ -15,7 +19,8 @@ const workOf = (world: World, { options, period }: Profile): Effect.Effect<void,
     world.isClosing ? Effect.void : Effect.andThen(Effect.sleep(1_000), untilHealed)
   )
   const roll = random.next()
-  if (roll < 0.7) return busy
+  if (roll < 0.6) return busy
+  if (roll < 0.7) return Effect.andThen(busy, Effect.fail(outage))
   if (roll < 0.8) return Effect.andThen(busy, Effect.fail("failed"))
   // A host tolerates a defect with this message.
   if (roll < 0.88) return Effect.andThen(busy, Effect.die(new Error(`run ${world.nextNumber()}`)))

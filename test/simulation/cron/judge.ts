@@ -5,6 +5,7 @@
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
+import { BackendError } from "../../../src/DlockError.js"
 import { isLost } from "../../../src/internal/lease/leaseMachine.js"
 import type { LiveLease } from "../../../src/internal/lease/leaseScheduler.js"
 import type { CronRecord } from "../../../src/internal/port/cronRecord.js"
@@ -17,7 +18,7 @@ import { key } from "./profile.js"
 import type { Topology } from "./topologies.js"
 import { lossyFaults } from "./topologies.js"
 
-type RunEvent = "succeeded" | "failed" | "revoked" | "lost" | "shut down"
+type RunEvent = "succeeded" | "failed" | "revoked" | "lost" | "shut down" | "hit by an outage"
 
 /** A write that the store has answered. `storeTime` is by the store's clock, and the others by the world's. */
 interface Write {
@@ -126,7 +127,10 @@ export class CronJudge {
     if (Exit.isSuccess(exit)) {
       this.onEvent(run, "succeeded")
       if (run.tick > this.healedAt) this.healedTick ??= run.tick
-    } else if (!Cause.hasInterruptsOnly(exit.cause)) this.onEvent(run, "failed")
+    } else if (!Cause.hasInterruptsOnly(exit.cause)) {
+      const isLoss = this.profile.options.recover && Cause.squash(exit.cause) instanceof BackendError
+      this.onEvent(run, isLoss ? "hit by an outage" : "failed")
+    }
   }
 
   onShutdown(process: Process): void {
@@ -139,7 +143,7 @@ export class CronJudge {
     const { maxRun = Infinity, ttl } = this.profile.options
     // A timer can fire a fraction of a millisecond early.
     const isAbandoned = run.process.now() + 1 >= run.startedAt + maxRun + ttl
-    if (isLost(run.lease.state) || run.events.includes("shut down")) return
+    if (isLost(run.lease.state) || run.events.includes("shut down") || run.events[0] === "hit by an outage") return
     if (isAbandoned) this.world.count("keys freed by maxRun")
     else run.releasedAt = Math.min(run.releasedAt, this.world.now)
   }
@@ -174,6 +178,9 @@ export class CronJudge {
       }
       if ((events[0] === "failed" || events[0] === "revoked") && ends.length === 0) {
         this.world.violate("a final end is stored", nameOf(run))
+      }
+      if (events[0] === "hit by an outage" && ends.includes("Failed")) {
+        this.world.violate("with recover, an outage does not end a tick", nameOf(run))
       }
     }
   }

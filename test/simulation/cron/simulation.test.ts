@@ -9,7 +9,7 @@ const seeds = 50
 const events = [
   ...["crash", "pause", "restart", "failover", "refusals", "server clock back", "late copies", "servers dead"],
   ...["not confirmed: advance", "runs that hang", "runs succeeded though told to stop", "keys freed by maxRun"],
-  ...["runs failed", "runs revoked", "runs lost", "runs shut down"],
+  ...["runs failed", "runs revoked", "runs lost", "runs shut down", "runs hit by an outage"],
   ...["repeats after a loss", "repeats after a shutdown", "ticks done", "ticks reported"],
   "runs of a tick that stayed due",
   "logged: did not finish, and is not repeated",

@@ -6,22 +6,23 @@ import { isOpen } from "../../port/cronRecord.js"
 /** Why a job is told to stop. */
 export type StopReason = "Cancelled" | "TimedOut" | "Stopped" | "Lost"
 
-export type Ending = "Succeeded" | "Failed" | StopReason
+/** `Outage`: a job with `recover` has failed because an outage has hit its own call of this library. */
+export type Ending = "Succeeded" | "Failed" | "Outage" | StopReason
 
 /** Success always counts. Otherwise it is what happened first. */
 export const endingAfter = (first: Ending | undefined, next: Ending): Ending =>
   next === "Succeeded" ? next : first ?? next
 
 /** Whether it rules out a repeat. Such an end is stored at once, because the key can be free before the job has stopped. */
-export const isFinal = (ending: Ending): boolean => ending !== "Stopped" && ending !== "Lost"
+export const isFinal = (ending: Ending): boolean => ending !== "Stopped" && ending !== "Lost" && ending !== "Outage"
 
 /** A job can also release its own lock, through `Dlock.current`. */
 export const stopReasonOf = ({ reason }: LockLostError): StopReason =>
   reason === "Revoked" || reason === "Released" ? "Cancelled" : "Lost"
 
-/** A lost lock leaves the record as a crash does. */
+/** A lost lock or an outage leaves the record as a crash does. */
 export const recordAfter = (start: CronRecord, ending: Ending): CronRecord | undefined =>
-  ending === "Lost" ? undefined : { ...start, state: ending }
+  ending === "Lost" || ending === "Outage" ? undefined : { ...start, state: ending }
 
 /** Whether the last settled tick did not succeed. */
 export const isFailing = (record: CronRecord): boolean => {
