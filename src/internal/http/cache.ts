@@ -155,7 +155,7 @@ const joinFlight = <R>(
   dlock: Dlock.Service,
   { id, logName }: ShareableRequest,
   job: Effect.Effect<Outcome.HttpOutcome, never, R>,
-  options: CacheSettings["fanout"] & { readonly accept?: () => boolean }
+  options: CacheSettings["fanout"] & { readonly accept?: (cached: Outcome.HttpOutcome) => boolean }
 ): Effect.Effect<Outcome.HttpOutcome, SharingError, R> => {
   const named = { logName, ...options }
   return withFailures(dlock.fanout(id, Effect.flatMap(job, Outcome.toExit), named))
@@ -179,23 +179,26 @@ class CachedRead<R> {
 
   /** Waits for two requests at most: one that was under way, and the next, which is sent after this caller arrived. */
   get outcome(): Effect.Effect<Outcome.HttpOutcome, SharingError, R> {
-    const { request: { headers }, settings: { keepMillis } } = this
+    const keep = Freshness.wantsFresh(this.request.headers) ? undefined : Duration.millis(this.settings.keepMillis)
     return Effect.gen(function*(this: CachedRead<R>) {
-      let outcome = yield* this.join(Freshness.wantsFresh(headers) ? undefined : Duration.millis(keepMillis))
+      let outcome = yield* this.join(keep)
       if (!this.hasRunJob && isStorable(outcome)) {
         const valid = yield* this.ifValid(outcome)
         if (valid !== undefined) return valid
-        // A new response replaces the stored one.
-        outcome = yield* this.join()
-        if (!this.wasCached) return outcome
+        if (!this.wasCached) return yield* this.join()
+        // A new response replaces the stored one, unless another caller's has done so since the read.
+        outcome = yield* this.join(keep, outcome.stored)
       }
       return (yield* this.mayBeOutdated(outcome)) ? yield* this.join() : outcome
     }.bind(this))
   }
 
-  private join(keep?: Duration.Duration): Effect.Effect<Outcome.HttpOutcome, SharingError, R> {
+  private join(keep?: Duration.Duration, rejected?: Stored): Effect.Effect<Outcome.HttpOutcome, SharingError, R> {
     // Only an outcome from the cache is offered to `accept`.
-    const accept = () => this.wasCached = true
+    const accept = (cached: Outcome.HttpOutcome) => {
+      this.wasCached = true
+      return rejected === undefined || storedOf(cached)?.at !== rejected.at
+    }
     return joinFlight(this.dlock, this.request, this.storableJob, { ...this.settings.fanout, keep, accept })
   }
 
