@@ -2,6 +2,9 @@
 import { watch, watchdogArgument } from "./run/watchdog.js"
 import { replaceStreams } from "./shared/streams.js"
 
+// SIGUSR1 is meant for the command. Without a listener, Node would open its debugger.
+process.on("SIGUSR1", () => {})
+
 if (process.argv[2] === watchdogArgument) watch()
 else {
   replaceStreams()

@@ -109,6 +109,24 @@ describe("a command that ignores SIGTERM never overlaps with the next holder", (
     await judge(holders)
   })
 
+  it("G7: That also holds when all processes with the name `node` or `dlock` are killed", async (context) => {
+    needsLinux(context, "/proc")
+    const holders = await twoHolders("by name")
+    const isNamed = (pid: number) =>
+      ["comm", "cmdline"].some((file) => /node|dlock/.test(fs.readFileSync(`/proc/${pid}/${file}`, "utf8")))
+    const named = [watchdogOf(holders.first), holders.first.pid].filter(isNamed)
+    assert.deepStrictEqual(named, [holders.first.pid])
+    holders.first.kill("SIGKILL")
+    await judge(holders)
+  })
+
+  it("G7: That also holds when SIGALRM to the whole service ends `dlock run`", async (context) => {
+    needsLinux(context, "/proc")
+    const holders = await twoHolders("alarm")
+    for (const pid of [watchdogOf(holders.first), holders.first.pid]) process.kill(pid, "SIGALRM")
+    await judge(holders)
+  })
+
   it.each(["bun", "deno"])("G7: That also holds with the clock of %s, which begins with each process", async (name) => {
     // `dlock run` seems to have taken five seconds to start its watchdog.
     const runtime = `process.versions.${name} = "1"

@@ -8,7 +8,7 @@ import { freezeProcess } from "../../support/children.js"
 import { needsLinux, redisUrl } from "../../support/needs.js"
 import { ensureTool } from "../../support/tools.js"
 import { waitFor } from "../../support/until.js"
-import { makeJournal, runCli, startCli } from "./support.js"
+import { makeJournal, runCli, startCli, watchdogOf } from "./support.js"
 
 const url = redisUrl()
 
@@ -104,6 +104,27 @@ describe("a script", () => {
     run.cli.kill("SIGTERM")
     assert.deepStrictEqual(await run.outcome(), ["cleanup", "SIGTERM"])
   })
+})
+
+it.for(["SIGUSR1", "SIGUSR2"] as const)("%s to the whole service leaves the command running", async (signal) => {
+  const run = await start(
+    `trap 'echo reopened' USR1 USR2; echo up; until [ -e stop ]; do sleep 0.05; done 2> /dev/null`
+  )
+  const watchdog = watchdogOf(run.cli)
+  for (const pid of [watchdog, run.cli.pid]) process.kill(pid, signal)
+  await waitFor(() => fs.readFileSync(path.join(run.folder, "journal"), "utf8").includes("reopened"))
+  fs.writeFileSync(path.join(run.folder, "stop"), "")
+  assert.include(await run.cli.ended, { code: 0, stderr: "" })
+})
+
+it("SIGUSR1 opens no debugger in a `dlock run` that is still waiting", async () => {
+  const run = await start(bare)
+  // Should it open one, then on a free port.
+  const waiter = startCli(url, ["run", run.key, "--", "true"], { env: { NODE_OPTIONS: "--inspect-port=0" } })
+  await waitFor(async () => /"waiting": ?1/.test((await runCli(url, ["inspect", run.key, "--json"])).stdout))
+  waiter.kill("SIGUSR1")
+  run.cli.kill("SIGTERM")
+  assert.include(await waiter.ended, { code: 0, stderr: "" })
 })
 
 it("supervisord keeps its children at SIGUSR2, and stops them in order at SIGTERM", async () => {
