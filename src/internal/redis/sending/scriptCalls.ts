@@ -89,7 +89,7 @@ export class BatchCall implements Call {
     private readonly owner: BatchOwner
   ) {
     this.waitsForConnection = members[0]?.request.waitsForConnection
-    this.mayBePaced = mayBePaced(batchScripts[owner.kind])
+    this.mayBePaced = members.some(({ request }) => mayBePaced(request.script))
     this.size = members.reduce((sum, { request }) => sum + request.keys.length, 0)
   }
 

@@ -15,6 +15,7 @@ import { Batch, readBatchReply } from "../../../../src/internal/redis/sending/ba
 import * as Outbox from "../../../../src/internal/redis/sending/outbox.js"
 import type { BatchRequest } from "../../../../src/internal/redis/sending/request.js"
 import { PendingRequest } from "../../../../src/internal/redis/sending/request.js"
+import { BatchCall } from "../../../../src/internal/redis/sending/scriptCalls.js"
 import { ScriptServer } from "../../../../src/internal/redis/sending/scriptServer.js"
 import { Sender } from "../../../../src/internal/redis/sending/sender.js"
 import { makeServerClock } from "../../../../src/internal/redis/sending/serverClock.js"
@@ -462,3 +463,14 @@ it.effect("R76: The reply to a batch counts for each of its requests, and an ove
     played.carried[0]!.onOverdueReply?.(JSON.stringify([1.7e12, now, [1, 1]]), 0)
     assert.deepStrictEqual(played.answered, [2, 0])
   }))
+
+it.for([["only results", [Lua.finish, Lua.finish], false], ["a join", [Lua.finish, Lua.join], true]] as const)(
+  "R79: Whether a batch with %s may be paced follows from its replies",
+  ([, scripts, mayBePaced]) => {
+    const members = scripts.map((script) =>
+      new PendingRequest({ ...releaseOf(), script: Object(script) }, { resume() {} })
+    )
+    const owner = { kind: "flights", head: [], onBatchEnd() {}, sendAlone() {}, defer() {} } as const
+    assert.strictEqual(new BatchCall(setup().server, members, owner).mayBePaced, mayBePaced)
+  }
+)
