@@ -23,12 +23,12 @@ const about = (key: string, tick: number): string => `${quoted([key])}, tick ${i
 export const logFailure = (key: string, tick: number, cause: Cause.Cause<unknown>): Effect.Effect<void> =>
   logError(`A cron job failed: ${about(key, tick)}`, cause)
 
-export const stoppedBecause: Readonly<Record<StopReason | "Outage", string>> = {
+export const stoppedBecause: Readonly<Record<StopReason, string>> = {
   Cancelled: "its lock was released on request",
   TimedOut: "it exceeded `maxRun`",
   Stopped: "it is shutting down",
   Lost: "its lock was lost",
-  Outage: "Redis was unavailable for one of its calls"
+  Outage: "one of its calls could not use Redis"
 }
 
 export const logIfCutShort = (key: string, tick: number, ending: Ending): Effect.Effect<void> => {

@@ -79,7 +79,7 @@ test("R72: An outage restarts a tick only once, and the log names the cause", (f
       "Unfinished",
       1
     ])
-    const attempt = ["failed", "was cut short, because Redis was unavailable for one of its calls"]
+    const attempt = ["failed", "was cut short, because one of its calls could not use Redis"]
     assert.deepStrictEqual(
       fleet.lines().map((line) => line.replace(/: tick.*/, "")),
       [...attempt, "starts again", ...attempt, "did not finish, and is not repeated"]
@@ -101,19 +101,25 @@ describe("with promises, in an outage that the job's own lock survives", () => {
     }
   }
 
-  it.for(Object.entries(calls))("R72: A job that %s finishes its tick", async ([, call]) => {
-    const world = new World()
-    const locks = await world.instance("a")
-    const finished: Array<number> = []
-    locks.cron("k", "0 * * * *", async ({ attempt }) => {
-      await call(locks, () => {
-        if (attempt > 1) return
-        world.offline.add("a")
-        world.timer(2 * commandTimeout + 1_000, () => world.offline.clear())
-      })
-      finished.push(attempt)
-    }, { recover: true, ttl: "1 minute" })
-    await world.elapse(3_600_000)
-    assert.deepStrictEqual([finished, world.logged("Redis was unavailable").length], [[2], 1])
-  })
+  it.for(Object.entries(calls))(
+    "R72: A job that %s is told to stop, and its restart finishes the tick",
+    async ([, call]) => {
+      const world = new World()
+      const locks = await world.instance("a")
+      const events: Array<string> = []
+      locks.cron("k", "0 * * * *", async ({ attempt, signal }) => {
+        events.push(`${attempt} starts`)
+        signal.addEventListener("abort", () => events.push(`${attempt} is told to stop`))
+        await call(locks, () => {
+          if (attempt > 1) return
+          world.offline.add("a")
+          world.timer(2 * commandTimeout + 1_000, () => world.offline.clear())
+        })
+        events.push(`${attempt} finishes`)
+      }, { recover: true, ttl: "1 minute" })
+      await world.elapse(3_600_000)
+      assert.deepStrictEqual(events, ["1 starts", "1 is told to stop", "2 starts", "2 finishes"])
+      assert.lengthOf(world.logged("could not use Redis"), 1)
+    }
+  )
 })

@@ -3,11 +3,10 @@ import type { LockLostError } from "../../../DlockError.js"
 import type { CronRecord } from "../../port/cronRecord.js"
 import { isOpen } from "../../port/cronRecord.js"
 
-/** Why a job is told to stop. */
-export type StopReason = "Cancelled" | "TimedOut" | "Stopped" | "Lost"
+/** Why a job is told to stop. `Outage`: it has `recover`, and an outage has failed its own call of this library. */
+export type StopReason = "Cancelled" | "TimedOut" | "Stopped" | "Lost" | "Outage"
 
-/** `Outage`: a job with `recover` has failed because an outage has hit its own call of this library. */
-export type Ending = "Succeeded" | "Failed" | "Outage" | StopReason
+export type Ending = "Succeeded" | "Failed" | StopReason
 
 /** Success always counts. Otherwise it is what happened first. */
 export const endingAfter = (first: Ending | undefined, next: Ending): Ending =>
