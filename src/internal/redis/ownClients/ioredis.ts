@@ -36,6 +36,12 @@ const withoutDetector = { failoverDetector: false }
  */
 const forFrozenErrors = () => Object.isFrozen(Error) ? { disableClientInfo: true } : {}
 
+/**
+ * Without the ready check, ioredis 5.8.2 to 5.11 can take a connection that has closed during `CLIENT SETINFO` for
+ * ready, and then never connects again.
+ */
+const forUnchecked = ({ enableReadyCheck }: ClientOptions) => enableReadyCheck === false && { disableClientInfo: true }
+
 /** Returns a function that creates clients with these options. */
 const clientFactory = (own: ClientOptions): Effect.Effect<(defaults: ClientOptions) => Client> =>
   Effect.map(
@@ -46,6 +52,7 @@ const clientFactory = (own: ClientOptions): Effect.Effect<(defaults: ClientOptio
         ...forFrozenErrors(),
         ...defaults,
         ...withoutUndefined(own),
+        ...forUnchecked(own),
         ...withoutTimeout,
         ...withoutDetector
       })
@@ -64,7 +71,13 @@ export const openAt = (options: ClientOptions): Effect.Effect<Connection, Backen
 
 /** Creates a second client with the options of the first, except for the given ones. */
 const duplicate = (client: Client, options: ClientOptions): Client =>
-  client.duplicate({ ...options, ...withoutTimeout, ...withoutHandoff, ...withoutDetector })
+  client.duplicate({
+    ...options,
+    ...forUnchecked(client.options),
+    ...withoutTimeout,
+    ...withoutHandoff,
+    ...withoutDetector
+  })
 
 /** A program with expiring tokens changes these options of its client. */
 const credentialsOf = ({ lentOptions }: Discovery): ClientOptions => {
