@@ -13,7 +13,7 @@ const post = async (resource: string, id: string, body: unknown, signal: AbortSi
 
 const app = Fastify({ logger: true }) // pino
 const redis = new Redis(process.env["REDIS_URL"] ?? "redis://localhost:6379", {
-  socketTimeout: 15_000,
+  socketTimeout: 15_000, // longer than any blocking command
   retryStrategy: (attempt) => Math.min(attempt * 100, 1_000)
 })
 const locks = DlockPromise.make({ client: redis, logger: app.log })

@@ -2,7 +2,7 @@ import { DlockPromise } from "effect-dlock"
 import { Redis } from "ioredis"
 
 const redis = new Redis(process.env["REDIS_URL"] ?? "redis://localhost:6379", {
-  socketTimeout: 15_000,
+  socketTimeout: 15_000, // longer than any blocking command
   retryStrategy: (attempt) => Math.min(attempt * 100, 1_000)
 })
 const locks = DlockPromise.make({ client: redis })

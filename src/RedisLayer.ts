@@ -204,8 +204,10 @@ export const layerConfig = (
  *
  * Any other client is a defect, a `TypeError` that names the right layer. The library never closes or reconfigures the
  * client. If its connection is dead, blocked or no longer at the primary, the library logs a warning and moves to a
- * duplicate, provided that the duplicate sees the same data. It cannot do that for a `Cluster`, so give a cluster
- * client a `redisOptions.socketTimeout` well below the `ttl`.
+ * duplicate, provided that the duplicate sees the same data. It cannot do that for a `Cluster`, so prefer a `url` there.
+ *
+ * A job whose own command hangs keeps its lock. [The manual](../docs/clients.md#your-own-clients) has the options that
+ * prevent this.
  *
  * The locks are in the database that the client has selected when the layer is built. Calls fail with
  * {@link BackendError}, reason `RefusedForNow`, while other code has selected another database or has a transaction
@@ -221,12 +223,13 @@ export const layerClient = (client: AnyClient): Layer.Layer<Redis> =>
   )
 
 /**
- * Uses your own client of node-redis (the package `redis`, 5 or 6) for one server. Connect it first.
+ * Uses your own client of node-redis (the package `redis`, 5 or 6) for one server. Connect it first, and listen for its
+ * `error` event, or a lost connection can crash the process.
  *
  * The library never closes or reconfigures it, and {@link PubSubLayer.layer} opens a duplicate for messages. If the
  * client's connection is dead, blocked or returns the replies of other commands, the library logs a warning and moves
  * to another duplicate, provided that the duplicate sees the same data. If the client gives up reconnecting, calls fail
- * until you connect it again.
+ * until you connect it again. A job's own command can hang on a dead connection, so give such a job `maxHold`.
  *
  * The locks are in the database that the client has selected when the layer is built. Do not call `select` later: the
  * library cannot notice that, and two processes could then hold one lock.

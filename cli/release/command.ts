@@ -106,7 +106,9 @@ export const release = Command.make("release", input, ({ force, key, kinds, toke
     )
   }).pipe(Effect.provide(connected()))).pipe(
     Command.withDescription(
-      "Ask all holders of a lock to stop. The next waiter gets the lock when they have stopped, or immediately with --force. A hold or a ticket ends immediately."
+      `Ask all holders of a lock to stop. The next waiter gets the lock when they have stopped, or immediately
+  with --force. A hold or a ticket ends immediately. A command under dlock run gets SIGTERM, and SIGKILL a
+  fifth of its --ttl later, by default after 6 seconds.`
     ),
     Command.withShortDescription("Release a lock that another process holds"),
     Command.withExamples([

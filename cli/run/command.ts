@@ -222,7 +222,8 @@ export const run = Command.make("run", input, (input) => Effect.flatMap(ttlOf(in
       { command: "dlock run cleanup --wait 0s -- ./cleanup.sh", description: "Run only if the lock is free" },
       {
         command: "dlock run nightly-report --wait 0s --hold 5m -- ./report.sh",
-        description: "Run a cron job on only one of many hosts. Their clocks can differ by up to 5 minutes"
+        description:
+          "Run a cron job on only one of many hosts. Their clocks can differ by up to 5 minutes. Turn off the scheduler's retries"
       },
       { command: "dlock run encoding --permits 4 -- ffmpeg -i in.mov out.mp4", description: "Run four concurrently" }
     ])

@@ -1,4 +1,4 @@
-/** The recipes for a hand-over and for a leader, with real BullMQ. */
+/** The recipes for a hand-over, a leader, tenants and a shutdown, with real BullMQ. */
 import * as TestEdition from "#test-edition"
 import { assert, describe, it } from "@effect/vitest"
 import { Dlock, DlockPromise } from "effect-dlock"
@@ -18,6 +18,7 @@ import { lead } from "../../../examples/promiseLeader.js"
 import { longTtl } from "../../support/longTtl.js"
 import { redisUrl } from "../../support/needs.js"
 import { startRedis } from "../../support/redisServer.js"
+import type { Job } from "../../system/clients/packages/bullmq.js"
 import { DelayedError, Queue, Worker } from "../../system/clients/packages/bullmq.js"
 import { spyOnErrors } from "./support.js"
 
@@ -44,6 +45,7 @@ const makeQueue = () => {
     name,
     locks: closing(DlockPromise.make({ url, prefix: name, ttl: longTtl })),
     add: (message: string, attempts = 1) => queue.add("job", message, { attempts }),
+    delayed: () => queue.getDelayedCount(),
     untilCompleted: (count: number) => until(async () => await queue.getCompletedCount() === count)
   }
 }
@@ -373,4 +375,63 @@ describe("the leader for Effect", () => {
       gate.open()
       yield* Effect.promise(() => workers[0]!.close())
     }).pipe(Effect.scoped, Effect.provide(Dlock.layerMemory)))
+})
+
+const delay = async (job: Job<string>, token: string | undefined): Promise<never> => {
+  await job.moveToDelayed(Date.now() + 1000, token)
+  throw new DelayedError()
+}
+
+describe("the permits of tenants in a worker", () => {
+  /** The worker has four slots. A big tenant queues six jobs that last until `open`, and then a small tenant one. */
+  const begin = async (form: "withPermits" | "withPermitsIfAvailable") => {
+    const [queue, gate, started] = [makeQueue(), makeGate(), new Array<string>()]
+    const { add, locks, name } = queue
+    for (const tenant of [...Array<string>(6).fill("big"), "small"]) await add(tenant)
+    const ofAll = locks.semaphore("all", { permits: 4 })
+    const process = async (job: Job<string>, token?: string) => {
+      const work = () => (started.push(job.data), job.data === "big" ? gate.opened : undefined)
+      const ran: unknown = await locks.semaphore(job.data, { permits: 2 })[form](
+        1,
+        ({ signal }) => ofAll.withPermits(1, work, { signal, abortJob: true })
+      )
+      if (Object(ran).acquired === false) await delay(job, token)
+    }
+    closing(new Worker(name, process, { connection, concurrency: 4 }))
+    return { ...queue, open: gate.open, started }
+  }
+
+  it("Jobs that wait for their tenant's permit fill the worker", async () => {
+    const { locks, open, started, untilCompleted } = await begin("withPermits")
+    await until(async () => started.length === 2 && (await locks.inspect("big", "semaphore")).waiting === 2)
+    assert.deepStrictEqual(started, ["big", "big"])
+    open()
+    await untilCompleted(7)
+  })
+
+  it("If they are delayed instead, another tenant passes them", async () => {
+    const { open, started, untilCompleted } = await begin("withPermitsIfAvailable")
+    await untilCompleted(1)
+    assert.sameMembers(started, ["big", "big", "small"])
+    open()
+    await untilCompleted(7)
+  })
+})
+
+it("A worker that cancels its waiting calls closes while their key is still held, and loses no job", async () => {
+  const { add, delayed, locks, name } = makeQueue()
+  await using _held = await locks.acquire("report")
+  const [stopping, run] = [new AbortController(), vi.fn()]
+  const { signal } = stopping
+  const process = (job: Job<string>, token?: string) =>
+    locks.withLock("report", run, { signal }).catch((error) =>
+      error === signal.reason ? delay(job, token) : Promise.reject(error)
+    )
+  const worker = new Worker(name, process, { connection, concurrency: 3 })
+  for (const message of ["a", "b", "c"]) await add(message)
+  await until(async () => (await locks.inspect("report")).waiting === 3)
+  const closed = worker.close()
+  stopping.abort()
+  await closed
+  assert.deepStrictEqual([run.mock.calls, await delayed()], [[], 3])
 })

@@ -50,3 +50,12 @@ it.live("`fencedWrite` works with a `keyPrefix` of node-redis on one endpoint in
       assert.instanceOf(await rejectionOf(write(1)), DlockPromise.LockLostError)
       client.destroy()
     })))
+
+it("A fenced read keeps a former holder from writing after it", async () => {
+  const [client, key] = [(await load("redis")).createClient({ url: redisUrl() }), randomUUID()]
+  await client.connect()
+  assert.isNull(await DlockPromise.fencedWrite(client, { fencingToken: 2 }, key, "GET"))
+  const late = DlockPromise.fencedWrite(client, { fencingToken: 1 }, key, "SET", 1)
+  assert.instanceOf(await rejectionOf(late), DlockPromise.LockLostError)
+  client.destroy()
+})

@@ -30,7 +30,8 @@ export const fromClient = (client: Client | ClusterClient): Effect.Effect<Connec
 }
 
 const noSocketTimeout = "Your cluster client has no `socketTimeout`, and the library cannot replace its connections. " +
-  "Calls do not recover from one that falls silent. Set `redisOptions.socketTimeout`, or connect with `url`"
+  "Calls do not recover from one that falls silent. Connect with `url`, or set `redisOptions.socketTimeout`, " +
+  "after which ioredis can run your own writes twice"
 
 /** Programs can read the client of a layer, so it stays the caller's, and each store puts its own adapter in front. */
 const adapters = new WeakMap<Driver.Connection, Effect.Effect<Driver.Connection, never, Scope.Scope>>()

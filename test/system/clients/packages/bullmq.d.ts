@@ -14,6 +14,7 @@ export declare class Queue<Data> {
   constructor(name: string, options: Options)
   add(name: string, data: Data, options?: { readonly attempts: number }): Promise<unknown>
   getCompletedCount(): Promise<number>
+  getDelayedCount(): Promise<number>
   close(): Promise<void>
 }
 
@@ -21,7 +22,7 @@ export declare class Worker<Data> {
   constructor(
     name: string,
     processor: (job: Job<Data>, token?: string) => Promise<void>,
-    options: Options & { readonly autorun?: boolean }
+    options: Options & { readonly autorun?: boolean; readonly concurrency?: number }
   )
   on(event: "failed", listener: (job: unknown, error: Error) => void): this
   run(): Promise<void>
