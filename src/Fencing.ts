@@ -78,6 +78,7 @@ const fenceKeysOf = (client: Evaluating, key: string): { readonly first: string;
  * import { Dlock, Fencing } from "effect-dlock"
  * import { Redis } from "ioredis"
  *
+ * // `socketTimeout` must be longer than any blocking command.
  * const redis = new Redis({ socketTimeout: 15_000, retryStrategy: (attempt) => Math.min(attempt * 100, 1_000) })
  *
  * const publish = (report: string) =>

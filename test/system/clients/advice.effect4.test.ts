@@ -8,7 +8,8 @@ import { Redis as Redis6 } from "ioredis"
 import { Redis as Redis5 } from "ioredis5"
 import * as fs from "node:fs"
 import { runInThisContext } from "node:vm"
-import { proxyTo, redis, test } from "../../support/faults.js"
+import { rejectionOf } from "../../api/promise/support.js"
+import { clientOf, proxyTo, redis, test } from "../../support/faults.js"
 import type { Proxy } from "../../support/proxy.js"
 import type { RedisServer } from "../../support/redisServer.js"
 import { until, waitFor } from "../../support/until.js"
@@ -159,7 +160,7 @@ describe.concurrent.each(majors)("%s", (_, Client) => {
 
   test("A command that blocks beyond `socketTimeout` is resent and hangs, but ends on a duplicate", () =>
     Effect.gen(function*() {
-      manualSays("or ioredis resends the command forever")
+      manualSays("or ioredis resends them forever")
       const server = yield* redis
       const client = yield* ioredis(Client, server.url)
       const duplicate = yield* closing(client.duplicate({ socketTimeout: 3 * advised.socketTimeout }))
@@ -191,7 +192,7 @@ describe.concurrent.each(majors)("%s", (_, Client) => {
 
   test("Without the ready check, it reconnects behind a proxy that closes connections", () =>
     Effect.gen(function*() {
-      manualSays("give a client of your own `disableClientInfo: true`", pageOf("compatibility"))
+      manualSays("if your own client lacks `disableClientInfo: true`", pageOf("compatibility"))
       const server = yield* redis
       const proxy = yield* proxyTo(server)
       const client = yield* ioredis(Client, proxy.url, { enableReadyCheck: false, disableClientInfo: true })
@@ -206,4 +207,17 @@ test("Without the ready check, the library's own connections return after such a
     const locks = yield* instance({ url: proxy.url, redis: { enableReadyCheck: false, retryStrategy: () => 10 } })
     const untilHealthy = Effect.promise(() => waitFor(async () => (await locks.health()).isSubscribed))
     yield* Effect.all([untilHealthy, outage(proxy), untilHealthy])
+  }))
+
+test("Without the ready check, a wrong password fails each call, although the default user needs none", () =>
+  Effect.gen(function*() {
+    const { port, url } = yield* redis
+    const admin = yield* clientOf(url)
+    yield* Effect.promise(() => admin.acl("SETUSER", "app", "on", ">right", "~*", "&*", "+@all"))
+    const locks = yield* instance({ url: `redis://app:wrong@127.0.0.1:${port}`, redis: { enableReadyCheck: false } })
+    for (const _ of [1, 2, 3]) {
+      const error = yield* Effect.promise(() => rejectionOf(locks.withLock("k", () => {})))
+      assert.deepInclude({ ...Object(error) }, { reason: "Refused", outcome: "NotApplied" })
+      assert.include(String(error), "WRONGPASS")
+    }
   }))

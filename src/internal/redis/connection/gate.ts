@@ -206,6 +206,9 @@ export class Gate {
   private verify(): void {
     const { client, current, needsPrimary, now, options: { commandTimeout, database, onServer, prefix } } = this
     client.policy?.onVerifying(now(), Duration.toMillis(commandTimeout))
+    // Without the ready check, ioredis 5 is ready before `AUTH` has answered. If that fails, it closes the socket.
+    const earlierError = current.lastError
+    const isRejected = () => current.lastError !== earlierError && Failures.isWrongPassword(current.lastError)
     const subject: Subject = {
       client,
       database,
@@ -215,7 +218,7 @@ export class Gate {
       whyStranger: this.options.connection.whyStranger,
       now,
       wasOutOfSync: current.isOutOfSync,
-      hasEnded: () => current.hasEnded,
+      hasEnded: () => current.hasEnded || isRejected(),
       onServer: onServer && this.onServer
     }
     verify(subject, (verdict) => {
