@@ -38,8 +38,9 @@ export const shapes: ReadonlyArray<Shape> = [
   }
 ]
 
+/** Each round opens new connections, and shorter rounds flattered this library. */
 const serve = (group: Group, { call, ids }: Shape, connections: number) =>
-  group.run(1, "local", { kind: "serve", call, ids, payloadBytes: 1_000, connections, millis: 300 })
+  group.run(1, "local", { kind: "serve", call, ids, payloadBytes: 1_000, connections, millis: 1_000 })
 
 /** The speed of single calls, and the cost of each. */
 export const ofCalls = (outcome: Outcome, shape: Shape): Sample => {
