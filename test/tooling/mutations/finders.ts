@@ -84,7 +84,12 @@ const inStore = (...names: ReadonlyArray<string>): ReadonlyArray<string> => name
 
 /** Quick and close suites come first. */
 const suitesOf = ({ file, rule }: Mutation): ReadonlyArray<ReadonlyArray<string>> => {
-  if (file.endsWith(".ts")) return [["test/simulation/simulation.test.ts", `--testNamePattern=${rule}`]]
+  if (file.endsWith(".ts")) {
+    const files = file.includes("/redis/")
+      ? ["test/internal/redis/connection", "test/system/servers/clientLimits.test.ts"]
+      : ["test/simulation/simulation.test.ts"]
+    return files.map((one) => [one, `--testNamePattern=${rule}`])
+  }
   if (/\/(flight|join|finish|readCached)\w*\.lua/.test(file)) return [inStore("flights"), ["test/api/fanout"]]
   const general = [inStore("redis.", "grace"), inStore("copies", "refusals", "scripts", "leftoverKeys", "permissions")]
   const ofShortcuts = inStore("batches", "shortcuts")

@@ -1,6 +1,6 @@
 /**
- * Deliberate mistakes in the Lua scripts, which Stryker cannot mutate, and cures in the engine that are taken out again.
- * The simulation or a suite must find each one. `find` occurs exactly once in its file, and the result compiles:
+ * Deliberate mistakes in the Lua scripts, which Stryker cannot mutate, and cures in the engine and the link that are taken
+ * out again. The simulation or a suite must find each one. `find` occurs exactly once in its file, and the result compiles:
  * see check.ts.
  */
 export interface Mutation {
@@ -15,8 +15,10 @@ export interface Mutation {
 
 type Row = readonly [name: string, rule: string, find: string, replace: string]
 
-const inFile = (file: string, rows: ReadonlyArray<Row>): ReadonlyArray<Mutation> =>
-  rows.map(([name, rule, find, replace]) => ({ name, rule, file: `src/internal/redis/lua/${file}`, find, replace }))
+const inRedis = (file: string, rows: ReadonlyArray<Row>): ReadonlyArray<Mutation> =>
+  rows.map(([name, rule, find, replace]) => ({ name, rule, file: `src/internal/redis/${file}`, find, replace }))
+
+const inFile = (file: string, rows: ReadonlyArray<Row>): ReadonlyArray<Mutation> => inRedis(`lua/${file}`, rows)
 
 export const mutations: ReadonlyArray<Mutation> = [
   ...inFile("flights/finish.lua", [
@@ -325,5 +327,21 @@ export const mutations: ReadonlyArray<Mutation> = [
     file: "src/internal/flight/longerLeases.ts",
     find: "2 * terms.ttlMillis",
     replace: "terms.ttlMillis"
-  }
+  },
+  ...inRedis("connection/link.ts", [
+    ["the pacing never ends", "R79", "if (calls.size === 0 && slowStart.isActive) slowStart.stop()", ""],
+    ["a loss in the driver is not counted", "R79", "counts one.\n      pending.losses++", "counts one."],
+    ["a paced call that times out names the wrong cause", "R79", "if (isQueued || outage", "if (outage"]
+  ]),
+  ...inRedis("sending/scriptServer.ts", [
+    ["the renewal of a shared job is paced", "R79", " && name !== \"refreshFlights\"", ""]
+  ]),
+  ...inRedis("userClients/lentIoredis.ts", [
+    [
+      "the duplicate of a caller's client resends without end",
+      "R79",
+      "if (client !== this.original) this.ofDuplicate = resendOnce(client)",
+      ""
+    ]
+  ])
 ]

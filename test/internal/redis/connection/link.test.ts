@@ -21,6 +21,9 @@ import type { CallOptions } from "../../../../src/internal/redis/connection/call
 import { sendPlain } from "../../../../src/internal/redis/connection/call.js"
 import * as Link from "../../../../src/internal/redis/connection/link.js"
 import type { Client } from "../../../../src/internal/redis/driver/clients.js"
+import { abandoned } from "../../../../src/internal/redis/driver/driver.js"
+import * as Lua from "../../../../src/internal/redis/lua/generated.js"
+import { mayBePaced } from "../../../../src/internal/redis/sending/scriptServer.js"
 import { socketReadMillis } from "../../../../src/internal/timing/limits.js"
 import { redisUrl } from "../../../support/needs.js"
 import { test } from "../../../support/virtualProcesses.js"
@@ -975,3 +978,52 @@ it.live("The time limit of the driver is off, because it would fail commands and
       assert.isUndefined(messages.options.commandTimeout)
     }
   }))
+
+describe("R79 (slow start)", () => {
+  const readsOn = (connection: Parameters<typeof Link.make>[0]) =>
+    Effect.map(Link.make(connection, commandTimeout), (link) => {
+      const sent: Array<ReturnType<typeof later>> = []
+      const failures: Array<string> = []
+      const read = Effect.sync(() =>
+        link.send({
+          mayBePaced: true,
+          encode: () => ({ send: () => sent[sent.push(later()) - 1]!.promise }),
+          onReply: () => {},
+          onFailure: ({ cause }) => failures.push(messageOf(cause)),
+          onReplyLost: () => {}
+        })
+      )
+      const settle = (how: (last: ReturnType<typeof later>) => void) =>
+        Effect.andThen(Effect.sync(() => how(sent.at(-1)!)), nextTurn)
+      const [lose, answer] = [settle(({ reject }) => reject(abandoned)), settle(({ resolve }) => resolve("OK"))]
+      return { answer, failures, lose, read, sent }
+    }).pipe(TestEdition.silent)
+
+  it.effect("The pacing ends when no call is pending", () =>
+    Effect.gen(function*() {
+      const { answer, lose, read, sent } = yield* readsOn(play("ready").connection)
+      yield* Effect.all([read, lose, lose, answer, read, read, read])
+      assert.lengthOf(sent, 3 + 3)
+    }))
+
+  it.effect("A call that times out while it waits for its turn names the limits", () =>
+    Effect.gen(function*() {
+      // The first timeout would close a client of the library.
+      const { failures, lose, read, sent } = yield* readsOn(play("ready", { owned: false }).connection)
+      yield* Effect.all([read, lose, lose, read, TestClock.adjust(commandTimeout)])
+      assert.lengthOf(sent, 3)
+      assert.include(failures[1], "`maxmemory-clients`")
+    }))
+
+  it.effect("A command that the driver has given up starts the pacing at once", () =>
+    Effect.gen(function*() {
+      const resending = { onOpen: () => {}, hasGivenUp: () => true }
+      const { read, sent } = yield* readsOn({ ...play("ready").connection, resending })
+      yield* Effect.all([read, Effect.sync(() => sent[0]!.reject(new Error("max retries"))), nextTurn, read])
+      assert.lengthOf(sent, 2)
+    }))
+
+  it("The renewal of a shared job is never paced", () => {
+    assert.deepStrictEqual([Lua.join, Lua.refreshFlights].map(mayBePaced), [true, false])
+  })
+})
