@@ -9,6 +9,7 @@ import * as Exit from "effect/Exit"
 import type * as Fiber from "effect/Fiber"
 import * as Scope from "effect/Scope"
 import type { FlightStore } from "../../src/internal/port/flightStore.js"
+import type { Release } from "../released/releases.js"
 import { releases } from "../released/releases.js"
 import type { Violation } from "./baseWorld.js"
 import { Connection } from "./connection.js"
@@ -60,7 +61,14 @@ const isGraced = (seed: number): boolean => seed % 8 === 2
  * In every third world, every other process runs one of the releases. Worlds with a grace period are excluded: that
  * version measures the period by the server's clock, which steps here.
  */
-const isMixed = (seed: number): boolean => hasReleases && seed % 3 === 0 && !isGraced(seed)
+export const isMixed = (seed: number): boolean => hasReleases && seed % 3 === 0 && !isGraced(seed)
+
+/**
+ * Every deploy runs the previous release alongside this one, so that gets one of each two such worlds. The kinds of
+ * worlds repeat after 24 seeds, and the two then change places.
+ */
+export const releaseOf = (seed: number): Release =>
+  (seed + Math.floor(seed / 24)) % 2 === 0 ? releases.at(-1)! : releases[Math.floor(seed / 6) % (releases.length - 1)]!
 
 /** Covers worlds with and without the released version, whose processes have only one layer. */
 const hasSecondLayers = (seed: number): boolean => seed % 6 === 3 || seed % 6 === 4
@@ -170,7 +178,7 @@ class Simulation {
     const { random } = this.world
     const number = this.world.members.length + 1
     const isReleased = this.world.isMixed && (number + Math.floor(this.seed / 3)) % 2 === 0
-    const release = releases[Math.floor(this.seed / 6) % releases.length]!
+    const release = releaseOf(this.seed)
     if (isReleased) this.world.count(`processes of ${release}`)
     // The guarantees assume a clock drift of less than 1%.
     const [rate, startMillis] = [random.between(0.992, 1.008), random.between(1, 1e6)]
