@@ -211,7 +211,7 @@ export const layerConfig = (
  *
  * The locks are in the database that the client has selected when the layer is built. Calls fail with
  * {@link BackendError}, reason `RefusedForNow`, while other code has selected another database or has a transaction
- * open on the client.
+ * open on the client. On ioredis 5 and iovalkey, the library does not notice `call("SELECT", …)`.
  *
  * @since 4.0.0
  * @category Layers

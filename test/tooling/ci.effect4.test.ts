@@ -25,8 +25,8 @@ const run = (...args: ReadonlyArray<string>) => {
 it("CI goes on after a failure, ends with the failed tests and each part's result and time, and fails", (context) => {
   needsLinux(context, "timeout")
   const { status, stdout } = run()
-  assert.include(stdout, `--project faults\n${failure}\n\ntest `)
-  assert.match(stdout, /\ntest +FAILED +\d+ s\n(\S+ +passed +\d+ s\n){4,}$/)
+  assert.include(stdout, `test:slow\n${failure}\n\ntest `)
+  assert.match(stdout, /\ntest +FAILED +\d+ s\n(\S+ +passed +\d+ s\n){3}$/)
   assert.strictEqual(status, 1)
 })
 
@@ -38,20 +38,37 @@ it("CI runs the one part that is named, and lists the parts if there is no such 
   assert.include(none.stderr, "test verify released")
 })
 
-it("The extended part runs only by name", (context) => {
+const commandsOf = (...args: ReadonlyArray<string>): ReadonlyArray<string> =>
+  run(...args).stdout.match(/^npm .*/gm) ?? []
+
+it("The extended parts run only by name, together or singly", (context) => {
   needsLinux(context, "timeout")
   assert.notInclude(run().stdout, "extended")
-  assert.deepStrictEqual(run("extended").stdout.match(/^npm .*/gm), ["npm run test:extended"])
+  const parts = run("extended").stdout.match(/(?<=^== ).*/gm) ?? []
+  assert.includeMembers(parts, ["extended-lua", "extended-effect3", "extended-ioredis5"])
+  assert.deepStrictEqual(parts.flatMap((part) => commandsOf(part)), [...commandsOf("extended")])
 })
 
-it("Every test file belongs to a part, and none to both the default run and the extended part", (context) => {
+const { scripts } = JSON.parse(fs.readFileSync("package.json", "utf8"))
+
+const filesOf = (command: string): ReadonlyArray<string> =>
+  execSync(command, { encoding: "utf8" }).match(/\S+\.test\.ts/g) ?? []
+
+const all = () =>
+  filesOf("find test examples -name node_modules -prune -o -name '.*' -prune -o -name '*.test.ts' -print")
+
+it("Every test file belongs to a part, and none to both the gate and the extended parts", (context) => {
   needsLinux(context, "sh")
-  const { scripts } = JSON.parse(fs.readFileSync("package.json", "utf8"))
-  const filesOf = (command: string): ReadonlyArray<string> =>
-    execSync(command, { encoding: "utf8" }).match(/\S+\.test\.ts/g) ?? []
-  const runBy = (script: string) =>
-    filesOf(`npx vitest list --filesOnly ${/vitest run ([^&]*)/.exec(scripts[script])![1]}`)
-  const usual = new Set(["test", "verify:rest", "test:slow"].flatMap(runBy))
-  const all = filesOf("find test examples -name node_modules -prune -o -name '.*' -prune -o -name '*.test.ts' -print")
-  assert.sameMembers([...usual, ...runBy("test:extended")], [...all])
+  const runBy = (commands: ReadonlyArray<string>) =>
+    filesOf(`npx vitest list --filesOnly ${commands.join(" ").match(/--project \S+/g)!.join(" ")}`)
+  const gate = runBy([scripts["test"], scripts["verify:rest"], scripts["test:slow"]])
+  // `plain-lua` runs tests of the store a second time, on other scripts.
+  const extended = runBy(commandsOf("extended").filter((command) => command.startsWith("npm run vitest")))
+    .filter((file) => !file.startsWith("test/store/"))
+  assert.sameMembers([...gate, ...extended], [...all()])
+})
+
+it("Each name in the list for ioredis 5 finds a test file", () => {
+  const [names, files] = [String(scripts["test:ioredis5"]).split(" -- ")[1]!.split(" "), all()]
+  assert.deepStrictEqual(names.filter((name) => !files.some((file) => file.includes(name))), [])
 })

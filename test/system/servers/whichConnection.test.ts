@@ -9,6 +9,7 @@ import { Redis } from "ioredis"
 import { Redis as Redis5 } from "ioredis5"
 import { Dlock, PubSubLayer, RedisLayer } from "../../../src/index.js"
 import { atMost, clientOf, proxyTo, redis, serve, slack, test, timed } from "../../support/faults.js"
+import { needsIoredis6 } from "../../support/needs.js"
 import { until } from "../../support/until.js"
 import type { ScriptedSentinel } from "./scriptedSentinels.js"
 import { host, name, scriptedSentinels } from "./scriptedSentinels.js"
@@ -200,8 +201,9 @@ describe.each(clients)("a lent client of %s", (_, Client) => {
   }
 })
 
-test("R53: A later raw SELECT, which ioredis 6 records, stops the locks", () =>
+test("R53: A later raw SELECT, which ioredis 6 records, stops the locks", (context) =>
   Effect.gen(function*() {
+    needsIoredis6(context, "to record a raw SELECT")
     const client = yield* open(Redis, { port: (yield* redis).port })
     const { attempt, reaches } = yield* start(RedisLayer.layerClient(client))
     yield* reaches("granted")
