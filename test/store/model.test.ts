@@ -6,7 +6,7 @@ import { enoughAfter } from "../support/enough.js"
 import * as FastCheck from "../support/fastCheck.js"
 import { redisUrl } from "../support/needs.js"
 import { memory, redis } from "./backends.js"
-import { makeSide, Walker, walks } from "./model.js"
+import { makeSide, takeEvents, Walker, walks } from "./model.js"
 
 /** The answers that must occur in the walks of a test, or it shows nothing. */
 const usual = [
@@ -51,6 +51,8 @@ describe("locks in memory and on Redis", () => {
       const property = FastCheck.asyncProperty(all, async (parts) => {
         if (isOver()) return
         const walker = new Walker(seen)
+        // A walk that was discarded after a difference has left its last messages behind.
+        await Effect.runPromise(takeEvents(left, right))
         for (const commands of parts) {
           const startedAt = performance.now()
           const walked = await Effect.runPromiseExit(

@@ -180,6 +180,12 @@ const inOrder = (events: ReadonlyArray<InboxEvent>) => {
   ]
 }
 
+/** Empties the inboxes of both sides. Returns the messages of each client, first those of the left side. */
+export const takeEvents = (left: Side, right: Side) =>
+  Effect.forEach([...left.slice(0, clientCount), ...right.slice(0, clientCount)], (client) => client.events, {
+    concurrency: "unbounded"
+  })
+
 type Ask = (store: Store, fenceOf: (pair: Pair) => number) => Effect.Effect<unknown, BackendError>
 
 /** One walk, on keys of its own. */
@@ -303,11 +309,7 @@ export class Walker {
         this.add(keys[index] ?? keys[0]!, pair)
       })
       this.see(command.verb, answer)
-      const events = yield* Effect.forEach(
-        [...left.slice(0, clientCount), ...right.slice(0, clientCount)],
-        (client) => client.events,
-        { concurrency: "unbounded" }
-      )
+      const events = yield* takeEvents(left, right)
       for (let i = 0; i < clientCount; i++) {
         const told = inOrder(events[i]!)
         compare(told, inOrder(events[i + clientCount]!), `inbox ${i}`, (path, pair) => {
