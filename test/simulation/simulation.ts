@@ -67,8 +67,13 @@ export const isMixed = (seed: number): boolean => hasReleases && seed % 3 === 0 
  * Every deploy runs the previous release alongside this one, so that gets one of each two such worlds. The kinds of
  * worlds repeat after 24 seeds, and the two then change places.
  */
-export const releaseOf = (seed: number): Release =>
-  (seed + Math.floor(seed / 24)) % 2 === 0 ? releases.at(-1)! : releases[Math.floor(seed / 6) % (releases.length - 1)]!
+export const releaseOf = (seed: number): Release => {
+  if ((seed + Math.floor(seed / 24)) % 2 === 0) return releases.at(-1)!
+  const older = releases.length - 1
+  // Without the shift, an even number of releases would leave some of them the same few kinds forever.
+  const shift = Math.floor(seed / (48 * older))
+  return releases[(Math.floor(seed / 6) + shift) % older]!
+}
 
 /** Covers worlds with and without the released version, whose processes have only one layer. */
 const hasSecondLayers = (seed: number): boolean => seed % 6 === 3 || seed % 6 === 4
