@@ -28,6 +28,8 @@ const throwing = async (setup: Setup, [first, second]: ReadonlyArray<unknown>, l
   await job.started
   const others = [a, b, b].map((locks) => rejectionOf(locks.fanout(key, own, follow)))
   await following(1)
+  // A call in the job's last millisecond may have come after its end, so it would start a run of its own (G19).
+  await setTimeout(3)
   job.reject(first)
   assert.strictEqual(await leader, first)
   const [here, ...there] = await Promise.all(others)
