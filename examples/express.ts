@@ -47,9 +47,21 @@ app.put("/prices/:sku", express.json(), async (request, response) => {
   response.sendStatus(204)
 })
 
+const nightly = locks.cron("nightly", "0 3 * * *", () => console.log("cleaning up"), {
+  maxRun: "30 minutes",
+  recover: true
+})
+
 const server = app.listen(process.env["PORT"] ?? 3000)
 
 // PM2 sends SIGINT. Use `on` rather than `once`, because npm and `timeout` can repeat a signal.
 const stopping = new Promise((resolve) => process.on("SIGINT", resolve).on("SIGTERM", resolve))
-// The requests in flight still need `locks`, so it is closed after them. Then the process exits.
-void stopping.then(() => server.close(() => locks.close()))
+void stopping.then(async () => {
+  setTimeout(() => process.exit(1), 20_000) // any locks that are left expire
+  await nightly.stop()
+  setTimeout(() => server.closeAllConnections(), 7_000) // streams and idle connections would keep the server open
+  await new Promise((resolve) => server.close(resolve))
+  await locks.close() // waits for the jobs whose clients have disconnected
+  // Close your database here.
+  process.exit() // PM2 would keep the process alive
+})

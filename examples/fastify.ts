@@ -1,4 +1,4 @@
-import { DlockPromise } from "effect-dlock"
+import { Dlock, DlockPromise } from "effect-dlock"
 import Fastify from "fastify"
 import { Redis } from "ioredis"
 import { collectDefaultMetrics, register } from "prom-client"
@@ -11,16 +11,21 @@ const post = async (resource: string, id: string, body: unknown, signal: AbortSi
   return response.json()
 }
 
-const app = Fastify({ logger: true }) // pino
+const app = Fastify({
+  logger: true, // pino
+  return503OnClosing: false // serves a request that arrives on an open connection during a shutdown
+})
+// Register your database's plugin here.
+
 const redis = new Redis(process.env["REDIS_URL"] ?? "redis://localhost:6379", {
   socketTimeout: 15_000, // longer than any blocking command
   retryStrategy: (attempt) => Math.min(attempt * 100, 1_000)
 })
 const locks = DlockPromise.make({ client: redis, logger: app.log })
 
-// By default, Fastify sends an error's message to the client, and this one can include the address of Redis.
+// By default, Fastify sends an error's message to the client, and the library's messages include keys and host names.
 app.setErrorHandler((error, request, reply) => {
-  if (!(error instanceof DlockPromise.BackendError)) throw error
+  if (!Dlock.isDlockError(error)) throw error
   request.log.error(error)
   return reply.code(500).send()
 })
@@ -54,6 +59,11 @@ app.put<{ Params: { sku: string } }>("/prices/:sku", async (request, reply) => {
   return reply.code(204).send()
 })
 
+const nightly = locks.cron("nightly", "0 3 * * *", () => app.log.info("cleaning up"), {
+  maxRun: "30 minutes",
+  recover: true
+})
+
 collectDefaultMetrics()
 app.get("/metrics", async () => await register.metrics() + await locks.metrics())
 
@@ -62,12 +72,19 @@ app.addHook("onSend", async (_, reply) => {
   if (!app.server.listening) reply.header("connection", "close")
 })
 
+// These hooks run in reverse order, once the server has closed. Add this one last, so that it runs first.
+await app.after() // lets the plugins add their hooks first
+app.addHook("onClose", () => locks.close())
+
 // PM2 sends SIGINT. Use `on` rather than `once`, because npm and `timeout` can repeat a signal.
 const stopping = new Promise((resolve) => process.on("SIGINT", resolve).on("SIGTERM", resolve))
 void stopping.then(async () => {
-  await app.close() // first, because the requests in flight still need `locks`
-  await locks.close()
+  setTimeout(() => process.exit(1), 20_000) // any locks that are left expire
+  await nightly.stop()
+  setTimeout(() => app.server.closeAllConnections(), 7_000) // streams and idle connections would keep the server open
+  await app.close() // closes the server, then `locks`, and then the database
   redis.disconnect() // `quit()` would wait and then reject while Redis is down
+  process.exit() // PM2 would keep the process alive
 })
 
 // The default host, `localhost`, can have two addresses, and `app.close()` waits only for the requests to the first.

@@ -14,4 +14,5 @@ const stopping = new Promise((resolve) => process.on("SIGINT", resolve).on("SIGT
 void stopping.then(async () => {
   await job.stop() // first, before your server and your database close
   await locks.close()
+  process.exit() // PM2 would keep the process alive
 })

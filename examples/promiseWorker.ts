@@ -34,3 +34,4 @@ try {
   await locks.close() // first, because it needs the client to release locks
   redis.disconnect()
 }
+process.exit() // PM2 would keep the process alive

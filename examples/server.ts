@@ -21,7 +21,22 @@ const respond = <A, E, R>(work: Effect.Effect<A, E, R>) =>
     )
   )
 
+const server = createServer()
+
+/** Without this, a client that keeps its connection busy would delay a shutdown, and its last request would fail. */
+const EndKeepAlive = HttpRouter.middleware(
+  (app) =>
+    Effect.map(app, (sent) => server.listening ? sent : HttpServerResponse.setHeader(sent, "connection", "close")),
+  { global: true }
+)
+
+/** Streams and idle connections would keep the server open, so a shutdown ends them after 7 seconds. */
+const EndConnections = Layer.effectDiscard(
+  Effect.addFinalizer(() => Effect.sync(() => setTimeout(() => server.closeAllConnections(), 7_000)))
+)
+
 const Routes = Layer.mergeAll(
+  EndKeepAlive,
   HttpRouter.add(
     "POST",
     "/customers/:id/charge",
@@ -34,13 +49,15 @@ const Routes = Layer.mergeAll(
 )
 
 const Server = HttpRouter.serve(Routes).pipe(
-  Layer.provide(NodeHttpServer.layerConfig(createServer, { port: Config.Port("PORT") }))
+  Layer.provide(NodeHttpServer.layerConfig(() => server, { port: Config.Port("PORT") }))
 )
 
-// One `Dlock` layer serves both the routes and the job. On SIGTERM, `runMain` closes it, which releases all locks.
+// One `Dlock` layer serves both the routes and the job. On SIGTERM, `runMain` closes the layers from the top down.
 Nightly.pipe(
-  Layer.provideMerge(Server), // the job starts last, and stops first
+  Layer.provide(EndConnections),
+  Layer.provide(Server),
   Layer.provide(Dlock.layerRedisConfig({ url: Config.Redacted("REDIS_URL") })),
+  // Provide your database's layer here, so that it closes last.
   Layer.launch,
   NodeRuntime.runMain
 )

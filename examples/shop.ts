@@ -4,9 +4,14 @@ import { Dlock, Singleton } from "effect-dlock"
 /** Simulates a call to a slow service. */
 const slowly = <A>(answer: A) => Effect.delay(Effect.succeed(answer), "500 millis")
 
-/** Lets the effect run to its end, even if its caller is interrupted. */
+/** Lets the effect run to its end, even if its caller is interrupted. The caller waits, so a shutdown does too. */
 const toTheEnd = <A, E, R>(effect: Effect.Effect<A, E, R>) =>
-  Effect.flatMap(Effect.forkDetach(Effect.tapCause(effect, (cause) => Effect.logWarning(cause))), Fiber.join)
+  effect.pipe(
+    Effect.tapCause((cause) => Effect.logWarning(cause)), // the client may be gone
+    Effect.forkDetach, // the fork stays interruptible, so a lost lock still stops it
+    Effect.flatMap(Fiber.join),
+    Effect.uninterruptible
+  )
 
 /** One charge at a time for each customer. */
 export const charge = (customer: string) =>

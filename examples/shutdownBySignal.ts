@@ -17,3 +17,4 @@ for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => stop.abort(
 
 const exit = await Effect.runPromiseExit(program, { signal: stop.signal })
 if (Exit.isFailure(exit) && !Cause.hasInterruptsOnly(exit.cause)) throw Cause.squash(exit.cause)
+process.exit() // PM2 would keep the process alive

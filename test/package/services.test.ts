@@ -18,9 +18,7 @@ import { json } from "node:stream/consumers"
 import { setTimeout as sleep } from "node:timers/promises"
 import ts from "typescript"
 import { onTestFinished } from "vitest"
-import { shutDownNest } from "../../examples/cronShutdown.js"
 import { findOr404 } from "../../examples/promiseNotFound.js"
-import { startCronHost } from "../docs/recipes/cronHost.js"
 import type { RedisServer } from "../support/redisServer.js"
 import { freePort, startRedis } from "../support/redisServer.js"
 import { spawnWorker } from "../support/workers.js"
@@ -43,7 +41,7 @@ const read = (...file: ReadonlyArray<string>) => fs.readFileSync(path.resolve(ro
 const nest: Service = {
   name: "nest",
   major: 3,
-  sources: {},
+  sources: { "nestShutdown.ts": read("examples/nestShutdown.ts") },
   testCommand: ["node_modules/.bin/jest", "--json", "--no-cache", "--rootDir=dist"],
   status: 201
 }
@@ -217,31 +215,6 @@ it("SIGTERM fails no job of Nest's BullMQ worker, and leaves its backlog in the 
   const completed = await redis.zcard("bull:invoices:completed")
   assert.isAtLeast(completed, 5)
   assert.strictEqual(await redis.llen("bull:invoices:wait"), 500 - completed)
-})
-
-describe("a cron job in Nest, whose database closes in a lifecycle hook", () => {
-  /** The root module has the database, so its hook runs before those of the module with the job. */
-  const createApp = async (database: { close: () => Promise<void> }, hooksOfJob = {}) => {
-    const load = createRequire(path.join(folderOf(nest), "package.json"))
-    const [{ Module }, { NestFactory }] = [load("@nestjs/common"), load("@nestjs/core")]
-    const [App, Reports] = [class {}, class {}]
-    Module({ providers: [{ provide: "job", useValue: hooksOfJob }] })(Reports)
-    Module({ imports: [Reports], providers: [{ provide: "pool", useValue: { onModuleDestroy: database.close } }] })(App)
-    return (await NestFactory.create(App, { logger: false })).init()
-  }
-
-  it("If it stops before `app.close()`, the next process repeats its run", async () => {
-    const { attemptOfSuccessor, database, jobs, lines, locks } = await startCronHost(server)
-    await shutDownNest(jobs, await createApp(database), locks)
-    assert.match(lines[0]!, /cut short, because it is shutting down/)
-    assert.strictEqual(await attemptOfSuccessor(), 2)
-  })
-
-  it("If it stops in `onModuleDestroy`, its run has already failed", async () => {
-    const { database, jobs, lines, locks } = await startCronHost(server)
-    await shutDownNest([], await createApp(database, { onModuleDestroy: jobs[0]!.stop }), locks)
-    assert.match(lines[0]!, /failed.*the pool has ended/s)
-  })
 })
 
 it("Concurrent requests for a missing row all get Nest's 404, in two instances", async () => {

@@ -1,4 +1,5 @@
 import { DlockPromise } from "effect-dlock"
+import { after } from "next/server"
 import { setTimeout } from "node:timers/promises"
 
 const { REDIS_URL = "redis://localhost:6379", SCHEDULE = "0 3 * * *" } = process.env
@@ -12,10 +13,12 @@ const work = (signal: AbortSignal) => setTimeout(500, undefined, { signal }) // 
 export const order = async (customer: string) => {
   let hasStarted = false
   try {
-    await locks.withLock(`customer:${customer}`, ({ signal }) => {
+    const call = locks.withLock(`customer:${customer}`, ({ signal }) => {
       hasStarted = true
       return work(signal)
     }, { wait: "3 seconds" })
+    after(Promise.allSettled([call])) // a shutdown waits for the order, even if its client has disconnected
+    await call
     return "ordered"
   } catch (error) {
     if (hasStarted) throw error // the order may have been placed

@@ -4,17 +4,11 @@ import { assert, describe, it } from "@effect/vitest"
 import { Clock, Duration, Effect, Fiber, Layer } from "effect"
 import { Dlock, Singleton } from "effect-dlock"
 import { TestClock } from "effect/testing"
-import express from "express"
-import { once } from "node:events"
-import type { AddressInfo } from "node:net"
 import { layerReport } from "../../../examples/cron.js"
-import { shutDownExpress } from "../../../examples/cronShutdown.js"
 import { dueTick } from "../../support/dueTick.js"
 import { proxyTo, redis } from "../../support/faults.js"
-import { startRedis } from "../../support/redisServer.js"
 import { until } from "../../support/until.js"
 import { spawnWorker } from "../../support/workers.js"
-import { startCronHost } from "./cronHost.js"
 
 describe("with Effect", () => {
   interface Hosts {
@@ -118,7 +112,7 @@ describe("with promises, in processes", () => {
       ({ kill }) => Effect.promise(() => kill())
     )
 
-  it.live("`locks.cron` alone keeps a process alive until its tick, and `close` lets it end", () =>
+  it.live("`locks.cron` alone keeps a process alive until its tick", () =>
     Effect.gen(function*() {
       const { kill, output } = yield* start({ REDIS_URL: (yield* redis).url, SCHEDULE: "*/2 * * * * *" })
       yield* until(output, (text) => text.includes("attempt 1"))
@@ -154,20 +148,4 @@ describe("with promises, in processes", () => {
         else yield* Effect.provide(Dlock.forceRelease("report"), Dlock.layerRedis({ url: server.url }))
       }
     }))
-})
-
-it("While Express drains, its cron job has already moved to the next process", async ({ onTestFinished }) => {
-  const redisServer = await startRedis()
-  onTestFinished(() => redisServer.stop())
-  const { attemptOfSuccessor, database, jobs, locks } = await startCronHost(redisServer)
-  let closed: Promise<void> | undefined
-  const server = express().get("/", async (_, response) => {
-    closed = shutDownExpress(jobs, server, locks, database)
-    const attempt = await attemptOfSuccessor()
-    response.set("connection", "close").json(await locks.withLock("request", () => attempt))
-  }).listen(0, "127.0.0.1")
-  await once(server, "listening")
-  const response = await fetch(`http://127.0.0.1:${(server.address() as AddressInfo).port}`)
-  assert.strictEqual(await response.json(), 2)
-  await closed
 })

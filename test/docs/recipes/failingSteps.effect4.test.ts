@@ -209,7 +209,7 @@ describe("work in the background", () => {
     gen(function*() {
       const client = yield* forkChild(charge("42"))
       yield* TestClock.adjust("100 millis")
-      yield* Fiber.interrupt(client)
+      yield* forkChild(Fiber.interrupt(client), { startImmediately: true })
       yield* Dlock.forceRelease("customer:42")
       yield* TestClock.adjust("1 second")
       assert.include(log(), "LockLostError")

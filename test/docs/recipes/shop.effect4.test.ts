@@ -22,7 +22,7 @@ test("rate: a backlog whose clients have left is gone within 6 seconds", () =>
   Effect.gen(function*() {
     const clients = yield* forkMany(100, rate)
     yield* TestClock.adjust("100 millis")
-    yield* Fiber.interrupt(clients)
+    yield* Effect.forkChild(Fiber.interrupt(clients), { startImmediately: true })
     assert.include(yield* Dlock.inspect("rates-api", "semaphore"), { used: 3, waiting: 97 })
     yield* TestClock.adjust("5900 millis")
     assert.include(yield* Dlock.inspect("rates-api", "semaphore"), { used: 0, waiting: 0 })

@@ -1,6 +1,6 @@
 /** The service of examples/fastify.ts in Nest, as CommonJS, with node-redis and a BullMQ worker. */
 import { BullModule, InjectQueue, Processor, WorkerHost } from "@nestjs/bullmq"
-import type { OnModuleInit } from "@nestjs/common"
+import type { OnModuleDestroy, OnModuleInit } from "@nestjs/common"
 import { Body, Controller, Get, HttpCode, Inject, Injectable, Module, Param, Post, Put, Res } from "@nestjs/common"
 import { NestFactory } from "@nestjs/core"
 import type { Job, Queue } from "bullmq"
@@ -10,6 +10,7 @@ import type { Response } from "express"
 import { pino } from "pino"
 import { collectDefaultMetrics, register } from "prom-client"
 import { createClient } from "redis"
+import { shutDownOnSignal } from "./nestShutdown.js"
 
 const post = async (resource: string, id: string, body: unknown, signal: AbortSignal | null = null) => {
   const url = `${process.env["PAYMENTS_URL"]}/${resource}/${encodeURIComponent(id)}`
@@ -18,17 +19,21 @@ const post = async (resource: string, id: string, body: unknown, signal: AbortSi
 }
 
 @Injectable()
-class Locking implements OnModuleInit {
+class Locking implements OnModuleInit, OnModuleDestroy {
   readonly #client = createClient({ url: process.env["REDIS_URL"] })
   readonly locks = DlockPromise.make({ client: this.#client, logger: pino() })
+  readonly nightly = this.locks.cron("nightly", "0 3 * * *", () => console.log("cleaning up"), {
+    maxRun: "30 minutes",
+    recover: true
+  })
 
   async onModuleInit() {
     await this.#client.connect()
   }
 
-  async close() {
-    await this.locks.close()
-    await this.#client.close()
+  onModuleDestroy() {
+    this.#client.destroy()
+    // Close your database here.
   }
 }
 
@@ -90,17 +95,9 @@ class App {}
 
 const main = async () => {
   const app = await NestFactory.create(App)
-  app.use((_: unknown, response: Response, next: () => void) => {
-    if (!app.getHttpServer().listening) response.set("connection", "close")
-    next()
-  })
-  const locking = app.get(Locking)
-  const stopping = new Promise((resolve) => process.on("SIGINT", resolve).on("SIGTERM", resolve))
-  void stopping.then(async () => {
-    await app.close()
-    await locking.close()
-  })
   await app.listen(process.env["PORT"]!, "127.0.0.1")
+  const { locks, nightly } = app.get(Locking)
+  shutDownOnSignal({ app, locks, cronJobs: [nightly], workers: [app.get(Invoices).worker] })
 }
 
 RedisConnection.clientFactory = () => createNodeRedisClient(createClient({ url: process.env["REDIS_URL"] }))

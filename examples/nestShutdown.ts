@@ -1,0 +1,36 @@
+import type { Server } from "node:http"
+
+interface Closable {
+  close(): Promise<unknown>
+}
+
+interface Parts {
+  /** What `NestFactory.create` has returned. */
+  readonly app: Closable & { getHttpServer(): Server }
+  readonly locks: Closable
+  /** What `locks.cron` has returned. */
+  readonly cronJobs: ReadonlyArray<{ stop(): Promise<void> }>
+  /** With BullMQ, `app.get(YourProcessor).worker`. */
+  readonly workers: ReadonlyArray<Closable>
+}
+
+const closeServer = (server: Server) => {
+  // Without this, a client that keeps its connection busy would block `server.close()` forever.
+  server.prependListener("request", (_, response) => response.setHeader("connection", "close"))
+  setTimeout(() => server.closeAllConnections(), 7_000) // streams and idle connections would keep the server open
+  return new Promise((resolve) => server.close(resolve))
+}
+
+/** Call this after `await app.listen(…)`, in place of `app.enableShutdownHooks()`. */
+export const shutDownOnSignal = ({ app, cronJobs, locks, workers }: Parts) => {
+  // PM2 sends SIGINT. Use `on` rather than `once`, because npm and `timeout` can repeat a signal.
+  const stopping = new Promise((resolve) => process.on("SIGINT", resolve).on("SIGTERM", resolve))
+  void stopping.then(async () => {
+    setTimeout(() => process.exit(1), 20_000) // a worker may be unable to close while Redis is down
+    await Promise.all(cronJobs.map((job) => job.stop()))
+    await Promise.all([closeServer(app.getHttpServer()), ...workers.map((one) => one.close().catch(console.error))])
+    await locks.close() // waits for the jobs whose clients have disconnected
+    await app.close() // runs the lifecycle hooks, which close your database and your Redis client
+    process.exit() // PM2 would keep the process alive
+  })
+}
