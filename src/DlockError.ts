@@ -25,7 +25,8 @@
  */
 import * as Duration from "effect/Duration"
 import * as Schema from "effect/Schema"
-import { listed } from "./internal/util/listed.js"
+import { listed, shorten } from "./internal/util/listed.js"
+import { lossMessage } from "./internal/util/lossMessage.js"
 
 const brand = Symbol.for("effect-dlock/error")
 
@@ -249,11 +250,10 @@ export class LockLostError extends ordinary(
           shorten(this.keys[0] ?? "")
         }" is not held around this call. Run it inside \`Dlock.withLock\`.`
       }
-      const lock = `The lock on ${listed(this.keys, (key) => `"${shorten(key)}"`)}`
-      const stop = `Stop, and write nothing more (fencing token ${this.fencingToken}).`
-      return this.reason === "Released"
-        ? `${lock} is no longer held, because its holder released it. ${stop}`
-        : `${lock} was lost: ${lostBecause[this.reason]}. Another process may hold it now. ${stop}`
+      const what = this.reason === "Released"
+        ? "is no longer held, because its holder released it"
+        : `was lost: ${lostBecause[this.reason]}. Another process may hold it now`
+      return lossMessage(this.keys, this.fencingToken, what)
     })
   }
 
@@ -460,5 +460,3 @@ const messageFirst = (error: Error): unknown => {
   const shown = cause instanceof Error ? { name: cause.name, message: cause.message } : cause
   return Object.assign({ message }, error, cause === undefined ? {} : { cause: shown })
 }
-
-const shorten = (key: string): string => key.length <= 64 ? key : `${key.slice(0, 61)}...`

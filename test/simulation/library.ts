@@ -125,3 +125,6 @@ export const libraries: ReadonlyArray<Library> = [...Object.values(released), pr
 /** Whether the library is that release or a later one. */
 export const isAtLeast = (library: Library, release: Release): boolean =>
   libraries.indexOf(library) >= libraries.indexOf(released[release])
+
+export const isAfter = (library: Library, release: Release): boolean =>
+  library !== released[release] && isAtLeast(library, release)

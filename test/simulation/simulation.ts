@@ -91,6 +91,10 @@ const hasLayerLimit = (seed: number): boolean => seed > lastShortSeed && [2, 5, 
 /** A few callers never reach the real limit (R76). Calls may be shed, so these worlds all have faults. */
 const hasLimitOfOne = (seed: number): boolean => seed > lastShortSeed && seed % 7 === 1
 
+/** 19 shares no factor with the other choices by seed. */
+const closesDuringWork = (seed: number): boolean =>
+  seed > lastShortSeed && workloadOf(seed) === "locks" && !isCalm(seed) && [2, 3, 4, 6].includes(seed % 19)
+
 const isCalm = (seed: number): boolean => seed % 16 === 5 || seed % 16 === 11
 
 /** 13 shares no factor with the other choices by seed. Closings and blocks are faults, so calm worlds have none. */
@@ -307,6 +311,15 @@ class Simulation {
     })
   }
 
+  /** A closing at a random time seldom meets guarded work. */
+  private closeSoon(process: Process): void {
+    const { world } = this
+    const member = world.members.find((one) => one.process === process)
+    if (member === undefined || !world.random.chance(0.2)) return
+    const close = () => world.isClosing || this.hands.close(member)
+    world.after(world.duration(0, this.profile.holdMillis / 10), () => process.arrive(close))
+  }
+
   replace(): void {
     if (this.world.members.length < membersMax) {
       this.world.after(this.world.duration(1, 1_000), () => this.world.isClosing || this.start())
@@ -357,6 +370,7 @@ class Simulation {
     for (let i = 0; i < count; i++) this.start()
     if (!world.isCalm) Nemesis.unleash(world, this.hands)
     if (this.flightProfile.nests > 0) this.keepClosing()
+    if (closesDuringWork(this.seed)) world.judge.closings.onWork = (process) => this.closeSoon(process)
     this.go(faultsMillis * world.scale)
 
     world.isClosing = true

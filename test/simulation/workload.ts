@@ -67,6 +67,7 @@ export class Caller {
     const { random } = this.world
     const { acquireFor } = this.member.process.library
     const isScoped = acquireFor !== undefined && random.chance(0.5)
+    const isInterrupted = random.chance(0.25)
     const useIn = (scope: Scope.Closeable) =>
       Effect.uninterruptibleMask((restore) => {
         const acquiring = isScoped
@@ -84,13 +85,13 @@ export class Caller {
           },
           onSuccess: (lease) =>
             Effect.andThen(
-              this.hold(lease, restore, isScoped ? this.closing(scope, lease) : undefined),
+              this.hold(lease, restore, !isInterrupted, isScoped ? this.closing(scope, lease) : undefined),
               restore(isScoped && this.releasesInBackground(lease) ? this.retake(request, lease) : Effect.void)
             )
         })
       })
     const use = Effect.flatMap(Scope.make(), useIn)
-    if (!random.chance(0.25)) return use
+    if (!isInterrupted) return use
     // Interrupt the caller at a random point.
     return Effect.flatMap(
       Effect.forkChild(use),
@@ -192,6 +193,7 @@ export class Caller {
   private hold(
     lease: LiveLease,
     restore: <A, E>(effect: Effect.Effect<A, E>) => Effect.Effect<A, E>,
+    mayStopSlowly: boolean,
     released?: Effect.Effect<void, unknown>
   ): Effect.Effect<void> {
     const { member: { process }, world } = this
@@ -201,9 +203,9 @@ export class Caller {
     const fences = lease.state._tag === "Held" ? lease.state.fences : []
     world.log(process.name, () => `holds ${lease.token} with ${fences.join()}`)
     const guarded = world.random.chance(0.5)
-    const body = guarded
-      ? process.library.guard(this.engine, lease, this.body(lease, fences, true))
-      : this.body(lease, fences, false)
+    const work = this.body(lease, fences, guarded)
+    const watched = mayStopSlowly ? world.judge.closings.watch(process, this.engine, lease, work) : work
+    const body = guarded ? process.library.guard(this.engine, lease, watched) : work
     return Effect.flatMap(Effect.exit(restore(body)), (exit) => {
       this.checkKept(lease)
       const told = Exit.isSuccess(exit) ? "is done with" : "stops with"

@@ -5,6 +5,7 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import type { LockLostError } from "../../DlockError.js"
 import type { Restore } from "../lease/leaseEngine.js"
+import type { LiveLease } from "../lease/leaseScheduler.js"
 import { canInterruptInPlace } from "../runtime/assumptions.js"
 import { keepNames } from "./errorNames.js"
 import { Forks, interruptFamily } from "./forks.js"
@@ -48,11 +49,12 @@ export const guardIn = <A, E, R>(
     }
     if (inPlace) forks.running = Edition.Internals.trackForks(fiber)
     const work = new Work(inPlace ? fiber : undefined)
+    const endWork = engine.work.begin(lease)
     let cancelWarning: (() => void) | undefined
     const unwatch = engine.watch(lease, () => {
       bound.isLossKnown = true
       cancelWarning?.()
-      cancelWarning = warnOfOverrun(Edition.starter(fiber), lease)
+      cancelWarning = warnOfOverrun(Edition.starter(fiber), bound)
       // The fiber goes first, so that it does not react to the end of a fork. It can resume on this stack and fork more.
       const forked = forks.stopAtOnce ? forks.running() : []
       work.interrupt()
@@ -71,11 +73,20 @@ export const guardIn = <A, E, R>(
         unwatch()
         removeHold()
         cancelWarning?.()
+        endWork()
         return lost === undefined ? exit : failWithLoss(exit, lost)
       }
       return lost === undefined ? afterWork() : Effect.flatMap(Effect.andThen(work.withdraw, forks.stop()), afterWork)
     })
   })
+
+/** Whether the fiber runs work under the lease, or was forked by such work. A lock in its scope does not count. */
+export const isGuardedBy = (fiber: Edition.AnyFiber, realm: Holds.Realm, lease: LiveLease): boolean =>
+  Holds.surroundingsOf(fiber).some(({ encloses, holds }) =>
+    lease.claims.some((claim) =>
+      holds.find(realm, claim, (hold) => hold.bound.lease === lease && hold.scope === undefined && encloses(hold))
+    )
+  )
 
 /** Interrupts a guarded effect at most once, in the fiber that runs it. In a batch of Effect 3, that fiber changes. */
 class Work {

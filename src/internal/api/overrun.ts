@@ -27,12 +27,16 @@ const likelyCause = (lease: LiveLease): string =>
     : "The usual causes are uninterruptible code, a slow finalizer, and an ignored signal"
 
 /** Call it when the lease has ended or its holder is asked to stop, and the returned function when the work ends. */
-export const warnOfOverrun = (start: Edition.Start<never>, lease: LiveLease): (() => void) | undefined => {
+export const warnOfOverrun = (
+  start: Edition.Start<never>,
+  { env: { engine }, lease }: BoundLease
+): (() => void) | undefined => {
   const { claims, state, terms } = lease
   const keys = quoted(claims.map(({ key }) => key))
   const warnAfter = (millis: number, message: string) => {
     const warn = Effect.suspend(() => {
-      if (warned.get(lease) === message) return Effect.void
+      // Closing keeps the key while it waits, and has its own warnings.
+      if (warned.get(lease) === message || engine.work.isAwaited(lease)) return Effect.void
       warned.set(lease, message)
       return logWarning(`${message}. ${likelyCause(lease)}`)
     })

@@ -56,7 +56,7 @@ export const confirmationBatchBytes = 131_072
 /** How long closing waits for pending requests. A dead connection must not delay it more. */
 export const closeWithin = "1 second"
 
-/** After this long, the `close` of `DlockPromise` logs what it waits for. */
+/** After this long, a closing layer or instance logs what it waits for. */
 export const slowCloseMillis = 5_000
 
 /** How long work can take to stop after its lease was lost, before the log says that it is still running. */

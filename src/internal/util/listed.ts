@@ -1,4 +1,4 @@
-/** Lists for messages. The errors import this, and can be loaded without the rest of the library. */
+/** Keys and lists for messages. The errors import this, and can be loaded without the rest of the library. */
 
 const listedMax = 20
 
@@ -13,3 +13,5 @@ export const listed = <A>(
   const shown = items.slice(0, listedMax).map(show).join(separator)
   return items.length > listedMax ? shown + more(items.length - listedMax) : shown
 }
+
+export const shorten = (key: string): string => key.length <= 64 ? key : `${key.slice(0, 61)}...`

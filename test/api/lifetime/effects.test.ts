@@ -1,6 +1,7 @@
 /**
- * Random Effect programs meet a loss, an outage, `askRelease` or an interruption. A rival queues for each lock that
- * they take, and no work under that lock may run once the rival has had it, except as docs/guarantees.md says.
+ * Random Effect programs meet a loss, an outage, `askRelease`, an interruption or the closing of their layer. A rival
+ * queues for each lock that they take, and no work under that lock may run once the rival has had it, except as
+ * docs/guarantees.md says.
  */
 import * as Edition from "#edition"
 import { assert } from "@effect/vitest"
@@ -12,7 +13,7 @@ import * as Stream from "effect/Stream"
 import { Dlock } from "../../../src/index.js"
 import type { Lease } from "../../../src/Lock.js"
 import * as FastCheck from "../../support/fastCheck.js"
-import { search, World } from "./search.js"
+import { commandTimeout, search, ttl, World } from "./search.js"
 
 const lockForms = ["withLock", "withMulti", "guard", "singleton"] as const
 const wrappers = [
@@ -36,7 +37,7 @@ const cases = FastCheck.record({
   program: FastCheck.record({ in: FastCheck.constantFrom(...lockForms), steps: stepsOf(3) }),
   events: FastCheck.array(
     FastCheck.record({
-      is: FastCheck.constantFrom(...["outage", "askRelease", "forceRelease", "interruption"] as const),
+      is: FastCheck.constantFrom(...["outage", "askRelease", "forceRelease", "interruption", "closing"] as const),
       at: FastCheck.nat(6_000),
       lock: FastCheck.nat(3)
     }),
@@ -85,6 +86,7 @@ class Play {
   readonly holds: Array<Hold> = []
   readonly forced = new Set<string>()
   hadOutage = false
+  closingSince = Infinity
   calls = 0
   private keys = 0
 
@@ -167,7 +169,9 @@ class Play {
     const hold: Hold = { key, work: [], stubborn: [] }
     this.holds.push(hold)
     const take = Effect.sync(() => {
-      hold.taken = { at: this.world.now, mayBeLost: this.hadOutage || this.forced.has(key) }
+      // A lease is renewed after a third of its ttl, and its holder allows for some clock drift.
+      const mayHaveRunOut = this.world.now >= this.closingSince + 0.6 * ttl
+      hold.taken = { at: this.world.now, mayBeLost: this.hadOutage || this.forced.has(key) || mayHaveRunOut }
     })
     // An event can hit the rival instead.
     this.world.fork(Effect.retry(this.rival.withLock(take, key), { while: () => hold.taken === undefined }))
@@ -216,13 +220,20 @@ const judge = (world: World, hold: Hold): void => {
 
 search("G99: A lock outlasts the work of any Effect program", 200, cases, async ({ events, program }) => {
   const world = new World()
-  const play = new Play(world, await world.process("main"), await world.process("rival"))
+  const layer = await world.run(Scope.make())
+  let closedAt = Infinity
+  const play = new Play(world, await world.process("main", layer), await world.process("rival"))
   const main = world.fork(Effect.scoped(play.compile(program, { under: [], scope: [], isStubborn: false })))
   for (const { at, is, lock } of events) {
     world.timer(at, () => {
       const held = play.holds.filter(({ taken }) => taken === undefined)
       const key = held[lock % held.length]?.key ?? "none"
       if (is === "interruption") return Edition.interrupt(main)
+      if (is === "closing") {
+        if (play.closingSince < Infinity) return
+        play.closingSince = world.now
+        return world.fork(Effect.map(Scope.close(layer, Exit.void), () => closedAt = world.now))
+      }
       if (is === "outage") {
         play.hadOutage = true
         world.offline.add("main")
@@ -236,6 +247,7 @@ search("G99: A lock outlasts the work of any Effect program", 200, cases, async 
   }
   await world.elapse(3_600_000)
   assert(Edition.hasEnded(main) && play.calls === 0, "every call ends")
+  assert.isAtMost(closedAt, play.closingSince + ttl + (play.hadOutage ? 2 * commandTimeout : 10), "closing ends")
   const exit = await world.run(Fiber.await(main))
   for (const error of Exit.isFailure(exit) ? Edition.errorsIn(exit.cause) : []) {
     assert(error instanceof Dlock.LockLostError || error instanceof Dlock.BackendError, String(error))

@@ -70,14 +70,18 @@ export class World {
     return this.logs.filter((line) => texts.every((text) => line.includes(text)))
   }
 
-  async process(name: string): Promise<Dlock.Service> {
-    const service = await this.serviceOf(name)
-    return this.run(Effect.flatMap(Scope.make(), (scope) => Scope.provide(service, scope)))
+  /** Its layer closes with the scope. */
+  async process(name: string, scope?: Scope.Scope): Promise<Dlock.Service> {
+    return this.run(Scope.provide(await this.serviceOf(name), scope ?? await this.run(Scope.make())))
+  }
+
+  async layer(name: string): Promise<Layer.Layer<Dlock.Dlock>> {
+    return Layer.effect(Dlock.Dlock, await this.serviceOf(name))
   }
 
   async instance(name: string, options: DlockPromise.InstanceOptions = {}): Promise<DlockPromise.FullInstance> {
-    const service = Layer.effect(Dlock.Dlock, await this.serviceOf(name))
-    return DlockPromise.make(Layer.provideMerge(service, await this.run(TestEdition.layerOfFiber)), options)
+    const layer = Layer.provideMerge(await this.layer(name), await this.run(TestEdition.layerOfFiber))
+    return DlockPromise.make(layer, options)
   }
 
   /** Its commands take a millisecond. While it is offline they time out, and it gets no messages about locks. */

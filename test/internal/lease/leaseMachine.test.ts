@@ -557,7 +557,16 @@ describe("a holder", () => {
     ))
 
   it("G26, G49: A lease ends when the layer closes", () =>
-    becomes(held({ refreshedAt: 1 }), at(100, "Closed"), over("Expired"), ...lost))
+    becomes(held({ refreshedAt: 1 }), at(100, "Closed"), over("Expired", { isClosed: true }), ...lost))
+
+  it("R80: It does not leave yet if closing waits for its work", () =>
+    becomes(
+      held({ refreshedAt: 1 }),
+      at(100, { _tag: "Closed", awaitsWork: true }),
+      over("Expired", { isClosed: true }),
+      "CountLoss",
+      "NotifyWatchers"
+    ))
 
   it("G16: A lease whose caller was interrupted is released", () =>
     becomes(held(), at(100, "CallerLeft"), over("Released"), "Leave", "NotifyWatchers"))

@@ -322,6 +322,13 @@ export const mutations: ReadonlyArray<Mutation> = [
     replace: "holdCallers([])"
   },
   {
+    name: "a closing releases a key while its work is stopping",
+    rule: "R80",
+    file: "src/internal/lease/leaseEngine.ts",
+    find: "lease.workCount > 0 && mayAwait(lease)",
+    replace: "lease.workCount < 0 && mayAwait(lease)"
+  },
+  {
     name: "a blocked process asks for the same lease again",
     rule: "R77",
     file: "src/internal/flight/longerLeases.ts",

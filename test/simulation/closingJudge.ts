@@ -1,0 +1,69 @@
+/** Checks that a closing layer releases no key while guarded work runs within its lease (R80). Part of the judge. */
+import * as Effect from "effect/Effect"
+import type { Engine } from "../../src/internal/lease/leaseEngine.js"
+import { mustEndAt } from "../../src/internal/lease/leaseMachine.js"
+import type { LiveLease } from "../../src/internal/lease/leaseScheduler.js"
+import type { LeaveItem } from "../../src/internal/port/store.js"
+import { isAfter } from "./library.js"
+import type { Process } from "./process.js"
+import { lastShortSeed } from "./times.js"
+import type { World } from "./world.js"
+
+const keptForWork = "R80: a closing layer releases a key after its work"
+
+interface Work {
+  readonly process: Process
+  readonly engine: Engine
+  readonly lease: LiveLease
+  /** When the lease would end without another renewal, by the process's clock. */
+  endsAt: number
+}
+
+const isEndedByClosing = ({ endsAt, engine, lease: { state }, process }: Work): boolean =>
+  engine.closed && state._tag === "Ended" && state.reason === "Expired" && process.now() < endsAt
+
+export class ClosingJudge {
+  /** Called when guarded work begins. */
+  onWork: ((process: Process) => void) | undefined
+  /** By the first token of the lease. */
+  private readonly running = new Map<string, Work>()
+
+  constructor(private readonly world: World) {}
+
+  /** Wraps guarded work. If its closing layer interrupts it, it can take longer than its lease to stop. */
+  watch<A, E>(process: Process, engine: Engine, lease: LiveLease, effect: Effect.Effect<A, E>): Effect.Effect<A, E> {
+    if (!isAfter(process.library, "4.15.0") || this.world.seed <= lastShortSeed) return effect
+    return Effect.suspend(() => {
+      const work: Work = { process, engine, lease, endsAt: -Infinity }
+      this.running.set(lease.token, work)
+      this.afterStep()
+      this.onWork?.(process)
+      return effect.pipe(
+        Effect.onInterrupt(() => isEndedByClosing(work) ? this.stopSlowly(work) : Effect.void),
+        Effect.ensuring(Effect.sync(() => this.running.delete(lease.token)))
+      )
+    })
+  }
+
+  afterStep(): void {
+    for (const work of this.running.values()) {
+      const { lease, lease: { state } } = work
+      if (state._tag === "Held") work.endsAt = Math.min(state.deadline.at, mustEndAt(lease, state))
+    }
+  }
+
+  onLeaveSent(items: ReadonlyArray<LeaveItem>): void {
+    for (const { token } of items) {
+      const work = this.running.get(token)
+      // A timer counts whole milliseconds.
+      if (work && isEndedByClosing({ ...work, endsAt: work.endsAt - 1 })) this.world.violate(keptForWork, token)
+    }
+  }
+
+  private stopSlowly({ endsAt, lease, process }: Work): Effect.Effect<void> {
+    const share = this.world.random.between(0, 1.5)
+    this.world.count(`work that stops ${share < 1 ? "within" : "after"} its lease at a closing`)
+    this.world.log(process.name, () => `stops slowly under ${lease.token}`)
+    return Effect.sleep(share * (endsAt - process.now()))
+  }
+}
