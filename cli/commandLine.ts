@@ -27,6 +27,7 @@ import { inspect } from "./inspect/command.js"
 import { ls } from "./ls/command.js"
 import { release } from "./release/command.js"
 import { run } from "./run/command.js"
+import { forwardsSignals } from "./run/forwarding.js"
 import { exitCodeOf, formatError } from "./shared/errors.js"
 import { toJson } from "./shared/json.js"
 import { dlock } from "./shared/settings.js"
@@ -127,17 +128,22 @@ export const start = (): void => {
     )
   )
   fiber.addObserver(onExit)
-  for (const signal of ["SIGHUP", "SIGINT", "SIGTERM"] as const) {
-    process.on(signal, () => {
-      isInterrupted ||= signal === "SIGINT"
-      // A running command gets the signal instead.
-      if (process.listenerCount(signal) > 1) return
-      process.exitCode = 128 + constants.signals[signal]
-      Effect.runFork(Fiber.interrupt(fiber))
-      // `process.exit` would wait for the thread that writes.
-      fiber.addObserver(() => void setTimeout(() => dieBy(signal), lastOutputMillis))
-    })
+  const onSignal = (signal: NodeJS.Signals) => {
+    isInterrupted ||= signal === "SIGINT"
+    // A running command gets the signal instead.
+    if (forwardsSignals()) return
+    process.exitCode = 128 + constants.signals[signal]
+    Effect.runFork(Fiber.interrupt(fiber))
+    // `process.exit` would wait for the thread that writes.
+    fiber.addObserver(() => void setTimeout(() => dieBy(signal), lastOutputMillis))
   }
+  for (const signal of ["SIGHUP", "SIGINT", "SIGTERM"] as const) {
+    const preloaded = process.listeners(signal)
+    process.on(signal, onSignal)
+    // A module in NODE_OPTIONS, such as a tracing agent, would exit while the command is still stopping.
+    for (const listener of preloaded) process.off(signal, listener)
+  }
+  process.removeAllListeners("SIGQUIT")
   // The reader has stopped, as in `dlock ls | head`.
   process.stdout.on("error", () => process.exit())
 }

@@ -61,6 +61,11 @@ interface Forwarding {
   readonly isEnding: () => boolean
 }
 
+let isForwarding = false
+
+/** Counting listeners would not do, because a preloaded module can add its own at any time. */
+export const forwardsSignals = (): boolean => isForwarding
+
 export const forwardSignals = (
   session: Session,
   { isEnding, onSignal }: Forwarding
@@ -80,9 +85,13 @@ export const forwardSignals = (
     }, orphanPollMillis)
   }
   return Effect.acquireRelease(
-    Effect.sync(() => forwarded.forEach((signal) => process.on(signal, forward))),
+    Effect.sync(() => {
+      isForwarding = true
+      forwarded.forEach((signal) => process.on(signal, forward))
+    }),
     () =>
       Effect.sync(() => {
+        isForwarding = false
         clearInterval(orphanTimer)
         forwarded.forEach((signal) => process.off(signal, forward))
       })

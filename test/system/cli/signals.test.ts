@@ -152,3 +152,47 @@ fs.readFileSync = (name, options) => {
     assert.isAtMost(lines().length, most)
   }
 )
+
+describe("a module in NODE_OPTIONS", () => {
+  const listeners = {
+    "ignores it": (signal: string) => `process.on("${signal}", () => {})`,
+    "exits": (signal: string) => `process.once("${signal}", () => process.exit(0))`,
+    "starts to ignore it later": (signal: string) => `setImmediate(() => process.on("${signal}", () => {}))`
+  }
+  const preloading = (source: string) => {
+    const file = `${makeJournal().file}.cjs`
+    fs.writeFileSync(file, source)
+    return { env: { NODE_OPTIONS: `--require "${file}"` } }
+  }
+
+  it.for(
+    [
+      ["SIGTERM", "ignores it", 143],
+      ["SIGTERM", "starts to ignore it later", 143],
+      ["SIGINT", "exits", 130],
+      ["SIGQUIT", "ignores it", null]
+    ] as const
+  )("%s ends a `dlock run` that waits, even if the module %s", async ([signal, what, code]) => {
+    const run = await start(bare)
+    const waiter = startCli(url, ["run", run.key, "--", "echo", "ran"], preloading(listeners[what](signal)))
+    await waitFor(async () => /"waiting": ?1/.test((await runCli(url, ["inspect", run.key, "--json"])).stdout))
+    waiter.kill(signal)
+    run.cli.kill("SIGTERM")
+    assert.include(await waiter.ended, { code, stdout: "" })
+  })
+
+  it("SIGTERM ends `dlock board`, even if the module ignores it", async () => {
+    const board = startCli(url, ["board"], preloading(listeners["ignores it"]("SIGTERM")))
+    await board.printed
+    board.kill("SIGTERM")
+    assert.include(await board.ended, { code: 143 })
+  })
+
+  it("A command can finish after SIGTERM, even if the module exits", async () => {
+    const command = ["sh", "-c", `trap "sleep 0.3; echo drained; exit 7" TERM; echo up; sleep 60 & wait`]
+    const cli = startCli(url, ["run", randomUUID(), "--", ...command], preloading(listeners.exits("SIGTERM")))
+    await cli.printed
+    cli.kill("SIGTERM")
+    assert.include(await cli.ended, { code: 7, stdout: "up\ndrained\n" })
+  })
+})
