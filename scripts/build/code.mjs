@@ -88,8 +88,10 @@ const peersFirst = {
 
 const inSrc = (id) => path.relative(path.join(root, "src"), id)
 
+const filesOfErrors = ["DlockError.ts", "internal/util/listed.ts", "internal/util/lossMessage.ts"].map(path.normalize)
+
 const isOfErrors = (id, getModuleInfo) =>
-  ["DlockError.ts", path.join("internal/util/listed.ts")].includes(inSrc(id)) ||
+  filesOfErrors.includes(inSrc(id)) ||
   inSrc(id).startsWith("..") && getModuleInfo(id).importers.some((importer) => isOfErrors(importer, getModuleInfo))
 
 /**
