@@ -42,9 +42,9 @@ const setUp = async (standalone: string) => {
   onTestFinished(() => locks.close())
   const env = { REDIS_URL: proxy.url, HOSTNAME: "127.0.0.1", PORT: String(await freePort()) }
   const origin = `http://127.0.0.1:${env.PORT}`
-  const post = (route: string, customer: string, body: FormData | null = null) => {
+  const post = (route: string, customer: string, body: FormData | null = null, signal: AbortSignal | null = null) => {
     const headers = { origin, connection: "close", cookie: `customer=${customer}` }
-    return fetch(origin + route, { method: "POST", body, headers, redirect: "manual" })
+    return fetch(origin + route, { method: "POST", body, headers, signal, redirect: "manual" })
   }
   const inPage = async (pattern: RegExp) => pattern.exec(await (await fetch(origin)).text())![0]
   const serve = async (schedule = "* * * * * *") => {
@@ -119,6 +119,21 @@ describe.each(["shop.ts", "shop.effect.ts"])("with lib/%s", (shop) => {
     await held.release()
     expect(await orders).toEqual([200, 200])
     expect((await exited).code).toBe(143)
+  })
+
+  it("A shutdown waits for an order whose client has disconnected", async () => {
+    const { locks, post, serve } = await setUp(standalone)
+    const server = await serve("0 3 * * *")
+    const held = await locks.acquire("customer:a")
+    const tab = new AbortController()
+    const left = expect(post("/orders", "a", null, tab.signal)).rejects.toThrow("aborted")
+    await waitFor(async () => (await locks.inspect("customer:a")).waiting === 1)
+    tab.abort()
+    await left
+    await held.release()
+    expect((await server.kill("SIGTERM")).code).toBe(143)
+    // A process that exits during the order leaves its lock behind.
+    expect(await locks.inspect("customer:a")).toMatchObject({ used: 0, waiting: 0 })
   })
 
   it("The next server recovers a run for which Next.js did not wait", async () => {

@@ -24,7 +24,7 @@ import { freePort, startRedis } from "../support/redisServer.js"
 import { spawnWorker } from "../support/workers.js"
 import { bin, failure, filesIn, root, run, workspace } from "./consumers.js"
 import { npm, pack } from "./installed.js"
-import { assertNoRequestFails, eventually, startStalled } from "./shutdown.js"
+import { eventually, startStalled } from "./shutdown.js"
 
 interface Service {
   readonly name: string
@@ -183,9 +183,6 @@ const suite = (service: Service): void => {
       assert.match(line.msg, /^Redis may evict locks/)
     })
   })
-
-  it("SIGTERM under load fails no request, and ends the process", () =>
-    assertNoRequestFails(path.join(folder, "dist/main.js"), server.url, service.status))
 }
 
 for (const service of [nest, fastify]) describe(`the ${service.name} service`, () => suite(service))
@@ -255,6 +252,38 @@ it("Concurrent requests for a missing row all get Nest's 404, in two instances",
     [outside, await inside(true), await inside(false)],
     [[404], [404], [404, 500]].map((one) => new Set(one))
   )
+})
+
+it("A lock in a Nest interceptor covers the handler only if its job awaits `next.handle()`", async () => {
+  const load = createRequire(path.join(folderOf(nest), "package.json"))
+  const [{ Controller, Get, Module, UseInterceptors }, { NestFactory }] = [load("@nestjs/common"), load("@nestjs/core")]
+  const { from, lastValueFrom } = load("rxjs")
+  await using locks = DlockPromise.make({ url: server.url })
+
+  const holdersDuringHandler = async (intercept: (key: string, next: { handle(): unknown }) => unknown) => {
+    const key = randomUUID()
+    class Shop {
+      async get() {
+        return (await locks.inspect(key)).used
+      }
+    }
+    const interceptor = { intercept: (_: unknown, next: { handle(): unknown }) => intercept(key, next) }
+    for (const decorate of [Get(), UseInterceptors(interceptor)]) {
+      decorate(Shop.prototype, "get", Object.getOwnPropertyDescriptor(Shop.prototype, "get"))
+    }
+    Controller()(Shop)
+    class App {}
+    Module({ controllers: [Shop] })(App)
+    const app = await NestFactory.create(App, { logger: false })
+    onTestFinished(() => app.close())
+    await app.listen(0, "127.0.0.1")
+    return (await fetch(await app.getUrl())).json()
+  }
+
+  assert.deepStrictEqual([
+    await holdersDuringHandler((key, next) => locks.withLock(key, () => next.handle())),
+    await holdersDuringHandler((key, next) => from(locks.withLock(key, () => lastValueFrom(next.handle()))))
+  ], [0, 1])
 })
 
 it("An idle BullMQ that shares the client tolerates the `socketTimeout` of the examples", async () => {

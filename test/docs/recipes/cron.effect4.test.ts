@@ -9,6 +9,7 @@ import { dueTick } from "../../support/dueTick.js"
 import { proxyTo, redis } from "../../support/faults.js"
 import { until } from "../../support/until.js"
 import { spawnWorker } from "../../support/workers.js"
+import { likePm2 } from "./support.js"
 
 describe("with Effect", () => {
   interface Hosts {
@@ -108,7 +109,9 @@ describe("with Effect", () => {
 describe("with promises, in processes", () => {
   const start = (env: { readonly REDIS_URL: string; readonly SCHEDULE: string }) =>
     Effect.acquireRelease(
-      Effect.sync(() => spawnWorker(new URL("../../../examples/promiseCron.ts", import.meta.url), { env })),
+      Effect.sync(() =>
+        spawnWorker(new URL("../../../examples/promiseCron.ts", import.meta.url), { env, flags: likePm2 })
+      ),
       ({ kill }) => Effect.promise(() => kill())
     )
 

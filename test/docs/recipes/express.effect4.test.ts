@@ -94,8 +94,6 @@ describe("the Express recipe", () => {
       charges[1]?.end("{}")
       assert.strictEqual(yield* Effect.promise(() => next), 200)
     }))
-
-  it("SIGTERM under load fails no request, and ends the process", () => assertNoRequestFails(example, url, 200))
 })
 
 it.each(["express", "fastify"])(

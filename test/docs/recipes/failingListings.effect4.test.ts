@@ -116,3 +116,25 @@ it.concurrent.for(["express", "fastify"])(
     expect([response.status, await response.text()]).toEqual([500, expect.stringContaining("may have been made")])
   }
 )
+
+it.concurrent("fastify keeps the library's errors out of the responses of routes that do not catch them", async (context) => {
+  const routes = `
+    const untilAborted = ({ signal }) => new Promise((_, reject) => signal.onabort = () => reject(signal.reason))
+    app.get("/busy", () => locks.withLock("secret:busy", () => {}, { wait: 0 }))
+    app.get("/lost", () => locks.withLock("secret:lost", untilAborted, { maxHold: 100 }))
+    app.get("/slow", () => locks.fanout("secret:slow", untilAborted, { maxRun: 100 }))
+    $&`
+  const { env, redis, worker } = await start(
+    "errors",
+    edited(example("fastify"), "collectDefaultMetrics()", routes),
+    context
+  )
+  const origin = `http://127.0.0.1:${env.PORT}`
+  await waitFor(() => fetch(origin), 60_000)
+  await using other = DlockPromise.make({ url: redis.url })
+  for (const route of ["busy", "lost", "slow"]) {
+    const response = await other.withLock("secret:busy", () => fetch(`${origin}/${route}`))
+    expect([response.status, await response.text()]).toEqual([500, ""])
+    await waitFor(() => worker.output().includes(`secret:${route}`))
+  }
+})

@@ -9,6 +9,7 @@ import { isHeld, manualJob, rejectionOf, test } from "../../api/promise/support.
 import { startRedis } from "../../support/redisServer.js"
 import { waitFor } from "../../support/until.js"
 import { spawnWorker } from "../../support/workers.js"
+import { likePm2 } from "./support.js"
 
 const error = new Error("A step failed")
 
@@ -71,7 +72,7 @@ it("The worker continues after a failure, and finishes only its current customer
   await using held = await locks.acquire("customer:b")
   await client.multi().set("orders:a", "no list").rpush("orders:b", 5).rpush("changed-customers", "a", "b", "c").exec()
   const example = new URL("../../../examples/promiseWorker.ts", import.meta.url)
-  const worker = spawnWorker(example, { env: { REDIS_URL: server.url } })
+  const worker = spawnWorker(example, { env: { REDIS_URL: server.url }, flags: likePm2 })
   onTestFinished(async () => void await worker.kill())
   await waitFor(async () => (await locks.inspect("customer:b")).waiting, 60_000)
   process.kill(worker.pid, "SIGTERM")

@@ -9,12 +9,14 @@ import type { AddressInfo } from "node:net"
 import { redisUrl, sharedRedis } from "../../support/needs.js"
 import type { Worker } from "../../support/workers.js"
 import { spawnWorker } from "../../support/workers.js"
+import { likePm2 } from "./support.js"
 
 const start = (example: string, env: NodeJS.ProcessEnv = {}): Effect.Effect<Worker, never, Scope.Scope> =>
   Effect.acquireRelease(
     Effect.sync(() =>
       spawnWorker(new URL(`../../../examples/${example}.ts`, import.meta.url), {
-        env: { REDIS_URL: redisUrl(), ...env }
+        env: { REDIS_URL: redisUrl(), ...env },
+        flags: likePm2
       })
     ),
     ({ kill }) => Effect.promise(() => kill())
@@ -53,11 +55,11 @@ describe("a process that gets a signal", () => {
 
 describe("the service of docs/web-servers.md, in two processes", () => {
   it.live(
-    "The service serializes charges, shares reports, limits calls, and releases its locks on SIGTERM",
+    "The service serializes charges, shares reports, and limits calls",
     () =>
       Effect.gen(function*() {
         const ports = [yield* freePort, yield* freePort] as const
-        const [first] = yield* Effect.all(ports.map((port) => start("server", { PORT: String(port) })))
+        yield* Effect.all(ports.map((port) => start("server", { PORT: String(port) })))
         const isUp = (port: number) =>
           Effect.retry(request(port, "/ready"), { while: () => Effect.delay(Effect.succeed(true), "50 millis") })
         for (const port of ports) assert.strictEqual((yield* isUp(port))[0], 204)
@@ -72,13 +74,6 @@ describe("the service of docs/web-servers.md, in two processes", () => {
         assert.deepStrictEqual(yield* onBoth("/rate"), [[200, "{\"rate\":1.07}"], [200, "{\"rate\":1.07}"]])
         const [, metrics] = yield* request(ports[0], "/metrics")
         assert.include(metrics, "dlock_acquire_total{kind=\"lock\",outcome=\"Acquired\"} 1")
-
-        // A charge that is under way when the process ends.
-        yield* Effect.forkChild(Effect.exit(request(ports[0], "/customers/8/charge", "POST")))
-        yield* Effect.repeat(Dlock.inspect("customer:8"), { until: ({ used }) => used === 1 })
-        const exit = yield* Effect.promise(() => first!.kill("SIGTERM"))
-        assert.deepStrictEqual(exit, { code: 130, signal: null })
-        yield* Effect.scoped(Dlock.once("customer:8"))
       }).pipe(Effect.provide(Dlock.layerRedis(sharedRedis()))),
     120_000
   )

@@ -1,4 +1,4 @@
-/** Lets a test see how a recipe has failed. */
+/** What the tests of the recipes share. */
 import { Cause, Effect, Exit } from "effect"
 import { onTestFinished, vi } from "vitest"
 
@@ -12,3 +12,6 @@ export const spyOnErrors = () => {
   onTestFinished(() => errors.mockRestore())
   return errors.mock.calls
 }
+
+/** Options of Node that keep a process alive as PM2 does, by listening on its IPC channel. */
+export const likePm2 = ["--import", "data:text/javascript,process.on('message', () => {})"]
