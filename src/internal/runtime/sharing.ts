@@ -34,7 +34,8 @@ export class Sharing<A, E> {
         const begin = found === undefined
           ? Deferred.into(restore(Scope.provide(make, shared.scope)), shared.made)
           : Effect.void
-        return Effect.addFinalizer(() => leave).pipe(
+        // On Effect 3, `Effect.addFinalizer` would hide the locks that the closing fiber has inherited.
+        return Effect.flatMap(Effect.scope, (own) => Scope.addFinalizer(own, leave)).pipe(
           Effect.andThen(begin),
           Effect.andThen(restore(Deferred.await(shared.made)))
         )

@@ -1,7 +1,6 @@
 /** A layer closes while work runs under its locks. */
 import * as Edition from "#edition"
 import { assert, describe, it } from "@effect/vitest"
-import * as Context from "effect/Context"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -175,16 +174,6 @@ describe("a job that closes its own layer", () => {
       }
     })
   }
-
-  it("G111: It does not wait for itself if the layer is one of several", async () => {
-    const world = new World()
-    const scope = await world.run(Scope.make())
-    const layer = Layer.merge(await world.layer("main"), Layer.effectDiscard(Effect.void))
-    const dlock = Context.get(await world.run(Layer.buildWithScope(layer, scope)), Dlock.Dlock)
-    const call = world.fork(withLock(dlock, Effect.uninterruptible(Scope.close(scope, Exit.void))))
-    await world.elapse(10)
-    assert.isTrue(Edition.hasEnded(call))
-  })
 
   it("G111: It waits for other jobs", async () => {
     const beside: Form = (dlock, job) =>

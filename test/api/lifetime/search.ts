@@ -75,13 +75,9 @@ export class World {
     return this.run(Scope.provide(await this.serviceOf(name), scope ?? await this.run(Scope.make())))
   }
 
-  async layer(name: string): Promise<Layer.Layer<Dlock.Dlock>> {
-    return Layer.effect(Dlock.Dlock, await this.serviceOf(name))
-  }
-
   async instance(name: string, options: DlockPromise.InstanceOptions = {}): Promise<DlockPromise.FullInstance> {
-    const layer = Layer.provideMerge(await this.layer(name), await this.run(TestEdition.layerOfFiber))
-    return DlockPromise.make(layer, options)
+    const service = Layer.effect(Dlock.Dlock, await this.serviceOf(name))
+    return DlockPromise.make(Layer.provideMerge(service, await this.run(TestEdition.layerOfFiber)), options)
   }
 
   /** Its commands take a millisecond. While it is offline they time out, and it gets no messages about locks. */
