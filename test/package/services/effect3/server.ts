@@ -4,18 +4,9 @@ import { NodeHttpServer, NodeRuntime } from "@effect/platform-node"
 import { Config, Effect, Layer } from "effect"
 import { Dlock, Singleton } from "effect-dlock"
 import { createServer } from "node:http"
-import { charge } from "../../../../docs/web-servers.md"
+import { charge, layerDrain } from "../../../../docs/web-servers.md"
 
 const server = createServer()
-
-/** Effect 3 stops handling requests before it closes its server, so one on an open connection would hang forever. */
-const Drain = Layer.scopedDiscard(Effect.addFinalizer(() =>
-  Effect.async<void>((resume) => {
-    server.prependListener("request", (_, response) => response.setHeader("connection", "close"))
-    setTimeout(() => server.closeAllConnections(), 7_000)
-    server.close(() => resume(Effect.void))
-  })
-))
 
 const Server = HttpRouter.empty.pipe(
   HttpRouter.post(
@@ -30,7 +21,7 @@ const Server = HttpRouter.empty.pipe(
 for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => {})
 
 Singleton.cron("nightly", "0 3 * * *", Effect.log("cleaning up"), { maxRun: "30 minutes", recover: true }).pipe(
-  Layer.provide(Drain),
+  Layer.provide(layerDrain(server)),
   Layer.provide(Server),
   Layer.provide(Dlock.layerRedisConfig({ url: Config.redacted("REDIS_URL") })),
   // Provide your database's layer here, so that it closes last.
