@@ -69,6 +69,7 @@ for (const page of pages) {
           assert.strictEqual(await Promise.race([ended, setTimeout(runMillis, "running")]), "running")
           await Effect.runPromise(Fiber.interrupt(value))
         } else if (name === "shutDown" && typeof value === "function") {
+          if (code.includes("process.exit")) continue // that one runs in a process of its own, below
           await setTimeout(runMillis)
           await value()
         } else if (typeof value === "function" && code.includes("(locks: DlockPromise.FullInstance")) {
@@ -84,15 +85,21 @@ for (const page of pages) {
   }
 }
 
-it("The deadline of the shutdown in setup.md ends a process whose job hangs", async ({ onTestFinished }) => {
-  const { code } = blocksOf("docs/setup.md").find(({ code }) => code.includes("const deadline"))!
-  const hangs = `await locks.withLock("hangs:${process.pid}", () => new Promise(() => process.send("held")))`
-  const file = new URL("hangs.ts", folder)
-  fs.writeFileSync(file, code.replace("20_000", "200").replace(`"effect-dlock"`, `"../../../../src/index.js"`) + hangs)
+it.for([
+  { job: "ends", millis: "100", deadline: "20_000", code: 0 },
+  { job: "hangs", millis: "1e9", deadline: "200", code: 1 }
+])("The shutdown in setup.md ends a process whose job $job", async (row, { onTestFinished }) => {
+  const { code } = blocksOf("docs/setup.md").find(({ code }) => code.includes("process.exit"))!
+  // Like PM2's, the listener for messages keeps the process alive.
+  const job = `process.on("message", () => {})
+await locks.withLock("${row.job}:${process.pid}", () => new Promise((end) => process.send("held", () => setTimeout(end, ${row.millis}))))`
+  const file = new URL(`${row.job}.ts`, folder)
+  const listing = code.replace("20_000", row.deadline).replace(`"effect-dlock"`, `"../../../../src/index.js"`)
+  fs.writeFileSync(file, listing + job)
   const worker = spawnWorker(file)
   onTestFinished(async () => void await worker.kill())
   await worker.next((message) => message === "held", 90_000)
-  assert.deepStrictEqual(await worker.kill("SIGTERM"), { code: 1, signal: null })
+  assert.deepStrictEqual(await worker.kill("SIGTERM"), { code: row.code, signal: null })
   assert.notInclude(worker.output(), "Error")
 })
 
