@@ -1,6 +1,6 @@
 /** The counterpart of `src/internal/effectInternals.ts` for Effect 3. */
 import * as Cause from "effect3/Cause"
-import type * as Context from "effect3/Context"
+import * as Context from "effect3/Context"
 import * as Effect from "effect3/Effect"
 import * as Equal from "effect3/Equal"
 import * as Exit from "effect3/Exit"
@@ -171,3 +171,9 @@ export const followInBatch = <A, E, R>(
       })
     )
   })
+
+/** The tag of `@effect/sql`, which the library does not import. If it is renamed, only a warning is lost. */
+const Transaction = Context.GenericTag<never, unknown>("@effect/sql/SqlClient/TransactionConnection")
+
+export const isInSqlTransaction = (fiber: AnyFiber): boolean =>
+  Option.isSome(Context.getOption(fiber.currentContext, Transaction))
