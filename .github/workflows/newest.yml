@@ -29,7 +29,7 @@ jobs:
           npm update --package-lock-only --ignore-scripts effect @effect/platform-node-shared @effect/sql-pglite @effect/vitest ioredis ioredis5
           (cd effect3 && npm update --package-lock-only effect @effect/platform @effect/vitest)
           cd test/system/clients/packages
-          npm pkg set 'dependencies.@effect/platform-node=^4' 'dependencies.@effect/platform-node-shared=^4'
+          npm pkg set 'dependencies.@effect/platform-node=^4' 'dependencies.@effect/platform-node-shared=^4' 'dependencies.@effect/sql-pg=^4'
           npm update --package-lock-only
       - run: git diff -- '*package-lock.json'
       - run: .ci/run && .ci/run extended

@@ -28,6 +28,12 @@ interface Unpacked {
   readonly oldest?: string
 }
 
+/** Debian keeps each version of PostgreSQL in a folder that is not on the PATH. The newest comes first. */
+const debianPostgres = (folder = "/usr/lib/postgresql"): ReadonlyArray<string> =>
+  (fs.existsSync(folder) ? fs.readdirSync(folder) : [])
+    .sort((a, b) => Number(b) - Number(a))
+    .map((version) => path.join(folder, version, "bin/postgres"))
+
 const tools = {
   "redis-server": {
     programs: ["redis-server", "valkey-server"],
@@ -58,6 +64,17 @@ const tools = {
     debian: "haproxy",
     macOS: "brew install haproxy",
     unpacked: { command: `"$root/usr/sbin/haproxy"`, versionFlag: "-v" }
+  },
+  postgres: {
+    programs: ["postgres", ...debianPostgres()],
+    debian: "postgresql",
+    macOS: "brew install postgresql",
+    unpacked: {
+      // `initdb` needs the same libraries as the server, so one launcher starts both.
+      command: `"$root"/usr/lib/postgresql/*/bin/"\${POSTGRES_PROGRAM:-postgres}"`,
+      versionFlag: "--version",
+      oldest: "14"
+    }
   },
   supervisord: {
     programs: ["supervisord"],
@@ -105,6 +122,9 @@ export const findProgram = (...names: ReadonlyArray<string>): string | undefined
 /** The path of a tool that the system has, or that was unpacked before. */
 export const findTool = (name: Name): string | undefined =>
   findProgram(...tools[name].programs, path.join(folder, name, name))
+
+/** Whether this path is the launcher of an unpacked tool. Its files are in the same folder. */
+export const isUnpacked = (program: string): boolean => program.startsWith(folder + path.sep)
 
 /** If the program fails, the error ends with what it wrote to standard error. */
 const run = (program: string, ...args: ReadonlyArray<string>): string =>
