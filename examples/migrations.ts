@@ -3,10 +3,7 @@ import { Dlock } from "effect-dlock"
 
 export class Database extends Context.Service<Database, {
   readonly appliedMigrations: Effect.Effect<ReadonlyArray<string>>
-  /**
-   * Records the name and then runs the migration, in one transaction. Make the name unique in its table, so that a
-   * migration cannot run twice even if the lock is lost.
-   */
+  /** Runs the migration and records its name, in one transaction. docs/databases.md says what a lost lock needs. */
   readonly migrate: (name: string) => Effect.Effect<void>
 }>()("app/Database") {}
 

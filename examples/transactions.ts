@@ -32,7 +32,7 @@ const forgetBalance = (id: string) =>
     Effect.catch((error) => Effect.logError("the cached balance may be outdated", error))
   )
 
-/** Call this outside of any transaction. */
+/** Call this outside of any transaction. Do not retry it after `LockLostError`, because it may have committed. */
 export const deposit = (id: string, amount: number) =>
   Effect.gen(function*() {
     const sql = yield* SqlClient.SqlClient
