@@ -68,6 +68,8 @@ export class Caller {
     const { acquireFor } = this.member.process.library
     const isScoped = acquireFor !== undefined && random.chance(0.5)
     const isInterrupted = random.chance(0.25)
+    // An interruption must end in time, and a call that retakes its keys may run inside one that is interrupted.
+    const mayStopSlowly = !isInterrupted && released === undefined
     const useIn = (scope: Scope.Closeable) =>
       Effect.uninterruptibleMask((restore) => {
         const acquiring = isScoped
@@ -85,7 +87,7 @@ export class Caller {
           },
           onSuccess: (lease) =>
             Effect.andThen(
-              this.hold(lease, restore, !isInterrupted, isScoped ? this.closing(scope, lease) : undefined),
+              this.hold(lease, restore, mayStopSlowly, isScoped ? this.closing(scope, lease) : undefined),
               restore(isScoped && this.releasesInBackground(lease) ? this.retake(request, lease) : Effect.void)
             )
         })
