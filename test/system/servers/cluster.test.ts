@@ -5,6 +5,7 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
+import * as Stream from "effect/Stream"
 import type { Redis } from "ioredis"
 import { Cluster } from "ioredis"
 import { Cluster as Cluster5 } from "ioredis5"
@@ -71,6 +72,23 @@ test("R42: After a failover in a cluster, the first lock of a slot waits for the
     yield* replaceFirst(world)
     yield* lock(unused!)
     assert.isAtLeast(performance.now() - startedAt, grace)
+  }))
+
+test("Calls that wait for a frozen primary go to its successor, and none says that the layer is closed", () =>
+  Effect.gen(function*() {
+    const world = yield* clustered()
+    const { dlock } = yield* serveCold("", { cluster: clusterOf(world), commandTimeout: 60_000, ttl: "10 minutes" })
+    yield* dlock.withMulti(dlock.health, ["b", "c", "a"])
+    world.primaries[0]!.freeze()
+    // The first primary has the key "b".
+    const [{ servers }] = yield* Effect.all([
+      dlock.health,
+      Stream.runDrain(dlock.list()),
+      dlock.inspect("b"),
+      dlock.withLock(Effect.void, "b"),
+      ask(world.replicas[0]!, (client) => client.cluster("FAILOVER", "TAKEOVER"))
+    ], { concurrency: "unbounded" })
+    assert.include(servers.map(({ address }) => address), `127.0.0.1:${world.replicas[0]!.port}`)
   }))
 
 test("R51: A slot that refuses commands ends only its own leases", () =>

@@ -1,4 +1,4 @@
-/** A cluster that announces IP addresses, and whose certificate names only its host, as Azure's default one does. */
+/** Certificates that need more than a `rediss` URL. */
 import { assert } from "@effect/vitest"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -12,8 +12,9 @@ import { createServer } from "node:tls"
 import { Dlock } from "../../../src/index.js"
 import { test } from "../../support/faults.js"
 import { runCli } from "../cli/support.js"
-import { ask, certificateFor, oneEndpoint } from "./topologies.js"
+import { ask, certificate, certificateFor, oneEndpoint, watched } from "./topologies.js"
 
+/** It announces IP addresses, and its certificate names only its host, as that of Azure's default cluster does. */
 const cluster = Effect.gen(function*() {
   const [node, { ca, file, keyFile }] = [yield* oneEndpoint, yield* certificateFor("DNS:localhost")]
   const front = createServer({ cert: ca, key: fs.readFileSync(keyFile) }, (socket) => {
@@ -51,4 +52,15 @@ test("`dlock` names the certificate and the remedy, which works", () =>
     assert.strictEqual(code, 69)
     assert.match(stderr, /certificate's altnames.* to the URL as `\?servername=`\.\n$/)
     assert.include(yield* run(`${url}&servername=localhost`), { code: 0, stderr: "" })
+  }))
+
+test("With Sentinel and a private authority, the error names `sentinelTLS`, which works", () =>
+  Effect.gen(function*() {
+    const tls = yield* certificate
+    const { name, sentinels: [sentinel] } = yield* watched({ tls, sentinels: 1 })
+    const url = `rediss+sentinel://127.0.0.1:${sentinel!.port}/${name}`
+    assert.include((yield* Effect.flip(lockAt(url, tls.ca))).message, "check `sentinelTLS`")
+    const trusted = { ca: tls.ca }
+    const layer = Dlock.layerRedis({ url, redis: { tls: trusted, sentinelTLS: trusted } })
+    yield* Effect.provide(Dlock.withLock(Effect.void, "k"), layer)
   }))

@@ -31,7 +31,7 @@ interface OwnNode {
   readonly connection: Connection
   readonly store: Stores
   readonly link: Link
-  readonly close: Effect.Effect<void>
+  readonly scope: Scope.Closeable
 }
 
 interface OwnOptions extends Options {
@@ -68,6 +68,8 @@ export const openNodes = (
 
 const startsAfresh = "The cluster has been gone for 30 seconds, and its configured address leads to another one. " +
   "This process starts afresh there, and the locks that it held are lost"
+
+const leave = ({ scope }: OwnNode): Effect.Effect<void> => Scope.close(scope, Failures.serverLeft)
 
 class OwnNodes extends Router {
   private readonly nodes = new Map<string, OwnNode>()
@@ -170,7 +172,7 @@ class OwnNodes extends Router {
       link.leaveServer(Failures.slotUnassigned.cause)
       formerAddresses.forEach(onGone)
       onMoved()
-      return Effect.forEach(formerNodes, ({ close }) => close, { discard: true })
+      return Effect.forEach(formerNodes, leave, { discard: true })
     })
     return logWarning(startsAfresh).pipe(Effect.andThen(this.applyTopology(map)), Effect.ensuring(leaveFormer))
   }
@@ -192,7 +194,7 @@ class OwnNodes extends Router {
       // Closing a server without slots makes its waiting commands go to the server that has their slots now.
       const gone = [...this.nodes].filter(([name]) => !primaries.has(name))
       for (const [name] of gone) this.nodes.delete(name)
-      return Effect.forEach(gone, ([, node]) => node.close, { discard: true })
+      return Effect.forEach(gone, ([, node]) => leave(node), { discard: true })
     })
   }
 
@@ -208,7 +210,7 @@ class OwnNodes extends Router {
           onServer: (server) => rememberPrimary(this.cluster, name, server)
         }
         return Effect.map(this.options.storeOn(onlyMembers(this.cluster, connection), node), ({ link, store }) => {
-          this.nodes.set(name, { connection, link, store, close: Scope.close(scope, Exit.void) })
+          this.nodes.set(name, { connection, link, store, scope })
         })
       })
       return Scope.provide(connect, scope)
@@ -218,7 +220,10 @@ class OwnNodes extends Router {
   get close(): Effect.Effect<void> {
     return Effect.suspend(() => {
       this.isClosed = true
-      return Effect.forEach(this.nodes.values(), ({ close }) => close, { discard: true, concurrency: "unbounded" })
+      return Effect.forEach(this.nodes.values(), ({ scope }) => Scope.close(scope, Exit.void), {
+        discard: true,
+        concurrency: "unbounded"
+      })
     })
   }
 }

@@ -33,9 +33,9 @@ const moved = classify(new Error("MOVED 1 host:1"))
 
 it.effect.each(
   [
-    ["its server's store was closed at the deadline", layerClosed, 0, "NotApplied"],
-    ["that store had already sent it", { ...layerClosed, outcome: "Unknown" }, 0, "Unknown"],
-    ["its server's store was closed, and the next is silent", layerClosed, 100, "Unknown"],
+    ["its server's store was closed at the deadline", slotUnassigned, 0, "NotApplied"],
+    ["that store had already sent it", { ...slotUnassigned, outcome: "Unknown" }, 0, "Unknown"],
+    ["its server's store was closed, and the next is silent", slotUnassigned, 100, "Unknown"],
     ["it was redirected to a silent server", moved, 100, "Unknown"]
   ] as const
 )("A command reports a slot without a server if %s", ([, failure, millisLeft, expected]) =>
@@ -46,5 +46,7 @@ it.effect.each(
 
 it.effect("A command reports a closed layer if that is true", () =>
   Effect.gen(function*() {
-    assert.include((yield* errorAfter(layerClosed, { isClosed: true })).message, "the Dlock layer is closed")
+    for (const failure of [layerClosed, slotUnassigned]) {
+      assert.include((yield* errorAfter(failure, { isClosed: true })).message, "the Dlock layer is closed")
+    }
   }))
