@@ -120,6 +120,18 @@ describe("a command that ignores SIGTERM never overlaps with the next holder", (
     await judge(holders)
   })
 
+  it("G7: The watchdog has its own name also on a runtime that ignores `process.title`, like Bun", async (context) => {
+    needsLinux(context, "/proc")
+    const file = inject("cli").replace(/cjs$/, "untitled.cjs")
+    const runtime =
+      `globalThis.process = new Proxy(process, { set: (own, name, value) => name === "title" || Reflect.set(own, name, value), get: (own, name) => own[name] });`
+    fs.writeFileSync(file, runtime + fs.readFileSync(inject("cli"), "utf8").replace(/^#!.*/, ""))
+    const holders = await twoHolders("untitled", server.url, file)
+    assert.strictEqual(fs.readFileSync(`/proc/${watchdogOf(holders.first)}/comm`, "utf8"), "lock --watchdog\n")
+    holders.first.kill("SIGKILL")
+    await judge(holders)
+  })
+
   it("G7: That also holds when SIGALRM to the whole service ends `dlock run`", async (context) => {
     needsLinux(context, "/proc")
     const holders = await twoHolders("alarm")
