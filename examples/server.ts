@@ -44,7 +44,9 @@ const Routes = Layer.mergeAll(
   ),
   HttpRouter.add("GET", "/report", respond(report)),
   HttpRouter.add("GET", "/rate", respond(rate)),
-  HttpRouter.add("GET", "/ready", Dlock.health.pipe(Effect.as(HttpServerResponse.empty()), Effect.catch(busy))),
+  // Readiness must not depend on Redis, or one failover would take all processes out together.
+  HttpRouter.add("GET", "/ready", HttpServerResponse.empty()),
+  HttpRouter.add("GET", "/redis", Dlock.health.pipe(Effect.as(HttpServerResponse.empty()), Effect.catch(busy))),
   PrometheusMetrics.layerHttp()
 )
 

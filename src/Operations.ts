@@ -196,21 +196,23 @@ export interface Health {
 }
 
 /**
- * Returns the state of each server, for a readiness probe.
+ * Returns the state of each server, for monitoring.
  *
  * Fails with {@link BackendError} if a server does not respond within `commandTimeout`. One command for each server.
+ *
+ * **Gotchas**: as a readiness probe, it takes all processes out together, even if only one shard is failing over.
  *
  * @example
  * ```ts
  * import { Effect } from "effect"
  * import { Dlock } from "effect-dlock"
  *
- * const isReady = Dlock.health.pipe(
+ * const isReachable = Dlock.health.pipe(
  *   Effect.timeout("1 second"),
  *   Effect.match({ onFailure: () => false, onSuccess: () => true })
  * )
  *
- * Effect.runPromise(isReady.pipe(Effect.provide(Dlock.layerMemory)))
+ * Effect.runPromise(isReachable.pipe(Effect.provide(Dlock.layerMemory)))
  * ```
  *
  * @since 4.0.0

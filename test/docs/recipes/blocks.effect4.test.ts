@@ -23,9 +23,6 @@ const folder = new URL(`test/docs/recipes/.blocks-${process.pid}/`, root)
 /** Matches code that needs a sentinel, a quorum or Effect's own service. Such a layer is created but not built. */
 const needsMore = /(sentinel|redis)-\d|effect\/persistence\/Redis/
 
-/** The second argument of the one example that has any. */
-const fetchToken = async () => ({ value: "token", expiresInSeconds: 60 })
-
 /** How long an example runs if it never ends by itself. */
 const runMillis = 300
 
@@ -74,7 +71,7 @@ for (const page of pages) {
           await value()
         } else if (typeof value === "function" && code.includes("(locks: DlockPromise.FullInstance")) {
           await using locks = DlockPromise.make(sharedRedis())
-          await value(locks, fetchToken)
+          await value(locks)
         } else if (Effect.isEffect(value)) {
           // SAFETY: the compiler has checked in test/docs/docs.test.ts that nothing else is needed.
           const program = value as Effect.Effect<unknown, unknown, Dlock.Dlock>

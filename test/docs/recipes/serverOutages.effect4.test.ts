@@ -127,14 +127,15 @@ describe.concurrent.each(["express", "fastify"])("examples/%s.ts", (example) => 
 })
 
 describe.concurrent("examples/server.ts", () => {
-  it("An outage is logged, and every route answers 503 until it is over", async (context) => {
+  it("An outage is logged, and every route but the readiness probe answers 503 until it is over", async (context) => {
     const { charge, cutOff, proxy, send, untilLogged } = await startServer("server", context)
-    const askAll = () => Promise.all([charge(), ...["/report", "/rate", "/ready"].map((path) => send("GET", path))])
+    const askAll = () => Promise.all([charge(), ...["/report", "/rate", "/redis"].map((path) => send("GET", path))])
     cutOff()
     expect(await askAll()).toEqual(["503", "503", "503", "503"])
+    expect(await send("GET", "/ready")).toBe("204")
     await untilLogged("fanout failed")
     proxy.accept()
-    await waitFor(async () => await send("GET", "/ready") === "204")
+    await waitFor(async () => await send("GET", "/redis") === "204")
     expect((await askAll()).map((answer) => parseInt(answer))).toEqual([200, 200, 200, 204])
   })
 

@@ -89,6 +89,15 @@ describe("no alert fires", () => {
   it("For a leader that fails for five minutes", () =>
     assertFiring({ dlock_leader_failures_total: "0+12x5 60+0x55" }, []))
 
+  it("For shared jobs that exceed `maxRun` for three minutes, in one process after the other", () =>
+    assertFiring(
+      Object.fromEntries([0, 1, 2, 3, 4].map((i) => [
+        `dlock_fanout_dropped_total{reason="MaxRun",instance="${i}"}`,
+        `0+0x${3 * i} 6+6x2 18+0x45`
+      ])),
+      []
+    ))
+
   it("For a refusal in every second minute, at one scrape a minute", () =>
     assertFiring({ [`dlock_backend_errors_total{reason="Refused"}`]: every(2) }, []))
 
@@ -151,6 +160,7 @@ describe("alerts fire", () => {
     DlockDisconnected: { [`dlock_connected{connection="commands"}`]: "1 0 0 0 1" },
     DlockRefused: { [`dlock_backend_errors_total{reason="Unconfirmed"}`]: "0+1x60" },
     DlockSharedJobHangs: { dlock_fanout_oldest_job_timestamp_seconds: "0 60+0x15 0" },
+    DlockSharedJobsTimeOut: { [`dlock_fanout_dropped_total{reason="MaxRun"}`]: every(4) },
     DlockLeaderKeepsFailing: { dlock_leader_failures_total: "0+12x60" },
     DlockNoMessages: { dlock_subscribed: "1 0+0x10 1" },
     DlockForeignMessages: { dlock_messages_malformed_total: "0 0 1" }

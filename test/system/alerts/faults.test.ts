@@ -128,7 +128,8 @@ const faults: Readonly<Record<string, Fault>> = {
     play: ({ start }) =>
       Effect.flatMap(start(), ({ dlock }) => Effect.flip(dlock.fanout(key, Effect.never, { maxRun: 50 }))),
     line: /The shared job .* exceeded `maxRun`/,
-    counts: dropped("MaxRun")
+    counts: dropped("MaxRun"),
+    alerts: ["DlockSharedJobsTimeOut"]
   },
   "A shared job fails under `linger`": {
     play: underLinger(boom),
