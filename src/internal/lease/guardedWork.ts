@@ -53,7 +53,8 @@ export class GuardedWork {
   private giveUp(lease: LiveLease): Effect.Effect<void> {
     const [keys, subject] = [keysOf(lease), "Closing has stopped waiting for work that is still running"]
     const warning = logWarning(`${subject}: ${quoted(keys)}. It can overlap the next holder`)
-    return Effect.ensuring(this.logLimit.logOrGather(subject, keys, warning), Effect.sync(() => this.release(lease)))
+    // A logger that throws must not keep the later waits from ending.
+    return Effect.map(Effect.exit(this.logLimit.logOrGather(subject, keys, warning)), () => this.release(lease))
   }
 
   /** Does nothing unless closing waits for the lease. */

@@ -108,6 +108,17 @@ describe("a closing layer", () => {
     assert.closeTo(closed, 2_000, 10)
   })
 
+  it("G111: A logger that throws does not keep it waiting", async () => {
+    const world = new World()
+    world.logs.push = () => assert.fail("the logger is broken")
+    const scope = await world.run(Scope.make())
+    const dlock = await world.process("main", scope)
+    for (const key of ["a", "b"]) world.fork(dlock.withLock(stuck(), key))
+    const closing = world.fork(Effect.delay(Scope.close(scope, Exit.void), 100))
+    await world.elapse(2 * ttl)
+    assert.isTrue(Edition.hasEnded(closing))
+  })
+
   it("G111: A key with several guards is released after the last", async () => {
     const twice: Form = (dlock, job) =>
       Effect.scoped(Effect.flatMap(
