@@ -143,6 +143,7 @@ export const start = (): void => {
     // A module in NODE_OPTIONS, such as a tracing agent, would exit while the command is still stopping.
     for (const listener of preloaded) process.off(signal, listener)
   }
+  // This one ends the process by default, unless such a module listens for it.
   process.removeAllListeners("SIGQUIT")
   // The reader has stopped, as in `dlock ls | head`.
   process.stdout.on("error", () => process.exit())
