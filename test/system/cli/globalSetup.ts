@@ -7,6 +7,7 @@ import type { TestProject } from "vitest/node"
 import { cliFile, writeCli } from "../../../scripts/build/cli.mjs"
 import { onProcessEnd } from "../../support/children.js"
 import { oncePerRun } from "../../support/oncePerRun.js"
+import { isNeeded } from "../../support/onDemand.js"
 import { prepareTool } from "../../support/tools.js"
 
 declare module "vitest" {
@@ -16,7 +17,8 @@ declare module "vitest" {
 }
 
 export default async function setup(project: TestProject): Promise<void> {
-  prepareTool("supervisord")
+  if (isNeeded(project, /ensureTool\("supervisord"\)/)) prepareTool("supervisord")
+  if (!isNeeded(project, /inject\("cli"\)/)) return
   const folder = path.join(os.tmpdir(), `dlock-cli-${process.pid}`)
   await oncePerRun("cli", async () => {
     onProcessEnd(() => fs.rmSync(folder, { recursive: true, force: true }))
