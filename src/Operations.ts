@@ -191,7 +191,7 @@ export interface Server {
 export interface Health {
   /** Whether messages arrive. If not, waiters ask every second. */
   readonly isSubscribed: boolean
-  /** All primaries of a cluster, or all servers of a quorum; otherwise one. */
+  /** All primaries of a cluster, or all servers of a quorum; otherwise one. Your own `Cluster` counts as one. */
   readonly servers: ReadonlyArray<Server>
 }
 
@@ -200,7 +200,8 @@ export interface Health {
  *
  * Fails with {@link BackendError} if a server does not respond within `commandTimeout`. One command for each server.
  *
- * **Gotchas**: as a readiness probe, it takes all processes out together, even if only one shard is failing over.
+ * **Gotchas**: as a readiness probe, it takes all processes out together, even if only one shard is failing over. On
+ * your own `Cluster`, it asks only one of the servers.
  *
  * @example
  * ```ts

@@ -91,6 +91,34 @@ test("Calls that wait for a frozen primary go to its successor, and none says th
     assert.include(servers.map(({ address }) => address), `127.0.0.1:${world.replicas[0]!.port}`)
   }))
 
+test("With a caller's client, `list` reconnects to a primary, and fails instead of leaving out a dead one", () =>
+  Effect.gen(function*() {
+    const world = yield* clustered({ args: ["--cluster-require-full-coverage", "no"] })
+    const client = new Cluster(clusterOf(world).nodes).on("error", () => {})
+    const locks = DlockPromise.make({ client, ttl: "10 minutes", commandTimeout: 3_000 })
+    yield* Effect.addFinalizer(() => Effect.promise(() => locks.close().then(() => client.disconnect())))
+    const keys = Effect.tryPromise({
+      try: async () => {
+        const found: Array<string> = []
+        for await (const { key } of locks.list()) found.push(key)
+        return found.sort()
+      },
+      catch: (error) => error
+    })
+    const isDropped = () => client.nodes("master").every(({ options }) => options.port !== world.primaries[0]!.port)
+    const holder = yield* serveCold("", { cluster: clusterOf(world), ttl: "10 minutes" })
+    yield* holder.dlock.multi(["a", "b", "c"])
+    yield* Effect.andThen(Effect.promise(() => locks.health()), keys)
+
+    client.nodes("master").find(({ options }) => options.port === world.primaries[0]!.port)!.disconnect()
+    yield* until(isDropped)
+    assert.deepStrictEqual(yield* keys, ["a", "b", "c"])
+
+    yield* Effect.promise(() => Promise.all([world.replicas[0]!.kill(), world.primaries[0]!.kill()]))
+    yield* until(isDropped)
+    assert.instanceOf(yield* Effect.flip(keys), Dlock.BackendError)
+  }))
+
 test("R51: A slot that refuses commands ends only its own leases", () =>
   Effect.gen(function*() {
     const world = yield* clustered()

@@ -60,16 +60,21 @@ const namesIn = (prefix: string, redisKey: string): Page["names"] => {
 /** Scans for locks, flights and cron jobs. `clientOfServer` selects the server if the link leads to several. */
 export const names =
   (link: Carrier, prefix: string, probeKey: () => string, clientOfServer?: () => Client | undefined): Stores["names"] =>
-  (from) =>
-    sendPlain(link, "list", {
+  (from) => {
+    let isOtherServer = false
+    return sendPlain(link, "list", {
       isTagged: true,
       send: (client, tag) => {
         const [server, before] = [clientOfServer?.() ?? client, client.options.keyPrefix ?? ""]
+        // A cluster client forgets a server whose connection has closed, and scans any other. The command is sent all
+        // the same, because its key makes the client connect again.
+        isOtherServer = clientOfServer !== undefined && server === client
         // The client of one server may lack the `keyPrefix` of its cluster client.
         const key = (server.options.keyPrefix ? "" : before) + probeKey()
         return Tags.withEcho(server, key, tag, () => scan(server, { cursor: from === "" ? "0" : from, prefix, before }))
       },
       read: (raw) => {
+        if (isOtherServer) return Effect.fail(new BackendError({ operation: "list", ...Failures.slotUnassigned }))
         const scanned = decodeScanned()(raw)
         if (Result.isFailure(scanned)) return unreadable("list", "SCAN", raw)
         const [cursor, keys] = scanned.success
@@ -79,3 +84,4 @@ export const names =
         })
       }
     })
+  }
