@@ -98,6 +98,16 @@ it("G99: The lock is held until the aborted job has settled, and the call reject
   assert.strictEqual(await finish(call), error)
 })
 
+it("G99: A job starts aborted if another listener has hidden the abort from its waiting call", async () => {
+  const { finish, locks, world } = await begin()
+  const outer = new AbortController()
+  outer.signal.addEventListener("abort", (event) => event.stopImmediatePropagation())
+  await finish(locks.acquire("k").then((held) => world.timer(100, () => void held.release())))
+  const call = locks.withLock("k", ({ signal }) => signal.reason, { signal: outer.signal, abortJob: true })
+  world.timer(10, () => outer.abort("stop"))
+  assert.strictEqual(await finish(call), "stop")
+})
+
 it("A signal that outlives a job no longer reaches it", async () => {
   const { finish, locks } = await begin()
   const outer = new AbortController()

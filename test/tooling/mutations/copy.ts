@@ -31,7 +31,7 @@ export const prepare = (): void => {
       filter: (source) => path.basename(source) !== "node_modules"
     })
   }
-  for (const modules of ["node_modules", "effect3/node_modules"]) {
+  for (const modules of ["node_modules", "effect3/node_modules", "test/system/clients/packages/node_modules"]) {
     fs.symlinkSync(fs.realpathSync(path.join(root, modules)), path.join(copy, modules))
   }
 }

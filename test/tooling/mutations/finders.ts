@@ -82,12 +82,25 @@ const failingTest = async (suites: ReadonlyArray<string>): Promise<Test | undefi
 
 const inStore = (...names: ReadonlyArray<string>): ReadonlyArray<string> => names.map((name) => `test/store/${name}`)
 
+/** Where to search for a mistake in TypeScript, among the tests that name its rule. The first match counts. */
+const suitesOfTypeScript: ReadonlyArray<readonly [source: RegExp, ...suites: ReadonlyArray<string>]> = [
+  [/\/nodeRedis\./, "test/system/clients/promises.test.ts"],
+  [/\/redis\/cluster\//, "test/system/servers/strangers.test.ts"],
+  [
+    /\/redis\//,
+    "test/internal/redis/connection",
+    "test/system/faults/connecting.test.ts",
+    "test/system/servers/clientLimits.test.ts"
+  ],
+  [/\/cron\//, "test/api/cron"],
+  [/\/(lease|promise)\//, "test/api/lifetime", "test/simulation/simulation.test.ts"],
+  [/./, "test/simulation/simulation.test.ts"]
+]
+
 /** Quick and close suites come first. */
 const suitesOf = ({ file, rule }: Mutation): ReadonlyArray<ReadonlyArray<string>> => {
   if (file.endsWith(".ts")) {
-    const files = file.includes("/redis/")
-      ? ["test/internal/redis/connection", "test/system/servers/clientLimits.test.ts"]
-      : ["test/simulation/simulation.test.ts"]
+    const [, ...files] = suitesOfTypeScript.find(([source]) => source.test(file))!
     return files.map((one) => [one, `--testNamePattern=${rule}`])
   }
   if (/\/(flight|join|finish|readCached)\w*\.lua/.test(file)) return [inStore("flights"), ["test/api/fanout"]]

@@ -1,6 +1,6 @@
 /**
- * Deliberate mistakes in the Lua scripts, which Stryker cannot mutate, and cures in the engine and the link that are taken
- * out again. The simulation or a suite must find each one. `find` occurs exactly once in its file, and the result compiles:
+ * Deliberate mistakes in the Lua scripts, which Stryker cannot mutate, and in parts of the TypeScript that few tests
+ * reach. The simulation or a suite must find each one. `find` occurs exactly once in its file, and the result compiles:
  * see check.ts.
  */
 export interface Mutation {
@@ -350,5 +350,42 @@ export const mutations: ReadonlyArray<Mutation> = [
       "if (client !== this.original) this.ofDuplicate = resendOnce(client)",
       ""
     ]
-  ])
+  ]),
+  ...inRedis("userClients/nodeRedis.ts", [
+    ["the endpoint of node-redis lacks its key prefix", "node-redis", ", keyPrefix: keyPrefixOf(client) }", " }"],
+    [
+      "node-redis takes a message for its channel",
+      "node-redis",
+      "onMessage = (message: string, channel: string)",
+      "onMessage = (channel: string, message: string)"
+    ]
+  ]),
+  ...inRedis("connection/gate.ts", [
+    ["a rejected login is verified all the same", "ready check", "current.hasEnded || isRejected()", "current.hasEnded"]
+  ]),
+  ...inRedis("ownClients/ioredis.ts", [
+    [
+      "an unchecked connection sends CLIENT SETINFO",
+      "ready check",
+      "false && { disableClientInfo: true }",
+      "false && {}"
+    ]
+  ]),
+  ...inRedis("cluster/ownNodes.ts", [
+    ["a stranger at the address of a node gets commands", "R69", "onlyMembers(this.cluster, connection)", "connection"]
+  ]),
+  {
+    name: "the error of a disposer hides an outage",
+    rule: "R72",
+    file: "src/internal/cron/rules/outages.ts",
+    find: "[field(\"error\"), field(\"suppressed\")]",
+    replace: "[field(\"error\")]"
+  },
+  {
+    name: "a job misses an abort from before its start",
+    rule: "G99",
+    file: "src/internal/promise/nestedJobs.ts",
+    find: "if (signal.aborted) abort()",
+    replace: "if (false) abort()"
+  }
 ]
