@@ -181,13 +181,14 @@ export const clustered = (options: RedisServerOptions = {}): Effect.Effect<Clust
         const [from, to] = [firstSlot(index), firstSlot(index + 1)]
         await client.call("CLUSTER", "ADDSLOTS", ...Array.from({ length: to - from }, (_, i) => from + i))
       }), { discard: true })
-    yield* ask(nodes[0]!, async (client) => {
-      for (const { port } of nodes.slice(1)) await client.call("CLUSTER", "MEET", "127.0.0.1", port)
-    })
-    const knowsAll = async (client: Client): Promise<boolean> =>
-      String(await client.call("CLUSTER", "NODES")).split("\n").filter((line) => / connected/.test(line)).length ===
-        nodes.length
-    yield* Effect.forEach(nodes, (node) => ask(node, (client) => waitFor(() => knowsAll(client), 20_000)))
+    // Redis abandons a handshake after the node timeout, which a busy machine can exceed, and never begins it again.
+    const meetAll = async (client: Client): Promise<boolean> => {
+      const known = String(await client.call("CLUSTER", "NODES")).trim().split("\n")
+      const unknown = nodes.filter((_, index) => !known.some((line) => line.startsWith(String(ids[index]))))
+      for (const { port } of unknown) await client.call("CLUSTER", "MEET", "127.0.0.1", port)
+      return unknown.length === 0 && known.length === nodes.length && known.every((line) => / connected/.test(line))
+    }
+    yield* Effect.forEach(nodes, (node) => ask(node, (client) => waitFor(() => meetAll(client), 20_000)))
     yield* Effect.forEach(replicas, (replica, index) =>
       ask(replica, async (client) => {
         await client.call("CLUSTER", "REPLICATE", String(ids[index]))
