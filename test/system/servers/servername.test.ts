@@ -1,4 +1,5 @@
 /** Certificates that need more than a `rediss` URL. */
+import * as TestEdition from "#test-edition"
 import { assert } from "@effect/vitest"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -33,14 +34,25 @@ const lockAt = (url: string, ca?: string) =>
     Effect.scoped
   )
 
+/** Returns the error of a call that must fail, and the first line about its connection in the log. */
+const reportsOf = (url: string, ca?: string) =>
+  Effect.gen(function*() {
+    const lines: Array<string> = []
+    const logged = TestEdition.loggedTo(({ message }) => void lines.push(String(message)))
+    const error = yield* Effect.flip(logged(lockAt(url, ca)))
+    return [error.message, lines.find((line) => line.startsWith("Cannot connect")) ?? "nothing was logged"]
+  })
+
 test("`?servername=` connects, and the certificate is still verified", () =>
   Effect.gen(function*() {
     const { ca, url } = yield* cluster
     yield* lockAt(`${url}&servername=localhost`, ca)
-    const failures = [lockAt(url, ca), lockAt(`${url}&servername=other`, ca), lockAt(`${url}&servername=localhost`)]
-    const [without, other, untrusted] = yield* Effect.forEach(failures, Effect.flip, { concurrency: 3 })
-    for (const error of [without, other]) assert.match(error!.message, /certificate's altnames.*`\?servername=`/)
-    assert.match(untrusted!.message, /self.signed certificate.*NODE_EXTRA_CA_CERTS/)
+    const [without, other, untrusted] = yield* Effect.all(
+      [reportsOf(url, ca), reportsOf(`${url}&servername=other`, ca), reportsOf(`${url}&servername=localhost`)],
+      { concurrency: 3 }
+    )
+    for (const report of [...without, ...other]) assert.match(report, /certificate's altnames.*`\?servername=`/)
+    for (const report of untrusted) assert.match(report, /self.signed certificate.*NODE_EXTRA_CA_CERTS/)
   }))
 
 test("`dlock` names the certificate and the remedy, which works", () =>
@@ -54,13 +66,20 @@ test("`dlock` names the certificate and the remedy, which works", () =>
     assert.include(yield* run(`${url}&servername=localhost`), { code: 0, stderr: "" })
   }))
 
-test("With Sentinel and a private authority, the error names `sentinelTLS`, which works", () =>
+test("With Sentinel and a private authority, the error and the log name `sentinelTLS`, which works", () =>
   Effect.gen(function*() {
     const tls = yield* certificate
     const { name, sentinels: [sentinel] } = yield* watched({ tls, sentinels: 1 })
     const url = `rediss+sentinel://127.0.0.1:${sentinel!.port}/${name}`
-    assert.include((yield* Effect.flip(lockAt(url, tls.ca))).message, "check `sentinelTLS`")
+    for (const report of yield* reportsOf(url, tls.ca)) assert.include(report, "check `sentinelTLS`")
     const trusted = { ca: tls.ca }
-    const layer = Dlock.layerRedis({ url, redis: { tls: trusted, sentinelTLS: trusted } })
-    yield* Effect.provide(Dlock.withLock(Effect.void, "k"), layer)
+    const lockWithTrust = (url: string) =>
+      Dlock.withLock(Effect.void, "k").pipe(
+        Effect.provide(Dlock.layerRedis({ url, redis: { tls: trusted, sentinelTLS: trusted } }))
+      )
+    yield* lockWithTrust(url)
+    // These sentinels have replied, so their certificate is fine.
+    const { message } = yield* Effect.flip(lockWithTrust(`${url}-misspelt`))
+    assert.include(message, "Check the option `name`")
+    assert.notInclude(message, "sentinelTLS")
   }))

@@ -51,7 +51,7 @@ export const logStateChanges = (client: Client, name: string, fiber: Edition.Any
     const what = worked ? "Lost the connection to Redis" : "Cannot connect to Redis"
     log(Effect.logWarning(`${what} at ${addressOf(client)}: ${why}. Trying again until it works`))
   }
-  client.on("error", (error) => down(Failures.explain(error)))
+  client.on("error", (error) => down(Failures.explain(error) + (worked ? "" : Failures.certificateHint(client, error))))
   client.on("reconnecting", () => {
     if (!worked || wasClosed) down("it was closed")
     wasClosed = true
