@@ -91,33 +91,59 @@ test("Calls that wait for a frozen primary go to its successor, and none says th
     assert.include(servers.map(({ address }) => address), `127.0.0.1:${world.replicas[0]!.port}`)
   }))
 
-test("With a caller's client, `list` reconnects to a primary, and fails instead of leaving out a dead one", () =>
-  Effect.gen(function*() {
-    const world = yield* clustered({ args: ["--cluster-require-full-coverage", "no"] })
-    const client = new Cluster(clusterOf(world).nodes).on("error", () => {})
-    const locks = DlockPromise.make({ client, ttl: "10 minutes", commandTimeout: 3_000 })
-    yield* Effect.addFinalizer(() => Effect.promise(() => locks.close().then(() => client.disconnect())))
-    const keys = Effect.tryPromise({
-      try: async () => {
+describe("`list` and `health` on a caller's client", () => {
+  const lend = (client: Cluster) =>
+    Effect.gen(function*() {
+      const locks = DlockPromise.make({
+        client: client.on("error", () => {}),
+        ttl: "10 minutes",
+        commandTimeout: 3_000
+      })
+      yield* Effect.addFinalizer(() => Effect.promise(() => locks.close().then(() => client.disconnect())))
+      const attempt = <A>(call: () => Promise<A>) => Effect.tryPromise({ try: call, catch: (error) => error })
+      const keys = attempt(async () => {
         const found: Array<string> = []
         for await (const { key } of locks.list()) found.push(key)
         return found.sort()
-      },
-      catch: (error) => error
+      })
+      return { keys, health: attempt(locks.health) }
     })
-    const isDropped = () => client.nodes("master").every(({ options }) => options.port !== world.primaries[0]!.port)
-    const holder = yield* serveCold("", { cluster: clusterOf(world), ttl: "10 minutes" })
-    yield* holder.dlock.multi(["a", "b", "c"])
-    yield* Effect.andThen(Effect.promise(() => locks.health()), keys)
 
-    client.nodes("master").find(({ options }) => options.port === world.primaries[0]!.port)!.disconnect()
-    yield* until(isDropped)
-    assert.deepStrictEqual(yield* keys, ["a", "b", "c"])
+  test("They connect to each primary, and `list` fails instead of leaving out a dead one", () =>
+    Effect.gen(function*() {
+      const world = yield* clustered({ args: ["--cluster-require-full-coverage", "no"] })
+      const [{ nodes }, first] = [clusterOf(world), world.primaries[0]!]
+      const nodeOfFirst = (client: Cluster) => client.nodes("master").find(({ options }) => options.port === first.port)
+      // With a hash tag in the prefix, no key leads to the first primary.
+      const lists = yield* Effect.forEach(["", "{c}:"], (keyPrefix) =>
+        Effect.gen(function*() {
+          const holder = yield* serveCold("", { cluster: { nodes, keyPrefix }, ttl: "10 minutes" })
+          yield* holder.dlock.multi(["a", "b", "c"])
+          const connect = () => new Cluster(nodes, { keyPrefix, lazyConnect: true })
+          assert.lengthOf((yield* (yield* lend(connect())).health).servers, 1)
 
-    yield* Effect.promise(() => Promise.all([world.replicas[0]!.kill(), world.primaries[0]!.kill()]))
-    yield* until(isDropped)
-    assert.instanceOf(yield* Effect.flip(keys), Dlock.BackendError)
-  }))
+          const client = connect()
+          const { keys } = yield* lend(client)
+          assert.deepStrictEqual(yield* keys, ["a", "b", "c"], "before the client has connected")
+          nodeOfFirst(client)!.disconnect()
+          yield* until(() => nodeOfFirst(client) === undefined)
+          assert.deepStrictEqual(yield* keys, ["a", "b", "c"], "after the client has lost a connection")
+          return { client, keys }
+        }))
+
+      const { client, keys } = lists[0]!
+      yield* Effect.promise(() => Promise.all([world.replicas[0]!.kill(), first.kill()]))
+      yield* until(() => nodeOfFirst(client) === undefined)
+      assert.instanceOf(yield* Effect.flip(keys), Dlock.BackendError)
+    }))
+
+  test("They fail if the client has never reached the cluster", () =>
+    Effect.gen(function*() {
+      const { health, keys } = yield* lend(new Cluster([{ host: "127.0.0.1", port: yield* Effect.promise(freePort) }]))
+      const errors = yield* Effect.all([Effect.flip(health), Effect.flip(keys)], { concurrency: 2 })
+      for (const error of errors) assert.instanceOf(error, Dlock.BackendError)
+    }))
+})
 
 test("R51: A slot that refuses commands ends only its own leases", () =>
   Effect.gen(function*() {

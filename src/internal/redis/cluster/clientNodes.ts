@@ -104,8 +104,12 @@ class ClientNodes extends Router {
     return { serverClock, store }
   }
 
+  /** The client forgets a server whose connection has closed. It is then told to look again, for the next attempt. */
   private serverOf(name: string): Client | undefined {
-    return this.cluster.nodes("master").find(({ options: { host, port } }) => `${host}:${port}` === name)
+    const { cluster } = this
+    const server = cluster.nodes("master").find(({ options: { host, port } }) => `${host}:${port}` === name)
+    if (server === undefined && cluster.status === "ready") cluster.refreshSlotsCache()
+    return server
   }
 
   readonly onRefresh = (): void => {

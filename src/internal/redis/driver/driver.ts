@@ -121,6 +121,7 @@ export interface ClusterClient extends Client {
   /** For each slot, the names of its servers, the primary first. */
   readonly slots: ReadonlyArray<ReadonlyArray<string>>
   readonly nodes: (role?: "master") => ReadonlyArray<Client>
+  readonly refreshSlotsCache: () => void
 }
 
 /** SAFETY: called only for a client with `isCluster`. */

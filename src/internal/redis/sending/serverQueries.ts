@@ -66,8 +66,7 @@ export const names =
       isTagged: true,
       send: (client, tag) => {
         const [server, before] = [clientOfServer?.() ?? client, client.options.keyPrefix ?? ""]
-        // A cluster client forgets a server whose connection has closed, and scans any other. The command is sent all
-        // the same, because its key makes the client connect again.
+        // Without that server, a cluster client scans any other. Its reply is useless, but a lazy client has then connected.
         isOtherServer = clientOfServer !== undefined && server === client
         // The client of one server may lack the `keyPrefix` of its cluster client.
         const key = (server.options.keyPrefix ? "" : before) + probeKey()
