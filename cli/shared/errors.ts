@@ -42,7 +42,11 @@ const names: ReadonlyArray<readonly [api: string, cli: string]> = [
   ["at least `ttl`", "at least --ttl"],
   ["`wait`", "--wait"],
   [", or set `tls.servername`", ""],
-  [" or `tls.ca`", ""]
+  [" or `tls.ca`", ""],
+  [
+    "check `sentinelTLS`, because they ignore the `ca` and `servername` in `tls`",
+    "check their certificates, and trust a private authority with NODE_EXTRA_CA_CERTS"
+  ]
 ]
 
 const backendAdvice: Record<BackendError["reason"], string> = {

@@ -10,8 +10,11 @@ import type { AddressInfo } from "node:net"
 import { connect } from "node:net"
 import { pipeline } from "node:stream"
 import { createServer } from "node:tls"
+import { formatError } from "../../../cli/shared/errors.js"
+import type { RedisLayer } from "../../../src/index.js"
 import { Dlock } from "../../../src/index.js"
 import { test } from "../../support/faults.js"
+import { longLimit } from "../../support/longLimit.js"
 import { runCli } from "../cli/support.js"
 import { ask, certificate, certificateFor, oneEndpoint, watched } from "./topologies.js"
 
@@ -28,27 +31,28 @@ const cluster = Effect.gen(function*() {
   return { ca, file, url: `rediss+cluster://localhost:${port}?family=4` }
 })
 
-const lockAt = (url: string, ca?: string) =>
-  Layer.build(Dlock.layerRedis({ url, redis: { tls: { ca } }, commandTimeout: 2_000 })).pipe(
+const lockAt = (url: string, redis?: RedisLayer.Options) =>
+  Layer.build(Dlock.layerRedis({ url, redis, commandTimeout: 2_000 })).pipe(
     Effect.flatMap((context) => Context.get(context, Dlock.Dlock).withLock(Effect.void, "k")),
     Effect.scoped
   )
 
 /** Returns the error of a call that must fail, and the first line about its connection in the log. */
-const reportsOf = (url: string, ca?: string) =>
+const reportsOf = (url: string, redis?: RedisLayer.Options) =>
   Effect.gen(function*() {
     const lines: Array<string> = []
     const logged = TestEdition.loggedTo(({ message }) => void lines.push(String(message)))
-    const error = yield* Effect.flip(logged(lockAt(url, ca)))
-    return [error.message, lines.find((line) => line.startsWith("Cannot connect")) ?? "nothing was logged"]
+    const error = yield* Effect.flip(logged(lockAt(url, redis)))
+    return [error.message, lines.find((line) => line.startsWith("Cannot connect")) ?? "nothing was logged"] as const
   })
 
 test("`?servername=` connects, and the certificate is still verified", () =>
   Effect.gen(function*() {
     const { ca, url } = yield* cluster
-    yield* lockAt(`${url}&servername=localhost`, ca)
+    const trust = { tls: { ca } }
+    yield* lockAt(`${url}&servername=localhost`, trust)
     const [without, other, untrusted] = yield* Effect.all(
-      [reportsOf(url, ca), reportsOf(`${url}&servername=other`, ca), reportsOf(`${url}&servername=localhost`)],
+      [reportsOf(url, trust), reportsOf(`${url}&servername=other`, trust), reportsOf(`${url}&servername=localhost`)],
       { concurrency: 3 }
     )
     for (const report of [...without, ...other]) assert.match(report, /certificate's altnames.*`\?servername=`/)
@@ -71,15 +75,17 @@ test("With Sentinel and a private authority, the error and the log name `sentine
     const tls = yield* certificate
     const { name, sentinels: [sentinel] } = yield* watched({ tls, sentinels: 1 })
     const url = `rediss+sentinel://127.0.0.1:${sentinel!.port}/${name}`
-    for (const report of yield* reportsOf(url, tls.ca)) assert.include(report, "check `sentinelTLS`")
-    const trusted = { ca: tls.ca }
-    const lockWithTrust = (url: string) =>
-      Dlock.withLock(Effect.void, "k").pipe(
-        Effect.provide(Dlock.layerRedis({ url, redis: { tls: trusted, sentinelTLS: trusted } }))
-      )
-    yield* lockWithTrust(url)
+    // If ioredis gives up on a slow handshake and then rejects the certificate, its socket has an unhandled error.
+    const partly = { tls: { ca: tls.ca }, sentinelCommandTimeout: longLimit }
+    const reports = yield* reportsOf(url, partly)
+    for (const report of reports) assert.include(report, "check `sentinelTLS`")
+    assert.include(formatError(new Error(reports[0])), "NODE_EXTRA_CA_CERTS", "`dlock` has no such option")
+
+    const fully = { ...partly, sentinelTLS: partly.tls }
+    yield* Effect.provide(Dlock.withLock(Effect.void, "k"), Dlock.layerRedis({ url, redis: fully }))
     // These sentinels have replied, so their certificate is fine.
-    const { message } = yield* Effect.flip(lockWithTrust(`${url}-misspelt`))
-    assert.include(message, "Check the option `name`")
-    assert.notInclude(message, "sentinelTLS")
+    for (const report of yield* reportsOf(`${url}-misspelt`, fully)) {
+      assert.include(report, "Check the option `name`")
+      assert.notInclude(report, "sentinelTLS")
+    }
   }))
