@@ -122,6 +122,17 @@ const start: Topology["start"] = Effect.gen(function*() {
       yield* Scope.close(calmness, Exit.void)
     })
 
+  /**
+   * A process that was cut off meanwhile knows only the first sentinel. It gets time to discover the others, because the
+   * next fault can kill that one.
+   */
+  const moved: ServerFault = (world) =>
+    Effect.gen(function*() {
+      yield* rollingRestart
+      yield* calm(world)
+      yield* Effect.sleep(switchMillis)
+    }).pipe(Effect.scoped)
+
   return {
     primaries: () => [primary],
     rights,
@@ -140,7 +151,7 @@ const start: Topology["start"] = Effect.gen(function*() {
       "Sentinel: replaces a killed primary": replaced,
       "Sentinel: planned failover": planned,
       "Sentinel: a host dies and returns with its files": rebooted,
-      "Sentinel: rolling restart with new addresses": () => rollingRestart,
+      "Sentinel: rolling restart with new addresses": moved,
       "Sentinel: stopped (SIGSTOP)": (world) => frozen(world, world.random.pick(sentinels)),
       "Sentinel: killed and started": (world) =>
         Effect.gen(function*() {
