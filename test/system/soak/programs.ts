@@ -33,6 +33,15 @@ const packagesOf = (client: string): Plugin => ({
   }
 })
 
+/** test/support/process.ts assembles a service from the sources' internals. A release must run its own. */
+const publicLayer: Plugin = {
+  name: "public layer",
+  setup: ({ onLoad }) =>
+    onLoad({ filter: /support.process\.ts$/ }, () => ({
+      contents: `import { Dlock } from "../../src/index.js"; export const layer = Dlock.layerOptions`
+    }))
+}
+
 /** A folder from which the project's packages resolve. */
 const folder = Effect.acquireRelease(
   Effect.sync(() => {
@@ -47,7 +56,7 @@ export const programFor = (client: string, release?: Release): Effect.Effect<Pro
   Effect.flatMap(folder, (folder) =>
     Effect.promise(async (): Promise<Program> => {
       fs.writeFileSync(new URL("package.json", folder), JSON.stringify({ type: "module" }))
-      const plugins = [packagesOf(client), ...release === undefined ? [] : [libraryAt(indexOf(release))]]
+      const plugins = [packagesOf(client), ...release === undefined ? [] : [publicLayer, libraryAt(indexOf(release))]]
       const edition = release === undefined ? tested : "4"
       if (client in ioredis) plugins.push(withEffect(edition))
       await bundle(new URL("../faults/worker.ts", import.meta.url), folder, edition, ...plugins)
