@@ -248,6 +248,7 @@ export const inspect = <K extends Kind | "flight" = "lock">(
  * Each element is a result of {@link inspect}. It scans the names of all keys in the database, on every primary of a
  * cluster. It does so in small steps and does not block Redis. Fails with {@link BackendError}. A lock that is held
  * from the beginning to the end is always included, unless a server of a cluster is replaced or moves slots meanwhile.
+ * A primary that has just got its first slots is scanned only once this process has learned of it.
  *
  * @example
  * ```ts
