@@ -10,23 +10,18 @@ export type Major = "3" | "4"
 /** The edition under test. */
 export const tested: Major = process.env["EFFECT"] === "3" ? "3" : "4"
 
-const sources = fileURLToPath(new URL("../../src/", import.meta.url))
-
-/** Bundles a built package of the library in place of the sources. It fails if any of them would remain. */
+/** Bundles a built package of the library in place of the sources. It fails if a program imports any other of them. */
 export const libraryAt = (index: URL): Plugin => ({
   name: "library",
-  setup: ({ initialOptions, onLoad, onResolve }) => {
+  setup: ({ initialOptions, onResolve }) => {
     // The package has imports without names, and rightly says that they have no side effects.
     initialOptions.logOverride = { "ignored-bare-import": "silent" }
-    onResolve({ filter: /\/src\/index\.js$/ }, () => ({ path: fileURLToPath(index) }))
-    onResolve({ filter: /\/src\/HttpFanout\.js$/ }, () => ({ path: fileURLToPath(new URL("HttpFanout.js", index)) }))
-    onLoad(
-      { filter: /\.ts$/ },
-      ({ path }) =>
-        path.startsWith(sources)
-          ? { errors: [{ text: `${path} would run in place of the package's code` }] }
-          : undefined
-    )
+    onResolve({ filter: /^(\.\.\/)+src\// }, ({ path }) => {
+      const [module] = /(?<=\/src\/)(index|HttpFanout)\.js$/.exec(path) ?? []
+      return module === undefined
+        ? { errors: [{ text: `${path} would run in place of the package's code` }] }
+        : { path: fileURLToPath(new URL(module, index)) }
+    })
   }
 })
 
