@@ -79,7 +79,9 @@ test("With Sentinel and a private authority, the error and the log name `sentine
     const partly = { tls: { ca: tls.ca }, sentinelCommandTimeout: longLimit }
     const reports = yield* reportsOf(url, partly)
     for (const report of reports) assert.include(report, "check `sentinelTLS`")
-    assert.include(formatError(new Error(reports[0])), "NODE_EXTRA_CA_CERTS", "`dlock` has no such option")
+    assert.include(formatError(new Error(reports[0])), "NODE_EXTRA_CA_CERTS", "the remedy that `dlock` names")
+    const env = { NODE_EXTRA_CA_CERTS: tls.file }
+    assert.include(yield* Effect.promise(() => runCli(url, ["run", "k", "--", "true"], { env })), { code: 0 })
 
     const fully = { ...partly, sentinelTLS: partly.tls }
     yield* Effect.provide(Dlock.withLock(Effect.void, "k"), Dlock.layerRedis({ url, redis: fully }))
