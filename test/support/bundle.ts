@@ -10,7 +10,7 @@ export type Major = "3" | "4"
 /** The edition under test. */
 export const tested: Major = process.env["EFFECT"] === "3" ? "3" : "4"
 
-/** Bundles a built package of the library in place of the sources. It fails if a program imports any other of them. */
+/** Bundles a built package of the library in place of the sources. Importing another module of `src` is an error. */
 export const libraryAt = (index: URL): Plugin => ({
   name: "library",
   setup: ({ initialOptions, onResolve }) => {

@@ -66,7 +66,8 @@ export const names =
       isTagged: true,
       send: (client, tag) => {
         const [server, before] = [clientOfServer?.() ?? client, client.options.keyPrefix ?? ""]
-        // Without that server, a cluster client scans any other. Its reply is useless, but a lazy client has then connected.
+        // A cluster client that lacks this server scans any other, so the reply is discarded. The command is still sent,
+        // because it makes a lazy client connect.
         isOtherServer = clientOfServer !== undefined && server === client
         // The client of one server may lack the `keyPrefix` of its cluster client.
         const key = (server.options.keyPrefix ? "" : before) + probeKey()
