@@ -9,9 +9,14 @@ export class Database extends Context.Service<Database, {
 
 /** Provide this layer to your server, cron jobs and leaders, so that they start only after the migrations. */
 export const layerMigrations = (names: ReadonlyArray<string>) =>
-  Effect.gen(function*() {
+  Layer.effectDiscard(Effect.gen(function*() {
     const database = yield* Database
-    // Read under the lock, so that a process that had to wait finds nothing left to do.
-    const applied = yield* database.appliedMigrations
-    for (const name of names) if (!applied.includes(name)) yield* database.migrate(name)
-  }).pipe(Dlock.withLock("migrations"), Layer.effectDiscard)
+    const migrate = Effect.gen(function*() {
+      // Read under the lock, so that a process that had to wait finds nothing left to do.
+      const applied = yield* database.appliedMigrations
+      for (const name of names) if (!applied.includes(name)) yield* database.migrate(name)
+    })
+    // A migration can take hours. With these options, the library neither ends the wait nor warns of it.
+    yield* Effect.log("Waiting for the migrations")
+    yield* Dlock.withLock(migrate, "migrations", { wait: Infinity, maxHold: Infinity })
+  }))

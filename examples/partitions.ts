@@ -9,7 +9,7 @@ export const spread = <E, R>(
 ) =>
   Effect.gen(function*() {
     // Each live process holds one permit, so the holders of this semaphore are the members of the group.
-    const members = yield* Dlock.semaphore(`${name}:members`, { permits: 100 })
+    const members = yield* Dlock.semaphore(`${name}:members`, { permits: 100, wait: Infinity, maxHold: Infinity })
 
     const participate = (ownToken: number) =>
       Effect.gen(function*() {

@@ -6,7 +6,7 @@ const work = Effect.log("working").pipe(Effect.andThen(Effect.never))
 const program = work.pipe(
   // Keeps the spans and log lines of work that never ends out of its lock's span, which is never exported.
   Effect.withSpan("endless", { root: true, annotations: Context.make(Tracer.DisablePropagation, true) }),
-  Dlock.withLock("worker"),
+  Dlock.withLock("worker", { wait: Infinity, maxHold: Infinity }),
   Effect.provide(Dlock.layerRedisConfig({ url: Config.Redacted("REDIS_URL") }))
 )
 

@@ -10,6 +10,6 @@ const turn = Dlock.singleton("geocoder:turn", Effect.void, { hold: "100 millis" 
  */
 export const geocode = <A, E, R>(request: Effect.Effect<A, E, R>) =>
   Effect.gen(function*() {
-    const connections = yield* Dlock.semaphore("geocoder", { permits: 4 })
+    const connections = yield* Dlock.semaphore("geocoder", { permits: 4, wait: Infinity })
     return yield* turn.pipe(Effect.andThen(request), connections.withPermits(1))
   })
