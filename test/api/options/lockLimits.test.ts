@@ -118,6 +118,7 @@ describe("`lockLimits`", () => {
     [{ wait: "soon" }, "lockLimits.wait"],
     [{ wait: NaN }, "lockLimits.wait"],
     [{ wait: -1 }, "lockLimits.wait"],
+    [{ wait: "-5 seconds" }, "lockLimits.wait"],
     [{ maxHold: 0 }, "lockLimits.maxHold"],
     [{ maxHold: "20" }, "lockLimits.maxHold"],
     ["5 seconds", "lockLimits"],
@@ -129,6 +130,12 @@ describe("`lockLimits`", () => {
         Effect.exit(start({ lockLimits: given as never })),
         (exit) => assert.include(String(Exit.isFailure(exit) && exit.cause), `option \`${named}\` must`)
       )))
+
+  it("`DlockPromise.make` throws for an invalid value", () => {
+    for (const [given, named] of invalid) {
+      assert.throws(() => DlockPromise.make({ lockLimits: given as never }), TypeError, `option \`${named}\` must`)
+    }
+  })
 
   it("`DlockPromise.make` warns of an unknown name in it", async () => {
     const lines: Array<string> = []
