@@ -9,6 +9,7 @@ export * from "effect3/Effect"
 export {
   catchAll as catch,
   catchAllCause as catchCause,
+  catchAllDefect as catchDefect,
   fork as forkChild,
   forkDaemon as forkDetach,
   tapErrorCause as tapCause,

@@ -4,11 +4,13 @@ import * as Effect from "effect/Effect"
 import { listed } from "../util/listed.js"
 import { redact, redactCause } from "./foreignErrors.js"
 
-export const annotated = Effect.annotateLogs({ package: "effect-dlock" })
+/** A logger that throws costs the line, but must not end the call or the background loop that logs it. */
+export const ownLine = (line: Effect.Effect<void>): Effect.Effect<void> =>
+  Effect.catchDefect(Effect.annotateLogs(line, { package: "effect-dlock" }), () => Effect.void)
 
 /** `error` is a `Cause`, or anything that was thrown. It is redacted. */
 const logWith = (log: typeof Effect.logWarning) => (message: string, error?: unknown): Effect.Effect<void> =>
-  annotated(
+  ownLine(
     error === undefined ? log(message) : log(message, Cause.isCause(error) ? redactCause(error) : redact(error))
   )
 

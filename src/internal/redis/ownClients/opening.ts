@@ -2,7 +2,7 @@
 import * as Edition from "#edition"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
-import { annotated } from "../../diagnostics/log.js"
+import { ownLine } from "../../diagnostics/log.js"
 import * as Failures from "../connection/failure.js"
 import { sendWithKey } from "../connection/probeKey.js"
 import type { Client } from "../driver/driver.js"
@@ -44,7 +44,7 @@ export const logStateChanges = (client: Client, name: string, fiber: Edition.Any
   let worked = false
   let isDown = false
   let wasClosed = false
-  const log = (line: Effect.Effect<void>) => start(annotated(Effect.annotateLogs(line, { connection: name })))
+  const log = (line: Effect.Effect<void>) => start(ownLine(Effect.annotateLogs(line, { connection: name })))
   const down = (why: string) => {
     if (isDown) return
     isDown = true
