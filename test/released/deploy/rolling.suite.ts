@@ -96,10 +96,13 @@ const rollingDeploy = (release: Release) =>
       ])
     }
 
-    let running = yield* deploy("released")
+    const untilEachHadAll = (deployed: ReadonlyArray<Deployed>) =>
+      until(() => deployed.every((one) => keys.every((key) => hadBy(one).has(key))))
+
+    // As in an upgrade, the release writes every key first.
+    let running = yield* Effect.tap(deploy("released"), untilEachHadAll)
     for (const version of ["present", "released"] as const) {
-      const next = yield* deploy(version)
-      yield* until(() => next.every((one) => keys.every((key) => hadBy(one).has(key))))
+      const next = yield* Effect.tap(deploy(version), untilEachHadAll)
       if (version === "released") yield* untilEnough(0, () => fromTheOther().every(({ count }) => count > 0))
       yield* Effect.forEach(running, stop)
       running = next
