@@ -39,10 +39,17 @@ const effectDatabase = (layer: string): Edits => ({
   "{ port: ": "{ host: Config.succeed(\"127.0.0.1\"), port: "
 })
 
+const effectWebSocket: Edits = {
+  "import { Config,": "import { HttpServerRequest } from \"effect/http\"\nimport { Stream, Config,",
+  "  EndKeepAlive,": `$& HttpRouter.add("GET", "/chat", Stream.never.pipe(
+    Stream.pipeThroughChannel(HttpServerRequest.upgradeChannel()), Stream.runDrain, Effect.as(HttpServerResponse.empty())
+  )),`
+}
+
 /** The edits of each file of a program. The first file is its entry. */
 const programs = {
   effect: {
-    "examples/server.ts": effectDatabase("effectDiscard"),
+    "examples/server.ts": { ...effectDatabase("effectDiscard"), ...effectWebSocket },
     "examples/shop.ts": { ...effectCron, "slowly({ charged: customer })": effectCharge }
   },
   effect3: {
@@ -57,13 +64,14 @@ const programs = {
       ...promiseCron("console.log"),
       ...promiseCharge,
       ...closeDatabase,
-      "?? 3000)": "?? 3000, \"127.0.0.1\")"
+      "?? 3000)": "?? 3000, \"127.0.0.1\")\nwork.acceptWebSockets(server)"
     }
   },
   fastify: {
     "examples/fastify.ts": {
       ...promiseCron("app.log.info"),
       ...promiseCharge,
+      "collectDefaultMetrics()": "$&\nwork.acceptWebSockets(app.server)",
       // Without `await`, Fastify loads the plugin later, which is the harder case.
       "// Register your database's plugin here.":
         "app.register(async (plugin) => void plugin.addHook(\"onClose\", work.closeDatabase))"
@@ -76,6 +84,7 @@ const programs = {
       "onModuleDestroy()": "async onModuleDestroy()",
       "post(\"charges\", id, order, signal)": "work.charge(id, signal)",
       "post(\"invoices\", id, {}, signal)": "work.charge(id, signal)",
+      "await app.listen(": "work.acceptWebSockets(app.getHttpServer())\n$&",
       "./nestShutdown.js": path.join(root, "examples/nestShutdown.ts")
     }
   }

@@ -33,5 +33,5 @@ it.for([
 ])(
   "A deploy of $name finishes and records each charge that has started",
   { timeout: 600_000 },
-  async ({ build, ...row }) => assertDeploys({ ...row, file: await build(), hasIdleConnection: true })
+  async ({ build, ...row }) => assertDeploys({ ...row, file: await build() })
 )

@@ -19,8 +19,6 @@ export interface Deploy {
   /** The status of a charge that has succeeded. */
   readonly status: number
   readonly exitCode: number
-  /** The second process has a connection that never sends a request, which adds 7 seconds. */
-  readonly hasIdleConnection: boolean
   /** The program also charges in the jobs of a BullMQ queue. */
   readonly hasQueue?: boolean
 }
@@ -80,6 +78,17 @@ const connect = async (port: number) => {
   return socket
 }
 
+/** Like a browser, this client answers the server's closing frame, and does nothing else. */
+const openWebSocket = async (port: number) => {
+  const headers = {
+    ...{ connection: "upgrade", upgrade: "websocket" },
+    ...{ "sec-websocket-version": "13", "sec-websocket-key": Buffer.alloc(16).toString("base64") }
+  }
+  const request = http.get({ host: "127.0.0.1", port, path: "/chat", headers, agent: false })
+  const socket: net.Socket = (await once(request, "upgrade"))[1]
+  socket.on("error", () => {}).once("data", () => socket.end(Uint8Array.of(0x88, 0x80, 0, 0, 0, 0)))
+}
+
 const isListening = (port: number) => connect(port).then((socket) => Boolean(socket.destroy()), () => false)
 
 /** Sends the start of a charge. The returned function sends the rest, and resolves with the status. */
@@ -94,7 +103,7 @@ const beginCharge = async (port: number, customer: string) => {
   }
 }
 
-export const assertDeploys = async ({ exitCode, file, hasIdleConnection, hasQueue = false, status }: Deploy) => {
+export const assertDeploys = async ({ exitCode, file, hasQueue = false, status }: Deploy) => {
   const redis = await startRedis()
   onTestFinished(() => redis.stop())
   const client = new Redis(redis.url)
@@ -139,12 +148,13 @@ export const assertDeploys = async ({ exitCode, file, hasIdleConnection, hasQueu
     return answers.filter((answer) => typeof answer === "number")
   }
 
-  const replace = async (old: Process, next: Process, signal: NodeJS.Signals, isIdle: boolean) => {
+  const replace = async (old: Process, next: Process, signal: NodeJS.Signals, hasOpenSockets: boolean) => {
     const [busy, slow, left] = [`busy-${old.pid}`, `slow-${old.pid}`, `left-${old.pid}`]
     let hasClosed = false
     const busyClients = Promise.all([1, 2, 3].map(() => keepBusy(old, busy, () => hasClosed)))
     void busyClients.catch(() => {}) // it is awaited below
-    if (isIdle) await connect(old.port)
+    // Neither of these ends by itself, which adds 7 seconds.
+    if (hasOpenSockets) await Promise.all([connect(old.port), openWebSocket(old.port)])
     const finishSlowCharge = await beginCharge(old.port, slow)
     await waitFor(() => payments.countOf(busy) > 3)
 
@@ -177,7 +187,7 @@ export const assertDeploys = async ({ exitCode, file, hasIdleConnection, hasQueu
   }
 
   await replace(first, third, "SIGTERM", false)
-  await replace(second, fourth, "SIGINT", hasIdleConnection)
+  await replace(second, fourth, "SIGINT", true)
 
   if (hasQueue) {
     const [completed, failed] = [

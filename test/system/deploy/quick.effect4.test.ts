@@ -4,4 +4,4 @@ import { onSources } from "./build.js"
 import { assertDeploys } from "./deploy.js"
 
 it("A deploy of examples/fastify.ts finishes and records each charge that has started", async () =>
-  assertDeploys({ file: await onSources("fastify"), status: 200, exitCode: 0, hasIdleConnection: false }))
+  assertDeploys({ file: await onSources("fastify"), status: 200, exitCode: 0 }))

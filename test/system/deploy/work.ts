@@ -1,5 +1,6 @@
 /** The work that build.ts puts in place of an example's stand-ins. It runs in the deployed process. */
 import { once } from "node:events"
+import type { Server } from "node:http"
 import { setTimeout } from "node:timers/promises"
 
 /** What a process reports to the test. */
@@ -21,6 +22,12 @@ export const closeDatabase = async () => {
   isOpen = false
   await report("database closed")
 }
+
+/** Keeps each WebSocket open, as the package `ws` does. */
+export const acceptWebSockets = (server: Server) =>
+  server.on("upgrade", (_, socket) => {
+    socket.write("HTTP/1.1 101 Switching Protocols\r\nconnection: upgrade\r\nupgrade: websocket\r\n\r\n")
+  })
 
 export const charge = async (customer: string, signal: AbortSignal) => {
   await (await fetch(`${process.env["PAYMENTS_URL"]}/${customer}`, { signal })).text()

@@ -1,5 +1,5 @@
 /** examples/server.ts on Effect 3, around the shield that docs/web-servers.md gives for that edition. */
-import { HttpRouter, HttpServer, HttpServerResponse } from "@effect/platform"
+import { HttpRouter, HttpServer, HttpServerRequest, HttpServerResponse } from "@effect/platform"
 import { NodeHttpServer, NodeRuntime } from "@effect/platform-node"
 import { Config, Effect, Layer } from "effect"
 import { Dlock, Singleton } from "effect-dlock"
@@ -12,6 +12,13 @@ const Server = HttpRouter.empty.pipe(
   HttpRouter.post(
     "/customers/:id/charge",
     Effect.flatMap(HttpRouter.params, ({ id = "" }) => Effect.as(charge(id), HttpServerResponse.empty({ status: 200 })))
+  ),
+  HttpRouter.get(
+    "/chat",
+    HttpServerRequest.upgrade.pipe(
+      Effect.flatMap((socket) => socket.run(() => {})),
+      Effect.as(HttpServerResponse.empty())
+    )
   ),
   HttpServer.serve(),
   Layer.provide(NodeHttpServer.layerConfig(() => server, { port: Config.integer("PORT") }))
