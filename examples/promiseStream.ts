@@ -1,4 +1,4 @@
-import { DlockPromise } from "effect-dlock"
+import type { DlockPromise } from "effect-dlock"
 import type { ServerResponse } from "node:http"
 import { pipeline } from "node:stream/promises"
 
@@ -11,8 +11,10 @@ export const streamWithPermit = async (
   if (response.destroyed) return // the client disconnected during an earlier step of the handler
   const disconnected = new AbortController()
   response.on("close", () => disconnected.abort())
+  let hasStarted = false
   try {
     await semaphore.withPermits(1, async (permit) => {
+      hasStarted = true
       const signal = AbortSignal.any([permit.signal, disconnected.signal])
       await pipeline(await open(signal), response, { signal })
     }, {
@@ -25,8 +27,7 @@ export const streamWithPermit = async (
     console.error("The stream failed", error)
     // It is too late for a status, so only a broken connection tells the client that its response is incomplete.
     if (response.headersSent) return void response.destroy()
-    const canRetry = error instanceof DlockPromise.LockAcquisitionError || error instanceof DlockPromise.BackendError
     for (const name of ["content-length", "content-encoding", "cache-control"]) response.removeHeader(name)
-    response.writeHead(canRetry ? 503 : 500).end()
+    response.writeHead(hasStarted ? 500 : 503).end()
   }
 }

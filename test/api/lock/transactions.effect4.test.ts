@@ -1,11 +1,13 @@
 /** Effect's own SQL client, on a connection that accepts every statement. These fail if Effect renames its private key. */
+import * as TestEdition from "#test-edition"
+import { assert, it } from "@effect/vitest"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Reactivity from "effect/reactivity/Reactivity"
 import * as SqlClient from "effect/sql/SqlClient"
 import * as Statement from "effect/sql/Statement"
 import * as Stream from "effect/Stream"
-import type { Dlock } from "../../../src/index.js"
+import { Dlock } from "../../../src/index.js"
 import type { Sql } from "./transactions.suite.js"
 import { transactions } from "./transactions.suite.js"
 
@@ -36,3 +38,20 @@ transactions(Effect.map(Effect.provide(client, Reactivity.layer), (sql): Sql => 
       )
   ]
 })))
+
+it.live("A lost lock does not stop a job in `afterCommit`, unless the job is interruptible or runs afterwards", () =>
+  Effect.gen(function*() {
+    const sql = yield* Effect.provide(client, Reactivity.layer)
+    type Call = Effect.Effect<void, never, Dlock.Dlock>
+    const inHook = (call: Call) => sql.withTransaction(sql.afterCommit(call))
+    const afterwards = (call: Call) => Effect.andThen(sql.withTransaction(Effect.void), call)
+    const survives = (place: typeof inHook, around = (job: Call) => job) =>
+      Effect.gen(function*() {
+        let hasSurvived = false
+        const lose = Effect.andThen(Effect.orDie(Dlock.forceRelease("k")), Effect.sleep(50))
+        yield* place(Effect.ignore(Dlock.withLock(around(Effect.map(lose, () => void (hasSurvived = true))), "k")))
+        return hasSurvived
+      })
+    const results = yield* Effect.all([survives(inHook), survives(inHook, Effect.interruptible), survives(afterwards)])
+    assert.deepStrictEqual(results, [true, false, false])
+  }).pipe(Effect.provide(Dlock.layerMemory), TestEdition.silent))
