@@ -78,7 +78,8 @@ describe("the Express recipe", () => {
       charges[1]?.end("{}")
       assert.strictEqual(yield* Effect.promise(() => reloaded), 200)
       assert.deepStrictEqual(orders, [{ amount: 5 }, { amount: 5 }])
-      assert.strictEqual(a.worker.output(), "")
+      // At 03:00 UTC, the example's nightly job prints a line.
+      assert.strictEqual(a.worker.output().replace("cleaning up\n", ""), "")
     }))
 
   it.live("A lost lock aborts the charge, and the server keeps serving", () =>
