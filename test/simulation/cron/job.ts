@@ -1,4 +1,4 @@
-/** The simulated job. Each run behaves at random until the faults end, and succeeds from then on. */
+/** The simulated job. Each run behaves at random until the faults end, and succeeds from then on, unless its host is sick. */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import { BackendError } from "../../../src/DlockError.js"
@@ -11,8 +11,13 @@ import type { Profile } from "./profile.js"
 /** What the job's own call of the library fails with. */
 const outage = new BackendError({ operation: "fanout", reason: "Timeout", outcome: "Unknown", cause: "simulated" })
 
-const workOf = (world: World, { options, period }: Profile): Effect.Effect<void, string | BackendError> => {
+const workOf = (
+  world: World,
+  { options, period }: Profile,
+  isSick: boolean
+): Effect.Effect<void, string | BackendError> => {
   const { random } = world
+  if (isSick) return Effect.delay(Effect.fail("sick"), random.between(0, 200))
   if (world.isClosing) return Effect.sleep(10)
   const busy = Effect.sleep(random.between(0, random.pick([20, 1_500, 1.5 * period])))
   const untilHealed: Effect.Effect<void> = Effect.suspend(() =>
@@ -30,7 +35,7 @@ const workOf = (world: World, { options, period }: Profile): Effect.Effect<void,
 }
 
 export const jobOf =
-  (world: World, profile: Profile, judge: CronJudge, process: Process): Job<never> =>
+  (world: World, profile: Profile, judge: CronJudge, process: Process, isSick: () => boolean): Job<never> =>
   (context, { bound: { env: { engine }, lease } }, restore) =>
     Effect.gen(function*() {
       const { random } = world
@@ -41,7 +46,7 @@ export const jobOf =
       }
       const unwatch = engine.watch(lease, noteLoss)
       const cleanUp = random.chance(0.2) ? Effect.sleep(random.between(0, 2_000)) : Effect.void
-      const work = workOf(world, profile)
+      const work = workOf(world, profile, isSick())
       const ignoresInterruption = random.chance(0.25)
       const exit = yield* Effect.exit(ignoresInterruption ? work : restore(work))
       // The engine's own watcher comes first, and can end the job on its stack.

@@ -66,6 +66,10 @@ export class CronJudge {
 
   constructor(private readonly world: World, private readonly profile: Profile, private readonly topology: Topology) {}
 
+  get successes(): number {
+    return this.runs.filter(({ events }) => events.includes("succeeded")).length
+  }
+
   afterStep(): void {
     this.latest = Math.max(this.latest, this.topology.now())
     if (this.recordedAt === Infinity && this.topology.hasRecord()) this.recordedAt = this.latest

@@ -11,7 +11,7 @@ const events = [
   ...["not confirmed: advance", "runs that hang", "runs succeeded though told to stop", "keys freed by maxRun"],
   ...["runs failed", "runs revoked", "runs lost", "runs shut down", "runs hit by an outage"],
   ...["repeats after a loss", "repeats after a shutdown", "ticks done", "ticks reported"],
-  "runs of a tick that stayed due",
+  ...["runs of a tick that stayed due", "sick hosts", "sick hosts after an outage"],
   "logged: did not finish, and is not repeated",
   "logged: drops ticks for a later one",
   "logged: missed a tick by more than `maxDelay`"

@@ -1,6 +1,7 @@
 /**
  * Simulates processes that share one cron job, on a server or a quorum with faults, while an operator deploys and
- * releases its lock. Then the faults end, and a tick must succeed. The seed determines the whole run.
+ * releases its lock. Then the faults end, and a tick must succeed. In some worlds, a sick host then joins.
+ * The seed determines the whole run.
  */
 import * as Edition from "#edition"
 import * as TestEdition from "#test-edition"
@@ -30,6 +31,7 @@ const faultsMillis = 30_000
 const closingMillis = 50_000
 /** Allows for the last fault and a slow finalizer. */
 const storingMillis = 7_000
+const sickTicks = 30
 const processesMax = 4
 const stepsMax = 300_000
 
@@ -41,6 +43,10 @@ class Simulation implements Fleet {
   private readonly programs = new Map<Process, Fiber.Fiber<void>>()
   /** Of the processes that were not told to shut down. */
   private readonly stores = new Map<Process, Stores>()
+  /** Its job always fails, and it is the nearest to the store. */
+  private sickHost: Process | undefined
+  /** Whether the job fails in every process. */
+  private isDatabaseDown = false
 
   constructor(private readonly world: World) {
     world.latencyMillisMax = world.random.pick([1, 5, 30])
@@ -55,27 +61,32 @@ class Simulation implements Fleet {
     return [...this.stores].filter(([{ state }]) => state !== "dead")
   }
 
-  private start(): void {
+  private start(): Process {
     const { judge, profile, programs, stores, topology, world, world: { random } } = this
     const [rate, startMillis] = [random.between(0.995, 1.005), random.between(1, 1e6)]
     const process = new Process(new Host(world, `P${programs.size + 1}`, rate, startMillis))
     world.log(process.name, () => "starts")
     const watch = (store: Stores) => {
       stores.set(process, store)
-      return judge.watch(process, this.delayed(store))
+      return judge.watch(process, this.delayed(store, process))
     }
     const aim = Effect.sync(() => this.aimAt(process))
     const admit = this.admitIn(process)
+    const isSick = () => this.isDatabaseDown || process === this.sickHost
     const program = Effect.gen(function*() {
       const engine = yield* topology.connect(process, watch)
       const definition = define(key, `*/${profile.period / 1_000} * * * * *`, profile.options)
-      const job = jobOf(world, profile, judge, process)
-      yield* startSchedule(envOf(engine), definition, (...input) => Effect.andThen(aim, job(...input)), admit)
+      const job = jobOf(world, profile, judge, process, isSick)
+      yield* startSchedule(envOf(engine), definition, (...input) => Effect.andThen(aim, job(...input)), {
+        admit,
+        standsBack: true
+      })
       // `Effect.never` would set a real timer.
       yield* Effect.sleep("1 day")
     })
     const logged = TestEdition.loggedTo(({ message }) => judge.onLog(process, String([message].flat()[0])))
     programs.set(process, process.run(logged(Effect.scoped(program))))
+    return process
   }
 
   readonly startSoon = (): void => {
@@ -102,11 +113,12 @@ class Simulation implements Fleet {
   }
 
   /** A random stall would seldom begin between the holder's read of the record and its write. */
-  private delayed(store: Stores): Stores {
+  private delayed(store: Stores, process: Process): Stores {
     const { profile, world } = this
-    const delay = Effect.suspend(() =>
-      !world.isClosing && world.random.chance(profile.delayRate) ? Effect.sleep(world.lateMillis()) : Effect.void
-    )
+    const delay = Effect.suspend(() => {
+      if (this.sickHost !== undefined) return process === this.sickHost ? Effect.void : Effect.sleep(20)
+      return !world.isClosing && world.random.chance(profile.delayRate) ? Effect.sleep(world.lateMillis()) : Effect.void
+    })
     return {
       ...store,
       advance: (key, offer) => delay.pipe(Effect.flatMap(() => store.advance(key, offer)), Effect.tap(() => delay))
@@ -169,6 +181,22 @@ class Simulation implements Fleet {
     }
   }
 
+  /** R81 (standing back). If all hosts have failed, the sick one can win until the others have stopped waiting. */
+  private addSickHost(): void {
+    const { judge, profile: { period }, world } = this
+    const isAfterOutage = this.isDatabaseDown = world.random.chance(0.5)
+    if (isAfterOutage) this.go(6 * period)
+    this.isDatabaseDown = false
+    this.sickHost = this.start()
+    world.count(isAfterOutage ? "sick hosts after an outage" : "sick hosts")
+    const before = judge.successes
+    this.go(sickTicks * period)
+    const successes = judge.successes - before
+    if (successes < sickTicks / 2) {
+      world.violate("a sick host leaves most ticks to the others", `${successes} of ${sickTicks}`)
+    }
+  }
+
   run(): void {
     const { judge, topology, world } = this
     for (let i = world.random.index(processesMax); i >= 0; i--) this.start()
@@ -186,6 +214,7 @@ class Simulation implements Fleet {
     checkEnds()
     this.go(closingMillis + world.server.backMillis, () => judge.healedTick !== undefined)
     if (judge.healedTick === undefined) world.violate("a tick succeeds after the healing", "none has")
+    else if (this.profile.options.maxDelay > 10_000 && world.random.chance(0.5)) this.addSickHost()
 
     for (const [process] of this.serving) this.shutDown(process)
     const left = () => [...this.programs].filter(([{ state }, fiber]) => state !== "dead" && !Edition.hasEnded(fiber))
