@@ -277,6 +277,7 @@ export class LeaseJudge {
     this.world.count(
       lease.parts ? "multis one after the other" : waits ? "multis that wait, at once" : "multis at once"
     )
+    if (lease.parts?.some(({ claims }) => claims.length > 1)) this.world.count("multis in groups")
     const group: Group = { items, isLeft: false }
     for (const { token } of items) this.groups.set(token, group)
   }

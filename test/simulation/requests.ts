@@ -39,8 +39,16 @@ const several = (profile: Profile, world: World): ReadonlyArray<Claim> => {
   return pool.sort((a, b) => order.indexOf(a.key) - order.indexOf(b.key))
 }
 
+/** Most of 45 keys, so that any two such sets overlap. The keys of other calls lie in both groups. */
+const largeSet = ({ keys }: Profile, { random }: World): ReadonlyArray<Claim> => {
+  const rows = Array.from({ length: 45 }, (_, i) => `${i < 10 ? "a" : "m"}${i}`)
+  const pool = [...rows, ...Array.from({ length: keys }, (_, i) => `k${i}`), "other"]
+  return Key.inOrder(pool.filter(() => random.chance(0.85))).map(lock)
+}
+
 const claimsOf = (profile: Profile, world: World): ReadonlyArray<Claim> => {
   const { random } = world
+  if (profile.hasLargeSets && random.chance(0.15)) return largeSet(profile, world)
   const roll = random.next()
   if (roll < 0.4) return [lock(`k${random.index(profile.keys)}`)]
   if (roll < 0.6) return [semaphore(profile, world)]
