@@ -56,10 +56,35 @@ describe("R81: a host whose last run has failed", () => {
         const { job, late } = recording(() => true, Effect.sleep(59_900))
         yield* Effect.andThen(host({ ...near, work: job, maxDelay }), at(25 * 60 + 59, 1))
         assert.deepStrictEqual(starts, Array.from({ length: 25 }, (_, i) => `${60 * (i + 1)}/1`))
-        assert.isAtMost(Math.max(...late), Math.min(maxDelay / 1_000, 60) - 2.5)
+        assert.isAtMost(Math.max(...late), 1)
         assert.isEmpty(lines().filter((line) => !line.startsWith("failed")))
       }))
   }
+
+  test("Alone, it gets no later from tick to tick after one run has overrun", ({ at, host }) =>
+    Effect.gen(function*() {
+      const { job, late } = recording(
+        () => true,
+        Effect.suspend(() => Effect.sleep(late.length === 1 ? 61_000 : 57_000))
+      )
+      yield* Effect.andThen(host({ ...near, work: job }), at(8 * 60 + 30, 1))
+      assert.isAtMost(Math.max(...late), 9)
+      assert.isAtMost(late.at(-1)!, 1)
+    }))
+
+  test("It does not wait after an overrun if the next tick comes before the others have polled", ({ at, host }) =>
+    Effect.gen(function*() {
+      const { job, late } = recording(() => true, Effect.sleep(5_000))
+      yield* Effect.andThen(host({ ...near, work: job, when: "*/4 * * * * *" }), at(15, 0.25))
+      assert.deepStrictEqual(late, [4, 9, 14])
+    }))
+
+  test("It waits for at most an eighth of the time between two ticks", ({ at, host }) =>
+    Effect.gen(function*() {
+      const { job, late } = recording(() => true)
+      yield* Effect.andThen(host({ ...near, work: job, when: "*/4 * * * * *" }), at(9, 0.125))
+      assert.closeTo(late[1]!, 8.375, 0.125)
+    }))
 
   test("Alone, it loses no tick of a job that runs every second", ({ at, host, starts }) =>
     Effect.gen(function*() {
