@@ -43,6 +43,13 @@ describe("R81: a host whose last run has failed", () => {
       assert.deepStrictEqual(late.map(Math.round), [0, 0, 1, 1, 0])
     }))
 
+  test("It does not wait if it has woken up over a second late anyway", ({ at, host }) =>
+    Effect.gen(function*() {
+      const { job, late } = recording(() => true)
+      yield* Effect.andThen(host({ ...near, work: job, onAdvance: (send) => Effect.delay(send, 2_000) }), at(140, 1))
+      assert.closeTo(late[1]!, late[0]!, 0.01)
+    }))
+
   test("It does not wait if `maxDelay` is ten seconds or less", ({ at, host }) =>
     Effect.gen(function*() {
       const { job, late } = recording(() => true)
