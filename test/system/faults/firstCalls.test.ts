@@ -3,8 +3,9 @@ import { assert, describe } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import { Dlock } from "../../../src/index.js"
-import { proxyTo, redis, test } from "../../support/faults.js"
+import { clientOf, proxyTo, redis, test } from "../../support/faults.js"
 import { longLimit } from "../../support/longLimit.js"
+import { until } from "../../support/until.js"
 import { topologies } from "./everyTopology.js"
 
 /** Starts a call every two milliseconds, until the first has ended and twenty more have begun. */
@@ -37,14 +38,18 @@ describe("the first calls of an instance", () => {
   for (const delayMillis of [2, 150]) {
     test(`R42: With \`graceAfterRestart\`, they get free locks without waiting, ${delayMillis} ms from an old Redis`, () =>
       Effect.gen(function*() {
-        const proxy = yield* proxyTo(yield* redis)
+        const server = yield* redis
+        const [proxy, client] = [yield* proxyTo(server), yield* clientOf(server.url)]
         const layer = Dlock.layerRedis({
           url: proxy.url,
           ttl: 2_000,
           graceAfterRestart: 2_000,
           commandTimeout: longLimit
         })
-        yield* Effect.provide(Effect.andThen(Dlock.withLock(Effect.void, "k"), Effect.sleep(500)), layer)
+        // The next layer must find the whole grace in the note.
+        const watchedMillis = async () => Number((await client.hget("dlock:server", "age"))?.split(" ")[3])
+        const untilShared = until(watchedMillis, (millis) => millis >= 2_020)
+        yield* Effect.provide(Effect.andThen(Dlock.withLock(Effect.void, "k"), untilShared), layer)
         proxy.delay(delayMillis)
         yield* Effect.provide(stream((i) => Dlock.withLock(Effect.void, `k${i}`, { wait: 50 })), layer)
       }))
