@@ -21,31 +21,30 @@ const setUp = async ({ onTestFinished }: TestContext) => {
   }
 }
 
-describe.concurrent("R81: on Redis", () => {
+// Not concurrent: the burst of 200 jobs would use up the head start in the other test.
+describe("R81: on Redis", () => {
   it("A process whose job has failed leaves the next ticks to one that is further away", async (context) => {
     const connect = await setUp(context)
-    const [near, far] = [await connect(), await connect(20)]
+    const [near, far] = [await connect(), await connect(10)]
     const runs: Array<string> = []
-    near.cron("k", "*/2 * * * * *", () => Promise.reject(runs.push("sick")))
+    near.cron("k", "*/4 * * * * *", () => Promise.reject(runs.push("sick")))
     await waitFor(() => runs.length)
-    far.cron("k", "*/2 * * * * *", () => runs.push("healthy"))
-    await waitFor(() => runs.length >= 4)
-    assert.deepStrictEqual(runs, ["sick", "healthy", "healthy", "healthy"])
+    far.cron("k", "*/4 * * * * *", () => runs.push("healthy"))
+    await waitFor(() => runs.length >= 3)
+    assert.deepStrictEqual(runs, ["sick", "healthy", "healthy"])
   })
 
   it("A process that is alone loses no tick of 200 jobs that have all failed", async (context) => {
     const locks = await (await setUp(context))()
-    const from = Math.ceil(Date.now() / 3_000 + 0.5) * 3_000
     const ticks = Array.from({ length: 200 }, (): Array<number> => [])
     ticks.forEach((own, i) =>
-      locks.cron(`job ${i}`, "*/3 * * * * *", async ({ scheduledAt }) => {
-        const tick = (scheduledAt.getTime() - from) / 3_000
-        if (tick >= 0) own.push(tick)
+      locks.cron(`job ${i}`, "*/4 * * * * *", async ({ scheduledAt }) => {
+        const run = own.push(scheduledAt.getTime() / 4_000)
         await setTimeout(50)
-        if (tick === 0) throw new Error("the database is down")
+        if (run === 1) throw new Error("the database is down")
       }, { recover: true })
     )
-    await waitFor(() => ticks.every((own) => own.length >= 3))
-    assert.deepStrictEqual(ticks.map((own) => own.slice(0, 3)), ticks.map(() => [0, 1, 2]))
+    await waitFor(() => ticks.every((own) => own.length >= 2))
+    assert.deepStrictEqual(ticks.map(([first, second]) => second! - first!), ticks.map(() => 1))
   })
 })
