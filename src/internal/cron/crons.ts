@@ -5,16 +5,16 @@ import type { Env } from "../api/request.js"
 import { publicOperation } from "../api/spans.js"
 import type { Page, Stores } from "../port/stores.js"
 import type { Crons } from "./access.js"
-import type { Courtesy } from "./scheduler.js"
+import type { SchedulerOptions } from "./scheduler.js"
 import { startSchedule } from "./scheduler.js"
 import { SharedKeys } from "./sharedKeys.js"
 
-export const makeCrons = (env: Env, store: Stores, courtesy: Courtesy): Crons => {
+export const makeCrons = (env: Env, store: Stores, options: SchedulerOptions): Crons => {
   const sharedKeys = new SharedKeys()
   return {
     // In this order, a job stops counting when its shutdown begins, and not when its last run has ended.
     start: (definition, job) =>
-      Effect.andThen(startSchedule(env, definition, job, courtesy), sharedKeys.add(definition.key)),
+      Effect.andThen(startSchedule(env, definition, job, options), sharedKeys.add(definition.key)),
     inspect: (key) => store.advance(key).pipe(publicOperation("inspect", key)),
     keys: Effect.gen(function*() {
       const keys = new Set<string>()
