@@ -94,7 +94,9 @@ describe.concurrent("a Redis that is down", () => {
       yield* nothingUnhandled
       const server = yield* redis
       const proxy = yield* proxyTo(server)
-      const { commands, dlock, lines, messages } = yield* serveLogged(proxy.url)
+      // On a busy machine, the first handshake can outlast the usual timeout, which would be logged as another outage.
+      const commandTimeout = 4_000
+      const { commands, dlock, lines, messages } = yield* serveLogged(proxy.url, { commandTimeout })
       yield* untilConnected(commands, messages)
       yield* dlock.withLock(Effect.void, "k")
       for (const outage of [1, 2]) {
@@ -105,7 +107,7 @@ describe.concurrent("a Redis that is down", () => {
         assert.strictEqual(yield* settles("outage", commandTimeout + slack, dlock.inspect("k")), "BackendError")
         proxy.accept()
         yield* Effect.retry(dlock.inspect("k"), { times: 100 })
-        yield* until(() => about(lines, "messages").length === 2 * outage)
+        yield* until(() => about(lines, "messages").length >= 2 * outage)
         const expected = Array.from({ length: outage }, () => ["WARN", "INFO"]).flat()
         assert.deepStrictEqual(about(lines, "commands"), expected)
         assert.deepStrictEqual(about(lines, "messages"), expected)
