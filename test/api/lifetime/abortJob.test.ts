@@ -1,7 +1,9 @@
 /** With `abortJob`, work inside other work stops with it. */
 import { assert, describe, it } from "@effect/vitest"
 import { getEventListeners } from "node:events"
-import type { DlockPromise } from "../../../src/index.js"
+import { setImmediate } from "node:timers/promises"
+import { Dlock, DlockPromise } from "../../../src/index.js"
+import { collectGarbage } from "../../support/garbage.js"
 import { untilAborted } from "../promise/support.js"
 import { ttl, World } from "./search.js"
 
@@ -181,4 +183,16 @@ describe("the warning about work that is still running", () => {
       })
     }
   }
+})
+
+// On Node 20, a timeout that only `AbortSignal.any` refers to is lost in a garbage collection.
+it("A timeout that nothing else refers to ends the call, even after a garbage collection", async () => {
+  await using locks = DlockPromise.make(Dlock.layerMemory)
+  const call = locks.withLock("k", async ({ signal }) => {
+    await setImmediate()
+    collectGarbage()
+    await untilAborted(signal)
+    throw signal.reason
+  }, { signal: AbortSignal.timeout(200), abortJob: true })
+  assert.propertyVal(await call.catch((error: unknown) => error), "name", "TimeoutError")
 })

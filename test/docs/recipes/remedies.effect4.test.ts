@@ -1,4 +1,4 @@
-/** Remedies of docs/leaders.md and docs/shared-results.md, each with and without, in virtual time. */
+/** Remedies of the manual, each with and without, in virtual time. */
 import * as TestEdition from "#test-edition"
 import { assert } from "@effect/vitest"
 import { Effect, Layer, Option } from "effect"
@@ -44,5 +44,25 @@ for (const rejects of [false, true]) {
       const visit = Effect.timeoutOption(visitor.fanout("page", load, { keep }), 10)
       const visits = yield* Effect.replicateEffect(Effect.delay(visit, 100), 100)
       assert.strictEqual(visits.every(Option.isSome), rejects)
+    }))
+}
+
+for (const isLimited of [false, true]) {
+  test(`A process with slow jobs ${isLimited ? "that is limited to half of the permits lets" : "does not let"} the others' calls through`, (start) =>
+    Effect.gen(function*() {
+      const everySecond = (job: Effect.Effect<void>) =>
+        Effect.gen(function*() {
+          const { dlock } = yield* start()
+          const ofProcess = yield* dlock.semaphore(`api:${crypto.randomUUID()}`, { permits: 2, wait: 5_000 })
+          const ofAll = yield* dlock.semaphore("api", { permits: 4, wait: 2_000 })
+          const call = ofAll.withPermits(1)(job)
+          const isServed = Effect.isSuccess(isLimited ? ofProcess.withPermits(1)(call) : call)
+          const calls = Array.from({ length: 30 }, (_, i) => Effect.delay(isServed, 1_000 * i))
+          return yield* Effect.all(calls, { concurrency: "unbounded" })
+        })
+      const [, healthy] = yield* Effect.all([10_000, 100].map((millis) => everySecond(Effect.sleep(millis))), {
+        concurrency: 2
+      })
+      assert.strictEqual(healthy!.every(Boolean), isLimited)
     }))
 }
