@@ -474,3 +474,24 @@ it.for([["only results", [Lua.finish, Lua.finish], false], ["a join", [Lua.finis
     assert.strictEqual(new BatchCall(setup().server, members, owner).mayBePaced, mayBePaced)
   }
 )
+
+it.effect("G13, R42: Each first request waits for its own `TIME`, and later ones for a single reply behind those", () =>
+  Effect.gen(function*() {
+    const played = setup()
+    const sent: Array<string> = []
+    const send = (token: string) => {
+      const input = () => (sent.push(token), leaveOf(token))
+      return sendAll(played, [releaseOf(token, { needsServerTime: true, input })])
+    }
+    const answerTime = (index: number) =>
+      Effect.suspend(() => {
+        played.carried[index]?.onReply(["1700000000", "0"], 0)
+        return Effect.map(nextTurn, () => sent.join(" "))
+      })
+    yield* Effect.forEach(["first", "second"], send)
+    // The reply to an `age` can come between these two.
+    assert.strictEqual(yield* answerTime(0), "first")
+    yield* Effect.forEach(["later", "last"], send)
+    assert.strictEqual(yield* answerTime(1), "first second")
+    assert.strictEqual(yield* answerTime(played.names.lastIndexOf("plain") - 1), "first second later last")
+  }))
