@@ -495,3 +495,15 @@ it.effect("G13, R42: Each first request waits for its own `TIME`, and later ones
     assert.strictEqual(yield* answerTime(1), "first second")
     assert.strictEqual(yield* answerTime(played.names.lastIndexOf("plain") - 1), "first second later last")
   }))
+
+it.effect("A request that needs `TIME` only to keep its turn is sent even if the server refuses that", () =>
+  Effect.gen(function*() {
+    const played = setup()
+    const request = releaseOf("a", { needsServerTime: true })
+    yield* sendAll(played, [request])
+    played.server.onReply(1.7e12, 0)
+    yield* sendAll(played, [request])
+    for (const call of [...played.carried]) call.onFailure({ ...Failures.givenUp, reason: "Refused" })
+    yield* nextTurn
+    assert.deepStrictEqual(played.names, ["plain", "plain", "leave"])
+  }))
