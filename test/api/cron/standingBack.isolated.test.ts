@@ -22,7 +22,8 @@ const recording = (fails: (run: number) => boolean, work: Effect.Effect<unknown>
   return { job, late }
 }
 
-describe("R81: a host whose last run has failed", () => {
+// Concurrent, because the test clock of Effect 3 waits for some milliseconds of real time at each step.
+describe.concurrent("R81: a host whose last run has failed", () => {
   for (const [how, work] of Object.entries({ "fails": broken, "hangs past the next tick": Effect.never })) {
     test(`It leaves ten ticks to a slower host if its job ${how}, and then tries again`, ({ at, host, starts }) =>
       Effect.gen(function*() {
