@@ -20,6 +20,18 @@ const locks = DlockPromise.make(Dlock.layerMemory)
 const customer = async () => (await cookies()).get("customer")?.value
 export const POST = async () => new Response(await locks.fanout("id", customer, { keep: "1 hour" }))`
 
+/** A route that uses the example's instance or runtime, and leaves a job behind. */
+const givesUp = `import { Effect } from "effect"
+import { Dlock } from "effect-dlock"
+import { setTimeout } from "node:timers/promises"
+import "../../lib/shop"
+const options = { keep: "1 hour", linger: "1 minute" }
+const job = () => setTimeout(3_000, "finished")
+const call = ({ locks, runtime }) => locks
+  ? locks.fanout("slow", job, { ...options, signal: AbortSignal.timeout(500) })
+  : runtime.runPromise(Effect.timeout(Dlock.fanout("slow", Effect.promise(job), options), 500))
+export const POST = async () => new Response(await call(globalThis).catch(({ name }) => name))`
+
 beforeAll(async () => {
   vi.stubEnv("NEXT_TELEMETRY_DISABLED", "1")
   vi.stubEnv("NODE_ENV", undefined)
@@ -28,6 +40,8 @@ beforeAll(async () => {
   fs.writeFileSync(path.join(app, "next.config.mjs"), `export default { output: "standalone" }`)
   fs.mkdirSync(path.join(app, "app/cookies"))
   fs.writeFileSync(path.join(app, "app/cookies/route.ts"), sharedCookies)
+  fs.mkdirSync(path.join(app, "app/gives-up"))
+  fs.writeFileSync(path.join(app, "app/gives-up/route.js"), givesUp)
   await npm(app, "--prefer-offline", "--ignore-scripts", await pack("./dist/effect4"))
 })
 
@@ -134,6 +148,15 @@ describe.each(["shop.ts", "shop.effect.ts"])("with lib/%s", (shop) => {
     expect((await server.kill("SIGTERM")).code).toBe(143)
     // A process that exits during the order leaves its lock behind.
     expect(await locks.inspect("customer:a")).toMatchObject({ used: 0, waiting: 0 })
+  })
+
+  it("R82: With `after` as `waitUntil`, Next.js waits for a shared job whose caller has given up", async () => {
+    const { locks, post, serve } = await setUp(standalone)
+    const server = await serve("0 3 * * *")
+    expect(await (await post("/gives-up", "a")).text()).toBe("TimeoutError")
+    expect((await server.kill("SIGTERM")).code).toBe(143)
+    expect(await locks.fanout("slow", () => "not cached", { keep: "1 hour" })).toBe("finished")
+    expect(server.output()).not.toContain("waitUntil")
   })
 
   it("The next server recovers a run for which Next.js did not wait", async () => {

@@ -4,7 +4,7 @@ import { Dlock, Singleton } from "effect-dlock"
 import { after } from "next/server"
 
 const { REDIS_URL = "redis://localhost:6379", SCHEDULE = "0 3 * * *" } = process.env
-const make = () => ManagedRuntime.make(Dlock.layerRedis({ url: REDIS_URL, prefix: "shop" }))
+const make = () => ManagedRuntime.make(Dlock.layerRedis({ url: REDIS_URL, prefix: "shop", waitUntil: after }))
 
 // Next.js runs this module several times in one process, and again after each edit.
 const shared: typeof globalThis & { runtime?: ReturnType<typeof make> } = globalThis

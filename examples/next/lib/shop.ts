@@ -6,7 +6,7 @@ const { REDIS_URL = "redis://localhost:6379", SCHEDULE = "0 3 * * *" } = process
 
 // Next.js runs this module several times in one process, and again after each edit.
 const shared: typeof globalThis & { locks?: DlockPromise.FullInstance } = globalThis
-const locks = shared.locks ??= DlockPromise.make({ url: REDIS_URL, prefix: "shop" })
+const locks = shared.locks ??= DlockPromise.make({ url: REDIS_URL, prefix: "shop", waitUntil: after })
 
 const work = (signal: AbortSignal) => setTimeout(500, undefined, { signal }) // stands for your work
 

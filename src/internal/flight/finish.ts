@@ -25,6 +25,8 @@ export class Finish {
   /** Otherwise the callers here are all that the outcome is known to be for, and they get it or an error. */
   private readonly isForOthers: boolean
   private lastFailure: BackendError | undefined
+  /** Called before the callers hear of the first attempt's end, so that they find no work left. */
+  private readonly endWork: (() => void) | undefined
 
   constructor(
     private readonly engine: Engine,
@@ -35,6 +37,7 @@ export class Finish {
     this.report = flight.report
     this.endedAt = produced.completedAt ?? engine.now()
     this.isForOthers = produced.keepMillis > 0 || flight.callers.size === 0
+    this.endWork = flight.work?.begin()
   }
 
   retriedUntil(until: number): RetriedRequest {
@@ -43,7 +46,8 @@ export class Finish {
       Effect.catch(answered, (error) => this.onFailure(error)),
       () => Effect.sync(() => this.reportNotStored(Errors.closed("finish")))
     )
-    return { attempt, until, onGivenUp: (cause) => this.giveUp(Errors.ofCause(cause)) }
+    const tracked = this.endWork === undefined ? attempt : Effect.ensuring(attempt, Effect.sync(this.endWork))
+    return { attempt: tracked, until, onGivenUp: (cause) => this.giveUp(Errors.ofCause(cause)) }
   }
 
   private send(): Effect.Effect<FinishAnswer, BackendError> {
@@ -65,6 +69,7 @@ export class Finish {
   }
 
   private onAnswer(answer: FinishAnswer): void {
+    this.endWork?.()
     if (answer._tag === "Superseded") this.reportSuperseded()
     this.engine.retire(this.flight, this.token)
     this.engine.apply(this.flight, { _tag: "Finished", answer })
@@ -73,8 +78,10 @@ export class Finish {
   /** Fails if another attempt is worthwhile. */
   private onFailure(error: BackendError): Effect.Effect<void, BackendError> {
     this.lastFailure = error
+    const isRefused = Errors.refusesData(error)
+    if (!isRefused) this.endWork?.()
     this.applyFailure(error, false)
-    if (!Errors.refusesData(error)) return Effect.fail(error)
+    if (!isRefused) return Effect.fail(error)
     // R38 (refused outcomes): the followers must not wait for an outcome that will never come.
     return Effect.map(this.engine.store.refuse({ id: this.flight.id, token: this.token }), () => this.giveUp(error))
   }

@@ -268,6 +268,8 @@ export const share = <R>(
     const generation = yield* Effect.forkChild(
       Effect.interruptible(generationFor("read", dlock, settings, generationId))
     )
-    return yield* new CachedRead(dlock, settings, request, job, arrivedAt, generationId, generation).outcome
+    const { outcome } = new CachedRead(dlock, settings, request, job, arrivedAt, generationId, generation)
+    // R82 (leftover work): the response can belong to another url, and then it has not waited for this generation.
+    return yield* Effect.ensuring(outcome, Fiber.interrupt(generation))
   })
 }

@@ -4,6 +4,7 @@ import type { BackendError } from "../../DlockError.js"
 import { defined } from "../diagnostics/assert.js"
 import type { Failed, LeaveItem, Left } from "../port/store.js"
 import type { Stores } from "../port/stores.js"
+import type { Work } from "../runtime/work.js"
 import type { RetriedRequest, RetryQueue } from "../timing/retryQueue.js"
 import { confirmEach } from "../timing/retryQueue.js"
 import type { Ballot } from "./ballot.js"
@@ -23,12 +24,12 @@ export class MemberLeaves {
   constructor(readonly members: Members, readonly retryQueue: RetryQueue) {}
 
   /** Removes a token from one member, in the background. The member may get it again under another name. */
-  leaveMember(ballot: Ballot, member: number): void {
+  leaveMember(ballot: Ballot, member: number, work?: Work): void {
     const token = ballot.nameAt(member)
     if (token === undefined) return
     ballot.forgetName(member)
     const parts = ballot.claims.map((target, index) => ({ index, item: { target, token } }))
-    this.retryQueue.later(this.requestOf(member, parts, this.until(ballot), () => {}))
+    this.retryQueue.later(this.requestOf(member, parts, this.until(ballot), () => {}), work)
   }
 
   /** The latest time at which a member can still know the token. */

@@ -211,7 +211,7 @@ class QuorumStore implements Stores {
     }
     if (verdict._tag === "Lost" && !ballot.request.wait && verdict.blocker !== undefined) {
       // The engine does not leave for a refused token, so the store does.
-      this.context.leaveMember(ballot, ballot.anchor)
+      this.leaves.leaveMember(ballot, ballot.anchor, ballot.request.leftovers)
       this.ballots.delete(ballot.request.token)
       return Effect.succeed(acquiredAs({ _tag: "Refused", blockers: [verdict.blocker] }, acquired))
     }

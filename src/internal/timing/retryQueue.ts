@@ -14,6 +14,7 @@ import { logIfDefect } from "../diagnostics/defects.js"
 import type { Failed } from "../port/store.js"
 import { detached } from "../runtime/background.js"
 import { makeFork } from "../runtime/fibers.js"
+import type { Work } from "../runtime/work.js"
 import { monotonic } from "./clock.js"
 import { closeWithin, retryDelayMillis, retryDelayMillisMax } from "./limits.js"
 
@@ -37,7 +38,7 @@ export class RetryQueue {
   constructor(
     private readonly clock: Clock.Clock,
     /** Runs an attempt in the background. Closing waits for it. */
-    private readonly send: (attempt: Effect.Effect<void, BackendError>) => void,
+    private readonly send: (attempt: Effect.Effect<void, BackendError>) => Edition.AnyFiber,
     /** Runs a pause. Closing ends it. */
     private readonly pause: (pause: Effect.Effect<void>) => void
   ) {}
@@ -47,9 +48,13 @@ export class RetryQueue {
     return this.attempt(request, retryDelayMillis)
   }
 
-  /** Sends the request in the background. It is sent before this returns, so before any later request. */
-  later(request: RetriedRequest): void {
-    this.send(this.now(request))
+  /**
+   * Sends the request in the background. It is sent before this returns, so before any later request. Its first attempt
+   * becomes part of `work`.
+   */
+  later(request: RetriedRequest, work?: Work): void {
+    const attempt = this.send(this.now(request))
+    work?.addFiber(attempt)
   }
 
   /** Takes over a request whose first attempt the caller has made itself. */
@@ -102,7 +107,7 @@ export const makeRetryQueue: Effect.Effect<RetryQueue, never, Scope.Scope> = Eff
   const run = yield* FiberSet.runtime(attempts)()
   // `attempt` has handled its failure: it retries the request, or gives up once the entry has expired anyway.
   const send = (attempt: Effect.Effect<void, BackendError>) =>
-    void detached(() => run(Effect.interruptible(Effect.catchCause(attempt, logIfDefect))))
+    detached(() => run(Effect.interruptible(Effect.catchCause(attempt, logIfDefect))))
   const pause = yield* makeFork
   const queue = new RetryQueue(clock, send, pause)
   yield* Effect.addFinalizer(() => {

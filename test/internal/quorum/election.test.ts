@@ -2,12 +2,14 @@
 import { assert, it } from "@effect/vitest"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
+import * as Latch from "effect/Latch"
 import { Inbox } from "../../../src/internal/port/inbox.js"
 import type { Acquired, EarlyAnswers, Store } from "../../../src/internal/port/store.js"
 import type { Stores } from "../../../src/internal/port/stores.js"
 import { Ballot } from "../../../src/internal/quorum/ballot.js"
 import { requestFor } from "../../../src/internal/quorum/election.js"
 import * as QuorumStore from "../../../src/internal/quorum/quorumStore.js"
+import { Work } from "../../../src/internal/runtime/work.js"
 import { granted, heldFor, settleFibers, ttlMillis, waiting } from "../lease/fakeStore.js"
 
 const answered = (answer: Acquired["answer"]) => Effect.succeed({ answer, formerLimits: [] })
@@ -53,6 +55,32 @@ it.effect("R24, R51: The answer for a holder does not wait for the election of a
     yield* Effect.forkChild(store.refresh({ items, subscribed: true, onEarly: (answers) => early = answers }))
     yield* settleFibers
     assert.deepStrictEqual(early.map((answer) => answer?._tag), [undefined, "Held"])
+  }).pipe(Effect.scoped))
+
+it.effect("R82: If only the anchor has granted a call that does not wait, the leave there is that call's work", () =>
+  Effect.gen(function*() {
+    const left = Latch.makeUnsafe(false)
+    const refused = answered({ _tag: "Refused", blockers: [{ key: "k", holder: undefined }] })
+    const members = ["a", "b", "c"].map(member).map(({ store, ...member }) => ({
+      ...member,
+      store: {
+        ...store,
+        // Only the request for a vote has a fence.
+        acquire: ({ fence }) => fence === undefined ? answered(granted(7)) : refused,
+        leave: (items) => Effect.as(left.await, items.map(() => ({ _tag: "Left", was: "Holder" } as const)))
+      } satisfies Stores
+    }))
+    const store = yield* QuorumStore.make({
+      members,
+      commandTimeout: Duration.seconds(5),
+      whyNotIndependent: () => undefined
+    })
+    const leftovers = new Work()
+    const terms = { ttlMillis, livenessMillis: ttlMillis, delayMillis: 0, wait: false, subscribed: true, metadata: "" }
+    const claims = [{ kind: "lock", key: "k", permits: 1, limit: 1 } as const]
+    const { answer } = yield* store.acquire({ ...terms, token: "A", claims, isWanted: () => true, leftovers })
+    assert.deepStrictEqual([answer._tag, leftovers.isUnderWay], ["Refused", true])
+    yield* Effect.andThen(left.open, Effect.promise(() => leftovers.ended()))
   }).pipe(Effect.scoped))
 
 it("R47: A vote outlives the request of the engine, until the token leaves that member or the quorum", () => {

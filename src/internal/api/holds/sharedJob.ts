@@ -5,7 +5,9 @@ import * as Effect from "effect/Effect"
 import * as Iterable from "effect/Iterable"
 import type { FlightKey } from "../../flight/caller.js"
 import type { Flight } from "../../flight/flight.js"
+import { isLeaderAwake } from "../../flight/flight.js"
 import type { Flights } from "../../flight/flightEngine.js"
+import type { Work } from "../../runtime/work.js"
 import type { Realm } from "./holds.js"
 
 /** An id, and the store and prefix in which it counts. */
@@ -65,6 +67,14 @@ export class SharedJob implements FlightName {
   /** R78 (closing): a shutdown has cancelled a call inside the job, so its outcome stays in this process. */
   confine(): void {
     if (this.flight?.job) this.flight.job.isConfined = true
+  }
+
+  /**
+   * R82 (leftover work): a call inside the job has left this behind. The job runs in its leader's request, which may be
+   * over, so then the work counts as the flight's too.
+   */
+  adopt(work: Work): void {
+    if (this.flight !== undefined && !isLeaderAwake(this.flight)) this.flight.work?.include(work)
   }
 
   end(): void {
