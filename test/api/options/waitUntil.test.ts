@@ -181,6 +181,16 @@ test("The promise includes what a nested call leaves behind after the outer job'
     assert.strictEqual(yield* millisOf(other.fanout(key, Effect.void)), 0)
   }))
 
+test("The same for a refresh that begins two jobs deep inside another refresh", () =>
+  Effect.gen(function*() {
+    const { dlock, other, pending } = yield* setUp()
+    const page = dlock.fanout("page", dlock.fanout("middle", dlock.fanout(key, Effect.sleep(500), stale)), stale)
+    yield* Effect.andThen(page, Effect.delay(page, 100))
+    yield* Effect.promise(() => pending[0]!)
+    assert.isAbove(yield* now, 1_100)
+    assert.strictEqual(yield* millisOf(other.fanout(key, Effect.void)), 0)
+  }))
+
 test("The promise includes the message to the followers of a result that the store has refused", () =>
   Effect.gen(function*() {
     const full = new Dlock.BackendError({ operation: "finish", reason: "Refused", outcome: "NotApplied", cause: "OOM" })

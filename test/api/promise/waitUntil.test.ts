@@ -54,12 +54,26 @@ it("Concurrent requests each get their own work, also if they are aborted from o
   started = 0
   const job = Effect.andThen(Effect.sync(() => started++), Effect.never)
   await expectEach((name, signal) => runtime.runPromise(Dlock.fanout(`${name}'`, job), { signal }), allRun)
+  await expectEach((name) =>
+    runtime.runPromise(Effect.scoped(Dlock.push<void, never, never>(`push ${name}`, () => Effect.void)))
+  )
 
   const read = (name: string) => locks.fanout(`stale ${name}`, () => 1, { keep: 10, stale: "1 hour" })
   await Promise.all(names.map(read))
   await setTimeout(20) // longer than `keep`
   await expectEach(read)
   await runtime.dispose()
+})
+
+it("A caller of `push` keeps its async context, which its later calls need", async () => {
+  const request = new AsyncLocalStorage<string>()
+  const runtime = ManagedRuntime.make(Dlock.layerRedis({ url: redisUrl(), commandTimeout: longLimit }))
+  await runtime.runPromise(Effect.void)
+  const call = () =>
+    Effect.scoped(Effect.map(Dlock.push<void, never, never>(randomUUID(), () => Effect.void), () => request.getStore()))
+  const seen = await Promise.all(names.map((name) => request.run(name, () => runtime.runPromise(call()))))
+  await runtime.dispose()
+  assert.deepStrictEqual(seen, names)
 })
 
 it("A `waitUntil` that is no function fails like other invalid options", async () => {

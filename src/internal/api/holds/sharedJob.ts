@@ -74,7 +74,11 @@ export class SharedJob implements FlightName {
    * over, so then the work counts as the flight's too.
    */
   adopt(work: Work): void {
-    if (this.flight !== undefined && !isLeaderAwake(this.flight)) this.flight.work?.include(work)
+    const { flight } = this
+    if (flight === undefined) return
+    if (!isLeaderAwake(flight)) return flight.work?.include(work)
+    // The leader can be a call inside another such job.
+    if (flight.leader?.fiber !== undefined) jobOf(flight.leader.fiber)?.adopt(work)
   }
 
   end(): void {
