@@ -70,7 +70,7 @@ const tlsOf = (inUrl: unknown, own: unknown): ConnectionOptions | undefined =>
   inUrl || own ? { ...objectOf(own), ...objectOf(inUrl) } : undefined
 
 /** ioredis also takes `true`, and the name of a profile. */
-const objectOf = (tls: unknown): object => typeof tls === "string" ? { profile: tls } : Object.assign({}, tls)
+export const objectOf = (tls: unknown): object => typeof tls === "string" ? { profile: tls } : Object(tls)
 
 /**
  * Adds the name of the host for SNI, by which the proxies of managed services route. Node sends none by itself, and TLS
