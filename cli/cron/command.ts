@@ -81,7 +81,8 @@ export const cron = Command.make("cron", { startsWith }, ({ startsWith }) =>
     }
   }).pipe(Effect.provide(connected()))).pipe(
     Command.withDescription(
-      "List the cron jobs that Redis has a record of, sorted by key, with their latest and next ticks. Times are in UTC."
+      "List the cron jobs that Redis has a record of, sorted by key, with their latest and next ticks. Times are in UTC. " +
+        "The schedule is that of the latest tick, so a change shows only after its first tick."
     ),
     Command.withShortDescription("List the cron jobs"),
     Command.withExamples([

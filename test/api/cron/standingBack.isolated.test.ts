@@ -87,6 +87,16 @@ describe.concurrent("R81: a host whose last run has failed", () => {
       assert.deepStrictEqual(late, [4, 9, 14])
     }))
 
+  test("It keeps the ticks while its hung runs end less than ten seconds before the next", ({ at, host }) =>
+    Effect.gen(function*() {
+      const [sick, healthy] = [recording(() => true, Effect.never), recording(() => false)]
+      const terms = { when: "*/12 * * * * *", maxRun: 15_600 }
+      yield* host({ ...near, ...terms, work: sick.job })
+      yield* host({ ...far, ...terms, work: healthy.job })
+      yield* at(100, 1)
+      assert.deepStrictEqual([sick.late.length, healthy.late.length], [6, 0])
+    }))
+
   test("It waits for at most an eighth of the time between two ticks", ({ at, host }) =>
     Effect.gen(function*() {
       const { job, late } = recording(() => true)
