@@ -55,7 +55,7 @@ const decode = <Req>(options: HttpFanout.Options<Req>): HttpSettings<Req> => {
   const maxPayloadBytes = Math.ceil(maxBytes / 3) * 4 + overheadBytes
   const fanout = { ttl, maxRun, onBackendError, maxPayloadBytes }
   // This refuses invalid options now, and not at the first request.
-  Options.decodeFanout(fanout, { ttlMillis: maxMillis, maxPayloadBytes, maxRunMillis: Infinity })
+  Options.decodeFanout(fanout, { ttlMillis: maxMillis, maxPayloadBytes })
   const keepMillis = Options.cacheMillis("keep", keep)
   const byKey = Options.requestKey("key", key)
   const ignored = [...Options.headerNames("ignore", ignore), ...keepMillis > 0 ? cacheHeaders : []]

@@ -158,6 +158,7 @@ describe("the warning about a job that may hang", () => {
   const healthy: Record<string, readonly [millis: number, own: Fanout.Options, layer: Dlock.Options]> = {
     "a `maxRun`": [200_000, { maxRun: "5 minutes" }, {}],
     "the layer's `fanout.maxRun`": [200_000, {}, { fanout: { maxRun: "5 minutes" } }],
+    "`maxRun: Infinity`": [200_000, { maxRun: Infinity }, {}],
     "runs of under a minute": [50_000, {}, {}]
   }
 
@@ -170,6 +171,54 @@ describe("the warning about a job that may hang", () => {
         )
         yield* Effect.all(calls, { concurrency: 2 })
         assert.isEmpty(both.flatMap(({ lines }) => lines))
+      }))
+  }
+
+  /** Starts a call without a timeout each second. */
+  const patient = (call: Effect.Effect<unknown, unknown>, seconds: number) =>
+    Effect.replicateEffect(Effect.andThen(Effect.forkScoped(call), Effect.sleep(1_000)), seconds)
+
+  const unrenewed = { "a long `ttl`": { ttl: "1 hour", keep: 0 }, "an outage": { onBackendError: "run" } } as const
+
+  for (const [name, options] of Object.entries({ ...variants, ...unrenewed })) {
+    test(`G44, R60: With ${name}, its process warns once when ten callers have piled up after a minute`, (start) =>
+      Effect.gen(function*() {
+        const { cut, dlock, lines } = yield* logged(start)
+        if (name === "an outage") yield* cut
+        yield* patient(dlock.fanout("k", Effect.never, options), 700)
+        assert.lengthOf(lines, 1)
+        assert.match(
+          lines[0]!,
+          /^The shared job "k" may hang: it has run for 69 s, and 70 calls wait for it in this process\./
+        )
+      }))
+  }
+
+  test("G44, R60: Otherwise it warns after ten minutes, once for each run, and followers do not", (start) =>
+    Effect.gen(function*() {
+      const [leader, follower] = [yield* logged(start), yield* logged(start)]
+      const call = leader.dlock.fanout("k", Effect.sleep("30 minutes"))
+      const runs = yield* Effect.forkScoped(Effect.repeat(call, { times: 1 }))
+      yield* Effect.delay(patient(follower.dlock.fanout("k", Effect.void), 100), 1_000)
+      yield* Fiber.join(runs)
+      assert.deepStrictEqual([leader.ages().map((seconds) => Math.round(seconds / 10)), follower.lines], [[60, 60], []])
+    }))
+
+  test("Jobs that hang together are all named, at most 20 in a minute", (start) =>
+    Effect.gen(function*() {
+      const { ages, dlock } = yield* logged(start)
+      for (let id = 0; id < 30; id++) yield* Effect.forkScoped(dlock.fanout(`${id}`, Effect.never))
+      yield* Effect.sleep("15 minutes")
+      const minutes = ages().map((seconds) => Math.round(seconds / 60))
+      assert.deepStrictEqual(minutes, [...Array(20).fill(10), ...Array(10).fill(11)])
+    }))
+
+  for (const [own, layer] of [[{ maxRun: Infinity }, {}], [{}, { fanout: { maxRun: Infinity } }]] as const) {
+    test(`\`Infinity\` on the ${"maxRun" in own ? "call" : "layer"} silences a long run with waiting callers`, (start) =>
+      Effect.gen(function*() {
+        const { dlock, lines } = yield* logged(start, layer)
+        yield* patient(dlock.fanout("k", Effect.never, own), 700)
+        assert.isEmpty(lines)
       }))
   }
 

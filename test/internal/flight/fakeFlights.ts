@@ -108,7 +108,7 @@ export const setup = Effect.gen(function*() {
         id,
         terms: {
           ...{ ttlMillis, retentionMillis: 15_000, keepMillis: 0, acceptsFailure: false, runsAlone: false },
-          ...{ maxRunMillis: Infinity, ...terms }
+          ...{ maxRunMillis: Infinity, hasMaxRun: false, ...terms }
         },
         rejected: [],
         arrivedAt: flights.now(),
