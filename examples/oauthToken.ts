@@ -19,19 +19,22 @@ const Access = Schema.Struct({ accessToken: Schema.String, expiresInSeconds: Sch
 
 /** Your database, and the token endpoint of the provider. Give each function a timeout, such as 3 seconds. */
 export class OAuth extends Context.Service<OAuth, {
-  readonly loadRefreshToken: (account: string) => Effect.Effect<string>
-  readonly saveRefreshToken: (account: string, refreshToken: string) => Effect.Effect<void>
+  /** The id of the account's current grant. Store a new one with the refresh token whenever the user connects. */
+  readonly grantOf: (account: string) => Effect.Effect<string>
+  readonly loadRefreshToken: (grant: string) => Effect.Effect<string>
+  /** Must change only the row with that grant, so that a late refresh cannot overwrite a newer one. */
+  readonly saveRefreshToken: (grant: string, refreshToken: string) => Effect.Effect<void>
   readonly exchange: (refreshToken: string) => Effect.Effect<Tokens, RefreshFailed>
 }>()("app/OAuth") {}
 
-const refresh = (account: string) =>
+const refresh = (grant: string) =>
   Effect.gen(function*() {
     const oauth = yield* OAuth
     // Load it inside the job, because another process may have replaced it.
-    const current = yield* oauth.loadRefreshToken(account)
+    const current = yield* oauth.loadRefreshToken(grant)
     const { accessToken, expiresInSeconds, refreshToken } = yield* oauth.exchange(current)
     // The old refresh token is spent, and this is the only copy of the new one.
-    yield* oauth.saveRefreshToken(account, refreshToken).pipe(
+    yield* oauth.saveRefreshToken(grant, refreshToken).pipe(
       Effect.catchDefect((defect) => Effect.fail(defect)),
       Effect.retry({ times: 3, schedule: Schedule.exponential("200 millis") }),
       Effect.orDie
@@ -43,7 +46,7 @@ const refresh = (account: string) =>
     Effect.tapCause((cause) => {
       const error = Cause.squash(cause)
       return Effect.logError(
-        `refreshing ${account} failed: ${error instanceof Error ? error.message : "unknown error"}`
+        `refreshing ${grant} failed: ${error instanceof Error ? error.message : "unknown error"}`
       )
     }),
     Effect.uninterruptible // a shutdown must not come between the exchange and the save
@@ -53,15 +56,15 @@ const refresh = (account: string) =>
  * Call this outside of any transaction, because a rollback would lose the new refresh token.
  * After a 401, call it again with the token that the API has rejected.
  */
-export const accessToken = (account: string, rejected?: string) =>
-  refresh(account).pipe(
-    Dlock.fanout(`oauth:${account}`, {
-      schema: { success: Access, error: RefreshFailed },
-      // If there is no cached token, a failure is cached briefly, so that callers do not flood a provider that is down.
-      keep: (exit) => Exit.isSuccess(exit) ? Duration.seconds(exit.value.expiresInSeconds * 0.8) : "5 seconds",
-      accept: ({ accessToken }) => accessToken !== rejected,
-      linger: "30 seconds",
-      maxRun: "30 seconds"
-    }),
-    Effect.map(({ accessToken }) => accessToken)
-  )
+export const accessToken = Effect.fn(function*(account: string, rejected?: string) {
+  const grant = yield* (yield* OAuth).grantOf(account)
+  const { accessToken } = yield* Dlock.fanout(`oauth:${grant}`, refresh(grant), {
+    schema: { success: Access, error: RefreshFailed },
+    // If there is no cached token, a failure is cached briefly, so that callers do not flood a provider that is down.
+    keep: (exit) => Exit.isSuccess(exit) ? Duration.seconds(exit.value.expiresInSeconds * 0.8) : "5 seconds",
+    accept: ({ accessToken }) => accessToken !== rejected,
+    linger: "30 seconds",
+    maxRun: "30 seconds"
+  })
+  return accessToken
+})

@@ -29,6 +29,21 @@ describe("the cache for promises", () => {
     assert.deepStrictEqual(await Promise.all(calls), [2, 2, 2, 2])
   })
 
+  for (const forgets of [false, true]) {
+    test(`After a write, warming caches the ${forgets ? "new row after `forget`" : "row of an older run"}`, async (setup) => {
+      const { a, b, following, key } = setup
+      const older = manualJob<string>()
+      const visitor = a.fanout(key, older.run, { keep: "1 hour" })
+      await older.started
+      if (forgets) await b.forget(key)
+      const warmed = b.fanout(key, () => "new", { keep: "1 hour", accept: () => false })
+      await following(1)
+      older.resolve("old")
+      await Promise.all([visitor, warmed])
+      assert.strictEqual(await a.fanout(key, () => "missed", { keep: "1 hour" }), forgets ? "new" : "old")
+    })
+  }
+
   test("G102: One caller's rejection does not make the others wait for its job", async ({ a, key }) => {
     await a.fanout(key, () => "old", { keep: "1 hour" })
     // The job waits for the other call, which therefore cannot have waited for the job.

@@ -19,6 +19,7 @@ const { forkChild, gen, provideService, succeed, suspend, sync } = Effect
 const makeProvider = (before: (request: number) => Effect.Effect<void, RefreshFailed> = () => Effect.void) => {
   const state = { requests: 0, issued: 0, saved: "0", answered: 0 }
   const oauth = OAuth.of({
+    grantOf: succeed,
     loadRefreshToken: () => sync(() => state.saved),
     saveRefreshToken: (_, token) => sync(() => void (state.saved = token)),
     exchange: (token) =>

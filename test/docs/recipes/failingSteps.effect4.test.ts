@@ -123,6 +123,7 @@ const cacheGroup: Recipe = (step) => page("site", "/", as(step, "text"))
 const webhook: Recipe = (step) => provideService(onPayment({ id: "1", order: "7" }), Orders, { markPaid: () => step })
 const oauthToken: Recipe = (step) =>
   provideService(accessToken("a"), OAuth, {
+    grantOf: succeed,
     loadRefreshToken: () => succeed("0"),
     exchange: () => succeed({ accessToken: "1", refreshToken: "1", expiresInSeconds: 60 }),
     saveRefreshToken: () => step

@@ -87,6 +87,7 @@ layer(Live, { excludeTestServices: true, timeout: "2 minutes" })("transactions",
     gen(function*() {
       const { get, id, rolledBack, set } = yield* makeAccount
       const ask = provideService(accessToken(id, "rejected"), OAuth, {
+        grantOf: Effect.succeed,
         loadRefreshToken: () => map(get, String),
         saveRefreshToken: (_, token) => set(Number(token)),
         exchange: (token) =>

@@ -22,6 +22,7 @@ const untilSet = (key: string) =>
 
 /** Accepts each refresh token once, and is slower than the timeout of some callers. */
 const oauth = OAuth.of({
+  grantOf: Effect.succeed,
   loadRefreshToken: () => Effect.promise(async () => await redis.get("refreshToken") ?? "0"),
   saveRefreshToken: (_, token) => Effect.asVoid(Effect.promise(() => redis.set("refreshToken", token))),
   exchange: (token) =>

@@ -18,11 +18,12 @@ const { andThen, forkChild, gen, map, orDie, promise, provideService, tap } = Ef
 const makeAccount = (sql: SqlClient.SqlClient, beforeAnswer?: Effect.Effect<void>) =>
   gen(function*() {
     const server = yield* startOAuthServer(beforeAnswer)
-    yield* sql`create table tokens (account text primary key, token text not null)`
-    yield* sql`insert into tokens values ('a', ${yield* server.consent})`
+    yield* sql`create table tokens (account text primary key, grant_id text not null, token text not null)`
+    yield* sql`insert into tokens values ('a', 'a', ${yield* server.consent})`
     const oauth = OAuth.of({
-      loadRefreshToken: (account) => map(column(sql`select token from tokens where account = ${account}`), String),
-      saveRefreshToken: (account, token) => orDie(sql`update tokens set token = ${token} where account = ${account}`),
+      grantOf: (account) => map(column(sql`select grant_id from tokens where account = ${account}`), String),
+      loadRefreshToken: (grant) => map(column(sql`select token from tokens where grant_id = ${grant}`), String),
+      saveRefreshToken: (grant, token) => orDie(sql`update tokens set token = ${token} where grant_id = ${grant}`),
       exchange: (token) =>
         Effect.tryPromise({
           try: (signal) => server.request({ grant_type: "refresh_token", refresh_token: token }, signal),
@@ -90,6 +91,28 @@ export const tokens = (test: Test) => {
       assert.isTrue(yield* accepts(yield* ask))
       assert.deepStrictEqual(statuses, [200])
       assert.isTrue(yield* accepts(yield* refresh), "the saved refresh token works")
+    }
+  )
+
+  test(
+    "oauthToken: a user who connects again gets a new token, which a running refresh cannot overwrite",
+    function*(sql) {
+      const [host, gate] = [yield* makeFleet().start, yield* makeGate]
+      const { ask, consent, oauth, statuses } = yield* makeAccount(sql)
+      const connect = (grant: string) =>
+        tap(consent, (token) => sql`update tokens set grant_id = ${grant}, token = ${token}`)
+      const first = yield* host.run(ask())
+      yield* connect("second")
+      const second = yield* host.run(ask())
+      assert.notStrictEqual(second, first)
+
+      const exchange = (token: string) => tap(oauth.exchange(token), () => gate.step)
+      const refresh = yield* host.fork(provideService(accessToken("a", second), OAuth, { ...oauth, exchange }))
+      const connected = yield* andThen(gate.reached, connect("third"))
+      const outdated = yield* andThen(gate.open, Fiber.join(refresh))
+      assert.strictEqual(yield* oauth.loadRefreshToken("third"), connected)
+      assert.notInclude([first, second, outdated], yield* host.run(ask()))
+      assert.deepStrictEqual(statuses, [200, 200, 200, 200])
     }
   )
 
