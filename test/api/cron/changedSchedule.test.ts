@@ -26,7 +26,7 @@ describe.concurrent("a fleet that is never up at a tick", () => {
       assert.deepStrictEqual([fleet.starts, fleet.lines()], [["60/1"], [warning, warning]])
       assert.include(yield* fleet.record, { schedule: `${old} UTC`, next: 120_000 })
       yield* Effect.andThen(wake(fleet, edited, 245, 255), wake(fleet, edited, 330))
-      assert.deepStrictEqual([fleet.starts, fleet.lines().length], [["60/1", "250/1", "310/1"], 3])
+      assert.deepStrictEqual([fleet.starts, fleet.lines().length], [["60/1", "250/1", "310/1"], 2])
     }))
 
   test("A new key, which has no record, catches up too", (fleet) =>
@@ -35,9 +35,19 @@ describe.concurrent("a fleet that is never up at a tick", () => {
       assert.deepStrictEqual([fleet.starts, fleet.lines()], [["60/1", "250/1"], [warning]])
     }))
 
-  test("It warns of a tick that has only just passed", (fleet) =>
-    Effect.map(Effect.all([wake(fleet, old, 30), wake(fleet, old, 90), wake(fleet, edited, 131)]), () => {
+  test("A process that stays up warns after ten seconds, and not again when it stops", (fleet) =>
+    Effect.gen(function*() {
+      yield* Effect.all([wake(fleet, old, 30), wake(fleet, old, 90), fleet.at(131)])
+      const { shutDown } = yield* fleet.host({ when: edited })
+      yield* fleet.at(142)
       assert.deepStrictEqual(fleet.lines(), [warning])
+      yield* shutDown
+      assert.lengthOf(fleet.lines(), 1)
+    }))
+
+  test("A process that runs the next tick itself has nothing to warn of", (fleet) =>
+    Effect.map(Effect.all([wake(fleet, old, 30), wake(fleet, old, 90), wake(fleet, edited, 188)]), () => {
+      assert.deepStrictEqual([fleet.starts, fleet.lines()], [["60/1", "190/1"], []])
     }))
 })
 
@@ -60,9 +70,19 @@ describe.concurrent("a fleet that stays up", () => {
     Effect.gen(function*() {
       yield* Effect.andThen(wake(fleet, old, 30, 70), fleet.at(80))
       yield* fleet.host({ when: edited, onAdvance: (send, offer) => offer ? Effect.delay(send, 1_500) : send })
-      yield* Effect.all([fleet.at(131), fleet.host({ when: edited }), fleet.at(140)])
+      yield* Effect.all([fleet.at(131), fleet.host({ when: edited }), fleet.at(150)])
       assert.deepStrictEqual([fleet.starts, fleet.lines()], [["60/1", "130/1"], []])
     }))
+
+  for (const [when, until] of [["until just before", 136], ["long after", 170]] as const) {
+    test(`Nor does one that starts while that tick waits for a key that is held ${when} it`, (fleet) =>
+      Effect.gen(function*() {
+        yield* Effect.all([wake(fleet, old, 30, 70), fleet.at(80), fleet.host({ when: edited }), fleet.at(125)])
+        yield* Effect.forkScoped(fleet.operator.withLock(Effect.sleep((until - 125) * 1_000), fleet.key))
+        yield* Effect.all([fleet.at(137), fleet.host({ when: edited }), fleet.at(185)])
+        assert.deepStrictEqual([fleet.starts, fleet.lines()], [["60/1", "130/1"], []])
+      }))
+  }
 
   test("A later tick of one schedule overtakes a delayed tick of the other, without a line", (fleet) =>
     Effect.gen(function*() {

@@ -188,8 +188,11 @@ export class SentinelWatch {
   private connect(own: Pick<ClientOptions, "retryStrategy" | "lazyConnect">): Client {
     const { address, options: { template }, settings } = this
     const credentials = () => {
-      const { sentinelPassword, sentinelUsername } = template().options
-      return { username: sentinelUsername, password: sentinelPassword }
+      const latest = template()
+      const { sentinelPassword, sentinelTLS, sentinelUsername } = latest.options
+      // Only the constructor of ioredis resolves a TLS profile. This client never connects.
+      const { tls } = latest.duplicate({ tls: sentinelTLS, lazyConnect: true }).options
+      return { username: sentinelUsername, password: sentinelPassword, tls }
     }
     const sentinel = template().duplicate({
       // The other options are meant for Redis, and `undefined` restores the default.
@@ -198,7 +201,6 @@ export class SentinelWatch {
       ...address,
       ...credentials(),
       family: address.family ?? settings.family,
-      tls: settings.sentinelTLS,
       connectTimeout: settings.connectTimeout,
       commandTimeout: settings.sentinelCommandTimeout,
       keepAlive: settings.keepAlive,
