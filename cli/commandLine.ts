@@ -32,6 +32,7 @@ import { exitCodeOf, formatError } from "./shared/errors.js"
 import { toJson } from "./shared/json.js"
 import { dlock } from "./shared/settings.js"
 import { afterOutput } from "./shared/streams.js"
+import { printable } from "./shared/view.js"
 import { top } from "./top/command.js"
 
 const root = dlock.pipe(
@@ -54,7 +55,7 @@ const detailsOf = (error: unknown): object => {
 
 const printError = (error: unknown, advice = ""): void => {
   const message = `${formatError(error)}${advice}`
-  process.stderr.write(`${isJson() ? toJson({ ...detailsOf(error), message }) : `dlock: ${message}`}\n`)
+  process.stderr.write(`${isJson() ? toJson({ ...detailsOf(error), message }) : `dlock: ${printable(message)}`}\n`)
 }
 
 /** Reports a usage error in one line, because a full page of help would bury it. */

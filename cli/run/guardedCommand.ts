@@ -5,6 +5,7 @@ import * as Effect from "effect/Effect"
 import type { LockLostError } from "../../src/DlockError.js"
 import type * as Lock from "../../src/Lock.js"
 import { CommandError, lockLost, notStarted } from "../shared/errors.js"
+import { quote } from "../shared/view.js"
 import { forwardSignals } from "./forwarding.js"
 import { startGated } from "./gatedCommand.js"
 import type { Session } from "./session.js"
@@ -57,7 +58,7 @@ const defaultDrainMillis = 3000
 const explainAfterMillis = 1000
 
 const explainWait = (session: Session): Effect.Effect<void> => {
-  const names = new Set(membersOf(session)?.filter(({ runs }) => runs).map(({ name }) => JSON.stringify(name)))
+  const names = new Set(membersOf(session)?.filter(({ runs }) => runs).map(({ name }) => quote(name)))
   const list = names.size > 0 ? ` (${[...names].join(", ")})` : ""
   return Console.error(
     `dlock: waiting for the processes that the command left behind${list}. Press Ctrl-C again to stop them.`

@@ -7,10 +7,12 @@ import * as References from "effect/References"
 import type { BackendError } from "../../src/DlockError.js"
 import * as RedisLayer from "../../src/RedisLayer.js"
 import { formatError } from "./errors.js"
+import { printable } from "./view.js"
 
 const subject = "effect-dlock: option `url`"
 
-export const warn = (text: string): void => void process.stderr.write(`dlock: warning: ${formatError(text)}.\n`)
+export const warn = (text: string): void =>
+  void process.stderr.write(`dlock: warning: ${printable(formatError(text))}.\n`)
 
 /** Drops all other log lines, because problems with the connection are reported once, at the end. */
 const urlLogger = Layer.merge(
