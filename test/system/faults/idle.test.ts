@@ -1,0 +1,3 @@
+import { testIdleLayers } from "./idle.js"
+
+testIdleLayers(1.5)
