@@ -51,6 +51,10 @@ it("With Effect", async () => {
 it("With promises", async () => {
   const { job, report } = await load(1, /console\.log\(.*\)/, "job.runs++; throw job.error")
   await using locks = DlockPromise.make(recovering)
-  await expect(report(locks)).rejects.toBeInstanceOf(Dlock.BackendError)
+  await expect(report(locks, new AbortController().signal)).rejects.toBeInstanceOf(Dlock.BackendError)
   expect(job.runs).toBe(1)
+
+  // A closed instance fails as in an outage, so only the signal ends these retries.
+  await locks.close()
+  await expect(report(locks, AbortSignal.abort())).rejects.toHaveProperty("name", "AbortError")
 })
