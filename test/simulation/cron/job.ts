@@ -45,7 +45,9 @@ export const jobOf =
         if (lost !== undefined) judge.onEvent(run, lost.reason === "Revoked" ? "revoked" : "lost")
       }
       const unwatch = engine.watch(lease, noteLoss)
-      const cleanUp = random.chance(0.2) ? Effect.sleep(random.between(0, 2_000)) : Effect.void
+      // After the faults, a healthy run must not exceed `maxRun`, or its host would rightly stand back like a sick one.
+      const cleanUpMax = world.isClosing ? Math.min(2_000, (profile.options.maxRun ?? Infinity) / 2) : 2_000
+      const cleanUp = random.chance(0.2) ? Effect.sleep(random.between(0, cleanUpMax)) : Effect.void
       const work = workOf(world, profile, isSick())
       const ignoresInterruption = random.chance(0.25)
       const exit = yield* Effect.exit(ignoresInterruption ? work : restore(work))
