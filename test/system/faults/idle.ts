@@ -46,11 +46,14 @@ export const testIdleLayers = (seconds: number): void => {
           spy.mockClear()
           const from = performance.now()
           yield* Effect.sleep(seconds * 1_000)
-          return { calls: [...spy.mock.calls], elapsed: (performance.now() - from) / 1_000 }
+          // On Effect 3 all files share a process, in which a client of an earlier test can still look for its servers.
+          const calls = spy.mock.calls.filter((_, i) => spy.mock.settledResults[i]?.type === "fulfilled")
+          return { calls, elapsed: (performance.now() - from) / 1_000 }
         })
         const { calls, elapsed } = yield* Effect.provide(program, layer)
 
         const sent = calls.map(([{ args, name }]) => `${name} ${args[name === "evalsha" ? 2 : 0]}`.toLowerCase())
+        if (name === "Sentinel") assert.isNotEmpty(sent)
         for (const command of new Set(sent)) {
           const { connections, seconds } = allowed[name][command] ?? assert.fail(`It has sent ${command}`)
           const count = sent.filter((other) => other === command).length
