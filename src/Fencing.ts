@@ -10,6 +10,7 @@ import { hasHashTag } from "./internal/port/key.js"
 import * as Failures from "./internal/redis/connection/failure.js"
 import type { Client, Evaluating } from "./internal/redis/driver/clients.js"
 import { slotOf, tagOf } from "./internal/redis/driver/slots.js"
+import { lossMessage, wasLost } from "./internal/util/lossMessage.js"
 import type * as Lock from "./Lock.js"
 
 /** How many arguments a Lua expression can name. */
@@ -119,8 +120,11 @@ export const write = (
     switch (String(status)) {
       case "1":
         return Effect.succeed(answer)
-      case "0":
-        return Effect.fail(new LockLostError({ keys: [name], reason: "Superseded", fencingToken }))
+      case "0": {
+        const error = new LockLostError({ keys: [name], reason: "Superseded", fencingToken })
+        error.message = lossMessage([name], fencingToken, wasLost("Superseded", ["A later holder has written"]))
+        return Effect.fail(error)
+      }
       default:
         return Effect.fail(new BackendError({ operation: "write", ...Failures.unreadable("EVAL", reply) }))
     }

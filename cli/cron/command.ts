@@ -5,7 +5,7 @@ import * as Effect from "effect/Effect"
 import * as Dlock from "../../src/Dlock.js"
 import type { CronRecord, Crons } from "../../src/internal/cron/access.js"
 import { cronsOf } from "../../src/internal/cron/access.js"
-import { dueFootnote, isDue, iso, nextTickOf, resultOf } from "../shared/cronView.js"
+import { dueFootnote, holderOf, isDue, iso, nextTickOf, resultOf } from "../shared/cronView.js"
 import { causeOf } from "../shared/errors.js"
 import { toJson } from "../shared/json.js"
 import { startsWith } from "../shared/listing.js"
@@ -44,18 +44,20 @@ const fieldsOf = ({ key, now, record }: Entry) => {
     latestTick: record.state === "New" ? null : iso(record.tick),
     state: record.state,
     nextTick: iso(record.next),
-    isDue: isDue(record, now)
+    isDue: isDue(record, now),
+    holder: holderOf(record) ?? null
   }
 }
 
-const header = ["KEY", "SCHEDULE", "ZONE", "LATEST TICK", "RESULT", "NEXT TICK"]
+const header = ["KEY", "SCHEDULE", "ZONE", "LATEST TICK", "RESULT", "NEXT TICK", "RAN ON"]
 
 /** One long key must not widen every row. */
 const widthMax = 48
 
 const cellsOf = (entry: Entry): ReadonlyArray<string> => {
-  const { key, latestTick, schedule, timeZone } = fieldsOf(entry)
-  return [key, schedule, timeZone, latestTick ?? "-", resultOf(entry.record), nextTickOf(entry.record, entry.now)]
+  const { holder, key, latestTick, schedule, timeZone } = fieldsOf(entry)
+  const { now, record } = entry
+  return [key, schedule, timeZone, latestTick ?? "-", resultOf(record), nextTickOf(record, now), holder ?? "-"]
 }
 
 const tableOf = (entries: ReadonlyArray<Entry>): ReadonlyArray<string> => {

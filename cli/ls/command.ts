@@ -23,7 +23,8 @@ const explainEmptyList = (prefix: string, { kinds = [], startsWith = "" }: Dlock
     const advice = others.length === 0 ? "" : ` This database has locks under ${others.slice(0, 10).join(", ")}.`
     const what = startsWith === "" ? "nothing" : `no key that starts with "${printable(startsWith)}"`
     const ofKind = kinds.length === 1 ? ` with --kind ${kinds[0]}` : ""
-    process.stderr.write(`dlock: Found ${what}${ofKind} under the prefix "${printable(prefix)}".${advice}\n`)
+    const scope = " It lists only keys that are held or waited for, and no cached results or idle cron jobs."
+    process.stderr.write(`dlock: Found ${what}${ofKind} under the prefix "${printable(prefix)}".${scope}${advice}\n`)
   })
 
 export const ls = Command.make("ls", { startsWith, kinds: kindFlag(kinds) }, (options) =>

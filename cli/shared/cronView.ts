@@ -19,6 +19,10 @@ export const stateWords: Readonly<Record<CronRecord["state"], string>> = {
 export const resultOf = (record: CronRecord): string =>
   isUncalled(record) ? "not started yet" : stateWords[record.state]
 
+/** The process of the latest attempt, unless that has not called the job, or an older release has written the record. */
+export const holderOf = (record: CronRecord): string | undefined =>
+  record.fence === 0 ? undefined : record.holder || undefined
+
 export const iso = (tick: number): string => new Date(tick).toISOString()
 
 /** `now` is by the clock of Redis. */

@@ -49,22 +49,28 @@ const names: ReadonlyArray<readonly [api: string, cli: string]> = [
   ]
 ]
 
-const backendAdvice: Record<BackendError["reason"], string> = {
-  Unreachable: "Start Redis, or set its address with --url or REDIS_URL",
-  Timeout: "Check the server, or set its address with --url or REDIS_URL",
-  Refused: "Check the user and the password in REDIS_URL, and the permissions of that user",
-  RefusedForNow: "Try again later",
-  Unconfirmed: "Try again later"
-}
+/** By the text of a cause. Any other has a remedy of its own, or none on the command line. */
+const backendAdvice: ReadonlyArray<readonly [cause: RegExp, advice: string]> = [
+  [/\bconnect E(CONNREFUSED|NOENT)\b/, "Start Redis, or set its address with --url or REDIS_URL"],
+  [
+    /\b(getaddrinfo E|connect E(TIMEDOUT|HOSTUNREACH|NETUNREACH))|^cannot connect to Redis at \S+ within /,
+    "Check the network, and the address in --url or REDIS_URL"
+  ],
+  [/did not answer within `commandTimeout` \([^)]*\)$/, "Check the server, or set its address with --url or REDIS_URL"],
+  [
+    /(?<!sentinels require a different password: )\b(NOAUTH|WRONGPASS|NOPERM)\b|ACL failure|user executing the script/,
+    "Check the user and the password in REDIS_URL, and the permissions of that user"
+  ],
+  [/\b(BUSY|CLUSTERDOWN|LOADING|MASTERDOWN|TRYAGAIN)\b/, "Try again later"]
+]
 
 export const causeOf = ({ cause }: BackendError): string => cause instanceof Error ? cause.message : String(cause)
 
 const messageOf = (error: unknown): string => {
   if (!(error instanceof Error)) return String(error)
   if (!(error instanceof BackendError)) return error.message
-  // Redis is running, and the cause has the remedy.
-  if (/certificate|maxmemory-clients/.test(causeOf(error))) return `${causeOf(error)}.`
-  return `${causeOf(error)}. ${backendAdvice[error.reason]}.`
+  const [, advice] = backendAdvice.find(([cause]) => cause.test(causeOf(error))) ?? []
+  return advice === undefined ? `${causeOf(error)}.` : `${causeOf(error)}. ${advice}.`
 }
 
 /** Describes an error on one line, naming flags instead of API options. */

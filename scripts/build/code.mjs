@@ -88,7 +88,11 @@ const peersFirst = {
 
 const inSrc = (id) => path.relative(path.join(root, "src"), id)
 
-const filesOfErrors = ["DlockError.ts", "internal/util/listed.ts", "internal/util/lossMessage.ts"].map(path.normalize)
+const filesOfErrors = [
+  "DlockError.ts",
+  ...["evidence", "listed", "lossMessage"].map((name) => `internal/util/${name}.ts`)
+]
+  .map(path.normalize)
 
 const isOfErrors = (id, getModuleInfo) =>
   filesOfErrors.includes(inSrc(id)) ||

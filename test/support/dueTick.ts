@@ -6,9 +6,14 @@ import { ask } from "../system/servers/topologies.js"
 import type { RedisServer } from "./redisServer.js"
 
 /** Stores the record of a daily job whose tick was one to two minutes ago, and returns its expression. */
-export const dueTick = (server: RedisServer, key: string, changes?: (tick: number) => Partial<CronRecord>) =>
+export const dueTick = (
+  server: RedisServer,
+  key: string,
+  changes?: (tick: number) => Partial<CronRecord>,
+  now?: number
+) =>
   Effect.suspend(() => {
-    const time = new Date(Date.now() - 60_000)
+    const time = new Date((now ?? Date.now()) - 60_000)
     const tick = time.setUTCSeconds(0, 0)
     const expression = `${time.getUTCMinutes()} ${time.getUTCHours()} * * *`
     const unstarted = { tick: 0, state: "New", before: "New", attempt: 0, losses: 0, fence: 0 } as const

@@ -2,7 +2,7 @@
 import type * as Edition from "#edition"
 import * as Effect from "effect/Effect"
 import { logWarning, quoted } from "../diagnostics/log.js"
-import { isLost } from "../lease/leaseMachine.js"
+import { isLost, lossDetails } from "../lease/leaseMachine.js"
 import type { LiveLease } from "../lease/leaseScheduler.js"
 import { startAfter } from "../runtime/fibers.js"
 import { overrunMillis } from "../timing/limits.js"
@@ -67,7 +67,7 @@ export const warnOfUnnoticedLoss = (start: Edition.Start<never>, bound: BoundLea
       keys,
       logWarning(
         `The lock on ${quoted(keys)} is lost (${state.reason}), but its scope is still open, so its work can run ` +
-          "beside the next holder. Run that work in `lock.guard`, or use `withLock`"
+          `beside the next holder${lossDetails(state)}. Run that work in \`lock.guard\`, or use \`withLock\``
       )
     )
     cancel ??= startAfter(start, overrunMillis, Effect.suspend(() => bound.isLossKnown ? Effect.void : warn))

@@ -31,10 +31,12 @@ export const stoppedBecause: Readonly<Record<StopReason, string>> = {
   Outage: "one of its calls could not use Redis"
 }
 
-export const logIfCutShort = (key: string, tick: number, ending: Ending): Effect.Effect<void> => {
+/** `whyLost` follows the line about a lost lock. */
+export const logIfCutShort = (key: string, tick: number, ending: Ending, whyLost: string): Effect.Effect<void> => {
   if (ending === "Succeeded" || ending === "Failed") return Effect.void
   const log = ending === "TimedOut" ? logError : logWarning
-  return log(`A cron job was cut short, because ${stoppedBecause[ending]}: ${about(key, tick)}`)
+  const line = `A cron job was cut short, because ${stoppedBecause[ending]}: ${about(key, tick)}`
+  return log(ending === "Lost" ? line + whyLost : line)
 }
 
 /** Logs what the record is about to settle. After the write, no process would. `pending` is where a gap begins. */

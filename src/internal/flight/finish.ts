@@ -99,9 +99,8 @@ export class Finish {
   }
 
   private reportSuperseded(): void {
-    const { id, state } = this.flight
     // A later join of this process replaces the token if it comes first (R37, never following oneself).
-    if (this.engine.finishing.get(id) === this.token) this.report?.onLost(state._tag !== "Finishing" || state.inTime)
+    if (this.engine.finishing.get(this.flight.id) === this.token) this.report?.onLost()
     else if (this.lastFailure !== undefined) this.reportNotStored(this.lastFailure)
   }
 

@@ -10,6 +10,13 @@ export const probeAfterMillis = 100
 /** A timer that fires this late shows that the process was blocked, so the store may have answered in time. */
 export const timerLagMillis = 50
 
+/**
+ * If a limit has passed, and a timer was late by a tenth of it, the error names that pause. A shorter one happens in any
+ * busy process, and would distract from the real cause.
+ */
+export const isNotablePause = (lateMillis: number, limitMillis: number): boolean =>
+  lateMillis >= Math.max(timerLagMillis, limitMillis / 10)
+
 /** How long a call whose `wait` has passed awaits the answer to its withdrawal (R74, withdrawals). */
 export const withdrawalMillis = 100
 

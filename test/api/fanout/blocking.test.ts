@@ -5,15 +5,8 @@ import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import type { Dlock } from "../../../src/index.js"
-import type { Timeline } from "../../simulation/timeline.js"
+import { blocker } from "../../support/blocker.js"
 import { test } from "../../support/virtualProcesses.js"
-
-/** Lets time pass while no timer fires. The timers that were due meanwhile then fire late. */
-const blocker = (timeline: Timeline) => {
-  let { now } = timeline
-  Object.defineProperty(timeline, "now", { get: () => now, set: (at: number) => now = Math.max(now, at) })
-  return (seconds: number) => Effect.sync(() => now += seconds * 1_000)
-}
 
 /** Records the lease of each run, in seconds. */
 const recording = (dlock: Dlock.Service) => {

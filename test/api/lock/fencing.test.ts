@@ -23,6 +23,15 @@ describe("a write that compares fencing tokens", () => {
       assert.strictEqual(yield* Effect.promise(() => client.get(key)), "two")
     }))
 
+  it.live("G113: A refused write blames the later holder, and not Redis's data", () =>
+    Effect.gen(function*() {
+      const { client, first, key } = yield* setup
+      yield* Fencing.write(client, { key: first.key, fencingToken: first.fencingToken + 1 }, key, "SET", "two")
+      const { message } = yield* Effect.flip(Fencing.write(client, first, key, "SET", "one"))
+      assert.include(message, "A later holder has written")
+      assert.notInclude(message, "restart")
+    }))
+
   it.live("A write that Redis refuses fails with the reason of Redis", () =>
     Effect.gen(function*() {
       const { client, first, key } = yield* setup

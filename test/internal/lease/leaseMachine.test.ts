@@ -534,17 +534,25 @@ describe("a holder", () => {
   it("A lease is renewed when others are renewed anyway", () =>
     becomes(held(), at(2_000, "RefreshEarly"), held({ refreshingSince: 2_000 }), "Refresh"))
 
+  /** The renewal was due at 3,000. */
+  const late = "The holder was paused, or its event loop was blocked, for at least 5908 ms"
+
   it("G61: A lease that was never renewed expires at its own deadline, and is known to be too short", () =>
-    becomes(held(), at(8_908, "Due"), over("Expired", { expiredUnrenewed: true }), ...lost))
+    becomes(held(), at(8_908, "Due"), over("Expired", { expiredUnrenewed: true, evidence: [late] }), ...lost))
 
   it("G2, G46: A lease ends as unreachable at its own deadline while a renewal has no answer", () =>
     becomes(held({ refreshedAt: 1, refreshingSince: 3_000 }), at(8_908, "Due"), over("Unreachable"), ...lost))
 
   it("G46: A lease ends as unreachable at its own deadline if its last renewal failed", () =>
-    becomes(held({ failure: cut }), at(8_908, "Due"), over("Unreachable", { expiredUnrenewed: true }), ...lost))
+    becomes(
+      held({ failure: cut }),
+      at(8_908, "Due"),
+      over("Unreachable", { expiredUnrenewed: true, evidence: ["The last renewal failed: cut", late] }),
+      ...lost
+    ))
 
   it("G51, R23: A lease is over for a caller that checks it after its deadline, though no alarm rang", () =>
-    becomes(held({ refreshedAt: 1 }), at(8_908, "Checked"), over("Expired"), ...lost))
+    becomes(held({ refreshedAt: 1 }), at(8_908, "Checked"), over("Expired", { evidence: [late] }), ...lost))
 
   it("A check before the deadline changes nothing", () => becomes(held(), at(8_907, "Checked"), held()))
 

@@ -22,10 +22,10 @@ it.live("`dlock inspect` shows the record in its text, and its JSON and `dlock l
 
     yield* store.advance("nightly", offerOf({ tick: 0, state: "New", attempt: 0 }))
     assert.strictEqual(yield* printed("inspect", "nightly"), head + next)
-    yield* store.advance("nightly", offerOf({ state: "Succeeded", attempt: 2, before: "Failed" }))
+    yield* store.advance("nightly", offerOf({ state: "Succeeded", attempt: 2, before: "Failed", holder: "web-1\n" }))
     assert.strictEqual(
       yield* printed("inspect", "nightly"),
-      `${head}  latest tick 1970-01-01T00:00:09.000Z: succeeded, attempt 2\n  the tick before: failed\n${next}`
+      `${head}  latest tick 1970-01-01T00:00:09.000Z: succeeded, attempt 2\n  ran on web-1\\u{a}\n  the tick before: failed\n${next}`
     )
     assert.strictEqual(yield* printed("inspect", "nightly", "--json"), json)
     assert.notInclude(yield* printed("ls"), "nightly")
@@ -46,14 +46,14 @@ it.live("`dlock cron` prints a row for each record, sorted by key, with one foot
     assert.include((yield* cron()).stderr, `Found no cron job under the prefix "dlock"`)
     assert.include(yield* cron("--json"), { code: 0, stdout: "", stderr: "" })
     const next = Date.parse("2100-01-01")
-    yield* store.advance("{b}\n", offerOf({ state: "Stopped", fence: 0 }))
-    yield* store.advance("a/2", offerOf({ state: "Failed" }))
+    yield* store.advance("{b}\n", offerOf({ state: "Stopped", fence: 0, holder: "web-2" }))
+    yield* store.advance("a/2", offerOf({ state: "Failed", holder: "web-1\n" }))
     yield* store.advance("a/1", offerOf({ schedule: "@yearly UTC", tick: 0, state: "New", attempt: 0, next }))
     assert.deepStrictEqual((yield* cron()).stdout.split("\n"), [
-      "KEY       SCHEDULE   ZONE           LATEST TICK               RESULT           NEXT TICK",
-      "a/1       @yearly    UTC            -                         no tick yet      2100-01-01T00:00:00.000Z",
-      "a/2       0 3 * * *  Europe/Berlin  1970-01-01T00:00:09.000Z  failed           due since 1970-01-01T00:00:20.000Z *",
-      "{b}\\u{a}  0 3 * * *  Europe/Berlin  1970-01-01T00:00:09.000Z  not started yet  due since 1970-01-01T00:00:20.000Z *",
+      "KEY       SCHEDULE   ZONE           LATEST TICK               RESULT           NEXT TICK                             RAN ON",
+      "a/1       @yearly    UTC            -                         no tick yet      2100-01-01T00:00:00.000Z              -",
+      "a/2       0 3 * * *  Europe/Berlin  1970-01-01T00:00:09.000Z  failed           due since 1970-01-01T00:00:20.000Z *  web-1\\u{a}",
+      "{b}\\u{a}  0 3 * * *  Europe/Berlin  1970-01-01T00:00:09.000Z  not started yet  due since 1970-01-01T00:00:20.000Z *  -",
       ...["", footnote, ""]
     ])
     assert.notInclude((yield* cron("a/1")).stdout, footnote)
@@ -65,7 +65,8 @@ it.live("`dlock cron` prints a row for each record, sorted by key, with one foot
         latestTick: null,
         state: "New",
         nextTick: "2100-01-01T00:00:00.000Z",
-        isDue: false
+        isDue: false,
+        holder: null
       },
       {
         key: "a/2",
@@ -74,7 +75,8 @@ it.live("`dlock cron` prints a row for each record, sorted by key, with one foot
         latestTick: "1970-01-01T00:00:09.000Z",
         state: "Failed",
         nextTick: "1970-01-01T00:00:20.000Z",
-        isDue: true
+        isDue: true,
+        holder: "web-1\n"
       }
     ])
   }))

@@ -87,11 +87,13 @@ describe("dlock ls", () => {
     )
   })
 
+  const listsOnly = "It lists only keys that are held or waited for, and no cached results or idle cron jobs."
+
   it("`dlock ls` names the prefixes that have locks when the given one has none", async () => {
     const { code, stderr } = await runCli(server.url, ["ls", "--prefix", "another"])
     assert.deepStrictEqual([code, stderr], [
       0,
-      "dlock: Found nothing under the prefix \"another\". This database has locks under \"dlock\".\n"
+      "dlock: Found nothing under the prefix \"another\". " + listsOnly + " This database has locks under \"dlock\".\n"
     ])
   })
 
@@ -99,7 +101,8 @@ describe("dlock ls", () => {
     const { stderr } = await runCli(server.url, ["ls", "orders/", "--kind", "flight"])
     assert.strictEqual(
       stderr,
-      "dlock: Found no key that starts with \"orders/\" with --kind flight under the prefix \"dlock\".\n"
+      "dlock: Found no key that starts with \"orders/\" with --kind flight under the prefix \"dlock\". " + listsOnly +
+        "\n"
     )
   })
 

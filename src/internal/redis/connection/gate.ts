@@ -366,8 +366,11 @@ export class Gate {
     // Use the alarm's own sum: a subtraction can round differently, and the alarm would fire in a loop.
     if (!this.isReplaceable || now < this.dueSince() + timeoutMillis) return
     client.policy?.onTimeout()
-    if (this.isOpen) this.destroy(this.outageAfter(this.current.lastError))
-    else this.destroy({ _tag: "Down", failure: Failures.notReady(client, options.commandTimeout) })
+    // Without a reason, the log would suggest that Redis or a proxy has closed it. An adapter has words of its own.
+    const what = this.isOpen ? "no reply was read" : "it was not ready"
+    const why = client.policy === undefined ? stacklessError(`${what} within \`commandTimeout\``) : undefined
+    if (this.isOpen) this.destroy(this.outageAfter(this.current.lastError ?? why), why)
+    else this.destroy({ _tag: "Down", failure: Failures.notReady(client, options.commandTimeout) }, why)
   }
 
   /** Replaces a socket that has been silent since this time. */

@@ -10,6 +10,7 @@ export interface Server {
   readonly isReplica: boolean
   /** Whether the server belongs to a cluster. */
   readonly isClustered: boolean
+  readonly isSentinel: boolean
   /** What the server's clock showed, in milliseconds. Redis before 6.2 does not report it. */
   readonly millis: number | undefined
   /** The name and version of the software. */
@@ -28,6 +29,7 @@ export const read = (info: unknown): Server | undefined => {
   if (runId === undefined) return undefined
   const micros = Number(field("server_time_usec"))
   const [policy, valkey] = [field("maxmemory_policy"), field("valkey_version")]
+  const mode = field("redis_mode") ?? field("server_mode")
   return {
     runId,
     id: `${runId} ${field("master_replid") ?? ""}`,
@@ -36,7 +38,8 @@ export const read = (info: unknown): Server | undefined => {
       id && /[^0]/.test(id) ? [id] : []
     ),
     isReplica: field("role") === "slave",
-    isClustered: field("redis_mode") === "cluster" || field("server_mode") === "cluster",
+    isClustered: mode === "cluster",
+    isSentinel: mode === "sentinel",
     millis: micros > 0 ? Math.floor(micros / 1_000) : undefined,
     version: valkey === undefined ? `Redis ${field("redis_version") ?? ""}` : `Valkey ${valkey}`,
     evictsBy: policy === "noeviction" || Number(field("maxmemory") ?? 0) === 0 ? undefined : policy
@@ -51,6 +54,16 @@ export const isStandalone = (info: unknown): boolean =>
 export const hasDataOf = (former: Identity | undefined, server: Identity | undefined): boolean =>
   former !== undefined && server !== undefined &&
   (server.runId === former.runId || server.replicationIds.some((id) => former.replicationIds.includes(id)))
+
+/**
+ * Whether they are certainly two primaries that have never shared their data. A promoted one does not count: a primary
+ * changes its replication ID for its first replica, so an old answer to `INFO` may not show that they are related.
+ */
+export const areUnrelatedPrimaries = (one: Server, other: Server): boolean =>
+  !hasDataOf(one, other) &&
+  [one, other].every(({ isClustered, isReplica, replicationIds }) =>
+    !isClustered && !isReplica && replicationIds.length === 1
+  )
 
 /** Like `hasDataOf`, but false for the server that `former` has taken over from. */
 export const continues = (former: Identity | undefined, server: Identity | undefined): boolean =>

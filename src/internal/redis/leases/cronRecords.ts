@@ -20,7 +20,8 @@ const decode = lazy(() =>
     losses: Schema.Int,
     fence: Schema.Int,
     before: Schema.Literals(tickStates),
-    next: Schema.Int
+    next: Schema.Int,
+    holder: Schema.optionalKey(Schema.String)
   })))
 )
 

@@ -1,0 +1,21 @@
+/**
+ * What this process has seen of the cause of a failure, as sentences without their full stops. They are added to an error
+ * or a log line, and claim no more than it knows.
+ */
+
+export type Evidence = ReadonlyArray<string>
+
+/** Each sentence follows a full stop, so that they continue a text that ends without one. */
+export const appended = (evidence: Evidence): string => evidence.map((sentence) => `. ${sentence}`).join("")
+
+/** `millis` is how late a timer was. A follower of a shared job can get this from another process, so `who` matters. */
+export const paused = (who: "The holder" | "This process", millis: number): string =>
+  `${who} was paused, or its event loop was blocked, for at least ${Math.floor(millis)} ms`
+
+/** Takes only the first line of the failure, because a log line must stay one line. */
+export const renewalFailed = (failure: string): string =>
+  `The last renewal failed: ${failure.replace(/\.?([\r\n].*)?$/s, "")}`
+
+/** Redis does not say why it has no record of a lease. */
+export const unknownLease =
+  "Usual causes are a restart, a failover, evicted or deleted keys, a forced release and a suspended machine"
