@@ -33,6 +33,7 @@ const names: ReadonlyArray<readonly [api: string, cli: string]> = [
   ["RedisLayer.layerCluster", "a URL like redis+cluster://host:6379"],
   ["RedisLayer.layer", "a URL like redis://host:6379"],
   ["option `url`", "the URL in --url or REDIS_URL"],
+  ["option `sentinels`", "sentinels in --url or REDIS_URL"],
   ["option `prefix`", "--prefix or DLOCK_PREFIX"],
   ["option `graceAfterRestart`", "--grace-after-restart or DLOCK_GRACE_AFTER_RESTART"],
   ["option `lockDelay`", "--lock-delay or DLOCK_LOCK_DELAY"],
@@ -61,7 +62,12 @@ const backendAdvice: ReadonlyArray<readonly [cause: RegExp, advice: string]> = [
     /(?<!sentinels require a different password: )\b(NOAUTH|WRONGPASS|NOPERM)\b|ACL failure|user executing the script/,
     "Check the user and the password in REDIS_URL, and the permissions of that user"
   ],
-  [/\b(BUSY|CLUSTERDOWN|LOADING|MASTERDOWN|TRYAGAIN)\b/, "Try again later"]
+  [/\bREADONLY\b/, "Try again after a failover, or set the primary's address with --url or REDIS_URL"],
+  [/Protocol error/, "Check the address in --url or REDIS_URL"],
+  [
+    /\b(BUSY|CLUSTERDOWN|LOADING|MASTERDOWN|NOREPLICAS|TRYAGAIN)\b|max number of clients reached|confirmed within/,
+    "Try again later"
+  ]
 ]
 
 export const causeOf = ({ cause }: BackendError): string => cause instanceof Error ? cause.message : String(cause)

@@ -48,6 +48,9 @@ const setup = (timeline: Timeline) =>
       /** Redis runs each command immediately, and its reply takes that long. */
       delay: (seconds: number) => set((command) => Effect.tap(command, () => Effect.sleep(seconds * 1_000))),
       heal: set((command) => command),
+      changeServer: Effect.sync(() => {
+        for (const inboxes of [server.inboxes, server.flightInboxes]) inboxes.get("host")!({ _tag: "ServerChanged" })
+      }),
       loseData: Effect.sync(() => {
         Object.assign(store, { refresh: forgetful.refresh })
         Object.assign(store.flights, { refresh: forgetful.flights.refresh })
@@ -78,6 +81,11 @@ const faults: ReadonlyArray<readonly [string, (setup: Setup) => Effect.Effect<un
   ]],
   ["a silent Redis", ({ delay }) => delay(9), []],
   ["a slow Redis, whose renewals are each due on arrival", ({ delay }) => delay(6), []],
+  [
+    "a change of the server during a renewal",
+    ({ changeServer, delay }) => inTurn(delay(9), Effect.sleep(6_000), changeServer),
+    []
+  ],
   ["lost data", ({ loseData }) => loseData, ["unknown"]]
 ]
 
@@ -118,6 +126,7 @@ for (const [holder, line, hold] of holders) {
           const report = yield* reportOf(world, hold, fault(world), line)
           assert.deepStrictEqual(causesIn(report), causes, report)
           assert.notInclude(report, "\n")
+          if (!causes.includes("pause")) assert.notInclude(report, "event loop")
         })
     )
   }
@@ -172,7 +181,10 @@ test(
       const world = yield* setup(timeline)
       const options = { logName: "GET …", keep: 0 }
       const hold: Holder = ({ dlock }, job) => dlock.fanout("secret", job, options)
-      assert.include(yield* reportOf(world, hold, world.refuse, "lost its lease"), "The last renewal failed: Refused.")
+      assert.include(
+        yield* reportOf(world, hold, world.refuse, "lost its lease"),
+        "The last renewal failed: reason Refused"
+      )
       assert.notInclude(world.lines.join(), "secret")
     })
 )
@@ -185,7 +197,7 @@ test("G113: The error after `maxRun` names the process that ran the job, also to
       ({ dlock }, i) => Effect.delay(Effect.flip(dlock.fanout("k", Effect.never, { maxRun: 1_000 })), i),
       { concurrency: 2 }
     )
-    for (const { message } of errors) assert.match(message, /`maxRun` \(1s\), and was stopped\. It was run by web-1\b/)
+    for (const { message } of errors) assert.match(message, /`maxRun` \(1s\), and was stopped\. It was run by "web-1"/)
   }))
 
 test("G113: Only a timeout behind a holder says how to tell a stuck holder from a long queue", (start) =>

@@ -17,6 +17,10 @@ it.for(
     [`${at} did not answer within \`commandTimeout\` (5s)`, server],
     ["on connecting to db:6379, WRONGPASS: the user or the password is wrong", password],
     ["NOPERM this user has no permissions to run the 'evalsha' command", password],
+    ["NOREPLICAS Not enough good replicas to write", later],
+    ["ERR max number of clients reached", later],
+    [`the connection to ${at} was closed before it was ready: Protocol error, got "H"`, "Check the address"],
+    ["0 of 1 confirmed within `replicas.timeout` (1s)", later],
     ["LOADING Redis is loading the dataset in memory", later],
     [`${at} did not answer within \`commandTimeout\` (5s). This process was paused`, undefined],
     [`${at} accepts connections but was not ready within 5s. It is loading its data, or frozen`, undefined],
@@ -24,7 +28,8 @@ it.for(
     ["the sentinels do not know a primary of that name. Check the option `name`", undefined],
     ["the sentinels require a different password: WRONGPASS invalid password", undefined],
     ["WRONGTYPE Operation against a key holding the wrong kind of value", undefined],
-    ["READONLY You can't write against a read only replica", undefined]
+    ["READONLY You can't write against a read only replica", "Try again after a failover"],
+    ["MISCONF Redis is configured to save RDB snapshots", undefined]
   ] as const
 )("%s: %s", ([message, advice]) => {
   const error = new BackendError({
