@@ -48,9 +48,14 @@ export const withEffect = (edition: Major): Plugin => ({
 /**
  * `folder` must be next to the sources, so that the project's packages resolve. Respects `IOREDIS=5` and `EFFECT=3`.
  */
-export const bundle = (source: URL, folder: URL, edition = tested, ...plugins: ReadonlyArray<Plugin>) =>
+export const bundle = (
+  source: URL | ReadonlyArray<URL>,
+  folder: URL,
+  edition = tested,
+  ...plugins: ReadonlyArray<Plugin>
+) =>
   build({
-    entryPoints: [fileURLToPath(source)],
+    entryPoints: [source].flat().map((one) => fileURLToPath(one)),
     outdir: fileURLToPath(folder),
     bundle: true,
     splitting: true,

@@ -1,4 +1,6 @@
 /** Secret names for attempts. A service recognizes its own tokens, however old they are. */
+import * as Clock from "effect/Clock"
+import * as Effect from "effect/Effect"
 
 /** 122 random bits. */
 export const makeSecret = (): string => globalThis.crypto.randomUUID()
@@ -12,12 +14,23 @@ export interface Tokens {
   readonly isOwn: (token: string) => boolean
 }
 
-/** Creates tokens in the form of UUIDs. Those of a service start with the same 32 random bits, and each has 90 more. */
-export const make = (separator: "-" | ""): Tokens => {
-  const prefix = makeSecret().slice(0, 8)
+/** Creates tokens in the form of UUIDs. They start with the first 32 bits of the service's secret, and each has 90 random ones. */
+export const make = (separator: "-" | "", secret: string): Tokens => {
+  const prefix = secret.slice(0, 8)
   const withDashes = () => prefix + makeSecret().slice(8)
   return {
     make: separator === "-" ? withDashes : () => withDashes().replaceAll("-", ""),
     isOwn: (token) => token.startsWith(prefix)
   }
 }
+
+/**
+ * For an inbox, and for the start of a service's tokens. Processes that are restored from one snapshot draw the same
+ * random bits, but hardly in the same nanosecond.
+ */
+export const secretOfService = (): Effect.Effect<string> =>
+  Effect.map(Clock.currentTimeNanos, (nanos) => {
+    const secret = makeSecret()
+    const start = (parseInt(secret.slice(0, 8), 16) ^ Number(BigInt.asUintN(32, nanos))) >>> 0
+    return start.toString(16).padStart(8, "0") + secret.slice(8)
+  })

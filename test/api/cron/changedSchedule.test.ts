@@ -84,6 +84,13 @@ describe.concurrent("a fleet that stays up", () => {
       }))
   }
 
+  test("Nor does one that stops again while a run of the old schedule delays that tick", (fleet) =>
+    Effect.gen(function*() {
+      yield* Effect.all([fleet.at(30), fleet.host({ when: old, work: Effect.never }), fleet.at(80)])
+      yield* Effect.andThen(fleet.host({ when: edited }), wake(fleet, edited, 135))
+      assert.deepStrictEqual([fleet.starts, fleet.lines()], [["60/1"], []])
+    }))
+
   test("A later tick of one schedule overtakes a delayed tick of the other, without a line", (fleet) =>
     Effect.gen(function*() {
       yield* Effect.all([fleet.at(30), fleet.host({ when: old }), fleet.host({ when: "3 * * * * *" })])

@@ -111,6 +111,51 @@ it.for(["stop", "close"])("Inside the job, `%s` does not wait", async (how) => {
   assert.strictEqual(runs, 1)
 })
 
+it("Inside the job, `stop` cancels that run too", async () => {
+  const { locks } = setup()
+  const aborted: Array<boolean> = []
+  const handle: DlockPromise.CronHandle = locks.cron("k", each, async ({ signal }) => {
+    aborted.push(signal.aborted)
+    await handle.stop()
+    aborted.push(signal.aborted)
+  })
+  await pass(61)
+  await locks.close()
+  assert.deepStrictEqual(aborted, [false, true])
+})
+
+it.for([[Infinity, 10], [3, 4]] as const)(
+  "A job with `recover` that causes its own shutdown, and throws after %d attempts, starts %d times in 10 restarts",
+  async ([limit, starts]) => {
+    const { locks } = setup()
+    const attempts: Array<number> = []
+    const job = async ({ attempt, signal }: DlockPromise.CronContext) => {
+      attempts.push(attempt)
+      if (attempt > limit) throw new Error("giving up on this tick")
+      await once(signal, "abort")
+      signal.throwIfAborted()
+    }
+    for (let restarts = 0; restarts < 10; restarts++) {
+      const { stop } = locks.cron("k", each, job, { recover: true })
+      await pass(restarts === 0 ? 61 : 1)
+      await stop()
+    }
+    await locks.close()
+    assert.lengthOf(attempts, starts)
+  }
+)
+
+it("After the machine has slept, a job in memory is late by that time", async () => {
+  const { locks } = setup()
+  const lateness: Array<number> = []
+  locks.cron("k", each, ({ scheduledAt }) => lateness.push(Date.now() - +scheduledAt))
+  await pass(61)
+  vi.setSystemTime(Date.now() + 8 * 3_600_000)
+  await pass(120)
+  await locks.close()
+  assert.deepStrictEqual(lateness, [0, 8 * 3_600_000, 8 * 3_600_000])
+})
+
 it("A layer that fails is logged and built again every 5 seconds", async () => {
   let [builds, runs] = [0, 0]
   const flaky = Layer.effectDiscard(

@@ -32,6 +32,13 @@ describe("a write that compares fencing tokens", () => {
       assert.notInclude(message, "restart")
     }))
 
+  it.live("Redis remembers the highest token for a day", () =>
+    Effect.gen(function*() {
+      const { client, first, key } = yield* setup
+      yield* Fencing.write(client, first, key, "SET", "one")
+      assert.closeTo(yield* Effect.promise(() => client.ttl(`{${key}}:fence`)), 86_400, 120)
+    }))
+
   it.live("A write that Redis refuses fails with the reason of Redis", () =>
     Effect.gen(function*() {
       const { client, first, key } = yield* setup

@@ -3,7 +3,10 @@ import { assert } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { Dlock, Singleton } from "../../../src/index.js"
+import * as Memory from "../../../src/internal/memory/memoryStore.js"
+import * as Assembly from "../../../src/internal/service.js"
 import { day, now, test } from "../../support/virtualProcesses.js"
+import { wrapStore } from "../../support/wrapStore.js"
 
 /** Returns the times at which the job starts. */
 const schedule = (dlock: Dlock.Service, when: string, options?: Singleton.CronOptions) => {
@@ -32,3 +35,17 @@ for (const [minutes, pause] of [[5, 5], [30, 10]] as const) {
       assert.strictEqual(lastPause(), pause * 60_000)
     }))
 }
+
+test("A job that has shut down has released its key, also on a layer with `awaitRelease: false`", () =>
+  Effect.gen(function*() {
+    const direct = yield* (yield* Memory.makeServer()).connect("host")
+    const slow = wrapStore(direct, (command) => Effect.delay(command, 10))
+    const dlock = yield* Assembly.make(slow, { awaitRelease: false })
+    const used = Effect.map(direct.inspect({ kind: "lock", key: "k" }, "brief"), ({ used }) => used)
+    const running = Layer.build(Singleton.cron("k", "* * * * *", Effect.never)).pipe(
+      Effect.andThen(Effect.delay(used, 61_000)),
+      Effect.provideService(Dlock.Dlock, dlock),
+      Effect.scoped
+    )
+    assert.deepStrictEqual([yield* running, yield* used], [1, 0])
+  }))

@@ -9,7 +9,7 @@ import type { Stores } from "../../../src/internal/port/stores.js"
 import { Ballot } from "../../../src/internal/quorum/ballot.js"
 import { requestFor } from "../../../src/internal/quorum/election.js"
 import * as QuorumStore from "../../../src/internal/quorum/quorumStore.js"
-import { Work } from "../../../src/internal/runtime/work.js"
+import * as Assembly from "../../../src/internal/service.js"
 import { granted, heldFor, settleFibers, ttlMillis, waiting } from "../lease/fakeStore.js"
 
 const answered = (answer: Acquired["answer"]) => Effect.succeed({ answer, formerLimits: [] })
@@ -75,12 +75,11 @@ it.effect("R82: If only the anchor has granted a call that does not wait, the le
       commandTimeout: Duration.seconds(5),
       whyNotIndependent: () => undefined
     })
-    const leftovers = new Work()
-    const terms = { ttlMillis, livenessMillis: ttlMillis, delayMillis: 0, wait: false, subscribed: true, metadata: "" }
-    const claims = [{ kind: "lock", key: "k", permits: 1, limit: 1 } as const]
-    const { answer } = yield* store.acquire({ ...terms, token: "A", claims, isWanted: () => true, leftovers })
-    assert.deepStrictEqual([answer._tag, leftovers.isUnderWay], ["Refused", true])
-    yield* Effect.andThen(left.open, Effect.promise(() => leftovers.ended()))
+    const pending: Array<Promise<void>> = []
+    const dlock = yield* Assembly.make(store, { waitUntil: (work) => pending.push(work) })
+    const result = yield* dlock.withLockIfAvailable(Effect.void, "k")
+    yield* Effect.andThen(left.open, Effect.promise(() => Promise.all(pending)))
+    assert.deepStrictEqual([result._tag, pending.length], ["None", 1])
   }).pipe(Effect.scoped))
 
 it("R47: A vote outlives the request of the engine, until the token leaves that member or the quorum", () => {

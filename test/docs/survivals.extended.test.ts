@@ -1,0 +1,146 @@
+/** Where the manual says what a listing survives, the listing goes through that fault, for as long as it really takes. */
+import { DlockPromise } from "effect-dlock"
+import { setTimeout } from "node:timers/promises"
+import { describe, expect, it, vi } from "vitest"
+import { waitFor } from "../support/until.js"
+import { build, listingsOf, redisFor, upstreamFor } from "./listings.js"
+
+// They wait most of the time.
+vi.setConfig({ maxConcurrency: 20, testTimeout: 180_000 })
+
+const edited = (code: string | undefined, from: string | RegExp, to: string) => {
+  expect(code).toMatch(from)
+  return { code: code!.replace(from, to) }
+}
+
+const [withEffect, withPromises] = listingsOf("docs/errors.md")
+const whenTold = `process.send("ready")\nawait once(process, "message")\nprocess.disconnect()`
+const longJob = `(process.send("start"), new Promise((end) => setTimeout(end, 66_000)).then(() => process.send("end")))`
+const batch = "Array.from({ length: 200 }, (_, i) => i)"
+const charge = listingsOf("docs/locks.md")[1]!
+
+const start = await build({
+  Effect: {
+    code: withEffect!,
+    caller: `const told = Effect.promise(async () => { ${whenTold} })
+const program = Dlock.health.pipe(Effect.andThen(told), Effect.andThen(listing.report))
+await Effect.runPromise(Effect.provide(program, Dlock.layerRedis({ url })))`
+  },
+  promises: {
+    code: withPromises!,
+    caller: `await using locks = DlockPromise.make({ url })
+await locks.health()
+${whenTold}
+await listing.report(locks, new AbortController().signal)`
+  },
+  "README.md": edited(listingsOf("README.md")[1], /console\.log\(.*?\)/, longJob),
+  "docs/setup.md": edited(listingsOf("docs/setup.md")[1], /console\.log\(.*?\)/, longJob),
+  "batch with Effect": edited(listingsOf("docs/semaphores.md")[0], "[1, 2, 3, 4, 5]", batch),
+  "batch with promises": edited(listingsOf("docs/semaphores.md")[1], "[1, 2, 3, 4, 5]", batch),
+  lambda: {
+    code: listingsOf("docs/serverless.md")[1]!,
+    caller: `const handler = listing.finishing(async (event, context) => {
+  await listing.handler(event, context)
+  return context.awsRequestId
+})
+process.on("message", async (awsRequestId) => {
+  const from = performance.now()
+  const context = { awsRequestId, getRemainingTimeInMillis: () => from + 3_000 - performance.now() }
+  const result = await handler("42", context).catch((error) => error.name)
+  process.send({ result, millis: performance.now() - from })
+})
+process.send("ready")`
+  },
+  charge: { code: charge },
+  "charge without a key": edited(charge, `"idempotency-key": "order-7"`, "")
+})
+
+const succeeded = { code: 0, signal: null }
+
+describe.concurrent("the listings", () => {
+  for (const api of ["Effect", "promises"] as const) {
+    for (const fault of ["killed", "frozen"] as const) {
+      for (const when of ["before the call", "while the call is queued"] as const) {
+        it(`Errors, with ${api}: Redis is ${fault} for 12 s ${when}`, async (context) => {
+          const redis = await redisFor(context)
+          const worker = start(api, { redis }, context)
+          await worker.next((message) => message === "ready", 60_000)
+          if (when === "while the call is queued") {
+            await using locks = DlockPromise.make({ url: redis.url })
+            // Its ticket keeps the key for one `ttl`.
+            await (await locks.acquire("report")).handOver()
+            worker.send("call")
+            await waitFor(async () => (await locks.inspect("report")).waiting === 1)
+          }
+          await (fault === "killed" ? redis.kill() : redis.freeze())
+          if (when === "before the call") worker.send("call")
+          await setTimeout(12_000)
+          expect(worker.output()).not.toContain("reporting")
+          await (fault === "killed" ? redis.restart() : redis.thaw())
+          expect(await worker.exited, worker.output()).toEqual(succeeded)
+          expect(worker.output().match(/reporting/g)).toHaveLength(1)
+        })
+      }
+    }
+  }
+
+  for (
+    const [page, prefix, key] of [["README.md", "dlock", "customer:42"], ["docs/setup.md", "shop", "work"]] as const
+  ) {
+    it(`${page}: a job of 66 s that ignores its signal keeps its lock`, async (context) => {
+      const redis = await redisFor(context)
+      const worker = start(page, { redis }, context)
+      await worker.next((message) => message === "start", 60_000)
+      await using locks = DlockPromise.make({ url: redis.url, prefix })
+      const startedAt = performance.now()
+      expect(await locks.withLock(key, () => performance.now() - startedAt, { wait: Infinity })).toBeGreaterThan(64_000)
+      expect(await worker.exited, worker.output()).toEqual(succeeded)
+    })
+  }
+
+  for (const name of ["batch with Effect", "batch with promises"] as const) {
+    it(`Semaphores: all items of a ${name} run, although it takes over a minute`, async (context) => {
+      const [redis, upstream] = await Promise.all([redisFor(context), upstreamFor(context, () => setTimeout(1_000))])
+      const worker = start(name, { redis, upstream }, context)
+      expect(await worker.exited, worker.output()).toEqual(succeeded)
+      expect(upstream.requests.length > 0 ? upstream.requests : worker.output().match(/call \d+/g)).toHaveLength(200)
+    })
+  }
+
+  for (const [name, expected] of [["charge", 1], ["charge without a key", 2]] as const) {
+    for (const fault of ["a timeout", "a shutdown"] as const) {
+      it(`Locks: after ${fault} during a ${name}, a retry makes it ${expected} in all`, async (context) => {
+        const charges = new Set<unknown>()
+        // The provider is still working on the first request when the second comes.
+        const upstream = await upstreamFor(context, ({ headers }) => {
+          charges.add(headers["idempotency-key"] ?? Symbol())
+          return upstream.requests.length === 1 && new Promise(() => {})
+        })
+        const redis = await redisFor(context)
+        const first = start(name, { redis, upstream }, context)
+        await waitFor(() => charges.size > 0, 60_000)
+        expect(await (fault === "a timeout" ? first.exited : first.kill("SIGTERM"))).not.toEqual(succeeded)
+        await using locks = DlockPromise.make({ url: redis.url })
+        await waitFor(async () => (await locks.inspect("customer:42")).used === 0)
+        expect(await start(name, { redis, upstream }, context).exited).toEqual(succeeded)
+        expect([upstream.requests.length, charges.size]).toEqual([2, expected])
+      })
+    }
+  }
+})
+
+// Alone, because it measures a time.
+it.for(["kill", "freeze"] as const)(
+  "Serverless: a Lambda handler gets its context, and after a %s of Redis it responds within its time limit",
+  async (fault, context) => {
+    const redis = await redisFor(context)
+    const worker = start("lambda", { redis }, context)
+    const invoke = (id: string) => (worker.send(id), worker.next((message) => typeof message === "object"))
+    await worker.next((message) => message === "ready", 60_000)
+    expect((await invoke("request-1")).result).toBe("request-1")
+    await redis[fault]()
+    const { millis, result } = await invoke("request-2")
+    expect(result).toBe("BackendError")
+    expect(millis).toBeLessThan(3_000)
+  }
+)
