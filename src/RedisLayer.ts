@@ -229,7 +229,8 @@ export const layerClient = (client: AnyClient): Layer.Layer<Redis> =>
  * The library never closes or reconfigures it, and {@link PubSubLayer.layer} opens a duplicate for messages. If the
  * client's connection is dead, blocked or returns the replies of other commands, the library logs a warning and moves
  * to another duplicate, provided that the duplicate sees the same data. If the client gives up reconnecting, calls fail
- * until you connect it again. A job's own command can hang on a dead connection, so give such a job `maxHold`.
+ * until you connect it again. A job's own command can hang on a dead connection, so give such a job `maxHold`, and
+ * fence its writes.
  *
  * The locks are in the database that the client has selected when the layer is built. Do not call `select` later: the
  * library cannot notice that, and two processes could then hold one lock.

@@ -40,7 +40,11 @@ await listing.report(locks, new AbortController().signal)`
   lambda: {
     code: listingsOf("docs/serverless.md")[1]!,
     caller: `const handler = listing.finishing(async (event, context) => {
-  await listing.handler(event, context)
+  await listing.locks.withLock(event, async () => {
+    if (context.awsRequestId !== "slow") return
+    process.send("charging")
+    await new Promise((end) => setTimeout(end, 1_500))
+  })
   return context.awsRequestId
 })
 process.on("message", async (awsRequestId) => {
@@ -130,17 +134,19 @@ describe.concurrent("the listings", () => {
 })
 
 // Alone, because it measures a time.
-it.for(["kill", "freeze"] as const)(
-  "Serverless: a Lambda handler gets its context, and after a %s of Redis it responds within its time limit",
-  async (fault, context) => {
+it.for([["kill", "before"], ["freeze", "before"], ["freeze", "during"]] as const)(
+  "Serverless: a Lambda handler gets its context, and responds within its time limit after a %s of Redis %s its job",
+  async ([fault, when], context) => {
     const redis = await redisFor(context)
     const worker = start("lambda", { redis }, context)
     const invoke = (id: string) => (worker.send(id), worker.next((message) => typeof message === "object"))
     await worker.next((message) => message === "ready", 60_000)
     expect((await invoke("request-1")).result).toBe("request-1")
+    const running = when === "during" ? invoke("slow") : undefined
+    if (running) await worker.next((message) => message === "charging")
     await redis[fault]()
-    const { millis, result } = await invoke("request-2")
-    expect(result).toBe("BackendError")
+    const { millis, result } = await (running ?? invoke("request-2"))
+    expect(result).toBe(running ? "slow" : "BackendError")
     expect(millis).toBeLessThan(3_000)
   }
 )

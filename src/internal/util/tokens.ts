@@ -1,6 +1,4 @@
 /** Secret names for attempts. A service recognizes its own tokens, however old they are. */
-import * as Clock from "effect/Clock"
-import * as Effect from "effect/Effect"
 
 /** 122 random bits. */
 export const makeSecret = (): string => globalThis.crypto.randomUUID()
@@ -26,11 +24,10 @@ export const make = (separator: "-" | "", secret: string): Tokens => {
 
 /**
  * For an inbox, and for the start of a service's tokens. Processes that are restored from one snapshot draw the same
- * random bits, but hardly in the same nanosecond.
+ * random bits, but hardly at the same times.
  */
-export const secretOfService = (): Effect.Effect<string> =>
-  Effect.map(Clock.currentTimeNanos, (nanos) => {
-    const secret = makeSecret()
-    const start = (parseInt(secret.slice(0, 8), 16) ^ Number(BigInt.asUintN(32, nanos))) >>> 0
-    return start.toString(16).padStart(8, "0") + secret.slice(8)
-  })
+export const secretAt = (wallMillis: number, monotonicMillis: number): string => {
+  const secret = makeSecret()
+  const start = (parseInt(secret.slice(0, 8), 16) ^ wallMillis ^ monotonicMillis * 1e6) >>> 0
+  return start.toString(16).padStart(8, "0") + secret.slice(8)
+}

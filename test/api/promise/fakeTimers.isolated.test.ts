@@ -68,3 +68,10 @@ it("Calls reach Redis, and the instance closes, while the fake clock stands stil
   const turns = Array.from({ length: 50 }, (_, i) => i)
   assert.deepStrictEqual(await Promise.all(turns.map((i) => locks.withLock(`${i}`, () => i))), turns)
 })
+
+it("A layer opens although the mock of `Date.now` returns a fraction", async ({ onTestFinished }) => {
+  const mock = vi.spyOn(Date, "now").mockImplementation(() => performance.timeOrigin + performance.now() + 0.25)
+  onTestFinished(() => mock.mockRestore())
+  await using locks = DlockPromise.make(Dlock.layerMemory)
+  assert.strictEqual(await locks.withLock("k", () => "held"), "held")
+})

@@ -45,7 +45,8 @@ const deploy = (old: Server, next: Server, promote: Effect.Effect<unknown>) =>
     return { most, hasRunTwice: new Set(ticks.map(([, tick]) => tick)).size < ticks.length }
   })
 
-const failOver = (old: Server) => ask(old, (client) => client.call("FAILOVER"))
+const failOver = (old: Server, next: Server) =>
+  ask(old, (client) => client.call("FAILOVER", "TO", "127.0.0.1", next.port, "TIMEOUT", 5_000))
 
 describe.concurrent("a deploy that changes the URL", () => {
   test("It gives two leaders, and runs ticks twice, while both servers are primaries", () =>
@@ -59,9 +60,11 @@ describe.concurrent("a deploy that changes the URL", () => {
     test(`It does neither after FAILOVER, with ${passwords.length} passwords`, () =>
       Effect.gen(function*() {
         const [ofOld, ofNext] = passwords
-        const [old, next] = [yield* serverWith(ofOld), yield* serverWith(ofNext)]
+        const [old, next, standby] = [yield* serverWith(ofOld), yield* serverWith(ofNext), yield* serverWith(undefined)]
         yield* Effect.all([setMasterauth(old, ofNext ?? ""), setMasterauth(next, ofOld ?? "")])
-        assert.deepStrictEqual(yield* deploy(old, next, failOver(old)), { most: 1, hasRunTwice: false })
+        // Without `TO`, the old server would promote this replica.
+        yield* Effect.andThen(setMasterauth(standby, ofOld ?? ""), follow(standby, old))
+        assert.deepStrictEqual(yield* deploy(old, next, failOver(old, next)), { most: 1, hasRunTwice: false })
       }))
   }
 
@@ -69,7 +72,7 @@ describe.concurrent("a deploy that changes the URL", () => {
     Effect.gen(function*() {
       const [old, next] = [yield* serverWith(undefined), yield* serverWith("secret")]
       yield* follow(next, old)
-      assert.strictEqual(yield* failOver(old), "OK")
+      assert.strictEqual(yield* failOver(old, next), "OK")
       yield* until(() => /NOAUTH/.test(old.output()))
       assert.strictEqual(yield* Effect.promise(() => roleOf(next)), "slave")
     }))
