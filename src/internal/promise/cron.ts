@@ -38,6 +38,7 @@ export const makeCron =
       const run = new Run(calls, { bound })
       // `close` then cancels the calls that this run still waits for.
       attempt.onAbandon = () => run.settle()
+      attempt.isInstanceClosing = () => calls.isClosed
       running.set(run, () => attempt.stop("Stopped"))
       return Effect.flatMap(Effect.promise(() => runJob({ ...context, signal }, [], run)), (exit) => {
         running.delete(run)

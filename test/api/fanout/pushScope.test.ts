@@ -33,6 +33,18 @@ it.effect("The result of a push arrives everywhere, although its process ends ri
     assert.deepStrictEqual(exits, [Exit.succeed(7), Exit.succeed(7)])
   }))
 
+it.live("A push right after `complete` leads a new run", () =>
+  Effect.gen(function*() {
+    const dlock = yield* Dlock.Dlock
+    const exits: Array<unknown> = []
+    for (const value of [1, 2, 3]) {
+      const { complete } = yield* pushTo(dlock, exits)
+      yield* complete(Exit.succeed(value))
+    }
+    yield* until(() => exits.length === 3)
+    assert.deepStrictEqual(exits, [1, 2, 3].map(Exit.succeed))
+  }).pipe(Effect.scoped, Effect.provide(Dlock.layerMemory)))
+
 for (
   const [store, end, outageMillis] of [
     ["silent", "completed", 0],

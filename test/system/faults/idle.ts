@@ -46,9 +46,7 @@ export const testIdleLayers = (seconds: number): void => {
           spy.mockClear()
           const from = performance.now()
           yield* Effect.sleep(seconds * 1_000)
-          // On Effect 3 all files share a process, in which a client of an earlier test can still look for its servers.
-          const calls = spy.mock.calls.filter((_, i) => spy.mock.settledResults[i]?.type === "fulfilled")
-          return { calls, elapsed: (performance.now() - from) / 1_000 }
+          return { calls: [...spy.mock.calls], elapsed: (performance.now() - from) / 1_000 }
         })
         const { calls, elapsed } = yield* Effect.provide(program, layer)
 

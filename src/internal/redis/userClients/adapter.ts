@@ -1,6 +1,15 @@
 /** Gives a caller's client the shape that driver/driver.ts describes. */
+import * as Effect from "effect/Effect"
+import type * as Scope from "effect/Scope"
 import { abandoned } from "../driver/driver.js"
-import type { Client, Endpoint, Handler, Stream } from "../driver/driver.js"
+import type { Client, Connection, Endpoint, Handler, Stream } from "../driver/driver.js"
+
+/** The connections in front of which each store puts an adapter of its own. */
+export const adapters = new WeakMap<Connection, Effect.Effect<Connection, never, Scope.Scope>>()
+
+/** Puts the store's own adapter in front of the connection, if that needs one. */
+export const withOwnAdapter = (connection: Connection): Effect.Effect<Connection, never, Scope.Scope> =>
+  adapters.get(connection) ?? Effect.succeed(connection)
 
 /** Stands for a socket that the client does not reveal. */
 export interface AdaptedStream extends Stream {

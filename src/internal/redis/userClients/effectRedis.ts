@@ -24,7 +24,7 @@ import * as Failures from "../connection/failure.js"
 import { withReachKey } from "../connection/probeKey.js"
 import type { Connection, Endpoint } from "../driver/driver.js"
 import { reconnectDelay } from "../ownClients/opening.js"
-import { Adapter } from "./adapter.js"
+import { Adapter, adapters } from "./adapter.js"
 import { DatabaseCheck } from "./databaseCheck.js"
 import { keyPrefixOf, reach as reachWith } from "./nodeRedis.js"
 import type { EffectRedis, NodeRedisClient } from "./otherClients.js"
@@ -395,7 +395,7 @@ export const fromService = <E, R>(
       client: found,
       owned: true,
       ...client && { reach: reachWith(client, keyPrefix) },
-      openAnother: (purpose) => purpose === "messages" ? listen(found) : Effect.die(new TypeError(noReplicas))
+      openAnother: (purpose) => purpose === "messages" ? forMessages(found) : Effect.die(new TypeError(noReplicas))
     } satisfies Connection
   })
 
@@ -408,6 +408,10 @@ const inheritedKeyPrefix = "`RedisLayer.layerEffectRedis` uses the `keyPrefix` o
 
 const noReplicas = "effect-dlock: option `replicas` does not work with `RedisLayer.layerEffectRedis`. Use " +
   "`RedisLayer.layerNodeRedis` or `RedisLayer.layer`"
+
+/** A `MessageClient` has one channel, so layers cannot share it. It opens no connection before it subscribes. */
+const forMessages = (commands: Commands): Effect.Effect<Connection, never, Scope.Scope> =>
+  Effect.tap(listen(commands), (shared) => Effect.sync(() => void adapters.set(shared, listen(commands))))
 
 const listen = (commands: Commands): Effect.Effect<Connection, never, Scope.Scope> =>
   Effect.flatMap(currentFiber, (fiber) =>

@@ -15,6 +15,7 @@ import { resendOnce } from "../ownClients/resending.js"
 import type { FailoverDetector } from "../sentinel/failoverDetector.js"
 import { detectFailovers } from "../sentinel/failoverDetector.js"
 import type { Opinion } from "../sentinel/sentinelMachine.js"
+import { adapters } from "./adapter.js"
 import { RecordedDatabaseCheck } from "./databaseCheck.js"
 import type { Duplicate } from "./duplicating.js"
 import { DuplicatingAdapter } from "./duplicating.js"
@@ -33,22 +34,16 @@ const noSocketTimeout = "Your cluster client has no `socketTimeout`, and the lib
   "Calls do not recover from one that falls silent. Connect with `url`, or set `redisOptions.socketTimeout`, " +
   "after which ioredis can run your own writes twice"
 
-/** Programs can read the client of a layer, so it stays the caller's, and each store puts its own adapter in front. */
-const adapters = new WeakMap<Driver.Connection, Effect.Effect<Driver.Connection, never, Scope.Scope>>()
-
 export const lend = (client: Client, name: "commands" | "messages"): Connection => {
   const connection: Connection = {
     client,
     owned: false,
     openAnother: (purpose) => Ioredis.openAnother(client, purpose, discoveryOf(client))
   }
+  // Programs can read the client of a layer, so it stays the caller's.
   adapters.set(connection, adapt(connection, name))
   return connection
 }
-
-/** Lets the library replace the connection if it is that of a lent ioredis client. */
-export const replaceable = (connection: Driver.Connection): Effect.Effect<Driver.Connection, never, Scope.Scope> =>
-  adapters.get(connection) ?? Effect.succeed(connection)
 
 const discoveryOf = (client: Client): Ioredis.Discovery => {
   const { role = "master", sentinels } = client.options
