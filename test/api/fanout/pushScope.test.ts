@@ -11,7 +11,7 @@ import { Dlock } from "../../../src/index.js"
 import * as Memory from "../../../src/internal/memory/memoryStore.js"
 import { closed } from "../../../src/internal/port/errors.js"
 import * as Assembly from "../../../src/internal/service.js"
-import { memory } from "../../support/processes.js"
+import { memory, redis } from "../../support/processes.js"
 import { runForkedFibers, until } from "../../support/until.js"
 import { wrapStore } from "../../support/wrapStore.js"
 
@@ -33,17 +33,19 @@ it.effect("The result of a push arrives everywhere, although its process ends ri
     assert.deepStrictEqual(exits, [Exit.succeed(7), Exit.succeed(7)])
   }))
 
-it.live("A push right after `complete` leads a new run", () =>
-  Effect.gen(function*() {
-    const dlock = yield* Dlock.Dlock
-    const exits: Array<unknown> = []
-    for (const value of [1, 2, 3]) {
-      const { complete } = yield* pushTo(dlock, exits)
-      yield* complete(Exit.succeed(value))
-    }
-    yield* until(() => exits.length === 3)
-    assert.deepStrictEqual(exits, [1, 2, 3].map(Exit.succeed))
-  }).pipe(Effect.scoped, Effect.provide(Dlock.layerMemory)))
+for (const { makeServer, name } of [memory, redis]) {
+  it.live(`A push right after \`complete\` leads a new run (${name})`, () =>
+    Effect.gen(function*() {
+      const { dlock } = yield* (yield* makeServer)
+      const exits: Array<unknown> = []
+      for (const value of [1, 2, 3]) {
+        const { complete } = yield* pushTo(dlock, exits)
+        yield* complete(Exit.succeed(value))
+      }
+      yield* until(() => exits.length === 3)
+      assert.deepStrictEqual(exits, [1, 2, 3].map(Exit.succeed))
+    }))
+}
 
 for (
   const [store, end, outageMillis] of [

@@ -13,41 +13,40 @@ import { dueTick } from "../../support/dueTick.js"
 import { redis, serve, test } from "../../support/faults.js"
 import { until } from "../../support/until.js"
 
-type Main = Effect.Effect<unknown, unknown, Dlock.Dlock>
+type Jobs = Layer.Layer<never, unknown, Dlock.Dlock>
 
-const kinds: Readonly<Record<string, (job: Effect.Effect<void>, expression: string) => Main>> = {
-  "a job under a lock": (job) => Dlock.withLock(job, "k"),
-  "a leader": (job) => Layer.launch(Singleton.layer("k", job)),
-  "a cron job with `recover`": (job, expression) =>
-    Layer.launch(Singleton.cron("k", expression, job, { recover: true })),
-  "a shared job with a follower": (job) => Dlock.fanout("k", job)
+const calling = (call: Effect.Effect<unknown, unknown, Dlock.Dlock>): Jobs =>
+  Layer.effectDiscard(Effect.forkScoped(Effect.interruptible(Effect.exit(call))))
+
+const kinds: Readonly<Record<string, (job: Effect.Effect<void>, expression: string) => Jobs>> = {
+  "a job under a lock": (job) => calling(Dlock.withLock(job, "k")),
+  "a leader": (job) => Singleton.layer("k", job),
+  "a cron job with `recover`": (job, expression) => Singleton.cron("k", expression, job, { recover: true }),
+  "a shared job with a follower": (job) => calling(Dlock.fanout("k", job))
 }
 
-/** Each runs a program on the layer until it has closed, and gives it the function that the timer calls. */
-const forms: Readonly<
-  Record<
-    string,
-    (layer: Layer.Layer<Dlock.Dlock, unknown>, main: (ask: () => unknown) => Main) => Effect.Effect<unknown, unknown>
-  >
-> = {
-  "`dispose`": (layer, main) =>
+/** Gets the function that the timer calls. */
+type App = (ask: () => unknown) => Layer.Layer<never, unknown>
+
+/** Each runs the application until it has closed. */
+const forms: Readonly<Record<string, (app: App) => Effect.Effect<unknown, unknown>>> = {
+  "`dispose`": (app) =>
     Effect.promise(() =>
       new Promise((closed) => {
-        const runtime = ManagedRuntime.make(layer)
-        runtime.runFork(main(() => closed(runtime.dispose())))
+        const runtime = ManagedRuntime.make(app((): void => closed(runtime.dispose())))
+        runtime.runFork(Effect.void)
       })
     ),
-  "a `Deferred`": (layer, main) =>
-    Effect.gen(function*() {
-      const asked = yield* Deferred.make<void>()
-      yield* Effect.forkScoped(main(() => Deferred.doneUnsafe(asked, Exit.void)))
-      yield* Deferred.await(asked)
-    }).pipe(Effect.scoped, Effect.provide(layer))
+  "a `Deferred`": (app) =>
+    Effect.flatMap(
+      Deferred.make<void>(),
+      (asked) => Effect.provide(Deferred.await(asked), app(() => Deferred.doneUnsafe(asked, Exit.void)))
+    )
 }
 
 for (const [form, run] of Object.entries(forms)) {
   describe.concurrent(`G111: a timer that ends the program by ${form}`, () => {
-    for (const [kind, main] of Object.entries(kinds)) {
+    for (const [kind, jobs] of Object.entries(kinds)) {
       test(`As its last step, ${kind} runs once`, () =>
         Effect.gen(function*() {
           const server = yield* redis
@@ -62,7 +61,7 @@ for (const [form, run] of Object.entries(forms)) {
           const layer = Dlock.layerRedis({ url: server.url, ttl: "1 minute" }).pipe(
             Layer.provideMerge(TestEdition.layerLogger((line) => lines.push(line)))
           )
-          const program = yield* Effect.forkScoped(run(layer, (ask) => main(job(ask), expression)))
+          const program = yield* Effect.forkScoped(run((ask) => Layer.provide(jobs(job(ask), expression), layer)))
           yield* until(() => runs > 0)
           const follower = yield* Effect.forkScoped(kind.includes("follower") ? other.fanout("k", begin) : Effect.void)
           if (kind.includes("follower")) {
