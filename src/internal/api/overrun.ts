@@ -67,7 +67,7 @@ export const warnOfUnnoticedLoss = (start: Edition.Start<never>, bound: BoundLea
       keys,
       logWarning(
         `The lock on ${quoted(keys)} is lost (${state.reason}), but its scope is still open, so its work can run ` +
-          `beside the next holder${lossDetails(state)}. Run that work in \`lock.guard\`, or use \`withLock\``
+          `beside the next holder. Run that work in \`lock.guard\`, or use \`withLock\`${lossDetails(state)}`
       )
     )
     cancel ??= startAfter(start, overrunMillis, Effect.suspend(() => bound.isLossKnown ? Effect.void : warn))
