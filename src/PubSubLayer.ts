@@ -31,7 +31,8 @@ export class PubSub extends Context.Service<PubSub, Connection>()("effect-dlock/
 /**
  * Opens a second connection with the options of the command connection, and closes it with the scope of the layer.
  *
- * Fails only if ioredis rejects the options. Within one graph of layers there is one for each command connection.
+ * Fails only if ioredis rejects the options. Within one graph of layers there is one for each command connection. On
+ * {@link RedisLayer.layerEffectRedis}, each `Dlock` layer has a subscriber connection of its own.
  *
  * @since 4.0.0
  * @category Layers

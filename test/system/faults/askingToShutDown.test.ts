@@ -7,6 +7,7 @@ import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
 import * as ManagedRuntime from "effect/ManagedRuntime"
+import type * as Scope from "effect/Scope"
 import { Dlock, Singleton } from "../../../src/index.js"
 import { cronsOf } from "../../../src/internal/cron/access.js"
 import { dueTick } from "../../support/dueTick.js"
@@ -18,11 +19,15 @@ type Jobs = Layer.Layer<never, unknown, Dlock.Dlock>
 const calling = (call: Effect.Effect<unknown, unknown, Dlock.Dlock>): Jobs =>
   Layer.effectDiscard(Effect.forkScoped(Effect.interruptible(Effect.exit(call))))
 
-const kinds: Readonly<Record<string, (job: Effect.Effect<void>, expression: string) => Jobs>> = {
-  "a job under a lock": (job) => calling(Dlock.withLock(job, "k")),
-  "a leader": (job) => Singleton.layer("k", job),
-  "a cron job with `recover`": (job, expression) => Singleton.cron("k", expression, job, { recover: true }),
-  "a shared job with a follower": (job) => calling(Dlock.fanout("k", job))
+type Step = Effect.Effect<void, never, Scope.Scope>
+
+const kinds: Readonly<Record<string, (work: Step, ask: Effect.Effect<void>, expression: string) => Jobs>> = {
+  "After its call, a job under a lock": (work, ask) =>
+    calling(Effect.andThen(Dlock.withLock(Effect.scoped(work), "k"), ask)),
+  "After its call, a shared job with a follower": (work, ask) => calling(Effect.andThen(Dlock.fanout("k", work), ask)),
+  "As its last step, a leader": (work, ask) => Singleton.layer("k", Effect.andThen(work, ask)),
+  "As its last step, a cron job with `recover`": (work, ask, expression) =>
+    Singleton.cron("k", expression, Effect.andThen(work, ask), { recover: true })
 }
 
 /** Gets the function that the timer calls. */
@@ -47,7 +52,7 @@ const forms: Readonly<Record<string, (app: App) => Effect.Effect<unknown, unknow
 for (const [form, run] of Object.entries(forms)) {
   describe.concurrent(`G111: a timer that ends the program by ${form}`, () => {
     for (const [kind, jobs] of Object.entries(kinds)) {
-      test(`As its last step, ${kind} runs once`, () =>
+      test(`${kind} asks, and runs once although its clean-up takes time`, () =>
         Effect.gen(function*() {
           const server = yield* redis
           const [expression, { dlock: other }] = [
@@ -57,11 +62,13 @@ for (const [form, run] of Object.entries(forms)) {
           const [lines, mayEnd] = [[] as Array<unknown>, yield* Deferred.make<void>()]
           let runs = 0
           const begin = Effect.andThen(Effect.sync(() => runs++), Deferred.await(mayEnd))
-          const job = (ask: () => unknown) => Effect.andThen(begin, Effect.sync(() => void setTimeout(ask)))
+          const work = Effect.andThen(Effect.addFinalizer(() => Effect.sleep(50)), begin)
           const layer = Dlock.layerRedis({ url: server.url, ttl: "1 minute" }).pipe(
             Layer.provideMerge(TestEdition.layerLogger((line) => lines.push(line)))
           )
-          const program = yield* Effect.forkScoped(run((ask) => Layer.provide(jobs(job(ask), expression), layer)))
+          const program = yield* Effect.forkScoped(
+            run((ask) => Layer.provide(jobs(work, Effect.sync(() => void setTimeout(ask)), expression), layer))
+          )
           yield* until(() => runs > 0)
           const follower = yield* Effect.forkScoped(kind.includes("follower") ? other.fanout("k", begin) : Effect.void)
           if (kind.includes("follower")) {
