@@ -409,9 +409,16 @@ const inheritedKeyPrefix = "`RedisLayer.layerEffectRedis` uses the `keyPrefix` o
 const noReplicas = "effect-dlock: option `replicas` does not work with `RedisLayer.layerEffectRedis`. Use " +
   "`RedisLayer.layerNodeRedis` or `RedisLayer.layer`"
 
-/** A `MessageClient` has one channel, so layers cannot share it. It opens no connection before it subscribes. */
+/**
+ * A `MessageClient` has one channel, so each store gets its own, which ends with that store or with this connection. It
+ * opens no socket before it subscribes.
+ */
 const forMessages = (commands: Commands): Effect.Effect<Connection, never, Scope.Scope> =>
-  Effect.tap(listen(commands), (shared) => Effect.sync(() => void adapters.set(shared, listen(commands))))
+  Effect.zipWith(listen(commands), Effect.scope, (shared, scope) => {
+    const ownScope = Effect.acquireRelease(Scope.fork(scope), (own) => Scope.close(own, Exit.void))
+    adapters.set(shared, Effect.flatMap(ownScope, (own) => Scope.provide(listen(commands), own)))
+    return shared
+  })
 
 const listen = (commands: Commands): Effect.Effect<Connection, never, Scope.Scope> =>
   Effect.flatMap(currentFiber, (fiber) =>
