@@ -2,6 +2,7 @@
 import { assert } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { atMost, clientOf, is, patience, redis, slack, soakMillis, test, workerOf } from "../../support/faults.js"
+import { until } from "../../support/until.js"
 import type { Worker } from "../../support/workers.js"
 import { monotonicMicros } from "../../support/workers.js"
 
@@ -66,6 +67,8 @@ test(
         yield* Effect.promise(() => leader.worker.kill())
         all.push(yield* start)
         yield* Effect.promise(() => admin.client("KILL", "TYPE", "PUBSUB"))
+        // The bound is for one dead leader. A round takes about one ttl, so the next kill would often hit its successor.
+        yield* until(() => all.flatMap(runsOf).some(({ begun, reported }) => begun > leader.diedAt! && reported))
       }
       // Gives the callers that are already waiting time to get their answer.
       const asked = monotonicMicros()
