@@ -1,7 +1,12 @@
 import { setFlagsFromString } from "node:v8"
 import { runInNewContext } from "node:vm"
 
-// Equivalent to --expose-gc, without requiring the parent process to pass the flag.
+// The parent process need not pass these flags.
 setFlagsFromString("--expose-gc")
+setFlagsFromString("--allow-natives-syntax")
 
-export const collectGarbage: () => void = runInNewContext("gc")
+/**
+ * Collects everything that the program can no longer reach. It first waits for V8's background compiler, which keeps a
+ * function alive while it optimises it, together with all that the function has captured, such as an ended fiber.
+ */
+export const collectGarbage: () => void = runInNewContext("() => { %FinalizeOptimization(); gc() }")
