@@ -4,6 +4,8 @@ import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Scope from "effect/Scope"
+import type { Redis as Client } from "ioredis"
+import type { Stores } from "../../../../src/internal/port/stores.js"
 import * as Assembly from "../../../../src/internal/service.js"
 import { cron } from "../../../api/cron/cron.suite.js"
 import { caching } from "../../../api/fanout/caching.suite.js"
@@ -29,24 +31,39 @@ let servers: ReadonlyArray<RedisServer>
 const ttlMillis = 2_000
 const prefix = "dlock"
 
-const connect = Effect.gen(function*() {
-  const connections = yield* Effect.forEach(servers, ({ url }) => Effect.all({ redis: open(url), pubSub: open(url) }))
-  const store = yield* Assembly.makeQuorumStores(connections, {
-    prefix,
-    commandTimeout: Duration.seconds(5),
-    graceMillis: 1
+/**
+ * A release returns when a majority has it, so another process can still find the holder on the slowest server. The
+ * suites expect one answer from all servers, so an inspection lets the earlier commands of these clients arrive first.
+ */
+const inspectingAfter = (clients: ReadonlyArray<Client>, store: Stores): Stores => {
+  const send = store.inspect.bind(store)
+  // The clients of a process that has crashed reject.
+  const arrived = Effect.promise(() => Promise.allSettled(clients.map((client) => client.ping())))
+  const inspect: Stores["inspect"] = (target, extent) => Effect.andThen(arrived, send(target, extent))
+  return Object.assign(store, { inspect })
+}
+
+/** `clients` are shared by the processes of one test. */
+const connect = (clients: Array<Client>) =>
+  Effect.gen(function*() {
+    const connections = yield* Effect.forEach(servers, ({ url }) => Effect.all({ redis: open(url), pubSub: open(url) }))
+    clients.push(...connections.map(({ redis }) => redis.client))
+    const store = yield* Assembly.makeQuorumStores(connections, {
+      prefix,
+      commandTimeout: Duration.seconds(5),
+      graceMillis: 1
+    })
+    const dlock = yield* serviceOn(inspectingAfter(clients, store), ttlMillis)
+    // A server whose grace has not ended for this process gives out a fence of its own.
+    const isEverywhere = Effect.map(dlock.inspect("any"), ({ holders: [holder] }) => holder?.servers?.length === 3)
+    yield* Effect.repeat(dlock.withLock(isEverywhere, "any"), { until: (done) => done })
+    return { connections, dlock }
   })
-  const dlock = yield* serviceOn(store, ttlMillis)
-  // A server whose grace has not ended for this process gives out a fence of its own.
-  const isEverywhere = Effect.map(dlock.inspect("any"), ({ holders: [holder] }) => holder?.servers?.length === 3)
-  yield* Effect.repeat(dlock.withLock(isEverywhere, "any"), { until: (done) => done })
-  return { connections, dlock }
-})
 
 beforeAll(async () => {
   servers = await Effect.runPromise(Scope.provide(Effect.all([redis, redis, redis]), scope))
   // The servers can vote only after their first use.
-  await Effect.runPromise(Effect.scoped(connect))
+  await Effect.runPromise(Effect.scoped(connect([])))
 })
 
 afterAll(() => Effect.runPromise(Scope.close(scope, Exit.void)))
@@ -68,19 +85,21 @@ const quorum: World = {
   ttlMillis,
   servers: 3,
   test: (name, run) => notOffered.delete(name) ? undefined : it.live(name, run),
-  makeServer: Effect.succeed(Effect.map(Effect.orDie(connect), ({ connections, dlock }) => ({
-    dlock,
-    crash: Effect.sync(() => {
-      for (const { pubSub, redis } of connections) {
-        redis.client.disconnect()
-        pubSub.client.disconnect()
-      }
-    }),
-    lose: (key, kind = "lock") =>
-      Effect.forEach(servers, (server) => ask(server, (client) => client.del(...keysOf({ kind, key }, prefix))), {
-        discard: true
-      })
-  }))),
+  makeServer: Effect.sync(() =>
+    Effect.map(Effect.orDie(connect([])), ({ connections, dlock }) => ({
+      dlock,
+      crash: Effect.sync(() => {
+        for (const { pubSub, redis } of connections) {
+          redis.client.disconnect()
+          pubSub.client.disconnect()
+        }
+      }),
+      lose: (key, kind = "lock") =>
+        Effect.forEach(servers, (server) => ask(server, (client) => client.del(...keysOf({ kind, key }, prefix))), {
+          discard: true
+        })
+    }))
+  ),
   elapse: (ttls) => Effect.sleep(ttls * ttlMillis)
 }
 
