@@ -9,6 +9,7 @@ import { startProxy } from "../../support/proxy.js"
 import { freePort, startRedis } from "../../support/redisServer.js"
 import { waitFor } from "../../support/until.js"
 import { spawnWorker } from "../../support/workers.js"
+import { listingsOf, textOf } from "../listings.js"
 
 // They wait most of the time.
 vi.setConfig({ maxConcurrency: 20 })
@@ -18,10 +19,8 @@ const folder = new URL(`test/docs/recipes/.blocks-failing-${process.pid}/`, root
 fs.mkdirSync(folder, { recursive: true })
 afterAll(() => fs.rmSync(folder, { recursive: true }))
 
-const read = (file: string) => fs.readFileSync(new URL(file, root), "utf8")
-const example = (name: string) => read(`examples/${name}.ts`)
-const listing = (page: string, index: number) =>
-  [...read(`docs/${page}.md`).matchAll(/^```ts\n(.*?)^```$/gms)][index]![1]!
+const example = (name: string) => textOf(`examples/${name}.ts`)
+const listing = (page: string, index: number) => listingsOf(`docs/${page}.md`)[index]!
 
 const edited = (code: string, from: string | RegExp, to: string): string => {
   expect(code).toMatch(from)

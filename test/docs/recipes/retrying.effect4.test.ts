@@ -3,20 +3,21 @@ import { Effect, Layer } from "effect"
 import { Dlock, DlockPromise } from "effect-dlock"
 import * as fs from "node:fs"
 import { afterAll, expect, it } from "vitest"
+import { listingsOf } from "../listings.js"
 
 const root = new URL("../../../", import.meta.url)
 const folder = new URL(`test/docs/recipes/.blocks-retrying-${process.pid}/`, root)
 fs.mkdirSync(folder, { recursive: true })
 afterAll(() => fs.rmSync(folder, { recursive: true }))
 
-const listings = [...fs.readFileSync(new URL("docs/errors.md", root), "utf8").matchAll(/^```ts\n(.*?)^```$/gms)]
+const listings = listingsOf("docs/errors.md")
 
 /** An inner `withLock` fails with the same `operation` as the outer one. */
 const outage = new Dlock.BackendError({ operation: "withLock", reason: "Timeout", outcome: "Unknown", cause: "down" })
 
 /** The listing, with a job that counts its runs and then fails. */
 const load = async (index: number, job: RegExp, failingJob: string) => {
-  const code = listings[index]![1]!
+  const code = listings[index]!
   expect(code).toMatch(job)
   const file = new URL(`${index}.ts`, folder)
   fs.writeFileSync(file, `export const job = { runs: 0, error: undefined }\n${code.replace(job, failingJob)}`)

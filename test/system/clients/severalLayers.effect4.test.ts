@@ -11,7 +11,7 @@ import { Dlock, PubSubLayer, RedisLayer } from "../../../src/index.js"
 import { atMost, redis, test, timed, untilWaiting } from "../../support/faults.js"
 import type { RedisServer } from "../../support/redisServer.js"
 import { until } from "../../support/until.js"
-import { ask, clustered, watched } from "../servers/topologies.js"
+import { addressesOf, ask, clustered, watched } from "../servers/topologies.js"
 import { clients } from "./clients.js"
 import "./preload.js"
 
@@ -35,11 +35,9 @@ const onOne = (connect: (url: string) => Effect.Effect<Connections, never, Scope
     (server) => Effect.map(connect(server.url), (connections): Setup => ({ ...server, servers: [server], connections }))
   )
 
-const addresses = (servers: ReadonlyArray<RedisServer>) => servers.map(({ port }) => `127.0.0.1:${port}`).join()
-
 const onCluster = (connect: (url: string, port: number) => Effect.Effect<Connections, never, Scope.Scope>) =>
   Effect.flatMap(clustered(), ({ primaries, replicas }) => {
-    const url = `redis+cluster://${addresses(primaries)}`
+    const url = `redis+cluster://${addressesOf(primaries)}`
     const servers = [...primaries, ...replicas]
     return Effect.map(connect(url, primaries[0]!.port), (connections): Setup => ({ url, servers, connections }))
   })
@@ -61,7 +59,7 @@ const kinds: Readonly<Record<string, Effect.Effect<Setup, never, Scope.Scope>>> 
     Object.entries(clients).map(([name, layer]) => [name, onOne((url) => Effect.succeed(shared(layer({ url }))))])
   ),
   Sentinel: Effect.flatMap(watched(), ({ name, primary, sentinels }) => {
-    const url = `redis+sentinel://${addresses(sentinels)}/${name}`
+    const url = `redis+sentinel://${addressesOf(sentinels)}/${name}`
     return Effect.map(byUrl(url), (connections) => ({ url, servers: [primary], connections }))
   }),
   "a cluster": onCluster(byUrl),

@@ -1,21 +1,18 @@
 /** Each of these starts the servers of a topology, and returns the public layer for them. */
 import * as Effect from "effect/Effect"
 import { Dlock, RedisLayer } from "../../../src/index.js"
-import type { RedisServer } from "../../support/redisServer.js"
 import { redis } from "../../support/redisServer.js"
-import { clustered, watched } from "../servers/topologies.js"
-
-const addresses = (servers: ReadonlyArray<RedisServer>) => servers.map(({ port }) => `127.0.0.1:${port}`).join()
+import { addressesOf, clustered, watched } from "../servers/topologies.js"
 
 export const topologies = {
   "one server": Effect.map(redis, ({ url }) => Dlock.layerRedis({ url })),
   Sentinel: Effect.map(
     watched(),
-    ({ name, sentinels }) => Dlock.layerRedis({ url: `redis+sentinel://${addresses(sentinels)}/${name}` })
+    ({ name, sentinels }) => Dlock.layerRedis({ url: `redis+sentinel://${addressesOf(sentinels)}/${name}` })
   ),
   "a cluster": Effect.map(
     clustered(),
-    ({ primaries }) => Dlock.layerRedis({ url: `redis+cluster://${addresses(primaries)}` })
+    ({ primaries }) => Dlock.layerRedis({ url: `redis+cluster://${addressesOf(primaries)}` })
   ),
   "a quorum": Effect.map(
     Effect.all([redis, redis, redis]),

@@ -3,15 +3,12 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { inject } from "vitest"
 import { DlockPromise } from "../../../src/index.js"
-import type { RedisServer } from "../../support/redisServer.js"
 import { until } from "../../support/until.js"
 import { runCli } from "../cli/support.js"
-import { certificate, clustered, watched } from "./topologies.js"
+import { addressesOf, certificate, clustered, watched } from "./topologies.js"
 
 const args = ["--user", "app", "on", ">p@ss/%", "~*", "&*", "+@all"]
 const user = `app:${encodeURIComponent("p@ss/%")}`
-
-const addressesOf = (servers: ReadonlyArray<RedisServer>) => servers.map(({ port }) => `127.0.0.1:${port}`).join(",")
 
 /** Acquires a lock at the url, and lists it while it is held. */
 const lockAt = (url: string, ca: string) =>

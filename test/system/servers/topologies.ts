@@ -47,6 +47,10 @@ export const follow = (replica: RedisServer, primary: RedisServer): Effect.Effec
     await waitFor(async () => /master_link_status:up/.test(await client.info("replication")), 20_000)
   })
 
+/** The hosts of a URL that leads to several servers. */
+export const addressesOf = (servers: ReadonlyArray<RedisServer>): string =>
+  servers.map(({ port }) => `127.0.0.1:${port}`).join()
+
 export interface Replicated {
   readonly primary: RedisServer
   readonly replicas: ReadonlyArray<RedisServer>
