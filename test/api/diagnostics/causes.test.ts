@@ -174,6 +174,30 @@ test("G113: A shared job that ends right after its block names it too", (_, time
     assert.deepStrictEqual(lines.map(causesIn), [["pause"]])
   }))
 
+for (
+  const [name, fault] of Object.entries({
+    "a silent Redis": ({ delay }: Setup) => delay(9),
+    "a block that ends just after the deadline": ({ block, delay }: Setup) =>
+      // The reply arrives during the block. As in Node, the timer of the deadline runs before it is read.
+      inTurn(delay(6.8), Effect.sleep(3_500), block(6.8))
+  })
+) {
+  test(
+    `G113: A shared job blames nobody for a missing reply after ${name}, because the two look alike`,
+    (_, timeline) =>
+      Effect.gen(function*() {
+        const world = yield* setup(timeline)
+        const report = yield* reportOf(
+          world,
+          ({ dlock }, job) => dlock.fanout("k", job),
+          fault(world),
+          "lost its lease"
+        )
+        assert.match(report, /It may run twice\. No reply to the last renewal was read$/)
+      })
+  )
+}
+
 test(
   "G113: Under a `logName`, a shared job gives the reason of a refusal, but not Redis's reply",
   (_, timeline) =>
