@@ -6,7 +6,6 @@ const pending: Array<Promise<void>> = []
 
 export const locks = DlockPromise.make({
   url: process.env["REDIS_URL"],
-  awaitRelease: false, // `finishing` awaits it instead, but not beyond the time limit
   commandTimeout: "2 seconds", // for a time limit of 3 seconds
   lockLimits: { wait: "1 second" },
   fanout: { maxRun: "1 second" },

@@ -1,6 +1,8 @@
 /** Where the manual says what a listing survives, the listing goes through that fault, for as long as it really takes. */
 import { DlockPromise } from "effect-dlock"
+import { Redis } from "ioredis"
 import { setTimeout } from "node:timers/promises"
+import type { TestContext } from "vitest"
 import { describe, expect, it, vi } from "vitest"
 import { waitFor } from "../support/until.js"
 import { build, listingsOf, redisFor, upstreamFor } from "./listings.js"
@@ -43,11 +45,12 @@ await listing.report(locks, new AbortController().signal)`
   await listing.locks.withLock(event, async () => {
     if (context.awsRequestId !== "slow") return
     process.send("charging")
-    await new Promise((end) => setTimeout(end, 1_500))
+    await once(process, "message")
   })
   return context.awsRequestId
 })
 process.on("message", async (awsRequestId) => {
+  if (awsRequestId === "charged") return
   const from = performance.now()
   const context = { awsRequestId, getRemainingTimeInMillis: () => from + 3_000 - performance.now() }
   const result = await handler("42", context).catch((error) => error.name)
@@ -133,20 +136,43 @@ describe.concurrent("the listings", () => {
   }
 })
 
-// Alone, because it measures a time.
-it.for([["kill", "before"], ["freeze", "before"], ["freeze", "during"]] as const)(
-  "Serverless: a Lambda handler gets its context, and responds within its time limit after a %s of Redis %s its job",
-  async ([fault, when], context) => {
+describe("Serverless: the Lambda listing", () => {
+  const warmedUp = async (context: TestContext) => {
     const redis = await redisFor(context)
     const worker = start("lambda", { redis }, context)
     const invoke = (id: string) => (worker.send(id), worker.next((message) => typeof message === "object"))
     await worker.next((message) => message === "ready", 60_000)
     expect((await invoke("request-1")).result).toBe("request-1")
-    const running = when === "during" ? invoke("slow") : undefined
-    if (running) await worker.next((message) => message === "charging")
-    await redis[fault]()
-    const { millis, result } = await (running ?? invoke("request-2"))
-    expect(result).toBe(running ? "slow" : "BackendError")
-    expect(millis).toBeLessThan(3_000)
+    const invokeDuring = async (fault: () => unknown) => {
+      const response = invoke("slow")
+      await worker.next((message) => message === "charging")
+      await fault()
+      worker.send("charged")
+      return response
+    }
+    return { invoke, invokeDuring, redis }
   }
-)
+
+  // These run alone, because they measure a time.
+  it.for(["kill", "freeze"] as const)("fails within its time limit after a %s of Redis", async (fault, context) => {
+    const { invoke, redis } = await warmedUp(context)
+    await redis[fault]()
+    const { millis, result } = await invoke("request-2")
+    expect(result).toBe("BackendError")
+    expect(millis).toBeLessThan(3_000)
+  })
+
+  it("responds within its time limit if Redis freezes during a short job", async (context) => {
+    const { invokeDuring, redis } = await warmedUp(context)
+    const { millis, result } = await invokeDuring(() => redis.freeze())
+    expect(result).toBe("slow")
+    expect(millis).toBeLessThan(3_000)
+  })
+
+  it("fails if Redis has lost the lock during a job that ends before its first renewal", async (context) => {
+    const { invokeDuring, redis } = await warmedUp(context)
+    const client = new Redis(redis.url)
+    context.onTestFinished(() => client.disconnect())
+    expect((await invokeDuring(() => client.flushall())).result).toBe("LockLostError")
+  })
+})
