@@ -34,6 +34,13 @@ const workOf = (
   return options.maxRun === undefined ? untilHealed : Effect.sleep("1 day")
 }
 
+/**
+ * After the faults, a run fits into `maxRun`, or a healthy host would rightly stand back like a sick one. It also ends
+ * before the next tick, or a sick host would rightly not wait (R81, standing back).
+ */
+const cleanUpMax = ({ isClosing }: World, { options: { maxRun = Infinity }, period }: Profile): number =>
+  isClosing ? Math.min(2_000, maxRun / 2, period / 2) : 2_000
+
 export const jobOf =
   (world: World, profile: Profile, judge: CronJudge, process: Process, isSick: () => boolean): Job<never> =>
   (context, { bound: { env: { engine }, lease } }, restore) =>
@@ -45,9 +52,7 @@ export const jobOf =
         if (lost !== undefined) judge.onEvent(run, lost.reason === "Revoked" ? "revoked" : "lost")
       }
       const unwatch = engine.watch(lease, noteLoss)
-      // After the faults, a healthy run must not exceed `maxRun`, or its host would rightly stand back like a sick one.
-      const cleanUpMax = world.isClosing ? Math.min(2_000, (profile.options.maxRun ?? Infinity) / 2) : 2_000
-      const cleanUp = random.chance(0.2) ? Effect.sleep(random.between(0, cleanUpMax)) : Effect.void
+      const cleanUp = random.chance(0.2) ? Effect.sleep(random.between(0, cleanUpMax(world, profile))) : Effect.void
       const work = workOf(world, profile, isSick())
       const ignoresInterruption = random.chance(0.25)
       const exit = yield* Effect.exit(ignoresInterruption ? work : restore(work))

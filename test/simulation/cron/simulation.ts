@@ -184,6 +184,8 @@ class Simulation implements Fleet {
   /** R81 (standing back). If all hosts have failed, the sick one can win until the others have stopped waiting. */
   private addSickHost(): void {
     const { judge, profile: { period }, world } = this
+    // The head start is at most an eighth of the period, and must outweigh the varying latency of several requests.
+    world.latencyMillisMax = Math.min(world.latencyMillisMax, period / 200)
     const isAfterOutage = this.isDatabaseDown = world.random.chance(0.5)
     if (isAfterOutage) this.go(6 * period)
     this.isDatabaseDown = false
