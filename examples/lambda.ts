@@ -4,9 +4,10 @@ import { setTimeout } from "node:timers/promises"
 
 const pending: Array<Promise<void>> = []
 
+// Set the function's time limit to 15 seconds, which leaves room for an outage.
 export const locks = DlockPromise.make({
   url: process.env["REDIS_URL"],
-  commandTimeout: "2 seconds", // for a time limit of 3 seconds
+  commandTimeout: "2 seconds",
   lockLimits: { wait: "1 second" },
   fanout: { maxRun: "1 second" },
   waitUntil: (work) => pending.push(work)

@@ -19,6 +19,7 @@ const [withEffect, withPromises] = listingsOf("docs/errors.md")
 const whenTold = `process.send("ready")\nawait once(process, "message")\nprocess.disconnect()`
 const longJob = `(process.send("start"), new Promise((end) => setTimeout(end, 66_000)).then(() => process.send("end")))`
 const batch = "Array.from({ length: 200 }, (_, i) => i)"
+const lambda = listingsOf("docs/serverless.md")[1]!
 const charge = listingsOf("docs/locks.md")[1]!
 
 const start = await build({
@@ -40,19 +41,21 @@ await listing.report(locks, new AbortController().signal)`
   "batch with Effect": edited(listingsOf("docs/semaphores.md")[0], "[1, 2, 3, 4, 5]", batch),
   "batch with promises": edited(listingsOf("docs/semaphores.md")[1], "[1, 2, 3, 4, 5]", batch),
   lambda: {
-    code: listingsOf("docs/serverless.md")[1]!,
-    caller: `const handler = listing.finishing(async (event, context) => {
-  await listing.locks.withLock(event, async () => {
-    if (context.awsRequestId !== "slow") return
-    process.send("charging")
-    await once(process, "message")
-  })
-  return context.awsRequestId
-})
-process.on("message", async (awsRequestId) => {
-  if (awsRequestId === "charged") return
+    code: lambda,
+    caller: `const { locks } = listing
+const charge = () => (process.send("charging"), once(process, "message"))
+const jobs = {
+  quick: (key) => locks.withLock(key, () => {}),
+  slow: (key) => locks.withLock(key, charge),
+  nested: (key) => locks.withLock("outer", () => jobs.slow(key)),
+  shared: () => locks.fanout("price", () => 0)
+}
+const handler = listing.finishing(async (event, { awsRequestId }) => (await jobs[awsRequestId](event), awsRequestId))
+process.on("message", async (message) => {
+  if (message === "charged") return
+  const { awsRequestId, limitMillis } = message
   const from = performance.now()
-  const context = { awsRequestId, getRemainingTimeInMillis: () => from + 3_000 - performance.now() }
+  const context = { awsRequestId, getRemainingTimeInMillis: () => from + limitMillis - performance.now() }
   const result = await handler("42", context).catch((error) => error.name)
   process.send({ result, millis: performance.now() - from })
 })
@@ -137,14 +140,20 @@ describe.concurrent("the listings", () => {
 })
 
 describe("Serverless: the Lambda listing", () => {
-  const warmedUp = async (context: TestContext) => {
+  const defaultLimit = 3_000
+  const advisedLimit = 1_000 * Number(/time limit to (\d+) seconds/.exec(lambda)?.[1])
+
+  const warmedUp = async (context: TestContext, limitMillis = defaultLimit) => {
     const redis = await redisFor(context)
     const worker = start("lambda", { redis }, context)
-    const invoke = (id: string) => (worker.send(id), worker.next((message) => typeof message === "object"))
+    const invoke = (awsRequestId: string) => {
+      worker.send({ awsRequestId, limitMillis })
+      return worker.next((message) => typeof message === "object")
+    }
     await worker.next((message) => message === "ready", 60_000)
-    expect((await invoke("request-1")).result).toBe("request-1")
-    const invokeDuring = async (fault: () => unknown) => {
-      const response = invoke("slow")
+    expect((await invoke("quick")).result).toBe("quick")
+    const invokeDuring = async (fault: () => unknown, id = "slow") => {
+      const response = invoke(id)
       await worker.next((message) => message === "charging")
       await fault()
       worker.send("charged")
@@ -154,19 +163,43 @@ describe("Serverless: the Lambda listing", () => {
   }
 
   // These run alone, because they measure a time.
-  it.for(["kill", "freeze"] as const)("fails within its time limit after a %s of Redis", async (fault, context) => {
-    const { invoke, redis } = await warmedUp(context)
-    await redis[fault]()
-    const { millis, result } = await invoke("request-2")
-    expect(result).toBe("BackendError")
-    expect(millis).toBeLessThan(3_000)
-  })
+  it.for(["kill", "freeze"] as const)(
+    "fails within Lambda's default limit after a %s of Redis",
+    async (fault, context) => {
+      const { invoke, redis } = await warmedUp(context)
+      await redis[fault]()
+      const { millis, result } = await invoke("quick")
+      expect(result).toBe("BackendError")
+      expect(millis).toBeLessThan(defaultLimit)
+    }
+  )
 
-  it("responds within its time limit if Redis freezes during a short job", async (context) => {
+  it("responds within Lambda's default limit if Redis freezes during a short job", async (context) => {
     const { invokeDuring, redis } = await warmedUp(context)
     const { millis, result } = await invokeDuring(() => redis.freeze())
     expect(result).toBe("slow")
-    expect(millis).toBeLessThan(3_000)
+    expect(millis).toBeLessThan(defaultLimit)
+  })
+
+  it("responds within the limit that it asks for if Redis dies during nested jobs", async (context) => {
+    const { invokeDuring, redis } = await warmedUp(context, advisedLimit)
+    const { millis, result } = await invokeDuring(() => redis.kill(), "nested")
+    expect(result).toBe("nested")
+    expect(millis).toBeLessThan(advisedLimit)
+  })
+
+  it("fails within that limit if Redis dies while it waits for another process's job", async (context) => {
+    const { invoke, redis } = await warmedUp(context, advisedLimit)
+    await using locks = DlockPromise.make({ url: redis.url })
+    const inspect = () => locks.inspect("price", "flight")
+    locks.fanout("price", ({ signal }) => setTimeout(60_000, 0, { signal })).catch(() => {})
+    await waitFor(async () => (await inspect()).leader)
+    const response = invoke("shared")
+    await waitFor(async () => (await inspect()).followers === 1)
+    await redis.kill()
+    const { millis, result } = await response
+    expect(result).toBe("BackendError")
+    expect(millis).toBeLessThan(advisedLimit)
   })
 
   it("fails if Redis has lost the lock during a job that ends before its first renewal", async (context) => {
