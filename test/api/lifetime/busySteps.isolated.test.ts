@@ -9,7 +9,8 @@ import { rejectionOf } from "../promise/support.js"
 
 const ttl = 2_000
 const steps = Array.from({ length: 60 })
-const step = () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ttl / 50)
+const block = (millis: number) => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, millis)
+const step = () => block(ttl / 50)
 
 const withPromises = async (between: () => unknown): Promise<string> => {
   await using locks = DlockPromise.make({ url: redisUrl(), ttl })
@@ -31,6 +32,15 @@ it("A job that only checks its signal runs all its steps, although its lock has 
 
 it("`await setImmediate()` between the steps keeps the lock", async () => {
   assert.strictEqual(await withPromises(setImmediate), "kept")
+})
+
+it("It also does if each step takes a tenth of the ttl", async () => {
+  await using locks = DlockPromise.make({ url: redisUrl(), ttl })
+  const result = await locks.withLock(randomUUID(), async () => {
+    for (let i = 0; i < 12; i++) await setImmediate(block(ttl / 10))
+    return "kept"
+  })
+  assert.strictEqual(result, "kept")
 })
 
 const withEffect = (between: Effect.Effect<void>) =>
