@@ -4,7 +4,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { Dlock, Singleton } from "../../../src/index.js"
 import { redisWith, serve, test } from "../../support/faults.js"
-import { until } from "../../support/until.js"
+import { until, waitFor } from "../../support/until.js"
 import { ask, follow } from "./topologies.js"
 
 const serverWith = (password: string | undefined) =>
@@ -45,8 +45,12 @@ const deploy = (old: Server, next: Server, promote: Effect.Effect<unknown>) =>
     return { most, hasRunTwice: new Set(ticks.map(([, tick]) => tick)).size < ticks.length }
   })
 
+/** A replica reports its link as up a moment before its primary accepts it as a target. */
 const failOver = (old: Server, next: Server) =>
-  ask(old, (client) => client.call("FAILOVER", "TO", "127.0.0.1", next.port, "TIMEOUT", 5_000))
+  ask(old, async (client) => {
+    await waitFor(async () => (await client.info("replication")).includes(`port=${next.port},state=online`))
+    return client.call("FAILOVER", "TO", "127.0.0.1", next.port, "TIMEOUT", 5_000)
+  })
 
 describe.concurrent("a deploy that changes the URL", () => {
   test("It gives two leaders, and runs ticks twice, while both servers are primaries", () =>
