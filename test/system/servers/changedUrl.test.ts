@@ -2,9 +2,11 @@
 import { assert, describe } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import { randomBytes } from "node:crypto"
+import { readFileSync } from "node:fs"
 import { Dlock, Singleton } from "../../../src/index.js"
 import { redisWith, serve, test } from "../../support/faults.js"
-import { until, waitFor } from "../../support/until.js"
+import { until } from "../../support/until.js"
 import { ask, follow } from "./topologies.js"
 
 const serverWith = (password: string | undefined) =>
@@ -22,6 +24,23 @@ const setMasterauth = (server: Server, password: string) =>
 
 const roleOf = (server: Server) => Effect.runPromise(ask(server, async (client) => (await client.role())[0]))
 
+const steps = readFileSync("docs/failover.md", "utf8").split("\n## ").find((text) => text.startsWith("Moving to"))!
+
+/** Step 1. It waits for those lines of `INFO replication` that the steps name. */
+const replicate = (old: Server, next: Server) => {
+  const signs = steps.match(/master_link_status:up|state=online/g)!
+  const infoOf = (server: Server) => Effect.runPromise(ask(server, (client) => client.info("replication")))
+  const isReady = async () => {
+    const listed = (await infoOf(old)).split("\n").find((line) => line.includes(`port=${next.port},`))
+    const info = `${listed} ${await infoOf(next)}`
+    return signs.every((sign) => info.includes(sign))
+  }
+  return Effect.andThen(ask(next, (client) => client.replicaof("127.0.0.1", old.port)), until(isReady))
+}
+
+const failOver = (old: Server, next: Server) =>
+  ask(old, (client) => client.call("FAILOVER", "TO", "127.0.0.1", next.port, "TIMEOUT", 5_000))
+
 /** Each process leads and runs a cron job. Returns the most leaders at one time, and whether a tick has run twice. */
 const deploy = (old: Server, next: Server, promote: Effect.Effect<unknown>) =>
   Effect.gen(function*() {
@@ -37,19 +56,12 @@ const deploy = (old: Server, next: Server, promote: Effect.Effect<unknown>) =>
         const jobs = Layer.merge(Singleton.layer("outbox", lead), Singleton.cron("invoices", "* * * * * *", tick))
         return Effect.provideService(Layer.build(jobs), Dlock.Dlock, dlock)
       })
-    yield* Effect.andThen(start("old", old), follow(next, old))
+    yield* Effect.andThen(start("old", old), replicate(old, next))
     yield* until(() => leaders.has("old") && ticks.length > 0)
     yield* Effect.andThen(promote, until(() => roleOf(next), (role) => role === "master"))
     yield* start("new", next)
     yield* until(() => leaders.has("new") && ticks.filter(([name]) => name === "new").length >= 4)
     return { most, hasRunTwice: new Set(ticks.map(([, tick]) => tick)).size < ticks.length }
-  })
-
-/** A replica reports its link as up a moment before its primary accepts it as a target. */
-const failOver = (old: Server, next: Server) =>
-  ask(old, async (client) => {
-    await waitFor(async () => (await client.info("replication")).includes(`port=${next.port},state=online`))
-    return client.call("FAILOVER", "TO", "127.0.0.1", next.port, "TIMEOUT", 5_000)
   })
 
 describe.concurrent("a deploy that changes the URL", () => {
@@ -72,10 +84,22 @@ describe.concurrent("a deploy that changes the URL", () => {
       }))
   }
 
+  // The old server lists it as online much earlier. FAILOVER would then pause all writes, and time out.
+  test("Step 1 lasts until the new server has loaded the data", () =>
+    Effect.gen(function*() {
+      // It takes 10 ms for each key, and answers after each.
+      const slowly = ["--key-load-delay", "10000", "--loading-process-events-interval-bytes", "1024"]
+      const [old, next] = [yield* serverWith(undefined), yield* redisWith({ args: slowly })]
+      const keys = Array.from({ length: 300 }, (_, i) => `key:${i}`)
+      yield* ask(old, (client) => client.mset(keys.flatMap((key) => [key, randomBytes(1_024)])))
+      yield* replicate(old, next)
+      assert.strictEqual(yield* ask(next, (client) => client.dbsize()), keys.length)
+    }))
+
   test("Without the old server's `masterauth`, FAILOVER replies OK, but promotes nothing", () =>
     Effect.gen(function*() {
       const [old, next] = [yield* serverWith(undefined), yield* serverWith("secret")]
-      yield* follow(next, old)
+      yield* replicate(old, next)
       assert.strictEqual(yield* failOver(old, next), "OK")
       yield* until(() => /NOAUTH/.test(old.output()))
       assert.strictEqual(yield* Effect.promise(() => roleOf(next)), "slave")
