@@ -7,6 +7,7 @@ import * as Option from "effect/Option"
 import type { LockLostError } from "../../DlockError.js"
 import { BackendError, LockAcquisitionError } from "../../DlockError.js"
 import { messageOf } from "../diagnostics/foreignErrors.js"
+import { stepsInARow } from "../util/evidence.js"
 import type { Answer, Failed, Holder } from "./store.js"
 
 /** Creates an error without stack frames. It is returned as a value, so its stack would not help anyone. */
@@ -101,7 +102,7 @@ export const keepsExpiring = (key: string, runs: number, lastReason: LockLostErr
     `the lease on "${key}" ran out in ${runs} runs of the job in a row. ` +
       (lastReason === "MaxHold"
         ? "The job takes longer than `maxHold`, so raise that limit or shorten the job"
-        : "If the job blocks the event loop, use a `ttl` of at least twice its longest step")
+        : `If the job blocks the event loop, use a \`ttl\` of at least twice its longest step. ${stepsInARow}`)
   )
 
 /** A copy of the error with some other fields. */

@@ -16,6 +16,9 @@ export const paused = (who: "The holder" | "This process", millis: number): stri
 export const renewalFailed = (failure: string): string =>
   `The last renewal failed: ${failure.replace(/\.?([\r\n].*)?$/s, "")}`
 
+/** Follows the advice of a `ttl` of two steps, which is too short if a renewal must pass several of them. */
+export const stepsInARow = "If such steps follow each other, set `ttl` to ten times the longest"
+
 /** Redis does not say why it has no record of a lease. */
 export const unknownLease =
   "Usual causes are a restart, a failover, evicted or deleted keys, a forced release and a suspended machine"

@@ -34,13 +34,14 @@ it("`await setImmediate()` between the steps keeps the lock", async () => {
   assert.strictEqual(await withPromises(setImmediate), "kept")
 })
 
-it("It also does if each step takes a tenth of the ttl", async () => {
+it.for([1, 4])("It also does if the steps of %i jobs add up to a tenth of the ttl", async (jobs) => {
   await using locks = DlockPromise.make({ url: redisUrl(), ttl })
-  const result = await locks.withLock(randomUUID(), async () => {
-    for (let i = 0; i < 12; i++) await setImmediate(block(ttl / 10))
+  const job = async () => {
+    for (let i = 0; i < 12; i++) await setImmediate(block(ttl / 10 / jobs))
     return "kept"
-  })
-  assert.strictEqual(result, "kept")
+  }
+  const results = await Promise.all(Array.from({ length: jobs }, () => locks.withLock(randomUUID(), job)))
+  assert.deepStrictEqual(results, Array(jobs).fill("kept"))
 })
 
 const withEffect = (between: Effect.Effect<void>) =>

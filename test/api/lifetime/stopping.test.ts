@@ -195,6 +195,7 @@ describe("a singleton whose job blocks the event loop for longer than its ttl", 
     it(`G100: With \`wait: 0\`, the third expiry in a row fails the call (${api})`, async () => {
       const { result, ...counts } = await play(api, 0, false)
       assert.deepInclude(result as object, { _tag: "BackendError", operation: "singleton", outcome: "Unknown" })
+      assert.match((result as Error).message, /twice its longest step\. If such steps follow each other, .* ten times/)
       assert.deepStrictEqual(counts, { runs: 3, losses: 3 })
     })
 
