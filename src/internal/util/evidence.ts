@@ -17,7 +17,9 @@ export const renewalFailed = (failure: string): string =>
   `The last renewal failed: ${failure.replace(/\.?([\r\n].*)?$/s, "")}`
 
 /** Follows the advice of a `ttl` of two steps, which is too short if a renewal must pass several of them. */
-export const stepsInARow = "If such steps follow each other, set `ttl` to ten times the longest"
+export const stepsInARow =
+  "If such steps follow each other, let timers run between them, and set `ttl` to ten times the longest. " +
+  "Steps of concurrent jobs add up"
 
 /** Redis does not say why it has no record of a lease. */
 export const unknownLease =
