@@ -100,6 +100,8 @@ describe("a Redis that does not answer", () => {
       Effect.gen(function*() {
         const proxy = yield* proxyTo(yield* redis)
         const { dlock } = yield* serve(proxy.url, { commandTimeout: 3_000, ttl: "1 minute" })
+        // Otherwise the subscriber's test message can time out first, and this call only loses its connection.
+        yield* until(() => Effect.runPromise(dlock.health), ({ isSubscribed }) => isSubscribed)
         proxy.stall()
         const call = yield* Effect.forkScoped(Effect.flip(dlock.inspect("k")))
         yield* Effect.sleep(50)
