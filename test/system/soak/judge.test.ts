@@ -112,6 +112,17 @@ describe("a round of the soak", () => {
     only(judged(leased(0, 10, 1), leased(9, 20, 2, { what: "multi" })), /overlap: lock k/)
   })
 
+  it("is reported with the faults of the two ttls before an overlap", () => {
+    const faults = [[0, 2_999], [3_000, 3_010], [5_010, 5_020]].map(([from, to]) => ({
+      kind: `fault at ${from}`,
+      from: ms(from!),
+      to: ms(to!)
+    }))
+    const violations = judged(leased(5_000, 5_010, 1), leased(5_009, 5_020, 2), { faults })
+    only(violations, /^overlap: .*\), after fault at 3000 of Redis \[3000000, 3010000\)$/)
+    assert.notInclude(violations.join(), "fault at 0")
+  })
+
   it("is bad when more permits are out than there are, and not before", () => {
     const permit = { what: "permit" }
     const two = [...leased(0, 10, 1, permit), ...leased(1, 10, 2, permit)]

@@ -38,6 +38,11 @@ const errors = ["BackendError", "LockLostError", "MultiLockError", "FanoutError"
 
 const overlap = (a: Span, b: Span): boolean => a.from < b.to && b.from < a.to
 
+/** The faults that can explain a violation. A seed does not repeat the events, so the report must name them. */
+const faultsBefore = ({ faults, ttl }: Record, at: number): ReadonlyArray<string> =>
+  faults.filter((fault) => overlap(fault, { from: at - 2_000 * ttl, to: at }))
+    .map(({ from, kind, process, to }) => `${kind} of ${process ?? "Redis"} [${from}, ${to})`)
+
 // ------------------------------------------------------------------------------------------------------------ holds
 
 interface Held {
@@ -118,7 +123,7 @@ const judgeHolds = (record: Record, turns: ReadonlyArray<Turn>, calls: ReadonlyA
     ...checkMutualExclusion(historyOf(isPermit), record.permits),
     ...checkMutualExclusion(historyOf(isLock)),
     ...checkFencing(historyOf((held) => isLock(held) && !Number.isNaN(held.fence)))
-  ].map(({ message, rule }) => `${rule}: ${message}`)
+  ].map(({ at, message, rule }) => [`${rule}: ${message}`, ...faultsBefore(record, Number(at))].join(", after "))
 }
 
 // ---------------------------------------------------------------------------------------------------------- flights
