@@ -110,7 +110,7 @@ describe("a lease on several keys that are not free together", () => {
       assert.strictEqual((yield* Effect.flip(engine.remaining(lease))).reason, "Revoked")
     }))
 
-  it.effect("G5, R20: A call starts again when it lost a key on the way, and releases the others", () =>
+  it.effect("G5, R20: A call starts again when it lost a key on the way, releases the others, and takes no more", () =>
     Effect.gen(function*() {
       const { acquire, leave, next, refresh } = yield* inTurn()
       const a = yield* next("a")
@@ -121,13 +121,23 @@ describe("a lease on several keys that are not free together", () => {
       const renewal = yield* refresh.next
       renewal.reply(renewal.input.items.map(({ target }) => target.key === "a" ? { _tag: "Gone" } : heldFor()))
       assert.deepStrictEqual(keysOf((yield* leave.next).input), ["a"])
-      const c = yield* next("c")
-      c.reply(granted(8))
-      const left = [yield* leave.next, yield* leave.next]
-      assert.sameMembers(left.flatMap(({ input }) => keysOf(input)), ["b", "c"])
+      assert.deepStrictEqual(keysOf((yield* leave.next).input), ["b"])
       const again = yield* acquire.next
       assert.deepStrictEqual(again.input.claims.map(({ key }) => key), ["a", "b", "c"])
-      assert.notInclude([a.input.token, b.input.token, c.input.token], again.input.token)
+      assert.notInclude([a.input.token, b.input.token], again.input.token)
+    }))
+
+  it.effect("R20: A call with many keys tries no further group after it has lost a key", () =>
+    Effect.gen(function*() {
+      const claims = Array.from({ length: 96 }, (_, i) => claim(String(i).padStart(2, "0")))
+      const { acquire, send } = yield* inTurn({ claims })
+      const grantedAll = { ...granted(7), fences: Array<number>(32).fill(7) }
+      const first = yield* acquire.next
+      first.reply(grantedAll)
+      const second = yield* acquire.next
+      yield* send({ _tag: "Revoked", token: first.input.token, fence: 7 })
+      second.reply(grantedAll)
+      assert.deepStrictEqual((yield* acquire.next).input.claims, claims)
     }))
 
   it.effect("R17, R20: A call starts again when another one has asked for one of its keys meanwhile", () =>
@@ -195,9 +205,9 @@ describe("a lease on several keys that are not free together", () => {
         }
       }
       const error = yield* Effect.flip(Fiber.join(fiber))
-      assert.include(String(error), "`ttl` (300ms) is shorter than taking 3 keys one after the other (600ms)")
-      // A pass takes four answers.
-      assert.strictEqual(passes, 1 + Math.ceil(commandTimeoutMillis / 800))
+      assert.include(String(error), "`ttl` (300ms) is shorter than taking 2 keys one after the other (400ms)")
+      // A pass takes three answers.
+      assert.strictEqual(passes, 1 + Math.ceil(commandTimeoutMillis / 600))
     }))
 
   for (const isAnswered of [true, false]) {
