@@ -36,6 +36,11 @@ export class Deadline {
     )
   }
 
+  /** A deadline that has passed, until a command that is sent from `now` on is answered. */
+  static unknownSince(now: number): Deadline {
+    return new Deadline(-Infinity, -Infinity, now)
+  }
+
   get at(): number {
     return Math.min(this.requested, this.reported)
   }

@@ -1,4 +1,5 @@
 /** R41: what the engines do when another server has taken over, which may lack the last writes. */
+import * as Edition from "#edition"
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
@@ -6,7 +7,16 @@ import * as TestClock from "effect/testing/TestClock"
 import { BackendError } from "../../../src/DlockError.js"
 import { reserveFor } from "../../../src/internal/lease/reservations.js"
 import * as HandFlights from "../flight/fakeFlights.js"
-import { commandTimeoutMillis, granted, settleFibers, setup, ttlMillis, waiting, wasHeld } from "../lease/fakeStore.js"
+import {
+  commandTimeoutMillis,
+  granted,
+  heldFor,
+  settleFibers,
+  setup,
+  ttlMillis,
+  waiting,
+  wasHeld
+} from "../lease/fakeStore.js"
 
 describe("when the server has changed", () => {
   it.effect("R41: A process asks a new server about its leases and waiters at once, and learns of a loss", () =>
@@ -25,6 +35,41 @@ describe("when the server has changed", () => {
       assert.strictEqual((yield* Fiber.join(lost)).reason, "Superseded")
       assert.strictEqual(refresh.calls.length, 0)
     }))
+
+  // The subscriber can reach the new server before the commands do.
+  for (const _tag of ["ServerChanged", "Unsubscribed"] as const) {
+    /** A waiter whose heartbeat is under way when the notice arrives, and which has asked again since. */
+    const noticed = Effect.gen(function*() {
+      const { acquire, refresh, send, start } = yield* setup
+      const call = yield* start()
+      ;(yield* acquire.next).reply(waiting({ lastFence: 100 }))
+      yield* Effect.andThen(settleFibers, TestClock.adjust(ttlMillis / 3))
+      const before = yield* refresh.next
+      yield* Effect.andThen(TestClock.adjust(1), send({ _tag }))
+      const after = yield* refresh.next
+      const isGrantUsed = Effect.gen(function*() {
+        yield* Effect.all([settleFibers, send({ _tag: "Granted", token: "token-1", fence: 101 }), settleFibers])
+        return Edition.hasEnded(call)
+      })
+      return { after, before, call, isGrantUsed }
+    })
+
+    it.effect(`R4: After ${_tag}, a waiter uses no grant on the strength of an earlier heartbeat`, () =>
+      Effect.gen(function*() {
+        const { after, before, call, isGrantUsed } = yield* noticed
+        before.reply([waiting({ lastFence: 100 })])
+        assert.isFalse(yield* isGrantUsed)
+        after.reply([heldFor(ttlMillis, 101)])
+        assert.deepInclude((yield* Fiber.join(call)).state, { _tag: "Held", fences: [101] })
+      }))
+
+    it.effect(`R4: After ${_tag}, a waiter uses a grant at once again when a later heartbeat is answered`, () =>
+      Effect.gen(function*() {
+        const { after, isGrantUsed } = yield* noticed
+        after.reply([waiting({ lastFence: 100 })])
+        assert.isTrue(yield* isGrantUsed)
+      }))
+  }
 
   it.effect("R13, R41: A process asks a new server about a lease without renewal, and does not extend it", () =>
     Effect.gen(function*() {

@@ -50,6 +50,9 @@ const waiting = (more: Partial<WaitingLease> = {}): WaitingLease => ({
   ...more
 })
 
+/** It asks again at `now`, and uses no grant until that is answered. */
+const rechecking = (now: number) => waiting({ refreshAt: now, grantDeadline: Deadline.unknownSince(now) })
+
 /** The request was sent at 0, and granted at once. */
 const held = (more: Partial<HeldLease> = {}): HeldLease => ({
   _tag: "Held",
@@ -246,7 +249,14 @@ describe("a request for a lock", () => {
     becomes(acquiring(), at(100, "RecheckNeeded"), acquiring({ needsRecheck: true })))
 
   it("R25: A waiter refreshes at once if a message may have been lost before it knew that it waits", () =>
-    becomes(acquiring({ needsRecheck: true }), at(100, queued()), waiting({ refreshAt: 100 })))
+    becomes(acquiring({ needsRecheck: true }), at(100, queued()), rechecking(100)))
+
+  it("R4, R30: A grant that arrived first is refreshed first if it may have come from another server", () =>
+    becomes(
+      acquiring({ early: grantTold(fence), needsRecheck: true }),
+      at(100, queued()),
+      { ...rechecking(100), isGranted: true }
+    ))
 
   it("R16: A request whose caller was interrupted leaves", () =>
     becomes(acquiring(), at(100, "CallerLeft"), ended(), "Leave"))
@@ -291,7 +301,7 @@ describe("a waiter", () => {
     becomes(waiting(), at(100, overLimit), ended({ waitEnd: overLimit }), "Leave", "Wake"))
 
   it("R25: A waiter refreshes at once when a message may have been lost, though a refresh is under way", () =>
-    becomes(waiting({ refreshingSince: 3_000 }), at(3_100, "RecheckNeeded"), waiting({ refreshAt: 3_100 })))
+    becomes(waiting({ refreshingSince: 3_000 }), at(3_100, "RecheckNeeded"), rechecking(3_100)))
 
   it("An answered refresh keeps the waiter alive from when it was sent", () =>
     becomes(

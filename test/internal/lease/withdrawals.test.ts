@@ -159,6 +159,16 @@ for (const renew of [true, false]) {
     }))
 }
 
+it.effect("R74, R4: After a change of the server, a grant counts only by the answer to the withdrawal", () =>
+  Effect.gen(function*() {
+    const { call, send, withdrawal } = yield* withdrawing()
+    yield* send({ _tag: "ServerChanged" })
+    yield* send({ _tag: "Granted", token, fence: 101 })
+    assert.isFalse(Edition.hasEnded(call))
+    withdrawal.reply([grant])
+    assert.strictEqual((yield* Fiber.join(call)).state._tag, "Held")
+  }))
+
 it.effect("R74, R20: The answer `Gone` also ends a lease into which the grant was merged", () =>
   Effect.gen(function*() {
     const { call, engine, send, withdrawal } = yield* withdrawing()
