@@ -4,7 +4,7 @@ import { setTimeout } from "node:timers/promises"
 
 const pending: Array<Promise<void>> = []
 
-// For outages, set the function's time limit to 15 seconds, 5 more than `ttl`.
+// For outages, set the function's time limit to 15 seconds: the default `ttl` plus 5.
 export const locks = DlockPromise.make({
   url: process.env["REDIS_URL"],
   commandTimeout: "2 seconds",

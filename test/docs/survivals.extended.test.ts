@@ -21,6 +21,25 @@ const longJob = `(process.send("start"), new Promise((end) => setTimeout(end, 66
 const batch = "Array.from({ length: 200 }, (_, i) => i)"
 const lambda = listingsOf("docs/serverless.md")[1]!
 const charge = listingsOf("docs/locks.md")[1]!
+const longerTtl = 20_000
+const invoker = `const { locks } = listing
+const charge = () => (process.send("charging"), once(process, "message"))
+const jobs = {
+  quick: (key) => locks.withLock(key, () => {}),
+  slow: (key) => locks.withLock(key, charge),
+  nested: (key) => locks.withLock("outer", () => jobs.slow(key)),
+  shared: () => locks.fanout("price", () => 0)
+}
+const handler = listing.finishing(async (event, { awsRequestId }) => (await jobs[awsRequestId](event), awsRequestId))
+process.on("message", async (message) => {
+  if (message === "charged") return
+  const { awsRequestId, limitMillis } = message
+  const from = performance.now()
+  const context = { awsRequestId, getRemainingTimeInMillis: () => from + limitMillis - performance.now() }
+  const result = await handler("42", context).catch((error) => error.name)
+  process.send({ result, millis: performance.now() - from })
+})
+process.send("ready")`
 
 const start = await build({
   Effect: {
@@ -40,27 +59,8 @@ await listing.report(locks, new AbortController().signal)`
   "docs/setup.md": edited(listingsOf("docs/setup.md")[1], /console\.log\(.*?\)/, longJob),
   "batch with Effect": edited(listingsOf("docs/semaphores.md")[0], "[1, 2, 3, 4, 5]", batch),
   "batch with promises": edited(listingsOf("docs/semaphores.md")[1], "[1, 2, 3, 4, 5]", batch),
-  lambda: {
-    code: lambda,
-    caller: `const { locks } = listing
-const charge = () => (process.send("charging"), once(process, "message"))
-const jobs = {
-  quick: (key) => locks.withLock(key, () => {}),
-  slow: (key) => locks.withLock(key, charge),
-  nested: (key) => locks.withLock("outer", () => jobs.slow(key)),
-  shared: () => locks.fanout("price", () => 0)
-}
-const handler = listing.finishing(async (event, { awsRequestId }) => (await jobs[awsRequestId](event), awsRequestId))
-process.on("message", async (message) => {
-  if (message === "charged") return
-  const { awsRequestId, limitMillis } = message
-  const from = performance.now()
-  const context = { awsRequestId, getRemainingTimeInMillis: () => from + limitMillis - performance.now() }
-  const result = await handler("42", context).catch((error) => error.name)
-  process.send({ result, millis: performance.now() - from })
-})
-process.send("ready")`
-  },
+  lambda: { code: lambda, caller: invoker },
+  "lambda with a longer ttl": { ...edited(lambda, "commandTimeout:", `ttl: ${longerTtl}, $&`), caller: invoker },
   charge: { code: charge },
   "charge without a key": edited(charge, `"idempotency-key": "order-7"`, "")
 })
@@ -142,10 +142,15 @@ describe.concurrent("the listings", () => {
 describe("Serverless: the Lambda listing", () => {
   const defaultLimit = 3_000
   const advisedLimit = 1_000 * Number(/time limit to (\d+) seconds/.exec(lambda)?.[1])
+  const advisedMargin = 1_000 * Number(/`ttl` plus (\d+)/.exec(lambda)?.[1])
 
-  const warmedUp = async (context: TestContext, limitMillis = defaultLimit) => {
+  const warmedUp = async (
+    context: TestContext,
+    limitMillis = defaultLimit,
+    name: Parameters<typeof start>[0] = "lambda"
+  ) => {
     const redis = await redisFor(context)
-    const worker = start("lambda", { redis }, context)
+    const worker = start(name, { redis }, context)
     const invoke = (awsRequestId: string) => {
       worker.send({ awsRequestId, limitMillis })
       return worker.next((message) => typeof message === "object")
@@ -188,19 +193,27 @@ describe("Serverless: the Lambda listing", () => {
     expect(millis).toBeLessThan(advisedLimit)
   })
 
-  it("fails within that limit if Redis dies while it waits for another process's job", async (context) => {
-    const { invoke, redis } = await warmedUp(context, advisedLimit)
-    await using locks = DlockPromise.make({ url: redis.url })
-    const inspect = () => locks.inspect("price", "flight")
-    locks.fanout("price", ({ signal }) => setTimeout(60_000, 0, { signal })).catch(() => {})
-    await waitFor(async () => (await inspect()).leader)
-    const response = invoke("shared")
-    await waitFor(async () => (await inspect()).followers === 1)
-    await redis.kill()
-    const { millis, result } = await response
-    expect(result).toBe("BackendError")
-    expect(millis).toBeLessThan(advisedLimit)
-  })
+  it.for(
+    [
+      ["lambda", advisedLimit],
+      ["lambda with a longer ttl", longerTtl + advisedMargin]
+    ] as const
+  )(
+    "fails within that limit if Redis dies while it waits for another process's job: %s",
+    async ([name, limit], context) => {
+      const { invoke, redis } = await warmedUp(context, limit, name)
+      await using locks = DlockPromise.make({ url: redis.url })
+      const inspect = () => locks.inspect("price", "flight")
+      locks.fanout("price", ({ signal }) => setTimeout(60_000, 0, { signal })).catch(() => {})
+      await waitFor(async () => (await inspect()).leader)
+      const response = invoke("shared")
+      await waitFor(async () => (await inspect()).followers === 1)
+      await redis.kill()
+      const { millis, result } = await response
+      expect(result).toBe("BackendError")
+      expect(millis).toBeLessThan(limit)
+    }
+  )
 
   it("fails if Redis has lost the lock during a job that ends before its first renewal", async (context) => {
     const { invokeDuring, redis } = await warmedUp(context)

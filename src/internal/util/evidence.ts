@@ -16,10 +16,13 @@ export const paused = (who: "The holder" | "This process", millis: number): stri
 export const renewalFailed = (failure: string): string =>
   `The last renewal failed: ${failure.replace(/\.?([\r\n].*)?$/s, "")}`
 
-/** Follows the advice of a `ttl` of two steps, which is too short if a renewal must pass several of them. */
+/**
+ * Comes after the advice for one long step. Steps in a row need a longer `ttl`, because a renewal takes several turns of
+ * the event loop, and each turn waits for a step.
+ */
 export const stepsInARow =
   "If such steps follow each other, let timers run between them, and set `ttl` to ten times the longest. " +
-  "Steps of concurrent jobs add up"
+  "With concurrent jobs, add up one step of each"
 
 /** Redis does not say why it has no record of a lease. */
 export const unknownLease =

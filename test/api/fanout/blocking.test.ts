@@ -34,7 +34,10 @@ for (const [seconds, expected] of [[11, [10, 20]], [45, [10, 20, 40, 80]]] as co
           assert.strictEqual(yield* dlock.fanout("id", job), "pdf")
           assert.deepStrictEqual(leases, [...expected])
           assert.match(lines[0]!, /lost its lease.*set `ttl` to twice the longest synchronous step/)
-          assert.match(lines[0]!, /follow each other, let timers run .* ten times .* concurrent jobs add up$/)
+          assert.match(
+            lines[0]!,
+            /follow each other, let timers run .* ten times .* concurrent jobs, add up one step of each$/
+          )
 
           yield* dlock.fanout("id", record)
           assert.strictEqual(leases.at(-1), 10)

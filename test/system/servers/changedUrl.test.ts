@@ -3,8 +3,8 @@ import { assert, describe } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { randomBytes } from "node:crypto"
-import { readFileSync } from "node:fs"
 import { Dlock, Singleton } from "../../../src/index.js"
+import { textOf } from "../../docs/listings.js"
 import { redisWith, serve, test } from "../../support/faults.js"
 import { until } from "../../support/until.js"
 import { ask, follow } from "./topologies.js"
@@ -24,16 +24,16 @@ const setMasterauth = (server: Server, password: string) =>
 
 const roleOf = (server: Server) => Effect.runPromise(ask(server, async (client) => (await client.role())[0]))
 
-const steps = readFileSync("docs/failover.md", "utf8").split("\n## ").find((text) => text.startsWith("Moving to"))!
+const steps = textOf("docs/failover.md").split("\n## ").find((text) => text.startsWith("Moving to"))!
 
 /** Step 1. It waits for those lines of `INFO replication` that the steps name. */
 const replicate = (old: Server, next: Server) => {
-  const signs = steps.match(/master_link_status:up|state=online/g)!
+  const statuses = steps.match(/master_link_status:up|state=online/g)!
   const infoOf = (server: Server) => Effect.runPromise(ask(server, (client) => client.info("replication")))
   const isReady = async () => {
     const listed = (await infoOf(old)).split("\n").find((line) => line.includes(`port=${next.port},`))
     const info = `${listed} ${await infoOf(next)}`
-    return signs.every((sign) => info.includes(sign))
+    return statuses.every((status) => info.includes(status))
   }
   return Effect.andThen(ask(next, (client) => client.replicaof("127.0.0.1", old.port)), until(isReady))
 }
@@ -84,10 +84,10 @@ describe.concurrent("a deploy that changes the URL", () => {
       }))
   }
 
-  // The old server lists it as online much earlier. FAILOVER would then pause all writes, and time out.
+  // The old server lists the new one as online much earlier. FAILOVER would then pause all writes, and time out.
   test("Step 1 lasts until the new server has loaded the data", () =>
     Effect.gen(function*() {
-      // It takes 10 ms for each key, and answers after each.
+      // The new server takes 10 ms to load each key, and answers after each.
       const slowly = ["--key-load-delay", "10000", "--loading-process-events-interval-bytes", "1024"]
       const [old, next] = [yield* serverWith(undefined), yield* redisWith({ args: slowly })]
       const keys = Array.from({ length: 300 }, (_, i) => `key:${i}`)
