@@ -205,10 +205,38 @@ describe("a lease on several keys that are not free together", () => {
         }
       }
       const error = yield* Effect.flip(Fiber.join(fiber))
-      assert.include(String(error), "`ttl` (300ms) is shorter than taking 2 keys one after the other (400ms)")
-      // A pass takes three answers.
-      assert.strictEqual(passes, 1 + Math.ceil(commandTimeoutMillis / 600))
+      assert.include(String(error), "`ttl` (300ms) is shorter than taking 3 keys one after the other (600ms)")
+      // A pass takes four answers.
+      assert.strictEqual(passes, 1 + Math.ceil(commandTimeoutMillis / 800))
     }))
+
+  for (const wasRenewed of [true, false]) {
+    it.effect(`R20: A call queues for its last key while Redis is too slow to renew; renewed before: ${wasRenewed}`, () =>
+      Effect.gen(function*() {
+        const { acquire, next, refresh } = yield* inTurn({ claims: ["a", "b", "c", "d"].map(claim) })
+        const slowly = (key: string) =>
+          Effect.flatMap(
+            next(key),
+            ({ reply }) => Effect.map(TestClock.adjust(0.6 * ttlMillis), () => reply(granted(7)))
+          )
+        const startsAgain = Effect.map(acquire.next, ({ input, reply }) => {
+          assert.lengthOf(input.claims, 4)
+          reply(refusedBy("d"))
+        })
+        if (wasRenewed) {
+          ;(yield* next("a")).reply(granted(7))
+          const b = yield* next("b")
+          yield* TestClock.adjust(ttlMillis / 3)
+          ;(yield* refresh.next).reply([heldFor()])
+          yield* Effect.andThen(settleFibers, TestClock.adjust(0.6 * ttlMillis))
+          b.reply(granted(7))
+          // By then "a" has expired, and so has "b", which was never renewed.
+          yield* Effect.andThen(slowly("c"), startsAgain)
+        }
+        yield* Effect.forEach(["a", "b", "c", "d"], slowly)
+        yield* startsAgain
+      }))
+  }
 
   for (const isAnswered of [true, false]) {
     it.effect(`Keys are extended before they become one lease if a renewal is under way; answered: ${isAnswered}`, () =>
