@@ -13,7 +13,7 @@ it.effect("a charge stops when its lock is lost", () =>
   }).pipe(Effect.provide(Dlock.layerMemory)))
 
 /** Provides a `Dlock` whose own layer has already closed. Locks and jobs fail as if Redis were unreachable. */
-const layerDown = Layer.effect(Dlock.Dlock, Effect.provide(Dlock.service, Layer.fresh(Dlock.layerMemory)))
+const layerDown = Layer.effect(Dlock.Dlock, Effect.provide(Dlock.Dlock, Layer.fresh(Dlock.layerMemory)))
 
 it.effect("a charge fails while Redis is down", () =>
   Effect.gen(function*() {

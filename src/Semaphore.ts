@@ -110,14 +110,6 @@ export interface Options extends Lock.Options {
  *
  * @since 4.0.0
  * @category Constructors
- * @function
  */
-export const semaphore: {
-  /** @deprecated Without `permits` it has one permit, like a lock. Pass `permits`, or use `Dlock.lock`. */
-  (
-    key: string,
-    options?: Lock.Options & { readonly permits?: undefined }
-  ): Effect.Effect<Semaphore, InvalidKeyError, Dlock>
-  (key: string, options?: Options): Effect.Effect<Semaphore, InvalidKeyError, Dlock>
-} = (key: string, options?: Options): Effect.Effect<Semaphore, InvalidKeyError, Dlock> =>
+export const semaphore = (key: string, options?: Options): Effect.Effect<Semaphore, InvalidKeyError, Dlock> =>
   withDlock("semaphore", callSite(), (dlock) => dlock.semaphore(key, options))

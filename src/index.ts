@@ -41,11 +41,6 @@ export * as PubSubLayer from "./PubSubLayer.js"
 /**
  * @since 4.0.0
  */
-export * as Quorum from "./Quorum.js"
-
-/**
- * @since 4.0.0
- */
 export * as ReadWriteLock from "./ReadWriteLock.js"
 
 /**

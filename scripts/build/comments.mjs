@@ -4,12 +4,9 @@ import { sinceIn } from "./editions.mjs"
 
 const commentOf = (node) => ts.getJSDocCommentsAndTags(node).find(ts.isJSDoc)
 
-/** Adds the text of the second comment to the end of the first. */
-const joined = (first, second) => first.replace(/\/$/, "") + second.replace(/^\/\*\*/, "")
-
 /**
  * Copies the comment of a function to each of its overloads, because at a call an editor shows only the comment of the
- * overload. An overload keeps its own tags, such as `@deprecated`.
+ * overload.
  */
 const onOverloads = (text) => {
   const { statements } = ts.createSourceFile("module.d.ts", text, ts.ScriptTarget.Latest, true)
@@ -17,11 +14,12 @@ const onOverloads = (text) => {
     const shared = commentOf(statement)?.getText()
     const [{ type }] = statement.declarationList.declarations
     if (shared === undefined || type === undefined || !ts.isTypeLiteralNode(type)) return []
-    return type.members.filter(ts.isCallSignatureDeclaration).map((overload) => {
-      const own = commentOf(overload)
-      const comment = own === undefined ? shared : joined(shared, own.getText())
-      return { from: overload.pos, to: overload.getStart(), comment: `\n${comment}\n`.replaceAll("\n", "\n    ") }
-    })
+    const comment = `\n${shared}\n`.replaceAll("\n", "\n    ")
+    return type.members.filter(ts.isCallSignatureDeclaration).map((one) => ({
+      from: one.pos,
+      to: one.getStart(),
+      comment
+    }))
   })
   return edits.reduceRight((text, { comment, from, to }) => text.slice(0, from) + comment + text.slice(to), text)
 }

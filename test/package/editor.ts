@@ -7,7 +7,7 @@ const options = { strict: true, module: ts.ModuleKind.NodeNext, target: ts.Scrip
 
 /** The objects whose members programs call, beside the modules. */
 const objects = {
-  service: "Required<Dlock.Service>",
+  service: "Dlock.Service",
   lock: "ReadWriteLock.WriteLock",
   multiLock: "Lock.MultiLock",
   semaphore: "Semaphore.Semaphore",

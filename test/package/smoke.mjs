@@ -37,7 +37,7 @@ for (const layer of [Dlock.layerMemory, Dlock.layerRedis({ url })]) {
   await run("later", Effect.scoped(later).pipe(Effect.provide(layer)))
 }
 
-assert.equal(typeof (await Effect.runPromise(Effect.provide(Dlock.service, Dlock.layerMemory))).forget, "function")
+assert.equal(typeof (await Effect.runPromise(Effect.provide(Dlock.Dlock, Dlock.layerMemory))).forget, "function")
 
 for (const source of [Dlock.layerMemory, { url }]) {
   const locks = modules.DlockPromise.make(source)

@@ -211,7 +211,7 @@ it.live("`forget` of 4.1 deletes cached failures and stale results", () =>
     ) {
       yield* Effect.exit(now.fanout("id", job, { keep: () => "1 hour", stale: "1 hour" }))
       assert.isDefined((yield* now.inspect("id", "flight")).cached)
-      yield* then.forget!("id")
+      yield* then.forget("id")
       assert.isUndefined((yield* now.inspect("id", "flight")).cached)
     }
   }))
@@ -226,9 +226,9 @@ describe.each(releases)("`forget` next to processes of %s", (release) => {
         dlock.fanout(id, Effect.sync(() => ++runs), { keep: "1 minute" })
 
       assert.deepStrictEqual([yield* cached(then), yield* cached(now)], [1, 1])
-      yield* now.forget!(id)
+      yield* now.forget(id)
       assert.deepStrictEqual([yield* cached(then), yield* cached(now)], [2, 2])
-      yield* now.forget!(id)
+      yield* now.forget(id)
 
       const [begun, done] = [yield* Deferred.make<void>(), yield* Deferred.make<number>()]
       const job = Effect.andThen(Deferred.succeed(begun, undefined), Deferred.await(done))
@@ -236,7 +236,7 @@ describe.each(releases)("`forget` next to processes of %s", (release) => {
       yield* Deferred.await(begun)
       const follower = yield* Effect.forkChild(cached(then))
       yield* Effect.repeat(now.inspect(id, "flight"), { until: ({ followers }) => followers === 1 })
-      yield* now.forget!(id)
+      yield* now.forget(id)
       yield* Deferred.succeed(done, -1)
       assert.deepStrictEqual([yield* Fiber.join(leader), yield* Fiber.join(follower)], [-1, -1])
       assert.deepStrictEqual([yield* cached(then), yield* cached(now)], [3, 3])

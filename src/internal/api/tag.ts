@@ -17,17 +17,3 @@ export const withDlock = <A, E, R>(
   atCallSite(`Dlock.${operation}`, site)(
     Effect.withFiber<A, E, R>((fiber) => use(Context.getUnsafe(Edition.contextOf(fiber), Dlock)))
   )
-
-/** Adds the members that a service lacks if it was written by hand for version 4.0. */
-export const complete = (dlock: Service): Required<Service> =>
-  // Not a copy, because such a service can be an instance of a class.
-  isComplete(dlock) ? dlock : Object.assign(Object.create(dlock), {
-    tryLock: (dlock.tryLock ?? dlock.once).bind(dlock),
-    forget: dlock.forget?.bind(dlock) ?? cannotForget
-  })
-
-const isComplete = (dlock: Service): dlock is Required<Service> =>
-  dlock.tryLock !== undefined && dlock.forget !== undefined
-
-const cannotForget = () =>
-  Effect.die(new TypeError("effect-dlock: this Dlock service was written by hand, and has no `forget`"))

@@ -132,7 +132,7 @@ describe("a shared job", () => {
   type Options = Fanout.WithKeep<Fanout.AnyOptions, unknown, unknown>
 
   const call = (job: Work, options?: Options) =>
-    Effect.flatMap(Dlock.service, (dlock) => dlock.fanout("k", Effect.delay(job, 1_000), options))
+    Effect.flatMap(Dlock.Dlock, (dlock) => dlock.fanout("k", Effect.delay(job, 1_000), options))
   const leave = (job: Work, options?: Options) => Effect.timeoutOption(call(job, options), 500)
   const refresh = (job: Work, more?: Options) => {
     const options = { keep: 100, stale: 30_000, ...more }

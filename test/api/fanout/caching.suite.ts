@@ -22,7 +22,7 @@ const counting = () => {
   return Effect.sync(() => ++runs)
 }
 
-const forget = ({ dlock }: Process, id: string) => dlock.forget!(id)
+const forget = ({ dlock }: Process, id: string) => dlock.forget(id)
 
 const inspect = ({ dlock }: Process, id: string) => Effect.orDie(dlock.inspect(id, "flight"))
 

@@ -111,7 +111,7 @@ export const limits = (world: World) => {
           const next = { ...options, schema: { success: Schema.Number, error: Schema.Number } }
           yield* Effect.flip(a.dlock.fanout(id, Effect.fail("old"), options))
           assert.strictEqual(yield* Effect.flip(b.dlock.fanout(id, Effect.fail(1), next)), 1)
-          yield* b.dlock.forget!(id)
+          yield* b.dlock.forget(id)
           yield* a.dlock.fanout(id, Effect.succeed("old"), options)
           const job = counting()
           assert.deepStrictEqual([yield* b.dlock.fanout(id, job, next), yield* b.dlock.fanout(id, job, next)], [1, 1])

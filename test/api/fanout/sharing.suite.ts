@@ -440,14 +440,14 @@ export const sharing = (world: World) => {
         const cached = (process: Process) =>
           process.dlock.fanout(id, Effect.sync(() => ++runs), { keep: world.ttlMillis * 2 })
         assert.deepStrictEqual([yield* cached(a), yield* cached(b)], [1, 1])
-        yield* b.dlock.forget!(id)
+        yield* b.dlock.forget(id)
         assert.deepStrictEqual([yield* cached(a), yield* cached(b)], [2, 2])
-        yield* a.dlock.forget!(id)
+        yield* a.dlock.forget(id)
 
         const job = makeJob<number>()
         const early = yield* Effect.forkChild(a.dlock.fanout(id, job.effect, { keep: world.ttlMillis * 2 }))
         yield* job.started
-        yield* b.dlock.forget!(id)
+        yield* b.dlock.forget(id)
         const late = yield* Effect.forkChild(cached(b))
         yield* untilFollowers(a.dlock, id, 1)
         yield* Deferred.succeed(job.outcome, -1)

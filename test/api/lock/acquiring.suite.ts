@@ -47,8 +47,8 @@ export const acquiring = ({ elapse, makeServer, name, test, ttlMillis }: World):
     test("`tryLock` behaves like `once`", () =>
       Effect.gen(function*() {
         const { a, b, key } = yield* setup
-        yield* a.dlock.tryLock!(key, { metadata: "first" })
-        for (const tries of [b.dlock.tryLock!, b.dlock.once]) {
+        yield* a.dlock.tryLock(key, { metadata: "first" })
+        for (const tries of [b.dlock.tryLock, b.dlock.once]) {
           assert.deepInclude(yield* Effect.flip(tries(key)), { key, reason: "Held", holder: "first" })
         }
       }))

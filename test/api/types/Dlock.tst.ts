@@ -75,7 +75,6 @@ expectTypeOf(Effect.succeed(1).pipe(Dlock.withMulti(["a", "b"])))
 expectTypeOf(Dlock.withMulti((lock) => Effect.succeed(lock.fencingTokens), ["a", "b"]))
   .toEqualTypeOf<Effect.Effect<ReadonlyMap<string, number>, MultiError | DlockError.LockLostError, Dlock.Dlock>>()
 
-// Deprecated, but still accepted: calls without `permits`.
 expectTypeOf(Dlock.semaphore("k", { wait: 0 })).toEqualTypeOf<ReturnType<typeof Dlock.semaphore>>()
 expectTypeOf(Dlock.semaphore("k", {} as Semaphore.Options)).toEqualTypeOf<ReturnType<typeof Dlock.semaphore>>()
 expectTypeOf(Dlock.semaphore("k", { permits: 2 }))

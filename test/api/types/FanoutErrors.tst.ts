@@ -87,12 +87,11 @@ Effect.fn("f")(function*(_id: string) {
 }, (job, id) => Dlock.fanout(id, job, local))
 service.fanout("k", job<Date, Down>(), local)
 
-// Programs of 4.10.
+// Generic wrappers.
 
 type Checked<A, E> = [A] extends [Fanout.Json<A>] ? [E] extends [Fanout.JsonError<E>] ? unknown : Fanout.NotJson<E>
   : Fanout.NotJson<A>
 
-export const readsSchema = (options: Fanout.AnyOptions): unknown => options.schema?.success.ast
 export const checked = <A, E, R>(job: Effect.Effect<A, E, R> & Checked<A, E>) => Dlock.fanout<A, E, R>("k", job)
 export const derived = <A, E, R>(job: Parameters<typeof Dlock.fanout<A, E, R>>[1]) => Dlock.fanout<A, E, R>("k", job)
 export const derivedWithSchema = <A, I, E, J, R>(...all: Parameters<typeof Dlock.fanout<A, I, E, J, R>>) =>

@@ -40,7 +40,7 @@ it.live("An error of the library shows a host to the client, unless it is mapped
     const key = yield* newKey
     const losing = exclusively(key, Effect.andThen(Dlock.forceRelease(key), Effect.never))
     assert.deepStrictEqual(yield* respond(losing), { status: 500, body: "" })
-    const closed = yield* Effect.provide(Dlock.service, Dlock.layerRedis(sharedRedis()))
+    const closed = yield* Effect.provide(Dlock.Dlock, Dlock.layerRedis(sharedRedis()))
     assert.deepStrictEqual(yield* respond(exclusively(key, closed.forget(key))), { status: 500, body: "" })
     const notStarted = Effect.provideService(exclusively(key, Effect.void), Dlock.Dlock, closed)
     assert.deepStrictEqual(yield* respond(notStarted), { status: 503, body: `{"_tag":"Unavailable"}` })

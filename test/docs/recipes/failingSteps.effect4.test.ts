@@ -94,7 +94,7 @@ for (const [name, recipe, key, kind] of holders) {
         const calls = Array.from({ length: 10 }, () => failureOf(recipe(broken)))
         for (const failure of yield* Effect.all(calls, { concurrency: 10 })) assert.include(failure, "out of order")
         yield* recipe(Effect.void)
-        assert.isTrue(yield* isFree(yield* Dlock.service, key, kind))
+        assert.isTrue(yield* isFree(yield* Dlock.Dlock, key, kind))
       }))
 
     onRedis("A lost lock stops the step and is reported, and a retry succeeds", (log) =>
@@ -112,7 +112,7 @@ for (const [name, recipe, key, kind] of holders) {
         const { caller, steps } = yield* startStuck(recipe)
         yield* Fiber.interrupt(caller)
         assert.strictEqual(steps.ended, 1)
-        assert.isTrue(yield* isFree(yield* Dlock.service, key, kind))
+        assert.isTrue(yield* isFree(yield* Dlock.Dlock, key, kind))
       }))
   })
 }
@@ -246,7 +246,7 @@ describe("work in the background", () => {
         yield* andThen(resume, until(() => steps.started > 1))
         assert.include(log(), "out of order")
         yield* Fiber.interrupt(caller)
-        yield* untilFree(yield* Dlock.service, "orders:members", "semaphore")
+        yield* untilFree(yield* Dlock.Dlock, "orders:members", "semaphore")
       })
   )
 })

@@ -9,7 +9,7 @@ import { assert, describe, it, onTestFinished } from "vitest"
 
 const setup = async () => {
   const runtime = ManagedRuntime.make(Layer.merge(Dlock.layerMemory, FetchHttpClient.layer))
-  const locks = DlockPromise.make(Layer.succeed(Dlock.Dlock, await runtime.runPromise(Dlock.service)))
+  const locks = DlockPromise.make(Layer.succeed(Dlock.Dlock, await runtime.runPromise(Dlock.Dlock)))
   let endBody: (text: string) => unknown
   const server = createServer((_, response) => {
     response.flushHeaders()

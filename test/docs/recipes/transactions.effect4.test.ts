@@ -31,7 +31,7 @@ const down = new Dlock.BackendError({ operation: "forget", reason: "Unreachable"
 const failingForget = (times: number) =>
   Effect.provideServiceEffect(
     Dlock.Dlock,
-    map(Dlock.service, (dlock) => ({
+    map(Dlock.Dlock, (dlock) => ({
       ...dlock,
       forget: (id: string) => times-- > 0 ? Effect.fail(down) : dlock.forget(id)
     }))
@@ -43,7 +43,7 @@ layer(Live, { excludeTestServices: true, timeout: "2 minutes" })("transactions",
   // PGlite runs one transaction at a time, so concurrent deposits would add up even without a lock.
   it.effect("A deposit commits under the lock, and forgets the balance after that", () =>
     gen(function*() {
-      const [{ id, sql }, dlock] = [yield* makeAccount, yield* Dlock.service]
+      const [{ id, sql }, dlock] = [yield* makeAccount, yield* Dlock.Dlock]
       const atCommit: Array<unknown> = []
       const look = map(
         Effect.all({ isFree: isFree(dlock, `account:${id}`), cached: orDie(balance(id)) }),

@@ -1,8 +1,6 @@
 /** Programs of versions 4.0.0 and 3.0.0 still do what they did. Those that need no Redis run here; all are compiled. */
 import { assert, describe, it } from "@effect/vitest"
-import type { Fanout } from "effect-dlock"
 import { Dlock } from "effect-dlock"
-import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import * as fs from "node:fs"
@@ -16,33 +14,6 @@ describe("a program of the released version", () => {
       await program.done
     })
   }
-
-  it("reads `keep` as a duration in a service by hand, and stores its options", async () => {
-    const stored: Array<Fanout.AnyOptions | undefined> = []
-    const kept: Array<number> = []
-    const byHand = (service: Dlock.Service): Dlock.Service => ({
-      ...service,
-      fanout: (id, job, options) => {
-        stored.push(options)
-        kept.push(Duration.toMillis(options?.keep ?? 0))
-        return service.fanout(id, job, options)
-      },
-      push: (id, onCompleted, options) => {
-        stored.push(options)
-        return service.push(id, onCompleted, options)
-      }
-    })
-    const call = (options: Parameters<typeof Dlock.fanout>[2]) => {
-      const plain: Fanout.Options | undefined = options
-      return Effect.provideServiceEffect(
-        Dlock.fanout("k", Effect.void, plain),
-        Dlock.Dlock,
-        Effect.map(Dlock.Dlock, byHand)
-      )
-    }
-    await Effect.runPromise(Effect.provide(call({ keep: "1 second" }), Dlock.layerMemory))
-    assert.deepStrictEqual({ kept, stored }, { kept: [1_000], stored: [{ keep: "1 second" }] })
-  })
 
   // The compiler cannot compare generic overloads, so this calls each.
   it("calls fanout in each of its forms", async () => {

@@ -6,7 +6,6 @@ import * as Redacted from "effect/Redacted"
 import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import type { Dlock } from "../../../src/index.js"
-import { complete } from "../../../src/internal/api/tag.js"
 import type { ServiceOptions } from "../../support/faults.js"
 import { redis, serveCold, test } from "../../support/faults.js"
 import type { RedisServer } from "../../support/redisServer.js"
@@ -15,7 +14,7 @@ type Call = Effect.Effect<unknown, unknown, Scope.Scope>
 
 /** `current` and `assertHeld` ask no server. The type makes a new function of the service need a row. */
 const callsOf = (
-  dlock: Required<Dlock.Service>
+  dlock: Dlock.Service
 ): Record<Exclude<keyof Dlock.Service, "current" | "assertHeld" | "semaphore" | "readWriteLock">, Call> & {
   readonly [operation: string]: Call
 } => ({
@@ -56,7 +55,7 @@ for (const [name, optionsFor] of Object.entries(topologies)) {
       const servers = yield* Effect.replicateEffect(redis, 3)
       for (const server of servers) yield* Effect.promise(() => server.kill())
       const { dlock } = yield* serveCold(servers[0]!.url, { commandTimeout: 200, ...optionsFor(servers) })
-      const [calls, before] = [Object.entries(callsOf(complete(dlock))), yield* counted]
+      const [calls, before] = [Object.entries(callsOf(dlock)), yield* counted]
       const errors = yield* Effect.forEach(calls, ([, call]) => Effect.flip(call), { concurrency: "unbounded" })
       assert.deepStrictEqual(errors.map((error) => Object(error).operation), calls.map(([operation]) => operation))
       assert.strictEqual((yield* counted) - before, calls.length)

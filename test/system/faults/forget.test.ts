@@ -39,7 +39,7 @@ describe.concurrent("forget", () => {
         const earlier = yield* Effect.forkChild(read)
         yield* until(scripts, (count) => count !== before)
         data = "new"
-        yield* near.forget!("id")
+        yield* near.forget("id")
         const later = yield* Effect.forkChild(read)
         yield* runForkedFibers
         proxy.heal({ deliver: true })
@@ -55,7 +55,7 @@ describe.concurrent("forget", () => {
       const { complete } = yield* far.push("id", onCompleted, { keep, ttl: 300 })
       proxy.stall()
       yield* until(inspect(near), ({ leader }) => leader === undefined)
-      yield* near.forget!("id")
+      yield* near.forget("id")
       proxy.heal({ deliver: true })
       yield* until(inspect(near), ({ leader }) => leader !== undefined)
       const later = yield* Effect.forkChild(near.fanout("id", Effect.succeed("new"), { keep }))
@@ -80,7 +80,7 @@ describe.concurrent("forget", () => {
       proxy.stall()
       yield* complete(Exit.succeed(large))
       yield* until(inspect(near), ({ leader }) => leader === undefined)
-      yield* near.forget!("id")
+      yield* near.forget("id")
       proxy.heal({ deliver: true })
       const exit = yield* Deferred.await(completed)
       assert(Exit.isSuccess(exit) && exit.value === large, String(exit).slice(0, 300))
@@ -97,7 +97,7 @@ describe.concurrent("forget", () => {
         yield* job.started
         proxy.refuse()
         proxy.killAll()
-        if (!isBack) yield* near.forget!("id")
+        if (!isBack) yield* near.forget("id")
         const [later, uncached, alone] = [
           yield* ask({ keep }),
           yield* ask({}),

@@ -47,7 +47,7 @@ const transactingBy = (sql: SqlClient.SqlClient, withTransaction: (work: Work) =
 const beforeForget = (step: Effect.Effect<unknown>) =>
   Effect.provideServiceEffect(
     Dlock.Dlock,
-    map(Dlock.service, (dlock) => ({ ...dlock, forget: (id: string) => andThen(step, dlock.forget(id)) }))
+    map(Dlock.Dlock, (dlock) => ({ ...dlock, forget: (id: string) => andThen(step, dlock.forget(id)) }))
   )
 
 export const lockedWrites = (test: Test) => {

@@ -212,7 +212,7 @@ describe.concurrent("`forget` on a quorum", () => {
           proxy.refuse()
           proxy.killAll()
         }
-        const errors = yield* Effect.forEach(ids, (id) => Effect.flip(dlock.forget!(id)), { concurrency: "unbounded" })
+        const errors = yield* Effect.forEach(ids, (id) => Effect.flip(dlock.forget(id)), { concurrency: "unbounded" })
         for (const error of errors) {
           assert.deepInclude(error, { _tag: "BackendError", operation: "forget", outcome: "Unknown" })
           assert.include(error.message, String(proxy.port))
