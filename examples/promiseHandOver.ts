@@ -6,7 +6,7 @@ interface Shop {
   readonly ship: (order: string, signal: AbortSignal) => Promise<void>
 }
 
-export const orders = (locks: DlockPromise.FullInstance, shop: Shop) => ({
+export const orders = (locks: DlockPromise.Instance, shop: Shop) => ({
   onRequest: async (order: string) => {
     await using lock = await locks.acquire(`order:${order}`, { ttl: "1 minute", wait: "5 seconds" })
     await shop.reserve(order, lock.signal)

@@ -1,7 +1,7 @@
 import { waitUntil } from "@vercel/functions" // in Next.js, `after` from "next/server"
 import { DlockPromise } from "effect-dlock"
 
-const shared: typeof globalThis & { locks?: DlockPromise.FullInstance } = globalThis
+const shared: typeof globalThis & { locks?: DlockPromise.Instance } = globalThis
 const locks = shared.locks ??= DlockPromise.make({
   url: process.env["REDIS_URL"],
   lockLimits: { wait: "5 seconds" },

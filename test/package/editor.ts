@@ -13,10 +13,10 @@ const objects = {
   semaphore: "Semaphore.Semaphore",
   readWriteLock: "ReadWriteLock.ReadWriteLock",
   ticket: "Ticket.Ticket",
-  instance: "DlockPromise.FullInstance",
+  instance: "DlockPromise.Instance",
   handle: "DlockPromise.LockHandle",
-  promiseSemaphore: "DlockPromise.FullSemaphore",
-  promiseReadWriteLock: "DlockPromise.FullReadWriteLock"
+  promiseSemaphore: "DlockPromise.Semaphore",
+  promiseReadWriteLock: "DlockPromise.ReadWriteLock"
 }
 
 /**

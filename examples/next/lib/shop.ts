@@ -5,7 +5,7 @@ import { setTimeout } from "node:timers/promises"
 const { REDIS_URL = "redis://localhost:6379", SCHEDULE = "0 3 * * *" } = process.env
 
 // Next.js runs this module several times in one process, and again after each edit.
-const shared: typeof globalThis & { locks?: DlockPromise.FullInstance } = globalThis
+const shared: typeof globalThis & { locks?: DlockPromise.Instance } = globalThis
 const locks = shared.locks ??= DlockPromise.make({ url: REDIS_URL, prefix: "shop", waitUntil: after })
 
 const work = (signal: AbortSignal) => setTimeout(500, undefined, { signal }) // stands for your work

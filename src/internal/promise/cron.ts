@@ -3,7 +3,7 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import type * as Layer from "effect/Layer"
 import * as Result from "effect/Result"
-import type { FullInstance } from "../../DlockPromise.js"
+import type { Instance } from "../../DlockPromise.js"
 import { withDlock } from "../api/tag.js"
 import { cronsOf } from "../cron/access.js"
 import type { Job } from "../cron/attempt.js"
@@ -24,7 +24,7 @@ const returnedEffect =
   "effect-dlock: the job of `locks.cron` has returned an effect, which nothing runs. Use `Singleton.cron` for effects"
 
 export const makeCron =
-  (calls: Calls, unknownOptions: UnknownOptions, logging: Layer.Layer<never>): FullInstance["cron"] =>
+  (calls: Calls, unknownOptions: UnknownOptions, logging: Layer.Layer<never>): Instance["cron"] =>
   (key, expression, userJob, options) => {
     const definition = define(Result.getOrThrow(Key.validate(key)), expression, options)
     const runJob = bindJob("cron", userJob)

@@ -2,7 +2,9 @@
 import * as Edition from "#edition"
 import type * as Layer from "effect/Layer"
 import { inspect } from "node:util"
-import type { AnyLogger } from "../../DlockPromise.js"
+import type { InstanceOptions } from "../../DlockPromise.js"
+
+type Logger = NonNullable<InstanceOptions["logger"]>
 
 const levels = ["info", "warn", "error"] as const
 
@@ -14,7 +16,7 @@ export const isLogger = (input: unknown): boolean =>
   levels.every((level) => typeof methodOf(input, level) === "function")
 
 /** Without a logger, the lines go to standard error, because the standard output of a script is often its result. */
-export const layerOf = (logger: AnyLogger | undefined): Layer.Layer<never> =>
+export const layerOf = (logger: Logger | undefined): Layer.Layer<never> =>
   logger === undefined ? Edition.layerStandardError : Edition.layerLogger(async (line) => {
     try {
       const method = methodOf(logger, line.level)
@@ -26,7 +28,7 @@ export const layerOf = (logger: AnyLogger | undefined): Layer.Layer<never> =>
 
 /** pino takes its fields first. Other loggers disagree about a second argument, so they get a single string. */
 const argumentsFor = (
-  logger: AnyLogger,
+  logger: Logger,
   { annotations, errors, messages: [message, ...details] }: Edition.LogLine
 ): ReadonlyArray<unknown> => {
   const [text, all] = [String(message), [...details, ...errors]]

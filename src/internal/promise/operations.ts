@@ -3,7 +3,7 @@ import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import type { Service } from "../../Dlock.js"
-import type { FullInstance, InMillis } from "../../DlockPromise.js"
+import type { InMillis, Instance } from "../../DlockPromise.js"
 import type { ListOptions } from "../../Operations.js"
 import type { CallSite } from "../api/callSite.js"
 import { callSite } from "../api/callSite.js"
@@ -23,8 +23,8 @@ export const runOperation = <A>(
 export const makeOperations = (
   calls: Calls,
   unknownOptions: UnknownOptions
-): Pick<FullInstance, "inspect" | "list" | "askRelease" | "forceRelease"> => {
-  const revoke = (operation: "askRelease" | "forceRelease"): FullInstance["askRelease"] => (key, kind, options) => {
+): Pick<Instance, "inspect" | "list" | "askRelease" | "forceRelease"> => {
+  const revoke = (operation: "askRelease" | "forceRelease"): Instance["askRelease"] => (key, kind, options) => {
     unknownOptions.onCall(operation, options)
     const revoked = (dlock: Service) => dlock[operation](key, kind, options)
     return runOperation(calls, { operation, key, onClose: "finish" }, callSite(), revoked)

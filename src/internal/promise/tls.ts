@@ -15,7 +15,7 @@ const group = /^(socket|connection|redis|valkey)_?(options|config)?$/i
 export const requestsTls = (name: string, value: unknown): boolean =>
   group.test(name) ? isTlsSwitch("tls", Object(value).tls) : isTlsSwitch(name, value)
 
-export const usesTls = ({ client, redis, url }: Options<unknown>): boolean => {
+export const usesTls = ({ client, redis, url }: Options): boolean => {
   if (client === undefined) {
     return Boolean(redis?.tls || readUrl(Redacted.isRedacted(url) ? Redacted.value(url) : url).parts["tls"])
   }

@@ -222,7 +222,7 @@ test("An error with `ErrorReporter.ignore` stays out of the tracker", (start) =>
     assert.deepStrictEqual(heard, [bug.message])
   }).pipe(TestEdition.silent))
 
-const promiseJobs: Record<string, (locks: DlockPromise.FullInstance, job: () => Promise<number>) => unknown> = {
+const promiseJobs: Record<string, (locks: DlockPromise.Instance, job: () => Promise<number>) => unknown> = {
   "cron job": (locks, job) => locks.cron("k", "* * * * * *", job),
   refresh: async (locks, job) => {
     const options = { keep: 10, stale: "1 hour" } as const

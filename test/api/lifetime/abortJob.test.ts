@@ -7,13 +7,16 @@ import { collectGarbage } from "../../support/garbage.js"
 import { untilAborted } from "../promise/support.js"
 import { ttl, World } from "./search.js"
 
-type Locks = DlockPromise.FullInstance
+type Locks = DlockPromise.Instance
 type Job = (context: { readonly signal: AbortSignal }) => Promise<unknown>
 type Form = (locks: Locks, job: Job, options: DlockPromise.LockOptions) => Promise<unknown>
 
 const valueOf = (attempt: DlockPromise.Attempt<unknown>) => attempt.acquired && attempt.value
 
-const using = async (acquired: Promise<DlockPromise.HeldLock | DlockPromise.MultiLockHandle | undefined>, job: Job) => {
+const using = async (
+  acquired: Promise<DlockPromise.LockHandle | DlockPromise.MultiLockHandle | undefined>,
+  job: Job
+) => {
   await using lock = await acquired
   return await job(lock!)
 }

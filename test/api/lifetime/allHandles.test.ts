@@ -4,7 +4,7 @@ import type { Dlock, DlockPromise } from "../../../src/index.js"
 import { rejectionOf } from "../promise/support.js"
 import { ttl, World } from "./search.js"
 
-type Acquire<H> = (locks: DlockPromise.FullInstance, options: DlockPromise.LockOptions) => Promise<H | undefined>
+type Acquire<H> = (locks: DlockPromise.Instance, options: DlockPromise.LockOptions) => Promise<H | undefined>
 type Form<H> = [name: string, kind: Dlock.Kind, acquire: Acquire<H>]
 
 const single: ReadonlyArray<Form<DlockPromise.LockHandle>> = [

@@ -10,7 +10,7 @@ import { search, ttl, World } from "./search.js"
 
 const optional = <const A>(...values: ReadonlyArray<A>) => FastCheck.constantFrom(undefined, ...values)
 
-type Locks = DlockPromise.FullInstance
+type Locks = DlockPromise.Instance
 type Handle = DlockPromise.LockHandle | DlockPromise.MultiLockHandle
 
 /** The calls that return a handle. */

@@ -75,7 +75,7 @@ export class World {
     return this.run(Scope.provide(await this.serviceOf(name), scope ?? await this.run(Scope.make())))
   }
 
-  async instance(name: string, options: DlockPromise.InstanceOptions = {}): Promise<DlockPromise.FullInstance> {
+  async instance(name: string, options: DlockPromise.InstanceOptions = {}): Promise<DlockPromise.Instance> {
     const service = Layer.effect(Dlock.Dlock, await this.serviceOf(name))
     return DlockPromise.make(Layer.provideMerge(service, await this.run(TestEdition.layerOfFiber)), options)
   }

@@ -64,7 +64,7 @@ const inMemory = <R>(call: (options: {}) => Effect.Effect<unknown, unknown, R>):
   // SAFETY: these calls need nothing else.
   call(options).pipe(Effect.scoped, Effect.provide(Dlock.layerMemory)) as Effect.Effect<unknown, unknown>
 
-const promised = (call: (locks: DlockPromise.Locks, options: {}) => Promise<unknown>): Call => (options) =>
+const promised = (call: (locks: DlockPromise.Instance, options: {}) => Promise<unknown>): Call => (options) =>
   Effect.promise(() => {
     const locks = DlockPromise.make(Dlock.layerMemory)
     return call(locks, options).finally(locks.close)

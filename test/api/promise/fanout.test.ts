@@ -40,7 +40,7 @@ describe("fanout for promises", () => {
 
   test("`keep` caches results but no exceptions, and `forget` deletes them", async ({ a, b, key }) => {
     let runs = 0
-    const ask = (locks: DlockPromise.Locks) =>
+    const ask = (locks: DlockPromise.Instance) =>
       locks.fanout(key, () => ++runs === 1 ? Promise.reject("down") : Promise.resolve({ runs, expiresIn: 60_000 }), {
         keep: (token) => token.expiresIn
       })

@@ -9,8 +9,8 @@ import type { World } from "../../support/processes.js"
 import { memory, redis, untilFollowers, untilWaiting } from "../../support/processes.js"
 
 export interface Setup {
-  readonly a: DlockPromise.FullInstance
-  readonly b: DlockPromise.FullInstance
+  readonly a: DlockPromise.Instance
+  readonly b: DlockPromise.Instance
   readonly key: string
   /** A third process, which watches and takes locks away. */
   readonly operator: Dlock.Service
@@ -63,5 +63,5 @@ export const untilAborted = (signal: AbortSignal): Promise<void> =>
 export const rejectionOf = (promise: Promise<unknown>): Promise<unknown> =>
   promise.then((value) => assert.fail(`resolved with ${String(value)}`), (error: unknown) => error)
 
-export const isHeld = async (locks: DlockPromise.Locks, key: string): Promise<boolean> =>
+export const isHeld = async (locks: DlockPromise.Instance, key: string): Promise<boolean> =>
   !(await locks.withLockIfAvailable(key, () => {})).acquired

@@ -13,29 +13,8 @@ DlockPromise.make(dev ? { logger: console } : { logger: pino })
 DlockPromise.make(dev ? { logger: nest } : { logger: pino })
 
 DlockPromise.make(Dlock.layerMemory, { logger: dev ? nest : pino })
-DlockPromise.make<Console>(Dlock.layerMemory, { logger: console })
 
-// A logger's methods see its other members.
-DlockPromise.make({
-  logger: {
-    lines: [] as Array<string>,
-    info(message: string) {
-      this.lines.push(message)
-    },
-    warn() {},
-    error() {}
-  }
-})
-DlockPromise.make(Dlock.layerMemory, {
-  logger: {
-    lines: [] as Array<string>,
-    info(message: string) {
-      this.lines.push(message)
-    },
-    warn() {},
-    error() {}
-  }
-})
+DlockPromise.make({ logger: { info: (first, message) => [first, message], warn() {}, error() {} } })
 
 // @ts-expect-error: one of the two is no logger
 DlockPromise.make(Dlock.layerMemory, dev ? { logger: console } : { logger: { warn: console.warn } })

@@ -69,7 +69,7 @@ for (const page of pages) {
           if (code.includes("process.exit")) continue // that one runs in a process of its own, below
           await setTimeout(runMillis)
           await value()
-        } else if (typeof value === "function" && code.includes("(locks: DlockPromise.FullInstance")) {
+        } else if (typeof value === "function" && code.includes("(locks: DlockPromise.Instance")) {
           await using locks = DlockPromise.make(sharedRedis())
           await value(locks)
         } else if (Effect.isEffect(value)) {

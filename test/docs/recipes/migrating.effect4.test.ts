@@ -5,7 +5,7 @@ import { once } from "node:events"
 import { afterEach, beforeEach, expect, it, vi } from "vitest"
 import { bothLocks } from "../../../examples/bothLocks.js"
 
-let locks: DlockPromise.FullInstance
+let locks: DlockPromise.Instance
 
 beforeEach(() => {
   vi.useFakeTimers()

@@ -63,7 +63,7 @@ const assertRedacted = (line: string, effect: Effect.Effect<unknown, unknown, Dl
   })
 
 /** Calls `DlockPromise` with the service, the logger and the tracer of the fiber. */
-const promised = (call: (locks: DlockPromise.Locks, takeAway: () => Promise<unknown>) => Promise<unknown>) =>
+const promised = (call: (locks: DlockPromise.Instance, takeAway: () => Promise<unknown>) => Promise<unknown>) =>
   Effect.flatMap(Dlock.Dlock, (dlock) =>
     Effect.flatMap(TestEdition.layerOfFiber, (layer) => {
       const locks = DlockPromise.make(Layer.merge(layer, Layer.succeed(Dlock.Dlock, dlock)))

@@ -25,7 +25,7 @@ export interface World {
   readonly server: RedisServer
   readonly send: (command: string, ...words: ReadonlyArray<string | number>) => Effect.Effect<unknown>
   readonly start: (options?: Dlock.Options & { readonly url?: string }) => Effect.Effect<Process, unknown, Scope.Scope>
-  readonly promises: Effect.Effect<DlockPromise.FullInstance, never, Scope.Scope>
+  readonly promises: Effect.Effect<DlockPromise.Instance, never, Scope.Scope>
   /** The warnings and errors so far, with everything that a logger could print of them. */
   readonly lines: ReadonlyArray<string>
   readonly untilLogged: Effect.Effect<unknown>

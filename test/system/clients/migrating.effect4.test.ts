@@ -10,8 +10,8 @@ import * as Old from "./packages/lockLibraries.js"
 const { BackendError, LockAcquisitionError, LockLostError, MultiLockError } = DlockPromise
 
 let redis: Redis
-let locks: DlockPromise.FullInstance
-let elsewhere: DlockPromise.FullInstance
+let locks: DlockPromise.Instance
+let elsewhere: DlockPromise.Instance
 
 beforeEach(() => {
   const options = { ...sharedRedis(), prefix: randomUUID() }

@@ -63,7 +63,7 @@ export const setStage = async (options?: Parameters<typeof startPostgres>[0]) =>
     cleanups.push(() => instance.close())
     return instance
   }
-  let observer: DlockPromise.FullInstance
+  let observer: DlockPromise.Instance
   beforeAll(() => {
     observer = locks()
   })
