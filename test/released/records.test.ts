@@ -1,5 +1,4 @@
 /** Locks that processes with version 1 of the record hold, wait for or have left, on the same prefix as present ones. */
-import * as TestEdition from "#test-edition"
 import { assert, describe, it } from "@effect/vitest"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
@@ -158,16 +157,6 @@ describe("a lock of a process with version 1 of the record", () => {
       yield* a.leave("A")
       assert.match(yield* old.acquire("U"), /WRONGTYPE/)
       granted(yield* a.once("B"))
-    }))
-
-  it.live("A process of version 1 can read the outcome of a traced job, because it is JSON", () =>
-    Effect.gen(function*() {
-      const { a, client, dlock } = yield* world
-      const job = dlock.fanout(a.key, Effect.succeed("a ] in it"), { keep: long })
-      yield* job.pipe(TestEdition.traced(() => {}))
-      const [payload = ""] = yield* Effect.promise(() => client.hvals(`test:flight:{${a.key}}:outcomes`))
-      assert.isAbove(payload.length, payload.trimEnd().length)
-      assert.deepStrictEqual(JSON.parse(payload), ["success", "a ] in it"])
     }))
 })
 

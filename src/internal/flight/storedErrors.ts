@@ -1,6 +1,6 @@
 /**
  * The form in which the errors of a shared job reach its callers: each name, message and code in the chain of causes,
- * and some fields, but no stack. Earlier releases read this JSON from Redis.
+ * and some fields, but no stack. A cached failure stays in Redis in this form.
  */
 import * as Predicate from "effect/Predicate"
 import * as Result from "effect/Result"

@@ -1,13 +1,11 @@
 /** Arguments in the wrong place, which JavaScript and spread objects let through. */
-import * as TestEdition from "#test-edition"
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Redacted from "effect/Redacted"
 import * as Schedule from "effect/Schedule"
-import { randomUUID } from "node:crypto"
 import { Dlock, DlockPromise } from "../../../src/index.js"
-import { warnOfMisplacedSettings } from "../../../src/internal/redis/address/misplacedSettings.js"
+import { refuseMisplacedSettings } from "../../../src/internal/redis/address/misplacedSettings.js"
 import { redisUrl } from "../../support/needs.js"
 
 describe("the order of the key and the effect", () => {
@@ -36,14 +34,9 @@ describe("the order of the key and the effect", () => {
 })
 
 describe("connection settings outside `redis`", () => {
-  const linesOf = <E, R>(effect: Effect.Effect<unknown, E, R>) => {
-    const lines: Array<string> = []
-    return effect.pipe(TestEdition.loggedTo(({ message }) => void lines.push(String(message))), Effect.as(lines))
-  }
-
   const url = "redis://host"
   const cases: ReadonlyArray<readonly [options: object, named?: string]> = [
-    [{ url, db: 3, tls: {}, password: "hunter2" }, "`db`, `tls`, `password`"],
+    [{ url, db: 3, tls: {}, password: "hunter2" }, "`db`, `tls`"],
     [{ url: `${url}/2`, db: 3, keyPrefix: "hunter2" }, "`db`, `keyPrefix`"],
     [{ url: "rediss://host", tls: { ca: "hunter2" } }, "`tls`"],
     [{ host: "hunter2", port: 6380 }, "`host`, `port`"],
@@ -54,30 +47,22 @@ describe("connection settings outside `redis`", () => {
     [{ port: 3000, redis: { host: "host" } }],
     [{ host: "localhost", port: 6379 }],
     [{ url: "redis://:hunter2@host", username: "default" }],
-    [{ url: "redis://app:hunter2@host", username: "default" }, "`username`"],
-    [{ url, username: "app", db: Redacted.make("3") }, "`db`, `username`"],
+    [{ url: "redis://app:hunter2@host", username: "default" }],
+    [{ url, username: "app", db: Redacted.make("3") }, "`db`"],
     [{ url, db: "shop" }],
     [{ url, db: { host: "sql", name: "shop" } }],
-    [{ url, db: Object.create(null), tls: true }, "`tls`"],
-    [{ url: "invalid", db: 3 }]
+    [{ url, db: Object.create(null), tls: true }, "`tls`"]
   ]
-  it.effect("The warning names those that are set and not repeated, and shows no value", () =>
-    Effect.forEach(cases, ([options, named], i) =>
-      Effect.map(linesOf(warnOfMisplacedSettings(options)), (lines) => {
-        assert.deepStrictEqual(lines.map((line) => /settings: (.*?)\./.exec(line)?.[1]), named ? [named] : [], `${i}`)
-        assert.notInclude(lines.join(), "hunter2")
-      })))
+  it.for(cases)("The error names those that are set and not repeated, and shows no value: %#", ([options, named]) => {
+    if (named === undefined) return refuseMisplacedSettings(options)
+    assert.throws(() => refuseMisplacedSettings(options), TypeError, `has no option ${named}. Use \`url\` or \`redis\``)
+  })
 
-  it.live("`layerRedis` warns once, and keeps its keys where they were", () =>
+  it.live("`layerRedis` does not start with one", () =>
     Effect.gen(function*() {
-      const options = { url: redisUrl(), prefix: randomUUID() }
-      yield* Effect.provide(Dlock.once("k"), yield* Layer.build(Dlock.layerRedis(options)))
-      const misplaced = { ...options, db: 3, tls: {} }
-      const lines = yield* linesOf(
-        Effect.provide(Dlock.withLockIfAvailable(Effect.die("two holders"), "k"), Dlock.layerRedis(misplaced))
-      )
-      assert.lengthOf(lines, 1)
-      assert.include(lines[0], "Moving `db` there moves the Redis keys")
+      const misplaced = { url: redisUrl(), db: 3 }
+      const defect = yield* Effect.catchDefect(Layer.build(Dlock.layerRedis(misplaced)), Effect.succeed)
+      assert.instanceOf(defect, TypeError)
     }))
 
   it("The promise API has only its own warning", async () => {

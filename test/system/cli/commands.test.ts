@@ -189,13 +189,6 @@ describe("an error is one line that says what to do", () => {
     )
   })
 
-  it("`dlock` warns of `database` in the query, which 4.1 ignored", async () => {
-    const { code, stderr } = await runCli(`${url}?database=3`, ["inspect", "k"])
-    assert.strictEqual(code, 0)
-    assert.match(stderr, /^dlock: warning: .*`database`.* \/3 .* \/0 .*\n$/)
-    assert.include(stderr, "builds that report version 4.0.0 or 3.0.0")
-  })
-
   it("`DEBUG=*` reaches the command, and does not make `dlock` print the password", async () => {
     const env = { DEBUG: "*" }
     const ran = await runCli(url, ["run", "cli/debug", ...sh("echo \"$DEBUG\"")], { env })

@@ -360,21 +360,6 @@ test("G1: Effect's service has the keys of its client's `keyPrefix`, unless the 
     assert.isTrue(yield* isFree({ url, keyPrefix: "app:" }, { keyPrefix: "" }))
   }))
 
-test("Effect's service warns once if it takes the `keyPrefix` from its client, and not if the option has one", () =>
-  Effect.gen(function*() {
-    const { url } = yield* redis
-    const warnings = (...options: Parameters<typeof effectRedis>) =>
-      Effect.gen(function*() {
-        const { isFree, logged } = yield* start((yield* effectRedis(...options)).layer)
-        yield* isFree("k")
-        return logged.filter((line) => line.includes("Pass the option `keyPrefix`")).length
-      })
-    assert.strictEqual(yield* warnings({ url, keyPrefix: "app:" }), 1)
-    assert.strictEqual(yield* warnings({ url, keyPrefix: "app:" }, { keyPrefix: "app:" }), 0)
-    assert.strictEqual(yield* warnings({ url, keyPrefix: "app:" }, { keyPrefix: "" }), 0)
-    assert.strictEqual(yield* warnings({ url }), 0)
-  }))
-
 test("the wrong client for a layer is a TypeError that names the right layer", () =>
   Effect.gen(function*() {
     const { client, service } = yield* effectRedis({ url: (yield* redis).url })

@@ -7,7 +7,7 @@ import { isIP } from "node:net"
 import type { ConnectionOptions } from "node:tls"
 import type { ClientOptions } from "../driver/clients.js"
 import type { Address } from "../driver/driver.js"
-import { dropInvalidStrategies, rejectFatalValues, tlsWarningsOf, withNumbers } from "./textOptions.js"
+import { rejectFatalValues, tlsWarningsOf, withNumbers } from "./textOptions.js"
 import type { HostAndPort, Url } from "./url.js"
 import { isHost, isIntegerIn, isPort, readUrl, refuse, refuseUrl } from "./url.js"
 import { warningsOf } from "./urlWarnings.js"
@@ -105,12 +105,10 @@ export const destinationOf = (
   check(options)
   rejectFatalValues(options)
   if (url !== undefined && options.tls === undefined) checkPlaintext(url)
-  const strategyWarnings = dropInvalidStrategies(options)
   const warnings = [
     ...url === undefined ? [] : warningsOf(url, own, options),
     ...tls ? [] : tlsWarningsOf("tls", own.tls),
-    ...sentinelTLS || !options.sentinels ? [] : tlsWarningsOf("sentinelTLS", own.sentinelTLS),
-    ...strategyWarnings
+    ...sentinelTLS || !options.sentinels ? [] : tlsWarningsOf("sentinelTLS", own.sentinelTLS)
   ]
   // The ports of members can be text too. They are compared with those that ioredis has parsed.
   if (nodes !== undefined) {

@@ -19,20 +19,10 @@ export const rejectFatalValues = (options: ClientOptions): void => {
   if (connectTimeout && !(Number.isFinite(connectTimeout) && connectTimeout > 0)) {
     refuse("connectTimeout", "be a number of milliseconds without a unit, such as 3000")
   }
-}
-
-const strategies = ["retryStrategy", "reconnectOnError", "sentinelReconnectStrategy"] as const
-
-/**
- * Removes the strategies that are not functions, and returns a warning for each. Calling one would end the process, but
- * a program may run for long without needing it, so it must still start. A falsy value turns a strategy off, and stays.
- */
-export const dropInvalidStrategies = (options: ClientOptions): ReadonlyArray<string> => {
-  const invalid = strategies.filter((name) => options[name] && typeof options[name] !== "function")
-  for (const name of invalid) delete options[name]
-  return invalid.map((name) =>
-    `The option \`${name}\` is not a function, so its default is used. Pass a function, or remove the option`
-  )
+  // A falsy value turns a strategy off.
+  for (const name of ["retryStrategy", "reconnectOnError", "sentinelReconnectStrategy"] as const) {
+    if (options[name] && typeof options[name] !== "function") refuse(name, "be a function")
+  }
 }
 
 /** To ioredis, any text turns TLS on. Turning it off here would send the password of a working program in plaintext. */

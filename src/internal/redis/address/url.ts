@@ -16,12 +16,8 @@ import type { Ignored, Parts } from "./urlQuery.js"
 import { integer, readQuery } from "./urlQuery.js"
 
 export interface Url {
-  /** Such as `rediss+sentinel`. */
-  readonly scheme: string
   /** The options of ioredis, and for a cluster `nodes`. */
   readonly parts: Parts
-  readonly databaseInPath: number | undefined
-  readonly query: string
   readonly ignored: ReadonlyArray<Ignored>
   /** Whether the path has an end that means nothing, such as the database of a cluster. */
   readonly ignoresPath: boolean
@@ -55,7 +51,7 @@ const schemes = /^(?:unix|(?:redis|valkey)(s)?(?:\+(sentinel|cluster))?):\/\//
 /** What follows the scheme: credentials up to the last `@` of the authority, hosts, path, query and fragment. */
 const sections = /^(?:([^/?#]*)@)?([^/?#]*)([^?#]*)\??([^#]*)(.*)$/s
 
-/** Multi-host URLs are not WHATWG URLs. A `#` in their passwords is literal, as `dlock` 4.1 read it. */
+/** Multi-host URLs are not WHATWG URLs. They have no fragment, so a `#` in their passwords is literal. */
 const withHashesEncoded = (rest: string): string =>
   rest.replace(/^[^/?]*@|[?&]sentinel(?:Username|Password)=[^&]*/g, (secret) => secret.replaceAll("#", "%23"))
 
@@ -144,7 +140,6 @@ export const readUrl = (given: unknown): Url => {
     ...servername !== undefined && !tls ? ["servername"] : []
   ]
   return {
-    scheme: scheme.replace("://", ""),
     parts: {
       ...options,
       ...readCredentials(credentials ?? ""),
@@ -157,8 +152,6 @@ export const readUrl = (given: unknown): Url => {
         }
         : {}
     },
-    databaseInPath: typeof place["db"] === "number" ? place["db"] : undefined,
-    query,
     ignored: [...ignored, ...contradicted.map(overruled)],
     ignoresPath: !/^\/?$/.test(rest)
   }

@@ -15,11 +15,9 @@ import * as Exit from "effect/Exit"
 import * as Option from "effect/Option"
 import * as Queue from "effect/Queue"
 import * as Scope from "effect/Scope"
-import { logWarning } from "../../diagnostics/log.js"
 import { stacklessError } from "../../port/errors.js"
 import { currentFiber } from "../../runtime/fibers.js"
 import { silentMillis } from "../../timing/limits.js"
-import { earlyBuilds } from "../address/urlWarnings.js"
 import * as Failures from "../connection/failure.js"
 import { withReachKey } from "../connection/probeKey.js"
 import type { Connection, Endpoint } from "../driver/driver.js"
@@ -385,7 +383,6 @@ export const fromService = <E, R>(
     const client = yield* underlyingClient(service)
     const keyPrefix = options.keyPrefix ?? (client === undefined ? "" : keyPrefixOf(client))
     if (typeof keyPrefix !== "string") return yield* Effect.die(new TypeError(invalidKeyPrefix))
-    if (keyPrefix !== "" && keyPrefix !== options.keyPrefix) yield* logWarning(inheritedKeyPrefix)
     const fiber = yield* currentFiber
     const all = adapted.get(service) ?? new Map<string, Commands>()
     const found = all.get(keyPrefix) ??
@@ -400,11 +397,6 @@ export const fromService = <E, R>(
   })
 
 const invalidKeyPrefix = "effect-dlock: option `keyPrefix` must be a string"
-
-const inheritedKeyPrefix = "`RedisLayer.layerEffectRedis` uses the `keyPrefix` of its client. effect-dlock " +
-  `${earlyBuilds} ignore that prefix, so they do not share locks with this process. ` +
-  "Pass the option `keyPrefix` to `layerEffectRedis`: \"\" for their keys, or the client's prefix for the keys of " +
-  "this process and all later builds"
 
 const noReplicas = "effect-dlock: option `replicas` does not work with `RedisLayer.layerEffectRedis`. Use " +
   "`RedisLayer.layerNodeRedis` or `RedisLayer.layer`"

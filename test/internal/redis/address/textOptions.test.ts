@@ -23,22 +23,11 @@ const clientWith = (options: RedisLayer.Options) =>
   )
 
 for (const name of names) {
-  it.live(`A \`${name}\` that is not a function causes one warning, and the default is used`, () =>
-    Effect.gen(function*() {
-      const usual = yield* clientWith({})
-      for (const value of ["null", 1_000, true, { retries: 3 }]) {
-        const lines: Array<string> = []
-        const logged = TestEdition.loggedTo(({ message }) => void lines.push(String(message)))
-        const client = yield* logged(clientWith({ [name]: value }))
-        assert.lengthOf(lines, 1)
-        assert.include(lines[0], `\`${name}\` is not a function, so its default is used`)
-        assert.strictEqual(String(client.options[name]), String(usual.options[name]))
-        // An error reply calls `reconnectOnError`, and a closed connection `retryStrategy`.
-        yield* Effect.flip(Effect.tryPromise(() => client.call("no-such-command")))
-        client.disconnect(true)
-        yield* Effect.promise(() => once(client, "ready"))
-      }
-    }))
+  it(`A \`${name}\` that is not a function is refused`, () => {
+    for (const value of ["null", 1_000, true, { retries: 3 }]) {
+      assert.throws(() => destinationOf(undefined, { [name]: value }), TypeError, name)
+    }
+  })
 
   it(`A \`${name}\` that is a function or turned off stays, without a warning`, () => {
     for (const value of [() => 1, null, false, 0, ""]) {

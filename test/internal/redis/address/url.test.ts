@@ -1,6 +1,5 @@
-/** URLs that are shared with programs in other languages, and URLs that version 4.1 read differently. */
+/** URLs that are shared with programs in other languages. */
 import { assert, describe, it } from "@effect/vitest"
-import * as FastCheck from "fast-check"
 import { Redis } from "ioredis"
 import type { RedisLayer } from "../../../../src/index.js"
 import { destinationOf } from "../../../../src/internal/redis/address/address.js"
@@ -12,8 +11,7 @@ const placeOf = ({ db = 0, host, keyPrefix = "", password, port = 6379, tls }: R
   ...{ password: password || undefined, tls: Boolean(tls) }
 })
 
-/** Version 4.1 gave the URL to ioredis. */
-const formerPlaceOf = (url: string, own: RedisLayer.Options = {}) =>
+const placeByIoredis = (url: string, own: RedisLayer.Options = {}) =>
   placeOf(new Redis(url, { ...own, lazyConnect: true }).options)
 
 const namesIn = (warning = "") => [...warning.matchAll(/`([^`]+)`/g)].map(([, name]) => name).slice(1)
@@ -39,12 +37,12 @@ const foreign = [
   "constructor=1&__proto__=1&verbose"
 ].flatMap((query) => [query, query.toUpperCase()])
 
-describe("A URL that connected in 4.1", () => {
+describe("A URL that ioredis accepts", () => {
   it.each(foreign)("leads to the same place with %s, and one warning names each option", (query) => {
     for (const start of [`redis://:${secret}@h:1/2`, "rediss://h"]) {
       const url = `${start}?${query}`
       const { options, warnings } = destinationOf(url, {})
-      assert.deepStrictEqual(placeOf(options), formerPlaceOf(url))
+      assert.deepStrictEqual(placeOf(options), placeByIoredis(url))
       assert.deepStrictEqual(options, destinationOf(start, {}).options)
       assert.deepStrictEqual(warnings.map(namesIn), [[...new URLSearchParams(query).keys()]])
     }
@@ -64,7 +62,7 @@ describe("A URL that connected in 4.1", () => {
     ["redis://h?tls=required", "tls"]
   ])("leads to the same place as %s, with a warning about %s", (url, name) => {
     const { options, warnings } = destinationOf(url, {})
-    assert.deepStrictEqual(placeOf(options), formerPlaceOf(url))
+    assert.deepStrictEqual(placeOf(options), placeByIoredis(url))
     assert.deepStrictEqual(warnings.map(namesIn), [[name]])
   })
 
@@ -77,7 +75,7 @@ describe("A URL that connected in 4.1", () => {
     `PASSWORD=a&${secret}=b`
   ])("gets a warning that quotes no value and no piece of a password: %s", (query) => {
     const { options, warnings } = destinationOf(`redis://h?${query}`, {})
-    assert.deepStrictEqual(placeOf(options), formerPlaceOf(`redis://h?${query}`))
+    assert.deepStrictEqual(placeOf(options), placeByIoredis(`redis://h?${query}`))
     assert.lengthOf(warnings, 1)
     assert.notInclude(warnings[0], secret)
   })
@@ -126,28 +124,4 @@ it.each<[string, RedisLayer.Options, ReadonlyArray<string>]>([
   assert.strictEqual(options.db, 0)
   assert.lengthOf(warnings, wanted.length)
   wanted.forEach((words, index) => assert.include(warnings[index], words))
-})
-
-it("A URL gets a warning about its database exactly if 4.1 used another, and both advised paths end that", () => {
-  const option = FastCheck.constantFrom("db=", "db=0", "db=2", "database=", "database=0", "database=3", "keyPrefix=a:")
-  const query = FastCheck.array(option, { maxLength: 3 }).map((options) => options.join("&"))
-  const owns = FastCheck.constantFrom<RedisLayer.Options>({}, { db: 3 }, { db: 4, keyPrefix: "b:" })
-  const isWarned = (path: string, query: string, own: RedisLayer.Options): void => {
-    const read = (path: string) => {
-      const url = `redis://h${path}?${query}`
-      const { options, warnings } = destinationOf(url, own)
-      const warned = warnings.filter((warning) => warning.includes("same lock"))
-      return { now: placeOf(options), then: formerPlaceOf(url, own), warned }
-    }
-    const { now, then, warned } = read(path)
-    if (warned.length === 0) return assert.deepStrictEqual(now, then)
-    assert.notStrictEqual(now.db, then.db)
-    assert.lengthOf(warned, 1)
-    assert.include(warned[0], `/${now.db} for the one in use, or /${then.db} for theirs`)
-    for (const place of [now, then]) {
-      assert.deepStrictEqual(read(`/${place.db}`), { now: place, then: place, warned: [] })
-    }
-  }
-  const path = FastCheck.constantFrom("", "/", "/0", "/3")
-  FastCheck.assert(FastCheck.property(path, query, owns, isWarned), { seed: 1, numRuns: 500 })
 })
