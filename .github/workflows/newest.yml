@@ -16,9 +16,7 @@ jobs:
     timeout-minutes: 180
     steps:
       - uses: actions/checkout@v4
-        with:
-          # The tests build earlier releases from the history.
-          fetch-depth: 0
+      - run: git fetch --depth=1 origin "$(grep -oE '[0-9a-f]{40}' test/released/previous.ts)"
       - uses: actions/setup-node@v4
         with:
           node-version: 24

@@ -192,13 +192,6 @@ describe("the documents", () => {
     assert.deepStrictEqual(compile([...inDocuments, ...inSources]), [])
   }, 120_000)
 
-  it("The examples of the released versions still compile", () => {
-    const file = "test/released/programs/examples.md"
-    const examples = tsBlocks(file, read([file])[file] ?? "")
-    assert.isAbove(examples.length, 40)
-    assert.deepStrictEqual(compile(examples), [])
-  }, 120_000)
-
   it("All links lead to a file or a heading", () => {
     assert.deepStrictEqual(brokenLinks({ ...documents, ...read(["scripts/README.md", "test/README.md"]) }), [])
   })

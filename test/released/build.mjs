@@ -14,25 +14,6 @@ import { buildOnce } from "./buildOnce.mjs"
 const [commit, folder] = process.argv.slice(2)
 const root = fileURLToPath(new URL("../..", import.meta.url))
 
-/** The simulation of 4.0.0 had no list of what it needs from the library. */
-const ofFirstRelease = `
-export { BackendError } from "../../src/DlockError.js"
-export * as Fanout from "../../src/internal/api/fanout.js"
-export { guard } from "../../src/internal/api/guard.js"
-export { Handle } from "../../src/internal/api/handle.js"
-export { decode as decodeOptions } from "../../src/internal/api/options.js"
-export { run as runSingleton } from "../../src/internal/api/singleton.js"
-export { make as makeFlights } from "../../src/internal/flight/flightEngine.js"
-export { fanoutError, interrupted } from "../../src/internal/flight/payload.js"
-export { passOn } from "../../src/internal/lease/keep.js"
-export { acquire } from "../../src/internal/lease/multi.js"
-export { make as makeEngine } from "../../src/internal/lease/startLeases.js"
-export { make as makeConfirmedStore } from "../../src/internal/redis/confirmedStore.js"
-export { publish } from "../../src/internal/redis/connection/subscriber.js"
-export * as Lua from "../../src/internal/redis/lua/generated.js"
-export { make as makeStores } from "../../src/internal/redis/redisLeaseStore.js"
-`
-
 const checkOut = (checkout) => {
   const paths = ["src", "scripts", "effect3", "test/simulation", ":!*.test.ts", ":(glob)*.json"]
   const archive = execFileSync("git", ["archive", commit, ...paths], { cwd: root, maxBuffer: 2 ** 28 })
@@ -74,10 +55,9 @@ await buildOnce(folder, async (checkout) => {
       ...options
     })
 
-  // `present` of the release's own simulation, without the older releases that follow it in the file.
-  const contents = commit === "73711265"
-    ? ofFirstRelease
-    : read("test/simulation/library.ts").split("export type Library")[0].replace(/^import .*\/released\/.*$/gm, "")
+  // `present` of the release's own simulation, without the release that follows it in the file.
+  const [own] = read("test/simulation/library.ts").split("export type Library")
+  const contents = own.replace(/^import .*\/released\/.*$/gm, "")
   const stdin = { contents, resolveDir: path.join(checkout, "test/simulation"), loader: "ts" }
   for (const major of [4, 3]) await bundle(major, { stdin, outfile: `simulated${major}.js` })
   await bundle(4, { entryPoints: ["./src/index.ts", "./src/HttpFanout.ts"], splitting: true, outdir: "." })

@@ -1,5 +1,5 @@
-/** Stops a command that needs earlier releases before it begins, instead of in each of its test files. */
-import { hasHistory, missingHistory } from "./releases.js"
+/** Stops a command that needs the previous release before it begins, instead of in each of its test files. */
+import { hasHistory, missingHistory } from "./previous.js"
 
 if (!hasHistory()) {
   console.error(missingHistory)

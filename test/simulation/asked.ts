@@ -10,8 +10,7 @@ import type { Script } from "../../src/internal/redis/lua/script.js"
 import type { Reply } from "../support/lua/interpreter.js"
 import { scriptsOf } from "../support/scripts.js"
 import type { RedisKey } from "./backend.js"
-import type { Library } from "./library.js"
-import { isAtLeast, libraries } from "./library.js"
+import { libraries } from "./library.js"
 
 export interface Part {
   readonly id: string
@@ -58,7 +57,7 @@ export type Asked =
   | { readonly verb: "fetch"; readonly part: Part }
   | { readonly verb: "confirm"; readonly items: ReadonlyArray<Part> }
   | { readonly verb: "readCached" | "inspectFlight"; readonly id: string }
-  | { readonly verb: "forget"; readonly id: string; readonly ignoresFollowers?: true }
+  | { readonly verb: "forget"; readonly id: string }
 
 export const parseKey = (redisKey: string): RedisKey => {
   const [, kind, encoded, part] = /^[^:]*:(\w+):(.*):(\w+)$/s.exec(redisKey)!
@@ -233,68 +232,26 @@ const parsers = {
   dropKept: ([key]) => ({ verb: "forget", id: parseKey(key!).key })
 } satisfies Record<string, Parser>
 
-/** Release 4.2 sends neither a rejected outcome nor the end of a job, and negates a proven fence. */
-const parsersOf42: Record<keyof typeof parsers, Parser> = {
-  ...parsers,
-  acquire: (keys, args) => acquire(keys, [...args.slice(0, 9), "0", ...args.slice(9)]),
-  join: (keys, args) => join(keys, args.slice(0, 7)),
-  finish: (keys, args) => finish(keys, [...args.slice(0, 6), "0", "0", ...args.slice(6)])
-}
-
-/**
- * Releases before 4.2 send the delay as a part of `subscribed`, and one number for all that a token leaves behind. They
- * cache neither failures nor stale outcomes, and their `forget` deletes a payload that followers may still need.
- */
-const parsersBefore42: Record<keyof typeof parsers, Parser> = {
-  ...parsers,
-  dropKept: ([key]) => ({ verb: "forget", id: parseKey(key!).key, ignoresFollowers: true }),
-  join: (keys, args) => join(keys, args.slice(0, 6)),
-  finish: (keys, args) => finish(keys, [...args.slice(0, 4), "0", "0", "0", "0", ...args.slice(4)]),
-  acquire: (keys, args) => {
-    const [subscribed = "", delay = "0"] = args[5]!.split("+")
-    return acquire(keys, [...args.slice(0, 5), subscribed, ...args.slice(6, 9), "0", delay, ...args.slice(9)])
-  },
-  leave: (keys, [inbox = "", items]) => {
-    const spelledOut = listOf(items).map(([lock, token, time]) => {
-      const number = Number(time)
-      return [lock, token, number > 1 ? number : 0, Math.max(0, -number), number === 1]
-    })
-    return leave(keys, [inbox, JSON.stringify(spelledOut)])
-  }
-}
-
-const parsersOf = (library: Library): Record<keyof typeof parsers, Parser> =>
-  isAtLeast(library, "4.3.0") ? parsers : isAtLeast(library, "4.2.0") ? parsersOf42 : parsersBefore42
-
 interface Known {
   readonly script: Script<any, unknown>
   /** Absent for a script that does not operate on a single request for locks or flights. */
   readonly parse?: Parser
 }
 
-/** The scripts whose requests have a tag (R52). */
-const tagged = new Set<unknown>(
-  libraries.filter((library) => isAtLeast(library, "4.2.0")).flatMap(({ Lua }) => Object.values(Lua))
-)
-
-/** The text that a library sends. */
-const textOf = (script: Script<any, unknown>): string => tagged.has(script) ? wrap(script.lua) : script.lua
-
 /** The scripts of all versions, by hash and by text. */
 const byText = new Map<string, Known>([
-  ...libraries.filter((library) => isAtLeast(library, "4.1.0"))
-    .flatMap(({ Lua }) => [Lua.age, Lua.run, Lua.runFlights, Lua.runReads, Lua.advance])
+  ...libraries.flatMap(({ Lua }) => [Lua.age, Lua.run, Lua.runFlights, Lua.runReads, Lua.advance])
     // A release lacks the newer scripts.
     .filter((script) => script !== undefined)
-    .flatMap((script): Array<[string, Known]> => [[script.sha, { script }], [textOf(script), { script }]]),
+    .flatMap((script): Array<[string, Known]> => [[script.sha, { script }], [wrap(script.lua), { script }]]),
   ...libraries.flatMap((library) =>
     // SAFETY: the names of scripts are the keys of the parsers.
     (Object.keys(parsers) as Array<keyof typeof parsers>).flatMap((name): Array<[string, Known]> => {
       const script = scriptsOf(library.Lua).find((script) => script.name === name)
       // A release lacks the newer scripts.
       if (script === undefined) return []
-      const known = { script, parse: parsersOf(library)[name] }
-      return [[known.script.sha, known], [textOf(known.script), known]]
+      const known = { script, parse: parsers[name] }
+      return [[known.script.sha, known], [wrap(script.lua), known]]
     })
   )
 ])
@@ -306,7 +263,7 @@ const knownOf = ([name, text]: ReadonlyArray<string>): Known | undefined =>
 export const scriptOf = (command: ReadonlyArray<string>): Script<any, unknown> | undefined => knownOf(command)?.script
 
 /** Whether the last argument of the command is a tag (R52). */
-export const isTagged = (command: ReadonlyArray<string>): boolean => tagged.has(scriptOf(command))
+export const isTagged = (command: ReadonlyArray<string>): boolean => scriptOf(command) !== undefined
 
 const parsed = new WeakMap<ReadonlyArray<string>, Asked>()
 

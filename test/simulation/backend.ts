@@ -131,9 +131,7 @@ export class Backend {
   spoil(thing: { readonly kind: Key.Kind; readonly key: string }): void {
     const key = `${Key.redisName("dlock", thing.kind, thing.key)}:${thing.kind === "flight" ? "state" : "fence"}`
     this.spoiled = { key, entry: this.redis.database.get(key) }
-    // The released version would mistake a hash for its own data.
-    const value = this.server.world.isMixed ? "foreign" : new Map([["name", "foreign"]])
-    this.redis.database.set(key, value, Infinity)
+    this.redis.database.set(key, new Map([["name", "foreign"]]), Infinity)
   }
 
   unspoil(): void {

@@ -5,8 +5,7 @@
 import type { Reply } from "../support/lua/interpreter.js"
 import { isError } from "../support/lua/interpreter.js"
 import * as Asked from "./asked.js"
-import type { Library } from "./library.js"
-import { isAtLeast, libraries } from "./library.js"
+import { libraries } from "./library.js"
 
 /** One request. */
 export interface Part {
@@ -72,34 +71,6 @@ const kinds: Readonly<Record<string, Kind>> = {
   fetchCached: { script: "readCached", keys: () => 2, terms: 4, own: (_token, _, terms) => terms, usual: () => [] }
 }
 
-/** Releases before 4.5 have no term for the oldest outcome that a read accepts. */
-const kindsBefore45: typeof kinds = { ...kinds, fetchCached: { ...kinds["fetchCached"]!, terms: 3 } }
-
-/** Release 4.2 has no terms for a proven fence, a rejected outcome and the end of a job. */
-const kindsOf42: typeof kinds = {
-  ...kindsBefore45,
-  acquire: { ...kinds["acquire"]!, terms: 11 },
-  join: { ...kinds["join"]!, terms: 5 },
-  finish: { ...kinds["finish"]!, terms: 6 }
-}
-
-/**
- * Releases before 4.2 have no terms for the delay, failures and stale outcomes, and one term for all that a token
- * leaves behind.
- */
-const kindsBefore42: typeof kinds = {
-  ...kindsBefore45,
-  acquire: { ...kinds["acquire"]!, terms: 10 },
-  leave: { ...kinds["leave"]!, terms: 2 },
-  join: { ...kinds["join"]!, terms: 4 },
-  finish: { ...kinds["finish"]!, terms: 4 }
-}
-
-const kindsOf = (library: Library): typeof kinds => {
-  if (isAtLeast(library, "4.5.0")) return kinds
-  return isAtLeast(library, "4.3.0") ? kindsBefore45 : isAtLeast(library, "4.2.0") ? kindsOf42 : kindsBefore42
-}
-
 /** For each script, the number of arguments that describe the process. */
 const processArgs: Readonly<Record<string, number>> = { run: 1, runFlights: 2, runReads: 0 }
 
@@ -120,7 +91,7 @@ export const partsOf = (command: ReadonlyArray<string>): ReadonlyArray<Part> => 
   const parts: Array<Part> = []
   for (let at = process.length; at < args.length;) {
     const [name = "", tokens = ""] = [args[at], args[at + 2]]
-    const kind = kindsOf(library)[name]!
+    const kind = kinds[name]!
     const terms = args.slice(at + 3, at + 3 + kind.terms)
     const width = tokens.length / Number(args[at + 1])
     for (let i = 0; i < Number(args[at + 1]); i++) {

@@ -4,7 +4,6 @@ import type { Engine } from "../../src/internal/lease/leaseEngine.js"
 import { mustEndAt } from "../../src/internal/lease/leaseMachine.js"
 import type { LiveLease } from "../../src/internal/lease/leaseScheduler.js"
 import type { LeaveItem } from "../../src/internal/port/store.js"
-import { isAfter } from "./library.js"
 import type { Process } from "./process.js"
 import { lastShortSeed } from "./times.js"
 import type { World } from "./world.js"
@@ -32,7 +31,7 @@ export class ClosingJudge {
 
   /** Wraps guarded work. If its closing layer interrupts it, it can take longer than its lease to stop. */
   watch<A, E>(process: Process, engine: Engine, lease: LiveLease, effect: Effect.Effect<A, E>): Effect.Effect<A, E> {
-    if (!isAfter(process.library, "4.15.0") || this.world.seed <= lastShortSeed) return effect
+    if (this.world.seed <= lastShortSeed) return effect
     return Effect.suspend(() => {
       const work: Work = { process, engine, lease, endsAt: -Infinity }
       this.running.set(lease.token, work)

@@ -7,7 +7,6 @@ import { livenessMillis } from "../../src/internal/lease/leaseMachine.js"
 import { leaveItemsOf } from "../../src/internal/lease/leaseScheduler.js"
 import type { LeaseScheduler } from "../../src/internal/lease/leaseScheduler.js"
 import { retryRefreshMillis } from "../../src/internal/timing/limits.js"
-import { deliveredAtOf } from "./library.js"
 import type { Process } from "./process.js"
 import type { World } from "./world.js"
 
@@ -78,7 +77,7 @@ export class PromptJudge {
         this.checkOver(
           `${token} of ${process.name}`,
           now,
-          Math.min(state.deadline.at, deliveredAtOf(state) + terms.maxHoldMillis)
+          Math.min(state.deadline.at, state.deliveredAt + terms.maxHoldMillis)
         )
       }
       if (state._tag === "Waiting" || (state._tag === "Held" && terms.renew)) {

@@ -4,9 +4,8 @@ import * as Result from "effect/Result"
 import * as Lua from "../../src/internal/redis/lua/generated.js"
 import type { Script } from "../../src/internal/redis/lua/script.js"
 import { Batch } from "../../src/internal/redis/sending/batch.js"
-import { releasedScripts } from "../released/scripts.js"
 import { inFull, ownReply, partsOf } from "../simulation/batches.js"
-import { released } from "../simulation/library.js"
+import { previous } from "../simulation/library.js"
 import * as Random from "../simulation/random.js"
 import { plainRelease } from "../support/leaving.js"
 import type { Reply } from "../support/lua/interpreter.js"
@@ -344,12 +343,12 @@ it("R6, R44: Leases that are renewed together have the same answers and effects 
   assert.isAbove(allHeld, 50)
 })
 
-it("R7, R9: The shortcuts for waiters have the same answers and effects as the released scripts, which lack them", () => {
+it("R7, R9: The shortcuts for waiters have the same answers and effects as in the previous release", () => {
   let handedOff = 0
   for (let seed = 1; seed <= 300; seed++) {
     const random = Random.make(seed)
     let micros = 1.7e15
-    const [short, general] = [makeServer(() => micros), makeServer(() => micros, releasedScripts)]
+    const [short, general] = [makeServer(() => micros), makeServer(() => micros, previous.Lua)]
     const both = <A>(send: (server: Server) => A): A => {
       const answer = send(short)
       assert.deepStrictEqual(answer, send(general), `seed ${seed}`)
@@ -413,15 +412,9 @@ it("R21, R44: A join has the same answer and effect as the released script, and 
         ...{ acceptsFailure: false, rejects: "" }
       }
       const answer = runOn(present, Lua.join, join)
-      const expected = runOn(former, released["4.0.0"].Lua.join, { ...join, ...{ gaveUp: join.replaces } })
-      // The released script has another name for this answer.
-      const tag = String(expected._tag).replace("Kept", "Cached")
-      const added = tag === "Leads" || tag === "Follows" ? { isForgotten: false } : {}
-      const run = tag === "Cached" ? { run: former.redis.call("HGET", flight[0], "#kept") } : {}
-      assert.deepStrictEqual<unknown>(answer, { ...expected, ...added, ...run, _tag: tag }, `seed ${seed}`)
+      const expected = runOn(former, previous.Lua.join, join)
+      assert.deepStrictEqual(answer, expected, `seed ${seed}`)
       counts.set(answer._tag, (counts.get(answer._tag) ?? 0) + 1)
-      // The released version does not record who leads.
-      present.redis.call("HDEL", flight[0], "#about")
       for (const [key, expiresAt, value] of former.stateOf()) {
         const [, itsExpiry, itsValue] = present.stateOf().find(([its]) => its === key) ?? []
         assert.deepStrictEqual(itsValue, value, `seed ${seed}`)

@@ -3,7 +3,7 @@ import { assert, it } from "@effect/vitest"
 import * as Result from "effect/Result"
 import * as Lua from "../../src/internal/redis/lua/generated.js"
 import type { Script } from "../../src/internal/redis/lua/script.js"
-import { released } from "../simulation/library.js"
+import { previous } from "../simulation/library.js"
 import * as Random from "../simulation/random.js"
 import { plainRelease } from "../support/leaving.js"
 import { isError } from "../support/lua/interpreter.js"
@@ -143,8 +143,8 @@ it.each(["HGET", "EXISTS", "HSET", "PEXPIREAT"])("R65: Without %s on the mark, c
   for (const { keys } of all) assert.notInclude(keys, "mark")
 })
 
-it("R21, R65: Beside the scripts of 4.3.0, no held lock expires, and fences grow through a step of 10 seconds", () => {
-  walks({ backMillis: 10_000, scripts: [Lua, Lua, released["4.3.0"].Lua] })
+it("R21, R65: Beside the scripts of the previous release, no held lock expires, and fences grow through a step of 10 seconds", () => {
+  walks({ backMillis: 10_000, scripts: [Lua, Lua, previous.Lua] })
 })
 
 it("R21, R44: Wherever a script stops, `till` is not later than the expiry of either key", () => {

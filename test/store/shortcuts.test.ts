@@ -2,7 +2,7 @@
 import { assert, it } from "@effect/vitest"
 import * as Lua from "../../src/internal/redis/lua/generated.js"
 import { Batch } from "../../src/internal/redis/sending/batch.js"
-import { released } from "../simulation/library.js"
+import { previous } from "../simulation/library.js"
 import * as Random from "../simulation/random.js"
 import type { Reply } from "../support/lua/interpreter.js"
 import { Redis } from "../support/lua/redis.js"
@@ -104,7 +104,7 @@ it("R1, R21, R51: The shortcuts answer and write what the general path does", ()
   assert.isAbove(taken, 500)
 })
 
-it("R44, R51: A batch answers and writes what it did in 4.6.0, also if Redis refuses one of its writes", () => {
+it("R44, R51: A batch answers and writes what it did in the previous release, also if Redis refuses one of its writes", () => {
   let refused = 0
   for (let seed = 1; seed <= 100; seed++) {
     const { mark, micros, next, random } = makeHistory(seed)
@@ -113,7 +113,7 @@ it("R44, R51: A batch answers and writes what it did in 4.6.0, also if Redis ref
       const count = random.pick([1, 1, 4])
       const [batch, refusedWrite] = [next(count), random.chance(0.3) ? 1 + random.index(8) : 0]
       const answers = answersOf(present.run(Lua.run.lua, batch, mark, refusedWrite), count)
-      const expected = answersOf(former.run(released["4.6.0"].Lua.run!.lua, batch, mark, refusedWrite), count)
+      const expected = answersOf(former.run(previous.Lua.run!.lua, batch, mark, refusedWrite), count)
       const withoutScript = (all: unknown) => JSON.stringify(all).replaceAll(/script: \w+/g, "")
       assert.strictEqual(withoutScript(answers), withoutScript(expected), `seed ${seed}, step ${step}`)
       assert.deepStrictEqual(present.state(), former.state(), `seed ${seed}, step ${step}`)

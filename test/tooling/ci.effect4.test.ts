@@ -26,16 +26,16 @@ it("CI goes on after a failure, ends with the failed tests and each part's resul
   needsLinux(context, "timeout")
   const { status, stdout } = run()
   assert.include(stdout, `test:slow\n${failure}\n\ntest `)
-  assert.match(stdout, /\ntest +FAILED +\d+ s\n(\S+ +passed +\d+ s\n){3}$/)
+  assert.match(stdout, /\ntest +FAILED +\d+ s\n(\S+ +passed +\d+ s\n){2}$/)
   assert.strictEqual(status, 1)
 })
 
 it("CI runs the one part that is named, and lists the parts if there is no such part", (context) => {
   needsLinux(context, "timeout")
-  const [one, none] = [run("released"), run("relased")]
-  assert.deepStrictEqual([one.status, one.stdout.match(/^npm .*/gm)], [0, ["npm run test:released"]])
+  const [one, none] = [run("slow"), run("slo")]
+  assert.deepStrictEqual([one.status, one.stdout.match(/^npm .*/gm)], [0, ["npm run test:slow"]])
   assert.deepStrictEqual([none.status, none.stdout], [2, ""])
-  assert.include(none.stderr, "test verify released")
+  assert.include(none.stderr, "test verify slow")
 })
 
 const commandsOf = (...args: ReadonlyArray<string>): ReadonlyArray<string> =>

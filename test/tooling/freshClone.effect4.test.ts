@@ -4,7 +4,7 @@ import { spawnSync } from "node:child_process"
 import * as fs from "node:fs"
 import * as os from "node:os"
 import * as path from "node:path"
-import { missingHistory } from "../released/releases.js"
+import { missingHistory } from "../released/previous.js"
 import { findProgram } from "../support/tools.js"
 
 /** Copies the project. Its commands find only Node, npm, a shell and tar on their PATH. */
@@ -53,7 +53,7 @@ it("In CI, `npm test` fails without a server", () => {
   assert.include(stderr, "No redis-server found")
 })
 
-it("Without the history, a command that needs earlier releases fails with one sentence", () => {
+it("Without the history, a command that needs the previous release fails with one sentence", () => {
   const { status, stderr, stdout } = clone().run("npm run -s simulate")
   assert.deepStrictEqual({ status, stderr, stdout }, { status: 1, stderr: `${missingHistory}\n`, stdout: "" })
 })

@@ -1,5 +1,4 @@
 /** Checks what callers get from the cache: its age, that they accept it, and that no later success has ended it. */
-import { isAtLeast } from "../library.js"
 import type { Process } from "../process.js"
 import type { World } from "../world.js"
 import type { Asker, Run } from "./judge.js"
@@ -27,7 +26,7 @@ export class CacheJudge {
   /** When the store last gave the run to the process from its cache, by the names of both. */
   private readonly servedAt = new Map<string, number>()
   private readonly verdicts = new WeakMap<Asker, ReadonlyArray<Verdict>>()
-  /** By id, when the store accepted a success of 4.3.0 or later. */
+  /** By id, when the store accepted a success. */
   private readonly successes = new Map<string, Array<number>>()
   private readonly roundTrips = new Map<Process, ReadonlyArray<RoundTrip>>()
   /** For each run, how much later than the end of its job its process can have placed it on the server's clock. */
@@ -56,7 +55,6 @@ export class CacheJudge {
 
   /** The store has accepted the outcome of the run. */
   onStored(run: Run, hadCache: boolean): void {
-    if (!isAtLeast(run.process.library, "4.3.0")) return
     this.clockErrors.set(run, this.clockErrorOf(run))
     if (run.isFailure || !run.hasKeep) return
     this.successes.set(run.id, [...this.successes.get(run.id) ?? [], this.world.now])
@@ -96,13 +94,9 @@ export class CacheJudge {
     if (asker.hasAccept && !run.isFailure && !this.verdicts.get(asker)?.some((one) => one.run === run)) {
       world.violate("R58: a caller is asked about each cached success", what)
     }
-    // R55 (read your writes): before 4.2.0, a caller shares the answer to a join that was sent before it came.
     const isEnded = this.successes.get(run.id)?.some((at) => acceptedAt < at && at < asker.arrivedAt)
-    if (isEnded && isAtLeast(asker.process.library, "4.2.0")) {
-      world.violate("a success ends the cached outcome", what)
-    }
+    if (isEnded) world.violate("a success ends the cached outcome", what)
     const clockError = this.clockErrors.get(run)
-    // The releases count the age from the arrival of the finish.
     if (clockError === undefined) return
     if (acceptedAt - run.producedAt > 50) world.count("cached outcomes whose finish was late")
     // The store reads its cache after the caller has come, so a slow reply needs no slack.

@@ -2,7 +2,6 @@
  * Checks R55 (read your writes): a call that starts after `forget` has returned gets the outcome of a job that started
  * after `forget` was called.
  */
-import { isAtLeast } from "../library.js"
 import type { Process } from "../process.js"
 import type { World } from "../world.js"
 import type { Asker, Run } from "./judge.js"
@@ -32,10 +31,9 @@ export class ForgetJudge {
   }
 }
 
-/** The limit in R55 or in docs/upgrading/earlier.md that applies, if any. */
+/** The limit in R55 that applies, if any. */
 const limitFor = ({ isPush, keepMillis, process, runsAlone }: Asker, run: Run): string | undefined => {
   if (run.isPrivate) return undefined
-  if (!isAtLeast(process.library, "4.2.0") || !isAtLeast(run.process.library, "4.2.0")) return "an earlier version"
   if (run.isResumed && run.cachedMillis === 0) return "a push without keep that has lost its lease"
   if (run.process !== process) return undefined
   if (isPush && keepMillis === 0) return "a push without keep in the leader's process"

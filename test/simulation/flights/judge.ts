@@ -291,11 +291,10 @@ export class FlightJudge {
     }
   }
 
-  /** The releases answer with a boolean. */
-  onFinished(token: string, answer: FinishAnswer | boolean): void {
+  onFinished(token: string, answer: FinishAnswer): void {
     this.onLeft(token)
     const run = this.tokens.get(token)?.run
-    if (run && typeof answer === "object" && answer._tag !== "Superseded") run.isConfirmed = true
+    if (run && answer._tag !== "Superseded") run.isConfirmed = true
   }
 
   /** Wraps the `onSend` of a join. The engine relies on it to skip the leave of a token that was never sent. */
@@ -377,8 +376,6 @@ export class FlightJudge {
       case "Outcome":
         this.onOutcome(token, answer.payload, "read again")
         break
-      // The releases call this answer `Kept`.
-      case "Kept":
       case "Cached":
         this.world.count("outcomes kept")
         this.cache.onServed(process, runOf(answer.payload))

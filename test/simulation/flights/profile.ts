@@ -1,6 +1,4 @@
 /** How the callers of `fanout` and `push` behave in one world. */
-import { isAtLeast } from "../library.js"
-import type { Process } from "../process.js"
 import type { Random } from "../random.js"
 import type { World } from "../world.js"
 
@@ -23,7 +21,7 @@ export interface FlightProfile {
   readonly forgets: number
   /** Jobs also run when the server is unavailable. */
   readonly runsAlone: boolean
-  /** The probabilities that a caller of 4.3.0 or later sets `maxRun`, and `accept`. */
+  /** The probabilities that a caller sets `maxRun`, and `accept`. */
   readonly limits: number
   readonly accepts: number
   /** The probability that such an `accept` rejects every result. */
@@ -32,7 +30,7 @@ export interface FlightProfile {
   readonly lateFinishes: number
   /** The probability that a caller of the present library sets `localErrors`. */
   readonly localErrors: number
-  /** The `fanout.maxRun` of the layers of 4.13.0 or later, or `Infinity`. */
+  /** The `fanout.maxRun` of the layers, or `Infinity`. */
   readonly layerMaxRunMillis: number
   /** The probabilities that a job of the library under test calls another id, and that it blocks its process. */
   readonly nests: number
@@ -108,13 +106,13 @@ export const keepOf = ({ random, scale }: World, { keepMillisMax, keeps }: Fligh
   random.chance(keeps) ? random.between(50, keepMillisMax * scale) : 0
 
 /** The `maxRun` that one call passes, and the limit that then applies to its job. */
-export const limitOf = (world: World, { library }: Process, { layerMaxRunMillis, limits }: FlightProfile) => {
+export const limitOf = (world: World, { layerMaxRunMillis, limits }: FlightProfile) => {
   const { random, scale } = world
   const own = (maxRun: number) => ({ limit: { maxRun }, maxRunMillis: maxRun })
-  if (isAtLeast(library, "4.3.0") && random.chance(limits)) {
+  if (random.chance(limits)) {
     return own(random.between(20, random.pick([300, 3_000]) * scale))
   }
-  if (!isAtLeast(library, "4.13.0") || layerMaxRunMillis === Infinity) return { limit: {}, maxRunMillis: Infinity }
+  if (layerMaxRunMillis === Infinity) return { limit: {}, maxRunMillis: Infinity }
   if (random.chance(0.2)) return own(Infinity)
   world.count("calls with the layer's maxRun")
   return { limit: {}, maxRunMillis: layerMaxRunMillis }

@@ -33,7 +33,7 @@ export const push = (
     isPush: true,
     hasAccept: false
   })
-  const { limit, maxRunMillis } = limitOf(world, process, profile)
+  const { limit, maxRunMillis } = limitOf(world, profile)
 
   const told = (exit: Exit.Exit<Said, unknown>) =>
     Effect.sync(() => {

@@ -65,7 +65,6 @@ export class RetentionJudge {
   /** Observes a command as a server executes it. */
   onCommand(server: Server, asked: Asked, run: () => Reply): Reply {
     const reply = asked.verb === "confirm" ? this.confirm(server, asked.items, run) : run()
-    if (asked.verb === "forget" && asked.ignoresFollowers) this.onLost(asked.id)
     this.expire()
     const gone = goneIn(asked, reply)
     for (const [token, one] of this.retained) {

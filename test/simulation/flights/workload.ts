@@ -10,7 +10,7 @@ import type * as Dlock from "../../../src/Dlock.js"
 import type { Flight } from "../../../src/internal/flight/flight.js"
 import type { Flights } from "../../../src/internal/flight/flightEngine.js"
 import type { FlightStore } from "../../../src/internal/port/flightStore.js"
-import { isAtLeast, present } from "../library.js"
+import { present } from "../library.js"
 import type { Member, World } from "../world.js"
 import { withBlock } from "./blocks.js"
 import type { Asker, Run } from "./judge.js"
@@ -34,7 +34,7 @@ export class FlightCaller {
     readonly world: World,
     readonly member: Member,
     readonly flights: Flights,
-    readonly service: Pick<Dlock.Service, "fanout" | "push"> & Partial<Pick<FlightStore, "forget">>,
+    readonly service: Pick<Dlock.Service, "fanout" | "push"> & Pick<FlightStore, "forget">,
     readonly profile: FlightProfile,
     readonly commandTimeoutMillis: number
   ) {}
@@ -71,7 +71,7 @@ export class FlightCaller {
     const id = `f${number}`
     const ttl = random.pick(profile.ttls)
     const { acceptsFailure, declines, hasAccept, keep, linger, stale } = this.cacheOptions()
-    const { limit, maxRunMillis } = limitOf(world, process, profile)
+    const { limit, maxRunMillis } = limitOf(world, profile)
     const timeout = profile.endless || random.chance(0.4) ? world.duration(1, random.pick([100, 4_000])) : Infinity
     const runsAlone = profile.runsAlone && random.chance(0.7)
     const keepMillis = acceptsFailure ? Infinity : keep + stale
@@ -88,7 +88,7 @@ export class FlightCaller {
     if (localErrors) world.log(process.name, () => "takes local errors")
     let refresh: Refresh | undefined
     const onResult = (isReturned: boolean): void => {
-      if (!isAtLeast(process.library, "4.3.0") || stale === 0) return
+      if (stale === 0) return
       refresh = {
         claimedAt: refresh?.claimedAt ?? process.now(),
         millis: Math.max(stale, linger),
@@ -128,19 +128,17 @@ export class FlightCaller {
       }))
   }
 
-  /** Releases before 4.2 have only a `keep` that is a duration. */
   private cacheOptions() {
-    const { profile, member: { process }, world: { random } } = this
-    const hasOptions = isAtLeast(process.library, "4.2.0")
+    const { profile, world: { random } } = this
     const keep = keepOf(this.world, profile)
-    const acceptsFailure = hasOptions && keep > 0 && random.chance(0.3)
+    const acceptsFailure = keep > 0 && random.chance(0.3)
     return {
       keep,
       acceptsFailure,
       declines: acceptsFailure && random.chance(0.4),
-      hasAccept: isAtLeast(process.library, "4.3.0") && keep > 0 && random.chance(profile.accepts),
-      stale: hasOptions && keep > 0 && random.chance(profile.stales) ? this.world.duration(50, 2_000) : 0,
-      linger: hasOptions && random.chance(0.2) ? this.world.duration(50, 2_000) : 0
+      hasAccept: keep > 0 && random.chance(profile.accepts),
+      stale: keep > 0 && random.chance(profile.stales) ? this.world.duration(50, 2_000) : 0,
+      linger: random.chance(0.2) ? this.world.duration(50, 2_000) : 0
     }
   }
 
@@ -158,8 +156,6 @@ export class FlightCaller {
 
   private forget(id: string): Effect.Effect<void> {
     const { member: { process }, service: { forget }, world } = this
-    // Version 4.0 has none.
-    if (forget === undefined) return Effect.void
     const calledAt = world.now
     world.log(process.name, () => `forgets ${id}`)
     return Effect.match(forget(id), {

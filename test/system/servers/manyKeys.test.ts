@@ -1,11 +1,6 @@
 /** One lock on 1,000 keys, on each topology. */
 import { assert, describe } from "@effect/vitest"
-import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
-import * as Fiber from "effect/Fiber"
-import * as Layer from "effect/Layer"
-import type { Dlock } from "../../../src/index.js"
-import { indexOf } from "../../released/releases.js"
 import { commandProxy } from "../../support/commandProxy.js"
 import type { ServiceOptions } from "../../support/faults.js"
 import { redis, serve, test, untilWaiting } from "../../support/faults.js"
@@ -70,16 +65,4 @@ describe("A lock takes 1,000 keys", () => {
       Effect.replicateEffect(redis, 3),
       (servers) => exercise(servers[0]!.url, keysOf("item"), { quorum: servers.map(({ url }) => url) })
     ))
-
-  test("and passes one of them on to a process of 4.13", () =>
-    Effect.gen(function*() {
-      const { url } = yield* redis
-      const released: { readonly Dlock: typeof Dlock } = yield* Effect.promise(() => import(indexOf("4.13.0").href))
-      const old = Context.get(yield* Layer.build(released.Dlock.layerRedis({ url })), released.Dlock.Dlock)
-      const { dlock } = yield* serve(url, defaults)
-      const lock = yield* dlock.multi([keysOf("item")])
-      const waiting = yield* Effect.forkChild(old.lock("item:999"))
-      yield* Effect.andThen(untilWaiting(dlock, "item:999", 1), lock.release)
-      assert.isAbove((yield* Fiber.join(waiting)).fencingToken, lock.fencingTokens.get("item:999")!)
-    }))
 })

@@ -10,8 +10,6 @@
  *
  * Nothing is excused for a stranger or a dead connection. Instead, these processes are spared the fault:
  *
- * - Those of the release under `--beside` are refused at a stranger's address, because releases up to 4.6.0 trust
- *   strangers. Under `--release` they meet it.
  * - Those that have that address as a seed are refused until their first grant, because a new process trusts its seeds.
  * - With a client other than ioredis, a silent connection stays dead only after the first grant, because R53 (verified
  *   replacements) promises no recovery before the library has learned the database.

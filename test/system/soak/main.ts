@@ -1,5 +1,5 @@
 /**
- * `npm run soak -- --minutes 30 [--topology single|sentinel|cluster] [--release 4.2.0] [--beside 4.6.0] [--seed 1]
+ * `npm run soak -- --minutes 30 [--topology single|sentinel|cluster] [--beside] [--seed 1]
  * [--processes 4] [--report FILE]`: runs one-minute rounds, each with its own servers. `CLIENT` puts all processes on
  * one client.
  */
@@ -7,7 +7,6 @@ import * as Effect from "effect/Effect"
 import { randomInt } from "node:crypto"
 import { writeFileSync } from "node:fs"
 import { parseArgs } from "node:util"
-import { hasHistory, missingHistory, releases } from "../../released/releases.js"
 import { ensureRedisServer } from "../../support/redisServer.js"
 import { report } from "./report.js"
 import type { Round } from "./round.js"
@@ -17,8 +16,7 @@ const { values } = parseArgs({
   options: {
     minutes: { type: "string", default: "1" },
     topology: { type: "string", default: "single" },
-    release: { type: "string" },
-    beside: { type: "string" },
+    beside: { type: "boolean" },
     seed: { type: "string", default: String(randomInt(1_000_000)) },
     processes: { type: "string", default: "4" },
     report: { type: "string" }
@@ -29,26 +27,12 @@ const roundMillis = 60_000
 
 const isTopology = (name: string): name is keyof typeof topologies => Object.hasOwn(topologies, name)
 
-const releaseNamed = (name: string | undefined) => {
-  const release = releases.find((one) => one === name)
-  if (release !== name) {
-    console.error(`There is no release "${name}". Use one of: ${releases.join(", ")}.`)
-    process.exit(2)
-  }
-  if (release !== undefined && !hasHistory()) {
-    console.error(missingHistory)
-    process.exit(1)
-  }
-  return release
-}
-
 const main = async () => {
-  const { topology } = values
+  const { beside, topology } = values
   if (!isTopology(topology)) {
     console.error(`There is no topology "${topology}". Use one of: ${Object.keys(topologies).join(", ")}.`)
     process.exit(2)
   }
-  const [release, beside] = [releaseNamed(values.release), releaseNamed(values.beside)]
   const { CLIENT } = process.env
   const clients = CLIENT === undefined ? undefined : [CLIENT]
   // Each process is told its client when it starts.
@@ -66,7 +50,7 @@ const main = async () => {
   while (performance.now() < endsAt) {
     const millis = Math.max(10_000, Math.min(roundMillis, endsAt - performance.now()))
     const roundSeed = seed + rounds.length + broken
-    const options = { topology, clients, release, beside, seed: roundSeed, millis, processes }
+    const options = { topology, clients, beside, seed: roundSeed, millis, processes }
     const round = await Effect.runPromise(runRound(options)).catch((error: unknown) => {
       console.error(`The round with seed ${roundSeed} broke off:`, error)
     })

@@ -4,8 +4,7 @@ import type * as Scope from "effect/Scope"
 import type { Plugin } from "esbuild"
 import * as fs from "node:fs"
 import { fileURLToPath, pathToFileURL } from "node:url"
-import type { Release } from "../../released/releases.js"
-import { indexOf } from "../../released/releases.js"
+import { previousIndex } from "../../released/previous.js"
 import { bundle, libraryAt, tested, withEffect } from "../../support/bundle.js"
 
 export interface Program {
@@ -14,8 +13,6 @@ export interface Program {
   readonly isIoredis: boolean
   /** The worker creates the client itself, and lends it to the library. */
   readonly isLent: boolean
-  /** Where a stranger answers the other processes, this one is refused. */
-  readonly avoidsStrangers: boolean
   readonly file: URL
   readonly env: Readonly<Record<string, string>>
 }
@@ -52,15 +49,15 @@ const folder = Effect.acquireRelease(
   (folder) => Effect.sync(() => fs.rmSync(folder, { recursive: true }))
 )
 
-export const programFor = (client: string, release?: Release): Effect.Effect<Program, never, Scope.Scope> =>
+export const programFor = (client: string, isPrevious = false): Effect.Effect<Program, never, Scope.Scope> =>
   Effect.flatMap(folder, (folder) =>
     Effect.promise(async (): Promise<Program> => {
       fs.writeFileSync(new URL("package.json", folder), JSON.stringify({ type: "module" }))
-      const plugins = [packagesOf(client), ...release === undefined ? [] : [publicLayer, libraryAt(indexOf(release))]]
-      const edition = release === undefined ? tested : "4"
+      const plugins = [packagesOf(client), ...isPrevious ? [publicLayer, libraryAt(previousIndex())] : []]
+      const edition = isPrevious ? "4" : tested
       if (client in ioredis) plugins.push(withEffect(edition))
       await bundle(new URL("../faults/worker.ts", import.meta.url), folder, edition, ...plugins)
       const [isIoredis, file] = [client in ioredis, new URL("worker.js", folder)]
       const env = isIoredis ? {} : { CLIENT: client }
-      return { client, isIoredis, isLent: client in lent, avoidsStrangers: false, file, env }
+      return { client, isIoredis, isLent: client in lent, file, env }
     }))

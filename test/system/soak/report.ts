@@ -17,8 +17,8 @@ const merged = (
 const table = (head: ReadonlyArray<string>, rows: ReadonlyArray<ReadonlyArray<string | number>>): string =>
   [head, head.map(() => "---"), ...rows].map((row) => `| ${row.join(" | ")} |`).join("\n")
 
-const versionsOf = ({ beside, release }: Pick<Round, "beside" | "release"> = {}): string =>
-  `${release ?? "the sources"}${beside === undefined ? "" : ` beside ${beside}`}`
+const versionsOf = ({ beside }: Pick<Round, "beside"> = {}): string =>
+  `the sources${beside ? " beside the previous release" : ""}`
 
 export const report = (rounds: ReadonlyArray<Round>, seed: number, seconds: number): string => {
   const violations = rounds.flatMap((round) => round.violations.map((what) => `- seed ${round.seed}: ${what}`))

@@ -1,6 +1,5 @@
 /** Runs one round: processes contend under faults, recover and exit. The judge then checks the record. */
 import * as Effect from "effect/Effect"
-import type { Release } from "../../released/releases.js"
 import * as Random from "../../simulation/random.js"
 import type { RedisServer } from "../../support/redisServer.js"
 import { allKeys, keysInUse } from "../../support/redisSpy.js"
@@ -25,10 +24,8 @@ export interface RoundOptions {
   readonly topology: keyof typeof topologies
   /** The clients that the processes take in turn. By default all that support the topology. */
   readonly clients?: ReadonlyArray<string> | undefined
-  /** The release that the processes run, in its edition for Effect 4. By default they run the sources. */
-  readonly release?: Release | undefined
-  /** The release that every other process runs instead, also on Effect 4. */
-  readonly beside?: Release | undefined
+  /** Whether every other process runs the previous release, in its edition for Effect 4. */
+  readonly beside?: boolean | undefined
   readonly seed: number
   readonly millis: number
   readonly processes: number
@@ -82,12 +79,10 @@ const isEnough = ({ faults, processes }: World, enough: Enough | undefined): boo
 }
 
 /** The program of each process. */
-const programsOf = (clients: ReadonlyArray<string>, { beside, processes, release, seed }: RoundOptions) =>
+const programsOf = (clients: ReadonlyArray<string>, { beside, processes, seed }: RoundOptions) =>
   Effect.gen(function*() {
-    const usual = yield* Effect.forEach(clients, (client) => programFor(client, release))
-    const others = beside === undefined ? usual : yield* Effect.forEach(clients, (client) =>
-      // Releases up to 4.6.0 trust strangers, which would hide whether the versions work together.
-      Effect.map(programFor(client, beside), (program) => ({ ...program, avoidsStrangers: true })))
+    const usual = yield* Effect.forEach(clients, (client) => programFor(client))
+    const others = beside ? yield* Effect.forEach(clients, (client) => programFor(client, true)) : usual
     // The versions change places with each seed. Otherwise each would always get the same clients.
     return Array.from({ length: processes }, (_, i) => ((i + seed) % 2 === 0 ? usual : others)[i % clients.length]!)
   })

@@ -12,7 +12,6 @@ interface View {
   readonly network: Network
   readonly proxies: ReadonlyMap<number, Proxy>
   readonly seeds: ReadonlyArray<number>
-  readonly avoidsStrangers: boolean
 }
 
 /** Only a grant proves that a process has a map of our cluster. */
@@ -30,18 +29,18 @@ export const routes = (nodes: ReadonlyArray<RedisServer>, spares: ReadonlyArray<
     const strangers = new Map<number, RedisServer>()
     const views: Array<View> = []
 
-    const network: Servers["network"] = ({ avoidsStrangers }) =>
+    const network: Servers["network"] = () =>
       Effect.map(Effect.replicateEffect(proxyTo(nobody), ports.length), (toRedis) => {
         const proxies = new Map(ports.map((port, i) => [port, toRedis[i]!]))
         for (const [port, proxy] of proxies) {
-          proxy.retarget((ours.get(port) ?? (avoidsStrangers ? nobody : strangers.get(port)) ?? nobody).port)
+          proxy.retarget((ours.get(port) ?? strangers.get(port) ?? nobody).port)
         }
         // A new process trusts its seeds, so it gets the present addresses of our nodes.
         const seeds = [...ours.keys()]
         const natMap = natMapOf(ports.map((port) => ({ port })), toRedis)
         const cluster = { ...user, nodes: seeds.map((port) => addressOf(proxies.get(port)!)), natMap }
         const network = { toRedis, toSentinels: [], options: { cluster } }
-        views.push({ network, proxies, seeds, avoidsStrangers })
+        views.push({ network, proxies, seeds })
         return network
       })
 
@@ -64,7 +63,7 @@ export const routes = (nodes: ReadonlyArray<RedisServer>, spares: ReadonlyArray<
       },
       toStranger: (port: number, stranger: RedisServer, world: World): void => {
         // A process that is still asking its seeds cannot tell a stranger among them from our cluster.
-        const isSpared = (view: View) => view.avoidsStrangers || (view.seeds.includes(port) && !hasMap(world, view))
+        const isSpared = (view: View) => view.seeds.includes(port) && !hasMap(world, view)
         lead(port, (view) => isSpared(view) ? nobody : stranger)
         strangers.set(port, stranger)
       }

@@ -109,7 +109,7 @@ const suitesOf = ({ file, rule }: Mutation): ReadonlyArray<ReadonlyArray<string>
   return [
     .../\/(run|queue|free|refresh)\w*\.lua/.test(file) ? [ofShortcuts, ...general] : [...general, ofShortcuts],
     inStore("expiry", "halfDone"),
-    ["test/store", "test/internal/redis", "test/released/records", "test/system/cost/cost", "test/system/cost/fanout"]
+    ["test/store", "test/internal/redis", "test/stored", "test/system/cost/cost", "test/system/cost/fanout"]
   ]
 }
 

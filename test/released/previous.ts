@@ -1,0 +1,34 @@
+/** The release that tests run beside the present sources. It is built from its commit when a test first needs it. */
+import { execFileSync, spawnSync } from "node:child_process"
+import { createHash } from "node:crypto"
+import * as fs from "node:fs"
+import { fileURLToPath } from "node:url"
+
+/** 4.19.0 and 3.19.0. */
+export const commit = "50dd6daba18d34a1f8705cc7d113ba11c96e60c9"
+
+const here = fileURLToPath(new URL(".", import.meta.url))
+
+export const missingHistory =
+  `This command builds the previous release, so run \`git fetch --depth=1 origin ${commit}\`.`
+
+export const hasHistory = (): boolean => spawnSync("git", ["cat-file", "-e", commit], { cwd: here }).status === 0
+
+const builder = fileURLToPath(new URL("build.mjs", import.meta.url))
+
+/** Part of a folder's name, so that a change of the builder builds everything again. */
+const builderHash = createHash("sha256").update(fs.readFileSync(builder)).digest("hex").slice(0, 8)
+
+/** The folder with the sources of the release, and the bundles that `build.mjs` writes. */
+export const previousFolder = (): URL => {
+  const folder = new URL(`.built/${commit}-${builderHash}/`, import.meta.url)
+  if (fs.existsSync(folder)) return folder
+  if (!hasHistory()) throw new Error(missingHistory)
+  // Without the hooks that redirect imports to Effect 3.
+  const env = { ...process.env, NODE_OPTIONS: "" }
+  execFileSync(process.execPath, [builder, commit, fileURLToPath(folder)], { env })
+  return folder
+}
+
+/** Its main module for Effect 4. */
+export const previousIndex = (): URL => new URL("index.js", previousFolder())
