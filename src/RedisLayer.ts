@@ -16,8 +16,8 @@ import * as Layer from "effect/Layer"
 import * as Redacted from "effect/Redacted"
 import type { BackendError } from "./DlockError.js"
 import { logWarning } from "./internal/diagnostics/log.js"
-import type { Destination } from "./internal/redis/address/address.js"
 import { destinationOf } from "./internal/redis/address/address.js"
+import { refuseOtherClientsSettings } from "./internal/redis/address/misplacedSettings.js"
 import type { AnyClient, ClientOptions, Connection } from "./internal/redis/driver/clients.js"
 import { asDeclared, asIoredis } from "./internal/redis/driver/clients.js"
 import * as Ioredis from "./internal/redis/ownClients/ioredis.js"
@@ -91,11 +91,16 @@ export interface SentinelOptions extends
 const reveal = (given: string | Redacted.Redacted<string> | undefined): string | undefined =>
   Redacted.isRedacted(given) ? Redacted.value(given) : given
 
-const layerAt = (destination: () => Destination): Layer.Layer<Redis, BackendError> =>
+const layerAt = (
+  url: Options["url"],
+  given: ClientOptions,
+  seeds?: ClusterOptions["nodes"]
+): Layer.Layer<Redis, BackendError> =>
   Layer.effect(
     Redis,
     Effect.gen(function*() {
-      const { nodes, options, warnings } = destination()
+      const { nodes, options, warnings } = destinationOf(reveal(url), given, seeds)
+      refuseOtherClientsSettings(given, options)
       for (const warning of warnings) yield* logWarning(warning)
       return yield* outsideRequest(nodes === undefined ? Ioredis.openAt(options) : Ioredis.openCluster(nodes, options))
     })
@@ -116,8 +121,7 @@ const layerAt = (destination: () => Destination): Layer.Layer<Redis, BackendErro
  * @since 4.0.0
  * @category Layers
  */
-export const layer = ({ url, ...options }: Options = {}): Layer.Layer<Redis, BackendError> =>
-  layerAt(() => destinationOf(reveal(url), options))
+export const layer = ({ url, ...options }: Options = {}): Layer.Layer<Redis, BackendError> => layerAt(url, options)
 
 /**
  * Like {@link layer}, for a primary that Redis Sentinel monitors. After a failover it connects to the new primary
@@ -186,7 +190,7 @@ export interface ClusterOptions
  * @category Layers
  */
 export const layerCluster = ({ nodes, password, ...options }: ClusterOptions): Layer.Layer<Redis, BackendError> =>
-  layerAt(() => destinationOf(undefined, { ...options, password: reveal(password) }, nodes))
+  layerAt(undefined, { ...options, password: reveal(password) }, nodes)
 
 /**
  * Like {@link layer}, with options from `Config`.

@@ -4,7 +4,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Redacted from "effect/Redacted"
 import * as Schedule from "effect/Schedule"
-import { Dlock, DlockPromise } from "../../../src/index.js"
+import { Dlock, DlockPromise, RedisLayer } from "../../../src/index.js"
 import { refuseMisplacedSettings } from "../../../src/internal/redis/address/misplacedSettings.js"
 import { redisUrl } from "../../support/needs.js"
 
@@ -33,37 +33,64 @@ describe("the order of the key and the effect", () => {
     }).pipe(Effect.provide(Dlock.layerMemory)))
 })
 
-describe("connection settings outside `redis`", () => {
+describe("connection settings that nothing would read", () => {
+  const refusalOf = <A, E>(layer: Layer.Layer<A, E>) =>
+    Effect.scoped(Layer.build(layer)).pipe(
+      Effect.as("it has started"),
+      Effect.catchDefect((defect) => Effect.succeed(String(defect)))
+    )
+
   const url = "redis://host"
   const cases: ReadonlyArray<readonly [options: object, named?: string]> = [
-    [{ url, db: 3, tls: {}, password: "hunter2" }, "`db`, `tls`"],
+    [{ url, db: 3, tls: {}, password: "hunter2" }, "`db`, `tls`, `password`"],
     [{ url: `${url}/2`, db: 3, keyPrefix: "hunter2" }, "`db`, `keyPrefix`"],
+    [{ url, database: 3, ssl: true }, "`database`, `ssl`"],
+    [{ url, database: " 3", ssl: "true" }, "`database`, `ssl`"],
     [{ url: "rediss://host", tls: { ca: "hunter2" } }, "`tls`"],
     [{ host: "hunter2", port: 6380 }, "`host`, `port`"],
+    [{ socket: { host: "hunter2" } }, "`socket`"],
     [{ sentinels: [{ host: "hunter2" }], name: "primary" }, "`sentinels`"],
+    [{ nodes: [{ host: "hunter2" }] }, "`nodes`"],
+    [{ client: { password: "hunter2" } }, "`client`"],
+    [{ redis: { url: "redis://:hunter2@host" } }, "`url`"],
+    [{ url: "redis://app:hunter2@host", username: "default" }, "`username`"],
+    [{ url, username: "app", db: Redacted.make("3") }, "`db`, `username`"],
+    [{ url, db: Object.create(null), tls: true }, "`tls`"],
     [{ url: Redacted.make("rediss://:hunter2@host/3"), db: "3", tls: {}, password: Redacted.make("hunter2") }],
+    [{ url: "rediss://host/3", database: 3, ssl: true }],
     [{ url, db: 3, tls: true, redis: { db: 3, tls: {} } }],
-    [{ url, env: "production", port: 3000, db: 0, tls: false, retry: Schedule.recurs(1) }],
+    [{ url, env: "production", port: 3000, db: 0, tls: false, ssl: "false", retry: Schedule.recurs(1) }],
     [{ port: 3000, redis: { host: "host" } }],
     [{ host: "localhost", port: 6379 }],
     [{ url: "redis://:hunter2@host", username: "default" }],
-    [{ url: "redis://app:hunter2@host", username: "default" }],
-    [{ url, username: "app", db: Redacted.make("3") }, "`db`"],
-    [{ url, db: "shop" }],
-    [{ url, db: { host: "sql", name: "shop" } }],
-    [{ url, db: Object.create(null), tls: true }, "`tls`"]
+    [{ url: `${url}/2`, db: 0 }],
+    [{ url, db: "shop", database: "shop" }],
+    [{ url, db: { host: "sql", name: "shop" } }]
   ]
   it.for(cases)("The error names those that are set and not repeated, and shows no value: %#", ([options, named]) => {
     if (named === undefined) return refuseMisplacedSettings(options)
-    assert.throws(() => refuseMisplacedSettings(options), TypeError, `has no option ${named}. Use \`url\` or \`redis\``)
+    assert.throws(() => refuseMisplacedSettings(options), TypeError, `has no option ${named}. `)
+    assert.throws(() => refuseMisplacedSettings(options), /^(?!.*hunter2)/)
   })
 
-  it.live("`layerRedis` does not start with one", () =>
+  it.live("No layer starts with one", () =>
     Effect.gen(function*() {
-      const misplaced = { url: redisUrl(), db: 3 }
-      const defect = yield* Effect.catchDefect(Layer.build(Dlock.layerRedis(misplaced)), Effect.succeed)
-      assert.instanceOf(defect, TypeError)
+      const url = redisUrl()
+      for (const setting of [{ database: 3 }, { ssl: true }]) {
+        const expected = new RegExp(`^TypeError: .* has no option \`${Object.keys(setting)[0]}\``)
+        const [beside, redis] = [{ url, ...setting }, { connectTimeout: 5_000, ...setting }]
+        assert.match(yield* refusalOf(Dlock.layerRedis(beside)), expected)
+        assert.match(yield* refusalOf(Dlock.layerRedis({ url, redis })), expected)
+        assert.match(yield* refusalOf(RedisLayer.layer(beside)), expected)
+      }
+      const misplaced = { url, db: 3 }
+      assert.match(yield* refusalOf(Dlock.layerRedis(misplaced)), /^TypeError: .* has no option `db`/)
     }))
+
+  it("The promise API refuses a `url` inside `redis`", () => {
+    const redis = { db: 0, url }
+    assert.throws(() => DlockPromise.make({ redis }), TypeError, "`redis` has no option `url`")
+  })
 
   it("The promise API has only its own warning", async () => {
     const lines: Array<string> = []

@@ -25,7 +25,7 @@ export const rejectFatalValues = (options: ClientOptions): void => {
   }
 }
 
-/** To ioredis, any text turns TLS on. Turning it off here would send the password of a working program in plaintext. */
+/** To ioredis, any text turns TLS on. Turning it off here could send the password in plaintext. */
 export const tlsWarningsOf = (name: string, value: unknown): ReadonlyArray<string> =>
   typeof value !== "string" || value === "" || asksForTls(`tls=${value.trim()}`) ? [] : [
     `The option \`${name}\` is the text ${JSON.stringify(value)}, but any text turns TLS on. Pass ` +
