@@ -20,16 +20,6 @@ export const keepNames = (cause: Cause.Cause<unknown>): void => {
   for (const error of Edition.errorsIn(cause)) if (error instanceof BackendError) asNamed(error)
 }
 
-/**
- * For a function that is built on another public one. Only the message changes, because programs may compare
- * `operation`.
- */
-export const renameInMessage = (error: unknown, name: string): void => {
-  if (error instanceof BackendError) {
-    error.message = error.message.replace(`${error.operation} failed`, `${name} failed`)
-  }
-}
-
 /** Names an error after the function that the user called, and counts it. */
 const toPublicError = (operation: string, error: BackendError): BackendError => {
   if (named in error) return error
@@ -39,18 +29,25 @@ const toPublicError = (operation: string, error: BackendError): BackendError => 
 
 /** Names an error that many callers share. */
 export const toSharedError = (operation: string) => (error: BackendError): BackendError => {
-  const renamed = toPublicError(operation, error)
-  showFrames(Cause.fail(renamed), "", true)
-  return renamed
+  const shared = toPublicError(operation, error)
+  showFrames(Cause.fail(shared), "", true)
+  return shared
 }
 
-export const withErrorsNamed =
-  (operation: string) => <A, E, R>(effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
+/** Replaces the errors of an effect, and hides the frames of this library in the new ones. */
+const mapErrors =
+  (rename: (error: BackendError) => BackendError) =>
+  <A, E, R>(effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
     Effect.catchCause(effect, (cause) => {
-      const rename = (error: E) =>
-        // SAFETY: if a `BackendError` is one of the errors, so is any other.
-        error instanceof BackendError ? toPublicError(operation, error) as E & BackendError : error
-      const renamed = Cause.map(cause, rename)
+      // SAFETY: if a `BackendError` is one of the errors, so is any other.
+      const renamed = Cause.map(cause, (error) =>
+        error instanceof BackendError ? rename(error) as E & BackendError : error)
       showFrames(renamed, "")
       return Effect.failCause(renamed)
     })
+
+export const withErrorsNamed = (operation: string) => mapErrors((error) => toPublicError(operation, error))
+
+/** For a function that is built on another public one, which has counted the error. */
+export const withErrorsRenamed = (operation: () => string) =>
+  mapErrors((error) => asNamed(amend(error, { operation: operation() })))

@@ -1,7 +1,8 @@
 /** What promise callers get from shared jobs and from the library, and that they can act on it. */
 import { assert, describe, it } from "@effect/vitest"
-import { DlockPromise } from "effect-dlock"
+import { Dlock, DlockPromise } from "effect-dlock"
 import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
 import { randomUUID } from "node:crypto"
 import { EventEmitter } from "node:events"
 import { inspect } from "node:util"
@@ -210,4 +211,24 @@ describe("the errors of locks for promises", () => {
     emitter.emit("abort")
     for (const error of [await waiter, await call()]) assert.strictEqual(Object(error).name, "AbortError")
   })
+})
+
+it("The error of a handle names the function that was called", async () => {
+  const locks = DlockPromise.make(
+    Layer.succeed(Dlock.Dlock, await Effect.runPromise(Effect.provide(Dlock.Dlock, Dlock.layerMemory)))
+  )
+  const calls = {
+    "acquire": () => locks.acquire("k"),
+    "tryAcquire": () => locks.tryAcquire("k"),
+    "acquireMulti": () => locks.acquireMulti(["k"]),
+    "semaphore.acquire": () => locks.semaphore("k", { permits: 2 }).acquire(),
+    "acquireRead": () => locks.readWriteLock("k").acquireRead()
+  }
+  for (const [operation, call] of Object.entries(calls)) {
+    const error = await rejectionOf(call())
+    assert.deepInclude(error, { _tag: "BackendError", operation })
+    assert.match(String(error), new RegExp(`^BackendError: ${operation} failed`))
+    assert.notInclude(Object(error).stack, "src/internal")
+  }
+  await locks.close()
 })
