@@ -32,7 +32,7 @@ export const spread = <E, R>(
 
 /**
  * Keeps the spans and log lines of work that never ends out of its lock's span, which is never exported. On Effect 3
- * and 4.1, a log line directly in this span has the trace id `noop`.
+ * and Effect 4.1, a log line directly in this span has the trace id `noop`.
  */
 const endless = <A, E, R>(work: Effect.Effect<A, E, R>) =>
   Effect.withSpan(work, "endless", { root: true, annotations: Context.make(Tracer.DisablePropagation, true) })

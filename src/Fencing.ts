@@ -41,7 +41,7 @@ return { 1, reply }
 /**
  * The name of the fence, and another to use if the server rejects keys in two slots. The usual name can be in another
  * slot than the key if that contains a brace, or if the client has a `keyPrefix`. It still comes first unless the
- * client is a `Cluster`, because earlier releases use it wherever the server accepts it.
+ * client is a `Cluster`, because a stored mark has that name wherever the server accepts it.
  */
 const fenceKeysOf = (client: Evaluating, key: string): { readonly first: string; readonly inSlot?: () => string } => {
   const usual = hasHashTag(key) ? `${key}:fence` : `{${key}}:fence`

@@ -109,7 +109,7 @@ export interface FlightInspection {
     | {
       readonly runningFor: Duration.Duration
       readonly remaining: Duration.Duration
-      /** The `metadata` of its layer. Empty for a process of an earlier version. */
+      /** The `metadata` of its layer. */
       readonly metadata: string
     }
     | undefined

@@ -19,7 +19,7 @@ export const stateWords: Readonly<Record<CronRecord["state"], string>> = {
 export const resultOf = (record: CronRecord): string =>
   isUncalled(record) ? "not started yet" : stateWords[record.state]
 
-/** The process of the latest attempt, unless that has not called the job, or an older release has written the record. */
+/** The process of the latest attempt, unless that has not called the job, or the record does not name it. */
 export const holderOf = (record: CronRecord): string | undefined =>
   record.fence === 0 ? undefined : record.holder || undefined
 

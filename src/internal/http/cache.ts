@@ -50,7 +50,7 @@ const generationMillis = (keepMillis: number): number =>
 const writeMillis = (keepMillis: number): number =>
   Math.max(generationMillis(keepMillis), Duration.toMillis("1 minute"))
 
-/** Marks a generation that a read has started, because there was none. Before 4.13, none has this mark. */
+/** Marks a generation that a read has started, because there was none. None that 4.12 or earlier has stored has it. */
 const unwritten = "unwritten "
 
 const isUnwritten = (generation: unknown): boolean => String(generation).startsWith(unwritten)

@@ -58,7 +58,7 @@ const showInvisible = (text: string): string =>
 
 /**
  * Warns of a prefix that is not what it looks like, as after a shell has read a file with Windows line ends. Correcting
- * it would move the keys of running programs.
+ * it would leave behind what is stored under it.
  */
 export const prefixWarning = (prefix: string): string | undefined =>
   prefix === prefix.trim() && !invisible.test(prefix)

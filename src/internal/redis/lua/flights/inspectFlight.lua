@@ -3,7 +3,7 @@
 ---@field ledMillis integer
 ---@field remainingMillis integer
 ---@field followers integer
----@field metadata string of the process that leads; empty if it is unknown
+---@field metadata string of the process that leads
 ---@field cache SeenCache[] one or none
 
 --- The cached outcome, without its payload.
@@ -24,8 +24,6 @@ return function(flight)
   if flight.ends <= now then return "SeenFlight", -1, 0, countFollowers(flight), "", seen end
   local _, _, since = readEntry(flight, flight.leader)
   local led = math.max(0, now - (tonumber(since) or now))
-  -- A process of an earlier version leaves the metadata of the previous leader here.
-  local token, metadata = string.match(call("HGET", flight.state, "#about") or "", "^(%S+) (.*)$")
-  if token ~= flight.leader then metadata = "" end
+  local metadata = string.match(call("HGET", flight.state, "#about") or "", "^%S+ (.*)$") or ""
   return "SeenFlight", led, flight.ends - now, countFollowers(flight), metadata, seen
 end

@@ -149,7 +149,7 @@ return function(claims, token, notAfter, ttlMillis, livenessMillis, wait, subscr
     end
     answer = { "Granted", ttlMillis, fences }
   elseif wait and locks[1].isVersion1 then
-    -- Processes of version 1 cannot notify this one. So it gets no place in the queue, and polls again within a second.
+    -- A lock of version 1 has no record to queue in. So the caller gets no place, and polls again within a second.
     answer = { "Waiting", math.min(livenessMillis, 3000), locks[1].last, 0, firstEnd(locks[1]) }
   elseif wait then
     local lock, claim, aliveUntil = locks[1], claims[1], now + livenessMillis

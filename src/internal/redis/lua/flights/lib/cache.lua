@@ -1,9 +1,9 @@
 --- The cached outcome of a flight. The state names its run in #kept. The run's entry has the time at which its job
 --- ended, and the payload is among the outcomes.
 ---
---- - #keep: how long it is fresh. This is 0 for a failure, so that earlier versions never serve one.
---- - #cache: `run keepMillis staleMillis readableUntil neededUntil`. Earlier versions do not write it, so it counts
----   only for its run. The last two say how long the payload and the entry would last without the cache.
+--- - #keep: how long it is fresh. This is 0 for a failure.
+--- - #cache: `run keepMillis staleMillis readableUntil neededUntil`. An outcome that 4.1 or earlier has cached lacks it,
+---   so it counts only for its run. The last two say how long the payload and the entry would last without the cache.
 --- - #retry: no revalidation of a stale outcome begins before this time (R56, stale outcomes).
 
 --- A cached outcome that is fresh.
@@ -11,7 +11,7 @@
 ---@field run string
 ---@field payload payload
 
--- 365 days, the longest `keep`. It stands in for that of a version that did not record its own.
+-- 365 days, the longest `keep`. It stands in for that of an outcome that was cached without #keep.
 MAX_KEEP = 31536000000
 
 function formatCacheTerms(run, keep, stale, readableUntil, neededUntil)

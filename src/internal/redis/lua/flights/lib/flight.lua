@@ -52,8 +52,8 @@ function readEntry(flight, token) return parseEntry(call("HGET", flight.state, t
 function readFlight(flight, token)
   local meta = call("HMGET", flight.state, "#leader", "#ends", "#ttl", "#kept", token, "#unkept", "#unkeptAt")
   flight.leader, flight.ends, flight.cached = meta[1], (meta[2] or 0) + 0, meta[4]
-  -- R55 (read your writes): version 4.1 does not record the time. An earlier one errs on the safe side.
-  flight.forgottenAt = meta[1] and meta[6] == meta[1] and (meta[7] or "0")
+  -- R55 (read your writes).
+  flight.forgottenAt = meta[1] and meta[6] == meta[1] and meta[7]
   -- All keys last at least until then. That is a ttl after the lease, because a late finish still counts (R33, late
   -- finishes).
   flight.till = flight.ends + (meta[3] or 0)

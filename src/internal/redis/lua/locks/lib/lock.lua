@@ -60,7 +60,7 @@ function version1Holders(keys, count)
 end
 
 -- Reads a lock of version 1 as if it were a record, in which all permits are held while the lock is in use. It writes
--- nothing, so processes of version 1 can continue, until an acquire of this version finds the lock free.
+-- nothing, so those keys count until an acquire finds the lock free.
 function readVersion1(keys)
   local last = redis.pcall("GET", keys.record)
   if type(last) ~= "string" or not string.match(last, "^%d+$") then return nil end
