@@ -17,7 +17,7 @@ import * as Redacted from "effect/Redacted"
 import type { BackendError } from "./DlockError.js"
 import { logWarning } from "./internal/diagnostics/log.js"
 import { destinationOf } from "./internal/redis/address/address.js"
-import { refuseOtherClientsSettings } from "./internal/redis/address/misplacedSettings.js"
+import { refuseUnknownToIoredis } from "./internal/redis/address/misplacedSettings.js"
 import type { AnyClient, ClientOptions, Connection } from "./internal/redis/driver/clients.js"
 import { asDeclared, asIoredis } from "./internal/redis/driver/clients.js"
 import * as Ioredis from "./internal/redis/ownClients/ioredis.js"
@@ -100,7 +100,7 @@ const layerAt = (
     Redis,
     Effect.gen(function*() {
       const { nodes, options, warnings } = destinationOf(reveal(url), given, seeds)
-      refuseOtherClientsSettings(given, options)
+      refuseUnknownToIoredis(given, options)
       for (const warning of warnings) yield* logWarning(warning)
       return yield* outsideRequest(nodes === undefined ? Ioredis.openAt(options) : Ioredis.openCluster(nodes, options))
     })

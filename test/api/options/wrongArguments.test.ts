@@ -48,6 +48,7 @@ describe("connection settings that nothing would read", () => {
     [{ url, database: " 3", ssl: "true" }, "`database`, `ssl`"],
     [{ url: "rediss://host", tls: { ca: "hunter2" } }, "`tls`"],
     [{ host: "hunter2", port: 6380 }, "`host`, `port`"],
+    [{ host: "hunter2", redis: { port: 6380 } }, "`host`"],
     [{ socket: { host: "hunter2" } }, "`socket`"],
     [{ sentinels: [{ host: "hunter2" }], name: "primary" }, "`sentinels`"],
     [{ nodes: [{ host: "hunter2" }] }, "`nodes`"],
@@ -61,6 +62,9 @@ describe("connection settings that nothing would read", () => {
     [{ url, db: 3, tls: true, redis: { db: 3, tls: {} } }],
     [{ url, env: "production", port: 3000, db: 0, tls: false, ssl: "false", retry: Schedule.recurs(1) }],
     [{ port: 3000, redis: { host: "host" } }],
+    [{ port: 3000, redis: { port: 6380 } }],
+    [{ url, redis: null }],
+    [{ url, redis: false }],
     [{ host: "localhost", port: 6379 }],
     [{ url: "redis://:hunter2@host", username: "default" }],
     [{ url: `${url}/2`, db: 0 }],
@@ -76,13 +80,15 @@ describe("connection settings that nothing would read", () => {
   it.live("No layer starts with one", () =>
     Effect.gen(function*() {
       const url = redisUrl()
-      for (const setting of [{ database: 3 }, { ssl: true }]) {
+      for (const setting of [{ database: 3 }, { ssl: true }, { socket: { tls: true } }, { redisOptions: { db: 3 } }]) {
         const expected = new RegExp(`^TypeError: .* has no option \`${Object.keys(setting)[0]}\``)
         const [beside, redis] = [{ url, ...setting }, { connectTimeout: 5_000, ...setting }]
         assert.match(yield* refusalOf(Dlock.layerRedis(beside)), expected)
         assert.match(yield* refusalOf(Dlock.layerRedis({ url, redis })), expected)
         assert.match(yield* refusalOf(RedisLayer.layer(beside)), expected)
       }
+      const nested = { url, redis: { db: 3 } }
+      assert.match(yield* refusalOf(RedisLayer.layer(nested)), /^TypeError: .* has no option `redis`/)
       const misplaced = { url, db: 3 }
       assert.match(yield* refusalOf(Dlock.layerRedis(misplaced)), /^TypeError: .* has no option `db`/)
     }))
@@ -90,6 +96,7 @@ describe("connection settings that nothing would read", () => {
   it("The promise API refuses a `url` inside `redis`", () => {
     const redis = { db: 0, url }
     assert.throws(() => DlockPromise.make({ redis }), TypeError, "`redis` has no option `url`")
+    assert.doesNotThrow(() => DlockPromise.make({ url, redis: null as never }))
   })
 
   it("The promise API has only its own warning", async () => {
