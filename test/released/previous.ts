@@ -4,7 +4,10 @@ import { createHash } from "node:crypto"
 import * as fs from "node:fs"
 import { fileURLToPath } from "node:url"
 
-/** 4.19.0 and 3.19.0. */
+/** Of the edition for Effect 4. That for Effect 3 differs only in its major version. */
+export const version = "4.19.0"
+
+/** The workflows find the hash in this file, and fetch only that commit. */
 export const commit = "50dd6daba18d34a1f8705cc7d113ba11c96e60c9"
 
 const here = fileURLToPath(new URL(".", import.meta.url))
