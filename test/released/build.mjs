@@ -1,5 +1,5 @@
 /**
- * `node build.mjs <commit> <folder>` builds a release from the history. Alongside its sources, the folder gets:
+ * `node build.mjs <commit> <folder>` builds a release from its commit. Alongside its sources, the folder gets:
  *
  * - `index.js` and `HttpFanout.js`, the public modules for Effect 4
  * - `simulated4.js` and `simulated3.js`, the internal modules that a simulated process runs

@@ -1,4 +1,4 @@
-/** Processes of the released version share flights and messages with present ones. */
+/** Processes of the previous release share flights and messages with present ones. */
 import * as TestEdition from "#test-edition"
 import { assert, describe, it } from "@effect/vitest"
 import type * as Present from "effect-dlock"
@@ -44,7 +44,7 @@ describe("the cache next to processes of the previous release", () => {
       }
     }))
 
-  it.live("The released version reads a defect that has a code", () =>
+  it.live("The previous release reads a defect that has a code", () =>
     Effect.gen(function*() {
       const { now, then } = yield* both()
       const job = makeJob<number>()
@@ -56,7 +56,7 @@ describe("the cache next to processes of the previous release", () => {
       assert.strictEqual(String(yield* Fiber.join(follower)), "RangeError: outer")
     }))
 
-  it.live("The released version reads a failure that has a cause", () =>
+  it.live("The previous release reads a failure that has a cause", () =>
     Effect.gen(function*() {
       const { now, then } = yield* both()
       const [begun, done] = [yield* Deferred.make<void>(), yield* Deferred.make<never, Error>()]
@@ -70,6 +70,23 @@ describe("the cache next to processes of the previous release", () => {
       assert.deepInclude(yield* Fiber.join(follower), { message: "outer", cause: { name: "Error", message: "inner" } })
     }))
 })
+
+it.live("Each version gets a date that the other has returned, as a follower and from the cache", () =>
+  Effect.gen(function*() {
+    const { now, then } = yield* both()
+    const [at, keep] = [new Date(5), "1 hour"] as const
+    for (const [leads, follows] of [[now, then], [then, now]] as const) {
+      const [id, job] = [yield* newKey, makeJob<Date>()]
+      yield* Effect.forkChild(leads.fanout(id, job.effect, { keep }))
+      yield* job.started
+      const follower = yield* Effect.forkChild(follows.fanout(id, job.mustNotRun, { keep }))
+      yield* Effect.andThen(untilFollowers(now, id, 1), Deferred.succeed(job.outcome, at))
+      assert.deepStrictEqual([yield* Fiber.join(follower), yield* follows.fanout(id, job.mustNotRun, { keep })], [
+        at,
+        at
+      ])
+    }
+  }))
 
 describe("fenced writes next to processes of the previous release", () => {
   it.live("Each version refuses a holder that the other has superseded, also with a `keyPrefix`", () =>
@@ -88,7 +105,7 @@ describe("fenced writes next to processes of the previous release", () => {
 })
 
 describe("`forget` next to processes of the previous release", () => {
-  it.live("`forget` deletes what processes of the released version have cached, and what they would return", () =>
+  it.live("`forget` deletes what processes of the previous release have cached, and what they would return", () =>
     Effect.gen(function*() {
       const { now, then } = yield* both()
       const id = yield* newKey
@@ -115,10 +132,10 @@ describe("`forget` next to processes of the previous release", () => {
 })
 
 describe("what a version after the previous release adds", () => {
-  it.live("The released version ignores a field of a flight's state and text behind an outcome, and links to its span", () =>
+  it.live("The previous release ignores a field of a flight's state, and each version links to the span of the other", () =>
     Effect.gen(function*() {
       const { client, now, prefix, then } = yield* both()
-      for (const [first, second, isLinked] of [[then, now, false], [now, then, true]] as const) {
+      for (const [first, second] of [[then, now], [now, then]] as const) {
         const id = yield* newKey
         const [begun, done] = [yield* Deferred.make<void>(), yield* Deferred.make<string>()]
         const spans = new Map<unknown, { readonly spanId: string; readonly links: ReadonlyArray<string> }>()
@@ -136,11 +153,11 @@ describe("what a version after the previous release adds", () => {
         }))
         const leader = spans.get("leader")
         assert(leader !== undefined)
-        assert.deepStrictEqual(spans.get("follower")?.links, isLinked ? [leader.spanId] : [])
+        assert.deepStrictEqual(spans.get("follower")?.links, [leader.spanId])
       }
     }).pipe(Effect.scoped))
 
-  it.live("The released version ignores a property next to the events of a message", () =>
+  it.live("The previous release ignores a property next to the events of a message", () =>
     Effect.gen(function*() {
       const { client, now, prefix, then } = yield* both()
       const key = yield* newKey
@@ -155,7 +172,7 @@ describe("what a version after the previous release adds", () => {
 })
 
 describe("`localErrors` next to processes of the previous release", () => {
-  it.live("R75: The released version gets what it always got, and its failure leads to a private run", () =>
+  it.live("R75: The previous release gets the usual error, and its failure leads to a private run", () =>
     Effect.gen(function*() {
       const { now, then } = yield* both()
       for (const [error, expected] of [[new NotFound(), { _tag: "NotFound" }], [down, { reason: "Encode" }]] as const) {

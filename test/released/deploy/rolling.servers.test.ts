@@ -1,4 +1,4 @@
-/** Processes of a release and of the present version share a Redis during an upgrade and a rollback. */
+/** Processes of the previous release and of the present version share a Redis during an upgrade and a rollback. */
 import { assert, beforeAll } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { fileURLToPath, pathToFileURL } from "node:url"
