@@ -20,7 +20,7 @@ export const prepare = (): void => {
   process.once("exit", () => fs.rmSync(copy, { recursive: true, force: true }))
   // The copy has no `.tools`.
   process.env["REDIS_SERVER"] = ensureRedisServer()
-  // Nor has it the history, from which the releases are built.
+  // Nor has it the history, from which the previous release is built.
   process.env["GIT_DIR"] = execFileSync("git", ["rev-parse", "--absolute-git-dir"], { cwd: root }).toString().trim()
   // The workers of the faults are bundled for both editions, and the tests of the servers use the command line.
   const folders = ["src", "test", "docs", "scripts", "cli", "effect3", "examples"]
