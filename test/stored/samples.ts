@@ -95,12 +95,14 @@ const locks: ReadonlyArray<Sample> = [
     name: "Permits stay in use",
     since: "0.1.0",
     store: ({ Dlock }) => Effect.flatMap(Dlock.semaphore("permits", { permits: 3, ttl: long }), ({ take }) => take(2)),
-    read: ({ Dlock }) =>
+    read: ({ Dlock }, _, release) =>
       Effect.gen(function*() {
         const { permits, used } = yield* Dlock.inspect("permits", "semaphore")
         assert.deepStrictEqual({ permits, used }, { permits: 3, used: 2 })
         const semaphore = yield* Dlock.semaphore("permits", { permits: 3 })
         assert(Option.isNone(yield* semaphore.tryTake(2)))
+        // Record format 1 is only read, so all its permits count as held while any is.
+        assert.strictEqual(Option.isSome(yield* semaphore.tryTake(1)), isSince("4.0.0", release))
       })
   },
   {
