@@ -329,6 +329,13 @@ export const mutations: ReadonlyArray<Mutation> = [
     replace: "lease.workCount < 0 && mayAwait(lease)"
   },
   {
+    name: "a long ttl is cut short after a wait",
+    rule: "G107",
+    file: "src/internal/lease/leaseMachine.ts",
+    find: "!renew || ttlMillis > Limits.livenessMillisMax",
+    replace: "!renew"
+  },
+  {
     name: "a blocked process asks for the same lease again",
     rule: "R77",
     file: "src/internal/flight/longerLeases.ts",
