@@ -238,17 +238,17 @@ interface Known {
   readonly parse?: Parser
 }
 
-/** The scripts of all versions, by hash and by text. */
+/** The scripts of both versions, by hash and by text. */
 const byText = new Map<string, Known>([
   ...libraries.flatMap(({ Lua }) => [Lua.age, Lua.run, Lua.runFlights, Lua.runReads, Lua.advance])
-    // A release lacks the newer scripts.
+    // The previous release lacks a script that is new.
     .filter((script) => script !== undefined)
     .flatMap((script): Array<[string, Known]> => [[script.sha, { script }], [wrap(script.lua), { script }]]),
   ...libraries.flatMap((library) =>
     // SAFETY: the names of scripts are the keys of the parsers.
     (Object.keys(parsers) as Array<keyof typeof parsers>).flatMap((name): Array<[string, Known]> => {
       const script = scriptsOf(library.Lua).find((script) => script.name === name)
-      // A release lacks the newer scripts.
+      // The previous release lacks a script that is new.
       if (script === undefined) return []
       const known = { script, parse: parsers[name] }
       return [[known.script.sha, known], [wrap(script.lua), known]]

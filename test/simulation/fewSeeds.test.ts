@@ -2,7 +2,7 @@
 import { assert, it } from "@effect/vitest"
 import { report, run } from "./simulation.js"
 
-// Their worlds have no earlier release, which `npm test` could not build without the history.
+// Their worlds lack the previous release, which `npm test` could not build without its commit.
 it.for([1, 2, 7])("The simulated world of seed %i keeps every invariant", (seed) => {
   const outcome = run(seed)
   if (outcome.violation) assert.fail(report(outcome))

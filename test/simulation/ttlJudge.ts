@@ -7,7 +7,7 @@ import type { LiveLease } from "../../src/internal/lease/leaseScheduler.js"
 import type { Process } from "./process.js"
 import type { World } from "./world.js"
 
-export const invariant = "G107: a holder has two thirds of its ttl left"
+const invariant = "G107: a holder has two thirds of its ttl left"
 
 export class TtlJudge {
   private readonly holds = new Map<LiveLease, Process>()
@@ -18,7 +18,7 @@ export class TtlJudge {
 
   /** Called when a job begins under the lease. */
   onGiven(process: Process, lease: LiveLease): void {
-    if (!this.isJudged(process) || !lease.terms.renew) return
+    if (!this.world.isCalm || !lease.terms.renew) return
     this.holds.set(lease, process)
   }
 
@@ -31,16 +31,12 @@ export class TtlJudge {
       else this.holds.delete(lease)
     }
     for (const { flights, process } of this.world.members) {
-      if (flights === undefined || !this.isJudged(process)) continue
+      if (flights === undefined) continue
       for (const { state, terms } of flights.live) {
         const lease = state._tag === "Leading" || state._tag === "Stopping" ? state.lease : undefined
         if (lease) this.check(process, lease.token, terms.ttlMillis, lease.deadline.at, answerMillisOf(process))
       }
     }
-  }
-
-  private isJudged({ library }: Process): boolean {
-    return this.world.isCalm && library === this.world.library
   }
 
   private check(process: Process, token: string, ttlMillis: number, deadline: number, answerMillis: number): void {

@@ -6,8 +6,6 @@ import { BaseWorld } from "./baseWorld.js"
 import type { Connection } from "./connection.js"
 import { FlightJudge } from "./flights/judge.js"
 import { Judge } from "./judge.js"
-import type { Library } from "./library.js"
-import { present } from "./library.js"
 import { MoveJudge } from "./moveJudge.js"
 import type { Process } from "./process.js"
 import { PromptJudge } from "./promptJudge.js"
@@ -48,7 +46,7 @@ export class World extends BaseWorld {
   unansweredMax: number | undefined
   /** All processes wait for replicas (R49). Otherwise only one does. */
   hasReplicas = false
-  /** Some processes run the released version. */
+  /** Some processes run the previous release. */
   isMixed = false
   /** The inboxes tell the scripts that they run in a cluster, and there are enough processes for that to matter (R68). */
   isCluster = false
@@ -73,9 +71,7 @@ export class World extends BaseWorld {
     seed: number,
     isTraced: boolean,
     /** Stretches ttls, jobs and faults, but not the latency. See times.ts. */
-    readonly scale = 1,
-    /** The library under test. A release stands in to show that a judge finds its fault. */
-    readonly library: Library = present
+    readonly scale = 1
   ) {
     super(seed, isTraced)
     this.judge = new Judge(this)

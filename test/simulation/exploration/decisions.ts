@@ -21,8 +21,8 @@ export const shipped: Decisions = {
   asksClient: Replacement.asksClient
 }
 
-/** The decisions of 4.4.0, in the terms of the machines. */
-export const released: Decisions = {
+/** Decisions that trust every answer, and never return to the caller's client. */
+export const naive: Decisions = {
   // Any new answer of one sentinel is followed, and so is any lookup.
   hear: (state, event) =>
     !("answer" in event) || state.answers[event.sentinel]?.server === event.answer.server

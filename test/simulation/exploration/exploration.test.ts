@@ -1,6 +1,6 @@
 /** Which connection a process uses, in every state of a small world. A failure prints its shortest trace. */
 import { assert, describe, it } from "@effect/vitest"
-import { eagerReturn, released, shipped, veto } from "./decisions.js"
+import { eagerReturn, naive, shipped, veto } from "./decisions.js"
 import { explore } from "./explore.js"
 import { followsAnnouncements, keepsWorkingDuplicate, live, safe, safeEvenIfHasty, staysAtPrimary } from "./rules.js"
 
@@ -25,7 +25,7 @@ it("R64: A failover that is undone before most sentinels know of it is a limit",
 
 describe("the exploration rejects", () => {
   it("following the first answer of one sentinel", () => {
-    assert.deepStrictEqual(explore(3, released, { moves: [staysAtPrimary] }).trace, [
+    assert.deepStrictEqual(explore(3, naive, { moves: [staysAtPrimary] }).trace, [
       "the replica is promoted",
       "sentinel 0 first answers B",
       "sentinel 1 first answers B",
@@ -37,15 +37,15 @@ describe("the exploration rejects", () => {
   })
 
   it("trusting any lookup", () => {
-    assert.strictEqual(explore(3, released, { states: [safe] }).trace.at(-1), astray)
+    assert.strictEqual(explore(3, naive, { states: [safe] }).trace.at(-1), astray)
   })
 
   it("a duplicate that knows only the configured sentinel", () => {
-    assert.match(explore(3, released, { states: [live(released, ["nothing"])] }).trace.join(), /the locks stay down/)
+    assert.match(explore(3, naive, { states: [live(naive, ["nothing"])] }).trace.join(), /the locks stay down/)
   })
 
   it("never returning to a client that was refused a write", () => {
-    assert.deepStrictEqual(explore(0, released, { states: [live(released, ["duplicates cannot log in"])] }).trace, [
+    assert.deepStrictEqual(explore(0, naive, { states: [live(naive, ["duplicates cannot log in"])] }).trace, [
       "the connection gets READONLY or times out",
       "the locks stay down, and what stays wrong is: duplicates cannot log in"
     ])

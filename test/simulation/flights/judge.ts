@@ -26,7 +26,7 @@ import { PrivateJudge } from "./privateJudge.js"
 import { ProgressJudge } from "./progressJudge.js"
 import { RetentionJudge } from "./retentionJudge.js"
 
-export const noSharedClosing = "R78: no outcome that reaches another process or the cache stems from a closing"
+const noSharedClosing = "R78: no outcome that reaches another process or the cache stems from a closing"
 
 /** One participation in a flight, as leader or follower. */
 interface Token {

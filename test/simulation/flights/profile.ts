@@ -28,11 +28,11 @@ export interface FlightProfile {
   readonly rejectsAll: number
   /** The probability that the requests of a process stall just as one of its jobs ends. */
   readonly lateFinishes: number
-  /** The probability that a caller of the present library sets `localErrors`. */
+  /** The probability that a caller sets `localErrors`. */
   readonly localErrors: number
   /** The `fanout.maxRun` of the layers, or `Infinity`. */
   readonly layerMaxRunMillis: number
-  /** The probabilities that a job of the library under test calls another id, and that it blocks its process. */
+  /** The probabilities that a job calls another id, and that it blocks its process. */
   readonly nests: number
   readonly blocks: number
   /** The sizes of results, in bytes. */

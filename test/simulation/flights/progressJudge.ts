@@ -2,7 +2,7 @@
 import type { World } from "../world.js"
 import type { Asker, Run } from "./judge.js"
 
-export const boundedRuns = "R77: without faults, a call ends within a bounded number of runs"
+const boundedRuns = "R77: without faults, a call ends within a bounded number of runs"
 
 /**
  * For each process. The longest block is 7.5 of the shortest leases, and can begin when a third of the lease is over, so
@@ -18,7 +18,7 @@ export class ProgressJudge {
 
   onBegin(run: Run, leaseMillis: number, askers: Iterable<Asker>): void {
     const { world } = this
-    if (!world.isClosing || run.process.library !== world.library) return
+    if (!world.isClosing) return
     // A lease must cover two round trips. For a shorter one, the network is a fault that never stops.
     if (leaseMillis < 4 * world.latencyMillisMax) return
     for (const asker of askers) {

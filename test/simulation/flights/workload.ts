@@ -10,7 +10,6 @@ import type * as Dlock from "../../../src/Dlock.js"
 import type { Flight } from "../../../src/internal/flight/flight.js"
 import type { Flights } from "../../../src/internal/flight/flightEngine.js"
 import type { FlightStore } from "../../../src/internal/port/flightStore.js"
-import { present } from "../library.js"
 import type { Member, World } from "../world.js"
 import { withBlock } from "./blocks.js"
 import type { Asker, Run } from "./judge.js"
@@ -76,7 +75,7 @@ export class FlightCaller {
     const runsAlone = profile.runsAlone && random.chance(0.7)
     const keepMillis = acceptsFailure ? Infinity : keep + stale
     // Other worlds draw no number here, so that their seeds keep their traces.
-    const localErrors = profile.localErrors > 0 && process.library === present && random.chance(profile.localErrors)
+    const localErrors = profile.localErrors > 0 && random.chance(profile.localErrors)
     const asking = { keepMillis, acceptsFailure, runsAlone, isPush: false, hasAccept, localErrors }
     const asker = world.flights.onAsk(process, id, asking)
     const pausedBefore = process.pausedMillis
@@ -252,10 +251,9 @@ export class FlightCaller {
     })
   }
 
-  /** Earlier releases have the faults that such jobs look for. Other worlds draw no number, and keep their traces. */
+  /** Worlds without such jobs draw no number, and keep their traces. */
   private does(probability: number): boolean {
-    const { member: { process }, world } = this
-    return probability > 0 && process.library === world.library && world.random.chance(probability)
+    return probability > 0 && this.world.random.chance(probability)
   }
 
   /** The flight of the job in this fiber, if it is a private run. This does not trust the key, which is under test. */
