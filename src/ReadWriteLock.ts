@@ -50,9 +50,9 @@ export interface ReadWriteLock {
    *
    * **Gotchas**: readers overlap, so their fencing tokens do not order their work. Do not reject lower tokens.
    */
-  readonly read: Effect.Effect<Lock.Lock, LockAcquisitionError | BackendError, Scope.Scope>
+  readonly read: Effect.Effect<Lock.Lock, LockAcquisitionError | LockLostError | BackendError, Scope.Scope>
   /** Acquires the lock as the writer, and holds it until the scope closes. */
-  readonly write: Effect.Effect<WriteLock, LockAcquisitionError | BackendError, Scope.Scope>
+  readonly write: Effect.Effect<WriteLock, LockAcquisitionError | LockLostError | BackendError, Scope.Scope>
   /** Runs the effect as a reader. Interrupts it if the lease is lost. */
   readonly withRead: <A, E, R>(
     self: Lock.Body<Lock.Lock, A, E, R>

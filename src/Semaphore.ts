@@ -45,11 +45,11 @@ export interface Semaphore {
    */
   readonly take: (
     permits?: number
-  ) => Effect.Effect<Lock.Lock, LockAcquisitionError | BackendError, Scope.Scope>
+  ) => Effect.Effect<Lock.Lock, LockAcquisitionError | LockLostError | BackendError, Scope.Scope>
   /** Acquires permits if they are free and there are no waiters. Never queues. */
   readonly tryTake: (
     permits?: number
-  ) => Effect.Effect<Option.Option<Lock.Lock>, LockAcquisitionError | BackendError, Scope.Scope>
+  ) => Effect.Effect<Option.Option<Lock.Lock>, LockAcquisitionError | LockLostError | BackendError, Scope.Scope>
   /**
    * Acquires permits, queuing for them if necessary, runs the effect, and releases them. Interrupts the effect if their
    * lease is lost.

@@ -7,7 +7,7 @@
 import type * as Edition from "#edition"
 import type * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
-import type { BackendError, InvalidKeyError, LockAcquisitionError } from "./DlockError.js"
+import type { BackendError, InvalidKeyError, LockAcquisitionError, LockLostError } from "./DlockError.js"
 import { callSite } from "./internal/api/callSite.js"
 import type { Dlock } from "./internal/api/tag.js"
 import { withDlock } from "./internal/api/tag.js"
@@ -79,5 +79,8 @@ export const Ticket: Edition.Codec<
 export const adopt = (
   ticket: Ticket,
   options?: Lock.Options
-): Effect.Effect<Lock.Lock, LockAcquisitionError | BackendError | InvalidKeyError, Dlock | Scope.Scope> =>
-  withDlock("adopt", callSite(), (dlock) => dlock.adopt(ticket, options))
+): Effect.Effect<
+  Lock.Lock,
+  LockAcquisitionError | LockLostError | BackendError | InvalidKeyError,
+  Dlock | Scope.Scope
+> => withDlock("adopt", callSite(), (dlock) => dlock.adopt(ticket, options))

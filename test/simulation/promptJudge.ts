@@ -77,7 +77,7 @@ export class PromptJudge {
         this.checkOver(
           `${token} of ${process.name}`,
           now,
-          Math.min(state.deadline.at, state.deliveredAt + terms.maxHoldMillis)
+          Math.min(state.deadline.at, state.deliveredAt + terms.maxHoldMillis + livenessMillis(terms.ttlMillis))
         )
       }
       if (state._tag === "Waiting" || (state._tag === "Held" && terms.renew)) {

@@ -8,7 +8,7 @@ import type { Restore } from "../lease/leaseEngine.js"
 import type { LiveLease } from "../lease/leaseScheduler.js"
 import { canInterruptInPlace } from "../runtime/assumptions.js"
 import { keepNames } from "./errorNames.js"
-import { Forks, interruptFamily } from "./forks.js"
+import { Forks, Interruption } from "./forks.js"
 import type { BoundLease } from "./holds/holds.js"
 import * as Holds from "./holds/holds.js"
 import { warnOfOverrun } from "./overrun.js"
@@ -48,23 +48,20 @@ export const guardIn = <A, E, R>(
       return Effect.fail(lost)
     }
     if (inPlace) forks.running = Edition.Internals.trackForks(fiber)
-    const work = new Work(inPlace ? fiber : undefined)
+    const interruption = new Interruption(inPlace ? fiber : undefined)
     const endWork = engine.work.begin(lease)
     let cancelWarning: (() => void) | undefined
     const unwatch = engine.watch(lease, () => {
       bound.isLossKnown = true
       cancelWarning?.()
       cancelWarning = warnOfOverrun(Edition.starter(fiber), bound)
-      // The fiber goes first, so that it does not react to the end of a fork. It can resume on this stack and fork more.
-      const forked = forks.stopAtOnce ? forks.running() : []
-      work.interrupt()
-      forked.forEach(interruptFamily)
+      interruption.interruptWith(forks)
     })
     const body = inPlace
-      ? Edition.Internals.followInBatch(fiber, restore(effect), (next) => work.moveTo(next))
+      ? Edition.Internals.followInBatch(fiber, restore(effect), (next) => interruption.moveTo(next))
       : restore(runInFork(bound, effect))
     return Holds.during(fiber, bound, body, (exit, removeHold) => {
-      work.moveTo(undefined)
+      interruption.moveTo(undefined)
       bound.hasWorkFailed = Exit.isFailure(exit) && !Cause.hasInterruptsOnly(exit.cause)
       if (Exit.isFailure(exit)) keepNames(exit.cause)
       const lost = engine.lossOf(lease)
@@ -76,7 +73,9 @@ export const guardIn = <A, E, R>(
         endWork()
         return lost === undefined ? exit : failWithLoss(exit, lost)
       }
-      return lost === undefined ? afterWork() : Effect.flatMap(Effect.andThen(work.withdraw, forks.stop()), afterWork)
+      return lost === undefined
+        ? afterWork()
+        : Effect.flatMap(Effect.andThen(interruption.withdraw, forks.stop()), afterWork)
     })
   })
 
@@ -87,31 +86,6 @@ export const isGuardedBy = (fiber: Edition.AnyFiber, realm: Holds.Realm, lease: 
       holds.find(realm, claim, (hold) => hold.bound.lease === lease && hold.scope === undefined && encloses(hold))
     )
   )
-
-/** Interrupts a guarded effect at most once, in the fiber that runs it. In a batch of Effect 3, that fiber changes. */
-class Work {
-  private mustStop = false
-  private interrupter: Edition.Internals.Interrupter | undefined
-
-  constructor(private fiber: Edition.AnyFiber | undefined) {}
-
-  /** `undefined` while no fiber runs the effect. */
-  moveTo(fiber: Edition.AnyFiber | undefined): void {
-    this.fiber = fiber
-    if (this.mustStop) this.interrupt()
-  }
-
-  interrupt(): void {
-    this.mustStop = true
-    if (this.fiber === undefined || this.interrupter !== undefined) return
-    this.interrupter = Edition.Internals.interrupterOf(this.fiber)
-    Edition.callIsolatingThrows(this.interrupter.interrupt, undefined)
-  }
-
-  get withdraw(): Effect.Effect<void> {
-    return this.interrupter?.withdraw ?? Effect.void
-  }
-}
 
 /** The fallback without Effect's internals: races the effect against the loss of the lease. */
 const runInFork = <A, E, R>(

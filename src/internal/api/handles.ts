@@ -79,7 +79,7 @@ export abstract class Handle extends Inspectable.Class implements Lock.Lease {
 
   get lost(): Effect.Effect<never, LockLostError> {
     const lost = Effect.suspend(() => {
-      this.#bound.isLossAwaited = true
+      this.#bound.watchedBy = "lost"
       return this.#engine.lost(this.#lease)
     })
     return operationOf("lost", callSite(), this.showingLoss(lost))
@@ -99,7 +99,14 @@ export abstract class Handle extends Inspectable.Class implements Lock.Lease {
   get guard() {
     const site = callSite()
     return <A, E, R>(effect: Effect.Effect<A, E, R>): Effect.Effect<A, E | LockLostError, R> =>
-      operationOf("guard", site, guard(this.#bound, effect))
+      operationOf(
+        "guard",
+        site,
+        Effect.suspend(() => {
+          this.#bound.watchedBy ??= "guard"
+          return guard(this.#bound, effect)
+        })
+      )
   }
 }
 

@@ -11,20 +11,7 @@ import type { BoundLease } from "./holds/holdIndex.js"
 /** The last warning about each lease, which can guard many effects. */
 const warned = new WeakMap<LiveLease, string>()
 
-/** The signals of the promise jobs that run inside the work under each lease. */
-const nestedJobs = new WeakMap<LiveLease, Set<AbortSignal>>()
-
-/** Call the returned function when that job has settled. */
-export const noteNestedJob = (outer: LiveLease, signal: AbortSignal): () => void => {
-  const signals = nestedJobs.get(outer) ?? new Set()
-  nestedJobs.set(outer, signals.add(signal))
-  return () => void signals.delete(signal)
-}
-
-const likelyCause = (lease: LiveLease): string =>
-  [...nestedJobs.get(lease) ?? []].some(({ aborted }) => !aborted)
-    ? "A job inside it was not told to stop. Pass the outer job's signal to that call as `{ signal, abortJob: true }`"
-    : "The usual causes are uninterruptible code, a slow finalizer, and an ignored signal"
+const usualCauses = "The usual causes are uninterruptible code, a slow finalizer, and an ignored signal"
 
 /** Call it when the lease has ended or its holder is asked to stop, and the returned function when the work ends. */
 export const warnOfOverrun = (
@@ -38,7 +25,7 @@ export const warnOfOverrun = (
       // Closing keeps the key while it waits, and has its own warnings.
       if (warned.get(lease) === message || engine.work.isAwaited(lease)) return Effect.void
       warned.set(lease, message)
-      return logWarning(`${message}. ${likelyCause(lease)}`)
+      return logWarning(`${message}. ${usualCauses}`)
     })
     return startAfter(start, millis, warn)
   }
@@ -54,26 +41,32 @@ export const warnOfOverrun = (
 export const wasLeftToExpire = ({ state, terms }: LiveLease): boolean =>
   !terms.renew && isLost(state) && state.reason === "Expired"
 
-/** The loss of a scoped lock stops nothing by itself. Call the returned function when the lock leaves its scope. */
-export const warnOfUnnoticedLoss = (start: Edition.Start<never>, bound: BoundLease): () => void => {
-  const { env: { engine }, lease } = bound
-  let cancel: (() => void) | undefined
-  const unwatch = engine.watch(lease, () => {
-    const { claims, state } = lease
-    if (!isLost(state) || wasLeftToExpire(lease)) return
-    const keys = claims.map(({ key }) => key)
-    const warn = engine.logLimit.logOrGather(
-      "A lock was lost, but its scope is still open",
-      keys,
-      logWarning(
-        `The lock on ${quoted(keys)} is lost (${state.reason}), but its scope is still open, so its work can run ` +
-          `beside the next holder. Run that work in \`lock.guard\`, or use \`withLock\`${lossDetails(state)}`
-      )
+/**
+ * A loss cannot close a scope. Call it if no holder is on its way there, and the returned function when the lock leaves
+ * its scope.
+ */
+export const warnOfOpenScope = (
+  start: Edition.Start<never>,
+  bound: BoundLease,
+  hasStoppedHolder: boolean
+): (() => void) | undefined => {
+  const { env: { engine }, lease: { claims, state } } = bound
+  if (!isLost(state)) return undefined
+  const keys = claims.map(({ key }) => key)
+  const consequence = hasStoppedHolder
+    ? "and its work has stopped for good. Run a worker that must survive a loss as `Singleton.layer`"
+    : "so its work can run beside the next holder. Run that work in `lock.guard`, or use `withLock`"
+  const warn = engine.logLimit.logOrGather(
+    "A lock was lost, but its scope is still open",
+    keys,
+    logWarning(
+      `The lock on ${quoted(keys)} is lost (${state.reason}), but its scope is still open, ${consequence}` +
+        lossDetails(state)
     )
-    cancel ??= startAfter(start, overrunMillis, Effect.suspend(() => bound.isLossKnown ? Effect.void : warn))
-  })
-  return () => {
-    unwatch()
-    cancel?.()
-  }
+  )
+  return startAfter(
+    start,
+    overrunMillis,
+    Effect.suspend(() => bound.isLossKnown && !hasStoppedHolder ? Effect.void : warn)
+  )
 }

@@ -1,25 +1,24 @@
-/** Warns of a cron job or a leader that locks its own key. If it skips its work then, nothing else would show that. */
+/** Fails a cron job or a leader that tries its own key. It would otherwise skip its work, and count as a success. */
 import type * as Edition from "#edition"
 import * as Effect from "effect/Effect"
+import { quoted } from "../diagnostics/log.js"
 import { isHeldInProcess } from "../lease/heldKeys.js"
 import type { Claim } from "../port/store.js"
 import * as Holds from "./holds/holds.js"
 import type { SharedJob } from "./holds/sharedJob.js"
 import { jobOf } from "./holds/sharedJob.js"
-import type { Env } from "./request.js"
+import type { CallRequest, Env } from "./request.js"
 
-/** Call it when the claims were rejected as held or as re-entrant. */
-export const warnOfOwnKey = (
+/** Call it when the request was rejected as held or as re-entrant. `reentrant: "wait"` marks unrelated work. */
+export const refuseOwnKey = (
   fiber: Edition.AnyFiber,
-  { engine, realm }: Env,
-  claims: ReadonlyArray<Claim>
+  { realm }: Env,
+  { claims, failsReentrant }: Pick<CallRequest<unknown>, "claims" | "failsReentrant">
 ): Effect.Effect<void> => {
-  const own = claims.find((one) => isHeldInProcess(one) && isOwnKey(fiber, realm, one, new Set()))
-  return own === undefined ? Effect.void : engine.logLimit.warnOncePerKey(
-    "A cron job or a leader tried to lock its own key",
-    own.key,
-    "it already holds that lock, so the work under the inner one never runs. Remove the inner lock, or use two keys"
-  )
+  const own = failsReentrant && claims.find((one) => isHeldInProcess(one) && isOwnKey(fiber, realm, one, new Set()))
+  if (!own) return Effect.void
+  const problem = `a cron job or a leader tried to lock its own key ${quoted([own.key])}, which it already holds`
+  return Effect.die(new TypeError(`effect-dlock: ${problem}. Remove the inner lock, or use two keys`))
 }
 
 /** A shared job runs outside the locks of its callers, so this asks the first one too. There can be thousands. */

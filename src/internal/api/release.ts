@@ -12,6 +12,7 @@ import { failWithLoss } from "./guard.js"
 import type { BoundLease, Hold } from "./holds/holds.js"
 import * as Holds from "./holds/holds.js"
 import * as LostHolds from "./holds/lostHolds.js"
+import { wasLeftToExpire } from "./overrun.js"
 
 type ReleaseError = LockLostError | BackendError
 
@@ -38,8 +39,8 @@ export const release = (
       const isGuarded = scope === undefined
       // A scope that takes further locks after a loss is not stopping.
       const isNewLoss = lostAt > lease.requestedAt
-      // The loss of a scoped lock stops nothing by itself.
-      const isScopeStopping = closing !== undefined || bound.isLossAwaited === true
+      // Outside `guard`, a scope that relies on it goes on.
+      const isScopeStopping = closing !== undefined || bound.watchedBy !== "guard"
       return isGuarded || (isNewLoss && isScopeStopping)
     }
     const interests = () =>
@@ -82,14 +83,33 @@ export const releaseAfter = <A, E>(
   })
 }
 
-/** Releases where no caller can get a failure: at the end of a scope, or in the background. */
-export const releaseOrLog = (bound: BoundLease, closing?: Hold): Effect.Effect<void> => {
-  const { env: { engine }, lease } = bound
-  const log = (error: ReleaseError) => logFailure(bound, error)
-  return lease.terms.awaitRelease
-    ? Effect.withFiber((fiber) => Effect.catch(release(fiber, bound, closing), log))
-    : engine.releaseInBackground(lease, log)
+/** Releases where no caller can get a failure. */
+export const releaseOrLog = (bound: BoundLease): Effect.Effect<void> =>
+  releaseOr(bound, (error) => logFailure(bound, error))
+
+/** Releases at the end of a scope. Fails with a loss of which the program has not heard, unless `isReported`. */
+export const releaseAtClose = (hold: Hold, isReported: boolean): Effect.Effect<void, LockLostError> => {
+  const { bound, bound: { env: { engine }, lease } } = hold
+  // No guard can have seen a loss that only the release reveals.
+  const wasHeld = engine.scheduler.isHeld(lease)
+  return releaseOr(bound, (error) => {
+    if (error._tag === "BackendError") return logFailure(bound, error)
+    if (isReported || (bound.isLossKnown && !wasHeld)) return Effect.void
+    // A layer often closes just before the scope around it, after all work.
+    const isClosed = lease.state._tag === "Ended" && lease.state.isClosed
+    return isClosed || wasLeftToExpire(lease) ? logFailure(bound, error) : Effect.fail(error)
+  }, hold)
 }
+
+/** `onFailure` gets what is known when the call returns. Later failures are logged. */
+const releaseOr = <E>(
+  bound: BoundLease,
+  onFailure: (error: ReleaseError) => Effect.Effect<void, E>,
+  closing?: Hold
+): Effect.Effect<void, E> =>
+  bound.lease.terms.awaitRelease || bound.lease.state._tag !== "Held"
+    ? Effect.withFiber((fiber) => Effect.catch(release(fiber, bound, closing), onFailure))
+    : bound.env.engine.releaseInBackground(bound.lease, (error) => logFailure(bound, error))
 
 /** If Redis has not confirmed a release, the engine repeats it until it closes, and the lease expires anyway. */
 const logFailure = ({ env: { engine }, lease }: BoundLease, error: ReleaseError): Effect.Effect<void> => {

@@ -1,11 +1,10 @@
 /**
- * Tells of a scope that is too short or too long for its lock. Healthy programs come close to both mistakes, so the
- * result of a call never changes, and a warning needs further evidence.
+ * Tells of a scope that is too short or too long for its lock. Healthy programs come close to both mistakes, so a
+ * warning needs further evidence.
  */
 import * as Edition from "#edition"
 import type * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
-import * as Fiber from "effect/Fiber"
 import { quoted } from "../diagnostics/log.js"
 import { isHeldInProcess } from "../lease/heldKeys.js"
 import type { Claim } from "../port/store.js"
@@ -15,21 +14,22 @@ import * as Holds from "./holds/holds.js"
 import type { Env } from "./request.js"
 import { refusalOf } from "./spans.js"
 
-/**
- * For a lease whose scope had closed before the grant. That also happens in a shutdown, but then the fiber is about to
- * be interrupted, or `guard` refuses to run its work.
- */
-export const warnOfClosedScope = (fiber: Edition.AnyFiber, bound: BoundLease): void => {
-  const { env: { engine }, lease: { claims } } = bound
-  const warn = () =>
-    bound.isLossKnown ? Effect.void : engine.logLimit.warnOnce(
-      "A lock was released at once, because its scope had already closed",
-      `${
-        quoted(claims.map(({ key }) => key))
-      }. Its caller goes on without it. Put \`Effect.scoped\` around that work, ` +
-        "inside any fork, or use `withLock` or `withPermits`"
-    )
-  Edition.starter<never>(fiber)(Effect.timeoutOrElse(Fiber.await(fiber), { duration: overrunMillis, orElse: warn }))
+const ownScope =
+  "Put `Effect.scoped` around that work, inside any fork or finalizer, or use `withLock` or `withPermits`"
+
+/** Nobody may see a detached fiber end, so the log tells of it. In a shutdown, the layer closes before that. */
+export const warnOfClosedScope = ({ env: { engine }, lease: { claims } }: BoundLease): void => {
+  const details = `${quoted(claims.map(({ key }) => key))}. ${ownScope}`
+  const warn = Effect.suspend(() =>
+    engine.logLimit.warnOnce("Work was stopped, because its lock's scope closed", details)
+  )
+  engine.scheduler.options.fork(Effect.delay(warn, overrunMillis))
+}
+
+/** For a lease whose scope had closed before the grant. It is a defect, because no retry in that scope can succeed. */
+export const refuseClosedScope = (bound: BoundLease): Effect.Effect<never> => {
+  warnOfClosedScope(bound)
+  return Effect.die(new TypeError(`effect-dlock: a scope that has closed cannot hold a lock. ${ownScope}`))
 }
 
 const oneScopeEach = "Give each attempt its own `Effect.scoped`"

@@ -14,6 +14,11 @@ export class PromiseCall {
   phase: "Waiting" | "Running" | "Committed" = "Waiting"
   /** Set when the call is cancelled, with the reason that it rejects with. */
   cancelled: { readonly reason: unknown } | undefined
+  /** Whether it is cancelled when a job around it loses its lock. */
+  stopsWithOuterJobs = false
+  /** The latest run of its own job. */
+  job: Run | undefined
+  #hasLostOuterLock = false
   #success: { readonly value: unknown } | undefined
   /** What a cancellation does now. */
   #stop: ((reason: unknown) => void) | undefined
@@ -81,9 +86,16 @@ export class PromiseCall {
     this.#stop?.(reason)
   }
 
-  /** Makes the call resolve with this value even if `close` cancels it, unless its own signal already has. */
+  /** A job that returns early must not pass for a success. One that has ended before the loss is complete. */
+  onOuterLoss(reason: unknown): void {
+    if (this.phase === "Committed" && this.job?.hasSettled) return
+    this.#hasLostOuterLock = true
+    this.abort(reason)
+  }
+
+  /** Makes the call resolve with this value even if `close` cancels it, unless something else already has. */
   succeed(value: unknown): void {
-    if (!this.signal?.aborted) this.#success = { value }
+    if (!this.signal?.aborted && !this.#hasLostOuterLock) this.#success = { value }
   }
 
   #onCancel(stop: (reason: unknown) => void): void {

@@ -13,7 +13,8 @@ import { onAbort } from "./abortListeners.js"
 import { PromiseCall, unwrap } from "./call.js"
 import type { Run } from "./jobs.js"
 import { enclosingRuns } from "./jobs.js"
-import type { UnknownOptions } from "./unknownOptions.js"
+import { onOuterLoss } from "./nestedJobs.js"
+import type { CheckCall } from "./unknownOptions.js"
 
 export type Keys = string | ReadonlyArray<string>
 
@@ -43,7 +44,7 @@ export class Calls {
   readonly #partsOfJobs = new Set<PromiseCall>()
   #closed: Promise<void> | undefined
 
-  constructor(layer: Layer.Layer<Dlock, unknown>, readonly unknownOptions: UnknownOptions) {
+  constructor(layer: Layer.Layer<Dlock, unknown>, readonly check: CheckCall) {
     this.#layer = layer
   }
 
@@ -51,7 +52,7 @@ export class Calls {
     { key, onClose, operation, options }: CallOptions,
     effectOf: (call: PromiseCall) => Effect.Effect<A, unknown, Dlock>
   ): Promise<A> {
-    this.unknownOptions.onCall(operation, options)
+    this.check(operation, options)
     const signal = options?.signal
     const call = new PromiseCall(operation, enclosingRuns(), signal)
     const effect = Reentrancy.inside(call.inside, effectOf(call))
@@ -63,6 +64,7 @@ export class Calls {
     if (signal !== undefined) checkSignal(signal)
 
     const removeListener = signal && onAbort(signal, () => call.cancel(reasonOf(signal)))
+    const unfollow = call.stopsWithOuterJobs ? onOuterLoss(call, (reason) => call.onOuterLoss(reason)) : undefined
     const cancellable = isPartOfJob ? this.#partsOfJobs : this.#closeListeners
     if (onClose !== "finish") cancellable.add(call)
     const onDone = this.delayClose(key)
@@ -74,6 +76,7 @@ export class Calls {
       cancellable.delete(call)
       onDone()
       removeListener?.()
+      unfollow?.()
     }
   }
 

@@ -1,6 +1,5 @@
 /** `cron` for promises: one call that lasts until the job's shutdown. */
 import * as Effect from "effect/Effect"
-import * as Exit from "effect/Exit"
 import type * as Layer from "effect/Layer"
 import * as Result from "effect/Result"
 import type { Instance } from "../../DlockPromise.js"
@@ -12,37 +11,33 @@ import { logError, quoted } from "../diagnostics/log.js"
 import * as Key from "../port/key.js"
 import { closedError } from "./call.js"
 import type { Calls } from "./calls.js"
+import { checkOnRead } from "./checkedSignal.js"
 import { bindJob, enclosingRuns, isAbort, Run } from "./jobs.js"
-import type { UnknownOptions } from "./unknownOptions.js"
+import { refuseUnknownOfCron } from "./unknownOptions.js"
 
 const pauseAfterFailure = "5 seconds"
 
-/** Such a job would succeed at every tick without doing anything. Results such as `Exit` are effects too, but have a tag. */
-const isUnrun = (result: unknown): boolean => Effect.isEffect(result) && !("_tag" in result)
-
-const returnedEffect =
-  "effect-dlock: the job of `locks.cron` has returned an effect, which nothing runs. Use `Singleton.cron` for effects"
-
 export const makeCron =
-  (calls: Calls, unknownOptions: UnknownOptions, logging: Layer.Layer<never>): Instance["cron"] =>
-  (key, expression, userJob, options) => {
+  (calls: Calls, logging: Layer.Layer<never>): Instance["cron"] => (key, expression, userJob, options) => {
+    refuseUnknownOfCron(options)
     const definition = define(Result.getOrThrow(Key.validate(key)), expression, options)
     const runJob = bindJob("cron", userJob)
     if (calls.isClosed) throw closedError("cron", "NotApplied")
-    unknownOptions.onCall("cron", options)
 
     /** Each unfinished run, with the function that shuts it down. After `maxRun` there can be several. */
     const running = new Map<Run, () => void>()
     const job: Job<never> = (context, attempt) => {
       const { bound, signal } = attempt
       const run = new Run(calls, { bound })
+      run.cronSignal = signal
+      // The attempt watches its lease, and aborts the signal itself.
+      checkOnRead(signal, run, () => bound.env.engine.lossOf(bound.lease))
       // `close` then cancels the calls that this run still waits for.
       attempt.onAbandon = () => run.settle()
       attempt.isInstanceClosing = () => calls.isClosed
       running.set(run, () => attempt.stop("Stopped"))
       return Effect.flatMap(Effect.promise(() => runJob({ ...context, signal }, [], run)), (exit) => {
         running.delete(run)
-        if (Exit.isSuccess(exit) && isUnrun(exit.value)) return Effect.die(new TypeError(returnedEffect))
         return Effect.catchIf(exit, ({ error }) => signal.aborted && isAbort(error, signal), () => Effect.interrupt)
       })
     }

@@ -3,6 +3,7 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Predicate from "effect/Predicate"
 import { AsyncLocalStorage, AsyncResource } from "node:async_hooks"
+import { isGeneratorObject } from "node:util/types"
 import type { Job } from "../../DlockPromise.js"
 import type { Enclosure } from "../api/reentrancy.js"
 import { Thrown } from "../diagnostics/foreignErrors.js"
@@ -12,6 +13,10 @@ import { lazy } from "../util/values.js"
 export class Run implements Enclosure {
   bound: Enclosure["bound"]
   job: Enclosure["job"]
+  /** The signal of a cron job. */
+  cronSignal: AbortSignal | undefined
+  /** Aborts its signal if that is due. */
+  check: (() => void) | undefined
   hasSettled = false
   /** Whether its synchronous start is on the stack. */
   isStarting = false
@@ -28,7 +33,7 @@ export class Run implements Enclosure {
   settle(): void {
     this.hasSettled = true
     // A timer of the job keeps this run, which must not keep the async context of the run that has scheduled it.
-    this.bound = this.job = undefined
+    this.bound = this.job = this.check = undefined
     this.owner.onJobEnd()
   }
 }
@@ -59,13 +64,24 @@ export const bindJob = <Context, A>(operation: string, job: Job<Context, A>): Bo
         run.isStarting = true
         const promise = runs().run([...inside, run], job, context)
         run.isStarting = false
-        return Exit.succeed(await promise)
+        return Exit.succeed(finished(operation, await promise))
       } catch (error) {
         return Exit.fail(new Thrown(error))
       } finally {
         run.settle()
       }
     })
+}
+
+/** Refuses a result whose work would run after the job, or never. Results such as `Exit` are effects too, but have a tag. */
+const finished = <A>(operation: string, result: A): A => {
+  if (typeof result !== "object" && typeof result !== "function") return result
+  const isEffect = Effect.isEffect(result) && !("_tag" in result)
+  if (!isEffect && !isGeneratorObject(result)) return result
+  const problem = isEffect
+    ? "an effect, which nothing runs. Run it inside the job, or use `Dlock` or `Singleton` for effects"
+    : "a generator, whose steps would run after the job. Iterate it inside the job"
+  throw new TypeError(`effect-dlock: the job of \`${operation}\` has returned ${problem}`)
 }
 
 /** Starts a bound job with the controller of the signal that tells it to stop. */

@@ -1,32 +1,44 @@
-/** Connects a job to the work around it: passes an abort on, and tells the log about a job that does not hear it. */
-import type * as Lock from "../../Lock.js"
-import { noteNestedJob } from "../api/overrun.js"
-import type { Enclosure } from "../api/reentrancy.js"
-import { enclosureOfLock } from "../api/reentrancy.js"
+/** Connects a call to the work around it, so that it does not go on when that work has lost its lock (R84, nested calls). */
+import { LockLostError } from "../../DlockError.js"
+import { isToldToStop } from "../lease/leaseMachine.js"
 import { onAbort } from "./abortListeners.js"
 import type { PromiseCall } from "./call.js"
-import type { StartJob } from "./jobs.js"
+import type { Run, StartJob } from "./jobs.js"
 
-/** Code under a handle has no async context, so only the handle's signal shows that a call is made there. */
-const handles = new WeakMap<AbortSignal, Enclosure>()
+type Stop = (reason: unknown) => void
 
-export const noteHandle = (lock: Lock.Lease, signal: AbortSignal): void =>
-  void handles.set(signal, enclosureOfLock(lock))
+/**
+ * Calls back when a job around the call loses its lock, and returns a function that removes the callback. At a shutdown
+ * or the caller's own timeout, a lock stays until its job has ended, so the calls inside it may finish.
+ */
+export const onOuterLoss = ({ inside, signal }: PromiseCall, stop: Stop): (() => void) | undefined => {
+  if (inside.length === 0 && signal === undefined) return undefined
+  const removals = inside.flatMap((run) => [onLossOf(run, stop), onMaxRunOf(run, stop)])
+  // Code under a handle has no async context, so only the handle's signal shows that a call is made there.
+  if (signal) removals.push(onAbort(signal, () => signal.reason instanceof LockLostError && stop(signal.reason)))
+  return () => removals.forEach((remove) => remove?.())
+}
 
-/** Returns a start that connects the job of this call until it has settled. */
-export const nested = <A>({ inside, signal }: PromiseCall, abortJob: boolean, start: StartJob<A>): StartJob<A> => {
-  if (inside.length === 0 && signal === undefined) return start
-  return (job) => {
-    const around = [...inside, signal && handles.get(signal)].flatMap((outer) => outer?.bound?.lease ?? [])
-    const undo = around.map((lease) => noteNestedJob(lease, job.signal))
-    if (abortJob && signal !== undefined) {
-      // Not `AbortSignal.any`, which leaks on Node 20 and 22 if the outer signal lives long.
-      const abort = () => job.abort(signal.reason)
-      if (signal.aborted) abort()
-      else undo.push(onAbort(signal, abort))
-    }
-    const settled = start(job)
-    void settled.then(() => undo.forEach((one) => one()))
-    return settled
-  }
+/**
+ * A call that begins after the loss is left alone. It may be a refund, a retry, or an unrelated call that has inherited
+ * the async context from a socket or a queue.
+ */
+const onLossOf = (run: Run, stop: Stop): (() => void) | undefined => {
+  if (run.bound === undefined || isToldToStop(run.bound.lease.state)) return undefined
+  const { env: { engine }, lease } = run.bound
+  return engine.watch(lease, () => run.hasSettled || stop(engine.lossOf(lease)))
+}
+
+/** After `maxRun`, the key of a cron job is released although the job may still run. */
+const onMaxRunOf = ({ cronSignal: signal }: Run, stop: Stop): (() => void) | undefined =>
+  signal && onAbort(signal, () => signal.reason.name === "TimeoutError" && stop(signal.reason))
+
+/** For `abortJob: true`. Not `AbortSignal.any`, which leaks on Node 20 and 22 if the outer signal lives long. */
+export const abortedBy = <A>(signal: AbortSignal, start: StartJob<A>): StartJob<A> => (job) => {
+  const abort = () => job.abort(signal.reason)
+  if (signal.aborted) abort()
+  const remove = onAbort(signal, abort)
+  const settled = start(job)
+  void settled.then(remove)
+  return settled
 }

@@ -10,7 +10,6 @@ import { callSite } from "../api/callSite.js"
 import { withDlock } from "../api/tag.js"
 import { namingBadArguments } from "./badArguments.js"
 import type { CallOptions, Calls } from "./calls.js"
-import type { UnknownOptions } from "./unknownOptions.js"
 
 /** Runs a function of the service that holds nothing. */
 export const runOperation = <A>(
@@ -21,11 +20,10 @@ export const runOperation = <A>(
 ): Promise<A> => namingBadArguments(call.operation, calls.run(call, () => withDlock(call.operation, site, use)))
 
 export const makeOperations = (
-  calls: Calls,
-  unknownOptions: UnknownOptions
+  calls: Calls
 ): Pick<Instance, "inspect" | "list" | "askRelease" | "forceRelease"> => {
   const revoke = (operation: "askRelease" | "forceRelease"): Instance["askRelease"] => (key, kind, options) => {
-    unknownOptions.onCall(operation, options)
+    calls.check(operation, options)
     const revoked = (dlock: Service) => dlock[operation](key, kind, options)
     return runOperation(calls, { operation, key, onClose: "finish" }, callSite(), revoked)
   }
@@ -39,7 +37,7 @@ export const makeOperations = (
       )
         .then(inMillis),
     list: (options = {}) => {
-      unknownOptions.onCall("list", options)
+      calls.check("list", options)
       const site = callSite()
       return { [Symbol.asyncIterator]: () => list(calls, site, options) }
     },

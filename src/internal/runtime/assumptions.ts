@@ -57,7 +57,8 @@ export const canInterruptInPlace: Effect.Effect<boolean> = assumption(
     ]),
     (results) => results.flat().every(Boolean)
   ),
-  "the effect under a lock runs in a fiber of its own, so the fibers that it forks end with it"
+  "the effect under a lock runs in a fiber of its own, so the fibers that it forks end with it, and the loss of a " +
+    "scoped lock interrupts its fiber for good"
 )
 
 /** Whether the end of an uninterruptible region can be observed. */

@@ -103,10 +103,14 @@ export const destinationOf = (
   // A user who needs no password must still send one.
   if (parts.username !== undefined) options.password ??= ""
   check(options)
+  // Ignoring it would let two applications share their locks and cached results.
+  if (nodes !== undefined && options.db) {
+    refuse("db", "be 0 or left out for a cluster, in its URL too. Use `prefix` to keep applications apart")
+  }
   rejectFatalValues(options)
   if (url !== undefined && options.tls === undefined) checkPlaintext(url)
   const warnings = [
-    ...url === undefined ? [] : warningsOf(url, own, options),
+    ...url === undefined ? [] : warningsOf(url, options),
     ...tls ? [] : tlsWarningsOf("tls", own.tls),
     ...sentinelTLS || !options.sentinels ? [] : tlsWarningsOf("sentinelTLS", own.sentinelTLS)
   ]

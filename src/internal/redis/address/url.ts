@@ -19,7 +19,7 @@ export interface Url {
   /** The options of ioredis, and for a cluster `nodes`. */
   readonly parts: Parts
   readonly ignored: ReadonlyArray<Ignored>
-  /** Whether the path has an end that means nothing, such as the database of a cluster. */
+  /** Whether the path has an end that means nothing, such as a name after a cluster. */
   readonly ignoresPath: boolean
 }
 
@@ -96,7 +96,10 @@ const readEndpoint = (kind: string, hosts: string, path: string): readonly [plac
   }
   if (kind === "single") return [{ ...readAddress(hosts), ...readDatabase(path) }, ""]
   const members = hosts.split(",").map(readAddress)
-  if (kind === "cluster") return [{ nodes: members, db: 0 }, path.replace(/^\/0+$/, "")]
+  if (kind === "cluster") {
+    const [database = ""] = /^\/\d+/.exec(path) ?? []
+    return [{ nodes: members, ...readDatabase(database) }, path.slice(database.length)]
+  }
   const [, name = "", database = "", rest = ""] = /^\/([^/]*)(\/[^/]*)?(.*)$/.exec(path) ?? []
   if (name === "") refuseUrl("does not name the primary, like redis+sentinel://host:26379/name")
   return [{ sentinels: members, name: decoded(name), ...readDatabase(database) }, rest]

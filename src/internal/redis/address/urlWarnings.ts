@@ -6,7 +6,7 @@ import type { Url } from "./url.js"
 const subject = "effect-dlock: option `url`"
 
 /** One warning for everything that was ignored. It quotes no value, and no name that could be part of a password. */
-const aboutIgnored = ({ ignored, ignoresPath }: Url, { tls }: ClientOptions): ReadonlyArray<string> => {
+export const warningsOf = ({ ignored, ignoresPath }: Url, { tls }: ClientOptions): ReadonlyArray<string> => {
   const names = ignored.filter(({ mayBeSecret }) => !mayBeSecret).map(({ name }) => `\`${name}\``)
   const all = [
     ...new Set(names),
@@ -17,16 +17,3 @@ const aboutIgnored = ({ ignored, ignoresPath }: Url, { tls }: ClientOptions): Re
   const aboutTls = names.some((name) => /ssl|tls/i.test(name)) ? `. TLS is ${tls ? "on" : "off"}` : ""
   return [`${subject} has unknown, invalid or overruled parts, which were ignored: ${all.join(", ")}${aboutTls}`]
 }
-
-/** The URL of a cluster overrules the option `db`. A number in the URL itself is among its ignored parts. */
-const aboutClusterDatabase = ({ parts }: Url, { db }: ClientOptions): ReadonlyArray<string> =>
-  !("nodes" in parts) || !db ? [] : [
-    `${subject} names a cluster, so the option \`db\` was ignored and the locks are in database 0. A client that ` +
-    "uses another database does not share them. Remove `db`, and use `prefix` to keep applications apart"
-  ]
-
-/** `own` are the options beside the URL, and `options` those in effect. */
-export const warningsOf = (url: Url, own: ClientOptions, options: ClientOptions): ReadonlyArray<string> => [
-  ...aboutIgnored(url, options),
-  ...aboutClusterDatabase(url, own)
-]
