@@ -7,7 +7,7 @@ const Message = Schema.fromJsonString(Schema.Struct({ order: Schema.String, tick
 export const accept = <E, R>(order: string, reserve: Effect.Effect<void, E, R>) =>
   Effect.gen(function*() {
     const lock = yield* Dlock.lock(`order:${order}`, { ttl: "1 minute", wait: "5 seconds" })
-    yield* lock.guard(reserve)
+    yield* reserve
     const ticket = yield* lock.handOver
     return yield* Schema.encodeEffect(Message)({ order, ticket })
   }).pipe(Effect.scoped)
@@ -22,7 +22,7 @@ export const complete = <A, E, R>(message: string, ship: (order: string) => Effe
       Effect.catchTag("LockAcquisitionError", () => Effect.succeedNone)
     )
     if (Option.isSome(adopted)) {
-      yield* adopted.value.guard(ship(order))
+      yield* ship(order)
       return "done" as const
     }
     // The ticket is no longer valid. Try the key once, because waiting for it could block this worker.

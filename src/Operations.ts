@@ -274,7 +274,7 @@ export const list = (options: ListOptions = {}): Stream.Stream<Inspection<Kind |
  * Revokes the key from all current holders, or only one (`fencingToken`), and returns their number. Use it only in an
  * emergency.
  *
- * The holder is notified immediately and its guarded effect is interrupted, but the next waiter does not wait for that,
+ * The holder is notified immediately and its work is interrupted, but the next waiter does not wait for that,
  * so their work can overlap. {@link askRelease} avoids this. A holder that gets the lock during the call is not
  * affected.
  *
@@ -291,7 +291,7 @@ export const forceRelease = (
 /**
  * Asks all current holders of the key to release it, or only one (`fencingToken`), and returns their number.
  *
- * This is the gentle form of {@link forceRelease}. Guarded effects are interrupted, and `lost` and `check` fail with
+ * This is the gentle form of {@link forceRelease}. Their work is interrupted, and `lost` and `check` fail with
  * reason `Revoked`. The key passes on when the holders have released it, so nothing overlaps. A holder that does not
  * receive the message, or ignores it, keeps the key. A {@link Lock.withMulti withMulti} that still waits for other keys
  * keeps it until it has them all.
