@@ -1,10 +1,13 @@
-/** A cron job or a leader that locks its own key never does that work, so the log must say why. */
+/** A cron job or a leader that locks its own key never does that work, so the call must fail and say why. */
 import * as TestEdition from "#test-edition"
 import { assert, describe, it } from "@effect/vitest"
+import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import { Dlock, DlockPromise, Singleton } from "../../../src/index.js"
+import type { DlockPromise } from "../../../src/index.js"
+import { Dlock, Singleton } from "../../../src/index.js"
 import { test } from "../../support/virtualProcesses.js"
+import { World } from "../lifetime/search.js"
 
 type Work = Effect.Effect<unknown, unknown, Dlock.Dlock>
 type Around = (key: string, work: Work) => Work
@@ -28,7 +31,8 @@ const guards: Record<string, Around> = {
     Effect.timeout(Dlock.fanout(key, Effect.ignore(guards["once"]!(key, work))), "1 second")
 }
 
-const warning = (key: string) => `A cron job or a leader tried to lock its own key "${key}"`
+const refusal = (key: string) =>
+  `a cron job or a leader tried to lock its own key "${key}", which it already holds. Remove the inner lock`
 
 /** Runs the programs for three rounds, and returns the subjects of the log. */
 const logOf = (dlock: Dlock.Service, programs: ReadonlyArray<Work>) => {
@@ -42,17 +46,31 @@ const logOf = (dlock: Dlock.Service, programs: ReadonlyArray<Work>) => {
 
 describe.each(Object.entries(hosts))("%s", (_, host) => {
   for (const [name, guard] of Object.entries(guards)) {
-    test(`It gets one warning for each key that it locks again with ${name}`, (start) =>
+    test(`It dies each time that it locks its key again with ${name}`, (start) =>
       Effect.gen(function*() {
         const { dlock } = yield* start()
+        const defects: Array<unknown> = []
         let runs = 0
-        const program = (key: string) => host(key, Effect.ignore(guard(key, Effect.sync(() => runs++))))
-        assert.sameMembers(yield* logOf(dlock, ["a", "b"].map(program)), ["a", "b"].map(warning))
-        assert.strictEqual(runs, 0)
+        const work = Effect.catchCause(
+          guard("k", Effect.sync(() => runs++)),
+          (cause) => Effect.sync(() => defects.push(Cause.squash(cause)))
+        )
+        yield* logOf(dlock, [host("k", work)])
+        assert.deepStrictEqual([runs, defects.length], [0, 3])
+        for (const defect of defects) assert.match(String(defect), new RegExp(`TypeError.*${refusal("k")}`))
       }))
   }
 
-  test("Other keys, a semaphore of that name, and callers outside the job cause no warning", (start) =>
+  test("With `reentrant: \"wait\"`, a call is unrelated work that finds the key held", (start) =>
+    Effect.gen(function*() {
+      const { dlock } = yield* start()
+      const results: Array<string> = []
+      const attempt = Dlock.withLockIfAvailable(Effect.void, "k", { reentrant: "wait" })
+      assert.isEmpty(yield* logOf(dlock, [host("k", Effect.map(attempt, ({ _tag }) => results.push(_tag)))]))
+      assert.deepStrictEqual(results, ["None", "None", "None"])
+    }))
+
+  test("Other keys, a semaphore of that name, and callers outside the job are not refused", (start) =>
     Effect.gen(function*() {
       const { dlock } = yield* start()
       const skip = (key: string) => Dlock.withLockIfAvailable(Effect.void, key)
@@ -63,16 +81,41 @@ describe.each(Object.entries(hosts))("%s", (_, host) => {
     }))
 })
 
-it("With promises, a cron job and a leader get the warning too", async ({ onTestFinished }) => {
-  const lines: Array<string> = []
-  const log = (line: string) => void lines.push(line)
-  const locks = DlockPromise.make(Dlock.layerMemory, { logger: { info: log, warn: log, error: log } })
-  onTestFinished(() => locks.close())
-  assert.isUndefined(await locks.singleton("leader", () => locks.tryAcquire("leader")))
-  await new Promise((resolve) => {
-    locks.cron("cron", "* * * * * *", () => locks.withLockIfAvailable("cron", () => {}).then(resolve))
+describe.each(["cron", "singleton"] as const)("With promises, in `%s`", (host) => {
+  /** What the call resolves or rejects with inside the job. */
+  const outcomeOf = async (
+    call: (locks: DlockPromise.Instance) => Promise<unknown>,
+    options: DlockPromise.InstanceOptions = {}
+  ) => {
+    const world = new World()
+    const locks = await world.instance("a", options)
+    const outcomes: Array<unknown> = []
+    const job = async () => void outcomes.push(await call(locks).catch((error: unknown) => error))
+    void (host === "cron" ? locks.cron("k", "* * * * * *", job) : locks.singleton("k", job))
+    await world.elapse(2_000, () => outcomes.length > 0)
+    return outcomes[0]
+  }
+
+  const calls = {
+    withLock: (locks, options) => locks.withLock("k", () => {}, { ...options, wait: 10 }),
+    withLockIfAvailable: (locks, options) => locks.withLockIfAvailable("k", () => {}, options),
+    tryAcquire: (locks, options) => locks.tryAcquire("k", options),
+    tryAcquireMulti: (locks, options) => locks.tryAcquireMulti(["k", "l"], options)
+  } satisfies Record<string, (locks: DlockPromise.Instance, options?: DlockPromise.LockOptions) => Promise<unknown>>
+
+  it.for(Object.entries(calls))("`%s` of its own key rejects", async ([, call]) => {
+    const error = await outcomeOf((locks) => call(locks, {}))
+    assert.instanceOf(error, TypeError)
+    assert.include(String(error), refusal("k"))
   })
-  assert.lengthOf(lines, 2)
-  assert.include(lines[0], warning("leader"))
-  assert.include(lines[1], warning("cron"))
+
+  it.for(["call", "instance"])("`reentrant: \"wait\"` of the %s exempts it", async (owner) => {
+    const wait = { reentrant: "wait" } as const
+    const [ofCall, ofInstance] = owner === "call" ? [wait, {}] : [{}, wait]
+    const [waited, ...tried] = await Promise.all(
+      Object.values(calls).map((call) => outcomeOf((locks) => call(locks, ofCall).then((value) => [value]), ofInstance))
+    )
+    assert.propertyVal(waited, "reason", "Timeout")
+    assert.deepStrictEqual(tried, [[{ acquired: false }], [undefined], [undefined]])
+  })
 })
