@@ -92,7 +92,11 @@ describe("the options of ioredis", () => {
 
   it("A database in the URL still overrules one as text", () => {
     assert.strictEqual(destinationOf("redis://host/3", { db: text("2") }).options.db, 3)
-    assert.strictEqual(destinationOf("redis+cluster://host", { db: text("2") }).options.db ?? 0, 0)
+  })
+
+  it("A cluster accepts the database 0 as text, and refuses another", () => {
+    assert.strictEqual(destinationOf("redis+cluster://host", { db: text("0") }).options.db, 0)
+    assert.throws(() => destinationOf("redis+cluster://host", { db: text("2") }), TypeError, "`db` must be 0")
   })
 
   const rejected = { connectTimeout: ["3s", "false", -1, Infinity], db: ["", "-1"], port: ["0", "tcp://host:6379"] }

@@ -104,7 +104,7 @@ export const destinationOf = (
   if (parts.username !== undefined) options.password ??= ""
   check(options)
   // Ignoring it would let two applications share their locks and cached results.
-  if (nodes !== undefined && options.db) {
+  if (nodes !== undefined && (options.db || own.db)) {
     refuse("db", "be 0 or left out for a cluster, in its URL too. Use `prefix` to keep applications apart")
   }
   rejectFatalValues(options)

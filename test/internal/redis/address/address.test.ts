@@ -115,6 +115,12 @@ it.effect("A password in the wrong place is a TypeError that names the option an
     }
   }))
 
+it.effect("`layerCluster` refuses a database other than 0", () =>
+  Effect.gen(function*() {
+    const options = { nodes: [{ host: "127.0.0.1", port: 1 }], db: 3 }
+    assert.include(yield* mistakeOf(RedisLayer.layerCluster(options)), "`db` must be 0 or left out for a cluster")
+  }))
+
 describe("`layerClient`", () => {
   const nothing = () => {}
 

@@ -81,9 +81,9 @@ describe("A URL that ioredis accepts", () => {
   })
 
   it.each<[string, object, number]>([
-    ["redis+cluster://h/1", { db: 0 }, 1],
+    ["redis+cluster://h/0/more", { db: 0 }, 1],
     ["redis+cluster://h/0", { db: 0 }, 0],
-    ["redis+cluster://h/main?db=1&timeout=1", { db: 0 }, 1],
+    ["redis+cluster://h/main?db=0&timeout=1", { db: 0 }, 1],
     ["redis+cluster://:a#b@h", { password: "a#b" }, 0],
     ["redis+sentinel://h/main/2/", { name: "main", db: 2 }, 0],
     ["redis+sentinel://h/main/2/more?db=one", { name: "main", db: 2 }, 1],
@@ -112,16 +112,22 @@ it.each([
   }
 })
 
-it.each<[string, RedisLayer.Options, ReadonlyArray<string>]>([
-  ["redis+cluster://h", { db: 3 }, ["the option `db` was ignored and the locks are in database 0"]],
-  ["valkeys+cluster://h/0", { db: 3 }, ["the option `db` was ignored"]],
-  ["redis+cluster://h/3", {}, ["ignored: the end of the path"]],
-  ["redis+cluster://h?db=3", {}, ["ignored: `db`"]],
-  ["redis+cluster://h?database=3", {}, ["ignored: `database`"]],
-  ["redis+cluster://h/0?db=0", { db: 0 }, []]
-])("The cluster %s with %j uses database 0, and warns of any other number", (url, own, wanted) => {
+it.each<[string, RedisLayer.Options]>([
+  ["redis+cluster://h", { db: 3 }],
+  ["valkeys+cluster://h/0", { db: 3 }],
+  ["redis+cluster://h/3", {}],
+  ["redis+cluster://h/3", { db: 0 }],
+  ["redis+cluster://h?db=3", {}],
+  ["redis+cluster://h?database=3", {}]
+])("The cluster %s with %j is refused, because it has only database 0", (url, own) => {
+  assert.throws(() => destinationOf(url, own), TypeError, /`db` must be 0 or left out for a cluster.*Use `prefix`/)
+})
+
+it.each<[string, RedisLayer.Options]>([
+  ["redis+cluster://h", { db: 0 }],
+  ["redis+cluster://h/0?db=0", { db: 0 }],
+  ["redis+cluster://h?database=0", {}]
+])("The cluster %s with %j uses database 0, without a warning", (url, own) => {
   const { options, warnings } = destinationOf(url, own)
-  assert.strictEqual(options.db, 0)
-  assert.lengthOf(warnings, wanted.length)
-  wanted.forEach((words, index) => assert.include(warnings[index], words))
+  assert.deepStrictEqual([options.db, warnings], [0, []])
 })
