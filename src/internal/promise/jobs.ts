@@ -1,6 +1,7 @@
 /** Runs the function of a promise user as an effect, and knows which of these jobs the calling code runs in. */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
+import * as Fiber from "effect/Fiber"
 import * as Predicate from "effect/Predicate"
 import { AsyncLocalStorage, AsyncResource } from "node:async_hooks"
 import { isGeneratorObject } from "node:util/types"
@@ -73,10 +74,13 @@ export const bindJob = <Context, A>(operation: string, job: Job<Context, A>): Bo
     })
 }
 
-/** Refuses a result whose work would run after the job, or never. Results such as `Exit` are effects too, but have a tag. */
+/**
+ * Refuses a result whose work would run after the job, or never. Results such as `Exit` are effects too, but have a tag.
+ * On Effect 3, a fiber is an effect without one.
+ */
 const finished = <A>(operation: string, result: A): A => {
   if (typeof result !== "object" && typeof result !== "function") return result
-  const isEffect = Effect.isEffect(result) && !("_tag" in result)
+  const isEffect = Effect.isEffect(result) && !("_tag" in result) && !Fiber.isFiber(result)
   if (!isEffect && !isGeneratorObject(result)) return result
   const problem = isEffect
     ? "an effect, which nothing runs. Run it inside the job, or use `Dlock` or `Singleton` for effects"
