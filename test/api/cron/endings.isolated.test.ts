@@ -241,8 +241,11 @@ test("A job runs inside its lock, and its scope and its forks end before the rel
     const note = Effect.map(Effect.orDie(Effect.delay(fleet.isLocked, 1_000)), (isLocked) => seen.push(isLocked))
     const work = Effect.gen(function*() {
       yield* Effect.all([Effect.addFinalizer(() => note), Effect.forkChild(Effect.ensuring(Effect.never, note))])
-      seen.push((yield* Effect.flip(Dlock.lock(fleet.key))).reason)
+      yield* Effect.catchDefect(
+        Dlock.lock(fleet.key),
+        (defect) => Effect.succeed(seen.push(/its own key/.test(`${defect}`)))
+      )
     })
     yield* Effect.all([fleet.host({ work }), fleet.at(70)])
-    assert.deepStrictEqual(seen, ["Reentrant", true, true])
+    assert.deepStrictEqual(seen, [true, true, true])
   }))

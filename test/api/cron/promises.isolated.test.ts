@@ -29,9 +29,8 @@ it("The job runs at each tick, inside its lock, until `stop`. An exception is lo
   await stop()
   await pass(60)
   assert.deepStrictEqual(seen, [[60_000, 1, true], [120_000, 1, true]])
-  const [warning, ...failures] = lines
-  assert.include(warning, "tried to lock its own key")
-  assert.deepStrictEqual(failures.map((line) => /A cron job failed.*already holds/s.test(line)), [true, true])
+  const refusal = /A cron job failed.*TypeError.*tried to lock its own key "k"/s
+  assert.deepStrictEqual(lines.map((line) => refusal.test(line)), [true, true])
   await locks.close()
   assert.strictEqual(vi.getTimerCount(), 0)
 })
@@ -178,16 +177,21 @@ it.for(["stop", "close"])("`%s` ends those retries at once", async (how) => {
   assert.strictEqual(vi.getTimerCount(), 0)
 })
 
-it("It throws for an invalid argument and after `close`, and warns of an unknown option", async () => {
+it("It throws for an invalid argument, for an unknown option, and after `close`", async () => {
   const { lines, locks } = setup()
   const job = () => {}
   assert.throws(() => locks.cron("", each, job), DlockPromise.InvalidKeyError)
   assert.throws(() => locks.cron("k", "0 3 30 2 *", job), TypeError, /no date/)
   assert.throws(() => locks.cron("k", each, Object({})), TypeError, /must be a function/)
   assert.throws(() => locks.cron("k", each, job, { ttl: 0 }), TypeError, /`ttl`/)
-  locks.cron("k", each, job, Object({ timezone: "Europe/Berlin" }))
+  const misspelt = Object({ timezone: "Europe/Berlin" })
+  assert.throws(
+    () => locks.cron("k", each, job, misspelt),
+    TypeError,
+    "no option `timezone`. Its options are `timeZone`"
+  )
   await Promise.all([locks.close(), pass(1)])
-  assert.deepStrictEqual(lines, ["effect-dlock: `cron` ignores unknown options: `timezone`"])
+  assert.isEmpty(lines)
   assert.throws(() => locks.cron("k", each, job), DlockPromise.BackendError, /closed/)
 })
 

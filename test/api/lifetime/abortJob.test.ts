@@ -1,4 +1,4 @@
-/** With `abortJob`, work inside other work stops with it. */
+/** With `abortJob`, the signal of a call also stops its job. */
 import { assert, describe, it } from "@effect/vitest"
 import { getEventListeners } from "node:events"
 import { setImmediate } from "node:timers/promises"
@@ -129,7 +129,7 @@ describe("a job that waits for its signal under an inner lock", () => {
   it("R72: It ends at the `maxRun` of a cron job, and later ticks run", async () => {
     const { finish, locks, world } = await begin()
     let ended = 0
-    locks.cron("k", "*/10 * * * * *", (run) => hangs(locks)(run).then(() => ended++), { maxRun: "1 second" })
+    locks.cron("k", "*/10 * * * * *", (run) => hangs(locks)(run).finally(() => ended++), { maxRun: "1 second" })
     await world.elapse(35_000)
     assert.strictEqual(ended, 3)
     await finish(locks.close())
@@ -143,16 +143,15 @@ describe("a job that waits for its signal under an inner lock", () => {
   })
 })
 
-it("The log says once where the option has no effect, and an invalid value is rejected", async () => {
+it("The option needs no signal, `singleton` says once that it has none, and an invalid value is rejected", async () => {
   const { finish, locks, warnings } = await begin()
   const options = { abortJob: true, wait: 1_000 }
   for (const _ of [1, 2]) {
     await finish(locks.withLock("k", () => {}, options))
     await finish(locks.singleton("k", () => {}, options))
   }
-  assert.lengthOf(warnings, 2)
-  assert.include(warnings[0], "`withLock` ignores `abortJob`, because the call has no `signal`")
-  assert.include(warnings[1], "`singleton` ignores unknown options: `abortJob`")
+  assert.lengthOf(warnings, 1)
+  assert.include(warnings[0], "`singleton` ignores unknown options: `abortJob`")
   const invalid = locks.withLock("k", () => {}, Object({ abortJob: "always" })).catch(String)
   assert.match(String(await finish(invalid)), /^TypeError.*`abortJob`/)
 })
@@ -163,28 +162,14 @@ describe("the warning about work that is still running", () => {
     handle: (locks, job) => using(locks.acquire("outer"), job)
   }
 
-  /** The outer work lasts 20 seconds, and the inner job `millis`. Both ignore their signals. */
-  const cases = [
-    ["names the option while an inner job runs", 20_000, false, true],
-    ["does not name it after that job has ended", 10, false, false],
-    ["does not name it if that job was told to stop", 20_000, true, false]
-  ] as const
-
   for (const [name, outer] of Object.entries(outers)) {
-    for (const ending of ["forceRelease", "askRelease"] as const) {
-      it.for(cases)(`After \`${ending}\` of a ${name}, it %s`, async ([, millis, abortJob, isNamed]) => {
-        const { finish, locks, operator, world } = await begin()
-        const work = outer(
-          locks,
-          ({ signal }) =>
-            Promise.all([world.sleep(20_000), locks.withLock("k", () => world.sleep(millis), { signal, abortJob })])
-        )
-        world.timer(100, () => world.fork(operator[ending]("outer")))
-        await finish(work.catch(() => {}), 21_000)
-        const lines = world.logged(`The work under "outer"`)
-        assert.deepStrictEqual(lines.map((line) => line.includes("abortJob: true")), [isNamed])
-      })
-    }
+    it.for(["forceRelease", "askRelease"] as const)(`After \`%s\` of a ${name}, it is logged once`, async (ending) => {
+      const { finish, locks, operator, world } = await begin()
+      const work = outer(locks, ({ signal }) => locks.withLock("k", () => world.sleep(20_000), { signal }))
+      world.timer(100, () => world.fork(operator[ending]("outer")))
+      await finish(work.catch(() => {}), 21_000)
+      assert.lengthOf(world.logged(`The work under "outer"`, "an ignored signal"), 1)
+    })
   }
 })
 

@@ -222,8 +222,10 @@ describe("the arguments of operations", () => {
   it.effect("A release with an invalid fencing token, kind or options stops no holder", () =>
     Effect.gen(function*() {
       const semaphore = yield* Dlock.semaphore("k", { permits: 2, reentrant: "wait" })
-      const { fencingToken } = yield* semaphore.take(1)
-      yield* semaphore.take(1)
+      const holders = [yield* semaphore.take(1), yield* semaphore.take(1)] as const
+      const [{ fencingToken }] = holders
+      // With `guard` in use, a loss does not interrupt the test.
+      for (const holder of holders) yield* holder.guard(Effect.void)
       for (const release of [Dlock.forceRelease, Dlock.askRelease]) {
         for (const token of [null, NaN, Infinity, 1.5, 2 ** 53, "", String(fencingToken), BigInt(1), false, {}]) {
           yield* assertRefused(
@@ -244,6 +246,7 @@ describe("the arguments of operations", () => {
       assert.strictEqual((yield* Dlock.inspect("k", "semaphore")).used, 2)
       assert.strictEqual(yield* Dlock.forceRelease("k", "semaphore", { fencingToken }), 1)
       assert.strictEqual(yield* Dlock.forceRelease("k", "semaphore", { fencingToken: undefined }), 1)
+      for (const { lost } of holders) assert.strictEqual((yield* Effect.flip(lost)).reason, "Revoked")
     }).pipe(Effect.scoped, Effect.provide(Dlock.layerMemory)))
 
   it.effect("`inspect` and `list` refuse an invalid kind or filter, instead of finding nothing", () =>

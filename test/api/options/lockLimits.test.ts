@@ -69,10 +69,11 @@ describe("`lockLimits`", () => {
         dlock.multi([["k", "l"]], { ttl: 3_000 })
       ]
       for (const call of tries) {
-        const lock = yield* call
-        assert.deepStrictEqual(yield* endOf(call), ["Held", 0])
-        assert.deepStrictEqual(yield* endOf(lock.lost), ["MaxHold", 20])
-        yield* Effect.sleep(1)
+        yield* Effect.scoped(Effect.gen(function*() {
+          const lock = yield* call
+          assert.deepStrictEqual(yield* endOf(call), ["Held", 0])
+          assert.deepStrictEqual(yield* endOf(lock.lost), ["MaxHold", 20])
+        }))
       }
     }))
 
@@ -137,11 +138,8 @@ describe("`lockLimits`", () => {
     }
   })
 
-  it("`DlockPromise.make` warns of an unknown name in it", async () => {
-    const lines: Array<string> = []
-    const log = (line: string) => void lines.push(line)
+  it("`DlockPromise.make` throws for an unknown name in it", () => {
     const lockLimits = { wait: 5_000, maxhold: 20_000 }
-    await DlockPromise.make({ lockLimits, logger: { info: log, warn: log, error: log } }).close()
-    assert.match(lines.join("\n"), /^[^\n]*ignores unknown options: `lockLimits.maxhold`[^\n]*$/)
+    assert.throws(() => DlockPromise.make({ lockLimits }), TypeError, "has no option `lockLimits.maxhold`")
   })
 })

@@ -59,6 +59,10 @@ const whileHeld = <A, E>({ other }: Setup, call: Effect.Effect<A, E>, held = key
 
 const stale = { keep: 50, stale: "1 hour" } as const
 
+/** A job that goes on for so long after `maxHold` has asked it to stop. */
+const overdue = (dlock: Dlock.Service, millis: number) =>
+  Effect.flip(dlock.withLock(Effect.uninterruptible(Effect.sleep(100 + millis)), key, { maxHold: 100 }))
+
 /** Each leaves a lock or a shared job with the name `key` behind. */
 const blocking: Record<string, (setup: Setup) => Effect.Effect<unknown, unknown>> = {
   "a shared job whose caller has given up": ({ dlock }) => givenUp(dlock.fanout(key, Effect.never)),
@@ -88,9 +92,12 @@ const blocking: Record<string, (setup: Setup) => Effect.Effect<unknown, unknown>
   "the same at the end of a scope": ({ dlock }) => Effect.scoped(dlock.lock(key, { awaitRelease: false })),
   "the same after one tick of `singleton`": ({ dlock }) =>
     dlock.singleton(key, Effect.void, { wait: 0, awaitRelease: false }),
-  "a release after `maxHold`": ({ dlock }) => Effect.flip(dlock.withLock(Effect.never, key, { maxHold: 100 })),
+  "a job that ends just after `maxHold` has taken its key": ({ dlock }) => overdue(dlock, 10_001),
   "the same in a scope": ({ dlock }) =>
-    Effect.flip(Effect.scoped(Effect.flatMap(dlock.lock(key, { maxHold: 100 }), ({ lost }) => lost))),
+    Effect.scoped(
+      Effect.flatMap(dlock.lock(key, { maxHold: 100 }), ({ lost }) =>
+        Effect.andThen(Effect.flip(lost), Effect.sleep(10_001)))
+    ),
   "a waiter that has given up": (setup) => whileHeld(setup, givenUp(setup.dlock.withLock(Effect.void, key))),
   "a waiter whose `wait` has ended, on a store without withdrawals, such as a quorum": (setup) =>
     whileHeld(setup, setup.dlock.withLock(Effect.void, key, { wait: 100 })),
@@ -123,8 +130,8 @@ const harmless: Record<string, (setup: Setup) => Effect.Effect<unknown, unknown,
   "a lock inside another": ({ dlock }) => dlock.withLock(dlock.withLock(Effect.void, key), "outer"),
   "a lock that is still held": ({ dlock }) => dlock.lock(key),
   "a lock that is refused": (setup) => whileHeld(setup, Effect.scoped(setup.dlock.once(key))),
-  "a job that has outlasted `maxHold` and its release": ({ dlock }) =>
-    Effect.flip(dlock.withLock(Effect.uninterruptible(Effect.sleep(500)), key, { maxHold: 100 })),
+  "a job that `maxHold` has stopped": ({ dlock }) => overdue(dlock, 400),
+  "a job that has outlasted `maxHold` and its release": ({ dlock }) => overdue(dlock, 11_000),
   "a shared job, and a hit": ({ dlock }) => Effect.repeat(dlock.fanout(key, Effect.void, { keep: 500 }), { times: 1 }),
   "a shared job that has exceeded `maxRun`": ({ dlock }) =>
     Effect.flip(dlock.fanout(key, Effect.never, { maxRun: 100 })),

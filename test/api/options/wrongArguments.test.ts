@@ -99,12 +99,8 @@ describe("connection settings that nothing would read", () => {
     assert.doesNotThrow(() => DlockPromise.make({ url, redis: null as never }))
   })
 
-  it("The promise API has only its own warning", async () => {
-    const lines: Array<string> = []
-    const log = (line: string) => void lines.push(line)
-    const options = { url: redisUrl(), db: 3, logger: { info: log, warn: log, error: log } }
-    await using locks = DlockPromise.make(options)
-    await locks.health()
-    assert.lengthOf(lines, 1)
+  it("The promise API refuses one at once, even beside a `url`", () => {
+    const options = { url: redisUrl(), db: 3 }
+    assert.throws(() => DlockPromise.make(options), TypeError, "`DlockPromise.make` has no option `db`")
   })
 })

@@ -178,11 +178,12 @@ describe("locks for promises", () => {
     await b.withLock(key, () => {})
   })
 
-  test("A call on a key that the job around it holds rejects with Reentrant", async ({ a, key }) => {
+  test("A call on a key that the job around it holds rejects with Reentrant, or in a leader with a TypeError", async ({ a, key }) => {
     const [permits, prices] = [a.semaphore(key, { permits: 2 }), a.readWriteLock(key)]
-    const forms: Array<(job: () => Promise<unknown>) => Promise<unknown>> = [
+    const leader = (job: () => Promise<unknown>) => a.singleton(key, job)
+    const forms: Array<typeof leader> = [
       (job) => a.withLock(key, job),
-      (job) => a.singleton(key, job),
+      leader,
       (job) => permits.withPermits(2, job),
       (job) => prices.withWrite(job)
     ]
@@ -191,8 +192,11 @@ describe("locks for promises", () => {
       const ways = [nested, () => setTimeout(1).then(nested), () => a.withLock(`${key}-between`, nested)]
       for (const way of [...ways, () => a.fanout(key, nested)]) {
         const error = await rejectionOf(form(way))
-        assert(error instanceof DlockPromise.LockAcquisitionError)
-        assert.strictEqual(error.reason, "Reentrant")
+        if (form === leader) assert.match(String(error), /^TypeError.*tried to lock its own key/)
+        else {
+          assert(error instanceof DlockPromise.LockAcquisitionError)
+          assert.strictEqual(error.reason, "Reentrant")
+        }
       }
     }
     const error = await rejectionOf(a.withMulti([key, `${key}-2`], () => a.withMulti([key], () => {})))
