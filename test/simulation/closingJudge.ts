@@ -1,9 +1,9 @@
-/** Checks that a closing layer releases no key while guarded work runs within its lease (R80). Part of the judge. */
+/** Checks that a closing layer releases no key while work runs within its lease (R80). Part of the judge. */
 import * as Effect from "effect/Effect"
 import type { Engine } from "../../src/internal/lease/leaseEngine.js"
-import { mustEndAt } from "../../src/internal/lease/leaseMachine.js"
 import type { LiveLease } from "../../src/internal/lease/leaseScheduler.js"
 import type { LeaveItem } from "../../src/internal/port/store.js"
+import { endOf } from "./holdLimits.js"
 import type { Process } from "./process.js"
 import { lastShortSeed } from "./times.js"
 import type { World } from "./world.js"
@@ -16,24 +16,26 @@ interface Work {
   readonly lease: LiveLease
   /** When the lease would end without another renewal, by the process's clock. */
   endsAt: number
+  /** When its scope, which another fiber closes, stops waiting for it. */
+  awaitedUntil: number
 }
 
 const isEndedByClosing = ({ endsAt, engine, lease: { state }, process }: Work): boolean =>
   engine.closed && state._tag === "Ended" && state.reason === "Expired" && process.now() < endsAt
 
 export class ClosingJudge {
-  /** Called when guarded work begins. */
+  /** Called when such work begins. */
   onWork: ((process: Process) => void) | undefined
   /** By the first token of the lease. */
   private readonly running = new Map<string, Work>()
 
   constructor(private readonly world: World) {}
 
-  /** Wraps guarded work. If its closing layer interrupts it, it can take longer than its lease to stop. */
+  /** Wraps work that a loss stops. If its closing layer interrupts it, it can take longer than its lease to stop. */
   watch<A, E>(process: Process, engine: Engine, lease: LiveLease, effect: Effect.Effect<A, E>): Effect.Effect<A, E> {
     if (this.world.seed <= lastShortSeed) return effect
     return Effect.suspend(() => {
-      const work: Work = { process, engine, lease, endsAt: -Infinity }
+      const work: Work = { process, engine, lease, endsAt: -Infinity, awaitedUntil: Infinity }
       this.running.set(lease.token, work)
       this.afterStep()
       this.onWork?.(process)
@@ -44,10 +46,16 @@ export class ClosingJudge {
     })
   }
 
+  /** A closing scope waits for its holder for one ttl (R83, scoped locks). */
+  onScopeClosing({ terms, token }: LiveLease): void {
+    const work = this.running.get(token)
+    if (work) work.awaitedUntil = work.process.now() + terms.ttlMillis
+  }
+
   afterStep(): void {
     for (const work of this.running.values()) {
-      const { lease, lease: { state } } = work
-      if (state._tag === "Held") work.endsAt = Math.min(state.deadline.at, mustEndAt(lease, state))
+      const { lease, lease: { state }, process } = work
+      if (state._tag === "Held") work.endsAt = endOf(process, lease, state)
     }
   }
 
@@ -55,7 +63,9 @@ export class ClosingJudge {
     for (const { token } of items) {
       const work = this.running.get(token)
       // A timer counts whole milliseconds.
-      if (work && isEndedByClosing({ ...work, endsAt: work.endsAt - 1 })) this.world.violate(keptForWork, token)
+      if (work && isEndedByClosing({ ...work, endsAt: Math.min(work.endsAt, work.awaitedUntil) - 1 })) {
+        this.world.violate(keptForWork, token)
+      }
     }
   }
 

@@ -3,10 +3,12 @@
  * must end by its own deadline, whether or not the server answers. Part of the judge.
  */
 import type { Flights } from "../../src/internal/flight/flightEngine.js"
+import type { HeldLease } from "../../src/internal/lease/leaseMachine.js"
 import { livenessMillis } from "../../src/internal/lease/leaseMachine.js"
 import { leaveItemsOf } from "../../src/internal/lease/leaseScheduler.js"
 import type { LeaseScheduler } from "../../src/internal/lease/leaseScheduler.js"
 import { retryRefreshMillis } from "../../src/internal/timing/limits.js"
+import { endOf, overdueAt } from "./holdLimits.js"
 import type { Process } from "./process.js"
 import type { World } from "./world.js"
 
@@ -74,11 +76,8 @@ export class PromptJudge {
       const { state, terms, token } = lease
       if (first !== token) continue
       if (state._tag === "Held") {
-        this.checkOver(
-          `${token} of ${process.name}`,
-          now,
-          Math.min(state.deadline.at, state.deliveredAt + terms.maxHoldMillis + livenessMillis(terms.ttlMillis))
-        )
+        this.checkOver(`${token} of ${process.name}`, now, endOf(process, lease, state))
+        this.checkOverdue(`${token} of ${process.name}`, now - overdueAt(lease, state), state)
       }
       if (state._tag === "Waiting" || (state._tag === "Held" && terms.renew)) {
         const ttlMillis = state._tag === "Held" ? terms.ttlMillis : livenessMillis(terms.ttlMillis)
@@ -102,6 +101,12 @@ export class PromptJudge {
   private checkOver(name: string, now: number, endsAt: number): void {
     if (now > endsAt + slackMillis) {
       this.world.violate("what is over by its own deadline is lost then", `${name}, ${now - endsAt} ms ago`)
+    }
+  }
+
+  private checkOverdue(name: string, overdueMillis: number, { isOverdue, isStopRequested }: HeldLease): void {
+    if (isOverdue ? overdueMillis < 0 || !isStopRequested : overdueMillis > slackMillis) {
+      this.world.violate("R85: a holder is asked to stop at maxHold", `${name}, ${overdueMillis} ms after it`)
     }
   }
 
