@@ -21,15 +21,17 @@ export interface ContenderOptions {
   readonly ttl: number
   /** No long hold begins after this time of the shared clock. By default, any number of them can follow each other. */
   readonly longHoldsUntil?: number
+  /** The share of turns that use no `guard`, so that only their scope can stop them. By default there are none. */
+  readonly unguardedShare?: number
 }
 
-type HoldOptions = Pick<ContenderOptions, "ttl" | "longHoldsUntil">
+type HoldOptions = Pick<ContenderOptions, "ttl" | "longHoldsUntil" | "unguardedShare">
 
 /** An event in one turn of a contender, sent at once because the process may die. `turn` is unique per process. */
 export type TurnMessage =
   & { readonly turn: number; readonly at: number }
   & (
-    | { readonly type: "asked"; readonly what: string }
+    | { readonly type: "asked"; readonly what: string; readonly isUnguarded: boolean }
     /** `until` is the end of the lease, as the process knows it. */
     | {
       readonly type: "entered"
@@ -49,6 +51,8 @@ export type TurnMessage =
       readonly told: string
       readonly toldAt: number
       readonly writes: ReadonlyArray<number>
+      /** How often unguarded work went on after its check had failed. */
+      readonly stepsAfterLoss: number
     }
   )
 
@@ -105,7 +109,14 @@ const turnOf = <L extends Lock.Lease, E extends { readonly _tag: string }, R>(
     let until = 0
     let untilTold = Infinity
     let lastAt = 0
-    send({ type: "asked", what, turn, at: monotonicMicros() })
+    let stepsAfterLoss = 0
+    const isUnguarded = random() < (holds.unguardedShare ?? 0)
+    /** Unguarded work does not end itself when a check fails. */
+    const step = <F>(checked: Effect.Effect<void, F>): Effect.Effect<void, F> =>
+      isUnguarded
+        ? Effect.catch(checked, () => Effect.map(Effect.sleep(writeEveryMillis), () => void stepsAfterLoss++))
+        : checked
+    send({ type: "asked", what, isUnguarded, turn, at: monotonicMicros() })
     return Effect.scoped(Effect.flatMap(take, (lease) => {
       /** Returns the current time, or fails if the lease is no longer valid. */
       const mark = Effect.suspend(() => {
@@ -124,19 +135,21 @@ const turnOf = <L extends Lock.Lease, E extends { readonly _tag: string }, R>(
       const enter = Effect.map(mark, (at) =>
         send({ type: "entered", turn, at, fences: fencesOf(lease), until: untilTold = until }))
       const end = monotonicMicros() + 1000 * holdMillis(holds)
-      const work = Effect.repeat(Effect.andThen(write, Effect.sleep(writeEveryMillis)), {
+      const work = Effect.repeat(Effect.andThen(step(write), Effect.sleep(writeEveryMillis)), {
         while: () =>
           monotonicMicros() < end
       })
       const leave = Effect.map(mark, (at) => send({ type: "leaving", turn, at }))
-      return lease.guard(Effect.andThen(enter, Effect.andThen(work, leave)))
+      const all = Effect.andThen(step(enter), Effect.andThen(work, step(leave)))
+      return isUnguarded ? all : lease.guard(all)
     })).pipe(
       Effect.exit,
       Effect.flatMap((exit) => {
-        const told = outcomeOf(exit)
+        // The cause of a scope that has stopped its work contains that interruption, besides the error.
+        const told = isUnguarded ? tagOf(exit) : outcomeOf(exit)
         const toldAt = monotonicMicros()
         const at = told === "success" ? lastAt : Math.min(until, toldAt)
-        send({ type: "left", turn, at, told, toldAt, writes })
+        send({ type: "left", turn, at, told, toldAt, writes, stepsAfterLoss })
         return told === "success" ? Effect.void : Effect.sleep(restMillis)
       })
     )
@@ -272,13 +285,13 @@ export const contendOnQuorum = (
   )
 
 /** Contends for locks, permits, multi-locks and flights at once. */
-export const contendForAll = ({ key, ttl, ...rest }: ContenderOptions & JobOptions) =>
+export const contendForAll = ({ key, ttl, unguardedShare = 0, ...rest }: ContenderOptions & JobOptions) =>
   Effect.all([
-    takeLock({ key: `${key}:0`, count: 2, ttl }),
-    takeLock({ key: `${key}:lock`, count: 3, ttl }),
-    takeLockImpatiently({ key: `${key}:impatient`, count: 1, ttl }),
-    takePermits({ key, permits: 3, count: 3, ttl }),
-    tryKeys({ key, count: 1, ttl }),
+    takeLock({ key: `${key}:0`, count: 2, ttl, unguardedShare }),
+    takeLock({ key: `${key}:lock`, count: 3, ttl, unguardedShare }),
+    takeLockImpatiently({ key: `${key}:impatient`, count: 1, ttl, unguardedShare }),
+    takePermits({ key, permits: 3, count: 3, ttl, unguardedShare }),
+    tryKeys({ key, count: 1, ttl, unguardedShare }),
     takeKeys({ key, count: 2, ttl }),
     askOn({ key, ...rest })
   ], { concurrency: "unbounded", discard: true })

@@ -161,6 +161,19 @@ describe("a round of the soak", () => {
     only(withDead(2_000, 999), /overlap: lock k/)
   })
 
+  it("G115: is bad when unguarded work goes on after its loss, or stops without a failure of its scope", () => {
+    const cutShort = (told: string, stepsAfterLoss = 0) => {
+      const [asked, entered, left] = leased(0, 10, 1, { told })
+      return [{ ...asked, isUnguarded: true }, entered!, { ...left, stepsAfterLoss }]
+    }
+    const finished = [...cutShort("success"), { type: "leaving", turn: turns, at: ms(10) }]
+    assert.deepStrictEqual(judged(finished, []), [])
+    assert.deepStrictEqual(judged(cutShort("LockLostError"), []), [])
+    only(judged(cutShort("LockLostError", 1), [], loss), /went on after its loss: a, lock/)
+    only(judged(cutShort("success"), []), /stopped, but told success: a, lock/)
+    only(judged(cutShort("BackendError"), []), /stopped, but told BackendError: a, lock/)
+  })
+
   it("is bad when runs of a job meet", () => {
     assert.deepStrictEqual(judged(ran("a/1", 0, 300), ran("b/1", 100, 400)), [])
     only(judged(ran("a/1", 0, 500), ran("b/1", 100, 600)), /runs meet: a\/1/)

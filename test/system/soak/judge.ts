@@ -124,6 +124,21 @@ const judgeHolds = (record: Record, turns: ReadonlyArray<Turn>, calls: ReadonlyA
   ].map(({ at, message, rule }) => [`${rule}: ${message}`, ...faultsBefore(record, Number(at))].join(", after "))
 }
 
+/** Work that has entered and then ended before its last step. */
+const wasStopped = ({ entered, leaving, left }: Turn): boolean =>
+  entered !== undefined && leaving === undefined && left !== undefined
+
+/** G115: work under a lost scoped lock stops, and its scope fails. No fault is an excuse. */
+const judgeUnguarded = (turn: Turn): ReadonlyArray<string> => {
+  const { asked, left, process } = turn
+  if (left === undefined) return []
+  const name = `${process.name}, ${asked.what} ${asked.turn}`
+  return [
+    ...left.stepsAfterLoss > 0 ? [`went on after its loss: ${name}, for ${left.stepsAfterLoss} steps`] : [],
+    ...wasStopped(turn) && left.told !== "LockLostError" ? [`stopped, but told ${left.told}: ${name}`] : []
+  ]
+}
+
 // ---------------------------------------------------------------------------------------------------------- flights
 
 /**
@@ -266,12 +281,14 @@ export const judge = (record: Record): Verdict => {
     ),
     ...answers.filter(({ told }) => told !== "success")
   ].map(({ from, process, to }) => waited(process, from, to))
+  const unguarded = turns.filter(({ asked }) => asked.isUnguarded)
   const again = recoveries(record, successes)
   return {
     violations: [
       // These come first, because a process that has crashed seems to keep its locks forever.
       ...judgeEnds(record, turns, failures),
       ...judgeHolds(record, turns, calls),
+      ...unguarded.flatMap(judgeUnguarded),
       ...judgeFlights(record, runs, answers),
       ...waits.filter(({ micros }) => micros > longestWaitMicros).map((wait) =>
         `a ${wait.what} took ${wait.micros} us`
@@ -283,6 +300,8 @@ export const judge = (record: Record): Verdict => {
       "locks": entered.filter(({ what }) => what === "lock").length,
       "permits": entered.filter(({ what }) => what === "permit").length,
       "multis": called.length + entered.filter(({ what }) => what === "multi").length,
+      "unguarded holds": unguarded.filter(({ entered }) => entered !== undefined).length,
+      "unguarded holds stopped": unguarded.filter(wasStopped).length,
       "fanout runs": runs.length,
       "fanout answers": answered.length,
       ...Object.fromEntries(
