@@ -53,6 +53,7 @@ export class ScopeJudge {
     if (work.phase !== "running") return
     const { isForked, lease, process } = work
     work.phase = "stopping"
+    this.checkKept(work)
     this.world.log(process.name, () => `is interrupted under ${lease.token}`)
     if (work.closingAt < Infinity) return this.world.count("unguarded work stopped by its scope")
     if (!mustStop(lease)) return this.world.violate("R83: only a loss or its scope stops a holder", lease.token)
