@@ -329,6 +329,20 @@ export const mutations: ReadonlyArray<Mutation> = [
     replace: "lease.workCount < 0 && mayAwait(lease)"
   },
   {
+    name: "a lost scoped lock stops nothing",
+    rule: "R83",
+    file: "src/internal/api/scopedHold.ts",
+    find: "engine.watch(lease, () => this.#onToldToStop())",
+    replace: "engine.watch(lease, () => this.#warn())"
+  },
+  {
+    name: "an overdue holder has no time to stop",
+    rule: "R85",
+    file: "src/internal/lease/leaseMachine.ts",
+    find: "overdueAt(attempt, state) + livenessMillis(attempt.terms.ttlMillis)",
+    replace: "overdueAt(attempt, state)"
+  },
+  {
     name: "a long ttl is cut short after a wait",
     rule: "G107",
     file: "src/internal/lease/leaseMachine.ts",
