@@ -35,6 +35,7 @@ import type { Verdict } from "../soak/judge.js"
 import type { Loss, Turn } from "../soak/record.js"
 import { answersOf, turnsOf } from "../soak/record.js"
 import { heardOf, judged } from "./judged.js"
+import { mayBeLost } from "./mayBeLost.js"
 
 /** Long enough for a busy machine, but shorter than a clock step, so Redis refuses a command as late after a step. */
 const commandTimeout = ttl
@@ -348,7 +349,9 @@ describe("the server's clock", () => {
       const clock = yield* steppedClock(library)
       const server = yield* redisWith({ env: clock.env })
       const { dlock } = yield* serve(server.url, { ttl: 6_000, commandTimeout: 3_000 })
-      const [lock, extended, released] = yield* Effect.all(["check", "extend", "release"].map((key) => dlock.once(key)))
+      const [lock, extended, released] = yield* Effect.all(
+        ["check", "extend", "release"].map((key) => mayBeLost(dlock.once(key)))
+      )
       const [ends, runs] = yield* Effect.all([Deferred.make<void>(), Deferred.make<void>()])
       const job = dlock.withLock(Effect.andThen(Deferred.succeed(runs, undefined), Deferred.await(ends)), "withLock")
       const finished = yield* Effect.forkChild(job)

@@ -9,6 +9,7 @@ import { atMost, nothingUnhandled, proxyTo, redis, redisWith, serve, slack, test
 import { needsLinux } from "../../support/needs.js"
 import { serveCold, untilConnected } from "../../support/services.js"
 import { buildSteppedClock, steppedClock } from "../../support/steppedClock.js"
+import { mayBeLost } from "./mayBeLost.js"
 
 const ttl = 3_000
 const grace = 3_500
@@ -28,7 +29,7 @@ const setup = (options: ServiceOptions = {}) =>
     const settings = { commandTimeout, ...options }
     const [a, b] = [yield* serve(proxy.url, settings), yield* serve(server.url, settings)]
     // A server that has just started also counts as restarted.
-    return { server, proxy, a, b, held: yield* a.dlock.lock("k", { ttl }) }
+    return { server, proxy, a, b, held: yield* mayBeLost(a.dlock.lock("k", { ttl })) }
   })
 
 describe.concurrent("a server that restarts empty while a holder keeps working unaware", () => {

@@ -21,6 +21,7 @@ import {
   untilWaiting
 } from "../../support/faults.js"
 import type { HealOptions } from "../../support/proxy.js"
+import { mayBeLost } from "./mayBeLost.js"
 
 /** Longer than the longest pause between two attempts to reconnect, which is 1.25 seconds. */
 const ttl = 1_500
@@ -79,9 +80,9 @@ const begin = (dlock: Dlock.Service, blocker: Dlock.Service) =>
     yield* blocker.once("queue", { ttl: "1 minute" })
     const scope = yield* Scope.make()
     const closing = yield* Scope.provide(dlock.once("scope"), scope)
-    const extended = yield* dlock.once("extend")
-    const released = yield* dlock.once("release")
-    const guarded = yield* dlock.once("guard")
+    const extended = yield* mayBeLost(dlock.once("extend"))
+    const released = yield* mayBeLost(dlock.once("release"))
+    const guarded = yield* mayBeLost(dlock.once("guard"))
     const waiter = yield* Effect.forkChild(Effect.exit(Effect.scoped(dlock.lock("queue"))))
     // This query uses the waiter's connection, so the waiter has received its own reply too.
     yield* untilWaiting(dlock, "queue", 1)
@@ -168,7 +169,7 @@ describe.concurrent("half-open connections", () => {
   test("G50: A holder that misses the message of a forced release learns of it at its next renewal", () =>
     Effect.gen(function*() {
       const { dlock, messages, other } = yield* setup()
-      const lock = yield* dlock.once("k")
+      const lock = yield* mayBeLost(dlock.once("k"))
       messages.stall()
       assert.strictEqual(yield* other.forceRelease("k"), 1)
       const [error, took] = yield* timed(Effect.flip(lock.lost))
@@ -230,7 +231,7 @@ describe.concurrent("half-open connections", () => {
   test("G8: Closing a layer that leads a flight takes one more second, and waits for the job's finalizers", () =>
     Effect.gen(function*() {
       const { close, commands, dlock, messages } = yield* setup({ ttl, commandTimeout: 5_000 })
-      yield* dlock.once("held")
+      yield* mayBeLost(dlock.once("held"))
       const leads = yield* Latch.make()
       let ended = false
       const job = Effect.ensuring(

@@ -19,6 +19,7 @@ import {
   ttl,
   untilWaiting
 } from "../../support/faults.js"
+import { mayBeLost } from "./mayBeLost.js"
 
 /** Runs an endless body under the lock. Reports when the body was interrupted, and with which error. */
 const holdUntilLost = ({ dlock }: Pick<Service, "dlock">, key: string) =>
@@ -121,7 +122,7 @@ describe.concurrent("loss", () => {
       const admin = yield* clientOf(url)
       const holder = yield* serve(url)
       const other = yield* serve(url)
-      const lock = yield* holder.dlock.once("k")
+      const lock = yield* mayBeLost(holder.dlock.once("k"))
       yield* Effect.promise(() => admin.flushall())
       const next = yield* other.dlock.once("k")
       assert.isAbove(next.fencingToken, lock.fencingToken)

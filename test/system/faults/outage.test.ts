@@ -27,6 +27,7 @@ import {
 import { longTtl } from "../../support/longTtl.js"
 import { freePort } from "../../support/redisServer.js"
 import { until } from "../../support/until.js"
+import { mayBeLost } from "./mayBeLost.js"
 
 /** The longest pause between two attempts to reconnect, 1.25 seconds, and the attempt. */
 const reconnect = 1_250 + slack
@@ -136,7 +137,7 @@ describe.concurrent("a Redis that is down", () => {
       // A waiter keeps retrying only for as long as it counts as alive.
       const options = { ttl: 3_000 }
       const [a, b] = [yield* serve(server.url, options), yield* serve(server.url, options)]
-      const held = yield* a.dlock.once("k")
+      const held = yield* mayBeLost(a.dlock.once("k"))
       const waiter = yield* Effect.forkChild(b.dlock.lock("k"))
       yield* untilWaiting(a.dlock, "k", 1)
       yield* Effect.promise(() => server.restart())

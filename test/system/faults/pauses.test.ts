@@ -16,6 +16,7 @@ import {
 } from "../../support/faults.js"
 import { until } from "../../support/until.js"
 import { monotonicMicros } from "../../support/workers.js"
+import { mayBeLost } from "./mayBeLost.js"
 
 const ttl = 1_200
 
@@ -58,7 +59,7 @@ test("G2: nothing of the body runs after a block that outlasted the lease", () =
     )
     assert.strictEqual((yield* Effect.flip(dlock.withLock(body, "k")))._tag, "LockLostError")
     assert.isFalse(written)
-    const lock = yield* dlock.once("check")
+    const lock = yield* mayBeLost(dlock.once("check"))
     yield* block(ttl + 50)
     assert.isTrue(Exit.isFailure(yield* Effect.exit(lock.check)))
   }))

@@ -10,6 +10,7 @@ import type { RedisServer } from "../../support/redisServer.js"
 import { allKeys } from "../../support/redisSpy.js"
 import { buildSteppedClock, steppedClock } from "../../support/steppedClock.js"
 import { until } from "../../support/until.js"
+import { mayBeLost } from "../faults/mayBeLost.js"
 import { ask, replicated } from "./topologies.js"
 import { underLoad } from "./underLoad.js"
 
@@ -85,7 +86,7 @@ describe("an endpoint that moves to another primary", () => {
       const a = yield* serve(endpoint.url, { graceAfterRestart })
       // The replica knows nothing of this prefix.
       yield* promote(replica)
-      const held = yield* a.dlock.lock("k", { ttl })
+      const held = yield* mayBeLost(a.dlock.lock("k", { ttl }))
       // The holder learns nothing of the failover.
       endpoint.stall()
       yield* failOver

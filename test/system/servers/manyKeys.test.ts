@@ -4,6 +4,7 @@ import * as Effect from "effect/Effect"
 import { commandProxy } from "../../support/commandProxy.js"
 import type { ServiceOptions } from "../../support/faults.js"
 import { redis, serve, test, untilWaiting } from "../../support/faults.js"
+import { mayBeLost } from "../faults/mayBeLost.js"
 import { clustered, oneEndpoint } from "./topologies.js"
 
 const keysOf = (prefix: string) => Array.from({ length: 1_000 }, (_, i) => `${prefix}:${i}`)
@@ -21,7 +22,7 @@ const exercise = (url: string, keys: ReadonlyArray<string>, options?: ServiceOpt
 
     const holder = yield* b.lock(key)
     yield* Effect.forkChild(Effect.andThen(untilWaiting(b, key, 1), holder.release))
-    const second = yield* a.multi([keys], { wait: "1 minute", reentrant: "wait" })
+    const second = yield* mayBeLost(a.multi([keys], { wait: "1 minute", reentrant: "wait" }))
     assert.isTrue(keys.every((one) => second.fencingTokens.get(one)! > first.get(one)!))
     yield* second.extend()
     assert.isBelow((yield* Effect.flip(b.multi([keys]))).message.length, 2_000)

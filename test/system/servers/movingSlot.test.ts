@@ -16,6 +16,7 @@ import { untilFound, untilFree, untilWaiting } from "../../support/processes.js"
 import { ensureRedisServer } from "../../support/redisServer.js"
 import { findProgram } from "../../support/tools.js"
 import { until } from "../../support/until.js"
+import { mayBeLost } from "../faults/mayBeLost.js"
 import { clustered, moveSlots, stallSlot } from "./topologies.js"
 
 /** The first primary has its slot. */
@@ -90,7 +91,7 @@ test("A forced release of the last holders notifies them, and returns their numb
     // No renewal comes before the test's time is up.
     const semaphore = yield* a.dlock.semaphore(key, { permits: 2, ttl: "10 minutes", reentrant: "wait" })
     yield* untilFound(Effect.orDie(a.dlock.health), ({ isSubscribed }) => isSubscribed)
-    const permits = [yield* semaphore.take(), yield* semaphore.take()]
+    const permits = [yield* mayBeLost(semaphore.take()), yield* mayBeLost(semaphore.take())]
     assert.strictEqual(yield* whileMoving(b.dlock.forceRelease(key, "semaphore")), 2)
     for (const { lost } of permits) assert.strictEqual((yield* Effect.flip(lost)).reason, "Revoked")
   }))
@@ -133,7 +134,7 @@ for (const script of ["leave", "acquire"]) {
       yield* untilFound(Effect.orDie(b.dlock.health), ({ isSubscribed }) => isSubscribed)
       const options = { permits: 2, ttl: "10 minutes", reentrant: "wait" } as const
       const [own, other] = [yield* a.dlock.semaphore(key, options), yield* b.dlock.semaphore(key, options)]
-      const [held, grants] = [yield* own.take(2), yield* watchGrants]
+      const [held, grants] = [yield* mayBeLost(own.take(2)), yield* watchGrants]
       const waiter = yield* Effect.forkChild(other.withPermits(1)(Effect.succeed("ran")))
       yield* untilWaiting(a.dlock, key, 1, "semaphore")
       const record = (yield* Effect.promise(keysInSlot)).find((name) =>
