@@ -49,7 +49,7 @@ const using = async (acquired: Promise<DlockPromise.LockHandle>, job: Job) => {
 
 const returnsEarly: Job = ({ signal }) => untilAborted(signal).then(() => "half done")
 
-const assertLost = (error: unknown, reason = "Revoked") => {
+const assertLost = (error: unknown, reason: DlockPromise.LockLostError["reason"] = "Revoked") => {
   assert.instanceOf(error, DlockPromise.LockLostError)
   assert.deepInclude(error, { keys: ["outer"], reason })
 }
