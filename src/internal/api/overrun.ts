@@ -39,7 +39,7 @@ export const warnOfOverrun = (
 
 /** Without renewal, a lock is often meant to expire while its holder goes on. */
 export const wasLeftToExpire = ({ state, terms }: LiveLease): boolean =>
-  !terms.renew && isLost(state) && state.reason === "Expired"
+  !terms.renew && isLost(state) && state.reason === "Expired" && !state.isClosed
 
 /**
  * A loss cannot close a scope. Call it if no holder is on its way there, and the returned function when the lock leaves

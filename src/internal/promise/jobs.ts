@@ -2,6 +2,7 @@
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
+import * as ManagedRuntime from "effect/ManagedRuntime"
 import * as Predicate from "effect/Predicate"
 import { AsyncLocalStorage, AsyncResource } from "node:async_hooks"
 import { isGeneratorObject } from "node:util/types"
@@ -76,11 +77,12 @@ export const bindJob = <Context, A>(operation: string, job: Job<Context, A>): Bo
 
 /**
  * Refuses a result whose work would run after the job, or never. Results such as `Exit` are effects too, but have a tag.
- * On Effect 3, a fiber is an effect without one.
+ * On Effect 3, a fiber and a runtime are effects without one.
  */
 const finished = <A>(operation: string, result: A): A => {
   if (typeof result !== "object" && typeof result !== "function") return result
-  const isEffect = Effect.isEffect(result) && !("_tag" in result) && !Fiber.isFiber(result)
+  const isEffect = Effect.isEffect(result) && !("_tag" in result) && !Fiber.isFiber(result) &&
+    !ManagedRuntime.isManagedRuntime(result)
   if (!isEffect && !isGeneratorObject(result)) return result
   const problem = isEffect
     ? "an effect, which nothing runs. Run it inside the job, or use `Dlock` or `Singleton` for effects"
