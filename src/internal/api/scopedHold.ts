@@ -49,13 +49,17 @@ const holderOf = (fiber: Edition.AnyFiber, { lease }: BoundLease, inPlace: boole
 /** One observer for each fiber, because removing one of thousands is slow. */
 const endListeners = new WeakMap<Edition.AnyFiber, Set<() => void>>()
 
+/** The closures of one function share their variables, so an observer in `onFiberEnd` would keep its first listener. */
+const observeEnd = (fiber: Edition.AnyFiber): Set<() => void> => {
+  const listeners = new Set<() => void>()
+  endListeners.set(fiber, listeners)
+  fiber.addObserver(() => listeners.forEach((one) => one()))
+  return listeners
+}
+
 /** Returns a function that removes the listener. That function does not keep the fiber in memory. */
 const onFiberEnd = (fiber: Edition.AnyFiber, listener: () => void): () => void => {
-  const listeners = endListeners.get(fiber) ?? new Set()
-  if (!endListeners.has(fiber)) {
-    endListeners.set(fiber, listeners)
-    fiber.addObserver(() => listeners.forEach((one) => one()))
-  }
+  const listeners = endListeners.get(fiber) ?? observeEnd(fiber)
   listeners.add(listener)
   return () => void listeners.delete(listener)
 }

@@ -3,6 +3,7 @@ import type * as Edition from "#edition"
 import { assert, describe, it } from "@effect/vitest"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
 import type * as Scope from "effect/Scope"
 import { Dlock } from "../../../src/index.js"
 import type { BoundLease } from "../../../src/internal/api/holds/holds.js"
@@ -147,6 +148,18 @@ it.live("A fiber does not keep the result of a scope in which it held a lock", (
     // V8 itself keeps an object for a moment now and then.
     assert.isBelow(results.filter((one) => one.deref() !== undefined).length, 5)
   }).pipe(Effect.provide(Dlock.layerMemory)))
+
+it.live("R83: A long-lived scope does not keep a holder that has ended", () =>
+  Effect.gen(function*() {
+    const holders = yield* Effect.forEach(Array.from({ length: 20 }, (_, key) => `${key}`), (key) =>
+      Effect.flatMap(
+        Effect.forkChild(Dlock.lock(key)),
+        (holder) => Effect.as(Fiber.join(holder), new WeakRef(holder))
+      ))
+    yield* Effect.sleep(1)
+    collectGarbage()
+    assert.isBelow(holders.filter((one) => one.deref() !== undefined).length, 5)
+  }).pipe(Effect.scoped, Effect.provide(Dlock.layerMemory)))
 
 it.live("A lock in a shared job takes no longer if the job has thousands of callers", () =>
   Effect.gen(function*() {
