@@ -12,6 +12,7 @@ import { listing } from "./listing.suite.js"
 import { multi } from "./multi.suite.js"
 import { readWrite } from "./readWrite.suite.js"
 import { reentrancy } from "./reentrancy.suite.js"
+import { scopedLoss } from "./scopedLoss.suite.js"
 import { semaphore } from "./semaphore.suite.js"
 
 /** Most suites run concurrently: they mostly wait, and each test has its own keys. Listing many locks runs alone. */
@@ -22,6 +23,7 @@ export const locks = (world: World): void => {
     bodies(world)
     handingOver(world)
     holding(world)
+    scopedLoss(world)
     multi(world)
     semaphore(world)
     readWrite(world)
